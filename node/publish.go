@@ -122,7 +122,7 @@ func (n *Node) followHorizons(last, st *metalog.State) {
 			n.engine.Hide(t.Storage, purge.Of(st, t))
 		}
 		if purge.FreesExpired(st, t) {
-			n.engine.HideExpired(t.Storage, n.clock.Seconds)
+			n.engine.HideExpired(t.Storage, func() int64 { return purge.HiddenUpTo(t, n.clock.Seconds()) })
 		} else {
 			n.engine.HideExpired(t.Storage, nil)
 		}

@@ -15,11 +15,30 @@ func FreesExpired(st *metalog.State, t *schema.Table) bool {
 	return st.Version >= FreedCellsSince && st.Catalog.MayFreeExpired(t)
 }
 
+// readMargin is more than clocks differ, and than a statement takes to get its snapshot, in seconds.
+const readMargin = 60
+
+// HiddenUpTo returns the time up to which reads hide a table's expired values, when the clock shows now. Both are unix
+// seconds. A history needs the values that have expired within its retention. Its time advances in steps, so that
+// replicas hide the same values although they read at different moments.
+func HiddenUpTo(t *schema.Table, now int64) int64 {
+	if t.ReadBack == 0 {
+		return now
+	}
+	step := max(readMargin, t.ReadBack/marksPerGrace)
+	return (now - t.ReadBack - readMargin) / step * step
+}
+
 // freeUpTo returns the row.Purge.FreeUpTo of a sweep that begins at a steady time.
 func (p *Purger) freeUpTo(st *metalog.State, t *schema.Table, steady int64) int64 {
 	if !FreesExpired(st, t) || p.ClockConfirmed == nil || !p.ClockConfirmed() {
 		return 0
 	}
 	// The clock may have been corrected, and then confirmed, since the steady time was read.
-	return time.UnixMicro(min(steady, p.Now())).Unix()
+	now := time.UnixMicro(min(steady, p.Now())).Unix()
+	if t.Transactional() {
+		// A snapshot must have all values that are live for its statement, or it would show half of a transaction.
+		now -= readMargin
+	}
+	return HiddenUpTo(t, now)
 }

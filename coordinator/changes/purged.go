@@ -178,10 +178,14 @@ func (p Purged) remove(v row.View) row.View {
 }
 
 // isDead reports whether a cell is a tombstone or has expired, at or below a horizon.
-func isDead(c *row.Cell, horizon int64) bool { return c.Timestamp <= horizon && !c.LiveAt(horizon/1e6) }
+func isDead(c *row.Cell, horizon int64) bool {
+	written := *c
+	written.Kind = c.WrittenKind() // a freed cell may have expired after the horizon
+	return c.Timestamp <= horizon && !written.LiveAt(horizon/1e6)
+}
 
 func asTombstone(c row.Cell) row.Cell {
-	if c.Kind == row.Live || c.Freed {
+	if c.WrittenKind() == row.Live {
 		c.Kind, c.Freed = row.Tombstone, false
 	}
 	return c

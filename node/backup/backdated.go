@@ -152,7 +152,7 @@ func deletionOver(cells row.View, written *row.Cell) int64 {
 	for i, end := x.Span(written.Column); i < end; i++ {
 		switch c := x.At(i); {
 		case c.Kind != row.ComplexTombstone && comparePlaces(c, *written) != 0:
-		case c.Kind != row.Live && !c.Freed:
+		case c.WrittenKind() != row.Live:
 			deleted = max(deleted, c.Timestamp)
 		case c.Expiry == row.NoExpiry || sameCell(&c, written):
 			return row.Never

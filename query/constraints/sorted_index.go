@@ -95,7 +95,7 @@ func (e *enforcer) restated(c *change, after row.View, column *schema.Column) (r
 // cellIn returns a column's cell if it is live, and otherwise a tombstone.
 func (e *enforcer) cellIn(v row.View, c *schema.Column) row.Cell {
 	cell, ok := v.Find(c.ID)
-	if ok && (cell.LiveAt(e.now) || cell.Kind == row.Tombstone) {
+	if ok && (cell.LiveAt(e.now) || cell.WrittenKind() == row.Tombstone) {
 		return cell
 	}
 	return row.Cell{Column: c.ID, Kind: row.Tombstone}

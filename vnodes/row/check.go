@@ -146,9 +146,9 @@ func (x *Index) checkCell(i int, attr byte, c *Cell, expiring bool) bool {
 	case 0:
 		return true
 	case attrExpiry:
-		return c.writtenKind() == Live && c.Expiry != NoExpiry
+		return c.WrittenKind() == Live && c.Expiry != NoExpiry
 	case attrOwnExpiry:
-		return c.writtenKind() == Live && c.Expiry != NoExpiry && expiring && (c.Expiry != x.expiry || c.TTL != x.ttl)
+		return c.WrittenKind() == Live && c.Expiry != NoExpiry && expiring && (c.Expiry != x.expiry || c.TTL != x.ttl)
 	}
 	return false
 }

@@ -13,8 +13,8 @@ import (
 //  4. All expired cells of a row are freed together, the marker too. A reader whose clock is behind sees the row as it
 //     is at a later time, and never half of an INSERT.
 
-// writtenKind is the Kind that the cell had before it was freed.
-func (c *Cell) writtenKind() Kind {
+// WrittenKind is the Kind that the cell had before it was freed.
+func (c *Cell) WrittenKind() Kind {
 	if c.Freed {
 		return Live
 	}

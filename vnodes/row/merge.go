@@ -229,7 +229,7 @@ func wins(a, b *Cell) bool {
 // strength says which kind wins between equal timestamps.
 func strength(c *Cell) int {
 	switch {
-	case c.writtenKind() != Live:
+	case c.WrittenKind() != Live:
 		return 2
 	case c.Expiry != NoExpiry:
 		return 1

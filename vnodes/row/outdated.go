@@ -25,7 +25,7 @@ func (x *Index) lostTo(column ColumnID, compare func(a, b []byte) int, counts fu
 	}
 	slices.SortStableFunc(order, func(i, j int) int { // of equal ones the newest first, and of these a tombstone
 		a, b := x.At(i), x.At(j)
-		return cmp.Or(compare(a.Path, b.Path), cmp.Compare(b.Timestamp, a.Timestamp), cmp.Compare(b.writtenKind(), a.writtenKind()))
+		return cmp.Or(compare(a.Path, b.Path), cmp.Compare(b.Timestamp, a.Timestamp), cmp.Compare(b.WrittenKind(), a.WrittenKind()))
 	})
 	lost = map[int]bool{}
 	for n := 1; n < len(order); n++ {

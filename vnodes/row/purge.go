@@ -23,7 +23,7 @@ const microsPerSecond = 1_000_000
 func (p *Purge) due(c *Cell) int64 {
 	_, dropped := slices.BinarySearch(p.Dropped, c.Column)
 	switch {
-	case dropped, c.writtenKind() == Tombstone, c.Kind == ComplexTombstone, p.Hidden.hides(c):
+	case dropped, c.WrittenKind() == Tombstone, c.Kind == ComplexTombstone, p.Hidden.hides(c):
 		return c.Timestamp
 	case c.Expiry == NoExpiry || c.Expiry > Never/microsPerSecond:
 		return Never

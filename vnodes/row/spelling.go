@@ -38,7 +38,7 @@ func (p *Purge) dueIn(x *Index, c *Cell) int64 {
 	}
 	for i := 0; i < x.n && due != Never; i++ {
 		// A counter's timestamp is that of its latest increment.
-		if other := x.At(i); other.Kind == Counter || other.writtenKind() == Live && other.Timestamp <= c.Timestamp {
+		if other := x.At(i); other.Kind == Counter || other.WrittenKind() == Live && other.Timestamp <= c.Timestamp {
 			due = max(due, p.due(&other))
 		}
 	}

@@ -144,6 +144,7 @@ func (l *ChangeLog) tables(t *Table) []*Table {
 		// Writes reach the copy up to a retention and an aging period late.
 		grace := min(int64(t.Options.GCGraceSeconds)+2*l.Keep+logGCGrace, math.MaxInt32)
 		delayed.Options, delayed.servesWholeRows = TableOptions{GCGraceSeconds: int32(grace)}, l.WholeRows()
+		delayed.ReadBack = l.Keep
 		list = append(list, t.sequenceTable(fmt.Sprint("$history", h.Changes), h.Changes), &delayed)
 	}
 	return list

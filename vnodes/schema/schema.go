@@ -171,6 +171,9 @@ type Table struct {
 	// VersionsFrom is not 0 in the table that Versions returns. It has the versions from this time up to AsOf.
 	VersionsFrom int64
 
+	// ReadBack is how many seconds into the past the table is read, if it is the copy in a history. It is not stored.
+	ReadBack int64
+
 	servesWholeRows bool // it is the copy in the history of a table with whole_rows
 
 	// Of a view, which is in no keyspace's Tables (View.Of); else nil.

@@ -96,7 +96,7 @@ type viewReader struct {
 func (v *viewReader) read(db *pebble.DB, buf []byte) (page []byte, err error) {
 	snapshot := db.NewSnapshot()
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
-	v.rows.from = snapshot
+	v.rows.from, v.rows.now = snapshot, v.spec.Now
 	v.page.Reset(buf)
 	for _, s := range v.spans() {
 		if bytes.Compare(s.Start, s.End) >= 0 {
@@ -218,6 +218,7 @@ type rowReader struct {
 	ctx    context.Context
 	from   source
 	t      *table
+	now    int64 // ReadSpec.Now
 	at     row.Position
 	prefix []byte // of its partition
 	page   []byte
@@ -236,6 +237,7 @@ func (r *rowReader) locate(origin []byte) error {
 // read gives that row as its partition's deletions leave it, or the partition's statics, until the next read; nil: there is none.
 func (r *rowReader) read(statics bool) (v row.View, err error) {
 	spec := ReadSpec{Storage: r.t.id, Token: r.at.Token, Key: r.at.Key, Slices: []Slice{{r.at.Clustering, append(r.at.Clustering, 0)}}}
+	spec.Now = r.now
 	one := readers.Get().(*reader)
 	defer one.release()
 	if r.page, err = one.read(r.ctx, r.from, r.t, &spec, r.page); err != nil {

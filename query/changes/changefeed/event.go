@@ -266,6 +266,9 @@ func (e *encoder) split(x *row.Index) []group {
 			if (c.Kind == row.Live) != live || c.Column == row.Marker && !live {
 				continue
 			}
+			if c.Freed { // consumers get a plain tombstone
+				c.Freed, c.Expiry, c.TTL = false, row.NoExpiry, 0
+			}
 			at := c.Timestamp
 			if c.Kind == row.ComplexTombstone {
 				at++

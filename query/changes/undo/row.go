@@ -81,7 +81,7 @@ func (u *undoneRow) size() int {
 // inserted reports whether a row has the marker of an INSERT, and was not deleted since.
 func inserted(v row.View) bool {
 	marker, ok := v.Find(row.Marker)
-	return ok && marker.Kind == row.Live && marker.Timestamp > v.Deletion()
+	return ok && marker.WrittenKind() == row.Live && marker.Timestamp > v.Deletion()
 }
 
 // cellID names a value, an element of a collection, or the row marker.
