@@ -57,13 +57,13 @@ func reopen(s *State, table row.StorageID) *State {
 
 // raisesReopened reports whether an entry has a horizon that releases before version 10 can't read.
 func (e *Entry) raisesReopened() bool {
-	return e.Kind == EntryHorizons && slices.ContainsFunc(e.Raises, func(r Raise) bool { return r.From.WasReopened() })
+	return e.Kind == EntryHorizons && slices.ContainsFunc(e.Raises, func(r Raise) bool { return r.From.HasEpochs() })
 }
 
 // A table's horizon is five uvarints: storage id, closed, sealed, agreed (in two's complement), epoch. The horizon of a table that was reopened
 // has five more in front: 0, which is no storage id, then changed, settled, fence, purged.
 func appendHorizon(dst []byte, id row.StorageID, h row.Horizon) []byte {
-	if h.WasReopened() {
+	if h.HasEpochs() {
 		for _, n := range []uint64{0, h.Changed, h.Settled, uint64(h.Fence), uint64(h.Purged)} {
 			dst = appendNumber(dst, n)
 		}
@@ -81,7 +81,7 @@ func (r *reader) storage() row.StorageID { return row.StorageID(r.number(math.Ma
 func (r *reader) horizon() (id row.StorageID, h row.Horizon) {
 	if id = r.storage(); id == 0 {
 		h = row.Horizon{Changed: r.number(math.MaxUint64), Settled: r.number(math.MaxUint64), Fence: r.timestamp(), Purged: r.timestamp()}
-		if id = r.storage(); id == 0 || !h.WasReopened() {
+		if id = r.storage(); id == 0 || !h.HasEpochs() {
 			r.fail("reopened horizon")
 		}
 	}

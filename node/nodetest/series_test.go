@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/unload"
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const seriesSchema = `
@@ -100,7 +101,7 @@ func TestSeriesTableRefusesWritesBelowItsHorizon(t *testing.T) {
 		{"INSERT INTO k.cpu (host, at, v) VALUES ('a', currentTimestamp() - 9d, 2)", "[]"},
 		{"SELECT v FROM k.cpu", "[2]"},
 	})
-	if db.Nodes[0].MetadataState().Horizons.Of(table.Storage).WasReopened() {
+	if db.Nodes[0].MetadataState().Horizons.Of(table.Storage).Stale(0) != row.NoDeletion {
 		t.Error("the table was reopened")
 	}
 }

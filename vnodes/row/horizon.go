@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Horizon is how far a table's past is settled: three write timestamps, which antientropy/purge raises one after the other to the same value.
-// A client's write at or below them reopens the table: all three go back to NoDeletion.
+// Horizon is how far the past of a span of a table's tokens is settled: three write timestamps, which antientropy/purge raises one after the other to the same value.
+// A client's write at or below them reopens the span: all three go back to NoDeletion.
 //
 // Timestamps alone can't tell such a write from a stale copy of an earlier one, whose tombstone may be purged. So the write carries the epoch
 // under which it was admitted (Mutation.Admitted), also in hints, logged batches and Paxos proposals.
@@ -21,7 +21,7 @@ type Horizon struct {
 	Agreed int64  // all replicas hold the same at or below it, so that deletions there have nothing left to do
 	Epoch  uint64 // of the metadata entry that raised Agreed last
 
-	// The other fields are zero until the table is reopened for the first time.
+	// The other fields are zero until the first Reopen, or the first round that Advance begins.
 
 	Changed uint64 // epoch of the entry that changed Closed last
 	Settled uint64 // what Changed was when Agreed was last raised
@@ -29,15 +29,15 @@ type Horizon struct {
 	Purged  int64  // what Agreed was raised to last; a reopening leaves it
 }
 
-// WasReopened reports whether the table was ever reopened.
-func (h Horizon) WasReopened() bool { return h.Changed != 0 }
+// HasEpochs reports whether Changed and the fields after it are in use.
+func (h Horizon) HasEpochs() bool { return h.Changed != 0 }
 
 // Needs is the metadata epoch that a replica must have applied to hide the same tombstones as a node with this horizon.
 func (h Horizon) Needs() uint64 { return max(h.Epoch, h.Changed) }
 
 // LastPurged is the timestamp of the last agreement, even if the table was reopened since.
 func (h Horizon) LastPurged() int64 {
-	if h.WasReopened() {
+	if h.HasEpochs() {
 		return h.Purged
 	}
 	return h.Agreed
@@ -48,14 +48,14 @@ func (h Horizon) Raise(to int64, epoch uint64) (Horizon, bool) {
 	switch {
 	case h.Agreed == h.Closed && to > h.Closed:
 		h.Closed = to
-		if h.WasReopened() {
+		if h.HasEpochs() {
 			h.Changed = epoch
 		}
 	case h.Sealed < h.Closed && to == h.Closed:
 		h.Sealed = to
 	case h.Agreed < h.Sealed && to == h.Sealed:
 		h.Agreed, h.Epoch = to, epoch
-		if h.WasReopened() {
+		if h.HasEpochs() {
 			h.Settled, h.Purged = h.Changed, to
 		}
 	default:
@@ -63,6 +63,23 @@ func (h Horizon) Raise(to int64, epoch uint64) (Horizon, bool) {
 	}
 	return h, true
 }
+
+// Advance is Raise for a round that may leave out some tokens or members. It always records the epoch of the close, by
+// which acceptors recognize a coordinator that missed it. It drops a fence that the agreement has passed, so that spans
+// with different pasts become equal in a common round.
+func (h Horizon) Advance(to int64, epoch uint64) (Horizon, bool) {
+	next, ok := h.Raise(to, epoch)
+	if next.Closed != h.Closed {
+		next.Changed, next.Fence, next.Purged = epoch, h.fence(), h.LastPurged()
+	}
+	if next.Agreed != h.Agreed && next.HasEpochs() && next.Fence <= next.Agreed {
+		next.Fence = NoDeletion
+	}
+	return next, ok
+}
+
+// InRound reports whether a round has begun and not ended.
+func (h Horizon) InRound() bool { return h.Agreed < h.Closed }
 
 // Reopen returns the horizon that admits every timestamp again, as the metadata entry of an epoch leaves it. A round under way is abandoned.
 func (h Horizon) Reopen(epoch uint64) Horizon {
@@ -72,7 +89,7 @@ func (h Horizon) Reopen(epoch uint64) Horizon {
 }
 
 func (h Horizon) fence() int64 {
-	if h.WasReopened() {
+	if h.HasEpochs() {
 		return h.Fence
 	}
 	return NoDeletion
@@ -101,20 +118,6 @@ func (h Horizon) Awaits(oldest int64, admitted uint64) bool {
 
 // NoHorizon is that of a table of which nothing was ever purged.
 var NoHorizon = Horizon{Closed: NoDeletion, Sealed: NoDeletion, Agreed: NoDeletion}
-
-// Horizons are those of all tables. Immutable; the zero value has none.
-type Horizons struct {
-	Epoch  uint64 // of the metadata entry that changed any last
-	Tables map[StorageID]Horizon
-}
-
-// Of gives a table's.
-func (h *Horizons) Of(id StorageID) Horizon {
-	if found, ok := h.Tables[id]; ok {
-		return found
-	}
-	return NoHorizon
-}
 
 // Never is above all timestamps.
 const Never int64 = math.MaxInt64

@@ -2,6 +2,8 @@ package row
 
 import (
 	"slices"
+
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // Purge says what a table's rows lose: tombstones and cells of dropped columns written at or below Horizon, and cells that were written and had expired by then. It looks at
@@ -15,6 +17,30 @@ type Purge struct {
 	// FreeUpTo is the time, in unix seconds, up to which a sweep also frees expired values (Free); 0: it frees none. Each
 	// replica chooses its own, and the methods of Purge ignore it.
 	FreeUpTo int64
+	// Split has the horizon of each token, if they differ. Horizon is then the lowest of them, and a row's own comes
+	// from HorizonAt.
+	Split Spans[int64]
+}
+
+// HorizonAt returns the horizon of a token.
+func (p *Purge) HorizonAt(t vnodes.Token) int64 {
+	if p.Split == nil {
+		return p.Horizon
+	}
+	return p.Split.At(t)
+}
+
+// Horizons returns the horizons of all tokens.
+func (p *Purge) Horizons() Spans[int64] {
+	if p.Split == nil {
+		return OneSpan(p.Horizon)
+	}
+	return p.Split
+}
+
+// Below reports whether p has a lower horizon than other at any token.
+func (p *Purge) Below(other *Purge) bool {
+	return !Combine(p.Horizons(), other.Horizons(), func(a, b int64) bool { return a < b }).Is(AllTokens, false)
 }
 
 const microsPerSecond = 1_000_000

@@ -208,6 +208,8 @@ type reader struct {
 	purge  *row.Purge // nil: nothing is
 	size   *rowSize   // of the table
 
+	purgeHere row.Purge // what purge points to if the horizon depends on the partition
+
 	direct  *direct.Reader // nil: the source reads single rows too
 	inBlobs bool           // the table has blob files, which only disk reads past the block cache
 

@@ -39,6 +39,7 @@ func (r *reader) readPartition(from source, t *table) error {
 
 // beginPartition takes the header, if the cursor stands on it, and goes on to the next entry.
 func (r *reader) beginPartition() error {
+	r.useHorizonOfPartition()
 	r.partitionRows = 0
 	if !r.clean { // most partitions have no header: don't pay for forgetting one
 		r.header, r.shadowing, r.staticLive, r.headerBytes, r.clean = row.EmptyHeader, false, false, r.headerBytes[:0], true
@@ -73,4 +74,13 @@ func (r *reader) beginPartition() error {
 	}
 	r.w.Partition(r.token, r.partitionKey, r.headerBytes)
 	return nil
+}
+
+// useHorizonOfPartition gives the reader's purge the horizon of the partition's token.
+func (r *reader) useHorizonOfPartition() {
+	if r.purge != nil && r.purge.Split != nil {
+		r.purgeHere = *r.purge
+		r.purgeHere.Horizon = r.purge.HorizonAt(r.token)
+		r.purge = &r.purgeHere
+	}
 }

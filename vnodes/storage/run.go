@@ -165,6 +165,7 @@ func (s *sweep) leavesNothing(key, value []byte) bool {
 		}
 		covered = s.header.Covering(key[n+1:])
 	}
+	s.useHorizonOf(key)
 	return len(s.keptRow(value, covered)) == 0
 }
 

@@ -59,7 +59,8 @@ func (c *lastCensus) holdsFor(limit int64) bool {
 }
 
 func samePurge(a, b *row.Purge) bool {
-	return a.Horizon == b.Horizon && slices.Equal(a.Dropped, b.Dropped) && len(a.Loose) == len(b.Loose)
+	return a.Horizon == b.Horizon && slices.Equal(a.Split, b.Split) &&
+		slices.Equal(a.Dropped, b.Dropped) && len(a.Loose) == len(b.Loose)
 }
 
 // Hide has reads of a table leave out what is purged, whether a sweep has passed or not: replicas answer alike.
@@ -80,7 +81,7 @@ func (e *Engine) Hide(id row.StorageID, p row.Purge) {
 type sweep struct {
 	e      *Engine
 	t      *table
-	purge  row.Purge
+	purge  row.Purge // its Horizon follows the key at hand: see useHorizonOf
 	dead   row.Purge // what would go if all were agreed
 	due    row.Purge // what would go if the horizon were at its limit
 	census Census
@@ -196,7 +197,14 @@ func (s *sweep) failed(err error) error {
 // that sees false while it keeps writers out removes no such write.
 func (s *sweep) reopened() bool {
 	p := s.t.purge.Load()
-	return p != nil && p.Horizon < s.purge.Horizon
+	return p != nil && p.Below(&s.purge)
+}
+
+// useHorizonOf sets the sweep's horizon to that of a key's token. It must precede every decision about that key.
+func (s *sweep) useHorizonOf(key []byte) {
+	if s.purge.Split != nil {
+		s.purge.Horizon = s.purge.HorizonAt(s.t.tokenIn(key))
+	}
 }
 
 // open makes a cursor while no write is under way, so that no flush hides a row from it (published.go): that row would outlive its header's deletion.
@@ -252,6 +260,7 @@ func (s *sweep) meet(key, value []byte) error {
 	if s.headerKey != nil {
 		covered = s.header.Covering(key[n+1:])
 	}
+	s.useHorizonOf(key)
 	kept := s.keptRow(value, covered)
 	if !bytes.Equal(kept, value) {
 		s.doomed = append(s.doomed, doomedKey{bytes.Clone(key), covered})
@@ -281,6 +290,7 @@ func (s *sweep) leavePartition() {
 	if s.headerKey == nil {
 		return
 	}
+	s.useHorizonOf(s.headerKey)
 	if first, _ := s.purge.HeaderDue(s.header); first <= s.purge.Horizon {
 		s.doomed = append(s.doomed, doomedKey{key: s.headerKey})
 	}
@@ -330,6 +340,7 @@ func (s *sweep) keptRow(v row.View, covered int64) row.View {
 
 // kept gives what stays of a doomed key's value, and counts the rest as freed.
 func (s *sweep) kept(d *doomedKey, value []byte) (kept []byte, err error) {
+	s.useHorizonOf(d.key)
 	if d.key[splitKey(d.key)] == markerRow {
 		kept = s.keptRow(value, d.covered)
 	} else {
