@@ -92,6 +92,8 @@ type ReadRequest struct {
 	Others int64
 	// Snapshot is what the read sees; nil: the present.
 	Snapshot *SnapshotRead
+	// LiveOnly says that the caller needs no tombstones or expired rows, so the page may lack them.
+	LiveOnly bool
 	// IfSettled makes a SERIAL read fail with ErrUnsettled where it would have to run a Paxos round.
 	IfSettled bool
 	// Waits lets the caller's goroutine do the read if this node is the only replica. It then waits for a stalled disk

@@ -66,6 +66,7 @@ type readOp struct {
 		digest      [16]byte   // of page
 		digests     [][16]byte // answered
 		pages       []answered // resolving: data of each replica
+		margin      int        // resolving: names the round (omitted.go)
 		merged      []byte     // repairing: the answer to give
 		spread      bool       // repairing: the owners that were not waited for are asked, too
 		reason      error
@@ -279,6 +280,7 @@ func (op *readOp) enough() (n int) {
 
 // ask sends the first requests: as many as the level needs.
 func (op *readOp) ask() {
+	op.omitDead()
 	enough := op.enough()
 	if !op.single {
 		op.spec.Count, op.spec.Columns, op.spec.Also = false, nil, nil // what differs between replicas is seen in rows only

@@ -21,6 +21,15 @@ func (op *readOp) resolve() {
 	if !op.byNearest() { // approximate indexes differ even where the rows don't
 		op.c.stats.Mismatches.Add(1)
 	}
+	op.mu.Lock()
+	omitted := row.OmittedOf(op.mu.page).Count
+	op.mu.margin = firstMargin
+	op.mu.Unlock()
+	op.requestPages(omitted, firstMargin)
+}
+
+// requestPages is one round of resolve. The replicas omit a margin fewer dead entries than before.
+func (op *readOp) requestPages(omitted, margin int) {
 	tracker, err := op.newTracker()
 	if err != nil {
 		op.fail(err)
@@ -32,23 +41,24 @@ func (op *readOp) resolve() {
 	op.mu.Unlock()
 	full := op.spec
 	full.PartitionRows, full.NoRows, full.Samples = 0, false, 0
+	full.OmitDead = max(0, omitted-margin)
 	for _, remote := range []bool{true, false} {
 		for _, n := range candidates {
 			if (n.ID != op.c.Self) == remote {
-				op.request(n, &full, false, func(reply *message.ReadReply, err error) { op.resolved(n, reply, err) })
+				op.request(n, &full, false, func(reply *message.ReadReply, err error) { op.resolved(n, margin, reply, err) })
 			}
 		}
 	}
 }
 
 // resolved takes one replica's full page; once the level is met, what is there is merged.
-func (op *readOp) resolved(n *vnodes.Node, reply *message.ReadReply, err error) {
+func (op *readOp) resolved(n *vnodes.Node, margin int, reply *message.ReadReply, err error) {
 	if epoch, ok := message.Moved(err); ok {
 		op.again(n, epoch)
 		return
 	}
 	op.mu.Lock()
-	if op.mu.phase != resolving {
+	if op.mu.phase != resolving || op.mu.margin != margin {
 		op.mu.Unlock()
 		return
 	}
@@ -62,6 +72,13 @@ func (op *readOp) resolved(n *vnodes.Node, reply *message.ReadReply, err error) 
 	case op.mu.tracker.Hopeless():
 		op.finish(nil, op.outcome())
 	case op.mu.tracker.Met():
+		if least, alike := omittedAlike(op.mu.pages); !alike {
+			op.mu.pages, op.mu.margin = nil, margin*marginGrowth
+			op.mu.Unlock()
+			op.span.Add("The replicas have omitted different tombstones: requesting more of them")
+			op.requestPages(least, margin*marginGrowth)
+			return
+		}
 		op.mu.phase = repairing
 		op.mu.Unlock()
 		op.repair()

@@ -74,12 +74,17 @@ func (a *Acceptor) ReadPinned(ctx context.Context, m *message.ReadMessage, buf [
 	if slices.ContainsFunc(commits, func(c row.Mutation) bool { return c.Header != nil || len(c.Rows) > limits.Items }) {
 		spec.Match, spec.Between = nil, nil
 	}
+	if slices.ContainsFunc(commits, func(c row.Mutation) bool { return len(c.Rows) > limits.Items }) {
+		spec.OmitDead = 0
+	}
 	page, err := rows.Read(ctx, &spec, nil)
 	if err != nil {
 		return nil, err
 	}
 	pages := [][]byte{page, spec.PageOf(commits, nil)}
-	if spec.Match != nil { // the index does not lead to rows that match only with a commit
+	// An index does not lead to rows that match only with a commit, and an omitted tombstone may cover a commit.
+	omitted := row.OmittedOf(page)
+	if spec.Match != nil || omitted.Count > 0 {
 		if page, err = beneath(ctx, rows, &spec, commits); err != nil {
 			return nil, err
 		}
@@ -89,7 +94,7 @@ func (a *Acceptor) ReadPinned(ctx context.Context, m *message.ReadMessage, buf [
 	if err != nil {
 		return nil, err
 	}
-	return append(buf, merged.Page...), nil
+	return append(buf, omitted.AppendTo(merged.Page)...), nil
 }
 
 // metBy returns what a read meets of some commits, one mutation for each partition.
@@ -121,6 +126,9 @@ func beneath(ctx context.Context, rows *storage.Pin, of *storage.ReadSpec, commi
 		spec := storage.ReadSpec{Storage: c.Storage, Token: c.Token, Key: c.Key, Reverse: of.Reverse, Now: of.Now, ByteLimit: limits.Message}
 		for _, e := range c.Rows {
 			spec.Slices = append(spec.Slices, storage.Slice{Start: e.Clustering, End: append(slices.Clip(e.Clustering), 0)})
+		}
+		if c.Rows == nil { // only the header is needed
+			spec.Slices = []storage.Slice{{End: []byte{}}}
 		}
 		var err error
 		if pages[i], err = rows.Read(ctx, &spec, nil); err != nil {

@@ -65,6 +65,7 @@ func (r *indexRead) read(t *schema.Table, level consistency.Level, spec storage.
 	}
 	spec.Storage, spec.Now = t.Storage, r.now
 	request := coordinator.ReadRequest{Level: level, Table: t, Spec: spec, Trace: r.trace, Snapshot: r.snapshot}
+	request.LiveOnly = t == r.entries
 	if r.snapshot != nil && t == r.entries {
 		page, err = r.entriesSince(request, until)
 	} else {

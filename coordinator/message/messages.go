@@ -147,6 +147,10 @@ func (m *WriteMessage) encodeTo(e *encoder) {
 func (m *ReadMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
 
 func (m *ReadMessage) encodeTo(e *encoder) {
+	if m.Spec.OmitDead > 0 {
+		m.encodeOmitting(e)
+		return
+	}
 	if m.Snapshot != (SnapshotID{}) {
 		m.encodeAtSnapshot(e)
 		return
@@ -399,6 +403,13 @@ func (m *WriteMessage) Decode(body []byte) error {
 
 // DecodeRead reads a ReadMessage in place: it aliases body.
 func DecodeRead(body []byte) (*ReadMessage, error) {
+	if len(body) > 0 && body[0] == omittingReadVersion {
+		return decodeOmittingRead(body)
+	}
+	return decodeWholeRead(body)
+}
+
+func decodeWholeRead(body []byte) (*ReadMessage, error) {
 	if len(body) > 0 && body[0] == snapshotReadVersion {
 		return decodeReadAtSnapshot(body)
 	}

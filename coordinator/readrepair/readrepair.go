@@ -28,7 +28,8 @@ type Answer struct {
 // A replica whose header or (then shadowed) row differs from the merged one is sent the merged one.
 //
 // REQUIRES: a page that goes on inside a partition repeats the partition's header, or a deletion that one replica lacks would be
-// missed; and no page leaves rows out in the middle (PER PARTITION LIMIT and DISTINCT apply after the merge).
+// missed; and no page leaves rows out in the middle (PER PARTITION LIMIT and DISTINCT apply after the merge),
+// unless all pages have omitted the same ones (row.Omitted).
 func Merge(storage row.StorageID, pages [][]byte, reverse bool) (*Answer, error) {
 	return MergeInOrder(storage, pages, reverse, false)
 }
@@ -62,7 +63,7 @@ func MergeInOrder(storage row.StorageID, pages [][]byte, reverse, descending boo
 
 // Digest is the hash of a page's content, its stop included.
 func Digest(page []byte) (digest [16]byte) {
-	a, b := vnodes.Hash128(page)
+	a, b := vnodes.Hash128(row.Comparable(page))
 	binary.LittleEndian.PutUint64(digest[:], a)
 	binary.LittleEndian.PutUint64(digest[8:], b)
 	return digest

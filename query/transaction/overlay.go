@@ -265,6 +265,7 @@ func (v *Overlay) checkRead(r *coordinator.ReadRequest) error {
 
 // stored reads a page from the cluster, and remembers it.
 func (v *Overlay) stored(ctx context.Context, r *coordinator.ReadRequest, how need) ([]byte, error) {
+	r.LiveOnly = r.LiveOnly && !how.pins() // COMMIT compares recent tombstones too
 	page, err := v.b.validator.fetch(ctx, r)
 	switch {
 	case err != nil, how == forgotten, how == strict && v.b.comparesWhole(r.Table):

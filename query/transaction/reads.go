@@ -23,6 +23,9 @@ const maxStrictPartitions = MaxRoundPartitions / 2
 // maxDeletedBytes is how many bytes a transaction may have pinned before reads of deleted ranges become early.
 const maxDeletedBytes = MaxBytes / 4
 
+// omittedBytes is about what an omitted tombstone adds to the page that COMMIT reads.
+const omittedBytes = 32
+
 // keyRead is a read of one partition.
 type keyRead struct {
 	window   window
@@ -116,7 +119,7 @@ func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, 
 		if err := b.Charge(entryBytes + 2*len(key) + columnBytes*len(columns)); err != nil {
 			return err
 		}
-		r = &keyRead{window: w, bytes: len(page)}
+		r = &keyRead{window: w, bytes: len(page) + omittedBytes*row.OmittedOf(page).Count}
 		p.reads[key] = r
 	case r.need >= strict && how <= strict, r.need == shown && how == sought:
 		return b.pinRead(p, r, how)

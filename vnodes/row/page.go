@@ -10,7 +10,8 @@ import (
 
 // A page is a run of partitions with their rows, in order, as one replica (or the merge of several) answers. Its bytes are canonical:
 // equal content, equal bytes, so a digest is a hash of them. Rows carry no cell that the page's own header covers. Partitions without header
-// content and rows are absent. Rows that hold only tombstones are present. It ends with where it stopped.
+// content and rows are absent. Rows that hold only tombstones are present, unless they are Omitted.
+// It ends with where it stopped.
 //
 //	| version u8 = 1 | entries | end |                    (little-endian)
 //
@@ -246,6 +247,8 @@ func (r *PageReader) start() {
 	switch {
 	case len(r.rest) == 0:
 		r.state = ended
+	case hasOmitted(r.rest):
+		r.rest = r.rest[1 : len(r.rest)-omittedBytes]
 	default:
 		if r.failed = checkVersion(r.rest[0], pageVersion, "page"); r.failed == nil {
 			r.rest = r.rest[1:]

@@ -13,15 +13,18 @@ func WithStop(page []byte, stop *Position) ([]byte, error) {
 		if ev != PageEnd {
 			continue
 		}
+		omitted := OmittedOf(page)
 		switch {
 		case r.Stop() != nil:
 			return page, nil
 		case len(page) == 0:
 			page = append(page, pageVersion)
+		case hasOmitted(page):
+			page = page[:len(page)-omittedBytes-1]
 		default:
 			page = page[:len(page)-1] // tagEnd
 		}
-		return stop.Append(append(page, tagStop)), nil
+		return omitted.AppendTo(stop.Append(append(page, tagStop))), nil
 	}
 }
 

@@ -253,11 +253,13 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	if err == nil {
 		err = e.seals.unseal(w.tables, ms)
 	}
+	changes := e.dead.beginBatch(w.batch)
 	if err == nil && len(w.heads.list) > 0 {
 		err = e.series.applyWithHeads(w)
 	} else if err == nil && w.batch != nil {
 		err = e.applyBatch(w)
 	}
+	changes.end()
 	if f := e.hot.large.following.Load(); f != nil && err == nil && w.batch != nil {
 		f.follow(w.batch, &w.stripes)
 	}

@@ -41,6 +41,7 @@ type engineCore struct {
 	log       atomic.Pointer[logState] // the newest log
 
 	suspects suspects
+	dead     deadTables
 
 	counts counters
 	order  sync.RWMutex // shared from before a write is visible until it is in syncer.syncing
@@ -93,6 +94,7 @@ func (e *engineCore) applyBuilt(x *index, batch *pebble.Batch) error {
 	if x.gone.Load() {
 		return ErrDropped
 	}
+	defer e.dead.beginBatch(batch).end()
 	e.doubt.all.Add(1)
 	err := e.db.Apply(batch, pebble.NoSync)
 	e.doubt.all.Add(doubtAge - 1)

@@ -11,6 +11,7 @@ import (
 // counters are the engine's figures.
 type counters struct {
 	writes, refused, collapses, reads, entries, doubts atomic.Uint64
+	steps                                              atomic.Uint64
 	stalls                                             metrics.Counter
 }
 
@@ -30,6 +31,8 @@ func (e *Engine) showCounts(r *metrics.Registry) {
 	show("nodedb_storage_blob_relocated_bytes_total", "Bytes of chunks rewritten into new blob files, so that older files can be deleted.",
 		&e.blobs.relocated)
 	show("nodedb_storage_entries_total", "Rows and partition headers examined by reads, including tombstones and expired rows.", &c.entries)
+	show("nodedb_storage_iterator_steps_total",
+		"Keys that the iterators of reads have passed, including old versions and removed keys.", &c.steps)
 	show("nodedb_storage_slow_disk_total", "Disk reads, writes and syncs that took one second or longer.", &e.slow.slow)
 	r.GaugeFunc("nodedb_storage_indexes_building", "Secondary indexes that are still being built. Queries that need one scan all rows meanwhile.", func() float64 { return float64(e.Indexes.building()) })
 	show("nodedb_storage_reads_in_doubt_total", "Reads that waited for the rows they return to be synced to disk.", &c.doubts)

@@ -34,15 +34,30 @@ type pebbleCursor struct {
 	blobs *blobs             // reads the rows in blob files; nil: Pebble does
 	blob  *direct.BlobReader // nil until there is such a row
 	err   error              // of the first move that failed
+	// fence, unless it is nil, is the key after a partition's header. The cursor stops there, so that a search for the
+	// header doesn't walk over the removed rows that follow.
+	fence []byte
 }
 
-func (c *pebbleCursor) seekPrefixGE(key []byte) bool { return c.it.SeekPrefixGE(key) || c.ended() }
-func (c *pebbleCursor) seekGE(key []byte) bool       { return c.it.SeekGE(key) || c.ended() }
-func (c *pebbleCursor) seekLT(key []byte) bool       { return c.it.SeekLT(key) || c.ended() }
-func (c *pebbleCursor) next() bool                   { return c.it.Next() || c.ended() }
-func (c *pebbleCursor) prev() bool                   { return c.it.Prev() || c.ended() }
-func (c *pebbleCursor) nextPrefix() bool             { return c.it.NextPrefix() || c.ended() }
-func (c *pebbleCursor) key() []byte                  { return c.it.Key() }
+func (c *pebbleCursor) seekPrefixGE(key []byte) bool {
+	if c.fence != nil {
+		return c.seekGE(key)
+	}
+	return c.it.SeekPrefixGE(key) || c.ended()
+}
+
+func (c *pebbleCursor) seekGE(key []byte) bool {
+	return c.it.SeekGEWithLimit(key, c.fence) == pebble.IterValid || c.ended()
+}
+
+// steps is the number of Pebble's keys that the cursor has passed, with old versions and Pebble's own tombstones.
+func (c *pebbleCursor) steps() int { return int(c.it.Stats().InternalStats.PointCount) }
+
+func (c *pebbleCursor) seekLT(key []byte) bool { return c.it.SeekLT(key) || c.ended() }
+func (c *pebbleCursor) next() bool             { return c.fence == nil && c.it.Next() || c.ended() }
+func (c *pebbleCursor) prev() bool             { return c.it.Prev() || c.ended() }
+func (c *pebbleCursor) nextPrefix() bool       { return c.it.NextPrefix() || c.ended() }
+func (c *pebbleCursor) key() []byte            { return c.it.Key() }
 
 // ended keeps the error of a move that found no entry, and returns false. The next seek would clear that error, and a
 // damaged block would read as an empty one.

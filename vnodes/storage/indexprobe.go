@@ -3,8 +3,6 @@ package storage
 import (
 	"encoding/binary"
 	"math"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // Lead is one way to a query's rows: what ReadSpec has as Match and Between.
@@ -68,24 +66,21 @@ func (si *Indexes) Stride(lead Lead, reverse bool, skip int) (first, next []byte
 		return nil, nil, true
 	}
 	m.between(lead.Between)
-	it, err := si.db.NewIter(&pebble.IterOptions{LowerBound: m.term, UpperBound: m.end})
+	it, err := openEntries(si.db, si.viewDead(si.db, m.index.ID), m.term, m.end, reverse)
 	if err != nil {
 		return nil, nil, false
 	}
-	begin, step := it.First, it.Next
-	if reverse {
-		begin, step = it.Last, it.Prev
+	valid := it.first(m.term, m.end)
+	if valid {
+		_, first, _ = parseKey(nil, it.key())
 	}
-	if begin() {
-		_, first, _ = parseKey(nil, it.Key())
+	for ; skip > 0 && valid; skip-- {
+		valid = it.following()
 	}
-	for ; skip > 0 && it.Valid(); skip-- {
-		step()
+	if valid {
+		_, next, _ = parseKey(nil, it.key())
 	}
-	if it.Valid() {
-		_, next, _ = parseKey(nil, it.Key())
-	}
-	return first, next, it.Close() == nil
+	return first, next, it.close() == nil
 }
 
 // probe estimates a lead's entries, if they are fewer than enough. It counts at most so many of a range.
@@ -100,21 +95,22 @@ func (si *Indexes) probe(x *index, lead Lead, most, enough float64) (n float64) 
 	if !m.wants(m.term) {
 		return 0
 	}
-	it, err := si.db.NewIter(&pebble.IterOptions{LowerBound: m.term, UpperBound: m.end})
+	it, err := openEntries(si.db, si.viewDead(si.db, x.ID), m.term, m.end, false)
 	if err != nil {
 		return math.MaxFloat64
 	}
-	for ok := it.First(); ok && n < min(most, enough); ok = it.Next() {
+	valid := it.first(m.term, m.end)
+	for ; valid && n < min(most, enough); valid = it.following() {
 		n++
 	}
 	switch {
-	case !it.Valid():
+	case !valid:
 	case lead.Between != nil:
 		n = math.MaxFloat64
 	default:
-		n *= math.MaxUint64 / (1 + float64(binary.BigEndian.Uint64(it.Key()[len(m.term)+1:])))
+		n *= math.MaxUint64 / (1 + float64(binary.BigEndian.Uint64(it.key()[len(m.term)+1:])))
 	}
-	if it.Close() != nil {
+	if it.close() != nil {
 		return math.MaxFloat64
 	}
 	return n

@@ -3,11 +3,8 @@ package storage
 import (
 	"bytes"
 	"cmp"
-	"errors"
 	"slices"
 	"sort"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // Between asks for the rows whose indexed column lies from one value to another, both included; nil: there is no such bound. The index's terms have to be in the order of its values.
@@ -55,7 +52,7 @@ func (r *reader) readTerms(from source, t *table) error {
 	if bytes.Compare(m.term, m.end) >= 0 {
 		return nil
 	}
-	it, err := from.NewIter(&pebble.IterOptions{LowerBound: m.term, UpperBound: m.end})
+	it, err := openEntries(from, r.dead.view.core.viewDead(from, m.index.ID), m.term, m.end, false)
 	if err != nil {
 		return err
 	}
@@ -69,16 +66,17 @@ func (r *reader) readTerms(from source, t *table) error {
 	if parts == nil {
 		parts = []termSpan{{m.term, m.end}}
 	}
-	for i := 0; i < len(parts) && seen < maxRangeEntries && it.Error() == nil; i++ {
-		for ok := it.SeekGE(parts[i].from); ok && seen < maxRangeEntries && bytes.Compare(it.Key(), parts[i].end) < 0; ok = it.Next() {
-			if place := placeOf(it.Key()); bytes.Compare(place, first) >= 0 && (len(end) == 0 || bytes.Compare(place, end) < 0) {
-				entries = append(entries, bytes.Clone(it.Key()))
+	for i := 0; i < len(parts) && seen < maxRangeEntries && it.err == nil; i++ {
+		ok := it.first(parts[i].from, parts[i].end)
+		for ; ok && seen < maxRangeEntries && bytes.Compare(it.key(), parts[i].end) < 0; ok = it.following() {
+			if place := placeOf(it.key()); bytes.Compare(place, first) >= 0 && (len(end) == 0 || bytes.Compare(place, end) < 0) {
+				entries = append(entries, bytes.Clone(it.key()))
 			}
 			seen++
 		}
 	}
 	m.walks = seen < maxRangeEntries
-	if err := errors.Join(it.Error(), it.Close()); err != nil {
+	if err := it.close(); err != nil {
 		return err
 	}
 	if !m.walks {

@@ -117,14 +117,15 @@ func (r *reader) readEntries(from source, t *table) error {
 	case r.resumed && !r.match.index.Static && bytes.Equal(r.lower, r.resumePrefix):
 		lower = append(lower, r.from...)
 	}
-	it, err := from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: r.match.entryBound(r.upper)})
+	upper := r.match.entryBound(r.upper)
+	it, err := openEntries(from, r.dead.view.core.viewDead(from, r.match.index.ID), lower, upper, false)
 	if err != nil {
 		return err
 	}
 	r.prefix = r.prefix[:0]
 	err = r.match.openSieve(from, t, r.spec.Also)
-	for ok := it.SeekPrefixGE(lower); ok && err == nil && !r.stopped; ok = it.Next() {
-		place := it.Key()[len(r.match.term)+1:]
+	for ok := it.first(lower, upper); ok && err == nil && !r.stopped; ok = it.following() {
+		place := it.key()[len(r.match.term)+1:]
 		if r.work < r.workLimit && r.match.sieve.lacks(place) { // at the limit the row is read, and the page ends behind it
 			r.work++
 			continue
@@ -133,11 +134,11 @@ func (r *reader) readEntries(from source, t *table) error {
 			found := r.match.found
 			err = r.readEntry(t, place)
 			if r.match.found == found && len(r.spec.Slices) == 0 {
-				r.match.doubt(it.Key(), nil)
+				r.match.doubt(it.key(), nil)
 			}
 		}
 	}
-	return errors.Join(err, it.Error(), it.Close(), r.match.sieve.close())
+	return errors.Join(err, it.close(), r.match.sieve.close())
 }
 
 // readEntry reads the row at a place: its key without table and marker.

@@ -195,5 +195,6 @@ func (si *Indexes) removeEntry(x *index, r *rowReader, key []byte) error {
 	if x.Vector != nil {
 		si.vectors.noteChange(x)
 	}
+	defer si.dead.beginRemoval(key).end()
 	return si.verdict(si.db.Delete(key, pebble.NoSync))
 }

@@ -16,6 +16,7 @@ import (
 type Pin struct {
 	*Snapshot
 	tables map[row.StorageID]pinnedTable
+	dead   map[row.StorageID]deadMoment
 }
 
 type pinnedTable struct {
@@ -28,6 +29,7 @@ type pinnedTable struct {
 type pinSource struct {
 	source
 	pinnedTable
+	dead map[row.StorageID]deadMoment
 }
 
 // ErrPinLost says that a Pin doesn't have the rows of a table.
@@ -35,7 +37,7 @@ var ErrPinLost = errors.New("the snapshot does not have the table's rows")
 
 // NewPin pins some tables on disk, or all for nil. The caller must close it.
 func (e *Engine) NewPin(ids []row.StorageID) *Pin {
-	p, loss := &Pin{tables: map[row.StorageID]pinnedTable{}}, e.Integrity.Loss()
+	p, loss := &Pin{tables: map[row.StorageID]pinnedTable{}, dead: e.dead.moments()}, e.Integrity.Loss()
 	set := e.tables.Load()
 	note := func(id row.StorageID, t *table) bool {
 		if t == nil || t.memory != nil || t.series != nil {
@@ -77,7 +79,7 @@ func (p *Pin) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, err
 	if !ok || p.snap == nil {
 		return nil, ErrPinLost
 	}
-	page, err := p.e.read(ctx, &pinSource{p.snap, t}, spec, buf)
+	page, err := p.e.read(ctx, &pinSource{p.snap, t, p.dead}, spec, buf)
 	return p.e.ifWhole(p.loss, spec, page, err)
 }
 

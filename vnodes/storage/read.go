@@ -76,6 +76,9 @@ type ReadSpec struct {
 	// Remains accepts a range that lacks damaged rows, once all of its readable rows are salvaged. It travels as its own verb.
 	Remains bool
 
+	// OmitDead is how many dead rows and headers, from the first on, the page replaces by their hash (row.Omitted).
+	OmitDead int
+
 	Now           int64 // unix seconds: which cells are live, for the limits
 	RowLimit      int   // stop after so many live rows; 0: none. A partition with a live static and no live rows counts as one
 	PartitionRows int   // PER PARTITION LIMIT; 0: no limit
@@ -89,7 +92,7 @@ type ReadSpec struct {
 // Limits stop a page behind a row, or behind a partition, never between a partition's header and its first row, so each
 // page gets ahead. A read of one partition that reaches its end has no stop, whatever limit it met there.
 // PartitionRows, and NoRows' one row, skip the rest of a partition without a stop; they count from where the page
-// begins. Dead rows on the way are in the page: a merge of replicas needs them. Rows that are counted are not in the page; a partition
+// begins. Dead rows on the way are in the page, but for OmitDead. Rows that are counted are not in the page; a partition
 // in which it stops is counted on in the next.
 //
 // A page shows only what is durable, as the mode has it, when Read returns.
@@ -172,9 +175,12 @@ func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *Rea
 		if from == e.db {
 			r.direct = e.direct
 		}
+		r.dead.view = e.viewDead(from, t.id)
 		page, err = r.read(ctx, from, t, spec, buf)
 		e.counts.entries.Add(uint64(r.work))
-		found = r.match
+		if found = r.match; r.dead.inDoubt {
+			found = &matcher{} // as in a search, the page doesn't show which partitions were read
+		}
 		r.release()
 		if err == nil && found.lost() {
 			continue
@@ -193,6 +199,7 @@ var readers = sync.Pool{New: func() any { return new(reader) }}
 // reader reads one page.
 type reader struct {
 	expiry expiryFilter
+	dead   omitter
 
 	ctx    context.Context
 	spec   *ReadSpec
@@ -280,6 +287,7 @@ func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec
 	if err := r.open(from, t); err != nil {
 		return nil, err
 	}
+	r.prepareSkipping()
 	switch {
 	case r.match != nil && r.match.walks && r.match.end != nil:
 		err = r.readTerms(from, t)
@@ -292,6 +300,9 @@ func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec
 	default:
 		err = r.readRange()
 	}
+	if err == nil {
+		r.endSkipping()
+	}
 	if closed := r.cur.close(); err == nil {
 		err = closed
 	}
@@ -300,9 +311,9 @@ func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec
 	}
 	r.size.noteRead()
 	if r.stopped {
-		return r.w.Finish(&r.stop), nil
+		return r.dead.omitted.AppendTo(r.w.Finish(&r.stop)), nil
 	}
-	return r.w.Finish(nil), nil
+	return r.dead.omitted.AppendTo(r.w.Finish(nil)), nil
 }
 
 func (r *reader) setLimits() {
@@ -448,7 +459,7 @@ func (r *reader) firstRow() []byte {
 // readRange reads partition after partition.
 func (r *reader) readRange() error {
 	from, to, resumed := r.from, r.to, r.resumed
-	for r.ok = r.cur.seekGE(r.lower); r.ok && !r.stopped; {
+	for r.ok = r.firstPartition(func() bool { return r.cur.seekGE(r.lower) }); r.ok && !r.stopped; {
 		key := r.cur.key()
 		n := 0
 		if r.token, r.partitionKey, n = parseKey(r.partitionKey[:0], key); n == 0 || n == len(key) {
@@ -465,19 +476,20 @@ func (r *reader) readRange() error {
 		if resumed && bytes.Equal(r.prefix, r.resumePrefix) {
 			r.from, r.to, r.resumed = from, to, true
 		}
+		before := r.mark()
 		if err := r.beginPartition(); err != nil {
 			return err
 		}
 		outside, err := r.readRows()
-		if err != nil || r.stopped {
+		if err != nil {
 			return err
 		}
-		if !outside {
-			r.leavePartition()
-		}
-		if r.limitReached() {
-			r.stopHere(nil)
-		}
+		r.nextPartition(before, func() bool {
+			if !outside {
+				r.leavePartition()
+			}
+			return r.ok
+		})
 	}
 	return nil
 }
@@ -512,8 +524,11 @@ func (r *reader) leavePartition() {
 // readRows reads the partition's rows and counts the partition. outside: the cursor already stands on the next
 // partition.
 func (r *reader) readRows() (outside bool, err error) {
+	r.liftFence()
 	switch {
 	case r.spec.NoRows && r.staticLive, r.match != nil && r.match.skips:
+	case r.dead.rows.on():
+		err = r.readSkipping()
 	case r.spec.Reverse:
 		err = r.readBackward()
 	default:
@@ -648,6 +663,9 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 	if r.purge != nil && r.purge.Touches(value) {
 		r.purged = r.purge.Row(r.purged[:0], value)
 		value = r.purged
+	}
+	if r.dead.most > 0 && r.omitsRow(value) {
+		return r.rowTaken(clustering), nil
 	}
 	value = r.expiry.apply(value, r.spec.Now)
 	if r.raising && len(value) > 0 { // whether a sweep has dropped the write times or not: replicas answer alike

@@ -72,7 +72,7 @@ func (r *reader) beginPartition() error {
 		r.match.header, r.staticLive = true, false
 		return nil
 	}
-	r.w.Partition(r.token, r.partitionKey, r.headerBytes)
+	r.w.Partition(r.token, r.partitionKey, r.shownHeader())
 	return nil
 }
 

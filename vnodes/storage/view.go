@@ -60,6 +60,7 @@ func (si *Indexes) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]
 		si.counts.reads.Add(1)
 		v := viewReader{spec: spec, found: &matcher{index: x, walks: true}, rows: rowReader{ctx: ctx, t: tables.kinds.get(x.Table)}}
 		before := si.doubt.glance(&si.doubt.all)
+		v.dead = si.viewDead(si.db, x.ID)
 		page, err := v.read(si.db, buf)
 		si.counts.entries.Add(uint64(v.work))
 		whole := before.sawAll(&si.doubt)
@@ -85,6 +86,7 @@ type viewReader struct {
 	spec   *ReadSpec
 	found  *matcher
 	rows   rowReader
+	dead   deadView
 	page   row.PageWriter
 	prefix []byte // of the page's last partition
 	work   int
@@ -157,22 +159,19 @@ func (v *viewReader) rest(span Slice) Slice {
 
 // walk takes the entries of a span until a limit is reached.
 func (v *viewReader) walk(span Slice) (stop *row.Position, err error) {
-	it, err := v.rows.from.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End})
+	it, err := openEntries(v.rows.from, v.dead, span.Start, span.End, v.spec.Reverse)
 	if err != nil {
 		return nil, err
 	}
-	s, first, next := v.spec, it.First, it.Next
-	if s.Reverse {
-		first, next = it.Last, it.Prev
-	}
-	for ok := first(); ok && err == nil && stop == nil; ok = next() {
-		err = v.take(it.Key(), it.Value())
+	s := v.spec
+	for ok := it.first(span.Start, span.End); ok && err == nil && stop == nil; ok = it.following() {
+		err = v.take(it.key(), it.it.Value())
 		if s.RowLimit > 0 && v.found.found >= s.RowLimit || v.page.Len() >= cmp.Or(s.ByteLimit, defaultByteLimit) || v.work >= cmp.Or(s.WorkLimit, defaultWorkLimit) {
-			token, key, n := parseKey(nil, it.Key())
-			stop = &row.Position{Token: token, Key: key, Clustering: bytes.Clone(it.Key()[n+1:])}
+			token, key, n := parseKey(nil, it.key())
+			stop = &row.Position{Token: token, Key: key, Clustering: bytes.Clone(it.key()[n+1:])}
 		}
 	}
-	return stop, errors.Join(err, it.Error(), it.Close())
+	return stop, errors.Join(err, it.close())
 }
 
 // wanted reports whether an entry is one of those that are asked for.

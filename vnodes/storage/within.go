@@ -75,7 +75,7 @@ func (r *reader) resumeDescending(after *row.Position) {
 func (r *reader) readDescending(t *table) error {
 	from, to, resumed := r.from, r.to, r.resumed
 	plain := !t.headers.Load() && len(r.spec.Slices) == 0 // the cursor was made before, so it has no header either
-	for r.ok = r.cur.seekLT(r.upper); r.ok && !r.stopped; {
+	for r.ok = r.firstPartition(func() bool { return r.cur.seekLT(r.upper) }); r.ok && !r.stopped; {
 		key, n := r.cur.key(), 0
 		if r.token, r.partitionKey, n = parseKey(r.partitionKey[:0], key); n == 0 || n == len(key) {
 			return unknownMarker(key)
@@ -85,34 +85,32 @@ func (r *reader) readDescending(t *table) error {
 		if resumed && bytes.Equal(r.prefix, r.resumePrefix) {
 			r.from, r.to, r.resumed = from, to, true
 		}
-		read := r.readWholeBehind
+		before, read, step := r.mark(), r.readWholeBehind, func() bool { return r.cur.seekLT(r.prefix) }
 		if plain && !r.resumed && len(key) == n+1 && key[n] == markerRow {
-			read = r.readOnlyRow
+			read, step = r.readOnlyRow, r.cur.prev
 		}
 		if err := read(); err != nil {
 			return err
 		}
-		if !r.stopped && r.limitReached() {
-			r.stopHere(nil)
-		}
+		r.nextPartition(before, step)
 	}
 	return nil
 }
 
-// readOnlyRow reads a partition whose only entry is under the cursor, and steps back. That needs no seek.
+// readOnlyRow reads a partition whose only entry is under the cursor. That needs no seek.
 func (r *reader) readOnlyRow() error {
 	if err := r.beginPartition(); err != nil {
 		return err
 	}
 	_, err := r.row([]byte{})
 	r.writeCount()
-	r.ok = r.cur.prev()
 	return err
 }
 
-// readWholeBehind reads the partition on whose last entry the cursor stands, and goes to the entry before it.
+// readWholeBehind reads the partition on whose last entry the cursor stands.
 func (r *reader) readWholeBehind() error {
 	if r.ok = r.cur.seekGE(r.prefix); !r.ok { // the cursor failed, and says why when it is closed
+		r.stopped = true
 		return nil
 	}
 	if err := r.beginPartition(); err != nil {
@@ -122,7 +120,6 @@ func (r *reader) readWholeBehind() error {
 		return err
 	}
 	r.work++ // also if it has no row in the slices
-	r.ok = r.cur.seekLT(r.prefix)
 	return nil
 }
 

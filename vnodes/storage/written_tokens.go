@@ -157,11 +157,13 @@ func (s *tableSet) noteChanges(ms []row.Mutation) {
 // beginReplacing precedes whatever changes the live rows of a range otherwise than by mutations. The caller calls end
 // when the change is visible, or has failed.
 func (s *seals) beginReplacing(t *table, r vnodes.Range) (end func()) {
+	resume := s.dead.suspend(t.id)
 	s.Lock()
 	t.replacing.Store(new(append(slices.Clone(t.beingReplaced()), r)))
 	s.breakSeal(t.id)
 	s.Unlock()
 	return func() {
+		resume()
 		t.version.raiseAll()
 		if c := t.written.Load(); c != nil {
 			c.Lock()

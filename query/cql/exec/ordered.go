@@ -223,6 +223,7 @@ func (m *shardMerge) begin(s *shard, limits *storage.ReadSpec) *waiter {
 	s.reads++
 	r := m.w.r
 	request := coordinator.ReadRequest{Level: r.params.Level, Table: m.w.sel.Table, Spec: s.spec, Trace: r.trace, Statement: r.statement()}
+	request.LiveOnly = m.w.liveOnly()
 	return r.x.beginRead(r.ctx, &request)
 }
 

@@ -488,6 +488,7 @@ type reading struct {
 // begin asks for a page.
 func (w *walk) begin(spec *storage.ReadSpec) (r reading) {
 	req := coordinator.ReadRequest{Level: w.r.params.Level, Table: w.sel.Table, Spec: *spec, Trace: w.r.trace, Statement: w.r.statement()}
+	req.LiveOnly = w.liveOnly()
 	req.Waits = w.r.params.Waits && w.ahead == nil && w.shards == nil
 	if terms := w.r.params.Terms; terms != nil {
 		req.MayMatch = terms.MayAdd
@@ -520,6 +521,7 @@ const eventsPerCheck = 64
 // page walks one page. stop is where it ended early; full says that the client's page ends here.
 func (w *walk) page(page []byte) (stop *row.Position, full bool, err error) {
 	w.reader.Reset(page)
+	w.buried(row.OmittedOf(page).Examined)
 	if w.o.rows == nil && !w.sel.Grouped {
 		w.o.rows = w.roomForRows(w.o.sizeOf(page))
 	}
@@ -566,11 +568,7 @@ func (w *walk) enter() (full bool, err error) {
 		}
 		w.inside, w.sawRow, w.token = true, false, w.reader.Token
 		w.o.emitted = 0
-		if n := len(storage.Overlapping(w.reader.Header.Ranges, w.slices)); n > 0 {
-			if err := w.buried(n); err != nil {
-				return false, err
-			}
-		}
+		w.buried(len(storage.Overlapping(w.reader.Header.Ranges, w.slices)))
 	}
 	w.key = w.reader.Key
 	r := &w.r.env.Row
@@ -629,7 +627,8 @@ func (w *walk) row() (full bool, err error) {
 	w.o.view = w.reader.Row
 	r.Cells.Reset(w.reader.Row)
 	if !w.live(&r.Cells, w.reader.Row) {
-		return false, w.buried(1)
+		w.buried(1)
+		return false, nil
 	}
 	w.sawRow = true
 	if terms := w.r.params.Terms; terms != nil && !terms.Has(w.key, w.reader.Clustering, w.reader.Row, w.r.env.Now) {

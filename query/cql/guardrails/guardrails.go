@@ -46,7 +46,7 @@ type Settings struct {
 	UnloggedAcross int   `key:"unlogged_batch_across_partitions_warn_threshold" default:"10" help:"warn if an unlogged batch spans more partitions than this; -1 disables the check"`
 	// Tombstones that a page of a SELECT meets: each is read and skipped, as expensive as a row.
 	TombstonesWarn int `key:"tombstone_warn_threshold" default:"1000" help:"warn if one page of a SELECT scans more tombstones and expired rows than this; -1 disables the check"`
-	TombstonesFail int `key:"tombstone_failure_threshold" default:"100000" help:"fail if one page of a SELECT scans more tombstones and expired rows than this; -1 disables the check"`
+	TombstonesFail int `key:"tombstone_failure_threshold" default:"100000" help:"accepted for compatibility, and without effect: no read fails because of tombstones"`
 
 	ReadLevelsWarned      []string `key:"read_consistency_levels_warned" default:"" help:"consistency levels that cause a warning for reads"`
 	ReadLevelsDisallowed  []string `key:"read_consistency_levels_disallowed" default:"" help:"consistency levels that are rejected for reads"`

@@ -111,7 +111,9 @@ func (w *wholeReads) confirm(ctx context.Context) error {
 		group.Go(func() error {
 			r, same := first.request, make(chan bool, 1)
 			r.Level, r.IfSettled = consistency.Serial, true
-			w.inner.Read(ctx, &r, func(page []byte, err error) { same <- err == nil && bytes.Equal(page, first.page) })
+			w.inner.Read(ctx, &r, func(page []byte, err error) {
+				same <- err == nil && bytes.Equal(row.Comparable(page), row.Comparable(first.page))
+			})
 			now, exists := w.Catalog().TableByStorage(r.Table.Storage)
 			if !<-same || !exists || now.Epoch != r.Table.Epoch || w.isLockedByOther(r.Table) { // a large transaction has no round
 				return w.giveUp()

@@ -34,6 +34,8 @@ var (
 	AsyncRead         = newShortcut("async-read")         // a row or a small slice is read without a goroutine that waits
 	ReplicaLimits     = newShortcut("replica-limits")     // replicas apply LIMIT and the page size
 	FirstRowOnly      = newShortcut("first-row-only")     // for DISTINCT, replicas read one live row of a partition
+	OmitDead          = newShortcut("omit-dead")          // replicas send a hash instead of tombstones and expired rows
+	DeadRuns          = newShortcut("dead-runs")          // a read seeks past the dead entries that earlier reads have found
 	ReadAhead         = newShortcut("read-ahead")         // several token ranges are read at the same time
 	Index             = newShortcut("index")              // a secondary index finds the rows
 	IndexIntersection = newShortcut("index-intersection") // a second index rules rows out

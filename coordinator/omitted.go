@@ -1,0 +1,35 @@
+package coordinator
+
+import (
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// When replicas have omitted different dead entries, a read requests the last firstMargin of them, and marginGrowth
+// times as many in each further round. The replicas of a queue differ just before its head.
+const (
+	firstMargin  = 32
+	marginGrowth = 8
+)
+
+// omitDead lets the replicas omit dead entries, if the caller doesn't need them.
+func (op *readOp) omitDead() {
+	understood := op.view.Version >= message.OmitDeadSince
+	if op.r.LiveOnly && understood && op.r.Table.Series == nil && op.spec.CanOmit() && fault.OmitDead.Take() {
+		op.spec.OmitDead = storage.AllDead
+	}
+}
+
+// omittedAlike reports whether all pages lack the same dead entries, and returns the smallest number of them.
+// Otherwise the pages can't be merged: an omitted tombstone may cover another page's row, or require a repair.
+func omittedAlike(pages []answered) (least int, alike bool) {
+	first := row.OmittedOf(pages[0].page)
+	least, alike = first.Count, true
+	for _, a := range pages[1:] {
+		o := row.OmittedOf(a.page)
+		least, alike = min(least, o.Count), alike && o.Count == first.Count && o.Sum == first.Sum
+	}
+	return least, alike
+}

@@ -1,0 +1,388 @@
+package storage
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// jobQueue has numbered rows: in one partition, or each in its own as in an ordered table.
+type jobQueue struct {
+	t                    *testing.T
+	e                    *Engine
+	partitions, backward bool
+}
+
+func newJobQueue(t *testing.T) *jobQueue {
+	e := openTest(t, disk.Crashable())
+	t.Cleanup(func() { check(t, e.Close()) })
+	e.Hide(testTable, row.Purge{Horizon: row.NoDeletion})
+	return &jobQueue{t: t, e: e}
+}
+
+func (q *jobQueue) number(i int) int {
+	if q.backward {
+		return 1<<30 - i
+	}
+	return i
+}
+
+// job returns a mutation of one row.
+func (q *jobQueue) job(kind string, i int, ts int64) row.Mutation {
+	key, clustering := "q", uint32Key(q.number(i))
+	if q.partitions {
+		key, clustering = clustering, ""
+	}
+	var b row.Builder
+	switch kind {
+	case "live":
+		b.Add(row.Cell{Column: 1, Timestamp: ts, Value: []byte(uint32Key(q.number(i)))})
+	case "expired":
+		b.Add(row.Cell{Column: 1, Timestamp: ts, Value: []byte("v"), Expiry: testNow, TTL: 1})
+	default:
+		b.Delete(ts)
+	}
+	m := rowMutation(testTable, key, clustering, b.Append(nil))
+	if kind == "covered" {
+		h := row.Header{Deletion: ts}
+		if !q.partitions { // all rows up to this one
+			a, z := q.number(0), q.number(i)
+			all := row.RangeDeletion{Start: []byte(uint32Key(min(a, z))), End: []byte(uint32Key(max(a, z) + 1)), Timestamp: ts}
+			h = row.Header{Deletion: row.NoDeletion, Ranges: []row.RangeDeletion{all}}
+		}
+		m = headerMutation(testTable, key, h)
+	}
+	if q.partitions {
+		m.Token = vnodes.Token(q.number(i) / 2)
+	}
+	return m
+}
+
+func (q *jobQueue) write(kind string, from, to int, ts int64) {
+	if kind == "covered" && !q.partitions {
+		from = to - 1
+	}
+	var ms []row.Mutation
+	for i := from; i < to; i++ {
+		if ms = append(ms, q.job(kind, i, ts)); len(ms) == 4096 || i == to-1 {
+			apply(q.t, q.e, ms...)
+			ms = nil
+		}
+	}
+}
+
+func (q *jobQueue) head(rows int) ReadSpec {
+	spec := partition(testTable, "q")
+	if spec.Reverse = q.backward; q.partitions {
+		spec = ReadSpec{Storage: testTable, Range: everything, Within: &Within{Descending: q.backward}, Now: testNow}
+	}
+	spec.OmitDead, spec.RowLimit = AllDead, rows
+	return spec
+}
+
+// warm has the table get runs, and learn them.
+func (q *jobQueue) warm() {
+	for range 2 {
+		readAll(q.t, q.e, q.head(0))
+	}
+}
+
+// wantFirst checks the first live row of one page.
+func (q *jobQueue) wantFirst(i int, page []byte) {
+	q.t.Helper()
+	if c, _ := must(row.FirstRow(page)).Find(1); string(c.Value) != uint32Key(q.number(i)) {
+		q.t.Fatalf("the first row is %x, want %x", c.Value, q.number(i))
+	}
+}
+
+func (q *jobQueue) read(spec ReadSpec) []byte { return must(q.e.Read(q.t.Context(), &spec, nil)) }
+
+// costs returns Pebble's steps for point reads, slices and the head, while a queue with some dead rows is consumed.
+func (q *jobQueue) costs(kind string, dead int) (steps [3]uint64) {
+	const rounds = 128
+	q.write("live", 0, dead, 1)
+	q.write(kind, 0, dead, 2)
+	if kind == "swept" { // as a sweep removes rows one by one. The snapshot keeps Pebble's tombstones from compactions
+		defer q.e.NewSnapshot().Close()
+		b := q.e.db.NewBatch()
+		for i := range dead {
+			m := q.job("live", i, 1)
+			check(q.t, b.Delete(slices.Concat(appendPrefix(nil, testTable, m.Token, m.Key), []byte{markerRow}, m.Rows[0].Clustering), nil))
+		}
+		check(q.t, b.Commit(nil))
+	}
+	q.write("live", dead, dead+20, 1)
+	q.warm()
+	for i := dead; i < dead+rounds; i++ {
+		m := q.job("live", i, 1)
+		at := m.Rows[0].Clustering
+		point := ReadSpec{Storage: testTable, Token: m.Token, Key: m.Key, Slices: []Slice{{at, slices.Concat(at, []byte{0})}}}
+		for j, spec := range []ReadSpec{point, q.head(10), q.head(1)} {
+			before := q.e.counts.steps.Load()
+			q.wantFirst(i, q.read(spec))
+			steps[j] += q.e.counts.steps.Load() - before
+		}
+		apply(q.t, q.e, q.job(kind, i, int64(3+i)), q.job("live", i+20, 1))
+	}
+	return steps
+}
+
+// manyDeletions is compared with 1,000.
+func manyDeletions() int { return testscale.Count(8000, 20_000, 1_000_000) }
+
+func TestReadsCostTheSameAfterManyDeletions(t *testing.T) {
+	for _, kind := range []string{"deleted", "expired", "covered", "swept"} {
+		for shape, name := range []string{"rows", "rows backward", "partitions", "partitions backward"} {
+			t.Run(kind+" "+name, func(t *testing.T) {
+				costs := func(dead int) [3]uint64 {
+					q := newJobQueue(t)
+					q.backward, q.partitions = shape&1 != 0, shape&2 != 0
+					return q.costs(kind, dead)
+				}
+				few, many := costs(1000), costs(manyDeletions())
+				t.Logf("steps of point reads, slices and heads: %v, and %v after %d deletions", few, many, manyDeletions())
+				if many[0] > 2*few[0] || many[1] > 2*few[1] || many[2] > 2*few[2] || few[2] == 0 {
+					t.Fail()
+				}
+			})
+		}
+	}
+}
+
+func TestTheHeadOfASortedIndexStaysCheap(t *testing.T) {
+	x := Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, value []byte) []byte { return append(dst, value...) }}
+	lead := Lead{&Match{Index: x.ID}, &Between{}}
+	spec := ReadSpec{Storage: testTable, Range: everything, Match: lead.Match, Between: lead.Between, Now: testNow}
+	cost := func(dead int, backward bool) uint64 {
+		q := newJobQueue(t)
+		q.partitions, q.backward = true, backward
+		check(t, setIndexes(q.e, x))
+		q.e.trackDead(x.ID)
+		q.write("live", 0, dead+1, 1)
+		q.write("deleted", 0, dead, 2)
+		old := q.e.NewPin(nil) // it keeps Pebble's tombstones from compactions
+		defer old.Close()
+		for from := must(q.e.Indexes.walkOn(nil)); from != nil; {
+			from = must(q.e.Indexes.walkOn(from))
+		}
+		var before uint64
+		for range 2 {
+			before = q.e.counts.steps.Load()
+			first, _, _ := q.e.Indexes.Stride(lead, backward, 1)
+			if n := q.e.Indexes.Entries(lead, 10); n != 1 || string(first) != uint32Key(q.number(dead)) {
+				t.Fatalf("%v entries from %x on", n, first)
+			}
+			q.wantFirst(dead, q.read(spec))
+		}
+		steps := q.e.counts.steps.Load() - before
+		q.write("live", 500, 501, 3)
+		if got := values(readAll(t, q.e, spec)); len(got) != 2 {
+			t.Errorf("after a write among the removed entries: %q", got)
+		}
+		return steps
+	}
+	for _, backward := range []bool{false, true} {
+		if few, many := cost(1000, backward), cost(manyDeletions(), backward); many > 2*few {
+			t.Errorf("backward %v: %d steps, and %d after %d updates", backward, few, many, manyDeletions())
+		}
+	}
+}
+
+func TestDeadRunsHideNoLiveRow(t *testing.T) {
+	at := func(q *jobQueue, p *Pin) []byte { return must(p.Read(q.t.Context(), new(q.head(1)), nil)) }
+	for name, test := range map[string]func(*jobQueue) (page []byte){
+		"a write into a run": func(q *jobQueue) []byte {
+			q.warm()
+			q.write("live", 300, 301, 3)
+			return q.read(q.head(1))
+		},
+		"a write that the learner missed": func(q *jobQueue) []byte {
+			p := q.e.NewPin(nil)
+			q.write("live", 300, 301, 3)
+			at(q, p)
+			return q.read(q.head(1))
+		},
+		"a write that has left the log": func(q *jobQueue) []byte {
+			p := q.e.NewPin(nil)
+			q.write("live", 300, 301, 3)
+			q.write("live", 1000, 1000+maxChangeLogBytes/runOverhead, 3)
+			at(q, p)
+			return q.read(q.head(1))
+		},
+		"a write that is not visible yet": func(q *jobQueue) []byte {
+			var w write
+			check(q.t, q.e.prepare(&w, []row.Mutation{q.job("live", 300, 3)}))
+			changes := q.e.dead.beginBatch(w.batch)
+			q.warm()
+			check(q.t, w.batch.Commit(nil))
+			changes.end()
+			return q.read(q.head(1))
+		},
+		"an older snapshot": func(q *jobQueue) []byte {
+			q.write("live", 300, 301, 3)
+			p := q.e.NewPin(nil)
+			q.write("deleted", 300, 301, 4)
+			q.warm()
+			return at(q, p)
+		},
+		"a snapshot before a deletion that has not ended": func(q *jobQueue) []byte {
+			q.write("live", 300, 301, 3)
+			p := q.e.NewPin(nil)
+			var w write
+			check(q.t, q.e.prepare(&w, []row.Mutation{q.job("covered", 500, 4)}))
+			defer q.e.dead.beginBatch(w.batch).end()
+			check(q.t, w.batch.Commit(nil))
+			q.warm()
+			return at(q, p)
+		},
+		"an earlier time": func(q *jobQueue) []byte {
+			var b row.Builder
+			b.Add(row.Cell{Column: 1, Timestamp: 3, Value: []byte(uint32Key(300)), Expiry: testNow, TTL: 1})
+			apply(q.t, q.e, rowMutation(testTable, "q", uint32Key(300), b.Append(nil)))
+			q.warm()
+			spec := q.head(1)
+			spec.Now--
+			return q.read(spec)
+		},
+		"rows that arrive as files do": func(q *jobQueue) []byte {
+			var w write
+			check(q.t, q.e.prepare(&w, []row.Mutation{q.job("live", 300, 3)}))
+			end := q.e.seals.beginReplacing(w.tables.kinds.get(testTable), everything)
+			q.warm()
+			check(q.t, w.batch.Commit(nil))
+			end()
+			return q.read(q.head(1))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			q := newJobQueue(t)
+			q.e.trackDead(testTable)
+			q.write("deleted", 0, 600, 2)
+			q.write("live", 600, 601, 2)
+			q.wantFirst(300, test(q))
+		})
+	}
+}
+
+const randomJobs = 400
+
+func randomJob(r *rand.Rand, ts int64) row.Mutation {
+	kind := []string{"live", "deleted", "deleted", "expired", "covered"}[r.IntN(5)]
+	q := jobQueue{partitions: r.IntN(2) == 0}
+	if kind == "covered" && !q.partitions {
+		return q.job(kind, r.IntN(randomJobs/2), ts)
+	}
+	return q.job(kind, r.IntN(randomJobs), ts)
+}
+
+func randomOmittingRead(r *rand.Rand) ReadSpec {
+	q := jobQueue{partitions: r.IntN(2) == 0, backward: r.IntN(2) == 0}
+	spec, sometimes := q.head(r.IntN(4)), func() bool { return r.IntN(5) == 0 }
+	spec.Reverse, spec.Count, spec.NoRows = r.IntN(2) == 0, sometimes(), sometimes() && sometimes()
+	key := func(i int) []byte { return []byte(uint32Key(i)) }
+	a, b := r.IntN(randomJobs/2), randomJobs/2+r.IntN(randomJobs/2)
+	if sometimes() {
+		spec.Slices = []Slice{{key(a / 2), key(a + 1)}, {key(b), nil}}
+	}
+	if q.partitions && sometimes() {
+		spec.Within.Low, spec.Within.High = &Bound{vnodes.Token(a / 2), key(a)}, &Bound{vnodes.Token(b / 2), key(b)}
+	}
+	if sometimes() {
+		spec.After = &row.Position{Token: tokenOf([]byte("q")), Key: []byte("q"), Clustering: key(b), Inclusive: sometimes()}
+	}
+	if sometimes() {
+		spec.OmitDead = 1 + r.IntN(randomJobs)
+	}
+	if sometimes() {
+		spec.Now--
+	}
+	return spec
+}
+
+// compareAt compares a page with what a pin returns without runs, and its live rows with a page that omits nothing.
+func compareAt(t *testing.T, p *Pin, spec ReadSpec, got []byte) {
+	t.Helper()
+	slow := *p
+	slow.dead = nil
+	if want := must(slow.Read(t.Context(), &spec, nil)); !bytes.Equal(row.Comparable(got), row.Comparable(want)) {
+		t.Fatalf("%+v: %d bytes and %+v, want %d and %+v", spec, len(got), row.OmittedOf(got), len(want), row.OmittedOf(want))
+	}
+	if spec.OmitDead = 0; !spec.Count {
+		rows, _ := parsePage(t, got)
+		all, _ := parsePage(t, must(slow.Read(t.Context(), &spec, nil)))
+		if !slices.Equal(values(rows), values(all)) {
+			t.Fatalf("%+v: %q, want %q", spec, values(rows), values(all))
+		}
+	}
+}
+
+func TestDeadRunsChangeNoPage(t *testing.T) {
+	fault.DeadRuns.Switch(true)
+	defer fault.DeadRuns.Reset()
+	for seed := range testscale.Count[uint64](3, 6, 300) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			q, r := newJobQueue(t), rand.New(rand.NewPCG(seed, 0))
+			pins, purge := []*Pin{q.e.NewPin(nil)}, row.Purge{}
+			for ts := int64(1); ts < 60; ts++ {
+				switch q.partitions = ts%2 == 0; {
+				case ts <= 2:
+					q.write("deleted", 0, randomJobs, ts)
+				case r.IntN(4) == 0:
+					q.write([]string{"deleted", "expired"}[r.IntN(2)], r.IntN(randomJobs/2), r.IntN(randomJobs)+50, ts)
+				case r.IntN(10) == 0:
+					purge.Horizon = r.Int64N(ts)
+					if q.e.Hide(testTable, purge); r.IntN(2) == 0 {
+						must(q.e.Sweep(t.Context(), testTable, purge, ts, row.Never, unpaced))
+					}
+				case r.IntN(10) == 0:
+					must(q.e.db.AsyncFlush())
+				}
+				var writers sync.WaitGroup
+				for range 2 {
+					m := randomJob(r, ts)
+					writers.Go(func() { q.e.Apply([]row.Mutation{m}, func(error) {}) })
+				}
+				q.read(randomOmittingRead(r))
+				pins = append(pins, q.e.NewPin(nil))
+				writers.Wait()
+				for range 3 {
+					p, spec := pins[max(0, len(pins)-1-r.IntN(6))], randomOmittingRead(r)
+					compareAt(t, p, spec, must(p.Read(t.Context(), &spec, nil)))
+					compareAt(t, q.e.NewPin(nil), spec, q.read(spec))
+				}
+			}
+		})
+	}
+	if fault.DeadRuns.Taken() < 100 {
+		t.Errorf("only %d runs were skipped", fault.DeadRuns.Taken())
+	}
+}
+
+func TestDeadRunsAreBounded(t *testing.T) {
+	q := newJobQueue(t)
+	q.write("live", 0, 5000, 1)
+	q.write("covered", 0, 5000, 2)
+	q.warm()
+	d := q.e.dead.all()[testTable]
+	d.maxBytes.Store(4096)
+	q.write("live", 0, 5000, 3) // each write splits a run
+	if d.lists[ofEntries].bytes > 4096 || d.logBytes > maxChangeLogBytes || len(d.pending) > 0 {
+		t.Errorf("%d bytes of runs, %d of changes, %d pending writes", d.lists[ofEntries].bytes, d.logBytes, len(d.pending))
+	}
+	for id := range row.StorageID(2 * maxDeadTables) {
+		q.e.counts.reads.Add(idleReads)
+		q.e.trackDead(100 + id)
+	}
+	if len(q.e.dead.all()) != maxDeadTables || !d.retired {
+		t.Errorf("%d tables have runs; the oldest has lost them: %v", len(q.e.dead.all()), d.retired)
+	}
+}

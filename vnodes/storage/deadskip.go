@@ -1,0 +1,278 @@
+package storage
+
+import (
+	"bytes"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+)
+
+// publishEvery is how many runs a skipper collects at most. The sooner it publishes them, the likelier the table's
+// log of changes still reaches back to its view.
+const publishEvery = 64
+
+// skipper moves a cursor over a span of keys, unit by unit. A unit is an entry or a partition. The skipper seeks past
+// the dead runs that it may use, and learns new runs from what it walks over. Its user calls start, and then move and
+// pass in turns.
+type skipper struct {
+	view     *deadView // nil: the skipper is off
+	cur      *pebbleCursor
+	omitter  *omitter // nil for an index, whose runs are all empty
+	now      int64
+	level    runLevel
+	backward bool
+
+	edge    []byte   // the boundary up to which the span was read
+	limit   []byte   // the boundary at which the span ends
+	ahead   *deadRun // the next usable run; nil: there is none
+	inside  bool     // the cursor is on a unit of the span
+	skipped bool     // some run was used
+
+	// The current unit.
+	near []byte // the boundary before it
+	unit deadSum
+	kept bool // it is not dead
+
+	// The run that is being learnt reaches from begin to edge.
+	begin  []byte
+	sum    deadSum
+	cost   int
+	steps  int // of the cursor, as far as they are part of some cost
+	learnt runList
+}
+
+func (s *skipper) on() bool { return s.view != nil }
+
+// before reports whether one boundary precedes another in the order of the read.
+func (s *skipper) before(a, b []byte) bool {
+	a, b = s.inOrder(a, b)
+	return bytes.Compare(a, b) < 0
+}
+
+// inOrder converts two boundaries between the order of keys and the order of the read.
+func (s *skipper) inOrder(a, b []byte) (first, second []byte) {
+	if s.backward {
+		return b, a
+	}
+	return a, b
+}
+
+// start begins the span [from, to). REQUIRES: the cursor is open, so all writes that it shows have cut their runs.
+func (s *skipper) start(from, to []byte) {
+	from, to = s.inOrder(from, to)
+	s.edge, s.limit = append(s.edge[:0], from...), append(s.limit[:0], to...)
+	s.restart()
+	s.lookFrom(s.edge)
+}
+
+// disregard keeps the skipper from using a run that contains a partition at the start of its span.
+func (s *skipper) disregard(prefix []byte) {
+	if far := s.boundary(nil, prefix, !s.backward); s.before(s.edge, far) {
+		s.lookFrom(far)
+	}
+}
+
+// lookFrom finds the first usable run after a boundary. The sum of a part of a run is unknown, unless the run is empty.
+func (s *skipper) lookFrom(boundary []byte) {
+	from, to := s.inOrder(boundary, s.limit)
+	s.ahead = s.view.runs.find(s.level, from, to, s.backward, func(r *deadRun) bool {
+		whole := bytes.Compare(from, r.from) <= 0 && bytes.Compare(r.to, to) <= 0
+		return r.since <= s.view.seen && (r.empty() || whole && r.expired <= s.now)
+	})
+}
+
+// boundary appends the lower or upper boundary of the unit that contains a key.
+func (s *skipper) boundary(dst, key []byte, upper bool) []byte {
+	if s.level == ofPartitions {
+		if key = key[:splitKey(key)]; upper {
+			return appendPrefixEnd(dst, key)
+		}
+	}
+	if dst = append(dst, key...); upper {
+		dst = append(dst, 0)
+	}
+	return dst
+}
+
+// seek moves the cursor to the first entry after the edge.
+func (s *skipper) seek() bool {
+	if s.backward {
+		return s.cur.seekLT(s.edge)
+	}
+	return s.cur.seekGE(s.edge)
+}
+
+// step moves the cursor by one entry.
+func (s *skipper) step() bool {
+	if s.backward {
+		return s.cur.prev()
+	}
+	return s.cur.next()
+}
+
+// move goes to the next unit that no usable run contains, and reports whether the cursor is on any entry. step is the
+// cheapest way to the first entry after the edge.
+func (s *skipper) move(step func() bool) (ok bool) {
+	if s.skipAt(s.edge) {
+		ok = s.seek()
+	} else {
+		ok = step()
+	}
+	for {
+		if s.inside = ok; ok {
+			s.near = s.boundary(s.near[:0], s.cur.key(), s.backward)
+			s.inside = s.before(s.near, s.limit)
+		}
+		if !s.inside {
+			s.near = append(s.near[:0], s.limit...)
+		}
+		if !s.skipAt(s.near) {
+			break
+		}
+		ok = s.seek()
+	}
+	if cost := s.newSteps(); cost < minRunCost {
+		s.cost += cost
+	} else { // Pebble has passed many of its own tombstones. As an empty run, they outlast writes between them
+		s.learnUpTo(s.edge)
+		s.cost = cost
+		s.learnUpTo(s.near)
+	}
+	s.unit, s.kept = deadSum{}, false
+	return ok
+}
+
+// skipAt moves the edge past the runs that begin up to a boundary, and past those that adjoin them. It reports whether
+// there were any. REQUIRES: no entry is between the edge and the boundary.
+func (s *skipper) skipAt(boundary []byte) (skipped bool) {
+	for s.ahead != nil {
+		run := s.ahead
+		near, far := s.inOrder(run.from, run.to)
+		if s.before(boundary, near) {
+			break
+		}
+		if s.before(s.limit, far) {
+			far = s.limit
+		}
+		if s.lookFrom(far); !run.empty() && run.count > s.omitter.room() {
+			continue
+		}
+		s.cost += s.newSteps()
+		if s.learnUpTo(near); !run.empty() {
+			s.omitter.add(run.deadSum)
+		}
+		s.edge = append(s.edge[:0], far...)
+		s.restart()
+		boundary, skipped, s.skipped = far, true, true
+		fault.DeadRuns.Take()
+	}
+	return skipped
+}
+
+// pass moves the edge past the current unit, which contains a key.
+func (s *skipper) pass(key []byte) {
+	if s.level == ofPartitions {
+		s.cost += s.newSteps()
+	}
+	if s.edge = s.boundary(s.edge[:0], key, !s.backward); s.kept {
+		s.restart()
+		return
+	}
+	if s.sum.add(s.unit); s.cost >= minRunCost {
+		s.learnUpTo(s.edge)
+	}
+}
+
+func (s *skipper) newSteps() int {
+	before := s.steps
+	s.steps = s.cur.steps()
+	return s.steps - before
+}
+
+// restart begins to learn a run at the edge.
+func (s *skipper) restart() { s.begin, s.sum, s.cost = append(s.begin[:0], s.edge...), deadSum{}, 0 }
+
+// learnUpTo ends the run that is being learnt. REQUIRES: no entry is between the edge and the boundary.
+func (s *skipper) learnUpTo(boundary []byte) {
+	if s.before(s.begin, boundary) {
+		run := &deadRun{deadSum: s.sum, cost: max(s.cost, 1), since: s.view.seen}
+		run.from, run.to = s.inOrder(bytes.Clone(s.begin), bytes.Clone(boundary))
+		s.learnt.insert(run)
+		s.edge = append(s.edge[:0], boundary...)
+	}
+	if s.restart(); len(s.learnt.runs) >= publishEvery {
+		s.publish()
+	}
+}
+
+// publish gives the learnt runs to the table, unless an error or a flush (published.go) may have hidden entries.
+func (s *skipper) publish() {
+	if len(s.learnt.runs) == 0 {
+		return
+	}
+	if s.cur.err == nil && s.view.glance.sawAll(&s.view.core.doubt) {
+		s.view.runs.learn(s.level, &s.learnt, s.view.seen)
+	}
+	s.learnt = runList{}
+}
+
+// entryCursor walks over the entries of an index or a view, and skips the runs of entries that were removed.
+type entryCursor struct {
+	pebbleCursor
+	view  deadView
+	skip  skipper
+	found int
+
+	lower, upper []byte
+}
+
+// openEntries returns a cursor over [lower, upper). REQUIRES: the view is not newer than the source.
+func openEntries(from source, view deadView, lower, upper []byte, backward bool) (*entryCursor, error) {
+	it, err := from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	c := &entryCursor{pebbleCursor: pebbleCursor{it: it}, view: view, lower: lower, upper: upper}
+	if c.skip.cur, c.skip.backward = &c.pebbleCursor, backward; view.runs != nil {
+		c.skip.view = &c.view
+	}
+	return c, err
+}
+
+// first goes to the first entry of [from, to) in the cursor's direction. Like following, it may go beyond that span.
+func (c *entryCursor) first(from, to []byte) bool {
+	if bytes.Compare(from, c.lower) < 0 { // the cursor can't tell that anything beyond its bounds is empty
+		from = c.lower
+	}
+	if bytes.Compare(to, c.upper) > 0 {
+		to = c.upper
+	}
+	seek := func() bool {
+		switch n := splitKey(from); {
+		case c.skip.backward:
+			return c.seekLT(to)
+		case n < len(from) && bytes.HasPrefix(to, from[:n]): // one term, for which SSTables have bloom filters
+			return c.seekPrefixGE(from)
+		}
+		return c.seekGE(from)
+	}
+	if c.found++; !c.skip.on() {
+		return seek()
+	}
+	c.skip.start(from, to)
+	return c.skip.move(seek)
+}
+
+// following goes to the next entry in the cursor's direction.
+func (c *entryCursor) following() bool {
+	if c.found++; !c.skip.on() {
+		return c.skip.step()
+	}
+	c.skip.kept = true
+	c.skip.pass(c.key())
+	return c.skip.move(c.skip.step)
+}
+
+func (c *entryCursor) close() error {
+	c.skip.publish()
+	c.view.end(&c.pebbleCursor, c.found, true)
+	return c.pebbleCursor.close()
+}
