@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -16,10 +17,18 @@ const (
 
 // omitDead lets the replicas omit dead entries, if the caller doesn't need them.
 func (op *readOp) omitDead() {
+	op.spec.Clip = op.r.clips(op.view)
 	understood := op.view.Version >= message.OmitDeadSince
 	if op.r.LiveOnly && understood && op.r.Table.Series == nil && op.spec.CanOmit() && fault.OmitDead.Take() {
 		op.spec.OmitDead = storage.AllDead
 	}
+}
+
+// clips reports whether replicas are to leave out the range tombstones that a page doesn't overlap. Unlike omitting, it
+// also applies to single rows, and to all rounds after a digest mismatch.
+func (r *ReadRequest) clips(v *view.View) bool {
+	return r.LiveOnly && v.Version >= message.OmitDeadSince && len(r.Table.Clustering) > 0 && r.Table.Series == nil &&
+		r.Spec.CanClip() && fault.ClippedHeaders.Take()
 }
 
 // omittedAlike reports whether all pages lack the same dead entries, and returns the smallest number of them.

@@ -20,7 +20,9 @@ func (c *Coordinator) ReadNow(r *ReadRequest, buf []byte) (page []byte, ok bool)
 	if !ok || !consistency.Alone(r.Level, place.Replicas(r.Spec.Token, r.Spec.Key), rep, c.Self, c.DC) {
 		return nil, false
 	}
-	if page, ok = c.Local.ReadNow(view.Ring.Epoch(), &r.Spec, buf); ok {
+	r.Spec.Clip = r.clips(view) // in place, because a copy of the spec would be allocated
+	page, ok = c.Local.ReadNow(view.Ring.Epoch(), &r.Spec, buf)
+	if r.Spec.Clip = false; ok {
 		c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Reads: 1})
 		c.NoteLoad(r.Table, r.Spec.Token, r.Spec.Key)
 		c.stats.Reads.Add(1)

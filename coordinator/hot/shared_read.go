@@ -32,7 +32,7 @@ func rowsSpec(s *storage.ReadSpec, rows []storage.Slice) storage.ReadSpec {
 // ShareRead puts a read into its queue.
 func (c *Coordinator) ShareRead(w coordinator.WaitingRead) {
 	key := readKey{table: w.Request.Table, level: w.Request.Level, rows: w.Request.Spec.OneRow()}
-	key.live = w.Request.LiveOnly && !key.rows
+	key.live = w.Request.LiveOnly
 	m := message.ReadMessage{Spec: w.Request.Spec}
 	if key.rows {
 		m.Spec = rowsSpec(&w.Request.Spec, nil)
@@ -58,7 +58,7 @@ func (c *Coordinator) readTogether(group []coordinator.WaitingRead, ended func()
 	r := &coordinator.ReadRequest{Level: first.Request.Level, Table: first.Request.Table, Spec: first.Request.Spec, Others: int64(len(group) - 1)}
 	r.Spec.Columns = nil // the reads may select different columns, and all of them accept whole rows
 	rows := distinctRows(group)
-	r.LiveOnly = first.Request.LiveOnly && rows == nil
+	r.LiveOnly = first.Request.LiveOnly
 	if len(rows) > 1 {
 		r.Spec = rowsSpec(&r.Spec, coordinator.RowSlices(rows))
 	}

@@ -147,7 +147,7 @@ func (m *WriteMessage) encodeTo(e *encoder) {
 func (m *ReadMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
 
 func (m *ReadMessage) encodeTo(e *encoder) {
-	if m.Spec.OmitDead > 0 {
+	if m.Spec.OmitDead > 0 || m.Spec.Clip {
 		m.encodeOmitting(e)
 		return
 	}

@@ -10,6 +10,7 @@ import (
 
 func TestLaterReadsTravel(t *testing.T) {
 	for _, spec := range []storage.ReadSpec{
+		{Storage: 1, Key: []byte{1}, Slices: []storage.Slice{{Start: []byte{2}}}, Clip: true},
 		{Storage: 2, Base: 1, Among: []vnodes.Range{{Start: -5, End: 1}, {Start: 7, End: 9}}},
 		{Storage: 1, Match: &storage.Match{Index: 3}, Between: &storage.Between{High: []byte{}}},
 		{Storage: 1, Match: &storage.Match{Index: 3}, Between: &storage.Between{Low: []byte{1}, High: []byte{9},

@@ -1,6 +1,6 @@
 package message
 
-// omittingReadVersion begins a read with storage.ReadSpec.OmitDead:
+// omittingReadVersion begins a read with storage.ReadSpec.OmitDead, which is 0 for a read with only Clip:
 //
 //	[3, OmitDead, the ReadMessage without it]
 const omittingReadVersion = 3
@@ -10,7 +10,7 @@ const OmitDeadSince = 17
 
 func (m *ReadMessage) encodeOmitting(e *encoder) {
 	whole := *m
-	whole.Spec.OmitDead = 0
+	whole.Spec.OmitDead, whole.Spec.Clip = 0, false
 	e.uint(omittingReadVersion)
 	e.uint(uint64(m.Spec.OmitDead))
 	whole.Encode(e.bytes)
@@ -25,6 +25,6 @@ func decodeOmittingRead(body []byte) (*ReadMessage, error) {
 		return &ReadMessage{}, d.err
 	}
 	m, err := decodeWholeRead(inner)
-	m.Spec.OmitDead = int(most)
+	m.Spec.OmitDead, m.Spec.Clip = int(most), most == 0
 	return m, err
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -71,6 +72,7 @@ type testNode struct {
 	clock       *clock.HLC
 	admission   view.Admission
 	traces      *trace.Recorder
+	metrics     *metrics.Registry // of a store on disk
 }
 
 const testStorage row.StorageID = 1

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -21,7 +22,9 @@ var valueIndex = storage.Index{ID: 2, Table: testStorage, Column: 1, Term: func(
 // keepOnDisk gives the nodes real stores, with an index on the values. It returns these.
 func (c *testCluster) keepOnDisk() (engines []*storage.Engine) {
 	for i, m := range c.nodes {
-		e, err := storage.Open(storage.Options{FS: disk.Crashable(), Dir: "data", Fatal: func(err error) { c.t.Error(err) }})
+		m.metrics = metrics.NewRegistry()
+		e, err := storage.Open(storage.Options{FS: disk.Crashable(), Dir: "data", Metrics: m.metrics,
+			Fatal: func(err error) { c.t.Error(err) }})
 		if err != nil {
 			c.t.Fatal(err)
 		}

@@ -163,6 +163,7 @@ func (h *Header) readRanges(b []byte) (rest []byte, err error) {
 	if size == 0 || n == 0 || n > uint64(len(b)/minRangeBytes) {
 		return nil, corrupt("partition header: number of range deletions")
 	}
+	h.Ranges = slices.Grow(h.Ranges, int(n))
 	for range n {
 		if len(b) < 8 {
 			return nil, corrupt("partition header ends in a range deletion")

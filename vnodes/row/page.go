@@ -45,6 +45,8 @@ type PageWriter struct {
 	buf   []byte
 	empty int // where a partition begins that has no content yet; 0: there is none
 
+	header int // where the length of the current partition's header is
+
 	run  int    // where picked rows begin to which the next may be added; 0: there are none
 	rows uint32 // of the run
 	last []byte // the clustering key of the last of them
@@ -68,7 +70,15 @@ func (w *PageWriter) Partition(token vnodes.Token, key, header []byte) {
 	w.buf = append(w.buf, tagPartition)
 	w.buf = le.AppendUint64(w.buf, uint64(token))
 	w.buf = appendBytes(w.buf, key)
+	w.header = len(w.buf)
 	w.buf = appendBytes(w.buf, header)
+}
+
+// ReplaceHeader gives the current partition another header, which is not empty. Its rows stay.
+func (w *PageWriter) ReplaceHeader(header []byte) {
+	w.endRun()
+	length, size := uvarint(w.buf[w.header:])
+	w.buf, w.empty = slices.Replace(w.buf, w.header, w.header+size+int(length), appendBytes(nil, header)...), 0
 }
 
 // dropEmpty takes a partition without content back.

@@ -2,7 +2,6 @@ package row
 
 import (
 	"bytes"
-	"container/heap"
 	"slices"
 )
 
@@ -29,47 +28,57 @@ func normalised(ranges []RangeDeletion, deletion int64) bool {
 }
 
 // normalise turns any range deletions into ascending, disjoint ones: the newest timestamp wins in each piece, pieces at or below
-// deletion are dropped, and neighbours of one timestamp that touch are joined. It may reorder ranges. It sweeps over all bounds with a
-// heap of the ranges that cover the place, the newest on top: O(n log n).
+// deletion are dropped, and neighbours of one timestamp that touch are joined. It may change ranges.
+// It takes O(n log n), and O(n) for a few additions to a normalised list.
 func normalise(ranges []RangeDeletion, deletion int64) []RangeDeletion {
 	ranges = slices.DeleteFunc(ranges, func(r RangeDeletion) bool {
 		return r.Timestamp <= deletion || !r.reaches(r.Start)
 	})
-	if normalised(ranges, deletion) {
+	return mergeSort(ranges)
+}
+
+// mergeSort normalises range deletions of which none is empty.
+func mergeSort(ranges []RangeDeletion) []RangeDeletion {
+	if normalised(ranges, NoDeletion) {
 		return ranges
 	}
-	slices.SortFunc(ranges, func(a, b RangeDeletion) int { return bytes.Compare(a.Start, b.Start) })
-	bounds := make([][]byte, 0, 2*len(ranges))
-	for _, r := range ranges {
-		bounds = append(bounds, r.Start)
-		if r.End != nil {
-			bounds = append(bounds, r.End)
-		}
-	}
-	slices.SortFunc(bounds, bytes.Compare)
-	bounds = slices.CompactFunc(bounds, bytes.Equal)
-
-	var pieces []RangeDeletion
-	var active newestFirst
-	for i, start := range bounds {
-		for len(ranges) > 0 && bytes.Equal(ranges[0].Start, start) {
-			heap.Push(&active, ranges[0])
-			ranges = ranges[1:]
-		}
-		for len(active) > 0 && !active[0].reaches(start) {
-			heap.Pop(&active)
-		}
-		if len(active) == 0 {
-			continue
-		}
-		piece := RangeDeletion{Start: start, Timestamp: active[0].Timestamp}
-		if i+1 < len(bounds) {
-			piece.End = bounds[i+1]
-		}
-		pieces = appendPiece(pieces, piece)
-	}
-	return pieces
+	half := len(ranges) / 2
+	return MergeRanges(mergeSort(ranges[:half]), mergeSort(ranges[half:]))
 }
+
+// MergeRanges merges two normalised lists of range deletions in one pass. It may change the elements of both.
+func MergeRanges(a, b []RangeDeletion) []RangeDeletion {
+	merged := make([]RangeDeletion, 0, len(a)+len(b))
+	for len(a) > 0 && len(b) > 0 {
+		order := bytes.Compare(a[0].Start, b[0].Start)
+		if order > 0 || order == 0 && b[0].End != nil && a[0].reaches(b[0].End) {
+			a, b = b, a // a starts first, or else it ends first
+		}
+		piece := a[0]
+		switch {
+		case !piece.reaches(b[0].Start):
+			a = a[1:]
+		case order != 0:
+			piece.End, a[0].Start = b[0].Start, b[0].Start
+		default:
+			piece.Timestamp, a = max(piece.Timestamp, b[0].Timestamp), a[1:]
+			if b[0].Start = piece.End; bytes.Equal(piece.End, b[0].End) {
+				b = b[1:]
+			}
+		}
+		merged = appendPiece(merged, piece)
+	}
+	if len(a) == 0 {
+		a = b
+	}
+	for _, piece := range a {
+		merged = appendPiece(merged, piece)
+	}
+	return merged
+}
+
+// OnlyRanges reports whether an encoded header has range deletions and nothing else.
+func OnlyRanges(header []byte) bool { return len(header) > 1 && header[1] == headerRanges }
 
 // appendPiece adds a piece, or extends the last one when it touches it and has its timestamp.
 func appendPiece(pieces []RangeDeletion, piece RangeDeletion) []RangeDeletion {
@@ -81,17 +90,4 @@ func appendPiece(pieces []RangeDeletion, piece RangeDeletion) []RangeDeletion {
 		}
 	}
 	return append(pieces, piece)
-}
-
-// newestFirst is a heap of ranges.
-type newestFirst []RangeDeletion
-
-func (h newestFirst) Len() int           { return len(h) }
-func (h newestFirst) Less(i, j int) bool { return h[i].Timestamp > h[j].Timestamp }
-func (h newestFirst) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *newestFirst) Push(x any)        { *h = append(*h, x.(RangeDeletion)) }
-func (h *newestFirst) Pop() any {
-	last := (*h)[len(*h)-1]
-	*h = (*h)[:len(*h)-1]
-	return last
 }

@@ -227,7 +227,11 @@ func (e *Engine) merge(w *write, marker byte, clustering, fragment []byte) {
 	_ = op.Finish() // fails only for indexed batches
 	hash := xxhash.Sum64(op.Key)
 	w.stripes.add(hash)
-	if step := e.hot.due(hash, len(fragment)); step != leaveKey {
+	perWrite := uint64(bytesPerWrite)
+	if marker == markerHeader && len(fragment) <= bytesPerRangeWrite && row.OnlyRanges(fragment) {
+		perWrite = bytesPerRangeWrite
+	}
+	if step := e.hot.due(hash, len(fragment), perWrite); step != leaveKey {
 		w.hot = append(w.hot, hotKey{hash: hash, slot: w.slots[len(w.slots)-1], step: step, key: append([]byte(nil), op.Key...)})
 	}
 }
@@ -266,6 +270,7 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	if err == nil && w.batch != nil && e.sweeps.Load() > 0 {
 		w.tables.followRuns(w.batch, ms)
 	}
+	e.headers.follow(w, ms, err != nil)
 	e.hot.unlock(&w.stripes, w.blobs)
 	if e.Indexes.endTurns(w); err != nil {
 		e.order.RUnlock()

@@ -1,55 +1,272 @@
 package storage
 
 import (
+	"bytes"
+	"errors"
 	"math/rand/v2"
-	"reflect"
+	"slices"
+	"sync"
 	"testing"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
+	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// clipKeys is the number of one-byte clustering keys that these tests use.
-const clipKeys = 12
+// clipKeys is the number of clustering keys in the random tests.
+const clipKeys = 600
+
+func keysBetween(from, to int) Slice { return Slice{[]byte(uint32Key(from)), []byte(uint32Key(to))} }
+
+// rangeDeletes deletes some slices of a partition.
+func rangeDeletes(key string, timestamp int64, spans ...Slice) row.Mutation {
+	h := row.EmptyHeader
+	for _, s := range spans {
+		h.Ranges = append(h.Ranges, row.RangeDeletion{Start: s.Start, End: s.End, Timestamp: timestamp})
+	}
+	return headerMutation(testTable, key, h)
+}
+
+// evenKeys returns a slice for each of the first n even keys.
+func evenKeys(n int) (spans []Slice) {
+	for i := range n {
+		spans = append(spans, keysBetween(2*i, 2*i+1))
+	}
+	return spans
+}
 
 // someIntervals returns ascending, disjoint intervals. They may touch, and may be unbounded at either end.
-func someIntervals(rng *rand.Rand) (out []Slice) {
-	for at := rng.IntN(4); at < clipKeys; at += rng.IntN(6) {
-		s := Slice{Start: []byte{byte(at)}[:min(at, 1)]}
-		if at += 1 + rng.IntN(4); at < clipKeys {
-			s.End = []byte{byte(at)}
+func someIntervals(rng *rand.Rand, width int) (out []Slice) {
+	for at := rng.IntN(2) * rng.IntN(width); at < clipKeys; at += rng.IntN(2) * rng.IntN(width) {
+		end := at + 1 + rng.IntN(width)
+		s := keysBetween(at, end)
+		if at == 0 {
+			s.Start = nil
+		}
+		if at = end; at >= clipKeys {
+			s.End = nil
 		}
 		out = append(out, s)
 	}
 	return out
 }
 
-// overlappingByKeys is Overlapping, computed by trying every key.
-func overlappingByKeys(ranges []row.RangeDeletion, asked []Slice) (found []row.RangeDeletion) {
-	has := func(s Slice, key string) bool { return string(s.Start) <= key && (s.End == nil || key < string(s.End)) }
-	for _, r := range ranges {
-		overlaps := false
-		for key := range rune(clipKeys) {
-			for _, s := range asked {
-				overlaps = overlaps || has(s, string(key)) && has(Slice{r.Start, r.End}, string(key))
-			}
+// clippedByKeys returns what Clip must make of an unclipped page of one partition. It tries every key.
+func clippedByKeys(t *testing.T, spec *ReadSpec, page []byte) []byte {
+	ms, stop, err := row.PageMutations(testTable, page)
+	if check(t, err); len(ms) == 0 {
+		return page
+	}
+	m, h := &ms[0], must(row.DecodeHeader(ms[0].Header))
+	beyond := ReadSpec{After: stop, Reverse: spec.Reverse}
+	if n := len(m.Rows); spec.PartitionRows > 0 && n == spec.PartitionRows {
+		beyond.After = &row.Position{Key: m.Key, Clustering: m.Rows[n-1].Clustering}
+	}
+	var kept []row.RangeDeletion
+	for i, rest := -1, h.Ranges; i <= 2*clipKeys+1; i++ {
+		key := []byte{}
+		if i >= 0 {
+			key = []byte(uint32Key(i/2) + "\x01"[:i%2]) // also a key between two rows
 		}
-		if overlaps {
-			found = append(found, r)
+		for len(rest) > 0 && !endsAfter(rest[0].End, key) {
+			rest = rest[1:]
+		}
+		covered := spec.selects(m.Key, key) && (beyond.After == nil || !beyond.selects(m.Key, key))
+		if covered && len(rest) > 0 && bytes.Compare(rest[0].Start, key) <= 0 {
+			kept, rest = append(kept, rest[0]), rest[1:]
 		}
 	}
-	return found
+	h.Ranges = kept
+	if m.Header = h.Append(nil); spec.Reverse {
+		slices.Reverse(m.Rows)
+	}
+	return spec.PageOf(ms, stop)
 }
 
-func TestOverlappingRangeTombstones(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 1))
-	for range 2000 {
-		var ranges []row.RangeDeletion
-		for _, s := range someIntervals(rng) {
-			ranges = append(ranges, row.RangeDeletion{Start: s.Start, End: s.End})
+// changeRanges changes a partition in one of the ways that the header cache has to notice.
+func changeRanges(t *testing.T, e *Engine, rng *rand.Rand, now int64) {
+	stamp := now + rng.Int64N(200)
+	switch n := rng.IntN(200); {
+	case n == 0:
+		check(t, e.DeleteRange(testTable, everything))
+	case n < 3:
+		in := e.NewIngest(testTable, everything, 0)
+		m := rangeDeletes("p", stamp, someIntervals(rng, 9)...)
+		check(t, errors.Join(in.Add(must(AppendSortedFile(nil, []row.Mutation{m}))), in.Commit()))
+	case n < 6:
+		must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: now - 1}, 0, row.Never, unpaced))
+	case n < 12:
+		static := insert(testTable, "p", "", stamp, "static").Rows[0].Fragment
+		apply(t, e, headerMutation(testTable, "p", row.Header{Deletion: stamp - 150, Static: static}))
+	case n < 18:
+		apply(t, e, rangeDeletes("p", stamp-100, someIntervals(rng, 4)...))
+	case n < 90:
+		some := someIntervals(rng, 1<<rng.IntN(8))
+		apply(t, e, rangeDeletes("p", stamp-100, some[rng.IntN(len(some))]))
+	default:
+		apply(t, e, insert(testTable, "p", uint32Key(10*rng.IntN(clipKeys/10)), stamp, "v"))
+	}
+}
+
+func someClippedRead(rng *rand.Rand) ReadSpec {
+	spec := oneRowOf(testTable, "p", uint32Key(100*rng.IntN(3)))
+	if rng.IntN(3) == 0 {
+		return spec
+	}
+	spec.Slices, spec.Reverse = someIntervals(rng, 300), rng.IntN(2) == 0
+	spec.RowLimit, spec.PartitionRows = 7*rng.IntN(3), 5*rng.IntN(2)
+	if rng.IntN(3) == 0 {
+		spec.Slices = nil
+	}
+	if rng.IntN(3) == 0 {
+		spec.After = &row.Position{Token: spec.Token, Key: spec.Key, Clustering: []byte(uint32Key(rng.IntN(clipKeys)))}
+	}
+	return spec
+}
+
+// A Snapshot uses no cache, so it stands for a replica with the same data whose caches are empty.
+func TestClippedPagesDependOnlyOnData(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	rng, cached, steps := rand.New(rand.NewPCG(2, 2)), 0, testscale.Count(1500, 1500, 50_000)
+	for step := range steps {
+		pin := e.NewPin(nil)
+		changeRanges(t, e, rng, int64(step))
+		snapshot := e.NewSnapshot()
+		for range 3 {
+			spec := someClippedRead(rng)
+			same := func(what string, got, want []byte) {
+				if !bytes.Equal(row.Comparable(got), row.Comparable(want)) {
+					t.Fatalf("step %d, %s, %+v:\ngot  %x\nwant %x", step, what, spec, got, want)
+				}
+			}
+			whole := must(snapshot.Read(t.Context(), &spec, nil))
+			same("unclipped", must(e.Read(t.Context(), &spec, nil)), whole)
+			spec.Clip = true
+			same("clipped", must(e.Read(t.Context(), &spec, nil)), clippedByKeys(t, &spec, whole))
+			spec.OmitDead = []int{1 + rng.IntN(150), AllDead}[rng.IntN(2)]
+			same("omitting", must(e.Read(t.Context(), &spec, nil)), must(snapshot.Read(t.Context(), &spec, nil)))
+			same("pinned", must(pin.Read(t.Context(), &spec, nil)), must(pin.Snapshot.Read(t.Context(), &spec, nil)))
 		}
-		asked := someIntervals(rng)
-		if got, want := Overlapping(ranges, asked), overlappingByKeys(ranges, asked); !reflect.DeepEqual(got, want) {
-			t.Fatalf("%v in %v: got %v, want %v", ranges, asked, got, want)
+		check(t, errors.Join(pin.Close(), snapshot.Close()))
+		if step >= steps/2 { // before that, only sweeps remove tombstones
+			e.Hide(testTable, row.Purge{Horizon: int64(step)})
+			e.doubt.endEntries([]uint16{doubtSlot(testTable, tokenOf([]byte("p")))}) // the row cache ignores Hide
 		}
+		if e.headers.bytes.Load() > 2*headerEntryOverhead {
+			cached++
+		}
+	}
+	if cached < steps/3 {
+		t.Errorf("the header was cached in only %d of %d steps", cached, steps)
+	}
+}
+
+// Each write deletes the only live row and inserts the next. A header from another moment would show none or two.
+func TestCachedHeaderAndRowsAreFromOneMoment(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	apply(t, e, rangeDeletes("p", 1, evenKeys(100)...), insert(testTable, "p", uint32Key(200), 200, "v"))
+	var running sync.WaitGroup
+	defer running.Wait()
+	done := make(chan struct{})
+	defer close(done)
+	for range 3 {
+		running.Go(func() {
+			spec := partition(testTable, "p")
+			for spec.OmitDead = AllDead; ; {
+				ms, _, err := row.PageMutations(testTable, must(e.Read(t.Context(), &spec, nil)))
+				if err != nil || len(ms) != 1 || len(ms[0].Rows) != 1 {
+					t.Errorf("read %v, %v; want one row", ms, err)
+					return
+				}
+				select {
+				case <-done:
+					return
+				default:
+				}
+			}
+		})
+	}
+	for i := 201; i < 2000; i++ {
+		apply(t, e, rangeDeletes("p", int64(i), keysBetween(i-1, i)), insert(testTable, "p", uint32Key(i), int64(i), "v"))
+	}
+}
+
+func TestHeaderCacheIsBounded(t *testing.T) {
+	var c headerCache
+	large := &seekableHeader{ranges: &rangeTree{rangeTotals: rangeTotals{memory: headerCacheBytes / 5}}}
+	m := rangeDeletes("", 1, evenKeys(100)...)
+	var prefix []byte
+	for i := range 20 {
+		m.Key = []byte(uint32Key(i))
+		prefix = appendPrefix(nil, m.Storage, m.Token, m.Key)
+		c.admit(prefix)
+		c.update(c.find(prefix), large, 0)
+	}
+	if len(c.mu.entries) != 4 || c.find(prefix) == nil {
+		t.Errorf("%d entries, want the last 4", len(c.mu.entries))
+	}
+	c.follow(&write{ended: []uint16{0}}, slices.Repeat([]row.Mutation{m}, maxPendingBytes/len(m.Header)), false)
+	if c.find(prefix) != nil {
+		t.Error("an entry that nobody reads still collects writes")
+	}
+	if c.forgetAll(); c.bytes.Load() != 0 {
+		t.Errorf("the empty cache counts %d bytes", c.bytes.Load())
+	}
+}
+
+// Streaming, repair and backups page through a partition whose header is larger than a page.
+func TestLargeHeaderIsNotRepeatedForEachRow(t *testing.T) {
+	source, target := openTest(t, disk.Crashable()), openTest(t, disk.Crashable())
+	defer func() { check(t, errors.Join(source.Close(), target.Close())) }()
+	const rows = 500
+	m := rangeDeletes("p", 2, evenKeys(testscale.Count(5000, 5000, 1_000_000))...)
+	for i := range rows {
+		m.Rows = append(m.Rows, insert(testTable, "p", uint32Key(i), 1, "v").Rows...)
+	}
+	apply(t, source, m.Split(nil)...)
+	files := sortedFiles(source, 1000)
+	if len(files) != 2 { // the second only finds the end
+		t.Fatalf("%d pages for %d rows", len(files), rows)
+	}
+	in := target.NewIngest(testTable, everything, 0)
+	check(t, errors.Join(in.Add(files[0]), in.Commit()))
+	spec := partition(testTable, "p")
+	if !bytes.Equal(must(source.Read(t.Context(), &spec, nil)), must(target.Read(t.Context(), &spec, nil))) {
+		t.Error("the streamed partition differs")
+	}
+	if left := must(source.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, 2, unpaced)).Rows; left != rows/2 {
+		t.Errorf("the purge left %d entries, want %d", left, rows/2)
+	}
+}
+
+func TestSeekForFirstRowLoadsNoHeaderBlock(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	m := rangeDeletes("p", 2, evenKeys(20_000)...)
+	apply(t, e, m, insert(testTable, "p", uint32Key(1), 1, "v"))
+	check(t, e.Flush(t.Context()))
+	it := must(e.db.NewIter(nil))
+	found := it.SeekPrefixGE(append(appendPrefix(nil, m.Storage, m.Token, m.Key), markerRow))
+	if loaded := it.Stats().InternalStats.BlockBytes; !found || loaded > blockBytes {
+		t.Errorf("found a row: %v, in blocks of %d bytes", found, loaded)
+	}
+	check(t, it.Close())
+}
+
+// Pebble merges the replaced tombstones for each iterator that stops on the header, although few are left of them.
+func TestReplacedRangeTombstonesAreNotMergedForEachRead(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	apply(t, e, rangeDeletes("p", 2, evenKeys(1000)...), headerMutation(testTable, "p", row.Header{Deletion: 3}))
+	spec := partition(testTable, "p")
+	spec.Clip = true
+	for range 3 {
+		e.counts.steps.Store(0)
+		must(e.Read(t.Context(), &spec, nil))
+	}
+	if steps := e.counts.steps.Load(); steps > 0 {
+		t.Errorf("a warm read passed %d keys", steps)
 	}
 }

@@ -33,6 +33,7 @@ type engineCore struct {
 
 	tables    atomic.Pointer[tableSet]
 	hot       hotKeys
+	headers   headerCache
 	space     spaceGuard
 	doubt     inDoubt
 	pace      pace

@@ -12,7 +12,15 @@ import (
 type counters struct {
 	writes, refused, collapses, reads, entries, doubts atomic.Uint64
 	steps                                              atomic.Uint64
+	rangeTombstones, headerBytes                       atomic.Uint64
 	stalls                                             metrics.Counter
+}
+
+func (c *counters) addHeaderCost(cost headerCost) {
+	if cost.bytes > 0 {
+		c.rangeTombstones.Add(uint64(cost.ranges))
+		c.headerBytes.Add(uint64(cost.bytes))
+	}
 }
 
 func (e *Engine) showCounts(r *metrics.Registry) {
@@ -33,6 +41,11 @@ func (e *Engine) showCounts(r *metrics.Registry) {
 	show("nodedb_storage_entries_total", "Rows and partition headers examined by reads, including tombstones and expired rows.", &c.entries)
 	show("nodedb_storage_iterator_steps_total",
 		"Keys that the iterators of reads have passed, including old versions and removed keys.", &c.steps)
+	show("nodedb_storage_range_tombstones_total", "Range tombstones decoded by reads.", &c.rangeTombstones)
+	show("nodedb_storage_header_bytes_total",
+		"Bytes of partition tombstones, range tombstones and static columns decoded by reads.", &c.headerBytes)
+	r.GaugeFunc("nodedb_storage_header_cache_bytes", "Size of the cache of partitions with many range tombstones.",
+		func() float64 { return float64(e.headers.bytes.Load()) })
 	show("nodedb_storage_slow_disk_total", "Disk reads, writes and syncs that took one second or longer.", &e.slow.slow)
 	r.GaugeFunc("nodedb_storage_indexes_building", "Secondary indexes that are still being built. Queries that need one scan all rows meanwhile.", func() float64 { return float64(e.Indexes.building()) })
 	show("nodedb_storage_reads_in_doubt_total", "Reads that waited for the rows they return to be synced to disk.", &c.doubts)

@@ -119,6 +119,7 @@ func (in *Integrity) excise(ctx context.Context, damage []Damage, spans []Span) 
 	defer in.blobs.flush.hurry()()
 	defer in.hot.lockAll()()
 	in.hot.large.rewrites++
+	defer in.headers.forgetAll()
 	if err := in.keepForSalvage(ctx, damage, spans); err != nil {
 		return nil, err
 	}

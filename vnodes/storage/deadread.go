@@ -14,7 +14,7 @@ const AllDead = math.MaxInt
 
 // CanOmit reports whether OmitDead applies to a read. Searches return no dead rows anyway.
 func (s *ReadSpec) CanOmit() bool {
-	return s.Match == nil && s.Nearest == nil && s.Among == nil && s.Keys == nil && s.Until == nil && !s.OneRow()
+	return s.CanClip() && !s.OneRow()
 }
 
 // omitter is the part of a reader that leaves dead entries out of the page (TOMBSTONES.md).

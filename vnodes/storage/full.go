@@ -115,8 +115,8 @@ func (e *Engine) AdmitGrowth(ms []row.Mutation) error {
 }
 
 // due counts a write of so many bytes and says what it makes due.
-func (h *hotKeys) due(hash uint64, bytes int) hotStep {
-	step := h.count(hash, bytes)
+func (h *hotKeys) due(hash uint64, bytes int, perWrite uint64) hotStep {
+	step := h.count(hash, bytes, perWrite)
 	if step == leaveKey && h.full.wasDeletedFrom(hash) {
 		return lookAtSize
 	}

@@ -27,6 +27,9 @@ const (
 	smallBytes = 64 << 10
 	// bytesPerWrite has a larger value collapsed after as many writes more as it has times so many bytes: a write costs that much of the next collapse.
 	bytesPerWrite = 4 << 10
+	// bytesPerRangeWrite takes its place for a small range deletion. Reads of such headers use the header cache, so a
+	// longer chain costs them nothing.
+	bytesPerRangeWrite = 256
 	// lookBytes, and a quarter of a key's size, are written to it before its size is looked at again.
 	lookBytes = 1 << 20
 )
@@ -80,8 +83,8 @@ func (s hotSlot) of(hash uint64) bool { return uint64(s)&tagMask == hash&tagMask
 
 // count counts one write of so many bytes and says what it makes due. Slots are shared by majority vote (Boyer and
 // Moore): a write of another key takes one away, and the slot changes hands at zero. Lost updates between two
-// goroutines only delay a collapse.
-func (h *hotKeys) count(hash uint64, bytes int) hotStep {
+// goroutines only delay a collapse. perWrite is bytesPerWrite or bytesPerRangeWrite.
+func (h *hotKeys) count(hash uint64, bytes int, perWrite uint64) hotStep {
 	slot := &h.slots[(hash>>8)%hotSlots]
 	s := hotSlot(slot.Load())
 	if !s.of(hash) {
@@ -95,7 +98,7 @@ func (h *hotKeys) count(hash uint64, bytes int) hotStep {
 	s = s&^writtenMask | hotSlot(written<<writtenShift) + 1
 	step := leaveKey
 	switch {
-	case s.writes() >= min(hotWrites+size/bytesPerWrite, slotWrites):
+	case s.writes() >= min(hotWrites+size/perWrite, slotWrites):
 		step = collapseLarge
 		if size > 0 && size <= smallBytes {
 			step = collapseSmall

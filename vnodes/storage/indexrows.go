@@ -132,7 +132,7 @@ func (r *rowIndexer) addPartition() (err error) {
 
 // each reads the stored rows of a slice, and returns the header of their partition. Both are valid until the next call.
 func (r *rowIndexer) each(rows Slice, take func(clustering []byte, v row.View)) (header row.Header, err error) {
-	spec := ReadSpec{Storage: r.m.Storage, Token: r.m.Token, Key: r.m.Key, Slices: []Slice{rows}}
+	spec := ReadSpec{Storage: r.m.Storage, Token: r.m.Token, Key: r.m.Key, Slices: []Slice{rows}, Clip: true}
 	for header = row.EmptyHeader; ; {
 		r.page, _, err = r.owner.rows.readWhole(context.Background(), r.owner.db, r.w.tables.kinds.get(spec.Storage), &spec, r.page)
 		if err != nil {

@@ -182,10 +182,19 @@ var comparer = &pebble.Comparer{
 	CompareRangeSuffixes: bytes.Compare,
 	Split:                splitKey,
 	AbbreviatedKey:       pebble.DefaultComparer.AbbreviatedKey,
-	Separator:            pebble.DefaultComparer.Separator,
+	Separator:            separator,
 	Successor:            pebble.DefaultComparer.Successor,
 	ImmediateSuccessor:   immediateSuccessor,
 	FormatKey:            func(k []byte) fmt.Formatter { return keyFormatter(k) },
+}
+
+// separator appends the index key of a block that ends with a. After a header it is the header's own key, so that a
+// seek for a row never loads the header's block, which may be too large for the block cache.
+func separator(dst, a, b []byte) []byte {
+	if n := len(a) - 1; n > 0 && a[n] == markerHeader && splitKey(a) == n {
+		return append(dst, a...)
+	}
+	return pebble.DefaultComparer.Separator(dst, a, b)
 }
 
 // immediateSuccessor appends the smallest prefix above the prefix a.

@@ -76,12 +76,12 @@ func TestLargeKeysAreCollapsedLessOften(t *testing.T) {
 	} {
 		var h hotKeys
 		hash := uint64(0x1234_5678_9abc_def0)
-		h.count(hash, 10)
+		h.count(hash, 10, bytesPerWrite)
 		h.learn(hash, c.size)
 		writes := 1
 		step := leaveKey
 		for step == leaveKey && writes < 10_000 {
-			step = h.count(hash, 10)
+			step = h.count(hash, 10, bytesPerWrite)
 			writes++
 		}
 		if writes != c.writes || step != c.step {

@@ -17,6 +17,8 @@ type Pin struct {
 	*Snapshot
 	tables map[row.StorageID]pinnedTable
 	dead   map[row.StorageID]deadMoment
+
+	headerClock uint64 // of the header cache
 }
 
 type pinnedTable struct {
@@ -29,7 +31,8 @@ type pinnedTable struct {
 type pinSource struct {
 	source
 	pinnedTable
-	dead map[row.StorageID]deadMoment
+	dead        map[row.StorageID]deadMoment
+	headerClock uint64
 }
 
 // ErrPinLost says that a Pin doesn't have the rows of a table.
@@ -68,6 +71,7 @@ func (e *Engine) NewPin(ids []row.StorageID) *Pin {
 	if ids == nil {
 		set.kinds.all(note)
 	}
+	p.headerClock = e.headers.clock.Load()
 	p.Snapshot = e.NewSnapshot() // last: all that was noted is older
 	p.loss = loss
 	return p
@@ -79,7 +83,7 @@ func (p *Pin) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, err
 	if !ok || p.snap == nil {
 		return nil, ErrPinLost
 	}
-	page, err := p.e.read(ctx, &pinSource{p.snap, t, p.dead}, spec, buf)
+	page, err := p.e.read(ctx, &pinSource{p.snap, t, p.dead, p.headerClock}, spec, buf)
 	return p.e.ifWhole(p.loss, spec, page, err)
 }
 

@@ -78,6 +78,8 @@ type ReadSpec struct {
 
 	// OmitDead is how many dead rows and headers, from the first on, the page replaces by their hash (row.Omitted).
 	OmitDead int
+	// Clip leaves out the range tombstones that overlap none of the keys that the page covers. OmitDead implies it.
+	Clip bool
 
 	Now           int64 // unix seconds: which cells are live, for the limits
 	RowLimit      int   // stop after so many live rows; 0: none. A partition with a live static and no live rows counts as one
@@ -176,7 +178,9 @@ func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *Rea
 			r.direct = e.direct
 		}
 		r.dead.view = e.viewDead(from, t.id)
+		r.core = &e.engineCore
 		page, err = r.read(ctx, from, t, spec, buf)
+		e.counts.addHeaderCost(r.cost)
 		e.counts.entries.Add(uint64(r.work))
 		if found = r.match; r.dead.inDoubt {
 			found = &matcher{} // as in a search, the page doesn't show which partitions were read
@@ -241,6 +245,13 @@ type reader struct {
 	partitionRows int
 	counted       int  // with Count: live rows since the last count in the page
 	resumed       bool // the page begins inside this partition
+
+	// Range tombstones.
+	core       *engineCore     // nil: the read doesn't use the header cache
+	cached     *seekableHeader // nil: the cursor reads the header
+	leaf       *rangeLeaf      // of cached, whose tombstones are in header
+	cost       headerCost
+	extraBytes int // raises byteLimit within this partition
 
 	// Where a page goes on inside its first partition: only rows in [from, to) of it are still to come; nil: no bound.
 	resumePrefix []byte
@@ -435,7 +446,7 @@ func (r *reader) openIterator(from source, t *table) error {
 		return r.series.open(r.ctx, from, t, r.spec, r.upper)
 	}
 	r.bounds = pebble.IterOptions{LowerBound: r.lower, UpperBound: r.upper}
-	it, err := from.NewIter(&r.bounds)
+	it, err := r.newIterator(from)
 	if err != nil {
 		return err
 	}
@@ -534,7 +545,9 @@ func (r *reader) readRows() (outside bool, err error) {
 	default:
 		outside, err = r.readForward()
 	}
-	r.writeCount()
+	if r.writeCount(); err == nil {
+		err = r.endPartition()
+	}
 	if r.staticLive && r.partitionRows == 0 && !r.resumed && !r.stopped {
 		r.rows++
 	}
@@ -655,7 +668,7 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 	}
 	r.size.see(r.token, len(value))
 	if r.shadowing {
-		if deletion := r.header.Covering(clustering); deletion != row.NoDeletion {
+		if deletion := r.covering(clustering); deletion != row.NoDeletion {
 			r.shadow = row.Shadow(r.shadow[:0], value, deletion)
 			value = r.shadow
 		}
@@ -709,7 +722,8 @@ func (r *reader) rowTaken(clustering []byte) (done bool) {
 }
 
 func (r *reader) limitReached() bool {
-	return (r.spec.RowLimit > 0 && r.rows >= r.spec.RowLimit) || r.w.Len() >= r.byteLimit || r.work >= r.workLimit
+	return (r.spec.RowLimit > 0 && r.rows >= r.spec.RowLimit) || r.w.Len()-r.extraBytes >= r.byteLimit ||
+		r.work >= r.workLimit
 }
 
 // stopHere ends the page behind a row, or behind the partition. An empty clustering key is its partition's only one.

@@ -7,6 +7,15 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
+// repeatedHeaderRatio bounds what paging through a partition spends on its header, which every unclipped page repeats.
+// Such a page has room for at least one byte of rows for this many bytes of range tombstones.
+const repeatedHeaderRatio = 4
+
+// headerCost is what a read has decoded of partition headers.
+type headerCost struct{ ranges, bytes int }
+
+func (c *headerCost) add(ranges, bytes int) { c.ranges, c.bytes = c.ranges+ranges, c.bytes+bytes }
+
 // readPartition reads one partition: one seek where the table has no headers, or where the rows asked for begin near
 // the header.
 func (r *reader) readPartition(from source, t *table) error {
@@ -21,6 +30,8 @@ func (r *reader) readPartition(from source, t *table) error {
 	}
 	switch {
 	case r.cur == &r.one:
+	case r.cached != nil:
+		r.disk.fence = r.lower // liftFence seeks the first row
 	case r.spec.Reverse:
 		if t.headers.Load() {
 			r.ok = r.cur.seekGE(append(append(r.seek[:0], r.prefix...), markerHeader))
@@ -40,31 +51,18 @@ func (r *reader) readPartition(from source, t *table) error {
 // beginPartition takes the header, if the cursor stands on it, and goes on to the next entry.
 func (r *reader) beginPartition() error {
 	r.useHorizonOfPartition()
-	r.partitionRows = 0
+	r.partitionRows, r.extraBytes = 0, 0
 	if !r.clean { // most partitions have no header: don't pay for forgetting one
 		r.header, r.shadowing, r.staticLive, r.headerBytes, r.clean = row.EmptyHeader, false, false, r.headerBytes[:0], true
 	}
-	if r.ok && r.cur.key()[len(r.prefix)] == markerHeader {
-		value, err := r.cur.value()
-		if err != nil {
+	if r.cached != nil {
+		r.header = r.cached.rest
+		r.useHeader()
+	} else if r.ok && r.cur.key()[len(r.prefix)] == markerHeader {
+		if err := r.decodeHeader(); err != nil {
 			return err
 		}
-		r.size.see(r.token, len(value))
-		r.work++
-		r.clean = false
-		r.headerBytes = append(r.headerBytes, value...)
-		if r.header, err = row.DecodeHeader(r.headerBytes); err != nil {
-			return fmt.Errorf("header of partition %x: %w", r.partitionKey, err)
-		}
-		if r.purge != nil {
-			if first, _ := r.purge.HeaderDue(&r.header); first <= r.purge.Horizon {
-				kept := r.purge.Header(&r.header)
-				r.headerBytes = kept.Append(nil) // r.header stays whole: it covers the rows that no sweep has passed yet
-			}
-		}
-		r.shadowing = r.header.Deletion != row.NoDeletion || len(r.header.Ranges) > 0
-		r.staticLive = r.needLive && r.header.Static.LiveAt(r.spec.Now)
-		if !r.spec.Reverse {
+		if r.useHeader(); !r.spec.Reverse {
 			r.ok = r.cur.next()
 		}
 	}
@@ -74,6 +72,74 @@ func (r *reader) beginPartition() error {
 	}
 	r.w.Partition(r.token, r.partitionKey, r.shownHeader())
 	return nil
+}
+
+// decodeHeader reads the header under the cursor.
+func (r *reader) decodeHeader() error {
+	value, err := r.cur.value()
+	if err != nil {
+		return err
+	}
+	r.size.see(r.token, len(value))
+	r.headerBytes = append(r.headerBytes, value...)
+	if r.header, err = row.DecodeHeader(r.headerBytes); err != nil {
+		return fmt.Errorf("header of partition %x: %w", r.partitionKey, err)
+	}
+	r.cost.add(len(r.header.Ranges), len(value))
+	if r.cur == &r.disk && r.mayUseHeaderCache() && r.headerIsCostly() {
+		r.core.headers.admit(r.prefix)
+	}
+	return nil
+}
+
+// headerIsCostly reports whether the header that was just decoded is worth caching. That includes a small header whose
+// deletion has replaced many others, because Pebble merges all of them until a compaction.
+func (r *reader) headerIsCostly() bool {
+	return len(r.header.Ranges) >= minCachedRanges || deletes(&r.header) &&
+		int(r.disk.it.Stats().InternalStats.ValueBytes) > minCachedOperandBytes+2*hotWrites*len(r.headerBytes)
+}
+
+// useHeader derives the reader's state from r.header, and encodes what the page shows of it. r.header keeps its purged
+// tombstones, because they cover the rows that no sweep has passed yet.
+func (r *reader) useHeader() {
+	r.clean = false
+	r.shadowing = deletes(&r.header) || r.cached != nil && r.cached.ranges != nil
+	r.staticLive = r.needLive && r.header.Static.LiveAt(r.spec.Now)
+	if r.shadowing || len(r.header.Static) > 0 {
+		r.work++
+	}
+	shown, changed := r.header, r.cached != nil
+	if len(shown.Ranges) > 0 && r.spec.clips() {
+		shown.Ranges, changed = nil, true // addRanges follows the rows
+	}
+	if r.purge != nil {
+		if first, _ := r.purge.HeaderDue(&shown); first <= r.purge.Horizon {
+			shown, changed = r.purge.Header(&shown), true
+		}
+	}
+	if changed {
+		r.headerBytes = shown.Append(nil) // r.header aliases the old bytes
+	}
+	if len(shown.Ranges) >= minCachedRanges && r.w.Len() < r.byteLimit {
+		ranges := len(r.headerBytes) - len(shown.Static)
+		r.extraBytes = ranges + ranges/repeatedHeaderRatio
+	}
+}
+
+// covering returns the newest partition or range tombstone over a row. Of a cached header, r.header has one leaf.
+func (r *reader) covering(clustering []byte) int64 {
+	if r.cached != nil && (r.leaf == nil || !r.leaf.span.holds(clustering)) {
+		if leaf := r.cached.ranges.seek(clustering); leaf != nil && leaf.span.holds(clustering) {
+			r.leaf, r.header.Ranges = leaf, leaf.decode(&r.cost)
+		}
+	}
+	return r.header.Covering(clustering)
+}
+
+// endPartition follows the last row that the page has of a partition.
+func (r *reader) endPartition() error {
+	r.extraBytes = 0
+	return r.addRanges()
 }
 
 // useHorizonOfPartition gives the reader's purge the horizon of the partition's token.

@@ -31,7 +31,7 @@ const (
 // A shard is a log: entries are appended to its segments, and when all are full the oldest is forgotten. What is still asked for when it has become old is
 // appended again, so that the log keeps, roughly, what was asked for last. There is no pointer in it, so the collector doesn't look into it.
 //
-//	entry  | hash u64 | era u64 | ticket u64 | token u64 | storage u32 | key u16 | clustering u16 | page u16 | room u16 | unread u16 |
+//	entry  | hash u64 | era u64 | ticket u64 | token u64 | storage u32 | key u16 | clustering u16 | page u16 | room u16 | unread u8 | serves u8 |
 //	       | key | clustering | page, room bytes |    (little-endian)
 type rowCache struct {
 	segments int // a shard's, at most
@@ -55,9 +55,12 @@ func (e rowEntry) start() int       { return rowHead + e.keyBytes() + e.short(38
 func (e rowEntry) page() []byte     { return e[e.start() : e.start()+e.short(40)] }
 func (e rowEntry) room() int        { return e.short(42) }
 func (e rowEntry) size() int        { return e.start() + e.room() }
-func (e rowEntry) unread() int      { return e.short(44) } // writes that it followed since it was asked for
+func (e rowEntry) unread() int      { return int(e[44]) } // writes that it followed since it was asked for
 
-func (e rowEntry) setUnread(n int) { binary.LittleEndian.PutUint16(e[44:], uint16(n)) }
+func (e rowEntry) setUnread(n int) { e[44] = byte(n) }
+
+func (e rowEntry) serves() readKinds     { return readKinds(e[45]) }
+func (e rowEntry) setServes(k readKinds) { e[45] = byte(k) }
 
 // is reports whether it is the entry of a row.
 func (e rowEntry) is(storage row.StorageID, token vnodes.Token, key, clustering []byte) bool {
@@ -185,12 +188,13 @@ func (c *rowCache) keep(l *rowLook, page []byte) {
 	if rowHead+len(l.spec.Key)+len(l.spec.Slices[0].Start)+len(page) > maxCachedRow {
 		return
 	}
+	serves := kindsServed(l.spec, page)
 	s := c.shard(l.hash)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// Looked at with the shard held: a write that begins after this finds the entry when it is followed.
 	if l.slot.word.Load() == l.word {
-		s.put(l, page, 0, c.segments)
+		s.put(l, page, serves, 0, c.segments)
 	}
 }
 
@@ -206,7 +210,7 @@ func (c *rowCache) get(l *rowLook, buf []byte) (page []byte, ok bool) {
 		l.load()
 	}
 	place, ok := s.places[l.hash]
-	if !ok {
+	if !ok || s.entry(place).serves()&l.spec.kind() == 0 {
 		s.misses++
 		return nil, false
 	}
@@ -221,7 +225,7 @@ func (c *rowCache) get(l *rowLook, buf []byte) (page []byte, ok bool) {
 	}
 	buf = append(buf[:0], e.page()...)
 	if age := s.at - int(place>>segmentShift); c.segments >= 4 && (age+c.segments)%c.segments > c.segments/4*3 {
-		s.put(l, buf, e.ticket(), c.segments)
+		s.put(l, buf, e.serves(), e.ticket(), c.segments)
 	}
 	return buf, true
 }
@@ -232,14 +236,15 @@ func (s *rowShard) entry(place uint32) rowEntry {
 }
 
 // put writes an entry: over the old one of the row where that has the room and is not old, else behind the newest. REQUIRES: mu is held; page lies outside the cache.
-func (s *rowShard) put(l *rowLook, page []byte, ticket uint64, segments int) {
+func (s *rowShard) put(l *rowLook, page []byte, serves readKinds, ticket uint64, segments int) {
 	storage, token, key, clustering := l.spec.Storage, l.spec.Token, l.spec.Key, l.spec.Slices[0].Start
 	if place, ok := s.places[l.hash]; ok && (s.at-int(place>>segmentShift)+segments)%segments <= segments/2 {
 		if e := s.entry(place); e.is(storage, token, key, clustering) && e.replace(l.era, ticket, page) {
+			e.setServes(serves)
 			return
 		}
 	}
-	s.add(&rowParts{l.hash, l.era, ticket, token, storage, key, clustering, page, 0}, segments)
+	s.add(&rowParts{l.hash, l.era, ticket, token, storage, key, clustering, page, 0}, segments).setServes(serves)
 }
 
 // add writes an entry behind the newest. REQUIRES: mu is held.

@@ -20,7 +20,7 @@ import (
 //     (inDoubt.await). So while a write is in doubt the cache gives the row without it, and nobody has seen it with it.
 //   - All rows of a write show it at once: an entry has the ticket of the write that changed it, and is given only when that write is followed whole.
 //   - What merging one row can't express ends the slot's entries before it is visible: a header (the partition's deletion, range tombstones, statics), and what
-//     rewrites ranges. An entry of a partition that has a header is forgotten when its row is written.
+//     rewrites ranges. An entry whose page has a header is forgotten when its row is written.
 const (
 	// maxUnread is how many writes an entry follows without being asked for. Then it is forgotten, so that what is written and not read costs nothing.
 	maxUnread = 16
@@ -137,11 +137,12 @@ func (s *rowShard) follow(f *follower, r *rowRef, e rowEntry, ticket uint64, seg
 	if size > maxCachedRow {
 		return false
 	}
-	unread, era := e.unread()+1, e.era()
+	unread, era, serves := e.unread()+1, e.era(), e.serves()
 	if !e.replace(era, ticket, f.page) {
 		e = s.add(&rowParts{r.hash, era, ticket, f.token, f.storage, f.key, f.clustering, f.page, followSpare}, segments)
 	}
 	e.setUnread(unread)
+	e.setServes(serves)
 	return true
 }
 

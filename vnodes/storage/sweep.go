@@ -384,6 +384,9 @@ func (s *sweep) rewrite() error {
 	if err == nil {
 		s.e.doubt.begin(slots, slots)
 		err = s.e.db.Apply(b, pebble.NoSync)
+		for i := range s.doomed {
+			s.e.headers.forgetKey(s.doomed[i].key)
+		}
 		s.e.doubt.end(slots)
 	}
 	unlock()

@@ -376,6 +376,7 @@ func (e *engineCore) rewrite(b *pebble.Batch) error {
 	unlock := e.hot.lockAll()
 	err := e.db.ApplyNoSyncWait(b, pebble.Sync)
 	e.hot.large.rewrites++
+	e.headers.forgetAll()
 	unlock()
 	if err == nil {
 		err = b.SyncWait()

@@ -61,6 +61,7 @@ func (si *Indexes) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]
 		v := viewReader{spec: spec, found: &matcher{index: x, walks: true}, rows: rowReader{ctx: ctx, t: tables.kinds.get(x.Table)}}
 		before := si.doubt.glance(&si.doubt.all)
 		v.dead = si.viewDead(si.db, x.ID)
+		v.rows.core = si.engineCore
 		page, err := v.read(si.db, buf)
 		si.counts.entries.Add(uint64(v.work))
 		whole := before.sawAll(&si.doubt)
@@ -216,6 +217,7 @@ func (v *viewReader) take(key, origin []byte) error {
 type rowReader struct {
 	ctx    context.Context
 	from   source
+	core   *engineCore // for the header cache; nil if the caller may hold a stripe
 	t      *table
 	now    int64 // ReadSpec.Now
 	at     row.Position
@@ -239,6 +241,7 @@ func (r *rowReader) read(statics bool) (v row.View, err error) {
 	spec.Now = r.now
 	one := readers.Get().(*reader)
 	defer one.release()
+	spec.Clip, one.core = true, r.core
 	if r.page, err = one.read(r.ctx, r.from, r.t, &spec, r.page); err != nil {
 		return nil, err
 	}

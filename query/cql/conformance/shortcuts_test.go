@@ -59,6 +59,7 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 	c.nodes = three
 	c.taggedSeries()
 	c.pointBatches()
+	c.rangeTombstones()
 	c.sortedIndexes()
 	c.seriesScans(0)
 	c.nodes = single

@@ -118,8 +118,6 @@ type walk struct {
 	lent      *[]byte // where they lie
 	keyValues [2][]byte
 
-	slices []storage.Slice // the rows that the statement asks for in each partition; empty: all
-
 	after *row.Position // where the next read goes on
 	last  place         // behind the last row that is in the output
 	next  *pageState    // where the client's next page goes on; nil: there is none
@@ -259,7 +257,6 @@ func (w *walk) specify(spec *storage.ReadSpec) (empty bool, err error) {
 	if spec.Slices, empty, err = w.sel.Where.Slices(&w.r.env); err == nil && w.sel.Where.Keys != nil && len(t.Clustering) == 0 {
 		spec.Slices = txn.OnlyRow
 	}
-	w.slices = spec.Slices
 	return empty, err
 }
 
@@ -568,7 +565,6 @@ func (w *walk) enter() (full bool, err error) {
 		}
 		w.inside, w.sawRow, w.token = true, false, w.reader.Token
 		w.o.emitted = 0
-		w.buried(len(storage.Overlapping(w.reader.Header.Ranges, w.slices)))
 	}
 	w.key = w.reader.Key
 	r := &w.r.env.Row

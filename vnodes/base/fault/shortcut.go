@@ -36,6 +36,8 @@ var (
 	FirstRowOnly      = newShortcut("first-row-only")     // for DISTINCT, replicas read one live row of a partition
 	OmitDead          = newShortcut("omit-dead")          // replicas send a hash instead of tombstones and expired rows
 	DeadRuns          = newShortcut("dead-runs")          // a read seeks past the dead entries that earlier reads have found
+	ClippedHeaders    = newShortcut("clipped-headers")    // replicas send only the range tombstones that a page overlaps
+	HeaderCache       = newShortcut("header-cache")       // a read seeks in a partition's range tombstones, in memory
 	ReadAhead         = newShortcut("read-ahead")         // several token ranges are read at the same time
 	Index             = newShortcut("index")              // a secondary index finds the rows
 	IndexIntersection = newShortcut("index-intersection") // a second index rules rows out

@@ -1,0 +1,208 @@
+package replica
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net/http/httptest"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// mailbox is one partition on two replicas with real stores, so a quorum is both of them.
+type mailbox struct {
+	*testCluster
+	engines   []*storage.Engine
+	pageBytes int
+}
+
+func withMailbox(t *testing.T, version byte, test func(b *mailbox)) {
+	bubble(t, 2, 2, func(_ *testing.T, c *testCluster) {
+		c.nodes[0].view.Version = version // the nodes share their view
+		b := &mailbox{testCluster: c, engines: c.keepOnDisk()}
+		defer func() {
+			c.settle()
+			for _, e := range b.engines {
+				b.check(e.Close())
+			}
+		}()
+		test(b)
+	})
+}
+
+func (b *mailbox) check(err error) {
+	if b.t.Helper(); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func mailKey(n int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(n)) }
+
+func mail(n int) row.Mutation {
+	m := mutation("box", 0, "v", 1)
+	m.Rows[0].Clustering = mailKey(n)
+	return m
+}
+
+func deletedMail(from, to int, timestamp int64) row.Mutation {
+	m, h := mail(0), row.EmptyHeader
+	h.Ranges = []row.RangeDeletion{{Start: mailKey(from), End: mailKey(to), Timestamp: timestamp}}
+	m.Header, m.Rows = h.Append(nil), nil
+	return m
+}
+
+func oneMail(n int) storage.ReadSpec {
+	return storage.ReadSpec{Slices: coordinator.RowSlices([][]byte{mailKey(n)})}
+}
+
+func (b *mailbox) store(engines []*storage.Engine, ms ...row.Mutation) {
+	done := make(chan error, 1)
+	for _, e := range engines {
+		e.Apply(ms, func(err error) { done <- err })
+		b.check(<-done)
+	}
+}
+
+// want reads the partition as a SELECT does, and checks the keys of its rows.
+func (b *mailbox) want(level consistency.Level, spec storage.ReadSpec, want ...int) {
+	b.t.Helper()
+	spec.Storage, spec.Token, spec.Key, spec.Now = testStorage, mail(0).Token, mail(0).Key, 1
+	var got []int
+	for more := true; more; more = spec.After != nil && len(got) == 0 {
+		request := &coordinator.ReadRequest{Level: level, Table: b.table, Spec: spec, LiveOnly: true}
+		page, err := coordinator.ReadAndWait(b.t.Context(), b.nodes[0].coordinator.Read, request)
+		b.check(err)
+		ms, stop, err := row.PageMutations(testStorage, page)
+		b.check(err)
+		for i := 0; len(ms) > 0 && i < len(ms[0].Rows); i++ {
+			got = append(got, int(binary.BigEndian.Uint32(ms[0].Rows[i].Clustering)))
+		}
+		spec.After, b.pageBytes = stop, b.pageBytes+len(page)
+	}
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		b.t.Fatalf("read %v, want %v", got, want)
+	}
+}
+
+// sumOfMetrics adds up some metrics of a store.
+func sumOfMetrics(r *metrics.Registry, names ...string) (sum float64) {
+	w := httptest.NewRecorder()
+	r.Handler().ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	for _, name := range names {
+		_, rest, _ := strings.Cut(w.Body.String(), "\nnodedb_storage_"+name+" ")
+		value, err := strconv.ParseFloat(strings.Fields(rest)[0], 64)
+		if err != nil {
+			panic(err)
+		}
+		sum += value
+	}
+	return sum
+}
+
+// examined returns the entries and the bytes that reads have examined on all replicas, with those of their answers.
+func (b *mailbox) examined() (entries, bytes float64) {
+	for _, m := range b.nodes {
+		entries += sumOfMetrics(m.metrics, "entries_total", "iterator_steps_total", "range_tombstones_total")
+		bytes += sumOfMetrics(m.metrics, "header_bytes_total")
+	}
+	return entries, bytes + float64(b.pageBytes)
+}
+
+// costs writes n range deletions, half of them on each side of a live row, and returns what warm reads then examine.
+func (b *mailbox) costs(n int) map[string]float64 {
+	const live, gap, reads = 1 << 30, 1 << 20, 32
+	deleted := 0
+	nextPair := func() []row.Mutation { // they approach the live row
+		deleted++
+		distance := gap + n - 2*deleted
+		return []row.Mutation{deletedMail(live-distance, live-distance+1, 2), deletedMail(live+distance, live+distance+1, 2)}
+	}
+	for batch := []row.Mutation{mail(live)}; 2*deleted < n; {
+		if batch = append(batch, nextPair()...); len(batch) >= 1000 {
+			b.store(b.engines, batch...)
+			batch = nil
+		}
+	}
+	for _, e := range b.engines {
+		b.check(e.Flush(b.t.Context()))
+	}
+	slice := []storage.Slice{{Start: mailKey(live - gap - n/2), End: mailKey(live + gap + n/2)}}
+	specs := []storage.ReadSpec{oneMail(live), {Slices: slice}, {RowLimit: 1}, {RowLimit: 1, Reverse: true}}
+	costs := map[string]float64{}
+	for replicas, arrivals := range []string{"no deletions", "deletions on one replica", "deletions on both"} {
+		for i, kind := range []string{"point", "slice", "head", "reverse head"} {
+			for _, level := range []consistency.Level{consistency.One, consistency.Quorum} {
+				if replicas == 1 && kind == "slice" {
+					continue // replicas that differ in the middle of a slice exchange the rest of its tombstones
+				}
+				for range 3 {
+					b.want(consistency.Quorum, specs[1], live)
+				}
+				entries, bytes := b.examined()
+				for range reads {
+					pair := nextPair()
+					b.store(b.engines[:replicas], pair...)
+					if b.want(level, specs[i], live); replicas == 1 {
+						b.store(b.engines[1:], pair...)
+					}
+				}
+				entriesAfter, bytesAfter := b.examined()
+				name := fmt.Sprintf("%s at %v, %s", kind, level, arrivals)
+				costs[name+": entries"], costs[name+": bytes"] = (entriesAfter-entries)/reads, (bytesAfter-bytes)/reads
+			}
+		}
+	}
+	return costs
+}
+
+func TestReadsCostTheSameAfterManyRangeDeletions(t *testing.T) {
+	var few, many map[string]float64
+	n := testscale.Count(20, 50, 1000) * 1000
+	withMailbox(t, message.OmitDeadSince, func(b *mailbox) { few = b.costs(1000) })
+	withMailbox(t, message.OmitDeadSince, func(b *mailbox) { many = b.costs(n) })
+	for name, cost := range many {
+		report := t.Logf
+		if cost > 2*few[name] {
+			report = t.Errorf
+		}
+		report("%s: %.0f after 1000, %.0f after %d", name, few[name], cost, n)
+	}
+}
+
+// One replica has a range tombstone among many, and no row under it. A read must repair the other replica all the same,
+// or a third replica's row could come back.
+func TestReadRepairOfOmittedRangeTombstones(t *testing.T) {
+	withMailbox(t, message.OmitDeadSince, func(b *mailbox) {
+		for i := range 300 {
+			b.store(b.engines, deletedMail(10*i, 10*i+1, 2))
+		}
+		b.store(b.engines, mail(5000), mail(2005))
+		b.store(b.engines[1:], deletedMail(2003, 2008, 2))
+		b.want(consistency.Quorum, oneMail(2005))
+		b.store(b.engines[1:], deletedMail(13, 18, 2))
+		b.want(consistency.Quorum, storage.ReadSpec{RowLimit: 1}, 5000)
+		b.store(b.engines[:1], mail(15), mail(2007))
+		b.kill(1)
+		b.want(consistency.One, storage.ReadSpec{}, 5000)
+	})
+}
+
+func TestHeadersStayWholeDuringAnUpgrade(t *testing.T) {
+	for _, version := range []byte{message.OmitDeadSince - 1, message.OmitDeadSince} {
+		withMailbox(t, version, func(b *mailbox) {
+			b.store(b.engines, deletedMail(1, 2, 2))
+			b.want(consistency.Quorum, oneMail(5))
+			if whole := b.pageBytes > len(deletedMail(1, 2, 2).Header); whole != (version < message.OmitDeadSince) {
+				b.t.Errorf("cluster version %d: the page has %d bytes", version, b.pageBytes)
+			}
+		})
+	}
+}

@@ -1,0 +1,186 @@
+package storage
+
+import (
+	"bytes"
+	"math/rand/v2"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+const (
+	// leafRanges is the most range tombstones in one leaf. A seek decodes one leaf.
+	leafRanges = 32
+	// leafOverhead is the memory of a leaf and its node, beside the encoded tombstones.
+	leafOverhead = 256
+)
+
+// rangeTree holds the range tombstones of one partition, normalised as in row.Header. It is an immutable treap: a
+// change copies the nodes on its path, so readers need no lock. nil is the empty tree.
+//
+// Each node has the totals of its subtree, which google/btree cannot keep. The hash of all tombstones between two keys
+// therefore costs two seeks, and does not depend on the tree's shape.
+type rangeTree struct {
+	left, right *rangeTree
+	leaf        *rangeLeaf
+	rangeTotals
+}
+
+// rangeLeaf is a run of neighbouring tombstones. They stay encoded, so the garbage collector has few pointers to trace.
+type rangeLeaf struct {
+	encoded  []byte // a header with only these tombstones
+	span     Slice  // from the first one's start to the last one's end
+	priority uint32
+	rangeTotals
+}
+
+// rangeTotals describes some range tombstones.
+type rangeTotals struct {
+	oldest, newest int64
+	sum            uint64 // of their hashes
+	count, memory  int
+}
+
+func totalsOf(r row.RangeDeletion) rangeTotals {
+	return rangeTotals{oldest: r.Timestamp, newest: r.Timestamp, sum: hashRange(r), count: 1}
+}
+
+func (t *rangeTotals) add(o *rangeTotals) {
+	t.oldest, t.newest = min(t.oldest, o.oldest), max(t.newest, o.newest)
+	t.sum += o.sum
+	t.count += o.count
+	t.memory += o.memory
+}
+
+// newRangeTree copies normalised tombstones into a tree.
+func newRangeTree(ranges []row.RangeDeletion) *rangeTree {
+	switch n := len(ranges); {
+	case n == 0:
+		return nil
+	case n > leafRanges:
+		return newRangeTree(ranges[:n/2]).join(newRangeTree(ranges[n/2:]))
+	}
+	header := row.Header{Deletion: row.NoDeletion, Ranges: ranges}
+	leaf := &rangeLeaf{
+		encoded:  bytes.Clone(header.Append(nil)),
+		span:     Slice{bytes.Clone(ranges[0].Start), bytes.Clone(ranges[len(ranges)-1].End)},
+		priority: rand.Uint32(),
+	}
+	leaf.oldest, leaf.newest = row.Never, row.NoDeletion
+	leaf.memory = leafOverhead + len(leaf.encoded) + len(leaf.span.Start) + len(leaf.span.End)
+	for _, r := range ranges {
+		totals := totalsOf(r)
+		leaf.add(&totals)
+	}
+	return leaf.between(nil, nil)
+}
+
+// between returns a node with the leaf and two subtrees.
+func (l *rangeLeaf) between(left, right *rangeTree) *rangeTree {
+	t := &rangeTree{left: left, right: right, leaf: l, rangeTotals: l.rangeTotals}
+	if left != nil {
+		t.add(&left.rangeTotals)
+	}
+	if right != nil {
+		t.add(&right.rangeTotals)
+	}
+	return t
+}
+
+// decode returns the leaf's tombstones, and adds them to cost.
+func (l *rangeLeaf) decode(cost *headerCost) []row.RangeDeletion {
+	header, _ := row.DecodeHeader(l.encoded) // newRangeTree encoded it
+	cost.add(len(header.Ranges), len(l.encoded))
+	return header.Ranges
+}
+
+// join returns a tree with the leaves of t, followed by those of after.
+func (t *rangeTree) join(after *rangeTree) *rangeTree {
+	switch {
+	case t == nil:
+		return after
+	case after == nil:
+		return t
+	case t.leaf.priority > after.leaf.priority:
+		return t.leaf.between(t.left, t.right.join(after))
+	}
+	return after.leaf.between(t.join(after.left), after.right)
+}
+
+// split divides the tree before the first leaf for which isBefore is false. It must be false for all later leaves too.
+func (t *rangeTree) split(isBefore func(*rangeLeaf) bool) (before, after *rangeTree) {
+	if t == nil {
+		return nil, nil
+	}
+	if isBefore(t.leaf) {
+		before, after = t.right.split(isBefore)
+		return t.leaf.between(t.left, before), after
+	}
+	before, after = t.left.split(isBefore)
+	return before, t.leaf.between(after, t.right)
+}
+
+// seek returns the last leaf that starts at or before a key, or else the first leaf. The empty tree returns nil.
+func (t *rangeTree) seek(key []byte) (found *rangeLeaf) {
+	for t != nil {
+		switch {
+		case bytes.Compare(t.leaf.span.Start, key) <= 0:
+			found, t = t.leaf, t.right
+		case found == nil && t.left == nil:
+			return t.leaf
+		default:
+			t = t.left
+		}
+	}
+	return found
+}
+
+// with returns the tree with one more tombstone. It rewrites the leaves that the tombstone overlaps or touches, and at
+// least the nearest leaf, so that leaves fill up.
+func (t *rangeTree) with(r row.RangeDeletion, cost *headerCost) *rangeTree {
+	nearest := t.seek(r.Start)
+	before, rest := t.split(func(l *rangeLeaf) bool {
+		return l != nearest && l.span.End != nil && bytes.Compare(l.span.End, r.Start) < 0
+	})
+	changed, after := rest.split(func(l *rangeLeaf) bool {
+		return l == nearest || r.End == nil || bytes.Compare(l.span.Start, r.End) <= 0
+	})
+	var old []row.RangeDeletion
+	w := rangeWalk{
+		inner: Slice{r.Start, r.End},
+		skip:  func(inside *rangeTotals) bool { return inside.newest <= r.Timestamp }, // r replaces them all
+		visit: func(l *rangeLeaf) { old = append(old, l.decode(cost)...) },
+	}
+	w.descend(changed, Slice{})
+	return before.join(newRangeTree(row.MergeRanges(old, []row.RangeDeletion{r}))).join(after)
+}
+
+// rangeWalk visits the leaves that overlap the slice over. Subtrees and leaves that are wholly within inner are first
+// offered to skip, and are not visited if it returns true.
+type rangeWalk struct {
+	over, inner Slice
+	reverse     bool
+	skip        func(*rangeTotals) bool
+	visit       func(*rangeLeaf)
+}
+
+// descend walks a subtree whose tombstones are all within bounds.
+func (w *rangeWalk) descend(t *rangeTree, bounds Slice) {
+	if t == nil || w.passes(bounds, &t.rangeTotals) {
+		return
+	}
+	first, firstBounds := t.left, Slice{bounds.Start, t.leaf.span.Start}
+	last, lastBounds := t.right, Slice{t.leaf.span.End, bounds.End}
+	if w.reverse {
+		first, firstBounds, last, lastBounds = last, lastBounds, first, firstBounds
+	}
+	w.descend(first, firstBounds)
+	if !w.passes(t.leaf.span, &t.leaf.rangeTotals) {
+		w.visit(t.leaf)
+	}
+	w.descend(last, lastBounds)
+}
+
+// passes reports whether the walk need not look at some tombstones within bounds.
+func (w *rangeWalk) passes(bounds Slice, totals *rangeTotals) bool {
+	return w.over.intersect(bounds).isEmpty() || w.inner.contains(bounds) && w.skip(totals)
+}
