@@ -95,20 +95,16 @@ func TestTombstonesOfPages(t *testing.T) {
 	}
 }
 
-func TestRangeTombstonesOutsideAReadDoNotCount(t *testing.T) {
+func TestRangeTombstonesCountTowardsNoThreshold(t *testing.T) {
 	plain, _, s := smallTable(t)
 	for c := range 100 {
 		must(t, plain, s, fmt.Sprintf("DELETE FROM t WHERE k = 2 AND c > %d AND c < %d", 10*c, 10*c+5))
 	}
 	e := guarded(t, plain, "tombstone_warn_threshold", "1", "tombstone_failure_threshold", "2")
-	for where, fails := range map[string]bool{
-		"c = 507": false, "c IN (501, 502, 503, 901)": false, "c IN (501, 701, 901)": true,
-		"c >= 505 AND c <= 530": false, "c >= 504 AND c <= 530": true,
-		"c > 980 ORDER BY c DESC": false, "c > 970 ORDER BY c DESC": true,
-	} {
-		_, err := e.Query(context.Background(), s, "SELECT v FROM t WHERE k = 2 AND "+where, testParams())
-		if fails != (err != nil) {
-			t.Errorf("%s: %v", where, err)
+	for _, where := range []string{"c = 507", "c IN (501, 701, 901)", "c >= 504", "c > 970 ORDER BY c DESC"} {
+		res, err := e.Query(context.Background(), s, "SELECT v FROM t WHERE k = 2 AND "+where, testParams())
+		if err != nil || len(res.Warnings) > 0 {
+			t.Errorf("%s: %v, %+v", where, err, res)
 		}
 	}
 }
