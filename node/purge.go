@@ -23,6 +23,7 @@ func (n *Node) openPurge(life uint64) error {
 	p, err := purge.New(purge.Options{
 		Self: n.cluster.self, Life: life, Node: purging{n.cluster, n}, Log: n.log, System: n.engine, Transport: n.transport, Now: n.clock.Time,
 		Interval: cmp.Or(time.Duration(n.Config.PurgeInterval), time.Minute), Off: n.Config.Purge == "off", Logger: n.logger, Metrics: n.metrics,
+		MuchExpired:    n.engine.Statistics.MuchExpired,
 		ClockConfirmed: func() bool { return n.clock.Proven() && n.clock.Trusted() == nil && n.clock.Doubt() == nil },
 	})
 	if err != nil {

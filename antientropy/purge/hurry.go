@@ -12,8 +12,8 @@ import (
 const (
 	// busyPause is how often SweepNow checks whether other work on its table has ended.
 	busyPause = 20 * time.Millisecond
-	// fullSpeedup is how many times as often tables are swept while the disk is full.
-	fullSpeedup = 10
+	// expiryChecks is how often in an interval watchExpiry checks the tables.
+	expiryChecks = 30
 )
 
 // SweepNow sweeps a table, unless purging is off. It first waits for other work on the table: if this node did its part
@@ -73,8 +73,26 @@ func (p *Purger) Hurried(id row.StorageID) bool {
 	return t != nil && t.hurried > 0 || p.Node.Full()
 }
 
-// dueForSpace reports whether a table is swept early because the disk is full. REQUIRES: mu.
-func (p *Purger) dueForSpace(t *table) bool {
-	pause := max(p.Interval.Microseconds()/2, recountAfter(&t.census)/fullSpeedup)
-	return p.Node.Full() && (!t.sweptFull || p.Now() >= t.counted+pause)
+// watchExpiry has a table swept before its next look if much of it has expired. Otherwise, a table whose TTL is shorter
+// than the interval would hold more dead values than live ones.
+func (p *Purger) watchExpiry(ctx context.Context) {
+	for p.MuchExpired != nil && !p.Off {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(max(time.Second, p.Interval/expiryChecks)):
+		}
+		st, steady := p.Log.State(), p.SteadyTime()
+		for _, s := range tablesOf(st) {
+			if !p.MuchExpired(s.Storage, p.freeUpTo(st, s, steady)) {
+				continue
+			}
+			p.mu.Lock()
+			if t := p.mu.tables[s.Storage]; t != nil {
+				t.countAt = steady
+			}
+			p.mu.Unlock()
+			p.Wake()
+		}
+	}
 }

@@ -4,12 +4,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-func (m *member) Full() bool { return m.full.Load() }
+func (m *member) Full() bool { return false }
 
 func (m *member) wantSweeps(t *testing.T, after time.Duration, want int) {
 	t.Helper()
@@ -20,14 +17,13 @@ func (m *member) wantSweeps(t *testing.T, after time.Duration, want int) {
 	}
 }
 
-func TestFullDiskIsSweptEarly(t *testing.T) {
+func TestExpiredTableIsSweptEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := start(t).members[0]
-		locked(m.cluster, func() bool { m.census = storage.Census{Rows: 1e9, Due: row.Never}; return true }) // rests 83 hours
-		m.wantSweeps(t, 3*time.Hour, 1)
-		m.full.Store(true)
-		m.wantSweeps(t, 2*time.Hour, 2)
-		m.wantSweeps(t, 10*time.Hour, 3)
+		m.wantSweeps(t, 5*time.Minute, 0)
+		m.expired.Store(true)
+		m.wantSweeps(t, 2*time.Minute, 1)
+		m.wantSweeps(t, 20*time.Minute, 1)
 	})
 }
 

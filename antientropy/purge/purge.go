@@ -56,6 +56,8 @@ type Options struct {
 	Now       func() int64 // µs
 	// ClockConfirmed reports whether a majority of the members agrees with Now. If it is nil, no expired value is freed early.
 	ClockConfirmed func() bool
+	// MuchExpired is that of storage.Statistics. If it is nil, expired values wait for the next interval.
+	MuchExpired func(table row.StorageID, upTo int64) bool
 	// Interval is how often tables are looked at, and the least grace of any.
 	Interval time.Duration
 	// Off keeps all horizons of the cluster where they are.
@@ -122,6 +124,7 @@ func (p *Purger) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	all.Go(func() { p.serve(ctx) })
 	all.Go(func() { p.drive(ctx) })
+	all.Go(func() { p.watchExpiry(ctx) })
 	p.work(ctx)
 	all.Wait()
 	p.watch(p.Log.State())
@@ -150,10 +153,6 @@ const restPerRow = 300
 
 // rest is the least time between two rounds of a table, µs. What is dead doesn't count: the more of it, the less it should wait.
 func rest(c *storage.Census) int64 { return (c.Rows - c.Waiting) * restPerRow }
-
-// recountAfter is the least time between two counts of a table, µs. A count reads it all, and large rows cost by their bytes: a kilobyte about 2 µs.
-// No round waits for that: what is due is known from the last count, and each round ends with a new one.
-func recountAfter(c *storage.Census) int64 { return c.Rows*restPerRow + c.Bytes/2 }
 
 // Live is the part of a table here that was neither deleted nor expired when it was last counted, 0 to 1.
 func (p *Purger) Live(id row.StorageID) float64 {

@@ -40,7 +40,7 @@ type member struct {
 	swept                int64
 	census               storage.Census
 	counted              int
-	full                 atomic.Bool
+	expired              atomic.Bool
 }
 
 func locked[T any](c *cluster, f func() T) T {
@@ -122,6 +122,7 @@ func startWith(t *testing.T, now func() int64) *cluster {
 		if err != nil {
 			t.Fatal(err)
 		}
+		p.MuchExpired = func(row.StorageID, int64) bool { return m.expired.Swap(false) }
 		c.members[i], m.purger = m, p
 		go p.Run(t.Context())
 	}
@@ -174,21 +175,6 @@ func TestNothingIsPurgedDuringARestore(t *testing.T) {
 		c.after(t, 260, 0, func() {})
 		comment("")
 		c.after(t, 10, 3, func() {})
-	})
-}
-
-// 100 GB in few rows are not read every half hour.
-func TestLargeRowsAreCountedSeldom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := start(t)
-		c.after(t, 48, 0, func() {
-			for _, m := range c.members {
-				m.census = storage.Census{Rows: 100_000, Bytes: 100e9, Due: row.Never}
-			}
-		})
-		if n := locked(c, func() int { return c.members[0].counted }); n < 2 || n > 4 {
-			t.Errorf("%d counts in two days", n)
-		}
 	})
 }
 

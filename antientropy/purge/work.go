@@ -41,8 +41,7 @@ type table struct {
 	problem  string
 	busy     bool
 
-	hurried   int  // calls of SweepNow that wait or run
-	sweptFull bool // the disk was full when the job last began a sweep
+	hurried int // calls of SweepNow that wait or run
 }
 
 func (t *table) aim(g goal) {
@@ -107,8 +106,7 @@ func (p *Purger) jobOf(st *metalog.State, s *schema.Table) (t *table, job func(c
 			t.done = err == nil && t.goal == g
 			return err
 		}
-	case !p.Off && (t.swept < h.Epoch || p.countDue(t) || p.dueForSpace(t)):
-		t.sweptFull = p.Node.Full()
+	case !p.Off && (t.swept < h.Epoch || p.countDue(t)):
 		job = func(ctx context.Context) error { return p.sweep(ctx, st, s, t) }
 	}
 	t.busy = job != nil
@@ -154,7 +152,7 @@ func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, 
 	return err
 }
 
-// sweep removes what is purged, and counts what is left.
+// sweep removes what is purged, and counts what is left. The store reads only where its statistics show work.
 func (p *Purger) sweep(ctx context.Context, st *metalog.State, s *schema.Table, t *table) error {
 	if err := p.Node.Drain(ctx, rpc.Peer{}, st.Epoch); err != nil {
 		return err
@@ -178,6 +176,6 @@ func (p *Purger) sweep(ctx context.Context, st *metalog.State, s *schema.Table, 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t.census, t.counted, t.swept = census, begun, st.Horizons.Of(s.Storage).Epoch
-	t.countAt = steady + max(p.Interval.Microseconds()/2, recountAfter(&census))
+	t.countAt = steady + p.Interval.Microseconds()/2
 	return nil
 }

@@ -151,6 +151,7 @@ func (a *API) compact(r *http.Request) (httpapi.Health, error) {
 		return wellDone, err
 	}
 	for _, t := range tables { // a table that lacks room must not keep the others from freeing some
+		a.Store.Statistics.Forget(t.Storage)
 		swept := a.Purger.SweepNow(r.Context(), t.Storage)
 		if err = cmp.Or(err, swept, a.Store.CompactTable(r.Context(), t.Storage)); r.Context().Err() != nil {
 			return wellDone, r.Context().Err()

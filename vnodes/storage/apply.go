@@ -160,6 +160,9 @@ func (e *Engine) prepare(w *write, ms []row.Mutation, points ...series.Batch) (f
 		if err := ms[i].CheckSize(); err != nil {
 			return fmt.Errorf("%w: %w", ErrTooLarge, err)
 		}
+		if err := e.Statistics.beforeWrite(t, &ms[i]); err != nil {
+			return err
+		}
 		t.seeRows(&ms[i])
 		if t.memory != nil {
 			w.memory = true

@@ -55,7 +55,8 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 	if e.space.hasEighths(eighthsToRetry) {
 		e.compactor.resumesAt.Store(0) // another process may have taken the space that a piece seemed to lose
 	}
-	return e.compactor.compact(ctx, id)
+	lower, upper := tableSpan(id)
+	return e.compactor.compact(ctx, lower, upper)
 }
 
 // Checkpoint makes a new directory, outside the store's, a store that Open opens: hard links to the SSTables of some tables. It has all writes up to one moment, no

@@ -125,6 +125,7 @@ type Engine struct {
 	Indexes     Indexes
 	Integrity   Integrity
 	Tablespaces Tablespaces
+	Statistics  Statistics
 	vectors     vectorIndexes
 	seals       seals
 	series      seriesTables
@@ -181,6 +182,7 @@ func Open(o Options) (*Engine, error) {
 	e.Indexes.init(core, e, &e.vectors, e.Sync)
 	e.vectors.init(core, e, e.Indexes.sweepSoon)
 	e.seals.init(core)
+	e.Statistics = Statistics{part: part{engineCore: core}, seals: &e.seals}
 	e.series.init(core, &e.seals, e.dropper.freeSpan, o.HeadBytes)
 	e.blobs.init(core)
 	e.compactor.init(core, e.Flush)
@@ -270,10 +272,13 @@ func (e *Engine) open(o *Options) (err error) {
 	if f := e.failed.Load(); f != nil {
 		return errors.Join(fmt.Errorf("storage: open %s: %w", o.Dir, *f), e.db.Close())
 	}
-	err = errors.Join(e.blobs.checkExist(o), e.loadHeaderFlags(), e.loadRowSizes(), e.seals.load(o, kept), e.series.load(o),
-		e.Integrity.loadLoss(o))
+	err = errors.Join(e.blobs.checkExist(o), e.loadHeaderFlags(), e.loadRowSizes(), e.Statistics.load(o, kept),
+		e.seals.load(o, kept), e.series.load(o), e.Integrity.loadLoss(o))
 	if err != nil {
 		return errors.Join(err, e.db.Close())
+	}
+	if len(e.Statistics.loaded) > 0 {
+		e.seals.recordKeeper()
 	}
 	return nil
 }
@@ -316,7 +321,7 @@ func (e *Engine) Close() error {
 	}
 	flushed := false
 	if e.failed.Load() == nil {
-		err := e.db.LogData(nil, pebble.Sync)
+		err := errors.Join(e.Statistics.saveAll(), e.db.LogData(nil, pebble.Sync))
 		if err == nil {
 			flushed, err = e.flushAtClose()
 		}

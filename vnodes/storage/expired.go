@@ -36,7 +36,7 @@ func (f *expiryFilter) apply(v row.View, now int64) row.View {
 // freed cells, and reads without a time would otherwise see replicas differ until the purge.
 func (s *sweep) freeExpired(v row.View) row.View {
 	expired := v.ExpiredAt(s.purge.FreeUpTo)
-	s.nextExpiry = min(s.nextExpiry, expired.Next)
+	s.census.NextExpiry = min(s.census.NextExpiry, expired.Next)
 	if s.purge.FreeUpTo == 0 || expired.Cells == 0 {
 		return v
 	}

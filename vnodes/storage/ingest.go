@@ -202,6 +202,11 @@ func (in *Ingest) Commit() error {
 		return err
 	}
 	defer e.leave()
+	if t := e.tables.Load().kinds.get(in.id); t != nil && len(in.staged) > 0 {
+		if err := e.Statistics.withdraw(t); err != nil {
+			return err
+		}
+	}
 	if err := e.Sync(); err != nil || len(in.staged) == 0 { // files are durable by the manifest: the log's word of headers has to be so before
 		return err
 	}

@@ -230,6 +230,7 @@ type reader struct {
 
 	// Progress.
 	rows, work int
+	tombstones int64 // dead rows among work
 	stop       row.Position
 	stopped    bool
 
@@ -320,6 +321,7 @@ func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec
 	if err != nil {
 		return nil, err
 	}
+	t.tombstones.observe(spec, r.tombstones)
 	r.size.noteRead()
 	if r.stopped {
 		return r.dead.omitted.AppendTo(r.w.Finish(&r.stop)), nil
@@ -672,6 +674,9 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 			r.shadow = row.Shadow(r.shadow[:0], value, deletion)
 			value = r.shadow
 		}
+	}
+	if len(value) == 0 || !row.View(value).LiveAt(r.spec.Now) {
+		r.tombstones++
 	}
 	if r.purge != nil && r.purge.Touches(value) {
 		r.purged = r.purge.Row(r.purged[:0], value)

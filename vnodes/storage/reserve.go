@@ -111,28 +111,8 @@ func (f compactionOutput) Write(p []byte) (int, error) {
 	return f.File.Write(p)
 }
 
-// afterSweep compacts a table if a sweep has freed much of it. On a full disk it also compacts what earlier sweeps and
-// deletions of rows have left. A lack of space doesn't fail the sweep, because purging on all nodes would wait for that.
-func (c *compactor) afterSweep(ctx context.Context, id row.StorageID, freedMuch bool) error {
-	if c.space.full.Load() {
-		size, err := c.db.EstimateDiskUsage(tableSpan(id))
-		if err != nil || size < worthCompacting || c.tables.Load().inBlobs[id] { // blob files have their own reclaimer
-			return err
-		}
-	} else if !freedMuch {
-		return nil
-	}
-	err := c.compact(ctx, id)
-	if errors.Is(err, ErrDiskFull) {
-		c.logger.Warn("storage: cannot free the space of deleted rows yet", "storage_id", id, "err", err)
-		return nil
-	}
-	return err
-}
-
-// compact compacts a table: at once if a copy of it fits beside the reserve, and otherwise in pieces.
-func (c *compactor) compact(ctx context.Context, id row.StorageID) error {
-	lower, upper := tableSpan(id)
+// compact compacts the keys between two bounds: at once if a copy of them fits beside the reserve, and otherwise in pieces.
+func (c *compactor) compact(ctx context.Context, lower, upper []byte) error {
 	size, err := c.db.EstimateDiskUsage(lower, upper)
 	if err != nil {
 		return err

@@ -199,7 +199,9 @@ func (s *sweep) deleteRun(r *run) error {
 		return err
 	}
 	s.from, s.census.Freed = r.to, s.census.Freed+r.bytes
-	if s.longest == nil || r.bytes > s.longest.bytes {
+	if l := s.longest; l != nil && bytes.Equal(l.to, r.from) { // it goes on in the next zone
+		l.to, l.bytes = r.to, l.bytes+r.bytes
+	} else if s.longest == nil || r.bytes > s.longest.bytes {
 		s.longest = r
 	}
 	return nil

@@ -124,8 +124,12 @@ func TestRunSparesWhatComesMeanwhile(t *testing.T) {
 				e := expiredTable(t, 2000, 1000)
 				once(t, func() error { return bring(e, fresh(n)) })
 				census := must(e.Sweep(t.Context(), testTable, pastExpiry, pastExpiry.Horizon, row.Never, unpaced))
-				if got := live(t, e); len(got) != 1 || stored(t, e, testTable) != 1 || census.Rows != 1 || census.Freed > 2.2e6 {
+				if got := live(t, e); len(got) != 1 || stored(t, e, testTable) != 1 || census.Freed > 2.2e6 {
 					t.Errorf("%q of %d keys: %+v", got, stored(t, e, testTable), census)
+				}
+				// A row that is written during a sweep may count twice until the next one.
+				if census = must(e.Sweep(t.Context(), testTable, pastExpiry, pastExpiry.Horizon, row.Never, unpaced)); census.Rows != 1 {
+					t.Errorf("the next sweep counts %+v", census)
 				}
 			})
 		}

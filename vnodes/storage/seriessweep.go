@@ -29,7 +29,7 @@ func (s *sweep) sweepSeries(ctx context.Context, pace pacer) (upper []byte, err 
 	if dirty && err == nil {
 		if err = s.rewriteSeries(ctx, pace); err == nil {
 			freed := s.census.Freed
-			s.census, s.ends = EmptyCensus, row.Never
+			s.census = emptyZoneCount
 			_, err = s.countSeries(ctx, pace)
 			s.census.Freed = freed
 		}
@@ -52,6 +52,7 @@ func (s *sweep) countSeries(ctx context.Context, pace pacer) (dirty bool, err er
 		}
 		scan.raw, scan.purge = true, &s.dead
 		for more = scan.NextSeries(); more; more = scan.NextSeries() {
+			before := s.census.Census
 			for err == nil && scan.NextPiece() {
 				read += len(scan.Piece.Chunk) + series.RowBytes(scan.Piece.Rows)
 				dirty = s.countRows(scan.Piece.Rows, &scan.header) || dirty
@@ -60,6 +61,7 @@ func (s *sweep) countSeries(ctx context.Context, pace pacer) (dirty bool, err er
 					dirty = s.countChunk(&chunk, len(stored)) || dirty
 				}
 			}
+			s.census.endPartition(scan.Token, scan.Key, &before)
 			if read += len(scan.Key) + fixedBytes; read >= seriesStepBytes || err != nil {
 				spec.After = &row.Position{Token: scan.Token, Key: bytes.Clone(scan.Key)}
 				break
@@ -89,6 +91,7 @@ func (s *sweep) countRows(rows []row.Entry, h *row.Header) (dirty bool) {
 func (s *sweep) countChunk(c *series.Chunk, size int) (dirty bool) {
 	census := &s.census
 	census.Rows, census.Bytes = census.Rows+1, census.Bytes+int64(size)
+	census.LiveRows += int64(c.Rows)
 	if c.MinWrite == c.MaxWrite {
 		return false
 	}
@@ -96,7 +99,7 @@ func (s *sweep) countChunk(c *series.Chunk, size int) (dirty bool) {
 		return true
 	}
 	if census.Due = min(census.Due, c.MaxWrite); c.MaxWrite > s.dead.Horizon {
-		s.ends = min(s.ends, c.MaxWrite)
+		census.Ends = min(census.Ends, c.MaxWrite)
 		return false
 	}
 	if census.Newest = max(census.Newest, c.MaxWrite); c.MaxWrite <= s.due.Horizon {

@@ -25,7 +25,7 @@ const (
 	// sweepBytes are looked at in one step, and sweepKeys rewritten at most: all writers wait for that, some 100 µs.
 	sweepBytes = 64 << 10
 	sweepKeys  = 128
-	// worthCompacting is the least that a sweep has to free for a compaction to follow, and a restWorth-th of what it leaves. Less is left to Pebble's own.
+	// worthCompacting is the least garbage for which a compaction follows a sweep. Less is left to Pebble's own.
 	worthCompacting = 1 << 20
 )
 
@@ -41,22 +41,6 @@ type Census struct {
 
 // EmptyCensus is that of a table without rows.
 var EmptyCensus = Census{Due: row.Never, Newest: row.NoDeletion, NewestDue: row.NoDeletion}
-
-// lastCensus spares a walk that would find the same: while nothing is written, and nothing that is alive ends.
-type lastCensus struct {
-	Census
-	version uint64
-	purge   row.Purge
-	until   int64 // a timestamp
-	limit   int64
-
-	nextExpiry int64 // as in sweep
-}
-
-// holdsFor reports whether NewestDue is the same under another limit: nothing is due under either, or everything is.
-func (c *lastCensus) holdsFor(limit int64) bool {
-	return limit == c.limit || max(limit, c.limit) < c.Due || min(limit, c.limit) >= c.Newest
-}
 
 func samePurge(a, b *row.Purge) bool {
 	return a.Horizon == b.Horizon && slices.Equal(a.Split, b.Split) &&
@@ -75,20 +59,26 @@ func (e *Engine) Hide(id row.StorageID, p row.Purge) {
 	}
 }
 
-// sweep is one walk over a table.
+// sweep is one walk over some zones of a table (zonesweep.go).
 //
 // A step looks at keys while it holds nothing, then rewrites those that have something to lose, by what they hold then, while it keeps all writers out (invariant 3 of Engine).
 // Nothing of it is synced: a crash brings back what reads hide. A header is rewritten behind the last of its rows, so that no crash uncovers one.
 type sweep struct {
-	e      *Engine
-	t      *table
-	purge  row.Purge // its Horizon follows the key at hand: see useHorizonOf
-	dead   row.Purge // what would go if all were agreed
-	due    row.Purge // what would go if the horizon were at its limit
-	census Census
-	ends   int64 // when the first of what is alive does, a timestamp
+	e     *Engine
+	t     *table
+	purge row.Purge // its Horizon follows the key at hand: see useHorizonOf
+	dead  row.Purge // what would go if all were agreed
+	due   row.Purge // what would go if the horizon were at its limit
 
-	nextExpiry int64 // the earliest expiry of a value after purge.FreeUpTo, in unix seconds
+	second   int64          // dead.Horizon in unix seconds
+	horizons uint64         // hashOfHorizons of purge
+	swept    map[*zone]bool // so far
+	freed    int64          // bytes, in those zones
+
+	census    zoneCount // of the zone at hand
+	zoneBytes int64     // it ends with the partition that makes it so large
+	nextZone  []byte    // where it has ended for that reason; nil: it hasn't
+	partition sweptPartition
 
 	from      []byte      // the next step begins here; nil: there is none
 	headerKey []byte      // of the partition under the cursor; nil: it has no header
@@ -106,7 +96,9 @@ type doomedKey struct {
 }
 
 // Sweep removes from a table what p says, and what partitions' headers cover. now and limit, the highest horizon that is allowed now, are timestamps for the census alone.
-// pace is told what each step has read, and may wait; a table that is as the last sweep found it isn't read. REQUIRES: nothing that a purged deletion covers is on its way here.
+// pace is told what each step has read, and may wait. All tombstones that were worth a round are gone afterwards.
+// Other dead data goes where there is much of it, and from one more zone. The census estimates the unread zones.
+// REQUIRES: nothing that a purged deletion covers is on its way here.
 func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, limit int64, pace func(ctx context.Context, bytes int, took time.Duration) error) (Census, error) {
 	if err := e.enter(); err != nil {
 		return Census{}, err
@@ -116,59 +108,59 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 	if err != nil {
 		return Census{}, err
 	}
-	if last := t.counted.Load(); last != nil && p.FreeUpTo >= last.nextExpiry {
-		t.counted.Store(nil) // there may be more to free
+	select {
+	case t.zones.turn <- struct{}{}:
+		defer func() { <-t.zones.turn }()
+	case <-ctx.Done():
+		return Census{}, ctx.Err()
 	}
-	version := t.version.total()
 	limit = min(limit, now)
-	if last := t.counted.Load(); last != nil && last.version == version && samePurge(&last.purge, &p) && now < last.until && last.holdsFor(limit) {
-		return last.Census, e.compactor.afterSweep(ctx, id, false)
-	}
-	lower, upper := tableSpan(id)
-	s := sweep{e: e, purge: p, dead: row.Purge{Horizon: now, Dropped: p.Dropped, Hidden: p.Hidden}, census: EmptyCensus, ends: row.Never, from: lower}
+	s := sweep{e: e, t: t, purge: p, second: time.UnixMicro(now).Unix(), horizons: hashOfHorizons(&p), swept: map[*zone]bool{}}
+	s.dead = row.Purge{Horizon: now, Dropped: p.Dropped, Hidden: p.Hidden}
 	s.due = row.Purge{Horizon: limit, Dropped: p.Dropped, Hidden: p.Hidden}
-	s.nextExpiry = row.Never
-	end := upper
-	if t.series != nil {
-		s.t = t
-		if end, err = s.sweepSeries(ctx, pace); err != nil {
-			return s.census, err
-		}
-	}
-	e.sweeps.Add(1)
-	defer e.sweeps.Add(-1)
 	if e.space.full.Load() {
 		defer e.compactor.guard()() // the sweep's deletions make Pebble compact
 	}
+	if err = s.sweepZones(ctx, pace); err == nil && s.longest != nil {
+		err = e.dropper.dropFiles(ctx, s.longest.from, s.longest.to)
+	}
+	if s.freed > 0 {
+		e.blobs.leftGarbage(id)
+	}
+	census := t.zones.census(now, limit)
+	census.Freed = s.freed
+	if err == nil || errors.Is(err, ErrDiskFull) { // a compaction makes room for the next sweep
+		err = errors.Join(err, e.compactor.afterSweep(ctx, t), e.Statistics.save(t, false))
+	}
+	return census, err
+}
+
+// walk sweeps the keys between two bounds, or up to nextZone. Neither bound is inside a partition.
+func (s *sweep) walk(ctx context.Context, lower, upper []byte, pace pacer) (err error) {
+	s.census, s.from, s.short, s.nextZone = emptyZoneCount, lower, nil, nil
+	if s.t.series != nil {
+		if upper, err = s.sweepSeries(ctx, pace); err != nil {
+			return err
+		}
+	}
+	s.e.sweeps.Add(1)
+	defer s.e.sweeps.Add(-1)
 	for barren := true; s.from != nil; { // nothing stayed of the last step
-		if s.t, err = e.tables.Load().find(id); err != nil {
-			return s.census, err
+		if _, err := s.e.tables.Load().find(s.t.id); err != nil {
+			return err
 		}
 		if barren && s.t.memory == nil && bytes.Compare(s.from, s.short) >= 0 {
 			if err := s.dropRun(ctx, upper, pace); err != nil {
-				return s.census, err
+				return err
 			}
 		}
 		rows := s.census.Rows
-		if err := s.step(ctx, end, pace); errors.Is(err, ErrDiskFull) { // make room for the next sweep
-			return s.census, errors.Join(err, e.compactor.afterSweep(ctx, id, true))
-		} else if err != nil {
-			return s.census, err
+		if err := s.step(ctx, upper, pace); err != nil {
+			return err
 		}
 		barren = s.census.Rows == rows
 	}
-	if s.longest != nil {
-		if err := e.dropper.dropFiles(ctx, s.longest.from, s.longest.to); err != nil {
-			return s.census, err
-		}
-	}
-	if s.census.Freed == 0 {
-		t.counted.Store(&lastCensus{s.census, version, p, s.ends, limit, s.nextExpiry})
-	} else {
-		e.blobs.leftGarbage(id)
-	}
-	freedMuch := s.t.memory == nil && s.census.Freed >= max(worthCompacting, s.census.Bytes/restWorth)
-	return s.census, e.compactor.afterSweep(ctx, id, freedMuch)
+	return nil
 }
 
 // step looks at some keys, and rewrites them one by one.
@@ -225,7 +217,7 @@ func (s *sweep) look(upper []byte) (read int, err error) {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, cur.close()) }()
-	for ok := cur.seekGE(s.from); ok; ok = cur.next() {
+	for ok := cur.seekGE(s.from); ok && s.enter(cur.key()); ok = cur.next() {
 		if read >= sweepBytes || len(s.doomed) >= sweepKeys {
 			s.from = bytes.Clone(cur.key())
 			return read, nil
@@ -239,7 +231,7 @@ func (s *sweep) look(upper []byte) (read int, err error) {
 		}
 		read += len(cur.key()) + len(value)
 	}
-	s.leavePartition()
+	s.endPartition()
 	s.from = nil
 	return read, nil
 }
@@ -273,7 +265,7 @@ func (s *sweep) meet(key, value []byte) error {
 // countRow counts what stays of a row.
 func (s *sweep) countRow(key []byte, kept row.View) {
 	live := kept
-	_, due := s.purge.Due(kept)
+	first, due := s.purge.Due(kept)
 	ends := due
 	if due <= s.dead.Horizon {
 		live = s.dead.Row(nil, kept)
@@ -283,7 +275,8 @@ func (s *sweep) countRow(key []byte, kept row.View) {
 	if due <= s.due.Horizon {
 		s.census.NewestDue = max(s.census.NewestDue, s.due.Newest(kept))
 	}
-	s.ends = min(s.ends, ends)
+	s.census.First, s.census.Ends = min(s.census.First, first), min(s.census.Ends, ends)
+	s.census.Expiring.addRow(kept, s.purge.FreeUpTo, s.second)
 	s.count(key, kept, live, due)
 }
 
@@ -296,7 +289,7 @@ func (s *sweep) leavePartition() {
 		s.doomed = append(s.doomed, doomedKey{key: s.headerKey})
 	}
 	kept, live := s.purge.Header(s.header), s.dead.Header(s.header)
-	_, due := s.purge.HeaderDue(&kept)
+	first, due := s.purge.HeaderDue(&kept)
 	_, ends := s.dead.HeaderDue(&live)
 	if due <= s.dead.Horizon {
 		s.census.Newest = max(s.census.Newest, s.dead.HeaderNewest(&kept))
@@ -304,7 +297,7 @@ func (s *sweep) leavePartition() {
 	if due <= s.due.Horizon {
 		s.census.NewestDue = max(s.census.NewestDue, s.due.HeaderNewest(&kept))
 	}
-	s.ends = min(s.ends, ends)
+	s.census.First, s.census.Ends = min(s.census.First, first), min(s.census.Ends, ends)
 	s.count(s.headerKey, kept.Append(nil), live.Append(nil), due)
 	s.headerKey = nil
 }
@@ -322,6 +315,9 @@ func (s *sweep) count(key, kept, live []byte, due int64) {
 		return
 	}
 	c := &s.census
+	if len(live) > 0 {
+		c.LiveRows++
+	}
 	c.Rows, c.Bytes, c.Due = c.Rows+1, c.Bytes+entryBytes(key, kept), min(c.Due, due)
 	if due <= s.dead.Horizon {
 		c.Waiting, c.DeadBytes = c.Waiting+1, c.DeadBytes+max(0, entryBytes(key, kept)-entryBytes(key, live))

@@ -89,7 +89,7 @@ func TestAnUnchangedTableIsNotCountedAgain(t *testing.T) {
 			}
 			limit = rapid.Int64Range(0, 12).Draw(rt, "limit")
 			got, _ := count()
-			must(e.tables.Load().find(id)).counted.Store(nil)
+			e.Statistics.Forget(id)
 			want, _ := count()
 			got.Freed = 0
 			if again, read := count(); got != want || again != want || read {

@@ -50,7 +50,7 @@ type table struct {
 	written atomic.Pointer[writtenTokens] // nil: nobody has asked for them
 	purge   atomic.Pointer[row.Purge]     // what reads leave out; nil: nothing
 	run     atomic.Pointer[run]           // that a sweep looks at; nil: none
-	counted atomic.Pointer[lastCensus]
+	zones   zoneMap
 	rowSize rowSize
 
 	replacing atomic.Pointer[[]vnodes.Range] // see beginReplacing; changed under the lock of Engine.seals
@@ -66,6 +66,8 @@ type table struct {
 	headersLogged atomic.Bool
 
 	expiryClock atomic.Pointer[func() int64] // see HideExpired
+
+	tombstones tombstoneCounts
 
 	version version // last: it is large, and the garbage collector reads a struct only up to its last pointer
 }
@@ -214,6 +216,7 @@ func (e *Engine) newTable(id row.StorageID, kind TableKind) *table {
 	t.headersLogged.Store(e.mu.headers[id])
 	t.rowSize.buckets.Store(e.mu.rowSizes[id])
 	t.written.Store(e.seals.logOf(id))
+	e.Statistics.restore(t)
 	return t
 }
 
@@ -352,6 +355,7 @@ func (d *dropper) dropStored(id row.StorageID) error {
 	_ = b.Delete(appendSystemKey(nil, spaceEngine, headersName(id)), nil)
 	_ = b.Delete(appendSystemKey(nil, spaceEngine, indexName(id)), nil)
 	_ = b.Delete(seriesKey(id), nil)
+	_ = b.Delete(zonesKey(id), nil)
 	_ = b.DeleteRange(appendSystemKey(nil, spaceEngine, rowSizeName(id)), appendSystemKey(nil, spaceEngine, rowSizeName(id+1)), nil)
 	_ = b.DeleteRange(appendSystemKey(nil, spaceSystem, TableEntry(id, "")), appendSystemKey(nil, spaceSystem, TableEntry(id+1, "")), nil)
 	if err := d.rewrite(b); err != nil {
@@ -399,6 +403,9 @@ func (e *Engine) DeleteRange(id row.StorageID, r vnodes.Range) error {
 	t, err := e.tables.Load().find(id)
 	if err != nil {
 		return fmt.Errorf("storage: delete a range: %w", err)
+	}
+	if err := e.Statistics.withdraw(t); err != nil {
+		return err
 	}
 	defer e.seals.beginReplacing(t, r)()
 	if t.series != nil {

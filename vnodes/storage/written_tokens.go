@@ -146,6 +146,7 @@ func (s *tableSet) noteChanges(ms []row.Mutation) {
 	for i := range ms {
 		t := s.kinds.get(ms[i].Storage)
 		t.version.raise(ms[i].Token)
+		t.zones.note(&ms[i])
 		if c := t.written.Load(); c != nil {
 			c.Lock()
 			c.add(ms[i].Token)
@@ -165,6 +166,9 @@ func (s *seals) beginReplacing(t *table, r vnodes.Range) (end func()) {
 	return func() {
 		resume()
 		t.version.raiseAll()
+		if t.series == nil { // or each expired window would cost a count of the table
+			t.zones.forget(t.id, r)
+		}
 		if c := t.written.Load(); c != nil {
 			c.Lock()
 			for _, part := range unwrap(r) {

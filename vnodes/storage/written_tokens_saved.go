@@ -51,6 +51,8 @@ type seals struct {
 	count atomic.Int32 // of logs
 	look  chan struct{}
 
+	recording chan struct{} // capacity 1; guards recorded
+
 	sync.Mutex
 	logs     map[row.StorageID]*writtenTokens
 	off      bool   // this process seals nothing
@@ -58,7 +60,9 @@ type seals struct {
 	recorded bool   // it does
 }
 
-func (s *seals) init(core *engineCore) { s.engineCore, s.look = core, make(chan struct{}, 1) }
+func (s *seals) init(core *engineCore) {
+	s.engineCore, s.look, s.recording = core, make(chan struct{}, 1), make(chan struct{}, 1)
+}
 
 func (s *seals) start() { s.jobs.Start(s.sealer()) }
 
@@ -221,6 +225,8 @@ func sealsWereKept(fs vfs.FS, dir string) bool {
 
 // recordKeeper writes sealKeeperFile once, and reports whether that is done. A torn file names no opening.
 func (s *seals) recordKeeper() bool {
+	s.recording <- struct{}{}
+	defer func() { <-s.recording }()
 	if s.recorded {
 		return true
 	}

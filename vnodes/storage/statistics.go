@@ -1,0 +1,143 @@
+package storage
+
+import (
+	"math/bits"
+	"sync/atomic"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// Statistics is the part of the engine that saves the tables' zones (zones.go), and reports on dead data.
+type Statistics struct {
+	part
+	seals  *seals
+	loaded map[row.StorageID]*savedZones // of the tables that ChangeTables has not named yet; Engine.mu guards it
+}
+
+// TableStatistics describes a table on this node. Sizes are estimates, before compression.
+type TableStatistics struct {
+	LiveBytes int64
+	DeadBytes int64     // of tombstones, and of deleted or expired values that no sweep has freed yet
+	Counted   time.Time // the last sweep of any part of the table; zero: there was none
+
+	// Largest and MostTombstones descend. Each partition is as the last sweep of its zone left it.
+	Largest, MostTombstones []RankedPartition
+	Tombstones              TombstonesPerRead
+}
+
+// MaxPartitionBytes returns the size of the largest partition.
+func (s *TableStatistics) MaxPartitionBytes() int64 {
+	if len(s.Largest) == 0 {
+		return 0
+	}
+	return s.Largest[0].Value
+}
+
+// Of returns a table's statistics at a timestamp, without reading from disk. An unknown table has the zero value.
+func (st *Statistics) Of(id row.StorageID, now int64) (s TableStatistics) {
+	t := st.tables.Load().kinds.get(id)
+	if t == nil {
+		return s
+	}
+	census := t.zones.census(now, row.NoDeletion)
+	s.LiveBytes, s.DeadBytes = census.Bytes-census.DeadBytes, census.DeadBytes
+	s.Tombstones = t.tombstones.summary(time.UnixMicro(now).Unix())
+	var largest, mostTombstones ranking
+	t.zones.mu.Lock()
+	defer t.zones.mu.Unlock()
+	for _, z := range t.zones.mu.zones {
+		largest.add(z.Count.Largest...)
+		mostTombstones.add(z.Count.MostTombstones...)
+		if at := time.UnixMicro(z.Count.At).UTC(); z.Count.At != 0 && at.After(s.Counted) {
+			s.Counted = at
+		}
+	}
+	s.Largest, s.MostTombstones = largest, mostTombstones
+	return s
+}
+
+// Forget makes the next sweep of a table read all of it.
+func (st *Statistics) Forget(id row.StorageID) {
+	if t := st.tables.Load().kinds.get(id); t != nil {
+		t.zones.forget(id, allTokens)
+	}
+}
+
+// TombstonesPerRead summarizes the deleted and expired rows that reads of this replica have examined, by page.
+type TombstonesPerRead struct {
+	Reads, Total int64 // since the engine opened
+
+	// The other fields describe the last five to ten minutes. A percentile is too high by less than a factor of 2.
+	RecentReads   int64
+	P50, P99, Max int64
+	Mean          float64
+}
+
+const (
+	tombstoneWindowSeconds = 300
+	tombstoneBuckets       = 24
+)
+
+// tombstoneCounts counts without locks, so a few reads may be missed when a window begins.
+type tombstoneCounts struct {
+	reads, total atomic.Int64
+	windows      [2]tombstoneWindow
+}
+
+type tombstoneWindow struct {
+	number, sum, most atomic.Int64
+	reads             [tombstoneBuckets]atomic.Int64 // by the bit length of their tombstones
+}
+
+// observe counts a page. It leaves out the scans without a row limit, which are those of repair, streaming and backups.
+func (c *tombstoneCounts) observe(spec *ReadSpec, tombstones int64) {
+	if spec.Now <= 0 || spec.Key == nil && spec.RowLimit == 0 && !spec.Count {
+		return
+	}
+	number := spec.Now / tombstoneWindowSeconds
+	w := &c.windows[number%2]
+	if was := w.number.Load(); was != number && w.number.CompareAndSwap(was, number) {
+		w.sum.Store(0)
+		w.most.Store(0)
+		for i := range w.reads {
+			w.reads[i].Store(0)
+		}
+	}
+	c.reads.Add(1)
+	w.reads[min(bits.Len64(uint64(tombstones)), tombstoneBuckets-1)].Add(1)
+	if tombstones == 0 {
+		return
+	}
+	c.total.Add(tombstones)
+	w.sum.Add(tombstones)
+	for most := w.most.Load(); most < tombstones && !w.most.CompareAndSwap(most, tombstones); {
+		most = w.most.Load()
+	}
+}
+
+func (c *tombstoneCounts) summary(now int64) TombstonesPerRead {
+	s := TombstonesPerRead{Reads: c.reads.Load(), Total: c.total.Load()}
+	var reads [tombstoneBuckets]int64
+	var sum int64
+	for i := range c.windows {
+		w := &c.windows[i]
+		if age := now/tombstoneWindowSeconds - w.number.Load(); max(age, -age) > 1 {
+			continue
+		}
+		sum, s.Max = sum+w.sum.Load(), max(s.Max, w.most.Load())
+		for length := range reads {
+			n := w.reads[length].Load()
+			reads[length], s.RecentReads = reads[length]+n, s.RecentReads+n
+		}
+	}
+	percentile := func(percent int64) int64 {
+		length := 0
+		for seen := reads[0]; seen*100 < s.RecentReads*percent; seen += reads[length] {
+			length++
+		}
+		return min(s.Max, 1<<length-1)
+	}
+	s.P50, s.P99, s.Mean = percentile(50), percentile(99), float64(sum)/float64(max(1, s.RecentReads))
+	return s
+}

@@ -1,0 +1,270 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// A zoned table has six zones, in rows that spread writes.
+const zonedRows, zonedRowBytes, zonedBytes = 2400, 10_000, zonedRows * zonedRowBytes
+
+var noPurge = row.Purge{Horizon: row.NoDeletion}
+
+type zonedTable struct {
+	*Engine
+	t *testing.T
+}
+
+func newZonedTable(t *testing.T, fs disk.FS) *zonedTable {
+	z := &zonedTable{openTest(t, fs, func(o *Options) { o.DiskFloor = 64 << 20 }), t}
+	t.Cleanup(func() { check(t, z.Close()) })
+	z.write(0, zonedRows, row.Cell{Timestamp: 1})
+	check(t, z.CompactTable(t.Context(), testTable))
+	z.sweep(noPurge, zonedBytes*1.01)
+	return z
+}
+
+func (z *zonedTable) write(from, to int, c row.Cell) {
+	c.Column, c.Value = 1, make([]byte, zonedRowBytes)
+	random := rand.NewChaCha8([32]byte{})
+	for n := from; n < to; n++ {
+		must(random.Read(c.Value))
+		apply(z.t, z.Engine, spread(n, c))
+	}
+}
+
+func rowTombstone(n int) row.Mutation {
+	return spread(n, row.Cell{Column: 1, Timestamp: 5, Kind: row.Tombstone})
+}
+
+func partitionTombstone(n int) row.Mutation {
+	m := headerMutation(testTable, uint32Key(n/10), row.Header{Deletion: 5})
+	m.Token = vnodes.Token(n / 10)
+	return m
+}
+
+// sweep fails the test if it reads more than so many bytes.
+func (z *zonedTable) sweep(p row.Purge, most int) Census {
+	z.t.Helper()
+	read := 0
+	census := must(z.Sweep(z.t.Context(), testTable, p, max(1, p.FreeUpTo)*1e6, row.Never,
+		func(_ context.Context, bytes int, _ time.Duration) error { read += bytes; return nil }))
+	if read > most {
+		z.t.Fatalf("the sweep read %d bytes, want at most %d", read, most)
+	}
+	return census
+}
+
+func (z *zonedTable) compacted() (bytes uint64) {
+	for _, level := range z.db.Metrics().Levels {
+		bytes += level.TableBytesCompacted
+	}
+	return bytes
+}
+
+const oneZone = minZoneBytes * 3 / 2
+
+func TestZonesSurviveRestarts(t *testing.T) {
+	fs := disk.Crashable()
+	z := newZonedTable(t, fs)
+	for n := 0; n < zonedRows; n += 100 {
+		z.write(n, n+10, row.Cell{Timestamp: 2})
+		z.sweep(noPurge, 0)
+	}
+	crashed := func() *zonedTable { return &zonedTable{afterPowerLoss(t, fs), t} }
+	if c := crashed().sweep(noPurge, 0); c.Rows != zonedRows {
+		t.Errorf("after a crash: %+v", c)
+	}
+	apply(t, z.Engine, rowTombstone(7))
+	if c := crashed().sweep(noPurge, 2*zonedBytes); c.Due != 5 {
+		t.Errorf("a crash hides the tombstone: %+v", c)
+	}
+	check(t, z.Close())
+	z.Engine = openTest(t, fs)
+	if c := z.sweep(noPurge, oneZone); c.Due != 5 {
+		t.Errorf("a restart hides the tombstone: %+v", c)
+	}
+	check(t, z.Close())
+	older := openTest(t, fs, func(o *Options) { o.scrubbing = true }) // maintains no statistics
+	apply(t, older, rowTombstone(2000))
+	check(t, older.Close())
+	z.Engine = openTest(t, fs)
+	if c := z.sweep(noPurge, 2*zonedBytes); c.Waiting != 2 {
+		t.Errorf("another release's tombstone is missed: %+v", c)
+	}
+}
+
+func TestOneDeleteCostsOneZone(t *testing.T) {
+	z := newZonedTable(t, disk.Crashable())
+	before := z.compacted()
+	apply(t, z.Engine, partitionTombstone(1000))
+	if c := z.sweep(noPurge, oneZone); c.Freed < 10*zonedRowBytes || c.NewestDue != 5 {
+		t.Errorf("got %+v", c)
+	}
+	z.sweep(noPurge, 0)
+	held := row.Purge{Horizon: 1, Split: row.Spans[int64]{{End: 100, Value: 1}, {End: vnodes.MaxToken, Value: 5}}}
+	z.sweep(held, oneZone)
+	z.sweep(held, 0)
+	held.Split[0].End = 99
+	if c := z.sweep(held, oneZone); c.Due != row.Never || c.Rows != zonedRows-10 || z.compacted() != before {
+		t.Errorf("got %+v, and %d bytes compacted", c, z.compacted()-before)
+	}
+}
+
+func TestZonesMissNoTombstone(t *testing.T) {
+	z := newZonedTable(t, disk.Crashable())
+	in := z.NewIngest(testTable, row.OnlyToken(230), 0)
+	check(t, errors.Join(in.Add(must(AppendSortedFile(nil, []row.Mutation{rowTombstone(2300)}))), in.Commit()))
+	apply(t, z.Engine, rowTombstone(1), rowTombstone(1000), partitionTombstone(1500))
+	once(t, func() error { return applyErr(z.Engine, rowTombstone(0)) }) // behind the sweep
+	purge := row.Purge{Horizon: 5}
+	if c := z.sweep(purge, zonedBytes); c.Due != 5 || stored(t, z.Engine, testTable) != zonedRows-13 {
+		t.Fatalf("got %+v", c)
+	}
+	if c := z.sweep(purge, oneZone); c.Due != row.Never || c.Rows != zonedRows-14 {
+		t.Fatalf("got %+v", c)
+	}
+	purge.Dropped = []row.ColumnID{1}
+	if c := z.sweep(purge, 2*zonedBytes); c.Rows != 0 {
+		t.Errorf("a dropped column stays: %+v", c)
+	}
+}
+
+func TestWorkFollowsDeadBytes(t *testing.T) {
+	const from, to, dead = 420, 1260, 840 * zonedRowBytes
+	each := func(step int, tombstone func(int) row.Mutation) func(*zonedTable) {
+		return func(z *zonedTable) {
+			for n := from; n < to; n += step {
+				apply(z.t, z.Engine, tombstone(n))
+			}
+		}
+	}
+	expire := func(z *zonedTable) {
+		z.write(from, to, row.Cell{Timestamp: 2, Expiry: 50, TTL: 50})
+		z.Statistics.Forget(testTable)
+		z.sweep(noPurge, 2*zonedBytes)
+		z.sweep(row.Purge{Horizon: row.NoDeletion, FreeUpTo: 49}, 0)
+		if z.Statistics.MuchExpired(testTable, 49) || !z.Statistics.MuchExpired(testTable, 60) {
+			z.t.Error("MuchExpired doesn't follow the expiry")
+		}
+	}
+	for name, kill := range map[string]func(*zonedTable){
+		"rows": each(1, rowTombstone), "partitions": each(10, partitionTombstone), "expiry": expire,
+	} {
+		t.Run(name, func(t *testing.T) {
+			z := newZonedTable(t, disk.Crashable())
+			kill(z)
+			if s := z.Statistics.Of(testTable, 60e6); s.DeadBytes < dead*0.9 || s.DeadBytes > dead*1.1 {
+				t.Errorf("%d bytes are reported dead, want %d", s.DeadBytes, dead)
+			}
+			before := z.compacted()
+			z.sweep(row.Purge{Horizon: row.NoDeletion, FreeUpTo: 60}, dead*3/2)
+			size, rewritten := must(z.Size(testTable, everything)), z.compacted()-before
+			if size > zonedBytes-dead*0.9 || rewritten > dead {
+				t.Errorf("%d bytes are left, and %d were rewritten", size, rewritten)
+			}
+		})
+	}
+}
+
+func TestTricklingDeletesDoNotRewriteAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := &tightDisk{FS: disk.Crashable(), free: 1 << 30}
+		z := newZonedTable(t, fs)
+		fs.set(60<<20, false)
+		before := z.compacted()
+		for n := range 10 {
+			apply(t, z.Engine, rowTombstone(n), rowTombstone(zonedRows-1-n))
+			z.sweep(noPurge, 2*oneZone)
+		}
+		if z.Room() == nil || z.compacted() != before {
+			t.Errorf("%d bytes were rewritten; room: %v", z.compacted()-before, z.Room())
+		}
+	})
+}
+
+// A partition can't be divided, so small deletions in a large one must not cost a sweep each.
+func TestFruitlessSweepsRest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		z := &zonedTable{openTest(t, disk.Crashable()), t}
+		defer func() { check(t, z.Close()) }()
+		for n := range 100 {
+			apply(t, z.Engine, insert(testTable, "k", fmt.Sprint(n), 9, string(make([]byte, 200_000))))
+		}
+		deletion := headerMutation(testTable, "k", row.Header{Deletion: 2})
+		for range 9 {
+			apply(t, z.Engine, deletion)
+			z.sweep(noPurge, zonedBytes)
+		}
+		apply(t, z.Engine, headerMutation(testTable, "k", row.Header{Deletion: 10}))
+		z.sweep(noPurge, 0)
+		<-time.After(time.Minute)
+		if c := z.sweep(noPurge, zonedBytes); c.Rows != 1 {
+			t.Errorf("after the rest: %+v", c)
+		}
+	})
+}
+
+func TestExpiryHistogramIsBoundedAndNeverEarly(t *testing.T) {
+	var h expiryHistogram
+	for _, n := range rand.New(rand.NewPCG(1, 2)).Perm(1000) {
+		h.add(expiryBucket{int64(n + 1), 1})
+	}
+	for now := range int64(1001) {
+		if got := h.upTo(now); got > now || got < now-100 || len(h) > maxExpiryBuckets {
+			t.Fatalf("%d bytes at %d, in %d buckets", got, now, len(h))
+		}
+	}
+}
+
+func TestBytesOfZones(t *testing.T) {
+	z := zone{From: []byte{0, 0, 0, 1}, Garbage: 30}
+	z.Count = zoneCount{
+		Census{1, 2, 3, 4, 5, 6, 7, 0}, 8, 9, 10, 11, 12, 13, 14, 15, expiryHistogram{{16, 17}}, 18, 1,
+		ranking{{19, []byte("k"), 20}}, nil,
+	}
+	z.Since = zoneChanges{true, false, 21, 22, 23, 24, 25, 26, 27, expiryHistogram{{28, 29}}}
+	saved := &savedZones{[]row.ColumnID{2}, row.Hidden{3: 4}, []*zone{&z}}
+	const want = "019391028103049194c404000000019e98010203040506070008090a0b0c0d0e0f9192101112cb3ff0000000000000" +
+		"919313c4016b14c09ac3c215161718191a1b91921c1d1e"
+	if got := saved.encode(); fmt.Sprintf("%x", got) != want || !reflect.DeepEqual(decodeZones(got), saved) {
+		t.Errorf("got %x, which decodes as %+v", got, decodeZones(got))
+	}
+}
+
+func TestStatisticsOfPartitionsAndReads(t *testing.T) {
+	z := &zonedTable{openTest(t, disk.Crashable()), t}
+	defer func() { check(t, z.Close()) }()
+	for n := range 300 {
+		apply(t, z.Engine, spread(n, row.Cell{Column: 1, Timestamp: 1, Value: make([]byte, n)}))
+	}
+	for n := range 5 {
+		apply(t, z.Engine, rowTombstone(70+n))
+	}
+	z.sweep(noPurge, oneZone)
+	for n := range 10 {
+		readAll(t, z.Engine, ReadSpec{Storage: testTable, Token: vnodes.Token(n), Key: []byte(uint32Key(n)), Now: testNow})
+	}
+	readAll(t, z.Engine, ReadSpec{Storage: testTable, Range: everything, Now: testNow}) // as repair reads
+	s := z.Statistics.Of(testTable, testNow*1e6)
+	if len(s.Largest) != maxRanked || s.Largest[0].Token != 29 || s.Largest[9].Token != 20 || s.MaxPartitionBytes() < 2945 ||
+		!reflect.DeepEqual(s.MostTombstones, []RankedPartition{{7, []byte(uint32Key(7)), 5}}) {
+		t.Errorf("got %+v", s)
+	}
+	if s.Tombstones != (TombstonesPerRead{Reads: 10, Total: 5, RecentReads: 10, P99: 5, Max: 5, Mean: 0.5}) {
+		t.Errorf("got %+v", s.Tombstones)
+	}
+	if later := z.Statistics.Of(testTable, (testNow+600)*1e6).Tombstones; later != (TombstonesPerRead{Reads: 10, Total: 5}) {
+		t.Errorf("ten minutes later: %+v", later)
+	}
+}
