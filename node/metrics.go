@@ -58,7 +58,7 @@ func (n *Node) measure() {
 	n.peers.MeasureLinks(n.metrics)
 	measureSQL(n.metrics, n.cluster)
 	n.security.Measure(n.metrics)
-	tableMetrics{n.cluster.Catalog, n.coordinator.TimesOfUsed, n.engine.Size}.register(n.metrics)
+	tableMetrics{n.cluster.Catalog, n.coordinator.TimesOfUsed, n.engine.Size, n.cluster.TableStatistics}.register(n.metrics)
 	n.metrics.GaugeFunc("nodedb_storage_bytes", "Disk space used by the store. The same as nodedb_storage_disk_bytes.", func() float64 { return float64(n.engine.DiskBytes()) })
 	n.metrics.GaugeFunc("nodedb_transactions_staged", "SQL transactions in the cluster that have staged schema changes and have not ended.",
 		func() float64 { return float64(len(n.cluster.Catalog().Drafts())) })

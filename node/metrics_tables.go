@@ -6,9 +6,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// maxMeasuredTables bounds the series of the per-table metrics, of which a table has four. The first tables by keyspace
+// maxMeasuredTables bounds the series of the per-table metrics, of which a table has nine. The first tables by keyspace
 // and name are shown, so that the choice is the same on every node and in every scrape.
 const maxMeasuredTables = 500
 
@@ -17,6 +18,7 @@ type tableMetrics struct {
 	catalog func() *schema.Catalog
 	used    func() map[row.StorageID]*coordinator.TableTimes
 	size    func(row.StorageID, vnodes.Range) (uint64, error)
+	stats   func(row.StorageID) storage.TableStatistics
 }
 
 func (m tableMetrics) tables() (shown []*schema.Table, omitted int) {
@@ -57,9 +59,32 @@ func (m tableMetrics) register(r *metrics.Registry) {
 				}
 			}
 		})
+	m.registerStatistics(r, labels)
 	r.GaugeFunc("nodedb_tables_without_metrics", "Tables left out of the per-table metrics because their limit was reached.",
 		func() float64 {
 			_, omitted := m.tables()
 			return float64(omitted)
 		})
+}
+
+func (m tableMetrics) registerStatistics(r *metrics.Registry, labels []string) {
+	each := func(value func(*storage.TableStatistics) int64) func(metrics.Emit) {
+		return func(emit metrics.Emit) {
+			tables, _ := m.tables()
+			for _, t := range tables {
+				emit(float64(value(new(m.stats(t.Storage)))), t.Keyspace, t.Name)
+			}
+		}
+	}
+	r.GaugeVecFunc("nodedb_table_live_bytes", "Estimated uncompressed size of a table's live data on this node.",
+		labels, each(func(s *storage.TableStatistics) int64 { return s.LiveBytes }))
+	r.GaugeVecFunc("nodedb_table_dead_bytes",
+		"Estimated uncompressed size of a table's tombstones, and deleted or expired values, on this node.",
+		labels, each(func(s *storage.TableStatistics) int64 { return s.DeadBytes }))
+	r.GaugeVecFunc("nodedb_table_max_partition_bytes", "Uncompressed size of a table's largest partition on this node.",
+		labels, each((*storage.TableStatistics).MaxPartitionBytes))
+	r.CounterVecFunc("nodedb_table_local_reads_total", "Pages of a table that this replica read, without row cache hits.",
+		labels, each(func(s *storage.TableStatistics) int64 { return s.Tombstones.Reads }))
+	r.CounterVecFunc("nodedb_table_tombstones_scanned_total", "Deleted and expired rows examined by a table's local reads.",
+		labels, each(func(s *storage.TableStatistics) int64 { return s.Tombstones.Total }))
 }

@@ -93,8 +93,7 @@ func (p purging) Agree(ctx context.Context, table row.StorageID, spans []vnodes.
 }
 
 func (p purging) OnDisk(table row.StorageID) (taken, free uint64) {
-	taken, _ = p.store.Size(table, vnodes.Range{}) // a table that was dropped meanwhile takes nothing
-	return taken, p.store.FreeBytes()
+	return p.TableDiskBytes(table), p.store.FreeBytes()
 }
 
 func (p purging) Sweep(ctx context.Context, table row.StorageID, what row.Purge, limit int64) (storage.Census, error) {

@@ -49,6 +49,7 @@ func (n *Node) vitals() *doctor.Vitals {
 	v.BuiltViews = n.cluster.ownBuiltViews()
 	v.Hot, v.Ends = n.hot.Relieved(doctor.MaxHot), n.coordinator.WrittenEnds(doctor.MaxHot)
 	v.Tablespaces = n.engine.Tablespaces.Usage()
+	v.Tables = n.cluster.notableTables()
 	v.MoveWaits = n.topology.WaitsFor()
 	v.Damage = n.healer.Vitals()
 	v.Damage.RebuildWaits = n.topology.Rebuilder.WaitsFor()

@@ -46,12 +46,16 @@ func (a *API) histograms(r *http.Request) (all api.Histograms, err error) {
 		if err != nil {
 			return all, err
 		}
+		sizes, counted := percentilesOf(s.bytes), a.Store.Statistics.Of(t.Storage, a.Clock.Time())
+		if !s.whole { // a sample rarely has the largest partition
+			sizes.Max = max(sizes.Max, counted.MaxPartitionBytes())
+		}
 		times := a.Coordinator.TimesOf(t.Storage)
 		all.Tables = append(all.Tables, api.TableHistograms{
 			Keyspace: t.Keyspace, Table: t.Name,
 			Reads:  microseconds(new(times.Reads.Snapshot())),
 			Writes: microseconds(new(times.Writes.Snapshot())),
-			Bytes:  percentilesOf(s.bytes), Cells: percentilesOf(s.cells),
+			Bytes:  sizes, Cells: percentilesOf(s.cells),
 		})
 	}
 	return all, err
@@ -61,6 +65,7 @@ func (a *API) histograms(r *http.Request) (all api.Histograms, err error) {
 type partitionSample struct {
 	bytes, cells []int64
 	key          []byte
+	whole        bool // it has all partitions
 }
 
 // samplePartitions counts the partition in which the pages run out as far as it was read: it may be the largest.
@@ -88,6 +93,7 @@ func (s *partitionSample) add(page []byte) (*row.Position, error) {
 		case err != nil:
 			return nil, err
 		case event == row.PageEnd:
+			s.whole = r.Stop() == nil
 			return r.Stop(), nil
 		case event == row.PageRow:
 			s.bytes[len(s.bytes)-1] += int64(len(r.Clustering) + len(r.Row))

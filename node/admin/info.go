@@ -86,7 +86,7 @@ func (a *API) tableStats(r *http.Request) (all api.TableStats, err error) {
 	view := a.Cluster.View()
 	tables, err := view.Catalog.TablesNamed(r.URL.Query()["table"])
 	for _, t := range tables {
-		s, total := api.TableStat{Keyspace: t.Keyspace, Table: t.Name}, int64(0)
+		s, total := a.statisticsOf(t, httpapi.RoleOf(r)), int64(0)
 		place, _, _ := view.PlacementOf(t)
 		for _, owned := range place.Owned(a.Self) {
 			partitions, mean, err := a.Cluster.Estimate(t.Storage, owned)

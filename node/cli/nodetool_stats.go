@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,6 +28,11 @@ func tableStatsOptions() []cli.Flag {
 
 func byBytes(a, b api.TableStat) int { return cmp.Compare(b.Bytes, a.Bytes) }
 
+const (
+	meanTombstonesKey = "average_tombstones_per_slice_last_five_minutes"
+	maxTombstonesKey  = "maximum_tombstones_per_slice_last_five_minutes"
+)
+
 // sortKeys are those of Cassandra's keys whose figures exist here. Figures descend.
 var sortKeys = map[string]func(a, b api.TableStat) int{
 	"space_used_live":                byBytes,
@@ -35,6 +41,10 @@ var sortKeys = map[string]func(a, b api.TableStat) int{
 	"compacted_partition_mean_bytes": func(a, b api.TableStat) int { return cmp.Compare(b.MeanBytes, a.MeanBytes) },
 	"table_name":                     func(a, b api.TableStat) int { return cmp.Compare(a.Table, b.Table) },
 	"full_name":                      func(a, b api.TableStat) int { return cmp.Compare(fullName(a), fullName(b)) },
+
+	"compacted_partition_maximum_bytes": func(a, b api.TableStat) int { return cmp.Compare(b.MaxBytes, a.MaxBytes) },
+	meanTombstonesKey:                   func(a, b api.TableStat) int { return cmp.Compare(b.Tombstones.Mean, a.Tombstones.Mean) },
+	maxTombstonesKey:                    func(a, b api.TableStat) int { return cmp.Compare(b.Tombstones.Max, a.Tombstones.Max) },
 }
 
 func sortKeyNames() string { return strings.Join(slices.Sorted(maps.Keys(sortKeys)), ", ") }
@@ -95,9 +105,35 @@ func tableStats(c *cli.Context, n remote.Node) error {
 				fmt.Println("----------------\nKeyspace:", t.Keyspace)
 			}
 			fmt.Printf("\t\tTable: %s\n\t\tSpace used (live): %s\n", t.Table, formatSize(c, t.Bytes))
-			fmt.Printf("\t\tNumber of partitions (estimate): %d\n\t\tCompacted partition mean bytes: %d\n\n", t.Partitions, t.MeanBytes)
+			fmt.Printf("\t\tNumber of partitions (estimate): %d\n\t\tCompacted partition mean bytes: %d\n", t.Partitions, t.MeanBytes)
+			printDeadData(c, &t)
+			fmt.Println()
 		}
 	})
+}
+
+func printDeadData(c *cli.Context, t *api.TableStat) {
+	fmt.Printf("\t\tCompacted partition maximum bytes: %d\n", t.MaxBytes)
+	fmt.Printf("\t\tAverage tombstones per slice (last five minutes): %.1f\n", t.Tombstones.Mean)
+	fmt.Printf("\t\tMaximum tombstones per slice (last five minutes): %d\n", t.Tombstones.Max)
+	if t.Counted == nil {
+		return
+	}
+	fmt.Printf("\t\tLive data (uncompressed): %s\n", formatSize(c, uint64(t.LiveBytes)))
+	fmt.Printf("\t\tDead data (uncompressed): %s\n", formatSize(c, uint64(t.DeadBytes)))
+	list := func(by string, top []api.TopPartition, format func(int64) string) {
+		for i, p := range top {
+			if i == 0 {
+				fmt.Printf("\t\tTop partitions by %s (last update: %s):\n", by, t.Counted.Format(time.RFC3339))
+			}
+			quoted := strconv.Quote(p.Key) // a key may have control characters
+			fmt.Printf("\t\t  %-20s %s\n", quoted[1:len(quoted)-1], format(p.Value))
+		}
+	}
+	if t.Top != nil {
+		list("size", t.Top.Bytes, func(n int64) string { return formatSize(c, uint64(n)) })
+		list("tombstone count", t.Top.Tombstones, func(n int64) string { return strconv.FormatInt(n, 10) })
+	}
 }
 
 // statsDocument has the structure and the names of Cassandra's tablestats -F.
@@ -109,9 +145,22 @@ func statsDocument(c *cli.Context, tables []api.TableStat) map[string]any {
 			byKeyspace[t.Keyspace] = map[string]any{}
 			document[t.Keyspace] = map[string]any{"tables": byKeyspace[t.Keyspace]}
 		}
+		sizes, tombstones := map[string]string{}, map[string]int64{}
+		if t.Top != nil {
+			for _, p := range t.Top.Bytes {
+				sizes[p.Key] = formatSize(c, uint64(p.Value))
+			}
+			for _, p := range t.Top.Tombstones {
+				tombstones[p.Key] = p.Value
+			}
+		}
 		byKeyspace[t.Keyspace][t.Table] = map[string]any{
 			"space_used_live": formatSize(c, t.Bytes), "space_used_total": formatSize(c, t.Bytes),
 			"number_of_partitions_estimate": t.Partitions, "compacted_partition_mean_bytes": t.MeanBytes,
+			"compacted_partition_maximum_bytes": t.MaxBytes,
+			meanTombstonesKey:                   t.Tombstones.Mean, maxTombstonesKey: t.Tombstones.Max,
+			"top_size_partitions": sizes, "top_tombstone_partitions": tombstones,
+			"uncompressed_live_bytes": t.LiveBytes, "uncompressed_dead_bytes": t.DeadBytes,
 		}
 	}
 	return document

@@ -49,6 +49,15 @@ interface TablesAnswer {
   tables: (TableName & {nodes?: NodeSpace[]; unreported?: string[]; waits_for?: string})[];
   held_by: string[];
 }
+interface TopPartition { key: string; value: number }
+interface TableStatsAnswer {
+  tables: {
+    counted: string | null;
+    max_partition_bytes: number;
+    tombstones_per_read: Record<'reads' | 'p50' | 'p99' | 'max', number>;
+    top_partitions?: Record<'by_bytes' | 'by_tombstones', TopPartition[]>;
+  }[];
+}
 interface TableDefinition {
   name: string;
   columns: {

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"time"
+
 	"github.com/nodedb/nodedb/vnodes"
 )
 
@@ -16,6 +18,35 @@ type TableStat struct {
 	Bytes      uint64 `json:"bytes" doc:"size of the SSTables"`
 	Partitions int64  `json:"partitions"`
 	MeanBytes  int64  `json:"mean_partition_bytes"`
+
+	Counted   *time.Time `json:"counted" doc:"when any part of the table was last counted; null if not yet"`
+	LiveBytes int64      `json:"live_bytes" doc:"uncompressed size"`
+	DeadBytes int64      `json:"dead_bytes" doc:"uncompressed size of tombstones, and of deleted or expired values"`
+	MaxBytes  int64      `json:"max_partition_bytes"`
+
+	Tombstones TombstonesPerRead `json:"tombstones_per_read" doc:"in the last five to ten minutes"`
+	Top        *TopPartitions    `json:"top_partitions,omitempty" doc:"missing if the role may not read the table's keys"`
+}
+
+// TombstonesPerRead summarizes the deleted and expired rows that a replica's reads have examined.
+type TombstonesPerRead struct {
+	Reads int64   `json:"reads"`
+	Mean  float64 `json:"mean"`
+	P50   int64   `json:"p50"`
+	P99   int64   `json:"p99"`
+	Max   int64   `json:"max"`
+}
+
+// TopPartitions lists the ten largest partitions of a table, and the ten with the most tombstones.
+type TopPartitions struct {
+	Bytes      []TopPartition `json:"by_bytes"`
+	Tombstones []TopPartition `json:"by_tombstones"`
+}
+
+// TopPartition is a partition with its size or its number of tombstones.
+type TopPartition struct {
+	Key   string `json:"key" doc:"with colons between its columns"`
+	Value int64  `json:"value"`
 }
 
 // Histograms holds the histograms of the tables on one node.

@@ -22,12 +22,13 @@ export default async function ({page, errors, execute, see, open, inspect}) {
   await page.locator('.figures div', {hasText: 'Writes per second'}).getByText(/^[1-9]/).waitFor();
   await page.getByRole('cell', {name: markup}).waitFor();
   for (const text of ['<b>Seats</b>', 'table nyc.bookings updated', 'All replicas', 'Last repaired in full']) await see(text);
+  await see('Tombstones per read');
   assert.equal(await page.getByText('table nyc.flights created').count(), 0);
   await inspect('table');
 
   await page.goto(`${page.url().split('#')[0]}#table?${new URLSearchParams({name: markup})}`);
   await page.getByRole('heading', {name: markup}).waitFor();
-  await page.getByRole('alert').getByText('does not exist').waitFor();
+  await page.getByRole('alert').getByText('does not exist').first().waitFor();
   assert.equal(await page.locator('main img').count(), 0);
   await open('Tables');
   for (const error of errors.splice(0)) assert.match(error, /status of 400/);

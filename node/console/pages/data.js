@@ -29,6 +29,8 @@ export function oneTable(parameters) {
   return [
     figures, picker, notice, charts,
     live('Size by node', 'v1/tables', 5, (/** @type {TablesAnswer} */ answer) => spaceByNode(name, answer)),
+    ...isHidden(name) ? [] :
+      [live('Partitions and tombstones on this node', `v1/node/tables?${new URLSearchParams({table: name})}`, 30, partitions)],
     live('Spans', 'v1/ring-plan', 10, (/** @type {SpansAnswer} */ answer) => spansOf(name, answer)),
     live('Repair', 'v1/repair', 10, (/** @type {RepairAnswer} */ answer) => repairOf(name, answer)),
     live('Schema', 'v1/schema', 10, (/** @type {DefinitionsAnswer} */ answer) => definition(name, answer)),
@@ -53,7 +55,7 @@ const lacking = (what, nodes) => (nodes ?? []).map(why => html('p', {class: 'war
 
 export const sizeHeads = ['SSTables', 'Live data', 'Tombstones and expired rows'];
 const sizeNote = 'Recent writes are in memtables, and not yet in SSTables. ' +
-  'Live data and tombstones are measured periodically, before compression.';
+  'Live data and tombstones are estimates, before compression.';
 
 // sizes returns the cells under sizeHeads, summed over nodes.
 /**
@@ -113,6 +115,23 @@ function spaceByNode(name, {now, tables}) {
   const rows = nodes.map(n => [nodeLink(n.address), ...sizes([n]), measuredAt(now, [n])]);
   rows.push(['All replicas', ...sizes(nodes, unreported), measuredAt(now, nodes)]);
   return [table('Size by node', ['Node', ...sizeHeads, 'Measured'], rows), note(sizeNote), ...lacking('No response from', unreported)];
+}
+
+/** @param {TableStatsAnswer} answer */
+function partitions({tables: [t]}) {
+  const {reads, p50, p99, max} = t.tombstones_per_read;
+  const summary = facts([
+    ['Largest partition', t.counted ? bytes(t.max_partition_bytes) : 'not measured yet'],
+    ['Tombstones per read', reads ? `p50 ${number(p50)}, p99 ${number(p99)}, max ${number(max)}` : 'no recent reads'],
+  ]);
+  if (!t.top_partitions) return [summary, note('Partition keys are shown to roles that may read this table.')];
+  /** @type {(title: string, head: string, top: TopPartition[], format: (n: number) => string) => Node[]} */
+  const ranking = (title, head, top, format) =>
+    top.length ? [table(title, [title, head], top.map(p => [html('code', {}, p.key), format(p.value)]))] : [];
+  return [
+    summary, ...ranking('Largest partitions', 'Size', t.top_partitions.by_bytes, bytes),
+    ...ranking('Partitions with the most tombstones', 'Tombstones', t.top_partitions.by_tombstones, number),
+  ];
 }
 
 /**

@@ -227,7 +227,7 @@ var productActions = []*productAction{
 		(*productRun).tablespace},
 	{"repair", groupUpkeep, 1, argTable + argNode, "", (*productRun).repairStep},
 	{"flip-bit", groupUpkeep, 3, argNode + " file=newest|newest|older", "", (*productRun).flipBit},
-	{"maintain", groupUpkeep, 4, argNode + " what=flush|compact|scrub|setting|inspect", "", (*productRun).maintain},
+	{"maintain", groupUpkeep, 4, argNode + " what=flush|compact|scrub|setting|inspect|statistics", "", (*productRun).maintain},
 }
 
 // comesAfter names actions that would only be skipped before another has run. The generator draws that one instead.

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 
 	"github.com/nodedb/nodedb/node"
@@ -77,6 +78,28 @@ func (r *productRun) repairAll() {
 	r.moves.destroyed, r.fault.hinted = false, false
 }
 
+// checkStatistics checks that a node's system tables list every table, and that its figures are consistent.
+func (r *productRun) checkStatistics(via int) {
+	for _, t := range r.db.Tables() {
+		where := fmt.Sprintf(" WHERE keyspace_name = '%s' AND table_name = '%s'", t.Keyspace, t.Name)
+		for _, view := range []string{"disk_usage", "max_partition_size", "tombstones_per_read"} {
+			if rows := r.local(via, "SELECT table_name FROM system_views."+view+where); len(rows) != 1 {
+				r.failf("statistics", "node %d: %s has %d rows for %s", via, view, len(rows), t.FullName())
+			}
+		}
+		r.local(via, "SELECT top_type FROM system.top_partitions"+where)
+	}
+	var all node.TableStats
+	if err := json.Unmarshal([]byte(r.admin(via, "GET /v1/node/tables")), &all); err != nil {
+		r.failf("answer", "%v", err)
+	}
+	for _, t := range all.Tables {
+		if min(t.LiveBytes, t.DeadBytes) < 0 || t.MaxBytes > t.LiveBytes+t.DeadBytes {
+			r.failf("statistics", "node %d: %+v", via, t)
+		}
+	}
+}
+
 // maintain runs an operator's command that must not change what a query returns.
 func (r *productRun) maintain(s productStep) stepOutcome {
 	via := r.coordinator(s)
@@ -89,6 +112,8 @@ func (r *productRun) maintain(s productStep) stepOutcome {
 	case "setting":
 		r.admin(via, "POST /v1/settings/auto_snapshot?value=true")
 		r.admin(via, "GET /v1/settings")
+	case "statistics":
+		r.checkStatistics(via)
 	case "inspect":
 		for _, path := range strings.Fields("ring schema tables repair node node/tables node/histograms queries locks slow jobs history") {
 			r.admin(via, "GET /v1/%s", path)

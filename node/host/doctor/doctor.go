@@ -114,6 +114,7 @@ func Diagnose(c *Cluster) Diagnosis {
 		"has an upgrade that is held: features and formats that the previous release lacks are off",
 		"When all nodes run the new release and need not go back, run: nodedb upgrade finish")
 	d.hotPartitions(c)
+	d.tombstones(c)
 	d.tablespaces(c)
 	d.damage(c)
 	d.restores(c.Catalog)

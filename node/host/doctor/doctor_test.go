@@ -145,6 +145,9 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 			p.failOver()
 			p.alter = &schema.Change{Options: map[string]string{schema.OptionTransactionalMode: schema.ModeFull}}
 		},
+		"dead-data":           func(p *patient) { p.Vitals.Tables = []TableVitals{{Table: 1, LiveBytes: 1e9, DeadBytes: 2e9}} },
+		"large-partition":     func(p *patient) { p.Vitals.Tables = []TableVitals{{Table: 1, MaxPartitionBytes: 2e8}} },
+		"tombstones-per-read": func(p *patient) { p.Vitals.Tables = []TableVitals{{Table: 1, TombstonesPerRead: 2000}} },
 		"provisional-index": func(p *patient) {
 			p.alter = &schema.Change{More: schema.More{Txn: &schema.TxnChange{Provisional: true}}}
 		},

@@ -45,6 +45,7 @@ type Vitals struct {
 	Hot                 []pressure.Hot // partitions whose requests have lately travelled in groups, or used a copy
 	Ends                []pressure.Hot // ordered tables that were written lately (pressure.Ends)
 	Tablespaces         []storage.TablespaceUsage
+	Tables              []TableVitals // only the notable ones
 }
 
 // shared are settings by which a cluster misbehaves if its nodes differ.

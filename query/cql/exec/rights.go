@@ -109,15 +109,22 @@ func masksFor(role *schema.Access, tables []*schema.Table) string {
 }
 
 // sourceOf returns the source of a system table's rows. Without SELECT on a table of system_traces, a role sees only its
-// own traces there. Only superusers see the errors of background jobs.
+// own traces there. Only superusers see the errors of background jobs, and only a table's readers its top partitions.
 func (r *request) sourceOf(t *schema.Table) (systables.Source, error) {
 	jobs := t.Keyspace == "system_views" && t.Name == "jobs"
-	if t.Keyspace != "system_traces" && !jobs {
+	keys := t.Keyspace == "system" && t.Name == "top_partitions"
+	if t.Keyspace != "system_traces" && !jobs && !keys {
 		return r.x.node, nil
 	}
 	me, err := r.asker()
 	if err != nil {
 		return nil, err
+	}
+	if keys {
+		return systables.WithKeysOf(r.x.node, func(of *schema.Table) bool {
+			resource := schema.TableResource(of.Keyspace, of.Name)
+			return me.may(schema.MaySelect, resource) && (!of.Masked() || me.may(schema.MayUnmask, resource))
+		}), nil
 	}
 	if jobs && !me.superuser() {
 		return systables.WithoutJobErrors(r.x.node), nil

@@ -21,6 +21,13 @@ var descriptions = map[string]string{
 	"system.built_views":         "Materialized views that have been built.",
 	"system.IndexInfo":           "Secondary indexes that have been built.",
 
+	"system.top_partitions": "The ten largest partitions of each table on this node (SIZES), and the ten with the most " +
+		"tombstones (TOMBSTONES). A role sees only the tables that it may read without masks.",
+	"system_views.disk_usage":         "The size of each table's SSTables on this node, and estimates of its live and dead data.",
+	"system_views.max_partition_size": "The uncompressed size of each table's largest partition on this node.",
+	"system_views.tombstones_per_read": "Deleted and expired rows that reads of this replica examined in the last five " +
+		"to ten minutes. count is the number of reads since the node started.",
+
 	"system_schema.keyspaces":       "Keyspaces and their replication.",
 	"system_schema.tables":          "Tables and their options.",
 	"system_schema.views":           "Materialized views, their base tables and their options.",

@@ -95,6 +95,11 @@ func init() { // not in the declaration: the rows of system_schema go through ke
 		"system_views.sql_queries":          queryRows,
 		"system_virtual_schema.columns":     virtualColumnRows,
 
+		"system.top_partitions":            topPartitionRows,
+		"system_views.disk_usage":          diskUsageRows,
+		"system_views.max_partition_size":  maxPartitionRows,
+		"system_views.tombstones_per_read": tombstoneRows,
+
 		"system_distributed.cdc_generation_timestamps":   cdcGenerationRows,
 		"system_distributed.cdc_streams_descriptions_v2": cdcStreamRows,
 

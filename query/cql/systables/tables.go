@@ -100,6 +100,12 @@ var definitions = []definition{
 		range_end text clustering
 		mean_partition_size bigint
 		partitions_count bigint`},
+	{"system", "top_partitions", "the largest partitions, and those with the most tombstones", `
+		keyspace_name text partition_key
+		table_name text clustering
+		top_type text clustering
+		last_update timestamp
+		top frozen<list<frozen<tuple<text, bigint>>>>`},
 	{"system", "available_ranges", "available keyspace/ranges during bootstrap/replace that are ready to be served", `
 		keyspace_name text partition_key
 		ranges set<blob>`},
@@ -265,6 +271,23 @@ var definitions = []definition{
 		kind text clustering
 		built boolean
 		percent int`},
+	{"system_views", "disk_usage", "disk space, live data and dead data of each table", `
+		keyspace_name text partition_key
+		table_name text partition_key
+		mebibytes bigint
+		uncompressed_dead_bytes bigint
+		uncompressed_live_bytes bigint`},
+	{"system_views", "max_partition_size", "size of the largest partition of each table", `
+		keyspace_name text partition_key
+		table_name text partition_key
+		mebibytes bigint`},
+	{"system_views", "tombstones_per_read", "deleted and expired rows that reads have examined", `
+		keyspace_name text partition_key
+		table_name text partition_key
+		count bigint
+		max double
+		p50th double
+		p99th double`},
 	{"system_views", "jobs", "background jobs of this node, their progress and their last errors", `
 		name text partition_key
 		done bigint
