@@ -65,16 +65,17 @@ func (p *Purger) claim(ctx context.Context, id row.StorageID) (*table, error) {
 	return t, nil
 }
 
-// Hurried reports whether a table's sweep runs unthrottled now: SweepNow waits for it, or the disk is full.
+// Hurried reports whether a table's sweep runs unthrottled now: SweepNow waits for it, much of the table has expired,
+// or the disk is full.
 func (p *Purger) Hurried(id row.StorageID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t := p.mu.tables[id]
-	return t != nil && t.hurried > 0 || p.Node.Full()
+	return t != nil && (t.hurried > 0 || t.behind) || p.Node.Full()
 }
 
-// watchExpiry has a table swept before its next look if much of it has expired. Otherwise, a table whose TTL is shorter
-// than the interval would hold more dead values than live ones.
+// watchExpiry has a table swept at once, and unthrottled, if much of it has expired. Otherwise dead values would pile up
+// if the TTL is shorter than the interval, or if they expire faster than a busy node's throttle lets a sweep read.
 func (p *Purger) watchExpiry(ctx context.Context) {
 	for p.MuchExpired != nil && !p.Off {
 		select {
@@ -89,7 +90,7 @@ func (p *Purger) watchExpiry(ctx context.Context) {
 			}
 			p.mu.Lock()
 			if t := p.mu.tables[s.Storage]; t != nil {
-				t.countAt = steady
+				t.behind = true
 			}
 			p.mu.Unlock()
 			p.Wake()

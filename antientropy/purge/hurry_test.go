@@ -23,7 +23,16 @@ func TestExpiredTableIsSweptEarly(t *testing.T) {
 		m.wantSweeps(t, 5*time.Minute, 0)
 		m.expired.Store(true)
 		m.wantSweeps(t, 2*time.Minute, 1)
-		m.wantSweeps(t, 20*time.Minute, 1)
+		if m.wantSweeps(t, 20*time.Minute, 1); m.purger.Hurried(1) {
+			t.Error("the table stays hurried")
+		}
+		m.purger.mu.Lock()
+		m.purger.mu.tables[1].busy = true
+		m.purger.mu.Unlock()
+		m.expired.Store(true)
+		if m.wantSweeps(t, 2*time.Minute, 1); !m.purger.Hurried(1) {
+			t.Error("a running sweep stays throttled")
+		}
 	})
 }
 

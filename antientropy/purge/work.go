@@ -41,7 +41,8 @@ type table struct {
 	problem  string
 	busy     bool
 
-	hurried int // calls of SweepNow that wait or run
+	hurried int  // calls of SweepNow that wait or run
+	behind  bool // watchExpiry has asked for a sweep, which has not ended
 }
 
 func (t *table) aim(g goal) {
@@ -115,7 +116,7 @@ func (p *Purger) jobOf(st *metalog.State, s *schema.Table) (t *table, job func(c
 
 // countDue reports whether a table is to be counted again. REQUIRES: mu.
 func (p *Purger) countDue(t *table) bool {
-	return p.now() >= t.countAt || p.Now() < t.counted-trustedJump.Microseconds()
+	return t.behind || p.now() >= t.countAt || p.Now() < t.counted-trustedJump.Microseconds()
 }
 
 // reach does this node's part of a raise. Of an agreement that is to compare the ranges of which it is the first owner.
@@ -176,6 +177,6 @@ func (p *Purger) sweep(ctx context.Context, st *metalog.State, s *schema.Table, 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t.census, t.counted, t.swept = census, begun, st.Horizons.Of(s.Storage).Epoch
-	t.countAt = steady + p.Interval.Microseconds()/2
+	t.countAt, t.behind = steady+p.Interval.Microseconds()/2, false
 	return nil
 }

@@ -41,7 +41,6 @@ func (st *Statistics) Of(id row.StorageID, now int64) (s TableStatistics) {
 		return s
 	}
 	census := t.zones.census(now, row.NoDeletion)
-	s.LiveBytes, s.DeadBytes = census.Bytes-census.DeadBytes, census.DeadBytes
 	s.Tombstones = t.tombstones.summary(time.UnixMicro(now).Unix())
 	var largest, mostTombstones ranking
 	t.zones.mu.Lock()
@@ -52,6 +51,9 @@ func (st *Statistics) Of(id row.StorageID, now int64) (s TableStatistics) {
 		if at := time.UnixMicro(z.Count.At).UTC(); z.Count.At != 0 && at.After(s.Counted) {
 			s.Counted = at
 		}
+	}
+	if !s.Counted.IsZero() { // or the census has only the writes of this process
+		s.LiveBytes, s.DeadBytes = census.Bytes-census.DeadBytes, census.DeadBytes
 	}
 	s.Largest, s.MostTombstones = largest, mostTombstones
 	return s

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -35,6 +36,13 @@ func (c *compactor) afterSweep(ctx context.Context, t *table) error {
 
 func (c *compactor) compactGarbage(ctx context.Context, t *table) error {
 	zm := &t.zones
+	if zm.unsure {
+		size, err := c.db.EstimateDiskUsage(tableSpan(t.id))
+		if err != nil {
+			return err
+		}
+		zm.unsure = size >= worthCompacting
+	}
 	if !zm.unsure && zm.groups(nil)[0].garbage < worthCompacting {
 		return nil
 	}
@@ -123,7 +131,7 @@ func (c *compactor) measure(ctx context.Context, zm *zoneMap, groups []zoneGroup
 		}
 		stored, err := c.storedBytes(g.lower, g.upper)
 		if err != nil {
-			return c.readError("read the properties of SSTables", err)
+			return fmt.Errorf("storage: read the properties of SSTables: %w", err)
 		}
 		if garbage := max(0, stored-g.bytes); flushed || garbage > g.garbage {
 			zm.setGarbage(g, garbage)

@@ -18,7 +18,7 @@ import (
 // A zoned table has six zones, in rows that spread writes.
 const zonedRows, zonedRowBytes, zonedBytes = 2400, 10_000, zonedRows * zonedRowBytes
 
-var noPurge = row.Purge{Horizon: row.NoDeletion}
+var noHorizon = row.Purge{Horizon: row.NoDeletion}
 
 type zonedTable struct {
 	*Engine
@@ -30,7 +30,7 @@ func newZonedTable(t *testing.T, fs disk.FS) *zonedTable {
 	t.Cleanup(func() { check(t, z.Close()) })
 	z.write(0, zonedRows, row.Cell{Timestamp: 1})
 	check(t, z.CompactTable(t.Context(), testTable))
-	z.sweep(noPurge, zonedBytes*1.01)
+	z.sweep(noHorizon, zonedBytes*1.01)
 	return z
 }
 
@@ -79,19 +79,19 @@ func TestZonesSurviveRestarts(t *testing.T) {
 	z := newZonedTable(t, fs)
 	for n := 0; n < zonedRows; n += 100 {
 		z.write(n, n+10, row.Cell{Timestamp: 2})
-		z.sweep(noPurge, 0)
+		z.sweep(noHorizon, 0)
 	}
 	crashed := func() *zonedTable { return &zonedTable{afterPowerLoss(t, fs), t} }
-	if c := crashed().sweep(noPurge, 0); c.Rows != zonedRows {
+	if c := crashed().sweep(noHorizon, 0); c.Rows != zonedRows {
 		t.Errorf("after a crash: %+v", c)
 	}
 	apply(t, z.Engine, rowTombstone(7))
-	if c := crashed().sweep(noPurge, 2*zonedBytes); c.Due != 5 {
+	if c := crashed().sweep(noHorizon, 2*zonedBytes); c.Due != 5 {
 		t.Errorf("a crash hides the tombstone: %+v", c)
 	}
 	check(t, z.Close())
 	z.Engine = openTest(t, fs)
-	if c := z.sweep(noPurge, oneZone); c.Due != 5 {
+	if c := z.sweep(noHorizon, oneZone); c.Due != 5 {
 		t.Errorf("a restart hides the tombstone: %+v", c)
 	}
 	check(t, z.Close())
@@ -99,7 +99,7 @@ func TestZonesSurviveRestarts(t *testing.T) {
 	apply(t, older, rowTombstone(2000))
 	check(t, older.Close())
 	z.Engine = openTest(t, fs)
-	if c := z.sweep(noPurge, 2*zonedBytes); c.Waiting != 2 {
+	if c := z.sweep(noHorizon, 2*zonedBytes); c.Waiting != 2 {
 		t.Errorf("another release's tombstone is missed: %+v", c)
 	}
 }
@@ -108,10 +108,10 @@ func TestOneDeleteCostsOneZone(t *testing.T) {
 	z := newZonedTable(t, disk.Crashable())
 	before := z.compacted()
 	apply(t, z.Engine, partitionTombstone(1000))
-	if c := z.sweep(noPurge, oneZone); c.Freed < 10*zonedRowBytes || c.NewestDue != 5 {
+	if c := z.sweep(noHorizon, oneZone); c.Freed < 10*zonedRowBytes || c.NewestDue != 5 {
 		t.Errorf("got %+v", c)
 	}
-	z.sweep(noPurge, 0)
+	z.sweep(noHorizon, 0)
 	held := row.Purge{Horizon: 1, Split: row.Spans[int64]{{End: 100, Value: 1}, {End: vnodes.MaxToken, Value: 5}}}
 	z.sweep(held, oneZone)
 	z.sweep(held, 0)
@@ -152,7 +152,7 @@ func TestWorkFollowsDeadBytes(t *testing.T) {
 	expire := func(z *zonedTable) {
 		z.write(from, to, row.Cell{Timestamp: 2, Expiry: 50, TTL: 50})
 		z.Statistics.Forget(testTable)
-		z.sweep(noPurge, 2*zonedBytes)
+		z.sweep(noHorizon, 2*zonedBytes)
 		z.sweep(row.Purge{Horizon: row.NoDeletion, FreeUpTo: 49}, 0)
 		if z.Statistics.MuchExpired(testTable, 49) || !z.Statistics.MuchExpired(testTable, 60) {
 			z.t.Error("MuchExpired doesn't follow the expiry")
@@ -185,7 +185,7 @@ func TestTricklingDeletesDoNotRewriteAFullDisk(t *testing.T) {
 		before := z.compacted()
 		for n := range 10 {
 			apply(t, z.Engine, rowTombstone(n), rowTombstone(zonedRows-1-n))
-			z.sweep(noPurge, 2*oneZone)
+			z.sweep(noHorizon, 2*oneZone)
 		}
 		if z.Room() == nil || z.compacted() != before {
 			t.Errorf("%d bytes were rewritten; room: %v", z.compacted()-before, z.Room())
@@ -204,12 +204,12 @@ func TestFruitlessSweepsRest(t *testing.T) {
 		deletion := headerMutation(testTable, "k", row.Header{Deletion: 2})
 		for range 9 {
 			apply(t, z.Engine, deletion)
-			z.sweep(noPurge, zonedBytes)
+			z.sweep(noHorizon, zonedBytes)
 		}
 		apply(t, z.Engine, headerMutation(testTable, "k", row.Header{Deletion: 10}))
-		z.sweep(noPurge, 0)
+		z.sweep(noHorizon, 0)
 		<-time.After(time.Minute)
-		if c := z.sweep(noPurge, zonedBytes); c.Rows != 1 {
+		if c := z.sweep(noHorizon, zonedBytes); c.Rows != 1 {
 			t.Errorf("after the rest: %+v", c)
 		}
 	})
@@ -251,7 +251,7 @@ func TestStatisticsOfPartitionsAndReads(t *testing.T) {
 	for n := range 5 {
 		apply(t, z.Engine, rowTombstone(70+n))
 	}
-	z.sweep(noPurge, oneZone)
+	z.sweep(noHorizon, oneZone)
 	for n := range 10 {
 		readAll(t, z.Engine, ReadSpec{Storage: testTable, Token: vnodes.Token(n), Key: []byte(uint32Key(n)), Now: testNow})
 	}
