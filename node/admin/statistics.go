@@ -12,7 +12,8 @@ func (a *API) statisticsOf(t *schema.Table, role string) api.TableStat {
 	s := a.Store.Statistics.Of(t.Storage, a.Clock.Time())
 	reads := &s.Tombstones
 	stat := api.TableStat{
-		Keyspace: t.Keyspace, Table: t.Name, LiveBytes: s.LiveBytes, DeadBytes: s.DeadBytes, MaxBytes: s.MaxPartitionBytes(),
+		Keyspace: t.Keyspace, Table: t.Name,
+		LiveBytes: s.LiveBytes, DeadBytes: s.DeadBytes, MaxBytes: s.MaxPartitionBytes(),
 		Tombstones: api.TombstonesPerRead{
 			Reads: reads.RecentReads, Mean: reads.Mean, P50: reads.P50, P99: reads.P99, Max: reads.Max,
 		},

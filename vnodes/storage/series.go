@@ -256,7 +256,7 @@ func (st *seriesTables) define(id row.StorageID, d series.Definition) error {
 		return nil
 	}
 	if t == nil {
-		t = &table{id: id} // at a start: only its seal has to go
+		t = &table{id: id, series: s} // at a start: only its seal has to go
 	}
 	defer st.seals.beginReplacing(t, allTokens)()
 	s.def.Store(&d)

@@ -11,8 +11,11 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // A zoned table has six zones, in rows that spread writes.
@@ -26,6 +29,7 @@ type zonedTable struct {
 }
 
 func newZonedTable(t *testing.T, fs disk.FS) *zonedTable {
+	testscale.Require(t, testscale.CI)
 	z := &zonedTable{openTest(t, fs, func(o *Options) { o.DiskFloor = 64 << 20 }), t}
 	t.Cleanup(func() { check(t, z.Close()) })
 	z.write(0, zonedRows, row.Cell{Timestamp: 1})
@@ -37,10 +41,12 @@ func newZonedTable(t *testing.T, fs disk.FS) *zonedTable {
 func (z *zonedTable) write(from, to int, c row.Cell) {
 	c.Column, c.Value = 1, make([]byte, zonedRowBytes)
 	random := rand.NewChaCha8([32]byte{})
+	var ms []row.Mutation
 	for n := from; n < to; n++ {
 		must(random.Read(c.Value))
-		apply(z.t, z.Engine, spread(n, c))
+		ms = append(ms, spread(n, c))
 	}
+	apply(z.t, z.Engine, ms...)
 }
 
 func rowTombstone(n int) row.Mutation {
@@ -253,18 +259,30 @@ func TestStatisticsOfPartitionsAndReads(t *testing.T) {
 	}
 	z.sweep(noHorizon, oneZone)
 	for n := range 10 {
-		readAll(t, z.Engine, ReadSpec{Storage: testTable, Token: vnodes.Token(n), Key: []byte(uint32Key(n)), Now: testNow})
+		key := []byte(uint32Key(n))
+		readAll(t, z.Engine, ReadSpec{Storage: testTable, Token: vnodes.Token(n), Key: key, Now: testNow})
 	}
 	readAll(t, z.Engine, ReadSpec{Storage: testTable, Range: everything, Now: testNow}) // as repair reads
 	s := z.Statistics.Of(testTable, testNow*1e6)
-	if len(s.Largest) != maxRanked || s.Largest[0].Token != 29 || s.Largest[9].Token != 20 || s.MaxPartitionBytes() < 2945 ||
+	if len(s.Largest) != maxRanked || s.Largest[0].Token != 29 || s.Largest[9].Token != 20 ||
+		s.MaxPartitionBytes() < 2945 ||
 		!reflect.DeepEqual(s.MostTombstones, []RankedPartition{{7, []byte(uint32Key(7)), 5}}) {
 		t.Errorf("got %+v", s)
 	}
 	if s.Tombstones != (TombstonesPerRead{Reads: 10, Total: 5, RecentReads: 10, P99: 5, Max: 5, Mean: 0.5}) {
 		t.Errorf("got %+v", s.Tombstones)
 	}
-	if later := z.Statistics.Of(testTable, (testNow+600)*1e6).Tombstones; later != (TombstonesPerRead{Reads: 10, Total: 5}) {
+	later := z.Statistics.Of(testTable, (testNow+600)*1e6).Tombstones
+	if later != (TombstonesPerRead{Reads: 10, Total: 5}) {
 		t.Errorf("ten minutes later: %+v", later)
+	}
+}
+
+// At a start, series tables are defined before they have zones.
+func TestCutoffRisesBeforeATableHasZones(t *testing.T) {
+	fs, d := disk.Crashable(), series.Definition{Window: 100}
+	d.Time = types.Bigint
+	for d.Cutoff = range int64(2) {
+		check(t, openSeriesTest(t, fs, d, 1<<20).Close())
 	}
 }

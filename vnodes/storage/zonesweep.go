@@ -136,7 +136,8 @@ func (s *sweep) choose(why sweepReason) (chosen []*zone) {
 // followTable notes the changes that are not mutations.
 func (s *sweep) followTable() {
 	zm := &s.t.zones
-	if was := zm.columns.Load(); !slices.Equal(was.Dropped, s.purge.Dropped) || !maps.Equal(was.Hidden, s.purge.Hidden) {
+	was := zm.columns.Load()
+	if !slices.Equal(was.Dropped, s.purge.Dropped) || !maps.Equal(was.Hidden, s.purge.Hidden) {
 		zm.setColumns(s.purge.Dropped, s.purge.Hidden)
 		zm.forget(s.t.id, allTokens)
 	}

@@ -27,7 +27,8 @@ type TableVitals struct {
 
 // VitalsOf returns what the checks need of a table's statistics.
 func VitalsOf(t *schema.Table, s *storage.TableStatistics) TableVitals {
-	v := TableVitals{Table: t.Storage, LiveBytes: s.LiveBytes, DeadBytes: s.DeadBytes, TombstonesPerRead: s.Tombstones.P99}
+	v := TableVitals{Table: t.Storage, LiveBytes: s.LiveBytes, DeadBytes: s.DeadBytes}
+	v.TombstonesPerRead = s.Tombstones.P99
 	if t.Series == nil { // a series table is made for large partitions
 		v.MaxPartitionBytes = s.MaxPartitionBytes()
 	}
@@ -63,14 +64,15 @@ func (d *Diagnosis) tombstones(c *Cluster) {
 				}
 			}
 			warn("dead-data", v.mostlyDead(),
-				fmt.Sprintf("has %s of tombstones and expired data beside %s of live data", size(v.DeadBytes), size(v.LiveBytes)),
-				"Run nodedb tombstones to see what purging waits for. A lower gc_grace_seconds purges tombstones sooner.")
+				fmt.Sprintf("has %s of tombstones and expired data beside %s of live data",
+					size(v.DeadBytes), size(v.LiveBytes)),
+				"Run nodedb tombstones to see what purging waits for. A lower gc_grace_seconds purges sooner.")
 			warn("large-partition", v.MaxPartitionBytes > largePartitionBytes,
 				"has a partition of "+size(v.MaxPartitionBytes),
 				"Run nodedb nodetool tablestats on that node to see its key. "+BucketAdvice)
 			warn("tombstones-per-read", v.TombstonesPerRead > manyTombstones,
 				fmt.Sprintf("has reads that examine about %d deleted or expired rows", v.TombstonesPerRead),
-				"Restrict the clustering range of those queries, delete ranges instead of rows, or lower gc_grace_seconds.")
+				"Narrow those queries, delete ranges instead of rows, or lower gc_grace_seconds.")
 		}
 	}
 }

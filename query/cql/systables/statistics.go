@@ -77,7 +77,8 @@ func tombstoneRows(e *emitter) error {
 func topPartitionRows(e *emitter) error {
 	return e.statistics(func(src statisticsSource, t *schema.Table, f fields) error {
 		s := src.TableStatistics(t.Storage)
-		for kind, ranked := range map[string][]storage.RankedPartition{"SIZES": s.Largest, "TOMBSTONES": s.MostTombstones} {
+		kinds := map[string][]storage.RankedPartition{"SIZES": s.Largest, "TOMBSTONES": s.MostTombstones}
+		for kind, ranked := range kinds {
 			if len(ranked) == 0 {
 				continue
 			}
