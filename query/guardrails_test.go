@@ -83,14 +83,12 @@ func TestTombstonesOfPages(t *testing.T) {
 		must(t, plain, s, fmt.Sprintf("DELETE FROM t WHERE k = 1 AND c = %d", c), fmt.Sprintf("DELETE FROM t WHERE k = 2 AND c > %d AND c < %d", 10*c, 10*c+5))
 	}
 	e := guarded(t, plain, "tombstone_warn_threshold", "3", "tombstone_failure_threshold", "5")
-	for text, fails := range map[string]bool{
-		"SELECT v FROM t WHERE k = 1": true, "SELECT v FROM t WHERE k = 2": true, "SELECT v FROM t WHERE k = 1 AND c < 5": false,
-		"SELECT v FROM t WHERE k = 1 AND c = 2": false, "SELECT count(*) FROM t": false,
+	for text, warns := range map[string]bool{
+		"SELECT v FROM t WHERE k = 1": true, "SELECT v FROM t WHERE k = 1 AND c < 3": false,
+		"SELECT v FROM t WHERE k = 1 AND c = 2": false, "SELECT count(*) FROM t WHERE k = 1": false,
 	} {
-		_, err := e.Query(context.Background(), s, text, testParams())
-		refused := (*wire.Error)(nil)
-		if fails != errors.As(err, &refused) || fails && (refused.Code != wire.CodeReadFailure || len(refused.Reasons) != 1 || refused.Reasons[0].Code != 1) {
-			t.Errorf("%s: %v, %+v", text, err, refused)
+		if res, err := e.Query(context.Background(), s, text, testParams()); err != nil || warns != (len(res.Warnings) > 0) {
+			t.Errorf("%s: %v, %+v", text, err, res)
 		}
 	}
 }

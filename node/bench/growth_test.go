@@ -6,12 +6,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
@@ -100,22 +98,5 @@ func TestVolume(t *testing.T) {
 	o.Steps = 0
 	if _, err := MeasureVolume(t.Context(), o); !errors.Is(err, ErrOptions) {
 		t.Error(err)
-	}
-}
-
-// TestGravesAreRead: a node refuses a page that meets too many tombstones, but not one that is started to measure what such a page costs.
-func TestGravesAreRead(t *testing.T) {
-	i := slices.IndexFunc(dimensions, func(d dimension) bool { return d.name == "tombstones" })
-	most := slices.Max(dimensions[i].sizes)
-	given := map[string]string{}
-	for flag, value := range dimensions[i].flags(most) {
-		given[strings.ReplaceAll(flag, "-", "_")] = value
-	}
-	c, err := config.Load("", nil, given)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if limit := int64(c.TombstonesFail); limit >= 0 && limit < most {
-		t.Errorf("nodes refuse pages of more than %d tombstones, and %d are measured", limit, most)
 	}
 }

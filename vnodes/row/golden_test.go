@@ -21,6 +21,7 @@ func TestGoldens(t *testing.T) {
 		"mutation":      seedMutation(),
 		"page":          seedPage(nil),
 		"page-stopped":  seedPage(seedPosition()),
+		"page-omitting": Omitted{Count: 1000, Sum: 0x0102030405060708, Examined: 9}.AppendTo(seedPage(nil)),
 		"position":      seedPosition().Append(nil),
 		"position-done": (&Position{Token: 3, Key: []byte("key"), Done: true}).Append(nil),
 	}

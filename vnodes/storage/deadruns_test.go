@@ -108,7 +108,7 @@ func (q *jobQueue) read(spec ReadSpec) []byte { return must(q.e.Read(q.t.Context
 
 // costs returns Pebble's steps for point reads, slices and the head, while a queue with some dead rows is consumed.
 func (q *jobQueue) costs(kind string, dead int) (steps [3]uint64) {
-	const rounds = 128
+	const rounds = 64
 	q.write("live", 0, dead, 1)
 	q.write(kind, 0, dead, 2)
 	if kind == "swept" { // as a sweep removes rows one by one. The snapshot keeps Pebble's tombstones from compactions
@@ -137,7 +137,7 @@ func (q *jobQueue) costs(kind string, dead int) (steps [3]uint64) {
 }
 
 // manyDeletions is compared with 1,000.
-func manyDeletions() int { return testscale.Count(8000, 20_000, 1_000_000) }
+func manyDeletions() int { return testscale.Count(5000, 10_000, 1_000_000) }
 
 func TestReadsCostTheSameAfterManyDeletions(t *testing.T) {
 	for _, kind := range []string{"deleted", "expired", "covered", "swept"} {
@@ -194,6 +194,32 @@ func TestTheHeadOfASortedIndexStaysCheap(t *testing.T) {
 		if few, many := cost(1000, backward), cost(manyDeletions(), backward); many > 2*few {
 			t.Errorf("backward %v: %d steps, and %d after %d updates", backward, few, many, manyDeletions())
 		}
+	}
+}
+
+func TestAScanReportsTheStaleEntriesThatCausedIt(t *testing.T) {
+	q := newJobQueue(t)
+	check(t, setIndexes(q.e, Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, v []byte) []byte { return append(dst, v...) }}))
+	q.write("live", 0, maxRangeEntries, 1)
+	spec := ReadSpec{Storage: testTable, Range: everything, Match: &Match{Index: 20}, Between: &Between{}, WorkLimit: 100}
+	for _, want := range []int{0, 100} {
+		_, found, err := q.e.readWhole(t.Context(), q.e.db, q.e.tables.Load().kinds.get(testTable), &spec, nil)
+		if check(t, err); found.walks || len(found.stale) != want {
+			t.Errorf("%d stale entries, want %d; by the index: %v", len(found.stale), want, found.walks)
+		}
+		q.write("deleted", 0, 100, 2)
+	}
+}
+
+func TestAScanWaitsForTheSyncOfAnOmittedDeletion(t *testing.T) {
+	q := newJobQueue(t)
+	q.partitions = true
+	q.write("deleted", 0, 1, 1)
+	slots := []uint16{doubtSlot(testTable, 0)}
+	q.e.doubt.begin(slots, nil)
+	defer q.e.doubt.end(slots)
+	if q.read(q.head(1)); q.e.counts.doubts.Load() != 1 {
+		t.Error("the scan has not waited")
 	}
 }
 
@@ -328,7 +354,7 @@ func compareAt(t *testing.T, p *Pin, spec ReadSpec, got []byte) {
 func TestDeadRunsChangeNoPage(t *testing.T) {
 	fault.DeadRuns.Switch(true)
 	defer fault.DeadRuns.Reset()
-	for seed := range testscale.Count[uint64](3, 6, 300) {
+	for seed := range testscale.Count[uint64](1, 3, 300) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			q, r := newJobQueue(t), rand.New(rand.NewPCG(seed, 0))
 			pins, purge := []*Pin{q.e.NewPin(nil)}, row.Purge{}

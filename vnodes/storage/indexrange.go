@@ -61,7 +61,6 @@ func (r *reader) readTerms(from source, t *table) error {
 		first = slices.Concat(first, r.from)
 	}
 	var entries [][]byte
-	placeOf := func(entry []byte) []byte { return entry[splitKey(entry)+1:] }
 	seen, parts := 0, m.parts
 	if parts == nil {
 		parts = []termSpan{{m.term, m.end}}
@@ -69,7 +68,7 @@ func (r *reader) readTerms(from source, t *table) error {
 	for i := 0; i < len(parts) && seen < maxRangeEntries && it.err == nil; i++ {
 		ok := it.first(parts[i].from, parts[i].end)
 		for ; ok && seen < maxRangeEntries && bytes.Compare(it.key(), parts[i].end) < 0; ok = it.following() {
-			if place := placeOf(it.key()); bytes.Compare(place, first) >= 0 && (len(end) == 0 || bytes.Compare(place, end) < 0) {
+			if place := entryPlace(it.key()); bytes.Compare(place, first) >= 0 && (len(end) == 0 || bytes.Compare(place, end) < 0) {
 				entries = append(entries, bytes.Clone(it.key()))
 			}
 			seen++
@@ -80,19 +79,40 @@ func (r *reader) readTerms(from source, t *table) error {
 		return err
 	}
 	if !m.walks {
-		return r.readRange()
+		return r.scanInsteadOf(entries)
 	}
-	slices.SortFunc(entries, func(a, b []byte) int { return bytes.Compare(placeOf(a), placeOf(b)) })
+	slices.SortFunc(entries, func(a, b []byte) int { return bytes.Compare(entryPlace(a), entryPlace(b)) })
 	r.prefix = r.prefix[:0]
 	for i, entry := range entries {
-		found, again := m.found, i > 0 && bytes.Equal(placeOf(entry), placeOf(entries[i-1]))
+		found, again := m.found, i > 0 && bytes.Equal(entryPlace(entry), entryPlace(entries[i-1]))
 		if again {
 			m.doubt(entries[i-1], nil)
-		} else if err := cmp.Or(r.ctx.Err(), r.readEntry(t, placeOf(entry))); err != nil || r.stopped {
+		} else if err := cmp.Or(r.ctx.Err(), r.readEntry(t, entryPlace(entry))); err != nil || r.stopped {
 			return err
 		}
 		if m.found == found && len(r.spec.Slices) == 0 {
 			m.doubt(entry, nil)
+		}
+	}
+	return nil
+}
+
+// entryPlace returns the key of an entry's row, without table and marker.
+func entryPlace(entry []byte) []byte { return entry[splitKey(entry)+1:] }
+
+// scanInsteadOf scans the table, because a range of terms has too many entries. If most of those that it has passed are
+// stale, they go to the sweeper, so that later reads can use the index again.
+func (r *reader) scanInsteadOf(entries [][]byte) error {
+	if err := r.readRange(); err != nil {
+		return err
+	}
+	if r.stopped {
+		end := slices.Concat(r.prefix[storageBytes:], r.stop.Clustering)
+		entries = slices.DeleteFunc(entries, func(entry []byte) bool { return bytes.Compare(entryPlace(entry), end) > 0 })
+	}
+	if len(entries) > 2*r.match.found && len(r.spec.Slices) == 0 {
+		for _, entry := range entries {
+			r.match.doubt(entry, nil)
 		}
 	}
 	return nil

@@ -58,6 +58,7 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 	}
 	c.nodes = three
 	c.taggedSeries()
+	c.queues()
 	c.pointBatches()
 	c.rangeTombstones()
 	c.sortedIndexes()
