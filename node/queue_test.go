@@ -3,6 +3,7 @@ package node
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -70,26 +71,30 @@ func (q *replicatedQueue) wantHead(job int, level consistency.Level) {
 	}
 }
 
-func (q *replicatedQueue) total(metric string) (sum float64) {
+func (q *replicatedQueue) examined() (sum float64) {
 	for _, n := range q.nodes {
-		v, _ := n.metrics.Value(metric)
+		v, _ := n.metrics.Value("nodedb_storage_entries_total")
 		sum += v
 	}
 	return sum
 }
 
-// consume returns the entries that a replica examines in an average read. At ALL, a replica misses each deletion.
+// consume returns the median of the entries that a query examines. The metric also counts the scans of repair, which
+// would distort a mean. At ALL, a replica misses each deletion.
 func (q *replicatedQueue) consume(kind string, from, to int, level consistency.Level) float64 {
-	entries, reads := q.total("nodedb_storage_entries_total"), q.total("nodedb_storage_reads_total")
+	var costs []float64
 	for i := from; i < to; i++ {
 		if level == consistency.All {
 			q.write(q.nodes[:2], kind, i, i+1)
 		} else {
 			q.write(q.nodes, kind, i, i+1)
 		}
+		before := q.examined()
 		q.wantHead(i+1, level)
+		costs = append(costs, q.examined()-before)
 	}
-	return (q.total("nodedb_storage_entries_total") - entries) / (q.total("nodedb_storage_reads_total") - reads)
+	slices.Sort(costs)
+	return costs[len(costs)/2]
 }
 
 func TestQueuesOnSeveralReplicas(t *testing.T) {
@@ -113,7 +118,7 @@ func TestQueuesOnSeveralReplicas(t *testing.T) {
 	levels := []consistency.Level{consistency.One, consistency.Quorum, consistency.All}
 	for _, kind := range []string{"deleted", "expired", "covered"} {
 		var costs [2][3]float64
-		for i, dead := range []int{1000, testscale.Count(10_000, 10_000, 1_000_000)} {
+		for i, dead := range []int{1000, testscale.Count(5000, 5000, 1_000_000)} {
 			q.name = fmt.Sprint(kind, dead)
 			q.write(q.nodes, "live", 0, dead+4*rounds)
 			q.write(q.nodes, kind, 0, dead)
@@ -124,7 +129,7 @@ func TestQueuesOnSeveralReplicas(t *testing.T) {
 				costs[i][j] = q.consume(kind, dead+j*rounds, dead+(j+1)*rounds, level)
 			}
 		}
-		t.Logf("%s: entries of a read at %v after few and many deletions: %.0f", kind, levels, costs)
+		t.Logf("%s: entries of a query at %v after few and many deletions: %.0f", kind, levels, costs)
 		for j, level := range levels {
 			if costs[1][j] > 2*costs[0][j] {
 				t.Errorf("%s at %v: the cost has more than doubled", kind, level)

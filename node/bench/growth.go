@@ -66,8 +66,7 @@ var dimensions = []dimension{
 	{name: "partitions", about: "partitions on disk", sizes: []int64{smallRows, 10_000_000}, list: func(n int64) []*Workload { return []*Workload{named("read", n)} }, settle: true},
 	{name: "partition", about: "rows per partition, a million rows in total",
 		sizes: []int64{100, 10_000, deepRows}, list: deepLoads},
-	{name: "tombstones", about: "deleted rows before the first live one; an operation is a page", sizes: []int64{0, 10_000, 100_000, 1_000_000}, list: graveLoads,
-		flags: func(int64) map[string]string { return map[string]string{"tombstone-failure-threshold": "-1"} }}, // by default a node refuses such pages
+	{name: "tombstones", about: "deleted rows before the first live one; an operation is a page", sizes: []int64{0, 10_000, 100_000, 1_000_000}, list: graveLoads},
 }
 
 // named is a workload with so many rows.

@@ -19,7 +19,8 @@ func (s *ReadSpec) CanOmit() bool {
 
 // omitter is the part of a reader that leaves dead entries out of the page (TOMBSTONES.md).
 type omitter struct {
-	most    int // ReadSpec.OmitDead, if it applies
+	skips   bool // the read uses dead runs; without room, only empty ones
+	most    int  // ReadSpec.OmitDead, if it applies
 	omitted row.Omitted
 	walked  int  // dead entries that were read one by one, also those of which a deletion or the purge leaves nothing
 	inDoubt bool // a scan may have omitted a deletion that is not durable
@@ -97,7 +98,7 @@ func (r *reader) shownHeader() []byte {
 // prepareSkipping follows the opening of the cursor.
 func (r *reader) prepareSkipping() {
 	o, s := &r.dead, r.spec
-	if s.OmitDead > 0 && s.CanOmit() {
+	if o.skips = s.OmitDead > 0 && s.CanOmit(); o.skips {
 		o.most = s.OmitDead
 	}
 	if o.view.runs == nil || r.cur != &r.disk || r.match != nil {
@@ -106,7 +107,7 @@ func (r *reader) prepareSkipping() {
 	if s.Key != nil && o.view.runs.hasRowsOf(r.prefix) {
 		r.disk.fence = append(bytes.Clone(r.prefix), markerRow)
 	}
-	if o.most == 0 {
+	if !o.skips {
 		return
 	}
 	o.rows = skipper{view: &o.view, cur: &r.disk, omitter: o, now: s.Now, level: ofEntries, backward: s.Reverse}
@@ -123,7 +124,7 @@ func (r *reader) endSkipping() {
 	o.partitions.publish()
 	o.inDoubt = o.inDoubt || o.partitions.skipped
 	if r.cur == &r.disk {
-		o.view.end(&r.disk, r.work-o.walked, o.most > 0)
+		o.view.end(&r.disk, r.work-o.walked, o.skips)
 	}
 }
 

@@ -393,6 +393,17 @@ func TestDeadRunsChangeNoPage(t *testing.T) {
 	}
 }
 
+func TestARisingHorizonDropsOnlyTheRunsThatItReaches(t *testing.T) {
+	q := newJobQueue(t)
+	q.write("deleted", 0, 200, 1)
+	q.write("deleted", 200, 1000, 3)
+	q.warm()
+	q.e.Hide(testTable, row.Purge{Horizon: 2})
+	if got := row.OmittedOf(q.read(q.head(1))); got.Count != 800 || got.Examined > 2*minRunCost {
+		t.Errorf("%+v", got)
+	}
+}
+
 func TestDeadRunsAreBounded(t *testing.T) {
 	q := newJobQueue(t)
 	q.write("live", 0, 5000, 1)

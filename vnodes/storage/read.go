@@ -682,7 +682,7 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 		r.purged = r.purge.Row(r.purged[:0], value)
 		value = r.purged
 	}
-	if r.dead.most > 0 && r.omitsRow(value) {
+	if r.dead.skips && r.omitsRow(value) {
 		return r.rowTaken(clustering), nil
 	}
 	value = r.expiry.apply(value, r.spec.Now)

@@ -89,7 +89,8 @@ func (r *request) liveRowsIn(w *plan.Write, spec storage.ReadSpec, visit func([]
 	}
 	live := func(v row.View) bool { return len(v) > 0 && v.LiveAt(spec.Now) }
 	for static := false; ; {
-		page, err := r.x.beginRead(r.ctx, &coordinator.ReadRequest{Level: level, Table: w.Table, Spec: spec, Trace: r.trace}).wait()
+		request := &coordinator.ReadRequest{Level: level, Table: w.Table, Spec: spec, Trace: r.trace, LiveOnly: true}
+		page, err := r.x.beginRead(r.ctx, request).wait()
 		if err != nil {
 			return 0, err
 		}

@@ -39,7 +39,7 @@ func (p *pager) read(ctx context.Context, s *Service, visit func(at *row.Positio
 	p.count, p.bytes, p.lastKey = 0, 0, ""
 	for begun := time.Now(); ; {
 		p.spec.RowLimit = max(1, p.limit-p.count)
-		page, err := s.readPage(ctx, &coordinator.ReadRequest{Level: p.level, Table: p.stored, Spec: p.spec})
+		page, err := s.readPage(ctx, &coordinator.ReadRequest{Level: p.level, Table: p.stored, Spec: p.spec, LiveOnly: true})
 		if err != nil {
 			return err
 		}
