@@ -98,7 +98,7 @@ func (r *reader) shownHeader() []byte {
 // prepareSkipping follows the opening of the cursor.
 func (r *reader) prepareSkipping() {
 	o, s := &r.dead, r.spec
-	if o.skips = s.OmitDead > 0 && s.CanOmit(); o.skips {
+	if o.skips = (s.OmitDead > 0 || s.Clip) && s.CanOmit(); o.skips {
 		o.most = s.OmitDead
 	}
 	if o.view.runs == nil || r.cur != &r.disk || r.match != nil {

@@ -326,7 +326,7 @@ func randomOmittingRead(r *rand.Rand) ReadSpec {
 		spec.After = &row.Position{Token: tokenOf([]byte("q")), Key: []byte("q"), Clustering: key(b), Inclusive: sometimes()}
 	}
 	if sometimes() {
-		spec.OmitDead = 1 + r.IntN(randomJobs)
+		spec.OmitDead, spec.Clip = max(0, r.IntN(randomJobs)-100), true
 	}
 	if sometimes() {
 		spec.Now--
@@ -342,7 +342,7 @@ func compareAt(t *testing.T, p *Pin, spec ReadSpec, got []byte) {
 	if want := must(slow.Read(t.Context(), &spec, nil)); !bytes.Equal(row.Comparable(got), row.Comparable(want)) {
 		t.Fatalf("%+v: %d bytes and %+v, want %d and %+v", spec, len(got), row.OmittedOf(got), len(want), row.OmittedOf(want))
 	}
-	if spec.OmitDead = 0; !spec.Count {
+	if spec.OmitDead, spec.Clip = 0, false; !spec.Count {
 		rows, _ := parsePage(t, got)
 		all, _ := parsePage(t, must(slow.Read(t.Context(), &spec, nil)))
 		if !slices.Equal(values(rows), values(all)) {
