@@ -75,6 +75,10 @@ func (b *mailbox) store(engines []*storage.Engine, ms ...row.Mutation) {
 func (b *mailbox) want(level consistency.Level, spec storage.ReadSpec, want ...int) {
 	b.t.Helper()
 	spec.Storage, spec.Token, spec.Key, spec.Now = testStorage, mail(0).Token, mail(0).Key, 1
+	if level == consistency.One { // so that the same replica always answers
+		b.kill(1)
+		defer b.revive()
+	}
 	var got []int
 	for more := true; more; more = spec.After != nil && len(got) == 0 {
 		request := &coordinator.ReadRequest{Level: level, Table: b.table, Spec: spec, LiveOnly: true}
@@ -177,6 +181,53 @@ func TestReadsCostTheSameAfterManyRangeDeletions(t *testing.T) {
 	}
 }
 
+// headCost consumes n rows of a queue by range deletions, and returns the entries that a read of its head then
+// examines while the consumer goes on. A cumulative deletion covers all earlier rows again, as `WHERE c <= ?` does.
+func (b *mailbox) headCost(n int, reverse, cumulative bool) float64 {
+	const warmUp, reads = 16, 128
+	key := func(i int) int {
+		if reverse {
+			return 1<<30 - 2*i
+		}
+		return 2 * i
+	}
+	var batch []row.Mutation
+	var before float64
+	for i := range n + warmUp + reads {
+		first := key(i)
+		if cumulative {
+			first = key(0)
+		}
+		batch = append(batch, mail(key(i+1)), deletedMail(min(first, key(i)), max(first, key(i))+1, int64(2+i)))
+		if i >= n || len(batch) == 200 {
+			b.store(b.engines, batch...)
+			b.settle()
+			batch = nil
+		}
+		if i == n+warmUp {
+			before, _ = b.examined()
+		}
+		if i >= n {
+			b.want(consistency.Quorum, storage.ReadSpec{RowLimit: 1, Reverse: reverse}, key(i+1))
+		}
+	}
+	after, _ := b.examined()
+	return (after - before) / reads
+}
+
+func TestHeadOfAQueueConsumedByRangeDeletions(t *testing.T) {
+	for i := range 4 {
+		reverse, cumulative, n := i&1 != 0, i&2 != 0, testscale.Count(10_000, 10_000, 1_000_000)
+		var few, many float64
+		withMailbox(t, message.OmitDeadSince, func(b *mailbox) { few = b.headCost(1000, reverse, cumulative) })
+		withMailbox(t, message.OmitDeadSince, func(b *mailbox) { many = b.headCost(n, reverse, cumulative) })
+		t.Logf("reverse %v, cumulative %v: %.0f entries after 1000, %.0f after %d", reverse, cumulative, few, many, n)
+		if many > 2*few {
+			t.Fail()
+		}
+	}
+}
+
 // One replica has a range tombstone among many, and no row under it. A read must repair the other replica all the same,
 // or a third replica's row could come back.
 func TestReadRepairOfOmittedRangeTombstones(t *testing.T) {
@@ -190,7 +241,6 @@ func TestReadRepairOfOmittedRangeTombstones(t *testing.T) {
 		b.store(b.engines[1:], deletedMail(13, 18, 2))
 		b.want(consistency.Quorum, storage.ReadSpec{RowLimit: 1}, 5000)
 		b.store(b.engines[:1], mail(15), mail(2007))
-		b.kill(1)
 		b.want(consistency.One, storage.ReadSpec{}, 5000)
 	})
 }
