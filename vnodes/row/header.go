@@ -96,7 +96,11 @@ func appendHeader(dst []byte, deletion int64, ranges []RangeDeletion, static Vie
 		dst = le.AppendUint64(dst, uint64(deletion))
 	}
 	if len(ranges) > 0 {
-		dst = binary.AppendUvarint(dst, uint64(len(ranges)))
+		size := len(static)
+		for i := range ranges {
+			size += minRangeBytes + len(ranges[i].Start) + len(ranges[i].End)
+		}
+		dst = slices.Grow(binary.AppendUvarint(dst, uint64(len(ranges))), size)
 	}
 	for i := range ranges {
 		dst = le.AppendUint64(dst, uint64(ranges[i].Timestamp))
@@ -220,13 +224,16 @@ func MergeHeaders(dst []byte, fragments ...[]byte) ([]byte, error) {
 	}
 	merged := EmptyHeader
 	statics := make([][]byte, 0, 8)
-	var one Header
+	var lists [][]RangeDeletion
 	for _, f := range fragments {
+		var one Header
 		if err := one.decode(f); err != nil {
 			return dst, err
 		}
 		merged.Deletion = max(merged.Deletion, one.Deletion)
-		merged.Ranges = append(merged.Ranges, one.Ranges...)
+		if len(one.Ranges) > 0 {
+			lists = append(lists, one.Ranges)
+		}
 		statics = append(statics, one.Static)
 	}
 	static, err := Merge(nil, statics...)
@@ -234,6 +241,8 @@ func MergeHeaders(dst []byte, fragments ...[]byte) ([]byte, error) {
 		return dst, err
 	}
 	merged.Static = static
-	merged.Ranges = normalise(merged.Ranges, merged.Deletion)
+	// In this order, the parts of a split header and the deletions of a queue are normalised already.
+	slices.SortFunc(lists, func(a, b []RangeDeletion) int { return bytes.Compare(a[0].Start, b[0].Start) })
+	merged.Ranges = normalise(slices.Concat(lists...), merged.Deletion)
 	return merged.Append(dst), nil
 }

@@ -37,12 +37,20 @@ func normalise(ranges []RangeDeletion, deletion int64) []RangeDeletion {
 	return mergeSort(ranges)
 }
 
-// mergeSort normalises range deletions of which none is empty.
+// mergeSort normalises range deletions of which none is empty. It divides them only where they are out of order, so
+// that long runs are copied as rarely as possible.
 func mergeSort(ranges []RangeDeletion) []RangeDeletion {
 	if normalised(ranges, NoDeletion) {
 		return ranges
 	}
 	half := len(ranges) / 2
+	for step := 1; half < 1 || half >= len(ranges) || normalised(ranges[half-1:half+1], NoDeletion); step++ {
+		if step%2 == 1 { // the search alternates around the middle
+			half += step
+		} else {
+			half -= step
+		}
+	}
 	return MergeRanges(mergeSort(ranges[:half]), mergeSort(ranges[half:]))
 }
 
