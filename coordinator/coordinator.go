@@ -160,8 +160,10 @@ type Options struct {
 	NewID func() [16]byte
 	// Incarnation is this process's, as the replica has it: drawn at each start, never given again. Required where there are counters.
 	Incarnation uint64
-	// Reopen has the metadata log take a table's horizon back, and calls done once that is applied here. It must not block. Required where tables are purged.
-	Reopen func(table row.StorageID, done func(error))
+	// Reopen has the metadata log take a table's horizon back, at one token or at all, and calls done once that is applied here. It must not block. Required where tables are purged.
+	Reopen func(table row.StorageID, tokens vnodes.Range, done func(error))
+	// Announcer is required where tables are purged.
+	Announcer Announcer
 
 	// Links is set by New.
 	Links latency.Links
@@ -210,6 +212,7 @@ type Coordinator struct {
 	active       activeTables
 	backdated    backdated
 	reopenings   reopenings
+	announced    announcements
 	Hot          pressure.Watchers
 	crowded      hotPartitions
 	gate         pressure.Gate

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/view"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -18,25 +19,35 @@ type backdated struct {
 	recent atomic.Int64 // what is newer costs a write no more than a look at this; 0: all is kept
 
 	mu     sync.Mutex
-	oldest map[row.StorageID]int64
+	oldest map[row.StorageID]map[vnodes.Range]int64
 }
 
-func (b *backdated) note(id row.StorageID, timestamp int64) {
+// maxBackdatedTokens of a table are kept apart. Further old writes count for the whole table.
+const maxBackdatedTokens = 256
+
+func (b *backdated) note(id row.StorageID, tokens vnodes.Range, timestamp int64) {
 	if recent := b.recent.Load(); recent != 0 && timestamp >= recent {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.oldest == nil {
-		b.oldest = map[row.StorageID]int64{}
+		b.oldest = map[row.StorageID]map[vnodes.Range]int64{}
 	}
-	if was, ok := b.oldest[id]; !ok || timestamp < was {
-		b.oldest[id] = timestamp
+	if b.oldest[id] == nil {
+		b.oldest[id] = map[vnodes.Range]int64{}
+	}
+	oldest := b.oldest[id]
+	if _, ok := oldest[tokens]; !ok && len(oldest) >= maxBackdatedTokens {
+		tokens = row.AllTokens
+	}
+	if was, ok := oldest[tokens]; !ok || timestamp < was {
+		oldest[tokens] = timestamp
 	}
 }
 
-// Backdated gives for each table the oldest timestamp that clients wrote since the last call. Until the next one only those below recent count.
-func (c *Coordinator) Backdated(recent int64) map[row.StorageID]int64 {
+// Backdated gives for each table, by token, the oldest timestamp that clients wrote since the last call. Until the next one only those below recent count.
+func (c *Coordinator) Backdated(recent int64) map[row.StorageID]map[vnodes.Range]int64 {
 	b := &c.backdated
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -49,6 +60,7 @@ func (c *Coordinator) Backdated(recent int64) map[row.StorageID]int64 {
 // closedError says that a request has to wait until its table is reopened. Nothing of the attempt was sent.
 type closedError struct {
 	table  *schema.Table
+	tokens vnodes.Range
 	oldest int64 // timestamp of the request
 }
 
@@ -62,18 +74,22 @@ func (e *closedError) refusal(why error) error {
 		"and all nodes run this release. The cause: %v", e, why)}
 }
 
-// admitTimestamp returns the row.Mutation.Admitted of a client's write, or a *closedError.
-func admitTimestamp(view *view.View, t *schema.Table, oldest int64) (uint64, error) {
+// admitTimestamp returns the row.Mutation.Admitted of a client's write, or a *closedError. tokens is one token, or
+// row.AllTokens if only the error matters.
+func admitTimestamp(view *view.View, t *schema.Table, tokens vnodes.Range, oldest int64) (uint64, error) {
 	h, ok := view.Horizons.Tables[t.Storage]
 	if !ok {
 		return 0, nil
+	}
+	if tokens != row.AllTokens {
+		h = view.Horizons.At(t.Storage, tokens.End)
 	}
 	admitted, open := h.Admit(oldest)
 	if !open && t.Series != nil {
 		return 0, belowHorizon(t, oldest, h)
 	}
 	if !open {
-		return 0, &closedError{t, oldest}
+		return 0, &closedError{t, tokens, oldest}
 	}
 	return admitted, nil
 }
@@ -89,9 +105,9 @@ func belowHorizon(t *schema.Table, oldest int64, h row.Horizon) error {
 // admitTarget checks a target against its table's horizon, and marks it if it goes into a reopened past.
 func (op *writeOp) admitTarget(target int) error {
 	w := &op.r.Writes[target]
-	oldest := w.Mutation.MinTimestamp()
-	op.c.backdated.note(w.Table.Storage, oldest)
-	admitted, err := admitTimestamp(op.view, w.Table, oldest)
+	oldest, token := w.Mutation.MinTimestamp(), row.OnlyToken(w.Mutation.Token)
+	op.c.backdated.note(w.Table.Storage, token, oldest)
+	admitted, err := admitTimestamp(op.view, w.Table, token, oldest)
 	if admitted != 0 {
 		marked := w.Mutation // earlier attempts may still read the request
 		marked.Admitted = admitted
@@ -108,15 +124,21 @@ func (op *writeOp) mutation(target int) *row.Mutation {
 	return &op.r.Writes[target].Mutation
 }
 
-// reopenings are the requests that wait for a table to be reopened. They share one proposal.
+// reopenings are the requests that wait for a table to be reopened. They share one proposal, and those
+// whose tokens it leaves closed then make the next.
 type reopenings struct {
 	mu      sync.Mutex
 	waiting map[row.StorageID][]func(error)
 }
 
 // reopenFor reports whether err is a *closedError. If so it has the table reopened, and calls done once: with nil when this node has applied
-// that, or with the client's error, by the deadline at the latest.
+// that, or with the client's error, by the deadline at the latest. The caller then checks its write again. An
+// *unannouncedError is resolved in the same way.
 func (c *Coordinator) reopenFor(err error, until time.Time, done func(error)) bool {
+	if unannounced, ok := err.(*unannouncedError); ok {
+		c.announce(unannounced, until, done)
+		return true
+	}
 	closed, ok := err.(*closedError)
 	if !ok {
 		return false
@@ -135,7 +157,7 @@ func (c *Coordinator) reopenFor(err error, until time.Time, done func(error)) bo
 		}
 	}
 	timer := time.AfterFunc(time.Until(until), func() { answer(errors.New("the metadata change timed out")) })
-	c.awaitReopening(closed.table.Storage, func(err error) {
+	c.awaitReopening(closed.table.Storage, closed.tokens, func(err error) {
 		if timer.Stop() {
 			answer(err)
 		}
@@ -144,7 +166,7 @@ func (c *Coordinator) reopenFor(err error, until time.Time, done func(error)) bo
 }
 
 // awaitReopening joins the table's proposal that is under way, or begins one.
-func (c *Coordinator) awaitReopening(id row.StorageID, done func(error)) {
+func (c *Coordinator) awaitReopening(id row.StorageID, tokens vnodes.Range, done func(error)) {
 	r := &c.reopenings
 	r.mu.Lock()
 	if r.waiting == nil {
@@ -156,7 +178,7 @@ func (c *Coordinator) awaitReopening(id row.StorageID, done func(error)) {
 	if !first {
 		return
 	}
-	c.Reopen(id, func(err error) {
+	c.Reopen(id, tokens, func(err error) {
 		r.mu.Lock()
 		waiting := r.waiting[id]
 		delete(r.waiting, id)
@@ -204,36 +226,43 @@ func (c *Coordinator) openNow(view *view.View, t *schema.Table) error {
 	if _, ok := view.Horizons.Tables[t.Storage]; !ok {
 		return nil
 	}
-	_, err := admitTimestamp(view, t, c.Clock.Stamp())
+	_, err := admitTimestamp(view, t, row.AllTokens, c.Clock.Stamp())
 	return err
 }
 
 // AwaitOpen reopens a table if ballots and timestamps from this node's clock would be at or below its horizon.
 func (c *Coordinator) AwaitOpen(ctx context.Context, t *schema.Table) error {
-	err := c.openNow(c.Cluster.View(), t)
-	if err == nil {
-		return nil
-	}
 	until, _ := ctx.Deadline()
-	reopened := make(chan error, 1)
-	if !c.reopenFor(err, until, func(err error) { reopened <- err }) {
-		return err
+	return c.awaitAdmitted(until, func() error { return c.openNow(c.Cluster.View(), t) })
+}
+
+// awaitAdmitted reopens a table for as long as check returns a *closedError.
+func (c *Coordinator) awaitAdmitted(until time.Time, check func() error) error {
+	for err := check(); err != nil; err = check() {
+		reopened := make(chan error, 1)
+		if c.reopenFor(err, until, func(err error) { reopened <- err }) {
+			err = <-reopened
+		}
+		if err != nil {
+			return err
+		}
 	}
-	return <-reopened
+	return nil
 }
 
 // AdmitPast lets a round write cells with a client's own timestamp: it reopens the table if its tombstones were purged
 // past that. With wait false it never blocks, and fails instead.
-func (c *Coordinator) AdmitPast(t *schema.Table, oldest int64, wait bool) error {
-	c.backdated.note(t.Storage, oldest)
-	_, err := admitTimestamp(c.Cluster.View(), t, oldest)
-	if err == nil {
-		return nil
+func (c *Coordinator) AdmitPast(t *schema.Table, token vnodes.Token, oldest int64, wait bool) error {
+	c.backdated.note(t.Storage, row.OnlyToken(token), oldest)
+	check := func() error {
+		_, err := admitTimestamp(c.Cluster.View(), t, row.OnlyToken(token), oldest)
+		return err
 	}
-	if !wait {
+	if wait {
+		return c.awaitAdmitted(time.Now().Add(c.timeouts.Load().Write), check)
+	}
+	if err := check(); err != nil {
 		return &Overloaded{What: err.Error() + "; nothing was written"}
 	}
-	reopened := make(chan error, 1)
-	c.reopenFor(err, time.Now().Add(c.timeouts.Load().Write), func(err error) { reopened <- err })
-	return <-reopened
+	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
@@ -54,8 +55,8 @@ func (op *writeOp) planPoints() error {
 	var parts []pointsPart
 	for i := range op.r.Points {
 		p := &op.r.Points[i]
-		op.c.backdated.note(p.Table.Storage, p.Timestamp)
-		if _, err := admitTimestamp(op.view, p.Table, p.Timestamp); err != nil { // a series table is never reopened
+		op.c.backdated.note(p.Table.Storage, row.AllTokens, p.Timestamp)
+		if _, err := admitTimestamp(op.view, p.Table, row.AllTokens, p.Timestamp); err != nil { // a series table is never reopened
 			return err
 		}
 		place, replication, ok := op.view.PlacementOf(p.Table)

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Relief spares the replicas of hot partitions. Package hot implements it; this file decides which requests go there.
@@ -101,7 +102,7 @@ func (r *WriteRequest) combinable() bool {
 // reopens reports whether a write's timestamp is so old that it has to wait for a change of the metadata. The others of
 // a group must not depend on that.
 func (c *Coordinator) reopens(w *Write) bool {
-	_, err := admitTimestamp(c.Cluster.View(), w.Table, w.Mutation.MinTimestamp())
+	_, err := admitTimestamp(c.Cluster.View(), w.Table, row.OnlyToken(w.Mutation.Token), w.Mutation.MinTimestamp())
 	return err != nil
 }
 

@@ -234,6 +234,9 @@ func (c *Coordinator) planWrite(ctx context.Context, r *WriteRequest, until time
 		err = op.plan()
 	}
 	if err == nil {
+		err = op.checkAnnounced()
+	}
+	if err == nil {
 		err = op.checkEntries()
 	}
 	if err == nil {

@@ -163,6 +163,9 @@ type Limits struct {
 	MaxAge   time.Duration
 }
 
+// Limits returns the limits in force.
+func (s *Store) Limits() Limits { return *s.limits.Load() }
+
 // SetLimits holds for hints that are kept already, and replays that are under way, too; but none is dropped for a smaller MaxBytes. Zeros are the defaults.
 func (s *Store) SetLimits(l Limits) {
 	o := Options{MaxBytes: l.MaxBytes, MaxAge: l.MaxAge}

@@ -41,16 +41,41 @@ func (n *Node) openPurge(life uint64) error {
 const reopenTimeout = 5 * time.Second
 
 // reopen is the coordinator's Reopen.
-func (c *cluster) reopen(table row.StorageID, done func(error)) {
+func (c *cluster) reopen(table row.StorageID, tokens vnodes.Range, done func(error)) {
 	c.waits.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), reopenTimeout)
 		defer cancel()
-		st, _, err := c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryReopen, Table: table})
+		e := &metalog.Entry{Kind: metalog.EntryReopen, Table: table}
+		if tokens != row.AllTokens && c.protocolVersion() >= metalog.HorizonSpansSince {
+			e.Kind, e.Token = metalog.EntryReopenToken, tokens.End
+		}
+		st, _, err := c.log.Propose(ctx, e)
 		if err != nil {
 			done(err)
 			return
 		}
 		c.Await(ctx, rpc.Peer{}, st.Epoch, done)
+	})
+}
+
+// announcer is the node as coordinator.Announcer.
+type announcer struct{ n *Node }
+
+func (a announcer) Required() bool { return a.n.cluster.protocolVersion() >= metalog.HorizonSpansSince }
+
+func (a announcer) LeastGrace() time.Duration { return a.n.purger.Load().Interval }
+
+func (a announcer) Announce(to *vnodes.Node, tables []row.StorageID, until time.Time, done func(error)) {
+	a.n.purger.Load().Announce(to, tables, until, func(epoch uint64, err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		ctx, cancel := context.WithDeadline(context.Background(), until)
+		a.n.cluster.Await(ctx, a.n.cluster.Peer(to), epoch, func(err error) {
+			cancel()
+			done(err)
+		})
 	})
 }
 
@@ -82,11 +107,19 @@ func (p purging) awaitDrained(ctx context.Context, from rpc.Peer, epoch uint64, 
 	}
 }
 
-func (p purging) Backdated(recent int64) map[row.StorageID]int64 {
+func (p purging) Backdated(recent int64) map[row.StorageID]map[vnodes.Range]int64 {
 	return p.coordinator.Backdated(recent)
 }
 
-func (p purging) Tidy(ring uint64) bool { return p.n.topology.CleanedUp(ring) }
+func (p purging) Batched() ([]row.StorageID, error) { return p.n.batches.Tables() }
+
+func (p purging) HintWindow() time.Duration { return p.n.hints.Limits().MaxAge }
+
+func (p purging) Tidy(ctx context.Context, st *metalog.State, t *schema.Table, tokens row.Spans[bool]) (bool, error) {
+	return p.n.topology.Tidy(ctx, st, t, tokens)
+}
+
+func (p purging) CleanedUp(ring uint64) bool { return p.n.topology.CleanedUp(ring) }
 
 func (p purging) Agree(ctx context.Context, table row.StorageID, spans []vnodes.Range) ([]vnodes.Range, error) {
 	return p.repairer.Agree(ctx, table, spans)
@@ -112,18 +145,14 @@ func (p purging) sweepPace(table row.StorageID) func(context.Context, int, time.
 
 func (p purging) Full() bool { return p.store.Room() != nil }
 
-func (p purging) Delivered(ctx context.Context, t *schema.Table, h row.Horizon) error {
-	if err := p.undelivered(t, h); err != nil {
-		return err
-	}
-	return p.endRounds(ctx, t, h)
-}
-
-func (p purging) undelivered(t *schema.Table, h row.Horizon) error {
-	if awaited, err := p.n.batches.Awaited(t.Storage, h); err != nil || awaited {
+func (p purging) Delivered(ctx context.Context, t *schema.Table, seal metalog.Raise, away func(vnodes.HostID) bool) error {
+	if awaited, err := p.n.batches.Awaited(t.Storage, seal.From); err != nil || awaited {
 		return cmp.Or(err, errors.New("a logged batch in the batch log has not been written yet"))
 	}
-	return p.hintsWaiting(func(vnodes.HostID) bool { return true })
+	if err := p.hintsWaiting(func(to vnodes.HostID) bool { return !away(to) }); err != nil {
+		return err
+	}
+	return p.endRounds(ctx, t, seal)
 }
 
 func (p purging) hintsWaiting(to func(vnodes.HostID) bool) error {
@@ -136,12 +165,14 @@ func (p purging) hintsWaiting(to func(vnodes.HostID) bool) error {
 }
 
 // endRounds has conditional writes decided that this replica has accepted and not committed: a read at SERIAL does that. nil: there were none.
-func (p purging) endRounds(ctx context.Context, t *schema.Table, h row.Horizon) error {
+func (p purging) endRounds(ctx context.Context, t *schema.Table, seal metalog.Raise) error {
 	place, _, ok := p.View().PlacementOf(t)
 	if !ok {
 		return coordinator.ErrNoKeyspace
 	}
-	open, err := p.n.replica.Acceptor.OpenRounds(t.Storage, h, ownedBy(p.self, place))
+	owned := ownedBy(p.self, place)
+	sealed := func(token vnodes.Token, key []byte) bool { return seal.Tokens.At(token) && owned(token, key) }
+	open, err := p.n.replica.Acceptor.OpenRounds(t.Storage, seal.From, sealed)
 	if err != nil || len(open) == 0 {
 		return err
 	}

@@ -96,8 +96,8 @@ func (c *cluster) Fence(ctx context.Context, table row.StorageID) error {
 }
 
 // AdmitPast is the coordinator's.
-func (c *cluster) AdmitPast(t *schema.Table, oldest int64, wait bool) error {
-	return c.coordinator.AdmitPast(t, oldest, wait)
+func (c *cluster) AdmitPast(t *schema.Table, token vnodes.Token, oldest int64, wait bool) error {
+	return c.coordinator.AdmitPast(t, token, oldest, wait)
 }
 
 // beforeUniqueIndex makes this node the builder of the unique index that a change creates, if it creates one.

@@ -201,7 +201,7 @@ func (n *Node) openCluster() (err error) {
 		NewID:        n.Host.NewID,
 		Incarnation:  incarnation,
 		WriteTimeout: time.Duration(n.Config.WriteRequestTimeout), ReadTimeout: time.Duration(n.Config.ReadRequestTimeout),
-		RangeTimeout: time.Duration(n.Config.RangeRequestTimeout), Reopen: c.reopen,
+		RangeTimeout: time.Duration(n.Config.RangeRequestTimeout), Reopen: c.reopen, Announcer: announcer{n},
 	})
 	n.extendCoordinator()
 	n.handoff.Coordinator, n.handoff.Hints = n.coordinator, n.hints

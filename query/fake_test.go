@@ -220,7 +220,7 @@ func (*oneNode) SameOwners(*schema.Table, vnodes.Token) vnodes.Token { return vn
 
 func (*oneNode) Fence(context.Context, row.StorageID) error { return nil }
 
-func (*oneNode) AdmitPast(*schema.Table, int64, bool) error { return nil }
+func (*oneNode) AdmitPast(*schema.Table, vnodes.Token, int64, bool) error { return nil }
 
 func (*oneNode) Transact(context.Context, *txn.Request) error { return errors.ErrUnsupported }
 

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -25,17 +27,73 @@ type question struct {
 	Raises  []metalog.Raise
 	Witness bool
 	Sizes   bool // on disk are asked for
+
+	More moreQuestion `msgpack:"-"`
 }
 
-// report answers it.
+// moreQuestion follows a question as a second msgpack value, which releases before version 17 ignore.
+type moreQuestion struct {
+	Tokens []row.Spans[bool] // of each raise
+	Absent []vnodes.HostID   // the members that are not asked
+	News   *news
+}
+
+// news is what the leader has learned from all reports. Every member records it, because any may lead next.
+type news struct {
+	Deferred  []row.StorageID
+	Clearance *clearance // nil: unchanged
+}
+
+func (q *question) encode() []byte {
+	more := q.More
+	for _, raise := range q.Raises {
+		more.Tokens = append(more.Tokens, raise.Tokens)
+	}
+	return encode(messageVersion, q, &more)
+}
+
+func (q *question) decode(body []byte) error {
+	err := decode(messageVersion, body, q, &q.More)
+	for i := range q.Raises {
+		if q.Raises[i].Tokens = row.OneSpan(true); i < len(q.More.Tokens) {
+			q.Raises[i].Tokens = q.More.Tokens[i]
+		}
+	}
+	return err
+}
+
+// report answers a question.
 type report struct {
 	Life   uint64
 	Off    bool
 	Free   uint64 // bytes of its disk
 	Tables []tableReport
+	More   moreReport `msgpack:"-"`
 
 	byTable map[row.StorageID]tableReport
 	err     error // why there is none
+}
+
+// moreReport follows a report as moreQuestion follows a question.
+type moreReport struct {
+	CleanedUp  bool // under the question's ring
+	HintWindow time.Duration
+	Clearance  clearance
+	Deferred   []row.StorageID
+	Marks      map[row.StorageID]marksReport // of the tables that are Marked
+}
+
+// marksReport says where a tableReport's Limit applies, and what the limit is at the other tokens.
+type marksReport struct {
+	Tokens    row.Spans[bool]
+	Elsewhere int64
+}
+
+func (r *report) marksOf(id row.StorageID) marksReport {
+	if marks, ok := r.More.Marks[id]; ok {
+		return marks
+	}
+	return marksReport{row.OneSpan(true), r.byTable[id].Limit}
 }
 
 type tableReport struct {
@@ -51,15 +109,16 @@ type tableReport struct {
 	Problem string // why not, or why the sweep failed
 }
 
-// ask puts a question to all members, and gives their reports in their order. An error names those that gave none.
+// ask puts a question to all members but the absent, and gives their reports in their order. An error names those that gave none.
 func (p *Purger) ask(ctx context.Context, st *metalog.State, q question) ([]report, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	q.Epoch, q.Ring = st.Epoch, st.RingEpoch
-	body, reports := encode(messageVersion, &q), make([]report, len(st.Members))
+	body, reports := q.encode(), make([]report, len(st.Members))
 	var all sync.WaitGroup
 	for i := range st.Members {
 		switch m, r := &st.Members[i].Node, &reports[i]; {
+		case slices.Contains(q.More.Absent, m.ID):
 		case m.ID == p.Self:
 			*r = p.answer(ctx, p.Node.Peer(m), &q)
 		case !p.Node.Alive(m.ID):
@@ -72,7 +131,7 @@ func (p *Purger) ask(ctx context.Context, st *metalog.State, q question) ([]repo
 					err = errors.New("the node runs an older release")
 				}
 				if r.err = err; err == nil {
-					r.err = decode(messageVersion, body, r)
+					r.err = decode(messageVersion, body, r, &r.More)
 				}
 			}})
 		}
@@ -103,7 +162,7 @@ func (p *Purger) serve(ctx context.Context) {
 			return
 		case in := <-p.asked:
 			var q question
-			if err := decode(messageVersion, in.Body, &q); err != nil {
+			if err := q.decode(in.Body); err != nil {
 				if errors.Is(err, row.ErrVersion) {
 					err = errors.New("tombstone purging is paused until all nodes run the same release")
 				}
@@ -113,7 +172,7 @@ func (p *Purger) serve(ctx context.Context) {
 			until, cancel := context.WithDeadline(ctx, in.Deadline)
 			r := p.answer(until, in.From, &q)
 			cancel()
-			in.Reply(encode(messageVersion, &r), r.err)
+			in.Reply(encode(messageVersion, &r, &r.More), r.err)
 		}
 	}
 }
@@ -124,11 +183,16 @@ func (p *Purger) answer(ctx context.Context, from rpc.Peer, q *question) report 
 	}
 	st := p.Log.State()
 	p.watch(st)
+	cleanedUp := p.Node.CleanedUp(q.Ring) // first, so that the batches of earlier rings are in the batch logs
+	if err := p.record(st, q); err != nil {
+		return report{err: err}
+	}
 	r := p.report(st, q)
+	r.More.CleanedUp, r.More.HintWindow, r.More.Deferred = cleanedUp, p.Node.HintWindow(), p.deferred.list()
 	for i := 0; q.Sizes && i < len(r.Tables); i++ {
 		r.Tables[i].Disk, r.Free = p.Node.OnDisk(r.Tables[i].Table)
 	}
-	if q.Witness {
+	if q.Witness || q.More.News != nil {
 		r.err = p.store()
 	}
 	if len(q.Raises) > 0 {
@@ -137,25 +201,63 @@ func (p *Purger) answer(ctx context.Context, from rpc.Peer, q *question) report 
 	return r
 }
 
+// record takes a question's news. For a leader's survey it records the tables in this node's batch log, whose batches
+// may be older than announcements, or may have been announced to a former replica.
+func (p *Purger) record(st *metalog.State, q *question) error {
+	if !bySpans(st) || q.Sizes || len(q.Raises) > 0 {
+		return nil
+	}
+	n := q.More.News
+	if n == nil {
+		tables, err := p.Node.Batched()
+		return errors.Join(err, p.deferred.add(p.System, st, tables))
+	}
+	if err := p.deferred.add(p.System, st, n.Deferred); err != nil || n.Clearance == nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.mu.clearance, p.mu.dirty = *n.Clearance, true
+	return nil
+}
+
+// takeGoals makes a question's raises the goals of their tables, and witnesses those that are reached. REQUIRES: mu.
+func (p *Purger) takeGoals(st *metalog.State, q *question) {
+	byTable := map[row.StorageID][]metalog.Raise{}
+	for _, raise := range q.Raises {
+		byTable[raise.Table] = append(byTable[raise.Table], raise)
+	}
+	for id, raises := range byTable {
+		t, a := p.mu.tables[id], p.mu.ledger[id]
+		if t == nil {
+			continue
+		}
+		t.aim(goal{raises, q.Ring, q.Lives, q.More.Absent})
+		for _, raise := range raises {
+			if q.Witness && t.done && raise.Agrees() {
+				a.Witnessed, a.Round = max(a.Witnessed, raise.To), max(a.Round, raise.From.Changed)
+				if bySpans(st) { // the spans of one close may be agreed at different times
+					a.Round = max(a.Round, q.Epoch)
+				}
+				p.mu.dirty = true
+			}
+		}
+	}
+}
+
 // report takes what a question asks for as the tables' goals, and tells how they stand.
 func (p *Purger) report(st *metalog.State, q *question) report {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, raise := range q.Raises {
-		t := p.mu.tables[raise.Table]
-		if t == nil {
-			continue
-		}
-		if t.aim(goal{raise, q.Ring, q.Lives}); q.Witness && t.done && t.goal.agrees() {
-			a := p.mu.ledger[raise.Table]
-			a.Witnessed, a.Round = max(a.Witnessed, raise.To), max(a.Round, raise.From.Changed)
-			p.mu.dirty = true
-		}
-	}
+	p.takeGoals(st, q)
 	r, now := report{Life: p.Life, Off: p.Off}, p.now()
+	r.More = moreReport{Clearance: p.mu.clearance, Marks: map[row.StorageID]marksReport{}}
 	for _, s := range tablesOf(st) {
 		if t, a := p.mu.tables[s.Storage], p.mu.ledger[s.Storage]; t != nil {
 			limit := a.limit(now, p.grace(s))
+			if len(a.Marks) > 0 {
+				r.More.Marks[s.Storage] = marksReport{a.marked(), now - p.grace(s)}
+			}
 			r.Tables = append(r.Tables, tableReport{Table: s.Storage, Census: t.census, Counted: t.counted, Swept: t.swept, Limit: limit, Marked: len(a.Marks) > 0,
 				Watched: now-a.Since >= p.grace(s), Done: t.done, Problem: t.problem})
 		}

@@ -12,22 +12,26 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // ErrOutdated says that a data directory is a copy from before a purge: it may hold rows whose deletions are gone everywhere else.
 var ErrOutdated = errors.New("this data directory is older than the cluster's last tombstone purge")
 
-// ledger is what a node keeps of purging. It is two system entries, written together; older releases know only the first:
+// ledger is what a node keeps of purging. It is three system entries, written together. Older releases ignore the
+// later entries, and the second value of the first, which has the tokens of all marks in their order.
 //
-//	| version u8 = 1 | msgpack: [[storage id, since, witnessed, [[from, until, oldest], …]], …] |
+//	| version u8 = 1 | msgpack: [[storage id, since, witnessed, [[from, until, oldest], …]], …] | msgpack: [[[end, marked], …], …] |
 //	| version u8 = 1 | msgpack: [steady time, [[storage id, round], …]] |
+//	| version u8 = 1 | msgpack: [ring epoch, hint window in ns] of the clearance |
 type ledger map[row.StorageID]*account
 
 const (
-	ledgerKey   = "purge"
-	roundsKey   = "purge-rounds"
-	acceptedKey = "purge-accepted" // the metadata epoch up to which accept_outdated_data has excused this directory
+	ledgerKey    = "purge"
+	roundsKey    = "purge-rounds"
+	clearanceKey = "purge-clearance"
+	acceptedKey  = "purge-accepted" // the metadata epoch up to which accept_outdated_data has excused this directory
 
 	ledgerVersion  = 1
 	messageVersion = 2 // nodes of version 1 can't reopen a table, so nothing is closed while one is a member
@@ -50,22 +54,31 @@ type account struct {
 	Since     int64 // this node has watched its writes
 	Witnessed int64 // the newest horizon up to which this directory holds all that its ranges' other owners do
 	Marks     []mark
-	// Round is the Horizon.Changed of the newest round witnessed: once a table was reopened, timestamps don't order its rounds.
+	// Round is the metalog.Agreement.Round of the newest round witnessed: once a table was reopened, timestamps don't order its rounds.
 	Round uint64 `msgpack:"-"`
 }
 
-// mark is the oldest timestamp that clients wrote in a span of time.
-type mark struct{ From, Until, Oldest int64 }
+// mark is the oldest timestamp that clients wrote in a span of time, and where they wrote old ones.
+type mark struct {
+	From, Until, Oldest int64
+	Tokens              row.Spans[bool] `msgpack:"-"`
+}
+
+// maxMarkSpans bounds the spans of a mark's tokens. Beyond it, the mark covers the whole table.
+const maxMarkSpans = 512
 
 // marksPerGrace is how many spans a grace is cut into, and how many rounds it has at most.
 const marksPerGrace = 8
 
-func (a *account) note(now, grace, oldest int64) {
-	if n := len(a.Marks); n > 0 && now-a.Marks[n-1].From < grace/marksPerGrace {
-		a.Marks[n-1].Until, a.Marks[n-1].Oldest = now, min(oldest, a.Marks[n-1].Oldest)
-		return
+func (a *account) note(now, grace, oldest int64, tokens vnodes.Range) {
+	if n := len(a.Marks); n == 0 || now-a.Marks[n-1].From >= grace/marksPerGrace {
+		a.Marks = append(a.Marks, mark{From: now, Oldest: oldest})
 	}
-	a.Marks = append(a.Marks, mark{now, now, oldest})
+	m := &a.Marks[len(a.Marks)-1]
+	m.Until, m.Oldest, m.Tokens = now, min(oldest, m.Oldest), row.Union(m.Tokens, row.TokensOf(tokens))
+	if len(m.Tokens) > maxMarkSpans {
+		m.Tokens = row.OneSpan(true)
+	}
 }
 
 // setBack moves the times that lie ahead to now: the clock was set back, and purging would wait until it is there again.
@@ -86,38 +99,68 @@ func (a *account) limit(now, grace int64) int64 {
 	return max(now, row.NoDeletion+grace) - grace
 }
 
-func encode(version byte, v any) []byte {
+// marked returns the tokens at which limit applies.
+func (a *account) marked() (tokens row.Spans[bool]) {
+	for _, m := range a.Marks {
+		tokens = row.Union(tokens, m.Tokens)
+	}
+	return tokens
+}
+
+// highestLimit is how far the horizon may go at any token.
+func (a *account) highestLimit(now, grace int64) int64 {
+	if limit := a.limit(now, grace); a.marked().Is(row.AllTokens, true) {
+		return limit
+	}
+	return now - grace
+}
+
+func encode(version byte, values ...any) []byte {
 	buf := bytes.NewBuffer([]byte{version})
 	e := msgpack.NewEncoder(buf)
 	e.UseArrayEncodedStructs(true)
-	_ = e.Encode(v) // numbers, texts and lists of them, into memory
+	_ = e.EncodeMulti(values...) // numbers, texts and lists of them, into memory
 	return buf.Bytes()
 }
 
-func decode(version byte, b []byte, into any) error {
+// decode reads the values of encode. All but the first may be missing.
+func decode(version byte, b []byte, into ...any) error {
 	if len(b) == 0 || b[0] != version {
 		return fmt.Errorf("purge: %w", row.ErrVersion)
 	}
-	return msgpack.Unmarshal(b[1:], into)
+	rest := bytes.NewReader(b[1:])
+	d := msgpack.NewDecoder(rest)
+	for i := 0; i < len(into) && (i == 0 || rest.Len() > 0); i++ {
+		if err := d.Decode(into[i]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // load decodes a system entry, if there is one.
-func load(s storage.System, key string, into any) error {
+func load(s storage.System, key string, into ...any) error {
 	raw, err := s.GetSystem(key)
 	if err != nil || raw == nil {
 		return err
 	}
-	return decode(ledgerVersion, raw, into)
+	return decode(ledgerVersion, raw, into...)
 }
 
 // loadLedger also returns the steady time at which the ledger was stored; 0: unknown.
 func loadLedger(s storage.System) (ledger, int64, error) {
 	var list []account
+	var marked []row.Spans[bool]
 	var more rounds
-	err := errors.Join(load(s, ledgerKey, &list), load(s, roundsKey, &more))
+	err := errors.Join(load(s, ledgerKey, &list, &marked), load(s, roundsKey, &more))
 	l := ledger{}
 	for i := range list {
 		l[list[i].Table] = &list[i]
+		for j := range list[i].Marks {
+			if list[i].Marks[j].Tokens = row.OneSpan(true); len(marked) > 0 {
+				list[i].Marks[j].Tokens, marked = marked[0], marked[1:]
+			}
+		}
 	}
 	for _, w := range more.Witnessed {
 		if a := l[w.Table]; a != nil {
@@ -137,18 +180,26 @@ func (p *Purger) store() error {
 		return nil
 	}
 	var list []*account
+	var marked []row.Spans[bool]
 	more := rounds{Time: p.mu.clock.latest()}
 	for _, id := range slices.Sorted(maps.Keys(p.mu.ledger)) {
 		a := p.mu.ledger[id]
 		list = append(list, a)
+		for _, m := range a.Marks {
+			marked = append(marked, m.Tokens)
+		}
 		if a.Round != 0 {
 			more.Witnessed = append(more.Witnessed, witnessedRound{id, a.Round})
 		}
 	}
-	raw := encode(ledgerVersion, list)
+	pairs := []storage.Pair{
+		{Key: ledgerKey, Value: encode(ledgerVersion, list, marked)},
+		{Key: roundsKey, Value: encode(ledgerVersion, &more)},
+		{Key: clearanceKey, Value: encode(ledgerVersion, &p.mu.clearance)},
+	}
 	p.mu.dirty = false
 	p.mu.Unlock()
-	err := p.System.PutSystem(storage.Pair{Key: ledgerKey, Value: raw}, storage.Pair{Key: roundsKey, Value: encode(ledgerVersion, &more)})
+	err := p.System.PutSystem(pairs...)
 	if err != nil {
 		p.mu.Lock()
 		p.mu.dirty = true
@@ -175,37 +226,52 @@ func (p *Purger) watch(st *metalog.State) {
 			p.mu.tables[t.Storage] = &table{census: storage.EmptyCensus, changed: h.Changed, countAt: now + p.Interval.Microseconds()/2}
 		}
 		p.mu.ledger[t.Storage].setBack(now)
-		p.followReopening(t.Storage, h, now)
-		if oldest, ok := backdated[t.Storage]; ok && oldest < p.mu.looked-p.grace(t)/2 {
-			p.mu.ledger[t.Storage].note(now, p.grace(t), oldest)
-			p.mu.dirty = true
+		p.followHorizons(st, t, now)
+		for tokens, oldest := range backdated[t.Storage] {
+			if oldest < p.mu.looked-p.grace(t)/2 {
+				p.mu.ledger[t.Storage].note(now, p.grace(t), oldest, tokens)
+				p.mu.dirty = true
+			}
 		}
 	}
 	p.mu.looked = now
 	for id := range p.mu.ledger {
-		if _, ok := st.Catalog.TableByStorage(id); !ok && id <= st.Catalog.Highest {
+		if isDropped(st, id) {
 			delete(p.mu.ledger, id)
 			delete(p.mu.tables, id)
 		}
 	}
 }
 
-// followReopening has a table that was reopened watched for a whole grace again, so that it is reopened once a grace at most. REQUIRES: mu.
-func (p *Purger) followReopening(id row.StorageID, h row.Horizon, now int64) {
-	t := p.mu.tables[id]
-	if h.Changed <= t.changed {
+// followHorizons notes when a round begins, and keeps what was reopened open for a whole grace, so that a token is
+// reopened once a grace at most. REQUIRES: mu.
+func (p *Purger) followHorizons(st *metalog.State, s *schema.Table, now int64) {
+	t, a, highest := p.mu.tables[s.Storage], p.mu.ledger[s.Storage], st.Horizons.Of(s.Storage)
+	if highest.Changed <= t.changed {
 		return
 	}
-	t.changed = h.Changed
-	if h.Closed == row.NoDeletion {
-		p.mu.ledger[id].Since, p.mu.dirty = now, true
+	reopened := false
+	for tokens, h := range st.Horizons.Spans(s.Storage).All() {
+		switch {
+		case h.Changed <= t.changed:
+		case h.Closed != row.NoDeletion:
+			t.closedAt = now
+		case highest.Closed == row.NoDeletion:
+			a.Since, reopened = now, true
+		default:
+			a.note(now, p.grace(s), row.NoDeletion, tokens)
+			reopened = true
+		}
+	}
+	if t.changed = highest.Changed; reopened {
+		p.mu.dirty = true
 		p.reopened()
 	}
 }
 
-// witnessed reports whether the directory took part in a horizon's last agreement.
-func (a *account) witnessed(h row.Horizon) bool {
-	return a != nil && a.Witnessed >= h.LastPurged() && a.Round >= h.Settled
+// witnessed reports whether the directory took part in an agreement.
+func (a *account) witnessed(last metalog.Agreement) bool {
+	return a != nil && a.Witnessed >= last.Purged && a.Round >= last.Round
 }
 
 // Outdated gives ErrOutdated where a state has an agreement that this member took part in, and its directory doesn't know of it.
@@ -220,7 +286,7 @@ func Outdated(s storage.System, self vnodes.HostID, st *metalog.State) error {
 		return err
 	}
 	for _, t := range tablesOf(st) {
-		if h := st.Horizons.Of(t.Storage); max(m.Joined, accepted) < h.Epoch && !l[t.Storage].witnessed(h) {
+		if last := st.LastAgreement(t.Storage, self); max(m.Joined, accepted) < last.Epoch && !l[t.Storage].witnessed(last) {
 			return fmt.Errorf("%w (table %s.%s), and would bring deleted rows back", ErrOutdated, t.Keyspace, t.Name)
 		}
 	}

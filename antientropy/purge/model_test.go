@@ -137,10 +137,10 @@ func (e *explorer) deliver(m *model, r int, msg message) bool {
 	return true
 }
 
-type step func(what string, next model)
+type successor func(what string, next model)
 
 // write lets a client write through an up-to-date coordinator. One replica acknowledges; the other one gets a hint, or misses the write.
-func (e *explorer) write(m model, c cell, then step) {
+func (e *explorer) write(m model, c cell, then successor) {
 	h := e.horizon(&m, m.epoch)
 	admitted, open := h.Admit(int64(c.time))
 	if !open && e.has(reopenFirst) {
@@ -195,7 +195,7 @@ func (e *explorer) awaited(h row.Horizon, hint message) bool {
 }
 
 // round takes the next stage of a round. Every stage begins with a question that all members answer under the newest epoch.
-func (e *explorer) round(m model, then step) {
+func (e *explorer) round(m model, then successor) {
 	if m.epoch == modelEntries {
 		return
 	}
@@ -226,7 +226,7 @@ func (e *explorer) round(m model, then step) {
 }
 
 // replica takes each step that one replica can.
-func (e *explorer) replica(m model, r int, then step) {
+func (e *explorer) replica(m model, r int, then successor) {
 	now, h := m.replicas[r], e.known(&m, r)
 	try := func(what string, enabled bool, do func(next *model, own *modelReplica)) {
 		if enabled {

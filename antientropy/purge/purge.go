@@ -4,6 +4,7 @@ package purge
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -30,11 +31,18 @@ type Node interface {
 	// Drain returns once an epoch is applied here, and all that was admitted under older horizons has ended.
 	Drain(ctx context.Context, from rpc.Peer, epoch uint64) error
 	// Backdated is coordinator.Backdated.
-	Backdated(recent int64) map[row.StorageID]int64
+	Backdated(recent int64) map[row.StorageID]map[vnodes.Range]int64
 	// Delivered says what this node still holds, beside its own rows, that may become a write that the seal of a horizon awaits; nil: nothing.
-	Delivered(ctx context.Context, t *schema.Table, h row.Horizon) error
-	// Tidy reports whether it holds no rows but those that it owns under a ring.
-	Tidy(ring uint64) bool
+	// Hints for the members that are away don't count.
+	Delivered(ctx context.Context, t *schema.Table, seal metalog.Raise, away func(vnodes.HostID) bool) error
+	// Batched lists the tables that have mutations in its batch log.
+	Batched() ([]row.StorageID, error)
+	// HintWindow is its max_hint_window.
+	HintWindow() time.Duration
+	// CleanedUp reports whether it holds no rows but those that it owns under a ring.
+	CleanedUp(ring uint64) bool
+	// Tidy is CleanedUp for some tokens of one table. It can also be true while other ranges move.
+	Tidy(ctx context.Context, st *metalog.State, t *schema.Table, tokens row.Spans[bool]) (bool, error)
 	// Agree is antientropy's.
 	Agree(ctx context.Context, table row.StorageID, spans []vnodes.Range) (agreed []vnodes.Range, err error)
 	// Full reports whether the disk refuses writes. It doesn't block.
@@ -66,14 +74,14 @@ type Options struct {
 	Metrics *metrics.Registry
 }
 
-// Purger is one node's part. A round takes a table's horizon (row.Horizon) to a timestamp T by three entries of the metadata log; the first member proposes them (round.go), each
-// once every member has done its part (work.go):
+// Purger is one node's part. A round takes a table's horizon (row.Horizon) to a timestamp T by three entries of the metadata log; the first live member proposes them (round.go), each
+// once every member that answers has done its part (work.go). It leaves out the spans of tokens that have to wait (survey.go).
 //
 //	close   somebody has something to purge at T, which is a grace below now and below what clients wrote lately.
 //	seal    no request, hint, batch or open Paxos round has such a write any more: what was acknowledged is on some replica. Replicas ignore what still comes.
 //	agree   the owners of each range were made equal since, none of them restarted, and all have synced. Reads hide what is purged, and each node sweeps.
 //
-// A client's write at or below T reopens the table by a fourth kind of entry, at any stage; no round begins for a grace after that.
+// A client's write at or below T reopens its token by a fourth kind of entry, at any stage; no round begins for a grace after that.
 //
 // A node that restarts does its part again, and so do the owners of its ranges. DESIGN.md has the reasons.
 type Purger struct {
@@ -84,6 +92,9 @@ type Purger struct {
 	// reopened counts the reopenings of tables that this process has seen.
 	reopened func()
 
+	announced chan *rpc.Inbound
+	deferred  deferredTables
+
 	storing sync.Mutex // the ledger is written; held before mu
 
 	mu struct {
@@ -93,6 +104,8 @@ type Purger struct {
 		dirty  bool  // the ledger is to be stored
 		looked int64 // at backdated writes
 		clock  steadyClock
+
+		clearance clearance
 	}
 }
 
@@ -102,21 +115,25 @@ const maxAsked = 16
 // New reads the node's ledger and sets the verb's handler; Run starts the work.
 func New(o Options) (*Purger, error) {
 	p := &Purger{Options: o, asked: make(chan *rpc.Inbound, maxAsked), wake: make(chan struct{}, 1)}
+	p.announced = make(chan *rpc.Inbound, maxAnnouncements)
 	l, last, err := loadLedger(o.System)
-	if err != nil {
+	if err := errors.Join(err, p.deferred.load(o.System), load(o.System, clearanceKey, &p.mu.clearance)); err != nil {
 		return nil, err
 	}
 	p.mu.ledger, p.mu.tables, p.mu.clock = l, map[row.StorageID]*table{}, newSteadyClock(last, o.Now())
 	p.mu.looked = p.now()
 	p.measure()
-	o.Transport.Handle(rpc.VerbPurge, func(in *rpc.Inbound) {
-		select {
-		case p.asked <- in:
-		default:
-			in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many tombstone purge requests are waiting"})
-		}
-	})
+	o.Transport.Handle(rpc.VerbAnnounce, func(in *rpc.Inbound) { enqueue(p.announced, in) })
+	o.Transport.Handle(rpc.VerbPurge, func(in *rpc.Inbound) { enqueue(p.asked, in) })
 	return p, nil
+}
+
+func enqueue(queue chan<- *rpc.Inbound, in *rpc.Inbound) {
+	select {
+	case queue <- in:
+	default:
+		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many tombstone purge requests are waiting"})
+	}
 }
 
 // Run purges until ctx ends.
@@ -134,6 +151,12 @@ func (p *Purger) Run(ctx context.Context) {
 // Of says what a table's rows lose under a state.
 func Of(st *metalog.State, t *schema.Table) row.Purge {
 	p := row.Purge{Horizon: st.Horizons.Of(t.Storage).Agreed, Loose: t.LooseKeys()}
+	if horizons, split := st.Horizons.Split[t.Storage]; split {
+		p.Split = row.MapSpans(horizons, func(h row.Horizon) int64 { return h.Agreed })
+		for _, agreed := range p.Split.All() {
+			p.Horizon = min(p.Horizon, agreed)
+		}
+	}
 	if !t.KeepsDropped(p.Horizon) {
 		p.Dropped, p.Hidden = t.Purgeable()
 	}

@@ -79,13 +79,18 @@ func (m *member) PutSystem(pairs ...storage.Pair) error {
 	m.ledger = next
 	return nil
 }
-func (m *member) GetSystem(key string) ([]byte, error)          { return m.ledger[key], nil }
-func (m *member) Alive(vnodes.HostID) bool                      { return true }
-func (m *member) Peer(n *vnodes.Node) rpc.Peer                  { return rpc.Peer{ID: n.ID} }
-func (m *member) Drain(context.Context, rpc.Peer, uint64) error { return nil }
-func (m *member) Backdated(int64) map[row.StorageID]int64       { return nil }
-func (m *member) Tidy(uint64) bool                              { return locked(m.cluster, func() bool { return !m.untidy }) }
-func (m *member) Delivered(context.Context, *schema.Table, row.Horizon) error {
+func (m *member) GetSystem(key string) ([]byte, error)                     { return m.ledger[key], nil }
+func (m *member) Alive(vnodes.HostID) bool                                 { return true }
+func (m *member) Peer(n *vnodes.Node) rpc.Peer                             { return rpc.Peer{ID: n.ID} }
+func (m *member) Drain(context.Context, rpc.Peer, uint64) error            { return nil }
+func (m *member) Backdated(int64) map[row.StorageID]map[vnodes.Range]int64 { return nil }
+func (m *member) Batched() ([]row.StorageID, error)                        { return nil, nil }
+func (m *member) HintWindow() time.Duration                                { return time.Hour }
+func (m *member) Tidy(context.Context, *metalog.State, *schema.Table, row.Spans[bool]) (bool, error) {
+	return m.CleanedUp(0), nil
+}
+func (m *member) CleanedUp(uint64) bool { return locked(m.cluster, func() bool { return !m.untidy }) }
+func (m *member) Delivered(context.Context, *schema.Table, metalog.Raise, func(vnodes.HostID) bool) error {
 	return locked(m.cluster, func() error { return m.undelivered })
 }
 func (m *member) Agree(_ context.Context, _ row.StorageID, spans []vnodes.Range) (agreed []vnodes.Range, err error) {
@@ -192,7 +197,7 @@ func TestRaisesOfAnotherRingOrHorizonAreVoid(t *testing.T) {
 
 func TestBytesOfTheLedger(t *testing.T) {
 	const want = "019194ce00000001d30000000000000002d300000000000000039193d30000000000000004d30000000000000005d30000000000000006"
-	if got := fmt.Sprintf("%x", encode(ledgerVersion, []*account{{1, 2, 3, []mark{{4, 5, 6}}, 7}})); got != want {
+	if got := fmt.Sprintf("%x", encode(ledgerVersion, []*account{{1, 2, 3, []mark{{4, 5, 6, nil}}, 7}})); got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }

@@ -1,11 +1,13 @@
 package purge
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -13,17 +15,15 @@ import (
 // soonShare of the interval is how soon members are asked again while a round goes on; twice as late each time that nothing has come of it.
 const soonShare = 32
 
-// drive leads the rounds while this node is the first member. Nobody has to stand in for it: a round needs all.
+// drive leads the rounds while this node is the first live member.
 func (p *Purger) drive(ctx context.Context) {
 	wait := p.Interval
 	step := func(ctx context.Context, run *background.Run) (err error) {
 		wait = min(2*wait, p.Interval)
-		if st := p.Log.State(); st.Members[0].ID == p.Self {
+		if st := p.Log.State(); p.leads(st) {
 			p.reopenFuture(ctx, st)
-		}
-		if st := p.Log.State(); st.Members[0].ID == p.Self && !st.Moving() && !p.Off {
 			var raised bool
-			if raised, err = p.advance(ctx, st); err != nil {
+			if raised, err = p.advance(ctx, p.Log.State()); err != nil {
 				p.Logger.Debug("tombstone purging is delayed", "why", err)
 			} else if raised {
 				wait = p.Interval / soonShare
@@ -50,19 +50,35 @@ func (p *Purger) reopenFuture(ctx context.Context, st *metalog.State) {
 	}
 }
 
-// advance raises each horizon by the stage that all members are ready for.
+// leads reports whether this node is the first member that it believes up. Two leaders are harmless, because a raise
+// is void unless the horizon is still the one that its proposer saw.
+func (p *Purger) leads(st *metalog.State) bool {
+	first := slices.IndexFunc(st.Members, func(m metalog.Member) bool { return m.ID == p.Self || p.Node.Alive(m.ID) })
+	return first >= 0 && st.Members[first].ID == p.Self
+}
+
+// advance raises each span by the stage that the members who answer are ready for.
 func (p *Purger) advance(ctx context.Context, st *metalog.State) (raised bool, err error) {
-	reports, err := p.ask(ctx, st, question{})
-	if err != nil {
-		return false, err
+	reports, unanswered := p.ask(ctx, st, question{})
+	s := newSurvey(st, reports)
+	if n := s.news(); n != nil {
+		if _, err := p.ask(ctx, st, question{More: moreQuestion{Absent: s.absent, News: n}}); err != nil {
+			return false, err
+		}
+	}
+	if p.Off {
+		return false, nil
+	}
+	if s.heldAll != "" {
+		return false, unanswered
 	}
 	var begun []metalog.Raise
-	var q question
-	for _, t := range tablesOf(st) {
-		if h := st.Horizons.Of(t.Storage); h.Agreed < h.Closed {
-			q.Raises = append(q.Raises, metalog.Raise{Table: t.Storage, From: h, To: h.Closed})
-		} else if to, why := p.next(t, h, reports); why == "" {
-			begun = append(begun, metalog.Raise{Table: t.Storage, From: h, To: to})
+	q := question{More: moreQuestion{Absent: s.absent}}
+	for _, raise := range p.raises(s) {
+		if raise.From.InRound() {
+			q.Raises = append(q.Raises, raise)
+		} else {
+			begun = append(begun, raise)
 		}
 	}
 	for i := range reports {
@@ -73,16 +89,95 @@ func (p *Purger) advance(ctx context.Context, st *metalog.State) (raised bool, e
 			return false, err
 		}
 	}
-	if len(begun)+len(q.Raises) == 0 {
+	e := &metalog.Entry{Kind: metalog.EntryHorizons, Ring: st.RingEpoch, Raises: oneEntry(append(q.Raises, begun...))}
+	if len(e.Raises) == 0 {
 		return false, nil
+	}
+	if bySpans(st) {
+		e.Kind, e.Witnessed, e.Absent = metalog.EntryRaiseSpans, st.Epoch, s.absent
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	_, _, err = p.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryHorizons, Ring: st.RingEpoch, Raises: append(begun, q.Raises...)})
+	_, _, err = p.Log.Propose(ctx, e)
 	return err == nil, err
 }
 
-// ready gives those of a question's raises of which all members have done their part, in the lives that it names.
+// oneEntry returns the raises of as many tables as surely fit into a metadata entry. The others follow in the next.
+func oneEntry(raises []metalog.Raise) []metalog.Raise {
+	const bytesPerRaise, bytesPerSpan = 110, 9
+	size := 0
+	for i, raise := range raises {
+		if size > limits.Entry/2 && raise.Table != raises[i-1].Table {
+			return raises[:i]
+		}
+		size += bytesPerRaise + bytesPerSpan*len(raise.Tokens)
+	}
+	return raises
+}
+
+// plan is survey.plan at this node's time.
+func (p *Purger) plan(s *survey, t *schema.Table) row.Spans[step] {
+	p.mu.Lock()
+	sinceClose := row.Never
+	if known, now := p.mu.tables[t.Storage], p.now(); known != nil && known.closedAt <= now {
+		sinceClose = now - known.closedAt
+	}
+	p.mu.Unlock()
+	return s.plan(t, p.grace(t), sinceClose)
+}
+
+// raises returns the steps of all tables that wait for nothing.
+func (p *Purger) raises(s *survey) (all []metalog.Raise) {
+	added := 0
+	for _, t := range tablesOf(s.st) {
+		steps := p.plan(s, t)
+		if len(steps) > 1 {
+			ofTable, ofAll := s.st.SpareSpans(t.Storage)
+			var splits int
+			steps, splits = widest(steps, min(ofTable, ofAll-added))
+			added += splits
+		}
+		seen := map[step]bool{}
+		for _, next := range steps.All() {
+			if next.waitsFor == "" && !seen[next] {
+				seen[next] = true
+				tokens := row.MapSpans(steps, func(other step) bool { return other == next })
+				all = append(all, metalog.Raise{Table: t.Storage, From: next.from, To: next.to, Tokens: tokens})
+			}
+		}
+	}
+	return all
+}
+
+// widest lets the narrowest steps wait, so that the others add at most spare spans. It returns how many they may add.
+func widest(steps row.Spans[step], spare int) (_ row.Spans[step], added int) {
+	var rising []int
+	var shares []float64
+	for r, next := range steps.All() {
+		if next.waitsFor == "" {
+			rising = append(rising, len(shares))
+		}
+		shares = append(shares, r.Share())
+	}
+	slices.SortStableFunc(rising, func(a, b int) int { return cmp.Compare(shares[b], shares[a]) })
+	steps = slices.Clone(steps)
+	for _, i := range rising {
+		splits := 0
+		for _, beside := range []int{i - 1, i + 1} {
+			if beside >= 0 && beside < len(steps) && steps[beside].Value.from == steps[i].Value.from {
+				splits++
+			}
+		}
+		if splits > 0 && added+splits > spare {
+			steps[i].Value.waitsFor = waitRound
+		} else {
+			added += splits
+		}
+	}
+	return steps, added
+}
+
+// ready gives those of a question's raises of which all members but the absent have done their part, in the lives that it names.
 func (p *Purger) ready(ctx context.Context, st *metalog.State, q question) ([]metalog.Raise, error) {
 	if len(q.Raises) == 0 {
 		return nil, nil
@@ -90,44 +185,13 @@ func (p *Purger) ready(ctx context.Context, st *metalog.State, q question) ([]me
 	reports, err := p.ask(ctx, st, q)
 	return slices.DeleteFunc(q.Raises, func(raise metalog.Raise) bool {
 		for i := range reports {
+			if slices.Contains(q.More.Absent, st.Members[i].ID) {
+				continue
+			}
 			if reports[i].Life != q.Lives[i] || !reports[i].byTable[raise.Table].Done {
 				return true
 			}
 		}
 		return false
 	}), err
-}
-
-// next says to which timestamp a round would take a table's horizon, or what it waits for.
-func (p *Purger) next(t *schema.Table, h row.Horizon, reports []report) (to int64, why string) {
-	if t.Options.Restoring() { // one replica's tombstone has to be there when another's older row comes
-		return 0, "the end of a restore"
-	}
-	to, due, step := row.Never, row.Never, p.grace(t)/marksPerGrace
-	newest, newestDue, watched, marked := row.NoDeletion, row.NoDeletion, false, false
-	for i := range reports {
-		r, ok := reports[i].byTable[t.Storage]
-		if !ok || r.Swept < h.Epoch {
-			return 0, "the tombstone sweep"
-		}
-		to, due, step = min(to, r.Limit), min(due, r.Census.Due), max(step, rest(&r.Census))
-		newest, newestDue = max(newest, r.Census.Newest), max(newestDue, r.Census.NewestDue)
-		watched, marked = watched || r.Watched, marked || r.Marked
-	}
-	switch {
-	case due > to && marked:
-		return 0, "clients that write with old timestamps"
-	case due > to || !watched:
-		return 0, "gc_grace_seconds"
-	case to <= h.Agreed+step:
-		return 0, "the next round"
-	}
-	if newest > to {
-		newest = newestDue
-	}
-	// To close more of the past would purge nothing more. An expiry that was still ahead at the last count is in due alone.
-	if to = min(to, max(newest, due)); to <= h.Agreed {
-		return 0, "the next round"
-	}
-	return to, ""
 }

@@ -3,9 +3,12 @@ package purge
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -13,7 +16,7 @@ import (
 // Space is what tables take in the cluster, and what of it waits to be purged.
 type Space struct {
 	Now    time.Time    `json:"now"`
-	HeldBy []string     `json:"held_by" doc:"what delays purging of all tables, such as nodes that are down or range streaming"`
+	HeldBy []string     `json:"held_by" doc:"what delays purging of the ranges that it affects, such as nodes that are down or range streaming"`
 	Tables []TableSpace `json:"tables"`
 }
 
@@ -22,13 +25,22 @@ type TableSpace struct {
 	Keyspace string      `json:"keyspace"`
 	Table    string      `json:"table"`
 	Grace    int64       `json:"grace_seconds"`
-	Purged   *time.Time  `json:"purged" doc:"data deleted or expired before this time is purged; null if nothing is purged yet"`
-	Closed   *time.Time  `json:"closed" doc:"the purge horizon: a write with a timestamp up to it reopens the table; null if there is none"`
+	Purged   *time.Time  `json:"purged" doc:"data deleted or expired before this time is purged in all ranges; null if some range has purged nothing yet"`
+	Closed   *time.Time  `json:"closed" doc:"the highest purge horizon: a write with a timestamp up to it may reopen the table; null if there is none"`
 	WaitsFor string      `json:"waits_for" doc:"what delays purging of this table; empty if nothing does"`
 	Nodes    []NodeSpace `json:"nodes" doc:"the nodes that answered"`
 
+	Ranges []RangesSpace `json:"ranges,omitempty" doc:"the token ranges, grouped by what they wait for; absent if all wait for the same"`
+
 	Unreported []string `json:"unreported,omitempty" doc:"nodes that did not answer, and are missing from every sum over nodes"`
 	Partial    bool     `json:"partial,omitempty" doc:"a node did not answer or has not counted its rows yet, so sums of live and waiting data are too low"`
+}
+
+// RangesSpace describes the token ranges of a table that wait for the same thing.
+type RangesSpace struct {
+	Share    float64    `json:"share" doc:"their part of all tokens, from 0 to 1"`
+	Purged   *time.Time `json:"purged" doc:"data deleted or expired before this time is purged in all of them"`
+	WaitsFor string     `json:"waits_for"`
 }
 
 // NodeSpace is what one node has counted of a table.
@@ -47,24 +59,25 @@ func (p *Purger) Status(ctx context.Context) Space {
 	st := p.Log.State()
 	reports, _ := p.ask(ctx, st, question{Sizes: true}) // each has its own error
 	s := Space{Now: time.UnixMicro(p.Now()).UTC(), HeldBy: []string{}, Tables: []TableSpace{}}
-	held := ""
 	for i := range reports {
 		if err := reports[i].err; err != nil {
-			held, s.HeldBy = st.Members[i].Address, append(s.HeldBy, st.Members[i].Address+": "+err.Error())
+			s.HeldBy = append(s.HeldBy, st.Members[i].Address+": "+err.Error())
 		}
 	}
 	if st.Moving() {
-		held, s.HeldBy = "range streaming", append(s.HeldBy, "range streaming")
+		s.HeldBy = append(s.HeldBy, waitStreaming)
 	}
+	surveyed := newSurvey(st, reports)
 	for _, t := range tablesOf(st) {
-		s.Tables = append(s.Tables, p.tableStatus(st, t, reports, held))
+		s.Tables = append(s.Tables, p.tableStatus(surveyed, t))
 	}
 	return s
 }
 
-func (p *Purger) tableStatus(st *metalog.State, t *schema.Table, reports []report, held string) TableSpace {
+func (p *Purger) tableStatus(surveyed *survey, t *schema.Table) TableSpace {
+	st, reports := surveyed.st, surveyed.reports
 	h := st.Horizons.Of(t.Storage)
-	s := TableSpace{Keyspace: t.Keyspace, Table: t.Name, Grace: p.grace(t) / time.Second.Microseconds(), Purged: dateOf(h.Agreed), Closed: dateOf(h.Closed), Nodes: []NodeSpace{}}
+	s := TableSpace{Keyspace: t.Keyspace, Table: t.Name, Grace: p.grace(t) / time.Second.Microseconds(), Purged: dateOf(Of(st, t).Horizon), Closed: dateOf(h.Closed), Nodes: []NodeSpace{}}
 	waiting, problem := int64(0), ""
 	for i := range reports {
 		r, address := reports[i].byTable[t.Storage], st.Members[i].Address
@@ -79,13 +92,42 @@ func (p *Purger) tableStatus(st *metalog.State, t *schema.Table, reports []repor
 			problem = address + ": " + r.Problem
 		}
 	}
-	switch _, why := p.next(t, h, reports); {
-	case h.Agreed < h.Closed:
-		s.WaitsFor = cmp.Or(held, problem, "a repair of its replicas")
-	case waiting > 0 || problem != "":
-		s.WaitsFor = cmp.Or(held, problem, why, "the next round")
+	steps := p.plan(surveyed, t)
+	inRound := slices.ContainsFunc(steps, func(span row.Span[step]) bool { return span.Value.from.InRound() })
+	if inRound || waiting > 0 || problem != "" {
+		s.WaitsFor, s.Ranges = describeWaits(steps, surveyed.holds(t), problem)
 	}
 	return s
+}
+
+// describeWaits groups a table's spans by what they wait for. problem is what keeps a member from doing its part.
+func describeWaits(steps row.Spans[step], holds row.Spans[string], problem string) (text string, groups []RangesSpace) {
+	shares, purged := map[string]float64{}, map[string]int64{}
+	for r, next := range steps.All() {
+		why := cmp.Or(problem, next.waitsFor, waitRound)
+		if held := holds.At(r.End); held != "" && held == next.waitsFor {
+			why = held
+		} else if next.from.InRound() {
+			why = cmp.Or(next.waitsFor, problem, "a repair of its replicas")
+		}
+		if lowest, seen := purged[why]; !seen || next.from.Agreed < lowest {
+			purged[why] = next.from.Agreed
+		}
+		shares[why] += r.Share()
+	}
+	reasons := slices.Sorted(maps.Keys(shares))
+	if len(reasons) == 1 {
+		return reasons[0], nil
+	}
+	for i, why := range reasons {
+		groups = append(groups, RangesSpace{shares[why], dateOf(purged[why]), why})
+		percent := fmt.Sprintf("%.0f%%", min(99, 100*shares[why]))
+		if shares[why] < 0.01 {
+			percent = "under 1%"
+		}
+		reasons[i] = fmt.Sprintf("%s (%s of ranges)", why, percent)
+	}
+	return strings.Join(reasons, "; "), groups
 }
 
 // dateOf shows a timestamp before the year 1 as the start of that year: JSON has no earlier dates.

@@ -26,7 +26,7 @@ func TestSumsThatLackANodeAreMarked(t *testing.T) {
 			"not counted": {answer(0), true, nil},
 			"no answer":   {report{err: errors.New("down")}, true, []string{st.Members[1].Address}},
 		} {
-			got := c.members[0].purger.tableStatus(st, table, []report{answer(1), want.second}, "")
+			got := c.members[0].purger.tableStatus(newSurvey(st, []report{answer(1), want.second}), table)
 			if got.Partial != want.partial || !slices.Equal(got.Unreported, want.unreported) {
 				t.Errorf("%s: partial is %v, and unreported %v", name, got.Partial, got.Unreported)
 			}

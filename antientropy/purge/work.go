@@ -1,6 +1,7 @@
 package purge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,15 +19,33 @@ import (
 // workers is how many tables are worked on at a time, under one throttle: a small one doesn't wait for a large one.
 const workers = 4
 
-// goal is a raise that waits for this node's part.
+// goal has the raises of a table that wait for this node's part.
 type goal struct {
-	metalog.Raise
-	ring  uint64
-	lives []uint64
+	raises []metalog.Raise
+	ring   uint64
+	lives  []uint64
+	absent []vnodes.HostID
 }
 
-// agrees reports whether the raise is a round's last.
-func (g *goal) agrees() bool { return g.From.Sealed == g.To }
+// includes reports whether all that a raise would change is part of the goal.
+func (g *goal) includes(raise metalog.Raise) bool {
+	return slices.ContainsFunc(g.raises, func(own metalog.Raise) bool {
+		return own.From == raise.From && own.To == raise.To && slices.Equal(row.Union(own.Tokens, raise.Tokens), own.Tokens)
+	})
+}
+
+// current reports whether the goal's raises are still valid in a state.
+func (g *goal) current(st *metalog.State) bool {
+	for _, raise := range g.raises {
+		horizons := st.Horizons.Spans(raise.Table)
+		for r, chosen := range raise.Tokens.All() {
+			if chosen && !horizons.Is(r, raise.From) {
+				return false
+			}
+		}
+	}
+	return g.ring == st.RingEpoch && len(g.lives) == len(st.Members)
+}
 
 // table is what this process knows of one. Purger.mu guards it.
 type table struct {
@@ -34,10 +53,11 @@ type table struct {
 	counted, countAt int64  // when it was, by the node's clock, and is next, by the steady one; µs
 	swept            uint64 // the Horizon.Epoch of the last sweep
 	changed          uint64 // the newest Horizon.Changed seen
+	closedAt         int64  // when a round was last seen to begin, by the steady clock
 
 	goal     *goal // nil: none
 	done     bool
-	compared map[vnodes.Range][]uint64 // for the goal's raise and ring: the owners' lives in which a range agreed. The worker's
+	compared map[vnodes.Range][]uint64 // for the goal's raises and ring: the owners' lives in which a range agreed. The worker's
 	problem  string
 	busy     bool
 
@@ -46,9 +66,12 @@ type table struct {
 }
 
 func (t *table) aim(g goal) {
-	if t.goal == nil || t.goal.Raise != g.Raise || t.goal.ring != g.ring {
+	exceeds := func(a, b *goal) bool {
+		return slices.ContainsFunc(a.raises, func(raise metalog.Raise) bool { return !b.includes(raise) })
+	}
+	if t.goal == nil || t.goal.ring != g.ring || exceeds(&g, t.goal) {
 		t.compared = map[vnodes.Range][]uint64{}
-	} else if slices.Equal(t.goal.lives, g.lives) {
+	} else if !exceeds(t.goal, &g) && slices.Equal(t.goal.absent, g.absent) && slices.Equal(t.goal.lives, g.lives) {
 		return
 	}
 	t.goal, t.done = &g, false
@@ -99,7 +122,7 @@ func (p *Purger) jobOf(st *metalog.State, s *schema.Table) (t *table, job func(c
 	}
 	h, g, compared := st.Horizons.Of(s.Storage), t.goal, t.compared
 	switch {
-	case g != nil && !t.done && g.From == h && g.ring == st.RingEpoch && len(g.lives) == len(st.Members):
+	case g != nil && !t.done && g.current(st):
 		job = func(ctx context.Context) error {
 			err := p.reach(ctx, st, s, g, compared)
 			p.mu.Lock()
@@ -119,13 +142,25 @@ func (p *Purger) countDue(t *table) bool {
 	return t.behind || p.now() >= t.countAt || p.Now() < t.counted-trustedJump.Microseconds()
 }
 
-// reach does this node's part of a raise. Of an agreement that is to compare the ranges of which it is the first owner.
+// reach does this node's part of a goal. Of an agreement that is to compare the ranges of which it is the first owner.
 func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, g *goal, compared map[vnodes.Range][]uint64) error {
-	if !g.agrees() {
-		return p.Node.Delivered(ctx, s, g.From)
+	away := func(id vnodes.HostID) bool {
+		m, member := st.Member(id)
+		return member && m.State != vnodes.StateRemoving && slices.Contains(g.absent, id)
 	}
-	if !p.Node.Tidy(g.ring) {
-		return errors.New("the node has not yet cleaned up ranges that it no longer owns")
+	var sealed row.Spans[bool]
+	for _, raise := range g.raises {
+		if raise.Agrees() {
+			sealed = row.Union(sealed, raise.Tokens)
+		} else if err := p.Node.Delivered(ctx, s, raise, away); err != nil {
+			return err
+		}
+	}
+	if sealed == nil {
+		return nil
+	}
+	if tidy, err := p.Node.Tidy(ctx, st, s, sealed); !tidy {
+		return cmp.Or(err, errors.New("the node has not yet cleaned up ranges that it no longer owns"))
 	}
 	lifeOf := make(map[vnodes.HostID]uint64, len(g.lives))
 	for i, life := range g.lives {
@@ -135,7 +170,7 @@ func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, 
 	livesOf := map[vnodes.Range][]uint64{}
 	for _, r := range st.Ring.Place(st.Catalog.ReplicationOf(s, st.Ring)).Ranges() {
 		owners := r.Replicas.Old
-		if len(owners) < 2 || owners[0].ID != p.Self {
+		if len(owners) < 2 || owners[0].ID != p.Self || sealed.Is(r.Range, false) {
 			continue
 		}
 		lives := make([]uint64, len(owners))
@@ -162,7 +197,7 @@ func (p *Purger) sweep(ctx context.Context, st *metalog.State, s *schema.Table, 
 	begun, steady, purge := p.Now(), p.now(), Of(st, s)
 	limit := row.NoDeletion
 	if a := p.mu.ledger[s.Storage]; a != nil { // else the table was dropped
-		limit = a.limit(steady, p.grace(s))
+		limit = a.highestLimit(steady, p.grace(s))
 	}
 	p.mu.Unlock()
 	purge.FreeUpTo = p.freeUpTo(st, s, steady)

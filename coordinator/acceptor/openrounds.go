@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -35,4 +36,15 @@ func (a *Acceptor) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes
 		return bad == nil && len(open) < PagePartitions
 	})
 	return open, errors.Join(err, bad)
+}
+
+// missedClose reports whether a proposal's commit could be ignored, because of a round of purging that its coordinator
+// doesn't know of. That round may have looked for open rounds here already.
+func missedClose(v *view.View, f *message.Fence, m *row.Mutation) bool {
+	h := v.Horizons.At(m.Storage, m.Token)
+	if f.Needs >= h.Changed {
+		return false
+	}
+	oldest := m.MinTimestamp()
+	return h.Awaits(oldest, m.Admitted) || oldest <= h.Stale(m.Admitted)
 }

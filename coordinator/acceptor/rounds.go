@@ -146,6 +146,9 @@ func (a *Acceptor) consider(view *view.View, admitted *view.Admitted, name strin
 	if err := a.CheckWrite(view, &m.Fence, id, admitted); err != nil {
 		return nil, nil, nil, err
 	}
+	if missedClose(view, &m.Fence, mutation) {
+		return nil, nil, nil, view.MissedPurge()
+	}
 	if s, err = a.loadForVoting(name, view.Horizons.Of(id)); err != nil {
 		return nil, nil, nil, err
 	}

@@ -2,6 +2,8 @@ package batchlog
 
 import (
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -32,4 +34,22 @@ func (l *Log) AwaitedKeys(id row.StorageID, h row.Horizon) (keys map[string]bool
 		return bad == nil
 	})
 	return keys, errors.Join(err, bad)
+}
+
+// Tables lists the tables that kept batches write to.
+func (l *Log) Tables() ([]row.StorageID, error) {
+	if l.isEmpty() {
+		return nil, nil
+	}
+	tables := map[row.StorageID]bool{}
+	err := l.Store.ScanSystem(keyPrefix, func(_ string, entry []byte) bool {
+		mutations, _ := message.DecodeBatchEntry(entry) // what can't be read is never written
+		for _, raw := range mutations {
+			if id, _, err := row.MutationPlace(raw); err == nil {
+				tables[id] = true
+			}
+		}
+		return true
+	})
+	return slices.Sorted(maps.Keys(tables)), err
 }

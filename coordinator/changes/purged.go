@@ -340,7 +340,7 @@ func (b *backfill) findPurged(ctx context.Context, s *Service, t *schema.Table, 
 	if err != nil {
 		return purged, err
 	}
-	horizons := s.Cluster.View().Horizons.Of(t.Storage)
+	horizons := s.Cluster.View().Horizons.At(t.Storage, b.mutations[0].Token)
 	horizon, partition := max(horizons.Fence, horizons.Agreed), &b.mutations[0]
 	err = walk.rows(ctx, readOfRows(partition, written.keys()), func(r *RowHistory) (bool, error) {
 		before, _, err := r.replayUpTo(ctx, b.first.previous())
@@ -516,7 +516,7 @@ func (l *agingLimit) firstNeeded(ctx context.Context, partition *row.Mutation) (
 
 func (l *agingLimit) reopenCopy(ctx context.Context) error {
 	done := make(chan error, 1)
-	l.s.Reopen(l.history.Copy, func(err error) { done <- err })
+	l.s.Reopen(l.history.Copy, row.AllTokens, func(err error) { done <- err })
 	select {
 	case err := <-done:
 		return err

@@ -14,10 +14,7 @@ import (
 func above(view *view.View, ms []row.Mutation, floor func(h row.Horizon, admitted uint64) int64) []row.Mutation {
 	copied := false
 	for i := range ms {
-		h, ok := view.Horizons.Tables[ms[i].Storage]
-		if !ok {
-			continue
-		}
+		h := view.Horizons.At(ms[i].Storage, ms[i].Token)
 		if upTo := floor(h, ms[i].Admitted); upTo != row.NoDeletion && ms[i].MinTimestamp() <= upTo {
 			if !copied {
 				ms, copied = slices.Clone(ms), true
@@ -62,11 +59,18 @@ func (r *Replica) checkReopened(view *view.View, m *message.WriteMessage, mutati
 		return &rpc.RemoteError{Code: rpc.CodeStale, Epoch: view.Epoch, Message: "the replica has not yet learned that the " +
 			"table was reopened for old timestamps"}
 	}
+	if m.Background && !m.Repair {
+		return nil
+	}
+	h := view.Horizons.At(mutation.Storage, mutation.Token)
 	if !m.Repair {
+		// A coordinator that was absent from the round would acknowledge the write to its client.
+		if floor := floorOf(m, h, mutation.Admitted); floor != row.NoDeletion && mutation.MinTimestamp() <= floor {
+			return view.MissedPurge()
+		}
 		return nil
 	}
 	// A repair that was read before the last agreement may hold purged rows as well as writes into the reopened past.
-	h := view.Horizons.Of(mutation.Storage)
 	if m.Needs < h.Epoch && mutation.MinTimestamp() <= stale(h, 0) {
 		return &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: view.Epoch, Message: "the repair data was read before the " +
 			"table's last tombstone purge"}

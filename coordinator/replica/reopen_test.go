@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -17,7 +18,7 @@ func (c *testCluster) closeAhead(m *testNode) (reopenings *int) {
 	for _, n := range c.nodes {
 		n.setView(&closed)
 	}
-	m.coordinator.Reopen = func(id row.StorageID, done func(error)) {
+	m.coordinator.Reopen = func(id row.StorageID, _ vnodes.Range, done func(error)) {
 		open := closed
 		open.Epoch++
 		open.Horizons = row.Horizons{Epoch: open.Epoch, Tables: map[row.StorageID]row.Horizon{id: closed.Horizons.Of(id).Reopen(open.Epoch)}}

@@ -326,7 +326,7 @@ func (p *proposer) round() (done bool, err error) {
 			return false, err
 		}
 	}
-	m.Admitted, _ = view.Horizons.Of(m.Storage).Admit(m.MinTimestamp()) // the stamp is above Closed
+	m.Admitted, _ = view.Horizons.At(m.Storage, m.Token).Admit(m.MinTimestamp()) // the stamp is above Closed
 	stamp += 2 * int64(len(p.group))
 	value := (&message.Proposal{Origin: ballot, Stamp: stamp, Mutation: m.Append(nil)}).Append(nil)
 	p.ctx = p.allowance.raise(p.ctx, message.Weigh(1, len(value)))

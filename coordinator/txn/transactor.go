@@ -528,7 +528,7 @@ func (p *participant) mutation(list []*row.Mutation, level consistency.Level) (*
 	if m.Size() > message.MaxTransactionBytes {
 		return nil, errWritesTooLarge
 	}
-	m.Admitted, _ = p.view.Horizons.Of(m.Storage).Admit(m.MinTimestamp()) // the stamp is above Closed
+	m.Admitted, _ = p.view.Horizons.At(m.Storage, m.Token).Admit(m.MinTimestamp()) // the stamp is above Closed
 	return m, m.CheckSize()
 }
 

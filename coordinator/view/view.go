@@ -155,3 +155,9 @@ func (v *View) NotOwner() error {
 	return &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: v.Epoch,
 		Message: fmt.Sprintf("not a replica of this range in the ring of epoch %d", v.Ring.Epoch())}
 }
+
+// MissedPurge is NotOwner for a write that was admitted under an outdated purge horizon.
+func (v *View) MissedPurge() error {
+	return &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: v.Epoch,
+		Message: "the write's timestamp is below a purge horizon that its coordinator did not know"}
+}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -104,7 +105,11 @@ func change(s *State, e *Entry) (next *State, target schema.Target, err error) {
 	case EntryHorizons:
 		next, err = raise(s, e)
 	case EntryReopen:
-		next = reopen(s, e.Table)
+		next = reopen(s, e.Table, row.AllTokens)
+	case EntryRaiseSpans:
+		next, err = raiseSpans(s, e)
+	case EntryReopenToken:
+		next = reopenToken(s, e.Table, e.Token)
 	case EntryDatacenter:
 		next, err = setDatacenter(s, e.Datacenter, e.Ring)
 	case EntryUpgrade:

@@ -40,9 +40,14 @@ const (
 	EntryReopen
 	// EntryDatacenter sets the status of Datacenter (datacenters.go), at the ring of epoch Ring unless that is 0.
 	EntryDatacenter
+	// EntryRaiseSpans is EntryHorizons for some tokens, and without the Absent members (horizon_spans.go).
+	EntryRaiseSpans
+	// EntryReopenToken is EntryReopen for Token. After a few of them, it reopens the whole table.
+	EntryReopenToken
 )
 
-var kindNames = [...]string{"", "found", "add member", "set state", "remove member", "voters", "schema", "address", "move", "settle", "horizons", "upgrade", "reopen", "datacenter"}
+var kindNames = [...]string{"", "found", "add member", "set state", "remove member", "voters", "schema", "address", "move", "settle", "horizons", "upgrade", "reopen", "datacenter",
+	"raise spans", "reopen token"}
 
 // String is the kind's name in logs.
 func (k EntryKind) String() string {
@@ -66,6 +71,10 @@ type Entry struct {
 	Ring   uint64        // Settle, Horizons, Datacenter
 	Raises []Raise       // Horizons
 	Table  row.StorageID // Reopen
+	Token  vnodes.Token  // ReopenToken, with Table
+	// Witnessed is the Agreement.Round that all members but the Absent have recorded for an EntryRaiseSpans.
+	Witnessed uint64
+	Absent    []vnodes.HostID
 	// Upgrade is the cluster version that an EntryUpgrade or an EntryFound sets. Older seed nodes found with 0.
 	Upgrade byte
 	// Datacenter is what an EntryDatacenter records.
@@ -112,6 +121,8 @@ type Founding struct {
 //	               upgrade        nothing
 //	               reopen         storage id (uvarint)
 //	               datacenter     ring epoch (uvarint), the datacenter (datacenters.go)
+//	               raise spans    as horizons, then the tokens and the absent members (horizon_spans.go)
+//	               reopen token   storage id, token in two's complement (uvarints)
 //
 //	node:    host id (16), address, DC, rack, weight, state (1), tokens
 //	place:   1, rack, weight, tokens; or 0 if there is none
@@ -209,6 +220,10 @@ func (e *Entry) Append(dst []byte) []byte {
 		dst = appendRaises(appendNumber(dst, e.Ring), e.Raises)
 	case EntryReopen:
 		dst = appendNumber(dst, uint64(e.Table))
+	case EntryRaiseSpans:
+		dst = appendRaisedSpans(appendRaises(appendNumber(dst, e.Ring), e.Raises), e)
+	case EntryReopenToken:
+		dst = appendNumber(appendNumber(dst, uint64(e.Table)), uint64(e.Token))
 	case EntryDatacenter:
 		dst = appendDatacenter(appendNumber(dst, e.Ring), e.Datacenter)
 	}
@@ -262,10 +277,8 @@ func DecodeEntry(b []byte) (*Entry, error) {
 		}
 	case EntrySettle:
 		e.Ring = r.number(1<<64 - 1)
-	case EntryHorizons:
-		e.Ring, e.Raises = r.number(1<<64-1), r.raises()
-	case EntryReopen:
-		e.Table = r.storage()
+	case EntryHorizons, EntryRaiseSpans, EntryReopen, EntryReopenToken:
+		r.horizonEntry(e)
 	case EntryDatacenter:
 		e.Ring, e.Datacenter = r.number(1<<64-1), r.datacenter()
 	default:

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -13,7 +14,12 @@ type Raise struct {
 	Table row.StorageID
 	From  row.Horizon // what the proposer saw: an entry is void at any other
 	To    int64
+	// Tokens are those that an EntryRaiseSpans raises. An EntryHorizons raises all.
+	Tokens row.Spans[bool] `msgpack:"-"`
 }
+
+// Agrees reports whether the raise is a round's last.
+func (r *Raise) Agrees() bool { return r.From.Sealed == r.To }
 
 // raise applies an EntryHorizons. What its proposer has asked all members holds for one ring, on which nothing moves.
 func raise(s *State, e *Entry) (*State, error) {
@@ -21,11 +27,10 @@ func raise(s *State, e *Entry) (*State, error) {
 		return nil, invalid("the ring has changed since epoch %d", e.Ring)
 	}
 	next := *s
-	next.Horizons = row.Horizons{Epoch: s.Epoch + 1, Tables: map[row.StorageID]row.Horizon{}}
-	maps.Copy(next.Horizons.Tables, s.Horizons.Tables)
+	next.Horizons, next.Attendance = s.Horizons.Next(s.Epoch+1), maps.Clone(s.Attendance)
 	for _, r := range e.Raises {
 		h := s.Horizons.Of(r.Table)
-		if h != r.From {
+		if h != r.From || s.Horizons.Split[r.Table] != nil {
 			return nil, invalid("the purge horizon of storage %d has changed", r.Table)
 		}
 		h, ok := h.Raise(r.To, s.Epoch+1)
@@ -34,23 +39,26 @@ func raise(s *State, e *Entry) (*State, error) {
 		}
 		next.Horizons.Tables[r.Table] = h
 	}
-	maps.DeleteFunc(next.Horizons.Tables, func(id row.StorageID, _ row.Horizon) bool {
-		_, exists := s.Catalog.TableByStorage(id)
-		return !exists
-	})
+	next.forgetDroppedHorizons()
 	return &next, nil
 }
 
-// reopen applies an EntryReopen. It needs nothing of the members, so it is valid while some are down and while ranges move. For a table that
+// reopen reopens some tokens. It needs nothing of the members, so it is valid while some are down and while ranges move. For a table that
 // is open it has no effect, and no entry is made: writes that race for a reopening cause one entry together.
-func reopen(s *State, table row.StorageID) *State {
-	next, h := *s, s.Horizons.Of(table)
+func reopen(s *State, table row.StorageID, tokens vnodes.Range) *State {
+	next, before := *s, s.Horizons.Spans(table)
 	if t, ok := s.Catalog.TableByStorage(table); ok && t.Series != nil {
 		return &next // its replicas have dropped the write timestamps below the horizon
 	}
-	if h.Closed != row.NoDeletion {
-		next.Horizons = row.Horizons{Epoch: s.Epoch + 1, Tables: maps.Clone(s.Horizons.Tables)}
-		next.Horizons.Tables[table] = h.Reopen(s.Epoch + 1)
+	after := row.Combine(before, row.TokensOf(tokens), func(h row.Horizon, chosen bool) row.Horizon {
+		if chosen && h.Closed != row.NoDeletion {
+			return h.Reopen(s.Epoch + 1)
+		}
+		return h
+	})
+	if !slices.Equal(before, after) {
+		next.Horizons = s.Horizons.Next(s.Epoch + 1)
+		next.Horizons.Set(table, after)
 	}
 	return &next
 }
@@ -60,7 +68,7 @@ func (e *Entry) raisesReopened() bool {
 	return e.Kind == EntryHorizons && slices.ContainsFunc(e.Raises, func(r Raise) bool { return r.From.HasEpochs() })
 }
 
-// A table's horizon is five uvarints: storage id, closed, sealed, agreed (in two's complement), epoch. The horizon of a table that was reopened
+// A table's horizon is five uvarints: storage id, closed, sealed, agreed (in two's complement), epoch. A horizon with epochs
 // has five more in front: 0, which is no storage id, then changed, settled, fence, purged.
 func appendHorizon(dst []byte, id row.StorageID, h row.Horizon) []byte {
 	if h.HasEpochs() {
@@ -101,7 +109,7 @@ func appendRaises(dst []byte, list []Raise) []byte {
 func (r *reader) raises() (list []Raise) {
 	for n := r.count(); n > 0 && r.err == nil; n-- {
 		id, from := r.horizon()
-		list = append(list, Raise{id, from, r.timestamp()})
+		list = append(list, Raise{Table: id, From: from, To: r.timestamp()})
 	}
 	return list
 }
@@ -124,4 +132,18 @@ func (r *reader) horizons() row.Horizons {
 		all.Tables[id], last = h, id
 	}
 	return all
+}
+
+// horizonEntry reads the body of an entry that changes horizons.
+func (r *reader) horizonEntry(e *Entry) {
+	switch e.Kind {
+	case EntryReopen:
+		e.Table = r.storage()
+	case EntryReopenToken:
+		e.Table, e.Token = r.storage(), vnodes.Token(r.number(math.MaxUint64))
+	default:
+		if e.Ring, e.Raises = r.number(math.MaxUint64), r.raises(); e.Kind == EntryRaiseSpans {
+			r.raisedSpans(e)
+		}
+	}
 }

@@ -30,7 +30,8 @@ type State struct {
 	Catalog    *schema.Catalog
 	Removed    []vnodes.HostID // never admitted again
 	Horizons   row.Horizons
-	Version    byte // the cluster version (version.go); 0 in a cluster of releases that don't record it
+	Attendance map[row.StorageID]Attendance // see LastAgreement
+	Version    byte                         // the cluster version (version.go); 0 in a cluster of releases that don't record it
 
 	Datacenters vnodes.Datacenters // those that are not active, or are paused
 	Lineage     []Fork             // one for each recovery, oldest first (lineage.go)
@@ -86,7 +87,7 @@ func (s *State) withRing() *State {
 // stateVersion is the newest version of a snapshot, its first byte.
 //
 //	offset  bytes  what
-//	     0      1  version: 6 where there are Datacenters or a Lineage, 5 where there is a cluster version, 4 where there are horizons, 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
+//	     0      1  version: 7 where there are split horizons or an Attendance, 6 where there are Datacenters or a Lineage, 5 where there is a cluster version, 4 where there are horizons, 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
 //	     1         generation, epoch, ring epoch (uvarints)
 //	     …     16  cluster id
 //	     …         name
@@ -97,8 +98,9 @@ func (s *State) withRing() *State {
 //	     …         from version 4: the epoch of the horizons, their count, each (horizon.go)
 //	     …      1  from version 5: the cluster version
 //	     …         from version 6: count of datacenters, each (datacenters.go); the lineage (lineage.go)
+//	     …         from version 7: split horizons and attendance (horizon_spans.go)
 //	     …         length and bytes of the catalog (vnodes/schema has their diagram)
-const stateVersion = 6
+const stateVersion = 7
 
 // Append writes the whole state, canonical: equal states have equal bytes. DecodeState reads it.
 func (s *State) Append(dst []byte) []byte {
@@ -132,10 +134,16 @@ func (s *State) Append(dst []byte) []byte {
 	if s.version() >= 6 {
 		dst = appendLineage(appendDatacenters(dst, s.Datacenters), s.Lineage)
 	}
+	if s.version() >= 7 {
+		dst = appendSplitHorizons(dst, s)
+	}
 	return appendText(dst, string(s.Catalog.Append(nil)))
 }
 
 func (s *State) version() byte {
+	if len(s.Horizons.Split)+len(s.Attendance) > 0 {
+		return 7
+	}
 	if len(s.Datacenters) > 0 || len(s.Lineage) > 0 {
 		return 6
 	}
@@ -191,6 +199,9 @@ func DecodeState(b []byte) (*State, error) {
 	}
 	if v >= 6 {
 		s.Datacenters, s.Lineage = r.datacenters(), r.lineage()
+	}
+	if v >= 7 {
+		r.splitHorizons(s)
 	}
 	catalog := r.text()
 	if err := r.end("snapshot"); err != nil {

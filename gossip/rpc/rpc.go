@@ -105,6 +105,8 @@ const (
 	VerbSnapshot
 	// VerbReadRemains is VerbRead for the rows that a replica still has of a damaged range.
 	VerbReadRemains
+	// VerbAnnounce tells a member that purging of some tables needs all members.
+	VerbAnnounce
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -18,7 +19,7 @@ import (
 type Cluster interface {
 	Seconds() int64
 	ProtocolVersion() byte
-	AdmitPast(t *schema.Table, oldest int64, wait bool) error
+	AdmitPast(t *schema.Table, token vnodes.Token, oldest int64, wait bool) error
 }
 
 // Statement is the request whose writes are checked. It supplies the context and the consistency level.

@@ -89,7 +89,8 @@ func (e *enforcer) restated(c *change, after row.View, column *schema.Column) (r
 		return cell, false // the change writes it
 	}
 	// What lies below the table's purge horizon is left to the repair that comes before a purge.
-	return cell, cell.Timestamp != row.NoDeletion && e.Cluster.AdmitPast(c.to.table, cell.Timestamp, false) == nil
+	return cell, cell.Timestamp != row.NoDeletion &&
+		e.Cluster.AdmitPast(c.to.table, c.to.partition.Token, cell.Timestamp, false) == nil
 }
 
 // cellIn returns a column's cell if it is live, and otherwise a tombstone.

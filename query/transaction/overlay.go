@@ -164,11 +164,11 @@ func (v *Overlay) Unindexed(t *schema.Table) bool { return v.b.hasLayers(t) }
 func (v *Overlay) Direct() bool { return v.direct.Load() }
 
 // AdmitPast implements exec.Cluster. A buffered write gets the timestamp of its COMMIT, so it is never too old.
-func (v *Overlay) AdmitPast(t *schema.Table, oldest int64, wait bool) error {
+func (v *Overlay) AdmitPast(t *schema.Table, token vnodes.Token, oldest int64, wait bool) error {
 	if !v.Direct() {
 		return nil
 	}
-	return v.Cluster.AdmitPast(t, oldest, wait)
+	return v.Cluster.AdmitPast(t, token, oldest, wait)
 }
 
 // Built implements exec.Cluster. A transaction does not wait for an index, which may only be built after COMMIT.

@@ -16,18 +16,44 @@ import (
 // CleanedUp reports whether this node has deleted all ranges of which it is no replica under a ring.
 func (tm *Manager) CleanedUp(ring uint64) bool { return tm.cleanedRing.Load() == ring }
 
+// Tidy is CleanedUp for some tokens of a table. No cleanup runs while ranges move, so then it looks for rows.
+func (tm *Manager) Tidy(ctx context.Context, st *metalog.State, t *schema.Table, tokens row.Spans[bool]) (bool, error) {
+	if !st.Moving() || st.Datacenters.Merging() || tm.followedRing.Load() != st.RingEpoch {
+		return tm.CleanedUp(st.RingEpoch), nil
+	}
+	if err := tm.awaitOlderRings(ctx, st); err != nil {
+		return false, err
+	}
+	var unowned []vnodes.Range
+	for _, r := range st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Ranges() {
+		if !r.Replicas.Contains(tm.Self) && !tokens.Is(r.Range, false) {
+			unowned = append(unowned, r.Range)
+		}
+	}
+	holds, err := tm.holdsAny(ctx, t, unowned...)
+	return !holds && err == nil, err
+}
+
+// awaitOlderRings returns once the requests that were admitted under older rings than a state's have ended.
+func (tm *Manager) awaitOlderRings(ctx context.Context, st *metalog.State) error {
+	drained := make(chan struct{})
+	tm.Coordinator.Admission.WhenDrained(st.RingEpoch, func() { close(drained) })
+	select {
+	case <-drained:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
 // cleanUp deletes the ranges of which this node is no longer a replica. The new replicas streamed them before the
 // change ended. No request can still need them: requests of older rings are refused, and the admitted ones have ended.
 func (tm *Manager) cleanUp(ctx context.Context, st *metalog.State) error {
 	if tm.cleanedRing.Load() == st.RingEpoch {
 		return nil
 	}
-	drained := make(chan struct{})
-	tm.Coordinator.Admission.WhenDrained(st.RingEpoch, func() { close(drained) })
-	select {
-	case <-drained:
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := tm.awaitOlderRings(ctx, st); err != nil {
+		return err
 	}
 	if err := tm.handOverUnowned(ctx, st); err != nil {
 		return err

@@ -127,6 +127,7 @@ type Manager struct {
 	wakeup         chan struct{} // wakes Run
 	watchWakeup    chan struct{} // wakes WatchDatacenters
 	mayJoin        atomic.Bool   // an operator told this node to join, despite its settings or a cancellation
+	followedRing   atomic.Uint64 // nothing is streamed under an older ring any more
 	cleanedRing    atomic.Uint64 // the newest ring under which cleanup has finished
 	progress       atomic.Pointer[Progress]
 	waitsFor       atomic.Pointer[string] // why the last step did not finish; nil if it did
@@ -289,6 +290,7 @@ func (tm *Manager) stopAsNonMember() {
 // advance does what the ring requires of this node now, and returns how long to wait before the next attempt. A node
 // whose own change is refused still does its part in the changes of other nodes.
 func (tm *Manager) advance(ctx context.Context, st *metalog.State, m *metalog.Member) (wait time.Duration, err error) {
+	tm.followedRing.Store(st.RingEpoch)
 	wait, own := tm.beginOwnChange(ctx, st, m)
 	switch {
 	case tm.Log.State().RingEpoch != st.RingEpoch:

@@ -38,7 +38,7 @@ type Cluster interface {
 	Conditional(ctx context.Context, r *txn.ConditionalRequest) error
 	Transact(ctx context.Context, r *txn.Request) error
 	// AdmitPast lets a round write an old timestamp: see coordinator.Coordinator.AdmitPast.
-	AdmitPast(t *schema.Table, oldest int64, wait bool) error
+	AdmitPast(t *schema.Table, token vnodes.Token, oldest int64, wait bool) error
 	// TakeSnapshot and AwaitOpenWrites are txn.Coordinator's.
 	TakeSnapshot(ctx context.Context, r txn.SnapshotRequest) (*txn.Snapshot, error)
 	AwaitOpenWrites(ctx context.Context, tables []row.StorageID) (context.Context, error)

@@ -216,7 +216,7 @@ func (r *request) awaitOwnStamp(s *step) error {
 
 func (r *request) admitPast(s *step, wait bool) error {
 	if s.own != NoTimestamp {
-		return r.x.cluster.AdmitPast(s.w.Table, s.own-1, wait) // a collection's tombstone lies one below
+		return r.x.cluster.AdmitPast(s.w.Table, s.partition.Token, s.own-1, wait) // a collection's tombstone lies one below
 	}
 	return nil
 }

@@ -1,0 +1,113 @@
+package purge
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+const (
+	deferredKey = "purge-deferred"
+	// maxAnnouncements bounds the announcements that wait for the disk.
+	maxAnnouncements = 4096
+)
+
+// deferredTables are the tables that have had deferred writes (coordinator/announce.go). Any member may hold such a
+// write, so their rounds need all members. The system entry and the body of VerbAnnounce are the same:
+//
+//	| version u8 = 1 | msgpack: [storage id, …] |
+//
+// The reply has the node's metadata epoch in place of the list.
+type deferredTables struct {
+	storing sync.Mutex
+	stored  atomic.Pointer[[]row.StorageID] // ascending
+}
+
+func (d *deferredTables) load(s storage.System) error {
+	var list []row.StorageID
+	err := load(s, deferredKey, &list)
+	d.stored.Store(&list)
+	return err
+}
+
+func (d *deferredTables) list() []row.StorageID { return *d.stored.Load() }
+
+// add records tables durably, and forgets those that were dropped.
+func (d *deferredTables) add(s storage.System, st *metalog.State, tables []row.StorageID) error {
+	d.storing.Lock()
+	defer d.storing.Unlock()
+	set := map[row.StorageID]bool{}
+	for _, id := range slices.Concat(d.list(), tables) {
+		if !isDropped(st, id) {
+			set[id] = true
+		}
+	}
+	list := slices.Sorted(maps.Keys(set))
+	if slices.Equal(list, d.list()) {
+		return nil
+	}
+	if err := s.PutSystem(storage.Pair{Key: deferredKey, Value: encode(ledgerVersion, list)}); err != nil {
+		return err
+	}
+	d.stored.Store(&list)
+	return nil
+}
+
+func isDropped(st *metalog.State, id row.StorageID) bool {
+	_, exists := st.Catalog.TableByStorage(id)
+	return !exists && id <= st.Catalog.Highest
+}
+
+// Announce has a node, which may be this one, record that tables have deferred writes. done gets an epoch: no round
+// that is closed after it and hears that node is sealed without all members.
+func (p *Purger) Announce(to *vnodes.Node, tables []row.StorageID, until time.Time, done func(uint64, error)) {
+	body := encode(ledgerVersion, tables)
+	answered := func(reply []byte, err error) {
+		var epoch uint64
+		if err == nil {
+			err = decode(ledgerVersion, reply, &epoch)
+		}
+		done(epoch, err)
+	}
+	left := time.Until(until)
+	switch {
+	case left <= 0:
+		done(0, rpc.ErrTimeout)
+	case to.ID != p.Self:
+		p.Transport.Send(&rpc.Call{To: p.Node.Peer(to), Verb: rpc.VerbAnnounce, Body: body, Timeout: left, Done: answered})
+	default:
+		timer := time.AfterFunc(left, func() { done(0, rpc.ErrTimeout) }) // the disk may stall
+		enqueue(p.announced, &rpc.Inbound{Body: body, Reply: func(reply []byte, err error) {
+			if timer.Stop() {
+				answered(reply, err)
+			}
+		}})
+	}
+}
+
+// RecordAnnouncements serves Announce until ctx ends. Clients wait for it, so it starts before Run does.
+func (p *Purger) RecordAnnouncements(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case in := <-p.announced:
+			var tables []row.StorageID
+			err := decode(ledgerVersion, in.Body, &tables)
+			if err == nil {
+				err = p.deferred.add(p.System, p.Log.State(), tables)
+			}
+			// The epoch is read afterwards, so it includes every close whose leader got a report without the tables.
+			in.Reply(encode(ledgerVersion, p.Log.State().Epoch), err)
+		}
+	}
+}
