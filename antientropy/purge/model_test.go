@@ -32,6 +32,7 @@ const (
 	compareFirst    safeguard = "replicas are compared before an agreement"
 	sweepStops      safeguard = "a reopening stops a running sweep"
 	repairFenced    safeguard = "a repair from before an agreement is fenced"
+	absentRefused   safeguard = "a replica refuses the write of a coordinator that missed a round"
 )
 
 // cell is a write or a delete; the zero value is none. Operations are numbered from 1.
@@ -79,8 +80,12 @@ type model struct {
 
 const reopenEntry = -1
 
+// raiseFunc is row.Horizon.Raise or row.Horizon.Advance.
+type raiseFunc func(row.Horizon, int64, uint64) (row.Horizon, bool)
+
 type explorer struct {
 	without   safeguard
+	raise     raiseFunc
 	horizons  map[[modelEntries + 1]int8]*[modelEntries + 1]row.Horizon
 	violation string
 }
@@ -95,7 +100,7 @@ func (e *explorer) horizon(m *model, epoch int8) row.Horizon {
 			if m.log[i] == reopenEntry {
 				all[i] = all[i-1].Reopen(uint64(i))
 			} else {
-				all[i], _ = all[i-1].Raise(int64(m.log[i]), uint64(i))
+				all[i], _ = e.raise(all[i-1], int64(m.log[i]), uint64(i))
 			}
 		}
 		e.horizons[m.log] = all
@@ -171,6 +176,23 @@ func (e *explorer) write(m model, c cell, then successor) {
 		if next.late.op == 0 && !c.deleted {
 			next.late = msg
 			then("write and keep a copy", next)
+		}
+	}
+}
+
+// writeWhileAbsent lets a client write through a coordinator that no round has drained, and that knows any earlier epoch.
+// If the replica refuses, the coordinator catches up, which is write.
+func (e *explorer) writeWhileAbsent(m model, c cell, then successor) {
+	m.ops[m.count] = c
+	m.count++
+	for epoch := range m.epoch {
+		admitted, open := e.horizon(&m, epoch).Admit(int64(c.time))
+		for r := 0; open && r < len(m.replicas); r++ {
+			if next := m; e.deliver(&next, r, message{cell: c, epoch: int8(admitted)}) {
+				then("write while absent", next)
+			} else if !e.has(absentRefused) {
+				e.violation = fmt.Sprintf("an acknowledged write %v is ignored", c)
+			}
 		}
 	}
 }
@@ -277,13 +299,13 @@ func (e *explorer) check(m model) {
 }
 
 // explore visits all states of a client's script, breadth first. It returns their number, and the shortest way to a violation.
-func explore(without safeguard, script []cell) (states int, violation string) {
+func explore(raise raiseFunc, without safeguard, script []cell) (states int, violation string) {
 	type visit struct {
 		model
 		parent int
 		what   string
 	}
-	e := &explorer{without: without, horizons: map[[modelEntries + 1]int8]*[modelEntries + 1]row.Horizon{}}
+	e := &explorer{without: without, raise: raise, horizons: map[[modelEntries + 1]int8]*[modelEntries + 1]row.Horizon{}}
 	queue, seen := []visit{{}}, map[model]bool{{}: true}
 	for at := 0; at < len(queue); at++ {
 		m := queue[at].model
@@ -298,6 +320,7 @@ func explore(without safeguard, script []cell) (states int, violation string) {
 			c := script[m.count]
 			c.op = m.count + 1
 			e.write(m, c, then)
+			e.writeWhileAbsent(m, c, then)
 		}
 		e.round(m, then)
 		e.replica(m, 0, then)
@@ -332,9 +355,11 @@ func scripts() (all [][]cell) {
 func TestModelOfReopening(t *testing.T) {
 	total := 0
 	for _, script := range scripts() {
-		states, violation := explore("", script)
-		if total += states; violation != "" {
-			t.Fatal(violation)
+		for _, raise := range []raiseFunc{row.Horizon.Raise, row.Horizon.Advance} {
+			states, violation := explore(raise, "", script)
+			if total += states; violation != "" {
+				t.Fatal(violation)
+			}
 		}
 	}
 	t.Logf("%d states", total)
@@ -353,9 +378,10 @@ func TestModelNeedsEachSafeguard(t *testing.T) {
 		sealAwaitsMarks: {delete2, delete1, write2},
 		compareFirst:    {write1, delete2},
 		sweepStops:      {delete2, write1, delete1},
+		absentRefused:   {delete2, write1},
 		repairFenced:    {write1, delete2},
 	} {
-		if _, violation := explore(without, script); violation == "" {
+		if _, violation := explore(row.Horizon.Advance, without, script); violation == "" {
 			t.Errorf("nothing goes wrong without the safeguard %q", without)
 		} else {
 			t.Logf("without %q: %s", without, violation)

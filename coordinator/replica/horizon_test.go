@@ -27,7 +27,6 @@ func TestWhatComesAfterAPurge(t *testing.T) {
 			want    int                   // of rows written at 10, 20 and 21
 		}{
 			"a hint":               {&message.WriteMessage{Background: true}, 1},
-			"a write":              {&message.WriteMessage{}, 1},
 			"a repair read before": {&message.WriteMessage{Repair: true}, 2},
 			"a repair read after":  {&message.WriteMessage{Repair: true, Fence: message.Fence{Needs: view.Epoch}}, 3},
 			"a commit":             {nil, 2},
@@ -101,6 +100,31 @@ func TestWhatComesAfterAReopening(t *testing.T) {
 			wrote := <-done
 			if rows, err := m.read(consistency.One, name); (wrote != nil) != (x.want == refused) || err != nil || len(rows) != max(x.want, 0) {
 				t.Errorf("%s: %v, %v, %v; want %d rows", name, wrote, rows, err, x.want)
+			}
+		}
+	})
+}
+
+func TestCoordinatorThatMissedARoundIsRefused(t *testing.T) {
+	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
+		m := c.nodes[0]
+		view, sealed := *m.View(), row.Horizon{Closed: 20, Sealed: 20, Changed: 40, Fence: row.NoDeletion}
+		view.Epoch, view.Horizons = 50, view.Horizons.Next(50)
+		tokens := row.TokensOf(row.OnlyToken(mutation("sealed", 1, "v", 20).Token))
+		horizons := map[bool]row.Horizon{true: sealed, false: row.NoHorizon}
+		view.Horizons.Set(testStorage, row.MapSpans(tokens, func(in bool) row.Horizon { return horizons[in] }))
+		m.setView(&view)
+		for _, key := range []string{"sealed", "open"} {
+			mut, done := mutation(key, 1, "v", 20), make(chan error, 2)
+			fence, proposal := message.Fence{Ring: view.Ring.Epoch(), Needs: 39}, proposalOf(m, mut)
+			proposal.Fence = fence
+			m.replica.Write(&message.WriteMessage{Fence: fence, Decoded: []row.Mutation{mut}}, func(err error) { done <- err })
+			m.replica.Acceptor.Accept(proposal, func(_ *message.AcceptReply, err error) { done <- err })
+			for range 2 {
+				err := <-done
+				if _, refused := message.Moved(err); refused != (key == "sealed") {
+					t.Errorf("%s: %v", key, err)
+				}
 			}
 		}
 	})

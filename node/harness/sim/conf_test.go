@@ -47,6 +47,8 @@ type conf struct {
 
 	layout layout
 
+	watchedDisks bool // disks report their free space, so that they can be full
+
 	hotThreshold int // hot_partition_threshold; 0: the default
 	copyRate     int // hot_partition_copy_rate; 0: the default. With another, the run has to use copies
 }

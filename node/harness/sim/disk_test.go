@@ -15,6 +15,7 @@ import (
 type simDisk struct {
 	m    *machine
 	hung atomic.Pointer[diskHang]
+	full atomic.Bool // see conf.watchedDisks
 	mu   struct {
 		sync.Mutex
 		mem  *disk.MemFS
@@ -99,6 +100,18 @@ type lifeFS struct {
 	vfs.FS
 	d *simDisk
 	l *life
+}
+
+func (f *lifeFS) GetDiskUsage(dir string) (vfs.DiskUsage, error) {
+	if !f.d.m.w.conf.watchedDisks {
+		return f.FS.GetDiskUsage(dir)
+	}
+	usage := vfs.DiskUsage{TotalBytes: 10 << 30, AvailBytes: 9 << 30}
+	if f.d.full.Load() {
+		usage.AvailBytes = 200 << 20
+	}
+	usage.UsedBytes = usage.TotalBytes - usage.AvailBytes
+	return usage, nil
 }
 
 // vital reports whether crashes are taken inside a file's operations: logs, manifests and markers of the store, hints and their progress. Not inside the

@@ -96,14 +96,16 @@ func newLatecomers(t *testing.T, seed uint64) *latecomers {
 	}}}, false)
 	w.conf.rf, w.conf.sync, w.conf.window = 3, "batch", time.Hour
 	l := &latecomers{story: story{w, t}, r: w.rand("runs"), rows: map[string]bool{}}
-	w.tap = func(from *simnet.Node, c *rpc.Call) {
-		if slices.Contains([]rpc.Verb{rpc.VerbWrite, rpc.VerbRepair, rpc.VerbBatchLog, rpc.VerbPaxosCommit}, c.Verb) {
-			l.tapped.Lock()
-			defer l.tapped.Unlock()
-			l.tapped.calls = append(l.tapped.calls, tappedCall{from, rpc.Call{To: c.To, Verb: c.Verb, Body: bytes.Clone(c.Body), Timeout: c.Timeout}})
-		}
-	}
+	w.tap = l.keepCopy
 	return l
+}
+
+func (l *latecomers) keepCopy(from *simnet.Node, c *rpc.Call) {
+	if slices.Contains([]rpc.Verb{rpc.VerbWrite, rpc.VerbRepair, rpc.VerbBatchLog, rpc.VerbPaxosCommit}, c.Verb) {
+		l.tapped.Lock()
+		defer l.tapped.Unlock()
+		l.tapped.calls = append(l.tapped.calls, tappedCall{from, rpc.Call{To: c.To, Verb: c.Verb, Body: bytes.Clone(c.Body), Timeout: c.Timeout}})
+	}
 }
 
 func (l *latecomers) finish() {
@@ -115,7 +117,7 @@ func (l *latecomers) finish() {
 		l.t.Error(why)
 	}
 	if l.t.Failed() {
-		l.t.Logf("repeat: go test ./node/harness/sim -run TestLateAfterAPurge -seed %d", l.seed)
+		l.t.Logf("repeat: go test ./node/harness/sim -run %s -seed %d", l.t.Name(), l.seed)
 	}
 }
 

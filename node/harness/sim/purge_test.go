@@ -23,11 +23,15 @@ func purging(shape func(*rand.Rand, *conf)) func(*rand.Rand, *conf) {
 func purgeShape(r *rand.Rand, c *conf) {
 	if r.IntN(2) == 0 {
 		onlyReads(c)
+		c.window = time.Second
 	}
 }
 
 func purgeFaults(r *rand.Rand, c *conf) []*fault {
 	return oneByOne(r, c, func() *fault {
+		if c.window <= 2*time.Second && r.IntN(2) == 0 { // it outlasts the hints, so rounds go on without the node
+			return &fault{kind: pick(r, kindRestart, kindPartition, kindOneWay), last: ms(r, 8000, 14000), who: one(r, c)}
+		}
 		if r.IntN(3) == 0 {
 			return &fault{kind: kindUnwritten, last: ms(r, 500, 6000), who: one(r, c)}
 		}

@@ -29,7 +29,7 @@ func (s story) insertAt(level consistency.Level, p int, timestamp int64) {
 	s.must(level, fmt.Sprintf("INSERT INTO check.t (p, c, v) VALUES (%d, 0, 1) USING TIMESTAMP %d", p, timestamp))
 }
 
-func TestReopeningTakesOneEntryForAStreamOfOldWrites(t *testing.T) {
+func TestReopeningTakesFewEntriesForAStreamOfOldWrites(t *testing.T) {
 	tell(t, 3, 1, func(s story) {
 		s.closePast()
 		before := s.machines[0].epoch()
@@ -37,8 +37,8 @@ func TestReopeningTakesOneEntryForAStreamOfOldWrites(t *testing.T) {
 			s.must(consistency.All, fmt.Sprintf("INSERT INTO check.t (p, c, v) VALUES (%d, 0, null) USING TIMESTAMP %d", p, int64(100-p)*1e9))
 			<-time.After(100 * time.Millisecond)
 		}
-		if entries := s.machines[0].epoch() - before; entries != 1 {
-			s.t.Errorf("%d metadata entries, want 1", entries)
+		if entries := s.machines[0].epoch() - before; entries != 4 { // three tokens, and then the table
+			s.t.Errorf("%d metadata entries, want 4", entries)
 		}
 		s.purged()
 		s.wantRows(60)
