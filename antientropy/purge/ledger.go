@@ -62,6 +62,8 @@ type account struct {
 type mark struct {
 	From, Until, Oldest int64
 	Tokens              row.Spans[bool] `msgpack:"-"`
+
+	added int // how many of Tokens no earlier mark had
 }
 
 // maxMarkSpans bounds the spans of a mark's tokens. Beyond it, the mark covers the whole table.
@@ -75,6 +77,9 @@ func (a *account) note(now, grace, oldest int64, tokens vnodes.Range) {
 		a.Marks = append(a.Marks, mark{From: now, Oldest: oldest})
 	}
 	m := &a.Marks[len(a.Marks)-1]
+	if !slices.ContainsFunc(a.Marks, func(m mark) bool { return m.Tokens.Is(tokens, true) }) {
+		m.added++
+	}
 	m.Until, m.Oldest, m.Tokens = now, min(oldest, m.Oldest), row.Union(m.Tokens, row.TokensOf(tokens))
 	if len(m.Tokens) > maxMarkSpans {
 		m.Tokens = row.OneSpan(true)
@@ -99,10 +104,15 @@ func (a *account) limit(now, grace int64) int64 {
 	return max(now, row.NoDeletion+grace) - grace
 }
 
-// marked returns the tokens at which limit applies.
+// marked returns the tokens at which limit applies. While old timestamps keep reaching further partitions, as in a
+// backfill, these are all tokens: a round would only cause more reopenings.
 func (a *account) marked() (tokens row.Spans[bool]) {
+	added := 0
 	for _, m := range a.Marks {
-		tokens = row.Union(tokens, m.Tokens)
+		tokens, added = row.Union(tokens, m.Tokens), added+m.added
+	}
+	if added > metalog.MaxReopenedTokens {
+		return row.OneSpan(true)
 	}
 	return tokens
 }

@@ -197,7 +197,7 @@ func TestRaisesOfAnotherRingOrHorizonAreVoid(t *testing.T) {
 
 func TestBytesOfTheLedger(t *testing.T) {
 	const want = "019194ce00000001d30000000000000002d300000000000000039193d30000000000000004d30000000000000005d30000000000000006"
-	if got := fmt.Sprintf("%x", encode(ledgerVersion, []*account{{1, 2, 3, []mark{{4, 5, 6, nil}}, 7}})); got != want {
+	if got := fmt.Sprintf("%x", encode(ledgerVersion, []*account{{1, 2, 3, []mark{{From: 4, Until: 5, Oldest: 6}}, 7}})); got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -68,6 +69,18 @@ func samples() map[string][]byte {
 		panic("not placed")
 	}
 	all["snapshot-placed"] = st.Append(nil)
+	for stage := range 3 {
+		raise := Raise{Table: 1, From: st.Horizons.At(1, 5), To: 77, Tokens: row.TokensOf(vnodes.Range{Start: -5, End: 7})}
+		e := &Entry{Kind: EntryRaiseSpans, ID: [16]byte{99, byte(stage)}, Ring: st.RingEpoch, Raises: []Raise{raise},
+			Witnessed: st.Epoch, Absent: []vnodes.HostID{host(1)}}
+		st, _, _ = Apply(st, e)
+		all["entry-raise-spans"] = e.Append(nil)
+	}
+	reopening := &Entry{Kind: EntryReopenToken, ID: proposalID(16), Table: 1, Token: -2}
+	if st, _, _ = Apply(st, reopening); len(st.Horizons.Spans(1)) != 5 {
+		panic("not split")
+	}
+	all["entry-reopen-token"], all["snapshot-spans"] = reopening.Append(nil), st.Append(nil)
 	return all
 }
 

@@ -16,9 +16,9 @@ const (
 	// maxSpansOfTable and maxSpans bound the spans of one split horizon, and those of all together.
 	maxSpansOfTable = 2048
 	maxSpans        = 32768
-	// maxReopenedTokens are reopened one by one between two rounds. The next reopening is of the whole table, so that a
+	// MaxReopenedTokens are reopened one by one between two rounds. The next reopening is of the whole table, so that a
 	// backfill needs few entries.
-	maxReopenedTokens = 3
+	MaxReopenedTokens = 3
 )
 
 // Agreement identifies the last stage of a round, which the data directories of its participants have recorded.
@@ -113,7 +113,7 @@ func reopenToken(s *State, table row.StorageID, token vnodes.Token) *State {
 		}
 	}
 	ofTable, ofAll := s.SpareSpans(table)
-	if spans.At(token).Closed != row.NoDeletion && (reopened >= maxReopenedTokens || min(ofTable, ofAll) < 2) {
+	if spans.At(token).Closed != row.NoDeletion && (reopened >= MaxReopenedTokens || min(ofTable, ofAll) < 2) {
 		return reopen(s, table, row.AllTokens)
 	}
 	return reopen(s, table, row.OnlyToken(token))

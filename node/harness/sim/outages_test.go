@@ -245,7 +245,8 @@ func TestPurgeDuringOutages(t *testing.T) {
 	if len(advanced) == 0 {
 		t.Error("no range was purged during a fault")
 	}
-	t.Logf("row 27: %d seeds, ranges were purged during %v, %.1f s of CPU", count, advanced, cpuSeconds())
+	t.Logf("row 27: late/%s: %d seeds, ranges were purged during %v, %.0f s of CPU: %s", t.Name(), count, advanced, cpuSeconds(),
+		map[bool]string{false: "ok", true: "FAILED"}[t.Failed()])
 }
 
 // deliverSome sends some old messages again, and checks both tables.
@@ -363,9 +364,9 @@ func TestWriteOfACoordinatorThatMissedARound(t *testing.T) {
 		if o.machines[3].epoch() == o.machines[0].epoch() {
 			t.Fatal("the coordinator has caught up")
 		}
-		o.wantRows(acknowledged)
 		o.net.HealAll()
 		time.Sleep(noticed)
+		o.wantRows(acknowledged)
 		o.insertThrough(4, consistency.One, "USING TIMESTAMP 5")
 		o.wantRows(12)
 	})
