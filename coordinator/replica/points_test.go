@@ -159,8 +159,8 @@ func TestPointsRespectThePurgeHorizon(t *testing.T) {
 		if c.nodes[1].writePoints(consistency.One, seriesKeys()) == nil {
 			t.Error("a coordinator admitted points at its horizon")
 		}
-		if err := c.nodes[0].writePoints(consistency.All, seriesKeys()); err != nil {
-			t.Fatal(err)
+		if c.nodes[0].writePoints(consistency.All, seriesKeys()) == nil {
+			t.Error("a replica acknowledged points that it ignores")
 		}
 		if got := c.nodes[1].store.keys(); len(got) > 0 {
 			t.Errorf("a replica stored points at its horizon: %v", got)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
@@ -27,6 +28,8 @@ type outages struct {
 }
 
 const spareMachine = 5
+
+var outageSeeds = flag.Uint64("outages", 0, "run so many seeds of TestPurgeDuringOutages, from -seed on")
 
 func tellOutages(t *testing.T, seed uint64, rf int, hintWindow time.Duration, events func(*outages)) {
 	defer runtime.GC()
@@ -210,9 +213,9 @@ var outageFeatures = [][2]string{
 }
 
 // TestPurgeDuringOutages compares tables with a model after two long faults. After each fault, and after the last purge,
-// the network delivers old writes, hints and batches again. -seeds sets the number of seeds.
+// the network delivers old writes, hints and batches again.
 func TestPurgeDuringOutages(t *testing.T) {
-	count, advanced := *seeds, map[string]int{}
+	count, advanced := *outageSeeds, map[string]int{}
 	if count == 0 {
 		count = uint64(testscale.Count(2, 2, 200))
 	}
