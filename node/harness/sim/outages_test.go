@@ -238,7 +238,7 @@ func TestPurgeDuringOutages(t *testing.T) {
 			o.deliverSome(copies)
 			o.wantModel("t", feature[1])
 			if s%4 == 0 {
-				o.mustOperate("backup", destination)
+				o.mustOperate("backup", "--no-encryption", destination)
 				o.play("DROP KEYSPACE check")
 				o.mustOperate("restore", destination)
 				o.wantModel("t", "t")
