@@ -166,15 +166,15 @@ func (s *seals) beginReplacing(t *table, r vnodes.Range) (end func()) {
 	return func() {
 		resume()
 		t.version.raiseAll()
-		if t.series == nil { // or each expired window would cost a count of the table
-			t.zones.forget(t.id, r)
-		}
 		if c := t.written.Load(); c != nil {
 			c.Lock()
 			for _, part := range unwrap(r) {
 				c.addCut(part)
 			}
 			c.Unlock()
+		}
+		if t.series == nil { // or each expired window would cost a count of the table
+			t.zones.forget(t.id, r)
 		}
 		s.Lock()
 		defer s.Unlock()
