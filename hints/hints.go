@@ -74,6 +74,8 @@ type Options struct {
 	Lost func(to vnodes.HostID)
 	// Room says why the disk takes no hints now; they are lost then, rather than take what the store of the data needs to live. nil: it takes them.
 	Room func() error
+	// Shrink returns a mutation without its expired values, and the time until more of them expire. nil: hints keep them.
+	Shrink func(mutation []byte) (smaller []byte, again time.Duration)
 	// Metrics shows the store's counters; nil: nowhere.
 	Metrics *metrics.Registry
 	// Fatal is called once when a sync failed; nil: it is only logged, and Add gives ErrFailed from then on.
@@ -378,6 +380,7 @@ func (s *Store) Run(ctx context.Context) {
 		if run.Ticked {
 			quiet = s.learnUsual(quiet)
 			s.expire()
+			s.shrink()
 			s.tellLost()
 		}
 		for _, p := range s.ready() {

@@ -24,6 +24,7 @@ type segment struct {
 	settled  int64 // of them, no longer pending
 	newestMs int64 // when its youngest record was created
 	oldestMs int64 // when its first pending record was created, or the one before that
+	shrinkMs int64 // when shrink reads it again; 0: it has not read it. Only Run uses it
 	damaged  bool  // bytes went bad while it was in use: it is kept aside, not removed
 }
 
@@ -94,6 +95,7 @@ type peer struct {
 	dirty    bool // is in Store.mu.dirty
 	saveNow  bool // the position is worth saving
 	unsaved  int64
+	rewrite  *rewrite // waits for the writer; nil: none
 
 	acked    position // everything before was delivered or dropped
 	cursor   position // everything before was issued

@@ -23,7 +23,7 @@ type Stats struct {
 }
 
 type stats struct {
-	added, delivered, expired, obsolete, full, busy, unwritten, dropped, failures, shed, corrupt, torn atomic.Int64
+	added, delivered, expired, obsolete, full, busy, unwritten, dropped, failures, shed, corrupt, torn, freed atomic.Int64
 }
 
 // Stats gives the counters.
@@ -47,6 +47,7 @@ func (s *Store) show(r *metrics.Registry) {
 		{"nodedb_hints_added_total", "Hints stored and synced to disk.", &s.stats.added},
 		{"nodedb_hints_delivered_total", "Hints that their replica applied.", &s.stats.delivered},
 		{"nodedb_hints_expired_total", "Hints dropped because they were older than max_hint_window. Repair delivers their writes.", &s.stats.expired},
+		{"nodedb_hints_freed_bytes_total", "Bytes of expired values removed from waiting hints.", &s.stats.freed},
 		{"nodedb_hints_obsolete_total", "Hints dropped because their table no longer exists.", &s.stats.obsolete},
 		{"nodedb_hints_full_total", "Hints refused because their replica had reached max_hints_size_per_host. Repair delivers their writes.", &s.stats.full},
 		{"nodedb_hints_busy_total", "Hints refused because too many were waiting for the disk. Repair delivers their writes.", &s.stats.busy},

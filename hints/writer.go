@@ -26,6 +26,7 @@ type job struct {
 	batch     []queued
 	save      bool
 	remove    []*segment
+	rewrite   *rewrite
 	forgotten bool
 }
 
@@ -60,11 +61,15 @@ func (s *Store) nextJob() (j job, more bool) {
 	p.dirty = false
 	j = job{peer: p, forgotten: p.forgotten != nil, remove: p.takeDelivered()}
 	j.batch, p.queue = p.queue, nil
+	j.rewrite, p.rewrite = p.rewrite, nil
 	j.save, p.saveNow = p.saveNow || len(j.remove) > 0, false
 	return j, true
 }
 
 func (s *Store) perform(j job) {
+	if j.rewrite != nil {
+		s.replaceSegment(j.peer, j.rewrite)
+	}
 	if j.forgotten {
 		s.release(j.peer, j.batch, ErrObsolete)
 		j.peer.forgetErr = s.forgetFiles(j.peer)

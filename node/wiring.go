@@ -174,7 +174,8 @@ func (n *Node) openCluster() (err error) {
 		Now:    func() time.Time { return time.UnixMicro(n.clock.Steady()) }, // a wall clock that jumps must not age hints
 		Logger: n.logger, Deliver: n.handoff.Deliver, Alive: n.handoff.CanDeliver, Metrics: n.metrics, Fatal: n.fatal,
 		Room: n.engine.Room, RoundTrip: n.transport.RoundTrip,
-		Lost: n.lostHints, // Run tells, when there is a repairer
+		Shrink: func(hint []byte) ([]byte, time.Duration) { return n.purger.Load().ShrinkHint(hint) },
+		Lost:   n.lostHints, // Run tells, when there is a repairer
 	})
 	if err != nil {
 		return err

@@ -1,9 +1,11 @@
 package purge
 
 import (
+	"math"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -41,4 +43,24 @@ func (p *Purger) freeUpTo(st *metalog.State, t *schema.Table, steady int64) int6
 		now -= readMargin
 	}
 	return HiddenUpTo(t, now)
+}
+
+// ShrinkHint is hints.Options.Shrink. It frees what a sweep would, unless the table's change log may still need the write.
+func (p *Purger) ShrinkHint(hint []byte) (smaller []byte, again time.Duration) {
+	const never = math.MaxInt64
+	st := p.Log.State()
+	m, rest, err := row.DecodeMutation(hint) // the points of a series table are no mutation
+	t, exists := st.Catalog.TableByStorage(m.Storage)
+	if err != nil || len(rest) > 0 || !exists || p.Off || m.ID != (row.ChangeID{}) || !FreesExpired(st, t) {
+		return hint, never
+	}
+	steady := p.SteadyTime()
+	expired := m.Free(p.freeUpTo(st, t, steady))
+	if expired.Cells > 0 {
+		hint = m.Append(nil)
+	}
+	if expired.Next == row.Never {
+		return hint, never
+	}
+	return hint, time.Unix(expired.Next, 0).Sub(time.UnixMicro(steady))
 }

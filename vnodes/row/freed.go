@@ -81,7 +81,30 @@ func (v View) HasExpired(now int64) bool {
 	return false
 }
 
-// HasFreed reports whether a row of the mutation has a freed cell.
+// HasFreed reports whether the mutation has a freed cell. REQUIRES: m is sound.
 func (m *Mutation) HasFreed() bool {
-	return slices.ContainsFunc(m.Rows, func(e Entry) bool { return View(e.Fragment).HasExpired(math.MinInt64) })
+	h, _ := DecodeHeader(m.Header)
+	return h.Static.HasExpired(math.MinInt64) ||
+		slices.ContainsFunc(m.Rows, func(e Entry) bool { return View(e.Fragment).HasExpired(math.MinInt64) })
+}
+
+// Free frees the mutation's cells that have expired at now (unix seconds). It doesn't change the bytes that m was
+// decoded from. REQUIRES: m is sound.
+func (m *Mutation) Free(now int64) Expired {
+	total := Expired{Next: Never}
+	free := func(v View) View {
+		e := v.ExpiredAt(now)
+		if total = (Expired{total.Cells + e.Cells, min(total.Next, e.Next)}); e.Cells == 0 {
+			return v
+		}
+		return Free(nil, v, now)
+	}
+	if h, _ := DecodeHeader(m.Header); h.Static.HasExpiry() {
+		h.Static = free(h.Static)
+		m.Header = h.Append(nil)
+	}
+	for i := range m.Rows {
+		m.Rows[i].Fragment = free(m.Rows[i].Fragment)
+	}
+	return total
 }

@@ -194,8 +194,8 @@ func TestCachedHeaderAndRowsAreFromOneMoment(t *testing.T) {
 }
 
 func TestHeaderCacheIsBounded(t *testing.T) {
-	var c headerCache
-	large := &seekableHeader{ranges: &rangeTree{rangeTotals: rangeTotals{memory: headerCacheBytes / 5}}}
+	c := headerCache{limit: maxHeaderCacheBytes}
+	large := &seekableHeader{ranges: &rangeTree{rangeTotals: rangeTotals{memory: maxHeaderCacheBytes / 5}}}
 	m := rangeDeletes("", 1, evenKeys(100)...)
 	var prefix []byte
 	for i := range 20 {

@@ -91,7 +91,9 @@ func (r *reader) shownHeader() []byte {
 		return r.headerBytes
 	}
 	due, _ := r.purgeOrNone().HeaderDue(&r.header)
-	o.omit(r.prefix, r.headerBytes, r.header.Static.LastExpiry(), due)
+	shown := row.Mutation{Header: r.headerBytes}
+	shown.Free(r.spec.Now) // as in omitsRow
+	o.omit(r.prefix, shown.Header, r.header.Static.LastExpiry(), due)
 	return nil
 }
 

@@ -164,7 +164,7 @@ func Open(o Options) (*Engine, error) {
 	e.active.Store(1)
 	e.slow.start(o.Logger)
 	e.memTable = o.memTable
-	e.rows = newRowCache(o.RowBytes)
+	e.rows, e.headers.limit = newRowCache(o.RowBytes), min(maxHeaderCacheBytes, MemoryBytes()/8)
 	e.tables.Store(&tableSet{})
 	e.mu.snapshots = make(map[*Snapshot]struct{})
 	e.doubt.wake = make(chan struct{}, 1)

@@ -51,6 +51,8 @@ func showsExpired(page []byte, now int64) bool {
 		switch event, err := r.Next(); {
 		case err != nil, event == row.PageEnd:
 			return false
+		case event == row.PagePartition && r.Header.Static.HasExpired(now):
+			return true
 		case event == row.PageRow:
 			return r.Row.HasExpired(now)
 		}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// headerCacheBytes bounds the header cache. It has room for two headers of the largest size.
-	headerCacheBytes = 4 * limits.Row
+	// maxHeaderCacheBytes has room for two headers of the largest size. The cache takes at most an eighth of the memory.
+	maxHeaderCacheBytes = 4 * limits.Row
 	// minCachedRanges is the number of range tombstones from which a header is cached.
 	minCachedRanges = 2 * leafRanges
 	// minCachedOperandBytes is the size of replaced tombstones from which a small header is cached.
@@ -38,6 +38,7 @@ const (
 //  3. A read opens its iterator and takes the pending writes at such a moment. Its header and its rows are therefore
 //     from the same state of the store.
 type headerCache struct {
+	limit int64         // of bytes
 	bytes atomic.Int64  // of all entries; changed under mu
 	clock atomic.Uint64 // orders uses, changes and pins
 	mu    struct {
@@ -140,7 +141,7 @@ func (c *headerCache) resize(entry *headerEntry, header int) {
 
 // grow counts more memory, and evicts entries until all fit. REQUIRES: mu is held.
 func (c *headerCache) grow(size int) {
-	for c.bytes.Add(int64(size)); c.bytes.Load() > headerCacheBytes; {
+	for c.bytes.Add(int64(size)); c.bytes.Load() > c.limit; {
 		var oldest *headerEntry
 		seen := 0
 		for _, entry := range c.mu.entries {

@@ -117,6 +117,9 @@ func (r *reader) useHeader() {
 			shown, changed = r.purge.Header(&shown), true
 		}
 	}
+	if shown.Static.HasExpiry() {
+		shown.Static, changed = r.expiry.apply(shown.Static, r.spec.Now), true
+	}
 	if changed {
 		r.headerBytes = shown.Append(nil) // r.header aliases the old bytes
 	}

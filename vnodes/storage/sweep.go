@@ -285,10 +285,11 @@ func (s *sweep) leavePartition() {
 		return
 	}
 	s.useHorizonOf(s.headerKey)
-	if first, _ := s.purge.HeaderDue(s.header); first <= s.purge.Horizon {
+	kept, live := s.keptHeader(s.header), s.dead.Header(s.header)
+	if first, _ := s.purge.HeaderDue(s.header); first <= s.purge.Horizon || !bytes.Equal(kept.Static, s.header.Static) {
 		s.doomed = append(s.doomed, doomedKey{key: s.headerKey})
 	}
-	kept, live := s.purge.Header(s.header), s.dead.Header(s.header)
+	s.census.Expiring.addRow(kept.Static, s.purge.FreeUpTo, s.second)
 	first, due := s.purge.HeaderDue(&kept)
 	_, ends := s.dead.HeaderDue(&live)
 	if due <= s.dead.Horizon {
@@ -335,6 +336,13 @@ func (s *sweep) keptRow(v row.View, covered int64) row.View {
 	return s.freeExpired(v)
 }
 
+// keptHeader returns what stays of a header.
+func (s *sweep) keptHeader(h *row.Header) row.Header {
+	kept := s.purge.Header(h)
+	kept.Static = s.freeExpired(kept.Static)
+	return kept
+}
+
 // kept gives what stays of a doomed key's value, and counts the rest as freed.
 func (s *sweep) kept(d *doomedKey, value []byte) (kept []byte, err error) {
 	s.useHorizonOf(d.key)
@@ -345,7 +353,7 @@ func (s *sweep) kept(d *doomedKey, value []byte) (kept []byte, err error) {
 		if err != nil {
 			return nil, err
 		}
-		h = s.purge.Header(&h)
+		h = s.keptHeader(&h)
 		kept = h.Append(nil)
 	}
 	s.census.Freed += max(0, entryBytes(d.key, value)-entryBytes(d.key, kept))

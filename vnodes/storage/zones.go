@@ -113,6 +113,7 @@ func (z *zone) noteHeader(columns *row.Purge, m *row.Mutation, size int64) {
 	h, _ := row.DecodeHeader(m.Header) // a sweep reports a header that can't be decoded
 	if _, due := columns.HeaderDue(&h); due != row.Never {
 		c.Due, c.Newest = min(c.Due, due), max(c.Newest, columns.HeaderNewest(&h))
+		c.Expiring.addRow(h.Static, 0, 0)
 	}
 	switch {
 	case h.Deletion != row.NoDeletion:

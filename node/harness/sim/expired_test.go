@@ -103,3 +103,27 @@ func TestHistoryKeepsExpiredValuesForItsRetention(t *testing.T) {
 		s.awaitFreed(200_000)
 	})
 }
+
+func TestHintsAndStaticColumnsLoseExpiredValues(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	tell(t, 3, 1<<30, func(s story) {
+		const writes, size = 10, 1 << 20 // two values each, which fill a segment of hints
+		s.play(`
+			CREATE TABLE check.e (p int, c int, s text STATIC, v text, PRIMARY KEY (p, c))
+			INSERT INTO check.e (p, c, s, v) VALUES (1, 0, 'older', 'older')`)
+		s.kill(3)
+		for p := range writes {
+			s.play(fmt.Sprintf("INSERT INTO check.e (p, c, s, v) VALUES (%d, 0, '%s', '%[2]s') USING TTL %d",
+				p, strings.Repeat("v", size), min(p, 1)*3))
+		}
+		time.Sleep(15 * time.Second)
+		for metric, least := range map[string]int{"hints": writes * size, "purge": 2 * (writes - 1) * size} {
+			if freed := s.metric(1, metric+"_freed_bytes_total"); freed < least {
+				s.t.Errorf("%s: %d bytes are freed", metric, freed)
+			}
+		}
+		s.allOn()
+		s.await(quietBound, "equal replicas", func() string { return s.unequal(s.t.Context(), []string{"e"}) })
+		s.want("SELECT p FROM check.e", "0")
+	})
+}
