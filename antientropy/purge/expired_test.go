@@ -99,10 +99,11 @@ func TestWhenValuesAreFreed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := *start(t).State()
 		plain, _ := st.Catalog.Table("k", "t")
-		indexed, logged, hidden := *plain, *plain, *plain
+		indexed, logged, hidden, copied := *plain, *plain, *plain, *plain
 		indexed.Indexes = schema.Indexes{{}}
 		logged.Log = &schema.ChangeLog{}
 		hidden.Storage++
+		copied.ReadBack = 30
 		for name, c := range map[string]struct {
 			table      *schema.Table
 			version    byte
@@ -114,8 +115,9 @@ func TestWhenValuesAreFreed(t *testing.T) {
 			"unconfirmed clock": {plain, 17, false, 100, 0},
 			"clock jumped":      {plain, 17, true, 9000, 100},
 			"clock set back":    {plain, 17, true, 50, 50},
-			"index":             {&indexed, 17, true, 100, 0},
-			"change log":        {&logged, 17, true, 100, 0},
+			"index":             {&indexed, 17, true, 100, 100},
+			"change log":        {&logged, 17, true, 100, 100},
+			"copy of a history": {&copied, 17, true, 100, 0},
 			"hidden table":      {&hidden, 17, true, 100, 0},
 		} {
 			st.Version = c.version
