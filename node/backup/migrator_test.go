@@ -120,7 +120,7 @@ func (m *migrator) objects() map[string][]string {
 				add("index", prefix+x.Name)
 			}
 			for _, c := range t.Declared() {
-				if add("any of "+prefix+t.Name, schema.QuoteSQL(c.Name)); !c.IsEnum() && !c.InMicroseconds() {
+				if add("any of "+prefix+t.Name, schema.QuoteSQL(c.Name)); !c.IsEnum() && !c.Type.HasMicros() {
 					add(strings.TrimPrefix(c.Type.String(), "big")+" of "+prefix+t.Name, c.Name)
 				}
 			}

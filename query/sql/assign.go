@@ -23,7 +23,7 @@ func (k *block) assigned(e *syntax.Expr, c *schema.Column) *eval.Expr {
 		return value
 	}
 	// A function that only CQL has, or has for this type: uuid(), or now() for a timeuuid.
-	if e.Kind == syntax.Call && e.Text != strings.ToUpper(e.Text) && !c.InMicroseconds() && !eval.HasEffects(e.Text) && e.Text != "sql" {
+	if e.Kind == syntax.Call && e.Text != strings.ToUpper(e.Text) && !c.Type.HasMicros() && !eval.HasEffects(e.Text) && e.Text != "sql" {
 		term := &schema.Column{Name: c.Name, Kind: schema.Regular, Type: c.Type}
 		term.Default = k.source[e.At:e.End]
 		if x, refused := plan.DefaultOf(term); refused == nil {

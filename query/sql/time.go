@@ -46,15 +46,8 @@ func init() {
 
 // ColumnType returns the type that a column has in SQL.
 func ColumnType(c *schema.Column) *types.Type {
-	if c.InMicroseconds() {
-		t := instant
-		if name, _, _ := c.TypeName(); name == "timestamp without time zone" {
-			t = wallClock
-		}
-		if c.Type.Kind == types.List {
-			return types.NewList(t, c.Type.Frozen)
-		}
-		return t
+	if c.Type.HasMicros() {
+		return TypeInSQL(c.Type)
 	}
 	isList := c.Type.Kind == types.List && c.Type.Elems[0].Kind == types.Timestamp
 	if c.Type.Kind != types.Timestamp && !isList {
@@ -69,12 +62,30 @@ func ColumnType(c *schema.Column) *types.Type {
 	return eval.WallColumn
 }
 
+// TypeInSQL returns a type with SQL's timestamps in place of a database's stored ones. Their values have the same bytes.
+func TypeInSQL(t *types.Type) *types.Type {
+	switch {
+	case !t.HasMicros():
+		return t
+	case t.IsWallMicros():
+		return wallClock
+	case t.IsMicros():
+		return instant
+	}
+	outer := *t
+	outer.Elems = nil
+	for _, element := range t.Elems {
+		outer.Elems = append(outer.Elems, TypeInSQL(element))
+	}
+	return &outer
+}
+
 // TypeOf returns the type in SQL of a column of a CQL result from the scan's table.
 func (s *Scan) TypeOf(result plan.ColumnSpec) *types.Type {
 	if c, ok := s.Table.Column(result.Name); ok && c.Type.Equal(result.Type) {
 		return ColumnType(c)
 	}
-	return result.Type
+	return TypeInSQL(result.Type)
 }
 
 func (b *binder) currentTime(name string, args []*eval.Expr) *eval.Expr {

@@ -91,7 +91,7 @@ func (b *writeBinder) keyValue(x *eval.Expr, op string, c *schema.Column) *eval.
 		return b.convert(b.unpadded(x), t)
 	case eval.ClassOf(t) == eval.Floats && isRange(op):
 		return floatBound(b.convert(x, t), op)
-	case t.Kind != types.Timestamp, c.InMicroseconds():
+	case c.Type.Kind != types.Timestamp:
 		return b.convert(x, t)
 	}
 	floor, ceiling := eval.Bracket(b.convert(x, fineTypeOf(t)), t)
@@ -105,7 +105,7 @@ func (b *writeBinder) keyValue(x *eval.Expr, op string, c *schema.Column) *eval.
 // CQL a time that is not a literal names the row that an INSERT of it would write.
 func (b *writeBinder) mayMissKey(x *eval.Expr, v keyedValue) bool {
 	t := ColumnType(v.column)
-	if t.Kind != types.Timestamp || v.column.InMicroseconds() || v.op != "=" && v.op != "IN" {
+	if v.column.Type.Kind != types.Timestamp || v.op != "=" && v.op != "IN" {
 		return false
 	}
 	if x.Op == eval.OpValue {
@@ -183,7 +183,7 @@ func comparesOtherwise(st *syntax.Write, t *schema.Table) bool {
 
 // comparesAsStored reports whether converting a value to a key column's type keeps the meaning of a comparison.
 func (b *writeBinder) comparesAsStored(x *eval.Expr, e *syntax.Expr, c *schema.Column) bool {
-	if c.InMicroseconds() {
+	if c.Type.HasMicros() {
 		return !x.Volatile() && e.Kind != syntax.Null && b.fits(x, ColumnType(c))
 	}
 	integer := func(t *types.Type) bool { return eval.IsNumber(t) && eval.ClassOf(t) == eval.Ints }
@@ -264,7 +264,7 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 		return false
 	}
 	if p.Rules.Has(dialect.NoUpserts) || w.Table.Constraints.Generated != nil ||
-		slices.ContainsFunc(w.Table.Columns, (*schema.Column).InMicroseconds) {
+		slices.ContainsFunc(w.Table.Columns, func(c *schema.Column) bool { return c.Type.HasMicros() }) {
 		return false
 	}
 	plain := func(name string, e *syntax.Expr) bool {

@@ -156,8 +156,3 @@ func (c *Column) InSQLSchema() Declaration {
 	}
 	return d
 }
-
-// InMicroseconds reports whether the column is a timestamp of a database, or an array of them. Those are stored as bigints.
-func (c *Column) InMicroseconds() bool {
-	return strings.HasPrefix(c.SQLType, "timestamp") && containsKind(c.Type, types.Bigint)
-}

@@ -75,7 +75,7 @@ func fit(t *types.Type, modifiers []int, padded bool, value []byte) ([]byte, err
 		if ms := types.Int64(value); ms != math.MaxInt64 && ms != math.MinInt64 { // these are infinity and -infinity
 			return types.AppendInt64(nil, roundToDigits(ms, 3-modifiers[0])), nil
 		}
-	case t.Kind == types.Bigint: // see InMicroseconds
+	case t.IsMicros():
 		if us := types.Int64(value); us != math.MaxInt64 && us != math.MinInt64 {
 			return types.AppendInt64(nil, roundToDigits(us, 6-modifiers[0])), nil
 		}

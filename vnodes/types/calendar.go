@@ -248,36 +248,37 @@ func ParseTimestamp(s string) (int64, error) {
 			return v, nil
 		}
 	}
-	ms, ok := parseTimestamp(s)
+	wall, offset, _, ok := parseTimestamp(s)
 	if !ok {
 		return 0, fmt.Errorf("%w: %q is not a timestamp: expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][Z|+hhmm], or milliseconds since 1970",
 			ErrValue, clip(s))
 	}
-	return ms, nil
+	return wall - offset, nil
 }
 
-func parseTimestamp(s string) (ms int64, ok bool) {
+// parseTimestamp returns the wall clock and its offset in milliseconds, and the nanoseconds that remain.
+func parseTimestamp(s string) (wall, offset, nanos int64, ok bool) {
 	days, rest, ok := parseDay(s)
 	if !ok {
-		return 0, false
+		return 0, 0, 0, false
 	}
 	var clock int64
 	if rest != "" && (rest[0] == 'T' || rest[0] == 't' || rest[0] == ' ') && len(rest) > 1 && rest[1] >= '0' && rest[1] <= '9' {
 		if clock, rest, _, ok = parseClock(rest[1:]); !ok {
-			return 0, false
+			return 0, 0, 0, false
 		}
 	}
-	offset, ok := parseZone(strings.TrimPrefix(rest, " "))
+	offset, ok = parseZone(strings.TrimPrefix(rest, " "))
 	if !ok {
 		offset, ok = namedZone(strings.TrimPrefix(rest, " "), days*dayMillis+clock/1e6)
 	}
 	if !ok {
-		return 0, false
+		return 0, 0, 0, false
 	}
 	if days < math.MinInt64/dayMillis+2 || days > math.MaxInt64/dayMillis-2 {
-		return 0, false
+		return 0, 0, 0, false
 	}
-	return days*dayMillis + clock/1e6 - offset, true
+	return days*dayMillis + clock/1e6, offset, clock % 1e6, true
 }
 
 // parseZone reads a zone's offset in ms.

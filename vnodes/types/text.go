@@ -190,6 +190,9 @@ func (t *Type) parseScalar(s string) (b []byte, err error) {
 		b = []byte(s)
 		return b, t.Validate(b)
 	case Int, Bigint, Counter, Smallint, Tinyint:
+		if t.IsMicros() {
+			return t.parseTemporal(s)
+		}
 		return t.parseInteger(s)
 	case Float, Double:
 		return t.parseFloating(s)
@@ -281,6 +284,8 @@ func (t *Type) parseTemporal(s string) ([]byte, error) {
 		return AppendDuration(nil, d), nil
 	case Time:
 		v, err = ParseTime(s)
+	case Bigint:
+		v, err = t.parseMicros(s)
 	default:
 		v, err = ParseTimestamp(s)
 	}

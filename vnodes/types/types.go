@@ -46,6 +46,7 @@ const (
 type Type struct {
 	Kind     Kind
 	Frozen   bool    // collections and UDTs
+	unit     unit    // bigint: see micros.go
 	Elems    []*Type // list, set, vector: 1; map: key, value; tuple: fields; UDT: fields
 	Keyspace string  // UDT
 	Name     string  // UDT: its name; Custom: its class

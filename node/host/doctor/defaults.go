@@ -21,7 +21,7 @@ func mayBeFrozen(c *schema.Column, now time.Time) bool {
 	if c.Type.Kind == types.Time {
 		return constantTime.MatchString(c.DefaultSQL())
 	}
-	if c.Type.Kind != types.Date && c.Type.Kind != types.Timestamp && !c.InMicroseconds() {
+	if c.Type.Kind != types.Date && c.Type.Kind != types.Timestamp && !c.Type.HasMicros() {
 		return false
 	}
 	latest := now.AddDate(0, 0, 2).Format(time.DateOnly) // 'tomorrow', in any time zone

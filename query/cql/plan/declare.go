@@ -95,7 +95,7 @@ func (c *compiler) declare(ch *Change, d *cql.ColumnDef) error {
 	if err != nil {
 		return err
 	}
-	col := &schema.Column{Name: d.Name.Name, Kind: schema.Regular, Type: t}
+	col := &schema.Column{Name: d.Name.Name, Kind: schema.Regular, Type: t.DeclaredAs(d.SQLType)}
 	col.Declaration = schema.Declaration{SQLType: d.SQLType, Hidden: d.Hidden, Comment: d.Comment}
 	if d.Static {
 		col.Kind = schema.Static
@@ -105,7 +105,7 @@ func (c *compiler) declare(ch *Change, d *cql.ColumnDef) error {
 		if err != nil {
 			return at(d.Name, "%v", err)
 		}
-		if col.InMicroseconds() {
+		if col.Type.HasMicros() {
 			stored = strings.Replace(stored, "timestamp", "bigint", 1)
 		}
 		if stored != t.String() {

@@ -213,5 +213,5 @@ func (s *script) keepsFormulas(before *plan.Schema) error {
 }
 
 func isInteger(c *schema.Column) bool {
-	return !c.InMicroseconds() && slices.Contains([]types.Kind{types.Tinyint, types.Smallint, types.Int, types.Bigint}, c.Type.Kind)
+	return !c.Type.HasMicros() && slices.Contains([]types.Kind{types.Tinyint, types.Smallint, types.Int, types.Bigint}, c.Type.Kind)
 }

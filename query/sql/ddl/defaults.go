@@ -71,7 +71,7 @@ func (d columnDefault) term(e *syntax.Expr, id *syntax.Identity) (term string, e
 		d.script.at = e.At
 	}
 	switch {
-	case isConstant(e) && d.column.InMicroseconds(): // as a number, no other program could read it
+	case isConstant(e) && d.column.Type.HasMicros(): // as a number, no other program could read it
 		if term, err = d.script.literalOf(d.cast(e, castNameOf(d.column)) + "::text"); term != "null" {
 			term = schema.SQLTerm(term + "::" + castNameOf(d.column))
 		}

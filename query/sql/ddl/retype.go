@@ -120,7 +120,7 @@ func widens(from, to *schema.Column) bool {
 		return false
 	case from.SQLType == to.SQLType:
 		return true
-	case to.IsEnum() || from.InMicroseconds() != to.InMicroseconds():
+	case to.IsEnum() || from.Type.HasMicros() != to.Type.HasMicros():
 		return false
 	case was != is && (!isText(was) || !isText(is)) && (was != "numeric" || is != ""):
 		return false

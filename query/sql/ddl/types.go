@@ -69,7 +69,7 @@ func (cd columnDefiner) typed(column string, t syntax.TypeName) (*schema.Column,
 	if stored != "" && (array || saysMore[declared] || strings.Contains(declared, "(")) {
 		c.SQLType = declared
 	}
-	if strings.HasPrefix(declared, "timestamp") && dialect.Microseconds.In(k) && !s.With().Has("series") { // see Column.InMicroseconds
+	if strings.HasPrefix(declared, "timestamp") && dialect.Microseconds.In(k) && !s.With().Has("series") { // see types.MicrosType
 		c.SQLType, stored = declared, strings.Replace(stored, "timestamp", "bigint", 1)
 	}
 	if stored == "" { // one of CQL's, or a user type
@@ -89,6 +89,7 @@ func (cd columnDefiner) typed(column string, t syntax.TypeName) (*schema.Column,
 		}
 		return nil, s.errorf(sqlstate.UndefinedObject, "type %s does not exist", t.Name)
 	}
+	c.Type = c.Type.DeclaredAs(c.SQLType)
 	if c.SQLType == "" && t.Modifiers != nil && name != "float" {
 		return nil, s.errorf(sqlstate.SyntaxError, "type %s has no modifiers", name)
 	}
