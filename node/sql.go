@@ -96,11 +96,23 @@ func (n *Node) servePostgres(ask security.Authenticator) error {
 }
 
 // sqlSessions returns what opens the SQL sessions of the CQL port, or nil for a node without SQL.
-func sqlSessions(n *Node) func(hangUp func()) native.SQLSession {
+func sqlSessions(n *Node) func(database string, hangUp func()) native.SQLSession {
 	if !n.Config.SQLEnabled {
 		return nil
 	}
-	return func(hangUp func()) native.SQLSession { return pgwire.NewSession(n.doors.engine, n.logger, hangUp) }
+	return func(database string, hangUp func()) native.SQLSession {
+		return pgwire.NewSession(n.doors.engine, n.logger, database, hangUp)
+	}
+}
+
+// webSessions is sqlSessions for the HTTP port, whose sessions are never idle.
+func webSessions(n *Node) func(database string) *pgwire.Session {
+	if !n.Config.SQLEnabled {
+		return nil
+	}
+	return func(database string) *pgwire.Session {
+		return pgwire.NewSession(n.doors.engine, n.logger, database, nil)
+	}
 }
 
 // measureShuffles registers the metrics of shuffles. They are 0 while the node runs no SQL.

@@ -40,7 +40,7 @@ type Interface uint8
 const (
 	Driver   Interface = iota // a CQL driver or HTTP, whose requests each stand alone
 	Shell                     // a SQL session on the CQL port
-	Postgres                  // a SQL session on the PostgreSQL port
+	Postgres                  // a SQL session on the PostgreSQL port, or any client that has named a database
 )
 
 // InterfaceOf returns the interface of a SQL session with these settings, which may be nil.

@@ -13,8 +13,10 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -47,6 +49,7 @@ type Options struct {
 	Consistency consistency.Level // zero: the setting's default
 	Settings    [][2]string       // names and values, to which RESET returns
 	PID         int32             // identifies a client of the PostgreSQL port; 0 for other clients
+	Entered     bool              // a client of another port has named Database, and gets the PostgreSQL port's rules
 
 	Memory *budget.Account // is charged for savepoints
 	// Notify receives the warnings and notices that client_min_messages permits.
@@ -75,6 +78,18 @@ func (noCursors) EndTransaction()  {}
 // take settings from their environment and must still be able to connect.
 const IgnoredSetting = "a setting given at login is ignored: "
 
+// CheckDatabase refuses a name that is neither a database nor that of the default database, which has the keyspaces.
+func CheckDatabase(c *schema.Catalog, name string) error {
+	if name == settings.DefaultDatabase || c.HasDatabase(name) {
+		return nil
+	}
+	advice := "CREATE DATABASE creates it"
+	if _, isKeyspace := c.Keyspace(name); isKeyspace {
+		advice = "that is a keyspace, and keyspaces are in the database " + settings.DefaultDatabase
+	}
+	return wire.Errorf(wire.CodeInvalid, "database %.100q does not exist: %s", name, advice).WithState("3D000")
+}
+
 // Open returns the connection of a client that has logged in. The caller must close it.
 func Open(e Engine, client *Session, o Options) *Connection {
 	o.Cursors = cmp.Or[Cursors](o.Cursors, noCursors{})
@@ -82,7 +97,7 @@ func Open(e Engine, client *Session, o Options) *Connection {
 	c.session.Attach(e, &c.data, o.PID)
 	c.backend.cancel, c.backend.locks = o.Cancel, c.session.Locks
 
-	s := &settings.Session{User: cmp.Or(client.Identity, o.User), PID: o.PID, Postgres: o.PID != 0}
+	s := &settings.Session{User: cmp.Or(client.Identity, o.User), PID: o.PID, Postgres: o.PID != 0 || o.Entered}
 	s.Database = cmp.Or(o.Database, settings.DefaultDatabase)
 	s.InDatabase = e.Catalog().HasDatabase(s.Database)
 	s.Temporary, c.releaseTemporary = e.Drafts().NewTemporary()

@@ -43,6 +43,8 @@ type ClientOptions struct {
 	FutureTimestamps bool // send OptionFutureTimestamps
 	ReportEngine     bool // send OptionReportEngine
 	SQLSession       bool // send OptionSQLSession
+
+	Database string // with SQLSession: the value of OptionDatabase
 }
 
 // ambient is what this process's connections have in common.

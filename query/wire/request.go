@@ -39,6 +39,13 @@ const (
 	TransactionFailed = "failed"
 )
 
+// OptionDatabase names the database that a connection with OptionSQLSession enters. Its results then have the types of
+// package pgtext. A server that knows the option repeats the name under PayloadDatabase.
+const (
+	OptionDatabase  = "NODEDB_DATABASE"
+	PayloadDatabase = "nodedb-database"
+)
+
 // OptionFutureTimestamps is nodedb's own option of Startup. With the value "true", a superuser's writes on the
 // connection may have timestamps far in the future.
 const OptionFutureTimestamps = "NODEDB_FUTURE_TIMESTAMPS"

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -41,6 +42,7 @@ var changesRoute = Route{
 func describeChanges(doc *huma.OpenAPI, registry huma.Registry) {
 	op := changesRoute.operation(registry)
 	for _, p := range [][2]string{
+		{databaseParameter, databaseDoc},
 		{"from", "now (the default), earliest, snapshot, a time in RFC 3339, a duration such as -90m, or the position of the " +
 			"last line that was received. The header Last-Event-ID overrides it."},
 		{"to", "now or a time, at which the stream ends. By default it does not end."},
@@ -71,6 +73,7 @@ func feedRequest(r *http.Request) (q changefeed.Request, _ *Problem) {
 		switch {
 		case len(values) > 1:
 			return q, invalidf("the parameter %.80q is given twice", name)
+		case name == databaseParameter:
 		case name == "from":
 			q.From = strings.ReplaceAll(values[0], " ", "+") // the + of a time zone, if it was not escaped
 		case name == "to":
@@ -89,7 +92,7 @@ func feedRequest(r *http.Request) (q changefeed.Request, _ *Problem) {
 				q.Streams = append(q.Streams, n)
 			}
 		default:
-			return q, invalidf("unknown parameter %.80q; expected from, to, stream or progress", name)
+			return q, invalidf("unknown parameter %.80q; expected database, from, to, stream or progress", name)
 		}
 	}
 	if last := r.Header.Get("Last-Event-ID"); last != "" {
@@ -108,10 +111,8 @@ func feedProblem(err error) *Problem {
 // changes answers GET /v1/changes/{table}.
 func (s *Server) changes(w http.ResponseWriter, r *http.Request) {
 	q, p := feedRequest(r)
-	keyspace, table, qualified := strings.Cut(r.PathValue("table"), ".")
-	if p == nil && !qualified {
-		p = invalidf("expected /v1/changes/KEYSPACE.TABLE")
-	}
+	keyspace, table, unknown := s.tableOf(r)
+	p = cmp.Or(p, unknown)
 	defer s.feeds.Add(-1)
 	if s.feeds.Add(1) > maxFeeds && p == nil {
 		p = problemf(http.StatusServiceUnavailable, wire.CodeOverloaded, "this node serves %d consumers of change logs already; use another node", maxFeeds)

@@ -37,6 +37,9 @@ type Keyspace struct {
 	DurableWrites bool              `json:"durable_writes"`
 	Tables        []Table           `json:"tables" nullable:"false" doc:"by name"`
 	Types         []UserType        `json:"types" nullable:"false" doc:"user types, by name"`
+
+	Database string `json:"database,omitempty" doc:"the database of which this keyspace is a schema"`
+	Schema   string `json:"schema,omitempty" doc:"its name in that database"`
 }
 
 // Table of a Keyspace.
@@ -103,6 +106,7 @@ func describe(c *schema.Catalog, cluster byte) Schema {
 
 func describeKeyspace(ks *schema.Keyspace) Keyspace {
 	out := Keyspace{Name: ks.Name, Replication: map[string]string{"class": ks.Class}, DurableWrites: ks.DurableWrites, Tables: []Table{}, Types: []UserType{}}
+	out.Database, out.Schema = ks.Place.Database, ks.Place.Schema
 	maps.Copy(out.Replication, ks.Options)
 	out.Replication["class"] = ks.Class
 	for _, t := range ks.Tables.Sorted() {

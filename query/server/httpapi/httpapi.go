@@ -26,6 +26,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/connlimit"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/server/ingest"
+	"github.com/nodedb/nodedb/query/server/pgwire"
 	"github.com/nodedb/nodedb/query/server/prometheus"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -49,6 +50,8 @@ type Engine interface {
 // Options of New. Zero limits take the defaults.
 type Options struct {
 	Engine Engine
+	// OpenSession opens the session of a request that names a database; nil: such requests are refused.
+	OpenSession func(database string) *pgwire.Session
 	// Catalog gives the newest schema, for /v1/schema.
 	Catalog func() *schema.Catalog
 	// ClusterVersion returns the protocol version that all members understand; nil: this release's.

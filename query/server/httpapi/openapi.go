@@ -38,7 +38,8 @@ var allRoutes = []Route{
 			"values beyond 2^53 with a parser that preserves them. Decimals, map keys, NaN and infinities are " +
 			"strings. A decimal or varint parameter can be a number or a string.",
 		QueryRequest{}, QueryAnswer{}, map[string]any{}, []int{400, 403, 406, 408, 409, 413, 415, 422, 500, 503, 504}},
-	{http.MethodPost, "/v1/batch", "batch", "Run a batch of statements", "Applies INSERT, UPDATE and DELETE statements together.",
+	{http.MethodPost, "/v1/batch", "batch", "Run a batch of statements", "Applies INSERT, UPDATE and DELETE statements together. " +
+		"With database, it runs any SQL statements as one transaction, and returns the result of each.",
 		BatchRequest{}, QueryAnswer{}, nil, []int{400, 403, 406, 408, 409, 413, 415, 422, 500, 503, 504}},
 	{http.MethodPost, uploadPath, "load", "Load a file into a table",
 		"The body is a CSV, JSON, .xlsx or Parquet file, optionally compressed. Its format is detected. " +

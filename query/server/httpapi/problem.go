@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
@@ -22,6 +23,8 @@ type Problem struct {
 	Detail string `json:"detail" doc:"what happened, where, and what was expected"`
 	Code   int32  `json:"code" doc:"the error code of the CQL binary protocol, section 9"`
 	Reason string `json:"reason,omitempty" doc:"ring-changed, if the ring changed while a snapshot was taken"`
+
+	SQLState string `json:"sqlstate,omitempty" doc:"inside a database: the error code of PostgreSQL, such as 23505"`
 
 	Line   int `json:"line,omitempty" doc:"line of the request body at which the JSON is invalid, from 1"`
 	Column int `json:"column,omitempty" doc:"byte position in that line, from 1"`
@@ -95,6 +98,7 @@ func problemOf(err error) *Problem {
 		status = http.StatusInternalServerError
 	}
 	p := newProblem(status, e.Code, e.Message)
+	p.SQLState = sqlstate.Of(err)
 	if e.Reason == dberr.RingChanged {
 		p.Reason = dberr.RingChangedName
 	}

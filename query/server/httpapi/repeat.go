@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -87,7 +88,7 @@ func keyChecked(mux *http.ServeMux) http.Handler {
 }
 
 // repeatable has run do a request, once if it has a key. run gets what all attempts have in common, if that is needed.
-func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any, asker *query.Session, texts []string, run func(http.ResponseWriter, try)) {
+func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any, statements checkedStatements, run func(http.ResponseWriter, try)) {
 	key := r.Header.Get(keyHeader)
 	if key == "" {
 		run(w, try{})
@@ -97,7 +98,7 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 		refuse(w, p)
 		return
 	}
-	again, p := s.againOf(r.Context(), asker, texts)
+	again, p := statements.again(r.Context())
 	switch {
 	case again == exec.AgainSecret:
 		refuse(w, invalidf("a statement with a password does not support the %s header, and nothing was done. Send it without", keyHeader))
@@ -128,7 +129,7 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 		refuse(w, problemf(http.StatusUnprocessableEntity, wire.CodeInvalid, "%s %q was already used for a different "+
 			"request: use a unique key for each request", keyHeader, key))
 	case row.status != 0:
-		if p := s.mayReplay(r.Context(), asker, texts, &row); p != nil {
+		if p := mayReplay(r, statements, &row); p != nil {
 			refuse(w, p)
 			return
 		}
@@ -150,18 +151,22 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 // mayReplay refuses to repeat a stored answer with rows, such as those of a failed LWT, to a role that could no longer
 // run its statements. An answer without rows reveals nothing, and is repeated even if the request (DROP TABLE, say)
 // ended the permission that it needed.
-func (s *Server) mayReplay(ctx context.Context, session *query.Session, texts []string, row *kept) *Problem {
-	var stored struct{ Rows []json.RawMessage }
-	if session.Identity == "" || json.Unmarshal(row.answer, &stored) == nil && len(stored.Rows) == 0 {
+func mayReplay(r *http.Request, statements checkedStatements, row *kept) *Problem {
+	type result struct{ Rows []json.RawMessage }
+	var stored struct {
+		result
+		Results []result
+	}
+	hasRows := func(r result) bool { return len(r.Rows) > 0 }
+	if identityOf(r) == "" ||
+		json.Unmarshal(row.answer, &stored) == nil && !hasRows(stored.result) && !slices.ContainsFunc(stored.Results, hasRows) {
 		return nil
 	}
-	for _, text := range texts {
-		if err := s.opts.Engine.Allow(ctx, session, text); err != nil {
-			p := problemOf(err)
-			p.Detail = fmt.Sprintf("the request with this %s already completed, but its response cannot be returned now: %s",
-				keyHeader, p.Detail)
-			return p
-		}
+	if err := statements.allow(r.Context()); err != nil {
+		p := problemOf(err)
+		p.Detail = fmt.Sprintf("the request with this %s already completed, but its response cannot be returned now: %s",
+			keyHeader, p.Detail)
+		return p
 	}
 	return nil
 }
@@ -179,10 +184,33 @@ func (s *Server) checkKey(r *http.Request, key string) *Problem {
 	return nil
 }
 
-// againOf says what a second attempt at the statements would do.
-func (s *Server) againOf(ctx context.Context, asker *query.Session, texts []string) (again exec.Again, p *Problem) {
-	for _, text := range texts {
-		one, err := s.opts.Engine.Again(ctx, asker.Language, text, asker.Keyspace)
+// checkedStatements are the statements of a request, as far as they can be judged without running them.
+type checkedStatements interface {
+	// again says what a second attempt at the statements would do.
+	again(ctx context.Context) (exec.Again, *Problem)
+	// allow checks that the client may run them.
+	allow(ctx context.Context) error
+}
+
+// plainStatements are those of a request that names no database.
+type plainStatements struct {
+	engine Engine
+	client *query.Session
+	texts  []string
+}
+
+func (s plainStatements) allow(ctx context.Context) error {
+	for _, text := range s.texts {
+		if err := s.engine.Allow(ctx, s.client, text); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s plainStatements) again(ctx context.Context) (again exec.Again, p *Problem) {
+	for _, text := range s.texts {
+		one, err := s.engine.Again(ctx, s.client.Language, text, s.client.Keyspace)
 		if err != nil {
 			return again, problemOf(err)
 		}

@@ -21,11 +21,12 @@ import (
 
 // QueryRequest is the body of POST /v1/query.
 type QueryRequest struct {
-	CQL         string          `json:"cql" doc:"one CQL statement" example:"SELECT * FROM nyc.airports WHERE faa = ?"`
+	CQL         string          `json:"cql" doc:"one statement; with database, several run as one transaction" example:"SELECT * FROM nyc.airports WHERE faa = ?"`
 	Params      json.RawMessage `json:"params,omitempty" doc:"bind parameters, as an array or an object by name; numbers of any size are read exactly, also from strings"`
 	Consistency string          `json:"consistency,omitempty" doc:"consistency level; LOCAL_QUORUM by default" example:"QUORUM"`
 	Serial      string          `json:"serial_consistency,omitempty" doc:"SERIAL (the default) or LOCAL_SERIAL, for lightweight transactions"`
-	Keyspace    string          `json:"keyspace,omitempty" doc:"default keyspace for table names"`
+	Keyspace    string          `json:"keyspace,omitempty" doc:"default keyspace for table names; with database, the default schema"`
+	Database    string          `json:"database,omitempty" doc:"run in this database, as on the PostgreSQL port; the language is then sql"`
 	Language    string          `json:"language,omitempty" enum:"auto,sql" doc:"auto (the default): CQL answers what it can, and SQL the rest; sql: SQL answers every SELECT"`
 	PageSize    int             `json:"page_size,omitempty" minimum:"1" maximum:"10000" doc:"maximum rows per page; 5000 by default"`
 	Unpaged     bool            `json:"unpaged,omitempty" doc:"return all rows in one response, as ORDER BY with IN on the partition key requires"`
@@ -38,7 +39,8 @@ type BatchRequest struct {
 	Type        string           `json:"type,omitempty" enum:"logged,unlogged,counter" doc:"logged by default"`
 	Consistency string           `json:"consistency,omitempty" doc:"consistency level; LOCAL_QUORUM by default"`
 	Serial      string           `json:"serial_consistency,omitempty" doc:"SERIAL (the default) or LOCAL_SERIAL, for lightweight transactions"`
-	Keyspace    string           `json:"keyspace,omitempty" doc:"default keyspace for table names"`
+	Keyspace    string           `json:"keyspace,omitempty" doc:"default keyspace for table names; with database, the default schema"`
+	Database    string           `json:"database,omitempty" doc:"run any SQL statements in this database, as one transaction"`
 	Timestamp   *int64           `json:"timestamp,omitempty" doc:"write timestamp in µs since 1970; the server's clock by default"`
 }
 

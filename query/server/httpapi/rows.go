@@ -8,6 +8,8 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/pgtext"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -16,6 +18,8 @@ import (
 type Column struct {
 	Name string `json:"name" doc:"the member's name in each row; a repeated column name gets the suffix _2"`
 	Type string `json:"type" doc:"CQL type"`
+
+	SQLType string `json:"sql_type,omitempty" doc:"inside a database: the type of PostgreSQL, which decides the form of the values"`
 }
 
 // QueryAnswer is what /v1/query and /v1/batch answer. It is written by hand (appendAnswer); this is its form.
@@ -25,6 +29,9 @@ type QueryAnswer struct {
 	PageState *string          `json:"page_state" doc:"send it to get the next page; null on the last page"`
 	Warnings  []string         `json:"warnings" nullable:"false"`
 	Engine    string           `json:"engine" enum:"cql,sql" doc:"the engine that answered; a stream has it in the Nodedb-Engine header"`
+
+	Tag     string        `json:"tag,omitempty" doc:"inside a database: the command tag of a statement that is no query, such as UPDATE 2"`
+	Results []QueryAnswer `json:"results,omitempty" doc:"inside a database: the result of each of several statements"`
 }
 
 var errRows = errors.New("httpapi: the engine returned truncated rows")
@@ -34,6 +41,7 @@ type rowWriter struct {
 	columns []Column
 	names   [][]byte // each `"name":`, with the brace or comma before it
 	types   []*types.Type
+	texts   []string // the names in package pgtext of the types, if the values are in text format
 	memory  *budget.Meter
 	charged int // the length of the buffer that memory is charged for
 }
@@ -48,7 +56,8 @@ func (w *rowWriter) reserve(size int) error {
 	return plan.MemoryError(w.memory.Charge(2 * more))
 }
 
-func newRowWriter(m *budget.Meter, specs []query.ColumnSpec) *rowWriter {
+func newRowWriter(m *budget.Meter, r *query.Result) *rowWriter {
+	specs := r.Columns
 	w := &rowWriter{columns: make([]Column, len(specs)), names: make([][]byte, len(specs)), types: make([]*types.Type, len(specs))}
 	w.memory = m
 	seen, repeats := map[string]bool{}, map[string]int{}
@@ -65,7 +74,11 @@ func newRowWriter(m *budget.Meter, specs []query.ColumnSpec) *rowWriter {
 		}
 		w.names[i] = append(types.AppendJSONString([]byte{mark}, []byte(name)), ':')
 		w.types[i] = specs[i].Type
-		w.columns[i] = Column{name, specs[i].Type.String()}
+		w.columns[i] = Column{Name: name, Type: specs[i].Type.String()}
+		if r.Text {
+			t := sql.PostgresTypeOf(specs[i].Type)
+			w.types[i], w.texts, w.columns[i].SQLType = types.VarcharType, append(w.texts, t.Name), t.Long
+		}
 	}
 	return w
 }
@@ -92,14 +105,18 @@ func (w *rowWriter) append(dst, rows []byte) (out, rest []byte, err error) {
 		if err := w.reserve(size); err != nil {
 			return dst, nil, err
 		}
-		dst = w.types[i].AppendClientJSON(append(dst, name...), value)
+		if dst = append(dst, name...); w.texts != nil {
+			dst = pgtext.AppendJSON(dst, w.texts[i], value)
+		} else {
+			dst = w.types[i].AppendClientJSON(dst, value)
+		}
 	}
 	return append(dst, '}'), rows, nil
 }
 
 // appendAnswer appends a whole result.
 func appendAnswer(m *budget.Meter, dst []byte, r *query.Result) ([]byte, error) {
-	w := newRowWriter(m, r.Columns)
+	w := newRowWriter(m, r)
 	columns, err := marshal(w.columns)
 	if err != nil {
 		return nil, err
@@ -120,6 +137,9 @@ func appendAnswer(m *budget.Meter, dst []byte, r *query.Result) ([]byte, error) 
 		dst = append(dst, "null"...)
 	} else {
 		dst = append(base64.RawURLEncoding.AppendEncode(append(dst, '"'), r.PageState), '"')
+	}
+	if r.Text && r.Tag != "" {
+		dst = types.AppendJSONString(append(dst, `,"tag":`...), []byte(r.Tag))
 	}
 	dst = append(dst, `,"warnings":[`...)
 	for i, text := range r.Warnings {

@@ -39,7 +39,12 @@ func (s *Server) query(w http.ResponseWriter, r *http.Request) {
 		refuse(w, problemOf(err))
 		return
 	}
-	s.repeatable(w, r, &q, asker, []string{q.CQL}, func(w http.ResponseWriter, a try) { s.runQuery(w, r, asker, &q, a) })
+	if q.Database != "" {
+		s.queryInDatabase(w, r, &q)
+		return
+	}
+	statements := plainStatements{s.opts.Engine, asker, []string{q.CQL}}
+	s.repeatable(w, r, &q, statements, func(w http.ResponseWriter, a try) { s.runQuery(w, r, asker, &q, a) })
 }
 
 func (s *Server) runQuery(w http.ResponseWriter, r *http.Request, asker *query.Session, q *QueryRequest, a try) {
@@ -80,7 +85,7 @@ func (s *Server) runner(r *http.Request, session *query.Session, q *QueryRequest
 		return nil, problemOf(err)
 	}
 	var p *Problem
-	if params.Values, p = bind(meterOf(r), prepared.Markers, q.Params); p != nil {
+	if params.Values, p = (binder{meterOf(r), valueFromJSON}).bind(prepared.Markers, q.Params); p != nil {
 		return nil, p
 	}
 	return func(ctx context.Context, p *query.Params) (*query.Result, error) {
@@ -173,7 +178,7 @@ func (s *Server) streamPage(m *budget.Meter, w http.ResponseWriter, control *htt
 	if err := m.Charge(len(res.Rows)); err != nil {
 		return buf[:0], plan.MemoryError(err)
 	}
-	rw := newRowWriter(m, res.Columns)
+	rw := newRowWriter(m, res)
 	rows := res.Rows
 	var err error
 	for range res.RowCount {
@@ -220,11 +225,15 @@ func (s *Server) batch(w http.ResponseWriter, r *http.Request) {
 		refuse(w, p)
 		return
 	}
+	if q.Database != "" {
+		s.batchInDatabase(w, r, &q)
+		return
+	}
 	texts := make([]string, len(q.Statements))
 	for i := range texts {
 		texts[i] = q.Statements[i].CQL
 	}
-	s.repeatable(w, r, &q, session(r, q.Keyspace), texts, func(w http.ResponseWriter, a try) {
+	s.repeatable(w, r, &q, plainStatements{s.opts.Engine, session(r, q.Keyspace), texts}, func(w http.ResponseWriter, a try) {
 		res, p := s.runBatch(r, &q, a, outcomeOf(w))
 		if p != nil {
 			refuse(w, p)
@@ -290,6 +299,6 @@ func (s *Server) batchStatement(ctx context.Context, m *budget.Meter, session *q
 		known[in.CQL] = prepared
 	}
 	var p *Problem
-	out.Values, p = bind(m, prepared.Markers, in.Params)
+	out.Values, p = binder{m, valueFromJSON}.bind(prepared.Markers, in.Params)
 	return p
 }

@@ -38,9 +38,12 @@ var (
 func describeUndo(doc *huma.OpenAPI, registry huma.Registry) {
 	op := undoRoute.operation(registry)
 	op.Parameters = op.Parameters[:1] // it needs no idempotency key
+	op.Parameters = append(op.Parameters,
+		&huma.Param{Name: databaseParameter, In: "query", Description: databaseDoc, Schema: &huma.Schema{Type: huma.TypeString}})
 	doc.AddOperation(op)
 	op = undoListRoute.operation(registry)
 	for _, p := range [][2]string{
+		{databaseParameter, databaseDoc},
 		{"from", "a time in RFC 3339, or a duration such as -90m. By default -15m."},
 		{"to", "likewise. By default now."},
 		{"limit", "the most deletions, and the most other writes, to list. By default 10."},
@@ -59,11 +62,11 @@ func (s *Server) handleUndo(mux *http.ServeMux) {
 func (s *Server) ofHistory(h func(w http.ResponseWriter, r *http.Request, keyspace, table string)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		defer s.undos.Add(-1)
-		switch keyspace, table, qualified := strings.Cut(r.PathValue("table"), "."); {
+		switch keyspace, table, p := s.tableOf(r); {
 		case s.undos.Add(1) > maxUndos:
 			refuse(w, problemf(http.StatusServiceUnavailable, wire.CodeOverloaded, "this node runs %d undos already; try again later", maxUndos))
-		case !qualified:
-			refuse(w, invalidf("expected a table as KEYSPACE.TABLE"))
+		case p != nil:
+			refuse(w, p)
 		default:
 			h(w, r, keyspace, table)
 		}
@@ -74,8 +77,8 @@ func (s *Server) ofHistory(h func(w http.ResponseWriter, r *http.Request, keyspa
 func (s *Server) listChanges(w http.ResponseWriter, r *http.Request, keyspace, table string) {
 	q, most := r.URL.Query(), undo.DefaultListed
 	for name := range q {
-		if name != "from" && name != "to" && name != "limit" {
-			refuse(w, invalidf("unknown parameter %.80q; expected from, to or limit", name))
+		if name != "from" && name != "to" && name != "limit" && name != databaseParameter {
+			refuse(w, invalidf("unknown parameter %.80q; expected database, from, to or limit", name))
 			return
 		}
 	}

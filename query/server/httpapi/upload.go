@@ -34,7 +34,12 @@ type Loader interface {
 
 // upload loads the body into a table, as `nodedb load` loads a file.
 func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
-	keyspace, table, parameters := r.PathValue("keyspace"), r.PathValue("table"), r.URL.Query()
+	keyspace, p := s.keyspaceOf(r, r.PathValue("keyspace"))
+	if p != nil {
+		s.refuseUnread(w, p)
+		return
+	}
+	table, parameters := r.PathValue("table"), r.URL.Query()
 	create, err := s.opts.Loader.Check(parameters)
 	if err != nil {
 		refuse(w, problemf(http.StatusBadRequest, wire.CodeInvalid, "%v", err))
@@ -46,7 +51,7 @@ func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
 	}
 	control := http.NewResponseController(w)
 	body := bodyReader{http.MaxBytesReader(w, r.Body, maxUpload), control, s.opts.BodyTimeout}
-	name := types.QuoteName(keyspace) + "." + types.QuoteName(table)
+	name := types.QuoteName(r.PathValue("keyspace")) + "." + types.QuoteName(table)
 	report, rows, err := s.opts.Loader.Load(r.Context(), session(r, ""), name, s.opts.Consistency, parameters, body, s.spool)
 	if r.Header.Get("Origin") != "" {
 		// A dry run or an error leaves the body unread. A browser reads no response until it has sent the whole body, so

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // given reports whether params has values to bind: an empty array or object, null and nothing have none.
@@ -24,18 +25,28 @@ func given(params json.RawMessage) bool {
 	return b.String() != "null" && b.String() != "[]" && b.String() != "{}"
 }
 
+// binder converts the params of a request.
+type binder struct {
+	memory  *budget.Meter
+	convert func(*budget.Meter, *types.Type, json.RawMessage) ([]byte, error)
+}
+
+func valueFromJSON(m *budget.Meter, t *types.Type, item json.RawMessage) ([]byte, error) {
+	return (&plan.Env{Scratch: m}).FromJSON(t, item)
+}
+
 // bind turns params into values of the markers' types.
-func bind(m *budget.Meter, markers []query.ColumnSpec, params json.RawMessage) ([][]byte, *Problem) {
+func (b binder) bind(markers []query.ColumnSpec, params json.RawMessage) ([][]byte, *Problem) {
 	switch raw := bytes.TrimLeft(params, " \t\r\n"); raw[0] {
 	case '[':
-		return bindArray(m, markers, raw)
+		return b.bindArray(markers, raw)
 	case '{':
-		return bindObject(m, markers, raw)
+		return b.bindObject(markers, raw)
 	}
 	return nil, invalidf("params: expected an array of values, or an object of values by name")
 }
 
-func bindArray(m *budget.Meter, markers []query.ColumnSpec, raw json.RawMessage) ([][]byte, *Problem) {
+func (b binder) bindArray(markers []query.ColumnSpec, raw json.RawMessage) ([][]byte, *Problem) {
 	var items []json.RawMessage
 	if err := json.Unmarshal(raw, &items); err != nil {
 		return nil, invalidf("params: %v", err)
@@ -45,7 +56,7 @@ func bindArray(m *budget.Meter, markers []query.ColumnSpec, raw json.RawMessage)
 	}
 	values := make([][]byte, len(items))
 	for i, item := range items {
-		v, p := bindOne(m, fmt.Sprintf("params[%d]", i), &markers[i], item)
+		v, p := b.bindOne(fmt.Sprintf("params[%d]", i), &markers[i], item)
 		if p != nil {
 			return nil, p
 		}
@@ -55,7 +66,7 @@ func bindArray(m *budget.Meter, markers []query.ColumnSpec, raw json.RawMessage)
 }
 
 // bindObject gives every marker of a name the value of that name; a `?` has its column's.
-func bindObject(m *budget.Meter, markers []query.ColumnSpec, raw json.RawMessage) ([][]byte, *Problem) {
+func (b binder) bindObject(markers []query.ColumnSpec, raw json.RawMessage) ([][]byte, *Problem) {
 	var items map[string]json.RawMessage
 	if err := json.Unmarshal(raw, &items); err != nil {
 		return nil, invalidf("params: %v", err)
@@ -68,7 +79,7 @@ func bindObject(m *budget.Meter, markers []query.ColumnSpec, raw json.RawMessage
 		if !ok {
 			return nil, invalidf("params has no value for the bind marker %q", name)
 		}
-		v, p := bindOne(m, fmt.Sprintf("params.%s", name), &markers[i], item)
+		v, p := b.bindOne(fmt.Sprintf("params.%s", name), &markers[i], item)
 		if p != nil {
 			return nil, p
 		}
@@ -87,10 +98,10 @@ func bindObject(m *budget.Meter, markers []query.ColumnSpec, raw json.RawMessage
 	return values, nil
 }
 
-func bindOne(m *budget.Meter, place string, marker *query.ColumnSpec, item json.RawMessage) ([]byte, *Problem) {
-	v, err := (&plan.Env{Scratch: m}).FromJSON(marker.Type, item)
-	if m.Err() != nil {
-		return nil, charge(m, 0)
+func (b binder) bindOne(place string, marker *query.ColumnSpec, item json.RawMessage) ([]byte, *Problem) {
+	v, err := b.convert(b.memory, marker.Type, item)
+	if b.memory.Err() != nil {
+		return nil, charge(b.memory, 0)
 	}
 	if err != nil {
 		return nil, invalidf("%s, for %q of type %s: %v", place, marker.Name, marker.Type, err)

@@ -62,7 +62,7 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 	c.future = m.Options[wire.OptionFutureTimestamps] == "true"
 	c.reports = m.Options[wire.OptionReportEngine] == "true" && h.Version >= wire.V4
 	if open := c.server.o.OpenSQLSession; open != nil && m.Options[wire.OptionSQLSession] == "true" && h.Version >= wire.V4 {
-		c.sql = open(c.stopReading)
+		c.sql = open(m.Options[wire.OptionDatabase], c.stopReading)
 	}
 	c.show(&m)
 	if c.server.o.Certified != nil {

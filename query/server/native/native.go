@@ -66,7 +66,7 @@ type Options struct {
 	Authenticate func(ctx context.Context, from, user, password string) (*query.Login, error)
 
 	// OpenSQLSession makes a session, which calls hangUp to end its connection; nil: wire.OptionSQLSession is ignored.
-	OpenSQLSession func(hangUp func()) SQLSession
+	OpenSQLSession func(database string, hangUp func()) SQLSession
 
 	// Certified gives the login that a connection has without being asked; nil (the function or the login): none.
 	Certified func(net.Conn) *query.Login

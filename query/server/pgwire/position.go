@@ -14,6 +14,8 @@ type source struct {
 	message string
 	at      int  // of text in message, in bytes
 	nested  bool // it is in DECLARE or PREPARE
+
+	unnumbered bool // its bind parameters may be ? and :name, which count in their order
 }
 
 func sourceOf(message string, p syntax.Piece) source {

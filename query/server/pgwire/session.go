@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -16,7 +17,10 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/pgtext"
+	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlsession"
@@ -29,9 +33,11 @@ import (
 // transactions, settings, prepared statements and cursors, whether or not the PostgreSQL port is open.
 //
 // Statements mean what they mean on the PostgreSQL port. What belongs to the CQL protocol stays: results have CQL's
-// types and come in pages, and each request has its own consistency level. It is safe for concurrent use.
+// types and come in pages, and each request has its own consistency level. A session that names a database has
+// PostgreSQL's types too, and returns values in text format. It is safe for concurrent use.
 type Session struct {
-	hangUp func()
+	database string // "": the client has named none
+	hangUp   func()
 
 	mu     sync.Mutex
 	c      *conn
@@ -42,10 +48,10 @@ type Session struct {
 }
 
 // NewSession returns a session that its caller must close. It calls hangUp when it has been idle for too long.
-func NewSession(engine *query.Engine, logger *slog.Logger, hangUp func()) *Session {
+func NewSession(engine *query.Engine, logger *slog.Logger, database string, hangUp func()) *Session {
 	c := newConn(&Server{Options: Options{Engine: engine, Logger: logger}, ctx: context.Background()})
 	c.reply = &reply{}
-	return &Session{hangUp: hangUp, c: c}
+	return &Session{database: database, hangUp: hangUp, c: c}
 }
 
 // Close rolls an open transaction back. REQUIRES: no Query follows.
@@ -67,8 +73,8 @@ func (s *Session) Query(
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c, before := s.c, s.state
-	if c.state == nil { // the client has logged in by now
-		c.openState(client, nil)
+	if err := s.login(client); err != nil {
+		return nil, nil, asWireError(err, "")
 	}
 	s.stopTimer()
 	defer s.startTimer()
@@ -83,7 +89,27 @@ func (s *Session) Query(
 	return &c.reply.Result, map[string][]byte{
 		wire.PayloadTransaction: []byte(transactionNames[c.status()]), wire.PayloadKeyspace: []byte(c.state.Keyspace()),
 		wire.PayloadTag: []byte(c.reply.Tag), wire.PayloadSQLState: []byte(before), wire.PayloadConsistency: []byte(c.state.Level().String()),
+		wire.PayloadDatabase: []byte(s.database),
 	}, nil
+}
+
+// login opens the connection's state at the first request. Inside a database, the
+// client's keyspace is the schema of its search path.
+func (s *Session) login(client *query.Session) error {
+	if s.c.state != nil {
+		return nil
+	}
+	parameters := map[string]string{"database": s.database}
+	if s.database != "" {
+		if err := cmp.Or(client.Login.Check(), sqlsession.CheckDatabase(s.c.server.Engine.Catalog(), s.database)); err != nil {
+			return err
+		}
+		if client.Keyspace != "" {
+			parameters[settings.SearchPath] = settings.PathOf(client.Keyspace)
+		}
+	}
+	s.c.openState(client, parameters)
+	return nil
 }
 
 var transactionNames = map[byte]string{'T': wire.TransactionOpen, 'E': wire.TransactionFailed}
@@ -125,6 +151,9 @@ func (s *Session) answer(ctx context.Context, text string, params *query.Params)
 	p.params.Serial, p.params.Trace, p.params.TraceID = params.Serial, params.Trace, params.TraceID
 	more, err := s.runPortal(ctx, p, cmp.Or(max(0, params.PageSize), eval.BatchRows))
 	params.Operation, s.resume = p.params.Operation, nil
+	if err == nil {
+		err = s.useCQLTypes()
+	}
 	switch {
 	case err != nil:
 		return err
@@ -196,7 +225,7 @@ func (s *Session) runPortal(ctx context.Context, p *portal, most int) (more bool
 			return false, p.source.locate(err)
 		}
 	}
-	return more, r.useStoredTypes()
+	return more, nil
 }
 
 // runPlan runs the next page of a statement of the engine. Unlike conn.dispatch, it keeps what only the CQL protocol can
@@ -254,6 +283,52 @@ func (r *reply) addRows(res *query.Result) {
 	r.Rows, r.RowCount, r.SQL = append(r.Rows, res.Rows...), r.RowCount+res.RowCount, res.SQL
 }
 
+// useCQLTypes gives the reply types that the CQL protocol can describe.
+func (s *Session) useCQLTypes() error {
+	r := s.c.reply
+	if s.database == "" {
+		return r.useStoredTypes()
+	}
+	if err := s.c.useText(); err != nil {
+		return err
+	}
+	r.Columns = slices.Clone(r.Columns)
+	for i, column := range r.Columns {
+		r.Columns[i].Type = pgtext.Type(sql.PostgresTypeOf(column.Type).Name)
+	}
+	return nil
+}
+
+// useText converts the reply's values to text format.
+func (c *conn) useText() error {
+	r := c.reply
+	if r.Text = true; r.RowCount == 0 {
+		return nil
+	}
+	if err := c.charge(2 * len(r.Rows)); err != nil {
+		return err
+	}
+	columns, err := vectors(&r.Result)
+	if err != nil {
+		return err
+	}
+	r.Rows = nil
+	style := c.textStyle()
+	for i := range r.RowCount {
+		if err := c.charge(2 * rowBytes(columns, i)); err != nil {
+			return err
+		}
+		for _, v := range columns {
+			text, err := encodeIn(v, i, pgproto3.TextFormat, style)
+			if err != nil {
+				return err
+			}
+			r.Rows = types.AppendElement(r.Rows, text)
+		}
+	}
+	return nil
+}
+
 // useStoredTypes converts the values of SQL-only types, which CQL clients do not know.
 func (r *reply) useStoredTypes() (err error) {
 	of := make([]*types.Type, len(r.Columns))
@@ -286,5 +361,5 @@ func asWireError(err error, text string) *wire.Error {
 	if hint := cmp.Or(sqlstate.HintOf(err), hintOfError(err)); hint != "" {
 		e.Message = strings.TrimSuffix(e.Message, ".") + ". " + hint
 	}
-	return &e
+	return e.WithState(sqlsession.StateOf(err))
 }

@@ -132,6 +132,7 @@ func (c *conn) openState(client *query.Session, parameters map[string]string) {
 	c.state = sqlsession.Open(c.server.Engine.ForSessions(), client, sqlsession.Options{
 		User: parameters["user"], Database: parameters["database"], Consistency: c.server.Consistency, Settings: given,
 		PID: c.pid, Memory: c.kept, Notify: c.notify, Cancel: c.cancelOther, Cursors: &c.portals,
+		Entered: c.reply != nil && parameters["database"] != "",
 	})
 }
 

@@ -125,8 +125,11 @@ func (c *conn) plan(ctx context.Context, st *statement) (err error) {
 
 // numberMarkers finds the parameter of each of the plan's markers, and the types that the client has left open.
 func (st *statement) numberMarkers() error {
-	for _, m := range st.plan.Markers {
+	for i, m := range st.plan.Markers {
 		n, err := strconv.Atoi(strings.TrimPrefix(m.Name, "p"))
+		if st.source.unnumbered {
+			n, err = i+1, nil
+		}
 		if err != nil || n < 1 || n > syntax.MaxMarkers {
 			return errorf(sqlstate.SyntaxError, "bind parameters must be written as $1, $2, …")
 		}
