@@ -64,16 +64,30 @@ func editing(f func(out *Vector, args []*Vector, i int) jsontree.Node) kernel {
 	}
 }
 
-// rebuild is the inverse of Node.Members.
-func rebuild(kind jsontree.Kind, members []jsontree.Member) jsontree.Node {
-	if kind == jsontree.Object {
+// rebuild returns an object or array like n with other members. A set of a DynamoDB item stays a set if it can.
+func rebuild(n jsontree.Node, members []jsontree.Member) jsontree.Node {
+	if n.Kind() == jsontree.Object {
 		return jsontree.NewObject(members)
 	}
 	elements := make([]jsontree.Node, len(members))
 	for j, m := range members {
 		elements[j] = m.Value
 	}
+	if n.StoredKind() == jsontree.Set && canBeSet(elements) {
+		return jsontree.NewSet(elements)
+	}
 	return jsontree.NewArray(elements)
+}
+
+// canBeSet reports whether there are elements, and all are strings, all binary values, or all numbers.
+func canBeSet(elements []jsontree.Node) bool {
+	for _, e := range elements {
+		first := elements[0]
+		if e.Kind() != first.Kind() || (e.StoredKind() == jsontree.Binary) != (first.StoredKind() == jsontree.Binary) {
+			return false
+		}
+	}
+	return len(elements) > 0 && (elements[0].Kind() == jsontree.String || elements[0].Kind() == jsontree.Number)
 }
 
 func containsJSON(container, sought int) kernel {
@@ -156,7 +170,11 @@ func concatJSON(_ *Vector, args []*Vector, i int) jsontree.Node {
 		}
 		parts = append(parts, n)
 	}
-	return jsontree.NewArray(parts)
+	joined := jsontree.NewArray(parts)
+	if a.StoredKind() == jsontree.Set {
+		return rebuild(a, joined.Members())
+	}
+	return joined
 }
 
 // deleteChildren is the operator - with a key, a subscript or an array of keys.
@@ -172,7 +190,7 @@ func deleteChildren(out *Vector, args []*Vector, i int) jsontree.Node {
 		if at := which.I[0] + Truth(which.I[0] < 0)*int64(len(members)); at >= 0 && at < int64(len(members)) {
 			members = slices.Delete(members, int(at), int(at)+1)
 		}
-		return rebuild(n.Kind(), members)
+		return rebuild(n, members)
 	case which.Type.IsArray():
 		which = out.open(which, 0)
 	}
@@ -180,7 +198,7 @@ func deleteChildren(out *Vector, args []*Vector, i int) jsontree.Node {
 	for j, key := range which.S {
 		unwanted[key] = unwanted[key] || !which.Null[j]
 	}
-	return rebuild(n.Kind(), slices.DeleteFunc(members, func(m jsontree.Member) bool {
+	return rebuild(n, slices.DeleteFunc(members, func(m jsontree.Member) bool {
 		name, ok := nameOf(n.Kind(), m.Key, m.Value)
 		return ok && unwanted[name]
 	}))
@@ -258,7 +276,7 @@ func (e *pathEdit) apply(n jsontree.Node, level int) jsontree.Node {
 	default:
 		members = slices.Insert(members, at+int(Truth(e.after)), added)
 	}
-	return rebuild(n.Kind(), members)
+	return rebuild(n, members)
 }
 
 func stripNulls(n jsontree.Node) jsontree.Node {
@@ -271,7 +289,7 @@ func stripNulls(n jsontree.Node) jsontree.Node {
 			kept = append(kept, jsontree.Member{Key: key, Value: stripNulls(child)})
 		}
 	}
-	return rebuild(n.Kind(), kept)
+	return rebuild(n, kept)
 }
 
 func bracketsOf(kind jsontree.Kind) string {
