@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/nodedb/nodedb/query/postgres/arraytext"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
@@ -107,6 +108,10 @@ func decodeNested(
 ) (value []byte, ok bool, err error) {
 	isText := format == pgproto3.TextFormat || oid == pgtype.TextOID || oid == pgtype.VarcharOID
 	isSequence := to.Kind == types.List || to.Kind == types.Set || to.Kind == types.Vector
+	elementOID := sql.ElementOID(oid)
+	if isSequence && !isText && isArrayForJSON(b, oid) {
+		elementOID = binary.BigEndian.Uint32(b[8:])
+	}
 	var elements [][]byte
 	switch {
 	case oid == pgtype.JSONBOID && !isText:
@@ -118,8 +123,8 @@ func decodeNested(
 	case isSequence && isText && len(b) > 0 && (b[0] == '{' || to.IsArray() && b[0] != '['): // […] is JSON
 		elements, err = eval.ArrayLiteralElements(string(b))
 		format = pgproto3.TextFormat
-	case isSequence && !isText && sql.ElementOID(oid) != 0:
-		elements, err = splitBinaryArray(b, sql.ElementOID(oid))
+	case isSequence && !isText && elementOID != 0:
+		elements, err = splitBinaryArray(b, elementOID)
 	case to.IsText() && !isText && (oid == pgtype.TextArrayOID || oid == pgtype.VarcharArrayOID):
 		if value, err = element(b, oid, format, eval.Texts); err == nil {
 			value, err = eval.ValueText(eval.Texts, value)
@@ -132,12 +137,18 @@ func decodeNested(
 		return nil, true, err
 	}
 	for j, e := range elements {
-		if elements[j], err = element(e, sql.ElementOID(oid), format, to.Elems[0]); err != nil {
+		if elements[j], err = element(e, elementOID, format, to.Elems[0]); err != nil {
 			return nil, true, err
 		}
 	}
 	value, err = eval.ArrayValue(to, elements)
 	return value, true, err
+}
+
+// isArrayForJSON reports whether a parameter of type json has an array in binary format. A list is written as json but
+// may be read as an array, and COPY gets back what was read. No JSON begins with a zero byte.
+func isArrayForJSON(b []byte, oid uint32) bool {
+	return oid == pgtype.JSONOID && len(b) >= 12 && b[0] == 0
 }
 
 // splitBinaryArray returns the elements of an array in binary format.
@@ -151,7 +162,7 @@ func splitBinaryArray(b []byte, elementOID uint32) (elements [][]byte, err error
 		return nil, sqlstate.Errorf(sqlstate.InvalidBinary,
 			"the parameter is not an array of PostgreSQL type %d in binary format", elementOID)
 	case word(0) > 1:
-		return nil, eval.ErrDimensions
+		return nil, arraytext.ErrDimensions
 	}
 	it := types.NewArray(types.BlobType).Elements(append(types.AppendUint32(nil, word(3)), b[headBytes:]...))
 	for it.Next() {
@@ -175,7 +186,7 @@ func arrayHint(oid uint32) *types.Type {
 // arrayBytes estimates the memory that decoding an array needs beyond types.ParseBytes.
 func arrayBytes(b []byte, oid uint32) int {
 	const perByte = 32 // an element takes four bytes at least
-	if sql.ElementOID(oid) == 0 {
+	if sql.ElementOID(oid) == 0 && !isArrayForJSON(b, oid) {
 		return 0
 	}
 	return perByte * len(b)

@@ -39,6 +39,7 @@ type conn struct {
 	portals    portals
 
 	arrived   metrics.Instant   // when the current statement began
+	warned    metrics.Instant   // arrived of the last statement that warnOfNanoseconds has warned
 	operation metrics.Operation // of the current statement
 
 	account *budget.Account // of the message at hand

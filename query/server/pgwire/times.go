@@ -22,6 +22,9 @@ const epochDays = datetime.Epoch2000 / datetime.Day
 
 // encodeTime encodes a value that is not NULL, of a type for which eval.IsTime holds.
 func encodeTime(v *eval.Vector, i int, format int16, style textStyle) ([]byte, error) {
+	if style.client != nil && hasNanoseconds(v, i) {
+		style.client.warnOfNanoseconds()
+	}
 	switch kind := v.Type.Kind; {
 	case kind == types.Time && format == pgproto3.TextFormat: // clients read at most six digits
 		return datetime.AppendClock(nil, v.I[i]/1000), nil
@@ -47,6 +50,24 @@ func encodeTime(v *eval.Vector, i int, format int16, style textStyle) ([]byte, e
 		t -= datetime.Epoch2000
 	}
 	return types.AppendInt64(nil, t), nil
+}
+
+// hasNanoseconds reports whether a value has digits below a microsecond, which only CQL can write.
+func hasNanoseconds(v *eval.Vector, i int) bool {
+	if v.Type.Equal(types.DurationType) {
+		d, err := types.DecodeDuration(v.Value(i))
+		return err == nil && d.Nanos%1000 != 0
+	}
+	return v.Type.Kind == types.Time && v.I[i]%1000 != 0
+}
+
+// warnOfNanoseconds warns once for each statement.
+func (c *conn) warnOfNanoseconds() {
+	if c.warned != c.arrived {
+		c.warned = c.arrived
+		c.notify("WARNING", sqlstate.Warning, "a time or duration was cut to microseconds, the precision of "+
+			"PostgreSQL's types; read its nanoseconds with a CQL driver or nodedb unload --table")
+	}
 }
 
 // decodeTime converts a parameter of the type from, for which eval.IsTime holds, to a value of the type to.

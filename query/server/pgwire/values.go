@@ -35,11 +35,15 @@ type textStyle struct {
 	zone         *time.Location
 	isoIntervals bool
 	escapesBytea bool
+	client       *conn // is warned of values that lose digits; may be nil
 }
 
 func (c *conn) textStyle() textStyle {
 	s := c.state.Settings()
-	return textStyle{s.Zone(), s.Values[settings.IntervalStyle] == settings.ISOIntervals, s.Values[settings.ByteaOutput] == "escape"}
+	return textStyle{
+		zone: s.Zone(), isoIntervals: s.Values[settings.IntervalStyle] == settings.ISOIntervals,
+		escapesBytea: s.Values[settings.ByteaOutput] == "escape", client: c,
+	}
 }
 
 func encodeIn(v *eval.Vector, i int, format int16, style textStyle) ([]byte, error) {

@@ -4,84 +4,28 @@ import (
 	"encoding/hex"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/postgres/arraytext"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // This file reads and writes PostgreSQL's text of an array: {1,NULL,"a b"}.
 
-const arraySpace = " \t\n\r\v\f"
+const arraySpace = arraytext.Space
 
-// ErrDimensions refuses an array of several dimensions.
-var ErrDimensions = sqlstate.Errorf(sqlstate.FeatureNotSupported,
-	"arrays of more than one dimension are not supported; use jsonb")
-
-// FailDimensions fails with ErrDimensions.
-func FailDimensions() { Fail(ErrDimensions) }
+// FailDimensions refuses an array of several dimensions.
+func FailDimensions() { Fail(arraytext.ErrDimensions) }
 
 // SplitArray returns the elements of an array's text as texts, or fails.
 func SplitArray(literal string) *Vector {
-	malformed := func(why string) { FailAs("22P02", "malformed array literal: %.100q: %s", literal, why) }
-	s := strings.Trim(literal, arraySpace)
-	if bounds, _, found := strings.Cut(s, "]="); found && strings.HasPrefix(bounds, "[") {
-		FailAs(sqlstate.FeatureNotSupported, "array literals with explicit bounds are not supported")
-	}
-	s, found := strings.CutPrefix(s, "{")
-	if !found {
-		malformed(`it must start with "{"`)
-	}
 	out := NewVector(text, 0)
-	if strings.TrimLeft(s, arraySpace) == "}" {
-		return out
+	err := arraytext.Split(literal, func(element string, null bool) error {
+		out.S, out.Null = append(out.S, element), append(out.Null, null)
+		return nil
+	})
+	if err != nil {
+		Fail(err)
 	}
-	for {
-		if s = strings.TrimLeft(s, arraySpace); strings.HasPrefix(s, "{") && len(out.S) == 0 {
-			FailDimensions()
-		}
-		element, plain, rest := cutElement(s)
-		switch {
-		case rest == "" || rest[0] != ',' && rest[0] != '}':
-			malformed(`an element must be followed by "," or "}"`)
-		case plain && element == "":
-			malformed("an element is missing")
-		case plain && strings.EqualFold(element, "null"):
-			out.S, out.Null = append(out.S, ""), append(out.Null, true)
-		default:
-			out.S, out.Null = append(out.S, element), append(out.Null, false)
-		}
-		if s = rest[1:]; rest[0] == ',' {
-			continue
-		}
-		if s != "" {
-			malformed("text follows the closing brace")
-		}
-		return out
-	}
-}
-
-// cutElement reads one element. plain means that it has neither quotes nor backslashes.
-func cutElement(s string) (element string, plain bool, rest string) {
-	s, quoted := strings.CutPrefix(s, `"`)
-	var out []byte
-	length := 0 // of out, without the white space at its end
-	plain = !quoted
-	for at := 0; at < len(s); at++ {
-		switch c := s[at]; {
-		case c == '\\' && at+1 < len(s):
-			at++
-			out, plain = append(out, s[at]), false
-			length = len(out)
-		case quoted && c == '"':
-			return string(out), false, strings.TrimLeft(s[at+1:], arraySpace)
-		case !quoted && strings.IndexByte(`,{}"`, c) >= 0:
-			return string(out[:length]), plain, s[at:]
-		default:
-			if out = append(out, c); strings.IndexByte(arraySpace, c) < 0 {
-				length = len(out)
-			}
-		}
-	}
-	return "", plain, ""
+	return out
 }
 
 // JoinArray writes texts as an array's text.
