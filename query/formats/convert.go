@@ -106,7 +106,7 @@ func (c *conversion) appendCollection(dst []byte, to, from *types.Type, v []byte
 	dst = types.AppendCount(dst, types.Count(v))
 	for it := from.Elements(v); it.Next(); {
 		if it.Value() == nil {
-			return nil, errors.New("the value has a null element, which CQL can't store; a text column accepts it as JSON")
+			return nil, errNullElement
 		}
 		if dst, err = c.appendElement(dst, to.Elems[it.Index()%len(to.Elems)], it.Type(), it.Value()); err != nil {
 			return nil, err
@@ -196,7 +196,7 @@ func (c *conversion) appendScalar(dst []byte, to, from *types.Type, v []byte) ([
 		text = wholeText(from, v, text)
 	}
 	r := Reading{Type: to}
-	stored, err := to.ParseText(text)
+	stored, err := StoredType(to).ParseText(text)
 	c.lost = c.lost || err == nil && r.Rounded(text, stored)
 	return append(dst, stored...), err
 }
@@ -204,7 +204,7 @@ func (c *conversion) appendScalar(dst []byte, to, from *types.Type, v []byte) ([
 // appendBytes reads bytes without an annotation. Older writers stored strings so.
 func appendBytes(dst []byte, to *types.Type, v []byte) []byte {
 	if to.Kind != types.Blob && to.Kind != types.Custom && !to.IsText() {
-		if stored, err := to.ParseText(string(v)); err == nil {
+		if stored, err := StoredType(to).ParseText(string(v)); err == nil {
 			return append(dst, stored...)
 		}
 	}

@@ -1,7 +1,7 @@
 // Package formats reads and writes tabular files: CSV, JSON, Parquet and spreadsheets. It detects a file's compression,
 // encoding, delimiter, quoting and header row, and the number and date format of each column. Ambiguous input is an
-// error that names the option which resolves it. The package may import vnodes/types and vnodes/base/budget. Start reading at Open, then
-// Decide.
+// error that names the option which resolves it. The package may import query/postgres, vnodes/types and
+// vnodes/base/budget. Start reading at Open, then Decide.
 package formats
 
 import (
@@ -95,6 +95,9 @@ type File struct {
 	openEnded *shape // the header of a table that goes on beyond the sample, and may end before the file does
 	nullRows  bool   // see KeepNullRows
 	unloaded  bool   // a workbook as Writer left it: a header, and then nothing but data
+
+	wrapper   *outline // the JSON object that has the rows in a member, or nil
+	unwrapped bool     // wrapper has been looked for
 }
 
 // SampleBytes is how much of an input is looked at before its first row is read.

@@ -2,6 +2,7 @@ package formats
 
 import (
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -24,7 +25,7 @@ type Guess struct {
 	timed         bool      // a date has a time of day
 	elements      *Guess    // of JSON's arrays
 	seen          hashes
-	null          *string // Given.Null
+	given         Given
 
 	declared     *types.Type // by Parquet's schema, or nil
 	sheet, typed bool        // the values are a workbook's; some are not text
@@ -100,8 +101,8 @@ func (g *Guess) isNull(text string, quoted bool) bool {
 	if strings.TrimSpace(text) == "" {
 		return true
 	}
-	if g.null != nil {
-		return !quoted && text == *g.null
+	if g.given.Null != nil {
+		return !quoted && text == *g.given.Null
 	}
 	return !quoted && nullWords[text]
 }
@@ -134,7 +135,19 @@ func (g *Guess) hasTruths() bool {
 	return slices.Contains(truthPairs, g.truths)
 }
 
-// isDate wants a year of four digits, a month's name, or slashes: 1.2.3 is a version.
+var (
+	slashedDate = regexp.MustCompile(`^\d\d?/\d\d?/\d\d$`)
+	paddedDate  = regexp.MustCompile(`^\d\d[.-]\d\d[.-]\d\d$`)
+)
+
+// isShortDate reports whether three small numbers are a date. Without slashes they may be a version or a code, unless
+// the user has given an order of dates.
+func (g *Guess) isShortDate(text string) bool {
+	ordered := func(column string) bool { return slices.Contains(orders, Order(g.given.Dates[column])) }
+	return slashedDate.MatchString(text) || g.Name != "" && ordered(g.Name) || ordered("") && paddedDate.MatchString(text)
+}
+
+// isDate requires a year of four digits, a month's name, a time, or isShortDate: 1.2.3 is a version.
 func (g *Guess) isDate(text string) bool {
 	if len(text) >= 10 && text[4] == '-' {
 		if _, err := types.ParseTimestamp(text); err == nil {
@@ -144,7 +157,7 @@ func (g *Guess) isDate(text string) bool {
 	}
 	m, ok := parseMoment(text)
 	switch {
-	case !ok, m.vague, m.short && m.order == "" && (len(text) < 8 || text[2] != '/'):
+	case !ok, m.vague, m.short && m.order == "" && !m.timed && !g.isShortDate(text):
 		return false
 	case m.short && m.order == MDY && !strings.Contains(text, " "): // a code such as SET-10-22
 		return false
@@ -256,11 +269,11 @@ func (h *hashes) free() {
 }
 
 // guesses begins for the columns of a file, whose names are kept. A column without a name gets one, and so does the second one of a name.
-func guesses(names []string, room *int, null *string) []*Guess {
+func guesses(names []string, room *int, given Given) []*Guess {
 	all := make([]*Guess, len(names))
 	for i, name := range DistinctNames(names) {
 		all[i] = NewGuess(name)
-		all[i].seen.room, all[i].null = room, null
+		all[i].seen.room, all[i].given = room, given
 	}
 	return all
 }

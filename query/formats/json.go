@@ -3,10 +3,7 @@ package formats
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"io"
-	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -16,7 +13,8 @@ type Objects struct {
 	end   func([]byte) (at int, open bool)
 	list  bool // the elements of an array
 	ended bool
-	inner bool // the array is the member of an object
+	// finish reads the rest of the object that has the array, and returns io.EOF. It is nil without such an object.
+	finish func() error
 }
 
 // looksJSON says whether a text begins as JSON does whose rows are objects.
@@ -34,48 +32,55 @@ func looksJSON(text []byte) bool {
 
 // Objects reads everything, once.
 func (f *File) Objects() (*Objects, error) {
-	o, err := f.objects(f.sample, f.rest)
-	if err == nil {
-		o.lines.ctx, o.lines.held = f.o.Context, f.held
+	o, err := f.SampleObjects()
+	if err != nil {
+		return nil, err
 	}
-	return o, err
+	o.lines.r, o.lines.ctx, o.lines.held = io.MultiReader(o.lines.r, f.rest), f.o.Context, f.held
+	if f.wrapper != nil {
+		o.finish = f.endWrapper
+	}
+	return o, nil
 }
 
 // SampleObjects reads the sample's objects.
-func (f *File) SampleObjects() (*Objects, error) { return f.objects(f.sample, bytes.NewReader(nil)) }
-
-func (f *File) objects(text []byte, rest io.Reader) (*Objects, error) {
+func (f *File) SampleObjects() (*Objects, error) {
 	o := &Objects{end: endOfLine}
-	trimmed := bytes.TrimLeft(maskNonFinite(text), " \t\r\n")
-	nested := true
-	at := len(text) - len(trimmed)
-	first, after, _ := bytes.Cut(trimmed, []byte{'\n'})
-	second, _, _ := bytes.Cut(after, []byte{'\n'})
+	trimmed := bytes.TrimLeft(maskNonFinite(f.sample), " \t\r\n")
+	nested, at := true, len(f.sample)-len(trimmed)
+	if !f.unwrapped && bytes.HasPrefix(trimmed, []byte{'{'}) && !f.hasLines(trimmed) {
+		if err := f.unwrap(); err != nil {
+			return nil, err
+		}
+		f.unwrapped = true
+	}
 	switch {
+	case f.wrapper != nil:
+		o.list, o.end, at = true, endOfElement, 0
 	case bytes.HasPrefix(trimmed, []byte{'['}) && looksJSON(trimmed):
 		o.list, o.end = true, endOfElement
 		at++
-	case len(bytes.TrimSpace(after)) > 0 && (isObject(first) || isObject(second)), len(trimmed) == 0:
-		at, nested = 0, false
-	case f.o.Known == nil && f.saysLines() && isObject(first):
-		at, nested = 0, false
+	case !f.hasLines(trimmed) && json.NewDecoder(bytes.NewReader(trimmed)).Decode(new(json.RawMessage)) == nil:
+		o.end = endOfObject
 	default:
-		inner, err := f.listIn(trimmed)
-		if err != nil {
-			return nil, err
-		}
-		if inner > 0 {
-			at += inner
-			o.list, o.inner, o.end = true, true, endOfElement
-		} else if json.NewDecoder(bytes.NewReader(trimmed)).Decode(new(json.RawMessage)) == nil {
-			o.end = endOfObject
-		} else {
-			nested = false
-		}
+		at, nested = 0, false
 	}
-	o.lines = lineReader{r: io.MultiReader(bytes.NewReader(text[at:]), rest), begun: true, end: '\n', line: int64(bytes.Count(text[:at], []byte{'\n'}))}
-	o.lines.nested = nested
+	o.lines = lineReader{r: bytes.NewReader(f.sample[at:]), begun: true, end: '\n', nested: nested}
+	o.lines.line = f.lines + int64(bytes.Count(f.sample[:at], []byte{'\n'}))
 	return o, nil
+}
+
+// hasLines reports whether the sample has one object a line. The first line may be damaged, or longer than the sample.
+func (f *File) hasLines(text []byte) bool {
+	first, after, ended := bytes.Cut(text, []byte{'\n'})
+	second, rest, _ := bytes.Cut(after, []byte{'\n'})
+	if isObject(first) && len(bytes.TrimSpace(after)) > 0 {
+		return true
+	}
+	if isObject(second) { // unless it is an element of an array
+		return bytes.IndexAny(bytes.TrimSpace(rest), ",]") != 0
+	}
+	return f.o.Known == nil && f.saysLines() && (isObject(first) || !ended && !f.whole)
 }
 
 // saysLines reports whether the options or the file's name say that each line is a row.
@@ -87,47 +92,6 @@ func (f *File) saysLines() bool {
 func isObject(line []byte) bool {
 	line = bytes.TrimSpace(line)
 	return bytes.HasPrefix(line, []byte{'{'}) && json.Valid(line)
-}
-
-// listIn finds the array of rows in an object that wraps it: the place after its bracket, or 0 where the object is a row itself.
-func (f *File) listIn(text []byte) (at int, err error) {
-	d := json.NewDecoder(bytes.NewReader(text))
-	if _, err := d.Token(); err != nil {
-		return 0, nil
-	}
-	var names, own, inner []string
-	for d.More() {
-		key, err := d.Token()
-		if err != nil {
-			break
-		}
-		own = append(own, fmt.Sprint(key))
-		value := bytes.TrimLeft(text[d.InputOffset():], " \t\r\n:")
-		if bytes.HasPrefix(value, []byte{'['}) && looksJSON(value) {
-			names = append(names, fmt.Sprint(key))
-			if at == 0 {
-				at = len(text) - len(value) + 1
-				inner = firstNames(text[at:])
-			}
-		}
-		var skipped json.RawMessage
-		if d.Decode(&skipped) != nil {
-			break // the sample ends within it
-		}
-	}
-	if _, err := d.Token(); err == nil && d.More() || f.named(own) > f.named(inner) || f.named(own) == len(own) {
-		return 0, nil
-	}
-	if len(names) > 1 {
-		return 0, fmt.Errorf("%w: it has several lists of objects, %s: save the list to load as a separate file",
-			ErrDoubt, strings.Join(names, " and "))
-	}
-	if len(names) == 1 && len(own) > 1 {
-		others := slices.DeleteFunc(own, func(name string) bool { return name == names[0] })
-		f.note("the rows are the elements of %s, and the other members are ignored: %s; with --create, --format "+
-			"ndjson reads each line as one row", clip(names[0]), clip(strings.Join(others, ", ")))
-	}
-	return at, nil
 }
 
 // FieldNames gives the names of the fields; of JSON, those of the members of the first object.
@@ -160,22 +124,22 @@ func firstNames(text []byte) (names []string) {
 // BeforeWait has a function called whenever the next object may have to be waited for.
 func (o *Objects) BeforeWait(f func()) { o.lines.beforeRead = f }
 
-var anotherList = regexp.MustCompile(`\[\s*\{`)
-
 // Next gives the next object's text, the line where it begins, and what is wrong with it, if that is known already. The bytes hold until the next call.
 func (o *Objects) Next() (raw []byte, line int64, bad string, err error) {
 	for {
+		if o.ended && o.finish != nil {
+			return nil, 0, "", o.finish()
+		}
 		if o.ended {
-			raw, _, _, err := o.lines.next(endOfLine)
-			if err == nil && o.inner && anotherList.Match(raw) {
-				err = fmt.Errorf("%w: another list of objects follows the first", ErrInput)
-			}
-			if err != nil {
+			if _, _, _, err := o.lines.next(endOfLine); err != nil {
 				return nil, 0, "", err
 			}
 			continue
 		}
 		raw, line, bad, err = o.lines.next(o.end)
+		if err == io.EOF && o.finish != nil {
+			err = o.finish()
+		}
 		if err != nil {
 			return nil, 0, "", err
 		}

@@ -10,9 +10,38 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// Microseconds is the type of a database's timestamp column, whose values a client sends and receives as a bigint of
-// microseconds since 1970. Files hold dates.
+// Microseconds stands for types.MicrosType in files. CQL shows that type as a bigint, but files hold dates.
 var Microseconds = &types.Type{Kind: types.Timestamp, Name: "microseconds"}
+
+// The types of a database's array of timestamps, in files and as it is stored.
+var (
+	microsecondsList = types.NewList(Microseconds, true)
+	storedMicrosList = types.NewList(types.MicrosType, true)
+)
+
+// FileType returns the type with which files hold a column, given its type in CQL and its declared SQL type.
+func FileType(t *types.Type, sqlType string) *types.Type {
+	switch t = t.DeclaredAs(sqlType); {
+	case sqlType == "json" || sqlType == "jsonb":
+		return JSONText
+	case t.IsMicros():
+		return Microseconds
+	case t.HasMicros():
+		return microsecondsList
+	}
+	return t
+}
+
+// StoredType undoes FileType for timestamps. The methods of package types would take Microseconds for milliseconds.
+func StoredType(t *types.Type) *types.Type {
+	switch t {
+	case Microseconds:
+		return types.MicrosType
+	case microsecondsList:
+		return storedMicrosList
+	}
+	return t
+}
 
 // parseMicroseconds reads a value as a timestamp is read, and adds the digits below a millisecond.
 func (r *Reading) parseMicroseconds(text string, quoted bool) ([]byte, error) {
@@ -44,13 +73,14 @@ func appendMicroseconds(dst []byte, t time.Time) ([]byte, error) {
 	return types.AppendInt64(dst, t.UnixMicro()), nil
 }
 
-func appendMicrosecondsText(dst, v []byte) []byte {
-	switch n := types.Int64(v); n {
-	case math.MaxInt64:
-		return append(dst, "infinity"...)
-	case math.MinInt64:
-		return append(dst, "-infinity"...)
-	default:
-		return time.UnixMicro(n).UTC().AppendFormat(dst, "2006-01-02 15:04:05.000000-0700")
+// appendMicrosecondsList appends an array of timestamps, each between quotes.
+func appendMicrosecondsList(dst, v []byte, quote byte) []byte {
+	dst = append(dst, '[')
+	for it := microsecondsList.Elements(v); it.Next(); {
+		if it.Index() > 0 {
+			dst = append(dst, ", "...)
+		}
+		dst = append(AppendField(append(dst, quote), Microseconds, it.Value()), quote)
 	}
+	return append(dst, ']')
 }

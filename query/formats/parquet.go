@@ -77,7 +77,7 @@ func (s *Survey) parquet(f *File) error {
 	defer r.Close()
 	var written map[string]string
 	_ = json.Unmarshal([]byte(r.CQLTypes), &written) // other programs' files have none
-	s.Columns = guesses(f.Names, &s.room, nil)
+	s.Columns = guesses(f.Names, &s.room, Given{})
 	for i, g := range s.Columns {
 		from := r.Columns[i]
 		g.might, g.declared = 0, tableType(from.Name, from.Type)

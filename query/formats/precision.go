@@ -90,6 +90,9 @@ func (r *Reading) Rounded(text string, stored []byte) bool {
 	if !canRound(r.Type) {
 		return false
 	}
+	if isArrayText(r.Type, text) {
+		return roundedInArray(r.Type, text)
+	}
 	if r.exact == nil {
 		r.exact = exactType(r.Type)
 	}

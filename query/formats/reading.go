@@ -41,8 +41,8 @@ func (r *Reading) Parse(text string, quoted bool) ([]byte, error) {
 	if r.Type == Microseconds {
 		return r.parseMicroseconds(text, quoted)
 	}
-	if r.plain(text) {
-		if v, err := r.Type.ParseText(text); err == nil {
+	if r.plain(text) && !isArrayText(r.Type, text) {
+		if v, err := StoredType(r.Type).ParseText(text); err == nil {
 			return v, nil
 		}
 	}
@@ -104,11 +104,11 @@ func (r *Reading) typed(text string) ([]byte, error) {
 			return types.AppendInt64(nil, int64(m.clock)), nil
 		}
 	case text[0] == '[' || text[0] == '{':
-		if v, err := r.Type.FromJSON([]byte(text)); err == nil {
+		if v, err := StoredType(r.Type).FromJSON([]byte(text)); err == nil {
 			return v, nil
 		}
 	}
-	return r.Type.ParseText(text)
+	return parsePrinted(r.Type, text)
 }
 
 func (r *Reading) number(text string) ([]byte, error) {
@@ -152,7 +152,7 @@ func (r *Reading) date(text string) ([]byte, error) {
 	}
 	m, ok := parseMoment(text)
 	if !ok {
-		return r.Type.ParseText(text) // a year before 1 or after 9999, or an error
+		return parsePrinted(r.Type, text) // a year before 1 or after 9999, or an error
 	}
 	order := r.Order
 	if order == "" && m.order == "" {

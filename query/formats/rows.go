@@ -8,7 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// Rows gives the rows of data: without titles, header, blank rows and units below the header. Totals at the end are marked.
+// Rows gives the rows of data: without titles, header, blank rows, units below the header and footnotes.
+// Totals at the end are marked.
 type Rows struct {
 	csv     *CSVReader
 	file    *File
@@ -16,9 +17,10 @@ type Rows struct {
 	padded  int64     // rows that were shorter than the header
 	trimmed int64     // rows that had more fields than the header, all of them blank
 	repeats int64     // of the header
-	held    []*Record // rows that look like totals: they are data if other rows follow
+	held    []*Record // rows that look like totals or footnotes: they are data if other rows follow
 	ready   []*Record
 	ended   bool
+	below   footnotes
 
 	scan               *tableScan // nil if the table's end is known
 	undecided, decided []*Record  // rows that may begin a second table, and those that have waited with them
@@ -82,7 +84,7 @@ func (f *File) Again() (rows *Rows, done func(), err error) {
 
 // Note returns what is to be said about the rows that were read, or "".
 func (r *Rows) Note() string {
-	var notes []string
+	notes := r.below.notes()
 	if r.padded > 0 {
 		notes = append(notes, Counted(r.padded, "row")+" had fewer fields than the header, and the missing ones are null; "+
 			"--short-rows reject rejects such rows")
@@ -141,10 +143,7 @@ func (r *Rows) Read() (*Record, error) {
 		}
 		rec, err := r.scanned()
 		if err == io.EOF || err == nil && r.file.last > 0 && rec.Line > r.file.last {
-			for _, rec := range r.held {
-				rec.Total = true
-			}
-			r.ended, r.ready, r.held = true, r.held, nil
+			r.end()
 			continue
 		}
 		if err != nil {
@@ -159,12 +158,32 @@ func (r *Rows) Read() (*Record, error) {
 			r.repeats++
 		default:
 			r.trim(rec)
-			if r.pad(rec); r.file.unloaded || !isTotal(rec) || len(r.held) == maxHeld {
+			if r.pad(rec); r.file.unloaded || !r.mayEnd(rec) {
 				return r.release(rec), nil
 			}
 			r.held = append(r.held, rec.clone())
 		}
 	}
+}
+
+// mayEnd reports whether a row has totals or a footnote, unless data follows.
+func (r *Rows) mayEnd(rec *Record) bool {
+	if isTotal(rec) {
+		return len(r.held) < maxHeld
+	}
+	return r.below.add(r.file, rec) && len(r.held) < maxFootnotes && len(r.held)*len(rec.Fields) <= MaxFields
+}
+
+// end marks the totals at the end of the table, and skips the footnotes.
+func (r *Rows) end() {
+	for _, rec := range r.held {
+		if rec.Total = isTotal(rec); rec.Total {
+			r.ready = append(r.ready, rec)
+		} else {
+			r.below.skipped = append(r.below.skipped, &shape{Record: rec})
+		}
+	}
+	r.ended, r.held = true, nil
 }
 
 // release gives the rows that were held, if any, before one that follows.

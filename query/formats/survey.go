@@ -79,7 +79,7 @@ func (s *Survey) rows(f *File) error {
 			if len(names) == 0 {
 				names = make([]string, len(rec.Fields))
 			}
-			s.Columns = guesses(names, &s.room, s.given.Null)
+			s.Columns = guesses(names, &s.room, s.given)
 		}
 		if s.Rows++; s.Rows == 1 {
 			s.first = rec.clone()
@@ -105,7 +105,7 @@ func (s *Survey) row(rec *Record) {
 // end looks at the first row, unless it has the units.
 func (s *Survey) end(f *File) error {
 	if s.Columns == nil {
-		s.Columns = guesses(f.Names, &s.room, s.given.Null)
+		s.Columns = guesses(f.Names, &s.room, s.given)
 		return nil
 	}
 	study := Study{first: s.first}
@@ -123,23 +123,18 @@ func (s *Survey) end(f *File) error {
 }
 
 func (s *Survey) objects(f *File) error {
-	rest, done := io.Reader(bytes.NewReader(nil)), func() {}
-	text := f.sample
+	open := f.SampleObjects
 	if !f.whole {
-		in, err := f.input.again()
+		again, done, err := f.Reopen()
 		if err != nil {
 			return err
 		}
-		if in != nil {
-			g, err := Open(in, *f.o)
-			if err != nil {
-				return err
-			}
-			text, rest, done = g.sample, g.rest, in.Close
+		if again != nil {
+			defer done()
+			open = again.Objects
 		}
 	}
-	defer done()
-	objects, err := f.objects(text, rest)
+	objects, err := open()
 	if err != nil {
 		return err
 	}
@@ -202,6 +197,7 @@ func (s *Survey) learn(raw []byte) error {
 		if _, ok := s.index[fmt.Sprint(name)]; !ok {
 			s.index[fmt.Sprint(name)] = len(s.Columns)
 			g := NewGuess(fmt.Sprint(name))
+			g.given.Dates = s.given.Dates
 			g.seen.room = &s.room
 			s.Columns = append(s.Columns, g)
 		}

@@ -92,11 +92,14 @@ func Named(name string) (format Format, compression string) {
 
 // AppendField appends a value as text that is read back as it. Moments before the year 1 or after 9999 are dates, too: cqlsh's form, a number, could be read as something else.
 func AppendField(dst []byte, t *types.Type, v []byte) []byte {
+	if t == microsecondsList && v != nil {
+		return appendMicrosecondsList(dst, v, '\'')
+	}
 	if t.Kind != types.Timestamp || len(v) != 8 {
 		return t.AppendText(dst, v)
 	}
-	if t == Microseconds {
-		return appendMicrosecondsText(dst, v)
+	if n := types.Int64(v); t == Microseconds || types.IsInfinite(n) {
+		return types.AppendMicros(dst, n, "+0000")
 	}
 	if m := types.DecodeTimestamp(v); m.Year() < 1 || m.Year() > 9999 {
 		return m.AppendFormat(dst, "2006-01-02 15:04:05.000-0700")
@@ -152,6 +155,9 @@ func (w *jsonWriter) Write(values [][]byte) error {
 
 // appendJSON writes every timestamp as a date. As a number, one of a distant year could count anything.
 func appendJSON(dst []byte, t *types.Type, v []byte) []byte {
+	if t == microsecondsList && v != nil {
+		return appendMicrosecondsList(dst, v, '"')
+	}
 	if t == JSONText && v != nil {
 		return appendDocument(dst, v)
 	}

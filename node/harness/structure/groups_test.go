@@ -15,7 +15,7 @@ var groups = map[string][]string{
 		"query/sql",
 		"query/transaction", "query/cql/exec", "query/constraints", "query/sequence", "query/cql",
 		"query/dialect",
-		"query/auth", "query/activity", "query/wire", "query/postgres", "query/formats",
+		"query/auth", "query/activity", "query/wire", "query/formats", "query/postgres",
 	},
 	"node": {
 		"node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/localcluster", "node/backup",

@@ -3,7 +3,6 @@ package cells
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -67,9 +66,4 @@ func (w *Writer) bindRequired(st *session.Statement, want *Row, at stamp) {
 			st.Values[first+i], st.Unset[first+i] = cells[0].Value, false
 		}
 	}
-}
-
-// InMicroseconds reports whether a column is a timestamp of a database, which CQL shows as a bigint.
-func InMicroseconds(sqlType string, stored *types.Type) bool {
-	return stored.Kind == types.Bigint && strings.HasPrefix(sqlType, "timestamp")
 }

@@ -175,12 +175,13 @@ func Tables(ctx context.Context, s *session.Session, keyspace, only string) ([]*
 		t.Columns = append(t.Columns, c)
 	}
 	for _, t := range all {
-		documents, err := JSONColumns(s.Rows(ctx, SQLTypesQuery, []byte(keyspace), []byte(t.Name)))
+		declared, err := SQLTypes(s.Rows(ctx, SQLTypesQuery, []byte(keyspace), []byte(t.Name)))
 		if err != nil {
 			return nil, err
 		}
 		for i := range t.Columns {
-			t.Columns[i].JSON = documents[t.Columns[i].Name]
+			c := &t.Columns[i]
+			c.JSON, c.Type = declared[c.Name] == "json" || declared[c.Name] == "jsonb", c.Type.DeclaredAs(declared[c.Name])
 		}
 		t.arrange()
 	}

@@ -175,7 +175,7 @@ func (l *loader) checkKey(f *formats.File, d *design) error {
 
 func precisionHint(stmt *statement) string {
 	for i, c := range stmt.columns {
-		if c.isKey() && stmt.types[i].Kind == types.Timestamp {
+		if c.isKey() && stmt.types[i] == types.TimestampType {
 			return " (timestamps have millisecond precision)"
 		}
 	}

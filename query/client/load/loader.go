@@ -342,20 +342,15 @@ func (l *loader) useTypes(ctx context.Context, conn Conn) error {
 	if err == nil {
 		rows, err = res.All()
 	}
-	documents, err := cells.JSONColumns(rows, err)
+	declared, err := cells.SQLTypes(rows, err)
 	if err != nil {
 		return fmt.Errorf("%w %s.%s: reading its columns: %w", ErrTable, l.keyspace, l.table, err)
 	}
 	of := slices.Clone(l.stmt.types)
 	for i, c := range l.stmt.columns {
-		if documents[c.name] {
-			of[i] = formats.JSONText
-		}
-		inMicroseconds := func(r [][]byte) bool {
-			return len(r) == 2 && string(r[0]) == c.name && cells.InMicroseconds(string(r[1]), of[i])
-		}
-		if (l.apart == nil || !l.apart.times) && slices.ContainsFunc(rows, inMicroseconds) { // a file with write times has numbers
-			of[i] = formats.Microseconds
+		t := formats.FileType(of[i], declared[c.name])
+		if t == formats.JSONText || l.apart == nil || !l.apart.times { // a file with write times has numbers for timestamps
+			of[i] = t
 		}
 	}
 	l.sourceTypes = of

@@ -116,6 +116,9 @@ var widenings = map[types.Kind][]types.Kind{
 // alike reports whether a file's values are values of the table's type. It ignores the names of user types, and the
 // fields that one has gained since.
 func alike(file, table *types.Type) bool {
+	if file.Kind == types.Timestamp && table.IsMicros() { // the same bytes would be a time in 1970
+		return false
+	}
 	if table.Kind == types.Blob && file.Kind != types.Counter || slices.Contains(widenings[file.Kind], table.Kind) {
 		return true
 	}

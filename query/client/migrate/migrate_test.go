@@ -4,6 +4,8 @@ import (
 	"math"
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Every token lies in one part.
@@ -41,5 +43,11 @@ func TestPace(t *testing.T) {
 	}
 	if wait := p.wait(now, 500, 100*time.Millisecond); wait != 100*time.Millisecond {
 		t.Errorf("a source that has become slow is waited for %s", wait)
+	}
+}
+
+func TestMillisecondsDoNotFitATimestampOfADatabase(t *testing.T) {
+	if alike(types.TimestampType, types.MicrosType) || !alike(types.TimestampType, types.BigintType) {
+		t.Error("an SSTable's timestamps must fit a bigint, unless that counts microseconds")
 	}
 }

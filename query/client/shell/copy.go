@@ -314,6 +314,10 @@ func (s *shell) export(ctx context.Context, c *copyPlan, out io.Writer) (rows in
 	if err != nil {
 		return 0, err
 	}
+	declared, err := s.sqlTypes(ctx, c)
+	if err != nil {
+		return 0, err
+	}
 	statement := "SELECT " + selectList(c.columns) + " FROM " + c.table + where
 	p := s.params()
 	p.PageSize = int32(c.options.pageSize)
@@ -327,6 +331,7 @@ func (s *shell) export(ctx context.Context, c *copyPlan, out io.Writer) (rows in
 		if err != nil {
 			return rows, err
 		}
+		columns := fileColumns(res.Columns, declared)
 		if first && c.options.files.Format == files.SafeCSV {
 			w.EscapeFormulas(columnTypes(res.Columns))
 		}
@@ -339,9 +344,9 @@ func (s *shell) export(ctx context.Context, c *copyPlan, out io.Writer) (rows in
 			}
 		}
 		for res.Next() && rows != c.options.maxRows {
-			fields, buf = appendTexts(fields[:0], buf[:0], res.Columns, res.Row())
+			fields, buf = appendTexts(fields[:0], buf[:0], columns, res.Row())
 			if c.options.times != nil {
-				c.options.times.format(fields, res.Columns, res.Row())
+				c.options.times.format(fields, columns, res.Row())
 			}
 			if err := w.WriteNullable(fields, c.options.null); err != nil {
 				return rows, err

@@ -132,7 +132,11 @@ func (s *shell) applyColumnOptions(ctx context.Context, c *copyPlan, o *load.Opt
 		return err
 	}
 	if format != nil {
-		o.Derive = format.reader(res.Columns, c.options.null)
+		declared, err := s.sqlTypes(ctx, c)
+		if err != nil {
+			return err
+		}
+		o.Derive = format.reader(fileColumns(res.Columns, declared), c.options.null)
 	}
 	if skipped != nil && o.Columns == nil {
 		if c.options.header != nil && *c.options.header {

@@ -1,12 +1,15 @@
 package shell
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/query/client/cells"
+	files "github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -55,7 +58,11 @@ func parseTimeFormat(text string) (*timeFormat, error) {
 func (f *timeFormat) format(fields [][]byte, columns []wire.Column, values [][]byte) {
 	for i, v := range values {
 		if columns[i].Type.Kind == types.Timestamp && len(v) == 8 {
-			fields[i] = time.UnixMilli(types.Int64(v)).UTC().AppendFormat(nil, f.written)
+			at := time.UnixMilli
+			if columns[i].Type == files.Microseconds {
+				at = time.UnixMicro
+			}
+			fields[i] = at(types.Int64(v)).UTC().AppendFormat(nil, f.written)
 		}
 	}
 }
@@ -95,4 +102,24 @@ func (f *timeFormat) reader(columns []wire.Column, null string) func([]string) (
 			return parsed, err
 		}
 	}
+}
+
+// sqlTypes returns the declared SQL types of a table's columns, by name.
+func (s *shell) sqlTypes(ctx context.Context, c *copyPlan) (map[string]string, error) {
+	p := &wire.Params{Consistency: s.params().Consistency, Values: [][]byte{[]byte(c.keyspace), []byte(c.name)}}
+	res, err := s.request(ctx, cells.SQLTypesQuery, p)
+	if err != nil {
+		return cells.SQLTypes(nil, err)
+	}
+	return cells.SQLTypes(res.All())
+}
+
+// fileColumns makes timestamps of the columns of a database that CQL shows as numbers. COPY FROM would have to guess
+// the unit of a number.
+func fileColumns(columns []wire.Column, sqlTypes map[string]string) []wire.Column {
+	columns = slices.Clone(columns)
+	for i, c := range columns {
+		columns[i].Type = files.FileType(c.Type, sqlTypes[c.Name])
+	}
+	return columns
 }

@@ -32,7 +32,7 @@ func (u *unload) noteItemsOfQuery(ctx context.Context) {
 // of an item table.
 func (u *unload) itemColumns(ctx context.Context, t *cells.Table) (names []string, err error) {
 	wanted := u.o.Format == formats.DynamoDB
-	if !wanted && !u.documents[schema.ItemColumn] {
+	if !wanted && u.fileTypes[schema.ItemColumn] != formats.JSONText {
 		return nil, nil
 	}
 	layout, err := cells.ItemLayout(u.s.Exec(ctx, cells.DescribeTable(u.o.Keyspace, u.o.Table)))

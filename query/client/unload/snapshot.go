@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -31,13 +32,14 @@ const inMicroseconds = "CASE WHEN isfinite(%[1]s) THEN (extract(epoch FROM %[1]s
 	"WHEN %[1]s > 'epoch' THEN 9223372036854775807 WHEN %[1]s < 'epoch' THEN -9223372036854775808 END"
 
 func (u *unload) selectList() string {
-	if u.o.Times || !slices.ContainsFunc(u.columns, func(c wire.Column) bool { return u.moments[c.Name] }) {
+	isMoment := func(c wire.Column) bool { return u.fileTypes[c.Name] == formats.Microseconds }
+	if !slices.ContainsFunc(u.columns, isMoment) {
 		return "*"
 	}
 	var items []string
 	for _, c := range u.columns {
 		item := schema.QuoteSQL(c.Name)
-		if u.moments[c.Name] {
+		if isMoment(c) {
 			item = fmt.Sprintf(inMicroseconds, item)
 		}
 		items = append(items, item)

@@ -64,9 +64,8 @@ type Summary struct {
 
 // unload is one Run.
 type unload struct {
-	documents map[string]bool       // the table's json columns
-	moments   map[string]bool       // its timestamps in microseconds
-	itemKey   []schema.KeyAttribute // of the table, in the format dynamodb
+	fileTypes map[string]*types.Type // of the columns that the file holds otherwise than CQL shows them
+	itemKey   []schema.KeyAttribute  // of the table, in the format dynamodb
 
 	transactional bool  // the table is
 	second        int64 // at which all pages are read; 0: each has its own
@@ -78,6 +77,8 @@ type unload struct {
 	columns []wire.Column    // of the answer
 	written []formats.Column // of the file
 	keys    int              // how many of them are the key's; with Times the others come with two columns each
+
+	nullNote sync.Once // see noteNullDocuments
 
 	mu     sync.Mutex
 	out    io.Writer
@@ -142,10 +143,8 @@ func (u *unload) begin(ctx context.Context) error {
 	}
 	for i, c := range p.Columns {
 		column := formats.Column{Name: c.Name, Type: c.Type}
-		if u.documents[c.Name] {
-			column.Type = formats.JSONText
-		} else if u.moments[c.Name] && !u.o.Times {
-			column.Type = formats.Microseconds
+		if t := u.fileTypes[c.Name]; t != nil {
+			column.Type = t
 		}
 		if u.o.Times && i >= u.keys {
 			switch of := p.Columns[i-(i-u.keys)%3].Name; (i - u.keys) % 3 {
@@ -181,9 +180,11 @@ func (u *unload) table(ctx context.Context) error {
 		})
 	}
 	var names []string
-	u.documents, u.moments = map[string]bool{}, map[string]bool{}
+	u.fileTypes = map[string]*types.Type{}
 	for i, c := range columns {
-		u.documents[c.Name], u.moments[c.Name] = c.JSON, cells.InMicroseconds(c.Declared.SQLType, c.Type)
+		if c.JSON || c.Type.HasMicros() && !u.o.Times {
+			u.fileTypes[c.Name] = formats.FileType(c.Type, c.Declared.SQLType)
+		}
 		name := types.QuoteName(c.Name)
 		if names = append(names, name); i >= len(t.Key(true)) && u.o.Times {
 			names = append(names, "writetime("+name+")", "ttl("+name+")")
@@ -299,6 +300,18 @@ func (u *unload) read(ctx context.Context, st *session.Statement) error {
 	}
 }
 
+// noteNullDocuments reports the one value that a JSON file can't tell from a missing one.
+func (u *unload) noteNullDocuments(row [][]byte) {
+	for i, v := range row {
+		if u.o.Format == formats.NDJSON && u.written[i].Type == formats.JSONText && string(v) == "null" {
+			u.nullNote.Do(func() {
+				u.notes = append(u.notes, "The column "+u.written[i].Name+" has a document that is just null, which "+
+					"a JSON file shows as a missing value. CSV and Parquet keep the difference")
+			})
+		}
+	}
+}
+
 // page writes rows: lines are made before the file is waited for.
 func (u *unload) page(writer formats.Writer, lines *bytes.Buffer, rows [][][]byte, now int64) error {
 	if writer == u.writer {
@@ -318,6 +331,7 @@ func (u *unload) page(writer formats.Writer, lines *bytes.Buffer, rows [][][]byt
 				return err
 			}
 		}
+		u.noteNullDocuments(row)
 		if err := writer.Write(row); err != nil {
 			return err
 		}
