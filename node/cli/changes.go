@@ -38,12 +38,15 @@ Examples:
   nodedb changes shop.orders
   nodedb changes shop.orders --from -1h --until now --json
   nodedb changes shop.orders 10.0.0.1 10.0.0.2 --to kafka://10.0.1.1:9092/orders
+  nodedb changes shop.orders --to kafka://10.0.1.1:9092 --encoding debezium
   nodedb changes shop.orders --to https://example.com/hook --sink-secret-file token`,
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "to", EnvVars: []string{"NODEDB_CHANGES_TO"},
 				Usage: "deliver to `URL`: kafka://BROKERS[/TOPIC], kafka+tls://BROKERS[/TOPIC], or a webhook's https:// or http://"},
 			&cli.StringFlag{Name: "from", Usage: "without a saved position, begin at `START`: now, earliest, snapshot, a time, " +
 				"a duration such as -90m, or a position (default: now; with --to, snapshot)"},
+			&cli.StringFlag{Name: "encoding", Usage: "write the values of whole rows in `ENCODING`: debezium, with Kafka " +
+				"Connect's schema, or flink (default: as the HTTP API does)"},
 			&cli.StringFlag{Name: "until", Usage: "end at `TIME`, or at now (default: never)"},
 			&cli.StringFlag{Name: "streams", Usage: "read only the streams with these `NUMBERS`, such as 0,1,2 (default: all)"},
 			&cli.StringFlag{Name: "name", Usage: "save the position under `NAME` in the table KEYSPACE." + consumer.PositionsTable +
@@ -73,8 +76,9 @@ func sinkFlags() []cli.Flag {
 func followChanges(c *cli.Context, n remote.Node) (err error) {
 	o := consumer.Options{
 		From: cmp.Or(c.String("from"), "now"), Until: c.String("until"), Streams: c.String("streams"), Restart: c.Bool("restart"),
-		Sink: &consumer.Printer{Out: c.App.Writer, JSON: c.Bool("json")},
-		Say:  func(format string, args ...any) { _, _ = fmt.Fprintf(c.App.ErrWriter, format+"\n", args...) },
+		Encoding: c.String("encoding"),
+		Sink:     &consumer.Printer{Out: c.App.Writer, JSON: c.Bool("json")},
+		Say:      func(format string, args ...any) { _, _ = fmt.Fprintf(c.App.ErrWriter, format+"\n", args...) },
 	}
 	if o.Keyspace, o.Table, err = load.SplitTable(c.Args().First()); err != nil {
 		return usageWithHelp(c, "changes requires a table, as KEYSPACE.TABLE")

@@ -30,6 +30,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/query/changes/changefeed"
 )
 
 const (
@@ -59,6 +60,8 @@ type Options struct {
 	Keyspace, Table string
 	// From, Until and Streams are the parameters from, to and stream of GET /v1/changes. A saved position overrides From.
 	From, Until, Streams string
+	// Encoding is the parameter encoding.
+	Encoding string
 	// Restart ignores the saved position.
 	Restart bool
 
@@ -77,13 +80,22 @@ type Event struct {
 	PartitionKey []byte // the same, without the clustering columns
 	Schema       []byte // the table's columns, as a JSON object
 	WholeRow     bool
+	Connect      changefeed.ConnectSchemas // empty unless the encoding has them
+}
+
+// withSchema returns a payload as Kafka Connect's JsonConverter reads it, or as it is if there is no schema.
+func withSchema(schema, payload []byte) []byte {
+	if schema == nil {
+		return payload
+	}
+	return slices.Concat([]byte(`{"schema":`), schema, []byte(`,"payload":`), payload, []byte{'}'})
 }
 
 // following returns the event's JSON for a receiver that knows a schema. If that is another one, the event carries its
 // own in the member table_schema. A record of its own would be no event in Debezium's envelope.
 func (e *Event) following(known []byte) []byte {
-	if bytes.Equal(known, e.Schema) {
-		return e.JSON
+	if e.Connect.Value != nil || bytes.Equal(known, e.Schema) {
+		return withSchema(e.Connect.Value, e.JSON)
 	}
 	return slices.Concat(e.JSON[:len(e.JSON)-1], []byte(`,"table_schema":`), e.Schema, []byte{'}'})
 }

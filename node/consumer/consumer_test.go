@@ -336,3 +336,23 @@ func TestAConsumerFollowsARenamedTable(t *testing.T) {
 		t.Errorf("after a rename, a running consumer connects to %s; error %v", running.path(), err)
 	}
 }
+
+func TestKafkaRecordsCarryConnectSchemas(t *testing.T) {
+	warnings := 0
+	s := newSource(&Options{Say: func(string, ...any) { warnings++ }}, "")
+	const event = `{"op":"d","key":{"p":1},"nulled":["v"]}`
+	for _, text := range []string{`{"schema":{"whole_rows":true,"connect":{"key":"K","value":"V"}}}`, event, event} {
+		if _, err := s.take(remote.Node{}, []byte(text)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	records, err := (&kafka{maxRecord: 1000}).records(s.pending.events[:1], 1, map[int][]byte{})
+	got := ""
+	for _, r := range records {
+		got += fmt.Sprintf("%s %s;", r.Key, r.Value)
+	}
+	const key = `{"schema":"K","payload":{"p":1}}`
+	if want := key + ` {"schema":"V","payload":` + event + "};" + key + " ;"; got != want || warnings != 1 {
+		t.Errorf("got %s, %d warnings and the error %v", got, warnings, err)
+	}
+}

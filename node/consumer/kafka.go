@@ -163,13 +163,13 @@ func (k *kafka) records(events []Event, partitions int, schemas map[int][]byte) 
 	byKey := kgo.StickyKeyPartitioner(nil).ForTopic(k.topic) // murmur2, as in Kafka's own clients
 	for i := range events {
 		e := &events[i]
-		first, last := 0, partitions-1
+		key, first, last := withSchema(e.Connect.Key, e.Key), 0, partitions-1
 		if e.Key != nil {
 			first = byKey.Partition(&kgo.Record{Key: e.PartitionKey}, partitions)
 			last = first
 		}
 		for partition := first; partition <= last; partition++ {
-			record := &kgo.Record{Key: e.Key, Value: e.following(schemas[partition]), Partition: int32(partition)}
+			record := &kgo.Record{Key: key, Value: e.following(schemas[partition]), Partition: int32(partition)}
 			if size := len(record.Key) + len(record.Value) + recordOverhead; size > k.maxRecord {
 				return nil, permanent{fmt.Errorf("a change requires a record of %d bytes, and the limit is %d. "+
 					"Raise the topic's max.message.bytes and --max-record-size, and run the command again to resume", size, k.maxRecord)}
@@ -178,7 +178,7 @@ func (k *kafka) records(events []Event, partitions int, schemas map[int][]byte) 
 				record.Headers = []kgo.RecordHeader{{Key: "position", Value: []byte(e.Position)}}
 			}
 			if records, schemas[partition] = append(records, record), e.Schema; e.WholeRow && e.Op == "d" {
-				records = append(records, &kgo.Record{Key: e.Key, Partition: record.Partition, Headers: record.Headers})
+				records = append(records, &kgo.Record{Key: key, Partition: record.Partition, Headers: record.Headers})
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -36,8 +37,10 @@ type source struct {
 	clustered    bool // the table has clustering columns
 	wholeRows    bool
 	inSnapshot   bool
-	expires      bool // the user knows that whole rows expire
+	expires      bool     // the user knows that whole rows expire
+	nulled       []string // the columns of which the user knows that values were replaced by null
 	schema       []byte
+	connect      changefeed.ConnectSchemas
 	lines        int64
 	answered     bool // some node has answered
 }
@@ -97,6 +100,9 @@ func (s *source) path() string {
 	}
 	if s.Streams != "" {
 		query.Set("stream", s.Streams)
+	}
+	if s.Encoding != "" {
+		query.Set("encoding", s.Encoding)
 	}
 	return feedPath(s.Keyspace, s.table, query)
 }
@@ -174,6 +180,7 @@ type line struct {
 
 	ExpiresAt int64 `json:"expires_at"`
 	Expiring  json.RawMessage
+	Nulled    []string
 
 	Resolved time.Time
 	End      bool
@@ -186,6 +193,7 @@ type line struct {
 		Table     string
 		Columns   []changefeed.Column
 		WholeRows bool `json:"whole_rows"`
+		Connect   changefeed.ConnectSchemas
 	}
 	Error *struct {
 		Status int
@@ -206,7 +214,7 @@ func (s *source) take(node remote.Node, text []byte) (end bool, err error) {
 	case l.Schema != nil:
 		var raw struct{ Schema json.RawMessage }
 		_ = json.Unmarshal(text, &raw) // it was parsed above
-		s.schema, s.wholeRows = raw.Schema, l.Schema.WholeRows
+		s.schema, s.wholeRows, s.connect = raw.Schema, l.Schema.WholeRows, l.Schema.Connect
 		s.noteKey(l.Schema.Columns)
 		s.noteName(l.Schema.Table)
 	case l.Progress != nil:
@@ -215,13 +223,14 @@ func (s *source) take(node remote.Node, text []byte) (end bool, err error) {
 			b.complete = time.Now()
 		}
 	case l.Op != "":
-		e := Event{JSON: text, Op: l.Op, Position: l.Position, Schema: s.schema, WholeRow: s.wholeRows}
+		e := Event{JSON: text, Op: l.Op, Position: l.Position, Schema: s.schema, WholeRow: s.wholeRows, Connect: s.connect}
+		s.noteNulled(l.Nulled)
 		if s.noteExpiry(&l); l.Op != "t" {
 			if e.Key, e.PartitionKey = l.Key, l.Key; s.clustered {
 				e.PartitionKey = firstMembers(l.Key, s.partitionKey)
 			}
 		}
-		if b.events, b.bytes = append(b.events, e), b.bytes+len(text); l.Position != "" {
+		if b.events, b.bytes = append(b.events, e), b.bytes+len(text)+len(s.connect.Value); l.Position != "" {
 			b.complete = time.UnixMilli(l.TsMs)
 		}
 		s.lines++
@@ -248,6 +257,17 @@ func (s *source) noteExpiry(l *line) {
 	if s.wholeRows && !s.expires && (l.ExpiresAt != 0 || l.Expiring != nil) {
 		s.expires = true
 		s.Say("%s.%s has values with a TTL. Their expiry has no event: a copy must delete them by expires_at and expiring", s.Keyspace, s.table)
+	}
+}
+
+// noteNulled warns once for each column.
+func (s *source) noteNulled(columns []string) {
+	for _, name := range columns {
+		if !slices.Contains(s.nulled, name) {
+			s.nulled = append(s.nulled, name)
+			s.Say("the column %q has a value that the encoding %s lacks, such as NaN. Events have null in its place, "+
+				"and name the column in their member nulled", name, s.Encoding)
+		}
 	}
 }
 

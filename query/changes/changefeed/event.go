@@ -27,6 +27,7 @@ type Event struct {
 	TTL       int32               `json:"ttl,omitempty" doc:"seconds"`
 	ExpiresAt int64               `json:"expires_at,omitempty" doc:"Unix seconds; no event marks the expiry"`
 	Expiring  map[string]int64    `json:"expiring,omitempty" doc:"with whole_rows: by column, when its value or first element expires"`
+	Nulled    []string            `json:"nulled,omitempty" doc:"columns with null in place of a value that the encoding lacks"`
 	Source    Source              `json:"source"`
 	TsMs      int64               `json:"ts_ms" doc:"the time of the change in the log"`
 	Position  string              `json:"position,omitempty" doc:"resume after this event with from=; absent in the snapshot"`
@@ -80,6 +81,7 @@ type encoder struct {
 	emit          func(Line) error
 
 	format format
+	codecs []*columnCodec // by column; nil without an Encoding
 
 	names  map[*schema.Column][]byte // "name":
 	index  map[*schema.Column]int
@@ -174,13 +176,20 @@ func (e *encoder) appendColumn(dst []byte, c *schema.Column) []byte {
 }
 
 func (e *encoder) appendValue(dst []byte, c *schema.Column) []byte {
-	mask := e.masks[c.Name]
-	if mask == nil {
-		return c.Type.AppendClientJSON(dst, e.env.Row.Value(e.index[c], c))
+	var value []byte
+	shown := c.Type
+	if mask := e.masks[c.Name]; mask == nil {
+		value = e.env.Row.Value(e.index[c], c)
+	} else {
+		var err error
+		value, err = mask.Eval(&e.env)
+		e.fail(err)
+		shown = mask.Type
 	}
-	value, err := mask.Eval(&e.env)
-	e.fail(err)
-	return mask.Type.AppendClientJSON(dst, value)
+	if e.codecs != nil {
+		return e.codecs[e.index[c]].append(dst, value)
+	}
+	return shown.AppendClientJSON(dst, value)
 }
 
 // encodeKey sets key to the current row's key, as an object without its closing brace.

@@ -159,3 +159,21 @@ func TestASnapshotPositionIsReadBackUnlessItIsDamaged(t *testing.T) {
 		}
 	}
 }
+
+func TestEncodingsRequireWholeRows(t *testing.T) {
+	for e, want := range map[Encoding]string{"": "<nil>", Flink: "whole rows", "avro": "expected debezium or flink"} {
+		if got := fmt.Sprint(e.check(newTable(t))); !strings.Contains(got, want) {
+			t.Errorf("the encoding %q gives %s", e, got)
+		}
+	}
+}
+
+func TestConnectKeySurvivesRenames(t *testing.T) {
+	table := newTable(t)
+	table.Log.KeyNames = []string{"first", "c"}
+	const want = `{"type":"struct","optional":false,"name":"nodedb.Key","fields":[` +
+		`{"field":"first","type":"string","optional":false},{"field":"c","type":"int32","optional":false}]}`
+	if got := connectSchemas(table, Debezium.codecs(table, nil)).Key; string(got) != want {
+		t.Errorf("the key's schema is %s", got)
+	}
+}

@@ -36,6 +36,8 @@ type Request struct {
 	Streams []int
 	// Progress asks for Progress lines.
 	Progress bool
+	// Encoding says how values are written.
+	Encoding Encoding
 }
 
 // The kinds of Line.
@@ -69,6 +71,8 @@ type Schema struct {
 		Columns  []Column `json:"columns"`
 		// WholeRows says that each event has a whole row.
 		WholeRows bool `json:"whole_rows,omitempty"`
+		// Connect is set with the encoding Debezium.
+		Connect *ConnectSchemas `json:"connect,omitempty"`
 	} `json:"schema"`
 }
 
@@ -107,6 +111,7 @@ type Feed struct {
 	snapshot bool
 	scanned  vnodes.Boundary // the snapshot has been delivered up to here
 	progress bool
+	encoding Encoding
 	// keyMasked says that the consumer has had a mask on the partition key. Its snapshot resumes from the beginning.
 	keyMasked bool
 
@@ -131,7 +136,10 @@ func Open(ctx context.Context, x *exec.Executor, service *changes.Service, t *sc
 		return nil, invalid("Table %s.%s has no change log. To begin one, run ALTER TABLE %[1]s.%[2]s WITH cdc = true", t.Keyspace, t.Name)
 	}
 	f := &Feed{x: x, service: service, access: access, table: t, streams: slices.Compact(slices.Sorted(slices.Values(r.Streams)))}
-	f.scanned, f.progress = vnodes.FirstBoundary, r.Progress
+	f.scanned, f.progress, f.encoding = vnodes.FirstBoundary, r.Progress, r.Encoding
+	if err := r.Encoding.check(t); err != nil {
+		return nil, err
+	}
 	if n := len(f.streams); n > 0 && (f.streams[0] < 0 || f.streams[n-1] >= t.Log.Streams) {
 		return nil, invalid("stream: the log of %s.%s has the streams 0 to %d", t.Keyspace, t.Name, t.Log.Streams-1)
 	}
@@ -301,8 +309,12 @@ func (f *Feed) encoder(t *schema.Table, sink Sink) (*encoder, error) {
 			return nil, err
 		}
 	}
-	if f.schema == nil || now != f.table {
+	codecs := f.encoding.codecs(now, masks)
+	if f.schema == nil || now != f.table || f.encoding == Debezium { // a mask may change a column's type
 		var line Schema
+		if f.encoding == Debezium {
+			line.Schema.Connect = connectSchemas(now, codecs)
+		}
 		line.Schema.WholeRows = now.Log.WholeRows()
 		line.Schema.Keyspace, line.Schema.Table, line.Schema.Streams = now.Keyspace, now.Name, now.Log.Streams
 		for _, c := range now.Columns {
@@ -318,7 +330,7 @@ func (f *Feed) encoder(t *schema.Table, sink Sink) (*encoder, error) {
 	}
 	f.table = now
 	e := newEncoder(now, masks, sink.Write)
-	e.suffix, e.earlierLayout = f.suffix(), f.layout.isStale() || f.layout.resent
+	e.codecs, e.suffix, e.earlierLayout = codecs, f.suffix(), f.layout.isStale() || f.layout.resent
 	return e, err
 }
 

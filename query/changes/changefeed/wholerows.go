@@ -210,6 +210,7 @@ func (e *encoder) wholeRow(r *changes.RowImages) {
 	if e.image(`,"after":`, r, &r.After, exists); exists {
 		e.expiries()
 	}
+	e.nulledColumns()
 	e.finish()
 }
 

@@ -47,6 +47,8 @@ func describeChanges(doc *huma.OpenAPI, registry huma.Registry) {
 			"last line that was received. The header Last-Event-ID overrides it."},
 		{"to", "now or a time, at which the stream ends. By default it does not end."},
 		{"stream", "numbers of streams, separated by commas, to divide a log among consumers. By default all."},
+		{"encoding", "for whole rows: debezium writes values as Debezium does, and adds Kafka Connect's schemas to " +
+			"the schema line; flink writes them as Flink's format debezium-json reads them."},
 		{"progress", "true adds {\"progress\": …, \"position\": …} lines: one first, and one after each page of a snapshot. " +
 			"Their positions resume a stream that failed before its first change, or within its snapshot."},
 	} {
@@ -78,6 +80,8 @@ func feedRequest(r *http.Request) (q changefeed.Request, _ *Problem) {
 			q.From = strings.ReplaceAll(values[0], " ", "+") // the + of a time zone, if it was not escaped
 		case name == "to":
 			q.To = strings.ReplaceAll(values[0], " ", "+")
+		case name == "encoding":
+			q.Encoding = changefeed.Encoding(values[0])
 		case name == "progress":
 			var err error
 			if q.Progress, err = strconv.ParseBool(values[0]); err != nil {
@@ -92,7 +96,7 @@ func feedRequest(r *http.Request) (q changefeed.Request, _ *Problem) {
 				q.Streams = append(q.Streams, n)
 			}
 		default:
-			return q, invalidf("unknown parameter %.80q; expected database, from, to, stream or progress", name)
+			return q, invalidf("unknown parameter %.80q; expected database, from, to, stream, encoding or progress", name)
 		}
 	}
 	if last := r.Header.Get("Last-Event-ID"); last != "" {
