@@ -65,7 +65,7 @@ command copies only what those logs have gained, which is cheap enough to run ev
   nodedb backup /mnt/backups 127.0.0.2 --keep 7
   nodedb backup s3://acme-backups/nodedb shop --key-file backup.key
   nodedb backup /mnt/backups --log-only`,
-		Flags: []cli.Flag{keyFileFlag(), throttleFlag(), scratchFlag(),
+		Flags: []cli.Flag{databaseFlag(), keyFileFlag(), throttleFlag(), scratchFlag(),
 			&cli.BoolFlag{Name: "no-encryption", Aliases: []string{"plain"},
 				Usage: "allow an unencrypted backup of nodes that use encryption at rest"},
 			&cli.UintFlag{Name: "keep",
@@ -85,7 +85,8 @@ command copies only what those logs have gained, which is cheap enough to run ev
 				Description: destinationHelp + "Example: nodedb backup list /mnt/backups", Flags: []cli.Flag{keyFileFlag()}}, listBackups),
 			p.localCommand(&cli.Command{Name: "verify", Usage: "check a backup's files, rows and schema, without a cluster",
 				ArgsUsage:   backupArguments,
-				Description: destinationHelp + "Example: nodedb backup verify /mnt/backups", Flags: []cli.Flag{backupIDFlag(), keyFileFlag(), scratchFlag(), throttleFlag()}}, verifyBackup),
+				Description: destinationHelp + "Example: nodedb backup verify /mnt/backups",
+				Flags:       []cli.Flag{databaseFlag(), backupIDFlag(), keyFileFlag(), scratchFlag(), throttleFlag()}}, verifyBackup),
 			mountCommand(p),
 		},
 	}, takeBackup)
@@ -133,7 +134,7 @@ func lowerPriority(c *cli.Context) {
 }
 
 func takeBackup(c *cli.Context, n remote.Node) error {
-	n, names, err := trailingHost(c, n, c.Args().Tail(), tableName)
+	n, names, err := tablesAndHost(c, n, c.Args().Tail())
 	if err != nil {
 		return err
 	}
@@ -224,7 +225,11 @@ func verifyBackup(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	s, err := d.Verify(c.Context, readOptions(c, c.Args().Tail(), throttle))
+	names, err := storedNames(c, c.Args().Tail())
+	if err != nil {
+		return err
+	}
+	s, err := d.Verify(c.Context, readOptions(c, names, throttle))
 	if err != nil {
 		return err
 	}

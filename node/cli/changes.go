@@ -41,6 +41,7 @@ Examples:
   nodedb changes shop.orders --to kafka://10.0.1.1:9092 --encoding debezium
   nodedb changes shop.orders --to https://example.com/hook --sink-secret-file token`,
 		Flags: append([]cli.Flag{
+			databaseFlag(),
 			&cli.StringFlag{Name: "to", EnvVars: []string{"NODEDB_CHANGES_TO"},
 				Usage: "deliver to `URL`: kafka://BROKERS[/TOPIC], kafka+tls://BROKERS[/TOPIC], or a webhook's https:// or http://"},
 			&cli.StringFlag{Name: "from", Usage: "without a saved position, begin at `START`: now, earliest, snapshot, a time, " +
@@ -80,7 +81,7 @@ func followChanges(c *cli.Context, n remote.Node) (err error) {
 		Sink:     &consumer.Printer{Out: c.App.Writer, JSON: c.Bool("json")},
 		Say:      func(format string, args ...any) { _, _ = fmt.Fprintf(c.App.ErrWriter, format+"\n", args...) },
 	}
-	if o.Keyspace, o.Table, err = load.SplitTable(c.Args().First()); err != nil {
+	if o.Keyspace, o.Table, err = load.SplitTableIn(databaseOf(c), c.Args().First()); err != nil {
 		return usageWithHelp(c, "changes requires a table, as KEYSPACE.TABLE")
 	}
 	if o.Nodes, err = namedNodes(c, n); err != nil {

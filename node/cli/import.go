@@ -53,6 +53,7 @@ func ImportCommand() *cli.Command {
 		ArgsUsage:   "SOURCE|DIR [HOST]",
 		Description: importDescription,
 		Flags: []cli.Flag{
+			databaseFlag(),
 			&cli.StringFlag{Name: "only",
 				Usage: "comma-separated `NAMES` to import, each KEYSPACE or KEYSPACE.TABLE (default: all)"},
 			&cli.BoolFlag{Name: "follow", Usage: "keep importing changes until stopped"},
@@ -96,6 +97,11 @@ func runImport(ctx context.Context, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if o.Database = databaseOf(c); len(o.Only) > 0 {
+		if o.Only, err = storedNames(c, o.Only); err != nil {
+			return err
+		}
+	}
 	live := isatty.IsTerminal(os.Stderr.Fd())
 	o.Progress = importProgress(os.Stderr, live)
 	o.Rejected = func(r migrate.Rejection) { fmt.Fprintln(os.Stderr, clearLine(live)+r.String()) }
@@ -111,6 +117,9 @@ func runImport(ctx context.Context, c *cli.Context) error {
 	}
 	run := migrate.Run
 	if folder := c.Args().First(); isFolder(folder) {
+		if o.Database != "" {
+			return usage("--database requires a running SOURCE, not a directory")
+		}
 		if o.Follow {
 			return usage("--follow requires a running SOURCE, not a directory")
 		}

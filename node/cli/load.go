@@ -39,8 +39,10 @@ so pass --keyspace instead of --table. Its bad lines are counted and reported, w
 Examples:
   nodedb load flights.csv.zst --table nyc.flights --null NA 127.0.0.2
   nodedb load people.csv --table shop.people --create --key id --dry-run
+  nodedb load orders.csv --database shop --table orders --create --key id
   nodedb load metrics.lp.gz --keyspace telegraf --precision s`,
 		Flags: []cli.Flag{
+			databaseFlag(),
 			hostFlag(anyNode),
 			&cli.StringFlag{Name: "table", Usage: "`KEYSPACE.TABLE` to load into"},
 			&cli.BoolFlag{Name: "create",
@@ -98,6 +100,9 @@ func runLoad(ctx context.Context, c *cli.Context) error {
 		return errTwoHosts(c, host)
 	}
 	if isLineProtocol(c, files) {
+		if databaseOf(c) != "" {
+			return usageWithHelp(c, "line protocol is loaded into a keyspace: use --keyspace instead of --database")
+		}
 		summary, err := loadLines(ctx, c, files, host)
 		return reportLoad(c, summary, err)
 	}

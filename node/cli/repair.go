@@ -29,6 +29,7 @@ Examples:
   nodedb repair nyc.flights --now 127.0.0.2
   nodedb repair nyc.flights --verify 127.0.0.2`,
 		Flags: []cli.Flag{
+			databaseFlag(),
 			&cli.BoolFlag{Name: "now", Usage: "compare all replicas of the table and repair the differences"},
 			&cli.BoolFlag{Name: "verify", Usage: "compare all replicas of the table and only report the differences"},
 			&cli.BoolFlag{Name: "ranges", Usage: "with status: show each token range"},
@@ -49,6 +50,10 @@ func repair(c *cli.Context) error {
 			return usage("--now and --verify require a KEYSPACE.TABLE instead of status")
 		}
 		return repairStatus(c, host)
+	}
+	what, err := storedName(c, what)
+	if err != nil {
+		return err
 	}
 	keyspace, name, ok := strings.Cut(what, ".")
 	switch {

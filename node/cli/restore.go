@@ -30,7 +30,7 @@ nodedb backup list shows the times that are possible.
   nodedb restore /mnt/backups 127.0.0.2
   nodedb restore /mnt/backups shop.orders --as shop.orders_before
   nodedb restore /mnt/backups shop --as shop_before --to 2026-01-31T10:00:00Z`,
-		Flags: []cli.Flag{backupIDFlag(), toTimeFlag(), keyFileFlag(), scratchFlag(), throttleFlag(),
+		Flags: []cli.Flag{databaseFlag(), backupIDFlag(), toTimeFlag(), keyFileFlag(), scratchFlag(), throttleFlag(),
 			&cli.StringFlag{Name: "as", Usage: "restore under another `NAME`: KEYSPACE or KEYSPACE.TABLE"},
 			&cli.BoolFlag{Name: "merge", Usage: "restore into existing tables; their newer writes and deletes are kept"},
 			&cli.BoolFlag{Name: "unlogged-from-backup",
@@ -41,7 +41,7 @@ nodedb backup list shows the times that are possible.
 }
 
 func restore(c *cli.Context, n remote.Node) error {
-	n, names, err := trailingHost(c, n, c.Args().Tail(), tableName)
+	n, names, err := tablesAndHost(c, n, c.Args().Tail())
 	if err != nil {
 		return err
 	}
@@ -51,13 +51,19 @@ func restore(c *cli.Context, n remote.Node) error {
 	if c.Bool("unlogged-from-backup") && c.String("to") == "" {
 		return usageWithHelp(c, "--unlogged-from-backup requires --to")
 	}
+	as := c.String("as")
+	if len(names) > 0 && strings.Contains(names[0], ".") { // otherwise it names a database or a keyspace
+		if as, err = storedName(c, as); err != nil {
+			return err
+		}
+	}
 	d, throttle, err := prepareTransfer(c)
 	if err != nil {
 		return err
 	}
 	s, advice, err := d.Restore(c.Context, n, backup.RestoreOptions{
 		ReadOptions: readOptions(c, names, throttle),
-		As:          c.String("as"),
+		As:          as,
 		To:          c.String("to"),
 		Unlogged:    c.Bool("unlogged-from-backup"),
 		Merge:       c.Bool("merge"),

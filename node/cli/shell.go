@@ -25,6 +25,7 @@ func ShellCommand() *cli.Command {
 			"Example: nodedb shell 127.0.0.2 -e \"SELECT * FROM ks.t LIMIT 10\" --format json",
 		OnUsageError: usageError,
 		Flags: []cli.Flag{
+			databaseFlag(),
 			&cli.StringFlag{Name: "e", Aliases: []string{"execute"}, Usage: "run `STATEMENTS` and exit"},
 			&cli.StringFlag{Name: "f", Aliases: []string{"file"}, Usage: "run the statements in `FILE` and exit; - is standard input"},
 			&cli.StringFlag{Name: "k", Aliases: []string{"keyspace"}, Usage: "use `KEYSPACE`"},
@@ -50,6 +51,7 @@ func runShell(c *cli.Context) error {
 		User: me.User, Password: me.Password, TLS: me.TLS, ConnectTimeout: c.Duration("connect-timeout"), RequestTimeout: c.Duration("request-timeout"),
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, StdinTerminal: terminal(os.Stdin), StdoutTerminal: terminal(os.Stdout),
 		StderrTerminal: terminal(os.Stderr), NoColor: os.Getenv("NO_COLOR") != "", Version: version(), Language: c.String("language"),
+		Database: databaseOf(c),
 	}
 	if c.Bool("json") {
 		if c.IsSet("format") && o.Format != "json" {

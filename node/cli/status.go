@@ -21,6 +21,7 @@ func StatusCommand() *cli.Command {
 		Description:  "Example: nodedb status 127.0.0.2 --json",
 		OnUsageError: usageError,
 		Flags: []cli.Flag{
+			databaseFlag(),
 			&cli.BoolFlag{Name: "json", Usage: "print JSON"},
 			&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}},
 		},
@@ -51,7 +52,10 @@ func tableStatusOr(ring cli.ActionFunc) cli.ActionFunc {
 		if !namesTable(c) {
 			return ring(c)
 		}
-		name := c.Args().First()
+		name, err := storedName(c, c.Args().First())
+		if err != nil {
+			return err
+		}
 		var s api.Space
 		if err := getJSON(c, c.Args().Get(1), "/v1/tables", &s); err != nil {
 			return fmt.Errorf("cannot get the status of table %s (if you meant a host, its name does not resolve): %w", name, err)
@@ -70,6 +74,9 @@ func tableStatusOr(ring cli.ActionFunc) cli.ActionFunc {
 
 // namesTable reports whether the first argument is one. Alone, a name that resolves is a host.
 func namesTable(c *cli.Context) bool {
+	if databaseOf(c) != "" && c.NArg() > 0 {
+		return true
+	}
 	if strings.Count(c.Args().First(), ".") != 1 || c.NArg() > 2 {
 		return false
 	}

@@ -36,6 +36,7 @@ Examples:
   nodedb undo shop.orders 1769853600000000-5e0f3a71
   nodedb undo shop.orders --from -5m --deletions --dry-run`,
 		Flags: []cli.Flag{
+			databaseFlag(),
 			&cli.StringFlag{Name: "from", Usage: "undo all changes from this `TIME` on, such as -5m or 2026-01-31T10:00:00Z"},
 			&cli.StringFlag{Name: "to", Usage: "with --from: and up to this `TIME` (default: now)"},
 			&cli.BoolFlag{Name: "deletions", Usage: "undo only deletions of rows, and TRUNCATE"},
@@ -55,7 +56,7 @@ const burstWarning = "A name with a + stands for many changes that went through 
 func undoAction(c *cli.Context) error {
 	request := undo.UndoRequest{Changes: c.Args().Tail(), From: c.String("from"), To: c.String("to"), Deletions: c.Bool("deletions")}
 	switch named := len(request.Changes) > 0; {
-	case !strings.Contains(c.Args().First(), "."):
+	case c.NArg() == 0 || databaseOf(c) == "" && !strings.Contains(c.Args().First(), "."):
 		return usageWithHelp(c, "name a table as KEYSPACE.TABLE")
 	case named && (c.IsSet("from") || c.IsSet("to") || c.Bool("list")):
 		return usageWithHelp(c, "a CHANGE cannot be combined with --from, --to or --list")
@@ -106,7 +107,11 @@ func runUndo(c *cli.Context, request *undo.UndoRequest, out io.Writer, asJSON bo
 	if err != nil {
 		return nil, err
 	}
-	body, err := sendToNode(context.Background(), c, http.MethodPost, c.String("host"), "/v1/undo/"+url.PathEscape(c.Args().First()), text)
+	table, err := storedName(c, c.Args().First())
+	if err != nil {
+		return nil, err
+	}
+	body, err := sendToNode(context.Background(), c, http.MethodPost, c.String("host"), "/v1/undo/"+url.PathEscape(table), text)
 	if err != nil {
 		return nil, err
 	}
@@ -213,7 +218,10 @@ func (r *undoReport) summary(s *undo.UndoSummary) error {
 }
 
 func listChanges(c *cli.Context) error {
-	table := c.Args().First()
+	table, err := storedName(c, c.Args().First())
+	if err != nil {
+		return err
+	}
 	query := url.Values{"from": {c.String("from")}, "to": {c.String("to")}, "limit": {strconv.Itoa(min(max(c.Int("show"), 1), undo.MaxListed))}}
 	body, err := openNode(context.Background(), c, http.MethodGet, c.String("host"), "/v1/undo/"+url.PathEscape(table)+"/changes?"+query.Encode())
 	if err != nil {

@@ -38,8 +38,10 @@ With --timestamps, it also restores the write time and TTL of every value.
 
 Examples:
   nodedb unload people.csv.zst --table shop.people 10.0.0.1
+  nodedb unload orders.csv --database shop --table orders
   nodedb unload names.parquet --query "SELECT name, born FROM shop.people"`,
 		Flags: []cli.Flag{
+			databaseFlag(),
 			&cli.StringFlag{Name: "table", Usage: "`KEYSPACE.TABLE` to export"},
 			&cli.StringFlag{Name: "query", Usage: "`SELECT` statement whose result is exported"},
 			&cli.StringFlag{Name: "tokens", Usage: "with --table: export only the token range `FIRST:LAST`"},
@@ -72,10 +74,10 @@ func runUnload(ctx context.Context, c *cli.Context) error {
 		host = args[1]
 	}
 	o := unload.Options{To: session.Options{Hosts: []string{cqlAddress(c, host)}}, Query: c.String("query"), Times: c.Bool("timestamps"), Parallel: c.Int("parallel")}
-	o.Declared = c.Bool("declared-order")
+	o.Declared, o.Database = c.Bool("declared-order"), databaseOf(c)
 	var err error
 	if name := c.String("table"); name != "" {
-		if o.Keyspace, o.Table, err = load.SplitTable(name); err != nil {
+		if o.Keyspace, o.Table, err = load.SplitTableIn(o.Database, name); err != nil {
 			return usage("%v", err)
 		}
 	}

@@ -23,8 +23,9 @@ func digestCommand(p Program) *cli.Command {
 change it.
 
 ` + hostHelp + `Example: nodedb changes digest shop > digest.json`,
+		Flags: []cli.Flag{databaseFlag()},
 	}, func(c *cli.Context, n remote.Node) error {
-		n, names, err := trailingHost(c, n, c.Args().Slice(), tableName)
+		n, names, err := tablesAndHost(c, n, c.Args().Slice())
 		if err != nil {
 			return err
 		}
@@ -50,6 +51,7 @@ The exit status is 3 if something differs, and 2 if nothing does but not everyth
   nodedb verify --digest digest.json
   nodedb verify --digest digest.json --archive /mnt/backups shop.orders`,
 		Flags: []cli.Flag{
+			databaseFlag(),
 			&cli.StringFlag{Name: "digest", Usage: "`FILE` that nodedb changes digest has written; required"},
 			&cli.StringFlag{Name: "archive", Usage: "`DESTINATION` of nodedb backup, for rows and entries that are older than the log's retention"},
 			keyFileFlag(), throttleFlag(),
@@ -58,7 +60,7 @@ The exit status is 3 if something differs, and 2 if nothing does but not everyth
 }
 
 func verify(c *cli.Context, n remote.Node) error {
-	n, names, err := trailingHost(c, n, c.Args().Slice(), tableName)
+	n, names, err := tablesAndHost(c, n, c.Args().Slice())
 	if err != nil {
 		return err
 	}

@@ -87,7 +87,7 @@ func (e *enforcer) check(c *change, derived bool) error {
 			return err
 		}
 		if len(holds) > 0 && holds[0] == 0 {
-			return violation(sqlstate.CheckViolation, k.Name, `new row for relation "%s" violates check constraint "%s"`, t.Name, k.Name)
+			return violation(t, sqlstate.CheckViolation, k.Name, `new row for relation "%s" violates check constraint "%s"`, t.Name, k.Name)
 		}
 	}
 	return nil

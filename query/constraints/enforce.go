@@ -285,8 +285,8 @@ func (e *enforcer) cellOf(r *plan.Row, column row.ColumnID, value []byte) row.Ce
 }
 
 // violation returns the error of a constraint that has a name.
-func violation(state, constraint, format string, args ...any) error {
-	e := wire.Errorf(wire.CodeInvalid, format, args...).WithState(state)
+func violation(t *schema.Table, state, constraint, format string, args ...any) error {
+	e := wire.Errorf(wire.CodeInvalid, format, args...).WithState(state).InTable(t.Keyspace, t.Name)
 	e.Detail = dberr.Detail{Reason: dberr.ViolatedConstraint, Name: constraint}
 	return e
 }

@@ -213,8 +213,8 @@ func (e *enforcer) act(w *wave, o *Obligation, child rowRef) error {
 		case c.Kind == schema.Regular:
 			b.Add(e.cellOf(r, c.ID, value))
 		case value == nil:
-			return wire.Errorf(wire.CodeInvalid, "null value in primary key column %s of table %s.%s", c.Name, t.Keyspace,
-				t.Name).WithState(sqlstate.NotNullViolation)
+			return plan.NullIn(c, wire.Errorf(wire.CodeInvalid, "null value in primary key column %s of table %s.%s",
+				c.Name, t.Keyspace, t.Name).WithState(sqlstate.NotNullViolation).InTable(t.Keyspace, t.Name))
 		default:
 			key[slices.Index(t.Columns, c)] = value
 		}

@@ -176,7 +176,7 @@ func (c *rowReader) firstRowFor(f reference) (ref rowRef) {
 func (e *enforcer) checkFull(l *schema.Link, ref rowRef, v row.View) error {
 	r, err := ref.decode(v, e.now)
 	if r != nil && slices.ContainsFunc(l.From, func(c *schema.Column) bool { return r.Value(0, c) != nil }) {
-		return violation(sqlstate.ForeignKeyViolation, l.Name, childViolates+": MATCH FULL does not allow mixing of null "+
+		return violation(l.Child, sqlstate.ForeignKeyViolation, l.Name, childViolates+": MATCH FULL does not allow mixing of null "+
 			"and nonnull key values", l.Child.Name, l.Name)
 	}
 	return err
@@ -190,13 +190,13 @@ func (e *enforcer) violated(o Obligation) error {
 		of[i] = f.typeOf(i)
 	}
 	if o.cause == inserted {
-		return violation(sqlstate.ForeignKeyViolation, l.Name, childViolates+`: Key %s is not present in table "%s"`, l.Child.Name,
+		return violation(l.Child, sqlstate.ForeignKeyViolation, l.Name, childViolates+`: Key %s is not present in table "%s"`, l.Child.Name,
 			l.Name, e.keyText(l.Child, build.Names(l.From), of, f.values), l.Parent.Name)
 	}
 	advice := ""
 	if o.cause == expiring {
 		advice = ", so it cannot get a TTL"
 	}
-	return violation(sqlstate.ForeignKeyViolation, l.Name, parentViolates+`: Key %s is still referenced from table "%[3]s"%[5]s`,
+	return violation(l.Child, sqlstate.ForeignKeyViolation, l.Name, parentViolates+`: Key %s is still referenced from table "%[3]s"%[5]s`,
 		l.Parent.Name, l.Name, l.Child.Name, e.keyText(l.Parent, build.Names(l.To), of, f.values), advice)
 }

@@ -56,7 +56,7 @@ func (c Checker) duplicate(e *DuplicateError, format string) error {
 			of = append(of, c.Type)
 		}
 	}
-	return violation(sqlstate.UniqueViolation, x.Name, format, x.Name, c.keyText(t, names, of, e.Values))
+	return violation(t, sqlstate.UniqueViolation, x.Name, format, x.Name, c.keyText(t, names, of, e.Values))
 }
 
 // wantedClaims lists the rows that may get new values in a unique index. The values are not known yet.
@@ -210,7 +210,7 @@ func DuplicateKey(t *schema.Table) error {
 	for _, c := range slices.Concat(t.PartitionKey, t.Clustering) {
 		names = append(names, c.Name)
 	}
-	return violation(sqlstate.UniqueViolation, t.KeyName(), `duplicate key value violates unique constraint "%s": table %s.%s `+
+	return violation(t, sqlstate.UniqueViolation, t.KeyName(), `duplicate key value violates unique constraint "%s": table %s.%s `+
 		"already has a row with this (%s)", t.KeyName(), t.Keyspace, t.Name, strings.Join(names, ", "))
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -161,6 +162,20 @@ func (c *Connection) Keyspace() string {
 	return c.session.Keyspace
 }
 
+// SchemaName returns what the client calls a keyspace.
+func (c *Connection) SchemaName(keyspace string) string {
+	if !c.Settings().InDatabase {
+		return keyspace
+	}
+	if k, ok := c.data.Engine(c.engine).Catalog().Keyspace(keyspace); ok {
+		return k.SchemaName()
+	}
+	if database, name := dbname.Split(keyspace); database == c.Settings().Database {
+		return name
+	}
+	return keyspace
+}
+
 // IdleTimeout returns how long the client may now be idle, or 0 for no limit, and the setting that says so.
 func (c *Connection) IdleTimeout() (timeout time.Duration, setting string) {
 	if setting = settings.IdleSessionTimeout; c.block.explicit {
@@ -206,6 +221,7 @@ func (c *Connection) Run(ctx context.Context, p *plan.Plan, params *exec.Params)
 	params.Began = c.began()
 	c.data.Block, c.data.Alone = c.block.explicit, c.Last && !c.Script
 	res, err := c.engine.Run(settings.WithBackend(ctx, &c.backend), &c.session, p, params)
+	nameTable(err, p)
 	if dberr.Of(err).RowsWritten || sqlstate.Of(err) == "40003" {
 		return nil, err // also after a cancellation, the client has to know what was written
 	}
@@ -223,7 +239,7 @@ func (c *Connection) Run(ctx context.Context, p *plan.Plan, params *exec.Params)
 		}
 	}
 	if res.Kind == exec.ResultSetKeyspace {
-		err = c.set(settings.SearchPath, new(settings.PathOf(res.Keyspace)), false)
+		err = c.set(settings.SearchPath, new(settings.PathOf(c.SchemaName(res.Keyspace))), false)
 	}
 	return res, err
 }

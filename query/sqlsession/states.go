@@ -3,7 +3,9 @@ package sqlsession
 import (
 	"cmp"
 	"errors"
+	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
@@ -54,4 +56,16 @@ func StateOf(err error) string {
 		return sqlstate.DuplicateSchema
 	}
 	return cmp.Or(statesByReason[e.Reason], statesByCode[e.Code], "58000")
+}
+
+// IsViolation reports whether an error is that of an integrity constraint.
+func IsViolation(err error) bool { return err != nil && strings.HasPrefix(StateOf(err), "23") }
+
+// nameTable makes a violation that names no table name the one that the statement writes. err may be nil.
+func nameTable(err error, p *plan.Plan) {
+	if e, ok := errors.AsType[*wire.Error](err); ok && e.Table == "" && IsViolation(err) {
+		if written := WrittenBy(p); len(written) == 1 {
+			e.InTable(written[0].Keyspace, written[0].Name)
+		}
+	}
 }

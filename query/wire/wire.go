@@ -88,6 +88,12 @@ func (e *Error) WithState(state string) *Error {
 	return e
 }
 
+// InTable names the table whose constraint is violated. Only the PostgreSQL port sends it.
+func (e *Error) InTable(keyspace, table string) *Error {
+	e.Keyspace, e.Table = keyspace, table
+	return e
+}
+
 // From makes an error of a code with the message, SQLSTATE, hint and detail of err.
 func From(code ErrorCode, err error) *Error {
 	return &Error{

@@ -11,6 +11,7 @@ import (
 	pretty "github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
+	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -23,7 +24,7 @@ type design struct {
 	number  string // the column for the row's number, which is then the key, or ""
 	key     []string
 	cql     string
-	inSQL   bool // CREATE SCHEMA made the keyspace
+	in      cells.KeyspaceKind
 
 	keyspace   string            // CQL that creates the keyspace, or "" if it exists
 	renamed    map[string]string // the table's name for a column of the file
@@ -67,6 +68,12 @@ func (l *loader) design(ctx context.Context, conn Conn, f *formats.File) (*desig
 
 // completeDesign gives a design that has its types and candidates the names, the key and the statements.
 func (l *loader) completeDesign(ctx context.Context, conn Conn, f *formats.File, d *design, names []string) (err error) {
+	if d.in, err = l.keyspaceKind(ctx, conn); err != nil {
+		return err
+	}
+	if d.in.Database != "" {
+		d.useMicroseconds()
+	}
 	if note := d.name(names, l.o.Snake); note != "" {
 		f.Notes = append(f.Notes, note)
 	}
@@ -93,8 +100,8 @@ func (l *loader) completeDesign(ctx context.Context, conn Conn, f *formats.File,
 	} else if err := l.checkKey(f, d); err != nil {
 		return explain(err)
 	}
-	if d.inSQL, err = isSQLSchema(ctx, conn, l.keyspace); err != nil {
-		return fmt.Errorf("%w: looking up the keyspace %s: %w", ErrTable, l.keyspace, err)
+	if d.in.Database != "" && d.number != "" {
+		l.generated = []string{d.number}
 	}
 	d.cql = d.statement(l.keyspace, l.table)
 	if d.keyspace, err = missingKeyspace(ctx, conn, l.keyspace); err != nil {
@@ -121,6 +128,9 @@ func (d *design) column(name string) column {
 }
 
 func (d *design) statement(keyspace, name string) string {
+	if d.in.Database != "" {
+		return d.statementInDatabase(keyspace, name)
+	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "CREATE TABLE %s.%s (\n", types.QuoteName(keyspace), types.QuoteName(name))
 	if d.number != "" {
@@ -128,7 +138,7 @@ func (d *design) statement(keyspace, name string) string {
 	}
 	for _, c := range d.columns {
 		kind := d.types[c.name].String()
-		if d.inSQL {
+		if d.in.SQL {
 			kind += keptTypes[d.types[c.name].Kind]
 		}
 		fmt.Fprintf(&b, "    %s %s,\n", types.QuoteName(d.stored(c.name)), kind)
@@ -187,7 +197,11 @@ func (l *loader) preview(f *formats.File, made *design) error {
 		p.Table = strings.Join(append(made.typeStatements(l.keyspace), made.cql), ";\n\n")
 	}
 	for i, c := range l.stmt.columns {
-		p.Columns = append(p.Columns, c.name+" "+l.stmt.types[i].String())
+		name := l.stmt.types[i].String()
+		if l.boundType(i) == formats.Microseconds {
+			name = "timestamptz"
+		}
+		p.Columns = append(p.Columns, c.name+" "+name)
 	}
 	for len(p.Rows)+len(p.Rejects) < previewRows {
 		w, bad, err := l.source.next()

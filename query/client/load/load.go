@@ -46,12 +46,13 @@ const (
 
 // Options of Run. Table and one of File and Input must be given.
 type Options struct {
-	Hosts  []string // HOST or HOST:PORT to begin with; default 127.0.0.1
-	Single bool     // do not ask the first host for others
-	Table  string   // KEYSPACE.TABLE, in double quotes where case matters
-	File   string   // path, or - for standard input
-	Input  io.Reader
-	Name   string // of Input, for its format and messages; default File
+	Hosts    []string // HOST or HOST:PORT to begin with; default 127.0.0.1
+	Single   bool     // do not ask the first host for others
+	Table    string   // KEYSPACE.TABLE, in double quotes where case matters
+	Database string   // the database that has Table, which is then [SCHEMA.]TABLE
+	File     string   // path, or - for standard input
+	Input    io.Reader
+	Name     string // of Input, for its format and messages; default File
 	// Spool creates the temporary files that Input may need; nil: in the temporary directory.
 	Spool formats.Spool
 
@@ -190,7 +191,7 @@ func begin(o *Options) (*loader, error) {
 
 // complete fills defaults in and checks the rest.
 func (o *Options) complete() (keyspace, name string, err error) {
-	if keyspace, name, err = SplitTable(o.Table); err != nil {
+	if keyspace, name, err = SplitTableIn(o.Database, o.Table); err != nil {
 		return "", "", err
 	}
 	if o.File == "" && o.Input == nil {

@@ -121,6 +121,9 @@ func (l *loader) report() {
 func (l *loader) summary() Summary {
 	s := l.result
 	s.Table = l.keyspace + "." + l.table
+	if l.o.Database != "" {
+		s.Table = l.o.Table
+	}
 	s.Seconds = time.Since(l.started).Seconds()
 	s.Bytes = l.in.Read.Load()
 	if l.sender != nil {
@@ -217,6 +220,9 @@ func (l *loader) flush(ctx context.Context) {
 
 // existingColumns returns the table's columns and the name of its hidden key. With Create, it checks that there are none.
 func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, hiddenKey string, err error) {
+	if err := l.checkDatabase(ctx, conn); err != nil {
+		return nil, "", err
+	}
 	all, err = tableColumns(ctx, conn, l.keyspace, l.table)
 	switch {
 	case l.o.Create:

@@ -10,8 +10,8 @@ import (
 )
 
 // OptionNames are those that Set takes: the command's flags, the parameters of an upload, and COPY's options have the same names and meaning.
-var OptionNames = []string{"columns", "create", "dates", "decimal", "delimiter", "dry-run", "encoding", "escape", "format",
-	"header", "key", "last-line", "max-rejects", "names", "null", "quote", "sheet", "short-rows", "skip-unknown"}
+var OptionNames = []string{"columns", "create", "database", "dates", "decimal", "delimiter", "dry-run", "encoding",
+	"escape", "format", "header", "key", "last-line", "max-rejects", "names", "null", "quote", "sheet", "short-rows", "skip-unknown"}
 
 // Set sets an option by its name from text.
 func (o *Options) Set(name, value string) (err error) {
@@ -20,6 +20,8 @@ func (o *Options) Set(name, value string) (err error) {
 		o.Columns = strings.Split(value, ",")
 	case "create":
 		o.Create, err = strconv.ParseBool(value)
+	case "database":
+		o.Database = value
 	case "dates":
 		o.Dates, err = formats.ParseDates(value)
 	case "decimal":

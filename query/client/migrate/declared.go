@@ -2,25 +2,38 @@ package migrate
 
 import (
 	"context"
+	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// sqlSchemaOption is what DESCRIBE prints for a keyspace that CREATE SCHEMA made.
-const sqlSchemaOption = " AND " + schema.SQLSchemaOption + " = true"
+func keyspaceKind(ctx context.Context, s *session.Session, keyspace string) (cells.KeyspaceKind, error) {
+	return cells.KeyspaceKindOf(s.Exec(ctx, cells.KeyspaceKindQuery(keyspace)))
+}
 
-// isSQLSchema reports whether CREATE SCHEMA made a keyspace. A server that cannot describe it has no such keyspaces.
-func isSQLSchema(ctx context.Context, s *session.Session, keyspace string) (bool, error) {
-	rows, err := s.Rows(ctx, "DESCRIBE ONLY KEYSPACE "+types.QuoteName(keyspace))
-	if err != nil && session.Passing(err) {
-		return false, err
+// selectDatabase selects all schemas of Options.Database, unless Options.Only names tables.
+func (m *migration) selectDatabase(ctx context.Context, keyspaces [][][]byte) error {
+	if m.o.Database == "" || len(m.o.Only) > 0 {
+		return nil
 	}
-	return len(rows) > 0 && strings.HasSuffix(string(rows[0][len(rows[0])-1]), sqlSchemaOption+";"), nil
+	for _, row := range keyspaces {
+		kind, err := keyspaceKind(ctx, m.from, string(row[0]))
+		if err != nil {
+			return err
+		}
+		if kind.Database == m.o.Database && !dbname.IsTemporary(string(row[0])) {
+			m.o.Only = append(m.o.Only, string(row[0]))
+		}
+	}
+	if len(m.o.Only) == 0 {
+		return fmt.Errorf("%w: the source has no database %s", ErrOptions, m.o.Database)
+	}
+	return nil
 }
 
 // keepsChecks reports whether a table's constraints are imported. Those of a plain CQL table are not: they were never

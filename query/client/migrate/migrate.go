@@ -5,6 +5,7 @@ package migrate
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,6 +43,7 @@ const (
 // Options of Run.
 type Options struct {
 	From, To    session.Options
+	Database    string   // without Only: the database whose schemas are imported
 	Only        []string // keyspaces, and tables as KEYSPACE.TABLE; none: all
 	Replication string   // of keyspaces that are made, as CQL has it; "": as in the source
 	Parallel    int      // default DefaultParallel
@@ -181,7 +183,7 @@ func (m *migration) all(ctx context.Context) error {
 	if err := m.differ(ctx); err != nil {
 		return err
 	}
-	m.name = string(rows[0][1]) + "/" + strings.Join(m.o.Only, ",")
+	m.name = string(rows[0][1]) + "/" + cmp.Or(strings.Join(m.o.Only, ","), m.o.Database)
 	if err := m.selected(ctx); err != nil {
 		return err
 	}

@@ -75,6 +75,9 @@ func (m *migration) selected(ctx context.Context) error {
 		return err
 	}
 	slices.SortFunc(rows, func(a, b [][]byte) int { return strings.Compare(string(a[0]), string(b[0])) })
+	if err := m.selectDatabase(ctx, rows); err != nil {
+		return err
+	}
 	found := map[string]bool{}
 	var internal []string
 	for _, r := range rows {
@@ -92,7 +95,7 @@ func (m *migration) selected(ctx context.Context) error {
 		}
 		found[name] = true
 		k := &keyspace{name: name, replication: readMap(r[1])}
-		if k.sql, err = isSQLSchema(ctx, m.from, name); err != nil {
+		if k.kind, err = keyspaceKind(ctx, m.from, name); err != nil {
 			return err
 		}
 		if err := cells.ReadDeclarations(ctx, m.from, tables); err != nil {
@@ -127,7 +130,7 @@ func (o *Options) wants(keyspace, table string) bool {
 type keyspace struct {
 	name        string
 	replication map[string]string
-	sql         bool // CREATE SCHEMA made it
+	kind        cells.KeyspaceKind
 	tables      []*cells.Table
 }
 
@@ -144,16 +147,16 @@ func (m *migration) makeSchema(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		intoSQL, err := isSQLSchema(ctx, m.to, k.name)
+		into, err := keyspaceKind(ctx, m.to, k.name)
 		if err != nil {
 			return err
 		}
 		for _, t := range k.tables {
 			i := slices.IndexFunc(there, func(o *cells.Table) bool { return o.Name == t.Name })
 			if i >= 0 {
-				err = m.fit(ctx, t, there[i], intoSQL)
+				err = m.fit(ctx, t, there[i], into.SQL)
 			} else {
-				err = m.makeTable(ctx, t, intoSQL)
+				err = m.makeTable(ctx, t, into.SQL)
 				m.noteRollups(k, t)
 			}
 			if err == nil {
@@ -186,9 +189,7 @@ func (m *migration) makeKeyspace(ctx context.Context, k *keyspace) error {
 	if note != "" {
 		m.note("%s: %s", k.name, note)
 	}
-	if k.sql {
-		replication += sqlSchemaOption
-	}
+	replication += k.kind.Options
 	_, err = m.to.Exec(ctx, "CREATE KEYSPACE IF NOT EXISTS "+types.QuoteName(k.name)+" WITH replication = "+replication)
 	return err
 }

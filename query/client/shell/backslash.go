@@ -27,9 +27,10 @@ func (s *shell) backslashes() []backslash {
 	list := func(kinds ...string) func(context.Context, string) error {
 		return func(ctx context.Context, keyspace string) error { return s.listRelations(ctx, keyspace, kinds...) }
 	}
-	return []backslash{
+	all := []backslash{
 		{`\?`, "", "list these commands", func(context.Context, string) error { s.helpBackslashes(); return nil }},
 		{`\q`, "", "quit", func(context.Context, string) error { s.quit = true; return nil }},
+		{`\c`, "[DATABASE]", "enter a database; nodedb has the keyspaces", s.connectCommand},
 		{`\d`, "[NAME]", "list tables with their kinds, or describe one", func(ctx context.Context, name string) error {
 			if name == "" {
 				return s.listRelations(ctx, "", kindTable, kindView, kindMaterialized)
@@ -46,19 +47,30 @@ func (s *shell) backslashes() []backslash {
 		{`\timing`, "[on|off]", "show how long each statement takes", s.timingCommand},
 		{`\language`, "[auto|sql]", "with sql: PostgreSQL's statements and transactions", s.languageCommand},
 	}
+	if s.database == "" {
+		return all
+	}
+	own := s.databaseBackslashes()
+	return append(slices.DeleteFunc(all, func(b backslash) bool {
+		return b.name == `\df` || slices.ContainsFunc(own, func(o backslash) bool { return o.name == b.name })
+	}), own...)
 }
+
+// backslashAliases are psql's other names of commands.
+var backslashAliases = map[string]string{`\connect`: `\c`, `\d+`: `\d`, `\dt+`: `\dt`, `\list`: `\l`}
 
 // backslashCommand runs a built-in command, or one that the caller of Run added.
 func (s *shell) backslashCommand(ctx context.Context, line string) error {
 	words := strings.Fields(line)
+	name := cmp.Or(backslashAliases[words[0]], words[0])
 	for _, b := range s.backslashes() {
-		if b.name != words[0] {
+		if b.name != name {
 			continue
 		}
 		if b.args == "" && len(words) > 1 {
 			return fmt.Errorf("%s accepts no argument", b.name)
 		}
-		return b.run(ctx, strings.TrimSpace(strings.TrimPrefix(line, b.name)))
+		return b.run(ctx, strings.TrimSpace(strings.TrimPrefix(line, words[0])))
 	}
 	i := slices.IndexFunc(s.o.Commands, func(c Command) bool { return c.Name == words[0] })
 	if i < 0 {

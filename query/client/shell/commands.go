@@ -45,6 +45,9 @@ func (s *shell) command(word string) (command, bool) {
 	case "SOURCE":
 		run = s.sourceCommand
 	case "COPY":
+		if s.database != "" { // it is a statement: see scriptStatement
+			return command{}, false
+		}
 		run = s.copyCommand
 	case "SHOW":
 		run = s.showCommand

@@ -36,6 +36,8 @@ type suggester struct {
 	keyspace   func() string   // returns the user's current keyspace
 	beginnings func() []string // returns the words that begin a statement or a command
 	names      *catalog        // nil: not read, or out of date
+
+	columnsOfDatabase func(context.Context) ([][][]byte, error) // nil outside a database
 }
 
 // catalogNow gives the schema, read again when it is old. What can't be read isn't completed.
@@ -48,6 +50,12 @@ func (s *suggester) catalogNow(ctx context.Context) *catalog {
 	c := &catalog{tables: make(map[string][]string), columns: make(map[string]map[string]bool), read: time.Now()}
 	c.roles = sync.OnceValue(s.roleNames)
 	s.names = c
+	if s.columnsOfDatabase != nil {
+		columns, _ := s.columnsOfDatabase(ctx)
+		c.addColumns(columns)
+		c.views = c.tables
+		return c
+	}
 	_, keyspaces, err := s.rows(ctx, "SELECT keyspace_name FROM system_schema.keyspaces")
 	if err != nil {
 		return c
@@ -176,6 +184,8 @@ func (s *suggester) possible(c *catalog, words []string, text, typed string) []s
 	switch last {
 	case "USE", "KEYSPACE":
 		return append(c.keyspaces(), "IF")
+	case `\C`, `\CONNECT`:
+		return s.databaseNames(context.Background())
 	case `\DT`, `\DV`:
 		return c.keyspaces()
 	case "DESC":
@@ -183,7 +193,7 @@ func (s *suggester) possible(c *catalog, words []string, text, typed string) []s
 			break
 		}
 		fallthrough
-	case "FROM", "JOIN", "INTO", "UPDATE", "TABLE", "TRUNCATE", "COPY", "DESCRIBE", `\D`:
+	case "FROM", "JOIN", "INTO", "UPDATE", "TABLE", "TRUNCATE", "COPY", "DESCRIBE", "REFERENCES", `\D`, `\COPY`:
 		return append(s.namesIn(c.tables, typed), behind[last]...)
 	case "INDEX", "VIEW", "FUNCTION", "AGGREGATE":
 		if first != "CREATE" {
@@ -289,6 +299,9 @@ sum( token( ttl( unnest( upper( uuid() writetime(`)
 // beginnings are the words that begin a statement or command.
 func (s *shell) beginnings() []string {
 	words := strings.Fields("ALTER BEGIN CREATE DELETE DROP EXPLAIN GRANT INSERT LIST REVOKE SELECT TRUNCATE UPDATE USE WITH")
+	if s.language == languageSQL {
+		words = append(words, "COMMIT", "ROLLBACK", "SAVEPOINT", "SET")
+	}
 	words = append(words, commandNames...)
 	for _, b := range s.backslashes() {
 		words = append(words, b.name)

@@ -39,11 +39,19 @@ type server struct {
 }
 
 // dialWire connects with the lean client.
-func (s *shell) dialWire(ctx context.Context, addr string, sqlSession bool) (session, error) {
-	c, err := wire.Dial(ctx, addr, wire.ClientOptions{
+func (s *shell) dialWire(ctx context.Context, addr string, sqlSession bool) (_ session, err error) {
+	o := wire.ClientOptions{
 		User: s.o.User, Password: s.o.Password, TLS: s.o.TLS, ConnectTimeout: s.o.ConnectTimeout, Driver: "nodedb shell",
 		ReportEngine: true, SQLSession: sqlSession,
-	})
+	}
+	var c *wire.Client
+	if sqlSession && s.database != "" {
+		ctx, cancel := context.WithTimeout(ctx, s.o.ConnectTimeout+s.o.RequestTimeout)
+		defer cancel()
+		c, err = cqlsession.Enter(ctx, addr, s.database, o)
+	} else {
+		c, err = wire.Dial(ctx, addr, o)
+	}
 	if err != nil {
 		return nil, err // not a nil *Client in an interface
 	}
@@ -105,7 +113,7 @@ func (s *shell) learn(ctx context.Context) {
 
 // takeKeyspace tells a new connection the keyspace in use. Without success there is none.
 func (s *shell) takeKeyspace(ctx context.Context) error {
-	if s.keyspaceIsNew = false; s.keyspace == "" {
+	if s.keyspaceIsNew = false; s.keyspace == "" || s.database != "" {
 		return nil
 	}
 	_, err := s.conn.Query(ctx, "USE "+quote(s.keyspace), s.params())
@@ -168,11 +176,15 @@ func (s *shell) firstRow(ctx context.Context, statement string) ([][]byte, error
 
 // rows gives all rows of a statement of the shell's own, which are few.
 func (s *shell) rows(ctx context.Context, statement string) ([]wire.Column, [][][]byte, error) {
+	return s.rowsOn(ctx, s.conn, statement)
+}
+
+func (s *shell) rowsOn(ctx context.Context, conn session, statement string) ([]wire.Column, [][][]byte, error) {
 	var columns []wire.Column
 	var all [][][]byte
 	p := s.params()
 	for {
-		res, err := s.conn.Query(ctx, statement, p)
+		res, err := conn.Query(ctx, statement, p)
 		if err != nil {
 			return nil, nil, err
 		}

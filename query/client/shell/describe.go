@@ -30,6 +30,9 @@ func (s *shell) describe(ctx context.Context, line string) error {
 	if err := s.connected(ctx); err != nil {
 		return err
 	}
+	if s.database != "" {
+		return errors.New(`DESCRIBE shows keyspaces: inside a database, use \d, \d NAME or \dn`)
+	}
 	if s.describes == describerUnknown {
 		s.describes = s.probeDescribe(ctx)
 	}

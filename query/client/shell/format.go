@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	files "github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/query/postgres/pgtext"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -68,7 +69,7 @@ func rightAligned(t *types.Type) bool {
 	case types.Bigint, types.Counter, types.Decimal, types.Double, types.Float, types.Int, types.Varint, types.Smallint, types.Tinyint:
 		return true
 	}
-	return false
+	return pgtext.IsNumber(pgtext.NameOf(t))
 }
 
 // csvFormat is RFC 4180 with a header line. Null is nothing, the empty text is "".
@@ -104,9 +105,20 @@ func (f *csvFormat) row(values [][]byte) {
 func columnTypes(columns []wire.Column) []*types.Type {
 	all := make([]*types.Type, len(columns))
 	for i, c := range columns {
-		all[i] = c.Type
+		all[i] = fieldType(c.Type)
+		if pgtext.IsNumber(pgtext.NameOf(c.Type)) { // its sign begins no formula
+			all[i] = types.DecimalType
+		}
 	}
 	return all
+}
+
+// fieldType returns the type by which a value is written into a CSV file.
+func fieldType(t *types.Type) *types.Type {
+	if pgtext.NameOf(t) != "" {
+		return types.VarcharType
+	}
+	return t
 }
 
 // rowBytes is room for the texts of a usual row.
@@ -120,7 +132,7 @@ func appendTexts(fields [][]byte, buf []byte, columns []wire.Column, values [][]
 			continue
 		}
 		start := len(buf)
-		buf = files.AppendField(buf, columns[i].Type, v)
+		buf = files.AppendField(buf, fieldType(columns[i].Type), v)
 		// A later append may move buf; the old array keeps what this field needs.
 		fields = append(fields, buf[start:len(buf):len(buf)])
 	}
@@ -168,7 +180,11 @@ func (f *jsonFormat) row(values [][]byte) {
 			b = append(b, ", "...)
 		}
 		b = append(b, f.names[i]...)
-		b = f.columns[i].Type.AppendClientJSON(b, v)
+		if name := pgtext.NameOf(f.columns[i].Type); name != "" {
+			b = pgtext.AppendJSON(b, name, v)
+		} else {
+			b = f.columns[i].Type.AppendClientJSON(b, v)
+		}
 	}
 	b = append(b, '}')
 	if f.lines {
@@ -216,7 +232,7 @@ func (f *markdown) begin(columns []wire.Column) {
 
 func (f *markdown) row(values [][]byte) {
 	for i, v := range values {
-		f.buf = f.columns[i].Type.AppendText(f.buf[:0], v)
+		f.buf = appendShown(f.buf[:0], f.columns[i].Type, v)
 		f.out.WriteString("| " + markdownEscapes.Replace(string(f.buf)) + " ")
 	}
 	f.out.WriteString("|\n")

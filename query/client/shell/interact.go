@@ -78,7 +78,13 @@ func (s *shell) greeting() {
 	s.note(`Type HELP for statements, \? for commands, \q to quit. Tab completes.`)
 }
 
+// transactionMarks are those of psql's prompt.
+var transactionMarks = map[transactionState]string{openTransaction: "*", failedTransaction: "!", abandonedTransaction: "!"}
+
 func (s *shell) prompt() string {
+	if s.database != "" {
+		return printable(s.database) + "=" + transactionMarks[s.sql.transaction] + "> "
+	}
 	prompt := "nodedb"
 	if s.keyspace != "" {
 		prompt += "@" + printable(s.keyspace)
@@ -123,7 +129,7 @@ func (s *shell) one(ctx context.Context, sp *splitter, word string) (cql.Piece, 
 		return p, err
 	}
 	p, _ := sp.Statement()
-	return p, s.statement(ctx, p.Text)
+	return p, s.scriptStatement(ctx, sp, p.Text)
 }
 
 // explainTyped is explain without the statement, which stands right above; only a place in it is marked.

@@ -52,6 +52,8 @@ func (s *shell) chooseLanguage(ctx context.Context, name string) error {
 	}
 	switch name = strings.ToLower(name); {
 	case name == s.language:
+	case s.database != "":
+		return errors.New(`the language of a database is sql: \c nodedb returns to the keyspaces`)
 	case name == languageSQL:
 		if err := s.openSQL(ctx); err != nil {
 			return err
@@ -87,7 +89,7 @@ func (s *shell) summarize(ctx context.Context, text string, res *wire.Result) {
 	if tag := res.Payload[wire.PayloadTag]; len(tag) > 0 && (s.interactive || s.timing) {
 		parts = append(parts, printable(string(tag)))
 	}
-	if engine != "" && reads(text) && (s.interactive || s.timing) {
+	if engine != "" && s.database == "" && reads(text) && (s.interactive || s.timing) {
 		parts = append(parts, "Engine: "+engine)
 	}
 	if s.timing {

@@ -32,7 +32,8 @@ const (
 type Options struct {
 	Hosts    []string // HOST or HOST:PORT: the first is connected to, the others are tried when the connection is lost. Default 127.0.0.1
 	Port     string   // of hosts without one; default 9042
-	Keyspace string   // USE it after connecting
+	Keyspace string   // USE it after connecting; with Database, a schema
+	Database string   // enter it after connecting
 
 	Execute string // -e: run these statements and leave
 	File    string // -f: run this file and leave; - is Stdin
@@ -111,6 +112,7 @@ type shell struct {
 	server server
 	words  suggester
 
+	database        string // "": the shell is among the keyspaces
 	keyspace        string
 	keyspaceIsNew   bool // conn does not have it yet
 	level, serial   consistency.Level
@@ -201,11 +203,7 @@ func (s *shell) run(ctx context.Context) int {
 	}
 	defer func() { s.conn.Close() }()
 	defer s.sql.close()
-	if err := s.takeKeyspace(ctx); err != nil {
-		s.complain("%v", err)
-		return ExitNoConnection
-	}
-	if err := s.chooseLanguage(ctx, cmp.Or(s.o.Language, languageAuto)); err != nil {
+	if err := s.begin(ctx); err != nil {
 		s.complain("%v", err)
 		return ExitNoConnection
 	}
@@ -219,6 +217,17 @@ func (s *shell) run(ctx context.Context) int {
 		return ExitFailed
 	}
 	return ExitDone
+}
+
+// begin applies the options' database, keyspace and language.
+func (s *shell) begin(ctx context.Context) error {
+	if s.o.Database != "" {
+		return s.enter(ctx, s.o.Database, s.o.Keyspace)
+	}
+	if err := s.takeKeyspace(ctx); err != nil {
+		return err
+	}
+	return s.chooseLanguage(ctx, cmp.Or(s.o.Language, languageAuto))
 }
 
 // script reads what is to be run in batch mode. It is read whole, before anything is done.

@@ -48,7 +48,9 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	case wire.KindRows:
 		err = s.show(ctx, text, p, res)
 	case wire.KindSetKeyspace:
-		s.keyspace, s.keyspaceIsNew = res.Keyspace, s.language == languageSQL
+		if s.database == "" { // takeReport has the name of a schema
+			s.keyspace, s.keyspaceIsNew = res.Keyspace, s.language == languageSQL
+		}
 	case wire.KindSchemaChange:
 		s.words.names = nil
 	}
@@ -214,7 +216,7 @@ func (s *shell) batch(ctx context.Context, name, script string) {
 			if p, open = sp.Statement(); open != "" && open != "statement" {
 				err = fmt.Errorf("unterminated %s at the end of the input", open)
 			} else {
-				err = s.statement(ctx, p.Text)
+				err = s.scriptStatement(ctx, sp, p.Text)
 			}
 		}
 		if err != nil {

@@ -40,7 +40,7 @@ type cell struct {
 
 // newCell is a value as tables show it: on one line, control characters escaped.
 func newCell(t *types.Type, value []byte) cell {
-	text := printable(string(t.AppendText(nil, value)))
+	text := printable(string(appendShown(nil, t, value)))
 	c := cell{text: text, width: runewidth.StringWidth(text), colour: colourText}
 	switch {
 	case value == nil:

@@ -94,7 +94,7 @@ func (s *shell) connectSQL(ctx context.Context) error {
 	res, err := conn.Query(ctx, "SET language = 'sql'", s.params())
 	if err == nil {
 		_, s.sql.reports = res.Payload[wire.PayloadTransaction]
-		s.sql.conn = conn
+		s.sql.conn, s.sql.keyspace = conn, string(res.Payload[wire.PayloadKeyspace])
 		return nil
 	}
 	_ = conn.Close() // it is of no use
@@ -221,7 +221,7 @@ func (s *shell) leaveTransaction() {
 // useQuorum replaces the default consistency level, at which a query may miss what the user has just committed.
 func (s *shell) useQuorum() {
 	s.level, s.levelGiven = consistency.LocalQuorum, true
-	if s.interactive {
+	if s.interactive && s.database == "" {
 		s.note("Consistency level set to %s, so that queries see what was committed.", s.level)
 	}
 }

@@ -47,8 +47,9 @@ type Options struct {
 	After    int64 // tokens after this one,
 	Through  int64 // up to this one; both 0: all
 	Query    string
-	Times    bool // also when each value was written and when it ends
-	Declared bool // the columns in their declared order, without a hidden key
+	Database string // in which Query runs
+	Times    bool   // also when each value was written and when it ends
+	Declared bool   // the columns in their declared order, without a hidden key
 	Format   formats.Format
 	Parallel int
 	Progress func(rows int64)
@@ -99,21 +100,14 @@ func Run(ctx context.Context, o Options, out io.Writer) (Summary, error) {
 	}
 	defer s.Close()
 	u := &unload{o: &o, s: s, out: out}
-	if err = u.begin(ctx); err == nil {
-		if o.Query != "" {
-			err = u.read(ctx, &session.Statement{CQL: u.cql})
-		} else {
-			err = u.ranges(ctx)
-		}
-	}
-	if err == nil {
+	if err = u.run(ctx); err == nil {
 		err = u.writer.Close()
 	}
 	return Summary{u.rows, time.Since(began).Seconds(), strings.Join(u.notes, "\n")}, err
 }
 
-// begin learns what the answer has, and begins the file.
-func (u *unload) begin(ctx context.Context) error {
+// run checks the options, and writes all rows.
+func (u *unload) run(ctx context.Context) error {
 	switch {
 	case (u.o.Query == "") == (u.o.Table == ""):
 		return fmt.Errorf("%w: specify either a table or a query", ErrOptions)
@@ -124,9 +118,21 @@ func (u *unload) begin(ctx context.Context) error {
 		return fmt.Errorf("%w: --declared-order requires --table, and cannot be combined with --timestamps", ErrOptions)
 	case u.o.Format == formats.DynamoDB && (u.o.Query != "" || u.o.Times):
 		return fmt.Errorf("%w: the format dynamodb requires --table, and cannot be combined with --timestamps", ErrOptions)
-	case u.o.Query != "":
-		u.cql = u.o.Query
-	default:
+	case u.o.Query != "" && u.o.Database != "":
+		return u.queryInDatabase(ctx)
+	}
+	if err := u.begin(ctx); err != nil {
+		return err
+	}
+	if u.o.Query != "" {
+		return u.read(ctx, &session.Statement{CQL: u.cql})
+	}
+	return u.ranges(ctx)
+}
+
+// begin learns what the answer has, and begins the file.
+func (u *unload) begin(ctx context.Context) error {
+	if u.cql = u.o.Query; u.cql == "" {
 		if err := u.table(ctx); err != nil {
 			return err
 		}

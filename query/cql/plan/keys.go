@@ -27,7 +27,7 @@ func value(env *Env, x *Expr, col *schema.Column) ([]byte, error) {
 	case IsUnset(v):
 		return nil, x.Errorf("Invalid unset value for column %s", col.Name)
 	case v == nil:
-		return nil, dberr.With(dberr.NullValue, x.Errorf("Invalid null value in condition for column %s", col.Name))
+		return nil, NullIn(col, x.Errorf("Invalid null value in condition for column %s", col.Name))
 	}
 	return v, nil
 }

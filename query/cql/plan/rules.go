@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -23,12 +24,17 @@ type Check struct {
 
 // Violated is the error for a value that does not pass.
 func (k *Check) Violated(t *schema.Table, value []byte) error {
-	state := sqlstate.CheckViolation
+	e := wire.Errorf(wire.CodeInvalid, "%sThe value of column %s of %s.%s does not satisfy CHECK %s",
+		where(k.At), k.Column.Name, t.Keyspace, t.Name, k.Text).InTable(t.Keyspace, t.Name)
 	if value == nil {
-		state = sqlstate.NotNullViolation
+		return NullIn(k.Column, e.WithState(sqlstate.NotNullViolation))
 	}
-	return wire.Errorf(wire.CodeInvalid, "%sThe value of column %s of %s.%s does not satisfy CHECK %s",
-		where(k.At), k.Column.Name, t.Keyspace, t.Name, k.Text).WithState(state)
+	return e.WithState(sqlstate.CheckViolation)
+}
+
+// NullIn makes a new error name the column that must not be null.
+func NullIn(c *schema.Column, err error) error {
+	return dberr.Detail{Reason: dberr.NullValue, Name: c.Name}.Attach(err)
 }
 
 // ChecksOf returns the constraints of a table's columns.

@@ -96,7 +96,7 @@ func (c *conn) copyRows(res *query.Result, o *copyformat.Options, pending []byte
 	style := c.textStyle()
 	fields, mark, message := make([][]byte, len(columns)), c.message.Used(), &pgproto3.CopyData{}
 	for i := range res.RowCount {
-		if c.message.Used()-mark > rowCopies*flushBytes {
+		if c.reply == nil && c.message.Used()-mark > rowCopies*flushBytes {
 			if err := c.flush(); err != nil {
 				return nil, err
 			}
@@ -125,18 +125,25 @@ func (c *conn) copyIn(ctx context.Context, p *portal, statement *sql.Copy) (int6
 		defer close(woken)
 		_ = c.socket.SetReadDeadline(time.Now()) // the read of a closed socket has ended too
 	})
-	in := &copySource{Copy: statement, c: c, ctx: ctx, mark: c.message.Used()}
-	in.memory.Open(ctx, nil)
 	defer func() {
 		if !stop() {
 			<-woken
 			_ = c.socket.SetReadDeadline(time.Time{}) // as above
 		}
+	}()
+	return c.copyFrom(ctx, p, &copySource{Copy: statement})
+}
+
+// copyFrom has the engine write the rows of a source.
+func (c *conn) copyFrom(ctx context.Context, p *portal, in *copySource) (int64, error) {
+	in.c, in.ctx, in.mark = c, ctx, c.message.Used()
+	in.memory.Open(ctx, nil)
+	defer func() {
 		in.memory.Reset()
 		p.params.Rows = nil
 	}()
-	in.reader = copyformat.NewReader(statement.Format, in, in.reserve)
-	for _, t := range statement.Types {
+	in.reader = copyformat.NewReader(in.Format, in, in.reserve)
+	for _, t := range in.Types {
 		in.oids = append(in.oids, oidOf(t))
 	}
 	p.params.Rows = in.next

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sqlsession"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
@@ -42,6 +43,12 @@ func (c *conn) complain(severity string, err error) {
 		if _, key, found := strings.Cut(response.Message, ": Key "); found {
 			response.Detail = "Key " + key + "."
 		}
+	}
+	if e, ok := errors.AsType[*wire.Error](err); ok && e.Table != "" && sqlsession.IsViolation(err) {
+		response.SchemaName, response.TableName = plain(c.state.SchemaName(e.Keyspace)), plain(e.Table)
+	}
+	if detail := dberr.Of(err); detail.Reason == dberr.NullValue {
+		response.ColumnName = plain(detail.Name)
 	}
 	if errors.Is(err, errResultType) {
 		response.Routine = "RevalidateCachedQuery" // JDBC and asyncpg look for it

@@ -28,6 +28,8 @@ type portal struct {
 
 	ahead *query.Result // the first page of a cursor WITH HOLD, until it is fetched
 
+	copyData []byte // of COPY FROM in a Session
+
 	started   bool
 	position  int64 // rows that were sent or skipped
 	remaining int64 // of FETCH: rows that it has yet to send

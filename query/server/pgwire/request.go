@@ -93,6 +93,9 @@ func (s *Session) runStatement(ctx context.Context, in Statement, params *query.
 	if err != nil {
 		return err
 	}
+	if p.plan != nil && isCopy(p.plan) {
+		return errorf(sqlstate.FeatureNotSupported, "COPY is not available over HTTP: load with /v1/load, and export with SELECT")
+	}
 	most, paged := eval.BatchRows, !c.state.Script && params.PageSize > 0 && onlyReads(p.plan)
 	if paged {
 		most = params.PageSize

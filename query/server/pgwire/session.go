@@ -87,7 +87,7 @@ func (s *Session) Query(
 		return nil, nil, asWireError(err, text)
 	}
 	return &c.reply.Result, map[string][]byte{
-		wire.PayloadTransaction: []byte(transactionNames[c.status()]), wire.PayloadKeyspace: []byte(c.state.Keyspace()),
+		wire.PayloadTransaction: []byte(transactionNames[c.status()]), wire.PayloadKeyspace: []byte(c.state.SchemaName(c.state.Keyspace())),
 		wire.PayloadTag: []byte(c.reply.Tag), wire.PayloadSQLState: []byte(before), wire.PayloadConsistency: []byte(c.state.Level().String()),
 		wire.PayloadDatabase: []byte(s.database),
 	}, nil
@@ -175,10 +175,11 @@ func (s *Session) open(ctx context.Context, text string, params *query.Params) e
 		}
 	}
 	piece, next := syntax.NextPiece(text, 0)
+	hasData := len(params.Values) == 1 && slices.Contains(syntax.Words(piece.Text, 1), "copy")
 	switch second, _ := syntax.NextPiece(text, next); {
 	case !utf8.ValidString(text):
 		return errEncoding
-	case second.Text != "" || len(params.Values) > 0:
+	case second.Text != "" || len(params.Values) > 0 && !hasData:
 		return errorf(sqlstate.FeatureNotSupported, "a request of a SQL session must have one statement, and no bind parameters")
 	}
 	if piece.Text != "" { // an empty request only asks for the session's state
@@ -191,7 +192,10 @@ func (s *Session) open(ctx context.Context, text string, params *query.Params) e
 	if err != nil {
 		return err
 	}
-	_, err = c.bind(ctx, st, &pgproto3.Bind{})
+	p, err := c.bind(ctx, st, &pgproto3.Bind{})
+	if err == nil && hasData {
+		p.copyData = params.Values[0]
+	}
 	return err
 }
 
@@ -218,8 +222,10 @@ func (s *Session) runPortal(ctx context.Context, p *portal, most int) (more bool
 		if p.columns != nil {
 			r.Kind, r.Columns, more = query.ResultRows, p.columns, !p.finished
 		}
+	case isCopy(p.plan) && s.database != "":
+		return c.copyPage(ctx, p)
 	case isCopy(p.plan):
-		return false, errorf(sqlstate.FeatureNotSupported, "PostgreSQL's COPY is available only on the PostgreSQL port")
+		return false, errorf(sqlstate.FeatureNotSupported, "PostgreSQL's COPY is available only on the PostgreSQL port, or inside a database")
 	default:
 		if more, err = s.runPlan(ctx, p, most); err != nil {
 			return false, p.source.locate(err)
@@ -271,6 +277,8 @@ func (r *reply) take(m pgproto3.BackendMessage) {
 		r.Warnings = append(r.Warnings, m.Message)
 	case *pgproto3.CommandComplete:
 		r.Tag = string(m.CommandTag)
+	case *pgproto3.CopyData:
+		r.Rows, r.RowCount = types.AppendElement(r.Rows, m.Data), r.RowCount+1
 	case *pgproto3.DataRow: // of SHOW, whose columns are text
 		r.RowCount++
 		for _, value := range m.Values {

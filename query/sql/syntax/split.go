@@ -85,3 +85,19 @@ func beginsBatch(source string, first token) bool {
 	}
 	return t.kind == word && (t.text == "batch" || t.text == "unlogged" || t.text == "logged" || t.text == "counter")
 }
+
+// CopyHead returns a COPY statement up to and including its FROM or TO, which the name of a file follows.
+func CopyHead(statement string) (head string, from, ok bool) {
+	depth := 0
+	for t := scan(statement, 0); t.kind != end; t = scan(statement, t.end) {
+		switch {
+		case t.kind == symbol && t.text == "(":
+			depth++
+		case t.kind == symbol && t.text == ")":
+			depth--
+		case t.kind == word && depth == 0 && (t.text == "from" || t.text == "to"):
+			return statement[:t.end], t.text == "from", true
+		}
+	}
+	return statement, false, false
+}

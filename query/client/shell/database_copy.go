@@ -1,0 +1,104 @@
+package shell
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
+)
+
+// maxCopyBytes bounds the data of COPY FROM inside a database. It travels in one request, which a node accepts up to
+// 16 MiB by default.
+const maxCopyBytes = 15 << 20
+
+// scriptStatement runs a statement that a splitter has just cut off. Rows may follow a COPY, as in pg_dump's scripts.
+func (s *shell) scriptStatement(ctx context.Context, sp *splitter, text string) error {
+	if s.database == "" || !slices.Contains(syntax.Words(text, 1), "copy") {
+		return s.statement(ctx, text)
+	}
+	return s.copyInDatabase(ctx, text, sp)
+}
+
+// copyInDatabase runs PostgreSQL's COPY in the user's session, with a file on this machine. script may be nil.
+func (s *shell) copyInDatabase(ctx context.Context, text string, script *splitter) (err error) {
+	defer func() {
+		if err != nil {
+			s.failTransaction()
+		}
+	}()
+	head, from, ok := syntax.CopyHead(text)
+	w := &words{rest: strings.TrimSpace(text[len(head):])}
+	file := ""
+	if !w.word("STDIN") && !w.word("STDOUT") {
+		if file = w.value(); !ok || file == "" {
+			return errors.New(`usage: \copy TABLE [(COLUMNS)] FROM 'FILE' [CSV HEADER], or \copy TABLE|(QUERY) TO 'FILE' [CSV HEADER]`)
+		}
+	}
+	s.elapsed = 0
+	if !from {
+		out, done, err := s.copyTarget(&copyPlan{file: file})
+		if err != nil {
+			return err
+		}
+		return done(s.runCopy(ctx, head+" STDOUT "+w.rest, nil, out))
+	}
+	data, err := s.copyData(file, script)
+	if err != nil {
+		return err
+	}
+	if len(data) > maxCopyBytes {
+		return fmt.Errorf("the shell copies at most %d MiB at a time: use nodedb load --database %s, or psql",
+			maxCopyBytes>>20, s.database)
+	}
+	return s.runCopy(ctx, head+" STDIN "+w.rest, [][]byte{data}, io.Discard)
+}
+
+// copyData reads a file, or for "" the rows that follow in the script, or else standard input.
+func (s *shell) copyData(file string, script *splitter) ([]byte, error) {
+	if file != "" {
+		f, err := os.Open(file)
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = f.Close() }() // it was only read
+		return io.ReadAll(io.LimitReader(f, maxCopyBytes+1))
+	}
+	if script != nil {
+		if start := script.at.Offset; script.skipRows() {
+			_, rows, _ := strings.Cut(script.script[start:script.at.Offset], "\n")
+			return []byte(rows[:strings.LastIndexByte(rows, '\n')+1]), nil
+		}
+	}
+	if s.o.Execute == "" {
+		s.quit = !s.interactive // rows may follow, and must not run as statements
+		return nil, errors.New(`FROM STDIN requires -e, or a script in which a line with \. ends the rows after COPY`)
+	}
+	return io.ReadAll(io.LimitReader(s.o.Stdin, maxCopyBytes+1))
+}
+
+// runCopy sends a COPY, and writes the data that it returns.
+func (s *shell) runCopy(ctx context.Context, text string, values [][]byte, out io.Writer) error {
+	p := &wire.Params{Consistency: uint16(s.level), Values: values}
+	res, err := s.askSession(ctx, text, p)
+	for ; err == nil; res, err = s.page(ctx, text, p) {
+		for _, warning := range res.Warnings {
+			s.note("Warning: %s", warning)
+		}
+		for res.Next() {
+			if _, err := out.Write(res.Row()[0]); err != nil {
+				return err
+			}
+		}
+		if p.PageState = res.PageState; p.PageState == nil || res.Err() != nil {
+			s.summarize(ctx, text, res)
+			return res.Err()
+		}
+	}
+	return err
+}

@@ -1,0 +1,105 @@
+package unload
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/query/postgres/pgtext"
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// fileTypes has the types that values of PostgreSQL's types get in a file. All others are text, or JSON.
+var fileTypes = map[string]*types.Type{
+	"bool": types.BooleanType, "bytea": types.BlobType, "int2": types.SmallintType, "int4": types.IntType,
+	"int8": types.BigintType, "float4": types.FloatType, "float8": types.DoubleType, "numeric": types.DecimalType,
+	"uuid": types.UUIDType, "date": types.DateType, "time": types.TimeType,
+	"timestamp": formats.Microseconds, "timestamptz": formats.Microseconds,
+}
+
+func fileTypeOf(name string) *types.Type {
+	switch {
+	case fileTypes[name] != nil:
+		return fileTypes[name]
+	case pgtext.IsJSON(name) || pgtext.IsArray(name):
+		return formats.JSONText
+	}
+	return types.VarcharType
+}
+
+// fileValue converts a text of a PostgreSQL type to a value of fileTypeOf.
+func fileValue(name string, text []byte) ([]byte, error) {
+	switch t := fileTypes[name]; {
+	case text == nil:
+		return nil, nil
+	case pgtext.IsArray(name):
+		return pgtext.AppendJSON(nil, name, text), nil
+	case t == nil:
+		return text, nil
+	case t == formats.Microseconds:
+		return eval.ParseTimeValue(eval.Timestamptz, string(text), time.UTC)
+	case eval.IsTime(t):
+		return eval.ParseTimeValue(t, string(text), time.UTC)
+	default:
+		return eval.ParseValue(t, string(text))
+	}
+}
+
+// queryInDatabase writes the result of a query that runs in a read-only SQL session.
+func (u *unload) queryInDatabase(ctx context.Context) error {
+	conn, err := u.s.Enter(ctx, u.o.Database)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }() // it has written nothing
+	p := &wire.Params{Consistency: localQuorum, PageSize: mostPage}
+	if _, err := conn.Query(ctx, "SET default_transaction_read_only = on", p); err != nil {
+		return err
+	}
+	for first := true; first || p.PageState != nil; first = false {
+		res, err := conn.Query(ctx, u.o.Query, p)
+		if err == nil && first {
+			err = u.beginTexts(res.Columns)
+		}
+		if err == nil {
+			err = u.writeTexts(res)
+		}
+		if err != nil {
+			return err
+		}
+		p.PageState = res.PageState
+	}
+	return nil
+}
+
+func (u *unload) beginTexts(columns []wire.Column) (err error) {
+	if len(columns) == 0 {
+		return fmt.Errorf("%w: the statement does not return rows", ErrOptions)
+	}
+	for _, c := range columns {
+		u.written = append(u.written, formats.Column{Name: c.Name, Type: fileTypeOf(pgtext.NameOf(c.Type))})
+	}
+	u.writer, err = formats.NewWriter(u.out, u.o.Format, u.written)
+	return err
+}
+
+func (u *unload) writeTexts(res *wire.Result) (err error) {
+	values := make([][]byte, len(res.Columns))
+	for ; res.Next(); u.rows++ {
+		for i, text := range res.Row() {
+			if values[i], err = fileValue(pgtext.NameOf(res.Columns[i].Type), text); err != nil {
+				return fmt.Errorf("column %s: %w", res.Columns[i].Name, err)
+			}
+		}
+		if err := u.writer.Write(values); err != nil {
+			return err
+		}
+	}
+	if u.o.Progress != nil {
+		u.o.Progress(u.rows)
+	}
+	return res.Err()
+}
