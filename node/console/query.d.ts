@@ -8,16 +8,16 @@ interface Piece { text: string; from: number; to: number }
 
 interface Token extends Piece { kind: 'comment' | 'string' | 'quoted' | 'word' | 'symbol' }
 
-/** A table or view, as the schema tree and completion know it. */
+/** A table or view, as the schema tree and completion know it. Inside a database, keyspace is a schema. */
 interface Relation {
-  keyspace: string; name: string; view: boolean; columns: (Column & {kind?: string})[];
+  database: string; keyspace: string; name: string; view: boolean; columns: (Column & {kind?: string})[];
   series?: boolean; declared?: string[]; kind?: string; options?: string[];
 }
 interface Catalog { keyspaces: string[]; relations: Relation[] }
 
 /** The choices of the toolbar, as members of a request. */
-interface QuerySettings { keyspace: string; language: string; consistency: string }
-interface PageAnswer extends QueryAnswer { engine: string }
+interface QuerySettings { database: string; keyspace: string; language: string; consistency: string }
+interface PageAnswer extends QueryAnswer { engine: string; tag?: string; results?: PageAnswer[] }
 
 /** What a chart shows. The numbers are column indexes; -1 is none. */
 interface ChartChoice { kind: string; x: number; y: number[]; group: number }

@@ -112,9 +112,9 @@ interface SlowAnswer {
   statements: (Statement & {times: number; most_seconds: number; last: string})[];
 }
 
-interface Column { name: string; type: string }
+interface Column { name: string; type: string; sql_type?: string; declared_type?: string }
 interface SchemaTable { name: string; columns: Column[]; declared_order: string[]; series?: boolean; kind: string; options?: string[] }
-interface SchemaAnswer { keyspaces: {name: string; tables: SchemaTable[]}[] }
+interface SchemaAnswer { keyspaces: {name: string; database?: string; schema?: string; tables: SchemaTable[]}[] }
 
 type Row = Record<string, unknown>;
 interface QueryAnswer { columns: Column[]; rows: Row[]; warnings: string[]; page_state?: string }

@@ -13,7 +13,8 @@ const vocabulary = [
 ];
 
 /** @type {(relation: Relation) => Completion[]} */
-const columnsOf = relation => relation.columns.map(({name, type}) => ({label: written(name), detail: type, boost: 3}));
+const columnsOf = relation =>
+  relation.columns.map(({name, type, declared_type: detail = type}) => ({label: written(name), detail, boost: 3}));
 /** @type {(relation: Relation, prefix?: string) => Completion} */
 const tableOf = ({name, view}, prefix = '') => ({label: prefix + written(name), detail: view ? 'view' : 'table'});
 

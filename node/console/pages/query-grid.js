@@ -55,7 +55,7 @@ export class Grid {
           'button',
           {onclick: sort, title: `Sort by ${column.name}`},
           html('b', {}, column.name),
-          html('small', {}, column.type),
+          html('small', {}, column.sql_type ?? column.type),
         ),
       );
     });
@@ -90,10 +90,10 @@ export class Grid {
     const sample = this.#shown.slice(0, sampledRows).concat(this.#shown.slice(-sampledRows));
     const widths = [
       String(loaded.length).length,
-      ...columns.map(({name, type}, i) =>
+      ...columns.map(({name, type, sql_type: shown = type}, i) =>
         Math.min(
           maxColumnCharacters,
-          Math.max(name.length + 2, type.length, ...sample.map(row => textOf(row[i]).length)),
+          Math.max(name.length + 2, shown.length, ...sample.map(row => textOf(row[i]).length)),
         ),
       ),
     ].map(width => width + 3);

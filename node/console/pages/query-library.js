@@ -69,7 +69,7 @@ export function historyList(open) {
   return {element: list, add};
 }
 
-/** @typedef {{name: string, text: string, keyspace: string}} SavedQuery */
+/** @typedef {{name: string, text: string, keyspace: string, database?: string}} SavedQuery */
 
 /**
  * @param {() => Omit<SavedQuery, 'name'>} current

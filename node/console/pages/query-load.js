@@ -108,7 +108,8 @@ function reportOf({table: name, rows, rejects, overwritten, rounded, seconds, re
 /**
  * @typedef {object} LoadHost
  * @property {Catalog} catalog
- * @property {string} keyspace
+ * @property {string} database
+ * @property {string} keyspace or the schema, inside a database
  * @property {() => void} onWritten is called after a load, also one that failed: it may have created the table
  * @property {(table: {keyspace: string, name: string}) => void} preview
  */
@@ -140,7 +141,7 @@ export class LoadDialog {
       html(
         'div',
         {class: 'fields'},
-        labelled('Keyspace', this.#keyspace),
+        labelled(host.database ? `Schema of ${host.database}` : 'Keyspace', this.#keyspace),
         labelled('Table', this.#table),
         labelled('Primary key', this.#key),
       ),
@@ -191,6 +192,7 @@ export class LoadDialog {
       create: String(!exists),
       'dry-run': String(dryRun),
     });
+    if (this.#host.database) parameters.set('database', this.#host.database);
     if (!exists && this.#key.value.trim()) parameters.set('key', this.#key.value);
     const progress = html('progress', {'aria-label': 'Upload'});
     this.#output.replaceChildren(html('p', {role: 'status'}, progress, dryRun ? 'Reading the file…' : 'Writing rows…'));

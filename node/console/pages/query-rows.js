@@ -14,6 +14,8 @@ export class Rows {
   /** @type {Set<string>} */
   warnings = new Set();
   engine = '';
+  /** The command tags, such as UPDATE 2, inside a database. */
+  tags = '';
   complete = false;
   /** @type {{index: number, direction: number} | undefined} */
   order;
@@ -39,13 +41,16 @@ export class Rows {
     const post = paging =>
       ask('v1/query', {body: {cql: this.cql, ...this.settings, ...paging}, signal, reviver: exact});
     const paging = {page_size: pageRows, page_state: this.#pageState};
-    const answer = await post(paging).catch(error => {
+    const response = await post(paging).catch(error => {
       // CQL refuses to page ORDER BY with IN on the partition key. The message is Cassandra's.
       if (error.status === 400 && error.message.startsWith('Cannot page queries')) return post({unpaged: true});
       throw error;
     });
+    const results = [response, ...(response.results ?? [])]; // a transaction shows the rows of its last query
+    const answer = results.findLast(result => result.columns.length) ?? response;
+    this.tags = results.flatMap(result => result.tag ?? []).join(', ');
     if (answer.columns.length) this.columns = answer.columns;
-    for (const warning of answer.warnings) this.warnings.add(warning);
+    for (const warning of results.flatMap(result => result.warnings)) this.warnings.add(warning);
     this.engine = answer.engine;
     this.#pageState = answer.page_state ?? undefined;
     this.complete = !answer.page_state;

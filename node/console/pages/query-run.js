@@ -6,7 +6,7 @@ import {codeTokens, nameOf, wordOf} from './query-text.js';
 import {counted} from './query-values.js';
 
 const shownCharacters = 200;
-const schemaChanges = new Set(['create', 'alter', 'drop']);
+const schemaChanges = new Set(['create', 'alter', 'drop', 'begin', 'start']);
 
 /**
  * @typedef {object} Host what the runner requires of the page
@@ -25,7 +25,7 @@ const schemaChanges = new Set(['create', 'alter', 'drop']);
  * @param {unknown} error
  */
 function errorOffset(statement, error) {
-  const [, line = 1, column = 0] = (error instanceof Error && error.message.match(/^line (\d+):(\d+) /)) || [];
+  const [, line = 1, column = 0] = (error instanceof Error && error.message.match(/^(?:statements\[\d+\]: )?line (\d+):(\d+) /)) || [];
   const above = statement.split('\n').slice(0, Number(line) - 1);
   return above.reduce((sum, text) => sum + text.length + 1, Number(column));
 }
@@ -134,10 +134,11 @@ export class Runner {
     }
     function summary() {
       const warnings = rows.warnings.size ? ` ${counted(rows.warnings.size, 'warning')}.` : '';
-      if (!rows.columns.length) return `Done in ${time}.${warnings}`;
+      const tags = rows.tags && ` ${rows.tags}.`;
+      if (!rows.columns.length) return `Done in ${time}.${tags}${warnings}`;
       const count = `${rows.complete ? '' : 'First '}${counted(rows.loaded.length, 'row')}`;
       const engine = `Answered by the ${rows.engine.toUpperCase()} engine.`;
-      return `${count}${rows.loaded.length === firstRows ? ` in ${time}` : ''}. ${engine}${warnings}`;
+      return `${count}${rows.loaded.length === firstRows ? ` in ${time}` : ''}. ${engine}${tags}${warnings}`;
     }
     return {summary, draw: () => resultView(rows, this.#exclusive, () => (this.#status.textContent = summary()))};
   }

@@ -1,4 +1,4 @@
-// The schema: fetched for completion, and shown as a tree of keyspaces, tables and columns.
+// The schema: fetched for completion, and shown as a tree of databases, schemas or keyspaces, tables and columns.
 import {ask, html, note, problem} from './kit.js';
 import {written} from './query-text.js';
 import {timeOf} from './query-trend.js';
@@ -11,11 +11,15 @@ const viewColumns = `SELECT c.table_schema, c.table_name, c.column_name, c.data_
 /** @type {Record<string, string | undefined>} */
 const keyKinds = {partition_key: 'partition key', clustering: 'clustering column'};
 
-/** @returns {Promise<Relation[]>} */
-async function fetchViews() {
+/**
+ * @param {string} database
+ * @returns {Promise<Relation[]>}
+ */
+async function fetchViews(database) {
   /** @type {{rows: Record<string, string>[]}} */
-  const {rows} = await ask('v1/query', {body: {cql: viewColumns, language: 'sql', unpaged: true}});
+  const {rows} = await ask('v1/query', {body: {cql: viewColumns, database, language: 'sql', unpaged: true}});
   return [...Map.groupBy(rows, row => `${row.table_schema}.${row.table_name}`).values()].map(same => ({
+    database,
     keyspace: same[0].table_schema,
     name: same[0].table_name,
     view: true,
@@ -23,9 +27,31 @@ async function fetchViews() {
   }));
 }
 
+/**
+ * Groups the schema by database. The database '' has the keyspaces that belong to none.
+ * @param {SchemaAnswer['keyspaces']} keyspaces
+ * @param {Relation[]} views
+ */
+function catalogsOf(keyspaces, views) {
+  /** @type {Map<string, Catalog>} */
+  const catalogs = new Map();
+  for (const {name: stored, database = '', schema: keyspace = stored, tables} of keyspaces) {
+    if (stored.startsWith('pg_temp_')) continue;
+    const catalog = catalogs.get(database) ?? {keyspaces: [], relations: []};
+    catalogs.set(database, catalog);
+    catalog.keyspaces.push(keyspace);
+    for (const {name, columns: all, series, declared_order: declared, kind, options} of tables) {
+      const columns = database ? declared.flatMap(name => all.filter(column => column.name === name)) : all;
+      catalog.relations.push({database, keyspace, name, columns, view: false, series, declared, kind, options});
+    }
+    catalog.relations.push(...views.filter(view => view.database === database && view.keyspace === keyspace));
+  }
+  return catalogs;
+}
+
 export class SchemaTree {
-  /** @type {Catalog} */
-  catalog = {keyspaces: [], relations: []};
+  /** @type {Map<string, Catalog>} by database */
+  catalogs = new Map();
   /** False once the node has refused SQL. It is not asked again, since each refusal counts as a failed request. */
   sqlEnabled = true;
   #filter = html('input', {
@@ -42,7 +68,7 @@ export class SchemaTree {
 
   /**
    * @param {{insert: (text: string) => void, preview: (relation: Relation) => void,
-   *   chart: (table: Relation) => Promise<void>, onChange: () => void}} host
+   *   chart: (table: Relation) => Promise<void>, onChange: () => void, database: () => string}} host
    */
   constructor(host) {
     this.#host = host;
@@ -60,36 +86,30 @@ export class SchemaTree {
     );
   }
 
+  /** @returns {Catalog} that of the chosen database */
+  get catalog() {
+    return this.catalogs.get(this.#host.database()) ?? {keyspaces: [], relations: []};
+  }
+
+  /** Fetches all tables, and the views of the keyspaces and of the chosen database. */
   async refresh() {
     /** @type {HTMLElement[]} */
     const problems = [];
+    /** @param {string} database */
+    const viewsOf = database =>
+      fetchViews(database).catch(error => {
+        if (error.message.includes('sql_enabled: false')) this.sqlEnabled = false;
+        else problems.push(note(`Views are not listed: ${error.message}`));
+        return [];
+      });
     try {
-      /** @type {[SchemaAnswer, Relation[]]} */
-      const [{keyspaces}, views] = await Promise.all([
-        ask('v1/schema'),
-        this.sqlEnabled
-          ? fetchViews().catch(error => {
-              if (error.message.includes('sql_enabled: false')) this.sqlEnabled = false;
-              else problems.push(note(`Views are not listed: ${error.message}`));
-              return [];
-            })
-          : [],
-      ]);
-      const tables = keyspaces.flatMap(({name: keyspace, tables}) =>
-        tables.map(({name, columns, series, declared_order: declared, kind, options}) => ({
-          keyspace,
-          name,
-          columns,
-          view: false,
-          series,
-          declared,
-          kind,
-          options,
-        })),
-      );
-      const catalog = {keyspaces: keyspaces.map(({name}) => name), relations: [...tables, ...views]};
-      const changed = JSON.stringify(catalog) !== JSON.stringify(this.catalog);
-      this.catalog = catalog;
+      /** @type {SchemaAnswer} */
+      const {keyspaces} = await ask('v1/schema');
+      const chosen = keyspaces.find(({database}) => database === this.#host.database())?.database;
+      const views = this.sqlEnabled ? await Promise.all((chosen ? ['', chosen] : ['']).map(viewsOf)) : [];
+      const catalogs = catalogsOf(keyspaces, views.flat());
+      const changed = JSON.stringify([...catalogs]) !== JSON.stringify([...this.catalogs]);
+      this.catalogs = catalogs;
       if (changed || !keyspaces.length) this.#draw();
       this.#host.onChange();
     } catch (error) {
@@ -101,17 +121,34 @@ export class SchemaTree {
 
   #draw() {
     const filter = this.#filter.value.trim().toLowerCase();
+    const items = [...this.catalogs].flatMap(([database, catalog]) => {
+      const branches = this.#keyspaces(database, catalog, database.toLowerCase().includes(filter) ? '' : filter);
+      if (!database || !branches.length) return branches;
+      return [this.#branch(`${database}/`, database, true, [html('small', {}, 'database')], () => branches)];
+    });
+    const empty = filter
+      ? 'Nothing matches.'
+      : 'There are no keyspaces yet. Run CREATE DATABASE or CREATE KEYSPACE, or load a file.';
+    this.#tree.replaceChildren(items.length ? html('ul', {class: 'tree', 'aria-label': 'Schema'}, items) : note(empty));
+  }
+
+  /**
+   * @param {string} database
+   * @param {Catalog} catalog
+   * @param {string} filter
+   */
+  #keyspaces(database, catalog, filter) {
     /** @param {string} name */
     const matches = name => name.toLowerCase().includes(filter);
-    const items = this.catalog.keyspaces.flatMap(keyspace => {
-      const relations = this.catalog.relations.filter(
+    return catalog.keyspaces.flatMap(keyspace => {
+      const relations = catalog.relations.filter(
         relation =>
           relation.keyspace === keyspace &&
           (matches(`${keyspace}.${relation.name}`) || relation.columns.some(({name}) => matches(name))),
       );
       if (!relations.length && !matches(keyspace)) return [];
       return [
-        this.#branch(keyspace, keyspace, true, [], () =>
+        this.#branch(`${database}/${keyspace}`, keyspace, true, database ? [html('small', {}, 'schema')] : [], () =>
           relations.map(relation => {
             const byColumn = !matches(`${keyspace}.${relation.name}`);
             return this.#relation(
@@ -123,8 +160,6 @@ export class SchemaTree {
         ),
       ];
     });
-    const empty = filter ? 'Nothing matches.' : 'There are no keyspaces yet. Run CREATE KEYSPACE, or load a file.';
-    this.#tree.replaceChildren(items.length ? html('ul', {class: 'tree', 'aria-label': 'Schema'}, items) : note(empty));
   }
 
   /**
@@ -133,11 +168,11 @@ export class SchemaTree {
    * @param {boolean} open
    */
   #relation(relation, columns, open) {
-    const path = `${relation.keyspace}.${relation.name}`,
+    const path = [relation.database, relation.keyspace, relation.name].filter(Boolean).join('.'),
       label = `Show rows of ${path}`;
     const extras = [
       ...(relation.view ? [html('small', {}, 'view')] : []),
-      ...(relation.kind && relation.kind !== 'plain'
+      ...(relation.kind && relation.kind !== (relation.database ? 'transactional' : 'plain')
         ? [html('small', {title: relation.options?.join('\n') ?? ''}, relation.kind)]
         : []),
       ...(this.sqlEnabled && timeOf(relation) ? [this.#chartButton(relation)] : []),
@@ -148,7 +183,7 @@ export class SchemaTree {
       ),
     ];
     return this.#branch(path, relation.name, open, extras, () =>
-      columns.map(({name, type, kind}) => {
+      columns.map(({name, type: stored, declared_type: type = stored, kind}) => {
         const key = keyKinds[kind ?? ''];
         const title = `${name} ${type}${key ? `, ${key}` : ''}`;
         return html(

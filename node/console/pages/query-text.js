@@ -1,33 +1,60 @@
 // Reads a script: its tokens, its statements, and the tables that a statement names. The rules for strings, comments
-// and batches are those of query/cql/syntax.
+// and batches are those of query/cql/syntax, or inside a database those of PostgreSQL.
 import {quoted} from './kit.js';
 import {reserved} from './query-words.js';
 
-const tokenPattern = new RegExp(
-  [
-    /(?<comment>(?:--|\/\/).*|\/\*[^]*?(?:\*\/|$))/,
-    /(?<string>(?:'[^']*(?:'|$))+|\$\$[^]*?(?:\$\$|$))/,
-    /(?<quoted>(?:"[^"]*(?:"|$))+)/,
-    /(?<word>\w+)/,
-    /(?<symbol>\S)/,
-  ]
-    .map(part => part.source)
-    .join('|'),
-  'g',
+/** @type {(comment: RegExp, string: RegExp) => RegExp} */
+const tokenPattern = (comment, string) =>
+  new RegExp(
+    [comment, string, /(?<quoted>(?:"[^"]*(?:"|$))+)/, /(?<word>\w+)/, /(?<symbol>\S)/].map(part => part.source).join('|'),
+    'g',
+  );
+const cqlTokens = tokenPattern(
+  /(?<comment>(?:--|\/\/).*|\/\*[^]*?(?:\*\/|$))/,
+  /(?<string>(?:'[^']*(?:'|$))+|\$\$[^]*?(?:\$\$|$))/,
 );
+const postgresTokens = tokenPattern(
+  /(?<comment>--.*|(?<nested>\/\*))/,
+  /(?<string>[eE](?:'(?:[^'\\]|\\[^])*(?:'|$))+|(?:'[^']*(?:'|$))+|(?<tag>\$(?:[a-zA-Z_]\w*)?\$)[^]*?(?:\k<tag>|$))/,
+);
+let inDatabase = false;
+
+/** @param {boolean} inside whether scripts are read by the rules of a database from now on */
+export function readAsInDatabase(inside) {
+  inDatabase = inside;
+}
+
+/**
+ * Returns the end of a comment that may contain comments.
+ * @param {string} text
+ * @param {number} from
+ */
+function commentEnd(text, from) {
+  let depth = 0;
+  for (const mark of text.slice(from).matchAll(/\/\*|\*\//g)) {
+    depth += mark[0] === '/*' ? 1 : -1;
+    if (!depth) return from + mark.index + 2;
+  }
+  return text.length;
+}
+
 const tokenKinds = /** @type {const} */ (['comment', 'string', 'quoted', 'word', 'symbol']);
 
 /**
  * @param {string} text
  * @returns {Token[]}
  */
-export const tokenize = text =>
-  [...text.matchAll(tokenPattern)].map(match => ({
-    kind: tokenKinds.find(kind => match.groups?.[kind]) ?? 'symbol',
-    text: match[0],
-    from: match.index,
-    to: match.index + match[0].length,
-  }));
+export function tokenize(text) {
+  const pattern = inDatabase ? postgresTokens : cqlTokens;
+  const tokens = [];
+  for (let match = pattern.exec(text); match; match = pattern.exec(text)) {
+    const {groups, index: from} = match;
+    if (groups?.nested) pattern.lastIndex = commentEnd(text, from);
+    const to = pattern.lastIndex;
+    tokens.push({kind: tokenKinds.find(kind => groups?.[kind]) ?? 'symbol', text: text.slice(from, to), from, to});
+  }
+  return tokens;
+}
 
 /** @param {string} text */
 export const codeTokens = text => tokenize(text).filter(token => token.kind !== 'comment');
@@ -52,7 +79,7 @@ export const nameOf = token =>
 export const written = name => (/^[a-z][a-z0-9_]*$/.test(name) && !reserved.has(name) ? name : quoted(name));
 
 /**
- * Splits a script at the semicolons that are outside strings, comments and batches.
+ * Splits a script at the semicolons that are outside strings, comments, batches and transactions.
  * @param {string} script
  * @returns {Piece[]}
  */
@@ -72,11 +99,33 @@ export function split(script) {
     } else {
       ranges.push({from: token.from, to: token.to});
       open = true;
-      batch = word === 'begin';
+      batch = word === 'begin' && !inDatabase;
     }
     previous = word;
   }
-  return ranges.map(range => ({...range, text: script.slice(range.from, range.to)}));
+  return (inDatabase ? joinTransactions(script, ranges) : ranges).map(range => ({
+    ...range,
+    text: script.slice(range.from, range.to),
+  }));
+}
+
+/**
+ * Joins the statements from BEGIN to COMMIT or ROLLBACK, because a transaction must be one request.
+ * @param {string} script
+ * @param {{from: number, to: number}[]} ranges
+ */
+function joinTransactions(script, ranges) {
+  /** @type {typeof ranges} */
+  const joined = [];
+  let open = false;
+  for (const range of ranges) {
+    if (open) joined[joined.length - 1].to = range.to;
+    else joined.push(range);
+    const words = codeTokens(script.slice(range.from, range.to)).map(wordOf).join(' ');
+    if (/^(begin|start)\b/.test(words)) open = true;
+    else if (/^(commit|end|rollback|abort|apply)\b(?!.* (to|and chain)\b)/.test(words)) open = false;
+  }
+  return joined;
 }
 
 /**

@@ -42,7 +42,7 @@ export async function trendQuery(table, consistency) {
   const lines = key ? `count(DISTINCT ${key})` : '0';
   const cql = `SELECT min(${at}) AS low, max(${at}) AS high, ${lines} AS lines FROM ${from}`;
   /** @type {QueryAnswer} */
-  const {rows} = await ask('v1/query', {body: {cql, language: 'sql', consistency}});
+  const {rows} = await ask('v1/query', {body: {cql, database: table.database, language: 'sql', consistency}});
   const span = numberOf(rows[0].high, time) - numberOf(rows[0].low, time) || 0;
   const [step] = steps.find(([, seconds]) => span <= maxSteps * seconds) ?? steps[steps.length - 1];
 

@@ -8,7 +8,7 @@ import {LoadDialog} from './query-load.js';
 import {preferChart} from './query-result.js';
 import {Runner} from './query-run.js';
 import {SchemaTree} from './query-schema.js';
-import {written} from './query-text.js';
+import {readAsInDatabase, written} from './query-text.js';
 import {trendQuery} from './query-trend.js';
 import {stylesheet} from './stylesheet.js';
 
@@ -25,7 +25,9 @@ const levels = ['LOCAL_QUORUM', 'QUORUM', 'LOCAL_ONE', 'ONE', 'ALL'];
 class QueryPage {
   /** @type {Partial<QuerySettings>} */
   #chosen = recall('sessionStorage', 'settings', {});
+  #database = picker([], '', database => this.#enter(database));
   #keyspace = picker([], '', keyspace => this.#choose({keyspace}));
+  #keyspaceField = labelled('Keyspace', this.#keyspace);
   #language = picker(languages, '', language => this.#choose({language}));
   #noSQL = note('SQL is disabled on this node (sql_enabled: false), so there are no joins, views or query plans.');
   #cancel = html('button', {disabled: '', onclick: () => this.#runner.cancel()}, 'Cancel');
@@ -46,7 +48,8 @@ class QueryPage {
     insert: text => this.editor.insert(text),
     preview: table => this.#preview(table),
     chart: table => this.#chart(table),
-    onChange: () => this.#showSettings(),
+    onChange: () => this.#followSchema(),
+    database: () => this.#chosen.database ?? '',
   });
 
   /** @type {Runner} */
@@ -65,9 +68,11 @@ class QueryPage {
         .chosen()
         .map(piece => piece.text)
         .join(';\n'),
+      database: this.#settings().database,
       keyspace: this.#settings().keyspace,
     }),
-    ({text, keyspace}) => {
+    ({text, keyspace, database = ''}) => {
+      this.#enter(database);
       this.#choose({keyspace});
       this.editor.add(text);
     },
@@ -126,7 +131,8 @@ class QueryPage {
     const settings = html(
       'div',
       {class: 'controls settings'},
-      labelled('Keyspace', this.#keyspace),
+      labelled('Database', this.#database),
+      this.#keyspaceField,
       labelled('Language', this.#language),
       labelled(
         'Consistency',
@@ -167,10 +173,12 @@ class QueryPage {
   #settings() {
     const {keyspaces} = this.schema.catalog;
     return {
+      database: '',
       keyspace: keyspaces.length === 1 ? keyspaces[0] : '',
       language: 'sql',
       consistency: levels[0],
       ...this.#chosen,
+      ...(this.#chosen.database && {language: 'sql'}),
       ...(!this.schema.sqlEnabled && {language: 'auto'}),
     };
   }
@@ -181,20 +189,41 @@ class QueryPage {
     this.#showSettings();
   }
 
+  /** @param {string} database '' is none */
+  #enter(database) {
+    if (database === this.#settings().database || !this.#cancel.disabled) return; // a running script stays where it is
+    this.#choose({database, keyspace: database && 'public'});
+    this.schema.refresh();
+  }
+
+  /** Enters a cluster's only database, unless the user has chosen otherwise or there are keyspaces. */
+  #followSchema() {
+    const databases = [...this.schema.catalogs.keys()];
+    if (this.#chosen.database === undefined && databases.length === 1 && this.schema.sqlEnabled) this.#enter(databases[0]);
+    this.#showSettings();
+  }
+
   #showSettings() {
-    const {keyspace, language} = this.#settings();
+    const {database, keyspace, language} = this.#settings();
+    readAsInDatabase(Boolean(database));
+    const databases = new Set(['', ...this.schema.catalogs.keys(), database]);
+    this.#database.replaceChildren(...[...databases].map(name => new Option(name || 'None', name)));
+    this.#database.value = database;
+    this.#keyspaceField.children[0].textContent = database ? 'Schema' : 'Keyspace';
     if (keyspace) this.#chosen.keyspace = keyspace; // a second keyspace must not undo the default
-    const names = new Set(['', ...this.schema.catalog.keyspaces, keyspace]);
+    const names = new Set([database && 'public', ...this.schema.catalog.keyspaces, keyspace]);
     this.#keyspace.replaceChildren(...[...names].map(name => new Option(name || 'None', name)));
     this.#keyspace.value = keyspace;
     this.#language.value = language;
     this.#noSQL.hidden = this.schema.sqlEnabled;
     for (const control of [this.#language, ...this.#planButtons]) control.disabled = !this.schema.sqlEnabled;
+    this.#language.disabled ||= Boolean(database);
   }
 
   /** @param {boolean} busy */
   #showBusy(busy) {
     this.#cancel.disabled = !busy;
+    this.#database.disabled = busy;
     this.element.classList.toggle('busy', busy);
     // A disabled button would lose the focus.
     for (const button of [...this.#runButtons, ...this.#planButtons]) button.ariaDisabled = String(busy);
@@ -210,14 +239,16 @@ class QueryPage {
     this.#runner.run(pieces, prefix);
   }
 
-  /** @param {{keyspace: string, name: string}} table */
-  #preview({keyspace, name}) {
+  /** @param {{database: string, keyspace: string, name: string}} table */
+  #preview({database, keyspace, name}) {
+    this.#enter(database);
     this.#addAndRun(`SELECT * FROM ${written(keyspace)}.${written(name)} LIMIT ${previewRows}`);
   }
 
   /** @param {Relation} table */
   async #chart(table) {
     const text = await trendQuery(table, this.#settings().consistency);
+    this.#enter(table.database);
     preferChart();
     this.#addAndRun(text);
   }
@@ -240,11 +271,13 @@ class QueryPage {
     if (!file) return;
     await this.schema.refresh();
     if (!this.element.isConnected || this.element.querySelector('dialog')) return;
+    const {database, keyspace} = this.#settings();
     const {element} = new LoadDialog(file, {
       catalog: this.schema.catalog,
-      keyspace: this.#settings().keyspace,
+      database,
+      keyspace,
       onWritten: () => this.schema.refresh(),
-      preview: table => this.#preview(table),
+      preview: table => this.#preview({...table, database}),
     });
     this.element.append(element);
     element.showModal();

@@ -1,13 +1,17 @@
 package httpapi
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/google/uuid"
 
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -74,6 +78,8 @@ type TableColumn struct {
 	Default string `json:"default,omitempty" doc:"a CQL term"`
 	NotNull bool   `json:"not_null,omitempty" doc:"declared NOT NULL; a key column is never null either"`
 	Comment string `json:"comment,omitempty"`
+
+	DeclaredType string `json:"declared_type,omitempty" doc:"in a schema or a database: the type as PostgreSQL names it"`
 }
 
 // UserType of a Keyspace.
@@ -138,9 +144,22 @@ func describeTable(t *schema.Table) Table {
 		out.Columns = append(out.Columns, TableColumn{
 			Name: c.Name, Type: c.Type.String(), Kind: c.Kind.String(), Order: order,
 			SQLType: c.SQLType, Default: c.Default, NotNull: c.Kind >= schema.Static && c.NotNull(), Comment: c.Comment,
+			DeclaredType: declaredType(t, c),
 		})
 	}
 	return out
+}
+
+func declaredType(t *schema.Table, c *schema.Column) string {
+	if !dialect.SQLColumnTypes.On(t) {
+		return ""
+	}
+	if e := c.Enum(); e != nil && strings.HasSuffix(c.SQLType, "[]") {
+		return e.Name + "[]"
+	} else if e != nil {
+		return e.Name
+	}
+	return cmp.Or(c.SQLType, sql.PostgresTypeOf(sql.ColumnType(c)).Long)
 }
 
 func names(columns []*schema.Column) []string {
