@@ -93,6 +93,8 @@ func TestWhoMayUseHTTP(t *testing.T) {
 		sent := ""
 		if path == "/v1/undo/k.t" {
 			sent = "{}"
+		} else if path == "/v1/batch?inside" {
+			sent = `{"database": "d", "statements": [{"cql": "SELECT 1"}, {"cql": "DELETE FROM t"}]}`
 		}
 		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+at(address, httpPort)+path, strings.NewReader(sent))
 		if err != nil {
@@ -120,6 +122,7 @@ func TestWhoMayUseHTTP(t *testing.T) {
 	for _, statement := range []string{
 		"CREATE ROLE ann WITH PASSWORD = 'ann' AND LOGIN = true", "CREATE ROLE bob WITH PASSWORD = 'bob' AND LOGIN = true",
 		"GRANT ALL ON ALL KEYSPACES TO bob", "CREATE SCHEMA o", "CREATE TABLE o.t (k bigint PRIMARY KEY) WITH ordered = true",
+		"CREATE DATABASE d", "CREATE TABLE d.t (k int PRIMARY KEY)",
 	} {
 		if _, err := c.Query(t.Context(), statement, nil); err != nil {
 			t.Fatal(err)
@@ -127,6 +130,9 @@ func TestWhoMayUseHTTP(t *testing.T) {
 	}
 	ask(http.MethodPost, "/v1/spans/o/t/split?at=424242", "admin", password)
 	for role, reads := range map[string]bool{"ann": false, "bob": true} {
+		if status, body := ask(http.MethodPost, "/v1/batch?inside", role, role); (status == http.StatusOK) != reads {
+			t.Errorf("%s, who may use the database: %t, gets %s", role, reads, body)
+		}
 		if _, plan := ask(http.MethodGet, "/v1/ring-plan", role, role); strings.Contains(string(plan), "42424") != reads {
 			t.Errorf("%s, who may read the table: %t, sees its spans as %s", role, reads, plan)
 		}

@@ -1,11 +1,14 @@
 package shell
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/query/client/load"
+	"github.com/nodedb/nodedb/query/client/unload"
 )
 
 const shopScript = `CREATE DATABASE shop;
@@ -64,5 +67,33 @@ func TestInsideADatabase(t *testing.T) {
 		if got, _ := s.words.completion(s.words.catalogNow(t.Context()), typed, ""); !slices.Equal(got, []string{want}) {
 			t.Errorf("%s is completed to %q", typed, got)
 		}
+	}
+}
+
+func TestFilesInsideADatabase(t *testing.T) {
+	db := nodetest.Start(t)
+	onNode(t, db, Options{Execute: shopScript})
+	o := load.Options{Hosts: db.Hosts(), Database: "missing", Table: "sales.visits", Create: true}
+	const file = "user,at\nann,2024-01-02 03:04:05.123456\n"
+	o.Input = strings.NewReader(file)
+	if _, err := load.Run(t.Context(), o); !errors.Is(err, load.ErrTable) {
+		t.Fatalf("a load into a missing database: %v", err)
+	}
+	o.Database, o.Input = "shop", strings.NewReader(file)
+	if _, err := load.Run(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	onNode(t, db, Options{Database: "shop", Keyspace: "sales", Execute: `INSERT INTO visits ("user") VALUES ('bob')`})
+
+	var out strings.Builder
+	export := unload.Options{Database: "shop", Query: "DELETE FROM sales.visits RETURNING *", Format: "csv"}
+	export.To.Hosts = db.Hosts()
+	if _, err := unload.Run(t.Context(), export, &out); err == nil {
+		t.Error("unload has run a DELETE")
+	}
+	export.Query = "SELECT * FROM sales.visits ORDER BY 1"
+	_, err := unload.Run(t.Context(), export, &out)
+	if got := out.String(); err != nil || !strings.Contains(got, "1,ann,2024-01-02 03:04:05.123456") || !strings.Contains(got, "2,bob,") {
+		t.Errorf("unloaded %q: %v", got, err)
 	}
 }

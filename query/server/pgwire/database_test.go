@@ -1,6 +1,8 @@
 package pgwire_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -48,6 +50,34 @@ func TestDefinitionsHaveNoComments(t *testing.T) {
 			UNION ALL SELECT concat(pg_get_indexdef(indexrelid), indexprs, indpred) FROM pg_index`).ReadAll())[0].Rows
 		if got := fmt.Sprintf("%s", rows); strings.Contains(got, "hidden") || !strings.Contains(got, "'//' AS kept FROM") {
 			t.Errorf("the definitions are %q", got)
+		}
+	}
+}
+
+func TestViolationsNameTheirTable(t *testing.T) {
+	open(t)
+	connect := func(database, script string) *pgconn.PgConn {
+		c := eval.Must(pgconn.Connect(t.Context(), "port=15432 sslmode=disable user=postgres host="+address+" dbname="+database))
+		t.Cleanup(func() { _ = c.Close(context.Background()) })
+		eval.Must(c.Exec(t.Context(), script).ReadAll())
+		return c
+	}
+	connect("postgres", "CREATE DATABASE fields")
+	c := connect("fields", `CREATE TABLE p (id int PRIMARY KEY, n int NOT NULL CHECK (n > 0)); CREATE SCHEMA s;
+		CREATE TABLE s.c (id int PRIMARY KEY, p int REFERENCES p); INSERT INTO p VALUES (1, 1); INSERT INTO s.c VALUES (1, 1)`)
+	for statement, want := range map[string]string{
+		"INSERT INTO p VALUES (2, NULL)": "23502 public p n",
+		"INSERT INTO p VALUES (NULL, 1)": "23502 public p id",
+		"INSERT INTO p (id) VALUES (2)":  "23502 public p n",
+		"UPDATE p SET n = nullif(n, n)":  "23502 public p n",
+		"INSERT INTO p VALUES (2, 0)":    "23514 public p ",
+		"INSERT INTO p VALUES (1, 1)":    "23505 public p ",
+		"DELETE FROM p":                  "23503 s c ",
+	} {
+		_, err := c.Exec(t.Context(), statement).ReadAll()
+		e, ok := errors.AsType[*pgconn.PgError](err)
+		if !ok || strings.Join([]string{e.Code, e.SchemaName, e.TableName, e.ColumnName}, " ") != want {
+			t.Errorf("%s: %#v, want %s", statement, err, want)
 		}
 	}
 }
