@@ -109,7 +109,7 @@ export class Runner {
    */
   async #execute(piece, prefix, signal) {
     const tokens = codeTokens(piece.text);
-    const change = settingOf(tokens);
+    const change = this.#host.settings().database ? undefined : settingOf(tokens);
     if (wordOf(tokens[0]) === 'explain') prefix = '';
     const rows = new Rows(prefix + piece.text, this.#host.settings()),
       begun = performance.now();

@@ -16,7 +16,8 @@ A statement has Cassandra's meaning unless a rule below gives it PostgreSQL's. T
 func dialectsPage() string {
 	p := newPage(dialectsIntro)
 	p.table("## Statements", "These rules go by the database that the session has entered, whichever tables a statement names. "+
-		"Only PostgreSQL clients can enter one. The shell counts as a driver until it has the language `sql`.", "rule", "clients", "where", "otherwise")
+		"The shell and HTTP count as PostgreSQL clients once they name a database. "+
+		"Otherwise the shell counts as a driver until it has the language `sql`.", "rule", "clients", "where", "otherwise")
 	for _, r := range dialect.Table[:dialect.FirstOfTables] {
 		p.row(r.With, clientsOf(r), namespaces[r.From], r.Without)
 	}

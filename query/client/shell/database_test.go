@@ -30,7 +30,7 @@ func TestInsideADatabase(t *testing.T) {
 		{"ndjson", "TABLE t", `{"id": 1, "at": "2024-01-02T03:04:05.123456+00:00", "ok": true, "tags": ["a","b"]}`, ""},
 		{"csv", "SET timezone = 'Asia/Tokyo'; SELECT at FROM t", "12:04:05.123456+09", ""},
 		{"csv", "INSERT INTO t (id) VALUES (1)", "", "23505"},
-		{"csv", "USE sales; SELECT count(*) FROM orders", "count\r\n0", ""},
+		{"csv", "SET search_path = sales; SELECT count(*) FROM orders", "count\r\n0", ""},
 		{"csv", `\dt sales.*`, "Owner\r\nsales,orders,table", ""},
 		{"csv", `\dn`, "sales", ""},
 		{"csv", `\l`, "shop", ""},

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // sqlSession is the connection that runs the user's statements in the language sql, and what the server has reported of
@@ -67,7 +68,11 @@ func (s *shell) openSQL(ctx context.Context) error {
 	if s.keyspace == "" || s.keyspace == s.sql.keyspace {
 		return nil
 	}
-	if _, err := s.sql.conn.Query(ctx, "USE "+quote(s.keyspace), s.params()); err != nil {
+	use := "USE " + quote(s.keyspace)
+	if s.database != "" {
+		use = "SET search_path = " + types.QuoteString(s.keyspace)
+	}
+	if _, err := s.sql.conn.Query(ctx, use, s.params()); err != nil {
 		return fmt.Errorf("cannot use keyspace %s: %w", s.keyspace, err)
 	}
 	s.sql.keyspace = s.keyspace
