@@ -50,6 +50,8 @@ type Service struct {
 
 	mu     sync.Mutex
 	owners map[ID]*Owner // those with claims on other nodes, or that wait
+
+	advisory atomic.Int64 // see MaxNodeAdvisory
 }
 
 // Stats counts what became of this node's requests for locks.

@@ -25,6 +25,8 @@ type Owner struct {
 	since  int64            // of the last request
 	waits  map[ID]*wait     // by claim
 
+	advisory int // how many of the grants are of advisory locks
+
 	registered bool // with the service
 }
 
@@ -40,6 +42,8 @@ type grant struct {
 	lasting bool     // it outlives the transaction
 	names   []string // empty until the request has succeeded
 	parts   []*part
+
+	advisory bool
 
 	// If it spreads:
 	safeAt int64 // when a quorum last had it, in Unix nanoseconds
@@ -94,6 +98,9 @@ func (o *Owner) Acquire(ctx context.Context, r Request) (skipped []int, err erro
 	if len(wanted) == 0 {
 		return nil, nil
 	}
+	if err := o.checkLimits(&r); err != nil {
+		return nil, err
+	}
 	if r.Timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, r.Timeout, ErrTimeout)
@@ -146,7 +153,8 @@ func (o *Owner) begin(r *Request) *grant {
 		r.since = o.since
 	}
 	o.last++
-	g := &grant{number: o.last, mode: r.Mode, lasting: r.Lasting}
+	g := &grant{number: o.last, mode: r.Mode, lasting: r.Lasting, advisory: r.isAdvisory()}
+	o.countAdvisory(g, 1)
 	o.grants = append(o.grants, g)
 	return g
 }
@@ -463,6 +471,7 @@ func (o *Owner) releaseIf(goes func(*grant) bool) {
 				delete(o.held, l)
 			}
 		}
+		o.countAdvisory(g, -1)
 		parts = append(parts, g.parts...)
 		return true
 	})

@@ -50,6 +50,8 @@ func LockError(err error, what string) error {
 			err, what).WithState(sqlstate.DeadlockDetected)
 	case errors.Is(err, locks.ErrNoQuorum):
 		return wire.Errorf(wire.CodeInvalid, "could not obtain lock on %s: %v", what, err).WithState(sqlstate.LockNotAvailable)
+	case errors.Is(err, locks.ErrTooMany):
+		return wire.Errorf(wire.CodeInvalid, "%v. Release some first", err).WithState("53200")
 	case errors.Is(err, locks.ErrLost):
 		return wire.Errorf(wire.CodeInvalid, "%v. Another session may have it now", err).WithState(sqlstate.NotInPrerequisiteState)
 	}
