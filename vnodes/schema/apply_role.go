@@ -3,7 +3,6 @@ package schema
 import (
 	"encoding/binary"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
@@ -19,8 +18,11 @@ const (
 	maxHash     = 128
 )
 
-// flagKeys is a flag of a RoleDef's bytes.
-const flagKeys = 1 << 5
+// Flags of a RoleDef's bytes.
+const (
+	flagKeys = 1 << 5
+	flagSQL  = 1 << 6
+)
 
 // RoleDef is what a change does to the role that it names.
 type RoleDef struct {
@@ -31,13 +33,16 @@ type RoleDef struct {
 	Permissions      Permissions // of these
 	// AddKeys and RevokeKeys are numbers of access keys, for CreateRole and AlterRole; from version 12 on.
 	AddKeys, RevokeKeys []int64
+	// SQL gives the change PostgreSQL's meaning, from version 13 on. A Grant of Owns replaces the owner. A new object
+	// belongs to Change.Owner, or takes over the grants on Resource. A GrantRole or a RevokeRole may be redundant.
+	SQL bool
 }
 
 // Bytes of a RoleDef, and of the change's Owner before it:
 //
 //	| owner | flags: bit 0 hash, 1 login is set, 2 login, 3 superuser is set, 4 superuser | hash | member | resource | permissions |
 //
-// With bit 5 of the flags, the access keys to add and those to revoke follow the hash.
+// With bit 5 of the flags, the access keys to add and those to revoke follow the hash. Bit 6 is RoleDef.SQL.
 func (c *Change) appendRole(dst []byte) []byte {
 	d := &c.Role
 	var flags byte
@@ -52,6 +57,9 @@ func (c *Change) appendRole(dst []byte) []byte {
 				flags |= 4 << (2 * i)
 			}
 		}
+	}
+	if d.SQL {
+		flags |= flagSQL
 	}
 	if d.changesKeys() {
 		flags |= flagKeys
@@ -74,11 +82,12 @@ func (r *reader) role(c *Change) {
 			*v = &set
 		}
 	}
+	c.Role.SQL = flags&flagSQL != 0
 	if flags&flagKeys != 0 {
 		c.Role.AddKeys, c.Role.RevokeKeys = r.keys(nil), r.keys(nil)
 	}
 	c.Role.Member, c.Role.Resource = r.string("member"), r.string("resource")
-	c.Role.Permissions = Permissions(r.number("permissions", math.MaxUint16))
+	c.Role.Permissions = Permissions(r.number("permissions", uint64(IsMember-1)))
 }
 
 func appendNumber(dst []byte, n int) []byte { return binary.AppendUvarint(dst, uint64(n)) }
@@ -86,7 +95,7 @@ func appendNumber(dst []byte, n int) []byte { return binary.AppendUvarint(dst, u
 // applyRole gives the catalog with other roles. Its epoch and version stay: no table is another one. What changes nothing gives c itself.
 func (c *Catalog) applyRole(ch *Change) (*Catalog, error) {
 	e := rolesEdit{maps.Clone(c.Roles.all()), false}
-	if err := e.apply(ch); err != nil || !e.changed {
+	if err := e.apply(c, ch); err != nil || !e.changed {
 		return c, err
 	}
 	return c.withRoles(e.byName), nil
@@ -101,7 +110,7 @@ func (r *Roles) all() map[string]*Role {
 
 func (c *Catalog) withRoles(byName map[string]*Role) *Catalog {
 	next := *c
-	next.Roles = newRoles(byName, c.owners())
+	next.Roles = newRoles(byName, c.owners(), c.places())
 	if c.sealed {
 		next.seal()
 	} else {
@@ -124,9 +133,12 @@ func (e *rolesEdit) own(name string) *Role {
 	return &n
 }
 
-func (e *rolesEdit) apply(ch *Change) error {
+func (e *rolesEdit) apply(c *Catalog, ch *Change) error {
 	_, exists := e.byName[ch.Name]
 	switch {
+	case ch.Name == PublicRole && ch.Role.SQL && (ch.Op == Grant || ch.Op == Revoke):
+	case ch.Name == PublicRole, ch.Role.Member == PublicRole:
+		return invalid("The role name %q is reserved", PublicRole)
 	case ch.Op == CreateRole && exists:
 		if ch.IfExists {
 			return nil
@@ -150,15 +162,8 @@ func (e *rolesEdit) apply(ch *Change) error {
 		e.drop(ch.Name)
 	case GrantRole, RevokeRole:
 		return e.member(ch)
-	case Grant:
-		e.grant(ch.Name, ch.Role.Resource, ch.Role.Permissions)
-	case Revoke:
-		if held := e.byName[ch.Name].Granted[ch.Role.Resource]; held&ch.Role.Permissions != 0 {
-			left := e.own(ch.Name)
-			if left.Granted[ch.Role.Resource] = held &^ ch.Role.Permissions; left.Granted[ch.Role.Resource] == 0 {
-				delete(left.Granted, ch.Role.Resource)
-			}
-		}
+	case Grant, Revoke:
+		return e.changeGrant(c, ch)
 	}
 	return nil
 }
@@ -198,9 +203,7 @@ func (r *Role) set(d *RoleDef) error {
 
 // grant gives a role permissions; nobody, if it isn't there.
 func (e *rolesEdit) grant(role, resource string, p Permissions) {
-	if one, ok := e.byName[role]; ok && one.Granted[resource]|p != one.Granted[resource] {
-		e.own(role).Granted[resource] |= p
-	}
+	e.set(role, resource, grantedTo(e.byName, role, resource)|p)
 }
 
 func (e *rolesEdit) drop(name string) {
@@ -238,6 +241,9 @@ func (e *rolesEdit) member(ch *Change) error {
 		return dberr.With(dberr.UndefinedObject, missing("%s doesn't exist", member))
 	}
 	has := slices.Contains(one.MemberOf, role)
+	if ch.Role.SQL && has == (ch.Op == GrantRole) {
+		return nil
+	}
 	if ch.Op == RevokeRole {
 		if !has {
 			return invalid("%s is not a member of %s", member, role)
@@ -246,7 +252,7 @@ func (e *rolesEdit) member(ch *Change) error {
 		one.MemberOf = slices.DeleteFunc(one.MemberOf, func(m string) bool { return m == role })
 		return nil
 	}
-	if has || slices.Contains(accessOf(e.byName, member).Roles, role) {
+	if has || !ch.Role.SQL && slices.Contains(accessOf(e.byName, member).Roles, role) {
 		return invalid("%s is a member of %s", member, role)
 	}
 	if slices.Contains(accessOf(e.byName, role).Roles, member) { // a circle
@@ -265,12 +271,17 @@ func (c *Catalog) follow(ch *Change, next *Catalog) *Roles {
 	}
 	e := rolesEdit{maps.Clone(c.Roles.byName), false}
 	e.separate(c, next, ch)
+	creator := ch.Owner
+	if ch.Role.SQL && next.HasPrivileges(ch.Keyspace) {
+		e.followCreate(c, next, ch)
+		creator = ""
+	}
 	switch ch.Op {
 	case CreateKeyspace:
-		e.grant(ch.Owner, KeyspaceResource(ch.Keyspace)[0], KeyspaceResource(ch.Keyspace).Applicable())
+		e.grant(creator, KeyspaceResource(ch.Keyspace)[0], KeyspaceResource(ch.Keyspace).Applicable())
 	case CreateTable:
 		r := TableResource(ch.Keyspace, ch.Name)
-		e.grant(ch.Owner, r[0], r.Applicable())
+		e.grant(creator, r[0], r.Applicable())
 	case DropKeyspace:
 		e.forget(KeyspaceResource(ch.Keyspace)[0])
 		e.forget(FunctionsResource(ch.Keyspace)[0])
@@ -282,8 +293,11 @@ func (c *Catalog) follow(ch *Change, next *Catalog) *Roles {
 	case DropFunction:
 		e.forget(ch.More.Function.Resource(ch.Keyspace)[0])
 	case AlterTable:
+		e.followSerials(c, next, ch)
 		e.followRename(ch)
-	case DropTable, DropView:
+	case DropType:
+		e.forget(EnumResource(ch.Keyspace, ch.Name)[0])
+	case DropTable, DropView, DropSQLView:
 		e.forget(TableResource(ch.Keyspace, ch.Name)[0])
 	}
 	e.followCompanions(c, ch)
@@ -293,5 +307,5 @@ func (c *Catalog) follow(ch *Change, next *Catalog) *Roles {
 	if !e.changed {
 		return c.Roles
 	}
-	return newRoles(e.byName, c.Roles.owners)
+	return newRoles(e.byName, c.Roles.owners, c.Roles.places)
 }

@@ -1,7 +1,6 @@
 package schema
 
 import (
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -223,9 +222,7 @@ func (e *rolesEdit) followRename(ch *Change) {
 	}
 	from, to := TableResource(ch.Keyspace, ch.Name)[0], TableResource(ch.Keyspace, change.RenameTo)[0]
 	if change.Replaces == nil {
-		for _, role := range slices.Collect(maps.Keys(e.byName)) {
-			e.grant(role, to, e.byName[role].Granted[from])
-		}
+		e.copyGrants(from, to, ^Permissions(0))
 	}
 	e.forget(from)
 }

@@ -50,6 +50,9 @@ func (r *Roles) Deciding(on Resource) Resource {
 
 // RollupsOf returns the resources of a table's rollup table, and of that table's in turn.
 func (r *Roles) RollupsOf(on Resource) (list []string) {
+	if r == nil {
+		return nil
+	}
 	for rollups, owner := range r.owners {
 		if owner.rollups && TableResource(owner.keyspace, owner.table)[0] == on[0] {
 			return append(r.RollupsOf(Resource{rollups}), rollups)
@@ -146,7 +149,7 @@ func (c *Catalog) CheckCompanionAccess(ch *Change, role string) error {
 		return nil //nolint:nilerr // the metadata log reports what is wrong with the change
 	}
 	after := next.Keyspaces[ch.Keyspace]
-	separate := newRoles(next.Roles.all(), c.owners())
+	separate := newRoles(next.Roles.all(), c.owners(), next.places())
 	for _, t := range sortTables(after.Tables.Having(mayOwnCompanion)) {
 		companion := after.Companion(t)
 		if companion == nil || before.pairs(t, companion) {

@@ -175,8 +175,9 @@ func (c *Catalog) seal() {
 		c.lacks &^= k.Tables.marks()
 	}
 	if c.Roles != nil {
-		if owners := c.owners(); !maps.Equal(owners, c.Roles.owners) {
-			c.Roles = newRoles(c.Roles.byName, owners)
+		owners, places := c.owners(), c.places()
+		if !maps.Equal(owners, c.Roles.owners) || !maps.Equal(places, c.Roles.places) {
+			c.Roles = newRoles(c.Roles.byName, owners, places)
 		}
 	}
 	version := c.storedVersion()

@@ -105,6 +105,7 @@ func (e *edit) publishKeyspace(step *DraftChange) error {
 		return errDraftAborted
 	}
 	e.own(k).Draft = nil
-	e.next.Roles = e.next.follow(&Change{Op: CreateKeyspace, Keyspace: k.Name, Owner: e.ch.Owner}, e.next)
+	created := &Change{Op: CreateKeyspace, Keyspace: k.Name, Owner: e.ch.Owner, Role: e.ch.Role}
+	e.next.Roles = e.next.follow(created, e.next)
 	return nil
 }

@@ -101,7 +101,7 @@ func (e *edit) publishTables(step *DraftChange) error {
 	}
 	e.inheritMasks()
 	if e.linkCompanions(); !replaces {
-		created := &Change{Op: CreateTable, Keyspace: k.Name, Name: e.ch.Name, Owner: e.ch.Owner}
+		created := &Change{Op: CreateTable, Keyspace: k.Name, Name: e.ch.Name, Owner: e.ch.Owner, Role: e.ch.Role}
 		e.next.Roles = e.next.follow(created.WithCompanions(), e.next)
 	}
 	return nil

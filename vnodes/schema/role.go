@@ -2,14 +2,13 @@ package schema
 
 import (
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"sync"
 )
 
 // Permissions are a set of what may be done with a resource. Only append to this list: it is stored.
-type Permissions uint16
+type Permissions uint32
 
 // The permissions, in Cassandra's order.
 const (
@@ -23,10 +22,35 @@ const (
 	MayExecute
 	MayUnmask
 	MaySelectMasked
+
+	// These are granted only in databases, from PrivilegesVersion on.
+
+	MayInsert
+	MayUpdate
+	MayDelete
+	MayTruncate
+	MayReference
+	MayUse
+	MayConnect
+	MayCreateTemporary
+	Owns
+)
+
+// These permissions follow from others, and are never stored.
+const (
+	// HasModify says that MODIFY itself was granted. INSERT, UPDATE and DELETE together give only MayModify.
+	HasModify Permissions = 1 << (31 - iota)
+	// HasAlter says that ALTER was granted, and has not come with an ownership.
+	HasAlter
+	// IsMember is what a role has on the RoleResource of itself and of its roles.
+	IsMember
 )
 
 // PermissionNames are the permissions' words, in their order.
-var PermissionNames = []string{"CREATE", "ALTER", "DROP", "SELECT", "MODIFY", "AUTHORIZE", "DESCRIBE", "EXECUTE", "UNMASK", "SELECT_MASKED"}
+var PermissionNames = []string{
+	"CREATE", "ALTER", "DROP", "SELECT", "MODIFY", "AUTHORIZE", "DESCRIBE", "EXECUTE", "UNMASK", "SELECT_MASKED",
+	"INSERT", "UPDATE", "DELETE", "TRUNCATE", "REFERENCES", "USAGE", "CONNECT", "TEMPORARY", "OWNER",
+}
 
 // Names lists the permissions of a set.
 func (p Permissions) Names() (names []string) {
@@ -99,7 +123,7 @@ func ResourceText(name string) string {
 	case table == "*":
 		return "<all tables in " + keyspace + ">"
 	}
-	return "<table " + keyspace + "." + table + ">"
+	return objectText(keyspace, table)
 }
 
 // Applicable are the permissions that there are for a resource.
@@ -138,23 +162,27 @@ type Role struct {
 type Roles struct {
 	byName map[string]*Role
 	owners map[string]ownership // of the catalog's companions; derived, not stored
+	places map[string]Place     // of the keyspaces that have privileges; likewise
+	index  func() *privilegeIndex
 	access func() map[string]*Access
 }
 
-func newRoles(byName map[string]*Role, owners map[string]ownership) *Roles {
-	return &Roles{byName, owners, sync.OnceValue(func() map[string]*Access {
+func newRoles(byName map[string]*Role, owners map[string]ownership, places map[string]Place) *Roles {
+	index := sync.OnceValue(func() *privilegeIndex { return newPrivilegeIndex(byName, places) })
+	return &Roles{byName, owners, places, index, sync.OnceValue(func() map[string]*Access {
 		all := make(map[string]*Access, len(byName))
 		for name := range byName {
 			all[name] = accessOf(byName, name)
-			all[name].owners = owners
+			all[name].owners, all[name].index = owners, index()
 		}
+		delete(all, PublicRole)
 		return all
 	})}
 }
 
 // Role finds a role.
 func (r *Roles) Role(name string) (*Role, bool) {
-	if r == nil {
+	if r == nil || name == PublicRole {
 		return nil, false
 	}
 	one, ok := r.byName[name]
@@ -166,7 +194,7 @@ func (r *Roles) Names() []string {
 	if r == nil {
 		return nil
 	}
-	return slices.Sorted(maps.Keys(r.byName))
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.byName)), func(name string) bool { return name == PublicRole })
 }
 
 // Access is what a role may do; nil where there is no such role. It costs a look into a map.
@@ -184,6 +212,7 @@ type Access struct {
 	Roles     []string // its own, and those that it has by others; by name
 	granted   map[string]Permissions
 	owners    map[string]ownership
+	index     *privilegeIndex
 }
 
 func accessOf(byName map[string]*Role, name string) *Access {
@@ -198,8 +227,9 @@ func accessOf(byName map[string]*Role, name string) *Access {
 		a.Roles = append(a.Roles, one.Name)
 		a.Superuser = a.Superuser || one.Superuser
 		for resource, p := range one.Granted {
-			a.granted[resource] |= p
+			a.granted[resource] |= p.WithImplied()
 		}
+		a.granted[RoleResource(one.Name)[0]] |= IsMember
 		open = append(open, one.MemberOf...)
 	}
 	slices.Sort(a.Roles)
@@ -209,12 +239,15 @@ func accessOf(byName map[string]*Role, name string) *Access {
 // May says whether one permission is there for a resource. Permissions on all keyspaces don't cover the internal ones:
 // AnswersKeyspace is for superusers only, and ImportKeyspace requires a grant that names it. A companion has the
 // permissions of its owner.
-func (a *Access) May(p Permissions, r Resource) bool {
+func (a *Access) May(p Permissions, r Resource) bool { return a.Holds(p, r) && a.Barrier(p, r) == 0 }
+
+// Holds is May without the need for CONNECT on the resource's database and for USAGE on its schema.
+func (a *Access) Holds(p Permissions, r Resource) bool {
 	if a.Superuser || len(a.owners) > 0 && len(r) > 0 && a.owners[r[0]].rollups && a.granted[r[0]]&p != 0 {
 		return true
 	}
 	r, needsUnmask := deciding(a.owners, r)
-	if needsUnmask && p&MaySelect != 0 && !a.May(MayUnmask, r) {
+	if needsUnmask && p&MaySelect != 0 && !a.Holds(MayUnmask, r) {
 		p &^= MaySelect
 	}
 	switch r.Keyspace() {
@@ -222,6 +255,9 @@ func (a *Access) May(p Permissions, r Resource) bool {
 		return false
 	case ImportKeyspace:
 		r = r[:len(r)-1]
+	}
+	if g := a.gateOf(r); g != nil {
+		return a.inSchema(g, r)&p != 0
 	}
 	for _, name := range r {
 		if a.granted[name]&p != 0 {
@@ -236,9 +272,10 @@ func (a *Access) May(p Permissions, r Resource) bool {
 //	| name | hash | flags: bit 0 login, 1 superuser, 2 keys | member of: count, names | granted: count, then by name | resource | permissions | |
 //
 // With bit 2, which requires version 13, the numbers of the role's access keys follow the flags.
+// From PrivilegesVersion on, one of the roles may be PublicRole, and permissions may be beyond CQLPermissions.
 func (r *Roles) append(dst []byte) []byte {
 	dst = appendNumber(dst, len(r.all()))
-	for _, name := range r.Names() {
+	for _, name := range slices.Sorted(maps.Keys(r.all())) {
 		one := r.byName[name]
 		dst = appendString(appendString(dst, name), one.Hash)
 		dst = one.appendKeyList(append(dst, one.flags()))
@@ -288,7 +325,7 @@ func (r *reader) roles() *Roles {
 			one.MemberOf = append(one.MemberOf, r.string("role"))
 		}
 		for m := r.count("resources"); m > 0 && r.err == nil; m-- {
-			one.Granted[r.string("resource")] = Permissions(r.number("permissions", math.MaxUint16))
+			one.Granted[r.string("resource")] = Permissions(r.number("permissions", uint64(IsMember-1)))
 		}
 		byName[one.Name] = one
 	}
@@ -297,7 +334,7 @@ func (r *reader) roles() *Roles {
 			r.fail("role " + one.Name + ": member of a role that does not exist")
 		}
 	}
-	return newRoles(byName, nil)
+	return newRoles(byName, nil, nil)
 }
 
 func (r *Role) flags() (flags byte) {

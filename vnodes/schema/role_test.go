@@ -82,7 +82,7 @@ func TestRoleHistories(t *testing.T) {
 		for range rapid.IntRange(1, 40).Draw(t, "changes") {
 			ch := &Change{Op: Op(rapid.IntRange(int(CreateRole), int(Revoke)).Draw(t, "op")), Name: names.Draw(t, "role"), Owner: names.Draw(t, "owner")}
 			ch.Role.Member, ch.Role.Resource = names.Draw(t, "member"), RoleResource(names.Draw(t, "on"))[0]
-			ch.Role.Permissions = Permissions(rapid.IntRange(0, 1<<len(PermissionNames)-1).Draw(t, "permissions"))
+			ch.Role.Permissions = Permissions(rapid.IntRange(0, int(CQLPermissions)).Draw(t, "permissions"))
 			if rapid.Bool().Draw(t, "hash") {
 				ch.Role.Hash = &ch.Role.Member
 			}

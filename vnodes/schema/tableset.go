@@ -49,9 +49,7 @@ func (t *Table) marks() Mark {
 	}
 	set(WithViews, len(t.Views) > 0)
 	set(WithForeignKeys, len(t.Constraints.ForeignKeys) > 0)
-	set(WithSerial, slices.ContainsFunc(t.Columns, func(c *Column) bool {
-		return strings.HasPrefix(c.Default, "nextval(") || strings.HasPrefix(c.Default, "identity(")
-	}))
+	set(WithSerial, slices.ContainsFunc(t.Columns, hasSequence))
 	set(WithLog, t.Log != nil)
 	set(WithSpans, t.Ordered != nil)
 	set(WithSeries, t.Series != nil)
