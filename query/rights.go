@@ -38,7 +38,8 @@ func (e *Engine) allow(s *Session, p *plan.Plan) error {
 	}
 	var refused error
 	if e.secured {
-		refused = cmp.Or(e.exec.Allow(s.Identity, p), e.allowChunksName(s.Identity, p))
+		refused = cmp.Or(e.exec.AllowDatabase(s.Identity, s.Settings.OwnDatabase()), e.exec.Allow(s.Identity, p),
+			e.allowChunksName(s.Identity, p))
 	}
 	// The login comes second, so that the permissions above can't have been those of a later role with the same name.
 	if err := s.Login.Check(); err != nil {
@@ -50,7 +51,7 @@ func (e *Engine) allow(s *Session, p *plan.Plan) error {
 // changesSomething reports whether a plan writes rows, or changes the schema or roles. Some plans stand only for their
 // permissions, and have an empty body or none.
 func changesSomething(p *plan.Plan) bool {
-	const writing = schema.MayModify | schema.MayCreate | schema.MayAlter | schema.MayDrop
+	const writing = schema.MayModify | schema.MayTruncate | schema.MayCreate | schema.MayAlter | schema.MayDrop
 	switch body := p.Body.(type) {
 	case *plan.Write:
 		return true

@@ -69,11 +69,11 @@ func (r *restoring) run(ctx context.Context, asked request) error {
 	if err == nil {
 		err = r.restoreState(ctx)
 	}
-	if err == nil && r.roles {
-		err = r.restoreRoles(ctx)
-	}
 	if err == nil {
 		err = r.execute(ctx, r.after)
+	}
+	if err == nil && r.roles { // last, because views have owners and privileges too
+		err = r.restoreRoles(ctx)
 	}
 	if err != nil && r.forMount {
 		return err

@@ -17,7 +17,11 @@ import (
 
 // restoreRoles makes the roles that are missing, and grants what was granted. A role that exists keeps its password.
 func (r *restoring) restoreRoles(ctx context.Context) error {
-	var creates, grants []string
+	var creates, owners, grants []string
+	for _, object := range r.securables() {
+		owner, privileges := object.statements(r.state.Catalog)
+		owners, grants = append(owners, owner...), append(grants, privileges...)
+	}
 	for _, name := range r.state.Catalog.Roles.Names() {
 		role, _ := r.state.Catalog.Roles.Role(name)
 		who := types.QuoteString(name)
@@ -30,8 +34,12 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 			grants = append(grants, "GRANT "+types.QuoteString(other)+" TO "+who)
 		}
 		for _, resource := range slices.Sorted(maps.Keys(role.Granted)) {
+			permissions := inCQL(r.state.Catalog, resource, role.Granted[resource])
+			if permissions == 0 {
+				continue
+			}
 			now, ok := r.restoredResource(resource)
-			grant := "GRANT " + strings.Join(role.Granted[resource].Names(), ", ") + " ON " + spell(now) + " TO " + who
+			grant := "GRANT " + strings.Join(permissions.Names(), ", ") + " ON " + spell(now) + " TO " + who
 			if ok {
 				grants = append(grants, grant)
 			} else {
@@ -42,7 +50,7 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 	if err := r.execute(ctx, creates); err != nil {
 		return err
 	}
-	for _, grant := range grants {
+	for _, grant := range slices.Concat(owners, grants) {
 		err := r.node.Execute(ctx, grant)
 		if refusal, ok := errors.AsType[*remote.Refusal](err); ok && refusal.Status == http.StatusBadRequest { // of a table that isn't restored, or granted already
 			r.notes = append(r.notes, fmt.Sprintf("Skipped: %s: %s", grant, refusal.Detail))

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 func TestGrantsFollowTheirTablesToTheRestoredTime(t *testing.T) {
@@ -30,5 +32,41 @@ func TestGrantsFollowTheirTablesToTheRestoredTime(t *testing.T) {
 	}
 	if !strings.Contains(strings.Join(s.Notes, ""), "Skipped: GRANT SELECT ON TABLE ks.dropped") {
 		t.Errorf("the notes are %q", s.Notes)
+	}
+}
+
+func TestOwnersAndPrivilegesAreRestored(t *testing.T) {
+	t.Parallel()
+	c, d := startCluster(t), Destination{destination.Folder(t.TempDir())}
+	c.exec("CREATE ROLE ann", "CREATE ROLE bob", "CREATE DATABASE db OWNER ann",
+		"CREATE KEYSPACE db__s WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1} "+
+			"AND database = {'name': 'db', 'schema': 's'}",
+		"CREATE TABLE db__s.t (id serial PRIMARY KEY)", "CREATE SEQUENCE db.q", "CREATE TYPE db.e AS ENUM ('a')",
+		"CREATE VIEW db.v AS SELECT 1 AS a", "CREATE TABLE db.old (id int PRIMARY KEY)", "GRANT ALL ON db.old TO bob",
+		"ALTER SCHEMA db__s OWNER TO bob", "ALTER TABLE db__s.t OWNER TO ann", "ALTER VIEW db.v OWNER TO bob",
+		"ALTER TYPE db.e OWNER TO ann", "ALTER SEQUENCE db.q OWNER TO bob", "REVOKE UNMASK ON db__s.t FROM ann",
+		"REVOKE DELETE ON db__s.t FROM ann", "GRANT SELECT, INSERT ON db__s.t TO bob, PUBLIC",
+		"GRANT SELECT ON db.v TO ann",
+		"GRANT USAGE ON SEQUENCE db__s.t_id_seq, db.q TO PUBLIC", "REVOKE USAGE ON SCHEMA db__s FROM PUBLIC",
+		"REVOKE CONNECT ON DATABASE db FROM PUBLIC", "GRANT CREATE, CONNECT ON DATABASE db TO bob")
+	grants := func() (all []string) {
+		roles := c.catalog().Roles
+		for _, name := range roles.Names() {
+			role, _ := roles.Role(name)
+			for _, on := range slices.Sorted(maps.Keys(role.Granted)) {
+				all = append(all, fmt.Sprintln(name, on, role.Granted[on].Names(),
+					roles.GrantedTo(schema.PublicRole, on).Names()))
+			}
+		}
+		return all
+	}
+	want := grants()
+	_, err := d.Take(t.Context(), c.remote(), TakeOptions{})
+	must(t, err)
+	c.exec("DROP DATABASE db", "DROP ROLE ann", "DROP ROLE bob")
+	s, _, err := d.Restore(t.Context(), c.remote(), RestoreOptions{Roles: true})
+	must(t, err)
+	if got := grants(); !slices.Equal(got, want) {
+		t.Errorf("got %s, want %s. The notes are %q", got, want, s.Notes)
 	}
 }

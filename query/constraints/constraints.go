@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -30,6 +31,8 @@ type Statement interface {
 	Move() *Move
 	// MayRead reports whether an error may show the client the values of a table.
 	MayRead(t *schema.Table) bool
+	// NewMeter returns a meter of the request's memory.
+	NewMeter() *budget.Meter
 	// ReadAtQuorum reads a page outside any round.
 	ReadAtQuorum(read txn.Read) ([]byte, error)
 	// RunRound runs a transaction without looking at constraints.
@@ -67,6 +70,8 @@ type Checker struct {
 	Transaction Transaction // nil outside a SQL transaction
 	Sources     *plan.Sources
 	Node        *Node
+
+	round *Work // set inside Transact
 }
 
 // buffers reports whether the statement's writes wait for COMMIT.
@@ -85,9 +90,10 @@ type Work struct {
 	refer   *adoption    // of rows that are older than their foreign key
 	settles []Obligation // that the transaction discharges
 
-	span             int64        // the timestamps that the transaction's own writes use
-	owed             []Obligation // that the last evaluation has left
-	deleted, updated int64        // rows, by the actions of foreign keys in the last evaluation
+	span             int64         // the timestamps that the transaction's own writes use
+	owed             []Obligation  // that the last evaluation has left
+	deleted, updated int64         // rows, by the actions of foreign keys in the last evaluation
+	memory           *budget.Meter // of the values that expressions have made in the last evaluation, or nil
 }
 
 // BuildsIndex reports whether the transaction is a part of the build of a unique index.
@@ -95,13 +101,15 @@ func (w *Work) BuildsIndex() bool { return w.adopt != nil }
 
 // Transact runs a round with the writes of decide and those that their constraints add. It sets round.Evaluate.
 func (c Checker) Transact(round *txn.Request, work *Work, decide Decide) error {
-	work.span = round.Span
+	work.span, c.round = round.Span, work
+	defer work.releaseMemory()
 	reads, hasWaves := round.Reads, c.Catalog().HasForeignKeys() && !round.ReadOnly
 	if hasWaves {
 		round.Span += 2 * maxWaves
 	}
 	round.Evaluate = func(tx *txn.Transaction) ([]coordinator.Write, error) {
 		work.deleted, work.updated = 0, 0
+		work.releaseMemory()
 		writes, err := decide(tx.Pages, tx.Stamp)
 		if err != nil {
 			return nil, err

@@ -235,7 +235,9 @@ func (e *enforcer) replacement(o *Obligation, t *schema.Table, c *schema.Column,
 		if term == nil || err != nil {
 			return nil, err
 		}
-		value, err := term.Eval(&plan.Env{Sources: e.Sources, Now: e.now})
+		memory := e.NewMeter()
+		value, err := term.Eval(&plan.Env{Sources: e.Sources, Now: e.now, Scratch: memory})
+		memory.Reset()
 		if err != nil {
 			return nil, err
 		}

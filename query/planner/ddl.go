@@ -39,7 +39,8 @@ func (st *Statement) planDDL(asCQL func() (*plan.Plan, error)) (*plan.Plan, erro
 	spelling := ddl.SpellingOf(parsed, speaksSQL)
 	sqlFirst := inSchema && spelling != ddl.CQLOptions ||
 		speaksSQL && (spelling == ddl.PostgreSQLOptions || ddl.IsFurtherOnPath(parsed, s, keyspace))
-	if sqlFirst && bad == nil && parsed.Refusal == nil && parsed.Roles == nil {
+	if bad == nil && parsed.Refusal == nil &&
+		(sqlFirst && parsed.Roles == nil || ddl.GrantsInDatabase(parsed, s, keyspace)) {
 		return asSQL()
 	}
 	p, err := asCQL()

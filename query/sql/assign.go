@@ -83,6 +83,7 @@ func fitted(e *eval.Expr, c *schema.Column) *eval.Expr {
 }
 
 func (b *binder) defaultOf(c *schema.Column) *eval.Expr {
+	b.plan.Needs = append(b.plan.Needs, plan.DefaultNeeds(b.schema, b.written, c)...)
 	if text, ok := c.SQLDefault(); ok {
 		return b.toColumn(b.ofSchema(b.written, text, nil), c)
 	}

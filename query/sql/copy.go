@@ -60,6 +60,7 @@ func (b *binder) copy(st *syntax.Statement) relation {
 		b.Copy.Table, b.Copy.Columns = t, b.targetColumns(t, c.Table.Columns)
 		b.Copy.Columns = storedColumns(t, b.Copy.Columns, c.Table.Columns != nil)
 		b.Copy.Insert = b.planInsert(t, b.Copy.Columns)
+		narrowWrite(b.plan, t, "INSERT", c.Table.Columns, false)
 		for i, column := range b.Copy.Columns {
 			if needsOneFloat(t, column) {
 				b.Copy.floats = append(b.Copy.floats, i)

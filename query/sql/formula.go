@@ -2,6 +2,7 @@ package sql
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -25,7 +27,7 @@ func CompileFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Col
 	if err != nil {
 		return nil, err
 	}
-	return &plan.Formula{Type: f.value.Type, Eval: f.eval}, nil
+	return &plan.Formula{Type: f.value.Type, Needs: f.Needs, Eval: f.eval}, nil
 }
 
 // Formula is a bound expression of a table's schema. Immutable.
@@ -94,18 +96,21 @@ func bindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column
 	return f, nil
 }
 
-// formulaMemory has no limit of its own: a formula works on one row, whose size is limited.
+// formulaMemory has no limit for operators, because a formula has none. Its values are charged to the request.
 var formulaMemory = &eval.Pool{Query: math.MaxInt64, Total: math.MaxInt64}
 
-func (f *Formula) eval(r *plan.Row, sources *plan.Sources) (value []byte, err error) {
+func (f *Formula) eval(r *plan.Row, sources *plan.Sources, memory *budget.Meter) (value []byte, err error) {
 	defer func() {
-		if err != nil {
+		if errors.Is(err, eval.ErrMemory) || errors.Is(err, eval.ErrBusy) {
+			err = plan.MemoryError(err)
+		} else if err != nil {
 			err = wire.From(wire.CodeInvalid, sqlstate.Default(sqlstate.DataException, err))
 		}
 	}()
 	defer eval.Catch(&err)
 	now := sources.Now()
 	x := &eval.Run{Ctx: context.Background(), Pool: formulaMemory, Now: now, Began: now, Host: drawsFrom{sources}}
+	x.ChargeBeside(memory)
 	defer x.Close()
 	row := &eval.Batch{N: 1}
 	for _, i := range f.value.Columns().List() {

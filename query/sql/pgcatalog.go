@@ -53,10 +53,18 @@ func CatalogTable(s *plan.Schema, session, keyspace, name string) *pgcatalog.Tab
 	if t == nil && keyspace == "" && s.Settings != nil && slices.Contains(s.Settings.Path, pgcatalog.InformationSchema) {
 		t = pgcatalog.Find(pgcatalog.InformationSchema, name)
 	}
-	if _, own := s.Catalog.Table(cmp.Or(keyspace, s.Resolve(session, name)), name); own {
+	keyspace = cmp.Or(keyspace, s.Resolve(session, name))
+	if _, own := s.Catalog.Table(keyspace, name); own && !isOnlyCatalog(s, keyspace) {
 		return nil
 	}
 	return t
+}
+
+// isOnlyCatalog reports whether a keyspace must not hide the schema of the catalog that has its name: the session is
+// in a database, or an earlier release has let a database create the keyspace.
+func isOnlyCatalog(s *plan.Schema, keyspace string) bool {
+	return (keyspace == pgcatalog.PGCatalog || keyspace == pgcatalog.InformationSchema) &&
+		(s.Settings.OwnDatabase() != "" || s.Catalog.DatabaseOf(keyspace) != "")
 }
 
 // catalog gives the rows of a relation of the catalog; false: f names none.

@@ -84,8 +84,13 @@ func literalName(e *syntax.Expr) string {
 	return ""
 }
 
-func (q sequence) need(may schema.Permissions) plan.Need {
-	return plan.Need{May: may, On: schema.TableResource(q.table.Keyspace, q.table.Name)}
+func (q sequence) need(catalog *schema.Catalog, may schema.Permissions) plan.Need {
+	return plan.Need{May: may, On: plan.SequenceResource(catalog, q.table, q.column)}
+}
+
+// sequencePrivileges has for each function the privileges of which it requires one.
+var sequencePrivileges = map[string]schema.Permissions{
+	"nextval": plan.MayDraw, "setval": schema.MayUpdate, "currval": schema.MayUse | schema.MaySelect | schema.MayModify,
 }
 
 // id is what a session remembers the sequence's last number by.
@@ -177,7 +182,7 @@ func (k *block) findSequence(e *syntax.Expr) (find func(x *eval.Run, name string
 	}
 	if literal != "" {
 		q := sequenceNamed(&names, session, literal)
-		k.plan.Needs = append(k.plan.Needs, q.need(schema.MayModify))
+		k.plan.Needs = append(k.plan.Needs, q.need(names.Catalog, sequencePrivileges[e.Text]))
 		k.noteSequence(q)
 		return func(*eval.Run, string) sequence { return q }, constant(text, literal)
 	}
@@ -187,7 +192,7 @@ func (k *block) findSequence(e *syntax.Expr) (find func(x *eval.Run, name string
 	names.Memory, k.Personal = nil, true
 	return func(x *eval.Run, name string) sequence {
 		q := sequenceNamed(&names, session, name)
-		eval.Check(x.Host.(Sequences).Allow(q.need(schema.MayModify)))
+		eval.Check(x.Host.(Sequences).Allow(q.need(names.Catalog, sequencePrivileges[e.Text])))
 		return q
 	}, k.convert(name, text)
 }
@@ -210,7 +215,7 @@ func (b *binder) sequenceRow(f *syntax.From) (relation, bool) {
 		return relation{}, false
 	}
 	b.noteTable(f, q.table.Keyspace)
-	b.plan.Needs, b.plan.Qualified = append(b.plan.Needs, q.need(schema.MaySelect)), false
+	b.plan.Needs, b.plan.Qualified = append(b.plan.Needs, q.need(b.schema.Catalog, schema.MaySelect)), false
 	position := eval.Custom("position", types.BlobType, nil, func(x *eval.Run, _ []byte) []byte {
 		last, called, err := x.Host.(Sequences).SequencePosition(x.Ctx, q.table, q.column)
 		eval.Check(err)

@@ -11,8 +11,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// A view is bound where it is named, as a subquery would be. So its reader needs the permissions of all that it reads,
-// and sees their masks.
+// A view is bound where it is named, as a subquery would be. So its reader sees the masks of all that it reads, and
+// needs their permissions unless the view has an owner (readAsOwner).
 
 // changeView makes the plan one of CREATE VIEW or DROP VIEW.
 func (b *binder) changeView(st *syntax.Statement) {
@@ -25,10 +25,11 @@ func (b *binder) changeView(st *syntax.Statement) {
 	}
 	ch := &plan.Change{Change: schema.Change{Op: schema.DropSQLView, Keyspace: keyspace, Name: v.Name, IfExists: v.If}}
 	b.plan.Body, b.plan.Kind = ch, "DROP VIEW"
-	if v.Drop || v.Replace {
-		b.plan.Needs = append(b.plan.Needs, plan.Need{May: schema.MayDrop, On: schema.TablesResource(keyspace)})
+	if v.Replace {
+		b.plan.Needs = append(b.plan.Needs, needsToReplace(b.schema.Catalog, keyspace, v.Name)...)
 	}
 	if v.Drop {
+		b.plan.Needs = append(b.plan.Needs, plan.Need{May: schema.MayDrop, On: schema.TableResource(keyspace, v.Name)})
 		return
 	}
 	if len(st.Markers) > 0 {
@@ -38,7 +39,9 @@ func (b *binder) changeView(st *syntax.Statement) {
 	if own := b.schema.Settings.OwnDatabase(); own != "" && b.schema.Catalog.DatabaseOf(keyspace) == own {
 		st = b.withSchemas(st, keyspace)
 	}
-	ch.Op, ch.More.Replace = schema.CreateSQLView, v.Replace
+	// A view that another role has created since is not replaced, because needsToReplace has not seen its owner.
+	isNew := b.schema.Catalog.HasPrivileges(keyspace) && b.schema.Catalog.SQLView(keyspace, v.Name) == ""
+	ch.Op, ch.More.Replace = schema.CreateSQLView, v.Replace && !isNew
 	ch.Options = map[string]string{schema.DefinitionOption: b.source[v.Definition:st.End]}
 	seen := map[string]bool{}
 	for _, f := range b.defined(keyspace, st).fields {
@@ -67,15 +70,17 @@ func (b *binder) defined(keyspace string, st *syntax.Statement) relation {
 // view gives the rows of a view; false: f names none.
 func (b *binder) view(f *syntax.From) (relation, bool) {
 	keyspace := b.keyspaceOf(f)
-	if b.schema.Catalog.SQLView(keyspace, f.Name) == "" {
+	if b.schema.Catalog.SQLView(keyspace, f.Name) == "" || isOnlyCatalog(b.schema, keyspace) {
 		return relation{}, false
 	}
 	b.noteTable(f, keyspace)
 	b.noteObject(plan.Object{Keyspace: keyspace, Name: f.Name})
+	first := len(b.plan.Needs)
 	r, err := b.stored(b.schema.Catalog.Keyspaces[keyspace], f.Name)
 	if b.at = f.At; err != nil {
 		eval.Failf("in view %s.%s: %w", keyspace, f.Name, err)
 	}
+	readAsOwner(b.plan, first, schema.TableResource(keyspace, f.Name))
 	b.plan.Qualified = b.plan.Qualified && f.Keyspace != ""
 	return r, true
 }

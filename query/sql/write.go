@@ -166,6 +166,7 @@ func (b *binder) write(st *syntax.Write) relation {
 	if wb.w.Key != nil && wb.w.Blind == nil {
 		wb.w.Pinned = wb.derived()
 	}
+	narrowWrite(b.plan, wb.t, st.Kind, st.Table.Columns, st.Conflict != nil && st.Set != nil)
 	wb.requireUnmask(returned)
 	wb.requireSelectMasked()
 	kept := wb.w.uses().Or(returned.Without(eval.ColumnsOf(wb.w.Current...)))

@@ -94,6 +94,8 @@ func (d ddlEngine) HasCompanions() bool { return d.engine.Executor().HasCompanio
 
 func (d ddlEngine) HasConstraints() bool { return d.engine.Executor().HasConstraints() }
 
+func (d ddlEngine) HasPrivileges() bool { return d.engine.Executor().HasPrivileges() }
+
 func (d ddlEngine) Sequences() *sequence.Sequences { return d.engine.Executor().Sequences() }
 
 func (d ddlEngine) CreateTemporary(ctx context.Context, create *plan.Plan) error {

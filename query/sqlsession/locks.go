@@ -153,7 +153,8 @@ func (l locker) lockSequences(ctx context.Context, p *plan.Plan) error {
 
 // exclusiveKinds has the schema changes that wait for the writers of their tables, with the permission that each requires.
 var exclusiveKinds = map[string]schema.Permissions{
-	"ALTER TABLE": schema.MayAlter, "DROP TABLE": schema.MayDrop, "TRUNCATE TABLE": schema.MayModify, "TRUNCATE": schema.MayModify,
+	"ALTER TABLE": schema.MayAlter, "DROP TABLE": schema.MayDrop,
+	"TRUNCATE TABLE": schema.MayTruncate, "TRUNCATE": schema.MayTruncate,
 }
 
 // awaitWriters waits for the transactions that a schema change would make fail. An ALTER TABLE or CREATE INDEX
@@ -273,7 +274,8 @@ func (l locker) lockExplicitly(ctx context.Context, query *plan.Plan, modeName s
 			return false, wire.Errorf(wire.CodeInvalid, "table %s.%s is not transactional, so LOCK TABLE is accepted only "+
 				"IN ACCESS SHARE MODE", t.Keyspace, t.Name).WithState(sqlstate.FeatureNotSupported)
 		}
-		needs.Needs = append(needs.Needs, plan.Need{May: schema.MayModify, On: schema.TableResource(t.Keyspace, t.Name)})
+		const mayLock = schema.MayModify | schema.MayUpdate | schema.MayDelete | schema.MayTruncate
+		needs.Needs = append(needs.Needs, plan.Need{May: mayLock, On: schema.TableResource(t.Keyspace, t.Name)})
 	}
 	err = l.engine.AllowPlan(l.session, needs)
 	for i := 0; i < len(query.Tables) && err == nil; i++ {

@@ -19,16 +19,32 @@ func (x *Executor) Allow(role string, p *plan.Plan) error {
 	if len(p.Needs) == 0 && role != "" {
 		return nil
 	}
-	me := x.Catalog().Roles.Access(role)
+	catalog := x.Catalog()
+	me := catalog.Roles.Access(role)
 	if me == nil {
 		return noLogin(role)
 	}
 	for i := range p.Needs {
-		if n := &p.Needs[i]; !me.May(n.May, n.On) {
-			return lacks(me, n.May, n.On)
+		switch n := &p.Needs[i]; {
+		case meets(catalog.Roles, me, n):
+		case n.As != "":
+			return refused("The owner %s has no %s permission on %s", n.As, n.May.Names()[0], n.On)
+		default:
+			return refusal(catalog, me, n.May, n.On)
 		}
 	}
 	return nil
+}
+
+func meets(roles *schema.Roles, me *schema.Access, n *plan.Need) bool {
+	if n.Or != nil && meets(roles, me, n.Or) {
+		return true
+	}
+	if n.As == "" {
+		return me.May(n.May, n.On)
+	}
+	owner := roles.Access(n.As)
+	return owner != nil && owner.Holds(n.May, n.On)
 }
 
 // noLogin is what somebody hears who isn't a role, or is none any more.

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -43,6 +44,8 @@ func (c checked) MayRead(t *schema.Table) bool {
 	me, err := c.r.asker()
 	return err == nil && me.may(schema.MaySelect, on) && (!t.Masked() || me.may(schema.MayUnmask, on))
 }
+
+func (c checked) NewMeter() *budget.Meter { return budget.NewMeter(c.r.ctx, c.r.x.memory) }
 
 func (c checked) ReadAtQuorum(read txn.Read) ([]byte, error) {
 	return c.r.x.beginRead(c.r.ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: read.Table, Spec: read.Spec}).wait()

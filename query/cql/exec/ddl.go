@@ -22,9 +22,7 @@ import (
 // change has a change of the schema decided.
 func (r *request) change(c *plan.Change) (*Result, error) {
 	ch := c.Change // plans are shared: this run's own copy
-	if ch.Op == schema.CreateKeyspace || ch.Op == schema.CreateTable || ch.Op == schema.CreateFunction {
-		ch.Owner = r.params.Identity
-	}
+	recordCreator(r.x, &ch, r.params.Identity)
 	if f := &ch.More.Function; f.Language != "" && len(f.Body) <= schema.MaxBody {
 		if err := (&udf.Function{Args: f.ArgNames, Body: f.Body}).Check(r.ctx.Done()); err != nil {
 			return nil, invalid("%s", c.At("BODY", "The body does not compile: "+err.Error()))

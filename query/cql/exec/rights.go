@@ -26,9 +26,9 @@ func (r Rights) Enforced() bool { return r.role != "" }
 // SeesMasks reports whether the role sees a table through masks.
 func (r Rights) SeesMasks(t *schema.Table) bool { return r.Enforced() && seesMasks(r.access, t) }
 
-// MayModify reports whether the role may write to a table.
+// MayModify reports whether the role may update the rows of a table.
 func (r Rights) MayModify(t *schema.Table) bool {
-	return !r.Enforced() || r.access != nil && r.access.May(schema.MayModify, schema.TableResource(t.Keyspace, t.Name))
+	return !r.Enforced() || r.access != nil && r.access.May(schema.MayUpdate, schema.TableResource(t.Keyspace, t.Name))
 }
 
 // seesMasks is true for a table with masks, unless the role exists and has UNMASK.

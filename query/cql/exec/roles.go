@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -24,6 +25,8 @@ type roleRequest struct {
 	ctx      context.Context
 	me       asker
 	warnings []string
+
+	inDatabase bool // the session has entered a database
 }
 
 // access runs a statement on roles and permissions.
@@ -32,7 +35,7 @@ func (r *request) access(p *plan.Access) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	roles := &roleRequest{x: r.x, ctx: r.ctx, me: me}
+	roles := &roleRequest{x: r.x, ctx: r.ctx, me: me, inDatabase: r.plan.Settings.OwnDatabase() != ""}
 	res, err := roles.run(p, r.params.Identity)
 	r.warnings = append(r.warnings, roles.warnings...)
 	return res, err
@@ -57,9 +60,10 @@ func (r *roleRequest) run(p *plan.Access, identity string) (_ *Result, err error
 		}
 	case *cql.DropRole:
 		ch.Op, ch.Name, ch.IfExists = schema.DropRole, st.Role.Name, st.IfExists
-		err = r.mayDrop(st.Role.Name)
+		err = cmp.Or(r.mayDrop(st.Role.Name), r.checkOwned(st.Role.Name))
 	case *cql.GrantRole:
 		ch.Op, ch.Name, ch.Role.Member = schema.GrantRole, st.Role.Name, st.Member.Name
+		ch.Role.SQL = r.inDatabase && r.x.HasPrivileges()
 		if st.Revoke {
 			ch.Op = schema.RevokeRole
 		}
@@ -67,6 +71,9 @@ func (r *roleRequest) run(p *plan.Access, identity string) (_ *Result, err error
 			err = r.above(st.Role.Name, "grant or revoke")
 		}
 	case *cql.Grant:
+		if p.Grantee != "" {
+			return r.changeGrant(p.Grantee, p, st.Revoke)
+		}
 		return r.grant(st, p)
 	}
 	if err != nil {
@@ -231,20 +238,32 @@ func (r *roleRequest) grant(st *cql.Grant, p *plan.Access) (*Result, error) {
 	if keyspace == schema.AnswersKeyspace && !st.Revoke {
 		return nil, refuseInternal(role.Name, p.Permissions, p.On)
 	}
-	ch := &schema.Change{Op: schema.Grant, Name: role.Name, Role: schema.RoleDef{Resource: p.On[0], Permissions: p.Permissions}}
 	idle, how := p.Permissions&role.Granted[p.On[0]], "already"
 	if st.Revoke {
-		ch.Op, idle, how = schema.Revoke, p.Permissions&^role.Granted[p.On[0]], "not"
+		idle, how = p.Permissions&^role.Granted[p.On[0]], "not"
+		if held := role.Granted[p.On[0]]; held.Without(schema.MayModify) != held {
+			idle &^= schema.MayModify
+		}
 	}
 	if idle != 0 {
 		r.warnings = append(r.warnings, "Role '"+role.Name+"' was "+how+" granted "+strings.Join(idle.Names(), ", ")+" on "+p.On.String())
+	}
+	return r.changeGrant(role.Name, p, st.Revoke)
+}
+
+// changeGrant runs a GRANT or a REVOKE that is permitted.
+func (r *roleRequest) changeGrant(role string, p *plan.Access, revoke bool) (*Result, error) {
+	ch := &schema.Change{Op: schema.Grant, Name: role}
+	ch.Role = schema.RoleDef{Resource: p.On[0], Permissions: p.Permissions, SQL: p.Grantee != ""}
+	if revoke {
+		ch.Op = schema.Revoke
 	}
 	if owner := r.x.Catalog().Roles.Deciding(p.On); owner[0] != p.On[0] {
 		r.warnings = append(r.warnings, "This has no effect, because "+p.On.String()+" has the permissions of "+owner.String()+
 			". Grant or revoke them there")
 	}
 	for _, rollups := range r.x.Catalog().Roles.RollupsOf(p.On) {
-		if st.Revoke && role.Granted[rollups]&p.Permissions != 0 {
+		if held := r.x.Catalog().Roles.GrantedTo(role, rollups); revoke && held.Without(p.Permissions) != held {
 			also := *ch
 			also.Role.Resource = rollups
 			if _, err := r.changeRoles(&also); err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sequence"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -66,8 +67,9 @@ func (x *Executor) Default(t *schema.Table, c *schema.Column) ([]byte, error) {
 	if _, named := plan.NamedSequenceOf(t, c); term == nil || err != nil || sequence.IsSerial(c) || named != "" {
 		return nil, err
 	}
-	sources := x.sources
-	value, err := term.Eval(&plan.Env{Sources: &sources, Now: x.cluster.Seconds()})
+	sources, memory := x.sources, budget.NewMeter(context.Background(), x.memory)
+	defer memory.Reset()
+	value, err := term.Eval(&plan.Env{Sources: &sources, Now: x.cluster.Seconds(), Scratch: memory})
 	if err != nil {
 		return nil, err
 	}

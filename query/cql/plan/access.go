@@ -13,6 +13,10 @@ import (
 type Need struct {
 	May schema.Permissions // one, or several of which any suffices
 	On  schema.Resource
+	// As is the role that must have the permission, if that is not the client's: the owner of a view.
+	As string
+	// Or, if not nil, suffices instead.
+	Or *Need
 }
 
 // Access is a statement on roles and permissions. Who may run it depends on the roles that there are: the executor judges.
@@ -20,16 +24,18 @@ type Access struct {
 	Statement   cql.Statement
 	On          schema.Resource    // of permissions; nil: none is named
 	Permissions schema.Permissions // those that there are for it
+	// Grantee is set for PostgreSQL's GRANT and REVOKE in a database. The plan's Needs then say who may run it.
+	Grantee string
 }
 
 // needs says what a role has to be granted for a statement that has been planned. Who may log in may run what needs nothing.
 func (c *compiler) needs(st cql.Statement) []Need {
-	one := func(p schema.Permissions, r schema.Resource) []Need { return []Need{{p, r}} }
-	table := func(n cql.Name) schema.Resource { return schema.TableResource(c.in(n), n.Name) }
-	tables := func(n cql.Name) schema.Resource { return schema.TablesResource(c.in(n)) }
+	one := func(p schema.Permissions, r schema.Resource) []Need { return []Need{{May: p, On: r}} }
+	table := func(n cql.Name) schema.Resource { return schema.TableResource(changedKeyspace(c, n), n.Name) }
+	tables := func(n cql.Name) schema.Resource { return schema.TablesResource(changedKeyspace(c, n)) }
 	switch st := st.(type) {
 	case *cql.Select:
-		if readable(c.in(st.Table), st.Table.Name) {
+		if readable(c.guarded(st.Table).Keyspace(), st.Table.Name) {
 			return nil
 		}
 		if base := c.cdcBase(st.Table); base != nil {
@@ -37,11 +43,11 @@ func (c *compiler) needs(st cql.Statement) []Need {
 		}
 		return one(schema.MaySelect, c.guarded(st.Table))
 	case *cql.Insert:
-		return c.writes(st.Table, st.IfNotExists)
+		return c.writes(st, st.Table, st.IfNotExists)
 	case *cql.Update:
-		return c.writes(st.Table, st.IfExists || len(st.If) > 0)
+		return c.writes(st, st.Table, st.IfExists || len(st.If) > 0)
 	case *cql.Delete:
-		return c.writes(st.Table, st.IfExists || len(st.If) > 0)
+		return c.writes(st, st.Table, st.IfExists || len(st.If) > 0)
 	case *cql.Batch:
 		var all []Need
 		for _, s := range st.Statements {
@@ -51,7 +57,7 @@ func (c *compiler) needs(st cql.Statement) []Need {
 	case *cql.Transaction:
 		return c.needs(&cql.Batch{Statements: st.Statements()})
 	case *cql.Truncate:
-		return one(schema.MayModify, table(st.Table))
+		return one(schema.MayTruncate, table(st.Table))
 	case *cql.CreateKeyspace:
 		if schema.IsInternalKeyspace(st.Name) {
 			return one(schema.MayCreate, schema.KeyspaceResource(st.Name))
@@ -62,7 +68,7 @@ func (c *compiler) needs(st cql.Statement) []Need {
 	case *cql.DropKeyspace:
 		return one(schema.MayDrop, schema.KeyspaceResource(st.Name))
 	case *cql.CreateTable:
-		return one(schema.MayCreate, tables(st.Table))
+		return append(one(schema.MayCreate, tables(st.Table)), usageNeeds(c.schema.Catalog, table(st.Table))...)
 	case *cql.AlterTable:
 		return one(mayAlter(st), table(st.Table))
 	case *cql.DropTable:
@@ -74,7 +80,7 @@ func (c *compiler) needs(st cql.Statement) []Need {
 	case *cql.DropType:
 		return one(schema.MayDrop, tables(st.Type))
 	case *cql.CreateIndex:
-		return one(schema.MayAlter, table(st.Table))
+		return append(one(schema.MayAlter, table(st.Table)), IndexNeeds(c.schema.Catalog, table(st.Table))...)
 	case *cql.DropIndex:
 		return c.dropsIndex(st)
 	case *cql.CreateView:
@@ -98,7 +104,7 @@ func (c *compiler) needsToDrop(table schema.Resource) []Need {
 	if _, gone := c.plan.Body.(*Nothing); gone {
 		return nil
 	}
-	return []Need{{schema.MayDrop, table}}
+	return []Need{{May: schema.MayDrop, On: table}}
 }
 
 // mayAlter returns the permission that an ALTER TABLE requires. Advancing sequences completes a load.
@@ -107,6 +113,14 @@ func mayAlter(st *cql.AlterTable) schema.Permissions {
 		return schema.MayModify
 	}
 	return schema.MayAlter
+}
+
+// changedKeyspace returns the keyspace that a planned schema change is in. In a database, its name is that of a schema.
+func changedKeyspace(c *compiler, n cql.Name) string {
+	if ch, ok := c.plan.Body.(*Change); ok {
+		return ch.Keyspace
+	}
+	return c.in(n)
 }
 
 // in is the keyspace that a name is in.
@@ -118,27 +132,32 @@ func (c *compiler) in(n cql.Name) string {
 }
 
 // writes are the needs of a write. A condition tells what the row holds.
-func (c *compiler) writes(n cql.Name, conditional bool) []Need {
-	r := schema.TableResource(c.in(n), n.Name)
+func (c *compiler) writes(st cql.Statement, n cql.Name, conditional bool) []Need {
+	r := c.guarded(n)
+	needs := []Need{{May: schema.MayModify, On: r}}
 	if conditional {
-		if t, err := c.lookup(n); err == nil && t.Masked() {
-			return []Need{{schema.MaySelect, r}, {schema.MayModify, r}, {schema.MayUnmask, r}}
-		}
-		return []Need{{schema.MaySelect, r}, {schema.MayModify, r}}
+		needs = []Need{{May: schema.MaySelect, On: r}, needs[0]}
 	}
-	return []Need{{schema.MayModify, r}}
+	t, err := c.lookup(n)
+	if err != nil {
+		return needs
+	}
+	if conditional && t.Masked() {
+		needs = append(needs, Need{May: schema.MayUnmask, On: r})
+	}
+	return append(needs, writeNeeds(c.schema, t, st)...)
 }
 
 // dropsIndex needs what the index's table does; an index that isn't there needs nothing.
 func (c *compiler) dropsIndex(st *cql.DropIndex) (needs []Need) {
-	k, ok := c.schema.Keyspace(c.in(st.Index))
+	k, ok := c.schema.Keyspace(changedKeyspace(c, st.Index))
 	if !ok {
 		return nil
 	}
 	for t := range k.Tables.Having(schema.WithIndexes) {
 		for _, x := range t.Indexes {
 			if x.Name == st.Index.Name {
-				needs = append(needs, Need{schema.MayAlter, schema.TableResource(k.Name, t.Name)})
+				needs = append(needs, Need{May: schema.MayAlter, On: schema.TableResource(k.Name, t.Name)})
 			}
 		}
 	}

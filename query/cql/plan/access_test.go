@@ -35,7 +35,7 @@ var needed = map[string][]struct{ statement, needs string }{
 			"MODIFY on <table ks.y>, SELECT on <table ks.y>, UNMASK on <table ks.y>"}},
 	"Batch": {{"BEGIN BATCH INSERT INTO t (k) VALUES (1); DELETE FROM u WHERE k = 1; APPLY BATCH",
 		"MODIFY on <table ks.t>, MODIFY on <table ks.u>"}, {"BEGIN BATCH DELETE FROM t WHERE k = f(); APPLY BATCH", "MODIFY on <table ks.t>, EXECUTE on <function ks.f()>"}},
-	"Truncate":        {{"TRUNCATE t", "MODIFY on <table ks.t>"}},
+	"Truncate":        {{"TRUNCATE t", "TRUNCATE on <table ks.t>"}},
 	"CreateKeyspace":  {{"CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE on <all keyspaces>"}},
 	"AlterKeyspace":   {{"ALTER KEYSPACE ks WITH durable_writes = true", "ALTER on <keyspace ks>"}},
 	"DropKeyspace":    {{"DROP KEYSPACE ks", "DROP on <keyspace ks>"}},

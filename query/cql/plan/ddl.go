@@ -320,7 +320,7 @@ func (c *compiler) copyTable(ch *Change, from cql.Name) error {
 	}
 	maps.Copy(options, ch.Options)
 	ch.Options, ch.More.Compact = options, t.Compact
-	c.plan.Needs = []Need{{schema.MaySelect, c.guarded(from)}}
+	c.plan.Needs = []Need{{May: schema.MaySelect, On: c.guarded(from)}}
 	return nil
 }
 

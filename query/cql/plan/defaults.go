@@ -126,6 +126,7 @@ func (c *compiler) giveDefaults(w *Write, keys []*Relation, given func(*schema.C
 		if err != nil {
 			return nil, at(place, "%v", err)
 		}
+		c.plan.Needs = append(c.plan.Needs, DefaultNeeds(c.schema, w.Table, col)...)
 		keys = w.give(keys, col, x, place)
 	}
 	return keys, nil

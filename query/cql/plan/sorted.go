@@ -263,10 +263,11 @@ func (s *Sorted) termAt(key, clustering []byte, v row.View, now int64) []byte {
 	return term
 }
 
-// TermOf returns a row's term, or nil if it has no entry. It also returns the first error of an expression.
+// TermOf returns a row's term, or nil if it has no entry. It also returns the first error of an expression. It has no
+// memory limit, so that all replicas agree: the write, or CREATE INDEX, has evaluated the expressions within its own.
 func (s *Sorted) TermOf(r *Row) (term []byte, failed error) {
 	if s.where != nil {
-		if holds, err := s.where.Eval(new(*r), noSources); err != nil || len(holds) == 0 || holds[0] == 0 {
+		if holds, err := s.where.Eval(new(*r), noSources, nil); err != nil || len(holds) == 0 || holds[0] == 0 {
 			return nil, err
 		}
 	}
@@ -277,7 +278,7 @@ func (s *Sorted) TermOf(r *Row) (term []byte, failed error) {
 			term = p.Append(term, r.Value(0, p.Column))
 			continue
 		}
-		value, err := p.formula.Eval(new(*r), noSources)
+		value, err := p.formula.Eval(new(*r), noSources, nil)
 		if term = p.Append(term, value); failed == nil {
 			failed = err
 		}

@@ -83,7 +83,7 @@ func (c *compiler) transaction(st *cql.Transaction) (*Transaction, error) {
 				let.Name.Name)
 		}
 		if sel.Table.Masked() { // its values may be compared and copied
-			c.plan.Needs = append(c.plan.Needs, Need{schema.MayUnmask, c.guarded(let.Select.Table)})
+			c.plan.Needs = append(c.plan.Needs, Need{May: schema.MayUnmask, On: c.guarded(let.Select.Table)})
 		}
 		tx.Lets = append(tx.Lets, Let{sel, tx.References})
 		tx.References += 1 + len(sel.Exprs)
@@ -282,8 +282,8 @@ func (c *compiler) adjusted(a *cql.Assignment, col *schema.Column) (*Expr, error
 	}
 	// Whether the result passes a CHECK or a unique index tells what the column holds.
 	on := schema.TableResource(c.table.Keyspace, c.table.Name)
-	if c.plan.Needs = append(c.plan.Needs, Need{schema.MaySelect, on}); col.Mask != nil {
-		c.plan.Needs = append(c.plan.Needs, Need{schema.MayUnmask, on})
+	if c.plan.Needs = append(c.plan.Needs, Need{May: schema.MaySelect, On: on}); col.Mask != nil {
+		c.plan.Needs = append(c.plan.Needs, Need{May: schema.MayUnmask, On: on})
 	}
 	x.Args = []*Expr{{Op: OpColumn, Type: col.Type, Index: c.ordinal[col], Column: col, Name: col.Name}, v}
 	x.Func = &Function{Name: x.Name, Nulls: true, Call: func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) {

@@ -93,7 +93,7 @@ func (c *compiler) userCall(e *cql.Call, k *schema.Keyspace, own []*schema.Funct
 
 // calls notes that the statement runs a user's function.
 func (c *compiler) calls(k *schema.Keyspace, f *schema.Function) {
-	c.plan.Calls, c.plan.Needs = true, append(c.plan.Needs, Need{schema.MayExecute, f.Resource(k.Name)})
+	c.plan.Calls, c.plan.Needs = true, append(c.plan.Needs, Need{May: schema.MayExecute, On: f.Resource(k.Name)})
 }
 
 // folding compiles a user's aggregate, which is number index of its select list, and what gives its result.

@@ -59,9 +59,9 @@ func (c *compiler) createFunction(ch *Change, st *cql.CreateFunction) error {
 	k, _ := c.schema.Keyspace(ch.Keyspace)
 	f := &ch.More.Function
 	*f = schema.Function{Name: ch.Name, Args: typesOf(all[1:]), Returns: all[0].Type.String(), Aggregate: st.Aggregate}
-	need := Need{schema.MayCreate, schema.FunctionsResource(k.Name)}
+	need := Need{May: schema.MayCreate, On: schema.FunctionsResource(k.Name)}
 	if st.Replace && k.Function(f.Name, f.Args) != nil {
-		ch.More.Replace, need = true, Need{schema.MayAlter, f.Resource(k.Name)}
+		ch.More.Replace, need = true, Need{May: schema.MayAlter, On: f.Resource(k.Name)}
 	}
 	if c.plan.Needs = append(c.plan.Needs, need); st.Aggregate {
 		return c.createAggregate(k, f, st, all[0].Type, all[1:])
@@ -145,7 +145,7 @@ func (c *compiler) dropFunction(st *cql.DropFunction) (any, error) {
 		return nil, at(st.Name, "'%s %s' matches multiple function definitions; specify the argument types, as in %s", st.Kind(), f.Name, found[0].Signature())
 	}
 	f.Args = found[0].Args
-	c.plan.Needs = []Need{{schema.MayDrop, f.Resource(c.in(st.Name))}}
+	c.plan.Needs = []Need{{May: schema.MayDrop, On: f.Resource(c.in(st.Name))}}
 	ch := &Change{Change: schema.Change{Op: schema.DropFunction, IfExists: st.IfExists, More: schema.More{Function: f}}}
 	return ch, c.named(ch, st.Name)
 }

@@ -134,8 +134,8 @@ func (c *compiler) fixed(e cql.Expr, t *types.Type, name string) ([]byte, error)
 
 // guarded is the resource whose permissions count for a table: of a view, its table's.
 func (c *compiler) guarded(n cql.Name) schema.Resource {
-	if t, err := c.lookup(n); err == nil && t.Base != nil {
-		n.Name = t.Base.Name
+	if t, err := c.lookup(n); err == nil { // the search path may find it in any keyspace
+		return schema.TableResource(t.Keyspace, cmp.Or(t.Base, t).Name)
 	}
 	return schema.TableResource(c.in(n), n.Name)
 }

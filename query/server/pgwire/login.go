@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 )
 
@@ -26,6 +27,11 @@ func (c *conn) login(parameters map[string]string) error {
 	c.server.register(c)
 	c.Send(&pgproto3.AuthenticationOk{})
 	c.openState(client, parameters)
+	if err := c.server.Engine.AllowPlan(c.state.Session(),
+		&plan.Plan{Kind: "CONNECT", Body: &plan.Nothing{}}); err != nil {
+		c.state.Close()
+		return err
+	}
 	return nil
 }
 

@@ -26,8 +26,7 @@ func (s *script) alterRelation(keyspace, name string) error {
 		isTable := k.Tables.Get(name) != nil && !k.Tables.Get(name).Options.IsSequence() && s.Kind == "ALTER TABLE"
 		switch s.at = a.At; {
 		case a.Verb == syntax.SetOwner && !isTable && isTaken(k, name):
-			s.notice(noOwners)
-			return nil
+			return ownerNamed(s, a.To).ofRelation(k, name)
 		case sequence != nil && !isTable && (a.Verb == syntax.RenameTable || a.Verb == syntax.AlterSequence):
 			return sequenceChange{s, sequence, column}.alter(a)
 		case isTable || a.Verb != syntax.RenameTable:
@@ -87,8 +86,7 @@ func (s *script) act(t *schema.Table, a *syntax.Action) error {
 	case syntax.SetTablespace:
 		return s.setTablespace(t, a.To)
 	case syntax.SetOwner:
-		s.notice(noOwners)
-		return nil
+		return ownerNamed(s, a.To).ofTable(t)
 	}
 	c, err := s.column(t, a.Column, a.If && a.Verb != syntax.DropIdentity)
 	if c == nil {
@@ -321,7 +319,12 @@ func (s *script) renameView(k *schema.Keyspace, from, to string) error {
 	}
 	before, create := s.schema, schema.Change{Op: schema.CreateSQLView, Keyspace: k.Name, Name: to}
 	create.Options = map[string]string{schema.DefinitionOption: k.SQLViews[from]}
-	if err := s.addAll(changePlan(create, schema.MayCreate, schema.TablesResource(k.Name))); err != nil {
+	view := schema.TableResource(k.Name, from)
+	p := succeeding(s, view, changePlan(create, schema.MayCreate, schema.TablesResource(k.Name)))
+	if s.schema.Catalog.Roles.OwnerOf(view) != "" {
+		p.Needs = append(p.Needs, plan.Need{May: schema.MayAlter, On: view})
+	}
+	if err := s.addAll(p); err != nil {
 		return err
 	}
 	if err := cmp.Or(s.followRename(before, k.Name, from, to), s.dropView(k.Name, from)); err != nil {

@@ -3,6 +3,7 @@ package ddl
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -23,7 +24,7 @@ const (
 )
 
 // keyspacePlan creates a keyspace with up to three replicas in each datacenter. A further schema of a database is replicated
-// like its first one, and whoever may create tables there may create it.
+// like its first one, and requires CREATE on the database.
 func (s *script) keyspacePlan(name string, place schema.Place) (*plan.Plan, error) {
 	create := build.CreateKeyspace(name, s.engine.NodesByDatacenter())
 	create.IfNotExists = s.If // for a client that races with another
@@ -37,9 +38,10 @@ func (s *script) keyspacePlan(name string, place schema.Place) (*plan.Plan, erro
 	}
 	change := p.Body.(*plan.Change)
 	change.SQL().Place = &place
+	change.Role.SQL = s.engine.HasPrivileges() && !dbname.IsTemporary(name)
 	if public := s.schema.Catalog.Keyspaces[dbname.Keyspace(place.Database, dbname.Public)]; public != nil {
 		change.Class, change.Replication, change.Expand = public.Class, public.Options, false
-		p.Needs = []plan.Need{{May: schema.MayCreate, On: schema.TablesResource(public.Name)}}
+		p.Needs = []plan.Need{{May: schema.MayCreate, On: schema.DatabaseResource(place.Database)}}
 	}
 	return p, nil
 }
@@ -65,6 +67,9 @@ func (s *script) createSchema(keyspace, _ string) error {
 		}
 		return s.exists(sqlstate.DuplicateSchema, "schema", name, "")
 	}
+	if database != "" && isReserved(s.schema.Catalog, database, keyspace) {
+		return s.errorf("42939", "the schema name %s is reserved: choose another", name)
+	}
 	if database == "" {
 		s.notice("schema %s has %s", name, s.replication())
 	}
@@ -72,7 +77,22 @@ func (s *script) createSchema(keyspace, _ string) error {
 	if err != nil {
 		return err
 	}
-	return s.add(p)
+	if err := s.add(p); err != nil || s.Owner == "" {
+		return err
+	}
+	return ownerNamed(s, s.Owner).ofNew(schema.SchemaResource(keyspace))
+}
+
+var hashedKeyspace = regexp.MustCompile(`^(.{1,35})_[0-9a-f]{12}$`)
+
+// isReserved reports whether other databases could take a new keyspace of one database for a schema of theirs.
+func isReserved(catalog *schema.Catalog, database, keyspace string) bool {
+	hashed := hashedKeyspace.FindStringSubmatch(keyspace)
+	return dbname.IsShared(keyspace) || hashed != nil &&
+		slices.ContainsFunc(catalog.Databases(), func(other string) bool {
+			prefix := fmt.Sprintf("%.35s", notInNames.ReplaceAllString(other, "_")+"__")
+			return other != database && strings.HasPrefix(prefix, database+"__") && strings.HasPrefix(hashed[1], prefix)
+		})
 }
 
 func isEmpty(k *schema.Keyspace) bool {
@@ -110,12 +130,7 @@ func (s *script) alterDatabase(keyspace, _ string) error {
 		name, value := option[0], strings.ToLower(option[1])
 		switch {
 		case name == "owner":
-			if _, isRole := s.schema.Catalog.Roles.Role(option[1]); !isRole {
-				s.notice(noOwners)
-				continue
-			}
-			all := cql.Resource{Kind: cql.OneKeyspace, Name: cql.Name{Keyspace: keyspace}}
-			if err := s.addCQL(&cql.Grant{On: all, Role: cql.Ident{Name: option[1]}}); err != nil {
+			if err := ownerNamed(s, option[1]).ofDatabase(s.Names[0].Database); err != nil {
 				return err
 			}
 		case name == schema.RecoveryOption:
@@ -153,17 +168,34 @@ func (s *script) prepareTemporary(keyspace string) error {
 		return s.errorf(sqlstate.FeatureNotSupported, "a temporary table requires a session: use the PostgreSQL port, or nodedb shell")
 	case s.Table.Temporary && s.Names[0].Keyspace != "" && s.Names[0].Keyspace != dbname.Temporary, s.Table.DropOnCommit && !isOwn:
 		return s.errorf(invalidDefinition, "a temporary table cannot be in a schema, and only a temporary table can have ON COMMIT")
-	case !isOwn || exists:
+	case !isOwn, exists && session.OwnDatabase() == "":
 		return nil
+	}
+	needs := needsOfTemporary(s.schema.Catalog, session.OwnDatabase(), s.keyspace)
+	if exists {
+		return s.engine.Allow(&plan.Plan{Kind: s.Kind, Needs: needs})
 	}
 	p, err := s.keyspacePlan(keyspace, schema.Place{Database: session.OwnDatabase(), Schema: keyspace})
 	if err != nil {
 		return err
 	}
-	if session.OwnDatabase() == "" {
-		p.Needs = []plan.Need{{May: schema.MayCreate, On: schema.TablesResource(s.keyspace)}}
-	}
+	p.Needs = needs
 	err = s.engine.CreateTemporary(s.ctx, p)
 	s.schema = s.engine.Schema()
 	return err
+}
+
+// needsOfTemporary returns what a temporary table requires. A database without an owner may be of an earlier release,
+// which required CREATE, and an upgrade must not open it to PUBLIC.
+func needsOfTemporary(catalog *schema.Catalog, database, keyspace string) []plan.Need {
+	if database == "" {
+		return []plan.Need{{May: schema.MayCreate, On: schema.TablesResource(keyspace)}}
+	}
+	on := schema.DatabaseResource(database)
+	needs := []plan.Need{{May: schema.MayCreateTemporary, On: on}}
+	if catalog.Roles.OwnerOf(on) == "" {
+		inPublic := &plan.Need{May: schema.MayCreate, On: schema.TablesResource(on.Keyspace())}
+		needs = append(needs, plan.Need{May: schema.MayCreate, On: on, Or: inPublic})
+	}
+	return needs
 }

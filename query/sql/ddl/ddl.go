@@ -8,8 +8,8 @@
 // halfway runs in a transaction's draft (ErrNeedsDraft). It may then run its steps while it is still being built.
 //
 // The type script holds the steps and the copy of the catalog, and resolves names. Smaller types hold what one kind of
-// change is about, and add its steps: newTable, newIndex, columnChange, namedConstraint, rebuild, sequenceChange, dropper
-// and grants.
+// change is about, and add its steps: newTable, newIndex, columnChange, namedConstraint, rebuild, sequenceChange,
+// dropper, grants, privileges and newOwner.
 //
 // It may import query/sql and what that imports. Start reading at Statement.Run.
 package ddl
@@ -56,6 +56,8 @@ type Engine interface {
 	HasCompanions() bool
 	// HasConstraints reports whether all nodes know what schema.ConstraintsVersion names.
 	HasConstraints() bool
+	// HasPrivileges reports whether all nodes know what schema.PrivilegesVersion names.
+	HasPrivileges() bool
 	// Sequences returns the sequences that a script reads and sets.
 	Sequences() *sequence.Sequences
 	// CreateTemporary runs the plan that creates the session's keyspace of temporary tables, outside its transaction.
@@ -128,7 +130,7 @@ func keyspaceOf(d *syntax.DDL, name *syntax.From, s *plan.Schema, session string
 		return keyspace
 	case verb == "CREATE" && object != "INDEX":
 		return session
-	case object == "SEQUENCE":
+	case object == "SEQUENCE", d.Grant != nil && d.Grant.On == "sequence":
 		return s.ResolveSequence(session, name.Name)
 	case object == "TYPE":
 		return s.ResolveEnum(session, name.Name)
@@ -218,11 +220,7 @@ func (s *script) build() error {
 	case "CREATE SCHEMA":
 		return s.eachName(s.createSchema)
 	case "ALTER SCHEMA":
-		s.notice(noOwners)
-		return s.eachName(func(keyspace, _ string) error {
-			_, err := s.existingKeyspace(keyspace)
-			return err
-		})
+		return s.eachName(ownerNamed(s, s.Owner).ofSchema)
 	case "CREATE TABLE":
 		if s.into != nil {
 			s.steps = append(s.steps, step{plan: s.into.Create}) // not s.add, which would reword CQL's errors

@@ -288,7 +288,7 @@ func (d columnDefault) sequenceTerm(e *syntax.Expr) (string, error) {
 	}
 	switch q, of := sql.FindSequence(d.script.schema, d.script.keyspace, name); {
 	case q != nil && of == nil:
-		return plan.NextOf(d.table.Keyspace, q), d.script.need(q, schema.MayModify)
+		return plan.NextOf(d.table.Keyspace, q), d.script.need(q, plan.MayDraw)
 	case of != nil && of == d.column: // the default that it has
 		return d.column.Default, nil
 	}

@@ -18,10 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-const (
-	dependentObjects = sqlstate.DependentObjects
-	noOwners         = "OWNER TO changed nothing: there are no owners. Use GRANT to give a role permissions"
-)
+const dependentObjects = sqlstate.DependentObjects
 
 // dropper drops objects. With cascade it also drops what depends on them, and otherwise it refuses.
 type dropper struct {
@@ -97,8 +94,12 @@ func (s *script) dropView(keyspace, name string) error {
 	if s.schema.Catalog.SQLView(keyspace, name) == "" {
 		return s.missing(s.If, sqlstate.UndefinedTable, "view "+name)
 	}
+	return s.add(dropViewPlan(keyspace, name))
+}
+
+func dropViewPlan(keyspace, name string) *plan.Plan {
 	change := schema.Change{Op: schema.DropSQLView, Keyspace: keyspace, Name: name, IfExists: true}
-	return s.add(changePlan(change, schema.MayDrop, schema.TablesResource(keyspace)))
+	return changePlan(change, schema.MayDrop, schema.TableResource(keyspace, name))
 }
 
 // brokenViews returns the views that worked under an earlier schema, and now fail or lack a column that they had.
@@ -155,7 +156,7 @@ func (d dropper) dropBrokenViews(before *plan.Schema) error {
 	}
 	for _, view := range broken {
 		d.script.remark("drop cascades to view %s.%s", view[0], view[1])
-		if err := d.script.dropView(view[0], view[1]); err != nil {
+		if err := d.script.add(d.cascaded(view[0], dropViewPlan(view[0], view[1]))); err != nil {
 			return err
 		}
 	}
@@ -163,6 +164,20 @@ func (d dropper) dropBrokenViews(before *plan.Schema) error {
 		return d.dropBrokenViews(before)
 	}
 	return nil
+}
+
+// cascaded lets a step of CASCADE in a keyspace go without permissions, if that is in the database of all that the
+// statement names. As in PostgreSQL, another role's objects cannot keep an owner from dropping something.
+func (d dropper) cascaded(keyspace string, p *plan.Plan) *plan.Plan {
+	s, catalog := d.script, d.script.locks.catalogAtStart
+	database := catalog.DatabaseOf(keyspace)
+	elsewhere := func(name *syntax.From) bool {
+		return catalog.DatabaseOf(keyspaceOf(s.DDL, name, s.schema, s.keyspace)) != database
+	}
+	if database != "" && !slices.ContainsFunc(s.Names, elsewhere) {
+		p.Needs = nil
+	}
+	return p
 }
 
 func (d dropper) dropColumn(t *schema.Table, c *schema.Column) error {
@@ -311,7 +326,11 @@ func (d dropper) dropSequence(keyspace, name string) error {
 func (d dropper) dropDefaults(users []use) error {
 	for _, u := range users {
 		d.script.remark("drop cascades to the default of column %s of table %s", u.column.Name, u.table.Name)
-		if err := d.script.addAll(editPlan(u.table, u.column, schema.ColumnEdit{Default: new("")})); err != nil {
+		p := editPlan(u.table, u.column, schema.ColumnEdit{Default: new("")})
+		if _, isSerial := plan.SequenceOf(u.column); !isSerial { // otherwise this step is what drops the sequence
+			p = d.cascaded(u.table.Keyspace, p)
+		}
+		if err := d.script.addAll(p); err != nil {
 			return err
 		}
 	}
@@ -427,7 +446,14 @@ func (d dropper) dropKeyspace(k *schema.Keyspace) error {
 	if err := d.dropDefaults(users); err != nil {
 		return err
 	}
-	return s.addCQL(&cql.DropKeyspace{Name: k.Name, IfExists: s.If})
+	p, err := planCQL(&cql.DropKeyspace{Name: k.Name, IfExists: s.If}, s.schema)
+	if err != nil {
+		return s.placed(err)
+	}
+	if s.Kind == "DROP DATABASE" {
+		p.Needs[0].Or = &plan.Need{May: schema.Owns, On: schema.DatabaseResource(k.Place.Database)}
+	}
+	return s.add(p)
 }
 
 // emptyPublic is DROP SCHEMA public. The keyspace stays, because it stands for its database.
@@ -436,7 +462,8 @@ func (d dropper) emptyPublic(k *schema.Keyspace) (err error) {
 	if !d.cascade && !isEmpty(k) {
 		return s.errorf(dependentObjects, "cannot drop schema public because other objects depend on it: use DROP SCHEMA … CASCADE")
 	}
-	err = s.requireDraft()
+	err = cmp.Or(s.engine.Allow(changePlan(schema.Change{}, schema.MayDrop, schema.TablesResource(k.Name))),
+		s.requireDraft())
 	for _, name := range slices.Sorted(maps.Keys(k.SQLViews)) {
 		err = cmp.Or(err, s.dropView(k.Name, name))
 	}
@@ -453,6 +480,12 @@ func (d dropper) emptyPublic(k *schema.Keyspace) (err error) {
 	for _, name := range slices.AppendSeq(types, maps.Keys(k.Enums)) {
 		err = cmp.Or(err, d.dropType(k.Name, name))
 	}
+	roles, on := s.schema.Catalog.Roles, schema.SchemaResource(k.Name)
+	for _, role := range append(roles.Names(), schema.PublicRole) { // its privileges go with it
+		if held := roles.GrantedTo(role, on[0]); held != 0 && held&schema.Owns == 0 && s.engine.HasPrivileges() {
+			err = cmp.Or(err, s.add(grantPlan(role, on, held, true, nil)))
+		}
+	}
 	return err
 }
 
@@ -464,7 +497,10 @@ func (d dropper) dropDatabase() error {
 	case before.Settings.OwnDatabase() == name:
 		return d.script.errorf("55006", "cannot drop the currently open database")
 	}
-	for _, keyspace := range slices.Sorted(maps.Keys(before.Catalog.Keyspaces)) {
+	public := dbname.Keyspace(name, dbname.Public) // it goes last, because the database's owner goes with it
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(before.Catalog.Keyspaces)),
+		func(k string) bool { return k == public })
+	for _, keyspace := range append(others, public) {
 		k := d.script.schema.Catalog.Keyspaces[keyspace]
 		if k.Place.Database != name || dbname.IsTemporary(keyspace) { // those end with their sessions
 			continue

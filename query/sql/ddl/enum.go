@@ -24,7 +24,10 @@ func enumType(e *schema.Enum, keyspace string) string {
 func enumPlan(op schema.Op, e *schema.Enum, may schema.Permissions) *plan.Plan {
 	change := schema.Change{Op: op, Keyspace: e.Keyspace, Name: e.Name}
 	change.SQL().Enum, change.More.Replace = &schema.EnumChange{Labels: e.Labels}, may == schema.MayAlter
-	return changePlan(change, may, schema.TablesResource(e.Keyspace))
+	if may == schema.MayCreate {
+		return changePlan(change, may, schema.TablesResource(e.Keyspace))
+	}
+	return changePlan(change, may, schema.EnumResource(e.Keyspace, e.Name))
 }
 
 func (s *script) createEnum(keyspace, name string) error {
@@ -64,11 +67,15 @@ func (s *script) alterEnum(keyspace, name string) error {
 	at := slices.Index(e.Labels, a.Column)
 	switch s.at = a.At; {
 	case a.Verb == syntax.SetOwner:
-		s.notice(noOwners)
-		return nil
+		return ownerNamed(s, a.To).inSchema(schema.EnumResource(keyspace, name))
 	case a.Verb == syntax.RenameTable:
 		renamed := &schema.Enum{Keyspace: keyspace, Name: a.To, Labels: e.Labels}
-		err := s.addAll(enumPlan(schema.DropType, e, schema.MayDrop), enumPlan(schema.CreateType, renamed, schema.MayCreate))
+		on := schema.EnumResource(keyspace, name)
+		create := succeeding(s, on, enumPlan(schema.CreateType, renamed, schema.MayCreate))
+		if s.schema.Catalog.Roles.OwnerOf(on) != "" {
+			create.Needs = []plan.Need{{May: schema.MayAlter, On: on}}
+		}
+		err := s.addAll(create, enumPlan(schema.DropType, e, schema.MayDrop))
 		err = cmp.Or(err, s.redeclare(columns, renamed))
 		s.expectEnum(keyspace, name, nil)
 		names := references{s, before, map[plan.Object]string{{Keyspace: keyspace, Name: name, IsType: true}: a.To}}

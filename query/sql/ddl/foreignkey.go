@@ -33,7 +33,11 @@ func (s *script) addForeignKey(t *schema.Table, f *syntax.ForeignKey, empty bool
 		return err
 	}
 	// A foreign key holds up the parent's writers, and tells which keys it has.
-	if err := cmp.Or(s.mayConstrain(parent, "a foreign key"), s.need(parent, schema.MayAlter)); err != nil {
+	needs := []schema.Permissions{schema.MayReference}
+	if parent.Masked() { // the key tells which real values exist
+		needs = append(needs, schema.MayAlter|schema.MayUnmask)
+	}
+	if err := cmp.Or(s.mayConstrain(parent, "a foreign key"), s.need(parent, needs...)); err != nil {
 		return err
 	}
 	to := f.Parent.Columns

@@ -68,6 +68,13 @@ func (g *grants) add() error {
 		}
 		return nil
 	}
+	if s.engine.HasPrivileges() && namesDatabaseObjects(s.DDL, s.schema, s.keyspace) {
+		return privileges{s, g.revoke}.add()
+	}
+	if _, exists := s.schema.Catalog.Roles.Role(publicName); !exists && slices.Contains(s.Roles, publicName) {
+		return s.errorf(sqlstate.FeatureNotSupported,
+			"there is no role PUBLIC outside databases, or during an upgrade: name the roles")
+	}
 	if err := g.collect(); err != nil {
 		return err
 	}
@@ -105,7 +112,9 @@ func (g *grants) collect() error {
 			return err
 		}
 		for _, t := range k.Tables.Sorted() {
-			g.onTable(t, permissions)
+			if g.revoke || !t.Options.IsSequence() || k.Place.Database == "" {
+				g.onTable(t, permissions)
+			}
 		}
 		return nil
 	})
@@ -146,6 +155,9 @@ func (g *grants) onSequences() error {
 // tablePermissions returns at least one permission. To CQL, none would mean all.
 func (g *grants) tablePermissions() (permissions []string, _ error) {
 	s := g.script
+	if g.revoke && s.Grant.MayBeCQLAll() && namesDatabaseObjects(s.DDL, s.schema, s.keyspace) { // during an upgrade
+		return schema.CQLPermissions.Names(), nil
+	}
 	given := map[string]bool{}
 	for _, privilege := range g.privileges {
 		if !slices.Contains([]string{"all", "select", "insert", "update", "delete", "truncate"}, privilege) {

@@ -46,6 +46,8 @@ type script struct {
 	// undo is run backwards if a step fails. It removes what the steps so far have added.
 	undo []*plan.Plan
 
+	created string // the resource of the table that the steps so far create, or ""
+
 	locks scriptLocks
 	rows  querier
 }
@@ -166,7 +168,10 @@ func (s *script) add(p *plan.Plan) error {
 	if err := context.Cause(s.ctx); err != nil {
 		return err
 	}
-	if err := s.engine.Allow(p); err != nil {
+	if ch, ok := p.Body.(*plan.Change); ok && ch.Op == schema.CreateIndex && len(p.Needs) == 1 {
+		p.Needs = append(p.Needs, plan.IndexNeeds(s.schema.Catalog, p.Needs[0].On)...)
+	}
+	if err := allowAhead(s, p); err != nil {
 		return err
 	}
 	if planned, ok := p.Body.(*plan.Change); ok {
@@ -253,7 +258,14 @@ func (s *script) need(t *schema.Table, permissions ...schema.Permissions) error 
 	for _, may := range permissions {
 		p.Needs = append(p.Needs, plan.Need{May: may, On: schema.TableResource(t.Keyspace, t.Name)})
 	}
-	return s.engine.Allow(p)
+	return allowAhead(s, p)
+}
+
+// allowAhead checks a step before the earlier ones have run. The role will own the table that a CREATE TABLE has added.
+func allowAhead(s *script, p *plan.Plan) error {
+	ahead := *p
+	ahead.Needs = slices.DeleteFunc(slices.Clone(p.Needs), func(n plan.Need) bool { return n.On[0] == s.created })
+	return s.engine.Allow(&ahead)
 }
 
 func (s *script) notice(format string, args ...any) {

@@ -68,6 +68,7 @@ func (n newTable) createWithColumns() error {
 	if err != nil {
 		return err
 	}
+	s.created = schema.TableResource(k.Name, name)[0]
 	rest := *n.def
 	rest.Checks = rowChecks
 	rest.Unique = slices.DeleteFunc(slices.Clone(rest.Unique), func(u syntax.IndexDefinition) bool { return !u.NullsEqual })

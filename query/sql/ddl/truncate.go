@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -60,9 +61,18 @@ func (s *script) truncateOne(t *schema.Table, withChildren bool) error {
 	if !s.RestartIdentity {
 		return s.add(p)
 	}
+	const mayRestart = schema.Owns | schema.HasModify
+	if len(sequence.ColumnsOf(t)) > 0 && s.schema.Catalog.HasPrivileges(t.Keyspace) {
+		p.Needs = append(p.Needs, plan.Need{May: mayRestart, On: schema.TableResource(t.Keyspace, t.Name)})
+	}
 	err = s.add(p)
-	for _, sequence := range s.ownedSequences(t, t.Columns) { // without its row, it begins anew
-		err = cmp.Or(err, s.requireDraft(), s.addCQL(&cql.Truncate{Table: build.NameOf(sequence)}))
+	for _, owned := range s.ownedSequences(t, t.Columns) { // without its row, it begins anew
+		restart, refused := planCQL(&cql.Truncate{Table: build.NameOf(owned)}, s.schema)
+		if refused != nil {
+			return s.placed(refused)
+		}
+		restart.Needs[0].Or = &plan.Need{May: schema.Owns, On: restart.Needs[0].On}
+		err = cmp.Or(err, s.addAll(restart))
 	}
 	return err
 }

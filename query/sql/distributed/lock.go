@@ -100,6 +100,9 @@ func (r *locking) walk(rows []candidate, wanted int) (open bool) {
 // mayLock warns if the role must not hold up the table's writers.
 func (q *query) mayLock(x *eval.Run, l *sql.Lock, need eval.Set) bool {
 	t := l.Scan.Table
+	if !q.rights.MayModify(t) && q.exec.Catalog().HasPrivileges(t.Keyspace) {
+		eval.FailAs("42501", "locking the rows of table %s requires the UPDATE privilege", t.Name)
+	}
 	if q.buffer == nil {
 		return false
 	}

@@ -30,6 +30,15 @@ func (x *Run) openMeters() {
 	x.scratch.OpenBeside(&x.held)
 }
 
+// ChargeBeside has a new run charge the account of a meter, and not that of its context. m may be nil.
+func (x *Run) ChargeBeside(m *budget.Meter) {
+	if m != nil {
+		x.metered = true
+		x.held.OpenBeside(m)
+		x.scratch.OpenBeside(m)
+	}
+}
+
 // Charge is Reserve for a function that may run for long: it also fails if the query was cancelled.
 func (x *Run) Charge(bytes int) {
 	x.Checkpoint()

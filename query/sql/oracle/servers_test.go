@@ -37,15 +37,19 @@ var sessionSetup []string
 // sameType maps the PostgreSQL types that nodedb lacks to the types that it reports instead.
 var sameType = map[string]string{"varchar": "text", "bpchar": "text", "_varchar": "_text"}
 
-func startNode(t *testing.T) *node.Node {
+func startNode(t *testing.T, edits ...func(*node.Options)) *node.Node {
 	c := config.Default()
 	c.Listen, c.Data, c.PostgresPort = nodeAddress, "data", 15432
 	c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort = 0, 0, 0, 0
-	n, err := node.Start(t.Context(), node.Options{
+	options := node.Options{
 		Host:   testhost.New(t),
 		Config: c, FS: disk.Crashable(), Progress: func(string) {}, Fatal: func(err error) { t.Error(err) },
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})),
-	})
+	}
+	for _, edit := range edits {
+		edit(&options)
+	}
+	n, err := node.Start(t.Context(), options)
 	check(t, err)
 	t.Cleanup(func() { check(t, n.Close(context.Background())) })
 	return n

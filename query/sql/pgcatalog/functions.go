@@ -229,12 +229,14 @@ func defineAbsent() {
 	define("pg_tablespace_location", 1, always(""), text, oid)
 	define("pg_relation_is_publishable pg_is_other_temp_schema", 1, always(false), boolean, oid)
 	define("pg_is_in_recovery", 0, always(false), boolean)
-	define("acldefault", 2, func(_ *reader, a arguments) any {
-		kind := map[string]string{"r": "table", "n": "schema", "f": "function", "d": "database"}[a.text(0)]
+	define("acldefault", 2, func(r *reader, a arguments) any {
+		kind := map[string]string{"r": "table", "s": "sequence", "n": "schema", "f": "function",
+			"d": "database"}[a.text(0)]
 		if kind == "" {
 			return []string{}
 		}
-		return []string{aclItem(ownerName, privileges[kind], false)}
+		owner := cmp.Or(r.roleName(a.number(1)), ownerName)
+		return []string{aclItem(owner, owner, privileges[kind], false)}
 	}, textArray, text, oid)
 }
 
@@ -267,11 +269,20 @@ func (r *reader) roleArgument(a arguments) int64 {
 func definePrivileges() {
 	onTable := func(r *reader, who *schema.Access, a arguments) any {
 		return of(func(_ *reader, rel *relation, _ arguments) any {
-			return anyPrivilege("table", a.text(len(a.all)-1), func(p privilege) bool { return rel.allows(who, p) })
+			return anyPrivilege("table", a.text(len(a.all)-1), func(p privilege) bool { return r.allows(rel, who, p) })
 		})(r, a)
 	}
-	on := func(kind string, who *schema.Access, resource schema.Resource, a arguments) bool {
-		return anyPrivilege(kind, a.text(1), func(p privilege) bool { return who == nil || p.needs == 0 || who.May(p.needs, resource) })
+	on := func(r *reader, kind string, who *schema.Access, resource schema.Resource, a arguments) bool {
+		return anyPrivilege(kind, a.text(1), func(p privilege) bool {
+			switch {
+			case r.Schema.HasPrivileges(resource.Keyspace()):
+			case p.needs == schema.MayUse, p.needs == schema.MayConnect: // outside databases, all roles have them
+				return true
+			case p.needs == schema.MayCreateTemporary:
+				p.needs = schema.MayCreate
+			}
+			return who == nil || who.Holds(p.needs, resource)
+		})
 	}
 	definePrivilege("has_table_privilege", onTable, eval.RegClass)
 	definePrivilege("has_any_column_privilege", onTable, eval.RegClass)
@@ -279,7 +290,7 @@ func definePrivileges() {
 	definePrivilege("has_column_privilege", onTable, eval.RegClass, bigint)
 	definePrivilege("has_function_privilege", func(r *reader, who *schema.Access, a arguments) any {
 		f, own := r.byOID[a.number(0)].(*function)
-		return !own || on("function", who, f.Resource(f.in.keyspace.Name), a)
+		return !own || on(r, "function", who, f.Resource(f.in.keyspace.Name), a)
 	}, eval.RegProcedure)
 	for _, t := range []*types.Type{text, oid} {
 		definePrivilege("has_schema_privilege", func(r *reader, who *schema.Access, a arguments) any {
@@ -290,15 +301,15 @@ func definePrivileges() {
 				eval.FailAs("3F000", "schema %.200q does not exist", a.text(0))
 			}
 			if n, ok := r.byOID[number].(*namespace); ok {
-				return on("schema", who, schema.TablesResource(n.keyspaceName()), a)
+				return on(r, "schema", who, schema.SchemaResource(n.keyspaceName()), a)
 			}
 			return nil
 		}, t)
 		definePrivilege("has_database_privilege", func(r *reader, who *schema.Access, a arguments) any {
 			if name := r.databaseIn(a); name != "" {
-				return on("database", who, schema.TablesResource(dbname.Keyspace(name, dbname.Public)), a)
+				return on(r, "database", who, schema.DatabaseResource(name), a)
 			}
-			return on("database", who, schema.KeyspaceResource(""), a)
+			return on(r, "database", who, schema.KeyspaceResource(""), a)
 		}, t)
 		definePrivilege("pg_has_role", func(r *reader, who *schema.Access, a arguments) any {
 			return who == nil || who.Superuser || slices.Contains(who.Roles, r.roleName(r.roleArgument(a)))

@@ -50,7 +50,8 @@ func yesNo(yes bool) string { return choose(yes, "YES", "NO") }
 func (r *reader) eachPermitted(kinds string, f func(rel *relation)) {
 	me := r.me()
 	for rel := range r.ofKind(kinds) {
-		if rel.system == nil && slices.ContainsFunc(privileges["table"], func(p privilege) bool { return rel.allows(me, p) }) {
+		if rel.system == nil && slices.ContainsFunc(privileges["table"],
+			func(p privilege) bool { return r.allows(rel, me, p) }) {
 			f(rel)
 		}
 	}

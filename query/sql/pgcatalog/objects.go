@@ -26,7 +26,7 @@ const (
 	tablespaceOID                      = 1663
 	publicOID                          = 2200
 	databaseOID                        = 5
-	// ownerOID is a role of PostgreSQL's that nobody can log in as. It owns everything, because nodedb has no owners.
+	// ownerOID is a role of PostgreSQL's that nobody can log in as. It owns all that has no other owner.
 	ownerOID, ownerName = 6171, "pg_database_owner"
 	firstOID            = 16384 // of users' objects
 )

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -125,16 +126,19 @@ type privilege struct {
 	needs        schema.Permissions
 }
 
-// privileges are those of each kind of object. One that needs no permission is everybody's.
+// privileges are those of each kind of object.
 var privileges = map[string][]privilege{
 	"table": {
-		{"INSERT", "a", schema.MayModify}, {"SELECT", "r", schema.MaySelect}, {"UPDATE", "w", schema.MayModify},
-		{"DELETE", "d", schema.MayModify}, {"TRUNCATE", "D", schema.MayModify}, {"REFERENCES", "x", schema.MayAlter},
+		{"INSERT", "a", schema.MayInsert}, {"SELECT", "r", schema.MaySelect}, {"UPDATE", "w", schema.MayUpdate},
+		{"DELETE", "d", schema.MayDelete}, {"TRUNCATE", "D", schema.MayTruncate},
+		{"REFERENCES", "x", schema.MayReference},
 		{"TRIGGER", "t", schema.MayAlter},
 	},
-	"schema":   {{"USAGE", "U", 0}, {"CREATE", "C", schema.MayCreate}},
+	"schema":   {{"USAGE", "U", schema.MayUse}, {"CREATE", "C", schema.MayCreate}},
+	"sequence": {{"SELECT", "r", schema.MaySelect}, {"UPDATE", "w", schema.MayUpdate}, {"USAGE", "U", schema.MayUse}},
 	"function": {{"EXECUTE", "X", schema.MayExecute}},
-	"database": {{"CREATE", "C", schema.MayCreate}, {"TEMPORARY", "T", schema.MayCreate}, {"CONNECT", "c", 0}},
+	"database": {{"CREATE", "C", schema.MayCreate}, {"TEMPORARY", "T", schema.MayCreateTemporary},
+		{"CONNECT", "c", schema.MayConnect}},
 }
 
 // resource is what permissions on a relation are granted on. A materialized view has its table's.
@@ -157,18 +161,34 @@ func (n *namespace) keyspaceName() string {
 	return n.keyspace.Name
 }
 
-// allows reports whether a role, or everybody if it is nil, has a privilege on a relation. SQL views and the catalog
-// require none of their own.
-func (rel *relation) allows(a *schema.Access, p privilege) bool {
-	if rel.system != nil || rel.kind == "v" {
+// allows reports whether a role, or everybody if it is nil, has a privilege on a relation. The catalog, and SQL views
+// without an owner, require none of their own.
+func (r *reader) allows(rel *relation, a *schema.Access, p privilege) bool {
+	if rel.system != nil || rel.kind == "v" && r.Schema.Roles.OwnerOf(rel.resource()) == "" {
 		return p.name == "SELECT"
 	}
-	return a == nil || a.May(p.needs, rel.resource())
+	return a == nil || a.Holds(p.needs, rel.resource())
+}
+
+// publicName is the grantee that stands for all roles.
+const publicName = "PUBLIC"
+
+// ownerOf returns the name of an object's owner. ownerName stands for none, and for a role that the query may not see.
+func (r *reader) ownerOf(on schema.Resource) string {
+	owner := r.Schema.Roles.OwnerOf(on)
+	return choose(owner != "" && r.sees(owner, "roles"), owner, ownerName)
+}
+
+func (r *reader) owner(rel *relation) string {
+	if rel.system != nil {
+		return ownerName
+	}
+	return r.ownerOf(rel.resource())
 }
 
 // eachGrant goes through the roles that have privileges on a relation by their own grants.
 func (r *reader) eachGrant(rel *relation, f func(role string, granted []privilege, grantable bool)) {
-	if rel.table == nil {
+	if rel.table == nil && r.owner(rel) == ownerName || rel.kind == "i" || rel.kind == "S" {
 		return
 	}
 	resource := r.Schema.Roles.Deciding(rel.resource())
@@ -176,36 +196,66 @@ func (r *reader) eachGrant(rel *relation, f func(role string, granted []privileg
 	r.eachRole("role_permissions", func(_ int64, one *schema.Role) {
 		var has schema.Permissions
 		for _, name := range resource {
-			has |= one.Granted[name]
+			has |= one.Granted[name].WithImplied()
 		}
 		access := r.Schema.Roles.Access(one.Name)
 		granted := slices.DeleteFunc(slices.Clone(privileges["table"]), func(p privilege) bool {
-			return has&p.needs == 0 || !access.May(p.needs, resource)
+			return has&p.needs == 0 || !access.Holds(p.needs, resource)
 		})
 		if len(granted) > 0 {
 			f(one.Name, granted, has&schema.MayAuthorize != 0)
 		}
 	})
+	public := r.Schema.Roles.GrantedTo(schema.PublicRole, resource[0])
+	if public != 0 {
+		f(publicName, slices.DeleteFunc(slices.Clone(privileges["table"]),
+			func(p privilege) bool { return public&p.needs == 0 }), false)
+	}
 }
 
-func aclItem(grantee string, granted []privilege, grantable bool) string {
-	item := choose(grantee == "", "", quote(grantee)) + "="
+func aclItem(grantee, grantor string, granted []privilege, grantable bool) string {
+	item := choose(grantee == "" || grantee == publicName, "", quote(grantee)) + "="
 	for _, p := range granted {
 		item += p.letter + choose(grantable, "*", "")
 	}
-	return item + "/" + ownerName
+	return item + "/" + quote(grantor)
 }
 
 // acl is relacl: NULL if nothing is granted.
 func (r *reader) acl(rel *relation) any {
-	items := []string{aclItem(ownerName, privileges["table"], false)}
+	if rel.kind == "S" {
+		return r.objectACL("sequence", plan.SequenceResource(r.Schema, rel.sequence.stored, rel.sequence.column))
+	}
+	owner := r.owner(rel)
+	items := []string{aclItem(owner, owner, privileges["table"], false)}
 	r.eachGrant(rel, func(role string, granted []privilege, grantable bool) {
-		items = append(items, aclItem(role, granted, grantable))
+		if role != owner {
+			items = append(items, aclItem(role, owner, granted, grantable))
+		}
 	})
 	if len(items) == 1 {
 		return nil
 	}
 	return items
+}
+
+// objectACL is acl for a schema or a sequence.
+func (r *reader) objectACL(kind string, on schema.Resource) any {
+	if !r.Schema.HasPrivileges(on.Keyspace()) {
+		return nil
+	}
+	owner := r.ownerOf(on)
+	items := []string{aclItem(owner, owner, privileges[kind], false)}
+	add := func(role, shown string) {
+		has := r.Schema.Roles.GrantedTo(role, on[0]).WithImplied()
+		granted := slices.DeleteFunc(slices.Clone(privileges[kind]), func(p privilege) bool { return has&p.needs == 0 })
+		if len(granted) > 0 && role != owner {
+			items = append(items, aclItem(shown, owner, granted, false))
+		}
+	}
+	add(schema.PublicRole, publicName)
+	r.eachRole("role_permissions", func(_ int64, one *schema.Role) { add(one.Name, one.Name) })
+	return choose[any](len(items) > 1, items, nil)
 }
 
 // accessOf returns the permissions of a role that a has_…_privilege function names; nil if it may do everything.

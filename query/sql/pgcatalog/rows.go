@@ -20,17 +20,15 @@ func init() {
 	fillServer()
 }
 
-// A database's schema public has the privileges and the comment of a new one in PostgreSQL, or pg_dump would dump the difference.
-var publicACL = []string{ownerName + "=UC/" + ownerName, "=U/" + ownerName}
-
 func fillRelations() {
-	fill("pg_namespace", "oid nspname nspacl nspowner=6171", func(r *reader, emit emit) {
+	fill("pg_namespace", "oid nspname nspacl nspowner", func(r *reader, emit emit) {
 		for _, n := range r.namespaces {
-			emit(n.oid, n.name, choose[any](n.oid == publicOID, publicACL, nil))
+			on := schema.SchemaResource(n.keyspaceName())
+			emit(n.oid, n.name, func() any { return r.objectACL("schema", on) }, r.roleOID(r.ownerOf(on)))
 		}
 	})
 	fill("pg_class", "oid relname relnamespace relkind relam relhasindex relnatts relchecks relreplident relacl reltablespace "+
-		"relhastriggers relhasrules relpersistence relowner=6171 reltuples=-1 relispopulated=t", (*reader).classRows)
+		"relhastriggers relhasrules relpersistence relowner reltuples=-1 relispopulated=t", (*reader).classRows)
 	fill("pg_attribute", "attrelid attname attnum atttypid atttypmod attlen attndims attbyval attalign attstorage attnotnull "+
 		"atthasdef attcollation attidentity attgenerated attstattarget=-1 attcacheoff=-1 attislocal=t", func(r *reader, emit emit) {
 		for _, rel := range r.relations {
@@ -82,7 +80,7 @@ func (r *reader) classRows(emit emit) {
 		emit(rel.oid, rel.name, rel.in.oid, rel.kind, method, len(rel.indexes) > 0,
 			func() any { return len(r.attributes(rel)) }, checks, choose(rel.table != nil, "d", "n"),
 			func() any { return r.acl(rel) }, r.tablespaceOIDs[rel.tablespace()], r.isLinked(rel), rel.rule != 0,
-			choose(dbname.IsTemporary(rel.in.name), "t", "p"))
+			choose(dbname.IsTemporary(rel.in.name), "t", "p"), func() any { return r.roleOID(r.owner(rel)) })
 	}
 }
 
@@ -191,12 +189,13 @@ func fillViews() {
 			"r": "hasindexes tablespace hastriggers hasrules=f rowsecurity=f",
 			"v": "definition", "m": "definition hasindexes=f ispopulated=t",
 		}[kind]
-		fill("pg_"+name+"s", "schemaname "+name+"name "+name+"owner="+ownerName+" "+columns, func(r *reader, emit emit) {
+		fill("pg_"+name+"s", "schemaname "+name+"name "+name+"owner "+columns, func(r *reader, emit emit) {
 			for rel := range r.ofKind(kind) {
 				if kind == "r" {
-					emit(rel.in.name, rel.name, len(rel.indexes) > 0, orNull(rel.tablespace()), r.isLinked(rel))
+					emit(rel.in.name, rel.name, r.owner(rel), len(rel.indexes) > 0, orNull(rel.tablespace()),
+						r.isLinked(rel))
 				} else {
-					emit(rel.in.name, rel.name, func() any { return r.viewDefinition(rel) })
+					emit(rel.in.name, rel.name, r.owner(rel), func() any { return r.viewDefinition(rel) })
 				}
 			}
 		})
@@ -223,11 +222,12 @@ func fillViews() {
 }
 
 func fillServer() {
-	fill("pg_database", "oid datname dattablespace datdba=6171 encoding=6 datlocprovider=c datallowconn=t datconnlimit=-1 "+
+	fill("pg_database", "oid datname dattablespace datdba encoding=6 datlocprovider=c datallowconn=t datconnlimit=-1 "+
 		"datcollate=C.UTF-8 datctype=C.UTF-8", func(r *reader, emit emit) {
-		emit(databaseOID, choose(r.databaseOIDs[r.Session.Database] != 0, dbname.Default, r.Session.Database), tablespaceOID)
+		emit(databaseOID, choose(r.databaseOIDs[r.Session.Database] != 0, dbname.Default, r.Session.Database),
+			tablespaceOID, ownerOID)
 		for _, name := range r.Schema.Databases() {
-			emit(r.databaseOIDs[name], name, tablespaceOID)
+			emit(r.databaseOIDs[name], name, tablespaceOID, r.roleOID(r.ownerOf(schema.DatabaseResource(name))))
 		}
 	})
 	fill("pg_tablespace", "oid spcname spcowner=6171", func(r *reader, emit emit) {

@@ -28,6 +28,7 @@ type DDL struct {
 	Options  [][2]string      // CREATE DATABASE: names and values
 	Column   string           // COMMENT ON COLUMN
 	Comment  string
+	Owner    string       // CREATE SCHEMA, ALTER SCHEMA
 	Role     *RoleOptions // CREATE ROLE, ALTER ROLE
 	Grant    *Grant       // GRANT, REVOKE
 
@@ -167,12 +168,14 @@ func (p *parser) ddl(d *DDL) {
 		p.extensionStatement(d)
 	case "create schema":
 		d.If, d.Names = p.accept("if", "not", "exists"), []*From{p.schemaName()}
-		p.refuseAny([]lacking{{"authorization", "schemas have no owner: GRANT ALL ON KEYSPACE gives a role all permissions"}})
+		if p.accept("authorization") {
+			d.Owner = p.name()
+		}
 	case "alter schema":
 		d.Names = []*From{p.schemaName()}
 		p.refuseAny([]lacking{{"rename", "a schema cannot be renamed: restore a backup of it with nodedb restore --as"}})
 		p.expect("owner", "to")
-		p.name()
+		d.Owner = p.name()
 	case "create index":
 		p.createIndex(d)
 	case "drop schema":

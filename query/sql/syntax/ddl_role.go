@@ -17,6 +17,13 @@ type Grant struct {
 	Privileges []string // in lower case, such as select or all; without On, they are roles
 	On         string   // table, sequence, schema, database, "all tables" or "all sequences" of schemas, or ""
 	Databases  []string
+
+	allPrivileges bool // ALL is followed by PRIVILEGES, which CQL lacks
+}
+
+// MayBeCQLAll reports whether the statement has ALL ON a table, which to CQL includes ALTER, DROP and AUTHORIZE.
+func (g *Grant) MayBeCQLAll() bool {
+	return g.On == "table" && g.Privileges[0] == "all" && !g.allPrivileges
 }
 
 // hashedPassword matches the passwords that PostgreSQL takes as hashes.
@@ -68,6 +75,7 @@ func (p *parser) grant(d *DDL) {
 	d.Grant = g
 	g.Privileges = list(p, func() string {
 		if p.accept("all", "privileges") {
+			g.allPrivileges = true
 			return "all"
 		}
 		name := p.label()
@@ -99,10 +107,7 @@ func (p *parser) grant(d *DDL) {
 	} else {
 		p.expect("to")
 	}
-	d.Roles = list(p, func() string {
-		p.refuseAny([]lacking{{"public", "there is no role PUBLIC: name the roles"}})
-		return p.name()
-	})
+	d.Roles = list(p, p.name)
 	if revoke {
 		p.cascade()
 	}

@@ -37,7 +37,7 @@ func (s *statement) createTable() error {
 		return err
 	}
 	create := s.ch
-	create.Keyspace, create.Owner = staging, ""
+	create.Keyspace, create.Owner, create.Role = staging, "", schema.RoleDef{}
 	if s.before.RecoveryOf(s.ch.Keyspace) != nil {
 		create.More.Recovery = &schema.RecoveryChange{Staged: true}
 	}
@@ -54,7 +54,7 @@ func (s *statement) createTable() error {
 		return err
 	}
 	publish := s.step(schema.PublishTables, s.ch.Keyspace, s.ch.Name)
-	publish.More.Draft.Staging, publish.Owner = staging, s.ch.Owner
+	publish.More.Draft.Staging, publish.Owner, publish.Role = staging, s.ch.Owner, s.ch.Role
 	return s.set(s.pending.with(publish))
 }
 
@@ -290,7 +290,7 @@ func (d *Draft) LacksClaims(x *schema.Index) bool { return x.Unique.Claims == d.
 func (s *statement) createKeyspace() error {
 	k, stored := s.after.Keyspaces[s.ch.Keyspace], s.keeper.cluster.Catalog().Keyspaces[s.ch.Keyspace]
 	publish := s.step(schema.PublishKeyspace, k.Name, "")
-	publish.Owner = s.ch.Owner
+	publish.Owner, publish.Role = s.ch.Owner, s.ch.Role
 	published := slices.ContainsFunc(s.pending.then, func(ch *schema.Change) bool { return ch.Keyspace == k.Name })
 	switch {
 	case stored == nil:

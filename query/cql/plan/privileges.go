@@ -1,0 +1,116 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file has the permissions that statements require in a database, and because of what a table's schema computes.
+
+// usageNeeds returns what a new table requires besides CREATE: USAGE on its schema, unless CREATE is on the keyspace.
+func usageNeeds(catalog *schema.Catalog, table schema.Resource) []Need {
+	if !catalog.HasPrivileges(table.Keyspace()) {
+		return nil
+	}
+	return []Need{{May: schema.MayUse, On: schema.SchemaResource(table.Keyspace()),
+		Or: &Need{May: schema.MayCreate, On: table}}}
+}
+
+// IndexNeeds returns what a new index requires besides ALTER: the table's owner must have CREATE on the schema.
+func IndexNeeds(catalog *schema.Catalog, table schema.Resource) []Need {
+	if !catalog.HasPrivileges(table.Keyspace()) {
+		return nil
+	}
+	return []Need{{May: schema.MayCreate, On: schema.TablesResource(table.Keyspace()),
+		Or: &Need{May: schema.HasAlter, On: table}}}
+}
+
+// SequenceResource returns the resource of a sequence. col is nil for one of CREATE SEQUENCE. Outside databases, the
+// sequence of a column has the permissions of its table.
+func SequenceResource(catalog *schema.Catalog, t *schema.Table, col *schema.Column) schema.Resource {
+	if col != nil && catalog.HasPrivileges(t.Keyspace) {
+		return schema.SerialResource(t, col)
+	}
+	return schema.TableResource(t.Keyspace, t.Name)
+}
+
+// MayDraw has the permissions of which nextval requires one.
+const MayDraw = schema.MayUse | schema.MayUpdate
+
+// DefaultNeeds returns what a column's default requires: in a database, the right to draw from its sequences. An
+// identity column requires nothing, and CQL's MODIFY on the table covers all its defaults.
+func DefaultNeeds(s *Schema, t *schema.Table, col *schema.Column) (needs []Need) {
+	if !s.Catalog.HasPrivileges(t.Keyspace) {
+		return nil
+	}
+	if q, ok := SequenceOf(col); ok && !q.Always && !q.ByDefault {
+		return []Need{{May: MayDraw, On: schema.SerialResource(t, col)}}
+	}
+	text, _ := col.SQLDefault()
+	if !strings.Contains(strings.ToLower(text), "nextval") {
+		return nil
+	}
+	if f, err := s.Formula(t, text, col); err == nil { // the caller compiles the default too, and reports the error
+		for _, n := range f.Needs {
+			n.Or = &Need{May: schema.HasModify, On: schema.TableResource(t.Keyspace, t.Name)}
+			needs = append(needs, n)
+		}
+	}
+	return needs
+}
+
+// writeNeeds returns what a write to a table requires besides MODIFY.
+func writeNeeds(s *Schema, t *schema.Table, st cql.Statement) (needs []Need) {
+	var written []string
+	switch st := st.(type) {
+	case *cql.Insert:
+		if !s.Written || st.IfNotExists { // it keeps no stored value
+			return nil
+		}
+		return maskNeeds(t, func(c *schema.Column) bool {
+			named := slices.ContainsFunc(st.Columns, func(n cql.Ident) bool { return n.Name == c.Name })
+			return named || st.JSON != nil && (!st.DefaultUnset || c.Mask == nil)
+		})
+	case *cql.Update:
+		for i := range st.Set {
+			written = append(written, st.Set[i].Column.Name)
+		}
+	}
+	if s.Catalog.HasPrivileges(t.Keyspace) { // PostgreSQL requires SELECT for a WHERE clause
+		needs = []Need{{May: schema.MaySelect | schema.HasModify, On: schema.TableResource(t.Keyspace, t.Name)}}
+	}
+	return append(needs, maskNeeds(t, func(c *schema.Column) bool { return slices.Contains(written, c.Name) })...)
+}
+
+// maskNeeds keeps a write from probing a masked value through a stored expression that combines it with written values.
+// Seeing the result requires UNMASK. Learning whether a constraint holds requires what a WHERE clause does.
+func maskNeeds(t *schema.Table, written func(*schema.Column) bool) (needs []Need) {
+	if !t.Masked() {
+		return nil
+	}
+	chosen := func(c *schema.Column) bool { return c.Kind >= schema.Static && written(c) }
+	hidden := func(c *schema.Column) bool { return c.Kind >= schema.Static && !written(c) && c.Mask != nil }
+	require := func(may schema.Permissions, columns []*schema.Column) {
+		if slices.ContainsFunc(columns, chosen) && slices.ContainsFunc(columns, hidden) {
+			needs = append(needs, Need{May: may, On: schema.TableResource(t.Keyspace, t.Name)})
+		}
+	}
+	const mayCompare = schema.MayUnmask | schema.MaySelectMasked
+	for _, g := range t.Constraints.Generated {
+		if t.ColumnAt(g.Column).Mask == nil {
+			require(schema.MayUnmask, t.ColumnsAt(g.Value.Columns))
+		}
+	}
+	for _, k := range t.Constraints.Checks {
+		require(mayCompare, t.ColumnsAt(k.Condition.Columns))
+	}
+	for _, x := range t.Indexes {
+		for i := 0; x.Shape != nil && i < len(x.Shape.Terms); i++ {
+			require(mayCompare, t.ColumnsAt(x.Shape.Terms[i].Value.Columns))
+		}
+	}
+	return needs
+}

@@ -1,0 +1,121 @@
+package oracle
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/nodedb/nodedb/coordinator/locks"
+)
+
+// ownerScripts have lines of "role: statement", with " => " and a part of the answer unless any success will do. The
+// sessions root and cql are those of admin and bob outside the database.
+var ownerScripts = map[string]string{
+	"an owner migrates, and privileges follow": `
+		admin: ALTER DATABASE grants OWNER TO ann
+		ann: CREATE TABLE p (id serial PRIMARY KEY, n int UNIQUE CHECK (n > id), g int GENERATED ALWAYS AS (-n) STORED)
+		ann: CREATE TABLE c (id int, p int REFERENCES p, k int GENERATED ALWAYS AS IDENTITY, UNIQUE (id, p))
+		ann: CREATE TABLE copied AS SELECT 1 AS a
+		ann: CREATE TABLE simple (id int PRIMARY KEY, n int CONSTRAINT positive CHECK (n > 0), m text UNIQUE)
+		ann: CREATE TYPE mood AS ENUM ('a'); CREATE SEQUENCE own OWNED BY simple.n
+		ann: ALTER TABLE simple ADD f mood DEFAULT 'a', ALTER n SET DEFAULT nextval('own')
+		ann: ALTER SEQUENCE own RENAME TO mine
+		ann: ALTER TYPE mood RENAME TO feeling
+		ann: ALTER TYPE feeling RENAME VALUE 'a' TO 'b'
+		ann: ALTER TABLE simple RENAME TO plain
+		ann: TRUNCATE plain RESTART IDENTITY
+		ann: ALTER TABLE copied ADD PRIMARY KEY (a), ADD b serial
+		ann: BEGIN; CREATE SCHEMA z; CREATE TABLE z.t (id serial); INSERT INTO z.t DEFAULT VALUES
+		ann: GRANT ALL ON z.t TO bob; COMMIT
+		bob: SELECT * FROM z.t => no USAGE
+		cql: SELECT id FROM grants__z.t => no USAGE
+		ann: GRANT INSERT ON p, c TO bob
+		bob: INSERT INTO p (n) VALUES (100) => 42501
+		bob: INSERT INTO c (id) VALUES (1)
+		ann: GRANT USAGE ON SEQUENCE p_id_seq TO bob
+		ann: ALTER TABLE p RENAME id TO key
+		ann: ALTER TABLE p RENAME TO r
+		ann: ALTER TABLE r ALTER key TYPE bigint
+		bob: INSERT INTO r (n) VALUES (1000)
+		cql: INSERT INTO grants.r (key, n) VALUES (1, 5) USING TTL 1 => 42501
+		ann: ALTER SEQUENCE p_id_seq INCREMENT 2
+		bob: INSERT INTO r (n) VALUES (2000)
+		ann: CREATE OR REPLACE VIEW a AS SELECT n FROM r; GRANT SELECT ON a TO bob
+		ann: ALTER VIEW a RENAME TO b
+		bob: SELECT count(*) FROM b => : 2
+		ann: DROP VIEW b; CREATE VIEW b AS SELECT 1 AS n
+		bob: SELECT * FROM b => 42501
+		ann: SELECT tableowner FROM pg_tables WHERE tablename = 'r' => ann
+		admin: DROP ROLE ann => 2BP01
+		ann: CREATE SCHEMA pg_catalog => 42939
+		ann: CREATE SCHEMA information_schema => 42939
+		cql: DROP DATABASE grants => 42501
+		admin: ALTER DATABASE grants OWNER TO bob
+		cql: DROP DATABASE grants
+		root: CREATE DATABASE grants`,
+	"a database of an earlier release": `
+		root: DROP DATABASE grants
+		root: CREATE KEYSPACE grants WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1} ` +
+		`AND database = {'name': 'grants', 'schema': 'public'}
+		admin: CREATE TABLE t (id serial PRIMARY KEY, n int); CREATE VIEW v AS SELECT n FROM t
+		root: GRANT ALL ON KEYSPACE grants TO ann
+		root: GRANT SELECT, MODIFY ON grants.t TO bob
+		bob: INSERT INTO t (n) VALUES (1); SELECT * FROM v, t_id_seq
+		bob: CREATE TEMP TABLE x (n int) => 42501
+		ann: REVOKE TRUNCATE ON t FROM bob
+		bob: TRUNCATE t => 42501
+		bob: DELETE FROM t
+		admin: ALTER DATABASE grants OWNER TO cat
+		ann: SELECT * FROM t => 42501`,
+	"names are checked where they are found": `
+		admin: GRANT ALL ON KEYSPACE grants TO bob
+		bob: SET search_path = public, s
+		bob: SELECT * FROM u => 42501
+		bob: INSERT INTO u (id) VALUES (1) USING TTL 100 => 42501
+		bob: ALTER TABLE u WITH comment = 'x' => error
+		bob: RESET search_path`,
+	"masks": `
+		admin: CREATE TABLE m (id int PRIMARY KEY, pin text, at int, o int)
+		admin: ALTER TABLE m ADD digit text GENERATED ALWAYS AS (substr(pin, at, 1)) STORED
+		admin: INSERT INTO m VALUES (1, 'x4711', 9, 0); ALTER TABLE m ALTER pin MASKED WITH DEFAULT
+		admin: CREATE VIEW pins AS SELECT pin FROM m; GRANT ALL ON m, pins TO bob
+		bob: SELECT * FROM pins => ****
+		bob: UPDATE m SET at = 2 WHERE id = 1 => no UNMASK
+		cql: INSERT INTO grants.m (id, at) VALUES (1, 2) USING TTL 100 => no UNMASK
+		bob: UPDATE m SET o = 1 WHERE id = 1
+		admin: ALTER TABLE m ADD CHECK (pin::int > 0) NOT VALID
+		bob: UPDATE m SET o = 2 WHERE id = 1 => The reason requires
+		admin: UPDATE m SET o = 2 WHERE id = 1 => x4711`,
+	"limits": fmt.Sprintf(`
+		admin: CREATE TABLE g (id int PRIMARY KEY, n int, bar text GENERATED ALWAYS AS (repeat('x', n)) STORED)
+		admin: INSERT INTO g (id, n) SELECT i, 1000000 FROM generate_series(1, 100) i => memory limit
+		admin: CREATE UNIQUE INDEX ON s.u ((repeat('x', n) || id))
+		admin: INSERT INTO s.u SELECT i, 4000000 FROM generate_series(1, 100) i => memory limit
+		ann: SELECT count(pg_try_advisory_lock(i)) FROM generate_series(1, %d) i
+		ann: SELECT pg_try_advisory_lock(0) => 53200
+		ann: SELECT pg_advisory_unlock(1); SELECT pg_try_advisory_lock(0) => : t`, locks.MaxSessionAdvisory),
+}
+
+func TestOwnersAndBoundaries(t *testing.T) {
+	n := startSecured(t)
+	n.as["root"], n.as["cql"] = n.outside, connect(t, loginOptions("bob", "secret", "nodedb"))
+	for name, script := range ownerScripts {
+		n.reset()
+		for line := range strings.SplitSeq(strings.TrimSpace(script), "\n") {
+			role, rest, _ := strings.Cut(strings.TrimSpace(line), ": ")
+			statement, want, _ := strings.Cut(rest, " => ")
+			got := n.as[role].ask(statement)
+			if want == "" && got.state != "" || !strings.Contains(got.String(), want) {
+				t.Errorf("%s: %s: %s: got %s", name, role, rest, got)
+			}
+		}
+	}
+	n.reset()
+	n.outside.must("REVOKE CONNECT ON DATABASE grants FROM PUBLIC")
+	_, err := pgconn.Connect(t.Context(), "sslmode=disable "+loginOptions("bob", "secret", "grants"))
+	if err == nil || !strings.Contains(err.Error(), "42501") {
+		t.Errorf("a login without CONNECT: %v", err)
+	}
+}
