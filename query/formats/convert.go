@@ -196,7 +196,7 @@ func (c *conversion) appendScalar(dst []byte, to, from *types.Type, v []byte) ([
 		text = wholeText(from, v, text)
 	}
 	r := Reading{Type: to}
-	stored, err := StoredType(to).ParseText(text)
+	stored, err := storedType(to).ParseText(text)
 	c.lost = c.lost || err == nil && r.Rounded(text, stored)
 	return append(dst, stored...), err
 }
@@ -204,7 +204,7 @@ func (c *conversion) appendScalar(dst []byte, to, from *types.Type, v []byte) ([
 // appendBytes reads bytes without an annotation. Older writers stored strings so.
 func appendBytes(dst []byte, to *types.Type, v []byte) []byte {
 	if to.Kind != types.Blob && to.Kind != types.Custom && !to.IsText() {
-		if stored, err := StoredType(to).ParseText(string(v)); err == nil {
+		if stored, err := storedType(to).ParseText(string(v)); err == nil {
 			return append(dst, stored...)
 		}
 	}

@@ -32,8 +32,8 @@ func FileType(t *types.Type, sqlType string) *types.Type {
 	return t
 }
 
-// StoredType undoes FileType for timestamps. The methods of package types would take Microseconds for milliseconds.
-func StoredType(t *types.Type) *types.Type {
+// storedType undoes FileType for timestamps. The methods of package types would take Microseconds for milliseconds.
+func storedType(t *types.Type) *types.Type {
 	switch t {
 	case Microseconds:
 		return types.MicrosType

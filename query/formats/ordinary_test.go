@@ -111,9 +111,9 @@ func TestTwoDigitYears(t *testing.T) {
 func TestPostgresTextIsNotGuessed(t *testing.T) {
 	ints := types.NewList(types.IntType, true)
 	for text, of := range map[string]*types.Type{
-		"{1,NULL}": ints, `{1,""}`: ints, "{{1},{2}}": ints, "{1,2": ints, `\x1`: types.BlobType, "today": types.DateType,
+		"{1,NULL}": ints, `{1,""}`: ints, "{{1},{2}}": ints, "{1,2": ints, `\x1`: types.BlobType,
 		"5": types.DurationType, "1:30": types.DurationType, "1 mon -1 days": types.DurationType,
-		"2562048:00:00": types.DurationType, "now": types.TimestampType,
+		"2562048:00:00": types.DurationType, "now": types.TimestampType, "today": types.DateType,
 	} {
 		if v, err := (&Reading{Type: of}).Parse(text, true); err == nil {
 			t.Errorf("%s is read as %s", text, of.AppendText(nil, v))
@@ -122,5 +122,20 @@ func TestPostgresTextIsNotGuessed(t *testing.T) {
 	r, text := Reading{Type: types.NewList(types.TimestampType, true)}, `{"2024-01-02 03:04:05.123456+00"}`
 	if v, err := r.Parse(text, true); err != nil || !r.Rounded(text, v) {
 		t.Errorf("%s is not reported as rounded: %v", text, err)
+	}
+}
+
+func TestJSONInAFieldLosesItsQuotes(t *testing.T) {
+	for _, c := range [][3]string{
+		{"list<text>", `["a", "b, c"]`, `['a', 'b, c']`}, {"map<text, int>", `{"a": 1}`, `{'a': 1}`},
+		{"set<text>", `{"a b",c}`, `{'a b', 'c'}`}, {"list<text>", `['"a", b']`, `['"a", b']`},
+	} {
+		of, err := types.Parse(c[0], noUserTypes)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if v, err := (&Reading{Type: of}).Parse(c[1], true); err != nil || string(of.AppendText(nil, v)) != c[2] {
+			t.Errorf("%s is read as %s (%v)", c[1], of.AppendText(nil, v), err)
+		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 // date and "5" for an interval. In a file, those would be guesses.
 
 var (
-	postgresMoment   = regexp.MustCompile(`^(-?infinity|\d{4,}-\d\d-\d\d( [\d:.]+([+-][\d:]+)?)?( BC)?)$`)
+	postgresMoment   = regexp.MustCompile(`^(-?infinity|\d{4,}-\d\d-\d\d([ T][\d:.]+([+-][\d:]+)?)?( BC)?)$`)
 	postgresInterval = regexp.MustCompile(`\d (year|mon|day|hour|min|sec)|\d:\d\d:\d\d|^P[T\d-]`)
 
 	errNullElement = errors.New("the value has a null element, which CQL can't store; a text column accepts it as JSON")
@@ -26,9 +26,9 @@ var (
 // parsePrinted reads a value in the text form of CQL, or else in that of PostgreSQL.
 func parsePrinted(t *types.Type, text string) ([]byte, error) {
 	if isArrayText(t, text) {
-		return parseArray(t, text)
+		return parseElements(t, func(visit func(string, bool) error) error { return arraytext.Split(text, visit) })
 	}
-	v, err := StoredType(t).ParseText(text)
+	v, err := storedType(t).ParseText(text)
 	switch {
 	case err == nil:
 	case t.Kind == types.Blob && strings.HasPrefix(text, `\x`):
@@ -58,10 +58,11 @@ func isArrayText(t *types.Type, text string) bool {
 	return quote >= 0 && text[quote] == '"'
 }
 
-func parseArray(t *types.Type, text string) ([]byte, error) {
-	element := Reading{Type: t.Elems[0], Decimal: '.', null: new(string)}
+// parseElements makes a list, set or vector of the texts that each visits.
+func parseElements(t *types.Type, each func(visit func(text string, null bool) error) error) ([]byte, error) {
+	element := Reading{Type: t.Elems[0], null: new(string)}
 	list, count := types.AppendCount(nil, 0), 0
-	err := arraytext.Split(text, func(text string, null bool) error {
+	err := each(func(text string, null bool) error {
 		v, err := element.Parse(text, true)
 		switch {
 		case null || err == nil && v == nil:
@@ -82,7 +83,7 @@ func parseArray(t *types.Type, text string) ([]byte, error) {
 	return t.Canonical(list), nil
 }
 
-// roundedInArray is Reading.Rounded for the text of an array that parseArray has accepted.
+// roundedInArray is Reading.Rounded for the text of an array that parsePrinted has accepted.
 func roundedInArray(t *types.Type, text string) (rounded bool) {
 	element := Reading{Type: t.Elems[0], Decimal: '.'}
 	err := arraytext.Split(text, func(text string, _ bool) error {

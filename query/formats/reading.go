@@ -3,6 +3,7 @@ package formats
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -41,8 +42,13 @@ func (r *Reading) Parse(text string, quoted bool) ([]byte, error) {
 	if r.Type == Microseconds {
 		return r.parseMicroseconds(text, quoted)
 	}
+	if hasJSONStrings(r.Type, text) {
+		if v, err := r.FromJSON([]byte(text)); err == nil {
+			return v, nil
+		}
+	}
 	if r.plain(text) && !isArrayText(r.Type, text) {
-		if v, err := StoredType(r.Type).ParseText(text); err == nil {
+		if v, err := storedType(r.Type).ParseText(text); err == nil {
 			return v, nil
 		}
 	}
@@ -51,6 +57,34 @@ func (r *Reading) Parse(text string, quoted bool) ([]byte, error) {
 		return nil, nil
 	}
 	return r.typed(text)
+}
+
+var endOfJSONString = regexp.MustCompile(`"\s*[,\]}]`)
+
+// hasJSONStrings reports whether a nested value may be JSON with strings. Read as CQL's text, they would keep their
+// double quotes. Only the name of a field has such quotes in CQL too.
+func hasJSONStrings(t *types.Type, text string) bool {
+	return len(t.Elems) > 0 && strings.IndexByte(text, '"') > 0 &&
+		(t.Kind == types.Map || endOfJSONString.MatchString(text))
+}
+
+// FromJSON reads a value of JSON. The strings of an array may also have PostgreSQL's text, as to_json writes it.
+func (r *Reading) FromJSON(raw []byte) ([]byte, error) {
+	v, err := storedType(r.Type).FromJSON(raw)
+	if err == nil || r.Type.Kind != types.List {
+		return v, err
+	}
+	texts := types.NewList(types.VarcharType, true)
+	list, notTexts := texts.FromJSON(raw)
+	if notTexts != nil {
+		return nil, err
+	}
+	return parseElements(r.Type, func(visit func(string, bool) error) (err error) {
+		for it := texts.Elements(list); err == nil && it.Next(); {
+			err = visit(string(it.Value()), false)
+		}
+		return err
+	})
 }
 
 // nullText says whether a field of a column of text is null. Where a text for null is given, only that is, outside quotes.
@@ -104,7 +138,7 @@ func (r *Reading) typed(text string) ([]byte, error) {
 			return types.AppendInt64(nil, int64(m.clock)), nil
 		}
 	case text[0] == '[' || text[0] == '{':
-		if v, err := StoredType(r.Type).FromJSON([]byte(text)); err == nil {
+		if v, err := r.FromJSON([]byte(text)); err == nil {
 			return v, nil
 		}
 	}

@@ -224,7 +224,7 @@ func (s *jsonSource) value(marker int, raw json.RawMessage) ([]byte, error) {
 	if text, ok := scalar(r.Type, raw); ok && text != "" {
 		return r.Parse(text, true)
 	}
-	v, err := formats.StoredType(r.Type).FromJSON(raw)
+	v, err := r.FromJSON(raw)
 	if err != nil && len(raw) > 0 && (raw[0] == '-' || raw[0] >= '0' && raw[0] <= '9') {
 		if n, ok := formats.Whole(string(raw)); ok { // 12.0 for an int
 			return r.Type.FromJSON(json.RawMessage(n))

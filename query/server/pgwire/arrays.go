@@ -3,7 +3,9 @@ package pgwire
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -143,6 +145,32 @@ func decodeNested(
 	}
 	value, err = eval.ArrayValue(to, elements)
 	return value, true, err
+}
+
+// decodeJSON decodes a collection that is given as JSON. The strings of an array may have CQL's or PostgreSQL's text,
+// except for SQL's own timestamps, which CQL's reading would give the wrong unit.
+func decodeJSON(b []byte, to *types.Type, element elementDecoder) ([]byte, error) {
+	value, err := to.FromJSON(b)
+	of := to.Elems[0]
+	isMicros := of.Equal(eval.Timestamp) || of.Equal(eval.Timestamptz)
+	var given []json.RawMessage
+	if err == nil && !isMicros || to.Kind != types.List || len(of.Elems) > 0 || json.Unmarshal(b, &given) != nil ||
+		given == nil || !utf8.Valid(b) {
+		return value, err
+	}
+	elements := make([][]byte, len(given))
+	for j, raw := range given {
+		var text string
+		if raw[0] == '"' && json.Unmarshal(raw, &text) == nil {
+			elements[j], err = element([]byte(text), 0, pgproto3.TextFormat, of)
+		} else {
+			elements[j], err = of.FromJSON(raw)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return eval.ArrayValue(to, elements)
 }
 
 // isArrayForJSON reports whether a parameter of type json has an array in binary format. A list is written as json but

@@ -104,7 +104,7 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, zone *time.Loc
 	from := hintOf(oid)
 	switch isText := format == pgproto3.TextFormat || oid == pgtype.TextOID || oid == pgtype.VarcharOID || oid == pgtype.JSONOID; {
 	case isText && len(to.Elems) > 0:
-		return to.FromJSON(b)
+		return decodeJSON(b, to, element)
 	case from != nil && eval.IsTime(from) && (!isText || eval.IsTime(to)):
 		return decodeTime(b, isText, from, to, zone)
 	case isText && eval.IsTime(to):
