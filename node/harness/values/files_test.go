@@ -21,10 +21,13 @@ func fileRoutes() []route {
 		{"load_create", (*trial).loadIntoNewTable},
 		{"shell_copy", func(t *trial) { t.copyInShell("", func(table string) string { return table }, t.samples) }},
 		{"import", (*trial).importIntoNewCluster},
-		{"unload_timestamps", func(t *trial) { t.throughFile(unload.Options{Format: formats.CSV, Times: true}, t.samples) }},
+		{"unload_timestamps", func(t *trial) {
+			t.throughFile(unload.Options{Format: formats.CSV, Times: true}, t.samples)
+		}},
 		{"unload_snapshot", (*trial).throughSnapshot},
 	}
-	for _, format := range []formats.Format{formats.CSV, formats.TSV, formats.NDJSON, formats.Parquet, formats.Workbook} {
+	written := []formats.Format{formats.CSV, formats.TSV, formats.NDJSON, formats.Parquet, formats.Workbook}
+	for _, format := range written {
 		all = append(all, route{"unload_" + string(format), func(t *trial) {
 			t.throughFile(unload.Options{Format: format}, t.samples)
 		}})
@@ -130,7 +133,8 @@ func (t *trial) loadIntoNewTable() {
 
 func (t *trial) copyInShell(first string, name func(table string) string, samples []*sample) {
 	table, file := t.create(""), filepath.Join(t.TempDir(), "rows.csv")
-	_, err := t.shell("csv", fmt.Sprintf("%sCOPY %s TO '%s';\nCOPY %s FROM '%[3]s';", first, name(t.source()), file, name(table)))
+	_, err := t.shell("csv",
+		fmt.Sprintf("%sCOPY %s TO '%s';\nCOPY %s FROM '%[3]s';", first, name(t.source()), file, name(table)))
 	must(t.T, err)
 	t.expectTable(t.driver, table, samples)
 }

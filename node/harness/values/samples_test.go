@@ -51,7 +51,8 @@ var scalars = []scalar{
 	{"timestamp", "timestamp", []string{"2024-01-02 03:04:05.123", "1970-01-01 00:00:01"}},
 	{"duration", "interval", []string{"1y2mo3d4h5m6s7us|1 year 2 mons 3 days 04:05:06.000007", "0s|00:00:00",
 		"-1d500ms|-1 days -00:00:00.5", "1ns|?"}},
-	{"json", "jsonb", []string{`{"a": [1.50, null, "é\n\""], "b": 12345678901234567890}`, `"text"`, `"1"`, "[]", "null"}},
+	{"json", "jsonb", []string{`{"a": [1.50, null, "é\n\""], "b": 12345678901234567890}`,
+		`"text"`, `"1"`, "[]", "null"}},
 }
 
 // inMicroseconds are further values of a database's timestamps.

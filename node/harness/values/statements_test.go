@@ -119,7 +119,8 @@ func (t *trial) throughParameters(format int16) {
 		if err := t.orWarning(r.Err); err != nil {
 			return err
 		}
-		return t.postgres.ExecParams(t.Context(), insert(bare(table), s, "$1"), r.Rows[0], nil, []int16{format}, nil).Read().Err
+		statement := insert(bare(table), s, "$1")
+		return t.postgres.ExecParams(t.Context(), statement, r.Rows[0], nil, []int16{format}, nil).Read().Err
 	})
 }
 

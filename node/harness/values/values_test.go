@@ -118,7 +118,8 @@ func connectDriver(t *testing.T, cluster *nodetest.Cluster) *wire.Client {
 }
 
 func (f *fixture) connectPostgres(t *testing.T, port string) *pgconn.PgConn {
-	config, err := pgconn.ParseConfig("host=127.0.0.1 user=any sslmode=disable port=" + port + " dbname=" + string(f.in))
+	config, err := pgconn.ParseConfig(
+		"host=127.0.0.1 user=any sslmode=disable port=" + port + " dbname=" + string(f.in))
 	must(t, err)
 	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) { f.warnings = append(f.warnings, n.Message) }
 	c, err := pgconn.ConnectConfig(t.Context(), config)
