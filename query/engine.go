@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Session is one client's state: see sqlsession.Session.
@@ -238,6 +239,11 @@ func (e *Engine) runBody(ctx context.Context, s *Session, planned *plan.Plan, p 
 	}
 	var warnings []string
 	if change, ok := planned.Body.(*plan.Change); ok {
+		if planned.Written && change.Op == schema.DropKeyspace {
+			if err := ddl.CheckDropKeyspace(&change.Change, e.exec.Schema()); err != nil {
+				return nil, err
+			}
+		}
 		var err error
 		if warnings, err = e.keepViews(ctx, &change.Change, p); err != nil {
 			return nil, err

@@ -100,7 +100,11 @@ func (e *Engine) personalize(ctx context.Context, s *Session, p *plan.Plan) (*pl
 func (e *Engine) Run(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
 	now := dialect.Client{Interface: dialect.InterfaceOf(s.Settings), Language: s.Language} // not as at PREPARE
 	p.SQLValues, p.CountRows = true, now.Rules(s.Settings).Has(dialect.SQLWrites)
-	return e.In(s.Transaction).run(ctx, s, planned, p)
+	res, err := e.In(s.Transaction).run(ctx, s, planned, p)
+	if err == nil {
+		res.Columns = sql.ShownColumns(planned, res.Columns)
+	}
+	return res, err
 }
 
 // Abandon frees what this node keeps for the later pages of a result. Only SQL keeps anything.

@@ -1,6 +1,8 @@
 package constraints
 
 import (
+	"slices"
+
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -81,13 +83,41 @@ func (e *enforcer) check(c *change, derived bool) error {
 			return err
 		}
 	}
+	if err := e.checkConditions(r, ""); err != nil || len(t.Constraints.Checks) == 0 {
+		return err
+	}
+	for _, r.Now = range earlyExpiries(r) {
+		if err := e.checkConditions(r, " once a TTL has expired: write the whole row with one TTL"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// earlyExpiries returns the times at which a row loses the value of a column and lives on.
+func earlyExpiries(r *plan.Row) (times []int64) {
+	whole, _ := r.Cells.Longest(0, r.Cells.Len(), r.Now)
+	for _, column := range r.Table.Regulars {
+		from, to := r.Cells.Span(column.ID)
+		l, live := r.Cells.Longest(from, to, r.Now)
+		if live && l.Expiry != whole.Expiry && !slices.Contains(times, l.Expiry) {
+			times = append(times, l.Expiry)
+		}
+	}
+	return times
+}
+
+// checkConditions evaluates a table's conditions for a row. when ends the error.
+func (e *enforcer) checkConditions(r *plan.Row, when string) error {
+	t := r.Table
 	for _, k := range t.Constraints.Checks {
 		holds, _, err := e.evaluate(r, &k.Condition, plan.Truth)
 		if err != nil {
 			return err
 		}
 		if len(holds) > 0 && holds[0] == 0 {
-			return violation(t, sqlstate.CheckViolation, k.Name, `new row for relation "%s" violates check constraint "%s"`, t.Name, k.Name)
+			return violation(t, sqlstate.CheckViolation, k.Name,
+				`new row for relation "%s" violates check constraint "%s"%s`, t.Name, k.Name, when)
 		}
 	}
 	return nil

@@ -299,7 +299,9 @@ func (c Checker) keyText(t *schema.Table, names []string, of []*types.Type, valu
 	}
 	texts := slices.Repeat([]string{"null"}, len(values))
 	for i, v := range values {
-		if v != nil {
+		if len(v) > 0 && of[i].IsMicros() {
+			texts[i] = string(types.AppendMicros(nil, types.Int64(v), ""))
+		} else if v != nil {
 			texts[i] = plan.Shorten(of[i].AppendText(nil, v))
 		}
 	}

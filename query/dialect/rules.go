@@ -10,6 +10,8 @@ const (
 	SQLWrites
 	PostgresTypes
 	NoUpserts
+	SQLComments
+	SQLTimestamps
 	TransactionTime
 	PaddedCharacters
 	PostgresColumnNames
@@ -20,6 +22,7 @@ const (
 	Transactional
 	TransactionalDDL
 	StrictWrites
+	NotNullRows
 	MovableKeys
 	Constraints
 	SortedIndexes
@@ -28,6 +31,7 @@ const (
 	EqualZeros
 	DependentViews
 	Microseconds
+	EqualZerosInCQL
 	KeyOrder
 	DeclaredNames
 
@@ -46,6 +50,7 @@ var (
 	speaksSQL    = append([]Client{{Shell, Auto}, {Postgres, Auto}}, choseSQL...)
 	choseSQL     = append([]Client{{Driver, SQL}}, sqlSessions...)
 	sqlSessions  = []Client{{Shell, SQL}, {Postgres, SQL}}
+	allSessions  = append([]Client{{Shell, Auto}, {Postgres, Auto}}, sqlSessions...)
 	postgresPort = []Client{{Postgres, Auto}, {Postgres, SQL}}
 )
 
@@ -64,8 +69,12 @@ var Table = [...]Row{
 	PostgresTypes: {postgresPort, Keyspace, "computed values have PostgreSQL's types: `1 + 1` is an `integer`",
 		"numbers have 64 bits"},
 	NoUpserts: {sqlSessions, Database, "on a transactional table, a write with CQL's syntax, such as `USING TTL`, is " +
-		"strict too, unless it has `IF` or is in a CQL batch or transaction",
-		"CQL's `INSERT` overwrites, and its `UPDATE` creates the row"},
+		"strict too, also with `IF` and in a CQL batch or transaction",
+		"CQL's `INSERT` overwrites, with a warning in a database, and its `UPDATE` creates the row"},
+	SQLComments: {allSessions, Database, "`//` inside a statement is a syntax error",
+		"it begins a comment"},
+	SQLTimestamps: {sqlSessions, Database, "a query with CQL's syntax, such as `PER PARTITION LIMIT`, " +
+		"returns timestamps", "a database's timestamps are microseconds in a `bigint`"},
 	TransactionTime: {everyone, Database, "`now()` is the start of the transaction, in microseconds",
 		"the start of the statement, in milliseconds"},
 	PaddedCharacters: {everyone, Database, "`char(n)` is padded in results and for `LIKE`",
@@ -81,6 +90,8 @@ var Table = [...]Row{
 		"it takes effect at once"},
 	StrictWrites: {everyone, Schema, "SQL's writes are strict: `INSERT` refuses a key that a transactional table has, " +
 		"and `UPDATE` creates no row", "`INSERT` overwrites, and `UPDATE` of constants by key creates the row"},
+	NotNullRows: {everyone, Schema, "on a transactional table or with `IF`, `NOT NULL` also holds for the row that " +
+		"CQL's `UPDATE`, TTL or timestamp leaves", "it refuses only the nulls that a statement writes"},
 	MovableKeys: {everyone, Schema, "`UPDATE` can change a primary key",
 		"it is refused"},
 	Constraints: {everyone, Schema, "tables can have foreign keys, any `CHECK`, and indexes of expressions",
@@ -97,6 +108,8 @@ var Table = [...]Row{
 		"the renaming is refused"},
 	Microseconds: {everyone, Database, "new timestamp columns keep microseconds, and are `bigint` to CQL",
 		"they keep milliseconds"},
+	EqualZerosInCQL: {everyone, Database, "CQL too writes and finds `-0` as `0` in keys and unique columns",
+		"they differ in CQL"},
 	KeyOrder: {everyone, Database, "the primary key serves ranges and `ORDER BY`",
 		"only its clustering columns do"},
 	DeclaredNames: {everyone, Database, "keys, constraints, indexes and sequences keep their own names and definitions",

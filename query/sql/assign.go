@@ -60,10 +60,10 @@ func Assignable(from, to *types.Type) bool {
 // toColumn converts a value to what a column stores.
 func (b *binder) toColumn(e *eval.Expr, c *schema.Column) *eval.Expr {
 	e = fitted(b.convert(e, ColumnType(c)), c)
-	if !needsOneFloat(b.written, c) {
+	if !plan.NeedsOneFloat(b.written, c) {
 		return e
 	}
-	return eval.Custom("key", e.Type, e, func(_ *eval.Run, v []byte) []byte { return oneFloat(c.Type, v) })
+	return eval.Custom("key", e.Type, e, func(_ *eval.Run, v []byte) []byte { return plan.OneFloat(c.Type, v) })
 }
 
 // fitted applies a column's length or scale. The CQL write would do so too, but RETURNING and keys need the result.

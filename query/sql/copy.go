@@ -23,13 +23,13 @@ type Copy struct {
 	Types   []*types.Type // of Columns, in SQL
 	Insert  *plan.Plan    // has a bind parameter for each column
 
-	floats []int // the places in Columns for which needsOneFloat holds
+	floats []int // the places in Columns for which plan.NeedsOneFloat holds
 }
 
 // PrepareRow checks the key of a row of COPY FROM, and gives its values the form that INSERT would write.
 func (c *Copy) PrepareRow(values [][]byte) error {
 	for _, i := range c.floats {
-		values[i] = oneFloat(c.Columns[i].Type, values[i])
+		values[i] = plan.OneFloat(c.Columns[i].Type, values[i])
 	}
 	return CheckKey(c.Table, c.Columns, values)
 }
@@ -62,7 +62,7 @@ func (b *binder) copy(st *syntax.Statement) relation {
 		b.Copy.Insert = b.planInsert(t, b.Copy.Columns)
 		narrowWrite(b.plan, t, "INSERT", c.Table.Columns, false)
 		for i, column := range b.Copy.Columns {
-			if needsOneFloat(t, column) {
+			if plan.NeedsOneFloat(t, column) {
 				b.Copy.floats = append(b.Copy.floats, i)
 			}
 			names, b.Copy.Types = append(names, column.Name), append(b.Copy.Types, ColumnType(column))

@@ -1,10 +1,8 @@
 package sql
 
 import (
-	"math"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -14,41 +12,7 @@ import (
 //
 //   - 1.0 and 1.00 are two partitions. A unique index over the primary key refuses the second: see schema.NeedsKeyIndex.
 //   - 0 and -0 are two keys, and two values of a unique index, and NaNs with other bits are other partitions. SQL writes
-//     one form of each there.
-
-// needsOneFloat reports whether SQL writes only one zero and one NaN to a column.
-func needsOneFloat(t *schema.Table, c *schema.Column) bool {
-	element := c.Type
-	if element.Kind == types.List {
-		element = element.Elems[0]
-	}
-	if eval.ClassOf(element) != eval.Floats {
-		return false
-	}
-	covers := func(x *schema.Index) bool { return slices.Contains(x.Unique.Columns, c.Name) }
-	return dialect.EqualZeros.On(t) && c.Kind < schema.Static || slices.ContainsFunc(t.Indexes.Unique(), covers)
-}
-
-// oneFloat returns a float, or a list of floats, with 0 for -0 and with the NaN of the literal 'NaN'.
-func oneFloat(t *types.Type, value []byte) []byte {
-	if len(value) == 0 {
-		return value
-	}
-	if t.Kind == types.List {
-		out := types.AppendCount(nil, types.Count(value))
-		for it := t.Elements(value); it.Next(); {
-			out = types.AppendElement(out, oneFloat(it.Type(), it.Value()))
-		}
-		return out
-	}
-	switch f := floatOf(value); {
-	case f == 0:
-		return make([]byte, len(value))
-	case math.IsNaN(f):
-		return eval.Parse(t, "NaN").Value(0)
-	}
-	return value
-}
+//     one form of each there: see plan.OneFloat.
 
 func floatOf(value []byte) float64 {
 	if len(value) == 4 {

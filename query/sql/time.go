@@ -80,6 +80,18 @@ func TypeInSQL(t *types.Type) *types.Type {
 	return &outer
 }
 
+// ShownColumns returns the columns of a CQL plan's result as its client sees them: see dialect.SQLTimestamps.
+func ShownColumns(p *plan.Plan, columns []plan.ColumnSpec) []plan.ColumnSpec {
+	if !p.Written || !p.Rules.Has(dialect.SQLTimestamps) {
+		return columns
+	}
+	columns = slices.Clone(columns)
+	for i := range columns {
+		columns[i].Type = TypeInSQL(columns[i].Type)
+	}
+	return columns
+}
+
 // TypeOf returns the type in SQL of a column of a CQL result from the scan's table.
 func (s *Scan) TypeOf(result plan.ColumnSpec) *types.Type {
 	if c, ok := s.Table.Column(result.Name); ok && c.Type.Equal(result.Type) {

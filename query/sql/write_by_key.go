@@ -173,7 +173,7 @@ func anyKeyCondition(st *syntax.Write, t *schema.Table, test func(c *schema.Colu
 
 // comparesOtherwise reports whether a write may find, or make, other keys in SQL than in CQL.
 func comparesOtherwise(st *syntax.Write, t *schema.Table) bool {
-	if slices.ContainsFunc(t.Columns, func(c *schema.Column) bool { return needsOneFloat(t, c) }) {
+	if slices.ContainsFunc(t.Columns, func(c *schema.Column) bool { return plan.NeedsOneFloat(t, c) }) {
 		return true
 	}
 	return DeletesReorderedRange(st, t) || anyKeyCondition(st, t, func(c *schema.Column, _ string) bool {

@@ -186,9 +186,22 @@ func (c *Connection) IdleTimeout() (timeout time.Duration, setting string) {
 
 // Plan plans a statement under the current settings and the transaction's catalog.
 func (c *Connection) Plan(ctx context.Context, language dialect.Language, text string, hints []*types.Type) (*plan.Plan, error) {
+	if err := c.CheckComments(text); err != nil {
+		return nil, err
+	}
 	session := c.session
 	session.Keyspace, session.Language = c.Keyspace(), language
 	return c.engine.PlanSQL(ctx, &session, text, hints)
+}
+
+// CheckComments applies dialect.SQLComments to a client's statement. Plan calls it; a command has no plan.
+func (c *Connection) CheckComments(text string) error {
+	if dialect.OfSession(c.Settings()).Has(dialect.SQLComments) {
+		if bad := syntax.CheckComments(text); bad != nil {
+			return wire.From(wire.CodeSyntax, bad)
+		}
+	}
+	return nil
 }
 
 // Renew returns a plan as it is under the transaction's newest catalog.

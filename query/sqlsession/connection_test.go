@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlsession"
 )
@@ -74,6 +75,9 @@ func (c *client) run(text string) (string, error) {
 var statementKind = regexp.MustCompile(`^\w+( TABLE| DATABASE)?`)
 
 func outcome(text string, res *query.Result) string {
+	if res != nil && len(res.Columns) > 0 && res.Columns[0].Name == "type_of" {
+		return eval.TypeName(res.Columns[0].Type)
+	}
 	if res == nil || res.RowCount == 0 || !res.Columns[0].Type.IsText() {
 		return statementKind.FindString(strings.Replace(text, " TEMP", "", 1))
 	}

@@ -43,7 +43,7 @@ func keepsReferencedValues(p *plan.Plan) bool {
 		return false
 	}
 	written := map[string]bool{}
-	for _, w := range cqlWrites(set.Plan) {
+	for _, w := range set.Plan.Writes() {
 		for _, cell := range slices.Concat(w.Cells, w.Statics) {
 			written[cell.Column.Name] = true
 		}

@@ -264,22 +264,9 @@ func (t *Transaction) view(ctx context.Context, e Engine, st transaction.Stateme
 	return v, nil
 }
 
-// cqlWrites returns the writes of a CQL statement, batch or transaction.
-func cqlWrites(p *plan.Plan) []*plan.Write {
-	switch body := p.Body.(type) {
-	case *plan.Write:
-		return []*plan.Write{body}
-	case *plan.Batch:
-		return body.Writes
-	case *plan.Transaction:
-		return body.Writes
-	}
-	return nil
-}
-
 // WrittenBy returns the tables whose rows a statement writes.
 func WrittenBy(p *plan.Plan) (tables []*schema.Table) {
-	for _, w := range cqlWrites(p) {
+	for _, w := range p.Writes() {
 		tables = append(tables, w.Table)
 	}
 	if t := writtenBySQL(p); t != nil {
@@ -341,7 +328,7 @@ func overwrittenBlindly(p *plan.Plan) (columns []row.ColumnID) {
 		}
 		p = body.Write.Change.Plan
 	}
-	for _, w := range cqlWrites(p) {
+	for _, w := range p.Writes() {
 		if w.If == nil && !w.ReadsRow {
 			for _, cell := range slices.Concat(w.Cells, w.Statics) {
 				columns = append(columns, cell.Column.ID)
@@ -434,7 +421,7 @@ func (t *Transaction) runOnRows(ctx context.Context, e Engine, s *Session, plann
 func hasTimestamp(p *plan.Plan) bool {
 	batch, _ := p.Body.(*plan.Batch)
 	return batch != nil && batch.Timestamp != nil ||
-		slices.ContainsFunc(cqlWrites(p), func(w *plan.Write) bool { return w.Timestamp != nil })
+		slices.ContainsFunc(p.Writes(), func(w *plan.Write) bool { return w.Timestamp != nil })
 }
 
 // checkInBlock refuses the clauses of CQL whose promise a buffered write cannot keep.
@@ -443,7 +430,7 @@ func checkInBlock(p *plan.Plan) error {
 		return wire.Errorf(wire.CodeInvalid, "USING TIMESTAMP is not allowed in a transaction, "+
 			"whose writes get the timestamp of COMMIT").WithState(sqlstate.FeatureNotSupported)
 	}
-	for _, w := range cqlWrites(p) {
+	for _, w := range p.Writes() {
 		if w.If != nil && !w.Table.Transactional() {
 			return wire.Errorf(wire.CodeInvalid, "IF is not allowed in a transaction, because table %s.%s is not transactional: "+
 				"run the statement outside BEGIN … COMMIT", w.Table.Keyspace, w.Table.Name).WithState(sqlstate.FeatureNotSupported)

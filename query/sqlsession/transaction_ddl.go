@@ -355,7 +355,7 @@ func overwrites(p *plan.Plan) bool {
 	if body, ok := p.Body.(*sql.Statement); ok {
 		return body.Write != nil && (body.Write.Kind != "INSERT" || body.Write.Change != nil)
 	}
-	return slices.ContainsFunc(cqlWrites(p), func(w *plan.Write) bool { return !w.Marker })
+	return slices.ContainsFunc(p.Writes(), func(w *plan.Write) bool { return !w.Marker })
 }
 
 func (t *Transaction) noteOverwritten(tables []*schema.Table) {

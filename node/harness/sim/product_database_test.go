@@ -27,9 +27,17 @@ var badBooks = []struct{ values, state string }{
 	{"%d + 1, 1, 'draft'", "23503"}, {"%[1]d, %[1]d, 'draft'", "23514"}, {"%d, 1, 'lost'", "22P02"},
 }
 
+// upserts have CQL's syntax, and would each leave a book with a negative id if they had CQL's meaning. %d is an author.
+var upserts = []string{
+	"UPDATE books USING TTL 0 SET copies = 2 WHERE id = -%d",
+	"UPDATE books SET copies = 2 WHERE id = -%d IF copies = null",
+	"BEGIN TRANSACTION UPDATE books SET copies = 2 WHERE id = -%d; COMMIT TRANSACTION",
+	"BEGIN BATCH INSERT INTO books (id) VALUES (-%[1]d); INSERT INTO books (id) VALUES (-%[1]d); APPLY BATCH",
+}
+
 // pressViolations finds the books that break a rule of their table. Its sums keep the planner from relying on those rules.
 const pressViolations = `SELECT * FROM books WHERE author + 0 NOT IN (SELECT id FROM authors) OR price + 0 >= author
-OR gross + 0 IS DISTINCT FROM price * 2 OR stage::text NOT IN ('draft', 'printed')
+OR gross + 0 IS DISTINCT FROM price * 2 OR stage::text NOT IN ('draft', 'printed') OR id + 0 < 0
 OR number + 0 IN (SELECT number FROM books GROUP BY 1 HAVING count(*) > 1)`
 
 // booksInStock reads a sorted index, whose first column is written apart from the second.
@@ -126,6 +134,9 @@ func (a *author) write(c *appClient, inBlock bool) {
 		if insert := insertBook(bad.values, a.id); c.run("%s", insert).err == nil {
 			a.accepted = append(a.accepted, insert)
 		}
+	}
+	for _, upsert := range upserts {
+		c.run(upsert, a.id)
 	}
 }
 

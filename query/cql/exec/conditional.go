@@ -22,6 +22,7 @@ type guardedWrite struct {
 	env  plan.Env
 	row  []byte // clustering key; nil: it is about the partition's statics, or several rows
 	rows []storage.Slice
+	rowRules
 }
 
 // conditional is a write with conditions, or a batch of one partition in which some statements have them: all are done, or none.
@@ -88,7 +89,7 @@ func (c *conditional) add(w *plan.Write) error {
 	case !bytes.Equal(c.partition.Key, partitions[0].Key):
 		return invalid("Batch with conditions cannot span multiple partitions")
 	}
-	item := guardedWrite{w: w, env: r.env}
+	item := guardedWrite{w: w, env: r.env, rowRules: r.rulesOf(w)}
 	if item.rows, _, err = w.Where.Slices(&r.env); err != nil {
 		return err
 	}
@@ -194,21 +195,26 @@ func checkCommitLevel(l consistency.Level) error {
 // spec says what the conditions, and changes of lists' elements, look at.
 func (c *conditional) spec() storage.ReadSpec {
 	spec := storage.ReadSpec{Storage: c.table.Storage, Token: c.partition.Token, Key: c.partition.Key, Now: c.r.env.Now}
+	if spec.Slices = c.namedRows(true); len(spec.Slices) == 0 {
+		spec.RowLimit = 1 // the partition's first row tells a partition without these statics from none
+	}
+	return spec
+}
+
+// namedRows returns the rows of spec, in order. Those that only rowRules need are no part of the client's result.
+func (c *conditional) namedRows(withRules bool) (rows []storage.Slice) {
 	for i := range c.items {
-		switch g := &c.items[i]; {
+		g := &c.items[i]
+		ruled := withRules && (g.strict || g.notNull && plan.RequiredColumns(c.table) != nil)
+		switch {
 		case g.row != nil:
-			spec.Slices = append(spec.Slices, g.rows[0])
-		case g.w.ListReads > 0 && len(g.w.Cells) > 0:
-			spec.Slices = append(spec.Slices, g.rows...)
+			rows = append(rows, g.rows[0])
+		case g.w.ListReads > 0 && len(g.w.Cells) > 0, ruled && (g.w.Marker || len(g.w.Cells) > 0):
+			rows = append(rows, g.rows...)
 		}
 	}
-	if len(spec.Slices) == 0 {
-		spec.RowLimit = 1 // the partition's first row tells a partition without these statics from none
-		return spec
-	}
-	slices.SortFunc(spec.Slices, func(a, b storage.Slice) int { return bytes.Compare(a.Start, b.Start) })
-	spec.Slices = slices.CompactFunc(spec.Slices, func(a, b storage.Slice) bool { return bytes.Equal(a.Start, b.Start) })
-	return spec
+	slices.SortFunc(rows, func(a, b storage.Slice) int { return bytes.Compare(a.Start, b.Start) })
+	return slices.CompactFunc(rows, func(a, b storage.Slice) bool { return bytes.Equal(a.Start, b.Start) })
 }
 
 // decide looks whether all conditions hold, and gives what is to be written if they do.
@@ -235,6 +241,7 @@ func (c *conditional) decide(page []byte, stamp int64) (_ *row.Mutation, failed 
 	}
 	c.r.stamp = stamp
 	var writes []coordinator.Write
+	guard := rowGuard{r: c.r}
 	for i := range c.items {
 		g := &c.items[i]
 		c.r.env = g.env
@@ -242,16 +249,19 @@ func (c *conditional) decide(page []byte, stamp int64) (_ *row.Mutation, failed 
 			return nil, err
 		}
 		m := mutator{r: c.r, w: g.w, stamp: stamp, b: builders.Get().(*row.Builder), given: &c.before}
-		err := m.options()
+		earlier, err := len(writes), m.options()
 		if m.stamp = stamp; err == nil { // above all that was read, whatever the statement says
 			writes, err = m.append(writes, c.partition)
 		}
 		m.release()
+		if err == nil && len(writes) > earlier {
+			writes, _, err = guard.admit(writes, g.w, g.rowRules, page)
+		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	writes, err := txn.MergeWrites(writes)
+	writes, err := guard.finish(writes)
 	if err != nil || len(writes) == 0 {
 		return nil, err
 	}
@@ -267,13 +277,14 @@ func (c *conditional) take(page []byte) error {
 	if err != nil {
 		return err
 	}
-	asked := c.spec().Slices
+	asked := c.namedRows(true)
 	if stop != nil && len(asked) > 0 {
 		// A page that ends early has whole rows, so it is enough that it reaches the last one.
 		if _, reached := c.before.Rows[string(asked[len(asked)-1].Start)]; !reached {
 			return errRowsTooLarge
 		}
 	}
+	asked = c.namedRows(false)
 	for key, v := range c.before.Rows {
 		_, found := slices.BinarySearchFunc(asked, []byte(key), func(s storage.Slice, key []byte) int {
 			return bytes.Compare(s.Start, key)
@@ -304,6 +315,8 @@ func (c *conditional) holds(g *guardedWrite) (bool, error) {
 		return !there, nil
 	case g.w.If.Exists:
 		return there, nil
+	case g.strict && g.w.Updates && !there && (g.row != nil || len(c.order) == 0): // IF v = null would create the row
+		return false, nil
 	}
 	if err := c.look(&g.env, g.row, view); err != nil {
 		return false, err

@@ -304,6 +304,7 @@ type request struct {
 	x      *Executor
 	ctx    context.Context
 	plan   *plan.Plan
+	bound  *plan.Plan // whose values env has: plan, or a statement of a batch
 	params *Params
 	env    plan.Env
 	trace  [16]byte
@@ -421,6 +422,9 @@ func (r *request) bind(p *plan.Plan, values [][]byte, unset []bool, names []stri
 		}
 	}
 	r.env.Values, r.env.Unset = values, unset
+	if r.bound = p; p.Written {
+		r.cautionBound()
+	}
 	return nil
 }
 

@@ -36,6 +36,10 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 		if values[col], err = r.env.FromJSON(col.Type, raw); err != nil {
 			return nil, w.JSON.Errorf("Error decoding JSON value for %s: %v", col.Name, err)
 		}
+		r.cautionMillis(col.Name, col.Type, values[col])
+		if plan.NeedsOneFloatInCQL(r.x.Catalog(), w.Table, col) {
+			values[col] = plan.OneFloat(col.Type, values[col])
+		}
 	}
 	if !w.DefaultUnset {
 		for _, col := range w.Table.Columns {

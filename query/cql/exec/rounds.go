@@ -1,7 +1,6 @@
 package exec
 
 import (
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,10 +13,10 @@ import (
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
-	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // This file turns INSERT, UPDATE, DELETE and BATCH on transactional tables into rounds.
@@ -43,8 +42,9 @@ type step struct {
 	rows      [][]byte // the clustering keys that it names
 	own       int64    // USING TIMESTAMP, or NoTimestamp
 
-	strict  bool // see dialect.NoUpserts
-	missing int  // how many of rows a strict UPDATE has left out
+	rowRules
+	deleted []storage.Slice // of a DELETE of ranges
+	missing int             // how many of rows a strict UPDATE has left out
 }
 
 func (s *step) id() txn.PartitionID {
@@ -78,9 +78,11 @@ func (r *request) steps(dst []step, w *plan.Write, own int64) ([]step, error) {
 	if err != nil {
 		return nil, err
 	}
-	rows, err := r.rowsNamed(w)
+	rows, deleted, err := r.rowsNamed(w)
 	for i := 0; i < len(partitions) && err == nil; i++ {
-		dst = append(dst, step{w: w, env: r.env, partition: partitions[i], rows: rows, own: own})
+		dst = append(dst, step{
+			w: w, env: r.env, partition: partitions[i], rows: rows, own: own, rowRules: r.rulesOf(w), deleted: deleted,
+		})
 		err = r.env.Retain(stepBytes + len(rows)*memberBytes)
 	}
 	return dst, err
@@ -89,22 +91,23 @@ func (r *request) steps(dst []step, w *plan.Write, own int64) ([]step, error) {
 // stepBytes is what a step is charged.
 const stepBytes = 1 << 10
 
-// rowsNamed returns the clustering keys of the single rows that a statement writes.
-func (r *request) rowsNamed(w *plan.Write) (keys [][]byte, err error) {
+// rowsNamed returns the clustering keys of the single rows that a statement writes, or the ranges that it deletes.
+func (r *request) rowsNamed(w *plan.Write) (keys [][]byte, ranges []storage.Slice, err error) {
 	named, _, err := w.Where.Slices(&r.env)
 	switch {
 	case len(w.Table.Clustering) == 0:
-		return [][]byte{{}}, err
+		return [][]byte{{}}, nil, err
 	case w.Remove == plan.RemoveRange:
-		return nil, err
+		return nil, named, err
 	}
 	for _, s := range named {
 		keys = append(keys, s.Start)
 	}
 	if w.ReadsRow && len(keys) > 1 {
-		return nil, invalid("A statement that adds to or subtracts from a column must name one row of each partition")
+		return nil, nil, invalid(
+			"A statement that adds to or subtracts from a column must name one row of each partition")
 	}
-	return keys, err
+	return keys, nil, err
 }
 
 // readsOf returns one read for each partition of some steps, and each partition's place among them.
@@ -123,8 +126,16 @@ func (r *request) readsOf(steps []step) (reads []txn.Read, place map[txn.Partiti
 	}
 	for i, s := range firsts {
 		reads = append(reads, r.readRows(s.w.Table, s.partition, keys[i]...))
-		if s.strict && !s.w.Marker && len(s.w.Cells) == 0 { // an UPDATE of static columns applies if any row exists
-			reads[i].Spec.Slices, reads[i].Spec.RowLimit = nil, 1
+	}
+	for i := range steps {
+		s := &steps[i]
+		switch spec := &reads[place[s.id()]].Spec; {
+		case s.deletesPartsOfRows() && len(steps) == len(reads):
+			spec.Slices = s.deleted
+		case s.asksForAnyRow(s.w) && len(steps) == len(reads):
+			spec.Slices, spec.RowLimit = nil, 1
+		case s.deletesPartsOfRows(), s.asksForAnyRow(s.w):
+			spec.Slices = nil // other steps may need other rows
 		}
 	}
 	return reads, place
@@ -268,22 +279,28 @@ func (r *request) commitSteps(steps []step, bulk bool) error {
 	if bulk || len(steps) > 0 && steps[0].own != NoTimestamp { // as nodedb load and nodedb import write
 		commit = r.commitInBulk
 	}
-	return commit(&Txn{Reads: reads, byKey: true, Decide: func(pages [][]byte, stamp int64) (writes []coordinator.Write, err error) {
+	byKey := !slices.ContainsFunc(steps, func(s step) bool { return s.deletesPartsOfRows() })
+	decide := func(pages [][]byte, stamp int64) (writes []coordinator.Write, err error) {
 		r.beginEvaluation(stamp)
+		guard := rowGuard{r: r}
 		for i := 0; i < len(steps) && err == nil; i++ {
 			s, state := &steps[i], txn.Contents{}
-			if s.w.ListReads > 0 || s.strict {
+			if s.w.ListReads > 0 {
 				if state, err = txn.ContentsOf(s.w.Table, pages[place[s.id()]:][:1]); err != nil {
 					return nil, err
 				}
 			}
 			earlier := len(writes)
-			if writes, err = r.build(writes, s, stamp, &state); err == nil && s.strict && len(writes) > earlier {
-				writes, err = s.withoutUpserts(writes, r.plan.Kind, &state)
+			if writes, err = r.build(writes, s, stamp, &state); err == nil && len(writes) > earlier {
+				writes, s.missing, err = guard.admit(writes, s.w, s.rowRules, pages[place[s.id()]])
 			}
 		}
-		return writes, err
-	}})
+		if err != nil {
+			return nil, err
+		}
+		return guard.finish(writes)
+	}
+	return commit(&Txn{Reads: reads, byKey: byKey, Decide: decide})
 }
 
 // writeInRound runs a statement without IF on a transactional table. It is atomic, also if it names several partitions.
@@ -293,9 +310,6 @@ func (r *request) writeInRound(w *plan.Write) (missing int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	for i := range steps {
-		steps[i].strict = r.plan.Rules.Has(dialect.NoUpserts) && dialect.StrictWrites.On(w.Table) && r.plan.Kind != "DELETE"
-	}
 	if err := r.commitSteps(steps, false); err != nil {
 		return 0, err
 	}
@@ -303,28 +317,6 @@ func (r *request) writeInRound(w *plan.Write) (missing int64, err error) {
 		missing += int64(steps[i].missing)
 	}
 	return missing, nil
-}
-
-// withoutUpserts fails if the step, whose mutation is the last of writes, inserts a row that exists. From an UPDATE it
-// removes the rows that don't exist.
-func (s *step) withoutUpserts(writes []coordinator.Write, kind string, state *txn.Contents) ([]coordinator.Write, error) {
-	m := &writes[len(writes)-1].Mutation
-	live := func(v row.View) bool { return len(v) > 0 && v.LiveAt(s.env.Now) }
-	existing := slices.DeleteFunc(slices.Clone(m.Rows), func(e row.Entry) bool { return !live(state.Rows[string(e.Clustering)]) })
-	if kind == "INSERT" {
-		if len(existing) > 0 {
-			return nil, constraints.DuplicateKey(s.w.Table)
-		}
-		return writes, nil
-	}
-	s.missing = len(m.Rows) - len(existing)
-	if len(m.Rows) == 0 && !live(state.Static) && !slices.ContainsFunc(slices.Collect(maps.Values(state.Rows)), live) {
-		s.missing = 1
-	}
-	if m.Rows = existing; s.missing > 0 && len(existing) == 0 {
-		return writes[:len(writes)-1], nil
-	}
-	return writes, nil
 }
 
 // batchInRounds is a batch without conditions that writes to a transactional table.
@@ -412,7 +404,11 @@ func (b *batchInRounds) runUnlogged(plain []coordinator.Write) error {
 		err := r.memoryFirst(r.commitSteps(groups[i], true))
 		warnings.Lock()
 		defer warnings.Unlock()
-		b.r.warnings = append(b.r.warnings, r.warnings...)
+		for _, warning := range r.warnings {
+			if !slices.Contains(b.r.warnings, warning) {
+				b.r.warnings = append(b.r.warnings, warning)
+			}
+		}
 		return err
 	})
 	if err == nil || done == 0 {

@@ -211,6 +211,7 @@ func (t *transaction) returnReferences() error {
 
 // write builds the mutations. A statement that reads its row sees the writes before it.
 func (t *transaction) write(pages [][]byte, stamp int64) (writes []coordinator.Write, err error) {
+	guard := rowGuard{r: t.r}
 	pages = slices.Clone(pages)
 	unseen := make([][]*row.Mutation, len(pages))
 	for i := range t.steps {
@@ -230,11 +231,16 @@ func (t *transaction) write(pages [][]byte, stamp int64) (writes []coordinator.W
 			return nil, err
 		}
 		if len(writes) > earlier {
+			if writes, _, err = guard.admit(writes, s.w, s.rowRules, pages[at]); err != nil {
+				return nil, err
+			}
+		}
+		if len(writes) > earlier {
 			unseen[at] = append(unseen[at], new(writes[earlier].Mutation))
 		}
 		if err := t.r.ctx.Err(); err != nil {
 			return nil, err
 		}
 	}
-	return writes, nil
+	return guard.finish(writes)
 }

@@ -416,6 +416,9 @@ func (m *mutator) cell(c *plan.Cell) error {
 		m.b.Add(m.dead(id, nil))
 		return nil
 	}
+	if c.Value.Op == plan.OpCall { // literals and bind parameters were checked before
+		m.r.cautionMillis(c.Column.Name, c.Column.Type, v)
+	}
 	m.guardItems(c.Column, v)
 	m.put(c.Column, nil, v)
 	m.guardCollected(c.Column)

@@ -84,7 +84,7 @@ func binaryOperator(x *Expr, op byte, a, b *types.Type) func(a, b []byte) ([]byt
 	switch {
 	case rank(a) > 0 && rank(b) > 0:
 		t := resultType(a, b)
-		x.Type = t
+		x.Type = unitOfResult(t, op, a, b)
 		return func(l, r []byte) ([]byte, error) { return calculate(op, t, widen(a, l), widen(b, r)) }
 	case b.Kind == types.Duration && (op == '+' || op == '-'):
 		return shiftOperator(x, op, a)
@@ -121,7 +121,13 @@ func (c *compiler) operands(e *cql.Binary, want *types.Type) (left, right *Expr,
 		return typed
 	}
 	name := string(e.Op)
+	shifted := want
+	want = withoutUnit(want) // the operands of to_unix_timestamp(now()) * 1000 are no microseconds
 	switch l, r := kind(e.Left), kind(e.Right); {
+	case shiftsMicros(c, shifted, e.Right):
+		if left, err = c.beside(e.Left, shifted, name); err == nil {
+			right, err = c.expr(e.Right, nil, name)
+		}
 	case l == marker && r == typed:
 		if right, err = c.expr(e.Right, nil, name); err == nil {
 			t := right.Type
@@ -132,7 +138,7 @@ func (c *compiler) operands(e *cql.Binary, want *types.Type) (left, right *Expr,
 		}
 	case r == marker && l == typed:
 		if left, err = c.expr(e.Left, nil, name); err == nil {
-			right, err = c.beside(e.Right, left.Type, name)
+			right, err = c.beside(e.Right, withoutUnit(left.Type), name)
 		}
 	case l == number && r == typed || r == number && l == typed:
 		if left, err = c.expr(e.Left, nil, name); err == nil {

@@ -32,6 +32,11 @@ func (c *compiler) cast(e *cql.Cast) (*Expr, error) {
 		c.idle[e] = true
 		return v, nil
 	}
+	if v.Type.IsMicros() && kindOf(to, types.Timestamp, types.Date) {
+		if v = inUnitOf(types.TimestampType, v); to.Kind == types.Timestamp {
+			return v, nil
+		}
+	}
 	f := castFunction(v.Type, to)
 	if f == nil {
 		return nil, at(e, "%s cannot be cast to %s", v.Type, to)

@@ -73,7 +73,7 @@ func (c *compiler) untyped(e cql.Expr, want *types.Type, name string) (*Expr, er
 		}
 		return nil, at(e, "Type error: cannot assign result of %s (type %s) to %s (type %s)", e, x.Type, name, want)
 	}
-	return x, nil
+	return inUnitOf(want, x), nil
 }
 
 // computed compiles what has a type of its own. want is a hint only.
@@ -111,7 +111,9 @@ func assignable(want, got *types.Type) bool {
 		return got.Kind == types.Timeuuid
 	case types.Bigint:
 		return got.Kind == types.Counter || got.Kind == types.Timestamp
-	case types.Counter, types.Time, types.Timestamp:
+	case types.Time:
+		return got.Kind == types.Bigint && !got.IsMicros()
+	case types.Counter, types.Timestamp:
 		return got.Kind == types.Bigint
 	case types.Date:
 		return got.Kind == types.Int
@@ -147,11 +149,7 @@ func (c *compiler) constant(e *cql.Constant, want *types.Type, name string) (*Ex
 	if e.Type == cql.Null {
 		return x, nil
 	}
-	ok := false
-	for _, k := range accepts[want.Kind] {
-		ok = ok || k == e.Type
-	}
-	if !ok {
+	if !acceptsLiteral(want, e.Type) || want.IsMicros() && e.Text == "" {
 		return nil, refuse(wrongKind(e), e, "Invalid %s constant (%s) for \"%s\" of type %s%s",
 			constantNames[e.Type], Shorten(e.Text), name, want, expected(want))
 	}
@@ -163,7 +161,9 @@ func (c *compiler) constant(e *cql.Constant, want *types.Type, name string) (*Ex
 		return nil, refuse(wrongValue(e, want), e, "Invalid %s constant (%s) for \"%s\" of type %s: %v",
 			constantNames[e.Type], Shorten(e.Text), name, want, err)
 	}
-	x.Value = notNil(v)
+	if x.Value = notNil(v); want.IsMicros() {
+		c.plan.finishMicros(x, e)
+	}
 	return x, nil
 }
 

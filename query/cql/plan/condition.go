@@ -36,7 +36,7 @@ const ownTimestamp = "Cannot provide custom timestamp for conditional updates"
 
 // sum is column + value, of the row as the conditions find it: numbers are added, texts put together.
 func (c *compiler) sum(a *cql.Assignment, col *schema.Column) (*Expr, error) {
-	v, err := c.expr(a.Value, col.Type, col.Name)
+	v, err := c.expr(a.Value, withoutUnit(col.Type), col.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func (c *compiler) sum(a *cql.Assignment, col *schema.Column) (*Expr, error) {
 	add := func(a, b []byte) ([]byte, error) { return slices.Concat(a, b), nil }
 	switch {
 	case rank(col.Type) > 0:
-		add = binaryOperator(x, '+', col.Type, col.Type)
+		add = binaryOperator(x, '+', col.Type, withoutUnit(col.Type))
 	case !col.Type.IsText():
 		return nil, at(a, "Invalid operation (%s = %s + %s) for non-numeric and non-text type %s", col.Name, col.Name, a.Value, col.Name)
 	}

@@ -145,6 +145,7 @@ func CheckDefault(col *schema.Column, term string) (string, error) {
 		return "", err
 	}
 	if x.Constant() {
+		term = storedLiteral(term, col.Type, x.Value)
 		_, err = col.Fit(x.Value)
 	}
 	return term, FitError(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Defaults, lengths and precisions are part of the plan of a write, so they hold for every protocol and for SQL, whose
@@ -76,9 +77,10 @@ func (e *Expr) fit(env *Env) ([]byte, error) {
 	return v, env.Charge(len(v))
 }
 
-// routed returns the expression whose value a driver can route by. Fitting changes a text only by trailing spaces.
+// routed returns the expression whose value a driver can route by. Fitting changes a text only by trailing spaces,
+// and a float only if it is -0 or NaN.
 func (e *Expr) routed() *Expr {
-	if e.Op == OpFit && e.Type.IsText() {
+	if e.Op == OpFit && (e.Type.IsText() || kindOf(e.Type, types.Float, types.Double)) {
 		return e.Args[0]
 	}
 	return e
@@ -127,7 +129,7 @@ func (c *compiler) giveDefaults(w *Write, keys []*Relation, given func(*schema.C
 			return nil, at(place, "%v", err)
 		}
 		c.plan.Needs = append(c.plan.Needs, DefaultNeeds(c.schema, w.Table, col)...)
-		keys = w.give(keys, col, x, place)
+		keys = w.give(keys, col, withOneFloat(c, x, col), place)
 	}
 	return keys, nil
 }

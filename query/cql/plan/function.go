@@ -22,6 +22,8 @@ type Function struct {
 	// Monotonic says that the result never falls while the first argument rises, the others being constant: rows can be grouped by it.
 	Monotonic bool
 	Call      func(env *Env, e *Expr, args [][]byte) ([]byte, error)
+
+	countsMillis bool // its bigint is a time
 }
 
 // String is its full name.
@@ -156,7 +158,7 @@ func constantSuits(k *cql.Constant, t *types.Type) fit {
 	if own := preferred(k); own.Equal(t) {
 		return exact
 	}
-	if slices.Contains(accepts[t.Kind], k.Type) {
+	if acceptsLiteral(t, k.Type) {
 		return fits
 	}
 	return unfit

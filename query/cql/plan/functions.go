@@ -102,10 +102,12 @@ func registerConversions(arg *types.Type) {
 			return types.AppendUint32(nil, dayOfMillis(ms)), nil
 		}})
 	}
-	named(Function{Name: "to_unix_timestamp", Monotonic: true, Args: one, Result: types.BigintType, Call: toMillis})
+	named(Function{Name: "to_unix_timestamp", Monotonic: true, Args: one, Result: types.BigintType, Call: toMillis,
+		countsMillis: true})
 	if arg == types.TimeuuidType { // by the names that Cassandra had until 4.1
 		register(&Function{Name: "dateof", Monotonic: true, Args: one, Result: types.TimestampType, Call: toMillis},
-			&Function{Name: "unixtimestampof", Monotonic: true, Args: one, Result: types.BigintType, Call: toMillis})
+			&Function{Name: "unixtimestampof", Monotonic: true, Args: one, Result: types.BigintType, Call: toMillis,
+				countsMillis: true})
 	}
 }
 

@@ -93,7 +93,8 @@ func (c *compiler) mask(d *cql.ColumnDef, t *types.Type) (*schema.Mask, error) {
 		if !a.Constant() {
 			return nil, at(call.Args[i+1], "The arguments of a masking function must be literals")
 		}
-		m.Args = append(m.Args, schema.MaskArg{Type: a.Type.String(), Text: call.Args[i+1].String(), Value: a.Value})
+		text := storedLiteral(call.Args[i+1].String(), a.Type, a.Value)
+		m.Args = append(m.Args, schema.MaskArg{Type: a.Type.String(), Text: text, Value: a.Value})
 	}
 	_, err = x.Eval(&Env{Scratch: c.schema.Memory}) // what it would refuse at each row
 	return m, err

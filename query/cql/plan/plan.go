@@ -109,6 +109,12 @@ type Plan struct {
 	Cost int
 	// Warnings for the client.
 	Warnings []string
+	// Written is Schema.Written: the statement is a client's CQL.
+	Written bool
+	// Cautions are warnings that a client also gets in a batch. It gets Overwrites unless dialect.NoUpserts holds.
+	Cautions, Overwrites []string
+	// QuotesMicros says that a string literal stands for a timestamp of a database.
+	QuotesMicros bool
 }
 
 // HashIn is the hash of the statement's text and a session's keyspace.
@@ -159,7 +165,7 @@ func (p *Plan) Valid(s *Schema) bool {
 func Prepare(parsed *cql.Parsed, s *Schema, keyspace string) (*Plan, error) {
 	p := &Plan{Kind: parsed.Statement.Kind(), Catalog: s.Catalog, Session: keyspace, Qualified: cql.Qualified(parsed.Statement), Markers: make([]ColumnSpec, len(parsed.Markers)),
 		Places: make([]MarkerPlace, len(parsed.Markers))}
-	p.Settings = s.Settings
+	p.Settings, p.Written = s.Settings, s.Written
 	c := &compiler{schema: s, keyspace: keyspace, plan: p}
 	err := c.statement(parsed.Statement)
 	for _, list := range [][]ColumnSpec{p.Markers, p.Columns} {
@@ -176,6 +182,9 @@ func Prepare(parsed *cql.Parsed, s *Schema, keyspace string) (*Plan, error) {
 		}
 	}
 	p.Needs = append(c.needs(parsed.Statement), p.Needs...)
+	if p.Written {
+		p.reviewWrites()
+	}
 	return p, nil
 }
 

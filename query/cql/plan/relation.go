@@ -64,6 +64,7 @@ func (c *compiler) relations(list []cql.Relation) ([]*Relation, error) {
 		if err != nil {
 			return nil, err
 		}
+		rel.useOneFloat(c)
 		out = append(out, rel)
 	}
 	return out, nil

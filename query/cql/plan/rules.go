@@ -90,10 +90,10 @@ func (c *compiler) check(k cql.Check, column string, t *types.Type) (out schema.
 		return out, at(k, "Column %s of type %s cannot have the constraint %s", column, t, out.CQL(column))
 	}
 	if k.Value != nil {
-		out.Text = k.Value.String()
 		if out.Value, err = c.fixed(k.Value, operand, column); out.Value == nil {
 			return out, cmp.Or(err, at(k.Value, "A CHECK constraint cannot compare with null: use NOT NULL"))
 		}
+		out.Text = storedLiteral(k.Value.String(), operand, out.Value)
 	}
 	if _, err := out.Test(t, false); err != nil {
 		return out, at(k, "%v", err)
@@ -110,7 +110,7 @@ func (c *compiler) newRules(ch *Change, d *cql.ColumnDef) error {
 	if err != nil {
 		return err
 	}
-	r, err := c.rules(d, t)
+	r, err := c.rules(d, t.DeclaredAs(d.SQLType))
 	ch.More.Rules = append(ch.More.Rules, schema.ColumnRules{Column: d.Name.Name, Rules: r})
 	return err
 }

@@ -12,6 +12,10 @@ func shiftOperator(x *Expr, op byte, a *types.Type) func(a, b []byte) ([]byte, e
 	if op == '-' {
 		sign = -1
 	}
+	if a.IsMicros() {
+		x.Type = a
+		return func(l, r []byte) ([]byte, error) { return shiftMicros(l, sign, r) }
+	}
 	switch a.Kind {
 	case types.Date, types.Int:
 		x.Type = types.DateType

@@ -266,8 +266,8 @@ func (c *compiler) adjusted(a *cql.Assignment, col *schema.Column) (*Expr, error
 	if a.Op == cql.Subtract {
 		op = '-'
 	}
-	by := col.Type
-	if rank(by) == 0 && !by.IsText() {
+	by := withoutUnit(col.Type)
+	if rank(by) == 0 && !by.IsText() || shiftsMicros(c, col.Type, a.Value) {
 		by = types.DurationType
 	}
 	x := &Expr{Op: OpCall, Name: string(op), at: a.Pos}
@@ -369,7 +369,7 @@ func (c *compiler) comparand(e cql.Expr, other *Expr) (*Expr, error) {
 	}
 	if typed(e) && rank(other.Type) > 0 {
 		if x, err := c.expr(e, nil, other.Name); err == nil && rank(x.Type) > 0 {
-			return x, nil
+			return inUnitOf(other.Type, x), nil
 		}
 	}
 	return c.expr(e, other.Type, other.Name)

@@ -47,6 +47,8 @@ type Cell struct {
 type Write struct {
 	Table *schema.Table
 	Where *Where
+	// Inserts and Updates say which statement it is. A DELETE has neither.
+	Inserts, Updates bool
 	// Cells of regular columns, Statics of static ones.
 	Cells, Statics []Cell
 	// ListReads counts the cells that change elements of a list by index or by value: the rows are read first.
@@ -131,6 +133,7 @@ func (c *compiler) insert(st *cql.Insert) (*Write, error) {
 		return nil, err
 	}
 	w := &Write{Table: c.table, Checks: checksOf(c.table, st.Table.Pos), Marker: true, DefaultUnset: st.DefaultUnset, If: conditions}
+	w.Inserts = true
 	if err := c.using(st.Using, w); err != nil {
 		return nil, err
 	}
@@ -156,7 +159,7 @@ func (c *compiler) insert(st *cql.Insert) (*Write, error) {
 		if err != nil {
 			return nil, err
 		}
-		keys = w.give(keys, col, v, id)
+		keys = w.give(keys, col, withOneFloat(c, v, col), id)
 	}
 	if keys, err = c.giveDefaults(w, keys, func(col *schema.Column) bool { return seen[col] }, st.Columns[0]); err != nil {
 		return nil, err
@@ -256,7 +259,7 @@ func (c *compiler) update(st *cql.Update) (*Write, error) {
 		return nil, err
 	}
 	w := &Write{Table: c.table, Checks: checksOf(c.table, st.Table.Pos), If: conditions, Counter: c.table.IsCounter()}
-	c.conditional = conditions != nil
+	w.Updates, c.conditional = true, conditions != nil
 	if err := c.using(st.Using, w); err != nil {
 		return nil, err
 	}
@@ -369,7 +372,7 @@ func (c *compiler) assignment(a *cql.Assignment, w *Write) (err error) {
 		return err
 	}
 	if cell.Op == CellSet {
-		cell.Value = fitted(col, cell.Value)
+		cell.Value = fitted(col, withOneFloat(c, cell.Value, col))
 	}
 	return w.put(cell, a.Column)
 }
@@ -617,7 +620,7 @@ func (p *Plan) oneTable() bool {
 func Values(t *schema.Table, values map[*schema.Column][]byte, document *Expr, compile FormulaCompiler) (*Write, error) {
 	place := document.at
 	c := &compiler{schema: &Schema{Catalog: noCatalog, CompileFormula: compile}, table: t, plan: &Plan{}}
-	w := &Write{Table: t, Marker: true}
+	w := &Write{Table: t, Marker: true, Inserts: true}
 	var keys []*Relation
 	for _, col := range t.Columns {
 		v, ok := values[col]

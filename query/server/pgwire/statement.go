@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -64,6 +65,9 @@ func (c *conn) build(ctx context.Context, st *statement) (err error) {
 	if st.command == nil {
 		return c.plan(ctx, st)
 	}
+	if err := c.state.CheckComments(st.source.text); err != nil {
+		return err
+	}
 	if st.source.nested {
 		return errorf(sqlstate.SyntaxError, "%s is not allowed in DECLARE or PREPARE", st.command.Verb)
 	}
@@ -113,7 +117,7 @@ func (c *conn) plan(ctx context.Context, st *statement) (err error) {
 	case plan.SQL:
 		st.columns = sqlColumns(st.plan)
 	case *plan.Select, *plan.Describe, *plan.Transaction:
-		st.columns = st.plan.Columns
+		st.columns = sql.ShownColumns(st.plan, st.plan.Columns)
 	case *plan.Access:
 		if syntax.Words(text, 1)[0] == "list" && c.reply == nil {
 			return errorf(sqlstate.FeatureNotSupported,

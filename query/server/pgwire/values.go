@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"regexp"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -102,7 +103,11 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, zone *time.Loc
 		return value, err
 	}
 	from := hintOf(oid)
-	switch isText := format == pgproto3.TextFormat || oid == pgtype.TextOID || oid == pgtype.VarcharOID || oid == pgtype.JSONOID; {
+	isText := format == pgproto3.TextFormat || oid == pgtype.TextOID || oid == pgtype.VarcharOID || oid == pgtype.JSONOID
+	if to.IsMicros() && (from != nil && eval.IsTime(from) || isText && !wholeNumber.Match(b)) {
+		to = sql.TypeInSQL(to) // a parameter of CQL accepts a time as well as microseconds
+	}
+	switch {
 	case isText && len(to.Elems) > 0:
 		return decodeJSON(b, to, element)
 	case from != nil && eval.IsTime(from) && (!isText || eval.IsTime(to)):
@@ -124,6 +129,8 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, zone *time.Loc
 	}
 	return value, err
 }
+
+var wholeNumber = regexp.MustCompile(`^\s*[-+]?\d+\s*$`)
 
 func fromBinary(b []byte, t *types.Type) ([]byte, error) {
 	if t.Kind == types.Decimal {

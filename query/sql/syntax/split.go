@@ -49,7 +49,7 @@ func CutStatement(script string, from int) (p Piece, next int, open string) {
 	inBatch, last := beginsBatch(script, first), first
 	for t := scan(script, first.end); t.kind != end; last, t = t, scan(script, t.end) {
 		if isSemicolon(t) && !inBatch {
-			return Piece{script[first.at:last.end], first.at}, t.end, ""
+			return pieceOf(script, first, last, t.at), t.end, ""
 		}
 		if ending := last.text + " " + t.text; inBatch && last.kind == word && t.kind == word &&
 			(ending == "apply batch" || ending == "commit transaction") {
@@ -70,7 +70,7 @@ func CutStatement(script string, from int) (p Piece, next int, open string) {
 	default:
 		open = "statement"
 	}
-	return Piece{script[first.at:last.end], first.at}, len(script), open
+	return pieceOf(script, first, last, len(script)), len(script), open
 }
 
 // beginsBatch reports whether a CQL batch or transaction begins with a token.

@@ -1,0 +1,178 @@
+package exec
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/constraints"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file holds a client's CQL to the rules of SQL's tables. Single statements, batches, lightweight transactions and
+// BEGIN TRANSACTION all pass their mutations through a rowGuard.
+
+// rowRules are the rules of one write that depend on the stored rows.
+type rowRules struct {
+	strict  bool // see dialect.NoUpserts
+	notNull bool // see dialect.NotNullRows
+}
+
+func (rules rowRules) any() bool { return rules.strict || rules.notNull }
+
+// rulesOf returns the rules of a write of the statement that was bound last.
+func (r *request) rulesOf(w *plan.Write) rowRules {
+	if r.bound == nil || !r.bound.Written {
+		return rowRules{}
+	}
+	return rowRules{
+		strict:  r.bound.Rules.Has(dialect.NoUpserts) && dialect.StrictWrites.On(w.Table),
+		notNull: dialect.NotNullRows.On(w.Table),
+	}
+}
+
+// asksForAnyRow reports a strict UPDATE of only static columns, which applies if its partition has any row.
+func (rules rowRules) asksForAnyRow(w *plan.Write) bool {
+	return rules.strict && w.Updates && len(w.Cells) == 0
+}
+
+// rowGuard applies rowRules during one evaluation of a request.
+type rowGuard struct {
+	r          *request
+	partitions map[txn.PartitionID]*guardedPartition
+}
+
+// guardedPartition is a partition that the request writes.
+type guardedPartition struct {
+	page    []byte       // as it was before the request
+	current txn.Contents // after the strict writes so far
+	notNull bool
+	hasTTL  bool // one of its writes has USING TTL
+}
+
+// admit takes the last of writes, which w has made, and a page with its rows. If w is strict, admit fails for an
+// inserted row that exists, and removes and counts the updated rows that are missing.
+func (g *rowGuard) admit(
+	writes []coordinator.Write, w *plan.Write, rules rowRules, page []byte,
+) (_ []coordinator.Write, missing int, err error) {
+	if !rules.any() {
+		return writes, 0, nil
+	}
+	m := &writes[len(writes)-1].Mutation
+	p := g.partition(m, page)
+	p.notNull, p.hasTTL = p.notNull || rules.notNull, p.hasTTL || w.TTL != nil
+	if !rules.strict {
+		return writes, 0, nil
+	}
+	if p.current.Rows == nil {
+		if p.current, err = txn.ContentsOf(w.Table, [][]byte{page}); err != nil {
+			return nil, 0, err
+		}
+	}
+	live := func(v row.View) bool { return len(v) > 0 && v.LiveAt(g.r.env.Now) }
+	isMissing := func(e row.Entry) bool { return !live(p.current.Rows[string(e.Clustering)]) }
+	existing := slices.DeleteFunc(slices.Clone(m.Rows), isMissing)
+	switch {
+	case w.Inserts && len(existing) > 0:
+		return nil, 0, constraints.DuplicateKey(w.Table)
+	case !w.Updates:
+	case len(m.Rows) > 0:
+		missing, m.Rows = len(m.Rows)-len(existing), existing
+	case !live(p.current.Static) && !slices.ContainsFunc(slices.Collect(maps.Values(p.current.Rows)), live):
+		missing = 1
+	}
+	if missing > 0 && len(m.Rows) == 0 {
+		return writes[:len(writes)-1], missing, nil
+	}
+	return writes, missing, p.apply(m)
+}
+
+func (g *rowGuard) partition(m *row.Mutation, page []byte) *guardedPartition {
+	if g.partitions == nil {
+		g.partitions = map[txn.PartitionID]*guardedPartition{}
+	}
+	id := txn.PartitionID{Storage: m.Storage, Key: string(m.Key)}
+	if g.partitions[id] == nil {
+		g.partitions[id] = &guardedPartition{page: page}
+	}
+	return g.partitions[id]
+}
+
+// apply lets the later statements of the request see a mutation.
+func (p *guardedPartition) apply(m *row.Mutation) error {
+	header, err := row.DecodeHeader(m.Header)
+	if err != nil {
+		return err
+	}
+	rows := p.current.Rows
+	if !header.IsEmpty() {
+		for key, v := range rows {
+			rows[key] = row.Shadow(nil, v, header.Covering([]byte(key)))
+		}
+		p.current.Static, err = row.Merge(nil, row.Shadow(nil, p.current.Static, header.Deletion), header.Static)
+	}
+	for i := 0; i < len(m.Rows) && err == nil; i++ {
+		key := string(m.Rows[i].Clustering)
+		rows[key], err = row.Merge(nil, rows[key], m.Rows[i].Fragment)
+	}
+	return err
+}
+
+// finish returns one write for each partition, and checks the rows that they leave.
+func (g *rowGuard) finish(writes []coordinator.Write) ([]coordinator.Write, error) {
+	writes, err := txn.MergeWrites(writes)
+	if err != nil || g.partitions == nil {
+		return writes, err
+	}
+	for i := range writes {
+		t, m := writes[i].Table, &writes[i].Mutation
+		p := g.partitions[txn.PartitionID{Storage: m.Storage, Key: string(m.Key)}]
+		if p == nil || !p.notNull {
+			continue
+		}
+		notNull := constraints.NotNull{Catalog: g.r.x.Catalog(), Table: t, Now: g.r.env.Now, KeepTTL: p.hasTTL}
+		adjusted, err := notNull.Check(p.page, m)
+		if err != nil {
+			return nil, err
+		}
+		if adjusted {
+			g.r.caution(fmt.Sprintf("The new values expire with their row, because %s.%s has NOT NULL columns. "+
+				"To change when a row expires, INSERT the whole row", t.Keyspace, t.Name))
+		}
+	}
+	return writes, nil
+}
+
+// deletesPartsOfRows reports a DELETE of unnamed rows whose timestamp may spare some of their values.
+func (s *step) deletesPartsOfRows() bool {
+	unnamed := s.w.Remove == plan.RemoveRange || s.w.Remove == plan.RemovePartition && len(s.w.Table.Clustering) > 0
+	return unnamed && s.own != NoTimestamp && s.notNull && plan.RequiredColumns(s.w.Table) != nil
+}
+
+func (r *request) caution(warning string) { r.warnings = plan.AddCaution(r.warnings, warning) }
+
+// cautionBound warns about the client's statement that has just been bound.
+func (r *request) cautionBound() {
+	p := r.bound
+	for _, warning := range p.Cautions {
+		r.caution(warning)
+	}
+	for i := 0; i < len(p.Overwrites) && !p.Rules.Has(dialect.NoUpserts); i++ {
+		r.caution(p.Overwrites[i])
+	}
+	for i, v := range r.env.Values {
+		r.cautionMillis(p.Markers[i].Name, p.Markers[i].Type, v)
+	}
+}
+
+// cautionMillis warns if a client gives milliseconds to a timestamp of a database.
+func (r *request) cautionMillis(name string, t *types.Type, value []byte) {
+	if t.HasMicros() && r.bound != nil && r.bound.Written {
+		r.caution(plan.MillisWarning(name, t, value))
+	}
+}

@@ -1,0 +1,98 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file warns a client whose CQL may not do what the SQL definition of its table suggests.
+
+// MaxCautions bounds these warnings in one request.
+const MaxCautions = 16
+
+// AddCaution appends a warning, unless it is empty, repeated or beyond MaxCautions.
+func AddCaution(list []string, warning string) []string {
+	if warning == "" || len(list) >= MaxCautions || slices.Contains(list, warning) {
+		return list
+	}
+	return append(list, warning)
+}
+
+func (p *Plan) caution(warning string) { p.Cautions = AddCaution(p.Cautions, warning) }
+
+// Writes returns the statement's writes in CQL.
+func (p *Plan) Writes() []*Write {
+	switch body := p.Body.(type) {
+	case *Write:
+		return []*Write{body}
+	case *Batch:
+		return body.Writes
+	case *Transaction:
+		return body.Writes
+	}
+	return nil
+}
+
+// reviewWrites adds the warnings and the checks that only a client's writes need.
+func (p *Plan) reviewWrites() {
+	for _, w := range p.Writes() {
+		t := w.Table
+		w.refuseEmptyValues()
+		if w.mayOverwrite() && dialect.NoUpserts.In(p.Catalog.Keyspaces[t.Keyspace]) {
+			p.Overwrites = AddCaution(p.Overwrites, fmt.Sprintf("This INSERT runs as CQL, so it overwrites "+
+				"any row of %s.%s that has the same primary key. To refuse duplicates, add IF NOT EXISTS, "+
+				"or run it as SQL in the database %s", t.Keyspace, t.Name, p.Catalog.DatabaseOf(t.Keyspace)))
+		}
+		if w.Updates && w.If == nil && !t.Transactional() && slices.ContainsFunc(RequiredColumns(t), w.omits) {
+			p.caution(fmt.Sprintf("Table %s.%s is not transactional, so this UPDATE may create a row with nulls in its "+
+				"NOT NULL columns. To prevent that, add IF EXISTS", t.Keyspace, t.Name))
+		}
+	}
+}
+
+// refuseEmptyValues extends NOT NULL to CQL's empty numbers and times, such as "" in JSON. SQL reads those as null.
+func (w *Write) refuseEmptyValues() {
+	if !dialect.NotNullRows.On(w.Table) {
+		return
+	}
+	passes := func(v []byte) bool { return v == nil || len(v) > 0 }
+	for _, c := range w.Table.Columns {
+		isValue := c.Type.IsText() || kindOf(c.Type, types.Blob, types.Custom) || len(c.Type.Elems) > 0
+		if c.NotNull() && !isValue && (c.Kind >= schema.Static || w.Table.Transactional()) {
+			w.Checks = append(w.Checks, Check{Column: c, Text: "NOT NULL, because it is empty", Passes: passes})
+		}
+	}
+}
+
+func (w *Write) omits(c *schema.Column) bool {
+	return !slices.ContainsFunc(w.Cells, func(cell Cell) bool { return cell.Column == c })
+}
+
+// mayOverwrite reports an INSERT that replaces a row where SQL's INSERT would fail.
+func (w *Write) mayOverwrite() bool {
+	if !w.Inserts || w.If != nil || !w.Table.Transactional() || w.Table.HiddenKey() != nil {
+		return false
+	}
+	isFresh := func(r *Relation) bool {
+		x := r.Operand.Parts[0]
+		return x.Op == OpCall && x.Func.Keyspace == "" && (x.Func.Name == "uuid" || x.Func.Name == "now")
+	}
+	return w.JSON != nil || !slices.ContainsFunc(w.Where.Keys, isFresh)
+}
+
+// RequiredColumns returns the regular columns in which a writer must keep a value for as long as the row exists.
+func RequiredColumns(t *schema.Table) (list []*schema.Column) {
+	if !dialect.NotNullRows.On(t) {
+		return nil
+	}
+	for _, c := range t.Regulars {
+		if c.NotNull() && t.Constraints.GenerationOf(c) == nil {
+			list = append(list, c)
+		}
+	}
+	return list
+}

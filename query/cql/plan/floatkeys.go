@@ -1,0 +1,98 @@
+package plan
+
+import (
+	"math"
+	"slices"
+
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// Storage tells 0 from -0, and one NaN from another, but a primary key or a unique index of SQL must not. So only one
+// form of each is written there.
+
+// NeedsOneFloat reports whether SQL writes only one zero and one NaN to a column.
+func NeedsOneFloat(t *schema.Table, c *schema.Column) bool {
+	element := c.Type
+	if element.Kind == types.List {
+		element = element.Elems[0]
+	}
+	if !kindOf(element, types.Float, types.Double) {
+		return false
+	}
+	covers := func(x *schema.Index) bool { return slices.Contains(x.Unique.Columns, c.Name) }
+	return dialect.EqualZeros.On(t) && c.Kind < schema.Static || slices.ContainsFunc(t.Indexes.Unique(), covers)
+}
+
+// NeedsOneFloatInCQL is NeedsOneFloat for the CQL of a client.
+func NeedsOneFloatInCQL(catalog *schema.Catalog, t *schema.Table, c *schema.Column) bool {
+	return NeedsOneFloat(t, c) && dialect.EqualZerosInCQL.In(catalog.Keyspaces[t.Keyspace])
+}
+
+// OneFloat returns a value with 0 for -0 and with the NaN of the literal 'NaN', also inside a list or a tuple.
+func OneFloat(t *types.Type, value []byte) []byte {
+	var f float64
+	switch {
+	case len(value) == 0:
+		return value
+	case t.Kind == types.List, t.Kind == types.Tuple:
+		var out []byte
+		if t.Kind == types.List {
+			out = types.AppendCount(nil, types.Count(value))
+		}
+		for it := t.Elements(value); it.Next(); {
+			out = types.AppendElement(out, OneFloat(it.Type(), it.Value()))
+		}
+		return out
+	case t.Kind == types.Float:
+		f = float64(types.Float32(value))
+	case t.Kind == types.Double:
+		f = types.Float64(value)
+	default:
+		return value
+	}
+	switch {
+	case f == 0:
+		return make([]byte, len(value))
+	case math.IsNaN(f):
+		value, _ = t.ParseText("NaN") // both types accept it
+	}
+	return value
+}
+
+// withOneFloat applies OneFloat to a client's value of some columns, if one of them needs it. x may be nil. The node's
+// own statements keep the bytes, so SQL still reaches a -0 that an earlier release has stored.
+func withOneFloat(c *compiler, x *Expr, columns ...*schema.Column) *Expr {
+	needs := func(col *schema.Column) bool { return NeedsOneFloatInCQL(c.schema.Catalog, c.table, col) }
+	switch {
+	case x == nil || !c.schema.Written || !slices.ContainsFunc(columns, needs):
+		return x
+	case x.Constant():
+		x.Value = OneFloat(x.Type, x.Value)
+		return x
+	}
+	f := &Function{Name: "key", Call: func(_ *Env, e *Expr, args [][]byte) ([]byte, error) {
+		return OneFloat(e.Type, args[0]), nil
+	}}
+	return &Expr{Op: OpFit, Type: x.Type, Args: []*Expr{x}, Func: f, Name: x.Name, at: x.at, about: x.about}
+}
+
+// useOneFloat makes = and IN name the values that withOneFloat writes.
+func (r *Relation) useOneFloat(c *compiler) {
+	if !r.plain() || r.Op != cql.Eq && r.Op != cql.In {
+		return
+	}
+	convert := func(o *Operand) {
+		o.Whole = withOneFloat(c, o.Whole, r.Columns...)
+		for i := range o.Parts {
+			o.Parts[i] = withOneFloat(c, o.Parts[i], r.Columns[i])
+		}
+	}
+	convert(&r.Operand)
+	for i := range r.List {
+		convert(&r.List[i])
+	}
+	r.ListOf = withOneFloat(c, r.ListOf, r.Columns...)
+}

@@ -1,0 +1,131 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/postgres/datetime"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file converts between CQL's timestamps, which count milliseconds, and those of a database (types.MicrosType).
+// An integer without a unit is never converted: in a database's column it counts microseconds.
+
+// inUnitOf returns x in the unit of want, if both are times.
+func inUnitOf(want *types.Type, x *Expr) *Expr {
+	var convert func(int64) (int64, error)
+	switch {
+	case want == nil:
+		return x
+	case want.IsMicros() && (x.Type.Kind == types.Timestamp || x.Op == OpCall && x.Func.countsMillis):
+		convert = types.MicrosOfMillis
+	case want.Kind == types.Timestamp && x.Type.IsMicros():
+		convert = func(us int64) (int64, error) { return types.MillisOfMicros(us), nil }
+	default:
+		return x
+	}
+	f := &Function{Name: x.Name, Monotonic: true, Call: func(_ *Env, e *Expr, args [][]byte) ([]byte, error) {
+		if len(args[0]) == 0 {
+			return args[0], nil
+		}
+		n, err := convert(types.Int64(args[0]))
+		if err != nil {
+			return nil, e.Errorf("%v", err)
+		}
+		return types.AppendInt64(nil, n), nil
+	}}
+	return &Expr{Op: OpCall, Type: want, Func: f, Args: []*Expr{x}, Name: x.Name}
+}
+
+// withoutUnit returns the type of a number that is added to a value of type t, which may be nil.
+func withoutUnit(t *types.Type) *types.Type {
+	if t != nil && t.IsMicros() {
+		return types.BigintType
+	}
+	return t
+}
+
+// unitOfResult returns the type t of a op b with its unit. Only a time plus or minus a number is a time.
+func unitOfResult(t *types.Type, op byte, a, b *types.Type) *types.Type {
+	switch {
+	case t.Kind != types.Bigint || a.IsMicros() == b.IsMicros():
+	case a.IsMicros() && (op == '+' || op == '-'):
+		return a
+	case op == '+':
+		return b
+	}
+	return withoutUnit(t)
+}
+
+// shiftsMicros reports whether a database's timestamp of type t, which may be nil, is moved by a duration.
+func shiftsMicros(c *compiler, t *types.Type, by cql.Expr) bool {
+	return t != nil && t.IsMicros() && types.DurationType.Equal(c.ownType(by))
+}
+
+// shiftMicros is shift for a database's timestamp.
+func shiftMicros(value []byte, sign int64, duration []byte) ([]byte, error) {
+	d, err := types.DecodeDuration(duration)
+	switch {
+	case err != nil:
+		return nil, err
+	case d.Nanos%int64(time.Microsecond) != 0:
+		return nil, mathError("The duration must have a microsecond precision. Was: " + string(d.AppendText(nil)))
+	case len(value) == 0 || types.IsInfinite(types.Int64(value)):
+		return value, nil
+	}
+	moved := shift(time.UnixMicro(types.Int64(value)).UTC(), sign, d)
+	if !time.UnixMicro(moved.UnixMicro()).Equal(moved) {
+		return nil, mathError("The timestamp is out of range")
+	}
+	return types.AppendInt64(nil, moved.UnixMicro()), nil
+}
+
+// acceptsLiteral reports whether a kind of literal may stand for a type.
+func acceptsLiteral(t *types.Type, kind cql.ConstantKind) bool {
+	return slices.Contains(accepts[t.Kind], kind) || t.IsMicros() && kind == cql.String
+}
+
+// finishMicros completes x, which is the literal e of a database's timestamp. As in SQL, a time without an offset is in
+// the session's time zone.
+func (p *Plan) finishMicros(x *Expr, e *cql.Constant) {
+	p.QuotesMicros = p.QuotesMicros || e.Type == cql.String
+	if _, err := strconv.ParseInt(e.Text, 10, 64); err == nil {
+		p.caution(MillisWarning(x.Name, x.Type, x.Value))
+	} else if zone := p.Settings.Zone(); zone != time.UTC && !x.Type.IsWallMicros() {
+		if us, err := datetime.ParseInstant(e.Text, datetime.Session{Zone: zone}); err == nil {
+			x.Value = types.AppendInt64(nil, us)
+		}
+	}
+}
+
+// storedLiteral returns the text with which the catalog keeps a constant. Release 0.6.0 reads a database's timestamp
+// only as a number.
+func storedLiteral(text string, t *types.Type, value []byte) string {
+	if t.HasMicros() {
+		return string(t.AppendLiteral(nil, value))
+	}
+	return text
+}
+
+// Between these bounds, milliseconds are the years 1973 to 2286, and microseconds are January to April of 1970.
+const leastMillis, mostMillis = 1e11, 1e13
+
+// MillisWarning returns a warning if a valid value has a database's timestamp that plainly counts milliseconds, or "".
+func MillisWarning(name string, t *types.Type, value []byte) string {
+	switch {
+	case len(value) == 0 || !t.HasMicros():
+	case !t.IsMicros():
+		for it := t.Elements(value); it.Next(); {
+			if warning := MillisWarning(name, it.Type(), it.Value()); warning != "" {
+				return warning
+			}
+		}
+	case leastMillis <= types.Int64(value) && types.Int64(value) < mostMillis:
+		return fmt.Sprintf("The value of %s is a time in 1970, and looks like milliseconds. A timestamp of a database "+
+			"counts microseconds: multiply the number by 1000", Shorten(name))
+	}
+	return ""
+}

@@ -1,0 +1,19 @@
+package syntax
+
+import "testing"
+
+func TestCommentsThatHideText(t *testing.T) {
+	for script, refused := range map[string]bool{
+		"DELETE FROM t WHERE v < 9 // 2 AND k = 1":     true,
+		"DELETE FROM t WHERE v < 9 // 2 AND k = 1;":    true,
+		"DELETE FROM t WHERE v < 9 /**/ //2\n; SELECT": true,
+		"DELETE FROM t -- one\rWHERE k = 1;":           true,
+		"// before\nSELECT 1; // after":                false,
+		"SELECT '//', $$//$$ /* // */ -- //\r\n, 1;":   false,
+	} {
+		piece, _ := NextPiece(script, 0)
+		if bad := CheckComments(piece.Text); (bad != nil) != refused {
+			t.Errorf("%q: got %v", script, bad)
+		}
+	}
+}
