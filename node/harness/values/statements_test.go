@@ -103,6 +103,16 @@ func postgresRoutes() []route {
 				return t.postgres.Exec(t.Context(), insert(bare(table), s, types.QuoteString(*s.postgres))).Close()
 			})
 		}},
+		{"postgres_list_literal", func(t *trial) { // CQL's text of a list, with timestamps as dates
+			lists := without(t.samples, func(s *sample) bool { return s.of.Kind != types.List })
+			t.writeEach(lists, func(table string, s *sample) error {
+				text := string(s.of.AppendText(nil, s.value))
+				if s.of.HasMicros() {
+					text = string(formats.AppendField(nil, formats.FileType(s.of, ""), s.value))
+				}
+				return t.postgres.Exec(t.Context(), insert(bare(table), s, types.QuoteString(text))).Close()
+			})
+		}},
 		{"postgres_text", func(t *trial) { t.throughParameters(0) }},
 		{"postgres_binary", func(t *trial) { t.throughParameters(1) }},
 	}

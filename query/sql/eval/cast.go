@@ -136,7 +136,18 @@ func Parse(t *types.Type, s string) *Vector {
 	if s = strings.TrimSpace(s); s == "" {
 		Failf("an empty string is not a valid %s", t)
 	}
-	return ValueOf(t, Must(t.ParseText(s)))
+	return ValueOf(t, Must(withUnit(t).ParseText(s)))
+}
+
+// withUnit returns the type that reads CQL's text of a list of SQL's timestamps as microseconds, or else t.
+func withUnit(t *types.Type) *types.Type {
+	switch {
+	case t.Kind == types.List && t.Elems[0].Equal(Timestamptz):
+		return types.NewList(types.MicrosType, true)
+	case t.Kind == types.List && t.Elems[0].Equal(Timestamp):
+		return types.NewList(types.WallMicrosType, true)
+	}
+	return t
 }
 
 // Text is a value that isn't NULL, as CAST writes it.
