@@ -23,7 +23,7 @@ func (k *block) assigned(e *syntax.Expr, c *schema.Column) *eval.Expr {
 		return value
 	}
 	// A function that only CQL has, or has for this type: uuid(), or now() for a timeuuid.
-	if e.Kind == syntax.Call && e.Text != strings.ToUpper(e.Text) && !c.InMicroseconds() && !eval.HasEffects(e.Text) && e.Text != "sql" {
+	if e.Kind == syntax.Call && e.Text != strings.ToUpper(e.Text) && !c.Type.HasMicros() && !eval.HasEffects(e.Text) && e.Text != "sql" {
 		term := &schema.Column{Name: c.Name, Kind: schema.Regular, Type: c.Type}
 		term.Default = k.source[e.At:e.End]
 		if x, refused := plan.DefaultOf(term); refused == nil {
@@ -60,10 +60,10 @@ func Assignable(from, to *types.Type) bool {
 // toColumn converts a value to what a column stores.
 func (b *binder) toColumn(e *eval.Expr, c *schema.Column) *eval.Expr {
 	e = fitted(b.convert(e, ColumnType(c)), c)
-	if !needsOneFloat(b.written, c) {
+	if !plan.NeedsOneFloat(b.written, c) {
 		return e
 	}
-	return eval.Custom("key", e.Type, e, func(_ *eval.Run, v []byte) []byte { return oneFloat(c.Type, v) })
+	return eval.Custom("key", e.Type, e, func(_ *eval.Run, v []byte) []byte { return plan.OneFloat(c.Type, v) })
 }
 
 // fitted applies a column's length or scale. The CQL write would do so too, but RETURNING and keys need the result.
@@ -83,6 +83,7 @@ func fitted(e *eval.Expr, c *schema.Column) *eval.Expr {
 }
 
 func (b *binder) defaultOf(c *schema.Column) *eval.Expr {
+	b.plan.Needs = append(b.plan.Needs, plan.DefaultNeeds(b.schema, b.written, c)...)
 	if text, ok := c.SQLDefault(); ok {
 		return b.toColumn(b.ofSchema(b.written, text, nil), c)
 	}

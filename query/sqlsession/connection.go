@@ -13,8 +13,11 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -47,6 +50,7 @@ type Options struct {
 	Consistency consistency.Level // zero: the setting's default
 	Settings    [][2]string       // names and values, to which RESET returns
 	PID         int32             // identifies a client of the PostgreSQL port; 0 for other clients
+	Entered     bool              // a client of another port has named Database, and gets the PostgreSQL port's rules
 
 	Memory *budget.Account // is charged for savepoints
 	// Notify receives the warnings and notices that client_min_messages permits.
@@ -75,6 +79,18 @@ func (noCursors) EndTransaction()  {}
 // take settings from their environment and must still be able to connect.
 const IgnoredSetting = "a setting given at login is ignored: "
 
+// CheckDatabase refuses a name that is neither a database nor that of the default database, which has the keyspaces.
+func CheckDatabase(c *schema.Catalog, name string) error {
+	if name == settings.DefaultDatabase || c.HasDatabase(name) {
+		return nil
+	}
+	advice := "CREATE DATABASE creates it"
+	if _, isKeyspace := c.Keyspace(name); isKeyspace {
+		advice = "that is a keyspace, and keyspaces are in the database " + settings.DefaultDatabase
+	}
+	return wire.Errorf(wire.CodeInvalid, "database %.100q does not exist: %s", name, advice).WithState("3D000")
+}
+
 // Open returns the connection of a client that has logged in. The caller must close it.
 func Open(e Engine, client *Session, o Options) *Connection {
 	o.Cursors = cmp.Or[Cursors](o.Cursors, noCursors{})
@@ -82,7 +98,7 @@ func Open(e Engine, client *Session, o Options) *Connection {
 	c.session.Attach(e, &c.data, o.PID)
 	c.backend.cancel, c.backend.locks = o.Cancel, c.session.Locks
 
-	s := &settings.Session{User: cmp.Or(client.Identity, o.User), PID: o.PID, Postgres: o.PID != 0}
+	s := &settings.Session{User: cmp.Or(client.Identity, o.User), PID: o.PID, Postgres: o.PID != 0 || o.Entered}
 	s.Database = cmp.Or(o.Database, settings.DefaultDatabase)
 	s.InDatabase = e.Catalog().HasDatabase(s.Database)
 	s.Temporary, c.releaseTemporary = e.Drafts().NewTemporary()
@@ -146,6 +162,20 @@ func (c *Connection) Keyspace() string {
 	return c.session.Keyspace
 }
 
+// SchemaName returns what the client calls a keyspace.
+func (c *Connection) SchemaName(keyspace string) string {
+	if !c.Settings().InDatabase {
+		return keyspace
+	}
+	if k, ok := c.data.Engine(c.engine).Catalog().Keyspace(keyspace); ok {
+		return k.SchemaName()
+	}
+	if database, name := dbname.Split(keyspace); database == c.Settings().Database {
+		return name
+	}
+	return keyspace
+}
+
 // IdleTimeout returns how long the client may now be idle, or 0 for no limit, and the setting that says so.
 func (c *Connection) IdleTimeout() (timeout time.Duration, setting string) {
 	if setting = settings.IdleSessionTimeout; c.block.explicit {
@@ -156,9 +186,22 @@ func (c *Connection) IdleTimeout() (timeout time.Duration, setting string) {
 
 // Plan plans a statement under the current settings and the transaction's catalog.
 func (c *Connection) Plan(ctx context.Context, language dialect.Language, text string, hints []*types.Type) (*plan.Plan, error) {
+	if err := c.CheckComments(text); err != nil {
+		return nil, err
+	}
 	session := c.session
 	session.Keyspace, session.Language = c.Keyspace(), language
 	return c.engine.PlanSQL(ctx, &session, text, hints)
+}
+
+// CheckComments applies dialect.SQLComments to a client's statement. Plan calls it; a command has no plan.
+func (c *Connection) CheckComments(text string) error {
+	if dialect.OfSession(c.Settings()).Has(dialect.SQLComments) {
+		if bad := syntax.CheckComments(text); bad != nil {
+			return wire.From(wire.CodeSyntax, bad)
+		}
+	}
+	return nil
 }
 
 // Renew returns a plan as it is under the transaction's newest catalog.
@@ -191,6 +234,7 @@ func (c *Connection) Run(ctx context.Context, p *plan.Plan, params *exec.Params)
 	params.Began = c.began()
 	c.data.Block, c.data.Alone = c.block.explicit, c.Last && !c.Script
 	res, err := c.engine.Run(settings.WithBackend(ctx, &c.backend), &c.session, p, params)
+	nameTable(err, p)
 	if dberr.Of(err).RowsWritten || sqlstate.Of(err) == "40003" {
 		return nil, err // also after a cancellation, the client has to know what was written
 	}
@@ -208,7 +252,7 @@ func (c *Connection) Run(ctx context.Context, p *plan.Plan, params *exec.Params)
 		}
 	}
 	if res.Kind == exec.ResultSetKeyspace {
-		err = c.set(settings.SearchPath, new(settings.PathOf(res.Keyspace)), false)
+		err = c.set(settings.SearchPath, new(settings.PathOf(c.SchemaName(res.Keyspace))), false)
 	}
 	return res, err
 }

@@ -121,6 +121,9 @@ func (l *loader) report() {
 func (l *loader) summary() Summary {
 	s := l.result
 	s.Table = l.keyspace + "." + l.table
+	if l.o.Database != "" {
+		s.Table = l.o.Table
+	}
 	s.Seconds = time.Since(l.started).Seconds()
 	s.Bytes = l.in.Read.Load()
 	if l.sender != nil {
@@ -217,6 +220,9 @@ func (l *loader) flush(ctx context.Context) {
 
 // existingColumns returns the table's columns and the name of its hidden key. With Create, it checks that there are none.
 func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, hiddenKey string, err error) {
+	if err := l.checkDatabase(ctx, conn); err != nil {
+		return nil, "", err
+	}
 	all, err = tableColumns(ctx, conn, l.keyspace, l.table)
 	switch {
 	case l.o.Create:
@@ -342,20 +348,15 @@ func (l *loader) useTypes(ctx context.Context, conn Conn) error {
 	if err == nil {
 		rows, err = res.All()
 	}
-	documents, err := cells.JSONColumns(rows, err)
+	declared, err := cells.SQLTypes(rows, err)
 	if err != nil {
 		return fmt.Errorf("%w %s.%s: reading its columns: %w", ErrTable, l.keyspace, l.table, err)
 	}
 	of := slices.Clone(l.stmt.types)
 	for i, c := range l.stmt.columns {
-		if documents[c.name] {
-			of[i] = formats.JSONText
-		}
-		inMicroseconds := func(r [][]byte) bool {
-			return len(r) == 2 && string(r[0]) == c.name && cells.InMicroseconds(string(r[1]), of[i])
-		}
-		if (l.apart == nil || !l.apart.times) && slices.ContainsFunc(rows, inMicroseconds) { // a file with write times has numbers
-			of[i] = formats.Microseconds
+		t := formats.FileType(of[i], declared[c.name])
+		if t == formats.JSONText || l.apart == nil || !l.apart.times { // a file with write times has numbers for timestamps
+			of[i] = t
 		}
 	}
 	l.sourceTypes = of

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // sqlSession is the connection that runs the user's statements in the language sql, and what the server has reported of
@@ -67,7 +68,11 @@ func (s *shell) openSQL(ctx context.Context) error {
 	if s.keyspace == "" || s.keyspace == s.sql.keyspace {
 		return nil
 	}
-	if _, err := s.sql.conn.Query(ctx, "USE "+quote(s.keyspace), s.params()); err != nil {
+	use := "USE " + quote(s.keyspace)
+	if s.database != "" {
+		use = "SET search_path = " + types.QuoteString(s.keyspace)
+	}
+	if _, err := s.sql.conn.Query(ctx, use, s.params()); err != nil {
 		return fmt.Errorf("cannot use keyspace %s: %w", s.keyspace, err)
 	}
 	s.sql.keyspace = s.keyspace
@@ -94,7 +99,7 @@ func (s *shell) connectSQL(ctx context.Context) error {
 	res, err := conn.Query(ctx, "SET language = 'sql'", s.params())
 	if err == nil {
 		_, s.sql.reports = res.Payload[wire.PayloadTransaction]
-		s.sql.conn = conn
+		s.sql.conn, s.sql.keyspace = conn, string(res.Payload[wire.PayloadKeyspace])
 		return nil
 	}
 	_ = conn.Close() // it is of no use
@@ -221,7 +226,7 @@ func (s *shell) leaveTransaction() {
 // useQuorum replaces the default consistency level, at which a query may miss what the user has just committed.
 func (s *shell) useQuorum() {
 	s.level, s.levelGiven = consistency.LocalQuorum, true
-	if s.interactive {
+	if s.interactive && s.database == "" {
 		s.note("Consistency level set to %s, so that queries see what was committed.", s.level)
 	}
 }

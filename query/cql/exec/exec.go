@@ -135,6 +135,7 @@ type Result struct {
 
 	SQL         bool // the SQL engine produced the result
 	SetLanguage bool // the statement changed the session's language
+	Text        bool // Rows has each value in PostgreSQL's text format
 
 	Tag     string   // PostgreSQL's command tag, where the plan's Kind is not it
 	Remarks []string // those of Warnings that PostgreSQL sends as a NOTICE: what IF EXISTS skipped and CASCADE dropped
@@ -303,6 +304,7 @@ type request struct {
 	x      *Executor
 	ctx    context.Context
 	plan   *plan.Plan
+	bound  *plan.Plan // whose values env has: plan, or a statement of a batch
 	params *Params
 	env    plan.Env
 	trace  [16]byte
@@ -420,6 +422,9 @@ func (r *request) bind(p *plan.Plan, values [][]byte, unset []bool, names []stri
 		}
 	}
 	r.env.Values, r.env.Unset = values, unset
+	if r.bound = p; p.Written {
+		r.cautionBound()
+	}
 	return nil
 }
 

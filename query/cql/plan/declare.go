@@ -95,7 +95,7 @@ func (c *compiler) declare(ch *Change, d *cql.ColumnDef) error {
 	if err != nil {
 		return err
 	}
-	col := &schema.Column{Name: d.Name.Name, Kind: schema.Regular, Type: t}
+	col := &schema.Column{Name: d.Name.Name, Kind: schema.Regular, Type: t.DeclaredAs(d.SQLType)}
 	col.Declaration = schema.Declaration{SQLType: d.SQLType, Hidden: d.Hidden, Comment: d.Comment}
 	if d.Static {
 		col.Kind = schema.Static
@@ -105,7 +105,7 @@ func (c *compiler) declare(ch *Change, d *cql.ColumnDef) error {
 		if err != nil {
 			return at(d.Name, "%v", err)
 		}
-		if col.InMicroseconds() {
+		if col.Type.HasMicros() {
 			stored = strings.Replace(stored, "timestamp", "bigint", 1)
 		}
 		if stored != t.String() {
@@ -145,6 +145,7 @@ func CheckDefault(col *schema.Column, term string) (string, error) {
 		return "", err
 	}
 	if x.Constant() {
+		term = storedLiteral(term, col.Type, x.Value)
 		_, err = col.Fit(x.Value)
 	}
 	return term, FitError(err)

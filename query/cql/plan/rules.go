@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -23,12 +24,17 @@ type Check struct {
 
 // Violated is the error for a value that does not pass.
 func (k *Check) Violated(t *schema.Table, value []byte) error {
-	state := sqlstate.CheckViolation
+	e := wire.Errorf(wire.CodeInvalid, "%sThe value of column %s of %s.%s does not satisfy CHECK %s",
+		where(k.At), k.Column.Name, t.Keyspace, t.Name, k.Text).InTable(t.Keyspace, t.Name)
 	if value == nil {
-		state = sqlstate.NotNullViolation
+		return NullIn(k.Column, e.WithState(sqlstate.NotNullViolation))
 	}
-	return wire.Errorf(wire.CodeInvalid, "%sThe value of column %s of %s.%s does not satisfy CHECK %s",
-		where(k.At), k.Column.Name, t.Keyspace, t.Name, k.Text).WithState(state)
+	return e.WithState(sqlstate.CheckViolation)
+}
+
+// NullIn makes a new error name the column that must not be null.
+func NullIn(c *schema.Column, err error) error {
+	return dberr.Detail{Reason: dberr.NullValue, Name: c.Name}.Attach(err)
 }
 
 // ChecksOf returns the constraints of a table's columns.
@@ -84,10 +90,10 @@ func (c *compiler) check(k cql.Check, column string, t *types.Type) (out schema.
 		return out, at(k, "Column %s of type %s cannot have the constraint %s", column, t, out.CQL(column))
 	}
 	if k.Value != nil {
-		out.Text = k.Value.String()
 		if out.Value, err = c.fixed(k.Value, operand, column); out.Value == nil {
 			return out, cmp.Or(err, at(k.Value, "A CHECK constraint cannot compare with null: use NOT NULL"))
 		}
+		out.Text = storedLiteral(k.Value.String(), operand, out.Value)
 	}
 	if _, err := out.Test(t, false); err != nil {
 		return out, at(k, "%v", err)
@@ -104,7 +110,7 @@ func (c *compiler) newRules(ch *Change, d *cql.ColumnDef) error {
 	if err != nil {
 		return err
 	}
-	r, err := c.rules(d, t)
+	r, err := c.rules(d, t.DeclaredAs(d.SQLType))
 	ch.More.Rules = append(ch.More.Rules, schema.ColumnRules{Column: d.Name.Name, Rules: r})
 	return err
 }

@@ -83,7 +83,7 @@ func (c *compiler) transaction(st *cql.Transaction) (*Transaction, error) {
 				let.Name.Name)
 		}
 		if sel.Table.Masked() { // its values may be compared and copied
-			c.plan.Needs = append(c.plan.Needs, Need{schema.MayUnmask, c.guarded(let.Select.Table)})
+			c.plan.Needs = append(c.plan.Needs, Need{May: schema.MayUnmask, On: c.guarded(let.Select.Table)})
 		}
 		tx.Lets = append(tx.Lets, Let{sel, tx.References})
 		tx.References += 1 + len(sel.Exprs)
@@ -266,8 +266,8 @@ func (c *compiler) adjusted(a *cql.Assignment, col *schema.Column) (*Expr, error
 	if a.Op == cql.Subtract {
 		op = '-'
 	}
-	by := col.Type
-	if rank(by) == 0 && !by.IsText() {
+	by := withoutUnit(col.Type)
+	if rank(by) == 0 && !by.IsText() || shiftsMicros(c, col.Type, a.Value) {
 		by = types.DurationType
 	}
 	x := &Expr{Op: OpCall, Name: string(op), at: a.Pos}
@@ -282,8 +282,8 @@ func (c *compiler) adjusted(a *cql.Assignment, col *schema.Column) (*Expr, error
 	}
 	// Whether the result passes a CHECK or a unique index tells what the column holds.
 	on := schema.TableResource(c.table.Keyspace, c.table.Name)
-	if c.plan.Needs = append(c.plan.Needs, Need{schema.MaySelect, on}); col.Mask != nil {
-		c.plan.Needs = append(c.plan.Needs, Need{schema.MayUnmask, on})
+	if c.plan.Needs = append(c.plan.Needs, Need{May: schema.MaySelect, On: on}); col.Mask != nil {
+		c.plan.Needs = append(c.plan.Needs, Need{May: schema.MayUnmask, On: on})
 	}
 	x.Args = []*Expr{{Op: OpColumn, Type: col.Type, Index: c.ordinal[col], Column: col, Name: col.Name}, v}
 	x.Func = &Function{Name: x.Name, Nulls: true, Call: func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) {
@@ -369,7 +369,7 @@ func (c *compiler) comparand(e cql.Expr, other *Expr) (*Expr, error) {
 	}
 	if typed(e) && rank(other.Type) > 0 {
 		if x, err := c.expr(e, nil, other.Name); err == nil && rank(x.Type) > 0 {
-			return x, nil
+			return inUnitOf(other.Type, x), nil
 		}
 	}
 	return c.expr(e, other.Type, other.Name)

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -41,10 +42,13 @@ var changesRoute = Route{
 func describeChanges(doc *huma.OpenAPI, registry huma.Registry) {
 	op := changesRoute.operation(registry)
 	for _, p := range [][2]string{
+		{databaseParameter, databaseDoc},
 		{"from", "now (the default), earliest, snapshot, a time in RFC 3339, a duration such as -90m, or the position of the " +
 			"last line that was received. The header Last-Event-ID overrides it."},
 		{"to", "now or a time, at which the stream ends. By default it does not end."},
 		{"stream", "numbers of streams, separated by commas, to divide a log among consumers. By default all."},
+		{"encoding", "for whole rows: debezium writes values as Debezium does, and adds Kafka Connect's schemas to " +
+			"the schema line; flink writes them as Flink's format debezium-json reads them."},
 		{"progress", "true adds {\"progress\": …, \"position\": …} lines: one first, and one after each page of a snapshot. " +
 			"Their positions resume a stream that failed before its first change, or within its snapshot."},
 	} {
@@ -71,10 +75,13 @@ func feedRequest(r *http.Request) (q changefeed.Request, _ *Problem) {
 		switch {
 		case len(values) > 1:
 			return q, invalidf("the parameter %.80q is given twice", name)
+		case name == databaseParameter:
 		case name == "from":
 			q.From = strings.ReplaceAll(values[0], " ", "+") // the + of a time zone, if it was not escaped
 		case name == "to":
 			q.To = strings.ReplaceAll(values[0], " ", "+")
+		case name == "encoding":
+			q.Encoding = changefeed.Encoding(values[0])
 		case name == "progress":
 			var err error
 			if q.Progress, err = strconv.ParseBool(values[0]); err != nil {
@@ -89,7 +96,7 @@ func feedRequest(r *http.Request) (q changefeed.Request, _ *Problem) {
 				q.Streams = append(q.Streams, n)
 			}
 		default:
-			return q, invalidf("unknown parameter %.80q; expected from, to, stream or progress", name)
+			return q, invalidf("unknown parameter %.80q; expected database, from, to, stream, encoding or progress", name)
 		}
 	}
 	if last := r.Header.Get("Last-Event-ID"); last != "" {
@@ -108,10 +115,8 @@ func feedProblem(err error) *Problem {
 // changes answers GET /v1/changes/{table}.
 func (s *Server) changes(w http.ResponseWriter, r *http.Request) {
 	q, p := feedRequest(r)
-	keyspace, table, qualified := strings.Cut(r.PathValue("table"), ".")
-	if p == nil && !qualified {
-		p = invalidf("expected /v1/changes/KEYSPACE.TABLE")
-	}
+	keyspace, table, unknown := s.tableOf(r)
+	p = cmp.Or(p, unknown)
 	defer s.feeds.Add(-1)
 	if s.feeds.Add(1) > maxFeeds && p == nil {
 		p = problemf(http.StatusServiceUnavailable, wire.CodeOverloaded, "this node serves %d consumers of change logs already; use another node", maxFeeds)

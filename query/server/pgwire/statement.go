@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -64,6 +65,9 @@ func (c *conn) build(ctx context.Context, st *statement) (err error) {
 	if st.command == nil {
 		return c.plan(ctx, st)
 	}
+	if err := c.state.CheckComments(st.source.text); err != nil {
+		return err
+	}
 	if st.source.nested {
 		return errorf(sqlstate.SyntaxError, "%s is not allowed in DECLARE or PREPARE", st.command.Verb)
 	}
@@ -113,7 +117,7 @@ func (c *conn) plan(ctx context.Context, st *statement) (err error) {
 	case plan.SQL:
 		st.columns = sqlColumns(st.plan)
 	case *plan.Select, *plan.Describe, *plan.Transaction:
-		st.columns = st.plan.Columns
+		st.columns = sql.ShownColumns(st.plan, st.plan.Columns)
 	case *plan.Access:
 		if syntax.Words(text, 1)[0] == "list" && c.reply == nil {
 			return errorf(sqlstate.FeatureNotSupported,
@@ -125,8 +129,11 @@ func (c *conn) plan(ctx context.Context, st *statement) (err error) {
 
 // numberMarkers finds the parameter of each of the plan's markers, and the types that the client has left open.
 func (st *statement) numberMarkers() error {
-	for _, m := range st.plan.Markers {
+	for i, m := range st.plan.Markers {
 		n, err := strconv.Atoi(strings.TrimPrefix(m.Name, "p"))
+		if st.source.unnumbered {
+			n, err = i+1, nil
+		}
 		if err != nil || n < 1 || n > syntax.MaxMarkers {
 			return errorf(sqlstate.SyntaxError, "bind parameters must be written as $1, $2, …")
 		}

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"regexp"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -35,11 +36,15 @@ type textStyle struct {
 	zone         *time.Location
 	isoIntervals bool
 	escapesBytea bool
+	client       *conn // is warned of values that lose digits; may be nil
 }
 
 func (c *conn) textStyle() textStyle {
 	s := c.state.Settings()
-	return textStyle{s.Zone(), s.Values[settings.IntervalStyle] == settings.ISOIntervals, s.Values[settings.ByteaOutput] == "escape"}
+	return textStyle{
+		zone: s.Zone(), isoIntervals: s.Values[settings.IntervalStyle] == settings.ISOIntervals,
+		escapesBytea: s.Values[settings.ByteaOutput] == "escape", client: c,
+	}
 }
 
 func encodeIn(v *eval.Vector, i int, format int16, style textStyle) ([]byte, error) {
@@ -98,9 +103,13 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, zone *time.Loc
 		return value, err
 	}
 	from := hintOf(oid)
-	switch isText := format == pgproto3.TextFormat || oid == pgtype.TextOID || oid == pgtype.VarcharOID || oid == pgtype.JSONOID; {
+	isText := format == pgproto3.TextFormat || oid == pgtype.TextOID || oid == pgtype.VarcharOID || oid == pgtype.JSONOID
+	if to.IsMicros() && (from != nil && eval.IsTime(from) || isText && !wholeNumber.Match(b)) {
+		to = sql.TypeInSQL(to) // a parameter of CQL accepts a time as well as microseconds
+	}
+	switch {
 	case isText && len(to.Elems) > 0:
-		return to.FromJSON(b)
+		return decodeJSON(b, to, element)
 	case from != nil && eval.IsTime(from) && (!isText || eval.IsTime(to)):
 		return decodeTime(b, isText, from, to, zone)
 	case isText && eval.IsTime(to):
@@ -120,6 +129,8 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, zone *time.Loc
 	}
 	return value, err
 }
+
+var wholeNumber = regexp.MustCompile(`^\s*[-+]?\d+\s*$`)
 
 func fromBinary(b []byte, t *types.Type) ([]byte, error) {
 	if t.Kind == types.Decimal {

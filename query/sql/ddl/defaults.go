@@ -71,7 +71,7 @@ func (d columnDefault) term(e *syntax.Expr, id *syntax.Identity) (term string, e
 		d.script.at = e.At
 	}
 	switch {
-	case isConstant(e) && d.column.InMicroseconds(): // as a number, no other program could read it
+	case isConstant(e) && d.column.Type.HasMicros(): // as a number, no other program could read it
 		if term, err = d.script.literalOf(d.cast(e, castNameOf(d.column)) + "::text"); term != "null" {
 			term = schema.SQLTerm(term + "::" + castNameOf(d.column))
 		}
@@ -288,7 +288,7 @@ func (d columnDefault) sequenceTerm(e *syntax.Expr) (string, error) {
 	}
 	switch q, of := sql.FindSequence(d.script.schema, d.script.keyspace, name); {
 	case q != nil && of == nil:
-		return plan.NextOf(d.table.Keyspace, q), d.script.need(q, schema.MayModify)
+		return plan.NextOf(d.table.Keyspace, q), d.script.need(q, plan.MayDraw)
 	case of != nil && of == d.column: // the default that it has
 		return d.column.Default, nil
 	}

@@ -49,7 +49,7 @@ func CutStatement(script string, from int) (p Piece, next int, open string) {
 	inBatch, last := beginsBatch(script, first), first
 	for t := scan(script, first.end); t.kind != end; last, t = t, scan(script, t.end) {
 		if isSemicolon(t) && !inBatch {
-			return Piece{script[first.at:last.end], first.at}, t.end, ""
+			return pieceOf(script, first, last, t.at), t.end, ""
 		}
 		if ending := last.text + " " + t.text; inBatch && last.kind == word && t.kind == word &&
 			(ending == "apply batch" || ending == "commit transaction") {
@@ -70,7 +70,7 @@ func CutStatement(script string, from int) (p Piece, next int, open string) {
 	default:
 		open = "statement"
 	}
-	return Piece{script[first.at:last.end], first.at}, len(script), open
+	return pieceOf(script, first, last, len(script)), len(script), open
 }
 
 // beginsBatch reports whether a CQL batch or transaction begins with a token.
@@ -84,4 +84,20 @@ func beginsBatch(source string, first token) bool {
 		return t.kind == word && slices.Contains([]string{"let", "select", "if", "insert", "update", "delete"}, t.text)
 	}
 	return t.kind == word && (t.text == "batch" || t.text == "unlogged" || t.text == "logged" || t.text == "counter")
+}
+
+// CopyHead returns a COPY statement up to and including its FROM or TO, which the name of a file follows.
+func CopyHead(statement string) (head string, from, ok bool) {
+	depth := 0
+	for t := scan(statement, 0); t.kind != end; t = scan(statement, t.end) {
+		switch {
+		case t.kind == symbol && t.text == "(":
+			depth++
+		case t.kind == symbol && t.text == ")":
+			depth--
+		case t.kind == word && depth == 0 && (t.text == "from" || t.text == "to"):
+			return statement[:t.end], t.text == "from", true
+		}
+	}
+	return statement, false, false
 }
