@@ -71,11 +71,11 @@ func (a *Acceptor) ReadPinned(ctx context.Context, m *message.ReadMessage, buf [
 	}
 	// These leave out rows or cells that the commits may need.
 	spec.NoRows, spec.Count, spec.Columns, spec.PartitionRows, spec.Also = false, false, nil, 0, nil
-	if slices.ContainsFunc(commits, func(c row.Mutation) bool { return c.Header != nil || len(c.Rows) > limits.Items }) {
+	if slices.ContainsFunc(commits, writesStatics) {
 		spec.Match, spec.Between = nil, nil
 	}
 	if slices.ContainsFunc(commits, func(c row.Mutation) bool { return len(c.Rows) > limits.Items }) {
-		spec.OmitDead = 0
+		spec.Match, spec.Between, spec.OmitDead = nil, nil, 0
 	}
 	page, err := rows.Read(ctx, &spec, nil)
 	if err != nil {
@@ -95,6 +95,13 @@ func (a *Acceptor) ReadPinned(ctx context.Context, m *message.ReadMessage, buf [
 		return nil, err
 	}
 	return append(buf, omitted.AppendTo(merged.Page)...), nil
+}
+
+// writesStatics reports whether a commit may make rows match an index that it doesn't name. A deletion can't, so the
+// workers of a queue keep their index while they delete jobs.
+func writesStatics(c row.Mutation) bool {
+	h, err := row.DecodeHeader(c.Header)
+	return err != nil || len(h.Static) > 0
 }
 
 // metBy returns what a read meets of some commits, one mutation for each partition.

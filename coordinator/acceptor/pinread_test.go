@@ -9,7 +9,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-func TestAnOmittedTombstoneCoversAKeptCommit(t *testing.T) {
+// readBeside reads a table that has some stored mutations, at a snapshot that has one more commit.
+func readBeside(t *testing.T, spec storage.ReadSpec, commit row.Mutation, stored ...row.Mutation) []byte {
 	check := func(err error) {
 		if t.Helper(); err != nil {
 			t.Fatal(err)
@@ -18,21 +19,44 @@ func TestAnOmittedTombstoneCoversAKeptCommit(t *testing.T) {
 	e, err := storage.Open(storage.Options{FS: disk.Crashable(), Dir: "data", Fatal: func(err error) { t.Error(err) }})
 	check(err)
 	defer func() { check(e.Close()) }()
-	check(e.SetTables(map[row.StorageID]storage.TableKind{testStorage: storage.OnDisk}, testStorage))
-	var insert row.Builder
-	insert.Add(row.Cell{Column: row.Marker, Timestamp: 1})
-	deletion := row.Mutation{Storage: testStorage, Key: []byte("k"), Header: (&row.Header{Deletion: 2}).Append(nil)}
-	late := row.Mutation{Storage: testStorage, Key: []byte("k"), Rows: []row.Entry{{Fragment: insert.Append(nil)}}}
+	x := storage.Index{ID: testIndex, Table: testStorage, Column: 1}
+	x.Term = func(dst, value []byte) []byte { return append(dst, value...) }
+	check(e.SetTables(map[row.StorageID]storage.TableKind{testStorage: storage.OnDisk}, x.ID, x))
 	done := make(chan error, 1)
-	e.Apply([]row.Mutation{deletion}, func(err error) { done <- err })
+	e.Apply(stored, func(err error) { done <- err })
 	check(<-done)
 
 	var a Acceptor
-	a.pins.byID = map[message.SnapshotID]*pin{{}: {rows: e.NewPin(nil), cut: true, kept: []keptCommit{{mutation: late}}}}
-	spec := storage.ReadSpec{Storage: testStorage, Range: row.AllTokens, OmitDead: storage.AllDead}
+	a.pins.byID = map[message.SnapshotID]*pin{{}: {rows: e.NewPin(nil), cut: true, kept: []keptCommit{{mutation: commit}}}}
+	spec.Storage, spec.Range = testStorage, row.AllTokens
 	page, err := a.ReadPinned(t.Context(), &message.ReadMessage{Spec: spec}, nil)
 	check(err)
+	return page
+}
+
+const testIndex = testStorage + 1
+
+// insertAndDeletion returns a row whose value is its key, and a later deletion of its partition.
+func insertAndDeletion(key string) (insert, deletion row.Mutation) {
+	var b row.Builder
+	b.Add(row.Cell{Column: 1, Timestamp: 1, Value: []byte(key)})
+	return row.Mutation{Storage: testStorage, Key: []byte(key), Rows: []row.Entry{{Fragment: b.Append(nil)}}},
+		row.Mutation{Storage: testStorage, Key: []byte(key), Header: (&row.Header{Deletion: 2}).Append(nil)}
+}
+
+func TestAnOmittedTombstoneCoversAKeptCommit(t *testing.T) {
+	insert, deletion := insertAndDeletion("k")
+	page := readBeside(t, storage.ReadSpec{OmitDead: storage.AllDead}, insert, deletion)
 	if first, err := row.FirstRow(page); err != nil || first != nil || row.OmittedOf(page).Count != 1 {
 		t.Errorf("the page has the row %x, and omits %+v: %v", first, row.OmittedOf(page), err)
+	}
+}
+
+func TestAKeptDeletionLeavesTheIndexInUse(t *testing.T) {
+	insert, deletion := insertAndDeletion("k")
+	other, _ := insertAndDeletion("other")
+	spec := storage.ReadSpec{Match: &storage.Match{Index: testIndex, Value: []byte("k")}}
+	if first, err := row.FirstRow(readBeside(t, spec, deletion, insert, other)); err != nil || first != nil {
+		t.Errorf("the page has a row that is deleted or doesn't match: %q, %v", first, err)
 	}
 }
