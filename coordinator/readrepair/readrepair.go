@@ -167,17 +167,32 @@ func (w *walk) mergeHeader() error {
 	}
 	w.page.Partition(w.token, w.key, w.headerBytes)
 	for i := range w.repairs {
-		w.repairs[i].reset(!bytes.Equal(w.headerOf(i), w.headerBytes))
+		w.repairs[i].reset(w.headerFor(i))
 	}
 	return nil
 }
 
-// headerOf is what replica i answered as the current partition's header: nothing where it does not have the partition.
-func (w *walk) headerOf(i int) []byte {
-	if c := &w.cursors[i]; c.at(w.token, w.key) {
-		return c.reader.HeaderBytes
+// headerFor returns the header that repairs replica i, or nil. It is the merged header without the range tombstones
+// that the replica has, which may be very many.
+func (w *walk) headerFor(i int) []byte {
+	c := &w.cursors[i]
+	if !c.at(w.token, w.key) {
+		return w.headerBytes
 	}
-	return nil
+	if bytes.Equal(c.reader.HeaderBytes, w.headerBytes) {
+		return nil
+	}
+	lacking, has := row.Header{Deletion: w.header.Deletion, Static: w.header.Static}, c.reader.Header.Ranges
+	for _, r := range w.header.Ranges {
+		for len(has) > 0 && bytes.Compare(has[0].Start, r.Start) < 0 {
+			has = has[1:]
+		}
+		if len(has) == 0 || has[0].Timestamp != r.Timestamp ||
+			!bytes.Equal(has[0].Start, r.Start) || !bytes.Equal(has[0].End, r.End) {
+			lacking.Ranges = append(lacking.Ranges, r)
+		}
+	}
+	return lacking.Append(nil)
 }
 
 // rows merges the rows of the current partition and moves the cursors behind it.

@@ -7,7 +7,7 @@ import (
 
 // repair collects what one replica lacks of the current partition.
 type repair struct {
-	header bool // lacks the merged header
+	header []byte // what it lacks of the merged header
 	rows   []row.Entry
 	bytes  int // of rows
 }
@@ -15,7 +15,7 @@ type repair struct {
 // entryOverhead is more than the bytes that an entry's lengths take in a mutation.
 const entryOverhead = 16
 
-func (r *repair) reset(header bool) { *r = repair{header: header} }
+func (r *repair) reset(header []byte) { *r = repair{header: header} }
 
 // add notes a row. What was noted before becomes a mutation of its own when one would grow too large.
 func (r *repair) add(w *walk, replica int, e row.Entry) {
@@ -29,13 +29,10 @@ func (r *repair) add(w *walk, replica int, e row.Entry) {
 
 // flush turns what is noted into mutations: one, but where a row or the header has outgrown that.
 func (r *repair) flush(w *walk, replica int) {
-	if !r.header && len(r.rows) == 0 {
+	if len(r.header) == 0 && len(r.rows) == 0 {
 		return
 	}
-	m := row.Mutation{Storage: w.storage, Token: w.token, Key: w.key, Rows: r.rows}
-	if r.header {
-		m.Header = w.headerBytes
-	}
+	m := row.Mutation{Storage: w.storage, Token: w.token, Key: w.key, Header: r.header, Rows: r.rows}
 	w.answer.Repairs[replica] = m.Split(w.answer.Repairs[replica])
-	r.reset(false)
+	r.reset(nil)
 }
