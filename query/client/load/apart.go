@@ -72,6 +72,9 @@ func (l *loader) openApart(ctx context.Context, times bool) (*apart, error) {
 	}
 	tables, err := cells.Tables(ctx, a.s, l.keyspace, l.table)
 	if err == nil {
+		err = cells.ReadDeclarations(ctx, a.s, tables) // the writer must know the NOT NULL columns
+	}
+	if err == nil {
 		a.table = tables[0]
 		a.writer = cells.NewWriter(a.table)
 		a.reader, err = cells.NewReader(ctx, a.s, a.table)
