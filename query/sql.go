@@ -101,7 +101,7 @@ func (e *Engine) Run(ctx context.Context, s *Session, planned *plan.Plan, p *Par
 	now := dialect.Client{Interface: dialect.InterfaceOf(s.Settings), Language: s.Language} // not as at PREPARE
 	p.SQLValues, p.CountRows = true, now.Rules(s.Settings).Has(dialect.SQLWrites)
 	res, err := e.In(s.Transaction).run(ctx, s, planned, p)
-	if err == nil {
+	if err == nil && len(res.Columns) > 0 { // results without columns may be shared
 		res.Columns = sql.ShownColumns(planned, res.Columns)
 	}
 	return res, err
