@@ -33,7 +33,7 @@ export default async function (context) {
   assert.match(await download('Export CSV'), /"Ann","2024-01-02T03:04:05.123456\+00:00"/);
   const tree = page.getByRole('list', {name: 'Schema'});
   await button('orders', tree.getByRole('listitem').filter({hasText: /^store/})).click();
-  await tree.getByText('timestamp with time zone').waitFor();
+  await tree.getByText('timestamptz').waitFor();
   await inspect('database');
   await picker.selectOption('');
 }

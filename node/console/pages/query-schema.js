@@ -12,6 +12,16 @@ const viewColumns = `SELECT c.table_schema, c.table_name, c.column_name, c.data_
 const keyKinds = {partition_key: 'partition key', clustering: 'clustering column'};
 
 /**
+ * Returns PostgreSQL's short name of a type, which fits the tree.
+ * @param {string} type
+ */
+const shortened = type =>
+  type
+    .replace(/(\(\d\))? with time zone/, 'tz$1')
+    .replace(' without time zone', '')
+    .replace('character varying', 'varchar');
+
+/**
  * @param {string} database
  * @returns {Promise<Relation[]>}
  */
@@ -197,7 +207,7 @@ export class SchemaTree {
               {class: key ? 'name key' : 'name', title, onclick: () => this.#host.insert(written(name))},
               name,
             ),
-            html('small', {title}, key ? `key · ${type}` : type),
+            html('small', {title}, key ? `key · ${shortened(type)}` : shortened(type)),
           ),
         );
       }),

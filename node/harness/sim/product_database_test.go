@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"maps"
+	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -140,6 +141,18 @@ func (a *author) write(c *appClient, inBlock bool) {
 	}
 }
 
+// checkTransactionOverHTTP requires that a request whose second statement fails leaves nothing of its first.
+func (r *productRun) checkTransactionOverHTTP(via int) {
+	body := map[string]any{"database": appDatabase, "cql": "INSERT INTO authors VALUES (-1); " + insertBook("-2, -3, 'draft'")}
+	if answer := r.request(via, "POST /v1/query", body, ""); answer.status == http.StatusOK {
+		r.failf("accepted", "%q has to be refused", body)
+	}
+	body["cql"] = "SELECT count(*) FROM authors WHERE id = -1"
+	if got := r.insistOnHTTP(via, "POST /v1/query", body); !strings.Contains(got, `{"count":0}`) {
+		r.failf("wrong rows", "a failed transaction over HTTP has left %s", got)
+	}
+}
+
 // checkAuthors requires that the constraints hold, and that an acknowledged book is there for as long as its author is.
 func (r *productRun) checkAuthors(via int) {
 	if !r.app.hasDatabase {
@@ -151,6 +164,7 @@ func (r *productRun) checkAuthors(via int) {
 	if got := r.readIn(appDatabase, via, "SELECT id FROM books WHERE copies + 0 = 1 EXCEPT (%s)", booksInStock); len(got) > 0 {
 		r.failf("wrong rows", "the index of books lacks %q", got)
 	}
+	r.checkTransactionOverHTTP(via)
 	rows := r.readIn(appDatabase, via, "SELECT a.id, price FROM authors a LEFT JOIN books ON author = a.id")
 	for _, a := range r.app.authors {
 		if a.accepted != nil {

@@ -83,3 +83,18 @@ func (m *migration) addedDefinition(t *cells.Table, c cells.Column, intoSQL bool
 	}
 	return m.definition(t, c, intoSQL)
 }
+
+// noteConstraints reports the foreign keys and table constraints that a new table lacks. They would reject rows, which
+// arrive in no order.
+func (m *migration) noteConstraints(ctx context.Context, t *cells.Table) error {
+	if !t.SQL {
+		return nil
+	}
+	rows, err := m.from.Rows(ctx, cells.DescribeTable(t.Keyspace, t.Name))
+	for _, r := range rows {
+		if len(r) == 4 && string(r[1]) == "constraint" {
+			m.note("%s: skipped a constraint: add it after the import, with %s", t, string(r[3]))
+		}
+	}
+	return err
+}

@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -156,7 +157,7 @@ func (m *migration) makeSchema(ctx context.Context) error {
 			if i >= 0 {
 				err = m.fit(ctx, t, there[i], into.SQL)
 			} else {
-				err = m.makeTable(ctx, t, into.SQL)
+				err = errors.Join(m.makeTable(ctx, t, into.SQL), m.noteConstraints(ctx, t))
 				m.noteRollups(k, t)
 			}
 			if err == nil {
