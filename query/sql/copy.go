@@ -117,7 +117,8 @@ func (b *binder) copiedQuery(f *syntax.From) *syntax.Query {
 func CheckKey(t *schema.Table, columns []*schema.Column, values [][]byte) error {
 	for i, c := range columns {
 		if values[i] == nil && c.Kind < schema.Static {
-			return sqlstate.Errorf("23502", "null value in primary key column %s of table %s.%s", c.Name, t.Keyspace, t.Name)
+			return plan.NullIn(c,
+				sqlstate.Errorf("23502", "null value in primary key column %s of table %s.%s", c.Name, t.Keyspace, t.Name))
 		}
 	}
 	return nil

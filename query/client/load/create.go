@@ -218,13 +218,20 @@ func (l *loader) preview(f *formats.File, made *design) error {
 		texts := make([]string, len(l.stmt.columns))
 		for i := range texts {
 			if texts[i] = "null"; !w.unset[i] {
-				texts[i] = string(l.boundType(i).AppendLiteral(nil, w.values[i]))
+				texts[i] = previewLiteral(l.boundType(i), w.values[i])
 			}
 		}
 		p.Rows = append(p.Rows, texts)
 	}
 	l.result.Preview = p
 	return nil
+}
+
+func previewLiteral(t *types.Type, value []byte) string {
+	if t == formats.Microseconds {
+		return types.QuoteString(string(formats.AppendField(nil, t, value)))
+	}
+	return string(t.AppendLiteral(nil, value))
 }
 
 // String shows the preview to people.
