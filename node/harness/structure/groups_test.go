@@ -28,6 +28,7 @@ var groups = map[string][]string{
 // clientMayImport is all that query/client may use of the rest of query: it reaches a node only over the network.
 var clientMayImport = []string{
 	"query/wire", "query/cql/syntax", "query/sql/syntax", "query/formats/attribute", "query/formats", "query/formats/parquet",
+	"query/postgres/pgtext",
 }
 
 func isIn(pkg, folder string) bool { return pkg == folder || strings.HasPrefix(pkg, folder+"/") }

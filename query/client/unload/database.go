@@ -3,11 +3,9 @@ package unload
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/postgres/pgtext"
-	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -40,11 +38,9 @@ func fileValue(name string, text []byte) ([]byte, error) {
 	case t == nil:
 		return text, nil
 	case t == formats.Microseconds:
-		return eval.ParseTimeValue(eval.Timestamptz, string(text), time.UTC)
-	case eval.IsTime(t):
-		return eval.ParseTimeValue(t, string(text), time.UTC)
+		return pgtext.Parse(types.MicrosType, string(text))
 	default:
-		return eval.ParseValue(t, string(text))
+		return pgtext.Parse(t, string(text))
 	}
 }
 

@@ -7,8 +7,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"regexp"
+	"strconv"
 	"strings"
+	"time"
 
+	"github.com/nodedb/nodedb/query/postgres/datetime"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -143,4 +146,21 @@ func arrayFromJSON(elementType string, value json.RawMessage) ([]byte, error) {
 		}
 	}
 	return []byte("{" + strings.Join(texts, ",") + "}"), nil
+}
+
+// Parse converts a text that the server has written to a value of a scalar type. A timestamp requires types.MicrosType.
+func Parse(t *types.Type, text string) ([]byte, error) {
+	switch utc := (datetime.Session{Zone: time.UTC}); {
+	case t.IsMicros():
+		micros, err := datetime.ParseInstant(text, utc)
+		return types.AppendInt64(nil, micros), err
+	case t.Kind == types.Date:
+		day, err := datetime.ParseDate(text, utc)
+		return types.AppendUint32(nil, uint32(day+types.DateCenter)), err
+	case t.Kind == types.Boolean:
+		text = strconv.FormatBool(text == "t")
+	case t.Kind == types.Blob:
+		text = strings.Replace(text, `\x`, "0x", 1)
+	}
+	return t.ParseText(text)
 }
