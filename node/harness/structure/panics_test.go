@@ -16,8 +16,8 @@ var safeNames = []string{
 	"ArrayLiteralElements", "ArrayValue", "CastValue", "CastValueIn", "DecodeRows", "EncodeRecordText", "ParseTimeValue",
 	"ParseValue", "RecordFields", "StoredRows", "ValueText",
 	// These cannot fail.
-	"BatchRows", "ErrDimensions", "ErrNoCast", "EscapeBytes", "IntervalValue", "IsJSON", "IsRecord", "IsTime", "JoinArray", "NewVector",
-	"Pool", "Texts", "TypeName", "Vector",
+	"BatchRows", "ErrNoCast", "EscapeBytes", "IntervalValue", "IsJSON", "IsRecord", "IsTime", "JoinArray", "NewVector",
+	"Pool", "Texts", "Timestamp", "Timestamptz", "TypeName", "Vector",
 }
 
 // unsafeNames returns the file's uses of query/sql/eval and query/sql/operators that are not in safeNames.

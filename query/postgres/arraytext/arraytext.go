@@ -1,4 +1,5 @@
 // Package arraytext reads PostgreSQL's text of an array, such as {1,NULL,"a b"}, for SQL and for loaded files.
+// Start reading at Split.
 package arraytext
 
 import (
