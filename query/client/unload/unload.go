@@ -63,6 +63,9 @@ type Summary struct {
 	Note string `json:"note,omitempty"`
 }
 
+// maxNotes bounds the warnings of a query that are passed on.
+const maxNotes = 16
+
 // unload is one Run.
 type unload struct {
 	fileTypes map[string]*types.Type // of the columns that the file holds otherwise than CQL shows them
@@ -287,6 +290,11 @@ func (u *unload) read(ctx context.Context, st *session.Statement) error {
 		rows, err := res.All()
 		if err != nil {
 			return err
+		}
+		for _, warning := range res.Warnings {
+			if u.o.Query != "" && len(u.notes) < maxNotes && !slices.Contains(u.notes, warning) { // a query has one reader
+				u.notes = append(u.notes, warning)
+			}
 		}
 		size := 0
 		for _, row := range rows {

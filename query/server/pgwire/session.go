@@ -338,12 +338,13 @@ func (c *conn) useText() error {
 }
 
 // useStoredTypes converts the values of SQL-only types, which CQL clients do not know.
-func (r *reply) useStoredTypes() (err error) {
+func (r *reply) useStoredTypes() error {
 	of := make([]*types.Type, len(r.Columns))
 	for i, column := range r.Columns {
 		of[i] = column.Type
 	}
-	r.Rows, err = eval.StoredRows(r.Rows, r.RowCount, of)
+	rows, warnings, err := eval.StoredRows(r.Rows, r.RowCount, of)
+	r.Rows, r.Warnings = rows, append(r.Warnings, warnings...)
 	return err
 }
 

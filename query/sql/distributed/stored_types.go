@@ -44,6 +44,7 @@ func (q *query) forClient(columns []*eval.Vector) []*eval.Vector {
 	if q.sqlValues {
 		return columns
 	}
+	q.warnings.add(eval.CutWarnings(columns))
 	stored := make([]*eval.Vector, len(columns))
 	for i, v := range columns {
 		stored[i] = v.Stored()

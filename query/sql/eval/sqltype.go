@@ -1,6 +1,7 @@
 package eval
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 
@@ -97,13 +98,41 @@ func (v *Vector) Stored() *Vector {
 	return Decode(rows, len(v.Null), []*types.Type{Stored(v.Type)})[0]
 }
 
+// CutWarnings returns a warning if Stored drops the microseconds of a timestamp in some columns.
+func CutWarnings(columns []*Vector) []string {
+	for _, v := range columns {
+		if !hasMicros(v.Type) {
+			continue
+		}
+		for i, null := range v.Null {
+			if !null && v.losesMicros(i) {
+				return []string{"A timestamp was cut to milliseconds, the precision of CQL's type. To get its " +
+					"microseconds, run the query inside its database, or cast it to text"}
+			}
+		}
+	}
+	return nil
+}
+
+func (v *Vector) losesMicros(i int) bool {
+	if v.Type.Kind == types.Timestamp {
+		return v.I[i]%1000 != 0 && !types.IsInfinite(v.I[i])
+	}
+	return !bytes.Equal(recode(v.Type, recode(v.Type, v.Value(i), true), false), v.Value(i))
+}
+
+func hasMicros(t *types.Type) bool {
+	return t.Kind == types.Timestamp && IsRecoded(t) || slices.ContainsFunc(t.Elems, hasMicros)
+}
+
 // StoredRows converts n encoded rows to their stored types.
-func StoredRows(rows []byte, n int, of []*types.Type) (stored []byte, err error) {
+func StoredRows(rows []byte, n int, of []*types.Type) (stored []byte, warnings []string, err error) {
 	if !slices.ContainsFunc(of, IsRecoded) {
-		return rows, nil
+		return rows, nil, nil
 	}
 	defer Catch(&err)
 	columns := Decode(rows, n, of)
+	warnings = CutWarnings(columns)
 	for i, v := range columns {
 		columns[i] = v.Stored()
 	}
@@ -112,7 +141,7 @@ func StoredRows(rows []byte, n int, of []*types.Type) (stored []byte, err error)
 			stored = v.AppendElement(stored, i)
 		}
 	}
-	return stored, nil
+	return stored, warnings, nil
 }
 
 // FromStored converts a valid value of Stored(t) to a value of t.
