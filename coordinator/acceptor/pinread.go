@@ -1,6 +1,7 @@
 package acceptor
 
 import (
+	"bytes"
 	"context"
 	"slices"
 
@@ -97,8 +98,7 @@ func (a *Acceptor) ReadPinned(ctx context.Context, m *message.ReadMessage, buf [
 	return append(buf, omitted.AppendTo(merged.Page)...), nil
 }
 
-// writesStatics reports whether a commit may make rows match an index that it doesn't name. A deletion can't, so the
-// workers of a queue keep their index while they delete jobs.
+// writesStatics reports whether a commit has static cells, which make a read scan instead of using its index.
 func writesStatics(c row.Mutation) bool {
 	h, err := row.DecodeHeader(c.Header)
 	return err != nil || len(h.Static) > 0
@@ -134,7 +134,11 @@ func beneath(ctx context.Context, rows *storage.Pin, of *storage.ReadSpec, commi
 		for _, e := range c.Rows {
 			spec.Slices = append(spec.Slices, storage.Slice{Start: e.Clustering, End: append(slices.Clip(e.Clustering), 0)})
 		}
-		if c.Rows == nil { // only the header is needed
+		if of.Match != nil && c.Header != nil { // what a backdated deletion leaves of any row may match
+			if spec.Slices, spec.ByteLimit = of.Slices, of.ByteLimit; of.After != nil && bytes.Equal(of.After.Key, c.Key) {
+				spec.After = of.After
+			}
+		} else if c.Rows == nil { // only the header is needed
 			spec.Slices = []storage.Slice{{End: []byte{}}}
 		}
 		var err error

@@ -1,6 +1,7 @@
 package acceptor
 
 import (
+	"bytes"
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/message"
@@ -58,5 +59,17 @@ func TestAKeptDeletionLeavesTheIndexInUse(t *testing.T) {
 	spec := storage.ReadSpec{Match: &storage.Match{Index: testIndex, Value: []byte("k")}}
 	if first, err := row.FirstRow(readBeside(t, spec, deletion, insert, other)); err != nil || first != nil {
 		t.Errorf("the page has a row that is deleted or doesn't match: %q, %v", first, err)
+	}
+}
+
+func TestAnIndexReadGetsWhatAKeptDeletionLeaves(t *testing.T) {
+	insert, deletion := insertAndDeletion("k")
+	var newer row.Builder
+	newer.Add(row.Cell{Column: 2, Timestamp: 3, Value: []byte("stays")})
+	update := row.Mutation{Storage: testStorage, Key: insert.Key, Rows: []row.Entry{{Fragment: newer.Append(nil)}}}
+	spec := storage.ReadSpec{Match: &storage.Match{Index: testIndex, Value: []byte("the term of NULL")}}
+	first, err := row.FirstRow(readBeside(t, spec, deletion, insert, update))
+	if err != nil || !bytes.Equal(first, update.Rows[0].Fragment) {
+		t.Errorf("the page has the row %q: %v", first, err)
 	}
 }
