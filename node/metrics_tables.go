@@ -85,6 +85,7 @@ func (m tableMetrics) registerStatistics(r *metrics.Registry, labels []string) {
 		labels, each((*storage.TableStatistics).MaxPartitionBytes))
 	r.CounterVecFunc("nodedb_table_local_reads_total", "Pages of a table that this replica read, without row cache hits.",
 		labels, each(func(s *storage.TableStatistics) int64 { return s.Tombstones.Reads }))
-	r.CounterVecFunc("nodedb_table_tombstones_scanned_total", "Deleted and expired rows examined by a table's local reads.",
+	r.CounterVecFunc("nodedb_table_tombstones_scanned_total",
+		"Tombstones and expired rows examined by a table's local reads.",
 		labels, each(func(s *storage.TableStatistics) int64 { return s.Tombstones.Total }))
 }

@@ -230,7 +230,7 @@ type reader struct {
 
 	// Progress.
 	rows, work int
-	tombstones int64 // dead rows among work
+	tombstones int64 // dead rows and partition tombstones among work
 	stop       row.Position
 	stopped    bool
 
@@ -321,7 +321,7 @@ func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec
 	if err != nil {
 		return nil, err
 	}
-	t.tombstones.observe(spec, r.tombstones)
+	t.tombstones.observe(spec, r.tombstones+int64(r.cost.ranges))
 	r.size.noteRead()
 	if r.stopped {
 		return r.dead.omitted.AppendTo(r.w.Finish(&r.stop)), nil

@@ -108,6 +108,9 @@ func (r *reader) useHeader() {
 	if r.shadowing || len(r.header.Static) > 0 {
 		r.work++
 	}
+	if r.header.Deletion != row.NoDeletion {
+		r.tombstones++
+	}
 	shown, changed := r.header, r.cached != nil
 	if len(shown.Ranges) > 0 && r.spec.clips() {
 		shown.Ranges, changed = nil, true // addRanges follows the rows

@@ -61,7 +61,7 @@ func (s *sweep) countSeries(ctx context.Context, pace pacer) (dirty bool, err er
 					dirty = s.countChunk(&chunk, len(stored)) || dirty
 				}
 			}
-			s.census.endPartition(scan.Token, scan.Key, &before)
+			s.census.endPartition(scan.Token, scan.Key, &before, 0)
 			if read += len(scan.Key) + fixedBytes; read >= seriesStepBytes || err != nil {
 				spec.After = &row.Position{Token: scan.Token, Key: bytes.Clone(scan.Key)}
 				break

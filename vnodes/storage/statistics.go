@@ -66,7 +66,7 @@ func (st *Statistics) Forget(id row.StorageID) {
 	}
 }
 
-// TombstonesPerRead summarizes the deleted and expired rows that reads of this replica have examined, by page.
+// TombstonesPerRead summarizes the tombstones and expired rows that reads of this replica have examined, by page.
 type TombstonesPerRead struct {
 	Reads, Total int64 // since the engine opened
 
@@ -92,9 +92,10 @@ type tombstoneWindow struct {
 	reads             [tombstoneBuckets]atomic.Int64 // by the bit length of their tombstones
 }
 
-// observe counts a page. It leaves out the scans without a row limit, which are those of repair, streaming and backups.
+// observe counts a page. It leaves out the scans of repair, streaming and backups, which request everything.
 func (c *tombstoneCounts) observe(spec *ReadSpec, tombstones int64) {
-	if spec.Now <= 0 || spec.Key == nil && spec.RowLimit == 0 && !spec.Count {
+	everything := spec.Key == nil && spec.RowLimit == 0 && !spec.Count && spec.Match == nil && !spec.clips()
+	if spec.Now <= 0 || everything {
 		return
 	}
 	number := spec.Now / tombstoneWindowSeconds

@@ -300,7 +300,7 @@ func (s *sweep) leavePartition() {
 	}
 	s.census.First, s.census.Ends = min(s.census.First, first), min(s.census.Ends, ends)
 	s.count(s.headerKey, kept.Append(nil), live.Append(nil), due)
-	s.headerKey = nil
+	s.headerKey, s.partition.ranges = nil, len(kept.Ranges)
 }
 
 // entryBytes is what a key takes with a value; without one it is gone.

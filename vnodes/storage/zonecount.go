@@ -171,11 +171,12 @@ func (r *ranking) add(partitions ...RankedPartition) {
 	}
 }
 
-// endPartition counts a partition. before is the census at its beginning.
-func (c *zoneCount) endPartition(token vnodes.Token, key []byte, before *Census) {
+// endPartition counts a partition. before is the census at its beginning. uncounted is the number of tombstones that
+// the census lacks, because it counts a header as one row.
+func (c *zoneCount) endPartition(token vnodes.Token, key []byte, before *Census, uncounted int) {
 	if c.Bytes-c.DeadBytes > before.Bytes-before.DeadBytes {
 		c.LivePartitions++
 	}
 	c.Largest.add(RankedPartition{token, key, c.Bytes - before.Bytes})
-	c.MostTombstones.add(RankedPartition{token, key, c.Waiting - before.Waiting})
+	c.MostTombstones.add(RankedPartition{token, key, c.Waiting - before.Waiting + int64(uncounted)})
 }

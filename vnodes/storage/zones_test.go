@@ -278,6 +278,27 @@ func TestStatisticsOfPartitionsAndReads(t *testing.T) {
 	}
 }
 
+func TestStatisticsCountRangeAndPartitionTombstones(t *testing.T) {
+	z := &zonedTable{openTest(t, disk.Crashable()), t}
+	defer func() { check(t, z.Close()) }()
+	header := row.Header{Deletion: row.NoDeletion}
+	for n := range 20 {
+		start, end := []byte(uint32Key(2*n)), []byte(uint32Key(2*n+1))
+		header.Ranges = append(header.Ranges, row.RangeDeletion{Start: start, End: end, Timestamp: 5})
+	}
+	ranges := headerMutation(testTable, uint32Key(1), header)
+	ranges.Token = 1
+	apply(t, z.Engine, ranges, partitionTombstone(20))
+	z.sweep(noHorizon, oneZone)
+	// A scan with a filter has no row limit.
+	must(z.Read(t.Context(), &ReadSpec{Storage: testTable, Range: everything, Now: testNow, OmitDead: AllDead}, nil))
+	s := z.Statistics.Of(testTable, testNow*1e6)
+	want := []RankedPartition{{1, []byte(uint32Key(1)), 20}, {2, []byte(uint32Key(2)), 1}}
+	if !reflect.DeepEqual(s.MostTombstones, want) || s.Tombstones.Max != 21 {
+		t.Errorf("got %+v and %+v", s.MostTombstones, s.Tombstones)
+	}
+}
+
 // At a start, series tables are defined before they have zones.
 func TestCutoffRisesBeforeATableHasZones(t *testing.T) {
 	fs, d := disk.Crashable(), series.Definition{Window: 100}

@@ -250,6 +250,7 @@ func (z *zone) explain(found int64, pieces []*zone) (garbage int64) {
 type sweptPartition struct {
 	prefix []byte // empty: there is none
 	before Census
+	ranges int    // the range tombstones that stay
 	key    []byte // scratch
 }
 
@@ -277,8 +278,8 @@ func (s *sweep) endPartition() {
 	s.leavePartition()
 	if p := &s.partition; len(p.prefix) > 0 {
 		token, key, _ := parseKey(p.key[:0], p.prefix)
-		s.census.endPartition(token, key, &p.before)
-		p.prefix, p.key = p.prefix[:0], key
+		s.census.endPartition(token, key, &p.before, max(0, p.ranges-1))
+		p.prefix, p.key, p.ranges = p.prefix[:0], key, 0
 	}
 }
 

@@ -28,7 +28,7 @@ type TableStat struct {
 	Top        *TopPartitions    `json:"top_partitions,omitempty" doc:"missing if the role may not read the table's keys"`
 }
 
-// TombstonesPerRead summarizes the deleted and expired rows that a replica's reads have examined.
+// TombstonesPerRead summarizes the tombstones and expired rows that a replica's reads have examined.
 type TombstonesPerRead struct {
 	Reads int64   `json:"reads"`
 	Mean  float64 `json:"mean"`

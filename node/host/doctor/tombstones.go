@@ -71,8 +71,8 @@ func (d *Diagnosis) tombstones(c *Cluster) {
 				"has a partition of "+size(v.MaxPartitionBytes),
 				"Run nodedb nodetool tablestats on that node to see its key. "+BucketAdvice)
 			warn("tombstones-per-read", v.TombstonesPerRead > manyTombstones,
-				fmt.Sprintf("has reads that examine about %d deleted or expired rows", v.TombstonesPerRead),
-				"Narrow those queries, delete ranges instead of rows, or lower gc_grace_seconds.")
+				fmt.Sprintf("has reads that examine about %d tombstones or expired rows", v.TombstonesPerRead),
+				"Narrow those queries, delete fewer and larger ranges, or lower gc_grace_seconds.")
 		}
 	}
 }

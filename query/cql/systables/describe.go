@@ -25,8 +25,8 @@ var descriptions = map[string]string{
 		"tombstones (TOMBSTONES). A role sees only the tables that it may read without masks.",
 	"system_views.disk_usage":         "The size of each table's SSTables on this node, and estimates of its live and dead data.",
 	"system_views.max_partition_size": "The uncompressed size of each table's largest partition on this node.",
-	"system_views.tombstones_per_read": "Deleted and expired rows that reads of this replica examined in the last five " +
-		"to ten minutes. count is the number of reads since the node started.",
+	"system_views.tombstones_per_read": "Tombstones and expired rows that reads of this replica examined in the last " +
+		"five to ten minutes. count is the number of reads since the node started.",
 
 	"system_schema.keyspaces":       "Keyspaces and their replication.",
 	"system_schema.tables":          "Tables and their options.",
