@@ -137,6 +137,20 @@ func TestQueuesOnSeveralReplicas(t *testing.T) {
 		}
 	}
 	q.testDifferencesFarFromTheHead()
+	q.testManyMissedDeletions()
+}
+
+// testManyMissedDeletions has a replica return far more deleted rows than the query's limit.
+func (q *replicatedQueue) testManyMissedDeletions() {
+	const missed = 2000
+	q.name = "missed"
+	q.write(q.nodes, "live", 0, missed+10)
+	q.write(q.nodes[:2], "deleted", 0, missed)
+	before := q.examined()
+	rows := q.query("SELECT id FROM k.q WHERE name = 'missed' LIMIT 1", consistency.All)
+	if cost := q.examined() - before; rows != 1 || cost > 100*missed {
+		q.t.Errorf("the query has returned %d rows, and examined %.0f entries", rows, cost)
+	}
 }
 
 // testDifferencesFarFromTheHead has the replicas lack different tombstones, but equally many.

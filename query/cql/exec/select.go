@@ -122,6 +122,8 @@ type walk struct {
 	last  place         // behind the last row that is in the output
 	next  *pageState    // where the client's next page goes on; nil: there is none
 
+	emptyReads int // that have stopped at a limit without a row for the output
+
 	// The partition being walked. It may span several reads. key aliases a page.
 	inside  bool
 	token   vnodes.Token
@@ -344,6 +346,7 @@ func (w *walk) take(page []byte) (ended, stopped bool, err error) {
 	if largest := w.sel.LargestPage; largest != nil && int64(len(page)) > largest.Load() {
 		largest.Store(int64(len(page))) // a lost race is made up for by the next such page
 	}
+	before := w.o.count
 	stop, full, err := w.page(page)
 	if err == nil && w.near != nil {
 		err = w.near.endPage(stop != nil && len(stop.Key) > 0 && !w.endsSpan(stop))
@@ -354,6 +357,9 @@ func (w *walk) take(page []byte) (ended, stopped bool, err error) {
 	if w.after = stop; stop == nil {
 		stopped, err = w.leave()
 		return true, stopped, err
+	}
+	if w.o.count == before && len(stop.Key) > 0 && !w.endsSpan(stop) {
+		w.emptyReads++
 	}
 	if w.spend(len(page), stop); w.exhausted() {
 		w.pause(place{*stop, w.sawRow, w.o.emitted})
@@ -396,6 +402,7 @@ func (w *walk) shape(spec *storage.ReadSpec) {
 	if w.o.left >= 0 && (spec.RowLimit == 0 || w.o.left < spec.RowLimit) {
 		spec.RowLimit = w.o.left
 	}
+	w.raiseRowLimit(spec)
 	if w.o.perLimit > 0 && spec.Match == nil {
 		spec.PartitionRows = w.o.perLimit
 	}
