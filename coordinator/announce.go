@@ -13,7 +13,7 @@ import (
 // A deferred write may wait on a node that is not its replica until purging has reached its timestamp: a logged batch,
 // or a write at ANY with an old timestamp. Purging of its table must then wait for every member. So before its first
 // deferred write, a coordinator announces the table to a node that every round hears: one replica of the partition,
-// or a majority of the members. antientropy/purge/DESIGN.md has the reasons.
+// or half of the members. antientropy/purge/DESIGN.md has the reasons.
 
 // Announcer tells nodes that tables have deferred writes.
 type Announcer interface {
@@ -96,27 +96,23 @@ func (op *writeOp) checkAnnounced() error {
 	}
 	var missing []audience
 	for i := range op.r.Writes {
-		w, old := &op.r.Writes[i], op.level() == consistency.Any && op.isOld(i)
-		if !logged && !old {
+		if !logged && !op.isOld(i) {
 			continue
 		}
-		a := audience{table: w.Table.Storage, required: 1}
-		if place, _, ok := op.view.PlacementOf(w.Table); ok && len(op.r.Points) == 0 {
-			a.nodes = place.Replicas(w.Mutation.Token, w.Mutation.Key).Old
-		}
+		a := audience{table: op.r.Writes[i].Table.Storage, nodes: op.neededToPurge(i), required: 1}
 		if c.announced.reached(a, op.view.Epoch) {
 			continue
 		}
 		if !a.has(c.Cluster.Alive) { // the level is ANY
 			a.nodes = op.view.Ring.Nodes()
-			a.required = len(a.nodes)/2 + 1
+			a.required = (len(a.nodes) + 1) / 2 // a round hears more than half
 		}
 		switch {
 		case c.announced.reached(a, op.view.Epoch):
 		case a.has(c.Cluster.Alive):
 			missing = append(missing, a)
-		case old: // a batch with new timestamps is safe for as long as a hint is
-			return &Unavailable{Level: op.r.Level, Required: 1}
+		default:
+			return &Unavailable{Level: op.r.Level, Required: 1, Unannounced: true}
 		}
 	}
 	if missing == nil {
@@ -129,10 +125,26 @@ func (op *writeOp) checkAnnounced() error {
 	return &unannouncedError{missing, timeout}
 }
 
-// isOld reports whether purging could pass one of the request's writes before a hint of it expires.
+// neededToPurge returns nodes that take part in every round that could pass one of the request's writes.
+func (op *writeOp) neededToPurge(write int) (nodes []*vnodes.Node) {
+	w := &op.r.Writes[write]
+	if len(op.r.Points) == 0 {
+		place, _, _ := op.view.PlacementOf(w.Table) // the plan has found it
+		return place.Replicas(w.Mutation.Token, w.Mutation.Key).Old
+	}
+	ofTable := func(target int) bool { return op.targets[target].points.Storage == w.Table.Storage }
+	for i := range op.nodes { // a series table waits for all of its replicas
+		if slices.ContainsFunc(op.nodes[i].targets, ofTable) {
+			nodes = append(nodes, op.nodes[i].node)
+		}
+	}
+	return nodes
+}
+
+// isOld reports whether purging could pass one of the request's writes before a hint of it expires. The table's
+// gc_grace_seconds is no protection, because it can be lowered while this node is down.
 func (op *writeOp) isOld(write int) bool {
-	grace := time.Duration(op.r.Writes[write].Table.Options.GCGraceSeconds) * time.Second
-	limit := op.c.Clock.Time() - max(grace, op.c.Announcer.LeastGrace()).Microseconds()
+	limit := op.c.Clock.Time() - op.c.Announcer.LeastGrace().Microseconds()
 	if len(op.r.Points) > 0 {
 		return op.r.Points[write].Timestamp <= limit
 	}

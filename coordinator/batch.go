@@ -89,6 +89,9 @@ func (c *Coordinator) startBatch(ctx context.Context, r *WriteRequest, until tim
 	}
 	b.op = op
 	op.kept.Store(true) // by b
+	if r.Level == consistency.Any {
+		op.afterAnswers = b.forgetIfApplied
+	}
 	mutations := make([][]byte, len(op.targets))
 	size := 1
 	for i := range op.targets {
@@ -242,9 +245,23 @@ func (b *batchOp) write() {
 	b.op.begin()
 }
 
+// forgetIfApplied ends the entry of a batch at ANY if each mutation has reached a replica. Hints meet that level, but
+// they expire, which would leave a part of the batch.
+func (b *batchOp) forgetIfApplied() {
+	applied := true
+	b.op.mu.Lock()
+	for i := range b.op.targets {
+		applied = applied && b.op.targets[i].tracker.Met()
+	}
+	b.op.mu.Unlock()
+	if applied {
+		b.forget()
+	}
+}
+
 // written takes the write's outcome.
 func (b *batchOp) written(err error) {
-	if err == nil {
+	if err == nil && b.op.afterAnswers == nil {
 		b.forget()
 	}
 	b.done(err)

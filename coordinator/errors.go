@@ -17,6 +17,7 @@ type Unavailable struct {
 	Level           consistency.Level
 	Required, Alive int
 	BatchLog        bool // no other node is up that could keep the batch
+	Unannounced     bool // too few nodes are up to announce a deferred write (announce.go)
 	Shortage        consistency.Shortage
 }
 
@@ -24,6 +25,12 @@ func (e *Unavailable) Error() string {
 	if e.BatchLog {
 		return "Cannot write the batch log: no other node is up to store it. " +
 			"Start the nodes that are down (nodedb status lists them), or send an UNLOGGED batch"
+	}
+	if e.Unannounced {
+		return "Cannot accept a logged batch or a write with an old timestamp at consistency level ANY: all replicas of " +
+			"a partition and more than half of the nodes are unreachable, and their tombstone purging could discard the " +
+			"write. Nothing was written. Use another node, start the nodes that are down (nodedb status lists them), " +
+			"or send unlogged writes with current timestamps"
 	}
 	text := fmt.Sprintf("Cannot achieve consistency level %s (replicas required: %d, alive: %d)", e.Level, e.Required, e.Alive)
 	where := ""

@@ -62,6 +62,8 @@ type writeOp struct {
 	open atomic.Int32 // answers awaited, and one for send
 	kept atomic.Bool  // somebody may come back after the last answer: a hint, another attempt, a deadline, a batch
 
+	afterAnswers func() // is called once all nodes have answered or failed; may be nil
+
 	// Room of targets, nodes, own.Decoded, and of what goes to other nodes, for a write of one partition.
 	oneTarget   [1]writeTarget
 	fewNodes    [3]nodeWrite
@@ -291,7 +293,13 @@ func (op *writeOp) begin() {
 // leave is called by all who were counted in open. After the last one nobody has the op any more, unless it is kept: then it is used again, and the request is
 // the caller's.
 func (op *writeOp) leave() {
-	if op.open.Add(-1) > 0 || op.kept.Load() {
+	if op.open.Add(-1) > 0 {
+		return
+	}
+	if op.afterAnswers != nil {
+		op.afterAnswers()
+	}
+	if op.kept.Load() {
 		return
 	}
 	op.mu.Lock()
