@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 func TestABacklogEndsThoughNewerHintsWait(t *testing.T) {
@@ -37,4 +38,18 @@ func TestABacklogEndsThoughNewerHintsWait(t *testing.T) {
 		want(t, "after it was delivered", backlog.Waiting(), []vnodes.HostID{})
 		want(t, "pending", s.PendingAll(), map[vnodes.HostID]int64{host(1): 1, host(2): 1})
 	})
+}
+
+func TestTargetsOfATableSurviveARestart(t *testing.T) {
+	o := testOptions(disk.Crashable(), newPeers())
+	s := open(t, o)
+	add(t, s, host(1), string((&row.Mutation{Storage: 7, Key: []byte("k")}).Append(nil)))
+	for range 2 {
+		if got, other := s.TargetsOf(7), s.TargetsOf(8); len(got) != 1 || got[0] != host(1) || other != nil {
+			t.Errorf("the targets are %v, and %v for another table", got, other)
+		}
+		closeStore(t, s)
+		s = open(t, o)
+	}
+	closeStore(t, s)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Sentinel errors; operations wrap them with what they did.
@@ -277,6 +278,20 @@ func (s *Store) PendingAll() map[vnodes.HostID]int64 {
 		}
 	}
 	return all
+}
+
+// TargetsOf returns, in no order, the peers for which a hint of a table may be pending. A delivered hint counts until
+// its whole segment is delivered.
+func (s *Store) TargetsOf(table row.StorageID) (targets []vnodes.HostID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	pending := func(seg *segment) bool { return seg.settled < seg.records && seg.tables[table] }
+	for id, p := range s.mu.peers {
+		if slices.ContainsFunc(p.segments, pending) {
+			targets = append(targets, id)
+		}
+	}
+	return targets
 }
 
 // Lag returns the age of the oldest hint that is not delivered yet, for all peers that have hints.

@@ -196,6 +196,7 @@ func newSegment(seq uint64, content scanned, from int64) *segment {
 	seg := &segment{seq: seq, size: content.end, records: int64(len(content.records))}
 	for _, r := range content.records {
 		seg.newestMs = max(seg.newestMs, r.createdMs)
+		seg.noteTable(r.table)
 		if r.start < from {
 			seg.settled++
 		} else if seg.oldestMs == 0 {
@@ -215,7 +216,7 @@ func (s *Store) setAside(p *peer, seq uint64, b []byte, content scanned, from in
 	good := appendHeader(nil, p.id)
 	for _, r := range content.records {
 		if r.start >= from {
-			kept.records = append(kept.records, span{kept.end, kept.end + r.end - r.start, r.createdMs})
+			kept.records = append(kept.records, span{kept.end, kept.end + r.end - r.start, r.createdMs, r.table})
 			kept.end += r.end - r.start
 			good = append(good, b[r.start:r.end]...)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/window"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // file is what a segment needs of disk.FS's files.
@@ -26,6 +27,15 @@ type segment struct {
 	oldestMs int64 // when its first pending record was created, or the one before that
 	shrinkMs int64 // when shrink reads it again; 0: it has not read it. Only Run uses it
 	damaged  bool  // bytes went bad while it was in use: it is kept aside, not removed
+
+	tables map[row.StorageID]bool // of its records
+}
+
+func (seg *segment) noteTable(id row.StorageID) {
+	if seg.tables == nil {
+		seg.tables = map[row.StorageID]bool{}
+	}
+	seg.tables[id] = true
 }
 
 // queued is a hint that waits for the writer.

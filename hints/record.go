@@ -109,6 +109,13 @@ func flipped(version, known byte) bool { return bits.OnesCount8(version^known) =
 type span struct {
 	start, end int64
 	createdMs  int64
+	table      row.StorageID
+}
+
+// tableOf returns the table of a hint, or 0 if the hint is malformed, and so can never be delivered.
+func tableOf(mutation []byte) row.StorageID {
+	id, _, _ := row.MutationPlace(mutation)
+	return id
 }
 
 // scanned is what is sound in a segment's bytes.
@@ -138,7 +145,7 @@ func scan(b []byte) scanned {
 			continue
 		}
 		end := at + int(r.size())
-		s.records = append(s.records, span{int64(at), int64(end), r.createdMs})
+		s.records = append(s.records, span{int64(at), int64(end), r.createdMs, tableOf(r.mutation)})
 		s.end, at = int64(end), end
 	}
 	return s

@@ -140,6 +140,9 @@ func (s *Store) appendSome(p *peer, batch []queued) (n int, err error) {
 	p.active.size = size
 	p.active.records += int64(n)
 	p.active.newestMs = max(p.active.newestMs, newestMs)
+	for _, q := range batch[:n] {
+		p.active.noteTable(tableOf(q.record[recordBytes:]))
+	}
 	p.pending += int64(n)
 	s.mu.queued -= added
 	s.mu.Unlock()

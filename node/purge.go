@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/antientropy/purge"
@@ -115,6 +116,11 @@ func (p purging) Batched() ([]row.StorageID, error) { return p.n.batches.Tables(
 
 func (p purging) HintWindow() time.Duration { return p.n.hints.Limits().MaxAge }
 
+func (p purging) MarkHints() (delivered func() bool) {
+	backlog := p.n.hints.Backlog()
+	return func() bool { return len(backlog.Waiting()) == 0 }
+}
+
 func (p purging) Tidy(ctx context.Context, st *metalog.State, t *schema.Table, tokens row.Spans[bool]) (bool, error) {
 	return p.n.topology.Tidy(ctx, st, t, tokens)
 }
@@ -145,11 +151,12 @@ func (p purging) sweepPace(table row.StorageID) func(context.Context, int, time.
 
 func (p purging) Full() bool { return p.store.Room() != nil }
 
-func (p purging) Delivered(ctx context.Context, t *schema.Table, seal metalog.Raise, away func(vnodes.HostID) bool) error {
+func (p purging) Delivered(ctx context.Context, t *schema.Table, seal metalog.Raise, to func(vnodes.HostID) bool) error {
 	if awaited, err := p.n.batches.Awaited(t.Storage, seal.From); err != nil || awaited {
 		return cmp.Or(err, errors.New("a logged batch in the batch log has not been written yet"))
 	}
-	if err := p.hintsWaiting(func(to vnodes.HostID) bool { return !away(to) }); err != nil {
+	targets := p.n.hints.TargetsOf(t.Storage)
+	if err := p.hintsWaiting(func(id vnodes.HostID) bool { return to(id) && slices.Contains(targets, id) }); err != nil {
 		return err
 	}
 	return p.endRounds(ctx, t, seal)

@@ -81,6 +81,7 @@ type moreReport struct {
 	Clearance  clearance
 	Deferred   []row.StorageID
 	Marks      map[row.StorageID]marksReport // of the tables that are Marked
+	Full       bool                          // its disk refuses writes
 }
 
 // marksReport says where a tableReport's Limit applies, and what the limit is at the other tokens.
@@ -183,7 +184,7 @@ func (p *Purger) answer(ctx context.Context, from rpc.Peer, q *question) report 
 	}
 	st := p.Log.State()
 	p.watch(st)
-	cleanedUp := p.Node.CleanedUp(q.Ring) // first, so that the batches of earlier rings are in the batch logs
+	cleanedUp := bySpans(st) && p.cleanedUp(q.Ring) // first, so that the batches of earlier rings are in the batch logs
 	if err := p.record(st, q); err != nil {
 		return report{err: err}
 	}
@@ -199,6 +200,20 @@ func (p *Purger) answer(ctx context.Context, from rpc.Peer, q *question) report 
 		p.Wake()
 	}
 	return r
+}
+
+// cleanedUp reports whether this node has neither rows nor hints left from before a ring. Such a hint may be for any
+// range, whoever its target is, and may be older than announcements.
+func (p *Purger) cleanedUp(ring uint64) bool {
+	if !p.Node.CleanedUp(ring) {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.olderHintsGone == nil || p.mu.markedRing < ring {
+		p.mu.olderHintsGone, p.mu.markedRing = p.Node.MarkHints(), ring
+	}
+	return p.mu.olderHintsGone()
 }
 
 // record takes a question's news. For a leader's survey it records the tables in this node's batch log, whose batches
@@ -232,7 +247,7 @@ func (p *Purger) takeGoals(st *metalog.State, q *question) {
 		if t == nil {
 			continue
 		}
-		t.aim(goal{raises, q.Ring, q.Lives, q.More.Absent})
+		t.aim(goal{raises, q.Ring, q.Lives})
 		for _, raise := range raises {
 			if q.Witness && t.done && raise.Agrees() {
 				a.Witnessed, a.Round = max(a.Witnessed, raise.To), max(a.Round, raise.From.Changed)
@@ -251,7 +266,7 @@ func (p *Purger) report(st *metalog.State, q *question) report {
 	defer p.mu.Unlock()
 	p.takeGoals(st, q)
 	r, now := report{Life: p.Life, Off: p.Off}, p.now()
-	r.More = moreReport{Clearance: p.mu.clearance, Marks: map[row.StorageID]marksReport{}}
+	r.More = moreReport{Clearance: p.mu.clearance, Marks: map[row.StorageID]marksReport{}, Full: p.Node.Full()}
 	for _, s := range tablesOf(st) {
 		if t, a := p.mu.tables[s.Storage], p.mu.ledger[s.Storage]; t != nil {
 			limit := a.limit(now, p.grace(s))

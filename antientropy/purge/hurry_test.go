@@ -1,6 +1,7 @@
 package purge
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -56,5 +57,18 @@ func TestSweepNowWaitsForOtherWork(t *testing.T) {
 			t.Errorf("got %v, or the table stays hurried", err)
 		}
 		m.wantSweeps(t, 0, 1)
+	})
+}
+
+func TestSweepsGoOnWhileARoundIsStuck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t)
+		m := c.members[1]
+		sweeps := func() int { return m.counted }
+		c.after(t, 244, 1, func() { m.undelivered = errors.New("hints for a full node") })
+		before := locked(c, sweeps)
+		if c.after(t, 5, 1, func() {}); locked(c, sweeps) < before+4 {
+			t.Errorf("%d sweeps in five intervals", locked(c, sweeps)-before)
+		}
 	})
 }

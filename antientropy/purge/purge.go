@@ -33,12 +33,14 @@ type Node interface {
 	// Backdated is coordinator.Backdated.
 	Backdated(recent int64) map[row.StorageID]map[vnodes.Range]int64
 	// Delivered says what this node still holds, beside its own rows, that may become a write that the seal of a horizon awaits; nil: nothing.
-	// Hints for the members that are away don't count.
-	Delivered(ctx context.Context, t *schema.Table, seal metalog.Raise, away func(vnodes.HostID) bool) error
+	// Only the hints for the nodes that to accepts count.
+	Delivered(ctx context.Context, t *schema.Table, seal metalog.Raise, to func(vnodes.HostID) bool) error
 	// Batched lists the tables that have mutations in its batch log.
 	Batched() ([]row.StorageID, error)
 	// HintWindow is its max_hint_window.
 	HintWindow() time.Duration
+	// MarkHints returns a function that reports whether all hints that are pending now have been delivered or dropped.
+	MarkHints() (delivered func() bool)
 	// CleanedUp reports whether it holds no rows but those that it owns under a ring.
 	CleanedUp(ring uint64) bool
 	// Tidy is CleanedUp for some tokens of one table. It can also be true while other ranges move.
@@ -106,6 +108,9 @@ type Purger struct {
 		clock  steadyClock
 
 		clearance clearance
+		// olderHintsGone is the result of MarkHints after the cleanup under the ring of epoch markedRing.
+		olderHintsGone func() bool
+		markedRing     uint64
 	}
 }
 

@@ -20,8 +20,8 @@ const (
 	waitRound     = "the next round"
 )
 
-// clearance records that all members once answered under a ring, with purging on and without rows of ranges that they
-// had lost. While that ring lasts, rounds may leave members out. The zero value is none.
+// clearance records that all members once answered under a ring, with purging on and without rows or hints of
+// earlier rings. While that ring lasts, rounds may leave members out. The zero value is none.
 type clearance struct {
 	Ring       uint64
 	HintWindow time.Duration // the longest max_hint_window of any member
@@ -33,6 +33,7 @@ type survey struct {
 	reports []report // in the order of st.Members
 
 	absent []vnodes.HostID // the members without a report
+	full   []vnodes.HostID // the members whose disks refuse writes
 	// away is the address of an absent member that may return with hints and batches; "": there is none.
 	away       string
 	heldAll    string // what all ranges of all tables wait for; "": nothing
@@ -56,6 +57,9 @@ func newSurvey(st *metalog.State, reports []report) *survey {
 				s.away = m.Address
 			}
 			continue
+		}
+		if r.More.Full {
+			s.full = append(s.full, m.ID)
 		}
 		cleared = cleared && r.More.Clearance.Ring == st.RingEpoch
 		s.hintWindow = max(s.hintWindow, r.More.HintWindow, r.More.Clearance.HintWindow)
@@ -172,6 +176,7 @@ type tally struct {
 	due, newest, newestDue int64 // as in storage.Census
 	pause                  int64 // between two rounds
 	watched, swept         bool
+	failing                bool // some member's last work on the table has failed
 }
 
 func (s *survey) tally(t *schema.Table, grace int64) tally {
@@ -188,6 +193,10 @@ func (s *survey) tally(t *schema.Table, grace int64) tally {
 		sum.due, sum.pause = min(sum.due, r.Census.Due), max(sum.pause, rest(&r.Census))
 		sum.newest, sum.newestDue = max(sum.newest, r.Census.Newest), max(sum.newestDue, r.Census.NewestDue)
 		sum.watched = sum.watched || r.Watched
+		sum.failing = sum.failing || r.Problem != ""
+		if s.reports[i].More.Full && r.Problem != "" { // it may have no room to sweep
+			continue
+		}
 		sum.swept = sum.swept && ok && r.Swept >= s.st.Horizons.Of(t.Storage).Epoch
 	}
 	return sum
@@ -204,10 +213,15 @@ func (s *survey) plan(t *schema.Table, grace, sinceClose int64) row.Spans[step] 
 		next, limit := s.stepOf(t, &sum, h, held)
 		if next.waitsFor == "" {
 			unfinished = unfinished || h.InRound()
-			worthwhile = worthwhile || limit > h.Agreed+sum.pause
+			worthwhile = worthwhile || !h.InRound() && limit > h.Agreed+sum.pause
 		}
 		return next
 	})
+	if len(s.full) > 0 && bySpans(s.st) && t.Series == nil {
+		var others bool
+		steps, others = s.fullRangesLast(t, steps)
+		unfinished = others || unfinished && !sum.failing
+	}
 	// The counts are of whole tables, so the tombstones of held spans would start round after round in the others.
 	begins := worthwhile && !unfinished && (len(horizons) == 1 || sinceClose >= sum.pause)
 	return row.MapSpans(steps, func(next step) step {
@@ -216,6 +230,32 @@ func (s *survey) plan(t *schema.Table, grace, sinceClose int64) row.Spans[step] 
 		}
 		return next
 	})
+}
+
+// fullRangesLast lets the ranges with a full replica wait while the other ranges finish a round, and reports whether
+// they do. A full replica refuses hints and repairs, which would fail the step of the whole table. Its ranges still get
+// their turn, because purging may be what frees its disk.
+func (s *survey) fullRangesLast(t *schema.Table, steps row.Spans[step]) (_ row.Spans[step], others bool) {
+	var ranges []vnodes.Range
+	for _, r := range s.st.Ring.Place(s.st.Catalog.ReplicationOf(t, s.st.Ring)).Ranges() {
+		if slices.ContainsFunc(s.full, r.Replicas.Contains) {
+			ranges = append(ranges, r.Range)
+		}
+	}
+	postponed := row.Combine(steps, row.TokensOf(ranges...), func(next step, full bool) step {
+		switch {
+		case next.waitsFor != "" || !next.from.InRound():
+		case full:
+			next.waitsFor = "a replica whose disk is full"
+		default:
+			others = true
+		}
+		return next
+	})
+	if others {
+		return postponed, true
+	}
+	return steps, false
 }
 
 // stepOf returns the step that a span could take, and the highest timestamp that it may be closed to.

@@ -129,3 +129,18 @@ func TestQuestionsOfAndForOlderReleases(t *testing.T) {
 		t.Errorf("%+v, %v; want %+v", back, err, q)
 	}
 }
+
+func TestHintsOfEarlierRingsDelayTheClearance(t *testing.T) {
+	m := &member{cluster: threeMembers(t, 17), undelivered: errors.New("hints")}
+	p, st := &Purger{Options: Options{Node: m}}, m.State()
+	awaits := func(member byte) bool {
+		return p.hintTargets(st, tablesOf(st)[0], row.TokensOf(row.OnlyToken(0)))(vnodes.HostID{member})
+	}
+	if p.cleanedUp(1) || !awaits(3) {
+		t.Error("a hint for a former replica is ignored")
+	}
+	m.undelivered, p.mu.clearance.Ring = nil, 1
+	if !p.cleanedUp(1) || !awaits(1) || awaits(3) {
+		t.Error("with a clearance, exactly the hints for the replica must count")
+	}
+}

@@ -24,7 +24,6 @@ type goal struct {
 	raises []metalog.Raise
 	ring   uint64
 	lives  []uint64
-	absent []vnodes.HostID
 }
 
 // includes reports whether all that a raise would change is part of the goal.
@@ -71,7 +70,7 @@ func (t *table) aim(g goal) {
 	}
 	if t.goal == nil || t.goal.ring != g.ring || exceeds(&g, t.goal) {
 		t.compared = map[vnodes.Range][]uint64{}
-	} else if !exceeds(t.goal, &g) && slices.Equal(t.goal.absent, g.absent) && slices.Equal(t.goal.lives, g.lives) {
+	} else if !exceeds(t.goal, &g) && slices.Equal(t.goal.lives, g.lives) {
 		return
 	}
 	t.goal, t.done = &g, false
@@ -121,16 +120,20 @@ func (p *Purger) jobOf(st *metalog.State, s *schema.Table) (t *table, job func(c
 		return nil, nil
 	}
 	h, g, compared := st.Horizons.Of(s.Storage), t.goal, t.compared
+	sweepDue := !p.Off && (t.swept < h.Epoch || p.countDue(t))
 	switch {
 	case g != nil && !t.done && g.current(st):
 		job = func(ctx context.Context) error {
 			err := p.reach(ctx, st, s, g, compared)
+			if err != nil && sweepDue { // the goal may fail for as long as another node is down or full
+				err = cmp.Or(p.sweep(ctx, st, s, t), err)
+			}
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			t.done = err == nil && t.goal == g
 			return err
 		}
-	case !p.Off && (t.swept < h.Epoch || p.countDue(t)):
+	case sweepDue:
 		job = func(ctx context.Context) error { return p.sweep(ctx, st, s, t) }
 	}
 	t.busy = job != nil
@@ -144,15 +147,11 @@ func (p *Purger) countDue(t *table) bool {
 
 // reach does this node's part of a goal. Of an agreement that is to compare the ranges of which it is the first owner.
 func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, g *goal, compared map[vnodes.Range][]uint64) error {
-	away := func(id vnodes.HostID) bool {
-		m, member := st.Member(id)
-		return member && m.State != vnodes.StateRemoving && slices.Contains(g.absent, id)
-	}
 	var sealed row.Spans[bool]
 	for _, raise := range g.raises {
 		if raise.Agrees() {
 			sealed = row.Union(sealed, raise.Tokens)
-		} else if err := p.Node.Delivered(ctx, s, raise, away); err != nil {
+		} else if err := p.Node.Delivered(ctx, s, raise, p.hintTargets(st, s, raise.Tokens)); err != nil {
 			return err
 		}
 	}
@@ -186,6 +185,20 @@ func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, 
 		compared[span] = livesOf[span]
 	}
 	return err
+}
+
+// hintTargets returns a test of whether the hints for a node may write to some tokens of a table. With a clearance,
+// only those for the tokens' replicas may.
+func (p *Purger) hintTargets(st *metalog.State, s *schema.Table, tokens row.Spans[bool]) func(vnodes.HostID) bool {
+	p.mu.Lock()
+	cleared := p.mu.clearance.Ring == st.RingEpoch
+	p.mu.Unlock()
+	ranges := st.Ring.Place(st.Catalog.ReplicationOf(s, st.Ring)).Ranges()
+	return func(id vnodes.HostID) bool {
+		return !cleared || slices.ContainsFunc(ranges, func(r vnodes.RangeReplicas) bool {
+			return r.Replicas.Contains(id) && !tokens.Is(r.Range, false)
+		})
+	}
 }
 
 // sweep removes what is purged, and counts what is left. The store reads only where its statistics show work.
