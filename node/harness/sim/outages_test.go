@@ -374,3 +374,84 @@ func TestWriteOfACoordinatorThatMissedARound(t *testing.T) {
 		o.wantRows(12)
 	})
 }
+
+func TestFullNodeHoldsOnlyWhatItHasMissed(t *testing.T) {
+	for _, hintWindow := range []time.Duration{time.Hour, time.Second} { // it refuses hints, or else repairs
+		tellOutages(t, 1, 2, hintWindow, func(o *outages) {
+			o.machines[3].disk.full.Store(true)
+			time.Sleep(2 * time.Second)
+			o.insertThrough(1, consistency.One, "")
+			o.purgeAround("u", 0)
+			o.purgeAround("t", 4)
+			o.purgeAround("t", 4) // the round that is stuck doesn't stop the next
+			o.machines[3].disk.full.Store(false)
+			o.purgeAround("t", 0)
+			o.wantRows(12)
+		})
+	}
+}
+
+// batchOfTwelve writes the rows of insertThrough.
+func batchOfTwelve() string {
+	var inserts strings.Builder
+	for p := range 12 {
+		fmt.Fprintf(&inserts, "INSERT INTO check.t (p, c, v) VALUES (%d, 0, 1); ", p)
+	}
+	return "BEGIN BATCH " + inserts.String() + "APPLY BATCH"
+}
+
+func TestBatchAtAnyIsNeverTorn(t *testing.T) {
+	tellOutages(t, 1, 1, time.Second, func(o *outages) {
+		cutOffBatch := func() error {
+			o.sever(true, 4)
+			time.Sleep(noticed)
+			err := o.story.through(4, consistency.Any, batchOfTwelve()).Err
+			time.Sleep(5 * time.Second) // the hints expire
+			o.sever(false, 4)
+			time.Sleep(noticed)
+			return err
+		}
+		if err := cutOffBatch(); err == nil || !strings.Contains(err.Error(), "Nothing was written") {
+			t.Fatalf("a batch that can't be announced: %v", err)
+		}
+		o.wantRows(0)
+		o.ok(o.story.through(4, consistency.Any, batchOfTwelve()).Err)
+		o.play("DELETE FROM check.t WHERE p IN (0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11)")
+		o.ok(cutOffBatch())
+		o.purgeAround("t", 0)
+		o.wantRows(12)
+	})
+}
+
+func TestHalfOfTheNodesAcceptOldWritesAtAny(t *testing.T) {
+	tellOutages(t, 1, 1, time.Hour, func(o *outages) {
+		o.kill(3)
+		o.kill(4)
+		o.insertThrough(1, consistency.Any, "USING TIMESTAMP 5")
+		o.start(4)
+		time.Sleep(noticed)
+		o.purgeAround("t", 0)
+		o.wantRows(12)
+	})
+}
+
+func TestLowerGraceKeepsTheOnlyCopyOnAnAbsentNode(t *testing.T) {
+	tellOutages(t, 1, 1, time.Hour, func(o *outages) {
+		using := fmt.Sprintf("USING TIMESTAMP %d", time.Now().Add(-24*time.Hour).UnixMicro())
+		o.play("ALTER TABLE check.t WITH gc_grace_seconds = 864000")
+		for p := range 8 {
+			o.play(fmt.Sprintf("DELETE FROM check.t %s WHERE p = %d", using, -1-p))
+		}
+		o.kill(3)
+		o.insertThrough(4, consistency.Any, using)
+		o.kill(4)
+		o.machines[2].turnOn()
+		time.Sleep(noticed)
+		o.must(consistency.One, "ALTER TABLE check.t WITH gc_grace_seconds = 0")
+		time.Sleep(8 * time.Second)
+		o.wantWait("old writes at ANY")
+		o.start(4)
+		o.purgeAround("t", 0)
+		o.wantRows(12)
+	})
+}
