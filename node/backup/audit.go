@@ -132,7 +132,7 @@ func (r *Audit) choose(o AuditOptions, live *liveLogs) (chosen []LogDigest, err 
 	matched := map[string]bool{}
 	wanted := func(table string) (is bool) {
 		for _, name := range o.Tables {
-			if strings.HasPrefix(table+".", name+".") {
+			if strings.HasPrefix(table+".", name+".") || principalOf(live.catalog, keyspaceIn(table)) == name {
 				is, matched[name] = true, true
 			}
 		}

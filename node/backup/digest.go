@@ -44,7 +44,10 @@ func TakeDigest(ctx context.Context, n remote.Node, names []string) (*Digest, er
 		return nil, err
 	}
 	for _, name := range names {
-		if !slices.ContainsFunc(live.logs, func(l liveLog) bool { return isNamed(l.table, name) }) {
+		named := func(l liveLog) bool {
+			return isNamed(l.table, name) || principalOf(live.catalog, l.table.Keyspace) == name
+		}
+		if !slices.ContainsFunc(live.logs, named) {
 			return nil, fmt.Errorf("%s has no change log. To begin one, run ALTER TABLE … WITH cdc = true", name)
 		}
 	}

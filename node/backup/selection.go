@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/node/backup/destination"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -21,6 +22,18 @@ const everything = "*"
 
 func isNamed(t *schema.Table, name string) bool {
 	return name == everything || name == t.Keyspace || name == nameOf(t)
+}
+
+// principalOf returns the name that selects a keyspace together with the other schemas of its database. Of a dropped
+// keyspace, only the name is left to tell that.
+func principalOf(c *schema.Catalog, keyspace string) string {
+	if k := c.Keyspaces[keyspace]; k != nil {
+		return k.Principal()
+	}
+	if database, _ := dbname.Split(keyspace); c.HasDatabase(database) {
+		return dbname.Keyspace(database, dbname.Public)
+	}
+	return keyspace
 }
 
 func orEverything(names []string) []string {
