@@ -18,7 +18,7 @@ var footnoteMark = regexp.MustCompile(`(?i)^([*†‡§©¹²³]|# |[(\[]?\w[)\]
 type footnotes struct {
 	rows    int64 // of data
 	spaced  bool  // blank lines separate the rows of data too
-	numbers bool  // the first row of data begins with a number, a date or another value
+	numbers bool  // every row of data begins with a number, a date or another value
 	begun   bool  // the previous line is a footnote, unless data follows
 
 	suspect Example // the first of the lines since the last row of data
@@ -60,15 +60,17 @@ func (n *footnotes) add(f *File, rec *Record) bool {
 	// An unloaded file has blank lines only as rows of nulls, and is loaded into a table that exists.
 	misfit := f.o.Known == nil && n.numbers && rec.Fields[0] != ""
 	labelled := f.o.Known == nil && marked && strings.Contains(text, ":")
-	begins := (marked || sentence) && (apart && !f.nullRows || misfit || labelled)
+	apart = apart && !f.nullRows && (marked || n.numbers && rec.Fields[0] != "") // a name may have several words
+	begins := (marked || sentence) && (apart || misfit || labelled)
 	n.begun = (n.begun || begins) && (lone || strings.HasSuffix(text, ":")) && len(rec.Raw) <= maxFootnoteBytes
 	return n.begun
 }
 
 func (n *footnotes) addData(rec *Record) {
-	if n.rows++; n.rows == 1 {
-		n.numbers = kindOf(rec.Fields[0]).isValue()
-	}
+	first := strings.TrimSpace(rec.Fields[0])
+	digits := first != "" && strings.Trim(first, "0123456789") == "" // the usual case, and faster than kindOf
+	n.rows++
+	n.numbers = (n.numbers || n.rows == 1) && (digits || kindOf(first).isValue())
 	n.spaced, n.begun = rec.AfterBlank && n.rows > 1, false
 	if !n.evident {
 		n.suspect = Example{}

@@ -66,7 +66,9 @@ func TestFootnotes(t *testing.T) {
 		note string
 	}{
 		{byName + ",,\nSource: census,,\nProvisional,,\n", existing, 2, skipped},
-		{byName + "\nFigures are rounded, and may change,\n", existing, 2, skipped},
+		{byName + "\nRio de Janeiro,,\n", existing, 3, read},
+		{"k,a,b\n1984,1,2\nDune,3,4\nThe Name of the Rose,,\n", Options{}, 3, read},
+		{byNumber + "\nFigures are rounded, and may change,\n", existing, 2, skipped},
 		{byName + "Total,4,\nSource: census,,\n", Options{}, 2, skipped},
 		{byName + "\nSource:,census,\n", Options{}, 2, skipped},
 		{byNumber + "* estimated,,\n", Options{}, 2, skipped},
