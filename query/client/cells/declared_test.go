@@ -17,3 +17,11 @@ func TestCompactTablesAsDeclared(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// The INSERT that writes the marker must have all NOT NULL columns, and cannot write a value that is older than itself.
+func TestMarkerIsAsOldAsTheOldestExpiringValue(t *testing.T) {
+	r := &Row{Cells: []Cell{{Column: 1, Time: 7, End: 100}, {Column: 2, Time: 5, End: 100}}}
+	if got, _ := new(Writer).marker(r, 1); got != (stamp{5, 100}) {
+		t.Error(got)
+	}
+}

@@ -57,7 +57,7 @@ func (w *Writer) put(c *Change, want *Row, cells []Cell) {
 }
 
 // marker is what says that a row is there though all its columns may be null. No server tells its time: it gets that of the row's oldest cell without end, or if all have
-// one, of the cell that ends last. false: all have ended.
+// one, of the oldest cell that ends last. false: all have ended.
 func (w *Writer) marker(want *Row, now int64) (best stamp, ok bool) {
 	if m := &want.Marker; m.Known {
 		return stamp{m.Time, m.End}, m.There && (m.End == 0 || m.End > now)
@@ -66,7 +66,8 @@ func (w *Writer) marker(want *Row, now int64) (best stamp, ok bool) {
 		s := want.Cells[i].stamp()
 		switch {
 		case s.end != 0 && s.end <= now:
-		case !ok, s.end == 0 && best.end != 0, s.end == 0 && s.time < best.time, s.end != 0 && best.end != 0 && s.end > best.end:
+		case !ok, s.end == 0 && best.end != 0, s.end == best.end && s.time < best.time,
+			s.end != 0 && best.end != 0 && s.end > best.end:
 			best, ok = s, true
 		}
 	}
