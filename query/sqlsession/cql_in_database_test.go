@@ -133,6 +133,11 @@ func TestCQLBreaksNoConstraint(t *testing.T) {
 	c.cql("UPDATE plain SET b = 1 WHERE k = 1 IF b = null", notNull)
 	c.cql("UPDATE plain SET b = 1 WHERE k = 1", "ok .*not transactional.*")
 	c.cql("UPDATE plain SET b = 2 WHERE k = 1 IF EXISTS", "True") // the row had its null before
+	c.cql("UPDATE plain USING TTL 900 SET a = 1 WHERE k = 2", "ok .*this TTL.*")
+	c.cql("INSERT INTO plain (k, a) VALUES (2, 1) USING TTL 900", "ok .*this TTL.*")
+	c.cql("DELETE FROM plain USING TIMESTAMP 5 WHERE k = 2", "ok .*this TTL or timestamp.*")
+	c.cql("INSERT INTO plain (k, a, b) VALUES (2, 1, 1) USING TTL 900", "ok")
+	c.cql("UPDATE plain USING TTL 0 SET a = 1 WHERE k = 2", "ok")
 }
 
 func TestCQLStoresOneZeroInADatabase(t *testing.T) {

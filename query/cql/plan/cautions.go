@@ -51,7 +51,30 @@ func (p *Plan) reviewWrites() {
 			p.caution(fmt.Sprintf("Table %s.%s is not transactional, so this UPDATE may create a row with nulls in its "+
 				"NOT NULL columns. To prevent that, add IF EXISTS", t.Keyspace, t.Name))
 		}
+		if w.If == nil && !t.Transactional() && w.mayEndRequiredValue() {
+			p.caution(fmt.Sprintf("Table %s.%s is not transactional, so this TTL or timestamp may remove the value of "+
+				"a NOT NULL column and leave its row. To prevent that, INSERT all columns, or DELETE without a "+
+				"timestamp", t.Keyspace, t.Name))
+		}
 	}
+}
+
+// mayEndRequiredValue reports a write after which other values of a row may outlive a required one.
+func (w *Write) mayEndRequiredValue() bool {
+	required := RequiredColumns(w.Table)
+	switch {
+	case required == nil:
+		return false
+	case !w.Inserts && !w.Updates:
+		return w.Timestamp != nil && len(w.Cells)+len(w.Statics) == 0 && len(w.Table.Regulars) > 1
+	case w.TTL == nil || w.TTL.Constant() && (len(w.TTL.Value) == 0 || types.Int32(w.TTL.Value) == 0):
+		return false
+	case w.JSON != nil:
+		return w.DefaultUnset
+	case w.Inserts:
+		return slices.ContainsFunc(w.Table.Regulars, w.omits)
+	}
+	return slices.ContainsFunc(required, func(c *schema.Column) bool { return !w.omits(c) })
 }
 
 // refuseEmptyValues extends NOT NULL to CQL's empty numbers and times, such as "" in JSON. SQL reads those as null.
