@@ -87,6 +87,17 @@ func TestCQLKnowsTheUnitOfTimestamps(t *testing.T) {
 	c.cql("INSERT INTO t (k, at) VALUES (1, '2024-01-02')", "23505 .*")
 }
 
+func TestJSONOfTimestampsInADatabase(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE t (at timestamptz PRIMARY KEY, l timestamptz[], w timestamp); SET TIME ZONE 'Asia/Tokyo'")
+	const given, shown = `"2024-01-02 12:00"`, `"2024-01-02 03:00:00.000000Z"`
+	c.want(`INSERT INTO t JSON '{"at": `+given+`, "l": [`+given+`, 1704164400000000], "w": `+given+`}'`, "INSERT")
+	c.want("SELECT JSON * FROM t", `{"at": `+shown+`, "l": [`+shown+`, `+shown+`], "w": "2024-01-02 12:00:00.000000"}`)
+	c.want("SELECT toJson(at) FROM t WHERE at = fromJson('"+given+"')", shown)
+	c.cql("SELECT JSON at FROM t", `{"at": 1704164400000000}`)
+	c.cql("SELECT toJson(at) FROM t", "1704164400000000")
+}
+
 func TestCQLBreaksNoConstraint(t *testing.T) {
 	c := startTwoClients(t)
 	c.script("CREATE TABLE t (k int, c int, name text NOT NULL, n int, PRIMARY KEY (k, c))")

@@ -33,7 +33,7 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 		if !ok {
 			return nil, w.JSON.Errorf("JSON values map contains unrecognized column: %s", name)
 		}
-		if values[col], err = r.env.FromJSON(col.Type, raw); err != nil {
+		if values[col], err = r.bound.FromJSON(&r.env, col.Type, raw); err != nil {
 			return nil, w.JSON.Errorf("Error decoding JSON value for %s: %v", col.Name, err)
 		}
 		r.cautionMillis(col.Name, col.Type, values[col])

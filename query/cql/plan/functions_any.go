@@ -75,6 +75,9 @@ func (c *compiler) fromFactory(e *cql.Call, f *factory) (*Expr, error) {
 				return nil, at(a, "Function system.%s requires %s argument, but found argument %s of type %s", f.name, needed, cql.ColumnName(a), arg.Type)
 			}
 		}
+		if f.name == "to_json" || f.name == "tojson" {
+			arg = c.plan.shownInJSON(arg)
+		}
 		x.Args, kinds = append(x.Args, arg), append(kinds, arg.Type)
 	}
 	if f.agree != nil {
@@ -209,8 +212,9 @@ func (c *compiler) fromJSON(e *cql.Call, want *types.Type) (*Expr, error) {
 	case len(e.Args) != 1:
 		return nil, at(e, "Invalid number of arguments in call to function system.%s: 1 required but %d provided", e.Name.Name, len(e.Args))
 	}
+	p := c.plan
 	f := &Function{Name: "fromjson", Args: []*types.Type{types.VarcharType}, Result: want, Call: func(env *Env, e *Expr, args [][]byte) ([]byte, error) {
-		v, err := env.FromJSON(want, args[0])
+		v, err := p.FromJSON(env, want, args[0])
 		if err != nil {
 			failed := wire.Errorf(wire.CodeFunctionFailure, "%sError decoding JSON value for %s: %v", where(e.at), want, err)
 			failed.Keyspace, failed.Function, failed.ArgTypes = "system", "fromjson", []string{"text"}

@@ -1,12 +1,14 @@
 package plan
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
 	"time"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/datetime"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -94,11 +96,75 @@ func (p *Plan) finishMicros(x *Expr, e *cql.Constant) {
 	p.QuotesMicros = p.QuotesMicros || e.Type == cql.String
 	if _, err := strconv.ParseInt(e.Text, 10, 64); err == nil {
 		p.caution(MillisWarning(x.Name, x.Type, x.Value))
-	} else if zone := p.Settings.Zone(); zone != time.UTC && !x.Type.IsWallMicros() {
-		if us, err := datetime.ParseInstant(e.Text, datetime.Session{Zone: zone}); err == nil {
-			x.Value = types.AppendInt64(nil, us)
+	}
+	x.Value = p.inZone(x.Type, e.Text, x.Value)
+}
+
+// inZone returns the value that a text has in the statement's time zone, given its value in UTC.
+func (p *Plan) inZone(t *types.Type, text string, inUTC []byte) []byte {
+	_, notNumber := strconv.ParseInt(text, 10, 64)
+	if zone := p.Settings.Zone(); zone != time.UTC && !t.IsWallMicros() && notNumber != nil {
+		if us, err := datetime.ParseInstant(text, datetime.Session{Zone: zone}); err == nil {
+			return types.AppendInt64(nil, us)
 		}
 	}
+	return inUTC
+}
+
+// FromJSON is Env.FromJSON in the statement's time zone.
+func (p *Plan) FromJSON(env *Env, t *types.Type, text []byte) ([]byte, error) {
+	v, err := env.FromJSON(t, text)
+	if err != nil || len(v) == 0 || !t.HasMicros() || p.Settings.Zone() == time.UTC {
+		return v, err
+	}
+	var quoted string
+	var elements []json.RawMessage
+	switch isString := json.Unmarshal(text, &quoted) == nil; {
+	case isString && t.IsMicros():
+		return p.inZone(t, quoted, v), nil
+	case isString: // a list may be given as a string that has its JSON
+		text = []byte(quoted)
+	}
+	if isList := t.Kind == types.List && json.Unmarshal(text, &elements) == nil; !isList {
+		return v, nil
+	}
+	list := types.AppendCount(nil, len(elements))
+	for i := 0; i < len(elements) && err == nil; i++ {
+		v, err = p.FromJSON(env, t.Elems[0], elements[i])
+		list = types.AppendElement(list, v)
+	}
+	return list, err
+}
+
+// shownInJSON returns x with texts in place of a database's timestamps, if the session is inside a database.
+func (p *Plan) shownInJSON(x *Expr) *Expr {
+	from, to := x.Type, types.VarcharType
+	if from.Kind == types.List {
+		from, to = from.Elems[0], types.NewList(to, true)
+	}
+	if !from.IsMicros() || !dialect.OfSession(p.Settings).Has(dialect.SQLTimestamps) {
+		return x
+	}
+	text := func(v []byte) []byte {
+		switch {
+		case len(v) == 0:
+			return nil
+		case from.IsWallMicros():
+			return types.AppendMicros(nil, types.Int64(v), "")
+		}
+		return types.AppendMicros(nil, types.Int64(v), "Z")
+	}
+	f := &Function{Name: x.Name, Call: func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) {
+		if to.IsText() || len(args[0]) == 0 {
+			return text(args[0]), nil
+		}
+		list := types.AppendCount(nil, types.Count(args[0]))
+		for it := x.Type.Elements(args[0]); it.Next(); {
+			list = types.AppendElement(list, text(it.Value()))
+		}
+		return list, nil
+	}}
+	return &Expr{Op: OpCall, Type: to, Func: f, Args: []*Expr{x}, Name: x.Name}
 }
 
 // storedLiteral returns the text with which the catalog keeps a constant. Release 0.6.0 reads a database's timestamp

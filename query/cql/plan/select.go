@@ -84,6 +84,9 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 			return nil, err
 		}
 	}
+	for i := 0; s.JSON && i < len(s.Exprs); i++ {
+		s.Exprs[i] = c.plan.shownInJSON(s.Exprs[i])
+	}
 	c.finish(s)
 	c.warnAggregate(s)
 	return s, nil
