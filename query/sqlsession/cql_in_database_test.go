@@ -151,6 +151,19 @@ func TestCQLBreaksNoConstraint(t *testing.T) {
 	c.cql("UPDATE plain USING TTL 0 SET a = 1 WHERE k = 2", "ok")
 }
 
+func TestLargeDeleteWithATimestamp(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE t (k int, c int, v blob NOT NULL, n int, PRIMARY KEY (k, c))")
+	for i := range int32(20) {
+		c.cql("INSERT INTO t (k, c, v) VALUES (1, ?, ?) USING TIMESTAMP 5", overwrites,
+			types.AppendInt32(nil, i), make([]byte, 1<<20))
+	}
+	c.cql("UPDATE t USING TIMESTAMP 7 SET n = 1 WHERE k = 1 AND c = 19", "ok")
+	c.cql("DELETE FROM t USING TIMESTAMP 6 WHERE k = 1", notNull)
+	c.cql("DELETE FROM t USING TIMESTAMP 6 WHERE k = 1 AND c < 19", "ok .*too many rows.*")
+	c.cql("SELECT count(*) FROM t WHERE k = 1", "1")
+}
+
 func TestCQLStoresOneZeroInADatabase(t *testing.T) {
 	c := startTwoClients(t)
 	c.script("CREATE TABLE t (k float8 PRIMARY KEY, u real UNIQUE, n int); INSERT INTO t VALUES (0, 0), ('NaN', 1)")

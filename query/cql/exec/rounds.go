@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -44,6 +45,7 @@ type step struct {
 
 	rowRules
 	deleted []storage.Slice // of a DELETE of ranges
+	checked bool            // see commitLargeDeletions
 	missing int             // how many of rows a strict UPDATE has left out
 }
 
@@ -300,7 +302,11 @@ func (r *request) commitSteps(steps []step, bulk bool) error {
 		}
 		return guard.finish(writes)
 	}
-	return commit(&Txn{Reads: reads, byKey: byKey, Decide: decide})
+	err := commit(&Txn{Reads: reads, byKey: byKey, Decide: decide})
+	if byKey || r.x.buffers() || sqlstate.Of(err) != sqlstate.ProgramLimitExceeded {
+		return err
+	}
+	return r.commitLargeDeletions(steps, bulk)
 }
 
 // writeInRound runs a statement without IF on a transactional table. It is atomic, also if it names several partitions.

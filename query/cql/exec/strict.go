@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -151,7 +152,60 @@ func (g *rowGuard) finish(writes []coordinator.Write) ([]coordinator.Write, erro
 // deletesPartsOfRows reports a DELETE of unnamed rows whose timestamp may spare some of their values.
 func (s *step) deletesPartsOfRows() bool {
 	unnamed := s.w.Remove == plan.RemoveRange || s.w.Remove == plan.RemovePartition && len(s.w.Table.Clustering) > 0
-	return unnamed && s.own != NoTimestamp && s.notNull && plan.RequiredColumns(s.w.Table) != nil
+	return unnamed && s.own != NoTimestamp && s.notNull && !s.checked && plan.RequiredColumns(s.w.Table) != nil
+}
+
+// commitLargeDeletions commits steps that delete more rows than a round can read. It checks those rows beforehand, page
+// by page, and so cannot see a concurrent UPDATE.
+func (r *request) commitLargeDeletions(steps []step, bulk bool) error {
+	for i := range steps {
+		s := &steps[i]
+		if !s.deletesPartsOfRows() {
+			continue
+		}
+		r.beginEvaluation(s.own)
+		writes, err := r.build(nil, s, s.own, &txn.Contents{})
+		if err == nil && len(writes) > 0 {
+			notNull := constraints.NotNull{Catalog: r.x.Catalog(), Table: s.w.Table, Now: r.env.Now}
+			read := r.readRows(s.w.Table, s.partition)
+			read.Spec.Slices, read.Spec.RowLimit = s.deleted, checkedRows
+			err = r.eachPage(read, consistency.Quorum, func(page []byte, _ *txn.Contents) (bool, error) {
+				_, err := notNull.Check(page, &writes[0].Mutation)
+				return true, err
+			})
+		}
+		if err != nil {
+			return err
+		}
+		s.checked = true
+	}
+	err := r.commitSteps(steps, bulk)
+	r.caution("This DELETE with a timestamp covers too many rows to check them atomically. " +
+		"A row that was updated while it ran may have lost the values of its NOT NULL columns")
+	return err
+}
+
+// checkedRows bounds the rows in a page of commitLargeDeletions.
+const checkedRows = 4096
+
+// eachPage reads a partition outside any round, for as long as visit asks for more.
+func (r *request) eachPage(
+	read txn.Read, level consistency.Level, visit func([]byte, *txn.Contents) (more bool, _ error),
+) error {
+	for {
+		ask := &coordinator.ReadRequest{Level: level, Table: read.Table, Spec: read.Spec}
+		page, err := r.x.beginRead(r.ctx, ask).wait()
+		if err != nil {
+			return err
+		}
+		contents := txn.Contents{Rows: map[string]row.View{}}
+		if read.Spec.After, err = contents.Add(read.Table, page); err != nil {
+			return err
+		}
+		if more, err := visit(page, &contents); err != nil || !more || read.Spec.After == nil {
+			return err
+		}
+	}
 }
 
 func (r *request) caution(warning string) { r.warnings = plan.AddCaution(r.warnings, warning) }
