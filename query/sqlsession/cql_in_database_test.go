@@ -7,6 +7,8 @@ import (
 
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/build"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -175,6 +177,31 @@ func TestCQLStoresOneZeroInADatabase(t *testing.T) {
 	c.cql("SELECT n FROM t WHERE k = ?", "1", minusZero)
 	c.want("SELECT string_agg(k || '=' || n, ' ' ORDER BY k) || count(*) FROM t", "0=1 NaN=12")
 	c.want("SELECT n::text FROM t WHERE k = 'NaN'", "1")
+}
+
+func TestCQLReachesAStoredMinusZero(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE t (k float8, c float8, n int, PRIMARY KEY (k, c))")
+	zero, minusZero := make([]byte, 8), []byte{0x80, 0, 0, 0, 0, 0, 0, 0}
+	insert := build.Insert(cql.Name{Keyspace: "d", Name: "t"}, "k", "c", "n") // keeps the bytes, as release 0.6.0 did
+	for n, key := range [][2][]byte{{zero, zero}, {minusZero, zero}, {zero, minusZero}} {
+		values := [][]byte{key[0], key[1], types.AppendInt32(nil, int32(n))}
+		params := &query.Params{Level: c.Level(), Timestamp: query.NoTimestamp, Values: values}
+		if _, err := c.engine.RunBuilt(t.Context(), &query.Session{Internal: true}, insert, params); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const show = "SELECT string_agg(n::text, ' ' ORDER BY n) FROM t"
+	c.cql("SELECT n FROM t WHERE k = ?", "1", minusZero)
+	c.cql("SELECT n FROM t WHERE k = 0 AND c IN (-0.0, 1)", "2")
+	c.cql("INSERT INTO t (k, c, n) VALUES (-0.0, 0, 3)", overwrites)
+	c.cql("UPDATE t SET n = 4 WHERE k = 0 AND c = ?", "ok", minusZero)
+	c.want(show, "0 3 4")
+	c.cql("DELETE FROM t WHERE k = -0.0", "ok")
+	c.cql("DELETE FROM t WHERE k = 0 AND c = -0.0 IF EXISTS", "True")
+	c.want(show, "0")
+	c.cql("UPDATE t SET n = 5 WHERE k IN (-0.0, 0) AND c IN (-0.0, 0)", "ok")
+	c.want(show, "5")
 }
 
 func TestCQLBatchesAreStrictInADatabase(t *testing.T) {

@@ -425,7 +425,7 @@ func (r *request) bind(p *plan.Plan, values [][]byte, unset []bool, names []stri
 	if r.bound = p; p.Written {
 		r.cautionBound()
 	}
-	return nil
+	return r.findExactFloats()
 }
 
 // maxWanted is how many markers an error lists.

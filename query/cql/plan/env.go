@@ -40,6 +40,8 @@ type Env struct {
 	Row        Row
 	Aggregates [][]byte // results of a group
 	References [][]byte // values of a transaction's LETs
+	// ExactFloats are those of ChangedFloats that keep their bytes, because they name a stored key.
+	ExactFloats []*Expr
 	// Wrapped is the warning about the first integer sum that overflowed, or "".
 	Wrapped string
 	// Room, where it is not nil, is memory that keys and rows are appended to which otherwise would have memory of their own.

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"bytes"
 	"math"
 	"slices"
 
@@ -69,14 +70,11 @@ func withOneFloat(c *compiler, x *Expr, columns ...*schema.Column) *Expr {
 	switch {
 	case x == nil || !c.schema.Written || !slices.ContainsFunc(columns, needs):
 		return x
-	case x.Constant():
-		x.Value = OneFloat(x.Type, x.Value)
+	case x.Constant() && bytes.Equal(x.Value, OneFloat(x.Type, x.Value)):
 		return x
 	}
-	f := &Function{Name: "key", Call: func(_ *Env, e *Expr, args [][]byte) ([]byte, error) {
-		return OneFloat(e.Type, args[0]), nil
-	}}
-	return &Expr{Op: OpFit, Type: x.Type, Args: []*Expr{x}, Func: f, Name: x.Name, at: x.at, about: x.about}
+	c.plan.convertsFloats = true
+	return &Expr{Op: OpFit, Type: x.Type, Args: []*Expr{x}, Func: toOneFloat, Name: x.Name, at: x.at, about: x.about}
 }
 
 // useOneFloat makes = and IN name the values that withOneFloat writes.
@@ -95,4 +93,30 @@ func (r *Relation) useOneFloat(c *compiler) {
 		convert(&r.List[i])
 	}
 	r.ListOf = withOneFloat(c, r.ListOf, r.Columns...)
+}
+
+var toOneFloat = &Function{Name: "key", Call: func(env *Env, e *Expr, args [][]byte) ([]byte, error) {
+	if slices.Contains(env.ExactFloats, e) {
+		return args[0], nil
+	}
+	return OneFloat(e.Type, args[0]), nil
+}}
+
+// ChangedFloats returns the operands of some relations whose values withOneFloat changes.
+func ChangedFloats(env *Env, relations []*Relation) (changed []*Expr) {
+	for _, r := range relations {
+		all := append([]*Expr{r.ListOf, r.Operand.Whole}, r.Operand.Parts...)
+		for _, o := range r.List {
+			all = append(append(all, o.Whole), o.Parts...)
+		}
+		for _, x := range all {
+			if x == nil || x.Func != toOneFloat || !x.Args[0].Constant() && x.Args[0].Op != OpMarker {
+				continue
+			}
+			if v, err := x.Args[0].Eval(env); err == nil && !IsUnset(v) && !bytes.Equal(v, OneFloat(x.Type, v)) {
+				changed = append(changed, x)
+			}
+		}
+	}
+	return changed
 }

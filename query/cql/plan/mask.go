@@ -38,7 +38,7 @@ func (c *compiler) maskedSelect(st *cql.Select) (err error) {
 		}
 	}
 	m.Select, err = again.selectStatement(st)
-	c.plan.Masked = m
+	c.plan.Masked, c.plan.FloatKeys = m, scratch.FloatKeys
 	return err
 }
 

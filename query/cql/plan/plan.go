@@ -115,6 +115,9 @@ type Plan struct {
 	Cautions, Overwrites []string
 	// QuotesMicros says that a string literal stands for a timestamp of a database.
 	QuotesMicros bool
+	// FloatKeys are the WHERE clauses and inserted keys for which ChangedFloats may find something.
+	FloatKeys      []*Where
+	convertsFloats bool
 }
 
 // HashIn is the hash of the statement's text and a session's keyspace.

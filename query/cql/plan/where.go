@@ -45,6 +45,9 @@ func (r *Restriction) Slice() bool {
 // analyse sorts the relations. filtering says that rows may be looked at one by one (ALLOW FILTERING); where an index answers what the key doesn't, they may, too.
 func (c *compiler) analyse(list []*Relation, filtering bool) (*Where, error) {
 	w := &Where{Table: c.table}
+	if c.plan.convertsFloats {
+		c.plan.FloatKeys = append(c.plan.FloatKeys, w)
+	}
 	indexed := !filtering && slices.ContainsFunc(list, func(r *Relation) bool { return served(c.table, r) })
 	a := &analysis{w: w, byColumn: map[*schema.Column][]*Relation{}, filtering: filtering || indexed}
 	for _, r := range list {
