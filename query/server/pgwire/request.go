@@ -106,14 +106,14 @@ func (s *Session) runStatement(ctx context.Context, in Statement, params *query.
 	for more := true; more; {
 		before := len(c.reply.Rows)
 		more, err = s.runPortal(ctx, p, most)
+		if err == nil && p.plan != nil && !onlyReads(p.plan) {
+			params.Effects.Note(nil) // a commit does not record its own outcome
+		}
 		params.Operation = cmp.Or(params.Operation, p.params.Operation)
 		if err := cmp.Or(err, c.charge(2*(len(c.reply.Rows)-before))); err != nil {
 			return err
 		}
 		more = more && !paged
-	}
-	if p.plan != nil && !onlyReads(p.plan) {
-		params.Effects.Note(nil) // a commit does not record its own outcome
 	}
 	c.reply.PageState = p.params.PageState
 	if err := c.useText(); err != nil {
