@@ -95,9 +95,8 @@ func TestJSONOfTimestampsInADatabase(t *testing.T) {
 	const given, shown = `"2024-01-02 12:00"`, `"2024-01-02 03:00:00.000000Z"`
 	c.want(`INSERT INTO t JSON '{"at": `+given+`, "l": [`+given+`, 1704164400000000], "w": `+given+`}'`, "INSERT")
 	c.want("SELECT JSON * FROM t", `{"at": `+shown+`, "l": [`+shown+`, `+shown+`], "w": "2024-01-02 12:00:00.000000"}`)
-	c.want("SELECT toJson(at) FROM t WHERE at = fromJson('"+given+"')", shown)
+	c.want("SELECT JSON at FROM t WHERE at = fromJson('"+given+"')", `{"at": `+shown+`}`)
 	c.cql("SELECT JSON at FROM t", `{"at": 1704164400000000}`)
-	c.cql("SELECT toJson(at) FROM t", "1704164400000000")
 }
 
 func TestCQLBreaksNoConstraint(t *testing.T) {

@@ -75,9 +75,6 @@ func (c *compiler) fromFactory(e *cql.Call, f *factory) (*Expr, error) {
 				return nil, at(a, "Function system.%s requires %s argument, but found argument %s of type %s", f.name, needed, cql.ColumnName(a), arg.Type)
 			}
 		}
-		if f.name == "to_json" {
-			arg = c.plan.shownInJSON(arg)
-		}
 		x.Args, kinds = append(x.Args, arg), append(kinds, arg.Type)
 	}
 	if f.agree != nil {
