@@ -99,6 +99,26 @@ func TestImportKeepsDeclarations(t *testing.T) {
 	}
 }
 
+func TestImportReportsSkippedConstraintsAndViews(t *testing.T) {
+	from, to := nodetest.Start(t), nodetest.Start(t, nodetest.Setting("cluster_name", "other"))
+	from.Exec("CREATE SCHEMA s; CREATE TABLE s.t (k int PRIMARY KEY, up int REFERENCES s.t, CHECK (up < k)); " +
+		"CREATE VIEW s.v AS SELECT k FROM s.t")
+	o := migrate.Options{From: session.Options{Hosts: from.Hosts()}, To: session.Options{Hosts: to.Hosts()}}
+	for _, want := range []int{3, 0} {
+		summary, err := migrate.Run(t.Context(), o)
+		got := 0
+		for _, note := range summary.Notes {
+			if _, statement, found := strings.Cut(note, "after the import, run "); found {
+				to.Exec(statement)
+				got++
+			}
+		}
+		if err != nil || got != want {
+			t.Fatalf("want %d statements, got %q, %v", want, summary.Notes, err)
+		}
+	}
+}
+
 func TestLoadKeepsRowsOfNullsInATableWithoutKey(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	db := nodetest.Start(t)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
@@ -83,3 +84,36 @@ func (m *migration) addedDefinition(t *cells.Table, c cells.Column, intoSQL bool
 	}
 	return m.definition(t, c, intoSQL)
 }
+
+// noteAbsentSQL reports the foreign keys, conditions, generated columns and views of a schema that the target lacks.
+// The import does not create them, because it writes the rows of related tables in any order.
+func (m *migration) noteAbsentSQL(ctx context.Context, k *keyspace) error {
+	if !k.kind.SQL {
+		return nil
+	}
+	describe := "DESCRIBE KEYSPACE " + types.QuoteName(k.name)
+	source, err := m.from.Rows(ctx, describe)
+	if err != nil {
+		return err
+	}
+	target, err := m.to.Rows(ctx, describe)
+	present := map[string]bool{}
+	for _, row := range target {
+		present[string(row[3])] = true
+	}
+	for i := 0; i < len(source) && err == nil; i++ {
+		kind, name, statement := string(source[i][1]), string(source[i][2]), string(source[i][3])
+		alters := func(t *cells.Table) bool {
+			return strings.HasPrefix(withoutQuotes(statement), withoutQuotes("ALTER TABLE "+t.String()+" "))
+		}
+		wanted := kind == "constraint" && slices.ContainsFunc(k.tables, alters) ||
+			kind == "view" && m.o.wants(k.name, name)
+		if wanted && !present[statement] {
+			m.note("%s: skipped a %s: after the import, run %s", k.name, kind, statement)
+		}
+	}
+	return err
+}
+
+// withoutQuotes makes names comparable that CQL and SQL quote differently.
+func withoutQuotes(text string) string { return strings.ReplaceAll(text, `"`, "") }

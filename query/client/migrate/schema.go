@@ -173,6 +173,9 @@ func (m *migration) makeSchema(ctx context.Context) error {
 			return err
 		}
 		m.noteAbsent(ctx, k.name)
+		if err := m.noteAbsentSQL(ctx, k); err != nil {
+			return err
+		}
 	}
 	return nil
 }
