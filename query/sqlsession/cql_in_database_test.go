@@ -7,6 +7,8 @@ import (
 
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/build"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -87,6 +89,16 @@ func TestCQLKnowsTheUnitOfTimestamps(t *testing.T) {
 	c.cql("INSERT INTO t (k, at) VALUES (1, '2024-01-02')", "23505 .*")
 }
 
+func TestJSONOfTimestampsInADatabase(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE t (at timestamptz PRIMARY KEY, l timestamptz[], w timestamp); SET TIME ZONE 'Asia/Tokyo'")
+	const given, shown = `"2024-01-02 12:00"`, `"2024-01-02 03:00:00.000000Z"`
+	c.want(`INSERT INTO t JSON '{"at": `+given+`, "l": [`+given+`, 1704164400000000], "w": `+given+`}'`, "INSERT")
+	c.want("SELECT JSON * FROM t", `{"at": `+shown+`, "l": [`+shown+`, `+shown+`], "w": "2024-01-02 12:00:00.000000"}`)
+	c.want("SELECT JSON at FROM t WHERE at = fromJson('"+given+"')", `{"at": `+shown+`}`)
+	c.cql("SELECT JSON at FROM t", `{"at": 1704164400000000}`)
+}
+
 func TestCQLBreaksNoConstraint(t *testing.T) {
 	c := startTwoClients(t)
 	c.script("CREATE TABLE t (k int, c int, name text NOT NULL, n int, PRIMARY KEY (k, c))")
@@ -133,6 +145,24 @@ func TestCQLBreaksNoConstraint(t *testing.T) {
 	c.cql("UPDATE plain SET b = 1 WHERE k = 1 IF b = null", notNull)
 	c.cql("UPDATE plain SET b = 1 WHERE k = 1", "ok .*not transactional.*")
 	c.cql("UPDATE plain SET b = 2 WHERE k = 1 IF EXISTS", "True") // the row had its null before
+	c.cql("UPDATE plain USING TTL 900 SET a = 1 WHERE k = 2", "ok .*this TTL.*")
+	c.cql("INSERT INTO plain (k, a) VALUES (2, 1) USING TTL 900", "ok .*this TTL.*")
+	c.cql("DELETE FROM plain USING TIMESTAMP 5 WHERE k = 2", "ok .*this TTL or timestamp.*")
+	c.cql("INSERT INTO plain (k, a, b) VALUES (2, 1, 1) USING TTL 900", "ok")
+	c.cql("UPDATE plain USING TTL 0 SET a = 1 WHERE k = 2", "ok")
+}
+
+func TestLargeDeleteWithATimestamp(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE t (k int, c int, v blob NOT NULL, n int, PRIMARY KEY (k, c))")
+	for i := range int32(20) {
+		c.cql("INSERT INTO t (k, c, v) VALUES (1, ?, ?) USING TIMESTAMP 5", overwrites,
+			types.AppendInt32(nil, i), make([]byte, 1<<20))
+	}
+	c.cql("UPDATE t USING TIMESTAMP 7 SET n = 1 WHERE k = 1 AND c = 19", "ok")
+	c.cql("DELETE FROM t USING TIMESTAMP 6 WHERE k = 1", notNull)
+	c.cql("DELETE FROM t USING TIMESTAMP 6 WHERE k = 1 AND c < 19", "ok .*too many rows.*")
+	c.cql("SELECT count(*) FROM t WHERE k = 1", "1")
 }
 
 func TestCQLStoresOneZeroInADatabase(t *testing.T) {
@@ -146,6 +176,31 @@ func TestCQLStoresOneZeroInADatabase(t *testing.T) {
 	c.cql("SELECT n FROM t WHERE k = ?", "1", minusZero)
 	c.want("SELECT string_agg(k || '=' || n, ' ' ORDER BY k) || count(*) FROM t", "0=1 NaN=12")
 	c.want("SELECT n::text FROM t WHERE k = 'NaN'", "1")
+}
+
+func TestCQLReachesAStoredMinusZero(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE t (k float8, c float8, n int, PRIMARY KEY (k, c))")
+	zero, minusZero := make([]byte, 8), []byte{0x80, 0, 0, 0, 0, 0, 0, 0}
+	insert := build.Insert(cql.Name{Keyspace: "d", Name: "t"}, "k", "c", "n") // keeps the bytes, as release 0.6.0 did
+	for n, key := range [][2][]byte{{zero, zero}, {minusZero, zero}, {zero, minusZero}} {
+		values := [][]byte{key[0], key[1], types.AppendInt32(nil, int32(n))}
+		params := &query.Params{Level: c.Level(), Timestamp: query.NoTimestamp, Values: values}
+		if _, err := c.engine.RunBuilt(t.Context(), &query.Session{Internal: true}, insert, params); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const show = "SELECT string_agg(n::text, ' ' ORDER BY n) FROM t"
+	c.cql("SELECT n FROM t WHERE k = ?", "1", minusZero)
+	c.cql("SELECT n FROM t WHERE k = 0 AND c IN (-0.0, 1)", "2")
+	c.cql("INSERT INTO t (k, c, n) VALUES (-0.0, 0, 3)", overwrites)
+	c.cql("UPDATE t SET n = 4 WHERE k = 0 AND c = ?", "ok", minusZero)
+	c.want(show, "0 3 4")
+	c.cql("DELETE FROM t WHERE k = -0.0", "ok")
+	c.cql("DELETE FROM t WHERE k = 0 AND c = -0.0 IF EXISTS", "True")
+	c.want(show, "0")
+	c.cql("UPDATE t SET n = 5 WHERE k IN (-0.0, 0) AND c IN (-0.0, 0)", "ok")
+	c.want(show, "5")
 }
 
 func TestCQLBatchesAreStrictInADatabase(t *testing.T) {

@@ -3,7 +3,6 @@ package migrate
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -157,7 +156,7 @@ func (m *migration) makeSchema(ctx context.Context) error {
 			if i >= 0 {
 				err = m.fit(ctx, t, there[i], into.SQL)
 			} else {
-				err = errors.Join(m.makeTable(ctx, t, into.SQL), m.noteConstraints(ctx, t))
+				err = m.makeTable(ctx, t, into.SQL)
 				m.noteRollups(k, t)
 			}
 			if err == nil {
@@ -174,6 +173,9 @@ func (m *migration) makeSchema(ctx context.Context) error {
 			return err
 		}
 		m.noteAbsent(ctx, k.name)
+		if err := m.noteAbsentSQL(ctx, k); err != nil {
+			return err
+		}
 	}
 	return nil
 }

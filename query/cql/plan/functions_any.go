@@ -209,8 +209,9 @@ func (c *compiler) fromJSON(e *cql.Call, want *types.Type) (*Expr, error) {
 	case len(e.Args) != 1:
 		return nil, at(e, "Invalid number of arguments in call to function system.%s: 1 required but %d provided", e.Name.Name, len(e.Args))
 	}
+	p := c.plan
 	f := &Function{Name: "fromjson", Args: []*types.Type{types.VarcharType}, Result: want, Call: func(env *Env, e *Expr, args [][]byte) ([]byte, error) {
-		v, err := env.FromJSON(want, args[0])
+		v, err := p.FromJSON(env, want, args[0])
 		if err != nil {
 			failed := wire.Errorf(wire.CodeFunctionFailure, "%sError decoding JSON value for %s: %v", where(e.at), want, err)
 			failed.Keyspace, failed.Function, failed.ArgTypes = "system", "fromjson", []string{"text"}
