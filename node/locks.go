@@ -35,6 +35,8 @@ func measureLocks(m *metrics.Registry, s *locks.Service) {
 		func() float64 { return float64(s.Stats.Timeouts.Load()) })
 	m.CounterFunc("nodedb_lock_deadlocks_total", "Waits of this node's SQL sessions that were ended to break a deadlock.",
 		func() float64 { return float64(s.Stats.Deadlocks.Load()) })
+	m.GaugeFunc("nodedb_advisory_locks", "Advisory locks that this node's SQL sessions hold or wait for.",
+		func() float64 { return float64(s.AdvisoryLocks()) })
 	m.GaugeFunc("nodedb_lock_waiting", "Requests for locks that this node's SQL sessions are waiting for.",
 		func() float64 { return float64(s.Stats.Waiting.Load()) })
 }

@@ -40,3 +40,6 @@ func (o *Owner) countAdvisory(g *grant, delta int) {
 		o.s.advisory.Add(int64(delta))
 	}
 }
+
+// AdvisoryLocks returns how many advisory locks count towards MaxNodeAdvisory.
+func (s *Service) AdvisoryLocks() int64 { return s.advisory.Load() }
