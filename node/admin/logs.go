@@ -98,9 +98,8 @@ func (a *API) logHeads(r *http.Request) (answer api.LogHeads, err error) {
 // describeLogs fills in the cluster and the schema that some heads belong to.
 func (a *API) describeLogs(answer *api.LogHeads, st *metalog.State) {
 	answer.Encrypted = a.Config.EncryptionKeyFile != "" || a.Config.EncryptionKeyCommand != ""
-	catalog := *st.Catalog
-	catalog.Roles = nil
-	answer.Cluster, answer.ClusterID, answer.Catalog = st.Name, hex.EncodeToString(st.ClusterID[:]), catalog.Append(nil)
+	answer.Cluster, answer.ClusterID = st.Name, hex.EncodeToString(st.ClusterID[:])
+	answer.Catalog = st.Catalog.Append(nil) // with the roles, because a table that is newer than the backup has an owner
 }
 
 func (a *API) logHead(ctx context.Context, t *schema.Table, at int64) api.LogHead {

@@ -319,6 +319,7 @@ type pastState struct {
 	catalog  *schema.Catalog             // has the keyspaces of the tables
 	exact    map[string]*schema.Keyspace // see timeline
 	logs     map[*schema.Table]*pastLog
+	roles    []*schema.Catalog // see timeline.rolesAround
 	notes    []string
 	replayed int64
 }
@@ -452,6 +453,7 @@ func (r *restoring) preparePast(ctx context.Context, l *timeline, tables []*sche
 	p.logs, r.skipped = map[*schema.Table]*pastLog{}, map[*schema.Table]bool{}
 	p.catalog = &schema.Catalog{Keyspaces: maps.Clone(l.schemas[before].catalog.Keyspaces)}
 	maps.Copy(p.catalog.Keyspaces, l.schemas[after].catalog.Keyspaces)
+	p.roles = l.rolesAround(p.at, r.state.Catalog)
 	r.meter.begin("checking the archive", 0)
 	for _, seen := range tables {
 		if p.noteSequences(seen); fromBase[seen] {

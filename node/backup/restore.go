@@ -63,6 +63,9 @@ func (r *restoring) run(ctx context.Context, asked request) error {
 	if err == nil {
 		err = r.identify(ctx)
 	}
+	if err == nil && !r.roles && !r.forMount {
+		err = r.revokeFromPublic(ctx)
+	}
 	if err == nil {
 		err = r.fill(ctx, counter)
 	}

@@ -17,13 +17,17 @@ import (
 
 // restoreRoles makes the roles that are missing, and grants what was granted. A role that exists keeps its password.
 func (r *restoring) restoreRoles(ctx context.Context) error {
-	var creates, owners, grants []string
-	for _, object := range r.securables() {
-		owner, privileges := object.statements(r.state.Catalog)
-		owners, grants = append(owners, owner...), append(grants, privileges...)
+	var creates, grants []string
+	catalog, objects := r.roleCatalogs()[0], r.securables()
+	covered := map[string]bool{}
+	for _, o := range objects {
+		covered[o.resource] = true
+		if len(o.known) > 0 && o.known[0].catalog == catalog {
+			covered[o.known[0].resource] = true
+		}
 	}
-	for _, name := range r.state.Catalog.Roles.Names() {
-		role, _ := r.state.Catalog.Roles.Role(name)
+	for _, name := range catalog.Roles.Names() {
+		role, _ := catalog.Roles.Role(name)
 		who := types.QuoteString(name)
 		create := fmt.Sprintf("CREATE ROLE IF NOT EXISTS %s WITH LOGIN = %t AND SUPERUSER = %t", who, role.Login, role.Superuser)
 		if role.Hash != "" {
@@ -34,8 +38,8 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 			grants = append(grants, "GRANT "+types.QuoteString(other)+" TO "+who)
 		}
 		for _, resource := range slices.Sorted(maps.Keys(role.Granted)) {
-			permissions := inCQL(r.state.Catalog, resource, role.Granted[resource])
-			if permissions == 0 {
+			permissions := inCQL(catalog, resource, role.Granted[resource])
+			if permissions == 0 || covered[resource] {
 				continue
 			}
 			now, ok := r.restoredResource(resource)
@@ -50,7 +54,38 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 	if err := r.execute(ctx, creates); err != nil {
 		return err
 	}
-	for _, grant := range slices.Concat(owners, grants) {
+	return r.grant(ctx, append(r.privilegeStatements(objects), grants...))
+}
+
+// rolesAround returns the last catalog up to a time, and the first one after it if there is one. It passes over the runs
+// of earlier releases, which have no roles.
+func (l *timeline) rolesAround(at int64, base *schema.Catalog) []*schema.Catalog {
+	for _, s := range l.stored {
+		switch {
+		case s.catalog.Roles == nil:
+		case s.time <= at:
+			base = s.catalog
+		default:
+			return []*schema.Catalog{base, s.catalog}
+		}
+		if s.time == at && s.catalog == base { // nothing is in doubt
+			break
+		}
+	}
+	return []*schema.Catalog{base}
+}
+
+// roleCatalogs returns the catalogs from which privileges are restored. The first has the roles.
+func (r *restoring) roleCatalogs() []*schema.Catalog {
+	if r.past != nil {
+		return r.past.roles
+	}
+	return []*schema.Catalog{r.state.Catalog}
+}
+
+// grant runs statements on privileges, and notes those that the cluster refuses.
+func (r *restoring) grant(ctx context.Context, statements []string) error {
+	for _, grant := range statements {
 		err := r.node.Execute(ctx, grant)
 		if refusal, ok := errors.AsType[*remote.Refusal](err); ok && refusal.Status == http.StatusBadRequest { // of a table that isn't restored, or granted already
 			r.notes = append(r.notes, fmt.Sprintf("Skipped: %s: %s", grant, refusal.Detail))
@@ -86,7 +121,7 @@ func keyOptions(keys []int64) string {
 func (r *restoring) restoredResource(resource string) (_ string, ok bool) {
 	rest, isData := strings.CutPrefix(resource, "data/")
 	keyspace, name, _ := strings.Cut(rest, "/")
-	granted, isTable := r.state.Catalog.Table(keyspace, name)
+	granted, isTable := r.roleCatalogs()[0].Table(keyspace, name)
 	if !isData || !isTable || r.asked.as != "" {
 		return resource, true
 	}

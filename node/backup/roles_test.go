@@ -22,9 +22,10 @@ func TestGrantsFollowTheirTablesToTheRestoredTime(t *testing.T) {
 	must(t, err)
 	c.alter("ks.renamed", "RENAME TO was")
 	c.exec("DROP TABLE ks.dropped", renamed, dropped)
+	between := nowText()
 	c.archive(d)
 	c.exec("DROP KEYSPACE ks", "DROP ROLE few")
-	s, _, err := d.Restore(t.Context(), c.remote(), RestoreOptions{To: "latest", Roles: true})
+	s, _, err := d.Restore(t.Context(), c.remote(), RestoreOptions{To: between, Roles: true})
 	must(t, err)
 	role, _ := c.catalog().Roles.Role("few")
 	if got := slices.Sorted(maps.Keys(role.Granted)); !slices.Equal(got, []string{"data/ks/was"}) {
@@ -68,5 +69,42 @@ func TestOwnersAndPrivilegesAreRestored(t *testing.T) {
 	must(t, err)
 	if got := grants(); !slices.Equal(got, want) {
 		t.Errorf("got %s, want %s. The notes are %q", got, want, s.Notes)
+	}
+}
+
+func TestOwnersAndPrivilegesOfTheRestoredTime(t *testing.T) {
+	t.Parallel()
+	c, place := startPostgres(t), t.TempDir()
+	system, d := c.connect("system"), Destination{destination.Folder(place)}
+	system.do("CREATE ROLE ann", "CREATE ROLE bob", "CREATE DATABASE db WITH point_in_time_recovery = on")
+	s := c.connect("db")
+	s.do("CREATE TABLE t (k int PRIMARY KEY, secret int)", "CREATE VIEW v AS SELECT k FROM t",
+		"GRANT SELECT, INSERT ON t, v TO bob", "REVOKE CONNECT ON DATABASE db FROM PUBLIC")
+	c.mustCommand("backup", place)
+	s.do("REVOKE SELECT ON t FROM bob", "DROP VIEW v", "CREATE VIEW v AS SELECT secret FROM t",
+		"CREATE SCHEMA s AUTHORIZATION ann", "CREATE TABLE s.later (k serial PRIMARY KEY)",
+		"ALTER TABLE s.later OWNER TO ann", "GRANT SELECT ON s.later TO bob")
+	between := nowText()
+	c.archive(d)
+	grants := func() string {
+		ann, _ := c.catalog().Roles.Role("ann")
+		bob, _ := c.catalog().Roles.Role("bob")
+		return fmt.Sprint(ann.Granted, bob.Granted)
+	}
+	want := grants()
+	for _, at := range []string{"latest", between} {
+		system.do("DROP DATABASE db")
+		summary, _, err := d.Restore(t.Context(), c.remote(), RestoreOptions{To: at, Roles: true})
+		must(t, err)
+		warned := strings.Contains(strings.Join(summary.Notes, ""), "Check the owners")
+		if got := grants(); got != want || warned != (at == between) {
+			t.Errorf("%s: got %s, want %s. The notes are %q", at, got, want, summary.Notes)
+		}
+	}
+	_, err := c.restoreTo(d, "latest", "past", "db")
+	must(t, err)
+	bob := c.catalog().Roles.Access("bob")
+	if bob.MayConnect("past") || bob.Holds(schema.MayUse, schema.SchemaResource("past__s")) {
+		t.Error("the copy is open to PUBLIC")
 	}
 }

@@ -15,7 +15,7 @@ type LogHeads struct {
 	Cluster   string    `json:"cluster"`
 	ClusterID string    `json:"cluster_id"`
 	Encrypted bool      `json:"encrypted" doc:"the node uses encryption at rest"`
-	Catalog   []byte    `json:"catalog" doc:"the schema in its stored form, with all columns of those changes"`
+	Catalog   []byte    `json:"catalog" doc:"the stored schema and roles, with all columns of those changes"`
 	Logs      []LogHead `json:"logs"`
 
 	Sequences []*SequencePosition `json:"sequences,omitempty" doc:"with sequences=true: those in the databases of the logs, as of after time"`
