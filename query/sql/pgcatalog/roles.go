@@ -186,6 +186,19 @@ func (r *reader) owner(rel *relation) string {
 	return r.ownerOf(rel.resource())
 }
 
+// eachGrantee goes through the roles whose grants on an object the query may know. In a database, a role that may
+// grant the object's privileges sees them all. Otherwise its pg_dump would leave them out.
+func (r *reader) eachGrantee(on schema.Resource, f func(*schema.Role)) {
+	me := r.me()
+	controls := me != nil && r.Schema.HasPrivileges(on.Keyspace()) && me.Holds(schema.MayAuthorize, on)
+	for _, name := range r.Schema.Roles.Names() {
+		if controls || r.sees(name, "role_permissions") {
+			one, _ := r.Schema.Roles.Role(name)
+			f(one)
+		}
+	}
+}
+
 // eachGrant goes through the roles that have privileges on a relation by their own grants.
 func (r *reader) eachGrant(rel *relation, f func(role string, granted []privilege, grantable bool)) {
 	if rel.table == nil && r.owner(rel) == ownerName || rel.kind == "i" || rel.kind == "S" {
@@ -193,7 +206,7 @@ func (r *reader) eachGrant(rel *relation, f func(role string, granted []privileg
 	}
 	resource := r.Schema.Roles.Deciding(rel.resource())
 	r.x.Charge(0)
-	r.eachRole("role_permissions", func(_ int64, one *schema.Role) {
+	r.eachGrantee(resource, func(one *schema.Role) {
 		var has schema.Permissions
 		for _, name := range resource {
 			has |= one.Granted[name].WithImplied()
@@ -229,7 +242,8 @@ func (r *reader) acl(rel *relation) any {
 	owner := r.owner(rel)
 	items := []string{aclItem(owner, owner, privileges["table"], false)}
 	r.eachGrant(rel, func(role string, granted []privilege, grantable bool) {
-		if role != owner {
+		if role != owner { // pg_restore would fail at WITH GRANT OPTION
+			grantable = grantable && !r.Schema.HasPrivileges(rel.in.keyspaceName())
 			items = append(items, aclItem(role, owner, granted, grantable))
 		}
 	})
@@ -248,13 +262,17 @@ func (r *reader) objectACL(kind string, on schema.Resource) any {
 	items := []string{aclItem(owner, owner, privileges[kind], false)}
 	add := func(role, shown string) {
 		has := r.Schema.Roles.GrantedTo(role, on[0]).WithImplied()
+		modifies := func(resource string) bool { return r.Schema.Roles.GrantedTo(role, resource)&schema.MayModify != 0 }
+		if kind == "sequence" && slices.ContainsFunc(on, modifies) { // CQL's MODIFY allows nextval
+			has |= schema.MayUse
+		}
 		granted := slices.DeleteFunc(slices.Clone(privileges[kind]), func(p privilege) bool { return has&p.needs == 0 })
 		if len(granted) > 0 && role != owner {
 			items = append(items, aclItem(shown, owner, granted, false))
 		}
 	}
 	add(schema.PublicRole, publicName)
-	r.eachRole("role_permissions", func(_ int64, one *schema.Role) { add(one.Name, one.Name) })
+	r.eachGrantee(on, func(one *schema.Role) { add(one.Name, one.Name) })
 	return choose[any](len(items) > 1, items, nil)
 }
 
