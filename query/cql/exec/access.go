@@ -115,3 +115,17 @@ func (r *request) asSeen(clear *plan.Select, m *plan.Masked) (*plan.Select, erro
 	}
 	return m.Select, nil
 }
+
+// allow checks the needs of a write that depend on its bound values.
+func (m *mutator) allow(needs []plan.Need) error {
+	for _, n := range needs {
+		me, err := m.r.asker()
+		if err != nil {
+			return err
+		}
+		if !me.may(n.May, n.On) {
+			return lacks(me.Access, n.May, n.On)
+		}
+	}
+	return nil
+}

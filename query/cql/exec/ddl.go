@@ -194,19 +194,23 @@ func (r *request) awaitSorted(before *schema.Catalog, ch *schema.Change) {
 	}
 }
 
-// unmaskedCopies returns the warning for a change that masks a column from which one without a mask is generated, or "".
+// unmaskedCopies returns the warning for a change that has a column without a mask generated from a masked one, or "".
 func unmaskedCopies(before, after *schema.Catalog, ch *schema.Change) string {
-	was, existed := before.Table(ch.Keyspace, ch.Name)
-	t, exists := after.Table(ch.Keyspace, ch.Name)
-	for i := 0; existed && exists && i < len(t.Constraints.Generated); i++ {
-		g := t.Constraints.Generated[i]
-		for _, ref := range g.Value.Columns {
-			if old := was.ColumnAt(ref); old != nil && old.Mask == nil && t.ColumnAt(ref).Mask != nil && t.ColumnAt(g.Column).Mask == nil {
-				return "column " + t.ColumnAt(g.Column).Name + " is generated from the real values of " + old.Name + ", and has no mask"
+	warnings := func(catalog *schema.Catalog) (list []string) {
+		t, exists := catalog.Table(ch.Keyspace, ch.Name)
+		for i := 0; exists && i < len(t.Constraints.Generated); i++ {
+			g := t.Constraints.Generated[i]
+			for _, input := range t.ColumnsAt(g.Value.Columns) {
+				if c := t.ColumnAt(g.Column); input.Mask != nil && c.Mask == nil {
+					list = append(list, "column "+c.Name+" is generated from the real values of "+input.Name+
+						", and has no mask")
+				}
 			}
 		}
+		return list
 	}
-	return ""
+	old := warnings(before)
+	return strings.Join(slices.DeleteFunc(warnings(after), func(w string) bool { return slices.Contains(old, w) }), "; ")
 }
 
 // Fence returns once every write to a table has either ended, or will be checked under the table's present schema. A

@@ -191,6 +191,9 @@ func (m *mutator) options() error {
 			return dberr.With(dberr.NullValue, m.w.Timestamp.Errorf("Invalid null value of timestamp"))
 		default:
 			m.stamp = types.Int64(v)
+			if err := m.allow(m.w.TimestampNeeds()); err != nil {
+				return err
+			}
 		}
 	}
 	if err := m.checkStamp(); err != nil {
@@ -401,7 +404,7 @@ func (m *mutator) cell(c *plan.Cell) error {
 		}
 	}
 	if plan.IsUnset(v) {
-		return nil
+		return m.allow(m.w.UnsetNeeds(c.Column, &m.r.env))
 	}
 	if err := m.chargeCells(c.Column.Type, v); err != nil {
 		return err

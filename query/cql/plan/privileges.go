@@ -78,11 +78,41 @@ func writeNeeds(s *Schema, t *schema.Table, st cql.Statement) (needs []Need) {
 		for i := range st.Set {
 			written = append(written, st.Set[i].Column.Name)
 		}
+	case *cql.Delete:
+		for i := range st.Targets {
+			written = append(written, st.Targets[i].Column.Name)
+		}
 	}
 	if s.Catalog.HasPrivileges(t.Keyspace) { // PostgreSQL requires SELECT for a WHERE clause
 		needs = []Need{{May: schema.MaySelect | schema.HasModify, On: schema.TableResource(t.Keyspace, t.Name)}}
 	}
 	return append(needs, maskNeeds(t, func(c *schema.Column) bool { return slices.Contains(written, c.Name) })...)
+}
+
+// UnsetNeeds returns what a write requires if it names a masked column, but keeps its value by an unset bind parameter.
+func (w *Write) UnsetNeeds(kept *schema.Column, env *Env) []Need {
+	if kept.Mask == nil {
+		return nil
+	}
+	cells := slices.DeleteFunc(slices.Concat(w.Cells, w.Statics), func(c Cell) bool {
+		isMarker := c.Value != nil && c.Value.Op == OpMarker
+		return c.Column == kept || isMarker && env.Unset != nil && env.Unset[c.Value.Index]
+	})
+	return maskNeeds(w.Table, func(column *schema.Column) bool {
+		return slices.ContainsFunc(cells, func(c Cell) bool { return c.Column.ID == column.ID })
+	})
+}
+
+// TimestampNeeds returns what a write with USING TIMESTAMP requires. Its masked values may lose to the stored ones, which
+// a generated column would then show. Constraints require nothing, because every load has a timestamp.
+func (w *Write) TimestampNeeds() []Need {
+	if len(w.Table.Constraints.Generated) == 0 {
+		return nil
+	}
+	needs := maskNeeds(w.Table, func(column *schema.Column) bool {
+		return column.Mask == nil && slices.ContainsFunc(w.Cells, func(c Cell) bool { return c.Column.ID == column.ID })
+	})
+	return slices.DeleteFunc(needs, func(n Need) bool { return n.May != schema.MayUnmask })
 }
 
 // maskNeeds keeps a write from probing a masked value through a stored expression that combines it with written values.

@@ -76,6 +76,17 @@ var ownerScripts = map[string]string{
 		bob: INSERT INTO u (id) VALUES (1) USING TTL 100 => 42501
 		bob: ALTER TABLE u WITH comment = 'x' => error
 		bob: RESET search_path`,
+	"pg_dump finds the grants of an owner": `
+		admin: ALTER DATABASE grants OWNER TO ann
+		ann: CREATE SCHEMA z; CREATE TABLE z.d (id serial)
+		ann: GRANT USAGE ON SCHEMA z TO bob; GRANT INSERT ON z.d TO bob; GRANT USAGE ON SEQUENCE z.d_id_seq TO bob
+		ann: SELECT relacl FROM pg_class WHERE relname = 'd' => bob=a/ann
+		ann: SELECT relacl FROM pg_class WHERE relname = 'd_id_seq' => bob=U/ann
+		ann: SELECT nspacl FROM pg_namespace WHERE nspname = 'z' => bob=U/ann
+		cat: SELECT relacl IS NULL FROM pg_class WHERE relname = 'd' => : t
+		root: GRANT ALL ON grants__z.d TO cat
+		ann: SELECT relacl FROM pg_class WHERE relname = 'd' => cat=arwdDxt/ann
+		ann: SELECT relacl FROM pg_class WHERE relname = 'd_id_seq' => cat=U/ann`,
 	"masks": `
 		admin: CREATE TABLE m (id int PRIMARY KEY, pin text, at int, o int)
 		admin: ALTER TABLE m ADD digit text GENERATED ALWAYS AS (substr(pin, at, 1)) STORED
@@ -84,6 +95,9 @@ var ownerScripts = map[string]string{
 		bob: SELECT * FROM pins => ****
 		bob: UPDATE m SET at = 2 WHERE id = 1 => no UNMASK
 		cql: INSERT INTO grants.m (id, at) VALUES (1, 2) USING TTL 100 => no UNMASK
+		cql: UPDATE grants.m USING TIMESTAMP 1 SET pin = '', at = 2 WHERE id = 1 => no UNMASK
+		bob: INSERT INTO m VALUES (2, '1', 1, 0); UPDATE m SET pin = '2', at = 2 WHERE id = 2
+		cql: DELETE at FROM grants.m WHERE id = 1 => no UNMASK
 		bob: UPDATE m SET o = 1 WHERE id = 1
 		admin: ALTER TABLE m ADD CHECK (pin::int > 0) NOT VALID
 		bob: UPDATE m SET o = 2 WHERE id = 1 => The reason requires
