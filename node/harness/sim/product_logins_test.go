@@ -42,7 +42,7 @@ var searchesByCode = []string{
 // reset. A role without UNMASK then queries through each of them. The other steps have no password, so the nodes are
 // opened again.
 func (r *productRun) logins(s productStep) stepOutcome {
-	if r.needApp() == nil {
+	if r.needDatabase() == nil {
 		return stepSkipped
 	}
 	r.prepareRestarts()
@@ -55,6 +55,7 @@ func (r *productRun) logins(s productStep) stepOutcome {
 	for _, permission := range []string{"SELECT", "MODIFY"} {
 		r.ddl(model.Accept, "GRANT %s ON %s.patients TO %s", permission, appSchema, clerkRole)
 	}
+	r.handOverLedger()
 	secured := []int{r.coordinator(s)}
 	if s.is("all") {
 		secured = r.joined()
@@ -68,8 +69,10 @@ func (r *productRun) logins(s productStep) stepOutcome {
 	require(true)
 	for _, i := range secured {
 		r.checkMasks(i)
+		r.checkPrivileges(i)
 	}
 	require(false)
+	r.readIn(appDatabase, r.usable()[0], "DROP TABLE IF EXISTS ledger CASCADE")
 	r.ddl(model.Accept, "DROP ROLE %s", clerkRole)
 	return r.ddl(model.Accept, "DROP ROLE %s", ownerRole)
 }
@@ -117,5 +120,38 @@ func (r *productRun) checkMasks(via int) {
 	}
 	if got := r.readApp(via, "SELECT code FROM patients"); !slices.Contains(got, clearCode+"1") {
 		r.failf("wrong data", "a superuser reads the codes %q through node %d", got, via)
+	}
+}
+
+// handOverLedger creates a table of the database that the clerk has owned, and may now read only through a view.
+func (r *productRun) handOverLedger() {
+	for _, text := range []string{
+		"CREATE TABLE IF NOT EXISTS ledger (id int PRIMARY KEY)", "CREATE OR REPLACE VIEW entries AS SELECT id FROM ledger",
+		"ALTER TABLE ledger OWNER TO " + clerkRole, "ALTER TABLE ledger OWNER TO " + ownerRole,
+		"ALTER VIEW entries OWNER TO " + ownerRole, "GRANT SELECT ON entries TO PUBLIC",
+		"GRANT SELECT, INSERT ON ledger TO " + clerkRole, "REVOKE SELECT ON ledger FROM " + clerkRole,
+	} {
+		r.readIn(appDatabase, r.usable()[0], "%s", text)
+	}
+}
+
+// checkPrivileges uses the ledger through a node that requires logins.
+func (r *productRun) checkPrivileges(via int) {
+	conn, err := connectPostgres(r.nodes.all[via].machine, appDatabase, clerkRole, testPassword)
+	if err != nil {
+		r.failf("login", "node %d: %v", via, err)
+	}
+	defer conn.close()
+	for _, text := range []string{"SELECT * FROM entries", "INSERT INTO ledger VALUES (1)"} {
+		if err := conn.query(text).err; strings.HasPrefix(stateOf(err), "42") {
+			r.failf("privileges", "%s through node %d: %v", text, via, err)
+		}
+	}
+	for _, text := range []string{
+		"SELECT * FROM ledger", "TRUNCATE ledger", "DROP TABLE ledger CASCADE", "GRANT SELECT ON ledger TO " + clerkRole,
+	} {
+		if err := conn.query(text).err; stateOf(err) != "42501" {
+			r.failf("privileges", "%s through node %d must be denied, but gets %v", text, via, err)
+		}
 	}
 }
