@@ -111,8 +111,11 @@ func (op *writeOp) checkAnnounced() error {
 		case c.announced.reached(a, op.view.Epoch):
 		case a.has(c.Cluster.Alive):
 			missing = append(missing, a)
-		default:
+		case !op.isOld(i): // the horizon stays below it for longer than a hint lasts
+		case op.r.Writes[i].Table.Series != nil: // it can't be reopened
 			return &Unavailable{Level: op.r.Level, Required: 1, Unannounced: true}
+		default:
+			op.targets[i].unannounced = true
 		}
 	}
 	if missing == nil {
@@ -123,6 +126,16 @@ func (op *writeOp) checkAnnounced() error {
 		timeout.Kind = WriteBatchLog
 	}
 	return &unannouncedError{missing, timeout}
+}
+
+// hintOf returns the bytes of a target's hint.
+func (op *writeOp) hintOf(target int) []byte {
+	if !op.targets[target].unannounced {
+		return op.encoded(target)
+	}
+	m := *op.mutation(target)
+	m.Admitted = row.Unannounced
+	return m.Append(nil)
 }
 
 // neededToPurge returns nodes that take part in every round that could pass one of the request's writes.

@@ -27,10 +27,9 @@ func (e *Unavailable) Error() string {
 			"Start the nodes that are down (nodedb status lists them), or send an UNLOGGED batch"
 	}
 	if e.Unannounced {
-		return "Cannot accept a logged batch or a write with an old timestamp at consistency level ANY: all replicas of " +
-			"a partition and more than half of the nodes are unreachable, and their tombstone purging could discard the " +
-			"write. Nothing was written. Use another node, start the nodes that are down (nodedb status lists them), " +
-			"or send unlogged writes with current timestamps"
+		return "Cannot accept an old write timestamp for a series table at consistency level ANY: its replicas and more " +
+			"than half of the nodes are unreachable, and may have dropped their write timestamps. Nothing was written. " +
+			"Use another node, start the nodes that are down (nodedb status lists them), or write without USING TIMESTAMP"
 	}
 	text := fmt.Sprintf("Cannot achieve consistency level %s (replicas required: %d, alive: %d)", e.Level, e.Required, e.Alive)
 	where := ""

@@ -97,6 +97,8 @@ type writeTarget struct {
 	hinted  bool          // a hint is durable, which meets level ANY
 	marked  *row.Mutation // the mutation with its Admitted, where it goes into a reopened past; else nil
 	points  *series.Batch // instead of a mutation (points.go)
+
+	unannounced bool // its hints get row.Unannounced
 }
 
 func (t *writeTarget) met() bool { return t.hinted || t.tracker.Met() }
@@ -714,7 +716,7 @@ func (op *writeOp) hint(n *nodeWrite, countsAs bool) {
 			continue
 		}
 		op.c.stats.Hinted.Add(1)
-		op.c.Hints.Add(to, op.encoded(t), func(err error) {
+		op.c.Hints.Add(to, op.hintOf(t), func(err error) {
 			if err == nil && countsAs {
 				op.hinted(t)
 			}

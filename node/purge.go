@@ -151,12 +151,16 @@ func (p purging) sweepPace(table row.StorageID) func(context.Context, int, time.
 
 func (p purging) Full() bool { return p.store.Room() != nil }
 
+func (p purging) Hinted(t *schema.Table, to func(vnodes.HostID) bool) error {
+	targets := p.n.hints.TargetsOf(t.Storage)
+	return p.hintsWaiting(func(id vnodes.HostID) bool { return to(id) && slices.Contains(targets, id) })
+}
+
 func (p purging) Delivered(ctx context.Context, t *schema.Table, seal metalog.Raise, to func(vnodes.HostID) bool) error {
 	if awaited, err := p.n.batches.Awaited(t.Storage, seal.From); err != nil || awaited {
 		return cmp.Or(err, errors.New("a logged batch in the batch log has not been written yet"))
 	}
-	targets := p.n.hints.TargetsOf(t.Storage)
-	if err := p.hintsWaiting(func(id vnodes.HostID) bool { return to(id) && slices.Contains(targets, id) }); err != nil {
+	if err := p.Hinted(t, to); err != nil {
 		return err
 	}
 	return p.endRounds(ctx, t, seal)

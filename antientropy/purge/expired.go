@@ -49,9 +49,9 @@ func (p *Purger) freeUpTo(st *metalog.State, t *schema.Table, steady int64) int6
 func (p *Purger) ShrinkHint(hint []byte) (smaller []byte, again time.Duration) {
 	const never = math.MaxInt64
 	st := p.Log.State()
-	m, rest, err := row.DecodeMutation(hint) // the points of a series table are no mutation
+	m, rest, err := row.DecodeMutation(hint)
 	t, exists := st.Catalog.TableByStorage(m.Storage)
-	if err != nil || len(rest) > 0 || !exists || p.Off || m.ID != (row.ChangeID{}) || !FreesExpired(st, t) {
+	if err != nil || len(rest) > 0 || !exists || p.Off || !m.ID.IsZero() || !FreesExpired(st, t) {
 		return hint, never
 	}
 	steady := p.SteadyTime()

@@ -233,7 +233,7 @@ func (p *Purger) watch(st *metalog.State) {
 		}
 		h := st.Horizons.Of(t.Storage)
 		if p.mu.tables[t.Storage] == nil {
-			p.mu.tables[t.Storage] = &table{census: storage.EmptyCensus, changed: h.Changed, countAt: now + p.Interval.Microseconds()/2}
+			p.mu.tables[t.Storage] = &table{census: storage.EmptyCensus, changed: h.Changed, closedAt: now, countAt: now + p.Interval.Microseconds()/2}
 		}
 		p.mu.ledger[t.Storage].setBack(now)
 		p.followHorizons(st, t, now)

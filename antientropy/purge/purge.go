@@ -35,6 +35,8 @@ type Node interface {
 	// Delivered says what this node still holds, beside its own rows, that may become a write that the seal of a horizon awaits; nil: nothing.
 	// Only the hints for the nodes that to accepts count.
 	Delivered(ctx context.Context, t *schema.Table, seal metalog.Raise, to func(vnodes.HostID) bool) error
+	// Hinted is Delivered for hints alone.
+	Hinted(t *schema.Table, to func(vnodes.HostID) bool) error
 	// Batched lists the tables that have mutations in its batch log.
 	Batched() ([]row.StorageID, error)
 	// HintWindow is its max_hint_window.

@@ -90,6 +90,9 @@ func (m *member) Tidy(context.Context, *metalog.State, *schema.Table, row.Spans[
 	return m.CleanedUp(0), nil
 }
 func (m *member) CleanedUp(uint64) bool { return locked(m.cluster, func() bool { return !m.untidy }) }
+func (m *member) Hinted(*schema.Table, func(vnodes.HostID) bool) error {
+	return locked(m.cluster, func() error { return m.undelivered })
+}
 func (m *member) MarkHints() func() bool {
 	return func() bool { return locked(m.cluster, func() bool { return m.undelivered == nil }) }
 }

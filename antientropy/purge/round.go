@@ -118,8 +118,9 @@ func oneEntry(raises []metalog.Raise) []metalog.Raise {
 // plan is survey.plan at this node's time.
 func (p *Purger) plan(s *survey, t *schema.Table) row.Spans[step] {
 	p.mu.Lock()
-	sinceClose := row.Never
-	if known, now := p.mu.tables[t.Storage], p.now(); known != nil && known.closedAt <= now {
+	var sinceClose int64
+	if known, now := p.mu.tables[t.Storage], p.now(); known != nil {
+		known.closedAt = min(known.closedAt, now) // the clock may have been set back
 		sinceClose = now - known.closedAt
 	}
 	p.mu.Unlock()

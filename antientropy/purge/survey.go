@@ -211,6 +211,11 @@ func (s *survey) plan(t *schema.Table, grace, sinceClose int64) row.Spans[step] 
 	unfinished, worthwhile := false, false
 	steps := row.Combine(horizons, s.holds(t), func(h row.Horizon, held string) step {
 		next, limit := s.stepOf(t, &sum, h, held)
+		// An unannounced hint becomes a new write. It has to expire before the tombstones that have followed it go.
+		agrees := next.waitsFor == "" && h.Agreed < h.Sealed
+		if agrees && s.away != "" && sinceClose < s.hintWindow.Microseconds() {
+			next.waitsFor = s.waitHints()
+		}
 		if next.waitsFor == "" {
 			unfinished = unfinished || h.InRound()
 			worthwhile = worthwhile || !h.InRound() && limit > h.Agreed+sum.pause
@@ -258,25 +263,28 @@ func (s *survey) fullRangesLast(t *schema.Table, steps row.Spans[step]) (_ row.S
 	return steps, false
 }
 
+func (s *survey) waitHints() string {
+	return s.away + ", until its hints are older than max_hint_window"
+}
+
 // stepOf returns the step that a span could take, and the highest timestamp that it may be closed to.
 func (s *survey) stepOf(t *schema.Table, sum *tally, h row.Horizon, held string) (next step, limit int64) {
 	limit, limitedBy, hintsExpired := sum.limit, waitGrace, row.Never
 	if held == waitBackdated {
 		limit, limitedBy, held = sum.markedLimit, waitBackdated, ""
 	}
-	waitHints := s.away + ", until its hints are older than max_hint_window"
 	if s.away != "" { // at ANY, its hint may be the only copy of a write
 		hintsExpired = sum.limit - s.hintWindow.Microseconds()
 	}
 	if sum.due <= limit && hintsExpired < limit {
-		limit, limitedBy = hintsExpired, waitHints
+		limit, limitedBy = hintsExpired, s.waitHints()
 	}
 	next = step{from: h, to: h.Closed}
 	switch {
 	case held != "":
 		next.waitsFor = held
 	case h.Sealed < h.Closed && h.Closed > hintsExpired:
-		next.waitsFor = waitHints
+		next.waitsFor = s.waitHints()
 	case h.InRound():
 	case t.Options.Restoring(): // one replica's tombstone has to be there when another's older row comes
 		next.waitsFor = "the end of a restore"

@@ -158,6 +158,9 @@ func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, 
 	if sealed == nil {
 		return nil
 	}
+	if err := p.Node.Hinted(s, p.hintTargets(st, s, sealed)); err != nil && bySpans(st) {
+		return err // the seal may have left this node out, and a hint may be unannounced
+	}
 	if tidy, err := p.Node.Tidy(ctx, st, s, sealed); !tidy {
 		return cmp.Or(err, errors.New("the node has not yet cleaned up ranges that it no longer owns"))
 	}

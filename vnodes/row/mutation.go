@@ -3,6 +3,7 @@ package row
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
@@ -78,6 +79,19 @@ func MutationPlace(b []byte) (StorageID, vnodes.Token, error) {
 		return 0, 0, err
 	}
 	return StorageID(le.Uint32(b[1:])), vnodes.Token(le.Uint64(b[5:])), nil
+}
+
+// Unannounced is the Admitted of a hint that purging may not wait for (coordinator/announce.go). No replica gets it.
+const Unannounced = math.MaxUint64
+
+// IsUnannounced reports whether a mutation's bytes have that mark. REQUIRES: MutationPlace has accepted them.
+func IsUnannounced(b []byte) bool {
+	at := mutationFixed
+	if b[0] == loggedVersion {
+		at += ChangeIDBytes
+	}
+	admitted, _ := binary.Uvarint(b[min(at, len(b)):])
+	return b[0] != mutationVersion && admitted == Unannounced
 }
 
 // MutationKey returns the partition key in a mutation's bytes, without a copy, or nil if they are malformed.

@@ -400,7 +400,7 @@ func batchOfTwelve() string {
 	return "BEGIN BATCH " + inserts.String() + "APPLY BATCH"
 }
 
-func TestBatchAtAnyIsNeverTorn(t *testing.T) {
+func TestBatchAtAnyOutlastsItsHints(t *testing.T) {
 	tellOutages(t, 1, 1, time.Second, func(o *outages) {
 		cutOffBatch := func() error {
 			o.sever(true, 4)
@@ -411,10 +411,9 @@ func TestBatchAtAnyIsNeverTorn(t *testing.T) {
 			time.Sleep(noticed)
 			return err
 		}
-		if err := cutOffBatch(); err == nil || !strings.Contains(err.Error(), "Nothing was written") {
-			t.Fatalf("a batch that can't be announced: %v", err)
-		}
-		o.wantRows(0)
+		o.ok(cutOffBatch()) // it can't be announced, and nothing is purged meanwhile
+		o.purgeAround("t", 0)
+		o.wantRows(12)
 		o.ok(o.story.through(4, consistency.Any, batchOfTwelve()).Err)
 		o.play("DELETE FROM check.t WHERE p IN (0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11)")
 		o.ok(cutOffBatch())
@@ -453,5 +452,34 @@ func TestLowerGraceKeepsTheOnlyCopyOnAnAbsentNode(t *testing.T) {
 		o.start(4)
 		o.purgeAround("t", 0)
 		o.wantRows(12)
+	})
+}
+
+// The others seal the old timestamps of writes that a node accepts while it is cut off, and delete some of those rows.
+func TestOldWritesAtAnyOfACutOffNode(t *testing.T) {
+	tellOutages(t, 1, 1, time.Hour, func(o *outages) {
+		o.sever(true, 4)
+		time.Sleep(noticed)
+		written, deleted := 0, 0
+		for p := range 12 {
+			if o.try(consistency.One, fmt.Sprintf("SELECT * FROM check.t WHERE p = %d", p)).Err != nil {
+				continue // the node would announce this write to itself
+			}
+			insert := fmt.Sprintf("INSERT INTO check.t (p, c, v) VALUES (%d, 0, 1) USING TIMESTAMP 5", p)
+			o.ok(o.story.through(4, consistency.Any, insert).Err)
+			if written++; written%2 == 0 {
+				o.must(consistency.One, fmt.Sprintf("DELETE FROM check.t USING TIMESTAMP 6 WHERE p = %d", p))
+				deleted++
+			}
+		}
+		time.Sleep(10 * time.Second)
+		horizons, _ := o.horizons("t")
+		if !slices.ContainsFunc(horizons, func(s row.Span[row.Horizon]) bool { return s.Value.Sealed >= 6 }) {
+			t.Fatalf("nothing is sealed: %+v", horizons)
+		}
+		o.sever(false, 4)
+		time.Sleep(noticed + 10*time.Second)
+		o.purgeAround("t", 0)
+		o.wantRows(written - deleted)
 	})
 }

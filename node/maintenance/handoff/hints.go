@@ -64,7 +64,12 @@ func (d *Deliverer) Deliver(to vnodes.HostID, mutations [][]byte, done func(i in
 			continue
 		}
 		if place, _, ok := view.PlacementOf(table); ok {
-			if replicas := place.Replicas(token, row.MutationKey(m)); !member || !d.keepsHint(view, to, replicas) {
+			replicas := place.Replicas(token, row.MutationKey(m))
+			if row.IsUnannounced(m) {
+				d.writeAgain(hint{i, table, m}, replicas, done)
+				continue
+			}
+			if !member || !d.keepsHint(view, to, replicas) {
 				forwarded = append(forwarded, &forwarding{hint: hint{i, table, m}, replicas: replicas})
 				continue
 			}
