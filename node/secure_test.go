@@ -91,9 +91,10 @@ func TestWhoMayUseHTTP(t *testing.T) {
 	password := secured(t, address)
 	ask := func(method, path, user, password string) (int, []byte) {
 		sent := ""
-		if path == "/v1/undo/k.t" {
+		switch path {
+		case "/v1/undo/k.t":
 			sent = "{}"
-		} else if path == "/v1/batch?inside" {
+		case "/v1/batch?inside":
 			sent = `{"database": "d", "statements": [{"cql": "SELECT 1"}, {"cql": "DELETE FROM t"}]}`
 		}
 		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+at(address, httpPort)+path, strings.NewReader(sent))

@@ -65,7 +65,7 @@ func IsViolation(err error) bool { return err != nil && strings.HasPrefix(StateO
 func nameTable(err error, p *plan.Plan) {
 	if e, ok := errors.AsType[*wire.Error](err); ok && e.Table == "" && IsViolation(err) {
 		if written := WrittenBy(p); len(written) == 1 {
-			e.InTable(written[0].Keyspace, written[0].Name)
+			e.Keyspace, e.Table = written[0].Keyspace, written[0].Name
 		}
 	}
 }

@@ -112,7 +112,8 @@ func (q *jobQueue) costs(kind string, dead int) (steps [3]uint64) {
 	q.write("live", 0, dead, 1)
 	q.write(kind, 0, dead, 2)
 	if kind == "swept" { // as a sweep removes rows one by one. The snapshot keeps Pebble's tombstones from compactions
-		defer q.e.NewSnapshot().Close()
+		snapshot := q.e.NewSnapshot()
+		defer func() { _ = snapshot.Close() }()
 		b := q.e.db.NewBatch()
 		for i := range dead {
 			m := q.job("live", i, 1)
@@ -170,7 +171,7 @@ func TestTheHeadOfASortedIndexStaysCheap(t *testing.T) {
 		q.write("live", 0, dead+1, 1)
 		q.write("deleted", 0, dead, 2)
 		old := q.e.NewPin(nil) // it keeps Pebble's tombstones from compactions
-		defer old.Close()
+		defer func() { _ = old.Close() }()
 		for from := must(q.e.Indexes.walkOn(nil)); from != nil; {
 			from = must(q.e.Indexes.walkOn(from))
 		}
@@ -313,7 +314,7 @@ func randomJob(r *rand.Rand, ts int64) row.Mutation {
 func randomOmittingRead(r *rand.Rand) ReadSpec {
 	q := jobQueue{partitions: r.IntN(2) == 0, backward: r.IntN(2) == 0}
 	spec, sometimes := q.head(r.IntN(4)), func() bool { return r.IntN(5) == 0 }
-	spec.Reverse, spec.Count, spec.NoRows = r.IntN(2) == 0, sometimes(), sometimes() && sometimes()
+	spec.Reverse, spec.Count, spec.NoRows = r.IntN(2) == 0, sometimes(), sometimes() && r.IntN(4) == 0
 	key := func(i int) []byte { return []byte(uint32Key(i)) }
 	a, b := r.IntN(randomJobs/2), randomJobs/2+r.IntN(randomJobs/2)
 	if sometimes() {

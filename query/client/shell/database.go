@@ -168,9 +168,9 @@ func (s *shell) describeRelation(ctx context.Context, name string) error {
 	for heading := ""; res.Next(); {
 		if string(res.Row()[0]) != heading {
 			heading = string(res.Row()[0])
-			fmt.Fprintln(s.out, heading)
+			_, _ = fmt.Fprintln(s.out, heading)
 		}
-		fmt.Fprintln(s.out, "    "+printable(string(res.Row()[1])))
+		_, _ = fmt.Fprintln(s.out, "    "+printable(string(res.Row()[1]))) // Flush reports an error
 	}
 	return cmp.Or(res.Err(), s.out.Flush())
 }
