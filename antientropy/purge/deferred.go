@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -28,11 +27,12 @@ const (
 //
 // The reply has the node's metadata epoch in place of the list.
 type deferredTables struct {
-	storing sync.Mutex
+	storing chan struct{}                   // as Purger.storing
 	stored  atomic.Pointer[[]row.StorageID] // ascending
 }
 
 func (d *deferredTables) load(s storage.System) error {
+	d.storing = make(chan struct{}, 1)
 	var list []row.StorageID
 	err := load(s, deferredKey, &list)
 	d.stored.Store(&list)
@@ -43,8 +43,8 @@ func (d *deferredTables) list() []row.StorageID { return *d.stored.Load() }
 
 // add records tables durably, and forgets those that were dropped.
 func (d *deferredTables) add(s storage.System, st *metalog.State, tables []row.StorageID) error {
-	d.storing.Lock()
-	defer d.storing.Unlock()
+	d.storing <- struct{}{}
+	defer func() { <-d.storing }()
 	set := map[row.StorageID]bool{}
 	for _, id := range slices.Concat(d.list(), tables) {
 		if !isDropped(st, id) {

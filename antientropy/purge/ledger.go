@@ -182,8 +182,8 @@ func loadLedger(s storage.System) (ledger, int64, error) {
 
 // store writes the ledger if it has changed. That syncs all that was written before, whatever commitlog_sync says.
 func (p *Purger) store() error {
-	p.storing.Lock()
-	defer p.storing.Unlock()
+	p.storing <- struct{}{}
+	defer func() { <-p.storing }()
 	p.mu.Lock()
 	if !p.mu.dirty {
 		p.mu.Unlock()

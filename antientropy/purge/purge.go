@@ -99,7 +99,9 @@ type Purger struct {
 	announced chan *rpc.Inbound
 	deferred  deferredTables
 
-	storing sync.Mutex // the ledger is written; held before mu
+	// storing has capacity 1, and is held before mu while the ledger is written. A mutex that waits for a hung disk would
+	// stop the clock of a simulation.
+	storing chan struct{}
 
 	mu struct {
 		sync.Mutex
@@ -122,7 +124,7 @@ const maxAsked = 16
 // New reads the node's ledger and sets the verb's handler; Run starts the work.
 func New(o Options) (*Purger, error) {
 	p := &Purger{Options: o, asked: make(chan *rpc.Inbound, maxAsked), wake: make(chan struct{}, 1)}
-	p.announced = make(chan *rpc.Inbound, maxAnnouncements)
+	p.announced, p.storing = make(chan *rpc.Inbound, maxAnnouncements), make(chan struct{}, 1)
 	l, last, err := loadLedger(o.System)
 	if err := errors.Join(err, p.deferred.load(o.System), load(o.System, clearanceKey, &p.mu.clearance)); err != nil {
 		return nil, err

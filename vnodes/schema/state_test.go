@@ -18,6 +18,8 @@ func TestEveryFieldHasAWayBack(t *testing.T) {
 		[]string{"Series", "Ordered"},
 		// A restored table gets its own: it has a new identity, and a new change log.
 		[]string{"ID", "Storage", "Epoch", "NextColumn", "Dropped", "Log", "LogDeleted", "CameWithOwner", "KeyOrder"},
+		// Only the hidden tables of a history have this.
+		[]string{"ReadBack"},
 		// These last only as long as a schema change or a query.
 		[]string{"ReadOnly", "MigratingSince", "Provisional", "Holder", "AsOf", "VersionsFrom", "Virtual", "Base", "View"},
 	)

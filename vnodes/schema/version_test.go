@@ -39,6 +39,7 @@ var laterFields = map[string]*Change{
 	"More.SQL":         {Op: CreateTable, More: More{SQL: &SQLChange{}}},
 	"More.Txn":         {Op: AlterTable, More: More{Txn: &TxnChange{}}},
 
+	"RoleDef.SQL":        {Op: Grant, Role: RoleDef{SQL: true}},
 	"RoleDef.AddKeys":    {Op: AlterRole, Role: RoleDef{AddKeys: []int64{1}}},
 	"RoleDef.RevokeKeys": {Op: AlterRole, Role: RoleDef{RevokeKeys: []int64{1}}},
 }

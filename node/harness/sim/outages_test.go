@@ -182,7 +182,12 @@ func (o *outages) suffer(fault string) (advanced bool) {
 		}
 		victim, members = 0, spareMachine
 		o.machines[spareMachine-1].turnOn()
-		o.await(startBound, "moving", func() string { return map[bool]string{false: "no move"}[o.node(1).MetadataState().Moving()] })
+		o.await(startBound, "moving", func() string {
+			if st := o.node(1).MetadataState(); !st.Moving() {
+				return fmt.Sprint("no move among ", st.Members)
+			}
+			return ""
+		})
 	case "clock":
 		m.skew.Store(int64(pick(o.r, time.Hour, -time.Hour)))
 	case "full":
