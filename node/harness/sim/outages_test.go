@@ -177,6 +177,10 @@ func (o *outages) suffer(fault string) (advanced bool) {
 		o.sever(true, victim)
 		time.Sleep(noticed)
 	case "join":
+		o.play("CREATE TABLE check.ballast (p int PRIMARY KEY)") // a join with nothing to stream can't be stalled
+		for p := range 64 {
+			o.play(fmt.Sprintf("INSERT INTO check.ballast (p) VALUES (%d)", p))
+		}
 		for i := range o.machines {
 			o.net.Deafen(ip(i+1), rpc.VerbStream, rpc.VerbRounds)
 		}
