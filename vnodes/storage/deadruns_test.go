@@ -23,7 +23,8 @@ type jobQueue struct {
 }
 
 func newJobQueue(t *testing.T) *jobQueue {
-	e := openTest(t, disk.Crashable())
+	// The cache has room for the Bloom filters of a million rows.
+	e := openTest(t, disk.Crashable(), func(o *Options) { o.CacheBytes = 256 << 20 })
 	t.Cleanup(func() { check(t, e.Close()) })
 	e.Hide(testTable, row.Purge{Horizon: row.NoDeletion})
 	return &jobQueue{t: t, e: e}
