@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -16,11 +17,14 @@ import (
 )
 
 // startThree starts three founders in this process, on addresses of their own.
-func startThree(t *testing.T) (nodes [3]*Node) {
+func startThree(t *testing.T, edits ...func(*config.Config)) (nodes [3]*Node) {
 	t.Helper()
 	prefix := fmt.Sprintf("127.233.%d", 1+os.Getpid()%250)
 	var all sync.WaitGroup
 	for i, c := range seedConfigs(prefix, len(nodes), t.TempDir) {
+		for _, edit := range edits {
+			edit(c)
+		}
 		all.Go(func() {
 			n, err := Start(t.Context(), Options{
 				Config: c, Logger: slog.New(slog.DiscardHandler), Progress: func(string) {}, Fatal: func(err error) { t.Errorf("a node stopped: %v", err) },

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -79,8 +81,7 @@ func (q *replicatedQueue) examined() (sum float64) {
 	return sum
 }
 
-// consume returns the median of the entries that a query examines. The metric also counts the scans of repair, which
-// would distort a mean. At ALL, a replica misses each deletion.
+// consume returns the median of the entries that a query examines. At ALL, a replica misses each deletion.
 func (q *replicatedQueue) consume(kind string, from, to int, level consistency.Level) float64 {
 	var costs []float64
 	for i := from; i < to; i++ {
@@ -99,7 +100,10 @@ func (q *replicatedQueue) consume(kind string, from, to int, level consistency.L
 
 func TestQueuesOnSeveralReplicas(t *testing.T) {
 	testscale.Require(t, testscale.CI)
-	nodes := startThree(t)
+	nodes := startThree(t, func(c *config.Config) { // the metric would also count the scans of repair
+		const year = config.Duration(365 * 24 * time.Hour)
+		c.AntiEntropyTarget, c.AntiEntropyGrace = year, year
+	})
 	asker(t, nodes[0])("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
 		"CREATE TABLE k.q (name text, id int, PRIMARY KEY (name, id)) WITH gc_grace_seconds = 2147483647")
 	q := &replicatedQueue{t: t, nodes: nodes[:]}
