@@ -96,7 +96,7 @@ func (op *writeOp) checkAnnounced() error {
 	}
 	var missing []audience
 	for i := range op.r.Writes {
-		if !logged && !op.isOld(i) {
+		if op.r.Writes[i].Table.Series != nil || !logged && !op.isOld(i) { // a series table waits for every node
 			continue
 		}
 		a := audience{table: op.r.Writes[i].Table.Storage, nodes: op.neededToPurge(i), required: 1}
@@ -112,8 +112,6 @@ func (op *writeOp) checkAnnounced() error {
 		case a.has(c.Cluster.Alive):
 			missing = append(missing, a)
 		case !op.isOld(i): // the horizon stays below it for longer than a hint lasts
-		case op.r.Writes[i].Table.Series != nil: // it can't be reopened
-			return &Unavailable{Level: op.r.Level, Required: 1, Unannounced: true}
 		default:
 			op.targets[i].unannounced = true
 		}
@@ -139,28 +137,16 @@ func (op *writeOp) hintOf(target int) []byte {
 }
 
 // neededToPurge returns nodes that take part in every round that could pass one of the request's writes.
-func (op *writeOp) neededToPurge(write int) (nodes []*vnodes.Node) {
+func (op *writeOp) neededToPurge(write int) []*vnodes.Node {
 	w := &op.r.Writes[write]
-	if len(op.r.Points) == 0 {
-		place, _, _ := op.view.PlacementOf(w.Table) // the plan has found it
-		return place.Replicas(w.Mutation.Token, w.Mutation.Key).Old
-	}
-	ofTable := func(target int) bool { return op.targets[target].points.Storage == w.Table.Storage }
-	for i := range op.nodes { // a series table waits for all of its replicas
-		if slices.ContainsFunc(op.nodes[i].targets, ofTable) {
-			nodes = append(nodes, op.nodes[i].node)
-		}
-	}
-	return nodes
+	place, _, _ := op.view.PlacementOf(w.Table) // the plan has found it
+	return place.Replicas(w.Mutation.Token, w.Mutation.Key).Old
 }
 
 // isOld reports whether purging could pass one of the request's writes before a hint of it expires. The table's
 // gc_grace_seconds is no protection, because it can be lowered while this node is down.
 func (op *writeOp) isOld(write int) bool {
 	limit := op.c.Clock.Time() - op.c.Announcer.LeastGrace().Microseconds()
-	if len(op.r.Points) > 0 {
-		return op.r.Points[write].Timestamp <= limit
-	}
 	m := op.mutation(write)
 	return m.Admitted != 0 || m.MinTimestamp() <= limit
 }

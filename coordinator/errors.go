@@ -17,7 +17,6 @@ type Unavailable struct {
 	Level           consistency.Level
 	Required, Alive int
 	BatchLog        bool // no other node is up that could keep the batch
-	Unannounced     bool // too few nodes are up to announce a deferred write (announce.go)
 	Shortage        consistency.Shortage
 }
 
@@ -25,11 +24,6 @@ func (e *Unavailable) Error() string {
 	if e.BatchLog {
 		return "Cannot write the batch log: no other node is up to store it. " +
 			"Start the nodes that are down (nodedb status lists them), or send an UNLOGGED batch"
-	}
-	if e.Unannounced {
-		return "Cannot accept an old write timestamp for a series table at consistency level ANY: its replicas and more " +
-			"than half of the nodes are unreachable, and may have dropped their write timestamps. Nothing was written. " +
-			"Use another node, start the nodes that are down (nodedb status lists them), or write without USING TIMESTAMP"
 	}
 	text := fmt.Sprintf("Cannot achieve consistency level %s (replicas required: %d, alive: %d)", e.Level, e.Required, e.Alive)
 	where := ""

@@ -143,7 +143,8 @@ func holdAlso(held row.Spans[string], tokens row.Spans[bool], why string) row.Sp
 // below a lower limit.
 func (s *survey) holds(t *schema.Table) row.Spans[string] {
 	all := s.heldAll
-	if all == "" && s.away != "" && s.deferred[t.Storage] {
+	// A series table can't be reopened for the hints of a node that was cut off.
+	if all == "" && s.away != "" && (s.deferred[t.Storage] || t.Series != nil) {
 		all = s.away + ", which may hold logged batches or old writes at ANY"
 	}
 	held := holdAlso(s.heldRanges(t), row.OneSpan(true), all)

@@ -144,3 +144,16 @@ func TestHintsOfEarlierRingsDelayTheClearance(t *testing.T) {
 		t.Error("with a clearance, exactly the hints for the replica must count")
 	}
 }
+
+func TestSeriesTableAwaitsAMemberWithoutAReplica(t *testing.T) {
+	st := threeMembers(t, 17).State()
+	table, s := tablesOf(st)[0], newSurvey(st, lastIsDown())
+	s.absent = nil // no range is held
+	if why := s.holds(table).At(0); why != "" {
+		t.Fatalf("an ordinary table waits for %s", why)
+	}
+	table.Series = &schema.Series{}
+	if why := s.holds(table).At(0); !strings.Contains(why, "node2") {
+		t.Errorf("a series table waits for %q", why)
+	}
+}

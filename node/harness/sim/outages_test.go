@@ -492,3 +492,20 @@ func TestOldWritesAtAnyOfACutOffNode(t *testing.T) {
 		o.wantRows(written - deleted)
 	})
 }
+
+func TestCutOffNodeAcceptsOldPointsAtAny(t *testing.T) {
+	tellOutages(t, 1, 1, time.Hour, func(o *outages) {
+		o.play("CREATE TABLE check.s (p int, at timestamp, v double, PRIMARY KEY (p, at)) WITH series = {'keep': '30d'}")
+		o.sever(true, 4)
+		time.Sleep(noticed)
+		for p := range 12 {
+			insert := fmt.Sprintf("INSERT INTO check.s (p, at, v) VALUES (%d, currentTimestamp(), 1) USING TIMESTAMP 5", p)
+			o.ok(o.story.through(4, consistency.Any, insert).Err)
+		}
+		o.sever(false, 4)
+		time.Sleep(noticed + 10*time.Second)
+		if rows := o.must(consistency.All, "SELECT p FROM check.s"); len(rows) != 12 {
+			t.Errorf("the table has the points %v", rows)
+		}
+	})
+}
