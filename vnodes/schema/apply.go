@@ -88,6 +88,10 @@ func (c *Catalog) applyUnsealed(ch *Change, epoch uint64) (*Catalog, Target, err
 		next, err := c.applyRole(ch)
 		return next, Target{}, err
 	}
+	if ch.Op.isOnServiceLevel() {
+		next, err := c.applyServiceLevel(ch)
+		return next, Target{}, err
+	}
 	e := newEdit(c, ch, epoch)
 	if ch.Op == ChangeDraft { // its Target is zero: it may change many tables
 		if err := e.changeDraft(); err != nil || !e.changed {

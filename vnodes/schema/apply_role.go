@@ -98,7 +98,7 @@ func (c *Catalog) applyRole(ch *Change) (*Catalog, error) {
 	if err := e.apply(c, ch); err != nil || !e.changed {
 		return c, err
 	}
-	return c.withRoles(e.byName), nil
+	return c.withRoles(e.byName, c.Roles.allLevels()), nil
 }
 
 func (r *Roles) all() map[string]*Role {
@@ -108,9 +108,9 @@ func (r *Roles) all() map[string]*Role {
 	return r.byName
 }
 
-func (c *Catalog) withRoles(byName map[string]*Role) *Catalog {
+func (c *Catalog) withRoles(byName map[string]*Role, levels map[string]ServiceLevel) *Catalog {
 	next := *c
-	next.Roles = newRoles(byName, c.owners(), c.places())
+	next.Roles = newRoles(byName, levels, c.owners(), c.places())
 	if c.sealed {
 		next.seal()
 	} else {
@@ -307,5 +307,5 @@ func (c *Catalog) follow(ch *Change, next *Catalog) *Roles {
 	if !e.changed {
 		return c.Roles
 	}
-	return newRoles(e.byName, c.Roles.owners, c.Roles.places)
+	return newRoles(e.byName, c.Roles.levels, c.Roles.owners, c.Roles.places)
 }

@@ -149,7 +149,7 @@ func (c *Catalog) CheckCompanionAccess(ch *Change, role string) error {
 		return nil //nolint:nilerr // the metadata log reports what is wrong with the change
 	}
 	after := next.Keyspaces[ch.Keyspace]
-	separate := newRoles(next.Roles.all(), c.owners(), next.places())
+	separate := newRoles(next.Roles.all(), nil, c.owners(), next.places())
 	for _, t := range sortTables(after.Tables.Having(mayOwnCompanion)) {
 		companion := after.Companion(t)
 		if companion == nil || before.pairs(t, companion) {

@@ -177,7 +177,7 @@ func (c *Catalog) seal() {
 	if c.Roles != nil {
 		owners, places := c.owners(), c.places()
 		if !maps.Equal(owners, c.Roles.owners) || !maps.Equal(places, c.Roles.places) {
-			c.Roles = newRoles(c.Roles.byName, owners, places)
+			c.Roles = newRoles(c.Roles.byName, c.Roles.levels, owners, places)
 		}
 	}
 	version := c.storedVersion()

@@ -154,26 +154,32 @@ type Role struct {
 	MemberOf  []string               // roles, by name
 	Granted   map[string]Permissions // by the name of the resource
 
+	ServiceLevel string // the name of the level that is attached to it, or ""
+
 	origin *roleOrigin // see RoleIdentity
 	keys   []int64     // see AccessKeys; nil: only FirstAccessKey
 }
 
-// Roles are all roles by name. Immutable.
+// Roles are all roles and service levels by name. Immutable.
 type Roles struct {
 	byName map[string]*Role
+	levels map[string]ServiceLevel
 	owners map[string]ownership // of the catalog's companions; derived, not stored
 	places map[string]Place     // of the keyspaces that have privileges; likewise
 	index  func() *privilegeIndex
 	access func() map[string]*Access
 }
 
-func newRoles(byName map[string]*Role, owners map[string]ownership, places map[string]Place) *Roles {
+func newRoles(
+	byName map[string]*Role, levels map[string]ServiceLevel, owners map[string]ownership, places map[string]Place,
+) *Roles {
 	index := sync.OnceValue(func() *privilegeIndex { return newPrivilegeIndex(byName, places) })
-	return &Roles{byName, owners, places, index, sync.OnceValue(func() map[string]*Access {
+	return &Roles{byName, levels, owners, places, index, sync.OnceValue(func() map[string]*Access {
 		all := make(map[string]*Access, len(byName))
 		for name := range byName {
 			all[name] = accessOf(byName, name)
 			all[name].owners, all[name].index = owners, index()
+			all[name].level = combineLevels(byName, levels, all[name].Roles)
 		}
 		delete(all, PublicRole)
 		return all
@@ -213,6 +219,7 @@ type Access struct {
 	granted   map[string]Permissions
 	owners    map[string]ownership
 	index     *privilegeIndex
+	level     *EffectiveLevel
 }
 
 func accessOf(byName map[string]*Role, name string) *Access {
@@ -288,7 +295,7 @@ func (r *Roles) append(dst []byte) []byte {
 			dst = appendNumber(appendString(dst, resource), int(one.Granted[resource]))
 		}
 	}
-	return dst
+	return r.appendLevels(dst)
 }
 
 // size returns the number of bytes that append writes. It sorts nothing, because a role has a grant on each table that
@@ -308,10 +315,10 @@ func (r *Roles) size() int {
 			size += len(scratch) + len(resource)
 		}
 	}
-	return size
+	return size + len(r.appendLevels(scratch[:0]))
 }
 
-func (r *reader) roles() *Roles {
+func (r *reader) roles(version byte) *Roles {
 	byName := map[string]*Role{}
 	for n := r.count("roles"); n > 0 && r.err == nil; n-- {
 		one := &Role{Name: r.string("role"), Hash: r.string("password"), Granted: map[string]Permissions{}}
@@ -334,7 +341,11 @@ func (r *reader) roles() *Roles {
 			r.fail("role " + one.Name + ": member of a role that does not exist")
 		}
 	}
-	return newRoles(byName, nil, nil)
+	var levels map[string]ServiceLevel
+	if version >= serviceLevelsLayout {
+		levels = r.serviceLevels(byName)
+	}
+	return newRoles(byName, levels, nil, nil)
 }
 
 func (r *Role) flags() (flags byte) {

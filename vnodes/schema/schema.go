@@ -390,7 +390,12 @@ const (
 	DropFunction
 	CreateSQLView
 	DropSQLView
-	ChangeDraft // see More.Draft
+	ChangeDraft        // see More.Draft
+	CreateServiceLevel // Name, with Options
+	AlterServiceLevel
+	DropServiceLevel
+	AttachServiceLevel // to Role.Member
+	DetachServiceLevel // from Role.Member; it has no Name
 )
 
 // Change is one schema change, as it is decided by the metadata log. Which fields are set depends on Op.

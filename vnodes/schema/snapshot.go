@@ -21,7 +21,8 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 13 where there is a draft, a CHECK has a name, a log has a Loss, or a table has a PartOf
+// The first byte is the version: 14, laid out as 13, where service levels follow the roles (Roles.appendLevels).
+// 13 where there is a draft, a CHECK has a name, a log has a Loss, or a table has a PartOf
 // or is Provisional, or a bucket has rules, or a role has a list of access keys, or there is what ConstraintsVersion names:
 // then a keyspace ends with | 0 |, | 1 | Draft | or | 2 | keyspaceMore |.
 // 12, laid out as 9, where a table is ordered, or has a change log or the option dynamodb.
@@ -35,7 +36,7 @@ import (
 //
 // Lists are a count and their members by name, columns in the order of SELECT *. The Digest is not written: it is a
 // hash of the same content without the roles, which are nothing that drivers have to read again.
-const catalogVersion = 13
+const catalogVersion = 14
 
 // Append writes the whole catalog (versioned, canonical); DecodeCatalog reads it. For the metadata log's snapshots.
 func (c *Catalog) Append(dst []byte) []byte {
@@ -48,6 +49,9 @@ func (c *Catalog) Append(dst []byte) []byte {
 
 // storedVersion is the first byte that Append writes.
 func (c *Catalog) storedVersion() byte {
+	if len(c.Roles.allLevels()) > 0 {
+		return serviceLevelsLayout
+	}
 	if len(c.Roles.all()) > 0 {
 		return max(c.version(), 4)
 	}
@@ -237,7 +241,7 @@ func DecodeCatalog(b []byte) (*Catalog, error) {
 		c.Keyspaces[k.Name] = k
 	}
 	if version >= 4 {
-		c.Roles = r.roles()
+		c.Roles = r.roles(version)
 	}
 	if err := r.end("catalog"); err != nil {
 		return nil, err
