@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -109,6 +110,9 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 	timeout := c.timeouts.Load().Read
 	if r.Spec.Key == nil {
 		timeout = c.timeouts.Load().Range
+		if r.Spec.Scans() {
+			ctx = sched.AsBulk(ctx)
+		}
 		c.stats.Ranges.Add(1)
 		c.TimesOf(r.Table.Storage).Scans.Add(1)
 	} else {
@@ -403,6 +407,7 @@ func (r *replicaRead) remote(spec *storage.ReadSpec) {
 		return
 	}
 	r.call = rpc.Call{To: op.c.Cluster.Peer(r.node), Verb: rpc.VerbRead, Timeout: left, Trace: op.r.Trace, Done: r.answered}
+	r.call.Tag = sched.From(op.ctx).Tag()
 	m := message.ReadMessage{Fence: op.fence(), Digest: r.digest, Spec: *spec, Serial: op.serial(), Snapshot: op.snapshotID()}
 	m.Encode(func(body []byte) {
 		r.call.Body = body

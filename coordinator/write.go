@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -523,6 +524,7 @@ func (op *writeOp) makeCall(n *nodeWrite, body []byte, done func([]byte, error))
 	}
 	n.call = rpc.Call{To: op.c.Cluster.Peer(n.node), Verb: op.verb(), Body: body, Timeout: left, Trace: op.r.Trace, Done: done}
 	n.call.Class = op.class
+	n.call.Tag.Owner = sched.From(op.ctx).Role() // a replica only counts a write, so it needs no more
 	return true
 }
 

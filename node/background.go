@@ -7,15 +7,18 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/host/resources"
 	"github.com/nodedb/nodedb/node/monitor/telemetry"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // newRunner returns the runner of a node's background work, whose pacer sees the requests of clients.
-func newRunner(m *metrics.Registry, c *config.Config) *background.Runner {
-	r := background.NewRunner(m)
+func newRunner(m *metrics.Registry, c *config.Config, s *sched.Scheduler) *background.Runner {
+	r := background.NewRunner(m, s)
 	setThrottles(r.Pacer, c)
 	r.Pacer.Connect(background.AllRequests, func() background.Load { return background.Load{Requests: answered(m.Requests())} })
 	r.Pacer.Connect(background.ShortRequests, func() (l background.Load) {
@@ -25,6 +28,20 @@ func newRunner(m *metrics.Registry, c *config.Config) *background.Runner {
 		return l
 	})
 	return r
+}
+
+// newScheduler returns the scheduler of a node's CPU and disk.
+func newScheduler(n *Node) *sched.Scheduler {
+	o := sched.Options{Yield: n.Host.Yield, Metrics: n.metrics}
+	if process := n.Host.Process; process != nil {
+		o.CPUTime = func() time.Duration {
+			seconds, _ := process()
+			return time.Duration(seconds * float64(time.Second))
+		}
+	} else {
+		o.CPUTime, o.Quota = storage.CPUTime, resources.CPUQuota()
+	}
+	return sched.New(o)
 }
 
 func setThrottles(p *background.Pacer, c *config.Config) {

@@ -41,8 +41,8 @@ type Host struct {
 	Wall func() time.Time
 	// Process returns the CPU time and the resident memory of the process. Default: as the operating system reports them.
 	Process func() (cpuSeconds, residentBytes float64)
-	// Yield lets requests run between two steps of a SQL query. Default: resources.Yield.
-	Yield func(allCoresTaken bool)
+	// Yield lets requests run between two slices of long work. Default: resources.Yield.
+	Yield func(toThreads bool)
 }
 
 // Transport is what a node needs of its way to the others; rpc.TCP is one.

@@ -172,7 +172,7 @@ func newNode(o Options, dir *healing.Directory) *Node {
 	o.Config = dir.Settings()
 	n := &Node{Options: o, logger: o.Logger, metrics: metrics.NewRegistry(), skew: peers.NewClockWatcher(o.Logger), directory: dir}
 	n.files = resources.ShareFiles(n.logger, n.metrics)
-	n.jobs, n.started = newRunner(n.metrics, n.Config), time.Now()
+	n.jobs, n.started = newRunner(n.metrics, n.Config, newScheduler(n)), time.Now()
 	return n
 }
 

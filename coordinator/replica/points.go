@@ -56,6 +56,7 @@ func (r *Replica) applyPoints(m *message.WriteMessage, done func(error)) {
 		return ok && b.MinTimestamp() <= floorOf(m, h, 0)
 	})
 	if !late {
+		r.Scheduler.Served()
 		r.writer.add(queued{points: m.Points, admitted: admitted, m: m, done: done})
 		return
 	}

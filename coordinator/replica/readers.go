@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/workers"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -18,13 +19,16 @@ type readJob struct {
 	done func(*message.ReadReply, error) // own
 	turn func()
 
-	spec  *storage.ReadSpec // what it reads; nil: no rows
-	large bool              // it has waited in the queue of large reads
-	bytes int64             // its part of readers.mu.held
+	tag   sched.Tag
+	slot  *sched.Slot[readJob] // while it runs, unless it is large
+	spec  *storage.ReadSpec    // what it reads; nil: no rows
+	large bool                 // it has waited in the queue of large reads
+	bytes int64                // its part of readers.mu.held
 }
 
 // readers run reads on a bounded set of goroutines. There are more of them than a machine has use for while reads find all in memory, since one that
-// waits for the disk, or for the sync of what it read, holds its reader.
+// waits for the disk, or for the sync of what it read, holds its reader. So does a long read between its slices, and
+// therefore sched.Slots divides the readers among classes and clients.
 //
 // So many reads of large rows would take too much memory. A read that may meet such a row moves to a second queue, and
 // waits there, without holding a reader, until its estimated memory fits. It cannot deadlock, because a read that runs
@@ -35,15 +39,16 @@ type readJob struct {
 //  2. While large reads wait, one of them runs or a reader is awake. A reader looks at both queues after each job.
 type readers struct {
 	run        func(*readJob)
-	mostQueue  int // jobs in both queues
+	mostQueue  int // jobs of a class that wait, with all large ones
 	largestRow func(*storage.ReadSpec) int
 	mostBytes  int64
 	workers    *workers.Set
 
 	mu struct {
 		sync.Mutex
-		queue, large workers.Queue[readJob]
-		held         int64 // bytes, by the large reads that run
+		queue sched.Slots[readJob]
+		large workers.Queue[readJob]
+		held  int64 // bytes, by the large reads that run
 	}
 }
 
@@ -52,7 +57,8 @@ const rowCopies = 4
 
 func newReaders(run func(*readJob), o *Options) *readers {
 	p := &readers{run: run, mostQueue: o.Queue, largestRow: o.LargestRow, mostBytes: o.LargeReadBytes}
-	p.workers = workers.New(&p.mu.Mutex, o.Readers, o.Readers, p.work)
+	p.mu.queue.Limit = o.Readers
+	p.workers = workers.New(&p.mu.Mutex, p.mu.queue.Most(), 2*o.Readers, p.work)
 	return p
 }
 
@@ -63,24 +69,26 @@ func (p *readers) push(j readJob) error {
 	if p.workers.Closed() {
 		return message.ErrClosing
 	}
-	if p.mu.queue.Len()+p.mu.large.Len() >= p.mostQueue {
+	if !p.mu.queue.HasRoom(j.tag, p.mostQueue-p.mu.large.Len()) {
 		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many reads are waiting on the replica"}
 	}
-	p.mu.queue.Push(j)
-	p.workers.Wake()
+	if p.mu.queue.Push(j.tag, j); p.mu.queue.Ready() {
+		p.workers.Wake()
+	}
 	return nil
 }
 
 // work is a reader's life.
 func (p *readers) work(w *workers.Worker) {
-	for j, ok := p.next(w, 0); ok; j, ok = p.next(w, j.bytes) {
-		if j.large || p.memoryOf(&j) == 0 {
-			p.run(&j)
+	for j := new(readJob); p.next(w, j); {
+		if j.large || p.memoryOf(j) == 0 {
+			p.run(j)
 			continue
 		}
-		j.large = true
+		large := *j
+		large.large, large.slot = true, nil
 		p.mu.Lock()
-		p.mu.large.Push(j)
+		p.mu.large.Push(large)
 		p.mu.Unlock()
 	}
 }
@@ -93,21 +101,24 @@ func (p *readers) memoryOf(j *readJob) int64 {
 	return rowCopies * int64(p.largestRow(j.spec))
 }
 
-// next releases the memory of a reader's last job, and waits for another. False: the reader shall end.
-func (p *readers) next(w *workers.Worker, release int64) (readJob, bool) {
+// next releases what a reader's last job held, and replaces it by another. False: the reader shall end.
+func (p *readers) next(w *workers.Worker, j *readJob) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.held -= release
+	p.mu.held -= j.bytes
+	p.mu.queue.Release(j.slot)
 	for {
-		j, ok := p.takeLarge()
-		if !ok {
-			j, ok = p.mu.queue.Take()
+		var ok bool
+		if *j, ok = p.takeLarge(); !ok {
+			job, slot := p.mu.queue.Take()
+			*j, ok = job, slot != nil
+			j.slot = slot
 		}
-		if ok && (p.mu.queue.Len() > 0 || j.large && p.mu.large.Len() > 0) {
+		if ok && (p.mu.queue.Ready() || j.large && p.mu.large.Len() > 0) {
 			p.workers.Wake()
 		}
 		if ok || !p.workers.Park(w) {
-			return j, ok
+			return ok
 		}
 	}
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -75,6 +76,8 @@ type Options struct {
 	Revoke  func(holder rpc.Peer, p pressure.Partition, done func(error))
 	// Pacer is told of requests, so that background work yields to them. It may be nil.
 	Pacer *background.Pacer
+	// Scheduler runs the reads of other nodes, and is told of short requests. It may be nil.
+	Scheduler *sched.Scheduler
 }
 
 // Replica applies and reads on this node's own storage, for itself (Write, Read) and for others (Register).
@@ -88,7 +91,6 @@ type Replica struct {
 	leases  leases
 	fences  schemaFences
 	hinted  atomic.Int64 // when hints last came, ns
-	atOnce  atomic.Uint64
 	counts  counts
 	shards  atomic.Uint64 // what this process's shards of counters are called
 }
@@ -109,7 +111,7 @@ func New(o Options) *Replica {
 		Admit: r.admit, CheckOwner: r.owns, CheckWrite: r.takes, Read: r.read, LargestRow: o.LargestRow,
 		TrimCommit:     func(v *view.View, ms []row.Mutation) []row.Mutation { return above(v, ms, commitFloor) },
 		Enqueue:        func(reads *storage.ReadSpec, job func()) error { return r.push(readJob{spec: reads, turn: job}) },
-		EnqueueQuietly: func(job func()) error { return r.readers.push(readJob{turn: job}) },
+		EnqueueQuietly: func(job func()) error { return r.readers.push(readJob{tag: votes, turn: job}) },
 		MaxAdopting:    min(o.Readers, o.Queue),
 	}, o.Paxos)
 	r.Outbox = r.Acceptor.Outbox
@@ -148,6 +150,9 @@ func (r *Replica) handleWrite(in *rpc.Inbound) {
 		return
 	}
 	w.m.Trace = r.collect(in, "WRITE")
+	if !w.m.Background {
+		r.Scheduler.Count(in.Tag, 1+len(in.Body)/sched.RequestBytes)
+	}
 	r.admit(in.From, in.Deadline, &w.m.Fence, w.onAdmitted)
 }
 
@@ -158,6 +163,7 @@ func (r *Replica) handleRead(in *rpc.Inbound) {
 		return
 	}
 	m.Trace = r.collect(in, "READ")
+	r.Scheduler.Count(in.Tag, 1)
 	m.Spec.Remains = in.Verb == rpc.VerbReadRemains
 	if in.Verb == rpc.VerbLease {
 		m.Holder = new(in.From)
@@ -197,6 +203,9 @@ func (r *Replica) run(j *readJob) {
 		j.turn()
 		return
 	}
+	if j.tag.Class == sched.Short {
+		r.Scheduler.Served()
+	}
 	if j.in != nil {
 		r.answer(j.in, j.m)
 		return
@@ -221,7 +230,7 @@ func (r *Replica) run(j *readJob) {
 
 // enqueue hands a remote read to a reader, or sheds it.
 func (r *Replica) enqueue(in *rpc.Inbound, m *message.ReadMessage) {
-	if err := r.push(readJob{m: m, spec: &m.Spec, in: in}); err != nil {
+	if err := r.readers.push(readJob{m: m, tag: in.Tag, spec: &m.Spec, in: in}); err != nil {
 		in.Reply(nil, err)
 	}
 }
@@ -230,7 +239,7 @@ var errReadExpired = &rpc.RemoteError{Code: rpc.CodeExpired, Message: "the read 
 
 // answer reads for another node.
 func (r *Replica) answer(in *rpc.Inbound, m *message.ReadMessage) {
-	ctx, cancel := context.WithDeadline(context.Background(), in.Deadline)
+	ctx, cancel := context.WithDeadline(r.Scheduler.With(context.Background(), in.Tag), in.Deadline)
 	defer cancel()
 	if ctx.Err() != nil {
 		in.Reply(nil, errReadExpired)
@@ -336,6 +345,7 @@ func (r *Replica) apply(m *message.WriteMessage, ms []row.Mutation, done func(er
 		r.writer.addBackground(q)
 		return
 	}
+	r.Scheduler.Served()
 	r.writer.add(q)
 }
 
@@ -379,11 +389,10 @@ func dropped(id row.StorageID, epoch uint64) error {
 // Read answers a message of this node's own coordinator, on a reader: a disk that stalls must hold up neither the coordinator's caller nor the connection
 // on whose reader an answer came. The page is the caller's to keep.
 func (r *Replica) Read(ctx context.Context, m *message.ReadMessage, done func(*message.ReadReply, error)) {
-	j := readJob{m: m, spec: &m.Spec, ctx: ctx, done: done}
+	j := readJob{m: m, tag: sched.From(ctx).Tag(), spec: &m.Spec, ctx: ctx, done: done}
 	if m.Here && r.readers.memoryOf(&j) == 0 {
-		r.Pacer.Touch()
 		r.run(new(j))
-	} else if err := r.push(j); err != nil {
+	} else if err := r.readers.push(j); err != nil {
 		done(nil, err)
 	}
 }
@@ -393,18 +402,19 @@ func (r *Replica) ReadNow(ring uint64, spec *storage.ReadSpec, buf []byte) (page
 	if r.answersReads(ring, spec) != nil {
 		return nil, false
 	}
-	if page, ok = r.Store.ReadCached(spec, buf); ok && r.atOnce.Add(1)%touchOneIn == 0 {
-		r.Pacer.Touch()
+	if page, ok = r.Store.ReadCached(spec, buf); ok {
+		r.Scheduler.Served()
 	}
 	return page, ok
 }
 
-// touchOneIn so many reads that were answered at once notes that there are requests: a look at the clock costs as much as a third of such a read.
-const touchOneIn = 8
+// votes is the tag of rounds of Paxos and of counters. Their coordinators have admitted them, and others wait for them.
+var votes = sched.Tag{Class: sched.Control}
 
-// push hands a read to a reader, or sheds it.
+// push hands a turn of a partition's rounds to a reader, or sheds it.
 func (r *Replica) push(j readJob) error {
-	r.Pacer.Touch()
+	r.Scheduler.Served()
+	j.tag = votes
 	return r.readers.push(j)
 }
 

@@ -73,7 +73,7 @@ func (c *clientConn) send(call *Call) (taken bool, err error) {
 	if id == 0 || queued {
 		return queued, err
 	}
-	buf, ok := c.out.lock(requestSize + traceSize + len(call.Body))
+	buf, ok := c.out.lock(call.frameSize())
 	fits, probe := ok, false
 	if ok && c.link.lane == laneUnawaited {
 		ok, probe = c.backlog.admit(now, len(call.Body), timeout, c.t.RoundTrip(c.link.to.ID))

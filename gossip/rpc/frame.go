@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // A connection begins, in both directions, with a preamble and a hello frame; then the dialler sends requests and
@@ -24,7 +25,8 @@ import (
 //	kind    what the frame is; code is a request's verb, or a response's Code (0: done)
 //	id      of the request; 0 in a hello. A ping has its sender's time, which the pong repeats (0 before version 16)
 //
-//	request    | timeout u32, ms left | trace 16 B, where flags has 1 | body |
+//	request    | timeout u32, ms left | trace 16 B, where flags has 1 | tag, where flags has 2 | body |
+//	tag        | class u8 | urgency u8 | client u64 | owner length u8, owner |     (since version 17)
 //	response   | epoch u64 | body, or the error's text |
 //	hello      | host id 16 B | cluster id 16 B | name length u8, name | address length u8, address | largest answer u32 |
 //	           | compression u8 | datacenter length u8, datacenter |     (since version 16)
@@ -36,6 +38,8 @@ const (
 	headerSize      = 20
 	requestSize     = headerSize + 4
 	traceSize       = 16
+	tagSize         = 11 // without the owner
+	maxOwnerSize    = 255
 	responseSize    = headerSize + 8
 	maxHelloSize    = headerSize + 32 + 2 + 255 + 255
 )
@@ -51,7 +55,11 @@ const (
 	kindPong
 )
 
-const flagTrace byte = 1
+// The flags of a request.
+const (
+	flagTrace byte = 1
+	flagTag   byte = 2
+)
 
 const (
 	// pingRest is the code of a ping after which the next ones are restFactor times rarer.
@@ -80,6 +88,7 @@ type frame struct {
 	id    uint64
 	left  time.Duration // request
 	trace [16]byte      // request
+	tag   []byte        // request; see decodeTag
 	epoch uint64        // response
 	body  []byte        // request, response
 }
@@ -138,18 +147,47 @@ func endFrame(dst []byte, start int) []byte {
 	return dst
 }
 
+// frameSize returns the most bytes that a call's frame has.
+func (c *Call) frameSize() int {
+	size := requestSize + traceSize + len(c.Body)
+	if c.Tag != (sched.Tag{}) {
+		size += tagSize + len(c.Tag.Owner)
+	}
+	return size
+}
+
 func appendRequest(dst []byte, id uint64, c *Call, left time.Duration) []byte {
 	start := len(dst)
 	var flags byte
 	if c.Trace != [16]byte{} {
 		flags = flagTrace
 	}
+	if c.Tag != (sched.Tag{}) {
+		flags |= flagTag
+	}
 	dst = beginFrame(dst, kindRequest, byte(c.Verb), flags, id)
 	dst = binary.LittleEndian.AppendUint32(dst, leftMillis(left))
 	if flags&flagTrace != 0 {
 		dst = append(dst, c.Trace[:]...)
 	}
+	if flags&flagTag != 0 {
+		owner := c.Tag.Owner[:min(len(c.Tag.Owner), maxOwnerSize)]
+		dst = binary.LittleEndian.AppendUint64(append(dst, byte(c.Tag.Class), c.Tag.Urgency), c.Tag.Client)
+		dst = append(append(dst, byte(len(owner))), owner...)
+	}
 	return endFrame(append(dst, c.Body...), start)
+}
+
+// decodeTag returns a request's tag. lastOwner is that of an earlier request, and saves an allocation if it is the same.
+func (f *frame) decodeTag(lastOwner *string) sched.Tag {
+	if f.tag == nil {
+		return sched.Tag{}
+	}
+	if owner := f.tag[tagSize:]; string(owner) != *lastOwner {
+		*lastOwner = string(owner)
+	}
+	client := binary.LittleEndian.Uint64(f.tag[2:])
+	return sched.Tag{Class: sched.Class(f.tag[0]), Urgency: f.tag[1], Client: client, Owner: *lastOwner}
 }
 
 // leftMillis rounds up, so that a request with time left never arrives as an expired one.
@@ -233,7 +271,7 @@ func decodeFrame(b []byte, f *frame) error {
 
 func (f *frame) decodeRequest(flags byte, rest []byte) error {
 	need := requestSize - headerSize
-	if flags&^flagTrace != 0 {
+	if flags&^(flagTrace|flagTag) != 0 {
 		return fmt.Errorf("%w: unknown flags %#x", errFrame, flags)
 	}
 	if flags&flagTrace != 0 {
@@ -247,6 +285,13 @@ func (f *frame) decodeRequest(flags byte, rest []byte) error {
 		f.trace = [16]byte(rest[4:])
 	}
 	f.body = rest[need:]
+	if flags&flagTag != 0 {
+		if len(f.body) < tagSize || len(f.body) < tagSize+int(f.body[tagSize-1]) {
+			return fmt.Errorf("%w: truncated tag", errFrame)
+		}
+		end := tagSize + int(f.body[tagSize-1])
+		f.tag, f.body = f.body[:end], f.body[end:]
+	}
 	return nil
 }
 

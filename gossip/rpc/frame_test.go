@@ -18,6 +18,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the goldens anew")
@@ -32,6 +33,7 @@ func samples() map[string][]byte {
 		"extended": appendHello(nil, &helloFrame{Identity: id, answers: 1, extended: true, compression: CompressAll, datacenter: "east"}),
 		"rest":     appendBare(nil, kindPing, pingRest, 77),
 		"request":  appendRequest(nil, 7<<32|5, &Call{Verb: VerbWrite, Body: []byte("body")}, 1500*time.Microsecond),
+		"tagged":   appendRequest(nil, 1, &Call{Verb: VerbRead, Tag: sched.Tag{Class: sched.Bulk, Urgency: 3, Owner: "reports", Client: 9}}, time.Hour),
 		"traced":   appendRequest(nil, 1, &Call{Verb: VerbRead, Trace: [16]byte{0xaa, 15: 0xbb}}, time.Hour),
 		"response": appendResponse(nil, 7<<32|5, 0, 0, []byte("answer")),
 		"error":    appendResponse(nil, 2, CodeNotOwner, 42, []byte("not mine")),
@@ -43,7 +45,7 @@ func samples() map[string][]byte {
 func TestFrameGoldens(t *testing.T) {
 	var b strings.Builder
 	all := samples()
-	for _, name := range []string{"preamble", "hello", "request", "traced", "response", "error", "ping", "pong", "answers", "extended", "rest"} {
+	for _, name := range []string{"preamble", "hello", "request", "traced", "response", "error", "ping", "pong", "answers", "extended", "rest", "tagged"} {
 		b.WriteString(name + " " + hex.EncodeToString(all[name]) + "\n")
 	}
 	path := filepath.Join("..", "..", "testdata", "rpc", "frames.golden")

@@ -3,6 +3,8 @@ package rpc
 import (
 	"errors"
 	"fmt"
+
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // Protocol versions. They also number the formats of metadata entries (gossip/metalog/version.go).
@@ -13,6 +15,8 @@ const (
 	// FirstGatedVersion is the first version whose verbs wait for the cluster version. An older verb is always sent,
 	// and a node that lacks it answers CodeNoHandler.
 	FirstGatedVersion = 10
+	// tagVersion is the first version whose requests may have a tag.
+	tagVersion = 17
 )
 
 // lastVerbs holds, for each released version, the last verb that it had. Verbs are only appended, so every verb after
@@ -44,8 +48,11 @@ func (v Verb) Since() byte {
 var ErrUpgrading = errors.New("rpc: not all nodes have been upgraded yet")
 
 // Gate reports whether a call may be sent in a cluster of the given version. If not, Gate has ended the call with
-// ErrUpgrading.
+// ErrUpgrading. It removes a tag that some node could not read.
 func Gate(c *Call, clusterVersion func() byte) bool {
+	if c.Tag != (sched.Tag{}) && clusterVersion() < tagVersion {
+		c.Tag = sched.Tag{}
+	}
 	since := c.Verb.Since()
 	// Healing can't wait for a held upgrade. A node that lacks this verb answers CodeNoHandler.
 	if c.Verb == VerbReadRemains || since < FirstGatedVersion || since <= clusterVersion() {

@@ -1,6 +1,6 @@
 // Package rpc carries node-to-node verbs: length-prefixed frames with request ids over long-lived multiplexed TCP
 // connections. Subpackage simnet is the same Transport over a faulty network in memory. It may import vnodes,
-// vnodes/base/metrics, vnodes/base/fault, vnodes/base/limits, vnodes/base/buffers. Start reading at Transport.
+// vnodes/base/metrics, vnodes/base/fault, vnodes/base/limits, vnodes/base/buffers, vnodes/base/sched. Start reading at Transport.
 package rpc
 
 import (
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // Verb says what a request asks for. Only append to this list: it is on the wire.
@@ -187,7 +188,8 @@ type Inbound struct {
 	Verb     Verb
 	Body     []byte
 	Deadline time.Time
-	Trace    [16]byte // zero: not traced
+	Trace    [16]byte  // zero: not traced
+	Tag      sched.Tag // whose work it is; zero: not said
 	Reply    func(body []byte, err error)
 }
 
@@ -216,6 +218,7 @@ type Call struct {
 	Timeout time.Duration
 	Trace   [16]byte
 	Class   Class
+	Tag     sched.Tag // whose work it is, for the receiver's scheduler
 	// Done is called exactly once, from any goroutine, with the answer or the error. It must not block. body is valid
 	// only during the call.
 	Done func(body []byte, err error)

@@ -91,6 +91,8 @@ func (t *TCP) source() net.Addr {
 
 // serverConn is a connection that a peer dialled: its requests come in, our responses go out.
 type serverConn struct {
+	lastOwner string // of a request's tag; the reader's own
+
 	t       *TCP
 	nc      net.Conn
 	out     writer
@@ -263,7 +265,7 @@ func (c *serverConn) request(f *frame, fr *frameReader) {
 	fr.chunk.retain()
 	in := &inbound{conn: c, id: f.id, chunk: fr.chunk}
 	in.Inbound = Inbound{From: Peer{ID: peer.HostID, Addr: peer.addr}, Verb: verb, Body: f.body, Trace: f.trace,
-		Deadline: deadline, Reply: in.reply}
+		Tag: f.decodeTag(&c.lastOwner), Deadline: deadline, Reply: in.reply}
 	(*h)(&in.Inbound)
 }
 

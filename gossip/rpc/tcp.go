@@ -214,7 +214,7 @@ func (t *TCP) SetIdentity(id Identity) error {
 
 // Send starts a call. Done is never called from within Send, except after Close.
 func (t *TCP) Send(c *Call) {
-	if n := len(c.Body) + requestSize + traceSize; n > t.opts.MaxMessage {
+	if n := c.frameSize(); n > t.opts.MaxMessage {
 		t.fail(c, unsent{fmt.Errorf("%w: %s of %d bytes to %s, at most %d are allowed", ErrTooLarge, c.Verb, n, c.To.Addr, t.opts.MaxMessage)})
 		return
 	}

@@ -4,5 +4,5 @@ package storage
 
 import "time"
 
-// cpuTime is not told by this system.
-func cpuTime() time.Duration { return 0 }
+// CPUTime is not told by this system.
+func CPUTime() time.Duration { return 0 }

@@ -273,7 +273,7 @@ func TestReadLooksAtItsContext(t *testing.T) {
 	e := openTest(t, disk.Crashable())
 	defer func() { check(t, e.Close()) }()
 	var ms []row.Mutation
-	for i := range 2 * contextEvery {
+	for i := range 512 {
 		ms = append(ms, insert(testTable, "k", fmt.Sprintf("c%04d", i), 1, "v"))
 	}
 	apply(t, e, ms...)

@@ -87,7 +87,7 @@ func (r *reader) readTerms(from source, t *table) error {
 		found, again := m.found, i > 0 && bytes.Equal(entryPlace(entry), entryPlace(entries[i-1]))
 		if again {
 			m.doubt(entries[i-1], nil)
-		} else if err := cmp.Or(r.ctx.Err(), r.readEntry(t, entryPlace(entry))); err != nil || r.stopped {
+		} else if err := cmp.Or(r.steps.Add(r.ctx, entryWork), r.readEntry(t, entryPlace(entry))); err != nil || r.stopped {
 			return err
 		}
 		if m.found == found && len(r.spec.Slices) == 0 {

@@ -130,7 +130,7 @@ func (r *reader) readEntries(from source, t *table) error {
 			r.work++
 			continue
 		}
-		if err = r.ctx.Err(); err == nil {
+		if err = r.steps.Add(r.ctx, entryWork); err == nil {
 			found := r.match.found
 			err = r.readEntry(t, place)
 			if r.match.found == found && len(r.spec.Slices) == 0 {

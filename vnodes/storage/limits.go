@@ -201,14 +201,14 @@ func takeTurns(ctx context.Context, name string, d time.Duration, raw, engine fu
 	var wall, cpu [2]time.Duration
 	for range limitTurns {
 		for i, side := range []func(time.Time) (int64, error){raw, engine} {
-			start, used := time.Now(), cpuTime()
+			start, used := time.Now(), CPUTime()
 			n, err := side(start.Add(d / limitTurns))
 			if err = errors.Join(err, ctx.Err()); err != nil {
 				return l, err
 			}
 			ops[i] += n
 			wall[i] += time.Since(start)
-			cpu[i] += cpuTime() - used
+			cpu[i] += CPUTime() - used
 		}
 	}
 	cost := func(i int) Cost {

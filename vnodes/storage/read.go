@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
@@ -22,8 +23,10 @@ import (
 const (
 	defaultByteLimit = 1 << 20
 	defaultWorkLimit = 100_000
-	// contextEvery is how many entries are looked at between two looks at the context.
-	contextEvery = 256
+	// stepBytes of a row take about as long to read as a small row does.
+	stepBytes = 1 << 10
+	// shortRows is the largest limit of a range read that doesn't count as a scan.
+	shortRows = 128
 	// maxPooledReader bounds the scratch bytes a reader keeps for the next read.
 	maxPooledReader = 1 << 20
 )
@@ -86,6 +89,11 @@ type ReadSpec struct {
 	PartitionRows int   // PER PARTITION LIMIT; 0: no limit
 	ByteLimit     int   // stop at a page of so many bytes (at least one row is given); 0: 1 MiB
 	WorkLimit     int   // stop after looking at so many entries, dead ones included; 0: 100,000. The page may be empty with a stop
+}
+
+// Scans reports whether a read is expected to be long: it walks many partitions, and no index leads it.
+func (s *ReadSpec) Scans() bool {
+	return s.Key == nil && s.Match == nil && s.Nearest == nil && s.Among == nil && (s.RowLimit == 0 || s.RowLimit > shortRows)
 }
 
 // Read appends one page of what spec asks for to buf[:0] and returns it (row.PageReader reads it). Fragments are
@@ -206,6 +214,7 @@ type reader struct {
 	dead   omitter
 
 	ctx    context.Context
+	steps  sched.Steps
 	spec   *ReadSpec
 	cur    cursor
 	disk   pebbleCursor
@@ -266,6 +275,7 @@ type reader struct {
 
 // release empties the reader but keeps its scratch.
 func (r *reader) release() {
+	r.steps.End()
 	if cap(r.headerBytes)+cap(r.shadow)+cap(r.purged)+cap(r.raised)+cap(r.partitionKey) > maxPooledReader {
 		return
 	}
@@ -513,10 +523,7 @@ func (r *reader) skipPartition() error {
 	if r.work++; r.limitReached() {
 		r.stopHere(nil)
 	}
-	if r.work%contextEvery == 0 {
-		return r.ctx.Err()
-	}
-	return nil
+	return r.steps.Add(r.ctx, 1)
 }
 
 func unknownMarker(key []byte) error {
@@ -659,12 +666,11 @@ func (r *reader) sliceBackward(s Slice) (done bool, err error) {
 
 // row takes the row under the cursor. done: no more rows of this partition, for now or at all.
 func (r *reader) row(clustering []byte) (done bool, err error) {
-	if r.work++; r.work%contextEvery == 0 {
-		if err := r.ctx.Err(); err != nil {
-			return true, err
-		}
-	}
+	r.work++
 	value, err := r.cur.value()
+	if err == nil {
+		err = r.steps.Add(r.ctx, 1+len(value)/stepBytes)
+	}
 	if err != nil {
 		return true, err
 	}

@@ -298,7 +298,7 @@ func (n *Network) arrive(f *flight) {
 		reply(nil, &rpc.RemoteError{Code: rpc.CodeExpired, Message: f.call.Verb.String() + " came after its deadline"})
 	default:
 		(*h)(&rpc.Inbound{From: rpc.Peer{ID: us.HostID, Addr: f.from.addr}, Verb: f.call.Verb, Body: bytes.Clone(f.call.Body),
-			Deadline: f.deadline, Trace: f.call.Trace, Reply: reply})
+			Deadline: f.deadline, Trace: f.call.Trace, Tag: f.call.Tag, Reply: reply})
 	}
 }
 

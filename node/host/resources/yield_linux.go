@@ -14,15 +14,21 @@ const maxPollers = 64
 
 var pollers = make(chan *poller, maxPollers)
 
-// Yield lets work that waits for this core run first: other threads, and if all cores are taken, other goroutines.
+// Yield returns once a core has no other goroutine to run, and has handled the input that was waiting in sockets. With
+// toThreads, other threads that wait for that core run first too, such as one whose sync has ended.
 //
 // runtime.Gosched is not enough. While every core has a goroutine to run, Go looks at the network only every 10 ms, so
 // a request would wait that long in its socket. A goroutine that waits for a descriptor makes Go look at once.
-func Yield(allCoresTaken bool) {
-	_, _, _ = unix.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0) // it cannot fail
-	if !allCoresTaken {
-		return
+func Yield(toThreads bool) {
+	awaitPoll()
+	if toThreads {
+		_, _, _ = unix.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0) // it cannot fail
 	}
+	runtime.Gosched() // behind the goroutines that the same poll has woken
+}
+
+// awaitPoll waits until Go polls the network, which a core does when its run queues are empty.
+func awaitPoll() {
 	var p *poller
 	select {
 	case p = <-pollers:
@@ -30,7 +36,6 @@ func Yield(allCoresTaken bool) {
 		p = newPoller()
 	}
 	if p == nil {
-		runtime.Gosched()
 		return
 	}
 	p.signalled = false

@@ -90,7 +90,7 @@ func TestQueriesYieldToRequests(t *testing.T) {
 			var yields, told atomic.Int64
 			var latency metrics.Latency
 			looks := 0
-			jobs := background.NewRunner(nil)
+			jobs := background.NewRunner(nil, nil)
 			jobs.Pacer.Connect(background.ShortRequests, func() background.Load {
 				return background.Load{Requests: new(latency.Snapshot()).Count()}
 			})
@@ -128,7 +128,7 @@ func TestQueriesYieldToRequests(t *testing.T) {
 // Sixteen reads by key wait two seconds for a replica, on a node whose queries are throttled.
 func TestWaitingStintsDoNotAddUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorkers(2, &Options{Jobs: background.NewRunner(nil), Yield: func(bool) {}})
+		w := newWorkers(2, &Options{Jobs: background.NewRunner(nil, nil), Yield: func(bool) {}})
 		w.nextLook.Store(math.MaxInt64)
 		w.busy.Store(true)
 		w.part.Store(math.Float64bits(minShare))

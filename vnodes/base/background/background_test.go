@@ -45,7 +45,7 @@ func TestSchedules(t *testing.T) {
 func TestStatus(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := metrics.NewRegistry()
-		r, wake, outcome := NewRunner(m), make(chan struct{}), make(chan error)
+		r, wake, outcome := NewRunner(m, nil), make(chan struct{}), make(chan error)
 		child := r.Child()
 		child.Start(Job{Name: "job", Wake: wake, Step: func(ctx context.Context, run *Run) error {
 			run.Skip()
@@ -87,7 +87,7 @@ func TestStatus(t *testing.T) {
 
 func TestAJobWhoseFailedWorkIsGoneIsIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := NewRunner(nil)
+		r := NewRunner(nil, nil)
 		defer r.Wait()
 		defer r.Stop()
 		r.Start(Job{Name: "job", AtStart: true, Tick: time.Second, Step: func(_ context.Context, run *Run) error {

@@ -70,6 +70,9 @@ func Loop(ctx context.Context, job Job) {
 	list, _ := ctx.Value(listKey{}).(*jobList)
 	rec := list.record(job.Name)
 	ctx = context.WithValue(ctx, recordKey{}, rec)
+	if list != nil {
+		ctx = list.scheduler.ForJob(ctx, job.Name)
+	}
 	var tasks sync.WaitGroup
 	defer rec.finish()
 	defer tasks.Wait()

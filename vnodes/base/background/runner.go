@@ -25,6 +25,7 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // Runner owns background goroutines. It is safe for concurrent use.
@@ -41,6 +42,8 @@ type Runner struct {
 type jobList struct {
 	mu      sync.Mutex
 	records map[string]*record
+
+	scheduler *sched.Scheduler
 }
 
 // The keys of a context's values.
@@ -49,9 +52,9 @@ type (
 	recordKey struct{} // *record
 )
 
-// NewRunner returns the runner of a node, and registers its metrics. m may be nil.
-func NewRunner(m *metrics.Registry) *Runner {
-	r := newRunner(&Pacer{}, &jobList{records: map[string]*record{}})
+// NewRunner returns the runner of a node, and registers its metrics. m and s may be nil.
+func NewRunner(m *metrics.Registry, s *sched.Scheduler) *Runner {
+	r := newRunner(&Pacer{}, &jobList{records: map[string]*record{}, scheduler: s})
 	counter := func(name, help string, value func(*Status) int64) {
 		m.CounterVecFunc(name, help, []string{"name"}, func(emit metrics.Emit) {
 			for _, s := range r.Jobs() {
@@ -74,10 +77,13 @@ func newRunner(pacer *Pacer, jobs *jobList) *Runner {
 // has one, because it closes after everything else. The child of nil shares nothing.
 func (r *Runner) Child() *Runner {
 	if r == nil {
-		return NewRunner(nil)
+		return NewRunner(nil, nil)
 	}
 	return newRunner(r.Pacer, r.jobs)
 }
+
+// Scheduler returns the node's scheduler, or nil.
+func (r *Runner) Scheduler() *sched.Scheduler { return r.jobs.scheduler }
 
 // Context returns the context for the runner's jobs. Stop ends it.
 func (r *Runner) Context() context.Context { return r.ctx }
@@ -92,7 +98,7 @@ func (r *Runner) Start(job Job) { r.Go(func() { Loop(r.ctx, job) }) }
 func (r *Runner) Do(ctx context.Context, name string, work func(context.Context) error) error {
 	rec := r.jobs.record(name)
 	began := rec.begin()
-	err := work(context.WithValue(ctx, recordKey{}, rec))
+	err := work(r.Scheduler().ForJob(context.WithValue(ctx, recordKey{}, rec), name))
 	rec.end(began, ctx.Err() == nil, err)
 	return err
 }

@@ -22,6 +22,9 @@ func (q *Queue[T]) Push(v T) {
 // First returns the first item, which stays in the queue. REQUIRES: the queue is not empty.
 func (q *Queue[T]) First() *T { return &q.items[q.head] }
 
+// At returns the item that has i others before it. REQUIRES: i < Len().
+func (q *Queue[T]) At(i int) *T { return &q.items[q.head+i] }
+
 // Take removes and returns the first item. It returns false if the queue is empty.
 func (q *Queue[T]) Take() (v T, ok bool) {
 	if q.head == len(q.items) {

@@ -1,0 +1,138 @@
+package sched
+
+import (
+	"container/heap"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/workers"
+)
+
+// path is a place in the tree of a fairQueue, from the top down.
+type path [4]struct {
+	key    uint64
+	weight float64
+}
+
+// fairQueue is hierarchical start-time fair queueing. Each branch has a virtual time, which is the cost charged to it
+// divided by its weight. Of the branches that have waiters, the one with the earliest time is served. It has no clock.
+//
+// Invariants:
+//  1. A branch is in its parent's heap exactly while a waiter is below it.
+//  2. A branch that was idle begins at most one credit behind its parent's clock, so idle time is not saved up.
+type fairQueue[T any] struct{ root branch[T] }
+
+type branch[T any] struct {
+	time    float64
+	index   int  // in the parent's heap
+	waiting int  // in all leaves below
+	used    bool // since the last sweep
+
+	clock    float64 // the latest time at which a child was served
+	children map[uint64]*branch[T]
+	ready    branchHeap[T]
+	items    workers.Queue[T] // of a leaf
+}
+
+func (b *branch[T]) child(key uint64) *branch[T] {
+	c := b.children[key]
+	if c == nil {
+		if b.children == nil {
+			b.children = map[uint64]*branch[T]{}
+		}
+		c = &branch[T]{time: b.clock} // without credit, which a client could renew by reconnecting
+		b.children[key] = c
+	}
+	c.used = true
+	return c
+}
+
+func (q *fairQueue[T]) len() int { return q.root.waiting }
+
+// push adds a waiter. credit is how much service a branch may make up for after a moment without waiters.
+func (q *fairQueue[T]) push(p *path, item T, credit time.Duration) {
+	b := &q.root
+	b.waiting++
+	for _, step := range p {
+		c := b.child(step.key)
+		if c.waiting++; c.waiting == 1 {
+			c.time = max(c.time, b.clock-float64(credit)/step.weight)
+			heap.Push(&b.ready, c)
+		}
+		b = c
+	}
+	b.items.Push(item)
+}
+
+// first returns the waiter that pop would remove. REQUIRES: the queue is not empty.
+func (q *fairQueue[T]) first() T {
+	b := &q.root
+	for len(b.ready) > 0 {
+		b = b.ready[0]
+	}
+	return *b.items.First()
+}
+
+// pop removes the first waiter. The caller then charges for it.
+func (q *fairQueue[T]) pop() {
+	b := &q.root
+	b.waiting--
+	for len(b.ready) > 0 {
+		c := b.ready[0]
+		b.clock = max(b.clock, c.time)
+		if c.waiting--; c.waiting == 0 {
+			heap.Pop(&b.ready)
+		}
+		b = c
+	}
+	b.items.Take()
+}
+
+// charge accounts for service. A negative cost is a refund.
+func (q *fairQueue[T]) charge(p *path, cost time.Duration) {
+	b := &q.root
+	for _, step := range p {
+		c := b.child(step.key)
+		if c.time += float64(cost) / step.weight; c.waiting > 0 {
+			heap.Fix(&b.ready, c.index)
+		}
+		b = c
+	}
+}
+
+// sweep forgets the branches that were idle since the last sweep. It also restarts the clocks, which keeps them precise.
+func (b *branch[T]) sweep() {
+	for key, c := range b.children {
+		if !c.used && c.waiting == 0 {
+			delete(b.children, key)
+			continue
+		}
+		c.used = false
+		c.time -= b.clock
+		c.sweep()
+	}
+	b.clock = 0
+}
+
+// branchHeap implements heap.Interface, with the earliest virtual time first.
+type branchHeap[T any] []*branch[T]
+
+func (h branchHeap[T]) Len() int           { return len(h) }
+func (h branchHeap[T]) Less(i, j int) bool { return h[i].time < h[j].time }
+
+func (h branchHeap[T]) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].index, h[j].index = i, j
+}
+
+func (h *branchHeap[T]) Push(x any) {
+	b := x.(*branch[T])
+	b.index = len(*h)
+	*h = append(*h, b)
+}
+
+func (h *branchHeap[T]) Pop() any {
+	last := len(*h) - 1
+	b := (*h)[last]
+	(*h)[last], *h = nil, (*h)[:last]
+	return b
+}

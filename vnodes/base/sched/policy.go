@@ -1,0 +1,181 @@
+package sched
+
+import "time"
+
+// The weights under saturation. A role's weight is its shares times that of the class.
+const (
+	clientsWeight = 8 // of all clients together; maintenance has 1, plus its urgency
+	shortWeight   = 4 // Bulk has 1
+
+	// DefaultShares are those of a role without a service level.
+	DefaultShares = 1000
+)
+
+const (
+	// firstSlice is how long a request runs before it counts as bulk work.
+	firstSlice = 500 * time.Microsecond
+	// pollEvery is how often some core looks for requests while long work has all cores. A slice is that times the cores.
+	pollEvery = 100 * time.Microsecond
+	// maxHurriedSlice bounds that slice on a large machine.
+	maxHurriedSlice = time.Millisecond
+	// quietSlice is the slice of a node that has served no short request for memory.
+	quietSlice = 4 * time.Millisecond
+	// maxSlice bounds a slice that makes up for a long wait, and the charge for a slice that has overrun.
+	maxSlice = 20 * time.Millisecond
+	// creditSlices is how many slices a flow may make up for after a moment without work.
+	creditSlices = 8
+	// maxUnpolled is how many slices in a row may follow each other without a look for requests.
+	maxUnpolled = 8
+	// memory is how long a node expects more of the requests and clients that it has seen.
+	memory = time.Second
+	// quotaUse is the part of a CPU quota up to which long work runs beside requests, and quotaBurst its tolerance.
+	quotaUse   = 0.85
+	quotaBurst = 2 * time.Millisecond
+)
+
+// Level is what a role's service level says about scheduling.
+type Level struct {
+	Shares int  // 0: DefaultShares
+	Batch  bool // its short requests weigh as little as its bulk work
+}
+
+// pathOf places work in the queue's tree: clients or maintenance, then the owner and class, the host, and the connection.
+func pathOf(tag Tag, level Level) path {
+	group := hash(tag.Owner)<<3 | uint64(tag.Class)
+	if tag.Class == Maintenance {
+		weight := 1 + float64(tag.Urgency)
+		return path{{1, weight}, {group, weight}, {0, 1}, {tag.Client, 1}}
+	}
+	if tag.Urgency > 0 { // others may wait for its locks, so it must not queue behind its own role
+		group, level = group|4, Level{}
+	}
+	weight := float64(level.Shares)
+	if level.Shares <= 0 {
+		weight = DefaultShares
+	}
+	if tag.Class == Short && !level.Batch {
+		weight *= shortWeight
+	}
+	return path{{0, clientsWeight}, {group, weight}, {tag.Client >> portBits, 1}, {tag.Client, 1}}
+}
+
+// guaranteed is the CPU time that queued work gets for each second that unqueued work keeps all cores busy.
+func guaranteed(tag Tag) float64 {
+	switch tag.Class {
+	case Short:
+		return 0.5
+	case Bulk:
+		return 1.0 / shortWeight
+	}
+	return (1 + float64(tag.Urgency)) / clientsWeight
+}
+
+// waiter is a task that waits for a slice, or a burst of short requests.
+type waiter struct {
+	tag   Tag
+	path  path
+	cost  time.Duration // the requests' estimate; or the slice, once it is granted
+	gone  bool          // it has stopped waiting
+	ready chan struct{}
+}
+
+// policy decides who runs next, and for how long. It is pure: times and measurements are passed in.
+type policy struct {
+	cores int
+	quota float64 // in cores; 0: none that is below cores
+	queue fairQueue[*waiter]
+
+	hurriedUntil   time.Duration // short requests are being served
+	contendedUntil time.Duration // several clients are active
+	swept          time.Duration
+
+	excess   time.Duration // recent time of slices, beyond what leaves most of a core free
+	excessAt time.Duration
+	unpolled int
+
+	granted time.Duration // for each core, in the last round
+	delay   time.Duration // before the last round
+
+	overQuota          time.Duration
+	quotaAt, quotaUsed time.Duration
+}
+
+func (p *policy) hurried(now time.Duration) bool { return now < p.hurriedUntil }
+
+func (p *policy) slice(now time.Duration) time.Duration {
+	if p.hurried(now) {
+		return min(pollEvery*time.Duration(p.cores), maxHurriedSlice)
+	}
+	return quietSlice
+}
+
+// worked notes a slice that has ended.
+func (p *policy) worked(now, used time.Duration) {
+	drained := time.Duration(float64(min(now-p.excessAt, memory)) * (float64(p.cores) - 0.75))
+	p.excess, p.excessAt = min(max(p.excess+used-drained, 0), 4*p.slice(now)), now
+}
+
+// mayContinue reports whether a task may have a slice without queueing, because a core is free for whatever comes.
+func (p *policy) mayContinue(now time.Duration, requestsCame bool) bool {
+	if p.queue.len() > 0 || p.cores == 1 || p.excess > 0 || requestsCame {
+		return false
+	}
+	if !p.hurried(now) {
+		return true
+	}
+	p.unpolled++ // the garbage collector may have the free core
+	return p.unpolled < maxUnpolled && p.quota == 0
+}
+
+func (p *policy) push(now time.Duration, w *waiter) {
+	if now-p.swept >= memory {
+		p.swept = now
+		p.queue.root.sweep()
+	}
+	p.queue.push(&w.path, w, creditSlices*p.slice(now))
+}
+
+// round removes the waiters that run now, and appends them to chosen. waited is how long it took to find a free core.
+//
+// A round normally grants one slice. If work outside the queue has kept the cores busy before two rounds in a row, it
+// grants more, so that the queue keeps its guaranteed part. REQUIRES: the queue is not empty.
+func (p *policy) round(now, waited time.Duration, chosen []*waiter) []*waiter {
+	delay := max(waited-p.granted, 0)
+	owed := min(time.Duration(float64(min(delay, p.delay))*guaranteed(p.queue.first().tag)), maxSlice)
+	slice := max(p.slice(now), owed)
+	budget := max(slice, owed*time.Duration(p.cores))
+	var spent time.Duration
+	for p.queue.len() > 0 {
+		w := p.queue.first()
+		if w.gone {
+			w.cost = 0
+		} else if w.tag.Class != Short {
+			w.cost = slice
+		}
+		if spent > 0 && spent+w.cost > budget {
+			break
+		}
+		p.queue.pop()
+		p.queue.charge(&w.path, w.cost)
+		spent += w.cost
+		chosen = append(chosen, w)
+	}
+	p.delay, p.granted, p.unpolled = delay, min(spent, slice), 0
+	if p.queue.len() == 0 {
+		p.granted = 0 // the next wait begins after this work
+	}
+	return chosen
+}
+
+// quotaPause returns how long tasks should pause, given the CPU time of the process. A process that uses up its quota is
+// stopped for the rest of the period, with all its requests.
+func (p *policy) quotaPause(now, used time.Duration) time.Duration {
+	rate := p.quota * quotaUse
+	allowed := time.Duration(float64(now-p.quotaAt) * rate)
+	p.overQuota = min(max(p.overQuota+used-p.quotaUsed-allowed, 0), 2*quotaBurst)
+	p.quotaAt, p.quotaUsed = now, used
+	if !p.hurried(now) || p.overQuota < quotaBurst {
+		return 0
+	}
+	return time.Duration(float64(p.overQuota) / rate)
+}

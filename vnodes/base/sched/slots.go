@@ -1,0 +1,152 @@
+package sched
+
+import (
+	"maps"
+
+	"github.com/nodedb/nodedb/vnodes/base/workers"
+)
+
+// Fits reports whether an owner that holds some units of a limited resource may take one more. A lone owner gets the
+// limit. Beyond the limit, an owner may hold as many units as are left until twice the limit, so no owner can shut
+// another out.
+func Fits(held, total, limit int) bool { return total < limit || held < 2*limit-total }
+
+const (
+	// lookAhead is how many of an owner's waiting clients are searched for one that runs nothing.
+	lookAhead = 4
+	// maxIdleClients is how many clients without work are remembered, which saves their allocations.
+	maxIdleClients = 4096
+)
+
+// Slots bounds the jobs that have begun, since each holds a goroutine and memory while it waits for its slices.
+// Each class has slots of its own. Within a class, owners take turns as Fits allows, and so do an owner's clients.
+// It is pure, and does no locking.
+type Slots[T any] struct {
+	Limit int // of each class
+
+	totals  [classes]count
+	owners  map[Tag]*slotOwner[T]
+	clients map[Tag]*Slot[T]
+	last    *Slot[T]
+	turns   workers.Queue[*slotOwner[T]] // those with queued jobs
+	all     count
+}
+
+type count struct{ queued, running int }
+
+type slotOwner[T any] struct {
+	count
+	class *count
+	turns workers.Queue[*Slot[T]] // its clients with queued jobs
+}
+
+// Slot is the client of a running job, for Release.
+type Slot[T any] struct {
+	tag     Tag
+	owner   *slotOwner[T]
+	jobs    workers.Queue[T]
+	running int
+}
+
+// Most returns the most jobs that can run at once.
+func (s *Slots[T]) Most() int { return 2 * s.Limit * int(classes) }
+
+// Len returns the number of queued jobs.
+func (s *Slots[T]) Len() int { return s.all.queued }
+
+func (s *Slots[T]) client(tag Tag) *Slot[T] {
+	tag.Class = min(tag.Class, classes-1)
+	if s.last != nil && s.last.tag == tag {
+		return s.last
+	}
+	if s.last = s.clients[tag]; s.last != nil {
+		return s.last
+	}
+	if s.clients == nil {
+		s.owners, s.clients = map[Tag]*slotOwner[T]{}, map[Tag]*Slot[T]{}
+	}
+	if len(s.clients) > maxIdleClients+s.all.queued+s.all.running {
+		maps.DeleteFunc(s.clients, func(_ Tag, c *Slot[T]) bool { return c.running+c.jobs.Len() == 0 })
+		maps.DeleteFunc(s.owners, func(_ Tag, o *slotOwner[T]) bool { return o.count == count{} })
+	}
+	key := tag
+	key.Client = 0
+	if s.owners[key] == nil {
+		s.owners[key] = &slotOwner[T]{class: &s.totals[tag.Class]}
+	}
+	s.last = &Slot[T]{tag: tag, owner: s.owners[key]}
+	s.clients[tag] = s.last
+	return s.last
+}
+
+// HasRoom reports whether another job of a tag fits into a queue that is limited for each class.
+func (s *Slots[T]) HasRoom(tag Tag, limit int) bool {
+	o := s.client(tag).owner
+	return Fits(o.queued, o.class.queued, limit)
+}
+
+// Push queues a job.
+func (s *Slots[T]) Push(tag Tag, job T) {
+	c := s.client(tag)
+	if c.jobs.Push(job); c.jobs.Len() == 1 {
+		c.owner.turns.Push(c)
+	}
+	if s.add(c, 1, 0); c.owner.queued == 1 {
+		s.turns.Push(c.owner)
+	}
+}
+
+func (s *Slots[T]) add(c *Slot[T], queued, running int) {
+	c.running += running
+	for _, n := range [...]*count{&c.owner.count, c.owner.class, &s.all} {
+		n.queued += queued
+		n.running += running
+	}
+}
+
+// Ready reports whether a queued job may begin. If so, that job is first in the turns.
+func (s *Slots[T]) Ready() bool {
+	for range s.turns.Len() {
+		o := *s.turns.First()
+		if Fits(o.running, o.class.running, s.Limit) || o.class.running < s.Limit+s.Limit/4 && o.findIdleClient() {
+			return true
+		}
+		s.turns.Take()
+		s.turns.Push(o)
+	}
+	return false
+}
+
+// findIdleClient gives the turn to a client that runs nothing. Such a client doesn't wait for its owner's other jobs.
+func (o *slotOwner[T]) findIdleClient() bool {
+	for i := range min(o.turns.Len(), lookAhead) {
+		if c, first := o.turns.At(i), o.turns.First(); (*c).running == 0 {
+			*c, *first = *first, *c
+			return true
+		}
+	}
+	return false
+}
+
+// Take begins the next job. The slot is nil if no job may begin.
+func (s *Slots[T]) Take() (job T, slot *Slot[T]) {
+	if !s.Ready() {
+		return job, nil
+	}
+	o, _ := s.turns.Take()
+	c, _ := o.turns.Take()
+	if job, _ = c.jobs.Take(); c.jobs.Len() > 0 {
+		o.turns.Push(c)
+	}
+	if s.add(c, -1, 1); o.queued > 0 {
+		s.turns.Push(o)
+	}
+	return job, c
+}
+
+// Release ends a job. slot may be nil.
+func (s *Slots[T]) Release(slot *Slot[T]) {
+	if slot != nil {
+		s.add(slot, 0, -1)
+	}
+}
