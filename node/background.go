@@ -21,12 +21,6 @@ func newRunner(m *metrics.Registry, c *config.Config, s *sched.Scheduler) *backg
 	r := background.NewRunner(m, s)
 	setThrottles(r.Pacer, c)
 	r.Pacer.Connect(background.AllRequests, func() background.Load { return background.Load{Requests: answered(m.Requests())} })
-	r.Pacer.Connect(background.ShortRequests, func() (l background.Load) {
-		for _, latency := range requestLatency(m) {
-			l.Requests += latency.Count()
-		}
-		return l
-	})
 	return r
 }
 

@@ -74,7 +74,7 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 	o := query.Options{
 		ReleaseVersion: cassandraRelease, Exec: exec.Options{Now: n.Host.Wall, UUID: n.Host.NewID, Guardrails: &n.Config.Guardrails,
 			Authorizes: n.Config.Authorizer == "CassandraAuthorizer", Passwords: n.security.Passwords},
-		Activity: &n.activity, Traces: n.cluster.traces, ReadOnly: n.ReadOnly,
+		Activity: &n.activity, Traces: n.cluster.traces, ReadOnly: n.ReadOnly, Scheduler: n.jobs.Scheduler(),
 	}
 	if n.security.Audit != nil { // not a nil *Log in an interface
 		o.Audit = n.security.Audit
@@ -111,7 +111,8 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 	ask, askWeb := n.security.Authenticators()
 	n.doors.native = native.New(native.Options{Authenticate: ask, Certified: n.security.CertifiedLogin, Engine: engine, Log: n.logger, Stats: n.metrics, MaxConnections: n.Config.MaxConnections,
 		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: resources.QueuedBytes(), MaxWorkers: resources.Workers(), QueueTimeout: time.Duration(n.Config.QueueTimeout),
-		Traces: n.cluster.traces, Cork: &n.cork, Memory: engine.Memory(), OpenSQLSession: sqlSessions(n)})
+		Traces: n.cluster.traces, Cork: &n.cork, Memory: engine.Memory(), OpenSQLSession: sqlSessions(n),
+		Scheduler: engine.Scheduler()})
 	n.cluster.door.Store(n.doors.native)
 	n.doors.connections = connlimit.New(n.files.HTTPConnections())
 	n.doors.http = n.newWeb(engine, askWeb, spool)

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -53,9 +54,7 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 		OpenSeries: func(ctx context.Context, spec *storage.SeriesSpec) (storage.SeriesReader, error) {
 			return n.engine.OpenSeries(ctx, spec)
 		},
-		Latency: func() distributed.Latencies { return requestLatency(n.metrics) },
 		Jobs:    n.jobs,
-		Yield:   n.Host.Yield,
 		Garbage: func(besideRequests bool) { resources.AllowQueryGarbage(total, besideRequests) },
 	}, err
 }
@@ -163,30 +162,19 @@ func measureSQL(registry *metrics.Registry, c *cluster) {
 		func(s *distributed.Stats) int64 { return s.SummedBytes.Load() })
 }
 
-// requestLatency returns the latencies of the clients' reads and writes, which SQL queries must not delay.
-func requestLatency(registry *metrics.Registry) distributed.Latencies {
-	requests := registry.Requests().Snapshot()
-	return distributed.Latencies{
-		requests.Total(metrics.OpRead), requests.Total(metrics.OpWrite, metrics.OpBatch), requests.Total(metrics.OpLWT),
-	}
-}
-
-// measureSQLShare registers the metrics that show whether SQL queries are throttled.
+// measureSQLShare registers two metrics that those of the scheduler have superseded.
 func measureSQLShare(registry *metrics.Registry, c *cluster) {
 	registry.GaugeFunc("nodedb_sql_cpu_share",
-		"Fraction of the cores that SQL queries were last allowed to use. It is below 1 if they delayed reads and writes.",
-		func() float64 {
-			if r := c.sql.Load(); r != nil {
-				return r.CPUShare()
-			}
-			return 1
-		})
+		"Fraction of the cores that SQL queries may use. Always 1; see nodedb_scheduler_cpu_seconds_total.",
+		func() float64 { return 1 })
 	registry.CounterFunc("nodedb_sql_throttled_seconds_total",
-		"Total time that the threads of SQL queries slept because they delayed reads and writes.",
-		func() float64 {
-			if r := c.sql.Load(); r != nil {
-				return r.Rested().Seconds()
+		"Total time that SQL queries and other bulk work have waited for the scheduler.",
+		func() (seconds float64) {
+			for _, u := range c.jobs.Scheduler().Usage() {
+				if u.Class == sched.Bulk {
+					seconds += u.Waited.Seconds()
+				}
 			}
-			return 0
+			return seconds
 		})
 }

@@ -48,6 +48,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 	return httpapi.New(httpapi.Options{
 		Authenticate: authenticate,
 		Consistency:  n.cluster.defaultLevel(),
+		Scheduler:    engine.Scheduler(),
 		OpenSession:  webSessions(n),
 		PromQL:       engine,
 		Changes:      engine,

@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -102,8 +103,9 @@ type shared struct {
 	tracing  atomic.Uint64       // the bits of the probability
 	sql      *distributed.Runner // nil: CQL alone
 
-	drafts *draft.Keeper
-	base   *Engine // the engine without a draft
+	scheduler *sched.Scheduler
+	drafts    *draft.Keeper
+	base      *Engine // the engine without a draft
 }
 
 // Auditor hears what was run. err says how it ended; several plans are a batch, and none is a text that is no statement. Who isn't wanted needn't be told of.
@@ -122,6 +124,7 @@ type Options struct {
 	Activity        *activity.Board      // nil: nobody watches
 	Traces          *trace.Recorder      // of statements that are traced unasked
 	SQL             *distributed.Options // nil: CQL alone
+	Scheduler       *sched.Scheduler     // nil: no request waits
 	ReadOnly        string               // why clients may change nothing; "": they may
 }
 
@@ -143,6 +146,7 @@ func NewEngine(c exec.Cluster, o Options) *Engine {
 	o.Exec.ReadCDC = cdcReader(c)
 	e := &Engine{exec: exec.New(c, o.Exec), shared: &shared{prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit, activity: o.Activity, traces: o.Traces}}
 	e.readOnly, e.drafts, e.base = o.ReadOnly, draft.NewKeeper(e.exec), e
+	e.scheduler = o.Scheduler
 	if o.SQL != nil {
 		e.sql = distributed.New(e.exec, *o.SQL)
 	}

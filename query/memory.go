@@ -8,10 +8,14 @@ import (
 	"github.com/nodedb/nodedb/query/planner"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // Memory returns the pool of the node's requests; nil: they have no limit.
 func (e *Engine) Memory() *budget.Pool { return e.exec.Memory() }
+
+// Scheduler returns the scheduler that servers admit their requests to. It may be nil.
+func (e *Engine) Scheduler() *sched.Scheduler { return e.scheduler }
 
 // meter returns a meter for planning, which ends with ctx. The caller must reset it when it no longer needs the plans.
 func (e *Engine) meter(ctx context.Context) *budget.Meter {

@@ -18,6 +18,8 @@ type Owner struct {
 	s       *Service
 	session Session
 
+	holding atomic.Bool // held is not empty
+
 	mu     sync.Mutex
 	grants []*grant
 	held   map[heldLock]int // by how many grants that end with the transaction
@@ -145,6 +147,9 @@ func (o *Owner) Holds(l Lock, mode Mode) bool {
 	return o.held[heldLock{l.name, mode}] > 0
 }
 
+// HoldsAny reports whether the transaction has a lock. It takes no mutex.
+func (o *Owner) HoldsAny() bool { return o.holding.Load() }
+
 func (o *Owner) begin(r *Request) *grant {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -173,6 +178,7 @@ func (o *Owner) finish(g *grant, names []string, err error) error {
 	}
 	for i := 0; i < len(names) && !g.lasting; i++ {
 		o.held[heldLock{names[i], g.mode}]++
+		o.holding.Store(true)
 	}
 	return nil
 }
@@ -469,6 +475,7 @@ func (o *Owner) releaseIf(goes func(*grant) bool) {
 			l := heldLock{g.names[i], g.mode}
 			if o.held[l]--; o.held[l] == 0 {
 				delete(o.held, l)
+				o.holding.Store(len(o.held) > 0)
 			}
 		}
 		o.countAdvisory(g, -1)

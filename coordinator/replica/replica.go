@@ -345,9 +345,14 @@ func (r *Replica) apply(m *message.WriteMessage, ms []row.Mutation, done func(er
 		r.writer.addBackground(q)
 		return
 	}
-	r.Scheduler.Served()
+	if len(ms) <= maxShortMutations {
+		r.Scheduler.Served()
+	}
 	r.writer.add(q)
 }
+
+// maxShortMutations is the largest message that counts as a short request. Larger ones are taken for a bulk load.
+const maxShortMutations = 16
 
 // hintsLast is how long after hints came more are on their way: a holder rests for hints.maxShedPause, 5 s, at most between two messages.
 const hintsLast = 10 * time.Second

@@ -37,7 +37,6 @@ func (c *client) restart(meanwhile func(), settings ...string) {
 	c.noError(err)
 	c.Node, c.stop = n, sync.OnceFunc(func() { _ = n.Close(context.Background()) })
 	c.t.Cleanup(c.stop)
-	n.Engine().SQL().StopYielding()
 }
 
 func (c *client) noError(err error) {
@@ -65,7 +64,6 @@ func (c *client) columnFiles() []string {
 // startWithColumns starts a node with two tables of the same rows: t, and plain, which has no columnar cache.
 func startWithColumns(t *testing.T, rows int, settings ...string) *client {
 	c := start(t, 1, 1, settings...)[0]
-	c.Engine().SQL().StopYielding()
 	const columns = "(k int, c int, v int, f double, d decimal, s text, b blob, PRIMARY KEY (k, c))"
 	c.must("CREATE TABLE t %s", columns)
 	c.must("CREATE TABLE plain %s WITH column_blocks = false", columns)

@@ -32,7 +32,6 @@ type replicas []*client
 func startReplicas(t *testing.T, rows, partitions int) replicas {
 	nodes := start(t, 3, 3)
 	for _, c := range nodes {
-		c.Engine().SQL().StopYielding()
 		c.params.HasNow, c.params.NowSeconds = true, time.Now().Unix()
 	}
 	c := nodes[0]

@@ -106,7 +106,6 @@ func startCluster(t *testing.T, size int) []*node.Node {
 				return
 			}
 			n.Engine().SQL().Moves = distributed.MoveAll // the tables are too small for a join to move by itself
-			n.Engine().SQL().StopYielding()
 			nodes[i] = n
 			t.Cleanup(func() { _ = n.Close(context.Background()) }) // the last node has nobody to say goodbye to
 		})

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // A RowWriter sends a request when it has requestRows or requestBytes, and has at most maxRequests under way.
@@ -56,6 +57,7 @@ type RowWriter struct {
 
 	x       *Executor
 	ctx     context.Context
+	work    sched.Estimate
 	params  Params
 	warn    func([]string)
 	builder request // of the mutations of Check and Write
@@ -128,6 +130,8 @@ func (w *RowWriter) Check(b Bound) error {
 
 // Write adds a row to the next request, and keeps its values. The error may be that of an earlier request.
 func (w *RowWriter) Write(b Bound) error {
+	const rowCost = 4 * time.Microsecond // to parse, send and store it
+	w.work.Add(w.ctx, rowCost)
 	if w.Ordered {
 		w.builder.stamp = 0
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -35,7 +36,7 @@ func (r *request) selectRows(sel *plan.Select) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &walk{lends: true}
+	w := &walk{lends: true, mayWait: true}
 	err = w.open(r, sel)
 	switch {
 	case err != nil:
@@ -117,6 +118,8 @@ type walk struct {
 	lends     bool    // the result can be released: its rows may lie in what another left
 	lent      *[]byte // where they lie
 	keyValues [2][]byte
+
+	mayWait bool // its goroutine serves no other request, so it may wait for the scheduler
 
 	after *row.Position // where the next read goes on
 	last  place         // behind the last row that is in the output
@@ -529,9 +532,19 @@ func (w *walk) page(page []byte) (stop *row.Position, full bool, err error) {
 	if w.o.rows == nil && !w.sel.Grouped {
 		w.o.rows = w.roomForRows(w.o.sizeOf(page))
 	}
+	var task sched.Task
+	if w.mayWait && len(page) > maxKeptRows {
+		if w.sel.Where.Keys == nil || w.reads > 1 {
+			w.r.ctx = sched.AsBulk(w.r.ctx)
+		}
+		task = sched.Begin(w.r.ctx)
+		defer task.End()
+	}
 	for events := 1; !full && err == nil; events++ {
-		if events%eventsPerCheck == 0 && w.r.ctx.Err() != nil {
-			return nil, false, w.r.ctx.Err()
+		if events%eventsPerCheck == 0 {
+			if task.Checkpoint(); w.r.ctx.Err() != nil {
+				return nil, false, w.r.ctx.Err()
+			}
 		}
 		var event row.Event
 		if event, err = w.reader.Next(); err != nil {

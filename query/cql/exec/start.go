@@ -260,7 +260,7 @@ func (s *startedRead) fetch() {
 
 // receive is called by the goroutine that brought a page, which has other requests to serve.
 func (s *startedRead) receive(page []byte, err error) {
-	if len(page) > maxKeptRows && !s.walk.sel.OneRow() {
+	if s.walk.mayWait = len(page) > maxKeptRows && !s.walk.sel.OneRow(); s.walk.mayWait {
 		go s.take(page, err)
 		return
 	}

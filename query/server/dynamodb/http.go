@@ -152,6 +152,7 @@ func (c *call) receive(r *http.Request) (err error) {
 		login = signed.Login
 	}
 	c.session = query.NewSession(r.RemoteAddr, login)
+	c.ctx = c.Engine.Scheduler().AdmitHTTP(c.ctx, c.session.Identity, r.RemoteAddr, int64(len(c.body)))
 	if encoding := r.Header.Get("Content-Encoding"); encoding != "" && encoding != "identity" {
 		if err := c.decompress(encoding); err != nil {
 			return err

@@ -31,6 +31,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -50,6 +51,8 @@ type Engine interface {
 // Options of New. Zero limits take the defaults.
 type Options struct {
 	Engine Engine
+	// Scheduler admits requests; nil: none waits.
+	Scheduler *sched.Scheduler
 	// OpenSession opens the session of a request that names a database; nil: such requests are refused.
 	OpenSession func(database string) *pgwire.Session
 	// Catalog gives the newest schema, for /v1/schema.
@@ -266,7 +269,7 @@ func (s *Server) Handler() http.Handler {
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, problemf(http.StatusNotFound, wire.CodeProtocol, "no such route: %s; /openapi.json lists the routes", r.URL.Path))
 	})
-	return s.measured(s.recovered(s.accounted(s.named(s.authenticated(keyChecked(mux))))))
+	return s.measured(s.recovered(s.accounted(s.named(s.authenticated(s.scheduled(keyChecked(mux)))))))
 }
 
 // Health is what /livez and /readyz answer.

@@ -73,6 +73,23 @@ func (s *Server) authenticated(h http.Handler) http.Handler {
 	})
 }
 
+// scheduled admits a request as the work of its role. Health checks, metrics and the node's own routes don't wait.
+func (s *Server) scheduled(h http.Handler) http.Handler {
+	exempt := map[string]bool{"/metrics": true}
+	for i := range s.opts.Extra {
+		exempt[s.opts.Extra[i].Path] = true
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var ctx context.Context
+		if isOpen(r.URL.Path) || exempt[r.URL.Path] {
+			ctx = s.opts.Scheduler.ForClient(r.Context(), identityOf(r), r.RemoteAddr)
+		} else {
+			ctx = s.opts.Scheduler.AdmitHTTP(r.Context(), identityOf(r), r.RemoteAddr, r.ContentLength)
+		}
+		h.ServeHTTP(w, r.WithContext(ctx))
+	})
+}
+
 func (s *Server) login(r *http.Request) (*query.Login, error) {
 	from, _, _ := net.SplitHostPort(r.RemoteAddr)
 	if token, ok := bearer(r); ok && s.opts.Bearer != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // maxBurst is how many requests the reader hands to the pool at once; maxHeld is how many of them are started before those who go on with them are woken.
@@ -182,6 +183,7 @@ func (c *conn) submit() {
 	for _, r := range c.burst {
 		r.received = received
 	}
+	late := c.awaitTurn() > c.server.o.QueueTimeout
 	admitted, shed := c.server.pool.admit(c, c.burst)
 	for _, r := range shed {
 		c.server.stats.overloaded.Add(1)
@@ -189,7 +191,14 @@ func (c *conn) submit() {
 			"%d requests and %d MiB); try again later", c.server.o.MaxQueued, c.server.o.MaxQueuedBytes>>20))
 		r.release()
 	}
-	if c.server.starter != nil {
+	if late {
+		for _, r := range admitted {
+			r.late = true
+			r.run()
+			c.server.pool.done(r)
+		}
+		admitted = nil
+	} else if c.server.starter != nil {
 		admitted = c.start(admitted)
 	}
 	for _, r := range c.server.pool.submit(c, admitted) {
@@ -199,6 +208,22 @@ func (c *conn) submit() {
 	}
 	clear(c.burst)
 	c.burst = c.burst[:0]
+}
+
+// awaitTurn waits until the scheduler admits the burst, and returns how long that took.
+func (c *conn) awaitTurn() time.Duration {
+	if c.sql != nil { // a SQL session is admitted with regard to its locks
+		return 0
+	}
+	size, bytes := 0, 0
+	for _, r := range c.burst {
+		if bytes += len(r.body); r.header.Op == wire.OpExecute {
+			size++
+		} else {
+			size += sched.StatementSize
+		}
+	}
+	return sched.Admit(c.ctx, size+bytes/sched.RequestBytes)
 }
 
 // start begins what the Starter takes, and gives the others. What it is begun with, the replica's writer above all, is woken for up to maxHeld requests at once.

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // authenticator is the class that drivers know how to answer: user and password as SASL PLAIN.
@@ -89,6 +90,9 @@ const maxLoginBytes = 64 << 10
 // admit ends the handshake, and lifts its limits.
 func (c *conn) admit() {
 	c.ready = true
+	session := c.session.Load()
+	c.ctx = c.server.o.Scheduler.ForClient(c.ctx, session.Identity, session.Client)
+	c.lane.tag = sched.Tag{Owner: session.Identity, Client: sched.ClientAt(session.Client)}
 	c.deadline(0)
 	c.reader.SetLimit(c.server.o.MaxRequestBytes)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // ErrServerClosed is what Serve gives back after Shutdown.
@@ -58,6 +59,9 @@ type Options struct {
 
 	// Memory is charged for large frames and answers; nil: it has no limit.
 	Memory *budget.Pool
+
+	// Scheduler admits requests; nil: none waits.
+	Scheduler *sched.Scheduler
 
 	// Cork holds wake-ups back while a burst of requests or answers is under way; nil: nothing does.
 	Cork *wake.Cork

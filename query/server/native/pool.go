@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/workers"
 )
 
@@ -15,7 +16,7 @@ const maxIdleWorkers = 64
 // before any queue that is timed, and before it can refuse.
 const workerTurn = time.Millisecond
 
-// pool runs requests on a bounded set of workers, taking connections in turn, one request each, so that no connection starves another.
+// pool runs requests on a bounded set of workers, taking roles and their connections in turn, one request each, so that no connection starves another.
 //
 // Invariant: a connection with queued requests is in ready, or stalled, or both until its turn comes.
 type pool struct {
@@ -25,7 +26,7 @@ type pool struct {
 
 	mu struct {
 		sync.Mutex
-		ready   workers.Queue[*conn]
+		ready   sched.Slots[*conn]
 		queued  int // requests queued or running, of all connections
 		bytes   int // of their bodies
 		backlog backlog
@@ -34,6 +35,7 @@ type pool struct {
 
 // lane is what the pool keeps of a connection, under its mutex.
 type lane struct {
+	tag      sched.Tag // set before the first request
 	queue    workers.Queue[*request]
 	ready    bool // in pool.ready
 	stalled  bool // too many answers pending: nothing is begun, and nothing more is read
@@ -48,7 +50,8 @@ func newPool(o Options) *pool {
 		maxWorkers: o.MaxWorkers, maxQueued: o.MaxQueued, maxQueuedBytes: o.MaxQueuedBytes, maxPendingBytes: o.MaxPendingBytes,
 		maxInFlight: o.MaxInFlight, maxConnBytes: o.MaxConnBytes,
 	}
-	p.workers = workers.New(&p.mu.Mutex, o.MaxWorkers, maxIdleWorkers, p.work)
+	p.mu.ready.Limit = o.MaxWorkers
+	p.workers = workers.New(&p.mu.Mutex, p.mu.ready.Most(), maxIdleWorkers, p.work)
 	p.mu.backlog.timeout = o.QueueTimeout
 	return p
 }
@@ -65,7 +68,7 @@ func (p *pool) admit(c *conn, burst []*request) (admitted, shed []*request) {
 		if c.lane.bytes+len(r.body) > most/modestPart {
 			most -= most / 4
 		}
-		if p.mu.queued >= p.maxQueued || (p.mu.bytes+len(r.body) > most && p.mu.queued > 0) {
+		if p.crowdedFor(c) || (p.mu.bytes+len(r.body) > most && p.mu.queued > 0) {
 			return burst[:i], burst[i:]
 		}
 		p.mu.queued++
@@ -74,6 +77,12 @@ func (p *pool) admit(c *conn, burst []*request) (admitted, shed []*request) {
 		c.lane.bytes += len(r.body)
 	}
 	return burst, nil
+}
+
+// crowdedFor reports whether too many requests are in flight for another of c. Beyond the limit there is a reserve for
+// roles that have not filled the queue. REQUIRES: mu is held.
+func (p *pool) crowdedFor(c *conn) bool {
+	return p.mu.queued >= p.maxQueued && (p.mu.queued >= p.maxQueued+p.maxQueued/4 || !p.mu.ready.OthersWait(c.lane.tag))
 }
 
 // submit queues requests that were admitted, and gives those that would wait too long. They are still counted as in flight.
@@ -88,7 +97,7 @@ func (p *pool) submit(c *conn, burst []*request) (shed []*request) {
 		now = time.Now()
 	}
 	for i, r := range burst {
-		if p.mu.backlog.full(c.lane.queue.Len(), p.mu.ready.Len()) {
+		if p.mu.backlog.full(c.lane.queue.Len(), p.mu.ready.Len()) && !p.mu.ready.OthersWait(c.lane.tag) {
 			shed = burst[i:]
 			break
 		}
@@ -111,13 +120,13 @@ func (p *pool) done(r *request) {
 func (p *pool) makeReady(c *conn) {
 	if !c.lane.ready && !c.lane.stalled && c.lane.queue.Len() > 0 {
 		c.lane.ready = true
-		p.mu.ready.Push(c)
+		p.mu.ready.Push(c.lane.tag, c)
 	}
 }
 
 // wakeOne wakes or starts a worker when there is work and none is on its way. REQUIRES: mu is held.
 func (p *pool) wakeOne() {
-	if p.mu.ready.Len() > 0 {
+	if p.mu.ready.Ready() {
 		p.workers.Wake()
 	}
 }
@@ -140,6 +149,8 @@ func (p *pool) next(w *workers.Worker, finished *request) *request {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if finished != nil {
+		p.mu.ready.Release(finished.slot)
+		finished.slot = nil
 		p.finish(finished)
 	}
 	for {
@@ -155,20 +166,20 @@ func (p *pool) next(w *workers.Worker, finished *request) *request {
 
 // pop takes the next request of the connection whose turn it is. REQUIRES: mu is held.
 func (p *pool) pop() *request {
-	for p.mu.ready.Len() > 0 {
-		c, _ := p.mu.ready.Take()
+	for c, slot := p.mu.ready.Take(); slot != nil; c, slot = p.mu.ready.Take() {
 		c.lane.ready = false
-		if p.stalls(c) {
+		if p.stalls(c) || c.lane.queue.Len() == 0 {
+			p.mu.ready.Release(slot)
 			continue
 		}
 		r, _ := c.lane.queue.Take()
 		p.makeReady(c)
-		if r != nil {
-			r.late = p.mu.backlog.late(r.arrived)
-			return r
-		}
+		r.slot, r.late = slot, p.mu.backlog.late(r.arrived)
+		return r
 	}
-	p.mu.backlog.standing = false
+	if p.mu.ready.Len() == 0 {
+		p.mu.backlog.standing = false
+	}
 	return nil
 }
 

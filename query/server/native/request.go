@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // request is one QUERY, PREPARE, EXECUTE or BATCH on its way. Requests are reused; the bytes of their bodies are not.
@@ -21,9 +22,10 @@ type request struct {
 	conn     *conn
 	header   wire.Header
 	body     []byte
-	arrived  time.Time       // zero when there was a worker for it at once
-	received metrics.Instant // when its burst reached this machine
-	late     bool            // it has waited too long to be run
+	arrived  time.Time          // zero when there was a worker for it at once
+	received metrics.Instant    // when its burst reached this machine
+	slot     *sched.Slot[*conn] // while a worker runs it
+	late     bool               // it has waited too long to be run
 
 	session query.Session // a copy: USE may replace the connection's meanwhile
 	params  query.Params

@@ -16,10 +16,13 @@ import (
 	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // conn is one client. Its messages are answered one after the other.
 type conn struct {
+	ctx context.Context // of its messages
+
 	*pgproto3.Backend
 	server  *Server
 	socket  *watchedSocket
@@ -54,7 +57,8 @@ func newConn(s *Server) *conn {
 	c.account, c.kept = s.Engine.Memory().Open(), s.Engine.Memory().Open()
 	c.portals = portals{engine: s.Engine, memory: c.kept, byName: map[string]*portal{}}
 	c.client.Pool, c.client.Holds = s.Engine.Memory(), c.account.Held
-	c.message.Open(budget.With(s.ctx, c.account), nil)
+	c.ctx = budget.With(s.ctx, c.account)
+	c.message.Open(c.ctx, nil)
 	c.arrived = metrics.Now()
 	return c
 }
@@ -230,11 +234,15 @@ func (c *conn) handle(m pgproto3.FrontendMessage) (failed error) {
 			failed = sqlstate.With(sqlstate.InternalError, budget.Panicked(c.server.Logger, p, "answering a PostgreSQL message"))
 		}
 	}()
-	ctx, cancel := context.WithCancelCause(budget.With(c.server.ctx, c.account))
+	ctx, cancel := context.WithCancelCause(c.ctx)
 	defer cancel(nil)
 	c.cancel.Store(&cancel)
 	if c.mayWait(m) {
 		defer c.socket.watch(cancel)()
+	}
+	switch m.(type) {
+	case *pgproto3.Query, *pgproto3.Parse, *pgproto3.Execute:
+		sched.Admit(ctx, sched.StatementSize)
 	}
 	return c.answer(ctx, m)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // login authenticates the client and opens c.state, which the caller must close.
@@ -27,6 +28,8 @@ func (c *conn) login(parameters map[string]string) error {
 	c.server.register(c)
 	c.Send(&pgproto3.AuthenticationOk{})
 	c.openState(client, parameters)
+	c.ctx = c.server.Engine.Scheduler().ForClient(c.ctx, client.Identity, client.Client)
+	c.ctx = sched.WithLocks(c.ctx, c.state.Session().Locks.HoldsAny)
 	if err := c.server.Engine.AllowPlan(c.state.Session(),
 		&plan.Plan{Kind: "CONNECT", Body: &plan.Nothing{}}); err != nil {
 		c.state.Close()

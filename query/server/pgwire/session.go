@@ -26,6 +26,7 @@ import (
 	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -80,6 +81,8 @@ func (s *Session) Query(
 	defer s.startTimer()
 	defer c.message.Reset()
 	c.reply, s.state = &reply{}, ""
+	ctx = sched.WithLocks(ctx, c.state.Session().Locks.HoldsAny)
+	sched.Admit(ctx, sched.StatementSize)
 	if err = s.answer(ctx, text, params); err != nil {
 		err = c.state.Fail(err)
 		c.portals.close("")

@@ -125,6 +125,7 @@ func (r *request) authenticate() (err error) {
 		return err
 	}
 	r.session = query.NewSession(r.RemoteAddr, r.signed.Login)
+	r.ctx = opts.Engine.Scheduler().AdmitHTTP(r.ctx, r.session.Identity, r.RemoteAddr, 0) // its chunks are paced
 	return r.adoptParameters()
 }
 

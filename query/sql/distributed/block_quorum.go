@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // This file lets a scan use the columnar cache at consistency levels that need several replicas. The argument
@@ -264,7 +265,7 @@ func (s *scan) poll(ctx context.Context, q *quorum, body []byte, tokens *vnodes.
 	send := func(to []*vnodes.Node) {
 		for _, n := range to {
 			waiting++
-			s.sendSums(n, body, tokens, replies)
+			s.sendSums(ctx, n, body, tokens, replies)
 		}
 	}
 	needed, spare := q.split()
@@ -295,7 +296,7 @@ func (s *scan) poll(ctx context.Context, q *quorum, body []byte, tokens *vnodes.
 	return q.tracker.Met()
 }
 
-func (r *Runner) sendSums(to *vnodes.Node, body []byte, tokens *vnodes.Range, replies chan<- *sumsReply) {
+func (r *Runner) sendSums(ctx context.Context, to *vnodes.Node, body []byte, tokens *vnodes.Range, replies chan<- *sumsReply) {
 	done := func(body []byte, err error) {
 		reply := &sumsReply{from: to, err: err}
 		if reply.err == nil {
@@ -311,7 +312,8 @@ func (r *Runner) sendSums(to *vnodes.Node, body []byte, tokens *vnodes.Range, re
 		}
 		replies <- reply
 	}
-	r.Transport.Send(&rpc.Call{To: r.Cluster.Peer(to), Verb: rpc.VerbSQL, Body: body, Timeout: sumsTimeout, Done: done})
+	r.Transport.Send(&rpc.Call{To: r.Cluster.Peer(to), Verb: rpc.VerbSQL, Body: body, Timeout: sumsTimeout,
+		Tag: sched.From(ctx).Tag(), Done: done})
 }
 
 // merged returns the scan's columns of a block, with the rows of some ranges replaced by what an ordinary read returns.

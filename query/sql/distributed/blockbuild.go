@@ -87,14 +87,14 @@ func (s *scan) build(ctx context.Context, t *task, key colcache.Key, needed []st
 	if b.Until < s.terms.Seconds+minFileLife {
 		s.habitsOf(key).outdated.Store(time.Now().UnixNano())
 	} else if durable && b.Rows >= s.disk.MinRows && s.disk.Accepts() {
-		columns := s.encode(key, selectors, page, len(withToken), colcodec.S2)
+		columns := s.encode(ctx, key, selectors, page, len(withToken), colcodec.S2)
 		header := colcache.Header{Key: key, State: b.State, Written: s.Now().Unix()}
 		if b.stored = s.disk.Store(header, columns); b.stored != nil {
 			b.open(page, columns[:len(needed)])
 			return b
 		}
 	}
-	b.open(page, s.encode(key, withToken, page, len(withToken), colcodec.None))
+	b.open(page, s.encode(ctx, key, withToken, page, len(withToken), colcodec.None))
 	return b
 }
 
@@ -111,7 +111,7 @@ func (s *scan) extend(ctx context.Context, t *task, b *block, needed []string) b
 	if !known || len(changed) > 0 || page.Rows != b.Rows || window.From != b.From || window.Until != b.Until {
 		return false
 	}
-	columns := s.encode(key, selectors, page, len(needed), colcodec.S2)
+	columns := s.encode(ctx, key, selectors, page, len(needed), colcodec.S2)
 	s.disk.Extend(b.stored, columns)
 	b.open(page, columns[:len(needed)])
 	return true
@@ -137,9 +137,9 @@ func (s *scan) readRows(ctx context.Context, t *task, selectors []string, rows, 
 
 // encode encodes the first needed columns of a page, and those of the other selectors that are not wide.
 func (s *scan) encode(
-	key colcache.Key, selectors []string, page *eval.Packer, needed int, c colcodec.Compression,
+	ctx context.Context, key colcache.Key, selectors []string, page *eval.Packer, needed int, c colcodec.Compression,
 ) (columns []colcache.Column) {
-	pace := s.workers.newPace()
+	pace := paceOf(ctx)
 	for i, selector := range selectors {
 		if i >= needed && page.TextBytes(i) > maxSpareText*page.Rows {
 			s.habitsOf(key).wide.Store(selector, true)

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // Limits of the queries that one node was asked.
@@ -65,7 +66,7 @@ type cursor struct {
 	unwatch func()        // ends the wait for its client; or nil
 }
 
-func (r *Runner) open(q *query) (*cursor, error) {
+func (r *Runner) open(q *query, flow *sched.Flow) (*cursor, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.life.Err() != nil {
@@ -75,7 +76,7 @@ func (r *Runner) open(q *query) (*cursor, error) {
 	if r.Waiting != nil { // or they would keep out the session that they wait for
 		running -= int(r.Waiting())
 	}
-	if running >= MaxQueries && !r.evict() {
+	if running >= MaxQueries && !sched.Fits(r.queriesOf(q.terms.Identity), running, MaxQueries) && !r.evict() {
 		return nil, wire.Errorf(wire.CodeOverloaded, "this node is already running its limit of %d SQL queries; "+
 			"try again later", MaxQueries)
 	}
@@ -84,12 +85,22 @@ func (r *Runner) open(q *query) (*cursor, error) {
 	}
 	c := &cursor{query: q, turn: make(chan struct{}, 1), memory: r.Pool.Memory.Open(), worker: r.takeCoroutine()}
 	_, _ = rand.Read(c.id[:]) // it never fails
-	c.ctx, c.cancel = context.WithCancelCause(budget.With(r.life, c.memory))
+	c.ctx, c.cancel = context.WithCancelCause(budget.With(flow.Attach(r.life), c.memory))
 	c.client.Pool, c.client.Holds, c.client.HangUp = r.Pool.Memory, c.memory.Held, func() { c.cancel(errGone) }
 	c.worker.job = func() { c.failure = r.guard(c.serve) }
 	r.mu.cursors[c.id] = c
 	r.running.Add(1)
 	return c, nil
+}
+
+// queriesOf counts the open queries of a role. REQUIRES: mu is held.
+func (r *Runner) queriesOf(role string) (n int) {
+	for _, c := range r.mu.cursors {
+		if c.terms.Identity == role {
+			n++
+		}
+	}
+	return n
 }
 
 // resume runs the query to the end of a page or to its own. REQUIRES: the turn is held, and the query has not ended.

@@ -28,6 +28,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -49,13 +50,9 @@ type Options struct {
 
 	ShuffleRows int // an operator that has so many rows left to read is shuffled; 0: none is
 
-	// Latency returns the latencies of the clients' reads and writes so far. Beside them, queries call Yield after each
-	// stint.
-	Latency func() Latencies
-	// Jobs lists the upkeep of the columnar cache, and its pacer says whether the node is busy. It may be nil.
-	Jobs  *background.Runner
-	Yield func(allCoresTaken bool)
-	// Garbage is called ten times a second while queries scan tables, or run beside requests.
+	// Jobs lists the upkeep of the columnar cache, and has the scheduler. It may be nil.
+	Jobs *background.Runner
+	// Garbage is called ten times a second while queries scan tables.
 	Garbage func(besideRequests bool)
 
 	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
@@ -195,7 +192,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 	if err := q.readWhole(ctx, pinned); err != nil {
 		return nil, err
 	}
-	c, err := r.open(q)
+	c, err := r.open(q, sched.From(ctx))
 	if err != nil {
 		q.releaseSnapshot()
 		return nil, err

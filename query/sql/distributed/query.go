@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -115,7 +116,7 @@ func (q *query) newRun(ctx context.Context) *eval.Run {
 	return &eval.Run{
 		Now: time.UnixMicro(now), Began: time.UnixMicro(cmp.Or(q.terms.Began, now)),
 		Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Session: q.plan.Settings,
-		Backend: q.backend, Source: q, Host: q, Analyze: q.Analyze, Pace: q.workers.newPace(), Unbounded: q.unbounded,
+		Backend: q.backend, Source: q, Host: q, Analyze: q.Analyze, Pace: paceOf(ctx), Unbounded: q.unbounded,
 	}
 }
 
@@ -123,8 +124,9 @@ func (q *query) newRun(ctx context.Context) *eval.Run {
 func (q *query) run(ctx context.Context, give func(columns ...*eval.Vector)) {
 	x, need := q.newRun(ctx), eval.ColumnsOf(q.Columns...)
 	defer x.Close()
+	defer x.Pace.End()
 	x.Alone = q.alone()
-	x.MaxCores, x.NewPace = cap(q.workers.all), func() eval.Pace { return q.workers.newPace() }
+	x.MaxCores, x.NewPace = q.workers.cores, func() eval.Pace { return newPace(sched.AsBulk(ctx)) }
 	rows := func() {
 		for b := range operators.RowsOf(x, q.Root, need) {
 			var columns []*eval.Vector

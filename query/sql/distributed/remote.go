@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -117,12 +118,13 @@ func (r *Runner) call(ctx context.Context, to *vnodes.Node, req *request, timeou
 		return nil, err
 	}
 	a, done := &answer{}, make(chan error, 1)
-	r.Transport.Send(&rpc.Call{To: r.Cluster.Peer(to), Verb: rpc.VerbSQL, Body: body, Timeout: timeout, Done: func(body []byte, err error) {
-		if err == nil {
-			err = msgpack.Unmarshal(body, a)
-		}
-		done <- err
-	}})
+	r.Transport.Send(&rpc.Call{To: r.Cluster.Peer(to), Verb: rpc.VerbSQL, Body: body, Timeout: timeout,
+		Tag: sched.From(ctx).Tag(), Done: func(body []byte, err error) {
+			if err == nil {
+				err = msgpack.Unmarshal(body, a)
+			}
+			done <- err
+		}})
 	select {
 	case err := <-done:
 		return a, err
@@ -186,7 +188,7 @@ func (r *Runner) Handle(in *rpc.Inbound) {
 	}
 	go func() {
 		defer func() { <-r.guests; r.running.Done() }()
-		ctx, cancel := context.WithDeadline(r.life, in.Deadline)
+		ctx, cancel := context.WithDeadline(r.Jobs.Scheduler().With(r.life, in.Tag), in.Deadline)
 		defer cancel()
 		account := r.Pool.Memory.Open()
 		defer account.Close()
@@ -229,7 +231,7 @@ func (r *Runner) serve(ctx context.Context, body []byte) []byte {
 	case req.Points != nil:
 		a = r.queryFor(ctx, &req).answerPoints(ctx, req.Task, req.Points)
 	case req.Sums != nil:
-		a = r.answerSums(req.Sums)
+		a = r.answerSums(ctx, req.Sums)
 	default:
 		a = r.queryFor(ctx, &req).answer(ctx, &req)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -226,7 +227,7 @@ func (s *scan) each(x *eval.Run, todo []task, complete func(*task), take func(*t
 			queue = append(queue, b)
 			run := func() {
 				b.done <- s.guard(func() {
-					b.outcome = s.anywhere(ctx, &b.task)
+					b.outcome = s.anywhere(s.classified(ctx), &b.task)
 					chargeOutcome(ctx, &b.memory, &b.outcome)
 				})
 			}
@@ -253,13 +254,21 @@ func (s *scan) each(x *eval.Run, todo []task, complete func(*task), take func(*t
 	return true
 }
 
+// classified returns the context of a task, which is bulk work once the query has read many rows.
+func (q *query) classified(ctx context.Context) context.Context {
+	if q.rows.Load() >= shortQueryRows {
+		return sched.AsBulk(ctx)
+	}
+	return ctx
+}
+
 // mostAhead returns how many tasks may be under way. A few reads by key on a sole node take less time than their goroutines.
 func (s *scan) mostAhead(todo []task) int {
 	nodes := len(s.Cluster.View().Ring.Nodes())
 	if nodes == 1 && len(todo) > 0 && len(todo) <= 2*maxAhead && len(todo[0].key) > 0 {
 		return 1
 	}
-	return min(maxAhead, 2*cap(s.workers.all)*nodes)
+	return min(maxAhead, 2*s.workers.cores*nodes)
 }
 
 func (q *query) count(o outcome) {
@@ -358,19 +367,25 @@ func (s *scan) owners(t *task) []*vnodes.Node {
 
 // here runs a task on this node.
 func (s *scan) here(ctx context.Context, t *task) (o outcome) {
-	var core turn
 	if t.key == nil {
-		ctx = core.take(ctx, s.workers)
+		var core *turn
+		ctx, core = s.workers.enter(ctx)
 		defer core.end()
+	} else if turnOf(ctx) != nil {
+		ctx = context.WithValue(ctx, turnKey{}, nil)
 	}
 	x := s.newRun(ctx)
-	core.pace = x.Pace
 	defer x.Close()
-	defer x.Pace.Rest()
+	defer x.Pace.End()
 	if t.Join != nil {
 		o = s.join.whole(x, t)
 	} else {
-		p := s.page(ctx, t)
+		var p page
+		if t.key == nil {
+			p = s.page(ctx, t)
+		} else {
+			x.Pace.Wait(func() { p = s.page(ctx, t) })
+		}
 		x.Pace.Rest()
 		o = p.outcome
 		o.batches = operators.Collect(x, s.cutoff.Apply(s.node.Reduce(p.rows(t.Sieves))), t.Need)
@@ -464,6 +479,11 @@ func (s *scan) readPage(ctx context.Context, x *exec.Executor, p *plan.Plan, par
 func (s *scan) execute(ctx context.Context, x *exec.Executor, p *plan.Plan, params *exec.Params) *exec.Result {
 	params.Level, params.Identity = s.terms.Level, s.terms.Identity
 	params.HasNow, params.NowSeconds, params.Period = true, s.terms.Seconds, s.period()
+	if t := turnOf(ctx); t != nil { // the read has tasks of its own
+		t.pace.Checkpoint()
+		t.pace.Pause()
+		defer t.pace.Resume()
+	}
 	res := eval.Must(x.Run(ctx, p, params))
 	for i, warning := range res.Warnings { // of collection_sum; CQL's guardrails for pages don't apply to SQL
 		if strings.HasPrefix(warning, plan.WrapWarningPrefix) {

@@ -210,7 +210,7 @@ func (r *Runner) serveShuffle(ctx context.Context, req *shuffleRequest, planned 
 	if req.Open {
 		planned() // it fails on a node with another schema or release
 		r.leases.open(r.life, req.ID, r.Pool)
-		return &shuffleAnswer{Cores: cap(r.workers.all)}
+		return &shuffleAnswer{Cores: r.workers.cores}
 	}
 	l, a := r.leases.must(req.ID), &shuffleAnswer{}
 	switch {

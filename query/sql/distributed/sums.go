@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -263,9 +264,11 @@ func (r *Runner) sumsOf(ctx context.Context, req *sumsRequest) sums {
 		s, changed = unreadSums(req.Tokens), nil
 	}
 	if len(changed) > 0 || s.total().Unread {
-		pace := r.workers.newPace()
+		pace := paceOf(ctx)
 		m := &summer{read: func(tokens vnodes.Range, after *row.Position) []byte {
 			pace.Rest()
+			pace.Pause()
+			defer pace.Resume()
 			return r.ownPage(ctx, req, tokens, after)
 		}}
 		s = m.refresh(s, req.Tokens, changed, req.Run)
@@ -305,9 +308,9 @@ func (r *Runner) ownPage(ctx context.Context, req *sumsRequest, tokens vnodes.Ra
 }
 
 // answerSums answers another node. It finishes even if that node stops waiting, or a long read would never be kept.
-func (r *Runner) answerSums(req *sumsRequest) *answer {
+func (r *Runner) answerSums(ctx context.Context, req *sumsRequest) *answer {
 	a := &answer{Stamp: r.stampOf(req)}
-	s := r.sumsOf(r.life, req)
+	s := r.sumsOf(sched.AsBulk(sched.From(ctx).Attach(r.life)), req)
 	if a.Same = s.total().equal(req.Total); !a.Same {
 		a.Sums = s
 	}

@@ -2,42 +2,148 @@ package distributed
 
 import (
 	"context"
+	"sync"
+	"time"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
-// turn is a task's place among the node's workers. The task's context carries it.
+const (
+	// scanningTasks within garbageEvery are more than queries of tiny tables have.
+	scanningTasks = 8
+	garbageEvery  = 100 * time.Millisecond
+	// shortQueryRows is how many rows a query reads before its further tasks are bulk work.
+	shortQueryRows = 4096
+)
+
+// workers bounds the tasks that scan on this node, since each holds a page in memory. A role has one for each core.
+type workers struct {
+	cores   int
+	garbage func()
+
+	mu struct {
+		sync.Mutex
+		slots   sched.Slots[*turn]
+		entered int // tasks since looked
+		looked  time.Time
+	}
+}
+
+func newWorkers(cores int, o *Options) *workers {
+	w := &workers{cores: cores, garbage: func() { o.Garbage(o.Jobs.Scheduler().Hurried()) }}
+	w.mu.slots = sched.Slots[*turn]{Limit: cores, PerOwner: true}
+	return w
+}
+
+// turn is a task's place among the node's workers. The task's context carries it, and stays on the task's goroutine.
 type turn struct {
 	workers *workers
-	pace    eval.Pace
-	leave   func() // nil while the task has no place
+	pace    *pace
+	ready   chan struct{}
+
+	// Under workers.mu:
+	slot   *sched.Slot[*turn] // nil while the task has no place
+	queued bool
 }
 
 type turnKey struct{}
 
-// take waits for a place.
-func (t *turn) take(ctx context.Context, w *workers) context.Context {
-	t.workers, t.leave = w, w.enter(ctx)
-	return context.WithValue(ctx, turnKey{}, t)
+func turnOf(ctx context.Context) *turn {
+	t, _ := ctx.Value(turnKey{}).(*turn)
+	return t
+}
+
+// enter waits for a place, and returns the task's context. The caller must end the turn.
+func (w *workers) enter(ctx context.Context) (context.Context, *turn) {
+	t := &turn{workers: w, ready: make(chan struct{}, 1)}
+	t.take(ctx)
+	t.pace = newPace(ctx)
+	return context.WithValue(ctx, turnKey{}, t), t
+}
+
+func (t *turn) take(ctx context.Context) {
+	w, tag := t.workers, sched.From(ctx).Tag()
+	w.mu.Lock()
+	t.queued = true
+	w.mu.slots.Push(tag, t)
+	w.grant()
+	scanning := w.countTask(tag)
+	w.mu.Unlock()
+	if scanning {
+		w.garbage()
+	}
+	select {
+	case <-t.ready:
+	case <-ctx.Done():
+		t.leave()
+		eval.Fail(context.Cause(ctx))
+	}
+}
+
+// countTask reports, at most once in garbageEvery, that queries are scanning. REQUIRES: mu.
+func (w *workers) countTask(tag sched.Tag) (scanning bool) {
+	if w.mu.entered++; time.Since(w.mu.looked) < garbageEvery {
+		return false
+	}
+	scanning = w.mu.entered >= scanningTasks || tag.Class == sched.Bulk
+	w.mu.entered, w.mu.looked = 0, time.Now()
+	return scanning
+}
+
+// grant gives the free places away. REQUIRES: mu.
+func (w *workers) grant() {
+	for t, slot := w.mu.slots.Take(); slot != nil; t, slot = w.mu.slots.Take() {
+		if !t.queued {
+			w.mu.slots.Release(slot)
+			continue
+		}
+		t.slot, t.queued = slot, false
+		t.ready <- struct{}{}
+	}
+}
+
+// leave gives up the place, or the wait for it.
+func (t *turn) leave() {
+	w := t.workers
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.slots.Release(t.slot)
+	t.slot, t.queued = nil, false
+	w.grant()
 }
 
 func (t *turn) end() {
-	if t.leave != nil {
-		t.leave()
-		t.leave = nil
-	}
+	t.pace.End()
+	t.leave()
 }
 
 // idle calls f, which waits for other nodes. Meanwhile another task may have the caller's place.
 func idle(ctx context.Context, f func()) {
-	t, ok := ctx.Value(turnKey{}).(*turn)
-	if !ok {
+	t := turnOf(ctx)
+	if t == nil {
 		f()
 		return
 	}
 	t.pace.Wait(func() {
-		t.end()
+		t.leave()
 		f()
-		t.leave = t.workers.enter(ctx)
+		t.take(ctx)
 	})
 }
+
+// pace is the eval.Pace of one goroutine.
+type pace struct{ sched.Task }
+
+func newPace(ctx context.Context) *pace { return &pace{sched.Begin(ctx)} }
+
+// paceOf returns the pace of the task that ctx belongs to, or else a new one.
+func paceOf(ctx context.Context) *pace {
+	if t := turnOf(ctx); t != nil {
+		return t.pace
+	}
+	return newPace(ctx)
+}
+
+// Rest implements eval.Pace.
+func (p *pace) Rest() { p.Checkpoint() }

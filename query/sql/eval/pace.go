@@ -13,6 +13,8 @@ type Pace interface {
 	Hurried() bool
 	// Wait calls f, which isn't work.
 	Wait(f func())
+	// End says that the work is done. Afterwards nothing waits.
+	End()
 }
 
 // Short steps take some tens of microseconds.

@@ -29,7 +29,7 @@ func (x *Run) Fork() *Run {
 		Host: x.Host, MaxPairs: x.MaxPairs, Pace: x.Pace, parent: x, metered: true,
 	}
 	if x.NewPace != nil {
-		w.Pace = x.NewPace()
+		w.Pace = nil // until it works
 	}
 	w.held.OpenBeside(&x.held)
 	w.scratch.OpenBeside(&x.held)
@@ -92,11 +92,13 @@ func (x *Run) wait(f func()) {
 	x.Pace.Wait(f)
 }
 
-// resume tells a fork's pace that the time since its last work was idle.
-func (x *Run) resume() {
+// work calls f with a new pace for the fork x, and returns what f panicked with.
+func (x *Run) work(f func()) (raised any) {
 	if p := x.parent; p.NewPace != nil {
 		x.Pace = p.NewPace()
+		defer x.Pace.End()
 	}
+	return caught(f)
 }
 
 // Parallel calls f for each fork, on at most Cores goroutines, and waits. It fails as the first of them that failed.
@@ -115,8 +117,7 @@ func (x *Run) Parallel(forks []*Run, f func(i int, w *Run)) {
 	raised := make([]any, len(forks))
 	work := func() {
 		for i := int(next.Add(1)) - 1; i < len(forks) && !failed.Load(); i = int(next.Add(1)) - 1 {
-			forks[i].resume()
-			if raised[i] = caught(func() { f(i, forks[i]) }); raised[i] != nil {
+			if raised[i] = forks[i].work(func() { f(i, forks[i]) }); raised[i] != nil {
 				failed.Store(true)
 			}
 		}
@@ -198,8 +199,7 @@ func (m *mapper) begin(b *Batch) {
 	}
 	go func() {
 		defer close(job.out)
-		job.w.resume()
-		job.raised = caught(func() { m.f(job.w, b, emit) })
+		job.raised = job.w.work(func() { m.f(job.w, b, emit) })
 	}()
 }
 

@@ -42,3 +42,5 @@ func TestShortSteps(t *testing.T) {
 		t.Errorf("%d sums of %d, with %d rests", len(got), len(want), h.rests)
 	}
 }
+
+func (h *hurry) End() {}

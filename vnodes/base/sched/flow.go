@@ -57,9 +57,10 @@ func hash(s string) uint64 {
 type Flow struct {
 	context.Context // the flow is its own context, which saves requests an allocation
 
-	scheduler *Scheduler
-	tag       Tag
-	account   *account
+	scheduler  *Scheduler
+	tag        Tag
+	account    *account
+	holdsLocks func() bool // may be nil
 }
 
 type flowKey struct{}
@@ -108,13 +109,16 @@ func (f *Flow) Scheduler() *Scheduler {
 	return f.scheduler
 }
 
-// Tag returns the flow's tag, with the present urgency of its job.
+// Tag returns the flow's tag, with its present urgency.
 func (f *Flow) Tag() Tag {
 	if f == nil {
 		return Tag{}
 	}
 	tag := f.tag
 	tag.Urgency = max(tag.Urgency, uint8(f.account.urgency.Load()))
+	if f.holdsLocks != nil && f.holdsLocks() {
+		tag.Urgency = 1
+	}
 	return tag
 }
 
@@ -126,35 +130,71 @@ func (f *Flow) Role() string {
 	return f.tag.Owner
 }
 
+// Attach returns a context for the flow's work that has another parent, as a query that outlives its request needs.
+func (f *Flow) Attach(parent context.Context) context.Context {
+	if f == nil {
+		return parent
+	}
+	return f.derive(parent, f.tag.Class)
+}
+
+func (f *Flow) derive(parent context.Context, class Class) *Flow {
+	derived := *f
+	derived.Context, derived.tag.Class = parent, class
+	return &derived
+}
+
 // AsBulk marks a client's request as long before it has begun. Other classes stay as they are.
 func AsBulk(ctx context.Context) context.Context {
-	f := From(ctx)
-	if f == nil || f.tag.Class != Short {
-		return ctx
+	if f := From(ctx); f != nil && f.tag.Class == Short {
+		return f.derive(ctx, Bulk)
 	}
-	bulk := *f
-	bulk.Context, bulk.tag.Class = ctx, Bulk
-	return &bulk
+	return ctx
 }
 
 // AsControl returns a context whose work never waits. It is for work under a mutex, or inside a round of Paxos.
 func AsControl(ctx context.Context) context.Context {
-	f := From(ctx)
-	if f == nil || f.tag.Class == Control {
-		return ctx
+	if f := From(ctx); f != nil && f.tag.Class != Control {
+		return f.derive(ctx, Control)
 	}
-	control := *f
-	control.Context, control.tag.Class = ctx, Control
-	return &control
+	return ctx
 }
 
-// RequestBytes is the size of a request that costs twice as much as an empty one.
-const RequestBytes = 4 << 10
+// WithLocks returns a context for a session that may hold locks. While holds reports true, other clients may be waiting
+// for the session, so it runs with the default shares and apart from the rest of its role.
+func WithLocks(ctx context.Context, holds func() bool) context.Context {
+	f := From(ctx)
+	if f == nil {
+		return ctx
+	}
+	derived := f.derive(ctx, f.tag.Class)
+	derived.holdsLocks = holds
+	return derived
+}
+
+// The sizes of requests, for Admit.
+const (
+	// RequestBytes of a request add 1 to its size.
+	RequestBytes = 4 << 10
+	// StatementSize is that of a statement that is parsed, or that runs as SQL.
+	StatementSize = 4
+	// httpSize is that of an HTTP request.
+	httpSize = 8
+)
+
+// AdmitHTTP admits an HTTP request of a role, with a body of so many bytes, and returns its context.
+func (s *Scheduler) AdmitHTTP(ctx context.Context, role, address string, bytes int64) context.Context {
+	const mostBytes = 16 << 20 // a larger body arrives over a long time, and is paced as it does
+	ctx = s.ForClient(ctx, role, address)
+	Admit(ctx, httpSize+int(min(max(bytes, 0), mostBytes)/RequestBytes))
+	return ctx
+}
 
 // Admit lets short requests begin, and returns how long they had to wait. size is their estimated cost, as a number of
 // prepared reads of one row. They wait only while the CPU is saturated and other clients compete for it, and no longer
-// than until the flow's context ends.
-func (f *Flow) Admit(size int) time.Duration {
+// than until ctx ends.
+func Admit(ctx context.Context, size int) time.Duration {
+	f := From(ctx)
 	if f == nil {
 		return 0
 	}
@@ -164,5 +204,5 @@ func (f *Flow) Admit(size int) time.Duration {
 	if probe := total%probeEvery < int64(size); !probe && s.shortWaiting.Load() == 0 {
 		return 0
 	}
-	return s.admit(f, size)
+	return s.admit(ctx, f, size)
 }

@@ -91,8 +91,8 @@ type policy struct {
 
 	excess   time.Duration // recent time of slices, beyond what leaves most of a core free
 	excessAt time.Duration
-	unpolled int
 
+	polled  time.Duration // when the last round was
 	granted time.Duration // for each core, in the last round
 	delay   time.Duration // before the last round
 
@@ -115,16 +115,19 @@ func (p *policy) worked(now, used time.Duration) {
 	p.excess, p.excessAt = min(max(p.excess+used-drained, 0), 4*p.slice(now)), now
 }
 
-// mayContinue reports whether a task may have a slice without queueing, because a core is free for whatever comes.
-func (p *policy) mayContinue(now time.Duration, requestsCame bool) bool {
-	if p.queue.len() > 0 || p.cores == 1 || p.excess > 0 || requestsCame {
-		return false
+// unqueuedSlice returns a slice that a task may have at once, or 0 if the task has to queue. It needs no queue while a
+// core is free for whatever comes, or until the next look for requests is due.
+func (p *policy) unqueuedSlice(now time.Duration, requestsCame bool) time.Duration {
+	if p.queue.len() > 0 || requestsCame {
+		return 0
 	}
-	if !p.hurried(now) {
-		return true
+	slice := p.slice(now)
+	coreFree := p.cores > 1 && p.excess == 0
+	// The garbage collector may have that core, so requests are still looked for now and then.
+	if coreFree && (!p.hurried(now) || p.quota == 0 && now-p.polled < maxUnpolled*slice) {
+		return slice
 	}
-	p.unpolled++ // the garbage collector may have the free core
-	return p.unpolled < maxUnpolled && p.quota == 0
+	return max(p.polled+slice-now, 0)
 }
 
 func (p *policy) push(now time.Duration, w *waiter) {
@@ -160,7 +163,7 @@ func (p *policy) round(now, waited time.Duration, chosen []*waiter) []*waiter {
 		spent += w.cost
 		chosen = append(chosen, w)
 	}
-	p.delay, p.granted, p.unpolled = delay, min(spent, slice), 0
+	p.delay, p.granted, p.polled = delay, min(spent, slice), now
 	if p.queue.len() == 0 {
 		p.granted = 0 // the next wait begins after this work
 	}

@@ -121,7 +121,7 @@ func (s *Scheduler) noteClient(f *Flow) {
 }
 
 // admit queues short requests, unless their client is alone.
-func (s *Scheduler) admit(f *Flow, size int) time.Duration {
+func (s *Scheduler) admit(ctx context.Context, f *Flow, size int) time.Duration {
 	s.mu.Lock()
 	now := s.now()
 	if s.otherClient.Swap(false) {
@@ -132,10 +132,10 @@ func (s *Scheduler) admit(f *Flow, size int) time.Duration {
 		s.mu.Unlock()
 		return 0
 	}
-	tag := f.tag
+	tag := f.Tag()
 	tag.Class = Short
 	s.shortWaiting.Add(1)
-	s.wait(f, now, tag, min(time.Duration(size)*price, maxSlice))
+	s.wait(ctx, now, tag, min(time.Duration(size)*price, maxSlice))
 	waited := s.now() - now
 	f.account.classes[Short].waited.Add(int64(waited))
 	return waited
@@ -149,8 +149,8 @@ func (s *Scheduler) nextSlice(t *Task, used time.Duration) {
 	s.mu.Lock()
 	now := s.now()
 	s.endSlice(t, now, used)
-	if t.queued = !s.mu.mayContinue(now, s.requestsCame(now)); !t.queued {
-		t.began, t.slice = now, s.mu.slice(now)
+	t.began, t.slice = now, s.mu.unqueuedSlice(now, s.requestsCame(now))
+	if t.queued = t.slice == 0; !t.queued {
 		s.mu.Unlock()
 		return
 	}

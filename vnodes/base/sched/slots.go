@@ -22,7 +22,8 @@ const (
 // Each class has slots of its own. Within a class, owners take turns as Fits allows, and so do an owner's clients.
 // It is pure, and does no locking.
 type Slots[T any] struct {
-	Limit int // of each class
+	Limit    int  // of each class
+	PerOwner bool // each owner has the whole limit, for a limit that is too low to divide
 
 	totals  [classes]count
 	owners  map[Tag]*slotOwner[T]
@@ -48,7 +49,7 @@ type Slot[T any] struct {
 	running int
 }
 
-// Most returns the most jobs that can run at once.
+// Most returns the most jobs that can run at once, without PerOwner.
 func (s *Slots[T]) Most() int { return 2 * s.Limit * int(classes) }
 
 // Len returns the number of queued jobs.
@@ -85,6 +86,12 @@ func (s *Slots[T]) HasRoom(tag Tag, limit int) bool {
 	return Fits(o.queued, o.class.queued, limit)
 }
 
+// OthersWait reports whether nearly all queued jobs of a tag's class are those of other owners.
+func (s *Slots[T]) OthersWait(tag Tag) bool {
+	o := s.client(tag).owner
+	return 8*o.queued < o.class.queued
+}
+
 // Push queues a job.
 func (s *Slots[T]) Push(tag Tag, job T) {
 	c := s.client(tag)
@@ -108,13 +115,20 @@ func (s *Slots[T]) add(c *Slot[T], queued, running int) {
 func (s *Slots[T]) Ready() bool {
 	for range s.turns.Len() {
 		o := *s.turns.First()
-		if Fits(o.running, o.class.running, s.Limit) || o.class.running < s.Limit+s.Limit/4 && o.findIdleClient() {
+		if s.mayBegin(o) {
 			return true
 		}
 		s.turns.Take()
 		s.turns.Push(o)
 	}
 	return false
+}
+
+func (s *Slots[T]) mayBegin(o *slotOwner[T]) bool {
+	if s.PerOwner {
+		return o.running < s.Limit
+	}
+	return Fits(o.running, o.class.running, s.Limit) || o.class.running < s.Limit+s.Limit/4 && o.findIdleClient()
 }
 
 // findIdleClient gives the turn to a client that runs nothing. Such a client doesn't wait for its owner's other jobs.

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"context"
 	"time"
 )
@@ -130,13 +131,30 @@ func (s *Steps) checkpoint(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Long reports whether the loop has left the class Short.
-func (s *Steps) Long() bool { return s.task.Long() }
-
 // End ends the task, and leaves the zero value.
 func (s *Steps) End() {
 	if s.begun {
 		s.task.End()
 	}
 	s.count, s.begun = 0, false
+}
+
+// Estimate is a task whose work can't be timed, because it is mixed with waits or is passed on to other goroutines. The
+// zero value is ready, and needs no end.
+type Estimate struct {
+	task Task
+	used time.Duration
+}
+
+// Add counts work by its estimated CPU time, and waits for the next slice if this one is used up.
+func (e *Estimate) Add(ctx context.Context, cost time.Duration) {
+	if e.used += cost; e.used < cmp.Or(e.task.slice, firstSlice) {
+		return
+	}
+	if e.task.flow == nil {
+		e.task = Begin(AsBulk(ctx))
+	} else {
+		e.task.flow.scheduler.nextSlice(&e.task, e.used)
+	}
+	e.used = 0
 }

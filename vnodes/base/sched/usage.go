@@ -105,7 +105,7 @@ func (a *accounts) settle(now time.Duration) {
 	a.pricedAt, a.unsliced = now, unsliced
 }
 
-// Count accounts for a short request that another node has admitted. size is as for Flow.Admit.
+// Count accounts for a short request that another node has admitted. size is as for Admit.
 func (s *Scheduler) Count(tag Tag, size int) {
 	if s != nil && tag.Class == Short {
 		s.accounts.of(tag).requests.Add(int64(size))
