@@ -160,7 +160,7 @@ func (o *Options) setDefaults() {
 type Server struct {
 	opts    Options
 	http    http.Server
-	slots   chan struct{} // one for each query that runs
+	slots   sched.Places  // one for each query that runs
 	closing chan struct{} // closed by Shutdown: streams end after their page
 	once    sync.Once
 	openapi func() ([]byte, error)
@@ -179,7 +179,7 @@ type Server struct {
 // New makes a server. Nil Catalog, Ring and Metrics leave their routes out.
 func New(o Options) *Server {
 	o.setDefaults()
-	s := &Server{opts: o, slots: make(chan struct{}, o.MaxConcurrent), closing: make(chan struct{}), origins: http.NewCrossOriginProtection()}
+	s := &Server{opts: o, closing: make(chan struct{}), origins: http.NewCrossOriginProtection()}
 	s.openapi = sync.OnceValues(func() ([]byte, error) { return json.Marshal(openAPI(&s.opts)) }) // few ask, and it costs 3 ms
 	s.http = http.Server{
 		Handler: s.Handler(), ReadHeaderTimeout: o.HeaderTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
@@ -326,16 +326,16 @@ func (s *Server) checkOrigin(r *http.Request) error {
 // limited sheds queries beyond MaxConcurrent. Those of slow clients don't count.
 func (s *Server) limited(h http.HandlerFunc) http.HandlerFunc {
 	return s.ownPages(func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case s.slots <- struct{}{}:
-			client := clientOf(r)
-			client.hasSlot.Store(true)
-			defer client.leaveSlot()
-			h(w, r)
-		default:
+		role := identityOf(r)
+		if !s.slots.Take(role, s.opts.MaxConcurrent) {
 			refuse(w, problemf(http.StatusServiceUnavailable, wire.CodeOverloaded, "the limit of %d concurrent HTTP "+
 				"queries is reached; try again later", s.opts.MaxConcurrent))
+			return
 		}
+		client := clientOf(r)
+		client.slotOf.Store(&role)
+		defer client.leaveSlot()
+		h(w, r)
 	})
 }
 

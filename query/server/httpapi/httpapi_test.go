@@ -473,7 +473,7 @@ func TestPanicIsAProblem(t *testing.T) {
 	}}
 	s := newServer(t, f, nil)
 	problem(t, do(s, "POST", "/v1/query", `{"cql":"S"}`), 500, wire.CodeServer)
-	if len(s.slots) != 0 {
+	if !s.slots.Take("", 1) {
 		t.Error("the panic kept its slot")
 	}
 }

@@ -14,10 +14,10 @@ import (
 // client is slow, the request gives its slot to others, and its connection may be closed for a new one.
 type client struct {
 	http.ResponseWriter
-	body    io.ReadCloser
-	server  *Server
-	watch   budget.Client
-	hasSlot atomic.Bool
+	body   io.ReadCloser
+	server *Server
+	watch  budget.Client
+	slotOf atomic.Pointer[string] // the role, while the request has a slot
 }
 
 type clientKey struct{}
@@ -47,8 +47,8 @@ func (s *Server) accounted(h http.Handler) http.Handler {
 }
 
 func (c *client) leaveSlot() {
-	if c.hasSlot.Swap(false) {
-		<-c.server.slots
+	if role := c.slotOf.Swap(nil); role != nil {
+		c.server.slots.Leave(*role)
 	}
 }
 

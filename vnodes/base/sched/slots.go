@@ -6,11 +6,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/workers"
 )
 
-// Fits reports whether an owner that holds some units of a limited resource may take one more. A lone owner gets the
-// limit. Beyond the limit, an owner may hold as many units as are left until twice the limit, so no owner can shut
-// another out.
-func Fits(held, total, limit int) bool { return total < limit || held < 2*limit-total }
-
 const (
 	// lookAhead is how many of an owner's waiting clients are searched for one that runs nothing.
 	lookAhead = 4
