@@ -27,6 +27,13 @@ func newRunner(m *metrics.Registry, c *config.Config, s *sched.Scheduler) *backg
 // newScheduler returns the scheduler of a node's CPU and disk.
 func newScheduler(n *Node) *sched.Scheduler {
 	o := sched.Options{Yield: n.Host.Yield, Metrics: n.metrics}
+	o.Level = func(role string) sched.Level {
+		if role == "" { // also before the node has a schema
+			return sched.Level{}
+		}
+		level := n.cluster.Catalog().Roles().EffectiveLevel(role)
+		return sched.Level{Shares: level.Shares, Batch: level.Workload == schema.WorkloadBatch}
+	}
 	if process := n.Host.Process; process != nil {
 		o.CPUTime = func() time.Duration {
 			seconds, _ := process()

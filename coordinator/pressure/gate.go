@@ -4,13 +4,13 @@
 package pressure
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 const (
@@ -25,7 +25,7 @@ const (
 // Gate admits requests.
 //
 // It takes as many as ended within the last Wait, so that by Little's law none waits much longer, whether processors, a disk or compactions are what is short. The more
-// places a request's connection, keyspace and partition hold, the more it has to leave free (Choudhury and Hahne's dynamic threshold): who holds less in any of the three finds one.
+// places a request's connection, role, keyspace and partition hold, the more it has to leave free (Choudhury and Hahne's dynamic threshold): who holds less in any of the four finds one.
 type Gate struct {
 	Most int // in flight, however fast they end
 	Wait time.Duration
@@ -46,7 +46,8 @@ type Gate struct {
 
 // holder is one whose places are counted: one member is set.
 type holder struct {
-	client   any
+	client   uint64 // never 0
+	role     string
 	keyspace string
 	token    vnodes.Token
 }
@@ -55,14 +56,7 @@ type holder struct {
 var shares = [...]struct {
 	part  int64
 	whose string
-}{{2, "from this connection"}, {8, "to this keyspace"}, {4, "to this partition"}}
-
-type clientKey struct{}
-
-// WithClient has all requests under a context count as one connection's. All others are one, too.
-func WithClient(ctx context.Context, client any) context.Context {
-	return context.WithValue(ctx, clientKey{}, client)
-}
+}{{2, "from this connection"}, {8, "to this keyspace"}, {4, "to this partition"}, {8, "from this role"}}
 
 // Place is what a request holds while the gate is busy.
 type Place struct{ holders [len(shares)]holder }
@@ -74,7 +68,8 @@ func (g *Gate) Enter(ctx context.Context, keyspace string, token vnodes.Token) (
 		g.calm.Add(1)
 		return nil, ""
 	}
-	p := Place{[...]holder{{client: cmp.Or[any](ctx.Value(clientKey{}), clientKey{})}, {keyspace: keyspace}, {token: token}}}
+	flow := sched.From(ctx)
+	p := Place{[...]holder{{client: flow.Tag().Client | 1<<63}, {keyspace: keyspace}, {token: token}, {role: flow.Role()}}}
 	if whose := g.take(&p, others); whose != "" {
 		g.Leave()
 		return nil, "too many requests " + whose + " are waiting on this coordinator; nothing was done, try again later"

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
@@ -27,8 +28,9 @@ func flood(t *testing.T, offered func(ms int) int, who asker) (o outcome) {
 			since time.Time
 		}
 		g, queue, asked := &Gate{Most: 8192, Wait: 500 * time.Millisecond}, []waiting(nil), 0
+		scheduler := sched.New(sched.Options{})
 		offer := func(client int, keyspace string, token vnodes.Token) (refused int) {
-			p, why := g.Enter(WithClient(t.Context(), client), keyspace, token)
+			p, why := g.Enter(scheduler.With(t.Context(), sched.Tag{Client: uint64(client)}), keyspace, token)
 			if why != "" {
 				return 1
 			}

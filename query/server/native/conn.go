@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -78,7 +77,7 @@ var errClientGone = errors.New("the client disconnected")
 func newConn(s *Server, nc net.Conn) *conn {
 	c := &conn{server: s, nc: nc, version: wire.MaxVersion, room: make(chan struct{}, 1)}
 	// Each request has a memory account of its own. Saying so here ends its search through the context early.
-	c.ctx, c.cancel = context.WithCancelCause(budget.With(pressure.WithClient(s.ctx, c), nil))
+	c.ctx, c.cancel = context.WithCancelCause(budget.With(s.ctx, nil))
 	c.socket = newSocketReader(nc)
 	c.reader = wire.NewFrameReader(waitingReader{c}, s.o.MaxRequestBytes)
 	if s.o.Authenticate != nil {

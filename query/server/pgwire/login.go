@@ -14,16 +14,16 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
-// login authenticates the client and opens c.state, which the caller must close.
-func (c *conn) login(parameters map[string]string) error {
-	login := c.server.Certified(c.socket.Conn)
-	if login == nil && c.server.Authenticate != nil {
-		var err error
-		if login, err = c.authenticate(parameters["user"]); err != nil {
-			return err
-		}
+// identify returns the client's login, or nil if the node requires none.
+func (c *conn) identify(user string) (*query.Login, error) {
+	if login := c.server.Certified(c.socket.Conn); login != nil || c.server.Authenticate == nil {
+		return login, nil
 	}
-	client := query.NewSession(c.socket.RemoteAddr().String(), login)
+	return c.authenticate(user)
+}
+
+// login opens c.state for an identified client. The caller must close it.
+func (c *conn) login(client *query.Session, parameters map[string]string) error {
 	c.role = client.Identity
 	c.server.register(c)
 	c.Send(&pgproto3.AuthenticationOk{})

@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // Limits of the listener, and of one connection.
@@ -63,13 +64,13 @@ type Server struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	sockets chan struct{}
-	places  chan struct{} // of sessions
-	conns   sync.Map      // *conn, by pid
+	places  sched.Places // of sessions
+	conns   sync.Map     // *conn, by pid
 }
 
 // Serve answers on a listener, until Close.
 func Serve(l net.Listener, o Options) *Server {
-	s := &Server{Options: o, sockets: make(chan struct{}, maxSockets), places: make(chan struct{}, MaxConnections)}
+	s := &Server{Options: o, sockets: make(chan struct{}, maxSockets)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.running.Go(func() {
 		<-s.ctx.Done()
@@ -133,13 +134,16 @@ func (s *Server) admit(c *conn) error {
 	if err != nil {
 		return err
 	}
-	select {
-	case s.places <- struct{}{}:
-		defer func() { <-s.places }()
-	default:
+	login, err := c.identify(parameters["user"])
+	if err != nil {
+		return err
+	}
+	client := query.NewSession(c.socket.RemoteAddr().String(), login)
+	if !s.places.Take(client.Identity, MaxConnections) {
 		return errTooMany
 	}
-	if err := c.login(parameters); err != nil {
+	defer s.places.Leave(client.Identity)
+	if err := c.login(client, parameters); err != nil {
 		return err
 	}
 	defer c.state.Close()

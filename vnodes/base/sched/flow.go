@@ -2,6 +2,7 @@ package sched
 
 import (
 	"context"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -40,8 +41,9 @@ const portBits = 16
 
 // ClientAt returns the Tag.Client of a connection from "host:port".
 func ClientAt(address string) uint64 {
-	colon := max(strings.LastIndexByte(address, ':'), 0)
-	return hash(address[:colon])<<portBits | hash(address[colon:])&(1<<portBits-1)
+	at := strings.LastIndexByte(address, ':') + 1
+	port, _ := strconv.ParseUint(address[at:], 10, portBits) // without a port, a host has one connection
+	return hash(address[:at])<<portBits | port
 }
 
 // hash is FNV-1a.
