@@ -31,7 +31,7 @@ func newScheduler(n *Node) *sched.Scheduler {
 		if role == "" { // also before the node has a schema
 			return sched.Level{}
 		}
-		level := n.cluster.Catalog().Roles().EffectiveLevel(role)
+		level := n.cluster.Catalog().Roles.EffectiveLevel(role)
 		return sched.Level{Shares: level.Shares, Batch: level.Workload == schema.WorkloadBatch}
 	}
 	if process := n.Host.Process; process != nil {

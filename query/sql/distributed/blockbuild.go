@@ -30,6 +30,10 @@ const (
 // that CQL reuses.
 const readStep = 2048
 
+// hurriedBytes ends a block that is built beside requests, once one of its columns is so large. A column is compressed,
+// written and opened in one step each, and requests wait for that step.
+const hurriedBytes = 512 << 10
+
 type tableKey struct {
 	table row.StorageID
 	epoch uint64
@@ -81,7 +85,7 @@ func (s *scan) build(ctx context.Context, t *task, key colcache.Key, needed []st
 		}
 	}
 	var page *eval.Packer
-	page, b.Next = s.readRows(s.forBlock(ctx, b), t, selectors, pageRows, pages)
+	page, b.Next = s.readRows(s.forBlock(ctx, b), t, selectors, pageRows, pages, true)
 	defer page.Release()
 	b.Rows = page.Rows
 	if b.Until < s.terms.Seconds+minFileLife {
@@ -90,11 +94,11 @@ func (s *scan) build(ctx context.Context, t *task, key colcache.Key, needed []st
 		columns := s.encode(ctx, key, selectors, page, len(withToken), colcodec.S2)
 		header := colcache.Header{Key: key, State: b.State, Written: s.Now().Unix()}
 		if b.stored = s.disk.Store(header, columns); b.stored != nil {
-			b.open(page, columns[:len(needed)])
+			b.open(paceOf(ctx), page, columns[:len(needed)])
 			return b
 		}
 	}
-	b.open(page, s.encode(ctx, key, withToken, page, len(withToken), colcodec.None))
+	b.open(paceOf(ctx), page, s.encode(ctx, key, withToken, page, len(withToken), colcodec.None))
 	return b
 }
 
@@ -104,7 +108,7 @@ func (s *scan) extend(ctx context.Context, t *task, b *block, needed []string) b
 	key := b.stored.Key
 	selectors := union(needed, slices.DeleteFunc(s.spareSelectors(key), b.stored.Has))
 	window := &block{State: b.State}
-	page, _ := s.readRows(s.forBlock(ctx, window), t, selectors, b.Rows, pagesInBlock)
+	page, _ := s.readRows(s.forBlock(ctx, window), t, selectors, b.Rows, pagesInBlock, false)
 	defer page.Release()
 	// A read returns only after the writes that it saw are in the change log.
 	changed, _, known := s.changedIn(key, &b.State)
@@ -113,15 +117,23 @@ func (s *scan) extend(ctx context.Context, t *task, b *block, needed []string) b
 	}
 	columns := s.encode(ctx, key, selectors, page, len(needed), colcodec.S2)
 	s.disk.Extend(b.stored, columns)
-	b.open(page, columns[:len(needed)])
+	b.open(paceOf(ctx), page, columns[:len(needed)])
 	return true
 }
 
 // readRows reads up to a number of rows from the beginning of a task, and about as many bytes as some pages hold.
-func (s *scan) readRows(ctx context.Context, t *task, selectors []string, rows, pages int) (*eval.Packer, []byte) {
+// A new block may end earlier; see hurriedBytes.
+func (s *scan) readRows(
+	ctx context.Context, t *task, selectors []string, rows, pages int, isNew bool,
+) (*eval.Packer, []byte) {
 	p, next := s.planOf(selectors, sql.ByToken), t.After
 	page, bytes := eval.NewPacker(s.typesOf(p)), 0
-	for step := min(rows, readStep); ; {
+	pace, step := paceOf(ctx), min(rows, readStep)
+	hurried := s.Jobs.Scheduler().Hurried()
+	if hurried {
+		step = min(step, eval.ShortRows)
+	}
+	for {
 		res := s.execute(ctx, s.own, p, &exec.Params{Values: bounds(t.Range), PageSize: step, PageState: next})
 		page.Add(res.Rows, res.RowCount)
 		if bytes += len(res.Rows); res.RowCount < step { // it has done all the work that a page may
@@ -129,7 +141,11 @@ func (s *scan) readRows(ctx context.Context, t *task, selectors []string, rows, 
 		}
 		rowBytes := 1 + len(res.Rows)/max(1, res.RowCount)
 		next, step = res.PageState, min(rows-page.Rows, readStep, (pages*exec.MaxPage-bytes)/rowBytes)
-		if res.Release(); next == nil || step <= 0 {
+		res.Release()
+		if pace.Checkpoint(); hurried {
+			step = min(step, 1+hurriedBytes/2/rowBytes)
+		}
+		if next == nil || step <= 0 || hurried && isNew && page.WidestText() >= hurriedBytes {
 			return page, next
 		}
 	}
@@ -145,15 +161,16 @@ func (s *scan) encode(
 			s.habitsOf(key).wide.Store(selector, true)
 			continue
 		}
-		pace.Rest()
 		columns = append(columns, colcache.Column{Selector: selector, Data: page.Encode(i, c)})
+		pace.Checkpoint()
 	}
 	return columns
 }
 
 // open adds the first columns of a page to a block, from their encoded form.
-func (b *block) open(page *eval.Packer, columns []colcache.Column) {
+func (b *block) open(pace *pace, page *eval.Packer, columns []colcache.Column) {
 	for i, c := range columns {
+		pace.Checkpoint()
 		b.add(c.Selector, eval.Must(eval.OpenPacked(page.Type(i), b.Rows, c.Data)))
 	}
 }

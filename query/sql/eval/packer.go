@@ -75,6 +75,14 @@ func (p *Packer) Type(column int) *types.Type { return p.columns[column].of }
 // TextBytes returns the size of a column's texts.
 func (p *Packer) TextBytes(column int) int { return len(p.columns[column].text) }
 
+// WidestText returns the largest TextBytes of any column.
+func (p *Packer) WidestText() (bytes int) {
+	for i := range p.columns {
+		bytes = max(bytes, p.TextBytes(i))
+	}
+	return bytes
+}
+
 // Add appends n rows, in the form that Decode reads. Nothing of rows is kept.
 func (p *Packer) Add(rows []byte, n int) {
 	from, columns := p.Rows, p.columns
