@@ -92,6 +92,7 @@ func (s *scan) build(ctx context.Context, t *task, key colcache.Key, needed []st
 		s.habitsOf(key).outdated.Store(time.Now().UnixNano())
 	} else if durable && b.Rows >= s.disk.MinRows && s.disk.Accepts() {
 		columns := s.encode(ctx, key, selectors, page, len(withToken), colcodec.S2)
+		paceOf(ctx).Disk(sizeOf(columns))
 		header := colcache.Header{Key: key, State: b.State, Written: s.Now().Unix()}
 		if b.stored = s.disk.Store(header, columns); b.stored != nil {
 			b.open(paceOf(ctx), page, columns[:len(needed)])
@@ -116,6 +117,7 @@ func (s *scan) extend(ctx context.Context, t *task, b *block, needed []string) b
 		return false
 	}
 	columns := s.encode(ctx, key, selectors, page, len(needed), colcodec.S2)
+	paceOf(ctx).Disk(sizeOf(columns))
 	s.disk.Extend(b.stored, columns)
 	b.open(paceOf(ctx), page, columns[:len(needed)])
 	return true
@@ -165,6 +167,13 @@ func (s *scan) encode(
 		pace.Checkpoint()
 	}
 	return columns
+}
+
+func sizeOf(columns []colcache.Column) (bytes int) {
+	for _, c := range columns {
+		bytes += len(c.Data)
+	}
+	return bytes
 }
 
 // open adds the first columns of a page to a block, from their encoded form.
