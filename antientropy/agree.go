@@ -69,6 +69,9 @@ func (r *Repairer) await(ctx context.Context, t *task) error {
 }
 
 // Pace has other reading in the background share the throttle of comparisons: it waits until so many bytes are due.
-func (r *Repairer) Pace(ctx context.Context, bytes int, took time.Duration) error {
-	return r.pace.Take(ctx, bytes, took)
+func (r *Repairer) Pace(ctx context.Context, bytes int) error {
+	return r.pace.Take(ctx, bytes)
 }
+
+// Throttled returns how long a job has waited for that throttle so far.
+func (r *Repairer) Throttled(job string) time.Duration { return r.pace.Waited(job) }

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -46,12 +47,12 @@ type Options struct {
 	AuditEntries func(ctx context.Context, index row.StorageID, mend bool, report func(storage.Audited)) error
 	// Pending reports whether a memory table's rows are not back yet after a restart.
 	Pending func(row.StorageID) bool
-	// Pacer has the throttle of all comparisons together, and the requests that they make way for; nil: neither.
+	// Pacer has the throttle of all comparisons together; nil: there is none.
 	Pacer *background.Pacer
 	// HasPaxosState is stream.ServerOptions'.
 	HasPaxosState func(row.StorageID, vnodes.Range) (bool, error)
-	// Live is stream.Pace's.
-	Live func(row.StorageID) float64
+	// Scheduler runs the repairs that operators and other nodes ask for. It may be nil.
+	Scheduler *sched.Scheduler
 	// Hinted reports whether hints were sent to this node a moment ago: its ranges are not compared out of turn until they have come. nil: never.
 	Hinted func() bool
 	Now    func() time.Time // dates agreements, and TTLs
@@ -124,8 +125,8 @@ type stats struct {
 // New makes a repairer; Run starts it. It reads its records at once.
 func New(o Options) (*Repairer, error) {
 	o.setDefaults()
-	r := &Repairer{Options: o, pace: stream.NewPace(cmp.Or(o.Pacer, &background.Pacer{})), wake: make(chan struct{}, 1)}
-	r.pace.Live = o.Live
+	r := &Repairer{Options: o, wake: make(chan struct{}, 1)}
+	r.pace = stream.NewPace(&cmp.Or(o.Pacer, &background.Pacer{}).Repair)
 	r.mu.tasks, r.mu.agenda, r.mu.dirty, r.mu.suspects = map[taskKey]*task{}, newAgenda(), map[taskKey]bool{}, map[vnodes.HostID]time.Time{}
 	r.mu.unhinted = map[vnodes.HostID]time.Time{}
 	r.jobs.byID = map[[16]byte]*job{}
@@ -133,7 +134,8 @@ func New(o Options) (*Repairer, error) {
 		return nil, err
 	}
 	r.server = stream.NewServer(stream.ServerOptions{Store: o.Store, Stamp: r.stamp, View: o.View, Await: o.Await, Apply: o.Apply, Pending: o.Pending,
-		Record: r.told, Suspect: r.Suspect, Hinted: o.Hinted, Pace: r.pace, Records: r.toldAll, HasPaxosState: o.HasPaxosState, Peer: o.Peer})
+		Record: r.told, Suspect: r.Suspect, Hinted: o.Hinted, Pace: r.pace, Records: r.toldAll, HasPaxosState: o.HasPaxosState, Peer: o.Peer,
+		Scheduler: o.Scheduler})
 	r.measure()
 	return r, nil
 }

@@ -138,7 +138,7 @@ func (r *Repairer) startJob(id [16]byte, ranges int, work func(context.Context, 
 	case len(r.jobs.byID) >= maxJobs:
 		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: fmt.Sprintf("%d repairs are already running on the node", maxJobs)}
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(r.Scheduler.ForJob(context.Background(), stream.RepairJob))
 	j := &job{cancel: cancel}
 	j.mu.asked, j.mu.progress.Ranges = time.Now(), ranges
 	r.jobs.byID[id] = j

@@ -59,7 +59,7 @@ func (r *Repairer) Run(ctx context.Context) {
 		})
 		return windows.AwaitRoom(ctx, 1)
 	}
-	background.Loop(ctx, background.Job{Name: "repair", AtStart: true, Wake: r.wake, Step: step})
+	background.Loop(ctx, background.Job{Name: stream.RepairJob, AtStart: true, Wake: r.wake, Step: step})
 }
 
 // trusted gives the stamps by which a task need not be read; nil: it has to be.

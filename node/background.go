@@ -77,7 +77,7 @@ func (n *Node) forgetRounds(ctx context.Context) {
 
 func (n *Node) forgetRoundsOf(ctx context.Context, t *schema.Table) error {
 	for after, more := "", true; more && ctx.Err() == nil; more = after != "" {
-		past, next, err := n.replica.Acceptor.RestingRounds(t.Storage, after)
+		past, next, err := n.replica.Acceptor.RestingRounds(ctx, t.Storage, after)
 		if err != nil {
 			return err
 		}

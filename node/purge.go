@@ -140,12 +140,12 @@ func (p purging) Sweep(ctx context.Context, table row.StorageID, what row.Purge,
 }
 
 // sweepPace is repair's throttle, except while the table's sweep is hurried.
-func (p purging) sweepPace(table row.StorageID) func(context.Context, int, time.Duration) error {
-	return func(ctx context.Context, bytes int, took time.Duration) error {
+func (p purging) sweepPace(table row.StorageID) func(context.Context, int) error {
+	return func(ctx context.Context, bytes int) error {
 		if p.n.purger.Load().Hurried(table) {
 			return ctx.Err()
 		}
-		return p.repairer.Pace(ctx, bytes, took)
+		return p.repairer.Pace(ctx, bytes)
 	}
 }
 
@@ -200,12 +200,4 @@ func (p purging) endRounds(ctx context.Context, t *schema.Table, seal metalog.Ra
 // ownedBy returns a test of whether a node is a replica of a partition.
 func ownedBy(id vnodes.HostID, place *vnodes.Placement) func(vnodes.Token, []byte) bool {
 	return func(token vnodes.Token, key []byte) bool { return place.Replicas(token, key).Contains(id) }
-}
-
-// livePart is the purger's Live. Repair is wired before it.
-func (n *Node) livePart(table row.StorageID) float64 {
-	if p := n.purger.Load(); p != nil {
-		return p.Live(table)
-	}
-	return 1
 }

@@ -18,7 +18,7 @@ func (n *Node) openRepair(life uint64) (err error) {
 		Pacer:         n.jobs.Pacer,
 		Hinted:        n.replica.Hinted,
 		HasPaxosState: n.replica.Acceptor.HasRounds,
-		Live:          n.livePart,
+		Scheduler:     n.jobs.Scheduler(),
 		AuditEntries:  n.engine.Indexes.Audit,
 		Version:       n.engine.Version,
 		Life:          life,

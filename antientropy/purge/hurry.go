@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -75,14 +76,12 @@ func (p *Purger) Hurried(id row.StorageID) bool {
 }
 
 // watchExpiry has a table swept at once, and unthrottled, if much of it has expired. Otherwise dead values would pile up
-// if the TTL is shorter than the interval, or if they expire faster than a busy node's throttle lets a sweep read.
+// if the TTL is shorter than the interval, or if they expire faster than the throttle lets a sweep read.
 func (p *Purger) watchExpiry(ctx context.Context) {
-	for p.MuchExpired != nil && !p.Off {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(max(time.Second, p.Interval/expiryChecks)):
-		}
+	if p.MuchExpired == nil || p.Off {
+		return
+	}
+	step := func(context.Context, *background.Run) error {
 		st, steady := p.Log.State(), p.SteadyTime()
 		for _, s := range tablesOf(st) {
 			if !p.MuchExpired(s.Storage, p.freeUpTo(st, s, steady)) {
@@ -95,5 +94,8 @@ func (p *Purger) watchExpiry(ctx context.Context) {
 			p.mu.Unlock()
 			p.Wake()
 		}
+		return nil
 	}
+	pause := max(time.Second, p.Interval/expiryChecks)
+	background.Loop(ctx, background.Job{Name: "expiry_check", Pause: pause, Step: step})
 }

@@ -186,16 +186,6 @@ const restPerRow = 300
 // rest is the least time between two rounds of a table, µs. What is dead doesn't count: the more of it, the less it should wait.
 func rest(c *storage.Census) int64 { return (c.Rows - c.Waiting) * restPerRow }
 
-// Live is the part of a table here that was neither deleted nor expired when it was last counted, 0 to 1.
-func (p *Purger) Live(id row.StorageID) float64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if t := p.mu.tables[id]; t != nil && t.census.Bytes > 0 && !p.Off {
-		return max(0, 1-float64(t.census.DeadBytes)/float64(t.census.Bytes))
-	}
-	return 1
-}
-
 func (p *Purger) measure() {
 	p.freed = p.Metrics.Counter("nodedb_purge_freed_bytes_total", "Uncompressed bytes of tombstones and expired data purged on this node.").Add
 	p.reopened = p.Metrics.Counter("nodedb_purge_reopenings_total", "Times that purging of a table was reset to accept a write with an old timestamp.").Inc

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -92,9 +93,10 @@ func (r *remote) send(ctx context.Context, verb rpc.Verb, body []byte, timeout t
 	}
 	ch := make(chan result, 1)
 	r.sent += uint64(len(body))
-	r.s.Transport.Send(&rpc.Call{To: r.peer, Verb: verb, Body: body, Timeout: timeout, Done: func(body []byte, err error) {
-		ch <- result{bytes.Clone(body), err}
-	}})
+	r.s.Transport.Send(&rpc.Call{
+		To: r.peer, Verb: verb, Body: body, Timeout: timeout, Tag: sched.From(ctx).Tag(),
+		Done: func(body []byte, err error) { ch <- result{bytes.Clone(body), err} },
+	})
 	select {
 	case got := <-ch:
 		r.received += uint64(len(got.body))

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -21,7 +22,7 @@ type Store interface {
 }
 
 const (
-	// pageBytes is read at a time, in about a fifth of a millisecond: so long a request may wait for a processor that compares.
+	// pageBytes is read at a time, and hashed without a checkpoint.
 	pageBytes = 32 << 10
 	// stepBytes bounds what one request has read at a time; the rest is asked for again.
 	stepBytes = 4 << 20
@@ -57,7 +58,7 @@ type scanner struct {
 // scan visits an interval's items in order. It gives where it stopped for want of left or time; nil: everything was visited, or visit said false.
 func (s *scanner) scan(ctx context.Context, iv *merkle.Interval, visit func(*item) bool) (*merkle.Bound, error) {
 	h := newHasher(s.store, s.table)
-	return s.pages(ctx, iv, func(spec *storage.ReadSpec) (int, *row.Position, error) {
+	return s.pages(ctx, iv, func(ctx context.Context, spec *storage.ReadSpec) (int, *row.Position, error) {
 		page, err := s.store.Read(ctx, spec, s.buf[:0])
 		if err != nil {
 			return 0, nil, err
@@ -68,8 +69,11 @@ func (s *scanner) scan(ctx context.Context, iv *merkle.Interval, visit func(*ite
 	})
 }
 
-// pages reads an interval page by page. read returns the bytes of a page, and where the next begins; nil: the scan is over.
-func (s *scanner) pages(ctx context.Context, iv *merkle.Interval, read func(*storage.ReadSpec) (int, *row.Position, error)) (*merkle.Bound, error) {
+// pageReader returns the bytes of a page, and where the next begins; nil: the scan is over.
+type pageReader func(context.Context, *storage.ReadSpec) (int, *row.Position, error)
+
+// pages reads an interval page by page, as one task.
+func (s *scanner) pages(ctx context.Context, iv *merkle.Interval, read pageReader) (*merkle.Bound, error) {
 	spec := storage.ReadSpec{Storage: s.table, Range: vnodes.Range{Start: iv.Lower.Token, End: iv.Upper.Token}, Now: s.now, ByteLimit: pageBytes,
 		After: iv.Lower.Position(), Until: iv.Upper.Position(), NoRows: s.heads}
 	if spec.After != nil {
@@ -78,14 +82,17 @@ func (s *scanner) pages(ctx context.Context, iv *merkle.Interval, read func(*sto
 	if spec.Range.Start >= spec.Range.End {
 		return nil, nil // even parts of few tokens may be empty
 	}
+	ctx, task, end := sched.Join(ctx)
+	defer end()
 	for {
-		begun := time.Now()
-		size, stop, err := read(&spec)
+		task.Checkpoint()
+		size, stop, err := read(ctx, &spec)
 		if err != nil {
 			return nil, err
 		}
 		s.read += uint64(size)
-		err = s.pace.takeOf(ctx, s.table, size, time.Since(begun)) // the last page counts, too: many ranges are one page
+		task.Disk(size)
+		task.Wait(func() { err = s.pace.Take(ctx, size) }) // the last page counts, too: many ranges are one page
 		if err != nil || stop == nil {
 			return nil, err
 		}

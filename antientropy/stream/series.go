@@ -65,7 +65,7 @@ func (s *scanner) sum(ctx context.Context, iv *merkle.Interval, takes takesChunk
 		})
 	}
 	summer := &chunkSummer{hasher: h, takes: takes, visit: visit}
-	return s.pages(ctx, iv, func(spec *storage.ReadSpec) (int, *row.Position, error) {
+	return s.pages(ctx, iv, func(ctx context.Context, spec *storage.ReadSpec) (int, *row.Position, error) {
 		return s.store.ReadPieces(ctx, spec, summer)
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -48,7 +49,12 @@ type ServerOptions struct {
 	Records func([][]byte) error
 	// Peer returns the address of a member; nil: nothing is relayed.
 	Peer func(*vnodes.Node) rpc.Peer
+	// Scheduler runs the reads. It may be nil.
+	Scheduler *sched.Scheduler
 }
+
+// RepairJob is the name under which repair is listed and scheduled.
+const RepairJob = "repair"
 
 const (
 	// serverWorkers read for others at a time; serverQueue requests may wait for one, more are shed.
@@ -206,8 +212,14 @@ func (s *Server) checkTable(id row.StorageID) error {
 
 func (s *Server) enqueue(in *rpc.Inbound, r *Request, ivs []merkle.Interval) {
 	job := func() {
-		ctx, cancel := context.WithDeadline(s.life, in.Deadline)
+		tag := in.Tag
+		if tag.Class == sched.Short { // an older release sends no tag
+			tag = sched.Tag{Class: sched.Maintenance, Owner: RepairJob}
+		}
+		ctx, cancel := context.WithDeadline(s.Scheduler.With(s.life, tag), in.Deadline)
 		defer cancel()
+		ctx, _, end := sched.Join(ctx)
+		defer end()
 		reply, err := s.answer(ctx, r, ivs)
 		var body []byte
 		if err == nil {

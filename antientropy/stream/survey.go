@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -116,6 +117,8 @@ func groupRanges(all []TableRange) (groups []*surveyGroup) {
 // Own surveys this node. It says nothing about Paxos state.
 func (s *Survey) Own(ctx context.Context, all []TableRange) []Summary {
 	found := make([]Summary, len(all))
+	ctx, _, end := sched.Join(ctx)
+	defer end()
 	scan := scanner{store: s.Store, now: s.Now, pace: s.Pace}
 	for _, g := range groupRanges(all) {
 		for i, table := range g.tables {

@@ -1,12 +1,14 @@
 package acceptor
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -46,10 +48,15 @@ func (s *round) rests(since int64) bool {
 
 // RestingRounds returns a page of a table's idle partitions, after a name. next starts the following page, and is "" at
 // the end.
-func (a *Acceptor) RestingRounds(id row.StorageID, after string) (past []message.PastRound, next string, err error) {
+func (a *Acceptor) RestingRounds(
+	ctx context.Context, id row.StorageID, after string,
+) (past []message.PastRound, next string, err error) {
+	var steps sched.Steps
+	defer steps.End()
 	since, prefix := a.since(a.RoundsKept), storage.TableEntry(id, "")
 	var names []string
 	err = a.Store.ScanSystemFrom(prefix, after, func(name string, value []byte) bool {
+		_ = steps.Add(ctx, 1) // the caller checks ctx between pages
 		if name[len(name)-1:] != promisedEntry {
 			return true
 		}

@@ -234,7 +234,7 @@ func (a *Acceptor) WatchVotes(ctx context.Context, finish func(_ context.Context
 		polling = !asleep
 		return nil
 	}
-	background.Loop(ctx, background.Job{Name: "transaction_recovery", AtStart: true, Step: step})
+	background.Loop(ctx, background.Job{Name: "transaction_recovery", Control: true, AtStart: true, Step: step})
 }
 
 // due returns the transactions to recover now, oldest first, and notes that their recovery runs.

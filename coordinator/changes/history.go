@@ -12,12 +12,12 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/outbox"
-	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -45,8 +45,6 @@ const (
 	// The versions are searched for old ones agingsPerRetention times in a retention, but at least every maxAgingPause.
 	agingsPerRetention = 8
 	maxAgingPause      = 6 * time.Hour
-	// restPerPage is the pause after a page of that search, in multiples of the time that the page took.
-	restPerPage = 4
 	// historyPause is the pause between two looks at the histories.
 	historyPause = time.Second
 )
@@ -347,10 +345,9 @@ func (s *Service) age(ctx context.Context, t *schema.Table, h schema.History, cu
 			continue
 		}
 		var after *row.Position
-		begun, limit := time.Now(), agingLimit{s: s, table: t, history: h, cutoff: cutoff}
+		limit := agingLimit{s: s, table: t, history: h, cutoff: cutoff}
 		err := s.scan(ctx, versions, r.Range, &after, func(partitions []row.Mutation) error {
-			defer func() { begun = time.Now() }()
-			return cmp.Or(s.ageVersions(ctx, h, partitions, &limit), clock.Sleep(ctx, restPerPage*time.Since(begun)))
+			return s.ageVersions(ctx, h, partitions, &limit)
 		})
 		if err != nil {
 			return err
@@ -364,6 +361,8 @@ func (s *Service) ageVersions(ctx context.Context, h schema.History, partitions 
 	tombstone.Delete(s.Clock.Now())
 	deleted := tombstone.Append(nil)
 	var copies, deletions []row.Mutation
+	var steps sched.Steps
+	defer steps.End()
 	for _, p := range partitions {
 		merged := row.Mutation{Storage: h.Copy, Token: p.Token, Key: p.Key}
 		deletion := row.Mutation{Storage: h.Changes, Token: p.Token, Key: p.Key}
@@ -376,12 +375,13 @@ func (s *Service) ageVersions(ctx context.Context, h schema.History, partitions 
 				err = v.mergeInto(&merged)
 				deletion.Rows = append(deletion.Rows, row.Entry{Clustering: e.Clustering, Fragment: deleted})
 			}
-			if err != nil {
+			if err := cmp.Or(err, steps.Add(ctx, 1)); err != nil {
 				return err
 			}
 		}
 		copies, deletions = append(copies, merged), append(deletions, deletion)
 	}
+	steps.End()
 	if err := s.write(ctx, copies); err != nil {
 		return err
 	}

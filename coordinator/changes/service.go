@@ -232,7 +232,7 @@ func (s *Service) publishing() background.Job {
 		}
 		return nil
 	}
-	return background.Job{Name: "change_log", AtStart: true, Wake: s.viewChanged, Step: step}
+	return background.Job{Name: "change_log", Control: true, AtStart: true, Wake: s.viewChanged, Step: step}
 }
 
 // visit is when this node last started the idle streams of a log, and the table's storage then.

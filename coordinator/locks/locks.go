@@ -241,9 +241,11 @@ func (s *Service) Run(ctx context.Context) {
 	var detector sync.WaitGroup
 	defer detector.Wait()
 	detector.Go(func() {
-		background.Loop(ctx, background.Job{Name: "deadlock_detection", Pause: deadlockAfter, Step: s.breakDeadlocks})
+		background.Loop(ctx, background.Job{
+			Name: "deadlock_detection", Control: true, Pause: deadlockAfter, Step: s.breakDeadlocks,
+		})
 	})
-	background.Loop(ctx, background.Job{Name: "lock_renewal", Pause: renewEvery, Step: s.renew})
+	background.Loop(ctx, background.Job{Name: "lock_renewal", Control: true, Pause: renewEvery, Step: s.renew})
 }
 
 // renew doesn't wait for answers, so that a silent host delays no other.

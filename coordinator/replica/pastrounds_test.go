@@ -22,7 +22,7 @@ import (
 // forget has a node look at all that it keeps of rounds, and gives how many were forgotten.
 func (m *testNode) forget() (forgotten int) {
 	for after := ""; ; {
-		past, next, err := m.replica.Acceptor.RestingRounds(testStorage, after)
+		past, next, err := m.replica.Acceptor.RestingRounds(context.Background(), testStorage, after)
 		if err != nil {
 			m.c.t.Errorf("%v", err)
 			return forgotten

@@ -133,6 +133,9 @@ func (a *API) Routes() []httpapi.Extra {
 	routes = append(routes, failoverRoutes(a.Failover)...)
 	routes = append(routes, upgradeRoutes(a.Log)...)
 	for i := range routes {
+		if job, ok := routeJobs[routes[i].ID]; ok {
+			routes[i].Handler = a.asJob(job, routes[i].Handler)
+		}
 		if x := &routes[i]; a.ReadOnly != "" && x.Method != http.MethodGet && x.ID != "cancelQuery" {
 			x.Handler = func(w http.ResponseWriter, _ *http.Request) {
 				httpapi.Refuse(w, wire.Errorf(wire.CodeUnauthorized, "%s", a.ReadOnly))

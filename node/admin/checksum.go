@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -46,6 +47,8 @@ func (a *API) Checksum(ctx context.Context, keyspace, name string) (api.Checksum
 
 // checksum reads what the spec says, page by page.
 func (a *API) checksum(ctx context.Context, spec storage.ReadSpec) (sum api.Checksum, err error) {
+	ctx, task, end := sched.Join(ctx)
+	defer end()
 	var chain, buf, last []byte
 	for {
 		page, err := a.Store.Read(ctx, &spec, buf)
@@ -56,6 +59,8 @@ func (a *API) checksum(ctx context.Context, spec storage.ReadSpec) (sum api.Chec
 		if err != nil {
 			return sum, err
 		}
+		task.Disk(len(page))
+		task.Checkpoint()
 		d := readrepair.Digest(page)
 		chain = append(chain, d[:]...)
 		if stop == nil {

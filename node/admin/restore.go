@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -39,7 +40,7 @@ func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 		return wellDone, wire.Errorf(wire.CodeInvalid, "%s.%s is the name of another table now, after a RENAME or DROP", t.Keyspace, t.Name)
 	}
 	room := restoreBuffers.Get().(*[]byte)
-	ms, err := restoredRows(t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), room)
+	ms, err := restoredRows(r.Context(), t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), room)
 	if err != nil {
 		return wellDone, wire.Errorf(wire.CodeInvalid, "%v", err)
 	}
@@ -91,7 +92,7 @@ func restoreFailure(t *schema.Table, err error) error {
 	return wire.Errorf(wire.CodeOverloaded, "a restore must write to all replicas: %v", err)
 }
 
-func restoredRows(t *schema.Table, from io.Reader, room *[]byte) ([]row.Mutation, error) {
+func restoredRows(ctx context.Context, t *schema.Table, from io.Reader, room *[]byte) ([]row.Mutation, error) {
 	body := bytes.NewBuffer((*room)[:0])
 	if _, err := body.ReadFrom(from); err != nil {
 		return nil, err
@@ -106,11 +107,15 @@ func restoredRows(t *schema.Table, from io.Reader, room *[]byte) ([]row.Mutation
 	if err != nil || len(page) == 0 {
 		return nil, err
 	}
+	task := sched.Begin(ctx)
+	defer task.End()
 	if err := row.CheckPage(page); err != nil {
 		return nil, err
 	}
+	task.Checkpoint()
 	ms, _, err := row.PageMutations(t.Storage, page)
 	for i := range ms {
+		task.Checkpoint()
 		m := &ms[i]
 		m.Token = t.Token(m.Key)
 		layout.DropHidden(m)

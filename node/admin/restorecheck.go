@@ -32,7 +32,7 @@ func (a *API) hiddenRows(r *http.Request) (answer api.HiddenRows, err error) {
 	if !ok {
 		return answer, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable)
 	}
-	ms, err := restoredRows(t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), new([]byte))
+	ms, err := restoredRows(r.Context(), t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), new([]byte))
 	if err != nil {
 		return answer, wire.Errorf(wire.CodeInvalid, "%v", err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -68,7 +69,7 @@ func (a *API) sendFile(ctx context.Context, t *schema.Table, ms []row.Mutation) 
 	body := restoreBuffers.Get().(*[]byte)
 	defer restoreBuffers.Put(body)
 	*body, _ = binary.Append((*body)[:0], binary.BigEndian, head) // of fixed size
-	if *body, err = storage.AppendSortedFile(*body, ms[:count]); err != nil {
+	if *body, err = storage.AppendSortedFile(ctx, *body, ms[:count]); err != nil {
 		return count, err
 	}
 	// One after the other: a replica holds its writes up while a file goes in, and the others make the quorum meanwhile.
@@ -84,22 +85,27 @@ func (a *API) sendFile(ctx context.Context, t *schema.Table, ms []row.Mutation) 
 		}
 	}
 	if own { // last: it may change the bytes
-		err = a.ingest(*body)
+		err = a.ingest(ctx, *body)
 	}
 	return count, err
 }
 
 func (a *API) handleIngest(in *rpc.Inbound) {
-	a.Go(func() { in.Reply(nil, a.ingest(in.Body)) })
+	a.Go(func() {
+		ctx, cancel := context.WithDeadline(a.Jobs.Scheduler().ForJob(context.Background(), restoreJob), in.Deadline)
+		defer cancel()
+		in.Reply(nil, a.ingest(ctx, in.Body))
+	})
 }
 
 // ingest takes a file durably. As a write, it counts as in flight under its ring.
-func (a *API) ingest(body []byte) error {
+func (a *API) ingest(ctx context.Context, body []byte) error {
 	var head ingestHead
 	at, err := binary.Decode(body, binary.BigEndian, &head)
 	if err != nil || head.Version != 1 || head.Start >= head.End {
 		return &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "invalid SSTable ingest request: expected version 1"}
 	}
+	sched.From(ctx).Disk(ctx, len(body))
 	a.ingesting.Lock()
 	defer a.ingesting.Unlock()
 	view, admitted := a.Coordinator.Admission.Enter(a.Cluster)

@@ -50,12 +50,12 @@ func (a *API) scrub(w http.ResponseWriter, r *http.Request) {
 	}
 	var so storage.Scrubbed
 	err := a.Jobs.Do(r.Context(), "scrub", func(ctx context.Context) (err error) {
-		so, err = a.Store.Integrity.Scrub(ctx, func(so *storage.Scrubbed, bytes int, took time.Duration) error {
+		so, err = a.Store.Integrity.Scrub(ctx, func(so *storage.Scrubbed, bytes int) error {
 			if !a.Ready() {
 				return ErrStarting
 			}
 			background.Progress(ctx, int64(so.Done), int64(so.Files), "files")
-			return errors.Join(say(api.Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes}), a.Repairer.Pace(ctx, bytes, took))
+			return errors.Join(say(api.Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes}), a.Repairer.Pace(ctx, bytes))
 		})
 		return err
 	})
@@ -106,7 +106,7 @@ func ScrubData(ctx context.Context, o ScrubOptions) (s api.Scrub, err error) {
 	if copy(self[:], id); err != nil {
 		return s, err
 	}
-	so, err := e.Integrity.Scrub(ctx, func(so *storage.Scrubbed, _ int, _ time.Duration) error {
+	so, err := e.Integrity.Scrub(ctx, func(so *storage.Scrubbed, _ int) error {
 		if n := len(so.Damage); o.FailFast && n > 0 && so.Damage[n-1].System {
 			return fmt.Errorf("%w: %s: %w", storage.ErrCorrupt, so.Damage[n-1].File, so.Damage[n-1].Why)
 		}

@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"net/http"
 	"time"
 
@@ -53,7 +52,7 @@ func (a *API) snapshotFile(w http.ResponseWriter, r *http.Request) {
 	if info, err := f.Stat(); err == nil { // with its length, a plain file goes to the socket without a copy
 		w.Header().Set("Content-Length", fmt.Sprint(info.Size()))
 	}
-	if _, err := io.Copy(w, f); err != nil {
+	if err := copyInSlices(r.Context(), w, f); err != nil {
 		panic(http.ErrAbortHandler) // the client must see that the answer is cut short
 	}
 }

@@ -169,7 +169,7 @@ type Config struct {
 	AntiEntropyTarget Duration `key:"anti_entropy_target" default:"24h" topic:"Hints, streaming and repair" help:"period within which background repair compares and repairs all replicas"`
 	// AntiEntropyGrace: sooner, a comparison would move what hints are about to bring; later, the node lacks for longer what hints don't.
 	AntiEntropyGrace Duration `key:"anti_entropy_grace" default:"10s" help:"delay before a node that came back up is repaired, so that hints are replayed first"`
-	// AntiEntropyThrottle bounds what this node reads for comparisons, its own and others'. Beside requests it reads less: for a twentieth of one processor's time.
+	// AntiEntropyThrottle bounds what this node reads for comparisons, its own and others'.
 	AntiEntropyThrottle Size `key:"anti_entropy_throttle" live:"yes" default:"32MiB" help:"maximum rate at which repair reads data on this node, in bytes per second; 0 means unlimited"`
 
 	// Purge: off on one node stops it in the whole cluster. What is purged stays so.

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable/blob"
 
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
@@ -68,11 +69,15 @@ func (bs *blobs) checkExist(o *Options) error {
 }
 
 // scrub checks a blob file, and returns its size. The damage is nil if the file is whole, and has no spans yet.
-func (bs *blobs) scrub(r *direct.BlobReader, number uint64) (_ *Damage, size int) {
+func (bs *blobs) scrub(ctx context.Context, r *direct.BlobReader, number uint64) (_ *Damage, size int) {
+	task := sched.Begin(ctx)
+	defer task.End()
 	path, whole := bs.blobPath(number), map[blob.BlockID]bool{}
 	f, why := r.Open(bs.fs.FS, path)
 	if why == nil {
 		for i := range r.Blocks() {
+			task.Disk(r.Size() / r.Blocks())
+			task.Checkpoint()
 			err := r.CheckBlock(i)
 			whole[blob.BlockID(i)], why = err == nil, cmp.Or(why, err)
 		}

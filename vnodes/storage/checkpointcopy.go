@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
@@ -122,7 +121,7 @@ func SalvageCopy(ctx context.Context, fs disk.FS, from, to string, tables []row.
 	if err != nil {
 		return nil, err
 	}
-	found, err := e.Integrity.Scrub(ctx, func(*Scrubbed, int, time.Duration) error { return nil })
+	found, err := e.Integrity.Scrub(ctx, func(*Scrubbed, int) error { return nil })
 	damage := slices.DeleteFunc(found.Damage, func(d Damage) bool { return d.System && len(d.Spans) == 0 })
 	if err == nil && len(damage) > 0 {
 		err = e.Integrity.CutOutDamage(ctx, damage)

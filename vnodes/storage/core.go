@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
@@ -65,19 +64,6 @@ func (e *engineCore) raiseFormat(version int) error {
 	e.format.Store(int32(version))
 	return nil
 }
-
-// load counts what others ask of the engine. A build reads in ways that are not counted.
-func (e *engineCore) load() background.Load {
-	return background.Load{Requests: int64(e.counts.writes.Load() + e.counts.reads.Load())}
-}
-
-// watchRequests returns a watch that is busy after any request since its last look.
-func (e *engineCore) watchRequests() *background.Watch {
-	return e.jobs.Pacer.Watch(background.Stored, 0, 0)
-}
-
-// rest waits; false: the engine closes.
-func (e *engineCore) rest(d time.Duration) bool { return d == 0 || sleep(e.jobs.Context(), d) == nil }
 
 // unlessEnding returns a job's error, or nil if the engine is closing or has failed, which explains any error.
 func (e *engineCore) unlessEnding(err error) error {

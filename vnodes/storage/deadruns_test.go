@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -173,8 +174,8 @@ func TestTheHeadOfASortedIndexStaysCheap(t *testing.T) {
 		q.write("deleted", 0, dead, 2)
 		old := q.e.NewPin(nil) // it keeps Pebble's tombstones from compactions
 		defer func() { _ = old.Close() }()
-		for from := must(q.e.Indexes.walkOn(nil)); from != nil; {
-			from = must(q.e.Indexes.walkOn(from))
+		for from := must(q.e.Indexes.walkOn(new(sched.Task), nil)); from != nil; {
+			from = must(q.e.Indexes.walkOn(new(sched.Task), from))
 		}
 		var before uint64
 		for range 2 {

@@ -34,7 +34,7 @@ type diskProbe struct {
 func (e *Engine) ProbeDisk(ctx context.Context, fs disk.FS, dir string) {
 	p := &diskProbe{disk: &e.slow, fs: fs, name: fs.PathJoin(dir, ProbeFile)}
 	defer p.close()
-	background.Loop(ctx, background.Job{Name: "disk_probe", Pause: probePause, Step: p.step})
+	background.Loop(ctx, background.Job{Name: "disk_probe", Control: true, Pause: probePause, Step: p.step})
 }
 
 func (p *diskProbe) step(_ context.Context, run *background.Run) error {

@@ -193,7 +193,6 @@ func Open(o Options) (*Engine, error) {
 	if err := e.open(&o); err != nil {
 		return nil, err
 	}
-	jobs.Pacer.Connect(background.Stored, e.load)
 	e.space.start(e, &o)
 	e.showCounts(o.Metrics)
 	e.rows.show(o.Metrics)

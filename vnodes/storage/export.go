@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -49,7 +51,9 @@ func (e *Engine) Export(ctx context.Context, spec *ReadSpec, dst []byte) (file [
 }
 
 // AppendSortedFile appends one of mutations, which have to be in the table's order, each of another partition.
-func AppendSortedFile(dst []byte, ms []row.Mutation) ([]byte, error) {
+func AppendSortedFile(ctx context.Context, dst []byte, ms []row.Mutation) ([]byte, error) {
+	var steps sched.Steps
+	defer steps.End()
 	return appendSorted(dst, func(add func(key, value []byte) error) (err error) {
 		var key []byte
 		for i := 0; i < len(ms) && err == nil; i++ {
@@ -60,7 +64,7 @@ func AppendSortedFile(dst []byte, ms []row.Mutation) ([]byte, error) {
 			}
 			for j, prefix := 0, len(key); j < len(m.Rows) && err == nil; j++ {
 				key = append(append(key[:prefix], markerRow), m.Rows[j].Clustering...)
-				err = add(key, m.Rows[j].Fragment)
+				err = cmp.Or(add(key, m.Rows[j].Fragment), steps.Add(ctx, 1+len(m.Rows[j].Fragment)/stepBytes))
 			}
 		}
 		return err

@@ -6,10 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -25,18 +25,17 @@ type Audited struct {
 //
 // Errors: ErrBuilding, ErrDropped, ErrDiskFull, and those of Read.
 func (si *Indexes) Audit(ctx context.Context, id row.StorageID, fix bool, report func(Audited)) error {
-	a := audit{build: build{owner: si}, id: id, fix: fix, row: rowReader{ctx: ctx, from: si.db}}
+	ctx, task, end := sched.Join(ctx)
+	defer end()
+	a := audit{build: build{owner: si, ctx: ctx, task: task}, id: id, fix: fix}
+	a.row = rowReader{ctx: sched.AsControl(ctx), from: si.db} // it reads under a stripe
 	for _, part := range []func() (bool, error){a.someRows, a.someEntries} {
 		for done := false; !done; {
-			begun, requests := time.Now(), si.watchRequests()
 			var err error
 			if done, err = a.step(part); err != nil {
 				return err
 			}
 			report(a.found)
-			if !si.rest(requests.Rest(begun, 1)) { // half a processor: somebody waits for this
-				return ErrClosed
-			}
 		}
 	}
 	if fix {
@@ -87,6 +86,7 @@ func (a *audit) someRows() (done bool, err error) {
 		return false, err
 	}
 	for r := wanted.Reader(); len(r) > 0; a.found.Entries++ {
+		a.task.Checkpoint()
 		_, key, value, _, err := r.Next()
 		if err == nil {
 			err = a.lookFor(entry{key, value}, missing)
@@ -160,6 +160,6 @@ func (a *audit) someEntries() (done bool, err error) {
 	if m, a.next, err = a.owner.entriesFrom(a.x, a.next); err != nil {
 		return false, err
 	}
-	a.found.Stale, err = a.owner.findStale(a.x, &a.row, m.stale, a.fix && a.owner.space.admit() == nil)
+	a.found.Stale, err = a.owner.findStale(a.task, a.x, &a.row, m.stale, a.fix && a.owner.space.admit() == nil)
 	return len(m.stale) < walkEntries, err
 }

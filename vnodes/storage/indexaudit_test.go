@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -53,7 +54,7 @@ func TestAuditMissesNoEntryOfARowThatChanged(t *testing.T) {
 		if armed { // the audit has read its page
 			armed = false
 			apply(t, e, insert(testTable, "k", "c", 2, "b"))
-			_, err := e.Indexes.walkOn(nil)
+			_, err := e.Indexes.walkOn(new(sched.Task), nil)
 			check(t, err)
 		}
 		return plainView.Place(key, clustering, v, now)

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -36,9 +37,11 @@ const (
 )
 
 const (
-	// buildBytes and buildRows bound a page of a build, which is what a request may have to wait for on one core.
-	buildBytes = 64 << 10
-	buildRows  = 512
+	// buildBytes and buildRows bound a page of a build. Its entries are applied without a checkpoint,
+	// so beside requests a page has hurriedBuildRows.
+	buildBytes       = 64 << 10
+	buildRows        = 512
+	hurriedBuildRows = 96
 	// buildRetry is how long it waits where it can't go on: the disk is full, say.
 	buildRetry = time.Second
 )
@@ -82,21 +85,20 @@ func (b *build) run(ctx context.Context) error {
 	si, x := b.owner, b.x
 	si.order.Lock()   // writes that did not see the index are visible once this is taken
 	si.order.Unlock() //nolint:staticcheck // nothing is done under it
-	requests := si.watchRequests()
+	ctx, task, end := sched.Join(ctx)
+	defer end()
+	b.ctx, b.task = ctx, task
 	for begun := time.Now(); ; {
 		background.Progress(ctx, int64(x.place.Load()>>32*100>>32), 100, "percent")
-		started := time.Now()
 		done, err := b.page()
 		switch {
 		case done:
 			si.logger.Info("storage: an index is ready", "index", x.ID, "table", x.Table, "rows", b.rows, "took", time.Since(begun))
 			return nil
-		case x.gone.Load():
+		case x.gone.Load() || ctx.Err() != nil:
 			return nil
 		case err != nil:
 			return si.unlessEnding(err)
-		case !si.rest(requests.Rest(started, background.RestFactor)):
-			return nil
 		}
 	}
 }
@@ -115,6 +117,8 @@ func (si *Indexes) building() (n int) {
 type build struct {
 	owner *Indexes
 	x     *index
+	ctx   context.Context // has task
+	task  *sched.Task
 	begun bool          // after is known
 	after *row.Position // where the walk goes on; nil: at the beginning
 	rows  int
@@ -152,7 +156,8 @@ func (b *build) page() (done bool, err error) {
 	entry := indexEntry(stop)
 	_ = batch.Set(appendSystemKey(nil, spaceEngine, indexName(b.x.ID)), entry, nil) // fails only for indexed batches
 	si.space.wrote(batch.Len())
-	si.pace.await(batch.Len())
+	b.task.Wait(func() { si.pace.await(batch.Len()) })
+	b.task.Checkpoint()
 	if err = errors.Join(si.applyBuilt(b.x, batch), batch.Close()); err != nil {
 		return false, err
 	}
@@ -162,7 +167,11 @@ func (b *build) page() (done bool, err error) {
 // read reads the next page of rows.
 func (b *build) read(t *table) (err error) {
 	spec := ReadSpec{Storage: t.id, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: b.after, ByteLimit: buildBytes, WorkLimit: buildRows}
-	b.buf, _, err = b.owner.rows.readWhole(context.Background(), b.owner.db, t, &spec, b.buf)
+	if b.task.Checkpoint(); b.task.Hurried() {
+		spec.WorkLimit = hurriedBuildRows
+	}
+	b.buf, _, err = b.owner.rows.readWhole(b.ctx, b.owner.db, t, &spec, b.buf)
+	b.task.Disk(len(b.buf))
 	return err
 }
 

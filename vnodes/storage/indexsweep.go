@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // The sweeper removes the entries of indexes and views that their rows no longer have: at once those that reads have met, the others on a slow walk over all of them.
@@ -23,7 +24,9 @@ const (
 	// maxStaleReads and maxStaleEntries bound what waits for it: so many reads, with so many entries each. Others are met again.
 	maxStaleReads   = 16
 	maxStaleEntries = 4096
-	// walkEvery is the time between two walks, and walkEntries a step of one, after which it rests as a build does.
+	// walkEvery is the least time between two walks, and walkEntries a step of one. Most walks find little, so large
+	// indexes are walked less often: the time between two walks is at least walkPerStep for each step.
+	walkPerStep = 50 * time.Millisecond
 	walkEvery   = time.Hour
 	walkEntries = 512
 )
@@ -55,18 +58,21 @@ func (si *Indexes) sweepSoon(m *matcher) {
 // sweeper returns the sweeper's job.
 func (si *Indexes) sweeper() background.Job {
 	var from []byte
+	var pause time.Duration // after this walk
 	due := time.Now().Add(walkEvery)
-	step := func(_ context.Context, run *background.Run) (err error) {
+	step := func(ctx context.Context, run *background.Run) (err error) {
+		task := sched.Begin(ctx)
+		defer task.End()
 		for range len(si.stale) {
-			err = cmp.Or(si.removeStale(<-si.stale), err)
+			err = cmp.Or(si.removeStale(&task, <-si.stale), err)
 		}
-		if begun := time.Now(); !begun.Before(due) {
+		if !time.Now().Before(due) {
 			var failed error
-			rest := walkEvery
-			if from, failed = si.walkOn(from); from != nil {
-				rest = background.RestFactor * time.Since(begun)
+			pause += walkPerStep
+			if from, failed = si.walkOn(&task, from); from == nil {
+				due, pause = time.Now().Add(max(walkEvery, pause)), 0
 			}
-			due, err = time.Now().Add(rest), cmp.Or(failed, err)
+			err = cmp.Or(failed, err)
 		}
 		run.After(time.Until(due))
 		if err = si.unlessEnding(err); err != nil {
@@ -78,7 +84,7 @@ func (si *Indexes) sweeper() background.Job {
 }
 
 // walkOn sweeps some entries from a key on, and gives where to go on; nil: all were seen.
-func (si *Indexes) walkOn(from []byte) (next []byte, err error) {
+func (si *Indexes) walkOn(task *sched.Task, from []byte) (next []byte, err error) {
 	indexes := si.tables.Load().indexes
 	for _, id := range slices.Sorted(maps.Keys(indexes)) {
 		if _, upper := tableSpan(id); bytes.Compare(from, upper) >= 0 {
@@ -88,7 +94,7 @@ func (si *Indexes) walkOn(from []byte) (next []byte, err error) {
 		if err != nil {
 			return nil, err
 		}
-		return next, si.removeStale(m)
+		return next, si.removeStale(task, m)
 	}
 	return nil, nil
 }
@@ -114,7 +120,7 @@ func (si *Indexes) entriesFrom(x *index, from []byte) (m *matcher, next []byte, 
 }
 
 // removeStale removes those of some entries that are stale.
-func (si *Indexes) removeStale(m *matcher) error {
+func (si *Indexes) removeStale(task *sched.Task, m *matcher) error {
 	if err := si.enter(); err != nil {
 		return err
 	}
@@ -125,13 +131,16 @@ func (si *Indexes) removeStale(m *matcher) error {
 		return nil
 	}
 	r := &rowReader{ctx: context.Background(), from: si.db, t: tables.kinds.get(x.Table)}
-	_, err := si.findStale(x, r, m.stale, true)
+	_, err := si.findStale(task, x, r, m.stale, true)
 	return err
 }
 
 // findStale counts those of some entries that are stale, and may remove them.
-func (si *Indexes) findStale(x *index, r *rowReader, entries []entry, remove bool) (n int, err error) {
+func (si *Indexes) findStale(
+	task *sched.Task, x *index, r *rowReader, entries []entry, remove bool,
+) (n int, err error) {
 	for _, one := range entries {
+		task.Checkpoint()
 		if x.Vector != nil && isModelKey(one.key) {
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
@@ -88,8 +89,12 @@ func (vi *vectorIndexes) readNearest(ctx context.Context, spec *ReadSpec, buf []
 
 func (f *search) run(ctx context.Context) ([]byte, error) {
 	f.reset()
+	ctx, task, end := sched.Join(ctx)
+	defer end()
+	inTurn := sched.AsControl(ctx) // other searches wait for a sector's turn
 	for i := sectorOf(f.spec.Range.Start + 1); i <= sectorOf(f.spec.Range.End); i++ {
-		if err := f.visit(ctx, i); err != nil {
+		task.Checkpoint()
+		if err := f.visit(inTurn, i); err != nil {
 			return nil, err
 		}
 	}

@@ -450,6 +450,10 @@ func (r *reader) openIterator(from source, t *table) error {
 		r.partitionBounds()
 	}
 	if t.memory != nil {
+		if r.spec.Key != nil { // the cursor holds the table's lock, so the read must not wait for the scheduler
+			r.steps.End()
+			r.ctx = context.Background()
+		}
 		r.cur = newMemCursor(t.memory, r.lower, r.upper, r.spec.Key != nil)
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
@@ -20,7 +21,7 @@ import (
 
 // eachReadable visits the entries of all sound blocks of an SSTable's file, in key order.
 func (e *engineCore) eachReadable(ctx context.Context, f *pebble.SSTableInfo, visit func(pebble.InternalKey, pebble.LazyValue)) {
-	r, err := e.openFile(ctx, e.pathOf(f))
+	r, err := e.openFile(ctx, new(sched.Task), e.pathOf(f)) // the caller may hold the stripes
 	if err != nil {
 		return
 	}

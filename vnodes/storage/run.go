@@ -96,7 +96,7 @@ func (r *run) cut() {
 }
 
 // dropRun deletes the run that begins where the sweep stands, if it is long enough.
-func (s *sweep) dropRun(ctx context.Context, upper []byte, pace func(context.Context, int, time.Duration) error) error {
+func (s *sweep) dropRun(ctx context.Context, upper []byte, pace pacer) error {
 	r := &run{from: s.from, extent: extent{to: s.from}}
 	if !s.t.run.CompareAndSwap(nil, r) {
 		return nil // another sweep's
@@ -105,11 +105,11 @@ func (s *sweep) dropRun(ctx context.Context, upper []byte, pace func(context.Con
 	for !r.ended {
 		before := r.bytes
 		r.steps = append(r.steps, r.extent)
-		if err := s.lookAtRun(r, upper); err != nil {
+		if err := s.lookAtRun(ctx, r, upper); err != nil {
 			return s.failed(err)
 		}
 		if r.bytes > before {
-			if err := pace(ctx, int(r.bytes-before), 0); err != nil {
+			if err := pace(ctx, int(r.bytes-before)); err != nil {
 				return err
 			}
 		}
@@ -126,7 +126,7 @@ func (s *sweep) dropRun(ctx context.Context, upper []byte, pace func(context.Con
 }
 
 // lookAtRun is one step.
-func (s *sweep) lookAtRun(r *run, upper []byte) (err error) {
+func (s *sweep) lookAtRun(ctx context.Context, r *run, upper []byte) (err error) {
 	cur, err := s.open(r.to, upper)
 	if err != nil {
 		return err
@@ -143,6 +143,7 @@ func (s *sweep) lookAtRun(r *run, upper []byte) (err error) {
 			r.to = bytes.Clone(key)
 			return nil
 		}
+		_ = s.steps.Add(ctx, 1+len(value)/stepBytes) // the pace reports that ctx has ended
 		token, scratch, _ := parseKey(partition[:0], key)
 		r.bytes, r.slots[doubtSlot(s.t.id, token)], partition = r.bytes+entryBytes(key, value), true, scratch
 		if len(value) > smallBytes {

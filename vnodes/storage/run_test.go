@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -116,7 +115,7 @@ func live(t *testing.T, e *Engine) []string {
 func TestRunSparesWhatComesMeanwhile(t *testing.T) {
 	ingested := func(e *Engine, m row.Mutation) error {
 		in := e.NewIngest(testTable, everything, 0)
-		return errors.Join(in.Add(must(AppendSortedFile(nil, []row.Mutation{m}))), in.Commit())
+		return errors.Join(in.Add(must(AppendSortedFile(context.Background(), nil, []row.Mutation{m}))), in.Commit())
 	}
 	for name, bring := range map[string]func(*Engine, row.Mutation) error{"written": func(e *Engine, m row.Mutation) error { return applyErr(e, m) }, "ingested": ingested} {
 		for _, n := range []int{0, 700, 1999, 5000} {
@@ -192,7 +191,7 @@ func TestRunsBesideWriters(t *testing.T) {
 		})
 	}
 	steps := 0
-	_, err := e.Sweep(t.Context(), testTable, pastExpiry, pastExpiry.Horizon, row.Never, func(context.Context, int, time.Duration) error {
+	_, err := e.Sweep(t.Context(), testTable, pastExpiry, pastExpiry.Horizon, row.Never, func(context.Context, int) error {
 		if steps++; steps%8 == 0 {
 			turns <- struct{}{}
 		}

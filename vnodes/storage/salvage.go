@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
@@ -177,7 +176,7 @@ func openReadable(ctx context.Context, o Options, spans []Span) (*Engine, error)
 	if err != nil {
 		return nil, err
 	}
-	so, err := e.Integrity.Scrub(ctx, func(*Scrubbed, int, time.Duration) error { return nil })
+	so, err := e.Integrity.Scrub(ctx, func(*Scrubbed, int) error { return nil })
 	for i := 0; err == nil && i < len(so.Damage); i++ {
 		err = e.Integrity.dropUnreadable(ctx, &so.Damage[i], spans)
 	}

@@ -8,11 +8,12 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
@@ -103,7 +104,7 @@ func (e *Engine) withAllBlobs(o Options, files []pebble.SSTableInfo) (_ *Engine,
 }
 
 // ScrubStep is called after each file of a scrub, and may wait.
-type ScrubStep = func(so *Scrubbed, bytes int, took time.Duration) error
+type ScrubStep = func(so *Scrubbed, bytes int) error
 
 // DataFiles returns the numbers of all SSTables and blob files, and of the manifest, oldest first.
 func (in *Integrity) DataFiles() ([]uint64, error) {
@@ -147,27 +148,26 @@ func (in *Integrity) ScrubFiles(ctx context.Context, numbers []uint64, step Scru
 	})
 	so.Files = len(files) + len(blobs)
 	for i := 0; err == nil && i < len(files); i++ {
-		f, begun := &files[i], time.Now()
+		f := &files[i]
 		if d := in.scrubFile(ctx, f); d.inaccessible() {
 			return so, d.accessError()
 		} else if d != nil {
 			so.Damage = append(so.Damage, *d)
 		}
 		so.Done, so.Bytes = so.Done+1, so.Bytes+f.Size
-		err = errors.Join(ctx.Err(), step(&so, int(f.Size), time.Since(begun)))
+		err = errors.Join(ctx.Err(), step(&so, int(f.Size)))
 	}
 	var r direct.BlobReader
 	var damaged []Damage
 	for i := 0; err == nil && i < len(blobs); i++ {
-		begun := time.Now()
-		d, size := in.blobs.scrub(&r, blobs[i])
+		d, size := in.blobs.scrub(ctx, &r, blobs[i])
 		if d.inaccessible() {
 			return so, d.accessError()
 		} else if d != nil {
 			damaged = append(damaged, *d)
 		}
 		so.Done, so.Bytes = so.Done+1, so.Bytes+uint64(size)
-		err = errors.Join(ctx.Err(), step(&so, size, time.Since(begun)))
+		err = errors.Join(ctx.Err(), step(&so, size))
 	}
 	damaged, failed := in.blobs.trace(ctx, damaged, in.spansOf)
 	so.Damage = append(so.Damage, damaged...)
@@ -204,7 +204,9 @@ func (in *Integrity) scrubManifest(number uint64, synced int64) *Damage {
 // scrubFile gives nil for a file that is whole, or was compacted away meanwhile.
 func (in *Integrity) scrubFile(ctx context.Context, f *pebble.SSTableInfo) *Damage {
 	d, first, last := &Damage{File: in.pathOf(f), table: f}, f.Smallest.UserKey, f.Largest.UserKey
-	r, err := in.openFile(ctx, d.File)
+	task := sched.Begin(ctx)
+	defer task.End()
+	r, err := in.openFile(ctx, &task, d.File)
 	if errors.Is(err, os.ErrNotExist) {
 		if now, _ := in.files(); !slices.ContainsFunc(now, func(o pebble.SSTableInfo) bool { return o.BackingSSTNum == f.BackingSSTNum }) {
 			return nil
@@ -227,12 +229,25 @@ func (in *Integrity) scrubFile(ctx context.Context, f *pebble.SSTableInfo) *Dama
 	return d
 }
 
-func (e *engineCore) openFile(ctx context.Context, path string) (*sstable.Reader, error) {
+// slicedFile has a checkpoint before each read, because Pebble verifies a whole SSTable in one call.
+type slicedFile struct {
+	vfs.File
+	task *sched.Task
+}
+
+// ReadAt implements vfs.File.
+func (f slicedFile) ReadAt(p []byte, offset int64) (int, error) {
+	f.task.Disk(len(p))
+	f.task.Checkpoint()
+	return f.File.ReadAt(p, offset)
+}
+
+func (e *engineCore) openFile(ctx context.Context, task *sched.Task, path string) (*sstable.Reader, error) {
 	f, err := e.fs.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	readable, err := sstable.NewSimpleReadable(blockChecker{f})
+	readable, err := sstable.NewSimpleReadable(blockChecker{slicedFile{f, task}})
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}

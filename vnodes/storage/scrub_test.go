@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -18,7 +17,7 @@ import (
 )
 
 func scrubbed(t *testing.T, e *Engine) []Damage {
-	return must(e.Integrity.Scrub(t.Context(), func(*Scrubbed, int, time.Duration) error { return nil })).Damage
+	return must(e.Integrity.Scrub(t.Context(), func(*Scrubbed, int) error { return nil })).Damage
 }
 
 // layered has old rows in the last level, and newer ones and deletions in two files above.

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -36,7 +35,7 @@ func TestScrubDoesNotCallAnInaccessibleFileDamaged(t *testing.T) {
 			writeBlobs(t, e, 20)
 			check(t, e.CompactTable(t.Context(), testTable))
 			fs.closed.Store(true)
-			so, err := e.Integrity.Scrub(t.Context(), func(*Scrubbed, int, time.Duration) error { return nil })
+			so, err := e.Integrity.Scrub(t.Context(), func(*Scrubbed, int) error { return nil })
 			fs.closed.Store(false)
 			if len(so.Damage) > 0 || !errors.Is(err, why) {
 				t.Errorf("%s, %v: %d files are damaged, and the error is %v", suffix, why, len(so.Damage), err)

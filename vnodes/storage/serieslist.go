@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
 )
@@ -340,11 +341,17 @@ func (s *tagSearch) storedTimes(name series.Name) timeSpan {
 	return noTimes
 }
 
+// shortTagSearch is how many names a search may pass over within one step of its caller.
+const shortTagSearch = 1024
+
 // next returns the first series at or after a name that passes, if that is before best. Otherwise it returns best.
 func (s *tagSearch) next(from series.Name, back bool, best *series.Name) (*series.Name, error) {
 	if back {
 		s.at = [3]int{}
 	}
+	var steps sched.Steps
+	defer steps.End()
+	looked := 0
 	for k := range s.lists {
 		list, i := &s.lists[k], s.at[k]
 		names := list.names
@@ -356,6 +363,9 @@ func (s *tagSearch) next(from series.Name, back bool, best *series.Name) (*serie
 		for ; i < len(names) && names[i].Token <= s.until; i++ {
 			if i%hashedBlock == 0 && s.ctx.Err() != nil {
 				return nil, s.ctx.Err()
+			}
+			if looked++; looked > shortTagSearch {
+				_ = steps.Add(s.ctx, 1) // the context is checked above
 			}
 			if next := list.skip(i); next > i {
 				i = next - 1

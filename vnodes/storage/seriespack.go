@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
@@ -47,6 +48,7 @@ type packer struct {
 	s     *seriesStore
 	def   *series.Definition
 	batch *pebble.Batch
+	steps sched.Steps
 
 	// A pass changes each series once, so its iterators need not see its own writes. They must not seek among many of
 	// them either: Pebble steps over each entry that is newer than an iterator.
@@ -81,7 +83,16 @@ type smallChunk struct {
 
 var packers = sync.Pool{New: func() any { return new(packer) }}
 
+// checkpoint lets requests run. The only requests that need the table's turn are writes that wait for room in the heads,
+// and while there may be such, the packer doesn't wait.
+func (p *packer) checkpoint(steps int) {
+	if !p.owner.room.isFull() {
+		_ = p.steps.Add(p.ctx, steps) // commit checks the context
+	}
+}
+
 func (p *packer) release() {
+	p.steps.End()
 	_ = p.batch.Close() // of a batch that was never applied: cannot fail
 	if cap(p.arena)+cap(p.oldArena)+cap(p.smallBytes)+cap(p.value) > 8*maxChunkBytes || cap(p.rows)+cap(p.old)+cap(p.loose) > 4*ripeRows {
 		return
@@ -202,6 +213,7 @@ func (p *packer) packEach(view series.HeadView) (err error) {
 		} else if !ok {
 			return p.smalls.Error()
 		}
+		p.checkpoint(pieceSteps)
 		if err = p.packSeries(name, head); err == nil && p.batch.Len() >= packBytes {
 			if err = errors.Join(p.closeFulls(), p.commit(nil)); err == nil {
 				p.owner.room.packedUpTo(name.Token)
@@ -237,6 +249,7 @@ func (p *packer) commit(then func()) error {
 	if err := errors.Join(p.ctx.Err(), packCommit.Hit()); err != nil {
 		return err
 	}
+	st.setUrgency()
 	st.space.wrote(p.batch.Len())
 	st.pace.await(p.batch.Len())
 	stripe := &st.hot.stripes[0] // any: a drop takes all
@@ -500,6 +513,7 @@ func (p *packer) putFulls(rows []row.Entry, shortFirst bool) (err error) {
 		p.owner.full.Add(1)
 		p.owner.chunkBytes.Add(uint64(len(p.value)))
 		rows = rows[n:]
+		p.checkpoint(n)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
@@ -34,10 +35,19 @@ func isRipe(h *series.Head) bool {
 	return h != nil && (h.Rows() >= max(ripeRows, h.Series()*series.FullRows) || h.Longest() >= 4*ripeRows)
 }
 
+const packerJob = "series_compaction"
+
+// setUrgency gives the packer a larger share as the heads fill, and the largest when they are half full.
+func (st *seriesTables) setUrgency() {
+	st.jobs.Scheduler().SetUrgency(packerJob, int(2*sched.MaxUrgency*st.room.bytes.Load()/max(st.room.limit, 1)))
+}
+
 // packer returns the job that packs heads.
 func (st *seriesTables) packer() background.Job {
 	failing := false
 	step := func(ctx context.Context, run *background.Run) error {
+		st.setUrgency()
+		defer st.setUrgency()
 		wait, failure := st.packDue(ctx)
 		st.room.announce(failure)
 		err := st.unlessEnding(failure)
@@ -52,7 +62,7 @@ func (st *seriesTables) packer() background.Job {
 		}
 		return err
 	}
-	return background.Job{Name: "series_compaction", AtStart: true, Wake: st.look, Step: step}
+	return background.Job{Name: packerJob, AtStart: true, Wake: st.look, Step: step}
 }
 
 // packDue does what is due, and returns when to look again; 0: when something is written.

@@ -37,7 +37,7 @@ func (e *Engine) ReadPieces(ctx context.Context, spec *ReadSpec, v PieceVisitor)
 		return 0, nil, err
 	}
 	p := piecePage{SeriesScan: s, spec: spec, v: v}
-	s.w.merger.Whole = p.takes
+	s.w.merger.Whole, s.sliced = p.takes, true
 	stop, err = p.walk()
 	if errors.Is(err, row.ErrCorrupt) {
 		err = s.failed(err)

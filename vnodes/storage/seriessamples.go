@@ -61,7 +61,7 @@ func (e *Engine) readSamples(ctx context.Context, spec *ReadSpec, buf []byte) ([
 		*p = samplePage{chunk: p.chunk, periods: p.periods[:0], run: p.run[:0], last: p.last}
 		samplePages.Put(p)
 	}()
-	p.SeriesScan, p.spec = s, spec
+	p.SeriesScan, p.spec, s.sliced = s, spec, true
 	p.page.Reset(buf)
 	for _, slice := range spec.Slices {
 		p.periods = append(p.periods, p.ticksOf(series.Span(slice)))

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
@@ -61,6 +62,8 @@ type SeriesScan struct {
 	header row.Header
 	stored []byte // under header
 	raw    bool   // rows come as they are stored
+	sliced bool   // the scan has checkpoints; otherwise they are left to its caller
+	steps  sched.Steps
 
 	started, begun bool // the scan; the series' rows
 	arena          []byte
@@ -139,12 +142,19 @@ func (s *SeriesScan) Close() error {
 		return nil
 	}
 	defer s.core.leave()
+	s.steps.End()
 	w := s.w
 	s.w = nil
 	return s.failed(w.close())
 }
 
+// pieceSteps is what a series or a chunk counts in sched.Steps.
+const pieceSteps = 8
+
 func (s *SeriesScan) alive() bool {
+	if s.sliced {
+		_ = s.steps.Add(s.ctx, pieceSteps) // the context is checked below
+	}
 	if s.w.err == nil {
 		s.w.err = s.ctx.Err()
 	}

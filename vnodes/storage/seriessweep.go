@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"time"
 
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -21,7 +20,7 @@ import (
 // seriesStepBytes are looked at in one step. A chunk takes far less time for its bytes than rows do.
 const seriesStepBytes = 1 << 20
 
-type pacer = func(ctx context.Context, bytes int, took time.Duration) error
+type pacer = func(ctx context.Context, bytes int) error
 
 // sweepSeries is the part of Sweep that is for the rows of a series table. It leaves the sweep before the table's headers.
 func (s *sweep) sweepSeries(ctx context.Context, pace pacer) (upper []byte, err error) {
@@ -45,12 +44,12 @@ func (s *sweep) countSeries(ctx context.Context, pace pacer) (dirty bool, err er
 	spec := SeriesSpec{Storage: s.t.id, Range: allTokens, MinTime: math.MinInt64, MaxTime: math.MaxInt64}
 	var chunk series.Chunk
 	for more := true; more && err == nil; {
-		begun, read := time.Now(), 0
+		read := 0
 		scan, err := s.e.OpenSeries(ctx, &spec)
 		if err != nil {
 			return false, err
 		}
-		scan.raw, scan.purge = true, &s.dead
+		scan.raw, scan.sliced, scan.purge = true, true, &s.dead
 		for more = scan.NextSeries(); more; more = scan.NextSeries() {
 			before := s.census.Census
 			for err == nil && scan.NextPiece() {
@@ -68,7 +67,7 @@ func (s *sweep) countSeries(ctx context.Context, pace pacer) (dirty bool, err er
 			}
 		}
 		if err = errors.Join(s.failed(err), scan.Close()); err == nil {
-			err = pace(ctx, read, time.Since(begun))
+			err = pace(ctx, read)
 		}
 		if err != nil {
 			return false, err
@@ -115,7 +114,7 @@ func (s *sweep) rewriteSeries(ctx context.Context, pace pacer) error {
 		return err
 	}
 	for from := appendArea(nil, store.id, firstPeriod); from != nil; {
-		begun, read := time.Now(), 0
+		read := 0
 		err := errors.Join(s.e.space.admit(), sweepLooked.Hit())
 		if err == nil {
 			err = s.e.series.withTurn(ctx, store, func(p *packer) (err error) {
@@ -127,7 +126,7 @@ func (s *sweep) rewriteSeries(ctx context.Context, pace pacer) error {
 			err = ErrReopened
 		}
 		if err == nil {
-			err = pace(ctx, read, time.Since(begun))
+			err = pace(ctx, read)
 		}
 		if err != nil {
 			return err
@@ -172,6 +171,7 @@ func (s *sweep) rewriteChunks(p *packer, from []byte) (next []byte, read int, er
 			return nil, 0, err
 		}
 		read += len(key) + len(stored) + decoded/16
+		p.checkpoint(pieceSteps + decoded/stepBytes)
 	}
 	if it.Error() != nil || p.batch.Empty() || s.reopened() {
 		return next, read, it.Error()

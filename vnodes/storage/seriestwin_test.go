@@ -10,7 +10,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -42,7 +41,7 @@ func applySeries(e *Engine, batches ...series.Batch) error {
 	return <-done
 }
 
-func noPace(context.Context, int, time.Duration) error { return nil }
+func noPace(context.Context, int) error { return nil }
 
 // history writes the same to a series table and to an ordinary one.
 type history struct {

@@ -196,7 +196,7 @@ func (in *Integrity) Examine(ctx context.Context) (damage []Damage, err error) {
 	defer in.leave()
 	suspected, seen := in.suspects.all(), map[uint64]bool{}
 	for next := slices.Sorted(maps.Keys(suspected)); len(next) > 0; {
-		so, err := in.ScrubFiles(ctx, next, func(*Scrubbed, int, time.Duration) error { return nil })
+		so, err := in.ScrubFiles(ctx, next, func(*Scrubbed, int) error { return nil })
 		if err != nil {
 			return nil, err
 		}

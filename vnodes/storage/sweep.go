@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -87,6 +88,8 @@ type sweep struct {
 
 	short   []byte // no run worth a range deletion begins below
 	longest *run   // of those that were deleted; nil: none was
+
+	steps sched.Steps // in the task of walk
 }
 
 // doomedKey has something to lose.
@@ -99,7 +102,7 @@ type doomedKey struct {
 // pace is told what each step has read, and may wait. All tombstones that were worth a round are gone afterwards.
 // Other dead data goes where there is much of it, and from one more zone. The census estimates the unread zones.
 // REQUIRES: nothing that a purged deletion covers is on its way here.
-func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, limit int64, pace func(ctx context.Context, bytes int, took time.Duration) error) (Census, error) {
+func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, limit int64, pace pacer) (Census, error) {
 	if err := e.enter(); err != nil {
 		return Census{}, err
 	}
@@ -136,7 +139,16 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 }
 
 // walk sweeps the keys between two bounds, or up to nextZone. Neither bound is inside a partition.
-func (s *sweep) walk(ctx context.Context, lower, upper []byte, pace pacer) (err error) {
+func (s *sweep) walk(ctx context.Context, lower, upper []byte, throttle pacer) (err error) {
+	ctx, task, end := sched.Join(ctx)
+	defer end()
+	defer s.steps.End()
+	pace := func(ctx context.Context, bytes int) (err error) {
+		task.Disk(bytes)
+		task.Wait(func() { err = throttle(ctx, bytes) })
+		task.Checkpoint()
+		return err
+	}
 	s.census, s.from, s.short, s.nextZone = emptyZoneCount, lower, nil, nil
 	if s.t.series != nil {
 		if upper, err = s.sweepSeries(ctx, pace); err != nil {
@@ -164,18 +176,15 @@ func (s *sweep) walk(ctx context.Context, lower, upper []byte, pace pacer) (err 
 }
 
 // step looks at some keys, and rewrites them one by one.
-func (s *sweep) step(ctx context.Context, upper []byte, pace func(context.Context, int, time.Duration) error) error {
-	begun, kept := time.Now(), s.census.Bytes
-	read, err := s.look(upper)
-	took := time.Since(begun)
+func (s *sweep) step(ctx context.Context, upper []byte, pace pacer) error {
+	read, err := s.look(ctx, upper)
 	if err == nil && len(s.doomed) > 0 {
 		err = s.rewrite()
 	}
 	if err != nil {
 		return s.failed(err)
 	}
-	// Only what stays is paid for by rests: else clients could delete faster than anybody sweeps.
-	return pace(ctx, read, min(took, took*time.Duration(s.census.Bytes-kept)/time.Duration(read+1)))
+	return pace(ctx, read)
 }
 
 // failed is what the caller is told of an error of the store; nil of none.
@@ -211,7 +220,7 @@ func (s *sweep) open(from, upper []byte) (cursor, error) {
 }
 
 // look is the first half of a step.
-func (s *sweep) look(upper []byte) (read int, err error) {
+func (s *sweep) look(ctx context.Context, upper []byte) (read int, err error) {
 	cur, err := s.open(s.from, upper)
 	if err != nil {
 		return 0, err
@@ -230,6 +239,7 @@ func (s *sweep) look(upper []byte) (read int, err error) {
 			return read, err
 		}
 		read += len(cur.key()) + len(value)
+		_ = s.steps.Add(ctx, 1+len(value)/stepBytes) // the pace reports that ctx has ended
 	}
 	s.endPartition()
 	s.from = nil

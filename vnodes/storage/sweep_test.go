@@ -18,7 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-func unpaced(context.Context, int, time.Duration) error { return nil }
+func unpaced(context.Context, int) error { return nil }
 
 // liveCells is what clients see of rows at testNow.
 func liveCells(rows []readRow, dropped []row.ColumnID) (cells []string) {
@@ -72,7 +72,7 @@ func TestAnUnchangedTableIsNotCountedAgain(t *testing.T) {
 		id := rapid.SampledFrom([]row.StorageID{testTable, memoryTable}).Draw(rt, "table")
 		p, now, limit := row.Purge{Horizon: row.NoDeletion}, int64(testNow-3)*1e6, int64(0)
 		count := func() (c Census, read bool) {
-			c, err := e.Sweep(t.Context(), id, p, now, limit, func(context.Context, int, time.Duration) error { read = true; return nil })
+			c, err := e.Sweep(t.Context(), id, p, now, limit, func(context.Context, int) error { read = true; return nil })
 			failRapid(rt, err)
 			return c, read
 		}
@@ -115,7 +115,7 @@ func deletedPartition(t *testing.T, rows int) *Engine {
 func TestSweepThatIsCutOffUncoversNothing(t *testing.T) {
 	e, cut := deletedPartition(t, 300), errors.New("cut off")
 	for steps := 0; stored(t, e, testTable) > 0; steps++ {
-		_, err := e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, row.Never, func(context.Context, int, time.Duration) error { return cut })
+		_, err := e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, row.Never, func(context.Context, int) error { return cut })
 		if live := liveCells(readAll(t, e, ReadSpec{Storage: testTable, Range: everything}), nil); !errors.Is(err, cut) || len(live) > 0 || steps > 10 {
 			t.Fatalf("after %d steps %d cells are back: %v", steps, len(live), err)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
 )
@@ -36,9 +37,7 @@ const (
 	minRebuildChanges = 1024
 	// saveChangesEvery is how many changes a restart may forget.
 	saveChangesEvery = 4096
-	// vectorBuildRest is how long a build rests beside requests, as a multiple of its work: it takes a quarter of a core.
-	vectorBuildRest = 3
-	vectorPageBytes = 256 << 10
+	vectorPageBytes  = 256 << 10
 	// tuningRows is the number of vectors, from the beginning of the table, among which the tuner's are chosen.
 	tuningRows = 32 * ivf.TuningQueries
 	// expiredFor is how long ago a vector must have expired for a build to leave it out. Clocks differ by far less.
@@ -82,8 +81,8 @@ func (vi *vectorIndexes) builder() background.Job {
 		indexes := vi.tables.Load().indexes
 		for _, id := range slices.Sorted(maps.Keys(indexes)) {
 			if x := indexes[id]; x.Vector != nil {
-				b := vectorBuild{owner: vi, x: x, job: ctx, resumed: time.Now(), requests: vi.watchRequests()}
-				if err := b.run(); err != nil && !x.gone.Load() && !errors.Is(err, ErrDropped) {
+				b := vectorBuild{owner: vi, x: x}
+				if err := b.run(ctx); err != nil && !x.gone.Load() && !errors.Is(err, ErrDropped) {
 					failed = err
 				}
 			}
@@ -101,15 +100,17 @@ func (vi *vectorIndexes) builder() background.Job {
 
 // vectorBuild is one look at one index.
 type vectorBuild struct {
-	owner    *vectorIndexes
-	x        *index
-	resumed  time.Time         // the end of the last pause
-	requests *background.Watch // since then
-	job      context.Context   // takes the progress
-	page     []byte
+	owner *vectorIndexes
+	x     *index
+	job   context.Context // takes the progress, and has task
+	task  *sched.Task
+	page  []byte
 }
 
-func (b *vectorBuild) run() (err error) {
+func (b *vectorBuild) run(ctx context.Context) (err error) {
+	ctx, task, end := sched.Join(ctx)
+	defer end()
+	b.job, b.task = ctx, task
 	defer budget.Recover(&err, "building a vector index")
 	defer b.owner.progress.Store(0)
 	v, begun := b.x.vectors, time.Now()
@@ -145,14 +146,13 @@ func (b *vectorBuild) run() (err error) {
 	return b.deleteOld()
 }
 
-// pause reports the progress, and rests if others use the engine.
+// pause reports the progress, and lets requests run.
 func (b *vectorBuild) pause(progress float64) error {
 	vi := b.owner
 	vi.progress.Store(math.Float64bits(progress))
 	b.x.place.Store(uint64(progress*(1<<32)) << 32)
 	background.Progress(b.job, int64(100*progress), 100, "percent")
-	vi.rest(b.requests.Rest(b.resumed, vectorBuildRest))
-	b.resumed, b.requests = time.Now(), vi.watchRequests()
+	b.task.Checkpoint()
 	switch {
 	case vi.closing.Load():
 		return ErrClosed
@@ -232,9 +232,11 @@ func (b *vectorBuild) readPage(after *row.Position, visit func(*row.PageReader, 
 		Storage: t.id, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: after,
 		ByteLimit: vectorPageBytes, WorkLimit: buildRows,
 	}
-	if b.page, _, err = vi.rows.readWhole(context.Background(), vi.db, t, &spec, b.page); err != nil {
+	ctx := context.WithoutCancel(b.job) // any error here is the store's; pause ends the build
+	if b.page, _, err = vi.rows.readWhole(ctx, vi.db, t, &spec, b.page); err != nil {
 		return nil, vi.readError("read the rows of a vector index", err)
 	}
+	b.task.Disk(len(b.page))
 	longAgo := time.Now().Add(-expiredFor).Unix()
 	var r row.PageReader
 	var cell row.Cell
@@ -248,6 +250,7 @@ func (b *vectorBuild) readPage(after *row.Position, visit func(*row.PageReader, 
 			var ok bool
 			if cell, ok = b.x.vectorIn(r.Row); ok && cell.LiveAt(longAgo) {
 				err = visit(&r, &cell)
+				b.task.Checkpoint()
 			}
 		}
 	}
@@ -333,7 +336,7 @@ func (b *vectorBuild) save(batch *pebble.Batch, s vectorState) (err error) {
 	changes := v.changes.Load()
 	_ = batch.Set(appendSystemKey(nil, spaceEngine, indexName(b.x.ID)), s.encode(changes), nil) // as above
 	vi.space.wrote(batch.Len())
-	vi.pace.await(batch.Len())
+	b.task.Wait(func() { vi.pace.await(batch.Len()) })
 	if err := vi.applyBuilt(b.x, batch); err != nil {
 		return err
 	}

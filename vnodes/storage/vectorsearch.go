@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
 )
@@ -125,6 +126,7 @@ type indexSearch struct {
 	x      *index
 	probes int
 	spec   *ReadSpec
+	task   sched.Task
 
 	search     *ivf.Search
 	progress   ivf.Progress
@@ -179,6 +181,8 @@ func (vi *vectorIndexes) searchIndex(ctx context.Context, x *index, spec *ReadSp
 }
 
 func (f *indexSearch) run(ctx context.Context) error {
+	f.task = sched.Begin(ctx)
+	defer f.task.End()
 	rows := f.spec.Nearest.Rows
 	for keep := rows + rows/2 + 10; ; keep = min(4*keep, maxKept) {
 		bar, err := f.probe(ctx, keep)
@@ -226,6 +230,7 @@ func (f *indexSearch) probe(ctx context.Context, keep int) (bar float32, err err
 			return 0, f.owner.readError("read a vector index", err)
 		}
 		f.progress.Lists++
+		f.task.Checkpoint()
 	}
 	f.prune()
 	return f.search.Bar(), nil
@@ -319,6 +324,7 @@ func (f *indexSearch) verify(ctx context.Context) error {
 		if f.isSettled(c.suffix) {
 			continue
 		}
+		f.task.Checkpoint()
 		if err := f.check(ctx, c); err != nil {
 			return err
 		}

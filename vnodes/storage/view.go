@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -52,7 +53,7 @@ func (si *Indexes) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]
 			return nil, fmt.Errorf("%w: view %d", ErrDropped, spec.Storage)
 		}
 		if !x.ready.Load() {
-			if time.Since(x.since) > buildPatience || ctx.Err() != nil || !si.rest(buildLook) {
+			if time.Since(x.since) > buildPatience || ctx.Err() != nil || sleep(si.jobs.Context(), buildLook) != nil {
 				return nil, ErrBuilding
 			}
 			continue
@@ -91,6 +92,7 @@ type viewReader struct {
 	page   row.PageWriter
 	prefix []byte // of the page's last partition
 	work   int
+	steps  sched.Steps
 	origin row.Builder
 	merged []byte
 }
@@ -99,6 +101,7 @@ type viewReader struct {
 func (v *viewReader) read(db *pebble.DB, buf []byte) (page []byte, err error) {
 	snapshot := db.NewSnapshot()
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
+	defer v.steps.End()
 	v.rows.from, v.rows.now = snapshot, v.spec.Now
 	v.page.Reset(buf)
 	for _, s := range v.spans() {
@@ -166,7 +169,10 @@ func (v *viewReader) walk(span Slice) (stop *row.Position, err error) {
 	}
 	s := v.spec
 	for ok := it.first(span.Start, span.End); ok && err == nil && stop == nil; ok = it.following() {
-		err = v.take(it.key(), it.it.Value())
+		before := v.work
+		if err = v.take(it.key(), it.it.Value()); err == nil {
+			err = v.steps.Add(v.rows.ctx, v.work-before)
+		}
 		if s.RowLimit > 0 && v.found.found >= s.RowLimit || v.page.Len() >= cmp.Or(s.ByteLimit, defaultByteLimit) || v.work >= cmp.Or(s.WorkLimit, defaultWorkLimit) {
 			token, key, n := parseKey(nil, it.key())
 			stop = &row.Position{Token: token, Key: key, Clustering: bytes.Clone(it.key()[n+1:])}

@@ -64,7 +64,7 @@ func (z *zonedTable) sweep(p row.Purge, most int) Census {
 	z.t.Helper()
 	read := 0
 	census := must(z.Sweep(z.t.Context(), testTable, p, max(1, p.FreeUpTo)*1e6, row.Never,
-		func(_ context.Context, bytes int, _ time.Duration) error { read += bytes; return nil }))
+		func(_ context.Context, bytes int) error { read += bytes; return nil }))
 	if read > most {
 		z.t.Fatalf("the sweep read %d bytes, want at most %d", read, most)
 	}
@@ -130,7 +130,7 @@ func TestOneDeleteCostsOneZone(t *testing.T) {
 func TestZonesMissNoTombstone(t *testing.T) {
 	z := newZonedTable(t, disk.Crashable())
 	in := z.NewIngest(testTable, row.OnlyToken(230), 0)
-	check(t, errors.Join(in.Add(must(AppendSortedFile(nil, []row.Mutation{rowTombstone(2300)}))), in.Commit()))
+	check(t, errors.Join(in.Add(must(AppendSortedFile(context.Background(), nil, []row.Mutation{rowTombstone(2300)}))), in.Commit()))
 	apply(t, z.Engine, rowTombstone(1), rowTombstone(1000), partitionTombstone(1500))
 	once(t, func() error { return applyErr(z.Engine, rowTombstone(0)) }) // behind the sweep
 	purge := row.Purge{Horizon: 5}

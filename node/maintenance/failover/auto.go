@@ -63,7 +63,7 @@ func (w *Watcher) Silent() []string {
 
 // Run watches until ctx ends.
 func (w *Watcher) Run(ctx context.Context) {
-	background.Loop(ctx, background.Job{Name: "auto_failover", Pause: probeInterval, Step: w.step})
+	background.Loop(ctx, background.Job{Name: "auto_failover", Control: true, Pause: probeInterval, Step: w.step})
 }
 
 func (w *Watcher) step(ctx context.Context, run *background.Run) error {

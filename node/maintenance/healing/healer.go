@@ -40,7 +40,7 @@ type Options struct {
 	State     func() *metalog.State
 	Metrics   *metrics.Registry
 	// Pace waits until background work may have read some bytes.
-	Pace func(ctx context.Context, bytes int, took time.Duration) error
+	Pace func(ctx context.Context, bytes int) error
 	// Found is called when new damage is found.
 	Found func()
 	// Fatal stops the node.
@@ -88,7 +88,9 @@ func New(o Options) *Healer {
 // Start records the members, and starts the jobs. REQUIRES: the node is a member.
 func (h *Healer) Start(jobs *background.Runner) {
 	_ = h.recordMembers() // the job tries again, and reports a failure
-	jobs.Start(background.Job{Name: "healing", AtStart: true, Wake: h.Store.Integrity.Suspected(), Step: h.step})
+	jobs.Start(background.Job{
+		Name: "healing", Control: true, AtStart: true, Wake: h.Store.Integrity.Suspected(), Step: h.step,
+	})
 	jobs.Start(background.Job{Name: "scheduled_scrub", AtStart: true, Step: h.scrubber.step})
 	jobs.Start(background.Job{Name: "scrub_for_replacement", AtStart: true, Wake: h.verification.wake, Step: h.verify})
 }

@@ -86,10 +86,10 @@ func (s *scrubber) pass(ctx context.Context, p scrubProgress) error {
 	}
 	done, _ := slices.BinarySearch(files, p.Next)
 	for batch := range slices.Chunk(files[done:], scrubBatch) {
-		_, err := s.Store.Integrity.ScrubFiles(ctx, batch, func(so *storage.Scrubbed, bytes int, took time.Duration) error {
+		_, err := s.Store.Integrity.ScrubFiles(ctx, batch, func(so *storage.Scrubbed, bytes int) error {
 			s.verified.Add(float64(bytes))
 			background.Progress(ctx, int64(done+so.Done), int64(len(files)), "files")
-			return s.Pace(ctx, bytes, took)
+			return s.Pace(ctx, bytes)
 		})
 		if err != nil {
 			return err

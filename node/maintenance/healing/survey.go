@@ -78,7 +78,7 @@ func (h *Healer) verify(ctx context.Context, run *background.Run) error {
 		return nil
 	}
 	begun := time.Now()
-	found, err := h.Store.Integrity.Scrub(ctx, func(so *storage.Scrubbed, _ int, _ time.Duration) error {
+	found, err := h.Store.Integrity.Scrub(ctx, func(so *storage.Scrubbed, _ int) error {
 		background.Progress(ctx, int64(so.Done), int64(so.Files), "files")
 		return nil
 	})

@@ -229,7 +229,9 @@ func (tm *Manager) WatchDatacenters(ctx context.Context) {
 		}
 		return tm.proposeAt(ctx, st, ripe.entry, ripe.meaning)
 	}
-	background.Loop(ctx, background.Job{Name: "datacenter_status", AtStart: true, Wake: tm.watchWakeup, Step: step})
+	background.Loop(ctx, background.Job{
+		Name: "datacenter_status", Control: true, AtStart: true, Wake: tm.watchWakeup, Step: step,
+	})
 }
 
 // rankAmongActive is rank among the members with tokens in active datacenters, and reports whether this node is one of

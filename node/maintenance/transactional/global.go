@@ -12,12 +12,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 const (
-	// restPerPage is the pause after a page of a background sweep, in multiples of the time that the page took.
-	restPerPage = 4
 	// marginsPerFloor is how long a sweep keeps its floor, in multiples of Options.EntryMargin. Deletions with old
 	// timestamps would delay the purging of tombstones.
 	marginsPerFloor = 10
@@ -73,17 +72,19 @@ func (k *Keeper) sweepGlobals(ctx context.Context, run *background.Run) (failed 
 		run.Skip()
 		return nil
 	}
+	begun := time.Now()
 	for _, t := range k.Node.View().Catalog.Stored() {
 		if t.Options.Restoring() {
 			continue
 		}
 		for _, x := range t.Indexes.Global() {
-			if _, err := k.sweepEntries(ctx, t, x, k.ownRanges(t), restPerPage); err != nil && ctx.Err() == nil {
+			if _, err := k.sweepEntries(ctx, t, x, k.ownRanges(t)); err != nil && ctx.Err() == nil {
 				k.Logger.Info("the sweep of a global index ended early", "keyspace", t.Keyspace, "index", x.Name, "why", err)
 				failed = fmt.Errorf("%s.%s: %w", t.Keyspace, x.Name, err)
 			}
 		}
 	}
+	k.planNextSweep(run, begun, failed)
 	return failed
 }
 
@@ -104,9 +105,9 @@ func (k *Keeper) ownRanges(t *schema.Table) (list []vnodes.Range) {
 	return list
 }
 
-// SweepNow removes the stale entries of a whole global index without pausing, and returns their number.
+// SweepNow removes the stale entries of a whole global index, and returns their number.
 func (k *Keeper) SweepNow(ctx context.Context, t *schema.Table, x *schema.Index) (removed int, err error) {
-	return k.sweepEntries(ctx, t, x, []vnodes.Range{wholeRing}, 0)
+	return k.sweepEntries(ctx, t, x, []vnodes.Range{wholeRing})
 }
 
 // floor is the timestamp up to which a sweep removes entries.
@@ -116,10 +117,12 @@ type floor struct {
 	settled bool // the barrier has passed
 }
 
-func (k *Keeper) sweepEntries(ctx context.Context, t *schema.Table, x *schema.Index, spans []vnodes.Range,
-	rest time.Duration) (removed int, err error) {
+func (k *Keeper) sweepEntries(
+	ctx context.Context, t *schema.Table, x *schema.Index, spans []vnodes.Range,
+) (removed int, err error) {
 	defer budget.Recover(&err, "sweeping a global index")
 	var f floor
+	var work sched.Estimate
 	settle := func() error { return k.settle(ctx, t, &f) }
 	for _, span := range spans {
 		for s := k.Entries.ScanEntries(t, x, span); !s.Done && !x.Building; {
@@ -131,8 +134,8 @@ func (k *Keeper) sweepEntries(ctx context.Context, t *schema.Table, x *schema.In
 			if removed += n; err != nil {
 				return removed, err
 			}
-			if err := clock.Sleep(ctx, rest*time.Since(begun)); err != nil {
-				return removed, err
+			if work.Add(ctx, entryPageCost); ctx.Err() != nil {
+				return removed, ctx.Err()
 			}
 		}
 	}

@@ -59,7 +59,7 @@ type Options struct {
 	Transport rpc.Transport
 	Executor  *exec.Executor
 	Entries   *index.Coordinator // of global indexes
-	// SweepInterval is the pause between two sweeps of this node's claims or entries.
+	// SweepInterval is the least pause between two sweeps of this node's claims or entries.
 	SweepInterval time.Duration
 	// EntryMargin is how old a stale entry has to be for a sweep to remove it.
 	EntryMargin time.Duration

@@ -5,20 +5,30 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// sweepPause is the pause before each claim, so that a sweep reads at most 200 rows a second.
-const sweepPause = 5 * time.Millisecond
+// The estimated CPU time of checking a claim, and a page of a global index, without the scans that find them.
+const claimCost, entryPageCost = 100 * time.Microsecond, 2 * time.Millisecond
+
+// sweepSpacing is the least time between two sweeps, as a multiple of the time that the first took.
+const sweepSpacing = 4
+
+// planNextSweep has large indexes swept less often, because a sweep reads all entries and usually finds little.
+func (k *Keeper) planNextSweep(run *background.Run, begun time.Time, failed error) {
+	if failed == nil {
+		run.After(max(k.SweepInterval, sweepSpacing*time.Since(begun)))
+	}
+}
 
 // sweep removes dead claims, from the ranges whose first replica this node is.
-func (k *Keeper) sweep(ctx context.Context, _ *background.Run) (failed error) {
-	catalog := k.Node.View().Catalog
+func (k *Keeper) sweep(ctx context.Context, run *background.Run) (failed error) {
+	catalog, begun := k.Node.View().Catalog, time.Now()
 	k.forgetRepairs(func(r *repair, id row.StorageID) bool {
 		t, ok := catalog.TableByStorage(id)
 		return !ok || t.MigratingSince < r.since && t.Epoch > r.since && !startingLog(t)
@@ -31,6 +41,7 @@ func (k *Keeper) sweep(ctx context.Context, _ *background.Run) (failed error) {
 			}
 		}
 	}
+	k.planNextSweep(run, begun, failed)
 	return failed
 }
 
@@ -48,7 +59,11 @@ func (k *Keeper) sweepIndex(ctx context.Context, t *schema.Table, x *schema.Inde
 }
 
 func (k *Keeper) sweepRange(ctx context.Context, t *schema.Table, x *schema.Index, span vnodes.Range) error {
-	pace := func() error { return clock.Sleep(ctx, sweepPause) }
+	var work sched.Estimate
+	pace := func() error {
+		work.Add(ctx, claimCost)
+		return ctx.Err()
+	}
 	for after := (*row.Position)(nil); ; {
 		next, removed, err := k.Executor.Constraints(ctx, nil).SweepClaims(t, x, span, after, pace)
 		k.swept(float64(removed))

@@ -63,7 +63,9 @@ func (h *Health) Run(ctx context.Context, gossip StallGossip) {
 		h.update(run, gossip)
 		return nil
 	}
-	background.Loop(ctx, background.Job{Name: "health_check", Pause: storage.DiskSamplePause, Step: step})
+	background.Loop(ctx, background.Job{
+		Name: "health_check", Control: true, Pause: storage.DiskSamplePause, Step: step,
+	})
 }
 
 func (h *Health) update(run *background.Run, gossip StallGossip) {

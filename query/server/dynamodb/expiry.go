@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -24,6 +25,8 @@ const (
 	sweepPause = 2 * time.Second
 	// sweepItems is the number of items that are deleted from one table before the next has its turn.
 	sweepItems = 1000
+	// expiryCost is the estimated CPU time of deleting an item.
+	expiryCost = 100 * time.Microsecond
 	// oldestExpiry is how far in the past a TTL may be, in seconds. DynamoDB takes an older one for a mistake.
 	oldestExpiry = 5 * 365 * 24 * 3600
 	// warnEvery is the least time between two warnings about sweeps that fail.
@@ -33,9 +36,10 @@ const (
 // Run deletes expired items and old streams until ctx ends. Every node runs it, whether or not its port is open. One live
 // node sweeps each table; two that disagree on which only repeat work, because the deletions are conditional.
 func (s *Service) Run(ctx context.Context) {
-	c := &call{Service: s, ctx: ctx, session: &query.Session{Internal: true}}
+	c := &call{Service: s, session: &query.Session{Internal: true}}
 	var warned time.Time
 	step := func(ctx context.Context, run *background.Run) (failed error) {
+		c.ctx = ctx
 		for _, t := range s.ownTables() {
 			more, err := c.sweep(t)
 			if more && err == nil {
@@ -102,7 +106,9 @@ func (c *call) sweep(t *table) (more bool, err error) {
 	p := pager{source: index, level: consistency.Quorum, limit: sweepItems}
 	p.spec = storage.ReadSpec{Key: key, Token: vnodes.PartitionToken(key), Slices: []storage.Slice{rows}}
 	var writes []*write
+	var work sched.Estimate
 	err = p.read(c.ctx, c.Service, func(at *row.Position, _ attribute.Value) {
+		work.Add(c.ctx, expiryCost)
 		writes = append(writes, &write{t: t, verb: expire, at: *at, condition: stillExpired})
 	})
 	errs := inParallel(len(writes), func(i int) error {

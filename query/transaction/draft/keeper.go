@@ -130,7 +130,9 @@ func (k *Keeper) Run(ctx context.Context, self vnodes.HostID, alive func(vnodes.
 		}
 		return cmp.Or(failed, k.dropTemporary(ctx, self))
 	}
-	background.Loop(ctx, background.Job{Name: "schema_change_recovery", AtStart: true, Pause: sweepInterval, Step: step})
+	background.Loop(ctx, background.Job{
+		Name: "schema_change_recovery", Control: true, AtStart: true, Pause: sweepInterval, Step: step,
+	})
 }
 
 var errBatchAwaited = errors.New("its logged batch may still be replayed")

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // Job is work that is repeated. Any of AtStart, Pause, Tick and Wake starts a run, and runs of Step never overlap.
@@ -13,6 +15,8 @@ type Job struct {
 	Pause   time.Duration   // before the first run, and from the end of a run to the next; 0: none is scheduled
 	Tick    time.Duration   // a fixed period that other runs do not shift; 0: none
 	Wake    <-chan struct{} // may be nil
+	// Control says that requests or other nodes wait for the job, so that it never waits for the scheduler.
+	Control bool
 	// Step is one run. Its error becomes the job's last error, unless ctx has ended.
 	Step func(ctx context.Context, run *Run) error
 }
@@ -72,6 +76,9 @@ func Loop(ctx context.Context, job Job) {
 	ctx = context.WithValue(ctx, recordKey{}, rec)
 	if list != nil {
 		ctx = list.scheduler.ForJob(ctx, job.Name)
+	}
+	if job.Control {
+		ctx = sched.AsControl(ctx)
 	}
 	var tasks sync.WaitGroup
 	defer rec.finish()

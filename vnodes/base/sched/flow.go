@@ -63,6 +63,7 @@ type Flow struct {
 	tag        Tag
 	account    *account
 	holdsLocks func() bool // may be nil
+	task       *Task       // see Join
 }
 
 type flowKey struct{}

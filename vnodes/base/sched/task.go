@@ -109,9 +109,10 @@ const stepsPerCheckpoint = 32
 // Steps is a task for a loop that is often very short, such as one over the rows of a read. The task begins only after
 // stepsPerCheckpoint steps, so a shorter loop costs nothing. The zero value is ready.
 type Steps struct {
-	task  Task
-	count int
-	begun bool
+	task   Task
+	shared *Task // used in place of task; see Join
+	count  int
+	begun  bool
 }
 
 // Add counts steps. Now and then it calls Checkpoint, and returns the error of a context that has ended.
@@ -123,10 +124,15 @@ func (s *Steps) Add(ctx context.Context, steps int) error {
 }
 
 func (s *Steps) checkpoint(ctx context.Context) error {
-	if s.count = 0; s.begun {
-		s.task.Checkpoint()
+	if s.count = 0; !s.begun {
+		if s.shared, s.begun = sharedTask(ctx), true; s.shared == nil {
+			s.task = Begin(ctx)
+		}
+	}
+	if s.shared != nil {
+		s.shared.Checkpoint()
 	} else {
-		s.task, s.begun = Begin(ctx), true
+		s.task.Checkpoint()
 	}
 	return ctx.Err()
 }
@@ -136,7 +142,7 @@ func (s *Steps) End() {
 	if s.begun {
 		s.task.End()
 	}
-	s.count, s.begun = 0, false
+	s.shared, s.count, s.begun = nil, 0, false
 }
 
 // Estimate is a task whose work can't be timed, because it is mixed with waits or is passed on to other goroutines. The

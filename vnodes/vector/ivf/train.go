@@ -19,7 +19,7 @@ const (
 	centreSamples = 256
 	iterations    = 7
 	// pauseEvery is the number of samples between two calls of a training's pause function.
-	pauseEvery = 512
+	pauseEvery = 8
 )
 
 // Trainer computes a model by k-means, from a sample of the vectors that it is shown.
@@ -122,7 +122,7 @@ func (t *Trainer) load(point []float32, sample int) {
 	}
 }
 
-// Train returns the model. It calls pause every few milliseconds, and ends with the first error that pause returns.
+// Train returns the model. It calls pause between short steps, and ends with the first error that pause returns.
 func (t *Trainer) Train(pause func(done float64) error) (*Model, error) {
 	if !t.hasCentre {
 		t.findCentre()
@@ -154,6 +154,9 @@ func (t *Trainer) Train(pause func(done float64) error) (*Model, error) {
 		t.balance(members, iteration < iterations-2)
 		for list, samples := range members {
 			t.average(centroids[list*t.width:][:t.width], samples)
+			if err := pause(float64(iteration+1) / iterations); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return newModel(t.space, centroids), nil
