@@ -19,3 +19,24 @@ func (r *Repairer) Age() (age time.Duration) {
 	}
 	return age
 }
+
+// Lag returns the longest time that a range which this node drives has waited for its turn. Unlike Age, it doesn't grow
+// while a replica is down, since a session that fails has had its turn.
+func (r *Repairer) Lag() (lag time.Duration) {
+	now := r.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, t := range r.mu.tasks {
+		if t.mine {
+			lag = max(lag, t.lag(now))
+		}
+	}
+	return lag
+}
+
+func (t *task) lag(now time.Time) time.Duration {
+	if last := t.last(); !last.IsZero() {
+		return now.Sub(last)
+	}
+	return now.Sub(t.adopted)
+}

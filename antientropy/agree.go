@@ -72,6 +72,3 @@ func (r *Repairer) await(ctx context.Context, t *task) error {
 func (r *Repairer) Pace(ctx context.Context, bytes int) error {
 	return r.pace.Take(ctx, bytes)
 }
-
-// Throttled returns how long a job has waited for that throttle so far.
-func (r *Repairer) Throttled(job string) time.Duration { return r.pace.Waited(job) }

@@ -88,6 +88,9 @@ const (
 	idleWait = 5 * time.Second
 	// share of the target that a round takes, in quarters: what is left is for ranges that have to be tried again.
 	roundQuarters = 3
+	// lateEighths of the target is how long a range waits at most for the gaps between turns. Large ranges take longer
+	// than their gaps, so the small ones must make up for that.
+	lateEighths = 7
 	// forget is how long a suspicion is kept for tasks that come into being later.
 	forget = time.Hour
 )
@@ -294,6 +297,9 @@ func (r *Repairer) next() (best *task, wait time.Duration) {
 		r.mu.nextAt = now.Add(gap)
 	}
 	d := r.mu.nextAt.Sub(now)
+	if oldest.urgent.IsZero() && oldest.lag(now) > r.Target/8*lateEighths {
+		d = 0
+	}
 	switch {
 	case best == nil && d > 0:
 		return nil, min(wait, d)

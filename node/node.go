@@ -35,6 +35,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/network"
 	"github.com/nodedb/nodedb/node/host/resources"
+	"github.com/nodedb/nodedb/node/maintenance/deadlines"
 	"github.com/nodedb/nodedb/node/maintenance/failover"
 	"github.com/nodedb/nodedb/node/maintenance/handoff"
 	"github.com/nodedb/nodedb/node/maintenance/healing"
@@ -118,6 +119,7 @@ type Node struct {
 	failover    *failover.Watcher
 	handoff     *handoff.Deliverer
 	directory   *healing.Directory
+	deadlines   deadlines.Watcher
 	healer      *healing.Healer
 	admin       *admin.API
 	security    *security.Guard
@@ -220,7 +222,7 @@ func start(ctx context.Context, n *Node) (_ *Node, err error) {
 		n.skew.Run, n.repairer.Run, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run, n.balancer.Run,
 		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
 		func(ctx context.Context) { keepLogArchive(ctx, n) }, n.failover.Run, n.cluster.locks.Run,
-		n.purger.Load().RecordAnnouncements,
+		n.purger.Load().RecordAnnouncements, n.deadlines.Run,
 	} {
 		n.jobs.Go(func() { run(life) })
 	}

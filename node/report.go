@@ -51,6 +51,7 @@ func (n *Node) vitals() *doctor.Vitals {
 	v.Tablespaces = n.engine.Tablespaces.Usage()
 	v.Tables = n.cluster.notableTables()
 	v.MoveWaits = n.topology.WaitsFor()
+	v.Shortage = n.deadlines.Shortage()
 	v.Damage = n.healer.Vitals()
 	v.Damage.RebuildWaits = n.topology.Rebuilder.WaitsFor()
 	snapshots, _ := n.snapshots.Shelf.List() // those that can be read

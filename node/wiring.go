@@ -210,6 +210,7 @@ func (n *Node) openCluster() (err error) {
 	if err := errors.Join(n.openRepair(incarnation), n.openPurge(incarnation)); err != nil {
 		return err
 	}
+	openDeadlines(n)
 	n.healer = openHealer(n)
 	return n.serveTransport()
 }

@@ -99,3 +99,22 @@ func (p *Purger) watchExpiry(ctx context.Context) {
 	pause := max(time.Second, p.Interval/expiryChecks)
 	background.Loop(ctx, background.Job{Name: "expiry_check", Pause: pause, Step: step})
 }
+
+// Backlog is what this node is purging now. It leaves out the tables that wait for their grace or for another node.
+type Backlog struct {
+	DeadBytes   int64 // uncompressed, as of the last count
+	MuchExpired bool  // of some table
+}
+
+// Backlog returns the present backlog.
+func (p *Purger) Backlog() (b Backlog) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, t := range p.mu.tables {
+		if t.busy {
+			b.DeadBytes += t.census.DeadBytes
+		}
+		b.MuchExpired = b.MuchExpired || t.behind
+	}
+	return b
+}

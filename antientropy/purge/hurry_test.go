@@ -34,6 +34,9 @@ func TestExpiredTableIsSweptEarly(t *testing.T) {
 		if m.wantSweeps(t, 2*time.Minute, 1); !m.purger.Hurried(1) {
 			t.Error("a running sweep stays throttled")
 		}
+		if !m.purger.Backlog().MuchExpired {
+			t.Error("the backlog lacks the expired table")
+		}
 	})
 }
 

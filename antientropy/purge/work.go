@@ -16,6 +16,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
+// Job is the name under which a node's own part of purging is listed and scheduled.
+const Job = "tombstone_purge"
+
 // workers is how many tables are worked on at a time, under one throttle: a small one doesn't wait for a large one.
 const workers = 4
 
@@ -109,7 +112,7 @@ func (p *Purger) work(ctx context.Context) {
 		}
 		return nil
 	}
-	background.Loop(ctx, background.Job{Name: "tombstone_purge", AtStart: true, Pause: p.Interval, Wake: p.wake, Step: step})
+	background.Loop(ctx, background.Job{Name: Job, AtStart: true, Pause: p.Interval, Wake: p.wake, Step: step})
 }
 
 // jobOf gives what is to be done for a table now, and makes it busy; nil: nothing.

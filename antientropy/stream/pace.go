@@ -2,7 +2,6 @@ package stream
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
@@ -18,17 +17,10 @@ const (
 
 // Pace applies anti_entropy_throttle to all that a node reads to repair, purge and scrub, for itself and for others.
 // It is only a ceiling: the scheduler makes that work yield to requests. nil is no bound.
-type Pace struct {
-	limit *throttle.Limit
-
-	mu     sync.Mutex
-	waited map[string]time.Duration // by job
-}
+type Pace struct{ limit *throttle.Limit }
 
 // NewPace makes a pace under a node's throttle of repair.
-func NewPace(limit *throttle.Limit) *Pace {
-	return &Pace{limit: limit, waited: map[string]time.Duration{}}
-}
+func NewPace(limit *throttle.Limit) *Pace { return &Pace{limit} }
 
 // Take accounts for n bytes, and waits until they are due or the throttle changes.
 func (p *Pace) Take(ctx context.Context, n int) error {
@@ -39,16 +31,7 @@ func (p *Pace) Take(ctx context.Context, n int) error {
 	delay, changed := p.limit.Book(now, paceBurst, func(rate float64) time.Duration { return throttle.Cost(n, rate) })
 	if delay >= leastWait {
 		throttle.Wait(ctx, delay, changed)
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.waited[sched.From(ctx).Tag().Owner] += time.Since(now)
+		sched.From(ctx).NoteThrottled(time.Since(now))
 	}
 	return ctx.Err()
-}
-
-// Waited returns how long a job has waited for the throttle so far.
-func (p *Pace) Waited(job string) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.waited[job]
 }

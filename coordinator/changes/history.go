@@ -361,8 +361,8 @@ func (s *Service) ageVersions(ctx context.Context, h schema.History, partitions 
 	tombstone.Delete(s.Clock.Now())
 	deleted := tombstone.Append(nil)
 	var copies, deletions []row.Mutation
-	var steps sched.Steps
-	defer steps.End()
+	const versionCost = 10 * time.Microsecond // with its two writes
+	var work sched.Estimate
 	for _, p := range partitions {
 		merged := row.Mutation{Storage: h.Copy, Token: p.Token, Key: p.Key}
 		deletion := row.Mutation{Storage: h.Changes, Token: p.Token, Key: p.Key}
@@ -375,13 +375,12 @@ func (s *Service) ageVersions(ctx context.Context, h schema.History, partitions 
 				err = v.mergeInto(&merged)
 				deletion.Rows = append(deletion.Rows, row.Entry{Clustering: e.Clustering, Fragment: deleted})
 			}
-			if err := cmp.Or(err, steps.Add(ctx, 1)); err != nil {
+			if work.Add(ctx, versionCost); err != nil {
 				return err
 			}
 		}
 		copies, deletions = append(copies, merged), append(deletions, deletion)
 	}
-	steps.End()
 	if err := s.write(ctx, copies); err != nil {
 		return err
 	}

@@ -199,6 +199,7 @@ func (d *Diagnosis) member(c *Cluster, m *Member) {
 	d.check("snapshots", len(v.OldSnapshots) > 0, Warning, at,
 		"has snapshots older than 30 days: "+strings.Join(v.OldSnapshots, ", "),
 		"Delete them to free disk space: nodedb clearsnapshot -t NAME --host "+cmp.Or(strings.TrimSuffix(m.HTTPAddress, ":8181"), at))
+	d.shortage(at, v.Shortage)
 	d.machine(at, v)
 }
 

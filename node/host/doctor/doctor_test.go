@@ -99,6 +99,8 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"damage-recent": func(p *patient) { p.Vitals.Damage.Incidents = 1 },
 		"set-aside":     func(p *patient) { p.Vitals.Damage.SetAside = []string{"damaged/1"} },
 		"scrub-overdue": func(p *patient) { p.Vitals.Damage.ScrubOverdue = true },
+		"too-small":     func(p *patient) { p.Vitals.Shortage.Starved = []string{"repair"} },
+		"throttled":     func(p *patient) { p.Vitals.Shortage.Throttled = []string{"repair"} },
 		"clock":         func(p *patient) { p.Skew = time.Second },
 		"hints":         func(p *patient) { p.PendingHints = 1e6 },
 		"open":          func(p *patient) { p.Open = true },

@@ -40,6 +40,7 @@ type Vitals struct {
 	PlainPasswords      bool
 	MoveWaits           string
 	Damage              Damage
+	Shortage            Shortage
 	OldSnapshots        []string
 	BuiltViews          []row.StorageID
 	Hot                 []pressure.Hot // partitions whose requests have lately travelled in groups, or used a copy

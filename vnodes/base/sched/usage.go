@@ -24,12 +24,13 @@ const (
 
 // account is the usage of one role or job.
 type account struct {
-	id       uint64
-	job      bool
-	urgency  atomic.Uint32 // of a job
-	classes  [classes]struct{ cpu, waited atomic.Int64 }
-	requests atomic.Int64 // the sum of their sizes
-	priced   int64        // requests whose CPU time is in classes; under accounts.mu
+	id        uint64
+	job       bool
+	urgency   atomic.Uint32 // of a job
+	throttled atomic.Int64  // nanoseconds
+	classes   [classes]struct{ cpu, waited atomic.Int64 }
+	requests  atomic.Int64 // the sum of their sizes
+	priced    int64        // requests whose CPU time is in classes; under accounts.mu
 }
 
 type accountKey struct {
@@ -110,6 +111,26 @@ func (s *Scheduler) Count(tag Tag, size int) {
 	if s != nil && tag.Class == Short {
 		s.accounts.of(tag).requests.Add(int64(size))
 	}
+}
+
+// Requests returns the sum of the sizes of all short requests so far.
+func (s *Scheduler) Requests() (sum int64) {
+	for _, acc := range *s.accounts.all.Load() {
+		sum += acc.requests.Load()
+	}
+	return sum
+}
+
+// NoteThrottled accounts for a wait for an operator's throttle, which no share can shorten.
+func (f *Flow) NoteThrottled(waited time.Duration) {
+	if f != nil {
+		f.account.throttled.Add(int64(waited))
+	}
+}
+
+// Throttled returns the sum of a job's waits for its throttle.
+func (s *Scheduler) Throttled(job string) time.Duration {
+	return time.Duration(s.accounts.of(Tag{Class: Maintenance, Owner: job}).throttled.Load())
 }
 
 // SetUrgency says how far a job is behind, from 0 to MaxUrgency. Its share grows accordingly, on other nodes too.
