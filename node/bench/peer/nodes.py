@@ -38,6 +38,12 @@ def until(check: Callable[[], object], what: str, seconds: float = 120) -> None:
     sys.exit(f"gave up waiting for {what}")
 
 
+def cpu_seconds(pid: int) -> float:
+    """The CPU time of a process so far. Linux only."""
+    user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+
 def open_duck(path: object = ":memory:") -> Duck:
     """Returns DuckDB with PostgreSQL's integer division and order of NULLs."""
     db = duckdb.connect(str(path), config={"autoinstall_known_extensions": False})
@@ -116,8 +122,7 @@ class Cluster:
 
     def cpu_seconds(self) -> list[float]:
         """The CPU time of each node so far. Linux only."""
-        ticks = [Path(f"/proc/{p.pid}/stat").read_text().rpartition(")")[2].split()[11:13] for p in self.processes]
-        return [(int(user) + int(system)) / os.sysconf("SC_CLK_TCK") for user, system in ticks]
+        return [cpu_seconds(p.pid) for p in self.processes]
 
     def peak_mib(self) -> int:
         """The highest resident memory of the first node so far. Linux only."""
