@@ -107,9 +107,10 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		return
 	}
 	c.noteReadLoad(r)
-	timeout := c.timeouts.Load().Read
+	timeouts := c.Timeouts().For(ctx)
+	timeout := timeouts.Read
 	if r.Spec.Key == nil {
-		timeout = c.timeouts.Load().Range
+		timeout = timeouts.Range
 		if r.Spec.Scans() {
 			ctx = sched.AsBulk(ctx)
 		}
@@ -121,7 +122,7 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 	timeout += r.Extra
 	begun := time.Now()
 	if r.Table.View != nil {
-		c.Indexes.ReadView(ctx, r, EndOf(ctx, begun, c.timeouts.Load().Range), func(page []byte, err error) {
+		c.Indexes.ReadView(ctx, r, EndOf(ctx, begun, timeouts.Range), func(page []byte, err error) {
 			c.Release(place)
 			done(page, err)
 		})
@@ -528,7 +529,8 @@ func (op *readOp) refused(n *vnodes.Node, err error) {
 		op.handOver("Finishing an incomplete lightweight transaction", op.readAfterRounds)
 		return
 	}
-	op.c.latency.Observe(n.ID, op.c.timeouts.Load().Read/4)
+	timeouts := op.c.Timeouts()
+	op.c.latency.Observe(n.ID, min(timeouts.Read/4, timeouts.For(op.ctx).Read)) // missing a short timeout says little
 	op.mu.Lock()
 	op.note(n, err)
 	op.mu.Unlock()

@@ -66,10 +66,10 @@ func (c *Coordinator) noteEnd(w *Write) {
 }
 
 // mayWait reports whether a request waits in a queue, given the number in flight for its partition. A group has one
-// deadline, so a request that ends sooner than its timeout travels alone.
+// deadline, so a request that ends sooner than its timeout, or has a timeout of its own, travels alone.
 func (h *hotPartitions) mayWait(ctx context.Context, inFlight int32, begun time.Time, timeout time.Duration) bool {
 	threshold := h.threshold.Load()
-	if threshold == 0 || int64(inFlight) <= threshold {
+	if threshold == 0 || int64(inFlight) <= threshold || TimeoutOf(ctx) != 0 {
 		return false
 	}
 	until, limited := ctx.Deadline()

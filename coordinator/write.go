@@ -153,7 +153,7 @@ func (c *Coordinator) Write(ctx context.Context, r *WriteRequest, done func(erro
 func (c *Coordinator) writeAdmitted(ctx context.Context, r *WriteRequest, done func(error)) {
 	c.stats.Writes.Add(1)
 	begun := time.Now()
-	timeout := c.timeouts.Load().Write + r.Extra
+	timeout := c.Timeouts().For(ctx).Write + r.Extra
 	until := EndOf(ctx, begun, timeout)
 	first := &r.Writes[0].Mutation
 	inFlight := c.crowded.inFlight.Of(first.Storage, first.Key).Add(1)

@@ -168,7 +168,7 @@ func (c *cluster) changeSchema(ctx context.Context, ch *schema.Change) (target s
 	if err != nil {
 		return schema.Target{}, "", unavailableVoters(err)
 	}
-	wait, cancel := context.WithTimeout(ctx, agreementTimeout)
+	wait, cancel := context.WithTimeout(ctx, max(agreementTimeout, coordinator.TimeoutOf(ctx))) // TRUNCATE may have one
 	defer cancel()
 	slow, down := c.agree(wait, st, len(doomed) > 0)
 	warning = strings.TrimSpace(disagreement(effectOf(ch, doomed), slow, down) + " " + standbyWarning(st.Ring, doomed))

@@ -199,7 +199,7 @@ func (e *Engine) run(ctx context.Context, s *Session, planned *plan.Plan, p *Par
 	if e.draw(s, p) {
 		return e.sample(s, planned.Text, p, func() (*Result, error) { return e.run(ctx, s, planned, p) })
 	}
-	res, err := e.runWatched(ctx, s, planned, p)
+	res, err := e.runTimed(ctx, s, planned, p)
 	if err != nil && !sqlsession.IsDefinition(planned) {
 		e.ConstraintCounts().Count(err)
 	}
@@ -328,11 +328,11 @@ func (e *Engine) Start(ctx context.Context, s *Session, id [16]byte, p *Params, 
 	if err == nil && e.audited(s) && e.audit.Wants(s, planned) {
 		return false // it is told of when it has ended
 	}
-	if err != nil {
+	if err != nil || len(planned.Timeouts) > 0 {
 		return false
 	}
 	p.Identity, p.Operation = s.Identity, operationOf(planned)
-	return e.allow(s, planned) == nil && e.exec.Start(ctx, planned, p, done)
+	return e.allow(s, planned) == nil && e.exec.Start(e.WithLevelTimeout(ctx, s), planned, p, done)
 }
 
 // Execute runs a prepared statement; an unknown id gives an UNPREPARED error. A statement whose table changed is
@@ -415,7 +415,7 @@ func (e *Engine) Batch(ctx context.Context, s *Session, kind BatchKind, sts []Ba
 	var res *Result
 	if err == nil {
 		p.Identity = s.Identity
-		res, err = e.exec.Batch(ctx, k, items, p)
+		res, err = e.batchTimed(ctx, s, k, items, p)
 		e.ConstraintCounts().Count(err)
 	}
 	if e.audited(s) {

@@ -75,7 +75,7 @@ func (e *Engine) WritePoints(ctx context.Context, s *Session, level consistency.
 	p := pointsPlan(tables...)
 	err := e.allow(s, p)
 	if err == nil {
-		err = e.exec.WritePoints(ctx, level, points)
+		err = e.exec.WritePoints(e.WithLevelTimeout(ctx, s), level, points)
 	}
 	e.AuditPlan(s, p, err)
 	return err

@@ -54,16 +54,17 @@ func (e *Engine) ReadTable(s *Session, q TableQuery, run func(*TableReader) erro
 
 // Watch lists the query under a text while run runs, so that operators can cancel it, and keeps it if it was slow.
 func (r *TableReader) Watch(ctx context.Context, text string, run func(context.Context) error) error {
+	limit := timeLimit{ofLevel: r.engine.levelTimeout(r.session), level: r.query.Level}
 	board := r.engine.activity
 	if board == nil {
-		return run(ctx)
+		return limit.run(ctx, run)
 	}
 	ctx, end := board.Begin(ctx, activity.RunningQuery{
 		Statement: text, Keyspace: r.query.Keyspace, Role: r.session.Identity, Client: r.session.Client,
 	})
 	defer end()
 	begun := time.Now()
-	err := run(ctx)
+	err := limit.run(ctx, run)
 	board.Took(r.query.Keyspace, text, time.Since(begun))
 	if errors.Is(context.Cause(ctx), activity.ErrCancelled) {
 		return wire.Errorf(wire.CodeInvalid, "%v", activity.ErrCancelled)

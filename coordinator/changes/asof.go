@@ -194,7 +194,7 @@ func (s *Service) awaitIndexed(ctx context.Context, log *schema.ChangeLog, first
 		if behind, err = s.stillBehind(ctx, behind, at); err != nil || len(behind) == 0 {
 			return err
 		}
-		if time.Since(begun) > s.Timeouts().Read {
+		if time.Since(begun) > s.Timeouts().For(ctx).Read {
 			return &coordinator.Timeout{Level: consistency.Quorum, BlockFor: 1}
 		}
 		if time.Since(woken) > remindAfter {

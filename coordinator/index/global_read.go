@@ -61,7 +61,7 @@ type indexRead struct {
 func (r *indexRead) read(t *schema.Table, level consistency.Level, spec storage.ReadSpec) (page []byte, err error) {
 	until := r.until
 	if until.IsZero() {
-		until = coordinator.EndOf(r.ctx, time.Now(), r.c.core.Timeouts().Range)
+		until = coordinator.EndOf(r.ctx, time.Now(), r.c.core.Timeouts().For(r.ctx).Range)
 	}
 	spec.Storage, spec.Now = t.Storage, r.now
 	request := coordinator.ReadRequest{Level: level, Table: t, Spec: spec, Trace: r.trace, Snapshot: r.snapshot}
@@ -217,7 +217,7 @@ func (l *lookup) run() (_ []byte, failed error) {
 }
 
 // isLate reports whether the page should end, because half of its time is used.
-func (l *lookup) isLate() bool { return time.Until(l.until) < l.c.core.Timeouts().Range/2 }
+func (l *lookup) isLate() bool { return time.Until(l.until) < l.c.core.Timeouts().For(l.ctx).Range/2 }
 
 func lastRow(run []row.Position) *row.Position { return &run[len(run)-1] }
 

@@ -196,7 +196,8 @@ func (c *Coordinator) writeBatch(ctx context.Context, r coordinator.WriteRequest
 
 func (c *Coordinator) awaitEntries(ctx context.Context, r coordinator.WriteRequest, b *entryBatch) error {
 	done := make(chan error, 1)
-	c.writeBatch(ctx, r, b, coordinator.EndOf(ctx, time.Now(), c.core.Timeouts().Write), func(err error) { done <- err })
+	until := coordinator.EndOf(ctx, time.Now(), c.core.Timeouts().For(ctx).Write)
+	c.writeBatch(ctx, r, b, until, func(err error) { done <- err })
 	return <-done
 }
 

@@ -81,7 +81,8 @@ func (v *viewRead) page() (_ []byte, failed error) {
 	err = inParallel(len(parts), read)
 	for refills := 0; err == nil; refills++ {
 		all, least := v.merge(parts)
-		if all.stop == nil || len(all.rows) >= wanted || refills == maxViewRefills || all.size() >= viewBytes || time.Until(v.until) < v.c.core.Timeouts().Range/2 {
+		if all.stop == nil || len(all.rows) >= wanted || refills == maxViewRefills || all.size() >= viewBytes ||
+			time.Until(v.until) < v.c.core.Timeouts().For(v.ctx).Range/2 {
 			all.keep(wanted)
 			return all.page(), nil
 		}

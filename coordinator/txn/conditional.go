@@ -128,7 +128,7 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 	defer c.core.Release(place)
 	c.stats.Conditional.Add(1)
 	c.core.TimesOf(r.Spec.Storage).MoreWrites.Add(1)
-	more := allowance{client: ctx, timeout: c.core.Timeouts().Write}
+	more := allowance{client: ctx, timeout: c.core.Timeouts().For(ctx).Write}
 	distance := c.distanceOf(r)
 	ctx, cancel := context.WithDeadline(ctx, coordinator.EndOf(ctx, time.Now(), more.timeout+r.Extra+timeoutTrips*distance))
 	defer cancel()

@@ -29,6 +29,8 @@ type member struct {
 	until time.Time
 	start groupStart[*member]
 	err   error // of its own Decide, or else of the group that another member has led
+
+	ownTimeout time.Duration // of coordinator.WithTimeout; equal within a group, which has one deadline
 }
 
 // groupStart ends the wait of an LWT or a transaction. It carries the group that the request is to lead, with itself
@@ -59,7 +61,7 @@ const (
 // group's rounds have ended.
 func (g *groups) join(ctx context.Context, name string, r *ConditionalRequest) (group []*member, err error) {
 	until, _ := ctx.Deadline()
-	m := &member{r: r, until: until, start: make(groupStart[*member], 1)}
+	m := &member{r: r, until: until, ownTimeout: coordinator.TimeoutOf(ctx), start: make(groupStart[*member], 1)}
 	if g.lanes.Enter(name, func(list []*member) []*member { return append(list, m) }) {
 		return []*member{m}, nil
 	}
@@ -81,7 +83,7 @@ func (g *groups) leave(name string, group []*member, err error) {
 // grow adds the waiting requests that can share its rounds to a group that has no proposal in doubt.
 func (g *groups) grow(name string, group []*member) []*member {
 	g.lanes.Remove(name, func(m *member) bool {
-		joins := len(group) < maxGroup && group[0].r.shares(m.r)
+		joins := len(group) < maxGroup && group[0].r.shares(m.r) && group[0].ownTimeout == m.ownTimeout
 		if joins {
 			group = append(group, m)
 		}

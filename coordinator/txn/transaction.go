@@ -87,9 +87,10 @@ func (c *Coordinator) Transact(ctx context.Context, r *Request) error {
 		return &coordinator.ClockSkew{Why: err}
 	}
 	t := &transactor{c: c, r: r, client: ctx, begun: time.Now(), span: c.Traces.Span(r.Trace, "coordinator")}
-	timeout := c.core.Timeouts().Write
+	t.ownTimeout = coordinator.TimeoutOf(ctx)
+	timeout := c.core.Timeouts().For(ctx).Write
 	if r.ReadOnly {
-		timeout = c.core.Timeouts().Read
+		timeout = c.core.Timeouts().For(ctx).Read
 	}
 	// Votes that were sent are seen through, even if the client has left.
 	var cancel context.CancelFunc

@@ -57,6 +57,8 @@ type transactor struct {
 	// Of the attempt under way.
 	view   *view.View // nil while it reads without rounds
 	ballot paxos.Ballot
+
+	ownTimeout time.Duration // see coordinator.WithTimeout
 }
 
 // enlist makes the participants that the request names.

@@ -133,7 +133,8 @@ func gather(waiting []*txnMember, free func(*txnMember) bool) (members []*txnMem
 		more = false
 		for i, r := range waiting {
 			if taken[i] || i > 0 && (len(members) == maxGroup || len(names)+len(r.names) > maxTxnGroupParts ||
-				r.t.r.Level != waiting[0].t.r.Level || !free(r) || !slices.ContainsFunc(r.names, func(n string) bool { return names[n] })) {
+				!r.t.isLike(waiting[0].t) || !free(r) ||
+				!slices.ContainsFunc(r.names, func(n string) bool { return names[n] })) {
 				continue
 			}
 			members, taken[i], more = append(members, r), true, true
@@ -143,6 +144,11 @@ func gather(waiting []*txnMember, free func(*txnMember) bool) (members []*txnMem
 		}
 	}
 	return members, names
+}
+
+// isLike reports whether two transactions can be in one group, which has one consistency level and one deadline.
+func (t *transactor) isLike(o *transactor) bool {
+	return t.r.Level == o.r.Level && t.ownTimeout == o.ownTimeout
 }
 
 func (gs *txnGroups) end(members []*txnMember) {
@@ -177,8 +183,8 @@ func (c *Coordinator) lead(members []*txnMember) {
 	}
 	t.memory.Init(c.Memory)
 	defer t.memory.Close()
-	t.allowance = allowance{client: first.client, timeout: c.core.Timeouts().Write, weight: first.allowance.weight,
-		distance: first.allowance.distance}
+	t.allowance = allowance{client: first.client, timeout: c.core.Timeouts().For(first.client).Write,
+		weight: first.allowance.weight, distance: first.allowance.distance}
 	defer t.allowance.release()
 	err := t.enlist()
 	if err == nil {

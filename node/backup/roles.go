@@ -51,10 +51,30 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 			}
 		}
 	}
+	grants = append(grants, serviceLevelStatements(catalog.Roles)...)
 	if err := r.execute(ctx, creates); err != nil {
 		return err
 	}
 	return r.grant(ctx, append(r.privilegeStatements(objects), grants...))
+}
+
+// serviceLevelStatements returns the statements that create the missing service levels, and attach them to their roles.
+func serviceLevelStatements(roles *schema.Roles) (statements []string) {
+	for _, level := range roles.ServiceLevels() {
+		create := fmt.Sprintf("CREATE SERVICE LEVEL IF NOT EXISTS %s WITH shares = %d AND workload_type = '%s'",
+			types.QuoteString(level.Name), level.Shares, level.Workload)
+		if level.Timeout != 0 {
+			create += fmt.Sprintf(" AND timeout = %dms", level.Timeout.Milliseconds())
+		}
+		statements = append(statements, create)
+	}
+	for _, name := range roles.Names() {
+		if role, _ := roles.Role(name); role.ServiceLevel != "" {
+			statements = append(statements,
+				"ATTACH SERVICE LEVEL "+types.QuoteString(role.ServiceLevel)+" TO "+types.QuoteString(name))
+		}
+	}
+	return statements
 }
 
 // rolesAround returns the last catalog up to a time, and the first one after it if there is one. It passes over the runs

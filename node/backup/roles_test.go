@@ -49,7 +49,9 @@ func TestOwnersAndPrivilegesAreRestored(t *testing.T) {
 		"REVOKE DELETE ON db__s.t FROM ann", "GRANT SELECT, INSERT ON db__s.t TO bob, PUBLIC",
 		"GRANT SELECT ON db.v TO ann",
 		"GRANT USAGE ON SEQUENCE db__s.t_id_seq, db.q TO PUBLIC", "REVOKE USAGE ON SCHEMA db__s FROM PUBLIC",
-		"REVOKE CONNECT ON DATABASE db FROM PUBLIC", "GRANT CREATE, CONNECT ON DATABASE db TO bob")
+		"REVOKE CONNECT ON DATABASE db FROM PUBLIC", "GRANT CREATE, CONNECT ON DATABASE db TO bob",
+		"CREATE SERVICE LEVEL 'L' WITH shares = 5 AND timeout = 1m AND workload_type = 'batch'",
+		"CREATE SERVICE LEVEL unused", "ATTACH SERVICE LEVEL 'L' TO bob")
 	grants := func() (all []string) {
 		roles := c.catalog().Roles
 		for _, name := range roles.Names() {
@@ -59,12 +61,12 @@ func TestOwnersAndPrivilegesAreRestored(t *testing.T) {
 					roles.GrantedTo(schema.PublicRole, on).Names()))
 			}
 		}
-		return all
+		return append(all, fmt.Sprint(roles.ServiceLevels(), *roles.EffectiveLevel("bob")))
 	}
 	want := grants()
 	_, err := d.Take(t.Context(), c.remote(), TakeOptions{})
 	must(t, err)
-	c.exec("DROP DATABASE db", "DROP ROLE ann", "DROP ROLE bob")
+	c.exec("DROP DATABASE db", "DROP ROLE ann", "DROP ROLE bob", "DROP SERVICE LEVEL 'L'", "DROP SERVICE LEVEL unused")
 	s, _, err := d.Restore(t.Context(), c.remote(), RestoreOptions{Roles: true})
 	must(t, err)
 	if got := grants(); !slices.Equal(got, want) {

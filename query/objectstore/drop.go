@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 )
 
@@ -22,7 +23,7 @@ func (b *Bucket) Drop(ctx context.Context, drop func(context.Context) error) err
 		return err
 	}
 	// A client that hangs up must not leave the shards closed, or one table without the other.
-	detached := context.WithoutCancel(ctx)
+	detached := detach(ctx)
 	ctx, cancel := context.WithTimeout(detached, closingTime)
 	defer cancel()
 	fence := b.store.newID()
@@ -74,4 +75,9 @@ func eachShard(f func(shard int) error) error {
 		calls.Go(func() error { return f(shard) })
 	}
 	return calls.Wait()
+}
+
+// detach returns a context for work that neither the client's departure nor its timeout may interrupt.
+func detach(ctx context.Context) context.Context {
+	return coordinator.WithTimeout(context.WithoutCancel(ctx), 0)
 }

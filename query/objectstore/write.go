@@ -184,7 +184,7 @@ func (c *Content) Close(ctx context.Context) {
 		return
 	}
 	c.settled = true
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
+	ctx, cancel := context.WithTimeout(detach(ctx), discardTimeout)
 	defer cancel()
 	b, written := c.bucket, c.part
 	written.Size = min(written.Size, MaxPart)

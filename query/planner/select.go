@@ -54,6 +54,8 @@ func cqlOnlyClause(m *budget.Meter, text string) string {
 		return ""
 	case sel.JSON:
 		return "SELECT JSON"
+	case sel.Timeout != nil:
+		return "USING TIMEOUT"
 	case sel.PerPartitionLimit != nil:
 		return "PER PARTITION LIMIT"
 	case slices.ContainsFunc(sel.OrderBy, func(o cql.Ordering) bool { return o.ANN != nil }):

@@ -2,6 +2,7 @@ package sqlsession
 
 import (
 	"strings"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/dialect"
@@ -23,13 +24,15 @@ var transactionModes = []string{settings.ReadOnly, settings.Isolation, settings.
 // set changes a setting. A nil value is that of the login. fresh says that the transaction has run no query,
 // so that its isolation level can still be changed, and READ ONLY turned off.
 func (s *sessionSettings) set(name string, value *string, local, fresh bool) (settings.Change, error) {
-	if value == nil {
+	resets := value == nil
+	if resets {
 		value = new(s.initial.Value(name))
 	}
 	change, err := s.current.Parse(name, *value)
 	if err != nil {
 		return change, err
 	}
+	change.Inherits = resets && s.initial.Inherits(change.Name)
 	if change.Name == settings.ReadOnly && change.Value == "off" && s.readOnly() && !fresh {
 		return change, sqlstate.Errorf(sqlstate.ActiveTransaction, "transaction read-write mode must be set before any query")
 	}
@@ -156,4 +159,20 @@ func (c *Connection) UseLevel(level consistency.Level) error {
 	}
 	c.follow()
 	return nil
+}
+
+// StatementTimeout returns statement_timeout for the next statement, or 0. It first updates the setting's default from
+// the role's service level, which may have changed.
+func (c *Connection) StatementTimeout() time.Duration {
+	s := &c.settings
+	if timeout := c.engine.Catalog().Roles.EffectiveLevel(c.session.Identity).Timeout; timeout != s.current.LevelTimeout {
+		updated := map[*settings.Session]*settings.Session{} // equal pointers stay equal, so that COMMIT keeps plans
+		for _, old := range []*settings.Session{s.current, s.lasting, s.initial} {
+			updated[old] = old.Clone()
+			updated[old].LevelTimeout = timeout
+		}
+		*s = sessionSettings{updated[s.current], updated[s.lasting], updated[s.initial]}
+		c.follow()
+	}
+	return s.current.Timeout(settings.StatementTimeout)
 }

@@ -126,6 +126,9 @@ func (r *productRun) checkSchema(via int) {
 	if len(roles) != map[bool]int{true: 2}[r.role] || r.role && len(r.local(via, "LIST ALL PERMISSIONS OF ann")) != 1 {
 		r.failf("wrong schema", "the roles through node %d are %q", via, roles)
 	}
+	if levels := r.local(via, "LIST ALL ATTACHED SERVICE LEVELS"); len(levels) != len(roles)/2 {
+		r.failf("wrong schema", "the attached service levels through node %d are %q", via, levels)
+	}
 }
 
 var numberPattern = regexp.MustCompile(`-?\d+(\.0)?`)
@@ -246,7 +249,8 @@ func (r *productRun) checkDerived(via int, t *model.Table) {
 		r.checkNearest(via, t)
 	}
 	if t.Has[model.Index] {
-		r.checkValues(via, t, fmt.Sprintf("SELECT p, %s, v FROM %s WHERE v > 0 ALLOW FILTERING", c, name), 0)
+		r.checkValues(via, t,
+			fmt.Sprintf("SELECT p, %s, v FROM %s WHERE v > 0 ALLOW FILTERING USING TIMEOUT 1m", c, name), 0)
 		r.checkIndexLookups(via, t)
 	}
 	if t.Has[model.GlobalIndex] {

@@ -299,14 +299,19 @@ func (r *productRun) toggleCheck(s productStep) stepOutcome {
 	})
 }
 
-// toggleRole makes two roles with a grant each, or drops them.
+// toggleRole makes two roles with a grant each and a service level, or drops them.
 func (r *productRun) toggleRole(productStep) stepOutcome {
 	statements := []string{
 		"CREATE ROLE readers", "CREATE ROLE ann", "ALTER ROLE ann WITH LOGIN = true",
 		"GRANT readers TO ann", "GRANT SELECT ON ALL KEYSPACES TO readers",
+		"CREATE SERVICE LEVEL slow WITH timeout = 1m", "ALTER SERVICE LEVEL slow WITH shares = 100",
+		"ATTACH SERVICE LEVEL slow TO readers",
 	}
 	if r.role = !r.role; !r.role {
-		statements = []string{"REVOKE readers FROM ann", "REVOKE SELECT ON ALL KEYSPACES FROM readers", "DROP ROLE ann", "DROP ROLE readers"}
+		statements = []string{
+			"DETACH SERVICE LEVEL FROM readers", "DROP SERVICE LEVEL slow",
+			"REVOKE readers FROM ann", "REVOKE SELECT ON ALL KEYSPACES FROM readers", "DROP ROLE ann", "DROP ROLE readers",
+		}
 	}
 	for _, cql := range statements {
 		r.ddl(model.Accept, "%s", cql)

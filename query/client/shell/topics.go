@@ -223,6 +223,18 @@ REVOKE role FROM role;`, `REVOKE MODIFY ON KEYSPACE shop FROM app;`, ""},
 	{"LIST ROLES", "list roles", `LIST ROLES [OF role] [NORECURSIVE];`, `LIST ROLES;`, `\du is short for LIST ROLES.`},
 	{"LIST PERMISSIONS", "list granted permissions",
 		`LIST ALL PERMISSIONS | permission [ON resource] [OF role] [NORECURSIVE];`, `LIST ALL PERMISSIONS OF app;`, ""},
+	{"SERVICE LEVEL", "give roles shares of a node, and a timeout",
+		`CREATE SERVICE LEVEL [IF NOT EXISTS] name [WITH option AND …];
+ALTER SERVICE LEVEL [IF EXISTS] name WITH option AND …;
+DROP SERVICE LEVEL [IF EXISTS] name;
+ATTACH SERVICE LEVEL name TO role;
+DETACH SERVICE LEVEL FROM role;
+LIST SERVICE LEVEL name;
+LIST ALL [ATTACHED] SERVICE LEVELS;
+LIST ATTACHED | EFFECTIVE SERVICE LEVEL OF role;`,
+		`CREATE SERVICE LEVEL reports WITH shares = 200 AND timeout = 30s;`,
+		"The options are shares (1 to 1000), timeout and workload_type ('interactive' or 'batch'). " +
+			"USING TIMEOUT 5s overrides the timeout for one statement."},
 }
 
 const permissionList = "ALL, ALTER, AUTHORIZE, CREATE, DESCRIBE, DROP, EXECUTE, MODIFY, SELECT, SELECT_MASKED, UNMASK"

@@ -153,7 +153,7 @@ func AgainOf(p *plan.Plan) Again {
 func againOfAccess(a *plan.Access) Again {
 	var options cql.RoleOptions
 	switch st := a.Statement.(type) {
-	case *cql.ListRoles, *cql.ListPermissions:
+	case *cql.ListRoles, *cql.ListPermissions, *cql.ListServiceLevels:
 		return AgainReads
 	case *cql.CreateRole:
 		options = st.Options

@@ -377,20 +377,11 @@ func (r *request) bind(p *plan.Plan, values [][]byte, unset []bool, names []stri
 	default:
 		r.env.Now = r.x.cluster.Seconds()
 	}
-	if len(names) > 0 {
-		var err error
-		if values, unset, err = byName(p, values, unset, names); err != nil {
-			return err
-		}
-	}
-	if len(values) != len(p.Markers) {
-		return wire.Errorf(wire.CodeInvalid, "there were %d markers(?) in CQL but %d bound variables%s", len(p.Markers), len(values), wanted(p.Markers))
-	}
-	if unset != nil && len(unset) != len(values) {
-		return wire.Errorf(wire.CodeProtocol, "%d values but %d unset flags", len(values), len(unset))
-	}
-	values, err := r.bindDocuments(p, values)
+	values, unset, err := inMarkerOrder(p, values, unset, names)
 	if err != nil {
+		return err
+	}
+	if values, err = r.bindDocuments(p, values); err != nil {
 		return err
 	}
 	copied := false
@@ -426,6 +417,21 @@ func (r *request) bind(p *plan.Plan, values [][]byte, unset []bool, names []stri
 		r.cautionBound()
 	}
 	return r.findExactFloats()
+}
+
+// inMarkerOrder returns one value for each marker of a statement.
+func inMarkerOrder(p *plan.Plan, values [][]byte, unset []bool, names []string) ([][]byte, []bool, error) {
+	if len(names) > 0 {
+		return byName(p, values, unset, names)
+	}
+	if len(values) != len(p.Markers) {
+		return nil, nil, wire.Errorf(wire.CodeInvalid, "there were %d markers(?) in CQL but %d bound variables%s",
+			len(p.Markers), len(values), wanted(p.Markers))
+	}
+	if unset != nil && len(unset) != len(values) {
+		return nil, nil, wire.Errorf(wire.CodeProtocol, "%d values but %d unset flags", len(values), len(unset))
+	}
+	return values, unset, nil
 }
 
 // maxWanted is how many markers an error lists.

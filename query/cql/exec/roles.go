@@ -25,6 +25,7 @@ type roleRequest struct {
 	ctx      context.Context
 	me       asker
 	warnings []string
+	columns  []plan.ColumnSpec // the plan's
 
 	inDatabase bool // the session has entered a database
 }
@@ -35,7 +36,8 @@ func (r *request) access(p *plan.Access) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	roles := &roleRequest{x: r.x, ctx: r.ctx, me: me, inDatabase: r.plan.Settings.OwnDatabase() != ""}
+	roles := &roleRequest{x: r.x, ctx: r.ctx, me: me, columns: r.plan.Columns,
+		inDatabase: r.plan.Settings.OwnDatabase() != ""}
 	res, err := roles.run(p, r.params.Identity)
 	r.warnings = append(r.warnings, roles.warnings...)
 	return res, err
@@ -48,6 +50,10 @@ func (r *roleRequest) run(p *plan.Access, identity string) (_ *Result, err error
 		return r.listRoles(st)
 	case *cql.ListPermissions:
 		return r.listPermissions(st, p)
+	case *cql.ListServiceLevels:
+		return r.listServiceLevels(st)
+	case *cql.ChangeServiceLevel:
+		return r.changeServiceLevel(st)
 	case *cql.CreateRole:
 		ch.Op, ch.Name, ch.IfExists, ch.Owner = schema.CreateRole, st.Role.Name, st.IfNotExists, identity
 		if err = r.mayCreate(&st.Options); err == nil {

@@ -89,6 +89,17 @@ func TestNoRoleGivesMoreThanItHas(t *testing.T) {
 		{"clerk", "LIST ROLES OF clerk", true},
 		{"clerk", "LIST ROLES OF manager", false},
 		{"dropped", "LIST ROLES", false},
+		{"root", "CREATE SERVICE LEVEL l", true},
+		{"clerk", "LIST ATTACHED SERVICE LEVEL OF clerk", true},
+		{"manager", "CREATE SERVICE LEVEL l", false},
+		{"manager", "ALTER SERVICE LEVEL l WITH shares = 1", false},
+		{"manager", "DROP SERVICE LEVEL l", false},
+		{"manager", "ATTACH SERVICE LEVEL l TO manager", false},
+		{"manager", "DETACH SERVICE LEVEL FROM manager", false},
+		{"manager", "LIST ALL SERVICE LEVELS", false},
+		{"manager", "LIST SERVICE LEVEL manager", false},
+		{"manager", "LIST ALL ATTACHED SERVICE LEVELS", false},
+		{"manager", "LIST EFFECTIVE SERVICE LEVEL OF clerk", false},
 	} {
 		x := newWithRoles(t)
 		before := x.Catalog().Epoch

@@ -93,7 +93,8 @@ func (c *compiler) needs(st cql.Statement) []Need {
 		return nil
 	case *cql.Use, *cql.Describe, *cql.Unsupported:
 		return nil
-	case *cql.CreateRole, *cql.AlterRole, *cql.DropRole, *cql.GrantRole, *cql.Grant, *cql.ListRoles, *cql.ListPermissions: // see Access
+	case *cql.CreateRole, *cql.AlterRole, *cql.DropRole, *cql.GrantRole, *cql.Grant, *cql.ListRoles, *cql.ListPermissions,
+		*cql.ChangeServiceLevel, *cql.ListServiceLevels: // see Access
 		return nil
 	}
 	panic(fmt.Sprintf("plan: no permission rule is defined for %s", st.Kind())) // TestNeeds has all statements
@@ -189,7 +190,9 @@ func (c *compiler) access(st cql.Statement) (*Access, error) {
 		on, named = &st.On, st.Permissions
 	case *cql.ListPermissions:
 		on, named = st.On, st.Permissions
-	case *cql.CreateRole, *cql.AlterRole, *cql.DropRole, *cql.GrantRole, *cql.ListRoles:
+	case *cql.CreateRole, *cql.AlterRole, *cql.DropRole, *cql.GrantRole, *cql.ListRoles, *cql.ChangeServiceLevel:
+	case *cql.ListServiceLevels:
+		c.plan.Columns = serviceLevelColumns(st)
 	default:
 		return nil, nil
 	}

@@ -62,6 +62,9 @@ var needed = map[string][]struct{ statement, needs string }{
 	"Grant":           {{"GRANT SELECT ON t TO r", "own rule"}},
 	"ListRoles":       {{"LIST ROLES", "own rule"}},
 	"ListPermissions": {{"LIST ALL PERMISSIONS", "own rule"}},
+
+	"ChangeServiceLevel": {{"CREATE SERVICE LEVEL l", "own rule"}},
+	"ListServiceLevels":  {{"LIST ALL SERVICE LEVELS", "own rule"}},
 }
 
 // TestNeeds goes through all statements that the parser has, by its code, so that none is forgotten.

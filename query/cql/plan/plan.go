@@ -81,6 +81,8 @@ type Plan struct {
 	Columns []ColumnSpec
 	// Needs are the permissions that whoever runs it must have.
 	Needs []Need
+	// Timeouts are the values of USING TIMEOUT. A batch or a transaction may have several.
+	Timeouts []*Expr
 	// Calls says that it runs functions of users, which may take their time, and be replaced.
 	Calls bool
 	// Masked is set for a SELECT of a table with masks.

@@ -63,6 +63,9 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 	if err := c.usePast(st); err != nil {
 		return nil, err
 	}
+	if err := addTimeout(c, st.Timeout); err != nil {
+		return nil, err
+	}
 	for _, o := range st.Options {
 		return nil, at(o, "Unknown option '%s' of SELECT", o.Name)
 	}

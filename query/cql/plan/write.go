@@ -110,6 +110,9 @@ func (c *compiler) target(n cql.Name) error {
 }
 
 func (c *compiler) using(u cql.Using, w *Write) (err error) {
+	if err := addTimeout(c, u.Timeout); err != nil {
+		return err
+	}
 	if u.Timestamp != nil {
 		if w.Timestamp, err = c.expr(u.Timestamp, types.BigintType, "[timestamp]"); err != nil {
 			return err
@@ -555,6 +558,9 @@ func (c *compiler) batch(st *cql.Batch) (*Batch, error) {
 	b := &Batch{Type: st.Type}
 	if st.Using.TTL != nil {
 		return nil, at(st.Using.TTL, "Global TTL on the BATCH statement is not supported.")
+	}
+	if err := addTimeout(c, st.Using.Timeout); err != nil {
+		return nil, err
 	}
 	if st.Using.Timestamp != nil {
 		var err error

@@ -16,7 +16,7 @@ func (p *parser) parseStatement() Statement {
 		if !p.accept("TABLE") {
 			p.accept("COLUMNFAMILY")
 		}
-		return &Truncate{Pos: at, Table: p.qualified("a table")}
+		return &Truncate{Pos: at, Table: p.qualified("a table"), Timeout: usingTimeout(p)}
 	case p.accept("BEGIN"):
 		if p.accept("TRANSACTION") {
 			return p.transaction(at)
@@ -114,6 +114,9 @@ func (p *parser) using(u *Using, ttl bool) {
 		switch {
 		case p.accept("TIMESTAMP"):
 			u.Timestamp = p.number("a timestamp in microseconds")
+		case u.Timeout == nil && p.is("TIMEOUT"):
+			p.next()
+			u.Timeout = timeoutValue(p)
 		case ttl && p.accept("TTL"):
 			u.TTL = p.number("a TTL in seconds")
 		default:
@@ -378,6 +381,7 @@ func (p *parser) selectTail(st *Select) {
 		p.next()
 		p.next()
 	}
+	st.Timeout = usingTimeout(p)
 	if p.accept("WITH") {
 		st.Options = p.properties()
 	}

@@ -29,6 +29,11 @@ func (w *printer) statement(st Statement) {
 	case *Truncate:
 		w.words("TRUNCATE ")
 		w.qualified(st.Table)
+		w.using(Using{Timeout: st.Timeout})
+	case *ChangeServiceLevel:
+		w.changeServiceLevel(st)
+	case *ListServiceLevels:
+		w.listServiceLevels(st)
 	case *Describe:
 		w.describe(st)
 	case *CreateFunction:
@@ -83,6 +88,7 @@ func (w *printer) selectStatement(st *Select) {
 	w.optional(" PER PARTITION LIMIT ", st.PerPartitionLimit)
 	w.optional(" LIMIT ", st.Limit)
 	w.when(st.AllowFiltering, " ALLOW FILTERING")
+	w.using(Using{Timeout: st.Timeout})
 	w.properties(" WITH ", st.Options)
 }
 
@@ -162,19 +168,21 @@ func (w *printer) part(key Expr, isField bool, field string) {
 }
 
 func (w *printer) using(u Using) {
-	timestamp, _ := u.Timestamp.(*Marker)
-	ttl, _ := u.TTL.(*Marker)
-	if timestamp != nil && ttl != nil && ttl.Index < timestamp.Index { // bind parameters keep their order
-		w.optional(" USING TTL ", u.TTL)
-		w.optional(" AND TIMESTAMP ", u.Timestamp)
-		return
-	}
+	names, values := [...]string{"TIMESTAMP ", "TTL ", "TIMEOUT "}, [...]Expr{u.Timestamp, u.TTL, u.Timeout}
 	words := " USING "
-	if u.Timestamp != nil {
-		w.optional(words+"TIMESTAMP ", u.Timestamp)
-		words = " AND "
+	for i := range values {
+		for j := i + 1; j < len(values); j++ { // bind parameters keep their order
+			this, _ := values[i].(*Marker)
+			if other, _ := values[j].(*Marker); this != nil && other != nil && other.Index < this.Index {
+				names[i], names[j] = names[j], names[i]
+				values[i], values[j] = values[j], values[i]
+			}
+		}
+		if values[i] != nil {
+			w.optional(words+names[i], values[i])
+			words = " AND "
+		}
 	}
-	w.optional(words+"TTL ", u.TTL)
 }
 
 func (w *printer) insert(st *Insert) {

@@ -64,6 +64,10 @@ func (p *parser) access(at Pos) Statement {
 		return p.grant(at, false)
 	case p.accept("REVOKE"):
 		return p.grant(at, true)
+	case p.accept("ATTACH"):
+		return levelParser{p}.change(at, "ATTACH")
+	case p.accept("DETACH"):
+		return levelParser{p}.change(at, "DETACH")
 	case p.accept("ADD"):
 		if p.at("IDENTITY") {
 			return p.unsupported(at, "ADD")

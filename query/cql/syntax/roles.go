@@ -161,8 +161,11 @@ func (p *parser) role() Ident {
 	return p.name("a role")
 }
 
-// roleStatement reads what follows CREATE, ALTER or DROP if it is ROLE or USER, or gives nil.
+// roleStatement reads what follows CREATE, ALTER or DROP if it is ROLE, USER or SERVICE LEVEL, or gives nil.
 func (p *parser) roleStatement(at Pos, verb string) Statement {
+	if levels := (levelParser{p}); levels.atService() {
+		return levels.change(at, verb)
+	}
 	user := p.at("USER")
 	if !user && !p.at("ROLE") {
 		return nil
@@ -377,6 +380,9 @@ func (p *parser) isResource() bool {
 
 // listed reads what follows LIST.
 func (p *parser) listed(at Pos) Statement {
+	if st := (levelParser{p}).listing(at); st != nil {
+		return st
+	}
 	if p.at("ROLES") || p.at("USERS") {
 		st := &ListRoles{Pos: at, Users: p.is("USERS")}
 		p.next()

@@ -117,7 +117,8 @@ type DropType struct {
 // Truncate is TRUNCATE [TABLE] name.
 type Truncate struct {
 	Pos
-	Table Name
+	Table   Name
+	Timeout Expr // nil without USING TIMEOUT
 }
 
 // Use is USE keyspace.
@@ -127,10 +128,11 @@ type Use struct {
 	NameAt   Pos
 }
 
-// Using is what stands behind USING: expressions (an integer or a marker), nil when not given.
+// Using is what stands behind USING: expressions (a constant or a marker), nil when not given.
 type Using struct {
 	Timestamp Expr // µs
 	TTL       Expr // seconds
+	Timeout   Expr // a duration
 }
 
 // Insert is INSERT … VALUES or INSERT … JSON.
@@ -190,7 +192,7 @@ type Delete struct {
 	Pos
 	Table    Name
 	Targets  []DeleteTarget
-	Using    Using // TIMESTAMP only
+	Using    Using // without TTL
 	Where    []Relation
 	IfExists bool
 	If       []Relation
@@ -209,7 +211,7 @@ const (
 type Batch struct {
 	Pos
 	Type       BatchKind
-	Using      Using       // TIMESTAMP only
+	Using      Using       // without TTL
 	Statements []Statement // *Insert, *Update, *Delete
 }
 
@@ -241,6 +243,7 @@ type Select struct {
 	PerPartitionLimit Expr // nil without; an integer or a marker
 	Limit             Expr // nil without; an integer or a marker
 	AllowFiltering    bool
+	Timeout           Expr       // nil without USING TIMEOUT
 	Options           []Property // WITH …
 }
 

@@ -21,6 +21,7 @@ const (
 type Change struct {
 	Name, Value string // as SHOW reports them
 	Warning     string // for the client, if the value is not the one that it asked for
+	Inherits    bool   // statement_timeout follows Session.LevelTimeout from now on
 }
 
 // Unknown returns the error for a name that is no setting.
@@ -59,10 +60,14 @@ func (s *Session) Parse(name, value string) (Change, error) {
 
 // With returns the session with a change. It returns s itself if nothing changes, so that its plans stay current.
 func (s *Session) With(c Change) (*Session, error) {
-	if value, ok := s.Get(c.Name); ok && value == c.Value {
+	if value, ok := s.Get(c.Name); ok && value == c.Value && s.Inherits(c.Name) == c.Inherits {
 		return s, nil
 	}
 	next := s.Clone()
+	if c.Inherits {
+		delete(next.Values, c.Name)
+		return next, nil
+	}
 	if next.Values[c.Name] = c.Value; next.Bytes() > MaxBytes {
 		return nil, sqlstate.Errorf(sqlstate.ProgramLimitExceeded,
 			"a session's settings may have at most %d KiB in total", MaxBytes>>10)
@@ -75,6 +80,11 @@ func (s *Session) With(c Change) (*Session, error) {
 		}
 	}
 	return next, err
+}
+
+// Inherits reports whether a setting is statement_timeout, and follows the service level because it has not been set.
+func (s *Session) Inherits(name string) bool {
+	return name == StatementTimeout && (s == nil || s.Values[name] == "")
 }
 
 // Bytes estimates the memory of the settings.
@@ -94,6 +104,9 @@ func (s *Session) Value(name string) string {
 
 // Timeout returns the value of a timeout setting; 0: there is no limit.
 func (s *Session) Timeout(name string) time.Duration {
+	if s.Inherits(name) {
+		return s.LevelTimeout
+	}
 	if s.Values[name] == "" {
 		return 0
 	}

@@ -30,6 +30,8 @@ type Session struct {
 	InDatabase bool `msgpack:",omitempty"`
 	// Temporary is the keyspace of the session's temporary tables, which may not exist. "": it can have none.
 	Temporary string `msgpack:",omitempty"`
+	// LevelTimeout is the timeout of the role's service level, and the default of statement_timeout.
+	LevelTimeout time.Duration `msgpack:",omitempty"`
 }
 
 // Get returns the value of a setting as SHOW reports it. The name's case does not matter.
@@ -41,6 +43,9 @@ func (s *Session) Get(name string) (string, bool) {
 	if s != nil {
 		if value, ok := s.Values[d.Name]; ok {
 			return value, true
+		}
+		if d.Name == StatementTimeout {
+			return formatDuration(s.LevelTimeout), true
 		}
 	}
 	return d.Default, !d.custom
@@ -99,8 +104,8 @@ func (s *Session) AppendKey(b []byte) []byte {
 	if s == nil {
 		return b
 	}
-	return fmt.Appendf(b, "%q %q %d %t %q %q %t %s", s.User, s.Database, s.PID, s.Postgres, s.Path, s.Values, // fmt sorts a map's keys
-		s.InDatabase, s.Temporary)
+	return fmt.Appendf(b, "%q %q %d %t %q %q %t %s %d", // fmt sorts a map's keys
+		s.User, s.Database, s.PID, s.Postgres, s.Path, s.Values, s.InDatabase, s.Temporary, s.LevelTimeout)
 }
 
 // OwnDatabase returns the session's database if CREATE DATABASE has made it, and otherwise "".

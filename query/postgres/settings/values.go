@@ -191,11 +191,15 @@ func parseDuration(value string) (time.Duration, error) {
 
 func duration(_ *Session, value string) (string, error) {
 	d, err := parseDuration(value)
+	return formatDuration(d), err
+}
+
+func formatDuration(d time.Duration) string {
 	if d == 0 {
-		return "0", err
+		return "0"
 	}
 	unit := timeUnits[slices.IndexFunc(timeUnits, func(u timeUnit) bool { return d%u.size == 0 })]
-	return strconv.FormatInt(int64(d/unit.size), 10) + unit.name, nil
+	return strconv.FormatInt(int64(d/unit.size), 10) + unit.name
 }
 
 func searchPath(s *Session, value string) (string, error) {

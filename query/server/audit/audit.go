@@ -170,7 +170,7 @@ func (e *Event) of(p *plan.Plan) {
 	}
 }
 
-// rolesOf are the roles that a statement names.
+// rolesOf are the roles and service levels that a statement names.
 func rolesOf(st cql.Statement) []string {
 	switch st := st.(type) {
 	case *cql.CreateRole:
@@ -183,6 +183,14 @@ func rolesOf(st cql.Statement) []string {
 		return []string{st.Role.Name, st.Member.Name}
 	case *cql.Grant:
 		return []string{st.Role.Name}
+	case *cql.ChangeServiceLevel:
+		var names []string
+		for _, name := range []*cql.Ident{st.Level, st.Role} {
+			if name != nil {
+				names = append(names, name.Name)
+			}
+		}
+		return names
 	}
 	return nil
 }

@@ -153,6 +153,7 @@ func (c *call) receive(r *http.Request) (err error) {
 	}
 	c.session = query.NewSession(r.RemoteAddr, login)
 	c.ctx = c.Engine.Scheduler().AdmitHTTP(c.ctx, c.session.Identity, r.RemoteAddr, int64(len(c.body)))
+	c.ctx = c.Engine.WithLevelTimeout(c.ctx, c.session)
 	if encoding := r.Header.Get("Content-Encoding"); encoding != "" && encoding != "identity" {
 		if err := c.decompress(encoding); err != nil {
 			return err

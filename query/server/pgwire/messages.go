@@ -8,7 +8,6 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/query/planner"
-	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlsession"
@@ -51,7 +50,7 @@ func (c *conn) answer(ctx context.Context, m pgproto3.FrontendMessage) error {
 
 // timed returns a context that ends at the session's statement_timeout.
 func (c *conn) timed(ctx context.Context) (context.Context, context.CancelFunc) {
-	if timeout := c.state.Settings().Timeout(settings.StatementTimeout); timeout > 0 {
+	if timeout := c.state.StatementTimeout(); timeout > 0 {
 		return context.WithTimeoutCause(ctx, timeout, errTimeout)
 	}
 	return ctx, func() {}

@@ -119,7 +119,7 @@ func (c *conn) plan(ctx context.Context, st *statement) (err error) {
 	case *plan.Select, *plan.Describe, *plan.Transaction:
 		st.columns = sql.ShownColumns(st.plan, st.plan.Columns)
 	case *plan.Access:
-		if syntax.Words(text, 1)[0] == "list" && c.reply == nil {
+		if st.columns = st.plan.Columns; st.columns == nil && syntax.Words(text, 1)[0] == "list" && c.reply == nil {
 			return errorf(sqlstate.FeatureNotSupported,
 				"LIST is available only over the CQL protocol; query the tables in system_auth instead")
 		}

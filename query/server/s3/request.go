@@ -126,6 +126,7 @@ func (r *request) authenticate() (err error) {
 	}
 	r.session = query.NewSession(r.RemoteAddr, r.signed.Login)
 	r.ctx = opts.Engine.Scheduler().AdmitHTTP(r.ctx, r.session.Identity, r.RemoteAddr, 0) // its chunks are paced
+	r.ctx = opts.Engine.WithLevelTimeout(r.ctx, r.session)
 	return r.adoptParameters()
 }
 
