@@ -45,6 +45,7 @@ type Scheduler struct {
 	o        Options
 	started  time.Time
 	accounts accounts
+	disk     disk
 
 	hurried      atomic.Bool   // policy.hurried, when it was last asked
 	shortWaiting atomic.Int32  // waiters of the class Short
@@ -80,6 +81,7 @@ func New(o Options) *Scheduler {
 	}
 	s.accounts.init(o.CPUTime)
 	s.register(o.Metrics)
+	s.registerDisk(o.Metrics)
 	return s
 }
 
