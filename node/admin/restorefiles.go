@@ -11,7 +11,6 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -105,7 +104,6 @@ func (a *API) ingest(ctx context.Context, body []byte) error {
 	if err != nil || head.Version != 1 || head.Start >= head.End {
 		return &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "invalid SSTable ingest request: expected version 1"}
 	}
-	sched.From(ctx).Disk(ctx, len(body))
 	a.ingesting.Lock()
 	defer a.ingesting.Unlock()
 	view, admitted := a.Coordinator.Admission.Enter(a.Cluster)
@@ -113,7 +111,7 @@ func (a *API) ingest(ctx context.Context, body []byte) error {
 	if t, ok := view.Catalog.TableByStorage(head.Storage); !ok || !neverPurges(t) || view.Horizons.Of(t.Storage) != row.NoHorizon || view.Ring.Epoch() != head.Ring {
 		return errNoFiles
 	}
-	in := a.Store.NewIngest(head.Storage, vnodes.Range{Start: head.Start, End: head.End}, 0)
+	in := a.Store.NewIngest(head.Storage, vnodes.Range{Start: head.Start, End: head.End}, 0).Under(ctx)
 	defer in.Discard()
 	if err := in.Add(body[at:]); err != nil {
 		return err

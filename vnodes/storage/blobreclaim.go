@@ -15,19 +15,15 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const (
 	// reclaimPause is the least time between a deletion and the pass that frees its space, so that one pass serves many.
-	// After a long pass the pause is reclaimRest times its duration, up to maxReclaimPause.
-	reclaimPause    = time.Minute
-	reclaimRest     = 20
-	maxReclaimPause = time.Hour
+	reclaimPause = time.Minute
 	// toleratedGarbage is the share of a blob file that deleted rows may take before its other rows are relocated.
 	toleratedGarbage = 0.5
-	// relocationRate bounds what a pass writes, in bytes per second.
-	relocationRate = 32 << 20
 	// blobRowOverhead is the most that a blob file takes for each row beyond its bytes, the footer included.
 	blobRowOverhead = 160
 	// flushedPageBytes bounds the keys and rows that one iterator reads from SSTables.
@@ -46,10 +42,10 @@ func (bs *blobs) leftGarbage(id row.StorageID) {
 // reclaimBlobs frees the space of deleted rows in blob files. Pebble would not: it compacts a level by its size, and
 // the tombstone of a large row is small.
 func (bs *blobs) reclaimBlobs(ctx context.Context, _ *background.Run) (failed error) {
-	if err := sleep(ctx, bs.pause); err != nil {
+	if err := sleep(ctx, reclaimPause); err != nil {
 		return err
 	}
-	begun, tables := time.Now(), bs.tables.Load()
+	tables := bs.tables.Load()
 	for _, id := range slices.Sorted(maps.Keys(tables.inBlobs)) {
 		t := tables.kinds.get(id)
 		if t == nil || t.reclaimed.Swap(true) {
@@ -61,7 +57,6 @@ func (bs *blobs) reclaimBlobs(ctx context.Context, _ *background.Run) (failed er
 			failed = err
 		}
 	}
-	bs.pause = min(max(reclaimPause, reclaimRest*time.Since(begun)), maxReclaimPause)
 	return failed
 }
 
@@ -168,13 +163,16 @@ func (bs *blobs) relocate(ctx context.Context, id row.StorageID, from map[uint64
 			return err
 		}
 		bs.pace.await(r.bytes)
+		sched.From(ctx).Disk(ctx, 2*r.bytes) // it is read, and written to the log
+		task := sched.Begin(ctx)
+		defer task.End()
 		if err := bs.writeAgain(r.key); err != nil {
 			return err
 		}
 		moved = true
 		bs.space.wrote(r.bytes)
 		bs.relocated.Add(uint64(r.bytes))
-		return sleep(ctx, time.Duration(r.bytes)*time.Second/relocationRate)
+		return ctx.Err()
 	})
 	return moved, err
 }
@@ -206,8 +204,10 @@ func (bs *blobs) eachFlushedRow(ctx context.Context, id row.StorageID, do func(f
 			return err
 		}
 		var rows []flushedRow
+		task := sched.Begin(ctx)
 		more := it.First()
 		for read := 0; more && read < flushedPageBytes; more = it.Next() {
+			task.Checkpoint()
 			v := it.LazyValue()
 			r := flushedRow{key: bytes.Clone(it.Key()), bytes: v.Len()}
 			if inBlobFile(v) {
@@ -216,6 +216,7 @@ func (bs *blobs) eachFlushedRow(ctx context.Context, id row.StorageID, do func(f
 			rows = append(rows, r)
 			read += len(r.key) + len(v.ValueOrHandle)
 		}
+		task.End()
 		if from = nil; more {
 			from = bytes.Clone(it.Key())
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"sync/atomic"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -27,19 +26,16 @@ const minBlobBytes = 256
 //  3. The format file says blobFormat before Pebble's format is raised.
 type blobs struct {
 	part
-	look  chan struct{} // wakes reclaimBlobs, capacity 1
-	flush blobFlush
+	look chan struct{} // wakes reclaimBlobs, capacity 1
 
 	failures blobFailures
 
 	reads, relocated atomic.Uint64 // rows; bytes
-	pause            time.Duration // before the next run of reclaimBlobs, which alone uses it
 }
 
 func (bs *blobs) init(core *engineCore) { bs.engineCore, bs.look = core, make(chan struct{}, 1) }
 
 func (bs *blobs) start() {
-	bs.pause = reclaimPause
 	bs.jobs.Start(background.Job{Name: "blob_reclaim", Wake: bs.look, Step: bs.reclaimBlobs})
 }
 

@@ -368,21 +368,6 @@ func TestRepairOfBlobFilesLosesOnlyWhatItNames(t *testing.T) {
 	}
 }
 
-func TestBlobFlushRestsUnlessItIsAwaited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		e := openBlobs(t, disk.Crashable())
-		defer func() { check(t, e.Close()) }()
-		for i, flush := range []func() error{func() error { return e.Flush(t.Context()) }, e.db.Flush} {
-			apply(t, e, insert(testTable, fmt.Sprint(i), "", 1, strings.Repeat("x", 8*blobPieceBytes)))
-			begun := time.Now()
-			check(t, flush())
-			if took, want := time.Since(begun), time.Duration(i)*8*flushRest; took != want {
-				t.Errorf("flush %d took %v, want %v", i, took, want)
-			}
-		}
-	})
-}
-
 func TestBlobWritesWaitForASlowFlush(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	synctest.Test(t, func(t *testing.T) {

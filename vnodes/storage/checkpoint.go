@@ -19,7 +19,7 @@ func (e *Engine) Flush(ctx context.Context) error {
 		return err
 	}
 	defer e.leave()
-	defer e.blobs.flush.hurry()()
+	defer e.flushing.hurry()()
 	flushed, err := e.db.AsyncFlush()
 	if err != nil {
 		return err

@@ -36,6 +36,7 @@ type engineCore struct {
 	space     spaceGuard
 	doubt     inDoubt
 	pace      pace
+	flushing  flushState
 	memTable  int64 // bytes of one
 	placement placement
 	log       atomic.Pointer[logState] // the newest log

@@ -116,7 +116,7 @@ func (in *Integrity) cutOut(ctx context.Context, damage []Damage, spans []Span) 
 func (in *Integrity) excise(ctx context.Context, damage []Damage, spans []Span) (unseen []Span, err error) {
 	in.doubt.beginAll()
 	defer in.doubt.endAll()
-	defer in.blobs.flush.hurry()()
+	defer in.flushing.hurry()()
 	defer in.hot.lockAll()()
 	in.hot.large.rewrites++
 	defer in.headers.forgetAll()

@@ -40,8 +40,10 @@ func (e *Engine) Export(ctx context.Context, spec *ReadSpec, dst []byte) (file [
 	if *page, err = e.Read(ctx, spec, *page); err != nil {
 		return nil, nil, err
 	}
+	var steps sched.Steps
+	defer steps.End()
 	file, err = appendSorted(slices.Grow(dst, len(*page)+len(*page)/16), func(add func(key, value []byte) error) (err error) {
-		stop, err = eachEntry(spec.Storage, *page, add)
+		stop, err = eachEntry(spec.Storage, *page, inSlices(ctx, &steps, add))
 		return err
 	})
 	if err != nil {

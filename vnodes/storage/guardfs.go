@@ -140,13 +140,10 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if err != nil {
 		return nil, err
 	}
-	if strings.HasSuffix(name, blobSuffix) && c == "pebble-memtable-flush" {
-		f = &flushedBlob{File: f, owner: &g.e.blobs}
-	}
 	if !strings.HasSuffix(name, blobSuffix) && c == "pebble-compaction" {
 		f = compactionOutput{File: f, owner: &g.e.compactor}
 	}
-	return &tableFile{File: g.e.blobs.failures.watch(name, f)}, nil
+	return g.e.schedule(&tableFile{File: g.e.blobs.failures.watch(name, f)}, c), nil
 }
 
 // createMarker makes the empty file whose name says which manifest counts. Pebble v2.1.7 syncs the directory only once the new marker is there and the old one gone:
@@ -305,7 +302,9 @@ func (f *guardFile) sync(full bool, do func() error) error {
 	if err == nil {
 		call := f.g.e.slow.begin(f)
 		err = do()
-		f.g.e.slow.end(call)
+		if took := f.g.e.slow.end(call); f.log && full && f.g.e.mode == SyncBatch {
+			f.g.e.jobs.Scheduler().Synced(took)
+		}
 	}
 	if err != nil {
 		f.g.e.fail(fmt.Errorf("%w: sync %s: %w", ErrFailStop, f.name, err))

@@ -12,11 +12,23 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // stagedPrefix begins the names of SSTables that lie in the store's directory and are not part of it yet.
 const stagedPrefix = "staged-"
+
+// sharedLogBytes is how much of a file is written to the commit log at a time while many requests wait for that log.
+const sharedLogBytes = 64 << 10
+
+// bulkWriteBytes returns how much of a file is written to the commit log at a time.
+func (e *engineCore) bulkWriteBytes() int {
+	if e.jobs.Scheduler().SyncsAwaited() {
+		return sharedLogBytes
+	}
+	return limits.Part / 4
+}
 
 // Ingest takes the SSTables (export.go) of one range of a table, in their order. Their rows are merged with what is here, and with what is written meanwhile.
 // For one goroutine, and one at a time for a range.
@@ -25,6 +37,7 @@ const stagedPrefix = "staged-"
 // those of a table with indexes, with blob files or in memory, go the way of writes instead.
 type Ingest struct {
 	e            *Engine
+	ctx          context.Context // see Under
 	id           row.StorageID
 	tokens       vnodes.Range
 	lower, upper []byte
@@ -36,8 +49,14 @@ type Ingest struct {
 
 // NewIngest begins to take a range that doesn't wrap. A file with fewer than least bytes of keys and rows is not worth a place of its own. Discard it in the end.
 func (e *Engine) NewIngest(id row.StorageID, r vnodes.Range, least int) *Ingest {
-	in := &Ingest{e: e, id: id, tokens: r, least: least}
+	in := &Ingest{e: e, ctx: context.Background(), id: id, tokens: r, least: least}
 	in.lower, in.upper = appendRangeBounds(nil, nil, id, r)
+	return in
+}
+
+// Under has the ingest scheduled as the work of a context, and returns it. Add may fail once ctx has ended.
+func (in *Ingest) Under(ctx context.Context) *Ingest {
+	in.ctx = ctx
 	return in
 }
 
@@ -57,14 +76,17 @@ func (in *Ingest) Add(file []byte) error {
 		return err
 	}
 	c, err := in.check(file)
+	if ended := in.ctx.Err(); ended != nil {
+		return ended
+	}
 	if err != nil {
 		return fmt.Errorf("%w: %s", ErrBadFile, err.Error()) // not wrapped: it is no corruption of this store
 	}
 	if t.series != nil {
-		return e.applySeriesTable(t.id, c.table)
+		return e.applySeriesTable(in.ctx, t.id, c.table)
 	}
 	if c.bytes < in.least || !t.takesFiles() || e.tables.Load().inBlobs[t.id] {
-		return e.applyTable(c.table)
+		return in.applyTable(c.table)
 	}
 	if c.header != nil && !t.headersLogged.Load() { // a write of one has readers look for headers, now and after a restart
 		if err := e.ApplyParts(c.header.Split(nil)); err != nil {
@@ -98,7 +120,9 @@ func (in *Ingest) check(file []byte) (c checkedFile, err error) {
 	if c.table, err = sortedTable(file); err != nil {
 		return c, err
 	}
-	err = eachOperand(c.table, func(key, value []byte) error {
+	var steps sched.Steps
+	defer steps.End()
+	err = eachOperand(c.table, inSlices(in.ctx, &steps, func(key, value []byte) error {
 		n := splitKey(key)
 		if n == len(key) || bytes.Compare(key, in.lower) < 0 || bytes.Compare(key, in.upper) >= 0 || bytes.Compare(key, c.last) <= 0 {
 			return fmt.Errorf("the key %v is out of range or order", keyFormatter(key))
@@ -121,7 +145,7 @@ func (in *Ingest) check(file []byte) (c checkedFile, err error) {
 		}
 		_, err := row.DecodeHeader(value)
 		return err
-	})
+	}))
 	return c, err
 }
 
@@ -138,23 +162,30 @@ func operandMutation(key, value []byte) row.Mutation {
 }
 
 // applyTable writes the rows of a checked file.
-func (e *Engine) applyTable(table []byte) error {
+func (in *Ingest) applyTable(table []byte) error {
 	var parts []row.Mutation
-	size := 0
-	err := eachOperand(table, func(key, value []byte) error {
-		m := operandMutation(key, value)
-		parts = m.Split(parts)
-		if size += len(key) + len(value); size < limits.Part/4 {
-			return nil
-		}
+	var steps sched.Steps
+	defer steps.End()
+	size, most := 0, in.e.bulkWriteBytes()
+	apply := func() error {
+		steps.End()
+		sched.From(in.ctx).Disk(in.ctx, size)
 		full := parts
 		parts, size = parts[:0], 0
-		return e.ApplyParts(full)
-	})
+		return in.e.ApplyParts(full)
+	}
+	err := eachOperand(table, inSlices(in.ctx, &steps, func(key, value []byte) error {
+		m := operandMutation(key, value)
+		parts = m.Split(parts)
+		if size += len(key) + len(value); size < most {
+			return nil
+		}
+		return apply()
+	}))
 	if err != nil {
 		return err
 	}
-	return e.ApplyParts(parts)
+	return apply()
 }
 
 // ApplyParts writes the results of row.Mutation.Split, as many at a time as Apply accepts, and waits for them.
@@ -181,7 +212,7 @@ func (in *Ingest) stage(table []byte) error {
 		return e.verdict(err)
 	}
 	e.space.wrote(len(table))
-	if _, err = f.Write(table); err == nil {
+	if err = writeInPieces(in.ctx, f, table); err == nil {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
@@ -228,7 +259,7 @@ func (in *Ingest) applyStaged() error {
 	for _, path := range in.staged {
 		table, err := readWhole(in.e.fs, path)
 		if err == nil {
-			err = in.e.applyTable(table)
+			err = in.applyTable(table)
 		}
 		if err != nil {
 			return err
@@ -241,7 +272,7 @@ func (in *Ingest) applyStaged() error {
 func (e *Engine) ingest(id row.StorageID, paths []string) error {
 	e.doubt.beginAll() // the row cache can't follow
 	defer e.doubt.endAll()
-	defer e.blobs.flush.hurry()()
+	defer e.flushing.hurry()()
 	e.leasing.revokeTable(id)
 	defer e.hot.lockAll()() // who has read a key to put it as one value would cover the file's operand; a drop would miss it
 	e.hot.large.rewrites++

@@ -146,10 +146,10 @@ func (e *Engine) eventListener() *pebble.EventListener {
 		WALCreated: func(pebble.WALCreateInfo) { e.ramp.logCreated() },
 		FlushBegin: func(pebble.FlushInfo) {
 			e.doubt.flushBegins()
-			e.blobs.flush.begin()
+			e.flushing.begin()
 		},
 		FlushEnd: func(pebble.FlushInfo) {
-			e.blobs.flush.running.Store(false)
+			e.flushing.running.Store(false)
 			e.wroteFiles()
 		},
 		CompactionEnd: func(pebble.CompactionInfo) { e.wroteFiles() },

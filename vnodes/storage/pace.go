@@ -25,7 +25,8 @@ type pace struct {
 	look  chan struct{} // there may be more or less to flush or compact, capacity 1
 	slept atomic.Uint64
 
-	sleeping atomic.Int64 // callers of await
+	sleeping  atomic.Int64 // callers of await
+	sublevels atomic.Int32 // of L0
 }
 
 // changed is called when memtables or L0 have changed. It must not block.
@@ -63,10 +64,12 @@ func (e *Engine) watchPace() {
 			continue
 		}
 		m := e.db.Metrics()
+		e.pace.sublevels.Store(m.Levels[0].Sublevels)
 		rate := paceOf(int(m.Levels[0].Sublevels), m.MemTable.Size*memTableBytes/uint64(e.memTable))
 		if before := e.pace.rate.Swap(rate); (before == 0) != (rate == 0) {
 			message := "storage: flushes and compactions have caught up, writes are no longer slowed down"
 			if rate != 0 {
+				e.flushing.hurry()() // ends a flush's wait for the disk
 				message = "storage: flushes or compactions are behind, writes are slowed down"
 			}
 			e.logger.Info(message, "l0_sublevels", m.Levels[0].Sublevels, "memtable_bytes", m.MemTable.Size)

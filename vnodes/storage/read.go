@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -159,8 +160,14 @@ func (e *Engine) read(ctx context.Context, from source, spec *ReadSpec, buf []by
 	if err != nil {
 		return nil, fmt.Errorf("storage: read: %w", err)
 	}
-	e.counts.reads.Add(1)
+	var began time.Time
+	if e.counts.reads.Add(1)%sampledReads == 0 && spec.Key != nil {
+		began = time.Now()
+	}
 	page, found, err := e.readWhole(ctx, from, t, spec, buf)
+	if !began.IsZero() && len(page) <= blockBytes {
+		sched.From(ctx).SampledRead(time.Since(began), sampledReads)
+	}
 	if err == nil {
 		if found != nil || !e.doubt.spares(spec, page) {
 			err = e.durable(ctx, spec, t, found)
@@ -325,6 +332,7 @@ func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec
 	if err == nil {
 		r.endSkipping()
 	}
+	r.announceScan()
 	if closed := r.cur.close(); err == nil {
 		err = closed
 	}

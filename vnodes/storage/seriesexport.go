@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
@@ -83,7 +84,7 @@ func checkSortedPoints(value []byte) error {
 func isSortedChunk(value []byte) bool { return len(value) > 0 && value[0] == sortedChunk }
 
 // applySeriesTable writes the rows of a checked file of a series table.
-func (e *Engine) applySeriesTable(id row.StorageID, table []byte) error {
+func (e *Engine) applySeriesTable(ctx context.Context, id row.StorageID, table []byte) error {
 	var (
 		w     series.BatchWriter
 		chunk series.Chunk
@@ -91,13 +92,19 @@ func (e *Engine) applySeriesTable(id row.StorageID, table []byte) error {
 		arena []byte
 	)
 	w.Reset(id)
+	task, most := sched.Begin(ctx), e.bulkWriteBytes()
+	defer task.End()
 	flush := func() error {
+		task.Pause()
+		defer task.Resume()
+		task.Disk(len(w.Sections))
 		done := make(chan error, 1)
 		e.ApplySeries([]series.Batch{w.Batch}, func(err error) { done <- err })
 		defer w.Reset(id)
 		return <-done
 	}
 	err := eachOperand(table, func(key, value []byte) (err error) {
+		task.Checkpoint()
 		token, partition, n := parseKey(nil, key)
 		if key[n] == markerHeader {
 			header := operandMutation(key, value)
@@ -115,7 +122,7 @@ func (e *Engine) applySeriesTable(id row.StorageID, table []byte) error {
 				continue
 			}
 			w.Series(token, partition, nil) // for each row: it cuts long sections
-			if w.Row(rows[i].Clustering, rows[i].Fragment); len(w.Sections) >= limits.Part/4 {
+			if w.Row(rows[i].Clustering, rows[i].Fragment); len(w.Sections) >= most {
 				err = flush()
 			}
 		}

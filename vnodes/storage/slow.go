@@ -78,16 +78,17 @@ func (s *slowDisk) watch(file *string, bulk bool) *diskCall {
 	return nil
 }
 
-// end logs a call that took long.
-func (s *slowDisk) end(c *diskCall) {
+// end returns the duration of a call, or 0 if it was not watched. It logs a call that took long.
+func (s *slowDisk) end(c *diskCall) (took time.Duration) {
 	if c == nil {
-		return
+		return 0
 	}
 	file := c.file.Load()
-	if took := time.Duration(s.now() - c.since.Swap(0)); took >= slowDiskAfter {
+	if took = time.Duration(s.now() - c.since.Swap(0)); took >= slowDiskAfter {
 		s.slow.Add(1)
 		s.logger.Warn("storage: slow disk", "file", *file, "took", took.Round(time.Millisecond))
 	}
+	return took
 }
 
 // now is never 0.

@@ -1,0 +1,102 @@
+package storage
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/disk"
+)
+
+// openScheduled returns an engine whose scheduler takes a millisecond to find a free core.
+func openScheduled(t *testing.T) (*Engine, *sched.Scheduler) {
+	s := sched.New(sched.Options{Cores: 1, Yield: func(bool) { time.Sleep(time.Millisecond) }})
+	e := must(Open(Options{FS: disk.Memory(), Dir: "/data", Jobs: background.NewRunner(nil, s)}))
+	t.Cleanup(func() { check(t, e.Close()) })
+	return e, s
+}
+
+func waitedBy(s *sched.Scheduler, job string) time.Duration {
+	usage := s.Usage()
+	if i := slices.IndexFunc(usage, func(u sched.Usage) bool { return u.Owner == job }); i >= 0 {
+		return usage[i].Waited
+	}
+	return 0
+}
+
+func TestFlushesAndCompactionsWaitUnlessOverdue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, s := openScheduled(t)
+		for i := range 2 {
+			check(t, e.PutSystem(Pair{Key: "k", Value: []byte{byte(i)}}))
+			s.Served()
+			check(t, e.db.Flush())
+		}
+		s.Served()
+		check(t, e.db.Compact(t.Context(), []byte{0}, []byte{0xFF}, false))
+		if waitedBy(s, flushJob) == 0 || waitedBy(s, compactionJob) == 0 {
+			t.Errorf("not both have waited: %+v", s.Usage())
+		}
+		synctest.Wait()
+		waits := func() string {
+			var all []bool
+			for _, category := range []vfs.DiskWriteCategory{"pebble-memtable-flush", "pebble-compaction", "pebble-wal"} {
+				s.Served()
+				began, f := time.Now(), e.schedule(blackHole{}, category)
+				must(f.Write([]byte("block")))
+				check(t, f.Close())
+				all = append(all, time.Since(began) > 0)
+			}
+			return fmt.Sprint(all)
+		}
+		for _, c := range []struct {
+			sublevels int32
+			lag, rate int64
+			want      string
+		}{
+			{4, e.memTable / 8, 0, "[true true false]"},
+			{paceL0 - 1, 0, 0, "[true false false]"},
+			{0, e.memTable / 3, 0, "[false true false]"},
+			{0, 0, paceFastest, "[false false false]"},
+		} {
+			e.pace.sublevels.Store(c.sublevels)
+			e.pace.rate.Store(c.rate)
+			e.flushing.written.Store(-2 * c.lag)
+			if got := waits(); got != c.want {
+				t.Errorf("%+v: a flush, a compaction and the log wait: %s", c, got)
+			}
+		}
+	})
+}
+
+// An ingest may wait for a flush while it locks out all writes.
+func TestHurryEndsAFlushsWaitForTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, s := openScheduled(t)
+		repair := sched.From(s.ForJob(t.Context(), "repair"))
+		for range 250 {
+			repair.Charge(0, 10<<10)
+			s.AwaitsSync()
+			s.Synced(time.Second)
+			time.Sleep(time.Millisecond)
+		}
+		repair.Disk(t.Context(), 8<<20)
+		check(t, e.PutSystem(Pair{Key: "k", Value: []byte(strings.Repeat("x", 100))}))
+		must(e.db.AsyncFlush())
+		time.Sleep(50 * time.Millisecond)
+		if !e.flushing.running.Load() {
+			t.Error("the flush did not wait for the disk")
+		}
+		defer e.flushing.hurry()()
+		if synctest.Wait(); e.flushing.running.Load() {
+			t.Error("the flush still waits")
+		}
+	})
+}
