@@ -22,7 +22,7 @@ func newObjectStore(n *Node, engine *query.Engine) *objectstore.Store {
 	}
 	return objectstore.New(objectstore.Options{
 		Executor: engine.Executor(), Collects: collects, NewID: n.Host.NewID, Logger: n.logger,
-		Steady: n.purger.Load().SteadyTime, Pacer: n.jobs.Pacer, Metrics: n.metrics, ChunkBytes: n.Host.ObjectChunkBytes,
+		Steady: n.purger.Load().SteadyTime, Metrics: n.metrics, ChunkBytes: n.Host.ObjectChunkBytes,
 	})
 }
 

@@ -22,7 +22,6 @@ import (
 	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -37,8 +36,8 @@ func testContent(version int) string { return strings.Repeat(fmt.Sprintf("%4d", 
 func (c *cluster) createBucket(options ...string) *objectstore.Store {
 	s := objectstore.New(objectstore.Options{
 		Executor: c.node.Engine().Executor(), ChunkBytes: 64, Logger: slog.New(slog.DiscardHandler), Metrics: metrics.NewRegistry(),
-		Collects: func(*schema.Table, vnodes.Token) bool { return true }, Pacer: &background.Pacer{},
-		NewID: func() (id [16]byte) { _, _ = rand.Read(id[:]); return id },
+		Collects: func(*schema.Table, vnodes.Token) bool { return true },
+		NewID:    func() (id [16]byte) { _, _ = rand.Read(id[:]); return id },
 	})
 	records, chunks := s.Definitions("pics")
 	c.exec(strings.Replace(oneReplica, "ks", "s3", 1), cql.Format(records)+strings.Join(options, ""),

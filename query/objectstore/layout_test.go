@@ -14,8 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
-	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // Released buckets depend on every line of the golden file.
@@ -77,48 +76,18 @@ func TestPartsRoundTrip(t *testing.T) {
 	})
 }
 
-func watchCount(requests func() int64) *background.Watch {
-	var p background.Pacer
-	p.Connect(background.AllRequests, func() background.Load { return background.Load{Requests: requests()} })
-	return watchRequests(&p)
-}
-
-func TestTransfersYieldOnlyOnABusyNode(t *testing.T) {
-	var requests int64
-	p := &pacer{requests: watchCount(func() int64 { return requests }), waited: metrics.NewRegistry().Counter("nodedb_waited_total", "")}
-	for range 100 {
-		p.took(upload, 20*time.Millisecond, ChunkBytes)
-		p.took(download, time.Millisecond, ChunkBytes) // must not speed up uploads
-	}
-	now := time.Now()
-	tenth := func(answered int64) (delay time.Duration) {
-		requests, now = requests+answered, now.Add(time.Second)
-		for range 10 {
-			delay = p.delay(now, upload, ChunkBytes)
-		}
-		return delay.Round(time.Millisecond)
-	}
-	for _, c := range []struct {
-		answered int64
-		want     time.Duration
-	}{{0, 0}, {busyRate - 1, 0}, {busyRate, 10 * time.Duration(busySpacing[upload]) * 20 * time.Millisecond}, {0, 0}} {
-		if got := tenth(c.answered); got != c.want {
-			t.Errorf("beside %d requests a second, the tenth chunk waits %v, want %v", c.answered, got, c.want)
-		}
-	}
-}
-
-func TestChunksAreSmallOnABusyNode(t *testing.T) {
+func TestChunksAreSmallBesideManyShortWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		busyFrom := time.Now().Add(time.Hour)
-		p := &pacer{requests: watchCount(func() int64 { return max(0, time.Since(busyFrom).Milliseconds()) })}
-		if got := p.chunkBytes(t.Context(), largePart); got != ChunkBytes {
-			t.Errorf("an idle node has chunks of %d bytes", got)
-		}
-		time.Sleep(time.Hour) // virtual time: the average over that hour is far below busyRate
-		for _, size := range []int64{largePart, 8 << 20} {
-			if got := p.chunkBytes(t.Context(), size); got != busyChunkBytes {
-				t.Errorf("a part of %d bytes has chunks of %d on a busy node", size, got)
+		s := sched.New(sched.Options{})
+		ctx := s.ForClient(t.Context(), "", "")
+		for _, c := range []struct{ writeBytes, want int }{{100, busyChunkBytes}, {bulkBytes, ChunkBytes}, {-1, ChunkBytes}} {
+			for range 1000 {
+				sched.From(forTransfer(ctx, int64(c.writeBytes))).AwaitsSync()
+				s.Synced(time.Millisecond)
+				time.Sleep(time.Millisecond) // virtual time
+			}
+			if got := chunkBytes(ctx); got != c.want {
+				t.Errorf("beside writes of %d bytes, chunks have %d bytes, want %d", c.writeBytes, got, c.want)
 			}
 		}
 	})

@@ -43,6 +43,7 @@ func (b *Bucket) Upload(ctx context.Context, key, id string) (*Record, error) {
 // PutPart adds content from StagePart to an upload, in the place of an earlier part with that number. The caller sets
 // the part's Number, ETag and Checksum; sum is the value of that checksum, which the object will keep.
 func (b *Bucket) PutPart(ctx context.Context, upload, part *Record, c *Content, sum []byte) error {
+	ctx = forTransfer(ctx, c.part.Size)
 	stored := c.part
 	stored.Number, stored.Checksum = part.Number, sum
 	part.kind, part.Key, part.ID, part.Parts = kindPart, upload.Key, upload.ID, []Part{stored}

@@ -22,6 +22,7 @@ func (b *Bucket) Get(ctx context.Context, key string) (*Record, error) {
 // Put makes staged content the object of its key, if the condition holds. The caller sets the object's Attributes, ETag
 // and Checksum, and Put sets the other fields.
 func (b *Bucket) Put(ctx context.Context, object *Record, c *Content, condition Condition) error {
+	ctx = forTransfer(ctx, c.part.Size)
 	object.kind, object.Key, object.Size, object.data = kindObject, c.key, c.part.Size, c.data
 	if c.writing != nil {
 		object.Parts = []Part{c.part}

@@ -7,11 +7,13 @@ import (
 	"hash/crc32"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -28,6 +30,7 @@ type Reader struct {
 
 	ahead   []*fetch
 	current *fetch // its data is what is not yet read
+	work    sched.Estimate
 }
 
 // fetch is the read of one chunk. Its other fields are set when done is closed.
@@ -42,7 +45,7 @@ type fetch struct {
 // Close.
 func (b *Bucket) NewReader(ctx context.Context, object *Record, offset, length int64) *Reader {
 	r := &Reader{bucket: b, parts: object.Parts, offset: offset, left: length, current: &fetch{}}
-	r.ctx, r.cancel = context.WithCancel(ctx)
+	r.ctx, r.cancel = context.WithCancel(forTransfer(ctx, length))
 	if object.Parts == nil {
 		r.current.data, r.left = object.data[offset:offset+length], 0
 	}
@@ -88,6 +91,7 @@ func (r *Reader) advance() error {
 	}
 	r.current, r.ahead = r.ahead[0], r.ahead[1:]
 	<-r.current.done
+	r.work.Add(r.ctx, time.Duration(len(r.current.data))*downloadByteTime)
 	return r.current.err
 }
 
@@ -122,7 +126,7 @@ func (b *Bucket) readChunk(ctx context.Context, part *Part, number int, into *fe
 	s := readChunk.with(part.id[:], integer(number))
 	errMissing := fmt.Errorf("%w: chunk %d of its part %x is missing or has a wrong checksum", ErrDamaged, number, part.id)
 	read := func(level consistency.Level) error {
-		return b.store.transfer(ctx, download, size, func() error {
+		return b.store.transfer(ctx, size, func() error {
 			res, err := b.run(ctx, s, exec.Params{Level: level, RowBytes: size})
 			if err != nil {
 				return err

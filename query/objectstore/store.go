@@ -24,7 +24,6 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -72,8 +71,6 @@ type Options struct {
 	Collects func(t *schema.Table, token vnodes.Token) bool
 	// Steady is the time by which objects expire, in microseconds. It follows no large jump of the clock at once.
 	Steady func() int64
-	// Pacer counts the requests of the node's other protocols. Transfers make way for them.
-	Pacer *background.Pacer
 	// NewID returns a random UUID.
 	NewID   func() [16]byte
 	Logger  *slog.Logger
@@ -87,7 +84,7 @@ type Store struct {
 	opts     Options
 	exec     *exec.Executor
 	inFlight chan struct{} // one element for each chunk that is being read or written
-	pace     pacer
+	waited   metrics.Counter
 	// quorumUntil is when writes of chunks wait for all replicas again, in nanoseconds since 1970.
 	quorumUntil atomic.Int64
 
@@ -111,8 +108,8 @@ func New(o Options) *Store {
 	m := o.Metrics
 	return &Store{
 		opts: o, exec: o.Executor.With(o.Executor.Cluster(), unguarded), inFlight: make(chan struct{}, maxChunksInFlight),
-		pace: pacer{requests: watchRequests(o.Pacer), waited: m.Counter("nodedb_s3_yield_seconds_total",
-			"Time that chunks have waited to make way for the requests of other protocols.")},
+		waited: m.Counter("nodedb_s3_yield_seconds_total",
+			"Time that chunks have waited to make way for short requests."),
 		collected: m.Counter("nodedb_s3_collected_chunks_total", "Chunks of deleted, replaced and abandoned data that this node has deleted."),
 		abandoned: m.Counter("nodedb_s3_abandoned_uploads_total", "Uploads that this node has aborted because they were idle for a day, or by a lifecycle rule."),
 		expired:   m.Counter("nodedb_s3_expired_objects_total", "Objects that this node has deleted because of a lifecycle rule."),

@@ -71,7 +71,9 @@ func fill(r io.Reader, buffer []byte) (n int, err error) {
 // write cuts body into chunks, and writes a window of them at a time.
 func (c *Content) write(ctx context.Context, body io.Reader, size int64) error {
 	b := c.bucket
-	c.part = Part{id: b.store.newID(), chunkBytes: int64(min(b.store.opts.ChunkBytes, b.store.pace.chunkBytes(ctx, size)))}
+	ctx = forTransfer(ctx, size)
+	body = &slicedBody{ctx: ctx, body: body}
+	c.part = Part{id: b.store.newID(), chunkBytes: int64(min(b.store.opts.ChunkBytes, chunkBytes(ctx)))}
 	bufferBytes := c.part.chunkBytes
 	if size >= 0 {
 		bufferBytes = min(bufferBytes, size+1)
@@ -151,7 +153,7 @@ func (b *Bucket) writeChunk(ctx context.Context, part [16]byte, number int, data
 	defer budget.Recover(&err, "writing a chunk")
 	s := writeChunk.with(integer(int(crc32.Checksum(data, castagnoli))), data, part[:], integer(number))
 	write := func(level consistency.Level) error {
-		return b.store.transfer(ctx, upload, len(data), func() error {
+		return b.store.transfer(ctx, len(data), func() error {
 			_, err := b.run(ctx, s, exec.Params{Level: level, Timestamp: stamp})
 			return err
 		})
