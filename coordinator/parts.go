@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // A replica takes a message whole or not at all: one mutation of a table that was dropped meanwhile, or their number or size together, makes it refuse all of them.
@@ -43,12 +44,14 @@ func (op *writeOp) sendParts(n *nodeWrite) {
 }
 
 // SendHints delivers mutations' bytes to a replica that missed them and owns them under view: as one message, unless it refuses that. done is called for each, by
-// its index, with its own outcome.
-func (c *Coordinator) SendHints(view *view.View, to *vnodes.Node, mutations [][]byte, timeout time.Duration, done func(i int, err error)) {
-	c.sendTogether(view, to, mutations, timeout, func(err error) {
+// its index, with its own outcome. The replica schedules the write as work of the job.
+func (c *Coordinator) SendHints(
+	job sched.Tag, view *view.View, to *vnodes.Node, mutations [][]byte, timeout time.Duration, done func(i int, err error),
+) {
+	c.sendTogether(job, view, to, mutations, timeout, func(err error) {
 		if half := len(mutations) / 2; half > 0 && inParts(err) {
-			c.SendHints(view, to, mutations[:half], timeout, done)
-			c.SendHints(view, to, mutations[half:], timeout, func(i int, err error) { done(half+i, err) })
+			c.SendHints(job, view, to, mutations[:half], timeout, done)
+			c.SendHints(job, view, to, mutations[half:], timeout, func(i int, err error) { done(half+i, err) })
 			return
 		}
 		for i := range mutations {
@@ -57,14 +60,17 @@ func (c *Coordinator) SendHints(view *view.View, to *vnodes.Node, mutations [][]
 	})
 }
 
-func (c *Coordinator) sendTogether(view *view.View, to *vnodes.Node, mutations [][]byte, timeout time.Duration, done func(error)) {
+func (c *Coordinator) sendTogether(
+	job sched.Tag, view *view.View, to *vnodes.Node, mutations [][]byte, timeout time.Duration, done func(error),
+) {
 	m := &message.WriteMessage{Fence: message.Fence{Ring: view.Ring.Epoch(), Needs: view.Epoch, Clock: c.Clock.Tentative()}, Mutations: mutations, Background: true}
 	if to.ID == c.Self {
+		m.Tag = job
 		c.Local.Write(m, done)
 		return
 	}
 	m.Encode(func(body []byte) {
 		c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(to), Verb: rpc.VerbWrite, Body: body, Timeout: timeout, Class: rpc.Bulk,
-			Done: func(_ []byte, err error) { done(err) }})
+			Tag: job, Done: func(_ []byte, err error) { done(err) }})
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -120,7 +121,8 @@ func (d *redelivery) send(n *nodeDelivery) {
 		}
 		return
 	}
-	d.c.SendHints(d.view, n.node, n.mutations, d.c.timeouts.Load().Write, func(i int, err error) { d.answer(n, i, err) })
+	job := sched.Tag{Class: sched.Maintenance, Owner: "batchlog_replay", Urgency: sched.MaxUrgency} // the batch is late
+	d.c.SendHints(job, d.view, n.node, n.mutations, d.c.timeouts.Load().Write, func(i int, err error) { d.answer(n, i, err) })
 }
 
 // answer takes the outcome of one node's i-th mutation.

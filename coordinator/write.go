@@ -452,7 +452,7 @@ func (op *writeOp) writeOwn(self int, f *message.Fence) {
 
 // ownMessage gives the own replica's message; its mutations go into room.
 func (op *writeOp) ownMessage(n *nodeWrite, f *message.Fence, room []row.Mutation) message.WriteMessage {
-	m := message.WriteMessage{Fence: *f, Decoded: room, Trace: op.span.On("replica")}
+	m := message.WriteMessage{Fence: *f, Decoded: room, Trace: op.span.On("replica"), Tag: op.tag()}
 	for _, t := range n.targets {
 		if points := op.targets[t].points; points != nil {
 			m.Points = append(m.Points, *points)
@@ -524,8 +524,14 @@ func (op *writeOp) makeCall(n *nodeWrite, body []byte, done func([]byte, error))
 	}
 	n.call = rpc.Call{To: op.c.Cluster.Peer(n.node), Verb: op.verb(), Body: body, Timeout: left, Trace: op.r.Trace, Done: done}
 	n.call.Class = op.class
-	n.call.Tag.Owner = sched.From(op.ctx).Role() // a replica only counts a write, so it needs no more
+	n.call.Tag = op.tag()
 	return true
+}
+
+// tag returns the class and role of the write. A replica only counts a write, so it needs no more.
+func (op *writeOp) tag() sched.Tag {
+	flow := sched.From(op.ctx)
+	return sched.Tag{Class: flow.Tag().Class, Owner: flow.Role()}
 }
 
 // remoteDone gives what takes a remote node's answer.

@@ -1,9 +1,10 @@
 package hints
 
 import (
+	"slices"
 	"time"
 
-	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
 )
 
@@ -11,94 +12,52 @@ import (
 const (
 	// paceBurst is how much may be sent at once after a pause.
 	paceBurst = 100 * time.Millisecond
-	// windowEvery is how often the rate is set anew.
-	windowEvery = 250 * time.Millisecond
-	// minForeground is how many requests of clients a window has when hints make way for them; fewer say nothing of how long one takes.
-	minForeground = 8
-	// minSample is how many requests beside hints can show that one usually takes less: the mean of fewer is often low by chance.
-	minSample = 128
-	// firstRate is where a replay begins, and minRate what it always may: bytes a second.
+	// firstRate is the bytes a second at which a replay begins, so that it builds no queue before a slow link.
 	firstRate = 4 << 20
-	minRate   = 128 << 10
-	// foregroundShare: beside foreground work a replay has at most this part of its limit.
-	foregroundShare = 4
-	// latencySlack is by how much a request may take longer than usual in any case: where usual is less than a millisecond, noise is more than half of it.
-	latencySlack = 500 * time.Microsecond
+	// raiseEvery is how often the rate doubles.
+	raiseEvery = 250 * time.Millisecond
+	// minRate is the bytes a second below which shedding doesn't lower the rate.
+	minRate = 128 << 10
 	// firstShedPause doubles each time a peer sheds again, up to maxShedPause.
 	firstShedPause = 100 * time.Millisecond
 	maxShedPause   = 5 * time.Second
 )
 
-// governor decides how fast one peer's hints go out, so that requests of clients don't feel it. It is pure: time and load are given to it.
-//
-//	limit    never exceeded
-//	rate     grows fast while there are no requests. Beside them it grows slowly, to a share of the limit, and halves in each window
-//	         in which they take half as long again as they did before the replay
-//	shed     the peer had no room: half the rate, after a pause
+// governor keeps one peer's hints within the operator's limit. If the peer sheds hints, it pauses and halves the rate.
+// It is pure. The schedulers of both nodes make way for requests.
 type governor struct {
 	limit float64 // bytes a second
 	rate  float64 // bytes a second, at most limit
 	chunk int64   // Options.BatchBytes
 
 	bucket throttle.Bucket
-	window time.Time       // its end
-	before background.Load // at its begin
-	sample background.Load // at the begin of the requests that may show what is usual
+	raised time.Time // when the rate last doubled
 
 	shedPause time.Duration
 	shedUntil time.Time
 }
 
-func newGovernor(limit, chunk int64, now time.Time, l background.Load) *governor {
-	return &governor{limit: float64(limit), rate: min(firstRate, float64(limit)), chunk: chunk, window: now.Add(windowEvery), before: l, sample: l}
+func newGovernor(limit, chunk int64, now time.Time) *governor {
+	return &governor{limit: float64(limit), rate: min(firstRate, float64(limit)), chunk: chunk, raised: now}
 }
 
-// setLimit applies a changed limit at once. Nothing is owed to the old one, and a low rate rises to where a replay begins.
-func (g *governor) setLimit(limit int64) {
+// adjust applies a changed limit at once, and forgives what was owed to the old one. It also raises the rate.
+func (g *governor) adjust(now time.Time, limit int64) {
 	if float64(limit) != g.limit {
 		g.limit, g.rate = float64(limit), min(max(g.rate, firstRate), float64(limit))
 		g.bucket.Forgive()
 	}
+	if min(now.Sub(g.raised), now.Sub(g.shedUntil)) >= raiseEvery {
+		g.rate, g.raised = min(2*g.rate, g.limit), now
+	}
 }
-
-// due reports whether a window has ended.
-func (g *governor) due(now time.Time) bool { return !now.Before(g.window) }
-
-// observe sets the rate by what happened in a window that has ended. usualNs is how long a request takes without hints, 0 if nobody knows: then it is this window's
-// figure. What is known after the window is given back: beside hints a request takes no less than without, so what is usual is at most that. (The peer may have
-// come back right after a rush of requests, beside which nothing could ever seem slow.)
-func (g *governor) observe(now time.Time, l background.Load, usualNs int64) (usual int64) {
-	n, each := l.Since(g.before)
-	g.before, g.window = l, now.Add(windowEvery)
-	if n < minForeground {
-		g.rate = min(2*g.rate, g.limit)
-		return usualNs
-	}
-	if usualNs == 0 {
-		usualNs = int64(each)
-	}
-	if m, mean := l.Since(g.sample); m >= minSample {
-		g.sample = l
-		usualNs -= max(0, usualNs-int64(mean)) / usualWeight
-	}
-	if u := time.Duration(usualNs); each > max(u+u/2, u+latencySlack) {
-		g.slower()
-	} else {
-		g.rate = max(min(g.rate*1.25, g.limit/foregroundShare), g.least())
-	}
-	return usualNs
-}
-
-func (g *governor) least() float64 { return min(minRate, g.limit) }
-
-func (g *governor) slower() { g.rate = max(g.rate/2, g.least()) }
 
 // shed is told that the peer had no room.
 func (g *governor) shed(now time.Time) {
 	if now.Before(g.shedUntil) {
 		return // batches that were under way together
 	}
-	g.slower()
+	g.rate = max(g.rate/2, min(minRate, g.limit))
 	if now.Sub(g.shedUntil) > maxShedPause {
 		g.shedPause = 0 // long ago
 	}
@@ -119,24 +78,29 @@ func (g *governor) sent(now time.Time, n int64) {
 	g.bucket.Book(now, throttle.Cost(int(n), g.rate), paceBurst)
 }
 
-// look gives the load now.
-func (s *Store) look() background.Load { return s.o.Pacer.Load(background.Coordinated) }
+// deliveryJob is the name of the job that replays hints.
+const deliveryJob = "hint_delivery"
 
-// usualWeight: a new sample of what is usual counts a quarter.
-const usualWeight = 4
+// Tag returns the tag under which replicas apply this store's hints.
+func (s *Store) Tag() sched.Tag {
+	return sched.Tag{Class: sched.Maintenance, Owner: deliveryJob, Urgency: uint8(s.urgency.Load())}
+}
 
-// learnUsual notes how long requests take while nothing is replayed.
-func (s *Store) learnUsual(before background.Load) background.Load {
-	now := s.look()
+// updateUrgency raises the job's share as the hints of a running replay near their maximum age or size: from half of a
+// limit on, and fully at seven eighths. Hints for a peer that is down don't count, since no share would help them.
+func (s *Store) updateUrgency(scheduler *sched.Scheduler) {
+	limits, now, used := s.limits.Load(), s.o.Now(), 0.0
 	s.mu.Lock()
-	replaying := s.mu.active > 0
-	s.mu.Unlock()
-	if n, each := now.Since(before); n >= minForeground && !replaying {
-		old := s.usual.Load()
-		if old == 0 {
-			old = int64(each)
+	defer s.mu.Unlock()
+	for _, p := range s.mu.peers {
+		first := slices.IndexFunc(p.segments, func(seg *segment) bool { return seg.settled < seg.records })
+		if p.replaying && first >= 0 {
+			age := now.Sub(time.UnixMilli(p.segments[first].oldestMs))
+			used = max(used, float64(p.bytes)/float64(limits.MaxBytes), float64(age)/float64(limits.MaxAge))
 		}
-		s.usual.Store(old + (int64(each)-old)/usualWeight)
 	}
-	return now
+	const calm, urgent = 0.5, 0.875
+	urgency := int(sched.MaxUrgency * min(max((used-calm)/(urgent-calm), 0), 1))
+	s.urgency.Store(int32(urgency))
+	scheduler.SetUrgency(deliveryJob, urgency)
 }

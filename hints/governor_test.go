@@ -4,90 +4,47 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
-// A transcript of one governor: what each window's requests do to the rate.
-func TestGovernorMakesWay(t *testing.T) {
-	const limit, MiB = 32 << 20, 1 << 20
-	now, l := time.Unix(1000, 0), background.Load{}
-	g := newGovernor(limit, 32<<10, now, l)
-	window := func(requests int64, each time.Duration) string {
-		now = now.Add(windowEvery)
-		if !g.due(now) {
-			t.Fatal("a window does not end")
+func TestUrgencyRisesAsHintsNearALimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPeers()
+		s := open(t, testOptions(disk.Crashable(), p))
+		s.SetLimits(Limits{MaxAge: 100 * time.Second})
+		add(t, s, host(1), strings.Repeat("x", 1000))
+		p.set(func() { p.hold = true })
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { s.Run(ctx) })
+		after := func(seconds time.Duration) uint8 {
+			time.Sleep(seconds * time.Second)
+			synctest.Wait()
+			return s.Tag().Urgency
 		}
-		l.Requests, l.Took = l.Requests+requests, l.Took+time.Duration(requests)*each
-		g.observe(now, l, int64(2*time.Millisecond))
-		return fmt.Sprintf("%.2f", g.rate/MiB)
-	}
-	for i, step := range []struct {
-		requests int64
-		each     time.Duration
-		rate     string
-	}{
-		{0, 0, "8.00"},                        // nobody there: twice as fast
-		{7, time.Second, "16.00"},             // too few requests to go by
-		{100, 2 * time.Millisecond, "8.00"},   // requests: at most the share
-		{100, 3 * time.Millisecond, "8.00"},   // within half as long again
-		{100, 4 * time.Millisecond, "4.00"},   // slower than that
-		{100, 400 * time.Millisecond, "2.00"}, // still
-		{100, 2 * time.Millisecond, "2.50"},   // well again: a quarter more
-		{0, 0, "5.00"},
-		{0, 0, "10.00"},
-		{0, 0, "20.00"},
-		{0, 0, "32.00"},
-	} {
-		if got := window(step.requests, step.each); got != step.rate {
-			t.Errorf("step %d, %d requests of %v: %s MiB/s, want %s", i, step.requests, step.each, got, step.rate)
-		}
-	}
-	for range 20 {
-		window(100, time.Second)
-	}
-	want(t, "the least rate", g.rate, float64(minRate))
-	want(t, "bytes a message at it", g.batch(), minRate/10)
-}
-
-// After a rush of requests, beside which nothing would seem slow, what is usual comes down to what requests take beside hints; a few that are fast by chance say nothing.
-func TestGovernorForgetsARush(t *testing.T) {
-	now, l, usual := time.Unix(1000, 0), background.Load{}, int64(20*time.Millisecond)
-	g := newGovernor(32<<20, 32<<10, now, l)
-	window := func(requests int64, each time.Duration) {
-		now = now.Add(windowEvery)
-		l.Requests, l.Took = l.Requests+requests, l.Took+time.Duration(requests)*each
-		usual = g.observe(now, l, usual)
-	}
-	window(100, time.Millisecond)
-	want(t, "usual after a few requests", usual, int64(20*time.Millisecond))
-	for range 40 {
-		window(100, 2*time.Millisecond)
-	}
-	if usual < int64(2*time.Millisecond) || usual > int64(2200*time.Microsecond) {
-		t.Errorf("%s is usual where requests take 2 ms", time.Duration(usual))
-	}
-	rate := g.rate
-	window(100, 4*time.Millisecond)
-	want(t, "rate beside requests that take twice as long", g.rate, rate/2)
-	for range 40 {
-		window(100, 4*time.Millisecond)
-	}
-	if usual > int64(2200*time.Microsecond) {
-		t.Errorf("hints that make requests slow made %s usual", time.Duration(usual))
-	}
+		want(t, "by age", []uint8{after(50), after(20), after(20)}, []uint8{0, 3, sched.MaxUrgency})
+		s.SetLimits(Limits{MaxBytes: 1500})
+		want(t, "by size", after(1), 3)
+		p.held[0](nil)
+		want(t, "after the delivery", after(1), 0)
+		cancel()
+		running.Wait()
+		closeStore(t, s)
+	})
 }
 
 // Batches that are under way together shed once; each shedding after a pause doubles it.
 func TestGovernorPausesWhenThePeerSheds(t *testing.T) {
 	now := time.Unix(1000, 0)
-	g := newGovernor(32<<20, 32<<10, now, background.Load{})
+	g := newGovernor(32<<20, 32<<10, now)
 	for _, pause := range []time.Duration{100, 200, 400, 800, 1600, 3200, 5000, 5000} {
 		for range 3 {
 			g.shed(now)
@@ -97,6 +54,8 @@ func TestGovernorPausesWhenThePeerSheds(t *testing.T) {
 	}
 	want(t, "rate", g.rate, float64(minRate))
 	now = now.Add(maxShedPause + 1)
+	g.adjust(now, 32<<20)
+	want(t, "recovering rate", g.rate, float64(2*minRate))
 	g.shed(now)
 	want(t, "pause after a long while", g.delay(now), firstShedPause)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -60,8 +61,7 @@ type Options struct {
 	Deliver func(to vnodes.HostID, mutations [][]byte, done func(i int, err error))
 	// Alive reports whether the peer may be sent to.
 	Alive func(vnodes.HostID) bool
-	// Pacer has the throttle for each peer (0: 32 MiB/s), and the requests that hints make way for (governor.go).
-	// nil: an idle node.
+	// Pacer has the throttle for each peer (0: 32 MiB/s). nil: the default.
 	Pacer *background.Pacer
 	// BatchBytes bounds what goes in one Deliver, but for a single hint; 0: 32 KiB.
 	// InFlight bounds the Delivers a peer that have not ended; 0: 4. A distant peer's window grows to maxInFlight.
@@ -142,7 +142,7 @@ type Store struct {
 	stats stats
 
 	limits     atomic.Pointer[Limits]
-	usual      atomic.Int64  // how long a foreground request takes while nothing is replayed, ns; 0: unknown
+	urgency    atomic.Int32  // see updateUrgency
 	work       chan struct{} // capacity 1: the writer has something to do
 	due        chan struct{} // capacity 1: Run should look for peers to send to
 	writerDone chan struct{}
@@ -388,12 +388,10 @@ func (s *Store) Close() error {
 
 // Run replays until ctx ends: whenever a peer with hints is alive. Call it once.
 func (s *Store) Run(ctx context.Context) {
-	quiet := s.look()
 	s.tellLost() // of what Open found
 	step := func(ctx context.Context, run *background.Run) error {
 		run.Skip() // each replay is a run
 		if run.Ticked {
-			quiet = s.learnUsual(quiet)
 			s.expire()
 			s.shrink()
 			s.tellLost()
@@ -406,10 +404,11 @@ func (s *Store) Run(ctx context.Context) {
 				})
 			}
 		}
+		s.updateUrgency(sched.From(ctx).Scheduler())
 		s.reportProgress(ctx, run)
 		return nil
 	}
-	background.Loop(ctx, background.Job{Name: "hint_delivery", AtStart: true, Tick: ReplayInterval, Wake: s.due, Step: step})
+	background.Loop(ctx, background.Job{Name: deliveryJob, AtStart: true, Tick: ReplayInterval, Wake: s.due, Step: step})
 }
 
 // reportProgress sums up the replays that are under way.

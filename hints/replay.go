@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
 	"github.com/nodedb/nodedb/vnodes/base/window"
 )
@@ -95,7 +96,7 @@ func (s *Store) replay(ctx context.Context, p *peer) {
 	r := reader{store: s, peer: p}
 	defer r.close()
 	limit, _ := s.throttle()
-	g := newGovernor(limit, s.o.BatchBytes, time.Now(), s.look())
+	g := newGovernor(limit, s.o.BatchBytes, time.Now())
 	for ctx.Err() == nil {
 		next := s.next(p, s.o.Alive(p.id))
 		if next.shed {
@@ -112,19 +113,18 @@ func (s *Store) replay(ctx context.Context, p *peer) {
 		case stepSend:
 			now := time.Now()
 			limit, changed := s.throttle()
-			g.setLimit(limit)
-			if g.due(now) {
-				usual := s.usual.Load()
-				s.usual.CompareAndSwap(usual, g.observe(now, s.look(), usual))
-			}
+			g.adjust(now, limit)
 			if delay := g.delay(now); delay > 0 {
 				throttle.Wait(ctx, delay, changed) // a kick does not end it
 				continue                           // the peer may have died, or be forgotten
 			}
+			task := sched.Begin(ctx)
 			if b := s.gather(p, &r, &next, g.batch()); b != nil {
 				g.sent(now, b.bytes)
 				s.o.Deliver(p.id, b.mutations, func(i int, err error) { s.answered(p, b, i, err) })
+				task.Disk(int(b.bytes))
 			}
+			task.End()
 		}
 	}
 	s.mu.Lock()

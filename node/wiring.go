@@ -137,7 +137,7 @@ func (n *Node) openTopology() error {
 		Self: c.self, Config: n.Config, Cluster: c, Store: n.engine, Clock: n.clock, Transport: n.transport,
 		Peers: n.peers, Snapshots: n.snapshots, Logger: n.logger, Metrics: n.metrics, NewID: n.Host.NewID,
 		FileBytes: n.Host.FileBytes, Pacer: n.jobs.Pacer, Fatal: n.fatal, Rebuilt: ownEvent(n, timeline.DamageHealed),
-		Outdated: func() bool { return n.outdated.Load() != nil },
+		Outdated: func() bool { return n.outdated.Load() != nil }, Scheduler: n.jobs.Scheduler(),
 	})
 	n.snapshots.Incomplete, n.snapshots.Unreadable = n.topology.Rebuilder.Incomplete, n.topology.Rebuilder.Unreadable
 	c.fits = n.topology.CheckReplication
@@ -185,7 +185,7 @@ func (n *Node) openCluster() (err error) {
 	n.memory = requestPool(n.Config, storage.MemoryBytes())
 	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Rebuilder.Unreadable, Lost: n.topology.Rebuilder.HasLost, QueuedBytes: 2 * resources.QueuedBytes(),
 		Grow: n.engine.AdmitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
-		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine, Pacer: n.jobs.Pacer,
+		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine,
 		Scheduler: n.jobs.Scheduler(),
 		Paxos: acceptor.Options{RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod),
 			SyncedWrites: n.Config.CommitlogSync != "periodic", NewPin: n.engine.NewPin, Incomplete: n.topology.Outdated}})

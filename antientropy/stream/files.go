@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"runtime"
 	"sync"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -45,11 +45,12 @@ const (
 	FileBytes = 2 << 20
 	// maxExports is how many files a node makes at once.
 	maxExports = 4
-	// minYielding is the bytes a second below which requests don't slow a source down, so that a topology change ends.
-	minYielding = 8 << 20
 	// pausePoll is how often a target asks whether its pause still holds.
 	pausePoll = time.Second
 )
+
+// Streaming is the tag of the work of sources and targets.
+var Streaming = sched.Tag{Class: sched.Maintenance, Owner: "streaming"}
 
 // ErrNoFiles says that a node runs a release that gives no SSTables.
 var ErrNoFiles = errors.New("stream: the node's release cannot stream SSTables")
@@ -188,6 +189,8 @@ type FileSource struct {
 	Pacer  *background.Pacer // its throttle of streaming holds for all targets together
 	Gave   func(bytes int)
 
+	Scheduler *sched.Scheduler // may be nil
+
 	turns   chan struct{}
 	running sync.WaitGroup
 }
@@ -213,13 +216,13 @@ func (g *FileSource) Close() { g.running.Wait() }
 
 func (g *FileSource) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 	if len(in.Body) == 1 && in.Body[0] == pauseVersion {
-		return (&File{Bytes: buf, Pause: g.pause(0, 0)}).encode(in.Body), nil
+		return (&File{Bytes: buf, Pause: g.pause(0)}).encode(in.Body), nil
 	}
 	var r FileRequest
 	if err := r.decode(in.Body); err != nil {
 		return nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "stream: " + err.Error()}
 	}
-	ctx, cancel := context.WithDeadline(context.Background(), in.Deadline)
+	ctx, cancel := context.WithDeadline(g.Scheduler.With(context.Background(), Streaming), in.Deadline)
 	defer cancel()
 	applied := make(chan error, 1)
 	g.Await(ctx, in.From, r.Needs, func(err error) { applied <- err })
@@ -235,7 +238,6 @@ func (g *FileSource) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 	if rate, _ := g.Pacer.Streaming.Rate(); rate > 0 {
 		r.Bytes = int(min(int64(r.Bytes), rate)) // no burst of more than a second
 	}
-	begun := time.Now()
 	// The read has no Now, so that a wrong clock strips no value from the rows that move.
 	file, stop, err := g.Export(ctx, &storage.ReadSpec{Storage: r.Table, Range: r.Range, After: r.After, ByteLimit: r.Bytes, WorkLimit: r.Bytes}, buf)
 	if err != nil {
@@ -244,19 +246,15 @@ func (g *FileSource) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 	if ring := g.Ring(); ring != r.Ring { // behind the read: under another ring the range may have been deleted here
 		return nil, &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: ring, Message: fmt.Sprintf("stream: this node has the ring of epoch %d", ring)}
 	}
+	sched.From(ctx).Disk(ctx, len(file))
 	g.Gave(len(file))
-	return (&File{Bytes: file, Stop: stop, Pause: g.pause(len(file), time.Since(begun))}).encode(in.Body), nil
+	return (&File{Bytes: file, Stop: stop, Pause: g.pause(len(file))}).encode(in.Body), nil
 }
 
-// pause accounts for bytes that are given now, and took so long to export. Pauses that aren't worth a timer add up.
-// Beside requests, exports get a twentieth of the cores. took includes the waits for the disk, so a busy disk slows them too.
-func (g *FileSource) pause(n int, took time.Duration) time.Duration {
-	var yielded time.Duration
-	if g.Pacer.Requested() {
-		yielded = min(took*(1+background.RestFactor)/time.Duration(runtime.GOMAXPROCS(0)), throttle.Cost(n, minYielding))
-	}
+// pause accounts for bytes that are given now. Pauses that aren't worth a timer add up.
+func (g *FileSource) pause(n int) time.Duration {
 	owed, _ := g.Pacer.Streaming.Book(time.Now(), 0, func(perSecond float64) time.Duration {
-		return max(yielded, throttle.Cost(n, perSecond))
+		return throttle.Cost(n, perSecond)
 	})
 	return owed.Truncate(leastWait)
 }

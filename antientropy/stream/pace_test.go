@@ -3,7 +3,6 @@ package stream
 import (
 	"context"
 	"errors"
-	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -111,7 +110,7 @@ func TestChangedThrottleEndsAStreamingPause(t *testing.T) {
 			change, want time.Duration
 		}{{5, time.Hour, 5 * time.Second}, {3600, 2500 * time.Millisecond, 3 * time.Second}} {
 			change, began := time.AfterFunc(c.change, func() { limit.Set(1 << 20) }), time.Now()
-			if err := AwaitTurn(t.Context(), s.Transport, peers[0].Addr, began.Add(g.pause(c.bytes, 0))); err != nil {
+			if err := AwaitTurn(t.Context(), s.Transport, peers[0].Addr, began.Add(g.pause(c.bytes))); err != nil {
 				t.Fatal(err)
 			}
 			if got := time.Since(began).Round(time.Second); got != c.want {
@@ -120,29 +119,4 @@ func TestChangedThrottleEndsAStreamingPause(t *testing.T) {
 			change.Stop()
 		}
 	})
-}
-
-func TestStreamingYieldsToRequests(t *testing.T) {
-	cores := time.Duration(runtime.GOMAXPROCS(0))
-	for _, c := range []struct {
-		name       string
-		rate       int64
-		busy       bool
-		took, want time.Duration
-	}{
-		{"idle", 100 * minYielding, false, 10 * time.Millisecond * cores, 10 * time.Millisecond},
-		{"busy", 100 * minYielding, true, 10 * time.Millisecond * cores, 200 * time.Millisecond},
-		{"overloaded", 100 * minYielding, true, time.Minute * cores, time.Second},
-		{"unlimited", 0, true, time.Minute, 0},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			g := &FileSource{Pacer: new(background.Pacer)}
-			if g.Pacer.Streaming.Set(c.rate); c.busy {
-				g.Pacer.Touch()
-			}
-			if got := g.pause(minYielding, c.took); got != c.want {
-				t.Errorf("%s: a pause of %v, want %v", c.name, got, c.want)
-			}
-		})
-	}
 }

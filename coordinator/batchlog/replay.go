@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 const (
@@ -27,7 +28,7 @@ var errVanished = errors.New("the batch log entry is missing from storage")
 // Run has entries written again whose coordinators did not end them in time, until ctx ends. It waits for what it began.
 func (l *Log) Run(ctx context.Context) {
 	var rate, budget int64 // bytes a second, and what is left of this second's
-	step := func(_ context.Context, run *background.Run) error {
+	step := func(ctx context.Context, run *background.Run) error {
 		run.Skip() // each try is a run
 		now, changed := l.Pacer.BatchLog.Rate()
 		run.WakeOn(changed)
@@ -46,7 +47,9 @@ func (l *Log) Run(ctx context.Context) {
 				break
 			}
 			budget -= e.size
+			task := sched.Begin(ctx)
 			l.try(e, run.Begin())
+			task.End()
 		}
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -305,7 +306,9 @@ func (r *round) send(ctx context.Context, lacking map[vnodes.HostID][]*entry) (w
 			mutations[i] = m.Append(nil)
 		}
 		if len(entries) > 0 {
-			r.c.SendHints(r.view, a.node, mutations, timeout, func(i int, err error) { outcomes <- outcome{entries[i], a.node, err} })
+			// A change log has to keep up with the clients' writes, which a full outbox refuses.
+			job := sched.Tag{Class: sched.Maintenance, Owner: "change_log", Urgency: sched.MaxUrgency}
+			r.c.SendHints(job, r.view, a.node, mutations, timeout, func(i int, err error) { outcomes <- outcome{entries[i], a.node, err} })
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout) // the own disk may stall

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
@@ -50,6 +51,8 @@ type WriteMessage struct {
 	Repair bool
 	// Background says that no client waits for these mutations (hints): on the replica they make way for requests.
 	Background bool
+	// Tag says whose work the write is. It travels as rpc.Call.Tag.
+	Tag sched.Tag
 }
 
 // ReadMessage is VerbRead's body.

@@ -17,6 +17,7 @@ func (r *Replica) handlePoints(in *rpc.Inbound) {
 		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "points: " + err.Error()})
 		return
 	}
+	m.Tag = in.Tag
 	r.admit(in.From, in.Deadline, &m.Fence, func(err error) {
 		if err == nil {
 			m.Points, err = decodePoints(m.Mutations)
@@ -56,7 +57,7 @@ func (r *Replica) applyPoints(m *message.WriteMessage, done func(error)) {
 		return ok && b.MinTimestamp() <= floorOf(m, h, 0)
 	})
 	if !late {
-		r.Scheduler.Served()
+		r.noteWrite(m)
 		r.writer.add(queued{points: m.Points, admitted: admitted, m: m, done: done})
 		return
 	}

@@ -5,7 +5,6 @@ package replica
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"runtime"
@@ -24,7 +23,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -74,8 +72,6 @@ type Options struct {
 	// Leasing lets the replica grant read leases; nil: it grants none. Revoke is hot.Coordinator.Revoke, and required with it.
 	Leasing LeaseStore
 	Revoke  func(holder rpc.Peer, p pressure.Partition, done func(error))
-	// Pacer is told of requests, so that background work yields to them. It may be nil.
-	Pacer *background.Pacer
 	// Scheduler runs the reads of other nodes, and is told of short requests. It may be nil.
 	Scheduler *sched.Scheduler
 }
@@ -103,8 +99,7 @@ func New(o Options) *Replica {
 	if o.Queue == 0 {
 		o.Queue = 2048
 	}
-	o.Pacer = cmp.Or(o.Pacer, &background.Pacer{})
-	r := &Replica{Options: o, writer: newWriter(o.Store, o.Cork, o.Pacer)}
+	r := &Replica{Options: o, writer: newWriter(o.Store, o.Cork, o.Scheduler)}
 	r.shards.Store(o.Incarnation)
 	r.Acceptor = acceptor.New(acceptor.Replica{
 		Self: o.Self, Store: o.Store, Cluster: o.Cluster, Clock: o.Clock, Admission: o.Admission,
@@ -149,7 +144,7 @@ func (r *Replica) handleWrite(in *rpc.Inbound) {
 		w.end(&rpc.RemoteError{Code: rpc.CodeInvalid, Message: "write: " + err.Error()})
 		return
 	}
-	w.m.Trace = r.collect(in, "WRITE")
+	w.m.Trace, w.m.Tag = r.collect(in, "WRITE"), in.Tag
 	if !w.m.Background {
 		r.Scheduler.Count(in.Tag, 1+len(in.Body)/sched.RequestBytes)
 	}
@@ -346,7 +341,7 @@ func (r *Replica) apply(m *message.WriteMessage, ms []row.Mutation, done func(er
 		return
 	}
 	if len(ms) <= maxShortMutations {
-		r.Scheduler.Served()
+		r.noteWrite(m)
 	}
 	r.writer.add(q)
 }

@@ -1,17 +1,17 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"runtime"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/wake"
-	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -33,9 +33,8 @@ const (
 // writer brings messages to the store: what arrived while it wrote the last batch becomes the next one. A store whose disk stalls holds up the writer alone, not the
 // connections' readers nor the coordinator's callers.
 //
-// Messages that no client waits for have a queue of their own. While the node has no other requests they are written as they come; beside requests they rest
-// after each, and get a twentieth of the writer: they cost several times as much later (log, flush, compaction).
-// They are never left out altogether: then a busy node would not be whole again.
+// Messages that no client waits for have a queue and a goroutine of their own, which waits for the scheduler
+// (background.go). The writer itself never does.
 //
 // One goroutine is enough while it keeps up, and makes the largest batches. Once a full batch is waiting behind the one
 // that it takes, it starts assistants, which write batches beside it until the queue is empty. Messages may thus reach
@@ -50,11 +49,10 @@ type writer struct {
 	assistants      int                  // that may run at once
 	cork            *wake.Cork
 	wake            wake.Bell
-	pacer           *background.Pacer
 	background      chan queued
 	backgroundBytes atomic.Int64 // of the mutations in background
-	restUntil       time.Time    // the writer's own: before then nothing is taken from background
-	batches         sync.Pool    // of *batch
+	stopBackground  context.CancelFunc
+	batches         sync.Pool // of *batch
 	ended           sync.WaitGroup
 
 	mu struct {
@@ -110,27 +108,26 @@ func (w *writer) apply(ms []row.Mutation, points []series.Batch, outbox []storag
 	w.store.Apply(ms, done)
 }
 
-func newWriter(store applier, cork *wake.Cork, pacer *background.Pacer) *writer {
-	w := &writer{store: store, pacer: pacer, mostBytes: maxQueuedBytes, cork: cork, wake: wake.NewBell(), background: make(chan queued, maxQueuedBackground)}
+func newWriter(store applier, cork *wake.Cork, s *sched.Scheduler) *writer {
+	w := &writer{store: store, mostBytes: maxQueuedBytes, cork: cork, wake: wake.NewBell(), background: make(chan queued, maxQueuedBackground)}
 	w.assistants = max(1, runtime.GOMAXPROCS(0)/2)
-	pacer.Connect(background.Queued, w.queued)
+	ctx, cancel := context.WithCancel(context.Background())
+	w.stopBackground = cancel
+	w.ended.Go(func() { w.runBackground(ctx, s) })
 	w.ended.Go(w.run)
 	return w
 }
 
 func (w *writer) close() {
 	w.mu.Lock()
+	w.stopBackground()
+	if !w.mu.closed {
+		close(w.background)
+	}
 	w.mu.closed = true
 	w.mu.Unlock()
 	w.cork.Wake(w.wake)
 	w.ended.Wait()
-}
-
-// queued counts the requests that wait.
-func (w *writer) queued() background.Load {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return background.Load{Requests: int64(len(w.mu.queue) - w.mu.head)}
 }
 
 // add queues a message; its end may be called from any goroutine.
@@ -180,9 +177,6 @@ func (w *writer) push(q *queued) error {
 		w.mu.Unlock()
 		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many writes are waiting for the replica's disk"}
 	}
-	if waiting == 0 {
-		w.pacer.Touch()
-	}
 	w.makeRoom()
 	w.mu.queue = append(w.mu.queue, *q)
 	w.mu.bytes += q.size
@@ -206,71 +200,12 @@ func (w *writer) makeRoom() {
 }
 
 func (w *writer) run() {
-	for w.step() {
-	}
-	for {
-		select {
-		case q := <-w.background:
-			q.end(message.ErrClosing)
-		default:
-			return
+	for b, open := w.take(); open; b, open = w.take() {
+		if b != nil {
+			w.write(b)
+		} else {
+			<-w.wake
 		}
-	}
-}
-
-// step writes what comes next; false: the writer was closed. A background message goes first once it has rested: its share is bounded by that, and who
-// always lets others go first may wait for ever.
-func (w *writer) step() bool {
-	background, rested := w.background, (<-chan time.Time)(nil)
-	if rest := w.rest(); rest > 0 {
-		timer := time.NewTimer(rest)
-		defer timer.Stop()
-		background, rested = nil, timer.C
-	} else {
-		select {
-		case q := <-background:
-			w.writeBackground(&q)
-			return true
-		default:
-		}
-	}
-	b, open := w.take()
-	if b != nil {
-		w.write(b)
-	}
-	if b != nil || !open {
-		return open
-	}
-	select {
-	case <-w.wake:
-	case q := <-background:
-		w.writeBackground(&q)
-	case <-rested:
-	}
-	return true
-}
-
-// rest is how long background messages have to wait.
-func (w *writer) rest() time.Duration {
-	if w.restUntil.IsZero() {
-		return 0
-	}
-	rest := time.Until(w.restUntil)
-	if rest <= 0 {
-		w.restUntil = time.Time{}
-	}
-	return rest
-}
-
-func (w *writer) writeBackground(q *queued) {
-	w.backgroundBytes.Add(-int64(q.size))
-	begun := time.Now()
-	b := w.newBatch()
-	b.messages = append(b.messages, *q)
-	w.write(b)
-	now := time.Now()
-	if w.pacer.Requested() {
-		w.restUntil = now.Add(background.Rest(now.Sub(begun), background.RestFactor))
 	}
 }
 

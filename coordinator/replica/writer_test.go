@@ -9,7 +9,6 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/wake"
-	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -48,7 +47,7 @@ func (s *pickyStore) ReadCached(*storage.ReadSpec, []byte) ([]byte, bool) { retu
 // Messages that wait for the store are written as one batch; the one that the store refuses doesn't take the others with it.
 func TestARefusedMessageTakesNoOtherWithIt(t *testing.T) {
 	s := &pickyStore{entered: make(chan struct{}), gate: make(chan struct{})}
-	w := newWriter(s, nil, &background.Pacer{})
+	w := newWriter(s, nil, nil)
 	defer w.close()
 	keys := []string{"held", "good", "bad", "fine"}
 	answers := make([]chan error, len(keys))
@@ -86,7 +85,7 @@ func TestAssistantsWriteOnlyWhileTheWriterIsBehind(t *testing.T) {
 	for _, c := range []struct{ messages, atOnce int }{{2*maxBurst - 1, 1}, {2 * maxBurst, 2}, {50 * maxBurst, 4}} {
 		synctest.Test(t, func(t *testing.T) {
 			s, cork := &gatedStore{pickyStore: pickyStore{gate: make(chan struct{})}}, &wake.Cork{}
-			w := newWriter(s, cork, &background.Pacer{})
+			w := newWriter(s, cork, nil)
 			synctest.Wait()
 			w.assistants = 3
 			var answered atomic.Int32

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -116,6 +117,7 @@ func (*ringMoved) Error() string { return "the token ring has changed" }
 
 // Conditional runs a request. Those for one partition that come meanwhile share the next rounds (group.go).
 func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) error {
+	sched.From(ctx).AwaitsSync() // votes carry no class, so their coordinator counts them
 	if err := c.Clock.Trusted(); err != nil {
 		return &coordinator.ClockSkew{Why: err}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -83,6 +84,7 @@ type Transaction struct {
 // the writes take effect. After any other error nothing was written.
 // REQUIRES: the cluster version covers rpc.VerbMarkers.
 func (c *Coordinator) Transact(ctx context.Context, r *Request) error {
+	sched.From(ctx).AwaitsSync()
 	if err := c.Clock.Trusted(); err != nil && !r.ReadOnly {
 		return &coordinator.ClockSkew{Why: err}
 	}

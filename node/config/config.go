@@ -138,7 +138,7 @@ type Config struct {
 	HintedHandoffRate   Size     `key:"hinted_handoff_throttle" live:"yes" default:"32MiB" help:"maximum rate of hint replay to one node, in bytes per second"`
 
 	// StreamThroughput bounds the sorted files that this node gives to all that take ranges over. More ends a move sooner, and leaves requests less of disk and network.
-	StreamThroughput Size `key:"stream_throughput_outbound" live:"yes" default:"256MiB" help:"maximum rate at which this node streams data to other nodes, in bytes per second; it is slower beside requests, unless this is 0 for unlimited"`
+	StreamThroughput Size `key:"stream_throughput_outbound" live:"yes" default:"256MiB" help:"maximum rate at which this node streams data to other nodes, in bytes per second; 0 for unlimited"`
 
 	// SpanSize and SpanBalanceInterval count on the node that balances, which may be any: give all nodes the same.
 	SpanSize            Size     `key:"span_size" live:"yes" default:"1GiB" help:"size on disk above which a span of an ordered table is split"`

@@ -78,7 +78,7 @@ func (d *Deliverer) forwardHints(view *view.View, all []*forwarding, done func(i
 		for i, f := range batch {
 			mutations[i] = f.mutation
 		}
-		d.Coordinator.SendHints(view, to, mutations, hintTimeout, func(i int, err error) {
+		d.Coordinator.SendHints(d.Hints.Tag(), view, to, mutations, hintTimeout, func(i int, err error) {
 			if f := batch[i]; f.answer(to, d.hintOutcome(to, &f.hint, err)) {
 				d.endForwarding(view, f, func(err error) { done(f.index, err) })
 			}

@@ -96,7 +96,7 @@ func (d *Deliverer) sendHints(view *view.View, to *vnodes.Node, batch []hint, do
 	for i := range batch {
 		mutations[i] = batch[i].mutation
 	}
-	d.Coordinator.SendHints(view, to, mutations, hintTimeout, func(i int, err error) { done(batch[i].index, d.hintOutcome(to, &batch[i], err)) })
+	d.Coordinator.SendHints(d.Hints.Tag(), view, to, mutations, hintTimeout, func(i int, err error) { done(batch[i].index, d.hintOutcome(to, &batch[i], err)) })
 }
 
 // hintOutcome says in package hints' words how a delivery ended.

@@ -28,6 +28,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -73,6 +74,7 @@ type Options struct {
 	Logger    *slog.Logger
 	Metrics   *metrics.Registry
 	Pacer     *background.Pacer
+	Scheduler *sched.Scheduler
 	NewID     func() [16]byte
 	// FileBytes bounds the size of a streamed SSTable; 0 means stream.FileBytes.
 	FileBytes int

@@ -47,7 +47,7 @@ func (s *sstableStreamer) open() error {
 	s.received = s.Metrics.Counter("nodedb_stream_received_bytes_total",
 		"Bytes of SSTables streamed from other nodes.")
 	s.source = &stream.FileSource{
-		Export: s.export, Await: s.Cluster.Await, Pacer: s.Pacer,
+		Export: s.export, Await: s.Cluster.Await, Pacer: s.Pacer, Scheduler: s.Scheduler,
 		Ring: func() uint64 { return s.Cluster.View().Ring.Epoch() },
 		Gave: func(bytes int) { sent.Add(float64(bytes)) },
 	}
@@ -138,7 +138,7 @@ func (s *sstableStreamer) streamFrom(ctx context.Context, ring uint64, job *stre
 		Ring: ring, Needs: max(ring, job.table.Epoch), Table: job.table.Storage, Range: job.span,
 		After: mark.after, Bytes: cmp.Or(s.FileBytes, stream.FileBytes),
 	}
-	in := s.Store.NewIngest(r.Table, r.Range, r.Bytes/smallFileDivisor)
+	in := s.Store.NewIngest(r.Table, r.Range, r.Bytes/smallFileDivisor).Under(s.Scheduler.With(ctx, stream.Streaming))
 	defer in.Discard()
 	var f stream.File
 	for files, committed := 1, time.Now(); ; files++ {
