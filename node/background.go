@@ -16,11 +16,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// newRunner returns the runner of a node's background work, whose pacer sees the requests of clients.
+// newRunner returns the runner of a node's background work.
 func newRunner(m *metrics.Registry, c *config.Config, s *sched.Scheduler) *background.Runner {
 	r := background.NewRunner(m, s)
 	setThrottles(r.Pacer, c)
-	r.Pacer.Connect(background.AllRequests, func() background.Load { return background.Load{Requests: answered(m.Requests())} })
 	return r
 }
 

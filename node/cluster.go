@@ -334,9 +334,3 @@ func (c *cluster) Topology() systables.Topology {
 	}
 	return t
 }
-
-// foreground is what hints make way for.
-func (c *cluster) foreground() background.Load {
-	s := c.coordinator.Stats()
-	return background.Load{Requests: s.Answered.Load(), Took: time.Duration(s.AnsweredUs.Load()) * time.Microsecond}
-}

@@ -10,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/query/server/s3"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -51,17 +50,6 @@ func serveS3(n *Node) error {
 		n.ended("S3", http.ErrServerClosed, server.Serve(n.security.ClientListener(n.files.GuardClients(l), security.PlainHTTP)))
 	})
 	return nil
-}
-
-// answered returns how many requests of clients the node has answered.
-func answered(requests *metrics.Requests) (n int64) {
-	all := requests.Snapshot()
-	for protocol := range all.Latency {
-		for operation := range all.Latency[protocol] {
-			n += all.Latency[protocol][operation].Count()
-		}
-	}
-	return n
 }
 
 // isFirstLiveReplica reports whether this node is the leader of a token's replicas.

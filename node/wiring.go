@@ -39,7 +39,6 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -224,7 +223,6 @@ func (n *Node) extendCoordinator() {
 	n.replica.Revoke = n.hot.Revoke
 	n.cluster.coordinator, n.cluster.txn = core, n.txn
 	n.cluster.locks = locks.New(&core.Options, n.cluster.protocolVersion, func() []vnodes.HostID { return n.log.State().Voters })
-	n.jobs.Pacer.Connect(background.Coordinated, n.cluster.foreground)
 }
 
 // serveTransport builds the parts that use the whole request path, and registers the remaining RPC handlers. Then the

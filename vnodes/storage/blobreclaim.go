@@ -21,7 +21,10 @@ import (
 
 const (
 	// reclaimPause is the least time between a deletion and the pass that frees its space, so that one pass serves many.
-	reclaimPause = time.Minute
+	// A pass compacts whole tables, so after a long one the pause is reclaimSpacing times its duration, up to maxReclaimPause.
+	reclaimPause    = time.Minute
+	reclaimSpacing  = 20
+	maxReclaimPause = time.Hour
 	// toleratedGarbage is the share of a blob file that deleted rows may take before its other rows are relocated.
 	toleratedGarbage = 0.5
 	// blobRowOverhead is the most that a blob file takes for each row beyond its bytes, the footer included.
@@ -42,10 +45,10 @@ func (bs *blobs) leftGarbage(id row.StorageID) {
 // reclaimBlobs frees the space of deleted rows in blob files. Pebble would not: it compacts a level by its size, and
 // the tombstone of a large row is small.
 func (bs *blobs) reclaimBlobs(ctx context.Context, _ *background.Run) (failed error) {
-	if err := sleep(ctx, reclaimPause); err != nil {
+	if err := sleep(ctx, max(bs.pause, reclaimPause)); err != nil {
 		return err
 	}
-	tables := bs.tables.Load()
+	begun, tables := time.Now(), bs.tables.Load()
 	for _, id := range slices.Sorted(maps.Keys(tables.inBlobs)) {
 		t := tables.kinds.get(id)
 		if t == nil || t.reclaimed.Swap(true) {
@@ -57,6 +60,7 @@ func (bs *blobs) reclaimBlobs(ctx context.Context, _ *background.Run) (failed er
 			failed = err
 		}
 	}
+	bs.pause = min(reclaimSpacing*time.Since(begun), maxReclaimPause)
 	return failed
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -31,6 +32,7 @@ type blobs struct {
 	failures blobFailures
 
 	reads, relocated atomic.Uint64 // rows; bytes
+	pause            time.Duration // before the next run of reclaimBlobs, which alone uses it
 }
 
 func (bs *blobs) init(core *engineCore) { bs.engineCore, bs.look = core, make(chan struct{}, 1) }

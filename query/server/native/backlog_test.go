@@ -19,6 +19,7 @@ func newQueueing() *queueing {
 	o := Options{QueueTimeout: 400 * time.Millisecond}.withDefaults()
 	o.MaxWorkers = 0
 	q := &queueing{pool: newPool(o)}
+	q.mu.ready.Limit = 1 // the test is the only worker
 	q.reset()
 	return q
 }

@@ -60,6 +60,8 @@ type conn struct {
 	lane    lane                             // under the pool's mutex
 	burst   []*request
 
+	heldBack bool // the last burst had to wait for the scheduler; the reader's own
+
 	arriving, unsent *budget.Account // the frame that is being read; large answers that the client has not taken
 	sending, reading budget.Client   // the client's part in these two
 }
@@ -182,7 +184,11 @@ func (c *conn) submit() {
 	for _, r := range c.burst {
 		r.received = received
 	}
-	late := c.awaitTurn() > c.server.o.QueueTimeout
+	// While the scheduler holds a connection back, its queue is its socket.
+	late := c.heldBack && received.Elapsed() > c.server.o.QueueTimeout
+	if !late {
+		c.heldBack = c.awaitTurn() > 0
+	}
 	admitted, shed := c.server.pool.admit(c, c.burst)
 	for _, r := range shed {
 		c.server.stats.overloaded.Add(1)

@@ -149,8 +149,6 @@ func (p *pool) next(w *workers.Worker, finished *request) *request {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if finished != nil {
-		p.mu.ready.Release(finished.slot)
-		finished.slot = nil
 		p.finish(finished)
 	}
 	for {
@@ -216,6 +214,8 @@ func (p *pool) unstall(c *conn) {
 // finish accounts for a request that is done with. REQUIRES: mu is held.
 func (p *pool) finish(r *request) {
 	c := r.conn
+	p.mu.ready.Release(r.slot)
+	r.slot = nil
 	p.mu.queued--
 	p.mu.bytes -= len(r.body)
 	c.lane.inFlight--

@@ -107,23 +107,3 @@ func TestAJobWhoseFailedWorkIsGoneIsIdle(t *testing.T) {
 		}
 	})
 }
-
-func TestWatch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var p Pacer
-		load := Load{Requests: 1000}
-		p.Connect(Stored, func() Load { return load })
-		w := p.Watch(Stored, 0, 10)
-		for _, c := range []struct {
-			requests     int64
-			worked, rest time.Duration
-		}{{0, time.Millisecond, 0}, {1, time.Millisecond, 3 * time.Millisecond}, {9, time.Second, 0}, {10, time.Second, MaxRest}} {
-			began := time.Now()
-			time.Sleep(c.worked)
-			load.Requests += c.requests
-			if got := w.Rest(began, 3); got != c.rest {
-				t.Errorf("%d requests in %v: a rest of %v, want %v", c.requests, c.worked, got, c.rest)
-			}
-		}
-	})
-}

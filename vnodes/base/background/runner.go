@@ -1,4 +1,4 @@
-// Package background runs the maintenance work of a node, and makes it yield to requests. Start reading at Job.
+// Package background runs the maintenance work of a node. Start reading at Job.
 //
 // A Runner owns the goroutines, and keeps a Status for each Job. A job finds its runner through the context, so a
 // component needs no wiring besides being started with the runner's context:
@@ -11,7 +11,7 @@
 //
 // Under any other context, as in a component's tests, the job runs the same way and is listed nowhere.
 //
-// The Pacer knows how busy the node is, and has the throttles that settings change.
+// A job's context belongs to the class Maintenance of the scheduler. The Pacer has the throttles that settings change.
 //
 // The package recovers no panic and logs nothing: a job knows which of its errors deserve a line. It uses only timers
 // and channels to wait, and makes no random choice, so it runs under testing/synctest. Loops of

@@ -13,6 +13,9 @@ type path [4]struct {
 	weight float64
 }
 
+// clientDepth is the first step of a path that tells the clients of one owner apart.
+const clientDepth = 2
+
 // fairQueue is hierarchical start-time fair queueing. Each branch has a virtual time, which is the cost charged to it
 // divided by its weight. Of the branches that have waiters, the one with the earliest time is served. It has no clock.
 //
@@ -48,11 +51,14 @@ func (b *branch[T]) child(key uint64) *branch[T] {
 
 func (q *fairQueue[T]) len() int { return q.root.waiting }
 
-// push adds a waiter. credit is how much service a branch may make up for after a moment without waiters.
+// push adds a waiter. credit is how much service an owner may make up for after a moment without waiters.
 func (q *fairQueue[T]) push(p *path, item T, credit time.Duration) {
 	b := &q.root
 	b.waiting++
-	for _, step := range p {
+	for depth, step := range p {
+		if depth == clientDepth {
+			credit = 0 // the credit of a thousand connections would keep a new one waiting
+		}
 		c := b.child(step.key)
 		if c.waiting++; c.waiting == 1 {
 			c.time = max(c.time, b.clock-float64(credit)/step.weight)

@@ -192,3 +192,12 @@ func TestQueueForgetsIdleClients(t *testing.T) {
 		t.Errorf("the queue remembers %d roles", n)
 	}
 }
+
+func TestNewConnectionWaitsForOneTurnOfItsHost(t *testing.T) {
+	crowd := &load{streams: 1000, connections: 1000, step: request, think: time.Millisecond}
+	heavy := &load{tag: Tag{Client: 2000}, streams: 1, step: 50 * request}
+	late := &load{tag: Tag{Client: 3000}, streams: 1, step: request, from: time.Second}
+	if (machine{cores: 1}).run(crowd, heavy, late); late.cpu == 0 || late.longestWait > 2100*request {
+		t.Errorf("the new connection waited for %v", late.longestWait)
+	}
+}
