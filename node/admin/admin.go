@@ -128,7 +128,7 @@ func (a *API) Register() {
 
 // Routes returns all admin routes.
 func (a *API) Routes() []httpapi.Extra {
-	routes := append(append(a.adminRoutes(), a.operatorRoutes()...), a.historyRoute())
+	routes := append(append(a.adminRoutes(), a.operatorRoutes()...), a.historyRoute(), a.profileRoute())
 	routes = append(routes, a.logRoutes()...)
 	routes = append(routes, failoverRoutes(a.Failover)...)
 	routes = append(routes, upgradeRoutes(a.Log)...)

@@ -21,13 +21,26 @@ func DoctorCommand(p Program) *cli.Command {
 		Description: `The exit status is 3 if a fault is found, and 0 if there are only warnings. In a cluster of several
 racks or datacenters, it also says for each keyspace what the loss of each would stop.
 
+With --bundle, the exit status is 0 if the archive was written. Nodes that did not answer are listed.
+
 Examples:
   nodedb doctor 127.0.0.2
+  nodedb doctor --bundle --output report.zip
   nodedb doctor --config /etc/nodedb/nodedb.yaml`,
-		Flags: []cli.Flag{&cli.StringFlag{Name: "config",
+		Flags: append(bundleFlags(), &cli.StringFlag{Name: "config",
 			Usage: "check whether a node with the configuration `FILE` could start on this machine, without " +
-				"connecting to a node"}},
+				"connecting to a node"}),
 	}, func(c *cli.Context, n remote.Node) error {
+		switch {
+		case c.NArg() > 1:
+			return usageWithHelp(c, "doctor accepts only one HOST")
+		case c.NArg() == 1 && c.IsSet("host"):
+			return errTwoHosts(c, c.Args().First())
+		case c.Bool("bundle"):
+			return saveBundle(c, n)
+		case slices.ContainsFunc([]string{"output", "for", "timeout"}, c.IsSet):
+			return usageWithHelp(c, "--output, --for and --timeout require --bundle")
+		}
 		d, err := diagnose(c, n)
 		if err != nil {
 			return err
@@ -68,10 +81,6 @@ func printExposures(all []doctor.Exposure) {
 
 func diagnose(c *cli.Context, n remote.Node) (d doctor.Diagnosis, err error) {
 	switch {
-	case c.NArg() > 1:
-		return d, usageWithHelp(c, "doctor accepts only one HOST")
-	case c.NArg() == 1 && c.IsSet("host"):
-		return d, errTwoHosts(c, c.Args().First())
 	case c.IsSet("config"):
 		settings, err := config.Load(c.String("config"), os.Environ(), nil)
 		if err != nil {

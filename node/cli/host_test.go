@@ -73,6 +73,7 @@ func TestHostIsWhereCommandsConnect(t *testing.T) {
 		"shell -e x", "status", "status k.t", "health", "hot", "jobs", "tablespaces", "tombstones", "ring show", "ring plan",
 		"decommission", "remove n", "recover", "repair status", "scrub", "check-bucket --bucket photos", "access-key", "doctor", "bench",
 		"load host_test.go --table k.t", "unload --table k.t " + filepath.Join(t.TempDir(), "t.csv"),
+		"profile heap --output " + filepath.Join(t.TempDir(), "p"), "doctor --bundle --output " + filepath.Join(t.TempDir(), "b"),
 	} {
 		before := connections.Load()
 		if got, _ := runCaptured(t, line+" --host 127.0.0.1:"+port); connections.Load() == before {

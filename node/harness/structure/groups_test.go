@@ -19,7 +19,8 @@ var groups = map[string][]string{
 	},
 	"node": {
 		"node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/localcluster", "node/backup",
-		"node/consumer", "node", "node/admin/remote", "node/admin", "node/maintenance", "node/monitor/peers",
+		"node/consumer", "node/bundle",
+		"node", "node/admin/remote", "node/admin", "node/maintenance", "node/monitor/peers",
 		"node/security", "node/admin/api", "node/backup/snapshot", "node/monitor", "node/host", "node/console",
 		"node/config",
 	},

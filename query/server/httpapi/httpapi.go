@@ -257,6 +257,9 @@ func (s *Server) Handler() http.Handler {
 		if !x.Everybody {
 			h = s.administrators(x.Handler)
 		}
+		if x.EndsAtShutdown {
+			h = s.untilShutdown(h)
+		}
 		switch {
 		case x.Method == http.MethodGet:
 			mux.Handle(x.Path, get(h))

@@ -29,6 +29,8 @@ type Extra struct {
 	Handler  http.HandlerFunc
 	// Everybody who may log in may use it; else only superusers.
 	Everybody bool
+	// EndsAtShutdown cancels a request's context when the server shuts down, which otherwise waits for the request.
+	EndsAtShutdown bool
 }
 
 var allRoutes = []Route{
