@@ -88,6 +88,8 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 		jsonRoute(http.MethodGet, "/v1/queries", "queries", "List the queries running on this node", "Simple single-partition reads are not listed.", a.runningQueries),
 		jsonRoute(http.MethodPost, "/v1/queries/{id}/cancel", "cancelQuery", "Cancel a query running on this node", "", a.cancelQuery),
 		jsonRoute(http.MethodGet, "/v1/jobs", "jobs", "List this node's background jobs, their progress and their last errors", "", a.jobs),
+		jsonRoute(http.MethodGet, "/v1/usage", "usage", "Show this node's CPU use and waiting by class, role and job",
+			"It measures for one second.", a.usage),
 		jsonRoute(http.MethodGet, "/v1/locks", "lockWaits", "List the SQL sessions of all nodes that wait for a lock", "", a.lockWaits),
 		jsonRoute(http.MethodGet, "/v1/slow", "slow", "List this node's slow statements", "", a.slowStatements),
 		jsonRoute(http.MethodGet, "/v1/node/histograms", "histograms", "Show latencies and partition sizes on this node, by table", tables, a.histograms),

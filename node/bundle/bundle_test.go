@@ -105,6 +105,7 @@ func TestOnlyListedTextIsKept(t *testing.T) {
 		"/v1/history":     `{"nodes": [{"error": "$"}], "events": [{"kind": "new", "subject": "$", "detail": "$"}]}`,
 		"/v1/settings":    `{"data": "$", "settings": [{"name": "new", "value": "$"}]}`,
 		"/v1/node/tables": `{"tables": [{"top_partitions": {"by_bytes": [{"key": "$"}]}}]}`,
+		"/v1/usage":       `{"owners": [{"class": "bulk", "owner": "$"}, {"class": "maintenance", "owner": "repair"}]}`,
 		"/v1/schema":      `{"detail": "$"}`,
 		"/v1/node":        `$`,
 		"/readyz":         `{"detail": "not ready"}`,
@@ -116,6 +117,7 @@ func TestOnlyListedTextIsKept(t *testing.T) {
 	expect(t, files, map[string]string{
 		"node-a/jobs.json": "9007199254740993", "node-a/health.json": "not ready", "cluster/doctor.json": "is down",
 		"node-a/metrics.txt": `m{role="omitted-2",table="t"} 2`, "manifest.json": "responded with 503",
+		"node-a/usage.json": "repair",
 	})
 }
 

@@ -79,7 +79,7 @@ func TestABundleHasNoRowsOrSecrets(t *testing.T) {
 	const spanBound, frozenDefault = "71717171717171", "01:02:03.456"
 	for route, secret := range map[string]string{
 		"/v1/schema": marker, "/v1/settings": marker, "/v1/slow": marker, "/v1/node/tables": marker,
-		"/v1/doctor": frozenDefault, "/v1/ring-plan": spanBound,
+		"/v1/doctor": frozenDefault, "/v1/ring-plan": spanBound, "/v1/usage": marker,
 	} {
 		if response, err := get(t, n, route); !strings.Contains(string(response), secret) {
 			t.Errorf("%s lacks %s, so the test would prove nothing: %v", route, secret, err)

@@ -77,6 +77,9 @@ func nodeParts(labels *pseudonyms) []part {
 		document("tables.json", "/v1/node/tables", allowList{
 			"": {}, "tables": {text: "keyspace table counted"}, "tables.tombstones_per_read": {},
 		}),
+		document("usage.json", "/v1/usage", allowList{
+			"": {}, "classes": {text: "class"}, "owners": {text: "class", also: jobName},
+		}),
 		{file: "metrics.txt", route: "/metrics", filter: labels.filterMetrics},
 		profileOf("goroutine"),
 		profileOf("heap"), // it has the samples of allocs too
@@ -114,6 +117,11 @@ const plainChecks = `ascending-keys balance certificate clock clock-refused comp
 
 func findingText(finding object, member, _ string) bool {
 	return listed("problem fix", member) && listed(plainChecks, finding["check"])
+}
+
+// jobName allows the owners of maintenance. The owners of other classes are roles.
+func jobName(usage object, member, _ string) bool {
+	return member == "owner" && usage["class"] == "maintenance"
 }
 
 func eventText(event object, member, _ string) bool {

@@ -103,7 +103,12 @@ func latencyBy(labels string, quantile float64) string {
 
 func topTables(query string) string { return "topk(10, " + sumBy("keyspace, table", query) + ")" }
 
+func topOwners(counter string) string {
+	return "topk(10, " + sumBy("class, owner", rate(counter)) + ")"
+}
+
 const (
+	byOwner     = "{{class}} {{owner}}"
 	byNode      = "{{instance}}"
 	byOperation = "{{protocol}} {{operation}}"
 	byTable     = "{{keyspace}}.{{table}}"
@@ -126,6 +131,10 @@ var panels = []struct{ title, unit, query, legend string }{
 	{"CPU cores used", "short", rate("process_cpu_seconds_total"), byNode},
 	{"Memory", "bytes", selected("process_resident_memory_bytes"), byNode},
 	{"CQL connections", "short", selected("nodedb_cql_connections"), byNode},
+
+	{"CPU cores by class", "short", sumBy("class", rate("nodedb_scheduler_cpu_seconds_total")), "{{class}}"},
+	{"CPU cores, top roles and jobs", "short", topOwners("nodedb_scheduler_cpu_seconds_total"), byOwner},
+	{"Waiting tasks, top roles and jobs", "short", topOwners("nodedb_scheduler_wait_seconds_total"), byOwner},
 
 	{"Data on disk", "bytes", selected("nodedb_storage_data_bytes"), byNode},
 	{"Commit log", "bytes", selected("nodedb_storage_commit_log_bytes"), byNode},

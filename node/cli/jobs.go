@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -20,8 +21,19 @@ func JobsCommand() *cli.Command {
 A job that fails tries again. Counts and errors date from the node's start.
 
 Examples:
-  nodedb jobs 127.0.0.2`,
+  nodedb jobs 127.0.0.2
+  nodedb jobs --cpu --json`,
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "cpu", Usage: "show CPU use and waiting instead, by class of work and by job or role"},
+		},
 		Action: func(c *cli.Context) error {
+			if c.Bool("cpu") {
+				var all api.Usage
+				if err := getJSON(c, c.Args().First(), "/v1/usage", &all); err != nil {
+					return err
+				}
+				return printResult(c, all, func() { printCPUUsage(&all) })
+			}
 			var all api.Jobs
 			if err := getJSON(c, c.Args().First(), "/v1/jobs", &all); err != nil {
 				return err
@@ -52,4 +64,29 @@ func printJobs(all *api.Jobs) {
 				j.Name, j.LastErrorAt.UTC().Format(time.RFC3339), strings.Map(printable, j.LastError))
 		}
 	}
+}
+
+func printCPUUsage(all *api.Usage) {
+	out := table.NewWriter()
+	out.SetStyle(table.StyleLight)
+	out.AppendHeader(table.Row{"class, role or job", "cores", "waiting", "total CPU", "total wait"})
+	add := func(name string, u api.WorkUsage) {
+		if u.Behind {
+			name += " (behind)"
+		}
+		out.AppendRow(table.Row{name, fmt.Sprintf("%.2f", u.Cores), fmt.Sprintf("%.2f", u.Waiting),
+			fmt.Sprintf("%.2f s", u.CPUSeconds), fmt.Sprintf("%.2f s", u.WaitSeconds)})
+	}
+	for _, class := range all.Classes {
+		add(class.Class, class)
+		for _, u := range all.Owners {
+			if u.Class == class.Class {
+				add("  "+cmp.Or(strings.Map(printable, u.Owner), "(no login)"), u)
+			}
+		}
+		out.AppendSeparator()
+	}
+	fmt.Println(out.Render())
+	fmt.Printf("Cores in use (of %d) and waiting tasks are means over %.1f s. Totals date from the node's start.\n",
+		all.Cores, all.Seconds)
 }

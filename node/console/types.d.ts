@@ -110,6 +110,10 @@ interface JobsAnswer {
     last_run?: string; last_error?: string; last_error_at?: string;
   }[];
 }
+interface WorkUsage {
+  class: string; owner?: string; cores: number; waiting: number; cpu_seconds: number; wait_seconds: number; behind?: boolean;
+}
+interface UsageAnswer { cores: number; classes: WorkUsage[]; owners: WorkUsage[] }
 interface LocksAnswer {
   waits: {
     node: string; pid: number; blocking_node: string; blocking_pid: number; blocker_waits: boolean; lock: string; mode: string; seconds: number;

@@ -11,6 +11,7 @@ export default async function ({page, post, see, open, inspect}) {
     FROM ${copies.map(t => `nyc.airlines ${t}`).join(', ')} WHERE t0.name <> 'private'`);
   const row = page.getByLabel('Running queries').getByRole('row').filter({hasText: 'nyc.airlines'});
   await row.getByText(/^[\d.]+ s$/).waitFor();
+  await page.getByLabel('CPU and waiting').getByRole('cell', {name: 'Scans and bulk work'}).waitFor();
   await inspect('activity');
   await row.getByRole('button', {name: /^Cancel \d/}).press('Enter');
   assert.match(await endless, /cancelled by an operator/);

@@ -2,12 +2,13 @@
 import {html, table, live, note, facts, link, nodeLink, partial, bytes, duration, number, progress, quoted} from './kit.js';
 import {graphs} from './graphs.js';
 import {statements} from './statements.js';
+import {usage} from './usage.js';
 
 export const tables = () => [
   live('Size, summed over all replicas', 'v1/tables', 5, space), live('Kinds and options', 'v1/schema', 10, kindsOfTables),
 ];
 export const activity = () => [
-  ...statements(), live('Hot partitions', 'v1/hot', 2, hot), live('Streaming', 'v1/ring', 1, streaming),
+  ...statements(), usage(), live('Hot partitions', 'v1/hot', 2, hot), live('Streaming', 'v1/ring', 1, streaming),
   live('Repair', 'v1/repair', 5, repair), live('Background jobs on this node', 'v1/jobs', 2, jobs),
 ];
 

@@ -58,6 +58,7 @@ var excused = map[string]string{
 	"GET /metrics":                       "it reads no data",
 	"GET /v1/doctor":                     "it examines the real machine",
 	"GET /v1/profile/{kind}":             "it examines the real process; node/bundle tests it",
+	"GET /v1/usage":                      "work takes no virtual time; node/bundle tests it",
 	"GET /v1/hot":                        "it reads no data; TestHotReportsRelief has it",
 	"POST /v1/queries/{id}/cancel":       "it needs a second client while a query runs",
 	"POST /v1/token":                     "only the PostgreSQL port is used with logins; node/harness/e2e tests tokens",
