@@ -63,7 +63,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 			a := n.cluster.Catalog().Roles.Access(role)
 			return a != nil && (a.Superuser || n.Config.Authorizer == "AllowAllAuthorizer")
 		},
-		Engine: engine, Memory: engine.Memory(), Catalog: engine.Catalog, Metrics: n.metrics.Handler(), Logger: n.logger,
+		Engine: engine, Memory: engine.Memory(), Catalog: engine.Catalog, Metrics: metricsHandler(n), Logger: n.logger,
 		ClusterVersion: n.cluster.protocolVersion,
 		Ring:           func(context.Context) (ringstatus.Ring, error) { return n.Status(), nil },
 		Ready: func() error {

@@ -105,6 +105,21 @@ func TestABundleHasNoRowsOrSecrets(t *testing.T) {
 	if r, ok := errors.AsType[*remote.Refusal](err); !ok || r.Status != http.StatusForbidden {
 		t.Errorf("a role that is no superuser gets %v", err)
 	}
+	t.Run("metrics name roles only to their readers", func(t *testing.T) { checkRolesInMetrics(t, c, marker+"2") })
+}
+
+func checkRolesInMetrics(t *testing.T, c *nodetest.Cluster, role string) {
+	for _, granted := range []bool{false, true} {
+		if granted {
+			c.Exec("GRANT SELECT ON system_auth.roles TO " + role)
+		}
+		page, err := get(t, connect(c, role), "/metrics")
+		must(t, err)
+		named, summed := strings.Contains(string(page), marker), strings.Contains(string(page), `owner="(other)"`)
+		if named != granted || summed == granted {
+			t.Errorf("granted: %t, named: %t, added up: %t", granted, named, summed)
+		}
+	}
 }
 
 func TestOnlyListedSettingsKeepFreeText(t *testing.T) {
