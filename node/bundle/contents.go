@@ -49,7 +49,7 @@ func clusterParts() []part {
 		indexes,
 		document("tombstones.json", "/v1/tables", allowList{
 			"": {text: "now"}, "tables": {text: "keyspace table purged closed unreported"},
-			"tables.nodes": {text: "address counted"}, "tables.ranges": {text: "purged"},
+			"tables.nodes": {text: "address counted"}, // not tables.ranges, whose sizes can reveal the bounds of spans
 		}),
 		document("repair.json", "/v1/repair", allowList{
 			"": {text: "now anti_entropy_target"}, "ranges": {text: "keyspace table agreed_at compared_at read_at"},
@@ -113,7 +113,7 @@ const plainChecks = `ascending-keys balance certificate clock clock-refused comp
 	dead-data disk disk-full disk-stalled down file-system growing-partition hints hot-partition lag link memory moved
 	one-copy open open-files plain-passwords provisional-index quorum racks release schema scrub-overdue settings silent
 	split-brain swap tablespace-disk tablespace-full tablespace-missing timestamps-ahead too-few-nodes upgrade-held
-	voters large-partition tombstones-per-read`
+	voters large-partition tombstones-per-read too-small throttled`
 
 func findingText(finding object, member, _ string) bool {
 	return listed("problem fix", member) && listed(plainChecks, finding["check"])
