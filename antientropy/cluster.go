@@ -223,7 +223,8 @@ func (r *Repairer) follow(ctx context.Context, q runRequest, drivers []*vnodes.N
 		})
 	}
 	begun.Wait()
-	for {
+	var reported time.Time
+	for began := time.Now(); ; {
 		all := start.clone()
 		all.Ended = true
 		r.poll(ctx, q.Job, follow)
@@ -231,7 +232,8 @@ func (r *Repairer) follow(ctx context.Context, q runRequest, drivers []*vnodes.N
 			all.join(&f.last)
 			all.Ended = all.Ended && f.last.Ended
 		}
-		if progress != nil {
+		if progress != nil && (all.Ended || time.Since(reported) >= askEvery) {
+			reported = time.Now()
 			progress(all)
 		}
 		if all.Ended {
@@ -240,9 +242,17 @@ func (r *Repairer) follow(ctx context.Context, q runRequest, drivers []*vnodes.N
 		select {
 		case <-ctx.Done():
 			return all, ctx.Err()
-		case <-time.After(askEvery):
+		case <-time.After(nextAsk(time.Since(began), follow)):
 		}
 	}
+}
+
+// nextAsk returns the pause before the next poll. A young job is polled more often, so that its end is noticed soon.
+func nextAsk(age time.Duration, follow []*follower) time.Duration {
+	if slices.ContainsFunc(follow, func(f *follower) bool { return f.lost > 0 }) {
+		return askEvery
+	}
+	return min(max(age/16, askEvery/25), askEvery)
 }
 
 func (p *Progress) clone() *Progress {
