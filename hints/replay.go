@@ -116,7 +116,10 @@ func (s *Store) replay(ctx context.Context, p *peer) {
 			g.adjust(now, limit)
 			if delay := g.delay(now); delay > 0 {
 				throttle.Wait(ctx, delay, changed) // a kick does not end it
-				continue                           // the peer may have died, or be forgotten
+				if g.rate == g.limit {
+					sched.From(ctx).NoteThrottled(time.Since(now))
+				}
+				continue // the peer may have died, or be forgotten
 			}
 			task := sched.Begin(ctx)
 			if b := s.gather(p, &r, &next, g.batch()); b != nil {
