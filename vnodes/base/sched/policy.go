@@ -109,6 +109,13 @@ func (p *policy) slice(now time.Duration) time.Duration {
 	return quietSlice
 }
 
+// lullSlice is the slice of maintenance between rare requests: a quarter of the time since the last one. The shortest
+// slices cost a quarter of a job's rate, which a trickle of requests must not.
+func (p *policy) lullSlice(now time.Duration) time.Duration {
+	lastRequest := p.hurriedUntil - memory
+	return min((now-lastRequest)/4, maxHurriedSlice)
+}
+
 // worked notes a slice that has ended.
 func (p *policy) worked(now, used time.Duration) {
 	drained := time.Duration(float64(min(now-p.excessAt, memory)) * (float64(p.cores) - 0.75))
@@ -146,6 +153,9 @@ func (p *policy) round(now, waited time.Duration, chosen []*waiter) []*waiter {
 	delay := max(waited-p.granted, 0)
 	owed := min(time.Duration(float64(min(delay, p.delay))*guaranteed(p.queue.first().tag)), maxSlice)
 	slice := max(p.slice(now), owed)
+	if p.queue.first().tag.Class == Maintenance {
+		slice = max(slice, p.lullSlice(now))
+	}
 	budget := max(slice, owed*time.Duration(p.cores))
 	var spent time.Duration
 	for p.queue.len() > 0 {
