@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"sync"
 	"time"
 )
@@ -13,6 +14,7 @@ type deadlines struct {
 	mu struct {
 		sync.Mutex
 		first, last *deadline
+		early       *deadline // near the last one that was added out of order; nil: before the first
 		timer       *time.Timer
 		fires       time.Time // zero: the timer isn't running
 	}
@@ -31,8 +33,9 @@ func (l *deadlines) add(d *deadline, until time.Time, request interface{ expire(
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	*d = deadline{until: until, request: request, prev: l.mu.last, waiting: true}
-	for d.prev != nil && d.prev.until.After(until) {
-		d.prev = d.prev.prev
+	if d.prev != nil && d.prev.until.After(until) {
+		d.prev = l.before(until)
+		l.mu.early = d
 	}
 	if d.prev == nil {
 		d.next, l.mu.first = l.mu.first, d
@@ -47,6 +50,19 @@ func (l *deadlines) add(d *deadline, until time.Time, request interface{ expire(
 	if l.mu.fires.IsZero() || until.Before(l.mu.fires) {
 		l.arm(until)
 	}
+}
+
+// before returns the last deadline that is not after until, or nil. The requests of a role with a short timeout follow
+// each other, so the search starts at the previous one. REQUIRES: mu is held, and the last deadline is after until.
+func (l *deadlines) before(until time.Time) *deadline {
+	d := cmp.Or(l.mu.early, l.mu.first)
+	for !d.until.After(until) {
+		d = d.next
+	}
+	for d != nil && d.until.After(until) {
+		d = d.prev
+	}
+	return d
 }
 
 // remove forgets a deadline; false: it was taken already, and expire is called or has been.
@@ -70,6 +86,9 @@ func (l *deadlines) unlink(d *deadline) bool {
 		l.mu.last = d.prev
 	} else {
 		d.next.prev = d.prev
+	}
+	if l.mu.early == d {
+		l.mu.early = d.prev
 	}
 	*d = deadline{}
 	return true

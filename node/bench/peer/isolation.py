@@ -4,6 +4,7 @@ Scenarios:
   scans                             100 point reads a second beside 0, 2, 16 and 128 filtering scans of another client
   first-scan, backup, join, repair  80% reads and 20% writes at a third of the peak rate: alone, then beside the job
   stream-rate, repair-rate          the speed of the job alone, then beside 30 writes a second to another table
+  shares                            two saturating roles with shares of 1 and 4, on an empty node (nodedb only)
 
 Each line is one window, which ends early if its job does. Latencies count from a request's scheduled start. The peak
 is measured once and kept with the data, so that all builds get the same rate.
@@ -22,7 +23,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, suppre
 from pathlib import Path
 from typing import Any
 
-from isolation_systems import FILTERING, Cassandra, Job, Nodedb, System
+from isolation_systems import FILTERING, PASSWORD, Cassandra, Job, Nodedb, System
 from nodes import cpu_seconds, run, until
 
 Json = dict[str, Any]
@@ -30,6 +31,8 @@ Starter = Callable[[], AbstractContextManager[Job]]
 PROBE_RATE = 100
 TRICKLE_RATE = 30
 POLL_SECONDS = 0.25
+# The workload, its requests in flight, and the connections of the role with fewer shares.
+SHARED_WORKLOADS = ("read", 256, 4), ("read", 256, 1000), ("partition", 256, 4), ("insert", 1024, 4)
 
 
 def requests(system: System, workload: str, rate: int) -> list[str]:
@@ -139,6 +142,27 @@ def speed(system: System, nodes: int, start: Starter) -> Iterator[Json]:
     yield {"window": "beside", "ratios": ratios} | beside
 
 
+def shares(system: System) -> Iterator[Json]:
+    """Counts the requests that the node answers for each role, while both are running."""
+    if not isinstance(system, Nodedb):
+        return
+    with system.roles({"low": 1, "high": 4}):
+        for workload, in_flight, connections in SHARED_WORKLOADS:
+            with ExitStack() as clients:
+                commands = []
+                for role, count in ("low", connections), ("high", 4):
+                    flags = f"--user {role} --password {PASSWORD} --keyspace {role}"
+                    run(*system.bench(workload, f"{flags} --ops 1"))
+                    flags += f" --reuse-data --seconds 600 --connections {count} --in-flight {max(in_flight, count)}"
+                    commands.append((role, system.bench(workload, flags)))
+                for role, command in commands:
+                    system.start_load(clients, role, command)
+                low, high = system.answered("low"), system.answered("high")
+                result = window(system, None)
+                ratio = (system.answered("high") - high) / (system.answered("low") - low)
+            yield {"window": f"{workload}, {connections} connections", "ratios": {"requests": ratio}} | result
+
+
 SCENARIOS: dict[str, Callable[[System], Iterator[Json]]] = {
     "scans": scans,
     "first-scan": lambda s: latency(s, 1, s.first_scan),
@@ -147,6 +171,7 @@ SCENARIOS: dict[str, Callable[[System], Iterator[Json]]] = {
     "stream-rate": lambda s: speed(s, 1, s.join),
     "repair": lambda s: latency(s, 2, s.repair),
     "repair-rate": lambda s: speed(s, 2, s.repair),
+    "shares": shares,
 }
 
 

@@ -4,6 +4,7 @@ The keyspace has a replication factor of 2, but the measured node is alone excep
 holds every row, answers the requests itself, and is the only source of a joining node.
 """
 import argparse
+import base64
 import json
 import os
 import re
@@ -33,6 +34,7 @@ ROW_BYTES = 1000
 SMALL_ROWS = 50_000  # of reports.rows, the table that the filtering scans read
 FILTERING = "SELECT * FROM reports.rows WHERE v = 0x00 ALLOW FILTERING"
 LOAD_SECONDS = 3600
+PASSWORD = "only-for-this-benchmark"
 Process = subprocess.Popen[bytes]
 
 
@@ -211,6 +213,35 @@ class Nodedb(System):
             self.await_up(nodes)
             self.warm()
             yield
+
+    @contextmanager
+    def roles(self, shares: dict[str, int]) -> Iterator[None]:
+        """Provides an empty node that requires logins, with a service level for each role."""
+        log = self.kept / "logs" / "roles"
+        with scratch(self.work), self.spawn(log.name, *MEASURED, self.args.binary, "start", "--listen", self.host,
+                                            "--data", self.work, "--authenticator", "PasswordAuthenticator") as node:
+            self.pid = node.pid
+            until(lambda: "the password " in log.read_text() and "node is up" in log.read_text(), "the node to start")
+            password = re.findall(r"the password (\S+)", log.read_text())[0]
+            for role, count in shares.items():
+                run(self.args.binary, "shell", self.host, "--user", "admin", "--password", password, "-e",
+                    f"CREATE ROLE {role} WITH LOGIN = true AND PASSWORD = '{PASSWORD}'; "
+                    f"CREATE SERVICE LEVEL {role} WITH shares = {count}; ATTACH SERVICE LEVEL {role} TO {role}")
+            yield
+
+    def answered(self, role: str) -> float:
+        """Returns the reads and writes of the keyspace that has a role's name."""
+        login = {"Authorization": "Basic " + base64.b64encode(f"{role}:{PASSWORD}".encode()).decode()}
+        request = urllib.request.Request(f"http://{self.host}:8181/metrics", headers=login)
+        with urllib.request.urlopen(request, timeout=60) as page:
+            counters = rf'^nodedb_table_(?:reads|writes)_total{{keyspace="{role}".* (\S+)$'
+            return sum(map(float, re.findall(counters, page.read().decode(), re.MULTILINE)))
+
+    def start_load(self, stack: ExitStack, role: str, command: list[str]) -> None:
+        """Returns once a role's client has connected and is sending requests."""
+        before = self.answered(role)
+        client = stack.enter_context(self.spawn("jobs", *command))
+        until(lambda: running(client) and self.answered(role) > before + 1000, "the load to begin")
 
     @contextmanager
     def command(self, progress: Callable[[], float], *arguments: object) -> Iterator[Job]:
