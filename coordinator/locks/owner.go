@@ -18,7 +18,7 @@ type Owner struct {
 	s       *Service
 	session Session
 
-	holding atomic.Bool // held is not empty
+	holding atomic.Int32 // grants that have succeeded
 
 	mu     sync.Mutex
 	grants []*grant
@@ -46,6 +46,7 @@ type grant struct {
 	parts   []*part
 
 	advisory bool
+	holding  bool // it counts in Owner.holding
 
 	// If it spreads:
 	safeAt int64 // when a quorum last had it, in Unix nanoseconds
@@ -147,8 +148,8 @@ func (o *Owner) Holds(l Lock, mode Mode) bool {
 	return o.held[heldLock{l.name, mode}] > 0
 }
 
-// HoldsAny reports whether the transaction has a lock. It takes no mutex.
-func (o *Owner) HoldsAny() bool { return o.holding.Load() }
+// HoldsAny reports whether the session has a lock. It takes no mutex.
+func (o *Owner) HoldsAny() bool { return o.holding.Load() > 0 }
 
 func (o *Owner) begin(r *Request) *grant {
 	o.mu.Lock()
@@ -176,9 +177,11 @@ func (o *Owner) finish(g *grant, names []string, err error) error {
 		o.s.register(o)
 		o.isLost(g) // its lease begins
 	}
+	if g.holding = len(names) > 0; g.holding {
+		o.holding.Add(1)
+	}
 	for i := 0; i < len(names) && !g.lasting; i++ {
 		o.held[heldLock{names[i], g.mode}]++
-		o.holding.Store(true)
 	}
 	return nil
 }
@@ -475,8 +478,10 @@ func (o *Owner) releaseIf(goes func(*grant) bool) {
 			l := heldLock{g.names[i], g.mode}
 			if o.held[l]--; o.held[l] == 0 {
 				delete(o.held, l)
-				o.holding.Store(len(o.held) > 0)
 			}
+		}
+		if g.holding {
+			o.holding.Add(-1)
 		}
 		o.countAdvisory(g, -1)
 		parts = append(parts, g.parts...)

@@ -17,8 +17,8 @@ func (r *Replica) noteWrite(m *message.WriteMessage) {
 
 // runBackground writes the messages that no client waits for, each when the scheduler lets it. Once ctx has ended it
 // refuses them, until their queue is closed.
-func (w *writer) runBackground(ctx context.Context, s *sched.Scheduler) {
-	for q := range w.background {
+func (w *writer) runBackground(ctx context.Context, s *sched.Scheduler, queue <-chan queued) {
+	for q := range queue {
 		tag := sched.Tag{Class: sched.Maintenance, Owner: "hint_delivery"} // older releases send no tag
 		if q.m != nil && q.m.Tag.Class == sched.Maintenance {
 			tag = q.m.Tag

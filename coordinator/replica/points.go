@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
@@ -57,7 +58,9 @@ func (r *Replica) applyPoints(m *message.WriteMessage, done func(error)) {
 		return ok && b.MinTimestamp() <= floorOf(m, h, 0)
 	})
 	if !late {
-		r.noteWrite(m)
+		if len(m.Points) == 1 && len(m.Points[0].Sections) <= sched.RequestBytes {
+			r.noteWrite(m)
+		}
 		r.writer.add(queued{points: m.Points, admitted: admitted, m: m, done: done})
 		return
 	}

@@ -20,7 +20,7 @@ type readJob struct {
 	turn func()
 
 	tag   sched.Tag
-	slot  *sched.Slot[readJob] // while it runs, unless it is large
+	slot  *sched.Slot[readJob] // while it runs, of the queue that it came from
 	spec  *storage.ReadSpec    // what it reads; nil: no rows
 	large bool                 // it has waited in the queue of large reads
 	bytes int64                // its part of readers.mu.held
@@ -39,16 +39,16 @@ type readJob struct {
 //  2. While large reads wait, one of them runs or a reader is awake. A reader looks at both queues after each job.
 type readers struct {
 	run        func(*readJob)
-	mostQueue  int // jobs of a class that wait, with all large ones
+	mostQueue  int // jobs of a class that wait in both queues
 	largestRow func(*storage.ReadSpec) int
 	mostBytes  int64
 	workers    *workers.Set
 
 	mu struct {
 		sync.Mutex
-		queue sched.Slots[readJob]
-		large workers.Queue[readJob]
-		held  int64 // bytes, by the large reads that run
+		queue, large sched.Slots[readJob]
+		nextLarge    readJob // it has left the queue, and waits for memory; without a slot there is none
+		held         int64   // bytes, by the large reads that run
 	}
 }
 
@@ -57,8 +57,8 @@ const rowCopies = 4
 
 func newReaders(run func(*readJob), o *Options) *readers {
 	p := &readers{run: run, mostQueue: o.Queue, largestRow: o.LargestRow, mostBytes: o.LargeReadBytes}
-	p.mu.queue.Limit = o.Readers
-	p.workers = workers.New(&p.mu.Mutex, p.mu.queue.Most(), 2*o.Readers, p.work)
+	p.mu.queue.Limit, p.mu.large.Limit = o.Readers, o.Readers
+	p.workers = workers.New(&p.mu.Mutex, p.mu.queue.Most()+p.mu.large.Most(), 2*o.Readers, p.work)
 	return p
 }
 
@@ -69,13 +69,26 @@ func (p *readers) push(j readJob) error {
 	if p.workers.Closed() {
 		return message.ErrClosing
 	}
-	if !p.mu.queue.HasRoom(j.tag, p.mostQueue-p.mu.large.Len()) {
+	if !p.hasRoom(j.tag) {
 		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many reads are waiting on the replica"}
 	}
 	if p.mu.queue.Push(j.tag, j); p.mu.queue.Ready() {
 		p.workers.Wake()
 	}
 	return nil
+}
+
+// hasRoom reports whether another job may wait. REQUIRES: mu is held.
+func (p *readers) hasRoom(tag sched.Tag) bool {
+	if p.mu.queue.Len()+p.mu.large.Len()+1 < p.mostQueue {
+		return true
+	}
+	own, all := p.mu.queue.Queued(tag)
+	ownLarge, allLarge := p.mu.large.Queued(tag)
+	if p.mu.nextLarge.slot != nil {
+		ownLarge, allLarge = ownLarge+1, allLarge+1
+	}
+	return sched.Fits(own+ownLarge, all+allLarge, p.mostQueue)
 }
 
 // work is a reader's life.
@@ -88,7 +101,7 @@ func (p *readers) work(w *workers.Worker) {
 		large := *j
 		large.large, large.slot = true, nil
 		p.mu.Lock()
-		p.mu.large.Push(large)
+		p.mu.large.Push(j.tag, large)
 		p.mu.Unlock()
 	}
 }
@@ -106,7 +119,11 @@ func (p *readers) next(w *workers.Worker, j *readJob) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.held -= j.bytes
-	p.mu.queue.Release(j.slot)
+	if j.large {
+		p.mu.large.Release(j.slot)
+	} else {
+		p.mu.queue.Release(j.slot)
+	}
 	for {
 		var ok bool
 		if *j, ok = p.takeLarge(); !ok {
@@ -114,7 +131,7 @@ func (p *readers) next(w *workers.Worker, j *readJob) bool {
 			*j, ok = job, slot != nil
 			j.slot = slot
 		}
-		if ok && (p.mu.queue.Ready() || j.large && p.mu.large.Len() > 0) {
+		if ok && (p.mu.queue.Ready() || j.large && p.mu.large.Ready()) {
 			p.workers.Wake()
 		}
 		if ok || !p.workers.Park(w) {
@@ -125,16 +142,22 @@ func (p *readers) next(w *workers.Worker, j *readJob) bool {
 
 // takeLarge takes the first large read if its memory fits. REQUIRES: mu is held.
 func (p *readers) takeLarge() (readJob, bool) {
-	if p.mu.large.Len() == 0 {
+	next := &p.mu.nextLarge
+	if next.slot == nil {
+		if !p.mu.large.Ready() {
+			return readJob{}, false
+		}
+		job, slot := p.mu.large.Take()
+		*next = job
+		next.slot = slot
+	}
+	next.bytes = p.memoryOf(next) // the reads before it may have changed the estimate
+	if next.bytes > 0 && p.mu.held > 0 && p.mu.held+next.bytes > p.mostBytes {
 		return readJob{}, false
 	}
-	bytes := p.memoryOf(p.mu.large.First()) // the reads before it may have changed the estimate
-	if bytes > 0 && p.mu.held > 0 && p.mu.held+bytes > p.mostBytes {
-		return readJob{}, false
-	}
-	p.mu.held += bytes
-	j, _ := p.mu.large.Take()
-	j.bytes = bytes
+	p.mu.held += next.bytes
+	j := *next
+	*next = readJob{}
 	return j, true
 }
 

@@ -50,6 +50,7 @@ type writer struct {
 	cork            *wake.Cork
 	wake            wake.Bell
 	background      chan queued
+	urgent          chan queued  // background messages of the highest urgency, which must not wait behind the others
 	backgroundBytes atomic.Int64 // of the mutations in background
 	stopBackground  context.CancelFunc
 	batches         sync.Pool // of *batch
@@ -113,7 +114,9 @@ func newWriter(store applier, cork *wake.Cork, s *sched.Scheduler) *writer {
 	w.assistants = max(1, runtime.GOMAXPROCS(0)/2)
 	ctx, cancel := context.WithCancel(context.Background())
 	w.stopBackground = cancel
-	w.ended.Go(func() { w.runBackground(ctx, s) })
+	w.urgent = make(chan queued, maxQueuedBackground)
+	w.ended.Go(func() { w.runBackground(ctx, s, w.background) })
+	w.ended.Go(func() { w.runBackground(ctx, s, w.urgent) })
 	w.ended.Go(w.run)
 	return w
 }
@@ -123,6 +126,7 @@ func (w *writer) close() {
 	w.stopBackground()
 	if !w.mu.closed {
 		close(w.background)
+		close(w.urgent)
 	}
 	w.mu.closed = true
 	w.mu.Unlock()
@@ -157,12 +161,16 @@ func (w *writer) pushBackground(q *queued) error {
 	if w.mu.closed {
 		return message.ErrClosing
 	}
-	if len(w.background) == cap(w.background) || w.backgroundBytes.Load() >= maxBackgroundBytes {
+	queue := w.background
+	if q.m != nil && q.m.Tag.Urgency >= sched.MaxUrgency {
+		queue = w.urgent
+	}
+	if len(queue) == cap(queue) || w.backgroundBytes.Load() >= maxBackgroundBytes {
 		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many hints are waiting for the replica's disk"}
 	}
 	q.size = sizeOf(q.ms)
 	w.backgroundBytes.Add(int64(q.size))
-	w.background <- *q // it has room: all senders hold mu
+	queue <- *q // it has room: all senders hold mu
 	return nil
 }
 

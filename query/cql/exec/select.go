@@ -172,6 +172,9 @@ func (w *walk) resume(s *pageState) {
 
 const oneAtATime = "SERIAL/LOCAL_SERIAL consistency may only be requested for one partition at a time"
 
+// shortPartitions is how many partitions of an IN are read before the rest is bulk work.
+const shortPartitions = 100
+
 func (w *walk) run() error {
 	if w.sel.Where.Keys == nil {
 		if w.r.params.Level.IsSerial() {
@@ -194,7 +197,15 @@ func (w *walk) run() error {
 	if w.o.unsortable {
 		return wire.Errorf(wire.CodeInvalid, cannotSortPages)
 	}
-	for _, p := range partitions {
+	const partitionCost = 5 * time.Microsecond // of a read that is too short for a task of its own
+	var work sched.Estimate
+	for i, p := range partitions {
+		if i == shortPartitions {
+			w.r.ctx = sched.AsBulk(w.r.ctx)
+		}
+		if w.mayWait {
+			work.Add(w.r.ctx, partitionCost)
+		}
 		spec.Token, spec.Key = p.Token, p.Key
 		stopped, err := w.read(&spec)
 		if err != nil || stopped {

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/formats/attribute"
 	"github.com/nodedb/nodedb/query/server/dynamodb/expression"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -43,7 +44,7 @@ func (p *pager) read(ctx context.Context, s *Service, visit func(at *row.Positio
 		if err != nil {
 			return err
 		}
-		stop, err := p.take(page, visit)
+		stop, err := p.take(ctx, page, visit)
 		if stop == nil || err != nil {
 			return err
 		}
@@ -53,8 +54,15 @@ func (p *pager) read(ctx context.Context, s *Service, visit func(at *row.Positio
 	}
 }
 
+// stepBytes of an item take about a microsecond to decode, filter and encode.
+const stepBytes = 128
+
 // take visits the items of one read. It returns where to go on, or nil if the page has ended.
-func (p *pager) take(page []byte, visit func(*row.Position, attribute.Value)) (*row.Position, error) {
+func (p *pager) take(
+	ctx context.Context, page []byte, visit func(*row.Position, attribute.Value),
+) (*row.Position, error) {
+	var steps sched.Steps
+	defer steps.End()
 	var r row.PageReader
 	for r.Reset(page); ; {
 		switch event, err := r.Next(); {
@@ -78,6 +86,7 @@ func (p *pager) take(page []byte, visit func(*row.Position, attribute.Value)) (*
 			continue
 		}
 		visit(inTable, item)
+		_ = steps.Add(ctx, 1+len(item)/stepBytes) // the next read reports that ctx has ended
 		p.count, p.bytes = p.count+1, p.bytes+attribute.ItemSize(p.counted.Project(item))
 		if (p.count >= p.limit || p.bytes >= pageBytes) && p.endAt(at) {
 			return nil, nil

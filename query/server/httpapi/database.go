@@ -157,7 +157,7 @@ func (s *Server) answerResults(w http.ResponseWriter, r *http.Request, d *databa
 	m, body := meterOf(r), []byte(`{"results":[`)
 	warnings, err := d.session.RunRequest(r.Context(), d.client, d.statements, d.params, func(res *query.Result) error {
 		mark := m.Used()
-		result, err := appendAnswer(m, nil, res)
+		result, err := appendAnswer(r.Context(), m, nil, res)
 		if err != nil {
 			return err
 		}
@@ -167,7 +167,7 @@ func (s *Server) answerResults(w http.ResponseWriter, r *http.Request, d *databa
 	})
 	var rest []byte
 	if err == nil {
-		rest, err = appendAnswer(m, nil, &query.Result{Warnings: warnings, SQL: true})
+		rest, err = appendAnswer(r.Context(), m, nil, &query.Result{Warnings: warnings, SQL: true})
 	}
 	if err != nil {
 		refuse(w, problemOf(err))

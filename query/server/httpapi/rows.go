@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/pgtext"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -115,7 +117,7 @@ func (w *rowWriter) append(dst, rows []byte) (out, rest []byte, err error) {
 }
 
 // appendAnswer appends a whole result.
-func appendAnswer(m *budget.Meter, dst []byte, r *query.Result) ([]byte, error) {
+func appendAnswer(ctx context.Context, m *budget.Meter, dst []byte, r *query.Result) ([]byte, error) {
 	w := newRowWriter(m, r)
 	columns, err := marshal(w.columns)
 	if err != nil {
@@ -124,7 +126,10 @@ func appendAnswer(m *budget.Meter, dst []byte, r *query.Result) ([]byte, error) 
 	dst = append(append(dst, `{"columns":`...), columns...)
 	dst = append(dst, `,"rows":[`...)
 	rows := r.Rows
+	var work sched.Estimate
+	cost := sched.FormatCost(r.RowCount, len(r.Rows))
 	for i := range r.RowCount {
+		work.Add(ctx, cost)
 		if i > 0 {
 			dst = append(dst, ',')
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // flushSize is how many bytes of a stream are collected before they are sent.
@@ -121,7 +122,7 @@ func (s *Server) answerResult(w http.ResponseWriter, r *http.Request, res *query
 		refuse(w, p)
 		return
 	}
-	body, err := appendAnswer(m, make([]byte, 0, 256+2*min(len(res.Rows), 1<<20)), res)
+	body, err := appendAnswer(r.Context(), m, make([]byte, 0, 256+2*min(len(res.Rows), 1<<20)), res)
 	if err != nil {
 		refuse(w, problemOf(err))
 		return
@@ -151,7 +152,7 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 		}
 		var err error
 		rest = res.PageState
-		if buf, err = s.streamPage(m, w, control, buf, res); err != nil {
+		if buf, err = s.streamPage(r.Context(), m, w, control, buf, res); err != nil {
 			s.lastLine(w, control, buf, problemOf(err))
 			return
 		}
@@ -173,7 +174,9 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 }
 
 // streamPage writes a page's rows and sends them.
-func (s *Server) streamPage(m *budget.Meter, w http.ResponseWriter, control *http.ResponseController, buf []byte, res *query.Result) ([]byte, error) {
+func (s *Server) streamPage(
+	ctx context.Context, m *budget.Meter, w http.ResponseWriter, control *http.ResponseController, buf []byte, res *query.Result,
+) ([]byte, error) {
 	defer m.Reset()
 	if err := m.Charge(len(res.Rows)); err != nil {
 		return buf[:0], plan.MemoryError(err)
@@ -181,7 +184,10 @@ func (s *Server) streamPage(m *budget.Meter, w http.ResponseWriter, control *htt
 	rw := newRowWriter(m, res)
 	rows := res.Rows
 	var err error
+	var work sched.Estimate
+	cost := sched.FormatCost(res.RowCount, len(res.Rows))
 	for range res.RowCount {
+		work.Add(ctx, cost)
 		if buf, rows, err = rw.append(buf, rows); err != nil {
 			return buf[:0], err
 		}

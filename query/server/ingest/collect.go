@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/vnodes"
@@ -204,10 +205,14 @@ func (w *Writer) sortTags(tags []Tag) (sorted []Tag, size int, err error) {
 	return tags, size + 8*len(tags), nil
 }
 
+// fieldsCost estimates the CPU time of parsing a point, or of encoding and storing it.
+func fieldsCost(fields int) time.Duration { return time.Duration(4+fields) * 30 * time.Nanosecond }
+
 // Add takes a point, whose time is in the target's unit. It copies the fields. Where a request has several points of
 // one series and time, their fields are merged, and the last value of each counts.
 func (t *Table) Add(id Series, time int64, fields []Field) error {
 	w := t.w
+	w.work.Add(w.ctx, fieldsCost(len(fields)))
 	at := t.layout.instantOf(time, w.target.Unit)
 	if at.tick < t.first || at.tick > t.last {
 		return t.timeError(at.tick)

@@ -207,6 +207,7 @@ func (e *encoder) inOrder(t *Table, s *seriesState) []int32 {
 func (e *encoder) row(t *Table, points []int32) {
 	p := &e.w.points[points[0]]
 	e.points += len(points)
+	e.w.work.Add(e.w.ctx, fieldsCost(len(points)))
 	e.clustering = t.layout.appendClustering(e.clustering[:0], p.at)
 	if s := t.shapes[p.shape]; s.fixed && len(points) == 1 {
 		e.values = e.values[:0]

@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -114,6 +115,7 @@ type Writer struct {
 	target  Target
 	now     time.Time
 	meter   *budget.Meter
+	work    sched.Estimate
 	byName  map[string]*Table
 	tables  []*Table // in the order of their first points
 	result  Result

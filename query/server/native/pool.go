@@ -82,7 +82,13 @@ func (p *pool) admit(c *conn, burst []*request) (admitted, shed []*request) {
 // crowdedFor reports whether too many requests are in flight for another of c. Beyond the limit there is a reserve for
 // roles that have not filled the queue. REQUIRES: mu is held.
 func (p *pool) crowdedFor(c *conn) bool {
-	return p.mu.queued >= p.maxQueued && (p.mu.queued >= p.maxQueued+p.maxQueued/4 || !p.mu.ready.OthersWait(c.lane.tag))
+	return p.mu.queued >= p.maxQueued && (p.mu.queued >= p.maxQueued+p.maxQueued/4 || !p.othersWait(c))
+}
+
+// othersWait reports whether nearly all connections that wait for a worker have another role than c. REQUIRES: mu is held.
+func (p *pool) othersWait(c *conn) bool {
+	own, all := p.mu.ready.Queued(c.lane.tag)
+	return 8*own < all
 }
 
 // submit queues requests that were admitted, and gives those that would wait too long. They are still counted as in flight.
@@ -97,7 +103,7 @@ func (p *pool) submit(c *conn, burst []*request) (shed []*request) {
 		now = time.Now()
 	}
 	for i, r := range burst {
-		if p.mu.backlog.full(c.lane.queue.Len(), p.mu.ready.Len()) && !p.mu.ready.OthersWait(c.lane.tag) {
+		if p.mu.backlog.full(c.lane.queue.Len(), p.mu.ready.Len()) && !p.othersWait(c) {
 			shed = burst[i:]
 			break
 		}

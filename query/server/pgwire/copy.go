@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -95,7 +96,10 @@ func (c *conn) copyRows(res *query.Result, o *copyformat.Options, pending []byte
 	format, _ := copyFormat(o)
 	style := c.textStyle()
 	fields, mark, message := make([][]byte, len(columns)), c.message.Used(), &pgproto3.CopyData{}
+	var work sched.Estimate
+	cost := sched.FormatCost(res.RowCount, len(res.Rows))
 	for i := range res.RowCount {
+		work.Add(c.ctx, cost)
 		if c.reply == nil && c.message.Used()-mark > rowCopies*flushBytes {
 			if err := c.flush(); err != nil {
 				return nil, err

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/pgcatalog"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -96,7 +97,10 @@ func (c *conn) sendRows(p *portal, res *query.Result) error {
 	}
 	row := &pgproto3.DataRow{Values: make([][]byte, len(columns))}
 	mark, style := c.message.Used(), c.textStyle()
+	var work sched.Estimate
+	cost := sched.FormatCost(res.RowCount, len(res.Rows))
 	for i := range res.RowCount {
+		work.Add(c.ctx, cost)
 		if c.message.Used()-mark > rowCopies*flushBytes {
 			if err := c.flush(); err != nil {
 				return err

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // Where the data is stored.
@@ -127,13 +128,16 @@ type call struct {
 	table           *query.TableReader // nil: the endpoint reads none
 	memory          *budget.Meter
 	out             output
+	task            sched.Task
+	unchecked       float64 // samples since its last checkpoint
 	warnings, infos []string
 }
 
 // Answer returns the JSON body of a successful response. It stays charged to the account in ctx.
 func (e *Endpoint) Answer(ctx context.Context, engine Engine, r *Request) ([]byte, error) {
 	c := &call{Request: r, memory: budget.NewMeter(ctx, nil)}
-	c.out.memory = c.memory
+	c.out.memory, c.task = c.memory, sched.Begin(ctx)
+	defer c.task.End()
 	var err error
 	if e.table == "" {
 		err = c.run(ctx, e)

@@ -163,6 +163,7 @@ func (it *iterator) readFrom(at int64) {
 
 // settle reads on until the iterator stands on a sample or at the end, and returns which.
 func (it *iterator) settle(from int64) chunkenc.ValueType {
+	it.from.visited(1 + it.windows)
 	for it.i >= len(it.samples) && it.key != nil {
 		it.readFrom(from)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
@@ -66,6 +67,20 @@ var operators = map[labels.MatchType]keyfilter.Op{
 	labels.MatchRegexp: keyfilter.Matches, labels.MatchNotRegexp: keyfilter.NotMatches,
 }
 
+const (
+	// checkpointSamples are visited between two checkpoints of the scheduler. A row or series of a page counts as eventSamples.
+	checkpointSamples = 1024
+	eventSamples      = 16
+)
+
+// visited counts samples, and now and then lets other requests run.
+func (c *call) visited(samples float64) {
+	if c.unchecked += samples; c.unchecked >= checkpointSamples {
+		c.unchecked = 0
+		c.task.Checkpoint()
+	}
+}
+
 // scan visits the points of a selection, series by series, in the table's order. A table that is missing has none.
 func (c *call) scan(ctx context.Context, s selection, visit func(*point) error) error {
 	t := c.table.Table
@@ -83,8 +98,16 @@ func (c *call) scan(ctx context.Context, s selection, visit func(*point) error) 
 	var p point
 	var last []byte // the key of the last point
 	passes, count, most := false, 0, cmp.Or(s.most, math.MaxInt)
+	if c.task.Long() {
+		ctx = sched.AsBulk(ctx)
+	}
+	c.task.Pause() // the reads have tasks of their own
+	defer c.task.Resume()
 	return c.table.Pages(ctx, spec, func(b []byte) (*row.Position, error) {
+		c.task.Resume()
+		defer c.task.Pause()
 		for page.Reset(b); ctx.Err() == nil; {
+			c.visited(float64(eventSamples + p.count()))
 			event, err := page.Next()
 			switch {
 			case err != nil:

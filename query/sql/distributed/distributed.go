@@ -80,7 +80,7 @@ type Runner struct {
 	scans   *exec.Executor // without the guardrails of clients' pages
 	own     *exec.Executor // and on this node's replica alone
 	workers *workers
-	guests  chan struct{} // a place for each request of another node
+	guests  sched.Places // a place for each request of another node
 	blocks  colcache.Memory[block]
 	disk    *colcache.Disk
 	habits  sync.Map // *tableHabits by tableKey
@@ -110,8 +110,7 @@ var errClosed = wire.Errorf(wire.CodeOverloaded, "the node is shutting down")
 func New(x *exec.Executor, o Options) *Runner {
 	none := &guardrails.Settings{}
 	o.Jobs = o.Jobs.Child() // only Close ends queries
-	r := &Runner{Options: o, exec: x, scans: x.With(x.Cluster(), none), workers: newWorkers(runtime.GOMAXPROCS(0), &o),
-		guests: make(chan struct{}, maxGuests)}
+	r := &Runner{Options: o, exec: x, scans: x.With(x.Cluster(), none), workers: newWorkers(runtime.GOMAXPROCS(0), &o)}
 	r.own = x.With(ownReplica{x.Cluster(), r}, none)
 	r.stamps = newStamps()
 	r.life, r.end = context.WithCancelCause(o.Jobs.Context())

@@ -182,12 +182,13 @@ func (t *task) gives() eval.Set {
 
 // Handle is the handler of rpc.VerbSQL.
 func (r *Runner) Handle(in *rpc.Inbound) {
-	if !r.admit() {
+	role := in.Tag.Owner
+	if !r.admit(role) {
 		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "the node cannot accept more query fragments"})
 		return
 	}
 	go func() {
-		defer func() { <-r.guests; r.running.Done() }()
+		defer func() { r.guests.Leave(role); r.running.Done() }()
 		ctx, cancel := context.WithDeadline(r.Jobs.Scheduler().With(r.life, in.Tag), in.Deadline)
 		defer cancel()
 		account := r.Pool.Memory.Open()
@@ -204,13 +205,12 @@ func (r *Runner) Handle(in *rpc.Inbound) {
 	}()
 }
 
-func (r *Runner) admit() bool {
+func (r *Runner) admit(role string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.life.Err() != nil || len(r.guests) == maxGuests {
+	if r.life.Err() != nil || !r.guests.Take(role, maxGuests) {
 		return false
 	}
-	r.guests <- struct{}{}
 	r.running.Add(1)
 	return true
 }

@@ -75,16 +75,10 @@ func (s *Slots[T]) client(tag Tag) *Slot[T] {
 	return s.last
 }
 
-// HasRoom reports whether another job of a tag fits into a queue that is limited for each class.
-func (s *Slots[T]) HasRoom(tag Tag, limit int) bool {
+// Queued counts the queued jobs of a tag's class: those of its owner, and all.
+func (s *Slots[T]) Queued(tag Tag) (own, all int) {
 	o := s.client(tag).owner
-	return Fits(o.queued, o.class.queued, limit)
-}
-
-// OthersWait reports whether nearly all queued jobs of a tag's class are those of other owners.
-func (s *Slots[T]) OthersWait(tag Tag) bool {
-	o := s.client(tag).owner
-	return 8*o.queued < o.class.queued
+	return o.queued, o.class.queued
 }
 
 // Push queues a job.

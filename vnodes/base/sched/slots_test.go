@@ -39,7 +39,8 @@ func TestNoClientTakesAllSlots(t *testing.T) {
 			t.Errorf("%s: %d jobs began, want %d", step.what, got, step.want)
 		}
 	}
-	if s.HasRoom(Tag{}, 900) || !s.HasRoom(Tag{Owner: "b"}, 900) {
+	own, all := s.Queued(Tag{})
+	if other, _ := s.Queued(Tag{Owner: "b"}); Fits(own, all, 900) || !Fits(other, all, 900) {
 		t.Error("a full queue must refuse the role that filled it, and no other")
 	}
 }

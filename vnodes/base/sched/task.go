@@ -164,3 +164,9 @@ func (e *Estimate) Add(ctx context.Context, cost time.Duration) {
 	}
 	e.used = 0
 }
+
+// FormatCost estimates the CPU time of formatting one row of a result as text, given the result's size.
+func FormatCost(rows, bytes int) time.Duration {
+	const perRow, perByte = 100 * time.Nanosecond, 4 * time.Nanosecond
+	return perRow + perByte*time.Duration(bytes/max(rows, 1))
+}
