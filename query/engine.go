@@ -181,7 +181,9 @@ func (e *Engine) Query(ctx context.Context, s *Session, cql string, p *Params) (
 	e = e.In(s.Transaction)
 	m := e.meter(ctx)
 	defer m.Reset()
+	task := planningTask(ctx, len(cql) >= longText)
 	planned, err := e.planFor(m, s, cql, keyspaceOf(s, p.Keyspace))
+	task.End()
 	ctx = m.Share(ctx)
 	if err != nil {
 		if e.audited(s) {
@@ -409,7 +411,9 @@ func (e *Engine) Batch(ctx context.Context, s *Session, kind BatchKind, sts []Ba
 	}
 	m := e.meter(ctx)
 	defer m.Reset()
-	items, err := e.batchItems(m, s, sts, p)
+	task := planningTask(ctx, len(sts) >= longBatch && sts[0].ID == nil)
+	items, err := e.batchItems(&task, m, s, sts, p)
+	task.End()
 	p.Operation = operationOfBatch(items)
 	ctx = m.Share(ctx)
 	var res *Result
@@ -429,7 +433,9 @@ func (e *Engine) Batch(ctx context.Context, s *Session, kind BatchKind, sts []Ba
 }
 
 // batchItems gives the plans of a batch's statements: with an error, those before it, and the one that isn't allowed.
-func (e *Engine) batchItems(m *budget.Meter, s *Session, sts []BatchStatement, p *Params) ([]exec.BatchItem, error) {
+func (e *Engine) batchItems(
+	task *sched.Task, m *budget.Meter, s *Session, sts []BatchStatement, p *Params,
+) ([]exec.BatchItem, error) {
 	items := make([]exec.BatchItem, len(sts))
 	for i := range sts {
 		items[i].Values, items[i].Unset = sts[i].Values, sts[i].Unset
@@ -441,6 +447,7 @@ func (e *Engine) batchItems(m *budget.Meter, s *Session, sts []BatchStatement, p
 		if sts[i].ID != nil {
 			items[i].Plan, err = e.lookupFor(s, *sts[i].ID)
 		} else {
+			task.Checkpoint()
 			items[i].Plan, err = e.planFor(m, s, sts[i].Query, keyspaceOf(s, p.Keyspace))
 		}
 		if err != nil {

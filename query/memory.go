@@ -38,6 +38,17 @@ func (e *Engine) statement(m *budget.Meter, in *settings.Session, from dialect.C
 	return planner.Statement{Schema: names, Text: text, Keyspace: keyspace, Client: from, SQLDisabled: e.sql == nil}
 }
 
+// A statement with longText bytes, or a batch with longBatch statements, takes about a slice to plan.
+const longText, longBatch = 8 << 10, 64
+
+// planningTask has the planning of a long statement wait for a slice. The caller must end the task.
+func planningTask(ctx context.Context, long bool) sched.Task {
+	if !long {
+		return sched.Task{}
+	}
+	return sched.Begin(sched.AsBulk(ctx))
+}
+
 // planAlone plans a driver's statement whose plan is not charged afterwards.
 func (e *Engine) planAlone(ctx context.Context, in *settings.Session, language Language, text, keyspace string) (*plan.Plan, error) {
 	st := e.statement(e.meter(ctx), in, dialect.Client{Language: language}, text, keyspace)

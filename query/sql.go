@@ -51,6 +51,8 @@ func (e *Engine) planSQL(
 	st := e.statement(e.meter(ctx), in, dialect.Client{Interface: dialect.InterfaceOf(in), Language: language}, text, keyspace)
 	defer st.Memory.Reset()
 	st.Hints = hints
+	task := planningTask(ctx, len(text) >= longText)
+	defer task.End()
 	return st.Plan()
 }
 

@@ -29,3 +29,21 @@ func TestAdvisoryLocksOfANodeAreLimited(t *testing.T) {
 		t.Errorf("after a session has ended, the node has %d locks: %v", s.AdvisoryLocks(), err)
 	}
 }
+
+func TestWhichLocksRaiseASessionsShares(t *testing.T) {
+	s := New(&coordinator.Options{}, nil, nil)
+	for _, c := range []struct {
+		kind byte
+		mode Mode
+		want bool
+	}{{kindTable, Read, false}, {kindTable, RowExclusive, false}, {kindRow, Update, true}, {kindRow, RowShare, true}} {
+		o, l := s.NewOwner(1), Lock{name: string(c.kind)}
+		if err := o.finish(o.begin(&Request{Locks: []Lock{l}, Mode: c.mode}), []string{l.name}, nil); err != nil {
+			t.Fatal(err)
+		}
+		held := o.HoldsAny()
+		if o.Close(); held != c.want || o.HoldsAny() {
+			t.Errorf("%+v: got %t, and %t after its release", c, held, o.HoldsAny())
+		}
+	}
+}

@@ -18,7 +18,7 @@ type Owner struct {
 	s       *Service
 	session Session
 
-	holding atomic.Int32 // grants that have succeeded
+	holding atomic.Int32 // grants that count for HoldsAny
 
 	mu     sync.Mutex
 	grants []*grant
@@ -148,7 +148,8 @@ func (o *Owner) Holds(l Lock, mode Mode) bool {
 	return o.held[heldLock{l.name, mode}] > 0
 }
 
-// HoldsAny reports whether the session has a lock. It takes no mutex.
+// HoldsAny reports whether the session has a lock, apart from the weak table locks that every statement takes. It takes
+// no mutex.
 func (o *Owner) HoldsAny() bool { return o.holding.Load() > 0 }
 
 func (o *Owner) begin(r *Request) *grant {
@@ -177,7 +178,7 @@ func (o *Owner) finish(g *grant, names []string, err error) error {
 		o.s.register(o)
 		o.isLost(g) // its lease begins
 	}
-	if g.holding = len(names) > 0; g.holding {
+	if g.holding = len(names) > 0 && (names[0][0] != kindTable || !g.mode.weak()); g.holding {
 		o.holding.Add(1)
 	}
 	for i := 0; i < len(names) && !g.lasting; i++ {

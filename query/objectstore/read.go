@@ -127,7 +127,8 @@ func (b *Bucket) readChunk(ctx context.Context, part *Part, number int, into *fe
 	errMissing := fmt.Errorf("%w: chunk %d of its part %x is missing or has a wrong checksum", ErrDamaged, number, part.id)
 	read := func(level consistency.Level) error {
 		return b.store.transfer(ctx, size, func() error {
-			res, err := b.run(ctx, s, exec.Params{Level: level, RowBytes: size})
+			holding := sched.WithLocks(ctx, func() bool { return true }) // other roles may wait for its place
+			res, err := b.run(holding, s, exec.Params{Level: level, RowBytes: size})
 			if err != nil {
 				return err
 			}

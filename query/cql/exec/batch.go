@@ -10,6 +10,7 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -52,11 +53,13 @@ func (r *request) batch(kind cql.BatchKind, items []BatchItem) (*Result, error) 
 	}
 	writes, planned := make([]coordinator.Write, 0, len(items)), make([]*plan.Write, 0, len(items))
 	var repeated *repeatedInsert
+	var work sched.Estimate
 	for i := range items {
 		w, ok := items[i].Plan.Body.(*plan.Write)
 		if !ok {
 			return nil, notInBatch(i, items[i].Plan)
 		}
+		work.Add(r.ctx, rowCost)
 		planned = append(planned, w)
 		if repeated != nil {
 			if write, ok := repeated.write(&items[i]); ok {
@@ -156,7 +159,9 @@ func (r *request) batchStatement(b *plan.Batch) (*Result, error) {
 		return rounds.run()
 	}
 	var writes []coordinator.Write
+	var work sched.Estimate
 	for _, w := range b.Writes {
+		work.Add(r.ctx, rowCost)
 		var err error
 		if writes, err = r.mutations(writes, w, stamp); err != nil {
 			return nil, err

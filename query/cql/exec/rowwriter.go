@@ -130,7 +130,6 @@ func (w *RowWriter) Check(b Bound) error {
 
 // Write adds a row to the next request, and keeps its values. The error may be that of an earlier request.
 func (w *RowWriter) Write(b Bound) error {
-	const rowCost = 4 * time.Microsecond // to parse, send and store it
 	w.work.Add(w.ctx, rowCost)
 	if w.Ordered {
 		w.builder.stamp = 0
@@ -309,3 +308,6 @@ func (w *RowWriter) Report(err *wire.Error) *wire.Error {
 	}
 	return &e
 }
+
+// rowCost is the estimated CPU time of building, sending and storing one row of a bulk write.
+const rowCost = 2 * time.Microsecond

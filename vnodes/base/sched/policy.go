@@ -19,7 +19,7 @@ const (
 	// maxHurriedSlice bounds that slice on a large machine.
 	maxHurriedSlice = time.Millisecond
 	// quietSlice is the slice of a node that has served no short request for memory.
-	quietSlice = 4 * time.Millisecond
+	quietSlice = 8 * time.Millisecond
 	// maxSlice bounds a slice that makes up for a long wait, and the charge for a slice that has overrun.
 	maxSlice = 20 * time.Millisecond
 	// creditSlices is how many slices a flow may make up for after a moment without work.
@@ -129,7 +129,7 @@ func (p *policy) unqueuedSlice(now time.Duration, requestsCame bool) time.Durati
 		return 0
 	}
 	slice := p.slice(now)
-	coreFree := p.cores > 1 && p.excess == 0
+	coreFree := p.cores > 1 && p.excess <= slice
 	// The garbage collector may have that core, so requests are still looked for now and then.
 	if coreFree && (!p.hurried(now) || p.quota == 0 && now-p.polled < maxUnpolled*slice) {
 		return slice

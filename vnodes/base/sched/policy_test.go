@@ -156,9 +156,9 @@ func TestUnqueuedWorkStarvesNoClass(t *testing.T) {
 func TestLoneTaskQueuesOnlyIfItTakesTheLastCore(t *testing.T) {
 	for _, c := range []struct{ cores, tasks, want int }{{1, 1, 100}, {2, 1, 0}, {2, 2, 100}, {8, 7, 0}, {8, 8, 100}} {
 		p, queued := &policy{cores: c.cores}, 0
-		for i := range 101 {
+		for i := range 120 {
 			now := time.Second + quietSlice*time.Duration(i)/time.Duration(c.tasks)
-			if p.worked(now, quietSlice); i > 0 && p.unqueuedSlice(now, false) == 0 {
+			if p.worked(now, quietSlice); i >= 20 && p.unqueuedSlice(now, false) == 0 {
 				queued++
 			}
 		}

@@ -104,7 +104,8 @@ func (t *Task) tag() Tag {
 }
 
 // stepsPerCheckpoint suits steps of up to about a microsecond.
-const stepsPerCheckpoint = 32
+// A long slice has quietSteps more between its checkpoints.
+const stepsPerCheckpoint, quietSteps = 32, 480
 
 // Steps is a task for a loop that is often very short, such as one over the rows of a read. The task begins only after
 // stepsPerCheckpoint steps, so a shorter loop costs nothing. The zero value is ready.
@@ -129,10 +130,12 @@ func (s *Steps) checkpoint(ctx context.Context) error {
 			s.task = Begin(ctx)
 		}
 	}
+	task := &s.task
 	if s.shared != nil {
-		s.shared.Checkpoint()
-	} else {
-		s.task.Checkpoint()
+		task = s.shared
+	}
+	if task.Checkpoint(); task.slice >= quietSlice {
+		s.count = -quietSteps
 	}
 	return ctx.Err()
 }
