@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -107,11 +108,13 @@ func IsTransient(err error) bool {
 	}, e.Code)
 }
 
-// retry repeats an idempotent step after transient errors.
+// retry repeats an idempotent step after transient errors, but not beyond the timeout of the client's service level.
 func (b *Bucket) retry(ctx context.Context, step func() error) error {
+	began, timeout := time.Now(), coordinator.TimeoutOf(ctx)
 	for failures := 1; ; failures++ {
 		err := step()
-		if !IsTransient(err) || failures == maxFailures || clock.Sleep(ctx, firstPause<<(failures-1)) != nil {
+		late := timeout != 0 && time.Since(began) >= timeout
+		if !IsTransient(err) || failures == maxFailures || late || clock.Sleep(ctx, firstPause<<(failures-1)) != nil {
 			return err
 		}
 	}

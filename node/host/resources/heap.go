@@ -25,11 +25,17 @@ const (
 	slackShare     = 2 // of the memory that there is, at most: GOMEMLIMIT counts it, too
 )
 
+// Heap profiles sample one allocation in heapProfileRate bytes. Go's default would cost a SQL scan 2% of its time.
+const defaultProfileRate, heapProfileRate = 512 << 10, 8 << 20
+
 // slack is never touched: it takes address space, no memory. The collector counts it.
 var slack []byte //nolint:unused // it only has to stay reachable
 
 // BoundGarbage is called once, by a process that is a node: before Start, which fills the heap. Who sets GOGC has the last word.
 func BoundGarbage() {
+	if runtime.MemProfileRate == defaultProfileRate { // GODEBUG may have set another
+		runtime.MemProfileRate = heapProfileRate
+	}
 	slack = make([]byte, min(slackBytes, storage.MemoryBytes()/slackShare))
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(garbagePercent)

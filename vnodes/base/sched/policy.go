@@ -137,6 +137,12 @@ func (p *policy) unqueuedSlice(now time.Duration, requestsCame bool) time.Durati
 	return max(p.polled+slice-now, 0)
 }
 
+// firstSliceAtOnce reports whether a new task on a quiet node may skip the queue. Most tasks end within their first
+// slice. Now and then one queues all the same: if tasks compete, the queue then stands, and none skips it.
+func (p *policy) firstSliceAtOnce(now time.Duration) bool {
+	return p.queue.len() == 0 && !p.hurried(now) && now-p.polled < maxUnpolled*quietSlice
+}
+
 func (p *policy) push(now time.Duration, w *waiter) {
 	if now-p.swept >= memory {
 		p.swept = now

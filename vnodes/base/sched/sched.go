@@ -152,6 +152,9 @@ func (s *Scheduler) nextSlice(t *Task, used time.Duration) {
 	now := s.now()
 	s.endSlice(t, now, used)
 	t.began, t.slice = now, s.mu.unqueuedSlice(now, s.requestsCame(now))
+	if used == 0 && s.mu.firstSliceAtOnce(now) {
+		t.slice = quietSlice
+	}
 	if t.queued = t.slice == 0; !t.queued {
 		s.mu.Unlock()
 		return
