@@ -137,3 +137,16 @@ func TestDiskWaitsAreBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestRareSlowSyncsDoNotLimitTheDisk(t *testing.T) {
+	withDisk(t, []Tag{diskJob}, func(t *testing.T, r *diskRig) {
+		syncs := 0
+		write := func(took time.Duration) {
+			if syncs++; syncs%300 == 0 {
+				took = 20 * time.Millisecond
+			}
+			r.write(took)
+		}
+		wantBetween(t, "MiB/s", r.run(500, write, slowAbove(1000, 300*time.Microsecond))[0], 249, 251)
+	})
+}

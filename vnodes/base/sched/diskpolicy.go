@@ -13,7 +13,7 @@ const (
 	// baselineWindows is about how many windows the baseline is an average of.
 	baselineWindows = 8
 
-	// The rate is multiplied by rateCut after a window with delayed requests, and by rateGrowth after any other.
+	// The rate is multiplied by rateCut after two windows in a row with delayed requests, and by rateGrowth after one without.
 	rateCut, rateGrowth = 0.6, 1.1
 	// minDiskRate is the floor in bytes per second. Each step of urgency adds as much again.
 	minDiskRate = 8 << 20
@@ -71,6 +71,7 @@ type diskPolicy struct {
 	began        time.Duration // of the window
 	bytes        int           // of long work in the window
 	manyWrites   bool          // in the last window
+	delayed      bool          // requests were, in the last window
 
 	rate  float64                // bytes per second; 0: no limit
 	paid  time.Duration          // when all that was granted is within the rate
@@ -105,7 +106,7 @@ func (p *diskPolicy) advance(now time.Duration) {
 		p.rate, p.paid = 0, 0
 	case !writesDelayed && !readsDelayed:
 		p.rate *= rateGrowth
-	case !quiet: // otherwise long work is not the cause
+	case !quiet && p.delayed: // otherwise long work is not the cause, or a single slow sync was
 		if p.rate > 0 {
 			used = min(used, p.rate)
 		}
@@ -114,6 +115,7 @@ func (p *diskPolicy) advance(now time.Duration) {
 	if now/memory != p.began/memory {
 		p.queue.root.sweep()
 	}
+	p.delayed = writesDelayed || readsDelayed
 	p.began, p.bytes, p.manyWrites = now, 0, manyWrites
 }
 
