@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -475,63 +474,6 @@ func (w *walk) everyRow() bool {
 
 // filters reports whether rows that are read may fail a condition.
 func (w *walk) filters() bool { return len(w.sel.Where.Filters) > 0 || w.r.params.Terms != nil }
-
-// fetch reads the next page.
-func (w *walk) fetch(spec *storage.ReadSpec) ([]byte, error) {
-	if err := w.r.ctx.Err(); err != nil {
-		return nil, err
-	}
-	if w.reads++; w.sel.Grouped {
-		w.tombstones = 0 // else no large table could be counted
-	}
-	w.moveOut()
-	if w.shards != nil {
-		return w.shards.page(spec)
-	}
-	if (spec.Match != nil || spec.Nearest != nil) && w.ahead == nil {
-		w.readInWaves(spec)
-	}
-	if w.ahead != nil {
-		return w.ahead.fetch(spec)
-	}
-	return w.await(w.begin(spec))
-}
-
-// reading is a page that is being read.
-type reading struct {
-	wait *waiter
-	in   *room // nil: memory of its own
-}
-
-// begin asks for a page.
-func (w *walk) begin(spec *storage.ReadSpec) (r reading) {
-	req := coordinator.ReadRequest{Level: w.r.params.Level, Table: w.sel.Table, Spec: *spec, Trace: w.r.trace, Statement: w.r.statement()}
-	req.LiveOnly = w.liveOnly()
-	req.Waits = w.r.params.Waits && w.ahead == nil && w.shards == nil
-	if terms := w.r.params.Terms; terms != nil {
-		req.MayMatch = terms.MayAdd
-	}
-	if w.sel.Sort == nil { // else the rows' keys are looked at when all pages were read
-		if r.in = w.r.x.rooms.take(spec, w.r.params.RowBytes); r.in != nil {
-			req.Room = r.in.bytes
-		}
-	}
-	r.wait = w.r.x.beginRead(w.r.ctx, &req)
-	return r
-}
-
-// await gives the page that was asked for. It lies in w.room, or in memory of its own.
-func (w *walk) await(r reading) ([]byte, error) {
-	page, err := r.wait.wait()
-	switch {
-	case r.in == nil:
-	case err == nil && r.in.holds(page):
-		w.room = r.in
-	default:
-		w.r.x.rooms.leave(r.in, false)
-	}
-	return page, err
-}
 
 // eventsPerCheck is how often a walk looks whether its client is gone: a long statement may take milliseconds a row.
 const eventsPerCheck = 64

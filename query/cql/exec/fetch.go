@@ -1,0 +1,63 @@
+package exec
+
+import (
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// fetch reads the next page.
+func (w *walk) fetch(spec *storage.ReadSpec) ([]byte, error) {
+	if err := w.r.ctx.Err(); err != nil {
+		return nil, err
+	}
+	if w.reads++; w.sel.Grouped {
+		w.tombstones = 0 // else no large table could be counted
+	}
+	w.moveOut()
+	if w.shards != nil {
+		return w.shards.page(spec)
+	}
+	if (spec.Match != nil || spec.Nearest != nil) && w.ahead == nil {
+		w.readInWaves(spec)
+	}
+	if w.ahead != nil {
+		return w.ahead.fetch(spec)
+	}
+	return w.await(w.begin(spec))
+}
+
+// reading is a page that is being read.
+type reading struct {
+	wait *waiter
+	in   *room // nil: memory of its own
+}
+
+// begin asks for a page.
+func (w *walk) begin(spec *storage.ReadSpec) (r reading) {
+	req := coordinator.ReadRequest{Level: w.r.params.Level, Table: w.sel.Table, Spec: *spec, Trace: w.r.trace, Statement: w.r.statement()}
+	req.LiveOnly = w.liveOnly()
+	req.Waits = w.r.params.Waits && w.ahead == nil && w.shards == nil
+	if terms := w.r.params.Terms; terms != nil {
+		req.MayMatch = terms.MayAdd
+	}
+	if w.sel.Sort == nil { // else the rows' keys are looked at when all pages were read
+		if r.in = w.r.x.rooms.take(spec, w.r.params.RowBytes); r.in != nil {
+			req.Room = r.in.bytes
+		}
+	}
+	r.wait = w.r.x.beginRead(w.r.ctx, &req)
+	return r
+}
+
+// await gives the page that was asked for. It lies in w.room, or in memory of its own.
+func (w *walk) await(r reading) ([]byte, error) {
+	page, err := r.wait.wait()
+	switch {
+	case r.in == nil:
+	case err == nil && r.in.holds(page):
+		w.room = r.in
+	default:
+		w.r.x.rooms.leave(r.in, false)
+	}
+	return page, err
+}
