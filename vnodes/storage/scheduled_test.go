@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,16 +35,27 @@ func waitedBy(s *sched.Scheduler, job string) time.Duration {
 func TestFlushesAndCompactionsWaitUnlessOverdue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, s := openScheduled(t)
+		// Pebble may begin a compaction by itself at any moment, so other work keeps the queue from being empty.
+		others, stop := context.WithCancel(s.ForJob(t.Context(), "other"))
+		defer stop()
+		for range 3 {
+			go func() {
+				for others.Err() == nil {
+					s.Served()
+					sched.Begin(others)
+				}
+			}()
+		}
+		synctest.Wait()
 		for i := range 2 {
 			check(t, e.PutSystem(Pair{Key: "k", Value: []byte{byte(i)}}))
-			s.Served()
 			check(t, e.db.Flush())
 		}
-		s.Served()
 		check(t, e.db.Compact(t.Context(), []byte{0}, []byte{0xFF}, false))
 		if waitedBy(s, flushJob) == 0 || waitedBy(s, compactionJob) == 0 {
 			t.Errorf("not both have waited: %+v", s.Usage())
 		}
+		stop()
 		synctest.Wait()
 		waits := func() string {
 			var all []bool
@@ -81,7 +93,7 @@ func TestHurryEndsAFlushsWaitForTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, s := openScheduled(t)
 		repair := sched.From(s.ForJob(t.Context(), "repair"))
-		for range 250 {
+		for range 450 { // two slow windows set a limit
 			repair.Charge(0, 10<<10)
 			s.AwaitsSync()
 			s.Synced(time.Second)
