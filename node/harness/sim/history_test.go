@@ -21,7 +21,10 @@ import (
 // order within one instant: goroutines that wake at one nanosecond are told apart by nothing.
 type transcript struct {
 	begun time.Time
-	mu    struct {
+	// omitsMessages is set for large clusters, whose messages would not fit into memory.
+	omitsMessages bool
+
+	mu struct {
 		sync.Mutex
 		entries []entry
 		sum     uint64        // of all before instant
@@ -45,7 +48,9 @@ func (h *transcript) now() time.Duration { return time.Since(h.begun) }
 
 // delivered adds a message's fate.
 func (h *transcript) delivered(d simnet.Delivery) {
-	h.add(entry{at: d.At.Sub(h.begun), d: d})
+	if !h.omitsMessages {
+		h.add(entry{at: d.At.Sub(h.begun), d: d})
+	}
 }
 
 func (h *transcript) say(format string, args ...any) {

@@ -58,7 +58,7 @@ type life struct {
 	number  int
 	fs      *lifeFS
 	net     *simnet.Node
-	members *members
+	members node.Membership
 	cancel  context.CancelFunc // of the start
 	started chan struct{}      // closed when Start has returned
 	gone    chan struct{}      // closed when nothing of it counts any more
@@ -200,7 +200,7 @@ func (m *machine) config() *config.Config {
 
 func (l *life) listen(addr string, o rpc.Options) (node.Transport, error) {
 	l.net = l.m.w.net.Open(addr, o.Identity)
-	if l.m.w.logs {
+	if l.m.w.logs && !l.m.w.history.omitsMessages {
 		return loud{l.net, l}, nil
 	}
 	if l.m.w.tap != nil {
@@ -212,7 +212,9 @@ func (l *life) listen(addr string, o rpc.Options) (node.Transport, error) {
 func (l *life) join(o gossip.Options) (node.Membership, error) {
 	if l.m.w.family.memberlist {
 		o.Wire = l.wire
-		return gossip.Start(o)
+		members, err := gossip.Start(o)
+		l.members = members
+		return members, err
 	}
 	l.members = joinMembers(l, o)
 	return l.members, nil

@@ -70,7 +70,8 @@ func (r *productRun) checkAll(via int) {
 func (r *productRun) checkKeyspaces(via int) {
 	got, want := r.replications(via), map[string]model.Replication{}
 	maps.DeleteFunc(got, func(name string, _ model.Replication) bool {
-		return strings.HasPrefix(name, "system") || strings.HasPrefix(name, "nodedb_") || name == appSchema || name == appDatabase
+		return strings.HasPrefix(name, "system") || strings.HasPrefix(name, "nodedb_") ||
+			slices.Contains([]string{appSchema, appDatabase, keysKeyspace}, name)
 	})
 	for name, k := range r.db {
 		want[name] = k.Replication

@@ -17,6 +17,8 @@ import (
 type productFault struct {
 	active   []activeFault
 	failover productFailover
+	// absent are the nodes of a large cluster that are down. No step heals that, and all must work without them.
+	absent []int
 
 	recovering time.Duration // spent in awaitHealth, which a request that heals the faults does not count
 
@@ -42,7 +44,8 @@ func (r *productRun) hasFault(kinds ...string) bool {
 }
 
 func (r *productRun) faulty(node int) bool {
-	return slices.ContainsFunc(r.fault.active, func(f activeFault) bool { return f.node == node })
+	return slices.Contains(r.fault.absent, node) ||
+		slices.ContainsFunc(r.fault.active, func(f activeFault) bool { return f.node == node })
 }
 
 // heal ends all faults. It repairs nothing.

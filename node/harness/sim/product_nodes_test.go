@@ -216,8 +216,9 @@ func (r *productRun) metadata(i int) *metalog.State {
 
 // memberOf finds a node in metadata.
 func memberOf(st *metalog.State, i int) *metalog.Member {
+	host := ip(i)
 	for j := range st.Members {
-		if m := &st.Members[j]; m.Address == ip(i) && m.State != vnodes.StateRemoving {
+		if m := &st.Members[j]; m.Address == host && m.State != vnodes.StateRemoving {
 			return m
 		}
 	}

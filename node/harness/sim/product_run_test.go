@@ -132,7 +132,7 @@ func newProductWorld(seed uint64) *world {
 	f := &family{name: "product", faults: func(*rand.Rand, *conf) []*fault { return nil }}
 	w := newWorld(scenario{seed: seed, family: f}, *traced != "")
 	w.machines = nil
-	w.conf.tokens = make([]int, sourceNode)
+	w.conf.tokens = make([]int, firstLargeNode+largeClusterSize)
 	w.net.SetFaults(quietNetwork)
 	return w
 }

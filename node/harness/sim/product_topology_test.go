@@ -104,12 +104,16 @@ func (r *productRun) unsettled() string {
 		return fmt.Sprintf("nodes %v have not left", left)
 	}
 	for _, i := range r.members() {
+		if slices.Contains(r.fault.absent, i) {
+			continue
+		}
 		st := r.metadata(i)
 		if st == nil || st.Moving() || len(st.Members) != len(r.ring) {
 			return fmt.Sprintf("node %d sees ranges moving, or other members than %v", i, r.members())
 		}
 		spread := slices.ContainsFunc(r.members(), func(other int) bool { return r.ring[other].DC != r.ring[i].DC })
-		if _, change := metalog.NextVoter(st, nil); change || !spread && len(st.Voters) != min(len(r.joined()), metalog.MaxVoters) {
+		_, change := metalog.NextVoter(st, nil)
+		if len(r.fault.absent) == 0 && (change || !spread && len(st.Voters) != min(len(r.joined()), metalog.MaxVoters)) {
 			return fmt.Sprintf("node %d sees %d voters", i, len(st.Voters))
 		}
 		m, want := memberOf(st, i), r.ring[i]

@@ -83,11 +83,12 @@ type world struct {
 
 	mu struct {
 		sync.Mutex
-		met      map[kind]int
-		fates    map[simnet.Fate]int
-		follow   func(simnet.Delivery) // nil: no fault waits for a message
-		failures []string
-		events   int // deliveries since memory was looked at
+		met       map[kind]int
+		fates     map[simnet.Fate]int
+		follow    func(simnet.Delivery) // nil: no fault waits for a message
+		failures  []string
+		events    int    // deliveries since memory was looked at
+		liveBytes uint64 // after the last collection
 	}
 }
 
@@ -171,8 +172,10 @@ func (w *world) settle() {
 	if w.mu.events%collectEvery == 0 {
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
-		if m.HeapAlloc > collectAbove {
+		if m.HeapAlloc > max(collectAbove, w.mu.liveBytes*3/2) {
 			runtime.GC()
+			runtime.ReadMemStats(&m)
+			w.mu.liveBytes = m.HeapAlloc
 		}
 	}
 }
