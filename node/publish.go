@@ -68,7 +68,7 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	if before.Ring.Epoch() != st.RingEpoch {
 		n.directory.MembersChanged()
 		n.topology.RingChanged(st, st.Epoch == before.Epoch+1)
-	} else if len(before.Catalog.Keyspaces) != len(st.Catalog.Keyspaces) {
+	} else if len(before.Catalog.Keyspaces) != len(st.Catalog.Keyspaces) || last.Version != st.Version {
 		n.topology.KeyspacesChanged()
 	}
 }

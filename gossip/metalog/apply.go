@@ -95,11 +95,11 @@ func change(s *State, e *Entry) (next *State, target schema.Target, err error) {
 	case EntryVoters:
 		next, err = changeVoters(s, e.Host, e.Drop)
 	case EntrySchema:
-		return changeSchema(s, e.Change)
+		next, target, err = changeSchema(s, e.Change)
 	case EntryAddress:
 		next, err = changeAddress(s, e.Host, e.Node.Address)
 	case EntryMove:
-		return move(s, e)
+		next, target, err = move(s, e)
 	case EntrySettle:
 		next, err = settle(s, e.Ring)
 	case EntryHorizons:
@@ -114,6 +114,9 @@ func change(s *State, e *Entry) (next *State, target schema.Target, err error) {
 		next, err = setDatacenter(s, e.Datacenter, e.Ring)
 	case EntryUpgrade:
 		next = new(*s) // Apply raises the version
+	}
+	if err == nil && next != nil && (next.Catalog != s.Catalog || next.RingEpoch != s.RingEpoch) {
+		next.followOwners()
 	}
 	return next, target, err
 }

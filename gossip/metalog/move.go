@@ -203,17 +203,13 @@ func settle(s *State, ring uint64) (*State, error) {
 	return next, nil
 }
 
-// Preview gives the ring that steps would lead to if they were proposed now; nil: they would be refused.
-func (s *State) Preview(steps []Step) *vnodes.Ring {
+// Preview gives the state that steps would lead to if they were proposed now; nil: they would be refused.
+func (s *State) Preview(steps []Step) *State {
 	next, _, err := change(s, &Entry{Kind: EntryMove, Steps: chooseTokens(s, steps)})
 	if err != nil {
 		return nil
 	}
-	nodes := make([]vnodes.Node, len(next.Members))
-	for i := range nodes {
-		nodes[i] = next.Members[i].Node
-	}
-	return vnodes.NewRing(s.Epoch+1, nodes, s.Datacenters...)
+	return next.withRing()
 }
 
 // SpanEntry returns the entry that begins or cancels moves of an ordered table's spans. It ends like any other change of

@@ -119,6 +119,7 @@ func (s *Survey) recovery(in intent, random [16]byte) (*Recovery, error) {
 	next.Epoch += recoveredEpochs - 1 // what follows acts as one entry
 	r.remove(next)
 	next = r.dropAbandoned(next)
+	next.followOwners()
 	next.Epoch++
 	next.Ring, next.RingEpoch = nil, next.Epoch
 	if next.elect(s.Health); len(next.Voters) == 0 {
@@ -166,7 +167,7 @@ func (r *Recovery) dropAbandoned(s *State) *State {
 				replicas += factor
 			}
 		}
-		if len(kept) == len(factors) || replicas == 0 {
+		if len(kept) == len(factors) || replicas == 0 || s.Catalog.Keyspaces[name].Automatic() {
 			continue
 		}
 		alter := schema.Change{Op: schema.AlterKeyspace, Keyspace: name, Class: "NetworkTopologyStrategy", Replication: kept}

@@ -307,6 +307,9 @@ func (k *keyspacePlanner) createKeyspace() error {
 	if ks.Name = k.name; k.copiesDatabase() {
 		ks.Place.Database = k.as
 	}
+	if ks.AwaitsAutomatic() {
+		ks.Factors = schema.FactorsAutomatic
+	}
 	if k.nodes != nil {
 		ks.Options = fitReplication(&ks, k.nodes)
 	}
@@ -541,8 +544,11 @@ func (k *keyspacePlanner) createViews(from, to *schema.Table) {
 }
 
 // fitReplication asks for no more copies than there are nodes. Where none of the keyspace's datacenters is here, each gets
-// as many as the largest had.
+// as many as the largest had. Automatic replication gets the factors for this cluster.
 func fitReplication(ks *schema.Keyspace, nodes map[string]int) map[string]string {
+	if options := ks.AutoOptions(nodes); ks.Automatic() && len(options) > 0 {
+		return options
+	}
 	was := ks.Replication.Datacenters
 	if len(was) == 0 {
 		all := 0
@@ -551,9 +557,13 @@ func fitReplication(ks *schema.Keyspace, nodes map[string]int) map[string]string
 		}
 		return map[string]string{"replication_factor": strconv.Itoa(min(ks.Replication.Factor, all))}
 	}
+	most := slices.Max(slices.Collect(maps.Values(was)))
+	if ks.Automatic() {
+		most = schema.AutoReplicas
+	}
 	same, others := map[string]string{}, map[string]string{}
 	for dc, count := range nodes {
-		if others[dc] = strconv.Itoa(min(slices.Max(slices.Collect(maps.Values(was))), count)); was[dc] > 0 {
+		if others[dc] = strconv.Itoa(min(most, count)); was[dc] > 0 {
 			same[dc] = strconv.Itoa(min(was[dc], count))
 		}
 	}

@@ -96,6 +96,8 @@ func (d ddlEngine) HasConstraints() bool { return d.engine.Executor().HasConstra
 
 func (d ddlEngine) HasPrivileges() bool { return d.engine.Executor().HasPrivileges() }
 
+func (d ddlEngine) HasAutoReplication() bool { return d.engine.Executor().HasAutoReplication() }
+
 func (d ddlEngine) Sequences() *sequence.Sequences { return d.engine.Executor().Sequences() }
 
 func (d ddlEngine) CreateTemporary(ctx context.Context, create *plan.Plan) error {

@@ -197,13 +197,14 @@ func (e *edit) createKeyspace() (Target, error) {
 		return Target{}, &Error{Kind: ErrExists, Msg: "Cannot add existing keyspace \"" + name + "\"", Keyspace: name}
 	}
 	class := strings.TrimPrefix(e.ch.Class, locatorPackage)
-	rep, err := replication(name, class, e.ch.Replication)
+	factors, options := e.ch.factorsAfter(FactorsUnmarked, maps.Clone(e.ch.Replication))
+	rep, err := replication(name, class, options)
 	if err != nil {
 		return Target{}, about("WITH replication", err)
 	}
 	durable := e.ch.Durable == nil || *e.ch.Durable
 	e.next.Keyspaces[name] = &Keyspace{
-		Name: name, Class: class, Options: maps.Clone(e.ch.Replication), Replication: rep, DurableWrites: durable,
+		Name: name, Class: class, Options: options, Replication: rep, Factors: factors, DurableWrites: durable,
 		Types: map[string]*types.Type{}, Epoch: e.next.Epoch, SQL: e.ch.sql().Schema, Place: placeOf(name, e.ch.sql().Place),
 	}
 	_, err = e.switchRecovery(e.next.Keyspaces[name])
@@ -286,15 +287,17 @@ func (e *edit) alterKeyspace() (Target, error) {
 	if e.ch.Class != "" || len(e.ch.Replication) > 0 {
 		class, options = strings.TrimPrefix(e.ch.Class, locatorPackage), maps.Clone(e.ch.Replication)
 	}
+	factors, options := e.ch.factorsAfter(old.Factors, options)
 	rep, err := replication(name, class, options)
 	if err != nil {
 		return Target{}, about("WITH replication", err)
 	}
-	if class == old.Class && maps.Equal(options, old.Options) && (e.ch.Durable == nil || *e.ch.Durable == old.DurableWrites) {
+	same := class == old.Class && maps.Equal(options, old.Options) && factors == old.Factors
+	if same && (e.ch.Durable == nil || *e.ch.Durable == old.DurableWrites) {
 		return Target{}, nil
 	}
 	k := e.own(old)
-	k.Class, k.Options, k.Replication = class, options, rep
+	k.Class, k.Options, k.Replication, k.Factors = class, options, rep, factors
 	k.place()
 	if e.ch.Durable != nil {
 		k.DurableWrites = *e.ch.Durable

@@ -70,7 +70,8 @@ type keyspaceMore struct {
 	Place Place
 	Enums []storedEnum
 
-	Recovery *Recovery `msgpack:",omitempty"` // from cluster version 17 on
+	Recovery *Recovery  `msgpack:",omitempty"` // from cluster version 17 on
+	Factors  FactorMode `msgpack:",omitempty"` // likewise
 }
 
 type storedEnum struct {
@@ -78,7 +79,9 @@ type storedEnum struct {
 	Labels []string
 }
 
-func (k *Keyspace) hasMore() bool { return k.Place != Place{} || len(k.Enums) > 0 || k.Recovery != nil }
+func (k *Keyspace) hasMore() bool {
+	return k.Place != Place{} || len(k.Enums) > 0 || k.Recovery != nil || k.Factors != FactorsUnmarked
+}
 
 // What follows a keyspace in a catalog of version 13.
 const (
@@ -90,7 +93,7 @@ const (
 func (k *Keyspace) appendMore(dst []byte) []byte {
 	switch {
 	case k.hasMore():
-		more := keyspaceMore{Draft: k.Draft, Place: k.Place, Recovery: k.Recovery}
+		more := keyspaceMore{Draft: k.Draft, Place: k.Place, Recovery: k.Recovery, Factors: k.Factors}
 		for _, name := range slices.Sorted(maps.Keys(k.Enums)) {
 			more.Enums = append(more.Enums, storedEnum{name, k.Enums[name]})
 		}
@@ -111,6 +114,7 @@ func (r *reader) keyspaceMore(k *Keyspace) {
 		var more keyspaceMore
 		r.packed("database and enums", &more)
 		k.Draft, k.Place, k.Recovery, k.Enums = more.Draft, more.Place, more.Recovery, map[string][]string{}
+		k.Factors = more.Factors
 		for _, e := range more.Enums {
 			k.Enums[e.Name] = append([]string{}, e.Labels...)
 		}

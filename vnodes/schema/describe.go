@@ -17,6 +17,9 @@ func (k *Keyspace) Create() string {
 		fmt.Fprintf(&b, ", %s: %s", types.QuoteString(o), types.QuoteString(k.Options[o]))
 	}
 	fmt.Fprintf(&b, "}  AND durable_writes = %t", k.DurableWrites)
+	if k.Automatic() {
+		b.WriteString(AutoReplicationClause)
+	}
 	if k.SQL {
 		b.WriteString(" AND " + SQLSchemaOption + " = true")
 	}

@@ -74,7 +74,7 @@ func (e *edit) publishTables(step *DraftChange) error {
 		return err
 	case staging == nil || staging.Draft == nil:
 		return errDraftAborted
-	case !staging.placedLike(k):
+	case staging.Automatic() != k.Automatic(), !staging.placedLike(k) && !k.mayTakePlacement(staging):
 		return invalid("The replication of keyspace '%s' was altered concurrently", k.Name)
 	}
 	replaces := e.ch.ID != [16]byte{}
@@ -82,6 +82,7 @@ func (e *edit) publishTables(step *DraftChange) error {
 		return alteredMeanwhile(old)
 	}
 	k = e.own(k)
+	k.Options, k.Former, k.Replication = staging.Options, staging.Former, staging.Replication
 	delete(e.next.Keyspaces, staging.Name)
 	for _, name := range staging.Tables.Names() {
 		t, err := staging.Tables.Get(name).movedTo(k, e.next.Epoch)

@@ -37,6 +37,7 @@ type More struct {
 	Sorted, KeyOrder bool `msgpack:",omitempty"`
 
 	Recovery *RecoveryChange `msgpack:",omitempty"` // from version 13 on
+	Factors  FactorMode      `msgpack:",omitempty"` // CreateKeyspace, AlterKeyspace; from version 13 on
 }
 
 // ColumnRules are the rules of a column by its name.

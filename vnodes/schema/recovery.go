@@ -73,7 +73,7 @@ func (e *edit) switchRecovery(k *Keyspace) (Target, error) {
 		return Target{}, nil
 	case k.Principal() != k.Name:
 		return Target{}, invalid("Keyspace %s is a schema of database %s: set %s with ALTER DATABASE", k.Name, k.Place.Database, RecoveryOption)
-	case e.ch.Op == AlterKeyspace && (e.ch.Class != "" || e.ch.Durable != nil):
+	case e.ch.Op == AlterKeyspace && (e.ch.Class != "" || e.ch.Durable != nil || e.ch.More.Factors != FactorsUnmarked):
 		return Target{}, invalid("%s cannot be changed together with other options: use a separate statement", RecoveryOption)
 	case *change.Enable == (k.Recovery != nil):
 		return Target{}, nil

@@ -276,6 +276,7 @@ type Keyspace struct {
 	Class         string            // SimpleStrategy or NetworkTopologyStrategy
 	Options       map[string]string // replication_factor or DC: factor, as given
 	Replication   vnodes.Replication
+	Factors       FactorMode
 	Former        *Strategy // while its replicas move from there
 	DurableWrites bool
 	Tables        TableSet
@@ -449,7 +450,7 @@ const (
 	ImportKeyspace = "nodedb_import"
 )
 
-// IsInternalKeyspace reports whether nodedb manages a keyspace's replication.
+// IsInternalKeyspace reports whether a keyspace holds nodedb's own data.
 func IsInternalKeyspace(name string) bool { return name == AnswersKeyspace || name == ImportKeyspace }
 
 // IsTransient reports whether a keyspace has only short-lived rows, which snapshots and backups leave out.

@@ -47,6 +47,7 @@ func (r *productRun) begin(s productStep) {
 func (r *productRun) begun() {
 	r.moves.running, r.moves.wishSeen = true, r.moves.wish != 0
 	r.fault.diskOf, r.backups.snapshot = 0, nil // both are of another ring now
+	r.followRing()
 	r.noteLevels()
 }
 
@@ -88,6 +89,7 @@ func (r *productRun) settle() {
 		r.ring[i] = model.Node{DC: r.ring[i].DC}
 		r.moves.wish, r.moves.wishSeen = 0, false
 	}
+	r.checkAutomatic()
 	for _, t := range r.db.Tables() {
 		if replication := r.placed(t); r.ring.Replicas(replication) == 0 {
 			r.failf("last replica", "%s with %s has no replica left on %v", t.FullName(), replication.CQL(), r.ring)
@@ -146,11 +148,8 @@ func (r *productRun) verdictWithout(nodes ...int) model.Verdict {
 	if rest.Owners(model.Anywhere) == 0 || !r.healthy() || r.moves.running || r.moves.wish != 0 {
 		verdict = model.Either
 	}
-	for _, replication := range r.moves.internal {
-		verdict = max(verdict, min(rest.Holds(replication), model.Either))
-	}
 	if r.app != nil {
-		verdict = max(verdict, min(rest.Holds(r.app.replication), model.Either))
+		verdict = max(verdict, min(rest.Holds(rest.Automatic(r.app.replication)), model.Either))
 	}
 	for _, k := range r.db {
 		if len(k.Tables) > 0 && rest.Owners(model.Anywhere) == 0 {

@@ -9,7 +9,6 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // These functions decide whether a change may begin. They are pure: they have no clock, I/O or goroutine. They refuse
@@ -97,7 +96,7 @@ func cancelSteps(st *metalog.State) (steps []metalog.Step) {
 }
 
 // checkEnoughNodes refuses to let a member leave if a keyspace would go from as many nodes as its replication factor to
-// fewer. It ignores keyspaces that have too few nodes already, keyspaces without tables, and internal keyspaces, whose
+// fewer. It ignores keyspaces that have too few nodes already, keyspaces without tables, and keyspaces whose
 // replication follows the size of the cluster.
 func checkEnoughNodes(st *metalog.State, leaving *metalog.Member) error {
 	remaining, inDC := 0, 0
@@ -117,7 +116,7 @@ func checkEnoughNodes(st *metalog.State, leaving *metalog.Member) error {
 		if len(ks.Replication.Datacenters) > 0 {
 			factor, nodes = ks.Replication.Datacenters[leaving.DC], inDC
 		}
-		if factor == nodes+1 && ks.Tables.Len() > 0 && !schema.IsInternalKeyspace(name) {
+		if factor == nodes+1 && ks.Tables.Len() > 0 && !ks.Automatic() && !ks.AwaitsAutomatic() {
 			full = append(full, fmt.Sprintf("%s (%d)", name, factor))
 		}
 	}

@@ -120,7 +120,7 @@ func TestCheckEnoughNodes(t *testing.T) {
 		}
 	}
 	internal := func(st state) {
-		st.Catalog.Keyspaces = map[string]*schema.Keyspace{schema.AnswersKeyspace: st.Catalog.Keyspaces["ks"]}
+		st.Catalog.Keyspaces["ks"].Factors = schema.FactorsAutomatic
 	}
 	for name, c := range map[string]struct {
 		factor  int

@@ -12,13 +12,14 @@ func (tm *Manager) checkDiskSpace(st *metalog.State, steps ...metalog.Step) erro
 	if _, known := tm.Store.Spare(); !known {
 		return nil
 	}
-	ring, plan := st.Preview(steps), api.RingPlan{}
-	if ring == nil {
+	next, plan := st.Preview(steps), api.RingPlan{}
+	if next == nil {
 		return nil // the metadata log refuses the steps, and says why
 	}
-	tm.planMoves(&plan, st, ring)
+	growth := tm.planMoves(&plan, next, next.Ring)
 	reports, disks := tm.Peers.All(st), make([]*peers.Disk, len(plan.Nodes))
-	for i, m := range ring.Nodes() {
+	for i, m := range next.Ring.Nodes() {
+		plan.Nodes[i].After *= growth
 		disks[i] = reports[m.ID].Disk
 	}
 	return checkCapacity(plan.Nodes, disks)
@@ -35,7 +36,7 @@ func (tm *Manager) CheckReplication(ch *schema.Change) error {
 	}
 	var now, then api.RingPlan
 	tm.planMoves(&now, &st, st.Ring)
-	st.Catalog = after.MoveFrom(before, st.Epoch+1)
+	st.Catalog, _ = after.MoveFrom(before, st.Epoch+1).FollowOwners(st.Owners(), st.Epoch+1)
 	tm.planMoves(&then, &st, st.Ring)
 	if then.Bytes <= now.Bytes {
 		return nil

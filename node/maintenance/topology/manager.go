@@ -294,6 +294,7 @@ func (tm *Manager) stopAsNonMember() {
 func (tm *Manager) advance(ctx context.Context, st *metalog.State, m *metalog.Member) (wait time.Duration, err error) {
 	tm.followedRing.Store(st.RingEpoch)
 	wait, own := tm.beginOwnChange(ctx, st, m)
+	tm.adoptInternalKeyspaces(ctx)
 	switch {
 	case tm.Log.State().RingEpoch != st.RingEpoch:
 		return retryInterval, own

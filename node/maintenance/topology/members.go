@@ -28,6 +28,15 @@ func (tm *Manager) Decommission(ctx context.Context, id vnodes.HostID, cancel bo
 	return err
 }
 
+// proposeStep begins the change of one member.
+func (tm *Manager) proposeStep(ctx context.Context, step metalog.Step) (*metalog.State, error) {
+	next, _, err := tm.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: []metalog.Step{step}})
+	if err == nil {
+		tm.adoptInternalKeyspaces(ctx)
+	}
+	return next, err
+}
+
 // Remove removes a member that is permanently lost, or has not finished joining. Its ranges are streamed from their
 // other replicas, and its host id is never admitted again. Remove returns what is lost with all members being removed.
 func (tm *Manager) Remove(ctx context.Context, id vnodes.HostID) ([]api.LostKeyspace, error) {

@@ -26,18 +26,25 @@ func (tm *Manager) Plan() *api.RingPlan {
 		}
 		then = append(then, m)
 	}
+	planned, owners := *st, st.Owners()
 	for i := range then {
 		if m := &then[i]; m.State == vnodes.StateWaiting {
 			m.Tokens, m.State = vnodes.ChooseTokens(vnodes.NewRing(st.RingEpoch, then), m, st.Epoch), vnodes.StateJoining
+			owners.New[m.DC]++
 		}
 	}
-	tm.planMoves(p, st, vnodes.NewRing(st.RingEpoch, then))
+	planned.Catalog, _ = st.Catalog.FollowOwners(owners, st.Epoch+1)
+	tm.planMoves(p, &planned, vnodes.NewRing(st.RingEpoch, then))
+	p.Keyspaces = slices.DeleteFunc(p.Keyspaces, func(name string) bool { // not those that wait with the nodes
+		return st.Catalog.Keyspaces[name].Former == nil
+	})
 	p.Ordered = listSpans(st.Catalog, st.Ring)
 	return p
 }
 
 // planMoves fills in a plan with the ownership and the streams of a ring. Each range is weighted by its estimated size.
-func (tm *Manager) planMoves(p *api.RingPlan, st *metalog.State, ring *vnodes.Ring) {
+// It returns the factor by which the data of all replicas grows, as it does when automatic replication follows a join.
+func (tm *Manager) planMoves(p *api.RingPlan, st *metalog.State, ring *vnodes.Ring) (growth float64) {
 	nodes, flows := map[vnodes.HostID]*api.PlanMember{}, flows{}
 	for _, m := range ring.Nodes() {
 		nodes[m.ID] = tm.planMember(m, st)
@@ -86,6 +93,7 @@ func (tm *Manager) planMoves(p *api.RingPlan, st *metalog.State, ring *vnodes.Ri
 	slices.Sort(p.Keyspaces)
 	slices.Sort(p.Unsized)
 	p.Flows = flows.list()
+	return max(all[1], 1) / max(all[0], 1)
 }
 
 func (tm *Manager) planMember(m *vnodes.Node, st *metalog.State) *api.PlanMember {

@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Recover carries out a recovery, and moves the internal keyspaces to the nodes that remain.
@@ -16,8 +15,7 @@ func (tm *Manager) Recover(ctx context.Context, plan *metalog.Recovery) error {
 	if err := tm.Log.Recover(ctx, plan); err != nil {
 		return err
 	}
-	tm.shrinkInternalKeyspace(ctx, schema.AnswersKeyspace)
-	tm.shrinkInternalKeyspace(ctx, schema.ImportKeyspace)
+	tm.adoptInternalKeyspaces(ctx)
 	return nil
 }
 
@@ -46,7 +44,7 @@ func DescribeRecovery(plan *metalog.Recovery) *api.Recovery {
 		}
 		switch {
 		case !namesAbandoned(plan.Before):
-		case !namesAbandoned(plan.Next) || schema.IsInternalKeyspace(name):
+		case !namesAbandoned(plan.Next) || plan.Next.Catalog.Keyspaces[name].AwaitsAutomatic():
 			out.Altered = append(out.Altered, name)
 		default:
 			out.Unavailable = append(out.Unavailable, name)

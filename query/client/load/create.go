@@ -164,10 +164,13 @@ func (d *design) typesOf(columns []column) []*types.Type {
 // create makes the table.
 func (l *loader) create(ctx context.Context, conn Conn, d *design) (*wire.Prepared, error) {
 	if d.keyspace != "" {
-		if _, err := conn.Query(ctx, d.keyspace, &wire.Params{Consistency: 1}); err != nil {
+		created, err := cells.CreateKeyspace(d.keyspace, func(cql string) (*wire.Result, error) {
+			return conn.Query(ctx, cql, &wire.Params{Consistency: 1})
+		})
+		if err != nil {
 			return nil, fmt.Errorf("%w: creating the keyspace %s: %w", ErrTable, l.keyspace, err)
 		}
-		l.result.Notes = append(l.result.Notes, "the keyspace did not exist and was created: "+d.keyspace)
+		l.result.Notes = append(l.result.Notes, "the keyspace did not exist and was created: "+created)
 	}
 	for _, cql := range append(d.typeStatements(l.keyspace), d.cql) {
 		if _, err := conn.Query(ctx, cql, &wire.Params{Consistency: 1}); err != nil {

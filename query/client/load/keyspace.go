@@ -2,17 +2,11 @@ package load
 
 import (
 	"context"
-	"fmt"
-	"maps"
-	"slices"
-	"strings"
 
+	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
-
-// maxReplicas is the replication factor of a new keyspace in each data center that has so many nodes.
-const maxReplicas = 3
 
 // missingKeyspace returns the statement that creates a keyspace, or "" if the keyspace exists.
 func missingKeyspace(ctx context.Context, conn Conn, name string) (string, error) {
@@ -45,12 +39,7 @@ func keyspaceStatement(name string, dataCenters []string) string {
 	for _, dc := range dataCenters {
 		nodes[dc]++
 	}
-	options := []string{"'class': 'NetworkTopologyStrategy'"}
-	for _, dc := range slices.Sorted(maps.Keys(nodes)) {
-		options = append(options, fmt.Sprintf("%s: %d", types.QuoteString(dc), min(nodes[dc], maxReplicas)))
-	}
-	return fmt.Sprintf("CREATE KEYSPACE IF NOT EXISTS %s WITH replication = {%s}",
-		types.QuoteName(name), strings.Join(options, ", "))
+	return "CREATE KEYSPACE IF NOT EXISTS " + types.QuoteName(name) + " WITH replication = " + cells.AutoReplication(nodes)
 }
 
 // firstColumn returns the first value of each row, without nulls.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/client/sstable"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -36,7 +37,7 @@ func (s *snapshot) learnTypes(h *sstable.Header) {
 
 // makeKeyspaceFromFiles creates a keyspace and the user types of all its snapshots.
 func (m *migration) makeKeyspaceFromFiles(ctx context.Context, name string, all []*snapshot) error {
-	if err := m.makeKeyspace(ctx, &keyspace{name: name, replication: map[string]string{"replication_factor": "3"}}); err != nil {
+	if err := m.makeKeyspace(ctx, &keyspace{name: name, kind: cells.KeyspaceKind{Automatic: true}}); err != nil {
 		return err
 	}
 	statements, inHeaders := map[string]string{}, map[string]*types.Type{}

@@ -185,20 +185,25 @@ func (m *migration) makeKeyspace(ctx context.Context, k *keyspace) error {
 	if err != nil || len(rows) > 0 {
 		return err
 	}
-	replication, note, err := m.replication(ctx, k.replication)
+	replication, note, err := m.replication(ctx, k)
 	if err != nil {
 		return err
 	}
 	if note != "" {
 		m.note("%s: %s", k.name, note)
 	}
-	replication += k.kind.Options
-	_, err = m.to.Exec(ctx, "CREATE KEYSPACE IF NOT EXISTS "+types.QuoteName(k.name)+" WITH replication = "+replication)
+	return m.createKeyspace(ctx, k.name, replication+k.kind.Options)
+}
+
+func (m *migration) createKeyspace(ctx context.Context, name, replication string) error {
+	statement := "CREATE KEYSPACE IF NOT EXISTS " + types.QuoteName(name) + " WITH replication = " + replication
+	_, err := cells.CreateKeyspace(statement, func(cql string) (*wire.Result, error) { return m.to.Exec(ctx, cql) })
 	return err
 }
 
 // replication gives a keyspace as many copies in each datacenter as it has in the source, or as there are nodes for.
-func (m *migration) replication(ctx context.Context, source map[string]string) (text, note string, err error) {
+// It is automatic if the source's is, or if that leads to the source's factors once there are enough nodes.
+func (m *migration) replication(ctx context.Context, k *keyspace) (text, note string, err error) {
 	if m.o.Replication != "" {
 		return m.o.Replication, "", nil
 	}
@@ -206,8 +211,11 @@ func (m *migration) replication(ctx context.Context, source map[string]string) (
 	if err != nil {
 		return "", "", err
 	}
-	most, named := 0, map[string]int{}
-	for name, value := range source {
+	if k.kind.Automatic {
+		return cells.AutoReplication(nodes), "", nil
+	}
+	most, named, usual := 0, map[string]int{}, true
+	for name, value := range k.replication {
 		if n, err := strconv.Atoi(value); err == nil {
 			most, named[name] = max(most, n), n
 		}
@@ -218,16 +226,23 @@ func (m *migration) replication(ctx context.Context, source map[string]string) (
 		if !ok {
 			copies = most // SimpleStrategy, or a datacenter of another name
 		}
+		usual = usual && copies == schema.AutoReplicas
 		if copies > count {
-			note = fmt.Sprintf("replication factor %d instead of the source's %d, because there are too few nodes. "+
-				"Raise it later with ALTER KEYSPACE", count, copies)
+			note = fmt.Sprintf("replication factor %d instead of the source's %d, because there are too few nodes",
+				count, copies)
 			copies = count
 		}
 		if copies > 0 {
 			made[dc] = strconv.Itoa(copies)
 		}
 	}
-	return literal(made), note, nil
+	switch {
+	case note == "":
+		return literal(made), "", nil
+	case usual:
+		return cells.AutoReplication(nodes), note + ". With auto_replication, it rises as nodes join", nil
+	}
+	return literal(made), note + ". Raise it later with ALTER KEYSPACE", nil
 }
 
 // nodes counts the nodes of this cluster that can hold a replica, by datacenter. A node of weight 0 has no tokens.

@@ -20,7 +20,6 @@ import (
 // A table that is dropped and made again has another id, and so begins anew.
 const (
 	stateKeyspace = schema.ImportKeyspace
-	mostCopies    = 3 // of it, a datacenter
 
 	// parts is how many each table is cut into. What is read again after a kill is less: each part keeps how far it came.
 	parts = 32
@@ -70,12 +69,10 @@ func (m *migration) makeState(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	with := map[string]string{"class": "NetworkTopologyStrategy"}
-	for dc, n := range nodes {
-		with[dc] = string(rune('0' + min(n, mostCopies)))
+	if err := m.createKeyspace(ctx, stateKeyspace, cells.AutoReplication(nodes)); err != nil {
+		return err
 	}
 	for _, cql := range []string{
-		"CREATE KEYSPACE IF NOT EXISTS " + stateKeyspace + " WITH replication = " + literal(with),
 		"CREATE TABLE IF NOT EXISTS " + stateKeyspace + ".runs (source text PRIMARY KEY, run bigint, ended boolean)",
 		"CREATE TABLE IF NOT EXISTS " + stateKeyspace + ".parts (source uuid, target uuid, part int, run bigint, after bigint, newest bigint, ended boolean, PRIMARY KEY ((source, target), part))",
 		"CREATE TABLE IF NOT EXISTS " + stateKeyspace + ".marks (target uuid, name text, value bigint, PRIMARY KEY (target, name))",

@@ -7,20 +7,20 @@ import (
 	"strconv"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// Replicas is the replication factor of a new keyspace in each datacenter that has so many nodes.
-const Replicas = 3
-
-// CreateKeyspace creates a keyspace unless it exists, for a protocol that cannot choose its replication. nodes has the
-// number of nodes in each datacenter.
+// CreateKeyspace creates a keyspace with automatic replication unless it exists. nodes has the number of nodes in each
+// datacenter.
 func CreateKeyspace(name string, nodes map[string]int) *cql.CreateKeyspace {
 	replication := MapOption("replication", cql.Pair{Key: "class", Value: "NetworkTopologyStrategy"})
 	for _, dc := range slices.Sorted(maps.Keys(nodes)) {
-		replication.Map = append(replication.Map, cql.Pair{Key: dc, Value: strconv.Itoa(min(nodes[dc], Replicas))})
+		factor := min(nodes[dc], schema.AutoReplicas)
+		replication.Map = append(replication.Map, cql.Pair{Key: dc, Value: strconv.Itoa(factor)})
 	}
-	return &cql.CreateKeyspace{Name: name, IfNotExists: true, Options: []cql.Property{replication}}
+	options := []cql.Property{replication, Option(schema.AutoReplicationOption, true)}
+	return &cql.CreateKeyspace{Name: name, IfNotExists: true, Options: options}
 }
 
 // CreateTable creates a table from the columns of its partition key, its clustering columns, and the others.

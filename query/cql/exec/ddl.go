@@ -56,6 +56,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	if len(ch.Dropped) > 0 && ch.More.Drop == nil && r.x.clusterHas(keysVersion) {
 		ch.More.Drop = &schema.Drop{Timestamp: r.x.cluster.Timestamp()}
 	}
+	fixed := r.x.markFactors(&ch)
 	if err := r.x.Catalog().CheckExpansion(&ch); err != nil {
 		return nil, placed(c, err)
 	}
@@ -83,6 +84,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	res := &Result{Kind: ResultVoid}
 	if target != (schema.Target{}) && !c.Truncate {
 		res.Kind, res.Change = ResultSchemaChange, Change(target)
+		warning = strings.TrimSpace(warning + " " + fixed)
 	}
 	res.Warnings = nonEmpty(warning, before.CompanionWarning(&ch, r.x.Catalog()), unmaskedCopies(before, r.x.Catalog(), &ch))
 	return res, nil

@@ -111,7 +111,7 @@ func (r *request) guardReplication(ch *schema.Change, k *schema.Keyspace) error 
 			r.warn(below, "%s", text("below", "warning")(g.ReplicasLeastWarn))
 		}
 	}
-	if ch.Class != "" {
+	if ch.Class != "" && !k.Automatic() {
 		r.warnOfNodes(k, r.x.cluster.Topology().Nodes)
 	}
 	return nil

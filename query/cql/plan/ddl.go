@@ -200,6 +200,14 @@ func (c *compiler) keyspaceOptions(ch *Change, list []cql.Property) error {
 				return syntax(p, "%v", err)
 			}
 			ch.More.Recovery = &schema.RecoveryChange{Enable: &v}
+		case p.Name == schema.AutoReplicationOption && !p.IsMap:
+			v, err := schema.ParseBool(p.Name, p.Text)
+			if err != nil {
+				return syntax(p, "%v", err)
+			}
+			if ch.More.Factors = schema.FactorsStated; v {
+				ch.More.Factors = schema.FactorsAutomatic
+			}
 		case p.Name == schema.SQLSchemaOption && !p.IsMap && ch.Op == schema.CreateKeyspace:
 			v, err := schema.ParseBool(p.Name, p.Text)
 			if err != nil {
@@ -218,18 +226,27 @@ func (c *compiler) keyspaceOptions(ch *Change, list []cql.Property) error {
 			return syntax(p, "Unknown property '%s'", p.Name)
 		}
 	}
+	return completeReplication(ch)
+}
+
+// completeReplication gives a new keyspace without a replication factor an automatic one.
+func completeReplication(ch *Change) error {
+	if ch.Op == schema.CreateKeyspace && ch.Replication == nil && ch.More.Factors == schema.FactorsAutomatic {
+		ch.Class, ch.Replication = "NetworkTopologyStrategy", map[string]string{}
+	}
 	if ch.Op == schema.CreateKeyspace && ch.Replication == nil {
 		return at(ch.at, "Missing mandatory option 'replication'")
 	}
 	if ch.Op == schema.CreateKeyspace && len(ch.Replication) == 0 && ch.Class != "" {
 		ch.Replication["replication_factor"] = defaultFactor
+		ch.More.Factors = cmp.Or(ch.More.Factors, schema.FactorsAutomatic)
 	}
 	_, factor := ch.Replication["replication_factor"]
 	ch.Expand = factor && strings.HasSuffix(ch.Class, "NetworkTopologyStrategy")
 	return nil
 }
 
-// defaultFactor is how many replicas a new keyspace gets that doesn't say it, as in Cassandra (default_keyspace_rf).
+// defaultFactor is Cassandra's default_keyspace_rf. The metadata log replaces it if the keyspace is automatic.
 const defaultFactor = "1"
 
 func (c *compiler) columns(ch *Change, list []cql.ColumnDef) error {

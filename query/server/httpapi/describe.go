@@ -39,6 +39,7 @@ type Keyspace struct {
 	Name          string            `json:"name"`
 	Replication   map[string]string `json:"replication" doc:"class, and replication_factor or a factor for each datacenter"`
 	DurableWrites bool              `json:"durable_writes"`
+	Automatic     bool              `json:"auto_replication,omitempty" doc:"the factors follow the number of nodes"`
 	Tables        []Table           `json:"tables" nullable:"false" doc:"by name"`
 	Types         []UserType        `json:"types" nullable:"false" doc:"user types, by name"`
 
@@ -114,7 +115,7 @@ func describeKeyspace(ks *schema.Keyspace) Keyspace {
 	out := Keyspace{Name: ks.Name, Replication: map[string]string{"class": ks.Class}, DurableWrites: ks.DurableWrites, Tables: []Table{}, Types: []UserType{}}
 	out.Database, out.Schema = ks.Place.Database, ks.Place.Schema
 	maps.Copy(out.Replication, ks.Options)
-	out.Replication["class"] = ks.Class
+	out.Replication["class"], out.Automatic = ks.Class, ks.Automatic()
 	for _, t := range ks.Tables.Sorted() {
 		out.Tables = append(out.Tables, describeTable(t))
 	}

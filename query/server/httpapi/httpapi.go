@@ -63,7 +63,7 @@ type Options struct {
 	Ring func(context.Context) (ringstatus.Ring, error)
 	// Ready says why the node can't answer queries yet; nil (the error or the function): it can.
 	Ready func() error
-	// Copies is how many copies of what was answered to requests with a key each datacenter keeps (repeat.go); nil: such requests are refused.
+	// Copies counts the nodes of each datacenter that can store answers (repeat.go); nil: keyed requests are refused.
 	Copies func() map[string]int
 	// Stamp is the cluster's clock, µs. Required with Copies.
 	Stamp func() int64

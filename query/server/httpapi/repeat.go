@@ -35,10 +35,8 @@ import (
 const (
 	keyHeader      = "Idempotency-Key"
 	replayedHeader = "Idempotent-Replayed"
-	// AnswersKeyspace is where the rows are. It is made by the first request with a key, and has as many copies as there are nodes for, up to MostCopies.
+	// AnswersKeyspace is where the rows are. It is made by the first request with a key.
 	AnswersKeyspace = schema.AnswersKeyspace
-	// MostCopies is how many copies of an answer a datacenter keeps.
-	MostCopies = 3
 	// maxKey bounds a key, in bytes.
 	maxKey = 255
 	// answerDays is how long an answer is kept.
@@ -49,8 +47,8 @@ const (
 
 // answers is what the server knows of AnswersKeyspace.
 type answers struct {
-	mu     sync.Mutex
-	copies map[string]int // that it was made or altered with
+	mu      sync.Mutex
+	created bool
 }
 
 // kept is the row of a key.
@@ -364,30 +362,25 @@ func (s *Server) own(ctx context.Context, st cql.Statement, values ...[]byte) (*
 		&query.Params{Values: values, Level: consistency.Overlap, Timestamp: query.NoTimestamp})
 }
 
-// home makes the place for answers, and gives it more copies as the cluster grows.
+// home creates the table of answers unless it exists.
 func (s *Server) home(ctx context.Context) error {
-	copies := map[string]int{}
-	for dc, n := range s.opts.Copies() {
-		copies[dc] = min(n, MostCopies)
-	}
 	s.answers.mu.Lock()
 	defer s.answers.mu.Unlock()
-	if s.answers.copies != nil && maps.Equal(s.answers.copies, copies) {
+	if s.answers.created {
 		return nil
 	}
-	keyspace := build.CreateKeyspace(AnswersKeyspace, copies)
+	keyspace := build.CreateKeyspace(AnswersKeyspace, s.opts.Copies())
 	table := build.CreateTable(answersTable, []cql.ColumnDef{build.Define("key", types.VarcharType)}, nil, []cql.ColumnDef{
 		build.Define("request", types.BlobType), build.Define("id", types.UUIDType), build.Define("stamp", types.BigintType),
 		build.Define("status", types.IntType), build.Define("answer", types.BlobType),
 	}, build.Option("default_time_to_live", answerDays*24*60*60),
 		build.Option("comment", "what was answered to HTTP requests with an Idempotency-Key"))
 	table.IfNotExists = true
-	grow := &cql.AlterKeyspace{Name: AnswersKeyspace, Options: keyspace.Options} // changes nothing where it has them
-	for _, st := range []cql.Statement{keyspace, table, grow} {
+	for _, st := range []cql.Statement{keyspace, table} {
 		if _, err := s.own(ctx, st); err != nil {
 			return err
 		}
 	}
-	s.answers.copies = copies
+	s.answers.created = true
 	return nil
 }

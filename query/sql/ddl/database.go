@@ -23,7 +23,7 @@ const (
 	duplicateDatabase = "42P04"
 )
 
-// keyspacePlan creates a keyspace with up to three replicas in each datacenter. A further schema of a database is replicated
+// keyspacePlan creates a keyspace with automatic replication. A further schema of a database is replicated
 // like its first one, and requires CREATE on the database.
 func (s *script) keyspacePlan(name string, place schema.Place) (*plan.Plan, error) {
 	create := build.CreateKeyspace(name, s.engine.NodesByDatacenter())
@@ -41,6 +41,7 @@ func (s *script) keyspacePlan(name string, place schema.Place) (*plan.Plan, erro
 	change.Role.SQL = s.engine.HasPrivileges() && !dbname.IsTemporary(name)
 	if public := s.schema.Catalog.Keyspaces[dbname.Keyspace(place.Database, dbname.Public)]; public != nil {
 		change.Class, change.Replication, change.Expand = public.Class, public.Options, false
+		change.More.Factors = public.Factors
 		p.Needs = []plan.Need{{May: schema.MayCreate, On: schema.DatabaseResource(place.Database)}}
 	}
 	return p, nil
@@ -51,10 +52,13 @@ func (s *script) replication() string {
 	nodes := s.engine.NodesByDatacenter()
 	replication, advice := "replication = {'class': 'NetworkTopologyStrategy'", ""
 	for _, dc := range slices.Sorted(maps.Keys(nodes)) {
-		replication += fmt.Sprintf(", %s: %d", types.QuoteString(dc), min(nodes[dc], build.Replicas))
-		if nodes[dc] < build.Replicas {
+		replication += fmt.Sprintf(", %s: %d", types.QuoteString(dc), min(nodes[dc], schema.AutoReplicas))
+		if nodes[dc] < schema.AutoReplicas {
 			advice = ". After adding nodes, raise it to 3 with ALTER KEYSPACE"
 		}
+	}
+	if advice != "" && s.engine.HasAutoReplication() {
+		advice = ". The factor rises to 3 as nodes join"
 	}
 	return replication + "}" + advice
 }

@@ -58,6 +58,8 @@ type Engine interface {
 	HasConstraints() bool
 	// HasPrivileges reports whether all nodes know what schema.PrivilegesVersion names.
 	HasPrivileges() bool
+	// HasAutoReplication reports whether all nodes know keyspaces with automatic replication.
+	HasAutoReplication() bool
 	// Sequences returns the sequences that a script reads and sets.
 	Sequences() *sequence.Sequences
 	// CreateTemporary runs the plan that creates the session's keyspace of temporary tables, outside its transaction.

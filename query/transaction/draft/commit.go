@@ -41,7 +41,7 @@ func encode(changes []*schema.Change) (list []schema.EncodedChange) {
 
 func (d *Draft) keyspaceLike(k *schema.Keyspace, name string) *schema.Change {
 	ch := d.step(schema.BeginDraft, name, "")
-	ch.Class, ch.Replication, ch.Durable = k.Class, k.Options, &k.DurableWrites
+	ch.Class, ch.Replication, ch.Durable, ch.More.Factors = k.Class, k.Options, &k.DurableWrites, k.Factors
 	ch.SQL().Schema, ch.More.Draft.Like, ch.More.Draft.Owner = k.SQL, k.Name, d.keeper.cluster.Topology().Self
 	return ch
 }

@@ -76,6 +76,21 @@ func (g Ring) Replicas(r Replication) (count int) {
 	return count
 }
 
+// Automatic returns what an automatic replication becomes on this ring: up to three replicas in each of its datacenters
+// that has nodes. If none has, it stays as it is.
+func (g Ring) Automatic(r Replication) Replication {
+	next := Replication{}
+	for dc := range r {
+		if owners := g.Owners(dc); owners > 0 {
+			next[dc] = min(owners, 3)
+		}
+	}
+	if len(next) == 0 {
+		return r
+	}
+	return next
+}
+
 // Without returns the ring after some nodes have left.
 func (g Ring) Without(numbers ...int) Ring {
 	rest := maps.Clone(g)
