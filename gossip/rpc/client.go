@@ -27,8 +27,9 @@ type clientConn struct {
 	backlog backlog      // of laneUnawaited
 
 	// Only the keeper uses these.
-	rested int64         // when it last sent pingRest; 0: it has sent another ping since
-	silent time.Duration // how long nothing has arrived although a ping is unanswered
+	rested  int64         // when it last sent pingRest; 0: it has sent another ping since
+	silent  time.Duration // how long nothing has arrived although a ping is unanswered
+	watched bool          // it holds a token of TCP.watched
 
 	mu struct {
 		sync.Mutex
@@ -42,7 +43,7 @@ type clientConn struct {
 		cause   error // why abort was called
 		nc      net.Conn
 		socket  *socket     // once it is ready
-		mayRest bool        // the peer knows pingRest, and the link is not the main one
+		mayRest bool        // the peer knows pingRest
 		told    *helloFrame // the identity that the peer knows
 	}
 }
@@ -194,7 +195,7 @@ func (c *clientConn) dial() (*frameReader, net.Conn, error) {
 	s, dst := c.t.newSocket(nc, us, &peer, fr, &c.out)
 	fr.limit = c.t.opts.MaxAnswer
 	c.mu.Lock()
-	c.mu.socket, c.mu.mayRest = s, peer.extended && !c.link.main()
+	c.mu.socket, c.mu.mayRest = s, peer.extended
 	c.mu.Unlock()
 	return fr, dst, c.open(us, nc)
 }

@@ -9,6 +9,16 @@ import (
 // sweepStep is the least time between two looks at the deadlines: how late ErrTimeout may be.
 const sweepStep = 2 * time.Millisecond
 
+const (
+	// maxWatched is how many main links are pinged while they have no calls. A small cluster thus knows of a broken link
+	// before a request needs it, and an idle node of a large cluster pays no more than that.
+	maxWatched = 6
+	// watchedFactor is how many times Options.Idle a watched connection stays open without calls.
+	watchedFactor = 10
+	// trailingPings is for how many intervals after its last call any other main link is pinged.
+	trailingPings = 2
+)
+
 // keep times out calls, pings, and closes the connection when it is idle. Deadlines are looked at when the earliest
 // that there was at the last look has passed, so calls that are answered in time cost no timer each (measured in
 // DESIGN.md).
@@ -19,6 +29,9 @@ func (c *clientConn) keep() {
 	for {
 		select {
 		case <-c.done:
+			if c.watched {
+				<-c.t.watched
+			}
 			return
 		case <-c.kick:
 		case <-timer.C:
@@ -57,8 +70,12 @@ func (c *clientConn) sweep(now int64) int64 {
 func (c *clientConn) ping(now int64) {
 	c.mu.Lock()
 	ready, used, s := c.mu.ready, c.mu.used, c.mu.socket
-	idle := ready && c.mu.calls.live == 0 && now-used > int64(c.t.opts.Idle)
-	rest := c.mu.mayRest && c.mu.calls.live == 0
+	var idle, rest bool
+	if ready && c.mu.calls.live == 0 {
+		restAfter, closeAfter := c.idleLimits()
+		idle = now-used > int64(closeAfter)
+		rest = c.mu.mayRest && now-used >= int64(restAfter)
+	}
 	if idle {
 		c.mu.ended = true // from here on send dials anew
 	}
@@ -77,6 +94,24 @@ func (c *clientConn) ping(now int64) {
 	case c.pinged.Load() == 0: // the peer owes nothing, so its silence is no failure
 		_ = s.renew(time.Now(), 1) // the reader meets the same error
 	}
+}
+
+// idleLimits returns how long after its last call the connection rests, and when it closes. A main link becomes watched
+// if there is room.
+func (c *clientConn) idleLimits() (restAfter, closeAfter time.Duration) {
+	o := &c.t.opts
+	if !c.link.main() {
+		return 0, o.Idle
+	}
+	if !c.watched {
+		select {
+		case c.t.watched <- struct{}{}:
+			c.watched = true
+		default:
+			return trailingPings * o.Ping, o.Idle
+		}
+	}
+	return watchedFactor * o.Idle, watchedFactor * o.Idle
 }
 
 func (c *clientConn) sendPing(code byte, now int64) {

@@ -35,7 +35,8 @@ type Options struct {
 	// Silence ends a connection on which nothing was heard for so long; its calls fail with ErrUnreachable. Less than
 	// two pings and the retransmission of a lost packet (0.2 to 1 s) would cut healthy connections. Default 4 s.
 	Silence time.Duration
-	// Idle closes a connection we dialled that had no call for so long; the next call dials again. Default 5 min.
+	// Idle closes a connection we dialled that had no call for so long; the next call dials again. Default 30 s. A
+	// watched connection (maxWatched) stays watchedFactor times as long.
 	Idle time.Duration
 	// Backoff is the pause after a failed dial, doubling up to MaxBackoff; calls in a pause fail at once. Defaults
 	// 50 ms and 1 s.
@@ -79,7 +80,7 @@ func (o *Options) setDefaults() {
 	setDefault(&o.HelloTimeout, 5*time.Second)
 	setDefault(&o.Ping, time.Second)
 	setDefault(&o.Silence, 4*time.Second)
-	setDefault(&o.Idle, 5*time.Minute)
+	setDefault(&o.Idle, 30*time.Second)
 	setDefault(&o.Backoff, 50*time.Millisecond)
 	setDefault(&o.MaxBackoff, time.Second)
 	setDefault(&o.Timeout, 10*time.Second)
@@ -115,6 +116,7 @@ type TCP struct {
 	ident    atomic.Pointer[helloFrame]
 	handlers [256]atomic.Pointer[Handler]
 	hellos   chan struct{} // a token for each inbound connection that has not said hello
+	watched  chan struct{} // a token for each watched connection
 	failures failures
 	stats    Stats
 
@@ -164,6 +166,7 @@ func Listen(addr string, o Options) (*TCP, error) {
 	t := &TCP{opts: o, ln: ln, start: time.Now(), hellos: make(chan struct{}, o.MaxHellos)}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.ident.Store(hello)
+	t.watched = make(chan struct{}, maxWatched)
 	t.links.m = map[linkKey]*link{}
 	t.mu.conns = map[conn]struct{}{}
 	t.failures.init()
