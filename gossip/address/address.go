@@ -125,7 +125,9 @@ func (b *Book) Merge(records []Record) (changed []vnodes.HostID) {
 			changed = append(changed, r.Host)
 		}
 	}
-	b.records.Store(&all)
+	if copied {
+		b.records.Store(&all)
+	}
 	return changed
 }
 
@@ -135,7 +137,9 @@ func (b *Book) Retain(keep func(vnodes.HostID) bool) {
 	defer b.writing.Unlock()
 	next := maps.Clone(*b.records.Load())
 	maps.DeleteFunc(next, func(id vnodes.HostID, _ Record) bool { return !keep(id) })
-	b.records.Store(&next)
+	if len(next) != len(*b.records.Load()) {
+		b.records.Store(&next)
+	}
 }
 
 // Records returns all records, sorted by host id.
@@ -143,6 +147,9 @@ func (b *Book) Records() []Record {
 	byHost := func(x, y Record) int { return bytes.Compare(x.Host[:], y.Host[:]) }
 	return slices.SortedFunc(maps.Values(*b.records.Load()), byHost)
 }
+
+// Revision returns a value that compares equal until a record is added, replaced or removed.
+func (b *Book) Revision() any { return b.records.Load() }
 
 // Find returns the member that an operator means by text: its address in the metadata log, its host id, or the
 // IP:PORT that it advertises to peers. The address in the log comes first, because status shows that.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,9 +19,10 @@ import (
 // and which every release answers. A request carries the sender's record and a digest of its book. The answer carries
 // the whole book if the digests differ.
 //
-// A node greets each member once after it starts, and again after its endpoints change. While some member is down or
-// has not answered, it also greets the addresses of its join list. Whoever answers at an address is accepted as the
-// node that it says it is, so swapped addresses require nothing more.
+// A node greets each member once after it starts, after its endpoints change, and after that member was down. While
+// some member is down or has not answered, it also searches: it greets such members, and the addresses of its join list
+// at which it knows no live member, a few in each round. Whoever answers at an address is accepted as the node that it
+// says it is, so swapped addresses require nothing more.
 //
 // Each round also greets one live member, even while all is well. A member stores its book only at the end of its own
 // round, so a quick restart can lose a record that it has acknowledged, and nothing tells the sender.
@@ -35,6 +35,10 @@ const (
 	// Bounds of the pause between rounds of greetings. The pause doubles.
 	minGreetPause = 250 * time.Millisecond
 	maxGreetPause = 4 * time.Second
+	// greetNeighbors is how many live members take turns in being greeted. They stay the same, and so do the connections.
+	greetNeighbors = 3
+	// maxSearched bounds the addresses that a round searches, unless this node is stranded.
+	maxSearched = 4
 )
 
 // storedBook is the value of keyAddresses, a msgpack map.
@@ -55,6 +59,7 @@ type Addresses struct {
 
 	public   atomic.Bool // this node's record may be sent
 	stranded atomic.Bool // see Stranded
+	digested atomic.Pointer[bookDigest]
 
 	// The rest belongs to Locate, Announce and Run, which run one after the other.
 	told   map[vnodes.HostID]bool // members that have this node's present record
@@ -70,8 +75,9 @@ type Seeds struct {
 	Missing []string
 	// Problem says why some are missing.
 	Problem string
-	// OnlySelf is true if the whole list has resolved, and to this node alone.
-	OnlySelf bool
+	// Expected is the least number of seed nodes, if the list is one entry that stands for several; otherwise 0. Nodes
+	// with such a list tell each other of the addresses that they know (seeds.go).
+	Expected int
 }
 
 // load reads the stored book. A node without a cluster advertises itself at once; a member waits for Announce.
@@ -192,34 +198,55 @@ func (a *Addresses) greetMembers(ctx context.Context, alive func(vnodes.HostID) 
 	}
 }
 
-// greetTargets returns the addresses to greet in this round, sorted.
+// greetTargets returns the addresses to greet in this round.
 func (a *Addresses) greetTargets(ctx context.Context, alive func(vnodes.HostID) bool) []string {
-	targets := map[string]bool{}
-	var live []string
+	var targets, live, searched []string
 	for _, n := range a.state().others(a.o.Self) {
-		if at := a.o.Book.Of(n).Peer; a.told[n.ID] && alive(n.ID) {
+		switch at := a.o.Book.Of(n).Peer; {
+		case !alive(n.ID):
+			delete(a.told, n.ID)
+			searched = append(searched, at)
+		case a.told[n.ID]:
 			live = append(live, at)
-		} else {
-			targets[at] = true
+		default:
+			targets = append(targets, at)
 		}
 	}
-	missing := len(targets) > 0
+	missing := len(targets)+len(searched) > 0
 	if !missing && len(live) == 0 {
 		return nil
 	}
-	if a.round++; len(live) > 0 {
-		targets[live[a.round%len(live)]] = true
-	}
+	a.round++
+	own := a.o.Book.Own().Peer
+	slices.Sort(live)
 	// A slow name server must not delay an ordinary start.
 	if missing && a.o.Seeds != nil && (a.round > 1 || a.Stranded()) {
 		lookup, cancel := context.WithTimeout(ctx, greetTimeout)
 		defer cancel()
 		for _, at := range a.o.Seeds(lookup).Addresses {
-			targets[at] = true
+			if _, known := slices.BinarySearch(live, at); !known {
+				searched = append(searched, at)
+			}
 		}
 	}
-	delete(targets, a.o.Book.Own().Peer)
-	return slices.Sorted(maps.Keys(targets))
+	if live = following(live, own); len(live) > 0 {
+		targets = append(targets, live[a.round%min(len(live), greetNeighbors)])
+	}
+	if searched = following(searched, own); len(searched) > maxSearched && !a.Stranded() {
+		searched = slices.Concat(searched, searched)[a.round*maxSearched%len(searched):][:maxSearched]
+	}
+	return following(append(targets, searched...), own)
+}
+
+// following returns the distinct addresses other than own, in cyclic order from own on. Nodes that each take the first
+// few therefore spread their calls evenly.
+func following(addresses []string, own string) []string {
+	sorted := slices.Compact(slices.Sorted(slices.Values(addresses)))
+	at, found := slices.BinarySearch(sorted, own)
+	if found {
+		return slices.Concat(sorted[at+1:], sorted[:at])
+	}
+	return slices.Concat(sorted[at:], sorted[:at])
 }
 
 // greet says hello at all addresses at once, and returns the nodes of this cluster that answered.
@@ -278,10 +305,22 @@ func (a *Addresses) memberRecords() []address.Record {
 	})
 }
 
-// digest is equal for equal lists of records.
-func digest(records []address.Record) uint64 {
-	sum, _ := vnodes.Hash128(encode(records))
-	return sum
+// bookDigest is the digest of the members' records, and what it was computed from.
+type bookDigest struct {
+	state    *State
+	revision any
+	sum      uint64
+}
+
+// digest is equal on nodes that have the same records of the members.
+func (a *Addresses) digest() uint64 {
+	now := bookDigest{state: a.state(), revision: a.o.Book.Revision()}
+	if last := a.digested.Load(); last != nil && last.state == now.state && last.revision == now.revision {
+		return last.sum
+	}
+	now.sum, _ = vnodes.Hash128(encode(a.memberRecords()))
+	a.digested.Store(&now)
+	return now.sum
 }
 
 // others returns the members that are not permanently lost, except the given ones.

@@ -1,6 +1,7 @@
 package metalog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -40,7 +41,8 @@ func (l *Log) FoundOrJoin(ctx context.Context, seeds Seeds, progress func(string
 		return invalid("num_tokens is %d; expected 1 to %d", w, maxTokens)
 	}
 	f := &founder{log: l, progress: progress, answers: make(chan heardHello, 2*maxSet), views: map[string]*view{}}
-	f.self, f.resolved, f.unresolved = l.o.Book.Own().Peer, time.Now(), seeds.Problem
+	f.self, f.changed, f.sighted = l.o.Book.Own().Peer, time.Now(), map[string]time.Time{}
+	f.noteSeeds(seeds)
 	if err := f.settle(f.wanted(seeds)); err != nil {
 		return err
 	}
@@ -72,9 +74,12 @@ type founder struct {
 	views    map[string]*view // of the others
 	bound    bool             // this node has accepted a value for set
 
-	resolved   time.Time // when the join list was resolved last
-	unresolved string    // Seeds.Problem
-	caller     *view     // a node without a cluster that has this node in its set (noteCaller); may be nil
+	resolved   time.Time            // when the join list was resolved last
+	unresolved string               // Seeds.Problem
+	changed    time.Time            // when set changed last
+	sighted    map[string]time.Time // when any node's join list last resolved to an address; empty without Seeds.Expected
+	ages       []byte               // hello.Ages
+	sampled    time.Time            // when this node, as a follower, last greeted another node than its leader
 
 	ready    time.Time // since when there are enough to found
 	nextTry  time.Time // of a founding round, or to join
@@ -146,24 +151,6 @@ func (f *founder) tell() {
 	}
 }
 
-// ask says hello to everybody whose last answer is a while ago.
-func (f *founder) ask() {
-	body := encode(f.log.hello())
-	for address, v := range f.views {
-		if v.asking || time.Since(v.asked) < helloEvery {
-			continue
-		}
-		v.asking, v.asked = true, time.Now()
-		f.log.o.Transport.Send(&rpc.Call{To: rpc.Peer{Addr: address}, Verb: rpc.VerbHello, Body: body, Timeout: callTimeout, Done: func(b []byte, err error) {
-			h := heardHello{address: address, asked: true, hello: &hello{}, err: err}
-			if h.err == nil {
-				h.err = decode(b, h.hello)
-			}
-			f.hand(h)
-		}})
-	}
-}
-
 // hand never blocks: there is room for an answer of each peer; hellos that come in are let go where that would be used
 // up.
 func (f *founder) hand(h heardHello) {
@@ -177,8 +164,8 @@ func (f *founder) hand(h heardHello) {
 }
 
 func (f *founder) note(h heardHello) {
-	if !h.asked {
-		f.noteCaller(h.hello)
+	if h.err == nil {
+		f.discover(h.hello)
 	}
 	v := f.views[h.address]
 	if v == nil {
@@ -202,9 +189,9 @@ func (l *Log) hello() *hello {
 		h.Cluster, h.Epoch, h.Name, h.Generation = st.ClusterID, st.Epoch, st.Name, st.Generation
 		h.Hold = l.Gate.currentHold()
 	} else if f := l.founder.Load(); f != nil {
-		h.Set, h.Bound = f.set, f.bound
+		h.Set, h.Bound, h.Ages = f.set, f.bound, f.ages
 	}
-	h.Peer, h.Digest = l.o.Book.Own().Peer, digest(l.Addresses.memberRecords())
+	h.Peer, h.Digest = l.o.Book.Own().Peer, l.Addresses.digest()
 	if own, ok := l.o.Book.Record(l.o.Self); ok && l.Addresses.public.Load() {
 		h.Records = append(h.Records, own)
 	}
@@ -222,6 +209,7 @@ func (l *Log) handleHello(in *rpc.Inbound) {
 	}
 	l.Addresses.learn(h)
 	l.Gate.learnHold(h)
+	l.Gate.versions.lower(h.Host, h.Version)
 	l.noticeGeneration(h)
 	answer := l.hello()
 	if h.Verify > 0 && l.o.Damage != nil {
@@ -247,6 +235,10 @@ func (f *founder) act(ctx context.Context) error {
 		if v.hello.clustered() && time.Now().After(f.nextTry) {
 			return f.join(ctx, address, v.hello)
 		}
+	}
+	if f.leader() != "" {
+		f.ready = time.Time{}
+		return nil
 	}
 	present := f.present()
 	if f.rival = f.findRival(present); !f.enough(len(present)) || f.rival != "" || time.Now().Before(f.nextTry) {
@@ -275,7 +267,8 @@ func (f *founder) enough(present int) bool {
 	if f.ready.IsZero() {
 		f.ready = time.Now()
 	}
-	return present == len(f.set) || time.Since(f.ready) >= latePatience
+	// A set that is discovered may still grow, and meet another one.
+	return present == len(f.set) && !f.discovers() || time.Since(f.ready) >= latePatience
 }
 
 // present gives the nodes, by address with port, that would found with this set now, itself included.
@@ -325,6 +318,10 @@ func (f *founder) agrees(address string) bool {
 
 // report says who is missing and who has another list.
 func (f *founder) report() string {
+	if leader := f.leader(); leader != "" {
+		return cmp.Or(f.trouble, fmt.Sprintf("waiting for %s to bootstrap the cluster of %d seed nodes; "+
+			"its log names the nodes that are missing", leader, len(f.set)))
+	}
 	var missing, others []string
 	for _, address := range f.set {
 		v := f.views[address]

@@ -139,6 +139,10 @@ type hello struct {
 	// Verify asks for Options.Damage, and Damage is the answer. From version 17 on.
 	Verify time.Duration `msgpack:",omitempty"`
 	Damage string        `msgpack:",omitempty"`
+
+	// Ages has, for each element of Set, the seconds since a node's join list resolved to it. It is empty unless the
+	// sender has Seeds.Expected. From version 17 on.
+	Ages []byte `msgpack:",omitempty"`
 }
 
 func (h *hello) clustered() bool { return h.Cluster != [16]byte{} }

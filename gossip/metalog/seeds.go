@@ -3,6 +3,7 @@ package metalog
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -14,9 +15,22 @@ import (
 // A seed node without an address is in the set as a placeholder that never votes, so the majority is always that of the
 // full number of seed nodes. A node accepts a value for one set only (founderVote). Two sets can therefore both be
 // decided only by two disjoint majorities, which takes more nodes than the list stands for.
+//
+// One name may resolve to a different part of the nodes on each of them, or to one seed node. Nodes with such a list
+// therefore pool their addresses, so that all nodes which are linked by any chain of answers come to the same set.
 
-// resolveEvery is how often the join list is resolved again while this node has no cluster.
-const resolveEvery = time.Second
+const (
+	// resolveEvery is how often the join list is resolved again while this node has no cluster.
+	resolveEvery = time.Second
+	// forgetAfter is how long an address stays in the set after the last join list has resolved to it.
+	forgetAfter = time.Minute
+	// hopAge is added to an age that another node reports. It covers the report's own age, so that two nodes can't keep
+	// a dead address young between them.
+	hopAge = resolveEvery + callTimeout
+)
+
+// Placeholder returns the text that stands for the n-th seed node while that has no address.
+func Placeholder(n int) string { return fmt.Sprintf("seed node %d", n) }
 
 // follow resolves the join list again. If that changes the set, it returns the founder that goes on in f's place.
 func (f *founder) follow(ctx context.Context) (*founder, error) {
@@ -26,7 +40,7 @@ func (f *founder) follow(ctx context.Context) (*founder, error) {
 	lookup, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	seeds := f.log.o.Seeds(lookup)
-	f.resolved, f.unresolved = time.Now(), seeds.Problem
+	f.noteSeeds(seeds)
 	next := *f
 	// In the log's goroutine, so that no vote for the former set is cast between the look at the votes and the change.
 	err := f.log.own(func() error {
@@ -34,7 +48,7 @@ func (f *founder) follow(ctx context.Context) (*founder, error) {
 			return err
 		}
 		if !slices.Equal(next.set, f.set) {
-			next.ready = time.Time{}
+			next.ready, next.changed = time.Time{}, time.Now()
 		}
 		f.log.founder.Store(&next)
 		return nil
@@ -54,23 +68,57 @@ func (f *founder) wanted(seeds Seeds) []string {
 			return v.hello.Set
 		}
 	}
-	// The name may be this node's own, given to all nodes. It then never leads here to the others, so take the set of
-	// one of them. It has to be of the same size, or the majority would be another.
-	if v := f.caller; seeds.OnlySelf && v != nil && time.Since(v.heard) <= helloFresh && len(v.hello.Set) == 1+len(seeds.Missing) {
-		return v.hello.Set
+	if seeds.Expected == 0 {
+		return slices.Concat(seeds.Addresses, seeds.Missing)
 	}
-	return slices.Concat(seeds.Addresses, seeds.Missing)
+	list := slices.Collect(maps.Keys(f.sighted))
+	for len(list) < seeds.Expected {
+		list = append(list, Placeholder(len(list)+1))
+	}
+	return list
 }
 
-// noteCaller remembers the sender of a hello if it waits for this node and for seed nodes without an address. It stays
-// with one such node for as long as that keeps calling.
-func (f *founder) noteCaller(h *hello) {
-	if h.Name != f.log.o.Name || !slices.Contains(h.Set, f.self) || !slices.ContainsFunc(h.Set, isPlaceholder) {
+// noteSeeds takes the join list as it has just resolved.
+func (f *founder) noteSeeds(seeds Seeds) {
+	f.resolved, f.unresolved = time.Now(), seeds.Problem
+	if seeds.Expected == 0 {
 		return
 	}
-	if v := f.caller; v == nil || v.hello.Host == h.Host || time.Since(v.heard) > helloFresh {
-		f.caller = &view{hello: h, heard: time.Now()}
+	maps.DeleteFunc(f.sighted, func(_ string, at time.Time) bool { return time.Since(at) >= forgetAfter })
+	f.sighted[f.self] = f.resolved
+	for _, address := range seeds.Addresses {
+		f.sighted[address] = f.resolved
 	}
+}
+
+// discovers reports whether this node takes addresses from other nodes, as well as from its join list.
+func (f *founder) discovers() bool { return len(f.sighted) > 0 }
+
+// discover takes the addresses in another node's hello. They enter the set when the join list is resolved next.
+func (f *founder) discover(h *hello) {
+	if !f.discovers() || h.Name != f.log.o.Name || len(h.Ages) != len(h.Set) {
+		return
+	}
+	now := time.Now()
+	for i, address := range h.Set {
+		age := time.Duration(h.Ages[i])*time.Second + hopAge
+		last, known := f.sighted[address]
+		if at := now.Add(-age); age < forgetAfter && at.After(last) && (known || len(f.sighted) < maxSet) {
+			f.sighted[address] = at
+		}
+	}
+}
+
+// agesOfSet returns hello.Ages.
+func (f *founder) agesOfSet() []byte {
+	if !f.discovers() {
+		return nil
+	}
+	ages := make([]byte, len(f.set))
+	for i, address := range f.set {
+		ages[i] = byte(min(time.Since(f.sighted[address]), forgetAfter) / time.Second)
+	}
+	return ages
 }
 
 // settle decides on the set: the list and oneself, unless an earlier vote binds to another.
@@ -101,7 +149,7 @@ func (f *founder) settle(list []string) error {
 			views[address] = &view{}
 		}
 	}
-	f.views = views
+	f.views, f.ages = views, f.agesOfSet()
 	return nil
 }
 

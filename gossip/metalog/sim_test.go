@@ -137,10 +137,11 @@ type machine struct {
 	w       *world
 	i       int
 	host    vnodes.HostID
-	name    string // cluster_name
-	version byte   // the protocol version that it reports; 0: this release's
-	holds   bool   // Options.HoldUpgrade
-	dc      string // default "dc"
+	name    string                      // cluster_name
+	version byte                        // the protocol version that it reports; 0: this release's
+	holds   bool                        // Options.HoldUpgrade
+	dc      string                      // default "dc"
+	resolve func(context.Context) Seeds // replaces the join list; may be nil
 	store   *memStore
 	net     *simnet.Node
 	log     *Log
@@ -230,7 +231,7 @@ func (m *machine) on(join ...int) {
 	m.log, err = Open(Options{
 		Self: m.host, Name: m.name, Store: m.store, Transport: m.net, Book: bookAt(m.host, m.net.Addr()), Now: time.Now, NewID: m.newID,
 		Node:   vnodes.Node{ID: m.host, Address: ip(m.i), DC: cmp.Or(m.dc, "dc"), Rack: fmt.Sprint("rack", m.i%3), Weight: 4},
-		Jitter: m.jitter, MaxSchema: m.w.maxSchema, Version: m.version, HoldUpgrade: m.holds,
+		Jitter: m.jitter, MaxSchema: m.w.maxSchema, Version: m.version, HoldUpgrade: m.holds, Seeds: m.resolve,
 		OnApply: func(s *State, _ schema.Target) { m.mu.Lock(); m.epochs = append(m.epochs, s.Epoch); m.mu.Unlock() },
 		Fatal:   func(error) { die() },
 	})
@@ -248,8 +249,12 @@ func (m *machine) on(join ...int) {
 	m.stop, m.entered = cancel, make(chan error, 1)
 	_ = m.net.SetIdentity(m.identity())
 	log, net, entered := m.log, m.net, m.entered
+	list := seedsAt(peers)
+	if m.resolve != nil {
+		list = m.resolve(ctx)
+	}
 	go func() {
-		err := log.FoundOrJoin(ctx, seedsAt(peers), m.say)
+		err := log.FoundOrJoin(ctx, list, m.say)
 		if st := log.State(); err == nil && st != nil {
 			_ = net.SetIdentity(rpc.Identity{HostID: m.host, ClusterName: m.name, ClusterID: st.ClusterID})
 		}

@@ -29,10 +29,12 @@ import (
 // firstClusterVersion is the first version that the log records. In a cluster of older releases State.Version is 0.
 const firstClusterVersion = rpc.FirstGatedVersion
 
-// Bounds of the pause between attempts to raise the cluster version. The pause doubles.
+// Bounds of the pause between attempts to raise the cluster version. The pause doubles. An attempt queries all members,
+// so the upper bound applies to each membersPerPause of them. The node that is upgraded last makes its attempt at once.
 const (
 	minUpgradePause = time.Second
 	maxUpgradePause = 30 * time.Second
+	membersPerPause = 10
 )
 
 // ErrOlderMember says that something needs a newer release than some member is known to run.
@@ -73,6 +75,15 @@ func (v *memberVersions) set(id vnodes.HostID, version byte) {
 		v.last = map[vnodes.HostID]byte{}
 	}
 	v.last[id] = version
+}
+
+// lower notes the version in a member's greeting, if the member was rolled back since its last answer.
+func (v *memberVersions) lower(id vnodes.HostID, version byte) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if version != 0 && version < v.last[id] {
+		v.last[id] = version
+	}
 }
 
 func (v *memberVersions) forget() {
@@ -128,7 +139,8 @@ func (l *Log) keepVersion() {
 	}
 	l.Gate.adoptHold(l.Gate.currentHold()) // that of Options.HoldUpgrade
 	told := ""
-	for pause := minUpgradePause; l.sleep(l.ctx, pause); pause = min(2*pause, maxUpgradePause) {
+	longest := maxUpgradePause * time.Duration(max(1, len(l.State().Members)/membersPerPause))
+	for pause := minUpgradePause; l.sleep(l.ctx, pause); pause = min(2*pause, longest) {
 		if l.Gate.UpgradeHeld() {
 			l.Gate.adoptHold(l.Gate.currentHold())
 			pause = minUpgradePause // no member is asked, and the finish is logged soon after it happens

@@ -62,14 +62,16 @@ func (a *Addresses) Seeds(ctx context.Context, own string) metalog.Seeds {
 	}
 	slices.Sort(out.Addresses)
 	out.Addresses = slices.Compact(out.Addresses)
-	out.OnlySelf = len(out.Addresses)+len(out.Missing) == 1
 	expected := a.expectedSeeds(list)
+	if len(list) == 1 && expected > 1 {
+		out.Expected = expected
+	}
 	if len(out.Addresses) < expected {
 		problems = append(problems, fmt.Sprintf("--join implies %d seed nodes, but only %d have an address; to "+
 			"expect a different number, set bootstrap_expect (1 for a single-node cluster)", expected, len(out.Addresses)))
 	}
 	for n := len(out.Addresses) + len(out.Missing); n < expected; n++ {
-		out.Missing = append(out.Missing, fmt.Sprintf("seed node %d", n+1))
+		out.Missing = append(out.Missing, metalog.Placeholder(n+1))
 	}
 	out.Problem = strings.Join(problems, "; ")
 	return out
