@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -93,7 +94,7 @@ func (w *Watcher) step(ctx context.Context, run *background.Run) error {
 }
 
 // probe pings the other active datacenters that store data, and returns those that have been silent for outageDelay.
-// While the node that answered last keeps answering, no other node of its datacenter is asked.
+// While a datacenter answers, only one of its nodes is asked.
 func (w *Watcher) probe(st *metalog.State, own string) (silent []string) {
 	names := datacenters(st, func(m *metalog.Member) bool {
 		return m.DC != own && m.OnOldRing() && st.Ring.Status(m.DC) == vnodes.Active
@@ -101,7 +102,11 @@ func (w *Watcher) probe(st *metalog.State, own string) (silent []string) {
 	answered := make([]vnodes.HostID, len(names))
 	var all sync.WaitGroup
 	for i, dc := range names {
-		all.Go(func() { answered[i] = w.ping(st, dc, w.contacts[dc].from) })
+		only := w.contacts[dc].from
+		if !only.IsZero() {
+			only = cmp.Or(w.counterpart(st.Ring, own, dc), only)
+		}
+		all.Go(func() { answered[i] = w.ping(st, dc, only) })
 	}
 	all.Wait()
 	contacts := map[string]contact{}
@@ -116,6 +121,23 @@ func (w *Watcher) probe(st *metalog.State, own string) (silent []string) {
 	}
 	w.contacts = contacts
 	return silent
+}
+
+// counterpart returns the reachable node of a datacenter that has this node's position, or the zero id. If all nodes
+// probed the one that answers first, its load would grow with the cluster.
+func (w *Watcher) counterpart(ring *vnodes.Ring, own, dc string) vnodes.HostID {
+	var local, remote []vnodes.HostID
+	for _, n := range ring.Nodes() {
+		if n.DC == own {
+			local = append(local, n.ID)
+		} else if n.DC == dc && w.Cluster.Alive(n.ID) && !w.Cluster.Unhealthy(n.ID) && !w.Transport.Broken(n.ID) {
+			remote = append(remote, n.ID)
+		}
+	}
+	if len(remote) == 0 {
+		return vnodes.HostID{}
+	}
+	return remote[max(0, slices.Index(local, w.Self))%len(remote)]
 }
 
 // ping returns a healthy node of a datacenter that answers, or the zero id. Unless only is zero, it asks only that node.

@@ -35,6 +35,8 @@ const (
 	moveTimeout = time.Hour
 	// purgePatience is how many intervals a purge of tombstones may go on before a move interrupts it.
 	purgePatience = 10
+	// idleReports is the number of members for which an idle balancer waits one interval.
+	idleReports = 10
 	// fillingGrowth is the factor by which a table grows between two reports while it is being filled.
 	fillingGrowth = 1.02
 	// Requests count from so many per second, and from so many samples. Bytes count from a sixteenth of span_size.
@@ -85,6 +87,7 @@ type Balancer struct {
 	allUpAt   time.Time                 // when all replicas of moving spans were last seen up
 	askedAt   time.Time                 // when the members last reported
 	bytes     map[row.StorageID]float64 // of each table at that time
+	idle      bool                      // the last reports showed no requests and no pending cleanup
 }
 
 // New returns a Balancer and registers its RPC handler. It must be called before the transport serves.
@@ -137,7 +140,20 @@ func (b *Balancer) step(ctx context.Context, st *metalog.State) error {
 	if interval == 0 || st.Moving() || !b.isFirst(st) || time.Since(b.askedAt) < interval || time.Since(b.ringSince) < pause {
 		return nil
 	}
+	if b.rests(len(st.Members), interval) {
+		return nil
+	}
 	return b.balance(ctx, st, tables)
+}
+
+// rests reports whether a round of reports can wait. While nothing uses the ordered tables, the balancer queries
+// idleReports members per interval on average. A change of the ring ends that, and so does a request on this node.
+func (b *Balancer) rests(members int, interval time.Duration) bool {
+	if !b.idle || b.askedAt.Before(b.ringSince) || time.Since(b.askedAt) >= interval*time.Duration(members/idleReports) {
+		return false
+	}
+	requests, _ := b.TakeLoad()
+	return requests == 0
 }
 
 // isPurging reports whether a round of purging is under way. A change of the ring makes it begin again.
@@ -190,6 +206,7 @@ func (b *Balancer) balance(ctx context.Context, st *metalog.State, tables []*sch
 	since := b.askedAt
 	b.askedAt = time.Now()
 	reports, err := b.ask(ctx, st)
+	b.idle = !slices.ContainsFunc(reports, func(r *report) bool { return r != nil && (r.Requests > 0 || !r.CleanedUp) })
 	if err != nil {
 		return err
 	}
