@@ -382,7 +382,7 @@ func (n *Node) changed(id vnodes.HostID, address string, up bool) {
 		}
 		n.hints.Wake(id)
 		n.repairer.Suspect(id)
-		n.skew.Suspect() // its clock may differ
+		n.skew.CompareWith(id) // its clock may differ
 	}
 	if member && n.ready.Load() {
 		n.cluster.notifyStatus(&m.Node, up)

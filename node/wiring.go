@@ -100,7 +100,7 @@ func (n *Node) openTransport() error {
 	n.transport = transport // for Close, if the directory is refused
 	n.witness, err = peers.OpenWitness(peers.WitnessOptions{
 		Self: id, Config: n.Config, Store: n.engine, Clock: n.clock, Cluster: n.cluster, Logger: n.logger,
-		Transport: transport, Met: n.skew.Suspect, Random: n.Host.Random, Go: n.cluster.waits.Go,
+		Transport: transport, Met: n.skew.CompareWith, Random: n.Host.Random, Go: n.cluster.waits.Go,
 	})
 	if err != nil {
 		return err

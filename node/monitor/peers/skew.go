@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
 const (
@@ -31,6 +32,12 @@ type ClockWatcher struct {
 	judging   sync.Mutex    // one judgement at a time
 	verdict   clock.Verdict // the last one; under judging
 	clockSaid time.Time     // when the log told of the clock; under judging
+	turn      int           // of the rotating sample; it belongs to Run
+
+	requested struct {
+		sync.Mutex
+		clockRequest
+	}
 }
 
 // NewClockWatcher returns a watcher that records suspicions. The clock reports to it, so it exists before the clock.
@@ -43,14 +50,15 @@ func (w *ClockWatcher) Attach(c *clock.HLC, client *Client) { w.clock, w.client 
 
 // Suspect requests an immediate check of the clock. It never blocks, and requests that are pending together are merged.
 func (w *ClockWatcher) Suspect() {
-	select {
-	case w.suspected <- struct{}{}:
-	default:
-	}
+	w.requested.Lock()
+	defer w.requested.Unlock()
+	w.requested.all = true
+	background.Signal(w.suspected)
 }
 
 // Run compares the clock with the other members' clocks periodically. It also does so at once when the wall clock
-// jumps, a replica refuses one of this node's timestamps, or a member comes up.
+// jumps, a replica refuses one of this node's timestamps, or a member comes up. It queries all members only if this
+// clock is suspected, or if a sample doesn't confirm it.
 func (w *ClockWatcher) Run(ctx context.Context) {
 	var saving sync.WaitGroup
 	defer saving.Wait()
@@ -70,8 +78,13 @@ func (w *ClockWatcher) Run(ctx context.Context) {
 				continue
 			}
 		}
-		v := w.judgeClock(ctx)
-		judged, wrong = time.Now(), v.Doubt != nil || v.Trust != nil
+		request, due := w.takeRequest(), time.Since(judged) >= skewEvery
+		if request.all || wrong || !w.sampleAgrees(ctx, request.members, due) {
+			v := w.judgeClock(ctx)
+			judged, wrong = time.Now(), v.Doubt != nil || v.Trust != nil
+		} else if due {
+			judged = time.Now()
+		}
 		select { // suspicions come no faster than this
 		case <-ctx.Done():
 			return
@@ -88,11 +101,12 @@ func (w *ClockWatcher) saveAdmitted(ctx context.Context) {
 	}
 }
 
-// judgeClock asks the members for their clocks, settles doubt and trust by them, and says so.
+// judgeClock asks the members for their clocks, settles doubt and trust by them, and says so. Members that are down
+// and on standby don't count, or the others would never be a majority.
 func (w *ClockWatcher) judgeClock(ctx context.Context) clock.Verdict {
 	w.judging.Lock()
 	defer w.judging.Unlock()
-	others, answers := w.readClocks(ctx)
+	others, answers := w.readClocks(ctx, w.client.expected(w.client.Cluster.View().Ring))
 	v := w.clock.Judge(others, answers)
 	wrong := v.Doubt != nil || v.Trust != nil
 	changed := (v.Doubt == nil) != (w.verdict.Doubt == nil) || (v.Trust == nil) != (w.verdict.Trust == nil) || v.Adopted != 0 || v.Lifted != 0
@@ -100,11 +114,17 @@ func (w *ClockWatcher) judgeClock(ctx context.Context) clock.Verdict {
 	if changed || wrong && time.Since(w.clockSaid) >= skewEvery {
 		w.clockSaid = time.Now()
 		w.sayClock(&v, "nodes", others+1, "answered", len(answers))
-	} else if skew, peer := w.clock.WallSkew(answers); !wrong && skew.Abs() > skewWarn {
+	} else if !wrong {
+		w.warnOfSkew(answers)
+	}
+	return v
+}
+
+func (w *ClockWatcher) warnOfSkew(answers []clock.Reading) {
+	if skew, peer := w.clock.WallSkew(answers); skew.Abs() > skewWarn {
 		w.logger.Warn("clock skew between nodes; synchronize the clocks with NTP",
 			"ahead_of", peer, "by", skew, "refused_beyond", clock.DefaultMaxSkew)
 	}
-	return v
 }
 
 func (w *ClockWatcher) sayClock(v *clock.Verdict, asked ...any) {
@@ -130,10 +150,8 @@ func (w *ClockWatcher) sayClock(v *clock.Verdict, asked ...any) {
 	}
 }
 
-// readClocks asks the other members, whatever gossip says of them, and gives what came in time. Those that are down and
-// on standby don't count, or the others would never be a majority.
-func (w *ClockWatcher) readClocks(ctx context.Context) (others int, answers []clock.Reading) {
-	members := w.client.expected(w.client.Cluster.View().Ring)
+// readClocks asks some members, whatever gossip says of them, and gives what came in time.
+func (w *ClockWatcher) readClocks(ctx context.Context, members []*vnodes.Node) (others int, answers []clock.Reading) {
 	datacenters := datacentersOf(members, w.client.Self)
 	read := make(chan *clock.Reading, len(members)) // as many as may be asked: nobody waits to answer
 	for _, m := range members {

@@ -47,7 +47,7 @@ type WitnessOptions struct {
 		Retry(to rpc.Peer)
 	}
 	// Met is called, and must not block, before the first request is exchanged with a node.
-	Met func()
+	Met func(vnodes.HostID)
 	// Random gives a number below n.
 	Random func(n int) int
 	// Go runs a function on a goroutine that the node waits for before it closes the store.
@@ -170,10 +170,12 @@ func (w *Witness) recordObjection() error {
 	return errors.Join(objection, w.Store.PutSystem(storage.Pair{Key: keyOldCopy, Value: []byte(objection.Error())}))
 }
 
-// others returns the other members, beginning with the one that follows this node.
-func (w *Witness) others() []*vnodes.Node {
-	members := w.Cluster.View().Ring.Nodes()
-	self := slices.IndexFunc(members, func(m *vnodes.Node) bool { return m.ID == w.Self })
+func (w *Witness) others() []*vnodes.Node { return membersAfter(w.Cluster.View().Ring, w.Self) }
+
+// membersAfter returns the members other than one, beginning with the member that follows it.
+func membersAfter(ring *vnodes.Ring, id vnodes.HostID) []*vnodes.Node {
+	members := ring.Nodes()
+	self := slices.IndexFunc(members, func(m *vnodes.Node) bool { return m.ID == id })
 	return slices.Concat(members[self+1:], members[:max(self, 0)])
 }
 
@@ -360,7 +362,7 @@ func (w *Witness) weigh(peer rpc.Peer, answer []byte) error {
 		more := maps.Clone(met)
 		more[peer.ID] = true
 		w.met.Store(&more)
-		w.Met()
+		w.Met(peer.ID)
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func (emptyStore) GetSystem(string) ([]byte, error) { return nil, nil }
 
 func TestNoDataCrossesUntilAPeerIsVouchedFor(t *testing.T) {
 	transport, peer := &answerAll{}, rpc.Peer{ID: vnodes.HostID{2}}
-	w, err := OpenWitness(WitnessOptions{Self: vnodes.HostID{1}, Store: emptyStore{}, Transport: transport, Met: func() {}})
+	w, err := OpenWitness(WitnessOptions{Self: vnodes.HostID{1}, Store: emptyStore{}, Transport: transport, Met: func(vnodes.HostID) {}})
 	if err != nil {
 		t.Fatal(err)
 	}
