@@ -58,11 +58,12 @@ func (s *Service) Waits() (list []Waiting) {
 // breakDeadlocks ends the waits of this node's sessions that have closed a cycle.
 func (s *Service) breakDeadlocks(_ context.Context, run *background.Run) error {
 	long := map[ID]*wait{}
+	var waiters []ID
 	for _, o := range s.sortedOwners() {
 		o.mu.Lock()
 		for claim, w := range o.waits {
 			if time.Since(w.since) >= deadlockAfter {
-				long[claim] = w
+				long[claim], waiters = w, append(waiters, o.session.ID)
 			}
 		}
 		o.mu.Unlock()
@@ -72,7 +73,7 @@ func (s *Service) breakDeadlocks(_ context.Context, run *background.Run) error {
 		return nil
 	}
 	isLong := func(claim ID) bool { return long[claim] != nil }
-	first := s.edges()
+	first := s.chase(waiters)
 	if victims(first, isLong) == nil && yielders(first, isLong) == nil {
 		return nil
 	}
@@ -81,7 +82,7 @@ func (s *Service) breakDeadlocks(_ context.Context, run *background.Run) error {
 	for _, e := range first {
 		seen[e] = true
 	}
-	edges := slices.DeleteFunc(s.edges(), func(e Edge) bool { return !seen[e] })
+	edges := slices.DeleteFunc(s.chase(waiters), func(e Edge) bool { return !seen[e] })
 	var yielding []ID
 	if s.version() >= yieldSince {
 		yielding = yielders(edges, isLong)

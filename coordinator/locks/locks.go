@@ -80,6 +80,8 @@ type answer struct {
 	Claim   claimAnswer
 	Unknown []ID   `msgpack:",omitempty"`
 	Edges   []Edge `msgpack:",omitempty"`
+	// Queues comes with Edges, from protocol version 17 on.
+	Queues []queuedAt `msgpack:",omitempty"`
 	// JustStarted says that the host has run for less than a lease. Older releases neither send nor read it.
 	JustStarted bool `msgpack:",omitempty"`
 
@@ -105,7 +107,7 @@ func (s *Service) serve(r *request, reply func(answer)) {
 			reply(answer{Claim: a, JustStarted: time.Since(s.started) < Lease})
 		})
 	case r.Edges:
-		reply(answer{Edges: s.table.edges()})
+		reply(answer{Edges: s.table.edges(), Queues: s.queues()})
 	default:
 		s.table.release(r.Release)
 		reply(answer{Unknown: s.table.renew(r.Renew, time.Now())})
@@ -166,11 +168,17 @@ func (s *Service) hostsOf(l Lock, mode Mode) (hosts []*vnodes.Node, required int
 		return []*vnodes.Node{s.self()}, 0
 	}
 	ring := s.Cluster.View().Ring
-	hosts = slices.DeleteFunc(slices.Clone(ring.Nodes()), func(n *vnodes.Node) bool { return !ring.Awaited(n) })
-	rank := func(n *vnodes.Node) uint64 { return xxhash.Sum64String(string(n.ID[:]) + l.name) }
-	slices.SortFunc(hosts, func(a, b *vnodes.Node) int { return cmp.Compare(rank(a), rank(b)) })
+	most := len(ring.Nodes())
 	if l.name[0] == kindAdvisory {
-		hosts = hosts[:min(len(hosts), advisoryHosts)]
+		most = advisoryHosts
+	}
+	var ranks []uint64 // of hosts, ascending
+	for _, n := range ring.Nodes() {
+		rank := xxhash.Sum64String(string(n.ID[:]) + l.name)
+		if at, _ := slices.BinarySearch(ranks, rank); at < most && ring.Awaited(n) {
+			count := min(most, len(hosts)+1)
+			ranks, hosts = slices.Insert(ranks, at, rank)[:count], slices.Insert(hosts, at, n)[:count]
+		}
 	}
 	if mode.sole() {
 		return hosts, 0

@@ -65,6 +65,7 @@ type part struct {
 
 // wait is a claim that is not granted yet.
 type wait struct {
+	host  vnodes.HostID
 	since time.Time
 	abort context.CancelCauseFunc
 }
@@ -345,7 +346,7 @@ func (o *Owner) claim(ctx context.Context, g *grant, host *vnodes.Node, r *Reque
 	answers := o.s.ask(host, asked)
 	if host.ID != o.s.Self || len(answers) == 0 {
 		var done func()
-		ctx, done = o.waiting(ctx, p.id, since)
+		ctx, done = o.waiting(ctx, p, since)
 		defer done()
 	}
 	for sent := since; ; sent, answers = time.Now(), o.s.ask(host, asked) {
@@ -376,11 +377,11 @@ func (o *Owner) claim(ctx context.Context, g *grant, host *vnodes.Node, r *Reque
 }
 
 // waiting returns a context that the detection of a deadlock can end.
-func (o *Owner) waiting(ctx context.Context, claim ID, since time.Time) (_ context.Context, done func()) {
+func (o *Owner) waiting(ctx context.Context, p *part, since time.Time) (_ context.Context, done func()) {
 	ctx, abort := context.WithCancelCause(ctx)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.waits[claim] = &wait{since, abort}
+	o.waits[p.id] = &wait{p.host.ID, since, abort}
 	o.s.register(o)
 	o.s.Stats.Waiting.Add(1)
 	return ctx, func() {
@@ -391,7 +392,7 @@ func (o *Owner) waiting(ctx context.Context, claim ID, since time.Time) (_ conte
 		}
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		delete(o.waits, claim)
+		delete(o.waits, p.id)
 	}
 }
 
