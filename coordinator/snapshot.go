@@ -141,10 +141,11 @@ func (c *Coordinator) everHad(r *ReadRequest) bool {
 		return all
 	}
 	op := &readOp{c: c, r: r, spec: r.Spec, view: r.Snapshot.View}
-	return op.findOwners() == nil && r.Snapshot.hasQuorum(op.owners, op.rep, c.DC)
+	return op.findOwners() == nil && r.Snapshot.HasQuorum(op.owners, op.rep, c.DC)
 }
 
-func (s *Snapshot) hasQuorum(owners *vnodes.Replicas, rep vnodes.Replication, dc string) bool {
+// HasQuorum reports whether the snapshot's nodes include a quorum of some replicas.
+func (s *Snapshot) HasQuorum(owners *vnodes.Replicas, rep vnodes.Replication, dc string) bool {
 	tracker, err := consistency.NewRead(consistency.Quorum, owners, rep, dc)
 	if err != nil {
 		return false
@@ -162,7 +163,7 @@ func (s *Snapshot) Coverage(tables []*schema.Table, dc string) (all, some bool) 
 			continue
 		}
 		for _, r := range place.Ranges() {
-			has := s.hasQuorum(r.Replicas, rep, dc)
+			has := s.HasQuorum(r.Replicas, rep, dc)
 			all, some = all && has, some || has
 		}
 	}

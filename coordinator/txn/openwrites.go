@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
-	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -63,7 +62,7 @@ func (c *Coordinator) dispensable(tables []row.StorageID) (unhealthy []vnodes.Ho
 func (c *Coordinator) awaitOpenWrites(ctx context.Context, tables []row.StorageID, spared []vnodes.HostID) error {
 	limited, cancel := context.WithTimeout(ctx, c.core.Timeouts().Range)
 	defer cancel()
-	err := eachAtOnce(countingFor(c.Cluster.View(), tables), func(n *vnodes.Node) error {
+	err := eachAtOnce(replicasOf(c.Cluster.View(), tables), func(n *vnodes.Node) error {
 		if slices.Contains(spared, n.ID) {
 			return nil
 		}
@@ -73,18 +72,6 @@ func (c *Coordinator) awaitOpenWrites(ctx context.Context, tables []row.StorageI
 		return &coordinator.Timeout{Level: consistency.Serial, BlockFor: 1}
 	}
 	return err
-}
-
-// countingFor returns the nodes that may be in a quorum of some tables.
-func countingFor(v *view.View, tables []row.StorageID) []*vnodes.Node {
-	for _, id := range tables {
-		if t, ok := v.Catalog.TableByStorage(id); ok {
-			if place, _, ok := v.PlacementOf(t); ok && place.NeedsStandby() {
-				return v.Ring.Nodes()
-			}
-		}
-	}
-	return v.Ring.Datacenters().Among(v.Ring.Nodes(), vnodes.Active, vnodes.Returning)
 }
 
 // AwaitOverlap precedes a read at QUORUM that has to see a table's commits at consistency.Overlap. After a failover the

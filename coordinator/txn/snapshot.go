@@ -37,6 +37,8 @@ const (
 type SnapshotRequest struct {
 	Tables []*schema.Table // that are read first
 	All    bool            // other transactional tables may be read later
+	// Partitions, if not empty, are all that is read of Tables. Only their replicas take part.
+	Partitions []TablePartition
 	// Pinned, if set, runs once the replicas keep their commits. The snapshot includes all that any of them has by its end.
 	Pinned func(*coordinator.Snapshot) error
 }
@@ -44,10 +46,11 @@ type SnapshotRequest struct {
 // Snapshot is a snapshot that this node keeps alive. It is safe for concurrent use.
 type Snapshot struct {
 	coordinator.Snapshot
-	c     *Coordinator
-	asked []*vnodes.Node // all that may have a pin
-	at    int64
-	taken time.Time
+	c      *Coordinator
+	asked  []*vnodes.Node // all that may have a pin
+	wanted int            // how many nodes would have been asked if all were reachable
+	at     int64
+	taken  time.Time
 
 	mu      sync.Mutex
 	users   int
@@ -59,6 +62,13 @@ type Snapshot struct {
 // and of followForSnapshot.
 // REQUIRES: the cluster version covers rpc.VerbSnapshot.
 func (c *Coordinator) TakeSnapshot(ctx context.Context, r SnapshotRequest) (*Snapshot, error) {
+	if r.Pinned != nil || len(r.Partitions) > 0 || len(c.Cluster.View().Ring.Nodes()) == 1 {
+		return c.takeOwnSnapshot(ctx, r)
+	}
+	return c.sharing.take(ctx, r.subject(), func() (*Snapshot, error) { return c.takeOwnSnapshot(ctx, r) })
+}
+
+func (c *Coordinator) takeOwnSnapshot(ctx context.Context, r SnapshotRequest) (*Snapshot, error) {
 	for giveUp := time.Now().Add(c.core.Timeouts().Range); ; {
 		s := c.newSnapshot(&r)
 		if s.publishing(&r) && !s.givenUp(&r) {
@@ -104,7 +114,9 @@ func (c *Coordinator) newSnapshot(r *SnapshotRequest) *Snapshot {
 	v := c.Cluster.View()
 	s := &Snapshot{c: c, taken: time.Now(), users: 1}
 	s.ID, s.Ring, s.View = message.SnapshotID{Node: c.Self, Number: c.Incarnation + c.turns.Add(1)}, v.Ring.Epoch(), v
-	for _, n := range countingFor(v, storagesOf(r.Tables)) {
+	wanted := r.replicas(v)
+	s.wanted = len(wanted)
+	for _, n := range wanted {
 		if c.Reachable(n.ID) {
 			s.asked, s.Nodes = append(s.asked, n), append(s.Nodes, n.ID)
 		}
@@ -170,10 +182,10 @@ func (s *Snapshot) take(ctx context.Context, r *SnapshotRequest, mayMove bool) e
 
 // givenUp reports whether no range could be read, as in a datacenter that is cut off. A cut would then wait in vain.
 func (s *Snapshot) givenUp(r *SnapshotRequest) bool {
-	if len(r.Tables) == 0 || len(s.Nodes) == len(s.View.Ring.Nodes()) {
+	if len(r.Tables) == 0 || len(s.Nodes) == s.wanted {
 		return false
 	}
-	_, some := s.Coverage(r.Tables, s.c.DC)
+	_, some := s.coverage(r.Tables, r.Partitions)
 	return !some
 }
 
@@ -239,7 +251,7 @@ func (s *Snapshot) suffices(r *SnapshotRequest) bool {
 			}
 		}
 	}
-	all, _ := s.Coverage(tables, s.c.DC)
+	all, _ := s.coverage(tables, r.Partitions)
 	return all
 }
 

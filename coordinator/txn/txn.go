@@ -84,6 +84,7 @@ type Coordinator struct {
 	drops      drops
 	recoveries turnqueue.Queues // of large transactions
 	conflicts  conflicts
+	sharing    sharing // of snapshots
 	stats      Stats
 }
 

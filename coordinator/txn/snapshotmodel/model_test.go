@@ -38,12 +38,15 @@ const (
 	clockStamps      mistake = "stamps come from the clock alone"
 	oneReplica       mistake = "a read goes to one replica"
 	unconfirmedPages mistake = "pages that differ are merged although a pin is gone"
+	outOfScope       mistake = "a partition is read whose replicas have not been asked"
+	lateGuest        mistake = "a request shares a snapshot that is being taken"
 )
 
 // world is one schedule. All that happens is an event, and only the seed decides their order.
 type world struct {
 	*rand.Rand
 	mistake mistake
+	scope   int // how many partitions the snapshots read
 	// Percentages, which differ from seed to seed.
 	loss, commitLoss, slow, deaths int
 
@@ -93,6 +96,9 @@ func (w *world) failf(format string, args ...any) {
 func run(seed uint64, m mistake, counts *tally) string {
 	w := &world{Rand: rand.New(rand.NewPCG(seed, 0)), mistake: m, tally: counts}
 	w.loss, w.commitLoss, w.slow, w.deaths = w.oneOf(0, 2, 10), w.oneOf(0, 30), w.oneOf(0, 5, 20), w.oneOf(0, 10)
+	if w.scope = partitions; m == outOfScope || m == none && seed%3 == 0 {
+		w.scope--
+	}
 	some := func(n int, event func()) {
 		for range n {
 			w.after(w.IntN(busyTime), event)
@@ -132,7 +138,7 @@ func (w *world) readAll(s *snapshot) {
 			}
 			confirmed := !s.pins[other].gone || w.mistake == unconfirmedPages
 			for _, earlier := range []*page{&s.first[other], &s.latest[other]} {
-				for part, rows := range s.latest[last] {
+				for part, rows := range s.latest[last][:s.parts] {
 					if earlier[part] != unread && (confirmed || earlier[part] == rows) {
 						w.noteRead(s, part, earlier[part]|rows)
 					}
@@ -152,17 +158,26 @@ func (w *world) noteRead(s *snapshot, part int, rows set) {
 
 // checkContent compares what was read of a snapshot with what became of the transactions.
 func (w *world) checkContent(s *snapshot) {
-	if slices.Contains(s.content[:], unread) {
+	if slices.Contains(s.content[:s.parts], unread) {
 		return
 	}
 	w.tally.read++
 	var all set
-	for _, rows := range s.content {
+	for _, rows := range s.content[:s.parts] {
 		all |= rows
+	}
+	for _, t := range slices.Backward(w.txns) { // those that wrote only elsewhere count as there if they have to be
+		if slices.Contains(t.writes[:s.parts], true) {
+			continue
+		}
+		follows := func(later *txn) bool { return all&later.bit != 0 && later.follows&t.bit != 0 }
+		if s.required&t.bit != 0 || slices.ContainsFunc(w.txns, follows) {
+			all |= t.bit
+		}
 	}
 	for _, t := range w.txns {
 		for _, part := range t.parts {
-			if all&t.bit != 0 && t.writes[part] && s.content[part]&t.bit == 0 {
+			if part < s.parts && all&t.bit != 0 && t.writes[part] && s.content[part]&t.bit == 0 {
 				w.failf("transaction %b is partly there: partition %d lacks it", t.bit, part)
 			}
 		}
@@ -212,6 +227,8 @@ func TestModelCatchesMistakes(t *testing.T) {
 		{ringIgnored, "partly there", 4109},
 		{clockStamps, "read or overwrote", 106},
 		{oneReplica, "differ", 0},
+		{outOfScope, "partly there", 0},
+		{lateGuest, "acknowledged", 0},
 		{unconfirmedPages, "differ", 1496},
 	} {
 		t.Run(string(c.mistake), func(t *testing.T) {

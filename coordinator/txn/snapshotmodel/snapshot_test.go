@@ -17,12 +17,15 @@ type pin struct {
 	kept              page
 	ring, highest, at int
 	cut, sealed, gone bool
+	parts             int // as in snapshot
 }
 
 type snapshot struct {
 	required set // acknowledged before it began
 	nodes    []int
-	pins     [replicas]*pin
+	// parts is how many partitions it reads. The others stand for partitions on nodes that take no part: no pin sees them.
+	parts int
+	pins  [replicas]*pin
 
 	first, latest [replicas]page // that a replica could return
 	content       page
@@ -32,6 +35,7 @@ type snapshot struct {
 func (w *world) takeSnapshot() {
 	w.tally.snapshots++
 	s := &snapshot{required: w.acknowledged, nodes: w.Perm(replicas)[:w.oneOf(quorum, replicas)]}
+	s.parts = w.scope
 	ring := w.replicas[s.nodes[0]].ring
 	ask := func(at int, answer func(int)) {
 		if p := s.pins[at]; !p.gone {
@@ -48,7 +52,7 @@ func (w *world) takeSnapshot() {
 			func(int) { w.publish(s) })
 	}
 	w.step(s, 2*timeout, func(at int, answer func(int)) {
-		s.pins[at] = &pin{ring: ring}
+		s.pins[at] = &pin{ring: ring, parts: s.parts}
 		w.pin(&w.replicas[at], s.pins[at], answer)
 	}, func(highest int) {
 		if w.mistake == noAsk {
@@ -89,6 +93,12 @@ func (w *world) step(s *snapshot, limit int, handle func(at int, answer func(int
 
 // publish lets reads begin.
 func (w *world) publish(s *snapshot) {
+	switch w.mistake {
+	case lateGuest:
+		s.required = w.acknowledged
+	case outOfScope:
+		s.parts = partitions
+	}
 	s.content = page{unread, unread, unread}
 	for _, at := range s.nodes {
 		if s.first[at] = s.content; !s.pins[at].gone {
@@ -104,7 +114,7 @@ func (w *world) pin(r *replica, p *pin, answer func(int)) {
 	r.ring = max(r.ring, p.ring) // the message waits for that
 	first := func() {
 		r.pins = append(r.pins, p)
-		for _, t := range r.open {
+		for _, t := range r.open[:p.parts] {
 			if t != nil && w.mistake != openVotesIgnored {
 				p.highest = max(p.highest, t.stamp)
 			}
@@ -137,8 +147,8 @@ func (w *world) cut(r *replica, p *pin, at int, answer func(int)) {
 		if p.gone {
 			return
 		}
-		waits := slices.ContainsFunc(r.promises[:], func(given promise) bool { return given.floor < at && w.now < given.until })
-		for part, t := range r.open {
+		waits := slices.ContainsFunc(r.promises[:p.parts], func(given promise) bool { return given.floor < at && w.now < given.until })
+		for part, t := range r.open[:p.parts] {
 			switch {
 			case t == nil || t.stamp > at || w.mistake == noWait:
 			case w.mistake != votesAsCommits:
@@ -174,7 +184,7 @@ func (w *world) page(p *pin) page {
 // at any time.
 func (w *world) promised(r *replica, part, ballot int) (floor int) {
 	for _, p := range r.pins {
-		if !p.gone {
+		if !p.gone && part < p.parts {
 			floor = max(floor, p.at)
 		}
 	}
@@ -194,6 +204,9 @@ func (w *world) accepts(r *replica, part, ballot int, t *txn) bool {
 		return true
 	}
 	for _, p := range r.pins {
+		if part >= p.parts {
+			continue
+		}
 		p.highest = max(p.highest, t.stamp)
 		switch {
 		case p.gone || !p.sealed || t.stamp > p.at:
@@ -217,6 +230,7 @@ func (w *world) committed(r *replica, part, ballot int, t *txn) {
 	}
 	for _, p := range r.pins {
 		switch {
+		case part >= p.parts:
 		case p.gone || p.kept[part]&t.bit != 0 || p.cut && t.stamp > p.at || p.sealed && w.mistake == frozenAtSeal:
 		case p.sealed && p.ring != r.ring:
 			p.gone = w.mistake != ringIgnored
