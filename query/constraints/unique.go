@@ -301,10 +301,28 @@ func (c *rowReader) keyOfHolder(k *claim) ([][]byte, error) {
 	if theirs, err := c.claimOf(holder, k.index); err != nil || !bytes.Equal(theirs.key, k.key) {
 		return nil, err
 	}
-	key, err := t.SplitPartitionKey(nil, holder.partition.Key)
+	return holder.primaryKey()
+}
+
+func (ref rowRef) primaryKey() ([][]byte, error) {
+	key, err := ref.table.SplitPartitionKey(nil, ref.partition.Key)
 	if err != nil {
 		return nil, err
 	}
-	clustering, err := t.SplitClustering(nil, holder.clustering)
+	clustering, err := ref.table.SplitClustering(nil, ref.clustering)
 	return append(key, clustering...), err
+}
+
+// ClaimedKey returns the primary key of the row of t that the page of one claim names, or nil. That row may be gone, or
+// have other values now.
+func ClaimedKey(t *schema.Table, page []byte) ([][]byte, error) {
+	stored, _, err := row.PageMutations(0, page)
+	if err != nil || len(stored) == 0 || len(stored[0].Rows) == 0 {
+		return nil, err
+	}
+	holder, held := holderIn(t, stored[0].Rows[0].Fragment)
+	if !held {
+		return nil, nil
+	}
+	return holder.primaryKey()
 }

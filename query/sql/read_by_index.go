@@ -46,6 +46,9 @@ func (s *Scan) byIndex(x *eval.Run, except eval.Set) (best *Keys) {
 		for _, terms := range k.Terms {
 			leads = append(leads, terms.Lead())
 		}
+		if a.findsOne() {
+			k.ClaimsIn, k.Claims = a.Unique.Claims, s.claimKeys(x, a.Index)
+		}
 		consider(k, leads, a.findsOne())
 	}
 	for _, index := range s.Table.Indexes {
@@ -76,6 +79,32 @@ func (a *access) keys() *Keys {
 // findsOne reports whether each span has at most one row.
 func (a *access) findsOne() bool {
 	return a.Unique != nil && a.fixed == len(a.KeyTerms(a.Table)) && !a.hasNull
+}
+
+// maxClaimKeys bounds Keys.Claims.
+const maxClaimKeys = 8
+
+// claimKinds are the types whose equal values have the same bytes.
+var claimKinds = append([]types.Kind{types.Varchar, types.Ascii, types.Blob, types.UUID}, rangeKinds...)
+
+// claimKeys returns the keys of the claims of all values that the scan's conditions allow in a unique index, or nil.
+func (s *Scan) claimKeys(x *eval.Run, index *schema.Index) (keys [][]byte) {
+	if x.Alone || index.IsComputed() || index.Unique.Stage != schema.UniqueReady || s.Sought() || s.Table.Masked() {
+		return nil
+	}
+	k := &Keys{Values: [][][]byte{nil}}
+	for _, c := range index.Columns(s.Table) {
+		if !slices.Contains(claimKinds, c.Type.Kind) || !s.addRelation(x, k, c, "=", maxClaimKeys) {
+			return nil
+		}
+	}
+	for _, values := range k.Values {
+		if slices.ContainsFunc(values, isEmpty) {
+			return nil
+		}
+		keys = append(keys, index.ClaimKey(s.Table, values))
+	}
+	return keys
 }
 
 // comparesBy reports whether a local index has the values of a column as its entries, and compares them as SQL does.

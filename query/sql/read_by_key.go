@@ -38,6 +38,10 @@ type Keys struct {
 	Terms []plan.Terms
 	Few   int
 
+	// Claims, if not nil, are another way to the rows of Terms: the keys of a unique index's claims in the table ClaimsIn.
+	Claims   [][]byte
+	ClaimsIn row.StorageID
+
 	cost float64 // in entries of an index; 0: not estimated
 }
 

@@ -141,9 +141,10 @@ func (r *Runner) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (re
 	if len(params.PageState) > 0 {
 		res, err = r.resume(ctx, p, params)
 	} else if res, err = r.readRow(ctx, p, params); res == nil && err == nil {
-		res, err = r.begin(ctx, p, params, false)
-		if errors.Is(err, errNeedsSnapshot) {
-			res, err = r.begin(ctx, p, params, true)
+		var pins pinning
+		res, err = r.begin(ctx, p, params, &pins)
+		for try := 0; try < 2 && errors.Is(err, errNeedsSnapshot); try++ { // of some partitions, and then of the tables
+			res, err = r.begin(ctx, p, params, &pins)
 		}
 	}
 	if err != nil {
@@ -153,7 +154,8 @@ func (r *Runner) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (re
 		Warnings: res.Warnings}, nil
 }
 
-func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, pinned bool) (*exec.Result, error) {
+// begin makes one attempt. With errNeedsSnapshot, it sets pins for the next.
+func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, pins *pinning) (*exec.Result, error) {
 	values, seconds, err := r.bind(p, params)
 	if err != nil {
 		return nil, err
@@ -188,7 +190,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 	if err := q.fixPeriods(ctx); err != nil {
 		return nil, err
 	}
-	if err := q.readWhole(ctx, pinned); err != nil {
+	if err := q.readWhole(ctx, *pins); err != nil {
 		return nil, err
 	}
 	c, err := r.open(q, sched.From(ctx))
@@ -198,6 +200,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 	}
 	res, err := c.page(ctx, 0, params.PageSize)
 	if err != nil && q.whole != nil && q.whole.failed.Load() {
+		*pins = q.nextPinning()
 		return nil, errNeedsSnapshot
 	}
 	return res, err

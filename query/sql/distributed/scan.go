@@ -288,10 +288,14 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 	}
 	q.warnings.add(node.CheckExpired(x))
 	if keys := node.Keys(x); keys != nil && fault.KeyLookup.Take() {
-		if keys.Index != "" || keys.Range {
+		if claims := q.claimsFor(node, keys); claims != nil {
+			if q.whole.snapshot == nil {
+				return q.claimTasks(x, node.Table, claims, keys.Claims)
+			}
+		} else if keys.Index != "" || keys.Range {
 			q.pinNextToo()
 		} else if len(keys.Values) > maxUnpinnedReads {
-			q.requireSnapshot()
+			q.requireSnapshotOf(node.Table, keys.Values)
 		}
 		if keys.Terms != nil {
 			return q.termTasks(keys), sql.Restriction{}

@@ -24,7 +24,8 @@ import (
 
 // A statement sees whole transactions of transactional tables. A snapshot involves all replicas of its tables, so the
 // statement first tries to do without: one read of a partition is whole by itself, and a few are if a second look finds
-// them unchanged. Otherwise it starts again with a snapshot, before it has returned or written a row.
+// them unchanged. Otherwise it starts again with a snapshot, before it has returned or written a row. If it has read
+// only by key, that snapshot is of those partitions (narrow.go).
 
 // maxUnpinnedReads is how many reads by key a statement makes without a snapshot.
 const maxUnpinnedReads = 16
@@ -45,7 +46,11 @@ type wholeReads struct {
 	repeatable bool                      // inner applies its transaction's snapshot
 	failed     atomic.Bool               // the statement has to start again
 
+	narrow *narrowSnapshot // or nil; only without snapshot
+
 	mu        sync.Mutex
+	wanted    []txn.TablePartition // a snapshot of these would probably do for the next attempt
+	direct    []row.StorageID      // tables that are read past the statement's transaction: see claimTasks
 	reads     []unpinnedRead
 	confirmed int // of reads
 }
@@ -82,8 +87,13 @@ func (w *wholeReads) giveUp() error {
 
 func (w *wholeReads) readUnpinned(ctx context.Context, asked *coordinator.ReadRequest, done func([]byte, error)) {
 	r := *asked
+	if w.narrow.has(&r) {
+		r.Snapshot = &w.narrow.SnapshotRead
+		w.clusterOf(r.Table).Read(ctx, &r, done)
+		return
+	}
 	r.Room, r.Spec.Count, r.Spec.Columns, r.Spec.Also = nil, false, nil, nil // so that two reads of the same rows are equal
-	w.inner.Read(ctx, &r, func(page []byte, err error) {
+	w.clusterOf(r.Table).Read(ctx, &r, func(page []byte, err error) {
 		w.mu.Lock()
 		if err == nil {
 			w.reads = append(w.reads, unpinnedRead{r.Clone(), bytes.Clone(page)})
@@ -100,18 +110,23 @@ func (w *wholeReads) readUnpinned(ctx context.Context, asked *coordinator.ReadRe
 // progress. So a transaction that one of them has seen was complete by then, and would have changed another.
 func (w *wholeReads) confirm(ctx context.Context) error {
 	w.mu.Lock()
-	reads, fresh := w.reads, len(w.reads) > max(1, w.confirmed)
+	reads := w.reads
+	alone := len(reads) == 1 && w.narrow == nil && w.direct == nil
+	fresh := len(reads) > w.confirmed && !alone
 	w.confirmed = len(reads)
 	w.mu.Unlock()
 	if !fresh {
 		return nil
+	}
+	if w.narrow != nil { // it lacks these reads
+		return w.giveUp()
 	}
 	var group errgroup.Group
 	for _, first := range reads {
 		group.Go(func() error {
 			r, same := first.request, make(chan bool, 1)
 			r.Level, r.IfSettled = consistency.Serial, true
-			w.inner.Read(ctx, &r, func(page []byte, err error) {
+			w.clusterOf(r.Table).Read(ctx, &r, func(page []byte, err error) {
 				same <- err == nil && bytes.Equal(row.Comparable(page), row.Comparable(first.page))
 			})
 			now, exists := w.Catalog().TableByStorage(r.Table.Storage)
@@ -121,7 +136,12 @@ func (w *wholeReads) confirm(ctx context.Context) error {
 			return nil
 		})
 	}
-	return group.Wait()
+	err := group.Wait()
+	for i := 0; i < len(reads) && err != nil; i++ {
+		r := &reads[i].request
+		w.want(r.Table, r.Spec.Key)
+	}
+	return err
 }
 
 func (w *wholeReads) isLockedByOther(t *schema.Table) bool {
@@ -141,8 +161,8 @@ func (q *query) snapshotTables() (tables []*schema.Table, others bool) {
 	return tables, others
 }
 
-// readWhole has the query see whole transactions. With pinned it takes a snapshot at once.
-func (q *query) readWhole(ctx context.Context, pinned bool) error {
+// readWhole has the query see whole transactions.
+func (q *query) readWhole(ctx context.Context, pins pinning) error {
 	tables, others := q.snapshotTables()
 	node := q.Runner.exec.Cluster()
 	repeatable := q.buffer != nil && q.buffer.Repeatable()
@@ -156,9 +176,9 @@ func (q *query) readWhole(ctx context.Context, pinned bool) error {
 	publishing := func(t *schema.Table) bool { return node.Catalog().Publishing(t.Storage) }
 	// Starting again would repeat a function's effects, or the scan of another table.
 	locksInJoin := q.Locks && len(q.Scans) > 1
-	pinned = pinned || q.isBehind(q.terms.Level)
+	pinned := pins.tables || q.isBehind(q.terms.Level)
 	if !pinned && !q.Pins.Load() && !others && !q.Effects && !locksInJoin && !slices.ContainsFunc(tables, publishing) {
-		return nil
+		return q.pinPartitions(ctx, pins.partitions)
 	}
 	var taken *txn.Snapshot
 	var err error
@@ -251,7 +271,7 @@ func (q *query) confirmReads(ctx context.Context) {
 
 // takeWarnings returns the warnings since the last call.
 func (q *query) takeWarnings() []string {
-	if q.whole != nil && q.whole.snapshot != nil && q.whole.snapshot.Missed.Load() {
+	if w := q.whole; w != nil && (w.snapshot != nil && w.snapshot.Missed.Load() || w.narrow != nil && w.narrow.Missed.Load()) {
 		q.warnings.add([]string{exec.NoSnapshot})
 	}
 	return q.warnings.take()
