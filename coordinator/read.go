@@ -261,6 +261,7 @@ func (op *readOp) newTracker() (*consistency.Tracker, error) {
 	if err != nil {
 		return nil, err
 	}
+	tracker.Excuse(op.excluded)
 	for _, n := range op.owners.All() {
 		if !op.usable(n.ID) {
 			tracker.Fail(n.ID)

@@ -75,7 +75,7 @@ func (c *Coordinator) RoundsFrom(n *vnodes.Node, t *schema.Table, r vnodes.Range
 type excludedKey struct{}
 
 // WithoutReplicas returns a context whose reads treat some replicas as down. That includes the reads that an index makes
-// for them.
+// for them. Its reads and writes at ALL require only the other replicas, if those are a majority.
 func WithoutReplicas(ctx context.Context, ids []vnodes.HostID) context.Context {
 	return context.WithValue(ctx, excludedKey{}, ids)
 }

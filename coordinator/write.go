@@ -374,6 +374,9 @@ func (op *writeOp) track(target int, owners *vnodes.Replicas, rep vnodes.Replica
 	if err := t.StartWrite(op.level(), owners, rep, op.c.DC); err != nil {
 		return false, err
 	}
+	if level := op.level(); level == consistency.All || level == consistency.AllExisting {
+		t.Excuse(excludedReplicas(op.ctx))
+	}
 	if need, live, ok := t.Available(op.c.Cluster.Alive); !ok {
 		return false, &Unavailable{Level: op.r.Level, Required: need, Alive: live, Shortage: t.Shortage()}
 	}

@@ -170,7 +170,7 @@ func (c *cluster) awaitChangeLog(ctx context.Context, ch *schema.Change, after *
 			blocked = c.transactional.Load().Blocked(t)
 		}
 		if ctx.Err() != nil || blocked != nil {
-			return fmt.Sprintf("New writes to %s are logged. Snapshots and history begin once all nodes are up, their hints are "+
+			return fmt.Sprintf("New writes to %s are logged. Snapshots and history begin once every node has been up, hints are "+
 				"delivered, and the table is repaired and copied. That goes on in the background.%s", name, waitsFor(blocked))
 		}
 		<-poll.C

@@ -111,8 +111,8 @@ func (c *cluster) awaitGlobalIndex(ctx context.Context, ch *schema.Change, t *sc
 		if !x.Building || x.Column != ch.Index.Column {
 			continue
 		}
-		later := fmt.Sprintf("Global index %s is being built in the background, which requires all nodes to be up and their hints "+
-			"to be delivered. Until then, queries scan the table.", x.Name)
+		later := fmt.Sprintf("Global index %s is being built in the background, which requires a quorum of each range "+
+			"and the delivery of hints. Until then, queries scan the table.", x.Name)
 		if blocked := keeper.Blocked(t); blocked != nil {
 			return later + waitsFor(blocked), nil
 		}

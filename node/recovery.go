@@ -43,7 +43,7 @@ func (c *cluster) awaitRecovery(ctx context.Context, ch *schema.Change) string {
 	defer cancel()
 	for slices.ContainsFunc(tables(), func(t *schema.Table) bool { return t.Log != nil && t.Log.Starting }) {
 		if clock.Sleep(ctx, logPoll) != nil {
-			warnings = append(warnings, "Some change logs are still starting, which requires all nodes. "+
+			warnings = append(warnings, "Some change logs are still starting: nodedb jobs shows why under table_transition. "+
 				"A restore to a time requires a backup from after that.")
 			break
 		}

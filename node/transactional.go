@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 const (
@@ -54,21 +55,35 @@ func (b barriers) DrainSchema(ctx context.Context, from rpc.Peer, epoch uint64) 
 	return b.awaitDrained(ctx, from, epoch, func(done func()) { b.coordinator.WhenSchemaDrained(done) })
 }
 
-func (b barriers) FinishRounds(ctx context.Context, t *schema.Table) error {
+func (b barriers) FinishRounds(ctx context.Context, t *schema.Table, promised bool) error {
 	for _, f := range t.Constraints.ForeignKeys { // the deletion of a parent writes them, and may write no row of t
-		if err := b.FinishRounds(ctx, f.ReferencesTable(t)); err != nil {
+		if err := b.FinishRounds(ctx, f.ReferencesTable(t), promised); err != nil {
 			return err
 		}
 	}
-	place, _, ok := b.View().PlacementOf(t)
-	for more := ok; more; {
-		open, full, err := b.n.replica.Acceptor.OpenWrites(t.Storage, ownedBy(b.self, place))
+	finish := func(open []storage.ReadSpec, err error) error {
 		for i := 0; i < len(open) && err == nil; i++ {
 			_, err = coordinator.ReadAndWait(ctx, b.Read, &coordinator.ReadRequest{Level: consistency.Serial, Table: t, Spec: open[i]})
 		}
-		if more = full; err != nil {
+		if err != nil {
 			return fmt.Errorf("cannot complete an unfinished Paxos round: %w", err)
 		}
+		return nil
+	}
+	place, _, ok := b.View().PlacementOf(t)
+	for from, more := "", ok && promised; more; {
+		open, next, err := b.n.replica.Acceptor.OpenPromises(ctx, t.Storage, from, ownedBy(b.self, place))
+		if err := finish(open, err); err != nil {
+			return err
+		}
+		from, more = next, next != ""
+	}
+	for more := ok; more; {
+		open, full, err := b.n.replica.Acceptor.OpenWrites(t.Storage, ownedBy(b.self, place))
+		if err := finish(open, err); err != nil {
+			return err
+		}
+		more = full
 	}
 	return nil
 }
@@ -129,7 +144,7 @@ func (c *cluster) checkUniqueBuild(next *schema.Catalog, ch *schema.Change) erro
 		return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("A unique index requires table %s.%s to become "+
 			"transactional first, but %v", t.Keyspace, t.Name, err)}
 	}
-	return &schema.Error{Kind: schema.ErrInvalid, Msg: "Building a unique index requires all nodes to be up, and " + err.Error()}
+	return &schema.Error{Kind: schema.ErrInvalid, Msg: "The unique index cannot be built now, because " + err.Error()}
 }
 
 // waitsFor returns a sentence for the warning about background work that is blocked, or "".
@@ -151,7 +166,7 @@ func (c *cluster) awaitTransactional(ctx context.Context, ch *schema.Change, aft
 		wait, cancel := context.WithTimeout(ctx, migrationWait)
 		defer cancel()
 		if blocked := keeper.Blocked(t); blocked != nil || keeper.AwaitMigration(wait, t) != nil {
-			return fmt.Sprintf("BEGIN TRANSACTION, SERIALIZABLE and FOR UPDATE can use %s.%s once all nodes are up, their hints are "+
+			return fmt.Sprintf("BEGIN TRANSACTION, SERIALIZABLE and FOR UPDATE can use %s.%s once every node has been up, hints are "+
 				"delivered and the table is repaired. That goes on in the background.%s", t.Keyspace, t.Name, waitsFor(blocked)), nil
 		}
 	case ch.Op == schema.CreateIndex && ch.Index.Using == schema.ClassGlobal:

@@ -60,7 +60,7 @@ func (a *Acceptor) Bundle(in *rpc.Inbound) {
 			}
 			switch verb {
 			case rpc.VerbPaxosPrepare:
-				end(a.prepareAll(view, steps))
+				end(a.prepareAll(view, &admitted, steps))
 			case rpc.VerbPaxosAccept:
 				end(a.acceptAll(view, &admitted, steps))
 			default:
@@ -164,11 +164,11 @@ func (a *Acceptor) saveAll(steps []bundled, pairs []storage.Pair) error {
 	return err
 }
 
-func (a *Acceptor) prepareAll(view *view.View, steps []bundled) (err error) {
+func (a *Acceptor) prepareAll(view *view.View, admitted *view.Admitted, steps []bundled) (err error) {
 	replies, pairs := make([]*message.PrepareReply, len(steps)), make([]storage.Pair, 0, len(steps))
 	for i := range steps {
 		b := &steps[i]
-		if replies[i], b.changed, err = a.promise(view, b.name, b.prepare); err != nil {
+		if replies[i], b.changed, err = a.promise(view, admitted, b.name, b.prepare); err != nil {
 			return err
 		}
 		if b.changed != nil {

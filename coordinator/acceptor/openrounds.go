@@ -1,11 +1,14 @@
 package acceptor
 
 import (
+	"context"
 	"errors"
+	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -36,6 +39,36 @@ func (a *Acceptor) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes
 		return bad == nil && len(open) < PagePartitions
 	})
 	return open, errors.Join(err, bad)
+}
+
+// OpenPromises returns up to PagePartitions owned partitions at which a round has got a promise and has not ended.
+// Another replica may have accepted its proposal. from is "" or the next of the previous call; an empty next ends the list.
+func (a *Acceptor) OpenPromises(
+	ctx context.Context, id row.StorageID, from string, owned func(vnodes.Token, []byte) bool,
+) (open []storage.ReadSpec, next string, err error) {
+	task := sched.Begin(ctx)
+	defer task.End()
+	prefix := storage.TableEntry(id, "")
+	var bad error
+	err = a.Store.ScanSystemFrom(prefix, from, func(name string, value []byte) bool {
+		task.Checkpoint()
+		partition, isPromise := strings.CutSuffix(name, promisedEntry)
+		if !isPromise {
+			return true
+		}
+		var s *round
+		if s, bad = decodeRound(value, nil); bad != nil || a.settled(partition, s) {
+			return bad == nil
+		}
+		if token, key := placeOf(name[len(prefix):]); owned(token, key) {
+			open = append(open, storage.ReadSpec{Storage: id, Token: token, Key: key, RowLimit: 1})
+		}
+		if len(open) == PagePartitions {
+			next = name
+		}
+		return next == ""
+	})
+	return open, next, errors.Join(err, bad)
 }
 
 // missedClose reports whether a proposal's commit could be ignored, because of a round of purging that its coordinator

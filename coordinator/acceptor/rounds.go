@@ -29,8 +29,8 @@ func (a *Acceptor) Prepare(m *message.PrepareMessage, done func(*message.Prepare
 
 func (a *Acceptor) prepare(name string, m *message.PrepareMessage) (*message.PrepareReply, error) {
 	view, admitted := a.Admission.Enter(a.Cluster)
-	defer admitted.Leave()
-	reply, s, err := a.promise(view, name, m)
+	defer func() { admitted.Leave() }()
+	reply, s, err := a.promise(view, &admitted, name, m)
 	if s != nil {
 		err = message.AsRemote(a.states.save(name, s, s.promised(name)))
 	}
@@ -44,8 +44,10 @@ func (a *Acceptor) prepare(name string, m *message.PrepareMessage) (*message.Pre
 }
 
 // promise decides on a prepare. The state that it returns, if any, must be stored before the reply leaves.
-func (a *Acceptor) promise(view *view.View, name string, m *message.PrepareMessage) (*message.PrepareReply, *round, error) {
-	if err := a.CheckWrite(view, &m.Read.Fence, m.Read.Spec.Storage, nil); err != nil {
+func (a *Acceptor) promise(
+	view *view.View, admitted *view.Admitted, name string, m *message.PrepareMessage,
+) (*message.PrepareReply, *round, error) {
+	if err := a.CheckWrite(view, &m.Read.Fence, m.Read.Spec.Storage, admitted); err != nil {
 		return nil, nil, err
 	}
 	s, err := a.loadForVoting(name, view.Horizons.Of(m.Read.Spec.Storage))

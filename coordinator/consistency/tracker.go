@@ -191,6 +191,21 @@ func (t *Tracker) Available(alive func(vnodes.HostID) bool) (required, live int,
 	return required, live, ok || t.level == Any && len(t.owners) > 0
 }
 
+// Excuse has ALL and AllExisting do without some replicas, as long as a majority remains. Their answers then
+// count for nothing. Other levels stay as they are. REQUIRES: no answer or failure has been counted.
+func (t *Tracker) Excuse(ids []vnodes.HostID) {
+	if len(ids) == 0 || t.level != All && t.level != AllExisting {
+		return
+	}
+	for i := range t.needs {
+		n := &t.needs[i]
+		rest := slices.DeleteFunc(slices.Clone(n.side), func(o *vnodes.Node) bool { return slices.Contains(ids, o.ID) })
+		if required := n.required - (len(n.side) - len(rest)); required > n.required/2 {
+			n.side, n.members, n.required = rest, len(rest), required
+		}
+	}
+}
+
 // Eligible reports whether an answer of id counts for the level (LOCAL_* levels count only the local DC's).
 func (t *Tracker) Eligible(id vnodes.HostID) bool {
 	i := t.find(id)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -23,7 +24,7 @@ import (
 //	rows     those that the entries name, by key, a wave of partitions at a time
 //	decide   a row is in the page if it has one of the values now
 //
-// All reads are at the request's consistency level.
+// All reads are at the request's consistency level, except as entryLevel says.
 const (
 	// lookupEntries bounds the entries that one page follows. leastEntries are read of each value, however many there
 	// are.
@@ -151,6 +152,10 @@ func (c *Coordinator) newLookup(ctx context.Context, r *coordinator.ReadRequest,
 	if i < 0 {
 		return nil
 	}
+	// Such a read has to find a write that only a minority has, and the build may have gone on without that minority.
+	if t.Provisional && (r.Level == consistency.All || r.Level == consistency.Two || r.Level == consistency.Three) {
+		return nil
+	}
 	l := &lookup{spec: r.Spec}
 	l.indexRead = indexRead{c: c, ctx: ctx, level: r.Level, trace: r.Trace, table: t, index: t.Indexes[i], now: r.Spec.Now, until: until}
 	l.entries, _ = view.Catalog.TableByStorage(l.index.Storage)
@@ -158,6 +163,15 @@ func (c *Coordinator) newLookup(ctx context.Context, r *coordinator.ReadRequest,
 		return nil
 	}
 	return l
+}
+
+// entryLevel returns the consistency level of the reads of entries. A replica that missed the build of a provisional
+// index has the old rows, but not their entries.
+func (l *lookup) entryLevel() consistency.Level {
+	if l.table.Provisional && (l.level == consistency.One || l.level == consistency.LocalOne) {
+		return consistency.LocalQuorum
+	}
+	return l.level
 }
 
 // ReadGlobal reads a page for a request with Match.Global. It implements coordinator.Indexes.
@@ -173,7 +187,8 @@ func (c *Coordinator) ReadGlobal(ctx context.Context, r *coordinator.ReadRequest
 	c.stats.Lookups.Add(1)
 	go func() {
 		page, err := l.run()
-		if err != nil && !c.Cluster.View().Has(l.entries.Storage) {
+		lacksQuorum := l.entryLevel() != l.level && errors.As(err, new(*coordinator.Unavailable))
+		if lacksQuorum || err != nil && !c.Cluster.View().Has(l.entries.Storage) {
 			c.core.SendRead(ctx, &scan, until, done)
 			return
 		}
@@ -264,7 +279,7 @@ func (l *lookup) readValues(values []*valueRead, bounds storage.Slice, wanted in
 	each := min(wanted, 2*wanted/len(values)+leastEntries)
 	return inParallel(len(values), func(i int) error {
 		v := values[i]
-		found, end, err := l.readEntries(l.level, storage.ReadSpec{Token: vnodes.PartitionToken(v.key), Key: v.key,
+		found, end, err := l.readEntries(l.entryLevel(), storage.ReadSpec{Token: vnodes.PartitionToken(v.key), Key: v.key,
 			Slices: []storage.Slice{bounds}, After: v.after, RowLimit: each, ByteLimit: lookupBytes/len(values) + 1})
 		v.rows, v.after = v.rows[:0], nil
 		for _, e := range found {

@@ -116,7 +116,8 @@ func (r *indexRead) writeToAll(b *entryBatch, list []entry) error {
 }
 
 // Build writes the entries of one page of rows. It reads all replicas, because a write at ONE may be on one of them.
-// It goes on without a datacenter on standby, so the build has to be repeated when that returns.
+// It goes on without a datacenter on standby, and without the replicas that ctx excludes. The build has to be repeated
+// when those return.
 // REQUIRES: the writes that began before the index existed have reached a replica, or never will.
 func (s *EntryScan) Build(ctx context.Context) error {
 	list, stop, err := s.r.required(s.r.allCounted(), s.page(ctx, expiryMargin))

@@ -177,7 +177,7 @@ func TestUniqueBuildSurvivesItsNode(t *testing.T) {
 				s.t.Fatalf("a second row with %d: %v", v, r.Err)
 			}
 		}
-		if r := s.via(1, "CREATE UNIQUE INDEX ON check.t (w)"); r.Err == nil || !strings.Contains(r.Err.Error(), "is down") {
+		if r := s.via(1, "CREATE UNIQUE INDEX ON check.t (w)"); r.Err != nil {
 			t.Errorf("a new build while a node is down: %v", r.Err)
 		}
 	})

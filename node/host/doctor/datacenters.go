@@ -91,7 +91,7 @@ func (d *Diagnosis) transitions(c *Cluster) {
 		waits := t.MigratingSince != 0 || t.Log != nil && t.Log.Starting && t.MayGetPlainWrites()
 		d.check("table-waits", waits && standby != nil, Warning, name, what, fmt.Sprintf("It is waiting because %v.", standby))
 		d.check("provisional-index", t.Provisional && standby == nil, Warning, name,
-			"has an index that was built during a failover, and may lack the rows that the returned datacenter brought",
-			"Wait: the index is completed once all nodes are up. nodedb jobs shows errors under table_transition.")
+			"has an index that was built without some nodes, and may lack the rows that only those nodes had",
+			"Wait: the index is completed once those nodes are back. nodedb jobs shows errors under table_transition.")
 	}
 }

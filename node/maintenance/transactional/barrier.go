@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,9 +31,10 @@ const (
 
 // question is the body of VerbBarrier. The answer is empty, or says in words why the step is not done yet.
 //
-//	| version u8 = 1 | step u8 | metadata epoch u64 | ring epoch u64 | storage id u32 |      (big-endian)
+//	| version u8 = 1 | step u8 | metadata epoch u64 | ring epoch u64 | storage id u32 | host ids, 16 each |
 //
-// For stepSettle, the floor takes the place of the ring epoch.
+// Numbers are big-endian. For stepSettle, the floor takes the place of the ring epoch. The host ids name the absent
+// members; releases before protocol version 17 ignore them.
 type question struct {
 	Version uint8
 	Step    barrierStep
@@ -50,22 +52,24 @@ const (
 	maxAsked = 64
 )
 
-// barrier has the members do each step, one step after the other.
-func (k *Keeper) barrier(ctx context.Context, t *schema.Table, who attendance, steps ...barrierStep) error {
-	return k.barrierAt(ctx, t, who, 0, steps...)
+// barrier has the members that are not absent do each step, one step after the other.
+func (k *Keeper) barrier(ctx context.Context, t *schema.Table, who attendance, absent absentees, steps ...barrierStep) error {
+	return k.barrierAt(ctx, t, who, absent, 0, steps...)
 }
 
 // barrierAt is barrier with the floor of a stepSettle.
-func (k *Keeper) barrierAt(ctx context.Context, t *schema.Table, who attendance, floor int64, steps ...barrierStep) error {
+func (k *Keeper) barrierAt(
+	ctx context.Context, t *schema.Table, who attendance, absent absentees, floor int64, steps ...barrierStep,
+) error {
 	view := k.Node.View()
-	if leavesOut(view, t, who) {
-		if mustMark(view, t) {
+	if standby := leavesOut(view, t, who); standby || len(absent) > 0 {
+		if standby && mustMark(view, t) {
 			return errRingChanged
 		}
-		steps = withoutStandby(steps)
+		steps = partialSteps(steps, standby)
 	}
 	for _, step := range steps {
-		if err := k.missing(view, t, who); err != nil {
+		if err := k.missing(view, t, who, absent); err != nil {
 			return err
 		}
 		q := question{Version: 1, Step: step, Epoch: view.Epoch, Ring: view.Ring.Epoch(), Table: t.Storage}
@@ -75,7 +79,7 @@ func (k *Keeper) barrierAt(ctx context.Context, t *schema.Table, who attendance,
 		case stepSeal:
 			q.Epoch = t.Epoch
 		}
-		if err := k.askAll(ctx, &q, k.attending(view, t, who)); err != nil {
+		if err := k.askAll(ctx, &q, absent, absent.removeFrom(k.attending(view, t, who))); err != nil {
 			return err
 		}
 	}
@@ -85,16 +89,16 @@ func (k *Keeper) barrierAt(ctx context.Context, t *schema.Table, who attendance,
 	return nil
 }
 
-// withoutStandby returns the steps for a barrier that leaves members out. A seal keeps their older plans away. There is
+// partialSteps returns the steps for a barrier that leaves members out. A seal keeps their older plans away. There is
 // no repair: only transactional tables come here with that step, and their writes have reached a quorum.
-func withoutStandby(steps []barrierStep) (changed []barrierStep) {
+func partialSteps(steps []barrierStep, standby bool) (changed []barrierStep) {
 	for _, step := range steps {
-		switch step {
-		case stepDrain:
+		switch {
+		case step == stepDrain:
 			changed = append(changed, stepDrain, stepSeal)
-		case stepDeliver:
+		case step == stepDeliver && standby:
 			changed = append(changed, stepDeliverAwaited)
-		case stepRepair:
+		case step == stepRepair:
 		default:
 			changed = append(changed, step)
 		}
@@ -104,8 +108,8 @@ func withoutStandby(steps []barrierStep) (changed []barrierStep) {
 
 var errRingChanged = errors.New("the token ring has changed")
 
-func (k *Keeper) askAll(ctx context.Context, q *question, members []metalog.Member) error {
-	answers := k.send(q, members)
+func (k *Keeper) askAll(ctx context.Context, q *question, absent absentees, members []metalog.Member) error {
+	answers := k.send(q, absent, members)
 	for range members {
 		select {
 		case a := <-answers:
@@ -131,8 +135,11 @@ type notDone string
 func (e notDone) Error() string { return string(e) }
 
 // send puts a question to members. The channel has room for the answer of each.
-func (k *Keeper) send(q *question, members []metalog.Member) <-chan memberAnswer {
+func (k *Keeper) send(q *question, absent absentees, members []metalog.Member) <-chan memberAnswer {
 	body, _ := binary.Append(nil, binary.BigEndian, q) // of fixed size
+	for _, id := range absent {
+		body = append(body, id[:]...)
+	}
 	answers := make(chan memberAnswer, len(members))
 	for i := range members {
 		m := &members[i].Node
@@ -149,7 +156,7 @@ func (k *Keeper) send(q *question, members []metalog.Member) <-chan memberAnswer
 			k.Transport.Send(&rpc.Call{To: k.Node.Peer(m), Verb: rpc.VerbBarrier, Body: body, Timeout: askTimeout, Done: done})
 			continue
 		}
-		k.enqueue(asked{question: *q, until: time.Now().Add(askTimeout), reply: done})
+		k.enqueue(asked{question: *q, absent: absent, until: time.Now().Add(askTimeout), reply: done})
 	}
 	return answers
 }
@@ -157,16 +164,22 @@ func (k *Keeper) send(q *question, members []metalog.Member) <-chan memberAnswer
 // asked is a question that waits for its answer.
 type asked struct {
 	question
-	from  rpc.Peer
-	until time.Time
-	reply func([]byte, error)
+	absent absentees
+	from   rpc.Peer
+	until  time.Time
+	reply  func([]byte, error)
 }
 
 func (k *Keeper) handle(in *rpc.Inbound) {
 	a := asked{from: in.From, until: in.Deadline, reply: in.Reply}
-	if _, err := binary.Decode(in.Body, binary.BigEndian, &a.question); err != nil || a.Version != 1 {
+	const idBytes = len(vnodes.HostID{})
+	size, err := binary.Decode(in.Body, binary.BigEndian, &a.question)
+	if err != nil || a.Version != 1 || (len(in.Body)-size)%idBytes != 0 {
 		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "invalid barrier request: expected version 1"})
 		return
+	}
+	for id := range slices.Chunk(in.Body[size:], idBytes) {
+		a.absent = append(a.absent, vnodes.HostID(id))
 	}
 	k.enqueue(a)
 }
@@ -214,13 +227,13 @@ func (k *Keeper) answer(life context.Context, running *sync.WaitGroup, a *asked)
 	case stepDrain:
 		return nil
 	case stepRounds:
-		return k.Node.FinishRounds(ctx, t)
+		return k.Node.FinishRounds(ctx, t, len(a.absent) > 0)
 	case stepDeliver, stepDeliverAwaited:
-		counts := func(id vnodes.HostID) bool { return a.Step == stepDeliver || k.awaited(id) }
+		counts := func(id vnodes.HostID) bool { return !a.absent.has(id) && (a.Step == stepDeliver || k.awaited(id)) }
 		if err := k.Node.Undelivered(ctx, t, counts); err != nil {
 			return err
 		}
-		return k.Node.FinishRounds(ctx, t)
+		return k.Node.FinishRounds(ctx, t, len(a.absent) > 0)
 	case stepSettle:
 		if !k.Entries.EntriesSettled(int64(a.Ring)) {
 			return errors.New("writes with old entries of a global index are in progress")

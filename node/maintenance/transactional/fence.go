@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/clock"
-	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -33,7 +31,7 @@ const (
 // checked under the present one. A scan that begins afterwards sees the others.
 //
 // It is a barrier that goes on without the members that are down: the replicas seal the table against them. That
-// requires a quorum of each range's replicas, or all of them if the table is read-only because it is being replaced.
+// requires a quorum of each range's replicas, or all of them if a plain table is read-only because it is being replaced.
 func (k *Keeper) Fence(ctx context.Context, id row.StorageID) error {
 	limited, cancel := context.WithTimeout(ctx, fenceTimeout)
 	defer cancel()
@@ -90,11 +88,12 @@ func (f *fence) run(ctx context.Context) error {
 func (f *fence) ask(ctx context.Context, q *question) error {
 	awaited := map[vnodes.HostID]bool{}
 	members := f.attending(f.Node.View(), f.table, awaitedMembers)
-	members = slices.DeleteFunc(members, func(m metalog.Member) bool { return !f.present(m.ID) })
+	absent := absentAmong(members, f.present)
+	members = absent.removeFrom(members)
 	for i := range members {
 		awaited[members[i].ID] = true
 	}
-	answers := f.send(q, members)
+	answers := f.send(q, absent, members)
 	poll := time.NewTicker(downPoll)
 	defer poll.Stop()
 	for len(awaited) > 0 {
@@ -114,6 +113,9 @@ func (f *fence) ask(ctx context.Context, q *question) error {
 		case <-ctx.Done():
 			return errors.New("a node has not answered")
 		}
+	}
+	if q.Step == stepRounds && absent == nil && absentAmong(members, f.present) != nil {
+		return f.ask(ctx, q) // the others have to end the rounds that only the absent member has accepted
 	}
 	return nil
 }
@@ -143,7 +145,7 @@ func (f *fence) checkReplicas() error {
 			}
 		}
 		level, required := consistency.Quorum, min(len(replicas), len(replicas)/2+1)
-		if f.table.ReadOnly {
+		if f.table.ReadOnly && (f.table.MayGetPlainWrites() || view.Version < absenceVersion) {
 			level, required = consistency.All, len(replicas)
 		}
 		if present < required {

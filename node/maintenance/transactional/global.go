@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/index"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
@@ -34,15 +35,24 @@ func buildingGlobal(t *schema.Table) *schema.Index {
 
 // buildGlobal takes the next step of a global index's build: the barrier, a page of rows, or the report.
 func (k *Keeper) buildGlobal(ctx context.Context, t *schema.Table, x *schema.Index, progress *scan) error {
+	absent := k.down(t, awaitedMembers)
+	if len(absent) > 0 {
+		if err := k.missing(k.Node.View(), t, awaitedMembers, absent); err != nil {
+			return err
+		}
+		if !t.Provisional {
+			return k.report(ctx, t, schema.TxnChange{Provisional: true})
+		}
+	}
 	if progress.claims != x.Storage {
-		if err := k.barrier(ctx, t, awaitedMembers, stepDrain, stepDeliver); err != nil {
+		if err := k.barrier(ctx, t, awaitedMembers, absent, stepDrain, stepDeliver); err != nil {
 			return err
 		}
 		*progress = scan{claims: x.Storage, entries: k.Entries.ScanEntries(t, x, wholeRing)}
 	}
 	stage := schema.UniqueReady
 	if !progress.entries.Done {
-		err := progress.entries.Build(ctx)
+		err := progress.entries.Build(coordinator.WithoutReplicas(ctx, absent))
 		if !errors.Is(err, index.ErrKeyTooLong) {
 			return err
 		}
@@ -149,7 +159,7 @@ func (k *Keeper) settle(ctx context.Context, t *schema.Table, f *floor) error {
 		return err
 	}
 	for pause := minPause; !f.settled; pause *= 2 {
-		err := k.barrierAt(ctx, t, allMembers, f.stamp, stepSettle, stepDeliver)
+		err := k.barrierAt(ctx, t, allMembers, nil, f.stamp, stepSettle, stepDeliver)
 		if f.settled = err == nil; err != nil && (pause > 2*maxPause || clock.Sleep(ctx, pause) != nil) {
 			return err
 		}

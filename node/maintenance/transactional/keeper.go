@@ -41,8 +41,9 @@ type Node interface {
 	Peer(*vnodes.Node) rpc.Peer
 	// DrainSchema returns once an epoch is applied here, and the writes that began under older schemas have ended.
 	DrainSchema(ctx context.Context, from rpc.Peer, epoch uint64) error
-	// FinishRounds has the Paxos rounds decided and committed that are open on this replica now.
-	FinishRounds(ctx context.Context, t *schema.Table) error
+	// FinishRounds has the Paxos rounds decided and committed that are open on this replica now. With promised,
+	// it also ends those that have only a promise here.
+	FinishRounds(ctx context.Context, t *schema.Table, promised bool) error
 	// Undelivered says what logged batches this node still holds, and what hints for some members; nil: none.
 	Undelivered(ctx context.Context, t *schema.Table, to func(vnodes.HostID) bool) error
 	// Seal is the replica's.
@@ -74,8 +75,8 @@ type Options struct {
 //	unique index  barrier: drain, finish rounds; then UniqueScanning; claims for all rows; then UniqueReady
 //	global index  barrier: drain, deliver; entries for all rows; then Index.Building is cleared
 //
-// A barrier (barrier.go) requires every member, because any of them may hold the only trace of an older write. A
-// datacenter on standby is the exception (standby.go). Every step can be repeated, and two drivers at once do no harm.
+// A barrier (barrier.go) asks every member, because any of them may hold the only trace of an older write. absent.go and
+// standby.go decide what goes on without some. Every step can be repeated, and two drivers at once do no harm.
 type Keeper struct {
 	Options
 	asked   chan asked
@@ -234,7 +235,7 @@ func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
 	defer k.Wake() // for work that came during the last step
 	defer k.setDriving(id, false)
 	var progress scan
-	var repeated confirmation
+	var repeated passes
 	for pause, told := minPause, ""; ctx.Err() == nil; {
 		t, ok := k.Node.View().Catalog.TableByStorage(id)
 		if !ok || !k.drives(t) {
@@ -250,7 +251,7 @@ func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
 			told = err.Error()
 			message := "a transactional table is waiting"
 			if !pending(t) {
-				message = "the check of indexes after a datacenter's return is waiting"
+				message = "the check of indexes that were built without some nodes is waiting"
 			} else if t.MigratingSince == 0 && startingLog(t) {
 				message = "the start of a change log is waiting"
 			} else if t.MigratingSince == 0 && building(t) == nil {
@@ -265,23 +266,22 @@ func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
 	}
 }
 
-func (k *Keeper) step(ctx context.Context, t *schema.Table, progress *scan, repeated *confirmation) (err error) {
+func (k *Keeper) step(ctx context.Context, t *schema.Table, progress *scan, repeated *passes) (err error) {
 	defer budget.Recover(&err, "building an index")
 	if !pending(t) {
 		return k.confirm(ctx, t, repeated)
 	}
-	*repeated = confirmation{}
 	if mustMark(k.Node.View(), t) {
 		return k.report(ctx, t, schema.TxnChange{Provisional: true})
 	}
 	if t.MigratingSince != 0 {
-		if err := k.barrier(ctx, t, allMembers, stepDrain, stepDeliver, stepRepair); err != nil {
+		if done, err := k.settleWrites(ctx, t, repeated); !done {
 			return err
 		}
 		return k.report(ctx, t, schema.TxnChange{Migrated: t.MigratingSince})
 	}
 	if startingLog(t) {
-		if err := k.barrier(ctx, t, attendanceFor(t), stepDrain, stepDeliver, stepRepair); err != nil {
+		if done, err := k.settleWrites(ctx, t, repeated); !done {
 			return err
 		}
 		return k.propose(ctx, t, schema.More{Log: &schema.LogChange{Started: t.Log.Storage}})
@@ -294,7 +294,7 @@ func (k *Keeper) step(ctx context.Context, t *schema.Table, progress *scan, repe
 		return k.report(ctx, t, schema.TxnChange{Advance: &schema.UniqueProgress{Claims: x.Unique.Claims, Stage: stage}})
 	}
 	if x.Unique.Stage == schema.UniqueDraining {
-		if err := k.barrier(ctx, t, awaitedMembers, stepDrain, stepRounds); err != nil {
+		if err := k.barrier(ctx, t, awaitedMembers, k.down(t, awaitedMembers), stepDrain, stepRounds); err != nil {
 			return err
 		}
 		return advance(schema.UniqueScanning)

@@ -10,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -63,19 +62,25 @@ func (k *Keeper) attending(v *view.View, t *schema.Table, who attendance) []meta
 
 // Blocked returns why the pending work of a table cannot finish now, or nil: a member that it requires is down, or a
 // *vnodes.StandbyError.
-func (k *Keeper) Blocked(t *schema.Table) error { return k.missing(k.Node.View(), t, attendanceFor(t)) }
+func (k *Keeper) Blocked(t *schema.Table) error {
+	if attendanceFor(t) == allMembers {
+		return k.missing(k.Node.View(), t, allMembers, nil)
+	}
+	return k.missing(k.Node.View(), t, awaitedMembers, k.down(t, awaitedMembers))
+}
 
-// missing returns an error that names a required member or datacenter which cannot take part, or nil.
-func (k *Keeper) missing(v *view.View, t *schema.Table, who attendance) error {
+// missing returns an error that names a required member or datacenter which cannot take part, or nil. The absent members
+// are required only if too few replicas remain without them.
+func (k *Keeper) missing(v *view.View, t *schema.Table, who attendance, absent absentees) error {
 	if err := v.Ring.RequireAwaited(vnodes.Replication{}); err != nil && who == allMembers {
 		return err
 	}
 	for _, m := range k.attending(v, t, who) {
-		if !k.alive(m.ID) {
-			return fmt.Errorf("node %s is down: start, replace or remove it", m.Address)
+		if absent.has(m.ID) && v.Version < absenceVersion || !absent.has(m.ID) && !k.alive(m.ID) {
+			return downError(&m.Node)
 		}
 	}
-	return nil
+	return absent.checkQuorums(v, t)
 }
 
 // mustMark reports whether the build of an index goes on without a datacenter, and the catalog does not say so yet.
@@ -88,36 +93,31 @@ func confirmable(v *view.View, t *schema.Table) bool {
 	return t.Provisional && v.Ring.RequireAwaited(vnodes.Replication{}) == nil
 }
 
-// confirmation is how far this node has come with repeating the builds of a table's indexes.
-type confirmation struct {
-	fenced bool                   // the barrier has passed
-	done   map[row.StorageID]bool // by an index's claims or entries
-	scan
-}
-
-// confirm takes the next step of repeating the builds: the barrier, a page of rows, or the report. The indexes stay in
-// use meanwhile, because they lack at most rows that have only just arrived.
-func (k *Keeper) confirm(ctx context.Context, t *schema.Table, c *confirmation) error {
-	if !c.fenced {
-		if err := k.barrier(ctx, t, allMembers, stepDrain, stepDeliver); err != nil {
-			return err
-		}
-		*c = confirmation{fenced: true, done: map[row.StorageID]bool{}}
-	}
-	for _, x := range t.Indexes.Global() {
-		if !c.done[x.Storage] {
-			return k.confirmGlobal(ctx, t, x, c)
-		}
-	}
-	for _, x := range t.Indexes.Unique() {
-		if !c.done[x.Unique.Claims] {
-			return k.confirmUnique(ctx, t, x, c)
-		}
+// confirm takes the next step of repeating the builds: a step of a pass, or the report. The indexes stay in use
+// meanwhile, because they lack at most rows that have only just arrived.
+func (k *Keeper) confirm(ctx context.Context, t *schema.Table, p *passes) error {
+	if complete, err := k.advance(ctx, t, p, k.confirmPage); !complete {
+		return err
 	}
 	return k.report(ctx, t, schema.TxnChange{Confirmed: t.Epoch})
 }
 
-func (k *Keeper) confirmGlobal(ctx context.Context, t *schema.Table, x *schema.Index, c *confirmation) error {
+// confirmPage is a pageFunc that adds what the indexes lack.
+func (k *Keeper) confirmPage(ctx context.Context, t *schema.Table, c *pass) (last bool, err error) {
+	for _, x := range t.Indexes.Global() {
+		if !c.done[x.Storage] {
+			return false, k.confirmGlobal(ctx, t, x, c)
+		}
+	}
+	for _, x := range t.Indexes.Unique() {
+		if !c.done[x.Unique.Claims] {
+			return false, k.confirmUnique(ctx, t, x, c)
+		}
+	}
+	return true, nil
+}
+
+func (k *Keeper) confirmGlobal(ctx context.Context, t *schema.Table, x *schema.Index, c *pass) error {
 	if c.claims != x.Storage {
 		c.scan = scan{claims: x.Storage, entries: k.Entries.ScanEntries(t, x, wholeRing)}
 	}
@@ -128,7 +128,7 @@ func (k *Keeper) confirmGlobal(ctx context.Context, t *schema.Table, x *schema.I
 	return nil
 }
 
-func (k *Keeper) confirmUnique(ctx context.Context, t *schema.Table, x *schema.Index, c *confirmation) error {
+func (k *Keeper) confirmUnique(ctx context.Context, t *schema.Table, x *schema.Index, c *pass) error {
 	if c.claims != x.Unique.Claims {
 		c.scan = scan{claims: x.Unique.Claims}
 	}
