@@ -14,9 +14,11 @@ import (
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -89,7 +91,7 @@ func restoreFailure(t *schema.Table, err error) error {
 		return wire.Errorf(wire.CodeInvalid, "cannot merge the backup into %s.%s (%v): restore under another name with --as",
 			t.Keyspace, t.Name, err)
 	}
-	return wire.Errorf(wire.CodeOverloaded, "a restore must write to all replicas: %v", err)
+	return wire.Errorf(wire.CodeOverloaded, "a restore must write to all replicas that are up, and to a majority: %v", err)
 }
 
 func restoredRows(ctx context.Context, t *schema.Table, from io.Reader, room *[]byte) ([]row.Mutation, error) {
@@ -124,13 +126,29 @@ func restoredRows(ctx context.Context, t *schema.Table, from io.Reader, room *[]
 	return slices.DeleteFunc(ms, func(m row.Mutation) bool { return len(m.Header)+len(m.Rows) == 0 }), err
 }
 
-// writeToAll leaves no replica behind: one that lacked its own shard of a counter would count on from zero.
+// withoutDown returns a context in which ALL does not require the replicas that are down. A merge of counters requires
+// them: a replica that lacked its own shard would count on from zero. In a new table, no restored shard is a replica's own.
+func (a *API) withoutDown(ctx context.Context, t *schema.Table) context.Context {
+	isNew := t.Options.Restoring() && !t.Options.Merging()
+	if a.Log.ClusterVersion() < api.MajorityRestoreVersion || t.IsCounter() && !isNew {
+		return ctx
+	}
+	var down []vnodes.HostID
+	for _, n := range a.Cluster.View().Ring.Nodes() {
+		if !a.Cluster.Alive(n.ID) {
+			down = append(down, n.ID)
+		}
+	}
+	return coordinator.WithoutReplicas(ctx, down)
+}
+
+// writeToAll writes to all replicas that are up. The others get hints.
 func (a *API) writeToAll(ctx context.Context, t *schema.Table, ms []row.Mutation) error {
 	request := coordinator.WriteRequest{Level: consistency.All, Kind: coordinator.WriteUnloggedBatch, Writes: make([]coordinator.Write, len(ms))}
 	for i := range ms {
 		request.Writes[i] = coordinator.Write{Table: t, Mutation: ms[i]}
 	}
 	done := make(chan error, 1)
-	a.Coordinator.Write(ctx, &request, func(err error) { done <- err })
+	a.Coordinator.Write(a.withoutDown(ctx, t), &request, func(err error) { done <- err })
 	return <-done
 }

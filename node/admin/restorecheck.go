@@ -122,11 +122,11 @@ func seekRow(rows []row.Keyed, at row.PrimaryKey) (row.View, []row.Keyed) {
 	return nil, nil
 }
 
-// readPartitions reads one page, with its tombstones, from all replicas. A quorum could miss a tombstone that hides a
+// readPartitions reads one page, with its tombstones, from all live replicas. A quorum could miss a tombstone that hides a
 // restored row after the next repair: one written at ONE, or one that only some replicas have purged.
 func (a *API) readPartitions(ctx context.Context, t *schema.Table, spec storage.ReadSpec) ([]row.Mutation, *row.Position, error) {
 	request := coordinator.ReadRequest{Level: consistency.All, Table: t, Spec: spec}
-	page, err := coordinator.ReadAndWait(ctx, a.Coordinator.Read, &request)
+	page, err := coordinator.ReadAndWait(a.withoutDown(ctx, t), a.Coordinator.Read, &request)
 	if err != nil {
 		return nil, nil, err
 	}

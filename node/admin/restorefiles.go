@@ -62,7 +62,7 @@ func (a *API) sendFile(ctx context.Context, t *schema.Table, ms []row.Mutation) 
 	if size < leastRestoredFile || owners.Moving() || len(owners.Old) == 0 {
 		return count, errNoFiles
 	}
-	if slices.ContainsFunc(owners.Old, func(n *vnodes.Node) bool { return !view.Ring.Awaited(n) }) {
+	if slices.ContainsFunc(owners.Old, func(n *vnodes.Node) bool { return !view.Ring.Awaited(n) || !a.Cluster.Alive(n.ID) }) {
 		return count, errNoFiles // writes don't wait for such a replica, and leave hints for it
 	}
 	body := restoreBuffers.Get().(*[]byte)

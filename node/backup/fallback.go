@@ -43,6 +43,18 @@ func (t *taking) leaveOut(address string, why error) {
 
 func (t *taking) isLeftOut(hostID string) bool { return t.leftOut[t.members[hostID].Host] != "" }
 
+// checkCoverage is that of the manifest. Without --exclude-down, the nodes that are down must not cost a table.
+func (t *taking) checkCoverage(m *manifest) (uncovered []string, err error) {
+	uncovered, err = m.checkCoverage(func(hostID string) bool {
+		return t.isLeftOut(hostID) && !slices.Contains(t.absent, t.members[hostID].Host)
+	})
+	if err != nil && len(t.absent) > 0 {
+		err = fmt.Errorf("%s is down, and %w. Start the nodes, or pass --exclude-down to back up the other tables",
+			strings.Join(t.absent, " is down, "), err)
+	}
+	return uncovered, err
+}
+
 // leftOutNotes says why nodes are left out.
 func (t *taking) leftOutNotes() []string { return slices.Sorted(maps.Values(t.leftOut)) }
 

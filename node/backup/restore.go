@@ -147,13 +147,10 @@ func (r *restoring) plan(ctx context.Context, asked request) error {
 	}
 	asked.nodes = map[string]int{}
 	for _, n := range ring.Nodes {
-		if (n.State == "down" || n.State == "removing") && ring.Awaits(n.DC) {
-			return fmt.Errorf("a restore must write to all replicas, but %s is %s", n.Address, n.State)
+		if n.Unhealthy && n.State != "down" && ring.Awaits(n.DC) {
+			return fmt.Errorf("a restore must write to all replicas that are up, but the disk of %s hangs or is very slow", n.Address)
 		}
-		if n.Unhealthy && ring.Awaits(n.DC) {
-			return fmt.Errorf("a restore must write to all replicas, but the disk of %s hangs or is very slow", n.Address)
-		}
-		if n.Tokens > 0 {
+		if n.Tokens > 0 && (n.State != "removing" || !ring.Awaits(n.DC)) {
 			asked.nodes[n.DC]++
 		}
 	}
@@ -163,7 +160,7 @@ func (r *restoring) plan(ctx context.Context, asked request) error {
 	if r.restorePlan, err = planRestore(asked); err != nil {
 		return err
 	}
-	if err := r.checkStandby(&ring); err != nil {
+	if err := cmp.Or(r.checkStandby(&ring), r.checkDown(&ring)); err != nil {
 		return err
 	}
 	r.files = map[*schema.Table]bool{}

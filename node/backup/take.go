@@ -49,6 +49,7 @@ type taking struct {
 	meter    *meter
 	notes    []string
 
+	absent    []string // the addresses of nodes that are down, and that the operator has not excluded
 	uncovered []string // tables that are left out with the datacenters
 
 	scratch      string              // see TakeOptions
@@ -104,7 +105,7 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 	for i := range m.Nodes {
 		m.Nodes[i].Uncut = t.uncut[m.Nodes[i].HostID]
 	}
-	if t.uncovered, err = m.checkCoverage(t.isLeftOut); err != nil {
+	if t.uncovered, err = t.checkCoverage(m); err != nil {
 		return nil, err
 	}
 	if err := m.addRecords(records); err != nil {
@@ -170,13 +171,13 @@ func (t *taking) hosts(ctx context.Context) (hosts []string, err error) {
 	for _, m := range ring.Nodes {
 		switch {
 		case slices.Contains(t.without, m.Address) || m.State == "removing" || m.Tokens == 0 || t.leftOut[m.Address] != "":
-		case m.State == "down" && t.excludeDown:
+		case m.State == "down":
 			t.leaveOut(m.Address, errors.New("it is down"))
+			if !t.excludeDown {
+				t.absent = append(t.absent, m.Address)
+			}
 		case m.Unhealthy && t.excludeDown:
 			t.leaveOut(m.Address, errors.New("its disk hangs or is very slow"))
-		case m.State == "down":
-			return nil, fmt.Errorf("%s is down: start it, or pass --exclude-node %[1]s to skip the "+
-				"data that only this node has", m.Address)
 		default:
 			hosts = append(hosts, m.Address)
 		}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
@@ -24,6 +25,7 @@ type topologyStory struct {
 }
 
 // tellTopology starts a machine in each of the datacenters but the last so many, and creates the table check.t.
+// "east/a" names a rack too.
 func tellTopology(t *testing.T, datacenters string, later int, replication string, events func(topologyStory)) {
 	defer runtime.GC()
 	synctest.Test(t, func(t *testing.T) {
@@ -37,7 +39,8 @@ func tellTopology(t *testing.T, datacenters string, later int, replication strin
 		w.conf.sync, w.conf.window = "batch", time.Hour
 		s := topologyStory{story{w, t}, map[int]func(*config.Config){}}
 		w.configure = func(m *machine, c *config.Config) {
-			c.Datacenter = dcs[m.i-1]
+			dc, rack, _ := strings.Cut(dcs[m.i-1], "/")
+			c.Datacenter, c.Rack = dc, cmp.Or(rack, c.Rack)
 			if set := s.settings[m.i]; set != nil {
 				set(c)
 			}
