@@ -3,6 +3,8 @@ package antientropy
 import (
 	"cmp"
 	"context"
+	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,7 +15,10 @@ import (
 
 // Agree compares ranges of a table that this node owns with others. Each comparison begins after the call and reads the
 // whole range. It returns the ranges in which all that any owner held then is on all, and why there are others.
-func (r *Repairer) Agree(ctx context.Context, table row.StorageID, spans []vnodes.Range) (agreed []vnodes.Range, err error) {
+// Owners that are listed as absent don't count.
+func (r *Repairer) Agree(
+	ctx context.Context, table row.StorageID, spans []vnodes.Range, absent ...vnodes.HostID,
+) (agreed []vnodes.Range, err error) {
 	r.refresh()
 	tasks := make([]*task, len(spans))
 	r.mu.Lock()
@@ -30,6 +35,7 @@ func (r *Repairer) Agree(ctx context.Context, table row.StorageID, spans []vnode
 	ended := func(t *task, failure error) {
 		mu.Lock()
 		defer mu.Unlock()
+		failure = excuse(failure, absent)
 		if err = cmp.Or(err, failure); failure == nil {
 			agreed = append(agreed, t.rng)
 		}
@@ -41,9 +47,26 @@ func (r *Repairer) Agree(ctx context.Context, table row.StorageID, spans []vnode
 	err = stream.Each(ctx, 1, len(rest), func(ctx context.Context, i int) error {
 		failure := r.agreeOn(ctx, rest[i])
 		ended(rest[i], failure)
-		return failure
+		return excuse(failure, absent)
 	})
 	return agreed, err
+}
+
+// missedError says that a session has made all owners equal but some.
+type missedError struct {
+	owners []vnodes.HostID
+	text   string
+}
+
+func (e *missedError) Error() string { return e.text }
+
+// excuse returns nil for the error of a session that has missed only absent owners.
+func excuse(err error, absent []vnodes.HostID) error {
+	present := func(id vnodes.HostID) bool { return !slices.Contains(absent, id) }
+	if missed, ok := errors.AsType[*missedError](err); ok && !slices.ContainsFunc(missed.owners, present) {
+		return nil
+	}
+	return err
 }
 
 // agreeOn is Agree for one range, by a session.

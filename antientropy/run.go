@@ -218,18 +218,19 @@ func (r *Repairer) under(t *task) (stream.View, bool) {
 func (r *Repairer) failure(out *stream.Outcome, down []*vnodes.Node) error {
 	view := r.View()
 	var parts []string
+	var missed []vnodes.HostID
 	for _, n := range down {
-		parts = append(parts, n.Address+" is down")
+		parts, missed = append(parts, n.Address+" is down"), append(missed, n.ID)
 	}
 	for _, n := range view.Ring.Nodes() { // by host id, so that the text is the same each time
 		if err := out.Failed[n.ID]; err != nil {
-			parts = append(parts, fmt.Sprintf("%s: %v", n.Address, err))
+			parts, missed = append(parts, fmt.Sprintf("%s: %v", n.Address, err)), append(missed, n.ID)
 		}
 	}
 	if len(parts) == 0 {
 		return nil
 	}
-	return errors.New(strings.Join(parts, "; "))
+	return &missedError{missed, strings.Join(parts, "; ")}
 }
 
 // tell sends the other owners what came of a session.

@@ -127,8 +127,10 @@ func (p purging) Tidy(ctx context.Context, st *metalog.State, t *schema.Table, t
 
 func (p purging) CleanedUp(ring uint64) bool { return p.n.topology.CleanedUp(ring) }
 
-func (p purging) Agree(ctx context.Context, table row.StorageID, spans []vnodes.Range) ([]vnodes.Range, error) {
-	return p.repairer.Agree(ctx, table, spans)
+func (p purging) Agree(
+	ctx context.Context, table row.StorageID, spans []vnodes.Range, absent ...vnodes.HostID,
+) ([]vnodes.Range, error) {
+	return p.repairer.Agree(ctx, table, spans, absent...)
 }
 
 func (p purging) OnDisk(table row.StorageID) (taken, free uint64) {
@@ -156,9 +158,16 @@ func (p purging) Hinted(t *schema.Table, to func(vnodes.HostID) bool) error {
 	return p.hintsWaiting(func(id vnodes.HostID) bool { return to(id) && slices.Contains(targets, id) })
 }
 
-func (p purging) Delivered(ctx context.Context, t *schema.Table, seal metalog.Raise, to func(vnodes.HostID) bool) error {
-	if awaited, err := p.n.batches.Awaited(t.Storage, seal.From); err != nil || awaited {
+func (p purging) Replayed(table row.StorageID, h row.Horizon) error {
+	if awaited, err := p.n.batches.Awaited(table, h); err != nil || awaited {
 		return cmp.Or(err, errors.New("a logged batch in the batch log has not been written yet"))
+	}
+	return nil
+}
+
+func (p purging) Delivered(ctx context.Context, t *schema.Table, seal metalog.Raise, to func(vnodes.HostID) bool) error {
+	if err := p.Replayed(t.Storage, seal.From); err != nil {
+		return err
 	}
 	if err := p.Hinted(t, to); err != nil {
 		return err

@@ -257,7 +257,8 @@ func (n *Node) serveTransport() error {
 	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })
 	err := n.topology.Attach(topology.Parts{
 		Log: n.log, Coordinator: n.coordinator, Replica: n.replica, Repairer: n.repairer, Hints: n.hints, Batches: n.batches,
-		Changes: c.Changes(),
+		PublishAnnouncements: func(ctx context.Context) error { return n.purger.Load().PublishAnnouncements(ctx) },
+		Changes:              c.Changes(),
 	})
 	if err == nil {
 		n.transport.Serve()

@@ -35,13 +35,6 @@ type question struct {
 type moreQuestion struct {
 	Tokens []row.Spans[bool] // of each raise
 	Absent []vnodes.HostID   // the members that are not asked
-	News   *news
-}
-
-// news is what the leader has learned from all reports. Every member records it, because any may lead next.
-type news struct {
-	Deferred  []row.StorageID
-	Clearance *clearance // nil: unchanged
 }
 
 func (q *question) encode() []byte {
@@ -76,12 +69,13 @@ type report struct {
 
 // moreReport follows a report as moreQuestion follows a question.
 type moreReport struct {
-	CleanedUp  bool // under the question's ring
-	HintWindow time.Duration
-	Clearance  clearance
-	Deferred   []row.StorageID
-	Marks      map[row.StorageID]marksReport // of the tables that are Marked
-	Full       bool                          // its disk refuses writes
+	CleanedUp      bool // under the question's ring
+	HintWindow     time.Duration
+	OlderHintsGone bool   // than that ring
+	Delivered      uint64 // as in metalog.Clearance
+	Deferred       []row.StorageID
+	Marks          map[row.StorageID]marksReport // of the tables that are Marked
+	Full           bool                          // its disk refuses writes
 }
 
 // marksReport says where a tableReport's Limit applies, and what the limit is at the other tokens.
@@ -184,16 +178,17 @@ func (p *Purger) answer(ctx context.Context, from rpc.Peer, q *question) report 
 	}
 	st := p.Log.State()
 	p.watch(st)
-	cleanedUp := bySpans(st) && p.cleanedUp(q.Ring) // first, so that the batches of earlier rings are in the batch logs
-	if err := p.record(st, q); err != nil {
-		return report{err: err}
-	}
 	r := p.report(st, q)
-	r.More.CleanedUp, r.More.HintWindow, r.More.Deferred = cleanedUp, p.Node.HintWindow(), p.deferred.list()
+	if bySpans(st) && !q.Sizes && len(q.Raises) == 0 {
+		if err := p.confirm(st, q.Ring, &r.More); err != nil {
+			return report{err: err}
+		}
+	}
+	r.More.HintWindow, r.More.Deferred = p.Node.HintWindow(), p.deferred.list()
 	for i := 0; q.Sizes && i < len(r.Tables); i++ {
 		r.Tables[i].Disk, r.Free = p.Node.OnDisk(r.Tables[i].Table)
 	}
-	if q.Witness || q.More.News != nil {
+	if q.Witness {
 		r.err = p.store()
 	}
 	if len(q.Raises) > 0 {
@@ -202,38 +197,17 @@ func (p *Purger) answer(ctx context.Context, from rpc.Peer, q *question) report 
 	return r
 }
 
-// cleanedUp reports whether this node has neither rows nor hints left from before a ring. Such a hint may be for any
-// range, whoever its target is, and may be older than announcements.
-func (p *Purger) cleanedUp(ring uint64) bool {
-	if !p.Node.CleanedUp(ring) {
-		return false
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.mu.olderHintsGone == nil || p.mu.markedRing < ring {
-		p.mu.olderHintsGone, p.mu.markedRing = p.Node.MarkHints(), ring
-	}
-	return p.mu.olderHintsGone()
-}
-
-// record takes a question's news. For a leader's survey it records the tables in this node's batch log, whose batches
-// may be older than announcements, or may have been announced to a former replica.
-func (p *Purger) record(st *metalog.State, q *question) error {
-	if !bySpans(st) || q.Sizes || len(q.Raises) > 0 {
-		return nil
-	}
-	n := q.More.News
-	if n == nil {
-		tables, err := p.Node.Batched()
-		return errors.Join(err, p.deferred.add(p.System, st, tables))
-	}
-	if err := p.deferred.add(p.System, st, n.Deferred); err != nil || n.Clearance == nil {
+// confirm adds to a report what this node's clearance is made of. It also records the tables in the batch log, whose
+// batches may be older than announcements.
+func (p *Purger) confirm(st *metalog.State, ring uint64, r *moreReport) error {
+	r.OlderHintsGone = p.olderHintsGone(ring)
+	r.CleanedUp = p.Node.CleanedUp(ring) // first, so that the batches of earlier rings are in the batch logs
+	tables, err := p.Node.Batched()
+	if err != nil {
 		return err
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.mu.clearance, p.mu.dirty = *n.Clearance, true
-	return nil
+	r.Delivered = p.delivered(st, tables)
+	return p.deferred.add(p.System, st, tables)
 }
 
 // takeGoals makes a question's raises the goals of their tables, and witnesses those that are reached. REQUIRES: mu.
@@ -247,7 +221,7 @@ func (p *Purger) takeGoals(st *metalog.State, q *question) {
 		if t == nil {
 			continue
 		}
-		t.aim(goal{raises, q.Ring, q.Lives})
+		t.aim(goal{raises, q.Ring, q.Lives, q.More.Absent, st.Turns[id]})
 		for _, raise := range raises {
 			if q.Witness && t.done && raise.Agrees() {
 				a.Witnessed, a.Round = max(a.Witnessed, raise.To), max(a.Round, raise.From.Changed)
@@ -266,7 +240,7 @@ func (p *Purger) report(st *metalog.State, q *question) report {
 	defer p.mu.Unlock()
 	p.takeGoals(st, q)
 	r, now := report{Life: p.Life, Off: p.Off}, p.now()
-	r.More = moreReport{Clearance: p.mu.clearance, Marks: map[row.StorageID]marksReport{}, Full: p.Node.Full()}
+	r.More = moreReport{Marks: map[row.StorageID]marksReport{}, Full: p.Node.Full()}
 	for _, s := range tablesOf(st) {
 		if t, a := p.mu.tables[s.Storage], p.mu.ledger[s.Storage]; t != nil {
 			limit := a.limit(now, p.grace(s))

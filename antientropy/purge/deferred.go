@@ -47,7 +47,7 @@ func (d *deferredTables) add(s storage.System, st *metalog.State, tables []row.S
 	defer func() { <-d.storing }()
 	set := map[row.StorageID]bool{}
 	for _, id := range slices.Concat(d.list(), tables) {
-		if !isDropped(st, id) {
+		if !st.IsDropped(id) {
 			set[id] = true
 		}
 	}
@@ -62,9 +62,22 @@ func (d *deferredTables) add(s storage.System, st *metalog.State, tables []row.S
 	return nil
 }
 
-func isDropped(st *metalog.State, id row.StorageID) bool {
-	_, exists := st.Catalog.TableByStorage(id)
-	return !exists && id <= st.Catalog.Highest
+// unpublished returns those of some tables that the metadata doesn't list as deferred yet.
+func unpublished(st *metalog.State, tables []row.StorageID) []row.StorageID {
+	return slices.DeleteFunc(slices.Clone(tables), func(id row.StorageID) bool {
+		_, listed := slices.BinarySearch(st.Deferred, id)
+		return listed || st.IsDropped(id)
+	})
+}
+
+// PublishAnnouncements records in the metadata log what was announced to this node. The leader does that in time,
+// except for a node that is about to leave.
+func (p *Purger) PublishAnnouncements(ctx context.Context) error {
+	tables := unpublished(p.Log.State(), p.deferred.list())
+	if len(tables) == 0 {
+		return nil
+	}
+	return p.propose(ctx, &metalog.Entry{Kind: metalog.EntryConfirm, Deferred: tables})
 }
 
 // Announce has a node, which may be this one, record that tables have deferred writes. done gets an epoch: no round
@@ -105,6 +118,9 @@ func (p *Purger) RecordAnnouncements(ctx context.Context) {
 			err := decode(ledgerVersion, in.Body, &tables)
 			if err == nil {
 				err = p.deferred.add(p.System, p.Log.State(), tables)
+			}
+			if m, ok := p.Log.State().Member(p.Self); err == nil && ok && m.State == vnodes.StateLeaving {
+				err = p.PublishAnnouncements(ctx)
 			}
 			// The epoch is read afterwards, so it includes every close whose leader got a report without the tables.
 			in.Reply(encode(ledgerVersion, p.Log.State().Epoch), err)

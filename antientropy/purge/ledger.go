@@ -19,19 +19,17 @@ import (
 // ErrOutdated says that a data directory is a copy from before a purge: it may hold rows whose deletions are gone everywhere else.
 var ErrOutdated = errors.New("this data directory is older than the cluster's last tombstone purge")
 
-// ledger is what a node keeps of purging. It is three system entries, written together. Older releases ignore the
-// later entries, and the second value of the first, which has the tokens of all marks in their order.
+// ledger is what a node keeps of purging. It is two system entries, written together. Older releases ignore the
+// later entry, and the second value of the first, which has the tokens of all marks in their order.
 //
 //	| version u8 = 1 | msgpack: [[storage id, since, witnessed, [[from, until, oldest], …]], …] | msgpack: [[[end, marked], …], …] |
 //	| version u8 = 1 | msgpack: [steady time, [[storage id, round], …]] |
-//	| version u8 = 1 | msgpack: [ring epoch, hint window in ns] of the clearance |
 type ledger map[row.StorageID]*account
 
 const (
-	ledgerKey    = "purge"
-	roundsKey    = "purge-rounds"
-	clearanceKey = "purge-clearance"
-	acceptedKey  = "purge-accepted" // the metadata epoch up to which accept_outdated_data has excused this directory
+	ledgerKey   = "purge"
+	roundsKey   = "purge-rounds"
+	acceptedKey = "purge-accepted" // the metadata epoch up to which accept_outdated_data has excused this directory
 
 	ledgerVersion  = 1
 	messageVersion = 2 // nodes of version 1 can't reopen a table, so nothing is closed while one is a member
@@ -205,7 +203,6 @@ func (p *Purger) store() error {
 	pairs := []storage.Pair{
 		{Key: ledgerKey, Value: encode(ledgerVersion, list, marked)},
 		{Key: roundsKey, Value: encode(ledgerVersion, &more)},
-		{Key: clearanceKey, Value: encode(ledgerVersion, &p.mu.clearance)},
 	}
 	p.mu.dirty = false
 	p.mu.Unlock()
@@ -246,7 +243,7 @@ func (p *Purger) watch(st *metalog.State) {
 	}
 	p.mu.looked = now
 	for id := range p.mu.ledger {
-		if isDropped(st, id) {
+		if st.IsDropped(id) {
 			delete(p.mu.ledger, id)
 			delete(p.mu.tables, id)
 		}

@@ -37,6 +37,8 @@ type Node interface {
 	Delivered(ctx context.Context, t *schema.Table, seal metalog.Raise, to func(vnodes.HostID) bool) error
 	// Hinted is Delivered for hints alone.
 	Hinted(t *schema.Table, to func(vnodes.HostID) bool) error
+	// Replayed is Delivered for logged batches alone.
+	Replayed(row.StorageID, row.Horizon) error
 	// Batched lists the tables that have mutations in its batch log.
 	Batched() ([]row.StorageID, error)
 	// HintWindow is its max_hint_window.
@@ -48,7 +50,7 @@ type Node interface {
 	// Tidy is CleanedUp for some tokens of one table. It can also be true while other ranges move.
 	Tidy(ctx context.Context, st *metalog.State, t *schema.Table, tokens row.Spans[bool]) (bool, error)
 	// Agree is antientropy's.
-	Agree(ctx context.Context, table row.StorageID, spans []vnodes.Range) (agreed []vnodes.Range, err error)
+	Agree(ctx context.Context, table row.StorageID, spans []vnodes.Range, absent ...vnodes.HostID) ([]vnodes.Range, error)
 	// Full reports whether the disk refuses writes. It doesn't block.
 	Full() bool
 	// OnDisk is what a table's files take, and what is free beside them.
@@ -111,10 +113,9 @@ type Purger struct {
 		looked int64 // at backdated writes
 		clock  steadyClock
 
-		clearance clearance
-		// olderHintsGone is the result of MarkHints after the cleanup under the ring of epoch markedRing.
-		olderHintsGone func() bool
-		markedRing     uint64
+		olderHints  hintMark // after the cleanup under a ring
+		closedHints hintMark // after all members had drained an epoch
+		delivered   uint64   // the epoch of the last closedHints that are gone
 	}
 }
 
@@ -126,7 +127,7 @@ func New(o Options) (*Purger, error) {
 	p := &Purger{Options: o, asked: make(chan *rpc.Inbound, maxAsked), wake: make(chan struct{}, 1)}
 	p.announced, p.storing = make(chan *rpc.Inbound, maxAnnouncements), make(chan struct{}, 1)
 	l, last, err := loadLedger(o.System)
-	if err := errors.Join(err, p.deferred.load(o.System), load(o.System, clearanceKey, &p.mu.clearance)); err != nil {
+	if err := errors.Join(err, p.deferred.load(o.System)); err != nil {
 		return nil, err
 	}
 	p.mu.ledger, p.mu.tables, p.mu.clock = l, map[row.StorageID]*table{}, newSteadyClock(last, o.Now())
@@ -165,6 +166,9 @@ func Of(st *metalog.State, t *schema.Table) row.Purge {
 		for _, agreed := range p.Split.All() {
 			p.Horizon = min(p.Horizon, agreed)
 		}
+	}
+	if t.Series != nil { // it stores its write times relative to one horizon, which is the lowest
+		p.Split = nil
 	}
 	if !t.KeepsDropped(p.Horizon) {
 		p.Dropped, p.Hidden = t.Purgeable()

@@ -35,6 +35,7 @@ type member struct {
 	ledger  map[string][]byte
 
 	undelivered, unequal error
+	unreplayed           error
 	untidy               bool
 	compared             int
 	swept                int64
@@ -93,13 +94,14 @@ func (m *member) CleanedUp(uint64) bool { return locked(m.cluster, func() bool {
 func (m *member) Hinted(*schema.Table, func(vnodes.HostID) bool) error {
 	return locked(m.cluster, func() error { return m.undelivered })
 }
+func (m *member) Replayed(row.StorageID, row.Horizon) error { return m.unreplayed }
 func (m *member) MarkHints() func() bool {
 	return func() bool { return locked(m.cluster, func() bool { return m.undelivered == nil }) }
 }
 func (m *member) Delivered(context.Context, *schema.Table, metalog.Raise, func(vnodes.HostID) bool) error {
 	return locked(m.cluster, func() error { return m.undelivered })
 }
-func (m *member) Agree(_ context.Context, _ row.StorageID, spans []vnodes.Range) (agreed []vnodes.Range, err error) {
+func (m *member) Agree(_ context.Context, _ row.StorageID, spans []vnodes.Range, _ ...vnodes.HostID) ([]vnodes.Range, error) {
 	for i := range spans {
 		if err := locked(m.cluster, func() error { m.compared++; return m.unequal }); err != nil {
 			return spans[:i], err

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -15,18 +16,58 @@ import (
 // soonShare of the interval is how soon members are asked again while a round goes on; twice as late each time that nothing has come of it.
 const soonShare = 32
 
+const (
+	// idleQuestions is how many members the leader of an idle cluster asks in an interval, on average.
+	idleQuestions = 10
+	// eagerLooks are never left out after a change, because members may be about to finish their cleanups and hints.
+	eagerLooks = 10
+)
+
+// outcome is the result of the leader's look at the cluster.
+type outcome int
+
+const (
+	waiting  outcome = iota // for members to do their part
+	proposed                // an entry
+	idle                    // no member has anything to do
+)
+
+// lull counts the leader's looks since the last work, metadata entry, or change of a member's liveness.
+type lull struct {
+	epoch uint64
+	alive []bool
+	looks int
+}
+
+// skips reports whether the leader leaves a look out, to stay within idleQuestions.
+func (l *lull) skips(st *metalog.State, isAlive func(vnodes.HostID) bool) bool {
+	alive := make([]bool, len(st.Members))
+	for i := range alive {
+		alive[i] = isAlive(st.Members[i].ID)
+	}
+	if l.epoch != st.Epoch || !slices.Equal(l.alive, alive) {
+		*l = lull{epoch: st.Epoch, alive: alive}
+	}
+	l.looks++
+	return l.looks > eagerLooks && l.looks%(1+(len(alive)-1)/idleQuestions) != 0
+}
+
 // drive leads the rounds while this node is the first live member.
 func (p *Purger) drive(ctx context.Context) {
 	wait := p.Interval
+	var quiet lull
 	step := func(ctx context.Context, run *background.Run) (err error) {
 		wait = min(2*wait, p.Interval)
-		if st := p.Log.State(); p.leads(st) {
+		if st := p.Log.State(); p.leads(st) && !quiet.skips(st, p.Node.Alive) {
 			p.reopenFuture(ctx, st)
-			var raised bool
-			if raised, err = p.advance(ctx, p.Log.State()); err != nil {
+			var result outcome
+			if result, err = p.advance(ctx, p.Log.State()); err != nil {
 				p.Logger.Debug("tombstone purging is delayed", "why", err)
-			} else if raised {
+			} else if result == proposed {
 				wait = p.Interval / soonShare
+			}
+			if result != idle {
+				quiet = lull{}
 			}
 		}
 		run.After(wait)
@@ -58,23 +99,25 @@ func (p *Purger) leads(st *metalog.State) bool {
 }
 
 // advance raises each span by the stage that the members who answer are ready for.
-func (p *Purger) advance(ctx context.Context, st *metalog.State) (raised bool, err error) {
+func (p *Purger) advance(ctx context.Context, st *metalog.State) (_ outcome, err error) {
 	reports, unanswered := p.ask(ctx, st, question{})
 	s := newSurvey(st, reports)
-	if n := s.news(); n != nil {
-		if _, err := p.ask(ctx, st, question{More: moreQuestion{Absent: s.absent, News: n}}); err != nil {
-			return false, err
-		}
+	if e := s.confirmations(); e != nil {
+		return proposed, p.propose(ctx, e)
 	}
 	if p.Off {
-		return false, nil
+		return idle, nil
 	}
 	if s.heldAll != "" {
-		return false, unanswered
+		return idle, unanswered
+	}
+	raises := p.raises(s)
+	if len(raises) == 0 {
+		return idle, nil
 	}
 	var begun []metalog.Raise
 	q := question{More: moreQuestion{Absent: s.absent}}
-	for _, raise := range p.raises(s) {
+	for _, raise := range raises {
 		if raise.From.InRound() {
 			q.Raises = append(q.Raises, raise)
 		} else {
@@ -86,20 +129,39 @@ func (p *Purger) advance(ctx context.Context, st *metalog.State) (raised bool, e
 	}
 	for _, q.Witness = range []bool{false, true} {
 		if q.Raises, err = p.ready(ctx, st, q); err != nil {
-			return false, err
+			return waiting, err
 		}
 	}
-	e := &metalog.Entry{Kind: metalog.EntryHorizons, Ring: st.RingEpoch, Raises: oneEntry(append(q.Raises, begun...))}
-	if len(e.Raises) == 0 {
-		return false, nil
+	entries := s.entries(append(q.Raises, begun...))
+	if len(entries) == 0 {
+		return waiting, nil
 	}
-	if bySpans(st) {
-		e.Kind, e.Witnessed, e.Absent = metalog.EntryRaiseSpans, st.Epoch, s.absent
+	return proposed, p.propose(ctx, entries...)
+}
+
+// entries returns the metadata entries for raises that are ready. Turns come first, because raises would void them.
+func (s *survey) entries(raises []metalog.Raise) (all []*metalog.Entry) {
+	for _, kind := range []metalog.EntryKind{metalog.EntryTurn, metalog.EntryRaiseSpans} {
+		e := &metalog.Entry{Kind: metalog.EntryHorizons, Ring: s.st.RingEpoch}
+		if bySpans(s.st) {
+			e.Kind, e.Witnessed, e.Absent = kind, s.st.Epoch, s.absent
+		}
+		other := func(raise metalog.Raise) bool { return raise.Turn != (kind == metalog.EntryTurn) }
+		if e.Raises = oneEntry(slices.DeleteFunc(slices.Clone(raises), other)); len(e.Raises) > 0 {
+			all = append(all, e)
+		}
 	}
+	return all
+}
+
+func (p *Purger) propose(ctx context.Context, entries ...*metalog.Entry) (failed error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	_, _, err = p.Log.Propose(ctx, e)
-	return err == nil, err
+	for _, e := range entries {
+		_, _, err := p.Log.Propose(ctx, e)
+		failed = cmp.Or(failed, err)
+	}
+	return failed
 }
 
 // oneEntry returns the raises of as many tables as surely fit into a metadata entry. The others follow in the next.
@@ -136,18 +198,29 @@ func (p *Purger) raises(s *survey) (all []metalog.Raise) {
 			ofTable, ofAll := s.st.SpareSpans(t.Storage)
 			var splits int
 			steps, splits = widest(steps, min(ofTable, ofAll-added))
-			added += splits
+			steps, added = s.turnsInstead(t, steps), added+splits
 		}
 		seen := map[step]bool{}
 		for _, next := range steps.All() {
 			if next.waitsFor == "" && !seen[next] {
 				seen[next] = true
 				tokens := row.MapSpans(steps, func(other step) bool { return other == next })
-				all = append(all, metalog.Raise{Table: t.Storage, From: next.from, To: next.to, Tokens: tokens})
+				all = append(all, metalog.Raise{Table: t.Storage, From: next.from, To: next.to, Tokens: tokens, Turn: next.turn})
 			}
 		}
 	}
 	return all
+}
+
+// turnsInstead lets the steps that got no spans take a turn. They then rise together with their neighbours, which
+// needs no span.
+func (s *survey) turnsInstead(t *schema.Table, steps row.Spans[step]) row.Spans[step] {
+	return row.Combine(steps, s.st.Turns[t.Storage], func(next step, turns metalog.Turns) step {
+		if next.waitsFor == waitSpans && next.from.InRound() && s.takeTurn(next.from, turns).advances {
+			next.waitsFor, next.turn = "", true
+		}
+		return next
+	})
 }
 
 // widest lets the narrowest steps wait, so that the others add at most spare spans. It returns how many they may add.
@@ -155,7 +228,7 @@ func widest(steps row.Spans[step], spare int) (_ row.Spans[step], added int) {
 	var rising []int
 	var shares []float64
 	for r, next := range steps.All() {
-		if next.waitsFor == "" {
+		if next.waitsFor == "" && !next.turn {
 			rising = append(rising, len(shares))
 		}
 		shares = append(shares, r.Share())
@@ -170,7 +243,7 @@ func widest(steps row.Spans[step], spare int) (_ row.Spans[step], added int) {
 			}
 		}
 		if splits > 0 && added+splits > spare {
-			steps[i].Value.waitsFor = waitRound
+			steps[i].Value.waitsFor = waitSpans
 		} else {
 			added += splits
 		}

@@ -101,15 +101,20 @@ func (p *Purger) tableStatus(surveyed *survey, t *schema.Table) TableSpace {
 }
 
 // describeWaits groups a table's spans by what they wait for. problem is what keeps a member from doing its part.
-func describeWaits(steps row.Spans[step], holds row.Spans[string], problem string) (text string, groups []RangesSpace) {
+func describeWaits(steps row.Spans[step], holds row.Spans[hold], problem string) (text string, groups []RangesSpace) {
 	shares, purged := map[string]float64{}, map[string]int64{}
-	for r, next := range steps.All() {
+	explained := row.Combine(steps, holds, func(next step, held hold) step {
 		why := cmp.Or(problem, next.waitsFor, waitRound)
-		if held := holds.At(r.End); held != "" && held == next.waitsFor {
-			why = held
-		} else if next.from.InRound() {
+		if next.from.InRound() {
 			why = cmp.Or(next.waitsFor, problem, "a repair of its replicas")
+		} else if next.waitsFor == waitBackdated {
+			why = waitBackdated
 		}
+		next.waitsFor = cmp.Or(held.replica, held.reason, why)
+		return next
+	})
+	for r, next := range explained.All() {
+		why := next.waitsFor
 		if lowest, seen := purged[why]; !seen || next.from.Agreed < lowest {
 			purged[why] = next.from.Agreed
 		}

@@ -1,8 +1,6 @@
 package purge
 
 import (
-	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -18,157 +16,105 @@ const (
 	waitBackdated = "clients that write with old timestamps"
 	waitGrace     = "gc_grace_seconds"
 	waitRound     = "the next round"
+	waitSpans     = "a time when fewer nodes are down"
 )
 
-// clearance records that all members once answered under a ring, with purging on and without rows or hints of
-// earlier rings. While that ring lasts, rounds may leave members out. The zero value is none.
-type clearance struct {
-	Ring       uint64
-	HintWindow time.Duration // the longest max_hint_window of any member
-}
+// These follow the address of a node.
+const (
+	waitCleanup  = ", which has not confirmed its cleanup since the ring changed"
+	waitDeferred = ", which may hold logged batches or old writes at ANY"
+)
 
 // survey is what follows from the members' reports under one state. It has no clock and does no I/O.
 type survey struct {
 	st      *metalog.State
 	reports []report // in the order of st.Members
 
-	absent []vnodes.HostID // the members without a report
-	full   []vnodes.HostID // the members whose disks refuse writes
+	absent   []vnodes.HostID // the members without a report
+	isAbsent map[vnodes.HostID]bool
+	full     []vnodes.HostID // the members whose disks refuse writes
 	// away is the address of an absent member that may return with hints and batches; "": there is none.
 	away       string
 	heldAll    string // what all ranges of all tables wait for; "": nothing
 	hintWindow time.Duration
 	deferred   map[row.StorageID]bool
-	held       map[*vnodes.Placement]row.Spans[string] // caches heldRanges
+	majority   bool   // enough members have answered to know of every announcement
+	delivered  uint64 // the lowest metalog.Clearance.Delivered
+
+	held     map[*vnodes.Placement]row.Spans[hold] // caches heldRanges
+	outcomes map[turnsOfStage]turnOutcome          // caches takeTurn
 }
 
 func newSurvey(st *metalog.State, reports []report) *survey {
-	s := &survey{st: st, reports: reports, deferred: map[row.StorageID]bool{}}
-	s.held = map[*vnodes.Placement]row.Spans[string]{}
-	cleared, silent, off := true, "", ""
+	s := &survey{
+		st: st, reports: reports, deferred: map[row.StorageID]bool{}, isAbsent: map[vnodes.HostID]bool{},
+		held: map[*vnodes.Placement]row.Spans[hold]{}, outcomes: map[turnsOfStage]turnOutcome{},
+	}
+	for _, id := range st.Deferred {
+		s.deferred[id] = true
+	}
+	var uncleared, silent, off string
 	for i := range reports {
 		r, m := &reports[i], &st.Members[i]
+		window := st.Clearances[m.ID].HintWindow
+		s.hintWindow = max(s.hintWindow, window, r.More.HintWindow)
 		if r.Off {
 			off = m.Address
 		}
 		if r.err != nil {
-			s.absent, silent = append(s.absent, m.ID), m.Address
+			s.absent, s.isAbsent[m.ID], silent = append(s.absent, m.ID), true, m.Address
 			if m.State != vnodes.StateRemoving {
-				s.away = m.Address
+				if s.away = m.Address; window == 0 {
+					uncleared = m.Address
+				}
 			}
 			continue
 		}
 		if r.More.Full {
 			s.full = append(s.full, m.ID)
 		}
-		cleared = cleared && r.More.Clearance.Ring == st.RingEpoch
-		s.hintWindow = max(s.hintWindow, r.More.HintWindow, r.More.Clearance.HintWindow)
 		for _, id := range r.More.Deferred {
 			s.deferred[id] = true
 		}
 	}
+	_, s.delivered = st.ConfirmedByAll()
+	s.majority = s.hearsMajority()
 	switch {
 	case off != "":
 		s.heldAll = off
 	case !bySpans(st) && st.Moving():
 		s.heldAll = waitStreaming
-	case !bySpans(st), 2*len(s.absent) >= len(reports): // a minority could miss an announcement
+	case !bySpans(st), !s.majority:
 		s.heldAll = silent
-	case !cleared && s.away != "":
-		s.heldAll = s.away + ", which has not confirmed its cleanup since the ring changed"
+	case uncleared != "":
+		s.heldAll = uncleared + waitCleanup
 	}
 	return s
 }
 
+// hearsMajority reports whether more than half of the members have answered, so that no announcement is missed. That
+// must also hold without the new members, because an announcement may be older than they are.
+func (s *survey) hearsMajority() bool {
+	known, absent := 0, 0
+	for id, c := range s.st.Clearances {
+		if c.HintWindow != 0 {
+			if known++; s.isAbsent[id] {
+				absent++
+			}
+		}
+	}
+	return 2*len(s.absent) < len(s.reports) && (s.away == "" || absent == 0 || 2*absent < known)
+}
+
 // bySpans reports whether rounds may leave out ranges and members.
 func bySpans(st *metalog.State) bool { return st.Version >= metalog.HorizonSpansSince }
-
-// news returns what the members have to record, or nil if all that answered have it.
-func (s *survey) news() *news {
-	n := &news{Deferred: slices.Sorted(maps.Keys(s.deferred))}
-	switch {
-	case slices.ContainsFunc(s.reports, func(r report) bool { return r.Off }):
-		n.Clearance = &clearance{}
-	case !slices.ContainsFunc(s.reports, func(r report) bool { return r.err != nil || !r.More.CleanedUp }):
-		n.Clearance = &clearance{Ring: s.st.RingEpoch}
-		for i := range s.reports {
-			n.Clearance.HintWindow = max(n.Clearance.HintWindow, s.reports[i].More.HintWindow)
-		}
-	}
-	lacks := func(r report) bool {
-		return r.err == nil && (len(r.More.Deferred) < len(n.Deferred) || n.Clearance != nil && r.More.Clearance != *n.Clearance)
-	}
-	if !bySpans(s.st) || !slices.ContainsFunc(s.reports, lacks) {
-		return nil
-	}
-	return n
-}
-
-// heldRanges returns for each token the absent replica or the move that it waits for, or "".
-func (s *survey) heldRanges(t *schema.Table) row.Spans[string] {
-	place := s.st.Ring.Place(s.st.Catalog.ReplicationOf(t, s.st.Ring))
-	held, known := s.held[place]
-	if known {
-		return held
-	}
-	ranges := map[string][]vnodes.Range{}
-	for _, r := range place.Ranges() { // a token that two spans of an ordered table share waits for both
-		replicas := r.Replicas.Old
-		if r.Replicas.Moving() {
-			ranges[waitStreaming] = append(ranges[waitStreaming], r.Range)
-		} else if i := slices.IndexFunc(replicas, s.isAbsent); i >= 0 {
-			ranges[replicas[i].Address] = append(ranges[replicas[i].Address], r.Range)
-		}
-	}
-	for _, why := range slices.Sorted(maps.Keys(ranges)) {
-		held = holdAlso(held, row.TokensOf(ranges[why]...), why)
-	}
-	s.held[place] = held
-	return held
-}
-
-func (s *survey) isAbsent(n *vnodes.Node) bool { return slices.Contains(s.absent, n.ID) }
-
-// holdAlso gives a reason to those of some tokens that have none.
-func holdAlso(held row.Spans[string], tokens row.Spans[bool], why string) row.Spans[string] {
-	return row.Combine(held, tokens, func(was string, chosen bool) string {
-		if chosen {
-			return cmp.Or(was, why)
-		}
-		return was
-	})
-}
-
-// holds returns for each token of a table what keeps it out of rounds, or "". Tokens with waitBackdated do take part,
-// below a lower limit.
-func (s *survey) holds(t *schema.Table) row.Spans[string] {
-	all := s.heldAll
-	// A series table can't be reopened for the hints of a node that was cut off.
-	if all == "" && s.away != "" && (s.deferred[t.Storage] || t.Series != nil) {
-		all = s.away + ", which may hold logged batches or old writes at ANY"
-	}
-	held := holdAlso(s.heldRanges(t), row.OneSpan(true), all)
-	for i := range s.reports {
-		if r := &s.reports[i]; r.byTable[t.Storage].Marked {
-			held = holdAlso(held, r.marksOf(t.Storage).Tokens, waitBackdated)
-		}
-	}
-	if bySpans(s.st) && t.Series == nil { // a series table stores its write times relative to one horizon
-		return held
-	}
-	for _, why := range held.All() {
-		if all == "" || all == waitBackdated {
-			all = cmp.Or(why, all)
-		}
-	}
-	return row.OneSpan(all)
-}
 
 // step is what happens next to a span: it rises by one stage, or waits.
 type step struct {
 	from     row.Horizon
 	to       int64
 	waitsFor string // "": it rises
+	turn     bool   // the present members do their part, but the stage needs further turns
 }
 
 // tally combines the members' reports of one table. Times are µs.
@@ -210,20 +156,21 @@ func (s *survey) tally(t *schema.Table, grace int64) tally {
 func (s *survey) plan(t *schema.Table, grace, sinceClose int64) row.Spans[step] {
 	sum, horizons := s.tally(t, grace), s.st.Horizons.Spans(t.Storage)
 	unfinished, worthwhile := false, false
-	steps := row.Combine(horizons, s.holds(t), func(h row.Horizon, held string) step {
-		next, limit := s.stepOf(t, &sum, h, held)
-		// An unannounced hint becomes a new write. It has to expire before the tombstones that have followed it go.
-		agrees := next.waitsFor == "" && h.Agreed < h.Sealed
-		if agrees && s.away != "" && sinceClose < s.hintWindow.Microseconds() {
-			next.waitsFor = s.waitHints()
-		}
-		if next.waitsFor == "" {
-			unfinished = unfinished || h.InRound()
-			worthwhile = worthwhile || !h.InRound() && limit > h.Agreed+sum.pause
+	steps := row.Combine(horizons, s.holds(t), func(h row.Horizon, held hold) step {
+		next := step{from: h, to: h.Closed, waitsFor: held.reason}
+		switch {
+		case held.reason != "":
+		case h.InRound():
+			next = s.continueRound(t, &sum, h, held, sinceClose)
+			unfinished = unfinished || next.waitsFor == "" || held.replica == ""
+		default:
+			var limit int64
+			next, limit = s.beginRound(t, &sum, h, held)
+			worthwhile = worthwhile || next.waitsFor == "" && limit > h.Agreed+sum.pause
 		}
 		return next
 	})
-	if len(s.full) > 0 && bySpans(s.st) && t.Series == nil {
+	if len(s.full) > 0 && bySpans(s.st) {
 		var others bool
 		steps, others = s.fullRangesLast(t, steps)
 		unfinished = others || unfinished && !sum.failing
@@ -268,25 +215,62 @@ func (s *survey) waitHints() string {
 	return s.away + ", until its hints are older than max_hint_window"
 }
 
-// stepOf returns the step that a span could take, and the highest timestamp that it may be closed to.
-func (s *survey) stepOf(t *schema.Table, sum *tally, h row.Horizon, held string) (next step, limit int64) {
-	limit, limitedBy, hintsExpired := sum.limit, waitGrace, row.Never
-	if held == waitBackdated {
-		limit, limitedBy, held = sum.markedLimit, waitBackdated, ""
+// hintsExpired returns the timestamp up to which no hint of an ordinary write is left on or for an absent member. At
+// ANY, such a hint may be the only copy of its write.
+func (s *survey) hintsExpired(sum *tally) int64 {
+	if s.away == "" {
+		return row.Never
 	}
-	if s.away != "" { // at ANY, its hint may be the only copy of a write
-		hintsExpired = sum.limit - s.hintWindow.Microseconds()
+	return sum.limit - s.hintWindow.Microseconds()
+}
+
+// undelivered returns the address of a member that has yet to confirm a round's close. It prefers an absent member.
+func (s *survey) undelivered(h row.Horizon) (address string) {
+	for i := range s.st.Members {
+		m := &s.st.Members[i]
+		if m.State != vnodes.StateRemoving && s.st.Clearances[m.ID].Delivered < closeEpoch(h) {
+			if address = m.Address; s.isAbsent[m.ID] {
+				break
+			}
+		}
 	}
-	if sum.due <= limit && hintsExpired < limit {
-		limit, limitedBy = hintsExpired, s.waitHints()
+	return address
+}
+
+// continueRound returns the step of a span that is in a round.
+func (s *survey) continueRound(t *schema.Table, sum *tally, h row.Horizon, held hold, sinceClose int64) step {
+	next, seals := step{from: h, to: h.Closed}, h.Sealed < h.Closed
+	switch {
+	case s.away == "", s.delivered >= closeEpoch(h):
+	case seals && (s.deferred[t.Storage] || t.Series != nil): // a series table can't be reopened for late hints
+		next.waitsFor = s.undelivered(h) + waitDeferred
+	case seals && h.Closed > s.hintsExpired(sum):
+		next.waitsFor = s.waitHints()
+	case !seals && sinceClose < s.hintWindow.Microseconds():
+		// An unannounced hint becomes a new write. It has to expire before the tombstones that have followed it go.
+		next.waitsFor = s.waitHints()
+	}
+	if next.waitsFor == "" && held.replica != "" {
+		if turn := s.takeTurn(h, held.turns); held.minority || !turn.advances && !turn.completes {
+			next.waitsFor = held.replica
+		} else {
+			next.turn = !turn.completes
+		}
+	}
+	return next
+}
+
+// beginRound returns the close of a span, and the highest timestamp that it may be closed to. A close needs no replica.
+func (s *survey) beginRound(t *schema.Table, sum *tally, h row.Horizon, held hold) (next step, limit int64) {
+	limit, limitedBy := sum.limit, waitGrace
+	if held.backdated {
+		limit, limitedBy = sum.markedLimit, waitBackdated
+	}
+	if expired := s.hintsExpired(sum); sum.due <= limit && expired < limit {
+		limit, limitedBy = expired, s.waitHints()
 	}
 	next = step{from: h, to: h.Closed}
 	switch {
-	case held != "":
-		next.waitsFor = held
-	case h.Sealed < h.Closed && h.Closed > hintsExpired:
-		next.waitsFor = s.waitHints()
-	case h.InRound():
 	case t.Options.Restoring(): // one replica's tombstone has to be there when another's older row comes
 		next.waitsFor = "the end of a restore"
 	case !sum.swept:

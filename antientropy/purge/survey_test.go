@@ -43,38 +43,61 @@ func (c *cluster) mustPropose(t *testing.T, e metalog.Entry) {
 // lastIsDown returns reports with a tombstone at 500 and a limit of 1000.
 func lastIsDown() []report {
 	census := storage.Census{Due: 500, Newest: 500, NewestDue: 500}
-	up := report{More: moreReport{Clearance: clearance{Ring: 1}}}
+	up := report{More: moreReport{HintWindow: 1}}
 	up.byTable = map[row.StorageID]tableReport{1: {Census: census, Limit: 1000, Watched: true}}
 	return []report{up, up, {err: errors.New("down")}}
 }
 
+// clear gives all members their clearances.
+func (c *cluster) clear(t *testing.T) *cluster {
+	e := metalog.Entry{Kind: metalog.EntryConfirm, Ring: c.state.RingEpoch}
+	for _, m := range c.state.Members {
+		e.Confirmations = append(e.Confirmations,
+			metalog.Confirmation{Member: m.ID, HintWindow: 1, Drained: c.state.Epoch, CleanedUp: true})
+	}
+	c.mustPropose(t, e)
+	return c
+}
+
 func TestWhatAnAbsentMemberHolds(t *testing.T) {
+	type state = metalog.State
+	last := vnodes.HostID{3}
 	for name, x := range map[string]struct {
-		version byte
-		change  func(*report)
-		want    string // what the first member's range waits for
+		change func(*state, *report)
+		want   string // what the seal of the first member's range waits for
 	}{
-		"only its ranges":   {17, func(*report) {}, ""},
-		"an upgrade":        {16, func(*report) {}, "node2"},
-		"no clearance":      {17, func(r *report) { r.More.Clearance.Ring = 0 }, "cleanup"},
-		"deferred writes":   {17, func(r *report) { r.More.Deferred = []row.StorageID{1} }, "logged batches"},
-		"hints that remain": {17, func(r *report) { r.More.Clearance.HintWindow = 501_000 }, "max_hint_window"},
-		"no majority":       {17, func(r *report) { r.err = errors.New("down") }, "node2"},
+		"only its ranges": {func(*state, *report) {}, ""},
+		"an upgrade":      {func(st *state, _ *report) { st.Version = 16 }, "node2"},
+		"no clearance":    {func(st *state, _ *report) { delete(st.Clearances, last) }, "cleanup"},
+		"deferred writes": {func(_ *state, r *report) { r.More.Deferred = []row.StorageID{1} }, "logged batches"},
+		"a series table":  {func(st *state, _ *report) { tablesOf(st)[0].Series = &schema.Series{} }, "logged batches"},
+		"no majority":     {func(_ *state, r *report) { r.err = errors.New("down") }, "node2"},
+		"a new majority":  {func(st *state, _ *report) { delete(st.Clearances, vnodes.HostID{2}) }, "node2"},
+		"hints that remain": {func(st *state, _ *report) {
+			st.Clearances[last] = metalog.Clearance{HintWindow: 501_000}
+		}, "max_hint_window"},
+		"a former range": {func(st *state, _ *report) {
+			st.Clearances[last].Moved[0] = row.TokensOf(row.OnlyToken(0))
+		}, "cleanup"},
 	} {
-		st, reports := threeMembers(t, x.version).State(), lastIsDown()
-		x.change(&reports[1])
-		steps := newSurvey(st, reports).plan(tablesOf(st)[0], 8, row.Never)
-		if got := steps.At(0).waitsFor; !strings.Contains(got, x.want) || x.want == "" && got != "" || steps.At(20).waitsFor != "node2" {
+		c, reports := threeMembers(t, 17).clear(t), lastIsDown()
+		closing := metalog.Raise{Table: 1, From: row.NoHorizon, To: 500, Tokens: row.OneSpan(true)}
+		c.mustPropose(t, metalog.Entry{Kind: metalog.EntryRaiseSpans, Ring: 1, Raises: []metalog.Raise{closing}})
+		x.change(c.state, &reports[1])
+		steps := newSurvey(c.state, reports).plan(tablesOf(c.state)[0], 8, row.Never)
+		got := steps.At(0).waitsFor
+		if !strings.Contains(got, x.want) || x.want == "" && got != "" || !strings.HasPrefix(steps.At(20).waitsFor, "node2") {
 			t.Errorf("%s: %+v", name, steps)
 		}
 	}
 }
 
 func TestPurgeOffOutlastsItsNode(t *testing.T) {
-	reports := lastIsDown()
+	c, reports := threeMembers(t, 17).clear(t), lastIsDown()
 	reports[2].Off = true
-	if n := newSurvey(threeMembers(t, 17).State(), reports).news(); n == nil || *n.Clearance != (clearance{}) {
-		t.Errorf("the clearance is not withdrawn: %+v", n)
+	c.mustPropose(t, *newSurvey(c.state, reports).confirmations())
+	if newSurvey(c.state, lastIsDown()).heldAll == "" {
+		t.Error("the clearance is not withdrawn")
 	}
 }
 
@@ -130,30 +153,54 @@ func TestQuestionsOfAndForOlderReleases(t *testing.T) {
 	}
 }
 
-func TestHintsOfEarlierRingsDelayTheClearance(t *testing.T) {
-	m := &member{cluster: threeMembers(t, 17), undelivered: errors.New("hints")}
-	p, st := &Purger{Options: Options{Node: m}}, m.State()
-	awaits := func(member byte) bool {
-		return p.hintTargets(st, tablesOf(st)[0], row.TokensOf(row.OnlyToken(0)))(vnodes.HostID{member})
+func TestWhichHintsAStageAwaits(t *testing.T) {
+	m := &member{cluster: threeMembers(t, 17).clear(t), undelivered: errors.New("hints")}
+	p, st := &Purger{Options: Options{Self: vnodes.HostID{1}, Node: m}}, m.State()
+	awaits := func(member byte, absent ...vnodes.HostID) bool {
+		return p.hintTargets(st, tablesOf(st)[0], row.TokensOf(row.OnlyToken(0)), absent)(vnodes.HostID{member})
 	}
-	if p.cleanedUp(1) || !awaits(3) {
-		t.Error("a hint for a former replica is ignored")
+	if !awaits(3) || awaits(3, vnodes.HostID{3}) {
+		t.Error("a hint for a former replica must count exactly while that replica is present")
 	}
-	m.undelivered, p.mu.clearance.Ring = nil, 1
-	if !p.cleanedUp(1) || !awaits(1) || awaits(3) {
-		t.Error("with a clearance, exactly the hints for the replica must count")
+	if m.undelivered = nil; !awaits(1) || awaits(3) {
+		t.Error("without hints of earlier rings, exactly the hints for the replica must count")
 	}
 }
 
-func TestSeriesTableAwaitsAMemberWithoutAReplica(t *testing.T) {
-	st := threeMembers(t, 17).State()
-	table, s := tablesOf(st)[0], newSurvey(st, lastIsDown())
-	s.absent = nil // no range is held
-	if why := s.holds(table).At(0); why != "" {
-		t.Fatalf("an ordinary table waits for %s", why)
+func TestDeliveryFollowsDrainsBatchesAndHints(t *testing.T) {
+	m, pending := &member{cluster: threeMembers(t, 17)}, errors.New("pending")
+	p := &Purger{Options: Options{Self: vnodes.HostID{1}, Node: m}}
+	want := func(epoch uint64, when string) {
+		if got := p.delivered(m.state, []row.StorageID{1}); got != epoch {
+			t.Errorf("%s: epoch %d is delivered, want %d", when, got, epoch)
+		}
 	}
-	table.Series = &schema.Series{}
-	if why := s.holds(table).At(0); !strings.Contains(why, "node2") {
-		t.Errorf("a series table waits for %q", why)
+	want(0, "before the others have drained")
+	m.clear(t)
+	m.unreplayed = pending
+	want(0, "with a batch")
+	m.unreplayed, m.undelivered = nil, pending
+	want(0, "with its hints")
+	m.undelivered = nil
+	want(m.state.Epoch-1, "in the end")
+}
+
+func TestWhichComparisonsAreRepeated(t *testing.T) {
+	first, sealed := &goal{ring: 1}, row.OneSpan(row.Horizon{Closed: 5, Sealed: 5})
+	turn, _ := metalog.Turns{}.After([]vnodes.HostID{{3}}, true)
+	lives := []uint64{1, 2}
+	for name, x := range map[string]struct {
+		later  comparison
+		serves bool
+	}{
+		"a move elsewhere":   {comparison{&goal{ring: 2}, sealed, lives, false}, true},
+		"a restart":          {comparison{first, sealed, []uint64{1, 3}, false}, false},
+		"the next round":     {comparison{first, row.OneSpan(row.Horizon{Closed: 6, Sealed: 6}), lives, false}, false},
+		"the same turn":      {comparison{first, sealed, lives, true}, true},
+		"the following turn": {comparison{&goal{ring: 1, turns: row.OneSpan(turn)}, sealed, lives, true}, false},
+	} {
+		if (comparison{first, sealed, lives, x.later.partial}).serves(x.later, row.OnlyToken(0)) != x.serves {
+			t.Errorf("%s: want serves = %t", name, x.serves)
+		}
 	}
 }

@@ -27,6 +27,44 @@ type goal struct {
 	raises []metalog.Raise
 	ring   uint64
 	lives  []uint64
+	absent []vnodes.HostID
+	turns  row.Spans[metalog.Turns] // that were taken before
+}
+
+// sealed returns the horizons of the tokens that the goal agrees on, and the zero value at all others.
+func (g *goal) sealed() (all row.Spans[row.Horizon]) {
+	for _, raise := range g.raises {
+		all = row.Combine(all, raise.Tokens, func(h row.Horizon, chosen bool) row.Horizon {
+			if chosen && raise.Agrees() {
+				return raise.From
+			}
+			return h
+		})
+	}
+	return all
+}
+
+// sameTurn reports whether two goals have the same ring and the same turns behind them.
+func (g *goal) sameTurn(other *goal) bool {
+	return g.ring == other.ring && slices.Equal(g.turns, other.turns)
+}
+
+// comparison records that the present replicas of a range were made equal.
+type comparison struct {
+	goal    *goal
+	sealed  row.Spans[row.Horizon] // of that goal
+	lives   []uint64               // of those replicas
+	partial bool                   // other replicas were absent
+}
+
+// serves reports whether a comparison makes a later one of its range unnecessary. It outlasts restarts and moves
+// elsewhere, or a large cluster would never finish.
+func (c comparison) serves(later comparison, r vnodes.Range) bool {
+	if !slices.Equal(c.lives, later.lives) || (c.partial || later.partial) && !c.goal.sameTurn(later.goal) {
+		return false
+	}
+	covered := func(was, is row.Horizon) bool { return was == is || !is.InRound() }
+	return row.Combine(c.sealed, later.sealed, covered).Is(r, true)
 }
 
 // includes reports whether all that a raise would change is part of the goal.
@@ -59,7 +97,7 @@ type table struct {
 
 	goal     *goal // nil: none
 	done     bool
-	compared map[vnodes.Range][]uint64 // for the goal's raises and ring: the owners' lives in which a range agreed. The worker's
+	compared map[vnodes.Range]comparison // belongs to the worker
 	problem  string
 	busy     bool
 
@@ -71,9 +109,8 @@ func (t *table) aim(g goal) {
 	exceeds := func(a, b *goal) bool {
 		return slices.ContainsFunc(a.raises, func(raise metalog.Raise) bool { return !b.includes(raise) })
 	}
-	if t.goal == nil || t.goal.ring != g.ring || exceeds(&g, t.goal) {
-		t.compared = map[vnodes.Range][]uint64{}
-	} else if !exceeds(t.goal, &g) && slices.Equal(t.goal.lives, g.lives) {
+	same := t.goal != nil && t.goal.sameTurn(&g) && !exceeds(&g, t.goal) && !exceeds(t.goal, &g)
+	if same && slices.Equal(t.goal.lives, g.lives) {
 		return
 	}
 	t.goal, t.done = &g, false
@@ -122,12 +159,12 @@ func (p *Purger) jobOf(st *metalog.State, s *schema.Table) (t *table, job func(c
 	if t = p.mu.tables[s.Storage]; t == nil || t.busy || t.hurried > 0 {
 		return nil, nil
 	}
-	h, g, compared := st.Horizons.Of(s.Storage), t.goal, t.compared
+	h, g := st.Horizons.Of(s.Storage), t.goal
 	sweepDue := !p.Off && (t.swept < h.Epoch || p.countDue(t))
 	switch {
 	case g != nil && !t.done && g.current(st):
 		job = func(ctx context.Context) error {
-			err := p.reach(ctx, st, s, g, compared)
+			err := p.reach(ctx, st, s, g, t)
 			if err != nil && sweepDue { // the goal may fail for as long as another node is down or full
 				err = cmp.Or(p.sweep(ctx, st, s, t), err)
 			}
@@ -148,60 +185,77 @@ func (p *Purger) countDue(t *table) bool {
 	return t.behind || p.now() >= t.countAt || p.Now() < t.counted-trustedJump.Microseconds()
 }
 
-// reach does this node's part of a goal. Of an agreement that is to compare the ranges of which it is the first owner.
-func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, g *goal, compared map[vnodes.Range][]uint64) error {
+// reach does this node's part of a goal.
+func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, g *goal, t *table) error {
 	var sealed row.Spans[bool]
 	for _, raise := range g.raises {
 		if raise.Agrees() {
 			sealed = row.Union(sealed, raise.Tokens)
-		} else if err := p.Node.Delivered(ctx, s, raise, p.hintTargets(st, s, raise.Tokens)); err != nil {
+		} else if err := p.Node.Delivered(ctx, s, raise, p.hintTargets(st, s, raise.Tokens, g.absent)); err != nil {
 			return err
 		}
 	}
 	if sealed == nil {
 		return nil
 	}
-	if err := p.Node.Hinted(s, p.hintTargets(st, s, sealed)); err != nil && bySpans(st) {
+	if err := p.Node.Hinted(s, p.hintTargets(st, s, sealed, g.absent)); err != nil && bySpans(st) {
 		return err // the seal may have left this node out, and a hint may be unannounced
 	}
 	if tidy, err := p.Node.Tidy(ctx, st, s, sealed); !tidy {
 		return cmp.Or(err, errors.New("the node has not yet cleaned up ranges that it no longer owns"))
 	}
+	return p.compare(ctx, st, s, g, t)
+}
+
+// compare repairs those ranges of a goal's agreements of which this node is the first present replica.
+func (p *Purger) compare(ctx context.Context, st *metalog.State, s *schema.Table, g *goal, t *table) error {
 	lifeOf := make(map[vnodes.HostID]uint64, len(g.lives))
 	for i, life := range g.lives {
 		lifeOf[st.Members[i].ID] = life
 	}
 	var spans []vnodes.Range
-	livesOf := map[vnodes.Range][]uint64{}
+	sealed, wanted := g.sealed(), map[vnodes.Range]comparison{}
+	isAbsent := func(n *vnodes.Node) bool { return slices.Contains(g.absent, n.ID) }
 	for _, r := range st.Ring.Place(st.Catalog.ReplicationOf(s, st.Ring)).Ranges() {
-		owners := r.Replicas.Old
-		if len(owners) < 2 || owners[0].ID != p.Self || sealed.Is(r.Range, false) {
+		if !r.Replicas.Contains(p.Self) {
 			continue
 		}
-		lives := make([]uint64, len(owners))
-		for i, n := range owners {
-			lives[i] = lifeOf[n.ID]
+		owners := slices.DeleteFunc(slices.Clone(r.Replicas.Old), isAbsent)
+		if len(owners) < 2 || owners[0].ID != p.Self || sealed.Is(r.Range, row.Horizon{}) {
+			continue
 		}
-		if !slices.Equal(compared[r.Range], lives) {
-			spans, livesOf[r.Range] = append(spans, r.Range), lives
+		c := comparison{goal: g, sealed: sealed, partial: len(owners) < len(r.Replicas.Old)}
+		for _, n := range owners {
+			c.lives = append(c.lives, lifeOf[n.ID])
+		}
+		if wanted[r.Range] = c; !t.compared[r.Range].serves(c, r.Range) {
+			spans = append(spans, r.Range)
 		}
 	}
-	agreed, err := p.Node.Agree(ctx, s.Storage, spans)
-	for _, span := range agreed {
-		compared[span] = livesOf[span]
+	agreed, err := p.Node.Agree(ctx, s.Storage, spans, g.absent...)
+	for _, span := range spans {
+		if !slices.Contains(agreed, span) {
+			delete(wanted, span)
+		}
 	}
+	t.compared = wanted
 	return err
 }
 
-// hintTargets returns a test of whether the hints for a node may write to some tokens of a table. With a clearance,
-// only those for the tokens' replicas may.
-func (p *Purger) hintTargets(st *metalog.State, s *schema.Table, tokens row.Spans[bool]) func(vnodes.HostID) bool {
-	p.mu.Lock()
-	cleared := p.mu.clearance.Ring == st.RingEpoch
-	p.mu.Unlock()
-	ranges := st.Ring.Place(st.Catalog.ReplicationOf(s, st.Ring)).Ranges()
+// hintTargets returns a test of whether a stage at some tokens of a table waits for the hints for a node. Once the hints
+// of earlier rings are gone, only those for the tokens' replicas count. The leader has waited for the hints for absent
+// members as it does for the hints on them.
+func (p *Purger) hintTargets(
+	st *metalog.State, s *schema.Table, tokens row.Spans[bool], absent []vnodes.HostID,
+) func(vnodes.HostID) bool {
+	_, cleared := st.Clearances[p.Self]
+	onlyReplicas := cleared && p.olderHintsGone(st.RingEpoch)
+	place := st.Ring.Place(st.Catalog.ReplicationOf(s, st.Ring))
 	return func(id vnodes.HostID) bool {
-		return !cleared || slices.ContainsFunc(ranges, func(r vnodes.RangeReplicas) bool {
+		if m, ok := st.Member(id); cleared && ok && m.State != vnodes.StateRemoving && slices.Contains(absent, id) {
+			return false
+		}
+		return !onlyReplicas || slices.ContainsFunc(place.Ranges(), func(r vnodes.RangeReplicas) bool {
 			return r.Replicas.Contains(id) && !tokens.Is(r.Range, false)
 		})
 	}

@@ -40,6 +40,9 @@ func Apply(s *State, e *Entry) (next *State, target schema.Target, err error) {
 		unchanged := *s
 		next = &unchanged
 	}
+	if s.Confirmed > 0 && next.RingEpoch != s.RingEpoch {
+		next.followRing(*s)
+	}
 	next.Epoch = s.Epoch + 1
 	if v := e.Version(); v >= firstClusterVersion { // only a member that understands v gets past this entry
 		next.Version = max(next.Version, v)
@@ -106,7 +109,9 @@ func change(s *State, e *Entry) (next *State, target schema.Target, err error) {
 		next, err = raise(s, e)
 	case EntryReopen:
 		next = reopen(s, e.Table, row.AllTokens)
-	case EntryRaiseSpans:
+	case EntryConfirm:
+		next = confirm(s, e)
+	case EntryRaiseSpans, EntryTurn:
 		next, err = raiseSpans(s, e)
 	case EntryReopenToken:
 		next = reopenToken(s, e.Table, e.Token)

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes"
@@ -81,7 +82,30 @@ func samples() map[string][]byte {
 		panic("not split")
 	}
 	all["entry-reopen-token"], all["snapshot-spans"] = reopening.Append(nil), st.Append(nil)
+	addClearanceSamples(all, st)
 	return all
+}
+
+func addClearanceSamples(all map[string][]byte, st *State) {
+	apply := func(e *Entry) []byte {
+		e.ID, e.Ring, e.Witnessed = [16]byte{98, byte(st.Epoch)}, st.RingEpoch, st.Epoch
+		var err error
+		if st, _, err = Apply(st, e); err != nil {
+			panic(err)
+		}
+		return e.Append(nil)
+	}
+	e := &Entry{Kind: EntryConfirm, Deferred: []row.StorageID{1}}
+	for _, m := range st.Members {
+		e.Confirmations = append(e.Confirmations, Confirmation{m.ID, time.Hour, 5, 4, true})
+	}
+	all["entry-confirm"] = apply(e)
+	apply(&Entry{Kind: EntrySettle})
+	for _, kind := range []EntryKind{EntryRaiseSpans, EntryTurn} {
+		raise := Raise{Table: 1, From: st.Horizons.At(1, 5), To: 88, Tokens: row.TokensOf(row.OnlyToken(5))}
+		all["entry-turn"] = apply(&Entry{Kind: kind, Raises: []Raise{raise}, Absent: []vnodes.HostID{host(1)}})
+	}
+	all["snapshot-clearances"] = st.Append(nil)
 }
 
 type panics struct{}

@@ -44,10 +44,14 @@ const (
 	EntryRaiseSpans
 	// EntryReopenToken is EntryReopen for Token. After a few of them, it reopens the whole table.
 	EntryReopenToken
+	// EntryConfirm records Confirmations of members, and tables with Deferred writes (clearance.go).
+	EntryConfirm
+	// EntryTurn has the fields of EntryRaiseSpans, and records a turn towards its raises (turns.go).
+	EntryTurn
 )
 
 var kindNames = [...]string{"", "found", "add member", "set state", "remove member", "voters", "schema", "address", "move", "settle", "horizons", "upgrade", "reopen", "datacenter",
-	"raise spans", "reopen token"}
+	"raise spans", "reopen token", "confirm", "turn"}
 
 // String is the kind's name in logs.
 func (k EntryKind) String() string {
@@ -75,6 +79,9 @@ type Entry struct {
 	// Witnessed is the Agreement.Round that all members but the Absent have recorded for an EntryRaiseSpans.
 	Witnessed uint64
 	Absent    []vnodes.HostID
+	// Confirmations and Deferred are what an EntryConfirm records.
+	Confirmations []Confirmation
+	Deferred      []row.StorageID
 	// Upgrade is the cluster version that an EntryUpgrade or an EntryFound sets. Older seed nodes found with 0.
 	Upgrade byte
 	// Datacenter is what an EntryDatacenter records.
@@ -123,6 +130,8 @@ type Founding struct {
 //	               datacenter     ring epoch (uvarint), the datacenter (datacenters.go)
 //	               raise spans    as horizons, then the tokens and the absent members (horizon_spans.go)
 //	               reopen token   storage id, token in two's complement (uvarints)
+//	               confirm        ring epoch, tables and confirmations (clearance.go)
+//	               turn           as raise spans
 //
 //	node:    host id (16), address, DC, rack, weight, state (1), tokens
 //	place:   1, rack, weight, tokens; or 0 if there is none
@@ -220,7 +229,9 @@ func (e *Entry) Append(dst []byte) []byte {
 		dst = appendRaises(appendNumber(dst, e.Ring), e.Raises)
 	case EntryReopen:
 		dst = appendNumber(dst, uint64(e.Table))
-	case EntryRaiseSpans:
+	case EntryConfirm:
+		dst = appendConfirmations(dst, e)
+	case EntryRaiseSpans, EntryTurn:
 		dst = appendRaisedSpans(appendRaises(appendNumber(dst, e.Ring), e.Raises), e)
 	case EntryReopenToken:
 		dst = appendNumber(appendNumber(dst, uint64(e.Table)), uint64(e.Token))
@@ -277,7 +288,7 @@ func DecodeEntry(b []byte) (*Entry, error) {
 		}
 	case EntrySettle:
 		e.Ring = r.number(1<<64 - 1)
-	case EntryHorizons, EntryRaiseSpans, EntryReopen, EntryReopenToken:
+	case EntryHorizons, EntryRaiseSpans, EntryReopen, EntryReopenToken, EntryConfirm, EntryTurn:
 		r.horizonEntry(e)
 	case EntryDatacenter:
 		e.Ring, e.Datacenter = r.number(1<<64-1), r.datacenter()

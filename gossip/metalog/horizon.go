@@ -16,6 +16,8 @@ type Raise struct {
 	To    int64
 	// Tokens are those that an EntryRaiseSpans raises. An EntryHorizons raises all.
 	Tokens row.Spans[bool] `msgpack:"-"`
+	// Turn tells the proposer that the raise belongs into an EntryTurn. It is not encoded.
+	Turn bool `msgpack:"-"`
 }
 
 // Agrees reports whether the raise is a round's last.
@@ -141,8 +143,10 @@ func (r *reader) horizonEntry(e *Entry) {
 		e.Table = r.storage()
 	case EntryReopenToken:
 		e.Table, e.Token = r.storage(), vnodes.Token(r.number(math.MaxUint64))
+	case EntryConfirm:
+		r.confirmations(e)
 	default:
-		if e.Ring, e.Raises = r.number(math.MaxUint64), r.raises(); e.Kind == EntryRaiseSpans {
+		if e.Ring, e.Raises = r.number(math.MaxUint64), r.raises(); e.Kind != EntryHorizons {
 			r.raisedSpans(e)
 		}
 	}

@@ -56,12 +56,17 @@ func (s *State) SpareSpans(table row.StorageID) (ofTable, ofAll int) {
 	return maxSpansOfTable - len(s.Horizons.Spans(table)), ofAll
 }
 
-// raiseSpans applies an EntryRaiseSpans. Its proposer has left out the ranges that move on the entry's ring.
+// raiseSpans applies an EntryRaiseSpans or an EntryTurn. Its proposer has left out the ranges that move on its ring.
 func raiseSpans(s *State, e *Entry) (*State, error) {
 	if e.Ring != s.RingEpoch {
 		return nil, invalid("the ring has changed since epoch %d", e.Ring)
 	}
+	if e.Kind == EntryTurn && (s.Confirmed == 0 || s.Horizons.Epoch > e.Witnessed) { // turns must not overlap
+		return nil, invalid("the purge horizons have changed since epoch %d", e.Witnessed)
+	}
 	next := *s
+	next.Turns = map[row.StorageID]row.Spans[Turns]{}
+	maps.Copy(next.Turns, s.Turns)
 	next.Horizons, next.Attendance = s.Horizons.Next(s.Epoch+1), map[row.StorageID]Attendance{}
 	maps.Copy(next.Attendance, s.Attendance)
 	for _, r := range e.Raises {
@@ -76,7 +81,15 @@ func raiseSpans(s *State, e *Entry) (*State, error) {
 		if !valid {
 			return nil, invalid("the purge horizon of storage %d has changed, or cannot be set to %d", r.Table, r.To)
 		}
-		next.Horizons.Set(r.Table, spans)
+		if e.Kind == EntryTurn {
+			next.changeTurns(r.Table, r.Tokens, func(t Turns) Turns {
+				t, _ = t.After(e.Absent, r.Agrees())
+				return t
+			})
+		} else {
+			next.Horizons.Set(r.Table, spans)
+			next.restartTurns(r.Table, r.Tokens)
+		}
 		if r.Agrees() {
 			a := Attendance{Agreement{s.Epoch + 1, e.Witnessed, r.To}, map[vnodes.HostID]Agreement{}}
 			for _, id := range e.Absent {
@@ -86,6 +99,7 @@ func raiseSpans(s *State, e *Entry) (*State, error) {
 		}
 	}
 	next.forgetDroppedHorizons()
+	maps.DeleteFunc(next.Turns, func(id row.StorageID, _ row.Spans[Turns]) bool { return s.IsDropped(id) })
 	return &next, nil
 }
 

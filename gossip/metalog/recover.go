@@ -122,6 +122,7 @@ func (s *Survey) recovery(in intent, random [16]byte) (*Recovery, error) {
 	next.followOwners()
 	next.Epoch++
 	next.Ring, next.RingEpoch = nil, next.Epoch
+	next.Clearances, next.Turns = nil, nil // lost entries may have moved ranges
 	if next.elect(s.Health); len(next.Voters) == 0 {
 		return nil, fmt.Errorf("%w: none of the reachable nodes has finished joining", ErrInvalid)
 	}

@@ -36,6 +36,12 @@ type State struct {
 	Datacenters vnodes.Datacenters // those that are not active, or are paused
 	Lineage     []Fork             // one for each recovery, oldest first (lineage.go)
 
+	// Purging uses these while members are absent (clearance.go, turns.go).
+	Confirmed  uint64 // epoch of the last EntryConfirm
+	Clearances map[vnodes.HostID]Clearance
+	Deferred   []row.StorageID // the tables that have had deferred writes, ascending
+	Turns      map[row.StorageID]row.Spans[Turns]
+
 	recent []proposal // the last keepEntries, oldest first: by this a duplicate is known
 }
 
@@ -87,7 +93,7 @@ func (s *State) withRing() *State {
 // stateVersion is the newest version of a snapshot, its first byte.
 //
 //	offset  bytes  what
-//	     0      1  version: 7 where there are split horizons or an Attendance, 6 where there are Datacenters or a Lineage, 5 where there is a cluster version, 4 where there are horizons, 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
+//	     0      1  version: 8 after an EntryConfirm, 7 where there are split horizons or an Attendance, 6 where there are Datacenters or a Lineage, 5 where there is a cluster version, 4 where there are horizons, 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
 //	     1         generation, epoch, ring epoch (uvarints)
 //	     …     16  cluster id
 //	     …         name
@@ -99,8 +105,9 @@ func (s *State) withRing() *State {
 //	     …      1  from version 5: the cluster version
 //	     …         from version 6: count of datacenters, each (datacenters.go); the lineage (lineage.go)
 //	     …         from version 7: split horizons and attendance (horizon_spans.go)
+//	     …         from version 8: clearances (clearance.go) and turns (turns.go)
 //	     …         length and bytes of the catalog (vnodes/schema has their diagram)
-const stateVersion = 7
+const stateVersion = 8
 
 // Append writes the whole state, canonical: equal states have equal bytes. DecodeState reads it.
 func (s *State) Append(dst []byte) []byte {
@@ -137,10 +144,16 @@ func (s *State) Append(dst []byte) []byte {
 	if s.version() >= 7 {
 		dst = appendSplitHorizons(dst, s)
 	}
+	if s.version() >= 8 {
+		dst = appendSpansByID(appendClearances(dst, s), s.Turns, appendTurns)
+	}
 	return appendText(dst, string(s.Catalog.Append(nil)))
 }
 
 func (s *State) version() byte {
+	if s.Confirmed > 0 {
+		return 8
+	}
 	if len(s.Horizons.Split)+len(s.Attendance) > 0 {
 		return 7
 	}
@@ -202,6 +215,10 @@ func DecodeState(b []byte) (*State, error) {
 	}
 	if v >= 7 {
 		r.splitHorizons(s)
+	}
+	if v >= 8 {
+		r.clearances(s)
+		s.Turns = readSpansByID(&r, r.turns)
 	}
 	catalog := r.text()
 	if err := r.end("snapshot"); err != nil {

@@ -242,6 +242,10 @@ func TestPurgeDuringOutages(t *testing.T) {
 				copies = append(copies, o.late.takeTapped()...)
 				o.deliverSome(copies)
 			}
+			if s%2 == 1 {
+				o.purgeInTurns(o.write, "t", "u")
+				copies = append(copies, o.late.takeTapped()...)
+			}
 			o.purgeAround("t", 0)
 			o.purgeAround("u", 0)
 			o.deliverSome(copies)
@@ -329,8 +333,10 @@ func TestOnlyTablesWithLoggedBatchesAwaitEveryNode(t *testing.T) {
 		o.kill(4)
 		o.must(consistency.One, "BEGIN BATCH DELETE FROM check.t WHERE p = 1; DELETE FROM check.t WHERE p = 2 APPLY BATCH")
 		o.purgeAround("u", 4)
-		if o.wantWait("logged batches"); o.status().Closed != nil {
-			t.Errorf("a round has begun: %+v", o.status())
+		o.wantWait("logged batches")
+		horizons, _ := o.horizons("t")
+		if slices.ContainsFunc(horizons, func(s row.Span[row.Horizon]) bool { return s.Value.Sealed != row.NoDeletion }) {
+			t.Errorf("a round is sealed: %+v", horizons)
 		}
 	})
 }

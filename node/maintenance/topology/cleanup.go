@@ -16,9 +16,9 @@ import (
 // CleanedUp reports whether this node has deleted all ranges of which it is no replica under a ring.
 func (tm *Manager) CleanedUp(ring uint64) bool { return tm.cleanedRing.Load() == ring }
 
-// Tidy is CleanedUp for some tokens of a table. No cleanup runs while ranges move, so then it looks for rows.
+// Tidy is CleanedUp for some tokens of a table. While the cleanup waits, it looks for rows.
 func (tm *Manager) Tidy(ctx context.Context, st *metalog.State, t *schema.Table, tokens row.Spans[bool]) (bool, error) {
-	if !st.Moving() || st.Datacenters.Merging() || tm.followedRing.Load() != st.RingEpoch {
+	if tm.CleanedUp(st.RingEpoch) || st.Datacenters.Merging() || tm.followedRing.Load() != st.RingEpoch {
 		return tm.CleanedUp(st.RingEpoch), nil
 	}
 	if err := tm.awaitOlderRings(ctx, st); err != nil {
@@ -26,7 +26,11 @@ func (tm *Manager) Tidy(ctx context.Context, st *metalog.State, t *schema.Table,
 	}
 	var unowned []vnodes.Range
 	for _, r := range st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Ranges() {
-		if !r.Replicas.Contains(tm.Self) && !tokens.Is(r.Range, false) {
+		switch last := len(unowned) - 1; {
+		case r.Replicas.Contains(tm.Self), tokens.Is(r.Range, false):
+		case last >= 0 && unowned[last].Upper() == r.Range.Lower():
+			unowned[last] = vnodes.RangeBetween(unowned[last].Lower(), r.Range.Upper())
+		default:
 			unowned = append(unowned, r.Range)
 		}
 	}

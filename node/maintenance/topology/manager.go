@@ -94,7 +94,9 @@ type Parts struct {
 	Repairer    *antientropy.Repairer
 	Hints       *hints.Store
 	Batches     *batchlog.Log
-	Changes     *changes.Service
+	// PublishAnnouncements is that of purge.Purger.
+	PublishAnnouncements func(context.Context) error
+	Changes              *changes.Service
 }
 
 // Manager carries out this node's part in topology changes.

@@ -57,7 +57,7 @@ func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
 		if !applied[m.ID] {
 			return fmt.Errorf("%w for requests that this node accepted before it began to leave", errWaiting)
 		}
-		if err := tm.handOver(st); err != nil {
+		if err := errors.Join(tm.handOver(st), tm.PublishAnnouncements(ctx)); err != nil {
 			return err
 		}
 	}

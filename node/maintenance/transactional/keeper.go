@@ -49,7 +49,7 @@ type Node interface {
 	// Seal is the replica's.
 	Seal(table row.StorageID, epoch uint64)
 	// Agree is antientropy's.
-	Agree(ctx context.Context, table row.StorageID, spans []vnodes.Range) (agreed []vnodes.Range, err error)
+	Agree(ctx context.Context, table row.StorageID, spans []vnodes.Range, absent ...vnodes.HostID) ([]vnodes.Range, error)
 }
 
 // Options of New.

@@ -1,0 +1,75 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/antientropy/purge"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+)
+
+// maxTurns is enough for two rounds of a table that needs every member at every stage.
+const maxTurns = 14
+
+// purgeInTurns keeps machines 3 and 4 down alternately, so that they never meet. It calls write during the first two
+// outages, and requires the tables to be purged past a delete that follows. All machines are up afterwards.
+func (o *outages) purgeInTurns(write func(without int), tables ...string) {
+	o.t.Helper()
+	var since int64
+	purged := func(name string) bool {
+		st := o.node(1).MetadataState()
+		t, _ := st.Catalog.Table("check", name)
+		return purge.Of(st, t).Horizon >= since
+	}
+	for turn := 0; len(tables) > 0; turn++ {
+		if turn == maxTurns {
+			o.t.Fatalf("%v are not purged; t waits for %s", tables, o.status().WaitsFor)
+		}
+		down, up := 3+turn%2, 4-turn%2
+		o.kill(down)
+		o.machines[up-1].turnOn()
+		time.Sleep(noticed)
+		if turn < 2 {
+			write(down)
+			since = time.Now().Add(-time.Millisecond).UnixMicro()
+			for _, name := range tables {
+				o.must(consistency.One, "DELETE FROM check."+name+" WHERE p = -1")
+			}
+		}
+		if time.Sleep(5 * time.Second); turn > 0 {
+			tables = slices.DeleteFunc(tables, purged)
+		}
+	}
+	o.start(4)
+	time.Sleep(noticed)
+}
+
+// Each of the two machines misses deletes, whose hints expire.
+func TestEveryKindOfTableIsPurgedInTurns(t *testing.T) {
+	tellOutages(t, 1, 3, time.Second, func(o *outages) {
+		const columns = " (p int, c timestamp, v double, PRIMARY KEY (p, c)) WITH gc_grace_seconds = 0 AND "
+		o.play("CREATE TABLE check.points" + columns + "series = {'keep': '30d'}")
+		o.play("CREATE TABLE check.lookup" + columns + "replicated = 'all'")
+		tables := []string{"t", "u", "points", "lookup"}
+		for i, c := range []string{"0", "0", "currentTimestamp()", "0"} {
+			for p := range 18 {
+				o.must(consistency.All, fmt.Sprintf("INSERT INTO check.%s (p, c, v) VALUES (%d, %s, 1)", tables[i], p, c))
+			}
+		}
+		o.purgeInTurns(func(down int) {
+			o.must(consistency.Quorum, "BEGIN BATCH DELETE FROM check.u WHERE p IN (-2, -3) APPLY BATCH")
+			for _, name := range tables {
+				for p := down % 3; p < 18; p += 3 {
+					o.must(consistency.Quorum, fmt.Sprintf("DELETE FROM check.%s WHERE p = %d", name, p))
+				}
+			}
+		}, slices.Clone(tables)...)
+		for _, name := range tables {
+			if rows := o.must(consistency.All, "SELECT p FROM check."+name); len(rows) != 6 {
+				t.Errorf("%s has the rows %v", name, rows)
+			}
+		}
+	})
+}
