@@ -39,6 +39,9 @@ func (r *Repairer) Run(ctx context.Context) {
 		}
 		t, wait := r.next()
 		run.After(wait)
+		if t != nil && r.catchUp(ctx, t) {
+			return nil
+		}
 		if t == nil || r.postponed(ctx, t) {
 			if run.Skip(); windows.Idle() {
 				windows = stream.NewWindows()
@@ -138,13 +141,10 @@ func (r *Repairer) pause() time.Duration { return min(retry, r.Target/10) }
 
 // plan says when a task comes first again. Where owners are down it waits for them to come up. REQUIRES: mu.
 func (t *task) plan(r *Repairer, begun time.Time, down, failed bool) {
-	switch {
-	case !failed:
-		t.settled(begun, r.pause())
-	case down:
-		t.urgent = time.Time{}
-	default:
+	if t.failed = failed && !down; t.failed {
 		t.urgent = begun.Add(r.pause())
+	} else {
+		t.settled(begun, r.pause())
 	}
 }
 

@@ -32,6 +32,8 @@ type task struct {
 	urgent    time.Time     // from when on it comes first; zero: it doesn't
 	latest    time.Time     // the newest suspicion: only a session that began since settles it
 	rest      time.Time     // until when no suspicion makes it urgent
+	caughtUp  time.Time     // when its suspected replicas were last compared alone
+	failed    bool          // its next session has to include all replicas
 	busy      bool          // in a session or a survey
 	unsettled bool          // by a survey: it waits for its session
 	mine      bool          // this node drives it, as of the agenda's view of who is up
@@ -242,6 +244,9 @@ func (r *Repairer) Suspect(id vnodes.HostID) {
 		}
 	}
 	r.mu.suspects[id] = at
+	if _, shares := r.mu.agenda.owners[id]; !shares {
+		return
+	}
 	for _, t := range r.mu.tasks {
 		if t.owned(id) {
 			t.suspect(at)
@@ -261,8 +266,10 @@ func (r *Repairer) LostHints(id vnodes.HostID) {
 	if err != nil {
 		return // there is nothing in it that can't be encoded
 	}
-	for _, n := range r.View().Ring.Nodes() {
-		if n.ID != r.Self && r.Alive(n.ID) { // who is not up looks at its ranges, and others at it, when it comes up
+	view := r.View()
+	drivers := r.driversOf(view, id)
+	for _, n := range view.Ring.Nodes() {
+		if n.ID != r.Self && drivers[n.ID] { // who is not up looks at its ranges, and others at it, when it comes up
 			r.tellSuspect(r.Peer(n), body, suspectTries)
 		}
 	}

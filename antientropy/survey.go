@@ -58,7 +58,7 @@ func (r *Repairer) claimFollowers(first *task) (tasks []*task, gap time.Duration
 			break
 		}
 		t.busy = true
-		if r.place(t); wanted(t) {
+		if r.place(t); wanted(t) && len(r.suspectedPeers(t)) == 0 {
 			tasks = append(tasks, t)
 		} else {
 			passed = append(passed, t)

@@ -51,7 +51,7 @@ func TestEveryKindOfTableIsPurgedInTurns(t *testing.T) {
 	tellOutages(t, 1, 3, time.Second, func(o *outages) {
 		const columns = " (p int, c timestamp, v double, PRIMARY KEY (p, c)) WITH gc_grace_seconds = 0 AND "
 		o.play("CREATE TABLE check.points" + columns + "series = {'keep': '30d'}")
-		o.play("CREATE TABLE check.lookup" + columns + "replicated = 'all'")
+		o.play("CREATE TABLE check.lookup" + columns + "replicated = 'everywhere'")
 		tables := []string{"t", "u", "points", "lookup"}
 		for i, c := range []string{"0", "0", "currentTimestamp()", "0"} {
 			for p := range 18 {
