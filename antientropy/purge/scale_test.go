@@ -108,8 +108,12 @@ func (c *largeCluster) purged() bool {
 
 func TestLargeClusterThatIsNeverWhole(t *testing.T) {
 	const tables, maxOutages = 300, 20
-	for _, nodes := range []int{100, 1000}[:testscale.Count(1, 1, 2)] {
-		for _, racks := range []int{3, 10}[:testscale.Count(1, 1, 2)] {
+	sizes, layouts := []int{100}, []int{3}
+	if testscale.AtLeast(testscale.Full) {
+		sizes, layouts = []int{100, 1000}, []int{3, 10}
+	}
+	for _, nodes := range sizes {
+		for _, racks := range layouts {
 			c := newLargeCluster(t, nodes, racks, tables)
 			c.apply(&metalog.Entry{Kind: metalog.EntryConfirm, Deferred: []row.StorageID{1, tables}})
 			c.lead(func(i int) bool { return i%racks == 0 })

@@ -34,15 +34,15 @@ func (o *outages) purgeInTurns(write func(without int), tables ...string) {
 		if turn < 2 {
 			write(down)
 			since = time.Now().Add(-time.Millisecond).UnixMicro()
-			for _, name := range tables {
-				o.must(consistency.One, "DELETE FROM check."+name+" WHERE p = -1")
-			}
+		}
+		for _, name := range tables { // no round begins without a tombstone
+			o.must(consistency.One, "DELETE FROM check."+name+" WHERE p = -1")
 		}
 		if time.Sleep(5 * time.Second); turn > 0 {
 			tables = slices.DeleteFunc(tables, purged)
 		}
 	}
-	o.start(4)
+	o.start(len(o.node(1).MetadataState().Members))
 	time.Sleep(noticed)
 }
 
