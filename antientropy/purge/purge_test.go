@@ -101,7 +101,9 @@ func (m *member) MarkHints() func() bool {
 func (m *member) Delivered(context.Context, *schema.Table, metalog.Raise, func(vnodes.HostID) bool) error {
 	return locked(m.cluster, func() error { return m.undelivered })
 }
-func (m *member) Agree(_ context.Context, _ row.StorageID, spans []vnodes.Range, _ ...vnodes.HostID) ([]vnodes.Range, error) {
+func (m *member) Agree(
+	_ context.Context, _ row.StorageID, spans []vnodes.Range, _ ...vnodes.HostID,
+) ([]vnodes.Range, error) {
 	for i := range spans {
 		if err := locked(m.cluster, func() error { m.compared++; return m.unequal }); err != nil {
 			return spans[:i], err

@@ -205,7 +205,8 @@ func (p *Purger) raises(s *survey) (all []metalog.Raise) {
 			if next.waitsFor == "" && !seen[next] {
 				seen[next] = true
 				tokens := row.MapSpans(steps, func(other step) bool { return other == next })
-				all = append(all, metalog.Raise{Table: t.Storage, From: next.from, To: next.to, Tokens: tokens, Turn: next.turn})
+				raise := metalog.Raise{Table: t.Storage, From: next.from, To: next.to, Tokens: tokens, Turn: next.turn}
+				all = append(all, raise)
 			}
 		}
 	}

@@ -35,7 +35,8 @@ func newLargeCluster(t *testing.T, nodes, racks, tables int) *largeCluster {
 	}
 	c.mustPropose(t, metalog.Entry{Kind: metalog.EntryFound, Found: found, Upgrade: 17})
 	changes := []schema.Change{
-		{Op: schema.CreateKeyspace, Keyspace: "k", Class: "NetworkTopologyStrategy", Replication: map[string]string{"d": "3"}},
+		{Op: schema.CreateKeyspace, Keyspace: "k", Class: "NetworkTopologyStrategy",
+			Replication: map[string]string{"d": "3"}},
 	}
 	for i := range tables {
 		changes = append(changes, schema.Change{Op: schema.CreateTable, Keyspace: "k", Name: fmt.Sprint("t", i),
@@ -103,7 +104,8 @@ func (c *largeCluster) lead(down func(member int) bool) {
 }
 
 func (c *largeCluster) purged() bool {
-	return !slices.ContainsFunc(tablesOf(c.state), func(t *schema.Table) bool { return Of(c.state, t).Horizon < deletedAt })
+	waits := func(t *schema.Table) bool { return Of(c.state, t).Horizon < deletedAt }
+	return !slices.ContainsFunc(tablesOf(c.state), waits)
 }
 
 func TestLargeClusterThatIsNeverWhole(t *testing.T) {
@@ -134,7 +136,8 @@ func TestLargeClusterThatIsNeverWhole(t *testing.T) {
 func TestAbsentMemberHoldsItsPresentAndFormerRanges(t *testing.T) {
 	c := newLargeCluster(t, 12, 3, 1)
 	owned := func() row.Spans[bool] {
-		return row.TokensOf(c.state.Ring.Place(c.state.Catalog.Keyspaces["k"].Replication).Owned(c.state.Members[0].ID)...)
+		place := c.state.Ring.Place(c.state.Catalog.Keyspaces["k"].Replication)
+		return row.TokensOf(place.Owned(c.state.Members[0].ID)...)
 	}
 	held := owned()
 	move := func(step metalog.Step) {

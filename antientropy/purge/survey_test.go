@@ -85,8 +85,8 @@ func TestWhatAnAbsentMemberHolds(t *testing.T) {
 		c.mustPropose(t, metalog.Entry{Kind: metalog.EntryRaiseSpans, Ring: 1, Raises: []metalog.Raise{closing}})
 		x.change(c.state, &reports[1])
 		steps := newSurvey(c.state, reports).plan(tablesOf(c.state)[0], 8, row.Never)
-		got := steps.At(0).waitsFor
-		if !strings.Contains(got, x.want) || x.want == "" && got != "" || !strings.HasPrefix(steps.At(20).waitsFor, "node2") {
+		got, own := steps.At(0).waitsFor, steps.At(20).waitsFor
+		if !strings.Contains(got, x.want) || x.want == "" && got != "" || !strings.HasPrefix(own, "node2") {
 			t.Errorf("%s: %+v", name, steps)
 		}
 	}
