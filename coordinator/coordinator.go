@@ -101,10 +101,14 @@ type ReadRequest struct {
 	Waits bool
 	// MayMatch, unless it is nil, is false for the writes that cannot bring a row among those of Spec.Match.
 	MayMatch func(key, clustering []byte, fragment row.View, now int64) bool
+	// Reduction, unless it is nil, lets other nodes send only what a statement needs (replica.Options.Reduce). The page
+	// may then lack cells and rows, so it must not be merged, compared or stored.
+	Reduction []byte
 
-	settled   bool // a read at SERIAL since whose beginning all rounds have ended
-	inRound   bool // and no other can begin unnoticed
-	spareRows int  // how many of Spec.Nearest.Rows are beyond those needed (nearest.go)
+	run       *scanRun // the part of a scan that it reads, or nil
+	settled   bool     // a read at SERIAL since whose beginning all rounds have ended
+	inRound   bool     // and no other can begin unnoticed
+	spareRows int      // how many of Spec.Nearest.Rows are beyond those needed (nearest.go)
 }
 
 // Local is this node's own replica: the same verbs without the network.

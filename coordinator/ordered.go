@@ -14,7 +14,7 @@ import (
 
 // This file has what ordered tables need of a coordinator: descending scans, and a sample of the load.
 
-// spanRange is firstRange for an ordered table, in either direction. If more is asked for than these replicas have, it
+// spanRange is firstRun for an ordered table, in either direction. If more is asked for than these replicas have, it
 // also returns the position from which the read goes on.
 func spanRange(place *vnodes.Placement, spec storage.ReadSpec) (_ storage.ReadSpec, replicas *vnodes.Replicas, rest *row.Position) {
 	lower, upper := unread(place, &spec)

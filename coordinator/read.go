@@ -38,7 +38,7 @@ type readOp struct {
 	spec     storage.ReadSpec
 	view     *view.View
 	owners   *vnodes.Replicas
-	rest     *row.Position // where a scan of an ordered table goes on with other replicas; nil: nowhere
+	rest     *row.Position // where a scan goes on with other replicas; nil: nowhere
 	rep      vnodes.Replication
 	attempt  int
 	until    time.Time
@@ -54,6 +54,7 @@ type readOp struct {
 	room          []byte          // r.Room; a late answer must not look at r, which its caller may reuse
 	roomTaken     atomic.Bool
 	excluded      []vnodes.HostID // see WithoutReplicas
+	round         *scanRound      // sends the first requests; nil: they travel alone
 
 	mu struct {
 		sync.Mutex
@@ -62,6 +63,7 @@ type readOp struct {
 		next        int            // the next candidate to ask
 		tracker     *consistency.Tracker
 		page        []byte // the first data answer
+		unreduced   int    // its message.ReadReply.Unreduced
 		havePage    bool
 		pagesComing int        // data requests under way
 		digest      [16]byte   // of page
@@ -138,15 +140,15 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		}
 		done(page, err)
 	}
-	if r.Snapshot != nil {
-		c.readSnapshot(ctx, r, EndOf(ctx, begun, timeout), answer)
+	if r.Spec.Key == nil {
+		c.readRange(ctx, r, EndOf(ctx, begun, timeout), answer)
 		return
 	}
-	if r.IfSettled || r.Spec.Match != nil && r.Spec.Match.Global != nil {
-		c.route(ctx, r, EndOf(ctx, begun, timeout), answer)
+	if r.Snapshot != nil || r.IfSettled || r.Spec.Match != nil && r.Spec.Match.Global != nil {
+		c.readOnce(ctx, r, EndOf(ctx, begun, timeout), answer)
 		return
 	}
-	mayShare := r.Spec.Key != nil && excludedReplicas(ctx) == nil
+	mayShare := excludedReplicas(ctx) == nil
 	if mayShare {
 		if page, ok := c.Relief.ReadCopy(r, begun); ok {
 			answer(page, nil)
@@ -162,6 +164,10 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 
 // SendRead reads one page from the replicas. Unlike Read, it takes no place at the gate and is not counted as a request.
 func (c *Coordinator) SendRead(ctx context.Context, r *ReadRequest, until time.Time, done func(page []byte, err error)) {
+	if r.Spec.Key == nil && r.Spec.Among == nil {
+		c.readRange(ctx, r, until, done)
+		return
+	}
 	c.startRead(ctx, r, until, 1, done)
 }
 
@@ -178,6 +184,9 @@ func (c *Coordinator) startRead(ctx context.Context, r *ReadRequest, until time.
 		op.admitted.Leave()
 		done(nil, err)
 		return
+	}
+	if r.run != nil && r.run.round != nil {
+		r.run.round.join(op)
 	}
 	op.deadlines().add(&op.deadline, until, op)
 	op.ask()
@@ -205,10 +214,8 @@ func (op *readOp) findOwners() error {
 		op.owners = place.Replicas(op.spec.Among[0].End, nil)
 	} else if op.spec.Key != nil {
 		op.owners = place.Replicas(op.spec.Token, op.spec.Key)
-	} else if place.HasSpans() {
-		op.spec, op.owners, op.rest = spanRange(place, op.spec)
 	} else {
-		op.spec, op.owners = firstRange(place, op.spec)
+		op.spec, op.owners, op.rest = firstRun(place, op.spec)
 	}
 	return nil
 }
@@ -294,7 +301,7 @@ func (op *readOp) ask() {
 	op.mu.Lock()
 	op.mu.next, op.here = enough, op.r.Waits && op.attempt == 1 && op.single && len(op.owners.Old) == 1
 	first := op.mu.candidates[:op.mu.next]
-	if op.mu.next < len(op.mu.candidates) {
+	if op.mu.next < len(op.mu.candidates) && op.round == nil {
 		op.mu.hurries = true
 		op.c.sparing.add(&op.patience, time.Now().Add(op.c.patience(first, op.c.SpeculateAfter)), (*impatience)(op))
 	}
@@ -320,6 +327,11 @@ func (i *impatience) expire() {
 	op := (*readOp)(i)
 	op.c.stats.Speculated.Add(1)
 	op.span.Add("The replicas are slow: querying one more (speculative retry)")
+	op.replaceSilent()
+}
+
+// replaceSilent asks spare replicas in the place of those that have not answered.
+func (op *readOp) replaceSilent() {
 	op.mu.Lock()
 	var quick []*vnodes.Node
 	for _, n := range op.mu.candidates[:op.mu.next] {
@@ -365,20 +377,30 @@ func (op *readOp) send(n *vnodes.Node, digest bool) {
 		op.mu.pagesComing++
 		op.mu.Unlock()
 	}
-	op.request(n, &op.spec, digest, func(reply *message.ReadReply, err error) {
+	r := &replicaRead{op: op, node: n, digest: digest, mayReduce: !digest}
+	r.done = func(reply *message.ReadReply, err error) {
 		if !digest {
 			op.mu.Lock()
 			op.mu.pagesComing--
 			op.mu.Unlock()
 		}
 		op.answer(n, digest, reply, err)
-	})
+	}
+	if op.round != nil {
+		op.round.add(r)
+		return
+	}
+	r.start(&op.spec)
 }
 
 // request reads from one replica, local or remote, and keeps its latency. The reply is the caller's to keep.
 func (op *readOp) request(n *vnodes.Node, spec *storage.ReadSpec, digest bool, done func(*message.ReadReply, error)) {
 	r := &replicaRead{op: op, node: n, digest: digest, done: done}
-	if n.ID == op.c.Self {
+	r.start(spec)
+}
+
+func (r *replicaRead) start(spec *storage.ReadSpec) {
+	if r.node.ID == r.op.c.Self {
 		r.own(spec)
 		return
 	}
@@ -387,13 +409,14 @@ func (op *readOp) request(n *vnodes.Node, spec *storage.ReadSpec, digest bool, d
 
 // replicaRead is what one replica is asked for.
 type replicaRead struct {
-	op     *readOp
-	node   *vnodes.Node
-	digest bool
-	begun  time.Time
-	done   func(*message.ReadReply, error)
-	reply  message.ReadReply
-	call   rpc.Call // remote
+	op        *readOp
+	node      *vnodes.Node
+	digest    bool
+	mayReduce bool // the page will not be merged
+	begun     time.Time
+	done      func(*message.ReadReply, error)
+	reply     message.ReadReply
+	call      rpc.Call // remote
 }
 
 // remote sends the read to another node.
@@ -411,10 +434,21 @@ func (r *replicaRead) remote(spec *storage.ReadSpec) {
 	r.call = rpc.Call{To: op.c.Cluster.Peer(r.node), Verb: rpc.VerbRead, Timeout: left, Trace: op.r.Trace, Done: r.answered}
 	r.call.Tag = sched.From(op.ctx).Tag()
 	m := message.ReadMessage{Fence: op.fence(), Digest: r.digest, Spec: *spec, Serial: op.serial(), Snapshot: op.snapshotID()}
+	if r.mayReduce {
+		op.allowReduction(&m)
+	}
 	m.Encode(func(body []byte) {
 		r.call.Body = body
 		op.c.Transport.Send(&r.call) // which copies the body
 	})
+}
+
+// allowReduction lets another node reduce its page. Digests still cover whole pages, so the reduced page is used only
+// if the replicas agree in every cell. Otherwise resolve requests whole pages, and only those are merged and repaired.
+func (op *readOp) allowReduction(m *message.ReadMessage) {
+	if op.view.Version >= message.ScanSince {
+		m.Reduction, m.Compared = op.r.Reduction, !op.single
+	}
 }
 
 // answered takes a remote answer, whose bytes are the transport's again when it returns.
@@ -489,7 +523,7 @@ func (op *readOp) answer(n *vnodes.Node, digest bool, reply *message.ReadReply, 
 		return
 	}
 	sum := reply.Digest
-	if !digest && !op.single {
+	if !digest && !op.single && reply.Unreduced == 0 {
 		sum = readrepair.Digest(reply.Page)
 	}
 	op.mu.Lock()
@@ -503,6 +537,7 @@ func (op *readOp) answer(n *vnodes.Node, digest bool, reply *message.ReadReply, 
 	}
 	if !digest && !op.mu.havePage {
 		op.mu.page, op.mu.digest, op.mu.havePage = reply.Page, sum, true
+		op.mu.unreduced = reply.Unreduced
 	}
 	if !op.mu.tracker.Met() || !op.mu.havePage {
 		op.resolveOrWait()
@@ -516,6 +551,9 @@ func (op *readOp) answer(n *vnodes.Node, digest bool, reply *message.ReadReply, 
 			op.resolve()
 			return
 		}
+	}
+	if run := op.r.run; run != nil {
+		run.unreduced = op.mu.unreduced
 	}
 	op.finish(op.mu.page, nil)
 }
@@ -598,8 +636,8 @@ func (op *readOp) finish(page []byte, err error) {
 	if damaged && op.awaitHealing(err, done) {
 		return
 	}
-	if err == nil {
-		page, err = op.endOfRange(page)
+	if err == nil && op.rest != nil {
+		page, err = row.WithStop(page, op.rest)
 	}
 	op.span.End("read", err)
 	done(page, err)
@@ -669,32 +707,6 @@ func (op *readOp) handOver(why string, next func(done func([]byte, error))) {
 
 // serial says that the read has to see what conditional statements decided.
 func (op *readOp) serial() bool { return op.r.Level.IsSerial() && op.spec.Key != nil && !op.r.settled }
-
-// firstRange narrows a range read to where its owners are the same, from where it goes on. When that is not all of it, the page ends there
-// (see endOfRange).
-func firstRange(place *vnodes.Placement, spec storage.ReadSpec) (storage.ReadSpec, *vnodes.Replicas) {
-	if a := spec.After; a != nil && len(a.Key) == 0 {
-		spec.Range.Start, spec.After = a.Token, nil
-	}
-	from := spec.Range.Start
-	if spec.After != nil {
-		from = spec.After.Token - 1 // the partition itself may go on
-	}
-	owners, end := place.Run(from)
-	spec.Range.End = min(end, spec.Range.End)
-	return spec, owners
-}
-
-// endOfRange gives the page of a narrowed range read a stop at the range's end, so that the caller goes on with the next owners.
-func (op *readOp) endOfRange(page []byte) ([]byte, error) {
-	if op.rest != nil {
-		return row.WithStop(page, op.rest)
-	}
-	if op.r.Spec.Key != nil || op.r.Table.Ordered != nil || op.spec.Range.End >= op.r.Spec.Range.End {
-		return page, nil
-	}
-	return row.WithStop(page, &row.Position{Token: op.spec.Range.End, Done: true})
-}
 
 // patience is how long to wait for the chosen replicas before a spare is asked.
 func (c *Coordinator) patience(chosen []*vnodes.Node, fixed time.Duration) time.Duration {

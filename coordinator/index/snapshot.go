@@ -17,7 +17,7 @@ func hadIndex(s *coordinator.SnapshotRead, t *schema.Table, x *schema.Index) boo
 	return ok && slices.ContainsFunc(then.Indexes, func(old *schema.Index) bool { return old.Storage == x.Storage && !old.Building })
 }
 
-// readPage waits for one page of one set of replicas.
+// readPage waits for one page.
 func (c *Coordinator) readPage(ctx context.Context, until time.Time, request coordinator.ReadRequest) (page []byte, err error) {
 	done := make(chan struct{})
 	c.core.SendRead(ctx, &request, until, func(p []byte, e error) {

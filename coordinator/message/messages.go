@@ -64,7 +64,13 @@ type ReadMessage struct {
 	Serial bool
 	// Snapshot, unless it is zero, is what the read sees instead of the present.
 	Snapshot SnapshotID
-	Trace    *trace.Span // as in WriteMessage
+	// Ranges, unless it is nil, replaces Digest and Spec.Range, which then covers them all (scan.go).
+	Ranges []RangeRead
+	// Reduction lets the replica send only what a statement needs of a page. With Compared, the reply then also has the
+	// digest of the whole page.
+	Reduction []byte
+	Compared  bool
+	Trace     *trace.Span // as in WriteMessage
 	// Room, of a read of this node's own, is what the page may lie in; it does not travel.
 	Room []byte
 	// Until is when the coordinator stops waiting for a read of this node's own; zero: never. It does not travel.
@@ -80,6 +86,8 @@ type ReadReply struct {
 	Page   []byte
 	Digest [16]byte
 	Events []byte // of a traced read: trace.Encode's
+	// Unreduced is the size of the page that was read, if Page is a reduction of it, and otherwise 0.
+	Unreduced int
 }
 
 var encoders = sync.Pool{New: func() any {
@@ -150,6 +158,10 @@ func (m *WriteMessage) encodeTo(e *encoder) {
 func (m *ReadMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
 
 func (m *ReadMessage) encodeTo(e *encoder) {
+	if m.Reduction != nil || m.Ranges != nil {
+		m.encodeScan(e)
+		return
+	}
 	if m.Spec.OmitDead > 0 || m.Spec.Clip {
 		m.encodeOmitting(e)
 		return
@@ -275,8 +287,11 @@ func (r *ReadReply) encodeTo(e *encoder) {
 	e.uint(messageVersion)
 	e.bytes(r.Digest[:])
 	e.bytes(r.Page)
-	if r.Events != nil {
+	if r.Events != nil || r.Unreduced > 0 {
 		e.bytes(r.Events)
+	}
+	if r.Unreduced > 0 {
+		e.uint(uint64(r.Unreduced))
 	}
 }
 
@@ -304,10 +319,16 @@ var decoders = sync.Pool{New: func() any {
 	return d
 }}
 
-func newDecoder(body []byte) *decoder {
+// decoderOf returns a decoder for bytes that begin with no version.
+func decoderOf(body []byte) *decoder {
 	d := decoders.Get().(*decoder)
 	d.all, d.err = body, nil
 	d.r.Reset(body)
+	return d
+}
+
+func newDecoder(body []byte) *decoder {
+	d := decoderOf(body)
 	if v := d.uint(); d.err == nil && v != messageVersion {
 		d.err = fmt.Errorf("message version %d, expected %d: mixed nodedb versions?", v, messageVersion)
 	}
@@ -406,6 +427,13 @@ func (m *WriteMessage) Decode(body []byte) error {
 
 // DecodeRead reads a ReadMessage in place: it aliases body.
 func DecodeRead(body []byte) (*ReadMessage, error) {
+	if len(body) > 0 && body[0] == scanReadVersion {
+		return decodeScanRead(body)
+	}
+	return decodeOneRead(body)
+}
+
+func decodeOneRead(body []byte) (*ReadMessage, error) {
 	if len(body) > 0 && body[0] == omittingReadVersion {
 		return decodeOmittingRead(body)
 	}
@@ -491,6 +519,9 @@ func (r *ReadReply) Decode(body []byte) error {
 	r.Page = d.bytes()
 	if d.err == nil && d.r.Len() > 0 {
 		r.Events = d.bytes()
+	}
+	if d.err == nil && d.r.Len() > 0 {
+		r.Unreduced = int(d.uint())
 	}
 	return d.err
 }

@@ -17,9 +17,8 @@ func (m *ReadMessage) encodeOmitting(e *encoder) {
 }
 
 func decodeOmittingRead(body []byte) (*ReadMessage, error) {
-	d := newDecoder(body)
+	d := decoderOf(body[1:])
 	defer d.release()
-	d.err = nil // of the version
 	most, inner := d.uint(), d.bytes()
 	if d.err != nil {
 		return &ReadMessage{}, d.err

@@ -17,7 +17,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/coordinator/pressure"
-	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -26,6 +25,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -74,6 +74,8 @@ type Options struct {
 	Revoke  func(holder rpc.Peer, p pressure.Partition, done func(error))
 	// Scheduler runs the reads of other nodes, and is told of short requests. It may be nil.
 	Scheduler *sched.Scheduler
+	// Reduce applies a message's Reduction to a page. Without it, or if it fails, the whole page is sent.
+	Reduce func(ctx context.Context, t *schema.Table, reduction, page []byte, now int64) ([]byte, error)
 }
 
 // Replica applies and reads on this node's own storage, for itself (Write, Read) and for others (Register).
@@ -177,6 +179,9 @@ func (r *Replica) handleRead(in *rpc.Inbound) {
 
 // answerNow answers for another node what takes no waiting.
 func (r *Replica) answerNow(in *rpc.Inbound, m *message.ReadMessage) bool {
+	if m.Ranges != nil || len(m.Reduction) > maxInlineReduction {
+		return false
+	}
 	buf := buffers.Get().(*[]byte)
 	defer buffers.Put(buf)
 	page, ok := r.ReadNow(m.Ring, &m.Spec, *buf)
@@ -184,10 +189,7 @@ func (r *Replica) answerNow(in *rpc.Inbound, m *message.ReadMessage) bool {
 		return false
 	}
 	*buf = page[:0]
-	reply := message.ReadReply{Page: page}
-	if m.Digest {
-		reply = message.ReadReply{Digest: readrepair.Digest(page)}
-	}
+	reply := r.replyWith(context.Background(), m, page)
 	message.EncodeReadReply(&reply, func(body []byte) { in.Reply(body, nil) })
 	return true
 }
@@ -420,9 +422,20 @@ func (r *Replica) push(j readJob) error {
 
 func (r *Replica) read(ctx context.Context, m *message.ReadMessage, buf []byte) (_ *message.ReadReply, failed error) {
 	defer budget.Recover(&failed, "reading from a replica")
+	if m.Ranges != nil {
+		return r.readRanges(ctx, m, buf)
+	}
+	page, err := r.readPage(ctx, m, buf)
+	if err != nil {
+		return nil, err
+	}
+	traceRead(m, page)
+	return new(r.replyWith(ctx, m, page)), nil
+}
+
+func (r *Replica) readPage(ctx context.Context, m *message.ReadMessage, buf []byte) ([]byte, error) {
 	if m.Snapshot != (message.SnapshotID{}) {
-		page, err := r.Acceptor.ReadPinned(ctx, m, buf)
-		return readReply(m, page, err)
+		return withRemoteError(r.Acceptor.ReadPinned(ctx, m, buf))
 	}
 	if err := r.answersReads(m.Ring, &m.Spec); err != nil {
 		return nil, err
@@ -437,19 +450,14 @@ func (r *Replica) read(ctx context.Context, m *message.ReadMessage, buf []byte) 
 			return nil, err
 		}
 	}
-	page, err := r.Store.Read(ctx, &m.Spec, buf)
-	return readReply(m, page, err)
+	return withRemoteError(r.Store.Read(ctx, &m.Spec, buf))
 }
 
-func readReply(m *message.ReadMessage, page []byte, err error) (*message.ReadReply, error) {
+func withRemoteError(page []byte, err error) ([]byte, error) {
 	if err != nil {
 		return nil, message.AsRemote(err)
 	}
-	traceRead(m, page)
-	if m.Digest {
-		return &message.ReadReply{Digest: readrepair.Digest(page)}, nil
-	}
-	return &message.ReadReply{Page: page}, nil
+	return page, nil
 }
 
 // answersReads checks that a read was sent under a ring as new as this node's, and that what it asks for is here.

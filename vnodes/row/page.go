@@ -21,6 +21,7 @@ import (
 //	picked     | 5 u8 | rows u32, above 0 | length u32, values of these rows | clustering length uvarint, clustering of the last of them |
 //	                                       of the partition before it, where some columns of plain rows were asked for (Picker)
 //	samples    | 6 u8 | length uvarint, above 0 | for each sample: tick i64, value i64 |      of the series before it, where they were asked for
+//	folded     | 7 u8 | length uvarint, partial aggregates |      of further rows of the group of the entry before it, in a reduced page
 //	end        | 0 u8 |  everything asked for was read, or
 //	           | 3 u8 | position |
 //
@@ -35,6 +36,7 @@ const (
 	tagCount     = 4
 	tagPicked    = 5
 	tagSamples   = 6
+	tagFolded    = 7
 
 	// SampleBytes is the size of a sample in a page.
 	SampleBytes = 16
@@ -138,6 +140,12 @@ func (w *PageWriter) Samples(samples []byte) {
 	}
 }
 
+// Folded appends partial aggregates, which are opaque here. REQUIRES: the current partition has a row or a count.
+func (w *PageWriter) Folded(partial []byte) {
+	w.endRun()
+	w.buf = appendBytes(append(w.buf, tagFolded), partial)
+}
+
 // Count appends how many rows the current partition has; of none it says nothing.
 func (w *PageWriter) Count(rows int) {
 	if rows > 0 {
@@ -183,6 +191,8 @@ const (
 	PagePicked
 	// PageSamples stands for some rows that have one number each: Count and Values are set.
 	PageSamples
+	// PageFolded stands for rows that a replica has aggregated: Values is set. Only a reduced page has it.
+	PageFolded
 )
 
 // PageReader walks a page in place; what it gives aliases the page's bytes. No allocation a row. It checks lengths, order of entries and
@@ -248,6 +258,8 @@ func (r *PageReader) Next() (Event, error) {
 		return r.picked()
 	case tag == tagSamples && r.state == wantAny:
 		return r.samples()
+	case tag == tagFolded && r.state == wantAny:
+		return r.folded()
 	}
 	return r.fail(corrupt("tag %d in a page", tag))
 }
@@ -323,6 +335,13 @@ func (r *PageReader) samples() (_ Event, err error) {
 	return PageSamples, nil
 }
 
+func (r *PageReader) folded() (_ Event, err error) {
+	if r.Values, r.rest, err = takeBytes(r.rest, len(r.rest), "partial aggregates"); err != nil {
+		return r.fail(err)
+	}
+	return PageFolded, nil
+}
+
 func (r *PageReader) partition() (Event, error) {
 	if len(r.rest) < 8 {
 		return r.fail(corrupt("page ends in a token"))
@@ -383,6 +402,8 @@ func CheckPage(page []byte) error {
 			}
 		case event == PagePicked:
 			return corrupt("picked rows in a page")
+		case event == PageFolded:
+			return corrupt("partial aggregates in a page")
 		}
 	}
 }

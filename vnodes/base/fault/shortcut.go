@@ -39,6 +39,10 @@ var (
 	ClippedHeaders    = newShortcut("clipped-headers")    // replicas send only the range tombstones that a page overlaps
 	HeaderCache       = newShortcut("header-cache")       // a read seeks in a partition's range tombstones, in memory
 	ReadAhead         = newShortcut("read-ahead")         // several token ranges are read at the same time
+	ScanRounds        = newShortcut("scan-rounds")        // a page has many token ranges, read with one request for each node
+	ReplicaColumns    = newShortcut("replica-columns")    // other nodes send only the columns that a statement uses
+	ReplicaFilters    = newShortcut("replica-filters")    // they also leave out the rows that fail its filters
+	ReplicaAggregates = newShortcut("replica-aggregates") // they also send partial aggregates instead of rows
 	Index             = newShortcut("index")              // a secondary index finds the rows
 	IndexIntersection = newShortcut("index-intersection") // a second index rules rows out
 	TagFilter         = newShortcut("tag-filter")         // replicas skip series by their tags
