@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"sync"
 	"testing"
 	"time"
 
@@ -20,20 +19,10 @@ import (
 type watched struct {
 	*cluster
 	reads []storage.ReadSpec
-	hold  bool // the second read is answered only once the third is asked for
-	held  func()
 }
 
 func (w *watched) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
 	w.reads = append(w.reads, r.Spec)
-	switch {
-	case w.hold && len(w.reads) == 2:
-		w.held = sync.OnceFunc(func() { w.cluster.Read(ctx, r, done) })
-		context.AfterFunc(ctx, w.held)
-		return
-	case w.hold && len(w.reads) == 3:
-		w.held()
-	}
 	w.cluster.Read(ctx, r, done)
 }
 
@@ -76,7 +65,7 @@ func TestTheNarrowestIndexLeads(t *testing.T) {
 	}
 }
 
-func TestIndexesAskTheRingInWaves(t *testing.T) {
+func TestIndexesAskTheRingInOneRead(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	n := startThree(t)[0]
 	ask, w := asker(t, n), &watched{cluster: n.cluster}
@@ -84,13 +73,12 @@ func TestIndexesAskTheRingInWaves(t *testing.T) {
 	for p := range 100 {
 		ask(fmt.Sprintf("INSERT INTO k.t (p, v) VALUES (%d, 1)", p))
 	}
-	all, runs := w.query(t, "SELECT p FROM k.t"), len(w.reads)
-	w.hold = true
-	if got := w.query(t, "SELECT p FROM k.t WHERE v = 1"); !bytes.Equal(got.Rows, all.Rows) || len(w.reads) != runs {
-		t.Errorf("%d rows by %d reads, want %d by %d", got.RowCount, len(w.reads), all.RowCount, runs)
+	all := w.query(t, "SELECT p FROM k.t")
+	if got := w.query(t, "SELECT p FROM k.t WHERE v = 1"); !bytes.Equal(got.Rows, all.Rows) || len(w.reads) != 1 {
+		t.Errorf("%d rows by %d reads, want %d by 1", got.RowCount, len(w.reads), all.RowCount)
 	}
-	if got := w.query(t, "SELECT p FROM k.t WHERE v = 1 LIMIT 5"); got.RowCount != 5 || !bytes.HasPrefix(all.Rows, got.Rows) || len(w.reads) >= runs {
-		t.Errorf("%d rows by %d reads of %d", got.RowCount, len(w.reads), runs)
+	if got := w.query(t, "SELECT p FROM k.t WHERE v = 1 LIMIT 5"); got.RowCount != 5 || !bytes.HasPrefix(all.Rows, got.Rows) || len(w.reads) > 5 {
+		t.Errorf("%d rows by %d reads", got.RowCount, len(w.reads))
 	}
 	if ask("SELECT * FROM system_views.index_builds WHERE built = true AND percent = 100 ALLOW FILTERING") != 1 {
 		t.Error("the index isn't shown as built")

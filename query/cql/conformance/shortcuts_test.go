@@ -62,6 +62,8 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 	c.pointBatches()
 	c.rangeTombstones()
 	c.sortedIndexes()
+	c.differingReplicas(false)
+	c.differingReplicas(true)
 	c.seriesScans(0)
 	c.nodes = single
 	c.seriesScans(1)
@@ -81,7 +83,7 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 }
 
 // startCluster runs nodes with their disks in memory. The role reader sees masks.
-func startCluster(t *testing.T, size int) []*node.Node {
+func startCluster(t *testing.T, size int, edits ...func(*config.Config)) []*node.Node {
 	var addresses []string
 	for i := range size {
 		addresses = append(addresses, fmt.Sprintf("127.73.%d.%d", 1+os.Getpid()%250, 10*size+i))
@@ -94,7 +96,10 @@ func startCluster(t *testing.T, size int) []*node.Node {
 			t.Fatal(err)
 		}
 		c.Listen, c.Join, c.Data = address, addresses, "data"
-		c.NumTokens = 2 // a scan costs a request for each range
+		c.NumTokens = 2 // without shortcuts, a scan costs a request for each range
+		for _, edit := range edits {
+			edit(c)
+		}
 		all.Go(func() {
 			n, err := node.Start(t.Context(), node.Options{
 				Host:   testhost.New(t),

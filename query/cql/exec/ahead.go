@@ -30,8 +30,7 @@ type ahead struct {
 	next  vnodes.Token
 	end   vnodes.Token
 	queue []part
-	large bool    // a page had a large row: only one part is read ahead from then on
-	ring  Cluster // of waves: parts end where owners change
+	large bool // a page had a large row: only one part is read ahead from then on
 }
 
 // part is a part whose first page is being read.
@@ -53,18 +52,6 @@ func (w *walk) readAhead(spec *storage.ReadSpec) {
 	}
 }
 
-// readInWaves begins once a read by an index has left its first owners without filling the page. Each part that is taken lets one more be read at the same time, so
-// they double with each round trip, up to maxAhead.
-func (w *walk) readInWaves(spec *storage.ReadSpec) {
-	at, ring := spec.After, w.r.x.cluster
-	if w.reads <= 1 || spec.Key != nil || at == nil || !endsAt(at, at.Token) || !fault.ReadAhead.Allowed() {
-		return
-	}
-	if part := ring.SameOwners(w.sel.Table, at.Token); part < spec.Range.End {
-		w.ahead = &ahead{w: w, ring: ring, most: 2, first: true, part: part, next: part, end: spec.Range.End}
-	}
-}
-
 // fetch gives the next page: of the current part, or the first of the next one. spec says where the walk is.
 func (a *ahead) fetch(spec *storage.ReadSpec) ([]byte, error) {
 	page, err := a.nextPage(spec)
@@ -77,7 +64,7 @@ func (a *ahead) nextPage(spec *storage.ReadSpec) ([]byte, error) {
 		a.first = true
 		return a.w.await(a.w.begin(spec))
 	}
-	if a.span == 0 && a.ring == nil {
+	if a.span == 0 {
 		a.cut(spec.After.Token)
 	}
 	if len(a.queue) > 0 && endsAt(spec.After, a.part) {
@@ -109,10 +96,6 @@ const maxParts = 1 << 16
 
 // learn makes the next parts longer or shorter by how many pages the current one took.
 func (a *ahead) learn() {
-	if a.ring != nil {
-		a.most = min(a.most+1, maxAhead)
-		return
-	}
 	if a.span /= 2; a.pages <= 1 {
 		a.span *= 4
 	}
@@ -122,9 +105,6 @@ func (a *ahead) learn() {
 
 // behind gives the end of a part that begins at a token.
 func (a *ahead) behind(at vnodes.Token) vnodes.Token {
-	if a.ring != nil {
-		return min(a.end, a.ring.SameOwners(a.w.sel.Table, at))
-	}
 	if uint64(a.end-at) <= a.span {
 		return a.end
 	}

@@ -17,9 +17,6 @@ func (w *walk) fetch(spec *storage.ReadSpec) ([]byte, error) {
 	if w.shards != nil {
 		return w.shards.page(spec)
 	}
-	if (spec.Match != nil || spec.Nearest != nil) && w.ahead == nil {
-		w.readInWaves(spec)
-	}
 	if w.ahead != nil {
 		return w.ahead.fetch(spec)
 	}
@@ -35,7 +32,7 @@ type reading struct {
 // begin asks for a page.
 func (w *walk) begin(spec *storage.ReadSpec) (r reading) {
 	req := coordinator.ReadRequest{Level: w.r.params.Level, Table: w.sel.Table, Spec: *spec, Trace: w.r.trace, Statement: w.r.statement()}
-	req.LiveOnly = w.liveOnly()
+	req.LiveOnly, req.Reduction = w.liveOnly(), w.reduction
 	req.Waits = w.r.params.Waits && w.ahead == nil && w.shards == nil
 	if terms := w.r.params.Terms; terms != nil {
 		req.MayMatch = terms.MayAdd

@@ -17,6 +17,13 @@ func (x *Executor) With(c Cluster, g *guardrails.Settings) *Executor {
 	return other
 }
 
+// WithGuardrails is With for the same cluster.
+func (x *Executor) WithGuardrails(g *guardrails.Settings) *Executor {
+	other := x.With(x.cluster, g)
+	other.reduces = x.reduces
+	return other
+}
+
 // Bind checks a read that is run elsewhere. It gives its values in the markers' order, and its time in seconds.
 func (x *Executor) Bind(p *plan.Plan, params *Params) (values [][]byte, now int64, err error) {
 	r := request{x: x, plan: p, params: params}

@@ -148,6 +148,8 @@ type walk struct {
 	wantKey    bool
 	wantRows   bool // clustering values are looked at
 
+	reduction []byte // what other nodes may leave out of pages; nil: nothing
+
 	rank map[string]int // of a system table: the order of the partitions that IN names; nil without
 }
 
@@ -269,6 +271,7 @@ func (w *walk) specify(spec *storage.ReadSpec) (empty bool, err error) {
 	if err = w.lead(spec); err != nil {
 		return false, err
 	}
+	w.allowReduction(spec)
 	if spec.Slices, empty, err = w.sel.Where.Slices(&w.r.env); err == nil && w.sel.Where.Keys != nil && len(t.Clustering) == 0 {
 		spec.Slices = txn.OnlyRow
 	}
@@ -512,6 +515,8 @@ func (w *walk) page(page []byte) (stop *row.Position, full bool, err error) {
 			full, err = w.counted(w.reader.Count)
 		case row.PagePicked:
 			full, err = w.picked()
+		case row.PageFolded:
+			err = w.o.merge(w.reader.Values)
 		case row.PageEnd:
 			if stop = w.reader.Stop(); stop == nil && w.ahead != nil {
 				stop = w.ahead.partEnd()
@@ -722,13 +727,18 @@ func (w *walk) live(x *row.Index, v row.View) bool {
 	if !w.dropped || w.sel.Table.View != nil { // cells that a view doesn't select keep its rows live
 		return x.LiveAt(w.r.env.Now)
 	}
+	return firstLive(w.sel.Table, x, w.r.env.Now) >= 0
+}
+
+// firstLive returns the index of the first cell that makes a row live, or -1.
+func firstLive(t *schema.Table, x *row.Index, now int64) int {
 	for i := range x.Len() {
 		cell := x.At(i)
-		if _, known := w.sel.Table.ColumnByID(cell.Column); (known || cell.Column == row.Marker) && cell.LiveAt(w.r.env.Now) {
-			return true
+		if _, known := t.ColumnByID(cell.Column); (known || cell.Column == row.Marker) && cell.LiveAt(now) {
+			return i
 		}
 	}
-	return false
+	return -1
 }
 
 // sort puts the rows of several partitions in order, and applies LIMIT.

@@ -31,7 +31,7 @@ func (w *walk) skipSeries(spec *storage.ReadSpec) (err error) {
 const samplesVersion = 16
 
 // ReadPages reads what spec asks for in the whole ring, for a query language that needs no CQL results. It checks no
-// permission. Ranges with different replicas are read at the same time, and visit gets their pages in token order. It
+// permission. After the first page, several ranges are read at the same time. visit gets the pages in token order. It
 // has to read a page to its end, and return the page's stop. A spec.Range that ends with the ring skips the tokens before it.
 // With spec.Key, it reads that partition alone.
 func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *schema.Table, spec storage.ReadSpec,
@@ -58,16 +58,26 @@ func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *sc
 			_, _ = p.wait() // read in vain
 		}
 	}()
-	next, afterKey := vnodes.MinToken, ""
+	all := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 	if spec.Key != nil {
-		next, queue = vnodes.MaxToken, []pending{begin(vnodes.Range{}, nil)}
+		all = vnodes.Range{}
 	} else if spec.Range.End == vnodes.MaxToken {
-		next, afterKey = spec.Range.Start, spec.Range.After
+		all.Start, all.After = spec.Range.Start, spec.Range.After
+	}
+	if all.Start < vnodes.MaxToken {
+		queue = append(queue, begin(all, nil))
+	}
+	next, span := vnodes.MaxToken, uint64(0) // where the next part begins, and the tokens of the first page
+	partEnd := func(from vnodes.Token) vnodes.Token {
+		if uint64(vnodes.MaxToken-from) <= span {
+			return vnodes.MaxToken
+		}
+		return x.cluster.SameOwners(t, from+vnodes.Token(span)-1)
 	}
 	for {
 		for len(queue) < maxAhead && next < vnodes.MaxToken {
-			tokens := vnodes.Range{Start: next, End: x.cluster.SameOwners(t, next), After: afterKey}
-			queue, next, afterKey = append(queue, begin(tokens, nil)), tokens.End, ""
+			tokens := vnodes.Range{Start: next, End: partEnd(next)}
+			queue, next = append(queue, begin(tokens, nil)), tokens.End
 		}
 		if len(queue) == 0 {
 			return nil
@@ -81,6 +91,11 @@ func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *sc
 		stop, err := visit(page)
 		if err != nil {
 			return err
+		}
+		if stop != nil && span == 0 && spec.Key == nil {
+			span = max(1, uint64(stop.Token-all.Start))
+			next = partEnd(stop.Token)
+			first.tokens.End = next
 		}
 		if stop != nil {
 			queue = append([]pending{begin(first.tokens, stop)}, queue...)

@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// AggKind says what an aggregate computes.
+// AggKind says what an aggregate computes. Only append to this list: reductions carry it.
 type AggKind uint8
 
 const (
@@ -106,6 +106,11 @@ func (s *Accumulator) Add(env *Env) error {
 		return err
 	}
 	env.Scratch.ReleaseTo(mark)
+	return s.retain(env)
+}
+
+// retain charges for what the accumulator holds.
+func (s *Accumulator) retain(env *Env) error {
 	held := cap(s.value) + len(s.state)
 	if s.big != nil {
 		held += s.big.BitLen() / 8

@@ -53,6 +53,9 @@ type Select struct {
 	// LargestPage is nil unless the statement reads a plain slice of one partition. Its runs raise it to the size of
 	// each page, in bytes.
 	LargestPage *atomic.Int64
+
+	reduction []byte // the part of Reduction that is the same in all runs; nil: pages are never reduced
+	narrow    bool   // the statement leaves columns unused, or replicas can aggregate for it
 }
 
 func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
@@ -508,6 +511,7 @@ func (c *compiler) finish(s *Select) {
 	s.Counts = s.onlyCounts()
 	s.Repeats = s.repeatsColumn()
 	s.Regulars = s.onlyRegulars()
+	s.planReduction()
 	c.plan.PartitionKey = routing(s.Where)
 }
 

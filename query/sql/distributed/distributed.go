@@ -91,6 +91,7 @@ type Runner struct {
 	// avoided is when a replica was last late with its sums, or failed: a time.Time by vnodes.HostID.
 	avoided    sync.Map
 	small      [smallTables]atomic.Uint32              // their storage ids
+	large      [smallTables]atomic.Uint32              // the storage ids of tables that gathered leaves alone
 	seriesBits [smallTables][seriesKinds]atomic.Uint32 // see sliceBitsOf
 	life       context.Context
 	end        context.CancelCauseFunc
@@ -110,7 +111,7 @@ var errClosed = wire.Errorf(wire.CodeOverloaded, "the node is shutting down")
 func New(x *exec.Executor, o Options) *Runner {
 	none := &guardrails.Settings{}
 	o.Jobs = o.Jobs.Child() // only Close ends queries
-	r := &Runner{Options: o, exec: x, scans: x.With(x.Cluster(), none), workers: newWorkers(runtime.GOMAXPROCS(0), &o)}
+	r := &Runner{Options: o, exec: x, scans: x.WithGuardrails(none), workers: newWorkers(runtime.GOMAXPROCS(0), &o)}
 	r.own = x.With(ownReplica{x.Cluster(), r}, none)
 	r.stamps = newStamps()
 	r.life, r.end = context.WithCancelCause(o.Jobs.Context())

@@ -45,6 +45,8 @@ type task struct {
 	few    int         // if not 0, the size of the first page
 	first  int         // if not 0, the scan ends once so many rows have met its conditions
 	nearby bool        // it is too little work to be sent elsewhere, if this node is an owner
+
+	replaces []task // see gathered
 }
 
 // outcome of a task.
@@ -162,6 +164,7 @@ func (q *query) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eva
 	if where.ByToken {
 		q.reading[node] = progress
 		defer delete(q.reading, node)
+		todo = q.gathered(node, todo)
 	}
 	describe := func(t *task) { t.Scan, t.Need, t.Sieves = node.Number, need, operators.SievesFor(x, node) }
 	ended := q.newScan(node, need, where).each(x, todo, describe, func(t *task, o *outcome) bool {
@@ -182,6 +185,9 @@ func (q *query) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eva
 			q.noteSeriesScan(x, node, rows)
 		}
 		return
+	}
+	if id := node.Table.Storage; where.ByToken && rows < len(todo) { // the table has shrunk
+		q.large[id%smallTables].CompareAndSwap(uint32(id), 0)
 	}
 	if id := node.Table.Storage; where.ByToken && rows < smallRows {
 		q.small[id%smallTables].Store(uint32(id))
@@ -239,7 +245,14 @@ func (s *scan) each(x *eval.Run, todo []task, complete func(*task), take func(*t
 		}
 		b := queue[0]
 		queue = slices.Delete(queue, 0, 1)
-		x.Pace.Wait(func() { eval.Check(<-b.done) })
+		var err error
+		if x.Pace.Wait(func() { err = <-b.done }); s.givesWay(&b.task, &b.outcome, err) {
+			b.memory.Reset()
+			todo = b.replaces
+			s.known.Add(int64(len(todo) - 1))
+			continue
+		}
+		eval.Check(err)
 		s.count(b.outcome)
 		more := flow.note(&b.task, &b.outcome) && take(&b.task, &b.outcome)
 		if b.memory.Reset(); !more {
@@ -356,7 +369,7 @@ func (s *scan) anywhere(ctx context.Context, t *task) outcome {
 
 // owners gives those in this data centre. Each slice has its favourite, whoever asks: the work is spread, and column blocks are kept once.
 func (s *scan) owners(t *task) []*vnodes.Node {
-	if t.key != nil || s.private || s.node.Table.Options.Everywhere() {
+	if t.key != nil || t.replaces != nil || s.private || s.node.Table.Options.Everywhere() {
 		return nil
 	}
 	place, _ := placement(s.Cluster.View(), s.node)
@@ -390,7 +403,9 @@ func (s *scan) here(ctx context.Context, t *task) (o outcome) {
 		} else {
 			x.Pace.Wait(func() { p = s.page(ctx, t) })
 		}
-		x.Pace.Rest()
+		if x.Pace.Rest(); t.replaces != nil && p.next != nil {
+			return p.outcome
+		}
 		o = p.outcome
 		o.batches = operators.Collect(x, s.cutoff.Apply(s.node.Reduce(p.rows(t.Sieves))), t.Need)
 		if p.release != nil {
