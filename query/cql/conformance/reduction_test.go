@@ -164,7 +164,7 @@ func (c *comparison) differingReplicas(statics bool) {
 
 func TestCostOfNarrowQueriesAndSmallScans(t *testing.T) {
 	testscale.Require(t, testscale.CI)
-	c := &comparison{t: t, nodes: startCluster(t, 3, func(c *config.Config) { c.NumTokens = 64 })}
+	c := &comparison{t: t, nodes: startCluster(t, 4, func(c *config.Config) { c.NumTokens = 48 })}
 	t.Run("bytes", func(t *testing.T) { c.t = t; c.narrowBytes() })
 	t.Run("SQL", func(t *testing.T) { c.t = t; c.smallSQLScans() })
 }

@@ -11,6 +11,8 @@ import (
 )
 
 const (
+	// A ring of fewNodes has so few tasks that their cached blocks are worth them.
+	fewNodes = 3
 	// rowsPerTask is how many rows cost as much to send as a task does.
 	rowsPerTask = 16
 	// maxGatheredBytes is the most that this node may store of a table that it tries to read as one page.
@@ -27,7 +29,7 @@ func (q *query) gathered(node *sql.Scan, tasks []task) []task {
 		return tasks
 	}
 	runs := q.rangesOf(node.Table)
-	if runs <= 1<<sliceBits { // a single node has as many tasks
+	if runs <= 1<<sliceBits || len(q.Cluster.View().Ring.Nodes()) <= fewNodes { // a single node has about as many tasks
 		return tasks
 	}
 	if store, ok := q.Runner.exec.Cluster().(systables.Estimator); ok {
