@@ -33,11 +33,14 @@ interface RingNode {
 interface Member extends RingNode { owns: number; positions?: number[] }
 interface Datacenter { name: string; status: string; links?: {to: string; round_trip_seconds?: number; lag_seconds: number}[] }
 interface BrokenLink { from: string; to: string }
-interface NodeAnswer { cluster: string; members: Member[]; datacenters?: Datacenter[]; broken_links?: BrokenLink[] }
+interface Tolerance { nodes: number; summary: string }
+interface NodeAnswer {
+  cluster: string; members: Member[]; datacenters?: Datacenter[]; broken_links?: BrokenLink[]; fault_tolerance?: Tolerance;
+}
 interface Outage { datacenters?: string[]; racks?: string[]; levels?: string[]; writes: boolean; schema_changes: boolean; failover?: string }
 interface DoctorAnswer {
   checks: unknown[];
-  findings: {severity: string; subject: string; problem: string; fix: string}[];
+  findings: {check: string; severity: string; subject: string; problem: string; fix: string}[];
   exposures?: {keyspaces: string[]; outages: Outage[]}[];
 }
 
@@ -73,7 +76,7 @@ interface TableDefinition {
   memory: boolean;
   cdc?: boolean;
 }
-interface DefinitionsAnswer { keyspaces: {name: string; replication: Record<string, string>; tables: TableDefinition[]}[] }
+interface DefinitionsAnswer { keyspaces: {name: string; replication: Record<string, string>; auto_replication?: boolean; tables: TableDefinition[]}[] }
 interface HotAnswer {
   seconds: number;
   reads: number;

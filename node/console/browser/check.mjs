@@ -11,7 +11,7 @@ import {chromium} from 'playwright-core';
 import axe from 'axe-core';
 import {keepBusy, loadFlights, startCluster} from './cluster.mjs';
 
-const scripts = ['query', 'database', 'series', 'activity', 'tables', 'changes', 'overview', 'nosql', 'datacenters'];
+const scripts = ['query', 'database', 'series', 'activity', 'tables', 'changes', 'overview', 'nosql', 'datacenters', 'large'];
 
 const {values: options, positionals: [binary, shots]} = parseArgs({allowPositionals: true, options: {
   only: {type: 'string', default: scripts.join()},

@@ -1,15 +1,28 @@
 // The nodes by datacenter and rack, and the page of one node.
-import {html, svg, section, following, live, note, facts, table, bytes, duration, nodeLink, partial} from './kit.js';
+import {html, svg, section, following, live, note, facts, table, bytes, duration, link, nodeLink, partial, fewOf, notableNodes} from './kit.js';
 import {sizeHeads, sizes, tableLink} from './data.js';
 import {graphs} from './graphs.js';
 import {nodeCharts, nodeFigures} from './overview.js';
 
-export const nodes = () => [following('v1/node', 1, datacenters), live('If a rack or datacenter is lost', 'v1/doctor', 10, exposures)];
+// A cluster of more nodes is shown as a summary, and is queried less often.
+const listedNodes = 20;
+
+/** @param {URLSearchParams} parameters */
+export function nodes(parameters) {
+  let large = false;
+  return [
+    following('v1/node', () => large ? 5 : 1, (/** @type {NodeAnswer} */ answer) => {
+      large = answer.members.length > listedNodes;
+      return datacenters(answer, large, parameters.has('all'));
+    }),
+    live('If a rack or datacenter is lost', 'v1/doctor', 10, exposures),
+  ];
+}
 
 /** @param {URLSearchParams} parameters */
 export function node(parameters) {
   const address = parameters.get('address') ?? '';
-  if (!address) return nodes();
+  if (!address) return nodes(parameters);
   return [
     live('Status', 'v1/node', 2, (/** @type {NodeAnswer} */ answer) => status(address, answer)),
     ...graphs(parameters, {filter: {node: address}, figures: nodeFigures, charts: nodeCharts}),
@@ -36,12 +49,17 @@ const commitLog = m => m.has_load_parts || m.unreported ? reported(m, m.commit_l
 /** @type {(m: Member, i: number) => Attributes} */
 const paint = (m, i) => gone(m) ? {class: 'down'} : {color: `oklch(${[.58, .76, .66][i % 3]} .12 ${140 + (110 + i * 105) % 170})`};
 
-/** @param {NodeAnswer} answer */
-function datacenters({members, datacenters = [], broken_links: broken = []}) {
+/**
+ * @param {NodeAnswer} answer
+ * @param {boolean} large
+ * @param {boolean} listAll
+ */
+function datacenters({members, datacenters = [], broken_links: broken = [], fault_tolerance: tolerance}, large, listAll) {
   members.sort((a, b) => place(a).localeCompare(place(b), 'en', {numeric: true}));
   const sections = [...Map.groupBy(members, m => m.dc)].map(([dc, all]) => {
     const racks = [...Map.groupBy(all, m => m.rack)].map(([rack, some]) =>
-      html('div', {class: 'rack'}, html('h3', {}, `Rack: ${rack}`), some.map(m => card(m, members.indexOf(m)))));
+      html('div', {class: 'rack'}, html('h3', {}, `Rack: ${rack}`),
+        large ? rackSummary(some) : some.map(m => card(m, members.indexOf(m)))));
     const size = bytes(all.reduce((sum, m) => sum + m.data_bytes, 0));
     const summary = note(`${all.filter(m => !gone(m)).length} of ${all.length} nodes up, ${size} of data`);
     if (all.some(m => m.unreported)) summary.append(partial());
@@ -49,9 +67,52 @@ function datacenters({members, datacenters = [], broken_links: broken = []}) {
     if (datacenters.length > 1) summary.prepend(html('strong', {class: `state ${status}`}, status), ' ');
     return section(`Datacenter: ${dc}`, summary, statusNotes[status] ? note(statusNotes[status]) : [], html('div', {class: 'racks'}, racks));
   });
-  const legend = note('Each arc is a token range, in the color of the node that owns it.');
-  return html('div', {class: 'split'}, html('div', {}, brokenLinks(broken), sections, distances(datacenters)),
-    section('Token ring', ring(members), legend));
+  const legend = note(large ? 'Red arcs are the token ranges of nodes that are down.'
+    : 'Each arc is a token range, in the color of the node that owns it.');
+  const margin = tolerance ? section('Fault tolerance', html('p', {class: toleranceColor(tolerance)}, tolerance.summary)) : [];
+  return html('div', {class: 'split'},
+    html('div', {}, margin, large ? nodeList(members, listAll) : [], brokenLinks(broken), sections, distances(datacenters)),
+    section('Token ring', ring(members, large), legend));
+}
+
+/** @param {Tolerance} tolerance */
+const toleranceColor = ({nodes}) => ['fault', 'warning'][nodes + 1] ?? 'up';
+
+// urgency is above 0 for a node that needs attention, as in nodedb status.
+/** @param {Member} m */
+const urgency = m => 1 + [
+  m.pending_hints > 0, m.state !== 'up', m.state === 'down', m.disk_stalled || m.unreported && m.state === 'up',
+].findLastIndex(Boolean);
+
+/** @type {(members: Member[], listAll: boolean) => HTMLElement} */
+function nodeList(members, listAll) {
+  const sorted = members.toSorted((a, b) => urgency(b) - urgency(a));
+  const notable = sorted.filter(urgency);
+  const rows = (listAll ? sorted : notable.slice(0, notableNodes)).map(m => [
+    nodeLink(m.address), state(m), `${m.dc}, ${m.rack}`, ownership(m), reported(m, m.data_bytes),
+    m.pending_hints.toLocaleString('en'),
+  ]);
+  const other = listAll ? link('nodes', {}, 'List only the nodes that need attention')
+    : link('nodes', {all: 'true'}, `List all ${members.length} nodes`);
+  return section(listAll ? 'All nodes' : `Nodes that need attention: ${notable.length} of ${members.length}`,
+    rows.length ? table('Nodes', ['Node', 'State', 'Rack', 'Ownership', 'Data', 'Pending hints'], rows) : [],
+    html('p', {}, other));
+}
+
+// rackSummary has a rack's totals, and a tile for each node.
+/** @param {Member[]} members */
+function rackSummary(members) {
+  const sizes = members.map(m => m.data_bytes);
+  const tiles = members.map(m => {
+    const [look, sign] = gone(m) ? ['down', '×'] : urgency(m) ? ['warning', '!'] : ['up', ''];
+    const title = `${m.address}: ${state(m).textContent}`;
+    return Object.assign(link('node', {address: m.address}, sign), {className: look, title, ariaLabel: title});
+  });
+  return html('div', {class: 'node'}, facts([
+    ['Nodes up', `${members.filter(m => !gone(m)).length} of ${members.length}`],
+    ['Data', [bytes(sizes.reduce((sum, size) => sum + size)), members.some(m => m.unreported) ? partial() : '']],
+    ['Largest node', bytes(Math.max(...sizes))],
+  ]), html('div', {class: 'tiles'}, tiles));
 }
 
 /** @type {Record<string, string>} */
@@ -72,12 +133,11 @@ function distances(datacenters) {
 /** @param {BrokenLink[]} links */
 function brokenLinks(links) {
   const lines = [...Map.groupBy(links, l => l.from)].map(([from, some]) =>
-    html('p', {class: 'warning'}, `${from} cannot reach ${some.map(l => l.to).join(', ')}.`));
+    html('p', {class: 'warning'}, `${from} cannot reach ${fewOf(some.map(l => l.to))}.`));
+  const more = lines.splice(notableNodes).length;
+  if (more) lines.push(note(`${more} more nodes have broken links.`));
   return lines.length ? [section('Broken links', lines, note('These nodes are up. Check the firewall and the route between them.'))] : [];
 }
-
-/** @param {string[]} names */
-const fewOf = names => names.slice(0, 10).join(', ') + (names.length > 10 ? ` and ${names.length - 10} more` : '');
 
 /** @type {Record<string, [string, string]>} */
 const failovers = {
@@ -117,21 +177,21 @@ const card = (m, i) => html('div', {class: gone(m) ? 'node gone' : 'node'},
     ['Pending hints', m.pending_hints.toLocaleString('en')],
   ]));
 
-/** @param {Member[]} members */
-function ring(members) {
+/** @type {(members: Member[], large: boolean) => SVGElement} */
+function ring(members, large) {
   const ends = members.flatMap((m, owner) => (m.positions ?? []).map(token => ({owner, angle: Math.PI * (token / 2 ** 63 + 1)}))).sort((a, b) => a.angle - b.angle);
   /** @param {number} angle */
   const point = angle => `${80 * Math.sin(angle)} ${-80 * Math.cos(angle)}`;
   const arcs = members.map(() => '');
   ends.forEach(({owner, angle}, i) => {
     const from = i ? ends[i - 1].angle : ends[ends.length - 1].angle - 2 * Math.PI;
-    const to = angle - Math.min(.015, (angle - from) / 4);
+    const to = large ? angle : angle - Math.min(.015, (angle - from) / 4);
     arcs[owner] += `M${point(from)}A80 80 0 ${+(to - from > Math.PI)} 1 ${point(to)}`;
   });
   const up = `${members.filter(m => !gone(m)).length} of ${members.length} up`;
   return svg('svg', {class: 'ring', viewBox: '-100 -100 200 200', role: 'img', 'aria-label': `The token ring: ${up}`},
-    members.map((m, i) => svg('path', {d: arcs[i], ...paint(m, i)}, svg('title', {}, m.address))),
-    svg('text', {y: 6, 'font-size': 18, 'font-weight': 600}, up));
+    members.map((m, i) => svg('path', {d: arcs[i], ...paint(m, large ? 1 : i)}, svg('title', {}, m.address))),
+    svg('text', {y: 6, 'font-size': large ? 15 : 18, 'font-weight': 600}, up));
 }
 
 /**

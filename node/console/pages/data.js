@@ -1,5 +1,7 @@
 // The list of tables, the page of one table, and the activity page.
-import {html, table, live, note, facts, link, nodeLink, partial, bytes, duration, number, progress, quoted} from './kit.js';
+import {
+  html, table, live, note, facts, link, nodeLink, partial, bytes, duration, number, progress, quoted, fewOf, notableNodes,
+} from './kit.js';
 import {graphs} from './graphs.js';
 import {statements} from './statements.js';
 import {usage} from './usage.js';
@@ -52,7 +54,8 @@ const browse = (keyspace, name, text, columns = '*') =>
 /** @type {(now: string, then: string) => string} */
 const ago = (now, then) => `${duration(Math.max(1, Math.round((Date.parse(now) - Date.parse(then)) / 1000)))} ago`;
 /** @type {(what: string, nodes?: string[]) => Node[]} */
-const lacking = (what, nodes) => (nodes ?? []).map(why => html('p', {class: 'warning'}, `${what} ${why}`));
+const lacking = (what, nodes) => (nodes && nodes.length > notableNodes ? [fewOf(nodes)] : nodes ?? [])
+  .map(why => html('p', {class: 'warning'}, `${what} ${why}`));
 
 export const sizeHeads = ['SSTables', 'Live data', 'Tombstones and expired rows'];
 const sizeNote = 'Recent writes are in memtables, and not yet in SSTables. ' +
@@ -171,7 +174,8 @@ function definition(name, {keyspaces}) {
     html('p', {}, t.comment),
     facts([
       ['Kind', t.kind], ['Options', optionsOf(t)],
-      ['Replication factor', factors.join(', ')], ['Default TTL', t.default_time_to_live ? duration(t.default_time_to_live) : 'none'],
+      ['Replication factor', factors.join(', ') + (keyspace.auto_replication ? ' (automatic)' : '')],
+      ['Default TTL', t.default_time_to_live ? duration(t.default_time_to_live) : 'none'],
       ['gc_grace_seconds', duration(t.gc_grace_seconds)], ['Stored', t.memory ? 'in memory only' : 'on disk'],
       ['Rows', browse(keyspace.name, t.name, 'Browse', t.declared_order.map(quoted).join(', '))],
       ['Change log', t.cdc ? link('changes', {name}, 'Follow its changes') : 'none'],

@@ -53,6 +53,11 @@ export const link = (page, parameters, text) => html('a', {href: `#${page}?${new
 /** @param {string} address */
 export const nodeLink = address => link('node', {address}, address);
 
+// notableNodes is how many nodes a summary lists.
+export const notableNodes = 10;
+/** @param {string[]} names */
+export const fewOf = names => names.slice(0, 10).join(', ') + (names.length > 10 ? ` and ${names.length - 10} more` : '');
+
 // partial marks a sum that lacks a part.
 export const partial = (text = 'partial') => html('span', {class: 'tag'}, text);
 
@@ -126,12 +131,12 @@ export const section = (title, ...children) => html('section', {}, html('h2', {}
 /**
  * @template T
  * @param {string} path
- * @param {number} seconds
+ * @param {number | (() => number)} seconds
  * @param {(answer: T) => Node | Node[]} draw
  */
 export function following(path, seconds, draw) {
   const body = html('div', {}, note('Loading…'));
-  repeat(body, () => seconds, async () => {
+  repeat(body, () => typeof seconds === 'number' ? seconds : seconds(), async () => {
     try {
       patch(body, [draw(await ask(path))].flat());
     } catch (error) {

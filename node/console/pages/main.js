@@ -1,5 +1,5 @@
 // The address's fragment names the page: #tables, #table?name=KEYSPACE.TABLE, or #query?cql=TEXT.
-import {ask, html} from './kit.js';
+import {ask, fewOf, html} from './kit.js';
 import {overview} from './overview.js';
 import {nodes, node} from './cluster.js';
 import {tables, oneTable, activity} from './data.js';
@@ -47,7 +47,7 @@ async function describeCluster() {
   where.textContent = self ? `Cluster ${ring.cluster}, connected to ${self.address}` : `Cluster ${ring.cluster}`;
   const open = ring.nodes.filter(node => node.open).map(node => node.address);
   banner.hidden = open.length === 0;
-  banner.textContent = `No login is required: anyone who can reach ${open.join(', ')} can read and change all data. ` +
+  banner.textContent = `No login is required: anyone who can reach ${fewOf(open)} can read and change all data. ` +
     'Start the nodes with --secure to turn on logins and TLS.';
 }
 

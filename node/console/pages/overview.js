@@ -1,5 +1,5 @@
 // The overview, and the figures and charts that it shares with the page of a node.
-import {html, live, patch, bytes, duration, number} from './kit.js';
+import {html, live, patch, bytes, duration, number, fewOf, notableNodes} from './kit.js';
 import {graphs} from './graphs.js';
 
 /** @typedef {import('./graphs.js').Chart} Chart */
@@ -85,7 +85,11 @@ function faultBanner({findings}) {
 /** @param {DoctorAnswer} answer */
 function findings({checks, findings}) {
   if (!findings.length) return html('p', {class: 'up'}, `All ${checks.length} checks pass.`);
-  return findings.map(f => html('div', {class: `finding ${f.severity}`},
+  const groups = [...Map.groupBy(findings, f => `${f.severity} ${f.check}`).values()]
+    .flatMap(alike => alike.length > notableNodes ? [alike] : alike.map(f => [f]));
+  return groups.map(([f, ...others]) => html('div', {class: `finding ${f.severity}`},
     html('p', {}, html('strong', {}, f.severity), html('span', {}, ` ${f.subject} ${f.problem}.`)),
-    html('p', {class: 'quiet'}, f.fix)));
+    html('p', {class: 'quiet'}, f.fix),
+    others.length ? html('p', {class: 'quiet'}, `${others.length} more findings of this check, which nodedb doctor --all lists: `,
+      fewOf(others.map(other => other.subject))) : []));
 }
