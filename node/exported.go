@@ -165,13 +165,15 @@ func BoundGarbage() { resources.BoundGarbage() }
 func RestAfterLoad(ctx context.Context) <-chan struct{} { return resources.RestAfterLoad(ctx) }
 
 // PrintStatus writes a status as a table.
-func PrintStatus(w io.Writer, s *Status) { api.PrintStatus(w, s) }
+func PrintStatus(w io.Writer, s *Status) {
+	api.PrintStatusWithin(w, s, api.StatusWidthOf(w), api.AllNodes)
+}
 
 // PrintPlan writes a plan as a table.
-func PrintPlan(w io.Writer, p *RingPlan) { api.PrintPlan(w, p) }
+func PrintPlan(w io.Writer, p *RingPlan) { api.PrintPlan(w, p, api.AllNodes) }
 
 // PrintRing writes each node's ownership, and what moves.
-func PrintRing(w io.Writer, p *RingPlan) { api.PrintRing(w, p) }
+func PrintRing(w io.Writer, p *RingPlan) { api.PrintRing(w, p, api.AllNodes) }
 
 // DrawRing writes the ring as SVG.
 func DrawRing(w io.Writer, p *RingPlan) error { return api.DrawRing(w, p) }

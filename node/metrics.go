@@ -85,6 +85,12 @@ func measureClockAndVersions(n *Node) {
 	n.metrics.GaugeFunc("nodedb_cluster_version", "Internode protocol version that all nodes support, or 0 until all have reached version 10.", func() float64 {
 		return float64(n.cluster.protocolVersion())
 	})
+	n.metrics.GaugeFunc("nodedb_fault_tolerance_nodes",
+		"How many more nodes can be lost while QUORUM and schema changes go on, or -1 if a quorum is missing.",
+		func() float64 { return float64(n.admin.Tolerance().Nodes) })
+	n.metrics.GaugeFunc("nodedb_fault_tolerance_rack",
+		"1 if any one rack can be lost while QUORUM and schema changes go on, otherwise 0.",
+		func() float64 { return oneIf(n.admin.Tolerance().Rack) })
 	n.metrics.GaugeFunc("nodedb_protocol_version", "Internode protocol version of this node's release.", func() float64 { return rpc.Version })
 	n.metrics.GaugeFunc("nodedb_upgrade_held", "1 while the upgrade to this node's release is held, otherwise 0.", func() float64 {
 		return oneIf(n.log.Gate.UpgradeHeld())

@@ -81,6 +81,7 @@ var who = map[string]string{
 	"promFlags": "logins", "promConfig": "logins", "promHealthy": "everybody", "promReady": "everybody",
 	"ringPlan": "logins", "planRecovery": "logins", "repairStatus": "logins", "tables": "logins", "history": "logins", "token": "logins",
 	"replica": "superusers", "remove": "superusers", "decommission": "superusers", "applyPlan": "superusers", "cancelPlan": "superusers", "recover": "superusers", "repair": "superusers", "scrub": "superusers", "hot": "superusers",
+	"planReplication": "superusers", "applyReplication": "superusers",
 	"tablespaces": "superusers", "planFailover": "logins", "failover": "superusers", "failback": "superusers",
 	"holdUpgrade": "superusers", "finishUpgrade": "superusers",
 }

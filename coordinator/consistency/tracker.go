@@ -258,16 +258,24 @@ func (t *Tracker) Acked(id vnodes.HostID) bool {
 }
 
 // Enough reports whether the level is met once all of these have answered that have not failed.
-func (t *Tracker) Enough(asked []*vnodes.Node) bool {
-	return !slices.ContainsFunc(t.needs, func(n need) bool {
+func (t *Tracker) Enough(asked []*vnodes.Node) bool { return t.Spare(asked) >= 0 }
+
+// Spare returns how many of some replicas may fail, whichever they are, while the others still meet the level. It is
+// negative if they are too few already.
+func (t *Tracker) Spare(asked []*vnodes.Node) int {
+	spare := len(asked)
+	for _, n := range t.needs {
 		coming := 0
 		for _, node := range asked {
 			if i := t.find(node.ID); i >= 0 && t.state[i] != failed && n.holds(node) {
 				coming++
 			}
 		}
-		return coming < n.required
-	})
+		if n.required > 0 {
+			spare = min(spare, coming-n.required)
+		}
+	}
+	return spare
 }
 
 // Uniform reports whether the level is one number of answers, from any of the eligible replicas.

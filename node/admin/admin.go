@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/antientropy"
@@ -118,6 +119,8 @@ type API struct {
 	tuning    sync.Mutex // one change of a setting at a time
 
 	cuts sync.Map // *cut by the name of its snapshot
+
+	tolerance atomic.Pointer[knownTolerance]
 }
 
 // Register adds the handlers by which the routes of other nodes reach this node.

@@ -7,11 +7,12 @@ import (
 
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/host/doctor"
+	"github.com/nodedb/nodedb/node/maintenance/topology"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// examine asks the live members for their vitals.
+// examine asks the live members for their vitals. It does not wait again for those that the status lacks.
 func (a *API) examine(status api.Status) []doctor.Member {
 	st := a.Log.State()
 	members := make([]doctor.Member, len(status.Nodes))
@@ -24,6 +25,8 @@ func (a *API) examine(status api.Status) []doctor.Member {
 		switch one.Voter = st.IsVoter(id); {
 		case id == a.Self:
 			one.Vitals = a.Peers.OwnVitals()
+		case one.Unreported:
+			one.Silent = one.State != "down" && a.Cluster.Alive(id)
 		case ok && a.Cluster.Alive(id):
 			all.Add(1)
 			asked := a.Clock.Wall()
@@ -45,7 +48,7 @@ func (a *API) diagnose(*http.Request) (doctor.Diagnosis, error) {
 	c := &doctor.Cluster{
 		Self: a.Peers.OwnVitals(), Address: own.Peer, Peer: own.Peer, HTTP: own.HTTP, Stranded: a.Log.Addresses.Stranded(),
 		Members: a.examine(status), Ring: st.Ring, Catalog: st.Catalog, Network: status.Network, Voters: st.Voters,
-		UpgradeHeld: status.UpgradeHeld,
+		UpgradeHeld: status.UpgradeHeld, Raisable: topology.Raisable(st),
 	}
 	if m, ok := st.Member(a.Self); ok {
 		c.Address = m.Address

@@ -40,8 +40,8 @@ func (a *API) info(r *http.Request) (api.Info, error) {
 	if r.URL.Query().Get("ranges") == "true" {
 		info.Ranges = tokenRanges(st.Ring.Place(replication))
 	}
-	status := a.Status()
-	info.Network = status.Network
+	status := a.status(r.URL.Query().Get("local") == "true")
+	info.Network, info.Tolerance = status.Network, status.Tolerance
 	for _, seen := range a.examine(status) {
 		one := api.MemberInfo{RingNode: seen.RingNode}
 		id, _ := vnodes.ParseHostID(seen.HostID)

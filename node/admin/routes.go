@@ -51,6 +51,8 @@ func (a *API) adminRoutes() []httpapi.Extra {
 // operatorRoutes are those of snapshots, restores and the operators' verbs. All but those for everybody are for superusers.
 func (a *API) operatorRoutes() []httpapi.Extra {
 	const tables = "The repeatable query parameter table=KEYSPACE[.TABLE] selects tables (default: all)."
+	const keyspaces = "The repeatable query parameter keyspace=NAME selects keyspaces or databases " +
+		"(default: those whose factor an earlier release has chosen)."
 	return []httpapi.Extra{
 		jsonRoute(http.MethodGet, "/v1/snapshots", "snapshots", "List this node's snapshots", "", a.listSnapshots),
 		jsonRoute(http.MethodPost, "/v1/snapshots/{name}/take", "takeSnapshot", "Take a snapshot on this node",
@@ -74,7 +76,9 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 		jsonRoute(http.MethodPost, "/v1/flush", "flush", "Flush this node's memtables to SSTables", "", a.flush),
 		jsonRoute(http.MethodPost, "/v1/compact", "compact", "Compact this node's SSTables", tables, a.compact),
 		jsonRoute(http.MethodPost, "/v1/drain", "drain", "Finish running requests and stop this node", "", a.drain),
-		forEverybody(jsonRoute(http.MethodGet, "/v1/node", "node", "Describe this node and its view of the cluster", "Ownership is computed for the query parameter keyspace=NAME, or else for a replication factor of 1.", a.info)),
+		forEverybody(jsonRoute(http.MethodGet, "/v1/node", "node", "Describe this node and its view of the cluster",
+			"Ownership is computed for the query parameter keyspace=NAME, or else for a replication factor of 1. "+
+				"With local=true, the node queries no other node, so their sizes are unknown.", a.info)),
 		forEverybody(jsonRoute(http.MethodGet, "/v1/node/tables", "nodeTables", "Show table statistics of this node", tables, a.tableStats)),
 		jsonRoute(http.MethodPost, "/v1/spans/{keyspace}/{table}/move", "moveSpan", "Move a range of an ordered table's keys",
 			"The keys from after=END to through=END go to the node to=ADDRESS and to the nodes after it on the ring. "+
@@ -83,6 +87,10 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 			"The query parameter at=END,END, or the array at in a JSON body, lists where further spans end. "+
 				"ALTER TABLE … SPLIT AT VALUES does the same by keys.", a.splitSpans),
 		forEverybody(jsonRoute(http.MethodGet, "/v1/endpoints/{keyspace}/{table}", "endpoints", "List the replicas of a partition", "The query parameter key=VALUE is the partition key, with colons between its columns.", a.endpoints)),
+		jsonRoute(http.MethodGet, "/v1/replication", "planReplication",
+			"Show the replication factors, and which keyspaces would become automatic", keyspaces, a.planReplication),
+		jsonRoute(http.MethodPost, "/v1/replication/apply", "applyReplication",
+			"Give keyspaces automatic replication", keyspaces, a.applyReplication),
 		jsonRoute(http.MethodGet, "/v1/tablespaces", "tablespaces", "Show the tablespaces of all nodes", "", a.tablespaces),
 		jsonRoute(http.MethodGet, "/v1/doctor", "doctor", "Check the cluster and its machines for problems, and suggest fixes", "", a.diagnose),
 		jsonRoute(http.MethodGet, "/v1/queries", "queries", "List the queries running on this node", "Simple single-partition reads are not listed.", a.runningQueries),

@@ -13,7 +13,10 @@ import (
 )
 
 // Status asks every live member for its load and hints, and puts the cluster together.
-func (a *API) Status() api.Status {
+func (a *API) Status() api.Status { return a.status(false) }
+
+// status is Status. If local is set, it queries no other member.
+func (a *API) status(local bool) api.Status {
 	st := a.Log.State()
 	s := api.Status{Cluster: st.Name, Self: a.Self.String(), Epoch: st.Epoch, Nodes: make([]ringstatus.RingNode, len(st.Members))}
 	pending, lost := map[string]int64{}, map[string]int64{}
@@ -28,6 +31,10 @@ func (a *API) Status() api.Status {
 			PeerAddress: at.Peer, CQLAddress: at.CQL, HTTPAddress: at.HTTP,
 			Voter: st.IsVoter(m.ID), Diverged: m.State != vnodes.StateRemoving && a.Log.HasDiverged(m.ID),
 			DiskStalled: a.Peers.Health.Stalled(m.ID), Unhealthy: a.Cluster.Unhealthy(m.ID),
+		}
+		if local && m.ID != a.Self {
+			s.Nodes[i].Unreported = true
+			continue
 		}
 		all.Add(1)
 		a.Peers.AskWithLinks(&m.Node, func(r peers.Report, err error) {
@@ -59,7 +66,7 @@ func (a *API) Status() api.Status {
 	}
 	all.Wait()
 	s.Network = peers.SumLinks(st.Ring, links)
-	s.Losses = topology.Losses(st)
+	s.Losses, s.Tolerance = topology.Losses(st), new(a.Tolerance())
 	for i := range s.Datacenters {
 		d := st.Datacenters.Get(s.Datacenters[i].Name)
 		s.Datacenters[i].AwaitsFailback, s.Datacenters[i].Paused = d.AwaitsFailback(), d.Paused

@@ -62,6 +62,7 @@ type part struct {
 	filter      func([]byte) ([]byte, error)
 	statement   string        // for /v1/query
 	takes       time.Duration // of a profile
+	timeout     time.Duration // 0: Options.Timeout
 }
 
 type collector struct {
@@ -108,8 +109,16 @@ func folderOf(address string) string {
 	return "node-" + unsafeInFileName.ReplaceAllString(address, "_") + "/"
 }
 
+// downTimeout bounds the first request to a node that is reported as down.
+const downTimeout = 2 * time.Second
+
+type member struct {
+	remote.Node
+	down bool
+}
+
 // members returns the nodes by their folders. Nodes that are reported as down are included: they may only be cut off.
-func (c *collector) members(ctx context.Context, first remote.Node) map[string]remote.Node {
+func (c *collector) members(ctx context.Context, first remote.Node) map[string]member {
 	var ring ringstatus.Ring
 	text, err := c.fetch(ctx, first, part{route: "/v1/ring"})
 	if err == nil && (json.Unmarshal(text, &ring) != nil || len(ring.Nodes) == 0) {
@@ -117,16 +126,16 @@ func (c *collector) members(ctx context.Context, first remote.Node) map[string]r
 	}
 	if err != nil {
 		c.miss("node-*/", errors.New("the other members are unknown: "+reasonOf(err)))
-		return map[string]remote.Node{folderOf(first.Host): first}
+		return map[string]member{folderOf(first.Host): {Node: first}}
 	}
-	nodes := map[string]remote.Node{}
+	nodes := map[string]member{}
 	for i := range ring.Nodes {
 		m := &ring.Nodes[i]
 		folder := folderOf(m.Address)
 		if _, taken := nodes[folder]; taken { // a replacement can have the address of the node that it replaces
 			folder = folderOf(m.Address + "-" + m.HostID)
 		}
-		nodes[folder] = first.Member(&ring, m)
+		nodes[folder] = member{first.Member(&ring, m), m.State == "down" || m.State == "removing"}
 	}
 	return nodes
 }
@@ -134,8 +143,12 @@ func (c *collector) members(ctx context.Context, first remote.Node) map[string]r
 // probe checks that a node answers and accepts the login as a superuser's. The route needs no disk and no other node.
 var probe = part{route: "/v1/settings"}
 
-func (c *collector) collectNode(ctx context.Context, n remote.Node, folder string) {
-	if _, err := c.fetch(ctx, n, probe); err != nil {
+func (c *collector) collectNode(ctx context.Context, m member, folder string) {
+	n, first := m.Node, probe
+	if m.down {
+		first.timeout = min(c.Timeout, downTimeout)
+	}
+	if _, err := c.fetch(ctx, n, first); err != nil {
 		c.miss(folder, err)
 		return
 	}
@@ -165,7 +178,7 @@ func (c *collector) collect(ctx context.Context, n remote.Node, folder string, p
 var errFormat = errors.New("the response has an unknown format")
 
 func (c *collector) fetch(ctx context.Context, n remote.Node, p part) (response []byte, err error) {
-	timeout := c.Timeout + p.takes
+	timeout := cmp.Or(p.timeout, c.Timeout) + p.takes
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("timed out after %v", timeout))
 	defer cancel()
 	method, request := http.MethodGet, []byte(nil)

@@ -32,6 +32,7 @@ func clusterParts() []part {
 		document("status.json", "/v1/ring", allowList{
 			"": {text: "cluster self unreplicated_keyspaces"}, "nodes": {text: memberText}, "losses": {text: "name"},
 			"datacenters": {text: "name status"}, "datacenters.links": {text: "to"}, "broken_links": {text: "from to"},
+			"fault_tolerance": {text: "limiting_keyspaces summary"},
 		}),
 		document("doctor.json", "/v1/doctor", allowList{
 			"": {text: "checks"}, "findings": {text: "check severity subject", also: findingText},
@@ -65,7 +66,7 @@ func clusterParts() []part {
 // nodeParts are the files that each node provides at once.
 func nodeParts(labels *pseudonyms) []part {
 	return []part{
-		document("node.json", "/v1/node", allowList{
+		document("node.json", "/v1/node?local=true", allowList{
 			"": {text: "cluster host_id release compatible started"}, "members": {text: memberText + " schema_version"},
 			"read_micros": {}, "write_micros": {},
 		}),
@@ -113,7 +114,7 @@ const plainChecks = `ascending-keys balance certificate clock clock-refused comp
 	dead-data disk disk-full disk-stalled down file-system growing-partition hints hot-partition lag link memory moved
 	one-copy open open-files plain-passwords provisional-index quorum racks release schema scrub-overdue settings silent
 	split-brain swap tablespace-disk tablespace-full tablespace-missing timestamps-ahead too-few-nodes upgrade-held
-	voters large-partition tombstones-per-read too-small throttled`
+	voters large-partition tombstones-per-read too-small throttled replication`
 
 func findingText(finding object, member, _ string) bool {
 	return listed("problem fix", member) && listed(plainChecks, finding["check"])

@@ -19,7 +19,7 @@ func Commands(flights fs.FS) []*cli.Command {
 			login(HotCommand()), login(JobsCommand()), login(TablespacesCommand()), login(TombstonesCommand()),
 			login(ProfileCommand())),
 		group("Add and remove nodes", login(RingCommand()), login(DecommissionCommand()), login(RemoveCommand()),
-			login(RecoverCommand()), login(FailoverCommand()), login(FailbackCommand())),
+			login(ReplicationCommand()), login(RecoverCommand()), login(FailoverCommand()), login(FailbackCommand())),
 		group("Maintain a cluster", login(RepairCommand()), login(ScrubCommand()), login(VerifyCommand(p)),
 			login(CheckBucketCommand()), login(SettingsCommand(p)), CertCommand(), login(AccessKeyCommand()),
 			login(UpgradeCommand()), NodetoolCommand(p)),

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"slices"
 
@@ -27,7 +29,7 @@ Examples:
   nodedb doctor 127.0.0.2
   nodedb doctor --bundle --output report.zip
   nodedb doctor --config /etc/nodedb/nodedb.yaml`,
-		Flags: append(bundleFlags(), &cli.StringFlag{Name: "config",
+		Flags: append(bundleFlags(), allNodesFlag(), &cli.StringFlag{Name: "config",
 			Usage: "check whether a node with the configuration `FILE` could start on this machine, without " +
 				"connecting to a node"}),
 	}, func(c *cli.Context, n remote.Node) error {
@@ -46,9 +48,7 @@ Examples:
 			return err
 		}
 		err = printResult(c, d, func() {
-			for _, f := range d.Findings {
-				fmt.Printf("%-8s %s %s.\n         %s\n", f.Severity, f.Subject, f.Problem, f.Fix)
-			}
+			printFindings(os.Stdout, d.Findings, detailOf(c))
 			printExposures(d.Exposures)
 			fmt.Printf("Checks run: %d. Problems found: %d.\n", len(d.Checks), len(d.Findings))
 		})
@@ -57,6 +57,30 @@ Examples:
 		}
 		return err
 	})
+}
+
+// printFindings writes each finding with its fix. Of a check that many nodes fail, a summary has only the first finding,
+// and the other addresses.
+func printFindings(w io.Writer, findings []doctor.Finding, detail api.Detail) {
+	nodes := map[string][]string{} // by check
+	for _, f := range findings {
+		host, _, _ := config.SplitAddress(f.Subject)
+		if net.ParseIP(host) != nil && !slices.Contains(nodes[f.Check], f.Subject) {
+			nodes[f.Check] = append(nodes[f.Check], f.Subject)
+		}
+	}
+	for _, f := range findings {
+		failing := nodes[f.Check]
+		grouped := detail == api.Summary && len(failing) > api.NotableNodes && slices.Contains(failing, f.Subject)
+		if grouped && f.Subject != failing[0] {
+			continue
+		}
+		_, _ = fmt.Fprintf(w, "%-8s %s %s.\n         %s\n", f.Severity, f.Subject, f.Problem, f.Fix)
+		if grouped {
+			_, _ = fmt.Fprintf(w, "         %d more nodes fail this check (see --all): %s.\n",
+				len(failing)-1, api.ListNames(failing[1:]))
+		}
+	}
 }
 
 // printExposures writes what the loss of a datacenter or rack would stop. Long lists of names are cut short.

@@ -15,13 +15,13 @@ func RingCommand() *cli.Command {
 	command := func(name, use, method, path string) *cli.Command {
 		return withHostFlag(&cli.Command{
 			Name: name, Usage: use, ArgsUsage: "[HOST]", Description: "Example: nodedb ring " + name + " 127.0.0.1",
-			Flags: []cli.Flag{httpPort, jsonFlag()},
+			Flags: []cli.Flag{httpPort, jsonFlag(), allNodesFlag()},
 			Action: func(c *cli.Context) error {
 				var p api.RingPlan
 				if err := callNode(c, method, c.Args().First(), path, &p); err != nil {
 					return err
 				}
-				return printResult(c, p, func() { api.PrintPlan(os.Stdout, &p) })
+				return printResult(c, p, func() { api.PrintPlan(os.Stdout, &p, detailOf(c)) })
 			},
 		}, 0, anyNode)
 	}
@@ -48,7 +48,8 @@ func ringShowCommand() *cli.Command {
 	return withHostFlag(&cli.Command{
 		Name: "show", Usage: "show the nodes, their ownership and the data being streamed", ArgsUsage: "[HOST]",
 		Description: "Example: nodedb ring show 127.0.0.1 --svg ring.svg",
-		Flags:       []cli.Flag{httpPort, jsonFlag(), &cli.StringFlag{Name: "svg", Usage: "draw the ring as SVG into `FILE`; - is standard output"}},
+		Flags: []cli.Flag{httpPort, jsonFlag(), allNodesFlag(),
+			&cli.StringFlag{Name: "svg", Usage: "draw the ring as SVG into `FILE`; - is standard output"}},
 		Action: func(c *cli.Context) error {
 			if c.NArg() > 1 {
 				return usageWithHelp(c, "unexpected argument %q: ring show accepts only one HOST", c.Args().Get(1))
@@ -72,7 +73,7 @@ func ringShowCommand() *cli.Command {
 				}
 				return os.WriteFile(c.String("svg"), picture.Bytes(), 0o644)
 			}
-			api.PrintRing(os.Stdout, &p)
+			api.PrintRing(os.Stdout, &p, detailOf(c))
 			return nil
 		},
 	}, 0, anyNode)

@@ -21,13 +21,21 @@ func StatusCommand() *cli.Command {
 		Description:  "Example: nodedb status 127.0.0.2 --json",
 		OnUsageError: usageError,
 		Flags: []cli.Flag{
-			databaseFlag(),
+			databaseFlag(), allNodesFlag(),
 			&cli.BoolFlag{Name: "json", Usage: "print JSON"},
 			&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}},
 		},
-		Action: tableStatusOr(show("/v1/ring", func(_ *cli.Context, s *api.Status) { api.PrintStatus(os.Stdout, s) })),
+		Action: tableStatusOr(show("/v1/ring", func(c *cli.Context, s *api.Status) {
+			api.PrintStatusWithin(os.Stdout, s, api.StatusWidthOf(os.Stdout), detailOf(c))
+		})),
 	}, 1, anyNode)
 }
+
+func allNodesFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "all", Usage: "list every node of a large cluster instead of a summary"}
+}
+
+func detailOf(c *cli.Context) api.Detail { return api.Detail(c.Bool("all")) }
 
 // show is a command that prints what one node answers.
 func show[T any](path string, write func(*cli.Context, *T)) cli.ActionFunc {
@@ -64,7 +72,7 @@ func tableStatusOr(ring cli.ActionFunc) cli.ActionFunc {
 			for i, t := range s.Tables {
 				if t.Keyspace+"."+t.Table == spelt {
 					s.Tables = s.Tables[i : i+1]
-					return printResult(c, s, func() { api.PrintTableStatus(c.App.Writer, &s) })
+					return printResult(c, s, func() { api.PrintTableStatus(c.App.Writer, &s, detailOf(c)) })
 				}
 			}
 		}

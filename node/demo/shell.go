@@ -282,7 +282,7 @@ func (d *demo) statusCommand(ctx context.Context, out io.Writer, _ []string) err
 		if err != nil {
 			return err
 		}
-		api.PrintStatusWithin(out, &s, api.StatusWidthOf(d.Stdout))
+		api.PrintStatusWithin(out, &s, api.StatusWidthOf(d.Stdout), api.Summary)
 		return nil
 	}
 	return errors.New(`no node is running: \start one`)

@@ -29,6 +29,8 @@ type Info struct {
 	Ranges         []TokenRange `json:"ranges,omitempty" doc:"token ranges; present with ranges=true in the query string"`
 
 	ringstatus.Network
+
+	Tolerance *ringstatus.Tolerance `json:"fault_tolerance,omitempty" doc:"what the cluster can lose now"`
 }
 
 // TokenRange is the tokens after Start up to End, and the nodes that hold them.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"net/netip"
 	"slices"
 
 	"github.com/jedib0t/go-pretty/v6/table"
@@ -58,15 +57,13 @@ func (p *RingPlan) byPlace() []*PlanMember {
 		list[i] = &p.Nodes[i]
 	}
 	slices.SortFunc(list, func(a, b *PlanMember) int {
-		x, _ := netip.ParseAddr(a.Address)
-		y, _ := netip.ParseAddr(b.Address)
-		return cmp.Or(cmp.Compare(a.DC, b.DC), cmp.Compare(a.Rack, b.Rack), x.Compare(y))
+		return cmp.Or(cmp.Compare(a.DC, b.DC), cmp.Compare(a.Rack, b.Rack), compareAddresses(a.Address, b.Address))
 	})
 	return list
 }
 
 // PrintPlan writes a plan as a table.
-func PrintPlan(w io.Writer, p *RingPlan) {
+func PrintPlan(w io.Writer, p *RingPlan, detail Detail) {
 	for _, list := range []struct {
 		what string
 		who  []string
@@ -78,17 +75,22 @@ func PrintPlan(w io.Writer, p *RingPlan) {
 	if !p.moves() {
 		_, _ = fmt.Fprintln(w, "No data to stream.")
 	}
-	t := table.NewWriter()
-	t.SetOutputMirror(w)
-	t.SetStyle(table.StyleLight)
-	t.AppendHeader(table.Row{"address", "owns", "will own", "to stream"})
-	for _, m := range p.Nodes {
-		t.AppendRow(table.Row{m.Address, fmt.Sprintf("%.1f%%", 100*m.Before), fmt.Sprintf("%.1f%%", 100*m.After), FormatBytes(m.Bytes)})
+	if detail.Summarizes(len(p.Nodes)) {
+		printPlanSummary(w, p)
+	} else {
+		t := newTable(w, "address", "owns", "will own", "to stream")
+		for _, m := range p.Nodes {
+			t.AppendRow(table.Row{m.Address, percent(m.Before), percent(m.After), FormatBytes(m.Bytes)})
+		}
+		t.Render()
 	}
-	t.Render()
 	_, _ = fmt.Fprintf(w, "About %s to stream. Highest ownership per token: %.2f times the mean now, %.2f afterwards.\n",
 		FormatBytes(p.Bytes), p.Before, p.After)
-	if len(p.Unsized) > 0 {
-		_, _ = fmt.Fprintf(w, "The estimate excludes %s, for which the queried node is not a replica.\n", ListNames(p.Unsized))
+	printUnsized(w, p.Unsized)
+}
+
+func printUnsized(w io.Writer, keyspaces []string) {
+	if len(keyspaces) > 0 {
+		_, _ = fmt.Fprintf(w, "The estimate excludes %s, for which the queried node is not a replica.\n", ListNames(keyspaces))
 	}
 }

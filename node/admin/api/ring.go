@@ -12,11 +12,28 @@ import (
 const shownFlows = 20
 
 // PrintRing writes the ownership and location of each node, and the data that is being streamed.
-func PrintRing(w io.Writer, p *RingPlan) {
+func PrintRing(w io.Writer, p *RingPlan, detail Detail) {
 	_, _ = fmt.Fprintf(w, "Cluster %s: %s\n", p.Cluster, p.summary())
 	if len(p.Keyspaces) > 0 {
 		_, _ = fmt.Fprintf(w, "Changing replication: %s\n", ListNames(p.Keyspaces))
 	}
+	if detail.Summarizes(len(p.Nodes)) {
+		printPlanSummary(w, p)
+	} else {
+		printOwners(w, p)
+	}
+	for _, f := range p.Flows[:min(len(p.Flows), shownFlows)] {
+		_, _ = fmt.Fprintf(w, "%s → %s  %s\n", f.From, f.To, FormatBytes(f.Bytes))
+	}
+	if more := len(p.Flows) - shownFlows; more > 0 {
+		_, _ = fmt.Fprintf(w, "and %d smaller streams; --json lists them all\n", more)
+	}
+	for i := range p.Ordered {
+		printSpans(w, &p.Ordered[i])
+	}
+}
+
+func printOwners(w io.Writer, p *RingPlan) {
 	most := 0.0
 	for _, m := range p.Nodes {
 		most = max(most, m.Before, m.After)
@@ -44,15 +61,6 @@ func PrintRing(w io.Writer, p *RingPlan) {
 		t.AppendRow(row)
 	}
 	t.Render()
-	for _, f := range p.Flows[:min(len(p.Flows), shownFlows)] {
-		_, _ = fmt.Fprintf(w, "%s → %s  %s\n", f.From, f.To, FormatBytes(f.Bytes))
-	}
-	if more := len(p.Flows) - shownFlows; more > 0 {
-		_, _ = fmt.Fprintf(w, "and %d smaller streams; --json lists them all\n", more)
-	}
-	for i := range p.Ordered {
-		printSpans(w, &p.Ordered[i])
-	}
 }
 
 func percent(share float64) string { return fmt.Sprintf("%.1f%%", 100*share) }

@@ -57,7 +57,7 @@ func TestDrawRing(t *testing.T) {
 
 func TestPrintRing(t *testing.T) {
 	var b bytes.Buffer
-	PrintRing(&b, samplePlan(7))
+	PrintRing(&b, samplePlan(7), Summary)
 	for _, want := range []string{"7 nodes in", "10.0.0.7", "joining", "14.3%", "12.5%", "10.0.0.6 → 10.0.0.7  1.5 GiB"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, b.String())

@@ -3,6 +3,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net"
@@ -44,39 +45,41 @@ func StatusWidthOf(w io.Writer) int {
 }
 
 // PrintStatus writes a table of nodes for each datacenter, and notes on whatever needs attention.
-func PrintStatus(w io.Writer, s *Status) { PrintStatusWithin(w, s, StatusWidthOf(w)) }
+func PrintStatus(w io.Writer, s *Status) { PrintStatusWithin(w, s, StatusWidthOf(w), Summary) }
 
-// PrintStatusWithin is PrintStatus for a given number of columns.
-func PrintStatusWithin(w io.Writer, s *Status, width int) {
+// PrintStatusWithin is PrintStatus for a given number of columns and detail.
+func PrintStatusWithin(w io.Writer, s *Status, width int, detail Detail) {
 	printWrapped(w, width, fmt.Sprintf("Cluster %s, metadata epoch %d", s.Cluster, s.Epoch))
-	layout := fitNodes(s.Nodes, width)
-	var datacenters []string
-	for _, n := range s.Nodes {
-		if !slices.Contains(datacenters, n.DC) {
-			datacenters = append(datacenters, n.DC)
-		}
-	}
-	for _, dc := range datacenters {
-		printWrapped(w, width, "\n"+datacenterHeading(s, dc)+"\n"+layout.line(layout.header()))
-		for i := range s.Nodes {
-			if n := &s.Nodes[i]; n.DC == dc {
-				if layout.twoLines {
-					printWrapped(w, width, n.Address+", rack "+n.Rack)
-				}
-				printWrapped(w, width, layout.line(layout.cells(n)))
-			}
-		}
-	}
 	var notes strings.Builder
+	if s.Tolerance != nil {
+		fmt.Fprintln(&notes, s.Tolerance.Summary)
+	}
 	printNetwork(&notes, &s.Network)
-	for i := range s.Nodes {
-		printNodeNotes(&notes, &s.Nodes[i])
+	var layout nodeLayout
+	if detail.Summarizes(len(s.Nodes)) {
+		layout = printStatusSummary(w, s, width)
+		printSummaryNotes(&notes, s.Nodes)
+	} else {
+		layout = fitNodes(s.Nodes, width)
+		datacenters, nodes := groupNodes(s.Nodes, func(n *RingNode) string { return n.DC })
+		for _, dc := range datacenters {
+			if len(s.Nodes) > ListedNodes {
+				slices.SortFunc(nodes[dc], func(a, b RingNode) int {
+					return cmp.Or(cmp.Compare(a.Rack, b.Rack), compareAddresses(a.Address, b.Address))
+				})
+			}
+			layout.print(w, width, datacenterHeading(s, dc), nodes[dc])
+		}
+		for i := range s.Nodes {
+			printNodeNotes(&notes, &s.Nodes[i])
+		}
 	}
 	printLosses(&notes, s.Losses)
 	printClusterNotes(&notes, s.Nodes)
 	if len(s.Unreplicated) > 0 {
 		fmt.Fprintf(&notes, "Warning: keyspaces with a replication factor of 1: %s. Each of their rows is unavailable while "+
-			"its node is down, and lost with its disk. Raise the factor with ALTER KEYSPACE.\n", ListNames(s.Unreplicated))
+			"its node is down, and lost with its disk. Raise the factor with ALTER KEYSPACE or nodedb replication.\n",
+			ListNames(s.Unreplicated))
 	}
 	if s.UpgradeHeld {
 		fmt.Fprintln(&notes, Upgrade{Held: true, ClusterVersion: s.ClusterVersion})
@@ -131,6 +134,17 @@ func fitNodes(nodes []RingNode, width int) (l nodeLayout) {
 }
 
 const columnGap = "  "
+
+// print writes a table of nodes under a heading.
+func (l *nodeLayout) print(w io.Writer, width int, heading string, nodes []RingNode) {
+	printWrapped(w, width, "\n"+heading+"\n"+l.line(l.header()))
+	for i := range nodes {
+		if l.twoLines {
+			printWrapped(w, width, nodes[i].Address+", rack "+nodes[i].Rack)
+		}
+		printWrapped(w, width, l.line(l.cells(&nodes[i])))
+	}
+}
 
 func (l *nodeLayout) header() []string {
 	return l.visible("STATE", "ADDRESS", "RACK", "TOKENS", "DATA", "COMMIT LOG", "HINTS", "HOST ID")

@@ -55,7 +55,7 @@ func TestStatusDoesNotTakeAnEmptyCommitLogForAnOlderRelease(t *testing.T) {
 
 func TestStatusShortensHostIDsOnANarrowTerminal(t *testing.T) {
 	var out strings.Builder
-	PrintStatusWithin(&out, &Status{Nodes: []RingNode{{State: "up", Address: "10.0.0.1", HostID: someHostID}}}, 80)
+	PrintStatusWithin(&out, &Status{Nodes: []RingNode{{State: "up", Address: "10.0.0.1", HostID: someHostID}}}, 80, Summary)
 	if !strings.Contains(out.String(), " 6ab09bec\n") || !strings.Contains(out.String(), "--json has them in full") {
 		t.Error(out.String())
 	}
@@ -73,7 +73,7 @@ func TestTableStatusMarksPartialSums(t *testing.T) {
 	} {
 		var out strings.Builder
 		table.WaitsFor = strings.Repeat("a long reason ", 20)
-		PrintTableStatus(&out, &Space{Now: now, Tables: []purge.TableSpace{table}})
+		PrintTableStatus(&out, &Space{Now: now, Tables: []purge.TableSpace{table}}, Summary)
 		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) || text.LongestLineLen(out.String()) > 100 {
 			t.Errorf("want %s within 100 columns, got\n%s", want, out.String())
 		}

@@ -15,12 +15,17 @@ import (
 
 // PrintTableStatus writes the size of each table on each node, and the state of its tombstone purging. Unlike
 // PrintSpace, it fits the width of a status.
-func PrintTableStatus(w io.Writer, s *Space) {
+func PrintTableStatus(w io.Writer, s *Space, detail Detail) {
 	var b strings.Builder
 	width := StatusWidthOf(w)
 	for i := range s.Tables {
 		t := &s.Tables[i]
-		fmt.Fprintf(&b, "Table %s.%s\n\n%s\n", t.Keyspace, t.Table, alignSizes(sizeRows(t, s.Now), width))
+		rows, which := sizeRows(t, s.Now), ""
+		if detail.Summarizes(len(t.Nodes)) {
+			rows = largestSizeRows(*t, s.Now)
+			which = fmt.Sprintf(", on the %d nodes that hold the most; --all lists all %d", NotableNodes, len(t.Nodes))
+		}
+		fmt.Fprintf(&b, "Table %s.%s%s\n\n%s\n", t.Keyspace, t.Table, which, alignSizes(rows, width))
 		b.WriteString("DELETED is tombstones and expired rows. LIVE and DELETED are uncompressed sizes.\n")
 		if len(t.Unreported) > 0 {
 			fmt.Fprintf(&b, "No response from %s: the totals are partial.\n", ListNames(t.Unreported))

@@ -12,6 +12,7 @@ import (
 var otherCommands = map[string][]string{
 	"takes no table": {
 		"start", "demo", "doctor", "health", "tablespaces", "settings", "cert", "access-key", "generate", "version",
+		"replication",
 		"jobs", "profile", "backup list", "upgrade",
 	},
 	"only reports": {"status", "hot", "tombstones", "verify", "check-bucket", "changes digest"},

@@ -20,6 +20,13 @@ func (s topologyStory) wantFactor(factor int, keyspaces ...string) {
 	}
 }
 
+func (s topologyStory) wantTolerance(want string) {
+	s.t.Helper()
+	if got := s.node(1).Status().Tolerance; fmt.Sprint(got.Nodes, got.Keyspaces) != want {
+		s.t.Errorf("the tolerance is %+v, want %s", got, want)
+	}
+}
+
 func TestReplicationFollowsTheClusterUpAndDown(t *testing.T) {
 	tellTopology(t, "east east east", 2, "'east': 1", func(s topologyStory) {
 		for _, text := range []string{
@@ -31,11 +38,11 @@ func TestReplicationFollowsTheClusterUpAndDown(t *testing.T) {
 			s.must(consistency.Quorum, text)
 		}
 		s.mustKeyed(1, "first")
-		rows := 0
+		rows, automatic := 0, []string{"app", "bare", schema.AnswersKeyspace}
 		check := func(factor int) {
 			s.t.Helper()
-			s.wantFactor(factor, "app", "bare", schema.AnswersKeyspace)
-			s.wantFactor(1, "check", "stated")
+			s.wantFactor(factor, automatic...)
+			s.wantFactor(1, "stated")
 			s.wantOn(1, consistency.Quorum, "SELECT count(*) FROM app.t", fmt.Sprint(rows))
 			for range 10 {
 				rows++
@@ -50,8 +57,14 @@ func TestReplicationFollowsTheClusterUpAndDown(t *testing.T) {
 			}
 			check(i)
 		}
+		s.wantTolerance("0 [check]")
+		s.ok(s.world.operate(1, "POST /v1/replication/apply?keyspace=check").err())
+		time.Sleep(aMove)
+		automatic = append(automatic, "check")
+		s.wantTolerance("1 [app check nodedb_http]")
 		s.kill(3)
 		check(3)
+		s.wantTolerance("0 [app check nodedb_http]")
 		id, _ := memberAt(s.node(1), ip(3))
 		s.ok(s.node(1).Remove(s.t.Context(), id))
 		time.Sleep(aMove)

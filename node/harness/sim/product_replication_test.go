@@ -28,3 +28,9 @@ func (r *productRun) checkAutomatic() {
 	}
 	r.adoptKeyspaces()
 }
+
+// raiseReplication runs nodedb replication --apply, which has to leave the stated factors of the model's keyspaces.
+func (r *productRun) raiseReplication() {
+	r.admin(r.usable()[0], "GET /v1/replication")
+	r.admin(r.usable()[0], "POST /v1/replication/apply")
+}

@@ -206,6 +206,7 @@ func (r *productRun) join(s productStep) stepOutcome {
 func (r *productRun) applyPlan() {
 	r.admin(r.usable()[0], "GET /v1/ring-plan")
 	r.admin(r.usable()[0], "POST /v1/ring-plan/apply")
+	r.raiseReplication()
 	for i, n := range r.ring {
 		n.Waiting, r.nodes.all[i].manual = false, false
 		r.ring[i] = n

@@ -30,8 +30,8 @@ func TestANewDatacenterIsToldWhatItWaitsFor(t *testing.T) {
 		wantRefusal("still being streamed to its new replicas in datacenter west")
 		for _, asked := range []int{1, 3} {
 			var text strings.Builder
-			api.PrintPlan(&text, s.node(asked).Plan())
-			api.PrintRing(&text, s.node(asked).Plan())
+			api.PrintPlan(&text, s.node(asked).Plan(), api.Summary)
+			api.PrintRing(&text, s.node(asked).Plan(), api.Summary)
 			if got := text.String(); !strings.Contains(got, "Changing replication: check") || strings.Contains(strings.ToLower(got), "no data to stream") {
 				s.t.Error(got)
 			}

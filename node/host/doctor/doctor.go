@@ -1,4 +1,4 @@
-// Package doctor knows the common faults of a machine and of a cluster, and what to do about each. It may import vnodes, coordinator/consistency, coordinator/pressure, node/config and query/server/httpapi. Start reading
+// Package doctor knows the common faults of a machine and of a cluster, and what to do about each. It may import vnodes, gossip/metalog, coordinator/consistency, coordinator/pressure, node/config and query/server/httpapi. Start reading
 // at Diagnose, which is pure but for the date.
 package doctor
 
@@ -59,6 +59,8 @@ type Cluster struct {
 	Network  ringstatus.Network
 
 	UpgradeHeld bool
+	// Raisable are the keyspaces to which nodedb replication would add replicas.
+	Raisable []string
 }
 
 // Member is one that was asked.
@@ -113,6 +115,9 @@ func Diagnose(c *Cluster) Diagnosis {
 	d.check("upgrade-held", c.UpgradeHeld, Warning, "The cluster",
 		"has an upgrade that is held: features and formats that the previous release lacks are off",
 		"When all nodes run the new release and need not go back, run: nodedb upgrade finish")
+	d.check("replication", len(c.Raisable) > 0, Warning, "The cluster",
+		"has keyspaces whose replication factor has not grown with it: "+strings.Join(c.Raisable, ", "),
+		"Run nodedb replication to see the plan, and add --apply to raise the factors.")
 	d.hotPartitions(c)
 	d.tombstones(c)
 	d.tablespaces(c)
@@ -247,9 +252,12 @@ func (d *Diagnosis) keyspace(ring *vnodes.Ring, ks *schema.Keyspace, gone map[st
 	d.check("too-few-nodes", fewest < want, Warning, subject,
 		fmt.Sprintf("has replication factor %d, but only enough nodes for %d", want, fewest),
 		"Add nodes, or lower the replication factor with ALTER KEYSPACE.")
+	raise := "Raise the replication factor to 3 with ALTER KEYSPACE, or run: nodedb replication " + ks.Name
+	if ks.Automatic() {
+		raise = "Add nodes to its datacenter; the replication factor then rises by itself."
+	}
 	d.check("one-copy", want == 1 && len(ring.Nodes()) > 1, Warning, subject,
-		"has replication factor 1: losing one disk loses data",
-		"Raise the replication factor to 3 with ALTER KEYSPACE; the data is streamed automatically.")
+		"has replication factor 1: losing one disk loses data", raise)
 	d.check("racks", len(ks.Replication.Datacenters) == 0 && len(racks) > 1, Warning, subject,
 		"uses SimpleStrategy, which ignores racks and datacenters",
 		"Switch to NetworkTopologyStrategy with ALTER KEYSPACE.")

@@ -92,6 +92,7 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"split-brain":   func(p *patient) { p.State, p.Diverged = "down", true },
 		"voters":        func(p *patient) { p.State, p.Members[2].State = "down", "down" },
 		"moved":         func(p *patient) { p.State, p.Stranded = "down", true },
+		"replication":   func(p *patient) { p.Raisable = []string{"k"} },
 		"silent":        func(p *patient) { p.Silent = true },
 		"disk-stalled":  func(p *patient) { p.DiskStalled = true },
 		"damage":        func(p *patient) { p.Vitals.Damage.Unhealed = "no room" },

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -92,11 +91,10 @@ func Exposures(ring *vnodes.Ring, catalog *schema.Catalog, voters []vnodes.HostI
 		if k.Draft != nil {
 			continue
 		}
-		now, former := k.Replication, k.Replication.Former()
-		key := fmt.Sprint(now.Factor, now.Datacenters, former.Factor, former.Datacenters)
+		key := replicationKey(k.Replication)
 		group, known := groupOf[key]
 		if !known {
-			outages := newForecast(ring, now, voters).outages(domains)
+			outages := newForecast(ring, k.Replication, voters).outages(domains)
 			if group = slices.IndexFunc(all, func(e Exposure) bool { return reflect.DeepEqual(e.Outages, outages) }); group < 0 {
 				group, all = len(all), append(all, Exposure{Outages: outages})
 			}

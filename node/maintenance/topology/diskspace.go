@@ -25,23 +25,36 @@ func (tm *Manager) checkDiskSpace(st *metalog.State, steps ...metalog.Step) erro
 	return checkCapacity(plan.Nodes, disks)
 }
 
-// CheckReplication refuses a change of replication that would stream more to a node than its disk can hold. The
-// estimate is based on this node's data of the keyspace.
-func (tm *Manager) CheckReplication(ch *schema.Change) error {
-	st := *tm.Log.State()
-	before, ok := st.Catalog.Keyspace(ch.Keyspace)
-	after, _, err := st.Catalog.Apply(ch, st.Epoch+1)
-	if _, known := tm.Store.Spare(); !known || !ok || err != nil {
-		return nil // the metadata log reports an invalid change
+// CheckReplication refuses changes of replication that would stream more to a node than its disk can hold. The
+// estimate is based on this node's data of the keyspaces.
+func (tm *Manager) CheckReplication(ch *schema.Change) error { return tm.checkReplication(ch) }
+
+// afterChanges returns a state as it would be after changes of replication. It leaves out those that are invalid, which
+// the metadata log reports.
+func afterChanges(st *metalog.State, changes []*schema.Change) *metalog.State {
+	next := *st
+	for _, ch := range changes {
+		before, ok := next.Catalog.Keyspace(ch.Keyspace)
+		if after, _, err := next.Catalog.Apply(ch, st.Epoch+1); ok && err == nil {
+			next.Catalog = after.MoveFrom(before, st.Epoch+1)
+		}
 	}
+	next.Catalog, _ = next.Catalog.FollowOwners(st.Owners(), st.Epoch+1)
+	return &next
+}
+
+func (tm *Manager) checkReplication(changes ...*schema.Change) error {
+	if _, known := tm.Store.Spare(); !known {
+		return nil
+	}
+	st := tm.Log.State()
 	var now, then api.RingPlan
-	tm.planMoves(&now, &st, st.Ring)
-	st.Catalog, _ = after.MoveFrom(before, st.Epoch+1).FollowOwners(st.Owners(), st.Epoch+1)
-	tm.planMoves(&then, &st, st.Ring)
+	tm.planMoves(&now, st, st.Ring)
+	tm.planMoves(&then, afterChanges(st, changes), st.Ring)
 	if then.Bytes <= now.Bytes {
 		return nil
 	}
-	reports := tm.Peers.All(&st)
+	reports := tm.Peers.All(st)
 	for i, m := range st.Ring.Nodes() {
 		if d, incoming := reports[m.ID].Disk, then.Nodes[i].Bytes; d != nil && incoming > max(d.Spare, now.Nodes[i].Bytes) {
 			return &schema.Error{Kind: schema.ErrInvalid, Msg: diskSpaceMessage(m.Address, incoming, d.Spare)}

@@ -72,6 +72,9 @@ func (s Source) comment(measurement string) string {
 	return fmt.Sprintf(commentFormat, s.Database, s.Policy, measurement)
 }
 
+// HasCreated reports whether a write of line protocol has created a table.
+func HasCreated(t *schema.Table) bool { return strings.HasPrefix(t.Options.Comment, commentStart) }
+
 // sourceIn reads a table's comment. It leaves out what doesn't suit the table's present name, after a restore or a rename.
 func sourceIn(t *schema.Table) (s Source, measurement string) {
 	if !strings.HasPrefix(t.Options.Comment, commentStart) {

@@ -18,7 +18,20 @@ type Ring struct {
 
 	Unreplicated []string `json:"unreplicated_keyspaces,omitempty" doc:"user keyspaces with a replication factor of 1, in a cluster of several nodes"`
 
+	Tolerance *Tolerance `json:"fault_tolerance,omitempty" doc:"what can be lost now; missing in releases before 0.7.0"`
+
 	Network
+}
+
+// Tolerance is what the cluster can lose, beyond the nodes that are down, while QUORUM and schema changes go on.
+type Tolerance struct {
+	Nodes     int      `json:"nodes" doc:"how many more nodes can be lost, whichever they are; -1: a quorum is missing"`
+	Rack      bool     `json:"rack" doc:"any one rack can be lost instead"`
+	Down      int      `json:"down" doc:"nodes that are down already"`
+	Replicas  int      `json:"live_replicas" doc:"the fewest live replicas that any row has; 0 also without tables"`
+	Keyspaces []string `json:"limiting_keyspaces,omitempty" doc:"the keyspaces that can lose no more than nodes"`
+	Voters    bool     `json:"limited_by_voters" doc:"the metadata voters can lose no more than nodes"`
+	Summary   string   `json:"summary" doc:"all this, for people"`
 }
 
 // Network is the datacenters of a cluster, and the links between its nodes.

@@ -1,0 +1,71 @@
+package topology
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// grownCluster has three nodes, and keyspaces without marks, as an earlier release has left them.
+func grownCluster(t *testing.T) *metalog.State {
+	st := &metalog.State{Catalog: schema.Empty(), Version: schema.AutoReplicationVersion}
+	for i := range 3 {
+		n := vnodes.Node{DC: "east", State: vnodes.StateNormal, Tokens: []vnodes.Token{vnodes.Token(i)}}
+		st.Members = append(st.Members, metalog.Member{Node: n})
+	}
+	for name, factor := range map[string]string{
+		"app": "1", "app__more": "1", "five": "5", "plain": "1", schema.AnswersKeyspace: "1", schema.ImportKeyspace: "4",
+	} {
+		ch := &schema.Change{
+			Op: schema.CreateKeyspace, Keyspace: name,
+			Class: "NetworkTopologyStrategy", Replication: map[string]string{"east": factor},
+		}
+		if name != "plain" && !schema.IsInternalKeyspace(name) {
+			ch.SQL().Schema, ch.SQL().Place = true, &schema.Place{Database: "app", Schema: "public"}
+		}
+		var err error
+		if st.Catalog, _, err = st.Catalog.Apply(ch, 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return st
+}
+
+func TestWhichKeyspacesAreMadeAutomatic(t *testing.T) {
+	st := grownCluster(t)
+	for names, want := range map[string]string{
+		"": "app app__more nodedb_http", "app": "app app__more", "plain": "plain", "plain unknown": "",
+	} {
+		_, changes, err := planReplication(st, strings.Fields(names))
+		var got []string
+		for _, k := range lastingKeyspaces(afterChanges(st, changes)) {
+			if k.Automatic() && k.Options["east"] == "3" {
+				got = append(got, k.Name)
+			}
+		}
+		if strings.Join(got, " ") != want || (err != nil) != (want == "") {
+			t.Errorf("%q: got %v, %v; want %s", names, got, err, want)
+		}
+	}
+}
+
+func TestAdoptionOfInternalKeyspaces(t *testing.T) {
+	st := grownCluster(t)
+	k := st.Catalog.Keyspaces[schema.AnswersKeyspace]
+	if !k.AwaitsAutomatic() || st.Catalog.Keyspaces[schema.ImportKeyspace].AwaitsAutomatic() {
+		t.Error("only the keyspace that no user has altered is to be adopted")
+	}
+	if adoption(st, k, true) != nil || adoption(st, k, false).More.Factors != schema.FactorsAutomatic {
+		t.Error("the keyspace is to be marked once all nodes are up")
+	}
+	if st.Version--; adoption(st, k, false) != nil {
+		t.Error("a move begins during an upgrade")
+	}
+	st.Members[2].State = vnodes.StateLeaving
+	if ch := adoption(st, k, false); ch.Version() != 1 || ch.Replication["east"] != "2" {
+		t.Errorf("a decommission during an upgrade leads to %+v", ch)
+	}
+}
