@@ -9,19 +9,23 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/host/doctor"
+	"github.com/nodedb/nodedb/node/maintenance/topology"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-func (a *API) planReplication(r *http.Request) (*api.ReplicationPlan, error) {
-	return a.Topology.PlanReplication(r.URL.Query()["keyspace"])
+// replicationRoutes serves nodedb replication.
+type replicationRoutes struct{ manager *topology.Manager }
+
+func (h replicationRoutes) plan(r *http.Request) (*api.ReplicationPlan, error) {
+	return h.manager.PlanReplication(r.URL.Query()["keyspace"])
 }
 
-func (a *API) applyReplication(r *http.Request) (*api.ReplicationPlan, error) {
+func (h replicationRoutes) apply(r *http.Request) (*api.ReplicationPlan, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), removeTimeout)
 	defer cancel()
-	plan, err := a.Topology.ApplyReplication(ctx, r.URL.Query()["keyspace"])
+	plan, err := h.manager.ApplyReplication(ctx, r.URL.Query()["keyspace"])
 	if errors.Is(err, metalog.ErrInvalid) || errors.Is(err, schema.ErrInvalid) {
 		err = changeRefusal(err)
 	}

@@ -53,6 +53,7 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 	const tables = "The repeatable query parameter table=KEYSPACE[.TABLE] selects tables (default: all)."
 	const keyspaces = "The repeatable query parameter keyspace=NAME selects keyspaces or databases " +
 		"(default: those whose factor an earlier release has chosen)."
+	replication := replicationRoutes{a.Topology}
 	return []httpapi.Extra{
 		jsonRoute(http.MethodGet, "/v1/snapshots", "snapshots", "List this node's snapshots", "", a.listSnapshots),
 		jsonRoute(http.MethodPost, "/v1/snapshots/{name}/take", "takeSnapshot", "Take a snapshot on this node",
@@ -88,9 +89,9 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 				"ALTER TABLE … SPLIT AT VALUES does the same by keys.", a.splitSpans),
 		forEverybody(jsonRoute(http.MethodGet, "/v1/endpoints/{keyspace}/{table}", "endpoints", "List the replicas of a partition", "The query parameter key=VALUE is the partition key, with colons between its columns.", a.endpoints)),
 		jsonRoute(http.MethodGet, "/v1/replication", "planReplication",
-			"Show the replication factors, and which keyspaces would become automatic", keyspaces, a.planReplication),
+			"Show the replication factors, and which keyspaces would become automatic", keyspaces, replication.plan),
 		jsonRoute(http.MethodPost, "/v1/replication/apply", "applyReplication",
-			"Give keyspaces automatic replication", keyspaces, a.applyReplication),
+			"Give keyspaces automatic replication", keyspaces, replication.apply),
 		jsonRoute(http.MethodGet, "/v1/tablespaces", "tablespaces", "Show the tablespaces of all nodes", "", a.tablespaces),
 		jsonRoute(http.MethodGet, "/v1/doctor", "doctor", "Check the cluster and its machines for problems, and suggest fixes", "", a.diagnose),
 		jsonRoute(http.MethodGet, "/v1/queries", "queries", "List the queries running on this node", "Simple single-partition reads are not listed.", a.runningQueries),

@@ -59,8 +59,8 @@ Examples:
 	})
 }
 
-// printFindings writes each finding with its fix. Of a check that many nodes fail, a summary has only the first finding,
-// and the other addresses.
+// printFindings writes each finding with its fix. Of a check that many nodes fail, a summary has only the first
+// finding, and the other addresses.
 func printFindings(w io.Writer, findings []doctor.Finding, detail api.Detail) {
 	nodes := map[string][]string{} // by check
 	for _, f := range findings {

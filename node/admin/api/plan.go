@@ -91,6 +91,7 @@ func PrintPlan(w io.Writer, p *RingPlan, detail Detail) {
 
 func printUnsized(w io.Writer, keyspaces []string) {
 	if len(keyspaces) > 0 {
-		_, _ = fmt.Fprintf(w, "The estimate excludes %s, for which the queried node is not a replica.\n", ListNames(keyspaces))
+		_, _ = fmt.Fprintf(w, "The estimate excludes %s, for which the queried node is not a replica.\n",
+			ListNames(keyspaces))
 	}
 }

@@ -55,7 +55,8 @@ func TestStatusDoesNotTakeAnEmptyCommitLogForAnOlderRelease(t *testing.T) {
 
 func TestStatusShortensHostIDsOnANarrowTerminal(t *testing.T) {
 	var out strings.Builder
-	PrintStatusWithin(&out, &Status{Nodes: []RingNode{{State: "up", Address: "10.0.0.1", HostID: someHostID}}}, 80, Summary)
+	nodes := []RingNode{{State: "up", Address: "10.0.0.1", HostID: someHostID}}
+	PrintStatusWithin(&out, &Status{Nodes: nodes}, 80, Summary)
 	if !strings.Contains(out.String(), " 6ab09bec\n") || !strings.Contains(out.String(), "--json has them in full") {
 		t.Error(out.String())
 	}

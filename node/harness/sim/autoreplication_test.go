@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -73,5 +74,17 @@ func TestReplicationFollowsTheClusterUpAndDown(t *testing.T) {
 		time.Sleep(aMove)
 		check(1)
 		s.mustKeyed(1, "last")
+	})
+}
+
+// A bundle asks each node for its description, so that must not involve the other nodes.
+func TestALocalDescriptionQueriesNoOtherNode(t *testing.T) {
+	tellTopology(t, "east east east", 0, "'east': 3", func(s topologyStory) {
+		for route, want := range map[string]int{"GET /v1/node": 0, "GET /v1/node?local=true": 2} {
+			body := s.world.operate(1, route).body
+			if strings.Count(body, `"unreported":true`) != want {
+				s.t.Errorf("%s: want %d nodes without a report in %s", route, want, body)
+			}
+		}
 	})
 }

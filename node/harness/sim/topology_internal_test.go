@@ -14,8 +14,8 @@ func TestInternalKeyspacesFollowADatacenterMigration(t *testing.T) {
 	internal := []string{schema.AnswersKeyspace, schema.ImportKeyspace}
 	tellTopology(t, "west east east", 0, "'east': 3", func(s topologyStory) {
 		for _, name := range internal {
-			s.must(consistency.One, "CREATE KEYSPACE "+name+" WITH replication = {'class': 'NetworkTopologyStrategy', 'east': 2}"+
-				schema.AutoReplicationClause)
+			s.must(consistency.One, "CREATE KEYSPACE "+name+
+				" WITH replication = {'class': 'NetworkTopologyStrategy', 'east': 2}"+schema.AutoReplicationClause)
 			s.must(consistency.One, "CREATE TABLE "+name+".t (p int PRIMARY KEY)")
 			s.must(consistency.All, "INSERT INTO "+name+".t (p) VALUES (1)")
 		}

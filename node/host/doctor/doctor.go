@@ -1,5 +1,6 @@
-// Package doctor knows the common faults of a machine and of a cluster, and what to do about each. It may import vnodes, gossip/metalog, coordinator/consistency, coordinator/pressure, node/config and query/server/httpapi. Start reading
-// at Diagnose, which is pure but for the date.
+// Package doctor knows the common faults of a machine and of a cluster, and what to do about each. It may import
+// vnodes, gossip/metalog, coordinator/consistency, coordinator/pressure, node/config and query/server/httpapi.
+// Start reading at Diagnose, which is pure but for the date.
 package doctor
 
 import (

@@ -129,7 +129,7 @@ func toleranceText(t *ringstatus.Tolerance, hasRacks bool) string {
 	case hasRacks && t.Nodes > 0:
 		text += ", but not a whole rack,"
 	}
-	text += " and be sure of every quorum. That is limited by " + strings.Join(limits, ", and by ") + "."
+	text += " without risking a quorum. That is limited by " + strings.Join(limits, ", and by ") + "."
 	if t.Nodes == 0 && t.Replicas > 1 {
 		text += fmt.Sprintf(" Every row has at least %d live replicas.", t.Replicas)
 	}

@@ -18,9 +18,9 @@ func TestTolerance(t *testing.T) {
 		want                 string // nodes, rack, live replicas, limiting keyspaces, limited by voters
 		says                 string
 	}{
-		{"east/a", 1, 1, 0, "0 false 1 [k0] true", "can lose 0 nodes and"},
+		{"east/a", 1, 1, 0, "0 false 1 [k0] true", "can lose 0 nodes without"},
 		{"east/a east/a", 2, 2, 0, "0 false 2 [k0] true", "at least 2 live replicas"},
-		{"east/a east/a east/a", 3, 3, 0, "1 false 3 [k0] true", "can lose 1 node and"},
+		{"east/a east/a east/a", 3, 3, 0, "1 false 3 [k0] true", "can lose 1 node without"},
 		{"east/a east/a east/b", 3, 3, 0, "1 false 3 [k0] true", "not a whole rack"},
 		{racks, 3, 5, 0, "1 true 3 [k0] false", "or any one rack"},
 		{racks, 3, 5, 1, "0 false 2 [k0] false", "With 1 node down"},

@@ -244,8 +244,8 @@ func TestUnloadedWorkbookIsAllData(t *testing.T) {
 
 func TestKeyspaceFitsTheCluster(t *testing.T) {
 	sum, err := dryRun(t.Context(), []byte("k\n1\n"), "")
-	want := "CREATE KEYSPACE IF NOT EXISTS ks WITH replication = {'class': 'NetworkTopologyStrategy', 'east': 3, 'west': 1}" +
-		" AND auto_replication = true"
+	want := "CREATE KEYSPACE IF NOT EXISTS ks WITH replication = " +
+		"{'class': 'NetworkTopologyStrategy', 'east': 3, 'west': 1} AND auto_replication = true"
 	if err != nil || sum.Preview.Keyspace != want {
 		t.Errorf("%+v, %v", sum.Preview, err)
 	}

@@ -102,7 +102,8 @@ func TestTypeName(t *testing.T) {
 }
 
 func TestCreateKeyspaceBoundsTheReplicas(t *testing.T) {
-	const want = `CREATE KEYSPACE IF NOT EXISTS ks WITH replication = {'class': 'NetworkTopologyStrategy', 'a''s': '2', 'b': '3'} AND auto_replication = true`
+	const want = `CREATE KEYSPACE IF NOT EXISTS ks WITH replication = ` +
+		`{'class': 'NetworkTopologyStrategy', 'a''s': '2', 'b': '3'} AND auto_replication = true`
 	if got := cql.Format(CreateKeyspace("ks", map[string]int{"b": 9, "a's": 2})); got != want {
 		t.Errorf("got %s", got)
 	}
