@@ -219,13 +219,14 @@ func (e *election) isSurplus(m *Member) bool {
 
 // isReplaceable reports whether a better member can take a voter's seat: one that is up, or in a rack with fewer voters.
 func (e *election) isReplaceable(m *Member) bool {
+	// Releases before DatacenterVersion ignore racks, and would give the seat back.
+	mayMove := e.health(e.voters[0].ID) == Up && e.state.Version >= DatacenterVersion
+	isBetter := func(c *Member) bool { return e.health(m.ID) == LongDown || mayMove && e.rack(c)+1 < e.rack(m) }
 	if e.seats == nil {
-		return e.health(m.ID) == LongDown && len(e.candidates) > 0
+		return slices.ContainsFunc(e.candidates, isBetter)
 	}
-	allUp := e.health(e.voters[0].ID) == Up
-	return e.inDC[m.DC] <= e.seats[m.DC] && slices.ContainsFunc(e.candidates, func(c *Member) bool {
-		return c.DC == m.DC && (e.health(m.ID) == LongDown || allUp && e.rack(c)+1 < e.rack(m))
-	})
+	return e.inDC[m.DC] <= e.seats[m.DC] &&
+		slices.ContainsFunc(e.candidates, func(c *Member) bool { return c.DC == m.DC && isBetter(c) })
 }
 
 // majorityWithout reports whether a majority of the other voters is up.

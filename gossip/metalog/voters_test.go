@@ -126,6 +126,22 @@ func TestVotersAreSpreadOverRacks(t *testing.T) {
 	}
 }
 
+func TestTheFirstRackOfOneDatacenterGivesUpItsMajority(t *testing.T) {
+	s := spread(t, "aaaaaaaaaaaaa", "a")
+	for i := MaxVoters; i < len(s.Members); i++ {
+		s.Members[i].Rack = strconv.Itoa(i % 2)
+	}
+	elected(t, s, nil)
+	inRack := map[string]int{}
+	for _, id := range s.Voters {
+		m, _ := s.Member(id)
+		inRack[m.Rack]++
+	}
+	if inRack["rack"] != 3 || inRack["0"] != 2 || inRack["1"] != 2 {
+		t.Errorf("the racks have these voters: %v", inRack)
+	}
+}
+
 // Members of older releases add voters up to MaxVoters, so two rules would undo each other's steps.
 func TestVotersStayDuringAnUpgrade(t *testing.T) {
 	s := spread(t, "aaab", "a")
