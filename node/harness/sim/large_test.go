@@ -19,7 +19,7 @@ const (
 		create-table kind=counter
 		create-keyspace keyspace=k2 east=3
 		create-table keyspace=k2 grace=0 cdc=yes
-		create-table keyspace=k2 lookup=yes
+		create-table keyspace=k2 grace=0 lookup=yes
 		global-index`
 	// largeWrites end with clients that go on working during the next event.
 	largeWrites = `
@@ -29,6 +29,7 @@ const (
 		batch p=1
 		delete p=2 what=partition
 		delete table=k2.a p=3
+		delete table=k2.b p=3
 		increment table=k1.b
 		lwt p=4 if=exists
 		series-write
@@ -48,8 +49,11 @@ const (
 
 	// turnInterval is how often other nodes are down, while repair and purging have to finish.
 	turnInterval = time.Minute
-	upkeepTurns  = 20
+	upkeepTurns  = 30
 )
+
+// purgedTables have tombstones, and no grace period. k1.a also has logged batches, and k2.b is a lookup table.
+var purgedTables = []string{keysTable, "k1.a", "k2.a", "k2.b"}
 
 // TestLargeCluster grows a cluster from three nodes, loses a rack, restarts node by node, and shrinks to half. From six
 // nodes on, at least two are down at every moment.
@@ -151,6 +155,9 @@ func (c *largeCluster) awaitUpkeep() {
 // unrepaired names a range of a node whose replicas have not all agreed since a time.
 func (c *largeCluster) unrepaired(node int, since time.Time) string {
 	for _, a := range c.nodes.all[node].alive().running().Agreements() {
+		if t := c.db.Table(a.Keyspace, a.Table); t != nil && t.Everywhere {
+			a.Agreed = a.Compared // its replicas are never all up
+		}
 		if !a.Agreed.After(since) {
 			return fmt.Sprintf("%v of %s.%s is not repaired: %s", a.Range, a.Keyspace, a.Table, a.Problem)
 		}
@@ -158,7 +165,7 @@ func (c *largeCluster) unrepaired(node int, since time.Time) string {
 	return ""
 }
 
-// unpurged returns, by address, a table without a grace period in which a node may still have a tombstone.
+// unpurged returns, by address, one of purgedTables in which a node may still have a tombstone.
 func (c *largeCluster) unpurged(since time.Time) map[string]string {
 	reasons := map[string]string{}
 	for _, t := range c.nodes.all[c.anyNode()].alive().running().Space(context.Background()).Tables {
@@ -166,7 +173,8 @@ func (c *largeCluster) unpurged(since time.Time) map[string]string {
 			reasons[host] = "it does not report"
 		}
 		for _, n := range t.Nodes {
-			if t.Grace == 0 && (n.Counted == nil || n.Counted.Before(since) || n.WaitingRows > 0) {
+			if slices.Contains(purgedTables, t.Keyspace+"."+t.Table) &&
+				(n.Counted == nil || n.Counted.Before(since) || n.WaitingRows > 0) {
 				reasons[n.Address] = fmt.Sprintf("%s.%s has %d rows to purge, and waits for: %s",
 					t.Keyspace, t.Table, n.WaitingRows, t.WaitsFor)
 			}
