@@ -143,6 +143,9 @@ func (op *countOp) plan() error {
 	if !ok {
 		return &Unavailable{Level: op.r.Level, Required: need, Alive: live, Shortage: tracker.Shortage()}
 	}
+	if err := CheckOwedToken(op.view, op.r.Level, owners, op.w.Table.Storage, op.w.Mutation.Token); err != nil {
+		return err
+	}
 	_, _, op.required = tracker.Counts()
 	for _, n := range owners.All() {
 		if op.c.Cluster.Alive(n.ID) {

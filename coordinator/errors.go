@@ -18,6 +18,7 @@ type Unavailable struct {
 	Required, Alive int
 	BatchLog        bool // no other node is up that could keep the batch
 	Shortage        consistency.Shortage
+	Former          string // the address of a former replica that has yet to hand over its rows
 }
 
 func (e *Unavailable) Error() string {
@@ -31,6 +32,9 @@ func (e *Unavailable) Error() string {
 		where = " in datacenter " + e.Shortage.Datacenter
 	}
 	switch {
+	case e.Former != "":
+		return text + ". The data moved while its former replica " + e.Former + " was down, and that node has not " +
+			"handed over its rows yet. Start it, remove it if it is permanently lost, or use a lower consistency level"
 	case e.Shortage.Streaming:
 		return text + ". The data is still being streamed to its new replicas" + where +
 			" (see nodedb ring plan). Until streaming finishes, use a consistency level that the previous replicas can " +

@@ -67,6 +67,11 @@ func (op *writeOp) planPoints() error {
 			return fmt.Errorf("an empty batch of points for %s.%s", p.Table.Keyspace, p.Table.Name)
 		}
 		parts = append(parts, splitByReplicas(&p.Batch, place, replication)...)
+		for r := p.Batch.Read(); len(op.view.Absences) > 0 && r.Next(); {
+			if err := CheckOwedToken(op.view, op.level(), place.Replicas(r.Token, nil), p.Table.Storage, r.Token); err != nil {
+				return err
+			}
+		}
 	}
 	op.targets, op.nodes = make([]writeTarget, len(parts)), op.fewNodes[:0]
 	for i := range parts {

@@ -232,6 +232,9 @@ func (op *readOp) plan() error {
 	if need, live, ok := tracker.Available(op.usable); !ok {
 		return &Unavailable{Level: op.r.Level, Required: need, Alive: live, Shortage: tracker.Shortage()}
 	}
+	if err := CheckOwed(op.view, op.r.Level, op.owners, &op.spec); err != nil {
+		return err
+	}
 	op.mu.tracker, op.mu.candidates = tracker, op.fewCandidates[:0]
 	for _, n := range op.owners.All() {
 		if n.ID == op.c.Self && op.attempt == 1 && op.spec.Key != nil {

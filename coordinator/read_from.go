@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // ReadFrom gives a page of what one other node holds, whatever the rest of the owners do: for who copies it. The request's level doesn't matter.
@@ -40,36 +39,27 @@ func (c *Coordinator) ReadFence(view *view.View, t *schema.Table) message.Fence 
 	return f
 }
 
-// RoundsFrom gives all that another node knows of the rounds of a range's partitions.
-func (c *Coordinator) RoundsFrom(n *vnodes.Node, t *schema.Table, r vnodes.Range) (all []storage.Pair, err error) {
-	for after := ""; ; {
-		view, admitted := c.Admission.Enter(c.Cluster)
-		m := message.RoundsMessage{Fence: c.ReadFence(view, t), Storage: t.Storage, Range: r, After: after}
-		type answer struct {
-			reply *message.RoundsReply
-			err   error
+// RoundsFrom returns a page of another node's Paxos state of a range, after the entry with a name.
+func (c *Coordinator) RoundsFrom(
+	n *vnodes.Node, t *schema.Table, r vnodes.Range, after string,
+) (page *message.RoundsReply, err error) {
+	view, admitted := c.Admission.Enter(c.Cluster)
+	defer admitted.Leave()
+	m := message.RoundsMessage{Fence: c.ReadFence(view, t), Storage: t.Storage, Range: r, After: after}
+	answered := make(chan error, 1)
+	done := func(body []byte, err error) {
+		if err == nil {
+			page, err = message.DecodeRoundsReply(body)
 		}
-		ch := make(chan answer, 1)
-		m.Encode(func(body []byte) {
-			c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(n), Verb: rpc.VerbRounds, Body: body, Timeout: c.timeouts.Load().Range, Done: func(body []byte, err error) {
-				admitted.Leave()
-				var a answer
-				if a.err = err; err == nil {
-					a.reply, a.err = message.DecodeRoundsReply(body)
-				}
-				ch <- a
-			}})
-		})
-		a := <-ch
-		if a.err != nil {
-			return nil, a.err
-		}
-		all = append(all, a.reply.Entries...)
-		if !a.reply.More || len(a.reply.Entries) == 0 {
-			return all, nil
-		}
-		after = a.reply.Entries[len(a.reply.Entries)-1].Key
+		answered <- err
 	}
+	m.Encode(func(body []byte) {
+		c.Transport.Send(&rpc.Call{
+			To: c.Cluster.Peer(n), Verb: rpc.VerbRounds, Body: body, Timeout: c.timeouts.Load().Range, Done: done,
+		})
+	})
+	err = <-answered
+	return page, err
 }
 
 type excludedKey struct{}

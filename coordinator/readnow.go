@@ -3,6 +3,7 @@ package coordinator
 import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // ReadNow gives what Read would, appended to buf[:0], where this node's replica is all that the level needs and has the row in memory: then a read is
@@ -19,6 +20,9 @@ func (c *Coordinator) ReadNow(r *ReadRequest, buf []byte) (page []byte, ok bool)
 	place, rep, ok := view.PlacementOf(r.Table)
 	if !ok || !consistency.Alone(r.Level, place.Replicas(r.Spec.Token, r.Spec.Key), rep, c.Self, c.DC) {
 		return nil, false
+	}
+	if r.Level != consistency.One && view.Absences.Owed(r.Spec.Storage, row.OnlyToken(r.Spec.Token)) {
+		return nil, false // Read applies CheckOwed
 	}
 	r.Spec.Clip = r.clips(view) // in place, because a copy of the spec would be allocated
 	page, ok = c.Local.ReadNow(view.Ring.Epoch(), &r.Spec, buf)

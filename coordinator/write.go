@@ -347,7 +347,11 @@ func (op *writeOp) plan() error {
 		if !ok {
 			return fmt.Errorf("keyspace %q: %w", w.Table.Keyspace, ErrNoKeyspace)
 		}
-		remote, err := op.track(i, place.Replicas(w.Mutation.Token, w.Mutation.Key), rep)
+		replicas := place.Replicas(w.Mutation.Token, w.Mutation.Key)
+		if err := CheckOwedToken(op.view, op.level(), replicas, w.Table.Storage, w.Mutation.Token); err != nil {
+			return err
+		}
+		remote, err := op.track(i, replicas, rep)
 		if err != nil {
 			return err
 		}

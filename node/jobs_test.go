@@ -21,7 +21,7 @@ import (
 // first write are left out.
 func TestJobsAreListed(t *testing.T) {
 	n := startAlone(t)
-	missing := strings.Fields(`auto_failover batchlog_replay blob_reclaim datacenter_status deadlock_detection dynamodb_expiry lock_renewal
+	missing := strings.Fields(`absent_members auto_failover batchlog_replay blob_reclaim datacenter_status deadlock_detection dynamodb_expiry lock_renewal
 		deadline_check disk_probe expiry_check global_index_sweep health_check hint_delivery
 		index_build index_sweep memory_table_refill paxos_purge recompression repair s3_garbage_collection
 		schema_change_recovery series_compaction series_retention snapshot_expiry span_balancing table_drop

@@ -218,7 +218,8 @@ func start(ctx context.Context, n *Node) (_ *Node, err error) {
 		return nil, err
 	}
 	for _, run := range []func(context.Context){
-		n.hints.Run, n.topology.Run, n.topology.WatchDatacenters, n.topology.Rebuilder.Refill, n.topology.Rebuilder.Rebuild,
+		n.hints.Run, n.topology.Run, n.topology.WatchDatacenters, n.topology.WatchAbsences,
+		n.topology.Rebuilder.Refill, n.topology.Rebuilder.Rebuild,
 		n.skew.Run, n.repairer.Run, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run, n.balancer.Run,
 		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
 		func(ctx context.Context) { keepLogArchive(ctx, n) }, n.failover.Run, n.cluster.locks.Run,

@@ -46,6 +46,7 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	before := n.cluster.View()
 	view := before.Next(st.Epoch, st.Ring, st.Catalog)
 	view.Horizons = st.Horizons
+	view.Absences = st.Absences
 	view.Version = st.Version
 	if before.Catalog != nil && before.Catalog.Roles != st.Catalog.Roles {
 		n.cluster.traces.Disown(func(role string) bool { return !st.Catalog.Roles.Continues(before.Catalog.Roles, role) })

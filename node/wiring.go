@@ -39,6 +39,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -138,7 +139,9 @@ func (n *Node) openTopology() error {
 		FileBytes: n.Host.FileBytes, Pacer: n.jobs.Pacer, Fatal: n.fatal, Rebuilt: ownEvent(n, timeline.DamageHealed),
 		Outdated: func() bool { return n.outdated.Load() != nil }, Scheduler: n.jobs.Scheduler(),
 	})
-	n.snapshots.Incomplete, n.snapshots.Unreadable = n.topology.Rebuilder.Incomplete, n.topology.Rebuilder.Unreadable
+	rebuilder := &n.topology.Rebuilder
+	n.snapshots.Incomplete = func(id row.StorageID) bool { return rebuilder.Incomplete(id) || rebuilder.Lacks(id) }
+	n.snapshots.Unreadable = func(id row.StorageID) bool { return rebuilder.Unreadable(id) || rebuilder.Lacks(id) }
 	c.fits = n.topology.CheckReplication
 	return nil
 }

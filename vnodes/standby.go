@@ -10,8 +10,8 @@ import (
 // kept among those. A replica on standby takes part while it is reachable. Otherwise it catches up when its datacenter
 // returns, and hands over the rows of a range that it has lost before it deletes them.
 
-// IsTarget reports whether a node streams the range during the move.
-func (m RangeMove) IsTarget(n *Node) bool {
+// isOwnTarget is IsTarget while no member is absent.
+func (m RangeMove) isOwnTarget(n *Node) bool {
 	switch {
 	case m.gains(n):
 		return true
@@ -31,10 +31,8 @@ func (m RangeMove) Requires(target *Node) bool {
 // leavesCluster reports whether a node is no member after the move, so that it can't hand over anything later.
 func leavesCluster(n *Node) bool { return n.State == StateLeaving || n.State == StateLeavingRead }
 
-// Sources returns the replicas that a target streams from, or an error that names the replicas to wait for. A replica
-// is ready once it has applied the move: from then on it acknowledges no write that the new replicas don't count for.
-// REQUIRES: IsTarget(target).
-func (m RangeMove) Sources(target *Node, ready, lost func(*Node) bool) (sources []*Node, err error) {
+// ownSources is Sources while no member is absent.
+func (m RangeMove) ownSources(target *Node, ready, lost func(*Node) bool) (sources []*Node, err error) {
 	if m.datacenters == nil {
 		return m.sourcesOf(target, ready, lost)
 	}
@@ -73,5 +71,6 @@ func (m RangeMove) restsOnStandby() bool {
 // seenBy returns the move among the replicas that are active or in a node's own datacenter.
 func (m RangeMove) seenBy(n *Node) RangeMove {
 	ds := m.Datacenters().With(Datacenter{Name: n.DC})
-	return RangeMove{&Replicas{Old: ds.Among(m.Old, Active), New: ds.Among(m.New, Active)}, m.Replication}
+	m.Replicas = &Replicas{Old: ds.Among(m.Old, Active), New: ds.Among(m.New, Active)}
+	return m
 }

@@ -23,10 +23,12 @@ import (
 // targets too if any scope shrinks, because then some departing replica has no successor. A target also streams from a
 // majority of every scope if its own datacenter grows, or if a departing replica is lost.
 //
-// streaming_test.go checks S1 to S4 for all small clusters. standby.go extends the rule to replicas on standby.
+// streaming_test.go checks S1 to S4 for all small clusters. standby.go extends the rule to replicas on standby, and
+// absent.go to members that are down.
 type RangeMove struct {
 	*Replicas
 	Replication Replication
+	Absent      func(HostID) bool // nil if no member is absent
 }
 
 // wholeRange is the scope of all replicas. Every other scope is the name of a datacenter.
@@ -68,7 +70,12 @@ func (m RangeMove) gains(n *Node) bool {
 	case !Includes(m.Old, n.ID):
 		return true
 	}
-	return slices.ContainsFunc(m.Old, func(old *Node) bool { return m.growth(old) < 0 })
+	for i, old := range m.Old { // once for each datacenter, because a lookup table is on every node
+		if slices.IndexFunc(m.Old, func(n *Node) bool { return n.DC == old.DC }) == i && m.growth(old) < 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // stayerStreamsInVersion9 is IsTarget for a staying replica in releases up to protocol version 9. It ignores replicas

@@ -52,6 +52,7 @@ func (s *survey) holds(t *schema.Table) row.Spans[hold] {
 		marked = row.OneSpan(anyMarked)
 	}
 	held := holdAt(s.heldRanges(t), marked, func(h *hold) { h.backdated = true })
+	held = holdAt(held, row.TokensOf(s.st.Absences.Ranges(t.Storage)...), because(waitStreaming))
 	return row.Combine(held, s.st.Turns[t.Storage], func(h hold, turns metalog.Turns) hold {
 		h.reason, h.turns = cmp.Or(h.reason, s.heldAll), turns
 		return h

@@ -65,6 +65,11 @@ func (a *Acceptor) RoundsOf(m *message.RoundsMessage) (*message.RoundsReply, err
 	return reply, err
 }
 
+// PartitionOf returns the partition of an entry that RoundsOf has returned for a table.
+func PartitionOf(id row.StorageID, name string) (vnodes.Token, []byte) {
+	return placeOf(name[len(storage.TableEntry(id, "")):])
+}
+
 // byPartition returns the promised and the accepted entry of each partition.
 func byPartition(entries []storage.Pair) map[string][2][]byte {
 	theirs := map[string][2][]byte{}

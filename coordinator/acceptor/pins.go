@@ -294,7 +294,8 @@ func (a *Acceptor) pin(m *message.SnapshotMessage) error {
 	_, p.highest = a.open.stamps(p.has)
 	ps.mu.Unlock()
 	var err error
-	if a.Incomplete() { // a pin would still lack the rows once they are back
+	// A pin would still lack the rows once they are back.
+	if a.Incomplete() || a.Cluster.View().Absences.Of(a.Self).Has(row.Lacks) {
 		err = errNoPins
 	}
 	rows := a.NewPin(m.Tables)

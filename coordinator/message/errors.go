@@ -68,6 +68,9 @@ func DroppedAt(err error) uint64 {
 // ErrLost refuses a read of damaged rows that are not rebuilt yet.
 var ErrLost = &rpc.RemoteError{Code: rpc.CodeDamaged, Message: "the replica is rebuilding damaged rows"}
 
+// ErrLacking refuses a read of a range that the replica gained while it was absent, and has not fetched yet.
+var ErrLacking = &rpc.RemoteError{Code: rpc.CodeDamaged, Message: "the replica is fetching ranges that moved while it was down"}
+
 // AsRemote gives storage's failures their code.
 func AsRemote(err error) error {
 	if err == nil {

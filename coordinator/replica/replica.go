@@ -466,8 +466,12 @@ func (r *Replica) answersReads(ring uint64, spec *storage.ReadSpec) error {
 		return &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica was restarted and is still reloading the " +
 			"memory table's rows"}
 	}
-	if view := r.Cluster.View(); view.Ring.Epoch() > ring {
+	view := r.Cluster.View()
+	if view.Ring.Epoch() > ring {
 		return view.NotOwner()
+	}
+	if !spec.Remains && spec.MeetsDebt(view.Absences.Of(r.Self), row.Lacks) {
+		return message.ErrLacking
 	}
 	return nil
 }

@@ -411,6 +411,9 @@ func (p *proposer) electorate() (t *consistency.Tracker, to []*vnodes.Node, err 
 	if need, live, ok := t.Available(p.c.Cluster.Alive); !ok {
 		return nil, nil, &coordinator.Unavailable{Level: p.r.Serial, Required: need, Alive: live, Shortage: t.Shortage()}
 	}
+	if err := coordinator.CheckOwed(p.view, p.r.Level, p.owners, &p.r.Spec); err != nil {
+		return nil, nil, err
+	}
 	usable := p.c.Reachable
 	if _, _, ok := t.Available(usable); !ok { // a broken link may work again by now
 		usable = p.c.Cluster.Alive

@@ -18,7 +18,7 @@ import (
 // finished, and forgotten another time. It gives how many were forgotten.
 //
 // Why all owners, not a quorum: one that has an old proposal open would have it finished by the next round, if nobody
-// remembered what came after it. So replicas on standby count too.
+// remembered what came after it. So replicas on standby count too, and so do absent former replicas.
 func (c *Coordinator) ForgetRounds(ctx context.Context, t *schema.Table, past []message.PastRound) (forgotten int) {
 	ctx, cancel := context.WithTimeout(ctx, c.core.Timeouts().Range)
 	defer cancel()
@@ -30,6 +30,9 @@ func (c *Coordinator) ForgetRounds(ctx context.Context, t *schema.Table, past []
 	}
 	ended := map[*vnodes.Replicas][]message.PastRound{}
 	for i := range past {
+		if view.Absences.Owed(t.Storage, row.OnlyToken(past[i].Token)) {
+			continue
+		}
 		if owners := place.Replicas(past[i].Token, past[i].Key); !past[i].Open && !owners.Moving() && c.allAlive(owners) {
 			ended[owners] = append(ended[owners], past[i])
 		}

@@ -520,6 +520,9 @@ func (p *participant) mutation(list []*row.Mutation, level consistency.Level) (*
 	if need, live, ok := tracker.Available(p.c.Cluster.Alive); !ok {
 		return nil, &coordinator.Unavailable{Level: level, Required: need, Alive: live, Shortage: tracker.Shortage()}
 	}
+	if err := coordinator.CheckOwed(p.view, level, p.owners, &p.r.Spec); err != nil {
+		return nil, err
+	}
 	if len(list) == 0 {
 		return &row.Mutation{Storage: p.r.Spec.Storage, Token: p.r.Spec.Token, Key: p.r.Spec.Key}, nil
 	}

@@ -22,6 +22,7 @@ type View struct {
 	Ring     *vnodes.Ring
 	Catalog  *schema.Catalog
 	Horizons row.Horizons
+	Absences row.Absences
 	Version  byte                           // the cluster version
 	places   map[string]*vnodes.Placement   // by keyspace
 	ordered  map[[16]byte]*vnodes.Placement // by table id

@@ -104,7 +104,11 @@ func change(s *State, e *Entry) (next *State, target schema.Target, err error) {
 	case EntryMove:
 		next, target, err = move(s, e)
 	case EntrySettle:
-		next, err = settle(s, e.Ring)
+		next, err = settle(s, e.Ring, e.Absences)
+	case EntryAbsent:
+		next, err = markAbsent(s, e)
+	case EntryCaughtUp:
+		next, err = caughtUp(s, e)
 	case EntryHorizons:
 		next, err = raise(s, e)
 	case EntryReopen:
@@ -266,6 +270,7 @@ func removeMember(s *State, id vnodes.HostID) (*State, error) {
 	}
 	next := s.topology()
 	next.Members = slices.Delete(next.Members, i, i+1)
+	next.updateAbsences(nil)
 	next.Removed = append(s.Removed[:len(s.Removed):len(s.Removed)], id)
 	if s.IsVoter(id) {
 		dropped, err := changeVoters(s, id, true)

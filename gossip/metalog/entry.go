@@ -48,10 +48,14 @@ const (
 	EntryConfirm
 	// EntryTurn has the fields of EntryRaiseSpans, and records a turn towards its raises (turns.go).
 	EntryTurn
+	// EntryAbsent lets moves go on without the members in Absences (absence.go), at the ring of epoch Ring.
+	EntryAbsent
+	// EntryCaughtUp replaces the debts of the member in Absences by those that are left, unless its record has changed.
+	EntryCaughtUp
 )
 
 var kindNames = [...]string{"", "found", "add member", "set state", "remove member", "voters", "schema", "address", "move", "settle", "horizons", "upgrade", "reopen", "datacenter",
-	"raise spans", "reopen token", "confirm", "turn"}
+	"raise spans", "reopen token", "confirm", "turn", "absent", "caught up"}
 
 // String is the kind's name in logs.
 func (k EntryKind) String() string {
@@ -86,6 +90,8 @@ type Entry struct {
 	Upgrade byte
 	// Datacenter is what an EntryDatacenter records.
 	Datacenter vnodes.Datacenter
+	// Absences are the members of an EntryAbsent or EntryCaughtUp, or the debts that an EntrySettle adds.
+	Absences row.Absences
 
 	// byOperator marks the EntryUpgrade of HoldUpgrade or FinishUpgrade for its proposer, and is not encoded. A hold
 	// doesn't stop such an entry, and it is written even if it changes nothing.
@@ -123,7 +129,7 @@ type Founding struct {
 //	               schema         length, bytes of the change (vnodes/schema has their diagram)
 //	               address        host id (16), address
 //	               move           count of steps, for each: host id (16), from (1), to (1), tokens, in version 5 then place; length, bytes of the change, 0 if there is none
-//	               settle         ring epoch (uvarint)
+//	               settle         ring epoch (uvarint); in version 17 then absences (absence.go)
 //	               horizons       ring epoch, count of raises, for each: the horizon before (horizon.go), the timestamp
 //	               upgrade        nothing
 //	               reopen         storage id (uvarint)
@@ -132,6 +138,8 @@ type Founding struct {
 //	               reopen token   storage id, token in two's complement (uvarints)
 //	               confirm        ring epoch, tables and confirmations (clearance.go)
 //	               turn           as raise spans
+//	               absent         as settle
+//	               caught up      as settle, with ring epoch 0
 //
 //	node:    host id (16), address, DC, rack, weight, state (1), tokens
 //	place:   1, rack, weight, tokens; or 0 if there is none
@@ -144,7 +152,7 @@ func (e *Entry) Version() byte {
 	switch {
 	case e.Kind == EntryUpgrade, e.Kind == EntryFound && e.Upgrade > 0:
 		return max(e.Upgrade, firstClusterVersion)
-	case e.Kind > EntryDatacenter, len(e.Change) > 0 && e.Change[0] > 12: // all that version 16 lacks
+	case e.Kind > EntryDatacenter, len(e.Absences) > 0, len(e.Change) > 0 && e.Change[0] > 12: // all that version 16 lacks
 		return 17
 	case e.Kind == EntryDatacenter:
 		return DatacenterVersion
@@ -223,8 +231,10 @@ func (e *Entry) Append(dst []byte) []byte {
 			}
 		}
 		dst = appendText(dst, string(e.Change))
-	case EntrySettle:
-		dst = appendNumber(dst, e.Ring)
+	case EntrySettle, EntryAbsent, EntryCaughtUp:
+		if dst = appendNumber(dst, e.Ring); e.Version() >= AbsenceSince {
+			dst = appendAbsences(dst, e.Absences)
+		}
 	case EntryHorizons:
 		dst = appendRaises(appendNumber(dst, e.Ring), e.Raises)
 	case EntryReopen:
@@ -286,8 +296,10 @@ func DecodeEntry(b []byte) (*Entry, error) {
 		if e.Change = []byte(r.text()); len(e.Change) == 0 {
 			e.Change = nil
 		}
-	case EntrySettle:
-		e.Ring = r.number(1<<64 - 1)
+	case EntrySettle, EntryAbsent, EntryCaughtUp:
+		if e.Ring = r.number(1<<64 - 1); v >= AbsenceSince {
+			e.Absences = r.absences()
+		}
 	case EntryHorizons, EntryRaiseSpans, EntryReopen, EntryReopenToken, EntryConfirm, EntryTurn:
 		r.horizonEntry(e)
 	case EntryDatacenter:

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -159,7 +160,7 @@ func (s *State) Moving() bool {
 }
 
 // settle ends the moves of a ring: who joined is normal, who left or was removed is no member any more.
-func settle(s *State, ring uint64) (*State, error) {
+func settle(s *State, ring uint64, debts row.Absences) (*State, error) {
 	switch {
 	case !s.Moving():
 		return nil, invalid("no topology change is in progress")
@@ -199,6 +200,7 @@ func settle(s *State, ring uint64) (*State, error) {
 			next.Datacenters = next.Datacenters.With(d)
 		}
 	}
+	next.updateAbsences(debts)
 	next.Catalog = s.Catalog.Moved(s.Epoch + 1).SpansSettled(s.Epoch + 1)
 	return next, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -311,7 +312,8 @@ func (p *proposer) roomForTable(st, next *State) error {
 // effect reports whether next differs from st in more than the epoch; a schema change by IF [NOT] EXISTS may not.
 func effect(st, next *State) bool {
 	return next.Horizons.Epoch != st.Horizons.Epoch || next.Catalog != st.Catalog || next.RingEpoch != st.RingEpoch ||
-		next.Version != st.Version || next.Confirmed != st.Confirmed || !slices.Equal(next.Voters, st.Voters)
+		next.Version != st.Version || next.Confirmed != st.Confirmed || !slices.Equal(next.Voters, st.Voters) ||
+		!slices.EqualFunc(next.Absences, st.Absences, func(a, b row.Absence) bool { return a.Epoch == b.Epoch })
 }
 
 // heardResult holds a change of the voters back until a majority of the resulting list has just answered.

@@ -118,6 +118,7 @@ func (s *Survey) recovery(in intent, random [16]byte) (*Recovery, error) {
 	}
 	next.Epoch += recoveredEpochs - 1 // what follows acts as one entry
 	r.remove(next)
+	next.updateAbsences(nil)
 	next = r.dropAbandoned(next)
 	next.followOwners()
 	next.Epoch++

@@ -35,6 +35,7 @@ type State struct {
 
 	Datacenters vnodes.Datacenters // those that are not active, or are paused
 	Lineage     []Fork             // one for each recovery, oldest first (lineage.go)
+	Absences    row.Absences       // the members that moves go on without (absence.go)
 
 	// Purging uses these while members are absent (clearance.go, turns.go).
 	Confirmed  uint64 // epoch of the last EntryConfirm
@@ -93,7 +94,7 @@ func (s *State) withRing() *State {
 // stateVersion is the newest version of a snapshot, its first byte.
 //
 //	offset  bytes  what
-//	     0      1  version: 8 after an EntryConfirm, 7 where there are split horizons or an Attendance, 6 where there are Datacenters or a Lineage, 5 where there is a cluster version, 4 where there are horizons, 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
+//	     0      1  version: 9 where there are Absences, 8 after an EntryConfirm, 7 where there are split horizons or an Attendance, 6 where there are Datacenters or a Lineage, 5 where there is a cluster version, 4 where there are horizons, 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
 //	     1         generation, epoch, ring epoch (uvarints)
 //	     …     16  cluster id
 //	     …         name
@@ -106,8 +107,9 @@ func (s *State) withRing() *State {
 //	     …         from version 6: count of datacenters, each (datacenters.go); the lineage (lineage.go)
 //	     …         from version 7: split horizons and attendance (horizon_spans.go)
 //	     …         from version 8: clearances (clearance.go) and turns (turns.go)
+//	     …         from version 9: absences (absence.go)
 //	     …         length and bytes of the catalog (vnodes/schema has their diagram)
-const stateVersion = 8
+const stateVersion = 9
 
 // Append writes the whole state, canonical: equal states have equal bytes. DecodeState reads it.
 func (s *State) Append(dst []byte) []byte {
@@ -147,10 +149,16 @@ func (s *State) Append(dst []byte) []byte {
 	if s.version() >= 8 {
 		dst = appendSpansByID(appendClearances(dst, s), s.Turns, appendTurns)
 	}
+	if s.version() >= 9 {
+		dst = appendAbsences(dst, s.Absences)
+	}
 	return appendText(dst, string(s.Catalog.Append(nil)))
 }
 
 func (s *State) version() byte {
+	if len(s.Absences) > 0 {
+		return 9
+	}
 	if s.Confirmed > 0 {
 		return 8
 	}
@@ -219,6 +227,9 @@ func DecodeState(b []byte) (*State, error) {
 	if v >= 8 {
 		r.clearances(s)
 		s.Turns = readSpansByID(&r, r.turns)
+	}
+	if v >= 9 {
+		s.Absences = r.absences()
 	}
 	catalog := r.text()
 	if err := r.end("snapshot"); err != nil {

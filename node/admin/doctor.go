@@ -48,7 +48,7 @@ func (a *API) diagnose(*http.Request) (doctor.Diagnosis, error) {
 	c := &doctor.Cluster{
 		Self: a.Peers.OwnVitals(), Address: own.Peer, Peer: own.Peer, HTTP: own.HTTP, Stranded: a.Log.Addresses.Stranded(),
 		Members: a.examine(status), Ring: st.Ring, Catalog: st.Catalog, Network: status.Network, Voters: st.Voters,
-		UpgradeHeld: status.UpgradeHeld, Raisable: topology.Raisable(st),
+		UpgradeHeld: status.UpgradeHeld, Absences: st.Absences, Raisable: topology.Raisable(st),
 	}
 	if m, ok := st.Member(a.Self); ok {
 		c.Address = m.Address

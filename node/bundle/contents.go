@@ -110,7 +110,7 @@ const plainLabels = `action address certificate change class code datacenter key
 	peer_datacenter protocol table tablespace version`
 
 // plainChecks are doctor's checks whose sentences consist of fixed words, numbers, addresses and names.
-const plainChecks = `ascending-keys balance certificate clock clock-refused compaction damage-recent datacenter
+const plainChecks = `absent ascending-keys balance certificate clock clock-refused compaction damage-recent datacenter
 	dead-data disk disk-full disk-stalled down file-system growing-partition hints hot-partition lag link memory moved
 	one-copy open open-files plain-passwords provisional-index quorum racks release schema scrub-overdue settings silent
 	split-brain swap tablespace-disk tablespace-full tablespace-missing timestamps-ahead too-few-nodes upgrade-held

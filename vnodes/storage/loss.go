@@ -257,3 +257,16 @@ func (e *Engine) rebuildIndex(id row.StorageID) error {
 	background.Signal(e.vectors.look)
 	return nil
 }
+
+// MeetsDebt reports whether a read touches tokens in which an absent member has a debt of a kind.
+func (s *ReadSpec) MeetsDebt(a *row.Absence, kind row.DebtKind) bool {
+	switch {
+	case a == nil:
+		return false
+	case s.Among != nil:
+		return slices.ContainsFunc(s.Among, func(r vnodes.Range) bool { return a.Meets(kind, s.Base, r) })
+	case s.Key != nil:
+		return a.Meets(kind, s.Storage, row.OnlyToken(s.Token))
+	}
+	return a.Meets(kind, s.Storage, s.Range)
+}

@@ -191,6 +191,7 @@ var families = []*family{
 	{name: "copies", row: "-", shape: copiesShape, faults: copiesFaults},
 	{name: "join", row: "4, 22", meets: []kind{kindJoin, kindLate, kindStale, kindUnwritten}, shape: joinShape, faults: joinFaults},
 	{name: "moves", row: "4, 22", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: movesShape, faults: movesFaults},
+	{name: "absent", row: "4, 22", meets: []kind{kindAbsent, kindLeave}, shape: absentShape, faults: absentFaults},
 	{name: "steps", row: "4", meets: []kind{kindStep}, shape: stepsShape, faults: stepsFaults},
 	{name: "purge", row: "27", shape: purging(purgeShape), faults: reopening(purgeFaults)},
 	{name: "purge-moves", row: "27", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: purging(movesShape), faults: reopening(movesFaults)},

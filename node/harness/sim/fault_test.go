@@ -124,6 +124,8 @@ func (w *world) inject(f *fault) {
 		w.crashAtStep(f)
 	case kindWeight:
 		w.weigh(f)
+	case kindAbsent:
+		w.noteAbsence(f)
 	case kindCancel:
 		w.cancel(f)
 	case kindUnwritten:

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -57,6 +58,7 @@ type Cluster struct {
 	Ring     *vnodes.Ring
 	Catalog  *schema.Catalog
 	Voters   []vnodes.HostID
+	Absences row.Absences
 	Network  ringstatus.Network
 
 	UpgradeHeld bool
@@ -152,6 +154,7 @@ func (d *Diagnosis) member(c *Cluster, m *Member) {
 		return
 	}
 	d.check("down", m.State == "down" && c.expected(m), Fault, at, "is down", fix)
+	d.absence(c, m)
 	d.check("disk-stalled", m.DiskStalled, Fault, at, "has a disk that hangs or is very slow",
 		"Check the device and the kernel's log. The node recovers by itself when its disk does; otherwise stop and replace it.")
 	d.check("silent", m.Silent && c.expected(m), Fault, at,
@@ -279,4 +282,19 @@ func (d *Diagnosis) restores(c *schema.Catalog) {
 					"If the comment was copied from another table, set the comment and gc_grace_seconds again.")
 		}
 	}
+}
+
+// absence reports what a member has to catch up on, because topology changes went on without it.
+func (d *Diagnosis) absence(c *Cluster, m *Member) {
+	ranges := map[row.DebtKind]int{}
+	id, _ := vnodes.ParseHostID(m.HostID) // the zero id is never absent
+	if a := c.Absences.Of(id); a != nil {
+		for _, debt := range a.Debts {
+			ranges[debt.Kind] += len(debt.Ranges)
+		}
+	}
+	d.check("absent", len(ranges) > 0, Warning, m.Address,
+		fmt.Sprintf("was down during topology changes, and has yet to fetch %d token ranges and to hand over %d",
+			ranges[row.Lacks], ranges[row.Owes]),
+		"The node catches up by itself while it runs. Until then, consistency level ALL and purging wait in those ranges.")
 }

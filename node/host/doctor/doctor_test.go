@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -117,6 +118,9 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"snapshots":     func(p *patient) { p.Vitals.OldSnapshots = []string{"s"} },
 		"disk-full":     func(p *patient) { p.Vitals.DiskFull = true },
 		"disk":          func(p *patient) { p.Vitals.DiskFree = 5 },
+		"absent": func(p *patient) {
+			p.Absences = row.Absences{{Host: p.nodes[1].ID, Debts: []row.Debt{{Ranges: []vnodes.Range{row.AllTokens}}}}}
+		},
 		"file-system": func(p *patient) {
 			p.Vitals.FileSystem = fileSystemOf("/mnt/db", "a / ext4\nb /mnt nfs\nc /mnt/d xfs\n")
 		},

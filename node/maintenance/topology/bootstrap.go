@@ -22,6 +22,8 @@ func (tm *Manager) beginOwnChange(
 	switch {
 	case m.State == vnodes.StateWaiting && (tm.Config.Rebalance == "manual" || tm.joinCancelled) && !tm.mayJoin.Load():
 		return idleInterval, errors.New("this node is waiting to join the ring: run nodedb ring apply")
+	case m.State == vnodes.StateWaiting && time.Since(tm.seenAt) < joinDelay(st, m):
+		return retryInterval, nil
 	case m.State == vnodes.StateWaiting:
 		return retryInterval, tm.join(ctx, st, m)
 	case m.State != vnodes.StateNormal || tm.matchesSettings(m):
@@ -34,6 +36,18 @@ func (tm *Manager) beginOwnChange(
 		tm.refusedAt = time.Now()
 	}
 	return refusedRetryInterval, tm.refused
+}
+
+// joinDelay returns how long after a change of the ring this node lets the members that have waited longer go first. A
+// proposer that loses an epoch chooses its tokens again, so the work would grow with the square of their number.
+func joinDelay(st *metalog.State, own *metalog.Member) time.Duration {
+	ahead := 0
+	for i := range st.Members {
+		if m := &st.Members[i]; m.State == vnodes.StateWaiting && m.Joined < own.Joined {
+			ahead++
+		}
+	}
+	return time.Duration(ahead/2) * retryInterval
 }
 
 // join proposes the entry that begins this node's bootstrap.
@@ -55,7 +69,7 @@ func (tm *Manager) join(ctx context.Context, st *metalog.State, m *metalog.Membe
 		}
 	}
 	steps = append(steps, ownStep)
-	if err := tm.checkDiskSpace(st, steps...); err != nil {
+	if err := tm.checkDiskSpace(ctx, st, steps...); err != nil {
 		return err
 	}
 	_, _, err = tm.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: steps})

@@ -56,6 +56,9 @@ func (tm *Manager) cleanUp(ctx context.Context, st *metalog.State) error {
 	if tm.cleanedRing.Load() == st.RingEpoch {
 		return nil
 	}
+	if st.Absences.Has(tm.Self) {
+		return errAbsent
+	}
 	if err := tm.awaitOlderRings(ctx, st); err != nil {
 		return err
 	}

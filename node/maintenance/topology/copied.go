@@ -81,10 +81,10 @@ func (c *streamedRanges) follow(ring uint64, next bool, tasks func() []streamTas
 func (tm *Manager) follow(st *metalog.State, next bool) {
 	tm.streamedRanges.follow(st.RingEpoch, next, func() (tasks []streamTask) {
 		add := func(ks *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, _ *vnodes.Node) error {
-			tasks = append(tasks, streamTask{table: t, span: rr.Range, replicaSets: replicaSetsKey(moveOf(ks, rr))})
+			tasks = append(tasks, streamTask{table: t, span: rr.Range, replicaSets: replicaSetsKey(moveOf(st, ks, rr))})
 			return nil
 		}
-		_ = forEachTargetRange(st.Ring, st.Catalog, tm.Self, add) // add never fails
+		_ = forEachTargetRange(st, tm.Self, add) // add never fails
 		return tasks
 	})
 }

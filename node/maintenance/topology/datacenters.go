@@ -252,7 +252,7 @@ func (tm *Manager) rankAmongActive(st *metalog.State) (before int, active bool) 
 // checkFollows returns an error unless all nodes of a datacenter have applied a state's ring from this node's log, and
 // the other active nodes reach them too.
 func (tm *Manager) checkFollows(ctx context.Context, st *metalog.State, dc string) error {
-	applied := tm.appliedMembers(ctx, st)
+	applied := tm.appliedMembers(ctx, st, func(n *vnodes.Node) bool { return n.DC == dc })
 	if !isWhole(st, dc, func(n *vnodes.Node) bool { return applied[n.ID] }) {
 		return fmt.Errorf("datacenter %s can't return yet: not all of its nodes have applied the current metadata", dc)
 	}

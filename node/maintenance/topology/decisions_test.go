@@ -173,8 +173,6 @@ func TestIsLost(t *testing.T) {
 	}
 }
 
-func isRemoving(m *vnodes.Node) bool { return m.State == removing }
-
 func TestStreamTasksOfOneChange(t *testing.T) {
 	all := map[vnodes.HostID]bool{host(1): true, host(2): true, host(3): true}
 	for name, c := range map[string]struct {

@@ -1,14 +1,18 @@
 package topology
 
 import (
+	"context"
+
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/monitor/peers"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// checkDiskSpace refuses steps that would stream more to a node than its disk can hold.
-func (tm *Manager) checkDiskSpace(st *metalog.State, steps ...metalog.Step) error {
+// checkDiskSpace refuses steps that would stream more to a node than its disk can hold. It asks the nodes whose
+// ownership the steps raise, and a sample for the size of the data.
+func (tm *Manager) checkDiskSpace(ctx context.Context, st *metalog.State, steps ...metalog.Step) error {
 	if _, known := tm.Store.Spare(); !known {
 		return nil
 	}
@@ -16,10 +20,18 @@ func (tm *Manager) checkDiskSpace(st *metalog.State, steps ...metalog.Step) erro
 	if next == nil {
 		return nil // the metadata log refuses the steps, and says why
 	}
-	growth := tm.planMoves(&plan, next, next.Ring)
-	reports, disks := tm.Peers.All(st), make([]*peers.Disk, len(plan.Nodes))
+	var without api.RingPlan
+	growth, growthWithout := tm.planMoves(&plan, next, next.Ring), tm.planMoves(&without, st, st.Ring)
+	asked := tm.sample(st)
 	for i, m := range next.Ring.Nodes() {
+		const rounding = 1e-9
 		plan.Nodes[i].After *= growth
+		if plan.Nodes[i].After > without.Nodes[i].After*growthWithout+rounding && !vnodes.Includes(asked, m.ID) {
+			asked = append(asked, m)
+		}
+	}
+	reports, disks := tm.reportsOf(ctx, asked), make([]*peers.Disk, len(plan.Nodes))
+	for i, m := range next.Ring.Nodes() {
 		disks[i] = reports[m.ID].Disk
 	}
 	return checkCapacity(plan.Nodes, disks)

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -21,7 +22,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/hints"
-	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/monitor/peers"
@@ -116,9 +116,10 @@ type Parts struct {
 //  3. A streamed range counts under a later ring only if its old and new replicas were the same in every ring between.
 //     Otherwise it is streamed again or, if a checkpoint of the older ring remains, compared with the source.
 //  4. Cleanup deletes a range only while no change is under way in the newest ring that this node has applied, and this
-//     node is no replica of the range in that ring. A node whose datacenter is not active hands the rows over first.
-//  5. Rows that are known to be missing (damaged, or lost with memory) are neither read nor streamed. The store
-//     refuses damaged ranges; the read path, caches and repair query the Rebuilder.
+//     node is no replica of the range in that ring. A node that was absent, or whose datacenter is not active, hands the
+//     rows over first.
+//  5. Rows that are known to be missing (damaged, lost with memory, or moved in this node's absence) are neither read
+//     nor streamed. The store refuses damaged ranges; the read path, caches and repair query the Rebuilder.
 //  6. A change that has begun resumes after a restart at any point, from the metadata log and the store. Two requests of
 //     an operator are kept in memory only: the permission to join, and the cancellation of this node's own change. After
 //     a restart the settings decide again.
@@ -130,11 +131,14 @@ type Manager struct {
 	sstables       sstableStreamer
 	wakeup         chan struct{} // wakes Run
 	watchWakeup    chan struct{} // wakes WatchDatacenters
+	absenceWakeup  chan struct{} // wakes WatchAbsences
 	mayJoin        atomic.Bool   // an operator told this node to join, despite its settings or a cancellation
 	followedRing   atomic.Uint64 // nothing is streamed under an older ring any more
 	cleanedRing    atomic.Uint64 // the newest ring under which cleanup has finished
 	progress       atomic.Pointer[Progress]
-	waitsFor       atomic.Pointer[string] // why the last step did not finish; nil if it did
+	moveWait       waitReason  // of Run
+	absenceWait    waitReason  // of WatchAbsences
+	rejoins        atomic.Bool // this node's join was cancelled because the node was down
 	streamedRanges streamedRanges
 	statusWatch    atomic.Pointer[statusWatch] // of what Run is doing
 
@@ -151,8 +155,7 @@ type Manager struct {
 	refused       error                       // why that request was last refused, and when
 	refusedAt     time.Time
 	handover      handover
-	loggedReason  string // the last reason for waiting that was logged, and when
-	loggedAt      time.Time
+	answers       ringAnswers // under seenRing
 }
 
 // Progress is how far this node has streamed.
@@ -165,6 +168,7 @@ type Progress struct {
 // New returns a Manager that can follow rings and say which rows are missing. Everything else requires Attach.
 func New(o Options) *Manager {
 	tm := &Manager{Options: o, wakeup: make(chan struct{}, 1), watchWakeup: make(chan struct{}, 1)}
+	tm.absenceWakeup = make(chan struct{}, 1)
 	tm.Rebuilder = Rebuilder{Options: &tm.Options, Parts: &tm.Parts, ranges: tm}
 	tm.sstables = sstableStreamer{Options: &tm.Options, unreadable: tm.Rebuilder.Unreadable}
 	tm.progress.Store(&Progress{})
@@ -178,6 +182,8 @@ func (tm *Manager) Attach(p Parts) error {
 		tm.JoinNow()
 		in.Reply(nil, nil)
 	})
+	tm.Metrics.GaugeFunc("nodedb_nodes_absent", "Nodes that topology changes went on without, and that have not caught up yet.",
+		func() float64 { return float64(len(tm.Cluster.View().Absences)) })
 	return tm.sstables.open()
 }
 
@@ -190,6 +196,9 @@ func (tm *Manager) Close() {
 
 // RingChanged must be called with each applied state that has a new ring, in order. next is false if states were skipped.
 func (tm *Manager) RingChanged(st *metalog.State, next bool) {
+	if m, ok := st.Member(tm.Self); ok && (m.State != vnodes.StateWaiting || st.Absences.Has(tm.Self)) {
+		tm.rejoins.Store(st.Absences.Has(tm.Self))
+	}
 	tm.follow(st, next)
 	tm.statusWatch.Load().check(st)
 	tm.wake()
@@ -200,14 +209,17 @@ func (tm *Manager) Progress() Progress { return *tm.progress.Load() }
 
 // WaitsFor says why this node's part in a change is not done, or returns "".
 func (tm *Manager) WaitsFor() string {
-	if why := tm.waitsFor.Load(); why != nil {
-		return *why
+	var reasons []string
+	for _, w := range []*waitReason{&tm.moveWait, &tm.absenceWait} {
+		if why := w.text.Load(); why != nil {
+			reasons = append(reasons, *why)
+		}
 	}
-	return ""
+	return strings.Join(slices.Compact(reasons), "; ")
 }
 
 func (tm *Manager) wake() {
-	for _, job := range []chan struct{}{tm.wakeup, tm.watchWakeup} {
+	for _, job := range []chan struct{}{tm.wakeup, tm.watchWakeup, tm.absenceWakeup} {
 		background.Signal(job)
 	}
 }
@@ -234,18 +246,19 @@ func (tm *Manager) followRing(ctx context.Context, run *background.Run) error {
 	if was := tm.lastState; was != m.State && (was.Moving() || was == vnodes.StateWaiting || m.State.Moving()) {
 		tm.Logger.Info("this node's ring state changed", "from", was, "to", m.State)
 	}
-	// A join that was cancelled because the datacenter was lost begins again by itself.
+	// A join that was cancelled because this node was down, or its datacenter was lost, begins again by itself.
 	dc := st.Datacenters.Get(m.DC)
-	if tm.lastState == vnodes.StateJoining && m.State == vnodes.StateWaiting && (dc.Status == vnodes.Active || dc.Held) {
+	byOperator := (dc.Status == vnodes.Active || dc.Held) && !st.Absences.Has(tm.Self) && !tm.rejoins.Load()
+	if tm.lastState == vnodes.StateJoining && m.State == vnodes.StateWaiting && byOperator {
 		tm.joinCancelled = true
 		tm.mayJoin.Store(false)
 	}
 	tm.lastState = m.State
 	if tm.seenRing != st.RingEpoch {
-		tm.seenRing, tm.seenAt = st.RingEpoch, time.Now()
+		tm.seenRing, tm.seenAt, tm.answers = st.RingEpoch, time.Now(), newRingAnswers()
 	}
 	wait, err := tm.advance(ctx, st, m)
-	tm.recordWaitReason(ctx, err)
+	tm.moveWait.record(ctx, tm.Logger, err)
 	run.After(wait)
 	if isUsualWait(err, st, func(id vnodes.HostID) bool { return id == tm.Self || tm.Cluster.Alive(id) }) {
 		run.Skip()
@@ -263,23 +276,10 @@ func isUsualWait(err error, st *metalog.State, up func(vnodes.HostID) bool) bool
 		return !slices.ContainsFunc(joined.Unwrap(), func(part error) bool { return !isUsualWait(part, st, up) })
 	}
 	down := func(m metalog.Member) bool {
-		return m.State != vnodes.StateRemoving && !up(m.ID) && st.Datacenters.Get(m.DC).Status.Awaited()
+		excused := m.State == vnodes.StateRemoving || m.State == vnodes.StateNormal && st.Absences.Has(m.ID)
+		return !excused && !up(m.ID) && st.Datacenters.Get(m.DC).Status.Awaited()
 	}
 	return errors.Is(err, errNotApplied) || errors.Is(err, errWaiting) && !slices.ContainsFunc(st.Members, down)
-}
-
-// recordWaitReason publishes why a step has not finished, and logs the reason unless it was logged recently.
-func (tm *Manager) recordWaitReason(ctx context.Context, err error) {
-	if err == nil {
-		tm.waitsFor.Store(nil)
-	} else {
-		tm.waitsFor.Store(new(err.Error()))
-	}
-	if err == nil || ctx.Err() != nil || tm.loggedReason == err.Error() && time.Since(tm.loggedAt) < sayAgain {
-		return
-	}
-	tm.loggedReason, tm.loggedAt = err.Error(), time.Now()
-	tm.Logger.Info("topology change in progress", "why", err)
 }
 
 // stopAsNonMember stops a node that was decommissioned or removed.
@@ -327,6 +327,9 @@ var errPaused = fmt.Errorf("%w for a datacenter that is being added and is unrea
 
 // takePart streams or merges this node's ranges, and ends the change once all nodes have.
 func (tm *Manager) takePart(ctx context.Context, st *metalog.State) error {
+	if manyChange(st) && time.Since(tm.seenAt) < gatherFor {
+		return nil
+	}
 	if err := tm.whileStatusesLast(ctx, st, func(ctx context.Context) error { return tm.streamRanges(ctx, st) }); err != nil {
 		return err
 	}
@@ -344,63 +347,4 @@ func (tm *Manager) rank(st *metalog.State) (before int) {
 		}
 	}
 	return before
-}
-
-// finishChange proposes the entry that ends all changes of a ring, once every node has finished streaming. Targets
-// check at once, and the other members wait according to their rank.
-func (tm *Manager) finishChange(ctx context.Context, st *metalog.State) error {
-	isTarget := targets(st, tm.reachable)
-	if time.Since(tm.seenAt) < time.Duration(tm.rank(st))*proposalStagger && !isTarget[tm.Self] {
-		return nil
-	}
-	if missing := tm.unfinishedNodes(ctx, st, isTarget); len(missing) > 0 {
-		return fmt.Errorf("%w for %s", errWaiting, api.ListNames(missing))
-	}
-	if st.Datacenters.Merging() {
-		return tm.settleStatus(ctx, st)
-	}
-	if err := tm.maintainVoters(ctx, st); err != nil {
-		return err
-	}
-	if err := tm.recordLostChanges(ctx, st); err != nil {
-		return err
-	}
-	return tm.proposeAt(ctx, st, &metalog.Entry{Kind: metalog.EntrySettle}, "topology change complete: ranges have moved")
-}
-
-// unfinishedNodes queries the targets and the joining and leaving members. It returns the addresses of those that do
-// not report the ring as streamed.
-func (tm *Manager) unfinishedNodes(
-	ctx context.Context, st *metalog.State, isTarget map[vnodes.HostID]bool,
-) (missing []string) {
-	asked := make([]*vnodes.Node, 0, len(st.Members))
-	for i := range st.Members {
-		m := &st.Members[i].Node
-		changing := m.State != vnodes.StateNormal && m.State != vnodes.StateWaiting && m.State != vnodes.StateRemoving
-		if changing && !st.Datacenters.Merging() || isTarget[m.ID] {
-			asked = append(asked, m)
-		}
-	}
-	done := make(chan *vnodes.Node, len(asked))
-	for _, m := range asked {
-		tm.Peers.Ask(m, peers.Timeout, func(r peers.Report, err error) {
-			if err != nil || r.Taken != st.RingEpoch {
-				done <- m
-				return
-			}
-			done <- nil
-		})
-	}
-	for range asked {
-		select {
-		case m := <-done:
-			if m != nil {
-				missing = append(missing, m.Address)
-			}
-		case <-ctx.Done():
-			return append(missing, "a response")
-		}
-	}
-	slices.Sort(missing)
-	return missing
 }

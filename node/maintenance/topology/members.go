@@ -20,7 +20,7 @@ func (tm *Manager) Decommission(ctx context.Context, id vnodes.HostID, cancel bo
 		return err
 	}
 	if !cancel {
-		if err := tm.checkDiskSpace(st, *step); err != nil {
+		if err := tm.checkDiskSpace(ctx, st, *step); err != nil {
 			return err
 		}
 	}
@@ -61,7 +61,7 @@ func (tm *Manager) Remove(ctx context.Context, id vnodes.HostID) ([]api.LostKeys
 		return Losses(st), nil
 	case beginRemoval:
 	}
-	if err := tm.checkDiskSpace(st, step); err != nil {
+	if err := tm.checkDiskSpace(ctx, st, step); err != nil {
 		return nil, err
 	}
 	next, err := tm.proposeStep(ctx, step)

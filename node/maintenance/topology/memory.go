@@ -162,7 +162,7 @@ func (rb *Rebuilder) refillTable(ctx context.Context, t *schema.Table, so *refil
 func (rb *Rebuilder) refillRange(ctx context.Context, t *schema.Table, rr vnodes.RangeReplicas) (lost int, err error) {
 	level := consistency.Quorum
 	for {
-		if err = rb.redoCommits(t, rr.Range, rr.Replicas); err == nil {
+		if err = rb.redoCommits(ctx, t, rr.Range, rr.Replicas); err == nil {
 			err = rb.ranges.fetch(ctx, streamJob{table: t, span: rr.Range, level: level, tries: 1})
 		}
 		if err == nil {

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
@@ -33,6 +32,7 @@ type Rebuilder struct {
 type rangeFetcher interface {
 	presentReplicas(*vnodes.Replicas) []*vnodes.Node
 	fetch(context.Context, streamJob) error
+	paxosStateOf(context.Context, streamJob) *paxosPages
 	ApplyLocally([]row.Mutation) error
 	renewShards(*schema.Table)
 }
@@ -160,7 +160,7 @@ func (rb *Rebuilder) Regain(ctx context.Context, s storage.Span) error {
 	}
 	name := t.Keyspace + "." + t.Name
 	for _, part := range parts {
-		err := rb.redoCommits(t, part.Range, part.Replicas)
+		err := rb.redoCommits(ctx, t, part.Range, part.Replicas)
 		if err == nil {
 			err = rb.fetchFromAll(ctx, streamJob{table: t, span: part.Range, tries: 1}, rb.ranges.presentReplicas(part.Replicas))
 		}
@@ -182,7 +182,7 @@ func (rb *Rebuilder) Regain(ctx context.Context, s storage.Span) error {
 
 // redoCommits restores lightweight transactions that only this replica had committed when it lost a range's rows. It
 // must run before the rows are fetched, so that those include what other replicas commit in between.
-func (rb *Rebuilder) redoCommits(t *schema.Table, span vnodes.Range, owners *vnodes.Replicas) error {
+func (rb *Rebuilder) redoCommits(ctx context.Context, t *schema.Table, span vnodes.Range, owners *vnodes.Replicas) error {
 	replicas := owners.Datacenters().Counted(owners.Old)
 	for _, part := range (storage.Span{First: vnodes.MinToken, Last: vnodes.MaxToken}).Within(span) {
 		has, err := rb.Replica.Acceptor.HasRounds(t.Storage, part)
@@ -195,21 +195,30 @@ func (rb *Rebuilder) redoCommits(t *schema.Table, span vnodes.Range, owners *vno
 			if !has || from.ID == rb.Self || from.State == vnodes.StateRemoving {
 				continue
 			}
-			paxosState, err := []storage.Pair(nil), errReplicasDown
-			if rb.Cluster.Alive(from.ID) {
-				paxosState, err = rb.Coordinator.RoundsFrom(from, t, part)
+			err := errReplicasDown
+			pages := rb.ranges.paxosStateOf(ctx, streamJob{table: t, span: part, from: from, tries: 1})
+			for more := rb.Cluster.Alive(from.ID); more; more = err == nil && !pages.done {
+				var paxosState []storage.Pair
+				_, paxosState, err = pages.next()
+				if err := rb.Replica.Acceptor.Redo(paxosState); err != nil {
+					return fmt.Errorf("restoring the commits that %s has accepted: %w", from.Address, err)
+				}
 			}
 			if err == nil {
-				err = rb.Replica.Acceptor.Redo(paxosState)
-			} else if tolerated--; tolerated >= 0 {
 				continue
 			}
-			if err != nil {
+			if tolerated--; tolerated < 0 {
 				return fmt.Errorf("reading the Paxos state of %s: %w", from.Address, err)
 			}
 		}
 	}
 	return nil
+}
+
+// isIncomplete reports whether a replica has refused a read because it knows that rows are missing.
+func isIncomplete(err error) bool {
+	remote, ok := errors.AsType[*rpc.RemoteError](err)
+	return ok && remote.Code == rpc.CodeDamaged
 }
 
 // fetchFromAll fetches a range from the other replicas, without those that are being removed. A replica that has lost rows
@@ -228,7 +237,7 @@ func (rb *Rebuilder) fetchFromAll(ctx context.Context, j streamJob, replicas []*
 		err := rb.ranges.fetch(ctx, j)
 		if err == nil {
 			result = nil
-		} else if remote, ok := errors.AsType[*rpc.RemoteError](err); ok && remote.Message == message.ErrLost.Message {
+		} else if isIncomplete(err) {
 			j.remains, damaged = true, append(damaged, j.from.Address)
 			err = rb.ranges.fetch(ctx, j)
 		}

@@ -87,7 +87,8 @@ func (tm *Manager) routes(tasks []streamTask) []route {
 			distance[n.DC] = d
 		}
 	}
-	up := func(n *vnodes.Node) bool { return n.State != vnodes.StateRemoving && tm.reachable(n) }
+	absences := tm.Cluster.View().Absences
+	up := func(n *vnodes.Node) bool { return !isRemoving(n) && !absences.Has(n.ID) && tm.reachable(n) }
 	routes := make([]route, len(tasks))
 	for i := range tasks {
 		routes[i] = routeOf(&tasks[i], self, distance, up)
@@ -214,7 +215,7 @@ func (tm *Manager) awaitLeaders(ctx context.Context, ring uint64, routes []route
 }
 
 func (tm *Manager) awaitLeader(ctx context.Context, ring uint64, leader *vnodes.Node) bool {
-	defer tm.waitsFor.Store(nil)
+	defer tm.moveWait.text.Store(nil)
 	type answer struct {
 		led bool
 		err error
@@ -238,7 +239,7 @@ func (tm *Manager) awaitLeader(ctx context.Context, ring uint64, leader *vnodes.
 		default:
 			failures = 0
 		}
-		tm.waitsFor.Store(new("waiting for " + leader.Address + " to stream from another datacenter"))
+		tm.moveWait.text.Store(new("waiting for " + leader.Address + " to stream from another datacenter"))
 		if clock.Sleep(ctx, leaderPoll) != nil {
 			break
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -13,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 const (
@@ -25,15 +25,17 @@ const (
 )
 
 // streamRanges streams all ranges of which this node is a target, syncs them to disk, and reports the ring as streamed.
-// A leaving node hands over its hints and logged batches before it reports.
+// A leaving node hands over its hints and logged batches before it reports. An absent node catches up first.
 func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
-	if tm.streamedRing == st.RingEpoch {
+	if tm.streamedRing == st.RingEpoch || st.Absences.Has(tm.Self) && !st.Datacenters.Merging() {
 		return nil
 	}
 	if tm.Cluster.View().Epoch < st.Epoch {
 		return errNotApplied
 	}
-	applied := tm.appliedMembers(ctx, st)
+	applied, sources := tm.answers.applied, tm.possibleSources(st)
+	maps.DeleteFunc(applied, func(id vnodes.HostID, _ bool) bool { return !tm.Cluster.Alive(id) || tm.Transport.Broken(id) })
+	maps.Copy(applied, tm.appliedMembers(ctx, st, func(n *vnodes.Node) bool { return sources(n) && !applied[n.ID] }))
 	tasks, err := streamTasks(st, tm.Self, applied, tm.lostMembers(st, applied))
 	if err != nil {
 		return err
@@ -43,6 +45,7 @@ func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
 	tm.progress.Store(&Progress{Ranges: len(tasks), Done: len(tasks) - len(todo)})
 	tm.reportProgress(ctx)
 	if err := tm.stream(ctx, st.RingEpoch, todo); err != nil {
+		clear(applied) // the next attempt may do without a source that no longer answers
 		return err
 	}
 	if err := tm.Store.Sync(); err != nil {
@@ -72,9 +75,35 @@ func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
 // errNotApplied reports that the metadata log is briefly ahead of this node's view.
 var errNotApplied = errors.New("this node has not applied the latest ring yet")
 
-// appliedMembers returns the members that have applied a state's ring and ended their requests of older rings. It does
-// not query members that are being removed, or are unreachable and not awaited.
-func (tm *Manager) appliedMembers(ctx context.Context, st *metalog.State) (applied map[vnodes.HostID]bool) {
+// possibleSources reports this node, and the members that it would stream from if all were ready.
+func (tm *Manager) possibleSources(st *metalog.State) func(*vnodes.Node) bool {
+	if len(st.Datacenters) > 0 || len(tm.Config.JoinWithout) > 0 { // the rule then depends on who answers
+		return func(*vnodes.Node) bool { return true }
+	}
+	sources := map[vnodes.HostID]bool{tm.Self: true}
+	self, _ := st.Ring.Node(tm.Self)
+	for _, ks := range st.Catalog.Placed(st.Ring) {
+		forEachMove(st, ks, func(_ vnodes.Range, move vnodes.RangeMove) {
+			if !move.IsTarget(self) {
+				return
+			}
+			from, err := move.Sources(self, takesPart, isRemoving)
+			if err != nil { // streamTasks reports that, and must name only those that don't answer
+				from = move.Old
+			}
+			for _, n := range from {
+				sources[n.ID] = true
+			}
+		})
+	}
+	return func(n *vnodes.Node) bool { return sources[n.ID] }
+}
+
+// appliedMembers returns those of the wanted members that have applied a state's ring and ended their requests of older
+// rings. It does not query members that are being removed, or are unreachable and not awaited.
+func (tm *Manager) appliedMembers(
+	ctx context.Context, st *metalog.State, wanted func(*vnodes.Node) bool,
+) (applied map[vnodes.HostID]bool) {
 	ctx, cancel := context.WithTimeout(ctx, peers.AppliedTimeout)
 	defer cancel()
 	type answer struct {
@@ -85,7 +114,7 @@ func (tm *Manager) appliedMembers(ctx context.Context, st *metalog.State) (appli
 	asked := 0
 	for i := range st.Members {
 		m := &st.Members[i].Node
-		if m.State == vnodes.StateRemoving || !st.Ring.Awaited(m) && !tm.reachable(m) {
+		if !wanted(m) || m.State == vnodes.StateRemoving || !st.Ring.Awaited(m) && !tm.reachable(m) {
 			continue
 		}
 		asked++
@@ -228,7 +257,7 @@ func (tm *Manager) streamRange(ctx context.Context, ring uint64, r *route, whole
 			whole = false
 			return tm.streamWholeRange(ctx, ring, &job)
 		}
-		if err := tm.withPaxosState(ctx, &job, rows); err != nil {
+		if err := tm.withPaxosState(ctx, ring, &job, rows); err != nil {
 			return err
 		}
 	}
@@ -247,41 +276,6 @@ func (tm *Manager) streamWholeRange(ctx context.Context, ring uint64, job *strea
 		return tm.exchange(ctx, ring, job)
 	}
 	return tm.fetch(ctx, *job)
-}
-
-// withPaxosState calls rows to stream a range, and transfers the source's Paxos state with it. The state is read before
-// the rows and stored after them, so the data of every commit in it is here by then. Unpublished changes of
-// the range come along too.
-func (tm *Manager) withPaxosState(ctx context.Context, job *streamJob, rows func() error) error {
-	paxosState, err := tm.fetchPaxosState(ctx, job)
-	if err != nil {
-		return err
-	}
-	job.hasPaxosState = len(paxosState) > 0
-	if err := rows(); err != nil {
-		return err
-	}
-	err = tm.Changes.CopyOutbox(ctx, job.from, job.table.Storage, job.span)
-	if err != nil || len(paxosState) == 0 {
-		return err
-	}
-	return tm.Replica.Acceptor.Adopt(paxosState)
-}
-
-// fetchPaxosState returns the source's Paxos state of a range.
-func (tm *Manager) fetchPaxosState(ctx context.Context, job *streamJob) (paxosState []storage.Pair, err error) {
-	if job.noPaxosState {
-		return nil, nil
-	}
-	for tries := job.tries; ; tries-- {
-		err = stream.InWindow(ctx, tm.Transport, job.from.ID, func() (err error) {
-			paxosState, err = tm.Coordinator.RoundsFrom(job.from, job.table, job.span)
-			return err
-		})
-		if err == nil || tries <= 1 || clock.Sleep(ctx, retryInterval) != nil {
-			return paxosState, err
-		}
-	}
 }
 
 // exchange repairs a range between this node and a source, so that only the differences are sent.

@@ -3,6 +3,7 @@ package topology
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
@@ -37,7 +38,7 @@ func streamTasks(
 		return mergeTasks(st, self, ready, lost)
 	}
 	add := func(ks *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, me *vnodes.Node) error {
-		move := moveOf(ks, rr)
+		move := moveOf(st, ks, rr)
 		from, err := move.Sources(me, ready, lost)
 		if err != nil {
 			return fmt.Errorf("keyspace %s: %w", ks.Name, err)
@@ -50,7 +51,7 @@ func streamTasks(
 		}
 		return nil
 	}
-	if err := forEachTargetRange(st.Ring, st.Catalog, self, add); err != nil {
+	if err := forEachTargetRange(st, self, add); err != nil {
 		return nil, err
 	}
 	return tasks, nil
@@ -59,17 +60,17 @@ func streamTasks(
 // forEachTargetRange calls each for every table and range that a node streams under a ring. The order is by name and
 // token, so that simulations are deterministic.
 func forEachTargetRange(
-	ring *vnodes.Ring, catalog *schema.Catalog, self vnodes.HostID,
+	st *metalog.State, self vnodes.HostID,
 	each func(ks *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, self *vnodes.Node) error,
 ) error {
-	me, ok := ring.Node(self)
+	me, ok := st.Ring.Node(self)
 	if !ok {
 		return nil
 	}
-	for _, ks := range catalog.Placed(ring) {
+	for _, ks := range st.Catalog.Placed(st.Ring) {
 		order := ks.Tables.Names()
-		for _, rr := range ring.Place(ks.Replication).Ranges() {
-			if !moveOf(ks, rr).IsTarget(me) {
+		for _, rr := range st.Ring.Place(ks.Replication).Ranges() {
+			if !moveOf(st, ks, rr).IsTarget(me) {
 				continue
 			}
 			for _, t := range order {
@@ -82,19 +83,23 @@ func forEachTargetRange(
 	return nil
 }
 
-func moveOf(ks *schema.Keyspace, rr vnodes.RangeReplicas) vnodes.RangeMove {
-	return vnodes.RangeMove{Replicas: rr.Replicas, Replication: ks.Replication}
+func moveOf(st *metalog.State, ks *schema.Keyspace, rr vnodes.RangeReplicas) vnodes.RangeMove {
+	move := vnodes.RangeMove{Replicas: rr.Replicas, Replication: ks.Replication}
+	if len(st.Absences) > 0 && move.Moving() {
+		move.Absent = st.Absences.Has
+	}
+	return move
 }
 
 // replicaSetsKey encodes what decides the sources of a range: its old and new replicas, whether they are counted per
-// datacenter, and the statuses of the datacenters.
+// datacenter, the statuses of the datacenters, and the absent members that the move does without.
 func replicaSetsKey(r vnodes.RangeMove) string {
 	var b strings.Builder
 	fmt.Fprint(&b, r.ByDatacenter(), r.Datacenters())
 	for _, side := range [][]*vnodes.Node{r.Old, r.New} {
 		ids := make([]string, len(side))
 		for i, m := range side {
-			ids[i] = string(m.ID[:])
+			ids[i] = string(m.ID[:]) + strconv.FormatBool(r.WillOwe(m) || r.WillLack(m))
 		}
 		slices.Sort(ids)
 		fmt.Fprintf(&b, "%d%s", len(ids), strings.Join(ids, ""))
@@ -103,7 +108,7 @@ func replicaSetsKey(r vnodes.RangeMove) string {
 }
 
 // targets returns the nodes that have a range to stream under a state's ring. It leaves out those that the move
-// can do without, unless all of their datacenter is reachable.
+// can do without: absent members, and those on standby unless all of their datacenter is reachable.
 func targets(st *metalog.State, reachable func(*vnodes.Node) bool) map[vnodes.HostID]bool {
 	if st.Datacenters.Merging() {
 		return mergeTargets(st)
@@ -113,19 +118,13 @@ func targets(st *metalog.State, reachable func(*vnodes.Node) bool) map[vnodes.Ho
 		absent[d.Name] = !isWhole(st, d.Name, reachable)
 	}
 	for _, ks := range st.Catalog.Placed(st.Ring) {
-		if ks.Tables.Len() == 0 {
-			continue
-		}
-		for _, rr := range st.Ring.Place(ks.Replication).Ranges() {
-			if !rr.Replicas.Moving() {
-				continue
-			}
-			for _, m := range rr.Replicas.New {
-				if move := moveOf(ks, rr); !all[m.ID] && move.IsTarget(m) && (!absent[m.DC] || move.Requires(m)) {
+		forEachMove(st, ks, func(_ vnodes.Range, move vnodes.RangeMove) {
+			for _, m := range move.New {
+				if !all[m.ID] && move.IsTarget(m) && !move.WillLack(m) && (!absent[m.DC] || move.Requires(m)) {
 					all[m.ID] = true
 				}
 			}
-		}
+		})
 	}
 	return all
 }

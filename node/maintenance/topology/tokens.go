@@ -9,7 +9,6 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -28,30 +27,10 @@ func (tm *Manager) wantedTokens(ctx context.Context, st *metalog.State) int {
 	if tokens, ok := tm.Config.Tokens(); ok {
 		return tokens
 	}
-	ratios := make(chan float64, len(st.Members))
-	for i := range st.Members {
-		m := &st.Members[i].Node
-		if m.ID == tm.Self || m.State != vnodes.StateNormal || m.Weight == 0 {
-			ratios <- 0
-			continue
-		}
-		tm.Peers.Ask(m, peers.Timeout, func(r peers.Report, err error) {
-			if err != nil || r.Size <= 0 {
-				ratios <- 0
-				return
-			}
-			ratios <- float64(m.Weight) / r.Size
-		})
-	}
 	var known []float64
-	for range st.Members {
-		select {
-		case ratio := <-ratios:
-			if ratio > 0 {
-				known = append(known, ratio)
-			}
-		case <-ctx.Done():
-			return config.UsualTokens
+	for id, r := range tm.reportsOf(ctx, tm.sample(st)) {
+		if m, _ := st.Member(id); r.Size > 0 {
+			known = append(known, float64(m.Weight)/r.Size)
 		}
 	}
 	if len(known) == 0 {
@@ -85,7 +64,7 @@ func (tm *Manager) relocate(ctx context.Context, st *metalog.State, m *metalog.M
 		}
 	}
 	step := metalog.Step{Host: m.ID, From: m.State, To: m.State, Place: position}
-	if err := tm.checkDiskSpace(st, step); err != nil {
+	if err := tm.checkDiskSpace(ctx, st, step); err != nil {
 		return err
 	}
 	_, err := tm.proposeStep(ctx, step)

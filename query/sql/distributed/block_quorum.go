@@ -10,6 +10,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -19,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // This file lets a scan use the columnar cache at consistency levels that need several replicas. The argument
@@ -94,6 +96,9 @@ func (s *scan) quorumOf(t *task) *quorum {
 	}
 	tracker, err := consistency.NewRead(level, owners, replication, s.DC)
 	if err != nil || s.Cluster.Unhealthy(s.Self) {
+		return nil
+	}
+	if coordinator.CheckOwed(view, level, owners, &storage.ReadSpec{Storage: s.node.Table.Storage, Range: t.Range}) != nil {
 		return nil
 	}
 	q := &quorum{view: view, tracker: tracker}
