@@ -91,6 +91,7 @@ func (s story) contendedReads() {
 	if len(asked) == 0 || len(asked) > 6 {
 		s.t.Errorf("reads of two contended rows take snapshots on %d nodes", len(asked))
 	}
+	s.play("SQL: SELECT sum(id) FROM pg.a WHERE id IN (" + numbersBelow(20) + ") => 6") // too many to read twice
 }
 
 func (s story) sharedSnapshots() {

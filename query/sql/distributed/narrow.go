@@ -18,6 +18,9 @@ import (
 
 // This file keeps a statement that reads a few rows from involving all nodes.
 
+// maxNarrowReads bounds the keys of a narrow snapshot. More would involve most nodes anyway.
+const maxNarrowReads = 64
+
 // pinning says what an attempt of a statement takes a snapshot of at once. The zero value says nothing.
 type pinning struct {
 	tables     bool
@@ -86,11 +89,10 @@ func (q *query) pinPartitions(ctx context.Context, partitions []txn.TablePartiti
 	return nil
 }
 
-// requireSnapshotOf is requireSnapshot before reads by key. Each list of values begins with a partition key. More keys
-// than nodes would involve nearly all nodes anyway.
+// requireSnapshotOf is requireSnapshot before reads by key. Each list of values begins with a partition key.
 func (q *query) requireSnapshotOf(t *schema.Table, reads [][][]byte) {
 	w := q.whole
-	if w != nil && w.snapshot == nil && len(q.Scans) == 1 && !q.Writes() && len(reads) <= len(q.Cluster.View().Ring.Nodes()) {
+	if w != nil && w.snapshot == nil && len(q.Scans) == 1 && !q.Writes() && len(reads) <= maxNarrowReads {
 		if w.narrow != nil {
 			return
 		}
