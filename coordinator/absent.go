@@ -1,6 +1,8 @@
 package coordinator
 
 import (
+	"slices"
+
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
@@ -10,14 +12,17 @@ import (
 
 // CheckOwed refuses a request for all replicas while an absent former replica owes rows of its partitions. That node
 // may have the only copy of a write at ONE. If it is cut off, it also still answers reads at ONE.
-func CheckOwed(v *view.View, level consistency.Level, replicas *vnodes.Replicas, spec *storage.ReadSpec) error {
+// The request does without the excused nodes: see WithoutReplicas.
+func CheckOwed(
+	v *view.View, level consistency.Level, replicas *vnodes.Replicas, spec *storage.ReadSpec, excused ...vnodes.HostID,
+) error {
 	count := len(replicas.Old)
 	if level != consistency.All && level != consistency.AllExisting && (level != consistency.Three || count > 3) {
 		return nil
 	}
 	for i := range v.Absences {
 		a := &v.Absences[i]
-		if n, member := v.Ring.Node(a.Host); member && spec.MeetsDebt(a, row.Owes) {
+		if n, member := v.Ring.Node(a.Host); member && spec.MeetsDebt(a, row.Owes) && !slices.Contains(excused, a.Host) {
 			return &Unavailable{Level: level, Required: count + 1, Alive: count, Former: n.Address}
 		}
 	}
@@ -27,9 +32,10 @@ func CheckOwed(v *view.View, level consistency.Level, replicas *vnodes.Replicas,
 // CheckOwedToken is CheckOwed for one token of a table.
 func CheckOwedToken(
 	v *view.View, level consistency.Level, replicas *vnodes.Replicas, table row.StorageID, token vnodes.Token,
+	excused ...vnodes.HostID,
 ) error {
 	if len(v.Absences) == 0 {
 		return nil
 	}
-	return CheckOwed(v, level, replicas, &storage.ReadSpec{Storage: table, Range: row.OnlyToken(token)})
+	return CheckOwed(v, level, replicas, &storage.ReadSpec{Storage: table, Range: row.OnlyToken(token)}, excused...)
 }

@@ -232,7 +232,7 @@ func (op *readOp) plan() error {
 	if need, live, ok := tracker.Available(op.usable); !ok {
 		return &Unavailable{Level: op.r.Level, Required: need, Alive: live, Shortage: tracker.Shortage()}
 	}
-	if err := CheckOwed(op.view, op.r.Level, op.owners, &op.spec); err != nil {
+	if err := CheckOwed(op.view, op.r.Level, op.owners, &op.spec, op.excluded...); err != nil {
 		return err
 	}
 	op.mu.tracker, op.mu.candidates = tracker, op.fewCandidates[:0]

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -70,7 +71,26 @@ func WithoutReplicas(ctx context.Context, ids []vnodes.HostID) context.Context {
 	return context.WithValue(ctx, excludedKey{}, ids)
 }
 
+// WithoutDown is WithoutReplicas for the members that are down now.
+func (o *Options) WithoutDown(ctx context.Context) context.Context {
+	var down []vnodes.HostID
+	for _, n := range o.Cluster.View().Ring.Nodes() {
+		if !o.Cluster.Alive(n.ID) {
+			down = append(down, n.ID)
+		}
+	}
+	return WithoutReplicas(ctx, down)
+}
+
 func excludedReplicas(ctx context.Context) []vnodes.HostID {
 	ids, _ := ctx.Value(excludedKey{}).([]vnodes.HostID)
 	return ids
+}
+
+// excused returns the replicas that a write at ALL does without.
+func (op *writeOp) excused() []vnodes.HostID {
+	if level := op.level(); level != consistency.All && level != consistency.AllExisting {
+		return nil
+	}
+	return excludedReplicas(op.ctx)
 }

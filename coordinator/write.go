@@ -348,7 +348,7 @@ func (op *writeOp) plan() error {
 			return fmt.Errorf("keyspace %q: %w", w.Table.Keyspace, ErrNoKeyspace)
 		}
 		replicas := place.Replicas(w.Mutation.Token, w.Mutation.Key)
-		if err := CheckOwedToken(op.view, op.level(), replicas, w.Table.Storage, w.Mutation.Token); err != nil {
+		if err := CheckOwedToken(op.view, op.level(), replicas, w.Table.Storage, w.Mutation.Token, op.excused()...); err != nil {
 			return err
 		}
 		remote, err := op.track(i, replicas, rep)
@@ -378,9 +378,7 @@ func (op *writeOp) track(target int, owners *vnodes.Replicas, rep vnodes.Replica
 	if err := t.StartWrite(op.level(), owners, rep, op.c.DC); err != nil {
 		return false, err
 	}
-	if level := op.level(); level == consistency.All || level == consistency.AllExisting {
-		t.Excuse(excludedReplicas(op.ctx))
-	}
+	t.Excuse(op.excused())
 	if need, live, ok := t.Available(op.c.Cluster.Alive); !ok {
 		return false, &Unavailable{Level: op.r.Level, Required: need, Alive: live, Shortage: t.Shortage()}
 	}

@@ -3,6 +3,7 @@ package index
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -69,6 +70,15 @@ func (r *indexRead) required(level consistency.Level, spec storage.ReadSpec) (li
 func (r *indexRead) isRequired(level consistency.Level, e *entry) (bool, error) {
 	list, _, err := r.required(level, specOfRows([]row.Position{e.row}))
 	return len(list) > 0 && bytes.Equal(list[0].key, e.key), err
+}
+
+// mayBeRequired is isRequired, and true if a replica of the row is down. A later sweep decides then.
+func (r *indexRead) mayBeRequired(level consistency.Level, e *entry) (bool, error) {
+	required, err := r.isRequired(level, e)
+	if errors.As(err, new(*coordinator.Unavailable)) {
+		return true, nil
+	}
+	return required, err
 }
 
 // isStored reports whether an entry exists.
@@ -189,14 +199,16 @@ func (s *EntryScan) Sweep(ctx context.Context, floor int64, settle func() error)
 		err = settle()
 	}
 	if err == nil {
-		list, err = entriesWhere(list, consistency.AllExisting, s.r.isRequired, false)
+		list, err = entriesWhere(list, consistency.AllExisting, s.r.mayBeRequired, false)
 	}
 	if err != nil {
 		return 0, err
 	}
 	var deletion row.Builder
 	deletion.Delete(floor)
-	if err := s.r.writeToAll(&entryBatch{fragment: deletion.Append(nil)}, list); err != nil {
+	writer := s.r // a replica that misses a deletion only keeps a stale entry
+	writer.ctx = s.r.c.WithoutDown(ctx)
+	if err := writer.writeToAll(&entryBatch{fragment: deletion.Append(nil)}, list); err != nil {
 		return 0, err
 	}
 	s.r.c.stats.Swept.Add(int64(len(list)))

@@ -18,7 +18,6 @@ import (
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -133,13 +132,7 @@ func (a *API) withoutDown(ctx context.Context, t *schema.Table) context.Context 
 	if a.Log.ClusterVersion() < api.MajorityRestoreVersion || t.IsCounter() && !isNew {
 		return ctx
 	}
-	var down []vnodes.HostID
-	for _, n := range a.Cluster.View().Ring.Nodes() {
-		if !a.Cluster.Alive(n.ID) {
-			down = append(down, n.ID)
-		}
-	}
-	return coordinator.WithoutReplicas(ctx, down)
+	return a.Coordinator.WithoutDown(ctx)
 }
 
 // writeToAll writes to all replicas that are up. The others get hints.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -107,6 +108,12 @@ func (m *manifest) dropTable(t *schema.Table) {
 // reportFallbacks adds to the summary of a new backup what it has done without.
 func (t *taking) reportFallbacks(m *manifest, s *Summary) {
 	s.Notes = append(s.Notes, t.leftOutNotes()...)
+	for _, a := range m.state.Absences {
+		if n, member := m.state.Ring.Node(a.Host); member && a.Has(row.Owes) && !slices.Contains(m.Without, n.Address) {
+			s.Notes = append(s.Notes, fmt.Sprintf("%s has not handed over the ranges that moved while it was down, so the "+
+				"backup lacks the writes below QUORUM that only this node has there.", n.Address))
+		}
+	}
 	for _, table := range m.listedTables() {
 		s.Notes = append(s.Notes, m.coverageOf(table).notes...)
 	}

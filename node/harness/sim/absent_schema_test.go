@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -19,7 +20,7 @@ import (
 const sevenInRacks = "east/a east/b east/c east/a east/b east/c east/a"
 
 // workWithNodesDown is played in order. A step is a script of story.play, a SQL transaction, or a command.
-var workWithNodesDown = []struct{ name, script, transaction, command string }{
+var workWithNodesDown = []struct{ name, script, transaction, command, tables string }{
 	{name: "tables", script: `CREATE TABLE check.u (k int PRIMARY KEY, v int)
 		INSERT INTO check.u (k, v) VALUES (1, 1)
 		ALTER TABLE check.u ADD w int
@@ -61,6 +62,8 @@ var workWithNodesDown = []struct{ name, script, transaction, command string }{
 	{name: "backup", command: "backup"},
 	{name: "scheduled backup", command: "backup --keep 2 --exclude-down"},
 	{name: "log archive", script: "SQL: INSERT INTO pg.a VALUES (21, 21)", command: "backup --log-only"},
+	{name: "restore to a time", command: "restore --to latest --as past", tables: "pg.a"},
+	{name: "merge", script: "SQL: SELECT count(*) FROM past.a => 21", command: "restore --merge", tables: "check.t"},
 	{name: "restore", script: "DROP KEYSPACE check\nDROP KEYSPACE pg", command: "restore"},
 	{name: "restored rows", script: `SELECT p FROM check.t WHERE v = 7 => 7
 		UPDATE check.n SET n = n + 1 WHERE k = 1
@@ -88,7 +91,7 @@ func TestSchemaChangesAndBackupsWithNodesDown(t *testing.T) {
 				s.commit(0, "read committed", strings.Split(step.transaction, "\n")...)
 			}
 			if step.command != "" {
-				words := append(strings.Fields(step.command), destination)
+				words := slices.Concat(strings.Fields(step.command), []string{destination}, strings.Fields(step.tables))
 				s.mustOperate(words[0], words[1:]...)
 			}
 			time.Sleep(time.Second)
@@ -134,7 +137,13 @@ func TestPlainWritesOfAnAbsentNodeAreTakenUp(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	tellStandby(t, "east east east east east", 0, "'east': 5", func(s topologyStory) {
 		driver := s.node(1).MetadataState().Members[0].Address
-		turns := slices.DeleteFunc([]int{2, 3, 4, 5}, func(i int) bool { return strings.HasPrefix(driver, ip(i)) })[:3]
+		drives := func(i int) bool { return strings.HasPrefix(driver, ip(i)) }
+		turns := []int{2, 3, 4, 5}
+		at := slices.IndexFunc(turns, drives)
+		if at < 0 {
+			s.t.Fatal("machine 1 drives the passes, so the driver cannot be among the absent machines")
+		}
+		turns[1], turns[at] = turns[at], turns[1] // a successor runs the second pass
 		writer := turns[0]
 		s.play(`CREATE TABLE check.switched (p int, c int, v int, PRIMARY KEY (p, c))
 			CREATE TABLE check.logged (p int, c int, v int, PRIMARY KEY (p, c))`)
@@ -148,7 +157,7 @@ func TestPlainWritesOfAnAbsentNodeAreTakenUp(t *testing.T) {
 			s.ok(s.on(writer, consistency.One, "INSERT INTO check.%s (p, c, v) VALUES (1, 1, 7)", table).Err)
 		}
 		s.net.Deafen(ip(writer), rpc.VerbBarrier) // so that it returns without getting the index's entries
-		for i, absent := range turns[1:] {
+		for i, absent := range turns[1:3] {
 			time.Sleep(2 * aMove)
 			if got := fmt.Sprint(s.waitingTables(), s.isProvisional()); got != "[logged switched] true" {
 				s.t.Fatalf("before machine %d is back, the waiting tables and the mark are %s", turns[i], got)
@@ -194,4 +203,68 @@ func TestRoundOfAnAbsentNodeCannotBreakANewUniqueIndex(t *testing.T) {
 func (s topologyStory) isProvisional() bool {
 	t, _ := s.node(1).MetadataState().Catalog.Table("check", "t")
 	return t.Provisional
+}
+
+// Machine 4 alone has some writes at ONE, and is down while a join takes ranges from it.
+func TestBuildAndBackupAfterAJoinWithoutAMember(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	destination := t.TempDir()
+	tellStandby(t, "east east east east east", 1, "'east': 3", func(s topologyStory) {
+		s.play("SQL: INSERT INTO check.t (p, c, v) SELECT i, 0, 0 FROM generate_series(1, 40) AS i")
+		s.sever(true, 4)
+		time.Sleep(noticed)
+		written := 0
+		for p := range 40 {
+			if s.on(4, consistency.One, "INSERT INTO check.t (p, c, v) VALUES (%d, 1, 7)", p).Err == nil {
+				written++
+			}
+		}
+		s.kill(4)
+		s.sever(false, 4)
+		s.start(5, nil)
+		time.Sleep(3 * time.Minute)
+		if st := s.node(1).MetadataState(); st.Moving() || len(st.Absences) == 0 || written == 0 {
+			s.t.Fatalf("the join has not ended without machine 4, which has %d writes", written)
+		}
+		s.play(createGlobal)
+		s.mustOperate("backup", destination)
+		s.mustOperate("restore", "--as", "copy", destination, "check")
+		s.play("SELECT count(*) FROM copy.t WHERE v = 0 => 40")
+		if waiting := s.waitingTables(); waiting != nil {
+			s.t.Errorf("the indexes of %v are not ready", waiting)
+		}
+		s.start(4, s.settings[4])
+		time.Sleep(2 * aMove)
+		if s.isProvisional() {
+			s.t.Error("the index is still provisional")
+		}
+		s.play(fmt.Sprint("SELECT count(*) FROM check.t WHERE v = 7 => ", written))
+	})
+}
+
+func TestStaleEntriesAreSweptInAClusterThatIsNeverWhole(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	tellTopology(t, "east east east east east east", 0, "'east': 3", func(s topologyStory) {
+		s.start(1, func(c *config.Config) { c.PurgeInterval = config.Duration(time.Second) }) // it sweeps every minute
+		s.play(createGlobal)
+		s.sever(true, 2)
+		time.Sleep(noticed)
+		s.play(`SQL: INSERT INTO check.t (p, c, v) SELECT i, 0, i FROM generate_series(1, 100) AS i
+			SQL: UPDATE check.t SET v = 0`)
+		for absent := 2; absent < 4; absent++ {
+			time.Sleep(80 * time.Second)
+			if swept := s.metric(1, "global_index_entries_swept_total"); swept != 0 {
+				s.t.Fatalf("%d entries are swept before machine %d is back", swept, absent)
+			}
+			s.sever(true, absent+1)
+			time.Sleep(noticed)
+			s.sever(false, absent)
+			s.sever(true, absent+1)
+		}
+		time.Sleep(80 * time.Second)
+		if s.metric(1, "global_index_entries_swept_total") == 0 {
+			s.t.Error("no entry is swept")
+		}
+		s.play("SELECT count(*) FROM check.t WHERE v = 0 => 100")
+	})
 }

@@ -28,6 +28,7 @@ func TestBackupWhileADatacenterIsDown(t *testing.T) {
 			}
 		}
 		refused("pass --exclude-datacenter b", "--exclude-node", ip(3))
+		refused(ip(3) + " is down")
 		refused(`no datacenter "c"`, "--exclude-datacenter", "c")
 		if out := s.mustOperate("backup", "--exclude-datacenter", "b", "--keep", "1", destination); !strings.Contains(out, "not backed up: far.t") {
 			t.Errorf("the backup reports %s", out)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/view"
@@ -107,7 +109,7 @@ func (a absentees) required(replicas []*vnodes.Node, local bool) *vnodes.Node {
 
 // pass is a barrier, and then a scan of all replicas, among the members that are up.
 type pass struct {
-	ring   uint64 // its epoch before the barrier
+	layout uint64 // see layoutOf; from before the barrier
 	absent absentees
 	done   map[row.StorageID]bool // by an index's claims or entries
 	scan
@@ -136,6 +138,24 @@ func workOf(t *schema.Table) []uint64 {
 	return work
 }
 
+// layoutOf returns a hash of the members and of a table's replicas. Moves of other tables don't change it.
+func layoutOf(v *view.View, t *schema.Table) uint64 {
+	sum := xxhash.New()
+	add := func(nodes []*vnodes.Node) {
+		for _, n := range nodes {
+			_, _ = sum.Write(n.ID[:]) // it never fails
+		}
+	}
+	add(v.Ring.Nodes())
+	if place, _, ok := v.PlacementOf(t); ok {
+		for _, r := range place.Ranges() {
+			_, _ = fmt.Fprint(sum, r.Range.Upper())
+			add(r.Replicas.All())
+		}
+	}
+	return sum.Sum64()
+}
+
 // covers reports whether every two of some members have attended one of the ended passes together.
 func (p *passes) covers(members []metalog.Member) bool {
 	if len(p.ended) == 0 {
@@ -156,11 +176,11 @@ func (p *passes) covers(members []metalog.Member) bool {
 }
 
 // complete reports whether the work is done. A move may have taken rows from an absent member to one that had attended
-// already, so partial passes count only under the same ring. The others are forgotten only here, or else each move would
+// already, so partial passes count only under the same layout. The others are forgotten only here, or else each move would
 // start a scan.
-func (p *passes) complete(members []metalog.Member, ring uint64) bool {
+func (p *passes) complete(members []metalog.Member, layout uint64) bool {
 	if p.covers(members) {
-		p.ended = slices.DeleteFunc(p.ended, func(e *pass) bool { return len(e.absent) > 0 && e.ring != ring })
+		p.ended = slices.DeleteFunc(p.ended, func(e *pass) bool { return len(e.absent) > 0 && e.layout != layout })
 	}
 	return p.covers(members)
 }
@@ -175,14 +195,15 @@ func (k *Keeper) advance(ctx context.Context, t *schema.Table, p *passes, page p
 	}
 	v, c := k.Node.View(), p.current
 	if c == nil {
-		if p.complete(k.members(), v.Ring.Epoch()) {
+		k.adoptPasses(t, p)
+		if p.complete(k.members(), layoutOf(v, t)) {
 			return true, nil
 		}
 		return false, k.beginPass(ctx, v, t, p)
 	}
 	present := func(id vnodes.HostID) bool { return k.alive(id) && !c.absent.has(id) }
 	if absent := absentAmong(k.members(), present); !slices.Equal(absent, c.absent) {
-		if err := k.missing(v, t, allMembers, absent); err != nil || v.Ring.Epoch() != c.ring {
+		if err := k.missing(v, t, allMembers, absent); err != nil || layoutOf(v, t) != c.layout {
 			p.current = nil
 			return false, err
 		}
@@ -191,7 +212,8 @@ func (k *Keeper) advance(ctx context.Context, t *schema.Table, p *passes, page p
 	last, err := page(coordinator.WithoutReplicas(ctx, c.absent), t, c)
 	if last && err == nil {
 		p.ended, p.current = append(p.ended, c), nil
-	} else if err != nil && len(c.absent) > 0 && v.Ring.Epoch() != c.ring { // the absentees may be a majority now
+		k.sharePasses(t, p)
+	} else if err != nil && len(c.absent) > 0 && layoutOf(v, t) != c.layout { // the absentees may be a majority now
 		p.current = nil
 	}
 	return false, err
@@ -205,7 +227,7 @@ func (k *Keeper) beginPass(ctx context.Context, v *view.View, t *schema.Table, p
 	if err := k.barrier(ctx, t, allMembers, absent, stepDrain, stepDeliver); err != nil {
 		return err
 	}
-	p.current = &pass{ring: v.Ring.Epoch(), absent: absent, done: map[row.StorageID]bool{}}
+	p.current = &pass{layout: layoutOf(v, t), absent: absent, done: map[row.StorageID]bool{}}
 	return nil
 }
 

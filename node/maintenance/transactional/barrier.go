@@ -27,14 +27,15 @@ const (
 	stepSettle                                // end the writes whose entries of global indexes are not above a floor
 	stepSeal                                  // refuse the writes of coordinators that lack the epoch; protocol version 16
 	stepDeliverAwaited                        // stepDeliver, but for the hints of members that are not awaited; likewise
+	stepNotePass                              // remember that a pass has ended; protocol version 17
 )
 
 // question is the body of VerbBarrier. The answer is empty, or says in words why the step is not done yet.
 //
 //	| version u8 = 1 | step u8 | metadata epoch u64 | ring epoch u64 | storage id u32 | host ids, 16 each |
 //
-// Numbers are big-endian. For stepSettle, the floor takes the place of the ring epoch. The host ids name the absent
-// members; releases before protocol version 17 ignore them.
+// Numbers are big-endian. For stepSettle, the floor takes the place of the ring epoch, and for stepNotePass the layout.
+// The host ids name the absent members; releases before protocol version 17 ignore them.
 type question struct {
 	Version uint8
 	Step    barrierStep
@@ -229,6 +230,9 @@ func (k *Keeper) answer(life context.Context, running *sync.WaitGroup, a *asked)
 	case stepRounds:
 		return k.Node.FinishRounds(ctx, t, len(a.absent) > 0)
 	case stepDeliver, stepDeliverAwaited:
+		if own := k.Node.View().Absences.Of(k.Self); t.MayGetPlainWrites() && own.Meets(row.Owes, t.Storage, wholeRing) {
+			return errors.New("ranges that moved while the node was down are being handed over")
+		}
 		counts := func(id vnodes.HostID) bool { return !a.absent.has(id) && (a.Step == stepDeliver || k.awaited(id)) }
 		if err := k.Node.Undelivered(ctx, t, counts); err != nil {
 			return err
@@ -238,6 +242,9 @@ func (k *Keeper) answer(life context.Context, running *sync.WaitGroup, a *asked)
 		if !k.Entries.EntriesSettled(int64(a.Ring)) {
 			return errors.New("writes with old entries of a global index are in progress")
 		}
+		return nil
+	case stepNotePass:
+		k.notePass(t, a)
 		return nil
 	case stepSeal:
 		return k.seal(ctx, t, a)

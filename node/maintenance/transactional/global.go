@@ -1,6 +1,7 @@
 package transactional
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -82,13 +84,20 @@ func (k *Keeper) sweepGlobals(ctx context.Context, run *background.Run) (failed 
 		run.Skip()
 		return nil
 	}
-	begun := time.Now()
+	begun, floors := time.Now(), k.floors
+	k.floors = map[row.StorageID]*slowFloor{}
 	for _, t := range k.Node.View().Catalog.Stored() {
-		if t.Options.Restoring() {
+		if t.Options.Restoring() || len(t.Indexes.Global()) == 0 {
 			continue
 		}
+		slow := cmp.Or(floors[t.Storage], &slowFloor{})
+		k.floors[t.Storage] = slow
+		f, err := k.floorWithoutSome(ctx, t, slow)
+		if err != nil {
+			failed = fmt.Errorf("%s.%s: %w", t.Keyspace, t.Name, err)
+		}
 		for _, x := range t.Indexes.Global() {
-			if _, err := k.sweepEntries(ctx, t, x, k.ownRanges(t)); err != nil && ctx.Err() == nil {
+			if _, err := k.sweepEntries(ctx, t, x, k.ownRanges(t), f); err != nil && ctx.Err() == nil {
 				k.Logger.Info("the sweep of a global index ended early", "keyspace", t.Keyspace, "index", x.Name, "why", err)
 				failed = fmt.Errorf("%s.%s: %w", t.Keyspace, x.Name, err)
 			}
@@ -117,7 +126,7 @@ func (k *Keeper) ownRanges(t *schema.Table) (list []vnodes.Range) {
 
 // SweepNow removes the stale entries of a whole global index, and returns their number.
 func (k *Keeper) SweepNow(ctx context.Context, t *schema.Table, x *schema.Index) (removed int, err error) {
-	return k.sweepEntries(ctx, t, x, []vnodes.Range{wholeRing})
+	return k.sweepEntries(ctx, t, x, []vnodes.Range{wholeRing}, floor{})
 }
 
 // floor is the timestamp up to which a sweep removes entries.
@@ -125,19 +134,48 @@ type floor struct {
 	stamp   int64
 	chosen  time.Time
 	settled bool // the barrier has passed
+	fixed   bool // no newer one can be had
+}
+
+// slowFloor is a table's floor while members are down. Each sweep may add a barrier among the others, which counts as a pass.
+type slowFloor struct {
+	settled int64 // 0: none yet
+	next    int64 // that the passes are for
+	passes
+}
+
+// floorWithoutSome advances a slowFloor, and returns its settled floor, also with an error. It returns the zero floor if there
+// is none, or if all members are up.
+func (k *Keeper) floorWithoutSome(ctx context.Context, t *schema.Table, f *slowFloor) (_ floor, err error) {
+	v, absent := k.Node.View(), k.down(t, allMembers)
+	if len(absent) == 0 || v.Version < absenceVersion {
+		*f = slowFloor{}
+		return floor{}, nil
+	}
+	if len(f.ended) == 0 {
+		f.next = k.Entries.Clock.Tentative() - k.EntryMargin.Microseconds()
+	}
+	if !f.covers(absent.removeFrom(k.members())) {
+		if err = k.barrierAt(ctx, t, allMembers, absent, f.next, stepSettle, stepDeliver); err == nil {
+			f.add(&pass{layout: layoutOf(v, t), absent: absent})
+		}
+	}
+	if f.complete(k.members(), layoutOf(k.Node.View(), t)) {
+		*f = slowFloor{settled: f.next}
+	}
+	return floor{stamp: f.settled, settled: f.settled != 0, fixed: f.settled != 0}, err
 }
 
 func (k *Keeper) sweepEntries(
-	ctx context.Context, t *schema.Table, x *schema.Index, spans []vnodes.Range,
+	ctx context.Context, t *schema.Table, x *schema.Index, spans []vnodes.Range, f floor,
 ) (removed int, err error) {
 	defer budget.Recover(&err, "sweeping a global index")
-	var f floor
 	var work sched.Estimate
 	settle := func() error { return k.settle(ctx, t, &f) }
 	for _, span := range spans {
 		for s := k.Entries.ScanEntries(t, x, span); !s.Done && !x.Building; {
 			begun := time.Now()
-			if begun.Sub(f.chosen) > marginsPerFloor*k.EntryMargin {
+			if !f.fixed && begun.Sub(f.chosen) > marginsPerFloor*k.EntryMargin {
 				f = floor{stamp: k.Entries.Clock.Tentative() - k.EntryMargin.Microseconds(), chosen: begun}
 			}
 			n, err := s.Sweep(ctx, f.stamp, settle)

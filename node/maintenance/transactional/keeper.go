@@ -81,7 +81,8 @@ type Keeper struct {
 	Options
 	asked   chan asked
 	swept   func(float64)
-	stopped chan struct{} // closed when Run is told to end
+	stopped chan struct{}                // closed when Run is told to end
+	floors  map[row.StorageID]*slowFloor // by table; only sweepGlobals uses it
 
 	mu struct {
 		sync.Mutex
@@ -89,6 +90,7 @@ type Keeper struct {
 		driving  map[row.StorageID]bool
 		failures map[row.StorageID]*constraints.DuplicateError // by the claims of the index that failed
 		repairs  map[row.StorageID]*repair
+		heard    map[row.StorageID]passes // see succession.go
 	}
 }
 
@@ -105,7 +107,7 @@ const maxFailures = 64
 func New(o Options) *Keeper {
 	k := &Keeper{Options: o, asked: make(chan asked, maxAsked), stopped: make(chan struct{})}
 	k.mu.changed, k.mu.driving = make(chan struct{}), map[row.StorageID]bool{}
-	k.mu.repairs = map[row.StorageID]*repair{}
+	k.mu.repairs, k.mu.heard = map[row.StorageID]*repair{}, map[row.StorageID]passes{}
 	k.mu.failures = map[row.StorageID]*constraints.DuplicateError{}
 	swept := o.Metrics.Counter("nodedb_unique_claims_swept_total", "Claims of unique indexes that were removed because no row needs them.")
 	k.swept = swept.Add
@@ -151,6 +153,7 @@ func (k *Keeper) startDrivers(ctx context.Context, run *background.Run) error {
 	run.Skip() // the work on each table is a run
 	catalog, changed := k.watch()
 	run.WakeOn(changed)
+	k.forgetPasses()
 	for _, t := range catalog.Having(schema.InTransition) {
 		run.After(maxPause) // its driver may die
 		if k.drives(t) && k.setDriving(t.Storage, true) {
@@ -238,7 +241,12 @@ func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
 	var repeated passes
 	for pause, told := minPause, ""; ctx.Err() == nil; {
 		t, ok := k.Node.View().Catalog.TableByStorage(id)
-		if !ok || !k.drives(t) {
+		if !ok || !pending(t) && !t.Provisional {
+			return
+		}
+		if !k.drives(t) {
+			k.adoptPasses(t, &repeated)
+			k.sharePasses(t, &repeated) // the successor may have been down
 			return
 		}
 		err := k.step(ctx, t, &progress, &repeated)

@@ -42,7 +42,6 @@ func TestBackupOfThreeRestoredOnOne(t *testing.T) {
 		e2e.Kill(t, behind)
 		other := c.Nodes[(i+1)%3]
 		e2e.Ask(t, other, consistency.Quorum, fmt.Sprintf("DELETE FROM shop.t WHERE p = %d", 5+i))
-		e2e.Operate(t, 1, behind.Address, "backup", place, e2e.HostFlag(other))
 		e2e.Operate(t, 0, "on 2 nodes", "backup", place, e2e.HostFlag(other), "--without", behind.Address)
 		e2e.Start(t, c, behind)
 	}
