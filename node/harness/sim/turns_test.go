@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // maxTurns is enough for two rounds of a table that needs every member at every stage.
@@ -70,6 +71,53 @@ func TestEveryKindOfTableIsPurgedInTurns(t *testing.T) {
 			if rows := o.must(consistency.All, "SELECT p FROM check."+name); len(rows) != 6 {
 				t.Errorf("%s has the rows %v", name, rows)
 			}
+		}
+	})
+}
+
+// Machine 4 misses deletes and a join. It hands its former ranges over when the others are purged already.
+func TestPurgeAfterAJoinWithoutANode(t *testing.T) {
+	tellOutages(t, 1, 3, time.Second, func(o *outages) {
+		o.write(0)
+		_, former := o.horizons("t")
+		o.kill(4)
+		o.machines[spareMachine-1].turnOn()
+		o.awaitRing(spareMachine, 1)
+		since := time.Now().UnixMicro()
+		o.write(4)
+		o.must(consistency.Quorum, "DELETE FROM check.t WHERE p = -1")
+		time.Sleep(15 * time.Second)
+		horizons, _ := o.horizons("t")
+		for _, r := range former {
+			held := slices.ContainsFunc(r.Replicas.Old, func(n *vnodes.Node) bool { return n.Address == ip(4) })
+			if h := horizons.At(r.Range.End); held == (h.Agreed >= since) {
+				t.Errorf("%v, held %t, has %+v; t waits for %s", r.Range, held, h, o.status().WaitsFor)
+			}
+		}
+		o.start(spareMachine)
+		o.awaitRing(spareMachine, 0)
+		for _, name := range []string{"t", "u"} {
+			o.purgeAround(name, 0)
+			o.wantModel(name, name)
+		}
+	})
+}
+
+func TestWindowsExpireWithAReplicaDown(t *testing.T) {
+	tellOutages(t, 1, 3, time.Second, func(o *outages) {
+		const series = " WITH series = {'keep': '%s', 'window': '1m', 'rollup': '10s', 'keep_rollup': '30d'}"
+		o.play("CREATE TABLE check.s (p int, at timestamp, v double, PRIMARY KEY (p, at))" + fmt.Sprintf(series, "1h"))
+		o.kill(4)
+		at := time.Now().Add(-30 * time.Minute).UnixMilli()
+		for p := range 12 {
+			o.must(consistency.Quorum, fmt.Sprintf("INSERT INTO check.s (p, at, v) VALUES (%d, %d, 1)", p, at))
+		}
+		o.must(consistency.One, "ALTER TABLE check.s"+fmt.Sprintf(series, "10m"))
+		time.Sleep(10 * time.Second)
+		table, _ := o.node(1).MetadataState().Catalog.Table("check", "s")
+		rollups := o.must(consistency.Quorum, "SELECT p FROM check."+table.CompanionName())
+		if table.Series.Oldest <= table.Series.WindowOf(at) || len(rollups) != 12 {
+			t.Errorf("the oldest window is %d, and the rollups are %v", table.Series.Oldest, rollups)
 		}
 	})
 }
