@@ -103,7 +103,9 @@ func (c *Coordinator) readOnce(ctx context.Context, r *ReadRequest, until time.T
 }
 
 // firstRun narrows a range read to the run in which it goes on. rest is where the next run begins, or nil.
-func firstRun(place *vnodes.Placement, spec storage.ReadSpec) (_ storage.ReadSpec, _ *vnodes.Replicas, rest *row.Position) {
+func firstRun(
+	place *vnodes.Placement, spec storage.ReadSpec,
+) (_ storage.ReadSpec, _ *vnodes.Replicas, rest *row.Position) {
 	if place.HasSpans() {
 		return spanRange(place, spec)
 	}

@@ -20,6 +20,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
+var allTokens = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
+
 // scanBed is a cluster with 16 random tokens for each node, and three replicas.
 type scanBed struct {
 	*testCluster
@@ -87,7 +89,7 @@ func (b *scanBed) store(m row.Mutation, missed int) {
 func (b *scanBed) scan(level consistency.Level, spec storage.ReadSpec) (all []string, requests int, err error) {
 	clear(b.mu.sent)
 	b.read.Store(0)
-	spec.Storage, spec.Now, spec.Range = testStorage, 1, vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
+	spec.Storage, spec.Now, spec.Range = testStorage, 1, allTokens
 	for more := true; more; more = spec.After != nil {
 		var rows []string
 		rows, spec.After, err = b.nodes[0].page(level, spec)
@@ -121,7 +123,8 @@ func TestASmallScanCostsARequestForEachNode(t *testing.T) {
 				got, requests, err := b.scan(level, spec)
 				t.Logf("%d nodes, %s, %s: %d requests; by runs at ONE, %d", size, what, level, requests, before)
 				if err != nil || len(got) != 20 || !slices.Equal(got, want) || requests > most {
-					t.Errorf("%s, %s: %v by %d requests (%v), want %v by %d", what, level, got, requests, err, want, most)
+					t.Errorf("%s, %s: %v by %d requests (%v), want %v by %d",
+						what, level, got, requests, err, want, most)
 				}
 			}
 			for _, level := range []consistency.Level{consistency.One, consistency.Quorum, consistency.All} {
@@ -144,13 +147,16 @@ func TestALargeScanReadsNoMoreInRounds(t *testing.T) {
 		for k := range 2000 {
 			b.store(mutation(fmt.Sprint(k), 0, strings.Repeat("v", 500), 1), -1)
 		}
-		for _, spec := range []storage.ReadSpec{{RowLimit: 10}, {RowLimit: 200}, {ByteLimit: 4 << 10}, {ByteLimit: 128 << 10}} {
+		for _, spec := range []storage.ReadSpec{
+			{RowLimit: 10}, {RowLimit: 200}, {ByteLimit: 4 << 10}, {ByteLimit: 128 << 10},
+		} {
 			want, most, _ := b.scanByRuns(consistency.All, spec)
 			bytes := b.read.Load()
 			got, requests, err := b.scan(consistency.All, spec)
 			t.Logf("%d bytes by %d requests; by runs, %d by %d", b.read.Load(), requests, bytes, most)
 			if err != nil || !slices.Equal(got, want) || b.read.Load() > bytes+bytes/50 {
-				t.Errorf("%+v: %d rows from %d bytes (%v), want %d from %d", spec, len(got), b.read.Load(), err, len(want), bytes)
+				t.Errorf("%+v: %d rows from %d bytes (%v), want %d from %d",
+					spec, len(got), b.read.Load(), err, len(want), bytes)
 			}
 		}
 	})
@@ -169,9 +175,10 @@ func TestScansOfReplicasThatDiffer(t *testing.T) {
 				b.store(m, rng.IntN(6))
 				truth.Apply([]row.Mutation{m}, func(error) {})
 			}
-			page, _ := truth.Read(t.Context(), &storage.ReadSpec{Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}, nil)
+			page, _ := truth.Read(t.Context(), &storage.ReadSpec{Range: allTokens}, nil)
 			want, _, _ := rowsOf(t, page)
-			spec := storage.ReadSpec{RowLimit: []int{0, 1, 7, 50}[rng.IntN(4)], ByteLimit: []int{0, 30 << 10}[rng.IntN(2)]}
+			spec := storage.ReadSpec{RowLimit: []int{0, 1, 7, 50}[rng.IntN(4)]}
+			spec.ByteLimit = []int{0, 30 << 10}[rng.IntN(2)]
 			levels := []consistency.Level{consistency.Quorum}
 			if step%4 == 0 { // ALL has repaired each replica
 				levels = []consistency.Level{consistency.All, consistency.One}
@@ -198,7 +205,7 @@ func TestScansSendOlderReleasesWhatTheyKnow(t *testing.T) {
 		}
 		b.store(mutation("k", 0, "v", 1), -1)
 		r := &coordinator.ReadRequest{Level: consistency.Quorum, Table: b.table, Reduction: []byte{1}}
-		r.Spec = storage.ReadSpec{Storage: testStorage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}
+		r.Spec = storage.ReadSpec{Storage: testStorage, Range: allTokens}
 		r.Spec.Match = &storage.Match{Index: valueIndex.ID, Value: []byte("v")}
 		page, err := coordinator.ReadAndWait(t.Context(), b.nodes[0].coordinator.Read, r)
 		if rows, stop, _ := rowsOf(t, page); err != nil || len(rows) != 1 || stop != nil {

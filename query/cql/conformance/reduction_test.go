@@ -22,6 +22,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -64,7 +66,8 @@ func (c *comparison) onLossyCluster() (*lossyCluster, func(statement string)) {
 	engine := query.NewEngine(l, o)
 	return l, func(statement string) {
 		p := &query.Params{Level: consistency.Quorum, Timestamp: query.NoTimestamp}
-		if _, err := engine.Query(c.t.Context(), &query.Session{Keyspace: "d", Internal: true}, statement, p); err != nil {
+		session := &query.Session{Keyspace: "d", Internal: true}
+		if _, err := engine.Query(c.t.Context(), session, statement, p); err != nil {
 			c.t.Fatalf("%s: %v", statement, err)
 		}
 	}
@@ -82,7 +85,8 @@ func differingWrite(mix *rand.Rand, statics bool, timestamp int64) string {
 	case kind == 0:
 		return "DELETE FROM @" + using + oneOf(mix, at, at, k+" AND c > 1", k)
 	case kind == 1 && statics:
-		return update + oneOf(mix, fmt.Sprint("s = ", n), "s = null", "unused = 1") + fmt.Sprint(" WHERE k = ", mix.IntN(16))
+		return update + oneOf(mix, fmt.Sprint("s = ", n), "s = null", "unused = 1") +
+			fmt.Sprint(" WHERE k = ", mix.IntN(16))
 	}
 	return update + oneOf(mix, fmt.Sprint("a = ", n), fmt.Sprint("a = ", n), "a = null", fmt.Sprint("secret = ", n),
 		fmt.Sprint("b = ", []int64{1, math.MaxInt64, math.MinInt64}[n]), fmt.Sprintf("a = %d, b = 1", n),
@@ -94,13 +98,13 @@ func differingQuery(mix *rand.Rand, statics bool) string {
 	list := oneOf(mix, "*", "a", "k, c, e", "secret, writetime(b), m", "JSON f")
 	group := ""
 	if mix.IntN(2) == 0 {
-		list = oneOf(mix, "count(*)", "k, a, count(a), sum(b), avg(b)", "min(x), max(x), sum(x), avg(x)", "sum(f), count(*)",
-			"sum(secret), max(secret)", "secret, max(c), min(k), count(m)")
+		list = oneOf(mix, "count(*)", "k, a, count(a), sum(b), avg(b)", "min(x), max(x), sum(x), avg(x)",
+			"sum(f), count(*)", "sum(secret), max(secret)", "secret, max(c), min(k), count(m)")
 		group = oneOf(mix, "", "", " GROUP BY k", " GROUP BY k, c")
 	}
 	terms := []string{oneOf(mix, "", "", "", fmt.Sprint("k = ", mix.IntN(12)), "k IN (1, 2, 3, 13)"),
-		oneOf(mix, "", "", "", "a = 1", "a > 0 AND b = 1", "a IN (0, 2)", "a != 1", "e = 1", "m[1] = ''", "m CONTAINS KEY 2",
-			"b < toUnixTimestamp(now())")}
+		oneOf(mix, "", "", "", "a = 1", "a > 0 AND b = 1", "a IN (0, 2)", "a != 1", "e = 1", "m[1] = ''",
+			"m CONTAINS KEY 2", "b < toUnixTimestamp(now())")}
 	if statics && list != "*" {
 		list += oneOf(mix, "", ", s, e")
 		terms = append(terms, oneOf(mix, "", "", "s > 0"))
@@ -137,7 +141,8 @@ func (c *comparison) differingReplicas(statics bool) {
 		for s.node = range c.nodes { // one of them is no replica, and the first meets the differences
 			s.node = (s.node + slow.node) % len(c.nodes)
 			if got, err := c.ask(&s); err != nil || !slices.Equal(got, want) {
-				c.t.Fatalf("seed %d: %+v: %v\nfast %.600s\nslow %.600s", c.seed, s, err, fmt.Sprint(got), fmt.Sprint(want))
+				c.t.Fatalf("seed %d: %+v: %v\nfast %.600s\nslow %.600s",
+					c.seed, s, err, fmt.Sprint(got), fmt.Sprint(want))
 			}
 		}
 	}
@@ -167,6 +172,54 @@ func TestCostOfNarrowQueriesAndSmallScans(t *testing.T) {
 	c := &comparison{t: t, nodes: startCluster(t, 4, func(c *config.Config) { c.NumTokens = 48 })}
 	t.Run("bytes", func(t *testing.T) { c.t = t; c.narrowBytes() })
 	t.Run("SQL", func(t *testing.T) { c.t = t; c.smallSQLScans() })
+	t.Run("vectors", func(t *testing.T) { c.t = t; c.filteredSearch() })
+	t.Run("pages", func(t *testing.T) { c.t = t; c.pagesOfTheRing() })
+}
+
+// filteredSearch checks that joined runs don't make a vector search with a rare filter ask again.
+func (c *comparison) filteredSearch() {
+	defer fault.ScanRounds.Reset()
+	c.must("CREATE TABLE near (k int PRIMARY KEY, n int, v vector<float, 2>)")
+	c.must("CREATE INDEX ON near (v) USING 'sai' WITH OPTIONS = {'similarity_function': 'euclidean'}")
+	for k := range 200 {
+		c.must(fmt.Sprintf("INSERT INTO near (k, n, v) VALUES (%d, %d, [1, %[1]d])", k, k%50))
+	}
+	const search = "SELECT * FROM near WHERE n = 20 ORDER BY v ANN OF [1, 0] LIMIT 2 ALLOW FILTERING"
+	cluster, run := c.onLossyCluster()
+	s, answers, bytes := trial{Step: Step{Statement: search}, level: consistency.One}, [2][]string{}, [2]int64{}
+	for i := range bytes {
+		fault.ScanRounds.Switch(i == 1)
+		run(search)
+		bytes[i], answers[i] = cluster.bytes.Swap(0), c.without(nil, s)
+	}
+	if bytes[1] > bytes[0] || len(answers[1]) != 2 || !slices.Equal(answers[0], answers[1]) {
+		c.t.Errorf("by runs and in rounds, the search gives %v from %v bytes", answers, bytes)
+	}
+}
+
+// pagesOfTheRing checks that ReadPages visits each partition once and in order, with pages of any size.
+func (c *comparison) pagesOfTheRing() {
+	c.must("CREATE TABLE visited (k int PRIMARY KEY)")
+	c.must("INSERT INTO visited (k) SELECT g FROM generate_series(1, 300) g")
+	x := c.nodes[0].Engine().Executor()
+	table, _ := x.Catalog().Table("d", "visited")
+	for _, size := range []int{0, 1, 1000} {
+		var tokens []vnodes.Token
+		visit := func(page []byte) (*row.Position, error) {
+			var r row.PageReader
+			for r.Reset(page); ; {
+				if event, err := r.Next(); event == row.PageEnd {
+					return r.Stop(), err
+				} else if event == row.PageRow {
+					tokens = append(tokens, r.Token)
+				}
+			}
+		}
+		err := x.ReadPages(c.t.Context(), consistency.Quorum, table, storage.ReadSpec{ByteLimit: size}, visit)
+		if err != nil || len(tokens) != 300 || !slices.IsSorted(tokens) || len(slices.Compact(tokens)) != 300 {
+			c.t.Errorf("pages of %d bytes give %d rows (%v), want 300 in order", size, len(tokens), err)
+		}
+	}
 }
 
 // narrowBytes reads at QUORUM a partition of which the coordinator is no replica.
@@ -179,11 +232,14 @@ func (c *comparison) narrowBytes() {
 		k++
 	}
 	for i := range 100 {
-		c.must(fmt.Sprintf("INSERT INTO t (k, c, n, photo) VALUES (%d, %d, %[2]d, '%s')", k, i, strings.Repeat("p", 3000)))
+		c.must(fmt.Sprintf("INSERT INTO t (k, c, n, photo) VALUES (%d, %d, %[2]d, '%s')",
+			k, i, strings.Repeat("p", 3000)))
 	}
 	for statement, most := range map[string]int64{
-		"SELECT n FROM t": 5000, "SELECT sum(n), count(*) FROM t": 200, "SELECT * FROM t WHERE n = 7 ALLOW FILTERING": 3200,
-		fmt.Sprint("SELECT n FROM t WHERE c = 1 AND k = ", k): 100, fmt.Sprint("SELECT max(n) FROM t WHERE k = ", k): 200,
+		"SELECT n FROM t": 5000, "SELECT sum(n), count(*) FROM t": 200,
+		"SELECT * FROM t WHERE n = 7 ALLOW FILTERING":         3200,
+		fmt.Sprint("SELECT n FROM t WHERE c = 1 AND k = ", k): 100,
+		fmt.Sprint("SELECT max(n) FROM t WHERE k = ", k):      200,
 	} {
 		cluster.bytes.Store(0)
 		if run(statement); cluster.bytes.Load() > most {
@@ -198,7 +254,8 @@ func (c *comparison) smallSQLScans() {
 	count := func(table string, rows int) (rounds int64) {
 		fault.ScanRounds.Reset()
 		fault.ScanRounds.Switch(true)
-		got, err := c.ask(&trial{Step: Step{Statement: "SELECT count(*) FROM " + table + " x"}, level: consistency.Quorum})
+		step := Step{Statement: "SELECT count(*) FROM " + table + " x"}
+		got, err := c.ask(&trial{Step: step, level: consistency.Quorum})
 		if want := fmt.Sprintf("0x%016x", rows); err != nil || !slices.Equal(got, []string{want}) {
 			c.t.Errorf("%s has %v rows (%v), want %s", table, got, err, want)
 		}

@@ -166,7 +166,7 @@ type Executor struct {
 	node    Cluster   // the one that cluster may wrap, for system tables
 	draft   Draft     // nil: schema changes take effect at once
 	now     nowReader // cluster, when it is one
-	reduces bool      // pages go from the coordinator straight to the walk, so replicas may reduce them
+	direct  bool      // no transaction or snapshot stands between the executor and the coordinator
 	system  map[string]*schema.Keyspace
 	sources plan.Sources
 	release string
@@ -227,7 +227,7 @@ func New(c Cluster, o Options) *Executor {
 	x.bulk, x.bulkLines = make(chan struct{}, maxBulkRounds), new(turnqueue.Queues)
 	x.SetGuardrails(o.Guardrails)
 	x.now, _ = c.(nowReader)
-	x.reduces = true
+	x.direct = true
 	if t, ok := c.(systables.Tracer); ok {
 		x.traces = t.Traces()
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -32,13 +33,17 @@ var errNextStep = errors.New("the vector search needs another method")
 // nearAttempt watches the rows of one attempt, before they are filtered.
 type nearAttempt struct {
 	matches int      // step 1: the rows so far
-	asked   int      // step 2: the rows that each page was asked for
-	keys    [][]byte // of the rows of the current page
+	asked   int      // step 2: the rows that each run of ranges was asked for
+	keys    [][]byte // of the rows of the current run
 	horizon []byte   // every row whose key is at most this has been read; nil: all rows have
+
+	// runEnd returns the last token of the run after a token. If it is nil, a page counts as one run, which is safe.
+	runEnd func(after vnodes.Token) vnodes.Token
+	end    vnodes.Token // of the current run
 }
 
 // see takes a row's sort key; nil: it has no vector.
-func (a *nearAttempt) see(key []byte) error {
+func (a *nearAttempt) see(token vnodes.Token, key []byte) error {
 	switch {
 	case a == nil:
 	case a.asked == 0:
@@ -46,6 +51,10 @@ func (a *nearAttempt) see(key []byte) error {
 			return errNextStep
 		}
 	case key != nil:
+		if a.runEnd != nil && (len(a.keys) == 0 || token > a.end) {
+			a.endRun()
+			a.end = a.runEnd(token - 1)
+		}
 		a.keys = append(a.keys, key)
 	}
 	return nil
@@ -59,6 +68,12 @@ func (a *nearAttempt) endPage(scanning bool) error {
 	if scanning {
 		return errNextStep
 	}
+	a.endRun()
+	return nil
+}
+
+// endRun lowers the horizon if a run may have more rows than it has returned.
+func (a *nearAttempt) endRun() {
 	if len(a.keys) >= a.asked {
 		slices.SortFunc(a.keys, bytes.Compare)
 		if last := a.keys[a.asked-1]; a.horizon == nil || bytes.Compare(last, a.horizon) < 0 {
@@ -66,7 +81,6 @@ func (a *nearAttempt) endPage(scanning bool) error {
 		}
 	}
 	a.keys = a.keys[:0]
-	return nil
 }
 
 // nearest reads a range of tokens for ORDER BY … ANN OF.
@@ -98,8 +112,8 @@ func (w *walk) widen(spec storage.ReadSpec, nearest storage.Nearest) error {
 	most := max(mostNearest, maxWidening*limit)
 	for nearest.Rows = firstWidening * limit; ; {
 		spec.Nearest = new(nearest)
-		a := &nearAttempt{asked: nearest.Rows}
-		if err := w.attempt(spec, a); err != nil || a.horizon == nil {
+		a, err := w.attemptNearest(spec)
+		if err != nil || a.horizon == nil {
 			return err
 		}
 		sure := 0
@@ -118,6 +132,21 @@ func (w *walk) widen(spec storage.ReadSpec, nearest storage.Nearest) error {
 	}
 }
 
+// attemptNearest is one attempt of step 2. A page may join many runs, each with its own nearest rows. The ring tells
+// them apart, so the attempt is repeated if the ring changes.
+func (w *walk) attemptNearest(spec storage.ReadSpec) (*nearAttempt, error) {
+	cluster, t := w.r.x.cluster, w.sel.Table
+	if w.r.x.direct && t.Ordered == nil { // a snapshot has its own ring, and a span may end inside a token
+		a, ring := &nearAttempt{asked: spec.Nearest.Rows}, cluster.Topology().Ring
+		a.runEnd = func(after vnodes.Token) vnodes.Token { return cluster.SameOwners(t, after) }
+		if err := w.attempt(spec, a); err != nil || cluster.Topology().Ring == ring {
+			return a, err
+		}
+	}
+	a := &nearAttempt{asked: spec.Nearest.Rows}
+	return a, w.attempt(spec, a)
+}
+
 // attempt forgets the rows so far, and reads the range from its beginning.
 func (w *walk) attempt(spec storage.ReadSpec, a *nearAttempt) error {
 	w.ahead.drain()
@@ -130,7 +159,7 @@ func (w *walk) attempt(spec storage.ReadSpec, a *nearAttempt) error {
 func (w *walk) sortKey(clustering []byte) (err error) {
 	if w.sel.Near != nil {
 		if w.o.order, err = w.sel.Near.Key(&w.r.env, w.o.toward); err == nil {
-			err = w.near.see(w.o.order)
+			err = w.near.see(w.token, w.o.order)
 		}
 	} else if w.sel.Sort != nil {
 		w.o.order, err = prefixOf(w.sel.Table, clustering, w.sel.Sort[len(w.sel.Sort)-1]+1)

@@ -20,7 +20,7 @@ func (x *Executor) With(c Cluster, g *guardrails.Settings) *Executor {
 // WithGuardrails is With for the same cluster.
 func (x *Executor) WithGuardrails(g *guardrails.Settings) *Executor {
 	other := x.With(x.cluster, g)
-	other.reduces = x.reduces
+	other.direct = x.direct
 	return other
 }
 

@@ -17,7 +17,7 @@ import (
 
 // allowReduction lets other nodes reduce the walk's pages, unless a history or an index has to look at their cells.
 func (w *walk) allowReduction(spec *storage.ReadSpec) {
-	if w.r.x.reduces && w.liveOnly() && w.r.params.Terms == nil && !isGlobal(spec) && fault.ReplicaColumns.Allowed() {
+	if w.r.x.direct && w.liveOnly() && w.r.params.Terms == nil && !isGlobal(spec) && fault.ReplicaColumns.Allowed() {
 		w.reduction = w.sel.Reduction(&w.r.env)
 	}
 }
@@ -102,7 +102,8 @@ func Reduce(ctx context.Context, t *schema.Table, reduction, page []byte, now in
 const maxFoldedBytes = 32 << 20
 
 func (r *reducer) partition() (err error) {
-	if r.GroupBy > 0 || len(r.table.Statics) > 0 { // with static columns, the walk has to know which partitions have rows
+	// With static columns, the walk has to know which partitions have rows.
+	if r.GroupBy > 0 || len(r.table.Statics) > 0 {
 		r.endGroup()
 	}
 	at := &r.env.Row
@@ -161,7 +162,8 @@ func (r *reducer) row() (err error) {
 		return nil
 	}
 	if r.UsesKeys {
-		if at.Clustering, r.arena, err = r.table.SplitClusteringInto(at.Clustering, r.arena[:0], r.in.Clustering); err != nil {
+		at.Clustering, r.arena, err = r.table.SplitClusteringInto(at.Clustering, r.arena[:0], r.in.Clustering)
+		if err != nil {
 			return err
 		}
 		if r.table.HasSpellings() {

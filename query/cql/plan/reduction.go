@@ -77,7 +77,8 @@ func (s *Select) planReduction() {
 	slices.Sort(used)
 	used = slices.Compact(used)
 	var folded []*Aggregate
-	if s.Grouped && !s.Distinct && s.Sort == nil && s.GroupCall == nil && !slices.ContainsFunc(s.Aggregates, needsRows) {
+	if s.Grouped && !s.Distinct && s.Sort == nil && s.GroupCall == nil &&
+		!slices.ContainsFunc(s.Aggregates, needsRows) {
 		folded = s.Aggregates
 	}
 	if s.narrow = len(used) < len(t.Statics)+len(t.Regulars) || folded != nil; !s.narrow && len(s.Where.Filters) == 0 {
@@ -179,7 +180,7 @@ func (r *Relation) appendFilter(b []byte, t *schema.Table, env *Env) (_ []byte, 
 	return b, err
 }
 
-var errReduction = errors.New("the statement's columns, filters or aggregates don't fit the replica's schema or release")
+var errReduction = errors.New("the statement does not fit the replica's schema or release")
 
 // numberReader reads what appendNumbers and appendSized wrote. After a failure it returns the lowest valid values.
 type numberReader struct {
