@@ -10,7 +10,8 @@ import (
 )
 
 func debtOf(kind row.DebtKind, ranges ...vnodes.Range) row.Absences {
-	return row.Absences{{Host: host(3), Debts: []row.Debt{{Kind: kind, Tables: []row.StorageID{1, 300}, Ranges: ranges}}}}
+	debt := row.Debt{Kind: kind, Tables: []row.StorageID{1, 300}, Ranges: ranges}
+	return row.Absences{{Host: host(3), Debts: []row.Debt{debt}}}
 }
 
 // addAbsenceSamples ends the moves of a state without a member.
@@ -23,7 +24,8 @@ func addAbsenceSamples(all map[string][]byte, st *State) {
 	if err != nil {
 		panic(err)
 	}
-	all["entry-absent"], all["entry-settle-debts"], all["snapshot-absent"] = absent.Append(nil), settle.Append(nil), st.Append(nil)
+	all["entry-absent"], all["entry-settle-debts"] = absent.Append(nil), settle.Append(nil)
+	all["snapshot-absent"] = st.Append(nil)
 	all["entry-caught-up"] = (&Entry{Kind: EntryCaughtUp, ID: proposalID(42), Absences: st.Absences}).Append(nil)
 }
 
@@ -53,11 +55,12 @@ func TestDebtsLastUntilTheMemberHasCaughtUpOnAll(t *testing.T) {
 	leave(host(2))
 	apply(Entry{Kind: EntrySettle, Absences: debtOf(row.Lacks, vnodes.Range{Start: -5, End: 7})}, nil)
 	apply(outdated, ErrInvalid)
-	if want := debtOf(row.Lacks, vnodes.Range{Start: -5, End: 10}); !reflect.DeepEqual(st.Absences[0].Debts, want[0].Debts) {
+	want := debtOf(row.Lacks, vnodes.Range{Start: -5, End: 10})
+	if !reflect.DeepEqual(st.Absences[0].Debts, want[0].Debts) {
 		t.Errorf("after two changes: %+v", st.Absences)
 	}
 	leave(host(4))
 	if apply(allPaid(), nil); len(st.Absences) > 0 || st.RingEpoch != st.Epoch {
-		t.Errorf("a return during a move must change the ring: %+v, ring %d at epoch %d", st.Absences, st.RingEpoch, st.Epoch)
+		t.Errorf("a return during a move: %+v, ring %d at epoch %d", st.Absences, st.RingEpoch, st.Epoch)
 	}
 }

@@ -30,7 +30,7 @@ func absentShape(r *rand.Rand, c *conf) {
 	c.busy, c.think = 85*time.Second, max(c.think, 600*time.Millisecond)
 }
 
-// absentFaults keeps one machine down or cut off through a join and a decommission. Another fails about when it returns.
+// absentFaults keeps one machine down or cut off through a join and a decommission. A crash meets its return.
 func absentFaults(r *rand.Rand, c *conf) []*fault {
 	who := shuffled(r, all(c)[:c.founders()])
 	at := shuffled(r, []int{8, pick(r, 8, 45+r.IntN(25))})
@@ -38,10 +38,12 @@ func absentFaults(r *rand.Rand, c *conf) []*fault {
 	loss.at, loss.last = 50*time.Second, c.busy-50*time.Second
 	return []*fault{
 		loss,
-		{kind: pick(r, kindKill, kindPartition), at: ms(r, 4000, 6000), last: ms(r, 58000, 68000), who: who[:1], keep: 100},
+		{kind: pick(r, kindKill, kindPartition), at: ms(r, 4000, 6000), last: ms(r, 58000, 68000),
+			who: who[:1], keep: 100},
 		{kind: kindJoin, at: time.Duration(at[0]) * time.Second, last: c.busy / 2, who: []int{c.nodes}},
 		{kind: kindLeave, at: time.Duration(at[1]) * time.Second, last: c.busy, who: who[1:2]},
-		{kind: kindKill, at: ms(r, 62000, 76000), last: ms(r, 500, 6000), who: []int{pick(r, who[0], who[2])}, keep: 100},
+		{kind: kindKill, at: ms(r, 62000, 76000), last: ms(r, 500, 6000),
+			who: []int{pick(r, who[0], who[2])}, keep: 100},
 		{kind: kindAbsent, last: c.busy, who: who[2:3]},
 	}
 }
@@ -149,7 +151,8 @@ func TestAnAbsentNewReplicaFetchesItsRanges(t *testing.T) {
 		s.awaitRing(3, 1)
 		wantAll() // from the others
 		s.wantFinding(1, "has yet to fetch")
-		if _, err := s.node(5).TakeSnapshot(s.t.Context(), "early", 0, "check"); err == nil || !strings.Contains(err.Error(), "incomplete") {
+		_, err := s.node(5).TakeSnapshot(s.t.Context(), "early", 0, "check")
+		if err == nil || !strings.Contains(err.Error(), "incomplete") {
 			t.Errorf("a snapshot of ranges that were not fetched: %v", err)
 		}
 		s.kill(2)
@@ -158,6 +161,25 @@ func TestAnAbsentNewReplicaFetchesItsRanges(t *testing.T) {
 		s.wantOn(5, consistency.Quorum, "SELECT count(*) FROM check.t", fmt.Sprint(2*rows))
 		s.kill(1)
 		wantAll()
+	})
+}
+
+// Five replicas keep their quorum with one node down and another one lost.
+func TestRemovalAndReplicationChangeWithoutANode(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	tellTopology(t, "east east east east east east", 0, "'east': 3", func(s topologyStory) {
+		s.fill(consistency.All, 20)
+		s.kill(5)
+		s.ok(s.alter("'east': 5"))
+		s.awaitRing(6, 1)
+		s.destroy(&fault{kind: kindDestroy, who: []int{6}})
+		s.awaitRing(5, 1)
+		s.ok(s.alter("'east': 3"))
+		s.awaitRing(5, 1)
+		s.start(5, nil)
+		s.awaitRing(5, 0)
+		s.wantOn(5, consistency.One, "SELECT count(*) FROM check.t", "40")
+		s.wantRows(40)
 	})
 }
 

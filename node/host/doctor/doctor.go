@@ -92,6 +92,7 @@ func Diagnose(c *Cluster) Diagnosis {
 	voters, lost, gone := 0, 0, map[string]bool{}
 	for _, m := range c.Members {
 		d.member(c, &m)
+		d.absence(c, &m)
 		if gone[m.HostID] = m.gone(); m.Voter {
 			if voters++; m.gone() {
 				lost++
@@ -154,7 +155,6 @@ func (d *Diagnosis) member(c *Cluster, m *Member) {
 		return
 	}
 	d.check("down", m.State == "down" && c.expected(m), Fault, at, "is down", fix)
-	d.absence(c, m)
 	d.check("disk-stalled", m.DiskStalled, Fault, at, "has a disk that hangs or is very slow",
 		"Check the device and the kernel's log. The node recovers by itself when its disk does; otherwise stop and replace it.")
 	d.check("silent", m.Silent && c.expected(m), Fault, at,
@@ -296,5 +296,5 @@ func (d *Diagnosis) absence(c *Cluster, m *Member) {
 	d.check("absent", len(ranges) > 0, Warning, m.Address,
 		fmt.Sprintf("was down during topology changes, and has yet to fetch %d token ranges and to hand over %d",
 			ranges[row.Lacks], ranges[row.Owes]),
-		"The node catches up by itself while it runs. Until then, consistency level ALL and purging wait in those ranges.")
+		"The node catches up while it runs. Until then, those ranges are unavailable at consistency level ALL.")
 }

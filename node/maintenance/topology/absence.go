@@ -50,7 +50,7 @@ func chooseAbsent(st *metalog.State, down []*vnodes.Node) (chosen []*vnodes.Node
 	awaited, required := map[vnodes.HostID]bool{}, map[vnodes.HostID]bool{}
 	for _, ks := range st.Catalog.Placed(st.Ring) {
 		forEachMove(&assumed, ks, func(_ vnodes.Range, move vnodes.RangeMove) {
-			err := move.CheckQuorums(isRemoving)
+			err := cmp.Or(move.CheckQuorums(isRemoving), checkShrinking(move))
 			if err != nil && blocked == nil {
 				blocked = fmt.Errorf("keyspace %s: %w", ks.Name, err)
 			}
@@ -63,6 +63,24 @@ func chooseAbsent(st *metalog.State, down []*vnodes.Node) (chosen []*vnodes.Node
 	}
 	stays := func(n *vnodes.Node) bool { return !awaited[n.ID] || required[n.ID] }
 	return slices.DeleteFunc(slices.Clone(down), stays), blocked
+}
+
+// checkShrinking refuses to lower a replication factor so far that absent departing replicas would be half of it.
+// Clients could then expect reads of those nodes to meet every quorum, although the nodes may only be cut off.
+func checkShrinking(move vnodes.RangeMove) error {
+	owing := slices.DeleteFunc(slices.Clone(move.Old), func(n *vnodes.Node) bool { return !move.WillOwe(n) })
+	for _, absent := range owing {
+		count := func(nodes []*vnodes.Node) int {
+			elsewhere := func(n *vnodes.Node) bool { return move.ByDatacenter() && n.DC != absent.DC }
+			return len(slices.DeleteFunc(slices.Clone(nodes), elsewhere))
+		}
+		tooFew := func(old, kept, owing int) bool { return 0 < kept && kept < old && kept <= 2*owing }
+		if tooFew(len(move.Old), len(move.New), len(owing)) || tooFew(count(move.Old), count(move.New), count(owing)) {
+			return fmt.Errorf("the replication factor cannot become this low while %s may still serve reads: start the "+
+				"nodes that are down or, if they are permanently lost, remove them", listAddresses(owing))
+		}
+	}
+	return nil
 }
 
 func absencesOf(nodes []*vnodes.Node) (absences row.Absences) {
@@ -82,7 +100,7 @@ func newDebts(st *metalog.State) (added row.Absences, blocked error) {
 		lacks, owes := map[vnodes.HostID][]vnodes.Range{}, map[vnodes.HostID][]vnodes.Range{}
 		forEachMove(st, ks, func(span vnodes.Range, move vnodes.RangeMove) {
 			// The targets have checked the old replicas, because only a target knows its join_without.
-			blocked = cmp.Or(blocked, move.CheckQuorums(move.WillOwe))
+			blocked = cmp.Or(blocked, move.CheckQuorums(move.WillOwe), checkShrinking(move))
 			for _, n := range move.All() {
 				if move.WillOwe(n) {
 					owes[n.ID] = vnodes.AppendRange(owes[n.ID], span)
@@ -110,8 +128,13 @@ func newDebts(st *metalog.State) (added row.Absences, blocked error) {
 
 // holdsOthers reports whether a change is under way that is not of some joining or leaving members. It is pure.
 func holdsOthers(st *metalog.State, members []*vnodes.Node) bool {
-	return st.Catalog.Moving() || st.Catalog.SpansMoving() || slices.ContainsFunc(st.Ring.Nodes(), func(n *vnodes.Node) bool {
-		isOrReplaces := func(m *vnodes.Node) bool { return m.ID == n.ID || isRemoving(n) && slices.Equal(m.Tokens, n.Tokens) }
+	if st.Catalog.Moving() || st.Catalog.SpansMoving() {
+		return true
+	}
+	return slices.ContainsFunc(st.Ring.Nodes(), func(n *vnodes.Node) bool {
+		isOrReplaces := func(m *vnodes.Node) bool {
+			return m.ID == n.ID || isRemoving(n) && slices.Equal(m.Tokens, n.Tokens)
+		}
 		relocates := n.Then().Rack != n.Rack || n.Then().Weight != n.Weight // and does not only inherit tokens
 		return relocates || n.State.Moving() && !slices.ContainsFunc(members, isOrReplaces)
 	})
@@ -203,7 +226,8 @@ func (tm *Manager) cancelChangesOf(ctx context.Context, st *metalog.State, nodes
 		return tm.markAbsent(ctx, st, nodes)
 	}
 	steps := slices.DeleteFunc(cancelSteps(st), func(s metalog.Step) bool { return !vnodes.Includes(nodes, s.Host) })
-	_, _, err := tm.Log.ProposeIf(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: steps}, func(now *metalog.State) error {
+	entry := &metalog.Entry{Kind: metalog.EntryMove, Steps: steps}
+	_, _, err := tm.Log.ProposeIf(ctx, entry, func(now *metalog.State) error {
 		if now.RingEpoch != st.RingEpoch {
 			return errNewRing
 		}
@@ -211,7 +235,8 @@ func (tm *Manager) cancelChangesOf(ctx context.Context, st *metalog.State, nodes
 	})
 	if err == nil {
 		tm.Logger.Warn("cancelled the joins and decommissions of nodes that are down, because other changes waited for "+
-			"them; a join begins again when its node returns, and a decommission has to be repeated", "nodes", listAddresses(nodes))
+			"them; a join begins again when its node returns, and a decommission has to be repeated",
+			"nodes", listAddresses(nodes))
 	} else if tm.Log.State().RingEpoch != st.RingEpoch {
 		return nil // the next step decides again
 	}

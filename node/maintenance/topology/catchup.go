@@ -18,7 +18,7 @@ import (
 )
 
 // errAbsent keeps cleanup from deleting rows that may be the only copy. Purging waits for the cleanup.
-var errAbsent = fmt.Errorf("%w with cleanup until this node has caught up on the ranges that moved while it was down", errWaiting)
+var errAbsent = fmt.Errorf("%w with cleanup until this node has caught up on the changes that it missed", errWaiting)
 
 // catchUp does this node's part of the changes that ended without it, and records in the metadata log what is left.
 // REQUIRES: this node is absent in st.
@@ -86,7 +86,8 @@ func (tm *Manager) catchUpOn(ctx context.Context, kind row.DebtKind, table row.S
 		replicas, end := place.RunAfter(at)
 		end = vnodes.Earlier(end, span.Upper())
 		if err := work(ctx, v, streamJob{table: t, span: vnodes.RangeBetween(at, end), tries: 1}, replicas); err != nil {
-			return fmt.Errorf("%s a range of %s.%s that moved while this node was down: %w", name, t.Keyspace, t.Name, err)
+			return fmt.Errorf("%s a range of %s.%s that moved while this node was down: %w",
+				name, t.Keyspace, t.Name, err)
 		}
 		at = end
 	}
@@ -125,7 +126,8 @@ func (tm *Manager) fetchLacking(ctx context.Context, v *view.View, job streamJob
 	return err
 }
 
-// allRestarted reports whether some replicas have all lost the rows of a memory table. Their refill waits for this node.
+// allRestarted reports whether some replicas have all lost the rows of a memory table. Their refill waits for
+// this node.
 func (tm *Manager) allRestarted(t *schema.Table, replicas []*vnodes.Node) bool {
 	if !t.Options.Memory {
 		return false
@@ -151,7 +153,8 @@ func (tm *Manager) handOverOwed(ctx context.Context, v *view.View, job streamJob
 	for _, side := range [][]*vnodes.Node{replicas.Old, replicas.New} {
 		side = replicas.Datacenters().Counted(side)
 		holds := func(n *vnodes.Node) bool { return holders[n.ID] }
-		if allLost := len(side) > 0 && !slices.ContainsFunc(side, takesPart); !allLost && !slices.ContainsFunc(side, holds) {
+		allLost := len(side) > 0 && !slices.ContainsFunc(side, takesPart)
+		if !allLost && !slices.ContainsFunc(side, holds) {
 			return cmp.Or(failed, fmt.Errorf("%w: %s", errReplicasDown, listAddresses(side)))
 		}
 	}

@@ -51,8 +51,8 @@ func newRingAnswers() ringAnswers {
 	return ringAnswers{applied: map[vnodes.HostID]bool{}, finished: map[vnodes.HostID]bool{}, askedAt: time.Now()}
 }
 
-// finishChange proposes the entry that ends all changes of a ring, once every node has finished streaming. Members check
-// the less often the higher their rank is. In a small cluster, the targets check at once.
+// finishChange proposes the entry that ends all changes of a ring, once every node has finished streaming. Members
+// check the less often the higher their rank is. In a small cluster, the targets check at once.
 func (tm *Manager) finishChange(ctx context.Context, st *metalog.State) error {
 	due := time.Since(tm.answers.askedAt) >= turnOf(tm.rank(st))
 	if !due && (len(st.Members) > fewMembers || !targets(st, tm.reachable)[tm.Self]) {
@@ -79,8 +79,8 @@ func (tm *Manager) finishChange(ctx context.Context, st *metalog.State) error {
 	return tm.proposeAt(ctx, st, entry, "topology change complete: ranges have moved")
 }
 
-// checkFinished returns an error that names the targets, and the joining and leaving members, that have not reported the
-// ring as streamed.
+// checkFinished returns an error that names the targets, and the joining and leaving members, that have not reported
+// the ring as streamed.
 func (tm *Manager) checkFinished(ctx context.Context, st *metalog.State) error {
 	isTarget, finished := targets(st, tm.reachable), tm.answers.finished
 	var missing []*vnodes.Node

@@ -116,8 +116,8 @@ type Parts struct {
 //  3. A streamed range counts under a later ring only if its old and new replicas were the same in every ring between.
 //     Otherwise it is streamed again or, if a checkpoint of the older ring remains, compared with the source.
 //  4. Cleanup deletes a range only while no change is under way in the newest ring that this node has applied, and this
-//     node is no replica of the range in that ring. A node that was absent, or whose datacenter is not active, hands the
-//     rows over first.
+//     node is no replica of the range in that ring. A node that was absent, or whose datacenter is not active, hands
+//     the rows over first.
 //  5. Rows that are known to be missing (damaged, lost with memory, or moved in this node's absence) are neither read
 //     nor streamed. The store refuses damaged ranges; the read path, caches and repair query the Rebuilder.
 //  6. A change that has begun resumes after a restart at any point, from the metadata log and the store. Two requests of
@@ -182,7 +182,8 @@ func (tm *Manager) Attach(p Parts) error {
 		tm.JoinNow()
 		in.Reply(nil, nil)
 	})
-	tm.Metrics.GaugeFunc("nodedb_nodes_absent", "Nodes that topology changes went on without, and that have not caught up yet.",
+	tm.Metrics.GaugeFunc("nodedb_nodes_absent",
+		"Nodes that topology changes went on without, and that have not caught up yet.",
 		func() float64 { return float64(len(tm.Cluster.View().Absences)) })
 	return tm.sstables.open()
 }

@@ -182,7 +182,9 @@ func (rb *Rebuilder) Regain(ctx context.Context, s storage.Span) error {
 
 // redoCommits restores lightweight transactions that only this replica had committed when it lost a range's rows. It
 // must run before the rows are fetched, so that those include what other replicas commit in between.
-func (rb *Rebuilder) redoCommits(ctx context.Context, t *schema.Table, span vnodes.Range, owners *vnodes.Replicas) error {
+func (rb *Rebuilder) redoCommits(
+	ctx context.Context, t *schema.Table, span vnodes.Range, owners *vnodes.Replicas,
+) error {
 	replicas := owners.Datacenters().Counted(owners.Old)
 	for _, part := range (storage.Span{First: vnodes.MinToken, Last: vnodes.MaxToken}).Within(span) {
 		has, err := rb.Replica.Acceptor.HasRounds(t.Storage, part)

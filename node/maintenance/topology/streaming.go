@@ -34,7 +34,9 @@ func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
 		return errNotApplied
 	}
 	applied, sources := tm.answers.applied, tm.possibleSources(st)
-	maps.DeleteFunc(applied, func(id vnodes.HostID, _ bool) bool { return !tm.Cluster.Alive(id) || tm.Transport.Broken(id) })
+	maps.DeleteFunc(applied, func(id vnodes.HostID, _ bool) bool {
+		return !tm.Cluster.Alive(id) || tm.Transport.Broken(id)
+	})
 	maps.Copy(applied, tm.appliedMembers(ctx, st, func(n *vnodes.Node) bool { return sources(n) && !applied[n.ID] }))
 	tasks, err := streamTasks(st, tm.Self, applied, tm.lostMembers(st, applied))
 	if err != nil {
