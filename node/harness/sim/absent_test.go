@@ -58,6 +58,16 @@ func (w *world) noteAbsence(f *fault) {
 	}
 }
 
+// stillAbsent names a machine that knows of an absent member, or returns "".
+func (w *world) stillAbsent() string {
+	for _, m := range w.present() {
+		if st := w.metadata(m.i); st != nil && len(st.Absences) > 0 {
+			return fmt.Sprintf("machine %d knows of absent members: %v", m.i, st.Absences)
+		}
+	}
+	return ""
+}
+
 // awaitRing waits until machine 1 knows of no move, and of so many members and absent members.
 func (s topologyStory) awaitRing(members, absent int) {
 	s.t.Helper()

@@ -113,6 +113,9 @@ func (r *productRun) unsettled() string {
 		if st == nil || st.Moving() || len(st.Members) != len(r.ring) {
 			return fmt.Sprintf("node %d sees ranges moving, or other members than %v", i, r.members())
 		}
+		if len(r.fault.absent) == 0 && len(st.Absences) > 0 {
+			return fmt.Sprintf("node %d sees nodes that have not caught up", i)
+		}
 		spread := slices.ContainsFunc(r.members(), func(other int) bool { return r.ring[other].DC != r.ring[i].DC })
 		_, change := metalog.NextVoter(st, nil)
 		if len(r.fault.absent) == 0 && (change || !spread && len(st.Voters) != min(len(r.joined()), metalog.MaxVoters)) {

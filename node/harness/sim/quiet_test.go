@@ -87,6 +87,9 @@ func (w *world) liveness(clients []history.Client) {
 		w.conf.purge > 0 && !w.purged() || !w.await(quietBound, "quiet", w.unquiet) {
 		return
 	}
+	if !w.await(moveBound, "caught up", w.stillAbsent) {
+		return
+	}
 	if w.conf.jumps {
 		var ok bool
 		if clients, ok = w.inTime(ctx, clients); !ok {
