@@ -40,7 +40,7 @@ const (
 	largeChanges = `
 		column
 		index table=k2.a
-		transactions
+		sql-schema
 		objects
 		dynamodb
 		backup
@@ -84,9 +84,10 @@ func TestLargeCluster(t *testing.T) {
 		c.during(func() { c.run(largeChanges) })
 		c.loseRack()
 		c.during(c.restartOneByOne)
-		c.during(func() { c.shrinkTo(size * 3 / 4) })
+		last := max(size/2, largeRacks*(alwaysDown+1)) // in a smaller cluster, a whole rack would always be down
+		c.during(func() { c.shrinkTo((size + last) / 2) })
 		c.takeTurns()
-		c.during(func() { c.shrinkTo(size / 2) })
+		c.during(func() { c.shrinkTo(last) })
 		c.awaitUpkeep()
 		c.checkKeys()
 		c.keepDown()
@@ -120,6 +121,7 @@ func (c *largeCluster) restartOneByOne() {
 		for _, i := range c.inRack((rackOf(absent[0]) + rack) % largeRacks) {
 			if !slices.Contains(absent, i) {
 				c.replaceOldestAbsent(i)
+				c.sleep(ms(c.random, 0, 5000)) // so that only some restarts are noticed
 			}
 		}
 		c.note("a rack has restarted")
