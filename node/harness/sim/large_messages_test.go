@@ -82,7 +82,7 @@ func TestMessagesAtScale(t *testing.T) {
 
 func measureMessages(t *testing.T, size int) (costs messageCosts) {
 	defaults := config.Default()
-	runLarge(t, testscale.Count(shortTokens, shortTokens, defaults.NumTokens), true, func(c *largeCluster) {
+	runLarge(t, testscale.Count(shortTokens, shortTokens, config.UsualTokens), true, func(c *largeCluster) {
 		c.changeSettings(func(s *config.Config) {
 			s.PurgeInterval = defaults.PurgeInterval
 			s.AntiEntropyTarget, s.AntiEntropyGrace = defaults.AntiEntropyTarget, defaults.AntiEntropyGrace

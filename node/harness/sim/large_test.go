@@ -60,7 +60,7 @@ var purgedTables = []string{keysTable, "k1.a", "k2.a", "k2.b"}
 func TestLargeCluster(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	size := cmp.Or(*largeNodes, testscale.Count(12, 12, largeClusterSize))
-	tokens := config.Default().NumTokens
+	tokens := config.UsualTokens
 	if size <= mostWithHeartbeats {
 		tokens = shortTokens
 	}
