@@ -62,3 +62,25 @@ func TestRebuildOfTwoReplicasAtOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestRebuildFromReplicasThatAreNeverUpTogether(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		s.play("CREATE TABLE check.o (k bigint PRIMARY KEY) WITH ordered = true")
+		for _, away := range []int{2, 3} {
+			s.allOn()
+			s.kill(away)
+			s.must(consistency.Quorum, fmt.Sprintf("INSERT INTO check.t (p, c, v) VALUES (0, %d, 1)", away))
+		}
+		s.cutOut(1, vnodes.MinToken, vnodes.MaxToken)
+		s.machines[0].turnOn()
+		time.Sleep(2 * noticed)
+		s.mustPost(1, "/v1/spans/check/o/split?at=0") // a new ring, which must not void the progress
+		s.kill(2)
+		s.machines[2].turnOn()
+		time.Sleep(2 * noticed)
+		s.kill(3)
+		if n := len(s.must(consistency.One, "SELECT * FROM check.t")); n != 2 {
+			s.t.Errorf("%d rows of 2", n)
+		}
+	})
+}

@@ -170,7 +170,7 @@ func (rb *Rebuilder) refillRange(ctx context.Context, t *schema.Table, rr vnodes
 		}
 		ready, down := rb.readyReplicas(t, rb.withoutDownStandby(rr.Replicas.All()))
 		if len(ready) > 0 && down == 0 && rr.Replicas.Datacenters() != nil { // a quorum may require this very node
-			return 0, rb.fetchFromAll(ctx, streamJob{table: t, span: rr.Range, tries: 1}, ready)
+			return 0, rb.fetchFromAll(ctx, streamJob{table: t, span: rr.Range, tries: 1}, ready, suppliers{})
 		}
 		switch insteadOfQuorum(len(ready), down, len(rb.withoutDownStandby(rr.Replicas.Old))) {
 		case refillLater:

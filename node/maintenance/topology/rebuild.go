@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
@@ -26,6 +27,21 @@ type Rebuilder struct {
 
 	pending  pendingTables
 	waitsFor atomic.Pointer[string] // why Rebuild's last attempt failed; nil if it did not
+
+	// These belong to the goroutine of Rebuild. A new loss voids the progress, because it may have cut fetched rows out.
+	loss     *storage.Loss
+	progress map[storage.Span]*regained
+}
+
+// suppliers are the replicas that have sent all their rows of a range.
+type suppliers map[vnodes.HostID]bool
+
+// regained is what the attempts at a lost span have fetched, so that its replicas need not be up at the same time.
+type regained struct {
+	layout view.Layout
+	epoch  uint64 // of the layout for which the maps hold
+	from   map[vnodes.Range]suppliers
+	done   map[vnodes.Range]bool
 }
 
 // rangeFetcher is what a rebuild shares with streaming.
@@ -98,9 +114,15 @@ func (rb *Rebuilder) rebuildAll(ctx context.Context) error {
 	if failed != nil || len(loss.Spans) == 0 {
 		return failed
 	}
+	if rb.loss != loss {
+		rb.loss, rb.progress = loss, map[storage.Span]*regained{}
+	}
 	for i, s := range loss.Spans {
 		background.Progress(ctx, int64(i), int64(len(loss.Spans)), "ranges")
-		err := rb.Regain(ctx, s)
+		if rb.progress[s] == nil {
+			rb.progress[s] = &regained{}
+		}
+		err := rb.regain(ctx, s, rb.progress[s])
 		if err == nil {
 			err = rb.Store.Integrity.Regained(loss, s)
 		}
@@ -153,25 +175,46 @@ func (s salvager) Restore(ms []row.Mutation) error {
 
 // Regain fetches a span from every other replica, because any of them may be the only other member of a write's quorum.
 func (rb *Rebuilder) Regain(ctx context.Context, s storage.Span) error {
-	ring := rb.Cluster.View().Ring.Epoch()
+	return rb.regain(ctx, s, &regained{})
+}
+
+// regain continues Regain after earlier attempts.
+func (rb *Rebuilder) regain(ctx context.Context, s storage.Span, so *regained) (failed error) {
+	before := rb.Cluster.View()
 	t, parts := rb.ownParts(s)
 	if t == nil {
 		return nil
 	}
 	name := t.Keyspace + "." + t.Name
+	if epoch := so.layout.Epoch(before, t); so.epoch != epoch {
+		so.epoch, so.from, so.done = epoch, map[vnodes.Range]suppliers{}, map[vnodes.Range]bool{}
+	}
 	for _, part := range parts {
-		err := rb.redoCommits(ctx, t, part.Range, part.Replicas)
+		if so.done[part.Range] {
+			continue
+		}
+		var err error
+		if len(so.from[part.Range]) == 0 {
+			so.from[part.Range] = suppliers{}
+			err = rb.redoCommits(ctx, t, part.Range, part.Replicas)
+		}
 		if err == nil {
-			err = rb.fetchFromAll(ctx, streamJob{table: t, span: part.Range, tries: 1}, rb.ranges.presentReplicas(part.Replicas))
+			j := streamJob{table: t, span: part.Range, tries: 1}
+			err = rb.fetchFromAll(ctx, j, rb.ranges.presentReplicas(part.Replicas), so.from[part.Range])
 		}
 		if errors.Is(err, errNoSoundReplica) && rb.Store.Integrity.LossAccepted(s) {
 			rb.Logger.Error("corrupt rows are LOST: no other replica could supply them",
 				"table", name, "after_token", part.Range.Start, "to_token", part.Range.End)
 		} else if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
+			failed = cmp.Or(failed, fmt.Errorf("%s: %w", name, err))
+			continue
 		}
+		so.done[part.Range] = true
 	}
-	if rb.Cluster.View().Ring.Epoch() != ring {
+	if failed != nil {
+		return failed
+	}
+	if so.layout.Epoch(rb.Cluster.View(), t) != so.epoch {
 		return fmt.Errorf("%s: the ring changed during the rebuild", name)
 	}
 	rb.ranges.renewShards(t) // the newest sums of this node's shards may have been in the damage, and in a hint
@@ -225,21 +268,29 @@ func isIncomplete(err error) bool {
 
 // fetchFromAll fetches a range from the other replicas, without those that are being removed. A replica that has lost rows
 // of the range sends what remains, because two such replicas would wait for each other. At least one must be whole.
-func (rb *Rebuilder) fetchFromAll(ctx context.Context, j streamJob, replicas []*vnodes.Node) error {
+// It skips the replicas in done, and adds to them even if others are down.
+func (rb *Rebuilder) fetchFromAll(ctx context.Context, j streamJob, replicas []*vnodes.Node, done suppliers) error {
 	sources := slices.DeleteFunc(slices.Clone(replicas), func(n *vnodes.Node) bool {
-		return n.ID == rb.Self || n.State == vnodes.StateRemoving
+		return n.ID == rb.Self || n.State == vnodes.StateRemoving || done[n.ID]
 	})
-	if i := slices.IndexFunc(sources, func(n *vnodes.Node) bool { return !rb.Cluster.Alive(n.ID) }); i >= 0 {
-		return fmt.Errorf("%s is down", sources[i].Address)
-	}
-	result := errNoSoundReplica
+	var down error
+	sources = slices.DeleteFunc(sources, func(n *vnodes.Node) bool {
+		alive := rb.Cluster.Alive(n.ID)
+		if !alive && down == nil {
+			down = fmt.Errorf("%s is down", n.Address)
+		}
+		return !alive
+	})
 	var damaged []string
 	for _, j.from = range sources {
 		j.remains = false
 		err := rb.ranges.fetch(ctx, j)
 		if err == nil {
-			result = nil
+			done[j.from.ID] = true
 		} else if isIncomplete(err) {
+			if down != nil { // it is asked again, and may be whole by then
+				continue
+			}
 			j.remains, damaged = true, append(damaged, j.from.Address)
 			err = rb.ranges.fetch(ctx, j)
 		}
@@ -247,9 +298,12 @@ func (rb *Rebuilder) fetchFromAll(ctx context.Context, j streamJob, replicas []*
 			return fmt.Errorf("from %s: %w", j.from.Address, err)
 		}
 	}
-	if result == nil && damaged != nil {
+	if down != nil || len(done) == 0 {
+		return cmp.Or(down, errNoSoundReplica)
+	}
+	if damaged != nil {
 		rb.Logger.Warn("a range was damaged on several replicas; a write is lost if all its copies were in damaged blocks",
 			"table", j.table.Keyspace+"."+j.table.Name, "after_token", j.span.Start, "to_token", j.span.End, "also_on", damaged)
 	}
-	return result
+	return nil
 }
