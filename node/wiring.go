@@ -324,6 +324,7 @@ func openSpans(n *Node) {
 		Self: n.cluster.self, Cluster: n.cluster, Log: n.log, Transport: n.transport, Logger: n.logger, Metrics: n.metrics,
 		Size: n.engine.Size, Ends: n.engine.Ends,
 		TakeLoad: n.coordinator.TakeLoad, CleanedUp: n.topology.CleanedUp, Go: n.jobs.Go,
+		Working: func() time.Duration { return max(n.purger.Load().Working(), n.cluster.transactional.Load().Working()) },
 		Settings: func() (uint64, time.Duration) {
 			c := n.cluster.Config()
 			return uint64(max(c.SpanSize, leastSpanSize)), time.Duration(c.SpanBalanceInterval)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -100,6 +101,8 @@ type table struct {
 	compared map[vnodes.Range]comparison // belongs to the worker
 	problem  string
 	busy     bool
+	// begun and ended are of the last attempt at a goal. ended is zero during the attempt.
+	begun, ended time.Time
 
 	hurried int  // calls of SweepNow that wait or run
 	behind  bool // watchExpiry has asked for a sweep, which has not ended
@@ -114,6 +117,19 @@ func (t *table) aim(g goal) {
 		return
 	}
 	t.goal, t.done = &g, false
+}
+
+// Working returns the age of this node's oldest attempt at a stage of a round, or 0. A ring change would void it. An
+// attempt counts for two intervals after its end, in which the leader collects the result or asks again.
+func (p *Purger) Working() (age time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, t := range p.mu.tables {
+		if !t.begun.IsZero() && (t.ended.IsZero() || time.Since(t.ended) < 2*p.Interval) {
+			age = max(age, time.Since(t.begun))
+		}
+	}
+	return age
 }
 
 // Wake has the tables looked at now.
@@ -163,6 +179,7 @@ func (p *Purger) jobOf(st *metalog.State, s *schema.Table) (t *table, job func(c
 	sweepDue := !p.Off && (t.swept < h.Epoch || p.countDue(t))
 	switch {
 	case g != nil && !t.done && g.current(st):
+		t.begun, t.ended = time.Now(), time.Time{}
 		job = func(ctx context.Context) error {
 			err := p.reach(ctx, st, s, g, t)
 			if err != nil && sweepDue { // the goal may fail for as long as another node is down or full
@@ -170,7 +187,7 @@ func (p *Purger) jobOf(st *metalog.State, s *schema.Table) (t *table, job func(c
 			}
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			t.done = err == nil && t.goal == g
+			t.done, t.ended = err == nil && t.goal == g, time.Now()
 			return err
 		}
 	case sweepDue:

@@ -145,6 +145,7 @@ func TestPlainWritesOfAnAbsentNodeAreTakenUp(t *testing.T) {
 		}
 		turns[1], turns[at] = turns[at], turns[1] // a successor runs the second pass
 		writer := turns[0]
+		s.play("CREATE TABLE check.o (k bigint PRIMARY KEY) WITH ordered = true")
 		s.play(`CREATE TABLE check.switched (p int, c int, v int, PRIMARY KEY (p, c))
 			CREATE TABLE check.logged (p int, c int, v int, PRIMARY KEY (p, c))`)
 		s.must(consistency.All, "INSERT INTO check.t (p, c, v) VALUES (0, 0, 0)")
@@ -162,6 +163,7 @@ func TestPlainWritesOfAnAbsentNodeAreTakenUp(t *testing.T) {
 			if got := fmt.Sprint(s.waitingTables(), s.isProvisional()); got != "[logged switched] true" {
 				s.t.Fatalf("before machine %d is back, the waiting tables and the mark are %s", turns[i], got)
 			}
+			s.mustPost(1, "/v1/spans/check/o/split?at=%d", i) // a new ring, under which the passes still count
 			s.sever(false, turns[i])
 			s.sever(true, absent)
 			time.Sleep(noticed)

@@ -5,7 +5,6 @@ package spans
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -30,11 +29,12 @@ const (
 	checkInterval = 5 * time.Second
 	// askTimeout bounds a round of reports, and a proposal.
 	askTimeout = 30 * time.Second
-	// A move is cancelled once a replica has been down for downTimeout, or if it has not ended after moveTimeout.
+	// A move is cancelled once it has lacked replicas for downTimeout, or if it has not ended after moveTimeout.
 	downTimeout = 30 * time.Second
 	moveTimeout = time.Hour
-	// purgePatience is how many intervals a purge of tombstones may go on before a move interrupts it.
-	purgePatience = 10
+	// Moves wait for the work that has begun within patience intervals of the last ring change, up to longestYield.
+	patience     = 10
+	longestYield = 6 * time.Hour
 	// idleReports is the number of members for which an idle balancer waits one interval.
 	idleReports = 10
 	// fillingGrowth is the factor by which a table grows between two reports while it is being filled.
@@ -62,11 +62,13 @@ type Options struct {
 	// TakeLoad is that of the coordinator, and CleanedUp that of the topology manager.
 	TakeLoad  func() (int64, []coordinator.LoadSample)
 	CleanedUp func(ring uint64) bool
+	// Working returns the age of this node's oldest work that a change of the ring would restart, or 0.
+	Working func() time.Duration
 	// Go runs a function on a goroutine that the node waits for.
 	Go func(func())
 }
 
-// Balancer runs on every node, and acts on the first live member. At each interval it asks all members for the bytes
+// Balancer runs on every node, and acts on the first live member. At each interval it asks the members for the bytes
 // and requests of the ordered tables, and proposes the moves that plan chooses.
 //
 // It keeps nothing that matters: the spans and their moves are in the metadata log. A proposal names the ring that it
@@ -74,8 +76,9 @@ type Options struct {
 //
 // Invariants:
 //
-//  1. A move begins only while no range is moving, all members answer, and all have cleaned up after the last change.
+//  1. A move begins only while no range is moving, and only if it can end without the members that are down.
 //  2. A move that cannot end is cancelled, because it holds up joins, cleanup and the purging of tombstones.
+//  3. A member that is down keeps its load and its share in a plan. So its failure or return is no reason for a move.
 type Balancer struct {
 	Options
 	begun, cancelled metrics.Counter
@@ -84,7 +87,7 @@ type Balancer struct {
 	// These belong to the goroutine of Run.
 	ring      uint64 // the newest ring, and when it was first seen
 	ringSince time.Time
-	allUpAt   time.Time                 // when all replicas of moving spans were last seen up
+	allUpAt   time.Time                 // when all moves last had enough replicas up
 	askedAt   time.Time                 // when the members last reported
 	bytes     map[row.StorageID]float64 // of each table at that time
 	idle      bool                      // the last reports showed no requests and no pending cleanup
@@ -133,11 +136,7 @@ func (b *Balancer) step(ctx context.Context, st *metalog.State) error {
 		return b.cancelStalled(ctx, st, tables)
 	}
 	_, interval := b.Settings()
-	pause := interval
-	if isPurging(st) {
-		pause *= purgePatience
-	}
-	if interval == 0 || st.Moving() || !b.isFirst(st) || time.Since(b.askedAt) < interval || time.Since(b.ringSince) < pause {
+	if interval == 0 || st.Moving() || !b.isFirst(st) || min(time.Since(b.askedAt), time.Since(b.ringSince)) < interval {
 		return nil
 	}
 	if b.rests(len(st.Members), interval) {
@@ -156,14 +155,10 @@ func (b *Balancer) rests(members int, interval time.Duration) bool {
 	return requests == 0
 }
 
-// isPurging reports whether a round of purging is under way. A change of the ring makes it begin again.
-func isPurging(st *metalog.State) bool {
-	for _, h := range st.Horizons.Tables {
-		if h.Agreed < h.Closed {
-			return true
-		}
-	}
-	return false
+// yields reports whether moves wait for a member's work, under a ring of some age. Work that a move has interrupted
+// begins again early in the next ring, and may then finish. Later work holds up nothing, or no span might ever move.
+func yields(r *report, ringAge, interval time.Duration) bool {
+	return r != nil && r.Working > 0 && ringAge-r.Working < patience*interval && ringAge < longestYield
 }
 
 func (b *Balancer) isFirst(st *metalog.State) bool {
@@ -174,14 +169,45 @@ func (b *Balancer) isFirst(st *metalog.State) bool {
 
 func (b *Balancer) isUp(n *vnodes.Node) bool { return n.ID == b.Self || b.Cluster.Alive(n.ID) }
 
+// liveness returns the conditions of the awaited members that are down.
+func (b *Balancer) liveness(st *metalog.State) presence {
+	p := presence{}
+	for _, n := range st.Ring.Nodes() {
+		switch {
+		case b.isUp(n) || !st.Ring.Awaited(n):
+		case st.Version < metalog.AbsenceSince:
+			p[n.ID] = blocking
+		default:
+			p[n.ID] = down
+		}
+	}
+	return p
+}
+
+// presenceOf adds to liveness what the members' reports say.
+func (b *Balancer) presenceOf(st *metalog.State, reports []*report) presence {
+	p := b.liveness(st)
+	for i, r := range reports {
+		switch m := &st.Members[i].Node; {
+		case p[m.ID] != ready || !st.Ring.Awaited(m):
+		case r == nil || st.Absences.Has(m.ID):
+			p[m.ID] = blocking
+		case !r.CleanedUp:
+			p[m.ID] = untidy
+		}
+	}
+	return p
+}
+
 // cancelStalled cancels the moves of one table, if they are stalled.
 func (b *Balancer) cancelStalled(ctx context.Context, st *metalog.State, tables []*schema.Table) error {
 	var stalled *schema.Table
+	members := b.liveness(st)
 	for _, t := range tables {
 		ranges := st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Ranges()
 		for i, span := range t.Ordered.Spans {
-			down := slices.ContainsFunc(ranges[i].Replicas.All(), func(n *vnodes.Node) bool { return !b.isUp(n) && st.Ring.Awaited(n) })
-			if span.At != span.To && (down || time.Since(b.ringSince) > moveTimeout) {
+			canEnd := members.suffices(ranges[i].Replicas.Old) && members.suffices(ranges[i].Replicas.New)
+			if span.At != span.To && (!canEnd || time.Since(b.ringSince) > moveTimeout) {
 				stalled = t
 			}
 		}
@@ -210,6 +236,11 @@ func (b *Balancer) balance(ctx context.Context, st *metalog.State, tables []*sch
 	if err != nil {
 		return err
 	}
+	_, interval := b.Settings()
+	if slices.ContainsFunc(reports, func(r *report) bool { return yields(r, time.Since(b.ringSince), interval) }) {
+		b.Logger.Debug("the moves of spans wait for a purge of tombstones or a schema change")
+		return nil
+	}
 	maps.DeleteFunc(b.bytes, func(id row.StorageID, _ float64) bool {
 		_, exists := st.Catalog.TableByStorage(id)
 		return !exists
@@ -234,41 +265,45 @@ func (b *Balancer) balance(ctx context.Context, st *metalog.State, tables []*sch
 	return nil
 }
 
-// ask returns the reports of all awaited members that are not waiting to join, in their order.
+// ask returns the members' reports, in their order. It has nil for a member that gave none under the state's ring.
 func (b *Balancer) ask(ctx context.Context, st *metalog.State) ([]*report, error) {
-	reports, errs := make([]*report, len(st.Members)), make(chan error, len(st.Members))
-	var own **report
+	reports, answered := make([]*report, len(st.Members)), make(chan struct{}, len(st.Members))
+	record := func(i int, r *report, err error) {
+		if err != nil {
+			b.Logger.Debug("a node has not measured its spans, so they stay", "node", st.Members[i].Address, "why", err)
+		} else if r.Ring == st.RingEpoch {
+			reports[i] = r
+		}
+		answered <- struct{}{}
+	}
+	var self int
 	for i := range st.Members {
 		switch m := &st.Members[i].Node; {
-		case m.State == vnodes.StateWaiting, m.ID != b.Self && !st.Ring.Awaited(m):
-			errs <- nil
 		case m.ID == b.Self:
-			own = &reports[i]
-		case !b.isUp(m):
-			errs <- fmt.Errorf("%s is down", m.Address)
+			self = i
+		case m.State == vnodes.StateWaiting || !st.Ring.Awaited(m) || !b.isUp(m):
+			answered <- struct{}{}
 		default:
-			b.Transport.Send(&rpc.Call{To: b.Cluster.Peer(m), Verb: rpc.VerbSpans, Timeout: askTimeout / 2, Done: func(body []byte, err error) {
+			done := func(body []byte, err error) {
+				var r report
 				if err == nil {
-					err = msgpack.Unmarshal(body, &reports[i])
+					err = msgpack.Unmarshal(body, &r)
 				}
-				errs <- err
-			}})
+				record(i, &r, err)
+			}
+			b.Transport.Send(&rpc.Call{To: b.Cluster.Peer(m), Verb: rpc.VerbSpans, Timeout: askTimeout / 2, Done: done})
 		}
 	}
-	var failed error
-	*own, failed = b.measure(ctx)
-	for range len(st.Members) - 1 {
+	own, err := b.measure(ctx)
+	record(self, own, err)
+	for range st.Members {
 		select {
-		case err := <-errs:
-			failed = errors.Join(failed, err)
+		case <-answered:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
-	if failed == nil && slices.ContainsFunc(reports, func(r *report) bool { return r != nil && (r.Ring != st.RingEpoch || !r.CleanedUp) }) {
-		failed = errors.New("a node has not cleaned up after the last change of the ring")
-	}
-	return reports, failed
+	return reports, nil
 }
 
 // survey gathers what the reports say of one table. They cover the requests of some time.
@@ -277,21 +312,20 @@ func (b *Balancer) survey(st *metalog.State, t *schema.Table, reports []*report,
 	s := survey{
 		ordered: t.Ordered, ring: st.Ring.Place(st.Catalog.Keyspaces[t.Keyspace].Replication),
 		spanSize: float64(spanSize), spare: map[vnodes.HostID]float64{}, awaits: t.Options.Restoring(),
+		members: b.presenceOf(st, reports), inTransition: slices.Contains(st.Catalog.Having(schema.InTransition), t),
 	}
 	var total weight
 	samples := 0
 	add := func(at vnodes.Boundary, w weight) { s.points, total = append(s.points, point{at, w}), total.plus(w) }
+	for _, p := range slices.Concat(largestCopies(t, reports)...) {
+		add(p.End, weight{inBytes: float64(p.Bytes)})
+	}
 	for i, r := range reports {
 		if r == nil {
 			continue
 		}
 		if r.Spare > 0 {
 			s.spare[st.Members[i].ID] = float64(r.Spare)
-		}
-		for _, p := range r.Pieces {
-			if p.Table == t.Storage {
-				add(p.End, weight{inBytes: float64(p.Bytes)})
-			}
 		}
 		for _, sample := range r.Samples {
 			if sample.Table == t.Storage {

@@ -4,18 +4,20 @@ import (
 	"context"
 	"errors"
 	"math"
+	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/view"
+	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// piecesPerNode is about how many pieces a node measures of one table.
+// piecesPerNode is about how many pieces a node measures of one table, for each replica that a span has.
 const piecesPerNode = 64
 
 // report is a node's answer to VerbSpans, in MessagePack by field name.
@@ -26,6 +28,7 @@ type report struct {
 	Pieces    []piece
 	Requests  int64 // that it has coordinated since its last report
 	Samples   []coordinator.LoadSample
+	Working   time.Duration // see Options
 }
 
 // piece is the bytes of a span up to a boundary, from the end of the piece before it.
@@ -53,11 +56,13 @@ func (b *Balancer) handle(in *rpc.Inbound) {
 	})
 }
 
-// measure reports the spans of which this node is the first replica, so that each span is reported once.
+// measure reports the spans of which this node is a replica. Older releases add up all reports, so only the first
+// replica reports a span until the upgrade is finished.
 func (b *Balancer) measure(ctx context.Context) (*report, error) {
 	view := b.Cluster.View()
 	r := &report{Ring: view.Ring.Epoch(), CleanedUp: b.CleanedUp(view.Ring.Epoch()), Spare: b.Spare()}
 	r.Requests, r.Samples = b.TakeLoad()
+	r.Working = b.Working()
 	for _, t := range view.Catalog.OrderedTables() {
 		pieces, err := b.measureTable(ctx, view, t)
 		if err != nil {
@@ -78,9 +83,13 @@ func (b *Balancer) measureTable(ctx context.Context, view *view.View, t *schema.
 	var sizes []uint64
 	var total uint64
 	for _, r := range place.Ranges() {
-		if len(r.Replicas.Old) > 0 && r.Replicas.Old[0].ID == b.Self {
+		reporters := r.Replicas.Old
+		if view.Version < metalog.AbsenceSince {
+			reporters = reporters[:min(len(reporters), 1)]
+		}
+		if vnodes.Includes(reporters, b.Self) {
 			own, sizes = append(own, r.Range), append(sizes, m.size(r.Range))
-			total += sizes[len(sizes)-1]
+			total += sizes[len(sizes)-1] / uint64(len(reporters))
 		}
 	}
 	spanSize, _ := b.Settings()

@@ -23,6 +23,8 @@ const (
 	maxCuts    = 32
 	maxSources = 8
 	maxTargets = 256
+	// overgrown is the multiple of span_size from which a span of a table in transition is split.
+	overgrown = 4
 )
 
 // The two measures of load.
@@ -53,6 +55,9 @@ type survey struct {
 	awaits   bool    // a restore has yet to fill its spans
 	spanSize float64
 	spare    map[vnodes.HostID]float64 // free disk space, where it is known
+	members  presence
+	// inTransition is set while a schema change of the table is unfinished. A move makes its passes begin again.
+	inTransition bool
 }
 
 // planner is a table after the moves that were chosen so far.
@@ -81,12 +86,12 @@ func plan(s survey) (moves []schema.SpanMove) {
 		var m move
 		found := false
 		if len(p.spans)+2 <= schema.MaxSpans {
-			if m, found = p.split(); !found {
+			if m, found = p.split(); !found && !s.inTransition {
 				m, found = p.relieve()
 			}
 		}
 		if !found {
-			if m, found = p.merge(); !found || s.awaits {
+			if m, found = p.merge(); !found || s.awaits || s.inTransition {
 				break
 			}
 		}
@@ -162,10 +167,19 @@ func (p *planner) costOf(node int) float64 {
 	return p.share[node] * (a*a + b*b)
 }
 
-// worst returns the node with the highest ratio in any measure.
+// worst returns the node with the highest ratio in any measure. It leaves out the replicas of spans that cannot move
+// now, which would give their other spans away instead.
 func (p *planner) worst() (node int, ratio float64) {
+	stuck := make([]bool, len(p.load))
+	for _, span := range p.spans {
+		if replicas := p.replicas(span.At); !p.members.suffices(replicas) {
+			for _, n := range replicas {
+				stuck[p.index[n.ID]] = true
+			}
+		}
+	}
 	for i := range p.load {
-		if r := p.ratios(i); max(r[0], r[1]) > ratio {
+		if r := p.ratios(i); !stuck[i] && max(r[0], r[1]) > ratio {
 			node, ratio = i, max(r[0], r[1])
 		}
 	}
@@ -249,12 +263,14 @@ func (p *planner) place(i int, keys vnodes.Range, targets []vnodes.Token) (best 
 		for slices.ContainsFunc(near, func(s vnodes.Span) bool { return s.At == m.to }) {
 			m.to--
 		}
-		if cost := p.try(m); cost < raised-1e-9 && p.fits(m) {
+		if cost := p.try(m); cost < raised-1e-9 && p.fits(m) && p.canEnd(m) {
 			best, raised = m, cost
 		}
 	}
 	return best, raised
 }
+
+func (p *planner) canEnd(m move) bool { return p.members.allows(p.replicas(m.from), p.replicas(m.to)) }
 
 // fits reports whether each new replica has room for all moves of a plan, were they of this size.
 func (p *planner) fits(m move) bool {
@@ -269,7 +285,7 @@ func (p *planner) split() (move, bool) {
 	for i := range p.spans {
 		r := p.spans.Range(i)
 		size := p.weigh(r)[inBytes]
-		if size <= p.spanSize {
+		if size <= p.spanSize || p.inTransition && size <= overgrown*p.spanSize {
 			continue
 		}
 		offCentre := func(cut vnodes.Boundary) float64 {
@@ -340,6 +356,9 @@ func (p *planner) merge() (move, bool) {
 		}
 		same := !(&vnodes.Replicas{Old: p.replicas(a.At), New: p.replicas(b.At)}).Moving()
 		for _, m := range []move{upper, lower} {
+			if !p.canEnd(m) {
+				continue
+			}
 			if same || m.weight[inBytes] < p.spanSize/1024 && m.weight[inRequests] == 0 && p.try(m) <= 1e-9 {
 				return m, true
 			}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -164,5 +165,65 @@ func TestDivideIsolatesALargePartition(t *testing.T) {
 		if !slices.Equal(got, []uint64{39, 301, 60}) || pieces[2].End != place(100) {
 			t.Errorf("by %s, the pieces are %v", name, pieces)
 		}
+	}
+}
+
+// The table begins on a member that is down. Once it is balanced, no failure or return moves anything.
+func TestPlansWithMembersDown(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	const nodes = 7
+	s := newSurvey(nodes)
+	s.spanSize = 100
+	for i := range 1000 {
+		s.points = append(s.points, point{at(i), weight{inBytes: 1}})
+	}
+	first := s.ring.Replicas(0, nil).Old
+	for _, s.members = range []presence{{first[0].ID: down, first[1].ID: down}, {first[0].ID: blocking}} {
+		if moves := plan(s); moves != nil {
+			t.Errorf("with %v, the plan is %v", s.members, moves)
+		}
+	}
+	other := vnodes.HostID{1}
+	for vnodes.Includes(first, other) {
+		other[0]++
+	}
+	s.members = presence{first[0].ID: down, other: down}
+	s.settle(t)
+	if p := newPlanner(s); len(p.spans) < 10 || p.load[p.index[other]] != (weight{}) {
+		t.Errorf("there are %d spans, and a member that is down got %v", len(p.spans), p.load[p.index[other]])
+	}
+	for round := range 3 {
+		for i := range byte(nodes) {
+			s.members = presence{{1 + i}: down, {1 + (i+5)%nodes}: down}
+			if moves := s.settle(t); round > 1 && moves > 0 {
+				t.Errorf("%d moves in round %d", moves, round)
+			}
+		}
+	}
+	if ratio := s.highestToMean(inBytes, nodes); ratio > 1.25 {
+		t.Errorf("a node has %.2f times the mean", ratio)
+	}
+}
+
+func TestATableInTransitionSplitsOnlyOvergrownSpans(t *testing.T) {
+	s := newSurvey(6)
+	s.spanSize, s.inTransition = 100, true
+	for i := range 600 {
+		s.points = append(s.points, point{at(i), weight{inBytes: 1}})
+	}
+	if moves := s.settle(t); moves != 1 {
+		t.Errorf("it took %d moves", moves)
+	}
+}
+
+func TestTheLargestCopyOfASpanCounts(t *testing.T) {
+	spans := vnodes.Spans{{End: vnodes.MaxToken}}.Move(vnodes.RangeBetween(at(5), vnodes.LastBoundary), 1).Settled()
+	copies := largestCopies(&schema.Table{Ordered: &schema.Ordered{Spans: spans}}, []*report{
+		{Pieces: []piece{{End: at(5), Bytes: 4}, {End: at(9), Bytes: 7}}},
+		nil,
+		{Pieces: []piece{{End: at(2), Bytes: 3}, {End: at(5), Bytes: 3}, {End: at(6), Bytes: 1}}},
+	})
+	if bytesOf(copies[0]) != 6 || bytesOf(copies[1]) != 7 {
+		t.Errorf("the pieces are %v", copies)
 	}
 }

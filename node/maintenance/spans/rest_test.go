@@ -21,3 +21,20 @@ func TestAnIdleBalancerWaitsLongerInALargerCluster(t *testing.T) {
 		t.Error("it rests after a change of the ring")
 	}
 }
+
+func TestMovesWaitOnlyForWorkThatBeganEarly(t *testing.T) {
+	for _, c := range []struct {
+		working, ring time.Duration
+		want          bool
+	}{
+		{0, time.Minute, false},
+		{time.Second, time.Minute, true},
+		{55 * time.Minute, time.Hour, true},
+		{45 * time.Minute, time.Hour, false},
+		{longestYield, longestYield, false},
+	} {
+		if yields(&report{Working: c.working}, c.ring, time.Minute) != c.want {
+			t.Errorf("work of %v under a ring of %v: want %t", c.working, c.ring, c.want)
+		}
+	}
+}

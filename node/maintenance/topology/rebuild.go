@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
@@ -38,8 +37,7 @@ type suppliers map[vnodes.HostID]bool
 
 // regained is what the attempts at a lost span have fetched, so that its replicas need not be up at the same time.
 type regained struct {
-	layout view.Layout
-	epoch  uint64 // of the layout for which the maps hold
+	layout uint64 // the View.LayoutOf for which the maps hold
 	from   map[vnodes.Range]suppliers
 	done   map[vnodes.Range]bool
 }
@@ -186,8 +184,8 @@ func (rb *Rebuilder) regain(ctx context.Context, s storage.Span, so *regained) (
 		return nil
 	}
 	name := t.Keyspace + "." + t.Name
-	if epoch := so.layout.Epoch(before, t); so.epoch != epoch {
-		so.epoch, so.from, so.done = epoch, map[vnodes.Range]suppliers{}, map[vnodes.Range]bool{}
+	if layout := before.LayoutOf(t); so.done == nil || so.layout != layout {
+		so.layout, so.from, so.done = layout, map[vnodes.Range]suppliers{}, map[vnodes.Range]bool{}
 	}
 	for _, part := range parts {
 		if so.done[part.Range] {
@@ -214,7 +212,7 @@ func (rb *Rebuilder) regain(ctx context.Context, s storage.Span, so *regained) (
 	if failed != nil {
 		return failed
 	}
-	if so.layout.Epoch(rb.Cluster.View(), t) != so.epoch {
+	if rb.Cluster.View().LayoutOf(t) != so.layout {
 		return fmt.Errorf("%s: the ring changed during the rebuild", name)
 	}
 	rb.ranges.renewShards(t) // the newest sums of this node's shards may have been in the damage, and in a hint

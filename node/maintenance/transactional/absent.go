@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/view"
@@ -109,7 +107,7 @@ func (a absentees) required(replicas []*vnodes.Node, local bool) *vnodes.Node {
 
 // pass is a barrier, and then a scan of all replicas, among the members that are up.
 type pass struct {
-	layout uint64 // see layoutOf; from before the barrier
+	layout uint64 // see View.LayoutOf; from before the barrier
 	absent absentees
 	done   map[row.StorageID]bool // by an index's claims or entries
 	scan
@@ -136,24 +134,6 @@ func workOf(t *schema.Table) []uint64 {
 		work = append(work, uint64(x.Unique.Claims))
 	}
 	return work
-}
-
-// layoutOf returns a hash of the members and of a table's replicas. Moves of other tables don't change it.
-func layoutOf(v *view.View, t *schema.Table) uint64 {
-	sum := xxhash.New()
-	add := func(nodes []*vnodes.Node) {
-		for _, n := range nodes {
-			_, _ = sum.Write(n.ID[:]) // it never fails
-		}
-	}
-	add(v.Ring.Nodes())
-	if place, _, ok := v.PlacementOf(t); ok {
-		for _, r := range place.Ranges() {
-			_, _ = fmt.Fprint(sum, r.Range.Upper())
-			add(r.Replicas.All())
-		}
-	}
-	return sum.Sum64()
 }
 
 // covers reports whether every two of some members have attended one of the ended passes together.
@@ -196,14 +176,14 @@ func (k *Keeper) advance(ctx context.Context, t *schema.Table, p *passes, page p
 	v, c := k.Node.View(), p.current
 	if c == nil {
 		k.adoptPasses(t, p)
-		if p.complete(k.members(), layoutOf(v, t)) {
+		if p.complete(k.members(), v.LayoutOf(t)) {
 			return true, nil
 		}
 		return false, k.beginPass(ctx, v, t, p)
 	}
 	present := func(id vnodes.HostID) bool { return k.alive(id) && !c.absent.has(id) }
 	if absent := absentAmong(k.members(), present); !slices.Equal(absent, c.absent) {
-		if err := k.missing(v, t, allMembers, absent); err != nil || layoutOf(v, t) != c.layout {
+		if err := k.missing(v, t, allMembers, absent); err != nil || v.LayoutOf(t) != c.layout {
 			p.current = nil
 			return false, err
 		}
@@ -213,7 +193,7 @@ func (k *Keeper) advance(ctx context.Context, t *schema.Table, p *passes, page p
 	if last && err == nil {
 		p.ended, p.current = append(p.ended, c), nil
 		k.sharePasses(t, p)
-	} else if err != nil && len(c.absent) > 0 && layoutOf(v, t) != c.layout { // the absentees may be a majority now
+	} else if err != nil && len(c.absent) > 0 && v.LayoutOf(t) != c.layout { // the absentees may be a majority now
 		p.current = nil
 	}
 	return false, err
@@ -227,7 +207,7 @@ func (k *Keeper) beginPass(ctx context.Context, v *view.View, t *schema.Table, p
 	if err := k.barrier(ctx, t, allMembers, absent, stepDrain, stepDeliver); err != nil {
 		return err
 	}
-	p.current = &pass{layout: layoutOf(v, t), absent: absent, done: map[row.StorageID]bool{}}
+	p.current = &pass{layout: v.LayoutOf(t), absent: absent, done: map[row.StorageID]bool{}}
 	return nil
 }
 

@@ -58,11 +58,35 @@ func (k *Keeper) barrier(ctx context.Context, t *schema.Table, who attendance, a
 	return k.barrierAt(ctx, t, who, absent, 0, steps...)
 }
 
+// Working returns the age of the oldest barrier that this node is running, or 0. A ring change would fail it.
+func (k *Keeper) Working() time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if len(k.mu.barriers) == 0 {
+		return 0
+	}
+	return time.Since(k.mu.barriers[0])
+}
+
+func (k *Keeper) noteBarrier() (end func()) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	begun := time.Now()
+	k.mu.barriers = append(k.mu.barriers, begun)
+	return func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		i := slices.IndexFunc(k.mu.barriers, begun.Equal)
+		k.mu.barriers = slices.Delete(k.mu.barriers, i, i+1)
+	}
+}
+
 // barrierAt is barrier with the floor of a stepSettle.
 func (k *Keeper) barrierAt(
 	ctx context.Context, t *schema.Table, who attendance, absent absentees, floor int64, steps ...barrierStep,
 ) error {
 	view := k.Node.View()
+	defer k.noteBarrier()()
 	if standby := leavesOut(view, t, who); standby || len(absent) > 0 {
 		if standby && mustMark(view, t) {
 			return errRingChanged

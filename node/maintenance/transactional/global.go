@@ -157,10 +157,10 @@ func (k *Keeper) floorWithoutSome(ctx context.Context, t *schema.Table, f *slowF
 	}
 	if !f.covers(absent.removeFrom(k.members())) {
 		if err = k.barrierAt(ctx, t, allMembers, absent, f.next, stepSettle, stepDeliver); err == nil {
-			f.add(&pass{layout: layoutOf(v, t), absent: absent})
+			f.add(&pass{layout: v.LayoutOf(t), absent: absent})
 		}
 	}
-	if f.complete(k.members(), layoutOf(k.Node.View(), t)) {
+	if f.complete(k.members(), k.Node.View().LayoutOf(t)) {
 		*f = slowFloor{settled: f.next}
 	}
 	return floor{stamp: f.settled, settled: f.settled != 0, fixed: f.settled != 0}, err

@@ -91,6 +91,7 @@ type Keeper struct {
 		failures map[row.StorageID]*constraints.DuplicateError // by the claims of the index that failed
 		repairs  map[row.StorageID]*repair
 		heard    map[row.StorageID]passes // see succession.go
+		barriers []time.Time              // when those began that this node is running
 	}
 }
 
