@@ -38,6 +38,7 @@ import (
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/objectstore"
+	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -133,11 +134,16 @@ func (n *Node) openTopology() error {
 		Self: c.self, Store: n.engine, Clock: n.clock, Cluster: c, Logger: n.logger,
 		Shelf: &snapshot.Shelf{FS: n.FS, Dir: filepath.Join(n.Config.Data, "snapshots"), Store: n.engine},
 	}
+	create, err := distributed.SpillTo(n.FS, n.FS.PathJoin(n.Config.Data, "incoming"), n.engine.Room)
+	if err != nil {
+		return err
+	}
 	n.topology = topology.New(topology.Options{
 		Self: c.self, Config: n.Config, Cluster: c, Store: n.engine, Clock: n.clock, Transport: n.transport,
 		Peers: n.peers, Snapshots: n.snapshots, Logger: n.logger, Metrics: n.metrics, NewID: n.Host.NewID,
 		FileBytes: n.Host.FileBytes, Pacer: n.jobs.Pacer, Fatal: n.fatal, Rebuilt: ownEvent(n, timeline.DamageHealed),
 		Outdated: func() bool { return n.outdated.Load() != nil }, Scheduler: n.jobs.Scheduler(),
+		CreateTemporary: func() (topology.TemporaryFile, error) { return create() },
 	})
 	rebuilder := &n.topology.Rebuilder
 	n.snapshots.Incomplete = func(id row.StorageID) bool { return rebuilder.Incomplete(id) || rebuilder.Lacks(id) }

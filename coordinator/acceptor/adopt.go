@@ -14,7 +14,7 @@ import (
 )
 
 // PageBytes bounds the entries in one page of RoundsOf.
-const PageBytes = 1 << 20
+const PageBytes = 256 << 10
 
 // handleRounds sends a page of a range's Paxos state to another replica.
 func (a *Acceptor) handleRounds(in *rpc.Inbound, m *message.RoundsMessage) {

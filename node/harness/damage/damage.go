@@ -52,7 +52,7 @@ var patterns = []struct {
 	kind Kind
 	path *regexp.Regexp
 }{
-	{Temporary, regexp.MustCompile(`\.(tmp|dbtmp|recrypt|corrupt|moving)$|~$|^(spill/|spool/|store/staged-)`)},
+	{Temporary, regexp.MustCompile(`\.(tmp|dbtmp|recrypt|corrupt|moving)$|~$|^(spill/|spool/|incoming/|store/staged-)`)},
 	{SSTable, regexp.MustCompile(`^store/\d+\.sst$`)},
 	{Blob, regexp.MustCompile(`^store/\d+\.blob$`)},
 	{WAL, regexp.MustCompile(`^store/\d+\.log$`)},

@@ -115,7 +115,7 @@ func (tm *Manager) fetchLacking(ctx context.Context, v *view.View, job streamJob
 				continue
 			}
 			rows := func() error { return tm.exchange(ctx, v.Ring.Epoch(), &job) }
-			if err = tm.withPaxosState(ctx, v.Ring.Epoch(), &job, rows); err == nil {
+			if err = tm.withPaxosState(ctx, &job, rows); err == nil {
 				return nil
 			}
 		}

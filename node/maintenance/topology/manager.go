@@ -78,6 +78,8 @@ type Options struct {
 	NewID     func() [16]byte
 	// FileBytes bounds the size of a streamed SSTable; 0 means stream.FileBytes.
 	FileBytes int
+	// CreateTemporary creates a file in the data directory.
+	CreateTemporary func() (TemporaryFile, error)
 	// Outdated reports whether the data directory is so old that none of its rows may be read.
 	Outdated func() bool
 	// Rebuilt is called when all damaged rows have been fetched again.

@@ -1,104 +1,151 @@
 package topology
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"hash/crc32"
+	"io"
 	"slices"
 
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/coordinator/acceptor"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/clock"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// paxosPages reads the Paxos state of a range in parts of about acceptor.PageBytes, which end between partitions.
-type paxosPages struct {
-	read  func(after string) (*message.RoundsReply, error)
-	table *schema.Table
-	rest  vnodes.Range // what has not been returned yet
-	held  []storage.Pair
-	done  bool
+// withPaxosState calls rows to stream a range, and transfers the source's Paxos state with it. The state is read before
+// the rows and stored after them, so the data of every commit in it is here by then. Unpublished changes of the range
+// come along too.
+func (tm *Manager) withPaxosState(ctx context.Context, job *streamJob, rows func() error) (err error) {
+	staged := stagedState{create: tm.CreateTemporary}
+	defer func() { err = errors.Join(err, staged.close()) }()
+	if err := tm.readPaxosState(ctx, *job, staged.add); err != nil {
+		return err
+	}
+	job.hasPaxosState = staged.first != nil
+	if err := rows(); err != nil {
+		return err
+	}
+	if err := tm.Changes.CopyOutbox(ctx, job.from, job.table.Storage, job.span); err != nil {
+		return err
+	}
+	return staged.each(ctx, tm.Replica.Acceptor.Adopt)
 }
 
-// next returns the next part of the range, and all of its state. REQUIRES: !done.
-func (p *paxosPages) next() (part vnodes.Range, entries []storage.Pair, err error) {
-	for {
-		after := ""
-		if len(p.held) > 0 {
-			after = p.held[len(p.held)-1].Key
-		}
-		page, err := p.read(after)
+// readPaxosState passes the source's Paxos state of a job's range to visit, in parts that are not empty and that end
+// between partitions.
+func (tm *Manager) readPaxosState(ctx context.Context, job streamJob, visit func([]storage.Pair) error) error {
+	var held []storage.Pair
+	for after, more := "", !job.noPaxosState; more; {
+		page, err := tm.fetchPaxosPage(ctx, &job, after)
 		if err != nil {
-			return part, nil, err
+			return err
 		}
-		p.held = append(p.held, page.Entries...)
-		if p.done = !page.More || len(page.Entries) == 0; p.done {
-			return p.rest, p.held, nil
+		held = append(held, page.Entries...)
+		whole := len(held)
+		if more = page.More && len(page.Entries) > 0; more {
+			after, whole = held[len(held)-1].Key, lastPartitionStart(job.table, held)
 		}
-		cut := len(p.held) - 1 // the last partition may go on in the next page
-		for last := p.boundary(cut); cut > 0 && p.boundary(cut-1) == last; {
-			cut--
-		}
-		if cut > 0 {
-			end := p.boundary(cut - 1)
-			part, p.rest = vnodes.RangeBetween(p.rest.Lower(), end), vnodes.RangeBetween(end, p.rest.Upper())
-			entries, p.held = p.held[:cut], slices.Clone(p.held[cut:])
-			return part, entries, nil
-		}
-	}
-}
-
-// boundary returns the boundary behind the partition of a held entry.
-func (p *paxosPages) boundary(i int) vnodes.Boundary {
-	token, key := acceptor.PartitionOf(p.table.Storage, p.held[i].Key)
-	if p.table.Ordered == nil { // only ordered tables have many partitions in one token
-		key = nil
-	}
-	return vnodes.Boundary{Token: token, Key: string(key)}
-}
-
-// paxosStateOf returns a reader of the source's Paxos state of a job's range.
-func (tm *Manager) paxosStateOf(ctx context.Context, job streamJob) *paxosPages {
-	read := func(after string) (page *message.RoundsReply, err error) {
-		if job.noPaxosState {
-			return &message.RoundsReply{}, nil
-		}
-		for tries := job.tries; ; tries-- {
-			err = stream.InWindow(ctx, tm.Transport, job.from.ID, func() (err error) {
-				page, err = tm.Coordinator.RoundsFrom(job.from, job.table, job.span, after)
+		if whole > 0 {
+			if err := visit(held[:whole]); err != nil {
 				return err
-			})
-			if err == nil || tries <= 1 || clock.Sleep(ctx, retryInterval) != nil {
-				return page, err
 			}
 		}
+		held = slices.Clone(held[whole:])
 	}
-	return &paxosPages{read: read, table: job.table, rest: job.span}
+	return nil
 }
 
-// withPaxosState calls rows to stream a range, and transfers the source's Paxos state with it. State is read before its
-// rows and stored after them, so the data of every commit in it is here by then. Only the first part of the state is
-// held while the range streams; the rows of each further part are compared again. Unpublished changes come along too.
-func (tm *Manager) withPaxosState(ctx context.Context, ring uint64, job *streamJob, rows func() error) error {
-	part := *job
-	for pages := tm.paxosStateOf(ctx, *job); !pages.done; {
-		span, paxosState, err := pages.next()
+// lastPartitionStart returns the index of the first entry of the last partition, which the next page may continue.
+// Outside ordered tables, the entries of the few partitions with one token may be interleaved, and stay together.
+func lastPartitionStart(t *schema.Table, entries []storage.Pair) int {
+	lastToken, lastKey := acceptor.PartitionOf(t.Storage, entries[len(entries)-1].Key)
+	return slices.IndexFunc(entries, func(entry storage.Pair) bool {
+		token, key := acceptor.PartitionOf(t.Storage, entry.Key)
+		return token == lastToken && (t.Ordered == nil || bytes.Equal(key, lastKey))
+	})
+}
+
+func (tm *Manager) fetchPaxosPage(ctx context.Context, job *streamJob, after string) (page *message.RoundsReply, err error) {
+	for tries := job.tries; ; tries-- {
+		err = stream.InWindow(ctx, tm.Transport, job.from.ID, func() (err error) {
+			page, err = tm.Coordinator.RoundsFrom(job.from, job.table, job.span, after)
+			return err
+		})
+		if err == nil || tries <= 1 || clock.Sleep(ctx, retryInterval) != nil {
+			return page, err
+		}
+	}
+}
+
+// TemporaryFile is deleted when it is closed, or else at the next start.
+type TemporaryFile interface {
+	io.WriteCloser
+	io.ReaderAt
+}
+
+// stagedState holds the parts of a range's Paxos state while its rows stream. Only the first part is in memory.
+type stagedState struct {
+	create func() (TemporaryFile, error)
+	first  []storage.Pair
+	file   TemporaryFile // has a message.RoundsReply for each further part
+	parts  []stagedPart
+}
+
+type stagedPart struct {
+	size     int
+	checksum uint32
+}
+
+var errStagedState = errors.New("the temporary file with a range's Paxos state is damaged")
+
+func (s *stagedState) add(entries []storage.Pair) (err error) {
+	if s.first == nil {
+		s.first = entries
+		return nil
+	}
+	if s.file == nil {
+		if s.file, err = s.create(); err != nil {
+			return err
+		}
+	}
+	message.EncodeRoundsReply(&message.RoundsReply{Entries: entries}, func(body []byte) {
+		s.parts = append(s.parts, stagedPart{len(body), crc32.ChecksumIEEE(body)})
+		_, err = s.file.Write(body)
+	})
+	return err
+}
+
+// each passes the parts to visit, in their order.
+func (s *stagedState) each(ctx context.Context, visit func([]storage.Pair) error) error {
+	if err := visit(s.first); err != nil {
+		return err
+	}
+	var body []byte
+	var offset int64
+	for _, part := range s.parts {
+		body = slices.Grow(body[:0], part.size)[:part.size]
+		if n, err := s.file.ReadAt(body, offset); n < part.size || crc32.ChecksumIEEE(body) != part.checksum {
+			return errors.Join(errStagedState, err)
+		}
+		offset += int64(part.size)
+		page, err := message.DecodeRoundsReply(body)
 		if err != nil {
 			return err
 		}
-		part.span, job.hasPaxosState = span, len(paxosState) > 0
-		if err := rows(); err != nil {
+		if err := errors.Join(visit(page.Entries), ctx.Err()); err != nil {
 			return err
 		}
-		if err := tm.Changes.CopyOutbox(ctx, job.from, job.table.Storage, span); err != nil {
-			return err
-		}
-		if err := tm.Replica.Acceptor.Adopt(paxosState); err != nil {
-			return err
-		}
-		rows = func() error { return tm.exchange(ctx, ring, &part) }
 	}
 	return nil
+}
+
+func (s *stagedState) close() error {
+	if s.file == nil {
+		return nil
+	}
+	return s.file.Close()
 }

@@ -46,7 +46,7 @@ type regained struct {
 type rangeFetcher interface {
 	presentReplicas(*vnodes.Replicas) []*vnodes.Node
 	fetch(context.Context, streamJob) error
-	paxosStateOf(context.Context, streamJob) *paxosPages
+	readPaxosState(context.Context, streamJob, func([]storage.Pair) error) error
 	ApplyLocally([]row.Mutation) error
 	renewShards(*schema.Table)
 }
@@ -239,13 +239,15 @@ func (rb *Rebuilder) redoCommits(
 				continue
 			}
 			err := errReplicasDown
-			pages := rb.ranges.paxosStateOf(ctx, streamJob{table: t, span: part, from: from, tries: 1})
-			for more := rb.Cluster.Alive(from.ID); more; more = err == nil && !pages.done {
-				var paxosState []storage.Pair
-				_, paxosState, err = pages.next()
-				if err := rb.Replica.Acceptor.Redo(paxosState); err != nil {
-					return fmt.Errorf("restoring the commits that %s has accepted: %w", from.Address, err)
-				}
+			var redoErr error
+			if job := (streamJob{table: t, span: part, from: from, tries: 1}); rb.Cluster.Alive(from.ID) {
+				err = rb.ranges.readPaxosState(ctx, job, func(paxosState []storage.Pair) error {
+					redoErr = rb.Replica.Acceptor.Redo(paxosState)
+					return redoErr
+				})
+			}
+			if redoErr != nil {
+				return fmt.Errorf("restoring the commits that %s has accepted: %w", from.Address, redoErr)
 			}
 			if err == nil {
 				continue

@@ -259,7 +259,7 @@ func (tm *Manager) streamRange(ctx context.Context, ring uint64, r *route, whole
 			whole = false
 			return tm.streamWholeRange(ctx, ring, &job)
 		}
-		if err := tm.withPaxosState(ctx, ring, &job, rows); err != nil {
+		if err := tm.withPaxosState(ctx, &job, rows); err != nil {
 			return err
 		}
 	}
