@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -67,5 +68,26 @@ func TestAdoptionOfInternalKeyspaces(t *testing.T) {
 	st.Members[2].State = vnodes.StateLeaving
 	if ch := adoption(st, k, false); ch.Version() != 1 || ch.Replication["east"] != "2" {
 		t.Errorf("a decommission during an upgrade leads to %+v", ch)
+	}
+}
+
+func TestAnAutomaticFactorDoesNotFallWhileAReplicaIsDown(t *testing.T) {
+	for _, c := range []struct {
+		members states // the first wants to leave
+		down    int
+		refused bool
+	}{
+		{states{normal, normal, normal}, 0, false},
+		{states{normal, normal, normal}, 3, true},
+		{states{normal, normal, removing}, 3, false},
+		{states{normal, normal, normal, normal}, 3, false},
+		{states{normal, leaving, normal, normal}, 3, true},
+	} {
+		st := clusterOf(3, c.members...)
+		st.Catalog.Keyspaces["ks"].Factors = schema.FactorsAutomatic
+		err := checkRemainingUp(st, host(1), func(id vnodes.HostID) bool { return id != host(c.down) })
+		if c.refused != errors.Is(err, metalog.ErrInvalid) {
+			t.Errorf("%+v: %v", c, err)
+		}
 	}
 }

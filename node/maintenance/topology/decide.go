@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // These functions decide whether a change may begin. They are pure: they have no clock, I/O or goroutine. They refuse
@@ -127,6 +128,32 @@ func checkEnoughNodes(st *metalog.State, leaving *metalog.Member) error {
 	return fmt.Errorf("%w: without %s there would be fewer nodes than the replication factor of these keyspaces: %s. "+
 		"Add a node first, or lower the replication factor with ALTER KEYSPACE",
 		metalog.ErrInvalid, leaving.Address, strings.Join(full, ", "))
+}
+
+// checkRemainingUp refuses to let a member leave if that lowers an automatic replication factor while a remaining
+// replica is down. A quorum of one or two replicas requires them all, so writes would fail as soon as the move began.
+func checkRemainingUp(st *metalog.State, id vnodes.HostID, alive func(vnodes.HostID) bool) error {
+	leaving, ok := st.Ring.Node(id)
+	if !ok || !leaving.OnNewRing() || st.Ring.Status(leaving.DC) != vnodes.Active {
+		return nil
+	}
+	for _, ks := range lastingKeyspaces(st) {
+		byDatacenter := len(ks.Replication.Datacenters) > 0
+		if !ks.Automatic() || schema.IsInternalKeyspace(ks.Name) || !metalog.FollowsReplication(ks) ||
+			byDatacenter && ks.Replication.Datacenters[leaving.DC] == 0 {
+			continue
+		}
+		remaining := slices.DeleteFunc(slices.Clone(st.Ring.Nodes()), func(n *vnodes.Node) bool {
+			return n.ID == id || !n.OnNewRing() || byDatacenter && n.DC != leaving.DC
+		})
+		down := slices.IndexFunc(remaining, func(n *vnodes.Node) bool { return !alive(n.ID) })
+		if down >= 0 && len(remaining) < schema.AutoReplicas {
+			return fmt.Errorf("%w: without %s, keyspace %s would have no quorum, because %s is down. "+
+				"Start that node first or, if it is permanently lost, remove it",
+				metalog.ErrInvalid, leaving.Address, ks.Name, remaining[down].Address)
+		}
+	}
+	return nil
 }
 
 // checkCapacity returns an error that names a node whose ownership grows by more than its disk can hold. The bytes per

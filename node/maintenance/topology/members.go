@@ -20,6 +20,9 @@ func (tm *Manager) Decommission(ctx context.Context, id vnodes.HostID, cancel bo
 		return err
 	}
 	if !cancel {
+		if err := checkRemainingUp(st, id, tm.Cluster.Alive); err != nil {
+			return err
+		}
 		if err := tm.checkDiskSpace(ctx, st, *step); err != nil {
 			return err
 		}

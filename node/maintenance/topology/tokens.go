@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -59,7 +60,7 @@ func (tm *Manager) relocate(ctx context.Context, st *metalog.State, m *metalog.M
 		position.Weight = tokens
 	}
 	if position.Weight == 0 && len(m.Tokens) > 0 {
-		if err := checkEnoughNodes(st, m); err != nil {
+		if err := cmp.Or(checkEnoughNodes(st, m), checkRemainingUp(st, m.ID, tm.Cluster.Alive)); err != nil {
 			return err
 		}
 	}
