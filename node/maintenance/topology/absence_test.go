@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 func TestALowReplicationFactorWaitsForAbsentReplicas(t *testing.T) {
@@ -22,5 +23,17 @@ func TestALowReplicationFactorWaitsForAbsentReplicas(t *testing.T) {
 		if err := checkShrinking(move); c.waits != (err != nil) {
 			t.Errorf("%+v: %v", c, err)
 		}
+	}
+}
+
+func TestAReplicaThatLacksARangeDoesNotHideItsLoss(t *testing.T) {
+	st := clusterOf(3, removing, removing, normal)
+	if lost := Losses(st); len(lost) != 1 || lost[0].Gone != 0 {
+		t.Fatalf("with a whole replica left: %+v", lost)
+	}
+	debt := row.Debt{Kind: row.Lacks, Tables: []row.StorageID{0}, Ranges: []vnodes.Range{{Start: 100, End: 200}}}
+	st.Absences = row.Absences{{Host: host(3), Debts: []row.Debt{debt}}}
+	if lost := Losses(st); len(lost) != 1 || lost[0].Gone != debt.Ranges[0].Share() {
+		t.Errorf("with a replica left that has never fetched a range: %+v", lost)
 	}
 }

@@ -30,7 +30,8 @@ func host(i int) vnodes.HostID { return vnodes.HostID{15: byte(i)} }
 // clusterOf returns members 1, 2, ... with one token each, and a keyspace "ks" with one table.
 func clusterOf(factor int, all ...vnodes.NodeState) *metalog.State {
 	st := &metalog.State{Catalog: &schema.Catalog{Keyspaces: map[string]*schema.Keyspace{"ks": {
-		Name: "ks", Replication: vnodes.Replication{Factor: factor}, Tables: schema.NewTableSet(&schema.Table{Name: "t"}),
+		Name: "ks", Replication: vnodes.Replication{Factor: factor},
+		Tables: schema.NewTableSet(&schema.Table{Keyspace: "ks", Name: "t"}),
 	}}}}
 	var nodes []vnodes.Node
 	for i, state := range all {

@@ -8,6 +8,8 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Recover carries out a recovery, and moves the internal keyspaces to the nodes that remain.
@@ -68,7 +70,7 @@ func lostKeyspaces(st *metalog.State, lost map[vnodes.HostID]bool) (list []api.L
 			}
 			switch {
 			case gone == 0:
-			case gone == len(rr.Replicas.Old):
+			case gone == len(rr.Replicas.Old), len(st.Absences) > 0 && losesRange(st, catalog.Keyspaces[name], rr, lost):
 				k.Gone += share
 			default:
 				k.Reduced += share
@@ -80,4 +82,21 @@ func lostKeyspaces(st *metalog.State, lost map[vnodes.HostID]bool) (list []api.L
 		}
 	}
 	return list
+}
+
+// losesRange reports whether hasNoCopy holds for any table that is placed as its keyspace is.
+func losesRange(st *metalog.State, ks *schema.Keyspace, rr vnodes.RangeReplicas, lost map[vnodes.HostID]bool) bool {
+	for t := range ks.Tables.All() {
+		if hasNoCopy(st, t, rr, lost) && st.PlacementID(t) == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// hasNoCopy reports whether each old replica of a table's range is lost, or was absent and has yet to fetch the range.
+func hasNoCopy(st *metalog.State, t *schema.Table, rr vnodes.RangeReplicas, lost map[vnodes.HostID]bool) bool {
+	return !slices.ContainsFunc(rr.Replicas.Old, func(n *vnodes.Node) bool {
+		return !lost[n.ID] && !st.Absences.Of(n.ID).Meets(row.Lacks, t.Storage, rr.Range)
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -53,7 +52,7 @@ func lostSpans(st *metalog.State, keyspace string, lost map[vnodes.HostID]bool) 
 		}
 		gone, spans := 0, st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Ranges()
 		for _, span := range spans {
-			if old := span.Replicas.Old; len(old) > 0 && !slices.ContainsFunc(old, func(n *vnodes.Node) bool { return !lost[n.ID] }) {
+			if len(span.Replicas.Old) > 0 && hasNoCopy(st, t, span, lost) {
 				gone++
 			}
 		}
