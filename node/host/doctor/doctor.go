@@ -244,7 +244,7 @@ func (d *Diagnosis) keyspace(ring *vnodes.Ring, ks *schema.Keyspace, gone map[st
 				up = append(up, n)
 			}
 		}
-		fewest = min(fewest, len(r.Replicas.Old))
+		fewest = min(fewest, max(len(r.Replicas.Old), len(r.Replicas.New))) // want is the factor after a move
 		if len(up) < len(r.Replicas.All()) && !unavailable {
 			quorum, err := consistency.NewRead(consistency.Quorum, r.Replicas, ks.Replication, "")
 			unavailable = err == nil && !quorum.Enough(up)

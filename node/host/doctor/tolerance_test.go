@@ -43,3 +43,13 @@ func TestTolerance(t *testing.T) {
 		}
 	}
 }
+
+func TestARisingFactorIsNoShortageOfNodes(t *testing.T) {
+	rep := factors(3, 0)
+	rep.From = new(factors(1, 0))
+	var d Diagnosis
+	d.keyspace(ringOf([]string{"east/a", "east/a", "east/a"}), &schema.Keyspace{Name: "k", Replication: rep}, nil)
+	if len(d.Findings) > 0 {
+		t.Errorf("findings: %+v", d.Findings)
+	}
+}
