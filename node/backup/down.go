@@ -29,7 +29,9 @@ func (r *restoring) checkDown(ring *api.Status) error {
 	case up <= len(down):
 		return fmt.Errorf("a restore must write to a majority of the replicas, but too many nodes are down: start %s", names)
 	}
+	merges := false
 	for _, t := range r.tables {
+		merges = merges || !r.targets[t].incomplete
 		if t.IsCounter() && !r.targets[t].incomplete {
 			return fmt.Errorf("a merge into counter table %s must write to all replicas: start %s, or restore with --as",
 				r.targets[t], names)
@@ -37,5 +39,9 @@ func (r *restoring) checkDown(ring *api.Status) error {
 	}
 	r.notes = append(r.notes, fmt.Sprintf("These nodes are down, and get the restored rows by hints and repair: %s. "+
 		"Until then, reads below QUORUM may miss rows there.", names))
+	if merges {
+		r.notes = append(r.notes, "The count of hidden rows leaves out the deletes and writes that only those nodes "+
+			"have, which hide merged rows when the nodes return. To be sure of all rows, restore with --as.")
+	}
 	return nil
 }
