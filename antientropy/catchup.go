@@ -3,6 +3,7 @@ package antientropy
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/vnodes"
@@ -37,15 +38,36 @@ func (r *Repairer) catchUp(ctx context.Context, t *task) bool {
 	out, _, err := r.session(ctx, t, begun, peers, nil, nil)
 	compared := err == nil && len(out.Failed) == 0
 	r.count(out, compared, false)
+	if !compared || out.Fetched > 0 {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		t.failed = true
+		return false
+	}
+	if agreed := r.noteCaughtUp(t, peers, begun); agreed != nil {
+		all, _ := r.peersOf(t)
+		r.tell(all, agreed)
+	}
+	return true
+}
+
+// noteCaughtUp releases a task whose suspected replicas had nothing to add. If they were the last that its previous
+// session had left out, that session counts as a repair of all replicas, and noteCaughtUp returns the new record.
+func (r *Repairer) noteCaughtUp(t *task, peers []stream.Peer, begun time.Time) (agreed *Record) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if t.failed = !compared || out.Fetched > 0; t.failed {
-		return false
+	waited := len(t.missed) > 0
+	t.missed = slices.DeleteFunc(t.missed, func(id vnodes.HostID) bool {
+		return slices.ContainsFunc(peers, func(p stream.Peer) bool { return p.ID == id })
+	})
+	if waited && len(t.missed) == 0 {
+		t.record.Agreed, t.record.Problem = t.record.Compared, ""
+		r.mu.dirty[t.key], agreed = true, new(t.record)
 	}
 	t.caughtUp = begun
 	t.settled(begun, r.pause())
 	r.release([]*task{t})
-	return true
+	return agreed
 }
 
 // driversOf returns the nodes that drive any range of a node.

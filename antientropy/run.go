@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -124,7 +125,10 @@ func (r *Repairer) keep(t *task, out *stream.Outcome, begun time.Time, down, gon
 	t.tried = begun
 	if !gone {
 		t.plan(r, begun, down, err != nil)
-		t.record = merged(t.record, out, begun, err)
+		t.record, t.missed = merged(t.record, out, begun, err), nil
+		if missed, ok := errors.AsType[*missedError](err); ok && len(out.Failed) == 0 {
+			t.missed = slices.Clone(missed.owners)
+		}
 		if t.cost.Scanned, t.cost.Took = out.Scanned, r.Now().Sub(begun); !out.Unread {
 			t.cost.Read = begun
 		}

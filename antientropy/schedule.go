@@ -25,19 +25,20 @@ type task struct {
 	rng       vnodes.Range
 	owners    []*vnodes.Node // ring order, this node among them
 	record    Record
-	adopted   time.Time     // when this process learned of the range and its replicas
-	cost      Cost          // of the record's session, if this node drove it
-	equal     stream.Stamps // behind which that session found all owners equal; nil: it didn't
-	tried     time.Time     // when this node last drove it, also in vain
-	urgent    time.Time     // from when on it comes first; zero: it doesn't
-	latest    time.Time     // the newest suspicion: only a session that began since settles it
-	rest      time.Time     // until when no suspicion makes it urgent
-	caughtUp  time.Time     // when its suspected replicas were last compared alone
-	failed    bool          // its next session has to include all replicas
-	busy      bool          // in a session or a survey
-	unsettled bool          // by a survey: it waits for its session
-	mine      bool          // this node drives it, as of the agenda's view of who is up
-	at        [2]int        // where it lies in the agenda's queues, from 1; 0: not there
+	adopted   time.Time       // when this process learned of the range and its replicas
+	cost      Cost            // of the record's session, if this node drove it
+	equal     stream.Stamps   // behind which that session found all owners equal; nil: it didn't
+	tried     time.Time       // when this node last drove it, also in vain
+	urgent    time.Time       // from when on it comes first; zero: it doesn't
+	latest    time.Time       // the newest suspicion: only a session that began since settles it
+	rest      time.Time       // until when no suspicion makes it urgent
+	caughtUp  time.Time       // when its suspected replicas were last compared alone
+	missed    []vnodes.HostID // the replicas that its last session left out, until they have caught up
+	failed    bool            // its next session has to include all replicas
+	busy      bool            // in a session or a survey
+	unsettled bool            // by a survey: it waits for its session
+	mine      bool            // this node drives it, as of the agenda's view of who is up
+	at        [2]int          // where it lies in the agenda's queues, from 1; 0: not there
 }
 
 // suspect makes a task urgent from a moment on. A suspicion that comes while another waits doesn't put it off, or an owner that loses hints all the time

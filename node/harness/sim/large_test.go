@@ -47,6 +47,8 @@ const (
 		truncate
 		restore`
 
+	// fewestAtTheEnd keeps the cluster large enough that the nodes which are down are no whole rack.
+	fewestAtTheEnd = 10
 	// turnInterval is how often other nodes are down, while repair and purging have to finish.
 	turnInterval = time.Minute
 	upkeepTurns  = 30
@@ -84,7 +86,7 @@ func TestLargeCluster(t *testing.T) {
 		c.during(func() { c.run(largeChanges) })
 		c.loseRack()
 		c.during(c.restartOneByOne)
-		last := max(size/2, largeRacks*(alwaysDown+1)) // in a smaller cluster, a whole rack would always be down
+		last := max(size/2, fewestAtTheEnd)
 		c.during(func() { c.shrinkTo((size + last) / 2) })
 		c.takeTurns()
 		c.during(func() { c.shrinkTo(last) })
@@ -157,9 +159,6 @@ func (c *largeCluster) awaitUpkeep() {
 // unrepaired names a range of a node whose replicas have not all agreed since a time.
 func (c *largeCluster) unrepaired(node int, since time.Time) string {
 	for _, a := range c.nodes.all[node].alive().running().Agreements() {
-		if t := c.db.Table(a.Keyspace, a.Table); t != nil && t.Everywhere {
-			a.Agreed = a.Compared // its replicas are never all up
-		}
 		if !a.Agreed.After(since) {
 			return fmt.Sprintf("%v of %s.%s is not repaired: %s", a.Range, a.Keyspace, a.Table, a.Problem)
 		}
