@@ -165,23 +165,29 @@ func (d downSince) look(
 	return normal, changing
 }
 
+// absenceWatcher is the job that goes on without other members, or catches up after this node's own absence.
+type absenceWatcher struct {
+	*Manager
+	down downSince
+}
+
 // WatchAbsences lets changes go on without members that are down, and catches up if this node is such a member, until
 // ctx ends. It is a job of its own, because Run may be waiting for those members.
 func (tm *Manager) WatchAbsences(ctx context.Context) {
-	down := downSince{}
+	w := &absenceWatcher{Manager: tm, down: downSince{}}
 	step := func(ctx context.Context, run *background.Run) (err error) {
 		switch st := tm.Log.State(); {
 		case st.Absences.Has(tm.Self):
-			clear(down)
-			err = tm.catchUp(ctx, st)
+			clear(w.down)
+			err = w.catchUp(ctx, st)
 			run.After(absenceInterval)
 		case st.Moving() && !st.Datacenters.SuspendMoves():
-			if err = tm.doWithoutDown(ctx, st, down); err == nil {
+			if err = w.doWithoutDown(ctx, st); err == nil {
 				run.Skip()
 			}
 			run.After(absenceInterval)
 		default:
-			clear(down)
+			clear(w.down)
 			run.Skip()
 		}
 		tm.absenceWait.record(ctx, tm.Logger, err)
@@ -191,9 +197,9 @@ func (tm *Manager) WatchAbsences(ctx context.Context) {
 }
 
 // doWithoutDown marks members as absent, and cancels the joins and decommissions that hold up other changes.
-func (tm *Manager) doWithoutDown(ctx context.Context, st *metalog.State, down downSince) (err error) {
-	rank, proposes := tm.rankAmongActive(st)
-	normal, changing := down.look(st, time.Now(), turnOf(rank), tm.Cluster.Alive)
+func (w *absenceWatcher) doWithoutDown(ctx context.Context, st *metalog.State) (err error) {
+	rank, proposes := w.rankAmongActive(st)
+	normal, changing := w.down.look(st, time.Now(), turnOf(rank), w.Cluster.Alive)
 	if !proposes || st.Version < metalog.AbsenceSince {
 		return nil
 	}
@@ -204,40 +210,40 @@ func (tm *Manager) doWithoutDown(ctx context.Context, st *metalog.State, down do
 		normal, blocked = chooseAbsent(st, normal)
 	}
 	if len(normal) > 0 {
-		err = tm.markAbsent(ctx, st, normal)
+		err = w.markAbsent(ctx, st, normal)
 	} else if len(changing) > 0 && holdsOthers(st, changing) {
-		err = tm.cancelChangesOf(ctx, st, changing)
+		err = w.cancelChangesOf(ctx, st, changing)
 	}
 	if err != nil {
-		clear(down) // this node may be the one that is cut off
+		clear(w.down) // this node may be the one that is cut off
 	}
 	return cmp.Or(err, blocked)
 }
 
-func (tm *Manager) markAbsent(ctx context.Context, st *metalog.State, nodes []*vnodes.Node) error {
+func (w *absenceWatcher) markAbsent(ctx context.Context, st *metalog.State, nodes []*vnodes.Node) error {
 	entry := &metalog.Entry{Kind: metalog.EntryAbsent, Absences: absencesOf(nodes)}
-	return tm.proposeAt(ctx, st, entry, "topology changes go on without nodes that are down: "+listAddresses(nodes))
+	return w.proposeAt(ctx, st, entry, "topology changes go on without nodes that are down: "+listAddresses(nodes))
 }
 
 // cancelChangesOf takes the next step to cancel the joins and decommissions of some members. They become absent first,
 // which tells a joining node that no operator has cancelled its join.
-func (tm *Manager) cancelChangesOf(ctx context.Context, st *metalog.State, nodes []*vnodes.Node) error {
+func (w *absenceWatcher) cancelChangesOf(ctx context.Context, st *metalog.State, nodes []*vnodes.Node) error {
 	if slices.ContainsFunc(nodes, func(n *vnodes.Node) bool { return !st.Absences.Has(n.ID) }) {
-		return tm.markAbsent(ctx, st, nodes)
+		return w.markAbsent(ctx, st, nodes)
 	}
 	steps := slices.DeleteFunc(cancelSteps(st), func(s metalog.Step) bool { return !vnodes.Includes(nodes, s.Host) })
 	entry := &metalog.Entry{Kind: metalog.EntryMove, Steps: steps}
-	_, _, err := tm.Log.ProposeIf(ctx, entry, func(now *metalog.State) error {
+	_, _, err := w.Log.ProposeIf(ctx, entry, func(now *metalog.State) error {
 		if now.RingEpoch != st.RingEpoch {
 			return errNewRing
 		}
 		return nil
 	})
 	if err == nil {
-		tm.Logger.Warn("cancelled the joins and decommissions of nodes that are down, because other changes waited for "+
+		w.Logger.Warn("cancelled the joins and decommissions of nodes that are down, because other changes waited for "+
 			"them; a join begins again when its node returns, and a decommission has to be repeated",
 			"nodes", listAddresses(nodes))
-	} else if tm.Log.State().RingEpoch != st.RingEpoch {
+	} else if w.Log.State().RingEpoch != st.RingEpoch {
 		return nil // the next step decides again
 	}
 	return err

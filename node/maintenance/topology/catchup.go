@@ -22,14 +22,14 @@ var errAbsent = fmt.Errorf("%w with cleanup until this node has caught up on the
 
 // catchUp does this node's part of the changes that ended without it, and records in the metadata log what is left.
 // REQUIRES: this node is absent in st.
-func (tm *Manager) catchUp(ctx context.Context, st *metalog.State) (failed error) {
-	if tm.Cluster.View().Epoch < st.Epoch {
+func (w *absenceWatcher) catchUp(ctx context.Context, st *metalog.State) (failed error) {
+	if w.Cluster.View().Epoch < st.Epoch {
 		return errNotApplied
 	}
-	if tm.Outdated() {
+	if w.Outdated() {
 		return errors.New("this node cannot catch up on topology changes, because its data directory is outdated")
 	}
-	own := st.Absences.Of(tm.Self)
+	own := st.Absences.Of(w.Self)
 	rest, advanced := row.Absence{Host: own.Host, Epoch: own.Epoch}, len(own.Debts) == 0
 	var done atomic.Int64
 	total := 0
@@ -40,7 +40,7 @@ func (tm *Manager) catchUp(ctx context.Context, st *metalog.State) (failed error
 		for _, table := range d.Tables {
 			failures := make([]error, len(d.Ranges))
 			err := stream.Each(ctx, streamWorkers, len(d.Ranges), func(running context.Context, i int) error {
-				failures[i] = tm.catchUpOn(running, d.Kind, table, d.Ranges[i])
+				failures[i] = w.catchUpOn(running, d.Kind, table, d.Ranges[i])
 				background.Progress(ctx, done.Add(1), int64(total), "ranges")
 				return nil
 			})
@@ -59,25 +59,25 @@ func (tm *Manager) catchUp(ctx context.Context, st *metalog.State) (failed error
 	if !advanced {
 		return failed
 	}
-	if err := tm.Store.Sync(); err != nil {
+	if err := w.Store.Sync(); err != nil {
 		return err
 	}
-	_, _, err := tm.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryCaughtUp, Absences: row.Absences{rest}})
+	_, _, err := w.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryCaughtUp, Absences: row.Absences{rest}})
 	if err = cmp.Or(err, failed); err == nil {
-		tm.Logger.Info("this node has caught up on the topology changes that went on without it", "ranges", total)
-		background.Signal(tm.wakeup) // for the cleanup
+		w.Logger.Info("this node has caught up on the topology changes that went on without it", "ranges", total)
+		background.Signal(w.wakeup) // for the cleanup
 	}
 	return err
 }
 
 // catchUpOn fetches or hands over a range of a table. Its replicas may have changed many times since the debt arose.
-func (tm *Manager) catchUpOn(ctx context.Context, kind row.DebtKind, table row.StorageID, span vnodes.Range) error {
-	work, name := tm.fetchLacking, "fetching"
+func (w *absenceWatcher) catchUpOn(ctx context.Context, kind row.DebtKind, table row.StorageID, span vnodes.Range) error {
+	work, name := w.fetchLacking, "fetching"
 	if kind == row.Owes {
-		work, name = tm.handOverOwed, "handing over"
+		work, name = w.handOverOwed, "handing over"
 	}
 	for at := span.Lower(); at != span.Upper(); {
-		v := tm.Cluster.View()
+		v := w.Cluster.View()
 		t, exists := v.Catalog.TableByStorage(table)
 		if !exists {
 			return nil
@@ -96,13 +96,13 @@ func (tm *Manager) catchUpOn(ctx context.Context, kind row.DebtKind, table row.S
 
 // fetchLacking streams a range from one replica that does not lack it. Each of those has streamed it in this node's
 // place. If all of them are being removed, the operator has given their rows up.
-func (tm *Manager) fetchLacking(ctx context.Context, v *view.View, job streamJob, replicas *vnodes.Replicas) error {
-	self, member := v.Ring.Node(tm.Self)
-	if !member || !vnodes.Includes(replicas.Old, tm.Self) {
+func (w *absenceWatcher) fetchLacking(ctx context.Context, v *view.View, job streamJob, replicas *vnodes.Replicas) error {
+	self, member := v.Ring.Node(w.Self)
+	if !member || !vnodes.Includes(replicas.Old, w.Self) {
 		return nil
 	}
 	complete := slices.DeleteFunc(slices.Clone(replicas.Old), func(n *vnodes.Node) bool {
-		return n.ID == tm.Self || isRemoving(n) || v.Absences.Of(n.ID).Meets(row.Lacks, job.table.Storage, job.span)
+		return n.ID == w.Self || isRemoving(n) || v.Absences.Of(n.ID).Meets(row.Lacks, job.table.Storage, job.span)
 	})
 	if len(complete) == 0 && (len(replicas.Old) == 1 || slices.ContainsFunc(replicas.Old, isRemoving)) {
 		return nil
@@ -111,16 +111,16 @@ func (tm *Manager) fetchLacking(ctx context.Context, v *view.View, job streamJob
 	err := fmt.Errorf("%w: %s", errReplicasDown, listAddresses(complete))
 	for _, near := range []bool{true, false} {
 		for _, job.from = range complete {
-			if near != (job.from.DC == self.DC) || !tm.reachable(job.from) {
+			if near != (job.from.DC == self.DC) || !w.reachable(job.from) {
 				continue
 			}
-			rows := func() error { return tm.exchange(ctx, v.Ring.Epoch(), &job) }
-			if err = tm.withPaxosState(ctx, &job, rows); err == nil {
+			rows := func() error { return w.exchange(ctx, v.Ring.Epoch(), &job) }
+			if err = w.withPaxosState(ctx, &job, rows); err == nil {
 				return nil
 			}
 		}
 	}
-	if tm.allRestarted(job.table, complete) {
+	if w.allRestarted(job.table, complete) {
 		return nil
 	}
 	return err
@@ -128,25 +128,25 @@ func (tm *Manager) fetchLacking(ctx context.Context, v *view.View, job streamJob
 
 // allRestarted reports whether some replicas have all lost the rows of a memory table. Their refill waits for
 // this node.
-func (tm *Manager) allRestarted(t *schema.Table, replicas []*vnodes.Node) bool {
+func (w *absenceWatcher) allRestarted(t *schema.Table, replicas []*vnodes.Node) bool {
 	if !t.Options.Memory {
 		return false
 	}
-	ready, down := tm.Rebuilder.readyReplicas(t, replicas)
+	ready, down := w.Rebuilder.readyReplicas(t, replicas)
 	return len(ready)+down == 0
 }
 
 // handOverOwed sends this node's rows of a range to the reachable replicas. Like a write at ONE, they are safe once an
 // old and a new replica have them. Repair brings them to the others.
-func (tm *Manager) handOverOwed(ctx context.Context, v *view.View, job streamJob, replicas *vnodes.Replicas) error {
-	if holds, err := tm.holdsAny(ctx, job.table, job.span); !holds {
+func (w *absenceWatcher) handOverOwed(ctx context.Context, v *view.View, job streamJob, replicas *vnodes.Replicas) error {
+	if holds, err := w.holdsAny(ctx, job.table, job.span); !holds {
 		return err
 	}
 	var failed error
-	holders := map[vnodes.HostID]bool{tm.Self: true}
+	holders := map[vnodes.HostID]bool{w.Self: true}
 	for _, job.from = range replicas.All() {
-		if job.from.ID != tm.Self && !isRemoving(job.from) && tm.reachable(job.from) {
-			err := tm.exchange(ctx, v.Ring.Epoch(), &job)
+		if job.from.ID != w.Self && !isRemoving(job.from) && w.reachable(job.from) {
+			err := w.exchange(ctx, v.Ring.Epoch(), &job)
 			holders[job.from.ID], failed = err == nil, cmp.Or(failed, err)
 		}
 	}
