@@ -125,6 +125,7 @@ type Local interface {
 // were admitted already.
 type Sender interface {
 	SendRead(ctx context.Context, r *ReadRequest, until time.Time, done func(page []byte, err error))
+	ReadViewParts(ctx context.Context, parts []ReadRequest, until time.Time) [][]byte
 	SendWrite(ctx context.Context, r *WriteRequest, until time.Time, done func(error))
 	Timeouts() Timeouts
 }

@@ -18,6 +18,10 @@ func (op *readOp) resolve() {
 		op.handOver("A lightweight transaction may have run between the responses: reading within a Paxos round", op.readInRound)
 		return
 	}
+	if op.round != nil && op.spec.Among != nil { // the view bounds how many of its parts read their rows again at once
+		op.fail(errNotInRound)
+		return
+	}
 	if !op.byNearest() { // approximate indexes differ even where the rows don't
 		op.c.stats.Mismatches.Add(1)
 	}

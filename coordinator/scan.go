@@ -153,9 +153,11 @@ func (s *scan) laterRun(at *row.Position) *scanRun {
 	return run
 }
 
-func (s *scan) start(run *scanRun) {
+func (s *scan) start(run *scanRun) { s.c.startRun(s.ctx, run, s.until) }
+
+func (c *Coordinator) startRun(ctx context.Context, run *scanRun, until time.Time) {
 	run.done = make(chan struct{})
-	s.c.readOnce(s.ctx, &run.request, s.until, func(page []byte, err error) {
+	c.readOnce(ctx, &run.request, until, func(page []byte, err error) {
 		run.page, run.err = page, err
 		close(run.done)
 	})

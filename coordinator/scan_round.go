@@ -3,6 +3,7 @@ package coordinator
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
@@ -48,18 +50,47 @@ type scanRound struct {
 
 // startRound starts the reads of some runs, whose widths add up to width.
 func (s *scan) startRound(runs []*scanRun, width float64) *scanRound {
-	r := &scanRound{c: s.c, trace: s.r.Trace, span: s.c.Traces.Span(s.r.Trace, "coordinator")}
-	r.density = float64(s.byteLimit()-s.bytes) / width
+	r := &scanRound{c: s.c, density: float64(s.byteLimit()-s.bytes) / width}
+	r.start(s.ctx, runs, s.until)
+	return r
+}
+
+// ReadViewParts reads parts of a materialized view, which differ only in Spec.Among, with one request for each node. The
+// caller has to read those parts alone whose pages are nil, such as the parts whose replicas differ or fail.
+func (c *Coordinator) ReadViewParts(ctx context.Context, parts []ReadRequest, until time.Time) [][]byte {
+	pages, v := make([][]byte, len(parts)), c.Cluster.View()
+	if len(parts) <= len(v.Ring.Nodes()) || parts[0].Level.IsSerial() || v.Version < message.ScanSince ||
+		!fault.ScanRounds.Take() {
+		return pages
+	}
+	runs := make([]*scanRun, len(parts))
+	for i := range parts {
+		runs[i] = &scanRun{request: parts[i]}
+		runs[i].request.run = runs[i]
+	}
+	r := &scanRound{c: c}
+	r.start(ctx, runs, until)
+	defer r.end()
+	for i, run := range runs {
+		if <-run.done; run.err == nil {
+			pages[i] = run.page
+		}
+	}
+	return pages
+}
+
+func (r *scanRound) start(ctx context.Context, runs []*scanRun, until time.Time) {
+	r.trace = runs[0].request.Trace
+	r.span = r.c.Traces.Span(r.trace, "coordinator")
 	for _, run := range runs {
 		run.round, run.request.Trace = r, [16]byte{} // a trace shows the nodes, and not each run
-		s.start(run)
+		r.c.startRun(ctx, run, until)
 	}
 	r.mu.Lock()
 	r.mu.started = true
 	r.mu.Unlock()
-	usual := roundPatience*s.c.latency.Patience(r.flush()) + time.Duration(len(runs))*runPatience
-	r.patience = time.AfterFunc(cmp.Or(s.c.SpeculateAfter, usual), r.speculate)
-	return r
+	usual := roundPatience*r.c.latency.Patience(r.flush()) + time.Duration(len(runs))*runPatience
+	r.patience = time.AfterFunc(cmp.Or(r.c.SpeculateAfter, usual), r.speculate)
 }
 
 // join makes a read part of the round, unless it is a later attempt.
@@ -121,15 +152,18 @@ func (r *scanRound) flush() (asked []*vnodes.Node) {
 	return asked
 }
 
-// messageOf returns the message for some requests of one kind. Together they do at most the work of one page.
+// messageOf returns the message for some requests of one kind. The runs of a table share the work of one page.
 func (r *scanRound) messageOf(reads []*replicaRead) *message.ReadMessage {
 	op, width := reads[0].op, 0.0
 	m := &message.ReadMessage{Fence: op.fence(), Spec: op.spec, Snapshot: op.snapshotID(), Until: op.until}
 	for _, read := range reads {
 		own, all := read.op.spec.Range, m.Spec.Range
-		m.Ranges = append(m.Ranges, message.RangeRead{Range: own, Digest: read.digest})
+		m.Ranges = append(m.Ranges, message.RangeRead{Range: own, Digest: read.digest, Among: read.op.spec.Among})
 		m.Spec.Range = vnodes.Range{Start: min(all.Start, own.Start), End: max(all.End, own.End)}
 		width += read.op.r.run.width
+	}
+	if m.Spec.Among != nil { // a digest depends on the limits, which the view has divided among its parts
+		return m
 	}
 	m.Spec.ByteLimit = int(2*r.density*width) + bundleSlack
 	m.Spec.WorkLimit = max(1, cmp.Or(m.Spec.WorkLimit, pageWork)/len(reads))

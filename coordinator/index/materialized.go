@@ -78,7 +78,13 @@ func (v *viewRead) page() (_ []byte, failed error) {
 		page, err := v.c.readPage(v.ctx, v.until, requests[i])
 		return cmp.Or(err, parts[i].add(page))
 	}
-	err = inParallel(len(parts), read)
+	pages := v.c.core.ReadViewParts(v.ctx, requests, v.until)
+	err = inParallel(len(parts), func(i int) error {
+		if pages[i] == nil {
+			return read(i)
+		}
+		return parts[i].add(pages[i])
+	})
 	for refills := 0; err == nil; refills++ {
 		all, least := v.merge(parts)
 		if all.stop == nil || len(all.rows) >= wanted || refills == maxViewRefills || all.size() >= viewBytes ||

@@ -9,7 +9,7 @@ import (
 
 // scanReadVersion begins a read of several ranges, or one whose pages the replica may reduce:
 //
-//	request  [4, reduction, compared, [range, digest, …]], followed by the ReadMessage without these
+//	request  [4, reduction, compared, [range, digest, [among, …], …]], followed by the ReadMessage without these
 //	reply    a ReadReply; with ranges, its page is [version, [ReadReply, …]], for the first so many of them
 const scanReadVersion = 4
 
@@ -20,6 +20,7 @@ const ScanSince = 17
 type RangeRead struct {
 	Range  vnodes.Range
 	Digest bool
+	Among  []vnodes.Range // as in storage.ReadSpec, for a part of a materialized view
 }
 
 func (m *ReadMessage) encodeScan(e *encoder) {
@@ -30,6 +31,10 @@ func (m *ReadMessage) encodeScan(e *encoder) {
 	for _, r := range m.Ranges {
 		e.tokenRange(r.Range)
 		e.bool(r.Digest)
+		e.array(len(r.Among))
+		for _, among := range r.Among {
+			e.tokenRange(among)
+		}
 	}
 	plain := *m
 	plain.Reduction, plain.Ranges = nil, nil
@@ -42,7 +47,11 @@ func decodeScanRead(body []byte) (*ReadMessage, error) {
 	reduction, compared := d.bytes(), d.bool()
 	var ranges []RangeRead
 	for n := d.array(); n > 0 && d.err == nil; n-- {
-		ranges = append(ranges, RangeRead{d.tokenRange(), d.bool()})
+		r := RangeRead{Range: d.tokenRange(), Digest: d.bool()}
+		for left := d.array(); left > 0 && d.err == nil; left-- {
+			r.Among = append(r.Among, d.tokenRange())
+		}
+		ranges = append(ranges, r)
 	}
 	if d.err != nil {
 		return &ReadMessage{}, d.err

@@ -13,7 +13,10 @@ import (
 
 func TestBytesOfAReadOfRanges(t *testing.T) {
 	m := &ReadMessage{Spec: storage.ReadSpec{Storage: 7, OmitDead: 9}, Reduction: []byte("r"), Compared: true}
-	m.Ranges = []RangeRead{{vnodes.Range{Start: 1, End: 2}, false}, {vnodes.Range{Start: 3, End: 4, After: "a"}, true}}
+	m.Ranges = []RangeRead{
+		{Range: vnodes.Range{Start: 1, End: 2}, Among: []vnodes.Range{{Start: 5, End: 6}}},
+		{Range: vnodes.Range{Start: 3, End: 4, After: "a"}, Digest: true},
+	}
 	var request []byte
 	m.Encode(func(body []byte) { request = bytes.Clone(body) })
 	if got, err := DecodeRead(request); err != nil || !reflect.DeepEqual(got, m) {

@@ -13,6 +13,8 @@ import (
 const (
 	// maxRangesTime is how long a replica begins further ranges of one request.
 	maxRangesTime = 500 * time.Millisecond
+	// maxViewPartsBytes bounds the pages of one request for several parts of a materialized view.
+	maxViewPartsBytes = 4 << 20
 	// rangeCost is about what reading an empty range takes.
 	rangeCost = 10 * time.Microsecond
 
@@ -25,19 +27,25 @@ const (
 
 // readRanges answers a read of several ranges, which share its byte limit. It answers only whole ranges, so a digest
 // doesn't depend on the other ranges of the request. The reply ends before the first range that doesn't fit.
+// The parts of a materialized view have the limits each for itself, so their pages may stop early.
 func (r *Replica) readRanges(ctx context.Context, m *message.ReadMessage, buf []byte) (*message.ReadReply, error) {
-	one, begun := *m, time.Now()
+	one, begun, size := *m, time.Now(), 0
 	var work sched.Estimate
 	var replies []*message.ReadReply
 	for _, part := range m.Ranges {
 		work.Add(ctx, rangeCost)
-		one.Spec.Range, one.Digest = part.Range, part.Digest
+		one.Spec.Range, one.Spec.Among, one.Digest = part.Range, part.Among, part.Digest
 		page, err := r.readPage(ctx, &one, nil)
 		if err != nil && replies == nil {
 			return nil, err
 		}
-		// The coordinator reads the next range alone, and then gets its error.
-		if one.Spec.ByteLimit -= len(page); err != nil || one.Spec.ByteLimit <= 0 || !isWhole(page) {
+		size += len(page)
+		fits := size <= maxViewPartsBytes
+		if part.Among == nil {
+			one.Spec.ByteLimit -= len(page)
+			fits = one.Spec.ByteLimit > 0 && isWhole(page)
+		}
+		if err != nil || !fits { // the coordinator reads this range alone, and then gets its error
 			break
 		}
 		if replies = append(replies, new(r.replyWith(ctx, &one, page))); time.Since(begun) > maxRangesTime {

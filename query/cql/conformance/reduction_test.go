@@ -174,6 +174,28 @@ func TestCostOfNarrowQueriesAndSmallScans(t *testing.T) {
 	t.Run("SQL", func(t *testing.T) { c.t = t; c.smallSQLScans() })
 	t.Run("vectors", func(t *testing.T) { c.t = t; c.filteredSearch() })
 	t.Run("pages", func(t *testing.T) { c.t = t; c.pagesOfTheRing() })
+	t.Run("views", func(t *testing.T) { c.t = t; c.viewInRounds() })
+}
+
+// viewInRounds checks that the parts of a view are read in a round, also if their replicas differ.
+func (c *comparison) viewInRounds() {
+	defer fault.ScanRounds.Reset()
+	c.must("CREATE TABLE base (k int PRIMARY KEY, n int)")
+	c.must("CREATE MATERIALIZED VIEW by_n AS SELECT * FROM base WHERE n IS NOT NULL AND k IS NOT NULL PRIMARY KEY (n, k)")
+	c.must("INSERT INTO base (k, n) SELECT g, 1 FROM generate_series(0, 59) g")
+	_, writeOne := c.onLossyCluster()
+	for k, rest := range []string{"", " WHERE n = 1", " WHERE n = 1 ORDER BY k DESC"} {
+		writeOne(fmt.Sprint("DELETE FROM base WHERE k = ", k))
+		fault.ScanRounds.Reset()
+		fault.ScanRounds.Switch(true)
+		s := trial{Step: Step{Statement: "SELECT k FROM by_n" + rest, Options: "page=7"}, level: consistency.Quorum}
+		got, err := c.ask(&s)
+		rounds := fault.ScanRounds.Taken()
+		want := c.without(fault.Shortcuts, s)
+		if err != nil || rounds == 0 || len(got) != 59-k || !slices.Equal(got, want) {
+			c.t.Errorf("%s: %v in %d rounds (%v), want %v", s.Statement, got, rounds, err, want)
+		}
+	}
 }
 
 // filteredSearch checks that joined runs don't make a vector search with a rare filter ask again.
