@@ -123,7 +123,9 @@ func (p *Purger) RecordAnnouncements(ctx context.Context) {
 				err = p.PublishAnnouncements(ctx)
 			}
 			// The epoch is read afterwards, so it includes every close whose leader got a report without the tables.
-			in.Reply(encode(ledgerVersion, p.Log.State().Epoch), err)
+			// Other entries don't matter, and a coordinator whose disk hangs could not apply them.
+			st := p.Log.State()
+			in.Reply(encode(ledgerVersion, max(st.Horizons.Epoch, st.RingEpoch)), err)
 		}
 	}
 }
