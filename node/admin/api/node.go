@@ -30,7 +30,7 @@ type Info struct {
 
 	ringstatus.Network
 
-	Tolerance *ringstatus.Tolerance `json:"fault_tolerance,omitempty" doc:"what the cluster can lose now"`
+	Tolerance *ringstatus.Tolerance `json:"fault_tolerance,omitempty"`
 }
 
 // TokenRange is the tokens after Start up to End, and the nodes that hold them.

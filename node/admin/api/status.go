@@ -78,7 +78,8 @@ func PrintStatusWithin(w io.Writer, s *Status, width int, detail Detail) {
 	printClusterNotes(&notes, s.Nodes)
 	if len(s.Unreplicated) > 0 {
 		fmt.Fprintf(&notes, "Warning: keyspaces with a replication factor of 1: %s. Each of their rows is unavailable while "+
-			"its node is down, and lost with its disk. Raise the factor with ALTER KEYSPACE or nodedb replication.\n",
+			"its node is down, and lost with its disk. Raise the factor with ALTER KEYSPACE or nodedb replication; "+
+			"an automatic one rises with the nodes that own tokens in its datacenter.\n",
 			ListNames(s.Unreplicated))
 	}
 	if s.UpgradeHeld {

@@ -18,7 +18,7 @@ type Ring struct {
 
 	Unreplicated []string `json:"unreplicated_keyspaces,omitempty" doc:"user keyspaces with a replication factor of 1, in a cluster of several nodes"`
 
-	Tolerance *Tolerance `json:"fault_tolerance,omitempty" doc:"what can be lost now; missing in releases before 0.7.0"`
+	Tolerance *Tolerance `json:"fault_tolerance,omitempty"` // missing in releases before 0.7.0
 
 	Network
 }
