@@ -26,6 +26,7 @@ var (
 
 // laterFields has, for each field that was added since, a change that uses it.
 var laterFields = map[string]*Change{
+	"More.Factors":     {Op: AlterKeyspace, More: More{Factors: FactorsAutomatic}},
 	"Function.Combine": {Op: CreateFunction, More: More{Function: Function{Combine: "plus"}}},
 	"More.Spans":       {Op: AlterTable, More: More{Spans: &SpanChange{}}},
 	"More.Draft":       {Op: ChangeDraft, More: More{Draft: &DraftChange{}}},
