@@ -36,6 +36,30 @@ func TestAloneProposes(t *testing.T) {
 	})
 }
 
+func TestWhatExistsAlreadyIsAppliedWhenProposeReturns(t *testing.T) {
+	simulate(t, 3, 1, simnet.Faults{}, func(w *world) {
+		for _, m := range w.machines[1:] {
+			m.on(1, 2, 3)
+		}
+		for _, m := range w.machines[1:] {
+			if err := m.in(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		slow := w.machines[2]
+		slow.slow.Store(true)
+		st, _, err := w.machines[1].log.Propose(context.Background(), keyspace("a"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second) // of virtual time, in which OnApply begins
+		_, _, err = slow.log.Propose(context.Background(), keyspace("a"))
+		if applied, _ := slow.log.applied(); err == nil || applied < st.Epoch {
+			t.Errorf("Propose has returned %v at epoch %d, before the keyspace of epoch %d is visible", err, applied, st.Epoch)
+		}
+	})
+}
+
 // acked is what proposers were told.
 type acked struct {
 	mu      sync.Mutex

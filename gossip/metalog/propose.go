@@ -128,6 +128,10 @@ func (p *proposer) run(ctx context.Context) outcome {
 		case err != nil:
 			return outcome{err: err}
 		case end == settled:
+			// The caller of CREATE … IF NOT EXISTS must find what exists, although OnApply may still be running.
+			if p.log.awaitApplied(ctx, st.Epoch) != nil {
+				return outcome{err: p.ended(ctx)}
+			}
 			return outcome{state: st, err: p.verdict}
 		case end == advanced:
 			p.losses = 0

@@ -152,6 +152,8 @@ type machine struct {
 	ids     *rand.Rand
 	said    []string // progress
 	epochs  []uint64 // as OnApply told
+
+	slow atomic.Bool // OnApply takes a minute
 }
 
 // world is a simulated cluster.
@@ -232,8 +234,15 @@ func (m *machine) on(join ...int) {
 		Self: m.host, Name: m.name, Store: m.store, Transport: m.net, Book: bookAt(m.host, m.net.Addr()), Now: time.Now, NewID: m.newID,
 		Node:   vnodes.Node{ID: m.host, Address: ip(m.i), DC: cmp.Or(m.dc, "dc"), Rack: fmt.Sprint("rack", m.i%3), Weight: 4},
 		Jitter: m.jitter, MaxSchema: m.w.maxSchema, Version: m.version, HoldUpgrade: m.holds, Seeds: m.resolve,
-		OnApply: func(s *State, _ schema.Target) { m.mu.Lock(); m.epochs = append(m.epochs, s.Epoch); m.mu.Unlock() },
-		Fatal:   func(error) { die() },
+		OnApply: func(s *State, _ schema.Target) {
+			if m.slow.Load() {
+				time.Sleep(time.Minute)
+			}
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.epochs = append(m.epochs, s.Epoch)
+		},
+		Fatal: func(error) { die() },
 	})
 	if err != nil {
 		m.w.t.Errorf("machine %d: %v", m.i, err)
