@@ -26,7 +26,8 @@ func (tm *Manager) checkDiskSpace(ctx context.Context, st *metalog.State, steps 
 	for i, m := range next.Ring.Nodes() {
 		const rounding = 1e-9
 		plan.Nodes[i].After *= growth
-		if plan.Nodes[i].After > without.Nodes[i].After*growthWithout+rounding && !vnodes.Includes(asked, m.ID) {
+		grows := plan.Nodes[i].After > without.Nodes[i].After*growthWithout+rounding
+		if grows && tm.Cluster.Alive(m.ID) && !vnodes.Includes(asked, m.ID) {
 			asked = append(asked, m)
 		}
 	}

@@ -89,7 +89,8 @@ func (tm *Manager) checkFinished(ctx context.Context, st *metalog.State) error {
 			missing = append(missing, n)
 		}
 	}
-	for id, r := range tm.reportsOf(ctx, missing) {
+	up := slices.DeleteFunc(slices.Clone(missing), func(n *vnodes.Node) bool { return !tm.Cluster.Alive(n.ID) })
+	for id, r := range tm.reportsOf(ctx, up) {
 		finished[id] = r.Taken == st.RingEpoch
 	}
 	missing = slices.DeleteFunc(missing, func(n *vnodes.Node) bool { return finished[n.ID] })
@@ -108,7 +109,11 @@ func (tm *Manager) reportsOf(ctx context.Context, nodes []*vnodes.Node) map[vnod
 	}
 	answers, reports := make(chan answer, len(nodes)), map[vnodes.HostID]peers.Report{}
 	for _, n := range nodes {
-		tm.Peers.Ask(n, peers.Timeout, func(r peers.Report, err error) { answers <- answer{n.ID, r, err} })
+		if n.ID == tm.Self {
+			answers <- answer{of: n.ID, report: tm.Peers.Own()}
+			continue
+		}
+		tm.Peers.Fetch(n, peers.Timeout, func(r peers.Report, err error) { answers <- answer{n.ID, r, err} })
 	}
 	for range nodes {
 		select {
@@ -127,10 +132,13 @@ func (tm *Manager) reportsOf(ctx context.Context, nodes []*vnodes.Node) map[vnod
 const sampleSize = 8
 
 // sample returns some members of each datacenter that are up and hold data. Host ids are random, so the first will do.
+// A node that has just started has received no gossip yet, so it takes any members if none seems to be up.
 func (tm *Manager) sample(st *metalog.State) (nodes []*vnodes.Node) {
+	holdsData := func(n *vnodes.Node) bool { return n.OnOldRing() && !isRemoving(n) }
+	anyUp := slices.ContainsFunc(st.Ring.Nodes(), func(n *vnodes.Node) bool { return holdsData(n) && tm.Cluster.Alive(n.ID) })
 	taken := map[string]int{}
 	for _, n := range st.Ring.Nodes() {
-		if taken[n.DC] < sampleSize && n.OnOldRing() && !isRemoving(n) && tm.Cluster.Alive(n.ID) {
+		if taken[n.DC] < sampleSize && holdsData(n) && (!anyUp || tm.Cluster.Alive(n.ID)) {
 			taken[n.DC]++
 			nodes = append(nodes, n)
 		}
