@@ -26,6 +26,8 @@ const (
 	expiryPeriod = time.Minute
 	// autoSnapshotTimeout is how long a DROP or TRUNCATE waits for the flush before its snapshot.
 	autoSnapshotTimeout = time.Minute
+	// pinnedFlushTimeout is how long a requested snapshot may delay changes of the ring and the schema for a flush.
+	pinnedFlushTimeout = 10 * time.Second
 )
 
 // Cluster is what a Keeper needs of the node's view of the cluster.
@@ -80,9 +82,9 @@ func (k *Keeper) TakeRequested(ctx context.Context, r Request) (*Snapshot, error
 	st, release := k.Cluster.Pin()
 	defer release()
 	if st.RingEpoch != ring { // what this node took over may not be flushed
-		// The backup command of older releases matches this text.
-		err := wire.Errorf(wire.CodeOverloaded, "the ring changed while the snapshot was taken; try again")
-		return nil, dberr.With(dberr.RingChanged, err)
+		if flushed, err = k.flushPinned(ctx); err != nil {
+			return nil, err
+		}
 	}
 	tables, err := st.Catalog.TablesNamed(r.Tables)
 	if err != nil {
@@ -104,6 +106,19 @@ func (k *Keeper) TakeRequested(ctx context.Context, r Request) (*Snapshot, error
 		return nil, errors.Join(refusal, k.Shelf.Clear(r.Name))
 	}
 	return s, err
+}
+
+// flushPinned flushes what was written since the last flush, while the caller keeps the ring from changing again.
+func (k *Keeper) flushPinned(ctx context.Context) (storage.Flushed, error) {
+	ctx, cancel := context.WithTimeout(ctx, pinnedFlushTimeout)
+	defer cancel()
+	flushed, err := k.Store.FlushForCheckpoint(ctx)
+	if errors.Is(err, context.DeadlineExceeded) {
+		// The backup command of older releases matches this text.
+		refusal := wire.Errorf(wire.CodeOverloaded, "the ring changed while the snapshot was taken; try again")
+		return flushed, dberr.With(dberr.RingChanged, refusal)
+	}
+	return flushed, err
 }
 
 // shelve takes a snapshot under the state st, which the caller has pinned.
