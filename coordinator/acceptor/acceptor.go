@@ -26,6 +26,8 @@ type Store interface {
 	GetSystem(key string) ([]byte, error)
 	ScanSystemFrom(prefix, after string, f func(key string, value []byte) bool) error
 	ApplyWith(ms []row.Mutation, pairs []storage.Pair, done func(error))
+	StartPutSystem(pairs []storage.Pair, done func(error))
+	PutSystemUnsynced(pairs []storage.Pair) error
 }
 
 // Replica is what an acceptor shares with the plain reads and writes of its node. All fields are required.
@@ -44,12 +46,14 @@ type Replica struct {
 	// TrimCommit removes the cells from committed mutations that a purged tombstone may have covered.
 	TrimCommit func(*view.View, []row.Mutation) []row.Mutation
 	// Read reads rows on the caller's goroutine. LargestRow returns the size of the largest row that it may meet, or 0.
-	Read       func(ctx context.Context, m *message.ReadMessage, buf []byte) (*message.ReadReply, error)
+	Read       func(ctx context.Context, m *message.ReadMessage, buf []byte) (page []byte, err error)
 	LargestRow func(*storage.ReadSpec) int
 	// Enqueue hands a job to the replica's readers, or refuses it. reads is nil if the job reads no rows.
 	// EnqueueQuietly does so without making background work yield.
 	Enqueue        func(reads *storage.ReadSpec, job func()) error
 	EnqueueQuietly func(job func()) error
+	// Served makes background work yield to a step that runs without a reader.
+	Served func()
 	// MaxAdopting bounds the jobs that Adopt enqueues at a time. Requests need the readers' queue too.
 	MaxAdopting int
 }
@@ -103,13 +107,13 @@ func (a *Acceptor) Close() {
 // Register sets the handlers of the acceptor's verbs.
 func (a *Acceptor) Register(t rpc.Transport) {
 	a.open.network = t
-	t.Handle(rpc.VerbPaxosPrepare, fenced(a, message.DecodePrepare, a.handlePrepare))
-	t.Handle(rpc.VerbPaxosAccept, fenced(a, message.DecodeProposalMessage, a.handleAccept))
-	t.Handle(rpc.VerbPaxosCommit, fenced(a, message.DecodeProposalMessage, a.handleCommit))
+	t.Handle(rpc.VerbPaxosPrepare, a.handleSteps)
+	t.Handle(rpc.VerbPaxosAccept, a.handleSteps)
+	t.Handle(rpc.VerbPaxosCommit, a.handleSteps)
 	t.Handle(rpc.VerbLine, a.proposers.handle)
 	t.Handle(rpc.VerbRounds, fenced(a, message.DecodeRounds, a.handleRounds))
 	t.Handle(rpc.VerbPastRounds, fenced(a, message.DecodePast, a.handlePastRounds))
-	t.Handle(rpc.VerbBundle, a.Bundle)
+	t.Handle(rpc.VerbBundle, a.handleSteps)
 	t.Handle(rpc.VerbMarkers, a.handleMarkers)
 	t.Handle(rpc.VerbFinishVotes, a.handleFinishVotes)
 	t.Handle(rpc.VerbOpenWrites, a.handleOpenWrites)

@@ -187,9 +187,9 @@ func (a *Acceptor) adopt(name string, both [2][]byte) error {
 		own.acceptor.Accepted = accepted
 		pairs = append(pairs, own.accepted(name))
 	}
-	a.open.watchIfVote(name, own)
+	a.open.watchIfVote(name, &own)
 	a.Outbox.NoteStored(name, own.acceptor.Promised, own.committed, 0)
-	return a.states.save(name, own, pairs...)
+	return a.states.save(name, &own, pairs...)
 }
 
 // mergeRecent joins this replica's list of recent commits with a stored one. A proposer takes a commit that no replica

@@ -24,18 +24,11 @@ const (
 )
 
 func markerName(round string, id paxos.Ballot) string {
-	return round + string(id.Append(nil)) + markerEntry
+	var room [24]byte
+	return round + string(id.Append(room[:0])) + markerEntry
 }
 
 func isMarker(name string) bool { return strings.HasSuffix(name, markerEntry) }
-
-// markerOf is the entry to write with a commit, if any. A commit that comes again must not bring back a dropped marker.
-func markerOf(name string, s *round, ballot paxos.Ballot, v *message.Vote) []storage.Pair {
-	if v == nil || s.committed == ballot {
-		return nil
-	}
-	return []storage.Pair{{Key: markerName(name, v.ID), Value: v.Append(nil)}}
-}
 
 // marker answers recovery's question about a transaction. A zero id asks nothing.
 func (a *Acceptor) marker(name string, id paxos.Ballot) (message.MarkerState, error) {
@@ -50,21 +43,6 @@ func (a *Acceptor) marker(name string, id paxos.Ballot) (message.MarkerState, er
 		return message.MarkerExpired, message.AsRemote(err)
 	}
 	return message.MarkerAbsent, message.AsRemote(err)
-}
-
-// durably wraps the callback of a vote's commit. With commitlog_sync: periodic, a power loss could otherwise undo a
-// commit after the markers of the other participants are gone.
-func (a *Acceptor) durably(v *message.Vote, done func(error)) func(error) {
-	if v == nil || a.SyncedWrites {
-		return done
-	}
-	return func(err error) {
-		if err != nil {
-			done(err)
-			return
-		}
-		go func() { done(a.Store.Sync()) }() // the store's callbacks must not wait for it
-	}
 }
 
 // DropMarkers deletes commit markers. It doesn't block.

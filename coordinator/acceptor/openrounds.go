@@ -28,7 +28,7 @@ func (a *Acceptor) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes
 		if name[len(name)-1:] != acceptedEntry || !owned(placeOf(name[len(prefix):])) {
 			return true
 		}
-		var s *round
+		var s round
 		if s, bad = a.states.load(name[:len(name)-1]); bad != nil || !s.open() {
 			return bad == nil
 		}
@@ -56,8 +56,8 @@ func (a *Acceptor) OpenPromises(
 		if !isPromise {
 			return true
 		}
-		var s *round
-		if s, bad = decodeRound(value, nil); bad != nil || a.settled(partition, s) {
+		var s round
+		if s, bad = decodeRound(value, nil); bad != nil || a.settled(partition, &s) {
 			return bad == nil
 		}
 		if token, key := placeOf(name[len(prefix):]); owned(token, key) {

@@ -26,10 +26,10 @@ func (a *Acceptor) since(ago time.Duration) int64 { return a.Clock.Time() - ago.
 
 // loadForVoting returns a partition's state, with its promise raised to the oldest ballot that may still be used: one
 // that is younger than half of RoundsKept, and above the table's purge horizon.
-func (a *Acceptor) loadForVoting(name string, h row.Horizon) (*round, error) {
+func (a *Acceptor) loadForVoting(name string, h row.Horizon) (round, error) {
 	s, err := a.states.load(name)
 	if err == nil {
-		s.unsettled = !a.settled(name, s)
+		s.unsettled = !a.settled(name, &s)
 		if s.acceptor.Promised.Less(s.committed) { // a quorum has promised that one, if not this replica
 			s.acceptor.Promised = s.committed
 		}

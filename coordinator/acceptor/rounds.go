@@ -2,7 +2,6 @@ package acceptor
 
 import (
 	"bytes"
-	"context"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/message"
@@ -10,254 +9,273 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// This file has the three steps of a Paxos round: Prepare, Accept and Commit.
+// This file has the three steps of a Paxos round, as the bodies of a batch: prepare, accept and commit.
 
-// Prepare promises a ballot unless a higher one was promised, and then reads the partition.
-func (a *Acceptor) Prepare(m *message.PrepareMessage, done func(*message.PrepareReply, error)) {
-	spec := &m.Read.Spec
-	name := roundName(spec.Storage, int64(spec.Token), spec.Key)
-	a.turns.take(name, turn{reads: spec, refuse: func(err error) { done(nil, err) }, run: func() {
-		reply, err := a.prepare(name, m)
-		a.turns.end(name)
-		done(reply, err)
-	}})
+// prepare promises each ballot unless a higher one was promised, and reads the partitions.
+func (b *batch) prepare() {
+	for i := range b.steps {
+		if err := b.promise(&b.steps[i]); err != nil {
+			b.end(err)
+			return
+		}
+	}
+	if len(b.pairs) > 0 && b.mayForget() {
+		b.saved(b.a.Store.PutSystemUnsynced(b.pairs))
+		return
+	}
+	b.save()
 }
 
-func (a *Acceptor) prepare(name string, m *message.PrepareMessage) (*message.PrepareReply, error) {
-	view, admitted := a.Admission.Enter(a.Cluster)
-	defer func() { admitted.Leave() }()
-	reply, s, err := a.promise(view, &admitted, name, m)
-	if s != nil {
-		err = message.AsRemote(a.states.save(name, s, s.promised(name)))
+// mayForget reports whether a crash may lose the batch's promises.
+func (b *batch) mayForget() bool {
+	for i := range b.steps {
+		if !b.a.promisesItself(b.view, b.steps[i].Prepare) {
+			return false
+		}
 	}
-	if err == nil {
-		err = a.readPromised(view, name, m, reply)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return reply, nil
+	return true
 }
 
-// promise decides on a prepare. The state that it returns, if any, must be stored before the reply leaves.
-func (a *Acceptor) promise(
-	view *view.View, admitted *view.Admitted, name string, m *message.PrepareMessage,
-) (*message.PrepareReply, *round, error) {
-	if err := a.CheckWrite(view, &m.Read.Fence, m.Read.Spec.Storage, admitted); err != nil {
-		return nil, nil, err
+// promisesItself reports whether this node is both the proposer and the partition's only replica. A crash then ends
+// the round, and no other node can have its proposal.
+func (a *Acceptor) promisesItself(v *view.View, m *message.PrepareMessage) bool {
+	if m.Ballot.Node != a.Self {
+		return false
 	}
-	s, err := a.loadForVoting(name, view.Horizons.Of(m.Read.Spec.Storage))
-	if err != nil {
-		return nil, nil, err
+	replicas := replicasOf(v, m.Read.Spec.Storage, m.Read.Spec.Token, m.Read.Spec.Key)
+	return len(replicas) == 1 && replicas[0].ID == a.Self
+}
+
+// replicasOf returns the old and the new replicas of a partition, or nil if its table is gone.
+func replicasOf(v *view.View, id row.StorageID, token vnodes.Token, key []byte) []*vnodes.Node {
+	if t, ok := v.Catalog.TableByStorage(id); ok {
+		if place, _, ok := v.PlacementOf(t); ok {
+			return place.Replicas(token, key).All()
+		}
+	}
+	return nil
+}
+
+// promise decides on a prepare.
+func (b *batch) promise(st *step) (err error) {
+	a, m, s, id := b.a, st.Prepare, &st.state, st.Prepare.Read.Spec.Storage
+	if err := a.CheckWrite(b.view, &m.Read.Fence, id, &b.admitted); err != nil {
+		return err
+	}
+	if *s, err = a.loadForVoting(st.name, b.view.Horizons.Of(id)); err != nil {
+		return err
 	}
 	if s.acceptor.Promised.Less(m.Ballot) {
-		if floor := a.Outbox.Promised(view, name, m); floor != 0 {
+		if floor := a.Outbox.Promised(b.view, st.name, m); floor != 0 {
 			s.acceptor.Promised = paxos.Ballot{Time: uint64(floor + 1)}
 		}
 	}
 	promise, changed := s.acceptor.Prepare(m.Ballot)
-	reply := &message.PrepareReply{OK: promise.OK, Promised: promise.Promised, Committed: s.committed, Stamp: s.stamp, Recent: s.commits(m.Lost), Unsettled: s.unsettled}
+	if changed {
+		b.putPromised(st)
+	}
+	reply := &message.PrepareReply{OK: promise.OK, Promised: promise.Promised, Committed: s.committed, Stamp: s.stamp,
+		Recent: s.commits(m.Lost), Unsettled: s.unsettled}
 	if accepted := s.acceptor.Accepted; accepted != nil {
 		reply.Accepted = accepted.Ballot
 		if s.open() || m.Whole {
 			reply.Value = accepted.Value
 		}
 	}
-	if id := m.Read.Spec.Storage; promise.OK && transactional(view, id) {
-		ended := !s.committed.Less(m.Ballot) || !a.states.cache.ended(name).Less(m.Ballot)
-		reply.Stamp = max(reply.Stamp, a.pins.promised(name, id, m.Ballot, ended))
-	}
-	if !changed {
-		s = nil
-	}
-	return reply, s, nil
-}
-
-// readPromised adds what the partition holds to a reply that promises.
-func (a *Acceptor) readPromised(view *view.View, name string, m *message.PrepareMessage, reply *message.PrepareReply) error {
-	if !reply.OK {
+	if st.Promise = reply; !promise.OK {
 		return nil
 	}
-	read, err := a.Read(context.Background(), &m.Read, nil)
-	if err != nil {
-		return err
+	if transactional(b.view, id) {
+		ended := !s.committed.Less(m.Ballot) || !a.states.cache.ended(st.name).Less(m.Ballot)
+		reply.Stamp = max(reply.Stamp, a.pins.promised(st.name, id, m.Ballot, ended))
 	}
-	reply.Page = read.Page
-	if m.Asks != (paxos.Ballot{}) {
-		reply.Epoch = view.Epoch
-	}
-	if reply.Marker, err = a.marker(name, m.Asks); err != nil {
-		return err
-	}
-	return a.readMore(m, reply)
+	return b.readPromised(st)
 }
 
-// readMore adds the pages of a transaction's further reads. Once they exceed its limit, the others are nil.
-func (a *Acceptor) readMore(m *message.PrepareMessage, reply *message.PrepareReply) error {
+// readPromised adds what the partition holds to a promise. Once the pages exceed a transaction's limit, the others are nil.
+func (b *batch) readPromised(st *step) (err error) {
+	m, reply := st.Prepare, st.Promise
+	if reply.Page, err = b.read(&m.Read); err != nil {
+		return err
+	}
+	if m.Asks != (paxos.Ballot{}) {
+		reply.Epoch = b.view.Epoch
+	}
+	if reply.Marker, err = b.a.marker(st.name, m.Asks); err != nil {
+		return err
+	}
 	size := len(reply.Page)
-	for _, spec := range m.More {
-		if size > message.MaxTransactionBytes {
-			reply.More = append(reply.More, nil)
-			continue
+	for i := range m.More {
+		var page []byte
+		if size <= message.MaxTransactionBytes {
+			if page, err = b.read(&message.ReadMessage{Fence: m.Read.Fence, Spec: m.More[i]}); err != nil {
+				return err
+			}
 		}
-		read, err := a.Read(context.Background(), &message.ReadMessage{Fence: m.Read.Fence, Spec: spec}, nil)
-		if err != nil {
-			return err
-		}
-		reply.More, size = append(reply.More, read.Page), size+len(read.Page)
+		reply.More, size = append(reply.More, page), size+len(page)
 	}
 	return nil
 }
 
-// Accept takes a proposal unless a higher ballot was promised.
-func (a *Acceptor) Accept(m *message.ProposalMessage, done func(*message.AcceptReply, error)) {
-	p, mutation, err := message.DecodeProposal(m.Value)
-	if err != nil {
-		done(nil, message.Malformed(err))
-		return
+// read returns a page in memory of its own. A small page is built in the batch's spare room, and copied once.
+func (b *batch) read(m *message.ReadMessage) ([]byte, error) {
+	room := b.values[len(b.values):]
+	page, err := b.a.Read(b.ctx, m, room)
+	if len(page) <= cap(room) {
+		page = bytes.Clone(page)
 	}
-	name := roundName(mutation.Storage, int64(mutation.Token), mutation.Key)
-	a.turns.take(name, turn{refuse: func(err error) { done(nil, err) }, run: func() {
-		reply, err := a.accept(name, m, &p, &mutation)
-		a.turns.end(name)
-		done(reply, err)
-	}})
+	return page, err
 }
 
-func (a *Acceptor) accept(name string, m *message.ProposalMessage, p *message.Proposal, mutation *row.Mutation) (*message.AcceptReply, error) {
-	view, admitted := a.Admission.Enter(a.Cluster)
-	defer func() { admitted.Leave() }()
-	reply, s, pairs, err := a.consider(view, &admitted, name, m, p, mutation)
-	if s != nil {
-		err = message.AsRemote(a.states.save(name, s, pairs...))
+// accept takes each proposal unless a higher ballot was promised.
+func (b *batch) accept() {
+	for i := range b.steps {
+		if err := b.consider(&b.steps[i]); err != nil {
+			b.end(err)
+			return
+		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	return reply, nil
+	b.save()
 }
 
-// consider decides on a proposal. The state that it returns, if any, must be stored as pairs before the reply leaves.
-func (a *Acceptor) consider(view *view.View, admitted *view.Admitted, name string, m *message.ProposalMessage,
-	p *message.Proposal, mutation *row.Mutation) (reply *message.AcceptReply, s *round, pairs []storage.Pair, err error) {
-	id, v := mutation.Storage, p.Vote
-	if err := a.CheckWrite(view, &m.Fence, id, admitted); err != nil {
-		return nil, nil, nil, err
+// consider decides on a proposal.
+func (b *batch) consider(st *step) (err error) {
+	a, m, s, id := b.a, st.Propose, &st.state, st.mutation.Storage
+	if err := a.CheckWrite(b.view, &m.Fence, id, &b.admitted); err != nil {
+		return err
 	}
-	if missedClose(view, &m.Fence, mutation) {
-		return nil, nil, nil, view.MissedPurge()
+	if missedClose(b.view, &m.Fence, &st.mutation) {
+		return b.view.MissedPurge()
 	}
-	if s, err = a.loadForVoting(name, view.Horizons.Of(id)); err != nil {
-		return nil, nil, nil, err
+	if *s, err = a.loadForVoting(st.name, b.view.Horizons.Of(id)); err != nil {
+		return err
 	}
 	before := s.acceptor.Promised
 	ok, promised, changed := s.acceptor.Accept(m.Ballot, bytes.Clone(m.Value))
-	reply = &message.AcceptReply{OK: ok, Promised: promised}
-	if reply.Marker, err = a.marker(name, m.Asks); err != nil || !changed {
-		return reply, nil, nil, err
+	st.Accepted = message.AcceptReply{OK: ok, Promised: promised}
+	if st.Accepted.Marker, err = a.marker(st.name, m.Asks); err != nil || !changed {
+		return err
 	}
-	if transactional(view, id) {
+	if !b.watch(st) {
+		st.Accepted = message.AcceptReply{Promised: before}
+		return nil
+	}
+	st.changed = true
+	b.put(st.name+acceptedEntry, s.appendAccepted(b.values))
+	if promised != before {
+		b.putPromised(st)
+	}
+	return nil
+}
+
+// watch shows a proposal to the pins and the open votes. It returns false if either refuses the proposal.
+func (b *batch) watch(st *step) bool {
+	a, m, v := b.a, st.Propose, st.proposal.Vote
+	if transactional(b.view, st.mutation.Storage) {
 		a.pins.mu.Lock()
 		defer a.pins.mu.Unlock()
-		if !a.pins.accepts(name, m.Ballot, p, mutation) {
-			return &message.AcceptReply{Promised: before}, nil, nil, nil
+		if !a.pins.accepts(st.name, m.Ballot, &st.proposal, &st.mutation) {
+			return false
 		}
 	}
 	if v == nil {
-		a.open.watchIfLone(view, name, id, s)
-	} else if !a.open.watch(name, v, p.Stamp, len(m.Value), v.ID == m.Ballot) {
-		return &message.AcceptReply{Promised: before}, nil, nil, nil
+		a.open.watchIfLone(b.view, st.name, st.mutation.Storage, &st.state)
+		return true
 	}
-	if pairs = []storage.Pair{s.accepted(name)}; promised != before {
-		pairs = append(pairs, s.promised(name))
-	}
-	return reply, s, pairs, nil
+	return a.open.watch(st.name, v, st.proposal.Stamp, len(m.Value), v.ID == m.Ballot)
 }
 
-// Commit writes a decided proposal's mutation, unless as new a ballot is committed here.
-func (a *Acceptor) Commit(m *message.ProposalMessage, done func(error)) {
-	p, mutation, err := message.DecodeProposal(m.Value)
+// noteEnded takes the commit which says that a round has ended without a proposal.
+func (a *Acceptor) noteEnded(m *message.ProposalMessage) error {
+	_, mutation, err := message.DecodeProposal(m.Value)
 	if err != nil {
-		done(message.Malformed(err))
-		return
+		return message.Malformed(err)
 	}
 	name := roundName(mutation.Storage, int64(mutation.Token), mutation.Key)
-	if p.Origin == (paxos.Ballot{}) {
-		a.states.cache.noteEnded(name, m.Ballot)
-		a.Outbox.Ended(name, &mutation, m.Ballot)
-		a.pins.ended(name, m.Ballot)
-		done(nil)
-		return
-	}
-	a.turns.take(name, turn{refuse: done, run: func() {
-		view, admitted := a.Admission.Enter(a.Cluster)
-		answer := a.durably(p.Vote, func(err error) {
-			admitted.Leave()
-			a.turns.end(name)
-			done(message.AsRemote(err))
-		})
-		w, err := a.commitOf(view, name, m, &p, &mutation)
-		if err != nil || len(w.rows) == 0 && len(w.pairs) == 0 {
-			answer(err)
+	a.states.cache.noteEnded(name, m.Ballot)
+	a.Outbox.Ended(name, &mutation, m.Ballot)
+	a.pins.ended(name, m.Ballot)
+	return nil
+}
+
+// commit writes the mutations of decided proposals, with their ballots and markers.
+func (b *batch) commit() {
+	for i := range b.steps {
+		if err := b.addCommit(&b.steps[i]); err != nil {
+			b.end(err)
 			return
 		}
-		a.Store.ApplyWith(w.rows, w.pairs, func(err error) {
-			a.Outbox.Wrote(w.pairs)
-			if err == nil {
-				a.pins.committed(view, name, m.Ballot, &p, &mutation)
-			}
-			a.committed(name, w.changed, err)
-			answer(err)
-		})
-	}})
+	}
+	if len(b.rows) == 0 && len(b.pairs) == 0 {
+		b.endCommit(nil)
+		return
+	}
+	b.rows = b.a.TrimCommit(b.view, b.rows)
+	b.pairs = outbox.AppendEntries(b.pairs, b.view, b.rows)
+	b.a.Store.ApplyWith(b.rows, b.pairs, b.on.committed)
 }
 
-// commitWrite is what a commit has to write as one batch.
-type commitWrite struct {
-	rows    []row.Mutation
-	pairs   []storage.Pair
-	changed *round // the partition's new state, if it has one
-}
-
-func (a *Acceptor) commitOf(view *view.View, name string, m *message.ProposalMessage, p *message.Proposal,
-	mutation *row.Mutation) (w commitWrite, _ error) {
-	if err := a.CheckOwner(view, &m.Fence, mutation.Storage); err != nil {
-		return w, err
+func (b *batch) addCommit(st *step) (err error) {
+	m, s, p := st.Propose, &st.state, &st.proposal
+	if err := b.a.CheckOwner(b.view, &m.Fence, st.mutation.Storage); err != nil {
+		return err
 	}
-	s, err := a.states.load(name)
-	if err != nil {
-		return w, err
+	if *s, err = b.a.states.load(st.name); err != nil {
+		return err
 	}
-	if message.WritesSomething(mutation) {
-		w.rows = a.TrimCommit(view, []row.Mutation{*mutation})
+	writes := message.WritesSomething(&st.mutation)
+	if writes {
+		b.rows = append(b.rows, st.mutation)
 	}
-	w.pairs = outbox.AppendEntries(markerOf(name, s, m.Ballot, p.Vote), view, w.rows)
+	if p.Vote != nil && s.committed != m.Ballot { // a commit that comes again must not bring back a dropped marker
+		b.put(markerName(st.name, p.Vote.ID), p.Vote.Append(b.values))
+	}
 	if !s.committed.Less(m.Ballot) { // a later commit has overtaken this one, whose rows may still be missing
-		return w, nil
+		return nil
 	}
 	s.committed, s.stamp = m.Ballot, p.Stamp
-	if len(w.rows) > 0 && !slices.Contains(s.recent, p.Origin) {
-		s.recent = append([]paxos.Ballot{p.Origin}, s.recent[:min(len(s.recent), maxRecent-1)]...)
+	if writes && !slices.Contains(s.recent, p.Origin) {
+		s.recent = slices.Concat([]paxos.Ballot{p.Origin}, s.recent[:min(len(s.recent), maxRecent-1)])
 	}
-	w.pairs, w.changed = append(w.pairs, s.promised(name)), s
-	return w, nil
+	b.putPromised(st)
+	return nil
 }
 
-// committed follows the write of a commit. s is the partition's new state, or nil if that has not changed.
-func (a *Acceptor) committed(name string, s *round, err error) {
-	if s == nil {
+// committed follows the write of the commits.
+func (b *batch) committed(err error) {
+	a := b.a
+	a.Outbox.Wrote(b.pairs)
+	for i := range b.steps {
+		st := &b.steps[i]
+		if err == nil {
+			a.pins.committed(b.view, st.name, st.Propose.Ballot, &st.proposal, &st.mutation)
+		}
+		if !st.changed {
+			continue
+		}
+		if a.states.wrote(st.name, &st.state, err); err != nil {
+			continue
+		}
+		if a.Outbox.Committed(st.name, st.state.committed); !st.state.open() {
+			a.open.forget(st.name)
+		}
+	}
+	b.endCommit(err)
+}
+
+// endCommit ends the batch once the commits of votes are synced. With commitlog_sync: periodic, a power loss could
+// otherwise undo a commit after the markers of the other participants are gone.
+func (b *batch) endCommit(err error) {
+	if err != nil || b.a.SyncedWrites || !slices.ContainsFunc(b.steps, func(s step) bool { return s.proposal.Vote != nil }) {
+		b.end(err)
 		return
 	}
-	if a.states.wrote(name, s, err); err != nil {
-		return
-	}
-	if a.Outbox.Committed(name, s.committed); !s.open() {
-		a.open.forget(name)
-	}
+	go func() { b.end(b.a.Store.Sync()) }() // the store's callbacks must not wait for it
 }
 
 // settled reports whether every round that this acceptor knows of is committed here, or can have no effect.
@@ -272,33 +290,9 @@ func (a *Acceptor) CheckSettled(spec *storage.ReadSpec) error {
 	if err != nil {
 		return message.AsRemote(err)
 	}
-	if !a.settled(name, s) {
+	if !a.settled(name, &s) {
 		return &rpc.RemoteError{Code: rpc.CodeUnfinished, Message: "a lightweight transaction on the partition is " +
 			"still in progress"}
 	}
 	return nil
-}
-
-func (a *Acceptor) handlePrepare(in *rpc.Inbound, m *message.PrepareMessage) {
-	a.Prepare(m, func(reply *message.PrepareReply, err error) {
-		if err != nil {
-			in.Reply(nil, err)
-			return
-		}
-		message.EncodePrepareReply(reply, func(body []byte) { in.Reply(body, nil) })
-	})
-}
-
-func (a *Acceptor) handleAccept(in *rpc.Inbound, m *message.ProposalMessage) {
-	a.Accept(m, func(reply *message.AcceptReply, err error) {
-		if err != nil {
-			in.Reply(nil, err)
-			return
-		}
-		message.EncodeAcceptReply(reply, func(body []byte) { in.Reply(body, nil) })
-	})
-}
-
-func (a *Acceptor) handleCommit(in *rpc.Inbound, m *message.ProposalMessage) {
-	a.Commit(m, func(err error) { in.Reply(nil, err) })
 }

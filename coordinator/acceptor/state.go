@@ -41,8 +41,15 @@ func (s *round) open() bool {
 
 // roundName returns the name of a partition's entries, without their last byte.
 func roundName(id row.StorageID, token int64, key []byte) string {
-	name := binary.BigEndian.AppendUint64(make([]byte, 0, 9+len(key)), uint64(token)^(1<<63))
-	return storage.TableEntry(id, string(append(name, key...)))
+	return strings.TrimSuffix(promisedKey(id, token, key), promisedEntry)
+}
+
+// promisedKey returns the name of the storage.TableEntry with a partition's ballots.
+func promisedKey(id row.StorageID, token int64, key []byte) string {
+	var place [12]byte
+	binary.BigEndian.PutUint32(place[:], uint32(id))
+	binary.BigEndian.PutUint64(place[4:], uint64(token)^(1<<63))
+	return storage.TableEntries + string(place[:]) + string(key) + promisedEntry
 }
 
 const (
@@ -51,21 +58,23 @@ const (
 )
 
 // decodeRound decodes a partition's two entries. Either is nil if it doesn't exist.
-func decodeRound(promised, accepted []byte) (s *round, err error) {
-	s = &round{}
+func decodeRound(promised, accepted []byte) (s round, err error) {
 	if promised != nil {
 		if s.acceptor.Promised, promised, err = roundBallot(promised); err == nil {
 			s.committed, promised, err = paxos.DecodeBallot(promised)
 		}
 		if err != nil || len(promised) < 8 {
-			return nil, fmt.Errorf("the Paxos state of a partition: %w (%v)", row.ErrCorrupt, err)
+			return s, fmt.Errorf("the Paxos state of a partition: %w (%v)", row.ErrCorrupt, err)
 		}
 		s.stamp, promised = int64(binary.BigEndian.Uint64(promised)), promised[8:]
+	}
+	if len(promised) > 0 {
+		s.recent = make([]paxos.Ballot, 0, message.RecentCommits)
 	}
 	for len(promised) > 0 {
 		var b paxos.Ballot
 		if b, promised, err = paxos.DecodeBallot(promised); err != nil {
-			return nil, err
+			return s, err
 		}
 		s.recent = append(s.recent, b)
 	}
@@ -85,20 +94,27 @@ func roundBallot(raw []byte) (b paxos.Ballot, rest []byte, err error) {
 
 // promised returns the entry with the promise, which changes with every round.
 func (s *round) promised(name string) storage.Pair {
-	raw := s.committed.Append(s.acceptor.Promised.Append([]byte{roundVersion}))
+	return storage.Pair{Key: name + promisedEntry, Value: s.appendPromised(nil)}
+}
+
+func (s *round) appendPromised(raw []byte) []byte {
+	raw = s.committed.Append(s.acceptor.Promised.Append(append(raw, roundVersion)))
 	raw = binary.BigEndian.AppendUint64(raw, uint64(s.stamp))
 	for _, b := range s.recent[:min(len(s.recent), message.RecentCommits)] {
 		if b != (paxos.Ballot{}) {
 			raw = b.Append(raw)
 		}
 	}
-	return storage.Pair{Key: name + promisedEntry, Value: raw}
+	return raw
 }
 
 // accepted returns the entry with the proposal that was accepted last.
 func (s *round) accepted(name string) storage.Pair {
-	raw := s.acceptor.Accepted.Ballot.Append([]byte{roundVersion})
-	return storage.Pair{Key: name + acceptedEntry, Value: append(raw, s.acceptor.Accepted.Value...)}
+	return storage.Pair{Key: name + acceptedEntry, Value: s.appendAccepted(nil)}
+}
+
+func (s *round) appendAccepted(raw []byte) []byte {
+	return append(s.acceptor.Accepted.Ballot.Append(append(raw, roundVersion)), s.acceptor.Accepted.Value...)
 }
 
 // maxRecent bounds the commits that a cached state lists. Fewer happen while a proposer waits for its turn.
@@ -152,22 +168,25 @@ type stateStore struct {
 	filter stateFilter
 }
 
+// noCommits is round.recent of a partition without Paxos state.
+var noCommits = []paxos.Ballot{{}}
+
 // load returns a copy of a partition's state, which the caller may change.
-func (st *stateStore) load(name string) (*round, error) {
+func (st *stateStore) load(name string) (round, error) {
 	if s, ok := st.cache.state(name); ok {
-		return &s, nil
+		return s, nil
 	}
 	if !st.filter.mayHave(name) {
-		return &round{recent: []paxos.Ballot{{}}}, nil
+		return round{recent: noCommits}, nil
 	}
 	promised, err := st.store.GetSystem(name + promisedEntry)
 	if err != nil {
-		return nil, err
+		return round{}, err
 	}
 	var accepted []byte
 	if promised != nil {
 		if accepted, err = st.store.GetSystem(name + acceptedEntry); err != nil {
-			return nil, err
+			return round{}, err
 		}
 	}
 	s, err := decodeRound(promised, accepted)

@@ -8,7 +8,7 @@ import (
 
 // stateCache has the Paxos state of recently used partitions, so that the steps of a round need not read it from disk.
 //
-// Invariant: a cached state equals the synced one. Only the holder of the partition's turn replaces it, and the memory
+// Invariant: a cached state equals the stored one. Only the holder of the partition's turn replaces it, and the memory
 // that it points to is immutable.
 type stateCache struct {
 	mu  sync.RWMutex
@@ -45,12 +45,13 @@ func (c *stateCache) ended(name string) paxos.Ballot {
 // wrote caches a state that was written. After an error the stored state is unknown, so the cached one is dropped.
 func (c *stateCache) wrote(name string, s *round, err error) {
 	valid := err == nil && (s.acceptor.Accepted == nil || len(s.acceptor.Accepted.Value) <= maxCachedBytes)
-	c.change(name, func(e *cachedRound) {
+	c.change(name, func(e cachedRound) cachedRound {
 		if e.valid = valid; valid {
 			e.state = *s
 		} else {
 			e.state = round{}
 		}
+		return e
 	})
 }
 
@@ -61,14 +62,15 @@ func (c *stateCache) forget(name string) {
 }
 
 func (c *stateCache) noteEnded(name string, b paxos.Ballot) {
-	c.change(name, func(e *cachedRound) {
+	c.change(name, func(e cachedRound) cachedRound {
 		if e.ended.Less(b) {
 			e.ended = b
 		}
+		return e
 	})
 }
 
-func (c *stateCache) change(name string, change func(*cachedRound)) {
+func (c *stateCache) change(name string, change func(cachedRound) cachedRound) {
 	if len(name) > maxCachedBytes {
 		return
 	}
@@ -84,6 +86,5 @@ func (c *stateCache) change(name string, change func(*cachedRound)) {
 	if c.all == nil {
 		c.all = map[string]cachedRound{}
 	}
-	change(&e)
-	c.all[name] = e
+	c.all[name] = change(e)
 }

@@ -201,7 +201,7 @@ func (a *Acceptor) FindVotes(ctx context.Context, id row.StorageID) error {
 		a.turns.take(name, turn{refuse: func(err error) { loaded <- err }, run: func() {
 			s, err := a.states.load(name)
 			if err == nil {
-				a.open.watchIfVote(name, s)
+				a.open.watchIfVote(name, &s)
 			}
 			a.turns.end(name)
 			loaded <- err

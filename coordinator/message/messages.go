@@ -101,6 +101,8 @@ var encoders = sync.Pool{New: func() any {
 type encoder struct {
 	buf bytes.Buffer
 	enc *msgpack.Encoder
+
+	room [24]byte // for a ballot
 }
 
 func (e *encoder) int(v int64)    { _ = e.enc.EncodeInt(v) }

@@ -103,8 +103,7 @@ type AcceptReply struct {
 }
 
 func (e *encoder) ballot(b paxos.Ballot) {
-	var room [24]byte
-	e.bytes(b.Append(room[:0]))
+	e.bytes(b.Append(e.room[:0]))
 }
 
 func (d *decoder) ballot() (b paxos.Ballot) {

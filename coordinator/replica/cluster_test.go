@@ -480,6 +480,12 @@ func (s *memStore) ApplyWith(ms []row.Mutation, pairs []storage.Pair, done func(
 	})
 }
 
+func (s *memStore) StartPutSystem(pairs []storage.Pair, done func(error)) {
+	done(s.PutSystem(pairs...))
+}
+
+func (s *memStore) PutSystemUnsynced(pairs []storage.Pair) error { return s.PutSystem(pairs...) }
+
 func (s *memStore) PutSystem(pairs ...storage.Pair) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -105,10 +105,11 @@ func New(o Options) *Replica {
 	r.shards.Store(o.Incarnation)
 	r.Acceptor = acceptor.New(acceptor.Replica{
 		Self: o.Self, Store: o.Store, Cluster: o.Cluster, Clock: o.Clock, Admission: o.Admission,
-		Admit: r.admit, CheckOwner: r.owns, CheckWrite: r.takes, Read: r.read, LargestRow: o.LargestRow,
+		Admit: r.admit, CheckOwner: r.owns, CheckWrite: r.takes, Read: r.readForRound, LargestRow: o.LargestRow,
 		TrimCommit:     func(v *view.View, ms []row.Mutation) []row.Mutation { return above(v, ms, commitFloor) },
 		Enqueue:        func(reads *storage.ReadSpec, job func()) error { return r.push(readJob{spec: reads, turn: job}) },
 		EnqueueQuietly: func(job func()) error { return r.readers.push(readJob{tag: votes, turn: job}) },
+		Served:         o.Scheduler.Served,
 		MaxAdopting:    min(o.Readers, o.Queue),
 	}, o.Paxos)
 	r.Outbox = r.Acceptor.Outbox
@@ -451,6 +452,12 @@ func (r *Replica) readPage(ctx context.Context, m *message.ReadMessage, buf []by
 		}
 	}
 	return withRemoteError(r.Store.Read(ctx, &m.Spec, buf))
+}
+
+// readForRound reads the page that rides on a promise.
+func (r *Replica) readForRound(ctx context.Context, m *message.ReadMessage, buf []byte) (_ []byte, failed error) {
+	defer budget.Recover(&failed, "reading from a replica")
+	return r.readPage(ctx, m, buf)
 }
 
 func withRemoteError(page []byte, err error) ([]byte, error) {

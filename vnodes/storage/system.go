@@ -67,25 +67,12 @@ func (e *Engine) PutSystem(pairs ...Pair) error {
 		return err
 	}
 	defer e.leave()
-	size := 0
-	for i := range pairs {
-		size += len(pairs[i].Key) + len(pairs[i].Value)
-	}
-	if size > maxSystemBytes {
-		return fmt.Errorf("%w: system entries of %d bytes, at most %d are allowed", ErrTooLarge, size, maxSystemBytes)
-	}
-	b := e.db.NewBatch()
-	var key []byte
-	for i := range pairs {
-		key = appendSystemKey(key[:0], spaceSystem, pairs[i].Key)
-		if pairs[i].Value == nil {
-			_ = b.Delete(key, nil) // batches that are not indexed take anything
-		} else {
-			_ = b.Set(key, pairs[i].Value, nil)
-		}
+	b, err := e.systemBatch(pairs)
+	if err != nil {
+		return err
 	}
 	e.doubt.system.Add(1)
-	err := e.db.ApplyNoSyncWait(b, pebble.Sync)
+	err = e.db.ApplyNoSyncWait(b, pebble.Sync)
 	e.doubt.system.Add(doubtAge - 1)
 	if err == nil {
 		err = b.SyncWait()
@@ -96,6 +83,32 @@ func (e *Engine) PutSystem(pairs ...Pair) error {
 	}
 	e.syncer.witnessSync()
 	return b.Close()
+}
+
+// systemBatch returns a batch of system entries.
+func (e *Engine) systemBatch(pairs []Pair) (*pebble.Batch, error) {
+	size := 0
+	for i := range pairs {
+		size += len(pairs[i].Key) + len(pairs[i].Value)
+	}
+	if size > maxSystemBytes {
+		return nil, fmt.Errorf("%w: system entries of %d bytes, at most %d are allowed", ErrTooLarge, size, maxSystemBytes)
+	}
+	b := e.db.NewBatch()
+	for _, p := range pairs {
+		p.addTo(b)
+	}
+	return b, nil
+}
+
+// addTo adds the entry to a batch that is not indexed, and therefore takes anything.
+func (p Pair) addTo(b *pebble.Batch) {
+	var room [128]byte
+	if key := appendSystemKey(room[:0], spaceSystem, p.Key); p.Value == nil {
+		_ = b.Delete(key, nil)
+	} else {
+		_ = b.Set(key, p.Value, nil)
+	}
 }
 
 // ApplySystem writes entries atomically and calls done as Apply does, when they are as durable as the mode promises: for entries that come with each request
@@ -124,17 +137,13 @@ func (e *Engine) encodeSystem(w *write, pairs []Pair) error {
 	if w.system = true; w.batch == nil {
 		w.batch = e.db.NewBatch()
 	}
-	var key []byte
-	for i := range pairs {
-		key = appendSystemKey(key[:0], spaceSystem, pairs[i].Key)
-		if pairs[i].Value == nil {
-			_ = w.batch.Delete(key, nil) // batches that are not indexed take anything
-			continue
+	for _, p := range pairs {
+		if p.Value != nil {
+			if err := e.space.admit(); err != nil {
+				return err
+			}
 		}
-		if err := e.space.admit(); err != nil {
-			return err
-		}
-		_ = w.batch.Set(key, pairs[i].Value, nil)
+		p.addTo(w.batch)
 	}
 	if w.size() > maxApplyBytes {
 		return fmt.Errorf("%w: system entries of %d bytes, at most %d are allowed", ErrTooLarge, w.size(), maxApplyBytes)
