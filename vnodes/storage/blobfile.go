@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
-	"sync"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -16,8 +16,6 @@ import (
 )
 
 const blobSuffix = ".blob"
-
-var blobReaders = sync.Pool{New: func() any { return new(direct.BlobReader) }}
 
 // isDataFile reports whether a file is an SSTable or a blob file.
 func isDataFile(name string) bool {
@@ -34,20 +32,13 @@ func blobsOf(f *pebble.SSTableInfo) (numbers []uint64) {
 	return numbers
 }
 
-// read returns a value that is in a blob file. It is valid until r is used again.
+// read returns a value that is in a blob file. It is valid until f is used again.
 // REQUIRES: the value's iterator is open, which keeps the file from being deleted.
-func (bs *blobs) read(r *direct.BlobReader, v pebble.LazyValue) ([]byte, error) {
-	path := bs.blobPath(uint64(v.Fetcher.BlobFileID))
-	f, err := r.Open(bs.fs.FS, path)
+func (bs *blobs) read(f *direct.Fetcher, v pebble.LazyValue) ([]byte, error) {
+	value, err := f.Value(v)
 	if err != nil {
-		return nil, bs.blobError(path, err)
+		return nil, bs.blobError(bs.blobPath(uint64(v.Fetcher.BlobFileID)), err)
 	}
-	defer func() { _ = f.Close() }() // it was only read
-	value, err := r.Value(v)
-	if err != nil {
-		return nil, bs.blobError(path, err)
-	}
-	bs.reads.Add(1)
 	return value, nil
 }
 
@@ -60,14 +51,58 @@ func (bs *blobs) blobError(path string, err error) error {
 	return bs.metDamage(path, err)
 }
 
-// openBlob opens a blob file for Pebble, which reads one where it merges a later write into a row.
-func (g *guardFS) openBlob(path string, options ...vfs.OpenOption) (vfs.File, error) {
-	var r direct.BlobReader
-	f, err := r.Open(g.FS, path, options...)
+// openSharedBlob opens the descriptor of a blob file that all reads share.
+func (g *guardFS) openSharedBlob(number uint64) (vfs.File, error) {
+	path := g.e.blobPath(number)
+	f, err := g.FS.Open(path, vfs.RandomReadsOption)
 	if err != nil {
-		return nil, g.e.blobs.blobError(path, err)
+		return nil, err
 	}
-	return g.e.slow.watchReads(path, g.e.suspectOnError(path, f)), nil
+	return g.e.slow.watchReads(path, f), nil
+}
+
+// blobNumber returns the number of a blob file, if a path names one in the store's directory.
+func (g *guardFS) blobNumber(path string) (uint64, bool) {
+	number, ok := fileNumber(path)
+	return number, ok && path == g.e.blobPath(number)
+}
+
+// openBlob opens a blob file for Pebble, which reads one in a Get, a merge or a compaction, or copies it to a checkpoint.
+func (g *guardFS) openBlob(number uint64, options []vfs.OpenOption) (_ vfs.File, err error) {
+	f := &checkedBlob{owner: &g.e.blobs, number: number}
+	if slices.Contains(options, vfs.RandomReadsOption) {
+		shared := &foreignFile{}
+		shared.size, err = g.e.direct.Blobs.Size(number)
+		f.File, f.shared = shared, true
+	} else {
+		f.File, err = g.FS.Open(g.e.blobPath(number), options...)
+	}
+	if err != nil {
+		return nil, g.e.blobs.blobError(g.e.blobPath(number), err)
+	}
+	return f, nil
+}
+
+// checkedBlob is a blob file whose damage is found before Pebble sees it. Pebble 2.1.7 panics on a damaged footer, and
+// doesn't say which file has a damaged block.
+type checkedBlob struct {
+	vfs.File
+	owner  *blobs
+	number uint64
+	shared bool // File has no descriptor of its own
+}
+
+// ReadAt implements vfs.File.
+func (f *checkedBlob) ReadAt(p []byte, offset int64) (_ int, err error) {
+	if f.shared {
+		err = f.owner.direct.Blobs.ReadAt(f.number, p, offset)
+	} else {
+		err = direct.ReadChecked(f.File, p, offset)
+	}
+	if err != nil {
+		return 0, f.owner.blobError(f.owner.blobPath(f.number), err)
+	}
+	return len(p), nil
 }
 
 // inBlobFile reports whether an iterator's value is a reference to a blob file.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -16,13 +17,19 @@ import (
 )
 
 // allBlobs returns the numbers of the blob files that some SSTables refer to, ascending.
-func allBlobs(files []pebble.SSTableInfo) (numbers []uint64) {
+func allBlobs(files []pebble.SSTableInfo) []uint64 {
+	numbers := map[uint64]bool{}
 	for i := range files {
-		numbers = append(numbers, blobsOf(&files[i])...)
+		for _, id := range files[i].GetBlobReferenceFiles() {
+			numbers[uint64(id)] = true
+		}
 	}
-	slices.Sort(numbers)
-	return slices.Compact(numbers)
+	return slices.Sorted(maps.Keys(numbers))
 }
+
+// maxBlobSpans bounds the spans of one damaged blob file. Each span is cut out, recorded and rebuilt by itself, and a
+// file may have the rows of 100,000 scattered tokens.
+const maxBlobSpans = 64
 
 // damagedBlob is what a scrub knows of a damaged blob file.
 type damagedBlob struct {
@@ -31,6 +38,7 @@ type damagedBlob struct {
 	intact [][]byte // the keys of the rows in its whole blocks
 
 	unreadable [][]byte // the keys of its other rows
+	tokens     []Span   // the tokens of those rows, if they are too many for Damage.Spans, which then has one span around them
 }
 
 // referrers returns the damaged blob files by their numbers, and the SSTables that refer to any of them.
@@ -91,20 +99,28 @@ func (bs *blobs) scrub(ctx context.Context, r *direct.BlobReader, number uint64)
 
 // trace finds the rows of damaged blob files. It leaves out the files that are no longer in use.
 func (bs *blobs) trace(ctx context.Context, damage []Damage, spansOf func(first, last []byte) []Span) ([]Damage, error) {
+	if len(damage) == 0 {
+		return nil, nil
+	}
 	damaged, files, err := bs.referrers(damage)
 	for i := range files {
 		bs.eachReference(ctx, &files[i], func(key []byte, number uint64, in blob.BlockID) {
-			switch d, span := damaged[number], spansOf(key, key)[0]; {
+			switch d := damaged[number]; {
 			case d == nil:
 			case d.blob.whole[in]:
 				d.blob.intact = append(d.blob.intact, bytes.Clone(key))
 			default:
 				d.blob.unreadable = append(d.blob.unreadable, bytes.Clone(key))
-				if !slices.Contains(d.Spans, span) {
-					d.Spans = append(d.Spans, span)
-				}
+				d.Spans = append(d.Spans, spansOf(key, key)...)
 			}
 		})
+	}
+	for _, d := range damaged {
+		slices.SortFunc(d.Spans, func(a, b Span) int { return cmp.Compare(a.First, b.First) }) // they are of one table
+		d.Spans = slices.Compact(d.Spans)
+		if s := d.Spans; len(s) > maxBlobSpans {
+			d.blob.tokens, d.Spans = s, []Span{{s[0].Storage, s[0].First, s[len(s)-1].Last}}
+		}
 	}
 	inUse := allBlobs(files)
 	return slices.DeleteFunc(damage, func(d Damage) bool {
@@ -127,6 +143,27 @@ func (bs *blobs) eachReference(
 	})
 }
 
+func hasManyTokens(d Damage) bool { return d.blob != nil && d.blob.tokens != nil }
+
+// deleteTokens deletes the unreadable tokens of the blob files that have too many to excise, and returns the other
+// damage. The sound rows between those tokens stay, which matters where no other replica has them.
+//
+// REQUIRES: Pebble starts no compactions. One below the deletions would fail on the damage, and starve all others.
+func (bs *blobs) deleteTokens(damage []Damage) (others []Damage, err error) {
+	b := bs.db.NewBatch()
+	for _, d := range damage {
+		if !hasManyTokens(d) {
+			others = append(others, d)
+			continue
+		}
+		for _, s := range d.blob.tokens {
+			keys := s.keys()
+			_ = b.DeleteRange(keys.Start, keys.End, nil) // fails only for indexed batches
+		}
+	}
+	return others, errors.Join(bs.db.Apply(b, pebble.NoSync), b.Close())
+}
+
 // abandon saves the intact rows of damaged blob files, and compacts the SSTables that refer to them. Pebble then
 // deletes the files. REQUIRES: the damaged rows are cut out.
 func (bs *blobs) abandon(ctx context.Context, damage []Damage) error {
@@ -137,12 +174,26 @@ func (bs *blobs) abandon(ctx context.Context, damage []Damage) error {
 			}
 		}
 	}
-	_, files, err := bs.referrers(damage)
-	for i := 0; err == nil && i < len(files); i++ {
-		err = bs.renew(ctx, &files[i])
-	}
+	err := bs.renewReferrers(ctx, damage)
 	if _, left, _ := bs.referrers(damage); err == nil && len(left) > 0 {
 		err = errors.New("a damaged blob file is still in use; run the repair again")
 	}
 	return err
+}
+
+// renewReferrers is renew for the SSTables that refer to damaged blob files.
+func (bs *blobs) renewReferrers(ctx context.Context, damage []Damage) error {
+	_, files, err := bs.referrers(damage)
+	if err != nil || len(files) == 0 {
+		return err
+	}
+	var bounds [][]byte
+	for i := range files {
+		if err := bs.writeUnchanged(firstKey(&files[i])); err != nil {
+			return err
+		}
+		bounds = append(bounds, files[i].Smallest.UserKey, append(bytes.Clone(files[i].Largest.UserKey), 0))
+	}
+	// One compaction takes the saved rows and all deletions down together, so no level is merged without them.
+	return bs.db.Compact(ctx, slices.MinFunc(bounds, bytes.Compare), slices.MaxFunc(bounds, bytes.Compare), false)
 }

@@ -10,12 +10,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 // engineCore is what the engine shares with its parts: Pebble, the tables, the locks that order writes, admission, and
 // the state of closing and failure. Its methods call no part, and not the Engine. Engine lists the invariants.
 type engineCore struct {
 	db       *pebble.DB
+	direct   *direct.Reader
 	fs       *guardFS
 	dir      string
 	logger   *slog.Logger

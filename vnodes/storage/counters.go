@@ -35,7 +35,10 @@ func (e *Engine) showCounts(r *metrics.Registry) {
 	show("nodedb_storage_reads_total", "Pages read from the local store, excluding row cache hits.", &c.reads)
 	r.CounterFunc("nodedb_storage_direct_reads_total", "Reads of one row that bypassed the block cache, because the store is larger.",
 		func() float64 { return float64(e.direct.Reads()) })
-	show("nodedb_storage_blob_reads_total", "Chunks read from blob files, bypassing the block cache.", &e.blobs.reads)
+	r.CounterFunc("nodedb_storage_blob_reads_total", "Blocks read from blob files.",
+		func() float64 { return float64(e.direct.Blobs.Reads()) })
+	r.CounterFunc("nodedb_storage_blob_opens_total", "Times that a blob file was opened for reads. If it rises with them, raise the limit on open files.",
+		func() float64 { return float64(e.direct.Blobs.Opens()) })
 	show("nodedb_storage_blob_relocated_bytes_total", "Bytes of chunks rewritten into new blob files, so that older files can be deleted.",
 		&e.blobs.relocated)
 	show("nodedb_storage_entries_total", "Rows and partition headers examined by reads, including tombstones and expired rows.", &c.entries)

@@ -31,9 +31,10 @@ type cursor interface {
 // pebbleCursor is a cursor over a table on disk.
 type pebbleCursor struct {
 	it    *pebble.Iterator
-	blobs *blobs             // reads the rows in blob files; nil: Pebble does
-	blob  *direct.BlobReader // nil until there is such a row
-	err   error              // of the first move that failed
+	blobs *blobs          // reads the rows in blob files; nil: Pebble does
+	blob  *direct.Fetcher // nil until there is such a row
+	keeps bool            // the blocks of blob files that it passes are worth caching
+	err   error           // of the first move that failed
 	// fence, unless it is nil, is the key after a partition's header. The cursor stops there, so that a search for the
 	// header doesn't walk over the removed rows that follow.
 	fence []byte
@@ -77,14 +78,14 @@ func (c *pebbleCursor) value() ([]byte, error) {
 		return c.it.ValueAndErr()
 	}
 	if c.blob == nil {
-		c.blob = blobReaders.Get().(*direct.BlobReader)
+		c.blob = c.blobs.direct.NewFetcher(!c.keeps)
 	}
 	return c.blobs.read(c.blob, v)
 }
 
 func (c *pebbleCursor) close() error {
-	if c.blob != nil && c.blob.Reusable() {
-		blobReaders.Put(c.blob)
+	if c.blob != nil {
+		c.blob.Close()
 	}
 	c.ended()
 	err := c.err

@@ -46,6 +46,11 @@ func (in *Integrity) CutOutDamage(ctx context.Context, damage []Damage) error {
 	}
 	ctx, stop := in.suspects.untilStarved(ctx)
 	defer stop()
+	if in.offline && slices.ContainsFunc(damage, hasManyTokens) { // before any other compaction: see deleteTokens
+		if err := in.blobs.renewReferrers(ctx, damage); err != nil {
+			return in.verdict(err)
+		}
+	}
 	files, err := in.files()
 	for i := 0; err == nil && i < len(files); i++ {
 		if isAmong(uint64(files[i].BackingSSTNum), damage) {
@@ -123,10 +128,16 @@ func (in *Integrity) excise(ctx context.Context, damage []Damage, spans []Span) 
 	if err := in.keepForSalvage(ctx, damage, spans); err != nil {
 		return nil, err
 	}
+	excised := damage
+	if in.offline {
+		if excised, err = in.blobs.deleteTokens(damage); err != nil {
+			return nil, err
+		}
+	}
 	if err := errors.Join(cutStep.Hit(), in.series.cutOtherAreas(damage), in.store.Flush(ctx)); err != nil {
 		return nil, err
 	}
-	cuts := cutsOf(damage)
+	cuts := cutsOf(excised)
 	split, err := in.splitBy(cuts)
 	for i := 0; err == nil && i < len(cuts); i++ {
 		err = errors.Join(in.db.Excise(ctx, cuts[i]), cutStep.Hit())
@@ -179,11 +190,16 @@ func cutsOf(damage []Damage) (cuts []pebble.KeyRange) {
 // renew has a file rewritten. Pebble compacts no file without a newer key above it, so the file's first key is written
 // again as it is. REQUIRES: the file has no system entries, or nobody writes any.
 func (e *engineCore) renew(ctx context.Context, f *pebble.SSTableInfo) error {
-	first := pebble.KeyRange{Start: f.Smallest.UserKey, End: append(bytes.Clone(f.Smallest.UserKey), 0)}
+	first := firstKey(f)
 	if err := e.writeUnchanged(first); err != nil {
 		return err
 	}
 	return e.db.Compact(ctx, first.Start, first.End, false)
+}
+
+// firstKey returns the range that has only the first key of an SSTable.
+func firstKey(f *pebble.SSTableInfo) pebble.KeyRange {
+	return pebble.KeyRange{Start: f.Smallest.UserKey, End: append(bytes.Clone(f.Smallest.UserKey), 0)}
 }
 
 // writeUnchanged writes the only key of a range again, or its deletion. It reads no Bloom filter, which may be damaged.

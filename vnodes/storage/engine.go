@@ -138,7 +138,6 @@ type Engine struct {
 	dropper     dropper
 
 	cacheRoom cacheRoom
-	direct    *direct.Reader
 
 	mu engineState
 }
@@ -186,7 +185,7 @@ func Open(o Options) (*Engine, error) {
 	e.series.init(core, &e.seals, e.dropper.freeSpan, o.HeadBytes)
 	e.blobs.init(core)
 	e.compactor.init(core, e.Flush)
-	e.Integrity.init(core, e, &e.series, &e.blobs, &e.seals, o.SalvageDir)
+	e.Integrity.init(core, e, &e.series, &e.blobs, &e.seals, &o)
 	e.Tablespaces.init(core, e.touch, e.FileBytes)
 	e.compression.init(core, e.touch)
 	e.counts.stalls = o.Metrics.Counter("nodedb_storage_write_stalls_total", "Times that writes were stopped until a flush or compaction finished.")
@@ -258,7 +257,8 @@ func (e *Engine) open(o *Options) (err error) {
 		return err
 	}
 	kept := sealsWereKept(fs, o.Dir)
-	e.direct = direct.New(options, o.CacheBytes)
+	e.direct = direct.New(options, o.CacheBytes, fs.openSharedBlob)
+	defer e.direct.Blobs.Close() // in case the store doesn't open
 	if e.db, err = pebble.Open(o.Dir, options); err != nil {
 		if f := e.failed.Load(); f != nil {
 			return fmt.Errorf("storage: open %s: %w", o.Dir, *f)
@@ -327,6 +327,7 @@ func (e *Engine) Close() error {
 		errs = append(errs, err)
 	}
 	errs = append(errs, e.db.Close())
+	e.direct.Blobs.Close()
 	if flushed && errors.Join(errs...) == nil {
 		errs = append(errs, e.removeLogs())
 	}

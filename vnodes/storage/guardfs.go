@@ -200,6 +200,9 @@ func (g *guardFS) Remove(name string) error {
 	if g.frozen() {
 		return nil
 	}
+	if number, ok := g.blobNumber(name); ok {
+		defer g.e.direct.Blobs.Deleted(number)
+	}
 	return g.FS.Remove(name)
 }
 
@@ -404,8 +407,8 @@ func (blackHole) Fd() uintptr                             { return vfs.InvalidFd
 
 // Open implements vfs.FS. Only Pebble's cache of open SSTables asks for random reads.
 func (g *guardFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
-	if strings.HasSuffix(name, blobSuffix) && slices.Contains(options, vfs.RandomReadsOption) {
-		return g.openBlob(name, options...)
+	if number, ok := g.blobNumber(name); ok && len(options) > 0 {
+		return g.openBlob(number, options)
 	}
 	f, err := g.FS.Open(name, options...)
 	if err == nil && len(options) > 0 { // Pebble's reads, and not a scrub's

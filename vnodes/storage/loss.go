@@ -57,6 +57,7 @@ type Integrity struct {
 	now        atomic.Pointer[Loss] // the end of the list of Loss values
 	changed    chan struct{}        // signals a cut, capacity 1
 	salvageDir string               // Options.SalvageDir
+	offline    bool                 // the store was opened to be scrubbed
 }
 
 // healedStore is what Integrity requires of the engine.
@@ -69,9 +70,9 @@ type healedStore interface {
 	rebuildIndex(id row.StorageID) error
 }
 
-func (in *Integrity) init(core *engineCore, store healedStore, series *seriesTables, blobs *blobs, seals *seals, salvageDir string) {
+func (in *Integrity) init(core *engineCore, store healedStore, series *seriesTables, blobs *blobs, seals *seals, o *Options) {
 	in.engineCore, in.store, in.series, in.blobs, in.seals = core, store, series, blobs, seals
-	in.salvageDir, in.changed = salvageDir, make(chan struct{}, 1)
+	in.salvageDir, in.offline, in.changed = o.SalvageDir, o.scrubbing, make(chan struct{}, 1)
 	in.now.Store(&Loss{})
 }
 

@@ -124,6 +124,9 @@ func (m *Tablespaces) storedBlobs(files []pebble.SSTableInfo, located map[string
 	for i := range files {
 		id := tableOfBound(files[i].Smallest.UserKey)
 		for _, number := range blobsOf(&files[i]) {
+			if _, listed := sizes[number]; listed { // many SSTables refer to it
+				continue
+			}
 			f := storedFile{name: blobName(number)}
 			if f.at = located[f.name]; f.at == "" {
 				continue

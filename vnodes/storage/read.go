@@ -474,7 +474,7 @@ func (r *reader) openIterator(from source, t *table) error {
 	if err != nil {
 		return err
 	}
-	r.disk.it = it
+	r.disk.it, r.disk.keeps = it, !r.spec.Scans()
 	r.cur = &r.disk
 	return nil
 }

@@ -3,14 +3,11 @@ package storage
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
-	"fmt"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/sstable/blob"
-	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
@@ -75,13 +72,11 @@ type blockChecker struct{ vfs.File }
 
 // ReadAt implements vfs.File.
 func (f blockChecker) ReadAt(p []byte, offset int64) (int, error) {
-	n, err := f.File.ReadAt(p, offset)
-	if n < len(p) || n < largeBlock {
-		return n, err
+	if len(p) < largeBlock {
+		return f.File.ReadAt(p, offset)
 	}
-	sums, end := block.Checksummer{Type: block.ChecksumTypeCRC32c}, n-block.TrailerLen
-	if sums.Checksum(p[:end], p[end]) != binary.LittleEndian.Uint32(p[end+1:]) {
-		return 0, fmt.Errorf("%w: the block at offset %d has a wrong checksum", pebble.ErrCorruption, offset)
+	if err := direct.ReadChecked(f.File, p, offset); err != nil {
+		return 0, err
 	}
-	return n, err
+	return len(p), nil
 }

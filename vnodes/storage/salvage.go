@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -187,14 +188,10 @@ func openReadable(ctx context.Context, o Options, spans []Span) (*Engine, error)
 	return Open(o)
 }
 
-// dropUnreadable replaces a checkpoint's link to a damaged SSTable by a file with its readable entries. The rows of a
-// blob file's damaged blocks are deleted.
+// dropUnreadable replaces a checkpoint's link to a damaged SSTable by a file with its readable entries.
 func (in *Integrity) dropUnreadable(ctx context.Context, d *Damage, spans []Span) (err error) {
 	if d.blob != nil {
-		for _, key := range d.blob.unreadable {
-			err = errors.Join(err, in.db.Delete(key, pebble.NoSync))
-		}
-		return err
+		return in.keepReadableVersions(ctx, d.blob.unreadable)
 	}
 	if d.table == nil {
 		return fmt.Errorf("%w: %s: %w", ErrCorrupt, d.File, d.Why)
@@ -214,28 +211,52 @@ func (in *Integrity) dropUnreadable(ctx context.Context, d *Damage, spans []Span
 	return fs.Rename(path+".tmp", path)
 }
 
+// keepReadableVersions replaces rows that have a version in a damaged block of a blob file by their other versions.
+func (in *Integrity) keepReadableVersions(ctx context.Context, keys [][]byte) error {
+	files, err := in.files()
+	damaged := map[string]bool{}
+	for _, key := range keys {
+		damaged[string(key)] = true
+		err = cmp.Or(err, in.db.Delete(key, pebble.NoSync))
+	}
+	blobs := in.direct.NewFetcher(true)
+	defer blobs.Close()
+	for i := range files {
+		in.eachReadable(ctx, &files[i], func(key pebble.InternalKey, v pebble.LazyValue) {
+			isDeletion := key.Kind() == pebble.InternalKeyKindDelete || key.Kind() == pebble.InternalKeyKindDeleteSized
+			if err != nil || isDeletion || !damaged[string(key.UserKey)] {
+				return
+			}
+			if value, unread := fetch(blobs, v); unread == nil {
+				err = in.db.Merge(key.UserKey, value, pebble.NoSync)
+			} else if isNoFile(unread) {
+				err = unread
+			}
+		})
+	}
+	return err
+}
+
+// fetch returns the value of an SSTable's entry. It reports no damage.
+func fetch(blobs *direct.Fetcher, v pebble.LazyValue) ([]byte, error) {
+	if inBlobFile(v) {
+		return blobs.Value(v)
+	}
+	value, _, err := v.Value(nil)
+	return value, err
+}
+
 // copyReadable copies the entries of an SSTable's sound blocks. The copy can't refer to blob files, so it gets their
 // values, for the keys of some spans.
 func (in *Integrity) copyReadable(ctx context.Context, f *pebble.SSTableInfo, spans []Span, w sstable.RawWriter) (err error) {
-	var blobs direct.BlobReader
-	valueOf := func(v pebble.LazyValue) ([]byte, error) {
-		if !inBlobFile(v) {
-			value, _, err := v.Value(nil)
-			return value, err
-		}
-		file, err := blobs.Open(in.fs.FS, in.blobPath(uint64(v.Fetcher.BlobFileID)))
-		if err != nil {
-			return nil, err
-		}
-		defer func() { _ = file.Close() }() // it was only read
-		return blobs.Value(v)
-	}
+	blobs := in.direct.NewFetcher(true)
+	defer blobs.Close()
 	in.eachReadable(ctx, f, func(key pebble.InternalKey, v pebble.LazyValue) {
 		has := func(s Span) bool { return new(s.keys()).Contains(bytes.Compare, key) }
 		if err != nil || inBlobFile(v) && !slices.ContainsFunc(spans, has) {
 			return
 		}
-		if value, unread := valueOf(v); unread == nil {
+		if value, unread := fetch(blobs, v); unread == nil {
 			err = w.Add(key, value, false)
 		} else if isNoFile(unread) {
 			err = unread

@@ -415,7 +415,8 @@ func (s *sweep) fill(b *pebble.Batch) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, it.Close()) }()
+	cur := pebbleCursor{it: it, blobs: &s.e.blobs}
+	defer func() { err = errors.Join(err, cur.close()) }()
 	for i := range s.doomed {
 		d := &s.doomed[i]
 		if !it.SeekPrefixGE(d.key) || !bytes.Equal(it.Key(), d.key) {
@@ -424,7 +425,7 @@ func (s *sweep) fill(b *pebble.Batch) (err error) {
 			}
 			continue // its range was deleted
 		}
-		value, err := it.ValueAndErr()
+		value, err := cur.value()
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,9 @@ package direct
 import (
 	"context"
 	"errors"
+	"fmt"
+	"math"
+	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
@@ -21,33 +24,34 @@ import (
 const (
 	blobIndexHeader   = 4
 	blobOffsetsColumn = 1
+	blobFooterBytes   = 38
 )
 
-// BlobReader reads blob files into buffers that it reuses. Pebble's own reads would push the blocks of all other tables
-// out of the block cache, and their SSTables out of the cache of open files. Not safe for concurrent use.
-type BlobReader struct {
-	file    vfs.File
-	size    int
+// blobIndex says where the blocks of a blob file are.
+type blobIndex struct {
+	size    int64 // of the file
 	blocks  int
 	offsets colblk.UnsafeUints
-
-	index, values blockBuffers
+	footer  [blobFooterBytes]byte
+	bytes   int64 // in memory
 }
 
-// Open opens a file, and reads its footer and index. The caller closes the file when it has read all that it needs.
-func (r *BlobReader) Open(fs vfs.FS, path string, options ...vfs.OpenOption) (_ vfs.File, err error) {
-	if r.file, err = fs.Open(path, options...); err != nil {
-		return nil, err
-	}
-	if err = r.readIndex(); err != nil {
-		_ = r.file.Close() // it was only read
-		return nil, err
-	}
-	return r.file, nil
+// footerCopier is a file of which only the footer is read.
+type footerCopier struct {
+	borrowedFile
+	to []byte
 }
 
-func (r *BlobReader) readIndex() error {
-	readable, err := sstable.NewSimpleReadable(borrowedFile{r.file})
+// ReadAt implements vfs.File.
+func (f footerCopier) ReadAt(p []byte, offset int64) (int, error) {
+	n, err := f.File.ReadAt(p, offset)
+	copy(f.to, p)
+	return n, err
+}
+
+// read checks the footer and the index of a file.
+func (x *blobIndex) read(f vfs.File) error {
+	readable, err := sstable.NewSimpleReadable(footerCopier{borrowedFile{f}, x.footer[:]})
 	if err != nil {
 		return err
 	}
@@ -55,60 +59,76 @@ func (r *BlobReader) readIndex() error {
 	if err != nil {
 		return err
 	}
-	r.size = int(readable.Size())
-	index, err := r.index.readBlock(r.file, footer.IndexHandle(), block.ChecksumTypeCRC32c, r.size)
+	x.size = readable.Size()
+	handle := footer.IndexHandle()
+	if handle.Length > uint64(x.size) {
+		return fmt.Errorf("%w: the index is larger than its file", pebble.ErrCorruption)
+	}
+	buffers := blockBuffers{stored: make([]byte, (handle.Length+block.TrailerLen+7)&^7)} // aligned, and no larger than needed
+	index, err := buffers.readBlock(f, handle, block.ChecksumTypeCRC32c, math.MaxInt32)
 	if err != nil {
 		return err
 	}
 	var d colblk.BlockDecoder
 	d.Init(index, blobIndexHeader)
-	r.blocks = d.Rows()
-	r.offsets = colblk.DecodeColumn(&d, blobOffsetsColumn, r.blocks+1, colblk.DataTypeUint, colblk.DecodeUnsafeUints)
+	x.blocks, x.bytes = d.Rows(), int64(cap(index))+int64(unsafe.Sizeof(entry[blobIndex]{}))
+	x.offsets = colblk.DecodeColumn(&d, blobOffsetsColumn, x.blocks+1, colblk.DataTypeUint, colblk.DecodeUnsafeUints)
 	return footer.Close()
 }
 
-// block returns the values of a block of the open file. They are valid until the next call.
-func (r *BlobReader) block(i int) (colblk.RawBytes, error) {
-	if i >= r.blocks {
-		return colblk.RawBytes{}, ErrWrongBlob
+// readBlock returns a block of values. It is valid until the buffers are used again.
+func (x *blobIndex) readBlock(f vfs.File, i int, into *blockBuffers) ([]byte, error) {
+	if i >= x.blocks {
+		return nil, ErrWrongBlob
 	}
-	from, to := r.offsets.At(i), r.offsets.At(i+1)
+	from, to := x.offsets.At(i), x.offsets.At(i+1)
 	handle := block.Handle{Offset: from, Length: to - from - block.TrailerLen}
-	data, err := r.values.readBlock(r.file, handle, block.ChecksumTypeCRC32c, r.size)
-	if err != nil {
-		return colblk.RawBytes{}, err
-	}
+	return into.readBlock(f, handle, block.ChecksumTypeCRC32c, math.MaxInt32)
+}
+
+func decodeValues(data []byte) colblk.RawBytes {
 	var d colblk.BlockDecoder
 	d.Init(data, 0)
-	return d.RawBytes(0), nil
+	return d.RawBytes(0)
 }
 
-// Reusable reports whether the reader's buffers are small enough to be kept for other reads.
-func (r *BlobReader) Reusable() bool { return cap(r.values.stored) <= maxDirectBlock }
-
-// Size returns the bytes of the open file.
-func (r *BlobReader) Size() int { return r.size }
-
-// Blocks returns the number of blocks of values in the open file.
-func (r *BlobReader) Blocks() int { return r.blocks }
-
-// CheckBlock reads a block of the open file, and returns what is wrong with it.
-func (r *BlobReader) CheckBlock(i int) error {
-	_, err := r.block(i)
-	return err
-}
-
-// Value returns the value in the open file that an SSTable refers to. It is valid until the next call.
-func (r *BlobReader) Value(v pebble.LazyValue) ([]byte, error) {
-	at := blob.DecodeHandleSuffix(v.ValueOrHandle)
-	values, err := r.block(int(at.BlockID))
-	if err != nil {
-		return nil, err
-	}
-	if int(at.ValueID) >= values.Slices() || len(values.At(int(at.ValueID))) != v.Len() {
+// valueIn returns the value of a block that a reference names.
+func valueIn(values *colblk.RawBytes, at blob.HandleSuffix, length int) ([]byte, error) {
+	if int(at.ValueID) >= values.Slices() || len(values.At(int(at.ValueID))) != length {
 		return nil, ErrWrongBlob
 	}
 	return values.At(int(at.ValueID)), nil
+}
+
+// BlobReader verifies blob files. It caches nothing, so it sees what is on the disk. Not safe for concurrent use.
+type BlobReader struct {
+	file    vfs.File
+	index   blobIndex
+	buffers blockBuffers
+}
+
+// Open opens a file, and reads its footer and index. The caller closes the file when it has read all that it needs.
+func (r *BlobReader) Open(fs vfs.FS, path string) (_ vfs.File, err error) {
+	if r.file, err = fs.Open(path); err != nil {
+		return nil, err
+	}
+	if err = r.index.read(r.file); err != nil {
+		_ = r.file.Close() // it was only read
+		return nil, err
+	}
+	return r.file, nil
+}
+
+// Size returns the bytes of the open file.
+func (r *BlobReader) Size() int { return int(r.index.size) }
+
+// Blocks returns the number of blocks of values in the open file.
+func (r *BlobReader) Blocks() int { return r.index.blocks }
+
+// CheckBlock reads a block of the open file, and returns what is wrong with it.
+func (r *BlobReader) CheckBlock(i int) error {
+	_, err := r.index.readBlock(r.file, i, &r.buffers)
+	return err
 }
 
 // ErrWrongBlob means that a blob file does not match a reference to it.

@@ -13,12 +13,17 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 const (
 	// indexShare is the part of the block cache that block indexes and filters may take: a quarter. Memtables take up to
 	// half (storage's cacheroom.go), and all other reads need the rest.
 	indexShare = 4
+	// blobShare is the part that the indexes of blob files may take: an eighth. Cached blocks may take at least as much.
+	blobShare = 8
+	// minBlobDescriptors is the part of the store's descriptors that blob files get even if SSTables use all of them.
+	minBlobDescriptors = 8
 	// maxCachedStore is the largest store whose single rows are read through the block cache, if that is no smaller.
 	// Beyond it, filling the cache costs more than the cache saves.
 	maxCachedStore = 256 << 20
@@ -42,6 +47,8 @@ const (
 // Unlike Get, it may see a write that is flushed but not yet published. The engine has that write in doubt, so the read
 // waits for it.
 type Reader struct {
+	Blobs BlobFiles
+
 	db    *pebble.DB
 	state *readState // nil: Pebble's memory may not be read
 
@@ -59,6 +66,10 @@ type Reader struct {
 	held    atomic.Int64 // bytes of all block indexes and filters
 	lookups sync.Pool    // of *lookup
 	answers atomic.Uint64
+
+	openTables atomic.Int64
+	blocks     blockCache
+	fetchers   sync.Pool // of *Fetcher
 }
 
 // fileList is the SSTables of one version.
@@ -74,6 +85,7 @@ type fileList struct {
 type listedFile struct {
 	first, end []byte // its keys are in [first, end)
 	number     uint64
+	info       pebble.TableInfo // lists the blob files that it refers to
 	virtual    bool
 	bottom     bool                      // on the last level
 	open       atomic.Pointer[openTable] // what Reader.open had for it last
@@ -81,15 +93,25 @@ type listedFile struct {
 
 // New returns a Reader for a store that is about to be opened with the given options, whose defaults are filled in.
 // The store must order keys as bytes, and have the same filter policy on all levels. cacheBytes is the configured size
-// of the block cache.
-func New(o *pebble.Options, cacheBytes int64) *Reader {
+// of the block cache. openBlob opens the blob file with a number.
+func New(o *pebble.Options, cacheBytes int64, openBlob func(number uint64) (vfs.File, error)) *Reader {
 	d := &Reader{
 		format: o.MakeReaderOptions(), filter: o.Levels[0].FilterPolicy, cache: o.Cache, cacheBytes: cacheBytes,
 		blockBytes: o.Levels[0].BlockSize, mostFiles: o.MaxOpenFiles,
 	}
 	d.list.Store(&fileList{})
-	d.lookups.New = func() any { return newLookup(&d.format) }
+	d.lookups.New = func() any { return newLookup(&d.format, &d.Blobs) }
+	d.fetchers.New = func() any { return &Fetcher{d: d} }
+	besideMemTables := cacheBytes - 2*int64(o.MemTableSize)
+	d.blocks.init(o.Cache, max(cacheBytes/blobShare, besideMemTables/3))
+	d.Blobs.open = openBlob
+	d.Blobs.init(o.Cache, cacheBytes/blobShare, d.blobDescriptors)
 	return d
+}
+
+// blobDescriptors returns how many blob files may stay open: they get the descriptors that SSTables leave.
+func (d *Reader) blobDescriptors() int64 {
+	return max(int64(d.mostFiles)-d.openTables.Load(), int64(d.mostFiles/minBlobDescriptors))
 }
 
 // Attach gives the Reader its store, just after the store was opened. Call it before Get.
@@ -156,7 +178,7 @@ func (d *Reader) listFiles() {
 			size += int64(level[i].Size)
 		}
 	}
-	if size > min(d.cacheBytes, maxCachedStore) && size/maxDirectStore <= d.cacheBytes && list.files <= d.mostFiles {
+	if d.outgrowsCache(size) && size/maxDirectStore <= d.cacheBytes && list.files <= d.mostFiles {
 		for _, run := range runsOfL0(levels[0]) {
 			list.addRun(run, false)
 		}
@@ -165,6 +187,16 @@ func (d *Reader) listFiles() {
 		}
 	}
 	d.list.Store(list)
+}
+
+// outgrowsCache reports whether a store whose SSTables have a size is too large to be read through the block cache.
+func (d *Reader) outgrowsCache(size int64) bool {
+	most := min(d.cacheBytes, maxCachedStore)
+	if size > most {
+		return true
+	}
+	withBlobs, err := d.db.EstimateDiskUsage([]byte{0}, bytes.Repeat([]byte{0xff}, fixedBytes))
+	return err == nil && int64(withBlobs) > most
 }
 
 // runsOfL0 divides L0, whose files Pebble lists oldest first, into runs.
@@ -198,7 +230,7 @@ func (l *fileList) addRun(files []pebble.SSTableInfo, bottom bool) {
 		if !from.Largest.IsExclusiveSentinel() {
 			f.end = append(f.end, 0)
 		}
-		f.number, f.virtual, f.bottom = uint64(from.BackingSSTNum), from.Virtual, bottom
+		f.number, f.info, f.virtual, f.bottom = uint64(from.BackingSSTNum), from.TableInfo, from.Virtual, bottom
 	}
 	l.runs = append(l.runs, run)
 }
@@ -210,7 +242,7 @@ func (d *Reader) search(list *fileList, key []byte, l *lookup) bool {
 		if i == len(run) || bytes.Compare(key, run[i].first) < 0 {
 			continue
 		}
-		if t := d.opened(&run[i]); t == nil || !t.search(key, run[i].bottom, l) {
+		if t := d.opened(&run[i]); t == nil || !t.search(key, &run[i], l) {
 			return false
 		}
 		if l.complete {

@@ -56,7 +56,7 @@ func openTest(t *testing.T) *Reader {
 	}
 	o.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
 	o.EnsureDefaults()
-	fs.d = New(o, testCacheBytes)
+	fs.d = New(o, testCacheBytes, nil)
 	db, err := pebble.Open("data", o)
 	check(t, err)
 	t.Cleanup(func() { check(t, db.Close()) })

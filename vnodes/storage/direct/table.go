@@ -2,16 +2,19 @@ package direct
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"sort"
 	"sync/atomic"
 	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/sstable/blob"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -26,6 +29,8 @@ const (
 	// maxTokenBlocks is how many blocks are searched for a key. The index knows only tokens, so rows of larger
 	// partitions are left to Pebble.
 	maxTokenBlocks = 2
+	// maxReferenceBytes is the mean size of entries up to which a block counts as one of keys and references.
+	maxReferenceBytes = 128
 	// minBufferBytes is the smallest buffer for blocks: twice the size at which the engine ends a block.
 	minBufferBytes = 16 << 10
 )
@@ -54,8 +59,9 @@ type openTable struct {
 // blockIndex says where a key may be in an SSTable.
 type blockIndex struct {
 	blocks      []indexedBlock
-	filter      []byte // nil on the last level, where most keys that are asked for exist
-	first, end  []byte // all range deletions are within [first, end)
+	filter      []byte   // nil on the last level, where most keys that are asked for exist
+	first, end  []byte   // all range deletions are within [first, end)
+	blobs       []uint64 // the numbers of the blob files that it refers to
 	checksum    block.ChecksumType
 	size        int64  // bytes
 	giveToCache func() // ends the reservation of size
@@ -81,6 +87,8 @@ func storageAndToken(key []byte) (storage uint32, token uint64) {
 func (d *Reader) Share(number uint64, f vfs.File) vfs.File {
 	t := &openTable{File: f, d: d, number: number}
 	t.users.Store(1)
+	d.openTables.Add(1)
+	d.Blobs.descriptors.shrink(d.blobDescriptors())
 	d.open.LoadOrStore(number, t)
 	return t
 }
@@ -108,16 +116,17 @@ func (t *openTable) leave() error {
 		t.d.held.Add(-index.size)
 		index.giveToCache()
 	}
+	t.d.openTables.Add(-1)
 	return t.File.Close()
 }
 
 // search adds the file's entries for a key to a lookup. It reports false if Pebble has to read the key.
-func (t *openTable) search(key []byte, bottom bool, l *lookup) bool {
+func (t *openTable) search(key []byte, f *listedFile, l *lookup) bool {
 	if !t.enter() {
 		return false
 	}
 	defer func() { _ = t.leave() }() // the file was only read
-	index := t.loadIndex(bottom)
+	index := t.loadIndex(f)
 	if index == nil || bytes.Compare(key, index.end) < 0 && bytes.Compare(key, index.first) >= 0 {
 		return false
 	}
@@ -130,12 +139,36 @@ func (t *openTable) search(key []byte, bottom bool, l *lookup) bool {
 		return false
 	}
 	for _, b := range blocks {
-		data, err := l.readBlock(t.File, block.Handle{Offset: b.offset, Length: uint64(b.length)}, index.checksum, maxDirectBlock)
-		if err != nil || l.collect(data, key) != nil {
+		if t.searchBlock(index, b, key, l) != nil {
 			return false
 		}
 	}
 	return true
+}
+
+// searchBlock adds a block's entries for a key to a lookup. A block that has mostly references is cached, because it
+// serves hundreds of rows.
+func (t *openTable) searchBlock(index *blockIndex, b indexedBlock, key []byte, l *lookup) error {
+	cache, at := &t.d.blocks, cacheKey{t.number, b.offset}
+	var cached *entry[cachedBlock]
+	if len(index.blobs) > 0 {
+		cached = cache.get(at)
+	}
+	if cached == nil {
+		data, err := l.readBlock(t.File, block.Handle{Offset: b.offset, Length: uint64(b.length)}, index.checksum, maxDirectBlock)
+		if err != nil {
+			return err
+		}
+		l.decoder.Init(l.schema, data)
+		if len(index.blobs) == 0 || len(data) > min(maxCachedBlock, maxReferenceBytes*l.decoder.BlockDecoder().Rows()) {
+			return l.collect(&l.decoder, key, index.blobs)
+		}
+		cached = cache.newEntry(at, data)
+		cached.value.keys.Init(l.schema, cached.value.data)
+		cache.add(cached)
+	}
+	defer cache.release(cached)
+	return l.collect(&cached.value.keys, key, index.blobs)
 }
 
 // blocksFor returns the blocks that may have a key, but at most one more than maxTokenBlocks.
@@ -154,18 +187,21 @@ func (x *blockIndex) blocksFor(key []byte) []indexedBlock {
 }
 
 // loadIndex returns the index, or nil. The first read of a file loads it, into memory that is taken from the block cache.
-func (t *openTable) loadIndex(bottom bool) *blockIndex {
+func (t *openTable) loadIndex(f *listedFile) *blockIndex {
 	if index := t.index.Load(); index != nil {
 		return index
 	}
 	if t.tried.Load() || t.d.held.Load()+t.needs.Load() > t.d.cacheBytes/indexShare || t.tried.Swap(true) {
 		return nil
 	}
-	index, err := t.d.readIndex(t.File, bottom)
+	index, err := t.d.readIndex(t.File, f.bottom)
 	if err != nil {
 		return nil // Pebble reads the file, and reports what is wrong with it
 	}
-	index.size = int64(len(index.filter) + cap(index.blocks)*int(unsafe.Sizeof(indexedBlock{})))
+	for _, id := range f.info.GetBlobReferenceFiles() {
+		index.blobs = append(index.blobs, uint64(id))
+	}
+	index.size = int64(len(index.filter) + 8*cap(index.blobs) + cap(index.blocks)*int(unsafe.Sizeof(indexedBlock{})))
 	if t.d.held.Add(index.size) > t.d.cacheBytes/indexShare {
 		t.d.held.Add(-index.size)
 		t.needs.Store(index.size)
@@ -196,7 +232,7 @@ func (d *Reader) readIndex(f vfs.File, bottom bool) (_ *blockIndex, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if !layout.Format.BlockColumnar() || r.Attributes.Intersects(sstable.AttributeValueBlocks|sstable.AttributeBlobValues) {
+	if !layout.Format.BlockColumnar() || r.Attributes.Intersects(sstable.AttributeValueBlocks) {
 		return nil, errNotDirect
 	}
 	x := &blockIndex{blocks: make([]indexedBlock, 0, len(layout.Data)), checksum: r.BlockReader().ChecksumType()}
@@ -298,13 +334,9 @@ func (b *blockBuffers) readBlock(f vfs.File, h block.Handle, checksum block.Chec
 		return nil, errNotDirect
 	}
 	b.stored = alignedBytes(b.stored, int(h.Length)+block.TrailerLen)
-	if n, err := f.ReadAt(b.stored, int64(h.Offset)); n < len(b.stored) {
-		return nil, errors.Join(errNotDirect, err)
-	}
-	// Pebble's ValidateChecksum would search for a flipped bit, which takes many seconds in a large block.
 	b.sums.Type = checksum
-	if b.sums.Checksum(b.stored[:h.Length], b.stored[h.Length]) != binary.LittleEndian.Uint32(b.stored[h.Length+1:]) {
-		return nil, fmt.Errorf("%w: the block at offset %d has a wrong checksum", pebble.ErrCorruption, h.Offset)
+	if err := readChecked(f, b.stored, int64(h.Offset), &b.sums); err != nil {
+		return nil, err
 	}
 	data, codec := b.stored[:h.Length], block.CompressionIndicator(b.stored[h.Length])
 	if codec == block.NoCompressionIndicator {
@@ -331,6 +363,22 @@ func (b *blockBuffers) readBlock(f vfs.File, h block.Handle, checksum block.Chec
 	return plain, err
 }
 
+// ReadChecked reads one whole block as it is stored, and verifies its CRC.
+func ReadChecked(f vfs.File, p []byte, offset int64) error {
+	return readChecked(f, p, offset, &block.Checksummer{Type: block.ChecksumTypeCRC32c})
+}
+
+func readChecked(f vfs.File, p []byte, offset int64, sums *block.Checksummer) error {
+	if n, err := f.ReadAt(p, offset); n < len(p) {
+		return cmp.Or(err, io.EOF)
+	}
+	// Pebble's ValidateChecksum would search for a flipped bit, which takes many seconds in a large block.
+	if end := len(p) - block.TrailerLen; sums.Checksum(p[:end], p[end]) != binary.LittleEndian.Uint32(p[end+1:]) {
+		return fmt.Errorf("%w: the block at offset %d has a wrong checksum", pebble.ErrCorruption, offset)
+	}
+	return nil
+}
+
 // alignedBytes returns n bytes, in buf if they fit. Pebble's decoders need the alignment of Go's larger allocations.
 func alignedBytes(buf []byte, n int) []byte {
 	if n > cap(buf) {
@@ -347,22 +395,40 @@ type lookup struct {
 	decoder colblk.DataBlockDecoder
 	it      colblk.DataBlockIter
 
+	blobs     *BlobFiles
+	values    blockBuffers // for the block of a blob file
+	reference []byte       // of the iterator's entry; nil: its value is in the SSTable
+
 	merged   pebble.ValueMerger // of the entries so far; nil: none
 	complete bool               // older entries don't count
 }
 
-func newLookup(o *sstable.ReaderOptions) *lookup {
-	l := &lookup{merger: o.Merger}
+func newLookup(o *sstable.ReaderOptions, blobs *BlobFiles) *lookup {
+	l := &lookup{merger: o.Merger, blobs: blobs}
 	for _, l.schema = range o.KeySchemas { // there is one, and Pebble opens no file that has another
-		l.it.InitOnce(l.schema, o.Comparer, nil)
+		l.it.InitOnce(l.schema, o.Comparer, newReferenceSink(l, sstable.DebugHandlesBlobContext.BlobHandleFn))
 	}
 	return l
 }
 
-// collect adds a block's entries for a key.
-func (l *lookup) collect(data, key []byte) error {
-	l.decoder.Init(l.schema, data)
-	err := l.it.Init(&l.decoder, block.NoTransforms)
+// referenceSink receives the references that a lookup's iterator meets. V is Pebble's InternalValue, which is not exported.
+type referenceSink[V any] struct{ l *lookup }
+
+// newReferenceSink uses its second argument only to infer V.
+func newReferenceSink[V any](l *lookup, _ func(blob.InlineHandlePreface, []byte) V) referenceSink[V] {
+	return referenceSink[V]{l}
+}
+
+// GetInternalValueForPrefixAndValueHandle implements block.GetInternalValueForPrefixAndValueHandler.
+func (s referenceSink[V]) GetInternalValueForPrefixAndValueHandle(handle []byte) (empty V) {
+	s.l.reference = handle[1:] // after a byte for its kind: files with value blocks are left to Pebble
+	return empty
+}
+
+// collect adds a block's entries for a key. blobs are the files that its SSTable refers to.
+func (l *lookup) collect(keys *colblk.DataBlockDecoder, key []byte, blobs []uint64) error {
+	l.reference = nil
+	err := l.it.Init(keys, block.NoTransforms)
 	if err != nil {
 		return err
 	}
@@ -371,7 +437,10 @@ func (l *lookup) collect(data, key []byte) error {
 		case pebble.InternalKeyKindMerge:
 			err = l.add(key, kv.InPlaceValue())
 		case pebble.InternalKeyKindSet, pebble.InternalKeyKindSetWithDelete:
-			l.complete, err = true, l.add(key, kv.InPlaceValue())
+			if l.complete = true; l.reference != nil { // only a Set can have one
+				return l.addReferenced(key, blobs)
+			}
+			return l.add(key, kv.InPlaceValue())
 		case pebble.InternalKeyKindDelete, pebble.InternalKeyKindDeleteSized:
 			l.complete = true
 		default:
@@ -379,6 +448,25 @@ func (l *lookup) collect(data, key []byte) error {
 		}
 	}
 	return err
+}
+
+// addReferenced adds a value from a blob file. Its block is not cached: the row cache keeps the rows that are read often.
+func (l *lookup) addReferenced(key []byte, blobs []uint64) error {
+	preface, rest := blob.DecodeInlineHandlePreface(l.reference)
+	if int(preface.ReferenceID) >= len(blobs) || preface.ValueLen > maxDirectBlock {
+		return errNotDirect
+	}
+	handle := blob.DecodeHandleSuffix(rest)
+	data, err := l.blobs.readBlock(cacheKey{blobs[preface.ReferenceID], uint64(handle.BlockID)}, &l.values, nil)
+	if err != nil {
+		return err
+	}
+	values := decodeValues(data)
+	value, err := valueIn(&values, handle, int(preface.ValueLen))
+	if err != nil {
+		return err
+	}
+	return l.add(key, value)
 }
 
 func (l *lookup) add(key, value []byte) (err error) {

@@ -1,0 +1,250 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// openSeparated opens a store whose test table has its large rows in blob files.
+func openSeparated(t *testing.T, fs disk.FS, change ...func(*Options)) *Engine {
+	return openBlobs(t, fs, change...)
+}
+
+// kilobyteRow is an incompressible row with a token of its own.
+func kilobyteRow(i int) row.Mutation {
+	value := make([]byte, 1000)
+	must(rand.NewChaCha8([32]byte{byte(i), byte(i >> 8), byte(i >> 16)}).Read(value))
+	m := insert(testTable, fmt.Sprint(i), "", 1, string(value))
+	m.Token = vnodes.PartitionToken(m.Key)
+	return m
+}
+
+// laterCell adds a small cell to a kilobyteRow.
+func laterCell(i int) row.Mutation {
+	var b row.Builder
+	b.Add(row.Cell{Column: 2, Timestamp: 2, Value: []byte("later")})
+	m := kilobyteRow(i)
+	m.Rows[0].Fragment = b.Append(nil)
+	return m
+}
+
+func applyEach(t *testing.T, e *Engine, from, to int, mutation func(int) row.Mutation) {
+	var ms []row.Mutation
+	for i := from; i < to; i++ {
+		ms = append(ms, mutation(i))
+	}
+	apply(t, e, ms...)
+	check(t, e.Flush(t.Context()))
+}
+
+// interleave writes blob files that each have rows from all of the ring, and compacts their keys.
+func interleave(t *testing.T, e *Engine, files, rowsEach int) {
+	for i := range files {
+		applyEach(t, e, i*rowsEach, (i+1)*rowsEach, kilobyteRow)
+	}
+	lower, upper := tableSpan(testTable)
+	check(t, e.db.Compact(t.Context(), lower, upper, false))
+	if n := len(allBlobs(must(e.files()))); n < files {
+		t.Fatalf("%d blob files, want %d", n, files)
+	}
+}
+
+// readCounts is a file system that counts the calls on data files.
+type readCounts struct {
+	vfs.FS
+	openBlobs, blobReads, tableReads, prefetched atomic.Int64
+}
+
+type countedReads struct {
+	vfs.File
+	counts *readCounts
+	isBlob bool
+	ahead  atomic.Int64 // the end of the last Prefetch
+}
+
+func (c *readCounts) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	f, err := c.FS.Open(name, options...)
+	if err != nil || !isDataFile(name) {
+		return f, err
+	}
+	counted := &countedReads{File: f, counts: c, isBlob: strings.HasSuffix(name, blobSuffix)}
+	if counted.isBlob {
+		c.openBlobs.Add(1)
+	}
+	return counted, nil
+}
+
+func (f *countedReads) ReadAt(p []byte, offset int64) (int, error) {
+	if !f.isBlob {
+		f.counts.tableReads.Add(1)
+	} else if f.counts.blobReads.Add(1); offset+int64(len(p)) <= f.ahead.Load() {
+		f.counts.prefetched.Add(1)
+	}
+	return f.File.ReadAt(p, offset)
+}
+
+func (f *countedReads) Prefetch(offset, length int64) error {
+	f.ahead.Store(offset + length)
+	return nil
+}
+
+func (f *countedReads) Close() error {
+	if f.isBlob {
+		f.counts.openBlobs.Add(-1)
+	}
+	return f.File.Close()
+}
+
+func readKilobyteRows(t *testing.T, e *Engine, rows int) {
+	for i := range rows {
+		m := kilobyteRow(i)
+		if got := valueOrNil(t, e.direct, append(appendPrefix(nil, m.Storage, m.Token, m.Key), markerRow)); !bytes.Equal(got, m.Rows[0].Fragment) {
+			t.Errorf("row %d differs", i)
+			return
+		}
+	}
+}
+
+func TestScanReadsEachBlockOfBlobFilesOnce(t *testing.T) {
+	const files, rowsEach, rowsPerBlock = 20, 210, 7
+	fs := &readCounts{FS: disk.Memory()}
+	e := openSeparated(t, fs, uncompacted, func(o *Options) { o.CacheBytes = 2 << 20 })
+	defer func() { check(t, e.Close()) }()
+	interleave(t, e, files, rowsEach)
+	spec := allBlobRows
+	spec.RowLimit = 10 // fewer than there are files, so blocks have to outlast their pages
+	for _, spec := range []ReadSpec{{Storage: testTable, Range: everything, ByteLimit: 10_000}, spec} {
+		fs.blobReads.Store(0)
+		rows, reads := len(values(readAll(t, e, spec))), int(fs.blobReads.Load())
+		if most := rows/rowsPerBlock + 2*files; rows != files*rowsEach || reads > most*11/10 {
+			t.Errorf("%d rows took %d reads, want %d", rows, reads, most)
+		}
+		if waited := reads - int(fs.prefetched.Swap(0)); spec.Scans() && waited > 5*files {
+			t.Errorf("%d of %d reads were not announced to the kernel", waited, reads)
+		}
+	}
+}
+
+func TestRowInABlobFileIsOneRead(t *testing.T) {
+	const files, rowsEach, descriptors = 30, 50, 16
+	synctest.Test(t, func(t *testing.T) {
+		fs := &readCounts{FS: disk.Memory()}
+		e := openSeparated(t, fs, uncompacted, func(o *Options) { o.CacheBytes, o.OpenTables = 1<<20, descriptors })
+		defer func() { check(t, e.Close()) }()
+		interleave(t, e, files, rowsEach)
+		readKilobyteRows(t, e, files*rowsEach)
+		fs.blobReads.Store(0)
+		fs.tableReads.Store(0)
+		direct := e.direct.Reads()
+		readKilobyteRows(t, e, files*rowsEach)
+		got := []int64{int64(e.direct.Reads() - direct), fs.blobReads.Load(), fs.tableReads.Load()}
+		if want := []int64{files * rowsEach, files * rowsEach, 0}; !slices.Equal(got, want) {
+			t.Errorf("direct reads, reads of blob files and of SSTables: %v, want %v", got, want)
+		}
+		if n := fs.openBlobs.Load(); n > descriptors {
+			t.Errorf("%d blob files are open", n)
+		}
+		check(t, e.SetTables(nil, 10))
+		settleBlobs()
+		check(t, e.db.Compact(t.Context(), []byte{0}, []byte{1}, false))
+		settleBlobs()
+		if n := fs.openBlobs.Load(); n > 0 {
+			t.Errorf("%d deleted blob files are open, and keep their disk space", n)
+		}
+	})
+}
+
+// The caches are so small that each reader evicts what the others are using.
+func TestConcurrentReadsOfBlobFiles(t *testing.T) {
+	fs := &readCounts{FS: disk.Memory()}
+	e := openSeparated(t, fs, uncompacted, func(o *Options) { o.CacheBytes, o.OpenTables = 256<<10, 4 })
+	interleave(t, e, 8, 200)
+	want := readAll(t, e, allBlobRows)
+	var readers sync.WaitGroup
+	for range 4 {
+		readers.Go(func() { readKilobyteRows(t, e, 1600) })
+		readers.Go(func() {
+			if !slices.Equal(readAll(t, e, allBlobRows), want) {
+				t.Error("a scan differs")
+			}
+		})
+	}
+	readers.Wait()
+	if check(t, e.Close()); fs.openBlobs.Load() != 0 {
+		t.Errorf("%d blob files are still open", fs.openBlobs.Load())
+	}
+}
+
+// damagedUnderUpdates returns a closed store of 600 updated rows. One blob file, which has 200 of them, is damaged.
+func damagedUnderUpdates(t *testing.T, how func([]byte) []byte) (fs disk.FS, damage func()) {
+	fs = disk.Crashable()
+	e := openSeparated(t, fs, uncompacted)
+	interleave(t, e, 3, 200)
+	applyEach(t, e, 0, 600, laterCell)
+	path := e.blobPath(allBlobs(must(e.files()))[1])
+	check(t, e.Close())
+	return fs, func() { spoil(t, fs, path, how) }
+}
+
+// countCells returns how many rows have their large cell, and how many the later one.
+func countCells(t *testing.T, e *Engine) (large, later int) {
+	for _, r := range readAll(t, e, allBlobRows) {
+		large, later = large+len(r.row)/1000, later+strings.Count(r.row, "later")
+	}
+	return large, later
+}
+
+// No replica is asked here, so whatever is there in the end was salvaged.
+func TestBlobFileHealsAfterAMergeMetItsDamage(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	for kind, how := range blobDamages(rand.New(rand.NewPCG(1, 0))) {
+		synctest.Test(t, func(t *testing.T) {
+			fs, damage := damagedUnderUpdates(t, how)
+			e := openSeparated(t, fs, healing, uncompacted)
+			defer func() { check(t, e.Close()) }()
+			e.Integrity.offline = false
+			damage()
+			if _, err := e.Read(t.Context(), &allBlobRows, nil); !errors.Is(err, ErrDamaged) {
+				t.Fatalf("damage %d, a read: %v", kind, err)
+			}
+			if err := e.db.Compact(t.Context(), []byte{0}, []byte{1}, false); !errors.Is(err, ErrDamaged) {
+				t.Fatalf("damage %d, a compaction: %v", kind, err)
+			}
+			cutOutSuspects(t, e)
+			if n := len(e.Integrity.Loss().Spans); n > maxBlobSpans {
+				t.Errorf("damage %d: %d spans are lost", kind, n)
+			}
+			regainFrom(t, e, nil)
+			if large, later := countCells(t, e); later != 600 || large < 400 || kind == 0 && large < 590 {
+				t.Errorf("damage %d: %d large cells and %d later ones are left", kind, large, later)
+			}
+		})
+	}
+}
+
+func TestRepairOfALostBlobFileKeepsTheRowsBetween(t *testing.T) {
+	fs, damage := damagedUnderUpdates(t, func([]byte) []byte { return nil })
+	damage()
+	e := must(OpenToScrub(Options{FS: fs, Dir: "data"}))
+	check(t, errors.Join(e.Integrity.CutOutDamage(t.Context(), scrubbed(t, e)), e.Close()))
+	e = openSeparated(t, fs, func(o *Options) { o.Still = true })
+	defer func() { check(t, e.Close()) }()
+	if large, _ := countCells(t, e); large != 400 || len(scrubbed(t, e)) > 0 || len(must(e.Integrity.Lost())) != 1 {
+		t.Errorf("%d rows are left; damage: %v; lost: %v", large, scrubbed(t, e), must(e.Integrity.Lost()))
+	}
+}
