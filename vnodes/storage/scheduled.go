@@ -220,8 +220,9 @@ func (r *reader) announceScan() {
 		return
 	}
 	flow, stats := sched.From(r.ctx), r.disk.it.Stats().InternalStats
-	bytes := stats.BlockBytes - stats.BlockBytesInCache
-	if flow.Tag().Class == sched.Bulk && float64(bytes) < pageCacheRate*stats.BlockReadDuration.Seconds() {
+	blobs := r.disk.blob.Cost()
+	bytes, took := stats.BlockBytes-stats.BlockBytesInCache+blobs.Bytes, stats.BlockReadDuration+blobs.Time
+	if flow.Tag().Class == sched.Bulk && float64(bytes) < pageCacheRate*took.Seconds() {
 		r.steps.Disk(int(bytes))
 	}
 }

@@ -40,7 +40,7 @@ const (
 // opens no iterators, and reads the row's block into a buffer that it reuses. Safe for concurrent use.
 //
 // It follows Pebble's Get, and leaves all that is unusual to it, errors included:
-//   - the key is in a memtable, or a memtable has a range deletion;
+//   - a memtable has a range deletion, or a large value for the key;
 //   - the files have changed since they were listed;
 //   - a file that may have the key is virtual, has a range deletion near the key, or is not open.
 //
@@ -125,21 +125,17 @@ func (d *Reader) IndexBytes() int64 { return d.held.Load() }
 
 // Get returns the value of a key, as Pebble's Get does.
 func (d *Reader) Get(key []byte) ([]byte, io.Closer, error) {
-	list := d.listFor(key)
-	if list == nil {
-		value, closer, err := d.db.Get(key)
-		if len(value) >= d.blockBytes { // it has cost the block cache as much as that many small rows
-			d.stale.Add(int64(len(value) / d.blockBytes))
-		}
-		return value, closer, err
+	list := d.list.Load()
+	if len(list.runs) == 0 {
+		return d.askPebble(list, key)
 	}
 	l := d.lookups.Get().(*lookup)
-	ok := d.search(list, key, l)
+	ok := d.state.collect(list.version, key, l) && (l.complete || d.search(list, key, l))
 	merged := l.merged
 	l.merged, l.complete = nil, false
 	d.lookups.Put(l)
 	if !ok {
-		return d.db.Get(key)
+		return d.askPebble(list, key)
 	}
 	d.answers.Add(1)
 	if merged == nil {
@@ -148,20 +144,20 @@ func (d *Reader) Get(key []byte) ([]byte, io.Closer, error) {
 	return merged.Finish(true)
 }
 
-// listFor returns files that have all that is stored under a key, or nil if Pebble has to read it.
-func (d *Reader) listFor(key []byte) *fileList {
-	state, list := d.state, d.list.Load()
+// askPebble reads a key that a list could not answer for, and replaces that list in time if it is out of date.
+func (d *Reader) askPebble(list *fileList, key []byte) ([]byte, io.Closer, error) {
 	switch {
-	case state == nil:
-	case len(list.runs) > 0 && state.onlyInFiles(list.version, key):
-		return list
-	case state.currentVersion() == list.version:
+	case d.state == nil || d.state.currentVersion() == list.version:
 	case d.stale.Add(1) >= int64(minStaleReads+list.files/filesPerStaleRead) && !d.listing.Swap(true):
 		d.listFiles()
 		d.stale.Store(0)
 		d.listing.Store(false)
 	}
-	return nil
+	value, closer, err := d.db.Get(key)
+	if len(value) >= d.blockBytes { // it has cost the block cache as much as that many small rows
+		d.stale.Add(int64(len(value) / d.blockBytes))
+	}
+	return value, closer, err
 }
 
 // listFiles replaces the list, unless the files change meanwhile.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -99,7 +100,19 @@ func TestGetFollowsWrites(t *testing.T) {
 			}
 		}
 	}
-	if d.Reads() < keys {
+	if d.Reads() < 2*keys+keys/2 { // those of keys in the memtable too
 		t.Errorf("only %d reads were direct", d.Reads())
+	}
+}
+
+func TestGetSkipsUnpublishedWrites(t *testing.T) {
+	d := openTest(t)
+	check(t, d.db.Set(testKey(1), []byte("old"), pebble.NoSync))
+	state := *d.state
+	state.visible = new(atomic.Uint64)
+	state.visible.Store(d.state.visible.Load())
+	check(t, d.db.Delete(testKey(1), pebble.NoSync))
+	if l := newLookup(&d.format, nil); !state.collect(state.currentVersion(), testKey(1), l) || l.merged == nil {
+		t.Error("a deletion is seen before it is published")
 	}
 }

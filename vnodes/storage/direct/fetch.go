@@ -1,6 +1,8 @@
 package direct
 
 import (
+	"time"
+
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable/blob"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
@@ -13,6 +15,7 @@ type Fetcher struct {
 	d       *Reader
 	scans   bool
 	buffers blockBuffers
+	cost    ReadCost
 
 	at     cacheKey // of values; zero: none
 	values colblk.RawBytes
@@ -22,8 +25,27 @@ type Fetcher struct {
 // NewFetcher returns a Fetcher, which the caller has to close. The blocks that a scan has passed don't stay cached.
 func (d *Reader) NewFetcher(scans bool) *Fetcher {
 	f := d.fetchers.Get().(*Fetcher)
-	f.scans = scans
+	f.scans, f.cost, f.buffers.cost = scans, ReadCost{}, &f.cost
 	return f
+}
+
+// ReadCost is what was read from files, and how long that took without decompression.
+type ReadCost struct {
+	Bytes uint64
+	Time  time.Duration
+}
+
+// Cost returns the cost of the Fetcher's reads so far. f may be nil.
+func (f *Fetcher) Cost() ReadCost {
+	if f == nil {
+		return ReadCost{}
+	}
+	return f.cost
+}
+
+func (c *ReadCost) add(bytes int, since time.Time) {
+	c.Bytes += uint64(bytes)
+	c.Time += time.Since(since)
 }
 
 // Value returns a value that is in a blob file. It is valid until the next call.

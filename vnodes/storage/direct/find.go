@@ -5,6 +5,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -39,6 +40,11 @@ func findReadState(db *pebble.DB) *readState {
 		return nil
 	}
 	s := &readState{mu: (*sync.RWMutex)(lock.Addr().UnsafePointer()), current: state.Addr().UnsafePointer()}
+	visible := field(reflect.ValueOf(db), "mu", "versions", "visibleSeqNum", "value")
+	if !visible.IsValid() || visible.Type() != reflect.TypeFor[atomic.Uint64]() {
+		return nil
+	}
+	s.visible = (*atomic.Uint64)(visible.Addr().UnsafePointer())
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	memtables := field(state, "memtables")

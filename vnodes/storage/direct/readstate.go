@@ -3,9 +3,12 @@ package direct
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"unsafe"
+
+	"github.com/cockroachdb/pebble/v2"
 )
 
 // readState reads what Pebble's own reads begin with: the list of memtables, and the version, which is the set of
@@ -14,6 +17,7 @@ import (
 type readState struct {
 	mu      *sync.RWMutex  // while it is held, Pebble neither replaces the state nor frees or reuses its memtables
 	current unsafe.Pointer // to Pebble's pointer to the state
+	visible *atomic.Uint64 // writes with lower sequence numbers are published
 
 	memtableType       unsafe.Pointer // tells a memtable from a large batch or an ingested file that waits for its flush
 	version, memtables uintptr        // in the state
@@ -62,28 +66,43 @@ func (s *readState) list(entry unsafe.Pointer, which uintptr) (a arena, tail uin
 	return a, uint32(fieldAt[uintptr](list, s.tail) - start), true
 }
 
-// onlyInFiles reports whether a version is the current one, and has all that is stored under a key.
-func (s *readState) onlyInFiles(version versionID, key []byte) bool {
+// collect adds the memtables' published entries for a key to a lookup. It reports whether a version is the current one,
+// and has all else that is stored under the key.
+func (s *readState) collect(version versionID, key []byte, l *lookup) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.versionHeld() != version {
 		return false
 	}
-	for _, entry := range s.entries() {
+	visible := pebble.SeqNum(s.visible.Load())
+	for _, entry := range slices.Backward(s.entries()) {
 		deletions, end, ok := s.list(entry, s.deletions)
 		if !ok || deletions.link(deletions.head, 0) != end {
 			return false
 		}
-		if points, tail, _ := s.list(entry, s.points); points.has(key, tail) {
-			return false
+		points, tail, _ := s.list(entry, s.points)
+		for node := points.seek(key, tail); node != tail && bytes.Equal(points.key(node), key); node = points.link(node, 0) {
+			trailer, value := points.entry(node)
+			if trailer.SeqNum() >= visible {
+				continue
+			}
+			if len(value) > maxMemTableValue || l.take(key, trailer.Kind(), value) != nil {
+				return false
+			}
+			if l.complete {
+				return true
+			}
 		}
 	}
 	return true
 }
 
+// maxMemTableValue is the largest value that is copied while Pebble's lock is held.
+const maxMemTableValue = 64 << 10
+
 // A node of a skip list is, in the machine's byte order:
 //
-//	| key offset u32 | key size u32 | 16 bytes | next u32, previous u32, for each of its levels | key | value |
+//	| key offset u32 | key size u32 | trailer u64 | value size u32 | 4 bytes | next u32, previous u32, for each level | key | value |
 const (
 	nodeLinks = 24
 	linkBytes = 8
@@ -104,6 +123,24 @@ func (a *arena) link(node uint32, level int) uint32 {
 
 // has reports whether a skip list has an entry for a key. It may miss one that is being inserted.
 func (a *arena) has(key []byte, tail uint32) bool {
+	node := a.seek(key, tail)
+	return node != tail && bytes.Equal(a.key(node), key)
+}
+
+func (a *arena) key(node uint32) []byte {
+	at, size := binary.NativeEndian.Uint32(a.bytes[node:]), binary.NativeEndian.Uint32(a.bytes[node+4:])
+	return a.bytes[at : at+size]
+}
+
+func (a *arena) entry(node uint32) (_ pebble.InternalKeyTrailer, value []byte) {
+	fields := a.bytes[node:]
+	at := binary.NativeEndian.Uint32(fields) + binary.NativeEndian.Uint32(fields[4:])
+	size := binary.NativeEndian.Uint32(fields[16:])
+	return pebble.InternalKeyTrailer(binary.NativeEndian.Uint64(fields[8:])), a.bytes[at : at+size]
+}
+
+// seek returns the newest node of a key, or else the next node. It may miss one that is being inserted.
+func (a *arena) seek(key []byte, tail uint32) uint32 {
 	node, after := a.head, tail // the key lies between them
 	for level := maxLevels - 1; level >= 0; {
 		next := a.link(node, level)
@@ -111,16 +148,12 @@ func (a *arena) has(key []byte, tail uint32) bool {
 			level--
 			continue
 		}
-		at, size := binary.NativeEndian.Uint32(a.bytes[next:]), binary.NativeEndian.Uint32(a.bytes[next+4:])
-		switch order := bytes.Compare(a.bytes[at:at+size], key); {
-		case order == 0:
-			return true
-		case order < 0:
+		if bytes.Compare(a.key(next), key) < 0 {
 			node = next
-		default:
+		} else {
 			after = next
 			level--
 		}
 	}
-	return false
+	return after
 }

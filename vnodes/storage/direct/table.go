@@ -10,6 +10,7 @@ import (
 	"io"
 	"sort"
 	"sync/atomic"
+	"time"
 	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -326,6 +327,7 @@ type blockBuffers struct {
 	stored, plain []byte
 	sums          block.Checksummer
 	zstd          *zstd.Decoder // Pebble makes a new one for each block
+	cost          *ReadCost     // nil: reads are not timed
 }
 
 // readBlock returns a block of at most so many bytes, checked and decompressed. It is valid until the next call.
@@ -335,8 +337,15 @@ func (b *blockBuffers) readBlock(f vfs.File, h block.Handle, checksum block.Chec
 	}
 	b.stored = alignedBytes(b.stored, int(h.Length)+block.TrailerLen)
 	b.sums.Type = checksum
+	var began time.Time
+	if b.cost != nil {
+		began = time.Now()
+	}
 	if err := readChecked(f, b.stored, int64(h.Offset), &b.sums); err != nil {
 		return nil, err
+	}
+	if b.cost != nil {
+		b.cost.add(len(b.stored), began)
 	}
 	data, codec := b.stored[:h.Length], block.CompressionIndicator(b.stored[h.Length])
 	if codec == block.NoCompressionIndicator {
@@ -433,21 +442,25 @@ func (l *lookup) collect(keys *colblk.DataBlockDecoder, key []byte, blobs []uint
 		return err
 	}
 	for kv := l.it.SeekGE(key, 0); err == nil && !l.complete && kv != nil && bytes.Equal(kv.K.UserKey, key); kv = l.it.Next() {
-		switch kv.Kind() {
-		case pebble.InternalKeyKindMerge:
-			err = l.add(key, kv.InPlaceValue())
-		case pebble.InternalKeyKindSet, pebble.InternalKeyKindSetWithDelete:
-			if l.complete = true; l.reference != nil { // only a Set can have one
-				return l.addReferenced(key, blobs)
-			}
-			return l.add(key, kv.InPlaceValue())
-		case pebble.InternalKeyKindDelete, pebble.InternalKeyKindDeleteSized:
+		if l.reference != nil { // only a Set can have one
 			l.complete = true
-		default:
-			err = errNotDirect
+			return l.addReferenced(key, blobs)
 		}
+		err = l.take(key, kv.Kind(), kv.InPlaceValue())
 	}
 	return err
+}
+
+// take adds the next older entry.
+func (l *lookup) take(key []byte, kind pebble.InternalKeyKind, value []byte) error {
+	l.complete = kind != pebble.InternalKeyKindMerge
+	switch kind {
+	case pebble.InternalKeyKindMerge, pebble.InternalKeyKindSet, pebble.InternalKeyKindSetWithDelete:
+		return l.add(key, value)
+	case pebble.InternalKeyKindDelete, pebble.InternalKeyKindDeleteSized:
+		return nil
+	}
+	return errNotDirect
 }
 
 // addReferenced adds a value from a blob file. Its block is not cached: the row cache keeps the rows that are read often.
