@@ -27,6 +27,9 @@ func (e *Engine) runWatched(ctx context.Context, s *Session, planned *plan.Plan,
 	begun := time.Now()
 	res, err := e.runAllowed(ctx, s, planned, p)
 	e.activity.Took(keyspaceIn(planned), planned.Text, time.Since(begun))
+	if ctx.Err() == nil {
+		return res, err
+	}
 	if dberr.Of(err).RowsWritten || err == nil && res.PageState == nil && exec.AgainOf(planned) != exec.AgainReads {
 		return res, err // the client has to know what was written
 	}

@@ -19,6 +19,9 @@ func (b *writeBinder) insert() {
 	} else {
 		b.insertValues(s)
 	}
+	if key := b.t.HiddenKey(); key != nil {
+		b.w.FreshKeys = key.Default == "uuid()" && !slices.Contains(s.Columns, key)
+	}
 	for _, c := range b.t.Columns {
 		if !slices.Contains(s.Columns, c) && (c.Default != "" || b.st.Table.Columns == nil && b.st.Query == nil && c.Kind < schema.Static) {
 			s.Columns, s.Values = append(s.Columns, c), append(s.Values, b.defaultOf(c))

@@ -177,6 +177,9 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 	}
 	b.Root, b.Columns = b.place(b.push(r.node, nil), map[*operators.Shared]bool{}), r.exprs()
 	b.OneRow = b.oneRow()
+	if b.Write != nil {
+		b.Write.One = oneWriteOf(b.Statement)
+	}
 	b.findShuffles(b.Root, nil, false, map[operators.Node]bool{})
 	for i, m := range b.markers {
 		b.plan.Markers = append(b.plan.Markers, b.spec(cmp.Or(st.Markers[i], "p"+strconv.Itoa(i+1)), m.Type))

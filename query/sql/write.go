@@ -67,8 +67,17 @@ type Write struct {
 	// Sweep says that Statics also applies to the partitions that the statement has left without rows.
 	Sweep bool
 
+	// FreshKeys says that an INSERT gives each row a random hidden key.
+	FreshKeys bool
+	// Uses has the columns that the operator's own expressions read, and those of Pinned.
+	Uses eval.Set
+	// One is nil unless the statement has one row, and needs no operators.
+	One *OneWrite
+
 	Returns bool // the statement has RETURNING
 	InSteps bool // RETURNING sees the side effects of Change, so each row is returned before the next is written
+
+	changeUses eval.Set // the columns that Change reads
 }
 
 // RowStatement is a CQL write with an expression for each of its bind parameters.
@@ -108,9 +117,8 @@ func (w *Write) IsBlindUpdate() bool {
 	if w.Kind != "UPDATE" || w.Change == nil || len(w.Where)+len(w.Pinned)+len(w.NewKey) > 0 {
 		return false
 	}
-	used := eval.ColumnsOf(w.Change.Values...)
 	for i, c := range w.Table.Columns {
-		if c.Kind >= schema.Static && used.Has(w.Current[i].Index) {
+		if c.Kind >= schema.Static && w.changeUses.Has(w.Current[i].Index) {
 			return false
 		}
 	}
@@ -169,10 +177,14 @@ func (b *binder) write(st *syntax.Write) relation {
 	narrowWrite(b.plan, wb.t, st.Kind, st.Table.Columns, st.Conflict != nil && st.Set != nil)
 	wb.requireUnmask(returned)
 	wb.requireSelectMasked()
-	kept := wb.w.uses().Or(returned.Without(eval.ColumnsOf(wb.w.Current...)))
+	wb.w.Uses = wb.w.uses()
 	for _, i := range wb.w.Pinned {
-		kept = kept.Or(eval.ColumnsOf(wb.w.Current[i]))
+		wb.w.Uses = wb.w.Uses.Or(eval.ColumnsOf(wb.w.Current[i]))
 	}
+	if wb.w.Change != nil {
+		wb.w.changeUses = eval.ColumnsOf(wb.w.Change.Values...)
+	}
+	kept := wb.w.Uses.Or(returned.Without(eval.ColumnsOf(wb.w.Current...)))
 	wb.w.Input.Input, wb.w.Input.Columns = wb.input, kept.And(operators.Outputs(wb.input))
 	b.readers[wb.w.Input] = 2 // the check and the write: it stays materialized
 	if !b.Explain {

@@ -59,8 +59,8 @@ const NoSnapshot = "too few replicas answered for a snapshot, so the result may 
 
 // Around returns an executor like x on a cluster that wraps its own.
 func (x *Executor) Around(c Cluster) *Executor {
-	other := x.With(c, x.Guardrails())
-	other.rooms = x.rooms
+	other := &Executor{common: x.common, cluster: c}
+	other.guards.Store(x.guards.Load())
 	return other
 }
 
@@ -96,9 +96,9 @@ func WireError(err error) *wire.Error {
 }
 
 // insertNew writes rows that must not exist, in a round for each partition. It counts them.
-func (w *RowWriter) insertNew(writes []coordinator.Write) error {
-	if w.x.buffersAll() {
-		return w.insertRows(writes)
+func (w *RowWriter) insertNew(r *request, writes []coordinator.Write) error {
+	if len(writes) == 1 || w.x.buffersAll() {
+		return w.insertRows(r, writes)
 	}
 	var partitions [][]coordinator.Write
 	places := map[string]int{}
@@ -116,7 +116,7 @@ func (w *RowWriter) insertNew(writes []coordinator.Write) error {
 	}
 	_, err := txn.InParallel(len(partitions), maxRounds, func(i int) error {
 		for rows := range slices.Chunk(partitions[i], most) {
-			if err := w.insertRows(rows); err != nil {
+			if err := w.insertRows(r, rows); err != nil {
 				return err
 			}
 		}
@@ -126,7 +126,7 @@ func (w *RowWriter) insertNew(writes []coordinator.Write) error {
 }
 
 // insertRows writes rows that must not exist, in one transaction.
-func (w *RowWriter) insertRows(writes []coordinator.Write) error {
+func (w *RowWriter) insertRows(r *request, writes []coordinator.Write) error {
 	t, count, rows := writes[0].Table, int64(len(writes)), countRows(writes)
 	writes, err := txn.MergeWrites(writes)
 	if err != nil {
@@ -135,9 +135,6 @@ func (w *RowWriter) insertRows(writes []coordinator.Write) error {
 	if countRows(writes) < rows {
 		return constraints.DuplicateKey(t)
 	}
-	r := request{x: w.x, ctx: context.WithoutCancel(w.ctx), params: &w.params}
-	r.openMemory()
-	defer r.closeMemory()
 	reads := make([]txn.Read, len(writes))
 	for i := range writes {
 		reads[i] = r.readOf(&writes[i])

@@ -80,7 +80,28 @@ func (r *request) commit(t *Txn) error {
 	if !t.readOnly && !r.x.buffers() {
 		r.awaitUnlocked(reads)
 	}
-	decide := func(pages [][]byte, stamp int64) (writes []coordinator.Write, err error) {
+	decide := t.deciding(prebuilt)
+	err = errNeedsTransaction
+	if len(reads) == 1 && (t.byKey || len(t.Reads) == 0) {
+		if err = r.commitAlone(&reads[0], decide); err != nil && r.x.allExist(reads) {
+			err = asInTransaction(err)
+		}
+	}
+	if errors.Is(err, errNeedsTransaction) {
+		err = r.transact(t, reads, decide)
+	}
+	if errors.Is(err, txn.ErrTableGone) && !t.work.BuildsIndex() && r.x.allExist(reads) { // a constraint was dropped
+		err = r.transact(t, reads, decide)
+	}
+	if err == nil && !t.readOnly || txn.MayHaveWritten(err) {
+		r.params.Effects.Note(nil)
+	}
+	return transactionError(err, cmp.Or(t.TooLargeAdvice, splitAdvice))
+}
+
+// deciding returns a function that decides all writes of the transaction. prebuilt are its merged Writes.
+func (t *Txn) deciding(prebuilt []coordinator.Write) constraints.Decide {
+	return func(pages [][]byte, stamp int64) (writes []coordinator.Write, err error) {
 		defer budget.Recover(&err, "evaluating a transaction")
 		if t.Decide != nil {
 			if writes, err = t.Decide(pages[:len(t.Reads)], stamp); err != nil {
@@ -95,22 +116,6 @@ func (r *request) commit(t *Txn) error {
 		}
 		return txn.MergeWrites(writes)
 	}
-	err = errNeedsTransaction
-	if len(reads) == 1 && (t.byKey || len(t.Reads) == 0) {
-		if err = r.commitAlone(reads[0], decide); err != nil && r.x.allExist(reads) {
-			err = asInTransaction(err)
-		}
-	}
-	if errors.Is(err, errNeedsTransaction) {
-		err = r.transact(t, reads, decide)
-	}
-	if errors.Is(err, txn.ErrTableGone) && !t.work.BuildsIndex() && r.x.allExist(reads) { // a constraint was dropped
-		err = r.transact(t, reads, decide)
-	}
-	if err == nil && !t.readOnly || txn.MayHaveWritten(err) {
-		r.params.Effects.Note(nil)
-	}
-	return transactionError(err, cmp.Or(t.TooLargeAdvice, splitAdvice))
 }
 
 // A write waits for lockPatience, which is below the timeouts of drivers, while a SQL transaction has locked its table.
@@ -138,7 +143,7 @@ func (r *request) commitLevel() consistency.Level {
 }
 
 // commitAlone writes one partition as a lightweight transaction does, in rounds that concurrent writes share.
-func (r *request) commitAlone(read txn.Read, decide constraints.Decide) error {
+func (r *request) commitAlone(read *txn.Read, decide constraints.Decide) error {
 	if constraints.NeedsTransaction(r.x.Catalog(), read.Table) {
 		return errNeedsTransaction
 	}
@@ -198,11 +203,15 @@ func (r *request) transact(t *Txn, reads []txn.Read, decide constraints.Decide) 
 
 // readOf reads the rows that a write names, or else its partition's header.
 func (r *request) readOf(w *coordinator.Write) txn.Read {
+	partition := plan.Partition{Token: w.Mutation.Token, Key: w.Mutation.Key}
+	if len(w.Table.Clustering) == 0 {
+		return r.readRows(w.Table, partition)
+	}
 	keys := make([][]byte, len(w.Mutation.Rows))
 	for i, entry := range w.Mutation.Rows {
 		keys[i] = entry.Clustering
 	}
-	return r.readRows(w.Table, plan.Partition{Token: w.Mutation.Token, Key: w.Mutation.Key}, keys...)
+	return r.readRows(w.Table, partition, keys...)
 }
 
 // readRows reads a partition's header and the rows with some clustering keys.
@@ -216,6 +225,7 @@ const splitAdvice = "split it into several transactions, or load the rows with C
 // transactionError gives the errors that only transactions have their codes.
 func transactionError(err error, ifTooLarge string) error {
 	switch {
+	case err == nil:
 	case errors.As(err, new(*txn.Conflict)): // nothing was written, so drivers may send it again
 		return wire.Errorf(wire.CodeOverloaded, "%v", err).WithState("40001")
 	case errors.As(err, new(*txn.TooLarge)):
@@ -240,7 +250,11 @@ func Restamp(m *row.Mutation, stamp int64) (row.Mutation, error) {
 	defer builders.Put(b)
 	defer b.Reset()
 	for _, entry := range m.Rows {
-		if left := row.Shadow(nil, entry.Fragment, header.Covering(entry.Clustering)); len(left) > 0 {
+		left := entry.Fragment
+		if deleted := header.Covering(entry.Clustering); deleted != row.NoDeletion {
+			left = row.Shadow(nil, left, deleted)
+		}
+		if len(left) > 0 {
 			out.Rows = append(out.Rows, row.Entry{Clustering: entry.Clustering, Fragment: restampRow(b, left, stamp)})
 		}
 	}

@@ -27,7 +27,6 @@ type guardedWrite struct {
 
 // conditional is a write with conditions, or a batch of one partition in which some statements have them: all are done, or none.
 type conditional struct {
-	moves     bool // see RowChange
 	r         *request
 	batch     bool
 	items     []guardedWrite
@@ -162,26 +161,39 @@ func (c *conditional) run() (*Result, error) {
 
 // play has the coordinator play the rounds.
 func (c *conditional) play(decide func(page []byte, stamp int64) (*row.Mutation, error)) error {
-	p := c.r.params
-	if err := checkCommitLevel(p.Level); err != nil {
-		return err
-	}
-	serial := p.Serial
-	if serial == consistency.Any { // nobody said
-		serial = consistency.Serial
-	}
-	if !serial.IsSerial() {
-		return invalid("Invalid consistency for conditional update. Must be one of SERIAL or LOCAL_SERIAL")
-	}
-	if err := c.r.guardWriteLevel(); err != nil {
+	if err := c.r.checkRoundLevels(); err != nil {
 		return err
 	}
 	if c.r.x.Catalog().Current(c.table).Transactional() {
 		return c.playInRound(decide)
 	}
-	return c.r.x.cluster.Conditional(c.r.ctx, &txn.ConditionalRequest{
-		Serial: serial, Level: p.Level, Table: c.table, Spec: c.spec(), Trace: c.r.trace, Plain: true, Decide: decide,
+	return c.r.playPlain(txn.Read{Table: c.table, Spec: c.spec()}, decide)
+}
+
+// playPlain runs a lightweight transaction on a table that is not transactional.
+func (r *request) playPlain(read txn.Read, decide func(page []byte, stamp int64) (*row.Mutation, error)) error {
+	return r.x.cluster.Conditional(r.ctx, &txn.ConditionalRequest{
+		Serial: r.serialLevel(), Level: r.params.Level, Table: read.Table, Spec: read.Spec, Trace: r.trace,
+		Plain: true, Decide: decide,
 	})
+}
+
+func (r *request) serialLevel() consistency.Level {
+	if r.params.Serial == consistency.Any { // nobody said
+		return consistency.Serial
+	}
+	return r.params.Serial
+}
+
+// checkRoundLevels checks the consistency levels of a lightweight transaction.
+func (r *request) checkRoundLevels() error {
+	if err := checkCommitLevel(r.params.Level); err != nil {
+		return err
+	}
+	if !r.serialLevel().IsSerial() {
+		return invalid("Invalid consistency for conditional update. Must be one of SERIAL or LOCAL_SERIAL")
+	}
+	return r.guardWriteLevel()
 }
 
 func checkCommitLevel(l consistency.Level) error {

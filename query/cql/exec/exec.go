@@ -162,33 +162,43 @@ const maxReleased = 2 << 20
 
 // Executor runs plans. Safe for concurrent use.
 type Executor struct {
+	*common
 	cluster Cluster
-	node    Cluster   // the one that cluster may wrap, for system tables
-	draft   Draft     // nil: schema changes take effect at once
 	now     nowReader // cluster, when it is one
 	direct  bool      // no transaction or snapshot stands between the executor and the coordinator
+	guards  atomic.Pointer[guards]
+
+	passwords Passwords
+	readCDC   CDCReader
+}
+
+// common is what an executor shares with those that Around makes of it, once or twice for each statement.
+type common struct {
+	*reused
+	node    Cluster // the one that cluster may wrap, for system tables
+	draft   Draft   // nil: schema changes take effect at once
 	system  map[string]*schema.Keyspace
 	sources plan.Sources
 	release string
 	traces  *trace.Recorder // nil: none are kept
-	waiters sync.Pool
 	rooms   *rooms
-	results sync.Pool // of *[]byte: memory of results' rows
-	started starts
 	bulk    chan struct{} // has a value for each round of a bulk write
 
 	bulkLines *turnqueue.Queues // of bulk writes to one partition
 	memory    *budget.Pool
-	guards    atomic.Pointer[guards]
 
 	sequences   sequence.Sequences
 	constraints *constraints.Node
 
-	authorizes bool
-	passwords  Passwords
-
-	readCDC        CDCReader
+	authorizes     bool
 	compileFormula plan.FormulaCompiler
+}
+
+// reused is what all executors of a node share.
+type reused struct {
+	waiters sync.Pool
+	results sync.Pool // of *[]byte: memory of results' rows
+	started starts
 }
 
 // Options of New.
@@ -218,10 +228,10 @@ func New(c Cluster, o Options) *Executor {
 	if err != nil { // the reader above never fails
 		panic(err)
 	}
-	x := &Executor{
-		node:    c,
-		cluster: c, system: systables.Keyspaces(), release: o.ReleaseVersion, memory: o.Memory, rooms: new(rooms),
-		authorizes: o.Authorizes, passwords: o.Passwords, readCDC: o.ReadCDC, compileFormula: o.CompileFormula,
+	x := &Executor{cluster: c, passwords: o.Passwords, readCDC: o.ReadCDC}
+	x.common = &common{
+		node: c, system: systables.Keyspaces(), release: o.ReleaseVersion, memory: o.Memory, rooms: new(rooms),
+		reused: new(reused), authorizes: o.Authorizes, compileFormula: o.CompileFormula,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next, Log: new(plan.LogCounter)},
 	}
 	x.bulk, x.bulkLines = make(chan struct{}, maxBulkRounds), new(turnqueue.Queues)
@@ -280,8 +290,12 @@ func (x *Executor) Catalog() *schema.Catalog {
 
 // Run runs a plan. Errors are *wire.Error.
 func (x *Executor) Run(ctx context.Context, p *plan.Plan, params *Params) (*Result, error) {
-	r := request{x: x, ctx: ctx, plan: p, params: params}
-	defer r.closeMemory()
+	r := x.newRequest(ctx, p, params)
+	if sel, ok := p.Body.(*plan.Select); ok && sel.OneRow() { // it reads nothing ahead
+		defer r.release()
+	} else {
+		defer r.closeMemory()
+	}
 	if err := r.bind(p, params.Values, params.Unset, params.Names); err != nil {
 		return nil, err
 	}
@@ -321,6 +335,22 @@ type request struct {
 	warnings []string // of guardrails
 
 	scratch, retained budget.Meter // of env
+}
+
+var requests = sync.Pool{New: func() any { return new(request) }}
+
+// newRequest returns a request. The caller ends it with release or closeMemory.
+func (x *Executor) newRequest(ctx context.Context, p *plan.Plan, params *Params) *request {
+	r := requests.Get().(*request)
+	r.x, r.ctx, r.plan, r.params = x, ctx, p, params
+	return r
+}
+
+// release is closeMemory for a request that nothing refers to any more.
+func (r *request) release() {
+	r.closeMemory()
+	*r = request{}
+	requests.Put(r)
 }
 
 // traced gives a request that wants it a trace's id, and the span for the engine's own steps.

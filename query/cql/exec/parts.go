@@ -1,6 +1,8 @@
 package exec
 
 import (
+	"context"
+
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
@@ -10,9 +12,8 @@ import (
 
 // With gives an executor like this one on another cluster and with other guardrails: for the SELECTs that are parts of a query of SQL.
 func (x *Executor) With(c Cluster, g *guardrails.Settings) *Executor {
-	other := &Executor{cluster: c, node: x.node, system: x.system, sources: x.sources, release: x.release, traces: x.traces, authorizes: x.authorizes, memory: x.memory}
-	other.rooms, other.bulk, other.bulkLines, other.draft = new(rooms), x.bulk, x.bulkLines, x.draft
-	other.sequences, other.constraints, other.compileFormula = x.sequences, x.constraints, x.compileFormula
+	other := &Executor{common: new(*x.common), cluster: c}
+	other.rooms = new(rooms)
 	other.SetGuardrails(g)
 	return other
 }
@@ -26,8 +27,8 @@ func (x *Executor) WithGuardrails(g *guardrails.Settings) *Executor {
 
 // Bind checks a read that is run elsewhere. It gives its values in the markers' order, and its time in seconds.
 func (x *Executor) Bind(p *plan.Plan, params *Params) (values [][]byte, now int64, err error) {
-	r := request{x: x, plan: p, params: params}
-	defer r.closeMemory()
+	r := x.newRequest(context.Background(), p, params)
+	defer r.release()
 	if err := r.bind(p, params.Values, params.Unset, params.Names); err != nil {
 		return nil, 0, err
 	}

@@ -439,7 +439,7 @@ func partlyWritten(err error, params *Params) error {
 // sendInRounds writes a RowWriter's request to a transactional table: a round for each partition.
 func (w *RowWriter) sendInRounds(r *request, writes []coordinator.Write, rows int64) error {
 	if w.x.buffersAll() {
-		err := r.commit(&Txn{Writes: writes})
+		err := w.buffer(r, writes)
 		w.count(rows, err)
 		return err
 	}
@@ -471,11 +471,19 @@ func (w *RowWriter) sendInRounds(r *request, writes []coordinator.Write, rows in
 	return err
 }
 
+// buffer adds rows to a transaction. No other transaction knows a fresh key, so its row needs neither a lock nor a read.
+func (w *RowWriter) buffer(r *request, writes []coordinator.Write) error {
+	if !w.FreshKeys || constraints.NeedsTransaction(w.x.Catalog(), writes[0].Table) {
+		return r.commit(&Txn{Writes: writes})
+	}
+	return transactionError(r.send(&coordinator.WriteRequest{Level: w.params.Level, Writes: writes}), splitAdvice)
+}
+
 // playInRound is conditional.play on a transactional table.
 func (c *conditional) playInRound(decide func(page []byte, stamp int64) (*row.Mutation, error)) error {
 	r := c.r
 	return r.commit(&Txn{
-		Reads: []txn.Read{{Table: c.table, Spec: c.spec()}}, byKey: !c.moves,
+		Reads: []txn.Read{{Table: c.table, Spec: c.spec()}}, byKey: true,
 		Decide: func(pages [][]byte, stamp int64) ([]coordinator.Write, error) {
 			r.beginEvaluation(stamp)
 			for i := range c.items {

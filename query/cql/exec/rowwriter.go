@@ -54,6 +54,8 @@ type RowWriter struct {
 	Ordered bool
 	// Unique makes Write fail for a row that exists. It requires a transactional table.
 	Unique bool
+	// FreshKeys says that the rows of Write have random keys that the node has just made.
+	FreshKeys bool
 
 	x       *Executor
 	ctx     context.Context
@@ -62,10 +64,12 @@ type RowWriter struct {
 	warn    func([]string)
 	builder request // of the mutations of Check and Write
 
+	uncancelled context.Context // of the requests that are sent
+
 	pending []coordinator.Write
 	rows    int // in pending
 	bytes   int
-	slots   chan struct{}
+	slots   chan struct{} // nil until the first flush
 	sending sync.WaitGroup
 	failure atomic.Pointer[error] // the first of any request
 
@@ -79,11 +83,8 @@ type RowWriter struct {
 // NewRowWriter returns a writer with the consistency levels, timestamp and identity of params. warn receives the
 // warnings of guardrails, from any goroutine.
 func (x *Executor) NewRowWriter(ctx context.Context, params *Params, warn func([]string)) *RowWriter {
-	w := &RowWriter{x: x, ctx: ctx, warn: warn, slots: make(chan struct{}, maxRequests),
-		changes: semaphore.NewWeighted(allChanges)}
-	if x.buffers() { // a buffer orders writes as they arrive
-		w.slots = make(chan struct{}, 1)
-	}
+	w := rowWriters.Get().(*RowWriter)
+	w.x, w.ctx, w.uncancelled, w.warn = x, ctx, context.WithoutCancel(ctx), warn
 	w.params = Params{
 		Level: params.Level, Serial: params.Serial, Timestamp: params.Timestamp, Identity: params.Identity, Effects: params.Effects,
 	}
@@ -91,11 +92,21 @@ func (x *Executor) NewRowWriter(ctx context.Context, params *Params, warn func([
 	return w
 }
 
+var rowWriters = sync.Pool{New: func() any { return &RowWriter{changes: semaphore.NewWeighted(allChanges)} }}
+
+// Release lets another statement use the writer's memory. It is optional. REQUIRES: Close and all changes have succeeded.
+func (w *RowWriter) Release() {
+	*w = RowWriter{changes: w.changes}
+	rowWriters.Put(w)
+}
+
 // Default evaluates an expression of plan.DefaultOf.
 func (w *RowWriter) Default(e *plan.Expr) ([]byte, error) {
-	memory := budget.NewMeter(w.ctx, w.x.memory)
-	defer memory.Reset()
-	return e.Eval(&plan.Env{Sources: &w.x.sources, Now: w.x.cluster.Seconds(), Scratch: memory, Retained: memory})
+	r := w.x.newRequest(w.ctx, nil, &w.params)
+	defer r.release()
+	r.openMemory()
+	r.env.Sources, r.env.Now = &w.x.sources, w.x.cluster.Seconds()
+	return e.Eval(&r.env)
 }
 
 // build appends the mutations of a row.
@@ -156,41 +167,69 @@ func (w *RowWriter) err() error {
 }
 
 // flush starts a request for the pending rows.
-func (w *RowWriter) flush() error { return w.flushOn(w.sending.Go) }
-
-// flushOn is flush that has start run the request.
-func (w *RowWriter) flushOn(start func(func())) error {
-	writes, rows, bytes := w.pending, int64(w.rows), w.bytes
-	w.pending, w.rows, w.bytes = make([]coordinator.Write, 0, rows), 0, 0
-	if err := w.err(); err != nil || rows == 0 {
+func (w *RowWriter) flush() error {
+	if w.slots == nil && w.x.buffers() { // a buffer orders writes as they arrive
+		w.slots = make(chan struct{}, 1)
+	} else if w.slots == nil {
+		w.slots = make(chan struct{}, maxRequests)
+	}
+	next, err := w.takePending()
+	if err != nil {
 		return err
 	}
-	select {
-	case w.slots <- struct{}{}:
-	case <-w.ctx.Done():
-	}
-	if w.ctx.Err() != nil {
-		return context.Cause(w.ctx)
-	}
-	if len(writes) > 0 {
-		if err := w.checkPlanned(writes); err != nil {
-			return err
-		}
-		if w.x.Catalog().Current(writes[0].Table).Transactional() { // rounds give the timestamps, so the later row has to come later
-			w.sending.Wait()
-			if err := w.err(); err != nil {
-				return err
-			}
-		}
-	}
-	statement := w.builder.statement()
-	start(func() {
+	w.pending = make([]coordinator.Write, 0, next.rows)
+	w.sending.Go(func() {
 		defer func() { <-w.slots }()
-		if err := w.send(writes, rows, bytes, statement); err != nil {
-			w.failure.CompareAndSwap(nil, new(w.rowsError(err)))
-		}
+		w.deliver(next)
 	})
 	return nil
+}
+
+// rowRequest is the rows of one request.
+type rowRequest struct {
+	writes    []coordinator.Write
+	rows      int64
+	bytes     int
+	statement string
+}
+
+// takePending returns the pending rows once they may be sent. It takes a slot, if the writer has any.
+func (w *RowWriter) takePending() (rowRequest, error) {
+	next := rowRequest{w.pending, int64(w.rows), w.bytes, w.builder.statement()}
+	w.pending, w.rows, w.bytes = nil, 0, 0
+	if err := w.err(); err != nil || next.rows == 0 {
+		return next, err
+	}
+	if w.slots != nil {
+		select {
+		case w.slots <- struct{}{}:
+		case <-w.ctx.Done():
+		}
+	}
+	if w.ctx.Err() != nil {
+		return next, context.Cause(w.ctx)
+	}
+	if len(next.writes) == 0 {
+		return next, nil
+	}
+	if err := w.checkPlanned(next.writes); err != nil {
+		return next, err
+	}
+	if w.x.Catalog().Current(next.writes[0].Table).Transactional() { // rounds give the timestamps, so the later row has to come later
+		w.sending.Wait()
+	}
+	return next, w.err()
+}
+
+// deliver sends a request, and records its failure.
+func (w *RowWriter) deliver(next rowRequest) {
+	r := w.x.newRequest(w.uncancelled, nil, &w.params)
+	if err := w.send(r, next); err != nil {
+		r.closeMemory()
+		w.failure.CompareAndSwap(nil, new(w.rowsError(err)))
+		return
+	}
+	r.release()
 }
 
 // checkPlanned stops a statement whose table was altered before it sends more rows. The coordinator would refuse them,
@@ -214,22 +253,21 @@ func (w *RowWriter) rowsError(err error) error {
 	return ClientError(err)
 }
 
-func (w *RowWriter) send(writes []coordinator.Write, rows int64, bytes int, statement string) (err error) {
+func (w *RowWriter) send(r *request, next rowRequest) (err error) {
 	defer budget.Recover(&err, "writing rows")
-	memory := budget.NewMeter(w.ctx, w.x.memory)
-	defer memory.Reset()
-	if err := memory.Charge(mutationCopies * bytes); err != nil {
+	writes, rows, statement := next.writes, next.rows, next.statement
+	r.openMemory()
+	if err := r.retained.Charge(mutationCopies * next.bytes); err != nil {
 		return plan.MemoryError(err)
 	}
 	if w.Unique && len(writes) > 0 {
-		return w.insertNew(writes)
+		return w.insertNew(r, writes)
 	}
 	if writes, err = txn.MergeWrites(writes); err != nil {
 		return err
 	}
-	r := request{x: w.x, ctx: context.WithoutCancel(w.ctx), params: &w.params}
 	if len(writes) > 0 && w.x.Catalog().Current(writes[0].Table).Transactional() {
-		return w.sendInRounds(&r, writes, rows)
+		return w.sendInRounds(r, writes, rows)
 	}
 	err = w.whileOverloaded(func() error {
 		req := &coordinator.WriteRequest{Level: w.params.Level, Kind: coordinator.WriteUnloggedBatch, Writes: writes, Statement: statement}
@@ -239,7 +277,7 @@ func (w *RowWriter) send(writes []coordinator.Write, rows int64, bytes int, stat
 		return r.send(req)
 	})
 	if errors.As(err, new(*view.SchemaChanged)) && w.x.Catalog().Current(writes[0].Table).Transactional() {
-		return w.sendInRounds(&r, writes, rows)
+		return w.sendInRounds(r, writes, rows)
 	}
 	w.count(rows, err)
 	return err
@@ -249,7 +287,7 @@ func (w *RowWriter) send(writes []coordinator.Write, rows int64, bytes int, stat
 func (w *RowWriter) whileOverloaded(try func() error) error {
 	for refusals := 0; ; refusals++ {
 		err := try()
-		if refusals == maxRefusals || !errors.As(err, new(*coordinator.Overloaded)) {
+		if err == nil || refusals == maxRefusals || !errors.As(err, new(*coordinator.Overloaded)) {
 			return err
 		}
 		select {
@@ -270,9 +308,12 @@ func (w *RowWriter) count(rows int64, err error) {
 	}
 }
 
-// Close sends the pending rows, waits for all requests, and returns the first error among them.
+// Close sends the pending rows, waits for all requests, and returns the first error among them. No Write may follow.
 func (w *RowWriter) Close() error {
-	err := w.flushOn(func(send func()) { send() })
+	last, err := w.takePending()
+	if err == nil && last.rows > 0 {
+		w.deliver(last)
+	}
 	w.sending.Wait()
 	if failed := w.err(); failed != nil {
 		return failed

@@ -21,7 +21,8 @@ import (
 
 // conn is one client. Its messages are answered one after the other.
 type conn struct {
-	ctx context.Context // of its messages
+	ctx     context.Context // of the connection
+	current context.Context // of its messages, until one is cancelled; nil before the first
 
 	*pgproto3.Backend
 	server  *Server
@@ -29,7 +30,7 @@ type conn struct {
 	pid     int32                                   // its key in Server.conns; 0 before the login
 	secret  [4]byte                                 // a CancelRequest must have it
 	role    string                                  // of the login; other connections read it
-	cancel  atomic.Pointer[context.CancelCauseFunc] // of the message at hand
+	cancel  atomic.Pointer[context.CancelCauseFunc] // ends current
 	broken  error                                   // of a write
 	unsent  int                                     // about the bytes that wait for a flush
 	between bool                                    // it is receiving its next request
@@ -40,6 +41,10 @@ type conn struct {
 
 	statements map[string]*statement
 	portals    portals
+
+	// Send encodes a message at once, so these are used again.
+	readiness  pgproto3.ReadyForQuery
+	completion pgproto3.CommandComplete
 
 	arrived   metrics.Instant   // when the current statement began
 	warned    metrics.Instant   // arrived of the last statement that warnOfNanoseconds has warned
@@ -128,7 +133,8 @@ func (c *conn) flush() error {
 // ready sends ReadyForQuery.
 func (c *conn) ready() error {
 	c.report()
-	c.Send(&pgproto3.ReadyForQuery{TxStatus: c.status()})
+	c.readiness.TxStatus = c.status()
+	c.Send(&c.readiness)
 	return c.flush()
 }
 
@@ -168,6 +174,7 @@ func (c *conn) receive(idle bool) (pgproto3.FrontendMessage, error) {
 }
 
 func (c *conn) serve() error {
+	defer c.interrupt() // the server's context refers to current until then
 	var ahead pgproto3.FrontendMessage
 	for failed, idle := false, true; ; { // after an error, messages are skipped up to a Sync
 		m, err := ahead, error(nil)
@@ -234,17 +241,27 @@ func (c *conn) handle(m pgproto3.FrontendMessage) (failed error) {
 			failed = sqlstate.With(sqlstate.InternalError, budget.Panicked(c.server.Logger, p, "answering a PostgreSQL message"))
 		}
 	}()
-	ctx, cancel := context.WithCancelCause(c.ctx)
-	defer cancel(nil)
-	c.cancel.Store(&cancel)
+	defer c.portals.recycle()
+	ctx := c.messageContext()
 	if c.mayWait(m) {
-		defer c.socket.watch(cancel)()
+		c.socket.watch(*c.cancel.Load())
+		defer c.socket.unwatch()
 	}
 	switch m.(type) {
 	case *pgproto3.Query, *pgproto3.Parse, *pgproto3.Execute:
 		sched.Admit(ctx, sched.StatementSize)
 	}
 	return c.answer(ctx, m)
+}
+
+// messageContext returns a context that no cancellation before this call has ended.
+func (c *conn) messageContext() context.Context {
+	if c.current == nil || c.current.Err() != nil {
+		ctx, cancel := context.WithCancelCause(c.ctx)
+		c.current = ctx
+		c.cancel.Store(&cancel)
+	}
+	return c.current
 }
 
 // mayWait reports whether answering a message can take long.

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // execute runs a portal, and sends at most so many rows; 0: all.
@@ -83,7 +84,7 @@ func (c *conn) runWithoutRows(ctx context.Context, p *portal) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return tagOf(p.plan, res)
+	return tagOf(p.plan, res), nil
 }
 
 // advance takes at most so many rows of a query, and returns how many there were. It sends them in the formats of the
@@ -126,7 +127,10 @@ func (c *conn) advance(ctx context.Context, p *portal, most int64, to *portal) (
 	return n, nil
 }
 
-func (c *conn) complete(tag string) { c.Send(&pgproto3.CommandComplete{CommandTag: []byte(tag)}) }
+func (c *conn) complete(tag string) {
+	c.completion.CommandTag = append(c.completion.CommandTag[:0], tag...)
+	c.Send(&c.completion)
+}
 
 // completeOrSuspend ends the rows of a portal. As in PostgreSQL, a portal that has sent as many rows as were asked for
 // is suspended, even if they were its last.
@@ -154,24 +158,21 @@ func countedTag(p *plan.Plan, n int64) string {
 }
 
 // tagOf counts a write of CQL as one row, and as none where its condition didn't hold.
-func tagOf(p *plan.Plan, res *query.Result) (string, error) {
+func tagOf(p *plan.Plan, res *query.Result) string {
 	if res.Tag != "" {
-		return res.Tag, nil
+		return res.Tag
 	}
 	switch p.Body.(type) {
 	case *plan.Write, *plan.Batch, plan.SQL:
 	default:
-		return p.Kind, nil
+		return p.Kind
 	}
 	if res.Kind == query.ResultSchemaChange || !slices.Contains([]string{"INSERT", "UPDATE", "DELETE", "BATCH"}, p.Kind) {
-		return p.Kind, nil
+		return p.Kind
 	}
 	if res.RowCount == 0 {
-		return countedTag(p, 1), nil
+		return countedTag(p, 1)
 	}
-	columns, err := vectors(res) // [applied], or the number of rows that SQL has written
-	if err != nil {
-		return "", err
-	}
-	return countedTag(p, columns[0].I[0]), nil
+	// The first value is [applied], or the number of rows that SQL has written.
+	return countedTag(p, types.Integer(res.Rows[4:][:types.Int32(res.Rows[:4])]))
 }

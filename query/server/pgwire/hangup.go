@@ -23,8 +23,14 @@ var errClientGone = errorf("08006", "the statement was cancelled because the cli
 // so it reads ahead, and keeps the bytes for later calls of Read.
 type watchedSocket struct {
 	net.Conn
-	ahead   bytes.Buffer
-	unwatch func() // the stop of the last watch; it may be called twice
+	ahead bytes.Buffer
+
+	// One timer serves all watches. It is left running, since setting it for each message would wake other threads.
+	mu      sync.Mutex
+	timer   *time.Timer   // nil unless it is running
+	gone    func(error)   // nil between watches
+	since   time.Time     // when the watch began
+	reading chan struct{} // nil unless the watch reads ahead; closed when that read has ended
 }
 
 func (s *watchedSocket) Read(p []byte) (int, error) {
@@ -34,23 +40,51 @@ func (s *watchedSocket) Read(p []byte) (int, error) {
 	return s.Conn.Read(p)
 }
 
-// watch calls gone if the connection ends before stop is called. The caller must not read until stop has returned.
-func (s *watchedSocket) watch(gone func(error)) (stop func()) {
-	done := make(chan struct{})
-	timer := time.AfterFunc(watchAfter, func() {
-		defer close(done)
-		_, err := io.CopyN(&s.ahead, s.Conn, int64(maxReadAhead-s.ahead.Len()))
-		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-			gone(errClientGone)
-		}
-	})
-	s.unwatch = sync.OnceFunc(func() {
-		if timer.Stop() {
-			return
-		}
+// watch calls gone if the connection ends before unwatch is called. The caller must not read until that has returned.
+func (s *watchedSocket) watch(gone func(error)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.gone, s.since = gone, time.Now(); s.timer == nil {
+		s.timer = time.AfterFunc(watchAfter, s.readAhead)
+	}
+}
+
+// readAhead runs on the timer's goroutine.
+func (s *watchedSocket) readAhead() {
+	gone, reading := s.beginReading()
+	if gone == nil {
+		return
+	}
+	defer close(reading)
+	_, err := io.CopyN(&s.ahead, s.Conn, int64(maxReadAhead-s.ahead.Len()))
+	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+		gone(errClientGone)
+	}
+}
+
+// beginReading returns nil unless a watch has lasted for watchAfter.
+func (s *watchedSocket) beginReading() (gone func(error), reading chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if left := watchAfter - time.Since(s.since); s.gone != nil && left > 0 {
+		s.timer.Reset(left)
+		return nil, nil
+	}
+	if s.timer = nil; s.gone != nil {
+		s.reading = make(chan struct{})
+	}
+	return s.gone, s.reading
+}
+
+// unwatch ends the watch, if there is one.
+func (s *watchedSocket) unwatch() {
+	s.mu.Lock()
+	reading := s.reading
+	s.gone, s.reading = nil, nil
+	s.mu.Unlock()
+	if reading != nil {
 		_ = s.SetReadDeadline(time.Now()) // fails only on a closed socket, whose read has ended too
-		<-done
+		<-reading
 		_ = s.SetReadDeadline(time.Time{})
-	})
-	return s.unwatch
+	}
 }

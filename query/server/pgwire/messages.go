@@ -85,9 +85,11 @@ func (c *conn) handleBind(ctx context.Context, m *pgproto3.Bind) error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.bind(ctx, st, m); err != nil {
+	p, err := c.bind(ctx, st, m)
+	if err != nil {
 		return err
 	}
+	p.reusable = st.leavesNothing() && p.leavesNothing()
 	c.Send(&pgproto3.BindComplete{})
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 // portal is a statement with its values, and how far its rows are sent.
 type portal struct {
 	*statement
+	own      statement // the copy that bind makes
 	params   query.Params
 	formats  []int16
 	number   int64 // in the order in which the connection has opened its portals
@@ -36,6 +37,7 @@ type portal struct {
 	drained   bool  // the engine has no more rows
 	finished  bool  // the client has asked for more than there was, or has the result of a statement without rows
 	failed    bool
+	reusable  bool // nothing refers to it once it is closed and its message is answered
 }
 
 // formatOf reads a list of formats: none is text for all, one is that for all.
@@ -88,7 +90,9 @@ func (c *conn) bind(ctx context.Context, st *statement, m *pgproto3.Bind) (*port
 			return nil, err
 		}
 	}
-	p := &portal{statement: new(*st), formats: slices.Clone(m.ResultFormatCodes), retained: st.cost()}
+	p := c.portals.blank()
+	p.own, p.statement = *st, &p.own
+	p.formats, p.retained = append(p.formats, m.ResultFormatCodes...), st.cost()
 	if st.query != nil {
 		p.query = new(*st.query)
 		planned = p.query
@@ -107,6 +111,7 @@ func (c *conn) bind(ctx context.Context, st *statement, m *pgproto3.Bind) (*port
 
 func (c *conn) bindValues(p *portal, st *statement, m *pgproto3.Bind) error {
 	defer c.message.ReleaseTo(c.message.Used())
+	p.params.Values = slices.Grow(p.params.Values, len(st.places))
 	for i, at := range st.places {
 		size := types.ParseBytes(st.plan.Markers[i].Type, m.Parameters[at]) + arrayBytes(m.Parameters[at], st.oids[at])
 		if err := c.charge(size); err != nil {
@@ -131,6 +136,33 @@ type portals struct {
 	memory *budget.Account
 	byName map[string]*portal
 	opened int64
+	closed *portal // the last reusable one that the message at hand has closed, or nil
+	spare  *portal // an empty one, or nil
+}
+
+// blank returns an empty portal.
+func (ps *portals) blank() (p *portal) {
+	if p, ps.spare = ps.spare, nil; p == nil {
+		p = new(portal)
+	}
+	return p
+}
+
+// recycle runs between two messages.
+func (ps *portals) recycle() {
+	if p := ps.closed; p != nil {
+		*p = portal{formats: p.formats[:0]}
+		ps.closed, ps.spare = nil, p
+	}
+}
+
+// leavesNothing reports whether a statement keeps no reference to its portal. A cursor does, and CQL may read ahead.
+func (st *statement) leavesNothing() bool {
+	if st.plan == nil {
+		return st.command != nil && (st.command.Verb == "BEGIN" || st.command.Verb == "COMMIT")
+	}
+	_, isSQL := st.plan.Body.(plan.SQL)
+	return isSQL && !isCopy(st.plan)
 }
 
 func (ps *portals) Opened() int64 { return ps.opened }
@@ -178,7 +210,9 @@ func (ps *portals) close(name string) {
 	if p := ps.byName[name]; p != nil {
 		ps.engine.Abandon(p.params.PageState)
 		ps.memory.Release(p.retained)
-		p.sees.Release()
+		if p.sees.Release(); p.reusable {
+			ps.closed = p
+		}
 	}
 	delete(ps.byName, name)
 }

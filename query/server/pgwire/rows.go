@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/pgcatalog"
@@ -30,13 +31,32 @@ func (c *conn) describe(p *portal) {
 		c.Send(&pgproto3.NoData{})
 		return
 	}
+	d := p.described
+	if d == nil || p.plan == nil {
+		d = new(description)
+	}
+	if d.plan == nil || d.plan != p.plan {
+		d.plan, d.Fields = p.plan, fieldsOf(p.statement)
+	}
+	for i := range d.Fields {
+		d.Fields[i].Format = formatOf(p.formats, i)
+	}
+	c.Send(&d.RowDescription)
+}
+
+// description has the columns of a statement under one plan. libpq asks for them with each execution.
+type description struct {
+	pgproto3.RowDescription
+	plan *plan.Plan
+}
+
+func fieldsOf(p *statement) (fields []pgproto3.FieldDescription) {
 	var origins []sql.Origin
 	if p.plan != nil {
 		if body, ok := p.plan.Body.(*sql.Statement); ok {
 			origins = body.Origins()
 		}
 	}
-	d := &pgproto3.RowDescription{}
 	for i, col := range p.columns {
 		oid, modifier := oidOf(col.Type), int32(-1)
 		var table uint32
@@ -45,12 +65,12 @@ func (c *conn) describe(p *portal) {
 			oid, modifier = declaredType(origins[i].Column, oid)
 			table, number = pgcatalog.Attribute(p.plan.Catalog, p.plan.Settings, origins[i].Table, origins[i].Column)
 		}
-		d.Fields = append(d.Fields, pgproto3.FieldDescription{
+		fields = append(fields, pgproto3.FieldDescription{
 			Name: []byte(plain(col.Name)), DataTypeOID: oid, DataTypeSize: cmp.Or(typeSizes[oid], -1), TypeModifier: modifier,
-			Format: formatOf(p.formats, i), TableOID: table, TableAttributeNumber: number,
+			TableOID: table, TableAttributeNumber: number,
 		})
 	}
-	c.Send(d)
+	return fields
 }
 
 // declaredType returns the OID and the modifier of a column whose values travel as the type with an OID. A modifier
@@ -75,7 +95,7 @@ func declaredType(c *schema.Column, oid uint32) (uint32, int32) {
 }
 
 func vectors(res *query.Result) ([]*eval.Vector, error) {
-	var of []*types.Type
+	of := make([]*types.Type, 0, 16)
 	for _, col := range res.Columns {
 		of = append(of, col.Type)
 	}

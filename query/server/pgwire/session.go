@@ -267,8 +267,8 @@ func (s *Session) runPlan(ctx context.Context, p *portal, most int) (more bool, 
 	case res.Kind == query.ResultSchemaChange:
 		r.Kind = res.Kind
 	}
-	r.Tag, err = tagOf(p.plan, res)
-	return false, err
+	r.Tag = tagOf(p.plan, res)
+	return false, nil
 }
 
 // reply collects what a Session's connection sends for one page.

@@ -35,6 +35,8 @@ type statement struct {
 	keyspace string
 	language query.Language
 
+	described *description // shared with its portals; nil unless the connection keeps the statement
+
 	bytes   int
 	charged int64 // to conn.kept
 }
@@ -172,7 +174,7 @@ func (c *conn) keep(name string, st *statement) error {
 	if err := c.retain(st.cost()); err != nil {
 		return err
 	}
-	st.charged = st.cost()
+	st.charged, st.described = st.cost(), new(description)
 	c.statements[name] = st
 	return nil
 }

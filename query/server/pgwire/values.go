@@ -1,10 +1,12 @@
 package pgwire
 
 import (
+	"bytes"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"regexp"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -96,6 +98,9 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, zone *time.Loc
 	if b == nil {
 		return nil, nil
 	}
+	if value := decodeInteger(b, oid, format, to); value != nil {
+		return value, nil
+	}
 	element := func(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error) {
 		return decodeIn(b, oid, format, to, zone)
 	}
@@ -128,6 +133,26 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, zone *time.Loc
 		return nil, fmt.Errorf("a parameter of type %s cannot be converted to %s", from, to)
 	}
 	return value, err
+}
+
+// decodeInteger returns nil unless a parameter is a plainly written integer or bigint, for a marker of the same type.
+func decodeInteger(b []byte, oid uint32, format int16, to *types.Type) []byte {
+	const longest = len("-9223372036854775808")
+	size := 8
+	if oid == pgtype.Int4OID && to == types.IntType {
+		size = 4
+	} else if oid != pgtype.Int8OID || to != types.BigintType {
+		return nil
+	}
+	if format == pgproto3.BinaryFormat && len(b) == size {
+		return bytes.Clone(b)
+	}
+	if format == pgproto3.TextFormat && len(b) <= longest {
+		if n, err := strconv.ParseInt(string(b), 10, 8*size); err == nil {
+			return types.AppendInt64(nil, n)[8-size:]
+		}
+	}
+	return nil
 }
 
 var wholeNumber = regexp.MustCompile(`^\s*[-+]?\d+\s*$`)

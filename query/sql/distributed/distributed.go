@@ -188,6 +188,9 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 	if q.Groups && !r.exec.Guardrails().GroupBy {
 		return nil, errors.New("guardrail group_by violated: GROUP BY is not allowed (group_by_enabled)")
 	}
+	if key, ok := q.isOneWrite(params); ok {
+		return q.writeOne(ctx, key)
+	}
 	if err := q.fixPeriods(ctx); err != nil {
 		return nil, err
 	}

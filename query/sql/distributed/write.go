@@ -30,7 +30,8 @@ type writing struct {
 // runWrite runs an INSERT, UPDATE or DELETE. Whatever it fails with says how many rows were written.
 func (q *query) runWrite(ctx context.Context, x *eval.Run, run func()) {
 	q.writer = q.exec.NewRowWriter(ctx, &q.params, q.warnings.add)
-	q.writer.Ordered, q.writer.Unique = q.Statement.Write.Ordered, q.Statement.Write.Unique
+	w := q.Statement.Write
+	q.writer.Ordered, q.writer.Unique, q.writer.FreshKeys = w.Ordered, w.Unique, w.FreshKeys
 	if err := q.guard(run); err != nil {
 		x.Pace.Wait(func() { _ = q.writer.Close() }) // its error is err, or came later
 		eval.Fail(q.writer.Report(wireError(err)))
@@ -111,10 +112,21 @@ func (q *query) writeByKey(x *eval.Run, s *sql.RowStatement, b *eval.Batch) {
 	q.affected = eval.Decode(res.Rows, 1, []*types.Type{types.BigintType})[0].I[0]
 }
 
+// valuesAt encodes the values of a row, into one piece of memory unless a decimal is long.
 func valuesAt(columns []*eval.Vector, i int) [][]byte {
-	values := make([][]byte, len(columns))
+	const lengthBytes, numberBytes = 4, 8
+	size := 0
+	for _, v := range columns {
+		if size += lengthBytes + numberBytes; v.Class == eval.Strings {
+			size += len(v.S[i])
+		}
+	}
+	values, all := make([][]byte, len(columns)), make([]byte, 0, size)
 	for c, v := range columns {
-		values[c] = v.Value(i)
+		if start := len(all) + lengthBytes; !v.Null[i] {
+			all = v.AppendElement(all, i)
+			values[c] = slices.Clip(all[start:])
+		}
 	}
 	return values
 }
@@ -192,11 +204,16 @@ func (q *query) insert(x *eval.Run, w *sql.Write, b *eval.Batch) *eval.Batch {
 				eval.Check(unplaced(q.writer.Write(exec.Bound{Plan: w.Blind.Plan, Values: valuesAt(values, i)})))
 			}
 		})
-		for i := 0; i < len(values) && w.Returns; i++ {
-			written.Put(w.Current[slices.Index(w.Table.Columns, w.Blind.Columns[i])].Index, values[i])
-		}
+		putInserted(w, written, values)
 	})
 	return written
+}
+
+// putInserted gives RETURNING the values of a blind write.
+func putInserted(w *sql.Write, b *eval.Batch, values []*eval.Vector) {
+	for i := 0; i < len(values) && w.Returns; i++ {
+		b.Put(w.Current[slices.Index(w.Table.Columns, w.Blind.Columns[i])].Index, values[i])
+	}
 }
 
 // rowPicker picks the rows of a sql.Write's input that get a transaction.

@@ -51,7 +51,7 @@ func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set
 				for j := 0; j < len(lane) && failure.Load() == nil; j++ {
 					i := lane[j]
 					c := &rowChange{Write: w, x: own, input: rows.Slice(i, i+1), key: rows.keys[i], need: need, effects: effects}
-					results[i] = c.run(q.writer, rows.sweeping, sought)
+					results[i] = c.run(q.writer, exec.RowChange{Uncounted: rows.sweeping, Sought: sought})
 					for _, v := range results[i] {
 						eval.Check(memory.Charge(2 * len(v)))
 					}
@@ -106,6 +106,7 @@ type rowChange struct {
 	gone  bool // that row was deleted before the last decision
 
 	// effects keeps the side effects of two rows from interleaving. The wait for a mutex would stop a simulation's clock.
+	// It is nil if the statement has one row.
 	effects chan struct{}
 
 	result [][]byte // of the last decision: the needed values of Current; nil: the row is left as it is
@@ -113,20 +114,22 @@ type rowChange struct {
 
 func (c *rowChange) onlyStatics() bool { return len(c.key) < len(c.Key.Values) }
 
-func (c *rowChange) run(writer *exec.RowWriter, uncounted, sought bool) [][]byte {
+// run completes a change with the row's key, and returns result.
+func (c *rowChange) run(writer *exec.RowWriter, change exec.RowChange) [][]byte {
+	change.RowDecider, change.Moves = c, c.NewKey != nil
 	own := c.key
 	c.findHolder(writer, own)
 	for {
-		key := exec.Bound{Plan: c.Key.Plan, Values: c.key}
+		change.Key = exec.Bound{Plan: c.Key.Plan, Values: c.key}
 		if c.onlyStatics() {
-			key.Plan = c.Partition.Plan
+			change.Key.Plan = c.Partition.Plan
 		}
-		_, err := writer.Change(exec.RowChange{Key: key, Decide: c.decide, Uncounted: uncounted, Moves: c.NewKey != nil, Sought: sought})
+		_, err := writer.Change(change)
 		// Another client may have taken or given up the values of ON CONFLICT since their holder was looked up.
 		switch {
 		case err == nil && c.gone:
 			c.findHolder(writer, own)
-		case sqlstate.Of(err) == sqlstate.UniqueViolation && !c.held && c.findHolder(writer, own):
+		case err != nil && sqlstate.Of(err) == sqlstate.UniqueViolation && !c.held && c.findHolder(writer, own):
 		default:
 			eval.Check(unplaced(err))
 			return c.result
@@ -148,8 +151,30 @@ func (c *rowChange) findHolder(writer *exec.RowWriter, own [][]byte) (found bool
 	return c.held
 }
 
-// decide evaluates the statement for the row as the transaction has read it.
-func (c *rowChange) decide(current *plan.Row, exists bool) (b exec.Bound, err error) {
+// rowOf returns the input with the current values that the statement's expressions read.
+func (c *rowChange) rowOf(current *plan.Row) *eval.Batch {
+	row := &eval.Batch{N: 1, Cols: slices.Clone(c.input.Cols)}
+	for i, column := range c.Table.Columns {
+		if e := c.Current[i]; c.Uses.Has(e.Index) {
+			row.Put(e.Index, eval.ValueOf(e.Type, current.Value(i, column)))
+		}
+	}
+	return row
+}
+
+// Matches implements exec.RowDecider.
+func (c *rowChange) Matches(current *plan.Row) (matches bool, err error) {
+	defer func() { err = unplaced(err) }()
+	defer eval.Catch(&err)
+	return c.Where == nil || c.meetsWhere(c.rowOf(current)), nil
+}
+
+func (c *rowChange) meetsWhere(row *eval.Batch) bool {
+	return c.Where == nil || len(c.x.Passing(c.Where, row)) > 0
+}
+
+// Decide evaluates the statement for the row as the transaction has read it.
+func (c *rowChange) Decide(current *plan.Row, exists bool) (b exec.Bound, err error) {
 	defer func() { err = unplaced(err) }()
 	defer eval.Catch(&err)
 	c.result, c.gone = nil, c.held && !exists
@@ -168,17 +193,12 @@ func (c *rowChange) decide(current *plan.Row, exists bool) (b exec.Bound, err er
 	case s == nil:
 		return b, nil
 	}
-	row := &eval.Batch{N: 1, Cols: slices.Clone(c.input.Cols)}
-	values := make([][]byte, len(c.Current))
-	for i, column := range c.Table.Columns {
-		values[i] = current.Value(i, column)
-		row.Put(c.Current[i].Index, eval.ValueOf(c.Current[i].Type, values[i]))
-	}
+	row := c.rowOf(current)
 	if exists && !c.stillMatches(row) {
 		return b, nil
 	}
 	b.Plan = s.Plan
-	if eval.AnyEffects(s.Values...) || eval.AnyEffects(c.NewKey...) {
+	if c.effects != nil && (eval.AnyEffects(s.Values...) || eval.AnyEffects(c.NewKey...)) {
 		c.effects <- struct{}{}
 		defer func() { <-c.effects }()
 	}
@@ -186,6 +206,16 @@ func (c *rowChange) decide(current *plan.Row, exists bool) (b exec.Bound, err er
 		b.NewKey = c.newKey(row)
 	}
 	c.x.Evaluate(s.Values, row, func(computed []*eval.Vector) { b.Values = valuesAt(computed, 0) })
+	c.result = c.neededOf(current, s, &b)
+	return b, nil
+}
+
+// neededOf returns the needed values of a row after a write. The list is never nil.
+func (c *rowChange) neededOf(current *plan.Row, s *sql.RowStatement, b *exec.Bound) [][]byte {
+	if c.need.Empty() {
+		return [][]byte{}
+	}
+	values := make([][]byte, len(c.Current))
 	for i, column := range c.Table.Columns {
 		if !c.need.Has(c.Current[i].Index) {
 			values[i] = nil
@@ -194,11 +224,10 @@ func (c *rowChange) decide(current *plan.Row, exists bool) (b exec.Bound, err er
 		} else if at := slices.Index(s.Columns, column); at >= 0 {
 			values[i] = b.Values[at]
 		} else {
-			values[i] = bytes.Clone(values[i]) // not the whole page
+			values[i] = bytes.Clone(current.Value(i, column)) // not the whole page
 		}
 	}
-	c.result = values
-	return b, nil
+	return values
 }
 
 // newKey returns the key that SET gives a row, or nil if it keeps its own.
@@ -212,7 +241,7 @@ func (c *rowChange) newKey(row *eval.Batch) (key [][]byte) {
 
 // stillMatches checks a row that exists against WHERE.
 func (c *rowChange) stillMatches(row *eval.Batch) bool {
-	if c.x.Where(c.Where, row, nil).N == 0 {
+	if !c.meetsWhere(row) {
 		return false
 	}
 	for _, i := range c.Pinned {
