@@ -23,6 +23,8 @@ type Host struct {
 	MinStoredRows int
 	// HeadBytes bounds the unpacked rows of series tables; 0: the default. A simulation has few rows, and wants many chunks.
 	HeadBytes int64
+	// EagerBlobBytes keeps all rows of that size in blob files; 0: the store decides. A simulation has small rows and tables.
+	EagerBlobBytes int
 	// ObjectChunkBytes is the size of the chunks of S3 objects; 0: the default. A simulation has few bytes, and wants many chunks.
 	ObjectChunkBytes int
 	// Transport opens the way to the other nodes at host:port. Default: rpc.Listen.

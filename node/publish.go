@@ -37,6 +37,9 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	if st.Version >= schema.ConstraintsVersion { // no earlier release can come back
 		n.engine.AllowSeriesFormat4()
 	}
+	if st.Version >= storage.RowBlobsSince {
+		n.engine.AllowRowBlobs()
+	}
 	if err := changeTables(n.engine, last.Catalog, st.Catalog); err != nil {
 		n.fatal(fmt.Errorf("apply schema of epoch %d: %w", st.Epoch, err))
 		return

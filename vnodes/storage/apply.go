@@ -64,8 +64,11 @@ type write struct {
 	system  bool     // system entries are among it
 	patient bool     // it waits for read leases to end (leases.go)
 
-	blobs       bool            // some mutation is for a table with blob files
+	chunks      bool            // some mutation is for a table of chunks
 	overwritten []row.StorageID // those of such tables in which it meets an existing row
+	large       bool            // it has a large row of a selected table (blobselect.go)
+	operands    []largeWrite    // those of such rows that are collapsed after the sync
+	seen        map[uint64]bool // scratch of setNewRows
 }
 
 var writes = sync.Pool{New: func() any { return new(write) }}
@@ -74,7 +77,7 @@ func (w *write) release() {
 	if max(cap(w.hot), cap(w.slots), cap(w.rows)) <= maxPooledOps {
 		*w = write{
 			slots: w.slots[:0], ended: w.ended[:0], rows: w.rows[:0], prefix: w.prefix[:0], hot: w.hot[:0], headers: w.headers[:0], follow: w.follow,
-			heads: w.heads.emptied(),
+			heads: w.heads.emptied(), seen: w.seen,
 		}
 		writes.Put(w)
 	}
@@ -116,7 +119,7 @@ func (e *Engine) apply(ms []row.Mutation, points []series.Batch, pairs []Pair, p
 		return
 	}
 	e.pace.await(w.size())
-	if w.blobs {
+	if w.chunks {
 		e.blobs.awaitFlush()
 	}
 	e.commit(w, ms, done)
@@ -197,7 +200,7 @@ func (e *Engine) encode(w *write, t *table, m *row.Mutation) error {
 		w.indexed = true
 	}
 	if len(w.tables.inBlobs) > 0 && w.tables.inBlobs[t.id] {
-		w.blobs = true
+		w.chunks = true
 	}
 	if len(m.Header) > 0 {
 		w.ended = append(w.ended, slotOf(partition))
@@ -215,6 +218,9 @@ func (e *Engine) encode(w *write, t *table, m *row.Mutation) error {
 		if len(m.Rows[i].Fragment) > 0 {
 			w.rows = append(w.rows, rowRef{rowHash(partition, m.Key, m.Rows[i].Clustering), w.batch.Count()})
 			e.merge(w, markerRow, m.Rows[i].Clustering, m.Rows[i].Fragment)
+		}
+		if s := &e.blobs.selection; len(m.Rows[i].Fragment) >= s.minBytes && s.note(t, w.prefix, &m.Rows[i]) {
+			w.large = true
 		}
 	}
 	return nil
@@ -249,16 +255,17 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 		e.commitLater(*leases, w, ms, done)
 		return
 	}
-	e.hot.lock(&w.stripes, w.blobs)
-	if err == nil && w.blobs {
-		err = e.blobs.setNewRows(w)
-	}
+	maySet := w.chunks || w.large
+	e.hot.lock(&w.stripes, maySet)
 	e.order.RLock()
 	if err == nil {
 		err = e.admitAgain(w, ms)
 	}
 	if err == nil {
 		err = e.seals.unseal(w.tables, ms)
+	}
+	if err == nil && maySet { // after admitAgain, which may have the commit begin again
+		err = e.blobs.sets.setNewRows(w)
 	}
 	changes := e.dead.beginBatch(w.batch)
 	if err == nil && len(w.heads.list) > 0 {
@@ -274,7 +281,7 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 		w.tables.followRuns(w.batch, ms)
 	}
 	e.headers.follow(w, ms, err != nil)
-	e.hot.unlock(&w.stripes, w.blobs)
+	e.hot.unlock(&w.stripes, maySet)
 	if e.Indexes.endTurns(w); err != nil {
 		e.order.RUnlock()
 		e.failCommit(w, ms, err, done)

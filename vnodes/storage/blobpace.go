@@ -40,5 +40,8 @@ func (bs *blobs) compact(ctx context.Context, id row.StorageID) error {
 		}
 	}
 	lower, upper := tableSpan(id)
+	if !bs.holdsChunks(id) {
+		return bs.compactor.compact(ctx, lower, upper)
+	}
 	return bs.db.Compact(ctx, lower, upper, false)
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"os"
 	"slices"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 const (
@@ -27,8 +27,6 @@ const (
 	maxReclaimPause = time.Hour
 	// toleratedGarbage is the share of a blob file that deleted rows may take before its other rows are relocated.
 	toleratedGarbage = 0.5
-	// blobRowOverhead is the most that a blob file takes for each row beyond its bytes, the footer included.
-	blobRowOverhead = 160
 	// flushedPageBytes bounds the keys and rows that one iterator reads from SSTables.
 	flushedPageBytes = 4 << 20
 )
@@ -78,23 +76,43 @@ func (bs *blobs) reclaim(ctx context.Context, t *table, tolerated float64) error
 	if err := bs.compact(ctx, t.id); err != nil {
 		return err
 	}
-	sparse, err := bs.sparseBlobs(ctx, t.id, tolerated)
+	return bs.emptySparse(ctx, t.id, tolerated)
+}
+
+// emptySparse relocates the rows of the blob files that have more garbage than the tolerated share. It needs room for
+// only one file, so ordinary tables use it on a disk that is too full for blobRewriter.
+func (bs *blobs) emptySparse(ctx context.Context, id row.StorageID, tolerated float64) error {
+	sparse, err := bs.sparseBlobs(id, tolerated)
 	if err != nil {
 		return err
 	}
 	for {
-		some := takeBlobs(sparse, bs.relocationRoom(t.id))
+		room := bs.relocationRoom(id)
+		if !bs.holdsChunks(id) && bs.space.hasEighths(eighthsToDelete) {
+			room = max(room, int64(bs.space.floor/16))
+		}
+		some := takeBlobs(sparse, room)
 		if len(some) == 0 && len(sparse) > 0 {
 			return fmt.Errorf("%w: no room to rewrite %d blob files; free some space", ErrDiskFull, len(sparse))
 		}
-		moved, err := bs.relocate(ctx, t.id, some)
+		moved, err := bs.relocate(ctx, id, some)
 		if err == nil && moved {
-			err = bs.compact(ctx, t.id)
+			err = bs.compact(ctx, id)
 		}
 		if err != nil || len(sparse) == 0 {
 			return err
 		}
 	}
+}
+
+func (bs *blobs) holdsChunks(id row.StorageID) bool { return bs.tables.Load().inBlobs[id] }
+
+// admitRelocation lets an ordinary table use the reserve, as its sweeps and compactions do.
+func (bs *blobs) admitRelocation(id row.StorageID) error {
+	if bs.holdsChunks(id) {
+		return errors.Join(bs.space.admit(), bs.placement.admit(id))
+	}
+	return bs.space.admitFreeing(eighthsToSweep)
 }
 
 // compactsInReserve reports whether a table's SSTables are small enough to be compacted on a full disk.
@@ -133,37 +151,38 @@ func takeBlobs(sparse map[uint64]int64, room int64) map[uint64]bool {
 }
 
 // sparseBlobs returns the live bytes of each blob file of a table that has more garbage than the tolerated share.
-func (bs *blobs) sparseBlobs(ctx context.Context, id row.StorageID, tolerated float64) (map[uint64]int64, error) {
-	live := map[uint64]int64{}
-	err := bs.eachFlushedRow(ctx, id, func(r flushedRow) error {
-		if r.blob != 0 {
-			live[r.blob] += int64(r.bytes + blobRowOverhead)
-		}
-		return nil
-	})
+func (bs *blobs) sparseBlobs(id row.StorageID, tolerated float64) (map[uint64]int64, error) {
+	levels, err := bs.db.SSTables(pebble.WithKeyRangeFilter(tableSpan(id)))
 	if err != nil {
 		return nil, err
 	}
-	sparse := map[uint64]int64{}
-	for number, used := range live {
-		info, err := bs.fs.Stat(bs.blobPath(number))
-		if err == nil && float64(info.Size()-used) > tolerated*float64(info.Size()) {
-			sparse[number] = used
-		} else if err != nil && !errors.Is(err, os.ErrNotExist) {
-			return nil, err
+	live := map[uint64]int64{}
+	for _, f := range slices.Concat(levels...) {
+		for _, r := range direct.References(&f.TableInfo) {
+			live[r.File] += r.Bytes + 1 // Bytes is rounded down
 		}
 	}
-	return sparse, nil
+	for number, used := range live {
+		size, err := bs.rewriter.blobSize(number)
+		if err != nil {
+			return nil, err
+		}
+		if float64(size-used) <= tolerated*float64(size) {
+			delete(live, number)
+		}
+	}
+	return live, nil
 }
 
 // relocate writes rows again as they are, so that a flush puts them in new blob files: the rows of some blob files, and
-// those that SSTables hold themselves. It reports whether there were any.
+// the chunks that SSTables hold themselves. It reports whether there were any.
 func (bs *blobs) relocate(ctx context.Context, id row.StorageID, from map[uint64]bool) (moved bool, err error) {
 	err = bs.eachFlushedRow(ctx, id, func(r flushedRow) error {
-		if r.bytes < minBlobBytes || r.blob != 0 && !from[r.blob] {
+		misplaced := r.blob == 0 && r.bytes >= minBlobBytes && bs.holdsChunks(id)
+		if !misplaced && !from[r.blob] {
 			return nil
 		}
-		if err := errors.Join(bs.space.admit(), bs.placement.admit(id)); err != nil {
+		if err := bs.admitRelocation(id); err != nil {
 			return err
 		}
 		bs.pace.await(r.bytes)
@@ -199,10 +218,10 @@ type flushedRow struct {
 	blob  uint64 // 0: in an SSTable
 }
 
-// eachFlushedRow calls do for the rows in a table's files, for as long as the table has blob files. No iterator is open
+// eachFlushedRow calls do for the rows in a table's files, for as long as the table exists. No iterator is open
 // meanwhile, so do may wait.
 func (bs *blobs) eachFlushedRow(ctx context.Context, id row.StorageID, do func(flushedRow) error) error {
-	for from, upper := tableSpan(id); from != nil && ctx.Err() == nil && bs.tables.Load().inBlobs[id]; {
+	for from, upper := tableSpan(id); from != nil && ctx.Err() == nil && bs.tables.Load().kinds.get(id) != nil; {
 		it, err := bs.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper, OnlyReadGuaranteedDurable: true})
 		if err != nil {
 			return err

@@ -56,7 +56,10 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 		e.compactor.resumesAt.Store(0) // another process may have taken the space that a piece seemed to lose
 	}
 	lower, upper := tableSpan(id)
-	return e.compactor.compact(ctx, lower, upper)
+	if err := e.compactor.compact(ctx, lower, upper); err != nil || e.format.Load() < rowBlobFormat {
+		return err
+	}
+	return e.blobs.rewriter.rewriteTable(ctx, id)
 }
 
 // Checkpoint makes a new directory, outside the store's, a store that Open opens: hard links to the SSTables of some tables. It has all writes up to one moment, no
@@ -126,4 +129,4 @@ func (e *Engine) Backlog() (running int64, debt uint64) {
 }
 
 // Format is the newest version of the directories that this release writes. Those without series tables or blob files keep version 1.
-const Format = longFormat
+const Format = rowBlobFormat

@@ -48,6 +48,7 @@ const recompressFiles = 8
 type compression struct {
 	part
 	touch spanToucher
+	blobs *blobs
 
 	writing sync.Map      // goroutine -> *block.CompressionProfile; nil: that of the level
 	look    chan struct{} // asks recompressTables to look, capacity 1
@@ -57,8 +58,8 @@ type compression struct {
 // spanToucher writes a key of a span again, so that Pebble compacts the key's file.
 type spanToucher func(pebble.KeyRange) error
 
-func (c *compression) init(core *engineCore, touch spanToucher) {
-	c.engineCore, c.touch, c.look = core, touch, make(chan struct{}, 1)
+func (c *compression) init(core *engineCore, touch spanToucher, bs *blobs) {
+	c.engineCore, c.touch, c.blobs, c.look = core, touch, bs, make(chan struct{}, 1)
 }
 
 func (c *compression) start() {
@@ -116,7 +117,11 @@ func (c *compression) span(s *tableSet, start []byte) (end []byte) {
 		c.writing.Store(goroutine(), s.codecs[id])
 		return upper
 	}
-	c.writing.Store(goroutine(), codecs[OnDisk])
+	codec := codecs[OnDisk]
+	if c.blobs.keysOnly(s, start) {
+		codec = defaultCompression.Levels[0]
+	}
+	c.writing.Store(goroutine(), codec)
 	if id == 0 {
 		end, _ = tableSpan(1) // system entries have files of their own: damage to rows can be repaired, to votes not
 	} else if next, _ := slices.BinarySearch(s.coded, id); next < len(s.coded) {
@@ -138,12 +143,11 @@ func (c *compression) seriesSpan(s *tableSet, id row.StorageID, start []byte) (e
 	return end
 }
 
-// settings are those of the file that the caller begins. Pebble asks for the codec of blob files before the first span,
-// and those are not compressed.
+// settings are those of the file that the caller begins. Pebble asks for the codec of blob files before the first span.
 func (c *compression) settings() pebble.DBCompressionSettings {
 	ofSpan, ok := c.writing.Load(goroutine())
 	if !ok {
-		return pebble.DBCompressionNone
+		return pebble.UniformDBCompressionSettings(c.blobs.blobCodec())
 	}
 	if codec := ofSpan.(*block.CompressionProfile); codec != nil {
 		return pebble.UniformDBCompressionSettings(codec)
@@ -196,7 +200,9 @@ func (c *compression) recompress(ctx context.Context, id row.StorageID) error {
 				end = span.End
 			}
 		}
-		if err := c.db.Compact(ctx, some[0].Start, end, false); err != nil {
+		done := c.blobs.rewriter.want(pebble.KeyRange{Start: some[0].Start, End: end})
+		err := c.db.Compact(ctx, some[0].Start, end, false)
+		if done(); err != nil {
 			return err
 		}
 	}

@@ -41,6 +41,14 @@ func (e *Engine) showCounts(r *metrics.Registry) {
 		func() float64 { return float64(e.direct.Blobs.Opens()) })
 	show("nodedb_storage_blob_relocated_bytes_total", "Bytes of chunks rewritten into new blob files, so that older files can be deleted.",
 		&e.blobs.relocated)
+	show("nodedb_storage_blob_rewritten_bytes_total",
+		"Bytes of large rows compacted into new blob files, to free space or restore key order.", &e.blobs.rewriter.rewritten)
+	show("nodedb_storage_blob_new_rows_total", "Large rows that were known to be new, and reach a blob file without a read.",
+		&e.blobs.sets.fresh)
+	show("nodedb_storage_blob_collapses_total", "Large rows that were read and merged in the background to reach a blob file.",
+		&e.blobs.sets.collapsed)
+	show("nodedb_storage_blob_skipped_collapses_total",
+		"Large rows that stay in SSTables, mostly because the background reads are behind.", &e.blobs.sets.skipped)
 	show("nodedb_storage_entries_total", "Rows and partition headers examined by reads, including tombstones and expired rows.", &c.entries)
 	show("nodedb_storage_iterator_steps_total",
 		"Keys that the iterators of reads have passed, including old versions and removed keys.", &c.steps)
@@ -84,9 +92,9 @@ func (e *Engine) showPebble(r *metrics.Registry) {
 	show("nodedb_storage_disk_bytes", "Disk space used by the store: SSTables, the commit log and files that await deletion.", func(m *pebble.Metrics) float64 { return float64(usageOf(m).Total) })
 	show("nodedb_storage_data_bytes", "Disk space used by live SSTables and blob files.",
 		func(m *pebble.Metrics) float64 { return float64(usageOf(m).Data) })
-	show("nodedb_storage_blob_bytes", "Disk space used by blob files, which hold the chunks of S3 objects.",
+	show("nodedb_storage_blob_bytes", "Disk space used by blob files, which hold large rows and the chunks of S3 objects.",
 		func(m *pebble.Metrics) float64 { return float64(m.BlobFiles.LiveSize) })
-	show("nodedb_storage_blob_garbage_bytes", "Deleted chunks that still take space in blob files, as of the last compaction.",
+	show("nodedb_storage_blob_garbage_bytes", "Deleted or overwritten rows and chunks that still take space in blob files, as of the last compaction.",
 		func(m *pebble.Metrics) float64 {
 			return max(0, float64(m.BlobFiles.ValueSize)-float64(m.BlobFiles.ReferencedValueSize))
 		})
@@ -97,15 +105,18 @@ func (e *Engine) showPebble(r *metrics.Registry) {
 	show("nodedb_storage_cache_hits", "Block cache hits since the node started.", func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Hits) })
 	show("nodedb_storage_cache_misses", "Block cache misses since the node started.", func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Misses) })
 	show("nodedb_storage_read_amplification", "Largest number of SSTables that a read of one row may have to consult.", func(m *pebble.Metrics) float64 { return float64(m.ReadAmp()) })
-	show("nodedb_storage_written_bytes", "Bytes written by the commit log, flushes and compactions since the node started.", func(m *pebble.Metrics) float64 {
-		n := m.WAL.BytesWritten
-		for i := range m.Levels {
-			n += m.Levels[i].TableBytesFlushed + m.Levels[i].TableBytesCompacted
-			n += m.Levels[i].BlobBytesCompacted // flushes included
-		}
-		return float64(n)
-	})
+	show("nodedb_storage_written_bytes", "Bytes written by the commit log, flushes and compactions since the node started.", writtenBytes)
 	show("nodedb_storage_compaction_debt_bytes", "Estimated bytes that compaction has to rewrite to catch up.", func(m *pebble.Metrics) float64 {
 		return float64(m.Compact.EstimatedDebt)
 	})
+}
+
+// writtenBytes returns the bytes of all logs, SSTables and blob files that were written.
+func writtenBytes(m *pebble.Metrics) float64 {
+	n := m.WAL.BytesWritten
+	for i := range m.Levels {
+		n += m.Levels[i].TableBytesFlushed + m.Levels[i].TableBytesCompacted
+		n += m.Levels[i].BlobBytesCompacted // flushes included
+	}
+	return float64(n)
 }

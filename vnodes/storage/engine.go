@@ -83,6 +83,11 @@ type Options struct {
 	// Still has no file compacted: the store is only read, once.
 	Still bool
 
+	// EagerBlobBytes is for tests: all ordinary tables keep rows of that size in blob files, once AllowRowBlobs is called.
+	EagerBlobBytes int
+	shrink         int64 // for tests: divides the sizes of memtables, files and levels
+	blobDepth      int   // for tests: replaces maxBlobDepth
+
 	scrubbing bool
 	// DiskFloor is the free space in bytes below which writes are refused; 0: 256 MiB.
 	DiskFloor uint64
@@ -93,10 +98,11 @@ type Options struct {
 // Invariants:
 //  1. done(nil) is called only after the write is visible and a sync that covers it succeeded; in SyncPeriodic that is a write to the log's file.
 //  2. A write reads nothing: rows and headers are merge operands, and the merger makes rows of them when somebody reads or compacts.
-//     Only a hot key is read, once in hotWrites writes, to shorten its chain (hot.go). A table with blob files looks up keys (blobs.go).
+//     Only a hot key is read, once in hotWrites writes, to shorten its chain (hot.go). A table of chunks looks up keys (blobsets.go).
 //  3. Whoever rewrites content under a key (hot.go's collapse, DeleteRange) holds the key's stripe exclusively from its read until its write is
 //     visible; plain writers hold it shared until theirs is. Where the read takes long (large.go), writers leave a copy of what they write instead, and the
-//     stripe is held from when the copies are taken; or they say what they wrote, and that is spared (run.go).
+//     stripe is held from when the copies are taken; or they say what they wrote, and that is spared (run.go); or the
+//     rewrite is given up if anything was written meanwhile (blobsets.go).
 //  4. After the first failed sync or vital write nothing reaches the disk any more and nothing is acknowledged (guardfs.go).
 //  5. A read shows only what is durable, as the mode has it: what a crash could take back, it waits for (indoubt.go).
 //  6. What the row cache gives is what a read would give, without what is not synced yet; a write is in it before the write is acknowledged, and before
@@ -171,7 +177,7 @@ func Open(o Options) (*Engine, error) {
 	e.suspects = suspects{heal: o.Heal, added: make(chan struct{}, 1), files: map[uint64]bool{}}
 	core := &e.engineCore
 	e.leasing.engineCore = core
-	e.syncer = syncer{part: part{engineCore: core}, rows: e.rows, syncing: make(chan pendingSync, maxInFlight)}
+	e.syncer = syncer{part: part{engineCore: core}, rows: e.rows, sets: &e.blobs.sets, syncing: make(chan pendingSync, maxInFlight)}
 	e.collapser = collapser{part: part{engineCore: core}, queue: make(chan hotKey, maxLarge)}
 	e.ramp = memTableRamp{part: part{engineCore: core}, rotated: make(chan struct{}, 1)}
 	e.dropper = dropper{
@@ -183,11 +189,11 @@ func Open(o Options) (*Engine, error) {
 	e.seals.init(core)
 	e.Statistics = Statistics{part: part{engineCore: core}, seals: &e.seals}
 	e.series.init(core, &e.seals, e.dropper.freeSpan, o.HeadBytes)
-	e.blobs.init(core)
+	e.blobs.init(core, &o, e.touch, &e.compactor)
 	e.compactor.init(core, e.Flush)
 	e.Integrity.init(core, e, &e.series, &e.blobs, &e.seals, &o)
 	e.Tablespaces.init(core, e.touch, e.FileBytes)
-	e.compression.init(core, e.touch)
+	e.compression.init(core, e.touch, &e.blobs)
 	e.counts.stalls = o.Metrics.Counter("nodedb_storage_write_stalls_total", "Times that writes were stopped until a flush or compaction finished.")
 	if err := e.open(&o); err != nil {
 		return nil, err
@@ -223,7 +229,7 @@ func (e *Engine) startJobs(o *Options) {
 	e.seals.start()
 	if !o.Still && !o.scrubbing {
 		e.series.start()
-		e.blobs.start()
+		e.blobs.start(e.direct)
 	}
 	e.pace.changed() // an earlier process may have left a deep L0
 	if o.Sync == SyncPeriodic {

@@ -140,7 +140,7 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if err != nil {
 		return nil, err
 	}
-	if !strings.HasSuffix(name, blobSuffix) && c == "pebble-compaction" {
+	if c == "pebble-compaction" {
 		f = compactionOutput{File: f, owner: &g.e.compactor}
 	}
 	return g.e.schedule(&tableFile{File: g.e.blobs.failures.watch(name, f)}, c), nil

@@ -112,6 +112,12 @@ func (h *hotKeys) count(hash uint64, bytes int, perWrite uint64) hotStep {
 	return step
 }
 
+// frequent reports whether a key is written so often that its count will have it collapsed.
+func (h *hotKeys) frequent(hash uint64) bool {
+	s := hotSlot(h.slots[(hash>>8)%hotSlots].Load())
+	return s.of(hash) && s.writes() > hotWrites/4
+}
+
 // learn notes the size of a key, if its slot is still its own.
 func (h *hotKeys) learn(hash uint64, size int) {
 	slot := &h.slots[(hash>>8)%hotSlots]

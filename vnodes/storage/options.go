@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -27,7 +28,7 @@ const (
 	indexBlockBytes = 128 << 10
 	bloomBits       = 10 // 1% false positives
 
-	// flushFileBytes is the size of a flush's files, and so of blob files, which no compaction makes larger.
+	// flushFileBytes is the size of a flush's files, and so of its blob files.
 	flushFileBytes = 8 << 20
 	// baseFileBytes is the size of SSTables on the first level below L0. It doubles with each further level.
 	baseFileBytes = 4 << 20
@@ -79,10 +80,14 @@ func (o *Options) sizeFor(memory int64) {
 		o.HeadBytes = min(memory/16, maxHeadBytes)
 	}
 	o.memTable = max(minMemTableBytes, min(memory/16, memTableBytes))
+	if o.shrink > 0 {
+		o.memTable = memTableBytes / o.shrink
+	}
 }
 
 // pebbleOptions configures Pebble; PERFORMANCE.md has the measurements behind it.
 func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
+	shrink := max(o.shrink, 1)
 	p := &pebble.Options{
 		FS:                          fs,
 		Lock:                        e.lock,
@@ -96,11 +101,11 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 		MemTableStopWritesThreshold: stopWritesMemTables,
 		L0CompactionThreshold:       4,
 		L0StopWritesThreshold:       l0StopWrites,
-		LBaseMaxBytes:               64 << 20,
+		LBaseMaxBytes:               64 << 20 / shrink,
 		MaxOpenFiles:                o.OpenTables,
 		BytesPerSync:                1 << 20,
 		FlushDelayDeleteRange:       flushDelayDeleteRange,
-		CompactionConcurrencyRange:  func() (int, int) { return 1, max(1, runtime.GOMAXPROCS(0)/2+1) },
+		CompactionConcurrencyRange:  e.compactionConcurrency,
 	}
 	for i := range p.Levels {
 		p.Levels[i].BlockSize = blockBytes
@@ -115,7 +120,8 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 		return pebble.SpanPolicy{DisableValueSeparationBySuffix: true, ValueStoragePolicy: values}, end, nil
 	}
 	p.Experimental.ValueSeparationPolicy = e.blobs.blobPolicy
-	p.TargetFileSizes[0], p.TargetFileSizes[1], p.FlushSplitBytes = flushFileBytes, baseFileBytes, baseFileBytes
+	p.TargetFileSizes[0], p.TargetFileSizes[1] = flushFileBytes/shrink, baseFileBytes/shrink
+	p.FlushSplitBytes = baseFileBytes / shrink
 	p.Experimental.L0CompactionConcurrency = 4
 	if o.scrubbing || o.Still {
 		p.DisableAutomaticCompactions, p.DisableTableStats, p.DisableConsistencyCheck, p.L0StopWritesThreshold = true, true, true, math.MaxInt
@@ -123,6 +129,13 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 	p.EnsureDefaults()
 	e.reading = p.MakeReaderOptions()
 	return p
+}
+
+// compactionConcurrency returns how many compactions run at once: normally, and under load. A rewrite of blob files is
+// long, so it comes on top.
+func (e *Engine) compactionConcurrency() (normal, most int) {
+	rewrites := min(int(e.blobs.rewriter.running.Load()), 1)
+	return 1 + rewrites, runtime.GOMAXPROCS(0)/2 + 1 + rewrites
 }
 
 // eventListener watches for what must stop the node. Everything else Pebble reports would be noise.
@@ -147,12 +160,19 @@ func (e *Engine) eventListener() *pebble.EventListener {
 		FlushBegin: func(pebble.FlushInfo) {
 			e.doubt.flushBegins()
 			e.flushing.begin()
+			e.blobs.begin(pebble.CompactionInfo{})
 		},
 		FlushEnd: func(pebble.FlushInfo) {
 			e.flushing.running.Store(false)
 			e.wroteFiles()
+			background.Signal(e.blobs.selection.look)
 		},
-		CompactionEnd: func(pebble.CompactionInfo) { e.wroteFiles() },
+		CompactionBegin: e.blobs.begin,
+		CompactionEnd: func(pebble.CompactionInfo) {
+			e.wroteFiles()
+			background.Signal(e.blobs.rewriter.look)
+		},
+		BlobFileDeleted: func(info pebble.BlobFileDeleteInfo) { e.blobs.rewriter.sizes.Delete(uint64(info.FileNum)) },
 		WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
 			e.counts.stalls.Inc()
 			e.logger.Debug("storage: writes are stalled", "reason", info.Reason)
@@ -164,6 +184,7 @@ func (e *Engine) eventListener() *pebble.EventListener {
 func (e *Engine) wroteFiles() {
 	e.compression.ended()
 	e.placement.ended()
+	e.blobs.plans.Delete(goroutine())
 	e.pace.changed()
 }
 
@@ -189,6 +210,7 @@ func (l pebbleLogger) Fatalf(format string, args ...any) {
 //
 // It is raised to seriesFormat before the first series table is stored, whose keys older releases would misread, to
 // blobFormat before the first table with blob files, and to longFormat before the first long chunk, or chunk of version 2.
+// rowBlobFormat precedes the first blob file of an ordinary table.
 const (
 	formatFile    = "nodedb-format"
 	formatPrefix  = "nodedb storage "
@@ -196,6 +218,7 @@ const (
 	seriesFormat  = 2
 	blobFormat    = 3
 	longFormat    = 4
+	rowBlobFormat = 5
 )
 
 // checkFormat refuses a directory of a newer format and marks a new one with ours.

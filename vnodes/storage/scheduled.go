@@ -85,7 +85,7 @@ func (e *engineCore) urgency(job string) int {
 }
 
 // schedule puts the flush or compaction that writes a file under the scheduler.
-func (e *engineCore) schedule(f vfs.File, category vfs.DiskWriteCategory) vfs.File {
+func (e *Engine) schedule(f vfs.File, category vfs.DiskWriteCategory) vfs.File {
 	var job string
 	switch category {
 	case "pebble-memtable-flush":
@@ -97,7 +97,11 @@ func (e *engineCore) schedule(f vfs.File, category vfs.DiskWriteCategory) vfs.Fi
 		return f
 	}
 	ctx := e.jobs.Scheduler().ForJob(e.jobs.Context(), job)
-	return &scheduledFile{File: f, e: e, job: job, ctx: ctx, flow: sched.From(ctx), charged: time.Now()}
+	work := newScheduledWork()
+	if plan := e.blobs.plan(); plan != nil {
+		work = plan.work
+	}
+	return &scheduledFile{File: f, e: &e.engineCore, job: job, ctx: ctx, flow: sched.From(ctx), scheduledWork: work}
 }
 
 // scheduledFile is an output of a flush or compaction. Pebble holds none of its mutexes while it writes one. It hands
@@ -110,14 +114,29 @@ type scheduledFile struct {
 	ctx  context.Context
 	flow *sched.Flow
 	size int64
+	*scheduledWork
+}
 
+// scheduledWork is shared by an SSTable and its blob file, which two goroutines write. With a task each, one would count
+// the other's waits as work.
+type scheduledWork struct {
+	turn    chan struct{} // capacity 1; guards the rest
 	task    sched.Task
 	sliced  bool      // task has begun
 	charged time.Time // unless sliced: up to when the work is accounted for
 }
 
+func newScheduledWork() *scheduledWork {
+	return &scheduledWork{turn: make(chan struct{}, 1), charged: time.Now()}
+}
+
+func (w *scheduledWork) lock()   { w.turn <- struct{}{} }
+func (w *scheduledWork) unlock() { <-w.turn }
+
 // Write implements vfs.File.
 func (f *scheduledFile) Write(p []byte) (n int, err error) {
+	f.lock()
+	defer f.unlock()
 	for n < len(p) && err == nil {
 		f.checkpoint()
 		var wrote int
@@ -125,7 +144,7 @@ func (f *scheduledFile) Write(p []byte) (n int, err error) {
 		wrote, err = f.File.Write(p[n:min(n+room, len(p))])
 		n, f.size = n+wrote, f.size+int64(wrote)
 		if err == nil && wrote == room && f.announce(tableWriteBytes) && f.flow.Scheduler().SyncsAwaited() {
-			_, err = f.SyncTo(f.size)
+			_, err = f.syncTo(f.size)
 		}
 	}
 	return n, err
@@ -167,6 +186,12 @@ func (f *scheduledFile) announce(bytes int) bool {
 
 // SyncTo implements vfs.File.
 func (f *scheduledFile) SyncTo(length int64) (full bool, err error) {
+	f.lock()
+	defer f.unlock()
+	return f.syncTo(length)
+}
+
+func (f *scheduledFile) syncTo(length int64) (full bool, err error) {
 	f.task.Wait(func() { full, err = f.File.SyncTo(length) })
 	f.charged = time.Now()
 	return full, err
@@ -174,6 +199,8 @@ func (f *scheduledFile) SyncTo(length int64) (full bool, err error) {
 
 // SyncData implements vfs.File. Pebble calls it once the file is complete.
 func (f *scheduledFile) SyncData() (err error) {
+	f.lock()
+	defer f.unlock()
 	f.task.Wait(func() { err = f.File.SyncData() })
 	f.charged = time.Now()
 	return err
@@ -181,8 +208,11 @@ func (f *scheduledFile) SyncData() (err error) {
 
 // Close implements vfs.File.
 func (f *scheduledFile) Close() error {
+	f.lock()
+	defer f.unlock()
 	f.announce(int(f.size % tableWriteBytes))
 	f.task.End()
+	f.sliced, f.charged = false, time.Now()
 	f.flow.Scheduler().SetUrgency(f.job, 0) // the next write of any file sets it again
 	return f.File.Close()
 }

@@ -11,6 +11,7 @@ import (
 type syncer struct {
 	part
 	rows *rowCache // follows the durable writes; nil: none
+	sets *blobSets // collapses their large rows
 
 	syncing   chan pendingSync // writes that are visible, in commit order
 	unsynced  atomic.Bool      // SyncPeriodic: something was written since the last sync
@@ -35,6 +36,9 @@ func (s *syncer) waitForSyncs() {
 			s.rows.followDurable(p.write)
 			err = p.write.batch.Close()
 			s.doubt.end(p.write.slots)
+			if len(p.write.operands) > 0 {
+				s.sets.enqueue(p.write.operands...)
+			}
 		}
 		if err == nil {
 			err = beforeAck.Hit()

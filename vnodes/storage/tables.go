@@ -52,6 +52,7 @@ type table struct {
 	run     atomic.Pointer[run]           // that a sweep looks at; nil: none
 	zones   zoneMap
 	rowSize rowSize
+	large   largeWrites
 
 	replacing atomic.Pointer[[]vnodes.Range] // see beginReplacing; changed under the lock of Engine.seals
 	dropping  atomic.Bool                    // see revokeDropped
@@ -81,7 +82,7 @@ type tableSet struct {
 	codecs map[row.StorageID]*block.CompressionProfile // of the tables and indexes that have their own
 	coded  []row.StorageID                             // those and the series tables, ascending: they share no files
 
-	inBlobs map[row.StorageID]bool // the tables with blob files; nil before the first ChangeTables
+	inBlobs map[row.StorageID]bool // the tables of the kind InBlobFiles; nil before the first ChangeTables
 }
 
 // find gives a table, or ErrDropped.
@@ -172,7 +173,7 @@ func (e *Engine) ChangeTables(change TableChange) error {
 			e.blobs.leftGarbage(id)
 		}
 	}
-	looks := []chan struct{}{e.Indexes.look, e.vectors.look, e.compression.look, e.series.look}
+	looks := []chan struct{}{e.Indexes.look, e.vectors.look, e.compression.look, e.series.look, e.blobs.rewriter.look}
 	if old.kinds.pages == nil || len(change.Dropped) > 0 || next.unused() != old.unused() || e.dropper.unfinished.Load() {
 		looks = append(looks, e.dropper.drop)
 	}

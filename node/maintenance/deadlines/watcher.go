@@ -22,7 +22,7 @@ const (
 )
 
 // freeingJobs free disk space, as purging does.
-var freeingJobs = []string{"blob_reclaim", "s3_garbage_collection", "series_retention"}
+var freeingJobs = []string{"blob_reclaim", "blob_rewrite", "s3_garbage_collection", "series_retention"}
 
 // Watcher sets the urgencies of a node's jobs, and watches those that set their own. It is safe for concurrent use.
 type Watcher struct {

@@ -1,0 +1,228 @@
+package storage
+
+import (
+	"flag"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+var (
+	modelGigabytes = flag.Float64("model-gb", 0, "the size of the table that TestLargeRowsModel stands for")
+	modelPasses    = flag.Int("model-passes", 8, "how many quarters of that table are overwritten")
+	modelShrink    = flag.Int64("model-shrink", 128, "how many times smaller the model is")
+	modelInline    = flag.Bool("model-inline", false, "the model has no blob files")
+)
+
+const modelRowBytes = 1008
+
+// scaleModel is a store whose memtables, files and levels are smaller by one factor. It runs in virtual time, and
+// background work ends between any two batches, so its counts don't depend on the machine.
+type scaleModel struct {
+	*Engine
+	t       *testing.T
+	source  *rand.ChaCha8
+	random  *rand.Rand
+	clock   int64
+	largest uint64 // FileBytes, during the last write
+	text    bool   // values compress
+}
+
+func newScaleModel(t *testing.T, fs disk.FS, blobs bool, change ...func(*Options)) *scaleModel {
+	m := &scaleModel{t: t, source: rand.NewChaCha8([32]byte{})}
+	m.random = rand.New(m.source)
+	small := func(o *Options) { o.shrink, o.OpenTables = 256, 10_000 }
+	m.Engine = openTest(t, fs, append([]func(*Options){small}, change...)...)
+	t.Cleanup(func() { check(t, m.Close()) })
+	if blobs {
+		m.AllowRowBlobs()
+	}
+	return m
+}
+
+func scattered(m row.Mutation) row.Mutation {
+	m.Token = vnodes.Token(xxhash.Sum64(m.Key))
+	return m
+}
+
+// row is a new version of the only row of a partition.
+func (m *scaleModel) row(i int) row.Mutation {
+	value := make([]byte, modelRowBytes-8)
+	_, _ = m.source.Read(value)
+	for text := value[:0]; m.text && len(text) < len(value); copy(value, text) {
+		text = fmt.Appendf(text, `{"customer": %d, "price": %d},`, m.random.IntN(1e9), m.random.IntN(1e4))
+	}
+	m.clock++
+	return scattered(insert(testTable, fmt.Sprintf("%08d", i), "c", m.clock, string(value)))
+}
+
+// write applies mutations, and returns the bytes written to disk for each modelRowBytes of them.
+func (m *scaleModel) write(count int, mutation func(int) row.Mutation) float64 {
+	before := writtenBytes(m.db.Metrics())
+	m.largest = 0
+	var batch []row.Mutation
+	for i := range count {
+		if batch = append(batch, mutation(i)); len(batch) == 8 || i == count-1 {
+			apply(m.t, m.Engine, batch...)
+			batch = batch[:0]
+			time.Sleep(8 * modelRowBytes * time.Second / time.Duration(m.memTable)) // a memtable a second
+			synctest.Wait()
+		}
+		if i%256 == 0 {
+			m.largest = max(m.largest, m.FileBytes())
+		}
+	}
+	return (writtenBytes(m.db.Metrics()) - before) / float64(count*modelRowBytes)
+}
+
+func (m *scaleModel) overwrite(count, rows int) float64 {
+	return m.write(count, func(int) row.Mutation { return m.row(m.random.IntN(rows)) })
+}
+
+// depth returns the most blob files that an SSTable refers to.
+func (m *scaleModel) depth() (most int) {
+	for _, f := range must(m.files()) {
+		most = max(most, len(f.GetBlobReferenceFiles()))
+	}
+	return most
+}
+
+func (m *scaleModel) report(step string, written float64, rows int) {
+	s, size, blobs := &m.blobs.sets, float64(rows*modelRowBytes), m.db.Metrics().BlobFiles
+	m.t.Logf("%s: written %.2f, space %.2f (at most %.2f; blobs %.2f), %d blob files, depth %d, rewritten %.2f; "+
+		"%d new, %d collapsed, %d skipped", step, written, float64(m.FileBytes())/size, float64(m.largest)/size,
+		float64(blobs.LiveSize)/size, blobs.LiveCount, m.depth(), float64(m.blobs.rewriter.rewritten.Load())/size,
+		s.fresh.Load(), s.collapsed.Load(), s.skipped.Load())
+}
+
+// TestLargeRowsModel predicts the counts of BenchmarkLargeNode, with the same numbers of flushes, files and levels.
+func TestLargeRowsModel(t *testing.T) {
+	if *modelGigabytes == 0 {
+		t.Skip("requires -model-gb")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		m := newScaleModel(t, disk.Memory(), !*modelInline, func(o *Options) {
+			// A small SSTable has too few rows to refer to each of maxBlobDepth flushes.
+			fileRows := float64(8 * baseFileBytes / modelRowBytes / *modelShrink)
+			o.shrink, o.blobDepth = *modelShrink, int(fileRows*(1-math.Exp(-maxBlobDepth/fileRows)))
+		})
+		rows := int(*modelGigabytes * 1e9 / modelRowBytes / float64(*modelShrink))
+		m.report("fill", m.write(rows, m.row), rows)
+		for range *modelPasses {
+			m.report("overwrites", m.overwrite(rows/4, rows), rows)
+		}
+	})
+}
+
+// withAndWithoutBlobs runs a test with two small models. The second stores all rows in SSTables.
+func withAndWithoutBlobs(t *testing.T, test func(t *testing.T, m, inline *scaleModel)) {
+	testscale.Require(t, testscale.CI)
+	synctest.Test(t, func(t *testing.T) {
+		test(t, newScaleModel(t, disk.Memory(), true), newScaleModel(t, disk.Memory(), false))
+	})
+}
+
+func (m *scaleModel) wantAtMost(what string, got, most float64) {
+	m.t.Helper()
+	if m.t.Logf("%s: %.2f", what, got); got > most {
+		m.t.Errorf("%s: %.2f, want at most %.2f", what, got, most)
+	}
+}
+
+func TestLargeRowsAreWrittenFewTimes(t *testing.T) {
+	withAndWithoutBlobs(t, func(t *testing.T, m, inline *scaleModel) {
+		const rows = 4000
+		m.wantAtMost("written for the fill", m.write(rows, m.row), 3)
+		m.wantAtMost("share of new rows that were read", float64(m.blobs.sets.collapsed.Load())/rows, 0.1)
+		m.overwrite(rows/2, rows)
+		m.wantAtMost("written for overwrites", m.overwrite(rows, rows), 7)
+		time.Sleep(reclaimPause)
+		inline.write(rows, inline.row)
+		inline.overwrite(rows/2, rows)
+		m.wantAtMost("space against SSTables", float64(m.FileBytes())/float64(inline.largest), 1.3)
+	})
+}
+
+func TestDepthOfBlobFilesIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const depth = 4
+		m := newScaleModel(t, disk.Memory(), true, func(o *Options) { o.blobDepth = depth })
+		m.write(2500, m.row)
+		time.Sleep(reclaimPause)
+		m.wantAtMost("depth", float64(m.depth()), depth)
+	})
+}
+
+func TestBlobFilesAreCompressed(t *testing.T) {
+	withAndWithoutBlobs(t, func(t *testing.T, m, inline *scaleModel) {
+		for _, m := range []*scaleModel{m, inline} {
+			m.text = true
+			m.write(3000, m.row)
+			check(t, m.CompactTable(t.Context(), testTable))
+		}
+		if m.depth() == 0 {
+			t.Fatal("the table has no blob files")
+		}
+		m.wantAtMost("space against SSTables", float64(m.FileBytes())/float64(inline.FileBytes()), 1.3)
+	})
+}
+
+func TestOtherWritesGetNoBlobFiles(t *testing.T) {
+	for _, name := range []string{"held upgrade", "wide partitions", "small rows"} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newScaleModel(t, disk.Memory(), name != "held upgrade")
+			m.write(1500, func(i int) row.Mutation {
+				large := m.row(i)
+				cell, _ := row.View(large.Rows[0].Fragment).Find(1)
+				switch name {
+				case "wide partitions":
+					return insert(testTable, uint32Key(i%50), uint32Key(i), 1, string(cell.Value))
+				case "small rows":
+					return insert(testTable, uint32Key(i), "", 1, string(cell.Value[:450]))
+				}
+				return large
+			})
+			if m.format.Load() != formatVersion || m.db.FormatMajorVersion() != formatMajorVersion {
+				t.Errorf("%s: the formats are %d and %v", name, m.format.Load(), m.db.FormatMajorVersion())
+			}
+		})
+	}
+}
+
+func TestDeletedLargeRowsAreFreed(t *testing.T) {
+	for _, free := range []uint64{1 << 40, defaultDiskFloor - 1} {
+		synctest.Test(t, func(t *testing.T) {
+			const rows = 1500
+			fs := &smallDisk{FS: disk.Memory()}
+			fs.free.Store(1 << 40)
+			m := newScaleModel(t, fs, true, func(o *Options) { o.EagerBlobBytes = largeRowBytes })
+			m.write(rows, m.row)
+			time.Sleep(reclaimPause)
+			fs.free.Store(free)
+			time.Sleep(reclaimPause)
+			m.write(rows/2, func(i int) row.Mutation {
+				var b row.Builder
+				b.Add(row.Cell{Column: 1, Kind: row.Tombstone, Timestamp: 1 << 40})
+				return scattered(rowMutation(testTable, fmt.Sprintf("%08d", 2*i), "c", b.Append(nil)))
+			})
+			lower, upper := tableSpan(testTable)
+			check(t, m.db.Compact(t.Context(), lower, upper, false))
+			time.Sleep(3 * reclaimPause)
+			m.wantAtMost("space for the live rows", float64(m.FileBytes())/(rows/2)/modelRowBytes, 1.45)
+			check(t, m.CompactTable(t.Context(), testTable))
+			if b := m.db.Metrics().BlobFiles; b.ValueSize != b.ReferencedValueSize {
+				t.Errorf("blob files have %d bytes, and %d are live", b.ValueSize, b.ReferencedValueSize)
+			}
+		})
+	}
+}

@@ -1,0 +1,180 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+const (
+	// maxBlobDepth is how many blob files an SSTable may refer to before its rows are rewritten in key order.
+	maxBlobDepth = 256
+	// rewriteGarbage is the garbage in a table's blob files, for each live byte, from which pieces are rewritten.
+	rewriteGarbage = 0.25
+	// urgentGarbage is the same for Pebble's own compactions, which under full load leave no turn to the rewriter's.
+	urgentGarbage = 0.35
+	// surveyPause is the least time after a survey that found nothing to do.
+	surveyPause = 2 * time.Second
+	// urgencyLook is how often the rewriter checks for urgentGarbage while it waits for a compaction.
+	urgencyLook = 5 * time.Second
+)
+
+// blobRewriter is the part that bounds the garbage and the depth of ordinary tables' blob files. It compacts one piece
+// of a table at a time, and has that compaction copy the live rows to new blob files, in key order.
+//
+// A blob file is deleted when all pieces that share it are rewritten. Each rewrite leaves more garbage to its
+// neighbours, so always taking the piece with the most garbage finishes one region before it begins another.
+type blobRewriter struct {
+	part
+	owner *blobs
+	touch spanToucher
+	depth int           // maxBlobDepth, but for tests
+	look  chan struct{} // wakes rewriteDue, capacity 1
+
+	sizes     sync.Map // number of a blob file (uint64) -> its bytes (int64)
+	wanted    sync.Map // of *pebble.KeyRange; see want
+	running   atomic.Int32
+	rewritten atomic.Uint64 // bytes
+}
+
+// want makes compactions of a span into the last level copy their rows, until the result is called.
+func (r *blobRewriter) want(span pebble.KeyRange) (done func()) {
+	r.wanted.Store(&span, nil)
+	return func() { r.wanted.Delete(&span) }
+}
+
+// wants reports whether an input of a compaction overlaps a wanted span.
+func (r *blobRewriter) wants(inputs []pebble.LevelInfo) bool {
+	for key := range r.wanted.Range {
+		span := key.(*pebble.KeyRange)
+		for _, level := range inputs {
+			if slices.ContainsFunc(level.Tables, func(f pebble.TableInfo) bool {
+				return bytes.Compare(f.Smallest.UserKey, span.End) < 0 && bytes.Compare(span.Start, f.Largest.UserKey) <= 0
+			}) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// rewriteDue rewrites one piece of each table that needs it. It runs after compactions, its own too.
+func (r *blobRewriter) rewriteDue(ctx context.Context, _ *background.Run) error {
+	if r.format.Load() < rowBlobFormat || r.failed.Load() != nil {
+		return nil
+	}
+	// Pebble announces the end of a compaction before it lists the new files. Metrics waits for its lock, and so for that.
+	begun := time.Now()
+	if r.db.Metrics().BlobFiles.LiveCount == 0 {
+		return nil
+	}
+	tables, failed := r.survey(ctx)
+	pause := min(max(reclaimSpacing*time.Since(begun), surveyPause), reclaimPause)
+	for _, id := range slices.Sorted(maps.Keys(tables)) {
+		t := tables[id]
+		switch piece := r.duePiece(t); {
+		case piece == nil:
+		case r.hasRoom(t):
+			failed, pause = errors.Join(failed, r.rewrite(ctx, t.id, piece)), 0
+		case t.share() > rewriteGarbage:
+			failed = errors.Join(failed, r.owner.emptySparse(ctx, id, rewriteGarbage/2))
+			pause = reclaimPause
+		}
+	}
+	if failed = r.unlessEnding(failed); failed != nil {
+		r.logger.Warn("storage: cannot free the space of deleted rows yet", "err", failed)
+		pause = reclaimPause
+		background.Signal(r.look)
+	}
+	return errors.Join(failed, sleep(ctx, pause))
+}
+
+// duePiece returns the piece of a table to rewrite next, or nil.
+func (r *blobRewriter) duePiece(t *blobTable) *blobPiece {
+	pieces := t.pieces
+	if t.share() <= rewriteGarbage || t.garbage < r.memTable/selectedShare {
+		pieces = slices.DeleteFunc(slices.Clone(pieces), func(p *blobPiece) bool { return p.depth <= r.depth })
+	}
+	if len(pieces) == 0 {
+		return nil
+	}
+	return slices.MaxFunc(pieces, func(a, b *blobPiece) int { return cmp.Compare(a.share(), b.share()) })
+}
+
+// hasRoom reports whether the disk takes the pieces that must be rewritten before the blob files of a flush are deleted.
+// Such a file spans about an eighth of its table, and relocationRoom is half of the spare space.
+func (r *blobRewriter) hasRoom(t *blobTable) bool {
+	return r.owner.relocationRoom(t.id) >= min(t.live, int64(r.depth)*r.memTable)/8
+}
+
+// rewriteTable leaves a table's blob files without garbage and, if the disk has room, in key order.
+// REQUIRES: the table was just compacted.
+func (r *blobRewriter) rewriteTable(ctx context.Context, id row.StorageID) error {
+	tables, err := r.survey(ctx)
+	t := tables[id]
+	if t == nil || t.garbage == 0 && !slices.ContainsFunc(t.pieces, func(p *blobPiece) bool { return p.depth > 1 }) {
+		return err
+	}
+	for _, piece := range t.pieces {
+		if !r.hasRoom(t) {
+			return r.owner.emptySparse(ctx, id, 0)
+		}
+		if err := r.rewrite(ctx, id, piece); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rewrite copies the live rows of a piece to new files.
+func (r *blobRewriter) rewrite(ctx context.Context, id row.StorageID, p *blobPiece) error {
+	for _, file := range p.bottom {
+		if err := r.touch(file); err != nil {
+			return err
+		}
+	}
+	r.running.Add(1)
+	defer r.running.Add(-1)
+	defer r.want(p.span)()
+	watching, stop := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() { r.watchUrgency(watching, id) })
+	defer watcher.Wait()
+	defer stop()
+	if err := r.db.Compact(ctx, p.span.Start, p.span.End, false); err != nil {
+		return err
+	}
+	r.rewritten.Add(uint64(p.live))
+	return nil
+}
+
+// watchUrgency wants the worse pieces of a table whenever the table has urgentGarbage, until ctx ends.
+func (r *blobRewriter) watchUrgency(ctx context.Context, id row.StorageID) {
+	for err := sleep(ctx, urgencyLook); err == nil; {
+		var wants []func()
+		begun := time.Now()
+		tables, _ := r.survey(ctx) // rewriteDue reports errors
+		if t := tables[id]; t != nil && t.share() > urgentGarbage {
+			for _, p := range t.pieces {
+				if p.share() >= t.share() {
+					wants = append(wants, r.want(p.span))
+				}
+			}
+		}
+		err = sleep(ctx, max(urgencyLook, reclaimSpacing*time.Since(begun)))
+		for _, done := range wants {
+			done()
+		}
+	}
+}

@@ -1,0 +1,194 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// RowBlobsSince is the cluster version from which ordinary tables may have blob files.
+const RowBlobsSince = 17
+
+const (
+	// largeRowBytes is the smallest row of an ordinary table that goes to a blob file.
+	largeRowBytes = 512
+	// selectedMemTables is the size, in memtables, from which a table passes through enough levels to gain.
+	selectedMemTables = 2
+	// selectedShare is the part of a memtable that a table's large rows must fill to be worth files of their own.
+	selectedShare = 64
+	// maxLeanFlushes is how many flushes in a row a table may fail the conditions before it loses its selection.
+	maxLeanFlushes = 8
+	// sampledWrites is how many of a table's large writes are examined for each flush.
+	sampledWrites = 8
+	// narrowKeys is the most keys of a partition whose rows gain nothing from being stored together.
+	narrowKeys = 2
+)
+
+// largeWrites is what a table has received of large rows since the last flush.
+type largeWrites struct {
+	bytes atomic.Int64
+	lean  int // flushes in a row at which the table failed the conditions; only selectTables uses it
+
+	mu      sync.Mutex
+	samples []largeWrite
+}
+
+// largeWrite is a merge operand of a large row.
+type largeWrite struct {
+	key   []byte
+	bytes int
+	tries int // to collapse it
+}
+
+// replaces reports whether the write is most of a row of that size, so that writing the row again costs about as much.
+func (w *largeWrite) replaces(rowBytes int) bool { return rowBytes <= 2*w.bytes }
+
+// blobSelection is the part that selects the ordinary tables whose large rows go to blob files. It is not stored: a
+// table that is not selected keeps the references that it has.
+type blobSelection struct {
+	part
+	minBytes int  // of a large row
+	eager    bool // see Options.EagerBlobBytes
+
+	allowed atomic.Bool
+	ids     atomic.Pointer[[]row.StorageID] // ascending
+	look    chan struct{}                   // wakes selectTables, capacity 1
+	changed chan struct{}                   // is signalled when ids changes
+}
+
+func (s *blobSelection) init(core *engineCore, eagerBytes int, changed chan struct{}) {
+	s.engineCore, s.minBytes, s.look, s.changed = core, largeRowBytes, make(chan struct{}, 1), changed
+	if eagerBytes > 0 {
+		s.minBytes, s.eager = eagerBytes, true
+	}
+	s.ids.Store(new([]row.StorageID))
+}
+
+// AllowRowBlobs lets ordinary tables have blob files. The first such table raises the store's format, so call it only
+// once the cluster version is RowBlobsSince.
+func (e *Engine) AllowRowBlobs() {
+	s := &e.blobs.selection
+	if s.allowed.Load() || e.enter() != nil {
+		return
+	}
+	defer e.leave()
+	s.allowed.Store(!s.eager || e.enableBlobFiles(rowBlobFormat) == nil)
+}
+
+// ordinary reports whether a table may be selected.
+func (s *tableSet) ordinary(t *table) bool {
+	return t != nil && t.memory == nil && t.series == nil && !s.inBlobs[t.id]
+}
+
+// selected returns the selected tables, ascending. The caller must not change the result.
+func (s *blobSelection) selected() (ids []row.StorageID) {
+	if !s.eager || !s.allowed.Load() {
+		return *s.ids.Load()
+	}
+	tables := s.tables.Load()
+	for id, t := range tables.kinds.all {
+		if tables.ordinary(t) {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+func (s *blobSelection) has(id row.StorageID) bool {
+	_, found := slices.BinarySearch(s.selected(), id)
+	return found
+}
+
+// note counts the write of a large row, and reports whether its table is selected.
+func (s *blobSelection) note(t *table, prefix []byte, r *row.Entry) bool {
+	size, stride := int64(len(r.Fragment)), s.memTable/selectedShare/sampledWrites
+	after := t.large.bytes.Add(size)
+	if before := (after - size) / stride; before < sampledWrites && before != after/stride {
+		sample := largeWrite{key: slices.Concat(prefix, []byte{markerRow}, r.Clustering), bytes: len(r.Fragment)}
+		t.large.mu.Lock()
+		t.large.samples = append(t.large.samples, sample)
+		t.large.mu.Unlock()
+	}
+	return s.has(t.id)
+}
+
+// selectTables runs after each flush.
+func (s *blobSelection) selectTables(context.Context, *background.Run) (failed error) {
+	if !s.allowed.Load() || s.eager || s.failed.Load() != nil {
+		return nil
+	}
+	var ids []row.StorageID
+	tables := s.tables.Load()
+	for id, t := range tables.kinds.all {
+		if !tables.ordinary(t) {
+			continue
+		}
+		gains, err := s.gains(t)
+		failed = errors.Join(failed, err)
+		if t.large.lean++; gains {
+			t.large.lean = 0
+		}
+		if gains || t.large.lean < maxLeanFlushes && s.has(id) {
+			ids = append(ids, id)
+		}
+	}
+	if slices.Sort(ids); !slices.Equal(ids, s.selected()) {
+		if err := s.enableBlobFiles(rowBlobFormat); err != nil {
+			return s.unlessEnding(err)
+		}
+		s.ids.Store(&ids)
+		background.Signal(s.changed)
+	}
+	return s.unlessEnding(failed)
+}
+
+// gains reports whether blob files suit what a table has received since the last call.
+func (s *blobSelection) gains(t *table) (bool, error) {
+	t.large.mu.Lock()
+	written, samples := t.large.bytes.Swap(0), t.large.samples
+	t.large.samples = nil
+	t.large.mu.Unlock()
+	if written < s.memTable/selectedShare {
+		return false, nil
+	}
+	if size, err := s.db.EstimateDiskUsage(tableSpan(t.id)); err != nil || int64(size) < selectedMemTables*s.memTable {
+		return false, err
+	}
+	suited := 0
+	for i := range samples {
+		ok, err := s.suits(&samples[i])
+		if err != nil {
+			return false, s.readError("sample a large row", err)
+		}
+		if ok {
+			suited++
+		}
+	}
+	return 4*suited > 3*len(samples), nil
+}
+
+// suits reports whether a write was most of its row, in a narrow partition.
+func (s *blobSelection) suits(w *largeWrite) (bool, error) {
+	prefix := w.key[:splitKey(w.key)]
+	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: appendPrefixEnd(nil, prefix)})
+	if err != nil {
+		return false, err
+	}
+	keys, rowBytes := 0, 0
+	for more := it.SeekPrefixGE(prefix); more && keys <= narrowKeys; more = it.Next() {
+		if keys++; bytes.Equal(it.Key(), w.key) {
+			v := it.LazyValue()
+			rowBytes = v.Len()
+		}
+	}
+	return keys <= narrowKeys && w.replaces(rowBytes), it.Close()
+}

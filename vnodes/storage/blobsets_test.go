@@ -1,0 +1,193 @@
+package storage
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+const eagerTestBytes = 64
+
+func openWithRowBlobs(t *testing.T, fs disk.FS) *Engine {
+	e := openTest(t, fs, func(o *Options) { o.EagerBlobBytes, o.blobDepth, o.shrink = eagerTestBytes, 4, 256 })
+	e.AllowRowBlobs()
+	return e
+}
+
+func awaitCollapses() {
+	time.Sleep(2 * maxCollapseTries * collapsePause)
+	synctest.Wait()
+}
+
+// largeCell writes one column of a row.
+func largeCell(key string, column row.ColumnID, size int) row.Mutation {
+	var b row.Builder
+	b.Add(row.Cell{Column: column, Timestamp: 1, Value: make([]byte, size)})
+	return rowMutation(testTable, key, "", b.Append(nil))
+}
+
+// randomCell writes or deletes a cell, at a timestamp that has nothing to do with the order of writes.
+func randomCell(r *rand.Rand, key int) row.Mutation {
+	c := row.Cell{Column: row.ColumnID(1 + r.IntN(2)), Timestamp: 1 + r.Int64N(100)}
+	c.Value = bytes.Repeat([]byte{byte(r.Uint32())}, r.IntN(4*eagerTestBytes))
+	switch r.IntN(6) {
+	case 0:
+		c.Kind, c.Value = row.Tombstone, nil
+	case 1:
+		c.TTL, c.Expiry = 10, testNow-5+r.Int64N(10)
+	}
+	var b row.Builder
+	b.Add(c)
+	return rowMutation(testTable, uint32Key(key), "", b.Append(nil))
+}
+
+func ingestMutations(t *testing.T, e *Engine, ms ...row.Mutation) {
+	source := openTest(t, disk.Memory())
+	apply(t, source, ms...)
+	in := e.NewIngest(testTable, everything, 0)
+	check(t, in.Add(sortedFiles(source, 0)[0]))
+	check(t, in.Commit())
+	check(t, source.Close())
+}
+
+func wantTwin(t *testing.T, e *Engine, model twin) {
+	t.Helper()
+	spec := ReadSpec{Storage: testTable, Range: everything, Now: testNow}
+	want, _ := parsePage(t, model.read(spec))
+	if got := readAll(t, e, spec); !slices.Equal(got, want) {
+		t.Fatalf("the table differs from the merge of its writes:\n got %q\nwant %q", got, want)
+	}
+}
+
+func TestLargeRowsAreTheMergeOfTheirWrites(t *testing.T) {
+	var fresh, collapsed uint64
+	for seed := range testscale.Count[uint64](2, 4, 100) {
+		synctest.Test(t, func(t *testing.T) {
+			t.Log("seed", seed)
+			r, fs, model := rand.New(rand.NewPCG(seed, 0)), disk.Crashable(), twin{}
+			e := openWithRowBlobs(t, fs)
+			stop := func() {
+				fresh, collapsed = fresh+e.blobs.sets.fresh.Load(), collapsed+e.blobs.sets.collapsed.Load()
+				check(t, e.Close())
+			}
+			defer stop()
+			for step := range 200 {
+				batch := func() (ms []row.Mutation) {
+					for range 1 + r.IntN(4) {
+						ms = append(ms, randomCell(r, step+r.IntN(6)))
+						model.apply(ms[len(ms)-1])
+					}
+					return ms
+				}
+				switch r.IntN(30) {
+				case 0, 1, 2:
+					check(t, e.Flush(t.Context()))
+				case 3, 4:
+					ingestMutations(t, e, batch()...)
+				case 5:
+					check(t, e.CompactTable(t.Context(), testTable))
+				case 6:
+					fs = must(disk.Cut{}.Clone(fs))
+					stop()
+					e = openWithRowBlobs(t, fs)
+				case 7:
+					tokens := tokenRangeOf(uint32Key(step))
+					check(t, e.DeleteRange(testTable, tokens))
+					model.deleteRange(tokens)
+				case 8, 9, 10:
+					time.Sleep(collapsePause) // the next step races with the collapses
+				default:
+					apply(t, e, batch()...)
+					synctest.Wait()
+				}
+			}
+			awaitCollapses()
+			wantTwin(t, e, model)
+		})
+	}
+	if fresh == 0 || collapsed == 0 {
+		t.Errorf("%d rows were known to be new, and %d were collapsed", fresh, collapsed)
+	}
+}
+
+// A file that overlaps no memtable is ingested without a flush.
+func TestIngestedRowIsNotTakenForNew(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, model := openWithRowBlobs(t, disk.Memory()), twin{}
+		defer func() { check(t, e.Close()) }()
+		ms := []row.Mutation{largeCell("other", 1, 100), largeCell("k", 1, 100), largeCell("k", 2, 100)}
+		apply(t, e, ms[0])
+		awaitCollapses()
+		ingestMutations(t, e, ms[1])
+		apply(t, e, ms[2])
+		for _, m := range ms {
+			model.apply(m)
+		}
+		wantTwin(t, e, model)
+	})
+}
+
+func TestBackgroundCollapseKeepsAWriteDuringItsRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, model := openWithRowBlobs(t, disk.Memory()), twin{}
+		defer func() { check(t, e.Close()) }()
+		first, second := largeCell("k", 1, 100), largeCell("k", 2, 1)
+		var raced atomic.Bool
+		defer must(fault.Enable(collapseRead.Name(), func() error {
+			if raced.Swap(true) {
+				return nil
+			}
+			return applyErr(e, second)
+		}))()
+		apply(t, e, first, first)
+		awaitCollapses()
+		model.apply(first)
+		model.apply(second)
+		wantTwin(t, e, model)
+	})
+}
+
+// stuckBlobs is a disk on which no blob file opens until released is closed.
+type stuckBlobs struct {
+	disk.FS
+	released chan struct{}
+	waiting  atomic.Int32
+}
+
+func (f *stuckBlobs) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	if strings.HasSuffix(name, blobSuffix) {
+		f.waiting.Add(1)
+		<-f.released
+	}
+	return f.FS.Open(name, options...)
+}
+
+func TestOverwriteWaitsForNoRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := &stuckBlobs{FS: disk.Memory(), released: make(chan struct{})}
+		e := openWithRowBlobs(t, fs)
+		defer func() { check(t, e.Close()) }()
+		defer close(fs.released)
+		for i := range 3 {
+			apply(t, e, largeCell("k", 1, 100))
+			if awaitCollapses(); i == 0 {
+				check(t, e.Flush(t.Context()))
+			}
+		}
+		if fs.waiting.Load() == 0 {
+			t.Error("the old row was never read")
+		}
+	})
+}
