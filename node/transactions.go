@@ -110,6 +110,8 @@ func measureTransactions(m *metrics.Registry, s *txn.Stats, a *acceptor.Acceptor
 		{"nodedb_transactions_retries_total", "Times that this node ran a transaction again.", &s.Retries},
 		{"nodedb_transactions_conflicts_total",
 			"Times that a transaction lost a round, or waited for its turn, at a partition.", &s.Conflicts},
+		{"nodedb_transactions_sole_replica_total",
+			"Transactions and LWTs that this node decided in one step, as their only replica.", &s.Sole},
 		{"nodedb_transactions_recovered_commits_total",
 			"Interrupted transactions that this node recovered and committed.", &s.RecoveredCommits},
 		{"nodedb_transactions_recovered_aborts_total",

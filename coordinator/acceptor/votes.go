@@ -52,6 +52,7 @@ type openVotes struct {
 
 	mu         sync.Mutex
 	byName     map[string]openVote // by partition
+	deciding   map[*decision]struct{}
 	recovering map[paxos.Ballot]bool
 	closed     map[row.StorageID]time.Time // until when
 }
@@ -66,7 +67,7 @@ type openVote struct {
 
 func (o *openVotes) init(self vnodes.HostID, cluster view.Cluster) {
 	o.self, o.cluster = self, cluster
-	o.wake = make(chan struct{}, 1)
+	o.wake, o.deciding = make(chan struct{}, 1), map[*decision]struct{}{}
 	o.byName, o.recovering, o.closed = map[string]openVote{}, map[paxos.Ballot]bool{}, map[row.StorageID]time.Time{}
 }
 
@@ -75,13 +76,13 @@ func (a *Acceptor) OpenVotes() int64 { return a.open.count.Load() }
 
 func (o *openVotes) deadline(id paxos.Ballot, weight int) time.Time {
 	age := VoteAge + time.Duration(weight)*message.GracePerWeight
-	return time.Now().Add(age + time.Duration(xxhash.Sum64(id.Append(o.self[:]))%uint64(voteSpread)))
+	return time.Now().Add(age + time.Duration(xxhash.Sum64(id.Append(append(make([]byte, 0, 40), o.self[:]...)))%uint64(voteSpread)))
 }
 
 // watch starts watching the vote in a proposal of some size. It refuses a first proposal that names a closed table.
 func (o *openVotes) watch(name string, v *message.Vote, stamp int64, size int, first bool) bool {
 	if !v.Lone {
-		v, _ = message.DecodeVote(v.Append(nil)) // a copy that doesn't keep the mutation in memory
+		v, _ = message.DecodeVote(v.Append(make([]byte, 0, v.Size()))) // a copy that doesn't keep the mutation in memory
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -155,6 +156,11 @@ func (a *Acceptor) OpenVotesOf(tables []row.StorageID) (open []paxos.Ballot) {
 		for name, v := range o.byName {
 			if strings.HasPrefix(name, prefix) {
 				open = append(open, v.vote.ID)
+			}
+		}
+		for d := range o.deciding {
+			if slices.Contains(d.tables, id) {
+				open = append(open, d.id)
 			}
 		}
 	}
@@ -293,6 +299,11 @@ func (o *openVotes) stamps(of func(row.StorageID) bool) (lowest, highest int64) 
 	for name, v := range o.byName {
 		if id, _, _ := partitionOf(name); of(id) {
 			lowest, highest = min(lowest, v.stamp), max(highest, v.stamp)
+		}
+	}
+	for d := range o.deciding {
+		if slices.ContainsFunc(d.tables, of) {
+			lowest, highest = min(lowest, d.stamp), max(highest, d.stamp)
 		}
 	}
 	return lowest, highest

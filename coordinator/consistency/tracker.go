@@ -74,12 +74,20 @@ func (t *Tracker) StartWrite(l Level, r *vnodes.Replicas, rep vnodes.Replication
 
 // NewSerial tracks a round of a lightweight transaction among all of r.All(), at SERIAL or LOCAL_SERIAL.
 func NewSerial(l Level, r *vnodes.Replicas, rep vnodes.Replication, localDC string) (*Tracker, error) {
-	if !l.IsSerial() {
-		return nil, fmt.Errorf("%w: a lightweight transaction requires SERIAL or LOCAL_SERIAL, not %s", ErrLevelRefused, l)
-	}
 	t := new(Tracker)
-	t.start(l, r, rep, localDC)
+	if err := t.StartSerial(l, r, rep, localDC); err != nil {
+		return nil, err
+	}
 	return t, nil
+}
+
+// StartSerial is to NewSerial what StartWrite is to NewWrite.
+func (t *Tracker) StartSerial(l Level, r *vnodes.Replicas, rep vnodes.Replication, localDC string) error {
+	if !l.IsSerial() {
+		return fmt.Errorf("%w: a lightweight transaction requires SERIAL or LOCAL_SERIAL, not %s", ErrLevelRefused, l)
+	}
+	t.start(l, r, rep, localDC)
+	return nil
 }
 
 // NewRead tracks a read from r.All(). ANY is refused. At SERIAL and LOCAL_SERIAL it counts the answers only: what

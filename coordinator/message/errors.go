@@ -53,6 +53,12 @@ func IsOverload(err error) bool { return hasCode(err, rpc.CodeOverloaded) }
 // IsRefusal reports whether a replica refuses a write for what it is: it would do so again.
 func IsRefusal(err error) bool { return hasCode(err, rpc.CodeInvalid) }
 
+// WroteNothing reports whether a replica has refused a write before any of it reached the store.
+func WroteNothing(err error) bool {
+	return IsRefusal(err) || IsOverload(err) || IsDropped(err) || hasCode(err, rpc.CodeNotOwner) ||
+		hasCode(err, rpc.CodeDiskFull) || hasCode(err, rpc.CodeNotReady)
+}
+
 // DroppedAt is the epoch of a replica that knows the table to be dropped or truncated, and 0 for other errors.
 func DroppedAt(err error) uint64 {
 	if err == nil {

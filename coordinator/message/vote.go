@@ -59,6 +59,26 @@ func (v *Vote) Append(dst []byte) []byte {
 	return dst
 }
 
+// Size returns an upper bound of the vote's bytes.
+func (v *Vote) Size() int {
+	const voteHead, participantHead = 37, 14
+	size := voteHead
+	for _, p := range v.Participants {
+		size += participantHead + len(p.Key)
+	}
+	return size
+}
+
+// EncodeProposal returns the bytes of a Proposal with a mutation, in one allocation. v may be nil.
+func EncodeProposal(origin paxos.Ballot, stamp int64, m *row.Mutation, v *Vote) []byte {
+	const proposalHead = 32
+	head, size := Proposal{Origin: origin, Stamp: stamp}, proposalHead+m.Size()
+	if v == nil {
+		return m.Append(head.Append(make([]byte, 0, size)))
+	}
+	return v.Append(m.Append(head.Append(make([]byte, 0, size+v.Size()))))
+}
+
 var errCorruptVote = fmt.Errorf("a transaction's vote: %w", row.ErrCorrupt)
 
 // DecodeVote reads a vote in place.

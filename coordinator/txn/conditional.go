@@ -17,7 +17,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
-	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
@@ -84,14 +83,13 @@ type proposer struct {
 	proposed bool
 
 	// For transactions (transactor.go, recovery.go).
-	since   time.Time           // when the request began, by which it stands in line; zero: when it gets there
-	waited  bool                // for its last turn
-	needs   uint64              // an epoch that replicas must have applied
-	asks    paxos.Ballot        // the transaction whose marker the replicas are asked for
-	marker  message.MarkerState // what they said
-	watch   *watchedCommit      // follows the next commit
-	bundler *bundler            // takes the next message
-	met     struct {            // the open vote that was found last, and when it was first
+	since  time.Time           // when the request began, by which it stands in line; zero: when it gets there
+	waited bool                // for its last turn
+	needs  uint64              // an epoch that replicas must have applied
+	asks   paxos.Ballot        // the transaction whose marker the replicas are asked for
+	marker message.MarkerState // what they said
+	watch  *watchedCommit      // follows the next commit
+	met    struct {            // the open vote that was found last, and when it was first
 		id paxos.Ballot
 		at time.Time
 	}
@@ -102,6 +100,8 @@ type proposer struct {
 	rep    vnodes.Replication
 	quorum []*vnodes.Node // who promised: they are asked first for what follows
 	reason error
+	call   call
+	timer  *time.Timer // see after
 }
 
 // errContended says that another round won.
@@ -218,9 +218,10 @@ func (p *proposer) run() error {
 	defer func() { p.endTurn() }()
 	for lost := 0; ; {
 		done, err := p.round()
-		var moved *ringMoved
-		switch {
-		case errors.As(err, &moved):
+		switch moved, _ := errors.AsType[*ringMoved](err); {
+		case err == nil && done:
+			return nil
+		case moved != nil:
 			p.span.Add("The token ring has changed: retrying")
 			if err := p.follow(moved); err != nil || p.proposed && slices.ContainsFunc(p.group, p.missedFence) {
 				return p.timeout(0, 0)
@@ -242,7 +243,7 @@ func (p *proposer) run() error {
 			}
 		case p.proposed && errors.As(err, new(*coordinator.Unavailable)): // which would say that nothing was written
 			return p.timeout(0, 0)
-		case err != nil || done:
+		case err != nil:
 			return err
 		}
 	}
@@ -330,8 +331,16 @@ func (p *proposer) round() (done bool, err error) {
 	}
 	m.Admitted, _ = view.Horizons.At(m.Storage, m.Token).Admit(m.MinTimestamp()) // the stamp is above Closed
 	stamp += 2 * int64(len(p.group))
-	value := (&message.Proposal{Origin: ballot, Stamp: stamp, Mutation: m.Append(nil)}).Append(nil)
+	value := message.EncodeProposal(ballot, stamp, m, nil)
+	return p.propose(ballot, value)
+}
+
+// propose has the group's own value decided and committed.
+func (p *proposer) propose(ballot paxos.Ballot, value []byte) (done bool, err error) {
 	p.ctx = p.allowance.raise(p.ctx, message.Weigh(1, len(value)))
+	if p.c.Local.DecidesWrites() && p.sole(p.r.Level) {
+		return true, p.writeAlone(ballot, value)
+	}
 	p.mine, p.proposed = ballot, true // from here on somebody else may finish it
 	if err := p.accept(ballot, value); err != nil {
 		return false, err
@@ -362,7 +371,9 @@ func (p *proposer) prepare(ballot paxos.Ballot) (promises, error) {
 	if p.proposed {
 		m.Lost = p.mine
 	}
-	return p.promise(m)
+	p.startPrepare(m)
+	err := runCalls(p)
+	return p.call.promises, err
 }
 
 func (p *proposer) fence() message.Fence {
@@ -370,23 +381,6 @@ func (p *proposer) fence() message.Fence {
 	_, table := p.view.TableNow(p.r.Table)
 	f.Needs = max(f.Needs, p.needs, table)
 	return f
-}
-
-func (p *proposer) promise(m *message.PrepareMessage) (list promises, err error) {
-	p.span.Addf("Preparing a Paxos round at %s and reading the partition", p.r.Serial)
-	own := func(done func(*message.PrepareReply, error)) { p.c.Local.Prepare(m, done) }
-	err = askQuorum(p, rpc.VerbPaxosPrepare, m.Encode, message.DecodePrepareReply, own, func(r *message.PrepareReply) bool {
-		p.note(r.Promised)
-		p.marker = max(p.marker, r.Marker)
-		if r.Unsettled || !r.OK {
-			p.noteRival()
-		}
-		if r.OK {
-			list = append(list, r)
-		}
-		return r.OK
-	})
-	return list, err
 }
 
 // promised is 1 for those that promised in this round.
@@ -403,21 +397,22 @@ func (p *proposer) note(b paxos.Ballot) {
 	}
 }
 
-// electorate gives a tracker of the round's level and the live owners that count for it.
-func (p *proposer) electorate() (t *consistency.Tracker, to []*vnodes.Node, err error) {
-	if t, err = consistency.NewSerial(p.r.Serial, p.owners, p.rep, p.c.DC); err != nil {
-		return nil, nil, err
+// electorate starts a tracker of the round's level, and returns the live owners that count for it.
+func (p *proposer) electorate(t *consistency.Tracker) (to []*vnodes.Node, err error) {
+	if err = t.StartSerial(p.r.Serial, p.owners, p.rep, p.c.DC); err != nil {
+		return nil, err
 	}
 	if need, live, ok := t.Available(p.c.Cluster.Alive); !ok {
-		return nil, nil, &coordinator.Unavailable{Level: p.r.Serial, Required: need, Alive: live, Shortage: t.Shortage()}
+		return nil, &coordinator.Unavailable{Level: p.r.Serial, Required: need, Alive: live, Shortage: t.Shortage()}
 	}
 	if err := coordinator.CheckOwed(p.view, p.r.Level, p.owners, &p.r.Spec); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	usable := p.c.Reachable
 	if _, _, ok := t.Available(usable); !ok { // a broken link may work again by now
 		usable = p.c.Cluster.Alive
 	}
+	to = make([]*vnodes.Node, 0, len(p.owners.All()))
 	for _, n := range p.owners.All() {
 		switch {
 		case !usable(n.ID):
@@ -426,7 +421,7 @@ func (p *proposer) electorate() (t *consistency.Tracker, to []*vnodes.Node, err 
 			to = append(to, n)
 		}
 	}
-	return t, to, nil
+	return to, nil
 }
 
 // newest is the newest ballot that any of the replicas has committed, and the timestamp of its cells.
@@ -468,6 +463,15 @@ func (list promises) open(committed paxos.Ballot) (last *message.PrepareReply) {
 // catchUp sees to it that a quorum has the newest committed value (invariant 1). false: another round has to bring the
 // value.
 func (p *proposer) catchUp(list promises, newest paxos.Ballot) (ok bool, err error) {
+	value, ok := p.missedCommit(list, newest)
+	if value == nil {
+		return ok, nil
+	}
+	return true, p.commit(newest, value, p.r.Serial)
+}
+
+// missedCommit returns the value that catchUp has to commit, if any.
+func (p *proposer) missedCommit(list promises, newest paxos.Ballot) (value []byte, ok bool) {
 	behind := 0
 	for _, r := range list {
 		if r.Committed != newest {
@@ -475,18 +479,20 @@ func (p *proposer) catchUp(list promises, newest paxos.Ballot) (ok bool, err err
 		}
 	}
 	if behind == 0 {
-		return true, nil
+		return nil, true
 	}
-	value := list.value(newest)
+	value = list.value(newest)
 	if value == nil && !p.whole {
 		p.whole = true
-		return false, nil
+		return nil, false
 	}
 	if value == nil {
-		return true, nil // those that accepted it have accepted later ones, whose proposers brought it to a quorum
+		// Those that accepted it have accepted later ones, whose proposers brought it to a quorum. Or a sole replica has
+		// decided it, and the others get it by streaming.
+		return nil, true
 	}
 	p.span.Addf("%d replica(s) missed the most recent Paxos commit: repairing them", behind)
-	return true, p.commit(newest, value, p.r.Serial)
+	return value, true
 }
 
 // finish has another's value, which may be decided already, accepted under this round's ballot and committed. done: it
@@ -529,74 +535,6 @@ func (p *proposer) settle(list promises) (done bool, err error) {
 	}
 	p.proposed = false // it would be on a quorum, before anything else was proposed
 	return false, nil
-}
-
-// accept has a value accepted by a quorum: then it is decided.
-func (p *proposer) accept(ballot paxos.Ballot, value []byte) error {
-	p.span.Add("Proposing")
-	m := &message.ProposalMessage{Fence: p.fence(), Ballot: ballot, Value: value, Asks: p.asks}
-	own := func(done func(*message.AcceptReply, error)) { p.c.Local.Accept(m, done) }
-	return askQuorum(p, rpc.VerbPaxosAccept, m.Encode, message.DecodeAcceptReply, own, func(r *message.AcceptReply) bool {
-		p.note(r.Promised)
-		p.marker = max(p.marker, r.Marker)
-		return r.OK
-	})
-}
-
-// commit writes a decided value to every owner and waits for a level. Who fails gets a hint, also after that.
-func (p *proposer) commit(ballot paxos.Ballot, value []byte, level consistency.Level) error {
-	p.span.Addf("Committing at %s", level)
-	t := new(consistency.Tracker)
-	if level.IsSerial() {
-		var err error
-		if t, err = consistency.NewSerial(level, p.owners, p.rep, p.c.DC); err != nil {
-			return err
-		}
-	} else if err := t.StartWrite(level, p.owners, p.rep, p.c.DC); err != nil {
-		return err
-	}
-	was, mutation, err := message.DecodeProposal(value)
-	if err != nil {
-		return err
-	}
-	hint := func(n *vnodes.Node) {
-		if message.WritesSomething(&mutation) {
-			p.c.core.Stats().Hinted.Add(1)
-			p.c.Hints.Add(n.ID, was.Mutation, func(error) {})
-		}
-	}
-	m := &message.ProposalMessage{Fence: p.fence(), Ballot: ballot, Value: value}
-	var to []*vnodes.Node
-	for _, n := range p.owners.All() {
-		if p.c.Cluster.Alive(n.ID) {
-			to = append(to, n)
-			continue
-		}
-		t.Fail(n.ID)
-		hint(n)
-	}
-	watch := p.watch
-	if p.watch = nil; watch != nil {
-		watch.sent(len(to))
-	}
-	answers := askAll(p, rpc.VerbPaxosCommit, to, m.Encode, func([]byte) (struct{}, error) { return struct{}{}, nil }, func(done func(struct{}, error)) {
-		p.c.Local.Commit(m, func(err error) { done(struct{}{}, err) })
-	}, func(n *vnodes.Node, err error) {
-		if err != nil && message.WantsHint(err) {
-			hint(n)
-		}
-		if watch != nil {
-			watch.answered(n, err)
-		}
-	})
-	if level == consistency.Any {
-		return nil
-	}
-	err = collect(p, t, answers, spares{}, func(*vnodes.Node, struct{}) bool { return true })
-	if timeout := (*coordinator.Timeout)(nil); errors.As(err, &timeout) {
-		timeout.Kind, timeout.Level = coordinator.WriteSimple, level // it is decided: what remains is a write like any other
-	}
-	return err
 }
 
 // agree reports whether the replicas hold the same.

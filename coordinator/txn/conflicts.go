@@ -29,6 +29,8 @@ type Stats struct {
 	// Conditional counts LWTs, and SERIAL reads that had to finish a round. Contended counts their rounds that were
 	// lost.
 	Conditional, Contended atomic.Int64
+	// Sole counts the rounds that this node has decided in one step, as the only replica.
+	Sole atomic.Int64
 	// Forgotten counts the partitions whose past rounds all replicas have deleted.
 	Forgotten atomic.Int64
 }

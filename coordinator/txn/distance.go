@@ -86,7 +86,8 @@ const minForwarded = 1 << 10
 
 // dispatch sends a call of a round, or adds it to a fanout if it takes a large proposal to another datacenter. A
 // proposal then crosses the link once, for its accept and its commit together.
-func (p *proposer) dispatch(fanout *forward.Fanout, to *vnodes.Node, call *rpc.Call, verb rpc.Verb, bodies ...[]byte) {
+func (p *proposer) dispatch(fanout *forward.Fanout, call *rpc.Call, b *bundle) {
+	to, verb := b.to, b.verb
 	if level := p.r.Level; p.r.Serial == consistency.LocalSerial && verb == rpc.VerbPaxosCommit &&
 		(level.Local() || level == consistency.Any) {
 		call.Class = rpc.Unawaited
@@ -96,11 +97,9 @@ func (p *proposer) dispatch(fanout *forward.Fanout, to *vnodes.Node, call *rpc.C
 		p.c.Transport.Send(call)
 		return
 	}
-	var values [][]byte
-	for _, body := range bodies {
-		if m, err := message.DecodeProposalMessage(body); err == nil { // this node has encoded it
-			values = append(values, m.Value)
-		}
+	values := make([][]byte, len(b.steps))
+	for i := range b.steps {
+		values[i] = b.steps[i].Propose.Value
 	}
 	fanout.Twice = true
 	fanout.Add(to, call, values...)

@@ -28,16 +28,16 @@ type watchedCommit struct {
 	of     *commitWatch
 	at     message.Participant
 	owners []*vnodes.Node
-	quorum *consistency.Tracker
+	quorum consistency.Tracker
 }
 
 // watchCommits follows the next commit of each participant. Call release once these are sent.
 func (c *Coordinator) watchCommits(id paxos.Ballot, parts []*participant) *commitWatch {
 	w := &commitWatch{c: c, id: id, pending: 1, parts: make([]watchedCommit, len(parts))}
 	for i, p := range parts {
-		quorum, _ := consistency.NewSerial(consistency.Serial, p.owners, p.rep, c.DC) // only other levels are refused
-		w.parts[i] = watchedCommit{w, p.address(), p.owners.All(), quorum}
+		w.parts[i] = watchedCommit{of: w, at: p.address(), owners: p.owners.All()}
 		p.watch = &w.parts[i]
+		_ = p.watch.quorum.StartSerial(consistency.Serial, p.owners, p.rep, c.DC) // only other levels are refused
 	}
 	return w
 }
@@ -63,12 +63,13 @@ func (w *commitWatch) release() {
 	if w.pending--; w.pending > 0 {
 		return
 	}
-	for _, p := range w.parts {
-		if !p.quorum.Met() {
+	for i := range w.parts {
+		if !w.parts[i].quorum.Met() {
 			return
 		}
 	}
-	for _, p := range w.parts {
+	for i := range w.parts {
+		p := &w.parts[i]
 		w.c.dropLater(p.owners, message.Marker{Participant: p.at, ID: w.id})
 	}
 }

@@ -36,6 +36,9 @@ func (p *proposer) writeNothing(ballot paxos.Ballot, list promises) (done bool, 
 func (p *proposer) decideNothing(ballot paxos.Ballot, stamp int64) error {
 	p.span.Add("An earlier Paxos round may be incomplete: finishing it")
 	value := p.nothing(ballot, stamp)
+	if p.c.Local.DecidesWrites() && p.sole(p.r.Serial) {
+		return p.writeAlone(ballot, value)
+	}
 	if err := p.accept(ballot, value); err != nil {
 		return err
 	}
@@ -44,7 +47,7 @@ func (p *proposer) decideNothing(ballot paxos.Ballot, stamp int64) error {
 
 func (p *proposer) nothing(origin paxos.Ballot, stamp int64) []byte {
 	m := row.Mutation{Storage: p.r.Spec.Storage, Token: p.r.Spec.Token, Key: p.r.Spec.Key}
-	return (&message.Proposal{Origin: origin, Stamp: stamp, Mutation: m.Append(nil)}).Append(nil)
+	return message.EncodeProposal(origin, stamp, &m, nil)
 }
 
 // endRounds sees to it that what a partition's replicas hold is all that its rounds so far come to.

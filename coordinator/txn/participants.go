@@ -26,6 +26,10 @@ type participant struct {
 
 	// Of the round under way.
 	prepared bool
+	promises promises // nil unless a quorum has promised
+	timely   bool     // see proposer's invariant 4
+	missed   []byte   // the newest committed value, if a replica of the quorum lacks it
+	written  []*row.Mutation
 	stamp    int64  // the newest timestamp that the promises show
 	open     []byte // the proposal that is accepted and not committed; nil if there is none
 	value    []byte // the transaction's vote
@@ -64,9 +68,26 @@ func (p *participant) enter(view *view.View) error {
 // errAgain says that a round has made progress, and that the next one can follow at once.
 var errAgain = errors.New("the transaction has to be evaluated again")
 
-// begin gets a quorum's promises, and brings the newest committed value to a quorum. timely is proposer's invariant 4.
-func (p *participant) begin(ballot paxos.Ballot) (list promises, timely bool, err error) {
-	p.prepared = true
+// beginRounds gets a quorum's promises on each participant, and brings the newest committed value to a quorum.
+func beginRounds(parts []*participant, ballot paxos.Ballot) error {
+	err := together(parts, func(p *participant) { p.startPrepare(p.prepareOf(ballot)) })
+	for _, p := range parts {
+		p.prepared, p.promises, p.missed = true, nil, nil
+		if p.noteLoss(); p.call.err == nil {
+			err = graver(err, p.readPromises(p.call.promises))
+		}
+	}
+	return graver(err, together(parts, func(p *participant) {
+		if p.missed != nil {
+			p.startCommit(p.known, p.missed, p.r.Serial)
+		}
+	}))
+}
+
+// noteLoss records whether the last call has lost to another round.
+func (p *participant) noteLoss() { p.lost = p.lost || errors.Is(p.call.err, errContended) }
+
+func (p *participant) prepareOf(ballot paxos.Ballot) *message.PrepareMessage {
 	m := &message.PrepareMessage{Ballot: ballot, Whole: p.whole, Read: message.ReadMessage{Fence: p.fence(), Spec: p.r.Spec}, Asks: p.asks}
 	for i, r := range p.reads {
 		if i == 0 {
@@ -75,25 +96,29 @@ func (p *participant) begin(ballot paxos.Ballot) (list promises, timely bool, er
 			m.More = append(m.More, r.spec)
 		}
 	}
-	if list, err = p.promise(m); err != nil {
-		return nil, false, err
-	}
+	return m
+}
+
+// readPromises notes what the promises of a quorum say about earlier rounds.
+func (p *participant) readPromises(list promises) error {
 	for i, reply := range list {
 		if reply.Epoch > p.view.Epoch { // only recovery is told
-			return nil, false, &ringMoved{p.quorum[i], reply.Epoch}
+			return &ringMoved{p.quorum[i], reply.Epoch}
 		}
 	}
 	newest, stamp := list.newest()
-	timely = !p.known.Less(newest) || list.allHave(newest)
+	p.timely = !p.known.Less(newest) || list.allHave(newest)
 	p.known, p.stamp, p.open = newest, stamp, nil
 	p.settled = !slices.ContainsFunc(list, func(r *message.PrepareReply) bool { return r.Unsettled })
-	if caughtUp, err := p.catchUp(list, newest); err != nil || !caughtUp {
-		return nil, false, cmp.Or(err, errAgain)
+	var ok bool
+	if p.missed, ok = p.missedCommit(list, newest); !ok {
+		return errAgain
 	}
 	if open := list.open(newest); open != nil {
 		p.open = open.Value
 	}
-	return list, timely, nil
+	p.promises = list
+	return nil
 }
 
 // takePages merges the replicas' answers to each read.
@@ -111,16 +136,20 @@ func (p *participant) takePages(list promises) (err error) {
 				return errReadsTooLarge
 			}
 		}
-		merged, failed := readrepair.Merge(r.spec.Storage, pages, r.spec.Reverse)
-		if failed != nil {
-			return failed
+		page := pages[0]
+		if slices.ContainsFunc(pages[1:], func(other []byte) bool { return !bytes.Equal(other, page) }) {
+			merged, failed := readrepair.Merge(r.spec.Storage, slices.Clone(pages), r.spec.Reverse)
+			if failed != nil {
+				return failed
+			}
+			page = merged.Page
 		}
-		latest, failed := row.LatestOf(merged.Page)
+		latest, failed := row.LatestOf(page)
 		if failed != nil {
 			return failed
 		}
 		p.stamp = max(p.stamp, latest)
-		err = cmp.Or(r.take(merged.Page), err)
+		err = cmp.Or(r.take(page), err)
 	}
 	return err
 }
@@ -189,6 +218,14 @@ func eachAtOnce[T any](items []T, step func(T) error) error {
 	return slices.MaxFunc(errs, func(a, b error) int { return gravity(a) - gravity(b) })
 }
 
+// graver returns the error that matters more.
+func graver(a, b error) error {
+	if b != nil && gravity(b) > gravity(a) {
+		return b
+	}
+	return a
+}
+
 // gravity orders the errors of one step. A newer ring comes first, because it may explain the others.
 func gravity(err error) int {
 	switch {
@@ -206,12 +243,27 @@ func gravity(err error) int {
 
 // nextBallot is above every ballot that the participants' replicas have told of.
 func (c *Coordinator) nextBallot(parts []*participant) paxos.Ballot {
-	b := paxos.Ballot{Time: uint64(c.Clock.Tentative()), Node: c.Self}
+	now, lowest := uint64(c.Clock.Tentative()), uint64(0)
 	for _, p := range parts {
-		b.Time = max(b.Time, p.highest.Time+1)
+		lowest = max(lowest, p.highest.Time+1)
 	}
-	return b
+	if now >= lowest {
+		return paxos.Ballot{Time: now, Node: c.Self}
+	}
+	// A replica's floor refuses many transactions with the same ballot, and each needs an id of its own.
+	for {
+		last, next := c.pushed.Load(), lowest
+		if last >= lowest && last < lowest+maxPush {
+			next = last + 1
+		}
+		if c.pushed.CompareAndSwap(last, next) {
+			return paxos.Ballot{Time: next, Node: c.Self}
+		}
+	}
 }
+
+// maxPush bounds how far one partition's ballots move those of others ahead, in microseconds.
+const maxPush = 1_000_000
 
 // A guard is a partition without rows that a transaction joins in order to meet others. Its vote is committed after the
 // transaction's other votes. So a round that finds no open vote on a guard knows that all transactions which joined the
@@ -225,7 +277,7 @@ func GuardKey(number int) []byte { return strconv.AppendInt([]byte(guardPrefix),
 func (p *participant) isGuard() bool { return bytes.HasPrefix(p.r.Spec.Key, []byte(guardPrefix)) }
 
 // guardsLast is together in two waves: the guards follow once the step has succeeded on all other participants.
-func guardsLast(parts []*participant, step func(*participant) error) error {
+func guardsLast(parts []*participant, step func(*participant)) error {
 	if !slices.ContainsFunc(parts, (*participant).isGuard) {
 		return together(parts, step)
 	}

@@ -3,6 +3,7 @@ package txn
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
@@ -107,13 +108,10 @@ func (p *proposer) forget(rounds []message.PastRound) (forgotten int, err error)
 // states gives the lowest state of each round that an owner has.
 func (p *proposer) states(m *message.PastMessage) ([]message.RoundState, error) {
 	to := p.owners.All()
-	answers := askAll(p, rpc.VerbPastRounds, to, m.Encode, func(body []byte) ([]message.RoundState, error) {
-		out := make([]message.RoundState, len(body))
-		for i := range body {
-			out[i] = message.RoundState(body[i])
-		}
-		return out, nil
-	}, func(done func([]message.RoundState, error)) { p.c.Local.PastRounds(m, done) })
+	answers := make(chan pastAnswer, len(to))
+	for _, n := range to {
+		p.askPast(n, m, answers)
+	}
 	lowest := make([]message.RoundState, len(m.Rounds))
 	for i := range lowest {
 		lowest[i] = message.RoundEnded
@@ -135,4 +133,32 @@ func (p *proposer) states(m *message.PastMessage) ([]message.RoundState, error) 
 		}
 	}
 	return lowest, nil
+}
+
+// roundAnswer is one replica's answer.
+type roundAnswer[T any] struct {
+	from  *vnodes.Node
+	reply T
+	err   error
+}
+
+type pastAnswer = roundAnswer[[]message.RoundState]
+
+func (p *proposer) askPast(n *vnodes.Node, m *message.PastMessage, answers chan<- pastAnswer) {
+	if n.ID == p.c.Self {
+		p.c.Local.PastRounds(m, func(states []message.RoundState, err error) { answers <- pastAnswer{n, states, err} })
+		return
+	}
+	done := func(body []byte, err error) {
+		states := make([]message.RoundState, len(body))
+		for i := range body {
+			states[i] = message.RoundState(body[i])
+		}
+		answers <- pastAnswer{n, states, err}
+	}
+	deadline, _ := p.ctx.Deadline()
+	m.Encode(func(body []byte) {
+		p.c.Transport.Send(&rpc.Call{To: p.c.Cluster.Peer(n), Verb: rpc.VerbPastRounds, Body: body,
+			Timeout: time.Until(deadline), Done: done})
+	})
 }

@@ -40,18 +40,18 @@ func choosePrimary(v *message.Vote) {
 
 // voteOf returns the vote of a transaction's participant number i.
 func voteOf(v *message.Vote, i int) *message.Vote {
-	if v.Of == 0 || i == v.Of-1 {
+	if v == nil || v.Of == 0 || i == v.Of-1 {
 		return v
 	}
 	return &message.Vote{ID: v.ID, Epoch: v.Epoch, Of: v.Of, Participants: []message.Participant{v.Participants[i], v.Primary()}}
 }
 
 // primaryLast runs a step on all voters. The primary follows once the step has succeeded on the others.
-func (t *transactor) primaryLast(v *message.Vote, step func(*participant) error) error {
+func (t *transactor) primaryLast(v *message.Vote, step func(*participant)) error {
 	if v.Of == 0 {
 		return t.each(t.voters(), step)
 	}
-	primary := t.byName[message.PartitionName(v.Primary().Storage, v.Primary().Key)]
+	primary := t.find(v.Primary().Storage, v.Primary().Key)
 	if err := t.each(slices.DeleteFunc(t.voters(), func(p *participant) bool { return p == primary }), step); err != nil {
 		return err
 	}
@@ -67,12 +67,12 @@ func lacksPrimary(v *message.Vote, now *view.View) bool {
 // waves is how many sets of message.MaxParticipants run a step at a time.
 const waves = 2
 
-// inWaves is together for more participants than replicas should get at once.
-func inWaves(parts []*participant, step func(*participant) error) error {
+// inWaves is runCalls for more participants than replicas should get at once.
+func inWaves(parts []*proposer) error {
 	slots := make(chan struct{}, waves)
-	return eachAtOnce(slices.Collect(slices.Chunk(parts, message.MaxParticipants)), func(some []*participant) error {
+	return eachAtOnce(slices.Collect(slices.Chunk(parts, message.MaxParticipants)), func(some []*proposer) error {
 		slots <- struct{}{}
 		defer func() { <-slots }()
-		return together(some, step)
+		return runCalls(some...)
 	})
 }

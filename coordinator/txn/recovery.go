@@ -109,11 +109,7 @@ func (r *recovery) round() (fate, error) {
 	}
 	r.span.Addf("Recovering a transaction on %d partition(s)", len(r.parts))
 	ballot := r.c.nextBallot(r.parts)
-	err := together(r.parts, func(p *participant) error {
-		_, _, err := p.begin(ballot)
-		return err
-	})
-	if err != nil {
+	if err := beginRounds(r.parts, ballot); err != nil {
 		return undecided, err
 	}
 	have, lack, err := r.sort()
@@ -124,7 +120,7 @@ func (r *recovery) round() (fate, error) {
 	if commit {
 		lack = nil
 	} else {
-		if err := together(lack, func(p *participant) error { return p.fenceOff(ballot) }); err != nil {
+		if err := together(lack, func(p *participant) { p.fenceOff(ballot) }); err != nil {
 			return undecided, err
 		}
 		commit = r.marker() == message.MarkerPresent
@@ -195,31 +191,31 @@ func (r *recovery) marker() (state message.MarkerState) {
 	return state
 }
 
-// fenceOff has something other than the transaction's vote chosen.
-func (p *participant) fenceOff(ballot paxos.Ballot) error {
+// fenceOff starts a call that has something other than the transaction's vote chosen.
+func (p *participant) fenceOff(ballot paxos.Ballot) {
 	if p.open != nil {
-		return p.accept(ballot, p.open)
+		p.startAccept(ballot, p.open)
+		return
 	}
 	p.value = p.nothing(ballot, p.stamp)
-	return p.accept(ballot, p.value)
+	p.startAccept(ballot, p.value)
 }
 
 // decide has the votes, or empty values in their place, accepted. It then commits them, and the fences.
 func (r *recovery) decide(ballot paxos.Ballot, commit bool, have, fenced []*participant) error {
-	err := together(have, func(p *participant) error {
+	err := together(have, func(p *participant) {
 		if p.value = p.open; !commit {
 			p.value = p.nothing(ballot, p.stamp)
 		}
-		return p.accept(ballot, p.value)
+		p.startAccept(ballot, p.value)
 	})
 	if err != nil {
 		return err
 	}
-	return guardsLast(slices.Concat(have, fenced), func(p *participant) error {
-		if p.value == nil {
-			return nil
+	return guardsLast(slices.Concat(have, fenced), func(p *participant) {
+		if p.value != nil {
+			p.startCommit(ballot, p.value, consistency.Serial)
 		}
-		return p.commit(ballot, p.value, consistency.Serial)
 	})
 }
 

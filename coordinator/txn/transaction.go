@@ -117,7 +117,7 @@ func (c *Coordinator) Transact(ctx context.Context, r *Request) error {
 	if err = t.run(); errors.Is(err, errGrouped) {
 		err = t.runInGroup()
 	}
-	if timeout := (*coordinator.Timeout)(nil); errors.As(err, &timeout) {
+	if timeout, ok := errors.AsType[*coordinator.Timeout](err); ok {
 		own := *timeout // members of a group share theirs
 		own.Transaction, err = true, &own
 	}

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -27,6 +28,8 @@ import (
 //	accept    a vote on each participant: its mutation, maybe empty, and the list of all participants
 //	commit    the mutation and a marker, which is dropped once all commits are on quorums
 //
+// A sole replica takes the last two steps as one, without votes or markers (sole.go).
+//
 // Invariants, beside proposer's for each partition:
 //  1. All prepares precede the first accept.
 //  2. The transaction is committed once all its votes are chosen. No vote is committed before that.
@@ -43,16 +46,17 @@ type transactor struct {
 	allowance allowance
 
 	parts  []*participant
-	byName map[string]*participant
-	reads  []*sliceRead          // the request's first
-	bySpec map[string]*sliceRead // of reads; nil until Evaluate asks for more
-	slices int                   // of reads
+	byName map[string]*participant // of parts; nil while they are few
+	reads  []*sliceRead            // the request's first
+	bySpec map[string]*sliceRead   // of reads; nil until Evaluate asks for more
+	slices int                     // of reads
 
-	attempts int
-	conflict *participant // where the last round was lost
-	grouped  bool         // it has joined a group, which it does only once
-	wrote    bool
-	verdict  error // of the last Evaluate
+	attempts  int
+	conflict  *participant // where the last round was lost
+	grouped   bool         // it has joined a group, which it does only once
+	wrote     bool
+	oversized bool  // its writes don't fit into one batch
+	verdict   error // of the last Evaluate
 
 	// Of the attempt under way.
 	view   *view.View // nil while it reads without rounds
@@ -63,7 +67,7 @@ type transactor struct {
 
 // enlist makes the participants that the request names.
 func (t *transactor) enlist() error {
-	t.byName = make(map[string]*participant, len(t.r.Reads)+len(t.r.Writes))
+	t.parts = make([]*participant, 0, min(len(t.r.Reads)+len(t.r.Writes), fewParticipants))
 	for i := range t.r.Reads {
 		if _, err := t.addRead(&t.r.Reads[i], len(t.r.Reads)); err != nil {
 			return err
@@ -78,8 +82,24 @@ func (t *transactor) enlist() error {
 	return nil
 }
 
+// fewParticipants is how many are searched without a map.
+const fewParticipants = 8
+
+// find returns a partition's participant, or nil.
+func (t *transactor) find(id row.StorageID, key []byte) *participant {
+	if t.byName != nil {
+		return t.byName[message.PartitionName(id, key)]
+	}
+	for _, p := range t.parts {
+		if p.r.Spec.Storage == id && bytes.Equal(p.r.Spec.Key, key) {
+			return p
+		}
+	}
+	return nil
+}
+
 func (t *transactor) participant(at Partition) (*participant, error) {
-	if p := t.byName[message.PartitionName(at.Table.Storage, at.Key)]; p != nil {
+	if p := t.find(at.Table.Storage, at.Key); p != nil {
 		return p, nil
 	}
 	if most := t.r.maxParticipants(); len(t.parts) == most {
@@ -90,7 +110,14 @@ func (t *transactor) participant(at Partition) (*participant, error) {
 	}
 	at.Key = slices.Clone(at.Key) // Evaluate may reuse its memory
 	p := t.c.newParticipant(&proposer{ctx: t.ctx, span: t.span, since: t.begun}, at, t.r.Trace)
-	t.parts, t.byName[p.name] = append(t.parts, p), p
+	if t.parts = append(t.parts, p); len(t.parts) > fewParticipants {
+		if t.byName == nil {
+			t.byName = map[string]*participant{}
+		}
+		for _, added := range t.parts[len(t.byName):] {
+			t.byName[added.name] = added
+		}
+	}
 	return p, nil
 }
 
@@ -227,7 +254,7 @@ func (t *transactor) run() error {
 				takeNewTurns()
 			}
 			committed, unknown := t.conclude(v, err)
-			if committed && errors.As(err, new(*ringMoved)) && t.missedFence() {
+			if _, moved := errors.AsType[*ringMoved](err); committed && moved && t.missedFence() {
 				return &coordinator.Timeout{Write: true, Kind: coordinator.WriteCAS, Level: consistency.Serial, BlockFor: 1}
 			}
 			if committed || unknown != nil {
@@ -239,6 +266,9 @@ func (t *transactor) run() error {
 		}
 		if err == nil {
 			return nil
+		}
+		if errors.Is(err, errInDoubt) {
+			return t.parts[0].timeout(0, 1)
 		}
 		if t.noteConflicts(); errors.Is(err, errContended) {
 			(&proposer{ctx: t.ctx, distance: t.allowance.distance}).yield()
@@ -300,7 +330,7 @@ func (t *transactor) nothingWritten(err error) error {
 }
 
 // attempt runs one round up to its accepts. It returns the vote if any was sent; then a nil error means that all
-// were chosen.
+// were chosen. A sole replica sends no vote, and ends the round here.
 func (t *transactor) attempt() (*message.Vote, error) {
 	view, admitted := t.c.Admission.Enter(t.c.Cluster)
 	defer admitted.Leave()
@@ -319,7 +349,7 @@ func (t *transactor) attempt() (*message.Vote, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.verdict != nil && t.r.Stale != nil && !slices.ContainsFunc(t.parts, func(p *participant) bool { return !p.settled }) {
+	if t.verdict != nil && t.r.Stale != nil && t.settled() {
 		return nil, t.abandon()
 	}
 	if len(writes) == 0 {
@@ -339,17 +369,27 @@ func (t *transactor) attempt() (*message.Vote, error) {
 	if err != nil {
 		return nil, err
 	}
+	if v == nil {
+		err := t.decideAlone()
+		t.wrote = err == nil
+		return nil, err
+	}
 	t.span.Addf("Voting on %d partition(s)", len(t.parts))
-	return v, t.primaryLast(v, func(p *participant) error { return p.accept(t.ballot, p.value) })
+	return v, t.primaryLast(v, func(p *participant) { p.startAccept(t.ballot, p.value) })
+}
+
+// settled reports whether no earlier round can still take effect on any participant (outcome.go).
+func (t *transactor) settled() bool {
+	return !slices.ContainsFunc(t.parts, func(p *participant) bool { return !p.settled })
 }
 
 // each runs a step on participants, and notes where it lost to another round.
-func (t *transactor) each(parts []*participant, step func(*participant) error) error {
-	return together(parts, func(p *participant) error {
-		err := step(p)
-		p.lost = p.lost || errors.Is(err, errContended)
-		return err
-	})
+func (t *transactor) each(parts []*participant, start func(*participant)) error {
+	err := together(parts, start)
+	for _, p := range parts {
+		p.noteLoss()
+	}
+	return err
 }
 
 // prepare gets promises and pages from the participants that have given none in this attempt.
@@ -360,16 +400,16 @@ func (t *transactor) prepare() error {
 			return err
 		}
 	}
-	err := t.each(fresh, func(p *participant) error {
-		list, timely, err := p.begin(t.ballot)
-		if err != nil || p.open != nil {
-			return err
+	err := beginRounds(fresh, t.ballot)
+	for _, p := range fresh {
+		switch {
+		case p.promises == nil || p.open != nil:
+		case !p.timely:
+			err = graver(err, errAgain)
+		default:
+			err = graver(err, p.takePages(p.promises))
 		}
-		if !timely {
-			return errAgain
-		}
-		return p.takePages(list)
-	})
+	}
 	if err != nil {
 		return err
 	}
@@ -388,7 +428,8 @@ func (t *transactor) finishOpen(parts []*participant) (err error) {
 		switch {
 		case failed != nil:
 		case was.Vote == nil:
-			others = append(others, p)
+			p.span.Add("Finishing an incomplete Paxos round")
+			p.value, others = p.open, append(others, p)
 		case !recovered[was.Origin]: // one after the other: two recoveries of one transaction would preempt each other
 			recovered[was.Origin] = true
 			_, failed = p.finish(t.ballot, p.open)
@@ -399,10 +440,14 @@ func (t *transactor) finishOpen(parts []*participant) (err error) {
 		}
 	}
 	// All at once: a validation that was interrupted leaves one on each of its partitions, all of the same origin.
-	return cmp.Or(t.each(others, func(p *participant) error {
-		_, err := p.finish(t.ballot, p.open)
-		return err
-	}), err)
+	return cmp.Or(t.decideEach(others), err)
+}
+
+// decideEach has values that are no votes accepted, and commits those that are.
+func (t *transactor) decideEach(parts []*participant) error {
+	err := t.each(parts, func(p *participant) { p.startAccept(t.ballot, p.value) })
+	chosen := slices.DeleteFunc(slices.Clone(parts), func(p *participant) bool { return p.call.err != nil })
+	return graver(err, together(chosen, func(p *participant) { p.startCommit(t.ballot, p.value, consistency.Serial) }))
 }
 
 // evaluate calls Evaluate until all partitions that it writes have promised, and its timestamp suits them.
@@ -455,49 +500,65 @@ func (t *transactor) lowestStamp() (stamp int64) {
 // validate ends a round that writes nothing. The partitions were read at different moments. An accept on each shows
 // that no other round came in between, so there was a moment at which all pages were current.
 func (t *transactor) validate() error {
-	err := t.each(t.parts, func(p *participant) error { return p.accept(t.ballot, p.nothing(t.ballot, p.stamp)) })
-	if err != nil {
-		return err
+	settled, origin := t.settled(), t.ballot
+	sole := (settled || t.c.Local.DecidesWrites()) && t.sole()
+	if sole && settled {
+		origin = paxos.Ballot{} // the replica checks the promises, and stores nothing
 	}
-	return t.each(t.parts, func(p *participant) error {
-		return p.commit(t.ballot, p.nothing(t.ballot, p.stamp), consistency.Serial)
-	})
+	for _, p := range t.parts {
+		p.value = p.nothing(origin, p.stamp)
+	}
+	if !sole {
+		return t.decideEach(t.parts)
+	}
+	err := t.decideAlone()
+	if errors.Is(err, errInDoubt) { // no write is
+		return t.parts[0].timeout(0, 1)
+	}
+	return err
 }
 
 // abandon tells the replicas that the round has ended without a proposal, and doesn't wait for them.
 // REQUIRES: all participants are settled (outcome.go).
-func (t *transactor) abandon() error {
-	return eachAtOnce(t.parts, func(p *participant) error {
-		return p.commit(t.ballot, p.nothing(paxos.Ballot{}, p.stamp), consistency.Any)
-	})
+func (t *transactor) abandon() (err error) {
+	for _, p := range t.parts { // a replica takes no such commit in a bundle
+		err = graver(err, p.commit(t.ballot, p.nothing(paxos.Ballot{}, p.stamp), consistency.Any))
+	}
+	return err
 }
 
-// vote gives each participant its value.
-func (t *transactor) vote(writes []coordinator.Write, stamp int64) (*message.Vote, error) {
-	written := make(map[string][]*row.Mutation, len(writes))
-	for i := range writes {
-		name := message.PartitionName(writes[i].Table.Storage, writes[i].Mutation.Key)
-		written[name] = append(written[name], &writes[i].Mutation)
-	}
-	v := &message.Vote{ID: t.ballot, Epoch: t.view.Epoch}
+// vote gives each participant its value. The vote is nil if this node decides alone.
+func (t *transactor) vote(writes []coordinator.Write, stamp int64) (v *message.Vote, _ error) {
 	for _, p := range t.parts {
-		p.value = nil
-		v.Participants = append(v.Participants, p.address())
+		p.value, p.written = nil, nil
 	}
-	if t.r.Large {
-		choosePrimary(v)
+	for i := range writes {
+		p := t.find(writes[i].Table.Storage, writes[i].Mutation.Key)
+		p.written = append(p.written, &writes[i].Mutation)
+	}
+	voters := t.parts
+	if !t.c.Local.DecidesWrites() || !t.sole() {
+		v = &message.Vote{ID: t.ballot, Epoch: t.view.Epoch, Participants: make([]message.Participant, len(voters))}
+		for i, p := range voters {
+			v.Participants[i] = p.address()
+		}
+		if t.r.Large {
+			choosePrimary(v)
+		}
 	}
 	size := 0
-	for i, at := range v.Participants {
-		p := t.byName[message.PartitionName(at.Storage, at.Key)]
-		m, err := p.mutation(written[p.name], t.r.Level)
+	for i, p := range voters {
+		if v != nil && v.Of > 0 { // choosePrimary has changed the order
+			p = t.find(v.Participants[i].Storage, v.Participants[i].Key)
+		}
+		m, err := p.mutation(p.written, t.r.Level)
 		if err == nil {
 			err = t.c.core.Identify(t.view, m, int64(t.ballot.Time))
 		}
 		if err != nil {
 			return nil, err
 		}
-		p.value = (&message.Proposal{Origin: t.ballot, Stamp: stamp + t.r.Span + 2, Mutation: m.Append(nil), Vote: voteOf(v, i)}).Append(nil)
+		p.value = message.EncodeProposal(t.ballot, stamp+t.r.Span+2, m, voteOf(v, i))
 		if !m.ID.IsZero() {
 			size += m.Size() // for the outbox
 		}
@@ -513,8 +574,8 @@ var errWritesTooLarge = &TooLarge{What: "bytes written", Limit: message.MaxTrans
 
 // mutation merges what a transaction writes to the partition, and checks that it can be committed at a level.
 func (p *participant) mutation(list []*row.Mutation, level consistency.Level) (*row.Mutation, error) {
-	tracker, err := consistency.NewWrite(level, p.owners, p.rep, p.c.DC)
-	if err != nil {
+	tracker := &p.call.tracker
+	if err := tracker.StartWrite(level, p.owners, p.rep, p.c.DC); err != nil {
 		return nil, err
 	}
 	if need, live, ok := tracker.Available(p.c.Cluster.Alive); !ok {
@@ -574,7 +635,7 @@ func (t *transactor) commit(v *message.Vote) error {
 	parts := slices.DeleteFunc(t.voters(), func(p *participant) bool { return p.enter(view) != nil })
 	watch := t.c.watchCommits(v.ID, parts)
 	defer watch.release()
-	return guardsLast(parts, func(p *participant) error { return p.commit(v.ID, p.value, t.r.Level) })
+	return guardsLast(parts, func(p *participant) { p.startCommit(v.ID, p.value, t.r.Level) })
 }
 
 // maxStaleChecks is how often a transaction gives up its place in line. Others may be writing other rows all the time.
@@ -603,6 +664,9 @@ func (t *transactor) firstTurns() (leave func(), turns int, stale error) {
 // takeTurns waits in line at the partitions that have had conflicts lately. All transactions do that in token order,
 // so none waits for one that waits for it.
 func (t *transactor) takeTurns(ifFree bool) (leave func(), turns int) {
+	if t.busyParticipants() == 0 {
+		return func() {}, 0
+	}
 	busy := slices.DeleteFunc(slices.Clone(t.parts), func(p *participant) bool { return !t.c.busy.is(p.name) })
 	slices.SortFunc(busy, func(a, b *participant) int {
 		return cmp.Or(cmp.Compare(a.r.Spec.Token, b.r.Spec.Token), cmp.Compare(a.name, b.name))

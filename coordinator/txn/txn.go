@@ -38,14 +38,14 @@ type Core interface {
 
 // Replica is this node's own acceptor, which is called without the network.
 type Replica interface {
-	// Prepare, Accept and Commit are the steps of a partition's Paxos rounds.
-	Prepare(m *message.PrepareMessage, done func(*message.PrepareReply, error))
-	Accept(m *message.ProposalMessage, done func(*message.AcceptReply, error))
-	Commit(m *message.ProposalMessage, done func(error))
+	// Run runs a step of a Paxos round on some partitions, and puts the answers into steps. Unless here is nil, it may
+	// do so on the caller's goroutine. It doesn't wait for a sync.
+	Run(here context.Context, verb rpc.Verb, steps []message.Step, done func(error))
+	// Decide is Run for the accepts and commits of a sole replica. It may write only if DecidesWrites is true.
+	Decide(here context.Context, steps []message.Step, done func(error))
+	DecidesWrites() bool
 	// PastRounds says what became of rounds on this replica, and forgets those that ended, if it is told to.
 	PastRounds(m *message.PastMessage, done func([]message.RoundState, error))
-	// Bundle handles a VerbBundle.
-	Bundle(in *rpc.Inbound)
 	// DropMarkers deletes commit markers of transactions. It doesn't block.
 	DropMarkers(markers []message.Marker, done func(error))
 	// FinishVotes refuses new transactions on tables for a while, and reports whether older ones have open votes.
@@ -78,6 +78,7 @@ type Coordinator struct {
 	txnGroups  txnGroups        // transactions that wait
 	busy       busy             // partitions at which coordinators have conflicted lately
 	turns      atomic.Uint64    // numbers of turns, guests and their runs
+	pushed     atomic.Uint64    // the time of the last ballot that was ahead of the clock
 	steps      latency.Averages // of the steps of rounds
 	guests     guests           // LWTs that other nodes decide
 	hosting    hosting          // LWTs of other nodes

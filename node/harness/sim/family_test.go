@@ -204,6 +204,7 @@ var families = []*family{
 	{name: "transactions", row: "35", shape: transactionsShape, faults: transactionsFaults},
 	{name: "transactions-moves", row: "35", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate},
 		shape: transactionsMovesShape, faults: transactionsMovesFaults},
+	{name: "transactions-sole", row: "35", meets: []kind{kindPower, kindJoin}, shape: soleShape, faults: soleFaults},
 	{name: "failover", row: "36", meets: []kind{kindLoss}, shape: failoverShape, faults: failoverFaults},
 	{name: "split-brain", row: "36", blind: true, meets: []kind{kindSplitBrain}, shape: splitBrainShape, faults: splitBrainFaults,
 		ending: (*world).staysSplit},

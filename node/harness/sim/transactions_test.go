@@ -99,3 +99,25 @@ func transactionsMovesFaults(r *rand.Rand, c *conf) []*fault {
 	}
 	return list
 }
+
+// soleShape begins with one node, which decides its transactions and LWTs in one batch each.
+func soleShape(r *rand.Rand, c *conf) {
+	c.nodes, c.joiners, c.tokens = 2, 1, c.tokens[:2]
+	transactionsShape(r, c)
+	c.busy = 20 * time.Second
+}
+
+// soleFaults: the only replica loses power. A second node then joins, and the replication factor may rise and fall again.
+func soleFaults(r *rand.Rand, c *conf) (list []*fault) {
+	c.level, c.reads = consistency.Quorum, consistency.Quorum
+	for at := ms(r, 500, 2000); at < c.busy-3*time.Second; at += crashWait + ms(r, 1500, 4000) {
+		list = append(list, &fault{kind: kindPower, at: at, last: ms(r, 100, 500), who: []int{1}, after: operations(r),
+			keep: pick(r, 0, 0, 50)})
+	}
+	list = append(list, &fault{kind: kindJoin, at: c.busy/4 + ms(r, 0, 2000), last: c.busy / 2, who: []int{2}})
+	changes := []*fault{
+		{kind: kindReplicate, at: c.busy/2 + ms(r, 0, 2000), last: c.busy, after: 2},
+		{kind: kindReplicate, at: c.busy*3/4 + ms(r, 0, 2000), last: c.busy, after: 1},
+	}
+	return append(list, changes[:r.IntN(3)]...)
+}

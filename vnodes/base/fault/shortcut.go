@@ -81,6 +81,9 @@ var (
 // PointBatches is the shortcut of writes: an unlogged batch for a series table travels as one batch of points.
 var PointBatches = newShortcut("point-batches")
 
+// SoleReplica is the shortcut of Paxos rounds: the only replica accepts and commits in one step.
+var SoleReplica = newShortcut("sole-replica")
+
 func newShortcut(name string) *Shortcut {
 	s := &Shortcut{name: name}
 	Shortcuts = append(Shortcuts, s)
