@@ -438,7 +438,9 @@ func rowsOf(t *testing.T, page []byte) (out []string, stop *row.Position, err er
 
 // memStore is a naive store: sorted partitions of merged rows.
 type memStore struct {
-	syncs atomic.Int64
+	syncs     atomic.Int64
+	puts      atomic.Int64 // synced writes of system entries
+	slowStart atomic.Int64 // how long StartPutSystem takes, ns
 
 	mu         sync.Mutex
 	partitions []*memPartition
@@ -446,7 +448,8 @@ type memStore struct {
 	atHand     bool // ReadCached answers
 	cached     int  // times that it did
 	system     map[string][]byte
-	applied    func() // called after each write; nil: nothing is
+	unsynced   map[string][]byte // the values that a crash would bring back
+	applied    func()            // called after each write; nil: nothing is
 }
 
 type memPartition struct {
@@ -481,12 +484,25 @@ func (s *memStore) ApplyWith(ms []row.Mutation, pairs []storage.Pair, done func(
 }
 
 func (s *memStore) StartPutSystem(pairs []storage.Pair, done func(error)) {
+	time.Sleep(time.Duration(s.slowStart.Load()))
 	done(s.PutSystem(pairs...))
 }
 
-func (s *memStore) PutSystemUnsynced(pairs []storage.Pair) error { return s.PutSystem(pairs...) }
+func (s *memStore) PutSystemUnsynced(pairs []storage.Pair) error { return s.put(pairs, false) }
 
-func (s *memStore) PutSystem(pairs ...storage.Pair) error {
+func (s *memStore) PutSystem(pairs ...storage.Pair) error { return s.put(pairs, true) }
+
+// syncedSystem returns the system entries that a crash would leave.
+func (s *memStore) syncedSystem() map[string][]byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	left := maps.Clone(s.system)
+	maps.Copy(left, s.unsynced)
+	maps.DeleteFunc(left, func(_ string, value []byte) bool { return value == nil })
+	return left
+}
+
+func (s *memStore) put(pairs []storage.Pair, synced bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.fail != nil {
@@ -495,7 +511,16 @@ func (s *memStore) PutSystem(pairs ...storage.Pair) error {
 	if s.system == nil {
 		s.system = map[string][]byte{}
 	}
+	if synced {
+		s.puts.Add(1)
+		s.unsynced = nil
+	} else if s.unsynced == nil {
+		s.unsynced = map[string][]byte{}
+	}
 	for _, p := range pairs {
+		if _, again := s.unsynced[p.Key]; !synced && !again {
+			s.unsynced[p.Key] = s.system[p.Key]
+		}
 		if s.system[p.Key] = slices.Clone(p.Value); p.Value == nil {
 			delete(s.system, p.Key)
 		}
