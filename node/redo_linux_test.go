@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes"
@@ -44,11 +45,13 @@ func TestACommitOutlivesTheLossOfItsRow(t *testing.T) {
 		}
 		for key, at := range map[string][]*Node{"committed": nodes[1:], "open": nodes[:2]} {
 			for _, m := range at {
-				m.replica.Acceptor.Accept(proposal(key, now), func(_ *message.AcceptReply, err error) { done <- err })
+				steps := []message.Step{{Propose: proposal(key, now)}}
+				m.replica.Acceptor.Run(t.Context(), rpc.VerbPaxosAccept, steps, func(err error) { done <- err })
 				must(<-done)
 			}
 		}
-		n.replica.Acceptor.Commit(proposal("committed", now-1), func(err error) { done <- err }) // the round as it was, with an older row
+		steps := []message.Step{{Propose: proposal("committed", now-1)}} // the round as it was, with an older row
+		n.replica.Acceptor.Run(t.Context(), rpc.VerbPaxosCommit, steps, func(err error) { done <- err })
 		must(<-done)
 		if memory {
 			n.topology.Rebuilder.MarkPending(n.cluster.Catalog())

@@ -23,9 +23,6 @@ func (a *Acceptor) handleSteps(in *rpc.Inbound) {
 		f := steps[i].Epochs()
 		all.Needs, all.Clock = max(all.Needs, f.Needs), max(all.Clock, f.Clock)
 	}
-	if in.From.ID.IsZero() { // this node's own: admitting a tentative timestamp would make it binding
-		all.Clock = 0
-	}
 	answer := func(err error) {
 		if err != nil {
 			in.Reply(nil, err)
@@ -50,24 +47,4 @@ func errorOfAll(err error, steps int) error {
 		return &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: re.Epoch, Message: re.Message}
 	}
 	return err
-}
-
-// Bundle is the handler of rpc.VerbBundle.
-func (a *Acceptor) Bundle(in *rpc.Inbound) { a.handleSteps(in) }
-
-// Prepare is Run for one prepare, on a reader.
-func (a *Acceptor) Prepare(m *message.PrepareMessage, done func(*message.PrepareReply, error)) {
-	steps := []message.Step{{Prepare: m}}
-	a.Run(onReader, rpc.VerbPaxosPrepare, steps, func(err error) { done(steps[0].Promise, err) })
-}
-
-// Accept is Run for one accept, on a reader.
-func (a *Acceptor) Accept(m *message.ProposalMessage, done func(*message.AcceptReply, error)) {
-	steps := []message.Step{{Propose: m}}
-	a.Run(onReader, rpc.VerbPaxosAccept, steps, func(err error) { done(&steps[0].Accepted, err) })
-}
-
-// Commit is Run for one commit, on a reader.
-func (a *Acceptor) Commit(m *message.ProposalMessage, done func(error)) {
-	a.Run(onReader, rpc.VerbPaxosCommit, []message.Step{{Propose: m}}, done)
 }

@@ -98,7 +98,7 @@ func (c *ceilingCluster) promises(i int, b paxos.Ballot) bool {
 	spec := storage.ReadSpec{Storage: testStorage, Token: vnodes.PartitionToken([]byte("k")), Key: []byte("k")}
 	done := make(chan bool, 1)
 	m := &message.PrepareMessage{Ballot: b, Read: message.ReadMessage{Fence: message.Fence{Ring: 3}, Spec: spec}}
-	c.acceptor(i).Prepare(m, func(r *message.PrepareReply, err error) { done <- err == nil && r.OK })
+	c.nodes[i].runPrepare(m, func(r *message.PrepareReply, err error) { done <- err == nil && r.OK })
 	return <-done
 }
 
@@ -106,7 +106,7 @@ func (c *ceilingCluster) accepts(i int, b paxos.Ballot) bool {
 	written, done := mutation("k", 1, "1", int64(b.Time)), make(chan bool, 1)
 	value := (&message.Proposal{Origin: b, Stamp: int64(b.Time), Mutation: written.Append(nil)}).Append(nil)
 	m := &message.ProposalMessage{Fence: message.Fence{Ring: 3}, Ballot: b, Value: value}
-	c.acceptor(i).Accept(m, func(r *message.AcceptReply, err error) { done <- err == nil && r.OK })
+	c.nodes[i].runAccept(m, func(r *message.AcceptReply, err error) { done <- err == nil && r.OK })
 	return <-done
 }
 

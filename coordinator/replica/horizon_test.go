@@ -34,7 +34,7 @@ func TestWhatComesAfterAPurge(t *testing.T) {
 			mut, done := mutation(name, 1, "v", 10), make(chan error, 1)
 			mut.Rows = append(mut.Rows, mutation(name, 2, "v", 20).Rows[0], mutation(name, 3, "v", 21).Rows[0])
 			if x.message == nil {
-				m.replica.Acceptor.Commit(proposalOf(m, mut), func(err error) { done <- err })
+				m.runCommit(proposalOf(m, mut), func(err error) { done <- err })
 			} else {
 				x.message.Ring, x.message.Decoded = view.Ring.Epoch(), []row.Mutation{mut}
 				m.replica.Write(x.message, func(err error) { done <- err })
@@ -58,10 +58,10 @@ func TestOpenRounds(t *testing.T) {
 			}
 		}
 		p := proposalOf(m, mutation("k", 1, "v", 10))
-		m.replica.Acceptor.Accept(p, func(*message.AcceptReply, error) {})
+		m.runAccept(p, func(*message.AcceptReply, error) {})
 		want(9, 0)
 		want(10, 1)
-		m.replica.Acceptor.Commit(p, func(error) {})
+		m.runCommit(p, func(error) {})
 		want(10, 0)
 	})
 }
@@ -92,7 +92,7 @@ func TestWhatComesAfterAReopening(t *testing.T) {
 			mut, done := mutation(name, 1, "v", 20), make(chan error, 1)
 			mut.Rows, mut.Admitted = append(mut.Rows, mutation(name, 2, "v", 21).Rows[0]), x.admitted
 			if x.message == nil {
-				m.replica.Acceptor.Commit(proposalOf(m, mut), func(err error) { done <- err })
+				m.runCommit(proposalOf(m, mut), func(err error) { done <- err })
 			} else {
 				x.message.Ring, x.message.Decoded = view.Ring.Epoch(), []row.Mutation{mut}
 				m.replica.Write(x.message, func(err error) { done <- err })
@@ -119,7 +119,7 @@ func TestCoordinatorThatMissedARoundIsRefused(t *testing.T) {
 			fence, proposal := message.Fence{Ring: view.Ring.Epoch(), Needs: 39}, proposalOf(m, mut)
 			proposal.Fence = fence
 			m.replica.Write(&message.WriteMessage{Fence: fence, Decoded: []row.Mutation{mut}}, func(err error) { done <- err })
-			m.replica.Acceptor.Accept(proposal, func(_ *message.AcceptReply, err error) { done <- err })
+			m.runAccept(proposal, func(_ *message.AcceptReply, err error) { done <- err })
 			for range 2 {
 				err := <-done
 				if _, refused := message.Moved(err); refused != (key == "sealed") {

@@ -122,7 +122,7 @@ func TestALateCommitIsWritten(t *testing.T) {
 			ballot := paxos.Ballot{Time: at, Node: m.id}
 			p := &message.Proposal{Origin: ballot, Stamp: int64(at), Mutation: mut.Append(nil)}
 			done := make(chan error, 1)
-			m.replica.Acceptor.Commit(&message.ProposalMessage{Fence: message.Fence{Ring: m.View().Ring.Epoch()}, Ballot: ballot, Value: p.Append(nil)}, func(err error) { done <- err })
+			m.runCommit(&message.ProposalMessage{Fence: message.Fence{Ring: m.View().Ring.Epoch()}, Ballot: ballot, Value: p.Append(nil)}, func(err error) { done <- err })
 			if err := <-done; err != nil {
 				t.Fatal(err)
 			}

@@ -42,7 +42,7 @@ func (m *testNode) ahead(verb rpc.Verb, times int, happen func()) {
 func (m *testNode) promises(at uint64) bool {
 	granted := make(chan bool, 1)
 	read := message.ReadMessage{Fence: message.Fence{Ring: m.View().Ring.Epoch()}, Spec: ledgerSpec}
-	m.replica.Acceptor.Prepare(&message.PrepareMessage{Ballot: paxos.Ballot{Time: at}, Read: read}, func(r *message.PrepareReply, err error) { granted <- err == nil && r.OK })
+	m.runPrepare(&message.PrepareMessage{Ballot: paxos.Ballot{Time: at}, Read: read}, func(r *message.PrepareReply, err error) { granted <- err == nil && r.OK })
 	return <-granted
 }
 

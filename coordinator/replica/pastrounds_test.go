@@ -156,7 +156,7 @@ func TestAnOldProposalIsRefusedWhereRoundsWereForgotten(t *testing.T) {
 		value := (&message.Proposal{Origin: old, Stamp: int64(old.Time), Mutation: m.Append(nil)}).Append(nil)
 		for _, n := range c.nodes {
 			ch := make(chan bool, 1)
-			n.replica.Acceptor.Accept(&message.ProposalMessage{Fence: message.Fence{Ring: 3}, Ballot: old, Value: value}, func(r *message.AcceptReply, err error) {
+			n.runAccept(&message.ProposalMessage{Fence: message.Fence{Ring: 3}, Ballot: old, Value: value}, func(r *message.AcceptReply, err error) {
 				ch <- err == nil && !r.OK
 			})
 			if !<-ch {

@@ -55,13 +55,13 @@ func (c *testCluster) proposal(ballot paxos.Ballot, v *message.Vote, k string, v
 func (c *testCluster) send(m *message.ProposalMessage, accept, commit []int) {
 	done := make(chan bool, 1)
 	for _, i := range accept {
-		c.nodes[i].replica.Acceptor.Accept(m, func(r *message.AcceptReply, err error) { done <- err == nil && r.OK })
+		c.nodes[i].runAccept(m, func(r *message.AcceptReply, err error) { done <- err == nil && r.OK })
 		if !<-done {
 			c.t.Errorf("node %d doesn't accept", i)
 		}
 	}
 	for _, i := range commit {
-		c.nodes[i].replica.Acceptor.Commit(m, func(err error) { done <- err == nil })
+		c.nodes[i].runCommit(m, func(err error) { done <- err == nil })
 		if !<-done {
 			c.t.Errorf("node %d doesn't commit", i)
 		}
@@ -226,7 +226,7 @@ func TestAnAbortedTransactionNeverCommits(t *testing.T) {
 				for _, k := range []string{"a", "b"} {
 					promised := make(chan error)
 					read := message.ReadMessage{Fence: message.Fence{Ring: 3}, Spec: specOfKey(k)}
-					m.replica.Acceptor.Prepare(&message.PrepareMessage{Ballot: ballotAgo(-time.Millisecond), Read: read},
+					m.runPrepare(&message.PrepareMessage{Ballot: ballotAgo(-time.Millisecond), Read: read},
 						func(_ *message.PrepareReply, err error) { promised <- err })
 					c.must(<-promised)
 				}
