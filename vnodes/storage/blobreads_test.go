@@ -123,7 +123,7 @@ func readKilobyteRows(t *testing.T, e *Engine, rows int) {
 func TestScanReadsEachBlockOfBlobFilesOnce(t *testing.T) {
 	const files, rowsEach, rowsPerBlock = 20, 210, 7
 	fs := &readCounts{FS: disk.Memory()}
-	e := openSeparated(t, fs, uncompacted, func(o *Options) { o.CacheBytes = 2 << 20 })
+	e := openSeparated(t, fs, uncompacted, func(o *Options) { o.CacheBytes = 256 << 10 })
 	defer func() { check(t, e.Close()) }()
 	interleave(t, e, files, rowsEach)
 	spec := allBlobRows
@@ -172,7 +172,7 @@ func TestRowInABlobFileIsOneRead(t *testing.T) {
 // The caches are so small that each reader evicts what the others are using.
 func TestConcurrentReadsOfBlobFiles(t *testing.T) {
 	fs := &readCounts{FS: disk.Memory()}
-	e := openSeparated(t, fs, uncompacted, func(o *Options) { o.CacheBytes, o.OpenTables = 256<<10, 4 })
+	e := openSeparated(t, fs, uncompacted, func(o *Options) { o.CacheBytes, o.OpenTables = 32<<10, 4 })
 	interleave(t, e, 8, 200)
 	want := readAll(t, e, allBlobRows)
 	var readers sync.WaitGroup

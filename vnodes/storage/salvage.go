@@ -30,8 +30,6 @@ import (
 const (
 	// SalvagePrefix begins the names of these checkpoints in Options.SalvageDir. A number follows.
 	SalvagePrefix = ".salvage-"
-	// salvageCacheBytes is the block cache of a checkpoint that is being read.
-	salvageCacheBytes = 1 << 20
 )
 
 // keepForSalvage takes the checkpoint of a cut. REQUIRES: Integrity.mu and all stripes.
@@ -130,7 +128,7 @@ func (in *Integrity) salvageFrom(ctx context.Context, dir string, spans []Span, 
 		in.logger.Warn("storage: some rows beside a damaged block cannot be salvaged", "dir", dir, "why", err)
 		return nil
 	}
-	from, err := openReadable(ctx, Options{FS: in.fs.FS, Dir: dir, CacheBytes: salvageCacheBytes, RowBytes: 1}, spans)
+	from, err := openReadable(ctx, Options{FS: in.fs.FS, Dir: dir, CacheBytes: minCacheBytes, RowBytes: 1}, spans)
 	if err != nil {
 		return skipDamage(err)
 	}

@@ -88,13 +88,13 @@ func (c *blockCache) passed(key cacheKey) {
 
 // reservation is memory that is taken from Pebble's block cache until the store closes.
 type reservation struct {
-	from  *pebble.Cache
+	from  *pebble.Cache // nil: nothing is taken
 	bytes atomic.Int64
 }
 
 // cover raises the reservation to about so many bytes.
 func (r *reservation) cover(bytes int64) {
-	if had := r.bytes.Load(); bytes >= had+reserveStep && r.bytes.CompareAndSwap(had, bytes) {
+	if had := r.bytes.Load(); r.from != nil && bytes >= had+reserveStep && r.bytes.CompareAndSwap(had, bytes) {
 		r.from.Reserve(int(bytes - had))
 	}
 }

@@ -22,6 +22,9 @@ const (
 	indexShare = 4
 	// blobShare is the part that the indexes of blob files may take: an eighth. Cached blocks may take at least as much.
 	blobShare = 8
+	// minBlobCacheBytes is what a scan needs for the blocks, and for the indexes, of the most blob files that overlap.
+	// A small block cache, such as that of a restore, doesn't pay for it.
+	minBlobCacheBytes = 8 << 20
 	// minBlobDescriptors is the part of the store's descriptors that blob files get even if SSTables use all of them.
 	minBlobDescriptors = 8
 	// maxCachedStore is the largest store whose single rows are read through the block cache, if that is no smaller.
@@ -103,9 +106,13 @@ func New(o *pebble.Options, cacheBytes int64, openBlob func(number uint64) (vfs.
 	d.lookups.New = func() any { return newLookup(&d.format, &d.Blobs) }
 	d.fetchers.New = func() any { return &Fetcher{d: d} }
 	besideMemTables := cacheBytes - 2*int64(o.MemTableSize)
-	d.blocks.init(o.Cache, max(cacheBytes/blobShare, besideMemTables/3))
+	share, from := cacheBytes/blobShare, o.Cache
+	if share < minBlobCacheBytes {
+		share, from = min(cacheBytes, minBlobCacheBytes), nil
+	}
+	d.blocks.init(from, max(share, besideMemTables/3))
 	d.Blobs.open = openBlob
-	d.Blobs.init(o.Cache, cacheBytes/blobShare, d.blobDescriptors)
+	d.Blobs.init(from, share, d.blobDescriptors)
 	return d
 }
 
