@@ -12,6 +12,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes"
@@ -22,7 +23,9 @@ import (
 
 // openSeparated opens a store whose test table has its large rows in blob files.
 func openSeparated(t *testing.T, fs disk.FS, change ...func(*Options)) *Engine {
-	return openBlobs(t, fs, change...)
+	e := openTest(t, fs, append(change, func(o *Options) { o.EagerBlobBytes = largeRowBytes })...)
+	e.AllowRowBlobs()
+	return e
 }
 
 // kilobyteRow is an incompressible row with a token of its own.
@@ -43,19 +46,23 @@ func laterCell(i int) row.Mutation {
 	return m
 }
 
-func applyEach(t *testing.T, e *Engine, from, to int, mutation func(int) row.Mutation) {
-	var ms []row.Mutation
+func onlyKey(m *row.Mutation) []byte {
+	return append(appendPrefix(nil, m.Storage, m.Token, m.Key), markerRow)
+}
+
+// flushEach writes rows with Pebble's Set or Merge, so that no background job decides which of them reach a blob file.
+func flushEach(t *testing.T, e *Engine, write func(k, v []byte, o *pebble.WriteOptions) error, from, to int, of func(int) row.Mutation) {
 	for i := from; i < to; i++ {
-		ms = append(ms, mutation(i))
+		m := of(i)
+		check(t, write(onlyKey(&m), m.Rows[0].Fragment, pebble.NoSync))
 	}
-	apply(t, e, ms...)
 	check(t, e.Flush(t.Context()))
 }
 
 // interleave writes blob files that each have rows from all of the ring, and compacts their keys.
 func interleave(t *testing.T, e *Engine, files, rowsEach int) {
 	for i := range files {
-		applyEach(t, e, i*rowsEach, (i+1)*rowsEach, kilobyteRow)
+		flushEach(t, e, e.db.Set, i*rowsEach, (i+1)*rowsEach, kilobyteRow)
 	}
 	lower, upper := tableSpan(testTable)
 	check(t, e.db.Compact(t.Context(), lower, upper, false))
@@ -113,7 +120,7 @@ func (f *countedReads) Close() error {
 func readKilobyteRows(t *testing.T, e *Engine, rows int) {
 	for i := range rows {
 		m := kilobyteRow(i)
-		if got := valueOrNil(t, e.direct, append(appendPrefix(nil, m.Storage, m.Token, m.Key), markerRow)); !bytes.Equal(got, m.Rows[0].Fragment) {
+		if got := valueOrNil(t, e.direct, onlyKey(&m)); !bytes.Equal(got, m.Rows[0].Fragment) {
 			t.Errorf("row %d differs", i)
 			return
 		}
@@ -127,17 +134,15 @@ func TestScanReadsEachBlockOfBlobFilesOnce(t *testing.T) {
 	defer func() { check(t, e.Close()) }()
 	interleave(t, e, files, rowsEach)
 	spec := allBlobRows
-	spec.RowLimit = 10 // fewer than there are files, so blocks have to outlast their pages
-	for _, spec := range []ReadSpec{{Storage: testTable, Range: everything, ByteLimit: 10_000}, spec} {
-		fs.blobReads.Store(0)
-		rows, reads := len(values(readAll(t, e, spec))), int(fs.blobReads.Load())
-		if most := rows/rowsPerBlock + 2*files; rows != files*rowsEach || reads > most*11/10 {
-			t.Errorf("%d rows took %d reads, want %d", rows, reads, most)
-		}
-		if waited := reads - int(fs.prefetched.Swap(0)); spec.Scans() && waited > 5*files {
-			t.Errorf("%d of %d reads were not announced to the kernel", waited, reads)
-		}
+	spec.ByteLimit = 10_000 // fewer rows than there are files, so blocks have to outlast their pages
+	rows, reads := len(values(readAll(t, e, spec))), int(fs.blobReads.Load())
+	if most := rows/rowsPerBlock + 2*files; rows != files*rowsEach || reads > most {
+		t.Errorf("%d rows took %d reads, want %d", rows, reads, most)
 	}
+	if waited := reads - int(fs.prefetched.Load()); waited > 5*files {
+		t.Errorf("%d of %d reads were not announced to the kernel", waited, reads)
+	}
+	t.Logf("%d rows took %d reads, of which %d were announced", rows, reads, fs.prefetched.Load())
 }
 
 func TestRowInABlobFileIsOneRead(t *testing.T) {
@@ -190,12 +195,12 @@ func TestConcurrentReadsOfBlobFiles(t *testing.T) {
 	}
 }
 
-// damagedUnderUpdates returns a closed store of 600 updated rows. One blob file, which has 200 of them, is damaged.
+// damagedUnderUpdates returns a closed store of 600 updated rows. damage spoils a blob file with 200 of them.
 func damagedUnderUpdates(t *testing.T, how func([]byte) []byte) (fs disk.FS, damage func()) {
 	fs = disk.Crashable()
 	e := openSeparated(t, fs, uncompacted)
 	interleave(t, e, 3, 200)
-	applyEach(t, e, 0, 600, laterCell)
+	flushEach(t, e, e.db.Merge, 0, 600, laterCell)
 	path := e.blobPath(allBlobs(must(e.files()))[1])
 	check(t, e.Close())
 	return fs, func() { spoil(t, fs, path, how) }

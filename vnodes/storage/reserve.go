@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 // Work that frees space continues on a full disk while so many eighths of the reserve are free. Each stage may use more
@@ -164,6 +165,9 @@ func (c *compactor) pieces(lower, upper []byte) ([][]byte, error) {
 	bounds, size := [][]byte{lower}, uint64(0)
 	for i := range files {
 		size += files[i].Size
+		for _, r := range direct.References(&files[i].TableInfo) { // a merge or a rewrite copies those rows
+			size += uint64(r.Bytes)
+		}
 		end := files[i].Largest.UserKey
 		if size >= c.space.floor/8 && bytes.Compare(end, bounds[len(bounds)-1]) > 0 && bytes.Compare(end, upper) < 0 {
 			bounds, size = append(bounds, end), 0

@@ -216,7 +216,7 @@ func (s *sweep) open(from, upper []byte) (cursor, error) {
 	}
 	defer s.e.hot.lockAll()()
 	it, err := s.e.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper})
-	return &pebbleCursor{it: it, blobs: &s.e.blobs}, err
+	return &pebbleCursor{it: it, blobs: &s.e.blobs, keeps: true}, err // fill reads them again, while writers wait
 }
 
 // look is the first half of a step.

@@ -1,0 +1,71 @@
+package storage
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// halfExpiring is a kilobyteRow. Every other one expires at second 100.
+func halfExpiring(i int) row.Mutation {
+	m := kilobyteRow(i)
+	cell, _ := row.View(m.Rows[0].Fragment).Find(1)
+	if i%2 == 1 {
+		cell.Expiry, cell.TTL = 100, 100
+	}
+	var b row.Builder
+	b.Add(cell)
+	m.Rows[0].Fragment = b.Append(nil)
+	return m
+}
+
+// Each blob file keeps half of its rows, so none can simply be deleted.
+func TestSpaceOfRowsInBlobFilesReturns(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	const files, rowsEach, bytes = 12, 300, 12 * 300 * 1000
+	expire := func(t *testing.T, e *Engine, _ *tightDisk) {
+		must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: row.NoDeletion, FreeUpTo: testNow}, testNow*1e6, testNow*1e6, unpaced))
+	}
+	lowerHalf := vnodes.Range{Start: vnodes.MinToken, End: 0}
+	for name, removeHalf := range map[string]func(*testing.T, *Engine, *tightDisk){
+		"expiry": expire,
+		"expiry on a full disk": func(t *testing.T, e *Engine, fs *tightDisk) {
+			fs.set(tightFloor-1, false)
+			expire(t, e, fs)
+		},
+		"cleanup": func(t *testing.T, e *Engine, _ *tightDisk) {
+			check(t, e.DeleteRange(testTable, lowerHalf))
+			sweepOnly(t, e)
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			fs := &tightDisk{FS: disk.Memory(), free: 1 << 30}
+			e := openSeparated(t, fs, func(o *Options) { o.DiskFloor = tightFloor })
+			defer func() { check(t, e.Close()) }()
+			for i := range files {
+				var ms []row.Mutation
+				for n := range rowsEach {
+					ms = append(ms, halfExpiring(i*rowsEach+n))
+				}
+				apply(t, e, ms...)
+				synctest.Wait()
+				check(t, e.Flush(t.Context()))
+			}
+			settleBlobs()
+			if size := must(e.Size(testTable, lowerHalf)); size < bytes*4/10 || size > bytes*7/10 || len(allBlobs(must(e.files()))) == 0 {
+				t.Errorf("half of %d bytes are estimated as %d, or are not in blob files", bytes, size)
+			}
+			removeHalf(t, e, fs)
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			if size := e.FileBytes(); size < bytes*45/100 || size > bytes*65/100 {
+				t.Errorf("%s: %d of %d bytes are left", name, size, bytes)
+			}
+		})
+	}
+}
