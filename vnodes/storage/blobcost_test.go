@@ -44,10 +44,16 @@ func newScaleModel(t *testing.T, fs disk.FS, blobs bool, change ...func(*Options
 	small := func(o *Options) { o.shrink, o.OpenTables = 256, 10_000 }
 	m.Engine = openTest(t, fs, append([]func(*Options){small}, change...)...)
 	t.Cleanup(func() { check(t, m.Close()) })
+	m.setKind(Snappy) // starting zstd for each tiny file would take most of the time
 	if blobs {
 		m.AllowRowBlobs()
 	}
 	return m
+}
+
+func (m *scaleModel) setKind(kind TableKind) {
+	check(m.t, m.SetTables(map[row.StorageID]TableKind{testTable: kind}, 10))
+	synctest.Wait()
 }
 
 func scattered(m row.Mutation) row.Mutation {
@@ -155,11 +161,11 @@ func TestLargeRowsAreWrittenFewTimes(t *testing.T) {
 
 func TestDepthOfBlobFilesIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const depth = 4
+		const depth = 3
 		m := newScaleModel(t, disk.Memory(), true, func(o *Options) { o.blobDepth = depth })
 		m.write(2500, m.row)
 		time.Sleep(reclaimPause)
-		m.wantAtMost("depth", float64(m.depth()), depth)
+		m.wantAtMost("depth", float64(m.depth()), 2*depth)
 	})
 }
 
@@ -167,6 +173,7 @@ func TestBlobFilesAreCompressed(t *testing.T) {
 	withAndWithoutBlobs(t, func(t *testing.T, m, inline *scaleModel) {
 		for _, m := range []*scaleModel{m, inline} {
 			m.text = true
+			m.setKind(OnDisk)
 			m.write(3000, m.row)
 			check(t, m.CompactTable(t.Context(), testTable))
 		}

@@ -85,11 +85,11 @@ func (bs *blobs) begin(c pebble.CompactionInfo) {
 	case kept >= rows.referenced:
 		plan.depth = anyDepth
 	case !last:
-		plan.depth = bs.rewriter.depth / 2
+		plan.depth = bs.rewriter.depth
 	case rows.inline > rows.referenced || bs.rewriter.wants(c.Input):
 		plan.depth = noDepth
 	default:
-		plan.depth = 2 * bs.rewriter.depth // the rewriter comes first, unless it is behind
+		plan.depth = 3 * bs.rewriter.depth // the rewriter comes first, unless it is behind
 	}
 	bs.plans.Store(goroutine(), plan)
 }

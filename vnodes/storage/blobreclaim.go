@@ -88,7 +88,7 @@ func (bs *blobs) emptySparse(ctx context.Context, id row.StorageID, tolerated fl
 	}
 	for {
 		room := bs.relocationRoom(id)
-		if !bs.holdsChunks(id) && bs.space.hasEighths(eighthsToDelete) {
+		if !bs.holdsChunks(id) && bs.mayUseReserve() {
 			room = max(room, int64(bs.space.floor/16))
 		}
 		some := takeBlobs(sparse, room)
@@ -106,6 +106,11 @@ func (bs *blobs) emptySparse(ctx context.Context, id row.StorageID, tolerated fl
 }
 
 func (bs *blobs) holdsChunks(id row.StorageID) bool { return bs.tables.Load().inBlobs[id] }
+
+// mayUseReserve reports whether a full disk has room for a round, and has not shown that snapshots keep its files.
+func (bs *blobs) mayUseReserve() bool {
+	return bs.space.full.Load() && bs.space.hasEighths(eighthsToDelete) && bs.space.freeNow() >= bs.compactor.resumesAt.Load()
+}
 
 // admitRelocation lets an ordinary table use the reserve, as its sweeps and compactions do.
 func (bs *blobs) admitRelocation(id row.StorageID) error {

@@ -37,15 +37,22 @@ const (
 // neighbours, so always taking the piece with the most garbage finishes one region before it begins another.
 type blobRewriter struct {
 	part
-	owner *blobs
-	touch spanToucher
-	depth int           // maxBlobDepth, but for tests
-	look  chan struct{} // wakes rewriteDue, capacity 1
+	owner  *blobs
+	touch  spanToucher
+	depth  int                             // maxBlobDepth, but for tests
+	look   chan struct{}                   // wakes rewriteDue, capacity 1
+	states map[row.StorageID]*rewriteState // only rewriteDue uses it
 
 	sizes     sync.Map // number of a blob file (uint64) -> its bytes (int64)
 	wanted    sync.Map // of *pebble.KeyRange; see want
 	running   atomic.Int32
 	rewritten atomic.Uint64 // bytes
+}
+
+// rewriteState is what the rewriter remembers of a table.
+type rewriteState struct {
+	ordering bool   // all deep pieces are being rewritten
+	tried    uint64 // blobPiece.oldest of the last rewrite
 }
 
 // want makes compactions of a span into the last level copy their rows, until the result is called.
@@ -81,11 +88,18 @@ func (r *blobRewriter) rewriteDue(ctx context.Context, _ *background.Run) error 
 	}
 	tables, failed := r.survey(ctx)
 	pause := min(max(reclaimSpacing*time.Since(begun), surveyPause), reclaimPause)
+	maps.DeleteFunc(r.states, func(id row.StorageID, _ *rewriteState) bool { return tables[id] == nil })
 	for _, id := range slices.Sorted(maps.Keys(tables)) {
-		t := tables[id]
-		switch piece := r.duePiece(t); {
+		t, state := tables[id], cmp.Or(r.states[id], &rewriteState{})
+		r.states[id] = state
+		switch piece := r.duePiece(t, state); {
 		case piece == nil:
+		case piece.oldest != 0 && piece.oldest == state.tried: // the last rewrite left that SSTable, as a snapshot can cause
+			state.tried = 0
+			background.Signal(r.look)
+			pause = reclaimPause
 		case r.hasRoom(t):
+			state.tried = piece.oldest
 			failed, pause = errors.Join(failed, r.rewrite(ctx, t.id, piece)), 0
 		case t.share() > rewriteGarbage:
 			failed = errors.Join(failed, r.owner.emptySparse(ctx, id, rewriteGarbage/2))
@@ -101,10 +115,19 @@ func (r *blobRewriter) rewriteDue(ctx context.Context, _ *background.Run) error 
 }
 
 // duePiece returns the piece of a table to rewrite next, or nil.
-func (r *blobRewriter) duePiece(t *blobTable) *blobPiece {
-	pieces := t.pieces
-	if t.share() <= rewriteGarbage || t.garbage < r.memTable/selectedShare {
-		pieces = slices.DeleteFunc(slices.Clone(pieces), func(p *blobPiece) bool { return p.depth <= r.depth })
+//
+// A growing table becomes too deep everywhere at about the same time. All of it is then rewritten, because stopping
+// halfway would leave the old files half used. A table with garbage may get twice as deep: its rewrites will come anyway.
+func (r *blobRewriter) duePiece(t *blobTable, state *rewriteState) *blobPiece {
+	begins := t.share() < rewriteGarbage/4 && len(t.deeperThan(r.depth)) > 0
+	pieces := t.deeperThan(r.depth / 2)
+	state.ordering = (state.ordering || begins) && len(pieces) > 0
+	switch {
+	case state.ordering:
+	case t.share() > rewriteGarbage && t.garbage >= r.memTable/selectedShare:
+		pieces = t.pieces
+	default:
+		pieces = t.deeperThan(2 * r.depth)
 	}
 	if len(pieces) == 0 {
 		return nil
@@ -123,7 +146,7 @@ func (r *blobRewriter) hasRoom(t *blobTable) bool {
 func (r *blobRewriter) rewriteTable(ctx context.Context, id row.StorageID) error {
 	tables, err := r.survey(ctx)
 	t := tables[id]
-	if t == nil || t.garbage == 0 && !slices.ContainsFunc(t.pieces, func(p *blobPiece) bool { return p.depth > 1 }) {
+	if t == nil || t.garbage == 0 && len(t.deeperThan(1)) == 0 {
 		return err
 	}
 	for _, piece := range t.pieces {

@@ -47,6 +47,7 @@ func (bs *blobs) init(core *engineCore, o *Options, touch spanToucher, c *compac
 	bs.selection.init(core, o.EagerBlobBytes, bs.sets.stale)
 	bs.rewriter = blobRewriter{
 		part: bs.part, owner: bs, touch: touch, depth: cmp.Or(o.blobDepth, maxBlobDepth), look: make(chan struct{}, 1),
+		states: map[row.StorageID]*rewriteState{},
 	}
 }
 

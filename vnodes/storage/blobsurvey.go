@@ -39,12 +39,17 @@ type blobTable struct {
 	pieces []*blobPiece // in key order
 }
 
+func (t *blobTable) deeperThan(depth int) []*blobPiece {
+	return slices.DeleteFunc(slices.Clone(t.pieces), func(p *blobPiece) bool { return p.depth <= depth })
+}
+
 // blobPiece is adjacent SSTables of the last level, and those above that end among them.
 type blobPiece struct {
 	blobSpace
 	span   pebble.KeyRange
 	bottom []pebble.KeyRange // the SSTables of the last level
 	depth  int               // the most blob files that one of those refers to
+	oldest uint64            // the lowest number among those that refer to any; 0: none
 }
 
 // surveyedFile is an SSTable.
@@ -52,6 +57,7 @@ type surveyedFile struct {
 	blobSpace
 	span       pebble.KeyRange
 	bottom     bool
+	number     uint64
 	references []direct.Reference
 }
 
@@ -76,7 +82,7 @@ func (r *blobRewriter) survey(ctx context.Context) (map[row.StorageID]*blobTable
 			end := earlierEnd(append(bytes.Clone(f.Largest.UserKey), 0), upper)
 			files[id] = append(files[id], surveyedFile{
 				blobSpace: blobSpace{live: int64(f.Size)}, span: pebble.KeyRange{Start: f.Smallest.UserKey, End: end},
-				bottom: level == lastLevel, references: direct.References(f),
+				bottom: level == lastLevel, number: uint64(f.FileNum), references: direct.References(f),
 			})
 		}
 	}
@@ -148,6 +154,9 @@ func inPieces(id row.StorageID, files []surveyedFile, memTable int64) *blobTable
 		piece.span.End = f.span.End
 		if f.bottom {
 			piece.bottom, piece.depth = append(piece.bottom, f.span), max(piece.depth, len(f.references))
+		}
+		if f.bottom && len(f.references) > 0 && (piece.oldest == 0 || f.number < piece.oldest) {
+			piece.oldest = f.number
 		}
 		left -= f.live
 		if f.bottom && piece.live >= size && left >= size/2 && !bytes.Equal(f.span.End, files[len(files)-1].span.End) {
