@@ -25,7 +25,7 @@ var errYield = errors.New("the request holds up a session that it waits for")
 
 // edges collects who waits for whom from all nodes that answer.
 func (s *Service) edges() (all []Edge) {
-	answers := []<-chan answer{s.ask(s.self(), &request{Edges: true})}
+	answers := []<-chan answer{s.ask(s.self, &request{Edges: true})}
 	for _, n := range s.Cluster.View().Ring.Nodes() {
 		if n.ID != s.Self && s.usable(n) {
 			answers = append(answers, s.ask(n, &request{Edges: true}))

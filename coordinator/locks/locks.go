@@ -43,6 +43,7 @@ type Service struct {
 	version func() byte            // of the cluster
 	voters  func() []vnodes.HostID // of the metadata
 	started time.Time
+	self    *vnodes.Node
 	table   *table
 	numbers atomic.Uint64
 	silent  sync.Map // when a host last failed to answer: a time.Time by vnodes.HostID
@@ -62,7 +63,10 @@ type Stats struct {
 
 // New returns the service of a coordinator's node. The caller must run it.
 func New(o *coordinator.Options, version func() byte, voters func() []vnodes.HostID) *Service {
-	return &Service{Options: o, version: version, voters: voters, started: time.Now(), table: newTable(), owners: map[ID]*Owner{}}
+	return &Service{
+		Options: o, version: version, voters: voters, started: time.Now(), self: &vnodes.Node{ID: o.Self, DC: o.DC},
+		table: newTable(), owners: map[ID]*Owner{},
+	}
 }
 
 func (s *Service) newID() ID { return ID{s.Self, s.Incarnation + s.numbers.Add(1)} }
@@ -159,13 +163,11 @@ func (s *Service) usable(n *vnodes.Node) bool {
 	return s.version() >= rpc.VerbLocks.Since() && s.Reachable(n.ID) && (!silent || time.Since(failed.(time.Time)) > renewEvery)
 }
 
-func (s *Service) self() *vnodes.Node { return &vnodes.Node{ID: s.Self, DC: s.DC} }
-
-// hostsOf returns the nodes that keep a table lock or an advisory lock, in the order in which they are asked, and how
-// many of them must have it.
+// hostsOf returns the nodes that keep a strong table lock or an advisory lock, in the order in which they are asked, and
+// how many of them must have it.
 func (s *Service) hostsOf(l Lock, mode Mode) (hosts []*vnodes.Node, required int) {
-	if l.name[0] == kindTable && mode.weak() || s.version() < rpc.VerbLocks.Since() && mode.sole() {
-		return []*vnodes.Node{s.self()}, 0
+	if s.version() < rpc.VerbLocks.Since() && mode.sole() {
+		return []*vnodes.Node{s.self}, 0
 	}
 	ring := s.Cluster.View().Ring
 	most := len(ring.Nodes())

@@ -139,7 +139,7 @@ func isRow(name string) bool { return name != "" && name[0] == kindRow }
 
 // Row returns the lock of a row, which need not exist.
 func Row(t *schema.Table, token vnodes.Token, key, clustering []byte) Lock {
-	name := append(make([]byte, 0, 17+len(key)+len(clustering)), kindRow)
+	name := append(make([]byte, 0, 128), kindRow) // on the stack
 	name = binary.BigEndian.AppendUint32(name, uint32(t.Storage))
 	name = binary.BigEndian.AppendUint64(name, uint64(token))
 	name = append(binary.BigEndian.AppendUint32(name, uint32(len(key))), key...)

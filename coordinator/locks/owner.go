@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,12 +21,13 @@ type Owner struct {
 
 	holding atomic.Int32 // grants that count for HoldsAny
 
-	mu     sync.Mutex
-	grants []*grant
-	held   map[heldLock]int // by how many grants that end with the transaction
-	last   int64            // the number of the last grant
-	since  int64            // of the last request
-	waits  map[ID]*wait     // by claim
+	mu        sync.Mutex
+	grants    []*grant         // by their numbers
+	spreading []*grant         // those of them that spread
+	held      map[heldLock]int // by how many grants that end with the transaction
+	last      int64            // the number of the last grant
+	since     int64            // of the last request
+	waits     map[ID]*wait     // by claim
 
 	advisory int // how many of the grants are of advisory locks
 
@@ -39,18 +41,24 @@ type heldLock struct {
 
 // grant is the locks that an owner has got by one request, or is getting.
 type grant struct {
-	number  int64
-	mode    Mode
-	lasting bool     // it outlives the transaction
-	names   []string // empty until the request has succeeded
-	parts   []*part
+	number int64
+	names  []string // empty until the request has succeeded
+	parts  []*part
 
+	// Most grants have one lock at one host, and need no further memory.
+	first   part
+	onePart [1]*part
+	oneName [1]string
+
+	mode     Mode
+	lasting  bool // it outlives the transaction
 	advisory bool
+	released bool
 	holding  bool // it counts in Owner.holding
 
 	// If it spreads:
+	lapsed bool  // safeAt was once longer ago than the lease
 	safeAt int64 // when a quorum last had it, in Unix nanoseconds
-	lapsed bool  // that was once longer ago than the lease
 }
 
 // part is a grant's claim on one host.
@@ -81,7 +89,16 @@ type Request struct {
 	// Everywhere makes rows wait for the sessions of other datacenters too.
 	Everywhere bool
 
-	since int64 // see claimRequest.Since
+	since    int64         // see claimRequest.Since
+	deadline time.Duration // after Service.started, if there is a Timeout
+}
+
+// limit returns a context that ends at the request's deadline. Only a request that waits requires one.
+func (s *Service) limit(ctx context.Context, r *Request) (context.Context, context.CancelFunc) {
+	if r.Timeout <= 0 {
+		return ctx, func() {}
+	}
+	return context.WithDeadlineCause(ctx, s.started.Add(r.deadline), ErrTimeout)
 }
 
 // NewOwner returns an owner without locks. The caller must close it.
@@ -98,7 +115,7 @@ func (o *Owner) Acquire(ctx context.Context, r Request) (skipped []int, err erro
 	if former, ok := formerModes[r.Mode]; ok && len(r.Locks) > 0 && r.Locks[0].table != nil && o.s.version() < RowModesSince {
 		r.Mode = former
 	}
-	wanted := o.missing(&r)
+	wanted := o.appendMissing(make([]int, 0, fewLocks), &r)
 	if len(wanted) == 0 {
 		return nil, nil
 	}
@@ -106,9 +123,7 @@ func (o *Owner) Acquire(ctx context.Context, r Request) (skipped []int, err erro
 		return nil, err
 	}
 	if r.Timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, r.Timeout, ErrTimeout)
-		defer cancel()
+		r.deadline = time.Since(o.s.started) + r.Timeout
 	}
 	r.sort(wanted)
 	if r.Locks[0].table != nil {
@@ -128,8 +143,11 @@ func (r *Request) sort(places []int) {
 	slices.SortFunc(places, func(a, b int) int { return cmp.Compare(r.Locks[a].name, r.Locks[b].name) })
 }
 
-// missing returns the places of the locks that the transaction doesn't have yet.
-func (o *Owner) missing(r *Request) (places []int) {
+// fewLocks is for how many locks a request has room on the stack.
+const fewLocks = 8
+
+// appendMissing appends the places of the locks that the transaction doesn't have yet.
+func (o *Owner) appendMissing(places []int, r *Request) []int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for i, l := range r.Locks {
@@ -170,7 +188,7 @@ func (o *Owner) begin(r *Request) *grant {
 // finish records a grant's locks, or after an error releases what it has.
 func (o *Owner) finish(g *grant, names []string, err error) error {
 	if err != nil {
-		o.releaseIf(func(other *grant) bool { return other == g })
+		o.releaseAfterIf(g.number-1, func(other *grant) bool { return other == g })
 		return err
 	}
 	o.mu.Lock()
@@ -178,6 +196,9 @@ func (o *Owner) finish(g *grant, names []string, err error) error {
 	if g.names = names; g.spreads() { // a node may join
 		o.s.register(o)
 		o.isLost(g) // its lease begins
+		if !g.released {
+			o.spreading = append(o.spreading, g)
+		}
 	}
 	if g.holding = len(names) > 0 && (names[0][0] != kindTable || !g.mode.weak()); g.holding {
 		o.holding.Add(1)
@@ -192,57 +213,72 @@ func (o *Owner) finish(g *grant, names []string, err error) error {
 // order, so two requests never deadlock each other. A row whose replicas are all down gets no lock.
 func (o *Owner) acquireRows(ctx context.Context, r *Request, wanted []int) (skipped []int, err error) {
 	g := o.begin(r)
-	refused := map[int]bool{}
+	all, refused := g.oneName[:0], map[int]bool{}
+	for _, i := range wanted {
+		all = append(all, r.Locks[i].name)
+	}
+	rest := make([]hostedRow, 0, fewLocks)
 	for _, everywhere := range []bool{false, true} {
-		for rest, silent := wanted, 0; len(rest) > 0 && err == nil && silent < maxSilent; {
-			var host *vnodes.Node
-			var places []int
-			if host, places, rest = o.nextHost(r, rest, everywhere); host == nil {
+		rest = rest[:0]
+		for at := range wanted {
+			if !refused[at] && (!everywhere || r.Everywhere) {
+				rest = append(rest, hostedRow{at: at})
+			}
+		}
+		for silent := 0; err == nil && silent < maxSilent; {
+			if rest = o.sortByHost(r, wanted, rest, everywhere); len(rest) == 0 {
 				break
 			}
-			places = slices.DeleteFunc(places, func(i int) bool { return refused[i] })
+			names := namesAtFirstHost(all, rest)
 			var a claimAnswer
-			a, err = o.claim(ctx, g, host, r, namesOf(r, places))
-			if errors.Is(err, errSilent) {
-				rest, err, silent = append(rest, places...), nil, silent+1
-				r.sort(rest)
+			if a, err = o.claim(ctx, g, rest[0].host, r, names); errors.Is(err, errSilent) {
+				err, silent = nil, silent+1
+				continue
 			}
-			for _, at := range a.Refused {
-				refused[places[at]], skipped = true, append(skipped, places[at])
+			for _, i := range a.Refused {
+				refused[rest[i].at], skipped = true, append(skipped, wanted[rest[i].at])
+			}
+			rest = rest[len(names):]
+		}
+	}
+	got := all
+	if skipped != nil {
+		got = nil
+		for at, name := range all {
+			if !refused[at] {
+				got = append(got, name)
 			}
 		}
 	}
-	got := slices.DeleteFunc(wanted, func(i int) bool { return refused[i] })
-	return skipped, o.finish(g, namesOf(r, got), err)
+	return skipped, o.finish(g, got, err)
 }
 
-// nextHost returns the first host of some rows, its rows, and those of later hosts.
-func (o *Owner) nextHost(r *Request, wanted []int, everywhere bool) (first *vnodes.Node, places, rest []int) {
-	hosts := make([]*vnodes.Node, len(wanted))
-	for at, i := range wanted {
-		l := &r.Locks[i]
-		host := o.s.hostOfRow(l, everywhere)
-		if host == nil || everywhere && (host.DC == o.s.DC || !r.Everywhere) {
-			continue
-		}
-		if hosts[at] = host; first == nil || slices.Compare(host.ID[:], first.ID[:]) < 0 {
-			first = host
-		}
-	}
-	for at, host := range hosts {
-		if host != nil && host.ID == first.ID {
-			places = append(places, wanted[at])
-		} else if host != nil {
-			rest = append(rest, wanted[at])
-		}
-	}
-	return first, places, rest
+// hostedRow is a row that has yet to be claimed.
+type hostedRow struct {
+	at   int // among those that are wanted
+	host *vnodes.Node
 }
 
-func namesOf(r *Request, places []int) []string {
-	names := make([]string, len(places))
-	for at, i := range places {
-		names[at] = r.Locks[i].name
+// sortByHost finds the present hosts of some rows, and sorts the rows by them. It removes those that have none.
+func (o *Owner) sortByHost(r *Request, wanted []int, rows []hostedRow, everywhere bool) []hostedRow {
+	for i := range rows {
+		rows[i].host = o.s.hostOfRow(&r.Locks[wanted[rows[i].at]], everywhere)
+	}
+	rows = slices.DeleteFunc(rows, func(row hostedRow) bool { return row.host == nil || everywhere && row.host.DC == o.s.DC })
+	slices.SortFunc(rows, func(a, b hostedRow) int {
+		return cmp.Or(slices.Compare(a.host.ID[:], b.host.ID[:]), cmp.Compare(a.at, b.at))
+	})
+	return rows
+}
+
+// namesAtFirstHost returns the names of the first rows that have one host.
+func namesAtFirstHost(all []string, rows []hostedRow) (names []string) {
+	count := sort.Search(len(rows), func(i int) bool { return rows[i].host.ID != rows[0].host.ID })
+	if count == len(all) {
+		return all
+	}
+	for _, row := range rows[:count] {
+		names = append(names, all[row.at])
 	}
 	return names
 }
@@ -263,8 +299,8 @@ func (o *Owner) acquireOne(ctx context.Context, r Request, l Lock) error {
 	for range maxYields {
 		err := o.acquireFrom(ctx, &r, l, first)
 		for errors.Is(err, errTooSoon) { // meanwhile a holder claims the lock again, or its lease ends
-			if clock.Sleep(ctx, renewEvery/2) != nil {
-				return context.Cause(ctx)
+			if err := o.pause(ctx, &r); err != nil {
+				return err
 			}
 			err = o.acquireFrom(ctx, &r, l, first)
 		}
@@ -278,14 +314,37 @@ func (o *Owner) acquireOne(ctx context.Context, r Request, l Lock) error {
 	return ErrDeadlock
 }
 
+func (o *Owner) pause(ctx context.Context, r *Request) error {
+	ctx, cancel := o.s.limit(ctx, r)
+	defer cancel()
+	if clock.Sleep(ctx, renewEvery/2) != nil {
+		return context.Cause(ctx)
+	}
+	return nil
+}
+
 // yielded is errYield with the host of the claim that waited.
 type yielded struct {
 	error
 	host vnodes.HostID
 }
 
-// acquireFrom asks one host, which orders the contenders, and then the others at once. first may be no host of the lock.
-func (o *Owner) acquireFrom(ctx context.Context, r *Request, l Lock, first vnodes.HostID) error {
+// acquireFrom is one attempt of acquireOne.
+func (o *Owner) acquireFrom(ctx context.Context, r *Request, l Lock, first vnodes.HostID) (err error) {
+	g := o.begin(r)
+	g.oneName[0] = l.name
+	if l.name[0] != kindTable || !r.Mode.weak() {
+		// Goroutines share this copy, which lets the caller's request stay on its stack.
+		shared := &Request{Mode: r.Mode, Policy: r.Policy, Timeout: r.Timeout, since: r.since, deadline: r.deadline}
+		err = o.claimAtAll(ctx, g, shared, l, first)
+	} else if _, err = o.claim(ctx, g, o.s.self, r, g.oneName[:]); errors.Is(err, errYield) {
+		err = yielded{err, o.s.Self}
+	}
+	return o.finish(g, g.oneName[:], err)
+}
+
+// claimAtAll asks one host, which orders the contenders, and then the others at once. first may be no host of the lock.
+func (o *Owner) claimAtAll(ctx context.Context, g *grant, r *Request, l Lock, first vnodes.HostID) error {
 	keepers, required := o.s.hostsOf(l, r.Mode)
 	voters := o.s.votersOf(l)
 	hosts := withVoters(keepers, voters)
@@ -293,10 +352,9 @@ func (o *Owner) acquireFrom(ctx context.Context, r *Request, l Lock, first vnode
 		hosts[0], hosts[i] = hosts[i], hosts[0]
 	}
 	hosts = slices.DeleteFunc(hosts, func(n *vnodes.Node) bool { return !o.s.usable(n) })
-	g, names := o.begin(r), []string{l.name}
 	var granted atomic.Int64
 	take := func(ctx context.Context, host *vnodes.Node) error {
-		_, err := o.claim(ctx, g, host, r, names)
+		_, err := o.claim(ctx, g, host, r, g.oneName[:])
 		switch {
 		case err == nil:
 			granted.Add(1)
@@ -328,7 +386,7 @@ func (o *Owner) acquireFrom(ctx context.Context, r *Request, l Lock, first vnode
 	if err == nil && required > 0 {
 		err = o.checkQuorum(g, l, keepers, voters)
 	}
-	return o.finish(g, names, err)
+	return err
 }
 
 var errSilent = errors.New("the host does not answer")
@@ -338,42 +396,63 @@ const maxSilent = 3
 
 // claim asks one host, and waits until it has decided on all names.
 func (o *Owner) claim(ctx context.Context, g *grant, host *vnodes.Node, r *Request, names []string) (claimAnswer, error) {
-	since, p := time.Now(), &part{id: o.s.newID(), host: host}
-	asked := &request{Claim: &claimRequest{p.id, o.session, r.Mode, r.Policy, names, r.since}}
-	o.mu.Lock()
-	g.parts = append(g.parts, p)
-	o.mu.Unlock()
-	answers := o.s.ask(host, asked)
-	if host.ID != o.s.Self || len(answers) == 0 {
-		var done func()
-		ctx, done = o.waiting(ctx, p, since)
-		defer done()
+	sent, p := time.Now(), o.addPart(g, host)
+	asked, a := claimRequest{p.id, o.session, r.Mode, r.Policy, names, r.since}, answer{Claim: claimAnswer{Waiting: true}}
+	if host.ID == o.s.Self {
+		a = answer{Claim: o.s.table.try(&asked), JustStarted: sent.Sub(o.s.started) < Lease}
 	}
-	for sent := since; ; sent, answers = time.Now(), o.s.ask(host, asked) {
-		var a answer
+	if a.Claim.Waiting {
+		ctx, cancel := o.s.limit(ctx, r)
+		defer cancel()
+		var err error
+		if a, sent, err = o.await(ctx, p, asked); err != nil {
+			return claimAnswer{}, err
+		}
+	}
+	if r.Policy == NoWait && len(a.Claim.Refused) > 0 {
+		return claimAnswer{}, ErrTaken
+	}
+	p.justStarted.Store(a.JustStarted)
+	p.confirmed.Store(sent.UnixNano())
+	return a.Claim, nil
+}
+
+func (o *Owner) addPart(g *grant, host *vnodes.Node) *part {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	p := &g.first
+	if p.host == nil {
+		g.parts = g.onePart[:0]
+	} else {
+		p = &part{}
+	}
+	p.id, p.host, g.parts = o.s.newID(), host, append(g.parts, p)
+	return p
+}
+
+// await sends a claim until it no longer waits. It returns the last answer, and when it has asked for that.
+func (o *Owner) await(ctx context.Context, p *part, asked claimRequest) (a answer, sent time.Time, err error) {
+	ctx, done := o.waiting(ctx, p, time.Now())
+	defer done()
+	for a.Claim.Waiting = true; a.Claim.Waiting; {
+		sent = time.Now()
+		answers := o.s.ask(p.host, &request{Claim: &asked})
 		select {
 		case a = <-answers:
 		default:
 			select {
 			case a = <-answers:
 			case <-ctx.Done():
-				return a.Claim, context.Cause(ctx)
+				return a, sent, context.Cause(ctx)
 			}
 		}
-		switch {
-		case a.err != nil:
+		if a.err != nil {
 			p.forgotten.Store(true)
-			o.s.send(host, &request{Release: []ID{p.id}}, func(answer) {})
-			return claimAnswer{}, errSilent
-		case a.Claim.Waiting:
-			continue
-		case r.Policy == NoWait && len(a.Claim.Refused) > 0:
-			return claimAnswer{}, ErrTaken
+			o.s.send(p.host, &request{Release: []ID{p.id}}, func(answer) {})
+			return a, sent, errSilent
 		}
-		p.justStarted.Store(a.JustStarted)
-		p.confirmed.Store(sent.UnixNano())
-		return a.Claim, nil
 	}
+	return a, sent, nil
 }
 
 // waiting returns a context that the detection of a deadlock can end.
@@ -408,7 +487,7 @@ func (o *Owner) Mark() int64 {
 
 // ReleaseAfter releases the locks that the transaction has taken since a savepoint.
 func (o *Owner) ReleaseAfter(mark int64) {
-	o.releaseIf(func(g *grant) bool { return !g.lasting && g.number > mark })
+	o.releaseAfterIf(mark, func(g *grant) bool { return !g.lasting })
 }
 
 // ReleaseRows releases the rows that the transaction has locked in one mode since a savepoint, except for some.
@@ -421,8 +500,8 @@ func (o *Owner) ReleaseRows(ctx context.Context, mark int64, mode Mode, except [
 	ending, again := map[*grant]bool{}, Request{Mode: mode, Policy: NoWait}
 	var places []int
 	o.mu.Lock()
-	for _, g := range o.grants {
-		if g.number <= mark || g.mode != mode || !slices.ContainsFunc(g.names, isFreed) {
+	for _, g := range o.grants[o.firstAfter(mark):] {
+		if g.mode != mode || !slices.ContainsFunc(g.names, isFreed) {
 			continue
 		}
 		ending[g] = true
@@ -438,7 +517,7 @@ func (o *Owner) ReleaseRows(ctx context.Context, mark int64, mode Mode, except [
 			return // all rows stay locked
 		}
 	}
-	o.releaseIf(func(g *grant) bool { return ending[g] })
+	o.releaseAfterIf(mark, func(g *grant) bool { return ending[g] })
 }
 
 // Release gives up the transaction's lock of a table in one mode.
@@ -469,10 +548,19 @@ func (o *Owner) Close() { o.releaseIf(func(*grant) bool { return true }) }
 // releasePatience bounds the wait for a host's answer to a release, which lets the next NOWAIT succeed.
 const releasePatience = 100 * time.Millisecond
 
-func (o *Owner) releaseIf(goes func(*grant) bool) {
-	var parts []*part
+// firstAfter returns where the grants after a savepoint begin. REQUIRES: mu is held.
+func (o *Owner) firstAfter(mark int64) int {
+	return sort.Search(len(o.grants), func(i int) bool { return o.grants[i].number > mark })
+}
+
+func (o *Owner) releaseIf(goes func(*grant) bool) { o.releaseAfterIf(0, goes) }
+
+// releaseAfterIf releases some of the grants after a savepoint.
+func (o *Owner) releaseAfterIf(mark int64, goes func(*grant) bool) {
+	local, remote := make([]ID, 0, 2*fewLocks), []*part(nil)
 	o.mu.Lock()
-	o.grants = slices.DeleteFunc(o.grants, func(g *grant) bool {
+	first := o.firstAfter(mark)
+	kept := slices.DeleteFunc(o.grants[first:], func(g *grant) bool {
 		if !goes(g) {
 			return false
 		}
@@ -486,18 +574,30 @@ func (o *Owner) releaseIf(goes func(*grant) bool) {
 			o.holding.Add(-1)
 		}
 		o.countAdvisory(g, -1)
-		parts = append(parts, g.parts...)
+		for _, p := range g.parts {
+			if p.host.ID == o.s.Self {
+				local = append(local, p.id)
+			} else {
+				remote = append(remote, p)
+			}
+		}
+		g.released = true
 		return true
 	})
+	o.grants = o.grants[:first+len(kept)]
+	o.spreading = slices.DeleteFunc(o.spreading, func(g *grant) bool { return g.released })
 	if len(o.grants) == 0 && o.registered {
 		o.registered = false
 		o.s.unregister(o)
 	}
 	o.mu.Unlock()
+	if len(local) > 0 {
+		o.s.table.release(local)
+	}
 	var awaited []<-chan answer
-	for _, some := range byHost(parts) {
+	for _, some := range byHost(remote) {
 		host := some[0].host
-		if answered := o.s.ask(host, &request{Release: idsOf(some)}); host.ID != o.s.Self && host.DC == o.s.DC && o.s.usable(host) {
+		if answered := o.s.ask(host, &request{Release: idsOf(some)}); host.DC == o.s.DC && o.s.usable(host) {
 			awaited = append(awaited, answered)
 		}
 	}

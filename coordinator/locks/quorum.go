@@ -143,6 +143,12 @@ func (o *Owner) isLost(g *grant) bool {
 // Check returns ErrLost if another session may have got a table lock or an advisory lock of this one. The owner then
 // no longer has that lock.
 func (o *Owner) Check() (err error) {
+	o.mu.Lock()
+	anyLost := slices.ContainsFunc(o.spreading, o.isLost)
+	o.mu.Unlock()
+	if !anyLost {
+		return nil
+	}
 	o.releaseIf(func(g *grant) bool {
 		lost := g.spreads() && o.isLost(g)
 		if lost {

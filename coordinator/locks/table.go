@@ -67,7 +67,10 @@ func (c *claim) conflicts(other *claim) bool {
 }
 
 // queue is the state of one lock.
-type queue struct{ holders, waiters []*claim }
+type queue struct {
+	holders, waiters []*claim
+	room             [2]*claim // of holders
+}
 
 // table has the locks that a node hosts. It is safe for concurrent use, and its methods don't block.
 //
@@ -104,16 +107,30 @@ func (t *table) answer(c *claim) {
 func (t *table) acquire(r *claimRequest, now time.Time, reply func(claimAnswer)) {
 	t.mu.Lock()
 	defer t.unlock()
+	c := t.claimOf(r)
+	t.answer(c)
+	if c.renewed, c.reply = now, reply; !c.waiting() {
+		t.answer(c)
+	}
+}
+
+// try is acquire for this node's own claims, which have no lease. It returns at once, and a claim that waits stays queued.
+func (t *table) try(r *claimRequest) claimAnswer {
+	t.mu.Lock()
+	defer t.unlock()
+	c := t.claimOf(r)
+	return claimAnswer{Waiting: c.waiting(), Refused: c.refused}
+}
+
+// claimOf returns the claim of a request, and begins it if it is new. REQUIRES: mu is held.
+func (t *table) claimOf(r *claimRequest) *claim {
 	c := t.claims[r.ID]
 	if c == nil {
 		c = &claim{claimRequest: *r}
 		t.claims[r.ID] = c
 		t.advance(c)
 	}
-	t.answer(c)
-	if c.renewed, c.reply = now, reply; !c.waiting() {
-		t.answer(c)
-	}
+	return c
 }
 
 // advance takes a claim's next locks until it has to wait. REQUIRES: mu is held.
@@ -122,6 +139,7 @@ func (t *table) advance(c *claim) {
 		q := t.queues[c.Names[c.next]]
 		if q == nil {
 			q = &queue{}
+			q.holders = q.room[:0]
 			t.queues[c.Names[c.next]] = q
 		}
 		place := q.placeOf(c)

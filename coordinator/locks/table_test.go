@@ -61,7 +61,7 @@ func (h *testHost) granted(id ID) bool {
 func (h *testHost) copyQueues() map[string]queue {
 	copies := map[string]queue{}
 	for name, q := range h.queues {
-		copies[name] = queue{slices.Clone(q.holders), slices.Clone(q.waiters)}
+		copies[name] = queue{holders: slices.Clone(q.holders), waiters: slices.Clone(q.waiters)}
 	}
 	return copies
 }
