@@ -105,7 +105,9 @@ func (c *Connection) commit(ctx context.Context) error {
 func (c *Connection) beginNext() {
 	c.opts.Cursors.EndTransaction()
 	c.dropSavepoints(0)
-	c.settings.endTransaction()
+	if c.settings != c.block.start.settings { // otherwise they have their modes already
+		c.settings.endTransaction()
+	}
 	c.follow()
 	c.block = block{start: savepoint{settings: c.settings, cursors: c.opts.Cursors.Opened()}}
 }
@@ -194,7 +196,7 @@ func (c *Connection) end(ctx context.Context, cmd *syntax.Command) (tag string, 
 		return "", err
 	}
 	if cmd.Chain {
-		c.block.explicit, c.settings.current = true, withModes(c.settings.current, before, "")
+		c.block.explicit, c.settings.current = true, withModes(c.settings.current, before, transactionModes)
 		c.follow()
 	}
 	return tag, nil

@@ -18,6 +18,9 @@ type sessionSettings struct {
 	initial *settings.Session // those of the login, to which RESET returns
 }
 
+// defaultModes has the setting with the default of each of transactionModes.
+var defaultModes = []string{"default_" + settings.ReadOnly, "default_" + settings.Isolation, "default_" + settings.Deferrable}
+
 // transactionModes are the settings that each transaction takes from their "default_" settings when it begins.
 var transactionModes = []string{settings.ReadOnly, settings.Isolation, settings.Deferrable}
 
@@ -62,19 +65,19 @@ func (s *sessionSettings) readOnly() bool { return s.current.Values[settings.Rea
 // resetAll is RESET ALL. It leaves the modes of the running transaction alone.
 func (s *sessionSettings) resetAll() {
 	before := s.current
-	s.lasting, s.current = s.initial, withModes(s.initial, before, "")
+	s.lasting, s.current = s.initial, withModes(s.initial, before, transactionModes)
 }
 
 // endTransaction drops what SET LOCAL has set, and gives the next transaction its modes.
 func (s *sessionSettings) endTransaction() {
-	s.lasting = withModes(s.lasting, s.lasting, "default_")
+	s.lasting = withModes(s.lasting, s.lasting, defaultModes)
 	s.current = s.lasting
 }
 
-// withModes returns s with the transaction modes that from has under names with a prefix.
-func withModes(s, from *settings.Session, prefix string) *settings.Session {
-	for _, mode := range transactionModes {
-		if value := from.Value(prefix + mode); value != s.Value(mode) {
+// withModes returns s with the transaction modes that from has under some names.
+func withModes(s, from *settings.Session, names []string) *settings.Session {
+	for i, mode := range transactionModes {
+		if value := from.Value(names[i]); value != s.Value(mode) {
 			s = s.Clone()
 			s.Values[mode] = value
 		}

@@ -74,7 +74,7 @@ type Transaction struct {
 
 // step is a statement that has run, with the digest of its result.
 type step struct {
-	session Session
+	session *Session
 	plan    *plan.Plan
 	about   transaction.Statement
 	params  exec.Params
@@ -264,8 +264,11 @@ func (t *Transaction) view(ctx context.Context, e Engine, st transaction.Stateme
 	return v, nil
 }
 
-// WrittenBy returns the tables whose rows a statement writes.
+// WrittenBy returns the tables whose rows a statement writes. The caller must not change the result.
 func WrittenBy(p *plan.Plan) (tables []*schema.Table) {
+	if i := slices.Index(p.Tables, writtenBySQL(p)); i >= 0 {
+		return p.Tables[i : i+1 : i+1]
+	}
 	for _, w := range p.Writes() {
 		tables = append(tables, w.Table)
 	}
@@ -294,9 +297,13 @@ func DependsOnAlone(p *plan.Plan) bool {
 func statementOf(s *Session, planned *plan.Plan, p *exec.Params) transaction.Statement {
 	st := transaction.Statement{Level: p.Level}
 	st.Writes, st.Linked = reachOf(planned)
-	for _, t := range planned.Tables {
-		if readBy(planned)(t) {
-			st.Reads = append(st.Reads, t)
+	if st.Writes == nil || overwrites(planned) {
+		st.Reads = planned.Tables
+	} else {
+		for _, t := range planned.Tables {
+			if readBy(planned)(t) {
+				st.Reads = append(st.Reads, t)
+			}
 		}
 	}
 	st.Block = s.Transaction != nil && (s.Transaction.Block || s.Transaction.tied)
@@ -406,14 +413,14 @@ func (t *Transaction) runOnRows(ctx context.Context, e Engine, s *Session, plann
 	var res *exec.Result
 	t.final = t.final || st.Block || p.Rows != nil
 	err := t.persist(ctx, e, func() (err error) {
-		res, err = t.runBuffered(ctx, e, step{session: *s, plan: planned, about: st}, p)
+		res, err = t.runBuffered(ctx, e, step{session: s, plan: planned, about: st}, p)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	if t.final = t.final || res.PageState != nil || t.buffer.Charge(planned.Cost+p.ValueBytes()) != nil; !t.final {
-		t.steps = append(t.steps, step{*s, planned, st, *p, digestOf(res)})
+		t.steps = append(t.steps, step{new(*s), planned, st, *p, digestOf(res)})
 	}
 	return res, nil
 }
@@ -447,7 +454,7 @@ func (t *Transaction) runBuffered(ctx context.Context, e Engine, s step, p *exec
 	}
 	outgrown := t.buffer.Outgrown()
 	p.Buffer = view
-	res, err := e.RunBody(ctx, &s.session, s.plan, p)
+	res, err := e.RunBody(ctx, s.session, s.plan, p)
 	for range maxRestarts {
 		if !transaction.IsConflict(err) || !view.(*transaction.Overlay).MissedMovedRow() {
 			break
@@ -456,7 +463,7 @@ func (t *Transaction) runBuffered(ctx context.Context, e Engine, s step, p *exec
 			return nil, err
 		}
 		p.Buffer = view
-		res, err = e.RunBody(ctx, &s.session, s.plan, p)
+		res, err = e.RunBody(ctx, s.session, s.plan, p)
 	}
 	if t.role = s.session.Identity; err == nil && s.about.Linked {
 		if err = view.(*transaction.Overlay).Settle(ctx, e.Executor(), settling(t, p.Level)); err != nil {
@@ -509,7 +516,7 @@ func (s *Session) runAlone(ctx context.Context, e Engine, planned *plan.Plan, p 
 		st.Direct = true
 	}
 	err = t.persist(ctx, e, func() (err error) {
-		if res, err = t.runBuffered(ctx, e, step{session: *s, plan: planned, about: st}, p); err == nil {
+		if res, err = t.runBuffered(ctx, e, step{session: s, plan: planned, about: st}, p); err == nil {
 			if err = t.commitAlone(ctx, e, p.Level, res); err != nil {
 				e.Abandon(res.PageState)
 			}

@@ -47,7 +47,7 @@ func (t *Transaction) runStep(ctx context.Context, e Engine, s *Session, planned
 	about := transaction.Statement{Level: p.Level, Block: t.Block, LockTimeout: lockTimeout(s)}
 	about.Writes, about.Linked = reachOf(planned)
 	t.final = true
-	return t.runBuffered(ctx, e, step{session: *s, plan: planned, about: about}, p)
+	return t.runBuffered(ctx, e, step{session: s, plan: planned, about: about}, p)
 }
 
 func errRowsUnseen(p *plan.Plan) error {
