@@ -99,8 +99,6 @@ type ReadRequest struct {
 	// Waits lets the caller's goroutine do the read if this node is the only replica. It then waits for a stalled disk
 	// beyond the timeout, and otherwise saves waking two threads.
 	Waits bool
-	// MayMatch, unless it is nil, is false for the writes that cannot bring a row among those of Spec.Match.
-	MayMatch func(key, clustering []byte, fragment row.View, now int64) bool
 	// Reduction, unless it is nil, lets other nodes send only what a statement needs (replica.Options.Reduce). The page
 	// may then lack cells and rows, so it must not be merged, compared or stored.
 	Reduction []byte

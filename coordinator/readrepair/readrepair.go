@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
+	"sync"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -46,6 +48,36 @@ func MergeInOrder(storage row.StorageID, pages [][]byte, reverse, descending boo
 		return answer, nil
 	}
 	w := walk{storage: storage, order: order{reverse, descending}, cursors: make([]cursor, len(pages)), answer: answer}
+	w.repairs = make([]repair, len(pages))
+	if answer.Page, failed = w.run(pages); failed != nil {
+		return nil, failed
+	}
+	return answer, nil
+}
+
+// unions has the scratch memory of Union.
+var unions = sync.Pool{New: func() any { return new(walk) }}
+
+// maxPooledArena bounds the arena that an idle walk keeps.
+const maxPooledArena = 16 << 10
+
+// Union returns the page of MergeInOrder, without finding the repairs.
+func Union(pages [][]byte, reverse, descending bool) (page []byte, failed error) {
+	defer budget.Recover(&failed, "merging pages")
+	w := unions.Get().(*walk)
+	w.order, w.cursors = order{reverse, descending}, slices.Grow(w.cursors, len(pages))[:len(pages)]
+	page, failed = w.run(pages)
+	if cap(w.arena) <= maxPooledArena {
+		clear(w.cursors)
+		clear(w.fragments[:cap(w.fragments)])
+		*w = walk{cursors: w.cursors[:0], here: w.here, fragments: w.fragments, arena: w.arena[:0]}
+		unions.Put(w)
+	}
+	return page, failed
+}
+
+// run returns the merged page.
+func (w *walk) run(pages [][]byte) ([]byte, error) {
 	if err := w.start(pages); err != nil {
 		return nil, err
 	}
@@ -55,8 +87,7 @@ func MergeInOrder(storage row.StorageID, pages [][]byte, reverse, descending boo
 			return nil, err
 		}
 		if !more {
-			answer.Page = w.page.Finish(w.stop)
-			return answer, nil
+			return w.page.Finish(w.stop), nil
 		}
 	}
 }
@@ -114,7 +145,6 @@ func (w *walk) start(pages [][]byte) error {
 		}
 		size = max(size, len(p))
 	}
-	w.repairs = make([]repair, len(pages))
 	w.page.Reset(make([]byte, 0, size+size/8))
 	return nil
 }
@@ -268,7 +298,7 @@ func (w *walk) row(clustering []byte) error {
 		return nil // covered everywhere by the merged header, which its repairs carry
 	}
 	w.page.Row(clustering, merged)
-	for i := range w.cursors {
+	for i := range w.repairs {
 		if c := &w.cursors[i]; c.at(w.token, w.key) && c.atRow(clustering) &&
 			(bytes.Equal(c.reader.Row, merged) || bytes.Equal(w.shadow(c.reader.Row, covering), merged)) {
 			continue

@@ -58,6 +58,9 @@ func settling(t *Transaction, level consistency.Level) *exec.Params {
 }
 
 func (t *Transaction) checkDeferred(ctx context.Context, e Engine, level consistency.Level, all bool) error {
+	if !t.buffer.HasDeferred() {
+		return nil
+	}
 	x := e.Executor()
 	if t.draft != nil {
 		x = t.Engine(e).Executor()

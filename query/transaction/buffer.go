@@ -7,11 +7,12 @@
 package transaction
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"hash/maphash"
-	"maps"
 	"slices"
+	"sort"
 	"sync"
 	"sync/atomic"
 
@@ -26,11 +27,11 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Limits of a transaction.
@@ -82,16 +83,19 @@ type Buffer struct {
 	closed     bool
 	tables     map[row.StorageID]*table
 	log        []write
-	last       int64 // the number of the last write
-	bytes      int   // of log
-	rows       int   // likewise
-	targets    int   // pinned partitions of the statements' tables
-	pinned     int   // partitions that are written or have a pinned read
-	optional   int   // other partitions that were read
-	keyBytes   int   // of the pinned partitions
-	readBytes  int   // of pinned reads and scans
-	lockBytes  int   // of row locks
-	reads      int64 // the number of the last read by key
+	pins       []pin   // in their order
+	fenced     []fence // likewise
+	keptBytes  int     // see keptRow
+	last       int64   // the number of the last write
+	bytes      int     // of log
+	rows       int     // likewise
+	targets    int     // pinned partitions of the statements' tables
+	pinned     int     // partitions that are written or have a pinned read
+	optional   int     // other partitions that were read
+	keyBytes   int     // of the pinned partitions
+	readBytes  int     // of pinned reads and scans
+	lockBytes  int     // of row locks
+	reads      int64   // the number of the last read by key
 	scans      []scan
 	scanned    int                     // rows of scans
 	forgotten  map[row.StorageID]int64 // the number of each table's first write that forgetSaved has discarded
@@ -119,7 +123,8 @@ type Host struct {
 // table is what the transaction has done with one table.
 type table struct {
 	*schema.Table
-	partitions map[string]*partition
+	partitions tree[partition]
+	indexes    map[row.StorageID]*ownIndex
 	writes     int            // in Buffer.log
 	target     bool           // a statement may write its rows: it is not the hidden table of a constraint
 	referredBy []*schema.Link // that others had added when it was first written
@@ -130,22 +135,39 @@ type table struct {
 func (t *table) pending() bool { return t.writes > 0 || len(t.layers) > 0 }
 
 type partition struct {
-	table   *table
-	token   vnodes.Token
-	key     []byte
-	headers []fragment
-	rows    map[string][]fragment // by clustering key
-	reads   map[string]*keyRead   // by windowKey
-	locks   map[rowLock]int64     // the number of the next write when each was taken
+	table *table
+	place
+	headers history
+	rows    tree[ownRow]  // by clustering key
+	reads   tree[keyRead] // by keyRead.key
+	locks   map[rowLock]bool
 	// pinnedBy is the number of the next write when the partition was pinned; 0: it is not.
 	pinnedBy int64
+	isTarget bool // it counts in Buffer.targets while it is pinned
 	run      *run // the last one of a flush that has it
 }
 
-// fragment is a part of a write. Its timestamps are those of stampOf(number).
-type fragment struct {
-	number int64
-	bytes  []byte
+// pin records that a partition or one of its reads was pinned, so that RollBackTo visits only what it undoes.
+type pin struct {
+	number    int64 // pinnedBy
+	partition *partition
+	read      *keyRead // nil: the partition itself
+}
+
+// numbered is an element of a list that is in the order of the writes.
+type numbered interface{ at() int64 }
+
+func (p pin) at() int64   { return p.number }
+func (w write) at() int64 { return w.number }
+
+// firstAfter returns where the elements after a savepoint begin.
+func firstAfter[T numbered](list []T, mark int64) int {
+	return sort.Search(len(list), func(i int) bool { return list[i].at() > mark })
+}
+
+// cutAfter removes the elements after a savepoint.
+func cutAfter[T numbered](list []T, mark int64) []T {
+	return slices.Delete(list, firstAfter(list, mark), len(list))
 }
 
 type write struct {
@@ -162,8 +184,8 @@ func stampOf(number int64) int64 { return 2 * number }
 func New(x *exec.Executor, memory *budget.Pool, host Host) *Buffer {
 	b := &Buffer{
 		Host: host, upgraded: x.Cluster().ProtocolVersion() >= rpc.VerbSnapshot.Since(), snapshot: snapshot{turn: newGate()},
-		x: x, memory: memory.Open(), gate: newGate(), Schema: Schema{x: x, fresh: map[row.StorageID]bool{}},
-		tables: map[row.StorageID]*table{}, forgotten: map[row.StorageID]int64{},
+		x: x, memory: memory.Open(), gate: newGate(), Schema: Schema{x: x},
+		tables: map[row.StorageID]*table{},
 	}
 	b.validator = validator{cluster: x.Cluster(), seed: maphash.MakeSeed(), began: x.Cluster().Seconds(), snapshot: &b.snapshot}
 	return b
@@ -206,7 +228,7 @@ func (b *Buffer) lastWrite() int64 {
 func (b *Buffer) reset() {
 	clear(b.tables)
 	b.log, b.scans, b.lockBytes, b.unordered = nil, nil, 0, false
-	b.bytes, b.rows = 0, 0
+	b.bytes, b.rows, b.keptBytes, b.fenced = 0, 0, 0, nil
 	b.recount()
 	b.memory.Release(b.memory.Held())
 }
@@ -269,7 +291,7 @@ func (b *Buffer) Unmark(mark int64) {
 func (b *Buffer) RollBackTo(mark int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.dropWrites(func(w *write) bool { return w.number > mark })
+	b.dropWritesAfter(mark)
 	b.dropLayers(mark)
 	b.obligations.rollBackTo(mark)
 	b.families.rollBackTo(mark)
@@ -277,20 +299,26 @@ func (b *Buffer) RollBackTo(mark int64) {
 	if b.serial {
 		return
 	}
-	b.scans = slices.DeleteFunc(b.scans, func(s scan) bool { return s.number > mark })
-	for p := range b.partitions {
-		if p.pinnedBy > mark {
-			p.pinnedBy = 0
+	for _, undone := range b.pins[firstAfter(b.pins, mark):] {
+		if p, r := undone.partition, undone.read; r != nil {
+			p.reads.remove(place{key: r.key})
+			b.readBytes -= r.bytes
+		} else {
+			p.pinnedBy, b.optional = 0, b.optional+1
+			b.countPinned(p, -1)
 		}
-		maps.DeleteFunc(p.reads, func(_ string, r *keyRead) bool { return r.pinnedBy > mark })
 	}
-	b.recount()
+	b.pins = cutAfter(b.pins, mark)
+	if len(b.scans) > 0 {
+		b.scans = slices.DeleteFunc(b.scans, func(s scan) bool { return s.number > mark })
+		b.recount()
+	}
 }
 
 // partitions visits all partitions. REQUIRES: mu is held.
 func (b *Buffer) partitions(yield func(*partition) bool) {
 	for _, t := range b.tables {
-		for _, p := range t.partitions {
+		for p := range t.partitions.all {
 			if !yield(p) {
 				return
 			}
@@ -298,53 +326,62 @@ func (b *Buffer) partitions(yield func(*partition) bool) {
 	}
 }
 
-// dropWrites REQUIRES: mu is held, and the writes of each row that go are its last.
-func (b *Buffer) dropWrites(goes func(*write) bool) {
-	b.log = slices.DeleteFunc(b.log, func(w write) bool {
-		if !goes(&w) {
-			return false
-		}
+// dropWritesAfter REQUIRES: mu is held.
+func (b *Buffer) dropWritesAfter(mark int64) {
+	for _, w := range slices.Backward(b.log[firstAfter(b.log, mark):]) {
 		p := w.partition
 		if w.mutation.Header != nil {
 			p.headers = p.headers[:len(p.headers)-1]
 		}
 		for _, e := range w.mutation.Rows {
-			key := string(e.Clustering)
-			if p.rows[key] = p.rows[key][:len(p.rows[key])-1]; len(p.rows[key]) == 0 {
-				delete(p.rows, key)
+			r := p.row(e.Clustering)
+			if r.writes = r.writes[:len(r.writes)-1]; len(r.writes) == 0 {
+				r.writes = nil // an index may still have the row
+				p.rows.remove(place{key: e.Clustering})
 			}
 		}
-		p.table.writes--
-		b.bytes, b.rows = b.bytes-committedSize(&w.mutation), b.rows-len(w.mutation.Rows)
-		b.memory.Release(cost(&w.mutation))
-		return true
-	})
+		b.uncount(&w)
+	}
+	b.log = cutAfter(b.log, mark)
+}
+
+// uncount frees the room of a write that leaves the log. REQUIRES: mu is held.
+func (b *Buffer) uncount(w *write) {
+	w.partition.table.writes--
+	b.bytes, b.rows = b.bytes-committedSize(&w.mutation), b.rows-len(w.mutation.Rows)
+	b.memory.Release(cost(&w.mutation))
 }
 
 // recount REQUIRES: mu is held.
 func (b *Buffer) recount() {
 	b.pinned, b.targets, b.optional, b.keyBytes, b.readBytes, b.scanned = 0, 0, 0, 0, 0, 0
+	b.pins = nil
 	for p := range b.partitions {
 		if p.pinnedBy != 0 {
-			b.countPinned(p)
+			b.countPinned(p, 1)
+			b.pins = append(b.pins, pin{p.pinnedBy, p, nil})
 		} else {
 			b.optional++
 		}
-		for _, r := range p.reads {
+		for r := range p.reads.all {
 			if r.pinnedBy != 0 {
 				b.readBytes += r.bytes
+				b.pins = append(b.pins, pin{r.pinnedBy, p, r})
 			}
 		}
 	}
+	slices.SortFunc(b.pins, func(p, q pin) int { return cmp.Compare(p.number, q.number) })
 	for _, s := range b.scans {
 		b.scanned, b.readBytes = b.scanned+s.rows, b.readBytes+s.bytes
 	}
 }
 
+func placeOf(spec *storage.ReadSpec) place { return place{spec.Token, spec.Key} }
+
 // find returns nil for a partition that the transaction has not touched. REQUIRES: mu is held.
-func (b *Buffer) find(id row.StorageID, key []byte) *partition {
+func (b *Buffer) find(id row.StorageID, at place) *partition {
 	if t := b.tables[id]; t != nil {
-		return t.partitions[string(key)]
+		return t.partitions.get(at)
 	}
 	return nil
 }
@@ -352,22 +389,21 @@ func (b *Buffer) find(id row.StorageID, key []byte) *partition {
 // tableOf REQUIRES: mu is held.
 func (b *Buffer) tableOf(t *schema.Table) *table {
 	if b.tables[t.Storage] == nil {
-		b.tables[t.Storage] = &table{Table: t, partitions: map[string]*partition{}}
+		b.tables[t.Storage] = &table{Table: t}
 	}
 	return b.tables[t.Storage]
 }
 
 // touch returns a partition, and adds it if it is new. REQUIRES: mu is held.
-func (b *Buffer) touch(t *schema.Table, token vnodes.Token, key []byte) (*partition, error) {
-	if p := b.find(t.Storage, key); p != nil {
+func (b *Buffer) touch(t *schema.Table, at place) (*partition, error) {
+	if p := b.find(t.Storage, at); p != nil {
 		return p, nil
 	}
-	if err := b.Charge(entryBytes + 2*len(key)); err != nil {
+	if err := b.Charge(entryBytes + 2*len(at.key)); err != nil {
 		return nil, err
 	}
-	p := &partition{table: b.tableOf(t), token: token, key: slices.Clone(key)}
-	p.rows, p.reads = map[string][]fragment{}, map[string]*keyRead{}
-	p.table.partitions[string(key)] = p
+	p := &partition{table: b.tableOf(t), place: place{at.token, slices.Clone(at.key)}}
+	p.table.partitions.put(p.place, p)
 	b.optional++
 	return p, nil
 }
@@ -390,14 +426,27 @@ func (b *Buffer) pin(p *partition) error {
 		return tooManyBytes()
 	}
 	p.pinnedBy, b.optional = b.last+1, b.optional-1
-	b.countPinned(p)
+	b.countPinned(p, 1)
+	b.pins = append(withRoom(b.pins, 4), pin{p.pinnedBy, p, nil})
 	return nil
 }
 
-// countPinned REQUIRES: mu is held.
-func (b *Buffer) countPinned(p *partition) {
-	if b.pinned, b.keyBytes = b.pinned+1, b.keyBytes+len(p.key); p.table.target {
-		b.targets++
+// withRoom gives a new list a capacity that suffices for a small transaction.
+func withRoom[T any](list []T, room int) []T {
+	if list == nil {
+		return make([]T, 0, room)
+	}
+	return list
+}
+
+// countPinned counts a partition in, or for -1 out. REQUIRES: mu is held.
+func (b *Buffer) countPinned(p *partition, sign int) {
+	b.pinned, b.keyBytes = b.pinned+sign, b.keyBytes+sign*len(p.key)
+	if sign > 0 {
+		p.isTarget = p.table.target
+	}
+	if p.isTarget {
+		b.targets += sign
 	}
 }
 
@@ -443,7 +492,7 @@ func (b *Buffer) add(writes []coordinator.Write) error {
 	before := b.last
 	for i := range writes {
 		if err := b.addOne(&writes[i]); err != nil {
-			b.dropWrites(func(w *write) bool { return w.number > before })
+			b.dropWritesAfter(before)
 			return err
 		}
 	}
@@ -456,7 +505,7 @@ func (b *Buffer) addOne(w *coordinator.Write) error {
 		return err
 	}
 	size := committedSize(&m)
-	p, err := b.touch(w.Table, m.Token, m.Key)
+	p, err := b.touch(w.Table, place{m.Token, m.Key})
 	if err == nil && b.large == nil {
 		err = b.fit(p, size, len(m.Rows))
 	}
@@ -468,15 +517,19 @@ func (b *Buffer) addOne(w *coordinator.Write) error {
 	}
 	b.last++
 	if m.Key = p.key; m.Header != nil {
-		p.headers = append(p.headers, fragment{b.last, m.Header})
+		p.headers = p.headers.with(b.last, m.Header, row.MergeHeaders)
 	}
 	for i, e := range m.Rows {
-		m.Rows[i].Clustering = slices.Clone(e.Clustering)
-		p.rows[string(e.Clustering)] = append(p.rows[string(e.Clustering)], fragment{b.last, e.Fragment})
+		r := p.row(e.Clustering)
+		if r == nil {
+			r = &ownRow{partition: p, clustering: append([]byte{}, e.Clustering...)}
+			p.rows.put(place{key: r.clustering}, r)
+		}
+		m.Rows[i].Clustering, r.writes = r.clustering, r.writes.with(b.last, e.Fragment, row.Merge)
 	}
 	p.table.writes++
 	b.rows += len(m.Rows)
-	b.log, b.bytes = append(b.log, write{b.last, p, m, w.Table}), b.bytes+size
+	b.log, b.bytes = append(withRoom(b.log, 2), write{b.last, p, m, w.Table}), b.bytes+size
 	return nil
 }
 
@@ -554,7 +607,7 @@ func overflow(limit string, args ...any) error {
 	return overflowError{e.WithState(sqlstate.ProgramLimitExceeded)}
 }
 
-func isOverflow(err error) bool { return errors.As(err, new(overflowError)) }
+func isOverflow(err error) bool { return err != nil && errors.As(err, new(overflowError)) }
 
 func unsupported(format string, args ...any) error {
 	return wire.Errorf(wire.CodeInvalid, format, args...).WithState(sqlstate.FeatureNotSupported)

@@ -3,7 +3,6 @@ package transaction
 import (
 	"cmp"
 	"context"
-	"maps"
 	"math"
 	"slices"
 
@@ -43,13 +42,18 @@ func (b *Buffer) outcome() (*outcome, error) {
 	if err := b.checkSchema(); err != nil {
 		return nil, err
 	}
+	tables, all := make([]*table, 0, 8), make([]*partition, 0, 16) // on the stack, if they suffice
 	for _, t := range b.tables {
-		t.Table = b.Schema.draft.Load().Holding(t.Table)
+		t.Table, tables = b.Schema.draft.Load().Holding(t.Table), append(tables, t)
+	}
+	slices.SortFunc(tables, func(t, u *table) int { return cmp.Compare(t.Storage, u.Storage) })
+	for _, t := range tables {
+		for p := range t.partitions.all {
+			all = append(all, p)
+		}
 	}
 	o := &outcome{scans: b.scans, now: b.x.Cluster().Seconds()}
-	all := slices.SortedFunc(b.partitions, func(p, q *partition) int {
-		return cmp.Or(cmp.Compare(p.table.Storage, q.table.Storage), comparePartitions(p.token, p.key, q.token, q.key))
-	})
+	o.writes = make([]coordinator.Write, 0, min(len(all), len(b.log)))
 	for _, p := range all {
 		m, err := p.merged(math.MaxInt64, allRows)
 		if err != nil {
@@ -78,8 +82,7 @@ func (o *outcome) isBatch() bool { return len(o.writes) > 0 && !o.writes[0].Tabl
 func (o *outcome) addChecks(p *partition) {
 	var reads []keyRead
 	count := 0
-	for _, key := range slices.Sorted(maps.Keys(p.reads)) {
-		r := p.reads[key]
+	for r := range p.reads.all {
 		if r.pinnedBy == 0 {
 			continue
 		}
@@ -99,12 +102,7 @@ func (o *outcome) addChecks(p *partition) {
 
 // check returns the check of some reads of a partition.
 func (o *outcome) check(p *partition, reads []keyRead) check {
-	var rows window
-	for i := range reads {
-		rows = append(rows, reads[i].window...)
-	}
-	spec := storage.ReadSpec{Storage: p.table.Storage, Token: p.token, Key: p.key, Slices: union(rows), Now: o.now}
-	return check{txn.Read{Table: p.table.Table, Spec: spec}, reads}
+	return check{p.table.Table, p.place, o.now, reads}
 }
 
 // guards returns the partitions without rows at which this transaction meets those that scan its tables, or write the
@@ -198,8 +196,9 @@ func (b *Buffer) commitRound(ctx context.Context, o *outcome, level consistency.
 	if level.IsSerial() || o.guards != nil && level != consistency.All && level != consistency.EachQuorum {
 		r.Level = consistency.Quorum // that of rescan
 	}
+	r.Reads, r.Writes = make([]txn.Read, 0, len(o.checks)+len(o.guards)), make([]txn.Partition, 0, len(o.writes))
 	for _, k := range o.checks {
-		r.Reads = append(r.Reads, k.Read)
+		r.Reads = append(r.Reads, txn.Read{Table: k.Table, Spec: k.spec()})
 	}
 	r.Reads = append(r.Reads, o.guards...)
 	for _, w := range o.writes {
@@ -242,7 +241,7 @@ func (b *Buffer) checkUnlocked(o *outcome) error {
 	}
 	reads := slices.Clone(o.guards)
 	for _, k := range o.checks {
-		reads = append(reads, k.Read)
+		reads = append(reads, txn.Read{Table: k.Table})
 	}
 	for _, r := range reads {
 		if holder := catalog.LockOf(r.Table.Storage); holder != "" && holder != r.Table.Holder {
@@ -260,7 +259,7 @@ func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.
 		return unsupported("a transaction that uses FOR UPDATE cannot write %s.%s, which is not transactional", t.Keyspace, t.Name)
 	}
 	if m := &o.writes[0].Mutation; len(o.writes) == 1 && len(o.checks) == 1 &&
-		o.checks[0].Spec.Storage == m.Storage && string(o.checks[0].Spec.Key) == string(m.Key) {
+		o.checks[0].Table.Storage == m.Storage && string(o.checks[0].key) == string(m.Key) {
 		return b.commitPartition(ctx, &o.checks[0], m, level)
 	}
 	if err := b.validator.validate(ctx, consistency.Quorum, o.checks, nil); err != nil {
@@ -275,7 +274,7 @@ func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.
 }
 
 func (b *Buffer) commitPartition(ctx context.Context, k *check, m *row.Mutation, level consistency.Level) error {
-	r := &txn.ConditionalRequest{Serial: consistency.Serial, Level: level, Table: k.Table, Spec: k.Spec, Plain: true}
+	r := &txn.ConditionalRequest{Serial: consistency.Serial, Level: level, Table: k.Table, Spec: k.spec(), Plain: true}
 	r.Decide = func(page []byte, stamp int64) (*row.Mutation, error) {
 		c, err := b.validator.contentsOf(page, nil, b.validator.began, k.Table.NextColumn)
 		switch {

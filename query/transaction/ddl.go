@@ -53,7 +53,7 @@ func (b *Buffer) ValidateDropped(ctx context.Context, before *schema.Catalog) er
 			continue
 		}
 		dropped[id] = t.Table
-		for _, p := range t.partitions {
+		for p := range t.partitions.all {
 			o.addChecks(p)
 		}
 	}
@@ -98,7 +98,13 @@ func (b *Buffer) forget(goes func(row.StorageID) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	maps.DeleteFunc(b.tables, func(id row.StorageID, _ *table) bool { return goes(id) })
-	b.dropWrites(func(w *write) bool { return b.tables[w.mutation.Storage] == nil })
+	b.log = slices.DeleteFunc(b.log, func(w write) bool {
+		gone := b.tables[w.mutation.Storage] == nil
+		if gone {
+			b.uncount(&w)
+		}
+		return gone
+	})
 	b.scans = slices.DeleteFunc(b.scans, func(s scan) bool { return b.tables[s.spec.Storage] == nil })
 	b.recount()
 }
@@ -106,6 +112,9 @@ func (b *Buffer) forget(goes func(row.StorageID) bool) {
 // forgetSaved forgets the writes to dropped tables that only ROLLBACK TO could need, before a spill.
 func (b *Buffer) forgetSaved() {
 	b.mu.Lock()
+	if b.forgotten == nil {
+		b.forgotten = map[row.StorageID]int64{}
+	}
 	for _, w := range slices.Backward(b.log) {
 		if id := w.mutation.Storage; b.Schema.isDropped(id) {
 			b.forgotten[id] = w.number

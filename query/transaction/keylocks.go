@@ -23,6 +23,8 @@ type parentLock struct {
 	number  int64 // of the next write
 }
 
+func (p parentLock) at() int64 { return p.number }
+
 // LockParents implements exec.Buffered.
 func (v *Overlay) LockParents(l *schema.Link, rows []constraints.RowKey) error {
 	// FOR UPDATE in another datacenter must not miss a child that a deletion of the parent would change.
@@ -87,7 +89,7 @@ func (v *Overlay) readKeyShared(ctx context.Context, r *coordinator.ReadRequest,
 	if err != nil {
 		return nil, err
 	}
-	read := &keyRead{window: windowOf(&r.Spec, r.Spec.Key, nil), bytes: len(page), only: append(constraints.KeyColumns(t), row.Marker)}
+	read := &keyRead{window: windowOf(&r.Spec, r.Spec.Key, nil).clone(), bytes: len(page), only: append(constraints.KeyColumns(t), row.Marker)}
 	if read.columns, err = b.validator.columnsOf(page, read.window); err != nil {
 		return nil, err
 	}
@@ -140,15 +142,16 @@ func (b *Buffer) pinKeys(r *coordinator.ReadRequest, read *keyRead) error {
 	if b.closed {
 		return nil
 	}
-	key := "keys of " + windowKey(read.window)
-	p, err := b.touch(r.Table, r.Spec.Token, r.Spec.Key)
-	if err != nil || p.reads[key] != nil || len(p.reads) >= maxOptionalReads {
+	read.key = append([]byte("keys of "), read.window.key()...)
+	p, err := b.touch(r.Table, placeOf(&r.Spec))
+	if err != nil || p.reads.get(place{key: read.key}) != nil || p.reads.len() >= maxOptionalReads {
 		return err
 	}
-	if err := b.Charge(entryBytes + 2*len(key) + columnBytes*len(read.columns)); err != nil {
+	if err := b.Charge(entryBytes + 2*len(read.key) + columnBytes*len(read.columns)); err != nil {
 		return err
 	}
-	p.reads[key], b.keyShared = read, true
+	p.reads.put(place{key: read.key}, read)
+	b.keyShared = true
 	return b.pinRead(p, read, shared)
 }
 

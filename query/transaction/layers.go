@@ -145,8 +145,8 @@ func (v *Overlay) lockTables(tables []*schema.Table) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, k := range checks {
-		if p := b.find(k.Spec.Storage, k.Spec.Key); p != nil {
-			clear(p.reads)
+		if p := b.find(k.Table.Storage, k.place); p != nil {
+			p.reads = tree[keyRead]{}
 			p.pinnedBy, p.locks = 0, nil
 		}
 	}
@@ -215,10 +215,11 @@ func (b *Buffer) flush(ctx context.Context) error {
 	}
 	for _, w := range b.log {
 		p := w.partition
-		p.headers, p.table.writes = nil, 0
+		p.headers, p.rows, p.table.writes = nil, tree[ownRow]{}, 0
+		b.dropIndexes(p.table)
 		b.memory.Release(cost(&w.mutation))
-		if clear(p.rows); len(p.reads) == 0 && p.table.partitions[string(p.key)] == p {
-			delete(p.table.partitions, string(p.key))
+		if p.reads.len() == 0 && p.table.partitions.get(p.place) == p {
+			p.table.partitions.remove(p.place)
 			b.memory.Release(int64(entryBytes + 2*len(p.key)))
 		}
 	}
@@ -377,7 +378,7 @@ func (b *Buffer) isAbsent(ctx context.Context, r *txn.Read) (bool, error) {
 			return false, err
 		}
 	}
-	if p := t.partitions[string(r.Spec.Key)]; p != nil {
+	if p := t.partitions.get(placeOf(&r.Spec)); p != nil {
 		if own, err := p.merged(math.MaxInt64, windowOf(&r.Spec, p.key, nil)); err != nil || own.Header != nil || own.Rows != nil {
 			return false, err
 		}

@@ -38,6 +38,15 @@ type rowLock struct {
 	mode       locks.Mode
 }
 
+// fence records an entry of partition.locks.
+type fence struct {
+	rowLock
+	partition *partition
+	number    int64 // of the next write
+}
+
+func (f fence) at() int64 { return f.number }
+
 // LockError gives an error of package locks its SQLSTATE. what names the lock. err may be nil.
 func LockError(err error, what string) error {
 	switch {
@@ -121,6 +130,7 @@ func appendLocks(list []locks.Lock, r *txn.Read) []locks.Lock {
 func (v *Overlay) lockReads(reads []txn.Read, policy locks.Policy) error {
 	for len(reads) > 0 {
 		t, use, r := reads[0].Table, reads[0].Use, locks.Request{Mode: v.writeMode(reads[0].Table), Policy: policy}
+		r.Locks = make([]locks.Lock, 0, 2) // on the stack
 		for ; len(reads) > 0 && reads[0].Table.Storage == t.Storage && reads[0].Use == use; reads = reads[1:] {
 			r.Locks = appendLocks(r.Locks, &reads[0])
 		}
@@ -238,7 +248,7 @@ func (v *Overlay) fences(r *coordinator.ReadRequest) bool {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	p := b.find(t.Storage, r.Spec.Key)
+	p := b.find(t.Storage, placeOf(&r.Spec))
 	return b.lockBytes < maxLockBytes && (p != nil && p.pinnedBy != 0 || b.pinned < min(maxFencedPartitions, b.maxParticipants()/2))
 }
 
@@ -247,7 +257,7 @@ func (b *Buffer) addLocks(r *coordinator.ReadRequest, page []byte, mode locks.Mo
 	c, err := b.validator.partitionContents(&r.Spec, page, r.Table.NextColumn)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	t, p := r.Table, b.find(r.Table.Storage, r.Spec.Key)
+	t, p := r.Table, b.find(r.Table.Storage, placeOf(&r.Spec))
 	if err != nil || p == nil || b.closed {
 		return err
 	}
@@ -256,48 +266,49 @@ func (b *Buffer) addLocks(r *coordinator.ReadRequest, page []byte, mode locks.Mo
 	}
 	for _, found := range c.rows {
 		l := rowLock{string(found.clustering), mode}
-		if found.digest[values] == 0 || p.locks[l] != 0 {
+		if found.digest[values] == 0 || p.locks[l] {
 			continue
 		}
 		if p.locks == nil {
-			p.locks = map[rowLock]int64{}
+			p.locks = map[rowLock]bool{}
 		}
-		p.locks[l], b.lockBytes = b.last+1, b.lockBytes+lockBytes+len(l.clustering)
+		p.locks[l], b.lockBytes = true, b.lockBytes+lockBytes+len(l.clustering)
+		b.fenced = append(b.fenced, fence{l, p, b.last + 1})
 	}
 	return nil
 }
 
 // unlockAfter drops the locks that were taken after a savepoint. REQUIRES: mu is held.
 func (b *Buffer) unlockAfter(mark int64) {
-	for p := range b.partitions {
-		maps.DeleteFunc(p.locks, func(l rowLock, number int64) bool {
-			if number > mark {
-				b.lockBytes -= lockBytes + len(l.clustering)
-			}
-			return number > mark
-		})
+	for _, f := range b.fenced[firstAfter(b.fenced, mark):] {
+		delete(f.partition.locks, f.rowLock)
+		b.lockBytes -= lockBytes + len(f.clustering)
 	}
+	b.fenced = cutAfter(b.fenced, mark)
 }
 
 // lockWrite returns the tombstones of a partition's locks. A row that the transaction writes needs one only after FOR
 // UPDATE, to tell FOR KEY SHARE that its older version no longer counts. REQUIRES: mu is held.
 func (b *Buffer) lockWrite(p *partition) (w coordinator.Write, needed bool) {
+	if len(p.locks) == 0 && !b.forUpdate {
+		return w, false
+	}
 	columns := map[string]row.ColumnID{}
 	for l := range p.locks {
 		switch {
-		case p.rows[l.clustering] != nil:
+		case p.row([]byte(l.clustering)) != nil:
 		case l.mode != locks.Share:
 			columns[l.clustering] = schema.UpdateLockColumn
 		case columns[l.clustering] == 0:
 			columns[l.clustering] = schema.ShareLockColumn
 		}
 	}
-	for clustering, writes := range p.rows {
-		if !b.forUpdate || !b.Locks.Holds(locks.Row(p.table.Table, p.token, p.key, []byte(clustering)), locks.Update) {
+	for r := range p.rows.all {
+		if !b.forUpdate || !b.Locks.Holds(locks.Row(p.table.Table, p.token, p.key, r.clustering), locks.Update) {
 			continue
 		}
-		if last := row.View(writes[len(writes)-1].bytes).Index(); last.Len() > 0 { // otherwise the row is deleted
-			columns[clustering] = schema.UpdateLockColumn
+		if last := row.View(r.writes[len(r.writes)-1].bytes).Index(); last.Len() > 0 { // otherwise the row is deleted
+			columns[string(r.clustering)] = schema.UpdateLockColumn
 		}
 	}
 	m := row.Mutation{Storage: p.table.Storage, Token: p.token, Key: p.key}

@@ -2,103 +2,20 @@ package transaction
 
 import (
 	"bytes"
-	"cmp"
+	"encoding/binary"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // This file lays the buffered writes over a page. They are merged with it as the answer of one more replica would be.
 
-// upTo returns the fragments of the writes up to a number.
-func upTo(all []fragment, number int64) (list [][]byte) {
-	for _, f := range all {
-		if f.number <= number {
-			list = append(list, f.bytes)
-		}
-	}
-	return list
-}
-
-// merged returns a partition's writes up to a number, for the rows in a window, in ascending order.
-func (p *partition) merged(number int64, in window) (m row.Mutation, err error) {
-	m = row.Mutation{Storage: p.table.Storage, Token: p.token, Key: p.key}
-	if headers := upTo(p.headers, number); headers != nil {
-		if m.Header, err = row.MergeHeaders(nil, headers...); err != nil {
-			return m, err
-		}
-	}
-	keys, ok := in.points() // a foreign key reads two rows of a partition that may have many
-	if !ok {
-		for key := range p.rows {
-			if in.contains([]byte(key)) {
-				keys = append(keys, key)
-			}
-		}
-		slices.Sort(keys)
-	}
-	for _, key := range keys {
-		fragments := upTo(p.rows[key], number)
-		if fragments == nil {
-			continue
-		}
-		cells, err := row.Merge(nil, fragments...)
-		if err != nil {
-			return m, err
-		}
-		m.Rows = append(m.Rows, row.Entry{Clustering: append([]byte{}, key...), Fragment: cells})
-	}
-	return m, nil
-}
-
-func comparePartitions(token vnodes.Token, key []byte, otherToken vnodes.Token, otherKey []byte) int {
-	return cmp.Or(cmp.Compare(token, otherToken), bytes.Compare(key, otherKey))
-}
-
-// direction is -1 if a read takes its partitions in descending order, and otherwise 1.
-func direction(spec *storage.ReadSpec) int {
-	if spec.Descending() {
-		return -1
-	}
-	return 1
-}
-
-// own returns the writes up to a number that a read would meet, in the order of their partitions.
-func (b *Buffer) own(spec *storage.ReadSpec, number int64) (list []row.Mutation, err error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	t := b.tables[spec.Storage]
-	if t == nil || t.writes == 0 {
-		return nil, nil
-	}
-	candidates := t.partitions
-	if spec.Key != nil {
-		candidates = map[string]*partition{"": t.partitions[string(spec.Key)]}
-	}
-	for _, p := range candidates {
-		if p == nil || len(p.headers)+len(p.rows) == 0 || !spec.Reaches(p.token, p.key) {
-			continue
-		}
-		m, err := p.merged(number, windowOf(spec, p.key, nil))
-		if err != nil {
-			return nil, err
-		}
-		if m.Header != nil || m.Rows != nil {
-			list = append(list, m)
-		}
-	}
-	slices.SortFunc(list, func(a, b row.Mutation) int {
-		return direction(spec) * comparePartitions(a.Token, a.Key, b.Token, b.Key)
-	})
-	return list, nil
-}
-
 // overlay merges stored pages with own writes, which it stamps above them and not before now. The rows of own ascend.
-// stop is where own ends, or nil.
+// stop is where own ends, or nil. It overwrites the elements of own.
 func overlay(spec *storage.ReadSpec, stored [][]byte, own []row.Mutation, stop *row.Position, now int64) ([]byte, error) {
 	stamp := now
 	for _, page := range stored {
@@ -108,18 +25,24 @@ func overlay(spec *storage.ReadSpec, stored [][]byte, own []row.Mutation, stop *
 		}
 		stamp = max(stamp, latest+2) // deletions get one less
 	}
-	stamped := make([]row.Mutation, len(own))
 	for i := range own {
 		var err error
-		if stamped[i], err = exec.Restamp(&own[i], stamp); err != nil {
+		if own[i], err = exec.Restamp(&own[i], stamp); err != nil {
 			return nil, err
 		}
 	}
-	merged, err := readrepair.MergeInOrder(spec.Storage, append(stored, spec.PageOf(stamped, stop)), spec.Reverse, spec.Descending())
-	if err != nil {
-		return nil, err
+	pages := append(make([][]byte, 0, 3), stored...) // on the stack
+	return readrepair.Union(append(pages, spec.PageOf(own, stop)), spec.Reverse, spec.Descending())
+}
+
+// stopOf returns where a page has stopped, or nil.
+func stopOf(page []byte) (*row.Position, error) {
+	var r row.PageReader
+	for r.Reset(page); ; {
+		if event, err := r.Next(); err != nil || event == row.PageEnd {
+			return r.Stop(), err
+		}
 	}
-	return merged.Page, nil
 }
 
 // window is the rows of a partition that a read covers: ascending, disjoint slices. An empty one has no row.
@@ -130,7 +53,8 @@ var allRows = window{{Start: []byte{}}}
 // successor returns the first key after a key.
 func successor(key []byte) []byte { return append(slices.Clip(key), 0) }
 
-// windowOf returns what a read covers of a partition, up to where its page has stopped. stop may be nil.
+// windowOf returns what a read covers of a partition, up to where its page has stopped. stop may be nil. The
+// result shares memory with both.
 func windowOf(spec *storage.ReadSpec, key []byte, stop *row.Position) window {
 	inside := func(at *row.Position) bool {
 		return at != nil && !at.Done && at.Clustering != nil && bytes.Equal(at.Key, key)
@@ -157,6 +81,9 @@ func windowOf(spec *storage.ReadSpec, key []byte, stop *row.Position) window {
 	if len(asked) == 0 {
 		asked = allRows
 	}
+	if low == nil && high == nil && !slices.ContainsFunc(asked, isEmpty) {
+		return asked
+	}
 	var w window
 	for _, s := range asked {
 		if bytes.Compare(s.Start, low) < 0 {
@@ -165,31 +92,52 @@ func windowOf(spec *storage.ReadSpec, key []byte, stop *row.Position) window {
 		if high != nil && (s.End == nil || bytes.Compare(high, s.End) < 0) {
 			s.End = high
 		}
-		if s.End == nil || bytes.Compare(s.Start, s.End) < 0 {
-			w = append(w, storage.Slice{Start: append([]byte{}, s.Start...), End: bytes.Clone(s.End)})
+		if !isEmpty(s) {
+			w = append(w, s)
 		}
 	}
 	return w
 }
 
-// point returns the key of a window of one row.
-func (w window) point() ([]byte, bool) {
-	if len(w) != 1 || !bytes.Equal(w[0].End, successor(w[0].Start)) {
-		return nil, false
-	}
-	return w[0].Start, true
+func isEmpty(s storage.Slice) bool { return s.End != nil && bytes.Compare(s.Start, s.End) >= 0 }
+
+// isOnlyRow reports whether a window is txn.OnlyRow, which needs no memory of its own.
+func (w window) isOnlyRow() bool {
+	key, ok := w.point()
+	return ok && len(key) == 0
 }
 
-// points returns the keys of a window whose slices have one row each.
-func (w window) points() (keys []string, ok bool) {
-	for i := range w {
-		key, ok := w[i : i+1].point()
-		if !ok {
-			return nil, false
-		}
-		keys = append(keys, string(key))
+// clone returns a window that outlasts its request. The caller must not change it.
+func (w window) clone() (own window) {
+	if w.isOnlyRow() {
+		return txn.OnlyRow
 	}
-	return keys, true
+	for _, s := range w {
+		own = append(own, storage.Slice{Start: append([]byte{}, s.Start...), End: bytes.Clone(s.End)})
+	}
+	return own
+}
+
+// key returns bytes that only an equal window has.
+func (w window) key() []byte {
+	if w.isOnlyRow() {
+		return nil
+	}
+	key := make([]byte, 1, 32)
+	for _, s := range w {
+		key = append(binary.AppendUvarint(key, uint64(len(s.Start))), s.Start...)
+		key = append(binary.AppendUvarint(key, uint64(len(s.End))), s.End...)
+	}
+	return key
+}
+
+// point returns the key of a window of one row.
+func (w window) point() ([]byte, bool) {
+	if len(w) != 1 {
+		return nil, false
+	}
+	key, cut := bytes.CutSuffix(w[0].End, []byte{0})
+	return key, cut && bytes.Equal(key, w[0].Start)
 }
 
 func (w window) contains(key []byte) bool {
@@ -199,6 +147,10 @@ func (w window) contains(key []byte) bool {
 
 // union returns the slices of a read that covers some windows. It is never empty, which would mean all rows.
 func union(all window) (merged []storage.Slice) {
+	if len(all) == 1 {
+		return all
+	}
+	all = slices.Clone(all)
 	slices.SortFunc(all, func(a, b storage.Slice) int { return bytes.Compare(a.Start, b.Start) })
 	for _, s := range all {
 		if len(merged) == 0 {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"testing"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -72,8 +74,8 @@ func rowWrite(clustering byte, fragment []byte) coordinator.Write {
 
 // seen returns the live rows of a stored page, as the transaction sees them.
 func seen(t rapid.TB, b *Buffer, stored []byte) map[byte]string {
-	spec := &storage.ReadSpec{Storage: plainTable.Storage, Key: []byte("k")}
-	own, err := b.own(spec, b.last)
+	spec := &storage.ReadSpec{Storage: plainTable.Storage, Token: 1, Key: []byte("k")}
+	own, _, err := b.own(spec, nil, b.last)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,4 +208,75 @@ func TestDigestsTellTheKindsOfChangeApart(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestReadingARowDoesNotGrowWithItsWrites(t *testing.T) {
+	const size, writes = 4096, 500
+	large := row.Cell{Column: 2, Kind: row.Live, Timestamp: 1, Value: make([]byte, size)}
+	h, stored := history(nil).with(0, fragmentOf(0, large), row.Merge), 0
+	for n := int64(1); n <= writes; n++ {
+		h = h.with(n, fragmentOf(0, cell(stampOf(n), fmt.Sprint(n))), row.Merge)
+	}
+	for n := int64(1); n <= writes; n++ {
+		got, err := h.upTo(n, func(dst []byte, parts ...[]byte) ([]byte, error) {
+			if len(parts) > 2+size/entryBytes {
+				t.Fatalf("write %d requires %d fragments", n, len(parts))
+			}
+			return row.Merge(dst, parts...)
+		})
+		if err != nil || !bytes.Equal(got, fragmentOf(0, large, cell(stampOf(n), fmt.Sprint(n)))) {
+			t.Fatalf("the row is wrong after write %d: %v", n, err)
+		}
+		stored += len(h[n].bytes)
+	}
+	if stored > 2*entryBytes*writes {
+		t.Errorf("the writes take %d bytes", stored)
+	}
+}
+
+func TestPagesOfARangeHaveEachOwnRowOnce(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		b, small := newBuffer(), rapid.ByteRange(0, 5)
+		defer b.Close()
+		bound := func() *storage.Bound {
+			key := small.Draw(t, "key")
+			return &storage.Bound{Token: vnodes.Token(key / 2), Key: []byte{key}}
+		}
+		spec := storage.ReadSpec{
+			Storage: plainTable.Storage, Now: second, RowLimit: rapid.IntRange(0, 3).Draw(t, "limit"),
+			Range: vnodes.Range{Start: bound().Token - 2, End: bound().Token + 1}, Reverse: rapid.Bool().Draw(t, "reverse"),
+			Slices: window{{Start: []byte{0}, End: []byte{2}}, {Start: []byte{3}}},
+			Within: &storage.Within{Descending: rapid.Bool().Draw(t, "descending")},
+		}
+		if rapid.Bool().Draw(t, "bounded") {
+			spec.Within.Low, spec.Within.High = bound(), bound()
+		}
+		got, want := map[[2]byte]int{}, map[[2]byte]int{}
+		for range rapid.IntRange(1, 30).Draw(t, "writes") {
+			at, clustering := bound(), small.Draw(t, "row")
+			w := rowWrite(clustering, fragmentOf(0, cell(1, "v")))
+			w.Mutation.Token, w.Mutation.Key = at.Token, at.Key
+			if err := b.add([]coordinator.Write{w}); err != nil {
+				t.Fatal(err)
+			}
+			if spec.Reaches(at.Token, at.Key) && clustering != 2 {
+				want[[2]byte{at.Key[0], clustering}] = 1
+			}
+		}
+		for more := true; more; more = spec.After != nil {
+			own, stop, err := b.own(&spec, nil, math.MaxInt64)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, m := range own {
+				for _, e := range m.Rows {
+					got[[2]byte{m.Key[0], e.Clustering[0]}]++
+				}
+			}
+			spec.After = stop
+		}
+		if !maps.Equal(got, want) {
+			t.Fatalf("got %v, want %v", got, want)
+		}
+	})
 }

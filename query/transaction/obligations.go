@@ -29,6 +29,8 @@ type deferral struct {
 	number int64 // of the last write when it was deferred
 }
 
+func (d deferral) at() int64 { return d.number }
+
 // mode is what SET CONSTRAINTS has said.
 type mode struct {
 	keys     map[row.StorageID]bool // by schema.ForeignKey.References; nil: all
@@ -114,6 +116,14 @@ func (b *Buffer) SetConstraints(keys []*schema.ForeignKey, deferred bool) error 
 	return b.Charge(entryBytes)
 }
 
+// HasDeferred is false if CheckDeferred has nothing to do.
+func (b *Buffer) HasDeferred() bool {
+	ob := &b.obligations
+	ob.mu.Lock()
+	defer ob.mu.Unlock()
+	return len(ob.deferred)+len(ob.parents) > 0
+}
+
 // CheckDeferred checks the deferred obligations: all of them, or those that SetConstraints has made immediate.
 func (b *Buffer) CheckDeferred(ctx context.Context, x *exec.Executor, params *exec.Params, all bool) error {
 	ob := &b.obligations
@@ -144,8 +154,8 @@ func (ob *obligations) rollBackTo(mark int64) {
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
 	ob.owed = nil
-	ob.deferred = slices.DeleteFunc(ob.deferred, func(d deferral) bool { return d.number > mark })
-	ob.parents = slices.DeleteFunc(ob.parents, func(p parentLock) bool { return p.number > mark })
+	ob.deferred = cutAfter(ob.deferred, mark)
+	ob.parents = cutAfter(ob.parents, mark)
 	ob.modes = slices.DeleteFunc(ob.modes, func(m mode) bool { return m.number > mark })
 }
 

@@ -73,7 +73,7 @@ func (v *Overlay) findNearby(ctx context.Context, r *coordinator.ReadRequest) ([
 	}
 	v.finder.reads.Add(1)
 	b.setUnordered(true)
-	return page, b.noteRead(r.Table, &r.Spec, page, sought)
+	return page, b.noteRead(r, page, sought)
 }
 
 // order sets the consistency level of a read for which finds is true, and reports whether that orders it.

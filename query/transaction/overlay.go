@@ -48,6 +48,8 @@ type Overlay struct {
 	direct   atomic.Bool  // its writes go past the buffer
 	finder   *finder      // nil unless its consistency level may miss a write
 	skipping *skipping    // nil unless it may forget the rows that it skips
+	triedAt  int64        // the mark of the locks before TryRow
+	tried    atomic.Bool  // the next decision is that of TryRow
 	hasRead  atomic.Bool  // before the transaction ended
 	keysOnly atomic.Bool  // see exec.LockRequest
 	moved    atomic.Bool  // see MissedMovedRow
@@ -191,6 +193,11 @@ func (v *Overlay) read(ctx context.Context, asked *coordinator.ReadRequest) ([]b
 	if err := v.checkRead(asked); err != nil {
 		return nil, err
 	}
+	if !v.s.Repeatable && !v.s.Serializable && v.finder == nil && !v.b.families.hasLockedParents(t) {
+		if page, kept := v.b.keptPage(asked); kept {
+			return v.withOwn(ctx, asked, page, v.snapshot, forgotten)
+		}
+	}
 	r, how := new(*asked), v.needOf(asked)
 	if err := v.atSnapshot(ctx, r); err != nil {
 		return nil, err
@@ -210,7 +217,10 @@ func (v *Overlay) read(ctx context.Context, asked *coordinator.ReadRequest) ([]b
 	if err != nil {
 		return nil, err
 	}
-	return v.withOwn(ctx, r, page, v.snapshot, how)
+	if page, err = v.withOwn(ctx, r, page, v.snapshot, how); err == nil && len(page) <= cap(asked.Room) {
+		page = append(asked.Room[:0], page...) // otherwise the caller could not use its room again
+	}
+	return page, err
 }
 
 // needOf says what becomes of a read of the statement itself.
@@ -266,23 +276,41 @@ func (v *Overlay) checkRead(r *coordinator.ReadRequest) error {
 // stored reads a page from the cluster, and remembers it.
 func (v *Overlay) stored(ctx context.Context, r *coordinator.ReadRequest, how need) ([]byte, error) {
 	r.LiveOnly = r.LiveOnly && !how.pins() // COMMIT compares recent tombstones too
-	page, err := v.b.validator.fetch(ctx, r)
+	page, err := v.fetch(ctx, r, how)
+	if err != nil {
+		return nil, err
+	}
+	return page, v.remember(r, page, how)
+}
+
+// fetch reads a page from the cluster, unless it is of a row that the transaction has locked before.
+func (v *Overlay) fetch(ctx context.Context, r *coordinator.ReadRequest, how need) ([]byte, error) {
+	if how == changed || how == overwritten {
+		if page, kept := v.b.keptPage(r); kept {
+			return page, nil
+		}
+	}
+	return v.b.validator.fetch(ctx, r)
+}
+
+// remember records a stored page as its need requires.
+func (v *Overlay) remember(r *coordinator.ReadRequest, page []byte, how need) (err error) {
 	switch {
-	case err != nil, how == forgotten, how == strict && v.b.comparesWhole(r.Table):
+	case how == forgotten, how == strict && v.b.comparesWhole(r.Table):
 	case how == strict && v.b.Schema.isOwn(r.Table) && v.b.Schema.isPrivate(r.Table): // nobody else has ever seen the table
 	case r.Spec.Key == nil:
 		err = v.b.noteScan(r.Table, &r.Spec, page)
 	case how == overwritten:
 		if err = v.b.checkShown(r, page, v.s.Overwrites); err == nil {
-			err = v.b.noteRead(r.Table, &r.Spec, page, how)
+			err = v.b.noteRead(r, page, how)
 		}
 	default:
-		err = v.b.noteRead(r.Table, &r.Spec, page, how)
+		err = v.b.noteRead(r, page, how)
 	}
 	if how == strict && r.Snapshot != nil && isOverflow(err) {
-		return page, v.b.compareWhole(r.Table)
+		return v.b.compareWhole(r.Table)
 	}
-	return page, err
+	return err
 }
 
 // withOwn lays the writes up to a number over a page.
@@ -295,63 +323,37 @@ func (v *Overlay) withOwn(ctx context.Context, r *coordinator.ReadRequest, page 
 	if err != nil {
 		return nil, err
 	}
-	own, err := v.b.own(&r.Spec, number)
+	if r.Spec.Match != nil {
+		return v.withMatching(ctx, r, page, number, how)
+	}
+	stop, err := stopOf(page)
+	if err != nil {
+		return nil, err
+	}
+	own, end, err := v.b.own(&r.Spec, stop, number)
 	if err != nil || own == nil {
 		return page, err
 	}
-	pages := [][]byte{page}
-	if r.Spec.Match != nil { // the index does not lead to rows that match only with the buffered writes
-		var unread []row.Mutation
-		if own, unread, err = matching(r, page, own); err != nil {
-			return nil, err
-		}
-		var rest [][]byte
-		for i := range unread {
-			part, err := v.beneath(ctx, r, &unread[i], how)
-			if err != nil {
-				return nil, err
-			}
-			rest = append(rest, part)
-		}
-		all, err := row.Concat(rest)
-		if err != nil {
-			return nil, err
-		}
-		pages = append(pages, all)
-	}
-	return overlay(&r.Spec, pages, own, nil, v.begun)
+	return overlay(&r.Spec, [][]byte{page}, own, end, v.begun)
 }
 
-// matching returns the writes that matter to a page of a read by an index, and those of them whose rows it lacks.
-func matching(r *coordinator.ReadRequest, page []byte, own []row.Mutation) (all, unread []row.Mutation, err error) {
-	if r.MayMatch == nil || len(r.Table.Statics) > 0 {
-		return own, own, nil
+// withMatching is withOwn for a read by an index, which does not lead to rows that match only with the buffered writes.
+func (v *Overlay) withMatching(ctx context.Context, r *coordinator.ReadRequest, page []byte, number int64, how need) ([]byte, error) {
+	own, unread, err := v.b.matching(r, page, number)
+	if err != nil || own == nil {
+		return page, err
 	}
-	stored, _, err := row.PageMutations(r.Spec.Storage, page)
-	found := map[[2]string]bool{}
-	for _, m := range stored {
-		for _, e := range m.Rows {
-			found[[2]string{string(m.Key), string(e.Clustering)}] = true
-		}
-	}
-	for _, m := range own {
-		kept, lacking := m, m
-		kept.Rows, lacking.Rows = nil, nil
-		for _, e := range m.Rows {
-			if found[[2]string{string(m.Key), string(e.Clustering)}] {
-				kept.Rows = append(kept.Rows, e)
-			} else if r.MayMatch(m.Key, e.Clustering, e.Fragment, r.Spec.Now) {
-				kept.Rows, lacking.Rows = append(kept.Rows, e), append(lacking.Rows, e)
-			}
-		}
-		if kept.Rows != nil || kept.Header != nil {
-			all = append(all, kept)
-		}
-		if lacking.Rows != nil {
-			unread = append(unread, lacking)
+	rest := make([][]byte, len(unread))
+	for i := range unread {
+		if rest[i], err = v.beneath(ctx, r, &unread[i], how); err != nil {
+			return nil, err
 		}
 	}
-	return all, unread, err
+	all, err := row.Concat(rest)
+	if err != nil {
+		return nil, err
+	}
+	return overlay(&r.Spec, [][]byte{page, all}, own, nil, v.begun)
 }
 
 // beneath reads the stored rows that a mutation writes.
@@ -364,7 +366,7 @@ func (v *Overlay) beneath(ctx context.Context, r *coordinator.ReadRequest, m *ro
 		rows = windowOf(&r.Spec, m.Key, nil)
 	}
 	spec := storage.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Slices: union(rows), Reverse: r.Spec.Reverse, Now: r.Spec.Now}
-	return whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
-		return v.stored(ctx, &coordinator.ReadRequest{Level: r.Level, Table: r.Table, Spec: *spec, Snapshot: r.Snapshot}, how)
+	return whole(spec, func(spec storage.ReadSpec) ([]byte, error) {
+		return v.stored(ctx, &coordinator.ReadRequest{Level: r.Level, Table: r.Table, Spec: spec, Snapshot: r.Snapshot, Waits: true}, how)
 	})
 }

@@ -2,7 +2,6 @@ package transaction
 
 import (
 	"bytes"
-	"encoding/binary"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -28,7 +27,9 @@ const omittedBytes = 32
 
 // keyRead is a read of one partition.
 type keyRead struct {
+	key      []byte // that of window, unless only is set
 	window   window
+	kept     keptRow
 	digest   digest
 	unknown  row.ColumnID // see hasher.unknown
 	depends  aspect       // the last one that must not change
@@ -54,14 +55,8 @@ type scan struct {
 	whole  bool  // it stands for all reads of its table, and has no digest yet: see compareWhole
 }
 
-func windowKey(w window) string {
-	var key []byte
-	for _, s := range w {
-		key = append(binary.AppendUvarint(key, uint64(len(s.Start))), s.Start...)
-		key = append(binary.AppendUvarint(key, uint64(len(s.End))), s.End...)
-	}
-	return string(key)
-}
+// read returns the read of a window, or nil.
+func (p *partition) read(w window) *keyRead { return p.reads.get(place{key: w.key()}) }
 
 // need says how much a transaction depends on a read.
 type need uint8
@@ -89,13 +84,14 @@ const (
 func (n need) pins() bool { return n >= sought }
 
 // noteRead remembers a page of one partition.
-func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, how need) error {
+func (b *Buffer) noteRead(asked *coordinator.ReadRequest, page []byte, how need) error {
+	t, spec := asked.Table, &asked.Spec
 	c, err := b.validator.partitionContents(spec, page, t.NextColumn)
 	if err != nil || c.stop != nil && !c.stop.Done && c.stop.Clustering == nil {
 		return err
 	}
 	w := windowOf(spec, spec.Key, c.stop)
-	key, found := windowKey(w), c.ofWindow(w)
+	key, found := w.key(), c.ofWindow(w)
 	var columns columnDigests
 	if how == shown {
 		if columns, err = b.validator.columnsOf(page, w); err != nil {
@@ -104,23 +100,23 @@ func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, 
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.closed || !how.pins() && b.optional >= maxOptionalReads && b.find(t.Storage, spec.Key) == nil {
+	if b.closed || !how.pins() && b.optional >= maxOptionalReads && b.find(t.Storage, placeOf(spec)) == nil {
 		return nil
 	}
-	p, err := b.touch(t, spec.Token, spec.Key)
+	p, err := b.touch(t, placeOf(spec))
 	if err != nil {
 		return err
 	}
-	r := p.reads[key]
+	r := p.reads.get(place{key: key})
 	switch {
-	case r == nil && !how.pins() && len(p.reads) >= maxOptionalReads:
+	case r == nil && !how.pins() && p.reads.len() >= maxOptionalReads:
 		return nil
 	case r == nil:
 		if err := b.Charge(entryBytes + 2*len(key) + columnBytes*len(columns)); err != nil {
 			return err
 		}
-		r = &keyRead{window: w, bytes: len(page) + omittedBytes*row.OmittedOf(page).Count}
-		p.reads[key] = r
+		r = &keyRead{key: key, window: w.clone(), bytes: len(page) + omittedBytes*row.OmittedOf(page).Count}
+		p.reads.put(place{key: key}, r)
 	case r.need >= strict && how <= strict, r.need == shown && how == sought:
 		return b.pinRead(p, r, how)
 	case r.need >= strict:
@@ -137,16 +133,20 @@ func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, 
 		r.columns = columns
 	}
 	r.digest, r.unknown, r.number = found, t.NextColumn, b.reads
-	return b.pinRead(p, r, how)
+	if err = b.pinRead(p, r, how); err == nil && (how == changed || how == overwritten) && c.stop == nil {
+		b.keep(r, asked, page)
+	}
+	return err
 }
 
 // checkShown fails if the client was shown other values than a page has in some columns.
 func (b *Buffer) checkShown(r *coordinator.ReadRequest, page []byte, columns []row.ColumnID) error {
 	var read keyRead
-	key := windowKey(windowOf(&r.Spec, r.Spec.Key, nil))
 	b.mu.Lock()
-	if p := b.find(r.Table.Storage, r.Spec.Key); p != nil && p.reads[key] != nil {
-		read = *p.reads[key]
+	if p := b.find(r.Table.Storage, placeOf(&r.Spec)); p != nil {
+		if shown := p.read(windowOf(&r.Spec, r.Spec.Key, nil)); shown != nil {
+			read = *shown
+		}
 	}
 	b.mu.Unlock()
 	if read.columns == nil {
@@ -170,6 +170,7 @@ func (b *Buffer) pinRead(p *partition, r *keyRead, how need) error {
 			return err
 		}
 		r.pinnedBy, b.readBytes = b.last+1, b.readBytes+r.bytes
+		b.pins = append(b.pins, pin{r.pinnedBy, p, r})
 	}
 	if r.need = max(r.need, how); how >= changed && p.table.Transactional() {
 		r.depends = shareLocks
@@ -188,7 +189,7 @@ func (b *Buffer) noteScan(t *schema.Table, spec *storage.ReadSpec, page []byte) 
 	s := scan{table: t, spec: *spec, stop: c.stop, digest: c.ofScan(spec.Match != nil), rows: c.live, bytes: len(page)}
 	s.spec.After, s.spec.RowLimit = spec.After.Clone(), 0
 	if len(spec.Slices) > 0 {
-		s.spec.Slices = windowOf(&storage.ReadSpec{Slices: spec.Slices}, nil, nil) // a copy
+		s.spec.Slices = windowOf(&storage.ReadSpec{Slices: spec.Slices}, nil, nil).clone()
 	}
 	if c.stop != nil && spec.Descending() {
 		s.spec.Range.Start = max(spec.Range.Start, c.stop.Token-1)

@@ -37,6 +37,9 @@ func (s *Schema) catalog() *schema.Catalog {
 func (s *Schema) NoteFresh(t *schema.Table) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.fresh == nil {
+		s.fresh = map[row.StorageID]bool{}
+	}
 	s.fresh[t.Storage] = true
 }
 

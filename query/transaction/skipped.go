@@ -6,6 +6,8 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // skipping is the state of an INSERT … ON CONFLICT DO NOTHING. It waits for the writers of its rows like any other. But
@@ -19,32 +21,57 @@ type skipping struct {
 
 // pendingRead is a page that is remembered only if a write is decided from it.
 type pendingRead struct {
-	txn.Read
+	*coordinator.ReadRequest
 	page []byte
+	how  need
+}
+
+// TryRow implements exec.Buffered.
+func (v *Overlay) TryRow(t *schema.Table, token vnodes.Token, key, clustering []byte) bool {
+	b, s := v.b, &v.s
+	if s.Repeatable || s.Serializable || s.Locks || v.finder != nil || v.Direct() || !v.LocksRows(t) ||
+		b.Schema.draft.Load() != nil || b.families.hasLockedParents(t) {
+		return false
+	}
+	v.triedAt = b.Locks.Mark()
+	v.expectOne()
+	one := []locks.Lock{locks.Row(t, token, key, clustering)}
+	r := locks.Request{Locks: one, Mode: v.writeMode(t), Policy: locks.NoWait, Everywhere: v.locksEverywhere(t)}
+	if _, err := b.Locks.Acquire(v.waits, r); err != nil {
+		v.direct.Store(false)
+		return false
+	}
+	v.tried.Store(true)
+	return true
 }
 
 // storedRows is Overlay.stored for a decision. The reads of foreign keys are remembered in any case.
 func (d *decision) storedRows(r *coordinator.ReadRequest, how need) ([]byte, error) {
-	if d.skipping == nil || how != changed {
+	if postponed := d.skipping != nil && how == changed || d.tentative && how >= changed; !postponed {
 		return d.stored(d.ctx, r, how)
 	}
-	page, err := d.b.validator.fetch(d.ctx, r)
-	d.skipping.mu.Lock()
-	defer d.skipping.mu.Unlock()
-	d.pending = append(d.pending, pendingRead{txn.Read{Table: r.Table, Spec: r.Spec}, page})
-	return page, err
+	page, err := d.fetch(d.ctx, r, how)
+	if err != nil {
+		return nil, err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.pending = append(d.pending, pendingRead{r, page, how})
+	return page, nil
 }
 
 // keep remembers the reads of a decision that has writes.
 func (d *decision) keep() error {
-	if d.skipping == nil || d.b.Large() {
+	if d.b.Large() {
 		return nil
 	}
-	d.skipping.mu.Lock()
-	defer d.skipping.mu.Unlock()
-	d.skipping.reads = append(d.skipping.reads, d.reads...)
+	if d.skipping != nil {
+		d.skipping.mu.Lock()
+		defer d.skipping.mu.Unlock()
+		d.skipping.reads = append(d.skipping.reads, d.reads...)
+	}
 	for _, p := range d.pending {
-		if err := d.b.noteRead(p.Table, &p.Spec, p.page, changed); err != nil {
+		if err := d.remember(p.ReadRequest, p.page, p.how); err != nil {
 			return err
 		}
 	}

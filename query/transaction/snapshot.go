@@ -144,8 +144,8 @@ func (v *Overlay) checkUnchanged(ctx context.Context, r *coordinator.ReadRequest
 	rows := windowOf(&r.Spec, r.Spec.Key, now.stop)
 	old.Snapshot = &coordinator.SnapshotRead{Snapshot: old.Snapshot.Snapshot} // without a fallback
 	spec := storage.ReadSpec{Storage: r.Spec.Storage, Token: r.Spec.Token, Key: r.Spec.Key, Slices: union(rows), Now: r.Spec.Now}
-	page, err = whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
-		old.Spec = *spec
+	page, err = whole(spec, func(spec storage.ReadSpec) ([]byte, error) {
+		old.Spec = spec
 		return v.b.validator.fetch(ctx, old)
 	})
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
-	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -56,13 +55,18 @@ func (val *validator) fetch(ctx context.Context, r *coordinator.ReadRequest) ([]
 }
 
 // whole calls read for each page of one partition, and joins the pages.
-func whole(spec storage.ReadSpec, read func(*storage.ReadSpec) ([]byte, error)) ([]byte, error) {
+func whole(spec storage.ReadSpec, read func(storage.ReadSpec) ([]byte, error)) ([]byte, error) {
 	var w row.PageWriter
-	w.Reset(nil)
-	for begun := false; ; {
-		page, err := read(&spec)
+	for first, begun := true, false; ; first = false {
+		page, err := read(spec)
 		if err != nil {
 			return nil, err
+		}
+		if first {
+			if stop, err := stopOf(page); stop == nil {
+				return page, err
+			}
+			w.Reset(nil)
 		}
 		parts, stop, err := row.PageMutations(spec.Storage, page)
 		if err != nil {
@@ -146,13 +150,24 @@ func (val *validator) digestOf(ctx context.Context, s *scan, at *coordinator.Sna
 
 // check is reads of one partition, as COMMIT validates them.
 type check struct {
-	txn.Read
+	Table *schema.Table
+	place
+	now   int64
 	reads []keyRead
+}
+
+// spec returns the read that covers all of the check's.
+func (k *check) spec() storage.ReadSpec {
+	rows := slices.Clip(k.reads[0].window)
+	for _, r := range k.reads[1:] {
+		rows = append(rows, r.window...)
+	}
+	return storage.ReadSpec{Storage: k.Table.Storage, Token: k.token, Key: k.key, Slices: union(rows), Now: k.now}
 }
 
 // holds fails unless a page of the check's spec has what was read. A cell that has expired since is a change.
 func (val *validator) holds(k *check, page []byte) error {
-	second, byColumns := val.cluster.Seconds(), map[row.ColumnID]*contents{}
+	second, byColumns := val.cluster.Seconds(), map[row.ColumnID]contents{}
 	for _, r := range k.reads {
 		if r.only != nil {
 			if err := val.checkColumns(k.Table, &r, page, r.only); err != nil {
@@ -160,13 +175,13 @@ func (val *validator) holds(k *check, page []byte) error {
 			}
 			continue
 		}
-		c := byColumns[r.unknown]
-		if c == nil {
+		c, known := byColumns[r.unknown]
+		if !known {
 			read, err := val.contentsOf(page, nil, second, r.unknown)
 			if err != nil {
 				return err
 			}
-			c, byColumns[r.unknown] = &read, &read
+			c, byColumns[r.unknown] = read, read
 		}
 		switch now := c.ofWindow(r.window); {
 		case !now.agrees(r.digest, min(r.depends, versions)):
@@ -180,8 +195,8 @@ func (val *validator) holds(k *check, page []byte) error {
 
 // reread is holds for a page that it reads by itself.
 func (val *validator) reread(ctx context.Context, k *check, level consistency.Level) error {
-	page, err := whole(k.Spec, func(spec *storage.ReadSpec) ([]byte, error) {
-		return val.fetch(ctx, &coordinator.ReadRequest{Level: level, Table: k.Table, Spec: *spec})
+	page, err := whole(k.spec(), func(spec storage.ReadSpec) ([]byte, error) {
+		return val.fetch(ctx, &coordinator.ReadRequest{Level: level, Table: k.Table, Spec: spec})
 	})
 	if err != nil {
 		return err
@@ -191,6 +206,9 @@ func (val *validator) reread(ctx context.Context, k *check, level consistency.Le
 
 // validate repeats reads by key at a consistency level, and then scans. It fails if any of them has changed.
 func (val *validator) validate(ctx context.Context, level consistency.Level, checks []check, scans []scan) error {
+	if len(checks)+len(scans) == 0 {
+		return nil
+	}
 	err := inParallel(checks, func(k *check) error { return val.reread(ctx, k, level) })
 	if err != nil || len(scans) == 0 {
 		return err

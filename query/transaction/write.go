@@ -1,9 +1,12 @@
 package transaction
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
+	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -17,14 +20,20 @@ import (
 // Expect implements exec.Buffered. A single row is atomic without a buffer, and shares rounds with other clients. A
 // statement that is known to be large locks its table before it locks any row.
 func (v *Overlay) Expect(rows int) error {
-	if rows == 1 && v.s.Alone && !v.s.Serializable && !v.s.Locks && !v.s.Linked && v.mayGoDirect() {
-		v.b.setUnordered(false)
-		v.direct.Store(true)
+	if rows == 1 {
+		v.expectOne()
 	}
 	if rows <= MaxRoundPartitions || rows <= MaxRoundRows && len(v.s.Writes[0].Clustering) > 0 || !v.mayGrow() {
 		return nil
 	}
 	return v.grow(v.waits)
+}
+
+func (v *Overlay) expectOne() {
+	if v.s.Alone && !v.s.Serializable && !v.s.Locks && !v.s.Linked && v.mayGoDirect() {
+		v.b.setUnordered(false)
+		v.direct.Store(true)
+	}
 }
 
 // write runs a request on the buffer or, once the statement writes directly, on the cluster.
@@ -73,12 +82,14 @@ func (v *Overlay) Write(ctx context.Context, r *coordinator.WriteRequest, done f
 // decision is the reads from which one request decides its writes.
 type decision struct {
 	*Overlay
-	ctx      context.Context
-	stamp    int64                 // for the writes
-	outdated atomic.Pointer[error] // a row has changed since the transaction's snapshot
+	ctx       context.Context
+	tx        txn.Transaction
+	tentative bool                  // without a write, it leaves neither a lock nor a read: see TryRow
+	outdated  atomic.Pointer[error] // a row has changed since the transaction's snapshot
 
-	// With skipping, whose mutex guards pending:
-	reads   []txn.Read
+	reads []txn.Read // only with skipping
+
+	mu      sync.Mutex
 	pending []pendingRead
 }
 
@@ -94,7 +105,7 @@ func (d *decision) read(reads ...txn.Read) (pages [][]byte, err error) {
 		d.reads = append(d.reads, reads...)
 	}
 	pages = make([][]byte, len(reads))
-	var unread []int
+	unread := make([]int, 0, 4) // on the stack, if it suffices
 	for i := range reads {
 		absent, err := d.isAbsent(&reads[i])
 		if err != nil {
@@ -104,18 +115,27 @@ func (d *decision) read(reads ...txn.Read) (pages [][]byte, err error) {
 			unread = append(unread, i)
 		}
 	}
-	err = inParallel(unread, func(i *int) (err error) {
-		pages[*i], err = d.current(reads[*i])
-		return err
-	})
+	if len(unread) == 1 {
+		pages[unread[0]], err = d.current(&reads[unread[0]])
+	} else {
+		err = d.currentOfAll(slices.Clone(reads), slices.Clone(unread), pages) // so that one read stays on the stack
+	}
 	for _, i := range unread {
 		if err == nil {
 			var latest int64
 			latest, err = row.LatestOf(pages[i])
-			d.stamp = max(d.stamp, latest+1)
+			d.tx.Stamp = max(d.tx.Stamp, latest+1)
 		}
 	}
 	return pages, err
+}
+
+// currentOfAll fills some places of pages in parallel.
+func (d *decision) currentOfAll(reads []txn.Read, places []int, pages [][]byte) error {
+	return inParallel(places, func(i *int) (err error) {
+		pages[*i], err = d.current(&reads[*i])
+		return err
+	})
 }
 
 // isAbsent is the buffer's, for the tables that a large transaction has to itself.
@@ -128,7 +148,7 @@ func (d *decision) isAbsent(r *txn.Read) (bool, error) {
 
 var emptyPage = new(storage.ReadSpec).PageOf(nil, nil)
 
-func (d *decision) current(read txn.Read) ([]byte, error) {
+func (d *decision) current(read *txn.Read) ([]byte, error) {
 	t, spec, how := read.Table, read.Spec, changed
 	switch {
 	case d.b.Large(), read.Use >= txn.Unlocked: // nobody else can write the tables of a large transaction
@@ -146,11 +166,11 @@ func (d *decision) current(read txn.Read) ([]byte, error) {
 	if read.Use == txn.UnlockedSerial && !d.b.Schema.isPrivate(t) {
 		level = consistency.Serial
 	}
-	return whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
-		r := &coordinator.ReadRequest{Level: level, Table: t, Spec: *spec}
+	return whole(spec, func(spec storage.ReadSpec) ([]byte, error) {
+		r := &coordinator.ReadRequest{Level: level, Table: t, Spec: spec, Waits: true}
 		page, err := d.storedRows(r, how)
 		if err == nil && read.Use == txn.ForWrite {
-			err = d.b.families.checkChildren(spec, page)
+			err = d.b.families.checkChildren(&spec, page)
 		}
 		if err == nil && isTarget && read.Use == txn.ForWrite {
 			if err = d.checkUnchanged(d.ctx, r, page); IsConflict(err) {
@@ -168,18 +188,19 @@ func (d *decision) current(read txn.Read) ([]byte, error) {
 // decide reads, and buffers the writes that a round would have made. COMMIT validates the reads. An error of evaluate,
 // such as a duplicate key, comes before a conflict with the snapshot, as in PostgreSQL.
 func (v *Overlay) decide(ctx context.Context, reads []txn.Read, evaluate func(*txn.Transaction) ([]coordinator.Write, error)) error {
-	d := &decision{Overlay: v, ctx: ctx, stamp: v.Timestamp()}
-	tx := &txn.Transaction{}
-	tx.Read = func(reads ...txn.Read) (pages [][]byte, err error) {
-		pages, err = d.read(reads...)
-		tx.Stamp = d.stamp
-		return pages, err
-	}
+	d := &decision{Overlay: v, ctx: ctx, tentative: v.tried.Swap(false)}
+	d.tx.Stamp, d.tx.Read = v.Timestamp(), d.read
 	var err error
-	if tx.Pages, err = tx.Read(reads...); err != nil {
+	if d.tx.Pages, err = d.read(reads...); err != nil {
 		return err
 	}
-	writes, err := evaluate(tx)
+	writes, err := evaluate(&d.tx)
+	if d.tentative && err != nil { // a conflict explains the error
+		return cmp.Or(d.keep(), err)
+	}
+	if d.tentative && len(writes) == 0 {
+		v.b.Locks.ReleaseRows(v.waits, v.triedAt, v.writeMode(v.s.Writes[0]), nil)
+	}
 	if outdated := d.outdated.Load(); err == nil && outdated != nil {
 		return *outdated
 	}
@@ -231,8 +252,8 @@ func (v *Overlay) transactAtSnapshot(ctx context.Context, r *txn.Request) (err e
 	tx.Read = func(reads ...txn.Read) (pages [][]byte, err error) {
 		pages = make([][]byte, len(reads))
 		for i := 0; i < len(reads) && err == nil; i++ {
-			pages[i], err = whole(reads[i].Spec, func(spec *storage.ReadSpec) ([]byte, error) {
-				return v.read(ctx, &coordinator.ReadRequest{Level: v.s.Level, Table: reads[i].Table, Spec: *spec})
+			pages[i], err = whole(reads[i].Spec, func(spec storage.ReadSpec) ([]byte, error) {
+				return v.read(ctx, &coordinator.ReadRequest{Level: v.s.Level, Table: reads[i].Table, Spec: spec})
 			})
 		}
 		return pages, err

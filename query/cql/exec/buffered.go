@@ -12,8 +12,10 @@ import (
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // This file has what SQL's transactions and primary keys need of the executor.
@@ -26,6 +28,11 @@ type Buffered interface {
 	Private(t *schema.Table) bool
 	// Unindexed reports whether it has written so much to a table that each read by an index takes a scan.
 	Unindexed(t *schema.Table) bool
+	// Stride is storage.Indexes.Stride for the entries that the transaction's writes add to an index.
+	Stride(t *schema.Table, lead storage.Lead, reverse bool, skip int) (first, next []byte)
+	// TryRow locks the only row that the statement may write, unless that requires a wait. If it succeeds, the statement
+	// need not look for the row first: its next Conditional or Transact leaves no lock or read behind unless it writes.
+	TryRow(t *schema.Table, token vnodes.Token, key, clustering []byte) bool
 	// Expect announces how many rows the statement will write at most.
 	Expect(rows int) error
 	// Repeatable reports whether the transaction has one snapshot for all its statements. Reads then see it.

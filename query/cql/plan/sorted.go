@@ -191,10 +191,10 @@ func (t *Terms) Has(key, clustering []byte, v row.View, now int64) bool {
 	return i < len(t.Parts) && t.Parts[i].has(term)
 }
 
-// MayAdd reports whether writing a fragment may bring a row among them.
-func (t *Terms) MayAdd(key, clustering []byte, fragment row.View, now int64) bool {
-	written := t.Index.columnsIn(fragment)
-	return written > 0 && written < len(t.Index.regulars) || t.Has(key, clustering, fragment, now)
+// IsPartlyIn reports whether a fragment writes some of the index's columns, but not all.
+func (s *Sorted) IsPartlyIn(fragment row.View) bool {
+	written := s.columnsIn(fragment)
+	return written > 0 && written < len(s.regulars)
 }
 
 // columnsIn counts the index's columns that have a cell, live or not.

@@ -29,6 +29,10 @@ func (q *query) cut(t plan.Terms, reverse bool, entries int) (band, rest plan.Sp
 		return t.Span, plan.Span{}, false
 	}
 	first, edge, ok := node.Stride(t.Lead(), reverse, entries)
+	if ok && q.buffer != nil {
+		ownFirst, ownEdge := q.buffer.Stride(t.Index.Table, t.Lead(), reverse, entries)
+		first, edge = earlierTerm(first, ownFirst, reverse), earlierTerm(edge, ownEdge, reverse)
+	}
 	if edge == nil || bytes.Compare(edge, t.To) >= 0 {
 		return t.Span, plan.Span{}, ok
 	}
@@ -42,6 +46,14 @@ func (q *query) cut(t plan.Terms, reverse bool, entries int) (band, rest plan.Sp
 		edge = plan.After(edge)
 	}
 	return plan.Span{From: t.From, To: edge}, plan.Span{From: edge, To: t.To}, ok
+}
+
+// earlierTerm returns the term that a walk meets first. It never meets nil.
+func earlierTerm(a, b []byte, reverse bool) []byte {
+	if a == nil || b != nil && bytes.Compare(b, a) < 0 != reverse {
+		return b
+	}
+	return a
 }
 
 // termTasks returns the first tasks of reads by a sorted index.
