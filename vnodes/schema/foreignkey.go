@@ -90,7 +90,7 @@ type links struct {
 	broken       map[row.StorageID]error
 }
 
-var noLinks = func() *links { return &links{} }
+var noLinks = sync.OnceValue(func() *links { return &links{} })
 
 // link makes links, which follow from the keyspaces, ready to be worked out when they are first needed.
 func (c *Catalog) link() {
