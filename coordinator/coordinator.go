@@ -115,6 +115,8 @@ type Local interface {
 	Read(ctx context.Context, m *message.ReadMessage, done func(*message.ReadReply, error))
 	// ReadNow gives the page that a Read under a ring would, appended to buf[:0], where that takes no waiting; false: ask Read.
 	ReadNow(ring uint64, spec *storage.ReadSpec, buf []byte) (page []byte, ok bool)
+	// ReadHere is Read on the caller's goroutine. It reports false if the read fails or has to queue.
+	ReadHere(ctx context.Context, m *message.ReadMessage) (page []byte, ok bool)
 	// Count gives what increments came to on this replica, once that is durable.
 	Count(m *message.CountMessage, done func(*row.Mutation, error))
 }

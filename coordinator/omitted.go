@@ -16,11 +16,11 @@ const (
 )
 
 // omitDead lets the replicas omit dead entries, if the caller doesn't need them.
-func (op *readOp) omitDead() {
-	op.spec.Clip = op.r.clips(op.view)
-	understood := op.view.Version >= message.OmitDeadSince
-	if op.r.LiveOnly && understood && op.r.Table.Series == nil && op.spec.CanOmit() && fault.OmitDead.Take() {
-		op.spec.OmitDead = storage.AllDead
+func (r *ReadRequest) omitDead(v *view.View, spec *storage.ReadSpec) {
+	spec.Clip = r.clips(v)
+	understood := v.Version >= message.OmitDeadSince
+	if r.LiveOnly && understood && r.Table.Series == nil && spec.CanOmit() && fault.OmitDead.Take() {
+		spec.OmitDead = storage.AllDead
 	}
 }
 

@@ -49,7 +49,6 @@ type readOp struct {
 	memory   budget.Account // of the large pages that wait for other replicas' answers
 	// single says that one answer is enough for the level: there is nothing to compare, so pages need no digest. Set before anybody is asked.
 	single        bool
-	here          bool            // the caller's goroutine reads. Set likewise
 	fewCandidates [3]*vnodes.Node // room of mu.candidates
 	room          []byte          // r.Room; a late answer must not look at r, which its caller may reuse
 	roomTaken     atomic.Bool
@@ -130,14 +129,16 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		})
 		return
 	}
+	if page, ok := c.readHere(ctx, r); ok {
+		c.endRead(r, place, begun)
+		done(page, nil)
+		return
+	}
 	crowd := c.crowded.inFlight.Of(r.Spec.Storage, r.Spec.Key)
 	inFlight := crowd.Add(1)
 	answer := func(page []byte, err error) {
 		crowd.Add(-1)
-		c.Release(place)
-		if r.Spec.Key != nil {
-			c.answered(&c.TimesOf(r.Table.Storage).Reads, r.Table, r.Statement, begun)
-		}
+		c.endRead(r, place, begun)
 		done(page, err)
 	}
 	if r.Spec.Key == nil {
@@ -160,6 +161,14 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		return
 	}
 	c.startRead(ctx, r, EndOf(ctx, begun, timeout), 1, answer)
+}
+
+// endRead releases and measures a read that is about to be answered.
+func (c *Coordinator) endRead(r *ReadRequest, place *pressure.Place, begun time.Time) {
+	c.Release(place)
+	if r.Spec.Key != nil {
+		c.answered(&c.TimesOf(r.Table.Storage).Reads, r.Table, r.Statement, begun)
+	}
 }
 
 // SendRead reads one page from the replicas. Unlike Read, it takes no place at the gate and is not counted as a request.
@@ -296,13 +305,13 @@ func (op *readOp) enough() (n int) {
 
 // ask sends the first requests: as many as the level needs.
 func (op *readOp) ask() {
-	op.omitDead()
+	op.r.omitDead(op.view, &op.spec)
 	enough := op.enough()
 	if !op.single {
 		op.spec.Count, op.spec.Columns, op.spec.Also = false, nil, nil // what differs between replicas is seen in rows only
 	}
 	op.mu.Lock()
-	op.mu.next, op.here = enough, op.r.Waits && op.attempt == 1 && op.single && len(op.owners.Old) == 1
+	op.mu.next = enough
 	first := op.mu.candidates[:op.mu.next]
 	if op.mu.next < len(op.mu.candidates) && op.round == nil {
 		op.mu.hurries = true
@@ -484,7 +493,7 @@ func (r *replicaRead) own(spec *storage.ReadSpec) {
 	}
 	r.begun = time.Now()
 	m := &message.ReadMessage{Fence: op.fence(), Digest: r.digest, Spec: *spec, Serial: op.serial(), Trace: op.span.On("replica")}
-	m.Until, m.Room, m.Snapshot, m.Here = op.until, r.room(), op.snapshotID(), op.here
+	m.Until, m.Room, m.Snapshot = op.until, r.room(), op.snapshotID()
 	op.c.Local.Read(op.ctx, m, r.finish)
 }
 

@@ -142,7 +142,7 @@ func (s *scan) runAfter(at *row.Position) *scanRun {
 func (s *scan) laterRun(at *row.Position) *scanRun {
 	run := s.runAfter(at)
 	r := &run.request
-	r.Room, r.Waits = nil, false
+	r.Room = nil
 	r.Spec.After, r.Spec.Columns = nil, nil // its range says where it begins, and picked rows can't be cut
 	if r.Spec.Nearest == nil {
 		r.Spec.ByteLimit = s.byteLimit() - s.bytes

@@ -75,8 +75,6 @@ type ReadMessage struct {
 	Room []byte
 	// Until is when the coordinator stops waiting for a read of this node's own; zero: never. It does not travel.
 	Until time.Time
-	// Here has such a read run on the caller's goroutine, unless its rows may be large. It does not travel.
-	Here bool
 	// Holder is the node that asks for a lease with this read; nil: none does. It travels as the verb.
 	Holder *rpc.Peer
 }

@@ -212,18 +212,22 @@ func (r *Replica) run(j *readJob) {
 		j.done(nil, errReadExpired)
 		return
 	}
-	if j.m.Room != nil {
-		j.done(r.read(j.ctx, j.m, j.m.Room[:0]))
-		return
+	j.done(r.readOwn(j.ctx, j.m))
+}
+
+// readOwn reads for this node's own coordinator, which keeps the page.
+func (r *Replica) readOwn(ctx context.Context, m *message.ReadMessage) (*message.ReadReply, error) {
+	if m.Room != nil {
+		return r.read(ctx, m, m.Room[:0])
 	}
 	buf := buffers.Get().(*[]byte) // a page that grew from nothing would leave four times its size as garbage
-	reply, err := r.read(j.ctx, j.m, (*buf)[:0])
+	reply, err := r.read(ctx, m, (*buf)[:0])
 	if err == nil && cap(reply.Page) <= maxPooled { // a larger page has left the buffer
 		keepGrown(buf, reply.Page)
 		reply.Page = bytes.Clone(reply.Page)
 	}
 	buffers.Put(buf)
-	j.done(reply, err)
+	return reply, err
 }
 
 // enqueue hands a remote read to a reader, or sheds it.
@@ -393,11 +397,25 @@ func dropped(id row.StorageID, epoch uint64) error {
 // on whose reader an answer came. The page is the caller's to keep.
 func (r *Replica) Read(ctx context.Context, m *message.ReadMessage, done func(*message.ReadReply, error)) {
 	j := readJob{m: m, tag: sched.From(ctx).Tag(), spec: &m.Spec, ctx: ctx, done: done}
-	if m.Here && r.readers.memoryOf(&j) == 0 {
-		r.run(new(j))
-	} else if err := r.readers.push(j); err != nil {
+	if err := r.readers.push(j); err != nil {
 		done(nil, err)
 	}
+}
+
+// ReadHere is Read on the caller's goroutine. It reports false if the read fails, or if its rows may be so large that
+// it has to queue for memory.
+func (r *Replica) ReadHere(ctx context.Context, m *message.ReadMessage) (page []byte, ok bool) {
+	if r.LargestRow(&m.Spec) != 0 {
+		return nil, false
+	}
+	if sched.From(ctx).Tag().Class == sched.Short {
+		r.Scheduler.Served()
+	}
+	reply, err := r.readOwn(ctx, m)
+	if err != nil {
+		return nil, false
+	}
+	return reply.Page, true
 }
 
 // ReadNow answers a read under a ring from memory, on the caller's goroutine. False: it isn't there, or something is wrong that Read says.

@@ -204,7 +204,7 @@ func snapshotMessage(v *view.View, id message.SnapshotID, step message.SnapshotS
 func (s *Snapshot) step(ctx context.Context, r *SnapshotRequest, m *message.SnapshotMessage, timeout time.Duration) (highest int64, err error) {
 	to := slices.DeleteFunc(slices.Clone(s.asked), func(n *vnodes.Node) bool { return !s.Has(n.ID) })
 	distance := s.c.Links.Farthest(s.View.Ring, to)
-	m.Here = len(to) == 1 && to[0].ID == s.c.Self
+	m.Here = len(to) == 1 && to[0].ID == s.c.Self && r.Pinned == nil
 	answers := make(chan roundAnswer[int64], len(to))
 	for _, n := range to {
 		s.c.sendSnapshot(n, m, timeout+timeoutTrips*distance, func(stamp int64, err error) { answers <- roundAnswer[int64]{n, stamp, err} })

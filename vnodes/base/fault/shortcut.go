@@ -32,6 +32,7 @@ var (
 	RowCache          = newShortcut("row-cache")          // a row is read from memory
 	PointGet          = newShortcut("point-get")          // a row is read without an iterator
 	AsyncRead         = newShortcut("async-read")         // a row or a small slice is read without a goroutine that waits
+	OwnRead           = newShortcut("own-read")           // the only replica is this node, and a read is a function call
 	ReplicaLimits     = newShortcut("replica-limits")     // replicas apply LIMIT and the page size
 	FirstRowOnly      = newShortcut("first-row-only")     // for DISTINCT, replicas read one live row of a partition
 	OmitDead          = newShortcut("omit-dead")          // replicas send a hash instead of tombstones and expired rows
