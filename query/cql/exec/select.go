@@ -3,6 +3,7 @@ package exec
 import (
 	"bytes"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -35,7 +36,8 @@ func (r *request) selectRows(sel *plan.Select) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &walk{lends: true, mayWait: true}
+	w := walks.Get().(*walk)
+	w.lends, w.mayWait = true, true
 	err = w.open(r, sel)
 	switch {
 	case err != nil:
@@ -54,8 +56,14 @@ func (r *request) selectRows(sel *plan.Select) (*Result, error) {
 	w.result(res)
 	res.home, res.lent = &r.x.results, w.lent
 	w.leaveRoom()
+	if w.reads == 1 { // the request for a later page points into the walk, and may outlive its answer
+		*w, r.env.Row.KeyValues = walk{}, nil
+		walks.Put(w)
+	}
 	return res, nil
 }
+
+var walks = sync.Pool{New: func() any { return new(walk) }}
 
 func checkReadLevel(l consistency.Level) error {
 	if l == consistency.Any {

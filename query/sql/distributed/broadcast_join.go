@@ -75,7 +75,7 @@ func (q *query) Move(x *eval.Run, node *sql.Join, need eval.Set, inputs []operat
 	}
 	m.small = sync.OnceValue(func() []smallInput { return q.encode(node, inputs) })
 	return func(yield func(*eval.Batch) bool) {
-		q.moved[node] = m
+		put(&q.moved, node, m)
 		m.run(x, node, inputs, first, yield)
 	}
 }

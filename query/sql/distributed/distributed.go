@@ -151,8 +151,8 @@ func (r *Runner) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (re
 	if err != nil {
 		return nil, wireError(err)
 	}
-	return &exec.Result{Kind: exec.ResultRows, Columns: p.Columns, Rows: res.Rows, RowCount: res.RowCount, PageState: res.PageState,
-		Warnings: res.Warnings}, nil
+	res.Kind, res.Columns = exec.ResultRows, p.Columns
+	return res, nil
 }
 
 // begin makes one attempt. With errNeedsSnapshot, it sets pins for the next.
@@ -182,9 +182,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 		return nil, err
 	}
 	q.warnings.add(warnings)
-	for _, v := range values { // the query outlives its request
-		q.terms.Values = append(q.terms.Values, append(v[:0:0], v...))
-	}
+	q.terms.Values = cloneValues(values) // the query outlives its request
 	if q.Groups && !r.exec.Guardrails().GroupBy {
 		return nil, errors.New("guardrail group_by violated: GROUP BY is not allowed (group_by_enabled)")
 	}
@@ -208,6 +206,22 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 		return nil, errNeedsSnapshot
 	}
 	return res, err
+}
+
+// cloneValues copies values into one buffer. NULLs stay nil.
+func cloneValues(values [][]byte) [][]byte {
+	size := 0
+	for _, v := range values {
+		size += len(v)
+	}
+	clones, all := make([][]byte, len(values)), make([]byte, size)
+	for i, v := range values {
+		if v != nil {
+			n := copy(all, v)
+			clones[i], all = all[:n:n], all[n:]
+		}
+	}
+	return clones
 }
 
 // guard calls f, and gives what it fails with. A bug ends the query, not the node.

@@ -24,17 +24,26 @@ const (
 // IndexCost implements sql.Cluster. This node's entries are a sample of the ring's.
 func (q *query) IndexCost(t *schema.Table, leads []storage.Lead) float64 {
 	probed := leads[:min(len(leads), probedLeads)]
-	key := types.AppendCount(nil, len(leads))
+	key := types.AppendCount(make([]byte, 0, 512), len(leads))
 	for _, l := range probed {
 		if key = types.AppendElement(types.AppendInt64(key, int64(l.Match.Index)), l.Match.Value); l.Between != nil {
 			key = types.AppendElement(types.AppendElement(key, l.Between.Low), l.Between.High)
 		}
 	}
-	cost, known := q.costs.Load(string(key))
-	if !known {
-		cost, _ = q.costs.LoadOrStore(string(key), q.probe(t, probed, len(leads)))
+	q.shared.Lock()
+	cost, known := q.shared.costs[string(key)]
+	q.shared.Unlock()
+	if known {
+		return cost
 	}
-	return cost.(float64)
+	cost = q.probe(t, probed, len(leads))
+	q.shared.Lock()
+	defer q.shared.Unlock()
+	if first, known := q.shared.costs[string(key)]; known {
+		return first
+	}
+	put(&q.shared.costs, string(key), cost)
+	return cost
 }
 
 // indexed is a Cluster with local indexes.

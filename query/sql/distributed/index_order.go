@@ -143,10 +143,7 @@ func (w *walking) read(walk *sql.Walk, band plan.Terms, lacking, entries int) (f
 	if anyRows {
 		keys.Few = entries
 	}
-	if w.bands == nil {
-		w.bands = map[int]*sql.Keys{}
-	}
-	w.bands[w.n.Scan.Number] = keys
+	put(&w.bands, w.n.Scan.Number, keys)
 	defer delete(w.bands, w.n.Scan.Number)
 	for b := range operators.RowsOf(w.x, w.n.Input, w.need) {
 		w.memory.Grow(b.Bytes())

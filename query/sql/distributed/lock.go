@@ -194,13 +194,13 @@ func (r *locking) give(rows []candidate) (open bool) {
 	}
 	number := r.l.Scan.Number
 	outer := r.locked[number]
-	defer func() { r.locked[number] = outer }()
+	defer func() { put(&r.locked, number, outer) }()
 	sought := lockPolicies[r.l.Policy] != locks.SkipLocked && !r.l.Scan.NamesOneRow(r.x)
 	at := r.snapshotOf(r.l.Scan)
 	if outer != nil { // another clause has locked the rows, and may require their newest versions
 		at = nil
 	}
-	r.locked[number] = &lockedScan{rows, r.scans.Around(r.buffer.Locked(lockModes[r.l.Mode], sought, at))}
+	put(&r.locked, number, &lockedScan{rows, r.scans.Around(r.buffer.Locked(lockModes[r.l.Mode], sought, at))})
 	return r.giveRows(false)
 }
 

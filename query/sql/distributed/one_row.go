@@ -52,5 +52,6 @@ func (r *Runner) readRow(ctx context.Context, p *plan.Plan, params *exec.Params)
 	if Rewritten(r.exec.Cluster().Catalog(), one.Scan.Table) {
 		return nil, nil
 	}
-	return &exec.Result{Rows: res.Rows, RowCount: res.RowCount, Warnings: warnings}, nil
+	res.Warnings = warnings
+	return res, nil
 }

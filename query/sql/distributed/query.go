@@ -59,9 +59,14 @@ type query struct {
 	rights   exec.Rights      // zero on a node that runs a task for another
 	backend  settings.Backend // nil there too, and outside the PostgreSQL port
 	warnings warnings
-	header   func() (request, error) // what all its tasks have in common
-	costs    sync.Map                // what IndexCost has answered
-	failed   sync.Map                // of the nodes that didn't answer a task: they get no more
+	failed   sync.Map // of the nodes that didn't answer a task: they get no more
+
+	// What its goroutines compute once.
+	shared struct {
+		sync.Mutex
+		header *request
+		costs  map[string]float64 // what IndexCost has answered
+	}
 
 	sqlValues bool // see exec.Params.SQLValues
 	writing
@@ -83,14 +88,29 @@ type query struct {
 }
 
 func (r *Runner) newQuery(p *plan.Plan, t terms) *query {
-	q := &query{
-		Runner: r, plan: p, Statement: p.Body.(*sql.Statement), terms: t, begun: time.Now(),
-		exec: r.exec, scans: r.scans,
-		reading: map[*sql.Scan]*reading{}, moved: map[*sql.Join]*move{},
-		flows: map[operators.Node]*flow{}, shuffles: map[*sql.Shuffle]*shuffled{}, locked: map[int]*lockedScan{},
+	return &query{Runner: r, plan: p, Statement: p.Body.(*sql.Statement), terms: t, begun: time.Now(), exec: r.exec, scans: r.scans}
+}
+
+// put sets an entry of a map that may be nil. Most queries need none of their maps.
+func put[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = map[K]V{}
 	}
-	q.header = sync.OnceValues(q.newHeader)
-	return q
+	(*m)[key] = value
+}
+
+// header returns what all tasks of the query have in common.
+func (q *query) header() (request, error) {
+	q.shared.Lock()
+	defer q.shared.Unlock()
+	if q.shared.header == nil {
+		header, err := q.newHeader()
+		if err != nil {
+			return request{}, err
+		}
+		q.shared.header = &header
+	}
+	return *q.shared.header, nil
 }
 
 // fixRights notes what the role may see, for all parts of the query.

@@ -162,7 +162,7 @@ func (q *query) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eva
 	todo, where := q.tasks(x, node)
 	progress := &reading{need: need}
 	if where.ByToken {
-		q.reading[node] = progress
+		put(&q.reading, node, progress)
 		defer delete(q.reading, node)
 		todo = q.gathered(node, todo)
 	}

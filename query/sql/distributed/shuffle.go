@@ -67,7 +67,7 @@ func (s *scan) watch() (f *flow, end func()) {
 		node = s.join.node
 	}
 	f = &flow{}
-	s.flows[node] = f
+	put(&s.flows, node, f)
 	return f, func() { delete(s.flows, node) }
 }
 
@@ -237,7 +237,7 @@ func (q *query) shuffle(x *eval.Run, s *sql.Shuffle, need eval.Set, inputs []ope
 		return nil
 	}
 	if q.shuffles[s] == nil {
-		q.shuffles[s] = &shuffled{}
+		put(&q.shuffles, s, &shuffled{})
 	}
 	state, a := q.shuffles[s], q.newAttempt(x, s)
 	defer a.close()

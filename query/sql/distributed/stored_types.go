@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -18,14 +19,7 @@ func (r *Runner) bind(p *plan.Plan, params *exec.Params) (values [][]byte, secon
 		return r.exec.Bind(p, params)
 	}
 	if params.SQLValues { // the server has made these values itself, and CQL's checks don't know them
-		unchecked := *p
-		unchecked.Markers = slices.Clone(p.Markers)
-		for i, m := range p.Markers {
-			if eval.IsRecoded(m.Type) {
-				unchecked.Markers[i].Type = types.BlobType
-			}
-		}
-		return r.exec.Bind(&unchecked, params)
+		return r.exec.Bind(unchecked(p), params)
 	}
 	if values, seconds, err = r.exec.Bind(p, params); err != nil {
 		return nil, 0, err
@@ -37,6 +31,26 @@ func (r *Runner) bind(p *plan.Plan, params *exec.Params) (values [][]byte, secon
 		}
 	}
 	return values, seconds, nil
+}
+
+// uncheckedKey is the key of the result of unchecked among a statement's Reads.
+type uncheckedKey struct{}
+
+// unchecked returns a plan for Bind in which the parameters of SQL-only types are blobs.
+func unchecked(p *plan.Plan) *plan.Plan {
+	shared := &p.Body.(*sql.Statement).Reads
+	if known, ok := shared.Load(uncheckedKey{}); ok {
+		return known.(*plan.Plan)
+	}
+	blobs := *p
+	blobs.Markers = slices.Clone(p.Markers)
+	for i, m := range p.Markers {
+		if eval.IsRecoded(m.Type) {
+			blobs.Markers[i].Type = types.BlobType
+		}
+	}
+	shared.Store(uncheckedKey{}, &blobs)
+	return &blobs
 }
 
 // forClient returns result columns as the query's client reads them.

@@ -8,6 +8,22 @@ type Batch struct {
 	packed *packedBatch // of a batch of ScanPacked; else nil
 }
 
+// fewColumns share one allocation with their batch.
+const fewColumns = 15
+
+// NewBatch returns a batch of n rows whose columns are all nil.
+func NewBatch(n, columns int) *Batch {
+	if columns > fewColumns {
+		return &Batch{N: n, Cols: make([]*Vector, columns)}
+	}
+	narrow := &struct {
+		Batch
+		room [fewColumns]*Vector
+	}{}
+	narrow.N, narrow.Cols = n, narrow.room[:columns]
+	return &narrow.Batch
+}
+
 // Put sets a column of a batch that is being made.
 func (b *Batch) Put(column int, v *Vector) {
 	if more := column + 1 - len(b.Cols); more > 0 {
@@ -18,7 +34,7 @@ func (b *Batch) Put(column int, v *Vector) {
 
 // MapColumns makes a batch of n rows of what f gives for each column.
 func (b *Batch) MapColumns(n int, f func(*Vector) *Vector) *Batch {
-	out := &Batch{N: n, Cols: make([]*Vector, len(b.Cols))}
+	out := NewBatch(n, len(b.Cols))
 	for c, v := range b.Cols {
 		if v != nil {
 			out.Cols[c] = f(v)
@@ -29,7 +45,7 @@ func (b *Batch) MapColumns(n int, f func(*Vector) *Vector) *Batch {
 
 // Only gives a new batch that shares some of the columns.
 func (b *Batch) Only(need Set) *Batch {
-	out := &Batch{N: b.N, Cols: make([]*Vector, len(b.Cols))}
+	out := NewBatch(b.N, len(b.Cols))
 	for c, v := range b.Cols {
 		if v != nil && need.Has(c) {
 			out.Cols[c] = v

@@ -183,7 +183,10 @@ func (e *Expr) replace(f func(*Expr) *Expr, done map[*Expr]*Expr) *Expr {
 }
 
 // Scalar gives the one value of an expression without columns.
-func (x *Run) Scalar(e *Expr) *Vector { return x.compute(e, &Batch{N: 1}) }
+func (x *Run) Scalar(e *Expr) *Vector { return x.compute(e, noColumns) }
+
+// noColumns is one row without columns. Nobody may change it.
+var noColumns = &Batch{N: 1}
 
 // Eval returns the value of an expression for each row of a batch.
 func (x *Run) Eval(e *Expr, b *Batch) *Vector {

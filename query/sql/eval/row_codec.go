@@ -2,6 +2,7 @@ package eval
 
 import (
 	"encoding/binary"
+	"math/big"
 
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -46,7 +47,16 @@ func (b *Batch) AppendRows(dst []byte, columns []int) []byte {
 
 // ValueOf makes a vector of one valid CQL value; nil is NULL.
 func ValueOf(t *types.Type, b []byte) *Vector {
-	return Decode(types.AppendElement(nil, b), 1, []*types.Type{t})[0]
+	v := NewVector(t, 1)
+	switch {
+	case b == nil || len(b) == 0 && !t.IsText() && t.Kind != types.Blob:
+		v.Null[0] = true
+	case v.Class == Strings:
+		v.S[0] = string(b)
+	default:
+		v.decodeNumber(0, b)
+	}
+	return v
 }
 
 func (v *Vector) decodeNumber(i int, b []byte) {
@@ -121,11 +131,19 @@ func (v *Vector) appendValue(dst []byte, i int) []byte {
 	case types.Double:
 		return types.AppendDouble(dst, v.F[i])
 	case types.Decimal:
-		return types.AppendVarint(types.AppendInt32(dst, v.D[i].scale), v.D[i].unscaled())
+		return v.D[i].appendUnscaled(types.AppendInt32(dst, v.D[i].scale))
 	case types.Varint:
-		return types.AppendVarint(dst, v.D[i].unscaled())
+		return v.D[i].appendUnscaled(dst)
 	}
 	return append(dst, v.S[i]...)
+}
+
+// appendUnscaled appends the digits as a varint.
+func (d *Decimal) appendUnscaled(dst []byte) []byte {
+	if d.large != nil {
+		return types.AppendVarint(dst, d.large)
+	}
+	return types.AppendVarint(dst, big.NewInt(d.small)) // which stays on the stack
 }
 
 // Truth returns 1 for true and 0 for false, as a vector holds booleans.

@@ -54,6 +54,9 @@ func (s *Set) AddColumnsOf(list ...*Expr) {
 
 // Without is the difference.
 func (s Set) Without(o Set) Set {
+	if !s.meets(o) {
+		return s
+	}
 	s = slices.Clone(s)
 	for i := range min(len(s), len(o)) {
 		s[i] &^= o[i]
@@ -62,7 +65,26 @@ func (s Set) Without(o Set) Set {
 }
 
 // And is the intersection.
-func (s Set) And(o Set) Set { return s.Without(s.Without(o)) }
+func (s Set) And(o Set) Set {
+	if s.In(o) {
+		return s
+	}
+	both := make(Set, len(s))
+	for i := range min(len(s), len(o)) {
+		both[i] = s[i] & o[i]
+	}
+	return both
+}
+
+// meets reports whether two sets have a column in common.
+func (s Set) meets(o Set) bool {
+	for i := range min(len(s), len(o)) {
+		if s[i]&o[i] != 0 {
+			return true
+		}
+	}
+	return false
+}
 
 // Empty reports whether there is no column.
 func (s Set) Empty() bool { return !slices.ContainsFunc(s, func(w uint64) bool { return w != 0 }) }

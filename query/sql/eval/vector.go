@@ -56,19 +56,39 @@ type Vector struct {
 }
 
 // NewVector makes n zero values, none of them NULL.
-func NewVector(t *types.Type, n int) *Vector {
-	v := &Vector{Type: t, Class: ClassOf(t), Null: make([]bool, n)}
-	switch v.Class {
+func NewVector(t *types.Type, n int) (v *Vector) {
+	class := ClassOf(t)
+	switch class {
 	case Ints:
-		v.I = make([]int64, n)
+		made, values := allocate[int64](n)
+		v, made.I = made, values
 	case Floats:
-		v.F = make([]float64, n)
+		made, values := allocate[float64](n)
+		v, made.F = made, values
 	case Decimals:
-		v.D = make([]Decimal, n)
+		made, values := allocate[Decimal](n)
+		v, made.D = made, values
 	default:
-		v.S = make([]string, n)
+		made, values := allocate[string](n)
+		v, made.S = made, values
 	}
+	v.Type, v.Class = t, class
 	return v
+}
+
+// allocate returns a vector that has only Null, and room for its values. A single value, as of a parameter or of a row
+// that was read by key, shares one allocation with its vector.
+func allocate[T value](n int) (*Vector, []T) {
+	if n != 1 {
+		return &Vector{Null: make([]bool, n)}, make([]T, n)
+	}
+	single := &struct {
+		Vector
+		value [1]T
+		null  [1]bool
+	}{}
+	single.Null = single.null[:]
+	return &single.Vector, single.value[:]
 }
 
 // Nulls makes n NULLs.
