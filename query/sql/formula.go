@@ -112,7 +112,7 @@ func (f *Formula) eval(r *plan.Row, sources *plan.Sources, memory *budget.Meter)
 	x := &eval.Run{Ctx: context.Background(), Pool: formulaMemory, Now: now, Began: now, Host: drawsFrom{sources}}
 	x.ChargeBeside(memory)
 	defer x.Close()
-	row := &eval.Batch{N: 1}
+	row := eval.NewBatch(1, 0)
 	for _, i := range f.value.Columns().List() {
 		row.Put(i, eval.ValueOf(ColumnType(f.columns[i]), r.Value(0, f.columns[i])))
 	}

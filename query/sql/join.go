@@ -24,6 +24,8 @@ type Cluster interface {
 	IndexCost(t *schema.Table, leads []storage.Lead) float64
 	// InOrder gives the rows of that operator.
 	InOrder(x *eval.Run, n *InOrder, need eval.Set, yield func(*eval.Batch) bool)
+	// KeysOf returns the result of ChooseKeys, which it calls once for each scan of the statement.
+	KeysOf(x *eval.Run, s *Scan) *Keys
 	// Band returns the reads to which InOrder has restricted a scan for now, or nil.
 	Band(s *Scan) *Keys
 }

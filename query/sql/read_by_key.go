@@ -34,6 +34,8 @@ type Keys struct {
 	Range  bool       // each read is of a range of an ordered table's keys
 	First  int        // if not 0, the rows come in the order of Best, which needs only so many of them
 
+	WholeKeys bool // each read names one row
+
 	// Terms are reads of a sorted index, in the place of the others. Few, if not 0, is how many rows of each may be enough.
 	Terms []plan.Terms
 	Few   int
@@ -89,8 +91,13 @@ func (s *Scan) Seek(x *eval.Run, columns []*eval.Expr, values []*eval.Vector) op
 	if own != nil && own.cost == 0 {
 		return nil
 	}
-	if k := narrow.Keys(x); k == nil || own != nil && own.cost <= k.cost+float64(entriesPerRead*len(k.Values)) {
+	narrow.chosen = nil
+	k := narrow.Keys(x)
+	if k == nil || own != nil && own.cost <= k.cost+float64(entriesPerRead*len(k.Values)) {
 		return nil
+	}
+	if s.inOrder == nil {
+		narrow.chosen = k
 	}
 	return &narrow
 }
@@ -120,6 +127,17 @@ func (s *Scan) Keys(x *eval.Run) *Keys {
 	if cluster, ok := x.Source.(Cluster); ok && s.inOrder != nil && cluster.Band(s) != nil {
 		return cluster.Band(s)
 	}
+	if s.chosen != nil {
+		return s.chosen
+	}
+	if cluster, ok := x.Source.(Cluster); ok && !s.Sought() {
+		return cluster.KeysOf(x, s)
+	}
+	return s.ChooseKeys(x)
+}
+
+// ChooseKeys is Keys without regard to bands, and to earlier choices of the run.
+func (s *Scan) ChooseKeys(x *eval.Run) *Keys {
 	k, fixed := s.byKey(x)
 	if k == nil {
 		if k = s.byIndex(x, nil); k == nil {
@@ -152,9 +170,12 @@ func (s *Scan) NamesOneRow(x *eval.Run) bool {
 	})
 }
 
+// oneRead is Keys.Values before any relation is added. Nobody may change it.
+var oneRead = [][][]byte{nil}
+
 // byKey returns the reads of the partitions that the conditions name, or nil, and how many columns of the key they fix.
 func (s *Scan) byKey(x *eval.Run) (k *Keys, fixed int) {
-	k = &Keys{Values: [][][]byte{nil}}
+	k = &Keys{Values: oneRead}
 	for _, c := range s.Table.PartitionKey {
 		if s.Table.Virtual || !s.addRelation(x, k, c, "=", maxPartitions) {
 			return nil, 0
@@ -176,6 +197,7 @@ func (s *Scan) byKey(x *eval.Run) (k *Keys, fixed int) {
 		}
 		fixed++
 	}
+	k.WholeKeys = fixed == len(s.Table.Key())
 	return k, fixed
 }
 
@@ -194,7 +216,7 @@ func (s *Scan) addRelation(x *eval.Run, k *Keys, c *schema.Column, op string, mo
 
 // add repeats each read for each list of values that some relations take.
 func (k *Keys) add(lists [][][]byte, relations ...cql.Relation) {
-	var product [][][]byte
+	product := slices.Grow([][][]byte(nil), len(k.Values)*len(lists))
 	for _, before := range k.Values {
 		for _, values := range lists {
 			product = append(product, slices.Concat(before, values))
@@ -264,7 +286,7 @@ func keyValues(x *eval.Run, t *types.Type, list ...*eval.Vector) (values [][]byt
 	defer eval.Catch(&err)
 	for _, v := range list {
 		for i := range v.Null {
-			if b := x.Scalar(eval.Cast(eval.Constant(v.Type, v.Value(i)), t)).Value(0); b != nil && len(b) < row.MaxKeyBytes/16 {
+			if b := valueAs(x, t, v, i); b != nil && len(b) < row.MaxKeyBytes/16 {
 				values = append(values, b)
 			} else if b != nil {
 				return nil, row.ErrTooLarge
@@ -273,4 +295,13 @@ func keyValues(x *eval.Run, t *types.Type, list ...*eval.Vector) (values [][]byt
 	}
 	slices.SortFunc(values, bytes.Compare)
 	return slices.CompactFunc(values, bytes.Equal), nil
+}
+
+// valueAs returns value i of a vector in a type, or fails.
+func valueAs(x *eval.Run, t *types.Type, v *eval.Vector, i int) []byte {
+	b := v.Value(i)
+	if len(b) > 0 && v.Type.Equal(t) {
+		return b
+	}
+	return x.Scalar(eval.Cast(eval.Constant(v.Type, b), t)).Value(0)
 }

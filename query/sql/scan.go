@@ -31,6 +31,7 @@ type Scan struct {
 
 	schema       string                  // of Table, as the session calls it
 	sought       map[string]*eval.Vector // values of columns that a join has found
+	chosen       *Keys                   // the reads for sought, or nil
 	sorted       []*sortedIndex
 	inOrder      *InOrder    // above it, or nil
 	lacksExpired string      // why the rollups of expired points cannot stand for them, if the query needs them

@@ -20,6 +20,8 @@ type sortedIndex struct {
 	where []*eval.Expr
 	// weak says that replicas may lack the entries of NULLs, and have those of mixed values. Only the first column counts.
 	weak bool
+	// whole is the access when no condition narrows the index.
+	whole *access
 }
 
 // sortedIndexes binds those of a scan's table that it may read.
@@ -28,6 +30,7 @@ func (b *binder) sortedIndexes(s *Scan, fields []field) (list []*sortedIndex) {
 	for _, index := range t.SortedIndexes() {
 		masked := slices.ContainsFunc(index.SortedBy(t), func(c *schema.Column) bool { return c.Mask != nil })
 		if x := (&sortedIndex{Sorted: plan.NewSorted(t, index, CompileFormula)}); x.Sorted != nil && !masked && b.bindParts(x, fields) == nil {
+			x.whole = &access{sortedIndex: x, uses: eval.ColumnsOf(x.where...), spans: anyParts}
 			list = append(list, x)
 		}
 	}
@@ -91,6 +94,7 @@ func (a *access) narrowness() int {
 // accesses returns those of the indexes that have all rows of the scan which meet its conditions and some further ones.
 func (s *Scan) accesses(x *eval.Run, further ...*eval.Expr) (list []*access) {
 	where := append(slices.Clip(s.Where), further...)
+	list = make([]*access, 0, len(s.sorted))
 	for _, index := range s.sorted {
 		if !slices.ContainsFunc(index.where, func(e *eval.Expr) bool { return !follows(x, e, where) }) {
 			if a := s.accessBy(x, index, where); !index.weak || a.notNull {
@@ -136,9 +140,14 @@ func failing(x *eval.Run, e *eval.Expr) *eval.Expr {
 	return eval.Form(eval.OpOr, boolean, eval.Form(opposite, boolean, e.Args...), eval.IsNull(e.Args[0]))
 }
 
+// The spans of what may follow the fixed parts of a term. Nobody may change them.
+var (
+	anyParts = []plan.Span{{From: []byte{0}, To: []byte{plan.AfterParts}}}
+	noParts  = []plan.Span{{To: []byte{0}}}
+)
+
 func (s *Scan) accessBy(x *eval.Run, index *sortedIndex, where []*eval.Expr) *access {
-	a, prefixes := &access{sortedIndex: index, uses: eval.ColumnsOf(index.where...)}, [][]byte{nil}
-	last := []plan.Span{{From: []byte{0}, To: []byte{plan.AfterParts}}}
+	a, prefixes, last := access{sortedIndex: index, uses: index.whole.uses}, [][]byte{nil}, anyParts
 	for i, e := range index.parts {
 		p := partBounds{x, &index.Parts[i], e}
 		spans, ok := p.ofAll(where)
@@ -147,10 +156,13 @@ func (s *Scan) accessBy(x *eval.Run, index *sortedIndex, where []*eval.Expr) *ac
 				spans, ok = intersect(spans, ok, found), true
 			}
 		}
+		if !ok && i == 0 {
+			return index.whole
+		}
 		if !ok || len(spans)*len(prefixes) > maxPartitions {
 			break
 		}
-		null := p.Append(nil, nil)
+		null := []byte{p.Null()}
 		hasNull := slices.ContainsFunc(spans, func(s plan.Span) bool { return bytes.Equal(s.From, null) })
 		a.uses, a.hasNull = a.uses.Or(e.Columns()), a.hasNull || hasNull
 		if index.weak || slices.ContainsFunc(spans, hasSeveral) {
@@ -166,7 +178,7 @@ func (s *Scan) accessBy(x *eval.Run, index *sortedIndex, where []*eval.Expr) *ac
 		prefixes, a.fixed = longer, i+1
 	}
 	if a.fixed == len(index.parts) {
-		last = []plan.Span{{To: []byte{0}}}
+		last = noParts
 	}
 	for _, prefix := range prefixes {
 		for _, one := range last {
@@ -176,7 +188,7 @@ func (s *Scan) accessBy(x *eval.Run, index *sortedIndex, where []*eval.Expr) *ac
 	if merged := unite(slices.Clone(a.spans)); len(merged) < len(a.spans) { // long values are cut to one term
 		a.spans = merged
 	}
-	return a
+	return new(a)
 }
 
 // hasSeveral reports whether a span of a part has more than one value.
@@ -184,9 +196,10 @@ func hasSeveral(s plan.Span) bool {
 	return len(s.To) != len(s.From)+1 || s.To[len(s.From)] != plan.AfterParts || !bytes.HasPrefix(s.To, s.From)
 }
 
-// unite sorts spans, and makes one of those that overlap.
+// unite sorts spans, and makes one of those that overlap. It reuses the list.
 func unite(spans []plan.Span) (out []plan.Span) {
 	slices.SortFunc(spans, func(a, b plan.Span) int { return bytes.Compare(a.From, b.From) })
+	out = spans[:0]
 	for _, s := range spans {
 		switch last := len(out) - 1; {
 		case s.IsEmpty():
@@ -280,8 +293,8 @@ func (p partBounds) of(e *eval.Expr) (spans []plan.Span, ok bool) {
 }
 
 func (p partBounds) point(value []byte) plan.Span {
-	from := p.Append(nil, value)
-	return plan.Span{From: from, To: append(slices.Clip(from), plan.AfterParts)}
+	to := append(p.Append(make([]byte, 0, len(value)+8), value), plan.AfterParts)
+	return plan.Span{From: slices.Clip(to[:len(to)-1]), To: to}
 }
 
 func (p partBounds) points(list ...*eval.Vector) (spans []plan.Span, ok bool) {
@@ -340,6 +353,9 @@ func follows(x *eval.Run, wanted *eval.Expr, where []*eval.Expr) (holds bool) {
 		return slices.ContainsFunc(where, func(e *eval.Expr) bool {
 			return (mirrored[e.Op] != "" || e.Op == eval.OpIn || e.Op == eval.OpInArray || e.Op == "like") && alike(e.Args[0], value)
 		})
+	}
+	if !wanted.Columns().In(eval.ColumnsOf(where...)) {
+		return false
 	}
 	defer eval.Catch(new(error))
 	known := wanted.Replace(func(column *eval.Expr) *eval.Expr {

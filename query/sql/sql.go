@@ -57,6 +57,10 @@ type Statement struct {
 	Pins  atomic.Bool
 
 	columns []*eval.Expr // all, by their numbers
+	layout  struct {
+		sync.Once
+		operators.Layout
+	}
 	origins struct {
 		sync.Once
 		list []Origin
@@ -81,6 +85,12 @@ func (s *Statement) TypesOf(columns eval.Set) (list []*types.Type) {
 		list = append(list, s.columns[c].Type)
 	}
 	return list
+}
+
+// Layout returns that of Root.
+func (s *Statement) Layout() operators.Layout {
+	s.layout.Do(func() { s.layout.Layout = operators.LayoutOf(s.Root) })
+	return s.layout.Layout
 }
 
 // Writes implements plan.SQL.

@@ -90,9 +90,12 @@ type indexState struct {
 
 // appendTerm appends the prefix that all entries of a value share.
 func (x *index) appendTerm(dst, value []byte) []byte {
-	var room [MaxTermBytes]byte
-	term := x.Term(room[:0], value)
-	return appendPrefix(dst, x.ID, vnodes.MinToken, term[:min(len(term), MaxTermBytes)])
+	// The term is encoded in dst's spare room, because an array that Term is given would be allocated.
+	const usualOverhead = 32 // of the prefix, and of the term beyond its value
+	dst = slices.Grow(dst, min(len(value), MaxTermBytes)+usualOverhead)
+	var term [MaxTermBytes]byte
+	n := copy(term[:], x.Term(dst[len(dst):], value))
+	return appendPrefix(dst, x.ID, vnodes.MinToken, term[:n])
 }
 
 // addEntries adds the entries of a row's cells, or of a partition's statics, to a batch. prefix is the partition's. key is scratch, which it gives back.

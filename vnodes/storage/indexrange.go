@@ -19,7 +19,9 @@ const maxRangeEntries = 20_000
 
 // between makes the matcher one of all terms in a range.
 func (m *matcher) between(b *Between) {
-	m.term, m.end = tableSpan(m.index.ID)
+	if b.Low == nil || b.High == nil {
+		m.term, m.end = tableSpan(m.index.ID)
+	}
 	if b.Low != nil {
 		m.term = m.index.appendTerm(nil, b.Low)
 	}
@@ -46,6 +48,17 @@ func (m *matcher) wants(term []byte) bool {
 	return bytes.Compare(term, m.term) >= 0 && bytes.Compare(term, m.end) < 0
 }
 
+// foundEntry is the key of an entry, and where its entryPlace begins.
+type foundEntry struct {
+	key     []byte
+	placeAt int
+}
+
+func (e foundEntry) place() []byte { return e.key[e.placeAt:] }
+
+// keysPerAllocation is how many keys of entries share their memory.
+const keysPerAllocation = 12
+
 // readTerms is readEntries of a range of terms, over a range of tokens.
 func (r *reader) readTerms(from source, t *table) error {
 	m := r.match
@@ -60,7 +73,8 @@ func (r *reader) readTerms(from source, t *table) error {
 	if r.resumed && !m.index.Static && bytes.Equal(r.lower, r.resumePrefix) {
 		first = slices.Concat(first, r.from)
 	}
-	var entries [][]byte
+	var entries []foundEntry
+	var room []byte // of their keys
 	seen, parts := 0, m.parts
 	if parts == nil {
 		parts = []termSpan{{m.term, m.end}}
@@ -69,7 +83,12 @@ func (r *reader) readTerms(from source, t *table) error {
 		ok := it.first(parts[i].from, parts[i].end)
 		for ; ok && seen < maxRangeEntries && bytes.Compare(it.key(), parts[i].end) < 0; ok = it.following() {
 			if place := entryPlace(it.key()); bytes.Compare(place, first) >= 0 && (len(end) == 0 || bytes.Compare(place, end) < 0) {
-				entries = append(entries, bytes.Clone(it.key()))
+				key := it.key()
+				if len(key) > len(room) {
+					room, entries = make([]byte, keysPerAllocation*len(key)), slices.Grow(entries, keysPerAllocation)
+				}
+				n := copy(room, key)
+				entries, room = append(entries, foundEntry{room[:n:n], n - len(place)}), room[n:]
 			}
 			seen++
 		}
@@ -81,17 +100,17 @@ func (r *reader) readTerms(from source, t *table) error {
 	if !m.walks {
 		return r.scanInsteadOf(entries)
 	}
-	slices.SortFunc(entries, func(a, b []byte) int { return bytes.Compare(entryPlace(a), entryPlace(b)) })
+	slices.SortFunc(entries, func(a, b foundEntry) int { return bytes.Compare(a.place(), b.place()) })
 	r.prefix = r.prefix[:0]
 	for i, entry := range entries {
-		found, again := m.found, i > 0 && bytes.Equal(entryPlace(entry), entryPlace(entries[i-1]))
+		found, again := m.found, i > 0 && bytes.Equal(entry.place(), entries[i-1].place())
 		if again {
-			m.doubt(entries[i-1], nil)
-		} else if err := cmp.Or(r.steps.Add(r.ctx, entryWork), r.readEntry(t, entryPlace(entry))); err != nil || r.stopped {
+			m.doubt(entries[i-1].key, nil)
+		} else if err := cmp.Or(r.steps.Add(r.ctx, entryWork), r.readEntry(t, entry.place())); err != nil || r.stopped {
 			return err
 		}
 		if m.found == found && len(r.spec.Slices) == 0 {
-			m.doubt(entry, nil)
+			m.doubt(entry.key, nil)
 		}
 	}
 	return nil
@@ -102,17 +121,17 @@ func entryPlace(entry []byte) []byte { return entry[splitKey(entry)+1:] }
 
 // scanInsteadOf scans the table, because a range of terms has too many entries. If most of those that it has passed are
 // stale, they go to the sweeper, so that later reads can use the index again.
-func (r *reader) scanInsteadOf(entries [][]byte) error {
+func (r *reader) scanInsteadOf(entries []foundEntry) error {
 	if err := r.readRange(); err != nil {
 		return err
 	}
 	if r.stopped {
 		end := slices.Concat(r.prefix[storageBytes:], r.stop.Clustering)
-		entries = slices.DeleteFunc(entries, func(entry []byte) bool { return bytes.Compare(entryPlace(entry), end) > 0 })
+		entries = slices.DeleteFunc(entries, func(entry foundEntry) bool { return bytes.Compare(entry.place(), end) > 0 })
 	}
 	if len(entries) > 2*r.match.found && len(r.spec.Slices) == 0 {
 		for _, entry := range entries {
-			r.match.doubt(entry, nil)
+			r.match.doubt(entry.key, nil)
 		}
 	}
 	return nil

@@ -96,7 +96,7 @@ func (m *matcher) passes(partition, clustering []byte, v row.View, now int64) bo
 
 // entryBound gives the place among a term's entries that a bound among the table's keys stands for.
 func (m *matcher) entryBound(bound []byte) []byte {
-	b := append(slices.Clone(m.term), markerRow)
+	b := append(append(make([]byte, 0, len(m.term)+len(bound)), m.term...), markerRow)
 	switch n := splitKey(bound); {
 	case len(bound) == storageBytes: // the end of the table
 		b[len(m.term)] = markerEnd

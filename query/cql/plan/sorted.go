@@ -86,15 +86,20 @@ var (
 	noSources = &Sources{Now: func() time.Time { return time.Time{} }} // the expressions of an index are immutable
 )
 
+// Null returns the encoding of NULL.
+func (p *Part) Null() byte {
+	if p.NullsFirst {
+		return nullsFirst
+	}
+	return nullsLast
+}
+
 // Append appends the encoding of a value.
 func (p *Part) Append(dst, value []byte) []byte {
 	t := p.Type
 	switch {
 	case value == nil || len(value) == 0 && !t.IsText() && t.Kind != types.Blob: // SQL takes CQL's empty value for NULL
-		if p.NullsFirst {
-			return append(dst, nullsFirst)
-		}
-		return append(dst, nullsLast)
+		return append(dst, p.Null())
 	case t.Kind == types.UUID:
 		t = types.BlobType
 	case t.Kind == types.Float && types.Float32(value) == 0, t.Kind == types.Double && types.Float64(value) == 0:

@@ -28,6 +28,9 @@ const (
 	pageBytes  = 1 << 20         // a page that reaches it ends early
 )
 
+// A result begins with usualValue bytes of room for each value of its first batch, and at most firstPageBytes.
+const usualValue, firstPageBytes = 16, 4 << 10
+
 type cursorID [16]byte
 
 // pageState names the node that keeps a result, for drivers ask any for the next page. Its bytes, big-endian:
@@ -163,6 +166,9 @@ func (c *cursor) serve() {
 	c.chargeStatement()
 	rows := budget.NewMeter(c.ctx, nil) // twice the largest page: it is copied when it grows
 	c.run(c.ctx, func(columns ...*eval.Vector) {
+		if page.Rows == nil {
+			page.Rows = make([]byte, 0, min(usualValue*len(columns)*len(columns[0].Null), firstPageBytes))
+		}
 		for i := range columns[0].Null {
 			if c.wanted > 0 && (page.RowCount == c.wanted || len(page.Rows) >= pageBytes) {
 				if !c.Writes() {

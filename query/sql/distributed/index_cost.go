@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/systables"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -30,20 +32,33 @@ func (q *query) IndexCost(t *schema.Table, leads []storage.Lead) float64 {
 			key = types.AppendElement(types.AppendElement(key, l.Between.Low), l.Between.High)
 		}
 	}
+	return remember(q, &q.shared.costs, string(key), func() float64 { return q.probe(t, probed, len(leads)) })
+}
+
+// KeysOf implements sql.Cluster.
+func (q *query) KeysOf(x *eval.Run, s *sql.Scan) *sql.Keys {
+	if x.Unbounded { // Keys.First depends on it
+		return s.ChooseKeys(x)
+	}
+	return remember(q, &q.shared.keys, s, func() *sql.Keys { return s.ChooseKeys(x) })
+}
+
+// remember returns the first value that was computed for a key of one of the maps in q.shared.
+func remember[K comparable, V any](q *query, m *map[K]V, key K, compute func() V) V {
 	q.shared.Lock()
-	cost, known := q.shared.costs[string(key)]
+	value, known := (*m)[key]
 	q.shared.Unlock()
 	if known {
-		return cost
+		return value
 	}
-	cost = q.probe(t, probed, len(leads))
+	value = compute() // which may read the disk
 	q.shared.Lock()
 	defer q.shared.Unlock()
-	if first, known := q.shared.costs[string(key)]; known {
+	if first, known := (*m)[key]; known {
 		return first
 	}
-	put(&q.shared.costs, string(key), cost)
-	return cost
+	put(m, key, value)
+	return value
 }
 
 // indexed is a Cluster with local indexes.

@@ -65,6 +65,7 @@ type query struct {
 	shared struct {
 		sync.Mutex
 		header *request
+		keys   map[*sql.Scan]*sql.Keys
 		costs  map[string]float64 // what IndexCost has answered
 	}
 
@@ -149,9 +150,9 @@ func (q *query) run(ctx context.Context, give func(columns ...*eval.Vector)) {
 	x.MaxCores, x.NewPace = q.workers.cores, func() eval.Pace { return newPace(sched.AsBulk(ctx)) }
 	rows := func() {
 		for b := range operators.RowsOf(x, q.Root, need) {
-			var columns []*eval.Vector
-			for _, c := range q.Columns {
-				columns = append(columns, b.Cols[c.Index])
+			columns := make([]*eval.Vector, len(q.Columns))
+			for i, c := range q.Columns {
+				columns[i] = b.Cols[c.Index]
 			}
 			if !q.Explain {
 				x.Pace.Wait(func() { give(q.forClient(columns)...) })

@@ -169,7 +169,7 @@ func (s *scan) there(ctx context.Context, n *vnodes.Node, t *task) (outcome, err
 		return outcome{}, nil
 	}
 	batches := eval.DecodeColumns(a.Rows, t.gives().List(), s.TypesOf(t.gives()))
-	return outcome{batches, a.Next, a.Read, a.Cached, a.Joined, a.Beside, a.Kept}, nil
+	return outcome{batches: batches, next: a.Next, read: a.Read, cached: a.Cached, joined: a.Joined, beside: a.Beside, kept: a.Kept}, nil
 }
 
 // gives says which columns a task's rows have.

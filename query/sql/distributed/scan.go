@@ -46,7 +46,8 @@ type task struct {
 	first  int         // if not 0, the scan ends once so many rows have met its conditions
 	nearby bool        // it is too little work to be sent elsewhere, if this node is an owner
 
-	replaces []task // see gathered
+	replaces []task     // see gathered
+	moreKeys [][][]byte // that follow key: see keyTasks
 }
 
 // outcome of a task.
@@ -55,6 +56,7 @@ type outcome struct {
 	next    []byte // After of the next task; nil: there is none
 	read    int    // rows
 	cached  bool
+	unread  [][][]byte // of the task's moreKeys
 
 	joined bool     // false: the task's join, if it has one, wasn't done, and nothing else counts
 	beside [][]byte // After of the next task's Join.Beside
@@ -94,7 +96,8 @@ func (q *query) newScan(node *sql.Scan, need eval.Set, where sql.Restriction) *s
 	return s
 }
 
-func (s *scan) selectors() (list []string) {
+func (s *scan) selectors() []string {
+	list := make([]string, 0, len(s.reads))
 	for _, c := range s.reads {
 		list = append(list, c.ID)
 	}
@@ -200,15 +203,25 @@ func (o *outcome) give(yield func(*eval.Batch) bool) bool {
 	return !slices.ContainsFunc(o.batches, func(b *eval.Batch) bool { return !yield(b) })
 }
 
+// begun is a task that is under way, or waits to be taken.
+type begun struct {
+	task
+	outcome
+	err    error
+	done   chan struct{} // closed when outcome and err are set; nil: the task ran on the scan's goroutine
+	memory budget.Meter
+}
+
+func (s *scan) perform(ctx context.Context, b *begun) {
+	b.err = s.guard(func() {
+		b.outcome = s.anywhere(s.classified(ctx), &b.task)
+		chargeOutcome(ctx, &b.memory, &b.outcome)
+	})
+}
+
 // each runs tasks and those that follow them, and reports whether all were taken. Outcomes are taken in the order of
 // their tasks, and a task begins only when one was taken: that is the back-pressure.
 func (s *scan) each(x *eval.Run, todo []task, complete func(*task), take func(*task, *outcome) bool) bool {
-	type begun struct {
-		task
-		outcome
-		done   chan error
-		memory budget.Meter
-	}
 	var queue []*begun
 	var all sync.WaitGroup
 	defer func() {
@@ -219,46 +232,49 @@ func (s *scan) each(x *eval.Run, todo []task, complete func(*task), take func(*t
 	}()
 	flow, end := s.watch()
 	defer end()
-	ctx, cancel := context.WithCancel(x.Ctx)
-	defer cancel()
+	ctx, most := x.Ctx, s.mostAhead(todo)
+	if most > 1 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		defer cancel()
+	}
 	s.known.Add(int64(len(todo)))
 	defer func() { s.known.Add(-int64(len(todo) + len(queue))) }()
-	most := s.mostAhead(todo)
 	for ahead := 1; len(todo)+len(queue) > 0; ahead = min(2*ahead, most) { // a LIMIT may need no more than the first
 		for ; len(todo) > 0 && len(queue) < ahead; todo = todo[1:] {
-			b := &begun{task: todo[0], done: make(chan error, 1)}
+			b := &begun{task: todo[0]}
 			complete(&b.task)
 			flow.direct(&b.task)
 			x.Pace.Rest()
 			queue = append(queue, b)
-			run := func() {
-				b.done <- s.guard(func() {
-					b.outcome = s.anywhere(s.classified(ctx), &b.task)
-					chargeOutcome(ctx, &b.memory, &b.outcome)
-				})
-			}
 			if len(queue) == 1 && (ahead == 1 || len(todo) == 1) { // nothing would run beside it
-				x.Pace.Wait(run)
+				x.Pace.Wait(func() { s.perform(ctx, b) })
 			} else {
-				all.Go(run)
+				b.done = make(chan struct{})
+				all.Go(func() { s.perform(ctx, b); close(b.done) })
 			}
 		}
 		b := queue[0]
 		queue = slices.Delete(queue, 0, 1)
-		var err error
-		if x.Pace.Wait(func() { err = <-b.done }); s.givesWay(&b.task, &b.outcome, err) {
+		if b.done != nil {
+			x.Pace.Wait(func() { <-b.done })
+		}
+		if s.givesWay(&b.task, &b.outcome, b.err) {
 			b.memory.Reset()
 			todo = b.replaces
 			s.known.Add(int64(len(todo) - 1))
 			continue
 		}
-		eval.Check(err)
+		eval.Check(b.err)
 		s.count(b.outcome)
 		more := flow.note(&b.task, &b.outcome) && take(&b.task, &b.outcome)
 		if b.memory.Reset(); !more {
 			return false
 		}
-		if b.next != nil {
+		if len(b.unread) > 0 {
+			b.key, b.moreKeys = b.unread[0], b.unread[1:]
+		}
+		if b.next != nil || len(b.unread) > 0 {
 			b.After, b.Join = b.next, b.Join.from(b.beside)
 			s.known.Add(1)
 			todo = append(todo, b.task)
@@ -275,10 +291,10 @@ func (q *query) classified(ctx context.Context) context.Context {
 	return ctx
 }
 
-// mostAhead returns how many tasks may be under way. A few reads by key on a sole node take less time than their goroutines.
+// mostAhead returns how many tasks may be under way.
 func (s *scan) mostAhead(todo []task) int {
 	nodes := len(s.Cluster.View().Ring.Nodes())
-	if nodes == 1 && len(todo) > 0 && len(todo) <= 2*maxAhead && len(todo[0].key) > 0 {
+	if len(todo) == 1 && todo[0].key != nil || nodes == 1 && len(todo) > 0 && len(todo) <= fewKeys && len(todo[0].key) > 0 {
 		return 1
 	}
 	return min(maxAhead, 2*s.workers.cores*nodes)
@@ -318,10 +334,7 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 			eval.Check(err)
 			q.warnings.add(warnings)
 		}
-		for _, key := range keys.Values {
-			list = append(list, task{key: append([][]byte{}, key...), first: keys.First, few: keys.First})
-		}
-		return list, keys.Restriction
+		return q.keyTasks(node, keys), keys.Restriction
 	}
 	if q.pinNextToo(); !q.exec.Guardrails().AllowFiltering {
 		eval.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
@@ -407,7 +420,7 @@ func (s *scan) here(ctx context.Context, t *task) (o outcome) {
 			return p.outcome
 		}
 		o = p.outcome
-		o.batches = operators.Collect(x, s.cutoff.Apply(s.node.Reduce(p.rows(t.Sieves))), t.Need)
+		o.batches = s.reduce(x, t, &p)
 		if p.release != nil {
 			p.release()
 		}
@@ -416,10 +429,25 @@ func (s *scan) here(ctx context.Context, t *task) (o outcome) {
 	return o
 }
 
+// fewRows are not worth a sort of their own page.
+const fewRows = 64
+
+// reduce applies the scan's conditions and its Reduction to a page. A few rows that stay on this node are only filtered.
+func (s *scan) reduce(x *eval.Run, t *task, p *page) []*eval.Batch {
+	if t.key == nil || p.batch == nil || p.read > fewRows || s.node.Group != nil || eval.AnyEffects(s.node.Where...) {
+		return operators.Collect(x, s.cutoff.Apply(s.node.Reduce(p.rows(t.Sieves))), t.Need)
+	}
+	if b := x.Where(s.node.Where, p.batch.Sifted(t.Sieves), t.Need); b.N > 0 {
+		return []*eval.Batch{b}
+	}
+	return nil
+}
+
 // page is what a task has read.
 type page struct {
 	outcome
-	rows func([]eval.Sieve) operators.Node // gives those that meet the scan's conditions
+	rows  func([]eval.Sieve) operators.Node // gives those that meet the scan's conditions
+	batch *eval.Batch                       // all of them, if the page is from pageOf
 
 	release func() // if not nil, it may be called when rows is no longer used
 }
@@ -433,7 +461,9 @@ func (s *scan) page(ctx context.Context, t *task) page {
 	} else if s.node.Past == nil { // the cache has only the present
 		p, cached = s.cachedPage(ctx, t)
 	}
-	if !cached {
+	if !cached && len(t.moreKeys) > 0 {
+		p = s.pageOfKeys(ctx, t)
+	} else if !cached {
 		values := t.key
 		if t.key == nil {
 			values = bounds(t.Range)
@@ -464,14 +494,14 @@ func (s *scan) readsLikeBefore() bool {
 // pageOf makes a page of rows whose columns are in the order of s.reads.
 func (s *scan) pageOf(read *eval.Batch, next []byte) page {
 	numbered := s.numbered(read)
-	return page{outcome: outcome{next: next, read: read.N}, rows: func(sieves []eval.Sieve) operators.Node {
+	return page{outcome: outcome{next: next, read: read.N}, batch: numbered, rows: func(sieves []eval.Sieve) operators.Node {
 		return &operators.Filter{Input: &operators.Constants{Batch: numbered.Sifted(sieves)}, Where: s.node.Where}
 	}}
 }
 
 // numbered gives the columns that are in the order of s.reads their numbers.
 func (s *scan) numbered(read *eval.Batch) *eval.Batch {
-	numbered := &eval.Batch{N: read.N}
+	numbered := eval.NewBatch(read.N, 0)
 	for i, c := range s.reads {
 		numbered.Put(c.Index, read.Cols[i])
 	}
@@ -512,7 +542,8 @@ func (s *scan) execute(ctx context.Context, x *exec.Executor, p *plan.Plan, para
 	return res
 }
 
-func (s *scan) typesOf(p *plan.Plan) (list []*types.Type) {
+func (s *scan) typesOf(p *plan.Plan) []*types.Type {
+	list := make([]*types.Type, 0, len(p.Columns))
 	for _, c := range p.Columns {
 		list = append(list, s.node.TypeOf(c))
 	}

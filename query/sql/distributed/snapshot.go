@@ -2,6 +2,7 @@ package distributed
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -44,6 +45,7 @@ type wholeReads struct {
 	inner      exec.Cluster              // the node's, or the statement's transaction
 	snapshot   *coordinator.SnapshotRead // nil: the statement tries to do without
 	repeatable bool                      // inner applies its transaction's snapshot
+	soleNode   bool                      // reads are function calls, which gain nothing from goroutines
 	failed     atomic.Bool               // the statement has to start again
 
 	narrow *narrowSnapshot // or nil; only without snapshot
@@ -122,26 +124,34 @@ func (w *wholeReads) confirm(ctx context.Context) error {
 		return w.giveUp()
 	}
 	var group errgroup.Group
-	for _, first := range reads {
-		group.Go(func() error {
-			r, same := first.request, make(chan bool, 1)
-			r.Level, r.IfSettled = consistency.Serial, true
-			w.clusterOf(r.Table).Read(ctx, &r, func(page []byte, err error) {
-				same <- err == nil && bytes.Equal(row.Comparable(page), row.Comparable(first.page))
-			})
-			now, exists := w.Catalog().TableByStorage(r.Table.Storage)
-			if !<-same || !exists || now.Epoch != r.Table.Epoch || w.isLockedByOther(r.Table) { // a large transaction has no round
-				return w.giveUp()
-			}
-			return nil
-		})
+	var err error
+	for i := 0; i < len(reads) && err == nil; i++ {
+		if w.soleNode {
+			err = w.repeat(ctx, &reads[i])
+		} else {
+			group.Go(func() error { return w.repeat(ctx, &reads[i]) })
+		}
 	}
-	err := group.Wait()
+	err = cmp.Or(err, group.Wait())
 	for i := 0; i < len(reads) && err != nil; i++ {
 		r := &reads[i].request
 		w.want(r.Table, r.Spec.Key)
 	}
 	return err
+}
+
+// repeat fails unless a second read finds the same rows, and no round in progress.
+func (w *wholeReads) repeat(ctx context.Context, first *unpinnedRead) error {
+	r, same := first.request, make(chan bool, 1)
+	r.Level, r.IfSettled = consistency.Serial, true
+	w.clusterOf(r.Table).Read(ctx, &r, func(page []byte, err error) {
+		same <- err == nil && bytes.Equal(row.Comparable(page), row.Comparable(first.page))
+	})
+	now, exists := w.Catalog().TableByStorage(r.Table.Storage)
+	if !<-same || !exists || now.Epoch != r.Table.Epoch || w.isLockedByOther(r.Table) { // a large transaction has no round
+		return w.giveUp()
+	}
+	return nil
 }
 
 func (w *wholeReads) isLockedByOther(t *schema.Table) bool {
@@ -171,7 +181,7 @@ func (q *query) readWhole(ctx context.Context, pins pinning) error {
 		weak && !repeatable && !q.Writes() {
 		return nil
 	}
-	q.whole = &wholeReads{Cluster: node, inner: q.scans.Cluster(), repeatable: repeatable}
+	q.whole = &wholeReads{Cluster: node, inner: q.scans.Cluster(), repeatable: repeatable, soleNode: q.alone()}
 	q.scans = q.scans.Around(q.whole)
 	publishing := func(t *schema.Table) bool { return node.Catalog().Publishing(t.Storage) }
 	// Starting again would repeat a function's effects, or the scan of another table.

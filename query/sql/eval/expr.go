@@ -183,10 +183,10 @@ func (e *Expr) replace(f func(*Expr) *Expr, done map[*Expr]*Expr) *Expr {
 }
 
 // Scalar gives the one value of an expression without columns.
-func (x *Run) Scalar(e *Expr) *Vector { return x.compute(e, noColumns) }
+func (x *Run) Scalar(e *Expr) *Vector { return x.compute(e, NoColumns) }
 
-// noColumns is one row without columns. Nobody may change it.
-var noColumns = &Batch{N: 1}
+// NoColumns is one row without columns. Nobody may change it.
+var NoColumns = &Batch{N: 1}
 
 // Eval returns the value of an expression for each row of a batch.
 func (x *Run) Eval(e *Expr, b *Batch) *Vector {

@@ -30,7 +30,8 @@ type side struct {
 	node    Node
 	columns eval.Set
 	outer   bool // its rows are given without a partner too
-	next    func() (*eval.Batch, bool)
+	need    eval.Set
+	pull    func() (*eval.Batch, bool) // nil until next is called
 	stop    func()
 	ended   bool
 	seeks   bool         // see Seeker
@@ -40,15 +41,22 @@ type side struct {
 }
 
 func newSide(x *eval.Run, n Node, need eval.Set) *side {
-	s := &side{buffer: newBuffer(x), node: n, columns: Outputs(n)}
+	s := &side{buffer: newBuffer(x), node: n, columns: layoutOf(x).outputs(n)}
 	if t, ok := n.(*table); ok {
-		s.shared, s.memory, s.n, s.ended, s.stop = t, *t.rows, t.rows.N, true, func() {}
+		s.shared, s.memory, s.n, s.ended = t, *t.rows, t.rows.N, true
 		return s
 	}
-	s.seeks = seeks(x, n)
-	rows := RowsOf(x, n, need)
-	s.next, s.stop = iter.Pull(func(yield func(*eval.Batch) bool) { eval.GrowStack(); rows(yield) })
+	s.seeks, s.need = seeks(x, n), need
 	return s
+}
+
+// next returns the side's next batch. A side that a seek replaces before this call never needs a coroutine.
+func (s *side) next() (*eval.Batch, bool) {
+	if s.pull == nil {
+		rows := RowsOf(s.Run, s.node, s.need)
+		s.pull, s.stop = iter.Pull(func(yield func(*eval.Batch) bool) { eval.GrowStack(); rows(yield) })
+	}
+	return s.pull()
 }
 
 // seeks reports whether a tree begins with rows that take no scan.
@@ -63,7 +71,9 @@ func seeks(x *eval.Run, n Node) bool {
 }
 
 func (s *side) close() {
-	s.stop()
+	if s.stop != nil {
+		s.stop()
+	}
 	handDown(s.Run, s.node, nil)
 	s.drop()
 	s.forget()
@@ -110,7 +120,11 @@ func (s *side) stream(yield func(*eval.Batch) bool) {
 			return
 		}
 	}
-	s.drop()
+	if s.drop(); s.pull == nil && s.seeks { // nothing was read yet, so nothing has to be suspended
+		s.pull = func() (*eval.Batch, bool) { return nil, false }
+		RowsOf(s.Run, s.node, s.need)(yield)
+		return
+	}
 	for b, ok := s.next(); ok && yield(b); {
 		b, ok = s.next()
 	}

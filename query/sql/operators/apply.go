@@ -42,7 +42,7 @@ func (p *Apply) wanted() eval.Set { return eval.ColumnsOf(p.Value, p.Number) }
 func (p *Apply) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	a := eval.Account{Run: x}
 	defer a.Free()
-	input := RowsOf(x, p.Input, below(p, need))
+	input := RowsOf(x, p.Input, below(x, p, need))
 	if p.Domain == nil {
 		var all *answers
 		input(func(b *eval.Batch) bool {
@@ -59,7 +59,7 @@ func (p *Apply) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	held, domain := newBuffer(x), newBuffer(x)
 	defer func() { held.drop(); domain.drop() }()
 	flush := func() bool {
-		stateOf(x).kept[p.Domain] = domain
+		keptBy(x)[p.Domain] = domain
 		var all *answers
 		if domain.n > 0 {
 			all = p.ask(x, keys.len(), &a)

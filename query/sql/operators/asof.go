@@ -39,13 +39,13 @@ func (j *AsOfJoin) order(side int) (order []eval.Order) {
 // Rows implements Node.
 func (j *AsOfJoin) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	order, wanted := j.order(0), need.And(Outputs(j.Right)).List()
-	right := collect(x, RowsOf(x, &Sort{Input: j.Right, Order: j.order(1)}, below(j, need)))
+	right := collect(x, RowsOf(x, &Sort{Input: j.Right, Order: j.order(1)}, below(x, j, need)))
 	defer right.drop()
 	if right.n == 0 && !j.Outer {
 		return
 	}
 	m := &merge{rows: right, order: j.order(1), takesEqual: j.Nearest.Op == ">=" || j.Nearest.Op == "<="}
-	for b := range RowsOf(x, &Sort{Input: j.Left, Order: order}, below(j, need)) {
+	for b := range RowsOf(x, &Sort{Input: j.Left, Order: order}, below(x, j, need)) {
 		keys, partners := x.EvalAll(eval.KeysOf(order), b), &eval.Batch{N: b.N}
 		for _, c := range wanted {
 			partners.Put(c, eval.Nulls(j.Column(c).Type, b.N))

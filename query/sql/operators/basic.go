@@ -28,7 +28,7 @@ func (f *Filter) Shape() Shape {
 
 // Rows implements Node.
 func (f *Filter) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
-	rows := inStepsFor(x, f.Where, RowsOf(x, f.Input, below(f, need)))
+	rows := inStepsFor(x, f.Where, RowsOf(x, f.Input, below(x, f, need)))
 	rows(func(b *eval.Batch) bool { return yield(x.Where(f.Where, b, need)) })
 }
 
@@ -121,10 +121,10 @@ func (s *Shared) Shape() Shape {
 
 // Rows implements Node.
 func (s *Shared) Rows(x *eval.Run, _ eval.Set, yield func(*eval.Batch) bool) {
-	if stateOf(x).kept[s] == nil {
-		stateOf(x).kept[s] = collect(x, rebatched(x, RowsOf(x, s.Input, s.Columns)))
+	if keptBy(x)[s] == nil {
+		keptBy(x)[s] = collect(x, rebatched(x, RowsOf(x, s.Input, s.Columns)))
 	}
-	stateOf(x).kept[s].rows(yield)
+	keptBy(x)[s].rows(yield)
 }
 
 // Given are rows that an operator further up provides: Apply or Recursion.
@@ -138,7 +138,7 @@ func (g *Given) Shape() Shape { return Shape{Name: g.Name, Makes: g.Columns} }
 
 // Rows implements Node.
 func (g *Given) Rows(x *eval.Run, _ eval.Set, yield func(*eval.Batch) bool) {
-	stateOf(x).kept[g].rows(yield)
+	keptBy(x)[g].rows(yield)
 }
 
 // MaxRounds bounds the rounds of a recursion.
@@ -176,7 +176,7 @@ func (r *Recursion) Rows(x *eval.Run, _ eval.Set, yield func(*eval.Batch) bool) 
 			return
 		}
 		last.drop()
-		last, made, stateOf(x).kept[r.Last] = made, newBuffer(x), made
+		last, made, keptBy(x)[r.Last] = made, newBuffer(x), made
 	}
 	eval.Failf("WITH RECURSIVE did not finish within %d iterations", MaxRounds)
 }

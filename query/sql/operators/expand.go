@@ -52,7 +52,7 @@ func (e *Expand) newExpansion() *expansion {
 
 // Rows implements Node.
 func (e *Expand) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
-	RowsOf(x, e.Input, below(e, need))(func(b *eval.Batch) bool {
+	RowsOf(x, e.Input, below(x, e, need))(func(b *eval.Batch) bool {
 		var args [][]*eval.Vector
 		for _, g := range e.Calls {
 			args = append(args, x.EvalAll(g.Args, b))

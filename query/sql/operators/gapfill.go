@@ -60,7 +60,7 @@ func (g *GapFill) span(x *eval.Run, of eval.Buckets) span {
 
 // Rows implements Node.
 func (g *GapFill) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
-	need = below(g, need).And(Outputs(g))
+	need = below(x, g, need).And(Outputs(g))
 	var zone *eval.Vector
 	if g.Zone != nil {
 		zone = x.Scalar(g.Zone)

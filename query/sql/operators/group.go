@@ -63,7 +63,7 @@ func (g *Group) input(x *eval.Run, need eval.Set) eval.Rows {
 	if k, ok := g.Input.(*Block); ok && x.Cores() == 1 && fault.PackedGroups.Take() {
 		return func(yield func(*eval.Batch) bool) { k.packed().ScanPacked(x, k.Where, k.Sieves, yield) }
 	}
-	return RowsOf(x, g.Input, below(g, need))
+	return RowsOf(x, g.Input, below(x, g, need))
 }
 
 // groups are those that are in memory, and the rows of the others.

@@ -59,11 +59,11 @@ func (j *Join) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 func (j *Join) Offer(x *eval.Run, need eval.Set, take func([]Input) bool, yield func(*eval.Batch) bool) {
 	var sides []*side
 	for _, in := range j.Inputs {
-		s := newSide(x, in, below(j, need))
+		s := newSide(x, in, below(x, j, need))
 		defer s.close()
 		sides = append(sides, s)
 	}
-	largest := raceSides(x, sides, j.On, below(j, need), j.streams, take)
+	largest := raceSides(x, sides, j.On, below(x, j, need), j.streams, take)
 	sides = slices.DeleteFunc(sides, func(s *side) bool { return s == largest })
 	if largest == nil || slices.ContainsFunc(sides, func(s *side) bool { return s.n == 0 }) {
 		return
@@ -176,12 +176,12 @@ func (j *OuterJoin) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) boo
 
 // Offer implements Joiner.
 func (j *OuterJoin) Offer(x *eval.Run, need eval.Set, take func([]Input) bool, yield func(*eval.Batch) bool) {
-	probe, build := newSide(x, j.Left, below(j, need)), newSide(x, j.Right, below(j, need))
+	probe, build := newSide(x, j.Left, below(x, j, need)), newSide(x, j.Right, below(x, j, need))
 	defer probe.close()
 	defer build.close()
 	probe.outer, build.outer = j.Kind != Semi, j.Full
 	swapped := false
-	switch raceSides(x, []*side{probe, build}, j.On, below(j, need), j.streams, take) {
+	switch raceSides(x, []*side{probe, build}, j.On, below(x, j, need), j.streams, take) {
 	case nil:
 		return
 	case build:

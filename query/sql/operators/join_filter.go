@@ -23,9 +23,13 @@ func passedOn(n Node) Node {
 	switch n := n.(type) {
 	case *Apply:
 		return n.Input
-	case *Filter, *Project:
-		if s := n.Shape(); !slices.ContainsFunc(s.Exprs, (*eval.Expr).Volatile) {
-			return *s.Inputs[0]
+	case *Filter:
+		if !slices.ContainsFunc(n.Where, (*eval.Expr).Volatile) {
+			return n.Input
+		}
+	case *Project:
+		if !slices.ContainsFunc(n.Exprs, (*eval.Expr).Volatile) {
+			return n.Input
 		}
 	}
 	return nil

@@ -45,14 +45,14 @@ func (l *Lateral) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool)
 		a.Free()
 		rows.drop()
 		domain.drop()
-		delete(stateOf(x).kept, held)
+		delete(keptBy(x), held)
 		keys, rows, domain = index{}, newBuffer(x), newBuffer(x)
 	}
 	defer reset()
 	flush := func() bool {
 		defer reset()
 		a.Free()
-		keys, stateOf(x).kept[held], stateOf(x).kept[l.Domain] = index{}, rows, domain
+		keys, keptBy(x)[held], keptBy(x)[l.Domain] = index{}, rows, domain
 		for b := range RowsOf(x, join, need) {
 			if !yield(b) {
 				return false
@@ -60,7 +60,7 @@ func (l *Lateral) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool)
 		}
 		return true
 	}
-	for b := range RowsOf(x, l.Input, below(l, need)) {
+	for b := range RowsOf(x, l.Input, below(x, l, need)) {
 		numbers, fresh := keys.add(eval.ByForm(x.EvalAll(l.Outer, b)), b.N, &a)
 		numbered := b.Only(held.Columns)
 		numbered.Put(l.InputNumber.Index, vectorOf(numbers))

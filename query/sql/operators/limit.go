@@ -35,7 +35,7 @@ const unlimited = math.MaxInt / 4
 
 // countOf evaluates a number of rows.
 func countOf(x *eval.Run, e *eval.Expr, absent int) int {
-	return countIn(x, &eval.Batch{N: 1}, e, absent)
+	return countIn(x, eval.NoColumns, e, absent)
 }
 
 // countIn evaluates a number of rows for a batch of one row.
@@ -54,7 +54,7 @@ func countIn(x *eval.Run, b *eval.Batch, e *eval.Expr, absent int) int {
 }
 
 func (l *Limit) bounds(x *eval.Run) (from, to int) {
-	if from, to = l.boundsIn(x, &eval.Batch{N: 1}); l.Slack > 0 && x.Unbounded {
+	if from, to = l.boundsIn(x, eval.NoColumns); l.Slack > 0 && x.Unbounded {
 		return from, unlimited
 	}
 	return from, min(to+l.Slack, unlimited)
@@ -83,12 +83,16 @@ func (l *Limit) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 			return
 		}
 	}
+	if !varies && len(l.Per) == 0 && l.Ties == nil {
+		between(RowsOf(x, l.Input, need), fixed.from, fixed.to, yield)
+		return
+	}
 	var keys index
 	var quotas []quota
 	var key []byte
 	a := eval.Account{Run: x}
 	defer a.Free()
-	RowsOf(x, l.Input, below(l, need))(func(b *eval.Batch) bool {
+	RowsOf(x, l.Input, below(x, l, need))(func(b *eval.Batch) bool {
 		numbers, fresh := keys.add(x.EvalAll(l.Per, b), b.N, &a)
 		a.Grow(quotaBytes * len(fresh))
 		for _, i := range fresh {
@@ -116,6 +120,18 @@ func (l *Limit) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 			}
 		}
 		return yield(b.Pick(rows)) && (len(l.Per) > 0 || quotas[0].seen < quotas[0].to || tied)
+	})
+}
+
+// between gives the rows at the positions [from, to).
+func between(rows eval.Rows, from, to int, yield func(*eval.Batch) bool) {
+	seen := 0
+	rows(func(b *eval.Batch) bool {
+		first, end := min(max(from-seen, 0), b.N), min(to-seen, b.N)
+		if seen += b.N; end-first < b.N {
+			b = b.Pick(eval.UpTo(end)[first:]) // a slice would keep all rows in memory
+		}
+		return yield(b) && seen < to
 	})
 }
 

@@ -31,23 +31,3 @@ type Shape struct {
 
 // Uses are the columns that an operator itself looks at.
 func (s Shape) Uses() eval.Set { return s.Reads.Or(eval.ColumnsOf(s.Exprs...)) }
-
-// Outputs are the columns that an operator can give.
-func Outputs(n Node) eval.Set {
-	s := n.Shape()
-	out := s.Makes
-	if !s.Closed {
-		for _, in := range s.Inputs {
-			out = out.Or(Outputs(*in))
-		}
-	}
-	return out.Without(s.Hides)
-}
-
-// below is what an operator needs of its inputs.
-func below(n Node, need eval.Set) eval.Set {
-	if p, ok := n.(*Project); ok {
-		return p.below(need)
-	}
-	return need.Or(n.Shape().Uses())
-}

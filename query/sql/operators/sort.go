@@ -62,11 +62,15 @@ func (s *Sort) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 		}
 	}
 	seen := 0
-	for b := range RowsOf(x, s.Input, below(s, need)) {
+	for b := range RowsOf(x, s.Input, below(x, s, need)) {
 		// The first rows are taken in small pieces, each of which rules out most of the next.
 		for at := 0; at < b.N; {
 			n := min(b.N-at, max(2*top+1, 3*seen))
-			take(b.Slice(at, at+n))
+			if n == b.N {
+				take(b)
+			} else {
+				take(b.Slice(at, at+n))
+			}
 			at, seen = at+n, seen+n
 		}
 	}

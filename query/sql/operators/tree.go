@@ -23,9 +23,20 @@ func stateOf(x *eval.Run) *runState {
 	s, ok := x.Operators.(*runState)
 	if !ok {
 		s = &runState{}
-		x.Operators = s
+		if x.Operators = s; x.Analyze {
+			s.stats = map[Node]*stat{}
+		}
 	}
 	return s
+}
+
+// keptBy returns the rows that the operators of a run leave for each other.
+func keptBy(x *eval.Run) map[any]*buffer {
+	s := stateOf(x)
+	if s.kept == nil {
+		s.kept = map[any]*buffer{}
+	}
+	return s.kept
 }
 
 // stat is what EXPLAIN ANALYZE shows of an operator.
@@ -42,24 +53,22 @@ type Substituter interface {
 
 // RowsOf runs an operator, and gives exactly those of the needed columns that it has.
 func RowsOf(x *eval.Run, n Node, need eval.Set) eval.Rows {
-	if s := stateOf(x); s.kept == nil {
-		s.kept, s.stats = map[any]*buffer{}, map[Node]*stat{}
+	return func(yield func(*eval.Batch) bool) { runNode(x, n, need.And(layoutOf(x).outputs(n)), yield) }
+}
+
+func runNode(x *eval.Run, n Node, need eval.Set, consumer func(*eval.Batch) bool) {
+	if x.Analyze {
+		var end func()
+		consumer, end = measured(x, n, consumer)
+		defer end()
 	}
-	need = need.And(Outputs(n))
-	return func(yield func(*eval.Batch) bool) {
-		if x.Analyze {
-			var end func()
-			yield, end = measured(x, n, yield)
-			defer end()
-		}
-		runs := n
-		if s, ok := x.Source.(Substituter); ok {
-			runs = s.Substitute(n)
-		}
-		runs.Rows(x, need, func(b *eval.Batch) bool {
-			return x.Deliver(b.Only(need), yield)
-		})
+	runs, yield := n, consumer
+	if s, ok := x.Source.(Substituter); ok {
+		runs = s.Substitute(n)
 	}
+	runs.Rows(x, need, func(b *eval.Batch) bool {
+		return x.Deliver(b.Only(need), yield)
+	})
 }
 
 // measured counts an operator's rows, and the time that isn't its consumer's.
@@ -103,7 +112,7 @@ func Explain(x *eval.Run, root Node, need eval.Set) (lines []string) {
 		if seen[n] {
 			return
 		}
-		seen[n], need = true, below(n, need)
+		seen[n], need = true, below(x, n, need)
 		for _, in := range s.Inputs {
 			walk(*in, need, depth)
 		}

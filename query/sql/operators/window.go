@@ -51,7 +51,7 @@ func (w *Window) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) 
 		held.Append(rest, &a)
 		return more
 	}
-	for b := range RowsOf(x, &Sort{Input: w.Input, Order: slices.Concat(apart, w.Order)}, below(w, need)) {
+	for b := range RowsOf(x, &Sort{Input: w.Input, Order: slices.Concat(apart, w.Order)}, below(x, w, need)) {
 		keys := x.EvalAll(w.Partition, b)
 		for i := range b.N {
 			if i > 0 && eval.CompareRows(apart, keys, i-1, keys, i) != 0 ||
