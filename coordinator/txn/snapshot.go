@@ -202,9 +202,14 @@ func snapshotMessage(v *view.View, id message.SnapshotID, step message.SnapshotS
 
 // step sends a message to Nodes, and leaves those in Nodes that have done it. It returns their highest answer.
 func (s *Snapshot) step(ctx context.Context, r *SnapshotRequest, m *message.SnapshotMessage, timeout time.Duration) (highest int64, err error) {
+	if len(s.asked) == 1 && s.Has(s.c.Self) && m.Step != message.StepCut {
+		if ctx.Err() != nil {
+			return 0, context.Cause(ctx)
+		}
+		return s.stepHere(m)
+	}
 	to := slices.DeleteFunc(slices.Clone(s.asked), func(n *vnodes.Node) bool { return !s.Has(n.ID) })
 	distance := s.c.Links.Farthest(s.View.Ring, to)
-	m.Here = len(to) == 1 && to[0].ID == s.c.Self && r.Pinned == nil
 	answers := make(chan roundAnswer[int64], len(to))
 	for _, n := range to {
 		s.c.sendSnapshot(n, m, timeout+timeoutTrips*distance, func(stamp int64, err error) { answers <- roundAnswer[int64]{n, stamp, err} })
@@ -235,6 +240,21 @@ func (s *Snapshot) step(ctx context.Context, r *SnapshotRequest, m *message.Snap
 		}
 	}
 	return highest, err
+}
+
+// stepHere is step as a function call, when no other node takes part. Only a cut can answer later than its call returns.
+func (s *Snapshot) stepHere(m *message.SnapshotMessage) (highest int64, _ error) {
+	var answer roundAnswer[int64]
+	m.Here = true
+	s.c.Local.Snapshot(m, time.Time{}, func(stamp int64, err error) { answer.reply, answer.err = stamp, err })
+	if answer.err == nil {
+		return answer.reply, nil
+	}
+	s.Nodes = nil
+	if epoch, ok := message.Moved(answer.err); ok {
+		return 0, &ringMoved{s.asked[0], epoch}
+	}
+	return 0, nil
 }
 
 // suffices reports whether Nodes has a quorum for all that may be read.

@@ -22,7 +22,7 @@ type TablePartition struct {
 func (r *SnapshotRequest) replicas(v *view.View) (nodes []*vnodes.Node) {
 	tables := storagesOf(r.Tables)
 	switch {
-	case r.All || r.Pinned != nil:
+	case r.All || r.Pinned != nil || len(v.Ring.Nodes()) == 1:
 		return counting(v, tables, v.Ring.Nodes())
 	case len(r.Partitions) == 0:
 		return replicasOf(v, tables)
