@@ -26,6 +26,9 @@ type Index struct {
 	Term func(dst, value []byte) []byte
 	// Values gives what a row is found by at a time, where that is not the one cell of Column.
 	Values func(key, clustering []byte, v row.View, now int64) [][]byte
+	// OnlyValue, unless it is nil, is Values for an index with at most one value at any time but row.Ever. It builds the
+	// value in room, and returns nil for none.
+	OnlyValue func(room, key, clustering []byte, v row.View, now int64) []byte
 	// ReadsRows says that Values needs the whole row, and not only what a write has of it (indexrows.go).
 	ReadsRows bool
 	// Decides, unless it is nil, reports a write that leaves its row with the write's own term, or one that has its entry already.

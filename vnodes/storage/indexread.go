@@ -37,6 +37,7 @@ type matcher struct {
 	sieve  *sieve   // nil: each entry's row is read
 	slots  []uint16 // in inDoubt, of the partitions that entries led to
 	room   []byte   // scratch
+	value  []byte   // likewise
 	found  int      // rows that passed
 	stale  []entry  // those that led to no such row
 }
@@ -85,7 +86,13 @@ func (m *matcher) inDoubt(d *inDoubt) bool {
 // passes reports whether a row has the value.
 func (m *matcher) passes(partition, clustering []byte, v row.View, now int64) bool {
 	var one [1][]byte
-	for _, value := range m.index.values(one[:0], partition, clustering, v, now) {
+	values := one[:0]
+	if only := m.index.OnlyValue; only == nil || now == ever {
+		values = m.index.values(values, partition, clustering, v, now)
+	} else if m.value = only(m.value, partition, clustering, v, now); m.value != nil {
+		values = append(values, m.value)
+	}
+	for _, value := range values {
 		if m.room = m.index.appendTerm(m.room[:0], value); m.wants(m.room) {
 			m.found++
 			return true

@@ -188,7 +188,7 @@ func (s Span) has(term []byte) bool {
 
 // Has reports whether a row is among them at a time.
 func (t *Terms) Has(key, clustering []byte, v row.View, now int64) bool {
-	term := t.Index.termAt(key, clustering, v, now)
+	term := t.Index.termAt(make([]byte, 0, 2*usualTerm), key, clustering, v, now)
 	if term == nil || t.Parts == nil {
 		return term != nil && t.has(term)
 	}
@@ -217,6 +217,7 @@ func (s *Sorted) Stored() storage.Index {
 	same := func(dst, term []byte) []byte { return append(dst, term...) }
 	return storage.Index{
 		ID: s.Storage, Table: s.Table.Storage, Term: same, Values: s.termsAt, ReadsRows: len(s.regulars) > 0, Decides: s.decides,
+		OnlyValue: s.termAt,
 	}
 }
 
@@ -232,7 +233,7 @@ func (s *Sorted) decides(fragment row.View) bool {
 // termsAt returns a row's term at a time, if it has one. For row.Ever it returns all that it has while its values expire.
 func (s *Sorted) termsAt(key, clustering []byte, v row.View, now int64) (terms [][]byte) {
 	add := func(now int64) {
-		if term := s.termAt(key, clustering, v, now); term != nil {
+		if term := s.termAt(nil, key, clustering, v, now); term != nil {
 			terms = append(terms, term)
 		}
 	}
@@ -245,8 +246,8 @@ func (s *Sorted) termsAt(key, clustering []byte, v row.View, now int64) (terms [
 	return terms
 }
 
-// termAt returns a row's term at a time, or nil. A value that cannot be computed counts as NULL.
-func (s *Sorted) termAt(key, clustering []byte, v row.View, now int64) []byte {
+// termAt returns a row's term at a time in room, or nil. A value that cannot be computed counts as NULL.
+func (s *Sorted) termAt(room, key, clustering []byte, v row.View, now int64) []byte {
 	if len(v) == 0 {
 		return nil
 	}
@@ -264,19 +265,24 @@ func (s *Sorted) termAt(key, clustering []byte, v row.View, now int64) []byte {
 			return nil
 		}
 	}
-	term, _ := s.TermOf(&r)
+	term, _ := s.termOf(room, &r)
 	return term
 }
 
 // TermOf returns a row's term, or nil if it has no entry. It also returns the first error of an expression. It has no
 // memory limit, so that all replicas agree: the write, or CREATE INDEX, has evaluated the expressions within its own.
-func (s *Sorted) TermOf(r *Row) (term []byte, failed error) {
+func (s *Sorted) TermOf(r *Row) (term []byte, failed error) { return s.termOf(nil, r) }
+
+// usualTerm is the room that a term begins with, in bytes.
+const usualTerm = 32
+
+func (s *Sorted) termOf(room []byte, r *Row) (term []byte, failed error) {
 	if s.where != nil {
 		if holds, err := s.where.Eval(new(*r), noSources, nil); err != nil || len(holds) == 0 || holds[0] == 0 {
 			return nil, err
 		}
 	}
-	term = make([]byte, 0, 32)
+	term = slices.Grow(room[:0], usualTerm)
 	for i := range s.Parts {
 		p := &s.Parts[i]
 		if p.Column != nil {
