@@ -253,14 +253,15 @@ var arrayOIDs = map[uint32]uint32{
 }
 
 // ElementOID returns the OID of the elements of a PostgreSQL array type, or 0.
-func ElementOID(array uint32) uint32 {
-	for element, oid := range arrayOIDs {
-		if oid == array {
-			return element
-		}
+func ElementOID(array uint32) uint32 { return elementOIDs[array] }
+
+var elementOIDs = func() map[uint32]uint32 {
+	inverse := map[uint32]uint32{}
+	for element, array := range arrayOIDs {
+		inverse[array] = element
 	}
-	return 0
-}
+	return inverse
+}()
 
 // postgresArrayOf is PostgresTypeOf for an array of scalars, and nil for other types.
 func postgresArrayOf(t *types.Type) *PostgresType {

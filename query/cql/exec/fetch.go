@@ -34,7 +34,9 @@ func (w *walk) begin(spec *storage.ReadSpec) (r reading) {
 	req := coordinator.ReadRequest{Level: w.r.params.Level, Table: w.sel.Table, Spec: *spec, Trace: w.r.trace, Statement: w.r.statement()}
 	req.LiveOnly, req.Reduction = w.liveOnly(), w.reduction
 	req.Waits = w.r.params.Waits && w.ahead == nil && w.shards == nil
-	if w.sel.Sort == nil { // else the rows' keys are looked at when all pages were read
+	// SQL's first page by key or index is usually small. A quorum or a transaction would not use its room, which is then lost.
+	small := req.Waits && spec.After == nil && w.r.params.RowBytes == 0
+	if w.sel.Sort == nil && !small { // with Sort, the rows' keys are looked at when all pages were read
 		if r.in = w.r.x.rooms.take(spec, w.r.params.RowBytes); r.in != nil {
 			req.Room = r.in.bytes
 		}
