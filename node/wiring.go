@@ -228,6 +228,7 @@ func (n *Node) extendCoordinator() {
 	core := n.coordinator
 	n.index, n.hot = index.New(core), hot.New(core)
 	n.txn = txn.New(core, n.replica.Acceptor, n.index)
+	n.txn.DiskStalled = func() bool { return n.cluster.health.Stalled(n.cluster.self) }
 	core.Serial, core.Indexes, core.Relief = n.txn, n.index, n.hot
 	n.replica.Revoke = n.hot.Revoke
 	n.cluster.coordinator, n.cluster.txn = core, n.txn

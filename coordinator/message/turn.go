@@ -62,5 +62,5 @@ func (m *TurnMessage) Name() string { return PartitionName(m.Storage, m.Key) }
 
 // PartitionName returns a map key for a partition of a table.
 func PartitionName(id row.StorageID, key []byte) string {
-	return string(binary.LittleEndian.AppendUint32(nil, uint32(id))) + string(key)
+	return string(binary.LittleEndian.AppendUint32(make([]byte, 0, 4), uint32(id))) + string(key)
 }

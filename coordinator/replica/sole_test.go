@@ -197,3 +197,18 @@ func TestASlowBatchOfASoleReplicaIsOpen(t *testing.T) {
 		m.want(-1, 1)
 	})
 }
+
+func TestAStalledDiskDoesNotHoldATransaction(t *testing.T) {
+	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
+		m := c.nodes[0]
+		m.txn.DiskStalled = func() bool { return true }
+		m.watchBatches().refuse = func([]row.Mutation) error {
+			time.Sleep(time.Minute)
+			return storage.ErrFailStop
+		}
+		begun := time.Now()
+		if err := m.transact(c.transfer("a", "b")); !txn.OutcomeUnknown(err) || time.Since(begun) >= time.Minute {
+			t.Errorf("the client gets %v after %v", err, time.Since(begun))
+		}
+	})
+}

@@ -194,7 +194,7 @@ func (x *exchange) send() {
 // inline returns the context in which the local replica may run a step on the caller's goroutine. It is nil if the step
 // is long, or if the disk could hold the caller beyond its deadline.
 func (p *proposer) inline(partitions int) context.Context {
-	if partitions > maxInline || p.c.Links.Health.Unhealthy(p.c.Self) {
+	if partitions > maxInline || p.c.DiskStalled != nil && p.c.DiskStalled() {
 		return nil
 	}
 	return p.ctx

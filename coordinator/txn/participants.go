@@ -23,6 +23,7 @@ type participant struct {
 	proposer
 	request ConditionalRequest
 	reads   []*sliceRead
+	first   sliceRead // the memory of reads[0]
 
 	// Of the round under way.
 	prepared bool
@@ -37,8 +38,21 @@ type participant struct {
 	lost     bool   // another round was in the way
 }
 
+// spareParticipants has zeroed participants. Messages and callbacks may outlive a transaction, so they must not point
+// into a participant.
+var spareParticipants = sync.Pool{New: func() any { return new(participant) }}
+
+// releaseParticipants follows the last use of the transactor.
+func (t *transactor) releaseParticipants() {
+	for _, p := range t.parts[:min(len(t.parts), fewParticipants)] {
+		*p = participant{}
+		spareParticipants.Put(p)
+	}
+}
+
 func (c *Coordinator) newParticipant(base *proposer, at Partition, trace [16]byte) *participant {
-	p := &participant{proposer: *base}
+	p := spareParticipants.Get().(*participant)
+	p.proposer = *base
 	p.request = ConditionalRequest{Serial: consistency.Serial, Level: consistency.Quorum, Table: at.Table, Trace: trace,
 		Spec: storage.ReadSpec{Storage: at.Table.Storage, Token: at.Token, Key: at.Key, Slices: noRows}}
 	p.c, p.r, p.name = c, &p.request, message.PartitionName(at.Table.Storage, at.Key)

@@ -122,6 +122,7 @@ func (c *Coordinator) Transact(ctx context.Context, r *Request) error {
 		own.Transaction, err = true, &own
 	}
 	t.count(err)
+	t.releaseParticipants()
 	if err == nil {
 		err = t.verdict
 	}

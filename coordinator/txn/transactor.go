@@ -134,7 +134,11 @@ func (t *transactor) addRead(read *Read, count int) (*sliceRead, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &sliceRead{of: p, rows: lowestLimit(s.RowLimit, s.PartitionRows)}
+	r := &p.first
+	if len(p.reads) > 0 {
+		r = new(sliceRead)
+	}
+	r.of, r.rows = p, lowestLimit(s.RowLimit, s.PartitionRows)
 	r.spec = storage.ReadSpec{Storage: p.r.Spec.Storage, Token: s.Token, Key: p.r.Spec.Key, Slices: s.Slices, NoRows: s.NoRows,
 		Reverse: s.Reverse, After: s.After, Now: s.Now, RowLimit: r.rows, ByteLimit: message.MaxTransactionBytes / max(count, 16)}
 	p.reads, t.reads = append(p.reads, r), append(t.reads, r)

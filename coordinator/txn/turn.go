@@ -87,9 +87,10 @@ func (p *proposer) queue(ifFree bool) (leave func()) {
 		<-answered // whose turn it is, or that nobody can say: then the request goes on without
 		return func() {
 			m.Leave = true
-			send(time.Second+p.distance, func(wanted []byte, _ error) { // if it gets lost the turn ends by itself
+			late := &proposer{c: p.c, name: p.name, distance: p.distance} // the answer may outlive p
+			send(time.Second+p.distance, func(wanted []byte, _ error) {   // if it gets lost the turn ends by itself
 				if len(wanted) > 0 {
-					p.noteRival()
+					late.noteRival()
 				}
 			})
 		}

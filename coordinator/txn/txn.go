@@ -69,7 +69,10 @@ type EntryWriter interface {
 // Coordinator runs one node's LWTs and transactions, and recovers those of other nodes. Its methods block.
 type Coordinator struct {
 	*coordinator.Options
-	Local   Replica
+	Local Replica
+	// DiskStalled reports whether this node's disk hangs. It may be nil.
+	DiskStalled func() bool
+
 	core    Core
 	entries EntryWriter
 	heat    *pressure.Watchers

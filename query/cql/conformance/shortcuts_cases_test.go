@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // expect checks the rows of a statement, separated by spaces, or a part of its error.
@@ -91,4 +92,25 @@ func (c *comparison) indexedVectors() {
 		c.compare(&s, mix)
 	}
 	c.must("DROP TABLE t")
+}
+
+// soleReplica runs the same LWTs on two tables, of which one gets the usual steps of a round.
+func (c *comparison) soleReplica() {
+	c.must("CREATE TABLE alone (k int PRIMARY KEY, v int)")
+	c.must("CREATE TABLE stepwise (k int PRIMARY KEY, v int)")
+	forms := []string{
+		"INSERT INTO %s (k, v) VALUES (%d, %d) IF NOT EXISTS",
+		"UPDATE %s SET v = 1 WHERE k = %d IF v = %d",
+		"DELETE FROM %s WHERE k = %d IF v = %d",
+	}
+	mix := rand.New(rand.NewPCG(c.seed, 2))
+	for range 100 {
+		form, k, v := forms[mix.IntN(len(forms))], mix.IntN(3), mix.IntN(3)
+		run := func(table string, off ...*fault.Shortcut) []string {
+			return c.without(off, trial{Step: Step{Statement: fmt.Sprintf(form, table, k, v)}, level: consistency.Quorum})
+		}
+		if got, want := run("alone"), run("stepwise", fault.SoleReplica); !slices.Equal(got, want) {
+			c.t.Fatalf("seed %d: %s with %d and %d: got %v, want %v", c.seed, form, k, v, got, want)
+		}
+	}
 }

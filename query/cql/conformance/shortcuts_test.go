@@ -66,6 +66,7 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 	c.differingReplicas(true)
 	c.seriesScans(0)
 	c.nodes = single
+	c.soleReplica()
 	c.seriesScans(1)
 	c.indexedVectors()
 	taken := map[string]int64{}
