@@ -63,7 +63,7 @@ func TestLockAndFormat(t *testing.T) {
 	check(t, e.Close())
 	check(t, os.Remove(filepath.Join(dir, witnessFile))) // or a damaged format file is written again
 	path := filepath.Join(dir, formatFile)
-	for text, want := range map[string]error{"nodedb storage 5\n": ErrTooNew, "nodedb storage x": ErrCorrupt, "": ErrCorrupt, "storage": ErrCorrupt} {
+	for text, want := range map[string]error{"nodedb storage 6\n": ErrTooNew, "nodedb storage x": ErrCorrupt, "": ErrCorrupt, "storage": ErrCorrupt} {
 		check(t, os.WriteFile(path, []byte(text), 0o644))
 		if _, err := Open(Options{Dir: dir}); !errors.Is(err, want) || !strings.Contains(err.Error(), path) {
 			t.Errorf("format file %q: Open gave %v, want %v", text, err, want)
