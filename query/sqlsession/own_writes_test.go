@@ -94,7 +94,7 @@ func TestStatementsDoNotGrowWithTheirTransaction(t *testing.T) {
 	costsAfter := func(first, last int) (costs []uint64) {
 		c.must(fmt.Sprintf(`INSERT INTO users SELECT g, 'e' || g, g FROM generate_series(%[1]d, %[2]d) g;
 			INSERT INTO posts SELECT 1, g, 0 FROM generate_series(%[1]d, %[2]d) g;
-			UPDATE pairs SET b = 1 WHERE id BETWEEN %[1]d AND %[2]d`, first, last))
+			UPDATE pairs SET b = id %% 2 WHERE id BETWEEN %[1]d AND %[2]d`, first, last))
 		for _, script := range scripts {
 			costs = append(costs, c.allocatedBy(script))
 		}
@@ -156,6 +156,30 @@ func TestATransactionSeesWhatCommitsWouldHaveLeft(t *testing.T) {
 				}
 			}
 			inside.must("COMMIT")
+		}
+	}
+}
+
+func TestEachKindOfIndexFindsBufferedWrites(t *testing.T) {
+	e := startShop(t).Nodes[0].Engine()
+	c := connect(t, e, "shop")
+	c.must(`CREATE TABLE pairs (k text PRIMARY KEY, a int, b int); INSERT INTO pairs VALUES ('x', 1, 1);
+		BEGIN; UPDATE pairs SET b = 2 WHERE k = 'x'`)
+	connect(t, e, "shop").must("CREATE INDEX ON pairs (a, b)") // the write has only one of its columns
+	c.want("SELECT k FROM pairs WHERE a = 1 AND b = 2", "x")
+
+	c = connectAs(t, e, "", dialect.Client{Interface: dialect.Shell})
+	c.must(`CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
+		CREATE TABLE ks.t (k text PRIMARY KEY, n int, g int, tags set<int>);
+		CREATE INDEX ON ks.t (n) USING 'sai'; CREATE INDEX ON ks.t (g) USING 'global'; CREATE INDEX ON ks.t (tags);
+		INSERT INTO ks.t (k, n, g, tags) VALUES ('x', 1, 1, {1});
+		BEGIN; UPDATE ks.t SET n = 2, g = 2, tags = tags + {2} WHERE k = 'x'`)
+	for where, want := range map[string]string{
+		"n = 2": "x", "n >= 2": "x", "n < 2": "SELECT", "g = 2": "x", "g IN (0, 2)": "x", "g = 1": "SELECT",
+		"tags CONTAINS 1": "x", "tags CONTAINS 2": "x",
+	} {
+		if got := c.must("SELECT k FROM ks.t WHERE " + where); got != want {
+			t.Errorf("%s: got %s, want %s", where, got, want)
 		}
 	}
 }
