@@ -48,7 +48,7 @@ func (e *Engine) GetSystem(key string) ([]byte, error) {
 	}
 }
 
-func (e *Engine) getSystem(key string) ([]byte, error) {
+func (e *engineCore) getSystem(key string) ([]byte, error) {
 	value, closer, err := e.db.Get(appendSystemKey(nil, spaceSystem, key))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
@@ -86,7 +86,7 @@ func (e *Engine) PutSystem(pairs ...Pair) error {
 }
 
 // systemBatch returns a batch of system entries.
-func (e *Engine) systemBatch(pairs []Pair) (*pebble.Batch, error) {
+func (e *engineCore) systemBatch(pairs []Pair) (*pebble.Batch, error) {
 	size := 0
 	for i := range pairs {
 		size += len(pairs[i].Key) + len(pairs[i].Value)

@@ -31,7 +31,7 @@ func (e *Engine) StartPutSystem(pairs []Pair, done func(error)) {
 }
 
 // PutSystemUnsynced is PutSystem without a sync. A crash may lose the entries, unless a later write was synced.
-func (e *Engine) PutSystemUnsynced(pairs []Pair) error {
+func (e *engineCore) PutSystemUnsynced(pairs []Pair) error {
 	if err := e.enter(); err != nil {
 		return err
 	}
