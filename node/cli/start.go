@@ -147,6 +147,7 @@ func runNode(cfg *config.Config, fs disk.FS, printPorts bool) error {
 		Progress:      func(line string) { logger.Info(line) },
 		Administrator: func(name, password string) { showAdministrator(cfg, name, password) },
 	}
+	o.Host.EagerBlobBytes, _ = strconv.Atoi(os.Getenv("TEST_NODEDB_BLOB_BYTES")) // for tests of real processes; 0 if unset
 	for {
 		err := serveNode(ctx, cancel, o, printPorts)
 		if !errors.Is(err, node.ErrRestart) {

@@ -18,10 +18,11 @@ var storeTables = map[row.StorageID]storage.TableKind{1: storage.OnDisk, 2: stor
 
 func openStore(fs disk.FS) (*storage.Engine, error) {
 	e, err := storage.Open(storage.Options{
-		FS: fs, Dir: dataDir + "/store", CacheBytes: 8 << 20, RowBytes: -1, Fatal: func(error) {},
+		FS: fs, Dir: dataDir + "/store", CacheBytes: 8 << 20, RowBytes: -1, Fatal: func(error) {}, EagerBlobBytes: 512,
 	})
 	if err == nil {
 		_ = e.SetTables(storeTables, 2) // if the engine has stopped, the reads say so
+		e.AllowRowBlobs()
 	}
 	return e, err
 }

@@ -38,6 +38,10 @@ const (
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	// The nodes keep their larger rows in blob files, as they would in large tables.
+	if err := os.Setenv("TEST_NODEDB_BLOB_BYTES", "48"); err != nil {
+		panic(err)
+	}
 	if *binary != "" {
 		os.Exit(m.Run())
 	}

@@ -124,6 +124,26 @@ func TestTwoDamagedReplicasHealWithoutARestart(t *testing.T) {
 	})
 }
 
+// The second position is the footer, which costs all rows of the file.
+func TestRowsInADamagedBlobFileHeal(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	for _, at := range []float64{0.5, 1} {
+		tell(t, 3, 1, func(s story) {
+			s.blobBytes = smallBlobBytes
+			s.reconfigure(withoutRepair)
+			s.fillCold()
+			s.reconfigure(withoutRepair)
+			s.flipLargest(1, damage.Blob, at)
+			s.wantThrough(3, consistency.All, "SELECT count(v) FROM check.cold", fmt.Sprint(coldRows))
+			time.Sleep(noticed)
+			if s.metric(1, "damage_files_total") != 1 {
+				s.t.Error("the running process did not find one damaged file")
+			}
+			s.aloneHas(1, "SELECT p FROM check.cold", coldRows)
+		})
+	}
+}
+
 // Both replicas of a quorum lose the whole range, and the third has missed the write.
 func TestHealingKeepsWritesThatOnlyDamagedReplicasHave(t *testing.T) {
 	tell(t, 3, 1, func(s story) {

@@ -107,6 +107,9 @@ func (m *machine) turnOn() {
 	})
 }
 
+// smallBlobBytes divides the small rows of a simulation between blob files and SSTables.
+const smallBlobBytes = 32
+
 // options are those of the product's own start.
 func (l *life) options() node.Options {
 	w := l.m.w
@@ -114,7 +117,7 @@ func (l *life) options() node.Options {
 		Config: l.m.config(), FS: l.fs, Logger: w.logger(l.m.i, l.number), Release: "sim", Progress: func(text string) { w.logger(l.m.i, l.number).Info(text) }, Fatal: l.fatal,
 		Host: node.Host{
 			FileBytes: 512 << (l.m.i % 3 * 3), MinStoredRows: 1, HeadBytes: 8 << 10 << (l.m.i % 3 * 3),
-			ObjectChunkBytes: objectChunkBytes,
+			ObjectChunkBytes: objectChunkBytes, EagerBlobBytes: l.m.i % 2 * w.blobBytes,
 
 			Transport: l.listen, Membership: l.join, Listen: l.listenForClients, Lookup: l.lookup,
 			Process: func() (cpuSeconds, residentBytes float64) { return 0, 64 << 20 }, // the real ones differ from run to run

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
-// flipBit damages an SSTable of a running node, and waits until the node has healed by itself.
+// flipBit damages an SSTable or a blob file of a running node, and waits until the node has healed by itself.
 func (r *productRun) flipBit(s productStep) stepOutcome {
 	r.deliverHints()
 	r.withdrawWish()
@@ -24,12 +24,13 @@ func (r *productRun) flipBit(s productStep) stepOutcome {
 	m := r.nodes.all[i].machine
 	r.admin(i, "POST /v1/flush")
 	kept := m.files(damage.SnapshotFile) // hard links, which the model expects to stay sound
-	files := slices.DeleteFunc(m.files(damage.SSTable), func(f damage.File) bool {
+	files := slices.DeleteFunc(append(m.files(damage.SSTable), m.files(damage.Blob)...), func(f damage.File) bool {
 		return slices.ContainsFunc(kept, func(k damage.File) bool { return path.Base(k.Path) == path.Base(f.Path) })
 	})
 	if len(files) < 2 {
 		return stepSkipped
 	}
+	slices.SortFunc(files, func(a, b damage.File) int { return strings.Compare(a.Path, b.Path) })
 	file := files[len(files)-1] // a flush writes the system entries first, and then the rows
 	if s.text("file") == "older" {
 		file = files[len(files)-2]

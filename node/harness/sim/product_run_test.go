@@ -131,6 +131,7 @@ var quietNetwork = simnet.Faults{MinDelay: 100 * time.Microsecond, MaxDelay: 2 *
 func newProductWorld(seed uint64) *world {
 	f := &family{name: "product", faults: func(*rand.Rand, *conf) []*fault { return nil }}
 	w := newWorld(scenario{seed: seed, family: f}, *traced != "")
+	w.blobBytes = smallBlobBytes
 	w.machines = nil
 	w.conf.tokens = make([]int, firstLargeNode+largeClusterSize)
 	w.net.SetFaults(quietNetwork)

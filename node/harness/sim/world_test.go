@@ -76,6 +76,8 @@ type world struct {
 
 	// configure changes a machine's settings each time its node starts; nil: they are conf's.
 	configure func(*machine, *config.Config)
+	// blobBytes is the size from which on machines with odd numbers keep rows in blob files; 0: they keep none there.
+	blobBytes int
 	// resolve returns the numbers of the addresses that a name has for a machine; nil: no name resolves.
 	resolve func(m *machine, name string) []int
 	// ports are the CQL and HTTP ports of the nodes, for clients that connect in memory.
@@ -97,6 +99,7 @@ func simulate(t *testing.T, s scenario, logs bool) *report {
 	var out *report
 	synctest.Test(t, func(*testing.T) {
 		w := newWorld(s, logs)
+		w.blobBytes = smallBlobBytes
 		w.run()
 		out = w.report()
 	})
