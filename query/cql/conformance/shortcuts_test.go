@@ -62,6 +62,7 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 	c.pointBatches()
 	c.rangeTombstones()
 	c.sortedIndexes()
+	c.oneRowWrites()
 	c.differingReplicas(false)
 	c.differingReplicas(true)
 	c.seriesScans(0)

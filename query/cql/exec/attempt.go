@@ -33,8 +33,8 @@ func (e *Effects) Note(err error) {
 	if e == nil {
 		return
 	}
-	refused := errors.As(err, new(*coordinator.Unavailable)) || errors.As(err, new(*coordinator.Overloaded)) ||
-		errors.As(err, new(*coordinator.ClockSkew)) || errors.As(err, new(*view.SchemaChanged))
+	refused := err != nil && (errors.As(err, new(*coordinator.Unavailable)) || errors.As(err, new(*coordinator.Overloaded)) ||
+		errors.As(err, new(*coordinator.ClockSkew)) || errors.As(err, new(*view.SchemaChanged)))
 	if !refused {
 		e.some.Store(true)
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -201,16 +200,11 @@ func (c *rowChange) locate() (read txn.Read, err error) {
 	return read, nil
 }
 
-// rowTrier is a Buffered that can lock a row before the statement has looked for it.
-type rowTrier interface {
-	TryRow(t *schema.Table, token vnodes.Token, key, clustering []byte) bool
-}
-
 // find reports whether an unread row has to be decided. A statement waits, or is refused, only for a row that meets its
 // conditions. So it reads the row first, unless it can write at once.
 func (c *rowChange) find(ctx context.Context, read *txn.Read, allowed bool) (bool, error) {
 	r, b := &c.r, c.r.x.cluster.(Buffered)
-	if t, ok := b.(rowTrier); ok && allowed && !c.table.ReadOnly && t.TryRow(c.table, c.partition.Token, c.partition.Key, c.row) {
+	if allowed && !c.table.ReadOnly && b.TryRow(c.table, c.partition.Token, c.partition.Key, c.row) {
 		return true, nil
 	}
 	ask := &coordinator.ReadRequest{Level: r.params.Level, Table: c.table, Spec: read.Spec, Waits: true}

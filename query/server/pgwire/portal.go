@@ -136,24 +136,31 @@ type portals struct {
 	memory *budget.Account
 	byName map[string]*portal
 	opened int64
-	closed *portal // the last reusable one that the message at hand has closed, or nil
-	spare  *portal // an empty one, or nil
+	closed []*portal // reusable ones that the message at hand has closed
+	spare  []*portal // empty ones
 }
+
+// sparePortals are enough for a client that uses only the unnamed portal: the new one opens before the old one closes.
+const sparePortals = 2
 
 // blank returns an empty portal.
 func (ps *portals) blank() (p *portal) {
-	if p, ps.spare = ps.spare, nil; p == nil {
-		p = new(portal)
+	last := len(ps.spare) - 1
+	if last < 0 {
+		return new(portal)
 	}
+	p = ps.spare[last]
+	ps.spare = slices.Delete(ps.spare, last, last+1)
 	return p
 }
 
 // recycle runs between two messages.
 func (ps *portals) recycle() {
-	if p := ps.closed; p != nil {
+	for _, p := range ps.closed {
 		*p = portal{formats: p.formats[:0]}
-		ps.closed, ps.spare = nil, p
+		ps.spare = append(ps.spare, p)
 	}
+	ps.closed = slices.Delete(ps.closed, 0, len(ps.closed))
 }
 
 // leavesNothing reports whether a statement keeps no reference to its portal. A cursor does, and CQL may read ahead.
@@ -210,8 +217,8 @@ func (ps *portals) close(name string) {
 	if p := ps.byName[name]; p != nil {
 		ps.engine.Abandon(p.params.PageState)
 		ps.memory.Release(p.retained)
-		if p.sees.Release(); p.reusable {
-			ps.closed = p
+		if p.sees.Release(); p.reusable && len(ps.closed)+len(ps.spare) < sparePortals {
+			ps.closed = append(ps.closed, p)
 		}
 	}
 	delete(ps.byName, name)

@@ -74,11 +74,7 @@ func encodeIn(v *eval.Vector, i int, format int16, style textStyle) ([]byte, err
 		}
 		return types.AppendUint32(nil, uint32(v.I[i])), nil
 	case oid == pgtype.NumericOID:
-		var n pgtype.Numeric
-		if err := n.Scan(v.Text(i)); err != nil {
-			return nil, err
-		}
-		return pgtype.NumericCodec{}.PlanEncode(nil, oid, pgproto3.BinaryFormat, n).Encode(n, nil)
+		return encodeNumeric(v.Text(i))
 	}
 	return v.Value(i), nil
 }

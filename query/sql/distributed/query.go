@@ -89,7 +89,9 @@ type query struct {
 }
 
 func (r *Runner) newQuery(p *plan.Plan, t terms) *query {
-	return &query{Runner: r, plan: p, Statement: p.Body.(*sql.Statement), terms: t, begun: time.Now(), exec: r.exec, scans: r.scans}
+	q := spareQueries.Get().(*query)
+	*q = query{Runner: r, plan: p, Statement: p.Body.(*sql.Statement), terms: t, begun: time.Now(), exec: r.exec, scans: r.scans}
+	return q
 }
 
 // put sets an entry of a map that may be nil. Most queries need none of their maps.
@@ -134,11 +136,13 @@ func (q *query) within(b exec.Buffered, d exec.Draft) {
 func (q *query) newRun(ctx context.Context) *eval.Run {
 	eval.GrowStack()
 	now := cmp.Or(q.terms.Micros, 1000*q.terms.Millis)
-	return &eval.Run{
+	x := spareRuns.Get().(*eval.Run)
+	*x = eval.Run{
 		Now: time.UnixMicro(now), Began: time.UnixMicro(cmp.Or(q.terms.Began, now)),
 		Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Session: q.plan.Settings,
 		Backend: q.backend, Source: q, Host: q, Analyze: q.Analyze, Pace: paceOf(ctx), Unbounded: q.unbounded,
 	}
+	return x
 }
 
 // run gives the result, batch by batch, with its columns in their order.

@@ -31,7 +31,7 @@ func Rewritten(shared *schema.Catalog, planned *schema.Table) bool {
 // checkRewritten fails if the query's snapshot, or else its reads so far, may not fit the schema of its plan.
 func (q *query) checkRewritten() error {
 	for _, s := range q.Scans {
-		if t := s.Table; s.Past == nil && Rewritten(q.whole.Catalog(), t) {
+		if t := s.Table; s.Past == nil && Rewritten(q.Runner.exec.Cluster().Catalog(), t) {
 			return wire.Errorf(wire.CodeInvalid, "could not serialize access: table %s.%s was dropped, truncated or rewritten "+
 				"while it was read. Run the transaction again", t.Keyspace, t.Name).WithState("40001")
 		}

@@ -2,6 +2,7 @@ package distributed
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -35,13 +36,17 @@ func (q *query) isOneWrite(params *exec.Params) (key [][]byte, ok bool) {
 	return key, fault.OneWrite.Take()
 }
 
-// writeOne runs a statement for which isOneWrite is true.
+// Only writeOne puts anything back: it has no tasks that could outlive it.
+var (
+	spareQueries = sync.Pool{New: func() any { return new(query) }}
+	spareRuns    = sync.Pool{New: func() any { return new(eval.Run) }}
+)
+
+// writeOne runs a statement for which isOneWrite is true. The caller must not use the query afterwards.
 func (q *query) writeOne(ctx context.Context, key [][]byte) (*exec.Result, error) {
 	limited := &lazyTimeout{Context: ctx, begun: q.begun, timeout: q.Timeout}
 	defer limited.stop()
 	x, res := q.newRun(limited), &exec.Result{}
-	defer x.Close()
-	defer x.Pace.End()
 	err := q.guard(func() {
 		q.runWrite(limited, x, func() {
 			one := q.Statement.Write.One
@@ -50,11 +55,15 @@ func (q *query) writeOne(ctx context.Context, key [][]byte) (*exec.Result, error
 			q.answerOne(x, row, q.writeRow(x, row, key), res)
 		})
 	})
-	if err != nil {
+	x.Pace.End()
+	if x.Close(); err != nil {
 		return nil, err
 	}
 	q.writer.Release()
-	q.writer, res.Warnings = nil, q.takeWarnings()
+	res.Warnings = q.takeWarnings()
+	*q, *x = query{}, eval.Run{}
+	spareQueries.Put(q)
+	spareRuns.Put(x)
 	return res, nil
 }
 
@@ -86,6 +95,9 @@ func (q *query) writeRow(x *eval.Run, row *eval.Batch, key [][]byte) bool {
 	}
 	c := &rowChange{Write: w, x: x, input: row, key: key, need: w.One.Returned}
 	written := c.run(q.writer, exec.RowChange{Unread: w.Blind == nil})
+	if written == nil { // no commit checks that the row still had the labels of the plan
+		eval.Check(q.checkRewritten())
+	}
 	for i, value := range written {
 		if e := w.Current[i]; c.need.Has(e.Index) {
 			x.Reserve(2 * len(value))
