@@ -161,36 +161,36 @@ func (c *conditional) run() (*Result, error) {
 
 // play has the coordinator play the rounds.
 func (c *conditional) play(decide func(page []byte, stamp int64) (*row.Mutation, error)) error {
-	if err := c.r.checkRoundLevels(); err != nil {
+	if err := checkRoundLevels(c.r); err != nil {
 		return err
 	}
 	if c.r.x.Catalog().Current(c.table).Transactional() {
 		return c.playInRound(decide)
 	}
-	return c.r.playPlain(txn.Read{Table: c.table, Spec: c.spec()}, decide)
+	return playPlain(c.r, txn.Read{Table: c.table, Spec: c.spec()}, decide)
 }
 
 // playPlain runs a lightweight transaction on a table that is not transactional.
-func (r *request) playPlain(read txn.Read, decide func(page []byte, stamp int64) (*row.Mutation, error)) error {
+func playPlain(r *request, read txn.Read, decide func(page []byte, stamp int64) (*row.Mutation, error)) error {
 	return r.x.cluster.Conditional(r.ctx, &txn.ConditionalRequest{
-		Serial: r.serialLevel(), Level: r.params.Level, Table: read.Table, Spec: read.Spec, Trace: r.trace,
+		Serial: r.params.serialLevel(), Level: r.params.Level, Table: read.Table, Spec: read.Spec, Trace: r.trace,
 		Plain: true, Decide: decide,
 	})
 }
 
-func (r *request) serialLevel() consistency.Level {
-	if r.params.Serial == consistency.Any { // nobody said
+func (p *Params) serialLevel() consistency.Level {
+	if p.Serial == consistency.Any { // nobody said
 		return consistency.Serial
 	}
-	return r.params.Serial
+	return p.Serial
 }
 
 // checkRoundLevels checks the consistency levels of a lightweight transaction.
-func (r *request) checkRoundLevels() error {
+func checkRoundLevels(r *request) error {
 	if err := checkCommitLevel(r.params.Level); err != nil {
 		return err
 	}
-	if !r.serialLevel().IsSerial() {
+	if !r.params.serialLevel().IsSerial() {
 		return invalid("Invalid consistency for conditional update. Must be one of SERIAL or LOCAL_SERIAL")
 	}
 	return r.guardWriteLevel()

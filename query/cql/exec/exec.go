@@ -292,7 +292,7 @@ func (x *Executor) Catalog() *schema.Catalog {
 func (x *Executor) Run(ctx context.Context, p *plan.Plan, params *Params) (*Result, error) {
 	r := x.newRequest(ctx, p, params)
 	if sel, ok := p.Body.(*plan.Select); ok && sel.OneRow() { // it reads nothing ahead
-		defer r.release()
+		defer releaseRequest(r)
 	} else {
 		defer r.closeMemory()
 	}
@@ -339,15 +339,15 @@ type request struct {
 
 var requests = sync.Pool{New: func() any { return new(request) }}
 
-// newRequest returns a request. The caller ends it with release or closeMemory.
+// newRequest returns a request. The caller ends it with releaseRequest or closeMemory.
 func (x *Executor) newRequest(ctx context.Context, p *plan.Plan, params *Params) *request {
 	r := requests.Get().(*request)
 	r.x, r.ctx, r.plan, r.params = x, ctx, p, params
 	return r
 }
 
-// release is closeMemory for a request that nothing refers to any more.
-func (r *request) release() {
+// releaseRequest is closeMemory for a request that nothing refers to any more.
+func releaseRequest(r *request) {
 	r.closeMemory()
 	*r = request{}
 	requests.Put(r)

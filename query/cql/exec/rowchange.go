@@ -155,7 +155,7 @@ func (c *rowChange) run(statement context.Context) error {
 	if err != nil {
 		return err
 	}
-	refusal := r.checkRoundLevels()
+	refusal := checkRoundLevels(r)
 	if c.Unread {
 		if found, err := c.find(statement, &read, refusal == nil); err != nil || !found {
 			return err
@@ -165,7 +165,7 @@ func (c *rowChange) run(statement context.Context) error {
 		return refusal
 	}
 	if !r.x.Catalog().Current(c.table).Transactional() {
-		return r.playPlain(read, c.decidePlain)
+		return playPlain(r, read, c.decidePlain)
 	}
 	// All values are bind parameters, so the evaluation has no results of functions to remember.
 	c.evaluation = evaluation{marks: [3]int{2: len(r.warnings)}, sources: r.x.sources}

@@ -103,7 +103,7 @@ func (w *RowWriter) Release() {
 // Default evaluates an expression of plan.DefaultOf.
 func (w *RowWriter) Default(e *plan.Expr) ([]byte, error) {
 	r := w.x.newRequest(w.ctx, nil, &w.params)
-	defer r.release()
+	defer releaseRequest(r)
 	r.openMemory()
 	r.env.Sources, r.env.Now = &w.x.sources, w.x.cluster.Seconds()
 	return e.Eval(&r.env)
@@ -229,7 +229,7 @@ func (w *RowWriter) deliver(next rowRequest) {
 		w.failure.CompareAndSwap(nil, new(w.rowsError(err)))
 		return
 	}
-	r.release()
+	releaseRequest(r)
 }
 
 // checkPlanned stops a statement whose table was altered before it sends more rows. The coordinator would refuse them,
