@@ -90,7 +90,7 @@ func (s *ownSystem) disk(context.Context, string, string) (sum int64, err error)
 		return 0, err
 	}
 	err = filepath.WalkDir(s.dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || filepath.Ext(path) != ".sst" {
+		if err != nil || filepath.Ext(path) != ".sst" && filepath.Ext(path) != ".blob" {
 			return err
 		}
 		info, err := d.Info()
