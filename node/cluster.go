@@ -72,6 +72,8 @@ type cluster struct {
 	applying  sync.Mutex     // one state at a time is published
 	published *metalog.State // the newest; under applying
 	version   atomic.Uint32  // published.Version
+
+	stored atomic.Pointer[schema.Catalog] // published.Catalog, which the store gets before the view
 }
 
 // Pin returns the newest published state, and keeps newer ones from being published until release is called.

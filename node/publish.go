@@ -12,11 +12,14 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
+
+var storeChanged = fault.New("node/store-changed")
 
 // applied publishes a state of the metadata log: storage first, so that what a view names exists.
 //
@@ -33,6 +36,7 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 		n.witness.Forget()
 	}
 	n.cluster.published = st
+	n.cluster.stored.Store(st.Catalog)
 	n.cluster.version.Store(uint32(st.Version))
 	if st.Version >= schema.ConstraintsVersion { // no earlier release can come back
 		n.engine.AllowSeriesFormat4()
@@ -44,6 +48,7 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 		n.fatal(fmt.Errorf("apply schema of epoch %d: %w", st.Epoch, err))
 		return
 	}
+	_ = storeChanged.Hit() // tests only pause here
 	n.engine.Tablespaces.Place(placementsOf(st.Catalog, n.clock))
 	n.followHorizons(last, st)
 	before := n.cluster.View()

@@ -21,7 +21,11 @@ func (c *client) expireBefore(point time.Time) {
 func (c *client) awaitCutoff(point time.Time) {
 	c.t.Helper()
 	deadline := time.Now().Add(time.Minute)
-	for tick := time.Tick(5 * time.Millisecond); c.tableNamed("ks", "t").Series.Cutoff() <= point.UnixMilli(); {
+	cutoff := func() int64 {
+		t, _ := c.Engine().Executor().Catalog().Table("ks", "t")
+		return t.Series.Cutoff()
+	}
+	for tick := time.Tick(5 * time.Millisecond); cutoff() <= point.UnixMilli(); {
 		if (<-tick).After(deadline) {
 			c.t.Fatal("the points have not expired")
 		}

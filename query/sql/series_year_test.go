@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 const taggedPoints = "CREATE TABLE t (tags frozen<map<text, text>>, at timestamp, v double, PRIMARY KEY (tags, at))"
@@ -197,4 +198,29 @@ func TestDeleteByTagsWritesOneDeletionForEachSeries(t *testing.T) {
 		c.must("DELETE FROM t WHERE %s", test.where)
 		c.gives("SELECT count(*) FROM t", test.left)
 	}
+}
+
+// The store hides expired points a moment before new plans read their rollups.
+func TestNoQueryMissesPointsWhileTheyExpire(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.must(taggedPoints + keepsRollups)
+	old := time.Now().AddDate(0, 0, -10)
+	c.must("INSERT INTO t (tags, at, v) VALUES ({'host': 'a'}, %d, 1)", old.UnixMilli())
+	const days = "SELECT count(*) FROM t GROUP BY time_bucket('1 day', at)"
+	other, asked := *c, false
+	disable, err := fault.Enable("node/store-changed", func() error {
+		if !asked && c.tableNamed("ks", "t").Series.Cutoff() > old.UnixMilli() {
+			asked = true
+			other.refuses(days, nil, "run the query again")
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer disable()
+	if c.expireBefore(old); !asked {
+		t.Error("no query ran between the store's change and the view's")
+	}
+	c.gives(days, "1")
 }

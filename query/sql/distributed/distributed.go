@@ -30,6 +30,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -65,6 +66,8 @@ type Options struct {
 	// OpenSeries scans a series table of this node's replica. SeriesPageRows is the size of its pages; 0: the default.
 	OpenSeries     func(context.Context, *storage.SeriesSpec) (storage.SeriesReader, error)
 	SeriesPageRows int
+	// Stored returns the catalog that the store follows, which may be newer than the view's. It may be nil.
+	Stored func() *schema.Catalog
 	// Version changes with every change to a range of this node's replica (storage.Engine.Version).
 	Version func(row.StorageID, vnodes.Range) (uint64, error)
 	// Readable returns the error with which this node's replica would refuse a read under a ring.

@@ -474,7 +474,7 @@ func (s *scan) page(ctx context.Context, t *task) page {
 		}
 		p = s.pageOf(s.readPage(ctx, s.scans, s.cql, params))
 	}
-	if !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) && !s.readsLikeBefore() {
+	if !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) && !s.readsLikeBefore() || s.missesRollups() {
 		const changed = "%s was altered, truncated or dropped while it was read; run the query again"
 		if s.node.Table.Transactional() {
 			eval.FailAs("40001", changed, s.node.Title())
@@ -489,6 +489,16 @@ func (s *scan) readsLikeBefore() bool {
 	t := s.node.Table
 	now, ok := s.exec.Catalog().Table(t.Keyspace, t.Name)
 	return ok && now.ReadsLike(t)
+}
+
+// missesRollups reports whether the store has expired points for which the plan reads no rollups.
+func (s *scan) missesRollups() bool {
+	t := s.node.Table
+	if t.Series == nil || t.Series.KeepRollup == 0 || s.Stored == nil {
+		return false
+	}
+	now, ok := s.Stored().TableByStorage(t.Storage)
+	return ok && now.Series.Oldest > t.Series.Oldest
 }
 
 // pageOf makes a page of rows whose columns are in the order of s.reads.
