@@ -69,17 +69,23 @@ func (a *Acceptor) unanswered(v *view.View, id row.StorageID) []*vnodes.Node {
 	})
 }
 
+// ErrInquiryBlocked says that waiting won't help a barrier. Fences on other nodes recognize it by its text.
+var ErrInquiryBlocked = errors.New("after a crash, the node has to ask all others for unfinished transactions")
+
 // checkPromises fails if a member may have a proposal of a table whose promise is missing here. Like barriers, it goes
 // on without a datacenter on standby.
-func (a *Acceptor) checkPromises(id row.StorageID) error {
+func (a *Acceptor) checkPromises(id row.StorageID) (err error) {
 	v := a.Cluster.View()
 	for _, n := range a.unanswered(v, id) {
-		if v.Ring.Awaited(n) {
-			return fmt.Errorf("after a crash, the node has to ask %s for the table's unfinished transactions: "+
-				"if that node is down, start, replace or remove it", n.Address)
+		switch {
+		case !v.Ring.Awaited(n):
+		case a.Cluster.Alive(n.ID):
+			err = fmt.Errorf("after a crash, the node is asking %s for unfinished transactions", n.Address)
+		default:
+			return fmt.Errorf("%w, but node %s is down: start, replace or remove it", ErrInquiryBlocked, n.Address)
 		}
 	}
-	return nil
+	return err
 }
 
 // RecoveringTables is the number of tables of which this replica may have forgotten promises.

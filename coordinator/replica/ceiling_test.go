@@ -242,7 +242,7 @@ func TestRecoveryOfPromisesRequiresEveryMember(t *testing.T) {
 		c.must(err)
 		c.must(c.acceptor(0).Inherit(testStorage, page.Forgotten))
 		time.Sleep(time.Minute)
-		if c.crash(0); barrier(0) == nil || barrier(1) == nil {
+		if c.crash(0); !errors.Is(barrier(0), acceptor.ErrInquiryBlocked) || !errors.Is(barrier(1), acceptor.ErrInquiryBlocked) {
 			t.Error("a barrier goes on without the member that may have a proposal")
 		}
 		c.revive()

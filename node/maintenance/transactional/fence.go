@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/acceptor"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
@@ -48,6 +50,9 @@ func (k *Keeper) Fence(ctx context.Context, id row.StorageID) error {
 		switch {
 		case err == nil:
 			return nil
+		case strings.Contains(err.Error(), acceptor.ErrInquiryBlocked.Error()):
+			// The caller may have locked the table. It would go on after Unavailable, and expect its reads to fail.
+			return &coordinator.Overloaded{What: fmt.Sprintf("earlier writes to %s.%s cannot be ended: %v", t.Keyspace, t.Name, err)}
 		case clock.Sleep(limited, pause) == nil:
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
