@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -67,5 +69,16 @@ func TestSpaceOfRowsInBlobFilesReturns(t *testing.T) {
 				t.Errorf("%s: %d of %d bytes are left", name, size, bytes)
 			}
 		})
+	}
+}
+
+func TestBlobGarbageIsCountedAfterCompression(t *testing.T) {
+	var m pebble.Metrics
+	if got := blobGarbageBytes(&m); got != 0 {
+		t.Errorf("a store without blob files has %v bytes of garbage", got)
+	}
+	m.BlobFiles.LiveSize, m.BlobFiles.ValueSize, m.BlobFiles.ReferencedValueSize = 100, 400, 200
+	if got := blobGarbageBytes(&m); got != 50 {
+		t.Errorf("half of 100 bytes on disk are counted as %v", got)
 	}
 }

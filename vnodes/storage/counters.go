@@ -95,9 +95,7 @@ func (e *Engine) showPebble(r *metrics.Registry) {
 	show("nodedb_storage_blob_bytes", "Disk space used by blob files, which hold large rows and the chunks of S3 objects.",
 		func(m *pebble.Metrics) float64 { return float64(m.BlobFiles.LiveSize) })
 	show("nodedb_storage_blob_garbage_bytes", "Deleted or overwritten rows and chunks that still take space in blob files, as of the last compaction.",
-		func(m *pebble.Metrics) float64 {
-			return max(0, float64(m.BlobFiles.ValueSize)-float64(m.BlobFiles.ReferencedValueSize))
-		})
+		blobGarbageBytes)
 	show("nodedb_storage_commit_log_bytes", "Disk space used by the commit log, including files kept for reuse.",
 		func(m *pebble.Metrics) float64 { return float64(usageOf(m).CommitLog) })
 	show("nodedb_storage_memtable_bytes", "Size of the memtables, including those being flushed.", func(m *pebble.Metrics) float64 { return float64(m.MemTable.Size) })
@@ -119,4 +117,11 @@ func writtenBytes(m *pebble.Metrics) float64 {
 		n += m.Levels[i].BlobBytesCompacted // flushes included
 	}
 	return float64(n)
+}
+
+// blobGarbageBytes estimates the disk space of unreferenced values. Pebble counts them before compression.
+func blobGarbageBytes(m *pebble.Metrics) float64 {
+	values := float64(m.BlobFiles.ValueSize)
+	compression := min(1, float64(m.BlobFiles.LiveSize)/max(values, 1))
+	return max(0, values-float64(m.BlobFiles.ReferencedValueSize)) * compression
 }
