@@ -38,6 +38,8 @@ type RowChange struct {
 	// Unread says that this is the only row of an UPDATE or DELETE, which has neither looked for it nor called
 	// Buffered.Expect. REQUIRES: the executor runs on a transaction's buffer.
 	Unread bool
+	// Filtered says that an unread row may exist and yet fail Matches.
+	Filtered bool
 }
 
 // RowDecider is a statement's part in a RowChange. It receives the row without masks, and must not keep it.
@@ -200,11 +202,11 @@ func (c *rowChange) locate() (read txn.Read, err error) {
 	return read, nil
 }
 
-// find reports whether an unread row has to be decided. A statement waits, or is refused, only for a row that meets its
-// conditions. So it reads the row first, unless it can write at once.
+// find reports whether an unread row has to be decided. A statement must not lock, wait for or be refused for a row that
+// fails its conditions. So it reads the row first, unless it can write at once whatever the row holds.
 func (c *rowChange) find(ctx context.Context, read *txn.Read, allowed bool) (bool, error) {
 	r, b := &c.r, c.r.x.cluster.(Buffered)
-	if allowed && !c.table.ReadOnly && b.TryRow(c.table, c.partition.Token, c.partition.Key, c.row) {
+	if allowed && !c.Filtered && !c.table.ReadOnly && b.TryRow(c.table, c.partition.Token, c.partition.Key, c.row) {
 		return true, nil
 	}
 	ask := &coordinator.ReadRequest{Level: r.params.Level, Table: c.table, Spec: read.Spec, Waits: true}

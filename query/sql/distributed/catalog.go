@@ -58,11 +58,9 @@ func (q *query) TableBytes(t *schema.Table) int64 {
 
 // Activity implements pgcatalog.Host.
 func (q *query) Activity() (list []pgcatalog.Activity) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	for _, c := range q.mu.cursors {
+	for c, waits := range q.underWay {
 		list = append(list, pgcatalog.Activity{
-			Role: c.terms.Identity, Text: c.plan.Text, Session: c.plan.Settings, Start: c.begun, Waits: c.idle.Load() != 0,
+			Role: c.terms.Identity, Text: c.plan.Text, Session: c.plan.Settings, Start: c.begun, Waits: waits,
 		})
 	}
 	return list

@@ -302,14 +302,28 @@ func (r *Runner) fetch(ctx context.Context, f *fetch) (*exec.Result, error) {
 	}
 }
 
-// Queries tells how far those are that this node was asked.
-func (r *Runner) Queries() (list []systables.Query) {
+// underWay visits the statements that this node coordinates. It holds mu meanwhile.
+func (r *Runner) underWay(yield func(q *query, waitsForClient bool) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range r.mu.cursors {
-		list = append(list, systables.Query{ID: int64(xxhash.Sum64(c.id[:]) >> 11), Text: c.plan.Text,
-			Role: c.terms.Identity, Age: time.Since(c.begun), Waits: c.idle.Load() != 0,
-			Rows: c.rows.Load(), Pages: c.pages.Load(), KnownPages: c.known.Load()})
+		if !yield(c.query, c.idle.Load() != 0) {
+			return
+		}
+	}
+	for q := range r.mu.writes {
+		if !yield(q, false) {
+			return
+		}
+	}
+}
+
+// Queries tells how far those are that this node was asked.
+func (r *Runner) Queries() (list []systables.Query) {
+	for q, waits := range r.underWay {
+		list = append(list, systables.Query{ID: int64(q.terms.ID >> 11), Text: q.plan.Text,
+			Role: q.terms.Identity, Age: time.Since(q.begun), Waits: waits,
+			Rows: q.rows.Load(), Pages: q.pages.Load(), KnownPages: q.known.Load()})
 	}
 	return list
 }

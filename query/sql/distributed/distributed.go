@@ -103,6 +103,7 @@ type Runner struct {
 	mu struct {
 		sync.Mutex
 		cursors map[cursorID]*cursor
+		writes  map[*query]bool // that run without a cursor
 		spare   []*coroutine
 		plans   map[uint64]*guestPlan // of other nodes' statements, by their fingerprints
 	}

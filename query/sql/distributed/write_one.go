@@ -48,6 +48,8 @@ func (q *query) writeOne(ctx context.Context, key [][]byte) (*exec.Result, error
 	defer limited.stop()
 	x, res := q.newRun(limited), &exec.Result{}
 	err := q.guard(func() {
+		q.listWrite(q)
+		defer q.unlistWrite(q)
 		q.runWrite(limited, x, func() {
 			one := q.Statement.Write.One
 			row := &eval.Batch{N: 1, Cols: make([]*eval.Vector, one.Width)}
@@ -65,6 +67,19 @@ func (q *query) writeOne(ctx context.Context, key [][]byte) (*exec.Result, error
 	spareQueries.Put(q)
 	spareRuns.Put(x)
 	return res, nil
+}
+
+// listWrite shows a statement to Queries and Activity, so that an operator finds one that waits for a lock.
+func (r *Runner) listWrite(q *query) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	put(&r.mu.writes, q, true)
+}
+
+func (r *Runner) unlistWrite(q *query) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.mu.writes, q)
 }
 
 // writeRow reports whether it has written the row. It then adds the values that RETURNING reads.
@@ -94,7 +109,7 @@ func (q *query) writeRow(x *eval.Run, row *eval.Batch, key [][]byte) bool {
 		key = valuesAt(x.EvalAll(w.Key.Values, row), 0)
 	}
 	c := &rowChange{Write: w, x: x, input: row, key: key, need: w.One.Returned}
-	written := c.run(q.writer, exec.RowChange{Unread: w.Blind == nil})
+	written := c.run(q.writer, exec.RowChange{Unread: w.Blind == nil, Filtered: w.Where != nil})
 	if written == nil { // no commit checks that the row still had the labels of the plan
 		eval.Check(q.checkRewritten())
 	}
