@@ -233,9 +233,10 @@ func (a *Acceptor) ceilingFor(v *view.View, m *message.PrepareMessage) uint64 {
 }
 
 // promisesItself reports whether this node is both the proposer and the partition's only replica. A crash then ends
-// the round, and no other node can have its proposal.
+// the round, and no other node can have its proposal. The clock must have passed the ballot, or a transaction after the
+// crash could get the id of one that has voted on other nodes.
 func (a *Acceptor) promisesItself(v *view.View, m *message.PrepareMessage) bool {
-	if m.Ballot.Node != a.Self {
+	if m.Ballot.Node != a.Self || m.Ballot.Time > uint64(a.Clock.Tentative()) {
 		return false
 	}
 	replicas := replicasOf(v, m.Read.Spec.Storage, m.Read.Spec.Token, m.Read.Spec.Key)

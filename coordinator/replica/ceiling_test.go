@@ -288,3 +288,17 @@ func TestASoleReplicaSyncsOnlyPromisesToOthers(t *testing.T) {
 		}
 	})
 }
+
+// After a crash the clock would not keep the node from giving that ballot to another transaction.
+func TestASoleReplicaSyncsItsOwnBallotIfThatIsAhead(t *testing.T) {
+	bubble(t, 1, 1, func(t *testing.T, plain *testCluster) {
+		c := &ceilingCluster{testCluster: plain}
+		for want, ago := range []time.Duration{time.Millisecond, -time.Minute} {
+			b, ok := ballotAgo(ago), false
+			b.Node = c.acceptor(0).Self
+			if syncs := c.syncsOf(func() { ok = c.promises(0, b) }); !ok || syncs != want {
+				t.Errorf("a ballot of %v ago: promised %v with %d syncs, want %d", ago, ok, syncs, want)
+			}
+		}
+	})
+}
