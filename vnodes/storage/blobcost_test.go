@@ -66,7 +66,7 @@ func (m *scaleModel) row(i int) row.Mutation {
 	value := make([]byte, modelRowBytes-8)
 	_, _ = m.source.Read(value)
 	for text := value[:0]; m.text && len(text) < len(value); copy(value, text) {
-		text = fmt.Appendf(text, `{"customer": %d, "price": %d},`, m.random.IntN(1e9), m.random.IntN(1e4))
+		text = fmt.Appendf(text, `{"id": "%x%x", "price": %d},`, m.random.Uint64(), m.random.Uint64(), m.random.IntN(1e4))
 	}
 	m.clock++
 	return scattered(insert(testTable, fmt.Sprintf("%08d", i), "c", m.clock, string(value)))
@@ -181,6 +181,19 @@ func TestBlobFilesAreCompressed(t *testing.T) {
 			t.Fatal("the table has no blob files")
 		}
 		m.wantAtMost("space against SSTables", float64(m.FileBytes())/float64(inline.FileBytes()), 1.3)
+		for _, m := range []*scaleModel{m, inline} {
+			var updates []row.Mutation
+			for i := range 3000 {
+				var b row.Builder
+				update := m.row(i)
+				b.Add(row.Cell{Column: 2, Timestamp: m.clock, Value: []byte("x")})
+				update.Rows[0].Fragment = b.Append(nil)
+				updates = append(updates, update)
+			}
+			apply(t, m.Engine, updates...)
+			check(t, m.CompactTable(t.Context(), testTable))
+		}
+		m.wantAtMost("space after small updates", float64(m.FileBytes())/float64(inline.FileBytes()), 1.3)
 	})
 }
 

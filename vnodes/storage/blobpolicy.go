@@ -33,7 +33,13 @@ type blobPlan struct {
 }
 
 // tableBytes is what a compaction's inputs hold of a table.
-type tableBytes struct{ inline, referenced int64 }
+type tableBytes struct {
+	inline, referenced int64
+	updates            int64 // the part of inline in files without references, whose operands may bring rows back
+}
+
+// staysKeys reports whether the output will have little but keys and references.
+func (b tableBytes) staysKeys() bool { return b.referenced > 4*b.inline && b.updates < b.inline/16 }
 
 // inputsByTable counts each SSTable for its first table. One with references has no other.
 func inputsByTable(inputs []pebble.LevelInfo) map[row.StorageID]tableBytes {
@@ -44,7 +50,11 @@ func inputsByTable(inputs []pebble.LevelInfo) map[row.StorageID]tableBytes {
 			id := tableOfBound(f.Smallest.UserKey)
 			size := sizes[id]
 			size.inline += int64(f.Size)
-			for _, r := range direct.References(f) {
+			references := direct.References(f)
+			if len(references) == 0 {
+				size.updates += int64(f.Size)
+			}
+			for _, r := range references {
 				size.referenced += max(r.Bytes, 1)
 			}
 			sizes[id] = size
@@ -76,7 +86,7 @@ func (bs *blobs) begin(c pebble.CompactionInfo) {
 			rows.referenced += size.referenced
 		}
 		plan.tables = append(plan.tables, id)
-		if size.referenced > 4*size.inline {
+		if size.staysKeys() {
 			plan.keysOnly = append(plan.keysOnly, id)
 		}
 	}
