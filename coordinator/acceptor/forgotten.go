@@ -69,7 +69,7 @@ func (a *Acceptor) unanswered(v *view.View, id row.StorageID) []*vnodes.Node {
 	})
 }
 
-// ErrInquiryBlocked says that waiting won't help a barrier. Fences on other nodes recognize it by its text.
+// ErrInquiryBlocked says that waiting won't help a barrier.
 var ErrInquiryBlocked = errors.New("after a crash, the node has to ask all others for unfinished transactions")
 
 // checkPromises fails if a member may have a proposal of a table whose promise is missing here. Like barriers, it goes

@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,7 +15,7 @@ import (
 func TestPromisesThatAPowerLossTakes(t *testing.T) {
 	const recovering, read = "paxos_recovering_tables", "SELECT count(*) FROM check.u WHERE p = -1"
 	tellTopology(t, "east east east east", 1, "'east': 3", func(s topologyStory) {
-		s.play("CREATE TABLE check.u (p int PRIMARY KEY)")
+		s.play("CREATE TABLE check.u (p int PRIMARY KEY, v int) WITH transactional_mode = 'mixed_reads'")
 		for p := range 30 {
 			s.ok(s.on(1+p%3, consistency.Quorum, "INSERT INTO check.u (p) VALUES (%d) IF NOT EXISTS", p).Err)
 			time.Sleep(30 * time.Millisecond)
@@ -34,6 +36,11 @@ func TestPromisesThatAPowerLossTakes(t *testing.T) {
 		s.start(2, nil)
 		time.Sleep(10 * time.Second)
 		s.wantOn(1, consistency.Serial, read, "0")
+		begun := time.Now()
+		err := s.on(1, consistency.Quorum, `ALTER TABLE "check".u ADD CONSTRAINT positive CHECK (v > 0)`).Err
+		if !strings.Contains(fmt.Sprint(err), "start, replace or remove it") || time.Since(begun) > 5*time.Second {
+			t.Errorf("a fence without machine 3 ends after %v with: %v", time.Since(begun), err)
+		}
 		s.start(4, nil)
 		s.awaitRing(4, 1)
 		want := func(tables int) {
