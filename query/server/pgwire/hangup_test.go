@@ -21,7 +21,7 @@ func TestHangUpIsNoticedAfterEarlierMessages(t *testing.T) {
 			begun := time.Now()
 			s.watch(func(err error) { gone <- err })
 			defer s.unwatch()
-			if <-gone; time.Since(begun) != watchAfter {
+			if err := <-gone; err == nil || time.Since(begun) != watchAfter {
 				t.Errorf("noticed after %v, want %v", time.Since(begun), watchAfter)
 			}
 		})
