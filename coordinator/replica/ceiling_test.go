@@ -58,8 +58,10 @@ func (c *ceilingCluster) crash(i int) {
 	old.replica.Close()
 	m := c.addNode(i, old.View())
 	m.store.system, m.store.partitions = synced, old.store.partitions
+	c.mu.Lock()
 	nodes[i], c.nodes = m, nodes
 	c.start(i)
+	c.mu.Unlock()
 	c.settle()
 }
 

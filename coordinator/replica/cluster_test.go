@@ -171,8 +171,17 @@ func (c *testCluster) addNode(i int, view *view.View) *testNode {
 	m.txn = txn.New(m.coordinator, m.replica.Acceptor, indexes)
 	m.txn.Register(m)
 	m.coordinator.Serial, m.coordinator.Indexes, m.coordinator.Relief = m.txn, indexes, m.hot
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.nodes = append(c.nodes, m)
 	return m
+}
+
+// node returns the receiver of a message. A test may have restarted it while the message was under way.
+func (c *testCluster) node(i int) *testNode {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.nodes[i]
 }
 
 // View, Alive, Peer and Await make a testNode the coordinator's Cluster.
@@ -280,13 +289,13 @@ func (m *testNode) Send(call *rpc.Call) {
 		if copied {
 			again := in
 			again.Body, again.Reply = slices.Clone(body), func([]byte, error) {}
-			defer c.nodes[to].handlers[call.Verb](&again)
+			defer c.node(to).handlers[call.Verb](&again)
 		}
 		if in.Reply = c.replier(call, oneWay); mute {
 			in.Reply = func([]byte, error) {}
 			defer call.Done(nil, rpc.ErrUnreachable)
 		}
-		c.nodes[to].handlers[call.Verb](&in)
+		c.node(to).handlers[call.Verb](&in)
 	}()
 }
 

@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,17 +11,17 @@ import (
 
 // Only machine 3 accepts an LWT. The others lose power with their promises, and machine 4 joins while 3 is cut off.
 func TestPromisesThatAPowerLossTakes(t *testing.T) {
-	const recovering, read = "paxos_recovering_tables", "SELECT count(*) FROM check.u WHERE p = -1"
+	const recovering, read = "paxos_recovering_tables", "SELECT count(*) FROM pg.u WHERE p = -1"
 	tellTopology(t, "east east east east", 1, "'east': 3", func(s topologyStory) {
-		s.play("CREATE TABLE check.u (p int PRIMARY KEY, v int) WITH transactional_mode = 'mixed_reads'")
+		s.play("CREATE SCHEMA pg\nCREATE TABLE pg.u (p int PRIMARY KEY, v int)")
 		for p := range 30 {
-			s.ok(s.on(1+p%3, consistency.Quorum, "INSERT INTO check.u (p) VALUES (%d) IF NOT EXISTS", p).Err)
+			s.ok(s.on(1+p%3, consistency.Quorum, "INSERT INTO pg.u (p) VALUES (%d) IF NOT EXISTS", p).Err)
 			time.Sleep(30 * time.Millisecond)
 		}
 		s.net.Deafen(ip(1), rpc.VerbPaxosAccept)
 		s.net.Deafen(ip(2), rpc.VerbPaxosAccept)
 		ended := make(chan error, 1)
-		go func() { ended <- s.on(3, consistency.Quorum, "INSERT INTO check.u (p) VALUES (-1) IF NOT EXISTS").Err }()
+		go func() { ended <- s.on(3, consistency.Quorum, "INSERT INTO pg.u (p) VALUES (-1) IF NOT EXISTS").Err }()
 		time.Sleep(20 * time.Millisecond)
 		s.machines[0].crash(disk.Cut{})
 		s.machines[1].crash(disk.Cut{})
@@ -37,9 +35,9 @@ func TestPromisesThatAPowerLossTakes(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		s.wantOn(1, consistency.Serial, read, "0")
 		begun := time.Now()
-		err := s.on(1, consistency.Quorum, `ALTER TABLE "check".u ADD CONSTRAINT positive CHECK (v > 0)`).Err
-		if !strings.Contains(fmt.Sprint(err), "start, replace or remove it") || time.Since(begun) > 5*time.Second {
-			t.Errorf("a fence without machine 3 ends after %v with: %v", time.Since(begun), err)
+		s.play("SQL: ALTER TABLE pg.u ADD CHECK (v + p > 0) !! start, replace or remove it")
+		if took := time.Since(begun); took > 5*time.Second {
+			t.Errorf("a fence without machine 3 fails only after %v", took)
 		}
 		s.start(4, nil)
 		s.awaitRing(4, 1)
