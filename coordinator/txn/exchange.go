@@ -81,8 +81,9 @@ func runCalls(proposers ...*proposer) (err error) {
 func (x *exchange) run() {
 	first, begun := x.proposers[0], time.Now()
 	// A ballot dates a change in a log, and pushes later ballots ahead. Without logs, only a round that writes binds
-	// the clock.
-	if c := first.c; len(c.Cluster.View().Logged()) > 0 && c.Clock.Trusted() == nil {
+	// the clock. A step without a quorum sends no ballot.
+	sends := slices.ContainsFunc(x.proposers, func(p *proposer) bool { return p.call.wanted > 0 })
+	if c := first.c; sends && len(c.Cluster.View().Logged()) > 0 && c.Clock.Trusted() == nil {
 		c.Clock.Keep()
 	}
 	var slow, silent <-chan time.Time
