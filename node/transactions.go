@@ -123,9 +123,4 @@ func measureTransactions(m *metrics.Registry, s *txn.Stats, a *acceptor.Acceptor
 		func() float64 { return float64(a.Pins()) })
 	m.GaugeFunc("nodedb_transactions_open_votes", "Partitions at which this replica waits for a transaction to end.",
 		func() float64 { return float64(a.OpenVotes()) })
-	m.CounterFunc("nodedb_paxos_unsynced_promises_total", "Paxos promises that this replica gave without waiting for a sync.",
-		func() float64 { return float64(a.UnsyncedPromises()) })
-	m.GaugeFunc("nodedb_paxos_recovering_tables",
-		"Tables for which this replica has yet to ask other nodes for unfinished Paxos rounds, after a crash.",
-		func() float64 { return float64(a.RecoveringTables()) })
 }

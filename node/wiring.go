@@ -195,9 +195,9 @@ func (n *Node) openCluster() (err error) {
 		Grow: n.engine.AdmitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
 		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine,
 		Scheduler: n.jobs.Scheduler(), Reduce: exec.Reduce,
-		Paxos: acceptor.Options{RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod), ClockProven: n.clock.Proven,
+		Paxos: acceptor.Options{RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod),
 			SyncedWrites: n.Config.CommitlogSync != "periodic", NewPin: n.engine.NewPin, Incomplete: n.topology.Outdated}})
-	if err := errors.Join(n.replica.OutwaitLeases(), n.replica.Acceptor.LoadCeilings(), n.openBatchLog()); err != nil {
+	if err := errors.Join(n.replica.OutwaitLeases(), n.openBatchLog()); err != nil {
 		return err
 	}
 	n.coordinator = coordinator.New(coordinator.Options{

@@ -8,7 +8,6 @@ package acceptor
 import (
 	"cmp"
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/message"
@@ -70,8 +69,6 @@ type Options struct {
 	NewPin func(tables []row.StorageID) *storage.Pin
 	// Incomplete reports whether the replica lacks rows of any table that it should have.
 	Incomplete func() bool
-	// ClockProven is clock.HLC.Proven. KeepPromises requires it.
-	ClockProven func() bool
 }
 
 // Acceptor answers the Paxos messages of this node's coordinator, and those of other nodes after Register.
@@ -87,12 +84,6 @@ type Acceptor struct {
 	proposers turnQueues
 	pins      pins
 	adopting  chan struct{} // a semaphore of MaxAdopting
-	transport rpc.Transport // nil until Register
-
-	bounds    boundStore
-	demand    demand
-	inquiries inquiries
-	unsynced  atomic.Int64 // promises
 }
 
 // New returns the acceptor of a replica.
@@ -104,10 +95,6 @@ func New(r Replica, o Options) *Acceptor {
 	a.turns.enqueue = r.Enqueue
 	a.open.init(r.Self, r.Cluster)
 	a.pins = pins{byID: map[message.SnapshotID]*pin{}, promises: map[string]promise{}, allowed: make(chan struct{})}
-	a.bounds = boundStore{store: r.Store, writing: make(chan struct{}, 1)}
-	a.bounds.published.Store(&tableBounds{})
-	a.demand = demand{wake: make(chan struct{}, 1), byTable: map[row.StorageID]int{}}
-	a.inquiries = inquiries{wake: make(chan struct{}, 1), answered: map[row.StorageID]map[vnodes.HostID]inquiry{}}
 	return a
 }
 
@@ -119,7 +106,7 @@ func (a *Acceptor) Close() {
 
 // Register sets the handlers of the acceptor's verbs.
 func (a *Acceptor) Register(t rpc.Transport) {
-	a.transport, a.open.network = t, t
+	a.open.network = t
 	t.Handle(rpc.VerbPaxosPrepare, a.handleSteps)
 	t.Handle(rpc.VerbPaxosAccept, a.handleSteps)
 	t.Handle(rpc.VerbPaxosCommit, a.handleSteps)

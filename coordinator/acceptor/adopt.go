@@ -1,7 +1,6 @@
 package acceptor
 
 import (
-	"cmp"
 	"slices"
 	"sort"
 	"strings"
@@ -19,41 +18,29 @@ const PageBytes = 256 << 10
 
 // handleRounds sends a page of a range's Paxos state to another replica.
 func (a *Acceptor) handleRounds(in *rpc.Inbound, m *message.RoundsMessage) {
-	answer := func(err error) {
-		var page *message.RoundsReply
-		if err == nil {
-			page, err = a.rounds(m)
-		}
+	err := a.Enqueue(nil, func() {
+		reply, err := a.rounds(m)
 		if err != nil {
 			in.Reply(nil, message.AsRemote(err))
 			return
 		}
-		message.EncodeRoundsReply(page, func(body []byte) { in.Reply(body, nil) })
-	}
-	err := a.Enqueue(nil, func() {
-		if m.Forgotten != 0 && m.After == "" {
-			a.refuseUpTo(m.Storage, m.Forgotten, answer)
-		} else {
-			answer(nil)
-		}
+		message.EncodeRoundsReply(reply, func(body []byte) { in.Reply(body, nil) })
 	})
 	if err != nil {
-		answer(err)
+		in.Reply(nil, err)
 	}
 }
 
-// rounds checks the ring after it has read the page: under a newer ring, the state may have been deleted.
 func (a *Acceptor) rounds(m *message.RoundsMessage) (*message.RoundsReply, error) {
-	page, err := a.RoundsOf(m)
-	if err == nil && m.Forgotten != 0 {
-		err = reduceToPromises(page, m.Forgotten)
+	if err := a.CheckOwner(a.Cluster.View(), &m.Fence, m.Storage); err != nil {
+		return nil, err
 	}
-	return page, cmp.Or(a.CheckOwner(a.Cluster.View(), &m.Fence, m.Storage), err)
+	return a.RoundsOf(m)
 }
 
 // RoundsOf returns a page of a range's Paxos state.
 func (a *Acceptor) RoundsOf(m *message.RoundsMessage) (*message.RoundsReply, error) {
-	reply, size := &message.RoundsReply{Forgotten: a.bounds.of(m.Storage).Forgotten}, 0
+	reply, size := &message.RoundsReply{}, 0
 	after, last := m.After, tokenName(m.Storage, m.Range.End)
 	if after == "" {
 		after = tokenName(m.Storage, m.Range.Start+1) + m.Range.After
@@ -101,10 +88,10 @@ func byPartition(entries []storage.Pair) map[string][2][]byte {
 	return theirs
 }
 
-// HasRounds reports whether a range has any Paxos state, or may have forgotten some.
+// HasRounds reports whether a range has any Paxos state.
 func (a *Acceptor) HasRounds(id row.StorageID, span vnodes.Range) (bool, error) {
 	page, err := a.RoundsOf(&message.RoundsMessage{Storage: id, Range: span})
-	return len(page.Entries) > 0 || page.Forgotten != 0, err
+	return len(page.Entries) > 0, err
 }
 
 // Redo rewrites the proposals that are committed here, but only accepted in another replica's entries. A rebuild from
@@ -188,7 +175,9 @@ func (a *Acceptor) adopt(name string, both [2][]byte) error {
 	if err != nil {
 		return err
 	}
-	own.raise(theirs.acceptor.Promised)
+	if own.acceptor.Promised.Less(theirs.acceptor.Promised) {
+		own.acceptor.Promised = theirs.acceptor.Promised
+	}
 	if own.committed.Less(theirs.committed) {
 		own.committed, own.stamp = theirs.committed, theirs.stamp
 	}

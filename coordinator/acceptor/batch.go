@@ -52,8 +52,6 @@ type step struct {
 	*message.Step
 	name, promisedKey string
 
-	ceiling uint64 // of a prepare: see ceilingFor
-
 	// Of an accept or a commit.
 	proposal message.Proposal
 	mutation row.Mutation

@@ -46,9 +46,6 @@ func (a *Acceptor) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes
 func (a *Acceptor) OpenPromises(
 	ctx context.Context, id row.StorageID, from string, owned func(vnodes.Token, []byte) bool,
 ) (open []storage.ReadSpec, next string, err error) {
-	if err := a.checkPromises(id); err != nil {
-		return nil, "", err
-	}
 	task := sched.Begin(ctx)
 	defer task.End()
 	prefix := storage.TableEntry(id, "")
@@ -60,7 +57,7 @@ func (a *Acceptor) OpenPromises(
 			return true
 		}
 		var s round
-		if s, bad = decodeRound(value, nil); bad != nil || a.settled(partition, &s, 0) {
+		if s, bad = decodeRound(value, nil); bad != nil || a.settled(partition, &s) {
 			return bad == nil
 		}
 		if token, key := placeOf(name[len(prefix):]); owned(token, key) {

@@ -25,28 +25,19 @@ const PagePartitions = 256
 func (a *Acceptor) since(ago time.Duration) int64 { return a.Clock.Time() - ago.Microseconds() }
 
 // loadForVoting returns a partition's state, with its promise raised to the oldest ballot that may still be used: one
-// that is younger than half of RoundsKept, and above the table's purge horizon and its floor.
+// that is younger than half of RoundsKept, and above the table's purge horizon.
 func (a *Acceptor) loadForVoting(name string, h row.Horizon) (round, error) {
-	id, _, _ := partitionOf(name)
-	table := a.bounds.of(id)
 	s, err := a.states.load(name)
-	if err != nil {
-		return s, err
+	if err == nil {
+		s.unsettled = !a.settled(name, &s)
+		if s.acceptor.Promised.Less(s.committed) { // a quorum has promised that one, if not this replica
+			s.acceptor.Promised = s.committed
+		}
 	}
-	s.unsettled = !a.settled(name, &s, table.Forgotten)
-	s.raise(s.committed) // a quorum has promised that one, if not this replica
-	s.raise(paxos.Ballot{Time: uint64(max(0, a.since(a.RoundsKept/2), h.Closed+2))})
-	if table.Floor != 0 {
-		s.raise(paxos.Ballot{Time: table.Floor + 1})
+	if oldest := (paxos.Ballot{Time: uint64(max(0, a.since(a.RoundsKept/2), h.Closed+2))}); err == nil && s.acceptor.Promised.Less(oldest) {
+		s.acceptor.Promised = oldest
 	}
-	return s, nil
-}
-
-// raise takes a ballot for promised.
-func (s *round) raise(b paxos.Ballot) {
-	if s.acceptor.Promised.Less(b) {
-		s.acceptor.Promised = b
-	}
+	return s, err
 }
 
 // rests reports whether the partition has been idle since a time, in microseconds. A commit with a future timestamp

@@ -6,8 +6,11 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/outbox"
+	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -21,25 +24,42 @@ func (b *batch) prepare() {
 			return
 		}
 	}
-	if len(b.pairs) > 0 && b.belowCeilings() {
-		// Only the second look counts: a ceiling that was removed before the write has not synced it.
-		if err := b.a.Store.PutSystemUnsynced(b.pairs); err != nil || b.belowCeilings() {
-			b.a.unsynced.Add(int64(len(b.pairs)))
-			b.saved(err)
-			return
-		}
+	if len(b.pairs) > 0 && b.mayForget() {
+		b.saved(b.a.Store.PutSystemUnsynced(b.pairs))
+		return
 	}
 	b.save()
 }
 
-// belowCeilings reports whether a crash may lose the batch's promises.
-func (b *batch) belowCeilings() bool {
+// mayForget reports whether a crash may lose the batch's promises.
+func (b *batch) mayForget() bool {
 	for i := range b.steps {
-		if st := &b.steps[i]; st.ceiling > b.a.bounds.of(st.Prepare.Read.Spec.Storage).Ceiling {
+		if !b.a.promisesItself(b.view, b.steps[i].Prepare) {
 			return false
 		}
 	}
 	return true
+}
+
+// promisesItself reports whether this node is both the proposer and the partition's only replica. A crash then ends
+// the round, and no other node can have its proposal. The clock must have passed the ballot, or a transaction after the
+// crash could get the id of one that has voted on other nodes.
+func (a *Acceptor) promisesItself(v *view.View, m *message.PrepareMessage) bool {
+	if m.Ballot.Node != a.Self || m.Ballot.Time > uint64(a.Clock.Tentative()) {
+		return false
+	}
+	replicas := replicasOf(v, m.Read.Spec.Storage, m.Read.Spec.Token, m.Read.Spec.Key)
+	return len(replicas) == 1 && replicas[0].ID == a.Self
+}
+
+// replicasOf returns the old and the new replicas of a partition, or nil if its table is gone.
+func replicasOf(v *view.View, id row.StorageID, token vnodes.Token, key []byte) []*vnodes.Node {
+	if t, ok := v.Catalog.TableByStorage(id); ok {
+		if place, _, ok := v.PlacementOf(t); ok {
+			return place.Replicas(token, key).All()
+		}
+	}
+	return nil
 }
 
 // promise decides on a prepare.
@@ -59,7 +79,6 @@ func (b *batch) promise(st *step) (err error) {
 	promise, changed := s.acceptor.Prepare(m.Ballot)
 	if changed {
 		b.putPromised(st)
-		st.ceiling = a.ceilingFor(b.view, m)
 	}
 	reply := &message.PrepareReply{OK: promise.OK, Promised: promise.Promised, Committed: s.committed, Stamp: s.stamp,
 		Recent: s.commits(m.Lost), Unsettled: s.unsettled}
@@ -260,25 +279,19 @@ func (b *batch) endCommit(err error) {
 	go func() { b.end(b.a.Store.Sync()) }() // the store's callbacks must not wait for it
 }
 
-// settled reports whether every round that this acceptor may have promised is committed here, or can have no effect.
-// REQUIRES: forgotten was read before the state, since it is cleared after the promises are restored.
-func (a *Acceptor) settled(name string, s *round, forgotten uint64) bool {
-	promised := s.acceptor.Promised
-	if forgotten != 0 && promised.Time <= forgotten {
-		promised = paxos.Ballot{Time: forgotten + 1}
-	}
-	return !s.open() && (!s.committed.Less(promised) || !a.states.cache.ended(name).Less(promised))
+// settled reports whether every round that this acceptor knows of is committed here, or can have no effect.
+func (a *Acceptor) settled(name string, s *round) bool {
+	return !s.open() && (!s.committed.Less(s.acceptor.Promised) || !a.states.cache.ended(name).Less(s.acceptor.Promised))
 }
 
 // CheckSettled refuses a serial read of a partition on which an earlier round may still take effect.
 func (a *Acceptor) CheckSettled(spec *storage.ReadSpec) error {
 	name := roundName(spec.Storage, int64(spec.Token), spec.Key)
-	forgotten := a.bounds.of(spec.Storage).Forgotten
 	s, err := a.states.load(name)
 	if err != nil {
 		return message.AsRemote(err)
 	}
-	if !a.settled(name, &s, forgotten) {
+	if !a.settled(name, &s) {
 		return &rpc.RemoteError{Code: rpc.CodeUnfinished, Message: "a lightweight transaction on the partition is " +
 			"still in progress"}
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 // Each partition of a table has its own sequence of Paxos rounds. What the acceptor has promised, accepted and
-// committed is stored in two system entries of the table. An accept is synced before its reply leaves, whatever
-// commitlog_sync says. So is a promise, unless ceiling.go spares it.
+// committed is stored in two system entries of the table. A promise or an accept is synced before its reply leaves,
+// whatever commitlog_sync says. The exception is a sole replica's promise to itself (promisesItself).
 //
 //	name                                       value
 //	| token 8, sign flipped | key | 0 |        | version 1 | ballot promised 24 | ballot committed 24 | timestamp of its cells 8 | recent origins, 24 each |

@@ -57,15 +57,3 @@ func (ts *turns) end(name string) {
 		ts.begin(name, next)
 	}
 }
-
-// after calls next once the present turns of some partitions have ended.
-func (ts *turns) after(names []string, next func(error)) {
-	if len(names) == 0 {
-		next(nil)
-		return
-	}
-	ts.take(names[0], turn{refuse: next, run: func() {
-		ts.end(names[0])
-		ts.after(names[1:], next)
-	}})
-}

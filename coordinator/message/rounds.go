@@ -7,26 +7,19 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// RoundsMessage is VerbRounds' body: [version, needs, ring, clock, storage, start, end, after, forgotten]. It asks for
-// what a replica knows of the Paxos rounds of a range's partitions, for who takes the range over.
+// RoundsMessage is VerbRounds' body: [version, needs, ring, clock, storage, start, end, after]. It asks for what a
+// replica knows of the Paxos rounds of a range's partitions, for who takes the range over.
 type RoundsMessage struct {
 	Fence
 	Storage row.StorageID
 	Range   vnodes.Range
 	After   string // the last entry of the page before; "": none
-	// Forgotten, unless it is 0, is the time up to which the sender may have lost promises. The replica refuses such
-	// ballots from now on, and answers only with a promise for each of them that it has open. Protocol version 17.
-	Forgotten uint64
 }
 
-// RoundsReply answers it: [version, more?, [name, value, …], forgotten, last].
+// RoundsReply answers it: [version, more?, [name, value, …]].
 type RoundsReply struct {
 	More    bool
 	Entries []storage.Pair
-	// Forgotten is the time up to which the replica may have lost promises of the table, or 0.
-	Forgotten uint64
-	// Last is the next page's After, if the request had Forgotten.
-	Last string
 }
 
 // Encode passes the message's bytes to use.
@@ -38,9 +31,6 @@ func (m *RoundsMessage) encodeTo(e *encoder) {
 	e.uint(uint64(m.Storage))
 	e.tokenRange(m.Range)
 	e.bytes([]byte(m.After))
-	if m.Forgotten != 0 {
-		e.uint(m.Forgotten)
-	}
 }
 
 // DecodeRounds reads a RoundsMessage.
@@ -52,9 +42,6 @@ func DecodeRounds(body []byte) (*RoundsMessage, error) {
 	m.Storage = row.StorageID(d.uint())
 	m.Range = d.tokenRange()
 	m.After = string(d.bytes())
-	if d.err == nil && d.r.Len() > 0 {
-		m.Forgotten = d.uint()
-	}
 	return m, d.err
 }
 
@@ -68,10 +55,6 @@ func EncodeRoundsReply(r *RoundsReply, use func(body []byte)) {
 			e.bytes([]byte(p.Key))
 			e.bytes(p.Value)
 		}
-		if r.Forgotten != 0 || r.Last != "" {
-			e.uint(r.Forgotten)
-			e.bytes([]byte(r.Last))
-		}
 	}, use)
 }
 
@@ -82,9 +65,6 @@ func DecodeRoundsReply(body []byte) (*RoundsReply, error) {
 	r := &RoundsReply{More: d.bool()}
 	for n := d.array(); n > 0 && d.err == nil; n -= 2 {
 		r.Entries = append(r.Entries, storage.Pair{Key: string(d.bytes()), Value: d.bytes()})
-	}
-	if d.err == nil && d.r.Len() > 0 {
-		r.Forgotten, r.Last = d.uint(), string(d.bytes())
 	}
 	return r, d.err
 }

@@ -171,17 +171,8 @@ func (c *testCluster) addNode(i int, view *view.View) *testNode {
 	m.txn = txn.New(m.coordinator, m.replica.Acceptor, indexes)
 	m.txn.Register(m)
 	m.coordinator.Serial, m.coordinator.Indexes, m.coordinator.Relief = m.txn, indexes, m.hot
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	c.nodes = append(c.nodes, m)
 	return m
-}
-
-// node returns the receiver of a message. A test may have restarted it while the message was under way.
-func (c *testCluster) node(i int) *testNode {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.nodes[i]
 }
 
 // View, Alive, Peer and Await make a testNode the coordinator's Cluster.
@@ -289,13 +280,13 @@ func (m *testNode) Send(call *rpc.Call) {
 		if copied {
 			again := in
 			again.Body, again.Reply = slices.Clone(body), func([]byte, error) {}
-			defer c.node(to).handlers[call.Verb](&again)
+			defer c.nodes[to].handlers[call.Verb](&again)
 		}
 		if in.Reply = c.replier(call, oneWay); mute {
 			in.Reply = func([]byte, error) {}
 			defer call.Done(nil, rpc.ErrUnreachable)
 		}
-		c.node(to).handlers[call.Verb](&in)
+		c.nodes[to].handlers[call.Verb](&in)
 	}()
 }
 
@@ -447,9 +438,7 @@ func rowsOf(t *testing.T, page []byte) (out []string, stop *row.Position, err er
 
 // memStore is a naive store: sorted partitions of merged rows.
 type memStore struct {
-	syncs     atomic.Int64
-	puts      atomic.Int64 // synced writes of system entries
-	slowStart atomic.Int64 // how long StartPutSystem takes, ns
+	syncs atomic.Int64
 
 	mu         sync.Mutex
 	partitions []*memPartition
@@ -457,8 +446,7 @@ type memStore struct {
 	atHand     bool // ReadCached answers
 	cached     int  // times that it did
 	system     map[string][]byte
-	unsynced   map[string][]byte // the values that a crash would bring back
-	applied    func()            // called after each write; nil: nothing is
+	applied    func() // called after each write; nil: nothing is
 }
 
 type memPartition struct {
@@ -493,25 +481,12 @@ func (s *memStore) ApplyWith(ms []row.Mutation, pairs []storage.Pair, done func(
 }
 
 func (s *memStore) StartPutSystem(pairs []storage.Pair, done func(error)) {
-	time.Sleep(time.Duration(s.slowStart.Load()))
 	done(s.PutSystem(pairs...))
 }
 
-func (s *memStore) PutSystemUnsynced(pairs []storage.Pair) error { return s.put(pairs, false) }
+func (s *memStore) PutSystemUnsynced(pairs []storage.Pair) error { return s.PutSystem(pairs...) }
 
-func (s *memStore) PutSystem(pairs ...storage.Pair) error { return s.put(pairs, true) }
-
-// syncedSystem returns the system entries that a crash would leave.
-func (s *memStore) syncedSystem() map[string][]byte {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	left := maps.Clone(s.system)
-	maps.Copy(left, s.unsynced)
-	maps.DeleteFunc(left, func(_ string, value []byte) bool { return value == nil })
-	return left
-}
-
-func (s *memStore) put(pairs []storage.Pair, synced bool) error {
+func (s *memStore) PutSystem(pairs ...storage.Pair) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.fail != nil {
@@ -520,16 +495,7 @@ func (s *memStore) put(pairs []storage.Pair, synced bool) error {
 	if s.system == nil {
 		s.system = map[string][]byte{}
 	}
-	if synced {
-		s.puts.Add(1)
-		s.unsynced = nil
-	} else if s.unsynced == nil {
-		s.unsynced = map[string][]byte{}
-	}
 	for _, p := range pairs {
-		if _, again := s.unsynced[p.Key]; !synced && !again {
-			s.unsynced[p.Key] = s.system[p.Key]
-		}
 		if s.system[p.Key] = slices.Clone(p.Value); p.Value == nil {
 			delete(s.system, p.Key)
 		}

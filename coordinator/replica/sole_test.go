@@ -88,6 +88,60 @@ func TestSyncsOfCommits(t *testing.T) {
 	}
 }
 
+// One other replica gets the prepare and the accept, and both get the commit. Each costs its replica one write.
+func TestCostsOfARoundOnThreeReplicas(t *testing.T) {
+	for name, round := range map[string]func(*testNode) error{
+		"a transaction": func(m *testNode) error { return m.transact(m.c.transfer("a", "b")) },
+		"an LWT":        func(m *testNode) error { _, err := m.enter("x"); return err },
+	} {
+		bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+			var stores []*batchStore
+			for _, m := range c.nodes {
+				m.replica.Acceptor.SyncedWrites = true
+				stores = append(stores, m.watchBatches())
+			}
+			c.nodes[0].txn.Random = func(n int) int { return n - 1 } // never shuffles the replicas
+			c.must(round(c.nodes[0]))
+			c.settle()
+			requests, writes := 0, int64(0)
+			for _, s := range stores {
+				writes += s.synced.Load()
+			}
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			for _, n := range c.mu.sent {
+				requests += n
+			}
+			if requests != 4 || writes != 7 {
+				t.Errorf("%s takes the requests %v and %d writes, want 4 and 7", name, c.mu.sent, writes)
+			}
+		})
+	}
+}
+
+func TestWhichPromisesASoleReplicaSyncs(t *testing.T) {
+	for name, tc := range map[string]struct {
+		proposer int
+		ago      time.Duration
+		syncs    int64
+	}{
+		"its own ballot":              {0, time.Millisecond, 0},
+		"another node's ballot":       {1, time.Millisecond, 1},
+		"a ballot ahead of its clock": {0, -time.Minute, 1},
+	} {
+		bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
+			store, promised := c.nodes[0].watchBatches(), make(chan bool, 1)
+			read := message.ReadMessage{Fence: message.Fence{Ring: 3}, Spec: storage.ReadSpec{Storage: testStorage, Key: []byte("k")}}
+			m := &message.PrepareMessage{Ballot: ballotAgo(tc.ago), Read: read}
+			m.Ballot.Node = nodeID(tc.proposer)
+			c.nodes[0].runPrepare(m, func(r *message.PrepareReply, err error) { promised <- err == nil && r.OK })
+			if ok := <-promised; !ok || store.synced.Load() != tc.syncs {
+				t.Errorf("%s: promised %v with %d syncs, want %d", name, ok, store.synced.Load(), tc.syncs)
+			}
+		})
+	}
+}
+
 func TestASoleReplicaStoresOnlyBallots(t *testing.T) {
 	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
 		m := c.nodes[0]

@@ -1,7 +1,6 @@
 package turnqueue
 
 import (
-	"maps"
 	"slices"
 	"sync"
 )
@@ -58,11 +57,4 @@ func (l *Lanes[T]) State(name string) (waiting int, held bool) {
 	defer l.mu.Unlock()
 	list, held := l.waiting[name]
 	return len(list), held
-}
-
-// Held returns the names of the lanes that are held, in order.
-func (l *Lanes[T]) Held() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Sorted(maps.Keys(l.waiting))
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
-// Only machine 3 accepts an LWT. The others lose power with their promises, and machine 4 joins while 3 is cut off.
-func TestPromisesThatAPowerLossTakes(t *testing.T) {
-	const recovering, read = "paxos_recovering_tables", "SELECT count(*) FROM pg.u WHERE p = -1"
-	tellTopology(t, "east east east east", 1, "'east': 3", func(s topologyStory) {
+// Only machine 3 accepts an LWT, and the others lose power. While 3 is cut off, their promises let a fence end that
+// round, whose row would violate the new constraint.
+func TestAFenceAfterAPowerLossWithAMemberDown(t *testing.T) {
+	tellTopology(t, "east east east", 0, "'east': 3", func(s topologyStory) {
 		s.play("CREATE SCHEMA pg\nCREATE TABLE pg.u (p int PRIMARY KEY, v int)")
 		for p := range 30 {
 			s.ok(s.on(1+p%3, consistency.Quorum, "INSERT INTO pg.u (p) VALUES (%d) IF NOT EXISTS", p).Err)
@@ -33,26 +33,9 @@ func TestPromisesThatAPowerLossTakes(t *testing.T) {
 		s.start(1, nil)
 		s.start(2, nil)
 		time.Sleep(10 * time.Second)
-		s.wantOn(1, consistency.Serial, read, "0")
-		begun := time.Now()
-		s.play("SQL: ALTER TABLE pg.u ADD CHECK (v + p > 0) !! start, replace or remove it")
-		if took := time.Since(begun); took > 5*time.Second {
-			t.Errorf("a fence without machine 3 fails only after %v", took)
-		}
-		s.start(4, nil)
-		s.awaitRing(4, 1)
-		want := func(tables int) {
-			for _, machine := range []int{1, 2, 4} {
-				if got := s.metric(machine, recovering); got != tables {
-					t.Errorf("machine %d has %d recovering tables, want %d", machine, got, tables)
-				}
-			}
-		}
-		want(1)
+		s.play("SQL: ALTER TABLE pg.u ADD CHECK (p >= 0)")
 		s.sever(false, 3)
-		s.awaitRing(4, 0)
 		time.Sleep(10 * time.Second)
-		want(0)
-		s.wantOn(3, consistency.Serial, read, "0")
+		s.wantOn(3, consistency.Serial, "SELECT count(*) FROM pg.u WHERE p = -1", "0")
 	})
 }

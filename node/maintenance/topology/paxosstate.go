@@ -36,14 +36,11 @@ func (tm *Manager) withPaxosState(ctx context.Context, job *streamJob, rows func
 }
 
 // readPaxosState passes the source's Paxos state of a job's range to visit, in parts that are not empty and that end
-// between partitions. If the source has forgotten promises, then so has this node from now on.
+// between partitions.
 func (tm *Manager) readPaxosState(ctx context.Context, job streamJob, visit func([]storage.Pair) error) error {
 	var held []storage.Pair
 	for after, more := "", !job.noPaxosState; more; {
 		page, err := tm.fetchPaxosPage(ctx, &job, after)
-		if err == nil {
-			err = tm.Replica.Acceptor.Inherit(job.table.Storage, page.Forgotten)
-		}
 		if err != nil {
 			return err
 		}

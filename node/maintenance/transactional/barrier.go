@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator/acceptor"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -229,14 +228,11 @@ func (k *Keeper) serve(ctx context.Context, running *sync.WaitGroup) {
 			slots <- struct{}{}
 			running.Go(func() {
 				defer func() { <-slots }()
-				switch err := k.answer(ctx, running, &a); {
-				case errors.Is(err, acceptor.ErrInquiryBlocked):
-					a.reply(nil, &rpc.RemoteError{Code: rpc.CodeUnfinished, Message: err.Error()})
-				case err != nil:
+				if err := k.answer(ctx, running, &a); err != nil {
 					a.reply([]byte(err.Error()), nil)
-				default:
-					a.reply(nil, nil)
+					return
 				}
+				a.reply(nil, nil)
 			})
 		}
 	}

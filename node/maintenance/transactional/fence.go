@@ -8,7 +8,6 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -49,9 +48,6 @@ func (k *Keeper) Fence(ctx context.Context, id row.StorageID) error {
 		switch {
 		case err == nil:
 			return nil
-		case message.IsUnfinished(err):
-			// The caller may have locked the table. It would go on after Unavailable, and expect its reads to fail.
-			return &coordinator.Overloaded{What: fmt.Sprintf("earlier writes to %s.%s cannot be ended: %v", t.Keyspace, t.Name, err)}
 		case clock.Sleep(limited, pause) == nil:
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -103,7 +99,7 @@ func (f *fence) ask(ctx context.Context, q *question) error {
 	for len(awaited) > 0 {
 		select {
 		case a := <-answers:
-			if errors.As(a.err, new(notDone)) || message.IsUnfinished(a.err) || a.err != nil && a.from == f.Self {
+			if errors.As(a.err, new(notDone)) || a.err != nil && a.from == f.Self {
 				return a.err
 			}
 			f.absent[a.from] = f.absent[a.from] || a.err != nil
