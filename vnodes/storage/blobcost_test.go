@@ -170,7 +170,10 @@ func TestDepthOfBlobFilesIsBounded(t *testing.T) {
 }
 
 func TestBlobFilesAreCompressed(t *testing.T) {
-	withAndWithoutBlobs(t, func(t *testing.T, m, inline *scaleModel) {
+	testscale.Require(t, testscale.CI)
+	synctest.Test(t, func(t *testing.T) {
+		m := newScaleModel(t, disk.Memory(), true, func(o *Options) { o.EagerBlobBytes = largeRowBytes })
+		inline := newScaleModel(t, disk.Memory(), false)
 		for _, m := range []*scaleModel{m, inline} {
 			m.text = true
 			m.setKind(OnDisk)
@@ -198,10 +201,15 @@ func TestBlobFilesAreCompressed(t *testing.T) {
 }
 
 func TestOtherWritesGetNoBlobFiles(t *testing.T) {
-	for _, name := range []string{"held upgrade", "wide partitions", "small rows"} {
+	for _, name := range []string{"held upgrade", "wide partitions", "small rows", "text"} {
 		synctest.Test(t, func(t *testing.T) {
 			m := newScaleModel(t, disk.Memory(), name != "held upgrade")
-			m.write(1500, func(i int) row.Mutation {
+			rows := 1500
+			if name == "text" {
+				m.setKind(OnDisk)
+				m.text, rows = true, 2500
+			}
+			m.write(rows, func(i int) row.Mutation {
 				large := m.row(i)
 				cell, _ := row.View(large.Rows[0].Fragment).Find(1)
 				switch name {

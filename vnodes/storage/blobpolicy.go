@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -18,18 +19,23 @@ const (
 	lastLevel = 6
 	// anyDepth makes a compaction copy references, and noDepth makes it copy the rows to new files.
 	anyDepth, noDepth = math.MaxInt32, 0
+	// selectedBloomBits gives about 0.1% false positives.
+	selectedBloomBits = 16
 )
 
 // blobPlan is what one flush or compaction does with large rows. Pebble asks for its policies without naming the
 // compaction, but on the goroutine that announced it, so plans are kept by goroutine. A wrong plan only costs writes.
 type blobPlan struct {
 	tables   []row.StorageID // whose SSTables may have references, besides tables of chunks; ascending
-	keysOnly []row.StorageID // those whose bytes are mostly in blob files
 	depth    int             // if the inputs refer to more overlapping blob files, the rows are copied to new ones
+	selected bool            // the table of the current span is selected
+
+	keysCodecs map[row.StorageID]*block.CompressionProfile // see tableBytes.keysCodec
 
 	// codec is that of the next blob file. Pebble takes its address before the first span, and reads it for each file.
 	codec block.CompressionProfile
 	work  *scheduledWork
+	reads *direct.Compaction // nil: Pebble reads the blob files by itself
 }
 
 // tableBytes is what a compaction's inputs hold of a table.
@@ -38,8 +44,16 @@ type tableBytes struct {
 	updates            int64 // the part of inline in files without references, whose operands may bring rows back
 }
 
-// staysKeys reports whether the output will have little but keys and references.
-func (b tableBytes) staysKeys() bool { return b.referenced > 4*b.inline && b.updates < b.inline/16 }
+// keysCodec returns the codec for an output that will have little but keys and references, or nil for any other.
+func (b tableBytes) keysCodec(last bool) *block.CompressionProfile {
+	switch {
+	case b.referenced <= 4*b.inline || b.updates >= b.inline/16:
+		return nil
+	case last:
+		return sparingCompression
+	}
+	return defaultCompression.Levels[0]
+}
 
 // inputsByTable counts each SSTable for its first table. One with references has no other.
 func inputsByTable(inputs []pebble.LevelInfo) map[row.StorageID]tableBytes {
@@ -71,9 +85,12 @@ func (bs *blobs) begin(c pebble.CompactionInfo) {
 	tables, last := bs.tables.Load(), c.Output.Level == lastLevel
 	mayCopy := tables.inBlobs != nil && !bs.space.full.Load()
 	plan := &blobPlan{tables: slices.Clone(bs.selection.selected()), work: newScheduledWork()}
+	plan.keysCodecs = map[row.StorageID]*block.CompressionProfile{}
 	var rows tableBytes
 	var kept int64 // bytes that are not worth copying
+	fetches := false
 	for id, size := range inputsByTable(c.Input) {
+		fetches = fetches || size.referenced > 0 && !tables.inBlobs[id]
 		switch {
 		case size.referenced == 0:
 			continue
@@ -86,9 +103,7 @@ func (bs *blobs) begin(c pebble.CompactionInfo) {
 			rows.referenced += size.referenced
 		}
 		plan.tables = append(plan.tables, id)
-		if size.staysKeys() {
-			plan.keysOnly = append(plan.keysOnly, id)
-		}
+		plan.keysCodecs[id] = size.keysCodec(last)
 	}
 	slices.Sort(plan.tables)
 	switch {
@@ -101,7 +116,17 @@ func (bs *blobs) begin(c pebble.CompactionInfo) {
 	default:
 		plan.depth = 3 * bs.rewriter.depth // the rewriter comes first, unless it is behind
 	}
+	if fetches {
+		plan.reads = bs.direct.FindCompaction(&c)
+	}
 	bs.plans.Store(goroutine(), plan)
+}
+
+// end drops the caller's plan.
+func (bs *blobs) end() {
+	if plan, ok := bs.plans.LoadAndDelete(goroutine()); ok {
+		plan.(*blobPlan).reads.Close()
+	}
 }
 
 // plan returns the caller's plan, or nil.
@@ -136,6 +161,11 @@ func (bs *blobs) blobCodec() *block.CompressionProfile {
 	return block.NoCompression
 }
 
+// lastCodec returns a table's codec on the last level.
+func (s *tableSet) lastCodec(id row.StorageID) *block.CompressionProfile {
+	return cmp.Or(s.codecs[id], defaultCompression.Levels[lastLevel])
+}
+
 // blobSpan says whether the files that begin at a key may refer to blob files. They have to end by end (nil: nowhere), and
 // it returns the end that also gives each table with references its own files.
 func (bs *blobs) blobSpan(s *tableSet, start, end []byte) (pebble.ValueStoragePolicy, []byte) {
@@ -143,10 +173,12 @@ func (bs *blobs) blobSpan(s *tableSet, start, end []byte) (pebble.ValueStoragePo
 	if plan == nil {
 		return pebble.ValueStorageLowReadLatency, end
 	}
+	plan.reads.Serve()
 	next, found := slices.BinarySearch(plan.tables, id)
+	plan.selected = found && bs.selection.has(id)
 	if found || s.inBlobs[id] {
 		// A blob file may never be written again, so it gets the codec of the last level at once.
-		plan.codec = *cmp.Or(s.codecs[id], defaultCompression.Levels[lastLevel])
+		plan.codec = *s.lastCodec(id)
 		_, upper := tableSpan(id)
 		return pebble.ValueStorageDefault, earlierEnd(end, upper)
 	}
@@ -157,10 +189,27 @@ func (bs *blobs) blobSpan(s *tableSet, start, end []byte) (pebble.ValueStoragePo
 	return pebble.ValueStorageLowReadLatency, end
 }
 
-// keysOnly reports whether the SSTables that begin at a key are too small a part of their table to be worth zstd.
-func (bs *blobs) keysOnly(s *tableSet, start []byte) bool {
-	plan, id := bs.plan(), tableOfBound(start)
-	return plan != nil && s.codecs[id] == nil && slices.Contains(plan.keysOnly, id)
+// upperFilters is the filter policy above the last level. The SSTables of selected tables get larger filters, because a
+// false positive costs a new row a collapse. Each filter records its own size.
+type upperFilters struct {
+	bloom.FilterPolicy
+	blobs *blobs
+}
+
+// NewWriter implements pebble.FilterPolicy.
+func (f upperFilters) NewWriter(kind pebble.FilterType) pebble.FilterWriter {
+	if plan := f.blobs.plan(); plan != nil && plan.selected {
+		return bloom.FilterPolicy(selectedBloomBits).NewWriter(kind)
+	}
+	return f.FilterPolicy.NewWriter(kind)
+}
+
+// keysCodec returns the codec of a table's SSTables if they are too small a part of it to be worth zstd, or else nil.
+func (bs *blobs) keysCodec(s *tableSet, id row.StorageID) *block.CompressionProfile {
+	if plan := bs.plan(); plan != nil && s.codecs[id] == nil {
+		return plan.keysCodecs[id]
+	}
+	return nil
 }
 
 // earlierEnd returns the earlier of an end (nil: none) and a key.

@@ -145,6 +145,33 @@ func TestScanReadsEachBlockOfBlobFilesOnce(t *testing.T) {
 	t.Logf("%d rows took %d reads, of which %d were announced", rows, reads, fs.prefetched.Load())
 }
 
+func TestCompactionReadsEachBlockOfBlobFilesOnce(t *testing.T) {
+	const files, rowsEach, rowsPerBlock = 20, 70, 7
+	compressible := func(i int) row.Mutation {
+		return scattered(insert(testTable, fmt.Sprint(i), "", 1, strings.Repeat(fmt.Sprintf("%5d", i), 200)))
+	}
+	for name, of := range map[string]func(int) row.Mutation{"random": kilobyteRow, "compressible": compressible} {
+		e := openSeparated(t, disk.Memory(), uncompacted, func(o *Options) { o.CacheBytes = 256 << 20 })
+		check(t, e.SetTables(map[row.StorageID]TableKind{testTable: Snappy}, 10))
+		for i := range files {
+			flushEach(t, e, e.db.Set, i*rowsEach, (i+1)*rowsEach, of)
+		}
+		lower, upper := tableSpan(testTable)
+		e.blobs.rewriter.want(pebble.KeyRange{Start: lower, End: upper})
+		check(t, e.db.Compact(t.Context(), lower, upper, false))
+		reads, left := e.direct.Blobs.Reads(), len(allBlobs(must(e.files())))
+		if most := uint64(files*rowsEach/rowsPerBlock + 2*files); reads > most || left != 1 {
+			t.Errorf("%s: %d reads, want %d; %d blob files are left", name, reads, most, left)
+		}
+		for i := range files * rowsEach {
+			if m := of(i); !bytes.Equal(valueOrNil(t, e.direct, onlyKey(&m)), m.Rows[0].Fragment) {
+				t.Fatalf("%s: row %d differs", name, i)
+			}
+		}
+		check(t, e.Close())
+	}
+}
+
 func TestRowInABlobFileIsOneRead(t *testing.T) {
 	const files, rowsEach, descriptors = 30, 50, 16
 	synctest.Test(t, func(t *testing.T) {

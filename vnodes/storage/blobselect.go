@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable/block"
+	"github.com/cockroachdb/pebble/v2/sstable/block/blockkind"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -22,6 +24,9 @@ const (
 	largeRowBytes = 512
 	// selectedMemTables is the size, in memtables, from which a table passes through enough levels to gain.
 	selectedMemTables = 2
+	// zstdMemTables takes its place for rows that are stored with zstd. Compactions move few bytes of those, while each
+	// collapse decompresses a block.
+	zstdMemTables = 128
 	// selectedShare is the part of a memtable that a table's large rows must fill to be worth files of their own.
 	selectedShare = 64
 	// maxLeanFlushes is how many flushes in a row a table may fail the conditions before it loses its selection.
@@ -39,6 +44,7 @@ type largeWrites struct {
 
 	mu      sync.Mutex
 	samples []largeWrite
+	text    []byte // their first bytes, about a block in all
 }
 
 // largeWrite is a merge operand of a large row.
@@ -116,6 +122,7 @@ func (s *blobSelection) note(t *table, prefix []byte, r *row.Entry) bool {
 		sample := largeWrite{key: slices.Concat(prefix, []byte{markerRow}, r.Clustering), bytes: len(r.Fragment)}
 		t.large.mu.Lock()
 		t.large.samples = append(t.large.samples, sample)
+		t.large.text = append(t.large.text, r.Fragment[:min(size, blockBytes/sampledWrites)]...)
 		t.large.mu.Unlock()
 	}
 	return s.has(t.id)
@@ -154,14 +161,19 @@ func (s *blobSelection) selectTables(context.Context, *background.Run) (failed e
 // gains reports whether blob files suit what a table has received since the last call.
 func (s *blobSelection) gains(t *table) (bool, error) {
 	t.large.mu.Lock()
-	written, samples := t.large.bytes.Swap(0), t.large.samples
-	t.large.samples = nil
+	written, samples, text := t.large.bytes.Swap(0), t.large.samples, t.large.text
+	t.large.samples, t.large.text = nil, nil
 	t.large.mu.Unlock()
 	if written < s.memTable/selectedShare {
 		return false, nil
 	}
-	if size, err := s.db.EstimateDiskUsage(tableSpan(t.id)); err != nil || int64(size) < selectedMemTables*s.memTable {
+	size, err := s.db.EstimateDiskUsage(tableSpan(t.id))
+	memTables := int64(size) / s.memTable
+	if err != nil || memTables < selectedMemTables {
 		return false, err
+	}
+	if memTables < zstdMemTables && getsZstd(s.tables.Load().lastCodec(t.id), text) {
+		return false, nil
 	}
 	suited := 0
 	for i := range samples {
@@ -174,6 +186,14 @@ func (s *blobSelection) gains(t *table) (bool, error) {
 		}
 	}
 	return 4*suited > 3*len(samples), nil
+}
+
+// getsZstd reports whether a codec would store a block of a blob file with zstd.
+func getsZstd(codec *block.CompressionProfile, data []byte) bool {
+	c := block.MakeCompressor(codec)
+	defer c.Close()
+	used, _ := c.Compress(nil, data, blockkind.BlobValue)
+	return used == block.ZstdCompressionIndicator
 }
 
 // suits reports whether a write was most of its row, in a narrow partition.

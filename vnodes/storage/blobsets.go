@@ -86,10 +86,7 @@ func (s *blobSets) setNewRows(w *write) (err error) {
 			}
 		}()
 	}
-	var filters *keyFilters
-	if w.large {
-		filters = s.currentFilters()
-	}
+	rows := make([]batchRow, 0, direct.MaxKeys)
 	if w.seen == nil {
 		w.seen = map[uint64]bool{}
 	}
@@ -112,15 +109,43 @@ func (s *blobSets) setNewRows(w *write) (err error) {
 				op[0] = byte(pebble.InternalKeyKindSet)
 			}
 		case len(value) < s.selection.minBytes || !s.selection.has(id) || key[splitKey(key)] != markerRow:
-		case !w.seen[hash] && filters != nil && filters.Absent(key):
-			op[0] = byte(pebble.InternalKeyKindSet)
-			s.fresh.Add(1)
-		case !s.hot.frequent(hash):
-			w.operands = append(w.operands, largeWrite{key: bytes.Clone(key), bytes: len(value)})
+		default:
+			rows = append(rows, batchRow{kind: &op[0], key: key, bytes: len(value), repeated: w.seen[hash]})
 		}
 		w.seen[hash] = true
 	}
+	for some := range slices.Chunk(rows, direct.MaxKeys) {
+		s.setAbsent(w, some)
+	}
 	return nil
+}
+
+// batchRow is a large merge operand in a batch.
+type batchRow struct {
+	kind     *byte
+	key      []byte
+	bytes    int
+	repeated bool // the batch has an earlier operand for the key
+}
+
+// setAbsent turns the rows that are certainly new into Sets, and has the others collapsed.
+func (s *blobSets) setAbsent(w *write, rows []batchRow) {
+	var absent uint64
+	if filters := s.currentFilters(); filters != nil {
+		keys := make([][]byte, 0, direct.MaxKeys)
+		for _, r := range rows {
+			keys = append(keys, r.key)
+		}
+		absent = filters.Absent(keys)
+	}
+	for i, r := range rows {
+		if !r.repeated && absent>>i&1 != 0 {
+			*r.kind = byte(pebble.InternalKeyKindSet)
+			s.fresh.Add(1)
+		} else if !s.hot.frequent(xxhash.Sum64(r.key)) {
+			w.operands = append(w.operands, largeWrite{key: bytes.Clone(r.key), bytes: r.bytes})
+		}
+	}
 }
 
 // currentFilters returns the filters, or asks for new ones and returns nil. REQUIRES: a stripe is held.

@@ -122,6 +122,31 @@ func TestLargeRowsAreTheMergeOfTheirWrites(t *testing.T) {
 	}
 }
 
+func TestLongBatchOfNewAndOldRows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rows = 200
+		e, model := openSeparated(t, disk.Memory()), twin{}
+		defer func() { check(t, e.Close()) }()
+		first, second := []row.Mutation{largeCell("loads the filters", 1, largeRowBytes)}, []row.Mutation{}
+		for i := range rows {
+			if second = append(second, largeCell(uint32Key(i), 2, largeRowBytes)); i%5 == 0 {
+				first = append(first, largeCell(uint32Key(i), 1, 1))
+			}
+		}
+		apply(t, e, first...)
+		awaitCollapses()
+		before := e.blobs.sets.fresh.Load()
+		apply(t, e, second...)
+		if n := e.blobs.sets.fresh.Load() - before; n != rows-rows/5 {
+			t.Errorf("%d rows were known to be new, want %d", n, rows-rows/5)
+		}
+		for _, m := range slices.Concat(first, second) {
+			model.apply(m)
+		}
+		wantTwin(t, e, model)
+	})
+}
+
 // A file that overlaps no memtable is ingested without a flush.
 func TestIngestedRowIsNotTakenForNew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

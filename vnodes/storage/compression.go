@@ -37,6 +37,13 @@ var defaultCompression = func() pebble.DBCompressionSettings {
 	return settings
 }()
 
+// sparingCompression is for blocks that most reads need, and that are a small part of their table.
+var sparingCompression = func() *block.CompressionProfile {
+	profile := *block.FastestCompression
+	profile.MinReductionPercent = 50
+	return &profile
+}()
+
 // recompressFiles are written anew at a time: so much room is needed beside them.
 const recompressFiles = 8
 
@@ -117,11 +124,7 @@ func (c *compression) span(s *tableSet, start []byte) (end []byte) {
 		c.writing.Store(goroutine(), s.codecs[id])
 		return upper
 	}
-	codec := codecs[OnDisk]
-	if c.blobs.keysOnly(s, start) {
-		codec = defaultCompression.Levels[0]
-	}
-	c.writing.Store(goroutine(), codec)
+	c.writing.Store(goroutine(), c.blobs.keysCodec(s, tableOfBound(start)))
 	if id == 0 {
 		end, _ = tableSpan(1) // system entries have files of their own: damage to rows can be repaired, to votes not
 	} else if next, _ := slices.BinarySearch(s.coded, id); next < len(s.coded) {

@@ -110,8 +110,9 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 	for i := range p.Levels {
 		p.Levels[i].BlockSize = blockBytes
 		p.Levels[i].IndexBlockSize = indexBlockBytes
-		p.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBits)
+		p.Levels[i].FilterPolicy = upperFilters{bloomBits, &e.blobs}
 	}
+	p.Levels[lastLevel].FilterPolicy = bloom.FilterPolicy(bloomBits)
 	p.ApplyCompressionSettings(e.compression.settings)
 	// Rows of one partition share their prefix, yet are no versions of one another: values stay beside their keys.
 	p.Experimental.SpanPolicyFunc = func(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
@@ -184,7 +185,7 @@ func (e *Engine) eventListener() *pebble.EventListener {
 func (e *Engine) wroteFiles() {
 	e.compression.ended()
 	e.placement.ended()
-	e.blobs.plans.Delete(goroutine())
+	e.blobs.end()
 	e.pace.changed()
 }
 

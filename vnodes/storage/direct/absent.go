@@ -143,9 +143,32 @@ func (f *Filters) Current() bool {
 
 func (f *Filters) currentHeld() bool { return f.oldest.Value() == (*byte)(f.d.state.entries()[0]) }
 
-// Absent reports whether a key certainly holds nothing.
-// REQUIRES: nobody is writing the key, and no file was ingested since LoadFilters was called.
-func (f *Filters) Absent(key []byte) bool { return !f.mayBeInFiles(key) && !f.mayBeNewer(key) }
+// MaxKeys is how many keys Absent takes.
+const MaxKeys = 64
+
+// Absent returns the keys that certainly hold nothing: bit i stands for keys[i].
+// REQUIRES: nobody is writing the keys, and no file was ingested since LoadFilters was called.
+func (f *Filters) Absent(keys [][]byte) (absent uint64) {
+	for i, key := range keys {
+		if !f.mayBeInFiles(key) {
+			absent |= 1 << i
+		}
+	}
+	s := f.d.state
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if !f.currentHeld() {
+		return 0
+	}
+	for _, entry := range s.entries() {
+		points, tail, ok := s.list(entry, s.points)
+		if !ok {
+			return 0
+		}
+		absent = points.absent(keys, absent, tail)
+	}
+	return absent
+}
 
 func (f *Filters) mayBeInFiles(key []byte) bool {
 	prefix := f.d.format.Comparer.Split.Prefix(key)
@@ -159,17 +182,4 @@ func (f *Filters) mayBeInFiles(key []byte) bool {
 		}
 	}
 	return false
-}
-
-// mayBeNewer reports whether a key may have an entry that the listed files lack.
-func (f *Filters) mayBeNewer(key []byte) bool {
-	s := f.d.state
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	for _, entry := range s.entries() {
-		if points, tail, ok := s.list(entry, s.points); !ok || points.has(key, tail) {
-			return true
-		}
-	}
-	return !f.currentHeld()
 }

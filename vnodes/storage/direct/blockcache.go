@@ -19,6 +19,8 @@ const (
 	bufferStep = 1 << 10
 	// reserveStep is how much memory is taken from Pebble's block cache at a time.
 	reserveStep = 256 << 10
+	// missesPerAdmission is how many blocks of keys are read for each that a full cache takes.
+	missesPerAdmission = 8
 	// entryBytes is what a cached block takes beside its buffer.
 	entryBytes = int64(unsafe.Sizeof(entry[cachedBlock]{}))
 )
@@ -41,6 +43,7 @@ type blockCache struct {
 type blockShard struct {
 	lru[cachedBlock]
 	memory reservation
+	misses atomic.Uint32 // while it was full
 }
 
 func (c *blockCache) init(from *pebble.Cache, bytes int64) {
@@ -56,6 +59,13 @@ func (c *blockCache) init(from *pebble.Cache, bytes int64) {
 func (c *blockCache) shard(key cacheKey) *blockShard {
 	const mix = 0x9E3779B97F4A7C15
 	return &c.shards[uint32((key.file*mix+key.block)*mix>>32)%uint32(len(c.shards))]
+}
+
+// admits reports whether to cache a block of keys. A full cache takes only a few: replacing a block costs a copy and
+// an eviction, and one that is read often soon gets its turn.
+func (c *blockCache) admits(key cacheKey) bool {
+	s := c.shard(key)
+	return s.cost.Load()+maxCachedBlock <= s.limit() || s.misses.Add(1)%missesPerAdmission == 0
 }
 
 // newEntry returns an entry with a copy of a block. The caller decodes the block, and adds the entry.

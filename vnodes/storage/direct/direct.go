@@ -6,6 +6,7 @@ package direct
 import (
 	"bytes"
 	"io"
+	"reflect"
 	"slices"
 	"sort"
 	"sync"
@@ -54,6 +55,8 @@ type Reader struct {
 
 	db    *pebble.DB
 	state *readState // nil: Pebble's memory may not be read
+
+	compactions atomic.Pointer[reflect.Value] // Pebble's set of running ones, which begin before Attach
 
 	format     sstable.ReaderOptions
 	filter     pebble.FilterPolicy
@@ -122,7 +125,12 @@ func (d *Reader) blobDescriptors() int64 {
 }
 
 // Attach gives the Reader its store, just after the store was opened. Call it before Get.
-func (d *Reader) Attach(db *pebble.DB) { d.db, d.state = db, findReadState(db) }
+func (d *Reader) Attach(db *pebble.DB) {
+	d.db, d.state = db, findReadState(db)
+	if d.state != nil {
+		d.compactions.Store(new(field(reflect.ValueOf(db), "mu", "compact", "inProgress")))
+	}
+}
 
 // Reads returns the number of reads that were answered without Pebble.
 func (d *Reader) Reads() uint64 { return d.answers.Load() }

@@ -17,7 +17,8 @@ type Fetcher struct {
 	buffers blockBuffers
 	cost    ReadCost
 
-	at     cacheKey // of values; zero: none
+	at     cacheKey // of data and values; zero: none
+	data   []byte
 	values colblk.RawBytes
 	held   *entry[cachedBlock] // has values; nil: buffers has them
 }
@@ -51,16 +52,25 @@ func (c *ReadCost) add(bytes int, since time.Time) {
 // Value returns a value that is in a blob file. It is valid until the next call.
 func (f *Fetcher) Value(v pebble.LazyValue) ([]byte, error) {
 	handle := blob.DecodeHandleSuffix(v.ValueOrHandle)
-	if at := (cacheKey{uint64(v.Fetcher.BlobFileID), uint64(handle.BlockID)}); at != f.at {
-		f.leaveBlock()
-		if f.held = f.d.blocks.get(at); f.held != nil {
-			f.values = f.held.value.values
-		} else if err := f.load(at); err != nil {
-			return nil, err
-		}
-		f.at = at
+	if err := f.seek(cacheKey{uint64(v.Fetcher.BlobFileID), uint64(handle.BlockID)}); err != nil {
+		return nil, err
 	}
 	return valueIn(&f.values, handle, v.Len())
+}
+
+// seek makes a block the current one.
+func (f *Fetcher) seek(at cacheKey) error {
+	if at == f.at {
+		return nil
+	}
+	f.leaveBlock()
+	if f.held = f.d.blocks.get(at); f.held != nil {
+		f.data, f.values = f.held.value.data, f.held.value.values
+	} else if err := f.load(at); err != nil {
+		return err
+	}
+	f.at = at
+	return nil
 }
 
 // load reads a block that is not cached.
@@ -79,11 +89,11 @@ func (f *Fetcher) load(at cacheKey) error {
 		return err
 	}
 	if len(data) > maxCachedBlock {
-		f.values = decodeValues(data)
+		f.data, f.values = data, decodeValues(data)
 		return nil
 	}
 	f.held = cache.newEntry(at, data)
-	f.values = decodeValues(f.held.value.data)
+	f.data, f.values = f.held.value.data, decodeValues(f.held.value.data)
 	f.held.value.values = f.values
 	if ahead != nil {
 		f.held.value.ahead = *ahead

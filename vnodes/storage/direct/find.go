@@ -11,8 +11,9 @@ import (
 )
 
 // The release of Pebble for which readState is known to be safe. Before you change it, check that the current
-// read state still has a reference to each of its memtables, that its lock is taken to replace it, and that Pebble's
-// Get still does what direct.go does.
+// read state still has a reference to each of its memtables, that its lock is taken to replace it, that Pebble's
+// Get still does what direct.go does, and that one goroutine announces a compaction, asks for its span policies and
+// fetches its values (compaction.go).
 const (
 	pebbleModule  = "github.com/cockroachdb/pebble/v2"
 	checkedPebble = "v2.1.7"

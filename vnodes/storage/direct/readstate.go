@@ -3,6 +3,8 @@ package direct
 import (
 	"bytes"
 	"encoding/binary"
+	"iter"
+	"math/bits"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -121,12 +123,6 @@ func (a *arena) link(node uint32, level int) uint32 {
 	return atomic.LoadUint32((*uint32)(unsafe.Pointer(&a.bytes[int(node)+nodeLinks+level*linkBytes])))
 }
 
-// has reports whether a skip list has an entry for a key. It may miss one that is being inserted.
-func (a *arena) has(key []byte, tail uint32) bool {
-	node := a.seek(key, tail)
-	return node != tail && bytes.Equal(a.key(node), key)
-}
-
 func (a *arena) key(node uint32) []byte {
 	at, size := binary.NativeEndian.Uint32(a.bytes[node:]), binary.NativeEndian.Uint32(a.bytes[node+4:])
 	return a.bytes[at : at+size]
@@ -139,21 +135,81 @@ func (a *arena) entry(node uint32) (_ pebble.InternalKeyTrailer, value []byte) {
 	return pebble.InternalKeyTrailer(binary.NativeEndian.Uint64(fields[8:])), a.bytes[at : at+size]
 }
 
-// seek returns the newest node of a key, or else the next node. It may miss one that is being inserted.
-func (a *arena) seek(key []byte, tail uint32) uint32 {
-	node, after := a.head, tail // the key lies between them
-	for level := maxLevels - 1; level >= 0; {
-		next := a.link(node, level)
-		if next == after || next == tail {
-			level--
-			continue
-		}
-		if bytes.Compare(a.key(next), key) < 0 {
-			node = next
-		} else {
-			after = next
-			level--
+// search is the state of a seek. The key lies between node and after, and next is the node to compare it with.
+type search struct {
+	node, next, after uint32
+	level             int
+}
+
+// advance finds the next node to compare. It reports false at the end, when after is the result.
+func (s *search) advance(a *arena, tail uint32) bool {
+	for ; s.level >= 0; s.level-- {
+		if s.next = a.link(s.node, s.level); s.next != s.after && s.next != tail {
+			return true
 		}
 	}
-	return after
+	return false
+}
+
+// narrow takes the order of next's key relative to the one that is sought.
+func (s *search) narrow(order int) {
+	if order < 0 {
+		s.node = s.next
+	} else {
+		s.after = s.next
+		s.level--
+	}
+}
+
+// seek returns the newest node of a key, or else the next node. It may miss one that is being inserted.
+func (a *arena) seek(key []byte, tail uint32) uint32 {
+	s := search{node: a.head, after: tail, level: maxLevels - 1}
+	for s.advance(a, tail) {
+		s.narrow(bytes.Compare(a.key(s.next), key))
+	}
+	return s.after
+}
+
+// absent returns those of some keys that a skip list lacks. Bit i of either set stands for keys[i].
+//
+// A seek mostly waits for memory, so the seeks take turns, and the processor loads the nodes of all of them at once.
+func (a *arena) absent(keys [][]byte, some uint64, tail uint32) uint64 {
+	var searches [MaxKeys]search
+	for i := range keys {
+		searches[i] = search{node: a.head, after: tail, level: maxLevels - 1}
+	}
+	for open := some; open != 0; {
+		for i := range members(open) {
+			if !searches[i].advance(a, tail) {
+				open &^= 1 << i
+			}
+		}
+		for i := range members(open) {
+			a.preload(searches[i].next)
+		}
+		for i := range members(open) {
+			order := bytes.Compare(a.key(searches[i].next), keys[i])
+			if searches[i].narrow(order); order == 0 {
+				some &^= 1 << i
+			}
+		}
+	}
+	return some
+}
+
+// preload brings a node and the start of its key into the processor's cache. The compiler keeps an unused atomic load.
+// The load is aligned, because the key follows the links.
+func (a *arena) preload(node uint32) {
+	if key := a.key(node); len(key) >= fixedBytes {
+		atomic.LoadUint32((*uint32)(unsafe.Pointer(&key[fixedBytes-4])))
+	}
+}
+
+// members returns the numbers of the bits that are set.
+func members(set uint64) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for set != 0 && yield(bits.TrailingZeros64(set)) {
+			set &= set - 1
+		}
+	}
 }

@@ -161,7 +161,8 @@ func (t *openTable) searchBlock(index *blockIndex, b indexedBlock, key []byte, l
 			return err
 		}
 		l.decoder.Init(l.schema, data)
-		if len(index.blobs) == 0 || len(data) > min(maxCachedBlock, maxReferenceBytes*l.decoder.BlockDecoder().Rows()) {
+		most := min(maxCachedBlock, maxReferenceBytes*l.decoder.BlockDecoder().Rows())
+		if len(index.blobs) == 0 || len(data) > most || !cache.admits(at) {
 			return l.collect(&l.decoder, key, index.blobs)
 		}
 		cached = cache.newEntry(at, data)
