@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"sort"
+	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -186,9 +187,16 @@ func (s Span) has(term []byte) bool {
 	return bytes.Compare(term, s.From) >= 0 && bytes.Compare(term, s.To) < 0
 }
 
+// termRoom holds a term during one call of Has.
+type termRoom [2 * usualTerm]byte
+
+var termRooms = sync.Pool{New: func() any { return new(termRoom) }}
+
 // Has reports whether a row is among them at a time.
 func (t *Terms) Has(key, clustering []byte, v row.View, now int64) bool {
-	term := t.Index.termAt(make([]byte, 0, 2*usualTerm), key, clustering, v, now)
+	room := termRooms.Get().(*termRoom)
+	defer termRooms.Put(room)
+	term := t.Index.termAt(room[:], key, clustering, v, now)
 	if term == nil || t.Parts == nil {
 		return term != nil && t.has(term)
 	}

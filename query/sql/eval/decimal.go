@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/big"
 	"math/bits"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -214,15 +215,19 @@ func nearestFloat(n int64, scale int) float64 {
 // String has no exponent.
 func (d Decimal) String() string {
 	d = d.widen(0)
-	digits, negative := strings.CutPrefix(d.unscaled().String(), "-")
+	var room [32]byte
+	text := strconv.AppendInt(room[:0], d.small, 10)
+	if d.large != nil {
+		text = d.large.Append(nil, 10)
+	}
 	if places := int(d.scale); places > 0 {
-		digits = strings.Repeat("0", max(0, places+1-len(digits))) + digits
-		digits = digits[:len(digits)-places] + "." + digits[len(digits)-places:]
+		sign := int(Truth(text[0] == '-'))
+		if zeros := sign + places + 1 - len(text); zeros > 0 {
+			text = slices.Insert(text, sign, []byte(strings.Repeat("0", zeros))...)
+		}
+		text = slices.Insert(text, len(text)-places, '.')
 	}
-	if negative {
-		return "-" + digits
-	}
-	return digits
+	return string(text)
 }
 
 // AppendKey leaves out trailing zeros: 1.0 is 1.00.
