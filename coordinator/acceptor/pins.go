@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/message"
@@ -43,6 +44,8 @@ type pins struct {
 	allowed  chan struct{}      // closed when ready is set
 	closed   bool
 	cutting  sync.WaitGroup
+
+	writes [writeCounters]atomic.Uint64 // by table; see Acceptor.Writes
 }
 
 type promise struct {
@@ -124,6 +127,7 @@ func (ps *pins) accepts(name string, ballot paxos.Ballot, proposal *message.Prop
 	if !message.WritesSomething(m) {
 		return true
 	}
+	ps.writes[m.Storage%writeCounters].Add(1)
 	for id, p := range ps.byID {
 		if !p.has(m.Storage) {
 			continue
@@ -295,7 +299,7 @@ func (a *Acceptor) pin(m *message.SnapshotMessage) error {
 	ps.mu.Unlock()
 	var err error
 	// A pin would still lack the rows once they are back.
-	if a.Incomplete() || a.Cluster.View().Absences.Of(a.Self).Has(row.Lacks) {
+	if a.lacksRows() {
 		err = errNoPins
 	}
 	rows := a.NewPin(m.Tables)

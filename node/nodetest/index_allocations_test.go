@@ -30,19 +30,19 @@ var shopQueries = []struct {
 	rows, allocations int
 	text              string
 }{
-	{1, 100, `SELECT id, status, total FROM orders WHERE id = $1`},
-	{1, 285, `SELECT id, name FROM customers WHERE email = 'User' || $1::int || '@example.com'`},
-	{1, 305, `SELECT id, name FROM customers WHERE lower(email) = 'user' || $1::int || '@example.com'`},
-	{10, 550, `SELECT id, total FROM orders WHERE customer = $1 ORDER BY created DESC`},
-	{10, 615, `SELECT id, total FROM orders WHERE status = 'paid' AND id <> $1 ORDER BY created DESC LIMIT 10`},
-	{20, 880, `SELECT id, total FROM orders WHERE id > $1 ORDER BY id LIMIT 20`},
-	{1, 420, `SELECT id FROM orders WHERE status = 'pending' AND id > $1 ORDER BY id LIMIT 1`},
-	{1, 510, `SELECT count(*), sum(total) FROM orders
+	{1, 50, `SELECT id, status, total FROM orders WHERE id = $1`},
+	{1, 225, `SELECT id, name FROM customers WHERE email = 'User' || $1::int || '@example.com'`},
+	{1, 250, `SELECT id, name FROM customers WHERE lower(email) = 'user' || $1::int || '@example.com'`},
+	{10, 295, `SELECT id, total FROM orders WHERE customer = $1 ORDER BY created DESC`},
+	{10, 375, `SELECT id, total FROM orders WHERE status = 'paid' AND id <> $1 ORDER BY created DESC LIMIT 10`},
+	{20, 440, `SELECT id, total FROM orders WHERE id > $1 ORDER BY id LIMIT 20`},
+	{1, 390, `SELECT id FROM orders WHERE status = 'pending' AND id > $1 ORDER BY id LIMIT 1`},
+	{1, 405, `SELECT count(*), sum(total) FROM orders
 		WHERE created >= timestamptz '2025-01-01 00:00+00' + $1::int * interval '1 min'
 		AND created < timestamptz '2025-01-01 01:00+00' + $1::int * interval '1 min'`},
-	{10, 790, `SELECT o.id, o.total FROM customers c JOIN orders o ON o.customer = c.id
+	{10, 545, `SELECT o.id, o.total FROM customers c JOIN orders o ON o.customer = c.id
 		WHERE c.email = 'User' || $1::int || '@example.com' ORDER BY o.id`},
-	{10, 755, `SELECT o.id, c.name FROM orders o JOIN customers c ON c.id = o.customer WHERE o.id <> $1
+	{10, 700, `SELECT o.id, c.name FROM orders o JOIN customers c ON c.id = o.customer WHERE o.id <> $1
 		ORDER BY o.created DESC LIMIT 10`},
 }
 
@@ -69,7 +69,9 @@ func TestAllocationsOfQueriesByIndex(t *testing.T) {
 				}
 			})
 		}
-		if got := int(slices.Min(counts)); got > q.allocations {
+		got := int(slices.Min(counts))
+		t.Logf("%d allocations: %.60s", got, q.text)
+		if got > q.allocations {
 			t.Errorf("%d allocations, want at most %d: %s", got, q.allocations, q.text)
 		}
 	}

@@ -55,6 +55,8 @@ type Statement struct {
 	// What its runs on a node share: the plans of its reads, and whether the last has needed a snapshot.
 	Reads sync.Map
 	Pins  atomic.Bool
+	// Cautious is how many more runs expect their tables to be written while they read.
+	Cautious atomic.Int32
 
 	columns []*eval.Expr // all, by their numbers
 	layout  struct {

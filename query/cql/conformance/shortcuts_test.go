@@ -70,6 +70,7 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 	c.soleReplica()
 	c.seriesScans(1)
 	c.indexedVectors()
+	c.sortedIndexes()
 	taken := map[string]int64{}
 	for _, s := range fault.Shortcuts {
 		if taken[s.String()] = s.Taken(); s.Taken() == 0 {

@@ -61,6 +61,8 @@ type Options struct {
 	Changed func(table row.StorageID, since uint64, in vnodes.Range) (tokens []vnodes.Token, now uint64, known bool)
 	// PinnedVersion returns the version for Changed at which this replica has pinned a snapshot, or 0.
 	PinnedVersion func(message.SnapshotID, row.StorageID) uint64
+	// Written lets a sole node read without a snapshot. It may be nil.
+	Written WriteCounter
 	// Waiting returns how many statements wait for a lock. They don't count towards MaxQueries. It may be nil.
 	Waiting func() int64
 	// OpenSeries scans a series table of this node's replica. SeriesPageRows is the size of its pages; 0: the default.
@@ -206,6 +208,9 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 	}
 	res, err := c.page(ctx, 0, params.PageSize)
 	if err != nil && q.whole != nil && q.whole.failed.Load() {
+		if q.quiet != nil {
+			q.Cautious.Store(cautiousRuns)
+		}
 		*pins = q.nextPinning()
 		return nil, errNeedsSnapshot
 	}
@@ -236,7 +241,6 @@ func (r *Runner) guard(f func()) (err error) {
 		}
 	}()
 	defer eval.Catch(&err)
-	eval.GrowStack()
 	f()
 	return nil
 }

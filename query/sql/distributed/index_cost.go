@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -32,8 +33,25 @@ func (q *query) IndexCost(t *schema.Table, leads []storage.Lead) float64 {
 			key = types.AppendElement(types.AppendElement(key, l.Between.Low), l.Between.High)
 		}
 	}
-	return remember(q, &q.shared.costs, string(key), func() float64 { return q.probe(t, probed, len(leads)) })
+	return remember(q, &q.shared.costs, string(key), func() float64 {
+		if len(leads) != 1 || q.quiet == nil || !isSorted(t, leads[0]) {
+			return q.probe(t, probed, len(leads))
+		}
+		// A query with a watch starts again, and probes, once it has read quietRows. So a wrong guess costs little.
+		index := fewEntriesKey(leads[0].Match.Index)
+		if guess, ok := q.Reads.Load(index); ok {
+			return guess.(float64)
+		}
+		entries := q.probe(t, probed, 1)
+		if entries <= quietRows/2 {
+			q.Reads.Store(index, entries)
+		}
+		return entries
+	})
 }
+
+// fewEntriesKey is the key, among a statement's Reads, of the few entries that an earlier run has found in an index.
+type fewEntriesKey row.StorageID
 
 // KeysOf implements sql.Cluster.
 func (q *query) KeysOf(x *eval.Run, s *sql.Scan) *sql.Keys {

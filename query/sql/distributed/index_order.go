@@ -110,6 +110,9 @@ type walking struct {
 
 // fails collects the rows of a walk, and reports whether it has given up.
 func (w *walking) fails(walk sql.Walk) bool {
+	if w.quiet != nil && walk.Wanted > quietRows/2 {
+		w.pinNextToo()
+	}
 	for _, span := range walk.Spans {
 		rest, lacking := plan.Terms{Index: walk.Index, Span: span}, walk.Wanted
 		for entries := walk.Wanted + walk.Wanted/8 + 1; lacking > 0 && !rest.IsEmpty(); entries *= bandGrowth {

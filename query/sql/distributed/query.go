@@ -50,6 +50,7 @@ type query struct {
 	private     bool           // only this node has its rows as the transaction sees them
 
 	whole     *wholeReads   // under scans; nil: the query reads no transactional table, or cannot have a snapshot
+	quiet     *quietWatch   // that of whole, or nil
 	taken     *txn.Snapshot // that it has to release, or nil
 	neededPin atomic.Bool   // it has scanned, or read by an index
 	unbounded bool          // see eval.Run
@@ -134,7 +135,6 @@ func (q *query) within(b exec.Buffered, d exec.Draft) {
 }
 
 func (q *query) newRun(ctx context.Context) *eval.Run {
-	eval.GrowStack()
 	now := cmp.Or(q.terms.Micros, 1000*q.terms.Millis)
 	x := spareRuns.Get().(*eval.Run)
 	*x = eval.Run{

@@ -195,6 +195,7 @@ func (r *Runner) Handle(in *rpc.Inbound) {
 		defer account.Close()
 		ctx = budget.With(ctx, account)
 		var body []byte
+		eval.GrowStack()
 		err := r.guard(func() {
 			body = r.serve(ctx, in.Body)
 		})

@@ -251,7 +251,11 @@ func (s *scan) each(x *eval.Run, todo []task, complete func(*task), take func(*t
 				x.Pace.Wait(func() { s.perform(ctx, b) })
 			} else {
 				b.done = make(chan struct{})
-				all.Go(func() { s.perform(ctx, b); close(b.done) })
+				all.Go(func() {
+					eval.GrowStack()
+					s.perform(ctx, b)
+					close(b.done)
+				})
 			}
 		}
 		b := queue[0]
@@ -267,6 +271,9 @@ func (s *scan) each(x *eval.Run, todo []task, complete func(*task), take func(*t
 		}
 		eval.Check(b.err)
 		s.count(b.outcome)
+		if s.quiet.isRequired() && s.rows.Load() >= quietRows {
+			s.requireSnapshot()
+		}
 		more := flow.note(&b.task, &b.outcome) && take(&b.task, &b.outcome)
 		if b.memory.Reset(); !more {
 			return false
@@ -321,6 +328,8 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 			if q.whole.snapshot == nil {
 				return q.claimTasks(x, node.Table, claims, keys.Claims)
 			}
+		} else if q.quiet.covers(keys) {
+			q.Pins.Store(true) // for a run that has no watch
 		} else if keys.Index != "" || keys.Range {
 			q.pinNextToo()
 		} else if len(keys.Values) > maxUnpinnedReads {
@@ -471,6 +480,9 @@ func (s *scan) page(ctx context.Context, t *task) page {
 		params := &exec.Params{Values: values, PageSize: pageRows, PageState: t.After, Keys: s.keys, Terms: t.terms, Waits: t.key != nil}
 		if t.few > 0 && t.After == nil {
 			params.PageSize = min(t.few, pageRows)
+		}
+		if s.quiet.isRequired() {
+			params.PageSize = min(params.PageSize, quietRows)
 		}
 		p = s.pageOf(s.readPage(ctx, s.scans, s.cql, params))
 	}

@@ -26,7 +26,7 @@ import (
 // A statement sees whole transactions of transactional tables. A snapshot involves all replicas of its tables, so the
 // statement first tries to do without: one read of a partition is whole by itself, and a few are if a second look finds
 // them unchanged. Otherwise it starts again with a snapshot, before it has returned or written a row. If it has read
-// only by key, that snapshot is of those partitions (narrow.go).
+// only by key, that snapshot is of those partitions (narrow.go). A sole node can often do with less (quiet.go).
 
 // maxUnpinnedReads is how many reads by key a statement makes without a snapshot.
 const maxUnpinnedReads = 16
@@ -49,6 +49,7 @@ type wholeReads struct {
 	failed     atomic.Bool               // the statement has to start again
 
 	narrow *narrowSnapshot // or nil; only without snapshot
+	quiet  *quietWatch     // likewise
 
 	mu        sync.Mutex
 	wanted    []txn.TablePartition // a snapshot of these would probably do for the next attempt
@@ -73,6 +74,8 @@ func (w *wholeReads) Read(ctx context.Context, r *coordinator.ReadRequest, done 
 			at.Snapshot = w.snapshot
 		}
 		w.inner.Read(ctx, &at, done)
+	case w.quiet.isRequired():
+		w.readWatched(ctx, r, done)
 	case r.Spec.Key == nil:
 		done(nil, w.giveUp())
 	case w.repeatable:
@@ -87,6 +90,16 @@ func (w *wholeReads) giveUp() error {
 	return errNeedsSnapshot
 }
 
+// readWatched checks the watch before the operators get a page, so that a part of a transaction cannot make them fail.
+func (w *wholeReads) readWatched(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
+	w.inner.Read(ctx, r, func(page []byte, err error) {
+		if w.quiet.check(); !w.quiet.holds() {
+			page, err = nil, w.giveUp()
+		}
+		done(page, err)
+	})
+}
+
 func (w *wholeReads) readUnpinned(ctx context.Context, asked *coordinator.ReadRequest, done func([]byte, error)) {
 	r := *asked
 	if w.narrow.has(&r) {
@@ -96,6 +109,7 @@ func (w *wholeReads) readUnpinned(ctx context.Context, asked *coordinator.ReadRe
 	}
 	r.Room, r.Spec.Count, r.Spec.Columns, r.Spec.Also = nil, false, nil, nil // so that two reads of the same rows are equal
 	w.clusterOf(r.Table).Read(ctx, &r, func(page []byte, err error) {
+		w.quiet.check()
 		w.mu.Lock()
 		if err == nil {
 			w.reads = append(w.reads, unpinnedRead{r.Clone(), bytes.Clone(page)})
@@ -111,6 +125,12 @@ func (w *wholeReads) readUnpinned(ctx context.Context, asked *coordinator.ReadRe
 // confirm fails unless the reads so far held at one moment. Each is repeated after all have ended, and finds no round in
 // progress. So a transaction that one of them has seen was complete by then, and would have changed another.
 func (w *wholeReads) confirm(ctx context.Context) error {
+	if w.quiet.holds() {
+		return nil
+	}
+	if w.quiet.isRequired() {
+		return w.giveUp()
+	}
 	w.mu.Lock()
 	reads := w.reads
 	alone := len(reads) == 1 && w.narrow == nil && w.direct == nil
@@ -187,8 +207,14 @@ func (q *query) readWhole(ctx context.Context, pins pinning) error {
 	// Starting again would repeat a function's effects, or the scan of another table.
 	locksInJoin := q.Locks && len(q.Scans) > 1
 	pinned := pins.tables || q.isBehind(q.terms.Level)
-	if !pinned && !q.Pins.Load() && !others && !q.Effects && !locksInJoin && !slices.ContainsFunc(tables, publishing) {
-		return q.pinPartitions(ctx, pins.partitions)
+	if !pinned && !others && !q.Effects && !locksInJoin && !slices.ContainsFunc(tables, publishing) {
+		if pins.partitions == nil {
+			q.quiet = watchTables(q, tables)
+			q.whole.quiet = q.quiet
+		}
+		if q.quiet != nil || !q.Pins.Load() {
+			return q.pinPartitions(ctx, pins.partitions)
+		}
 	}
 	var taken *txn.Snapshot
 	var err error

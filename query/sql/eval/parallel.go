@@ -61,11 +61,16 @@ func (x *Run) closeForks() {
 
 // GrowStack gives a new goroutine the stack that operators need. Growing it later, when it has many frames to adjust,
 // takes a twentieth of a query's time.
+func GrowStack() { largeFrame(false) }
+
+// largeFrame has its frame whether or not it uses it. Using it would clear it, and evict most of the CPU's first cache.
 //
 //go:noinline
-func GrowStack() {
-	var frame [12 << 10]byte
-	runtime.KeepAlive(&frame)
+func largeFrame(use bool) {
+	if use {
+		var frame [24 << 10]byte
+		runtime.KeepAlive(&frame)
+	}
 }
 
 // caught calls f, and returns what it panicked with, for another goroutine to panic with.

@@ -62,6 +62,7 @@ var (
 	IndexOrder        = newShortcut("index-order")        // the first rows of an order are found by a sorted index
 	OneRow            = newShortcut("one-row")            // a query of one row by its key runs without operators
 	OneWrite          = newShortcut("one-write")          // so does a write of one row, which then reads the row only once
+	QuietTables       = newShortcut("quiet-tables")       // a sole node reads without a snapshot while nobody writes
 	HashJoin          = newShortcut("hash-join")          // a join hashes its keys instead of comparing all pairs
 	IntegerKeys       = newShortcut("integer-keys")       // a join finds integer keys in an array or a bitmap
 	SemiJoin          = newShortcut("semi-join")          // [NOT] EXISTS is planned as a semi or anti join
