@@ -112,8 +112,8 @@ func (f *founder) run(ctx context.Context) error {
 	defer tick.Stop()
 	defer report.Stop()
 	for {
-		if f.log.state.Load() != nil {
-			return nil
+		if st := f.log.state.Load(); st != nil { // OnApply may still run, and the node must not serve without a ring
+			return f.log.WaitFor(ctx, rpc.Peer{}, st.Epoch)
 		}
 		var err error
 		if f, err = f.follow(ctx); err != nil {

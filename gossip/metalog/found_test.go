@@ -62,6 +62,20 @@ func TestFoundingTogether(t *testing.T) {
 	})
 }
 
+func TestFoundOrJoinWaitsForOnApply(t *testing.T) {
+	simulate(t, 3, 1, simnet.Faults{}, func(w *world) {
+		slow := w.machines[3]
+		slow.slow.Store(true)
+		for _, m := range w.machines[1:] {
+			m.on(1, 2, 3)
+		}
+		err := slow.in()
+		if applied, _ := slow.log.applied(); err != nil || applied == 0 {
+			t.Errorf("FoundOrJoin has returned %v with epoch %d applied", err, applied)
+		}
+	})
+}
+
 // Every subset of three that starts, in every order, with pauses: a majority founds one cluster, a minority waits, and
 // whoever comes later joins.
 func TestFoundInAnyOrder(t *testing.T) {
