@@ -95,6 +95,9 @@ func (r flushingReader) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
+	if err := r.c.server.ctx.Err(); err != nil { // the deadline of dismiss may have been replaced
+		return 0, err
+	}
 	return r.c.client.Read(r.Conn, p)
 }
 
@@ -202,7 +205,13 @@ func (c *conn) serve() error {
 		if failed && !synced {
 			continue
 		}
-		if err := c.handle(m); err != nil {
+		if !synced && c.server.ctx.Err() != nil {
+			return errShutdown
+		}
+		// Fail has to name the rows that an outgrown transaction leaves.
+		if err := c.handle(m); errors.Is(err, errShutdown) && !c.state.Session().Transaction.Outgrown() {
+			return err
+		} else if err != nil {
 			c.complain("ERROR", c.state.Fail(err))
 			failed = true
 		}

@@ -28,6 +28,17 @@ func TestHangUpIsNoticedAfterEarlierMessages(t *testing.T) {
 	}
 }
 
+func TestShutdownHangsUpOnAClientThatDoesNotRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, server := net.Pipe()
+		begun := time.Now()
+		go dismiss(server, nil)
+		if _, err := server.Write([]byte("a row")); err == nil || time.Since(begun) != closeTimeout {
+			t.Errorf("the write has ended after %v with %v", time.Since(begun), err)
+		}
+	})
+}
+
 func TestCancelEndsOnlyTheMessageAtHand(t *testing.T) {
 	c := &conn{ctx: t.Context()}
 	for range 2 {

@@ -37,6 +37,7 @@ const (
 	maxPrepared    = 2 * limits.Statement               // bytes of all its statements' texts
 	loginTimeout   = 10 * time.Second
 	writeTimeout   = 30 * time.Second
+	closeTimeout   = time.Second // for the last messages of a connection, after Close
 )
 
 // Options of Serve.
@@ -61,7 +62,7 @@ type Options struct {
 type Server struct {
 	Options
 	ctx     context.Context
-	cancel  context.CancelFunc
+	cancel  context.CancelCauseFunc
 	running sync.WaitGroup
 	sockets chan struct{}
 	places  sched.Places // of sessions
@@ -71,7 +72,7 @@ type Server struct {
 // Serve answers on a listener, until Close.
 func Serve(l net.Listener, o Options) *Server {
 	s := &Server{Options: o, sockets: make(chan struct{}, maxSockets)}
-	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.running.Go(func() {
 		<-s.ctx.Done()
 		_ = l.Close() // it takes nobody either way
@@ -92,16 +93,17 @@ func Serve(l net.Listener, o Options) *Server {
 	return s
 }
 
-// Close hangs up on all, and waits for their statements to end.
+// Close cancels all statements, ends each connection with errShutdown, and waits for them.
 func (s *Server) Close() {
-	s.cancel()
+	s.cancel(errShutdown)
 	s.running.Wait()
 }
 
 func (s *Server) answer(socket net.Conn) {
-	hangUp := func() { _ = socket.Close() } // all that was to be said is sent
-	defer hangUp()
-	defer context.AfterFunc(s.ctx, hangUp)()
+	defer func() { _ = socket.Close() }() // all that was to be said is sent
+	ended := make(chan struct{})
+	defer close(ended)
+	defer context.AfterFunc(s.ctx, func() { dismiss(socket, ended) })()
 	defer func() {
 		if p := recover(); p != nil {
 			_ = budget.Panicked(s.Logger, p, "serving a PostgreSQL connection") // the connection just ends
@@ -115,8 +117,18 @@ func (s *Server) answer(socket net.Conn) {
 	defer c.client.Done()
 	defer func() { s.conns.Delete(c.pid) }()
 	if err := s.admit(c); err != nil && !errors.Is(err, errDone) {
-		c.complain("FATAL", err)
+		c.complain("FATAL", interrupted(s.ctx, err))
 		_ = c.flush() // who went away isn't told
+	}
+}
+
+// dismiss ends a connection's wait for its next request, and hangs up unless the connection ends in time.
+func dismiss(socket net.Conn, ended <-chan struct{}) {
+	_ = socket.SetReadDeadline(time.Now()) // the read of a closed socket has ended too
+	select {
+	case <-ended:
+	case <-time.After(closeTimeout):
+		_ = socket.Close() // the connection's goroutine then fails to write
 	}
 }
 
