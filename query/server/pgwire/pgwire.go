@@ -110,7 +110,7 @@ func (s *Server) answer(socket net.Conn) {
 		}
 	}()
 	c := newConn(s)
-	c.useSocket(socket)
+	c.useSocket(withRawCalls(socket))
 	defer func() { _ = c.socket.Close() }() // with TLS, it sends the closing alert that libpq waits for after a CancelRequest
 	defer c.kept.Close()
 	defer c.account.Close()
