@@ -34,8 +34,9 @@ type scaleModel struct {
 	source  *rand.ChaCha8
 	random  *rand.Rand
 	clock   int64
-	largest uint64 // FileBytes, during the last write
-	text    bool   // values compress
+	largest uint64  // FileBytes, during the last write
+	mean    float64 // likewise
+	text    bool    // values compress
 }
 
 func newScaleModel(t *testing.T, fs disk.FS, blobs bool, change ...func(*Options)) *scaleModel {
@@ -75,6 +76,7 @@ func (m *scaleModel) row(i int) row.Mutation {
 // write applies mutations, and returns the bytes written to disk for each modelRowBytes of them.
 func (m *scaleModel) write(count int, mutation func(int) row.Mutation) float64 {
 	before := writtenBytes(m.db.Metrics())
+	var sum, samples uint64
 	m.largest = 0
 	var batch []row.Mutation
 	for i := range count {
@@ -84,10 +86,12 @@ func (m *scaleModel) write(count int, mutation func(int) row.Mutation) float64 {
 			time.Sleep(8 * modelRowBytes * time.Second / time.Duration(m.memTable)) // a memtable a second
 			synctest.Wait()
 		}
-		if i%256 == 0 {
-			m.largest = max(m.largest, m.FileBytes())
+		if i%64 == 0 {
+			size := m.FileBytes()
+			m.largest, sum, samples = max(m.largest, size), sum+size, samples+1
 		}
 	}
+	m.mean = float64(sum) / float64(samples)
 	return (writtenBytes(m.db.Metrics()) - before) / float64(count*modelRowBytes)
 }
 
@@ -152,10 +156,10 @@ func TestLargeRowsAreWrittenFewTimes(t *testing.T) {
 		m.wantAtMost("share of new rows that were read", float64(m.blobs.sets.collapsed.Load())/rows, 0.1)
 		m.overwrite(rows/2, rows)
 		m.wantAtMost("written for overwrites", m.overwrite(rows, rows), 7)
-		time.Sleep(reclaimPause)
 		inline.write(rows, inline.row)
 		inline.overwrite(rows/2, rows)
-		m.wantAtMost("space against SSTables", float64(m.FileBytes())/float64(inline.largest), 1.3)
+		inline.overwrite(rows, rows)
+		m.wantAtMost("mean space against SSTables", m.mean/inline.mean, 1.25)
 	})
 }
 
