@@ -18,7 +18,8 @@ func (e *Engine) runWatched(ctx context.Context, s *Session, planned *plan.Plan,
 	if e.activity == nil || exec.Brief(planned) {
 		return e.runAllowed(ctx, s, planned, p)
 	}
-	if isListed(planned) {
+	switch planned.Body.(type) {
+	case *plan.Select, *sql.Statement:
 		var end func()
 		ctx, end = e.activity.Begin(ctx, activity.RunningQuery{Statement: planned.Text, Keyspace: keyspaceIn(planned), Role: s.Identity, Client: s.Client})
 		defer end()
@@ -36,16 +37,6 @@ func (e *Engine) runWatched(ctx context.Context, s *Session, planned *plan.Plan,
 		return nil, wire.Errorf(wire.CodeInvalid, "%v", activity.ErrCancelled) // a code that no driver tries again
 	}
 	return res, err
-}
-
-// isListed reports whether an operator can see and cancel a statement that isn't brief. As in CQL, a read of one row by
-// its key is not worth a context of its own.
-func isListed(p *plan.Plan) bool {
-	if body, ok := p.Body.(*sql.Statement); ok {
-		return body.OneRow == nil
-	}
-	_, ok := p.Body.(*plan.Select)
-	return ok
 }
 
 // keyspaceIn is that of a plan's first table.
