@@ -31,7 +31,8 @@ func (d *Reader) FindCompaction(info *pebble.CompactionInfo) *Compaction {
 	if running == nil || len(info.Input) == 0 || len(info.Input[0].Tables) == 0 {
 		return nil
 	}
-	var found []reflect.Value // the caller's is always among them
+	// The caller's is among them, unless it only deletes files. Then it asks for no span policy, so Serve is not called.
+	var found []reflect.Value
 	key := info.Input[0].Tables[0].Smallest.UserKey
 	for _, c := range running.MapKeys() {
 		if level := field(c, "outputLevel", "level"); level.IsValid() && int(level.Int()) == info.Output.Level &&
