@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -87,6 +88,10 @@ func (c *conn) nextPage(ctx context.Context, p *portal) (*query.Result, error) {
 	if res := p.ahead; res != nil {
 		p.ahead = nil
 		return res, c.server.Engine.AllowPlan(c.state.Session(), p.plan)
+	}
+	// Such a write may have committed before its first page, and a cancellation would tell the client that it has not.
+	if p.params.PageState != nil && !c.state.InBlock() && sqlsession.WrittenBy(p.plan) != nil {
+		ctx = context.WithoutCancel(ctx)
 	}
 	return c.state.Run(ctx, p.plan, &p.params)
 }

@@ -53,3 +53,18 @@ func TestShutdownTellsEachClient(t *testing.T) {
 	}
 	says(t, holder, "ROLLBACK; SELECT * FROM t WHERE v = 0", "SELECT 1")
 }
+
+// A shutdown cancels a statement in the same way. The rows exceed the socket's buffers.
+func TestACommittedWriteIsNotCancelledBetweenItsPages(t *testing.T) {
+	other, writer := open(t), eval.Must(connect(t, "")).PgConn()
+	says(t, other, "CREATE SCHEMA sq", "CREATE SCHEMA")
+	says(t, other, "CREATE TABLE sq.t (k int PRIMARY KEY)", "CREATE TABLE")
+	const insert = "INSERT INTO sq.t SELECT generate_series(1, 30) RETURNING repeat('x', 1000000)"
+	rows := writer.ExecParams(t.Context(), insert, nil, nil, nil, nil)
+	rows.NextRow()
+	says(t, other, "SELECT * FROM sq.t", "SELECT 30")
+	says(t, other, "SELECT pg_cancel_backend($1)", "SELECT 1", int32(writer.PID()))
+	if tag, err := rows.Close(); err != nil || tag.RowsAffected() != 30 {
+		t.Errorf("got %s, %v; want INSERT 0 30", tag, err)
+	}
+}
