@@ -211,3 +211,22 @@ func TestALockedRowIsFetchedOnce(t *testing.T) {
 	c.must("UPDATE items SET v = v || 'd' WHERE k = 1; COMMIT")
 	other.want(value, "cd")
 }
+
+func TestAQuerySeesAllOfATransactionThatGotPastALock(t *testing.T) {
+	e := startShop(t).Nodes[0].Engine()
+	c, lockless := connect(t, e, "shop"), connectAs(t, e, "shop", dialect.Client{Interface: dialect.Driver})
+	c.must(`CREATE TABLE items (k int PRIMARY KEY, v text); INSERT INTO items VALUES (1, 'a'), (2, 'a');
+		BEGIN; SELECT v FROM items WHERE k = 1 FOR UPDATE`)
+	lockless.want(`BEGIN TRANSACTION
+		UPDATE items SET v = 'b' WHERE k = 1; UPDATE items SET v = 'b' WHERE k = 2; COMMIT TRANSACTION`, "BEGIN")
+	c.want("SELECT string_agg(v, '') FROM items WHERE k IN (1, 2)", "bb")
+}
+
+func TestASoleNodeReadsByIndexAtLevelsThatItCannotMeet(t *testing.T) {
+	c := connect(t, startShop(t).Nodes[0].Engine(), "shop")
+	c.must("CREATE TABLE items (k text PRIMARY KEY, n int); CREATE INDEX ON items (n); INSERT INTO items VALUES ('a', 1)")
+	for _, level := range []string{"two", "three"} {
+		c.must("SET consistency = " + level)
+		c.want("SELECT k FROM items WHERE n = 1", "a")
+	}
+}

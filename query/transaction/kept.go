@@ -32,6 +32,13 @@ func (b *Buffer) keep(read *keyRead, r *coordinator.ReadRequest, page []byte) {
 	}
 }
 
+// KeepsRows implements exec.Buffered.
+func (v *Overlay) KeepsRows() bool {
+	v.b.mu.Lock()
+	defer v.b.mu.Unlock()
+	return v.b.keptBytes > 0
+}
+
 // isPlainRow reports whether a read is of one row at the present.
 func isPlainRow(r *coordinator.ReadRequest) bool {
 	return r.Spec.Key != nil && r.Spec.After == nil && r.Spec.Match == nil && r.Snapshot == nil && isOneRow(r)

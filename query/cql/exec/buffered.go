@@ -28,6 +28,8 @@ type Buffered interface {
 	Private(t *schema.Table) bool
 	// Unindexed reports whether it has written so much to a table that each read by an index takes a scan.
 	Unindexed(t *schema.Table) bool
+	// KeepsRows reports whether a read by key may return a row as it was when the transaction locked it.
+	KeepsRows() bool
 	// Stride is storage.Indexes.Stride for the entries that the transaction's writes add to an index.
 	Stride(t *schema.Table, lead storage.Lead, reverse bool, skip int) (first, next []byte)
 	// TryRow locks the only row that the statement may write, unless that requires a wait. If it succeeds, the statement

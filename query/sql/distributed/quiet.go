@@ -3,6 +3,7 @@ package distributed
 import (
 	"sync/atomic"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -44,6 +45,10 @@ func watchTables(q *query, tables []*schema.Table) *quietWatch {
 	}
 	// A transaction would remember the rows that a join has looked up in a failed attempt.
 	if q.buffer != nil && (q.buffer.Repeatable() || len(q.Scans) > 1) {
+		return nil
+	}
+	// A kept row may be older than the watch. And only a snapshot can be read at a level that one node cannot meet.
+	if q.buffer != nil && q.buffer.KeepsRows() || q.terms.Level == consistency.Two || q.terms.Level == consistency.Three {
 		return nil
 	}
 	if q.Cautious.Load() > 0 {
