@@ -208,3 +208,19 @@ func TestIndexOfWholeRows(t *testing.T) {
 		}})
 	})
 }
+
+func TestAReadByIndexEndsIfItsTableIsDroppedMeanwhile(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	if err := setIndexes(e, lengthIndex); err != nil {
+		t.Fatal(err)
+	}
+	dropped := e.tables.Load().kinds.get(testTable)
+	if err := e.SetTables(nil, lengthIndex.ID); err != nil {
+		t.Fatal(err)
+	}
+	spec := &ReadSpec{Storage: testTable, Range: everything, Match: &Match{Index: lengthIndex.ID}}
+	if _, _, err := e.readWhole(t.Context(), e.db, dropped, spec, nil); !errors.Is(err, ErrDropped) {
+		t.Errorf("got %v, want ErrDropped", err)
+	}
+}

@@ -202,6 +202,9 @@ func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *Rea
 		}
 		r.release()
 		if err == nil && found.lost() {
+			if _, err := e.tables.Load().find(t.id); err != nil { // a dropped table still lists its indexes
+				return nil, nil, err
+			}
 			continue
 		}
 		if err != nil || before.sawAll(&e.doubt) {
