@@ -127,7 +127,7 @@ func printScrub(s *api.Scrub, mending, running bool) {
 	}
 	switch {
 	case s.Repaired:
-		fmt.Println("The damaged ranges were removed. Start the node to stream them from the other replicas.")
+		fmt.Println("The damaged ranges were removed. Start the node to stream those that have other replicas.")
 	case mending || len(s.Damaged) == 0:
 	case running:
 		fmt.Println("The node heals this by itself where that is safe. Run nodedb doctor to see whether it needs help.")
