@@ -23,6 +23,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -114,7 +115,7 @@ type Local interface {
 	Write(m *message.WriteMessage, done func(error))
 	Read(ctx context.Context, m *message.ReadMessage, done func(*message.ReadReply, error))
 	// ReadNow gives the page that a Read under a ring would, appended to buf[:0], where that takes no waiting; false: ask Read.
-	ReadNow(ring uint64, spec *storage.ReadSpec, buf []byte) (page []byte, ok bool)
+	ReadNow(class sched.Class, ring uint64, spec *storage.ReadSpec, buf []byte) (page []byte, ok bool)
 	// ReadHere is Read on the caller's goroutine. It reports false if the read fails or has to queue.
 	ReadHere(ctx context.Context, m *message.ReadMessage) (page []byte, ok bool)
 	// Count gives what increments came to on this replica, once that is durable.

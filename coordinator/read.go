@@ -481,7 +481,7 @@ func (r *replicaRead) answered(body []byte, err error) {
 func (r *replicaRead) own(spec *storage.ReadSpec) {
 	op := r.op
 	if op.span == nil && !op.serial() && op.r.Snapshot == nil {
-		if page, ok := op.c.Local.ReadNow(op.view.Ring.Epoch(), spec, nil); ok {
+		if page, ok := op.c.Local.ReadNow(sched.From(op.ctx).Tag().Class, op.view.Ring.Epoch(), spec, nil); ok {
 			if r.reply.Page = page; r.digest {
 				r.reply = message.ReadReply{Digest: readrepair.Digest(page)}
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -45,7 +46,7 @@ func (c *Coordinator) readHere(ctx context.Context, r *ReadRequest) (page []byte
 	r.omitDead(v, &m.Spec)
 	m.Ring, m.Room, m.Serial = v.Ring.Epoch(), r.Room, level.IsSerial() && r.Spec.Key != nil
 	if !m.Serial && r.Snapshot == nil {
-		page, ok = c.Local.ReadNow(m.Ring, &m.Spec, nil)
+		page, ok = c.Local.ReadNow(sched.From(ctx).Tag().Class, m.Ring, &m.Spec, nil)
 	}
 	if !ok {
 		page, ok = c.Local.ReadHere(ctx, m)

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -25,7 +26,7 @@ func (c *Coordinator) ReadNow(r *ReadRequest, buf []byte) (page []byte, ok bool)
 		return nil, false // Read applies CheckOwed
 	}
 	r.Spec.Clip = r.clips(view) // in place, because a copy of the spec would be allocated
-	page, ok = c.Local.ReadNow(view.Ring.Epoch(), &r.Spec, buf)
+	page, ok = c.Local.ReadNow(sched.Short, view.Ring.Epoch(), &r.Spec, buf)
 	if r.Spec.Clip = false; ok {
 		c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Reads: 1})
 		c.NoteLoad(r.Table, r.Spec.Token, r.Spec.Key)

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -81,13 +82,32 @@ func TestReadNowUnderANewerRing(t *testing.T) {
 		c.atHand()
 		ring := c.nodes[0].View().Ring.Epoch()
 		spec := &storage.ReadSpec{Storage: testStorage, Key: []byte("k"), Token: vnodes.PartitionToken([]byte("k")), Now: 1}
-		if _, ok := c.nodes[0].replica.ReadNow(ring, spec, nil); !ok {
+		if _, ok := c.nodes[0].replica.ReadNow(sched.Short, ring, spec, nil); !ok {
 			t.Error("not given under the ring that is")
 		}
-		if _, ok := c.nodes[0].replica.ReadNow(ring-1, spec, nil); ok {
+		if _, ok := c.nodes[0].replica.ReadNow(sched.Short, ring-1, spec, nil); ok {
 			t.Error("given under an older ring")
 		}
 	})
+}
+
+// A large join would otherwise shorten its own slices with the rows that it looks up.
+func TestOnlyShortReadsFromMemoryHurryTheScheduler(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		bubble(t, nodes, nodes, func(t *testing.T, c *testCluster) {
+			c.atHand()
+			m, s := c.nodes[0], sched.New(sched.Options{})
+			m.replica.Scheduler = s
+			spec := storage.ReadSpec{Storage: testStorage, Key: []byte("k"), Token: vnodes.PartitionToken([]byte("k")), Now: 1}
+			for _, class := range []sched.Class{sched.Bulk, sched.Maintenance, sched.Short} {
+				r, done := &coordinator.ReadRequest{Level: consistency.All, Table: c.table, Spec: spec}, make(chan error, 1)
+				m.coordinator.Read(s.With(t.Context(), sched.Tag{Class: class}), r, func(_ []byte, err error) { done <- err })
+				if c.must(<-done); s.Hurried() != (class == sched.Short) {
+					t.Errorf("%d nodes, after a read of class %v: hurried is %v", nodes, class, s.Hurried())
+				}
+			}
+		})
+	}
 }
 
 // TestReadsFromMemory: at QUORUM, replicas that have the row in memory answer data and digests from there, and differences are found and repaired as ever.

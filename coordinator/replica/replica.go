@@ -185,7 +185,7 @@ func (r *Replica) answerNow(in *rpc.Inbound, m *message.ReadMessage) bool {
 	}
 	buf := buffers.Get().(*[]byte)
 	defer buffers.Put(buf)
-	page, ok := r.ReadNow(m.Ring, &m.Spec, *buf)
+	page, ok := r.ReadNow(in.Tag.Class, m.Ring, &m.Spec, *buf)
 	if !ok {
 		return false
 	}
@@ -419,11 +419,11 @@ func (r *Replica) ReadHere(ctx context.Context, m *message.ReadMessage) (page []
 }
 
 // ReadNow answers a read under a ring from memory, on the caller's goroutine. False: it isn't there, or something is wrong that Read says.
-func (r *Replica) ReadNow(ring uint64, spec *storage.ReadSpec, buf []byte) (page []byte, ok bool) {
+func (r *Replica) ReadNow(class sched.Class, ring uint64, spec *storage.ReadSpec, buf []byte) (page []byte, ok bool) {
 	if r.answersReads(ring, spec) != nil {
 		return nil, false
 	}
-	if page, ok = r.Store.ReadCached(spec, buf); ok {
+	if page, ok = r.Store.ReadCached(spec, buf); ok && class == sched.Short {
 		r.Scheduler.Served()
 	}
 	return page, ok
