@@ -180,7 +180,7 @@ func (e *enforcer) adoptReferences(a *adoption) error {
 		link := *a.link
 		link.ForeignKey = new(*link.ForeignKey)
 		link.Full = link.Full && a.verify
-		more, err := e.entriesOf(&link, &change{Move: Move{ref, ref}, after: v})
+		more, err := e.entriesOf(&link, &change{Move: Move{from: ref, to: ref}, after: v})
 		if entries = append(entries, more...); err != nil {
 			return err
 		}

@@ -34,12 +34,19 @@ type enforcer struct {
 }
 
 // Move gives a row another primary key.
-type Move struct{ from, to rowRef }
+type Move struct {
+	from, to rowRef
+	spelling []byte // of the new key: see schema.Table.Spelling
+}
 
 // NewMove returns the move of a row to the primary key that has the values newKey.
 func NewMove(t *schema.Table, p plan.Partition, clustering []byte, newKey [][]byte) (*Move, error) {
 	to, err := rowWithKey(t, newKey)
-	return &Move{rowRef{t, p, clustering}, to}, err
+	m := &Move{from: rowRef{t, p, clustering}, to: to}
+	if err == nil && t.HasSpellings() {
+		m.spelling, err = t.Spelling(to.clustering, newKey[len(t.PartitionKey):])
+	}
+	return m, err
 }
 
 // change is what a wave does to one row. A view is empty where the row does not exist.
@@ -101,7 +108,7 @@ func (c Checker) enforce(
 func (e *enforcer) begin(writes []coordinator.Write) error {
 	switch work := e.work; {
 	case work.adopt != nil:
-		claims, err := e.settle(work.adopt)
+		claims, err := e.settle(work.adopt, refuse)
 		e.record(claims...)
 		return err
 	case work.refer != nil:
@@ -173,7 +180,7 @@ func (e *enforcer) apply(writes []coordinator.Write, moves []Move, derived bool)
 	if err != nil {
 		return err
 	}
-	claims, err := e.settle(e.wantedClaims(e.writes[first:]))
+	claims, err := e.settle(e.wantedClaims(e.writes[first:]), e.refuseOrOwe)
 	if e.record(claims...); err != nil {
 		return err
 	}
@@ -208,7 +215,7 @@ func (e *enforcer) changesOf(writes []coordinator.Write, moves []Move) (changes 
 		}
 		for _, key := range keys {
 			ref := rowRef{t, plan.Partition{Token: m.Token, Key: m.Key}, key}
-			add(Move{ref, ref})
+			add(Move{from: ref, to: ref})
 		}
 	}
 	err = e.fetch(refs)
@@ -252,6 +259,9 @@ func (e *enforcer) move(c *change) ([]coordinator.Write, error) {
 	if c.from.is(c.to) {
 		return nil, nil
 	}
+	if err := c.to.table.CheckWrittenKey(c.to.partition.Key, e.Cluster.ProtocolVersion); err != nil {
+		return nil, err
+	}
 	moved, err := e.after(c.from)
 	if err != nil {
 		return nil, err
@@ -270,6 +280,9 @@ func (e *enforcer) move(c *change) ([]coordinator.Write, error) {
 			cell.Timestamp = e.stamp()
 			copied.Add(cell)
 		}
+	}
+	if c.spelling != nil {
+		copied.Add(row.SpellingCell(c.spelling, e.stamp()))
 	}
 	// A generated value may depend on the key. Its copy would have the timestamp of its replacement, and could win.
 	return []coordinator.Write{c.from.write(gone.Append(nil)), withoutGenerated(c.to.table, c.to.write(copied.Append(nil)))}, nil

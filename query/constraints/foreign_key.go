@@ -65,9 +65,8 @@ func valuesOf(r *plan.Row, columns []*schema.Column) (values [][]byte) {
 func referenceIn(child *plan.Row, l *schema.Link) reference {
 	values := valuesOf(child, l.From)
 	for i, v := range values {
-		kind := l.From[i].Type.Kind
-		if kind == types.Float && len(v) > 0 && types.Float32(v) == 0 || kind == types.Double && len(v) > 0 && types.Float64(v) == 0 {
-			values[i] = make([]byte, len(v))
+		if plan.HasFloats(l.From[i].Type) {
+			values[i] = plan.OneFloat(l.From[i].Type, v)
 		}
 	}
 	return reference{l, values}
@@ -98,6 +97,9 @@ func (f reference) typeOf(i int) *types.Type {
 func (f reference) key() []byte {
 	if f.values == nil {
 		return nil
+	}
+	if schema.NeedsByValue(f.link.To...) {
+		return schema.HashByValue(f.values, f.typeOf)[:16]
 	}
 	return schema.HashValues(f.values, f.typeOf)[:16]
 }
@@ -241,7 +243,7 @@ func (e *enforcer) lostBy(l *schema.Link, c *change) (*Obligation, error) {
 	if was.values == nil || err != nil {
 		return nil, err
 	}
-	r, err := c.to.decode(c.after, e.now)
+	r, err := c.to.decodeAsWritten(c.after, e.now)
 	is := reference{l, valuesOf(r, l.To)}
 	o := owe(was, deleted)
 	switch lasting, _ := offeredBy(l, c.to, c.after, row.Never); {

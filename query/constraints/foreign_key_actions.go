@@ -33,18 +33,21 @@ const (
 	expiring // the parent has got a TTL
 )
 
-// Obligation is a value of a foreign key that children may have without a parent.
+// Obligation is a value of a foreign key that children may have without a parent, or a row that lacks its claim in a
+// deferrable unique index.
 type Obligation struct {
-	references  row.StorageID // of the foreign key
-	values      [][]byte      // as a reference has them
-	replacement [][]byte      // the new values of an updated parent
+	constraint row.StorageID // the hidden table of the foreign key or index
+	claimant   *rowRef       // nil for a foreign key, which has the members below
+
+	values      [][]byte // as a reference has them
+	replacement [][]byte // the new values of an updated parent
 	cause       cause
 	action      schema.Action
 	from        []byte // the first entry that has not been looked at
 }
 
 func owe(f reference, why cause) Obligation {
-	o := Obligation{references: f.link.References, cause: why, from: markerKey}
+	o := Obligation{constraint: f.link.References, cause: why, from: markerKey}
 	for _, v := range f.values {
 		o.values = append(o.values, bytes.Clone(v)) // so that its page is not retained
 	}
@@ -53,20 +56,27 @@ func owe(f reference, why cause) Obligation {
 
 // in returns the obligation's value. Its link is nil if the foreign key has been dropped.
 func (o *Obligation) in(catalog *schema.Catalog) reference {
-	return reference{catalog.Link(o.references), o.values}
+	return reference{catalog.Link(o.constraint), o.values}
 }
 
-// Deferrable returns the foreign key if its check may wait for COMMIT, and otherwise nil.
-func (o *Obligation) Deferrable(catalog *schema.Catalog) *schema.Link {
-	if l := catalog.Link(o.references); l != nil && l.Deferrable && o.action == schema.NoAction {
-		return l
+// Deferrable returns the hidden table of the constraint if its check may wait for COMMIT, and otherwise 0. initially says
+// that the check waits unless SET CONSTRAINTS says otherwise.
+func (o *Obligation) Deferrable(catalog *schema.Catalog) (constraint row.StorageID, initially bool) {
+	if _, x := o.Unique(catalog); x != nil {
+		return o.constraint, x.Shape.Deferred
 	}
-	return nil
+	if l := catalog.Link(o.constraint); l != nil && l.Deferrable && o.action == schema.NoAction {
+		return o.constraint, l.Deferred
+	}
+	return 0, false
 }
 
 // Bytes estimates the obligation's memory.
 func (o *Obligation) Bytes() int {
 	n := 128
+	if o.claimant != nil {
+		n += 64 + len(o.claimant.partition.Key) + len(o.claimant.clustering)
+	}
 	for _, v := range slices.Concat(o.values, o.replacement) {
 		n += 32 + len(v)
 	}
@@ -135,7 +145,10 @@ func (c Checker) Settle(ctx context.Context, owed []Obligation, defers func(*Obl
 
 // discharge runs the wave of some obligations, which are all actions or all checks.
 func (e *enforcer) discharge(batch []Obligation) error {
-	batch = slices.DeleteFunc(slices.Clone(batch), func(o Obligation) bool { return e.catalog.Link(o.references) == nil })
+	if err := e.claimOwed(batch); err != nil {
+		return err
+	}
+	batch = slices.DeleteFunc(slices.Clone(batch), func(o Obligation) bool { return e.catalog.Link(o.constraint) == nil })
 	if len(batch) == 0 {
 		return nil
 	}
@@ -219,11 +232,11 @@ func (e *enforcer) act(w *wave, o *Obligation, child rowRef) error {
 			key[slices.Index(t.Columns, c)] = value
 		}
 	}
-	to, err := rowWithKey(t, key)
-	if err == nil && !to.is(child) {
+	move, err := NewMove(t, child.partition, child.clustering, key)
+	if err == nil && !move.to.is(child) {
 		err = checkMovable(t)
 	}
-	w.writes, w.moves = append(w.writes, child.write(b.Append(nil))), append(w.moves, Move{child, to})
+	w.writes, w.moves = append(w.writes, child.write(b.Append(nil))), append(w.moves, *move)
 	return err
 }
 

@@ -64,6 +64,15 @@ func (ref rowRef) decode(v row.View, now int64) (r *plan.Row, err error) {
 	return r, err
 }
 
+// decodeAsWritten is decode with the clustering values in the form in which they were written, such as 1.50.
+func (ref rowRef) decodeAsWritten(v row.View, now int64) (*plan.Row, error) {
+	r, err := ref.decode(v, now)
+	if r != nil && err == nil {
+		ref.table.Respell(r.Clustering, v)
+	}
+	return r, err
+}
+
 // rowWithKey names the row that has some values as its primary key.
 func rowWithKey(t *schema.Table, values [][]byte) (rowRef, error) {
 	key, err := t.PartitionKeyOf(values[:len(t.PartitionKey)])
@@ -175,5 +184,5 @@ func (c *rowReader) rowAfter(ref rowRef) (*plan.Row, error) {
 	if err != nil {
 		return nil, err
 	}
-	return ref.decode(v, c.now)
+	return ref.decodeAsWritten(v, c.now)
 }

@@ -123,7 +123,7 @@ func holderIn(t *schema.Table, stored row.View) (ref rowRef, ok bool) {
 }
 
 // withValues returns the wanted claims of rows that have values, after checking them against each other.
-func (c *rowReader) withValues(wanted []claim) (claims []claim, err error) {
+func (c *rowReader) withValues(wanted []claim, onDuplicate func(*claim) error) (claims []claim, err error) {
 	refs := make([]rowRef, len(wanted))
 	for i := range wanted {
 		refs[i] = wanted[i].row
@@ -140,7 +140,9 @@ func (c *rowReader) withValues(wanted []claim) (claims []claim, err error) {
 			return nil, err
 		case k.key == nil, taken[id].table != nil && taken[id].is(k.row):
 		case taken[id].table != nil:
-			return nil, k.duplicate()
+			if err := onDuplicate(new(k)); err != nil {
+				return nil, err
+			}
 		default:
 			taken[id], claims = k.row, append(claims, k)
 		}
@@ -148,9 +150,10 @@ func (c *rowReader) withValues(wanted []claim) (claims []claim, err error) {
 	return claims, nil
 }
 
-// settle returns the writes that record the wanted claims, or a *DuplicateError.
-func (c *rowReader) settle(wanted []claim) (writes []coordinator.Write, err error) {
-	claims, err := c.withValues(wanted)
+// settle returns the writes that record the wanted claims. A row whose values another row has goes without its claim,
+// unless onDuplicate fails.
+func (c *rowReader) settle(wanted []claim, onDuplicate func(*claim) error) (writes []coordinator.Write, err error) {
+	claims, err := c.withValues(wanted, onDuplicate)
 	if err != nil {
 		return nil, err
 	}
@@ -174,6 +177,7 @@ func (c *rowReader) settle(wanted []claim) (writes []coordinator.Write, err erro
 		}
 		if held {
 			holders, contested = append(holders, holder), append(contested, k)
+			continue
 		}
 		writes = append(writes, claimWrite(stored[i], k.row, c.stamp()))
 	}
@@ -185,8 +189,10 @@ func (c *rowReader) settle(wanted []claim) (writes []coordinator.Write, err erro
 		if err != nil {
 			return nil, err
 		}
-		if bytes.Equal(theirs.key, k.key) {
-			return nil, k.duplicate()
+		if !bytes.Equal(theirs.key, k.key) {
+			writes = append(writes, claimWrite(c.stored(&k), k.row, c.stamp()))
+		} else if err := onDuplicate(&contested[i]); err != nil {
+			return nil, err
 		}
 	}
 	return writes, nil

@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -40,6 +41,7 @@ func (b *writeBinder) checkConflictTarget() {
 	c := b.st.Conflict
 	uniques := slices.DeleteFunc(b.t.Indexes.Unique(), func(x *schema.Index) bool { return x.Unique.Stage != schema.UniqueReady })
 	if c.Constraint == "" && c.Terms == nil {
+		checkArbiters(uniques)
 		b.w.Arbiters = uniques
 		return
 	}
@@ -58,7 +60,8 @@ func (b *writeBinder) checkConflictTarget() {
 	for _, column := range b.keys() {
 		key = append(key, lookup(k.scope.fields, column.Name).Expr)
 	}
-	if b.at = c.At; names(b.t.KeyName(), key, nil) || c.Constraint == b.t.Name+schema.KeyIndexSuffix {
+	isKey := names(b.t.KeyName(), key, nil) || c.Constraint == b.t.Name+schema.KeyIndexSuffix
+	if b.at = c.At; isKey && b.t.PrimaryIndex() == nil {
 		b.w.Arbiters = keyIndexes(b.t, uniques)
 		b.w.Unique = len(b.w.Arbiters) > 0
 		return
@@ -66,6 +69,7 @@ func (b *writeBinder) checkConflictTarget() {
 	for _, x := range uniques {
 		if terms, where := b.indexTerms(x); names(x.Name, terms, where) {
 			b.w.Arbiters, b.w.Unique = []*schema.Index{x}, true
+			checkArbiters(b.w.Arbiters)
 			return
 		}
 	}
@@ -74,6 +78,13 @@ func (b *writeBinder) checkConflictTarget() {
 	}
 	eval.FailAs("42P10", "there is no unique constraint matching the ON CONFLICT specification; the primary key is (%s)",
 		QuoteColumns(b.keys()))
+}
+
+// checkArbiters refuses the indexes in which several rows may have the inserted values.
+func checkArbiters(indexes []*schema.Index) {
+	if slices.ContainsFunc(indexes, (*schema.Index).IsDeferrable) {
+		eval.FailAs(sqlstate.NotInPrerequisiteState, "ON CONFLICT does not support deferrable unique constraints as arbiters")
+	}
 }
 
 func hasAll(list, wanted []*eval.Expr) bool {

@@ -257,7 +257,11 @@ func (k *block) groupBySets(sets []eval.Set) operators.Node {
 
 // primaryKey gives the columns of the table's primary key, or nil if the statement cannot see all of them.
 func (s *Scan) primaryKey() (key []*eval.Expr) {
-	for _, c := range slices.Concat(s.Table.PartitionKey, s.Table.Clustering) {
+	columns := s.Table.Key()
+	if x := s.Table.PrimaryIndex(); x != nil && !x.IsDeferrable() {
+		columns = x.Columns(s.Table)
+	}
+	for _, c := range columns {
 		i := slices.IndexFunc(s.Selectors, func(sel Selector) bool { return !sel.Computed && sel.Name == c.Name })
 		if i < 0 {
 			return nil

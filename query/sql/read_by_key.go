@@ -181,7 +181,7 @@ func (s *Scan) byKey(x *eval.Run) (k *Keys, fixed int) {
 			return nil, 0
 		}
 	}
-	if fixed = len(s.Table.PartitionKey); fixed == 1 { // no row has an empty key, and CQL refuses to look
+	if fixed = len(s.Table.PartitionKey); fixed == 1 && !s.Table.AllowsEmptyKey() { // CQL refuses to look for one
 		empty := func(v [][]byte) bool { return len(v[0]) == 0 }
 		if s.Table.View != nil && slices.ContainsFunc(k.Values, empty) { // but a view may have one, which only a scan finds
 			return nil, 0
@@ -234,7 +234,7 @@ func (s *Scan) isColumn(e *eval.Expr, c *schema.Column) bool {
 		})
 }
 
-// KeyColumn returns the column whose values are the bytes of the whole partition key, or nil.
+// KeyColumn returns the column whose values are those of the whole partition key, or nil.
 func (s *Scan) KeyColumn() *eval.Expr {
 	key := s.Table.PartitionKey
 	plain := []types.Kind{types.Int, types.Bigint, types.Varchar, types.Ascii, types.UUID, types.Timeuuid, types.Blob}

@@ -11,17 +11,20 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/transaction"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// This file has what a transaction does for foreign keys.
+// This file has what a transaction does for foreign keys and deferrable constraints.
 
 // reachOf returns the tables that a statement writes, and after them those that the actions of foreign keys may write. linked
-// says that one of them is the child or the parent of a foreign key.
+// says that one of them is the child or the parent of a foreign key, or has a deferrable unique index.
 func reachOf(p *plan.Plan) (tables []*schema.Table, linked bool) {
 	tables = WrittenBy(p)
 	for _, t := range tables {
+		linked = linked || slices.ContainsFunc(t.Indexes, (*schema.Index).IsDeferrable)
 		if p.Catalog == nil || !p.Catalog.IsLinked(t) {
 			continue
 		}
@@ -57,7 +60,7 @@ func settling(t *Transaction, level consistency.Level) *exec.Params {
 	return &exec.Params{Level: level, Identity: t.role, Timestamp: exec.NoTimestamp}
 }
 
-func (t *Transaction) checkDeferred(ctx context.Context, e Engine, level consistency.Level, all bool) error {
+func (t *Transaction) checkDeferred(ctx context.Context, e Engine, level consistency.Level, why transaction.Occasion) error {
 	if !t.buffer.HasDeferred() {
 		return nil
 	}
@@ -65,39 +68,72 @@ func (t *Transaction) checkDeferred(ctx context.Context, e Engine, level consist
 	if t.draft != nil {
 		x = t.Engine(e).Executor()
 	}
-	return t.buffer.CheckDeferred(ctx, x, settling(t, level), all)
+	return t.buffer.CheckDeferred(ctx, x, settling(t, level), why)
+}
+
+// claimDeferred comes before the choice of how to commit, because the claims of deferred unique constraints may make the
+// transaction large.
+func (t *Transaction) claimDeferred(ctx context.Context, e Engine, level consistency.Level) error {
+	if !t.buffer.OwesClaims() {
+		return nil
+	}
+	e = t.Engine(e)
+	return t.persist(ctx, e, func() error { return t.checkDeferred(ctx, e, level, transaction.BeforeCommit) })
+}
+
+// deferrableNamed returns the hidden table of a table's constraint, or 0 if the constraint is not deferrable.
+func deferrableNamed(t *schema.Table, name string) row.StorageID {
+	if key := t.Constraints.ForeignKey(name); key != nil && key.Deferrable {
+		return key.References
+	}
+	for _, x := range t.Indexes {
+		if x.Name == name && x.IsDeferrable() {
+			return x.Unique.Claims
+		}
+	}
+	return 0
+}
+
+// constraintsNamed is deferrableNamed for each table of some keyspaces that has a constraint with a name.
+func constraintsNamed(catalog *schema.Catalog, keyspaces []string, name string) (found []row.StorageID) {
+	for _, keyspace := range keyspaces {
+		k, exists := catalog.Keyspace(keyspace)
+		if !exists {
+			continue
+		}
+		for t := range k.Tables.All() {
+			if t.HasConstraint(name) {
+				found = append(found, deferrableNamed(t, name))
+			}
+		}
+	}
+	return found
 }
 
 // setConstraints runs SET CONSTRAINTS for some names, or for all constraints if names is nil.
 func (t *Transaction) setConstraints(
 	ctx context.Context, e Engine, s *Session, names []*syntax.From, deferred bool, level consistency.Level,
 ) error {
-	var keys []*schema.ForeignKey
+	var keys []row.StorageID
 	e = t.Engine(e)
 	for _, name := range names {
 		path := s.Settings.Path
 		if name.Keyspace != "" {
 			path = []string{s.Settings.Keyspace(name.Keyspace)}
 		}
-		found := false
-		for _, t := range e.Catalog().Having(schema.WithForeignKeys) {
-			key := t.Constraints.ForeignKey(name.Name)
-			if key == nil || !slices.Contains(path, t.Keyspace) {
-				continue
-			}
-			if found, keys = true, append(keys, key); deferred && !key.Deferrable {
-				return wire.Errorf(wire.CodeInvalid, "constraint %q is not deferrable", name.Name).WithState(sqlstate.WrongObjectType)
-			}
-		}
-		if !found {
-			return wire.Errorf(wire.CodeInvalid, "foreign key %.100q does not exist", name.Name).WithState(sqlstate.UndefinedObject)
+		found := constraintsNamed(e.Catalog(), path, name.Name)
+		switch keys = append(keys, found...); {
+		case found == nil:
+			return wire.Errorf(wire.CodeInvalid, "constraint %.100q does not exist", name.Name).WithState(sqlstate.UndefinedObject)
+		case deferred && slices.Contains(found, 0):
+			return wire.Errorf(wire.CodeInvalid, "constraint %q is not deferrable", name.Name).WithState(sqlstate.WrongObjectType)
 		}
 	}
 	t.final = true // SET CONSTRAINTS is not a step that could run again
 	if err := t.openBuffer(e).SetConstraints(keys, deferred); err != nil || deferred {
 		return err
 	}
-	err := t.checkDeferred(ctx, e, level, false)
+	err := t.checkDeferred(ctx, e, level, transaction.MadeImmediate)
 	e.Executor().ConstraintCounts().Count(err)
 	return err
 }

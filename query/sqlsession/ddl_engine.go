@@ -92,6 +92,8 @@ func (d ddlEngine) HasCheckNames() bool { return d.engine.Executor().HasCheckNam
 
 func (d ddlEngine) HasCompanions() bool { return d.engine.Executor().HasCompanions() }
 
+func (d ddlEngine) HasKeys() bool { return d.engine.Executor().HasKeys() }
+
 func (d ddlEngine) HasConstraints() bool { return d.engine.Executor().HasConstraints() }
 
 func (d ddlEngine) HasPrivileges() bool { return d.engine.Executor().HasPrivileges() }

@@ -209,6 +209,9 @@ func (t *Transaction) commit(ctx context.Context, e Engine, level consistency.Le
 	if err := t.checkLocks(); err != nil {
 		return "", err
 	}
+	if err := t.claimDeferred(ctx, e, level); err != nil {
+		return "", err
+	}
 	if t.draft == nil {
 		return "", t.commitRows(ctx, e.Under(nil), level)
 	}
@@ -223,9 +226,9 @@ func (t *Transaction) commitRows(ctx context.Context, e Engine, level consistenc
 	return t.persist(ctx, e, func() error { return t.commitBuffer(ctx, e, level) })
 }
 
-// commitBuffer checks the deferred foreign keys, and commits the rows.
+// commitBuffer checks the deferred constraints, and commits the rows.
 func (t *Transaction) commitBuffer(ctx context.Context, e Engine, level consistency.Level) error {
-	if err := t.checkDeferred(ctx, e, level, true); err != nil {
+	if err := t.checkDeferred(ctx, e, level, transaction.InCommit); err != nil {
 		return err
 	}
 	if err := t.checkLocks(); err != nil {
@@ -536,6 +539,9 @@ func (s *Session) runAlone(ctx context.Context, e Engine, planned *plan.Plan, p 
 
 // commitAlone commits a single statement, which has a draft only if it is large.
 func (t *Transaction) commitAlone(ctx context.Context, e Engine, level consistency.Level, res *exec.Result) error {
+	if err := t.checkDeferred(ctx, e, level, transaction.BeforeCommit); err != nil {
+		return err
+	}
 	if err := t.commitBuffer(ctx, e, level); err != nil || t.draft == nil {
 		return err
 	}

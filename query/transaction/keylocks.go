@@ -30,7 +30,7 @@ func (v *Overlay) LockParents(l *schema.Link, rows []constraints.RowKey) error {
 	// FOR UPDATE in another datacenter must not miss a child that a deletion of the parent would change.
 	r := locks.Request{Locks: locksOf(l.Parent, rows), Mode: locks.Reference, Everywhere: l.OnDelete >= schema.Cascade}
 	b, ob := v.b, &v.b.obligations
-	if v.Direct() || !ob.isDeferred(l) {
+	if v.Direct() || !ob.defersLink(l) {
 		return v.lockInDecision(l.Parent, r)
 	}
 	next := b.lastWrite() + 1
@@ -46,7 +46,7 @@ func (ob *obligations) lockDeferred(ctx context.Context, all bool) error {
 	parents := slices.Clone(ob.parents)
 	ob.mu.Unlock()
 	for _, p := range parents {
-		if !all && ob.isDeferred(p.link) {
+		if !all && ob.defersLink(p.link) {
 			continue
 		}
 		if _, err := p.overlay.acquire(ctx, p.link.Parent, p.request); err != nil {

@@ -71,7 +71,8 @@ func (b *Buffer) hasLayers(t *schema.Table) bool {
 
 // mayGrow reports whether the transaction can become large.
 func (v *Overlay) mayGrow() bool {
-	return v.b.upgraded && v.b.Draft != nil && len(v.s.Writes) > 0 && v.s.Writes[0].Transactional() && !v.Direct()
+	return v.b.upgraded && v.b.Draft != nil && len(v.s.Writes) > 0 && v.s.Writes[0].Transactional() && !v.Direct() &&
+		!v.s.keepsSize
 }
 
 // unlocked returns those of some tables that the transaction has not locked for being large. REQUIRES: mu is held.

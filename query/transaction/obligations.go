@@ -12,9 +12,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// This file keeps what a transaction's writes owe to foreign keys, until the statement ends or until COMMIT.
+// This file keeps what a transaction's writes owe to foreign keys and deferrable unique indexes, until the statement ends
+// or until COMMIT.
 
-// obligations are the checks and locks that a transaction still owes to foreign keys.
+// obligations are the checks and locks that a transaction still owes to constraints.
 type obligations struct {
 	mu   sync.Mutex
 	owed []constraints.Obligation // by the running statement
@@ -33,7 +34,7 @@ func (d deferral) at() int64 { return d.number }
 
 // mode is what SET CONSTRAINTS has said.
 type mode struct {
-	keys     map[row.StorageID]bool // by schema.ForeignKey.References; nil: all
+	keys     map[row.StorageID]bool // by the constraint's hidden table; nil: all
 	deferred bool
 	number   int64 // of the next write
 }
@@ -56,23 +57,50 @@ func bytesOf(list []constraints.Obligation) (n int) {
 
 // defers reports whether an obligation waits for COMMIT.
 func (b *Buffer) defers(o *constraints.Obligation) bool {
-	l := o.Deferrable(b.Schema.catalog())
-	return l != nil && b.obligations.isDeferred(l)
+	constraint, initially := o.Deferrable(b.Schema.catalog())
+	return constraint != 0 && b.obligations.isDeferred(constraint, initially)
 }
 
-// isDeferred reports whether the checks of a foreign key wait for COMMIT.
-func (ob *obligations) isDeferred(l *schema.Link) bool {
+// defersLink reports whether the checks of a foreign key wait for COMMIT.
+func (ob *obligations) defersLink(l *schema.Link) bool {
+	return l.Deferrable && ob.isDeferred(l.References, l.Deferred)
+}
+
+// isDeferred reports whether the checks of a deferrable constraint wait for COMMIT.
+func (ob *obligations) isDeferred(constraint row.StorageID, initially bool) bool {
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
-	if !l.Deferrable {
-		return false
-	}
 	for _, m := range slices.Backward(ob.modes) {
-		if m.keys == nil || m.keys[l.References] {
+		if m.keys == nil || m.keys[constraint] {
 			return m.deferred
 		}
 	}
-	return l.Deferred
+	return initially
+}
+
+// open returns the obligations that have not been discharged for good.
+func (ob *obligations) open() []constraints.Obligation {
+	ob.mu.Lock()
+	defer ob.mu.Unlock()
+	list := slices.Clone(ob.owed)
+	for _, d := range ob.deferred {
+		list = append(list, d.Obligation)
+	}
+	return list
+}
+
+// OwesClaims reports whether CheckDeferred may write.
+func (b *Buffer) OwesClaims() bool { return b.HasDeferred() && b.owingClaims() != nil }
+
+// owingClaims returns the tables that may have duplicates in a deferrable unique index.
+func (b *Buffer) owingClaims() (tables []*schema.Table) {
+	catalog := b.Schema.catalog()
+	for _, o := range b.obligations.open() {
+		if t, _ := o.Unique(catalog); t != nil && !slices.Contains(tables, t) {
+			tables = append(tables, t)
+		}
+	}
+	return tables
 }
 
 // Settle ends a statement: it runs the actions of foreign keys, and checks those that are not deferred. x has the
@@ -100,16 +128,17 @@ func (v *Overlay) Settle(ctx context.Context, x *exec.Executor, params *exec.Par
 	return b.Charge(bytesOf(deferred))
 }
 
-// SetConstraints says whether some foreign keys, or for nil all, are deferred from now on. CheckDeferred must follow.
-func (b *Buffer) SetConstraints(keys []*schema.ForeignKey, deferred bool) error {
+// SetConstraints says whether the constraints with some hidden tables, or for nil all, are deferred from now on.
+// CheckDeferred must follow.
+func (b *Buffer) SetConstraints(keys []row.StorageID, deferred bool) error {
 	ob, m := &b.obligations, mode{deferred: deferred, number: b.lastWrite() + 1}
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
 	if keys != nil {
 		m.keys = map[row.StorageID]bool{}
 	}
-	for _, f := range keys {
-		m.keys[f.References] = true
+	for _, id := range keys {
+		m.keys[id] = true
 	}
 	ob.modes = slices.DeleteFunc(ob.modes, func(o mode) bool { return o.number == m.number && maps.Equal(o.keys, m.keys) })
 	ob.modes = append(ob.modes, m)
@@ -121,30 +150,44 @@ func (b *Buffer) HasDeferred() bool {
 	ob := &b.obligations
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
-	return len(ob.deferred)+len(ob.parents) > 0
+	return len(ob.owed)+len(ob.deferred)+len(ob.parents) > 0
 }
 
-// CheckDeferred checks the deferred obligations: all of them, or those that SetConstraints has made immediate.
-func (b *Buffer) CheckDeferred(ctx context.Context, x *exec.Executor, params *exec.Params, all bool) error {
-	ob := &b.obligations
+// Occasion is why deferred constraints are checked.
+type Occasion uint8
+
+const (
+	// MadeImmediate checks the constraints that SetConstraints has made immediate.
+	MadeImmediate Occasion = iota
+	// BeforeCommit checks all, and forgets them. The claims that it writes may make the transaction large.
+	BeforeCommit
+	// InCommit is BeforeCommit after the way to commit has been chosen, when the transaction cannot become large.
+	InCommit
+)
+
+// CheckDeferred checks deferred obligations.
+func (b *Buffer) CheckDeferred(ctx context.Context, x *exec.Executor, params *exec.Params, why Occasion) error {
+	ob, all := &b.obligations, why != MadeImmediate
 	if err := ob.lockDeferred(ctx, all); err != nil {
 		return err
 	}
-	ob.mu.Lock()
-	var owed []constraints.Obligation
-	for _, d := range ob.deferred {
-		owed = append(owed, d.Obligation)
-	}
-	ob.mu.Unlock()
-	if owed == nil {
+	owed := ob.open()
+	if len(owed) == 0 {
 		return nil
 	}
 	b.mu.Lock()
 	block := b.block
 	b.mu.Unlock()
-	v, err := b.Overlay(ctx, Statement{Level: params.Level, Block: block})
+	v, err := b.Overlay(ctx, Statement{
+		Writes: b.owingClaims(), Level: params.Level, Block: block, keepsSize: why == InCommit,
+	})
 	if err == nil {
 		_, err = x.Within(v).Constraints(ctx, params).Settle(ctx, owed, func(o *constraints.Obligation) bool { return !all && b.defers(o) })
+	}
+	if err == nil && all {
+		ob.mu.Lock()
+		defer ob.mu.Unlock()
+		ob.owed, ob.deferred, ob.parents = nil, nil, nil
 	}
 	return err
 }

@@ -29,12 +29,14 @@ type Statement struct {
 	Serializable bool
 	ReadOnly     bool // the transaction cannot write
 	Locks        bool // it has FOR UPDATE or FOR SHARE
-	Linked       bool // one of Writes has a foreign key, or is referred to by one
+	Linked       bool // one of Writes has a foreign key or a deferrable index, or is referred to by a foreign key
 	Deletes      bool // it is a DELETE from the first of Writes
 	Skips        bool // it has ON CONFLICT DO NOTHING
 	LockTimeout  time.Duration
 	// Overwrites has the columns that it sets, if it does not look at the values of their rows.
 	Overwrites []row.ColumnID
+
+	keepsSize bool // it must not make the transaction large
 }
 
 // Overlay is the cluster as one statement sees it. Its queries see the writes of earlier statements. A write that reads

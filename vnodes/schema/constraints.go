@@ -224,5 +224,5 @@ func when(condition bool, text string) string {
 
 // CanMoveRows reports whether a transaction can give a row of the table another primary key.
 func (t *Table) CanMoveRows() bool {
-	return !t.MayGetPlainWrites() && len(t.Statics) == 0 && !t.spellings && !t.Compact
+	return !t.MayGetPlainWrites() && len(t.Statics) == 0 && !t.Compact
 }

@@ -153,7 +153,7 @@ func (t *Table) KeyOver(columns []*Column) (_ *Index, found bool) {
 		return nil, true
 	}
 	for _, x := range t.Indexes.Unique() {
-		if !x.IsComputed() && x.Unique.Stage == UniqueReady && are(x.Columns(t)) {
+		if !x.IsComputed() && !x.IsDeferrable() && x.Unique.Stage == UniqueReady && are(x.Columns(t)) {
 			return x, true
 		}
 	}

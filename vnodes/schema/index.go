@@ -158,9 +158,10 @@ func NeedsKeyIndex(partitionKey []*Column) bool {
 	return slices.ContainsFunc(partitionKey, func(c *Column) bool { return containsKind(c.Type, types.Decimal) && !c.HasLimit() })
 }
 
-// IsOverKey reports whether the index is unique, and has exactly the columns of the primary key.
+// IsOverKey reports whether the index is unique at all times, and has exactly the columns of the primary key.
 func (x *Index) IsOverKey(t *Table) bool {
-	return x.Unique != nil && !x.IsComputed() && len(x.Unique.Columns) == len(t.PartitionKey)+len(t.Clustering) &&
+	return x.Unique != nil && !x.IsComputed() && !x.IsDeferrable() &&
+		len(x.Unique.Columns) == len(t.PartitionKey)+len(t.Clustering) &&
 		!slices.ContainsFunc(x.Unique.Columns, func(name string) bool { return t.byName[name].Kind >= Static })
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // MaxKey bounds a serialized partition key, one of its components, and the sum of a row's clustering values, in bytes
@@ -18,7 +17,7 @@ const MaxKey = 65535
 //	several, for each:  | length, 2 bytes big endian | value | 0x00 |
 
 // AppendPartitionKey serializes partition key values as CQL routing keys are: one component as it is; several each as
-// length (2 bytes), bytes, 0x00. Nulls, (for one component) empty values, and components over 65535 bytes are errors.
+// length (2 bytes), bytes, 0x00. Nulls and components over 65535 bytes are errors. For one empty value, see empty_key.go.
 func (t *Table) AppendPartitionKey(dst []byte, values [][]byte) ([]byte, error) {
 	if len(values) != len(t.PartitionKey) {
 		return nil, invalid("Partition key of %s.%s has %d columns, got %d values", t.Keyspace, t.Name, len(t.PartitionKey), len(values))
@@ -36,10 +35,7 @@ func (t *Table) AppendPartitionKey(dst []byte, values [][]byte) ([]byte, error) 
 			return nil, tooLong(len(v))
 		}
 		if len(values) == 1 {
-			if len(v) == 0 {
-				return nil, invalid("Key may not be empty: column %s", t.PartitionKey[i].Name)
-			}
-			return append(dst, v...), nil
+			return t.appendSingleKey(dst, v)
 		}
 		dst = binary.BigEndian.AppendUint16(dst, uint16(len(v)))
 		dst = append(dst, v...)
@@ -53,7 +49,8 @@ func (t *Table) AppendPartitionKey(dst []byte, values [][]byte) ([]byte, error) 
 
 // PartitionKeyOf gives what AppendPartitionKey appends. A key of one column is its value itself, not a copy.
 func (t *Table) PartitionKeyOf(values [][]byte) ([]byte, error) {
-	if len(values) == 1 && len(t.PartitionKey) == 1 && len(values[0]) > 0 && len(values[0]) <= MaxKey && t.Ordered == nil {
+	if len(values) == 1 && len(t.PartitionKey) == 1 && len(values[0]) > 0 && len(values[0]) <= MaxKey && t.Ordered == nil &&
+		string(values[0]) != emptyBlobKey {
 		return slices.Clip(values[0]), nil
 	}
 	return t.AppendPartitionKey(nil, values)
@@ -70,7 +67,7 @@ func (t *Table) SplitPartitionKey(dst [][]byte, key []byte) ([][]byte, error) {
 		return t.splitOrderedKey(dst, key)
 	}
 	if len(t.PartitionKey) == 1 {
-		if string(key) == emptyViewKey && t.hasTextViewKey() {
+		if t.IsEmptyKey(key) {
 			key = key[:0]
 		}
 		return append(dst, key), nil
@@ -91,15 +88,6 @@ func (t *Table) SplitPartitionKey(dst [][]byte, key []byte) ([][]byte, error) {
 		return nil, t.badKey(key)
 	}
 	return dst, nil
-}
-
-// emptyViewKey stands for the empty text as the whole partition key of a view, because no stored key is empty. It is no
-// valid text.
-const emptyViewKey = "\xff"
-
-func (t *Table) hasTextViewKey() bool {
-	kind := t.PartitionKey[0].Type.Kind
-	return t.View != nil && len(t.PartitionKey) == 1 && (kind == types.Varchar || kind == types.Ascii)
 }
 
 func (t *Table) badKey(key []byte) error {

@@ -99,7 +99,7 @@ func (t *Table) appendOrderedKey(dst []byte, values [][]byte) ([]byte, error) {
 			return nil, dberr.With(dberr.NullValue, invalid("Invalid null value in condition for column %s", c.Name))
 		case len(v) > MaxKey:
 			return nil, tooLong(len(v))
-		case len(v) == 0 && len(values) == 1:
+		case len(v) == 0 && len(values) == 1 && !t.AllowsEmptyKey():
 			return nil, invalid("Key may not be empty: column %s", c.Name)
 		}
 		var err error

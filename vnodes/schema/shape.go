@@ -13,6 +13,43 @@ type Shape struct {
 	Include    []ColumnRef `msgpack:",omitempty"`
 	NullsEqual bool        `msgpack:",omitempty"` // NULLS NOT DISTINCT
 	Method     string      `msgpack:",omitempty"` // after USING, if it is not btree
+
+	// Of a unique index, from KeysVersion on:
+	Primary              bool `msgpack:",omitempty"` // see Table.PrimaryIndex
+	Deferrable, Deferred bool `msgpack:",omitempty"`
+	ByValue              bool `msgpack:",omitempty"` // the keys of its claims come from HashByValue
+}
+
+func (s *Shape) hasVersion13() bool { return s != nil && (s.Primary || s.Deferrable || s.ByValue) }
+
+// IsDeferrable reports whether a SQL transaction may have duplicates in a unique index for a while.
+func (x *Index) IsDeferrable() bool { return x.Shape != nil && x.Shape.Deferrable }
+
+// IsPrimary reports whether the index is its table's PrimaryIndex.
+func (x *Index) IsPrimary() bool { return x.Shape != nil && x.Shape.Primary }
+
+// PrimaryIndex returns the unique index that is SQL's primary key of a table with a hidden key, or nil.
+func (t *Table) PrimaryIndex() *Index {
+	if i := slices.IndexFunc(t.Indexes, (*Index).IsPrimary); i >= 0 {
+		return t.Indexes[i]
+	}
+	return nil
+}
+
+// DeclaredKey returns the columns of SQL's primary key, or nil if the table has none.
+func (t *Table) DeclaredKey() []*Column {
+	if t.HiddenKey() == nil {
+		return t.Key()
+	}
+	if x := t.PrimaryIndex(); x != nil {
+		return x.Columns(t)
+	}
+	return nil
+}
+
+// Timing returns the clauses that end the definition of a deferrable constraint.
+func (s *Shape) Timing() string {
+	return when(s.Deferrable, " DEFERRABLE") + when(s.Deferred, " INITIALLY DEFERRED")
 }
 
 // Term is a column or an expression of an index.
@@ -142,9 +179,13 @@ func (s *Shape) SQL(t *Table) string {
 }
 
 func (x *Index) createShaped(t *Table) string {
-	if x.IsConstraint() { // only NULLS NOT DISTINCT gives one a shape
-		return "ALTER TABLE " + t.sqlName() + " ADD CONSTRAINT " + QuoteSQL(x.Name) + " UNIQUE NULLS NOT DISTINCT (" +
-			sqlNames(x.Columns(t)) + ");"
+	if x.IsConstraint() {
+		kind := "UNIQUE" + when(x.Shape.NullsEqual, " NULLS NOT DISTINCT")
+		if x.IsPrimary() {
+			kind = "PRIMARY KEY"
+		}
+		return "ALTER TABLE " + t.sqlName() + " ADD CONSTRAINT " + QuoteSQL(x.Name) + " " + kind + " (" +
+			sqlNames(x.Columns(t)) + ")" + x.Shape.Timing() + ";"
 	}
 	return "CREATE " + when(x.Unique != nil, "UNIQUE ") + "INDEX " + QuoteSQL(x.Name) + " ON " + t.sqlName() +
 		when(x.Shape.Method != "", " USING "+x.Shape.Method) + " " + x.Shape.SQL(t) + ";"

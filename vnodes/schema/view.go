@@ -148,8 +148,8 @@ func (t *Table) Place(key, clustering []byte, v row.View, now int64) (at row.Pos
 	if !r.live() || slices.ContainsFunc(t.View.Where, r.fails) {
 		return at, false
 	}
-	if len(values[0]) == 0 && t.hasTextViewKey() {
-		values[0] = []byte(emptyViewKey)
+	if len(values[0]) == 0 && t.placeholder() == emptyTextKey {
+		values[0] = []byte(emptyTextKey)
 	}
 	var err error
 	if at.Key, err = t.AppendPartitionKey(nil, values[:n]); err != nil {

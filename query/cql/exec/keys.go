@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -14,6 +15,9 @@ import (
 const keysVersion = 11
 
 func (x *Executor) clusterHas(version byte) bool { return x.cluster.ProtocolVersion() >= version }
+
+// HasKeys reports whether all nodes know what schema.KeysVersion names.
+func (x *Executor) HasKeys() bool { return x.clusterHas(schema.KeysVersion) }
 
 // finishKeys checks the clustering keys of the rows that a statement writes, and adds their spellings.
 func (m *mutator) finishKeys(rows []row.Entry) error {

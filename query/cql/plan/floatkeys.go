@@ -14,13 +14,17 @@ import (
 // Storage tells 0 from -0, and one NaN from another, but a primary key or a unique index of SQL must not. So only one
 // form of each is written there.
 
+// HasFloats reports whether a type is a float of either width, or an array of those.
+func HasFloats(t *types.Type) bool {
+	if t.Kind == types.List {
+		t = t.Elems[0]
+	}
+	return kindOf(t, types.Float, types.Double)
+}
+
 // NeedsOneFloat reports whether SQL writes only one zero and one NaN to a column.
 func NeedsOneFloat(t *schema.Table, c *schema.Column) bool {
-	element := c.Type
-	if element.Kind == types.List {
-		element = element.Elems[0]
-	}
-	if !kindOf(element, types.Float, types.Double) {
+	if !HasFloats(c.Type) {
 		return false
 	}
 	covers := func(x *schema.Index) bool { return slices.Contains(x.Unique.Columns, c.Name) }

@@ -191,7 +191,11 @@ func (p *pages) narrow(k *operators.Block, node *sql.Scan) {
 		return
 	}
 	k.Narrow(key.Index, func(v *eval.Vector) int {
-		switch token := vnodes.PartitionToken(v.Value(0)); {
+		stored := v.Value(0)
+		if len(stored) == 0 && node.Table.AllowsEmptyKey() {
+			stored = eval.Must(node.Table.PartitionKeyOf([][]byte{{}}))
+		}
+		switch token := vnodes.PartitionToken(stored); {
 		case cutBelow && token < first:
 			return -1
 		case cutAbove && token > last:

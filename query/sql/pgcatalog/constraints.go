@@ -83,7 +83,15 @@ func (c *constraint) kind() string {
 	case c.index == nil:
 		return "CHECK"
 	}
-	return choose(c.index.index == nil, "PRIMARY KEY", "UNIQUE")
+	return choose(c.index.isPrimary(), "PRIMARY KEY", "UNIQUE")
+}
+
+func (c *constraint) deferrable() bool {
+	return c.link != nil && c.link.Deferrable || c.index != nil && c.index.shape.Deferrable
+}
+
+func (c *constraint) deferred() bool {
+	return c.link != nil && c.link.Deferred || c.index != nil && c.index.shape.Deferred
 }
 
 func (r *reader) constraintDefinition(c *constraint, pretty bool) string {
@@ -94,7 +102,8 @@ func (r *reader) constraintDefinition(c *constraint, pretty bool) string {
 		}
 		return c.link.Definition(dbname.Default + "." + quote(c.link.Parent.Keyspace) + "." + quote(c.link.Parent.Name))
 	case c.index != nil:
-		return c.kind() + choose(c.index.shape.NullsEqual, " NULLS NOT DISTINCT", "") + " (" + columnList(c.columns) + ")"
+		return c.kind() + choose(c.index.shape.NullsEqual, " NULLS NOT DISTINCT", "") + " (" + columnList(c.columns) + ")" +
+			c.index.shape.Timing()
 	}
 	return choose(pretty, "CHECK ("+c.check+")", "CHECK (("+c.check+"))") + choose(c.notValid, " NOT VALID", "")
 }
@@ -126,8 +135,8 @@ func (r *reader) constraintRows(emit emit) {
 			}
 		}
 		emit(c.oid, c.name, c.on.in.oid, c.on.oid, c.on.numbers(c.columns), strings.ToLower(c.kind()[:1]), index,
-			choose[any](c.check != "", "("+c.check+")", nil), c.check == "", update, del, match, !c.notValid, key.Deferrable,
-			key.Deferred, parent, parentColumns)
+			choose[any](c.check != "", "("+c.check+")", nil), c.check == "", update, del, match, !c.notValid, c.deferrable(),
+			c.deferred(), parent, parentColumns)
 	}
 }
 
@@ -150,7 +159,7 @@ func init() {
 				if c.kind() == "UNIQUE" {
 					distinct = yesNo(!c.index.shape.NullsEqual)
 				}
-				emit(append(names, c.kind(), yesNo(c.link != nil && c.link.Deferrable), yesNo(c.link != nil && c.link.Deferred), distinct)...)
+				emit(append(names, c.kind(), yesNo(c.deferrable()), yesNo(c.deferred()), distinct)...)
 			})
 		})
 	fill("check_constraints", constraintName+"check_clause", func(r *reader, emit emit) {

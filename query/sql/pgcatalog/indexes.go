@@ -49,6 +49,8 @@ func newIndex(on *relation, x *schema.Index) *relation {
 // isUnique reports whether an index is the primary key or a unique index.
 func (rel *relation) isUnique() bool { return rel.index == nil || rel.index.Unique != nil }
 
+func (rel *relation) isPrimary() bool { return rel.index == nil || rel.shape.Primary }
+
 func (rel *relation) method() string { return cmp.Or(rel.shape.Method, "btree") }
 
 // indexed returns an index's columns and then those of INCLUDE. An expression is nil.
@@ -95,14 +97,15 @@ func (r *reader) indexRows(emit emit) {
 		}
 		valid := x.index == nil || x.index.Unique == nil && !x.index.Building ||
 			x.index.Unique != nil && x.index.Unique.Stage == schema.UniqueReady
-		emit(x.oid, x.on.oid, len(x.indexed()), len(x.key), x.isUnique(), x.index == nil, x.on.numbers(x.indexed()),
-			make([]int64, len(x.key)), class, options, valid, x.shape.NullsEqual, orNull(strings.Join(expressions, ", ")), where)
+		emit(x.oid, x.on.oid, len(x.indexed()), len(x.key), x.isUnique(), x.isPrimary(), x.on.numbers(x.indexed()),
+			make([]int64, len(x.key)), class, options, valid, x.shape.NullsEqual, orNull(strings.Join(expressions, ", ")), where,
+			!x.shape.Deferrable)
 	}
 }
 
 func init() {
 	fill("pg_index", "indexrelid indrelid indnatts indnkeyatts indisunique indisprimary indkey indcollation indclass indoption "+
-		"indisvalid indnullsnotdistinct indexprs indpred indimmediate=t indisready=t indislive=t", (*reader).indexRows)
+		"indisvalid indnullsnotdistinct indexprs indpred indimmediate indisready=t indislive=t", (*reader).indexRows)
 	fill("pg_opclass", "oid opcname opcdefault opcmethod=403 opcnamespace=11 opcowner=6171", func(_ *reader, emit emit) {
 		for i, name := range classes {
 			emit(firstClass+i, name, i == 0)

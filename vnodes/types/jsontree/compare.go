@@ -39,7 +39,7 @@ func compare(a, b Node) int {
 }
 
 // AppendKey appends bytes that are equal exactly for the nodes that Compare calls equal. They are self-delimiting, have
-// no order, and are never stored.
+// no order, and must not change: unique indexes store their hashes.
 func (n Node) AppendKey(dst []byte) []byte {
 	switch n.Kind() {
 	case Number:
