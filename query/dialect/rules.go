@@ -70,9 +70,9 @@ var Table = [...]Row{
 		"numbers have 64 bits"},
 	NoUpserts: {sqlSessions, Database, "on a transactional table, a write with CQL's syntax, such as `USING TTL`, is " +
 		"strict too, also with `IF` and in a CQL batch or transaction",
-		"CQL's `INSERT` overwrites, with a warning in a database, and its `UPDATE` creates the row"},
+		"CQL's `INSERT` overwrites, with a warning in a schema or database, and its `UPDATE` creates the row"},
 	SQLComments: {allSessions, Database, "`//` inside a statement is a syntax error",
-		"it begins a comment"},
+		"it begins a comment, with a warning to PostgreSQL clients"},
 	SQLTimestamps: {sqlSessions, Database, "a query with CQL's syntax, such as `PER PARTITION LIMIT`, " +
 		"returns timestamps", "a database's timestamps are microseconds in a `bigint`"},
 	TransactionTime: {everyone, Database, "`now()` is the start of the transaction, in microseconds",

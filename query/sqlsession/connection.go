@@ -3,7 +3,9 @@ package sqlsession
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -128,7 +130,22 @@ func Open(e Engine, client *Session, o Options) *Connection {
 	c.settings.endTransaction()
 	c.settings.initial = c.settings.current
 	c.beginNext()
+	c.warnOfUnknownDatabase()
 	return c
+}
+
+// warnOfUnknownDatabase warns of a name that is probably mistyped. It is no error, because a client may connect to the
+// schema that it is about to create. Clients send the user's name if they were given none.
+func (c *Connection) warnOfUnknownDatabase() {
+	s := c.Settings()
+	if s.InDatabase || slices.Contains([]string{settings.DefaultDatabase, "postgres", "template1", s.User}, s.Database) {
+		return
+	}
+	x := c.engine.Executor()
+	if _, exists := x.SchemaOf(x.Catalog()).Keyspace(s.Database); !exists {
+		c.warn("3D000", fmt.Sprintf("there is no database or keyspace %.100q, so this session is outside a database, "+
+			"where CQL's rules apply. Check the name, or run CREATE DATABASE and connect again", s.Database))
+	}
 }
 
 // Close rolls the transaction back, releases all locks, closes the cursors, and has the temporary tables dropped.
@@ -196,10 +213,14 @@ func (c *Connection) Plan(ctx context.Context, language dialect.Language, text s
 
 // CheckComments applies dialect.SQLComments to a client's statement. Plan calls it; a command has no plan.
 func (c *Connection) CheckComments(text string) error {
-	if dialect.OfSession(c.Settings()).Has(dialect.SQLComments) {
-		if bad := syntax.CheckComments(text); bad != nil {
-			return wire.From(wire.CodeSyntax, bad)
-		}
+	switch bad := syntax.CheckComments(text); {
+	case bad == nil:
+	case dialect.OfSession(c.Settings()).Has(dialect.SQLComments):
+		return wire.From(wire.CodeSyntax, bad)
+	case c.Settings().Postgres:
+		hidden, _, _ := strings.Cut(text[bad.At:], "\n")
+		c.warn(sqlstate.Warning, fmt.Sprintf("%.100q is ignored, because it is a comment in CQL. "+
+			"Begin a comment with --, and end it with a line feed", hidden))
 	}
 	return nil
 }

@@ -168,7 +168,7 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 			return err
 		}
 		for _, w := range res.Warnings { // a sum may overflow on any page
-			if strings.HasPrefix(w, overflowWarning) && !slices.Contains(warned, w) {
+			if strings.HasPrefix(w, integerWarning) && !slices.Contains(warned, w) {
 				warned = append(warned, w)
 				s.note("Warning: %s", w)
 			}
@@ -176,8 +176,8 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 	}
 }
 
-// overflowWarning begins the server's warning about a sum that wrapped around.
-const overflowWarning = "Integer overflow: "
+// integerWarning begins the server's warnings about a result that wrapped around or lost its fraction.
+const integerWarning = "Integer "
 
 // morePrompt begins as in cqlsh.
 const morePrompt = "---MORE--- (Enter for more, q to stop) "

@@ -277,8 +277,8 @@ func describe(columns []wire.Column) string {
 
 func (a *answer) result(res *wire.Result) error {
 	for _, w := range res.Warnings {
-		// Cassandra lets a sum wrap silently. Leaving the warning out keeps the wrapped value under comparison.
-		if !strings.HasPrefix(w, plan.WrapWarningPrefix) {
+		// Cassandra is silent about inexact integers. Leaving the warning out keeps the value under comparison.
+		if !plan.IsIntegerWarning(w) {
 			a.line("warning: %s", w)
 		}
 	}

@@ -397,7 +397,7 @@ func (r *request) run() (*Result, error) {
 // bind takes a statement's values: checked against the markers' types, and canonical.
 func (r *request) bind(p *plan.Plan, values [][]byte, unset []bool, names []string) error {
 	r.openMemory()
-	r.env.Sources = r.sources()
+	r.env.Sources, r.env.Warnings = r.sources(), &r.warnings
 	if p.Calls {
 		r.env.Ended = r.ctx.Done()
 	}

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"fmt"
 	"math/big"
 	"slices"
 
@@ -222,41 +221,14 @@ func (s *Accumulator) addBig(v *big.Int, scale int32) {
 
 func pow10(n int32) *big.Int { return new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n)), nil) }
 
-// WrapWarningPrefix begins the warning about a sum that wrapped around.
-const WrapWarningPrefix = "Integer overflow: "
-
-// wrapWarning returns the warning about a sum that overflowed a type.
-func wrapWarning(t *types.Type, function string) string {
-	advice := "Cast the values to varint, or run the query as SQL"
-	if function != "sum" {
-		advice = "Use a wider element type, or sum the result of unnest() in SQL"
-	}
-	return fmt.Sprintf("%s%s() exceeded the range of %s and wrapped around, so its result is wrong. %s",
-		WrapWarningPrefix, function, t, advice)
-}
-
-// wrapped reports whether the exact sum is outside the range of its type. A sum that left the range and came back is
-// correct.
-func (s *Accumulator) wrapped() bool {
-	switch s.a.Type.Kind {
-	case types.Tinyint:
-		return s.sum != int64(int8(s.sum))
-	case types.Smallint:
-		return s.sum != int64(int16(s.sum))
-	case types.Int:
-		return s.sum != int64(int32(s.sum))
-	}
-	return s.high != s.sum>>63
-}
-
 // Result gives the group's value; nil is null. It may alias the accumulator. A sum that wrapped around is noted in env,
 // with the name of the function that asked for it.
 func (s *Accumulator) Result(env *Env, function string) []byte {
 	switch s.a.Kind {
 	case AggSum:
-		if env.Wrapped == "" && s.wrapped() {
-			env.Wrapped = wrapWarning(s.a.Type, function)
-		}
+		s.checkSum(env, function)
+	case AggAvg:
+		s.checkAverage(env)
 	case AggUser:
 		return s.state
 	case AggCountRows, AggCount:
@@ -306,9 +278,14 @@ func (s *Accumulator) number() []byte {
 	if !avg {
 		return appendInteger(s.a.Type, s.sum)
 	}
-	total := new(big.Int).Lsh(big.NewInt(s.high), 64)
-	total.Add(total, new(big.Int).SetUint64(uint64(s.sum)))
+	total := s.wideSum()
 	return appendInteger(s.a.Type, total.Quo(total, big.NewInt(s.count)).Int64())
+}
+
+// wideSum returns the exact sum of integers up to bigint.
+func (s *Accumulator) wideSum() *big.Int {
+	total := new(big.Int).Lsh(big.NewInt(s.high), 64)
+	return total.Add(total, new(big.Int).SetUint64(uint64(s.sum)))
 }
 
 func (s *Accumulator) bigSum() *big.Int {

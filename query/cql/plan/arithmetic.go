@@ -67,7 +67,7 @@ func (c *compiler) binary(e *cql.Binary, want *types.Type) (*Expr, error) {
 		if err := env.Charge(len(args[0]) + len(args[1])); err != nil { // texts are joined
 			return nil, err
 		}
-		v, err := operate(args[0], args[1])
+		v, err := operate(env, args[0], args[1])
 		env.Scratch.ReleaseTo(mark)
 		if err != nil {
 			failed := wire.Errorf(wire.CodeFunctionFailure, "%sthe operation '%s %c %s' failed: %v", where(x.at), left.Type, e.Op, right.Type, err)
@@ -79,20 +79,26 @@ func (c *compiler) binary(e *cql.Binary, want *types.Type) (*Expr, error) {
 	return x, nil
 }
 
+type operation func(env *Env, a, b []byte) ([]byte, error)
+
 // binaryOperator finds what an operator does with two types, and sets the result's type; nil where it does nothing.
-func binaryOperator(x *Expr, op byte, a, b *types.Type) func(a, b []byte) ([]byte, error) {
+func binaryOperator(x *Expr, op byte, a, b *types.Type) operation {
 	switch {
 	case rank(a) > 0 && rank(b) > 0:
 		t := resultType(a, b)
 		x.Type = unitOfResult(t, op, a, b)
-		return func(l, r []byte) ([]byte, error) { return calculate(op, t, widen(a, l), widen(b, r)) }
+		return func(env *Env, l, r []byte) ([]byte, error) {
+			left, right := widen(a, l), widen(b, r)
+			env.checkOperation(op, t, left.i, right.i)
+			return calculate(op, t, left, right)
+		}
 	case b.Kind == types.Duration && (op == '+' || op == '-'):
 		return shiftOperator(x, op, a)
 	case op == '+' && a.IsText() && b.IsText():
 		if x.Type = a; b.Kind == types.Varchar {
 			x.Type = b
 		}
-		return func(l, r []byte) ([]byte, error) { return append(append([]byte{}, l...), r...), nil }
+		return func(_ *Env, l, r []byte) ([]byte, error) { return append(append([]byte{}, l...), r...), nil }
 	}
 	return nil
 }
@@ -173,7 +179,8 @@ func (c *compiler) negate(e *cql.Negate, want *types.Type) (*Expr, error) {
 	if rank(v.Type) == 0 {
 		return nil, at(e, "the '-' operation is not supported on %s of type %s", cql.ColumnName(e.Value), v.Type)
 	}
-	f := &Function{Name: "-", Call: func(_ *Env, x *Expr, args [][]byte) ([]byte, error) {
+	f := &Function{Name: "-", Call: func(env *Env, x *Expr, args [][]byte) ([]byte, error) {
+		env.checkOperation('-', x.Type, 0, widen(x.Type, args[0]).i)
 		return negated(x.Type, args[0]), nil
 	}}
 	return &Expr{Op: OpCall, Type: v.Type, Func: f, Args: []*Expr{v}, Name: "-"}, nil

@@ -42,10 +42,8 @@ func (p *Plan) reviewWrites() {
 	for _, w := range p.Writes() {
 		t := w.Table
 		w.refuseEmptyValues()
-		if w.mayOverwrite() && dialect.NoUpserts.In(p.Catalog.Keyspaces[t.Keyspace]) {
-			p.Overwrites = AddCaution(p.Overwrites, fmt.Sprintf("This INSERT runs as CQL, so it overwrites "+
-				"any row of %s.%s that has the same primary key. To refuse duplicates, add IF NOT EXISTS, "+
-				"or run it as SQL in the database %s", t.Keyspace, t.Name, p.Catalog.DatabaseOf(t.Keyspace)))
+		if w.mayOverwrite() && dialect.StrictWrites.On(t) {
+			p.Overwrites = AddCaution(p.Overwrites, overwriteWarning(p.Catalog, t))
 		}
 		if w.Updates && w.If == nil && !t.Transactional() && slices.ContainsFunc(RequiredColumns(t), w.omits) {
 			p.caution(fmt.Sprintf("Table %s.%s is not transactional, so this UPDATE may create a row with nulls in its "+
@@ -57,6 +55,16 @@ func (p *Plan) reviewWrites() {
 				"timestamp", t.Keyspace, t.Name))
 		}
 	}
+}
+
+func overwriteWarning(c *schema.Catalog, t *schema.Table) string {
+	where := "on the PostgreSQL port, without CQL's syntax"
+	if dialect.NoUpserts.In(c.Keyspaces[t.Keyspace]) {
+		where = "in the database " + c.DatabaseOf(t.Keyspace)
+	}
+	return fmt.Sprintf("This INSERT runs as CQL, so it overwrites any row of %s.%s that has the same primary key, and "+
+		"resets omitted columns that have a default. To refuse duplicates, add IF NOT EXISTS, or run it as SQL %s",
+		t.Keyspace, t.Name, where)
 }
 
 // mayEndRequiredValue reports a write after which other values of a row may outlive a required one.

@@ -41,21 +41,21 @@ func (c *compiler) sum(a *cql.Assignment, col *schema.Column) (*Expr, error) {
 		return nil, err
 	}
 	x := &Expr{Op: OpCall, Type: col.Type, Name: "+", Args: []*Expr{{Op: OpColumn, Type: col.Type, Index: c.ordinal[col], Column: col, Name: col.Name}, v}}
-	add := func(a, b []byte) ([]byte, error) { return slices.Concat(a, b), nil }
+	add := func(_ *Env, a, b []byte) ([]byte, error) { return slices.Concat(a, b), nil }
 	switch {
 	case rank(col.Type) > 0:
 		add = binaryOperator(x, '+', col.Type, withoutUnit(col.Type))
 	case !col.Type.IsText():
 		return nil, at(a, "Invalid operation (%s = %s + %s) for non-numeric and non-text type %s", col.Name, col.Name, a.Value, col.Name)
 	}
-	x.Func = &Function{Name: x.Name, Nulls: true, Call: func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) {
+	x.Func = &Function{Name: x.Name, Nulls: true, Call: func(env *Env, _ *Expr, args [][]byte) ([]byte, error) {
 		switch {
 		case args[1] == nil:
 			return nil, dberr.With(dberr.NullValue, v.Errorf("Invalid null value to add to column %s", col.Name))
 		case args[0] == nil:
 			return nil, nil
 		}
-		return add(args[0], args[1])
+		return add(env, args[0], args[1])
 	}}
 	return x, nil
 }

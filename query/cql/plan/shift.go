@@ -7,19 +7,19 @@ import (
 )
 
 // shiftOperator moves a date or a timestamp (or an integer that stands for one) by a duration, there (+) or back (-).
-func shiftOperator(x *Expr, op byte, a *types.Type) func(a, b []byte) ([]byte, error) {
+func shiftOperator(x *Expr, op byte, a *types.Type) operation {
 	sign := int64(1)
 	if op == '-' {
 		sign = -1
 	}
 	if a.IsMicros() {
 		x.Type = a
-		return func(l, r []byte) ([]byte, error) { return shiftMicros(l, sign, r) }
+		return func(_ *Env, l, r []byte) ([]byte, error) { return shiftMicros(l, sign, r) }
 	}
 	switch a.Kind {
 	case types.Date, types.Int:
 		x.Type = types.DateType
-		return func(l, r []byte) ([]byte, error) {
+		return func(_ *Env, l, r []byte) ([]byte, error) {
 			d, err := types.DecodeDuration(r)
 			if err == nil && d.Nanos != 0 {
 				err = mathError("The duration must have a day precision. Was: " + string(d.AppendText(nil)))
@@ -31,7 +31,7 @@ func shiftOperator(x *Expr, op byte, a *types.Type) func(a, b []byte) ([]byte, e
 		}
 	case types.Timestamp, types.Bigint:
 		x.Type = types.TimestampType
-		return func(l, r []byte) ([]byte, error) {
+		return func(_ *Env, l, r []byte) ([]byte, error) {
 			d, err := types.DecodeDuration(r)
 			if err == nil && d.Nanos%int64(time.Millisecond) != 0 {
 				err = mathError("The duration must have a millisecond precision. Was: " + string(d.AppendText(nil)))

@@ -286,7 +286,7 @@ func (c *compiler) adjusted(a *cql.Assignment, col *schema.Column) (*Expr, error
 		c.plan.Needs = append(c.plan.Needs, Need{May: schema.MayUnmask, On: on})
 	}
 	x.Args = []*Expr{{Op: OpColumn, Type: col.Type, Index: c.ordinal[col], Column: col, Name: col.Name}, v}
-	x.Func = &Function{Name: x.Name, Nulls: true, Call: func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) {
+	x.Func = &Function{Name: x.Name, Nulls: true, Call: func(env *Env, _ *Expr, args [][]byte) ([]byte, error) {
 		switch {
 		case args[1] == nil:
 			return nil, dberr.With(dberr.NullValue,
@@ -294,7 +294,7 @@ func (c *compiler) adjusted(a *cql.Assignment, col *schema.Column) (*Expr, error
 		case args[0] == nil:
 			return nil, nil
 		}
-		result, err := operate(args[0], args[1])
+		result, err := operate(env, args[0], args[1])
 		if err != nil {
 			return nil, v.Errorf("The operation %s %c value failed: %v", col.Name, op, err)
 		}

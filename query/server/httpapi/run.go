@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/query"
@@ -146,8 +146,8 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 	defer func() { s.opts.Engine.Abandon(rest) }()
 	for field := warningHeader; ; field = http.TrailerPrefix + warningHeader {
 		for _, warning := range res.Warnings {
-			if strings.HasPrefix(warning, plan.WrapWarningPrefix) {
-				h.Set(field, warning)
+			if plan.IsIntegerWarning(warning) && !slices.Contains(h.Values(field), warning) {
+				h.Add(field, warning)
 			}
 		}
 		var err error

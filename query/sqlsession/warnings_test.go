@@ -1,0 +1,49 @@
+package sqlsession_test
+
+import (
+	"testing"
+
+	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/query/dialect"
+)
+
+func TestCQLWarnsOfInexactIntegers(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE t (k int, c int, n int, big bigint, PRIMARY KEY (k, c)); " +
+		"INSERT INTO t VALUES (1, 1, 2147483647, -9223372036854775808), (1, 2, 1, 0)")
+	const wraps, row = ".* Integer overflow: the operator.*", " WHERE k = 1 AND c = 1"
+	for selector, want := range map[string]string{
+		"n + 0": "2147483647", "n - 1": "2147483646", "big + n": "-9223372034707292161", "big % -1": "0",
+		"n * 2.0": `[0-9.e+]*`, "n + 1": wraps, "n * 2": wraps, "big - 1": wraps, "big + big": wraps, "-1 * big": wraps,
+		"big * -1": wraps, "big / -1": wraps, "-big": wraps,
+	} {
+		c.cql("SELECT "+selector+" FROM t"+row, want)
+	}
+	c.cql("SELECT avg(n) FROM t WHERE k = 1", "1073741824")
+	c.cql("SELECT avg(CAST(c AS double)) FROM t WHERE k = 1", `1\.5`)
+	c.cql("SELECT avg(c) FROM t WHERE k = 1", "1 Integer average: .*")
+	c.cql("SELECT avg(CAST(c AS varint)) FROM t WHERE k = 1", "1 Integer average: .*")
+	c.cql("BEGIN TRANSACTION UPDATE t SET n += 1"+row+"; COMMIT TRANSACTION", wraps)
+	c.cql("UPDATE t SET n = 2147483647 + 1"+row, wraps)
+}
+
+func TestSessionsOutsideADatabaseAreWarnedOfCQLsMeanings(t *testing.T) {
+	e := nodetest.Start(t).Nodes[0].Engine()
+	connect(t, e, "").script("CREATE DATABASE other; CREATE SCHEMA d; CREATE TABLE d.t (k int PRIMARY KEY)")
+	for name, want := range map[string]int{"": 0, "nodedb": 0, "postgres": 0, "system": 0, "d": 0, "other": 0, "ohter": 1} {
+		if got := connect(t, e, name).notices; len(got) != want {
+			t.Errorf("a login to %q gets the warnings %v, want %d", name, got, want)
+		}
+	}
+	for text, want := range map[string]int{
+		"INSERT INTO t VALUES (1)": 0, "INSERT INTO t (k) VALUES (2) USING TTL 900": 1, "SELECT '//'": 0, "SELECT 4 // 2": 1,
+	} {
+		c := connectAs(t, e, "d", dialect.Client{Interface: dialect.Postgres, Language: dialect.SQL})
+		if c.script(text); len(c.notices) != want {
+			t.Errorf("%s: got the warnings %v, want %d", text, c.notices, want)
+		}
+	}
+	driver := twoClients{client: connect(t, e, "d"), engine: e}
+	driver.cql("INSERT INTO t (k) VALUES (1)", overwrites)
+	driver.cql("INSERT INTO t (k) VALUES (1) IF NOT EXISTS", "False")
+}
