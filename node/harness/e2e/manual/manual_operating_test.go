@@ -18,6 +18,9 @@ type events = map[string]func(*e2e.Typist)
 func ringOf(up int) func(*e2e.Typist) { return func(p *e2e.Typist) { p.UntilRing(up) } }
 
 func init() {
+	scenes["README.md"] = scene{before: events{"nodedb status": func(p *e2e.Typist) { // the furnished node plays the demo
+		p.Until("nodedb nodetool -h 10.0.0.5 status >ring; cat ring; test $(grep -c ^UN ring) = 3")
+	}}}
 	scenes["docs/getting-started/tutorial.md"] = scene{empty: true, before: events{
 		"--data node2":       (*e2e.Typist).AwaitStarts,
 		"nodedb status":      ringOf(3),
