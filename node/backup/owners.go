@@ -231,8 +231,7 @@ func (r *restoring) revokeFromPublic(ctx context.Context) error {
 
 // inCQL returns the part of a grant that CQL's GRANT restores.
 func inCQL(catalog *schema.Catalog, resource string, held schema.Permissions) schema.Permissions {
-	keyspace, name, _ := strings.Cut(strings.TrimPrefix(resource, "data/"), "/")
-	switch _, isTable := catalog.Table(keyspace, name); {
+	switch _, isTable := catalog.Table(schema.TableOfResource(resource)); {
 	case !isTable && catalog.OwnerPermissions(resource) != 0:
 		return 0
 	case held&schema.Owns != 0:

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -139,10 +140,9 @@ func keyOptions(keys []int64) string {
 // restoredResource follows a table of the backup to the name that it had at the restored time. It reports false if the
 // table is not restored, and another one is under its name. A copy that is made with --as gets no grants.
 func (r *restoring) restoredResource(resource string) (_ string, ok bool) {
-	rest, isData := strings.CutPrefix(resource, "data/")
-	keyspace, name, _ := strings.Cut(rest, "/")
+	keyspace, name := schema.TableOfResource(resource)
 	granted, isTable := r.roleCatalogs()[0].Table(keyspace, name)
-	if !isData || !isTable || r.asked.as != "" {
+	if !isTable || r.asked.as != "" {
 		return resource, true
 	}
 	if i := slices.IndexFunc(r.tables, func(t *schema.Table) bool { return t.ID == granted.ID }); i >= 0 {
@@ -169,6 +169,7 @@ func spell(name string) string {
 	case inner == "*":
 		return "ALL TABLES IN KEYSPACE " + ks
 	default:
-		return "TABLE " + ks + "." + types.QuoteName(inner)
+		_, table := schema.TableOfResource(name)
+		return "TABLE " + ks + "." + types.QuoteName(cmp.Or(table, inner))
 	}
 }

@@ -15,6 +15,7 @@ const (
 	TransactionTime
 	PaddedCharacters
 	PostgresColumnNames
+	TruncatedNames
 
 	// The rules of tables depend only on the table's keyspace: see Rule.In and Rule.On.
 
@@ -30,6 +31,7 @@ const (
 	SQLColumnTypes
 	EqualZeros
 	DependentViews
+	QuotedNames
 	Microseconds
 	EqualZerosInCQL
 	KeyOrder
@@ -81,6 +83,8 @@ var Table = [...]Row{
 		"it has no trailing spaces"},
 	PostgresColumnNames: {everyone, Database, "computed columns have PostgreSQL's names by default",
 		"they are named by their text"},
+	TruncatedNames: {sqlSessions, Database, "a name is truncated to 63 bytes, unless something has the whole name",
+		"it is kept whole"},
 
 	SQLDefinitionsFirst: {everyone, Schema, "DDL that is valid in both languages has PostgreSQL's meaning",
 		"it has CQL's"},
@@ -106,6 +110,8 @@ var Table = [...]Row{
 		"they differ"},
 	DependentViews: {everyone, Schema, "a view follows the renaming of its table",
 		"the renaming is refused"},
+	QuotedNames: {everyone, Schema, "tables, indexes, views, sequences and enums can have any name in double quotes",
+		"only letters, digits and underscores"},
 	Microseconds: {everyone, Database, "new timestamp columns keep microseconds, and are `bigint` to CQL",
 		"they keep milliseconds"},
 	EqualZerosInCQL: {everyone, Database, "CQL too writes and finds `-0` as `0` in keys and unique columns",

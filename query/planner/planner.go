@@ -33,6 +33,7 @@ func (st *Statement) Plan() (*plan.Plan, error) {
 	if st.Client.Interface == dialect.Driver {
 		return st.planForDriver()
 	}
+	st.truncateNames()
 	if !st.has(dialect.SQLFirst) && (st.beginsWith("select") || syntax.IsWrite(st.Text)) {
 		named, mark := *st, st.Memory.Used()
 		named.Text = syntax.NameMarkers(st.Text)

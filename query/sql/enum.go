@@ -149,10 +149,13 @@ func (b *binder) overEnums(name string, args []*eval.Expr) *eval.Expr {
 
 // FindEnum returns the enum that a type's name stands for in a session whose keyspace is given, or nil.
 func FindEnum(s *plan.Schema, keyspace, name string) *schema.Enum {
-	if qualifier, rest, ok := strings.Cut(name, "."); ok {
-		keyspace, name = s.Settings.Keyspace(qualifier), rest
-	} else {
-		keyspace = s.ResolveEnum(keyspace, name)
+	switch path := syntax.SplitTypeName(name); len(path) {
+	case 1:
+		keyspace, name = s.ResolveEnum(keyspace, path[0]), path[0]
+	case 2:
+		keyspace, name = s.Settings.Keyspace(path[0]), path[1]
+	default:
+		return nil
 	}
 	if k := s.Catalog.Keyspaces[keyspace]; k != nil && k.Enums[name] != nil {
 		return &schema.Enum{Keyspace: keyspace, Name: name, Labels: k.Enums[name]}

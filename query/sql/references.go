@@ -3,7 +3,6 @@ package sql
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/eval"
@@ -21,7 +20,7 @@ type Referent struct {
 
 // Resolve returns what a name means in a session whose current keyspace is given, or nil.
 func Resolve(s *plan.Schema, keyspace string, r syntax.Reference) *Referent {
-	switch name := strings.Join(r.Path, "."); r.Kind {
+	switch name := syntax.JoinTypeName(r.Path...); r.Kind {
 	case syntax.TypeReference:
 		if e := FindEnum(s, keyspace, name); e != nil && eval.Fails(func() { typeNamed(name) }) { // a built-in type comes first
 			return &Referent{Object: plan.Object{Keyspace: e.Keyspace, Name: e.Name, IsType: true}}

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -23,6 +24,10 @@ func (b *binder) changeView(st *syntax.Statement) {
 		eval.FailAs(sqlstate.InvalidSchemaName,
 			"No keyspace has been specified. USE a keyspace, or explicitly specify keyspace.%s", v.Name)
 	}
+	if !v.Drop && v.Keyspace == "" && readsTemporary(b, st.Query) {
+		keyspace = b.schema.Settings.Temporary
+		b.plan.Warnings = append(b.plan.Warnings, "view "+v.Name+" will be a temporary view")
+	}
 	ch := &plan.Change{Change: schema.Change{Op: schema.DropSQLView, Keyspace: keyspace, Name: v.Name, IfExists: v.If}}
 	b.plan.Body, b.plan.Kind = ch, "DROP VIEW"
 	if v.Replace {
@@ -36,7 +41,8 @@ func (b *binder) changeView(st *syntax.Statement) {
 		eval.Failf("bind parameters are not allowed in CREATE VIEW")
 	}
 	b.plan.Kind, b.plan.Needs = "CREATE VIEW", append(b.plan.Needs, plan.Need{May: schema.MayCreate, On: schema.TablesResource(keyspace)})
-	if own := b.schema.Settings.OwnDatabase(); own != "" && b.schema.Catalog.DatabaseOf(keyspace) == own {
+	if own := b.schema.Settings.OwnDatabase(); own != "" && b.schema.Catalog.DatabaseOf(keyspace) == own ||
+		dbname.IsTemporary(keyspace) {
 		st = b.withSchemas(st, keyspace)
 	}
 	// A view that another role has created since is not replaced, because needsToReplace has not seen its owner.
@@ -50,6 +56,18 @@ func (b *binder) changeView(st *syntax.Statement) {
 		}
 		seen[f.name] = true
 	}
+}
+
+// readsTemporary reports whether a query in a database names a temporary table or view.
+func readsTemporary(b *binder, q *syntax.Query) bool {
+	session := b.schema.Settings
+	if session.OwnDatabase() == "" || b.schema.Catalog.Keyspaces[session.Temporary] == nil {
+		return false
+	}
+	trial := newBinder(b.source, b.schema, b.plan.Session)
+	trial.tables = &tableUses{}
+	return !eval.Fails(func() { trial.query(q, &scope{}) }) &&
+		slices.ContainsFunc(trial.tables.list, func(use tableUse) bool { return use.keyspace == session.Temporary })
 }
 
 // defined binds the query of a CREATE VIEW. Its names are those of the view's keyspace, whatever surrounds it.

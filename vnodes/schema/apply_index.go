@@ -52,7 +52,7 @@ func (e *edit) createIndex() (Target, error) {
 	}
 	if x.Name == "" {
 		x.Name = k.freeName(notInNames.ReplaceAllString(t.Name+"_"+x.Column+"_idx", ""))
-	} else if !goodName.MatchString(x.Name) || len(x.Name) > MaxTableName {
+	} else if k.checkName("Index", x.Name) != nil {
 		return Target{}, about("INDEX "+x.Name, badOption("Illegal index name %s", x.Name))
 	}
 	if same := x.duplicateIn(t); same != nil {

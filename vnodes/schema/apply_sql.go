@@ -47,6 +47,15 @@ func isNewDefault(term string) bool {
 
 var sequenceWithName = regexp.MustCompile(`^(nextval|identity)\(.*'`)
 
+// hasNewIdentity reports whether a column gets a sequence with options, or with a name that is not plain.
+func (s *SQLChange) hasNewIdentity() bool {
+	isNew := func(term string) bool { return sequenceWithName.MatchString(term) && !plainSequence.MatchString(term) }
+	return s != nil && (slices.ContainsFunc(s.Edits, func(e ColumnEdit) bool { return e.Default != nil && isNew(*e.Default) }) ||
+		slices.ContainsFunc(s.Columns, func(c ColumnDeclaration) bool { return isNew(c.Declaration.Default) }))
+}
+
+var plainSequence = regexp.MustCompile(`^\w+\(-?\d*, '\w+'(, 'by default')?\)$`)
+
 // ColumnDeclaration is the declaration of a column by its name.
 type ColumnDeclaration struct {
 	Column      string
@@ -196,7 +205,7 @@ func (t tableBuilder) prepareRename(c *Column, to string) error {
 func (e *edit) renameTable(k *Keyspace, t *Table) (Target, error) {
 	change := e.ch.sql()
 	name := change.RenameTo
-	if err := checkName("Table", name, MaxTableName); err != nil {
+	if err := k.checkName("Table", name); err != nil {
 		return Target{}, err
 	}
 	switch old := k.Tables.Get(name); {

@@ -26,7 +26,7 @@ func (e *edit) createTable() (Target, error) {
 	if k.Tables.Get(name) != nil || k.View(name) != nil {
 		return e.taken(k)
 	}
-	if err := checkName("Table", name, MaxTableName); err != nil {
+	if err := k.checkName("Table", name); err != nil {
 		return Target{}, err
 	}
 	others := e.next.summarize()

@@ -28,7 +28,7 @@ import (
 // So has 12, that of a CHECK with a name, of More.Draft, of More.Companions, Sorted and KeyOrder, of LogChange.Lost, of
 // a rename with More.Log, of the reports about Table.Provisional, and of SQLChange.hasVersion12.
 // So has 13, that of the steps ExpectEnum and ExpectTable, of the changes that carry them, of More.Recovery,
-// of RoleDef.SQL, of More.Factors, and of service levels.
+// of RoleDef.SQL, of More.Factors, of the names in names.go, of identities with options, and of service levels.
 const changeVersion = 13
 
 // Version is the first byte of the change's bytes.
@@ -36,7 +36,7 @@ func (c *Change) Version() byte {
 	switch class, _ := IndexClass(c.Index.Using); {
 	case c.More.Draft.hasVersion13(), len(c.sql().Expects) > 0, c.More.Recovery != nil, c.Role.SQL, c.Op.isOnServiceLevel():
 		return 13
-	case c.More.Factors != FactorsUnmarked:
+	case c.More.Factors != FactorsUnmarked, c.addsQuotedName(), c.More.SQL.hasNewIdentity():
 		return 13
 	case c.More.Draft != nil, slices.ContainsFunc(c.More.Rules, func(r ColumnRules) bool { return r.Rules.hasCheckName() }):
 		return 12

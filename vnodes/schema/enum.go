@@ -34,7 +34,7 @@ type Enum struct {
 }
 
 var (
-	enumHead  = regexp.MustCompile(`^enum (?:(\w+)\.)?(\w+)\(`)
+	enumHead  = regexp.MustCompile(`^enum (?:(\w+)\.)?(?:(\w+)|"((?:[^"]|"")+)")\(`)
 	enumLabel = regexp.MustCompile(`'((?:[^']|'')*)'`)
 )
 
@@ -50,8 +50,8 @@ func (d *Declaration) Enum() *Enum {
 	if head == nil {
 		return nil
 	}
-	e := &Enum{Keyspace: head[1], Name: head[2], Labels: []string{}}
-	for _, label := range enumLabel.FindAllStringSubmatch(d.SQLType, -1) {
+	e := &Enum{Keyspace: head[1], Name: head[2] + strings.ReplaceAll(head[3], `""`, `"`), Labels: []string{}}
+	for _, label := range enumLabel.FindAllStringSubmatch(d.SQLType[len(head[0]):], -1) {
 		e.Labels = append(e.Labels, strings.ReplaceAll(label[1], "''", "'"))
 	}
 	return e
@@ -59,7 +59,11 @@ func (d *Declaration) Enum() *Enum {
 
 // SQLType returns the Declaration.SQLType of a column of the enum.
 func (e *Enum) SQLType() string {
-	return enumPrefix + when(e.Keyspace != "", e.Keyspace+".") + e.Name + quotedLabels(e.Labels)
+	name := e.Name
+	if !IsPlainName(name) {
+		name = types.QuoteName(name)
+	}
+	return enumPrefix + when(e.Keyspace != "", e.Keyspace+".") + name + quotedLabels(e.Labels)
 }
 
 func quotedLabels(labels []string) string {
@@ -121,7 +125,7 @@ func (e *edit) changeEnum(change *EnumChange) (Target, error) {
 	case len(quotedLabels(change.Labels))+MaxName+MaxTableName+16 > MaxEnumBytes:
 		return Target{}, invalid("The labels of an enum may have at most %d KiB together", MaxEnumBytes>>10)
 	default:
-		if err := checkName("Type", name, MaxTableName); err != nil {
+		if err := k.checkName("Type", name); err != nil {
 			return Target{}, err
 		}
 		if enums == nil {

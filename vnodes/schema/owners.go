@@ -26,14 +26,16 @@ func (c *Catalog) OwnerPermissions(resource string) Permissions {
 	k := c.Keyspaces[keyspace]
 	name, column, isSerial := strings.Cut(name, "/")
 	enum, isEnum := strings.CutPrefix(name, typePrefix)
-	switch t := k.Tables.Get(name); {
+	switch t := k.Tables.Get(unescapeInResource(name)); {
 	case name == databaseName:
 		return MayControl | DatabasePrivileges
 	case name == schemaName:
 		return MayControl | SchemaPrivileges
-	case isEnum && k.Enums[enum] != nil:
+	case isEnum && k.Enums[unescapeInResource(enum)] != nil:
 		return MayControl
-	case k.SQLViews[name] != "":
+	case isEnum, name == "*":
+		return 0
+	case k.SQLViews[unescapeInResource(name)] != "":
 		return MayControl | TablePrivileges
 	case t == nil, isSerial && (t.byName[column] == nil || !hasSequence(t.byName[column])):
 		return 0
@@ -92,7 +94,7 @@ func (e *rolesEdit) copyGrants(from, to string, which Permissions) {
 
 // serialsOf returns the resources of the sequences of a table's columns, if a resource is that of a table.
 func (c *Catalog) serialsOf(resource string) (list []string) {
-	if t, ok := c.Table(splitResource(resource)); ok {
+	if t, ok := c.Table(TableOfResource(resource)); ok {
 		for _, column := range t.Columns {
 			if hasSequence(column) {
 				list = append(list, SerialResource(t, column)[0])
@@ -149,7 +151,7 @@ func (e *rolesEdit) dropUnrecordedOwners(c *Catalog, resource string) {
 	if ofDatabase || e.ownerOf(resource) != "" {
 		return
 	}
-	on := TableResource(keyspace, name).InCQL()
+	on := objectResource(keyspace, name).InCQL()
 	for _, role := range e.names() {
 		if e.byName[role].Granted[on[0]]&on.Applicable() == on.Applicable() {
 			e.set(role, on[0], 0)

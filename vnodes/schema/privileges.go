@@ -30,7 +30,7 @@ const (
 	partsOfModify = mayWriteRows | MayTruncate
 )
 
-// The objects that CQL lacks are resources beside the tables of their keyspace, under names that no table can have.
+// The objects that CQL lacks are resources beside the tables of their keyspace, under names that no escaped name equals.
 const (
 	databaseName = "@database"
 	schemaName   = "@schema"
@@ -47,14 +47,16 @@ const (
 
 // DatabaseResource is that of a database.
 func DatabaseResource(database string) Resource {
-	return TableResource(dbname.Keyspace(database, dbname.Public), databaseName)
+	return objectResource(dbname.Keyspace(database, dbname.Public), databaseName)
 }
 
 // SchemaResource is that of a schema of a database. Unlike KeyspaceResource, it passes nothing on to tables.
-func SchemaResource(keyspace string) Resource { return TableResource(keyspace, schemaName) }
+func SchemaResource(keyspace string) Resource { return objectResource(keyspace, schemaName) }
 
 // EnumResource is that of an enum.
-func EnumResource(keyspace, name string) Resource { return TableResource(keyspace, typePrefix+name) }
+func EnumResource(keyspace, name string) Resource {
+	return objectResource(keyspace, typePrefix+escapeInResource(name))
+}
 
 // SerialResource is that of the sequence of a serial or identity column.
 func SerialResource(t *Table, c *Column) Resource {
@@ -65,15 +67,15 @@ func SerialResource(t *Table, c *Column) Resource {
 // objectText is ResourceText for what is in a keyspace.
 func objectText(keyspace, name string) string {
 	if enum, ok := strings.CutPrefix(name, typePrefix); ok {
-		return "<type " + keyspace + "." + enum + ">"
+		return "<type " + keyspace + "." + unescapeInResource(enum) + ">"
 	}
 	if table, column, ok := strings.Cut(name, "/"); ok {
-		return "<sequence of " + keyspace + "." + table + "." + column + ">"
+		return "<sequence of " + keyspace + "." + unescapeInResource(table) + "." + column + ">"
 	}
 	if name == databaseName || name == schemaName {
 		return "<" + name[1:] + " " + keyspace + ">"
 	}
-	return "<table " + keyspace + "." + name + ">"
+	return "<table " + keyspace + "." + unescapeInResource(name) + ">"
 }
 
 // HasPrivileges reports whether PostgreSQL's privileges apply in a keyspace: it is a permanent schema of a database.

@@ -69,7 +69,12 @@ type Resource []string
 
 // TableResource is a table's.
 func TableResource(keyspace, table string) Resource {
-	return append(Resource{"data/" + keyspace + "/" + table}, TablesResource(keyspace)...)
+	return objectResource(keyspace, escapeInResource(table))
+}
+
+// objectResource is that of something in a keyspace, whose name is escaped.
+func objectResource(keyspace, name string) Resource {
+	return append(Resource{"data/" + keyspace + "/" + name}, TablesResource(keyspace)...)
 }
 
 // TablesResource is that of all tables of a keyspace.

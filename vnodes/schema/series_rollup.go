@@ -107,5 +107,5 @@ func (t tableBuilder) checkKeepRollup() error {
 			taken[c.Name+suffix] = true
 		}
 	}
-	return checkName("Table", t.CompanionName(), MaxTableName)
+	return (&Keyspace{SQL: t.SQL}).checkName("Table", t.CompanionName())
 }

@@ -35,7 +35,7 @@ func (e *edit) createSQLView() (Target, error) {
 		return Target{}, err
 	}
 	name, definition := e.ch.Name, e.ch.Options[DefinitionOption]
-	if err := checkName("View", name, MaxTableName); err != nil {
+	if err := k.checkName("View", name); err != nil {
 		return Target{}, err
 	}
 	switch old := k.SQLViews[name]; {

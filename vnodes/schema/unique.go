@@ -240,7 +240,7 @@ func (k *Keyspace) uniqueName(t *Table, def UniqueDef) (string, error) {
 	if _, same := with.Index(def.Name); same != nil {
 		return "", about("INDEX "+def.Name, indexExists(def.Name))
 	}
-	if !goodName.MatchString(def.Name) || len(def.Name) > MaxTableName {
+	if k.checkName("Index", def.Name) != nil {
 		return "", about("INDEX "+def.Name, badOption("Illegal index name %s", def.Name))
 	}
 	return def.Name, nil

@@ -158,7 +158,7 @@ func (o *description) keyspace(ks *schema.Keyspace, only bool) {
 }
 
 // viewNames finds what may be the name of a view in a query.
-var viewNames = regexp.MustCompile(`\w+`)
+var viewNames = regexp.MustCompile(`"(?:[^"]|"")+"|'[^']*'|--.*|(?s:/\*.*?\*/)|[\w$\pL\pM]+`)
 
 // sqlView describes a view once, behind those that its text names.
 func (o *description) sqlView(ks *schema.Keyspace, name string, seen map[string]bool) {
@@ -167,6 +167,9 @@ func (o *description) sqlView(ks *schema.Keyspace, name string, seen map[string]
 	}
 	seen[name] = true
 	for _, word := range viewNames.FindAllString(ks.SQLViews[name], -1) {
+		if word[0] == '"' {
+			word = strings.ReplaceAll(word[1:len(word)-1], `""`, `"`)
+		}
 		o.sqlView(ks, word, seen)
 		o.sqlView(ks, strings.ToLower(word), seen)
 	}

@@ -214,6 +214,7 @@ func (r *roleRequest) exists(on schema.Resource, text string) error {
 		keyspace, table, one := strings.Cut(rest, "/")
 		k, there := r.x.Schema().Keyspace(keyspace)
 		if ok = there; ok && one && table != "*" && root == "data" { // a function was found by the plan
+			_, table = schema.TableOfResource(on[0])
 			ok = k.Tables.Get(table) != nil || k.View(table) != nil
 		}
 	}

@@ -34,6 +34,9 @@ func (s *Schema) Inside(keyspace string) *Schema {
 	if inside.Settings = s.Settings.Inside(s.Catalog.DatabaseOf(keyspace)); inside.Settings.OwnDatabase() != "" {
 		inside.Settings.Path = slices.Compact(slices.Insert(inside.Settings.Path, 0, keyspace))
 	}
+	if inside.Settings != nil && dbname.IsTemporary(keyspace) {
+		inside.Settings.Temporary = keyspace
+	}
 	return &inside
 }
 

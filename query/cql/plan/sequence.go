@@ -6,6 +6,7 @@ import (
 	"math"
 	"regexp"
 	"strconv"
+	"strings"
 
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
@@ -26,7 +27,7 @@ type Sequence struct {
 	ByDefault bool   // it is an identity column all the same; only with Name
 }
 
-var sequenceTerm = regexp.MustCompile(`^(nextval|identity)\((-?\d*)(?:, '(\w+)'(, 'by default')?)?\)$`)
+var sequenceTerm = regexp.MustCompile(`^(nextval|identity)\((-?\d*)(?:, '((?:[^']|'')+)'(, 'by default')?)?\)$`)
 
 // SequenceOf reports whether a column's default is a sequence.
 func SequenceOf(col *schema.Column) (s Sequence, ok bool) {
@@ -34,7 +35,7 @@ func SequenceOf(col *schema.Column) (s Sequence, ok bool) {
 	if m == nil {
 		return s, false
 	}
-	s = Sequence{Start: 1, Always: m[1] == "identity", Name: m[3], ByDefault: m[4] != ""}
+	s = Sequence{Start: 1, Always: m[1] == "identity", Name: strings.ReplaceAll(m[3], "''", "'"), ByDefault: m[4] != ""}
 	if m[2] == "" {
 		return s, true
 	}
@@ -51,9 +52,9 @@ func (s Sequence) Term() string {
 	}
 	switch {
 	case s.Name != "" && s.ByDefault:
-		return fmt.Sprintf("%s(%d, '%s', 'by default')", name, s.Start, s.Name)
+		return fmt.Sprintf("%s(%d, %s, 'by default')", name, s.Start, types.QuoteString(s.Name))
 	case s.Name != "":
-		return fmt.Sprintf("%s(%d, '%s')", name, s.Start, s.Name)
+		return fmt.Sprintf("%s(%d, %s)", name, s.Start, types.QuoteString(s.Name))
 	case s.Start == 1:
 		return name + "()"
 	}
@@ -117,22 +118,29 @@ func FindSequence(k *schema.Keyspace, name string) (*schema.Table, *schema.Colum
 	return nil, nil
 }
 
-var nextvalCall = regexp.MustCompile(`^nextval\('(?:\w+\."(\w+)"\.)?"(\w+)"'\)$`)
+var nextvalCall = regexp.MustCompile(`^nextval\('(?:\w+\."(\w+)"\.)?"((?:[^"']|""|'')+)"'\)$`)
+
+// A sequence's name is in double quotes inside a string.
+var (
+	doubleQuotes   = strings.NewReplacer(`"`, `""`, `'`, `''`).Replace
+	undoubleQuotes = strings.NewReplacer(`""`, `"`, `''`, `'`).Replace
+)
 
 // NextOf returns the default of a column of one keyspace that takes its values from a sequence of any. The sequence has no
 // keyspace if it is in the same one, so that both can be restored under another name.
 func NextOf(keyspace string, sequence *schema.Table) string {
+	name := doubleQuotes(sequence.Name)
 	if sequence.Keyspace == keyspace {
-		return schema.SQLTerm(`nextval('"` + sequence.Name + `"')`)
+		return schema.SQLTerm(`nextval('"` + name + `"')`)
 	}
-	return schema.SQLTerm(`nextval('` + dbname.Default + `."` + sequence.Keyspace + `"."` + sequence.Name + `"')`)
+	return schema.SQLTerm(`nextval('` + dbname.Default + `."` + sequence.Keyspace + `"."` + name + `"')`)
 }
 
 // NamedSequenceOf is the opposite of NextOf. name is "" for any other default.
 func NamedSequenceOf(t *schema.Table, col *schema.Column) (keyspace, name string) {
 	text, _ := col.SQLDefault()
 	if m := nextvalCall.FindStringSubmatch(text); m != nil {
-		return cmp.Or(m[1], t.Keyspace), m[2]
+		return cmp.Or(m[1], t.Keyspace), undoubleQuotes(m[2])
 	}
 	return "", ""
 }

@@ -94,7 +94,7 @@ func (s *script) addRowCheck(t *schema.Table, k *syntax.Check, empty bool) (err 
 	}
 	if check.Name == "" {
 		columns := slices.Compact(build.Names(t.ColumnsAt(check.Condition.Columns)))
-		check.Name = freeName(t.Name, map[bool][]string{true: columns}[len(columns) == 1], "check", t.HasConstraint)
+		check.Name = s.freeName(t, map[bool][]string{true: columns}[len(columns) == 1], "check", t.HasConstraint)
 	}
 	if err := s.addAll(constraintPlan(t, schema.ConstraintChange{Check: check})); err != nil || empty || check.NotValid {
 		return err

@@ -11,6 +11,9 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -111,8 +114,8 @@ func (s *script) createDatabase(keyspace, _ string) error {
 	} else if taken || name == dbname.Default {
 		return s.exists(duplicateDatabase, "database", name, "")
 	}
-	if len(name) > maxName {
-		return s.errorf("42622", "the name of a database may have at most %d bytes", maxName)
+	if len(name) > syntax.MaxName {
+		return s.errorf("42622", "the name of a database may have at most %d bytes", syntax.MaxName)
 	}
 	s.remark("database %s is the keyspace %s, with %s", name, keyspace, s.replication())
 	p, err := s.keyspacePlan(keyspace, schema.Place{Database: name, Schema: dbname.Public})
@@ -168,9 +171,10 @@ func (s *script) prepareTemporary(keyspace string) error {
 	session := s.schema.Settings
 	_, exists := s.schema.Catalog.Keyspace(keyspace)
 	switch isOwn := session != nil && session.Temporary == keyspace && keyspace != ""; {
-	case s.Table.Temporary && !isOwn:
+	case s.Temporary && !isOwn:
 		return s.errorf(sqlstate.FeatureNotSupported, "a temporary table requires a session: use the PostgreSQL port, or nodedb shell")
-	case s.Table.Temporary && s.Names[0].Keyspace != "" && s.Names[0].Keyspace != dbname.Temporary, s.Table.DropOnCommit && !isOwn:
+	case s.Temporary && s.Names[0].Keyspace != "" && s.Names[0].Keyspace != dbname.Temporary,
+		s.Table != nil && s.Table.DropOnCommit && !isOwn:
 		return s.errorf(invalidDefinition, "a temporary table cannot be in a schema, and only a temporary table can have ON COMMIT")
 	case !isOwn, exists && session.OwnDatabase() == "":
 		return nil
@@ -187,6 +191,23 @@ func (s *script) prepareTemporary(keyspace string) error {
 	err = s.engine.CreateTemporary(s.ctx, p)
 	s.schema = s.engine.Schema()
 	return err
+}
+
+// createTemporaryView has the binder plan the statement, once the view's keyspace exists.
+func (s *script) createTemporaryView(keyspace, _ string) error {
+	if err := s.prepareTemporary(keyspace); err != nil {
+		return err
+	}
+	parsed, bad := syntax.Parse(s.source)
+	if bad != nil {
+		return wire.From(wire.CodeSyntax, bad)
+	}
+	p, err := sql.Prepare(s.source, parsed, s.schema, s.keyspace, nil)
+	if err != nil {
+		return err
+	}
+	s.locks.pending.Used = append(s.locks.pending.Used, p.Objects...)
+	return s.add(p)
 }
 
 // needsOfTemporary returns what a temporary table requires. A database without an owner may be of an earlier release,

@@ -125,7 +125,7 @@ func keyspaceOf(d *syntax.DDL, name *syntax.From, s *plan.Schema, session string
 	switch verb, object, _ := strings.Cut(d.Kind, " "); {
 	case object == "DATABASE":
 		return dbname.Keyspace(name.Database, dbname.Public)
-	case d.Table != nil && d.Table.Temporary:
+	case d.Temporary:
 		return s.Settings.Keyspace(dbname.Temporary)
 	case name.Keyspace != "":
 		keyspace, _ := s.KeyspaceOf(name.Database, name.Keyspace) // Prepare reports the error
@@ -146,7 +146,7 @@ func keyspaceOf(d *syntax.DDL, name *syntax.From, s *plan.Schema, session string
 // made. PostgreSQL's reading of such a statement comes before CQL's.
 func InSQLSchema(d *syntax.DDL, s *plan.Schema, keyspace string) bool {
 	switch _, object, _ := strings.Cut(d.Kind, " "); {
-	case object == "SCHEMA", object == "DATABASE", d.Table != nil && d.Table.Temporary:
+	case object == "SCHEMA", object == "DATABASE", d.Temporary:
 		return true
 	case object == "TYPE" && d.Names != nil: // other types than enums are CQL's
 		k, ok := s.Catalog.Keyspace(keyspaceOf(d, d.Names[0], s, keyspace))
@@ -234,6 +234,8 @@ func (s *script) build() error {
 		return s.eachName(s.alterRelation)
 	case "CREATE SEQUENCE":
 		return s.eachName(s.createSequence)
+	case "CREATE VIEW":
+		return s.eachName(s.createTemporaryView)
 	case "CREATE TYPE":
 		return s.eachName(s.createEnum)
 	case "ALTER TYPE":

@@ -268,7 +268,7 @@ func (d columnDefault) identityTerm(id *syntax.Identity) (string, error) {
 	}
 	sequence := plan.Sequence{Start: id.Start, Always: id.Always, ByDefault: !id.Always && !id.Serial}
 	if k := d.script.keyspaceOf(d.table); dialect.DeclaredNames.In(k) {
-		sequence.Name = freeName(d.table.Name, []string{d.column.Name}, "seq", func(name string) bool { return isTaken(k, name) })
+		sequence.Name = d.script.freeName(d.table, []string{d.column.Name}, "seq", func(name string) bool { return isTaken(k, name) })
 	}
 	if id.Sequence != "" && d.script.engine.HasConstraints() {
 		sequence.Name = id.Sequence

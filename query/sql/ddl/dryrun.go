@@ -51,6 +51,7 @@ func (*dryEngine) LocksTaken() int64                         { return 0 }
 func (*dryEngine) Expect(_, _ *schema.Change) error          { return nil }
 func (*dryEngine) HasCompanions() bool                       { return true }
 func (*dryEngine) HasConstraints() bool                      { return true }
+func (*dryEngine) HasPrivileges() bool                       { return true }
 func (*dryEngine) Lock(context.Context, *schema.Table) error { return nil }
 func (*dryEngine) DropAtCommit(*schema.Table)                {}
 

@@ -50,7 +50,7 @@ func (s *script) addForeignKey(t *schema.Table, f *syntax.ForeignKey, empty bool
 		to = build.Names(parent.Key())
 	}
 	key := schema.ForeignKey{
-		Name: cmp.Or(f.Name, freeName(t.Name, f.Columns, "fkey", t.HasConstraint)), Full: f.Full, NotValid: f.NotValid && !empty,
+		Name: cmp.Or(f.Name, s.freeName(t, f.Columns, "fkey", t.HasConstraint)), Full: f.Full, NotValid: f.NotValid && !empty,
 		OnDelete: actionNamed(f.OnDelete), OnUpdate: actionNamed(f.OnUpdate), Deferrable: f.Deferrable, Deferred: f.Deferred,
 	}
 	if err := s.link(key, t, f.Columns, parent, to); err != nil || empty {

@@ -194,7 +194,7 @@ func (n newIndex) addShaped() error {
 		index.Options, suffix = map[string]string{schema.OptionConstraint: "true"}, "key"
 	}
 	if index.Name == "" {
-		index.Name = freeName(t.Name, words, suffix, func(name string) bool { return isTaken(s.keyspaceOf(t), name) })
+		index.Name = s.freeName(t, words, suffix, func(name string) bool { return isTaken(s.keyspaceOf(t), name) })
 	}
 	if !x.Unique && (x.Method != "" || !shape.Terms[0].Value.IsColumn() && !plan.CanSort(t, shape, sql.CompileFormula)) {
 		s.remark("index %s is recorded, but queries do not use it: it has entries only as a btree of numbers, texts, times, "+
@@ -241,7 +241,7 @@ func (s *script) renameIndex(t *schema.Table, from, to string) error {
 	if isTaken(s.keyspaceOf(t), to) {
 		return s.errorf(sqlstate.DuplicateTable, relationExists, t.Keyspace, to)
 	}
-	if notInNames.MatchString(to) || len(to) > schema.MaxTableName {
+	if !schema.IsPlainName(to) && !dialect.QuotedNames.On(t) || len(to) > schema.MaxTableName {
 		return s.errorf("42602", "the name of an index may have only letters, digits and underscores")
 	}
 	change := schema.Change{Op: schema.ChangeDraft, Keyspace: t.Keyspace, Name: t.Name, Index: schema.IndexDef{Name: from}}

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
@@ -427,26 +428,26 @@ func quote(path ...string) string {
 // nameOf returns a name that means a table in every session.
 func nameOf(t *schema.Table) string { return quote(dbname.Default, t.Keyspace, t.Name) }
 
-// maxName is the length of PostgreSQL's names.
-const maxName = 63
-
 var notInNames = regexp.MustCompile(`\W`)
 
 // freeName makes a name as PostgreSQL does, such as t_a_b_key, or t_a_b_key1 if that is taken.
-func freeName(table string, columns []string, suffix string, taken func(string) bool) string {
+func (s *script) freeName(t *schema.Table, columns []string, suffix string, taken func(string) bool) string {
 	for n := 0; ; n++ {
-		first, second, last := table, strings.Join(columns, "_"), "_"+suffix
+		first, second, last := t.Name, strings.Join(columns, "_"), "_"+suffix
 		if n > 0 {
 			last += strconv.Itoa(n)
 		}
-		second = notInNames.ReplaceAllString(second, "_")
-		for len(first)+len(second)+min(len(second), 1)+len(last) > maxName {
+		if !dialect.DeclaredNames.In(s.keyspaceOf(t)) || !s.engine.HasPrivileges() { // quoted names came with those
+			second = notInNames.ReplaceAllString(second, "_")
+		}
+		for len(first)+len(second)+min(len(second), 1)+len(last) > syntax.MaxName {
 			if len(first) > len(second) {
 				first = first[:len(first)-1]
 			} else {
 				second = second[:len(second)-1]
 			}
 		}
+		first, second = strings.ToValidUTF8(first, ""), strings.ToValidUTF8(second, "")
 		if second != "" {
 			first += "_" + second
 		}

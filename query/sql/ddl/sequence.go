@@ -90,6 +90,9 @@ func (seq sequenceChange) setOwner(table, column string) error {
 }
 
 func (s *script) createSequence(keyspace, name string) error {
+	if err := s.prepareTemporary(keyspace); err != nil {
+		return err
+	}
 	k, err := s.existingKeyspace(keyspace)
 	if err != nil {
 		return err

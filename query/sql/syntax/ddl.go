@@ -17,6 +17,8 @@ type DDL struct {
 	If    bool     // [NOT] EXISTS
 	// Cascade says that what depends on a dropped object is dropped too.
 	Cascade bool
+	// Temporary says that a new table, view or sequence ends with the session.
+	Temporary bool
 	// RestartIdentity says that TRUNCATE has serial and identity columns begin anew.
 	RestartIdentity bool
 
@@ -122,9 +124,7 @@ func (p *parser) verbAndObject(d *DDL, verb string) string {
 	p.accept("unlogged") // a promise of less durability is kept by more
 	if verb == "create" {
 		p.refuseFunction()
-		p.oneOf("global", "local")
-		if p.oneOf("temp", "temporary") != "" {
-			p.createTemporary(d)
+		if p.createTemporary(d) {
 			return ""
 		}
 		if p.accept("unique", "index") {

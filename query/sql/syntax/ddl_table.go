@@ -14,7 +14,7 @@ type TableDefinition struct {
 	// Tablespace is the name after TABLESPACE; "": there is none.
 	Tablespace string
 
-	Temporary, DropOnCommit bool
+	DropOnCommit bool
 
 	// Of CREATE TABLE … AS:
 	Query  string   // its text
@@ -130,13 +130,31 @@ func (p *parser) createTable(d *DDL) {
 	}
 }
 
-// createTemporary reads what follows CREATE TEMPORARY.
-func (p *parser) createTemporary(d *DDL) {
-	if d.Kind = "CREATE TABLE"; !p.accept("table") {
-		p.refuse("only tables can be temporary")
+// createTemporary reads what follows CREATE, if that is temporary. Of a view it reads only the name: Parse reads the rest.
+func (p *parser) createTemporary(d *DDL) bool {
+	ahead := *p
+	replaces := ahead.accept("or", "replace")
+	if d.Temporary = acceptTemporary(&ahead) || ahead.is("view", "pg_temp", "."); !d.Temporary {
+		return false
 	}
-	p.createTable(d)
-	d.Table.Temporary = true
+	switch *p = ahead; {
+	case !replaces && p.accept("table"):
+		d.Kind = "CREATE TABLE"
+		p.createTable(d)
+	case !replaces && p.accept("sequence"):
+		d.Kind = "CREATE SEQUENCE"
+		p.sequenceStatement(d)
+	default:
+		d.Kind = "CREATE VIEW"
+		p.expect("view")
+		d.If, d.Names = p.accept("if", "not", "exists"), []*From{p.tableName()}
+		p.skipRest()
+	}
+	return true
+}
+
+func acceptTemporary(p *parser) bool {
+	return p.accept("temp") || p.accept("temporary") || p.oneOf("global", "local") != "" && p.oneOf("temp", "temporary") != ""
 }
 
 func (p *parser) onCommit(t *TableDefinition) {

@@ -89,7 +89,7 @@ func Parse(source string) (s *Statement, err *Error) {
 	case p.accept("create", "table"):
 		s.Into, s.Key = p.tableName(), p.primaryKey()
 		p.expect("as")
-	case p.is("create", "view"), p.is("create", "or", "replace", "view"), p.is("drop", "view"):
+	case isCreateView(*p), p.is("drop", "view"):
 		s.View = p.view()
 	}
 	switch {
@@ -114,9 +114,19 @@ func Parse(source string) (s *Statement, err *Error) {
 	return s, nil
 }
 
+func isCreateView(ahead parser) bool {
+	if !ahead.accept("create") {
+		return false
+	}
+	ahead.accept("or", "replace")
+	acceptTemporary(&ahead)
+	return ahead.is("view")
+}
+
 // view reads all that comes before a view's query.
 func (p *parser) view() *View {
 	v := &View{Drop: p.next() == "drop", Replace: p.accept("or", "replace")}
+	temporary := acceptTemporary(p)
 	p.expect("view")
 	p.evident = true
 	if v.Drop {
@@ -124,6 +134,9 @@ func (p *parser) view() *View {
 		return v
 	}
 	v.If, v.From = !v.Replace && p.accept("if", "not", "exists"), p.tableName()
+	if temporary {
+		v.Keyspace = "pg_temp"
+	}
 	if v.Definition = p.token.at; p.is("(") {
 		v.Columns = p.names()
 	}

@@ -1,6 +1,7 @@
 package syntax
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -81,9 +82,9 @@ func (p *parser) baseTypeName() string {
 	case isQuoted && name == "char":
 		return `"char"`
 	case p.accept("."):
-		return name + "." + p.label()
+		return JoinTypeName(name, p.label())
 	case !slices.Contains(generics, name) || !p.is("<"):
-		return name
+		return JoinTypeName(name)
 	}
 	for open := 0; ; {
 		if p.token.kind == end {
@@ -96,6 +97,30 @@ func (p *parser) baseTypeName() string {
 			return p.source[at:p.last]
 		}
 	}
+}
+
+// JoinTypeName returns the TypeName.Name of a type with its qualifiers. A part that is no word is in double quotes.
+func JoinTypeName(path ...string) string {
+	parts := slices.Clone(path)
+	for i, name := range parts {
+		if strings.TrimLeftFunc(name, continuesWord) != "" {
+			parts[i] = `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+		}
+	}
+	return strings.Join(parts, ".")
+}
+
+var typeNamePart = regexp.MustCompile(`"((?:[^"]|"")+)"|([^.]+)`)
+
+// SplitTypeName is the opposite of JoinTypeName.
+func SplitTypeName(name string) (path []string) {
+	if !strings.Contains(name, `"`) {
+		return strings.Split(name, ".")
+	}
+	for _, part := range typeNamePart.FindAllStringSubmatch(name, -1) {
+		path = append(path, strings.ReplaceAll(part[1], `""`, `"`)+part[2])
+	}
+	return path
 }
 
 func (p *parser) intervalFields(t *TypeName) {

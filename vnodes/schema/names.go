@@ -1,0 +1,56 @@
+package schema
+
+import (
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// A keyspace of SQL accepts any name for its tables, indexes, SQL views and enums. The name of the keyspace itself is
+// always plain (package dbname), so "keyspace.table" is split at its first dot.
+
+// IsPlainName reports whether a name has only what Cassandra allows: ASCII letters, digits and underscores.
+func IsPlainName(name string) bool { return goodName.MatchString(name) }
+
+// checkName checks the name of a new object of the keyspace.
+func (k *Keyspace) checkName(what, name string) error {
+	switch {
+	case !k.SQL || name == "" || IsPlainName(name):
+		return checkName(what, name, MaxTableName)
+	case len(name) > MaxTableName || !utf8.ValidString(name) || strings.ContainsRune(name, 0):
+		return invalid("%s name must be at most %d bytes of UTF-8 without a zero byte (got %q)", what, MaxTableName, name)
+	}
+	return nil
+}
+
+// addsQuotedName reports whether the change gives something a name that releases before protocol version 17 refuse.
+func (c *Change) addsQuotedName() bool {
+	names := []string{c.sql().RenameTo}
+	switch {
+	case c.Op == CreateTable, c.Op == CreateSQLView, c.Op == CreateType:
+		names = append(names, c.Name)
+	case c.Op == CreateIndex:
+		names = append(names, c.Index.Name)
+	case c.More.Draft != nil:
+		names = append(names, c.More.Draft.To)
+	}
+	for _, unique := range c.txn().Unique {
+		names = append(names, unique.Name)
+	}
+	return slices.ContainsFunc(names, notInNames.MatchString)
+}
+
+// A table's name is escaped in its resource, where "/" separates, "*" is all tables, and "@" begins other objects.
+var (
+	escapeInResource   = strings.NewReplacer("%", "%25", "/", "%2F", "*", "%2A", "@", "%40").Replace
+	unescapeInResource = strings.NewReplacer("%25", "%", "%2F", "/", "%2A", "*", "%40", "@").Replace
+)
+
+// TableOfResource is the opposite of TableResource. table is "" for the resource of anything else.
+func TableOfResource(resource string) (keyspace, table string) {
+	keyspace, name := splitResource(resource)
+	if !strings.HasPrefix(resource, "data/") || strings.ContainsAny(name, "/*@") {
+		return keyspace, ""
+	}
+	return keyspace, unescapeInResource(name)
+}
