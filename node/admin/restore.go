@@ -54,6 +54,11 @@ func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 			return wellDone, restoreFailure(t, err)
 		}
 	}
+	if t.Has(schema.TraitItems) && t.Has(schema.TraitChangeLog) {
+		if ms, err = a.withoutStoredItems(r.Context(), t, ms); err != nil {
+			return wellDone, restoreFailure(t, err)
+		}
+	}
 	var parts []row.Mutation
 	for len(ms) > 0 {
 		count, err := a.sendFile(r.Context(), t, ms)
@@ -122,8 +127,10 @@ func restoredRows(ctx context.Context, t *schema.Table, from io.Reader, room *[]
 		layout.DropHidden(m)
 		ids.Apply(m)
 	}
-	return slices.DeleteFunc(ms, func(m row.Mutation) bool { return len(m.Header)+len(m.Rows) == 0 }), err
+	return slices.DeleteFunc(ms, writesNothing), err
 }
+
+func writesNothing(m row.Mutation) bool { return len(m.Header)+len(m.Rows) == 0 }
 
 // withoutDown returns a context in which ALL does not require the replicas that are down. A merge of counters requires
 // them: a replica that lacked its own shard would count on from zero. In a new table, no restored shard is a replica's own.

@@ -10,8 +10,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// recordsPerRead bounds the records of a bucket that one read names.
-const recordsPerRead = 128
+// rowsPerRead bounds the restored rows that one read names.
+const rowsPerRead = 128
 
 // reconcileRecords changes the restored records of a bucket so that none mixes with another version of its object. A
 // write that follows the read has all its tombstones, so it needs no such help. The chunks of the version that loses
@@ -21,26 +21,48 @@ func (a *API) reconcileRecords(ctx context.Context, t *schema.Table, m *row.Muta
 	if err != nil {
 		return err
 	}
-	byClustering := func(e row.Entry, key []byte) int { return bytes.Compare(e.Clustering, key) }
-	for restored := range slices.Chunk(m.Rows, recordsPerRead) {
+	return a.readStored(ctx, t, m, func(stored *row.Mutation) (err error) {
+		for _, old := range stored.Rows {
+			if e := findRow(m, old.Clustering); e != nil {
+				if e.Fragment, err = bucket.Merge(ctx, *e, old.Fragment); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// readStored calls visit with each page that the table has of a restored partition's header and rows.
+func (a *API) readStored(ctx context.Context, t *schema.Table, m *row.Mutation, visit func(*row.Mutation) error) error {
+	rows := m.Rows
+	if len(rows) == 0 {
+		rows = []row.Entry{{}} // the read of any row returns the header
+	}
+	for restored := range slices.Chunk(rows, rowsPerRead) {
 		spec := storage.ReadSpec{Storage: t.Storage, Token: m.Token, Key: m.Key, Now: a.Clock.Seconds()}
 		for _, e := range restored {
 			spec.Slices = append(spec.Slices, storage.Slice{Start: e.Clustering, End: append(slices.Clone(e.Clustering), 0)})
 		}
 		for more := true; more; more = spec.After != nil {
 			partitions, stop, err := a.readPartitions(ctx, t, spec)
+			for i := 0; i < len(partitions) && err == nil; i++ {
+				err = visit(&partitions[i])
+			}
 			if err != nil {
 				return err
 			}
-			for _, stored := range row.KeyedRows(partitions) {
-				if at, ok := slices.BinarySearchFunc(restored, stored.Clustering, byClustering); ok {
-					if restored[at].Fragment, err = bucket.Merge(ctx, restored[at], stored.Cells); err != nil {
-						return err
-					}
-				}
-			}
 			spec.After = stop
 		}
+	}
+	return nil
+}
+
+// findRow returns a mutation's row with a clustering key, or nil.
+func findRow(m *row.Mutation, clustering []byte) *row.Entry {
+	byClustering := func(e row.Entry, key []byte) int { return bytes.Compare(e.Clustering, key) }
+	if at, ok := slices.BinarySearchFunc(m.Rows, clustering, byClustering); ok {
+		return &m.Rows[at]
 	}
 	return nil
 }

@@ -69,8 +69,13 @@ func (r *restoring) replayTable(ctx context.Context, t *schema.Table, writers *e
 	size := 0
 	send := func() error {
 		page, err := pageOf(waiting)
-		if err == nil && len(waiting) > 0 {
-			writers.Go(func() error { return to.post(ctx, r.node, "", slices.Concat(to.layout, page), nil) })
+		post := func() error { return to.post(ctx, r.node, "", slices.Concat(to.layout, page), nil) }
+		switch {
+		case err != nil || len(waiting) == 0:
+		case t.Has(schema.TraitItems): // a stream must get an item's versions in order
+			err = post()
+		default:
+			writers.Go(post)
 		}
 		waiting, size = nil, 0
 		return err

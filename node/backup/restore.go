@@ -248,7 +248,20 @@ func (r *restoring) writeAll(ctx context.Context, counter *rowCounter) error {
 	for range pagesUnderWay {
 		bodies <- nil
 	}
+	awaitPages := func() {
+		for range pagesUnderWay {
+			<-bodies
+		}
+		for range pagesUnderWay {
+			bodies <- nil
+		}
+	}
+	var current *part
 	r.each = func(from source, page []byte) error {
+		if from.part != current { // the node compares some rows with what the earlier replicas have written
+			awaitPages()
+			current = from.part
+		}
 		t := from.table
 		d := tablePage{t, pageDigest{maphash.Bytes(seeds[0], page), maphash.Bytes(seeds[1], page)}}
 		if r.past == nil {
@@ -266,14 +279,9 @@ func (r *restoring) writeAll(ctx context.Context, counter *rowCounter) error {
 			}
 		}
 		if r.mustDeferLog(t, page) {
-			for range pagesUnderWay { // waits for those pages
-				<-bodies
-			}
+			awaitPages()
 			if err := r.deferLog(ctx, r.targets[t]); err != nil {
 				return err
-			}
-			for range pagesUnderWay {
-				bodies <- nil
 			}
 		}
 		body := append(append((<-bodies)[:0], r.targets[t].layout...), page...)
