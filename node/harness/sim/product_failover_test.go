@@ -46,6 +46,11 @@ func (r *productRun) failover(s productStep) stepOutcome {
 			verdict = model.Refuse
 		}
 	}
+	for _, t := range r.db.Tables() {
+		if acceptLoss && loggedTable(t) { // its consumers may be told of a gap, and again after the return
+			r.lostLogs[t] = true
+		}
+	}
 	r.loseDatacenter(lost, s.text("how"))
 	r.fault.failover = productFailover{dc, len(lost), acceptLoss}
 	r.admin(r.coordinator(s), "GET /v1/failover")
