@@ -29,6 +29,9 @@ type summary struct {
 	layout    byte // the catalog version under which bytes was counted, at most lastTableLayout
 	bytes     int  // of the keyspaces, without what appendMore writes
 	moreBytes int
+	// private leaves the digest and the sizes as they were. A transaction's catalog is never stored or compared, and each
+	// of its schema changes would encode all the tables that it has changed before.
+	private bool
 
 	tables      int
 	ids         trie.Map[[16]byte, int] // how many tables have each ID
@@ -53,7 +56,7 @@ func (ch keyspaceChange) tables() iter.Seq2[*Table, *Table] {
 // next returns the summary of other keyspaces. s may be nil.
 func (s *summary) next(keyspaces map[string]*Keyspace, layout byte) *summary {
 	next := summary{layout: layout}
-	if s != nil && s.layout == layout {
+	if s != nil && (s.layout == layout || s.private) {
 		next = *s
 	}
 	changes := changedKeyspaces(next.keyspaces, keyspaces)
@@ -104,9 +107,11 @@ func (s *summary) countKeyspace(k *Keyspace, sign int) {
 	if k == nil {
 		return
 	}
-	s.toggle(k.appendTail(k.appendHead(nil, catalogVersion), catalogVersion))
-	s.bytes += sign * len(k.appendTail(k.appendHead(nil, s.layout), s.layout))
-	s.moreBytes += sign * len(k.appendMore(nil))
+	if !s.private {
+		s.toggle(k.appendTail(k.appendHead(nil, catalogVersion), catalogVersion))
+		s.bytes += sign * len(k.appendTail(k.appendHead(nil, s.layout), s.layout))
+		s.moreBytes += sign * len(k.appendMore(nil))
+	}
 	for _, t := range k.Types {
 		s.countNested(t, sign)
 	}
@@ -114,9 +119,11 @@ func (s *summary) countKeyspace(k *Keyspace, sign int) {
 
 // countTable is countKeyspace for a table.
 func (s *summary) countTable(t *Table, sign int) {
-	b := t.append(appendString(make([]byte, 0, 256), t.Keyspace), catalogVersion)
-	s.toggle(b)
-	s.bytes += sign * len(t.append(b[:0], s.layout))
+	if !s.private {
+		b := t.append(appendString(make([]byte, 0, 256), t.Keyspace), catalogVersion)
+		s.toggle(b)
+		s.bytes += sign * len(t.append(b[:0], s.layout))
+	}
 	s.tables, s.ids = s.tables+sign, s.ids.With(t.ID, s.ids.Get(t.ID)+sign, 0)
 	for _, c := range t.Columns {
 		s.countNested(c.Type, sign)

@@ -62,6 +62,15 @@ func (d *Draft) Stage() DraftStage {
 // EncodedChange is the bytes of a change. If its Op is AlterTable or DropTable, its ID is the table's.
 type EncodedChange []byte
 
+// keyspace returns Change.Keyspace without decoding the rest. REQUIRES: the change is valid.
+func (b EncodedChange) keyspace() string {
+	r := reader{b: b}
+	r.version("schema change", changeVersion)
+	r.byte("operation")
+	r.byte("flags")
+	return r.string("keyspace")
+}
+
 // DraftStep says what a change of the Op ChangeDraft does. Only append to this list: it is stored.
 type DraftStep uint8
 
@@ -155,7 +164,8 @@ func (c *Catalog) Preview(draft string, changes []*Change) (*Catalog, error) {
 		}
 	}
 	e.hide(c.Drafts())
-	e.next.Private = true
+	e.next.Private, e.next.summary = true, c.summarize()
+	e.next.summary.private = true
 	e.next.seal()
 	return e.next, nil
 }

@@ -60,9 +60,8 @@ func (e *edit) hide(drafts []*Draft) {
 	}
 	var keyspaces []string
 	for _, d := range drafts {
-		undo, _ := DecodeChanges(d.Undo) // it was decoded when it was added
-		for _, ch := range undo {
-			keyspaces = append(keyspaces, ch.Keyspace)
+		for _, ch := range d.Undo {
+			keyspaces = append(keyspaces, ch.keyspace())
 		}
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(keyspaces))) {
