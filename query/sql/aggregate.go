@@ -143,6 +143,7 @@ func (k *block) window(name string, e *syntax.Expr) *eval.Expr {
 	if over.Unit != "" {
 		w.Start = k.bound(w, over.Start)
 		w.End = k.bound(w, over.End)
+		w.Exclude = over.Exclude
 	}
 	if eval.FoldOf(name) != nil {
 		if w.Call = k.fold(name, e); !k.hasGroupBy {
@@ -165,7 +166,7 @@ func (k *block) based(w syntax.Window) syntax.Window {
 		}
 		w.Base, w.Partition, w.Order = base.Base, slices.Concat(base.Partition, w.Partition), slices.Concat(base.Order, w.Order)
 		if w.Unit == "" {
-			w.Unit, w.Start, w.End = base.Unit, base.Start, base.End
+			w.Unit, w.Start, w.End, w.Exclude = base.Unit, base.Start, base.End, base.Exclude
 		}
 	}
 	return w

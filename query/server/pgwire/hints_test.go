@@ -30,7 +30,7 @@ func TestUnsupportedSyntaxIsNoSyntaxError(t *testing.T) {
 	c := open(t)
 	for _, text := range []string{
 		"DELETE FROM t WHERE CURRENT OF c", "UPDATE t SET (v) = (SELECT 'a')",
-		"SELECT concat(VARIADIC ARRAY['a'])", "SELECT sum(k) OVER (ROWS 1 PRECEDING EXCLUDE TIES) FROM t", "SELECT B'1'",
+		"SELECT concat(VARIADIC ARRAY['a'])", "SELECT B'1'",
 		"COPY t FROM STDIN WHERE k = 1", "SET TRANSACTION SNAPSHOT 'a'",
 	} {
 		if got := outcome(t, c, text); !strings.Contains(got, "0A000") || !strings.Contains(got, "not supported") {

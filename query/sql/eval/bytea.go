@@ -1,8 +1,6 @@
 package eval
 
 import (
-	"crypto/sha256"
-	"crypto/sha512"
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
@@ -25,14 +23,7 @@ func defineBytea() {
 	for name, ends := range map[string][2]bool{"trim": {true, true}, "ltrim": {true, false}, "rtrim": {false, true}} {
 		define(name, of2(func(s, set string) string { return trimBytes(s, set, ends[0], ends[1]) }), blob, blob, blob)
 	}
-	for name, sum := range map[string]func(b []byte) []byte{
-		"sha224": func(b []byte) []byte { h := sha256.Sum224(b); return h[:] },
-		"sha256": func(b []byte) []byte { h := sha256.Sum256(b); return h[:] },
-		"sha384": func(b []byte) []byte { h := sha512.Sum384(b); return h[:] },
-		"sha512": func(b []byte) []byte { h := sha512.Sum512(b); return h[:] },
-	} {
-		define(name, of1(func(s string) string { return string(sum([]byte(s))) }), blob, blob)
-	}
+	defineDigests()
 	define("encode", of2(encodeBytes), text, blob, text)
 	define("decode", of2(decodeBytes), blob, text, text)
 	define("convert_to", of2(convertTo), blob, text, text)

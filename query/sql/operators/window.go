@@ -15,6 +15,7 @@ type Window struct {
 	Order      []eval.Order
 	Unit       string // of the frame: "rows", "range" or "groups"
 	Start, End Bound
+	Exclude    string // from the frame: "", the current "row", its "group" of peers, or its "ties"
 }
 
 // Bound is an end of a frame.
@@ -174,7 +175,7 @@ func (f *frames) row(i, g int) {
 			out.Set(i, f.args[2], i)
 		}
 	default:
-		f.framed(i, f.bound(0, i, g), f.bound(1, i, g))
+		f.framed(i, f.frame(i, g))
 	}
 }
 
@@ -186,24 +187,56 @@ func (f *frames) positive(arg, i int) int {
 	return int(min(f.args[arg].I[i], unlimited))
 }
 
-func (f *frames) framed(i, from, to int) {
-	at := from
+// frame is the rows before those that EXCLUDE takes out, the current row if it stays, and the rows after them.
+// Without EXCLUDE, the first part has all rows.
+type frame [3]struct{ from, to int }
+
+func (f *frames) frame(i, g int) frame {
+	from, to := f.bound(0, i, g), f.bound(1, i, g)
+	var parts frame
+	switch f.Exclude {
+	case "":
+		return frame{{from, max(from, to)}}
+	case "row":
+		parts = frame{{from, i}, {}, {i + 1, to}}
+	case "group":
+		parts = frame{{from, f.peers[g]}, {}, {f.peers[g+1], to}}
+	case "ties":
+		parts = frame{{from, f.peers[g]}, {i, i + 1}, {f.peers[g+1], to}}
+	}
+	for n, p := range parts {
+		parts[n].from = max(p.from, from)
+		parts[n].to = max(parts[n].from, min(p.to, to))
+	}
+	return parts
+}
+
+func (f *frames) framed(i int, parts frame) {
+	skip := 0
 	switch f.Call.Name {
 	case "first_value":
 	case "last_value":
-		at = to - 1
+		for _, p := range parts {
+			skip += p.to - p.from
+		}
+		skip = max(0, skip-1)
 	case "nth_value":
 		if f.out.Null[i] = f.args[1].Null[i]; f.out.Null[i] {
 			return
 		}
-		at += f.positive(1, i) - 1
+		skip = f.positive(1, i) - 1
 	default:
-		f.aggregate(i, from, max(from, to))
+		f.aggregate(i, parts)
 		return
 	}
-	if f.out.Null[i] = at < from || at >= to; !f.out.Null[i] {
-		f.out.Set(i, f.args[0], at)
+	for _, p := range parts {
+		if skip < p.to-p.from {
+			f.out.Set(i, f.args[0], p.from+skip)
+			return
+		}
+		skip -= p.to - p.from
 	}
+	f.out.Null[i] = true
 }
 
 func (f *frames) add(s eval.AggregateState, i int) int {
@@ -217,29 +250,41 @@ func (f *frames) add(s eval.AggregateState, i int) int {
 const shortFrame = 32
 
 // aggregate goes on from the last frame where that began at the same row.
-func (f *frames) aggregate(i, from, to int) {
+func (f *frames) aggregate(i int, parts frame) {
+	from, to := parts[0].from, parts[0].to
 	switch {
-	case f.running != nil && from == f.first && to == f.taken:
+	case f.running == nil || from != f.first || to < f.taken || f.Exclude != "":
+		f.running = f.Call.NewState(f.Run)
+		_, merges := f.running.(eval.MergeableState)
+		if !merges {
+			f.stateBytes.Free()
+		}
+		for _, p := range parts {
+			if merges && (from > f.from || f.Exclude != "") && p.to-p.from > shortFrame {
+				f.fromTree(p.from-f.from, p.to-f.from)
+			} else if p.from < p.to {
+				f.addRows(p.from, p.to)
+			}
+		}
+	case to == f.taken:
 		f.out.Set(i, f.out, i-1)
 		return
-	case f.running == nil || from != f.first || to < f.taken:
-		f.running, f.first, f.taken = f.Call.NewState(f.Run), from, from
-		if _, merges := f.running.(eval.MergeableState); !merges {
-			f.stateBytes.Free()
-		} else if from > f.from && to-from > shortFrame {
-			f.fromTree(from-f.from, to-f.from)
-			f.taken = to
-		}
+	default:
+		f.addRows(f.taken, to)
 	}
+	f.first, f.taken = from, to
 	f.Run.Checkpoint()
-	bytes := 0
-	for ; f.taken < to; f.taken++ {
-		bytes += f.add(f.running, f.taken)
-	}
-	f.stateBytes.Grow(bytes)
 	if f.running.Result(f.out, i); f.out.Class == eval.Strings {
 		f.Grow(len(f.out.S[i]))
 	}
+}
+
+func (f *frames) addRows(from, to int) {
+	bytes := 0
+	for i := from; i < to; i++ {
+		bytes += f.add(f.running, i)
+	}
+	f.stateBytes.Grow(bytes)
 }
 
 // fromTree folds a frame of any length in logarithmic time, by a segment tree.

@@ -70,6 +70,7 @@ func init() {
 	argument("chr", 0, either(between(1, 300), oneOf("0", "55296", "128512", "1114112")))
 	argument("quote_ident", 0, either(values["text"], oneOf("select", "name", "user", "_a1", `a"b`)))
 	argument("parse_ident", 0, oneOf("a", "A.b", `"A b".c`, ` a . "x""y" `, "a.", "1", "a(int)", `""`))
+	excuse("it is from an extension; see cases/digests.txt", "digest", "hmac")
 	own("regexp_extract", "ends_with", "contains")
 	excuse("the result depends on the catalog; see cases/catalog.txt", "pg_get_*", "pg_*_is_visible", "has_*", "to_reg*",
 		"*_description", "pg_*_size", "pg_has_role", "pg_is_*", "pg_my_temp_schema", "pg_relation_is_publishable",

@@ -255,8 +255,12 @@ func (p *parser) window() *Window {
 		if w.Start.Side > w.End.Side || w.Start == (Bound{Side: 1}) || w.End == (Bound{Side: -1}) {
 			p.failf("the window frame ends before it starts")
 		}
-		if !p.accept("exclude", "no", "others") && p.is("exclude") {
-			p.unsupported("EXCLUDE is not supported in window frames")
+		if p.accept("exclude", "current", "row") {
+			w.Exclude = "row"
+		} else if p.accept("exclude") && !p.accept("no", "others") {
+			if w.Exclude = p.oneOf("group", "ties"); w.Exclude == "" {
+				p.expected("CURRENT ROW, GROUP, TIES or NO OTHERS")
+			}
 		}
 	}
 	p.expect(")")

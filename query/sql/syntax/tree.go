@@ -105,6 +105,7 @@ type Window struct {
 	Order      []Order
 	Unit       string // rows, range, groups; "": no frame is named
 	Start, End Bound
+	Exclude    string // row, group, ties; "": no others
 }
 
 // Bound is an end of a frame.
