@@ -75,7 +75,7 @@ type queue struct {
 // table has the locks that a node hosts. It is safe for concurrent use, and its methods don't block.
 //
 // Invariants:
-//  1. No two holders of a lock conflict.
+//  1. No two holders of a lock conflict, except as admitSoleWriters allows.
 //  2. A waiter conflicts with a holder, or with a waiter before it.
 type table struct {
 	mu     sync.Mutex
@@ -217,10 +217,8 @@ func (t *table) remove(c *claim) {
 		}
 		q.holders, q.waiters = slices.DeleteFunc(q.holders, same), slices.DeleteFunc(q.waiters, same)
 		for i := 0; i < len(q.waiters); i++ {
-			if w := q.waiters[i]; !q.blocks(w, i) {
-				q.holders, q.waiters = append(q.holders, w), slices.Delete(q.waiters, i, i+1)
-				w.next++
-				t.advance(w)
+			if !q.blocks(q.waiters[i], i) {
+				t.grant(q, i)
 				i--
 			}
 		}
@@ -279,10 +277,44 @@ type Edge struct {
 	BlockerSince    int64  // the Since of the blocker's claim
 }
 
+// admitSoleWriters lets a large transaction lock a further table although other writers hold it, if all of those are
+// waiting for that transaction. They go on only after it has ended, and their COMMIT validates their rows.
+// REQUIRES: mu is held.
+func (t *table) admitSoleWriters() {
+	type wait struct{ waiter, soleWriter ID }
+	waiting, waits := t.sorted((*claim).waiting), map[wait]bool{}
+	for _, c := range waiting {
+		for _, h := range t.queues[c.Names[c.next]].holders {
+			if h.Mode == SoleWriter && c.conflicts(h) {
+				waits[wait{c.Owner.ID, h.Owner.ID}] = true
+			}
+		}
+	}
+	for _, c := range waiting {
+		q := t.queues[c.Names[c.next]]
+		keepsOut := func(h *claim) bool {
+			return c.conflicts(h) && (h.Mode != RowExclusive || !waits[wait{h.Owner.ID, c.Owner.ID}])
+		}
+		if c.Mode == SoleWriter && slices.ContainsFunc(q.holders, c.conflicts) && !slices.ContainsFunc(q.holders, keepsOut) {
+			t.grant(q, slices.Index(q.waiters, c))
+		}
+	}
+}
+
+// grant makes a waiter a holder. REQUIRES: mu is held.
+func (t *table) grant(q *queue, place int) {
+	w := q.waiters[place]
+	q.holders, q.waiters = append(q.holders, w), slices.Delete(q.waiters, place, place+1)
+	w.next++
+	t.advance(w)
+}
+
 // edges returns who waits for whom. Of the conflicting waiters ahead it names only the nearest, which waits for the others.
+// It first ends the cycles that need no victim.
 func (t *table) edges() (list []Edge) {
 	t.mu.Lock()
 	defer t.unlock()
+	t.admitSoleWriters()
 	for _, c := range t.sorted((*claim).waiting) {
 		name := c.Names[c.next]
 		q := t.queues[name]

@@ -296,3 +296,20 @@ func TestRequestThatHasYieldedKeepsItsOrder(t *testing.T) {
 		t.Error("the newer request has got the lock first")
 	}
 }
+
+func TestSoleWriterPassesOnlyWritersThatWaitForIt(t *testing.T) {
+	for held, passes := range map[Mode]bool{RowExclusive: true, RowShare: false, Share: false} {
+		h := newTestHost()
+		h.lock(1, SoleWriter, "table a")
+		h.lock(2, held, "table b")
+		further := h.lock(1, SoleWriter, "table b")
+		if h.edges(); h.granted(further) {
+			t.Fatalf("it has passed a holder of %s that is running", held)
+		}
+		waiting := h.lock(2, RowExclusive, "table a")
+		deadlocked := len(victims(h.edges(), anyClaim)) > 0
+		if h.granted(further) != passes || deadlocked == passes || h.granted(waiting) {
+			t.Errorf("beside %s: granted is %t, and deadlocked is %t", held, h.granted(further), deadlocked)
+		}
+	}
+}
