@@ -35,7 +35,7 @@ func (e *Engine) runOrRerun(ctx context.Context, planned *plan.Plan, p *Params) 
 func (e *Engine) planForRerun(ctx context.Context, old *plan.Plan) *plan.Plan {
 	series := slices.DeleteFunc(slices.Clone(old.Tables), func(t *schema.Table) bool { return t.Series == nil })
 	body, ok := old.Body.(*sql.Statement)
-	if !ok || body.Write != nil || (&plan.Plan{Tables: series}).Valid(e.exec.Schema()) {
+	if !ok || body.AllWrites != nil || (&plan.Plan{Tables: series}).Valid(e.exec.Schema()) {
 		return nil
 	}
 	fresh, err := e.PlanOnlySQL(ctx, old.Settings, old.Text, old.Session, body.Hints)

@@ -69,7 +69,7 @@ func (e *Engine) Renew(ctx context.Context, p *plan.Plan) (*plan.Plan, error) {
 		}
 		return renewed, err
 	}
-	if body.Write != nil && len(p.Markers) > 0 { // its values may be bound already, and CQL's plan would have other types
+	if body.AllWrites != nil && len(p.Markers) > 0 { // its values may be bound already, and CQL's plan would have other types
 		if renewed, err := e.PlanOnlySQL(ctx, p.Settings, p.Text, p.Session, body.Hints); err == nil {
 			return renewed, nil
 		}

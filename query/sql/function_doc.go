@@ -307,6 +307,11 @@ var functionDocs = []struct {
 			"jsonb_array_elements_text(jsonb) → rows", "One row for each element, in the column `value`."},
 		{"json_each(json) → rows\njsonb_each(jsonb) → rows\njson_each_text(json) → rows\njsonb_each_text(jsonb) → rows",
 			"One row for each member, in the columns `key` and `value`."},
+		{"json_to_record(json) → row\njsonb_to_record(jsonb) → row\njson_to_recordset(json) → rows\njsonb_to_recordset(jsonb) → rows",
+			"An object, or an array of objects, as the columns that follow in FROM: `AS x (a int, b text)`."},
+		{"json_populate_record(base, json) → row\njsonb_populate_record(base, jsonb) → row\n" +
+			"json_populate_recordset(base, json) → rows\njsonb_populate_recordset(base, jsonb) → rows",
+			"The same with the columns of `base`, which is `NULL::table` or a row. A missing member keeps the value in `base`."},
 		{"json_object_keys(json) → rows\njsonb_object_keys(jsonb) → rows", "One row for each key."},
 		{"jsonb_set(jsonb, path, value[, create]) → jsonb", "Replaces the value at a path, or adds it unless `create` is false."},
 		{"jsonb_insert(jsonb, path, value[, after]) → jsonb", "Inserts a value before or after an element, or under a new key."},

@@ -48,6 +48,9 @@ func (b *binder) query(q *syntax.Query, s *scope) (r relation) {
 
 // define binds a table of WITH.
 func (b *binder) define(f *syntax.From, recursive bool, s *scope) *definition {
+	if f.Write != nil {
+		return defineWrite(b, f, s)
+	}
 	return b.share(f, true, func() relation {
 		defer func(before *syntax.From) { b.defines = before }(b.defines)
 		b.defines = f
@@ -102,6 +105,9 @@ func (b *binder) recursion(f *syntax.From, s *scope) relation {
 
 // read gives a definition's rows in columns of this reader's own.
 func (b *binder) read(d *definition) relation {
+	if d.Write != nil && d.Write.Returning == nil {
+		eval.FailAs(sqlstate.FeatureNotSupported, "WITH query %s does not have a RETURNING clause", d.Alias)
+	}
 	if d.again != nil {
 		if b.countPart(); d.read {
 			d.relation = d.again().named(d.From)

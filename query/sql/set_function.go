@@ -86,12 +86,21 @@ func (k *block) generator(e *syntax.Expr, name string) *eval.Generator {
 // expand binds the functions of an item of FROM, which see the tables before it.
 func (b *binder) expand(left relation, f *syntax.From, s *scope) relation {
 	k, n := b.newBlock(left, s), &operators.Expand{}
-	var made relation
+	made := relation{node: n}
 	calls := splitUnnest(f.Calls)
 	for _, call := range calls {
 		name := call.Text
 		if len(calls) == 1 {
 			name = cmp.Or(f.Alias, name)
+		}
+		if records, ok := recordFunctions[call.Text]; ok && len(call.Path) == 0 && len(calls) == 1 {
+			g, fields := records.rows(k, call, f)
+			n.Calls, made = append(n.Calls, g), b.project(relation{n, fields})
+			continue
+		} else if ok && len(calls) > 1 {
+			eval.FailAs("0A000", "%s is not supported beside other functions in ROWS FROM", call.Text)
+		} else if f.Types != nil {
+			eval.FailAs("42601", "a column definition list is only allowed for functions that return records")
 		}
 		var g *eval.Generator
 		if isSetFunction(call) {
@@ -110,7 +119,7 @@ func (b *binder) expand(left relation, f *syntax.From, s *scope) relation {
 		made.fields = append(made.fields, field{Expr: n.Ordinal, name: n.Ordinal.Name})
 	}
 	b.at, n.Input = f.At, k.node
-	return relation{n, slices.Concat(left.fields, made.named(f).fields)}
+	return relation{made.node, slices.Concat(left.fields, made.named(f).fields)}
 }
 
 // splitUnnest writes unnest(a, b) as unnest(a), unnest(b).

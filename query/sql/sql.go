@@ -39,12 +39,15 @@ type Statement struct {
 	Shuffles         []*Shuffle
 	Hints            []*types.Type
 	Explain, Analyze bool
-	JSON             bool   // EXPLAIN (FORMAT JSON)
-	Locks            bool   // it has FOR UPDATE or FOR SHARE
-	Effects          bool   // it calls a function that must not run twice, such as one that takes a lock
-	Draws            bool   // it moves a sequence
-	Groups           bool   // it has GROUP BY
-	Write            *Write // of INSERT, UPDATE and DELETE; it is in Root
+	JSON             bool     // EXPLAIN (FORMAT JSON)
+	Locks            bool     // it has FOR UPDATE or FOR SHARE
+	Effects          bool     // it calls a function that must not run twice, such as one that takes a lock
+	Draws            bool     // it moves a sequence
+	Groups           bool     // it has GROUP BY
+	Write            *Write   // of INSERT, UPDATE and DELETE; it is in Root
+	AllWrites        []*Write // those inside WITH, and then Write
+	Compound         bool     // it has a write inside WITH
+	ReadsLate        bool     // it scans a table after it has begun to write
 	Copy             *Copy
 	OneRow           *OneRow  // nil unless that is all it reads
 	Into             *Into    // of CREATE TABLE … AS, which package ddl runs
@@ -97,7 +100,7 @@ func (s *Statement) Layout() operators.Layout {
 
 // Writes implements plan.SQL.
 func (s *Statement) Writes() bool {
-	return s.Write != nil || s.Into != nil || s.Copy != nil && s.Copy.Insert != nil
+	return s.AllWrites != nil || s.Into != nil || s.Copy != nil && s.Copy.Insert != nil
 }
 
 // binder is one Prepare under way.
@@ -112,9 +115,10 @@ type binder struct {
 	readers map[*operators.Shared]int
 	parts   int
 	defines *syntax.From  // the innermost definition of WITH that is being bound
-	written *schema.Table // by the statement
-	past    *Past         // the time at which tables are read here; nil: the present
-	within  []string      // the views that are
+	written *schema.Table // by the write that is being bound
+	nested  nestedWrites
+	past    *Past    // the time at which tables are read here; nil: the present
+	within  []string // the views that are
 
 	viewNames *viewBinding            // nil unless PinViews examines a view
 	tables    *tableUses              // nil unless a view's text is to be rewritten
@@ -135,7 +139,7 @@ func newBinder(text string, s *plan.Schema, keyspace string) *binder {
 func Prepare(text string, parsed *syntax.Statement, s *plan.Schema, keyspace string, hints []*types.Type) (*plan.Plan, error) {
 	b := newBinder(text, s, keyspace)
 	b.Explain, b.Analyze, b.Hints = parsed.Explain, parsed.Analyze, hints
-	b.Locks = parsed.Locks
+	b.Locks, b.Compound = parsed.Locks, parsed.WritesInWith()
 	b.plan.Hash = b.plan.HashIn(keyspace)
 	err := b.statement(parsed)
 	if failed := s.Memory.Err(); failed != nil {
@@ -166,13 +170,16 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 	var r relation
 	switch {
 	case st.Write != nil:
-		r = b.write(st.Write)
+		var w *Write
+		if w, r = b.write(st.Write, &scope{}); !b.Explain {
+			b.Write, b.plan.Kind = w, w.Kind
+		}
 	case st.Copy != nil:
 		r = b.copy(st)
 	default:
 		r = b.query(st.Query, &scope{})
 	}
-	switch b.refuseMasksFromThePast(); {
+	switch {
 	case st.Key != "":
 		b.create(st, b.report(b.printed(r)))
 	case b.Write != nil && !b.Write.Returns:
@@ -187,9 +194,13 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 			b.plan.Columns = append(b.plan.Columns, b.spec(f.name, f.Type))
 		}
 	}
+	if b.Compound {
+		r.node = sequenceWrites(b, r)
+	}
+	b.ReadsLate = b.AllWrites != nil && readsLate(r.node)
 	b.Root, b.Columns = b.place(b.push(r.node, nil), map[*operators.Shared]bool{}), r.exprs()
 	b.OneRow = b.oneRow()
-	if b.Write != nil {
+	if b.Write != nil && !b.Compound {
 		b.Write.One = oneWriteOf(b.Statement)
 	}
 	b.findShuffles(b.Root, nil, false, map[operators.Node]bool{})

@@ -112,8 +112,20 @@ func (w *Write) Explain(*eval.Run, eval.Set) string {
 	return line
 }
 
-// IsBlindUpdate reports whether it sets columns of existing rows without looking at any of their values.
-func (w *Write) IsBlindUpdate() bool {
+// Overwrites reports whether it is meant to change or delete rows that exist.
+func (w *Write) Overwrites() bool { return w.Kind != "INSERT" || w.Change != nil }
+
+// Intent describes the write to its transaction.
+func (w *Write) Intent() plan.Intent {
+	intent := plan.Intent{Target: w.Table, Deletes: w.Kind == "DELETE", Skips: w.Key != nil && w.Change == nil}
+	if w.isBlindUpdate() && w.Change.Plan != nil {
+		intent.Overwrites = w.Change.Plan.Intent().Overwrites
+	}
+	return intent
+}
+
+// isBlindUpdate reports whether it sets columns of existing rows without looking at any of their values.
+func (w *Write) isBlindUpdate() bool {
 	if w.Kind != "UPDATE" || w.Change == nil || len(w.Where)+len(w.Pinned)+len(w.NewKey) > 0 {
 		return false
 	}
@@ -148,17 +160,20 @@ type writeBinder struct {
 	input  operators.Node // of w.Input
 }
 
-// write binds a statement, and returns its RETURNING, or no fields.
-func (b *binder) write(st *syntax.Write) relation {
+// write binds a statement, and also returns its RETURNING, or no fields.
+func (b *binder) write(st *syntax.Write, s *scope) (*Write, relation) {
 	if b.Analyze {
 		eval.FailAs("0A000", "EXPLAIN ANALYZE of %s is not supported; use EXPLAIN", st.Kind)
 	}
-	wb := &writeBinder{binder: b, st: st, with: &scope{}}
+	wb := &writeBinder{binder: b, st: st, with: s}
 	for _, f := range st.With {
 		wb.with.with = append(slices.Clip(wb.with.with), b.define(f, st.Recursive, wb.with.inner(nil)))
 	}
 	wb.t = b.writtenTable(st.Table)
-	b.written = wb.t
+	if b.written = wb.t; b.Compound && !wb.t.Transactional() {
+		eval.FailAs("0A000", "a statement with INSERT, UPDATE or DELETE inside WITH can write only transactional tables, "+
+			"and %s.%s is not transactional: use separate statements", wb.t.Keyspace, wb.t.Name)
+	}
 	wb.w = &Write{Kind: st.Kind, Table: wb.t, Input: &operators.Shared{}, Returns: st.Returning != nil}
 	wb.checkIdentity()
 	switch {
@@ -166,7 +181,7 @@ func (b *binder) write(st *syntax.Write) relation {
 		wb.insert()
 	case wb.t.IsLog():
 		eval.FailAs("0A000", "%s", plan.AppendOnly(wb.t, st.Kind))
-	case !wb.byKey():
+	case b.Compound || !wb.byKey(): // the deletion of a range would include the rows of the other writes
 		wb.change()
 		wb.w.Scan = wb.scan
 	}
@@ -177,6 +192,7 @@ func (b *binder) write(st *syntax.Write) relation {
 	narrowWrite(b.plan, wb.t, st.Kind, st.Table.Columns, st.Conflict != nil && st.Set != nil)
 	wb.requireUnmask(returned)
 	wb.requireSelectMasked()
+	b.refuseMasksFromThePast()
 	wb.w.Uses = wb.w.uses()
 	for _, i := range wb.w.Pinned {
 		wb.w.Uses = wb.w.Uses.Or(eval.ColumnsOf(wb.w.Current[i]))
@@ -188,9 +204,9 @@ func (b *binder) write(st *syntax.Write) relation {
 	wb.w.Input.Input, wb.w.Input.Columns = wb.input, kept.And(operators.Outputs(wb.input))
 	b.readers[wb.w.Input] = 2 // the check and the write: it stays materialized
 	if !b.Explain {
-		b.Write, b.plan.Kind = wb.w, st.Kind
+		b.AllWrites = append(b.AllWrites, wb.w)
 	}
-	return r
+	return wb.w, r
 }
 
 // writtenTable looks a table up without requiring the permission to read it.
@@ -279,8 +295,7 @@ func (b *writeBinder) returning() (r relation, reads eval.Set) {
 		b.readBack(reads)
 	}
 	// All rows are written before the first is returned, so a client that stops fetching leaves nothing half done.
-	r.node = &operators.Shared{Input: r.node, Columns: eval.ColumnsOf(r.exprs()...)}
-	b.readers[r.node.(*operators.Shared)] = 2
+	r.node = materialized(b.binder, r)
 	return r, reads
 }
 

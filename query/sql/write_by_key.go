@@ -65,6 +65,9 @@ func (b *writeBinder) isPlainRange(conditions []keyedValue) bool {
 	if b.schema.Catalog.IsLinked(b.t) { // each row has its own references
 		return false
 	}
+	if b.plan.Settings.LosesUpdates() && b.t.Transactional() { // a range would conflict with the rows that others insert
+		return false
+	}
 	keys := b.keys()
 	namesRows := func(v keyedValue) bool { return v.column == keys[len(keys)-1] && (v.op == "=" || v.op == "IN") }
 	return !slices.ContainsFunc(conditions, namesRows) && !slices.ContainsFunc(b.t.PartitionKey, hasSeveralForms)
@@ -220,7 +223,7 @@ func (b *writeBinder) constantSet(values *[]keyedValue) (set []cql.Assignment) {
 		if c.Type.Kind == types.Counter && e.Kind == syntax.Call && (e.Text == "+" || e.Text == "-") && len(e.Args) == 2 && b.named(e.Args[0]) == c {
 			e, op = e.Args[1], counterOps[e.Text]
 		}
-		if !b.isConstant(e) || slices.ContainsFunc(b.st.Set[:i], func(o syntax.SetClause) bool { return o.Column == a.Column }) {
+		if a.Place > 0 || !b.isConstant(e) || slices.ContainsFunc(b.st.Set[:i], func(o syntax.SetClause) bool { return o.Column == a.Column }) {
 			return nil
 		}
 		set = append(set, cql.Assignment{Column: cql.Ident{Name: c.Name}, Op: op, Value: build.Param})

@@ -38,7 +38,7 @@ func reachOf(p *plan.Plan) (tables []*schema.Table, linked bool) {
 // keepsReferencedValues reports whether a statement is SQL's UPDATE of columns that no foreign key refers to.
 func keepsReferencedValues(p *plan.Plan) bool {
 	body, ok := p.Body.(*sql.Statement)
-	if !ok || body.Write == nil || body.Write.Kind != "UPDATE" || body.Write.NewKey != nil {
+	if !ok || body.Write == nil || body.Compound || body.Write.Kind != "UPDATE" || body.Write.NewKey != nil {
 		return false
 	}
 	t, set := body.Write.Table, cmp.Or(body.Write.Change, body.Write.Blind)

@@ -28,7 +28,7 @@ const (
 	MaxRetryTime = 10 * time.Second
 	// maxRetryPause bounds the random pause before an attempt.
 	maxRetryPause = 64 * time.Millisecond
-	// maxRestarts is how often a locking query starts again because a row has got another primary key.
+	// maxRestarts is how often a statement starts again because a row has changed while it waited for the lock.
 	maxRestarts = 16
 )
 
@@ -269,6 +269,14 @@ func (t *Transaction) view(ctx context.Context, e Engine, st transaction.Stateme
 
 // WrittenBy returns the tables whose rows a statement writes. The caller must not change the result.
 func WrittenBy(p *plan.Plan) (tables []*schema.Table) {
+	if body, ok := p.Body.(*sql.Statement); ok && body.Compound {
+		for _, w := range body.AllWrites {
+			if !slices.Contains(tables, w.Table) {
+				tables = append(tables, w.Table)
+			}
+		}
+		return tables
+	}
 	if i := slices.Index(p.Tables, writtenBySQL(p)); i >= 0 {
 		return p.Tables[i : i+1 : i+1]
 	}
@@ -281,10 +289,11 @@ func WrittenBy(p *plan.Plan) (tables []*schema.Table) {
 	return tables
 }
 
+// writtenBySQL returns the table of a SQL write, or nil. Of several tables, which are all transactional, it returns one.
 func writtenBySQL(p *plan.Plan) *schema.Table {
 	switch body, ok := p.Body.(*sql.Statement); {
-	case ok && body.Write != nil:
-		return body.Write.Table
+	case ok && body.AllWrites != nil:
+		return body.AllWrites[0].Table
 	case ok && body.Copy != nil:
 		return body.Copy.Table
 	}
@@ -310,10 +319,14 @@ func statementOf(s *Session, planned *plan.Plan, p *exec.Params) transaction.Sta
 		}
 	}
 	st.Block = s.Transaction != nil && (s.Transaction.Block || s.Transaction.tied)
-	st.LockTimeout, st.Overwrites = lockTimeout(s), overwrittenBlindly(planned)
-	st.Deletes = planned.Kind == "DELETE" && st.Writes != nil
-	if body, ok := planned.Body.(*sql.Statement); ok && body.Write != nil {
-		st.Skips = body.Write.Key != nil && body.Write.Change == nil
+	st.LockTimeout, st.LosesUpdates = lockTimeout(s), s.Settings.LosesUpdates()
+	switch body, isSQL := planned.Body.(*sql.Statement); {
+	case !isSQL:
+		st.Intent = planned.Intent()
+	case body.Compound:
+		st.Compound = true
+	case body.Write != nil:
+		st.Intent = body.Write.Intent()
 	}
 	if t := s.Transaction; t != nil {
 		level := s.Settings.Value(settings.Isolation)
@@ -328,24 +341,6 @@ func statementOf(s *Session, planned *plan.Plan, p *exec.Params) transaction.Sta
 		st.Alone = !st.Block && st.Writes == nil && st.Locks && s.Transaction.Alone && s.Transaction.buffer == nil
 	}
 	return st
-}
-
-// overwrittenBlindly returns the columns that a statement sets in existing rows without looking at any of their values.
-func overwrittenBlindly(p *plan.Plan) (columns []row.ColumnID) {
-	if body, ok := p.Body.(*sql.Statement); ok {
-		if body.Write == nil || !body.Write.IsBlindUpdate() || body.Write.Change.Plan == nil {
-			return nil
-		}
-		p = body.Write.Change.Plan
-	}
-	for _, w := range p.Writes() {
-		if w.If == nil && !w.ReadsRow {
-			for _, cell := range slices.Concat(w.Cells, w.Statics) {
-				columns = append(columns, cell.Column.ID)
-			}
-		}
-	}
-	return columns
 }
 
 // needsBuffer is false for the statements that run as they would without a transaction.
@@ -449,8 +444,23 @@ func checkInBlock(p *plan.Plan) error {
 	return nil
 }
 
+// mayRestart reports whether a write starts again after a conflict, where PostgreSQL would evaluate the changed row
+// again. The write keeps its locks, so the same row cannot stop it twice.
+func (s *step) mayRestart() bool {
+	body, isSQL := s.plan.Body.(*sql.Statement)
+	return s.about.LosesUpdates && !s.about.Repeatable && !s.about.Alone && isSQL && !body.Effects && overwrites(s.plan)
+}
+
 // runBuffered runs a statement on a transaction's buffer.
 func (t *Transaction) runBuffered(ctx context.Context, e Engine, s step, p *exec.Params) (*exec.Result, error) {
+	var before int64
+	if body, isSQL := s.plan.Body.(*sql.Statement); isSQL && body.ReadsLate { // its writes must not join a layer that it reads
+		before = t.openBuffer(e).Mark()
+		defer t.buffer.Unmark(before)
+	} else if s.mayRestart() {
+		before = t.openBuffer(e).Mark()
+		t.buffer.Unmark(before) // a large transaction does not restart, and so needs no layer for it
+	}
 	view, err := t.view(ctx, e, s.about)
 	if err != nil {
 		return nil, err
@@ -459,7 +469,12 @@ func (t *Transaction) runBuffered(ctx context.Context, e Engine, s step, p *exec
 	p.Buffer = view
 	res, err := e.RunBody(ctx, s.session, s.plan, p)
 	for range maxRestarts {
-		if !transaction.IsConflict(err) || !view.(*transaction.Overlay).MissedMovedRow() {
+		if !transaction.IsConflict(err) {
+			break
+		}
+		if s.mayRestart() && !t.buffer.Large() && !t.buffer.Unbuffered() && t.draft == nil {
+			t.buffer.RollBackTo(before)
+		} else if !view.(*transaction.Overlay).MissedMovedRow() {
 			break
 		}
 		if view, err = t.view(ctx, e, s.about); err != nil {

@@ -353,7 +353,7 @@ func (t *Transaction) flush(ctx context.Context, e Engine, s *Session, level con
 // overwrites reports whether a statement is meant to change or delete rows that exist.
 func overwrites(p *plan.Plan) bool {
 	if body, ok := p.Body.(*sql.Statement); ok {
-		return body.Write != nil && (body.Write.Kind != "INSERT" || body.Write.Change != nil)
+		return slices.ContainsFunc(body.AllWrites, (*sql.Write).Overwrites)
 	}
 	return slices.ContainsFunc(p.Writes(), func(w *plan.Write) bool { return !w.Marker })
 }

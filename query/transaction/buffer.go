@@ -2,7 +2,7 @@
 // digests of what was read, and its snapshot.
 // Statements run on an Overlay, which looks like the cluster with the transaction's writes applied. DESIGN.md has the rules.
 //
-// It may import query/transaction/draft, query/cql, query/wire, query/postgres/sqlstate and lower layers. Start reading at Buffer, then
+// It may import query/transaction/draft, query/cql, query/wire, query/postgres and lower layers. Start reading at Buffer, then
 // overlay.go, write.go and commit.go.
 package transaction
 

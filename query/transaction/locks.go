@@ -87,7 +87,7 @@ func locksOf(t *schema.Table, rows []constraints.RowKey) (list []locks.Lock) {
 
 // writeMode returns the mode in which the statement locks the rows that it writes in a table.
 func (v *Overlay) writeMode(t *schema.Table) locks.Mode {
-	switch deletes := v.s.Deletes && t.Storage == v.s.Writes[0].Storage; {
+	switch deletes := v.s.Deletes && t.Storage == v.s.Target.Storage; {
 	case v.Direct() && deletes:
 		return locks.KeyChange
 	case v.Direct():

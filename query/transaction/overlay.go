@@ -30,11 +30,10 @@ type Statement struct {
 	ReadOnly     bool // the transaction cannot write
 	Locks        bool // it has FOR UPDATE or FOR SHARE
 	Linked       bool // one of Writes has a foreign key or a deferrable index, or is referred to by a foreign key
-	Deletes      bool // it is a DELETE from the first of Writes
-	Skips        bool // it has ON CONFLICT DO NOTHING
+	Compound     bool // it has writes inside WITH
+	LosesUpdates bool // it has PostgreSQL's READ COMMITTED: see settings.AllowLostUpdates
 	LockTimeout  time.Duration
-	// Overwrites has the columns that it sets, if it does not look at the values of their rows.
-	Overwrites []row.ColumnID
+	plan.Intent  // of the running write
 
 	keepsSize bool // it must not make the transaction large
 }
@@ -73,9 +72,7 @@ func (b *Buffer) Overlay(ctx context.Context, s Statement) (*Overlay, error) {
 	if mayMiss(b.Schema.catalog(), &s) {
 		v.finder = &finder{}
 	}
-	if s.Skips && !s.Alone && !s.Serializable && !s.Locks && v.finder == nil && b.Locks != nil && s.Writes[0].Transactional() {
-		v.skipping = &skipping{mark: b.Locks.Mark()}
-	}
+	v.intend(s.Intent)
 	if s.Block && !b.block { // what the statements before BEGIN have given up does not hold for the block
 		b.block, b.spilled = true, false
 	}
@@ -102,6 +99,25 @@ func (b *Buffer) Overlay(ctx context.Context, s Statement) (*Overlay, error) {
 	b.serial = b.serial || s.Serializable
 	b.validates = b.validates || s.Serializable && !b.upgraded
 	return v, nil
+}
+
+// BeginWrite implements exec.Buffered.
+func (v *Overlay) BeginWrite(intent plan.Intent) {
+	v.UnlockSkipped()
+	v.intend(intent)
+}
+
+func (v *Overlay) intend(intent plan.Intent) {
+	s := &v.s
+	if s.Intent, v.skipping = intent, nil; s.LosesUpdates {
+		s.Overwrites = nil
+	}
+	if s.Target == nil && len(s.Writes) > 0 {
+		s.Target = s.Writes[0]
+	}
+	if s.Skips && !s.Alone && !s.Serializable && !s.Locks && v.finder == nil && v.b.Locks != nil && s.Target.Transactional() {
+		v.skipping = &skipping{mark: v.b.Locks.Mark()}
+	}
 }
 
 // writesDirectly REQUIRES: mu is held.
@@ -231,6 +247,7 @@ func (v *Overlay) needOf(r *coordinator.ReadRequest) need {
 	case r.IfSettled: // it repeats an earlier one
 	case v.strict():
 		return strict
+	case v.s.LosesUpdates:
 	case v.s.Writes == nil && !v.s.Repeatable && r.Spec.Key != nil && r.Table.Transactional() && !v.keysOnly.Load():
 		return shown
 	}

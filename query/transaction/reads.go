@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -19,7 +21,8 @@ const maxOptionalReads = 1024
 // validated by comparing their whole table.
 const maxStrictPartitions = MaxRoundPartitions / 2
 
-// maxDeletedBytes is how many bytes a transaction may have pinned before reads of deleted ranges become early.
+// maxDeletedBytes is how many bytes a transaction may have pinned before the deletion of a range makes it large. If it
+// cannot become large, its reads of deleted ranges become early.
 const maxDeletedBytes = MaxBytes / 4
 
 // omittedBytes is about what an omitted tombstone adds to the page that COMMIT reads.
@@ -153,13 +156,26 @@ func (b *Buffer) checkShown(r *coordinator.ReadRequest, page []byte, columns []r
 		return nil
 	}
 	known := slices.DeleteFunc(slices.Clone(columns), func(c row.ColumnID) bool { return c >= read.unknown })
-	return b.validator.checkColumns(r.Table, &read, page, append(known, row.Marker))
+	err := b.validator.checkColumns(r.Table, &read, page, append(known, row.Marker))
+	if !IsConflict(err) {
+		return err
+	}
+	scope := ""
+	if database := b.Schema.catalog().DatabaseOf(r.Table.Keyspace); database != "" {
+		scope = "ALTER DATABASE " + schema.QuoteSQL(database) + " "
+	}
+	advised := *exec.WireError(err)
+	advised.Message += ". To let the last write win, as PostgreSQL does: " + scope + "SET " + settings.AllowLostUpdates + " = on"
+	return &advised
 }
 
 // pinRead makes a read one that COMMIT must validate, if its need says so. REQUIRES: mu is held.
 func (b *Buffer) pinRead(p *partition, r *keyRead, how need) error {
 	if r.pinnedBy == 0 && how.pins() {
 		if how == deleted && b.readBytes+r.bytes > maxDeletedBytes {
+			if b.upgraded && b.Draft != nil {
+				return overflow("validate at most %d bytes of deleted rows", maxDeletedBytes)
+			}
 			r.early, r.bytes = true, 0
 		}
 		if how == strict && b.upgraded && (b.pinned >= maxStrictPartitions || b.readBytes+r.bytes > MaxBytes/2) ||

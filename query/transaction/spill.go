@@ -8,7 +8,7 @@ import "context"
 // maySpill reports whether the statement may give up being atomic. In a block, that requires that the transaction has
 // written only tables that it has created or truncated, where no row is lost.
 func (v *Overlay) maySpill() bool {
-	if v.s.Serializable || v.s.Locks || v.s.Repeated || v.b.OwesClaims() {
+	if v.s.Serializable || v.s.Locks || v.s.Repeated || v.s.Compound || v.b.OwesClaims() {
 		return false
 	}
 	if !v.s.Block {

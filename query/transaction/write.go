@@ -23,14 +23,14 @@ func (v *Overlay) Expect(rows int) error {
 	if rows == 1 {
 		v.expectOne()
 	}
-	if rows <= MaxRoundPartitions || rows <= MaxRoundRows && len(v.s.Writes[0].Clustering) > 0 || !v.mayGrow() {
+	if rows <= MaxRoundPartitions || rows <= MaxRoundRows && len(v.s.Target.Clustering) > 0 || !v.mayGrow() {
 		return nil
 	}
 	return v.grow(v.waits)
 }
 
 func (v *Overlay) expectOne() {
-	if v.s.Alone && !v.s.Serializable && !v.s.Locks && !v.s.Linked && v.mayGoDirect() {
+	if v.s.Alone && !v.s.Serializable && !v.s.Locks && !v.s.Linked && !v.s.Compound && v.mayGoDirect() {
 		v.b.setUnordered(false)
 		v.direct.Store(true)
 	}

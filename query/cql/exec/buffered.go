@@ -35,6 +35,8 @@ type Buffered interface {
 	// TryRow locks the only row that the statement may write, unless that requires a wait. If it succeeds, the statement
 	// need not look for the row first: its next Conditional or Transact leaves no lock or read behind unless it writes.
 	TryRow(t *schema.Table, token vnodes.Token, key, clustering []byte) bool
+	// BeginWrite announces the next write of a statement that has writes inside WITH.
+	BeginWrite(plan.Intent)
 	// Expect announces how many rows the statement will write at most.
 	Expect(rows int) error
 	// Repeatable reports whether the transaction has one snapshot for all its statements. Reads then see it.

@@ -15,6 +15,7 @@ const (
 	SearchPath           = "search_path"
 	Consistency          = "consistency"
 	Language             = "language"
+	AllowLostUpdates     = "allow_lost_updates"
 	ApplicationName      = "application_name"
 	ByteaOutput          = "bytea_output"
 	ColumnNames          = "column_names"
@@ -55,6 +56,8 @@ const noEffect = "Accepted for PostgreSQL's clients; it has no effect."
 
 // All lists the settings.
 var All = []Definition{
+	{Name: AllowLostUpdates, Default: "off", Type: "bool", parse: boolean, changesResults: true,
+		Description: "Whether READ COMMITTED overwrites a row that has changed since it was read, as PostgreSQL does."},
 	setting(ApplicationName, "", "string", anyText, "The client's name for itself.").reported(),
 	setting("block_size", "8192", "integer", nil, "PostgreSQL's page size, which some clients compute with."),
 	setting(ByteaOutput, "hex", "enum", oneOf("hex", "escape"), "The text format of bytea in results."),

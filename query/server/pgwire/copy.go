@@ -28,7 +28,7 @@ func isCopy(p *plan.Plan) bool { return sql.CopyOf(p) != nil }
 // sqlColumns returns the columns that a SQL statement sends as rows, or nil.
 func sqlColumns(p *plan.Plan) []query.ColumnSpec {
 	s, ok := p.Body.(*sql.Statement)
-	if ok && s.Write != nil && s.Write.Returns || !p.Body.(plan.SQL).Writes() && !isCopy(p) {
+	if ok && s.AllWrites != nil && (s.Write == nil || s.Write.Returns) || !p.Body.(plan.SQL).Writes() && !isCopy(p) {
 		return p.Columns
 	}
 	return nil

@@ -26,6 +26,9 @@ func (c *conn) planCursor(ctx context.Context, st *statement) error {
 	if err != nil {
 		return err
 	}
+	if inner.plan != nil && inner.plan.Kind == "SELECT" && exec.AgainOf(inner.plan) != exec.AgainReads {
+		return errorf(sqlstate.FeatureNotSupported, "DECLARE CURSOR must not contain INSERT, UPDATE or DELETE inside WITH")
+	}
 	if inner.plan == nil || inner.columns == nil || exec.AgainOf(inner.plan) != exec.AgainReads {
 		return errorf(sqlstate.SyntaxError, "DECLARE requires a query")
 	}

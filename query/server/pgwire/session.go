@@ -257,7 +257,7 @@ func (s *Session) runPlan(ctx context.Context, p *portal, most int) (more bool, 
 	switch {
 	case res.Kind == query.ResultRows && (p.columns != nil || lists || res.Columns[0].Name == "[applied]"):
 		r.Kind, r.Columns = res.Kind, res.Columns
-		if r.addRows(res); res.PageState == nil && syntax.IsWrite(p.source.text) && p.columns != nil {
+		if r.addRows(res); res.PageState == nil && syntax.IsWrite(p.source.text) && p.columns != nil && p.plan.Kind != "SELECT" {
 			r.Tag = countedTag(p.plan, p.position)
 		}
 		return res.PageState != nil, nil

@@ -163,6 +163,7 @@ var lockPolicies = map[string]locks.Policy{"": locks.Wait, "nowait": locks.NoWai
 
 // lockRows returns the candidates that were not skipped.
 func (q *query) lockRows(x *eval.Run, l *sql.Lock, rows []candidate) []candidate {
+	rows = slices.DeleteFunc(rows, func(c candidate) bool { return q.touched.has(l.Scan.Table, c.values) })
 	return q.acquire(x, exec.LockRequest{Table: l.Scan.Table, Mode: lockModes[l.Mode], Policy: lockPolicies[l.Policy]}, rows)
 }
 

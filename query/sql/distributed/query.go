@@ -163,8 +163,8 @@ func (q *query) run(ctx context.Context, give func(columns ...*eval.Vector)) {
 			}
 		}
 	}
-	if w := q.Statement.Write; w != nil {
-		if q.runWrite(ctx, x, rows); !w.Returns {
+	if w := q.Statement.Write; q.AllWrites != nil {
+		if q.runWrite(ctx, x, rows); w != nil && !w.Returns {
 			give(eval.Integer(q.affected).Value)
 		}
 	} else if !q.Explain || q.Analyze {

@@ -25,17 +25,21 @@ type writing struct {
 	params   exec.Params // the client's, without values
 	writer   *exec.RowWriter
 	affected int64 // rows, for the command tag
+	touched  touchedRows
 }
 
 // runWrite runs an INSERT, UPDATE or DELETE. Whatever it fails with says how many rows were written.
 func (q *query) runWrite(ctx context.Context, x *eval.Run, run func()) {
-	q.writer = q.exec.NewRowWriter(ctx, &q.params, q.warnings.add)
-	w := q.Statement.Write
-	q.writer.Ordered, q.writer.Unique, q.writer.FreshKeys = w.Ordered, w.Unique, w.FreshKeys
+	q.openWriter(ctx, q.AllWrites[0])
 	if err := q.guard(run); err != nil {
 		x.Pace.Wait(func() { _ = q.writer.Close() }) // its error is err, or came later
 		eval.Fail(q.writer.Report(wireError(err)))
 	}
+}
+
+func (q *query) openWriter(ctx context.Context, w *sql.Write) {
+	q.writer = q.exec.NewRowWriter(ctx, &q.params, q.warnings.add)
+	q.writer.Ordered, q.writer.Unique, q.writer.FreshKeys = w.Ordered, w.Unique, w.FreshKeys
 }
 
 // Default implements sql.Writer.
@@ -43,6 +47,9 @@ func (q *query) Default(e *plan.Expr) []byte { return eval.Must(q.writer.Default
 
 // Write implements sql.Writer.
 func (q *query) Write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval.Batch) bool) {
+	if q.Compound {
+		q.beginPart(x, w)
+	}
 	input := operators.RowsOf(x, w.Input, w.Input.Columns)
 	if w.Counts != nil {
 		q.deleteSeries(x, w, input)
@@ -75,7 +82,10 @@ func (q *query) Write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval
 		} else {
 			written = q.change(x, w, rows.pick(b), need)
 		}
-		if q.affected += int64(written.N); w.Returns && !yield(written) {
+		if w == q.Statement.Write {
+			q.affected += int64(written.N)
+		}
+		if w.Returns && !yield(written) {
 			eval.Failf("the statement was stopped before it had written all rows")
 		}
 	}
@@ -205,6 +215,7 @@ func (q *query) insert(x *eval.Run, w *sql.Write, b *eval.Batch) *eval.Batch {
 			}
 		})
 		putInserted(w, written, values)
+		q.touched.addInserted(w, values)
 	})
 	return written
 }

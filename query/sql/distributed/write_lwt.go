@@ -26,6 +26,9 @@ const maxTransactions = 64
 func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set) *eval.Batch {
 	var lanes [maxTransactions][]int
 	for i, key := range rows.keys {
+		if w.Kind != "INSERT" && !rows.sweeping && q.touched.has(w.Table, key) {
+			continue
+		}
 		lane := xxhash.Sum64(bytes.Join(key, nil)) % maxTransactions
 		if len(w.Arbiters) > 0 || w.NewKey != nil && w.Kind == "UPDATE" { // rows may meet in a unique index, or at a new key
 			lane = 0
@@ -33,6 +36,7 @@ func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set
 		lanes[lane] = append(lanes[lane], i)
 	}
 	results := make([][][]byte, rows.N) // the needed values of sql.Write.Current; nil: the row was not written
+	keys := make([][2][][]byte, rows.N) // before and after
 	sought := w.Scan != nil && !w.Scan.NamesOneRow(x)
 	var all sync.WaitGroup
 	effects := make(chan struct{}, 1)
@@ -51,7 +55,9 @@ func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set
 				for j := 0; j < len(lane) && failure.Load() == nil; j++ {
 					i := lane[j]
 					c := &rowChange{Write: w, x: own, input: rows.Slice(i, i+1), key: rows.keys[i], need: need, effects: effects}
+					c.touched = &q.touched
 					results[i] = c.run(q.writer, exec.RowChange{Uncounted: rows.sweeping, Sought: sought})
+					keys[i] = [2][][]byte{c.key, c.movedTo}
 					for _, v := range results[i] {
 						eval.Check(memory.Charge(2 * len(v)))
 					}
@@ -70,6 +76,11 @@ func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set
 	x.Pace.Wait(all.Wait)
 	if err := failure.Load(); err != nil {
 		eval.Fail(*err)
+	}
+	for i := range results {
+		if results[i] != nil {
+			q.touched.add(w.Table, keys[i][:]...)
+		}
 	}
 	return changedRows(w, rows.Batch, results, need)
 }
@@ -109,7 +120,9 @@ type rowChange struct {
 	// It is nil if the statement has one row.
 	effects chan struct{}
 
-	result [][]byte // of the last decision: the needed values of Current; nil: the row is left as it is
+	touched *touchedRows // may be nil
+	movedTo [][]byte     // the new key of the last decision, or nil
+	result  [][]byte     // of the last decision: the needed values of Current; nil: the row is left as it is
 }
 
 func (c *rowChange) onlyStatics() bool { return len(c.key) < len(c.Key.Values) }
@@ -192,6 +205,8 @@ func (c *rowChange) Decide(current *plan.Row, exists bool) (b exec.Bound, err er
 		s = c.Statics
 	case s == nil:
 		return b, nil
+	case c.Kind == "INSERT" && s != c.Blind && c.touched.has(c.Table, c.key):
+		eval.FailAs("21000", "ON CONFLICT DO UPDATE cannot affect a row a second time: another part of the statement has written it")
 	}
 	row := c.rowOf(current)
 	if exists && !c.stillMatches(row) {
@@ -206,7 +221,7 @@ func (c *rowChange) Decide(current *plan.Row, exists bool) (b exec.Bound, err er
 		b.NewKey = c.newKey(row)
 	}
 	c.x.Evaluate(s.Values, row, func(computed []*eval.Vector) { b.Values = valuesAt(computed, 0) })
-	c.result = c.neededOf(current, s, &b)
+	c.result, c.movedTo = c.neededOf(current, s, &b), b.NewKey
 	return b, nil
 }
 

@@ -130,15 +130,34 @@ func (p *parser) table() *From {
 	f.Ordinality = f.Calls != nil && p.accept("with", "ordinality")
 	if p.forSystemTime(f); p.isSample() {
 		p.sample(f)
+	} else if f.Calls != nil && p.is("as", "(") {
+		p.next()
+		readColumnAliases(p, f)
 	} else if alias := p.alias(); alias != "" {
 		if f.Alias = alias; p.is("(") {
-			f.Columns = p.names()
+			readColumnAliases(p, f)
 		}
 		if p.forSystemTime(f); p.isSample() {
 			p.sample(f)
 		}
 	}
 	return f
+}
+
+// readColumnAliases reads the names after a table's alias. Those of a function may all have types.
+func readColumnAliases(p *parser, f *From) {
+	f.Columns = enclosed(p, func() string {
+		name := p.name()
+		if at := p.token.at; f.Calls != nil && !p.is(",") && !p.is(")") {
+			cast := p.typeName().cast(&Expr{Kind: Null, At: at, End: at})
+			cast.At, cast.End = at, p.last
+			f.Types = append(f.Types, cast)
+		}
+		return name
+	})
+	if f.Types != nil && len(f.Types) != len(f.Columns) {
+		p.failf("each column of a column definition list requires a type")
+	}
 }
 
 func (p *parser) isSample() bool {

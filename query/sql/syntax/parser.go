@@ -59,6 +59,8 @@ type parser struct {
 	evident  bool
 	locks    bool
 	inExists bool     // the next SELECT is that of EXISTS
+	atTop    bool     // the next WITH is that of the whole statement, and may write
+	inserted int      // the tokens in the VALUES of all INSERTs
 	mayBeCQL bool     // the statement may be a faulty one of CQL, whatever words it has
 	stops    []string // words that are no aliases without AS in this statement
 }
@@ -92,9 +94,10 @@ func Parse(source string) (s *Statement, err *Error) {
 	case isCreateView(*p), p.is("drop", "view"):
 		s.View = p.view()
 	}
+	p.atTop = s.View == nil && s.Into == nil
 	switch {
 	case s.Copy != nil, s.View != nil && s.View.Drop:
-	case s.View == nil && s.Into == nil && IsWrite(source[p.token.at:]):
+	case p.atTop && hasWriteVerb(source[p.token.at:]):
 		s.Write = p.write()
 	default:
 		s.Query = p.query()

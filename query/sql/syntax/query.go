@@ -14,8 +14,10 @@ func (p *parser) query() *Query {
 
 // with reads a WITH clause, if one comes.
 func (p *parser) with() (definitions []*From, recursive bool) {
+	top := p.atTop
+	p.atTop = false
 	if recursive = p.accept("with", "recursive"); recursive || p.accept("with") {
-		definitions = list(p, p.definition)
+		definitions = list(p, func() *From { return p.definition(top) })
 	}
 	return definitions, recursive
 }
@@ -75,7 +77,8 @@ func (p *parser) fetch(q *Query) {
 	}
 }
 
-func (p *parser) definition() *From {
+// definition reads a table of WITH. Only the WITH at the top of a statement may write.
+func (p *parser) definition(top bool) *From {
 	p.deeper() // it may read the one before
 	f := &From{At: p.token.at}
 	if f.Alias = p.name(); p.is("(") {
@@ -84,7 +87,18 @@ func (p *parser) definition() *From {
 	if p.expect("as"); !p.accept("not", "materialized") { // either way, the rows are the same
 		p.accept("materialized")
 	}
-	f.Query = p.subquery()
+	if !p.is("(") || !hasWriteVerb(p.source[p.token.end:]) {
+		f.Query = p.subquery()
+		return f
+	}
+	if p.next(); !top {
+		p.unsupported("a WITH clause that contains INSERT, UPDATE or DELETE must be at the top level of a SELECT, " +
+			"INSERT, UPDATE or DELETE statement")
+	}
+	stops := p.stops
+	f.Write = p.write()
+	p.stops, p.mayBeCQL, p.evident = stops, false, true
+	p.expect(")")
 	return f
 }
 

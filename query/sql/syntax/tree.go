@@ -76,6 +76,7 @@ type From struct {
 	Database       string
 	Keyspace, Name string // Keyspace is a schema as the session calls it
 	Query          *Query
+	Write          *Write      // of a definition of WITH, in place of Query
 	Lateral        bool        // Query may refer to the tables before it
 	Calls          []*Expr     // of functions, whose rows are put side by side
 	Ordinality     bool        // those rows are numbered
@@ -83,6 +84,7 @@ type From struct {
 	Time           *SystemTime // FOR SYSTEM_TIME
 	Alias          string
 	Columns        []string
+	Types          []*Expr // of a column definition list: a cast of NULL for each of Columns
 
 	Join        string // inner, left, right, full, semi, anti
 	Left, Right *From

@@ -54,6 +54,8 @@ type SetClause struct {
 	At     int
 	Column string
 	Value  *Expr
+	// Place counts from 1 the Width columns of (a, b) = (SELECT …), which all have that subquery as their Value.
+	Place, Width int
 }
 
 // IsDefault reports whether an expression is the keyword DEFAULT.
@@ -61,8 +63,32 @@ func IsDefault(source string, e *Expr) bool {
 	return e.Kind == Name && slices.Equal(e.Path, []string{"default"}) && source[e.At] != '"'
 }
 
-// IsWrite reports whether a statement is an INSERT, UPDATE or DELETE, with or without WITH.
+// IsWrite reports whether a statement is an INSERT, UPDATE or DELETE, or has one inside WITH.
 func IsWrite(source string) bool {
+	if hasWriteVerb(source) {
+		return true
+	}
+	t := scan(source, 0)
+	if !t.isWord("with") {
+		return false
+	}
+	for depth, before := 0, t; t.kind != end && t.kind != unclosed; before, t = t, scan(source, t.end) {
+		switch {
+		case depth == 0 && t.isWord("select"):
+			return false
+		case t.isSymbol(")"):
+			depth--
+		case t.isSymbol("("):
+			if depth++; depth == 1 && before.isWord("as", "materialized") && hasWriteVerb(source[t.end:]) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// hasWriteVerb reports whether a text begins with INSERT, UPDATE or DELETE, with or without WITH.
+func hasWriteVerb(source string) bool {
 	isVerb := func(t token) bool {
 		return t.kind == word && (t.text == "insert" || t.text == "update" || t.text == "delete")
 	}
@@ -88,7 +114,14 @@ func IsWrite(source string) bool {
 // NeedsSQLSession reports whether only a session that chose SQL may run the statement. Cassandra refuses these
 // statements, and its applications rely on that: a DELETE that lacks a key must not delete anything.
 func (s *Statement) NeedsSQLSession() bool {
-	return s.Copy != nil || s.Write != nil && s.Write.Query == nil
+	return s.Copy != nil || s.Write != nil && s.Write.Query == nil || s.WritesInWith()
+}
+
+// WritesInWith reports whether the statement's WITH has an INSERT, UPDATE or DELETE.
+func (s *Statement) WritesInWith() bool {
+	writes := func(f *From) bool { return f.Write != nil }
+	return s.Query != nil && slices.ContainsFunc(s.Query.With, writes) ||
+		s.Write != nil && slices.ContainsFunc(s.Write.With, writes)
 }
 
 func (p *parser) write() *Write {
@@ -166,11 +199,11 @@ func (p *parser) insert(w *Write) {
 }
 
 func (p *parser) insertedRows() [][]*Expr {
-	before, total := p.tokens, 0
+	before := p.tokens
 	return list(p, func() []*Expr {
 		row := enclosed(p, p.expr)
-		total, p.tokens = total+p.tokens-before, before
-		if total > MaxValuesTokens {
+		p.inserted, p.tokens = p.inserted+p.tokens-before, before
+		if p.inserted > MaxValuesTokens {
 			p.failf("the VALUES of an INSERT may have at most %d tokens; split the statement, or use COPY", MaxValuesTokens)
 		}
 		return row
@@ -197,7 +230,7 @@ func (p *parser) conflict(w *Write) {
 
 func (p *parser) assignments() []SetClause { return slices.Concat(list(p, p.assignment)...) }
 
-// assignment reads a = 1, or (a, b) = (1, 2).
+// assignment reads a = 1, (a, b) = (1, 2), or (a, b) = (SELECT …).
 func (p *parser) assignment() (all []SetClause) {
 	at := p.token.at
 	if !p.is("(") {
@@ -206,11 +239,17 @@ func (p *parser) assignment() (all []SetClause) {
 			p.failf("SET requires a whole column, without the name of its table")
 		}
 		p.expect("=")
-		return []SetClause{{at, column, p.expr()}}
+		return []SetClause{{At: at, Column: column, Value: p.expr()}}
 	}
 	columns := p.names()
 	if p.expect("="); p.isSubquery() {
-		p.unsupported("SET (…) = (SELECT …) is not supported; use UPDATE … FROM, or a subquery for each column")
+		row := &Expr{Kind: Subquery, At: p.token.at, Text: "value"}
+		row.Query = p.subquery()
+		row.End = p.last
+		for i, column := range columns {
+			all = append(all, SetClause{At: at, Column: column, Value: row, Place: i + 1, Width: len(columns)})
+		}
+		return all
 	}
 	p.accept("row")
 	values := enclosed(p, p.expr)
@@ -218,7 +257,7 @@ func (p *parser) assignment() (all []SetClause) {
 		p.failf("number of columns does not match number of values")
 	}
 	for i, column := range columns {
-		all = append(all, SetClause{at, column, values[i]})
+		all = append(all, SetClause{At: at, Column: column, Value: values[i]})
 	}
 	return all
 }
