@@ -116,6 +116,17 @@ func fitType(backup, live *types.Type, lasting bool) error {
 	return fmt.Errorf("type %s.%s is (%s) in the cluster and (%s) in the backup", live.Keyspace, live.Name, fieldsOf(live), fieldsOf(backup))
 }
 
+// holdsValuesOf reports whether all values of a backup's column are valid for the cluster's.
+func holdsValuesOf(live, backup *types.Type) bool {
+	if live.String() != backup.String() {
+		return false
+	}
+	if live.Kind == types.List {
+		return holdsValuesOf(live.Elems[0], backup.Elems[0])
+	}
+	return (live.IsInterval() || !backup.IsInterval()) && (backup.IsJSONText() || !live.IsJSONText())
+}
+
 func fieldsOf(t *types.Type) string {
 	var list []string
 	for i, name := range t.Fields {
@@ -139,7 +150,7 @@ func fitColumns(from, to *schema.Table) (columns []*schema.Column, err error) {
 	}
 	for _, c := range from.Columns {
 		other := counterpart(c, from, to)
-		if other == nil || other.Type.String() != c.Type.String() {
+		if other == nil || !holdsValuesOf(other.Type, c.Type) {
 			return nil, fmt.Errorf("%s.%s lacks the backup's column %s", to.Keyspace, to.Name, definition(c))
 		}
 		// The bytes of a partition key decide its token, and they have an entry for each field, even a null one.
@@ -175,6 +186,9 @@ func keyOf(t *schema.Table) string {
 
 func definition(c *schema.Column) string {
 	text := fmt.Sprintf("%s %s (%s)", types.QuoteName(c.Name), c.Type, c.Kind)
+	if c.Type.HasExact() {
+		text += " SQL TYPE " + types.QuoteString(c.SQLType)
+	}
 	if c.Desc {
 		text += " DESC"
 	}

@@ -105,7 +105,7 @@ func (c *conversion) appendCollection(dst []byte, to, from *types.Type, v []byte
 	start := len(dst)
 	dst = types.AppendCount(dst, types.Count(v))
 	for it := from.Elements(v); it.Next(); {
-		if it.Value() == nil {
+		if it.Value() == nil && !to.AllowsNulls() {
 			return nil, errNullElement
 		}
 		if dst, err = c.appendElement(dst, to.Elems[it.Index()%len(to.Elems)], it.Type(), it.Value()); err != nil {

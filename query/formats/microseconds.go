@@ -15,8 +15,8 @@ var Microseconds = &types.Type{Kind: types.Timestamp, Name: "microseconds"}
 
 // The types of a database's array of timestamps, in files and as it is stored.
 var (
-	microsecondsList = types.NewList(Microseconds, true)
-	storedMicrosList = types.NewList(types.MicrosType, true)
+	microsecondsList = types.NewStoredArray(Microseconds)
+	storedMicrosList = types.NewStoredArray(types.MicrosType)
 )
 
 // FileType returns the type with which files hold a column, given its type in CQL and its declared SQL type.
@@ -79,6 +79,10 @@ func appendMicrosecondsList(dst, v []byte, quote byte) []byte {
 	for it := microsecondsList.Elements(v); it.Next(); {
 		if it.Index() > 0 {
 			dst = append(dst, ", "...)
+		}
+		if it.Value() == nil {
+			dst = append(dst, "null"...)
+			continue
 		}
 		dst = append(AppendField(append(dst, quote), Microseconds, it.Value()), quote)
 	}

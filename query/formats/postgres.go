@@ -34,7 +34,7 @@ func parsePrinted(t *types.Type, text string) ([]byte, error) {
 	case t.Kind == types.Blob && strings.HasPrefix(text, `\x`):
 		return t.ParseText("0" + text[1:])
 	case t.Kind == types.Duration && postgresInterval.MatchString(text):
-		return parseInterval(text)
+		return parseInterval(t, text)
 	case t.Kind == types.Date && postgresMoment.MatchString(text) && !strings.Contains(text, ":"):
 		days, err := datetime.ParseDate(text, datetime.Session{Zone: time.UTC})
 		return types.AppendUint32(nil, uint32(days+types.DateCenter)), err
@@ -65,6 +65,8 @@ func parseElements(t *types.Type, each func(visit func(text string, null bool) e
 	err := each(func(text string, null bool) error {
 		v, err := element.Parse(text, true)
 		switch {
+		case null && t.AllowsNulls():
+			v, err = nil, nil
 		case null || err == nil && v == nil:
 			return errNullElement
 		case len(list) > MaxRowBytes:
@@ -94,7 +96,7 @@ func roundedInArray(t *types.Type, text string) (rounded bool) {
 	return err == nil && rounded
 }
 
-func parseInterval(text string) ([]byte, error) {
+func parseInterval(t *types.Type, text string) ([]byte, error) {
 	n, err := datetime.ParseInterval(text, datetime.Fields{})
 	if err != nil {
 		return nil, err
@@ -104,5 +106,5 @@ func parseInterval(text string) ([]byte, error) {
 	}
 	d := types.DurationValue{Months: int32(n.Months), Days: int32(n.Days), Nanos: 1000 * n.Micros}
 	v := types.AppendDuration(nil, d)
-	return v, types.DurationType.Validate(v)
+	return v, t.Validate(v)
 }

@@ -64,6 +64,9 @@ var endOfJSONString = regexp.MustCompile(`"\s*[,\]}]`)
 // hasJSONStrings reports whether a nested value may be JSON with strings. Read as CQL's text, they would keep their
 // double quotes. Only the name of a field has such quotes in CQL too.
 func hasJSONStrings(t *types.Type, text string) bool {
+	if t.Kind == types.List && t.Elems[0].IsJSONText() { // in CQL's text, its elements have single quotes
+		return true
+	}
 	return len(t.Elems) > 0 && strings.IndexByte(text, '"') > 0 &&
 		(t.Kind == types.Map || endOfJSONString.MatchString(text))
 }
@@ -74,14 +77,14 @@ func (r *Reading) FromJSON(raw []byte) ([]byte, error) {
 	if err == nil || r.Type.Kind != types.List {
 		return v, err
 	}
-	texts := types.NewList(types.VarcharType, true)
+	texts := types.NewArray(types.VarcharType)
 	list, notTexts := texts.FromJSON(raw)
 	if notTexts != nil {
 		return nil, err
 	}
 	return parseElements(r.Type, func(visit func(string, bool) error) (err error) {
 		for it := texts.Elements(list); err == nil && it.Next(); {
-			err = visit(string(it.Value()), false)
+			err = visit(string(it.Value()), it.Value() == nil)
 		}
 		return err
 	})

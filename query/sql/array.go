@@ -185,7 +185,7 @@ func (k *block) subscript(e *syntax.Expr) *eval.Expr {
 			at = k.convert(at, bigint)
 		}
 		return k.function("[]", x, at)
-	case x.Type.Kind == types.JSON:
+	case x.Type.Kind == types.JSON, x.Type.IsJSONText():
 		return k.function("#>", x, k.function("ARRAY", k.convert(k.expr(e.Args[1]), text)))
 	case x.Type.Kind == types.Map && !k.isStoredElement(e):
 		return eval.ValueOfKey(x, k.as(e.Args[1], x.Type.Elems[0]))

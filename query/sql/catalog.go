@@ -42,6 +42,9 @@ func PostgresTypeOf(t *types.Type) *PostgresType {
 	if eval.IsRecord(t) {
 		return &PostgresType{OID: 2249, Name: "record", Long: "record", Of: []*types.Type{t}}
 	}
+	if t.IsAddress() {
+		return &PostgresType{OID: 869, Name: "inet", Long: "inet", Of: []*types.Type{t}}
+	}
 	if array := postgresArrayOf(t); array != nil {
 		return array
 	}

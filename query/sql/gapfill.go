@@ -3,7 +3,6 @@ package sql
 import (
 	"slices"
 	"strings"
-	"time"
 	"unicode"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -64,7 +63,7 @@ func (k *block) isZone(e *eval.Expr) bool {
 		return false
 	}
 	name := e.Value.S[0]
-	isTime := !eval.Fails(func() { eval.ParseTime(eval.Timestamptz, name, time.UTC, time.Time{}) })
+	isTime := !eval.Fails(func() { eval.Parse(eval.Timestamptz, name) })
 	return !isTime && strings.IndexFunc(name, unicode.IsLetter) == 0
 }
 

@@ -142,14 +142,15 @@ func (b *binder) jsonOperator(name string, args []*eval.Expr) *eval.Expr {
 // overNested binds a name that other types use too if its arguments are JSON or arrays, and otherwise returns nil.
 func (b *binder) overNested(name string, args []*eval.Expr) *eval.Expr {
 	isTree := func(e *eval.Expr) bool { return e.Type.Kind == types.JSON }
+	isStored := func(e *eval.Expr) bool { return isTree(e) || e.Type.IsJSONText() }
 	switch rest, isText := strings.CutPrefix(name, "json_"); {
 	case len(args) == 1 && isText && isTree(args[0]) && eval.Overloads(name) != nil:
 		return b.function("jsonb_"+rest, args...)
 	case len(args) != 2:
-	case name == "-" && isTree(args[0]), (name == "@>" || name == "<@") && slices.ContainsFunc(args, isTree):
+	case name == "-" && isStored(args[0]), (name == "@>" || name == "<@") && slices.ContainsFunc(args, isStored):
 		return b.jsonOperator(name, args)
 	case name != "||":
-	case slices.ContainsFunc(args, isTree) && b.fits(args[0], eval.JSONB) && b.fits(args[1], eval.JSONB):
+	case slices.ContainsFunc(args, isStored) && b.fits(args[0], eval.JSONB) && b.fits(args[1], eval.JSONB):
 		return b.jsonOperator(name, args)
 	default:
 		return b.concatArrays(args)

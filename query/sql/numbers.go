@@ -75,6 +75,7 @@ func (k *block) scalarCast(e *syntax.Expr, args []*eval.Expr) *eval.Expr {
 	case (name == "character" || name == "char") && !modified:
 		return eval.Padded(k.convert(x, text), 1)
 	case !modified:
+		return valueCast(k.binder, x, name)
 	case name == "character" || name == "char" || name == "bpchar":
 		return eval.Padded(k.convert(x, text), modifier(1, 1, maxCharacters))
 	case name == "varchar" || name == "text":
@@ -113,6 +114,9 @@ func (b *binder) comparable(args ...*eval.Expr) []*eval.Expr {
 	isTimeuuid := func(e *eval.Expr) bool { return e.Type.Kind == types.Timeuuid }
 	b.typeParameters(args, false)
 	t := b.common(args...)
+	if t.IsJSONText() { // PostgreSQL has no such comparison
+		t = eval.JSONB
+	}
 	wide := t
 	if t.Equal(eval.Bpchar) {
 		wide = text

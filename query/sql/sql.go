@@ -38,6 +38,7 @@ type Statement struct {
 	Joins            []*Join
 	Shuffles         []*Shuffle
 	Hints            []*types.Type
+	Cautions         Cautions
 	Explain, Analyze bool
 	JSON             bool     // EXPLAIN (FORMAT JSON)
 	Locks            bool     // it has FOR UPDATE or FOR SHARE

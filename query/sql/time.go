@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/dialect"
@@ -46,7 +45,7 @@ func init() {
 
 // ColumnType returns the type that a column has in SQL.
 func ColumnType(c *schema.Column) *types.Type {
-	if c.Type.HasMicros() {
+	if c.Type.HasMicros() || c.Type.HasExact() {
 		return TypeInSQL(c.Type)
 	}
 	isList := c.Type.Kind == types.List && c.Type.Elems[0].Kind == types.Timestamp
@@ -57,15 +56,18 @@ func ColumnType(c *schema.Column) *types.Type {
 		return c.Type
 	}
 	if isList {
-		return types.NewList(eval.WallColumn, c.Type.Frozen)
+		return c.Type.WithElement(eval.WallColumn)
 	}
 	return eval.WallColumn
 }
 
-// TypeInSQL returns a type with SQL's timestamps in place of a database's stored ones. Their values have the same bytes.
+// TypeInSQL returns a type with SQL's timestamps and json in place of a database's stored ones. Their values have
+// the same bytes.
 func TypeInSQL(t *types.Type) *types.Type {
 	switch {
-	case !t.HasMicros():
+	case t.IsJSONText():
+		return eval.JSONColumn
+	case !t.HasMicros() && !slices.ContainsFunc(t.Elems, (*types.Type).IsJSONText):
 		return t
 	case t.IsWallMicros():
 		return wallClock
@@ -94,7 +96,7 @@ func ShownColumns(p *plan.Plan, columns []plan.ColumnSpec) []plan.ColumnSpec {
 
 // TypeOf returns the type in SQL of a column of a CQL result from the scan's table.
 func (s *Scan) TypeOf(result plan.ColumnSpec) *types.Type {
-	if c, ok := s.Table.Column(result.Name); ok && c.Type.Equal(result.Type) {
+	if c, ok := s.Table.Column(result.Name); ok && c.Type.Equal(result.Type) && !c.Type.HasExact() {
 		return ColumnType(c)
 	}
 	return TypeInSQL(result.Type)
@@ -166,7 +168,7 @@ func (b *binder) timeLiteral(e *eval.Expr, t *types.Type) *eval.Expr {
 		}
 		return eval.Cast(constant(eval.Texts, s), t)
 	}
-	v := eval.ParseTime(t, s, b.zone(), time.Time{})
+	v := inputOf(b).Parse(t, s)
 	if l := b.literals[e]; l != nil {
 		l.Type, l.Relative = t, datetime.IsRelative(s)
 	}
@@ -301,6 +303,9 @@ func (b *binder) compareTimes(op string, args []*eval.Expr) *eval.Expr {
 	floors, ceilings := []*eval.Expr{column}, []*eval.Expr{column}
 	for i := 1; i < len(args); i++ {
 		args[i] = b.convert(args[i], fine)
+		if (op == "=" || op == "IN") && column.Type.Kind == types.Timestamp {
+			b.Cautions.noteEquality(args[i])
+		}
 		floor, ceiling := eval.Bracket(args[i], column.Type)
 		if e := args[i]; e.Op == eval.OpValue && column.Type.Kind == types.Timestamp && e.Value.I[0]%1000 == 0 {
 			floor = eval.Constant(column.Type, e.Value.Stored().Value(0))

@@ -81,7 +81,7 @@ func (b *binder) convert(e *eval.Expr, t *types.Type) *eval.Expr {
 			size = types.ParseBytes(t, e.Value.S[0])
 		}
 		b.charge(size)
-		converted := constant(t, e.Value.S[0])
+		converted := &eval.Expr{Op: eval.OpValue, Type: t, Value: inputOf(b).Parse(t, e.Value.S[0])}
 		b.labels.noteConverted(e, converted)
 		return converted
 	}
@@ -103,6 +103,7 @@ func (b *binder) common(list ...*eval.Expr) (t *types.Type) {
 	for _, e := range list {
 		switch {
 		case b.loose[e]:
+		case t != nil && t.HasExact() && t.Equal(e.Type): // it holds the values of both
 		case t == nil || eval.Widens(t, e.Type):
 			t = e.Type
 		case eval.Widens(e.Type, t):

@@ -88,6 +88,8 @@ func (d ddlEngine) Timestamp() int64 { return d.engine.Executor().Cluster().Time
 
 func (d ddlEngine) HasTransactions() bool { return d.engine.Executor().HasTransactions() }
 
+func (d ddlEngine) HasExactTypes() bool { return d.engine.Executor().HasExactTypes() }
+
 func (d ddlEngine) HasCheckNames() bool { return d.engine.Executor().HasCheckNames() }
 
 func (d ddlEngine) HasCompanions() bool { return d.engine.Executor().HasCompanions() }

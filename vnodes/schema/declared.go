@@ -25,7 +25,7 @@ const SQLSchemaOption = "sql_schema"
 
 // Declaration is what SQL declares about a column beside its stored type and its rules. Its field names are stored.
 type Declaration struct {
-	SQLType string // as PostgreSQL's format_type prints it; "" if the stored type says it all
+	SQLType string // as PostgreSQL's format_type prints it, perhaps after types.ExactPrefix; "" if the stored type says it all
 	Default string // a CQL term that an INSERT evaluates if it omits the column; "" if there is none
 	Comment string
 	Hidden  bool // the generated key of a table that was declared without one
@@ -43,6 +43,7 @@ func (d *Declaration) TypeName() (name string, modifiers []int, array bool) {
 	if name, array = strings.CutSuffix(d.SQLType, "[]"); d.IsEnum() {
 		return "text", nil, array
 	}
+	name = strings.TrimPrefix(name, types.ExactPrefix)
 	before, rest, found := strings.Cut(name, "(")
 	if !found {
 		return name, nil, array
@@ -56,6 +57,14 @@ func (d *Declaration) TypeName() (name string, modifiers []int, array bool) {
 		modifiers = append(modifiers, n)
 	}
 	return before + after, modifiers, array
+}
+
+// declaredType returns the variant of the column's type. An array in the primary key can't have null elements.
+func (c *Column) declaredType() *types.Type {
+	if c.Kind < Static {
+		return c.Type.DeclaredAs(strings.TrimSuffix(c.SQLType, "[]"))
+	}
+	return c.Type.DeclaredAs(c.SQLType)
 }
 
 // Declared returns the columns in the order in which they were declared, without a hidden key. A table that was

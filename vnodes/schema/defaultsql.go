@@ -58,17 +58,17 @@ func (c *Column) DefaultSQL() string {
 // sqlLiteral returns a CQL literal in PostgreSQL's notation, without a cast. Any other term stays as it is.
 func sqlLiteral(t *types.Type, term string) string {
 	switch {
-	case strings.HasPrefix(term, "'") || strings.Contains(term, "("):
+	case strings.HasPrefix(term, "'") && !t.IsInterval() || strings.Contains(term, "("):
 	case strings.HasPrefix(term, "0x"):
 		return `'\x` + term[2:] + "'"
 	case t.Kind == types.UUID, term == "NaN", strings.HasSuffix(term, "Infinity"):
 		return types.QuoteString(term)
 	case t.Kind == types.Duration:
-		value, err := t.ParseText(term)
+		value, err := t.ParseText(strings.Trim(term, "'"))
 		if err != nil {
 			break
 		}
-		if d, err := types.DecodeDuration(value); err == nil {
+		if d, err := types.DecodeInterval(value); err == nil {
 			return fmt.Sprintf("'%d mons %d days %f secs'", d.Months, d.Days, float64(d.Nanos)/1e9)
 		}
 	}

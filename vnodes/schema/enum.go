@@ -92,7 +92,9 @@ func (e *Enum) fitter(t *types.Type) func(value []byte) ([]byte, error) {
 			return value, e.Check(string(value))
 		}
 		for elements := t.Elements(value); err == nil && elements.Next(); {
-			err = e.Check(string(elements.Value()))
+			if label := elements.Value(); label != nil {
+				err = e.Check(string(label))
+			}
 		}
 		return value, err
 	}

@@ -76,7 +76,12 @@ func fit(t *types.Type, modifiers []int, padded bool, value []byte) ([]byte, err
 			return types.AppendInt64(nil, roundToDigits(ms, 3-modifiers[0])), nil
 		}
 	case t.IsMicros():
-		if us := types.Int64(value); us != math.MaxInt64 && us != math.MinInt64 {
+		const year2000 = 946684800e6 // PostgreSQL rounds half away from it
+		switch us := types.Int64(value); {
+		case types.IsInfinite(us):
+		case us < year2000:
+			return types.AppendInt64(nil, -roundToDigits(-us, 6-modifiers[0])), nil
+		default:
 			return types.AppendInt64(nil, roundToDigits(us, 6-modifiers[0])), nil
 		}
 	case t.Kind == types.Time:

@@ -255,7 +255,7 @@ func (t *Table) Index() *Table {
 	t.hidden = HiddenOf(t.Columns)
 	t.spellings = slices.ContainsFunc(t.Clustering, func(c *Column) bool { return hasSpellings(c.Type) })
 	for _, c := range t.Columns {
-		if typed := c.Type.DeclaredAs(c.SQLType); typed != c.Type { // only in a new column, which no other table shares
+		if typed := c.declaredType(); typed != c.Type { // only in a new column, which no other table shares
 			c.Type = typed
 		}
 		t.byName[c.Name] = c

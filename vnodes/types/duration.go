@@ -8,7 +8,7 @@ import (
 )
 
 // DurationValue is a CQL duration. Months, days and nanoseconds are kept apart, since neither months nor days have a fixed length; none
-// has another sign than the others.
+// has another sign than the others, except in IntervalType.
 type DurationValue struct {
 	Months, Days int32
 	Nanos        int64
@@ -22,7 +22,16 @@ func AppendDuration(dst []byte, d DurationValue) []byte {
 }
 
 // DecodeDuration reads a duration's bytes, all of them.
-func DecodeDuration(b []byte) (d DurationValue, err error) {
+func DecodeDuration(b []byte) (DurationValue, error) {
+	d, err := DecodeInterval(b)
+	if err != nil {
+		return d, err
+	}
+	return d, d.checkSigns()
+}
+
+// DecodeInterval is DecodeDuration for fields of any signs.
+func DecodeInterval(b []byte) (d DurationValue, err error) {
 	months, n := Vint(b)
 	days, m := Vint(b[n:])
 	nanos, o := Vint(b[n+m:])
@@ -34,12 +43,15 @@ func DecodeDuration(b []byte) (d DurationValue, err error) {
 	case months != int64(int32(months)) || days != int64(int32(days)):
 		return d, fmt.Errorf("%w for duration: months and days must fit in 32 bits, got %d and %d", ErrValue, months, days)
 	}
-	d = DurationValue{int32(months), int32(days), nanos}
+	return DurationValue{int32(months), int32(days), nanos}, nil
+}
+
+func (d DurationValue) checkSigns() error {
 	if !d.oneSign() {
-		return d, fmt.Errorf("%w for duration: months, days and nanoseconds must have the same "+
-			"sign, got %d, %d, %d", ErrValue, months, days, nanos)
+		return fmt.Errorf("%w for duration: months, days and nanoseconds must have the same "+
+			"sign, got %d, %d, %d", ErrValue, d.Months, d.Days, d.Nanos)
 	}
-	return d, nil
+	return nil
 }
 
 func (d DurationValue) oneSign() bool {
@@ -56,13 +68,15 @@ var durationUnits = [...]struct {
 	{"h", 2, 3600e9}, {"m", 2, 60e9}, {"s", 2, 1e9}, {"ms", 2, 1e6}, {"us", 2, 1e3}, {"ns", 2, 1},
 }
 
-// AppendText appends the duration as a literal: 1y2mo3d4h5m6s7ms8us9ns; the zero duration is 0s.
+// AppendText appends the duration as a literal: 1y2mo3d4h5m6s7ms8us9ns; the zero duration is 0s. If the fields differ
+// in sign, each unit has its own: -1d +23h +59m.
 func (d DurationValue) AppendText(dst []byte) []byte {
 	left := [3]uint64{magnitude(int64(d.Months)), magnitude(int64(d.Days)), magnitude(d.Nanos)}
 	if left == [3]uint64{} {
 		return append(dst, "0s"...)
 	}
-	if d.Months < 0 || d.Days < 0 || d.Nanos < 0 {
+	start, negative := len(dst), [3]bool{d.Months < 0, d.Days < 0, d.Nanos < 0}
+	if d.oneSign() && negative != [3]bool{} {
 		dst = append(dst, '-')
 	}
 	for _, u := range durationUnits {
@@ -71,10 +85,44 @@ func (d DurationValue) AppendText(dst []byte) []byte {
 		}
 		if n := left[u.part] / u.size; n > 0 {
 			left[u.part] %= u.size
+			if !d.oneSign() {
+				dst = appendSign(dst, len(dst) > start, negative[u.part])
+			}
 			dst = append(strconv.AppendUint(dst, n, 10), u.name...)
 		}
 	}
 	return dst
+}
+
+func appendSign(dst []byte, spaced, negative bool) []byte {
+	if spaced {
+		dst = append(dst, ' ')
+	}
+	if negative {
+		return append(dst, '-')
+	}
+	return append(dst, '+')
+}
+
+// parseInterval is ParseDuration, and also reads what AppendText writes for fields that differ in sign.
+func parseInterval(s string) (DurationValue, error) {
+	var up, down strings.Builder
+	for unit := range strings.SplitSeq(s, " ") {
+		switch {
+		case strings.HasPrefix(unit, "+"):
+			up.WriteString(unit[1:])
+		case strings.HasPrefix(unit, "-"):
+			down.WriteString(unit[1:])
+		default:
+			return ParseDuration(s)
+		}
+	}
+	plus, badPlus := ParseDuration(up.String())
+	minus, badMinus := ParseDuration("-" + down.String())
+	if badPlus != nil || badMinus != nil || up.String()[0] == '-' {
+		return ParseDuration(s)
+	}
+	return DurationValue{plus.Months + minus.Months, plus.Days + minus.Days, plus.Nanos + minus.Nanos}, nil
 }
 
 func magnitude(v int64) uint64 {

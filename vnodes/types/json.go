@@ -33,6 +33,8 @@ func (t *Type) appendJSON(dst, value []byte, style jsonStyle) []byte {
 	switch {
 	case value == nil:
 		return append(dst, "null"...)
+	case t.IsJSONText() && json.Valid(value):
+		return appendOnOneLine(dst, value)
 	case t.IsText():
 		return AppendJSONString(dst, value)
 	case s == nil && t.Kind != Custom:
@@ -193,8 +195,8 @@ func (t *Type) fromJSON(raw []byte) ([]byte, error) {
 	if raw[0] == 'n' {
 		return nil, nil
 	}
-	if t.Kind == JSON {
-		return parseDocument(string(raw))
+	if t.Kind == JSON || t.IsJSONText() {
+		return t.parseScalar(string(raw))
 	}
 	if t.Kind.scalar() == nil && t.Kind != Custom {
 		return t.nestedFromJSON(raw)

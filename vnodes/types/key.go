@@ -13,6 +13,7 @@ import (
 //	null      | 08 |                                                     inside tuples and user types only
 //	empty     | 10 |                                                     of every type, text and blob included
 //	value     | 20 | body |
+//	null      | 30 |                                                     inside lists: SQL orders it last
 //
 //	body of
 //	  boolean                      | 00 or 01 |
@@ -34,9 +35,10 @@ import (
 // The length of a varint is 80 + n for non-negative ones of n bytes, FF and n (4 bytes) where n is over 7D; negative: inverted.
 // Descending: all bits inverted. No encoding is a prefix of another, which is what makes inverting reverse the order.
 const (
-	keyNull  = 0x08
-	keyEmpty = 0x10
-	keyValue = 0x20
+	keyNull     = 0x08
+	keyEmpty    = 0x10
+	keyValue    = 0x20
+	keyNullLast = 0x30
 
 	keyEnd         = 0x01 // of elements; under every marker
 	keyEscape      = 0x00 // begins both of the following in bytes
@@ -193,6 +195,11 @@ func (t *Type) appendNestedKey(dst, b []byte) ([]byte, error) {
 	it := t.Elements(b)
 	end := len(dst) // after the last field that is not null
 	for it.Next() {
+		if it.Value() == nil && t.Kind == List {
+			dst = append(dst, keyNullLast)
+			end = len(dst)
+			continue
+		}
 		if it.Value() == nil && t.Kind != Tuple && t.Kind != UDT {
 			return dst, t.valueError("element %d is null, which only tuples and user types may contain", it.Index())
 		}
@@ -540,7 +547,9 @@ func (r *keyReader) collection(dst []byte, t *Type) ([]byte, error) {
 			binary.BigEndian.PutUint32(dst[count:], uint32(n))
 			return dst, nil
 		}
-		if dst, err = r.element(dst, t.elem(n)); err != nil {
+		if t.AllowsNulls() && r.rest[0]^r.mask == keyNullLast {
+			dst, r.rest = AppendElement(dst, nil), r.rest[1:]
+		} else if dst, err = r.element(dst, t.elem(n)); err != nil {
 			return dst, err
 		}
 	}

@@ -206,7 +206,7 @@ func (t *Type) assemble(values [][]byte) ([]byte, error) {
 	case t.Kind == Tuple && len(values) > len(t.Elems):
 		return nil, t.valueError("it has %d fields, but %d values were given", len(t.Elems), len(values))
 	}
-	if t.Kind != Tuple && t.Kind != UDT {
+	if !t.AllowsNulls() {
 		for i, v := range values {
 			if v == nil {
 				return nil, t.valueError("element %d is null, which only tuples and user types may contain", i)

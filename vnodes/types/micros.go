@@ -8,56 +8,29 @@ import (
 	"strings"
 )
 
-// A timestamp column of a database counts microseconds since 1970. CQL has no such type, so the column is a bigint with
-// a unit.
+// A timestamp column of a database counts microseconds since 1970. CQL has no such type, so the column is a variant of
+// bigint.
 //
 // Invariants:
-//  1. The unit is never stored or sent. The type has the name, the bytes and the output of a bigint, and Equal ignores
-//     the unit. DeclaredAs derives it from the column's SQL type.
+//  1. The type has the output of a bigint.
 //  2. ParseText and FromJSON accept a time as well as a number of microseconds.
 //  3. The largest and the smallest value are infinity and -infinity.
 
-// unit says what a bigint counts.
-type unit uint8
-
-const (
-	noUnit unit = iota
-	instantMicros
-	wallMicros
-)
-
 // The types of a database's timestamp columns.
 var (
-	MicrosType     = &Type{Kind: Bigint, unit: instantMicros} // timestamp with time zone
-	WallMicrosType = &Type{Kind: Bigint, unit: wallMicros}    // timestamp without time zone, counted as if in UTC
+	MicrosType     = &Type{Kind: Bigint, variant: instantMicros} // timestamp with time zone
+	WallMicrosType = &Type{Kind: Bigint, variant: wallMicros}    // timestamp without time zone, counted as if in UTC
 )
 
 // IsMicros reports whether t is MicrosType or WallMicrosType.
-func (t *Type) IsMicros() bool { return t.unit != noUnit }
+func (t *Type) IsMicros() bool { return t.variant == instantMicros || t.variant == wallMicros }
 
 // IsWallMicros reports whether t is WallMicrosType.
-func (t *Type) IsWallMicros() bool { return t.unit == wallMicros }
+func (t *Type) IsWallMicros() bool { return t.variant == wallMicros }
 
 // HasMicros reports whether IsMicros holds for t or for a type inside it.
 func (t *Type) HasMicros() bool {
 	return t.IsMicros() || slices.ContainsFunc(t.Elems, (*Type).HasMicros)
-}
-
-// DeclaredAs returns a column's stored type with the unit that its SQL type implies. sqlType is spelled as by
-// PostgreSQL's format_type. The result is t itself if nothing changes.
-func (t *Type) DeclaredAs(sqlType string) *Type {
-	switch {
-	case !strings.HasPrefix(sqlType, "timestamp"):
-	case t.Kind == Bigint && strings.Contains(sqlType, "without"):
-		return WallMicrosType
-	case t.Kind == Bigint:
-		return MicrosType
-	case t.Kind == List:
-		if element := t.Elems[0].DeclaredAs(sqlType); element != t.Elems[0] {
-			return NewList(element, t.Frozen)
-		}
-	}
-	return t
 }
 
 // IsInfinite reports whether a timestamp of either unit is infinity or -infinity.

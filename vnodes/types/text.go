@@ -90,6 +90,8 @@ func (t *Type) appendScalar(dst, b []byte, st style) []byte {
 		return appendTimestampStyled(dst, b, st)
 	case Date:
 		return appendDate(dst, int64(Uint32(b))-DateCenter)
+	case Duration:
+		return appendDurationStyled(dst, b, st)
 	}
 	if t.Validate(b) != nil {
 		return appendBlob(dst, b)
@@ -101,11 +103,19 @@ func (t *Type) appendScalar(dst, b []byte, st style) []byte {
 		return appendDecimal(dst, b)
 	case Time:
 		return appendTime(dst, Int64(b))
-	case Inet:
-		addr, _ := netip.AddrFromSlice(b)
-		return addr.AppendTo(dst)
 	}
-	d, _ := DecodeDuration(b)
+	addr, _ := netip.AddrFromSlice(b)
+	return addr.AppendTo(dst)
+}
+
+func appendDurationStyled(dst, b []byte, st style) []byte {
+	d, err := DecodeInterval(b)
+	switch {
+	case err != nil:
+		return appendBlob(dst, b)
+	case st != plain && !d.oneSign(): // CQL has no bare literal for it
+		return appendQuoted(dst, d.AppendText(nil))
+	}
 	return d.AppendText(dst)
 }
 
@@ -215,7 +225,7 @@ func (t *Type) parseScalar(s string) (b []byte, err error) {
 		}
 		return u[:], t.Validate(u[:])
 	case Inet:
-		return parseInet(s)
+		return t.parseInet(s)
 	case JSON:
 		return parseDocument(s)
 	case Varint:
@@ -277,7 +287,11 @@ func (t *Type) parseTemporal(s string) ([]byte, error) {
 		}
 		return AppendUint32(nil, day), nil
 	case Duration:
-		d, err := ParseDuration(s)
+		parse := ParseDuration
+		if t.IsInterval() {
+			parse = parseInterval
+		}
+		d, err := parse(s)
 		if err != nil {
 			return nil, err
 		}
@@ -295,10 +309,13 @@ func (t *Type) parseTemporal(s string) ([]byte, error) {
 	return AppendInt64(nil, v), nil
 }
 
-func parseInet(s string) ([]byte, error) {
+func (t *Type) parseInet(s string) ([]byte, error) {
 	addr, err := netip.ParseAddr(s)
 	if err != nil || addr.Zone() != "" {
 		return nil, InetType.valueError("%q is not an IPv4 or IPv6 address", clip(s))
+	}
+	if t.IsAddress() {
+		return addr.AsSlice(), nil
 	}
 	return addr.Unmap().AsSlice(), nil // as Java: ::ffff:1.2.3.4 is 1.2.3.4
 }

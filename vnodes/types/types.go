@@ -46,7 +46,7 @@ const (
 type Type struct {
 	Kind     Kind
 	Frozen   bool    // collections and UDTs
-	unit     unit    // bigint: see micros.go
+	variant  variant // see variant.go
 	Elems    []*Type // list, set, vector: 1; map: key, value; tuple: fields; UDT: fields
 	Keyspace string  // UDT
 	Name     string  // UDT: its name; Custom: its class
@@ -176,7 +176,7 @@ func (t *Type) IsMultiCell() bool { return !t.Frozen && (t.IsCollection() || t.K
 // AllowsEmpty says whether the zero-length value is one of the type.
 func (t *Type) AllowsEmpty() bool {
 	if s := t.Kind.scalar(); s != nil {
-		return s.empty
+		return s.empty && !t.IsJSONText()
 	}
 	return t.Kind == Custom || t.Kind == Tuple || t.Kind == UDT
 }

@@ -17,6 +17,11 @@ func (t *Type) Validate(b []byte) error {
 	switch {
 	case s == nil:
 		return t.validateNested(b)
+	case t.IsJSONText():
+		if err := jsontree.CheckText(string(b)); err != nil {
+			return JSONType.valueError("%v", err)
+		}
+		return nil
 	case len(b) == 0 && s.empty:
 		return nil
 	case s.width > 0 && len(b) != s.width:
@@ -62,7 +67,10 @@ func (t *Type) validateScalar(b []byte) error {
 			return t.valueError("its scale is %d, the limit is %d", scale, MaxDecimalScale)
 		}
 	case Duration:
-		_, err := DecodeDuration(b)
+		d, err := DecodeInterval(b)
+		if err == nil && !t.IsInterval() {
+			return d.checkSigns()
+		}
 		return err
 	case JSON:
 		if err := jsontree.Validate(string(b)); err != nil {
@@ -79,7 +87,7 @@ func (t *Type) validateNested(b []byte) error {
 	case len(t.Elems) == 0 && t.Kind != Tuple && t.Kind != UDT:
 		return t.valueError("the type has no element types")
 	}
-	nulls := t.Kind == Tuple || t.Kind == UDT || t.IsArray()
+	nulls := t.AllowsNulls()
 	it := t.Elements(b)
 	for it.Next() {
 		v := it.Value()
@@ -210,6 +218,8 @@ func (t *Type) compareNested(a, b []byte) int {
 	for {
 		moreX, moreY := x.Next(), y.Next()
 		switch {
+		case moreX && moreY && t.Kind == List && (x.Value() == nil) != (y.Value() == nil): // as in SQL, null is last
+			return compareEmpty(y.Value(), x.Value())
 		case moreX && moreY:
 			if c := x.Type().Compare(x.Value(), y.Value()); c != 0 {
 				return c

@@ -13,11 +13,11 @@ import (
 // because most functions of that package call Fail indirectly.
 var safeNames = []string{
 	// These return their errors.
-	"ArrayLiteralElements", "ArrayValue", "CastValue", "CastValueIn", "DecodeRows", "EncodeRecordText", "ParseTimeValue",
+	"ArrayLiteralElements", "ArrayValue", "CastValue", "CastValueIn", "DecodeRows", "EncodeRecordText",
 	"ParseValue", "RecordFields", "StoredRows", "ValueText",
 	// These cannot fail.
 	"BatchRows", "ErrNoCast", "EscapeBytes", "IntervalValue", "IsJSON", "IsRecord", "IsTime", "JoinArray", "NewVector",
-	"Pool", "Texts", "Timestamp", "Timestamptz", "TypeName", "Vector",
+	"Input", "InputOf", "Pool", "Texts", "Timestamp", "Timestamptz", "TypeName", "Vector",
 }
 
 // unsafeNames returns the file's uses of query/sql/eval and query/sql/operators that are not in safeNames.

@@ -111,7 +111,7 @@ func (c *columnCodec) scalar(t *types.Type) codec {
 	switch kind := t.Kind; {
 	case kind == types.Timestamp, t.IsMicros():
 		return c.timestamp(t)
-	case plainTypes[kind] != "":
+	case plainTypes[kind] != "" && !t.IsJSONText():
 		return codec{connectSchema{Type: plainTypes[kind]}, t.AppendClientJSON}
 	case kind == types.Blob, kind == types.Custom:
 		return codec{connectSchema{Type: "bytes"}, appendBase64}
@@ -119,7 +119,7 @@ func (c *columnCodec) scalar(t *types.Type) codec {
 		return codec{logical("string", "io.debezium.data.Uuid"), t.AppendClientJSON}
 	case kind == types.Duration:
 		return codec{logical("string", "io.debezium.time.Interval"), appendInterval}
-	case kind == types.JSON:
+	case kind == types.JSON, t.IsJSONText():
 		return codec{logical("string", "io.debezium.data.Json"), func(dst, v []byte) []byte {
 			return types.AppendJSONString(dst, t.AppendText(nil, v))
 		}}
@@ -200,7 +200,7 @@ func appendBase64(dst, v []byte) []byte {
 }
 
 func appendInterval(dst, v []byte) []byte {
-	d, _ := types.DecodeDuration(v) // stored values are valid
+	d, _ := types.DecodeInterval(v) // stored values are valid
 	clock := time.Duration(d.Nanos)
 	seconds := strings.TrimRight(big.NewRat(int64(clock%time.Minute), 1e9).FloatString(9), "0")
 	return fmt.Appendf(dst, `"P%dY%dM%dDT%dH%dM%sS"`, d.Months/12, d.Months%12, d.Days,

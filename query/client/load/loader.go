@@ -354,9 +354,9 @@ func (l *loader) useTypes(ctx context.Context, conn Conn) error {
 	}
 	of := slices.Clone(l.stmt.types)
 	for i, c := range l.stmt.columns {
-		t := formats.FileType(of[i], declared[c.name])
-		if t == formats.JSONText || l.apart == nil || !l.apart.times { // a file with write times has numbers for timestamps
-			of[i] = t
+		of[i] = of[i].DeclaredAs(declared[c.name])
+		if !of[i].HasMicros() || l.apart == nil || !l.apart.times { // a file with write times has numbers for timestamps
+			of[i] = formats.FileType(of[i], declared[c.name])
 		}
 	}
 	l.sourceTypes = of

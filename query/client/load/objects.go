@@ -218,6 +218,9 @@ func (s *jsonSource) value(marker int, raw json.RawMessage) ([]byte, error) {
 	if r.Type == formats.JSONText && string(raw) != "null" {
 		return formats.ParseDocument(string(raw))
 	}
+	if r.Type.IsJSONText() {
+		return r.FromJSON(raw)
+	}
 	if s.o.Create && r.Type.IsText() && raw[0] != '"' && raw[0] != 'n' {
 		return []byte(formats.OneLine([]byte(textOf(raw)))), nil // the column has values of several kinds, which were made text
 	}

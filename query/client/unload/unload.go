@@ -191,7 +191,7 @@ func (u *unload) table(ctx context.Context) error {
 	var names []string
 	u.fileTypes = map[string]*types.Type{}
 	for i, c := range columns {
-		if c.JSON || c.Type.HasMicros() && !u.o.Times {
+		if c.JSON || c.Type.HasExact() || c.Type.HasMicros() && !u.o.Times {
 			u.fileTypes[c.Name] = formats.FileType(c.Type, c.Declared.SQLType)
 		}
 		name := types.QuoteName(c.Name)
@@ -314,10 +314,19 @@ func (u *unload) read(ctx context.Context, st *session.Statement) error {
 	}
 }
 
+func hasNullDocument(t *types.Type, value []byte) bool {
+	for it := t.Elements(value); t.HasExact() && it.Next(); {
+		if hasNullDocument(it.Type(), it.Value()) {
+			return true
+		}
+	}
+	return (t == formats.JSONText || t.IsJSONText()) && string(bytes.TrimSpace(value)) == "null"
+}
+
 // noteNullDocuments reports the one value that a JSON file can't tell from a missing one.
 func (u *unload) noteNullDocuments(row [][]byte) {
 	for i, v := range row {
-		if u.o.Format == formats.NDJSON && u.written[i].Type == formats.JSONText && string(v) == "null" {
+		if u.o.Format == formats.NDJSON && hasNullDocument(u.written[i].Type, v) {
 			u.nullNote.Do(func() {
 				u.notes = append(u.notes, "The column "+u.written[i].Name+" has a document that is just null, which "+
 					"a JSON file shows as a missing value. CSV and Parquet keep the difference")

@@ -101,6 +101,9 @@ func (c *compiler) computed(e cql.Expr, want *types.Type, name string) (*Expr, e
 
 // assignable reports whether a value of type got may go where want is expected: the bytes are taken as they are.
 func assignable(want, got *types.Type) bool {
+	if holdsJSONText(want) && !holdsJSONText(got) { // nothing would validate it
+		return false
+	}
 	if want.Equal(got) || thawed(want).Equal(thawed(got)) {
 		return true
 	}
@@ -123,6 +126,10 @@ func assignable(want, got *types.Type) bool {
 		return !got.HasJSON() // its stored bytes are not for clients
 	}
 	return false
+}
+
+func holdsJSONText(t *types.Type) bool {
+	return t.IsJSONText() || slices.ContainsFunc(t.Elems, holdsJSONText)
 }
 
 // thawed is the type without frozen, at every depth: the bytes are the same.

@@ -58,6 +58,13 @@ func StoredType(name string) (string, error) {
 				n, base, limit[0], limit[1])
 		}
 	}
+	if strings.HasPrefix(name, types.ExactPrefix) {
+		exact := types.ExactType(base)
+		if exact == nil {
+			return "", nil
+		}
+		t.stored = exact.String()
+	}
 	if array {
 		return "frozen<list<" + t.stored + ">>", nil
 	}

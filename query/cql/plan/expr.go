@@ -143,7 +143,7 @@ func (e *Expr) mayBeNull(i int) bool {
 	case types.Tuple, types.UDT:
 		return true
 	case types.List:
-		return e.HoldsNulls
+		return e.HoldsNulls || e.Type.IsStoredArray()
 	case types.Map:
 		return e.HoldsNulls && i%2 == 1
 	}

@@ -131,6 +131,9 @@ func maskPart(v []byte, begin, end int, pad rune, inner bool) []byte {
 func maskedValue(t *types.Type) []byte {
 	switch t.Kind {
 	case types.Ascii, types.Varchar:
+		if t.IsJSONText() {
+			return []byte(`"****"`)
+		}
 		return []byte("****")
 	case types.JSON:
 		return []byte(jsontree.NewString("****").Document())

@@ -87,7 +87,7 @@ func shiftMicros(value []byte, sign int64, duration []byte) ([]byte, error) {
 
 // acceptsLiteral reports whether a kind of literal may stand for a type.
 func acceptsLiteral(t *types.Type, kind cql.ConstantKind) bool {
-	return slices.Contains(accepts[t.Kind], kind) || t.IsMicros() && kind == cql.String
+	return slices.Contains(accepts[t.Kind], kind) || (t.IsMicros() || t.IsInterval()) && kind == cql.String
 }
 
 // finishMicros completes x, which is the literal e of a database's timestamp. As in SQL, a time without an offset is in

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 func (s *Server) ring(w http.ResponseWriter, r *http.Request) {
@@ -160,7 +161,7 @@ func declaredType(t *schema.Table, c *schema.Column) string {
 	} else if e != nil {
 		return e.Name
 	}
-	return cmp.Or(c.SQLType, sql.PostgresTypeOf(sql.ColumnType(c)).Long)
+	return cmp.Or(strings.TrimPrefix(c.SQLType, types.ExactPrefix), sql.PostgresTypeOf(sql.ColumnType(c)).Long)
 }
 
 func names(columns []*schema.Column) []string {

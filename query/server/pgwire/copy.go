@@ -266,7 +266,7 @@ func (s *copySource) value(i int, field []byte, format int16) ([]byte, error) {
 	if err := s.memory.Charge(types.ParseBytes(t, field)); err != nil {
 		return nil, plan.MemoryError(err)
 	}
-	value, err := decodeIn(bytes.Clone(field), s.oids[i], format, t, s.c.state.Settings().Zone()) // the value may be the field itself, and is kept
+	value, err := decodeIn(bytes.Clone(field), s.oids[i], format, t, s.c.input()) // the value may be the field itself, and is kept
 	if err != nil {
 		return nil, sqlstate.Default(map[int16]string{pgproto3.TextFormat: "22P02", pgproto3.BinaryFormat: "22P03"}[format], err)
 	}

@@ -3,7 +3,6 @@ package pgwire
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -44,7 +43,7 @@ func (c *conn) avoidRounding(ctx context.Context, st *statement, m *pgproto3.Bin
 		if err := c.charge(3 * (types.ParseBytes(to, value) + arrayBytes(value, oid))); err != nil {
 			return err
 		}
-		if !isExact(value, oid, formatOf(m.ParameterFormatCodes, at), to, c.state.Settings().Zone()) {
+		if !isExact(value, oid, formatOf(m.ParameterFormatCodes, at), to, c.input()) {
 			return c.planUnrounded(ctx, st, i)
 		}
 	}
@@ -94,17 +93,17 @@ func mayRound(from, to *types.Type) bool {
 
 // isExact reports whether a parameter keeps its value as the type to. A value that is not valid for its declared type
 // counts as exact: binding it reports the error, if there is one.
-func isExact(b []byte, oid uint32, format int16, to *types.Type, zone *time.Location) bool {
+func isExact(b []byte, oid uint32, format int16, to *types.Type, in eval.Input) bool {
 	from := hintOf(oid)
-	given, err := decodeIn(b, oid, format, from, zone)
+	given, err := decodeIn(b, oid, format, from, in)
 	if err != nil {
 		return true
 	}
-	converted, err := decodeIn(b, oid, format, to, zone)
+	converted, err := decodeIn(b, oid, format, to, in)
 	if err != nil {
 		return false
 	}
-	back, err := eval.CastValueIn(converted, to, from, zone)
+	back, err := eval.CastValueIn(converted, to, from, in.Zone)
 	return err == nil && from.Compare(given, back) == 0
 }
 

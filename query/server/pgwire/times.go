@@ -2,7 +2,6 @@ package pgwire
 
 import (
 	"errors"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -23,7 +22,8 @@ const epochDays = datetime.Epoch2000 / datetime.Day
 // encodeTime encodes a value that is not NULL, of a type for which eval.IsTime holds.
 func encodeTime(v *eval.Vector, i int, format int16, style textStyle) ([]byte, error) {
 	if style.client != nil && hasNanoseconds(v, i) {
-		style.client.warnOfNanoseconds()
+		style.client.Caution("a time or duration was cut to microseconds, the precision of " +
+			"PostgreSQL's types; read its nanoseconds with a CQL driver or nodedb unload --table")
 	}
 	switch kind := v.Type.Kind; {
 	case kind == types.Time && format == pgproto3.TextFormat: // clients read at most six digits
@@ -55,32 +55,23 @@ func encodeTime(v *eval.Vector, i int, format int16, style textStyle) ([]byte, e
 // hasNanoseconds reports whether a value has digits below a microsecond, which only CQL can write.
 func hasNanoseconds(v *eval.Vector, i int) bool {
 	if v.Type.Equal(types.DurationType) {
-		d, err := types.DecodeDuration(v.Value(i))
+		d, err := types.DecodeInterval(v.Value(i))
 		return err == nil && d.Nanos%1000 != 0
 	}
 	return v.Type.Kind == types.Time && v.I[i]%1000 != 0
 }
 
-// warnOfNanoseconds warns once for each statement.
-func (c *conn) warnOfNanoseconds() {
-	if c.warned != c.arrived {
-		c.warned = c.arrived
-		c.notify("WARNING", sqlstate.Warning, "a time or duration was cut to microseconds, the precision of "+
-			"PostgreSQL's types; read its nanoseconds with a CQL driver or nodedb unload --table")
-	}
-}
-
 // decodeTime converts a parameter of the type from, for which eval.IsTime holds, to a value of the type to.
-func decodeTime(b []byte, isText bool, from, to *types.Type, zone *time.Location) (value []byte, err error) {
+func decodeTime(b []byte, isText bool, from, to *types.Type, in eval.Input) (value []byte, err error) {
 	if isText {
-		value, err = eval.ParseTimeValue(from, string(b), zone)
+		value, err = eval.ParseValue(from, string(b), in)
 	} else {
 		value, err = timeFromBinary(b, from)
 	}
 	if err != nil {
 		return nil, err
 	}
-	value, err = eval.CastValueIn(value, from, to, zone)
+	value, err = eval.CastValueIn(value, from, to, in.Zone)
 	if errors.Is(err, eval.ErrNoCast) {
 		return nil, sqlstate.Errorf(sqlstate.DatatypeMismatch, "a parameter of type %s cannot be converted to %s",
 			eval.TypeName(from), eval.TypeName(to))

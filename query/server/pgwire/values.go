@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -49,6 +50,21 @@ func (c *conn) textStyle() textStyle {
 	}
 }
 
+// input returns how the session reads bind parameters and the fields of COPY.
+func (c *conn) input() eval.Input {
+	in := eval.InputOf(c.state.Settings())
+	in.Client = c
+	return in
+}
+
+// Caution warns about a value, once for each statement.
+func (c *conn) Caution(warning string) {
+	if c.warned != c.arrived {
+		c.warned = c.arrived
+		c.notify("WARNING", sqlstate.Warning, warning)
+	}
+}
+
 func encodeIn(v *eval.Vector, i int, format int16, style textStyle) ([]byte, error) {
 	if v.Null[i] {
 		return nil, nil
@@ -66,6 +82,8 @@ func encodeIn(v *eval.Vector, i int, format int16, style textStyle) ([]byte, err
 		return eval.EscapeBytes(v.S[i]), nil
 	case oid == pgtype.TextOID || format == pgproto3.TextFormat:
 		return []byte(textOf(v, i, style.zone)), nil
+	case oid == pgtype.InetOID:
+		return encodeInet(v.S[i]), nil
 	case oid == pgtype.Int2OID:
 		return types.AppendInt16(nil, int16(v.I[i])), nil
 	case oid == pgtype.OIDOID:
@@ -90,7 +108,7 @@ func textOf(v *eval.Vector, i int, zone *time.Location) string {
 }
 
 // decodeIn gives a parameter as a value of its marker's type.
-func decodeIn(b []byte, oid uint32, format int16, to *types.Type, zone *time.Location) ([]byte, error) {
+func decodeIn(b []byte, oid uint32, format int16, to *types.Type, in eval.Input) ([]byte, error) {
 	if b == nil {
 		return nil, nil
 	}
@@ -98,7 +116,7 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, zone *time.Loc
 		return value, nil
 	}
 	element := func(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error) {
-		return decodeIn(b, oid, format, to, zone)
+		return decodeIn(b, oid, format, to, in)
 	}
 	if value, ok, err := decodeNested(b, oid, format, to, element); ok {
 		return value, err
@@ -109,14 +127,20 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, zone *time.Loc
 		to = sql.TypeInSQL(to) // a parameter of CQL accepts a time as well as microseconds
 	}
 	switch {
+	case format == pgproto3.BinaryFormat && (oid == pgtype.InetOID || to.Kind == types.Inet && isBinaryInet(b)):
+		text, err := inetText(b)
+		if err != nil {
+			return nil, err
+		}
+		return eval.ParseValue(to, string(text), in)
 	case isText && len(to.Elems) > 0:
 		return decodeJSON(b, to, element)
 	case from != nil && eval.IsTime(from) && (!isText || eval.IsTime(to)):
-		return decodeTime(b, isText, from, to, zone)
+		return decodeTime(b, isText, from, to, in)
 	case isText && eval.IsTime(to):
-		return decodeTime(b, isText, to, to, zone)
+		return decodeTime(b, isText, to, to, in)
 	case isText:
-		return eval.ParseValue(to, string(b))
+		return eval.ParseValue(to, string(b), in)
 	case from == nil:
 		return nil, fmt.Errorf("parameters of PostgreSQL type %d aren't supported in binary format; use text format", oid)
 	}
@@ -164,7 +188,7 @@ func fromBinary(b []byte, t *types.Type) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		return eval.ParseValue(t, text.(string))
+		return eval.ParseValue(t, text.(string), eval.Input{})
 	}
 	if oidOf(t) == pgtype.OIDOID { // four bytes without a sign
 		b = append(make([]byte, 4), b...)

@@ -71,7 +71,7 @@ func (d columnDefault) term(e *syntax.Expr, id *syntax.Identity) (term string, e
 		d.script.at = e.At
 	}
 	switch {
-	case isConstant(e) && d.column.Type.HasMicros(): // as a number, no other program could read it
+	case isConstant(e) && (d.column.Type.HasMicros() || holdsIntervals(d.column.Type)): // CQL's literal would differ
 		if term, err = d.script.literalOf(d.cast(e, castNameOf(d.column)) + "::text"); term != "null" {
 			term = schema.SQLTerm(term + "::" + castNameOf(d.column))
 		}
@@ -92,6 +92,10 @@ func (d columnDefault) term(e *syntax.Expr, id *syntax.Identity) (term string, e
 		return "", d.script.placed(err)
 	}
 	return term, nil
+}
+
+func holdsIntervals(t *types.Type) bool {
+	return t.IsInterval() || slices.ContainsFunc(t.Elems, holdsIntervals)
 }
 
 // expressionTerm returns the term that evaluates a default as SQL.

@@ -120,6 +120,8 @@ func widens(from, to *schema.Column) bool {
 		return false
 	case from.SQLType == to.SQLType:
 		return true
+	case to.Type.IsInterval(), to.Type.IsAddress():
+		return true
 	case to.IsEnum() || from.Type.HasMicros() != to.Type.HasMicros():
 		return false
 	case was != is && (!isText(was) || !isText(is)) && (was != "numeric" || is != ""):

@@ -59,6 +59,10 @@ func (cd columnDefiner) typed(column string, t syntax.TypeName) (*schema.Column,
 			declared = enumType(enum, k.Name)
 		}
 	}
+	isExact := cd.isExact(name, declared)
+	if isExact {
+		declared = types.ExactPrefix + declared
+	}
 	if array {
 		declared += "[]"
 	}
@@ -66,7 +70,7 @@ func (cd columnDefiner) typed(column string, t syntax.TypeName) (*schema.Column,
 	if err != nil {
 		return nil, s.placed(err)
 	}
-	if stored != "" && (array || saysMore[declared] || strings.Contains(declared, "(")) {
+	if stored != "" && (array || isExact || saysMore[declared] || strings.Contains(declared, "(")) {
 		c.SQLType = declared
 	}
 	if strings.HasPrefix(declared, "timestamp") && dialect.Microseconds.In(k) && !s.With().Has("series") { // see types.MicrosType
@@ -97,6 +101,20 @@ func (cd columnDefiner) typed(column string, t syntax.TypeName) (*schema.Column,
 		c.Declaration = c.InSQLSchema()
 	}
 	return c, nil
+}
+
+// isExact reports whether a column gets one of the exact types. CQL's name duration keeps its meaning.
+func (cd columnDefiner) isExact(name, declared string) bool {
+	s, k := cd.script, cd.keyspace
+	if name != declared || types.ExactType(name) == nil || k.Types[name] != nil || !dialect.Microseconds.In(k) ||
+		s.With().Has("series") {
+		return false
+	}
+	if !s.engine.HasAutoReplication() {
+		s.notice("a new column of type %s normalizes its values, because the cluster's upgrade is not finished", name)
+		return false
+	}
+	return true
 }
 
 // declaredName returns a scalar type's name as format_type prints it.
@@ -160,6 +178,8 @@ func castName(t *types.Type) string {
 	switch name := eval.TypeName(t); {
 	case t.IsArray():
 		return castName(t.Elems[0]) + "[]"
+	case t.IsInterval():
+		return "interval"
 	case name == "float":
 		return "real"
 	case name == "timestamp":

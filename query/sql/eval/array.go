@@ -235,7 +235,7 @@ func sequenceOf(t *types.Type, elements *Vector) string {
 	switch {
 	case t.IsArray():
 		return list
-	case slices.Contains(elements.Null, true):
+	case !t.AllowsNulls() && slices.Contains(elements.Null, true):
 		FailAs("22004", "a stored %s cannot hold NULL elements; remove them with array_remove(array, NULL)", t)
 	case t.Kind == types.Vector && len(elements.Null) != t.Dim:
 		FailAs(sqlstate.InvalidParameterValue, "%s requires %d elements, but the array has %d", t, t.Dim, len(elements.Null))

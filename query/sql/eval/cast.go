@@ -21,7 +21,7 @@ func Widens(from, to *types.Type) bool {
 	if IsNumber(from) {
 		return ranks[from.Kind] <= ranks[to.Kind] && (!from.Equal(OID) || !IsReg(to))
 	}
-	if from.Equal(Bpchar) && to.Equal(text) {
+	if from.Equal(Bpchar) && to.Equal(text) || from.IsJSONText() && to.Equal(JSONB) {
 		return true
 	}
 	if IsTime(from) && IsTime(to) {
@@ -77,7 +77,7 @@ func Cast(e *Expr, to *types.Type) *Expr {
 			strict(out, args, func(i int) {
 				s := args[0].Text(i)
 				out.needs(types.ParseBytes(to, s))
-				out.Set(i, Parse(to, s), 0)
+				out.Set(i, out.input().Parse(to, s), 0)
 			})
 		}
 	case (IsNumber(from) || from.Kind == types.Boolean || from.Kind == types.Timestamp) && IsNumber(to),
@@ -116,21 +116,21 @@ func wholeOf(f float64, t *types.Type) int64 {
 }
 
 // Parse reads one value of a type from a text, or fails.
-func Parse(t *types.Type, s string) *Vector {
+func (in Input) Parse(t *types.Type, s string) *Vector {
 	if IsJSON(t) {
 		return &Vector{Type: t, Null: []bool{false}, S: []string{parseJSON(t, s)}}
 	}
 	if IsArrayText(t, s) {
-		return parseArray(t, s, Parse)
+		return parseArray(t, s, in.Parse)
 	}
 	if t.IsText() {
 		Check(t.Validate([]byte(s)))
 		return &Vector{Type: t, Null: []bool{false}, S: []string{s}}
 	}
 	if IsTime(t) {
-		return ParseTime(t, s, time.UTC, time.Now())
+		return in.parseTime(t, s)
 	}
-	if v := parseScalar(t, s); v != nil {
+	if v := in.parseScalar(t, s); v != nil {
 		return v
 	}
 	if s = strings.TrimSpace(s); s == "" {
@@ -143,9 +143,9 @@ func Parse(t *types.Type, s string) *Vector {
 func withUnit(t *types.Type) *types.Type {
 	switch {
 	case t.Kind == types.List && t.Elems[0].Equal(Timestamptz):
-		return types.NewList(types.MicrosType, true)
+		return t.WithElement(types.MicrosType)
 	case t.Kind == types.List && t.Elems[0].Equal(Timestamp):
-		return types.NewList(types.WallMicrosType, true)
+		return t.WithElement(types.WallMicrosType)
 	}
 	return t
 }

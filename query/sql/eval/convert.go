@@ -15,15 +15,9 @@ import (
 var ErrNoCast = errors.New("there is no cast between these types")
 
 // ParseValue converts text to a CQL value of type t, as CAST does.
-func ParseValue(t *types.Type, text string) (value []byte, err error) {
+func ParseValue(t *types.Type, text string, in Input) (value []byte, err error) {
 	defer Catch(&err)
-	return Parse(t, text).Value(0), nil
-}
-
-// ParseTimeValue is ParseValue for a type for which IsTime holds, in a session's time zone.
-func ParseTimeValue(t *types.Type, text string, zone *time.Location) (value []byte, err error) {
-	defer Catch(&err)
-	return ParseTime(t, text, zone, time.Now()).Value(0), nil
+	return in.Parse(t, text).Value(0), nil
 }
 
 // MicrosOrError is Micros. A stored timestamp can be too far from 1970 for it.

@@ -18,6 +18,14 @@ var (
 	JSONText = SQLType("json", types.VarcharType)
 )
 
+// JSONColumn is JSONText for a column of types.JSONTextType. It is also accepted where JSONB is, as all columns of JSON
+// are.
+var JSONColumn = func() *types.Type {
+	t := *types.JSONTextType
+	t.Name = JSONText.Name
+	return &t
+}()
+
 // IsJSON reports whether a type is JSONB or JSONText.
 func IsJSON(t *types.Type) bool { return t.Kind == types.JSON || t.Equal(JSONText) }
 

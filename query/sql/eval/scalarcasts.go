@@ -21,6 +21,8 @@ var Bpchar = SQLType("bpchar", types.VarcharType)
 // castScalar returns the casts that the general rules of Cast would get wrong, and nil for all others.
 func castScalar(e *Expr, to *types.Type) *Expr {
 	switch from := e.Type; {
+	case from.IsInterval() && to.Equal(duration) && !to.IsInterval():
+		return Cast(Cast(e, Interval), to)
 	case from.Equal(to):
 	case from.Equal(Bpchar):
 		return Cast(call(OpCast, text, of1(func(s string) string { return strings.TrimRight(s, " ") }), e), to)
@@ -90,8 +92,8 @@ func castNumber(from, to *types.Type) kernel {
 	}[[2]Class{ClassOf(from), ClassOf(to)}]
 }
 
-// parseScalar reads a number, a boolean, a UUID or bytes as PostgreSQL does. It returns nil for other types.
-func parseScalar(t *types.Type, s string) *Vector {
+// parseScalar reads a number, a boolean, a UUID, an address or bytes as PostgreSQL does. It returns nil for other types.
+func (in Input) parseScalar(t *types.Type, s string) *Vector {
 	if isSQLOnly(t) {
 		return nil
 	}
@@ -109,8 +111,10 @@ func parseScalar(t *types.Type, s string) *Vector {
 		v.I[0] = Truth(parseBoolean(trimmed))
 	case types.UUID:
 		v.S[0] = parseUUID(trimmed)
+	case types.Inet:
+		v.S[0] = parseAddress(t, trimmed)
 	case types.Blob:
-		if strings.HasPrefix(trimmed, "0x") || strings.HasPrefix(trimmed, "0X") {
+		if in.isHexadecimal(trimmed) {
 			return nil
 		}
 		v.S[0] = parseBytea(s)

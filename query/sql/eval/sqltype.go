@@ -49,6 +49,8 @@ func IsRecoded(t *types.Type) bool {
 // Stored returns t with each SQL-only type replaced by its stored type.
 func Stored(t *types.Type) *types.Type {
 	switch {
+	case t.IsJSONText():
+		return types.JSONTextType
 	case isSQLOnly(t):
 		return storedTypes[t.Name]
 	case !hasSQLOnly(t):

@@ -62,7 +62,9 @@ var timeCasts = []struct {
 		})
 	}},
 	{duration, Interval, of1(func(d string) string { return intervalValue(intervalOfDuration(d)) })},
-	{Interval, duration, of1(func(v string) string { return durationOf(intervalOf(v)) })},
+	{Interval, duration, func(out *Vector, args []*Vector) {
+		strict(out, args, func(i int) { out.S[i] = durationOf(out.Type, intervalOf(args[0].S[i])) })
+	}},
 	{clock, Interval, of1(func(ns int64) string { return intervalValue(datetime.Interval{Micros: ns / 1000}) })},
 	{Interval, clock, of1(func(v string) int64 { return datetime.ClockOf(intervalOf(v).Micros) * 1000 })},
 }
@@ -111,8 +113,8 @@ func castTime(e *Expr, to *types.Type) (cast *Expr, handled bool) {
 }
 
 func parseTimes(out *Vector, args []*Vector) {
-	zone := out.Zone()
-	strict(out, args, func(i int) { out.Set(i, ParseTime(out.Type, args[0].S[i], zone, out.maker.Now), 0) })
+	in := out.input()
+	strict(out, args, func(i int) { out.Set(i, in.parseTime(out.Type, args[0].S[i]), 0) })
 }
 
 func showTimes(out *Vector, args []*Vector) {
@@ -155,35 +157,39 @@ var (
 	nanoClock = regexp.MustCompile(`^\d\d:\d\d:\d\d\.\d{7,9}$`)
 	// shortNumber is more likely a bad date, such as 20240230, than the count of days or milliseconds that CQL reads.
 	shortNumber = regexp.MustCompile(`^[1-9]\d{0,7}$`)
+	wholeNumber = regexp.MustCompile(`^[-+]?\d+$`)
 )
 
-// ParseTime reads a value of a type for which IsTime holds, or fails. It accepts PostgreSQL's forms, and then CQL's.
-func ParseTime(t *types.Type, s string, zone *time.Location, now time.Time) *Vector {
+// parseTime reads a value of a type for which IsTime holds, or fails. It accepts PostgreSQL's forms, and then CQL's.
+func (in Input) parseTime(t *types.Type, s string) *Vector {
 	s = strings.TrimSpace(s)
-	if t.Equal(duration) || t.Kind == types.Time && nanoClock.MatchString(s) {
+	if t.Equal(duration) && !t.IsInterval() || t.Kind == types.Time && !in.Strict && nanoClock.MatchString(s) {
 		if v := parseAsCQL(t, s); v != nil {
 			return v
 		}
 	}
-	v, in := NewVector(t, 1), datetime.Session{Zone: zone, Now: now.UnixMicro()}
+	if in.Now.IsZero() {
+		in.Now = time.Now()
+	}
+	v, session := NewVector(t, 1), datetime.Session{Zone: in.Zone, Now: in.Now.UnixMicro()}
 	var err error
 	switch {
 	case t.Kind == types.Date:
-		v.I[0], err = datetime.ParseDate(s, in)
+		v.I[0], err = datetime.ParseDate(s, session)
 	case t.Kind == types.Time:
-		v.I[0], err = datetime.ParseClock(s, in)
+		v.I[0], err = datetime.ParseClock(s, session)
 		v.I[0] = clockValue(v.I[0] * Truth(err == nil))
 	case t.Kind == types.Duration:
 		var length datetime.Interval
 		if length, err = datetime.ParseInterval(s, datetime.Fields{}); t.Equal(duration) {
-			v.S[0] = durationOf(length)
+			v.S[0] = durationOf(t, length)
 		} else {
 			v.S[0] = intervalValue(length)
 		}
 	case IsWallClock(t):
-		v.I[0], err = datetime.ParseTimestamp(s, in)
+		v.I[0], err = datetime.ParseTimestamp(s, session)
 	default:
-		v.I[0], err = datetime.ParseInstant(s, in)
+		v.I[0], err = datetime.ParseInstant(s, session)
 	}
 	if t.Kind == types.Timestamp && InMillis(t) {
 		v.I[0] = floorMillis(v.I[0])
@@ -191,7 +197,8 @@ func ParseTime(t *types.Type, s string, zone *time.Location, now time.Time) *Vec
 	if err == nil {
 		return v
 	}
-	if v = parseAsCQL(t, s); v == nil || shortNumber.MatchString(s) || sqlstate.Of(err) == badOffset {
+	isGuess := shortNumber.MatchString(s) || in.Strict && wholeNumber.MatchString(s)
+	if v = parseAsCQL(t, s); v == nil || isGuess || sqlstate.Of(err) == badOffset {
 		Fail(err)
 	}
 	return v

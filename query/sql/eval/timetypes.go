@@ -34,7 +34,7 @@ func init() {
 	recodings[Timestamptz.Name] = recoding{of(floorMillis), of(microsOf)}
 	recodings[Timestamp.Name] = recodings[Timestamptz.Name]
 	recodings[Interval.Name] = recoding{
-		toStored:   func(value []byte) []byte { return []byte(durationOf(intervalOf(string(value)))) },
+		toStored:   func(value []byte) []byte { return []byte(durationOf(duration, intervalOf(string(value)))) },
 		fromStored: func(value []byte) []byte { return []byte(intervalValue(intervalOfDuration(string(value)))) },
 	}
 }
@@ -44,9 +44,9 @@ func IsTime(t *types.Type) bool {
 	return t.Kind == types.Date || t.Kind == types.Time || t.Kind == types.Timestamp || t.Kind == types.Duration
 }
 
-// hasIntervals reports whether Type.Validate would refuse some values of t. Intervals are checked when they are read.
+// hasIntervals reports whether Type.Validate may refuse some values of t. Intervals are checked when they are read.
 func hasIntervals(t *types.Type) bool {
-	return t.Equal(Interval) || slices.ContainsFunc(t.Elems, hasIntervals)
+	return t.Kind == types.Duration || slices.ContainsFunc(t.Elems, hasIntervals)
 }
 
 func floorDiv(a, b int64) int64 { return a/b - Truth(a%b < 0) }
@@ -107,10 +107,16 @@ func intervalOfDuration(value string) datetime.Interval {
 	return v
 }
 
-// durationOf converts an interval to a stored duration. Days and time of different signs are netted at 24 hours a day:
-// Python sends minus one hour as -1 day +23 hours.
-func durationOf(v datetime.Interval) string {
-	mixed := func() bool { return min(v.Months, v.Days, v.Micros) < 0 && max(v.Months, v.Days, v.Micros) > 0 }
+// durationOf converts an interval to a stored duration. Unless t is types.IntervalType, days and time of different
+// signs are netted at 24 hours a day: Python sends minus one hour as -1 day +23 hours.
+func durationOf(t *types.Type, v datetime.Interval) string {
+	if t.IsInterval() && !productFits(v.Micros, 1000) {
+		FailAs(sqlstate.DatetimeFieldOverflow, "the interval '%s' has more than the 2,562,047 hours that a column "+
+			"can hold; use justify_hours()", v.Append(nil))
+	}
+	mixed := func() bool {
+		return !t.IsInterval() && min(v.Months, v.Days, v.Micros) < 0 && max(v.Months, v.Days, v.Micros) > 0
+	}
 	if mixed() || !productFits(v.Micros, 1000) {
 		v = Must(v.JustifyHours())
 	}
@@ -129,7 +135,8 @@ func lengthOf(t *types.Type, value string) (days, rest int64) {
 		return v.Length()
 	}
 	const dayNanos = 1000 * datetime.Day
-	return v.Months*30 + v.Days + v.Micros/dayNanos, v.Micros % dayNanos
+	whole := floorDiv(v.Micros, dayNanos)
+	return v.Months*30 + v.Days + whole, v.Micros - whole*dayNanos
 }
 
 // Micros returns a timestamp of any type in microseconds.

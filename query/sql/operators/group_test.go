@@ -27,7 +27,7 @@ func randomColumn(r *rand.Rand, t *types.Type, rows, distinct int, nulls bool) *
 			v.F[i] = []float64{float64(n), math.Copysign(0, float64(r.IntN(2))-0.5), math.NaN(), -float64(n)}[n%4]
 		case v.Class == eval.Decimals:
 			zeros := strings.Repeat("0", []int{0, 2, 2, 2, 25}[r.IntN(5)])
-			v.Set(i, eval.ValueOf(t, eval.Must(eval.ParseValue(t, strings.TrimSuffix(fmt.Sprint(n-3, ".", zeros), ".")))), 0)
+			v.Set(i, eval.ValueOf(t, eval.Must(eval.ParseValue(t, strings.TrimSuffix(fmt.Sprint(n-3, ".", zeros), "."), eval.Input{}))), 0)
 		case n > 0:
 			v.S[i] = fmt.Sprint("text ", n)
 		}

@@ -1,0 +1,37 @@
+package exec
+
+import (
+	"strings"
+
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file keeps the values that earlier releases can't read out of a cluster until its upgrade is finished.
+
+// HasExactTypes reports whether all nodes know what types.VariantsSince names.
+func (x *Executor) HasExactTypes() bool { return x.clusterHas(types.VariantsSince) }
+
+func errBeforeVariants(what, column string) error {
+	return sqlstate.Errorf(sqlstate.FeatureNotSupported, "%s of column %s requires all nodes to run a release of "+
+		"protocol version %d or later: finish the upgrade", what, column, types.VariantsSince)
+}
+
+func checkExactTypes(x *Executor, ch *schema.Change) error {
+	if ch.More.SQL == nil || x.HasExactTypes() {
+		return nil
+	}
+	for _, c := range ch.More.SQL.Columns {
+		if strings.HasPrefix(c.Declaration.SQLType, types.ExactPrefix) {
+			return errBeforeVariants("the SQL TYPE", c.Column)
+		}
+	}
+	return nil
+}
+
+func (m *mutator) checkNullElements(col *schema.Column, value []byte) {
+	if !m.r.x.HasExactTypes() && col.Type.HasNull(value) {
+		m.refuse(errBeforeVariants("a NULL element", col.Name))
+	}
+}

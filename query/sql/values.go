@@ -1,0 +1,75 @@
+package sql
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file has the places where the reading of a value depends on dialect.PostgresInput, and the warnings of a
+// statement whose values mean something else than in PostgreSQL.
+
+// inputOf returns how a statement's literals are read. The expressions of a table mean the same in every session.
+func inputOf(b *binder) eval.Input {
+	if b.inSchema {
+		return eval.Input{Zone: b.zone()}
+	}
+	return eval.Input{Zone: b.zone(), Strict: b.has(dialect.TransactionTime), Client: &b.Cautions}
+}
+
+// valueCast binds the casts to blob, and those from and to a database's inet. It returns nil for other casts.
+func valueCast(b *binder, x *eval.Expr, name string) *eval.Expr {
+	switch {
+	case name == "blob" && b.isLiteral(x): // how the parser gives 0x41 without quotes
+		b.charge(len(x.Value.S[0]))
+		return constant(types.BlobType, x.Value.S[0])
+	case x.Type.IsAddress() && (name == "text" || name == "varchar"):
+		return eval.AddressText(x)
+	case name == "timetz":
+		b.Cautions.Caution("A timetz is a time without time zone here, so its offset is dropped; use timestamptz")
+	case name == "inet" && inputOf(b).Strict:
+		return b.convert(x, types.AddressType)
+	case name == "inet[]" && inputOf(b).Strict:
+		return b.convert(x, types.NewArray(types.AddressType))
+	}
+	return nil
+}
+
+// Cautions are the warnings about a statement's values.
+type Cautions struct {
+	always []string
+	finer  []int // bind parameters in microseconds that a column of milliseconds must equal
+}
+
+const finerThanColumn = "A timestamp with microseconds never equals a column that keeps milliseconds, not even in " +
+	"the row that it was written to. Cut it with date_trunc('milliseconds', …), or use a table of a database"
+
+// Caution adds a warning for every run.
+func (c *Cautions) Caution(warning string) { c.always = plan.AddCaution(c.always, warning) }
+
+// noteEquality notes a timestamp in microseconds that is tested for equality with a column of milliseconds.
+func (c *Cautions) noteEquality(e *eval.Expr) {
+	for e.Op == eval.OpCast && e.Args[0].Type.Kind == types.Timestamp {
+		e = e.Args[0]
+	}
+	switch {
+	case eval.InMillis(e.Type):
+	case e.Op == eval.OpParam:
+		c.finer = append(c.finer, e.Index)
+	case e.Op == eval.OpValue && hasMicroseconds(e.Value.I[0]):
+		c.Caution(finerThanColumn)
+	}
+}
+
+func hasMicroseconds(us int64) bool { return us%1000 != 0 && !types.IsInfinite(us) }
+
+// For returns the warnings of a run with some bind parameters.
+func (c *Cautions) For(values [][]byte) []string {
+	if slices.ContainsFunc(c.finer, func(i int) bool { return hasMicroseconds(types.Int64(values[i])) }) {
+		return plan.AddCaution(slices.Clip(c.always), finerThanColumn)
+	}
+	return c.always
+}
