@@ -244,7 +244,7 @@ func (c Checker) claimIn(index *schema.Index, ref rowRef, v row.View, now int64)
 			return k, err
 		}
 	}
-	k.key = schema.HashValues(k.values, func(i int) *types.Type { return k.types[i] })
+	k.key = index.Hash(k.values, func(i int) *types.Type { return k.types[i] })
 	return k, nil
 }
 

@@ -25,6 +25,7 @@ const (
 	StrictWrites
 	NotNullRows
 	MovableKeys
+	EmptyKeys
 	Constraints
 	SortedIndexes
 	DeclaredOrder
@@ -97,6 +98,8 @@ var Table = [...]Row{
 	NotNullRows: {everyone, Schema, "on a transactional table or with `IF`, `NOT NULL` also holds for the row that " +
 		"CQL's `UPDATE`, TTL or timestamp leaves", "it refuses only the nulls that a statement writes"},
 	MovableKeys: {everyone, Schema, "`UPDATE` can change a primary key",
+		"it is refused"},
+	EmptyKeys: {everyone, Schema, "a partition key can be the empty text or `bytea`",
 		"it is refused"},
 	Constraints: {everyone, Schema, "tables can have foreign keys, any `CHECK`, and indexes of expressions",
 		"only `UNIQUE` and simple rules of columns"},

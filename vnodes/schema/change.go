@@ -38,6 +38,8 @@ func (c *Change) Version() byte {
 		return 13
 	case c.More.Factors != FactorsUnmarked, c.addsQuotedName(), c.More.SQL.hasNewIdentity():
 		return 13
+	case c.sql().Shape.hasVersion13():
+		return 13
 	case c.More.Draft != nil, slices.ContainsFunc(c.More.Rules, func(r ColumnRules) bool { return r.Rules.hasCheckName() }):
 		return 12
 	case c.More.Companions, c.More.Sorted, c.More.KeyOrder, c.More.Log != nil && (c.More.Log.Lost != 0 || c.RenamesTable()):

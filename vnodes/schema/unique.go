@@ -120,7 +120,15 @@ func (x *Index) ClaimKey(t *Table, values [][]byte) []byte {
 	if values == nil {
 		return nil
 	}
-	return HashValues(values, func(i int) *types.Type { return t.byName[x.Unique.Columns[i]].Type })
+	return x.Hash(values, func(i int) *types.Type { return t.byName[x.Unique.Columns[i]].Type })
+}
+
+// Hash is ClaimKey for values of any types, such as those of a computed index.
+func (x *Index) Hash(values [][]byte, typeOf func(i int) *types.Type) []byte {
+	if x.Shape != nil && x.Shape.ByValue {
+		return HashByValue(values, typeOf)
+	}
+	return HashValues(values, typeOf)
 }
 
 // HashValues is ClaimKey for any values. A null counts as the length 2^32-1.
@@ -193,6 +201,9 @@ func (e *edit) newUnique(k *Keyspace, t *Table, def UniqueDef) (*Index, error) {
 	if err := t.checkUniqueColumns(def.Columns, shape); err != nil {
 		return nil, err
 	}
+	if shape != nil && shape.Primary && t.HiddenKey() == nil {
+		return nil, invalid("Table '%s.%s' has a primary key already", k.Name, t.Name)
+	}
 	if len(t.Indexes) >= MaxIndexes {
 		return nil, invalid("Table '%s.%s' has %d indexes already, which is the limit", k.Name, t.Name, MaxIndexes)
 	}
@@ -263,7 +274,7 @@ func (t *Table) checkUniqueColumns(names []string, shape *Shape) error {
 		case shape.IsComputed():
 		case c.Type.IsMultiCell():
 			return about(name, invalid("Unique indexes are not supported on the non-frozen column %s: use frozen<%s>", name, c.Type))
-		case containsKind(c.Type, types.JSON), containsKind(c.Type, types.Duration), containsKind(c.Type, types.Vector):
+		case NeedsByValue(c) && (shape == nil || !shape.ByValue), containsKind(c.Type, types.Vector):
 			return about(name, invalid("Unique indexes are not supported on column %s of type %s", name, c.Type))
 		}
 	}

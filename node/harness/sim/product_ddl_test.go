@@ -47,6 +47,12 @@ func (r *productRun) sqlSchema(s productStep) stepOutcome {
 	if stored := send("SELECT count(*) FROM pg.s"); !slices.Equal(got, []string{"2|3"}) || !slices.Equal(stored, []string{"2"}) {
 		r.failf("wrong rows", "a SQL transaction saw %q, and left %q rows", got, stored)
 	}
+	run("CREATE TABLE pg.w (k text PRIMARY KEY, j jsonb UNIQUE INITIALLY DEFERRED)")
+	send(beginSQL + "DELETE FROM pg.w; INSERT INTO pg.w VALUES ('a', '1'), ('', '1.0'); DELETE FROM pg.w WHERE k = 'a'")
+	r.ddl(model.Refuse, "INSERT INTO pg.w (k, j) VALUES ('b', '1')")
+	if got = send("SELECT count(*) FROM pg.w WHERE k = ''"); !slices.Equal(got, []string{"1"}) {
+		r.failf("wrong rows", "pg.w has %q rows with the empty key", got)
+	}
 	r.ddl(model.Refuse, "DROP SCHEMA pg")
 	run("DROP INDEX pg.by_z RESTRICT", "ALTER TABLE pg.s ADVANCE SEQUENCES", "TRUNCATE pg.u RESTART IDENTITY", "DROP SCHEMA pg CASCADE")
 	return stepRan

@@ -86,7 +86,7 @@ func TestUniqueInPostgreSQLsDDL(t *testing.T) {
 			CREATE UNIQUE INDEX IF NOT EXISTS by_b ON pg.t USING btree (b)
 			INSERT INTO pg.t (id, name) VALUES (2, 'ann') !! "t_name_key"
 			ALTER TABLE pg.t ADD CONSTRAINT by_b UNIQUE (a) !! already exists
-			ALTER TABLE pg.t ADD UNIQUE (a) DEFERRABLE !! only foreign keys can be deferred
+			ALTER TABLE pg.t ADD CHECK (a > 0) DEFERRABLE !! foreign keys can be deferred
 			ALTER TABLE pg.t DROP CONSTRAINT nothing !! does not exist
 			ALTER TABLE pg.t DROP COLUMN b
 			SELECT index_name FROM system_schema.indexes WHERE keyspace_name = 'pg' => t_code_key, t_name_key`)

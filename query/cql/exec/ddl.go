@@ -86,7 +86,8 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 		res.Kind, res.Change = ResultSchemaChange, Change(target)
 		warning = strings.TrimSpace(warning + " " + fixed)
 	}
-	res.Warnings = nonEmpty(warning, before.CompanionWarning(&ch, r.x.Catalog()), unmaskedCopies(before, r.x.Catalog(), &ch))
+	res.Warnings = nonEmpty(warning, before.CompanionWarning(&ch, r.x.Catalog()), unmaskedCopies(before, r.x.Catalog(), &ch),
+		exactMatchWarning(r.x.Catalog(), &ch))
 	return res, nil
 }
 

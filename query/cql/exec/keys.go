@@ -20,7 +20,7 @@ func (x *Executor) clusterHas(version byte) bool { return x.cluster.ProtocolVers
 func (x *Executor) HasKeys() bool { return x.clusterHas(schema.KeysVersion) }
 
 // finishKeys checks the clustering keys of the rows that a statement writes, and adds their spellings.
-func (m *mutator) finishKeys(rows []row.Entry) error {
+func (m *mutator) finishKeys(key []byte, rows []row.Entry) error {
 	t := m.w.Table
 	if m.w.Where.ShortRows && !m.r.x.clusterHas(keysVersion) {
 		return invalid("Writing a row with a prefix of the clustering key requires all nodes to run a release of protocol "+
@@ -31,6 +31,7 @@ func (m *mutator) finishKeys(rows []row.Entry) error {
 			return err
 		}
 	}
+	m.warnIfLeftOutOfViews(key, rows)
 	if !t.HasSpellings() || m.w.Remove != plan.RemoveNothing || !m.r.x.clusterHas(keysVersion) {
 		return nil
 	}

@@ -286,7 +286,7 @@ func (m *mutator) partition(p plan.Partition) (row.Mutation, error) {
 		err = m.ranges(&h)
 	case m.w.Remove == plan.RemoveRows || len(m.w.Cells) > 0 || m.w.Marker:
 		if out.Rows, err = m.rows(); err == nil {
-			err = m.finishKeys(out.Rows)
+			err = m.finishKeys(p.Key, out.Rows)
 		}
 	}
 	if err == nil && t.Series != nil {

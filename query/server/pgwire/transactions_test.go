@@ -43,7 +43,7 @@ func schemaToCompare(t *testing.T) string {
 
 // TestTransactionsAsPostgreSQL compares transactions with those of a real PostgreSQL, message by message.
 func TestTransactionsAsPostgreSQL(t *testing.T) {
-	for _, name := range []string{"transactions", "waiting", "rowlocks", "large", "definitions"} {
+	for _, name := range []string{"transactions", "waiting", "rowlocks", "deferred", "large", "definitions"} {
 		t.Run(name, func(t *testing.T) {
 			if name == "large" {
 				testscale.Require(t, testscale.CI)

@@ -121,7 +121,7 @@ func (ch columnChange) alter(a *syntax.Action) error {
 			return sequenceChange{s, t, c}.alter(a)
 		}
 	case syntax.DropNotNull:
-		if c.Kind < schema.Static {
+		if c.Kind < schema.Static || slices.Contains(t.DeclaredKey(), c) {
 			return s.errorf(invalidDefinition, "column %s is in the primary key", c.Name)
 		}
 		return s.add(editPlan(t, c, schema.ColumnEdit{NotNull: new(false)}))

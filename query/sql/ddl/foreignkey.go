@@ -44,10 +44,10 @@ func (s *script) addForeignKey(t *schema.Table, f *syntax.ForeignKey, empty bool
 	switch {
 	case dbname.IsTemporary(t.Keyspace) != dbname.IsTemporary(parent.Keyspace):
 		return s.errorf(invalidDefinition, "a foreign key cannot join a temporary table and another")
-	case to == nil && parent.HiddenKey() != nil:
+	case to == nil && parent.DeclaredKey() == nil:
 		return s.errorf(invalidForeignKey, `there is no primary key for referenced table "%s"`, parent.Name)
 	case to == nil:
-		to = build.Names(parent.Key())
+		to = build.Names(parent.DeclaredKey())
 	}
 	key := schema.ForeignKey{
 		Name: cmp.Or(f.Name, s.freeName(t, f.Columns, "fkey", t.HasConstraint)), Full: f.Full, NotValid: f.NotValid && !empty,
@@ -81,6 +81,11 @@ func (s *script) link(key schema.ForeignKey, child *schema.Table, from []string,
 		key.Columns, key.ParentColumns = append(key.Columns, c.Ref()), append(key.ParentColumns, p.Ref())
 	}
 	if _, found := parent.KeyOver(parent.ColumnsAt(key.ParentColumns)); !found {
+		deferrable := func(x *schema.Index) bool { return x.IsDeferrable() && slices.Equal(x.Unique.Columns, to) }
+		if slices.ContainsFunc(parent.Indexes, deferrable) {
+			return s.errorf(sqlstate.NotInPrerequisiteState,
+				`cannot use a deferrable unique constraint for referenced table "%s"`, parent.Name)
+		}
 		return s.errorf(invalidForeignKey, `there is no unique constraint matching given keys for referenced table "%s"`, parent.Name)
 	}
 	if err := s.engine.Draft().Lock(s.ctx, parent); err != nil {

@@ -35,7 +35,7 @@ func (n newIndex) create() error {
 		return s.errorf(sqlstate.DuplicateTable, relationExists, t.Keyspace, x.Name)
 	case same != nil:
 		return s.exists(sqlstate.DuplicateTable, "index", t.Keyspace, x.Name)
-	case x.NullsEqual, !n.constraint && n.needsShape():
+	case isShaped(x, s.keyspaceOf(t), t.Columns), !n.constraint && n.needsShape():
 		return n.addShaped()
 	case x.Global:
 		return n.addGlobal()
@@ -126,6 +126,7 @@ func (n newIndex) needsShape() bool {
 func (n newIndex) shape() (shape *schema.Shape, words []string, err error) {
 	s, t, x := n.script, n.table, n.def
 	shape, words = &schema.Shape{NullsEqual: x.NullsEqual && x.Unique, Method: x.Method}, x.Columns
+	shape.Primary, shape.Deferrable, shape.Deferred = x.Primary, x.Deferrable, x.Deferred
 	for i := 0; x.Terms == nil && i < len(x.Columns); i++ {
 		c, _ := t.Column(x.Columns[i])
 		shape.Terms = append(shape.Terms, schema.Term{Value: schema.ColumnExpression(c)})
@@ -172,7 +173,7 @@ func (n newIndex) addShaped() error {
 	switch {
 	case !dialect.Constraints.On(t) || x.Global:
 		return s.errorf(sqlstate.FeatureNotSupported, "only a local index of a table in a schema or a database can have an expression, "+
-			"WHERE, INCLUDE, NULLS NOT DISTINCT or another method than btree")
+			"WHERE, INCLUDE, NULLS NOT DISTINCT, DEFERRABLE or another method than btree")
 	case x.Unique && x.Method != "":
 		return s.errorf(sqlstate.FeatureNotSupported, "an index USING %s cannot be unique", x.Method)
 	}
@@ -189,9 +190,14 @@ func (n newIndex) addShaped() error {
 	}
 	if x.Unique && shape.IsComputed() {
 		index.Unique.Columns = build.Names(t.ColumnsAt(shape.Columns()))
+		shape.ByValue = s.engine.HasKeys()
 	}
+	index.Shape = shapeByValue(t, index)
 	if n.constraint {
 		index.Options, suffix = map[string]string{schema.OptionConstraint: "true"}, "key"
+	}
+	if x.Primary {
+		words, suffix = nil, "pkey"
 	}
 	if index.Name == "" {
 		index.Name = s.freeName(t, words, suffix, func(name string) bool { return isTaken(s.keyspaceOf(t), name) })

@@ -41,6 +41,7 @@ type rebuild struct {
 	keyName string
 	columns []*schema.Column  // the declared ones
 	using   map[string]string // by column, the SQL of the values that are not copied as they are
+	indexes []*schema.Index   // set by placeKey
 }
 
 // newRebuild returns a rebuild that keeps the layout of a table. The caller changes the layout, and then calls add.
@@ -54,8 +55,11 @@ func newRebuild(s *script, t *schema.Table) *rebuild {
 
 // addPrimaryKey gives a table with a hidden key a declared one, as pg_dump does after it has loaded the rows.
 func (r *rebuild) addPrimaryKey(d *syntax.TableDefinition) error {
-	if r.table.HiddenKey() == nil {
+	if r.table.DeclaredKey() != nil {
 		return r.script.errorf(invalidDefinition, "multiple primary keys for table %s are not allowed", r.table.Name)
+	}
+	if u := primaryIndex(d, r.script.keyspaceOf(r.table), r.columns); u != nil {
+		return r.addPrimaryIndex(u)
 	}
 	if r.key, r.keyName = d.Key, d.KeyName; d.KeyName == r.table.Name+schema.KeyIndexSuffix {
 		r.keyName = ""
@@ -83,6 +87,7 @@ func (r *rebuild) add() (err error) {
 	if err := r.check(); err != nil {
 		return err
 	}
+	r.placeKey()
 	inDraft, links := s.canRebuild(t), []*schema.Link(nil)
 	if inDraft {
 		if sequence.ColumnsOf(t) != nil {
@@ -142,7 +147,7 @@ func (r *rebuild) swap() error {
 		}
 		s.undoneBy(indexPlan(t, x))
 	}
-	indexes := slices.DeleteFunc(slices.Clone(t.Indexes), t.IsKeyIndex)
+	indexes := r.indexes
 	// Until the unique indexes are back, a write could add a duplicate.
 	swap := sqlPlan(r.copied, schema.SQLChange{RenameTo: t.Name, Replaces: &s.current(t).ID, ReadOnly: new(len(indexes) > 0)})
 	swap.Needs = []plan.Need{{May: schema.MayAlter, On: schema.TableResource(t.Keyspace, t.Name)}}
@@ -165,6 +170,7 @@ func (r *rebuild) swap() error {
 			slices.Equal(build.Names(now.PartitionKey), []string{x.Column}) {
 			moved.Shape = &schema.Shape{Terms: []schema.Term{{Value: schema.ColumnExpression(now.PartitionKey[0])}}}
 		}
+		moved.Shape = shapeByValue(now, &moved)
 		if err := s.add(indexPlan(now, &moved)); err != nil {
 			return err
 		}

@@ -56,13 +56,15 @@ func (n newTable) createWithColumns() error {
 	if err != nil {
 		return err
 	}
+	n.def = n.withPrimaryIndex(columns)
+	isPlain := func(u syntax.IndexDefinition) bool { return !isShaped(&u, k, columns) }
 	definitions, rowChecks, err := columnDefiner{s, k}.definitions(n.def, columns)
 	if err != nil {
 		return err
 	}
 	s.at = at
 	err = n.addCreate(columns, &cql.CreateTable{
-		Table: cql.Name{Keyspace: k.Name, Name: name}, Columns: definitions, Unique: uniqueDefinitions(n.def),
+		Table: cql.Name{Keyspace: k.Name, Name: name}, Columns: definitions, Unique: uniqueDefinitions(n.def, isPlain),
 		IfNotExists: s.If, // for a client that races with another
 	})
 	if err != nil {
@@ -71,16 +73,16 @@ func (n newTable) createWithColumns() error {
 	s.created = schema.TableResource(k.Name, name)[0]
 	rest := *n.def
 	rest.Checks = rowChecks
-	rest.Unique = slices.DeleteFunc(slices.Clone(rest.Unique), func(u syntax.IndexDefinition) bool { return !u.NullsEqual })
+	rest.Unique = slices.DeleteFunc(slices.Clone(rest.Unique), isPlain)
 	return s.addConstraints(s.schema.Catalog.Keyspaces[k.Name].Tables.Get(name), &rest, true)
 }
 
 // uniqueDefinitions returns a new table's UNIQUE constraints. As in PostgreSQL, one that repeats the primary key
 // or an earlier constraint is left out. So is one that needs a shape.
-func uniqueDefinitions(t *syntax.TableDefinition) (list []cql.UniqueConstraint) {
+func uniqueDefinitions(t *syntax.TableDefinition, isPlain func(syntax.IndexDefinition) bool) (list []cql.UniqueConstraint) {
 	have := [][]string{slices.Concat(t.Key...)}
 	for _, u := range t.Unique {
-		if u.NullsEqual || slices.ContainsFunc(have, func(columns []string) bool { return slices.Equal(columns, u.Columns) }) {
+		if !isPlain(u) || slices.ContainsFunc(have, func(columns []string) bool { return slices.Equal(columns, u.Columns) }) {
 			continue
 		}
 		have = append(have, u.Columns)

@@ -16,8 +16,12 @@ type ForeignKey struct {
 	Parent             *From  // its Columns are nil for the primary key
 	OnDelete, OnUpdate string // in lower case; "": no action
 
-	Full, Deferrable, Deferred, NotValid bool
+	Full, NotValid bool
+	Timing
 }
+
+// Timing says when a constraint is checked.
+type Timing struct{ Deferrable, Deferred bool }
 
 // IndexDefinition is what CREATE INDEX says beside the table, or a UNIQUE constraint.
 type IndexDefinition struct {
@@ -31,6 +35,10 @@ type IndexDefinition struct {
 	Include    []string
 	NullsEqual bool
 	Method     string // "": btree or hash
+
+	// Of a constraint:
+	Primary bool // it stands for the primary key
+	Timing
 }
 
 // IndexTerm is a column or an expression of an index.
@@ -52,6 +60,7 @@ func (p *parser) tableConstraint(t *TableDefinition) {
 	switch p.refuseAny(lackingConstraints); {
 	case p.accept("unique"):
 		t.Unique = append(t.Unique, IndexDefinition{Name: name, NullsEqual: p.nullsEqual(), Columns: p.names(), Unique: true})
+		t.Unique[len(t.Unique)-1].Timing = timingOf(p)
 	case p.accept("check"):
 		t.Checks = append(t.Checks, p.check(name))
 	case p.accept("foreign", "key"):
@@ -59,7 +68,7 @@ func (p *parser) tableConstraint(t *TableDefinition) {
 	default:
 		p.expect("primary", "key")
 		p.setKey(t, p.keyColumns())
-		t.KeyName = name
+		t.KeyName, t.KeyTiming = name, timingOf(p)
 	}
 	p.accept("not", "deferrable")
 	p.accept("initially", "immediate")
@@ -106,16 +115,23 @@ func (p *parser) references(name string, columns []string) ForeignKey {
 
 // timing reads when a foreign key is checked.
 func (p *parser) timing(f *ForeignKey) {
+	f.Timing = timingOf(p)
+	if f.NotValid = p.accept("not", "valid"); f.NotValid {
+		rest := timingOf(p)
+		f.Deferrable, f.Deferred = f.Deferrable || rest.Deferrable, f.Deferred || rest.Deferred
+	}
+}
+
+// timingOf reads [[NOT] DEFERRABLE] [INITIALLY {DEFERRED | IMMEDIATE}], in any order.
+func timingOf(p *parser) (t Timing) {
 	for {
 		switch {
 		case p.accept("deferrable"):
-			f.Deferrable = true
+			t.Deferrable = true
 		case p.accept("initially", "deferred"):
-			f.Deferrable, f.Deferred = true, true
-		case p.accept("not", "valid"):
-			f.NotValid = true
+			t.Deferrable, t.Deferred = true, true
 		case !p.accept("not", "deferrable") && !p.accept("initially", "immediate"):
-			return
+			return t
 		}
 	}
 }

@@ -16,6 +16,8 @@ type TableDefinition struct {
 
 	DropOnCommit bool
 
+	KeyTiming Timing
+
 	// Of CREATE TABLE … AS:
 	Query  string   // its text
 	Names  []string // of its first columns
@@ -85,7 +87,7 @@ var (
 	lackingConstraints = []lacking{
 		{"exclude using", "exclusion constraints are not supported"}, {"exclude (", "exclusion constraints are not supported"},
 		{"using index tablespace", noIndexTablespace},
-		{"deferrable", "only foreign keys can be deferred: remove DEFERRABLE"},
+		{"deferrable", "only UNIQUE, PRIMARY KEY and foreign keys can be deferred: remove DEFERRABLE"},
 	}
 	lackingTableClauses = []lacking{
 		{"partition by", "PARTITION BY is not supported: every table is partitioned by the first column of its primary key"},
@@ -227,7 +229,7 @@ func (p *parser) columnDefinition(t *TableDefinition) {
 			c.Default = p.spanned(p.restricted)
 		case p.accept("primary", "key"):
 			p.setKey(t, [][]string{{c.Name}})
-			t.KeyName = name
+			t.KeyName, t.KeyTiming = name, timingOf(p)
 		case p.accept("check"):
 			t.Checks = append(t.Checks, p.check(name))
 		case p.is("references"):
@@ -237,6 +239,7 @@ func (p *parser) columnDefinition(t *TableDefinition) {
 		case p.accept("not", "deferrable"):
 		case p.accept("unique"):
 			t.Unique = append(t.Unique, IndexDefinition{Name: name, NullsEqual: p.nullsEqual(), Columns: []string{c.Name}, Unique: true})
+			t.Unique[len(t.Unique)-1].Timing = timingOf(p)
 		case name != "":
 			p.expected("a constraint")
 		default:
