@@ -48,7 +48,8 @@ func dryRun(catalog *schema.Catalog, statement string) (*schema.Catalog, error) 
 func dryRunSQL(catalog *schema.Catalog, statement string, refusal error) (*schema.Catalog, error) {
 	names := &plan.Schema{Catalog: catalog, System: systables.Keyspaces(), CompileFormula: sql.CompileFormula}
 	parsed, bad := syntax.ParseDDL(statement)
-	if bad != nil || parsed.Kind == "CREATE TABLE" || !ddl.InSQLSchema(parsed, names, "") && parsed.Kind != "CREATE TYPE" {
+	anywhere := parsed.Kind == "CREATE TYPE" || parsed.Kind == "CREATE EXTENSION" || parsed.Kind == "COMMENT"
+	if bad != nil || parsed.Kind == "CREATE TABLE" || !ddl.InSQLSchema(parsed, names, "") && !anywhere {
 		return nil, refusal
 	}
 	return ddl.DryRun(statement, parsed, names)

@@ -149,6 +149,7 @@ func planRestore(r request) (*restorePlan, error) {
 	p.createSequences()
 	p.addConstraints()
 	p.createSQLViews()
+	p.setProperties()
 	p.enableRecovery()
 	err := p.finishTables()
 	p.outcome = p.catalog

@@ -249,6 +249,7 @@ func (b *binder) arrayAggregate(c *eval.Call) *types.Type {
 var arrayOIDs = map[uint32]uint32{
 	16: 1000, 17: 1001, 18: 1002, 19: 1003, 20: 1016, 21: 1005, 23: 1007, 25: 1009, 26: 1028, 114: 199, 700: 1021, 701: 1022,
 	869: 1041, 1042: 1014, 1043: 1015, 1082: 1182, 1083: 1183, 1114: 1115, 1184: 1185, 1186: 1187, 1266: 1270, 1700: 1231,
+	22: 1006, 24: 1008, 28: 1011, 30: 1013, 1033: 1034, 2202: 2207, 4089: 4090, 4096: 4097,
 	2205: 2210, 2206: 2211, 2249: 2287, 2950: 2951, 3802: 3807,
 }
 
@@ -270,8 +271,6 @@ func postgresArrayOf(t *types.Type) *PostgresType {
 		return postgresArrayOf(t.Elems[0])
 	case !t.IsArray() || len(t.Elems[0].Elems) > 0 && !eval.IsRecord(t.Elems[0]):
 		return nil
-	case t.Elems[0] == eval.Name:
-		return &PostgresType{OID: 1003, Name: "_name", Long: "name[]", Of: []*types.Type{t}}
 	}
 	element := PostgresTypeOf(t.Elems[0])
 	if arrayOIDs[element.OID] == 0 {

@@ -39,6 +39,9 @@ var PostgresTypes = []PostgresType{
 
 // PostgresTypeOf finds a type's.
 func PostgresTypeOf(t *types.Type) *PostgresType {
+	if name := eval.AliasName(t); name != "" {
+		return aliasTypes[name]
+	}
 	if eval.IsRecord(t) {
 		return &PostgresType{OID: 2249, Name: "record", Long: "record", Of: []*types.Type{t}}
 	}

@@ -120,7 +120,8 @@ func TestDescribeRecreatesDeclaredTables(t *testing.T) {
 		DEFAULT now() - interval '36 hours', local timestamp DEFAULT '2024-01-02 03:04:05', j jsonb DEFAULT '{"a": "it''s"}',
 		id text DEFAULT gen_random_uuid() NOT NULL, span interval DEFAULT '1 day', n numeric(5) CHECK (n <> 0), day timestamp DEFAULT current_date)`,
 		"COMMENT ON COLUMN s.t.z IS 'it''s'", "ALTER TABLE s.t DROP COLUMN gone", "CREATE INDEX ON s.t (n)",
-		"INSERT INTO s.t (n) VALUES (1)", "CREATE TABLE s.u LIKE s.t")
+		"INSERT INTO s.t (n) VALUES (1)", "CREATE TABLE s.u LIKE s.t",
+		"COMMENT ON INDEX s.t_n_idx IS 'by n'", "CREATE EXTENSION pgcrypto SCHEMA s")
 	describe := func() (statements []string) {
 		rows, err := c.rest("DESCRIBE KEYSPACE s", nil)
 		if err != nil {
@@ -137,6 +138,7 @@ func TestDescribeRecreatesDeclaredTables(t *testing.T) {
 	}
 	c.must("DROP SCHEMA s CASCADE")
 	c.runAll(before...)
+	c.gives("SELECT obj_description('s.t_n_idx'::regclass) || extname FROM pg_extension", "by npgcrypto")
 	if after := describe(); fmt.Sprint(after) != fmt.Sprint(before) {
 		t.Errorf("before: %s\nafter: %s", before, after)
 	}
@@ -164,6 +166,7 @@ func TestWhoMayRunDDL(t *testing.T) {
 		"ALTER TABLE s.t ADD PRIMARY KEY (a)":        {alter, read, write, create},
 		"ALTER TABLE s.t RENAME TO n":                {alter, "DROP ON s.t", create},
 		"COMMENT ON COLUMN s.t.a IS 'x'":             {alter},
+		"COMMENT ON SCHEMA s IS 'x'":                 {"ALTER ON KEYSPACE s"},
 		"CREATE INDEX ON s.t USING btree (a)":        {alter},
 		"TRUNCATE s.t, s.u":                          {write, "MODIFY ON s.u"},
 		"DROP TABLE s.t, s.u CASCADE":                {"DROP ON s.t", "DROP ON s.u"},

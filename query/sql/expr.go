@@ -97,7 +97,7 @@ func (k *block) cast(e *syntax.Expr, args []*eval.Expr) *eval.Expr {
 	}
 	if args[0].Enum != nil { // as a text, it has another order
 		args[0] = withEnum(args[0], nil)
-	} else if args[0].Width > 0 || args[0].Type == eval.Name { // as a text, it has no padding, and another array type
+	} else if args[0].Width > 0 { // as a text, it has no padding
 		args[0] = eval.Form(eval.OpCast, text, args[0])
 	}
 	if x := k.timeCast(e, args); x != nil {

@@ -267,8 +267,6 @@ var functionDocs = []struct {
 	{"PostgreSQL compatibility", "psql and drivers call these functions.", [][2]string{
 		{"format_type(oid, modifier) → text", "PostgreSQL name of a type."},
 		{"pg_table_is_visible(oid) → boolean", "Whether a table is in the session's keyspace; true if none is selected."},
-		{"pg_get_userbyid(oid) → text\npg_get_expr(expression, oid) → text",
-			"Always NULL: tables have no owners, and columns have no defaults."},
 	}},
 	{"Subtotals", "See [ROLLUP, CUBE and GROUPING SETS](sql-queries.md#subtotals).", [][2]string{
 		{"grouping(key, …) → int", "A bit for each key that is not in the grouping set of the row. The last key is bit 0."},
@@ -327,7 +325,9 @@ var functionDocs = []struct {
 		{eachOf("to_regclass to_regtype to_regproc to_regprocedure to_regnamespace to_regrole", "(name) → OID"),
 			"Like a cast, but NULL for an unknown name."},
 		{"parse_ident(name[, strict]) → text[]", "Parts of a qualified name."},
-		{"obj_description(oid[, catalog]) → text\ncol_description(oid, column_number) → text", "Comment of a table or a column."},
+		{"obj_description(oid[, catalog]) → text\ncol_description(oid, column_number) → text\n" +
+			"shobj_description(oid, catalog) → text", "Comment of an object, a column or a database."},
+		{"pg_sequence_last_value(sequence) → bigint", "`last_value` of `pg_sequences`."},
 		{"pg_get_viewdef(table[, pretty]) → text", "Query of a view."},
 		{"pg_get_indexdef(oid[, column_number, pretty]) → text\npg_get_constraintdef(oid[, pretty]) → text",
 			"Definition of an index or a constraint."},
@@ -339,7 +339,7 @@ var functionDocs = []struct {
 			"pg_opclass_is_visible pg_conversion_is_visible pg_statistics_obj_is_visible", "(oid) → boolean"),
 			"Whether the object is in the search path."},
 		{eachOf("has_table_privilege has_any_column_privilege has_schema_privilege has_database_privilege has_function_privilege "+
-			"pg_has_role", "([role, ]object, privileges) → boolean") +
+			"has_sequence_privilege pg_has_role", "([role, ]object, privileges) → boolean") +
 			"\nhas_column_privilege([role, ]table, column, privileges) → boolean",
 			"Whether a role has one of the privileges."},
 		{"acldefault(kind, owner) → text[]\naclexplode(acl) → rows", "An owner's access control list; the privileges in such a list."},
@@ -352,7 +352,7 @@ var functionDocs = []struct {
 		{"pg_options_to_table(options) → rows\n_pg_expandarray(array) → rows", "Names and values; elements and their positions."},
 		{eachOf("pg_get_triggerdef pg_get_ruledef pg_get_partkeydef pg_get_partition_constraintdef pg_get_statisticsobjdef "+
 			"pg_get_statisticsobjdef_columns pg_get_function_sqlbody pg_stat_get_numscans pg_indexes_size "+
-			"shobj_description pg_tablespace_location pg_relation_is_publishable pg_is_other_temp_schema pg_is_in_recovery "+
+			"pg_tablespace_location pg_relation_is_publishable pg_is_other_temp_schema pg_is_in_recovery "+
 			"pg_partition_ancestors", "(…)"),
 			"NULL, false, zero or nothing: nodedb has no such objects or statistics. Tools call these functions."},
 	}},

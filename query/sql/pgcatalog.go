@@ -22,7 +22,8 @@ import (
 
 func init() {
 	sqlTypes["oid"], sqlTypes["int2vector"], sqlTypes["oidvector"] = eval.OID, eval.Int2Vector, eval.OIDVector
-	for _, t := range pgcatalog.RegTypes {
+	sqlTypes["name"], sqlTypes[`"char"`], sqlTypes["aclitem"] = eval.Name, eval.Char, eval.ACLItem
+	for _, t := range eval.RegTypes {
 		sqlTypes[t.Name] = t
 	}
 	define(0, many, (*binder).catalogFunction, slices.Collect(maps.Keys(pgcatalog.Functions))...)
@@ -38,6 +39,16 @@ func init() {
 	}
 	defineSet("_pg_expandarray", (*binder).expandArray)
 }
+
+// aliasTypes has PostgreSQL's types by the results of eval.AliasName.
+var aliasTypes = func() map[string]*PostgresType {
+	all := map[string]*PostgresType{}
+	pgcatalog.EachType(func(oid int64, name, long string) {
+		all[name] = &PostgresType{OID: uint32(oid), Name: name, Long: long}
+	})
+	all["_pg_node_tree"], all["_anyarray"] = all["_text"], all["_text"] // PostgreSQL has no such arrays
+	return all
+}()
 
 // pgCatalog returns the catalog as the statement's session sees it.
 func (b *binder) pgCatalog() *pgcatalog.Catalog {
@@ -114,41 +125,48 @@ func (b *binder) catalogFunction(name string, args []*eval.Expr) *eval.Expr {
 
 func (b *binder) typeOf(_ string, args []*eval.Expr) *eval.Expr {
 	const unknownOID = 705
-	oid := pgcatalog.OwnTypeOID(args[0].Type)
-	switch {
-	case b.loose[args[0]]:
+	oid := catalogBinder{}.TypeOID(args[0].Type)
+	if b.loose[args[0]] {
 		oid = unknownOID
-	case oid == 0:
-		oid = int64(PostgresTypeOf(args[0].Type).OID)
 	}
 	return eval.Constant(eval.RegType, types.AppendInt64(nil, oid))
 }
 
-// convertByName is the cast between text and the types that are written as names, or nil for any other cast.
+// convertByName is the cast between text and the types that are written as names, or between a type and its alias.
+// It returns nil for any other cast.
 func (b *binder) convertByName(e *eval.Expr, t *types.Type) *eval.Expr {
 	switch {
 	case b.isNull(e):
 	case eval.IsReg(t) && e.Type.IsText():
 		return b.pgCatalog().FromName(b.settle(e), t)
-	case eval.IsZeroBased(t) && b.loose[e] && e.Op == eval.OpValue:
-		return constant(t, "{"+strings.Join(strings.Fields(strings.Trim(e.Value.S[0], "{}")), ",")+"}")
-	case t.IsText() && pgcatalog.PrintsOtherwise(e.Type):
+	case t.IsArray() && eval.IsReg(t.Elems[0]) && (e.Type.IsText() || e.Type.Equal(eval.Texts)):
+		return b.pgCatalog().FromName(b.convert(e, eval.Texts), t)
+	case eval.IsOIDVector(t) && b.loose[e] && e.Op == eval.OpValue:
+		return constant(t, eval.OIDVectorAsArray(e.Value.S[0]))
+	case (t.IsText() || t.Equal(eval.Texts) && !eval.IsOIDVector(e.Type)) && pgcatalog.PrintsOtherwise(e.Type):
 		return b.convert(b.pgCatalog().ToText(e), t)
+	case t == eval.Char && e.Type != t && e.Type.IsText() && e.Op != eval.OpParam:
+		return eval.Form(eval.OpCast, t, b.function("left", b.convert(e, text), eval.Integer(1)))
+	case !b.loose[e] && e.Type != t && e.Type.Equal(t) && eval.AliasName(e.Type) != eval.AliasName(t):
+		return eval.Form(eval.OpCast, cmp.Or(eval.VectorArrays[e.Type], t), e)
 	}
 	return nil
 }
 
-// printed converts the columns of a result that clients expect as names.
-func (b *binder) printed(r relation) relation {
+// printed converts the columns of a result that clients expect as names. sent is false for those of a new table.
+func (b *binder) printed(r relation, sent bool) relation {
 	pads := func(f field) bool { return f.Width > 0 && b.has(dialect.PaddedCharacters) }
 	if !slices.ContainsFunc(r.fields, func(f field) bool { return pgcatalog.PrintsOtherwise(f.Type) || pads(f) }) {
 		return r
 	}
 	r.fields = slices.Clone(r.fields)
 	for i, f := range r.fields {
-		if pgcatalog.PrintsOtherwise(f.Type) {
+		switch prints := pgcatalog.PrintsOtherwise(f.Type); {
+		case prints && sent && b.has(dialect.PostgresTypes):
+			r.fields[i].Expr = b.pgCatalog().ToResult(f.Expr)
+		case prints:
 			r.fields[i].Expr = b.pgCatalog().ToText(f.Expr)
-		} else if pads(f) {
+		case pads(f):
 			r.fields[i].Expr = eval.Padded(f.Expr, int64(f.Width))
 		}
 	}
@@ -214,13 +232,26 @@ func (b *binder) expandArray(args []*eval.Expr) *eval.Generator {
 // catalogBinder implements pgcatalog.Binder.
 type catalogBinder struct{ schema plan.Schema }
 
-func (catalogBinder) TypeOID(t *types.Type) int64 { return int64(PostgresTypeOf(t).OID) }
+func (catalogBinder) TypeOID(t *types.Type) int64 {
+	return int64(PostgresTypeOf(pgcatalog.ResultType(t)).OID)
+}
 
 func (c catalogBinder) ColumnType(t *schema.Table, column *schema.Column) int64 {
 	if array := newBinder("", &c.schema, "").storedArray(t, column); array != nil {
 		return c.TypeOID(array)
 	}
 	return c.TypeOID(ColumnType(column))
+}
+
+func (c catalogBinder) ExpressionType(x *eval.Run, t *schema.Table, e *schema.Expression) int64 {
+	meter := budget.NewMeter(x.Ctx, x.Pool.Memory)
+	defer meter.Reset()
+	c.schema.Memory = meter
+	f, err := BindFormula(&c.schema, t, e.SQL(t), nil)
+	if eval.Check(meter.Check()); err != nil {
+		return 0
+	}
+	return c.TypeOID(f.value.Type)
 }
 
 func (c catalogBinder) View(x *eval.Run, k *schema.Keyspace, name string) (v pgcatalog.View) {
@@ -233,6 +264,12 @@ func (c catalogBinder) View(x *eval.Run, k *schema.Keyspace, name string) (v pgc
 	eval.Check(meter.Check())
 	for _, f := range r.fields {
 		v.Names, v.Types = append(v.Names, f.name), append(v.Types, f.Type)
+	}
+	if r.node != nil {
+		b.Root, b.Columns = r.node, r.exprs()
+		for _, origin := range b.findOrigins() {
+			v.Tables, v.Columns = append(v.Tables, origin.Table), append(v.Columns, origin.Column)
+		}
 	}
 	for _, use := range b.tables.list {
 		if read := [2]string{use.keyspace, use.Name}; !slices.Contains(v.Reads, read) {

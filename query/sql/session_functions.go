@@ -17,10 +17,10 @@ func init() {
 	defineConstant := func(value func(*binder) *eval.Expr, names ...string) {
 		define(0, 0, func(b *binder, _ string, _ []*eval.Expr) *eval.Expr { return value(b) }, names...)
 	}
-	defineConstant(func(b *binder) *eval.Expr { return constant(text, cmp.Or(b.session().User, anonymous)) },
+	defineConstant(func(b *binder) *eval.Expr { return constant(eval.Name, cmp.Or(b.session().User, anonymous)) },
 		"current_user", "session_user", "current_role")
 	synonyms["user"] = "current_user"
-	defineConstant(func(b *binder) *eval.Expr { return constant(text, b.session().Database) },
+	defineConstant(func(b *binder) *eval.Expr { return constant(eval.Name, b.session().Database) },
 		"current_database", "current_catalog")
 	defineConstant(func(b *binder) *eval.Expr { return constant(types.IntType, strconv.Itoa(int(b.session().PID))) },
 		"pg_backend_pid")
@@ -33,9 +33,9 @@ func init() {
 
 func (b *binder) currentSchema() *eval.Expr {
 	if path := b.searchPath(); len(path) > 0 {
-		return constant(text, path[0])
+		return constant(eval.Name, path[0])
 	}
-	return eval.Constant(text, nil)
+	return eval.Constant(eval.Name, nil)
 }
 
 func (b *binder) currentSchemas(name string, args []*eval.Expr) *eval.Expr {
@@ -45,7 +45,7 @@ func (b *binder) currentSchemas(name string, args []*eval.Expr) *eval.Expr {
 		for _, name := range names {
 			value = types.AppendElement(value, []byte(name))
 		}
-		return eval.Constant(types.NewArray(text), value)
+		return eval.Constant(types.NewArray(eval.Name), value)
 	}
 	path := b.searchPath()
 	implicit := path

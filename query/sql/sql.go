@@ -182,7 +182,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 	}
 	switch {
 	case st.Key != "":
-		b.create(st, b.report(b.printed(r)))
+		b.create(st, b.report(b.printed(r, false)))
 	case b.Write != nil && !b.Write.Returns:
 		b.plan.Columns = []plan.ColumnSpec{b.spec("rows", bigint)}
 	case st.JSON:
@@ -190,7 +190,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 	case st.Explain:
 		b.plan.Columns = []plan.ColumnSpec{b.spec("plan", text)}
 	default:
-		r = b.report(b.printed(r))
+		r = b.report(b.printed(r, true))
 		for _, f := range r.fields {
 			b.plan.Columns = append(b.plan.Columns, b.spec(f.name, f.Type))
 		}

@@ -24,8 +24,8 @@ var (
 var typeNames = map[string]string{
 	"integer": "int", "int2": "smallint", "int4": "int", "int8": "bigint", "real": "float", "float4": "float",
 	"float8": "double", "numeric": "decimal",
-	"bool": "boolean", "char": "text", "character": "text", "name": "text", "bytea": "blob",
-	"timetz": "time", `"char"`: "text",
+	"bool": "boolean", "char": "text", "character": "text", "bytea": "blob",
+	"timetz": "time",
 }
 
 // sqlTypes are the SQL-only types, by their names in casts.
@@ -104,6 +104,7 @@ func (b *binder) common(list ...*eval.Expr) (t *types.Type) {
 		switch {
 		case b.loose[e]:
 		case t != nil && t.HasExact() && t.Equal(e.Type): // it holds the values of both
+		case t != nil && t.Equal(e.Type) && eval.AliasName(e.Type) != "" && t != eval.Char: // the plain type wins
 		case t == nil || eval.Widens(t, e.Type):
 			t = e.Type
 		case eval.Widens(e.Type, t):

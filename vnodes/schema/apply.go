@@ -97,6 +97,7 @@ func (c *Catalog) applyUnsealed(ch *Change, epoch uint64) (*Catalog, Target, err
 		if err := e.changeDraft(); err != nil || !e.changed {
 			return c, Target{}, err
 		}
+		e.pruneProperties()
 		return e.next, Target{}, nil
 	}
 	target, err := e.apply()
@@ -108,6 +109,7 @@ func (c *Catalog) applyUnsealed(ch *Change, epoch uint64) (*Catalog, Target, err
 	}
 	e.linkCompanions()
 	e.inheritMasks()
+	e.pruneProperties()
 	e.next.Roles = c.follow(ch, e.next)
 	return e.next, target, nil
 }
@@ -173,6 +175,8 @@ func (e *edit) apply() (Target, error) {
 		return e.createSQLView()
 	case DropSQLView:
 		return e.dropSQLView()
+	case SetProperties:
+		return e.setProperties()
 	}
 	return Target{}, invalid("Unknown schema change %d: upgrade nodedb on this node", e.ch.Op)
 }

@@ -28,7 +28,7 @@ import (
 // So has 12, that of a CHECK with a name, of More.Draft, of More.Companions, Sorted and KeyOrder, of LogChange.Lost, of
 // a rename with More.Log, of the reports about Table.Provisional, and of SQLChange.hasVersion12.
 // So has 13, that of the steps ExpectEnum and ExpectTable, of the changes that carry them, of More.Recovery,
-// of RoleDef.SQL, of More.Factors, of the names in names.go, of identities with options, and of service levels.
+// of RoleDef.SQL, of More.Factors, of SetProperties, of the names in names.go, of identities with options, and of service levels.
 const changeVersion = 13
 
 // Version is the first byte of the change's bytes.
@@ -36,7 +36,7 @@ func (c *Change) Version() byte {
 	switch class, _ := IndexClass(c.Index.Using); {
 	case c.More.Draft.hasVersion13(), len(c.sql().Expects) > 0, c.More.Recovery != nil, c.Role.SQL, c.Op.isOnServiceLevel():
 		return 13
-	case c.More.Factors != FactorsUnmarked, c.addsQuotedName(), c.More.SQL.hasNewIdentity():
+	case c.Op == SetProperties, c.More.Factors != FactorsUnmarked, c.addsQuotedName(), c.More.SQL.hasNewIdentity():
 		return 13
 	case c.sql().Shape.hasVersion13():
 		return 13
@@ -137,7 +137,7 @@ func DecodeChange(b []byte) (*Change, error) {
 	r := reader{b: b}
 	version := r.version("schema change", changeVersion)
 	c := &Change{Op: Op(r.byte("operation"))}
-	if c.Op < CreateKeyspace || c.Op > DetachServiceLevel {
+	if c.Op < CreateKeyspace || c.Op > SetProperties {
 		r.fail("operation")
 	}
 	flags := r.byte("flags")

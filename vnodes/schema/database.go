@@ -72,6 +72,8 @@ type keyspaceMore struct {
 
 	Recovery *Recovery  `msgpack:",omitempty"` // from cluster version 17 on
 	Factors  FactorMode `msgpack:",omitempty"` // likewise
+
+	Properties []Property `msgpack:",omitempty"` // likewise
 }
 
 type storedEnum struct {
@@ -80,7 +82,7 @@ type storedEnum struct {
 }
 
 func (k *Keyspace) hasMore() bool {
-	return k.Place != Place{} || len(k.Enums) > 0 || k.Recovery != nil || k.Factors != FactorsUnmarked
+	return k.Place != Place{} || len(k.Enums)+len(k.Properties) > 0 || k.Recovery != nil || k.Factors != FactorsUnmarked
 }
 
 // What follows a keyspace in a catalog of version 13.
@@ -94,6 +96,7 @@ func (k *Keyspace) appendMore(dst []byte) []byte {
 	switch {
 	case k.hasMore():
 		more := keyspaceMore{Draft: k.Draft, Place: k.Place, Recovery: k.Recovery, Factors: k.Factors}
+		more.Properties = k.SortedProperties()
 		for _, name := range slices.Sorted(maps.Keys(k.Enums)) {
 			more.Enums = append(more.Enums, storedEnum{name, k.Enums[name]})
 		}
@@ -115,6 +118,7 @@ func (r *reader) keyspaceMore(k *Keyspace) {
 		r.packed("database and enums", &more)
 		k.Draft, k.Place, k.Recovery, k.Enums = more.Draft, more.Place, more.Recovery, map[string][]string{}
 		k.Factors = more.Factors
+		k.Properties = withProperties(nil, more.Properties)
 		for _, e := range more.Enums {
 			k.Enums[e.Name] = append([]string{}, e.Labels...)
 		}

@@ -38,6 +38,8 @@ type More struct {
 
 	Recovery *RecoveryChange `msgpack:",omitempty"` // from version 13 on
 	Factors  FactorMode      `msgpack:",omitempty"` // CreateKeyspace, AlterKeyspace; from version 13 on
+
+	Properties []Property `msgpack:",omitempty"` // SetProperties; from version 13 on
 }
 
 // ColumnRules are the rules of a column by its name.

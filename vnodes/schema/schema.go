@@ -285,6 +285,7 @@ type Keyspace struct {
 	SQL           bool                   // made by CREATE SCHEMA: PostgreSQL's meanings hold
 	SQLViews      map[string]string      // definitions, by name
 	Enums         map[string][]string    // labels, by name
+	Properties    map[PropertyKey]string // never changed in place
 	Place         Place                  // in a database
 	Recovery      *Recovery              // nil unless it has point-in-time recovery; see RecoveryOf
 	Epoch         uint64
@@ -397,6 +398,7 @@ const (
 	DropServiceLevel
 	AttachServiceLevel // to Role.Member
 	DetachServiceLevel // from Role.Member; it has no Name
+	SetProperties      // see More.Properties
 )
 
 // Change is one schema change, as it is decided by the metadata log. Which fields are set depends on Op.

@@ -28,6 +28,7 @@ var (
 var laterFields = map[string]*Change{
 	"More.Factors":     {Op: AlterKeyspace, More: More{Factors: FactorsAutomatic}},
 	"Function.Combine": {Op: CreateFunction, More: More{Function: Function{Combine: "plus"}}},
+	"More.Properties":  {Op: SetProperties, More: More{Properties: []Property{{}}}},
 	"More.Spans":       {Op: AlterTable, More: More{Spans: &SpanChange{}}},
 	"More.Draft":       {Op: ChangeDraft, More: More{Draft: &DraftChange{}}},
 	"More.Companions":  {Op: AlterTable, More: More{Companions: true}},

@@ -27,6 +27,7 @@ func (r *productRun) sqlSchema(s productStep) stepOutcome {
 	run("ALTER TABLE pg.t ADD COLUMN n numeric(3,1) DEFAULT 1.25 NOT NULL, DROP COLUMN gone",
 		"ALTER TABLE ONLY pg.t ADD CONSTRAINT t_pkey PRIMARY KEY (k)",
 		"CREATE INDEX by_z ON pg.t USING btree (z)", "COMMENT ON COLUMN pg.t.z IS 'renamed next'",
+		"COMMENT ON INDEX pg.by_z IS 'dropped with it'", "CREATE EXTENSION IF NOT EXISTS pg_trgm SCHEMA pg",
 		"ALTER TABLE pg.t RENAME COLUMN z TO a", "ALTER TABLE pg.t RENAME TO u", "ANALYZE pg.u")
 	if s.is("restart") {
 		r.reboot(r.coordinator(s))

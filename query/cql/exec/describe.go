@@ -155,6 +155,9 @@ func (o *description) keyspace(ks *schema.Keyspace, only bool) {
 	for _, name := range sorted(ks.SQLViews) {
 		o.sqlView(ks, name, seen)
 	}
+	for _, p := range ks.SortedProperties() {
+		o.row(ks.Name, "property", ks.Name, plan.PropertyStatement(ks, p))
+	}
 }
 
 // viewNames finds what may be the name of a view in a query.

@@ -22,7 +22,7 @@ var typeSizes = map[uint32]int16{
 	pgtype.BoolOID: 1, pgtype.QCharOID: 1, pgtype.NameOID: 64, pgtype.Int2OID: 2, pgtype.Int4OID: 4, pgtype.Int8OID: 8,
 	pgtype.OIDOID: 4, pgtype.Float4OID: 4, pgtype.Float8OID: 8, pgtype.DateOID: 4, pgtype.TimeOID: 8, pgtype.TimetzOID: 12,
 	pgtype.TimestampOID: 8, pgtype.TimestamptzOID: 8, pgtype.IntervalOID: 16, pgtype.UUIDOID: 16,
-	24: 4, 2205: 4, 2206: 4, 4089: 4, 2278: 4, // regproc, regclass, regtype, regnamespace, void
+	pgtype.XIDOID: 4, 24: 4, 2202: 4, 2205: 4, 2206: 4, 4089: 4, 4096: 4, 2278: 4, // regclass and its like, void
 }
 
 // describe sends the columns of a portal.

@@ -69,7 +69,11 @@ func encodeIn(v *eval.Vector, i int, format int16, style textStyle) ([]byte, err
 	if v.Null[i] {
 		return nil, nil
 	}
-	switch oid := oidOf(v.Type); {
+	oid := oidOf(v.Type)
+	if b := encodeCatalogValue(v, i, oid, format); b != nil {
+		return b, nil
+	}
+	switch {
 	case eval.IsRecord(v.Type):
 		return encodeRecord(v, i, format, func(f *eval.Vector) ([]byte, error) { return encodeIn(f, 0, format, style) })
 	case isNested(v.Type):
@@ -115,6 +119,7 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, in eval.Input)
 	if value := decodeInteger(b, oid, format, to); value != nil {
 		return value, nil
 	}
+	b, oid = asPlainParameter(b, oid, format)
 	element := func(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error) {
 		return decodeIn(b, oid, format, to, in)
 	}

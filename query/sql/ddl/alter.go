@@ -342,14 +342,3 @@ func (s *script) keepsViews(before *plan.Schema) error {
 	}
 	return err
 }
-
-func (s *script) comment(t *schema.Table) error {
-	if s.Column == "" {
-		return s.addCQL(build.SetOptions(build.NameOf(t), build.Option("comment", s.Comment)))
-	}
-	c, err := s.column(t, s.Column, false)
-	if err != nil {
-		return err
-	}
-	return s.add(editPlan(t, c, schema.ColumnEdit{Comment: &s.Comment}))
-}

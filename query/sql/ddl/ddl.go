@@ -124,7 +124,8 @@ func Prepare(text string, d *syntax.DDL, s *plan.Schema, keyspace string) (*plan
 }
 
 func keyspaceOf(d *syntax.DDL, name *syntax.From, s *plan.Schema, session string) string {
-	switch verb, object, _ := strings.Cut(d.Kind, " "); {
+	verb, object, _ := strings.Cut(d.Kind, " ")
+	switch object = cmp.Or(object, strings.ToUpper(d.Object)); {
 	case object == "DATABASE":
 		return dbname.Keyspace(name.Database, dbname.Public)
 	case d.Temporary:
@@ -186,7 +187,7 @@ func (st *Statement) Run(ctx context.Context, engine Engine, params *exec.Params
 	memory, names := s.schema.Memory.Used(), references{script: s, before: s.schema}
 	err := s.build()
 	if err == nil {
-		err = names.keep()
+		err = cmp.Or(names.keep(), comments{s}.keep(names.before.Catalog))
 	}
 	if err == nil {
 		err = s.run()
@@ -252,12 +253,13 @@ func (s *script) build() error {
 		return s.truncate()
 	case "COMMENT":
 		if s.Names == nil {
-			s.notice("the comment was not kept: only tables and their columns have comments")
+			s.remark("the comment was not kept: COMMENT ON %s is not supported", strings.ToUpper(s.Object))
 		}
-		return s.eachTable(s.comment)
-	case "CREATE EXTENSION", "DROP EXTENSION":
-		s.remark("%s changed nothing: there are no extensions. gen_random_uuid(), uuid_generate_v4() and operator classes need none", s.Kind)
-		return nil
+		return s.eachName(comments{s}.set)
+	case "CREATE EXTENSION":
+		return s.eachName(extensions{s}.create)
+	case "DROP EXTENSION":
+		return s.eachName(extensions{s}.drop)
 	case "ANALYZE", "VACUUM": // there are no statistics to collect, and compaction runs by itself
 		return s.eachTable(func(*schema.Table) error { return nil })
 	case "CREATE ROLE", "ALTER ROLE":

@@ -11,7 +11,7 @@ import (
 )
 
 // DryRun returns the catalog that a statement leads to if all tables are empty.
-// REQUIRES: it creates a type or an index, or adds or renames a constraint.
+// REQUIRES: it creates a type or an index, sets a property, or adds or renames a constraint.
 func DryRun(text string, d *syntax.DDL, s *plan.Schema) (*schema.Catalog, error) {
 	p, err := Prepare(text, d, s, "")
 	if err != nil {
@@ -50,8 +50,8 @@ func (*dryEngine) TakeLocks(context.Context, Locks) error    { return nil }
 func (*dryEngine) LocksTaken() int64                         { return 0 }
 func (*dryEngine) Expect(_, _ *schema.Change) error          { return nil }
 func (*dryEngine) HasCompanions() bool                       { return true }
-func (*dryEngine) HasConstraints() bool                      { return true }
 func (*dryEngine) HasPrivileges() bool                       { return true }
+func (*dryEngine) HasConstraints() bool                      { return true }
 func (*dryEngine) HasKeys() bool                             { return true }
 func (*dryEngine) Lock(context.Context, *schema.Table) error { return nil }
 func (*dryEngine) DropAtCommit(*schema.Table)                {}

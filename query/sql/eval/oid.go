@@ -18,19 +18,11 @@ var (
 	RegRole      = SQLType("regrole", bigint)
 )
 
-// Types of the catalog's columns that equal text or an array type, and are told from it by their address. Their
-// subscripts start at 0, and the vectors are printed with spaces between their elements.
-var (
-	Name       = &types.Type{Kind: types.Varchar}
-	Int2Vector = types.NewArray(types.SmallintType)
-	OIDVector  = types.NewArray(OID)
-)
+// RegTypes are the types whose values are OIDs that are read and printed as names.
+var RegTypes = []*types.Type{RegClass, RegType, RegProc, RegProcedure, RegNamespace, RegRole}
 
 // IsReg reports whether a type is regclass or one of its like.
 func IsReg(t *types.Type) bool { return t.Kind == types.Bigint && isSQLOnly(t) && t.Name[:3] == "reg" }
-
-// IsZeroBased reports whether an array type is int2vector or oidvector.
-func IsZeroBased(t *types.Type) bool { return t == Int2Vector || t == OIDVector }
 
 // Assign sets value i from a Go value of the vector's class. nil is NULL, and a function is called for the value.
 func (v *Vector) Assign(i int, value any) {

@@ -149,6 +149,18 @@ func (r *reader) eachConstraint(f func(c *constraint, names []any)) {
 	})
 }
 
+// eachNotNull is eachConstraint for NOT NULL, which information_schema lists as a CHECK.
+func (r *reader) eachNotNull(f func(column string, names []any)) {
+	r.eachPermitted("r", func(rel *relation) {
+		for i, a := range r.attributes(rel) {
+			if a.notNull {
+				name := fmt.Sprintf("%d_%d_%d_not_null", rel.in.oid, rel.oid, i+1)
+				f(a.name, []any{r.Session.Database, rel.in.name, name, r.Session.Database, rel.in.name, rel.name})
+			}
+		}
+	})
+}
+
 func init() {
 	fill("pg_constraint", "oid conname connamespace conrelid conkey contype conindid conbin connoinherit confupdtype confdeltype "+
 		"confmatchtype convalidated condeferrable condeferred confrelid confkey conislocal=t", (*reader).constraintRows)
@@ -161,11 +173,13 @@ func init() {
 				}
 				emit(append(names, c.kind(), yesNo(c.deferrable()), yesNo(c.deferred()), distinct)...)
 			})
+			r.eachNotNull(func(_ string, names []any) { emit(append(names, "CHECK", "NO", "NO", nil)...) })
 		})
 	fill("check_constraints", constraintName+"check_clause", func(r *reader, emit emit) {
+		r.eachNotNull(func(column string, names []any) { emit(append(names[:3], column+" IS NOT NULL")...) })
 		r.eachConstraint(func(c *constraint, names []any) {
 			if c.check != "" {
-				emit(append(names[:3], "(("+c.check+"))")...)
+				emit(append(names[:3], strings.TrimPrefix(r.constraintDefinition(c, false), "CHECK "))...)
 			}
 		})
 	})

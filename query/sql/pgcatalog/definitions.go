@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // The texts of pg_get_viewdef and its like.
@@ -46,13 +44,6 @@ func (r *reader) arguments(f *function, named bool, separator string) string {
 	return strings.Join(list, separator)
 }
 
-func (rel *relation) comment() string {
-	if rel.table == nil {
-		return ""
-	}
-	return rel.table.Options.Comment
-}
-
 // prettySize is pg_size_pretty. Below 10240 of a unit, it stays in that unit.
 func prettySize(bytes int64) string {
 	const limit = 10 << 10
@@ -65,17 +56,4 @@ func prettySize(bytes int64) string {
 		halves /= 1024
 	}
 	return fmt.Sprintf("%d %s", (halves+choose[int64](halves < 0, -1, 1))/2, units[unit])
-}
-
-// OwnTypeOID returns the OID of a type that only the catalog has, or 0.
-func OwnTypeOID(t *types.Type) int64 {
-	switch {
-	case t == eval.Name:
-		return typeNamed("name").oid
-	case eval.IsZeroBased(t):
-		return typeNamed(choose(t == eval.Int2Vector, "int2vector", "oidvector")).oid
-	case eval.IsReg(t):
-		return typeNamed(t.Name).oid
-	}
-	return 0
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -89,7 +90,7 @@ func defineNames() {
 		return cmp.Or(r.typeName(a.number(0), choose(a.all[1].Null[a.row], -1, a.number(1))), choose(a.number(0) == 0, "-", "???"))
 	}, text, oid, bigint)
 	Functions["format_type"][0].strict = 1
-	for _, t := range RegTypes {
+	for _, t := range eval.RegTypes {
 		define("to_"+t.Name, 1, func(r *reader, a arguments) any {
 			found := r.lookup(t, a.text(0))
 			return choose[any](found == 0, nil, found)
@@ -112,15 +113,15 @@ func defineNames() {
 	define("pg_get_userbyid", 1, func(r *reader, a arguments) any {
 		name := r.roleName(a.number(0))
 		return choose(name != "", name, fmt.Sprintf("unknown (OID=%d)", a.number(0)))
-	}, text, oid)
+	}, eval.Name, oid)
 	define("pg_encoding_to_char", 1, func(_ *reader, a arguments) any {
 		return map[int64]string{0: "SQL_ASCII", 6: "UTF8", 8: "LATIN1"}[a.number(0)]
-	}, text, bigint)
+	}, eval.Name, bigint)
 	define("pg_char_to_encoding", 1, func(_ *reader, a arguments) any {
 		number, known := map[string]int{"SQL_ASCII": 0, "UTF8": 6, "LATIN1": 8}[strings.ToUpper(a.text(0))]
 		return choose(known, number, -1)
 	}, types.IntType, text)
-	define("pg_client_encoding getdatabaseencoding", 0, always("UTF8"), text)
+	define("pg_client_encoding getdatabaseencoding", 0, always("UTF8"), eval.Name)
 	define("pg_table_is_visible", 1, of(func(r *reader, rel *relation, _ arguments) any {
 		return len(r.Path) == 0 || r.visible(rel) // psql's \dt shows all tables to a session without a keyspace
 	}), boolean, oid)
@@ -129,26 +130,12 @@ func defineNames() {
 		return !own || len(r.Path) == 0 || r.inPath(f.in.name)
 	}, boolean, oid)
 	define("pg_type_is_visible", 1, func(r *reader, a arguments) any {
-		e, own := r.byOID[a.number(0)].(*enum)
+		e, own := r.byOID[a.number(0)].(*userType)
 		return !own || len(r.Path) == 0 || r.inPath(e.in.name)
 	}, boolean, oid)
 	define("pg_my_temp_schema", 0, func(r *reader, _ arguments) any { return r.namespaceOID(r.Session.Temporary) }, oid)
 	define("pg_collation_is_visible pg_operator_is_visible pg_opclass_is_visible pg_conversion_is_visible "+
 		"pg_statistics_obj_is_visible", 1, always(true), boolean, oid)
-	define("obj_description", 1, of(func(_ *reader, rel *relation, a arguments) any {
-		return choose(len(a.all) == 1 || a.text(len(a.all)-1) == "pg_class", orNull(rel.comment()), nil)
-	}), text, oid, text)
-	define("col_description", 2, of(func(_ *reader, rel *relation, a arguments) any {
-		if n := a.number(1); rel.table != nil && n >= 1 && n <= int64(len(rel.table.Declared())) {
-			return orNull(rel.table.Declared()[n-1].Comment)
-		}
-		return nil
-	}), text, oid, bigint)
-}
-
-// RegTypes are the types whose values are OIDs that are read and printed as names.
-var RegTypes = []*types.Type{
-	eval.RegClass, eval.RegType, eval.RegProc, eval.RegProcedure, eval.RegNamespace, eval.RegRole,
 }
 
 func defineDefinitions() {
@@ -225,7 +212,6 @@ func defineAbsent() {
 	define("pg_get_partkeydef pg_get_partition_constraintdef pg_get_statisticsobjdef pg_get_statisticsobjdef_columns "+
 		"pg_get_function_sqlbody", 1, always(nil), text, oid)
 	define("pg_stat_get_numscans", 1, always(nil), bigint, oid)
-	define("shobj_description", 2, always(nil), text, oid, text)
 	define("pg_tablespace_location", 1, always(""), text, oid)
 	define("pg_relation_is_publishable pg_is_other_temp_schema", 1, always(false), boolean, oid)
 	define("pg_is_in_recovery", 0, always(false), boolean)
@@ -237,7 +223,7 @@ func defineAbsent() {
 		}
 		owner := cmp.Or(r.roleName(a.number(1)), ownerName)
 		return []string{aclItem(owner, owner, privileges[kind], false)}
-	}, textArray, text, oid)
+	}, types.NewArray(eval.ACLItem), text, oid)
 }
 
 // definePrivilege defines name([role,] object…, privileges). has gets the arguments without the role.
@@ -276,6 +262,8 @@ func definePrivileges() {
 		return anyPrivilege(kind, a.text(1), func(p privilege) bool {
 			switch {
 			case r.Schema.HasPrivileges(resource.Keyspace()):
+			case kind == "sequence" && p.needs == schema.MayUse:
+				p.needs = schema.MayUpdate
 			case p.needs == schema.MayUse, p.needs == schema.MayConnect: // outside databases, all roles have them
 				return true
 			case p.needs == schema.MayCreateTemporary:
@@ -285,6 +273,12 @@ func definePrivileges() {
 		})
 	}
 	definePrivilege("has_table_privilege", onTable, eval.RegClass)
+	definePrivilege("has_sequence_privilege", func(r *reader, who *schema.Access, a arguments) any {
+		return of(func(_ *reader, rel *relation, _ arguments) any {
+			q := rel.asSequence()
+			return on(r, "sequence", who, plan.SequenceResource(r.Schema, q.stored, q.column), a)
+		})(r, a)
+	}, eval.RegClass)
 	definePrivilege("has_any_column_privilege", onTable, eval.RegClass)
 	definePrivilege("has_column_privilege", onTable, eval.RegClass, text)
 	definePrivilege("has_column_privilege", onTable, eval.RegClass, bigint)

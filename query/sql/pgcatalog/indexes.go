@@ -13,12 +13,6 @@ import (
 // methods are PostgreSQL's index methods, with their OIDs.
 var methods = map[string]int{"btree": btreeOID, "hash": 405, "gist": 783, "gin": 2742, "spgist": 4000, "brin": 3580}
 
-// classes are the operator classes. The first stands for the default one of every type, and for any that is not listed.
-var classes = strings.Fields("default_ops text_pattern_ops varchar_pattern_ops bpchar_pattern_ops jsonb_path_ops gin_trgm_ops gist_trgm_ops")
-
-// firstClass is the OID of classes[0].
-const firstClass = 9500
-
 // newIndex returns the relation of an index, or for nil of the primary key. It has no OID yet.
 func newIndex(on *relation, x *schema.Index) *relation {
 	t := on.table
@@ -63,7 +57,24 @@ func (rel *relation) term(i int) string {
 	if c := rel.indexed()[i]; c != nil {
 		return quote(c.Name)
 	}
+	text := rel.expression(i)
+	return choose(calledFunction(text) != "", text, "("+text+")")
+}
+
+func (rel *relation) expression(i int) string {
 	return syntax.WithoutComments(rel.shape.Terms[i].Value.SQL(rel.on.table))
+}
+
+// shapeText returns what follows an index's method. Its expressions have the parentheses that PostgreSQL prints.
+func (rel *relation) shapeText(pretty bool) string {
+	done, rest := "(", syntax.WithoutComments(rel.shape.SQL(rel.on.table))[1:]
+	for i, c := range rel.key {
+		if before, after, found := strings.Cut(rest, "("+rel.expression(i)+")"); found && c == nil {
+			term := rel.term(i)
+			done, rest = done+before+choose(pretty || term[0] != '(', term, "("+term+")"), after
+		}
+	}
+	return done + rest
 }
 
 func (r *reader) indexDefinition(x *relation, pretty bool) string {
@@ -71,7 +82,7 @@ func (r *reader) indexDefinition(x *relation, pretty bool) string {
 	switch {
 	case x.index == nil:
 	case x.index.Shape != nil:
-		terms = syntax.WithoutComments(x.shape.SQL(x.on.table))
+		terms = x.shapeText(pretty)
 	case x.index.Target != schema.IndexValue:
 		terms = "(" + x.index.On() + ")"
 	case x.index.IsGlobal():
@@ -83,10 +94,11 @@ func (r *reader) indexDefinition(x *relation, pretty bool) string {
 
 func (r *reader) indexRows(emit emit) {
 	for x := range r.ofKind("i") {
-		var class, options []int64
+		var class, collations, options []int64
 		var expressions []string
 		for i, term := range x.shape.Terms {
-			class = append(class, int64(firstClass+max(0, slices.Index(classes, term.Class))))
+			of := r.attributes(x)[i].of
+			class, collations = append(class, classOf(x.method(), term.Class, of)), append(collations, int64(of.collation()))
 			if options = append(options, choose[int64](term.Desc, 1, 0)|choose[int64](term.NullsFirst, 2, 0)); x.key[i] == nil {
 				expressions = append(expressions, x.term(i))
 			}
@@ -98,7 +110,7 @@ func (r *reader) indexRows(emit emit) {
 		valid := x.index == nil || x.index.Unique == nil && !x.index.Building ||
 			x.index.Unique != nil && x.index.Unique.Stage == schema.UniqueReady
 		emit(x.oid, x.on.oid, len(x.indexed()), len(x.key), x.isUnique(), x.isPrimary(), x.on.numbers(x.indexed()),
-			make([]int64, len(x.key)), class, options, valid, x.shape.NullsEqual, orNull(strings.Join(expressions, ", ")), where,
+			collations, class, options, valid, x.shape.NullsEqual, orNull(strings.Join(expressions, ", ")), where,
 			!x.shape.Deferrable)
 	}
 }
@@ -106,9 +118,4 @@ func (r *reader) indexRows(emit emit) {
 func init() {
 	fill("pg_index", "indexrelid indrelid indnatts indnkeyatts indisunique indisprimary indkey indcollation indclass indoption "+
 		"indisvalid indnullsnotdistinct indexprs indpred indimmediate indisready=t indislive=t", (*reader).indexRows)
-	fill("pg_opclass", "oid opcname opcdefault opcmethod=403 opcnamespace=11 opcowner=6171", func(_ *reader, emit emit) {
-		for i, name := range classes {
-			emit(firstClass+i, name, i == 0)
-		}
-	})
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // The rows of information_schema. As in PostgreSQL, it lists only relations on which the role has some privilege.
@@ -15,9 +16,9 @@ func init() {
 	fill("information_schema_catalog_name", "catalog_name", func(r *reader, emit emit) { emit(r.Session.Database) })
 	fill("character_sets", "default_collate_catalog character_set_name=UTF8 character_repertoire=UCS form_of_use=UTF8",
 		func(r *reader, emit emit) { emit(r.Session.Database) })
-	fill("schemata", "catalog_name schema_name schema_owner="+ownerName, func(r *reader, emit emit) {
+	fill("schemata", "catalog_name schema_name schema_owner", func(r *reader, emit emit) {
 		for _, n := range r.namespaces {
-			emit(r.Session.Database, n.name)
+			emit(r.Session.Database, n.name, r.ownerOf(schema.SchemaResource(n.keyspaceName())))
 		}
 	})
 	fill("tables", tableName+"table_type is_insertable_into is_typed=NO", func(r *reader, emit emit) {
@@ -69,7 +70,7 @@ func (r *reader) columnRows(emit emit) {
 			length, octets := a.lengths()
 			precision, radix, scale := a.precision()
 			kind, in, generated := a.of.long, PGCatalog, rel.isGenerated(a.column)
-			if e, ok := r.byOID[a.of.oid].(*enum); ok {
+			if e, ok := r.byOID[a.of.oid].(*userType); ok {
 				kind, in = "USER-DEFINED", e.in.name
 			}
 			row := []any{
@@ -123,14 +124,19 @@ func (a *attribute) secondDigits() any {
 }
 
 func fillPrivileges() {
-	const columns = tableName + "grantee privilege_type is_grantable grantor=" + ownerName
+	const columns = tableName + "grantee privilege_type is_grantable grantor"
 	each := func(r *reader, f func(rel *relation, p privilege, values []any)) {
-		for rel := range r.ofKind("r") {
-			r.eachGrant(rel, func(role string, granted []privilege, grantable bool) {
+		for rel := range r.ofKind("rv") {
+			owner := r.owner(rel)
+			grant := func(role string, granted []privilege, grantable bool) {
 				for _, p := range granted {
-					f(rel, p, []any{r.Session.Database, rel.in.name, rel.name, role, p.name, yesNo(grantable)})
+					f(rel, p, []any{r.Session.Database, rel.in.name, rel.name, role, p.name, yesNo(grantable), owner})
 				}
-			})
+			}
+			if rel.system == nil && owner == r.anonymous() { // it is no role, and so has no grants
+				grant(owner, privileges["table"], true)
+			}
+			r.eachGrant(rel, grant)
 		}
 	}
 	fill("table_privileges role_table_grants", columns+" with_hierarchy", func(r *reader, emit emit) {

@@ -186,41 +186,74 @@ func (r *reader) parse(t *types.Type, text string) int64 {
 	return oid
 }
 
-// FromName is the cast from text to regclass or one of its like.
-func (c *Catalog) FromName(e *eval.Expr, t *types.Type) *eval.Expr {
-	return eval.RowFunction(t.Name, t, 1, func(x *eval.Run, args []*eval.Vector, i int) any {
-		return c.reader(x).parse(t, args[0].S[i])
+// elementwise applies a conversion to a value, or to each element of an array.
+func (c *Catalog) elementwise(name string, e *eval.Expr, to *types.Type, f func(*reader, *eval.Vector, int) any) *eval.Expr {
+	return eval.RowFunction(name, to, 1, func(x *eval.Run, args []*eval.Vector, i int) any {
+		r := c.reader(x)
+		if !to.IsArray() {
+			return f(r, args[0], i)
+		}
+		elements := args[0].ElementsAt(i)
+		x.Charge(64 * len(elements.Null))
+		out := eval.NewVector(to.Elems[0], len(elements.Null))
+		for j, null := range elements.Null {
+			if out.Null[j] = null; !null {
+				out.Assign(j, f(r, elements, j))
+			}
+		}
+		return eval.ArrayOf(out)
 	}, e)
+}
+
+func scalarOf(t *types.Type) *types.Type {
+	if t.IsArray() {
+		return t.Elems[0]
+	}
+	return t
+}
+
+// FromName is the cast from text to regclass or one of its like, or between their arrays.
+func (c *Catalog) FromName(e *eval.Expr, t *types.Type) *eval.Expr {
+	to := scalarOf(t)
+	return c.elementwise(to.Name, e, t, func(r *reader, v *eval.Vector, i int) any { return r.parse(to, v.S[i]) })
 }
 
 // PrintsOtherwise reports whether a type's text differs from that of its stored type, so that it needs ToText.
-func PrintsOtherwise(t *types.Type) bool {
-	return eval.IsReg(t) || eval.IsZeroBased(t) || t.IsArray() && eval.IsReg(t.Elems[0])
-}
+func PrintsOtherwise(t *types.Type) bool { return eval.IsReg(scalarOf(t)) || eval.IsOIDVector(t) }
 
 // ToText is the cast to text from a type that PrintsOtherwise. An array of names becomes text[].
 func (c *Catalog) ToText(e *eval.Expr) *eval.Expr {
-	from, to := e.Type, types.VarcharType
-	if from.IsArray() && !eval.IsZeroBased(from) {
-		to = types.NewArray(to)
-	}
-	return eval.RowFunction("name_of", to, 1, func(x *eval.Run, args []*eval.Vector, i int) any {
-		if !from.IsArray() {
-			return c.reader(x).nameOf(from, args[0].I[i])
-		}
-		elements := args[0].ElementsAt(i)
-		x.Charge(64 * len(elements.I))
-		names := eval.NewVector(types.VarcharType, len(elements.I))
-		for j, n := range elements.I {
-			if names.Null[j] = elements.Null[j]; to.IsArray() {
-				names.S[j] = c.reader(x).nameOf(from.Elems[0], n)
-			} else {
-				names.S[j] = strconv.FormatInt(n, 10)
+	from := e.Type
+	if eval.IsOIDVector(from) {
+		return c.elementwise("name_of", e, text, func(r *reader, v *eval.Vector, i int) any {
+			r.x.Charge(16 * len(v.S[i]))
+			var numbers []string
+			for _, n := range v.ElementsAt(i).I {
+				numbers = append(numbers, digits(n))
 			}
-		}
-		if to.IsArray() {
-			return eval.ArrayOf(names)
-		}
-		return strings.Join(names.S, " ")
-	}, e)
+			return strings.Join(numbers, " ")
+		})
+	}
+	return c.elementwise("name_of", e, choose(from.IsArray(), textArray, text),
+		func(r *reader, v *eval.Vector, i int) any { return r.nameOf(scalarOf(from), v.I[i]) })
+}
+
+// ResultType returns the type in which the PostgreSQL port gets values: see eval.Labelled.
+func ResultType(t *types.Type) *types.Type {
+	if !eval.IsReg(scalarOf(t)) {
+		return t
+	}
+	labelled := eval.Labelled[scalarOf(t).Name]
+	return choose(t.IsArray(), types.NewArray(labelled), labelled)
+}
+
+// ToResult is the cast to ResultType.
+func (c *Catalog) ToResult(e *eval.Expr) *eval.Expr {
+	from := scalarOf(e.Type)
+	if !eval.IsReg(from) {
+		return e
+	}
+	return c.elementwise("labelled", e, ResultType(e.Type), func(r *reader, v *eval.Vector, i int) any {
+		return eval.JoinLabelled(v.I[i], r.nameOf(from, v.I[i]))
+	})
 }

@@ -22,11 +22,11 @@ import (
 const (
 	pgCatalogOID, informationSchemaOID = 11, 13200
 	heapOID, btreeOID                  = 2, 403
-	defaultCollationOID                = 100
+	defaultCollationOID, cCollationOID = 100, 950
 	tablespaceOID                      = 1663
 	publicOID                          = 2200
 	databaseOID                        = 5
-	// ownerOID is a role of PostgreSQL's that nobody can log in as. It owns all that has no other owner.
+	// ownerOID is a role of PostgreSQL's that nobody can log in as. See reader.defaultOwner.
 	ownerOID, ownerName = 6171, "pg_database_owner"
 	firstOID            = 16384 // of users' objects
 )
@@ -38,7 +38,8 @@ type objects struct {
 	relations    []*relation
 	constraints  []*constraint
 	functions    []*function
-	enums        []*enum // each is followed by its array type
+	userTypes    []*userType // each is followed by its array type
+	extensions   []*extension
 	roleOIDs     map[string]int64
 	byOID        map[int64]any
 	byName       map[[2]string]*relation
@@ -66,6 +67,7 @@ type relation struct {
 	system   *Table
 	sequence *sequence
 	rule     int64 // of a SQL view: its OID in pg_rewrite
+	rowType  int64 // its OID in pg_type, or 0
 
 	indexes     []*relation
 	constraints []*constraint
@@ -155,6 +157,11 @@ func newObjects(c *schema.Catalog, in scope) *objects {
 			o.addParts(rel)
 		}
 	}
+	for _, rel := range o.relations {
+		if rel.table != nil || rel.rule != 0 {
+			o.addRowType(rel)
+		}
+	}
 	for _, name := range c.Roles.Names() {
 		o.roleOIDs[name] = o.assign(role(name), "role", name)
 	}
@@ -220,6 +227,7 @@ func (o *objects) addKeyspace(k *schema.Keyspace, as string) {
 		}
 	}
 	o.findOwners(k)
+	o.addExtensions(n)
 	for _, t := range k.Views() {
 		o.byTable[t] = o.add(&relation{name: t.Name, in: n, kind: "m", table: t})
 	}

@@ -39,6 +39,8 @@ type Binder interface {
 	ColumnType(t *schema.Table, c *schema.Column) int64
 	// TypeOID returns the OID of the type in which values are sent to clients.
 	TypeOID(t *types.Type) int64
+	// ExpressionType is TypeOID for an expression of a table, or 0 if that cannot be bound.
+	ExpressionType(x *eval.Run, t *schema.Table, e *schema.Expression) int64
 	View(x *eval.Run, k *schema.Keyspace, name string) View
 }
 
@@ -48,6 +50,10 @@ type View struct {
 	Names []string
 	Types []*types.Type
 	Reads [][2]string // the keyspaces and names of its tables and views
+
+	// For each of its columns, the one of a table that it shows unchanged, or nil. Both are empty if there is none.
+	Tables  []*schema.Table
+	Columns []*schema.Column
 }
 
 // Host is what only the node knows. It is in Run.Host.

@@ -1,6 +1,7 @@
 package pgcatalog
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -104,10 +105,23 @@ func init() {
 			}
 		})
 	})
-	fill("pg_auth_members", "roleid member grantor=6171", func(r *reader, emit emit) {
+	fill("pg_auth_members", "roleid member grantor=$owner", func(r *reader, emit emit) {
 		r.eachRole("role_members", func(oid int64, one *schema.Role) {
 			for _, of := range one.MemberOf {
 				emit(r.roleOIDs[of], oid)
+			}
+		})
+	})
+	fill("pg_group", "grosysid groname grolist", func(r *reader, emit emit) {
+		members := map[any][]int64{}
+		r.eachRole("role_members", func(oid int64, one *schema.Role) {
+			for _, of := range one.MemberOf {
+				members[of] = append(members[of], oid)
+			}
+		})
+		r.roleRows(func(role ...any) {
+			if role[5] == false {
+				emit(role[0], role[1], members[role[1]])
 			}
 		})
 	})
@@ -173,15 +187,22 @@ func (r *reader) allows(rel *relation, a *schema.Access, p privilege) bool {
 // publicName is the grantee that stands for all roles.
 const publicName = "PUBLIC"
 
-// ownerOf returns the name of an object's owner. ownerName stands for none, and for a role that the query may not see.
+// defaultOwner owns what has no other owner. Without logins, that is the session's user, who may do everything.
+func (r *reader) defaultOwner() string { return cmp.Or(r.anonymous(), ownerName) }
+
+// ownerOf returns the name of an object's owner. ownerName also stands for a role that the query may not see.
 func (r *reader) ownerOf(on schema.Resource) string {
 	owner := r.Schema.Roles.OwnerOf(on)
+	if n := r.byKeyspace[on.Keyspace()]; owner == "" &&
+		(n == nil || n.oid != publicOID || on[0] != schema.SchemaResource(on.Keyspace())[0]) {
+		return r.defaultOwner()
+	}
 	return choose(owner != "" && r.sees(owner, "roles"), owner, ownerName)
 }
 
 func (r *reader) owner(rel *relation) string {
 	if rel.system != nil {
-		return ownerName
+		return r.defaultOwner()
 	}
 	return r.ownerOf(rel.resource())
 }
@@ -201,7 +222,7 @@ func (r *reader) eachGrantee(on schema.Resource, f func(*schema.Role)) {
 
 // eachGrant goes through the roles that have privileges on a relation by their own grants.
 func (r *reader) eachGrant(rel *relation, f func(role string, granted []privilege, grantable bool)) {
-	if rel.table == nil && r.owner(rel) == ownerName || rel.kind == "i" || rel.kind == "S" {
+	if rel.table == nil && r.owner(rel) == r.defaultOwner() || rel.kind == "i" || rel.kind == "S" {
 		return
 	}
 	resource := r.Schema.Roles.Deciding(rel.resource())

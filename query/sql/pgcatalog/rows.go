@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// The rows of pg_catalog. The constants are OIDs of PostgreSQL's: 6171 is ownerOID, and 11 is pg_catalog.
+// The rows of pg_catalog. The constants are OIDs of PostgreSQL's: 11 is pg_catalog.
 
 func init() {
 	fillRelations()
@@ -28,13 +28,14 @@ func fillRelations() {
 		}
 	})
 	fill("pg_class", "oid relname relnamespace relkind relam relhasindex relnatts relchecks relreplident relacl reltablespace "+
-		"relhastriggers relhasrules relpersistence relowner reltuples=-1 relispopulated=t", (*reader).classRows)
+		"relhastriggers relhasrules relpersistence relowner reltype reltuples=-1 relispopulated=t", (*reader).classRows)
 	fill("pg_attribute", "attrelid attname attnum atttypid atttypmod attlen attndims attbyval attalign attstorage attnotnull "+
 		"atthasdef attcollation attidentity attgenerated attstattarget=-1 attcacheoff=-1 attislocal=t", func(r *reader, emit emit) {
 		for _, rel := range r.relations {
 			for i, a := range r.attributes(rel) {
 				t := a.of
-				emit(rel.oid, a.name, i+1, t.oid, a.modifier, t.length, t.element != nil, t.byValue(), t.alignment(), t.storage(),
+				emit(rel.oid, a.name, i+1, t.oid, a.modifier, t.length, t.element != nil && rel.table != nil,
+					t.byValue(), t.alignment(), t.storage(),
 					a.notNull, rel.defaults[a.column] != 0, t.collation(), identityOf(a.column), choose(rel.isGenerated(a.column), "s", ""))
 			}
 		}
@@ -43,19 +44,6 @@ func fillRelations() {
 		r.eachColumn(func(rel *relation, number int, c *schema.Column) {
 			if oid := rel.defaults[c]; oid != 0 {
 				emit(oid, rel.oid, number, r.defaultOf(rel.table, c))
-			}
-		})
-	})
-	fill("pg_description", "objoid objsubid description classoid", func(r *reader, emit emit) {
-		if r.byOID[publicOID] != nil {
-			emit(publicOID, 0, "standard public schema", namespaceOID)
-		}
-		r.eachColumn(func(rel *relation, number int, c *schema.Column) {
-			if number == 1 && rel.comment() != "" {
-				emit(rel.oid, 0, rel.comment(), classOID)
-			}
-			if c.Comment != "" {
-				emit(rel.oid, number, c.Comment, classOID)
 			}
 		})
 	})
@@ -80,7 +68,7 @@ func (r *reader) classRows(emit emit) {
 		emit(rel.oid, rel.name, rel.in.oid, rel.kind, method, len(rel.indexes) > 0,
 			func() any { return len(r.attributes(rel)) }, checks, choose(rel.table != nil, "d", "n"),
 			func() any { return r.acl(rel) }, r.tablespaceOIDs[rel.tablespace()], r.isLinked(rel), rel.rule != 0,
-			choose(dbname.IsTemporary(rel.in.name), "t", "p"), func() any { return r.roleOID(r.owner(rel)) })
+			choose(dbname.IsTemporary(rel.in.name), "t", "p"), func() any { return r.roleOID(r.owner(rel)) }, rel.rowType)
 	}
 }
 
@@ -121,10 +109,11 @@ func (r *reader) languages() (names []string) {
 }
 
 func fillTypes() {
-	fill("pg_type", "oid typname typlen typbyval typtype typcategory typelem typarray typinput typoutput typreceive typsend "+
-		"typalign typstorage typcollation typnamespace typowner=6171 typisdefined=t typdelim=, typtypmod=-1", (*reader).typeRows)
+	fill("pg_type", "oid typname typlen typbyval typtype typcategory typispreferred typelem typarray typalign typstorage "+
+		"typcollation typnamespace typrelid typowner typinput typoutput typreceive typsend typmodin typmodout typanalyze "+
+		"typsubscript typisdefined=t typdelim=, typtypmod=-1", (*reader).typeRows)
 	fill("pg_proc", "oid proname pronamespace prolang prokind proisstrict pronargs prorettype proargtypes proargnames prosrc "+
-		"proowner=6171 procost=100 provolatile=v proparallel=u", (*reader).functionRows)
+		"proowner=$owner procost=100 provolatile=v proparallel=u", (*reader).functionRows)
 	fill("pg_aggregate", "aggfnoid aggtranstype agginitval aggkind=n aggfinalmodify=r aggmfinalmodify=r", func(r *reader, emit emit) {
 		for _, f := range r.functions {
 			if f.Aggregate {
@@ -132,14 +121,14 @@ func fillTypes() {
 			}
 		}
 	})
-	fill("pg_language", "oid lanname lanowner=6171", func(r *reader, emit emit) {
-		emit(internalOID, "internal")
-		emit(sqlOID, "sql")
+	fill("pg_language", "oid lanname lanpltrusted lanowner=$owner", func(r *reader, emit emit) {
+		emit(internalOID, "internal", false)
+		emit(sqlOID, "sql", true)
 		for i, name := range r.languages() {
-			emit(firstLanguage+i, name)
+			emit(firstLanguage+i, name, true)
 		}
 	})
-	fill("pg_collation", "oid collname collprovider collcollate collctype collnamespace=11 collowner=6171 "+
+	fill("pg_collation", "oid collname collprovider collcollate collctype collnamespace=11 collowner=$owner "+
 		"collisdeterministic=t collencoding=-1", func(_ *reader, emit emit) {
 		emit(defaultCollationOID, "default", "d", nil, nil)
 		emit(950, "C", "c", "C", "C")
@@ -154,16 +143,29 @@ func fillTypes() {
 }
 
 func (r *reader) typeRows(emit emit) {
-	row := func(t *pgType, in int64) {
-		io, pseudo := firstIOFunction+slices.Index(ioFunctions, t.io+"in"), strings.Contains("PX", t.scalar().category)
-		emit(t.oid, t.name, t.length, t.byValue(), choose(pseudo, "p", choose(t.category == "E", "e", "b")), t.category,
-			choose(t.element != nil, t.scalar().oid, 0), t.array, io, io+1, io+2, io+3, t.alignment(), t.storage(), t.collation(), in)
+	kinds := map[string]string{"P": "p", "X": "p", "E": "e", "C": "c"} // by category
+	elements := map[int64]int64{19: 18, 22: 21, 30: 26}                // of name, int2vector and oidvector
+	preferred := strings.Fields("bool text oid float8 inet_ timestamptz_ interval_")
+	row := func(t *pgType, in, rel int64, owner func() string) {
+		values := []any{
+			t.oid, t.name, t.length, t.byValue(), cmp.Or(kinds[t.category], "b"), t.category,
+			slices.Contains(preferred, t.io), choose(t.element != nil, t.scalar().oid, elements[t.oid]), t.array,
+			t.alignment(), t.storage(), t.collation(), in, rel, func() any { return r.roleOID(owner()) },
+		}
+		for _, name := range t.functions() {
+			values = append(values, ioFunctionOIDs[name])
+		}
+		emit(values...)
 	}
 	for _, t := range pgTypes {
-		row(t, pgCatalogOID)
+		row(t, pgCatalogOID, 0, r.defaultOwner)
 	}
-	for _, e := range r.enums {
-		row(&e.pgType, e.in.oid)
+	for _, t := range r.userTypes {
+		var rel int64
+		if t.category == "C" {
+			rel = t.of.oid
+		}
+		row(&t.pgType, t.in.oid, rel, func() string { return r.typeOwner(t) })
 	}
 }
 
@@ -225,12 +227,12 @@ func fillServer() {
 	fill("pg_database", "oid datname dattablespace datdba encoding=6 datlocprovider=c datallowconn=t datconnlimit=-1 "+
 		"datcollate=C.UTF-8 datctype=C.UTF-8", func(r *reader, emit emit) {
 		emit(databaseOID, choose(r.databaseOIDs[r.Session.Database] != 0, dbname.Default, r.Session.Database),
-			tablespaceOID, ownerOID)
+			tablespaceOID, r.roleOID(r.defaultOwner()))
 		for _, name := range r.Schema.Databases() {
 			emit(r.databaseOIDs[name], name, tablespaceOID, r.roleOID(r.ownerOf(schema.DatabaseResource(name))))
 		}
 	})
-	fill("pg_tablespace", "oid spcname spcowner=6171", func(r *reader, emit emit) {
+	fill("pg_tablespace", "oid spcname spcowner=$owner", func(r *reader, emit emit) {
 		emit(tablespaceOID, "pg_default")
 		for _, name := range slices.Sorted(maps.Keys(r.tablespaceOIDs)) {
 			emit(r.tablespaceOIDs[name], name)

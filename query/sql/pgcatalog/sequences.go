@@ -66,12 +66,25 @@ func (r *reader) defaultOf(t *schema.Table, c *schema.Column) string {
 	if q := r.sequenceOf[c]; q != nil {
 		return choose(q.sequence.identity, "", "nextval("+eval.QuoteLiteral(r.shortName(q))+"::regclass)")
 	}
-	return syntax.WithoutComments(c.DefaultSQL())
+	return r.plainDefault(t, c)
+}
+
+func (rel *relation) asSequence() *sequence {
+	if rel.sequence == nil {
+		eval.FailAs("42809", "%q is not a sequence", rel.name)
+	}
+	return rel.sequence
+}
+
+func (r *reader) mayReadSequence(q *sequence) bool {
+	on := plan.SequenceResource(r.Schema, q.stored, q.column)
+	return r.mayRead(q.stored.Keyspace, q.stored.Name) || r.me().Holds(schema.MaySelect, on) ||
+		r.Schema.HasPrivileges(on.Keyspace()) && r.me().Holds(schema.MayUse, on)
 }
 
 // lastValue is NULL before the first number, and for a role that may not read the sequence.
 func (r *reader) lastValue(q *sequence) any {
-	if !r.mayRead(q.stored.Keyspace, q.stored.Name) {
+	if !r.mayReadSequence(q) {
 		return nil
 	}
 	last, called, err := r.host.SequencePosition(r.x.Ctx, q.stored, q.column)
@@ -87,10 +100,11 @@ func init() {
 		}
 	})
 	fill("pg_sequences", "schemaname sequencename data_type start_value increment_by max_value min_value cycle last_value "+
-		"cache_size=1 sequenceowner="+ownerName, func(r *reader, emit emit) {
+		"cache_size=1 sequenceowner", func(r *reader, emit emit) {
 		for rel := range r.ofKind("S") {
 			q := rel.sequence
-			emit(rel.in.name, rel.name, typeNamed(q.Type).oid, q.Start, q.Increment, q.Max, q.Min, q.Cycle, func() any { return r.lastValue(q) })
+			emit(rel.in.name, rel.name, typeNamed(q.Type).oid, q.Start, q.Increment, q.Max, q.Min, q.Cycle,
+				func() any { return r.lastValue(q) }, r.owner(rel))
 		}
 	})
 	fill("sequences", "sequence_catalog sequence_schema sequence_name data_type numeric_precision start_value increment "+
@@ -102,6 +116,12 @@ func init() {
 			}
 		})
 	})
+	define("pg_sequence_last_value", 1, of(func(r *reader, rel *relation, _ arguments) any {
+		if !r.mayReadSequence(rel.asSequence()) {
+			eval.FailAs("42501", "permission denied for sequence %s", rel.name)
+		}
+		return r.lastValue(rel.sequence)
+	}), bigint, eval.RegClass)
 	define("pg_get_serial_sequence", 2, func(r *reader, a arguments) any {
 		rel, _ := r.byOID[r.parse(eval.RegClass, a.text(0))].(*relation)
 		if rel == nil || rel.table == nil {

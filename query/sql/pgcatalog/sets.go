@@ -46,10 +46,12 @@ func (r *reader) explode(a arguments, emit emit) {
 	all := slices.Concat(privileges["table"], privileges["schema"], privileges["function"], privileges["database"][1:])
 	for _, item := range a.all[0].ElementsAt(a.row).S {
 		name, rest := parseIdent(item)
-		letters, _, _ := strings.Cut(rest, "/")
+		letters, rest, _ := strings.Cut(rest, "/")
+		grantor, _ := parseIdent(rest)
 		for _, p := range all {
 			if strings.Contains(letters, p.letter) {
-				emit(ownerOID, r.roleOID(strings.Join(name, ".")), p.name, strings.Contains(letters, p.letter+"*"))
+				emit(r.roleOID(strings.Join(grantor, ".")), r.roleOID(strings.Join(name, ".")), p.name,
+					strings.Contains(letters, p.letter+"*"))
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package pgcatalog
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"slices"
@@ -34,13 +35,14 @@ type Column struct {
 	declared string // PostgreSQL's name of the type
 	nullable bool
 	position int          // among the values that the table's rows function emits; -1: it has the value fixed
-	fixed    *eval.Vector // one value
+	fixed    *eval.Vector // one value; nil: the OID of reader.defaultOwner
 }
 
 // emit takes the values of one row, as eval.Vector.Assign accepts them.
 type emit func(values ...any)
 
 // content says how a table is filled. columns lists the names of the emitted values, and name=value for constants.
+// The constant $owner is the OID of reader.defaultOwner.
 type content struct {
 	columns string
 	rows    func(r *reader, emit emit)
@@ -56,11 +58,10 @@ func fill(names, columns string, rows func(r *reader, emit emit)) {
 }
 
 var columnTypes = map[string]*types.Type{
-	"bool": types.BooleanType, "bytea": types.BlobType, "char": types.VarcharType, "text": types.VarcharType,
-	"name": eval.Name, "int2": types.SmallintType, "int4": types.IntType, "int8": types.BigintType,
+	"bool": types.BooleanType, "bytea": types.BlobType, "text": types.VarcharType,
+	"int2": types.SmallintType, "int4": types.IntType, "int8": types.BigintType,
 	"float4": types.FloatType, "inet": types.InetType, "interval": types.DurationType, "timestamptz": types.TimestampType,
 	"oid": eval.OID, "regproc": eval.RegProc, "regtype": eval.RegType,
-	"int2vector": eval.Int2Vector, "oidvector": eval.OIDVector,
 }
 
 // Tables lists the catalog's relations.
@@ -82,7 +83,7 @@ func parseTable(words []string) *Table {
 		word, c.nullable = strings.CutSuffix(word, "?")
 		c.Name, c.declared, _ = strings.Cut(word, ":")
 		element, isArray := strings.CutSuffix(c.declared, "[]")
-		if c.Type = columnTypes[element]; isArray {
+		if c.Type = cmp.Or(eval.Aliases[element], columnTypes[element]); isArray {
 			c.Type = types.NewArray(c.Type)
 		}
 		c.fixed = eval.NewVector(c.Type, 1)
@@ -96,9 +97,12 @@ func parseTable(words []string) *Table {
 	for word := range strings.FieldsSeq(fmt.Sprintf("%s tableoid=%d", contents[t.Name].columns, t.oid)) {
 		name, value, constant := strings.Cut(word, "=")
 		c := &t.Columns[slices.IndexFunc(t.Columns, func(c Column) bool { return c.Name == name })]
-		if constant {
+		switch {
+		case value == "$owner":
+			c.fixed = nil
+		case constant:
 			c.fixed = eval.Parse(c.Type, value)
-		} else {
+		default:
 			c.position = position
 			position++
 		}
@@ -149,7 +153,9 @@ func (s *Scan) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	}
 	var batch *eval.Batch
 	n, size := 0, 64 // most catalogs are small
-	s.Table.rows(s.Catalog.reader(x), func(values ...any) {
+	r := s.Catalog.reader(x)
+	owner := eval.Integer(r.roleOID(r.defaultOwner())).Value
+	s.Table.rows(r, func(values ...any) {
 		if n == 0 {
 			batch = &eval.Batch{N: size}
 			for _, i := range needed {
@@ -160,7 +166,7 @@ func (s *Scan) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 			if c, v := &s.Table.Columns[i], batch.Cols[s.As[i]]; c.position >= 0 {
 				v.Assign(n, values[c.position])
 			} else {
-				v.Set(n, c.fixed, 0)
+				v.Set(n, cmp.Or(c.fixed, owner), 0)
 			}
 		}
 		if n++; n == size {

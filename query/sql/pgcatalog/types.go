@@ -1,13 +1,16 @@
 package pgcatalog
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // pgType is a row of pg_type.
@@ -38,12 +41,15 @@ var pgTypes = withArrays([]pgType{
 	{24, 1008, "regproc", "regproc", 4, "N", "regproc", nil},
 	{25, 1009, "text", "text", -1, "S", "text", nil},
 	{26, 1028, "oid", "oid", 4, "N", "oid", nil},
+	{28, 1011, "xid", "xid", 4, "U", "xid", nil},
 	{30, 1013, "oidvector", "oidvector", -1, "A", "oidvector", nil},
 	{114, 199, "json", "json", -1, "U", "json_", nil},
+	{194, 0, "pg_node_tree", "pg_node_tree", -1, "Z", "pg_node_tree_", nil},
 	{700, 1021, "float4", "real", 4, "N", "float4", nil},
 	{701, 1022, "float8", "double precision", 8, "N", "float8", nil},
 	{705, 0, "unknown", "unknown", -2, "X", "unknown", nil},
 	{869, 1041, "inet", "inet", -1, "I", "inet_", nil},
+	{1033, 1034, "aclitem", "aclitem", 12, "U", "aclitem", nil},
 	{1042, 1014, "bpchar", "character", -1, "S", "bpchar", nil},
 	{1043, 1015, "varchar", "character varying", -1, "S", "varchar", nil},
 	{1082, 1182, "date", "date", 4, "D", "date_", nil},
@@ -57,8 +63,10 @@ var pgTypes = withArrays([]pgType{
 	{2205, 2210, "regclass", "regclass", 4, "N", "regclass", nil},
 	{2206, 2211, "regtype", "regtype", 4, "N", "regtype", nil},
 	{2249, 2287, "record", "record", -1, "P", "record_", nil},
+	{2277, 0, "anyarray", "anyarray", -1, "P", "anyarray_", nil},
 	{2278, 0, "void", "void", 4, "P", "void_", nil},
 	{2950, 2951, "uuid", "uuid", 16, "U", "uuid_", nil},
+	{3220, 3221, "pg_lsn", "pg_lsn", 8, "U", "pg_lsn_", nil},
 	{3802, 3807, "jsonb", "jsonb", -1, "U", "jsonb_", nil},
 	{4089, 4090, "regnamespace", "regnamespace", 4, "N", "regnamespace", nil},
 	{4096, 4097, "regrole", "regrole", 4, "N", "regrole", nil},
@@ -67,10 +75,21 @@ var pgTypes = withArrays([]pgType{
 func withArrays(scalars []pgType) (all []*pgType) {
 	for _, t := range scalars {
 		if all = append(all, &t); t.array != 0 {
-			all = append(all, &pgType{t.array, 0, "_" + t.name, t.long + "[]", -1, "A", "array_", &t})
+			all = append(all, arrayOf(&t))
 		}
 	}
 	return all
+}
+
+func arrayOf(t *pgType) *pgType {
+	return &pgType{t.array, 0, "_" + t.name, t.long + "[]", -1, choose(t.category == "P", "P", "A"), "array_", t}
+}
+
+// EachType goes through the built-in types.
+func EachType(f func(oid int64, name, long string)) {
+	for _, t := range pgTypes {
+		f(t.oid, t.name, t.long)
+	}
 }
 
 var typesByOID = func() map[int64]*pgType {
@@ -106,16 +125,19 @@ func typeNamed(name string) *pgType {
 func (t *pgType) scalar() *pgType { return choose(t.element != nil, t.element, t) }
 
 func (t *pgType) collation() int {
-	return choose(t.scalar().category == "S", defaultCollationOID, 0)
+	if t.scalar().name == "name" && t.oid < firstOID {
+		return cCollationOID
+	}
+	return choose(t.scalar().category == "S" || t.io == "pg_node_tree_", defaultCollationOID, 0)
 }
 
 func (t *pgType) byValue() bool { return t.length > 0 && t.length <= 8 }
 
 func (t *pgType) alignment() string {
 	switch length := t.scalar().length; {
-	case length == 8 || t.scalar().category == "T":
+	case length == 8, length != 4 && strings.Contains("TDPC", t.scalar().category):
 		return "d"
-	case t.element != nil || length == 4 || length == -1:
+	case t.element != nil || length == 4 || length == 12 || length == -1:
 		return "i"
 	case length == 2:
 		return "s"
@@ -124,10 +146,10 @@ func (t *pgType) alignment() string {
 }
 
 func (t *pgType) storage() string {
-	if t.oid == numericOID {
+	if t.oid == numericOID || t.category == "I" {
 		return "m"
 	}
-	return choose(t.length == -1, "x", "p")
+	return choose(t.length == -1 && !strings.HasSuffix(t.io, "vector"), "x", "p")
 }
 
 // format is format_type.
@@ -147,14 +169,39 @@ func (t *pgType) format(modifier int64) string {
 	return t.long
 }
 
-// ioFunctions are the only built-in functions in pg_proc. Drivers recognize types by their names.
-var ioFunctions = func() (names []string) {
-	for _, t := range pgTypes {
-		if !slices.Contains(names, t.io+"in") {
-			names = append(names, t.io+"in", t.io+"out", t.io+"recv", t.io+"send")
-		}
+// functions returns typinput, typoutput, typreceive, typsend, typmodin, typmodout, typanalyze and typsubscript.
+func (t *pgType) functions() [8]string {
+	names := [8]string{t.io + "in", t.io + "out", t.io + "recv", t.io + "send"}
+	switch of := strings.TrimSuffix(t.scalar().io, "_"); of {
+	case "bpchar", "varchar", "numeric", "time", "timetz", "timestamp", "timestamptz", "interval":
+		names[4], names[5] = of+"typmodin", of+"typmodout"
+	}
+	switch t.io {
+	case "aclitem":
+		names[2], names[3] = "", ""
+	case "array_":
+		names[6], names[7] = "array_typanalyze", "array_subscript_handler"
+	case "int2vector", "oidvector":
+		names[7] = "array_subscript_handler"
+	case "name":
+		names[7] = "raw_array_subscript_handler"
+	case "jsonb_":
+		names[7] = "jsonb_subscript_handler"
 	}
 	return names
+}
+
+// ioFunctions are the only built-in functions in pg_proc. Drivers recognize types by their names.
+var ioFunctions, ioFunctionOIDs = func() (names []string, oids map[string]int) {
+	oids = map[string]int{}
+	for _, t := range append(slices.Clip(pgTypes), &pgType{io: "enum_"}) {
+		for _, name := range t.functions() {
+			if name != "" && oids[name] == 0 {
+				oids[name], names = firstIOFunction+len(names), append(names, name)
+			}
+		}
+	}
+	return names, oids
 }()
 
 // firstIOFunction is the OID of ioFunctions[0]. PostgreSQL's releases use no OIDs from 8000 to 9999.
@@ -180,14 +227,17 @@ func (r *reader) attributes(rel *relation) []attribute {
 	switch {
 	case rel.system != nil:
 		for _, c := range rel.system.Columns[:len(rel.system.Columns)-1] {
-			of := typeNamed(choose(c.declared == "char", `"char"`, c.declared))
+			of := typeNamed(choose(scalarOf(c.Type) == eval.Char, strings.Replace(c.declared, "char", `"char"`, 1), c.declared))
 			list = append(list, attribute{c.Name, of, -1, !c.nullable, nil})
 		}
 	case rel.kind == "i":
-		for _, c := range rel.indexed() {
+		for i, c := range rel.indexed() {
 			a := attribute{name: "expr", of: typesByOID[textOID], modifier: -1}
 			if n := rel.on.number(c); n > 0 {
 				a = r.attributes(rel.on)[n-1]
+			} else if c == nil {
+				a.name = cmp.Or(calledFunction(rel.term(i)), a.name)
+				a.of = typeOf(r.Binder.ExpressionType(r.x, rel.on.table, &rel.shape.Terms[i].Value))
 			}
 			list = append(list, attribute{a.name, a.of, a.modifier, false, nil})
 		}
@@ -198,7 +248,11 @@ func (r *reader) attributes(rel *relation) []attribute {
 	case rel.kind == "v":
 		view := r.view(rel)
 		for i, name := range view.Names {
-			list = append(list, attribute{name, typeOf(r.Binder.TypeOID(view.Types[i])), -1, false, nil})
+			a := attribute{of: typeOf(r.Binder.TypeOID(view.Types[i])), modifier: -1}
+			if i < len(view.Columns) && view.Columns[i] != nil && view.Columns[i].SQLType != "" {
+				a = r.attributeOf(view.Tables[i], view.Columns[i])
+			}
+			list = append(list, attribute{name, a.of, a.modifier, false, nil})
 		}
 	default:
 		for _, c := range rel.table.Declared() {
@@ -209,6 +263,15 @@ func (r *reader) attributes(rel *relation) []attribute {
 	return list
 }
 
+// calledFunction returns the name of the function that an expression is a call of, or "".
+func calledFunction(text string) string {
+	if e, bad := syntax.ParseExpr(text); bad == nil && e.Kind == syntax.Call &&
+		strings.HasPrefix(strings.ToLower(text[e.At:]), e.Text+"(") {
+		return e.Text
+	}
+	return ""
+}
+
 func typeOf(oid int64) *pgType {
 	return choose(typesByOID[oid] != nil, typesByOID[oid], typesByOID[textOID])
 }
@@ -217,6 +280,9 @@ func (r *reader) attributeOf(t *schema.Table, c *schema.Column) attribute {
 	// A partition that has only static values is a row whose clustering columns are NULL.
 	notNull := c.NotNull() && (c.Kind != schema.Clustering || len(t.Statics) == 0)
 	a := attribute{c.Name, typeOf(r.Binder.ColumnType(t, c)), -1, notNull, c}
+	if c.Type.Kind == types.Inet { // it is sent as text
+		a.of = typeNamed("inet")
+	}
 	if c.SQLType == "" {
 		return a
 	}

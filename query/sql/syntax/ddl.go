@@ -28,7 +28,8 @@ type DDL struct {
 	Sequence *SequenceOptions // CREATE SEQUENCE
 	Labels   []string         // CREATE TYPE
 	Options  [][2]string      // CREATE DATABASE: names and values
-	Column   string           // COMMENT ON COLUMN
+	Object   string           // COMMENT ON: the kind of object, in lower case
+	Column   string           // COMMENT ON COLUMN or CONSTRAINT: its name
 	Comment  string
 	Owner    string       // CREATE SCHEMA, ALTER SCHEMA
 	Role     *RoleOptions // CREATE ROLE, ALTER ROLE
@@ -227,28 +228,6 @@ func (p *parser) stringConstant() string {
 func (p *parser) skipRest() {
 	for p.token.kind != end && !p.is(";") {
 		p.next()
-	}
-}
-
-// comment reads COMMENT ON. For an object that cannot have a comment, it leaves Names empty.
-func (p *parser) comment(d *DDL) {
-	p.expect("on")
-	switch p.oneOf("table", "column") {
-	case "":
-		p.name()
-		p.skipRest()
-		return
-	case "table":
-		d.Names = []*From{p.tableName()}
-	default:
-		table := p.tableName()
-		if d.Names = []*From{table}; table.Keyspace == "" {
-			p.expected("table.column")
-		}
-		d.Column = p.lastOf(table)
-	}
-	if p.expect("is"); !p.accept("null") {
-		d.Comment = p.stringConstant()
 	}
 }
 

@@ -1,8 +1,6 @@
 package syntax
 
-import "strings"
-
-// This file reads the statements about enums, databases and extensions.
+// This file reads the statements about enums and databases.
 
 // renameOrOwner reads RENAME TO or OWNER TO, if one comes next.
 func (p *parser) renameOrOwner(a *Action) bool {
@@ -78,15 +76,6 @@ func (p *parser) databaseStatement(d *DDL) {
 			d.Options = append(d.Options, [2]string{name, p.parameterValue()})
 		}
 	}
-}
-
-// extensionStatement reads CREATE and DROP EXTENSION. It accepts those whose common uses need no extension here.
-func (p *parser) extensionStatement(d *DDL) {
-	d.If = p.accept("if", "exists") || p.accept("if", "not", "exists")
-	if !strings.Contains(" uuid-ossp pgcrypto plpgsql pg_trgm btree_gin btree_gist ", " "+p.token.text+" ") {
-		p.refuse("extensions are not supported")
-	}
-	p.skipRest()
 }
 
 // refuseFunction refuses CREATE FUNCTION in one of PostgreSQL's languages. Others are CQL's.

@@ -1,0 +1,24 @@
+package backup
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// setProperties plans the properties, such as comments, that the restored objects lack in the cluster.
+func (p *planner) setProperties() {
+	for _, from := range p.keyspaces() {
+		name := p.keyspaceName(from)
+		whole := slices.Contains(p.whole, from) || p.live.Keyspaces[name] == nil
+		for _, property := range p.backup.Keyspaces[from].SortedProperties() {
+			k, key := p.catalog.Keyspaces[name], property.Key
+			isItsTable := func(t *schema.Table) bool { return t.Keyspace == from && t.Name == key.Name }
+			if (whole || slices.ContainsFunc(p.tables, isItsTable)) && k.HasObject(key) && k.Properties[key] == "" {
+				statement := plan.PropertyStatement(k, property)
+				p.addOrLeaveOut(&p.after, statement, statement)
+			}
+		}
+	}
+}

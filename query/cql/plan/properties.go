@@ -1,0 +1,39 @@
+package plan
+
+import (
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// PropertyStatement returns the statement that gives a keyspace a property, for DESCRIBE and for a restore.
+// REQUIRES: k.HasObject(p.Key).
+func PropertyStatement(k *schema.Keyspace, p schema.Property) string {
+	keyspace, part := schema.QuoteSQL(k.Name), schema.QuoteSQL(p.Key.Part)
+	name := keyspace + "." + schema.QuoteSQL(p.Key.Name)
+	var object string
+	switch p.Key.Kind {
+	case schema.Extension:
+		return "CREATE EXTENSION IF NOT EXISTS " + schema.QuoteSQL(p.Key.Name) + " SCHEMA " + keyspace + ";"
+	case schema.DatabaseComment:
+		object = "DATABASE " + schema.QuoteSQL(k.Place.Database)
+	case schema.SchemaComment:
+		object = "SCHEMA " + keyspace
+	case schema.TypeComment:
+		object = "TYPE " + name
+	case schema.ViewComment:
+		if object = "VIEW " + name; p.Key.Part != "" {
+			object = "COLUMN " + name + "." + part
+		}
+	case schema.SequenceComment:
+		t := k.Tables.Get(p.Key.Name)
+		if c, ok := t.Column(p.Key.Part); ok {
+			name = keyspace + "." + schema.QuoteSQL(SequenceName(t, c))
+		}
+		object = "SEQUENCE " + name
+	case schema.IndexComment:
+		object = "INDEX " + keyspace + "." + part
+	case schema.ConstraintComment:
+		object = "CONSTRAINT " + part + " ON " + name
+	}
+	return "COMMENT ON " + object + " IS " + types.QuoteString(p.Text) + ";"
+}

@@ -1,0 +1,162 @@
+package ddl
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// propertyPlan changes properties of a keyspace. The caller adds the permissions that it requires.
+func propertyPlan(keyspace string, changes ...schema.Property) *plan.Plan {
+	change := schema.Change{Op: schema.SetProperties, Keyspace: keyspace, More: schema.More{Properties: changes}}
+	return &plan.Plan{Body: &plan.Change{Change: change}, Kind: "ALTER KEYSPACE"}
+}
+
+// hasProperties reports whether all nodes know properties, which have the same protocol version as privileges.
+func hasProperties(e Engine) bool { return e.HasPrivileges() }
+
+// comments runs COMMENT ON, and keeps comments through ALTER.
+type comments struct{ script *script }
+
+func (c comments) set(keyspace, name string) error {
+	s := c.script
+	if database := s.Names[0].Database; s.Object == "database" && !s.schema.Catalog.HasDatabase(database) {
+		s.notice("the comment was not kept: CREATE DATABASE has made no database %s", database)
+		return nil
+	}
+	k, err := s.existingKeyspace(keyspace)
+	switch {
+	case err != nil:
+		return err
+	case s.Object == "table", s.Object == "column" && k.SQLViews[name] == "":
+		return s.eachTable(c.setInTable)
+	case s.Object == "view" && k.View(name) != nil:
+		alter := &cql.AlterView{View: cql.Name{Keyspace: keyspace, Name: name}}
+		alter.Options = append(alter.Options, build.Option("comment", s.Comment))
+		return s.addCQL(alter)
+	case s.Object == "type" && k.Types[name] != nil:
+		s.notice("the comment was not kept: of all types, only enums have comments")
+		return nil
+	}
+	key, on := c.subject(k, name)
+	if err := c.checkExists(k, name, key); err != nil {
+		return err
+	}
+	if !hasProperties(s.engine) {
+		s.notice("the comment was not kept: finish the upgrade")
+		return nil
+	}
+	p := propertyPlan(keyspace, schema.Property{Key: key, Text: s.Comment})
+	p.Needs = []plan.Need{{May: schema.MayAlter, On: on}}
+	return s.add(p)
+}
+
+func (c comments) setInTable(t *schema.Table) error {
+	s := c.script
+	if s.Column == "" {
+		return s.addCQL(build.SetOptions(build.NameOf(t), build.Option("comment", s.Comment)))
+	}
+	column, err := s.column(t, s.Column, false)
+	if err != nil {
+		return err
+	}
+	return s.add(editPlan(t, column, schema.ColumnEdit{Comment: &s.Comment}))
+}
+
+// subject returns the key of the statement's comment, and the resource on which it requires ALTER.
+func (c comments) subject(k *schema.Keyspace, name string) (key schema.PropertyKey, on schema.Resource) {
+	switch s := c.script; s.Object {
+	case "database":
+		return schema.PropertyKey{Kind: schema.DatabaseComment}, schema.DatabaseResource(k.Place.Database)
+	case "schema":
+		return schema.PropertyKey{Kind: schema.SchemaComment}, schema.SchemaResource(k.Name)
+	case "type":
+		return schema.PropertyKey{Kind: schema.TypeComment, Name: name}, schema.EnumResource(k.Name, name)
+	case "view", "column":
+		key = schema.PropertyKey{Kind: schema.ViewComment, Name: name, Part: s.Column}
+	case "constraint":
+		key = schema.PropertyKey{Kind: schema.ConstraintComment, Name: name, Part: s.Column}
+	case "sequence":
+		key = schema.PropertyKey{Kind: schema.SequenceComment, Name: name}
+		if t, column := plan.FindSequence(k, name); column != nil {
+			key.Name, key.Part = t.Name, column.Name
+		}
+	case "index":
+		key = schema.PropertyKey{Kind: schema.IndexComment, Part: name}
+		t, _ := k.Index(name)
+		if t = cmp.Or(t, keyNamed(k, name)); t != nil {
+			key.Name = t.Name
+		}
+	}
+	return key, schema.TableResource(k.Name, key.Name)
+}
+
+func (c comments) checkExists(k *schema.Keyspace, name string, key schema.PropertyKey) error {
+	switch s := c.script; {
+	case s.Object == "column":
+		if columns, _ := sql.ViewColumns(s.schema, k.Name, name); !slices.Contains(columns, s.Column) {
+			return s.missing(false, sqlstate.UndefinedColumn, "column "+s.Column+" of view "+name)
+		}
+	case k.HasObject(key):
+	case s.Object == "type":
+		return s.missing(false, sqlstate.UndefinedObject, "type "+name)
+	case !isTaken(k, name):
+		return s.missing(false, sqlstate.UndefinedTable, "relation "+name)
+	case s.Object == "constraint":
+		return s.missing(false, sqlstate.UndefinedObject, "constraint "+s.Column+" of table "+name)
+	default:
+		return s.errorf(sqlstate.WrongObjectType, "relation %s is no %s", name, s.Object)
+	}
+	return nil
+}
+
+// keep sets the comments again that the steps of an ALTER have removed, by renaming their objects or by rebuilding them.
+func (c comments) keep(before *schema.Catalog) error {
+	s := c.script
+	if len(s.Actions) == 0 {
+		return nil
+	}
+	for name, was := range before.Keyspaces {
+		now := s.schema.Catalog.Keyspaces[name]
+		if now == nil || now == was {
+			continue
+		}
+		var kept []schema.Property
+		for _, p := range was.SortedProperties() {
+			if key, ok := c.keyAfter(p.Key); ok && now.Properties[p.Key] == "" && now.HasObject(key) {
+				kept = append(kept, schema.Property{Key: key, Text: p.Text})
+			}
+		}
+		if kept == nil {
+			continue
+		}
+		if err := s.add(propertyPlan(name, kept...)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keyAfter returns the new key of a comment that the statement has removed. It returns false if the object was dropped.
+func (c comments) keyAfter(key schema.PropertyKey) (schema.PropertyKey, bool) {
+	altered := c.script.Names[0].Name
+	for _, a := range c.script.Actions {
+		switch {
+		case a.Verb == syntax.DropConstraint && key.Part == a.To:
+			return key, false
+		case a.Verb == syntax.RenameTable && key.Name == altered:
+			key.Name = a.To
+		case a.Verb == syntax.RenameTable && key.Part == altered,
+			(a.Verb == syntax.RenameConstraint || a.Verb == syntax.RenameColumn) && key.Part == a.Column:
+			key.Part = a.To
+		}
+	}
+	return key, true
+}
