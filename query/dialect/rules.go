@@ -15,6 +15,7 @@ const (
 	TransactionTime
 	PaddedCharacters
 	PostgresColumnNames
+	PostgresFunctionErrors
 	TruncatedNames
 
 	// The rules of tables depend only on the table's keyspace: see Rule.In and Rule.On.
@@ -36,6 +37,7 @@ const (
 	Microseconds
 	EqualZerosInCQL
 	KeyOrder
+	Collations
 	DeclaredNames
 
 	FirstOfTables = SQLDefinitionsFirst
@@ -84,6 +86,8 @@ var Table = [...]Row{
 		"it has no trailing spaces"},
 	PostgresColumnNames: {everyone, Database, "computed columns have PostgreSQL's names by default",
 		"they are named by their text"},
+	PostgresFunctionErrors: {everyone, Database, "an unknown function gets PostgreSQL's error message",
+		"it gets CQL's"},
 	TruncatedNames: {sqlSessions, Database, "a name is truncated to 63 bytes, unless something has the whole name",
 		"it is kept whole"},
 
@@ -121,6 +125,8 @@ var Table = [...]Row{
 		"they differ in CQL"},
 	KeyOrder: {everyone, Database, "the primary key serves ranges and `ORDER BY`",
 		"only its clustering columns do"},
+	Collations: {everyone, Database, "a column can have the collation of a language",
+		"only an expression can"},
 	DeclaredNames: {everyone, Database, "keys, constraints, indexes and sequences keep their own names and definitions",
 		"some are derived from the table"},
 }

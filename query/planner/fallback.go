@@ -71,7 +71,7 @@ func fallBack(refusal error, text string, s *plan.Schema, keyspace string) (*pla
 	case err == nil:
 		return p, nil
 	case lacks.Reason == dberr.UndefinedFunction && sql.Overridable[lacks.Name]:
-		// SQL has this function of time series, and knows what is wrong with the call.
+		// SQL has this function, and knows what is wrong with the call.
 		return nil, err
 	case beyond && len(sel.GroupBy) > 0:
 		return nil, wire.Errorf(wire.CodeInvalid, "%s; as SQL: %s", exec.WireError(refusal).Message,

@@ -71,7 +71,7 @@ func (k *block) fold(name string, e *syntax.Expr) *eval.Call {
 	case name == "any_value" && c.Order != nil:
 		eval.FailAs(sqlstate.FeatureNotSupported, "any_value does not accept ORDER BY; use min_by or max_by")
 	}
-	if (name == "min" || name == "max") && len(c.Args) == 1 && c.Args[0].Enum != nil {
+	if (name == "min" || name == "max") && len(c.Args) == 1 && hasRank(c.Args[0]) {
 		name, c.Args = name+"_by", append(c.Args, rankOf(c.Args[0]))
 	}
 	name = foldFor(k.ofFractions(name, c.Args), c.Args)
@@ -103,6 +103,7 @@ func (k *block) fold(name string, e *syntax.Expr) *eval.Call {
 	} else if name == "array_agg" {
 		c.As.Enum = given[0].Enum
 	}
+	c.As.Collation = collationOf(given...)
 	c.As.Reported = k.typeToReport(name, t, given)
 	c.As.Narrow = ofFirstValue[name] && isNarrow(given[0])
 	return c
@@ -220,6 +221,7 @@ func (k *block) positional(name string, e *syntax.Expr) *eval.Call {
 	}
 	as := k.column(name, t)
 	as.Declared = declared
+	as.Collation = collationOf(args...)
 	as.Reported = k.typeToReport(name, t, args)
 	return &eval.Call{Name: name, Args: args, As: as}
 }

@@ -227,6 +227,7 @@ func (k *block) quantified(e *syntax.Expr) *eval.Expr {
 		{Expr: withEnum(eval.Column(0, "value", value.Type), of), name: "value"},
 		{Expr: eval.Column(1, "element", array.Type.Elems[0]), name: "element"},
 	})
+	k.scope.fields[0].Collation = collationOf(value, array)
 	name := func(name string) *syntax.Expr {
 		return &syntax.Expr{Kind: syntax.Name, At: e.At, End: e.End, Path: []string{name}}
 	}

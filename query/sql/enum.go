@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/collation"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -21,6 +22,9 @@ func declaredOf(t *schema.Table, c *schema.Column) (d eval.Declared) {
 		d.Enum = &eval.Enum{Keyspace: cmp.Or(e.Keyspace, t.Keyspace), Name: e.Name, Labels: e.Labels}
 	} else if _, modifiers, _ := c.TypeName(); isCharacter(c) {
 		d.Width = append(modifiers, 1)[0]
+	}
+	if name := c.Collation(); collation.Named(name) != nil {
+		d.Collation.Name = name
 	}
 	return d
 }
@@ -59,8 +63,12 @@ func isTexts(t *types.Type) bool { return t.Kind == types.List && t.Elems[0].IsT
 // The functions of rankOf have these names, followed by that of the enum.
 const opRank, opRanks = "rank in ", "ranks in "
 
-// rankOf returns the position of an enum's value among its labels, or an array of those. It returns any other expression as it is.
+// rankOf returns the position of an enum's value among its labels, or an array of those, or the sort key of a collated text.
+// It returns any other expression as it is.
 func rankOf(e *eval.Expr) *eval.Expr {
+	if name := collationOf(e).Name; name != "" {
+		return sortKey(e, name)
+	}
 	of := e.Enum
 	if of != nil && isTexts(e.Type) {
 		return eval.RowFunction(opRanks+of.Name, types.NewArray(bigint), 1, func(_ *eval.Run, args []*eval.Vector, i int) any {

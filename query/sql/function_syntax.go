@@ -26,16 +26,7 @@ type parameter struct {
 var parameters = map[string][]parameter{}
 
 func init() {
-	constructs["COLLATE"] = func(k *block, e *syntax.Expr) *eval.Expr {
-		x := k.expr(e.Args[0])
-		if name := e.Args[1].Text; !slices.Contains([]string{"default", "C", "POSIX", "ucs_basic", "C.utf8"}, name) {
-			eval.FailAs("42704", `collation %q does not exist; text is always ordered by code point, as in "C"`, name)
-		}
-		if !k.loose[x] && !x.Type.IsText() && len(x.Type.Elems) == 0 {
-			eval.FailAs("42804", "collations are not supported by type %s", x.Type)
-		}
-		return x
-	}
+	constructs["COLLATE"] = collate
 	define(3, 3, func(b *binder, _ string, a []*eval.Expr) *eval.Expr {
 		return b.function("OR", b.function("BETWEEN", a...), b.function("BETWEEN", a[0], a[2], a[1]))
 	}, "BETWEEN SYMMETRIC")

@@ -248,7 +248,8 @@ func (b *writeBinder) conflict() {
 	}
 	fields := unscanned(b.target.fields)
 	for _, f := range b.withGenerated(b.target.fields) { // a name without a table means the existing row
-		fields = append(fields, field{Expr: substitute(f.Expr, from, to), table: "excluded", name: f.name, hidden: true})
+		value := collatedLike(substitute(f.Expr, from, to), f.Expr)
+		fields = append(fields, field{Expr: value, table: "excluded", name: f.name, hidden: true})
 	}
 	proposed := operators.Node(b.w.Input)
 	if b.w.Unique && len(b.st.Values) != 1 {

@@ -70,6 +70,9 @@ func (b *binder) reported(name string, args []*eval.Expr) *eval.Expr {
 	if x := b.overEnums(name, given); x != nil {
 		return x
 	}
+	if x := overCollated(b, name, given); x != nil {
+		return x
+	}
 	e := b.resolve(name, given)
 	if choosing[name] || isCase(name) || keepsElements(name, e.Type) {
 		e = withEnum(e, commonDeclared(resultsAmong(name, args)).Enum)
@@ -201,6 +204,7 @@ func (b *binder) columnFor(name string, t *types.Type, of ...*eval.Expr) *eval.E
 	c := b.column(name, t)
 	c.Narrow = t.Kind == types.Bigint && b.areNarrow(of...)
 	c.Declared = commonDeclared(of)
+	c.Collation.Name = collationOf(of...).Name
 	b.labels.noteColumn(c, of)
 	if slices.ContainsFunc(of, func(e *eval.Expr) bool { return e.Reported != nil }) {
 		c.Reported = b.typeToReport("coalesce", t, of)

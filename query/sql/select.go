@@ -131,7 +131,7 @@ func (b *binder) ordered(n operators.Node, q *syntax.Query, order []eval.Order, 
 	limit := &operators.Limit{Count: k.limit(q.Limit), Offset: k.limit(q.Offset)}
 	n = k.node
 	for i, o := range order {
-		if o.By.Enum != nil {
+		if hasRank(o.By) {
 			n, order[i].By = b.computed(n, rankOf(o.By))
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -40,6 +41,8 @@ func (k *block) selector(e *syntax.Expr) *eval.Expr {
 		near = plan.Meant(e.Text, RegisteredNames())
 	}
 	switch {
+	case p == nil && k.has(dialect.PostgresFunctionErrors) && isUnknownFunction(k, e):
+		failUnknownFunction(k, e, near)
 	case near != "" && (err == nil || dberr.Of(err).Reason == dberr.UndefinedFunction):
 		eval.FailAs(sqlstate.UndefinedFunction, "Unknown function %s%s", e.Text, near)
 	case err != nil:
@@ -52,6 +55,27 @@ func (k *block) selector(e *syntax.Expr) *eval.Expr {
 	c := k.column(k.title(e), p.Columns[0].Type)
 	scan.Selectors = append(scan.Selectors, Selector{Expr: c, CQL: written, ID: id, Computed: true, Tag: k.tagOf(e, scan)})
 	return c
+}
+
+func isUnknownFunction(k *block, e *syntax.Expr) bool {
+	if e.Kind != syntax.Call || e.Text == "[]" || plan.IsFunction(e.Text) {
+		return false
+	}
+	_, found := k.userFunctions(e)
+	return found == nil
+}
+
+// failUnknownFunction fails with PostgreSQL's message, followed by a hint.
+func failUnknownFunction(k *block, e *syntax.Expr, hint string) {
+	given := slices.Repeat([]string{"unknown"}, len(e.Args))
+	for i, a := range k.exprs(e.Args) {
+		if !k.loose[a] {
+			given[i] = PostgresTypeOf(a.Type).Long
+		}
+	}
+	k.at = e.At
+	eval.FailAs(sqlstate.UndefinedFunction, "function %s(%s) does not exist%s",
+		strings.Join(append(slices.Clip(e.Path), e.Text), "."), strings.Join(given, ", "), hint)
 }
 
 // isStoredElement reports whether m[key] is of a table's own column, with a constant key. A scan can compute that.

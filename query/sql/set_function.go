@@ -69,6 +69,7 @@ func (k *block) generator(e *syntax.Expr, name string) *eval.Generator {
 				name = g.Names[i]
 			}
 			g.As = append(g.As, k.column(name, t))
+			g.As[i].Collation.Name = collationOf(args...).Name
 		}
 		if e.Text == "unnest" {
 			g.As[0].Enum = args[0].Enum
@@ -108,6 +109,7 @@ func (b *binder) expand(left relation, f *syntax.From, s *scope) relation {
 		} else {
 			g = eval.Once(k.settle(k.expr(call)))
 			g.As = []*eval.Expr{k.column(name, g.Types[0])}
+			g.As[0].Collation.Name = collationOf(g.Args...).Name
 		}
 		n.Calls = append(n.Calls, g)
 		for _, c := range g.As {

@@ -28,6 +28,8 @@ func (k *block) subquery(e *syntax.Expr) *eval.Expr {
 		a.Left, a.Value = both[0], both[1]
 		if of := cmp.Or(left[0].Enum, r.only().Enum); of != nil && a.Test != "=" && a.Test != "<>" {
 			a.Left, a.Value = rankOf(withEnum(a.Left, of)), rankOf(withEnum(a.Value, of))
+		} else if by := collationOf(left[0], r.only()); by.Name != "" && ordering[a.Test] {
+			a.Left, a.Value = sortKey(a.Left, by.Name), sortKey(a.Value, by.Name)
 		}
 	}
 	return k.ask(a, boolean)
@@ -71,6 +73,7 @@ func (k *block) arrayOfQuery(e *syntax.Expr) *eval.Expr {
 func (k *block) ask(a *operators.Apply, t *types.Type) *eval.Expr {
 	if a.As = k.column("subquery", t); a.Test == operators.Single {
 		a.As.Reported, a.As.Declared = a.Value.Reported, a.Value.Declared
+		a.As.Collation = eval.Collation{Name: collationOf(a.Value).Name}
 	}
 	if g := k.guard; g != nil && g.clause == k.clause && g.holds != nil && !g.holds.Volatile() && !k.unguarded {
 		a.When = g.holds

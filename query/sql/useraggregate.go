@@ -13,7 +13,7 @@ import (
 
 // Overridable are the built-in functions that give way to a user's function of their name, since users have defined
 // functions with these names before there were built-in ones.
-var Overridable = wordSet("first last rate increase locf interpolate " + gapfillName)
+var Overridable = wordSet("first last rate increase locf interpolate digest hmac " + gapfillName)
 
 // userAggregates returns the user-defined aggregates that a call can mean.
 func (k *block) userAggregates(e *syntax.Expr) (*schema.Keyspace, []*schema.Function) {

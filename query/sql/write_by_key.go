@@ -133,7 +133,7 @@ func (b *writeBinder) namesSameRows(x *eval.Expr, v keyedValue) bool {
 	case isRange(v.op) && isFloat: // see floatBound; a real is compared with other numbers as a double
 		return t.Kind == types.Double || b.loose[x] || x.Type.Kind == types.Float || b.t.IsCounter()
 	case isRange(v.op):
-		return eval.HasStoredOrder(t) && !v.column.IsEnum()
+		return eval.HasStoredOrder(t) && !v.column.IsEnum() && v.column.Collation() == ""
 	case b.t.IsCounter(), !dialect.StrictWrites.On(b.t) && x.Op == eval.OpParam:
 		return true
 	case isFloat:

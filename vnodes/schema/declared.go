@@ -40,7 +40,7 @@ func isMandatory(k Check) bool { return k.Of == Mandatory }
 
 // TypeName splits SQLType: "character varying(20)[]" is "character varying", [20] and true. An enum is text.
 func (d *Declaration) TypeName() (name string, modifiers []int, array bool) {
-	if name, array = strings.CutSuffix(d.SQLType, "[]"); d.IsEnum() {
+	if name, array = strings.CutSuffix(d.Uncollated(), "[]"); d.IsEnum() {
 		return "text", nil, array
 	}
 	name = strings.TrimPrefix(name, types.ExactPrefix)

@@ -43,7 +43,7 @@ func (c *Column) Fitter() func(value []byte) ([]byte, error) {
 			fitted, err = fit(c.Type, modifiers, padded, value)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%w for type %s of column %s", err, c.SQLType, c.Name)
+			return nil, fmt.Errorf("%w for type %s of column %s", err, c.Uncollated(), c.Name)
 		}
 		return fitted, nil
 	}

@@ -23,7 +23,7 @@ func checkExactTypes(x *Executor, ch *schema.Change) error {
 		return nil
 	}
 	for _, c := range ch.More.SQL.Columns {
-		if strings.HasPrefix(c.Declaration.SQLType, types.ExactPrefix) {
+		if strings.HasPrefix(c.Declaration.SQLType, types.ExactPrefix) || c.Declaration.Collation() != "" {
 			return errBeforeVariants("the SQL TYPE", c.Column)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/query/postgres/collation"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -115,7 +116,8 @@ func (c *compiler) declare(ch *Change, d *cql.ColumnDef) error {
 		if col.Type.HasMicros() {
 			stored = strings.Replace(stored, "timestamp", "bigint", 1)
 		}
-		if stored != t.String() {
+		badCollation := col.Collation() != "" && (!col.IsCollatable() || !collation.Exists(col.Collation()))
+		if stored != t.String() || badCollation {
 			return at(d.Name, "Column %s of type %s cannot have the SQL TYPE %.100q", col.Name, t, d.SQLType)
 		}
 	}

@@ -237,7 +237,7 @@ func addComparison(left *syntax.Expr, op string, right *syntax.Expr, columns []*
 	i := slices.IndexFunc(columns, func(c *schema.Column) bool {
 		return name.Kind == syntax.Name && slices.Equal(name.Path, []string{c.Name})
 	})
-	if i < 0 || columns[i].IsEnum() || name != left && !columns[i].Type.IsText() {
+	if i < 0 || columns[i].IsEnum() || columns[i].Collation() != "" || name != left && !columns[i].Type.IsText() {
 		return false
 	}
 	c, term := columns[i], cql.Check{Of: subject, Op: op}

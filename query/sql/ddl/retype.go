@@ -116,7 +116,7 @@ func widens(from, to *schema.Column) bool {
 	is, wider, isArray := to.TypeName()
 	isText := func(name string) bool { return name == "" || name == "text" || name == "character varying" }
 	switch {
-	case !from.Type.Equal(to.Type) || wasArray != isArray:
+	case !from.Type.Equal(to.Type) || wasArray != isArray || !ordersAlike(from, to):
 		return false
 	case from.SQLType == to.SQLType:
 		return true

@@ -244,6 +244,9 @@ func (n newTable) columnsOfQuery() (columns []*schema.Column, err error) {
 		if dialect.DeclaredNames.In(n.keyspace) {
 			keepDeclaredType(n.keyspace, c, p.Body.(*sql.Statement), i)
 		}
+		if err := (columnDefiner{n.script, n.keyspace}).collate(c, p.Body.(*sql.Statement).CollationOf(i)); err != nil {
+			return nil, err
+		}
 		columns = append(columns, c)
 	}
 	return columns, nil

@@ -100,7 +100,7 @@ func (cd columnDefiner) typed(column string, t syntax.TypeName) (*schema.Column,
 	if dialect.SQLColumnTypes.In(k) {
 		c.Declaration = c.InSQLSchema()
 	}
-	return c, nil
+	return c, cd.collate(c, t.Collation)
 }
 
 // isExact reports whether a column gets one of the exact types. CQL's name duration keeps its meaning.
@@ -224,7 +224,7 @@ func keepDeclaredType(k *schema.Keyspace, c *schema.Column, query *sql.Statement
 		}
 	} else if origins := query.Origins(); origins != nil {
 		if from := origins[i].Column; from != nil && from.HasLimit() && !from.IsEnum() && from.Type.Equal(c.Type) {
-			c.SQLType = from.SQLType
+			c.SQLType = from.Uncollated()
 		}
 	}
 }

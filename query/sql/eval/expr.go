@@ -53,6 +53,14 @@ type Expr struct {
 type Declared struct {
 	Width int   // the n of char(n)
 	Enum  *Enum // also of an array's elements
+	// Collation is zero also where it follows from the expression's arguments.
+	Collation Collation
+}
+
+// Collation says how a text is ordered.
+type Collation struct {
+	Name     string // "": by code point
+	Explicit bool   // COLLATE has given it, so it overrides those of columns
 }
 
 // Enum is an enum type.
@@ -138,9 +146,17 @@ func (e *Expr) Equal(o *Expr) bool {
 	if e == o || e == nil || o == nil {
 		return e == o
 	}
+	if e.restatesOrder() {
+		return e.Args[0].Equal(o)
+	} else if o.restatesOrder() {
+		return e.Equal(o.Args[0])
+	}
 	return e.Op == o.Op && e.Index == o.Index && e.terms == o.terms && !e.volatile && e.Type.Equal(o.Type) &&
 		(e.Op != OpValue || sameConstant(e.Value, o.Value)) && slices.EqualFunc(e.Args, o.Args, (*Expr).Equal)
 }
+
+// restatesOrder reports a COLLATE "C" of a text that has this order anyway.
+func (e *Expr) restatesOrder() bool { return e.Collation.Explicit && e.Op == OpCast }
 
 // Replace gives the expression with the outermost parts replaced for which f gives something.
 func (e *Expr) Replace(f func(*Expr) *Expr) *Expr {
@@ -306,7 +322,7 @@ func (x *Run) logic(e *Expr, b *Batch) *Vector {
 // choose is CASE and COALESCE.
 func (x *Run) choose(e *Expr, b *Batch) *Vector {
 	out, open := NewVector(e.Type, b.N), UpTo(b.N)
-	for args := e.Args; len(args) > 0 && len(open) > 0; args = args[1:] {
+	for args := e.Args[firstBranch(x, e, b):]; len(args) > 0 && len(open) > 0; args = args[1:] {
 		taken, rest := open, []int32(nil)
 		if e.Op == OpCase && len(args) > 1 {
 			taken = nil

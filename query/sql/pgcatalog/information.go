@@ -35,7 +35,8 @@ func init() {
 	})
 	fill("columns", tableName+"column_name ordinal_position column_default is_nullable data_type udt_catalog udt_name "+
 		"dtd_identifier is_updatable character_maximum_length character_octet_length numeric_precision numeric_precision_radix "+
-		"numeric_scale datetime_precision udt_schema is_generated generation_expression is_identity identity_generation "+
+		"numeric_scale datetime_precision udt_schema is_generated generation_expression collation_name "+
+		"is_identity identity_generation "+
 		"identity_start identity_increment identity_maximum identity_minimum identity_cycle=NO is_self_referencing=NO", (*reader).columnRows)
 	fillPrivileges()
 	fillRoutines()
@@ -77,6 +78,7 @@ func (r *reader) columnRows(emit emit) {
 				database, schema, table, a.name, i + 1, choose(generated, nil, initial), yesNo(!a.notNull),
 				choose(a.of.element != nil, "ARRAY", kind), database, a.of.name, strconv.Itoa(i + 1), yesNo(rel.table != nil), length, octets,
 				precision, radix, scale, a.secondDigits(), in, choose(generated, "ALWAYS", "NEVER"), choose(generated, initial, nil),
+				orNull(a.collationName()),
 			}
 			if identity := identityOf(a.column); identity == "" || r.sequenceOf[a.column] == nil {
 				emit(append(row, "NO", nil, nil, nil, nil, nil)...)

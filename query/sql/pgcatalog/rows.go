@@ -36,7 +36,7 @@ func fillRelations() {
 				t := a.of
 				emit(rel.oid, a.name, i+1, t.oid, a.modifier, t.length, t.element != nil && rel.table != nil,
 					t.byValue(), t.alignment(), t.storage(),
-					a.notNull, rel.defaults[a.column] != 0, t.collation(), identityOf(a.column), choose(rel.isGenerated(a.column), "s", ""))
+					a.notNull, rel.defaults[a.column] != 0, a.collation(), identityOf(a.column), choose(rel.isGenerated(a.column), "s", ""))
 			}
 		}
 	})
@@ -128,12 +128,8 @@ func fillTypes() {
 			emit(firstLanguage+i, name, true)
 		}
 	})
-	fill("pg_collation", "oid collname collprovider collcollate collctype collnamespace=11 collowner=$owner "+
-		"collisdeterministic=t collencoding=-1", func(_ *reader, emit emit) {
-		emit(defaultCollationOID, "default", "d", nil, nil)
-		emit(950, "C", "c", "C", "C")
-		emit(951, "POSIX", "c", "POSIX", "POSIX")
-	})
+	fill("pg_collation", "oid collname collprovider collcollate collctype colliculocale collnamespace=11 collowner=$owner "+
+		"collisdeterministic=t collencoding=-1", collationRows)
 	fill("pg_am", "oid amname amtype", func(_ *reader, emit emit) {
 		emit(heapOID, "heap", "t")
 		for _, name := range slices.Sorted(maps.Keys(methods)) {

@@ -288,7 +288,7 @@ func (r *reader) attributeOf(t *schema.Table, c *schema.Column) attribute {
 	}
 	if e := r.enumOf(t, c); e != nil {
 		a.of = &e.pgType
-	} else if declared := typeNamed(c.SQLType); declared != nil {
+	} else if declared := typeNamed(c.Uncollated()); declared != nil {
 		a.of = declared
 	}
 	switch _, modifiers, _ := c.TypeName(); {

@@ -1,6 +1,9 @@
 package syntax
 
-import cql "github.com/nodedb/nodedb/query/cql/syntax"
+import (
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/postgres/collation"
+)
 
 // TableDefinition is what CREATE TABLE says beside the name.
 type TableDefinition struct {
@@ -235,7 +238,7 @@ func (p *parser) columnDefinition(t *TableDefinition) {
 		case p.is("references"):
 			t.Foreign = append(t.Foreign, p.references(name, []string{c.Name}))
 		case p.accept("collate"):
-			p.columnCollation()
+			c.Type.Collation = p.columnCollation()
 		case p.accept("not", "deferrable"):
 		case p.accept("unique"):
 			t.Unique = append(t.Unique, IndexDefinition{Name: name, NullsEqual: p.nullsEqual(), Columns: []string{c.Name}, Unique: true})
@@ -251,11 +254,13 @@ func (p *parser) columnDefinition(t *TableDefinition) {
 	}
 }
 
-func (p *parser) columnCollation() {
+func (p *parser) columnCollation() string {
 	p.accept("pg_catalog", ".")
-	if name := p.name(); name != "C" && name != "POSIX" && name != "default" && name != "ucs_basic" {
-		p.refuse(`text is ordered by code points: only COLLATE "C" is supported`)
+	name := p.name()
+	if !collation.Exists(name) {
+		p.refuse("this collation is not supported; pg_collation lists those that are")
 	}
+	return name
 }
 
 func (p *parser) alterTable(d *DDL) {
@@ -359,7 +364,7 @@ func (p *parser) columnAction(a *Action) {
 	case p.accept("type"), p.accept("set", "data", "type"):
 		a.Verb, a.Table.Columns = SetType, []*ColumnDefinition{{At: a.At, Name: a.Column, Type: p.typeName()}}
 		if p.accept("collate") {
-			p.columnCollation()
+			a.Table.Columns[0].Type.Collation = p.columnCollation()
 		}
 		if p.accept("using") {
 			a.Default = p.wholeExpr()

@@ -13,6 +13,7 @@ type TypeName struct {
 	Name      string
 	Modifiers []*Expr  // such as precision and scale
 	Fields    []string // of an interval: one unit, or the first and the last
+	Collation string   // of a column; "" if it has none
 }
 
 // spellings has the longer of two names with the same first word first.
