@@ -122,7 +122,7 @@ func Open(e Engine, client *Session, o Options) *Connection {
 	if o.Consistency != 0 {
 		given = append(given, [2]string{settings.Consistency, o.Consistency.String()})
 	}
-	for _, setting := range append(given, o.Settings...) {
+	for _, setting := range slices.Concat(given, e.Catalog().SettingsOf(s.Database), o.Settings) {
 		if err := c.set(setting[0], &setting[1], false); err != nil {
 			c.warn(sqlstate.Warning, IgnoredSetting+err.Error())
 		}

@@ -111,15 +111,9 @@ func (c *Connection) set(name string, value *string, local bool) error {
 // assign runs the assignments of SET, RESET or BEGIN.
 func (c *Connection) assign(cmd *syntax.Command) error {
 	for _, a := range cmd.Assignments {
-		var value *string
-		switch {
-		case a.Values == nil:
-		case strings.EqualFold(a.Name, settings.SearchPath):
-			value = new(settings.PathOf(a.Values...))
-		case len(a.Values) > 1 && !strings.EqualFold(a.Name, "datestyle"):
-			return sqlstate.Errorf(sqlstate.InvalidParameterValue, "SET %.100s takes only one argument", a.Name)
-		default:
-			value = new(strings.Join(a.Values, ", "))
+		value, err := settings.Join(a.Name, a.Values)
+		if err != nil {
+			return err
 		}
 		if err := c.set(a.Name, value, cmd.Local); err != nil {
 			return err

@@ -213,7 +213,10 @@ func (t *Transaction) commit(ctx context.Context, e Engine, level consistency.Le
 		return "", err
 	}
 	if t.draft == nil {
-		return "", t.commitRows(ctx, e.Under(nil), level)
+		if err := t.commitRows(ctx, e.Under(nil), level); err != nil {
+			return "", err
+		}
+		return t.buffer.CommitWarning(), nil
 	}
 	catalog := t.draft.Catalog()
 	if warning, err = t.commitDraft(ctx, t.Engine(e), level); err != nil {

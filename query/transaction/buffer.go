@@ -78,6 +78,7 @@ type Buffer struct {
 	failedFlush error // likewise
 
 	refused atomic.Bool // see Refused
+	warning string      // see CommitWarning
 
 	mu         sync.Mutex
 	closed     bool

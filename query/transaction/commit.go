@@ -3,6 +3,7 @@ package transaction
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"slices"
 
@@ -179,6 +180,9 @@ func (b *Buffer) Commit(ctx context.Context, level consistency.Level) error {
 	return &e
 }
 
+// CommitWarning says that Commit could not validate and write in one step. Otherwise it is "".
+func (b *Buffer) CommitWarning() string { return b.warning }
+
 func (o *outcome) stamped(stamp int64) ([]coordinator.Write, error) {
 	writes := slices.Clone(o.writes)
 	for i := range writes {
@@ -264,6 +268,11 @@ func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.
 	}
 	if err := b.validator.validate(ctx, consistency.Quorum, o.checks, nil); err != nil {
 		return err
+	}
+	if shared := slices.IndexFunc(o.checks, func(k check) bool { return !b.Schema.isFresh(k.Table.Storage) }); shared >= 0 {
+		t := o.checks[shared].Table
+		b.warning = fmt.Sprintf("table %s.%s is not transactional, so a transaction of several partitions can overwrite an "+
+			"update that runs during its COMMIT. To prevent that, set the table's transactional_mode", t.Keyspace, t.Name)
 	}
 	writes, err := o.stamped(b.x.Cluster().Timestamp())
 	if err != nil {

@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 )
 
 // A property is a text that a keyspace keeps about itself or one of its objects, and that no replica needs.
@@ -27,6 +30,7 @@ const (
 	SequenceComment                           // Name: a sequence, or with Part a table and its serial column
 	IndexComment                              // Name: the table; Part: the index
 	ConstraintComment                         // Name: the table; Part: the constraint
+	DatabaseSetting                           // Name; the text is name=value. In the keyspace of the schema public
 )
 
 // PropertyKey names a property. The field names are stored.
@@ -53,10 +57,24 @@ func (k *Keyspace) SortedProperties() (list []Property) {
 	return list
 }
 
+// SettingsOf returns the names and values with which the sessions of a database begin, in the order of the names.
+func (c *Catalog) SettingsOf(database string) (list [][2]string) {
+	if !c.HasDatabase(database) {
+		return nil
+	}
+	for key, text := range c.Keyspaces[dbname.Keyspace(database, dbname.Public)].Properties {
+		if key.Kind == DatabaseSetting {
+			list = append(list, [2]string{key.Name, strings.TrimPrefix(text, key.Name+"=")})
+		}
+	}
+	slices.SortFunc(list, func(a, b [2]string) int { return cmp.Compare(a[0], b[0]) })
+	return list
+}
+
 // HasObject reports whether the object of a property exists.
 func (k *Keyspace) HasObject(key PropertyKey) bool {
 	switch t := k.Tables.Get(key.Name); key.Kind {
-	case DatabaseComment:
+	case DatabaseComment, DatabaseSetting:
 		return k.Place.Database != "" && k.Principal() == k.Name
 	case TypeComment:
 		return k.Enums[key.Name] != nil

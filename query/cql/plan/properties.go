@@ -1,6 +1,9 @@
 package plan
 
 import (
+	"strings"
+
+	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -14,6 +17,12 @@ func PropertyStatement(k *schema.Keyspace, p schema.Property) string {
 	switch p.Key.Kind {
 	case schema.Extension:
 		return "CREATE EXTENSION IF NOT EXISTS " + schema.QuoteSQL(p.Key.Name) + " SCHEMA " + keyspace + ";"
+	case schema.DatabaseSetting:
+		value := strings.TrimPrefix(p.Text, p.Key.Name+"=")
+		if p.Key.Name != settings.SearchPath { // which is a list of quoted names
+			value = types.QuoteString(value)
+		}
+		return "ALTER DATABASE " + schema.QuoteSQL(k.Place.Database) + " SET " + schema.QuoteSQL(p.Key.Name) + " = " + value + ";"
 	case schema.DatabaseComment:
 		object = "DATABASE " + schema.QuoteSQL(k.Place.Database)
 	case schema.SchemaComment:

@@ -30,6 +30,19 @@ func Unknown(name string) error {
 		"SHOW ALL lists the settings.")
 }
 
+// Join returns the list after SET name = as one value, or nil for DEFAULT.
+func Join(name string, values []string) (*string, error) {
+	switch {
+	case values == nil:
+		return nil, nil
+	case strings.EqualFold(name, SearchPath):
+		return new(PathOf(values...)), nil
+	case len(values) > 1 && !strings.EqualFold(name, "datestyle"):
+		return nil, sqlstate.Errorf(sqlstate.InvalidParameterValue, "SET %.100s takes only one argument", name)
+	}
+	return new(strings.Join(values, ", ")), nil
+}
+
 // Parse checks a value for a setting. REQUIRES: s is not nil.
 func (s *Session) Parse(name, value string) (Change, error) {
 	d := Find(name)

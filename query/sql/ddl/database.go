@@ -133,6 +133,9 @@ func (s *script) alterDatabase(keyspace, _ string) error {
 	if name := s.Names[0].Database; !s.schema.Catalog.HasDatabase(name) {
 		return s.missing(false, unknownDatabase, "database "+name)
 	}
+	if s.Setting != nil {
+		return setDatabaseSettings(s, keyspace)
+	}
 	for _, option := range s.Options {
 		name, value := option[0], strings.ToLower(option[1])
 		switch {

@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/wire"
@@ -148,7 +149,7 @@ func (r *Runner) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (re
 	if len(params.PageState) > 0 {
 		res, err = r.resume(ctx, p, params)
 	} else if res, err = r.readRow(ctx, p, params); res == nil && err == nil {
-		var pins pinning
+		pins := pinning{tables: p.Body.(*sql.Statement).ReadsLate} // a second attempt would repeat a write
 		res, err = r.begin(ctx, p, params, &pins)
 		for try := 0; try < 2 && errors.Is(err, errNeedsSnapshot); try++ { // of some partitions, and then of the tables
 			res, err = r.begin(ctx, p, params, &pins)

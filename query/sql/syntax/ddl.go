@@ -32,6 +32,7 @@ type DDL struct {
 	Column   string           // COMMENT ON COLUMN or CONSTRAINT: its name
 	Comment  string
 	Owner    string       // CREATE SCHEMA, ALTER SCHEMA
+	Setting  *Command     // ALTER DATABASE: its SET or RESET
 	Role     *RoleOptions // CREATE ROLE, ALTER ROLE
 	Grant    *Grant       // GRANT, REVOKE
 

@@ -63,8 +63,14 @@ func (p *parser) databaseStatement(d *DDL) {
 			d.Options = [][2]string{{recovery, p.parameterValue()}}
 		case p.accept("reset", recovery):
 			d.Options = [][2]string{{recovery, "off"}}
+		case !p.is("set", "tablespace") && !p.is("set", "constraints") && p.accept("set"):
+			d.Setting = &Command{}
+			p.setCommand(d.Setting)
+		case p.accept("reset"):
+			d.Setting = &Command{}
+			p.resetCommand(d.Setting)
 		default:
-			p.refuse("a database has no settings but " + recovery + ", and cannot be renamed: give settings in the options of the connection")
+			p.refuse("ALTER DATABASE supports only OWNER TO, and SET and RESET of a setting")
 		}
 	default:
 		for p.token.kind == word {
