@@ -146,3 +146,21 @@ func TestCopyOfASchemaNamesItsOwnObjects(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestQuotedNamesAndIdentitiesAreRestored(t *testing.T) {
+	t.Parallel()
+	const table = `"../a.b, '""% é?"`
+	c, place := startPostgres(t), t.TempDir()
+	c.connect("system").do("CREATE DATABASE shop LOCALE 'C'")
+	c.connect("shop").do(`CREATE TYPE "e.'" AS ENUM ('a')`,
+		"CREATE TABLE "+table+` (k int GENERATED ALWAYS AS IDENTITY (INCREMENT -5 MINVALUE -99), "e e" "e.'" UNIQUE)`,
+		`CREATE VIEW "z z" AS TABLE `+table, `CREATE VIEW "Z z" AS TABLE "z z"`, "INSERT INTO "+table+" DEFAULT VALUES")
+	c.mustCommand("backup", place)
+	c.mustCommand("restore", "--as", "twin", place, "shop")
+	c.mustCommand("restore", "--as", `shop."x.y"`, place, "shop."+table)
+	got := c.connect("twin").do("INSERT INTO " + table + ` DEFAULT VALUES; SELECT min(k) FROM "Z z";
+		SELECT k FROM shop.public."x.y"; SELECT datcollate FROM pg_database WHERE datname = 'twin'`)
+	if got != "-6 -1 C" {
+		t.Errorf("got %s", got)
+	}
+}

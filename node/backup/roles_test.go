@@ -48,6 +48,8 @@ func TestOwnersAndPrivilegesAreRestored(t *testing.T) {
 		"ALTER TYPE db.e OWNER TO ann", "ALTER SEQUENCE db.q OWNER TO bob", "REVOKE UNMASK ON db__s.t FROM ann",
 		"REVOKE DELETE ON db__s.t FROM ann", "GRANT SELECT, INSERT ON db__s.t TO bob, PUBLIC",
 		"GRANT SELECT ON db.v TO ann",
+		`CREATE TABLE db."*" (id serial)`, `GRANT SELECT, MODIFY ON db."*" TO bob`, `CREATE TABLE db."old/%2F" (id serial)`,
+		`ALTER TABLE db."old/%2F" OWNER TO ann`, `CREATE TYPE db."@/" AS ENUM ('a')`, `ALTER TYPE db."@/" OWNER TO bob`,
 		"GRANT USAGE ON SEQUENCE db__s.t_id_seq, db.q TO PUBLIC", "REVOKE USAGE ON SCHEMA db__s FROM PUBLIC",
 		"REVOKE CONNECT ON DATABASE db FROM PUBLIC", "GRANT CREATE, CONNECT ON DATABASE db TO bob",
 		"CREATE SERVICE LEVEL 'L' WITH shares = 5 AND timeout = 1m AND workload_type = 'batch'",

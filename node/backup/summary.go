@@ -120,8 +120,10 @@ func (r *restoring) report(command string) (s Summary, advice []string) {
 			}
 			m := r.originOf(from)
 			advice = append(advice, fmt.Sprintf("Newer writes or deletes in %s hide %s of the backup's rows. To get "+
-				"them back, restore under another name, and %s:\n  %s %s.%s --id %s --as %[1]s_restored",
-				to, humanize.Comma(counts.Hidden), how, command, from.Keyspace, tableWithID(m.state.Catalog, from.ID).Name, m.ID))
+				"them back, restore under another name, and %s:\n  %s %s --id %s --as %s",
+				to, humanize.Comma(counts.Hidden), how, command,
+				schema.ShellArgument(from.Keyspace+"."+tableWithID(m.state.Catalog, from.ID).Name), m.ID,
+				schema.ShellArgument(to.String()+"_restored")))
 		}
 	}
 	return s, advice

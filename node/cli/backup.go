@@ -23,8 +23,8 @@ const (
 	backupArguments = "DESTINATION [KEYSPACE[.TABLE]...]"
 )
 
-// tableName matches KEYSPACE[.TABLE].
-var tableName = regexp.MustCompile(`^\w*(\.\w*)?$`)
+// tableName matches KEYSPACE[.TABLE], and any name in double quotes.
+var tableName = regexp.MustCompile(`^\w*(\.\w*)?$|"`)
 
 func throttleFlag() cli.Flag {
 	return &cli.StringFlag{Name: "throttle", Value: "128MiB",

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"strings"
+
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node/admin/remote"
@@ -21,9 +23,10 @@ func databaseOf(c *cli.Context) string {
 	return ""
 }
 
-// storedName returns KEYSPACE.TABLE for a table of the command's database. Without a database, it returns name.
+// storedName returns KEYSPACE.TABLE for a table of the command's database. Without a database or double quotes, it
+// returns name.
 func storedName(c *cli.Context, name string) (string, error) {
-	if databaseOf(c) == "" || name == "" {
+	if databaseOf(c) == "" && !strings.Contains(name, `"`) || name == "" {
 		return name, nil
 	}
 	keyspace, table, err := load.SplitTableIn(databaseOf(c), name)

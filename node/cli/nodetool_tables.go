@@ -78,7 +78,7 @@ func refresh(c *cli.Context, n remote.Node) error {
 			to.Hosts = []string{n.WithPort(s.Value)}
 		}
 	}
-	folder := cmp.Or(c.Args().Get(2), filepath.Join(all.Data, "upload", keyspace, table))
+	folder := cmp.Or(c.Args().Get(2), filepath.Join(all.Data, "upload", keyspace, url.PathEscape(table)))
 	done, err := migrate.Refresh(c.Context, to, keyspace, table, folder)
 	if err != nil {
 		return err
@@ -131,7 +131,7 @@ func repairTables(c *cli.Context, n remote.Node, names []string, partly bool) er
 	}
 	all, err := remote.Get[api.TableStats](c.Context, n, "/v1/node/tables"+tablesQuery(names))
 	for _, t := range all.Tables {
-		lines, err := n.Open(c.Context, http.MethodPost, "/v1/repair/"+t.Keyspace+"/"+t.Table+query, nil)
+		lines, err := n.Open(c.Context, http.MethodPost, "/v1/repair/"+t.Keyspace+"/"+url.PathEscape(t.Table)+query, nil)
 		if err != nil {
 			return err
 		}

@@ -82,7 +82,7 @@ func tableStatusOr(ring cli.ActionFunc) cli.ActionFunc {
 
 // namesTable reports whether the first argument is one. Alone, a name that resolves is a host.
 func namesTable(c *cli.Context) bool {
-	if databaseOf(c) != "" && c.NArg() > 0 {
+	if databaseOf(c) != "" && c.NArg() > 0 || strings.Contains(c.Args().First(), `"`) {
 		return true
 	}
 	if strings.Count(c.Args().First(), ".") != 1 || c.NArg() > 2 {

@@ -18,6 +18,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/query/changes/undo"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // UndoCommand is `nodedb undo`.
@@ -243,13 +244,13 @@ func listChanges(c *cli.Context) error {
 		if slices.ContainsFunc(slices.Concat(list.Writes, list.Deletions), func(c undo.RecentChange) bool { return c.Changes > 1 }) {
 			text += burstWarning + "A large SQL statement may have several names; name them all, or use --from.\n"
 		}
-		text += fmt.Sprintf("To undo one: nodedb undo %s CHANGE\n", table)
+		text += fmt.Sprintf("To undo one: nodedb undo %s CHANGE\n", schema.ShellArgument(table))
 	}
 	if list.Omitted > 0 {
 		text += fmt.Sprintf("%d earlier changes are not listed; --show lists more.\n", list.Omitted)
 	}
 	w := tabwriter.NewWriter(c.App.Writer, 0, 0, 2, ' ', 0)
-	_, err = fmt.Fprintf(w, "%sTo look further back: nodedb undo %s --list --from -2h\n", text, table)
+	_, err = fmt.Fprintf(w, "%sTo look further back: nodedb undo %s --list --from -2h\n", text, schema.ShellArgument(table))
 	return cmp.Or(err, w.Flush())
 }
 

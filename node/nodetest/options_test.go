@@ -286,7 +286,7 @@ func TestOptionsBesideDefaultsAndConstraints(t *testing.T) {
 		{create + "(k int, c int, v int STATIC, PRIMARY KEY (k, c)) WITH (comment = 'c', fillfactor = 90)", "comment = 'c'"},
 		{create + "WITH (default_time_to_live = 9) AS SELECT 1 AS k", "default_time_to_live = 9"},
 		{create + "(k int PRIMARY KEY) WITH (comment = 'a', comment = E'b\\x63')", "comment = 'bc'"},
-		{create + "(k int PRIMARY KEY) WITH (toast.autovacuum_enabled = off)", "0A000"},
+		{create + "(k int PRIMARY KEY) WITH (toast.unknown = off)", "0A000"},
 		{create + "(k int8 PRIMARY KEY) WITH coment = 'c'", "Unknown property 'coment'"},
 		{create + "(k int8 PRIMARY KEY) WITH comment =", "unexpected end of statement"},
 		{create + "(k int PRIMARY KEY) WITH (fillfactor = many)", "Invalid integer value many"},

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -34,6 +35,17 @@ func (st *Statement) Plan() (*plan.Plan, error) {
 		return st.planForDriver()
 	}
 	st.truncateNames()
+	p, err := st.planForSession()
+	if err != nil && st.Memory.Err() == nil && len(st.Text) <= limits.Statement {
+		if create := syntax.SelectInto(st.Text); create != "" {
+			st.Text = create
+			return st.planForSession()
+		}
+	}
+	return p, err
+}
+
+func (st *Statement) planForSession() (*plan.Plan, error) {
 	if !st.has(dialect.SQLFirst) && (st.beginsWith("select") || syntax.IsWrite(st.Text)) {
 		named, mark := *st, st.Memory.Used()
 		named.Text = syntax.NameMarkers(st.Text)

@@ -2,6 +2,7 @@ package sequence
 
 import (
 	"context"
+	"math"
 	"slices"
 	"strings"
 
@@ -209,7 +210,7 @@ func (x *Sequences) Advance(ctx context.Context, t *schema.Table) error {
 	return nil
 }
 
-// advanceColumn raises a column's ascending sequence above its largest value. It returns the table with the sequence's
+// advanceColumn moves a column's sequence beyond the column's values. It returns the table with the sequence's
 // row, or nil if no node can have a block of it.
 func (x *Sequences) advanceColumn(ctx context.Context, t *schema.Table, c *schema.Column) (*schema.Table, error) {
 	s, catalog := x.node, x.node.committed()
@@ -224,11 +225,23 @@ func (x *Sequences) advanceColumn(ctx context.Context, t *schema.Table, c *schem
 	} else if r, err := s.read(ctx, home, t, c); r.next == nil {
 		return nil, err
 	}
-	first, err := s.above(ctx, t, c, numbersOf(of, column).Start)
+	numbers := numbersOf(of, column)
+	if column == nil {
+		numbers = &schema.Sequence{Start: numbers.Start, Increment: 1, Min: math.MinInt64, Max: math.MaxInt64}
+	} else if numbers.Cycle { // its rows don't show where it is
+		return s.homeOf(t, c), nil
+	}
+	first, err := s.beyond(ctx, t, c, numbers)
 	if err != nil {
 		return nil, err
 	}
-	x.ifRewound(of, column, func(r *rewind) { err = x.moveRewound(ctx, of, column, r, max(r.next, first)) })
+	x.ifRewound(of, column, func(r *rewind) {
+		next := r.next
+		if IsBehind(of, column, next, first) {
+			next = first
+		}
+		err = x.moveRewound(ctx, of, column, r, next)
+	})
 	if err != nil {
 		return nil, err
 	}

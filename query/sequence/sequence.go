@@ -92,9 +92,20 @@ type block struct {
 	step      int64
 	size      int64
 	reserved  time.Time
-	source    uint64   // the epoch that the table with the sequence's row had at the reservation
-	table     [16]byte // the id that the stored table had then
-	lasts     bool     // the reservation holds after COMMIT has changed that id
+	source    uint64         // the epoch that the table with the sequence's row had at the reservation
+	table     [16]byte       // the id that the stored table had then
+	lasts     bool           // the reservation holds after COMMIT has changed that id
+	column    *schema.Column // as it was then; nil for CREATE SEQUENCE
+}
+
+// suits reports whether the block was reserved with the options that a column has.
+func (b *block) suits(c *schema.Column) bool {
+	if b.column == nil || b.column.Default == c.Default {
+		return true
+	}
+	was, _ := plan.SequenceOf(b.column)
+	is, _ := plan.SequenceOf(c)
+	return was.Options == is.Options
 }
 
 // committed returns the schema without the changes of open transactions.
@@ -139,6 +150,9 @@ func numbersOf(t *schema.Table, c *schema.Column) *schema.Sequence {
 		return t.Options.Sequence()
 	}
 	declared, _ := plan.SequenceOf(c)
+	if declared.HasOptions() {
+		return new(declared.Numbers(c))
+	}
 	return &schema.Sequence{Start: declared.Start, Increment: 1, Min: math.MinInt64, Max: math.MaxInt64}
 }
 
@@ -219,7 +233,7 @@ func (s *allocator) isMoving(t *schema.Table, c *schema.Column) bool {
 func (s *allocator) holds(b *block, t *schema.Table, c *schema.Column) bool {
 	home := s.homeOf(t, c)
 	// The copy that a transaction has truncated has an id of its own until COMMIT.
-	return home != nil && b.source == home.Epoch && (b.lasts || b.table == s.committed().Current(t).ID)
+	return home != nil && b.source == home.Epoch && (b.lasts || b.table == s.committed().Current(t).ID) && b.suits(c)
 }
 
 func (s *allocator) refill(b *block, t *schema.Table, c *schema.Column) error {
@@ -245,7 +259,7 @@ func (s *allocator) refill(b *block, t *schema.Table, c *schema.Column) error {
 	})
 	if err == nil {
 		b.next, b.end, b.step, b.reserved, b.source, b.table = first, end, numbers.Increment, time.Now(), home.Epoch, s.committed().Current(t).ID
-		b.lasts = lasts
+		b.lasts, b.column = lasts, c
 	}
 	return err
 }
@@ -394,19 +408,29 @@ func (s *allocator) start(ctx context.Context, t *schema.Table, c *schema.Column
 	if c == nil {
 		return t.Options.Sequence().Start, nil
 	}
-	return s.above(ctx, t, c, numbersOf(t, c).Start)
+	return s.beyond(ctx, t, c, numbersOf(t, c))
 }
 
-// above returns the lowest number from least on that is above all values of a column.
-func (s *allocator) above(ctx context.Context, t *schema.Table, c *schema.Column, least int64) (int64, error) {
+// beyond returns the first number of a sequence that comes after all values of a column.
+func (s *allocator) beyond(ctx context.Context, t *schema.Table, c *schema.Column, q *schema.Sequence) (int64, error) {
 	t = s.committed().Current(t) // a transaction may know the table and the column by other names
 	if i := slices.IndexFunc(t.Columns, func(o *schema.Column) bool { return columnKey(o) == columnKey(c) }); i >= 0 {
 		c = t.Columns[i]
 	}
-	largest := &cql.Cast{Value: build.Call("max", build.Column(c.Name)), Type: build.TypeName(types.BigintType)}
-	found, err := s.run(ctx, t.Keyspace, &cql.Select{Table: build.NameOf(t), Selectors: []cql.Selector{{Expr: largest}}})
-	if err != nil || len(found) == 0 || len(found[0]) != 8 {
-		return least, err
+	aggregate := "max"
+	if q.Increment < 0 {
+		aggregate = "min"
 	}
-	return max(least, min(types.Int64(found[0]), math.MaxInt64-1)+1), nil
+	last := &cql.Cast{Value: build.Call(aggregate, build.Column(c.Name)), Type: build.TypeName(types.BigintType)}
+	query := &cql.Select{Table: build.NameOf(t), Selectors: []cql.Selector{{Expr: last}}}
+	found, err := s.run(ctx, t.Keyspace, query)
+	if err != nil || len(found) == 0 || len(found[0]) != 8 {
+		return q.Start, err
+	}
+	value := types.Int64(found[0])
+	if value < q.Min || value > q.Max { // the column has numbers from elsewhere
+		return q.Start, nil
+	}
+	used := schema.Sequence{Increment: q.Increment, Min: value, Max: value}
+	return q.Start + int64(used.Left(q.Start))*q.Increment, nil
 }

@@ -84,6 +84,7 @@ func (k *block) construct(e *syntax.Expr) *eval.Expr {
 		return k.setCall(e)
 	case isForm || eval.Overloads(e.Text) != nil:
 	case syntax.IsOperator(e.Text):
+		refuseLacking(e.Text)
 		eval.FailAs("42883", "operator %s does not exist", e.Text)
 	case e.Text == strings.ToUpper(e.Text) && !strings.HasPrefix(e.Text, "_"):
 		eval.FailAs("0A000", "%s is not supported here", strings.TrimSpace(e.Operator+" "+e.Text))

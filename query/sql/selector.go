@@ -38,6 +38,7 @@ func (k *block) selector(e *syntax.Expr) *eval.Expr {
 	}
 	near := ""
 	if p == nil {
+		refuseLacking(e.Text)
 		near = plan.Meant(e.Text, RegisteredNames())
 	}
 	switch {

@@ -40,6 +40,7 @@ func typeNamed(name string) *types.Type {
 	}
 	t, err := types.Parse(cmp.Or(typeNames[name], name), func(_, _ string) (*types.Type, error) { return nil, types.ErrType })
 	if err != nil {
+		refuseLacking(name)
 		eval.FailAs(sqlstate.UndefinedObject, "cannot cast to unknown type %s", name)
 	}
 	return t

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // A keyspace of SQL accepts any name for its tables, indexes, SQL views and enums. The name of the keyspace itself is
@@ -17,6 +19,8 @@ func (k *Keyspace) checkName(what, name string) error {
 	switch {
 	case !k.SQL || name == "" || IsPlainName(name):
 		return checkName(what, name, MaxTableName)
+	case what == "Table" && (name == "." || name == ".." || name == "/"): // restore and repair put it in a URL
+		return invalid("A table cannot be named %q, which is no valid part of a URL: choose another name", name)
 	case len(name) > MaxTableName || !utf8.ValidString(name) || strings.ContainsRune(name, 0):
 		return invalid("%s name must be at most %d bytes of UTF-8 without a zero byte (got %q)", what, MaxTableName, name)
 	}
@@ -53,4 +57,13 @@ func TableOfResource(resource string) (keyspace, table string) {
 		return keyspace, ""
 	}
 	return keyspace, unescapeInResource(name)
+}
+
+// ShellArgument writes "keyspace.table" for a command that a user may paste into a shell.
+func ShellArgument(qualified string) string {
+	keyspace, table, _ := strings.Cut(qualified, ".")
+	if !notInNames.MatchString(table) {
+		return qualified
+	}
+	return "'" + strings.ReplaceAll(types.QuoteName(keyspace)+"."+types.QuoteName(table), "'", `'\''`) + "'"
 }

@@ -31,6 +31,7 @@ const (
 	IndexComment                              // Name: the table; Part: the index
 	ConstraintComment                         // Name: the table; Part: the constraint
 	DatabaseSetting                           // Name; the text is name=value. In the keyspace of the schema public
+	DatabaseLocale                            // like DatabaseComment; Name: lc_collate or lc_ctype; the text is C
 )
 
 // PropertyKey names a property. The field names are stored.
@@ -74,7 +75,7 @@ func (c *Catalog) SettingsOf(database string) (list [][2]string) {
 // HasObject reports whether the object of a property exists.
 func (k *Keyspace) HasObject(key PropertyKey) bool {
 	switch t := k.Tables.Get(key.Name); key.Kind {
-	case DatabaseComment, DatabaseSetting:
+	case DatabaseComment, DatabaseSetting, DatabaseLocale:
 		return k.Place.Database != "" && k.Principal() == k.Name
 	case TypeComment:
 		return k.Enums[key.Name] != nil

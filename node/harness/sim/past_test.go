@@ -24,7 +24,7 @@ func TestSQLReadsThePast(t *testing.T) {
 		s.play(`
 			SQL: CREATE SCHEMA app
 			SQL: CREATE TABLE app.users (id int PRIMARY KEY, name text UNIQUE) WITH (history = '1h')
-			SQL: CREATE TABLE app.orders (id int PRIMARY KEY, who int, total int) WITH (autovacuum_enabled = false) !! storage parameter autovacuum_enabled is not supported
+			SQL: CREATE TABLE app.orders (id int PRIMARY KEY, who int, total int) WITH (oids = true) !! storage parameter oids is not supported
 			SQL: CREATE TABLE app.orders (id int PRIMARY KEY, who int, total int) WITH (cdc = on, fillfactor = 100)
 			SQL: SELECT * FROM app.orders AS OF SYSTEM TIME '-0s' LIMIT 0 !! keeps no history
 			SQL: ALTER TABLE app.orders SET (history = '1h')

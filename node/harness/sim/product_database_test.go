@@ -15,13 +15,13 @@ import (
 // pressTables is one transaction, which may run twice.
 const pressTables = `DROP TABLE IF EXISTS books, authors; DROP TYPE IF EXISTS stage;
 CREATE TYPE stage AS ENUM ('draft', 'printed', 'archived');
-CREATE SEQUENCE numbers START 100 INCREMENT 10;
+CREATE SEQUENCE "book.numbers" START 100 INCREMENT 10;
 CREATE TABLE authors (id int PRIMARY KEY);
 CREATE TABLE books (
-  id serial PRIMARY KEY, number bigint DEFAULT nextval('numbers'), author int REFERENCES authors ON DELETE CASCADE, price int,
+  id serial PRIMARY KEY, number bigint DEFAULT nextval('"book.numbers"'), author int REFERENCES authors ON DELETE CASCADE, price int,
   gross int GENERATED ALWAYS AS (price * 2) STORED, stage stage DEFAULT 'draft', copies int, CHECK (price < author));
-CREATE INDEX books_in_stock ON books (copies, price DESC);
-ALTER SEQUENCE numbers OWNED BY books.number`
+CREATE INDEX "books/in stock" ON books (copies, price DESC) WITH (fillfactor = 90);
+ALTER SEQUENCE "book.numbers" OWNED BY books.number`
 
 // badBooks has the values (author, price, stage) of rows that must be refused, with the SQLSTATE. %d is an author.
 var badBooks = []struct{ values, state string }{
@@ -68,7 +68,7 @@ func (r *productRun) needDatabase() *productApp {
 	r.heal()
 	r.readIn(appDatabase, r.usable()[0], "%s", pressTables)
 	r.awaitContact()
-	if plan := r.readIn(appDatabase, r.usable()[0], "EXPLAIN %s", booksInStock); !strings.Contains(fmt.Sprint(plan), "books_in_stock") {
+	if plan := r.readIn(appDatabase, r.usable()[0], "EXPLAIN %s", booksInStock); !strings.Contains(fmt.Sprint(plan), "books/in stock") {
 		r.failf("wrong plan", "%s does not use its index: %q", booksInStock, plan)
 	}
 	return a

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -14,13 +15,19 @@ import (
 
 // This file turns a table's options, from either parser and in either spelling, into schema.Change.Options.
 
-// fillFactor is the storage parameter of PostgreSQL that is accepted and ignored. It only tunes PostgreSQL's storage,
-// and pgbench sends it.
 const fillFactor = "fillfactor"
+
+// tuningParameter matches the storage parameters that only tune PostgreSQL's storage. They are accepted and ignored.
+var tuningParameter = regexp.MustCompile(`^(fillfactor|toast_tuple_target|parallel_workers|user_catalog_table|` +
+	`(toast\.)?((log_auto|auto)?vacuum_\w+))$`)
+
+func isIgnored(p cql.Property) bool {
+	return p.Spelling != cql.AsProperty && (tuningParameter.MatchString(p.Name) || p.Name == "oids" && p.Text == "false")
+}
 
 // KnownOption reports whether a table accepts an option of this name and spelling.
 func KnownOption(p cql.Property) bool {
-	return schema.KnownOption(p.Name) || p.Name == fillFactor && p.Spelling != cql.AsProperty
+	return schema.KnownOption(p.Name) || isIgnored(p)
 }
 
 func (c *compiler) tableOptions(ch *Change, list []cql.Property) error {
@@ -33,7 +40,7 @@ func (c *compiler) tableOptions(ch *Change, list []cql.Property) error {
 		if err != nil {
 			return err
 		}
-		if p.Name == fillFactor {
+		if isIgnored(p) {
 			continue
 		}
 		if ch.Options == nil {

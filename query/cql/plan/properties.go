@@ -23,6 +23,8 @@ func PropertyStatement(k *schema.Keyspace, p schema.Property) string {
 			value = types.QuoteString(value)
 		}
 		return "ALTER DATABASE " + schema.QuoteSQL(k.Place.Database) + " SET " + schema.QuoteSQL(p.Key.Name) + " = " + value + ";"
+	case schema.DatabaseLocale:
+		return "ALTER DATABASE " + schema.QuoteSQL(k.Place.Database) + " " + p.Key.Name + " " + types.QuoteString(p.Text) + ";"
 	case schema.DatabaseComment:
 		object = "DATABASE " + schema.QuoteSQL(k.Place.Database)
 	case schema.SchemaComment:

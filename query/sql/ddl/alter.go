@@ -29,6 +29,8 @@ func (s *script) alterRelation(keyspace, name string) error {
 			return ownerNamed(s, a.To).ofRelation(k, name)
 		case sequence != nil && !isTable && (a.Verb == syntax.RenameTable || a.Verb == syntax.AlterSequence):
 			return sequenceChange{s, sequence, column}.alter(a)
+		case a.Verb == syntax.Tune && s.Kind == "ALTER INDEX":
+			return s.requireRelation(keyspace, name)
 		case isTable || a.Verb != syntax.RenameTable:
 		case k.SQLViews[name] != "":
 			return s.renameView(k, name, a.To)
@@ -87,6 +89,12 @@ func (s *script) act(t *schema.Table, a *syntax.Action) error {
 		return s.setTablespace(t, a.To)
 	case syntax.SetOwner:
 		return ownerNamed(s, a.To).ofTable(t)
+	case syntax.AdoptIndex:
+		return adoptIndex(s, t, a)
+	case syntax.Tune:
+		if a.Column == "" {
+			return nil
+		}
 	}
 	c, err := s.column(t, a.Column, a.If && a.Verb != syntax.DropIdentity)
 	if c == nil {
@@ -105,6 +113,8 @@ type columnChange struct {
 func (ch columnChange) alter(a *syntax.Action) error {
 	s, t, c := ch.script, ch.table, ch.column
 	switch a.Verb {
+	case syntax.Tune:
+		return nil
 	case syntax.DropColumn:
 		return dropper{s, a.Cascade}.dropColumn(t, c)
 	case syntax.RenameColumn:
@@ -138,7 +148,13 @@ func (ch columnChange) alter(a *syntax.Action) error {
 			if next, err := s.engine.Sequences().FirstUnreserved(s.ctx, t, c); next == nil {
 				return err
 			}
-			return s.engine.Sequences().Raise(s.ctx, t, c, a.Identity.Start)
+			identity := *c
+			identity.Default = term
+			q, _ := plan.SequenceOf(&identity)
+			if q.HasOptions() {
+				return s.engine.Sequences().Set(s.ctx, t, &identity, q.Start, false)
+			}
+			return s.engine.Sequences().Raise(s.ctx, t, c, q.Start)
 		})
 	} else if a.Verb == syntax.SetDefault && term != c.Default && (sequenceChange{s, t, c}).canDetach() { // its sequence stays
 		if _, err := (sequenceChange{s, t, c}).detach(); err != nil {

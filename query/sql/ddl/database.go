@@ -149,16 +149,41 @@ func (s *script) alterDatabase(keyspace, _ string) error {
 			}
 		case name == "encoding" && (value == "utf8" || value == "utf-8" || value == "unicode"), value == "default",
 			name == "template" && (value == "template0" || value == "template1"), name == "locale_provider",
+			name == "strategy", name == "is_template" && value == "false", name == "allow_connections" && value == "true",
 			name == "connection limit" && value == "-1", name == "tablespace" && isDataDirectory(value):
 		case name == "locale", name == "lc_collate", name == "lc_ctype":
-			if name != "lc_ctype" && value != "c" && value != "posix" && !strings.HasPrefix(value, "c.") {
-				s.notice("the locale %s is ignored: text is ordered by code points", option[1])
+			if err := setLocale(s, keyspace, name, option[1]); err != nil {
+				return err
 			}
 		default:
 			return s.errorf(sqlstate.FeatureNotSupported, "%s %s is not supported for a database", strings.ToUpper(name), option[1])
 		}
 	}
 	return nil
+}
+
+// setLocale records whether a database was asked to have the locale C, which programs look for in pg_database.
+func setLocale(s *script, keyspace, option, locale string) error {
+	recorded := ""
+	if name := strings.ToLower(locale); name == "c" || name == "posix" {
+		recorded = "C"
+	} else if option != "lc_ctype" && !strings.HasPrefix(name, "c.") {
+		s.notice("the locale %s is ignored: text is ordered by code points", locale)
+	}
+	if !hasProperties(s.engine) {
+		return nil
+	}
+	var changes []schema.Property
+	for _, name := range []string{"lc_collate", "lc_ctype"} {
+		if option == name || option == "locale" {
+			changes = append(changes, schema.Property{Key: schema.PropertyKey{Kind: schema.DatabaseLocale, Name: name}, Text: recorded})
+		}
+	}
+	p := propertyPlan(keyspace, changes...)
+	if s.Kind == "ALTER DATABASE" {
+		p.Needs = []plan.Need{{May: schema.MayAlter, On: schema.KeyspaceResource(keyspace)}}
+	}
+	return s.add(p)
 }
 
 func (s *script) setRecovery(keyspace, value string) error {

@@ -139,7 +139,7 @@ func keyspaceOf(d *syntax.DDL, name *syntax.From, s *plan.Schema, session string
 		return s.ResolveSequence(session, name.Name)
 	case object == "TYPE":
 		return s.ResolveEnum(session, name.Name)
-	case object == "INDEX" && verb != "CREATE":
+	case object == "INDEX" && verb != "CREATE", verb == "REINDEX" && s.Resolve(session, name.Name) == session:
 		return s.ResolveIndex(session, name.Name)
 	}
 	return s.Resolve(session, name.Name)
@@ -215,6 +215,10 @@ func (st *Statement) ignores(err error) bool {
 }
 
 func (s *script) build() error {
+	if s.NoEffect != "" {
+		s.remark("%s", s.NoEffect)
+		return s.eachName(s.requireRelation)
+	}
 	switch drop := (dropper{s, s.Cascade}); s.Kind {
 	case "CREATE DATABASE":
 		return s.eachName(s.createDatabase)

@@ -144,6 +144,9 @@ func (d columnDefault) volatileTerm(e *syntax.Expr) (string, error) {
 		if !ok {
 			return "", nil
 		}
+		if sequence.HasOptions() {
+			return sequence.Term(), nil
+		}
 		return d.identityTerm(&syntax.Identity{Start: sequence.Start, Always: sequence.Always, Serial: !sequence.Always})
 	case eval.IsTime(d.column.Type) && dialect.TransactionTime.In(d.script.keyspaceOf(d.table)): // CQL's clock does not stand still in a transaction
 	case isNow(e) && clocks[kind] != "":
@@ -276,6 +279,14 @@ func (d columnDefault) identityTerm(id *syntax.Identity) (string, error) {
 	}
 	if id.Sequence != "" && d.script.engine.HasConstraints() {
 		sequence.Name = id.Sequence
+	}
+	if o := id.Options; !o.CountsUp() {
+		o.Type = sequence.Numbers(d.column).Type
+		numbers := withOptions(schema.Sequence{}, &o)
+		if err := numbers.Check(); err != nil {
+			return "", d.script.errorf(sqlstate.InvalidParameterValue, "%v", err)
+		}
+		sequence = sequence.WithNumbers(d.table, d.column, numbers)
 	}
 	term, err := plan.CheckDefault(d.column, sequence.Term())
 	if err != nil {

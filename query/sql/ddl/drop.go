@@ -110,6 +110,9 @@ func brokenViews(before, now *plan.Schema) (broken [][2]string, err error) {
 	}
 	keyspaces := now.Catalog.Keyspaces
 	for _, keyspace := range slices.Sorted(maps.Keys(keyspaces)) {
+		if dbname.IsTemporary(keyspace) && keyspace != now.Settings.Keyspace(dbname.Temporary) {
+			continue // its session may have ended, or its node may be down
+		}
 		for _, view := range slices.Sorted(maps.Keys(keyspaces[keyspace].SQLViews)) {
 			mark := now.Memory.Used()
 			had, worked := sql.ViewColumns(before, keyspace, view)

@@ -1,6 +1,7 @@
 package ddl
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -82,10 +83,12 @@ func duplicateOption(t *schema.Table, c *schema.Column) []cql.Property {
 // addUnique builds a unique index over the table's rows.
 func (n newIndex) addUnique() error {
 	var options map[string]string
+	suffix := "idx"
 	if n.constraint {
-		options = map[string]string{schema.OptionConstraint: "true"}
+		options, suffix = map[string]string{schema.OptionConstraint: "true"}, "key"
 	}
-	create := build.CreateIndex(build.NameOf(n.table), n.def.Name, n.def.Columns...)
+	name := cmp.Or(n.def.Name, uniqueName(n.script, n.table, n.def.Columns, suffix, nil))
+	create := build.CreateIndex(build.NameOf(n.table), name, n.def.Columns...)
 	create.Unique, create.Options = true, build.IndexOptions(options)
 	return n.script.addCQL(create)
 }
@@ -253,4 +256,33 @@ func (s *script) renameIndex(t *schema.Table, from, to string) error {
 	change := schema.Change{Op: schema.ChangeDraft, Keyspace: t.Keyspace, Name: t.Name, Index: schema.IndexDef{Name: from}}
 	change.More.Draft = &schema.DraftChange{Step: schema.RenameIndex, To: to}
 	return s.addAll(changePlan(change, schema.MayAlter, schema.TableResource(t.Keyspace, t.Name)))
+}
+
+// adoptIndex is ADD CONSTRAINT … USING INDEX. It replaces the index, and so reads the rows again.
+func adoptIndex(s *script, t *schema.Table, a *syntax.Action) error {
+	on, x := s.keyspaceOf(t).Index(a.To)
+	isExpression := func(term schema.Term) bool { return !term.Value.IsColumn() }
+	switch {
+	case x == nil || on.Name != t.Name:
+		return s.missing(false, sqlstate.UndefinedObject, "index "+a.To+" of table "+t.Name)
+	case x.IsConstraint():
+		return s.errorf(sqlstate.NotInPrerequisiteState, "index %s already belongs to a constraint", x.Name)
+	case x.Unique == nil, x.Shape != nil && (x.Shape.Where != nil || slices.ContainsFunc(x.Shape.Terms, isExpression)):
+		return s.errorf(sqlstate.WrongObjectType, "index %s must be unique, and have no expression and no WHERE", x.Name)
+	case x.Shape != nil && x.Shape.Include != nil:
+		return s.errorf(sqlstate.FeatureNotSupported, "a key cannot have INCLUDE, which index %s has", x.Name)
+	}
+	def := a.Table
+	if def.Unique = slices.Clone(def.Unique); def.Unique == nil {
+		def.Key = slices.Collect(slices.Chunk(x.Unique.Columns, 1))
+	} else {
+		def.Unique[0].Columns, def.Unique[0].NullsEqual = x.Unique.Columns, x.Shape != nil && x.Shape.NullsEqual
+	}
+	if err := s.mayConstrain(t, "USING INDEX"); err != nil {
+		return err
+	}
+	if err := (dropper{script: s}).dropIndex(t.Keyspace, x.Name); err != nil {
+		return err
+	}
+	return s.addKeyAndConstraints(s.current(t), &def)
 }

@@ -61,7 +61,8 @@ func (r *rebuild) addPrimaryKey(d *syntax.TableDefinition) error {
 	if u := primaryIndex(d, r.script.keyspaceOf(r.table), r.columns); u != nil {
 		return r.addPrimaryIndex(u)
 	}
-	if r.key, r.keyName = d.Key, d.KeyName; d.KeyName == r.table.Name+schema.KeyIndexSuffix {
+	r.key, r.keyName = d.Key, cmp.Or(d.KeyName, shortKeyName(r.script, r.table))
+	if d.KeyName == r.table.Name+schema.KeyIndexSuffix {
 		r.keyName = ""
 	}
 	return r.add()

@@ -135,7 +135,10 @@ func widens(from, to *schema.Column) bool {
 // defaultAs returns the default of a column for its new type.
 func (r *rebuild) defaultAs(to, from *schema.Column) (term string, err error) {
 	s, t := r.script, r.table
-	_, isSerial := plan.SequenceOf(from)
+	q, isSerial := plan.SequenceOf(from)
+	if q.HasOptions() {
+		return q.WithNumbers(t, to, withOptions(q.Numbers(from), &syntax.SequenceOptions{Type: q.Numbers(to).Type})).Term(), nil
+	}
 	if _, named := plan.NamedSequenceOf(t, from); from.Default == "" || isSerial || named != "" {
 		return from.Default, nil
 	}

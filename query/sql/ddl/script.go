@@ -5,9 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
-	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
@@ -397,6 +394,14 @@ func (s *script) table(keyspace, name string, ifExists bool) (*schema.Table, err
 	return nil, s.missing(true, "", "table "+name)
 }
 
+// requireRelation fails unless a table, view, sequence or index exists.
+func (s *script) requireRelation(keyspace, name string) error {
+	if k := s.schema.Catalog.Keyspaces[keyspace]; k != nil && (isTaken(k, name) || keyNamed(k, name) != nil) {
+		return nil
+	}
+	return s.missing(s.If, sqlstate.UndefinedTable, "relation "+name)
+}
+
 // suitsSequence reports whether the statement may treat a sequence as the table that stores it.
 func (s *script) suitsSequence() bool {
 	return s.Grant != nil || len(s.Actions) == 1 && s.Actions[0].Verb == syntax.SetOptions
@@ -427,35 +432,6 @@ func quote(path ...string) string {
 
 // nameOf returns a name that means a table in every session.
 func nameOf(t *schema.Table) string { return quote(dbname.Default, t.Keyspace, t.Name) }
-
-var notInNames = regexp.MustCompile(`\W`)
-
-// freeName makes a name as PostgreSQL does, such as t_a_b_key, or t_a_b_key1 if that is taken.
-func (s *script) freeName(t *schema.Table, columns []string, suffix string, taken func(string) bool) string {
-	for n := 0; ; n++ {
-		first, second, last := t.Name, strings.Join(columns, "_"), "_"+suffix
-		if n > 0 {
-			last += strconv.Itoa(n)
-		}
-		if !dialect.DeclaredNames.In(s.keyspaceOf(t)) || !s.engine.HasPrivileges() { // quoted names came with those
-			second = notInNames.ReplaceAllString(second, "_")
-		}
-		for len(first)+len(second)+min(len(second), 1)+len(last) > syntax.MaxName {
-			if len(first) > len(second) {
-				first = first[:len(first)-1]
-			} else {
-				second = second[:len(second)-1]
-			}
-		}
-		first, second = strings.ToValidUTF8(first, ""), strings.ToValidUTF8(second, "")
-		if second != "" {
-			first += "_" + second
-		}
-		if !taken(first + last) {
-			return first + last
-		}
-	}
-}
 
 // isTaken reports whether a keyspace has a relation of any kind with a name.
 func isTaken(k *schema.Keyspace, name string) bool {

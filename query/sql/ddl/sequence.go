@@ -14,11 +14,10 @@ import (
 	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// numbers returns the option of a sequence after CREATE or ALTER SEQUENCE.
-func (s *script) numbers(keyspace string, q schema.Sequence, o *syntax.SequenceOptions) (option cql.Property, err error) {
+// withOptions returns a sequence with other options. The zero sequence is a new one.
+func withOptions(q schema.Sequence, o *syntax.SequenceOptions) schema.Sequence {
 	creates, oldLimit := q.Type == "", schema.SequenceLimits[q.Type]
 	q.Type = cmp.Or(longNames[o.Type], o.Type, q.Type, "bigint")
 	q.Increment = *cmp.Or(o.Increment, new(cmp.Or(q.Increment, 1)))
@@ -26,16 +25,26 @@ func (s *script) numbers(keyspace string, q schema.Sequence, o *syntax.SequenceO
 	if q.Increment < 0 {
 		least, most = -most-1, -1
 	}
-	if creates || o.NoMin || q.Min == -oldLimit-1 {
+	if creates || o.NoMin {
 		q.Min = least
+	} else if q.Min == -oldLimit-1 {
+		q.Min = -schema.SequenceLimits[q.Type] - 1
 	}
-	if creates || o.NoMax || q.Max == oldLimit {
+	if creates || o.NoMax {
 		q.Max = most
+	} else if q.Max == oldLimit {
+		q.Max = schema.SequenceLimits[q.Type]
 	}
 	if q.Min, q.Max, q.Cycle = *cmp.Or(o.Min, &q.Min), *cmp.Or(o.Max, &q.Max), *cmp.Or(o.Cycle, &q.Cycle); creates {
 		q.Start = q.First()
 	}
-	if q.Start = *cmp.Or(o.Start, &q.Start); o.Owner != nil {
+	q.Start = *cmp.Or(o.Start, &q.Start)
+	return q
+}
+
+// numbers returns the option of a sequence after CREATE or ALTER SEQUENCE.
+func (s *script) numbers(keyspace string, q schema.Sequence, o *syntax.SequenceOptions) (option cql.Property, err error) {
+	if q = withOptions(q, o); o.Owner != nil {
 		if err := s.checkOwner(keyspace, o); err != nil {
 			return option, err
 		}
@@ -145,6 +154,10 @@ func (seq sequenceChange) alter(a *syntax.Action) error {
 func (seq sequenceChange) addMove(to int64, called, rewinds bool) {
 	s, t, c := seq.script, seq.table, seq.column
 	x, now := s.engine.Sequences(), s.current(t)
+	var altered *schema.Column
+	if c != nil {
+		altered = now.ColumnAt(c.Ref())
+	}
 	if c != nil && s.engine.Draft() != nil {
 		s.locks.pending.Renumbered = append(s.locks.pending.Renumbered, t)
 	}
@@ -162,12 +175,12 @@ func (seq sequenceChange) addMove(to int64, called, rewinds bool) {
 			}
 		})
 		if rewinds {
-			undo, err := x.Rewind(s.ctx, now, c)
+			undo, err := x.Rewind(s.ctx, now, altered)
 			if s.engine.OnRollback(undo); err != nil {
 				return err
 			}
 		}
-		return x.Set(s.ctx, now, c, to, called)
+		return x.Set(s.ctx, now, altered, to, called)
 	})
 }
 
@@ -176,16 +189,26 @@ func (seq sequenceChange) alterIdentity(a *syntax.Action) error {
 	s, t, c := seq.script, seq.table, seq.column
 	q, _ := plan.SequenceOf(c)
 	o, before := &a.Sequence, s.schema
-	if !o.CountsUp() || o.Owner != nil && (o.Column != c.Name || o.Owner.Name != t.Name) {
-		if seq.canDetach() && s.Kind == "ALTER SEQUENCE" {
-			detached, err := seq.detach()
-			if err != nil {
-				return err
-			}
-			return sequenceChange{s, detached, nil}.alter(a)
+	moves := o.Owner != nil && (o.Column != c.Name || o.Owner.Name != t.Name)
+	was := q
+	switch {
+	case (moves || !o.CountsUp()) && seq.canDetach() && s.Kind == "ALTER SEQUENCE":
+		detached, err := seq.detach()
+		if err != nil {
+			return err
 		}
-		return s.errorf(sqlstate.FeatureNotSupported, "the sequence of column %s belongs to it, and counts up by 1: use CREATE SEQUENCE "+
+		return sequenceChange{s, detached, nil}.alter(a)
+	case moves:
+		return s.errorf(sqlstate.FeatureNotSupported, "the sequence of column %s belongs to it: use CREATE SEQUENCE "+
 			"and SET DEFAULT nextval(…)", c.Name)
+	case q.HasOptions() || !o.CountsUp():
+		options := *o
+		options.Type = ""
+		numbers := withOptions(q.Numbers(c), &options)
+		if err := numbers.Check(); err != nil {
+			return s.errorf(sqlstate.InvalidParameterValue, "%v", err)
+		}
+		q = q.WithNumbers(t, c, numbers)
 	}
 	if q.Start = *cmp.Or(o.Start, &q.Start); a.Verb == syntax.RenameTable {
 		q.Name = a.To
@@ -203,7 +226,17 @@ func (seq sequenceChange) alterIdentity(a *syntax.Action) error {
 	if o.Restart {
 		seq.addMove(*cmp.Or(o.RestartAt, &q.Start), false, true)
 	}
-	return err
+	if err != nil || q.Options == was.Options {
+		return err
+	}
+	if !o.Restart { // its row has the next number, which follows from the last one by the increment
+		last, called, err := s.engine.Sequences().Position(s.ctx, t, c)
+		if err != nil {
+			return err
+		}
+		seq.addMove(last, called, q.Options.Increment < 0 != (was.Options.Increment < 0))
+	}
+	return s.requireDraftFor(t)
 }
 
 // use is a column of a table.
@@ -272,12 +305,13 @@ func (seq sequenceChange) moveTo(to use) error {
 	last, called, err := x.Position(seq.script.ctx, seq.table, seq.column)
 	if err == nil && called {
 		err = x.Set(seq.script.ctx, to.table, to.column, last, true)
-		last++
+		q, _ := plan.SequenceOf(seq.column)
+		last += q.Numbers(seq.column).Increment
 	}
 	seq.script.engine.OnRollback(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(seq.script.ctx), undoTimeout)
 		defer cancel()
-		if next, _ := x.FirstUnreserved(ctx, to.table, to.column); next != nil && *next > last {
+		if next, _ := x.FirstUnreserved(ctx, to.table, to.column); next != nil && sequence.IsBehind(to.table, to.column, last, *next) {
 			_ = x.Raise(ctx, seq.table, seq.column, *next) // a rollback cannot fail
 		}
 	})
@@ -295,9 +329,8 @@ func (seq sequenceChange) canDetach() bool {
 func (seq sequenceChange) detach() (*schema.Table, error) {
 	s, t, c := seq.script, seq.table, seq.column
 	serial, _ := plan.SequenceOf(c)
-	q := schema.Sequence{Start: serial.Start, Increment: 1, Min: min(1, serial.Start), Table: t.Name, Column: c.Name}
-	q.Type = cmp.Or(map[types.Kind]string{types.Smallint: "smallint", types.Int: "integer"}[c.Type.Kind], "bigint")
-	q.Max = schema.SequenceLimits[q.Type]
+	q := serial.Numbers(c)
+	q.Table, q.Column = t.Name, c.Name
 	create, err := planCQL(sequence.CreateTable(cql.Name{Keyspace: t.Keyspace, Name: serial.Name}, sequenceOption(&q)), s.schema)
 	if err != nil {
 		return nil, s.placed(err)

@@ -52,7 +52,8 @@ type newTable struct {
 func (n newTable) createWithColumns() error {
 	s, k, name := n.script, n.keyspace, n.name
 	at := s.at
-	columns, err := columnDefiner{s, k}.columnsOf(name, n.def)
+	n.def = new(*n.def) // the statement may run again
+	columns, models, err := n.expandColumns()
 	if err != nil {
 		return err
 	}
@@ -74,7 +75,13 @@ func (n newTable) createWithColumns() error {
 	rest := *n.def
 	rest.Checks = rowChecks
 	rest.Unique = slices.DeleteFunc(slices.Clone(rest.Unique), isPlain)
-	return s.addConstraints(s.schema.Catalog.Keyspaces[k.Name].Tables.Get(name), &rest, true)
+	t := s.schema.Catalog.Keyspaces[k.Name].Tables.Get(name)
+	for _, m := range models {
+		if err := m.copyConstraints(t); err != nil {
+			return err
+		}
+	}
+	return s.addConstraints(s.current(t), &rest, true)
 }
 
 // uniqueDefinitions returns a new table's UNIQUE constraints. As in PostgreSQL, one that repeats the primary key
@@ -110,6 +117,7 @@ func (n newTable) addCreate(columns []*schema.Column, create *cql.CreateTable) e
 		return err
 	}
 	create.Options, create.Order, create.CompactStorage = with.Options, with.Order, with.CompactStorage
+	nameUniques(n.script, create)
 	t, err := n.preview(create)
 	if err != nil {
 		return err
@@ -129,7 +137,11 @@ func (n newTable) addCreate(columns []*schema.Column, create *cql.CreateTable) e
 	if err != nil {
 		return n.script.placed(err)
 	}
-	if name := n.def.KeyName; name != "" && name != t.KeyName() && dialect.Constraints.In(n.keyspace) && n.script.engine.HasConstraints() {
+	name := n.def.KeyName
+	if name == "" && n.def.Key != nil {
+		name = shortKeyName(n.script, t)
+	}
+	if name != "" && name != t.KeyName() && dialect.Constraints.In(n.keyspace) && n.script.engine.HasConstraints() {
 		p.Body.(*plan.Change).SQL().Constraint = &schema.ConstraintChange{KeyName: name}
 	}
 	return n.script.add(p)
@@ -142,7 +154,7 @@ func addKeyIndex(create *cql.CreateTable, k *schema.Keyspace, table string, colu
 		return
 	}
 	for n, suffix := 1, schema.KeyIndexSuffix; ; n++ { // a table that was renamed may have the name
-		name := table[:min(len(table), schema.MaxTableName-len(suffix))] + suffix
+		name := syntax.Truncate(table, schema.MaxTableName-len(suffix)) + suffix
 		if _, taken := k.Index(name); taken == nil {
 			index := cql.UniqueConstraint{Name: cql.Ident{Name: name}, Columns: build.Idents(slices.Concat(key...))}
 			create.Unique = append(create.Unique, index)

@@ -23,7 +23,7 @@ func (st *Statement) ReadsRows() bool {
 			c := a.Table.Columns[0]
 			return c.NotNull || c.Default != nil || c.Identity != nil || c.Computed != nil || len(a.Table.Unique)+len(a.Table.Checks) > 0
 		case syntax.SetNotNull, syntax.AddPrimaryKey, syntax.AddUnique, syntax.SetOptions, syntax.AddConstraint, syntax.ValidateConstraint,
-			syntax.SetType, syntax.SetExpression:
+			syntax.SetType, syntax.SetExpression, syntax.AdoptIndex:
 			return true
 		}
 		return false
@@ -42,7 +42,7 @@ func (st *Statement) Discards() bool {
 	return slices.ContainsFunc(st.Actions, func(a syntax.Action) bool {
 		switch a.Verb {
 		case syntax.DropColumn, syntax.DropConstraint, syntax.RenameColumn, syntax.RenameTable, syntax.SetOptions, syntax.SetType,
-			syntax.RenameConstraint, syntax.RenameLabel:
+			syntax.RenameConstraint, syntax.RenameLabel, syntax.AdoptIndex:
 			return true
 		}
 		return false

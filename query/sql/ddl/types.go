@@ -36,7 +36,7 @@ var saysMore = map[string]bool{"character varying": true, "character": true, wit
 // substitutes name the way out for types that nodedb lacks.
 var substitutes = map[string]string{
 	"money": "numeric", "timetz": "time", "xml": "text", "citext": "text", "name": "text", "oid": "bigint",
-	"bit": "bytea", "varbit": "bytea", "cidr": "text", "macaddr": "text", "hstore": "jsonb", "tsvector": "text",
+	"bit": "bytea", "varbit": "bytea", "cidr": "text", "macaddr": "text", "hstore": "jsonb",
 }
 
 // columnDefiner makes the new columns of a table. The table's keyspace decides what types and constraints mean.
@@ -85,6 +85,9 @@ func (cd columnDefiner) typed(column string, t syntax.TypeName) (*schema.Column,
 		}
 	}
 	if c.Type, err = k.BoundedType(stored); err != nil {
+		if lacks := sql.LackingFeature(name); lacks != "" {
+			return nil, s.errorf(sqlstate.FeatureNotSupported, "%s", lacks)
+		}
 		if use := substitutes[name]; use != "" {
 			return nil, s.errorf(sqlstate.FeatureNotSupported, "type %s is not supported: use %s", name, use)
 		}
@@ -275,7 +278,11 @@ func (cd columnDefiner) definitions(
 		}
 	}
 	for _, c := range columns {
-		d, err := definition(c, checks[c.Name])
+		copied, err := storedChecks(c) // by LIKE
+		if err != nil {
+			return nil, nil, cd.script.placed(err)
+		}
+		d, err := definition(c, append(checks[c.Name], copied...))
 		if err != nil {
 			return nil, nil, cd.script.placed(err)
 		}

@@ -55,6 +55,19 @@ var ownerScripts = map[string]string{
 		admin: ALTER DATABASE grants OWNER TO bob
 		cql: DROP DATABASE grants
 		root: CREATE DATABASE grants`,
+	"a quoted name stands for no other resource": `
+		admin: GRANT CREATE ON SCHEMA public TO bob; CREATE TABLE secret (id serial)
+		bob: CREATE TABLE "*" (n int); CREATE TABLE "@database" (n int); CREATE TABLE "secret/id" (n int)
+		bob: SELECT * FROM "*", "@database", "secret/id"
+		bob: SELECT * FROM secret => 42501
+		bob: SELECT nextval('secret_id_seq') => 42501
+		bob: CREATE SCHEMA mine => 42501
+		bob: CREATE TABLE copied (LIKE secret) => 42501
+		bob: SELECT * INTO copied FROM secret => 42501
+		bob: ALTER TABLE secret SET UNLOGGED => 42501
+		bob: CREATE TEMP VIEW seen AS TABLE secret => 42501
+		bob: CREATE INDEX ON "*" (n); CREATE TABLE copied (LIKE "*" INCLUDING ALL)
+		bob: CREATE TEMP VIEW seen AS TABLE "*"; TABLE seen; CREATE OR REPLACE TEMP VIEW seen AS TABLE copied; DROP VIEW seen`,
 	"a database of an earlier release": `
 		root: DROP DATABASE grants
 		root: CREATE KEYSPACE grants WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1} ` +

@@ -37,7 +37,7 @@ func init() {
 		"dtd_identifier is_updatable character_maximum_length character_octet_length numeric_precision numeric_precision_radix "+
 		"numeric_scale datetime_precision udt_schema is_generated generation_expression collation_name "+
 		"is_identity identity_generation "+
-		"identity_start identity_increment identity_maximum identity_minimum identity_cycle=NO is_self_referencing=NO", (*reader).columnRows)
+		"identity_start identity_increment identity_maximum identity_minimum identity_cycle is_self_referencing=NO", (*reader).columnRows)
 	fillPrivileges()
 	fillRoutines()
 }
@@ -81,10 +81,11 @@ func (r *reader) columnRows(emit emit) {
 				orNull(a.collationName()),
 			}
 			if identity := identityOf(a.column); identity == "" || r.sequenceOf[a.column] == nil {
-				emit(append(row, "NO", nil, nil, nil, nil, nil)...)
+				emit(append(row, "NO", nil, nil, nil, nil, nil, "NO")...)
 			} else {
 				q := r.sequenceOf[a.column].sequence
-				emit(append(row, "YES", choose(identity == "a", "ALWAYS", "BY DEFAULT"), digits(q.Start), "1", digits(q.Max), digits(q.Min))...)
+				emit(append(row, "YES", choose(identity == "a", "ALWAYS", "BY DEFAULT"), digits(q.Start), digits(q.Increment),
+					digits(q.Max), digits(q.Min), choose(q.Cycle, "YES", "NO"))...)
 			}
 		}
 	})

@@ -220,12 +220,18 @@ func fillViews() {
 }
 
 func fillServer() {
-	fill("pg_database", "oid datname dattablespace datdba encoding=6 datlocprovider=c datallowconn=t datconnlimit=-1 "+
-		"datcollate=C.UTF-8 datctype=C.UTF-8", func(r *reader, emit emit) {
+	fill("pg_database", "oid datname dattablespace datdba datcollate datctype encoding=6 datlocprovider=c datallowconn=t "+
+		"datconnlimit=-1", func(r *reader, emit emit) {
+		const usual = "C.UTF-8"
 		emit(databaseOID, choose(r.databaseOIDs[r.Session.Database] != 0, dbname.Default, r.Session.Database),
-			tablespaceOID, r.roleOID(r.defaultOwner()))
+			tablespaceOID, r.roleOID(r.defaultOwner()), usual, usual)
 		for _, name := range r.Schema.Databases() {
-			emit(r.databaseOIDs[name], name, tablespaceOID, r.roleOID(r.ownerOf(schema.DatabaseResource(name))))
+			properties := r.Schema.Keyspaces[dbname.Keyspace(name, dbname.Public)].Properties
+			locale := func(part string) string {
+				return cmp.Or(properties[schema.PropertyKey{Kind: schema.DatabaseLocale, Name: part}], usual)
+			}
+			emit(r.databaseOIDs[name], name, tablespaceOID, r.roleOID(r.ownerOf(schema.DatabaseResource(name))),
+				locale("lc_collate"), locale("lc_ctype"))
 		}
 	})
 	fill("pg_tablespace", "oid spcname spcowner=$owner", func(r *reader, emit emit) {

@@ -7,7 +7,6 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // sequence is what a relation of kind S has.
@@ -34,8 +33,7 @@ func identityOf(c *schema.Column) string {
 func (o *objects) addSequenceOf(on *relation, c *schema.Column) {
 	if declared, ok := plan.SequenceOf(c); ok {
 		q := &sequence{stored: on.table, column: c, owner: on, ownedBy: c, identity: identityOf(c) != ""}
-		q.Type = map[types.Kind]string{types.Smallint: "smallint", types.Int: "integer", types.Bigint: "bigint"}[c.Type.Kind]
-		q.Start, q.Increment, q.Min, q.Max = declared.Start, 1, min(1, declared.Start), schema.SequenceLimits[q.Type]
+		q.Sequence = declared.Numbers(c)
 		rel := o.add(&relation{name: plan.SequenceName(on.table, c), in: on.in, kind: "S", sequence: q})
 		rel.oid, o.sequenceOf[c] = o.assign(rel, "sequence", string(on.table.ID[:]), strconv.Itoa(int(c.Ref()))), rel
 	} else if t, ok := o.of.Table(plan.NamedSequenceOf(on.table, c)); ok && o.byTable[t] != nil && t.Options.IsSequence() {

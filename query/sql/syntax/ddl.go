@@ -36,6 +36,9 @@ type DDL struct {
 	Role     *RoleOptions // CREATE ROLE, ALTER ROLE
 	Grant    *Grant       // GRANT, REVOKE
 
+	// NoEffect is the notice of a statement that is accepted and changes nothing. Its Names must exist.
+	NoEffect string
+
 	// Of DO, the other fields describe Body. The SQLSTATE Ignored is no error.
 	Body, Ignored string
 
@@ -44,7 +47,8 @@ type DDL struct {
 }
 
 // ddlVerbs are the first words of the statements that ParseDDL reads.
-var ddlVerbs = strings.Fields("create alter drop truncate comment analyze analyse vacuum grant revoke do call")
+var ddlVerbs = strings.Fields("create alter drop truncate comment analyze analyse vacuum grant revoke do call " +
+	"reindex cluster listen notify refresh reassign")
 
 // IsDDL reports whether a text begins like a statement that ParseDDL reads. It is cheap.
 func IsDDL(source string) bool {
@@ -95,33 +99,20 @@ func (p *parser) refuse(message string) {
 	panic(refusal{&Error{Source: p.source, At: p.token.at, Message: message}})
 }
 
-// lacking is a feature by its first words, with the error that names the way out.
-type lacking struct{ words, message string }
-
-func (p *parser) refuseAny(features []lacking) {
-	for _, f := range features {
-		if p.is(strings.Fields(f.words)...) {
-			p.refuse(f.message)
-		}
-	}
-}
-
-const noTriggers = "triggers are not supported: use a default, a generated column or a foreign key, or follow the table's change log"
-
-var lackingObjects = []lacking{
-	{"trigger", noTriggers}, {"or replace trigger", noTriggers}, {"constraint trigger", noTriggers}, {"event trigger", noTriggers},
-	{"procedure", noProcedures}, {"or replace procedure", noProcedures},
-	{"rule", "rules are not supported"}, {"policy", "row-level security is not supported"},
-	{"text search", "PostgreSQL's text search is not supported: CQL's CREATE CUSTOM INDEX has indexes of words"},
-	{"tablespace", "tablespaces are directories of each node: name them in the nodes' setting tablespaces"},
-	{"domain", "domains are not supported: use the base type"},
-	{"default privileges", "default privileges are not supported: a permission ON ALL TABLES IN KEYSPACE covers future tables"},
-}
-
-const noProcedures = "PL/pgSQL and PostgreSQL's functions and procedures are not supported: move the logic to the application"
-
 // verbAndObject reads what follows CREATE, ALTER or DROP up to the name. It returns "" if it has read the whole statement.
 func (p *parser) verbAndObject(d *DDL, verb string) string {
+	switch {
+	case verb == "drop" && dropsNothing(p, d):
+		return ""
+	case p.accept("statistics"):
+		d.Kind, d.NoEffect = strings.ToUpper(verb)+" STATISTICS", "statistics objects are not kept: the planner does not use them"
+		p.skipRest()
+		return ""
+	case verb == "create" && p.is("materialized", "view") && !comesLater(*p, "primary", "key"):
+		p.refuse(noRefreshedViews)
+	case verb == "drop" && p.is("function") && comesLater(*p, "cascade"):
+		p.refuse(noProcedures)
+	}
 	p.refuseAny(lackingObjects)
 	p.accept("unlogged") // a promise of less durability is kept by more
 	if verb == "create" {
@@ -145,6 +136,7 @@ func (p *parser) verbAndObject(d *DDL, verb string) string {
 }
 
 func (p *parser) ddl(d *DDL) {
+	p.refuseAny(lackingStatements)
 	verb := p.oneOf(ddlVerbs...)
 	if verb == "create" || verb == "alter" || verb == "drop" {
 		if verb = p.verbAndObject(d, verb); verb == "" {
@@ -154,8 +146,8 @@ func (p *parser) ddl(d *DDL) {
 	switch d.Kind = strings.ToUpper(verb); verb {
 	case "do":
 		p.do(d)
-	case "call":
-		p.refuse(noProcedures)
+	case "reindex", "cluster":
+		reorganization(p, d)
 	case "create table":
 		p.createTable(d)
 	case "alter table", "alter index", "alter view":
@@ -169,10 +161,7 @@ func (p *parser) ddl(d *DDL) {
 	case "create extension", "drop extension":
 		p.extensionStatement(d)
 	case "create schema":
-		d.If, d.Names = p.accept("if", "not", "exists"), []*From{p.schemaName()}
-		if p.accept("authorization") {
-			d.Owner = p.name()
-		}
+		createSchema(p, d)
 	case "alter schema":
 		d.Names = []*From{p.schemaName()}
 		p.refuseAny([]lacking{{"rename", "a schema cannot be renamed: restore a backup of it with nodedb restore --as"}})
@@ -199,6 +188,22 @@ func (p *parser) ddl(d *DDL) {
 	default:
 		d.Kind = ""
 		p.expected("TABLE, SCHEMA, INDEX or ROLE")
+	}
+}
+
+func createSchema(p *parser, d *DDL) {
+	d.If = p.accept("if", "not", "exists")
+	namedByOwner := p.acceptBeforeName("authorization")
+	if namedByOwner && (p.is("current_user") || p.is("current_role") || p.is("session_user")) {
+		p.refuse("CREATE SCHEMA AUTHORIZATION requires the name of the role, or of the schema")
+	}
+	if d.Names = []*From{p.schemaName()}; namedByOwner {
+		d.Owner = d.Names[0].Keyspace
+	} else if p.accept("authorization") {
+		d.Owner = p.name()
+	}
+	if p.is("create") || p.is("grant") {
+		p.refuse("CREATE SCHEMA cannot contain other statements: run them after it")
 	}
 }
 
@@ -246,17 +251,7 @@ func (p *parser) maintenance(d *DDL) {
 	if d.Kind != "VACUUM" {
 		d.Kind = "ANALYZE"
 	}
-	if p.is("(") {
-		enclosed(p, func() string {
-			if p.label(); !p.is(",") && !p.is(")") {
-				p.next()
-			}
-			return ""
-		})
-	}
-	for more := true; more; {
-		more = p.oneOf("full", "freeze", "verbose", "analyze", "analyse") != ""
-	}
+	maintenanceOptions(p)
 	if p.isName() {
 		d.Names = list(p, func() *From {
 			table := p.tableName()

@@ -1,5 +1,7 @@
 package syntax
 
+import cql "github.com/nodedb/nodedb/query/cql/syntax"
+
 // This file reads constraints and indexes.
 
 // Check is a CHECK constraint.
@@ -60,6 +62,7 @@ func (p *parser) tableConstraint(t *TableDefinition) {
 	switch p.refuseAny(lackingConstraints); {
 	case p.accept("unique"):
 		t.Unique = append(t.Unique, IndexDefinition{Name: name, NullsEqual: p.nullsEqual(), Columns: p.names(), Unique: true})
+		indexStorage(p)
 		t.Unique[len(t.Unique)-1].Timing = timingOf(p)
 	case p.accept("check"):
 		t.Checks = append(t.Checks, p.check(name))
@@ -68,6 +71,7 @@ func (p *parser) tableConstraint(t *TableDefinition) {
 	default:
 		p.expect("primary", "key")
 		p.setKey(t, p.keyColumns())
+		indexStorage(p)
 		t.KeyName, t.KeyTiming = name, timingOf(p)
 	}
 	p.accept("not", "deferrable")
@@ -162,7 +166,7 @@ func (p *parser) createIndex(d *DDL) {
 		x.Include = p.names()
 	}
 	x.NullsEqual = p.nullsEqual()
-	p.refuseAny([]lacking{{"tablespace", noIndexTablespace}, {"with (", "storage parameters are not supported: remove WITH"}})
+	indexStorage(p)
 	if p.accept("where") {
 		x.Where = p.wholeExpr()
 	}
@@ -185,6 +189,9 @@ func (p *parser) indexTerm() (term IndexTerm) {
 	if p.isName() && !p.is("asc") && !p.is("desc") && !p.is("nulls") {
 		if term.Class = p.tableName().Name; !plainName.MatchString(term.Class) {
 			p.expected("an operator class")
+		}
+		if p.is("(") { // like the class, they have no effect
+			p.parameters(cql.AsParameter)
 		}
 	}
 	term.Desc = p.oneOf("asc", "desc") == "desc"

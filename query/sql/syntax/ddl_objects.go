@@ -1,10 +1,15 @@
 package syntax
 
+import (
+	"slices"
+	"strings"
+)
+
 // This file reads the statements about enums and databases.
 
 // renameOrOwner reads RENAME TO or OWNER TO, if one comes next.
 func (p *parser) renameOrOwner(a *Action) bool {
-	switch {
+	switch p.refuseAny(lackingTypeActions); {
 	case p.accept("rename", "to"):
 		a.Verb, a.To = RenameTable, p.name()
 	case p.accept("owner", "to"):
@@ -57,6 +62,8 @@ func (p *parser) databaseStatement(d *DDL) {
 		p.accept("(", "force", ")")
 	case "ALTER DATABASE":
 		switch {
+		case p.is("lc_collate"), p.is("lc_ctype"): // as DESCRIBE prints them
+			d.Options = [][2]string{{p.next(), p.parameterValue()}}
 		case p.accept("owner", "to"):
 			d.Options = [][2]string{{"owner", p.name()}}
 		case p.accept("set", recovery, "="), p.accept("set", recovery, "to"):
@@ -84,13 +91,15 @@ func (p *parser) databaseStatement(d *DDL) {
 	}
 }
 
+var postgresLanguages = strings.Fields("plpgsql sql c internal plperl plpython3u")
+
 // refuseFunction refuses CREATE FUNCTION in one of PostgreSQL's languages. Others are CQL's.
 func (p *parser) refuseFunction() {
 	if !p.is("function") && !p.is("or", "replace", "function") {
 		return
 	}
 	for before, t := p.token, p.peek(); t.kind != end && t.kind != unclosed; before, t = t, scan(p.source, t.end) {
-		if before.kind == word && before.text == "language" && (t.text == "plpgsql" || t.text == "sql") {
+		if before.kind == word && before.text == "language" && slices.Contains(postgresLanguages, t.text) {
 			p.refuse(noProcedures)
 		}
 	}

@@ -23,18 +23,22 @@ func (d *DDL) With() (with cql.With) {
 
 // tableClauses reads [WITH (parameter, …) [AND terms]] [TABLESPACE name] [WITH terms], where the terms are CQL's.
 func (p *parser) tableClauses(t *TableDefinition) {
+	p.onCommit(t)
 	if p.storageParameters(t); len(t.With.Options) > 0 && p.accept("and") {
 		p.cqlOptions(t)
 		return
 	}
+	p.onCommit(t)
 	p.refuseAny(lackingTableClauses)
 	if t.Tablespace = p.tablespace(); p.accept("with") {
 		p.cqlOptions(t)
 	}
 }
 
-// storageParameters reads [WITH (parameter, …)].
+// storageParameters reads [USING heap] [WITH (parameter, …) | WITHOUT OIDS].
 func (p *parser) storageParameters(t *TableDefinition) {
+	p.accept("using", "heap")
+	p.accept("without", "oids")
 	if p.is("with", "(") {
 		p.next()
 		t.With.Options = p.parameters(cql.AsParameter)

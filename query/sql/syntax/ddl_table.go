@@ -1,6 +1,9 @@
 package syntax
 
 import (
+	"cmp"
+	"slices"
+
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/collation"
 )
@@ -36,6 +39,7 @@ type ColumnDefinition struct {
 	NotNull  bool
 	Identity *Identity // nil: it is no serial or identity column
 	Computed *Expr     // of GENERATED ALWAYS AS (…) STORED
+	Like     *Like     // not nil: it stands for the columns of another table, and has only At
 }
 
 // Verb says what an action of ALTER TABLE does.
@@ -68,6 +72,8 @@ const (
 	AlterSequence      // Sequence; for a column, Identity is nil unless SET GENERATED is given
 	AddLabel           // To: the label; Column: its neighbour, if Side is not 0
 	RenameLabel        // Column: the label; To
+	Tune               // changes nothing; Column may be ""
+	AdoptIndex         // To: a unique index; Table: the key or UNIQUE that replaces it, without columns
 )
 
 // Action is one action of ALTER TABLE.
@@ -89,19 +95,20 @@ const noIndexTablespace = "an index is in the tablespace of its table: remove TA
 var (
 	lackingConstraints = []lacking{
 		{"exclude using", "exclusion constraints are not supported"}, {"exclude (", "exclusion constraints are not supported"},
-		{"using index tablespace", noIndexTablespace},
+		{"include (", "a key cannot have INCLUDE: remove it, or use CREATE UNIQUE INDEX"},
 		{"deferrable", "only UNIQUE, PRIMARY KEY and foreign keys can be deferred: remove DEFERRABLE"},
 	}
 	lackingTableClauses = []lacking{
 		{"partition by", "PARTITION BY is not supported: every table is partitioned by the first column of its primary key"},
-		{"inherits", "inheritance is not supported"},
+		{"partition of", noPartitions}, {"inherits", noInheritance}, {"of", noTypedTables},
 	}
 )
 
 func (p *parser) createTable(d *DDL) {
 	t := &TableDefinition{}
 	d.If, d.Names, d.Table = p.accept("if", "not", "exists"), []*From{p.tableName()}, t
-	if p.accept("(", ")") {
+	if p.refuseAny(lackingTableClauses); p.accept("(", ")") {
+		p.refuseAny(lackingTableClauses)
 		p.refuse("a table must have at least one column")
 	}
 	if after := scan(p.source, p.peek().end).text; p.is("(") && after != "," && after != ")" {
@@ -109,7 +116,6 @@ func (p *parser) createTable(d *DDL) {
 			p.tableElement(t)
 			return true
 		})
-		p.onCommit(t)
 		p.tableClauses(t)
 		return
 	}
@@ -164,7 +170,7 @@ func acceptTemporary(p *parser) bool {
 
 func (p *parser) onCommit(t *TableDefinition) {
 	p.refuseAny([]lacking{{"on commit delete", "ON COMMIT DELETE ROWS is not supported: use ON COMMIT DROP, or TRUNCATE"}})
-	t.DropOnCommit = !p.accept("on", "commit", "preserve", "rows") && p.accept("on", "commit", "drop")
+	t.DropOnCommit = t.DropOnCommit || !p.accept("on", "commit", "preserve", "rows") && p.accept("on", "commit", "drop")
 }
 
 // tablespace reads [TABLESPACE name].
@@ -177,8 +183,9 @@ func (p *parser) tablespace() string {
 
 func (p *parser) tableElement(t *TableDefinition) {
 	switch {
-	case p.is("like"):
-		p.refuse("(LIKE …) is not supported: CREATE TABLE new LIKE old copies the columns, their defaults and the key")
+	case p.accept("like"):
+		at := p.token.at
+		t.Columns = append(t.Columns, &ColumnDefinition{At: at, Like: likeClause(p)})
 	case p.isTableConstraint():
 		p.tableConstraint(t)
 	default:
@@ -225,7 +232,9 @@ func (p *parser) columnDefinition(t *TableDefinition) {
 			nullable = true
 		case c.Default == nil && c.Identity == nil && p.accept("generated", "always", "as", "("):
 			c.Computed = p.wholeExpr()
-			p.expect(")", "stored")
+			if p.expect(")"); !p.accept("stored") {
+				p.refuse("virtual generated columns are not supported: use STORED")
+			}
 		case c.Default == nil && c.Identity == nil && p.accept("generated"):
 			c.Identity, c.NotNull = p.identity(), true
 		case c.Default == nil && c.Identity == nil && p.accept("default"):
@@ -243,6 +252,10 @@ func (p *parser) columnDefinition(t *TableDefinition) {
 		case p.accept("unique"):
 			t.Unique = append(t.Unique, IndexDefinition{Name: name, NullsEqual: p.nullsEqual(), Columns: []string{c.Name}, Unique: true})
 			t.Unique[len(t.Unique)-1].Timing = timingOf(p)
+		case p.accept("storage"), p.accept("compression"):
+			p.parameterValue()
+		case p.is("with", "("), p.is("using", "index", "tablespace"):
+			indexStorage(p)
 		case name != "":
 			p.expected("a constraint")
 		default:
@@ -269,6 +282,8 @@ func (p *parser) alterTable(d *DDL) {
 	switch {
 	case p.accept("rename", "to"):
 		a.Verb, a.To = RenameTable, p.name()
+	case d.Kind == "ALTER INDEX" && indexTuning(p):
+		a.Verb = Tune
 	case p.accept("with"):
 		a.Verb = SetOptions
 		if p.cqlOptions(&a.Table); a.Table.With.Order != nil || a.Table.With.CompactStorage {
@@ -320,17 +335,19 @@ func (p *parser) action() Action {
 		a.Verb, a.Table.With.Options = SetOptions, p.parameters(cql.AsReset)
 	case p.accept("set", "tablespace"):
 		a.Verb, a.To = SetTablespace, p.name()
-	case p.is("enable", "trigger"), p.is("disable", "trigger"):
-		p.refuse(noTriggers)
-	case p.is("set", "schema"):
-		p.refuse("a table cannot move to another schema: copy it with CREATE TABLE … AS")
+	case tableTuning(p):
+		a.Verb = Tune
 	default:
+		p.refuseAny(lackingActions)
 		p.expected("ADD, DROP, ALTER or RENAME")
 	}
 	return a
 }
 
 func (p *parser) addition(a *Action) {
+	if usingIndex(p, a) {
+		return
+	}
 	if p.isTableConstraint() {
 		a.Verb = AddPrimaryKey
 		if p.tableConstraint(&a.Table); a.Table.Unique != nil {
@@ -344,6 +361,26 @@ func (p *parser) addition(a *Action) {
 	a.Verb, a.If = AddColumn, p.accept("if", "not", "exists")
 	p.columnDefinition(&a.Table)
 	a.Column = a.Table.Columns[0].Name
+}
+
+// usingIndex reads [CONSTRAINT name] {UNIQUE | PRIMARY KEY} USING INDEX index, if that comes.
+func usingIndex(p *parser, a *Action) bool {
+	ahead, name := *p, ""
+	if ahead.accept("constraint") {
+		name = ahead.name()
+	}
+	isKey := ahead.accept("primary", "key", "using", "index")
+	if !isKey && !ahead.accept("unique", "using", "index") {
+		return false
+	}
+	*p = ahead
+	a.Verb, a.To = AdoptIndex, p.name()
+	if name = cmp.Or(name, a.To); isKey {
+		a.Table.KeyName, a.Table.KeyTiming = name, timingOf(p)
+	} else {
+		a.Table.Unique = []IndexDefinition{{Name: name, Unique: true, Timing: timingOf(p)}}
+	}
+	return true
 }
 
 func (p *parser) columnAction(a *Action) {
@@ -375,7 +412,9 @@ func (p *parser) columnAction(a *Action) {
 	case p.accept("drop", "expression"):
 		a.Verb = SetExpression
 		p.accept("if", "exists")
-	case p.is("restart"), p.is("set", "generated"), p.is("set", "start"):
+	case columnTuning(p):
+		a.Verb = Tune
+	case p.is("restart"), p.is("set") && slices.Contains(identityOptions, p.peek().text):
 		p.alterIdentity(a)
 	default:
 		p.expected("SET or DROP, then DEFAULT or NOT NULL")

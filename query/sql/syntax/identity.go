@@ -1,12 +1,16 @@
 package syntax
 
-import "strconv"
+import (
+	"strconv"
+	"strings"
+)
 
 // Identity is the numbering of a serial or identity column.
 type Identity struct {
 	Start          int64
 	Always, Serial bool
 	Sequence       string // its name; "": none is given
+	Options        SequenceOptions
 }
 
 // SequenceOptions are those of CREATE SEQUENCE and ALTER SEQUENCE. What is not given is nil or empty.
@@ -36,10 +40,8 @@ func (p *parser) identity() *Identity {
 	if p.expect("as", "identity"); !p.accept("(") {
 		return id
 	}
-	var o SequenceOptions
-	if p.sequenceOptions(&o); !o.CountsUp() {
-		p.refuse("an identity column counts up by 1 without cycling: use CREATE SEQUENCE and DEFAULT nextval(…)")
-	}
+	o := &id.Options
+	p.sequenceOptions(o)
 	if p.expect(")"); o.Start != nil {
 		id.Start = *o.Start
 	}
@@ -47,11 +49,13 @@ func (p *parser) identity() *Identity {
 	return id
 }
 
-// CountsUp reports whether the options are those that the sequence of every identity column has.
+// CountsUp reports whether the options are those of a serial column.
 func (o *SequenceOptions) CountsUp() bool {
 	isOne := func(n *int64) bool { return n == nil || *n == 1 }
 	return isOne(o.Increment) && isOne(o.Min) && o.Max == nil && (o.Cycle == nil || !*o.Cycle)
 }
+
+var identityOptions = strings.Fields("generated start increment minvalue maxvalue no cycle cache")
 
 // alterIdentity reads the options of ALTER COLUMN for an identity column.
 func (p *parser) alterIdentity(a *Action) {
@@ -89,6 +93,7 @@ func (p *parser) sequenceOptions(o *SequenceOptions) {
 			o.Cycle = new(false)
 		case p.accept("cache"):
 			p.integer() // each node chooses how many numbers it reserves
+		case p.accept("logged"), p.accept("unlogged"), p.accept("set", "logged"), p.accept("set", "unlogged"):
 		case p.accept("sequence", "name"):
 			o.Name = p.tableName().Name
 		case p.accept("owned", "by", "none"):

@@ -102,6 +102,9 @@ func Parse(source string) (s *Statement, err *Error) {
 	default:
 		s.Query = p.query()
 	}
+	if s.View != nil && p.is("with") && comesLater(*p, "check", "option") {
+		p.unsupported("WITH CHECK OPTION is not supported, because views are read-only")
+	}
 	s.End = p.last
 	p.accept("allow", "filtering")
 	for p.is(";") {
@@ -142,6 +145,9 @@ func (p *parser) view() *View {
 	}
 	if v.Definition = p.token.at; p.is("(") {
 		v.Columns = p.names()
+	}
+	if p.is("with", "(") {
+		p.unsupported("options of views, such as security_barrier, are not supported")
 	}
 	p.expect("as")
 	return v

@@ -1,0 +1,109 @@
+package syntax
+
+import (
+	"slices"
+	"strings"
+
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+)
+
+// This file reads what only tunes PostgreSQL's storage or planner. It changes no result, so it is accepted and ignored.
+
+// tableTuning reads an action of ALTER TABLE, if it is such.
+func tableTuning(p *parser) bool {
+	if p.accept("cluster", "on") || p.accept("replica", "identity", "using", "index") {
+		p.name()
+		return true
+	}
+	return slices.ContainsFunc(tuningActions, func(words string) bool { return p.accept(strings.Fields(words)...) })
+}
+
+var tuningActions = []string{
+	"set logged", "set unlogged", "set without cluster", "set without oids", "set access method heap",
+	"replica identity default", "replica identity full", "replica identity nothing",
+	"disable row level security", "no force row level security",
+}
+
+// columnTuning reads an action of ALTER COLUMN, if it is such.
+func columnTuning(p *parser) bool {
+	switch {
+	case p.accept("set", "statistics"), p.accept("set", "storage"), p.accept("set", "compression"):
+		p.parameterValue()
+	case p.is("set", "("), p.is("reset", "("):
+		p.next()
+		knownParameters(p, "n_distinct", "n_distinct_inherited")
+	default:
+		return false
+	}
+	return true
+}
+
+var indexParameters = strings.Fields("fillfactor deduplicate_items buffering fastupdate gin_pending_list_limit " +
+	"pages_per_range autosummarize")
+
+func knownParameters(p *parser, known ...string) {
+	for _, option := range p.parameters(cql.AsParameter) {
+		if !slices.Contains(known, option.Name) {
+			p.refuse("parameter " + option.Name + " is not supported: remove it")
+		}
+	}
+}
+
+// indexStorage reads [WITH (parameter, …)] [[USING INDEX] TABLESPACE pg_default], of an index or of a key.
+func indexStorage(p *parser) {
+	if p.is("with", "(") {
+		p.next()
+		knownParameters(p, indexParameters...)
+	}
+	if (p.accept("tablespace") || p.accept("using", "index", "tablespace")) && p.name() != "pg_default" {
+		p.refuse(noIndexTablespace)
+	}
+}
+
+// indexTuning reads the SET or RESET of ALTER INDEX, if one comes.
+func indexTuning(p *parser) bool {
+	switch {
+	case p.is("set", "("), p.is("reset", "("):
+		p.next()
+		knownParameters(p, indexParameters...)
+	case p.is("set", "tablespace"):
+		p.next()
+		indexStorage(p)
+	default:
+		return false
+	}
+	return true
+}
+
+// reorganization reads REINDEX and CLUSTER. Names has the table or index, if there is one.
+func reorganization(p *parser, d *DDL) {
+	d.NoEffect = d.Kind + " changed nothing: compaction keeps tables and indexes in order"
+	maintenanceOptions(p)
+	object := "table"
+	if d.Kind == "REINDEX" {
+		object = p.phrase("table", "index", "schema", "database", "system")
+	}
+	if p.acceptBeforeName("concurrently"); !p.isName() {
+		return
+	}
+	if name := p.tableName(); object == "table" || object == "index" {
+		d.Names = []*From{name}
+	}
+	if p.accept("using") {
+		p.name()
+	}
+}
+
+func maintenanceOptions(p *parser) {
+	if p.is("(") {
+		enclosed(p, func() string {
+			if p.label(); !p.is(",") && !p.is(")") {
+				p.next()
+			}
+			return ""
+		})
+	}
+	for more := true; more; {
+		more = p.oneOf("full", "freeze", "verbose", "analyze", "analyse") != ""
+	}
+}
