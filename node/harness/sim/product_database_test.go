@@ -16,7 +16,7 @@ import (
 const pressTables = `DROP TABLE IF EXISTS books, authors; DROP TYPE IF EXISTS stage;
 CREATE TYPE stage AS ENUM ('draft', 'printed', 'archived');
 CREATE SEQUENCE "book.numbers" START 100 INCREMENT 10;
-CREATE TABLE authors (id int PRIMARY KEY);
+CREATE TABLE authors (id int PRIMARY KEY, name text DEFAULT 'Zola' COLLATE "fr-x-icu" CHECK (name > 'a'));
 CREATE TABLE books (
   id serial PRIMARY KEY, number bigint DEFAULT nextval('"book.numbers"'), author int REFERENCES authors ON DELETE CASCADE, price int,
   gross int GENERATED ALWAYS AS (price * 2) STORED, stage stage DEFAULT 'draft', copies int, CHECK (price < author));
@@ -196,7 +196,7 @@ func (r *productRun) restoreDatabase(s productStep) stepOutcome {
 	addBook := func(price int) {
 		read("INSERT INTO authors VALUES (%d) ON CONFLICT DO NOTHING; %s", id, insertBook("%d, %d, DEFAULT", id, price))
 	}
-	const everything = "SELECT *, stage < 'archived' FROM authors a LEFT JOIN books ON author = a.id"
+	const everything = "SELECT *, stage < 'archived', name < 'a' FROM authors a LEFT JOIN books ON author = a.id"
 	addBook(1)
 	want, destination := read(everything), filepath.Join(r.folder, fmt.Sprint("press-", id))
 	_, err := r.command("backup", "--host", ip(via), "--plain", destination, appDatabase)

@@ -63,7 +63,8 @@ type query struct {
 	failed   sync.Map // of the nodes that didn't answer a task: they get no more
 
 	// What its goroutines compute once.
-	shared struct {
+	lookups sync.Map // see eval.Run
+	shared  struct {
 		sync.Mutex
 		header *request
 		keys   map[*sql.Scan]*sql.Keys
@@ -139,7 +140,7 @@ func (q *query) newRun(ctx context.Context) *eval.Run {
 	x := spareRuns.Get().(*eval.Run)
 	*x = eval.Run{
 		Now: time.UnixMicro(now), Began: time.UnixMicro(cmp.Or(q.terms.Began, now)),
-		Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Session: q.plan.Settings,
+		Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Session: q.plan.Settings, Lookups: &q.lookups,
 		Backend: q.backend, Source: q, Host: q, Analyze: q.Analyze, Pace: paceOf(ctx), Unbounded: q.unbounded,
 	}
 	return x

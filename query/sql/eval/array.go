@@ -70,19 +70,17 @@ func MakeArray(element *types.Type, args ...*Expr) *Expr {
 	}, args...)
 }
 
-// inArray evaluates OpInArray. The array is hashed once for each run.
+// inArray evaluates OpInArray.
 func (x *Run) inArray(e *Expr, b *Batch) *Vector {
-	known, ok := x.constants.Load(e)
-	if !ok {
+	keys := lookupTable(x, e, e.Args[1:], func() map[string]bool {
 		array, held := x.Scalar(e.Args[1]), Account{Run: x}
 		var keys map[string]bool
 		if !array.Null[0] {
 			held.Grow(2 * elementsBytes(array, 0))
 			keys = keysOfValues(array.ElementsAt(0))
 		}
-		known, _ = x.constants.LoadOrStore(e, keys)
-	}
-	keys := known.(map[string]bool)
+		return keys
+	})
 	if keys == nil {
 		return Nulls(boolean, b.N)
 	}

@@ -9,11 +9,7 @@ func firstBranch(x *Run, e *Expr, b *Batch) int {
 	if e.Op != OpCase || b.N != 1 || len(e.Args) < 2*longCase {
 		return 0
 	}
-	known, ok := x.constants.Load(e)
-	if !ok {
-		known, _ = x.constants.LoadOrStore(e, branchesByValue(x, e))
-	}
-	branches := known.(map[string]int)
+	branches := lookupTable(x, e, nil, func() map[string]int { return branchesByValue(x, e) })
 	if branches == nil {
 		return 0
 	}

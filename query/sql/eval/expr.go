@@ -347,8 +347,7 @@ func (x *Run) choose(e *Expr, b *Batch) *Vector {
 }
 
 func (x *Run) in(e *Expr, b *Batch) *Vector {
-	known, ok := x.constants.Load(e)
-	if !ok {
+	list := lookupTable(x, e, e.Args[1:], func() map[string]bool {
 		list, held := map[string]bool{}, Account{Run: x}
 		for _, a := range e.Args[1:] {
 			key := AppendKey(nil, []*Vector{x.Scalar(a)}, 0)
@@ -357,9 +356,9 @@ func (x *Run) in(e *Expr, b *Batch) *Vector {
 			}
 			list[string(key)] = true
 		}
-		known, _ = x.constants.LoadOrStore(e, list)
-	}
-	list, out, v := known.(map[string]bool), NewVector(e.Type, b.N), x.EvalAll(e.Args[:1], b)
+		return list
+	})
+	out, v := NewVector(e.Type, b.N), x.EvalAll(e.Args[:1], b)
 	hasNull := list["\x00"]
 	var key []byte
 	for i, null := range v[0].Null {

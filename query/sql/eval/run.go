@@ -53,6 +53,8 @@ type Run struct {
 	MaxCores  int               // that its operators may use; see Cores
 	NewPace   func() Pace       // makes the pace of a fork; needed if there is a Pace and MaxCores is above 1
 
+	// Lookups is shared by runs with the same Params: see lookupTable. It may be nil.
+	Lookups *sync.Map
 	// Operators is what the operators of this run share. Package operators sets it, and Close releases it.
 	Operators interface{ Release() }
 

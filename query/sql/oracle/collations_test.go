@@ -18,3 +18,13 @@ func TestCollations(t *testing.T) {
 		e.judge(t, s.ask(e.statement))
 	}
 }
+
+func TestUnknownFunctionInADatabase(t *testing.T) {
+	startNode(t)
+	nodedbSession(t, "").must("CREATE DATABASE functions")
+	s := connect(t, "port=15432 dbname=functions host="+nodeAddress)
+	const want = "function nosuch(integer, unknown) does not exist"
+	if got := s.ask("SELECT nosuch(1, 'a')"); got.state != "42883" || got.message != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

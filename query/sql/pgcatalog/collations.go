@@ -11,7 +11,7 @@ import (
 // collationOIDs has PostgreSQL's numbers for the collations that have fixed ones.
 var collationOIDs = sync.OnceValue(func() map[string]int {
 	const firstOfLocales = 15000
-	oids := map[string]int{"C": 950, "POSIX": 951}
+	oids := map[string]int{"C": cCollationOID, "POSIX": 951}
 	for i, name := range slices.Concat([]string{"ucs_basic", "C.utf8"}, collation.Names()) {
 		oids[name] = firstOfLocales + i
 	}

@@ -98,7 +98,7 @@ func (r *reader) indexRows(emit emit) {
 		var expressions []string
 		for i, term := range x.shape.Terms {
 			of := r.attributes(x)[i].of
-			class, collations = append(class, classOf(x.method(), term.Class, of)), append(collations, int64(of.collation()))
+			class, collations = append(class, classOf(x.method(), term.Class, of)), append(collations, int64(attribute{of: of, column: x.key[i]}.collation()))
 			if options = append(options, choose[int64](term.Desc, 1, 0)|choose[int64](term.NullsFirst, 2, 0)); x.key[i] == nil {
 				expressions = append(expressions, x.term(i))
 			}

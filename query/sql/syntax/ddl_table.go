@@ -238,6 +238,7 @@ func (p *parser) columnDefinition(t *TableDefinition) {
 		case c.Default == nil && c.Identity == nil && p.accept("generated"):
 			c.Identity, c.NotNull = p.identity(), true
 		case c.Default == nil && c.Identity == nil && p.accept("default"):
+			p.ofColumn = outerCollate(p.source, p.token)
 			c.Default = p.spanned(p.restricted)
 		case p.accept("primary", "key"):
 			p.setKey(t, [][]string{{c.Name}})
@@ -265,6 +266,22 @@ func (p *parser) columnDefinition(t *TableDefinition) {
 			p.failf("conflicting NULL and NOT NULL declarations for column %s", c.Name)
 		}
 	}
+}
+
+// outerCollate returns the place of the next COLLATE of a column's definition that nothing encloses, or 0.
+func outerCollate(source string, t token) int {
+	for depth := 0; depth >= 0 && t.at < t.end; t = scan(source, t.end) {
+		switch {
+		case t.kind != word && t.kind != symbol:
+		case t.text == "(", t.text == "[", t.text == "case":
+			depth++
+		case t.text == ")", t.text == "]", t.text == "end", t.text == "," && depth == 0:
+			depth--
+		case t.text == "collate" && depth == 0:
+			return t.at
+		}
+	}
+	return 0
 }
 
 func (p *parser) columnCollation() string {

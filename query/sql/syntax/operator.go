@@ -133,6 +133,8 @@ func (p *parser) infixLevel() level {
 		return levelMembership
 	case p.is("at", "time", "zone"):
 		return levelZone
+	case t.text == "collate" && t.at == p.ofColumn:
+		return 0
 	case t.text == "collate" && (p.peek().kind == quoted || p.peek().kind == word && p.peek().text != "from"):
 		return levelCollate
 	}

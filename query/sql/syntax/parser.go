@@ -63,6 +63,8 @@ type parser struct {
 	inserted int      // the tokens in the VALUES of all INSERTs
 	mayBeCQL bool     // the statement may be a faulty one of CQL, whatever words it has
 	stops    []string // words that are no aliases without AS in this statement
+
+	ofColumn int // the place of a COLLATE that belongs to a column, and not to the DEFAULT before it
 }
 
 // catch is deferred. It turns the panic of a parser into an error without a tree.
