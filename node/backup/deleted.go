@@ -236,11 +236,12 @@ func mergeBatches(ctx context.Context, replicas []batchSource, stream int, after
 	return merged, nil
 }
 
-// deletedBy reports whether a table's log is known to have been deleted by a time.
+// deletedBy reports whether a table's log is known to have been deleted by a time. The log existed at the time of
+// its last run, even if the node that recorded the deletion had a clock that was behind the log's timestamps.
 func (a *archive) deletedBy(t *schema.Table, at int64) bool {
 	log := logID(t)
 	return log != "" && slices.ContainsFunc(a.runs, func(r *run) bool {
 		s := r.segment(log)
-		return s != nil && s.Deleted != 0 && s.Deleted <= at
+		return s != nil && s.Deleted != 0 && s.Deleted <= at && r.Time < at
 	})
 }
