@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy"
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/coordinator/txn"
@@ -160,7 +161,8 @@ func (c *cluster) changeSchema(ctx context.Context, ch *schema.Change) (target s
 	if err := c.Catalog().CheckCompanionChange(ch); err != nil {
 		return schema.Target{}, "", err
 	}
-	doomed := doomedBy(c.Catalog(), ch)
+	before := c.Catalog()
+	doomed := doomedBy(before, ch)
 	unfinished := c.finishTransactions(ctx, doomed)
 	unpublished := c.publishDoomedLogs(ctx, ch)
 	if ch, err = c.beforeUniqueIndex(ch); err != nil {
@@ -173,7 +175,8 @@ func (c *cluster) changeSchema(ctx context.Context, ch *schema.Change) (target s
 	wait, cancel := context.WithTimeout(ctx, max(agreementTimeout, coordinator.TimeoutOf(ctx))) // TRUNCATE may have one
 	defer cancel()
 	slow, down := c.agree(wait, st, len(doomed) > 0)
-	warning = strings.TrimSpace(disagreement(effectOf(ch, doomed), slow, down) + " " + standbyWarning(st.Ring, doomed))
+	warning = disagreement(effectOf(ch, doomed), slow, down) + lateWritesWarning(before, st.Ring, doomed, slices.Concat(slow, down))
+	warning = strings.TrimSpace(warning + " " + standbyWarning(st.Ring, doomed))
 	if unfinished != nil {
 		warning = strings.TrimSpace(fmt.Sprintf("%s Transactions that were in progress may still commit on other tables (%v).",
 			warning, unfinished))
@@ -271,11 +274,38 @@ func disagreement(op schema.Op, slow, down []string) string {
 	if len(late) == 1 {
 		who = "node has"
 	}
-	text := fmt.Sprintf("The schema change is committed, but %d %s not applied it yet: %s.", len(late), who, api.ListNames(late))
-	if destroys {
-		text += " Until then, writes coordinated by those nodes may be acknowledged and then deleted with the old data."
+	return fmt.Sprintf("The schema change is committed, but %d %s not applied it yet: %s.", len(late), who, api.ListNames(late))
+}
+
+// lateWritesWarning says which writes to the doomed tables of a catalog can still be acknowledged. A replica that has
+// applied the change refuses them, so the nodes at the late addresses have to meet the consistency level alone.
+func lateWritesWarning(c *schema.Catalog, ring *vnodes.Ring, doomed []*schema.Table, late []string) string {
+	const lost = "may be acknowledged by those nodes and then deleted with the old data"
+	switch {
+	case len(late) == 0:
+	case slices.ContainsFunc(doomed, func(t *schema.Table) bool { return formQuorum(late, ring, c.ReplicationOf(t, ring)) }):
+		return " Until then, writes " + lost + ". Write through other nodes until nodedb status shows those as up."
+	case slices.ContainsFunc(doomed, (*schema.Table).MayGetPlainWrites):
+		return " Until then, writes below a quorum " + lost + ". Their writes at QUORUM or LOCAL_QUORUM are safe."
 	}
-	return text
+	return ""
+}
+
+// formQuorum reports whether the nodes at some addresses meet QUORUM or LOCAL_QUORUM for any range.
+func formQuorum(addresses []string, ring *vnodes.Ring, replication vnodes.Replication) bool {
+	isOther := func(n *vnodes.Node) bool { return !slices.Contains(addresses, n.Address) }
+	for _, r := range ring.Place(replication).Ranges() {
+		replicas := slices.DeleteFunc(slices.Clone(r.Replicas.All()), isOther)
+		for _, local := range replicas {
+			for _, level := range []consistency.Level{consistency.Quorum, consistency.LocalQuorum} {
+				tracker, err := consistency.NewWrite(level, r.Replicas, replication, local.DC)
+				if err != nil || tracker.Enough(replicas) {
+					return true
+				}
+			}
+		}
+	}
+	return false
 }
 
 // standbyWarning tells the client that has deleted some tables' rows what becomes of a standby datacenter's writes.
