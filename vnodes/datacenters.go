@@ -94,6 +94,12 @@ func (r *Ring) Datacenters() Datacenters { return r.datacenters }
 // Status returns the status of a datacenter.
 func (r *Ring) Status(datacenter string) Status { return r.datacenters.Get(datacenter).Status }
 
+// Behind reports whether a failover may have left a local quorum of a datacenter without writes that were acknowledged
+// at QUORUM. That includes the surviving datacenters, until their replicas have merged.
+func (r *Ring) Behind(datacenter string) bool {
+	return r.Status(datacenter) != Active || r.datacenters.Any(Withdrawing)
+}
+
 // Awaited reports whether anything may wait for a node: not while its datacenter is withdrawing or on standby.
 func (r *Ring) Awaited(n *Node) bool { return r.Status(n.DC).Awaited() }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -132,7 +131,7 @@ func (v *Overlay) isBehind() bool {
 		return false
 	}
 	node := v.b.Locks.Service()
-	return node.Cluster.View().Ring.Status(node.DC) != vnodes.Active
+	return node.Cluster.View().Ring.Behind(node.DC)
 }
 
 func (b *Buffer) setUnordered(unordered bool) {

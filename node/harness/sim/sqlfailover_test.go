@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/locks"
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes"
@@ -83,6 +84,33 @@ func TestDatacenterThatIsBehindGivesSQLNoOldRows(t *testing.T) {
 		c.want("INSERT INTO pg.t SELECT 4, v FROM pg.t WHERE k = 2 RETURNING v", "20")
 		c.want("INSERT INTO pg.t VALUES (3, 0) ON CONFLICT (k) DO UPDATE SET v = t.v + 1 RETURNING v", "21")
 		c.want("COMMIT", "")
+	})
+}
+
+// Only one survivor has the UPDATE, and the survivors cannot merge yet.
+func TestSurvivorsOfAFailoverGiveSQLNoOldRows(t *testing.T) {
+	tellTopology(t, "east east east west west west", 0, "'east': 3, 'west': 3", func(s topologyStory) {
+		s.play("CREATE SCHEMA pg\nCREATE TABLE pg.t (k int PRIMARY KEY, v int)\n" +
+			"SQL: INSERT INTO pg.t SELECT k, 10 FROM generate_series(1, 8) k")
+		time.Sleep(aMove)
+		for machine := 1; machine <= 3; machine++ {
+			s.net.Deafen(ip(machine), rpc.VerbRepair)
+		}
+		s.sever(true, 1, 2)
+		time.Sleep(noticed)
+		if got := s.begin(3, "read committed").outcomeOf("UPDATE pg.t SET v = 20; COMMIT"); got != "ok" {
+			t.Fatalf("the UPDATE ends with %s", got)
+		}
+		s.sever(false, 1, 2)
+		s.failOverTo(1, "west", 4, 5, 6)
+		if status := s.node(1).MetadataState().Ring.Status("west"); status != vnodes.Withdrawing {
+			t.Fatalf("west is %s", status)
+		}
+		for k := 1; k <= 8; k++ {
+			c := s.begin(k%2, "read committed")
+			c.want(fmt.Sprint("SELECT v FROM pg.t WHERE k = ", k), "20")
+			c.close()
+		}
 	})
 }
 

@@ -244,7 +244,7 @@ func (q *query) readWhole(ctx context.Context, pins pinning) error {
 
 // isBehind reports whether reads at a level go to a datacenter that has not caught up after a failover.
 func (r *Runner) isBehind(level consistency.Level) bool {
-	return level == consistency.LocalQuorum && r.Cluster.View().Ring.Status(r.DC) != vnodes.Active
+	return level == consistency.LocalQuorum && r.Cluster.View().Ring.Behind(r.DC)
 }
 
 func (q *query) fallback() coordinator.Fallback {
