@@ -58,6 +58,7 @@ func ImportCommand() *cli.Command {
 				Usage: "comma-separated `NAMES` to import, each KEYSPACE or KEYSPACE.TABLE (default: all)"},
 			&cli.BoolFlag{Name: "follow", Usage: "keep importing changes until stopped"},
 			&cli.BoolFlag{Name: "verify", Usage: "compare all rows and report the differences, without writing"},
+			&cli.BoolFlag{Name: "finish", Usage: "copy nothing, and refuse later imports into these tables; run it at the switch"},
 			&cli.BoolFlag{Name: "counters", Usage: "set counters to the source's values even if an earlier run imported them"},
 			&cli.BoolFlag{Name: "ignore-local-writes",
 				Usage: "also delete rows that were written to the target and are missing in the source; use it only " +
@@ -148,7 +149,7 @@ func runImport(ctx context.Context, c *cli.Context) error {
 		fmt.Fprintln(os.Stderr, d)
 	}
 	if err == nil || summary.Rows > 0 {
-		fmt.Fprintln(os.Stderr, importSummary(&summary, o.Verify))
+		fmt.Fprintln(os.Stderr, importSummary(&summary, &o))
 	}
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -169,8 +170,11 @@ func isFolder(name string) bool {
 	return err == nil && info.IsDir()
 }
 
-func importSummary(s *migrate.Summary, verify bool) string {
-	if verify {
+func importSummary(s *migrate.Summary, o *migrate.Options) string {
+	if o.Finish {
+		return fmt.Sprintf("%d tables accept no further import", s.Tables)
+	}
+	if o.Verify {
 		return fmt.Sprintf("%d tables, %d rows compared in %.1f s: %d differ", s.Tables, s.Rows, s.Seconds, s.Different)
 	}
 	line := fmt.Sprintf("%d tables, %d rows read in %.1f s, %d written, %d deleted", s.Tables, s.Rows, s.Seconds, s.Written, s.Deleted)
@@ -228,11 +232,15 @@ func importOptions(c *cli.Context) (migrate.Options, error) {
 		Rate: c.Float64("rate"), Parallel: c.Int("parallel"), Replication: c.String("replication"),
 		Counters: c.Bool("counters"), Verify: c.Bool("verify"), Follow: c.Bool("follow"),
 		IgnoreLocalWrites: c.Bool("ignore-local-writes"),
+		Finish:            c.Bool("finish"),
 		Snapshot:          c.String("snapshot"),
 		Future:            migrate.FuturePolicy(c.String("future-timestamps")),
 	}
 	if o.Future != migrate.ReportFuture && o.Future != migrate.ClampFuture && o.Future != migrate.KeepFuture {
 		return o, usage("--future-timestamps: expected report, clamp or keep, got %q", o.Future)
+	}
+	if o.Finish && (o.Verify || o.Follow) {
+		return o, usage("--finish cannot be combined with --verify or --follow")
 	}
 	if c.String("only") != "" {
 		o.Only = strings.Split(c.String("only"), ",")

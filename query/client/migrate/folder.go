@@ -23,6 +23,19 @@ func RunFolder(ctx context.Context, o Options, folder string) (Summary, error) {
 		return m.summary, err
 	}
 	defer m.to.Close()
+	var names []tableName
+	for _, s := range all {
+		if !s.view {
+			names = append(names, tableName{s.keyspace, s.table})
+		}
+	}
+	if o.Finish {
+		err = m.finish(ctx, names)
+		return m.summary, err
+	}
+	if !o.Verify {
+		err = m.refuseFinished(ctx, names)
+	}
 	made := map[string]bool{}
 	for _, s := range all {
 		if err == nil && !o.Verify && !made[s.keyspace] {

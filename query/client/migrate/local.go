@@ -34,6 +34,7 @@ const (
 	markImported = "imported" // 1 once a pass over the table has ended
 	markFiles    = "files"    // the newest timestamp in the SSTables that were imported, tombstones included
 	markCap      = "cap"      // the cap on its watermarks, or noCap
+	markFinished = "finished" // 1 after Options.Finish
 )
 
 const noCap = math.MaxInt64
@@ -138,7 +139,8 @@ func (m *migration) endTable(ctx context.Context, t *source) error {
 	if t.mark(markCap) != noCap {
 		m.note("%s: this cluster has writes that did not come from the import. To protect them, the import no longer "+
 			"deletes values or changes lists that are newer than the first of them. Tests, a recreated source table and source "+
-			"timestamps in the future also cause this. If no application uses this cluster yet, run with --ignore-local-writes", t)
+			"timestamps in the future also cause this. If no application uses this cluster yet, run with --ignore-local-writes. "+
+			"If one does, stop importing, and run with --finish", t)
 	}
 	return m.setMark(ctx, t, markImported, 1)
 }

@@ -51,6 +51,7 @@ type Options struct {
 	Counters    bool     // set counters to the source's values though an earlier run has brought them
 	Verify      bool     // write nothing, compare everything
 	Follow      bool     // go on until ctx ends
+	Finish      bool     // copy nothing, and make later imports into the tables fail with ErrFinished
 	Progress    func(Progress)
 	Passed      func(Summary) // called after each pass
 
@@ -187,7 +188,13 @@ func (m *migration) all(ctx context.Context) error {
 	if err := m.selected(ctx); err != nil {
 		return err
 	}
+	if m.o.Finish {
+		return m.finish(ctx, m.selectedNames())
+	}
 	if !m.o.Verify {
+		if err := m.refuseFinished(ctx, m.selectedNames()); err != nil {
+			return err
+		}
 		if err := m.makeSchema(ctx); err != nil {
 			return err
 		}

@@ -133,6 +133,9 @@ func (m *migration) partsOf(ctx context.Context, t *source) ([]*part, error) {
 	if err := m.loadMarks(ctx, t); err != nil {
 		return nil, err
 	}
+	if err := t.checkUnfinished(); err != nil { // it ends a Follow that was left running
+		return nil, err
+	}
 	t.before = t.before || t.mark(markImported) != 0
 	for _, p := range all {
 		p.newest = max(p.newest, t.mark(markFiles))
