@@ -76,16 +76,33 @@ func (n *Node) refuseNeighbor(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	answered := make(chan error, 1)
-	n.transport.Send(&rpc.Call{
-		To: rpc.Peer{Addr: at}, Verb: rpc.VerbPing, Timeout: time.Second, Done: func(_ []byte, err error) { answered <- err },
-	})
-	if <-answered != nil {
+	if ping(n.transport, at) != nil {
 		return nil
 	}
 	return fmt.Errorf("%w: join: an address without a port has this node's storage_port, so the list names this node itself, "+
 		"but another node runs at %s: write --join %[2]s to join that node, or add :%d to bootstrap a separate cluster",
 		config.ErrConfig, at, n.Config.StoragePort)
+}
+
+func ping(t rpc.Transport, at string) error {
+	answered := make(chan error, 1)
+	t.Send(&rpc.Call{
+		To: rpc.Peer{Addr: at}, Verb: rpc.VerbPing, Timeout: time.Second, Done: func(_ []byte, err error) { answered <- err },
+	})
+	return <-answered
+}
+
+// watchForSplit reports it if the name in the join list stands for more than one cluster.
+func watchForSplit(ctx context.Context, n *Node) {
+	other := n.network.AwaitSplit(ctx, n.Endpoints().Peer, func(at string) bool {
+		isThere := func(m *vnodes.Node) bool { return n.cluster.book.Of(m).Peer == at }
+		return !slices.ContainsFunc(n.cluster.View().Ring.Nodes(), isThere) && errors.Is(ping(n.transport, at), rpc.ErrWrongPeer)
+	})
+	if other != "" {
+		n.logger.Error("the name in join also resolves to a node of another cluster, and the two clusters share no data. "+
+			"Keep one: back up the other, and start its nodes with empty data directories. To prevent this, set "+
+			"bootstrap_expect to the number of nodes that start together", "address", other)
+	}
 }
 
 // startGossip starts failure detection. Then all ports are known, and the node tells the members where it is.

@@ -19,10 +19,13 @@ func (n *Node) Close(ctx context.Context) error {
 func (n *Node) close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
-	n.ready.Store(false)
+	wasReady := n.ready.Swap(false)
 	var errs []error
 	errs = append(errs, n.doors.shutdown(ctx))
 	n.jobs.Stop()
+	if wasReady && !n.cluster.Unhealthy(n.cluster.self) { // a disk that hangs must not delay the news that the node leaves
+		n.witness.Leave()
+	}
 	if n.gossip != nil {
 		errs = append(errs, n.gossip.Leave())
 	}

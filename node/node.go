@@ -223,7 +223,7 @@ func start(ctx context.Context, n *Node) (_ *Node, err error) {
 		n.skew.Run, n.repairer.Run, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run, n.balancer.Run,
 		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
 		func(ctx context.Context) { keepLogArchive(ctx, n) }, n.failover.Run, n.cluster.locks.Run,
-		n.purger.Load().RecordAnnouncements, n.deadlines.Run,
+		n.purger.Load().RecordAnnouncements, n.deadlines.Run, func(ctx context.Context) { watchForSplit(ctx, n) },
 	} {
 		n.jobs.Go(func() { run(life) })
 	}

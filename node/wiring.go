@@ -284,6 +284,7 @@ func (n *Node) tune(c *config.Config) {
 	})
 	n.coordinator.SetHotThreshold(c.HotPartitionThreshold)
 	n.hot.SetCopyRate(c.HotPartitionCopyRate)
+	n.skew.CopiedReads = &n.hot.Stats().CopiedReads
 	n.hints.SetLimits(hints.Limits{MaxBytes: c.MaxHintsSizePerHost, MaxAge: time.Duration(c.MaxHintWindow)})
 	setThrottles(n.jobs.Pacer, c)
 	n.activity.SetSlow(time.Duration(c.SlowQueryTimeout))

@@ -49,6 +49,8 @@ func PrintRecovery(w io.Writer, r *Recovery) {
 		_, _ = fmt.Fprintf(w, "These keyspaces were only in %s: %s. Give them replicas with ALTER KEYSPACE, "+
 			"and restore them from a backup.\n", datacenters, strings.Join(r.Unavailable, ", "))
 	}
+	_, _ = fmt.Fprintln(w, "If the removed nodes are only cut off, stop them, and make sure that nobody recovers there: "+
+		"the two sides could never be merged.")
 	if r.SuggestFailover && !r.Done {
 		_, _ = fmt.Fprintf(w, "If %s may come back, run nodedb failover instead: it removes no node, and says whether "+
 			"acknowledged writes are safe. You can still run nodedb recover afterwards.\n", datacenters)

@@ -54,6 +54,17 @@ func TestAnOldCopyIsRefused(t *testing.T) {
 	})
 }
 
+func TestACopyFromJustBeforeAStopIsRefused(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		m := s.machines[2]
+		old, err := disk.Cut{Keep: 100}.Clone(m.disk.mu.mem)
+		s.succeed(err)
+		s.succeed(m.off())
+		m.disk.mu.mem = old
+		s.startDoomed(3, node.ErrOldCopy)
+	})
+}
+
 // An old copy that starts before its peers, once or twice, is in no quorum of data or metadata with a peer that knows better.
 func TestAnOldCopyThatStartsFirstCountsForNoQuorum(t *testing.T) {
 	const claim = "INSERT INTO check.t (p, c, v) VALUES (1, 0, 1) IF NOT EXISTS"

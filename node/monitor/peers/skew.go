@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -25,6 +26,10 @@ const (
 
 // ClockWatcher compares this node's clock with the other members' clocks, and tells the clock whether to trust itself.
 type ClockWatcher struct {
+	// CopiedReads counts the reads that this node has answered from copies of hot partitions. Set it before Check.
+	CopiedReads *atomic.Int64
+
+	pauses    pauseDetector
 	clock     *clock.HLC
 	client    *Client
 	logger    *slog.Logger
@@ -153,7 +158,11 @@ func (w *ClockWatcher) sayClock(v *clock.Verdict, asked ...any) {
 // readClocks asks some members, whatever gossip says of them, and gives what came in time.
 func (w *ClockWatcher) readClocks(ctx context.Context, members []*vnodes.Node) (others int, answers []clock.Reading) {
 	datacenters := datacentersOf(members, w.client.Self)
-	read := make(chan *clock.Reading, len(members)) // as many as may be asked: nobody waits to answer
+	type answer struct {
+		clock.Reading
+		raw wallReading
+	}
+	read := make(chan *answer, len(members)) // as many as may be asked: nobody waits to answer
 	for _, m := range members {
 		if m.ID == w.client.Self {
 			continue
@@ -167,19 +176,21 @@ func (w *ClockWatcher) readClocks(ctx context.Context, members []*vnodes.Node) (
 			}
 			reading := w.clock.Read(m.Address, r.Wall, r.Stamp, time.Since(sent)/2)
 			reading.Datacenter, reading.Unproven, reading.Distrusted = datacenters[m.DC], r.UnprovenClock, r.DistrustedClock
-			read <- &reading
+			read <- &answer{reading, wallReading{m.ID, r.Wall, sent, time.Now()}}
 		})
 	}
+	var walls []wallReading
 	for range others {
 		select {
 		case r := <-read:
 			if r != nil {
-				answers = append(answers, *r)
+				answers, walls = append(answers, r.Reading), append(walls, r.raw)
 			}
 		case <-ctx.Done():
 			return others, answers
 		}
 	}
+	w.warnOfPause(walls)
 	return others, answers
 }
 

@@ -57,8 +57,8 @@ type WitnessOptions struct {
 // Witness detects that this node runs on an old copy of its data directory, and keeps the marks of other nodes.
 //
 // An old copy has the node's host id, but lacks writes, Paxos promises and metadata votes that the node acknowledged. So
-// a node writes a rising mark when it starts and every minute, and tells other nodes. A directory that lacks a mark which
-// another node has is an old copy.
+// a node writes a rising mark when it starts, every minute and when it stops, and tells other nodes. A directory that
+// lacks a mark which another node has is an old copy.
 //
 // Invariant: this process sends no request to a node, and serves none for it, until that node has shown the mark it has
 // (Send, Guard). So an old copy forms no quorum with a node that can recognize it, whichever starts first.
@@ -131,6 +131,30 @@ func (w *Witness) Run(ctx context.Context, outdated func(error)) {
 		case <-time.After(markEvery):
 		}
 	}
+}
+
+// Leave marks the data directory of a node that is stopping, so that any copy made while it ran is an old copy.
+func (w *Witness) Leave() {
+	met := *w.met.Load() // any other node may have a mark that this directory lacks, and must keep it
+	others := slices.DeleteFunc(w.others(), func(m *vnodes.Node) bool { return !met[m.ID] || !w.Cluster.Alive(m.ID) })
+	w.mu.Lock()
+	marked := w.mu.marked // otherwise Run is still storing the first mark
+	w.mu.Unlock()
+	if !marked || len(others) == 0 {
+		return
+	}
+	if _, err := w.mark(); err != nil { // storage reports its own failures
+		return
+	}
+	w.mu.Lock()
+	request := witnessRequest{Newest: w.mu.lineage.newest}
+	w.mu.Unlock()
+	var told sync.WaitGroup
+	for _, m := range others[:min(len(others), witnesses)] {
+		told.Add(1)
+		w.call(w.Cluster.Peer(m), request, func([]byte, error) { told.Done() })
+	}
+	told.Wait()
 }
 
 // mark stores the next mark. first says that it is the first of this process.

@@ -281,7 +281,7 @@ func TestOverwrittenAndRounded(t *testing.T) {
 	sum := mustLoad(t, options(t, s, file), 3, 0)
 	notes := strings.Join(sum.Notes, "\n")
 	for _, want := range []string{"at: 1 value lost", "d: 2 values lost", "16777217 (line 3) is stored as", "l: 1 value",
-		"1 row overwrote an earlier row with the same primary key; the first is line 3"} {
+		"1 row overwrote an earlier row with the same primary key; the first is line 3", "to keep all rows"} {
 		if !strings.Contains(notes, want) {
 			t.Errorf("no %q in\n%s", want, notes)
 		}

@@ -120,7 +120,8 @@ func (k *keySet) close() {
 func (k *keySet) report() (repeats int64, notes []string) {
 	if k.repeats > 0 {
 		notes = append(notes, fmt.Sprintf("%s overwrote an earlier row with the same primary key; the first is %s",
-			formats.Counted(k.repeats, "row"), k.first))
+			formats.Counted(k.repeats, "row"), k.first),
+			"to keep all rows, load them into a table with more key columns, or let --create number them")
 	}
 	if k.shift > 0 {
 		notes = append(notes, fmt.Sprintf("there are too many keys to compare all: 1 in %d was checked for repeats, "+
