@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -15,18 +16,20 @@ import (
 const archivedSequencesVersion = 17
 
 // sequencePositions reads the sequences in the databases of some tables.
-func (a *API) sequencePositions(ctx context.Context, catalog *schema.Catalog, tables []*schema.Table) (list []*api.SequencePosition) {
+func (a *API) sequencePositions(ctx context.Context, catalog *schema.Catalog, tables []*schema.Table) []*api.SequencePosition {
 	wanted := map[string]bool{}
 	for _, t := range tables {
 		wanted[catalog.DatabaseOf(t.Keyspace)] = true
 	}
+	candidates, _ := catalog.Public().TablesNamed(nil) // it fails only for a name
+	return a.positionsOf(ctx, slices.DeleteFunc(candidates, func(t *schema.Table) bool { return !wanted[catalog.DatabaseOf(t.Keyspace)] }))
+}
+
+// positionsOf reads the sequences of some tables.
+func (a *API) positionsOf(ctx context.Context, tables []*schema.Table) (list []*api.SequencePosition) {
 	var all errgroup.Group
 	all.SetLimit(maxSettling)
-	candidates, _ := catalog.Public().TablesNamed(nil) // it fails only for a name
-	for _, t := range candidates {
-		if !wanted[catalog.DatabaseOf(t.Keyspace)] {
-			continue
-		}
+	for _, t := range tables {
 		for _, c := range sequence.ColumnsOf(t) {
 			p := &api.SequencePosition{TableID: t.ID[:], ColumnID: sequence.KeyOf(t, c).Column}
 			list = append(list, p)

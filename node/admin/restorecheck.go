@@ -20,10 +20,26 @@ import (
 
 // What a restore asks a node besides writing: the schema to plan against, and afterwards how many of its rows are hidden.
 
-func (a *API) storedCatalog(*http.Request) (api.StoredCatalog, error) {
+func (a *API) storedCatalog(r *http.Request) (api.StoredCatalog, error) {
 	catalog := *a.Cluster.Catalog().Public()
+	answer := api.StoredCatalog{Roles: catalog.Roles.Names(), Purged: map[string]int64{}}
+	tables, err := catalog.TablesNamed(r.URL.Query()["table"])
+	if err != nil {
+		return answer, err
+	}
+	for _, t := range tables {
+		if purged := a.Cluster.View().Horizons.Of(t.Storage).LastPurged(); purged > 0 {
+			answer.Purged[t.Keyspace+"."+t.Name] = purged
+		}
+	}
+	if r.URL.Query().Has("sequences") && a.Log.ClusterVersion() >= archivedSequencesVersion {
+		ctx, cancel := context.WithTimeout(r.Context(), settleTimeout)
+		defer cancel()
+		answer.Sequences = a.positionsOf(ctx, tables)
+	}
 	catalog.Roles = nil // a restore doesn't need the password hashes
-	return api.StoredCatalog{Catalog: catalog.Append(nil)}, nil
+	answer.Catalog = catalog.Append(nil)
+	return answer, nil
 }
 
 // hiddenRows compares outlines of rows (snapshot.Outline) with a table. The body is that of restore. It writes nothing.

@@ -26,9 +26,11 @@ const maxNamedObjects = 20
 // recordsSuffix ends the name of a snapshot of the first round.
 const recordsSuffix = "-records"
 
+func isBucket(t *schema.Table) bool { return t.Has(schema.TraitBucket) }
+
 // snapshotRecords takes the first round of snapshots, if the backup includes a bucket.
 func (t *taking) snapshotRecords(ctx context.Context, hosts []string, tables []*schema.Table) ([]snapshot.Snapshot, error) {
-	if t.buckets = slices.ContainsFunc(tables, func(t *schema.Table) bool { return t.Has(schema.TraitBucket) }); !t.buckets {
+	if t.buckets = slices.ContainsFunc(tables, isBucket); !t.buckets {
 		return nil, nil
 	}
 	query := url.Values{"ttl": {longest.String()}, "table": t.tables, "bucket_records": {"true"}, "allow_lost": {"true"}}

@@ -85,6 +85,10 @@ func (d Destination) Take(ctx context.Context, n remote.Node, o TakeOptions) (Su
 		s.Notes = append(s.Notes, fmt.Sprintf("These tables have rows that only the excluded datacenters hold, and are not backed up: %s.",
 			strings.Join(t.uncovered, ", ")))
 	}
+	if o.Snapshot != "" && slices.ContainsFunc(m.listedTables(), isBucket) {
+		s.Notes = append(s.Notes, "An S3 object that was finished while the nodes took this snapshot may lack data; a restore "+
+			"names such objects. In a backup without --snapshot, all objects are whole.")
+	}
 	t.reportFallbacks(m, &s)
 	return s, nil
 }
@@ -172,6 +176,9 @@ type RestoreOptions struct {
 	FromCluster string // the cluster that the backup is expected to be of; "": the one that is written to
 	Command     string // how a command line for another restore begins, for the advice
 
+	// Confirm is asked before a merge that may bring back deleted rows; nil: the merge goes on, with a note.
+	Confirm func(warning string) bool
+
 	forMount bool // the cluster is a private one, of any name, and its tables get no change log
 }
 
@@ -180,7 +187,7 @@ type RestoreOptions struct {
 // the summary has nothing Missing.
 func (d Destination) Restore(ctx context.Context, n remote.Node, o RestoreOptions) (s Summary, advice []string, err error) {
 	var asked request
-	r := restoring{node: n, cluster: o.FromCluster, roles: o.Roles, forMount: o.forMount}
+	r := restoring{node: n, cluster: o.FromCluster, roles: o.Roles, forMount: o.forMount, confirm: o.Confirm}
 	if o.To == "" {
 		asked, err = r.open(ctx, d.store, o.ReadOptions)
 	} else {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 )
@@ -52,6 +53,10 @@ type manifest struct {
 	Moved bool `json:"moved,omitempty"`
 	// Logs is set if the archived change logs can be replayed on top of the backup.
 	Logs *logSpan `json:"logs,omitempty"`
+	// Snapshot is when the first node took the snapshot, in a backup of an existing snapshot.
+	Snapshot time.Time `json:"snapshot,omitzero"`
+	// Sequences were read after the snapshots. They serve a table that is restored without its keyspace.
+	Sequences []*api.SequencePosition `json:"sequences,omitempty"`
 
 	state *metalog.State
 	contents

@@ -14,8 +14,12 @@ import (
 
 // position returns nil if the run lacks a sequence.
 func (r *run) position(t *schema.Table, c *schema.Column) *api.SequencePosition {
+	return findPosition(r.Sequences, t, c)
+}
+
+func findPosition(positions []*api.SequencePosition, t *schema.Table, c *schema.Column) *api.SequencePosition {
 	column := sequence.KeyOf(t, c).Column
-	for _, p := range r.Sequences {
+	for _, p := range positions {
 		if bytes.Equal(p.TableID, t.ID[:]) && p.ColumnID == column && p.Error == "" {
 			return p
 		}
@@ -40,9 +44,9 @@ func (p *pastState) positionsAround(t *schema.Table, c *schema.Column) (before, 
 	return before, nil
 }
 
-// floorsOf returns the numbers that a table's sequences must not go on below. p may be nil.
+// floorsOf returns the numbers that a table's sequences must not go on below.
 func (p *pastState) floorsOf(t *schema.Table) (floors []api.SequenceFloor) {
-	if p == nil || p.exact[t.Keyspace] != nil {
+	if p.exact[t.Keyspace] != nil {
 		return nil
 	}
 	for _, c := range sequence.ColumnsOf(t) {

@@ -393,6 +393,10 @@ func (k *keyspacePlanner) definition(from *schema.Table) *schema.Table {
 		t.Options.Extra = maps.Clone(t.Options.Extra)
 		t.Options.Extra[schema.OptionLifecycle] = rules
 	}
+	if option, enabled := withoutItemTTL(from); enabled && k.as != "" {
+		t.Options.Extra = maps.Clone(t.Options.Extra)
+		t.Options.Extra[schema.OptionDynamoDB] = option
+	}
 	for _, list := range []*[]*schema.Column{&t.PartitionKey, &t.Clustering, &t.Statics, &t.Regulars} {
 		*list = slices.Clone(*list)
 		for i, c := range *list {
@@ -452,10 +456,6 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 		return err
 	}
 	to.setLayout(columns, from.Ordered)
-	if s := live.Series; s != nil && s.Keep > 0 {
-		k.note("%s keeps its points for %s: older ones in the backup expire. To keep them, create the table with a longer 'keep', "+
-			"and restore with --merge.", to, live.Options.Map("series")["keep"])
-	}
 	k.noteExpiry(from, live)
 	for _, d := range from.Dropped {
 		if _, added := from.ColumnByID(d.ID); d.ID != 0 && !added {
@@ -484,9 +484,17 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 	return k.planMerge(from, live)
 }
 
-// noteExpiry says what becomes of restored objects that are old enough for a lifecycle rule.
+// noteExpiry says what becomes of restored objects that are old enough for a lifecycle rule, and of expired items.
 func (k *keyspacePlanner) noteExpiry(from, live *schema.Table) {
 	to := k.targets[from]
+	_, hadTTL := withoutItemTTL(from)
+	switch _, hasTTL := withoutItemTTL(live); {
+	case k.nodes == nil || k.unlogged: // nothing expires in a verification or a mount
+	case hasTTL:
+		k.note("The TTL of %s deletes the restored items that have expired. To keep those, restore into a new table with --as.", to)
+	case hadTTL && to.incomplete:
+		k.note("The TTL of %s is disabled, so that the restored items stay. Enable it with UpdateTimeToLive.", to)
+	}
 	if _, expires := schema.WithoutExpiry(from.Options.Option(schema.OptionLifecycle)); expires && to.incomplete {
 		k.note("The lifecycle rules that delete objects of %s are disabled, so that the restored objects stay. "+
 			"Enable them with PutBucketLifecycleConfiguration.", to)

@@ -42,9 +42,10 @@ type restoring struct {
 	reading
 	node     remote.Node
 	roles    bool
-	cluster  string     // that the backup is expected to be of; "": this one
-	forMount bool       // see RestoreOptions
-	past     *pastState // nil unless it restores to a time
+	cluster  string                    // that the backup is expected to be of; "": this one
+	forMount bool                      // see RestoreOptions
+	past     *pastState                // nil unless it restores to a time
+	confirm  func(warning string) bool // see RestoreOptions
 
 	*restorePlan
 	counts  map[*schema.Table]RowCounts // nil if the rows could not be counted
@@ -56,6 +57,10 @@ func (r *restoring) run(ctx context.Context, asked request) error {
 	if err := r.plan(ctx, asked); err != nil {
 		return err
 	}
+	if err := r.warnOfPurges(ctx); err != nil {
+		return err
+	}
+	r.noteExpiredPoints(time.Now())
 	counter := newRowCounter(r.scratch)
 	defer counter.close()
 	defer r.past.close()

@@ -20,6 +20,10 @@ import (
 func (r *restoring) restoreRoles(ctx context.Context) error {
 	var creates, grants []string
 	catalog, objects := r.roleCatalogs()[0], r.securables()
+	keys, err := r.keysToRestore(ctx, catalog)
+	if err != nil {
+		return err
+	}
 	covered := map[string]bool{}
 	for _, o := range objects {
 		covered[o.resource] = true
@@ -32,7 +36,7 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 		who := types.QuoteString(name)
 		create := fmt.Sprintf("CREATE ROLE IF NOT EXISTS %s WITH LOGIN = %t AND SUPERUSER = %t", who, role.Login, role.Superuser)
 		if role.Hash != "" {
-			create += " AND HASHED PASSWORD = " + types.QuoteString(role.Hash) + keyOptions(role.AccessKeys())
+			create += " AND HASHED PASSWORD = " + types.QuoteString(role.Hash) + keyOptions(keys[name])
 		}
 		creates = append(creates, create)
 		for _, other := range role.MemberOf {
@@ -57,6 +61,44 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 		return err
 	}
 	return r.grant(ctx, append(r.privilegeStatements(objects), grants...))
+}
+
+// keysToRestore returns the access keys of a catalog's roles, without those that a later backup or archive run shows as
+// ended. It notes the logins that come back, because the destination may not know of all revocations.
+func (r *restoring) keysToRestore(ctx context.Context, catalog *schema.Catalog) (map[string][]int64, error) {
+	live, err := r.liveState(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var known []schemaAt
+	if l, err := loadTimeline(ctx, r.store); err == nil {
+		known = l.stored
+	} else {
+		r.notes = append(r.notes, fmt.Sprintf("Later backups could not be searched for revoked access keys: %v.", err))
+	}
+	keys, logins := map[string][]int64{}, []string(nil)
+	for _, name := range catalog.Roles.Names() {
+		role, _ := catalog.Roles.Role(name)
+		keys[name] = slices.Clone(role.AccessKeys())
+		for _, s := range known {
+			if later, ok := s.catalog.Roles.Role(name); ok && s.catalog.Epoch > catalog.Epoch {
+				keys[name] = slices.DeleteFunc(keys[name], func(key int64) bool {
+					return later.Hash != role.Hash || !slices.Contains(later.AccessKeys(), key)
+				})
+			}
+		}
+		if role.Hash == "" || !role.Login || slices.Contains(live.Roles, name) {
+			continue
+		}
+		if logins = append(logins, name); len(keys[name]) < len(role.AccessKeys()) {
+			r.notes = append(r.notes, fmt.Sprintf("Access keys of %s that were ended after the backup are not restored.", name))
+		}
+	}
+	if logins != nil {
+		r.notes = append(r.notes, fmt.Sprintf("These roles can log in again with the backup's passwords and access keys: %s. "+
+			"If you have changed or revoked any since, end them with ALTER ROLE … WITH PASSWORD.", strings.Join(logins, ", ")))
+	}
+	return keys, nil
 }
 
 // serviceLevelStatements returns the statements that create the missing service levels, and attach them to their roles.

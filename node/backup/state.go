@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -43,7 +45,7 @@ func (r *restoring) restoreState(ctx context.Context) error {
 		if live, ok := r.asked.live.Table(to.keyspace, to.name); ok {
 			numbered = live
 		}
-		floors := r.past.floorsOf(from)
+		floors := r.sequenceFloors(from)
 		if floors == nil && !slices.ContainsFunc(numbered.Columns, func(c *schema.Column) bool { return isNumbered(numbered, c) }) {
 			continue
 		}
@@ -70,6 +72,37 @@ func (p *restorePlan) withCutoffs(c *schema.Catalog) *schema.Catalog {
 		}
 	}
 	return c
+}
+
+// addSequences records the positions of the backup's serial and identity columns. A restore says if it lacks one.
+func (t *taking) addSequences(ctx context.Context, m *manifest) {
+	if !slices.ContainsFunc(m.listedTables(), func(table *schema.Table) bool { return sequencesOf(table) != nil }) {
+		return
+	}
+	query := url.Values{"table": t.tables, "sequences": {"true"}}
+	if stored, err := remote.Get[api.StoredCatalog](ctx, t.node, "/v1/restore/catalog?"+query.Encode()); err == nil {
+		m.Sequences = stored.Sequences
+	}
+}
+
+// sequenceFloors returns the numbers that a table's sequences must not go on below, unless the restored rows have them.
+func (r *restoring) sequenceFloors(from *schema.Table) (floors []api.SequenceFloor) {
+	if r.past != nil {
+		return r.past.floorsOf(from)
+	}
+	m, home := r.originOf(from), r.asked.keyspaceOf(from).Tables.Get(plan.SequencesTable)
+	if home == nil || r.targets[home] != nil || r.forMount || from.Options.IsSequence() {
+		return nil
+	}
+	for _, c := range sequence.ColumnsOf(from) {
+		if p := findPosition(m.Sequences, from, c); p == nil {
+			r.notes = append(r.notes, fmt.Sprintf("Column %s of %s may repeat the numbers of deleted rows. To prevent that, "+
+				"restore %s with it, or use setval.", c.Name, r.targets[from], nameOf(home)))
+		} else if p.Next != nil {
+			floors = append(floors, api.SequenceFloor{Column: c.Name, Next: *p.Next})
+		}
+	}
+	return floors
 }
 
 // sequencesOf locates the positions of a table's serial and identity columns. A restored table has other ids.

@@ -99,6 +99,7 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 		return nil, errNeedsKey
 	}
 	m.noteMoved(snapshots)
+	m.noteAge(snapshots)
 	if err := m.gather(snapshots); err != nil {
 		return nil, err
 	}
@@ -121,6 +122,7 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 	if logs != nil {
 		m.Logs = t.finishLogs(ctx, logs, snapshots)
 	}
+	t.addSequences(ctx, m)
 	if err := t.dropUnsound(m); err != nil { // before anything is copied in vain
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -33,6 +34,7 @@ nodedb backup list shows the times that are possible.
 		Flags: []cli.Flag{databaseFlag(), backupIDFlag(), toTimeFlag(), keyFileFlag(), scratchFlag(), throttleFlag(),
 			&cli.StringFlag{Name: "as", Usage: "restore under another `NAME`: KEYSPACE or KEYSPACE.TABLE"},
 			&cli.BoolFlag{Name: "merge", Usage: "restore into existing tables; their newer writes and deletes are kept"},
+			&cli.BoolFlag{Name: "yes", Usage: "on a terminal, do not ask before a merge that may bring back deleted rows"},
 			&cli.BoolFlag{Name: "unlogged-from-backup",
 				Usage: "with --to, restore tables without a change log as the last backup before the time has them"},
 			&cli.BoolFlag{Name: "roles", Usage: "also restore roles and permissions; an existing role keeps its password"},
@@ -70,6 +72,13 @@ func restore(c *cli.Context, n remote.Node) error {
 		Roles:       c.Bool("roles"),
 		FromCluster: c.String("from-cluster"),
 		Command:     repeatedCommand(c, n),
+		Confirm: func(warning string) bool {
+			if c.Bool("yes") || !terminal(os.Stdin) || !terminal(os.Stderr) {
+				return true
+			}
+			fmt.Fprintln(os.Stderr, warning)
+			return confirmed(os.Stdin, os.Stderr)
+		},
 	})
 	if err != nil {
 		return err

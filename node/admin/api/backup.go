@@ -12,6 +12,12 @@ type Snapshots struct {
 // StoredCatalog is the cluster's schema, as schema.DecodeCatalog reads it.
 type StoredCatalog struct {
 	Catalog []byte `json:"catalog"`
+	// Roles has the names of the roles, which Catalog leaves out.
+	Roles []string `json:"roles,omitempty"`
+	// Purged has, by KEYSPACE.TABLE, the write timestamp up to which tombstones may have been purged.
+	Purged map[string]int64 `json:"purged,omitempty"`
+	// Sequences has the positions of the sequences of the tables, if the request asks for them.
+	Sequences []*SequencePosition `json:"sequences,omitempty"`
 }
 
 // HiddenRows counts the restored rows that a table does not show as they were in the backup.

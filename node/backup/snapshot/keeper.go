@@ -133,6 +133,9 @@ func (k *Keeper) shelve(
 	if ttl > 0 {
 		s.Expires = s.Taken.Add(ttl)
 	}
+	if len(s.Logs) > 0 { // the archive compares it with the logs' timestamps, which stay ahead of a clock that was set back
+		s.Taken = time.UnixMicro(k.Clock.Stamp()).UTC()
+	}
 	return s, k.Shelf.Take(s, st, tables, flushed)
 }
 

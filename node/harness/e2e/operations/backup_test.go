@@ -169,7 +169,7 @@ func TestBackupOfASecuredNode(t *testing.T) {
 	n := secured()
 	e2e.Operate(t, 1, "pass --key-file", "restore", place, e2e.HostFlag(n))
 	e2e.Operate(t, 1, "not encrypted with this key", "restore", place, e2e.HostFlag(n), "--key-file", wrong)
-	e2e.Operate(t, 0, "^Restored", "restore", place, e2e.HostFlag(n), "--key-file", key, "--roles")
+	e2e.Operate(t, 0, "^These roles can log in again.*\nRestored", "restore", place, e2e.HostFlag(n), "--key-file", key, "--roles")
 	e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "LIST ALL PERMISSIONS"), e2e.Ask(t, old, consistency.One, "LIST ALL PERMISSIONS"))
 	e2e.Operate(t, 0, "55", "shell", n.Address, "-u", "o'neil", "-p", "hers", "-e", "SELECT count(*) FROM shop.t")
 }
