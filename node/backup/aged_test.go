@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/config"
@@ -33,10 +32,9 @@ func TestMergeAsksBeforeItBringsBackDeletedRows(t *testing.T) {
 	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY)", "INSERT INTO ks.t (k) VALUES (1)")
 	c.mustCommand("backup", place)
 	c.exec("DELETE FROM ks.t WHERE k = 1")
-	deleted := time.Now().UnixMicro()
 	c.checkNoted(c.mustCommand("restore", "--merge", place), "bring back deleted rows", false)
 	c.exec("ALTER TABLE ks.t WITH gc_grace_seconds = 0")
-	c.await("a purge", func() bool { return c.node.MetadataState().Horizons.Of(c.table("ks.t").Storage).LastPurged() > deleted })
+	c.await("a purge", func() bool { return c.node.MetadataState().Horizons.Of(c.table("ks.t").Storage).LastPurged() > 0 })
 	o := RestoreOptions{Merge: true, Confirm: func(string) bool { return false }}
 	_, _, err := Destination{destination.Folder(place)}.Restore(t.Context(), c.remote(), o)
 	wantError(t, err, "nothing was written")

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -129,11 +130,15 @@ func (r *productRun) runImport(via int) stepOutcome {
 	replication := model.Replication{model.Anywhere: min(3, r.ring.Owners(model.Anywhere))}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	summary, err := migrate.Run(ctx, migrate.Options{
+	o := migrate.Options{
 		From: session.Options{Hosts: []string{ip(sourceNode)}, Connect: connect},
 		To:   session.Options{Hosts: []string{ip(via)}, Connect: connect},
 		Only: []string{sourceKeyspace}, Replication: replication.CQL(), Parallel: 2,
-	})
+	}
+	if r.imported.switched {
+		r.finishImport(ctx, via, o)
+	}
+	summary, err := migrate.Run(ctx, o)
 	r.w.history.say("import: %+v %v", summary, err)
 	r.judge(model.Accept, "the import", err)
 	r.sleep(50 * time.Millisecond)
@@ -148,4 +153,20 @@ func (r *productRun) runImport(via int) stepOutcome {
 	r.imported.behind = false
 	r.adoptKeyspaces()
 	return stepRan
+}
+
+// finishImport checks that a finished import is refused, and then allows imports again, as each refusal advises.
+func (r *productRun) finishImport(ctx context.Context, via int, o migrate.Options) {
+	finish := o
+	finish.Finish = true
+	summary, err := migrate.Run(ctx, finish)
+	r.judge(model.Accept, "finishing the import", err)
+	for range summary.Tables {
+		if _, err = migrate.Run(ctx, o); !errors.Is(err, migrate.ErrFinished) {
+			r.failf("accepted", "a finished import ends with %v", err)
+			return
+		}
+		_, allow, _ := strings.Cut(err.Error(), "again with: ")
+		r.insist(via, nil, history.Statement{CQL: allow, Level: consistency.Quorum})
+	}
 }

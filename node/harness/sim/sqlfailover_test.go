@@ -103,7 +103,8 @@ func TestSurvivorsOfAFailoverGiveSQLNoOldRows(t *testing.T) {
 		}
 		s.sever(false, 1, 2)
 		s.failOverTo(1, "west", 4, 5, 6)
-		if status := s.node(1).MetadataState().Ring.Status("west"); status != vnodes.Withdrawing {
+		time.Sleep(time.Second) // all survivors learn of it
+		if status := s.node(2).MetadataState().Ring.Status("west"); status != vnodes.Withdrawing {
 			t.Fatalf("west is %s", status)
 		}
 		for k := 1; k <= 8; k++ {

@@ -21,13 +21,10 @@ func TestNodeThatMissesATruncateLosesNoQuorumWrite(t *testing.T) {
 		if !strings.Contains(strings.Join(result.Warnings, ""), "QUORUM or LOCAL_QUORUM are safe") {
 			s.t.Errorf("the warnings are %q", result.Warnings)
 		}
-		const insert = "INSERT INTO check.t (p, c, v) VALUES (1, 1, 1)"
-		if s.through(3, consistency.Quorum, insert).Err == nil {
-			s.t.Error("a write to the former table was acknowledged")
-		}
+		// The other replicas refuse the write, so its coordinator catches up and sends it again.
+		s.wantThrough(3, consistency.Quorum, "INSERT INTO check.t (p, c, v) VALUES (1, 1, 1)")
 		s.net.HealAll()
 		time.Sleep(noticed)
-		s.wantThrough(3, consistency.Quorum, insert)
 		s.want("SELECT v FROM check.t", "1")
 	})
 }
