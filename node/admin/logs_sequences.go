@@ -22,11 +22,12 @@ func (a *API) sequencePositions(ctx context.Context, catalog *schema.Catalog, ta
 		wanted[catalog.DatabaseOf(t.Keyspace)] = true
 	}
 	candidates, _ := catalog.Public().TablesNamed(nil) // it fails only for a name
-	return a.positionsOf(ctx, slices.DeleteFunc(candidates, func(t *schema.Table) bool { return !wanted[catalog.DatabaseOf(t.Keyspace)] }))
+	candidates = slices.DeleteFunc(candidates, func(t *schema.Table) bool { return !wanted[catalog.DatabaseOf(t.Keyspace)] })
+	return positionsOf(ctx, a.Executor().Sequences(), candidates)
 }
 
 // positionsOf reads the sequences of some tables.
-func (a *API) positionsOf(ctx context.Context, tables []*schema.Table) (list []*api.SequencePosition) {
+func positionsOf(ctx context.Context, sequences *sequence.Sequences, tables []*schema.Table) (list []*api.SequencePosition) {
 	var all errgroup.Group
 	all.SetLimit(maxSettling)
 	for _, t := range tables {
@@ -34,7 +35,7 @@ func (a *API) positionsOf(ctx context.Context, tables []*schema.Table) (list []*
 			p := &api.SequencePosition{TableID: t.ID[:], ColumnID: sequence.KeyOf(t, c).Column}
 			list = append(list, p)
 			all.Go(func() (err error) {
-				if p.Next, err = a.Executor().Sequences().FirstUnreserved(ctx, t, c); err != nil {
+				if p.Next, err = sequences.FirstUnreserved(ctx, t, c); err != nil {
 					p.Error = fmt.Sprintf("the position of a sequence of %s.%s cannot be read: %v", t.Keyspace, t.Name, err)
 				}
 				return nil

@@ -35,7 +35,7 @@ func (a *API) storedCatalog(r *http.Request) (api.StoredCatalog, error) {
 	if r.URL.Query().Has("sequences") && a.Log.ClusterVersion() >= archivedSequencesVersion {
 		ctx, cancel := context.WithTimeout(r.Context(), settleTimeout)
 		defer cancel()
-		answer.Sequences = a.positionsOf(ctx, tables)
+		answer.Sequences = positionsOf(ctx, a.Executor().Sequences(), tables)
 	}
 	catalog.Roles = nil // a restore doesn't need the password hashes
 	answer.Catalog = catalog.Append(nil)
