@@ -28,6 +28,7 @@ func TestRightsOfConstraints(t *testing.T) {
 	for _, c := range []struct{ statement, grants string }{
 		{"CREATE DATABASE blog", "CREATE ON ALL KEYSPACES"},
 		{"ALTER DATABASE blog SET point_in_time_recovery = on", "ALTER ON KEYSPACE blog"},
+		{"ALTER DATABASE blog SET allow_lost_updates = on", "ALTER ON KEYSPACE blog"},
 		{"DROP DATABASE blog", "DROP ON KEYSPACE blog"},
 		{"CREATE TYPE press.colour AS ENUM ('red')", "CREATE ON KEYSPACE press"},
 		{"ALTER TYPE press.colour ADD VALUE 'blue'", "ALTER ON KEYSPACE press"},
@@ -42,6 +43,8 @@ func TestRightsOfConstraints(t *testing.T) {
 		{"ALTER TABLE press.books ADD FOREIGN KEY (price) REFERENCES press.authors",
 			"ALTER ON press.books, SELECT ON press.books, ALTER ON press.authors"},
 		{"INSERT INTO press.books (author) VALUES (2)", "MODIFY ON press.books"},
+		{"WITH a AS (INSERT INTO press.authors VALUES (3) RETURNING id), b AS (INSERT INTO press.books (author) VALUES (2)) TABLE a",
+			"MODIFY ON press.authors, SELECT ON press.authors, MODIFY ON press.books"},
 		{"DELETE FROM press.authors WHERE id = 2", "MODIFY ON press.authors, SELECT ON press.authors"},
 	} {
 		grants := strings.Split(c.grants, ", ")

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -37,11 +38,33 @@ func (k *block) assigned(e *syntax.Expr, c *schema.Column) *eval.Expr {
 func (k *block) tryAssigned(e *syntax.Expr, c *schema.Column) (value *eval.Expr, err error) {
 	defer eval.Catch(&err)
 	x := k.expr(e)
-	if k.at = e.At; !k.loose[x] && x.Op != eval.OpParam && !Assignable(x.Type, ColumnType(c)) {
+	k.at = e.At
+	return k.assignedValue(x, c), nil
+}
+
+func (k *block) assignedValue(x *eval.Expr, c *schema.Column) *eval.Expr {
+	if !k.loose[x] && x.Op != eval.OpParam && !Assignable(x.Type, ColumnType(c)) {
 		eval.FailAs("42804", "column %s is of type %s, but the expression is of type %s; cast it",
 			c.Name, eval.TypeName(ColumnType(c)), eval.TypeName(x.Type))
 	}
-	return k.toColumn(x, c), nil
+	return k.toColumn(x, c)
+}
+
+// assignedRow binds the subquery of SET (a, b) = (SELECT …), which runs once for all its columns.
+func (k *block) assignedRow(a syntax.SetClause) []*eval.Expr {
+	k.countPart()
+	r := k.query(a.Value.Query, k.scope)
+	if k.at = a.Value.At; len(r.fields) != a.Width {
+		eval.FailAs("42601", "number of columns does not match number of values")
+	}
+	values, record := r.exprs(), eval.Record(nil, r.exprs()...)
+	row := k.ask(&operators.Apply{Sub: r.node, Test: operators.Single, Value: record}, record.Type)
+	for i, value := range values {
+		if !k.isNull(value) { // a NULL takes its column's type
+			values[i] = eval.Field(row, i)
+		}
+	}
+	return values
 }
 
 // Assignable is false for the casts that PostgreSQL makes only where they are written.
@@ -114,6 +137,7 @@ func (b *binder) planInsert(t *schema.Table, columns []*schema.Column) *plan.Pla
 func (b *writeBinder) assign(k *block, keys []*eval.Expr) {
 	var set RowStatement
 	var named []*schema.Column
+	var row []*eval.Expr
 	for _, a := range b.st.Set {
 		b.at = a.At
 		c := b.columnOf(b.t, a.Column)
@@ -121,7 +145,16 @@ func (b *writeBinder) assign(k *block, keys []*eval.Expr) {
 			eval.FailAs("42601", "multiple assignments to the same column %s", c.Name)
 		}
 		named = append(named, c)
-		switch value := k.assigned(a.Value, c); {
+		if a.Place == 1 {
+			row = k.assignedRow(a)
+		}
+		var value *eval.Expr
+		if a.Place > 0 {
+			value = k.assignedValue(row[a.Place-1], c)
+		} else {
+			value = k.assigned(a.Value, c)
+		}
+		switch {
 		case c.Kind < schema.Static && dialect.MovableKeys.On(b.t) && b.t.CanMoveRows():
 			if b.w.NewKey == nil {
 				b.w.NewKey = slices.Clone(b.w.Current[:len(b.keys())])

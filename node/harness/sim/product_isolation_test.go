@@ -78,6 +78,9 @@ func (t *transfer) run(c *appClient, how string) history.Outcome {
 	}
 	switch how {
 	case "string":
+		if t.id%2 == 1 && t.from != t.to { // a statement changes a row only once
+			return outcomeOf(c.run("WITH debit AS (%s), credit AS (%s) %s", statements[0], statements[1], statements[2]))
+		}
 		return outcomeOf(c.run("%s", strings.Join(statements, "; ")))
 	case "block":
 		return c.transact("BEGIN", func() error { return c.runAll(strings.Join(statements, "; ")) })

@@ -75,6 +75,7 @@ func init() {
 		argument(prefix+"_extract_path", 1, values["key"])
 		argument(prefix+"_extract_path_text", 1, values["key"])
 	}
+	excuse("the columns come from the statement; see cases/records.txt", "json*_to_record*", "json*_populate_record*")
 	argument("jsonb_set", 1, values["path"])
 	argument("jsonb_insert", 1, values["path"])
 	argument("jsonb_exists", 1, values["key"])

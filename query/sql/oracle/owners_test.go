@@ -115,6 +115,13 @@ var ownerScripts = map[string]string{
 		admin: ALTER TABLE m ADD CHECK (pin::int > 0) NOT VALID
 		bob: UPDATE m SET o = 2 WHERE id = 1 => The reason requires
 		admin: UPDATE m SET o = 2 WHERE id = 1 => x4711`,
+	"each write inside WITH requires its own privilege": `
+		admin: CREATE TABLE queue (id int PRIMARY KEY); GRANT SELECT, INSERT ON queue TO bob; GRANT SELECT, DELETE ON queue TO cat
+		bob: WITH i AS (INSERT INTO queue VALUES (1) RETURNING id) TABLE i
+		bob: WITH d AS (DELETE FROM queue) SELECT 1 => 42501
+		bob: WITH d AS (DELETE FROM queue) INSERT INTO queue VALUES (2) => 42501
+		cat: WITH d AS (DELETE FROM queue) INSERT INTO queue VALUES (2) => 42501
+		cat: WITH d AS (DELETE FROM queue RETURNING id) TABLE d => : 1`,
 	"limits": fmt.Sprintf(`
 		admin: CREATE TABLE g (id int PRIMARY KEY, n int, bar text GENERATED ALWAYS AS (repeat('x', n)) STORED)
 		admin: INSERT INTO g (id, n) SELECT i, 1000000 FROM generate_series(1, 100) i => memory limit
