@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -77,7 +79,7 @@ const (
 )
 
 // publishDoomedLogs waits until the logs that a change deletes have all acknowledged writes, so that the nodes' snapshots
-// of them do too. It returns a warning if that fails.
+// of them do too. It returns a warning if that fails, or if a table stays and loses logged changes.
 func (c *cluster) publishDoomedLogs(ctx context.Context, ch *schema.Change) string {
 	view := c.View()
 	sets, _ := ch.LogOptions()
@@ -105,15 +107,23 @@ func (c *cluster) publishDoomedLogs(ctx context.Context, ch *schema.Change) stri
 	defer cancel()
 	now := c.Changes().Now(ctx, tables[0].Log)
 	var all errgroup.Group
+	var hasChanges atomic.Bool
 	all.SetLimit(maxPublishing)
 	for _, t := range tables {
 		all.Go(func() error {
-			_, err := c.Changes().Heads(ctx, t.Log, now)
+			heads, err := c.Changes().Heads(ctx, t.Log, now)
+			if slices.ContainsFunc(heads, func(h changes.Link) bool { return h.Last.Time > now-t.Log.TTL*1e6 }) {
+				hasChanges.Store(true)
+			}
 			return err
 		})
 	}
 	if err := all.Wait(); err != nil {
 		return fmt.Sprintf("The deleted change log may lack the last writes, so a restore to a time may not reach them (%v).", err)
+	}
+	if ch.Op == schema.AlterTable && hasChanges.Load() {
+		return fmt.Sprintf("The change log of %s.%s is deleted, with any changes that consumers have not read. To bring "+
+			"a consumer up to date, set cdc = true, and start it again with from=snapshot.", ch.Keyspace, ch.Name)
 	}
 	return ""
 }

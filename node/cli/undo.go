@@ -52,7 +52,7 @@ Examples:
 	}
 }
 
-const burstWarning = "A name with a + stands for many changes that went through one node, whichever clients made them.\n"
+const burstWarning = undo.BurstWarning + "\n"
 
 func undoAction(c *cli.Context) error {
 	request := undo.UndoRequest{Changes: c.Args().Tail(), From: c.String("from"), To: c.String("to"), Deletions: c.Bool("deletions")}

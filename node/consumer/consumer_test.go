@@ -356,3 +356,13 @@ func TestKafkaRecordsCarryConnectSchemas(t *testing.T) {
 		t.Errorf("got %s, %d warnings and the error %v", got, warnings, err)
 	}
 }
+
+func TestAConsumerWarnsOnceOfTTLs(t *testing.T) {
+	s := newScene(t)
+	s.db.Exec("INSERT INTO k.t (p) VALUES (1)")
+	s.want("c1", nil)
+	s.db.Exec("INSERT INTO k.t (p) VALUES (2) USING TTL 600; INSERT INTO k.t (p) VALUES (3) USING TTL 600")
+	if s.want("c2 c3", nil); strings.Count(s.said, "expiry has no event") != 1 {
+		t.Errorf("it said:\n%s", s.said)
+	}
+}

@@ -254,9 +254,14 @@ func (s *source) noteName(table string) {
 
 // noteExpiry warns once, because consumers of Debezium's format know no TTL.
 func (s *source) noteExpiry(l *line) {
-	if s.wholeRows && !s.expires && (l.ExpiresAt != 0 || l.Expiring != nil) {
+	if !s.expires && (l.ExpiresAt != 0 || l.Expiring != nil) {
 		s.expires = true
-		s.Say("%s.%s has values with a TTL. Their expiry has no event: a copy must delete them by expires_at and expiring", s.Keyspace, s.table)
+		members := "expires_at"
+		if s.wholeRows {
+			members += " and expiring"
+		}
+		s.Say("%s.%s has values with a TTL. Their expiry has no event: a copy must delete them by %s",
+			s.Keyspace, s.table, members)
 	}
 }
 

@@ -89,7 +89,7 @@ func (b *binder) toColumn(e *eval.Expr, c *schema.Column) *eval.Expr {
 	if !plan.NeedsOneFloat(b.written, c) {
 		return e
 	}
-	return eval.Custom("key", e.Type, e, func(_ *eval.Run, v []byte) []byte { return plan.OneFloat(c.Type, v) })
+	return eval.Custom("key", e.Type, e, func(_ *eval.Run, v []byte) []byte { return plan.KeyForm(c.Type, v) })
 }
 
 // fitted applies a column's length or scale. The CQL write would do so too, but RETURNING and keys need the result.

@@ -29,7 +29,7 @@ type Copy struct {
 // PrepareRow checks the key of a row of COPY FROM, and gives its values the form that INSERT would write.
 func (c *Copy) PrepareRow(values [][]byte) error {
 	for _, i := range c.floats {
-		values[i] = plan.OneFloat(c.Columns[i].Type, values[i])
+		values[i] = plan.KeyForm(c.Columns[i].Type, values[i])
 	}
 	return CheckKey(c.Table, c.Columns, values)
 }
@@ -60,6 +60,7 @@ func (b *binder) copy(st *syntax.Statement) relation {
 		b.Copy.Table, b.Copy.Columns = t, b.targetColumns(t, c.Table.Columns)
 		b.Copy.Columns = storedColumns(t, b.Copy.Columns, c.Table.Columns != nil)
 		b.Copy.Insert = b.planInsert(t, b.Copy.Columns)
+		b.plan.ReviewServed(b.Copy.Insert.Writes())
 		narrowWrite(b.plan, t, "INSERT", c.Table.Columns, false)
 		for i, column := range b.Copy.Columns {
 			if plan.NeedsOneFloat(t, column) {

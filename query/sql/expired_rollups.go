@@ -106,10 +106,10 @@ func (b *binder) noteBucketsBelow(n operators.Node, keys []*eval.Expr) {
 }
 
 // CheckExpired fails if a query needs the expired points of the scan's table, and their rollups can't stand for them. It
-// returns a warning for an aggregate that leaves some of them out.
+// returns a warning for an aggregate or a DELETE that leaves some of them out.
 func (s *Scan) CheckExpired(x *eval.Run) (warnings []string) {
 	series := s.Table.Series
-	if series == nil || series.Oldest == math.MinInt64 || s.lacksExpired == "" && !s.aggregated {
+	if series == nil || series.Oldest == math.MinInt64 || s.lacksExpired == "" && !s.aggregated && !s.ofDelete {
 		return nil
 	}
 	r := SeriesRead{First: math.MinInt64, Last: math.MaxInt64}
@@ -122,6 +122,8 @@ func (s *Scan) CheckExpired(x *eval.Run) (warnings []string) {
 	}
 	switch step := series.Ticks(series.Rollup); {
 	case r.First >= series.Cutoff() || r.First > r.Last:
+	case s.ofDelete:
+		return plan.AddCaution(nil, plan.KeptRollupsWarning(s.Table, r.First))
 	case s.lacksExpired != "":
 		eval.FailAs(sqlstate.FeatureNotSupported, "%s", s.expiredMessage(s.lacksExpired))
 	case !s.withRollups:

@@ -36,6 +36,7 @@ type Scan struct {
 	inOrder      *InOrder    // above it, or nil
 	lacksExpired string      // why the rollups of expired points cannot stand for them, if the query needs them
 	deleted      bool        // its rows are counted only to be deleted
+	ofDelete     bool        // it finds the rows of a DELETE
 	aggregated   bool        // its rows go into an aggregate
 	withRollups  bool        // and so do the rollups of its expired points
 	distinctOn   *distinctOn // nil unless it is above a series table

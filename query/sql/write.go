@@ -192,6 +192,7 @@ func (b *binder) write(st *syntax.Write, s *scope) (*Write, relation) {
 	narrowWrite(b.plan, wb.t, st.Kind, st.Table.Columns, st.Conflict != nil && st.Set != nil)
 	wb.requireUnmask(returned)
 	wb.requireSelectMasked()
+	wb.w.review(b.plan)
 	b.refuseMasksFromThePast()
 	wb.w.Uses = wb.w.uses()
 	for _, i := range wb.w.Pinned {

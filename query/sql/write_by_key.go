@@ -38,7 +38,9 @@ func (b *writeBinder) byKey() bool {
 	if set != nil {
 		write = &cql.Update{Table: build.NameOf(b.t), Set: set, Where: where}
 	}
-	planned, err := build.Plan(write, b.schema, b.plan.Session)
+	names := *b.schema
+	names.Written = names.Written || plan.HasNumberKey(b.t) // so that 1.0 names the key 1, as in a client's CQL
+	planned, err := build.Plan(write, &names, b.plan.Session)
 	if err != nil {
 		return false
 	}
@@ -176,7 +178,8 @@ func anyKeyCondition(st *syntax.Write, t *schema.Table, test func(c *schema.Colu
 
 // comparesOtherwise reports whether a write may find, or make, other keys in SQL than in CQL.
 func comparesOtherwise(st *syntax.Write, t *schema.Table) bool {
-	if slices.ContainsFunc(t.Columns, func(c *schema.Column) bool { return plan.NeedsOneFloat(t, c) }) {
+	converted := func(c *schema.Column) bool { return plan.HasFloats(c.Type) && plan.NeedsOneFloat(t, c) }
+	if slices.ContainsFunc(t.Columns, converted) {
 		return true
 	}
 	return DeletesReorderedRange(st, t) || anyKeyCondition(st, t, func(c *schema.Column, _ string) bool {

@@ -18,6 +18,9 @@ func (c *Catalog) CheckCompanionChange(ch *Change) error {
 	if !exists || ch.Op != AlterTable {
 		return nil
 	}
+	if err := c.checkFormerRollups(t, ch); err != nil {
+		return err
+	}
 	k := c.Keyspaces[t.Keyspace]
 	switch owner := k.Owner(t); {
 	case owner != nil && owner.Series != nil:
@@ -30,6 +33,26 @@ func (c *Catalog) CheckCompanionChange(ch *Change) error {
 		return BucketRecords.checkKept(t, t, ch)
 	}
 	return nil
+}
+
+// checkFormerRollups refuses to give a table its former rollup table back if only the table was truncated since. Storage
+// ids only rise, and a TRUNCATE of both gives the rollup table the higher one.
+func (c *Catalog) checkFormerRollups(t *Table, ch *Change) error {
+	if t.Series == nil || t.Has(TraitRollups) || ch.Options[optionSeries] == "" {
+		return nil
+	}
+	next, _, refused := c.Apply(ch, c.Epoch+1)
+	if refused != nil {
+		return nil //nolint:nilerr // the metadata log reports what is wrong with the change
+	}
+	altered, _ := next.TableByStorage(t.Storage)
+	former, ok := c.Table(t.Keyspace, altered.CompanionName())
+	if !ok || former.PartOf != t.ID || former.Storage > t.Storage {
+		return nil
+	}
+	return about("WITH series", invalid("Table %s.%s may have rollups of points that TRUNCATE has removed from %s, and "+
+		"'keep_rollup' would bring them back. Truncate or drop %[2]s first. To use its rows anyway, rename it, and "+
+		"rename it back", t.Keyspace, former.Name, t.Name))
 }
 
 // takenNames returns the names that the change takes from columns.

@@ -18,8 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-// undo returns the rows of an undo's report, briefly and sorted, or its error.
-func (s story) undo(table string, request undo.UndoRequest) (rows []string) {
+func (s story) undoReport(table string, request undo.UndoRequest) string {
 	s.t.Helper()
 	text, _ := json.Marshal(request) // plain values
 	client := http.Client{Transport: &http.Transport{DialContext: s.ports.dial, DisableKeepAlives: true}}
@@ -31,7 +30,14 @@ func (s story) undo(table string, request undo.UndoRequest) (rows []string) {
 	if err = errors.Join(err, answer.Body.Close()); err != nil {
 		s.t.Fatal(err)
 	}
-	for text := range strings.Lines(string(body)) {
+	return string(body)
+}
+
+// undo returns the rows of an undo's report, briefly and sorted, or its error.
+func (s story) undo(table string, request undo.UndoRequest) (rows []string) {
+	s.t.Helper()
+	body := s.undoReport(table, request)
+	for text := range strings.Lines(body) {
 		var line undo.UndoLine
 		if err := json.Unmarshal([]byte(text), &line); err != nil {
 			s.t.Fatal(err)
@@ -44,7 +50,7 @@ func (s story) undo(table string, request undo.UndoRequest) (rows []string) {
 			return rows
 		}
 	}
-	return []string{"error " + string(body)}
+	return []string{"error " + body}
 }
 
 func (s story) wantUndo(table string, request undo.UndoRequest, want ...string) {
@@ -328,6 +334,12 @@ func TestUndoOfABurstLeavesOtherChanges(t *testing.T) {
 			t.Fatalf("the changes are %s", body)
 		}
 		bursts := undo.UndoRequest{Changes: []string{list.Deletions[2].Name, list.Writes[0].Name}}
+		for name, warns := range map[string]bool{list.Deletions[0].Name: false, list.Deletions[2].Name: true} {
+			report := s.undoReport("check.h", undo.UndoRequest{Changes: []string{name}, DryRun: true})
+			if strings.Contains(report, "whichever clients") != warns {
+				t.Errorf("the undo of %s reports %s", name, report)
+			}
+		}
 		s.undo("check.h", bursts)
 		s.play("SELECT p, c FROM check.h => 1|0, 1|1, 1|2, 1|3, 1|4, 1|5, 3|10")
 		time.Sleep(5 * time.Minute)

@@ -169,6 +169,10 @@ func (s *selection) has(at changes.Position, kind byte) (selected bool) {
 	return selected
 }
 
+func (s *selection) hasBurst() bool {
+	return slices.ContainsFunc(s.names, func(n *name) bool { return n.kind != 0 })
+}
+
 // hasStep reports whether a step of a row is selected. deletes says that it deletes the row.
 func (s *selection) hasStep(step *changes.Step, deletes bool) bool {
 	const inNoBurst = '-'
@@ -243,7 +247,7 @@ func (r *run) targets(ctx context.Context) ([]storage.ReadSpec, error) {
 		truncated = s.has(changes.Position{Time: id.Time, ID: id}, 0) || truncated
 	}
 	found := targetSet{reads: map[string]*storage.ReadSpec{}}
-	hasBurst := slices.ContainsFunc(s.names, func(n *name) bool { return n.kind != 0 })
+	hasBurst := s.hasBurst()
 	err := r.eachChange(ctx, t.Log, s.from, s.to, func(c *changes.Change, m *row.Mutation) error {
 		if c == nil {
 			return r.showProgress()

@@ -47,7 +47,12 @@ type UndoSummary struct {
 	Updated  int       `json:"updated"`
 	Deleted  int       `json:"deleted"`
 	Skipped  int       `json:"skipped" doc:"rows of which some or all cells were not undone"`
+	Warning  string    `json:"warning,omitempty"`
 }
+
+// BurstWarning is about a name that stands for several changes.
+const BurstWarning = "A name with a + stands for many changes that went through one node, whichever clients made them. " +
+	"To undo only some, name each by its row_change in SELECT … FOR SYSTEM_TIME ALL."
 
 // Access is what a role may do with a table at the moment.
 type Access struct {
@@ -116,6 +121,9 @@ func (t *Table) Undo(ctx context.Context, request *UndoRequest, emit func(*UndoL
 	}
 	if err != nil {
 		return exec.ClientError(err)
+	}
+	if r.selected.hasBurst() {
+		r.summary.Warning = BurstWarning
 	}
 	return emit(&UndoLine{Summary: &r.summary})
 }

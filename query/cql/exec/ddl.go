@@ -60,6 +60,9 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	if err := r.x.Catalog().CheckExpansion(&ch); err != nil {
 		return nil, placed(c, err)
 	}
+	if err := r.x.Catalog().CheckProtection(&ch); err != nil {
+		return nil, placed(c, err)
+	}
 	if err := r.guardChange(&ch); err != nil {
 		return nil, err
 	}
@@ -87,6 +90,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 		warning = strings.TrimSpace(warning + " " + fixed)
 	}
 	res.Warnings = nonEmpty(warning, before.CompanionWarning(&ch, r.x.Catalog()), unmaskedCopies(before, r.x.Catalog(), &ch),
+		before.ConsumerWarning(&ch, r.x.Catalog()),
 		exactMatchWarning(r.x.Catalog(), &ch))
 	return res, nil
 }

@@ -38,7 +38,7 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 		}
 		r.cautionMillis(col.Name, col.Type, values[col])
 		if plan.NeedsOneFloatInCQL(r.x.Catalog(), w.Table, col) {
-			values[col] = plan.OneFloat(col.Type, values[col])
+			values[col] = plan.KeyForm(col.Type, values[col])
 		}
 	}
 	if !w.DefaultUnset {

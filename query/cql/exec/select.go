@@ -52,6 +52,7 @@ func (r *request) selectRows(sel *plan.Select) (*Result, error) {
 	}
 	w.warnOfTombstones()
 	w.warnOfExpired()
+	w.warnOfStaleMarks()
 	res := &Result{}
 	w.result(res)
 	res.home, res.lent = &r.x.results, w.lent

@@ -1,9 +1,12 @@
 package exec
 
 import (
+	"math"
+
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // checkPoints refuses the rows of a statement that a series table cannot keep. A DELETE may name any time.
@@ -34,15 +37,40 @@ func (w *walk) warnOfExpired() {
 	if t.Series == nil || !w.sel.Grouped {
 		return
 	}
-	slices, empty, err := w.sel.Where.Slices(&w.r.env)
+	if first, last, ok := w.r.timesOf(w.sel.Where); ok {
+		w.r.warnings = append(w.r.warnings, plan.ExpiredWarning(t, first, last)...)
+	}
+}
+
+// timesOf returns the ticks that a WHERE clause of a series table selects, if there are any.
+func (r *request) timesOf(where *plan.Where) (first, last int64, ok bool) {
+	t := where.Table
+	slices, empty, err := where.Slices(&r.env)
 	if err != nil || empty {
-		return
+		return 0, 0, false
 	}
 	var in series.Span
 	if n := len(slices); n > 0 {
 		in = series.Span{Start: slices[0].Start, End: slices[n-1].End}
 	}
 	d := series.Definition{Layout: series.Layout{Time: t.Clustering[0].Type.Kind, Desc: t.Clustering[0].Desc}}
-	first, last := d.TimesOf(in)
-	w.r.warnings = append(w.r.warnings, plan.ExpiredWarning(t, first, last)...)
+	first, last = d.TimesOf(in)
+	return first, last, true
+}
+
+// warnOfStaleMarks tells the client why an aggregate of Prometheus' samples is NaN.
+func (w *walk) warnOfStaleMarks() {
+	if !w.sel.Grouped || plan.TagsOf(w.sel.Table) == nil {
+		return
+	}
+	const lengthBytes = 4
+	columns := w.r.plan.Columns
+	for i, rest := 0, w.o.rows; len(rest) > 0; i++ {
+		value := rest[lengthBytes:][:max(0, types.Int32(rest))]
+		if columns[i%len(columns)].Type.Kind == types.Double && len(value) == 8 && math.IsNaN(types.Float64(value)) {
+			w.r.warnings = append(w.r.warnings, plan.StaleMarkWarning(w.sel.Table)...)
+			return
+		}
+		rest = rest[lengthBytes+len(value):]
+	}
 }

@@ -146,7 +146,7 @@ func (s *startedWrite) release() {
 func (s *startedWrite) end(err error) {
 	s.x.started.writes.Add(-1)
 	if err != nil {
-		s.done(nil, ClientError(err))
+		s.done(nil, ClientError(withRetryAdvice(&s.req, err)))
 		return
 	}
 	s.done(void, nil)

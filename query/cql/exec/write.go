@@ -90,7 +90,7 @@ func (r *request) send(req *coordinator.WriteRequest) error {
 	r.x.cluster.Write(r.ctx, req, w.onWrite)
 	_, err := w.wait()
 	r.params.Effects.Note(err)
-	return err
+	return withRetryAdvice(req, err)
 }
 
 // mutations appends what a planned write comes to: one mutation for each partition it names. stamp is used where the
@@ -140,6 +140,7 @@ func (m *mutator) append(dst []coordinator.Write, p plan.Partition) ([]coordinat
 	if mutation.Header == nil && len(mutation.Rows) == 0 {
 		return dst, nil
 	}
+	m.warnOfRemains(p)
 	size := mutation.Size()
 	if size > MaxMutation {
 		return nil, wire.Errorf(wire.CodeInvalid, "Mutation of %d bytes is too large for the maximum size of %d", size, MaxMutation)

@@ -39,6 +39,7 @@ func (p *Plan) Writes() []*Write {
 
 // reviewWrites adds the warnings and the checks that only a client's writes need.
 func (p *Plan) reviewWrites() {
+	p.ReviewServed(p.Writes())
 	for _, w := range p.Writes() {
 		t := w.Table
 		w.refuseEmptyValues()
@@ -75,7 +76,7 @@ func (w *Write) mayEndRequiredValue() bool {
 		return false
 	case !w.Inserts && !w.Updates:
 		return w.Timestamp != nil && len(w.Cells)+len(w.Statics) == 0 && len(w.Table.Regulars) > 1
-	case w.TTL == nil || w.TTL.Constant() && (len(w.TTL.Value) == 0 || types.Int32(w.TTL.Value) == 0):
+	case !w.maySetTTL():
 		return false
 	case w.JSON != nil:
 		return w.DefaultUnset

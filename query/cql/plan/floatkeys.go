@@ -22,10 +22,10 @@ func HasFloats(t *types.Type) bool {
 	return kindOf(t, types.Float, types.Double)
 }
 
-// NeedsOneFloat reports whether SQL writes only one zero and one NaN to a column.
+// NeedsOneFloat reports whether SQL writes only one zero and one NaN to a column, or one form of each number.
 func NeedsOneFloat(t *schema.Table, c *schema.Column) bool {
 	if !HasFloats(c.Type) {
-		return false
+		return c.Kind == schema.PartitionKey && HasNumberKey(t)
 	}
 	covers := func(x *schema.Index) bool { return slices.Contains(x.Unique.Columns, c.Name) }
 	return dialect.EqualZeros.On(t) && c.Kind < schema.Static || slices.ContainsFunc(t.Indexes.Unique(), covers)
@@ -33,7 +33,7 @@ func NeedsOneFloat(t *schema.Table, c *schema.Column) bool {
 
 // NeedsOneFloatInCQL is NeedsOneFloat for the CQL of a client.
 func NeedsOneFloatInCQL(catalog *schema.Catalog, t *schema.Table, c *schema.Column) bool {
-	return NeedsOneFloat(t, c) && dialect.EqualZerosInCQL.In(catalog.Keyspaces[t.Keyspace])
+	return NeedsOneFloat(t, c) && (HasNumberKey(t) || dialect.EqualZerosInCQL.In(catalog.Keyspaces[t.Keyspace]))
 }
 
 // OneFloat returns a value with 0 for -0 and with the NaN of the literal 'NaN', also inside a list or a tuple.
@@ -74,7 +74,7 @@ func withOneFloat(c *compiler, x *Expr, columns ...*schema.Column) *Expr {
 	switch {
 	case x == nil || !c.schema.Written || !slices.ContainsFunc(columns, needs):
 		return x
-	case x.Constant() && bytes.Equal(x.Value, OneFloat(x.Type, x.Value)):
+	case x.Constant() && bytes.Equal(x.Value, KeyForm(x.Type, x.Value)):
 		return x
 	}
 	c.plan.convertsFloats = true
@@ -103,7 +103,7 @@ var toOneFloat = &Function{Name: "key", Call: func(env *Env, e *Expr, args [][]b
 	if slices.Contains(env.ExactFloats, e) {
 		return args[0], nil
 	}
-	return OneFloat(e.Type, args[0]), nil
+	return KeyForm(e.Type, args[0]), nil
 }}
 
 // ChangedFloats returns the operands of some relations whose values withOneFloat changes.
@@ -117,7 +117,7 @@ func ChangedFloats(env *Env, relations []*Relation) (changed []*Expr) {
 			if x == nil || x.Func != toOneFloat || !x.Args[0].Constant() && x.Args[0].Op != OpMarker {
 				continue
 			}
-			if v, err := x.Args[0].Eval(env); err == nil && !IsUnset(v) && !bytes.Equal(v, OneFloat(x.Type, v)) {
+			if v, err := x.Args[0].Eval(env); err == nil && !IsUnset(v) && !bytes.Equal(v, KeyForm(x.Type, v)) {
 				changed = append(changed, x)
 			}
 		}

@@ -84,3 +84,26 @@ func ExpiredWarning(t *schema.Table, first, last int64) []string {
 	}
 	return []string{text}
 }
+
+// StaleMarkWarning is about an aggregate of a table that has given NaN. It is nil if the table has no staleness marks.
+func StaleMarkWarning(t *schema.Table) []string {
+	for _, c := range t.Regulars {
+		if MayHaveStaleMarks(t, c) {
+			return []string{fmt.Sprintf("an aggregate of %s.%s is NaN, which Prometheus stores as a staleness mark. To leave "+
+				"those points out, add a condition such as %s <> 'NaN'", t.Keyspace, t.Name, types.QuoteName(c.Name))}
+		}
+	}
+	return nil
+}
+
+// KeptRollupsWarning is about a DELETE of a series table's points from a tick on. It is "" unless some of that time is
+// left only as rollups.
+func KeptRollupsWarning(t *schema.Table, first int64) string {
+	s := t.Series
+	if s.KeepRollup == 0 || s.Oldest == math.MinInt64 || first >= s.Cutoff() {
+		return ""
+	}
+	return fmt.Sprintf("the points of %s.%s before %s have expired, and this DELETE leaves their rollups, which aggregates "+
+		"still read. To remove those too, delete the same series from %[1]s.%[4]s",
+		t.Keyspace, t.Name, s.TimeOf(s.Cutoff()).Format(time.RFC3339), t.CompanionName())
+}

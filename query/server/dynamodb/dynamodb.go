@@ -23,7 +23,7 @@ import (
 )
 
 // Keyspace holds the tables of the API.
-const Keyspace = "dynamo"
+const Keyspace = schema.ItemKeyspace
 
 // Options of New.
 type Options struct {

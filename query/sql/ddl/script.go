@@ -176,6 +176,9 @@ func (s *script) add(p *plan.Plan) error {
 		if err := s.schema.Catalog.CheckCompanionChange(&planned.Change); err != nil { // before any step has run
 			return s.placed(err)
 		}
+		if err := s.schema.Catalog.CheckProtection(&planned.Change); err != nil {
+			return s.placed(err)
+		}
 		proposed := *planned
 		if s.engine.HasCompanions() {
 			proposed.Change = *planned.WithCompanions()

@@ -1,0 +1,86 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types/jsontree"
+)
+
+// This file is about a client's statements on the tables that the APIs of S3 and DynamoDB serve.
+
+// ReviewServed adds a warning for each of a client's writes that bypasses a promise of those APIs.
+func (p *Plan) ReviewServed(writes []*Write) {
+	for _, w := range writes {
+		t := w.Table
+		severalRows := len(t.Clustering) > 0 && (w.Remove == RemovePartition || w.Remove == RemoveRange)
+		switch {
+		case w.changesObjects():
+			p.caution(fmt.Sprintf("Table %s.%s stores the objects of an S3 bucket. This write bypasses the S3 port, so it "+
+				"can make an object unreadable, or leave data that is never freed. Use PutObject, CopyObject or "+
+				"DeleteObjects", t.Keyspace, t.Name))
+		case severalRows && t.HasItemStream():
+			p.caution(schema.UnrecordedDeletion(t))
+		case w.maySetTTL() && t.HasItemStream():
+			p.caution(fmt.Sprintf("The DynamoDB stream of %s.%s gets no record when this TTL expires. For such records, "+
+				"use an attribute and UpdateTimeToLive", t.Keyspace, t.Name))
+		}
+	}
+}
+
+func (w *Write) maySetTTL() bool {
+	return w.TTL != nil && (!w.TTL.Constant() || len(w.TTL.Value) > 0 && types.Int32(w.TTL.Value) != 0)
+}
+
+// changesObjects reports a write to a bucket's tables, unless it only sets columns that a user has added.
+func (w *Write) changesObjects() bool {
+	if w.Table.Keyspace != schema.BucketKeyspace {
+		return false
+	}
+	for _, layout := range []schema.Layout{schema.BucketRecords, schema.BucketChunks} {
+		inLayout := func(c Cell) bool {
+			return slices.ContainsFunc(layout, func(d schema.ColumnDef) bool { return d.Name == c.Column.Name })
+		}
+		if layout.Fits(w.Table) {
+			return w.Inserts || w.Remove != RemoveNothing || slices.ContainsFunc(slices.Concat(w.Cells, w.Statics), inLayout)
+		}
+	}
+	return false
+}
+
+// HasNumberKey reports whether DynamoDB's API finds the table's partitions by a number. The API looks only for 1, and
+// not for 1.0, so statements convert such keys in the way that they convert -0.
+func HasNumberKey(t *schema.Table) bool {
+	return t.ServesItems() && t.PartitionKey[0].Type.Kind == types.Decimal
+}
+
+// KeyForm returns the one form of a value, or of a list of values, of a column for which NeedsOneFloat holds.
+func KeyForm(t *types.Type, value []byte) []byte {
+	switch {
+	case len(value) == 0:
+		return value
+	case t.Kind == types.Decimal:
+		return numberKey(value)
+	case t.Kind == types.List && t.Elems[0].Kind == types.Decimal:
+		out := types.AppendCount(nil, types.Count(value))
+		for it := t.Elements(value); it.Next(); {
+			out = types.AppendElement(out, KeyForm(it.Type(), it.Value()))
+		}
+		return out
+	}
+	return OneFloat(t, value)
+}
+
+// numberKey returns the bytes that the API gives a decimal. A number far outside the API's range stays as it is.
+func numberKey(value []byte) []byte {
+	const limit = 256 // of the bytes and of the exponent
+	if scale := types.Int32(value); len(value) > limit || scale < -limit || scale > limit {
+		return value
+	}
+	if n, err := jsontree.NewNumber(string(types.DecimalType.AppendText(nil, value))); err == nil {
+		return schema.KeyAttribute{Type: "N"}.ColumnValue(n)
+	}
+	return value
+}
