@@ -33,22 +33,8 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	if c.AssignID {
 		ch.ID = r.x.sources.Timeuuid()
 	}
-	topology := r.x.cluster.Topology()
-	known := map[string]bool{}
-	for _, n := range topology.Nodes {
-		known[n.DC] = true
-	}
-	if c.Expand {
-		ch.Replication = expand(ch.Replication, topology.Nodes)
-	}
-	if strings.HasSuffix(ch.Class, "NetworkTopologyStrategy") {
-		for dc := range ch.Replication {
-			if !known[dc] {
-				text := fmt.Sprintf("Unrecognized strategy option {%s} passed to NetworkTopologyStrategy for keyspace %s; the datacenters are %s", dc, ch.Keyspace,
-					strings.Join(slices.Sorted(maps.Keys(known)), ", "))
-				return nil, wire.Errorf(wire.CodeConfig, "%s", c.At("WITH replication", text))
-			}
-		}
+	if err := resolveDatacenters(c, &ch, r.x.cluster.Topology()); err != nil {
+		return nil, err
 	}
 	if c.Ignored {
 		return ignoredChange(c, ch)
@@ -93,6 +79,27 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 		before.ConsumerWarning(&ch, r.x.Catalog()),
 		exactMatchWarning(r.x.Catalog(), &ch))
 	return res, nil
+}
+
+// resolveDatacenters completes the replication of ch, a run's copy of c, and refuses unknown datacenters.
+func resolveDatacenters(c *plan.Change, ch *schema.Change, topology systables.Topology) error {
+	known := map[string]bool{}
+	for _, n := range topology.Nodes {
+		known[n.DC] = true
+	}
+	if c.Expand {
+		ch.Replication = expand(ch.Replication, topology.Nodes)
+	}
+	if strings.HasSuffix(ch.Class, "NetworkTopologyStrategy") {
+		for dc := range ch.Replication {
+			if !known[dc] {
+				text := fmt.Sprintf("Unrecognized strategy option {%s} passed to NetworkTopologyStrategy for keyspace %s; the datacenters are %s", dc, ch.Keyspace,
+					strings.Join(slices.Sorted(maps.Keys(known)), ", "))
+				return wire.Errorf(wire.CodeConfig, "%s", c.At("WITH replication", text))
+			}
+		}
+	}
+	return nil
 }
 
 func nonEmpty(texts ...string) (list []string) {
