@@ -115,6 +115,7 @@ type restorePlan struct {
 	before, after []string          // the statements to run before and after the rows are written
 	outcome       *schema.Catalog   // the cluster's, after the statements
 	violated      map[string]bool   // those that have not created their unique index, because of the rows
+	stricter      []string          // those that create a unique index which may call more values equal than the backup's
 	unchecked     map[string]string // by the statement that adds a constraint, the one that adds it as NOT VALID
 	targets       map[*schema.Table]*target
 	notes         []string
@@ -529,6 +530,9 @@ func (k *keyspacePlanner) createIndexes(from, to *schema.Table) {
 		switch table, other := k.keyspace().Index(x.Name); {
 		case other == nil:
 			k.addOrLeaveOut(&k.after, "Index "+k.name+"."+x.Name, k.createIndex(index, from, to))
+			if mayBecomeStricter(index, from) {
+				k.stricter = append(k.stricter, k.createIndex(index, from, to))
+			}
 		case unlessThere("INDEX", other.Create(table)) != k.createIndex(index, from, to):
 			k.note("Index %s.%s is skipped, because an index on %s has the same name. Create it under another name: %s",
 				k.name, x.Name, table.Name, strings.Replace(k.createIndex(index, from, to), " IF NOT EXISTS", "", 1))

@@ -154,3 +154,9 @@ func (c *comparison) lackingConstraints(from, live *schema.Table) (list []string
 	}
 	return list
 }
+
+// mayBecomeStricter reports whether a unique index may tell -0 from 0, or the jsonb 1.0 from 1, which a new one does not.
+func mayBecomeStricter(x *schema.Index, t *schema.Table) bool {
+	hasFloats := func(c *schema.Column) bool { return plan.HasFloats(c.Type) }
+	return x.Unique != nil && !x.IsByValue() && (x.IsComputed() || slices.ContainsFunc(x.Columns(t), hasFloats))
+}

@@ -9,6 +9,7 @@ import (
 	"hash/maphash"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -234,6 +235,9 @@ func (r *restoring) execute(ctx context.Context, statements []string) error {
 		case r.past != nil && isDuplicate(err): // the definition is from after the time, and so may be the index
 			r.violated[cql] = true
 			r.past.note("A unique index is left out, because the rows at that time violate it (%v): %s", err, cql)
+		case isDuplicate(err) && slices.Contains(r.stricter, cql):
+			r.violated[cql] = true
+			r.missing = append(r.missing, fmt.Sprintf("a unique index that the rows violate (%v): correct them, and run %s", err, cql))
 		case err != nil:
 			return fmt.Errorf("%.60q: %w", cql, err)
 		}

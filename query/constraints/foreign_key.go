@@ -61,15 +61,28 @@ func valuesOf(r *plan.Row, columns []*schema.Column) (values [][]byte) {
 	return values
 }
 
+// referenceTo returns the reference that children of a parent have.
+func referenceTo(parent *plan.Row, l *schema.Link) reference {
+	if l.Index != nil && l.Index.IsByValue() { // no other parent has the other zero
+		return reference{l, withOneFloat(parent, l.To)}
+	}
+	return reference{l, valuesOf(parent, l.To)}
+}
+
 // referenceIn returns the reference that a child has. A float -0 refers to 0, which is what SQL writes to a key.
 func referenceIn(child *plan.Row, l *schema.Link) reference {
-	values := valuesOf(child, l.From)
+	return reference{l, withOneFloat(child, l.From)}
+}
+
+// withOneFloat is valuesOf with 0 for -0.
+func withOneFloat(r *plan.Row, columns []*schema.Column) [][]byte {
+	values := valuesOf(r, columns)
 	for i, v := range values {
-		if plan.HasFloats(l.From[i].Type) {
-			values[i] = plan.OneFloat(l.From[i].Type, v)
+		if plan.HasFloats(columns[i].Type) {
+			values[i] = plan.OneFloat(columns[i].Type, v)
 		}
 	}
-	return reference{l, values}
+	return values
 }
 
 // narrow returns a value of a reference as a column stores it, and whether the column can have an equal one.
@@ -234,7 +247,7 @@ func (e *enforcer) writeEntries(entries []entry) (orphans []reference, err error
 // offeredBy returns the value that a parent has at a time. Children may refer to one that it has for ever.
 func offeredBy(l *schema.Link, ref rowRef, v row.View, at int64) (reference, error) {
 	r, err := ref.decode(v, at)
-	return reference{l, valuesOf(r, l.To)}, err
+	return referenceTo(r, l), err
 }
 
 // lostBy returns what a change of a parent owes to the children, or nil if it keeps its value.
@@ -244,7 +257,7 @@ func (e *enforcer) lostBy(l *schema.Link, c *change) (*Obligation, error) {
 		return nil, err
 	}
 	r, err := c.to.decodeAsWritten(c.after, e.now)
-	is := reference{l, valuesOf(r, l.To)}
+	is := referenceTo(r, l)
 	o := owe(was, deleted)
 	switch lasting, _ := offeredBy(l, c.to, c.after, row.Never); {
 	case err != nil, bytes.Equal(lasting.key(), was.key()):

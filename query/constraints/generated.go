@@ -66,7 +66,7 @@ func withoutGenerated(t *schema.Table, w coordinator.Write) coordinator.Write {
 // withGenerated returns the cells of a new row with those of its generated columns.
 func (c Checker) withGenerated(ref rowRef, cells row.View, now int64) (row.View, error) {
 	generated := ref.table.Constraints.Generated
-	r, err := ref.decode(cells, now)
+	r, err := ref.decodeAsWritten(cells, now)
 	if r == nil || generated == nil || err != nil {
 		return cells, err
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -256,11 +257,10 @@ func (k *block) groupBySets(sets []eval.Set) operators.Node {
 }
 
 // primaryKey gives the columns of the table's primary key, or nil if the statement cannot see all of them.
-func (s *Scan) primaryKey() (key []*eval.Expr) {
-	columns := s.Table.Key()
-	if x := s.Table.PrimaryIndex(); x != nil && !x.IsDeferrable() {
-		columns = x.Columns(s.Table)
-	}
+func (s *Scan) primaryKey() []*eval.Expr { return s.selected(s.Table.Key()) }
+
+// selected gives some columns of the table, or nil if the statement cannot see all of them.
+func (s *Scan) selected(columns []*schema.Column) (key []*eval.Expr) {
 	for _, c := range columns {
 		i := slices.IndexFunc(s.Selectors, func(sel Selector) bool { return !sel.Computed && sel.Name == c.Name })
 		if i < 0 {
@@ -280,6 +280,9 @@ func (l lifter) dependent(column *eval.Expr) bool {
 			continue
 		}
 		key := scan.primaryKey()
+		if x := scan.Table.PrimaryIndex(); x != nil && !x.IsDeferrable() {
+			key = scan.selected(x.Columns(scan.Table))
+		}
 		if scan.Selectors[at].Tag != "" && key != nil {
 			key = key[:len(scan.Table.PartitionKey)]
 		}

@@ -234,7 +234,8 @@ func (b *writeBinder) conflict() {
 		return
 	}
 	target := keys
-	if b.w.Unique { // the target is a unique index, and the row that is updated has a key of its own
+	// The row that is updated has a key of its own if the target is a unique index, or if it has 1.0 for the proposed 1.00.
+	if b.w.Unique || dialect.StrictWrites.On(b.t) && b.t.HasSpellings() {
 		keys = slices.Clone(b.w.Current[:len(keys)])
 	}
 	var from []int

@@ -54,7 +54,7 @@ var probes = map[dialect.Rule]probe{
 	dialect.DeclaredOrder:       {plainTable, "INSERT INTO # SELECT 1 AS v, 2 AS k", showRows, "1=2", "2=1"},
 	dialect.SQLColumnTypes:      {"", "CREATE TABLE # (k int PRIMARY KEY, v float)", describe, "v double", "v float"},
 	dialect.EmptyKeys: {"CREATE TABLE # (k text PRIMARY KEY, v int)", "INSERT INTO # (k, v) VALUES ('', 1)",
-		"SELECT count(*), count(v) FROM #", "1=1", "0=0"},
+		showRows, "; =1", "may not be empty"},
 	dialect.EqualZeros: {"CREATE TABLE # (k double precision PRIMARY KEY, v int)", "INSERT INTO # (k, v) SELECT '-0'::float8, 1",
 		showRows, "; 0=1", "; -0=1"},
 	dialect.EqualZerosInCQL: {"CREATE TABLE # (k double precision PRIMARY KEY, v int)",

@@ -24,3 +24,11 @@ func TestKeysInCQL(t *testing.T) {
 	c.cql("CREATE INDEX folded ON ks.t (s) USING 'sai' WITH OPTIONS = {'case_sensitive': 'false'}", "ok")
 	c.cql("CREATE INDEX exact ON ks.t (s) USING 'global'", "ok .* compares its text exactly.*")
 }
+
+func TestUniqueIndexOverAStoredNegativeZero(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE t (k int PRIMARY KEY, f float8); INSERT INTO t VALUES (1, '-0'); ALTER TABLE t ADD UNIQUE (f)")
+	c.cql("UPDATE t SET f = 0 WHERE k = 2", "23505 .*")
+	c.script("CREATE TABLE u (f float8 REFERENCES t (f)); INSERT INTO u VALUES (0)")
+	c.cql("DELETE FROM t WHERE k = 1", "23503 .*")
+}

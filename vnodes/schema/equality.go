@@ -46,7 +46,7 @@ func appendEqualForm(dst []byte, t *types.Type, value []byte) []byte {
 	case t.Kind == types.JSON:
 		return jsontree.Root(string(value)).AppendKey(append(dst, present))
 	case t.Kind == types.Duration:
-		d, _ := types.DecodeDuration(value) // it has been validated
+		d, _ := types.DecodeInterval(value) // it has been validated
 		return appendLength(append(dst, present), d)
 	case t.Kind == types.Float && types.Float32(value) == 0, t.Kind == types.Double && types.Float64(value) == 0:
 		return append(dst, present)

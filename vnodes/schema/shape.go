@@ -25,6 +25,9 @@ func (s *Shape) hasVersion13() bool { return s != nil && (s.Primary || s.Deferra
 // IsDeferrable reports whether a SQL transaction may have duplicates in a unique index for a while.
 func (x *Index) IsDeferrable() bool { return x.Shape != nil && x.Shape.Deferrable }
 
+// IsByValue reports whether the index has Shape.ByValue.
+func (x *Index) IsByValue() bool { return x.Shape != nil && x.Shape.ByValue }
+
 // IsPrimary reports whether the index is its table's PrimaryIndex.
 func (x *Index) IsPrimary() bool { return x.Shape != nil && x.Shape.Primary }
 

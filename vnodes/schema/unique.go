@@ -125,7 +125,7 @@ func (x *Index) ClaimKey(t *Table, values [][]byte) []byte {
 
 // Hash is ClaimKey for values of any types, such as those of a computed index.
 func (x *Index) Hash(values [][]byte, typeOf func(i int) *types.Type) []byte {
-	if x.Shape != nil && x.Shape.ByValue {
+	if x.IsByValue() {
 		return HashByValue(values, typeOf)
 	}
 	return HashValues(values, typeOf)

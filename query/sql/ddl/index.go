@@ -40,6 +40,8 @@ func (n newIndex) create() error {
 		return n.addShaped()
 	case x.Global:
 		return n.addGlobal()
+	case x.Unique && mayHaveTwoZeros(s, t, x.Columns):
+		return n.addShaped()
 	case x.Unique:
 		return n.addUnique()
 	}
@@ -195,7 +197,7 @@ func (n newIndex) addShaped() error {
 		index.Unique.Columns = build.Names(t.ColumnsAt(shape.Columns()))
 		shape.ByValue = s.engine.HasKeys()
 	}
-	index.Shape = shapeByValue(t, index)
+	index.Shape = shapeByValue(s, t, index)
 	if n.constraint {
 		index.Options, suffix = map[string]string{schema.OptionConstraint: "true"}, "key"
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -84,9 +85,18 @@ func (r *rebuild) placeKey() {
 	}
 }
 
+// mayHaveTwoZeros reports whether a new unique index has to allow for a -0 that is stored already. Later writes store 0.
+func mayHaveTwoZeros(s *script, t *schema.Table, names []string) bool {
+	hasFloats := func(c *schema.Column) bool {
+		return c.Kind == schema.Regular && plan.HasFloats(c.Type) && slices.Contains(names, c.Name)
+	}
+	return slices.ContainsFunc(t.Columns, hasFloats) && dialect.EqualZerosInCQL.In(s.keyspaceOf(t)) && s.engine.HasKeys()
+}
+
 // shapeByValue returns the shape of an index, with ByValue if the types of its columns require that.
-func shapeByValue(t *schema.Table, x *schema.Index) *schema.Shape {
-	if x.Unique == nil || x.IsComputed() || !schema.NeedsByValue(x.Columns(t)...) {
+func shapeByValue(s *script, t *schema.Table, x *schema.Index) *schema.Shape {
+	if x.Unique == nil || x.IsComputed() ||
+		!schema.NeedsByValue(x.Columns(t)...) && !mayHaveTwoZeros(s, t, x.Unique.Columns) {
 		return x.Shape
 	}
 	shape := *cmp.Or(x.Shape, &schema.Shape{Terms: x.KeyTerms(t)})

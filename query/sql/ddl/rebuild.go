@@ -171,7 +171,7 @@ func (r *rebuild) swap() error {
 			slices.Equal(build.Names(now.PartitionKey), []string{x.Column}) {
 			moved.Shape = &schema.Shape{Terms: []schema.Term{{Value: schema.ColumnExpression(now.PartitionKey[0])}}}
 		}
-		moved.Shape = shapeByValue(now, &moved)
+		moved.Shape = shapeByValue(s, now, &moved)
 		if err := s.add(indexPlan(now, &moved)); err != nil {
 			return err
 		}
