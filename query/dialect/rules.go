@@ -15,6 +15,7 @@ const (
 	TransactionTime
 	PaddedCharacters
 	PostgresColumnNames
+	PostgresInput
 	PostgresFunctionErrors
 	TruncatedNames
 
@@ -35,6 +36,7 @@ const (
 	DependentViews
 	QuotedNames
 	Microseconds
+	ExactTypes
 	EqualZerosInCQL
 	KeyOrder
 	Collations
@@ -86,6 +88,8 @@ var Table = [...]Row{
 		"it has no trailing spaces"},
 	PostgresColumnNames: {everyone, Database, "computed columns have PostgreSQL's names by default",
 		"they are named by their text"},
+	PostgresInput: {everyone, Database, "SQL reads a text as PostgreSQL does: `'0x41'` is a `bytea` of four bytes",
+		"CQL's forms count too: `'0x41'` is one byte, and `'20240102030405'` counts milliseconds"},
 	PostgresFunctionErrors: {everyone, Database, "an unknown function gets PostgreSQL's error message",
 		"it gets CQL's"},
 	TruncatedNames: {sqlSessions, Database, "a name is truncated to 63 bytes, unless something has the whole name",
@@ -121,6 +125,8 @@ var Table = [...]Row{
 		"only letters, digits and underscores"},
 	Microseconds: {everyone, Database, "new timestamp columns keep microseconds, and are `bigint` to CQL",
 		"they keep milliseconds"},
+	ExactTypes: {everyone, Database, "new `json`, `interval` and `inet` columns keep values as PostgreSQL does",
+		"`json` is `jsonb`, an interval has one sign, and `::ffff:10.0.0.1` is `10.0.0.1`"},
 	EqualZerosInCQL: {everyone, Database, "CQL too writes and finds `-0` as `0` in keys and unique columns",
 		"they differ in CQL"},
 	KeyOrder: {everyone, Database, "the primary key serves ranges and `ORDER BY`",

@@ -127,6 +127,7 @@ var functionDocs = []struct {
 		{"repeat(text, n) → text", "Repeats the text `n` times."},
 		{"reverse(text) → text", "Reverses the characters."},
 		{"split_part(text, delimiter, n) → text", "Field number `n` after splitting at `delimiter`."},
+		{"host(inet) → text", "The address without a netmask."},
 		{"md5(text_or_blob) → text", "MD5 hash in hexadecimal."},
 		{"substr(text, start[, length]) → text", "Like `substring`, but it never takes a pattern."},
 		{"bit_length(text_or_blob) → int", "Number of bits."},

@@ -136,7 +136,11 @@ func (b *binder) jsonOperator(name string, args []*eval.Expr) *eval.Expr {
 	for _, f := range eval.JSONOperators[name] {
 		signatures = append(signatures, f.Args)
 	}
-	return eval.JSONOperators[name][b.overload(name, signatures, args)].Call(args...)
+	x := eval.JSONOperators[name][b.overload(name, signatures, args)].Call(args...)
+	if x.Type.Equal(eval.JSONText) { // a part of an eval.JSONColumn is one too
+		x.Type = args[0].Type
+	}
+	return x
 }
 
 // overNested binds a name that other types use too if its arguments are JSON or arrays, and otherwise returns nil.

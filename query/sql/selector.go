@@ -54,6 +54,9 @@ func (k *block) selector(e *syntax.Expr) *eval.Expr {
 				"the columns of one table", k.title(e))
 	}
 	c := k.column(k.title(e), p.Columns[0].Type)
+	if c.Type.IsJSONText() {
+		c.Type = eval.JSONColumn
+	}
 	scan.Selectors = append(scan.Selectors, Selector{Expr: c, CQL: written, ID: id, Computed: true, Tag: k.tagOf(e, scan)})
 	return c
 }

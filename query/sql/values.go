@@ -17,7 +17,7 @@ func inputOf(b *binder) eval.Input {
 	if b.inSchema {
 		return eval.Input{Zone: b.zone()}
 	}
-	return eval.Input{Zone: b.zone(), Strict: b.has(dialect.TransactionTime), Client: &b.Cautions}
+	return eval.Input{Zone: b.zone(), Strict: b.has(dialect.PostgresInput), Client: &b.Cautions}
 }
 
 // valueCast binds the casts to blob, and those from and to a database's inet. It returns nil for other casts.

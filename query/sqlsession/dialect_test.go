@@ -43,7 +43,10 @@ var probes = map[dialect.Rule]probe{
 	dialect.PostgresColumnNames: {"", "SELECT row_to_json(t)::text FROM (SELECT 1 + 1) t", "", `\?column\?`, `1 \+ 1`},
 	dialect.TruncatedNames:      {"", "SELECT row_to_json(t)::text FROM (SELECT 1 AS " + strings.Repeat("a", 63) + "z) t", "", `a"`, `az"`},
 
-	dialect.QuotedNames:         {"", `CREATE TABLE "#-a" (k int PRIMARY KEY)`, "", "^CREATE", "alphanumeric"},
+	dialect.QuotedNames:   {"", `CREATE TABLE "#-a" (k int PRIMARY KEY)`, "", "^CREATE", "alphanumeric"},
+	dialect.PostgresInput: {"", "SELECT length(coalesce(NULL::bytea, '0x41'))::text", "", "^4$", "^1$"},
+	dialect.ExactTypes:    {"", "CREATE TABLE # (k int PRIMARY KEY, v json)", describe, "v text", "v json"},
+
 	dialect.SQLDefinitionsFirst: {oneRow + "; CREATE VIEW #v AS SELECT * FROM #", "DROP TABLE #", "", "^2BP01", "^DROP"},
 	dialect.Transactional:       {"", plainTable, describe, "mixed_reads", "CREATE TABLE"},
 	dialect.TransactionalDDL:    {"BEGIN; " + plainTable + "; ROLLBACK", "SELECT 'kept' FROM (SELECT count(*) FROM #) t", "", "does not exist", "kept"},

@@ -19,7 +19,8 @@ CREATE SEQUENCE "book.numbers" START 100 INCREMENT 10;
 CREATE TABLE authors (id int PRIMARY KEY, name text DEFAULT 'Zola' COLLATE "fr-x-icu" CHECK (name > 'a'));
 CREATE TABLE books (
   id serial PRIMARY KEY, number bigint DEFAULT nextval('"book.numbers"'), author int REFERENCES authors ON DELETE CASCADE, price int,
-  gross int GENERATED ALWAYS AS (price * 2) STORED, stage stage DEFAULT 'draft', copies int, CHECK (price < author));
+  gross int GENERATED ALWAYS AS (price * 2) STORED, stage stage DEFAULT 'draft', copies int, CHECK (price < author),
+  cover json DEFAULT '{"z":1,"a":2}', loan interval DEFAULT '1 mon -1 day', ratings int[] DEFAULT '{1,NULL}');
 CREATE INDEX "books/in stock" ON books (copies, price DESC) WITH (fillfactor = 90);
 ALTER SEQUENCE "book.numbers" OWNED BY books.number`
 
@@ -39,6 +40,7 @@ var upserts = []string{
 // pressViolations finds the books that break a rule of their table. Its sums keep the planner from relying on those rules.
 const pressViolations = `SELECT * FROM books WHERE author + 0 NOT IN (SELECT id FROM authors) OR price + 0 >= author
 OR gross + 0 IS DISTINCT FROM price * 2 OR stage::text NOT IN ('draft', 'printed') OR id + 0 < 0
+OR concat(cover, loan, ratings) <> '{"z":1,"a":2}1 mon -1 days{1,NULL}'
 OR number + 0 IN (SELECT number FROM books GROUP BY 1 HAVING count(*) > 1)`
 
 // booksInStock reads a sorted index, whose first column is written apart from the second.

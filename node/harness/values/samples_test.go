@@ -61,6 +61,13 @@ var inMicroseconds = map[string][]string{
 	"timestamp":   {"1969-12-31 23:59:59.999999"},
 }
 
+// exactValues are further values of a database's exact types. Only there is json another type than jsonb.
+var exactValues = map[string][]string{
+	"interval": {"-1d +23h +59m|-1 days +23:59:00", "+1mo -2d -3h -4m|1 mon -2 days -03:04:00"},
+	"inet":     {"::ffff:10.0.0.1"},
+	"json":     {`{"z":1e2,"a":"\u0000","z":[]}`, `"it's"`, "1"},
+}
+
 // column is a column of the one wide table.
 type column struct {
 	name, declared string
@@ -123,6 +130,9 @@ func (g *generator) generate(in namespace) {
 			g.scalar(in, s)
 		}
 	}
+	if in == database {
+		g.scalar(in, scalar{cql: "text", sql: "json"})
+	}
 	g.literal("vector<float, 3>", "[0.1, -1e-45, 3.4028235e38]")
 	g.literal("frozen<map<text, frozen<list<blob>>>>", "{'': [], 'a': [0x, 0x01]}")
 	g.literal("frozen<pair>", "{a: 0x01, b: '2024-01-02 03:04:05.123'}")
@@ -136,6 +146,9 @@ func (g *generator) scalar(in namespace, s scalar) {
 	}
 	if in == database && of.Kind == types.Timestamp {
 		of, s.values = types.MicrosType, slices.Concat(s.values, inMicroseconds[s.sql])
+	}
+	if exact := types.ExactType(s.sql); in == database && exact != nil {
+		of, s.values = exact, slices.Concat(s.values, exactValues[s.sql])
 	}
 	g.column(declared, of)
 	var elements, texts, entries []string
@@ -163,11 +176,11 @@ func (g *generator) scalar(in namespace, s scalar) {
 			g.literal("map<"+s.cql+", "+s.cql+">", "{"+strings.Join(entries, ",")+"}")
 		}
 	case s.sql != "":
-		array := types.NewList(of, true)
-		value, err := array.ParseText("[" + all + "]")
+		array := types.NewStoredArray(of)
+		value, err := array.ParseText("[" + all + ",null]")
 		must(g.t, err)
 		g.column(s.sql+"[]", array)
-		g.add("sample", value, new("{"+strings.Join(texts, ",")+"}"))
+		g.add("sample", value, new("{"+strings.Join(texts, ",")+",NULL}"))
 		g.add("empty", types.AppendCount(nil, 0), new("{}"))
 	}
 }

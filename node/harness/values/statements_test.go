@@ -37,7 +37,12 @@ var cqlRoutes = []route{
 		var rows []object
 		must(t.T, json.Unmarshal([]byte(out), &rows))
 		for s, member := range t.members(rows) {
-			if s.of.Kind == types.JSON { // the CQL protocol has it as text
+			if s.of.Kind == types.List && s.of.Elems[0].IsJSONText() { // as below
+				value, err := s.of.WithElement(types.VarcharType).FromJSON(member)
+				t.expect(s, value, err)
+				continue
+			}
+			if s.of.Kind == types.JSON || s.of.IsJSONText() { // the CQL protocol has it as text
 				member, err = types.VarcharType.FromJSON(member)
 				must(t.T, err)
 			}

@@ -95,8 +95,8 @@ func binaryOperator(x *Expr, op byte, a, b *types.Type) operation {
 	case b.Kind == types.Duration && (op == '+' || op == '-'):
 		return shiftOperator(x, op, a)
 	case op == '+' && a.IsText() && b.IsText():
-		if x.Type = a; b.Kind == types.Varchar {
-			x.Type = b
+		if x.Type = types.VarcharType; a.Kind == types.Ascii && b.Kind == types.Ascii {
+			x.Type = a
 		}
 		return func(_ *Env, l, r []byte) ([]byte, error) { return append(append([]byte{}, l...), r...), nil }
 	}

@@ -280,7 +280,7 @@ func (x *Condition) holds(env *Env) (bool, error) {
 			if op == cql.In {
 				op = cql.Eq
 			}
-			ok = holds(op, x.of.Compare(have, want))
+			ok = holds(op, compareValues(x.of, have, want))
 		case x.Op == cql.NotEq:
 			ok = (have == nil) != (want == nil)
 		case x.Op == cql.Eq || x.Op == cql.In:

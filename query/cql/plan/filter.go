@@ -184,7 +184,7 @@ func (r *Relation) typeOf(i int) *types.Type {
 
 func (r *Relation) compare(a, b [][]byte) int {
 	for i := range r.Columns {
-		if c := r.typeOf(i).Compare(a[i], b[i]); c != 0 {
+		if c := compareValues(r.typeOf(i), a[i], b[i]); c != 0 {
 			return c
 		}
 	}
@@ -251,4 +251,16 @@ func (r *Relation) matchToken(env *Env) (bool, error) {
 			r.Operand.Parts[0].Errorf("Invalid null value for the partition key token"))
 	}
 	return holds(r.Op, types.BigintType.Compare(have, want)), nil
+}
+
+// compareValues is Type.Compare for WHERE and IF. JSON compares as documents, also in a column that keeps its text.
+func compareValues(t *types.Type, a, b []byte) int {
+	if t.IsJSONText() {
+		x, badX := types.JSONType.FromDriver(a)
+		y, badY := types.JSONType.FromDriver(b)
+		if badX == nil && badY == nil {
+			return types.JSONType.Compare(x, y)
+		}
+	}
+	return t.Compare(a, b)
 }

@@ -86,7 +86,11 @@ func registerPartial(name string, inner bool) {
 			return [...]*types.Type{nil, types.IntType, types.IntType, types.VarcharType}[i]
 		},
 		make: func(kinds []*types.Type) *Function {
-			return &Function{Result: kinds[0], Nulls: true, Call: func(env *Env, e *Expr, args [][]byte) ([]byte, error) {
+			result := kinds[0]
+			if result.IsJSONText() { // what is left of it is not JSON
+				result = types.VarcharType
+			}
+			return &Function{Result: result, Nulls: true, Call: func(env *Env, e *Expr, args [][]byte) ([]byte, error) {
 				if args[0] == nil {
 					return nil, nil
 				}

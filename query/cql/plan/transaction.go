@@ -425,7 +425,7 @@ func (p *Predicate) compares(left []byte, t *types.Type, right []byte) bool {
 	case left == nil || right == nil:
 		return false
 	case rank(t) == 0 || rank(p.left.Type) == 0 || t.Kind == p.left.Type.Kind:
-		return holds(op, p.left.Type.Compare(left, right))
+		return holds(op, compareValues(p.left.Type, left, right))
 	case len(left) == 0 || len(right) == 0:
 		return holds(op, cmp.Compare(len(left), len(right)))
 	}

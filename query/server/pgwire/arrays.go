@@ -122,7 +122,8 @@ func decodeNested(
 		}
 		value, err = element(b[1:], oid, pgproto3.TextFormat, to)
 		return value, true, err
-	case isSequence && isText && len(b) > 0 && (b[0] == '{' || to.IsArray() && b[0] != '['): // […] is JSON
+	case isSequence && isText && len(b) > 0 && (bytes.HasPrefix(bytes.TrimSpace(b), []byte("{")) ||
+		to.IsArray() && b[0] != '['): // […] is JSON
 		elements, err = eval.ArrayLiteralElements(string(b))
 		format = pgproto3.TextFormat
 	case isSequence && !isText && elementOID != 0:
@@ -179,6 +180,15 @@ func isArrayForJSON(b []byte, oid uint32) bool {
 	return oid == pgtype.JSONOID && len(b) >= 12 && b[0] == 0
 }
 
+func isTextOID(oid uint32) bool {
+	return oid == pgtype.TextOID || oid == pgtype.VarcharOID || oid == pgtype.BPCharOID
+}
+
+// hasOtherLowerBound reports whether b is an array in binary format whose elements don't start at 1.
+func hasOtherLowerBound(b []byte) bool {
+	return len(b) > 20 && types.Int32(b) == 1 && types.Int32(b[16:]) != 1
+}
+
 // splitBinaryArray returns the elements of an array in binary format.
 func splitBinaryArray(b []byte, elementOID uint32) (elements [][]byte, err error) {
 	const emptyBytes, headBytes = 12, 20
@@ -186,7 +196,7 @@ func splitBinaryArray(b []byte, elementOID uint32) (elements [][]byte, err error
 	switch {
 	case len(b) == emptyBytes && word(0) == 0:
 		return nil, nil
-	case len(b) < headBytes || word(0) == 0 || word(2) != elementOID:
+	case len(b) < headBytes || word(0) == 0 || word(2) != elementOID && (!isTextOID(word(2)) || !isTextOID(elementOID)):
 		return nil, sqlstate.Errorf(sqlstate.InvalidBinary,
 			"the parameter is not an array of PostgreSQL type %d in binary format", elementOID)
 	case word(0) > 1:

@@ -124,6 +124,9 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, in eval.Input)
 		return decodeIn(b, oid, format, to, in)
 	}
 	if value, ok, err := decodeNested(b, oid, format, to, element); ok {
+		if err == nil && in.Client != nil && format == pgproto3.BinaryFormat && hasOtherLowerBound(b) {
+			in.Client.Caution("the lower bound of an array was dropped; all arrays start at 1")
+		}
 		return value, err
 	}
 	from := hintOf(oid)
@@ -188,6 +191,9 @@ func fromBinary(b []byte, t *types.Type) ([]byte, error) {
 		scan := pgtype.NumericCodec{}.PlanScan(nil, pgtype.NumericOID, pgproto3.BinaryFormat, &n)
 		if err := scan.Scan(b, &n); err != nil {
 			return nil, err
+		}
+		if n.Int != nil && n.Int.Sign() == 0 { // pgtype drops the scale of zero
+			return eval.ParseValue(t, fmt.Sprint("0e-", uint16(types.Int16(b[6:]))), eval.Input{})
 		}
 		text, err := n.Value()
 		if err != nil {

@@ -62,6 +62,8 @@ type Engine interface {
 	HasPrivileges() bool
 	// HasAutoReplication reports whether all nodes know keyspaces with automatic replication.
 	HasAutoReplication() bool
+	// HasExactTypes reports whether all nodes know types.ExactPrefix.
+	HasExactTypes() bool
 	// Sequences returns the sequences that a script reads and sets.
 	Sequences() *sequence.Sequences
 	// CreateTemporary runs the plan that creates the session's keyspace of temporary tables, outside its transaction.

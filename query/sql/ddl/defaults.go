@@ -75,6 +75,8 @@ func (d columnDefault) term(e *syntax.Expr, id *syntax.Identity) (term string, e
 		if term, err = d.script.literalOf(d.cast(e, castNameOf(d.column)) + "::text"); term != "null" {
 			term = schema.SQLTerm(term + "::" + castNameOf(d.column))
 		}
+	case e.Kind == syntax.String && d.column.Type.IsAddress() && !eval.InputOf(d.script.schema.Settings).Strict:
+		term = types.QuoteString(e.Text) // this session's cast has CQL's meaning
 	case isConstant(e):
 		term, err = d.script.literalOf(d.cast(e, castNameOf(d.column)))
 	case sql.SequenceIn(e) != "":
@@ -114,6 +116,9 @@ func (d columnDefault) text(e *syntax.Expr) string {
 }
 
 func (d columnDefault) cast(e *syntax.Expr, typeName string) string {
+	if typeName == "blob" && eval.InputOf(d.script.schema.Settings).Strict { // a cast to blob reads CQL's 0x
+		typeName = "bytea"
+	}
 	return "CAST((" + d.text(e) + ") AS " + typeName + ")"
 }
 

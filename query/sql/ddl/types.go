@@ -109,11 +109,11 @@ func (cd columnDefiner) typed(column string, t syntax.TypeName) (*schema.Column,
 // isExact reports whether a column gets one of the exact types. CQL's name duration keeps its meaning.
 func (cd columnDefiner) isExact(name, declared string) bool {
 	s, k := cd.script, cd.keyspace
-	if name != declared || types.ExactType(name) == nil || k.Types[name] != nil || !dialect.Microseconds.In(k) ||
+	if name != declared || types.ExactType(name) == nil || k.Types[name] != nil || !dialect.ExactTypes.In(k) ||
 		s.With().Has("series") {
 		return false
 	}
-	if !s.engine.HasAutoReplication() {
+	if !s.engine.HasExactTypes() {
 		s.notice("a new column of type %s normalizes its values, because the cluster's upgrade is not finished", name)
 		return false
 	}

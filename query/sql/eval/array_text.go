@@ -70,7 +70,8 @@ func elementTexts(elements *Vector) *Vector {
 // and is told by its single quotes.
 func IsArrayText(t *types.Type, s string) bool {
 	braces := IsSequence(t) && strings.HasPrefix(strings.TrimLeft(s, arraySpace), "{")
-	return t.IsArray() || braces && (t.Kind != types.Set || len(t.Elems[0].Elems) == 0 && !strings.Contains(s, "'"))
+	bounds := t.IsStoredArray() && strings.HasSuffix(s, "}") // as in [0:1]={1,2}
+	return t.IsArray() || bounds || braces && (t.Kind != types.Set || len(t.Elems[0].Elems) == 0 && !strings.Contains(s, "'"))
 }
 
 // ArrayFrom makes a value of an array, list, set or vector type of elements that are valid CQL values; nil is NULL.

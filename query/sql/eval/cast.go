@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -134,7 +135,7 @@ func (in Input) Parse(t *types.Type, s string) *Vector {
 		return v
 	}
 	if s = strings.TrimSpace(s); s == "" {
-		Failf("an empty string is not a valid %s", t)
+		FailAs(sqlstate.InvalidTextRepresentation, "an empty string is not a valid %s", t)
 	}
 	return ValueOf(t, Must(withUnit(t).ParseText(s)))
 }

@@ -24,7 +24,7 @@ type Input struct {
 
 // InputOf returns the Input of a session, which may be nil.
 func InputOf(s *settings.Session) Input {
-	return Input{Zone: s.Zone(), Strict: dialect.OfSession(s).Has(dialect.TransactionTime)}
+	return Input{Zone: s.Zone(), Strict: dialect.OfSession(s).Has(dialect.PostgresInput)}
 }
 
 // input returns the Input of a kernel that fills v.
@@ -70,5 +70,7 @@ func parseAddress(t *types.Type, s string) string {
 func AddressText(e *Expr) *Expr {
 	return call("text", text, of1(func(a string) string { return hostOf(a) + "/" + strconv.Itoa(8*len(a)) }), e)
 }
+
+func init() { define("host", of1(hostOf), text, types.InetType) }
 
 func hostOf(address string) string { return string(types.InetType.AppendText(nil, []byte(address))) }

@@ -157,7 +157,8 @@ var (
 	nanoClock = regexp.MustCompile(`^\d\d:\d\d:\d\d\.\d{7,9}$`)
 	// shortNumber is more likely a bad date, such as 20240230, than the count of days or milliseconds that CQL reads.
 	shortNumber = regexp.MustCompile(`^[1-9]\d{0,7}$`)
-	wholeNumber = regexp.MustCompile(`^[-+]?\d+$`)
+	// milliseconds are the numbers that can't be a date and time without separators, such as 20240102030405.
+	milliseconds = regexp.MustCompile(`^(0|-\d+|\d{9}|\d{11}|\d{13})$`)
 )
 
 // parseTime reads a value of a type for which IsTime holds, or fails. It accepts PostgreSQL's forms, and then CQL's.
@@ -197,11 +198,26 @@ func (in Input) parseTime(t *types.Type, s string) *Vector {
 	if err == nil {
 		return v
 	}
-	isGuess := shortNumber.MatchString(s) || in.Strict && wholeNumber.MatchString(s)
-	if v = parseAsCQL(t, s); v == nil || isGuess || sqlstate.Of(err) == badOffset {
+	if v = parseAsCQL(t, s); v == nil || sqlstate.Of(err) == badOffset || !in.acceptsAsCQL(t, s) {
 		Fail(err)
 	}
 	return v
+}
+
+// acceptsAsCQL reports whether a text that only CQL can read is accepted.
+func (in Input) acceptsAsCQL(t *types.Type, s string) bool {
+	switch {
+	case !in.Strict:
+		return !shortNumber.MatchString(s)
+	case t.Kind == types.Duration:
+		return !strings.HasSuffix(s, "ns")
+	case t.Kind != types.Timestamp || !milliseconds.MatchString(s):
+		return false
+	}
+	if in.Client != nil {
+		in.Client.Caution("A number was read as milliseconds since 1970, as in CQL. PostgreSQL refuses such a timestamp")
+	}
+	return true
 }
 
 // parseAsCQL returns nil for a text that is not a CQL literal of the stored type.
