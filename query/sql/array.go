@@ -126,6 +126,9 @@ func (b *binder) arrayFunction(name string, args []*eval.Expr) *eval.Expr {
 	if x := b.fromZero(name, args); x != nil {
 		return x
 	}
+	if name == "array_to_string" {
+		args[0] = withNames(b, args[0])
+	}
 	overloads := eval.ArrayFunctions[name]
 	takes(name, len(args), len(overloads[0].Args), len(overloads[len(overloads)-1].Args))
 	f := overloads[len(args)-len(overloads[0].Args)]

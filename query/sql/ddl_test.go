@@ -166,7 +166,6 @@ func TestWhoMayRunDDL(t *testing.T) {
 		"ALTER TABLE s.t ADD PRIMARY KEY (a)":        {alter, read, write, create},
 		"ALTER TABLE s.t RENAME TO n":                {alter, "DROP ON s.t", create},
 		"COMMENT ON COLUMN s.t.a IS 'x'":             {alter},
-		"COMMENT ON SCHEMA s IS 'x'":                 {"ALTER ON KEYSPACE s"},
 		"CREATE INDEX ON s.t USING btree (a)":        {alter},
 		"TRUNCATE s.t, s.u":                          {write, "MODIFY ON s.u"},
 		"DROP TABLE s.t, s.u CASCADE":                {"DROP ON s.t", "DROP ON s.u"},

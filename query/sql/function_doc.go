@@ -337,7 +337,9 @@ var functionDocs = []struct {
 			"Definition of a user-defined function in CQL, or a part of its signature."},
 		{"pg_get_userbyid(oid) → text", "Name of a role."},
 		{eachOf("pg_table_is_visible pg_function_is_visible pg_type_is_visible pg_collation_is_visible pg_operator_is_visible "+
-			"pg_opclass_is_visible pg_conversion_is_visible pg_statistics_obj_is_visible", "(oid) → boolean"),
+			"pg_opfamily_is_visible pg_ts_config_is_visible pg_ts_dict_is_visible pg_ts_parser_is_visible "+
+			"pg_ts_template_is_visible pg_opclass_is_visible pg_conversion_is_visible pg_statistics_obj_is_visible",
+			"(oid) → boolean"),
 			"Whether the object is in the search path."},
 		{eachOf("has_table_privilege has_any_column_privilege has_schema_privilege has_database_privilege has_function_privilege "+
 			"has_sequence_privilege pg_has_role", "([role, ]object, privileges) → boolean") +

@@ -25,6 +25,9 @@ func init() {
 func defineJSONFunctions(prefix string, t *types.Type) {
 	builds := func(name string, least, most int, build func(b *binder, args []*eval.Expr) *eval.Expr) {
 		define(least, most, func(b *binder, _ string, args []*eval.Expr) *eval.Expr {
+			for i := range args {
+				args[i] = withNames(b, args[i])
+			}
 			return b.convert(build(b, args), t)
 		}, name)
 	}
@@ -98,7 +101,7 @@ func defineJSONAggregate(name string, t *types.Type, arguments int, finish func(
 		if collect.Text = "array_agg"; arguments == 2 {
 			collect.Args = []*syntax.Expr{{Kind: syntax.Call, At: e.At, End: e.End, Text: "JSON PAIR", Args: e.Args}}
 		}
-		return k.convert(finish(k.call(&collect)), t)
+		return k.convert(finish(withNames(k.binder, k.call(&collect))), t)
 	}
 }
 
@@ -124,7 +127,7 @@ func (b *binder) nestedToJSON(name string, args []*eval.Expr) *eval.Expr {
 	}
 	args = append(args, constant(boolean, "false"))[:2]
 	b.overload(name, [][]*types.Type{{nil, boolean}}, args)
-	return eval.NestedToJSON(name, args[0], args[1])
+	return eval.NestedToJSON(name, withNames(b, args[0]), args[1])
 }
 
 // jsonOperator applies one of eval.JSONOperators.

@@ -153,6 +153,14 @@ func (b *binder) convertByName(e *eval.Expr, t *types.Type) *eval.Expr {
 	return nil
 }
 
+// withNames has a function that prints its argument print regclass and its like as names.
+func withNames(b *binder, e *eval.Expr) *eval.Expr {
+	if !pgcatalog.HasNames(e.Type) {
+		return e
+	}
+	return b.pgCatalog().ToText(e)
+}
+
 // printed converts the columns of a result that clients expect as names. sent is false for those of a new table.
 func (b *binder) printed(r relation, sent bool) relation {
 	pads := func(f field) bool { return f.Width > 0 && b.has(dialect.PaddedCharacters) }
@@ -191,7 +199,10 @@ func (b *binder) fromZero(name string, args []*eval.Expr) *eval.Expr {
 		}
 		args[0] = eval.Form(eval.OpCast, types.NewArray(t.Elems[0]), args[0])
 		return b.function(name, args...)
-	case "array_lower", "array_upper":
+	case "array_lower", "array_upper", "array_position":
+		if len(args) == 3 { // where the search starts
+			args[2] = b.function("+", args[2], one)
+		}
 		args[0] = eval.Form(eval.OpCast, types.NewArray(t.Elems[0]), args[0])
 		return b.function("-", b.function(name, args...), one)
 	}

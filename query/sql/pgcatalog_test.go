@@ -105,3 +105,23 @@ func TestEveryCatalogCanBeRead(t *testing.T) {
 		c.must("SELECT * FROM %s AS whole", name)
 	}
 }
+
+func TestWhoMaySetCommentsAndExtensions(t *testing.T) {
+	c := start(t, 1, 1, "authenticator=PasswordAuthenticator", "authorizer=CassandraAuthorizer")[0]
+	c.runAll("CREATE SCHEMA s", "CREATE TABLE s.t (k serial PRIMARY KEY)", "CREATE ROLE ann",
+		"CREATE EXTENSION pg_trgm SCHEMA s")
+	ann := *c
+	ann.session = query.Session{Identity: "ann", Language: query.LanguageSQL}
+	statements := []string{
+		"COMMENT ON SCHEMA s IS 'x'", "COMMENT ON INDEX s.t_pkey IS 'x'", "COMMENT ON SEQUENCE s.t_k_seq IS 'x'",
+		"CREATE EXTENSION pgcrypto SCHEMA s",
+	}
+	const kept = "SELECT count(*), (SELECT count(*) FROM pg_extension e) FROM pg_description WHERE description = 'x'"
+	ann.runAll(statements...)
+	ann.refuses("DROP EXTENSION pg_trgm", nil, "User ann")
+	ann.refuses("SELECT pg_sequence_last_value('s.t_k_seq')", nil, "permission denied")
+	c.lists(kept, "0 | 1")
+	c.runAll("GRANT ALTER ON KEYSPACE s TO ann", "GRANT CREATE ON KEYSPACE s TO ann")
+	ann.runAll(statements...)
+	c.lists(kept, "3 | 2")
+}

@@ -2,6 +2,7 @@ package ddl
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/build"
@@ -25,33 +26,39 @@ func hasProperties(e Engine) bool { return e.HasPrivileges() }
 // comments runs COMMENT ON, and keeps comments through ALTER.
 type comments struct{ script *script }
 
+// set fails only for a table or a column. Earlier releases accepted any other COMMENT, so that gets a warning instead.
 func (c comments) set(keyspace, name string) error {
 	s := c.script
-	if database := s.Names[0].Database; s.Object == "database" && !s.schema.Catalog.HasDatabase(database) {
-		s.notice("the comment was not kept: CREATE DATABASE has made no database %s", database)
-		return nil
+	if s.Object == "table" || s.Object == "column" && s.schema.Catalog.SQLView(keyspace, name) == "" {
+		return s.eachTable(c.setInTable)
 	}
+	err := c.setInKeyspace(keyspace, name)
+	if err == nil || s.Object == "column" {
+		return err
+	}
+	s.notice("the comment was not kept: %s", messageOf(err))
+	return context.Cause(s.ctx)
+}
+
+func (c comments) setInKeyspace(keyspace, name string) error {
+	s := c.script
 	k, err := s.existingKeyspace(keyspace)
-	switch {
+	switch database := s.Names[0].Database; {
+	case s.Object == "database" && !s.schema.Catalog.HasDatabase(database):
+		return s.missing(false, unknownDatabase, "database "+database)
 	case err != nil:
 		return err
-	case s.Object == "table", s.Object == "column" && k.SQLViews[name] == "":
-		return s.eachTable(c.setInTable)
 	case s.Object == "view" && k.View(name) != nil:
 		alter := &cql.AlterView{View: cql.Name{Keyspace: keyspace, Name: name}}
 		alter.Options = append(alter.Options, build.Option("comment", s.Comment))
 		return s.addCQL(alter)
-	case s.Object == "type" && k.Types[name] != nil:
-		s.notice("the comment was not kept: of all types, only enums have comments")
-		return nil
 	}
 	key, on := c.subject(k, name)
 	if err := c.checkExists(k, name, key); err != nil {
 		return err
 	}
 	if !hasProperties(s.engine) {
-		s.notice("the comment was not kept: finish the upgrade")
-		return nil
+		return s.errorf(sqlstate.FeatureNotSupported, "it requires all nodes to run this release: finish the upgrade")
 	}
 	p := propertyPlan(keyspace, schema.Property{Key: key, Text: s.Comment})
 	p.Needs = []plan.Need{{May: schema.MayAlter, On: on}}
@@ -106,13 +113,11 @@ func (c comments) checkExists(k *schema.Keyspace, name string, key schema.Proper
 		}
 	case k.HasObject(key):
 	case s.Object == "type":
-		return s.missing(false, sqlstate.UndefinedObject, "type "+name)
-	case !isTaken(k, name):
-		return s.missing(false, sqlstate.UndefinedTable, "relation "+name)
+		return s.missing(false, sqlstate.UndefinedObject, "enum "+name)
 	case s.Object == "constraint":
 		return s.missing(false, sqlstate.UndefinedObject, "constraint "+s.Column+" of table "+name)
 	default:
-		return s.errorf(sqlstate.WrongObjectType, "relation %s is no %s", name, s.Object)
+		return s.missing(false, sqlstate.UndefinedTable, s.Object+" "+name)
 	}
 	return nil
 }

@@ -51,7 +51,7 @@ func (x extensions) create(keyspace, name string) error {
 		return s.errorf(sqlstate.FeatureNotSupported, "extensions are not supported, except for parts of %s",
 			strings.Join(slices.Sorted(maps.Keys(pgcatalog.Extensions)), ", "))
 	case x.home(keyspace, name) != nil:
-		return s.exists(sqlstate.DuplicateObject, "extension", name, "")
+		s.remark("extension %s already exists, skipping", name) // earlier releases accepted that without IF NOT EXISTS
 	case k == nil, !hasProperties(s.engine), s.engine.Allow(extensionPlan(k, name, version)) != nil:
 		s.notice("extension %s is built in, but was not added to pg_extension: that requires CREATE on an existing "+
 			"schema, and a finished upgrade", name)

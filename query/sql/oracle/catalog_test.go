@@ -172,6 +172,12 @@ func TestCatalog(t *testing.T) {
 		}
 	}
 	for _, e := range readEntries(t, statements) {
-		e.judge(t, s.ask(e.statement))
+		if e.has("@nodedb") {
+			s.must(e.statement)
+		} else {
+			e.judge(t, s.ask(e.statement))
+		}
 	}
 }
+
+func init() { excuse("TestCatalog compares it", "pg_sequence_last_value") }

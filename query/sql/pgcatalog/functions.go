@@ -135,7 +135,8 @@ func defineNames() {
 	}, boolean, oid)
 	define("pg_my_temp_schema", 0, func(r *reader, _ arguments) any { return r.namespaceOID(r.Session.Temporary) }, oid)
 	define("pg_collation_is_visible pg_operator_is_visible pg_opclass_is_visible pg_conversion_is_visible "+
-		"pg_statistics_obj_is_visible", 1, always(true), boolean, oid)
+		"pg_opfamily_is_visible pg_ts_config_is_visible pg_ts_dict_is_visible pg_ts_parser_is_visible "+
+		"pg_ts_template_is_visible pg_statistics_obj_is_visible", 1, always(true), boolean, oid)
 }
 
 func defineDefinitions() {
@@ -150,7 +151,7 @@ func defineDefinitions() {
 		case n == 0:
 			return r.indexDefinition(x, a.number(2) != 0)
 		case n > 0 && n <= int64(len(x.indexed())):
-			return x.term(int(n - 1))
+			return x.element(int(n-1), a.number(2) != 0)
 		}
 		return ""
 	}), text, oid, bigint, boolean)

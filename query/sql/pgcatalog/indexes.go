@@ -61,6 +61,12 @@ func (rel *relation) term(i int) string {
 	return choose(calledFunction(text) != "", text, "("+text+")")
 }
 
+// element is term as pg_get_indexdef prints it.
+func (rel *relation) element(i int, pretty bool) string {
+	term := rel.term(i)
+	return choose(pretty || term[0] != '(', term, "("+term+")")
+}
+
 func (rel *relation) expression(i int) string {
 	return syntax.WithoutComments(rel.shape.Terms[i].Value.SQL(rel.on.table))
 }
@@ -70,8 +76,7 @@ func (rel *relation) shapeText(pretty bool) string {
 	done, rest := "(", syntax.WithoutComments(rel.shape.SQL(rel.on.table))[1:]
 	for i, c := range rel.key {
 		if before, after, found := strings.Cut(rest, "("+rel.expression(i)+")"); found && c == nil {
-			term := rel.term(i)
-			done, rest = done+before+choose(pretty || term[0] != '(', term, "("+term+")"), after
+			done, rest = done+before+rel.element(i, pretty), after
 		}
 	}
 	return done + rest
@@ -98,7 +103,8 @@ func (r *reader) indexRows(emit emit) {
 		var expressions []string
 		for i, term := range x.shape.Terms {
 			of := r.attributes(x)[i].of
-			class, collations = append(class, classOf(x.method(), term.Class, of)), append(collations, int64(attribute{of: of, column: x.key[i]}.collation()))
+			class = append(class, classOf(x.method(), term.Class, of))
+			collations = append(collations, int64(attribute{of: of, column: x.key[i]}.collation()))
 			if options = append(options, choose[int64](term.Desc, 1, 0)|choose[int64](term.NullsFirst, 2, 0)); x.key[i] == nil {
 				expressions = append(expressions, x.term(i))
 			}

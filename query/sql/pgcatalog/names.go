@@ -219,29 +219,61 @@ func (c *Catalog) FromName(e *eval.Expr, t *types.Type) *eval.Expr {
 }
 
 // PrintsOtherwise reports whether a type's text differs from that of its stored type, so that it needs ToText.
-func PrintsOtherwise(t *types.Type) bool { return eval.IsReg(scalarOf(t)) || eval.IsOIDVector(t) }
+func PrintsOtherwise(t *types.Type) bool { return HasNames(t) || eval.IsOIDVector(t) }
 
-// ToText is the cast to text from a type that PrintsOtherwise. An array of names becomes text[].
+// HasNames reports whether a type is regclass or one of its like, or an array or a record that contains one.
+func HasNames(t *types.Type) bool { return eval.IsReg(t) || slices.ContainsFunc(t.Elems, HasNames) }
+
+// ToText is the cast to text from a type that PrintsOtherwise. Of an array or a record, it casts only the names.
 func (c *Catalog) ToText(e *eval.Expr) *eval.Expr {
 	from := e.Type
-	if eval.IsOIDVector(from) {
-		return c.elementwise("name_of", e, text, func(r *reader, v *eval.Vector, i int) any {
-			r.x.Charge(16 * len(v.S[i]))
-			var numbers []string
-			for _, n := range v.ElementsAt(i).I {
-				numbers = append(numbers, digits(n))
-			}
-			return strings.Join(numbers, " ")
-		})
+	to := choose(eval.IsOIDVector(from), text, withTexts(from))
+	return eval.RowFunction("name_of", to, 1, func(x *eval.Run, args []*eval.Vector, i int) any {
+		value := args[0].Value(i)
+		if x.Charge(8 * len(value)); !eval.IsOIDVector(from) {
+			return string(c.reader(x).named(from, value))
+		}
+		var numbers []string
+		for _, n := range args[0].ElementsAt(i).I {
+			numbers = append(numbers, digits(n))
+		}
+		return strings.Join(numbers, " ")
+	}, e)
+}
+
+// withTexts returns a type with text in the place of regclass and its like.
+func withTexts(t *types.Type) *types.Type {
+	if eval.IsReg(t) || !HasNames(t) {
+		return choose(eval.IsReg(t), text, t)
 	}
-	return c.elementwise("name_of", e, choose(from.IsArray(), textArray, text),
-		func(r *reader, v *eval.Vector, i int) any { return r.nameOf(scalarOf(from), v.I[i]) })
+	mapped := *t
+	mapped.Elems = nil
+	for _, element := range t.Elems {
+		mapped.Elems = append(mapped.Elems, withTexts(element))
+	}
+	return &mapped
+}
+
+// named converts a value to withTexts(t).
+func (r *reader) named(t *types.Type, value []byte) (out []byte) {
+	switch {
+	case len(value) == 0 || !HasNames(t):
+		return value
+	case eval.IsReg(t):
+		return []byte(r.nameOf(t, eval.ValueOf(t, value).I[0]))
+	case t.IsCollection():
+		out = append(out, value[:4]...) // the count
+	}
+	for it := t.Elements(value); it.Next(); {
+		out = types.AppendElement(out, r.named(it.Type(), it.Value()))
+	}
+	return out
 }
 
 // ResultType returns the type in which the PostgreSQL port gets values: see eval.Labelled.
 func ResultType(t *types.Type) *types.Type {
 	if !eval.IsReg(scalarOf(t)) {
-		return t
+		return withTexts(t)
 	}
 	labelled := eval.Labelled[scalarOf(t).Name]
 	return choose(t.IsArray(), types.NewArray(labelled), labelled)
@@ -251,7 +283,7 @@ func ResultType(t *types.Type) *types.Type {
 func (c *Catalog) ToResult(e *eval.Expr) *eval.Expr {
 	from := scalarOf(e.Type)
 	if !eval.IsReg(from) {
-		return e
+		return choose(HasNames(from), c.ToText(e), e)
 	}
 	return c.elementwise("labelled", e, ResultType(e.Type), func(r *reader, v *eval.Vector, i int) any {
 		return eval.JoinLabelled(v.I[i], r.nameOf(from, v.I[i]))
