@@ -105,7 +105,8 @@ func (r *reader) constraintDefinition(c *constraint, pretty bool) string {
 		return c.kind() + choose(c.index.shape.NullsEqual, " NULLS NOT DISTINCT", "") + " (" + columnList(c.columns) + ")" +
 			c.index.shape.Timing()
 	}
-	return choose(pretty, "CHECK ("+c.check+")", "CHECK (("+c.check+"))") + choose(c.notValid, " NOT VALID", "")
+	check := r.checkCondition(c, pretty)
+	return choose(pretty, "CHECK ("+check+")", "CHECK (("+check+"))") + choose(c.notValid, " NOT VALID", "")
 }
 
 // referenced returns the index by which a foreign key finds its parents, or nil if that is in another database.
@@ -135,8 +136,8 @@ func (r *reader) constraintRows(emit emit) {
 			}
 		}
 		emit(c.oid, c.name, c.on.in.oid, c.on.oid, c.on.numbers(c.columns), strings.ToLower(c.kind()[:1]), index,
-			choose[any](c.check != "", "("+c.check+")", nil), c.check == "", update, del, match, !c.notValid, c.deferrable(),
-			c.deferred(), parent, parentColumns)
+			choose[any](c.check != "", "("+r.checkCondition(c, false)+")", nil), c.check == "", update, del, match,
+			!c.notValid, c.deferrable(), c.deferred(), parent, parentColumns)
 	}
 }
 
