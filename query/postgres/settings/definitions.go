@@ -109,6 +109,7 @@ var All = []Definition{
 	setting("server_version", ServerVersion, "string", nil, "The version of PostgreSQL that clients are told.").reported(),
 	setting("server_version_num", versionNumber(ServerVersion), "integer", nil, "The same version as a number."),
 	setting(SessionAuthorization, "", "string", ownRole(""), "The session's role.").reported(),
+	setting("session_replication_role", "origin", "enum", replicationRole, "Foreign keys are always checked."),
 	setting("standard_conforming_strings", "on", "bool", alwaysOn, "A backslash in '…' is no escape.").reported(),
 	timeout(StatementTimeout, "Cancels a statement that takes longer."),
 	setting("synchronize_seqscans", "on", "bool", boolean, noEffect),

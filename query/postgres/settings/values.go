@@ -74,6 +74,13 @@ func alwaysOn(s *Session, value string) (string, error) {
 	return value, err
 }
 
+func replicationRole(s *Session, value string) (string, error) {
+	if strings.EqualFold(value, "replica") {
+		return "", unsupported("foreign keys cannot be switched off; defer them, or use TRUNCATE … CASCADE")
+	}
+	return oneOf("origin", "local")(s, value)
+}
+
 func count(_ *Session, value string) (string, error) {
 	n, err := strconv.ParseUint(value, 10, 31)
 	if err != nil {

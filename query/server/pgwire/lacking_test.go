@@ -46,6 +46,8 @@ func TestLackingFeaturesAreNamed(t *testing.T) {
 		"materialized views": {"CREATE MATERIALIZED VIEW v AS SELECT k FROM t", "REFRESH MATERIALIZED VIEW v"},
 		"views":              {"CREATE VIEW v WITH (security_barrier) AS TABLE t", "CREATE VIEW v AS TABLE t WITH CHECK OPTION"},
 		"SET SCHEMA":         {"ALTER SEQUENCE q SET SCHEMA s", "ALTER TYPE e SET SCHEMA s"},
+		"MERGE":              {"MERGE INTO t USING t s ON t.k = s.k WHEN MATCHED THEN DELETE"},
+		"foreign keys":       {"SET session_replication_role = origin; SET session_replication_role = replica"},
 		"INCLUDE":            {"ALTER TABLE t ADD UNIQUE (s) INCLUDE (k)"},
 		"replication":        {"CREATE PUBLICATION p FOR ALL TABLES"},
 	} {

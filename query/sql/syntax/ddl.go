@@ -48,7 +48,7 @@ type DDL struct {
 
 // ddlVerbs are the first words of the statements that ParseDDL reads.
 var ddlVerbs = strings.Fields("create alter drop truncate comment analyze analyse vacuum grant revoke do call " +
-	"reindex cluster listen notify refresh reassign")
+	"reindex cluster listen notify refresh reassign merge")
 
 // IsDDL reports whether a text begins like a statement that ParseDDL reads. It is cheap.
 func IsDDL(source string) bool {

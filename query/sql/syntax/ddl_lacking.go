@@ -56,6 +56,7 @@ var (
 	lackingStatements = []lacking{
 		{"call", noProcedures}, {"listen", NoNotifications}, {"notify", NoNotifications}, {"refresh", noRefreshedViews},
 		{"alter function", noProcedures}, {"alter system", "ALTER SYSTEM is not supported: use nodedb settings"},
+		{"merge", "MERGE is not supported: use INSERT … ON CONFLICT, UPDATE … FROM or DELETE … USING"},
 		{"reassign", "REASSIGN OWNED is not supported: use ALTER … OWNER TO"},
 		{"drop owned", "DROP OWNED is not supported: drop the objects, or their schema"},
 		{"alter extension", "ALTER EXTENSION is not supported: extensions are built in"},
