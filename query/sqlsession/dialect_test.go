@@ -31,7 +31,8 @@ var probes = map[dialect.Rule]probe{
 	dialect.PostgresTypes:  {"", "SELECT 2147483647 + 1", "", "^22003", "^SELECT"},
 	dialect.NoUpserts: {oneRow, "INSERT INTO # (k, v) VALUES (1, 2) USING TTL 900; UPDATE # USING TTL 900 SET v = 3 WHERE k = 2",
 		showRows, "^23505.*; 1=1$", "; 1=2 2=3$"},
-	dialect.PostgresFunctionErrors: {"", "SELECT nosuch(1 / 'x')", "", "^22P02", "^42883"}, // only its message needs their types
+	dialect.PostgresFunctionErrors: {"", "SELECT nosuch(1 / 'x') FROM (SELECT 1) t", "",
+		"^22P02", "^42883"}, // only PostgreSQL's message needs the types of the arguments
 	dialect.Collations: {"", `CREATE TABLE # (k int PRIMARY KEY, a text COLLATE "sv-x-icu")`, "",
 		"^CREATE", "^(0A000|error)"},
 	dialect.SQLComments: {"", "SELECT 4 // 2", "", "^error.*neither an operator", "^SELECT"},

@@ -19,7 +19,7 @@ func (cd columnDefiner) collate(c *schema.Column, name string) error {
 		requires = "a column of type text, varchar or char"
 	case !dialect.Collations.In(cd.keyspace) || cd.script.With().Has("series"):
 		requires = "an ordinary table of a database; elsewhere, put COLLATE into the query"
-	case !cd.script.engine.HasKeys():
+	case !cd.script.engine.HasExactTypes():
 		requires = "that the cluster's upgrade is finished"
 	default:
 		c.SQLType = schema.WithCollation(cmp.Or(c.Uncollated(), "text"), name)
