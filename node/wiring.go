@@ -227,6 +227,7 @@ func (n *Node) openCluster() (err error) {
 func (n *Node) extendCoordinator() {
 	core := n.coordinator
 	n.index, n.hot = index.New(core), hot.New(core)
+	n.skew.CopiedReads = &n.hot.Stats().CopiedReads
 	n.txn = txn.New(core, n.replica.Acceptor, n.index)
 	n.txn.DiskStalled = func() bool { return n.cluster.health.Stalled(n.cluster.self) }
 	core.Serial, core.Indexes, core.Relief = n.txn, n.index, n.hot
@@ -284,7 +285,6 @@ func (n *Node) tune(c *config.Config) {
 	})
 	n.coordinator.SetHotThreshold(c.HotPartitionThreshold)
 	n.hot.SetCopyRate(c.HotPartitionCopyRate)
-	n.skew.CopiedReads = &n.hot.Stats().CopiedReads
 	n.hints.SetLimits(hints.Limits{MaxBytes: c.MaxHintsSizePerHost, MaxAge: time.Duration(c.MaxHintWindow)})
 	setThrottles(n.jobs.Pacer, c)
 	n.activity.SetSlow(time.Duration(c.SlowQueryTimeout))
