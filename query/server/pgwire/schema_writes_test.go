@@ -112,10 +112,10 @@ func TestCatalogPrintsDefaultsInSQL(t *testing.T) {
 	play(t, c, "CREATE SCHEMA s", "")
 	for declared, want := range map[string]string{
 		`text[] DEFAULT '{}'`:                                 `'{}'::text[]`,
-		`text[] DEFAULT ARRAY['a, b', 'it''s ()']`:            `ARRAY['a, b', 'it''s ()']::text[]`,
-		`int[] DEFAULT '{1,2}'`:                               `ARRAY[1, 2]::integer[]`,
-		`bytea[] DEFAULT ARRAY['\x00'::bytea]`:                `ARRAY['\x00']::bytea[]`,
-		`interval DEFAULT '-1 month -90 minutes'`:             `'-1 mons 0 days -5400.000000 secs'::interval`,
+		`text[] DEFAULT ARRAY['a, b', 'it''s ()']`:            `'{"a, b","it''s ()"}'::text[]`,
+		`int[] DEFAULT '{1,2}'`:                               `'{1,2}'::integer[]`,
+		`bytea[] DEFAULT ARRAY['\x00'::bytea]`:                `'{"\\x00"}'::bytea[]`,
+		`interval DEFAULT '-1 month -90 minutes'`:             `'-1 mons -01:30:00'::interval`,
 		`timestamptz DEFAULT now() + interval '1 day'`:        `now() + '0 mons 1 days 0.000000 secs'::interval`,
 		`timestamptz DEFAULT CURRENT_DATE`:                    `CURRENT_DATE`,
 		`text DEFAULT gen_random_uuid()`:                      `gen_random_uuid()`,
