@@ -21,3 +21,21 @@ func TestRestoreKeepsTheKeysOfADatabase(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestRestoreKeepsOldIndexesWithEqualValues(t *testing.T) {
+	t.Parallel()
+	c, place := startPostgres(t), t.TempDir()
+	c.connect("system").do("CREATE DATABASE app")
+	s := c.connect("app")
+	s.do("CREATE TABLE t (k int PRIMARY KEY, j jsonb, f float8, g float8)",
+		"INSERT INTO t VALUES (1, '[1]', 0, 0), (2, '[1.0]', '-0', '-0')",
+		"CREATE UNIQUE INDEX ON t ((j -> 0)) WITH (by_value = false) WHERE k > 0",
+		"CREATE UNIQUE INDEX ON t (f) WITH (by_value = false)",
+		"ALTER TABLE t ADD UNIQUE NULLS NOT DISTINCT (g) WITH (by_value = false)")
+	c.mustCommand("backup", place)
+	c.mustCommand("restore", "--as", "twin", place)
+	const query = "SELECT indexdef FROM pg_indexes WHERE tablename = 't' ORDER BY 1"
+	if got, want := c.connect("twin").do(query), s.do(query); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

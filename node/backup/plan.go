@@ -115,7 +115,7 @@ type restorePlan struct {
 	before, after []string          // the statements to run before and after the rows are written
 	outcome       *schema.Catalog   // the cluster's, after the statements
 	violated      map[string]bool   // those that have not created their unique index, because of the rows
-	stricter      []string          // those that create a unique index which may call more values equal than the backup's
+	byForm        map[string]string // by the statement that creates a unique index, the one with the equality of old releases
 	unchecked     map[string]string // by the statement that adds a constraint, the one that adds it as NOT VALID
 	targets       map[*schema.Table]*target
 	notes         []string
@@ -131,7 +131,7 @@ type planner struct {
 func planRestore(r request) (*restorePlan, error) {
 	p := &planner{catalog: r.live}
 	p.asked, p.targets, p.violated = r, map[*schema.Table]*target{}, map[string]bool{}
-	p.request, p.unchecked = &p.asked, map[string]string{}
+	p.request, p.unchecked, p.byForm = &p.asked, map[string]string{}, map[string]string{}
 	if err := p.checkNewName(); err != nil {
 		return nil, err
 	}
@@ -531,7 +531,7 @@ func (k *keyspacePlanner) createIndexes(from, to *schema.Table) {
 		case other == nil:
 			k.addOrLeaveOut(&k.after, "Index "+k.name+"."+x.Name, k.createIndex(index, from, to))
 			if mayBecomeStricter(index, from) {
-				k.stricter = append(k.stricter, k.createIndex(index, from, to))
+				k.byForm[k.createIndex(index, from, to)] = k.createByForm(index, from, to)
 			}
 		case unlessThere("INDEX", other.Create(table)) != k.createIndex(index, from, to):
 			k.note("Index %s.%s is skipped, because an index on %s has the same name. Create it under another name: %s",

@@ -158,5 +158,15 @@ func (c *comparison) lackingConstraints(from, live *schema.Table) (list []string
 // mayBecomeStricter reports whether a unique index may tell -0 from 0, or the jsonb 1.0 from 1, which a new one does not.
 func mayBecomeStricter(x *schema.Index, t *schema.Table) bool {
 	hasFloats := func(c *schema.Column) bool { return plan.HasFloats(c.Type) }
-	return x.Unique != nil && !x.IsByValue() && (x.IsComputed() || slices.ContainsFunc(x.Columns(t), hasFloats))
+	isSQL := x.Shape != nil || t.SQL && len(x.Options) == 0 // CQL's statement makes the same index as before
+	return isSQL && x.Unique != nil && !x.IsByValue() && (x.IsComputed() || slices.ContainsFunc(x.Columns(t), hasFloats))
+}
+
+// createByForm is createIndex for an index that goes on telling those values apart.
+func (r *request) createByForm(x *schema.Index, from, to *schema.Table) string {
+	end := ";"
+	if x.Shape != nil && x.Shape.Where != nil {
+		end = " WHERE (" + r.inCopy(from, x.Shape.Where.SQL(from)) + ");"
+	}
+	return strings.TrimSuffix(r.createIndex(x, from, to), end) + " WITH (by_value = false)" + end
 }

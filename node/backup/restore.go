@@ -9,7 +9,6 @@ import (
 	"hash/maphash"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -232,12 +231,14 @@ func (r *restoring) execute(ctx context.Context, statements []string) error {
 			if err := r.execute(ctx, []string{r.unchecked[cql]}); err != nil {
 				return err
 			}
+		case r.byForm[cql] != "" && isDuplicate(err):
+			if err := r.execute(ctx, []string{r.byForm[cql]}); err != nil {
+				return err
+			}
+			r.violated[cql] = r.violated[r.byForm[cql]]
 		case r.past != nil && isDuplicate(err): // the definition is from after the time, and so may be the index
 			r.violated[cql] = true
 			r.past.note("A unique index is left out, because the rows at that time violate it (%v): %s", err, cql)
-		case isDuplicate(err) && slices.Contains(r.stricter, cql):
-			r.violated[cql] = true
-			r.missing = append(r.missing, fmt.Sprintf("a unique index that the rows violate (%v): correct them, and run %s", err, cql))
 		case err != nil:
 			return fmt.Errorf("%.60q: %w", cql, err)
 		}

@@ -17,3 +17,19 @@ func TestRestoreKeepsTheValuesThatOnlySQLHas(t *testing.T) {
 		t.Errorf("got %s, want twice %s", got, row)
 	}
 }
+
+// Before 0.7.0 a json column was jsonb, and programs may rely on that.
+func TestJSONColumnsServeAsJSONB(t *testing.T) {
+	t.Parallel()
+	c := startPostgres(t)
+	c.connect("system").do("CREATE DATABASE app")
+	s := c.connect("app")
+	answers := func(kind string) string {
+		s.do("DROP TABLE IF EXISTS t", "CREATE TABLE t (k int, j "+kind+")", "CREATE UNIQUE INDEX ON t (k, (j -> 0))",
+			"INSERT INTO t VALUES (1, '[10]'), (2, '[9]'), (3, '[ 9.0]'), (3, '[9]') ON CONFLICT DO NOTHING")
+		return s.do("SELECT (j -> 0)::int, count(*) FROM t GROUP BY j ORDER BY j")
+	}
+	if got, want := answers("json"), answers("jsonb"); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -37,6 +37,7 @@ type enforcer struct {
 type Move struct {
 	from, to rowRef
 	spelling []byte // of the new key: see schema.Table.Spelling
+	respells bool   // the new key is an equal one in another form, such as 1.00 for 1.0
 }
 
 // NewMove returns the move of a row to the primary key that has the values newKey.
@@ -116,9 +117,21 @@ func (e *enforcer) begin(writes []coordinator.Write) error {
 	case work.settles != nil:
 		return e.discharge(work.settles)
 	case e.Move() != nil:
-		return e.apply(writes, []Move{*e.Move()}, false)
+		return e.applyMove(writes, *e.Move())
 	}
 	return e.apply(writes, nil, false)
+}
+
+// applyMove runs the wave of a statement that sets a row's key.
+func (e *enforcer) applyMove(writes []coordinator.Write, m Move) error {
+	if m.respells = m.from.is(m.to); m.respells {
+		isSpelling := func(cell row.Cell) bool { return cell.Column == row.Marker && len(cell.Path) > 0 }
+		writes = slices.Clone(writes)
+		for i, w := range writes {
+			writes[i] = withoutCells(w, isSpelling)
+		}
+	}
+	return e.apply(writes, []Move{m}, false)
 }
 
 // finish runs the further waves inside the same round.
@@ -256,7 +269,7 @@ func (e *enforcer) deletedBy(t *schema.Table, m *row.Mutation) (keys [][]byte, e
 
 // move returns the writes that bring a row to its new key.
 func (e *enforcer) move(c *change) ([]coordinator.Write, error) {
-	if c.from.is(c.to) {
+	if c.from.is(c.to) && !c.respells {
 		return nil, nil
 	}
 	if err := c.to.table.CheckWrittenKey(c.to.partition.Key, e.Cluster.ProtocolVersion); err != nil {
@@ -266,12 +279,16 @@ func (e *enforcer) move(c *change) ([]coordinator.Write, error) {
 	if err != nil {
 		return nil, err
 	}
-	if there, err := e.rowAfter(c.to); there != nil || err != nil {
+	if there, err := e.rowAfter(c.to); there != nil && !c.respells || err != nil {
 		return nil, cmp.Or(err, DuplicateKey(c.to.table))
 	}
 	var gone, copied row.Builder
-	gone.Delete(e.stamp())
-	if e.Cluster.ProtocolVersion() >= movedSince {
+	if c.respells { // a row has its oldest spelling, so it is deleted and written again
+		gone.Delete(e.stamp() - 1)
+	} else {
+		gone.Delete(e.stamp())
+	}
+	if !c.respells && e.Cluster.ProtocolVersion() >= movedSince {
 		gone.Add(row.Cell{Column: schema.MovedColumn, Kind: row.Tombstone, Timestamp: e.stamp() + 1})
 	}
 	cells := moved.Index()

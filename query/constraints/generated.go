@@ -44,6 +44,13 @@ func withoutGenerated(t *schema.Table, w coordinator.Write) coordinator.Write {
 	if len(t.Constraints.Generated) == 0 {
 		return w
 	}
+	return withoutCells(w, func(cell row.Cell) bool {
+		c, ok := t.ColumnByID(cell.Column)
+		return ok && t.Constraints.GenerationOf(c) != nil
+	})
+}
+
+func withoutCells(w coordinator.Write, unwanted func(row.Cell) bool) coordinator.Write {
 	rows := w.Mutation.Rows
 	w.Mutation.Rows = nil
 	for _, entry := range rows {
@@ -51,8 +58,7 @@ func withoutGenerated(t *schema.Table, w coordinator.Write) coordinator.Write {
 		cells := row.View(entry.Fragment).Index()
 		b.Delete(cells.Deletion())
 		for i := range cells.Len() {
-			cell := cells.At(i)
-			if c, ok := t.ColumnByID(cell.Column); !ok || t.Constraints.GenerationOf(c) == nil {
+			if cell := cells.At(i); !unwanted(cell) {
 				b.Add(cell)
 			}
 		}

@@ -35,13 +35,13 @@ type Formula struct {
 	Immutable bool          // its value depends on nothing but its row
 	Needs     []plan.Need   // of whoever declares it
 	Objects   []plan.Object // that it names
-	Times     []Literal     // whose values depend on the session that declares it, in their order
+	Literals  []Literal     // whose values depend on the session that declares it, in their order
 
 	value   *eval.Expr
 	columns []*schema.Column // by their numbers in value
 }
 
-// Literal is a string in an expression that stands for a time.
+// Literal is a string in an expression that stands for a time, or for bytes and has 0x.
 type Literal struct {
 	At, End  int
 	Type     *types.Type
@@ -87,12 +87,13 @@ func bindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column
 	f.Immutable, f.Needs = f.Immutable && !b.timed && !b.Personal && !dependsOnZone(f.value), b.plan.Needs
 	f.Objects = b.plan.Objects
 	for _, l := range b.literals {
-		if l.Relative || l.Type != nil && isInstant(l.Type) && s.Settings.Zone() != time.UTC {
-			f.Times = append(f.Times, *l)
+		if l.Relative || l.Type != nil && isInstant(l.Type) && s.Settings.Zone() != time.UTC ||
+			l.Type != nil && holdsBytes(l.Type) && eval.InputOf(s.Settings).Strict {
+			f.Literals = append(f.Literals, *l)
 		}
 	}
-	slices.SortFunc(f.Times, func(a, b Literal) int { return a.At - b.At })
-	f.Times = slices.CompactFunc(f.Times, func(a, b Literal) bool { return a.At == b.At })
+	slices.SortFunc(f.Literals, func(a, b Literal) int { return a.At - b.At })
+	f.Literals = slices.CompactFunc(f.Literals, func(a, b Literal) bool { return a.At == b.At })
 	return f, nil
 }
 

@@ -71,6 +71,9 @@ func documentType(t *types.Type, document *eval.Expr) *types.Type {
 	if document.Type.Kind == types.JSON {
 		return eval.JSONB
 	}
+	if t.Equal(document.Type) { // it may be eval.JSONColumn
+		return document.Type
+	}
 	return t
 }
 
@@ -153,6 +156,8 @@ func (b *binder) overNested(name string, args []*eval.Expr) *eval.Expr {
 	switch rest, isText := strings.CutPrefix(name, "json_"); {
 	case len(args) == 1 && isText && isTree(args[0]) && eval.Overloads(name) != nil:
 		return b.function("jsonb_"+rest, args...)
+	case len(args) == 1 && name == "json_strip_nulls" && args[0].Type.IsJSONText():
+		return eval.Cast(b.function(name, eval.Cast(eval.Cast(args[0], text), eval.JSONText)), eval.JSONColumn)
 	case len(args) != 2:
 	case name == "-" && isStored(args[0]), (name == "@>" || name == "<@") && slices.ContainsFunc(args, isStored):
 		return b.jsonOperator(name, args)

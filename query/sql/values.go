@@ -2,6 +2,7 @@ package sql
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/dialect"
@@ -18,6 +19,23 @@ func inputOf(b *binder) eval.Input {
 		return eval.Input{Zone: b.zone()}
 	}
 	return eval.Input{Zone: b.zone(), Strict: b.has(dialect.PostgresInput), Client: &b.Cautions}
+}
+
+// parseLiteral reads a string as a value. In stored texts 0x is hexadecimal, as it was when the oldest were written. A
+// table's new expression avoids that form: see Formula.Literals.
+func parseLiteral(b *binder, e *eval.Expr, t *types.Type) *eval.Vector {
+	in, s := inputOf(b), e.Value.S[0]
+	if holdsBytes(t) && (strings.Contains(s, "0x") || strings.Contains(s, "0X")) {
+		in.Strict = in.Strict && len(b.within) == 0
+		if l := b.literals[e]; l != nil {
+			l.Type = t
+		}
+	}
+	return in.Parse(t, s)
+}
+
+func holdsBytes(t *types.Type) bool {
+	return t.Kind == types.Blob || t.IsArray() && t.Elems[0].Kind == types.Blob
 }
 
 // valueCast binds the casts to blob, and those from and to a database's inet. It returns nil for other casts.

@@ -33,6 +33,7 @@ func HashByValue(values [][]byte, typeOf func(i int) *types.Type) []byte {
 //
 //	null       | 01 |
 //	jsonb      | 02 | jsontree.Node.AppendKey |
+//	json       | 02 | jsontree.AppendTextKey |
 //	interval   | 02 | days, with 30 for a month, varint | the remaining nanoseconds, varint |
 //	float 0    | 02 |
 //	nested     | 02 | elements | 00 |                 a tuple or user type without its trailing nulls
@@ -45,6 +46,8 @@ func appendEqualForm(dst []byte, t *types.Type, value []byte) []byte {
 	case len(value) == 0:
 	case t.Kind == types.JSON:
 		return jsontree.Root(string(value)).AppendKey(append(dst, present))
+	case t.IsJSONText():
+		return jsontree.AppendTextKey(append(dst, present), string(value))
 	case t.Kind == types.Duration:
 		d, _ := types.DecodeInterval(value) // it has been validated
 		return appendLength(append(dst, present), d)

@@ -23,6 +23,9 @@ func (t *Type) appendJavaJSON(dst, value []byte) (out []byte, ok bool) {
 		return AppendJavaFloat(dst, f, bits), true
 	case Inet:
 		if a, valid := netip.AddrFromSlice(value); valid {
+			if !t.IsAddress() {
+				a = a.Unmap()
+			}
 			return append(appendJavaInet(append(dst, '"'), a), '"'), true
 		}
 	case Timestamp:
@@ -84,7 +87,7 @@ func appendPoint(dst []byte, digits string) []byte {
 
 // appendJavaInet appends an address as getHostAddress does: all eight groups of an IPv6 address.
 func appendJavaInet(dst []byte, a netip.Addr) []byte {
-	if a = a.Unmap(); a.Is4() {
+	if a.Is4() {
 		return a.AppendTo(dst)
 	}
 	b := a.As16()

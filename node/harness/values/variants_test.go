@@ -66,6 +66,8 @@ func TestNewValuesWaitForTheUpgrade(t *testing.T) {
 
 func TestColumnsOfEarlierReleasesKeepTheirMeaning(t *testing.T) {
 	f := enter(t, database, "CREATE DATABASE db")
+	f.want(t, "CREATE VIEW hex AS SELECT length('A'::bytea || '0x4142') * 111 AS n", "<nil>")
+	f.want(t, "SELECT n FROM hex", "333")
 	f.Exec("CREATE TABLE db.t (k int PRIMARY KEY, j json SQL TYPE 'json', i duration, n inet) " +
 		"WITH transactional_mode = 'full'")
 	const values = `'{"z":1,"a":2}', '1 day -1 hour', '::ffff:10.0.0.1') RETURNING j, i, n`

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -14,8 +15,9 @@ import (
 func (x *Executor) HasExactTypes() bool { return x.clusterHas(types.VariantsSince) }
 
 func errBeforeVariants(what, column string) error {
-	return sqlstate.Errorf(sqlstate.FeatureNotSupported, "%s of column %s requires all nodes to run a release of "+
-		"protocol version %d or later: finish the upgrade", what, column, types.VariantsSince)
+	return wire.Errorf(wire.CodeInvalid, "%s of column %s requires all nodes to run a release of "+
+		"protocol version %d or later: finish the upgrade", what, column, types.VariantsSince).
+		WithState(sqlstate.FeatureNotSupported)
 }
 
 func checkExactTypes(x *Executor, ch *schema.Change) error {

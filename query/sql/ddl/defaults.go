@@ -93,7 +93,20 @@ func (d columnDefault) term(e *syntax.Expr, id *syntax.Identity) (term string, e
 	if term, err = plan.CheckDefault(d.column, term); err != nil {
 		return "", d.script.placed(err)
 	}
-	return term, nil
+	return term, d.checkNullElements(term)
+}
+
+// checkNullElements refuses a default with which an earlier release could neither insert rows nor restore the table.
+func (d columnDefault) checkNullElements(term string) error {
+	c := *d.column
+	if c.Default = term; term == "" || !c.Type.IsStoredArray() || d.script.engine.HasExactTypes() {
+		return nil
+	}
+	if x, err := plan.DefaultOf(&c); err != nil || !x.Constant() || !c.Type.HasNull(x.Value) {
+		return err
+	}
+	return d.script.errorf(sqlstate.FeatureNotSupported, "the default of column %s has a NULL element, which earlier "+
+		"releases can't read: finish the upgrade", c.Name)
 }
 
 func holdsIntervals(t *types.Type) bool {

@@ -42,8 +42,8 @@ func (x expressions) store(e *syntax.Expr, as *schema.Column, immutable bool) (s
 		return stored, s.errorf(sqlstate.ProgramLimitExceeded, "an expression of a table may have at most %d KiB", maxExpression>>10)
 	}
 	f, err := s.bindFormula(t, stored.SQL(t), as)
-	if err == nil && f.Times != nil {
-		if stored, err = x.withFixedTimes(stored.SQL(t), f.Times); err == nil {
+	if err == nil && f.Literals != nil {
+		if stored, err = x.withFixedLiterals(stored.SQL(t), f.Literals); err == nil {
 			f, err = s.bindFormula(t, stored.SQL(t), as)
 		}
 	}
@@ -54,11 +54,12 @@ func (x expressions) store(e *syntax.Expr, as *schema.Column, immutable bool) (s
 	return stored, err
 }
 
-// withFixedTimes writes the times in an expression as this session reads them now, so that they mean the same to all writers.
-func (x expressions) withFixedTimes(text string, times []sql.Literal) (schema.Expression, error) {
+// withFixedLiterals writes some literals as this session reads them now, so that they mean the same to all writers.
+func (x expressions) withFixedLiterals(text string, literals []sql.Literal) (schema.Expression, error) {
 	s, t := x.script, x.table
-	for _, l := range slices.Backward(times) {
-		fixed, err := s.literalOf("CAST(" + text[l.At:l.End] + " AS " + eval.TypeName(l.Type) + ")::text")
+	for _, l := range slices.Backward(literals) {
+		typeName := strings.Replace(eval.TypeName(l.Type), "blob", "bytea", 1) // a cast to blob reads CQL's 0x
+		fixed, err := s.literalOf("CAST(" + text[l.At:l.End] + " AS " + typeName + ")::text")
 		if err != nil {
 			return schema.Expression{}, err
 		}

@@ -40,7 +40,7 @@ func (n newIndex) create() error {
 		return n.addShaped()
 	case x.Global:
 		return n.addGlobal()
-	case x.Unique && mayHaveTwoZeros(s, t, x.Columns):
+	case x.Unique && !x.ByForm && mayHaveTwoZeros(s, t, x.Columns):
 		return n.addShaped()
 	case x.Unique:
 		return n.addUnique()
@@ -195,9 +195,11 @@ func (n newIndex) addShaped() error {
 	}
 	if x.Unique && shape.IsComputed() {
 		index.Unique.Columns = build.Names(t.ColumnsAt(shape.Columns()))
-		shape.ByValue = s.engine.HasKeys()
+		shape.ByValue = s.engine.HasKeys() && !x.ByForm
 	}
-	index.Shape = shapeByValue(s, t, index)
+	if !x.ByForm {
+		index.Shape = shapeByValue(s, t, index)
+	}
 	if n.constraint {
 		index.Options, suffix = map[string]string{schema.OptionConstraint: "true"}, "key"
 	}

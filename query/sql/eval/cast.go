@@ -45,6 +45,9 @@ func (e *Expr) Relabelled() *Expr {
 
 // Cast converts to a type; nil: there is no such cast.
 func Cast(e *Expr, to *types.Type) *Expr {
+	if to.IsJSONText() && e.Type.Equal(JSONText) && to.Equal(JSONText) && !e.Type.IsJSONText() { // its equality changes
+		return call(OpCast, to, of1(func(s string) string { return s }), e)
+	}
 	if cast := castScalar(e, to); cast != nil {
 		return cast
 	}

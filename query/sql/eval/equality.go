@@ -21,7 +21,7 @@ func HasOneForm(t *types.Type) bool {
 	case types.Decimal, types.Float, types.Double, types.Duration, types.JSON:
 		return false
 	}
-	return len(t.Elems) == 0
+	return len(t.Elems) == 0 && !t.IsJSONText()
 }
 
 // SameForEqual reports whether a condition surely gives the same for rows whose values are equal. A comparison of a
@@ -50,6 +50,8 @@ func appendNestedKey(dst []byte, t *types.Type, value []byte) []byte {
 		return append(dst, empty)
 	case t.Kind == types.JSON:
 		return jsontree.Root(string(value)).AppendKey(append(dst, present))
+	case t.IsJSONText():
+		return jsontree.AppendTextKey(append(dst, present), string(value))
 	case len(t.Elems) == 0:
 		return Must(t.AppendKey(append(dst, present), value, false))
 	}

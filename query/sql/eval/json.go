@@ -29,6 +29,11 @@ var JSONColumn = func() *types.Type {
 // IsJSON reports whether a type is JSONB or JSONText.
 func IsJSON(t *types.Type) bool { return t.Kind == types.JSON || t.Equal(JSONText) }
 
+// compareJSONTexts orders values of JSONColumn as JSONB.
+func compareJSONTexts(a, b string) int {
+	return jsontree.Compare(jsontree.Root(parseJSON(JSONB, a)), jsontree.Root(parseJSON(JSONB, b)))
+}
+
 // jsonValue is a value of either type, or a part of one.
 type jsonValue struct {
 	content string // a jsontree.Node, or valid text
@@ -277,6 +282,8 @@ func castJSON(e *Expr, to *types.Type) *Expr {
 		return Cast(Cast(e, text), to)
 	case IsJSON(to) && len(from.Elems) > 0 && !from.IsArray(): // stored collections travel as json
 		return Cast(ToJSON(e), to)
+	case from.IsJSONText() && (to.Kind == types.Boolean || IsNumber(to)):
+		return Cast(Cast(e, JSONB), to)
 	case from.Kind == types.JSON && to.Kind == types.Boolean:
 		return call(OpCast, to, byRow(1, func(out *Vector, args []*Vector, i int) {
 			jsonAt(args[0], i).require(jsontree.Boolean, "a cast to boolean")

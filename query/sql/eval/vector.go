@@ -274,6 +274,9 @@ func compare(a *Vector, i int, b *Vector, j int) int {
 	}
 	switch a.Type.Kind {
 	case types.Varchar, types.Ascii, types.Blob:
+		if a.Type.IsJSONText() && a.S[i] != b.S[j] {
+			return compareJSONTexts(a.S[i], b.S[j])
+		}
 		return strings.Compare(a.S[i], b.S[j])
 	case types.UUID:
 		if a.Type.Name != TimeOrderedUUID.Name {
@@ -315,6 +318,8 @@ func AppendKey(dst []byte, columns []*Vector, i int) []byte {
 			dst = binary.AppendVarint(binary.AppendVarint(append(dst, 1), days), nanos)
 		case v.Type.Kind == types.JSON:
 			dst = treeAt(v, i).AppendKey(append(dst, 1))
+		case v.Type.IsJSONText():
+			dst = jsontree.AppendTextKey(append(dst, 1), v.S[i])
 		case v.Type.IsArray():
 			dst = appendArrayKey(dst, v.ElementsAt(i))
 		case len(v.Type.Elems) > 0:

@@ -33,7 +33,7 @@ func isPlain(v *eval.Vector) bool {
 	if t.Kind == types.Map { // such as the tags of a series
 		return t.Elems[0].IsText() && t.Elems[1].IsText()
 	}
-	return v.Class == eval.Strings && t.Kind != types.Duration && t.Kind != types.JSON && len(t.Elems) == 0
+	return v.Class == eval.Strings && eval.HasOneForm(t)
 }
 
 func (t *textIndex) at(number int32) (text string, null bool) {

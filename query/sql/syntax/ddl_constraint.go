@@ -37,6 +37,7 @@ type IndexDefinition struct {
 	Include    []string
 	NullsEqual bool
 	Method     string // "": btree or hash
+	ByForm     bool   // WITH (by_value = false): it lacks schema.Shape.ByValue, as in earlier releases
 
 	// Of a constraint:
 	Primary bool // it stands for the primary key
@@ -62,7 +63,7 @@ func (p *parser) tableConstraint(t *TableDefinition) {
 	switch p.refuseAny(lackingConstraints); {
 	case p.accept("unique"):
 		t.Unique = append(t.Unique, IndexDefinition{Name: name, NullsEqual: p.nullsEqual(), Columns: p.names(), Unique: true})
-		indexStorage(p)
+		t.Unique[len(t.Unique)-1].ByForm = indexStorage(p)
 		t.Unique[len(t.Unique)-1].Timing = timingOf(p)
 	case p.accept("check"):
 		t.Checks = append(t.Checks, p.check(name))
@@ -166,7 +167,7 @@ func (p *parser) createIndex(d *DDL) {
 		x.Include = p.names()
 	}
 	x.NullsEqual = p.nullsEqual()
-	indexStorage(p)
+	x.ByForm = indexStorage(p)
 	if p.accept("where") {
 		x.Where = p.wholeExpr()
 	}

@@ -41,23 +41,34 @@ func columnTuning(p *parser) bool {
 var indexParameters = strings.Fields("fillfactor deduplicate_items buffering fastupdate gin_pending_list_limit " +
 	"pages_per_range autosummarize")
 
-func knownParameters(p *parser, known ...string) {
-	for _, option := range p.parameters(cql.AsParameter) {
+func knownParameters(p *parser, known ...string) []cql.Property {
+	options := p.parameters(cql.AsParameter)
+	for _, option := range options {
 		if !slices.Contains(known, option.Name) {
 			p.refuse("parameter " + option.Name + " is not supported: remove it")
 		}
 	}
+	return options
 }
 
 // indexStorage reads [WITH (parameter, …)] [[USING INDEX] TABLESPACE pg_default], of an index or of a key.
-func indexStorage(p *parser) {
+// It returns IndexDefinition.ByForm, the only parameter with an effect.
+func indexStorage(p *parser) (byForm bool) {
 	if p.is("with", "(") {
 		p.next()
-		knownParameters(p, indexParameters...)
+		for _, option := range knownParameters(p, append([]string{"by_value"}, indexParameters...)...) {
+			if option.Name != "by_value" {
+				continue
+			}
+			if byForm = strings.EqualFold(option.Text, "false"); !byForm {
+				p.refuse("parameter by_value can only be false: remove it")
+			}
+		}
 	}
 	if (p.accept("tablespace") || p.accept("using", "index", "tablespace")) && p.name() != "pg_default" {
 		p.refuse(noIndexTablespace)
 	}
+	return byForm
 }
 
 // indexTuning reads the SET or RESET of ALTER INDEX, if one comes.

@@ -38,6 +38,15 @@ func compare(a, b Node) int {
 	return order
 }
 
+// AppendTextKey is Node.AppendKey for JSON text. One that has no document, as with \u0000, equals only the same text.
+func AppendTextKey(dst []byte, text string) []byte {
+	n, err := Parse(text)
+	if err != nil {
+		return append(append(append(dst, 0), text...), 0)
+	}
+	return n.AppendKey(append(dst, 1))
+}
+
 // AppendKey appends bytes that are equal exactly for the nodes that Compare calls equal. They are self-delimiting, have
 // no order, and must not change: unique indexes store their hashes.
 func (n Node) AppendKey(dst []byte) []byte {
