@@ -218,7 +218,7 @@ func (c *rowChange) Decide(current *plan.Row, exists bool) (b exec.Bound, err er
 		defer func() { <-c.effects }()
 	}
 	if exists && c.NewKey != nil {
-		b.NewKey = c.newKey(row)
+		b.NewKey = c.newKey(row, current)
 	}
 	c.x.Evaluate(s.Values, row, func(computed []*eval.Vector) { b.Values = valuesAt(computed, 0) })
 	c.result, c.movedTo = c.neededOf(current, s, &b), b.NewKey
@@ -246,12 +246,15 @@ func (c *rowChange) neededOf(current *plan.Row, s *sql.RowStatement, b *exec.Bou
 }
 
 // newKey returns the key that SET gives a row, or nil if it keeps its own.
-func (c *rowChange) newKey(row *eval.Batch) (key [][]byte) {
+func (c *rowChange) newKey(row *eval.Batch, current *plan.Row) (key [][]byte) {
 	c.x.Evaluate(c.NewKey, row, func(computed []*eval.Vector) { key = valuesAt(computed, 0) })
-	if eval.Check(sql.CheckKey(c.Table, c.Table.Key(), key)); slices.EqualFunc(key, c.key, bytes.Equal) {
-		return nil
+	eval.Check(sql.CheckKey(c.Table, c.Table.Key(), key))
+	for i, column := range c.Table.Key() {
+		if !bytes.Equal(key[i], current.Value(i, column)) { // c.key may be an equal one in another form
+			return key
+		}
 	}
-	return key
+	return nil
 }
 
 // stillMatches checks a row that exists against WHERE.
