@@ -68,7 +68,7 @@ func tableStatusOr(ring cli.ActionFunc) cli.ActionFunc {
 		if err := getJSON(c, c.Args().Get(1), "/v1/tables", &s); err != nil {
 			return fmt.Errorf("cannot get the status of table %s (if you meant a host, its name does not resolve): %w", name, err)
 		}
-		for _, spelt := range []string{strings.ReplaceAll(name, `"`, ""), strings.ToLower(name)} {
+		for _, spelt := range []string{name, strings.ToLower(name)} {
 			for i, t := range s.Tables {
 				if t.Keyspace+"."+t.Table == spelt {
 					s.Tables = s.Tables[i : i+1]

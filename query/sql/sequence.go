@@ -59,6 +59,10 @@ func FindSequence(s *plan.Schema, session string, f *syntax.From) (*schema.Table
 func sequenceNamed(s *plan.Schema, session, name string) (q sequence) {
 	if f, bad := syntax.ParseName(name); bad == nil {
 		q.table, q.column = FindSequence(s, session, f)
+		if q.table == nil && s.Catalog.DatabaseOf(session) != "" { // CREATE SEQUENCE may have truncated the name
+			f.Name = syntax.Truncate(f.Name, syntax.MaxName)
+			q.table, q.column = FindSequence(s, session, f)
+		}
 	}
 	if q.table == nil {
 		eval.FailAs(sqlstate.UndefinedTable, "sequence %.200q does not exist", name)

@@ -70,3 +70,29 @@ func TestStoredLongNamesStayReachable(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// wantLastValue runs a script, and checks the first value of its last statement.
+func wantLastValue(t *testing.T, c *pgconn.PgConn, script, want string) {
+	t.Helper()
+	results, err := c.Exec(t.Context(), script).ReadAll()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := string(results[len(results)-1].Rows[0][0]); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestLongNamesInStringsFindTruncatedOnes(t *testing.T) {
+	script := "CREATE TABLE t# (c# serial); CREATE SEQUENCE s#; " +
+		"SELECT nextval(pg_get_serial_sequence('t#', 'c#')) + nextval('s' || '#')"
+	wantLastValue(t, openDatabase(t, "SELECT 1"), strings.ReplaceAll(script, "#", strings.Repeat("n", 63)), "2")
+}
+
+// pg_dump requires the dependency, and a name without the database.
+func TestCatalogShowsTheSequenceThatLikeShares(t *testing.T) {
+	script := "CREATE SCHEMA s; CREATE TABLE s.t (id serial); CREATE TABLE copied (LIKE s.t INCLUDING ALL); " +
+		"SELECT min(pg_get_expr(adbin, adrelid)) FROM pg_attrdef a JOIN pg_depend ON objid = a.oid " +
+		"WHERE adrelid = 'copied'::regclass AND refobjid = 's.t_id_seq'::regclass"
+	wantLastValue(t, openDatabase(t, "SELECT 1"), script, "nextval('s.t_id_seq'::regclass)")
+}

@@ -125,7 +125,7 @@ func (d dependencies) ofRelation(rel *relation) {
 func (d dependencies) ofDefault(oid int64, rel *relation, a attribute) {
 	generation := rel.table.Constraints.GenerationOf(a.column)
 	d.onColumns(attrdefOID, oid, rel, choose(generation != nil, "i", "a"), a.column)
-	switch q := d.sequenceOf[a.column]; {
+	switch q := d.drawnBy(rel.table, a.column); {
 	case generation != nil:
 		d.onColumns(attrdefOID, oid, rel, "n", rel.table.ColumnsAt(generation.Columns)...)
 	case q != nil:

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -130,6 +131,10 @@ func (r *reader) lookup(t *types.Type, text string) int64 {
 		return r.namespaceOID(name)
 	case r.find(schemas, name) != nil:
 		return r.find(schemas, name).oid
+	case len(name) > syntax.MaxName && r.Session.InDatabase: // the statement that created it has truncated the name
+		if rel := r.find(schemas, syntax.Truncate(name, syntax.MaxName)); rel != nil {
+			return rel.oid
+		}
 	}
 	return 0
 }

@@ -29,16 +29,28 @@ func identityOf(c *schema.Column) string {
 	return choose(q.Always, "a", choose(q.ByDefault, "d", ""))
 }
 
-// addSequenceOf records the sequence that gives a column its default, if there is one.
+// addSequenceOf adds the sequence of a serial or identity column.
 func (o *objects) addSequenceOf(on *relation, c *schema.Column) {
 	if declared, ok := plan.SequenceOf(c); ok {
 		q := &sequence{stored: on.table, column: c, owner: on, ownedBy: c, identity: identityOf(c) != ""}
 		q.Sequence = declared.Numbers(c)
 		rel := o.add(&relation{name: plan.SequenceName(on.table, c), in: on.in, kind: "S", sequence: q})
 		rel.oid, o.sequenceOf[c] = o.assign(rel, "sequence", string(on.table.ID[:]), strconv.Itoa(int(c.Ref()))), rel
-	} else if t, ok := o.of.Table(plan.NamedSequenceOf(on.table, c)); ok && o.byTable[t] != nil && t.Options.IsSequence() {
-		o.sequenceOf[c] = o.byTable[t]
 	}
+}
+
+// drawnBy returns the sequence that gives a column its default, or nil. After LIKE, it may be another column's.
+func (o *objects) drawnBy(t *schema.Table, c *schema.Column) *relation {
+	keyspace, name := plan.NamedSequenceOf(t, c)
+	k, named := o.of.Keyspace(keyspace)
+	if !named {
+		return o.sequenceOf[c]
+	}
+	stored, serial := plan.FindSequence(k, name)
+	if serial != nil {
+		return o.sequenceOf[serial]
+	}
+	return o.byTable[stored]
 }
 
 // findOwners links the sequences of a keyspace to their columns of OWNED BY.
@@ -61,8 +73,8 @@ func (r *reader) defaultOf(t *schema.Table, c *schema.Column) string {
 	if e := t.Constraints.GenerationOf(c); e != nil {
 		return "(" + syntax.WithoutComments(e.SQL(t)) + ")"
 	}
-	if q := r.sequenceOf[c]; q != nil {
-		return choose(q.sequence.identity, "", "nextval("+eval.QuoteLiteral(r.shortName(q))+"::regclass)")
+	if q := r.drawnBy(t, c); q != nil {
+		return choose(identityOf(c) != "", "", "nextval("+eval.QuoteLiteral(r.shortName(q))+"::regclass)")
 	}
 	return r.plainDefault(t, c)
 }
@@ -126,6 +138,9 @@ func init() {
 			return nil
 		}
 		c, ok := rel.table.Column(a.text(1))
+		if !ok {
+			c, ok = rel.table.Column(syntax.Truncate(a.text(1), syntax.MaxName))
+		}
 		if !ok {
 			eval.FailAs("42703", "column %.200q of relation %q does not exist", a.text(1), rel.name)
 		}
