@@ -314,7 +314,7 @@ func TestKeySetIsBounded(t *testing.T) {
 		}
 	}
 	repeats, notes := keys.report()
-	if repeats < rows/20 || len(notes) != 2 || account.Held() > account.Limit()/8 {
+	if repeats < rows/20 || len(notes) != 3 || account.Held() > account.Limit()/8 {
 		t.Errorf("%d repeats, %d bytes, %q", repeats, account.Held(), notes)
 	}
 }

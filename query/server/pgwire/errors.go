@@ -34,7 +34,7 @@ func (c *conn) complain(severity string, err error) {
 	}
 	response := &pgproto3.ErrorResponse{
 		Severity: severity, SeverityUnlocalized: severity, Code: state, Message: plain(err.Error()),
-		Hint: plain(cmp.Or(sqlstate.HintOf(err), hintOfError(err))),
+		Hint: plain(sqlstate.HintOf(err)),
 	}
 	if e, ok := errors.AsType[located](err); ok {
 		response.Position = e.position

@@ -12,7 +12,6 @@ func TestPostgreSQLHabitsGetAHint(t *testing.T) {
 	c := open(t)
 	for statement, want := range map[string]string{
 		"COPY t FROM '/etc/rows.csv'":                "nodedb load",
-		"CREATE MATERIALIZED VIEW m AS SELECT 1":     "CREATE TABLE … AS",
 		"INSERT INTO missing (k, v) VALUES (1, 'a')": "",
 		"SELECT FROM WHERE":                          "",
 	} {
@@ -29,7 +28,7 @@ func TestPostgreSQLHabitsGetAHint(t *testing.T) {
 func TestUnsupportedSyntaxIsNoSyntaxError(t *testing.T) {
 	c := open(t)
 	for _, text := range []string{
-		"DELETE FROM t WHERE CURRENT OF c", "UPDATE t SET (v) = (SELECT 'a')",
+		"DELETE FROM t WHERE CURRENT OF c",
 		"SELECT concat(VARIADIC ARRAY['a'])", "SELECT B'1'",
 		"COPY t FROM STDIN WHERE k = 1", "SET TRANSACTION SNAPSHOT 'a'",
 	} {

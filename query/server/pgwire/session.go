@@ -370,7 +370,7 @@ func asWireError(err error, text string) *wire.Error {
 		}
 		e.Message = fmt.Sprintf("line %d:%d %s", line, column, e.Message)
 	}
-	if hint := cmp.Or(sqlstate.HintOf(err), hintOfError(err)); hint != "" {
+	if hint := sqlstate.HintOf(err); hint != "" {
 		e.Message = strings.TrimSuffix(e.Message, ".") + ". " + hint
 	}
 	return e.WithState(sqlsession.StateOf(err))

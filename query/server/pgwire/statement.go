@@ -113,7 +113,7 @@ func (c *conn) plan(ctx context.Context, st *statement) (err error) {
 	text := st.source.text
 	st.settings, st.keyspace = c.state.Settings(), c.state.Keyspace()
 	if st.plan, err = c.state.Plan(ctx, st.language, text, hints); err != nil {
-		return interrupted(ctx, withHint(err, text))
+		return interrupted(ctx, err)
 	}
 	switch st.plan.Body.(type) {
 	case plan.SQL:

@@ -77,6 +77,9 @@ func (s *script) bindFormula(t *schema.Table, text string, as *schema.Column) (*
 	if err != nil {
 		return nil, s.placed(err)
 	}
+	if f.IsNew() && !s.engine.HasExactTypes() {
+		return nil, s.errorf(sqlstate.FeatureNotSupported, "earlier releases can't compute %.100s: finish the upgrade", text)
+	}
 	s.locks.pending.Used = append(s.locks.pending.Used, f.Objects...)
 	return f, s.engine.Allow(&plan.Plan{Kind: s.Kind, Needs: f.Needs})
 }

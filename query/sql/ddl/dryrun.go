@@ -52,6 +52,7 @@ func (*dryEngine) Expect(_, _ *schema.Change) error          { return nil }
 func (*dryEngine) HasCompanions() bool                       { return true }
 func (*dryEngine) HasPrivileges() bool                       { return true }
 func (*dryEngine) HasConstraints() bool                      { return true }
+func (*dryEngine) HasExactTypes() bool                       { return true }
 func (*dryEngine) HasKeys() bool                             { return true }
 func (*dryEngine) Lock(context.Context, *schema.Table) error { return nil }
 func (*dryEngine) DropAtCommit(*schema.Table)                {}

@@ -83,6 +83,9 @@ func dropsNothing(p *parser, d *DDL) bool {
 		if object.words != "tablespace" && p.accept(append(strings.Fields(object.words), "if", "exists")...) {
 			d.Kind = "DROP " + strings.ToUpper(object.words)
 			d.NoEffect = object.words + " " + p.tableName().Name + " does not exist, skipping"
+			if object.words == "trigger" {
+				p.expect("on")
+			}
 			p.skipRest()
 			return true
 		}
