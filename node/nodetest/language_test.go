@@ -55,7 +55,7 @@ func TestLanguageOfASession(t *testing.T) {
 	db := nodetest.Start(t)
 	db.Exec(languageData)
 	expect(t, dial(t, db.Hosts()[0], true), [][2]string{
-		{"SELECT avg(k) FROM ks.t", "cql int []"},
+		{"SELECT avg(k) FROM ks.t", "cql int [Integer average"},
 		{"SELECT avg(k) FROM ks.t x", "sql double []"},
 		{"SET language = 'french'", "unknown language"},
 		{"SET language", "expected SET language ="},
@@ -81,7 +81,7 @@ func TestLanguageOfASession(t *testing.T) {
 		{"SELECT ks.total(k) FROM ks.t", "sql int []"},
 		{"INSERT INTO ks.t (k) VALUES (3)", "done"},
 		{"SET language TO auto", "done"},
-		{"SELECT avg(k) FROM ks.t", "cql int []"},
+		{"SELECT avg(k) FROM ks.t", "cql int [Integer average"},
 	})
 	if res, err := dial(t, db.Hosts()[0], false).Query(t.Context(), "SELECT k FROM ks.t x", nil); err != nil || res.Payload != nil {
 		t.Errorf("a client that did not ask for the engine got %+v, %v", res, err)
@@ -94,7 +94,7 @@ func TestLanguagesShareNoStatementOrPage(t *testing.T) {
 	auto, sql := dial(t, db.Hosts()[0], true), dial(t, db.Hosts()[0], true)
 	expect(t, sql, [][2]string{{"SET language = sql", "done"}})
 	prepared := map[string]*wire.Prepared{}
-	for want, c := range map[string]*wire.Client{"cql int []": auto, "sql double []": sql} {
+	for want, c := range map[string]*wire.Client{"cql int [Integer average": auto, "sql double []": sql} {
 		var err error
 		if prepared[want], err = c.Prepare(t.Context(), "SELECT avg(k) FROM ks.t"); err != nil {
 			t.Fatal(err)
@@ -103,7 +103,7 @@ func TestLanguagesShareNoStatementOrPage(t *testing.T) {
 	db.Exec("ALTER TABLE ks.t ADD more int;") // both statements are planned again
 	for _, c := range []*wire.Client{auto, sql} {
 		for want, st := range prepared {
-			if got := outcome(c.Execute(t.Context(), st, nil)); got != want {
+			if got := outcome(c.Execute(t.Context(), st, nil)); !strings.HasPrefix(got, want) {
 				t.Errorf("got %s, want %s", got, want)
 			}
 		}

@@ -17,6 +17,7 @@ var safeNames = []string{
 	"ParseValue", "RecordFields", "StoredRows", "ValueText",
 	// These cannot fail.
 	"BatchRows", "ErrNoCast", "EscapeBytes", "IntervalValue", "IsJSON", "IsRecord", "IsTime", "JoinArray", "NewVector",
+	"IsLabelled", "OIDVectorAsArray", "SplitLabelled",
 	"Input", "InputOf", "Pool", "Texts", "Timestamp", "Timestamptz", "TypeName", "Vector",
 }
 

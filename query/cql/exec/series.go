@@ -37,15 +37,15 @@ func (w *walk) warnOfExpired() {
 	if t.Series == nil || !w.sel.Grouped {
 		return
 	}
-	if first, last, ok := w.r.timesOf(w.sel.Where); ok {
+	if first, last, ok := timesOf(&w.r.env, w.sel.Where); ok {
 		w.r.warnings = append(w.r.warnings, plan.ExpiredWarning(t, first, last)...)
 	}
 }
 
 // timesOf returns the ticks that a WHERE clause of a series table selects, if there are any.
-func (r *request) timesOf(where *plan.Where) (first, last int64, ok bool) {
+func timesOf(env *plan.Env, where *plan.Where) (first, last int64, ok bool) {
 	t := where.Table
-	slices, empty, err := where.Slices(&r.env)
+	slices, empty, err := where.Slices(env)
 	if err != nil || empty {
 		return 0, 0, false
 	}

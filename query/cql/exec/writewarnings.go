@@ -19,7 +19,7 @@ func (m *mutator) warnOfRemains(p plan.Partition) {
 		m.r.caution(fmt.Sprintf("An increment can bring back part of a deleted counter of %s.%s until all replicas have "+
 			"the deletion. If the counter may be used again, delete it at consistency level ALL", t.Keyspace, t.Name))
 	case t.Series != nil && (m.w.Remove != plan.RemoveNothing || len(m.w.Cells) > 0):
-		if first, _, ok := m.r.timesOf(m.w.Where); ok {
+		if first, _, ok := timesOf(&m.r.env, m.w.Where); ok {
 			m.r.caution(plan.KeptRollupsWarning(t, first))
 		}
 	}

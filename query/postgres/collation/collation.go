@@ -1,7 +1,7 @@
 // Package collation orders text by the rules of a language, as PostgreSQL's ICU collations do.
 //
 // All collations are deterministic: only equal bytes compare as equal. So keys, indexes, joins and groups ignore them,
-// and no sort key is ever stored.
+// and no sort key is ever stored. Start reading at Collation.Key.
 package collation
 
 import (
