@@ -51,14 +51,11 @@ func TestNewValuesWaitForTheUpgrade(t *testing.T) {
 	held := query.NewEngine(upgrading{f.Nodes[0].Engine().Executor().Cluster()}, o)
 	f.Exec("CREATE TABLE db.t (k int PRIMARY KEY, a int[])")
 	for statement, waits := range map[string]bool{
-		"INSERT INTO db.t (k, a) VALUES (1, [1, 2])":                    false,
-		`ALTER TABLE db.t ADD CHECK (k::text COLLATE "sv-x-icu" < 'z')`: true,
-		"ALTER TABLE db.t ADD CHECK (digest(k::text, 'md5') <> '')":     true,
-		"ALTER TABLE db.t ADD d int[] DEFAULT '{NULL}'":                 true,
-		"INSERT INTO db.t (k, a) VALUES (2, [1, null])":                 true,
-		`INSERT INTO db.t JSON '{"k": 3, "a": [null]}'`:                 true,
-		`ALTER TABLE db.t ADD c text SQL TYPE 'text COLLATE "C"'`:       true,
-		"ALTER TABLE db.t ADD v text SQL TYPE 'pg_catalog.json'":        true,
+		"INSERT INTO db.t (k, a) VALUES (1, [1, 2])":              false,
+		"INSERT INTO db.t (k, a) VALUES (2, [1, null])":           true,
+		`INSERT INTO db.t JSON '{"k": 3, "a": [null]}'`:           true,
+		`ALTER TABLE db.t ADD c text SQL TYPE 'text COLLATE "C"'`: true,
+		"ALTER TABLE db.t ADD v text SQL TYPE 'pg_catalog.json'":  true,
 	} {
 		_, err := held.Query(t.Context(), &query.Session{}, statement, &query.Params{Level: 1, Timestamp: query.NoTimestamp})
 		if (err != nil) != waits || waits && !strings.Contains(err.Error(), "finish the upgrade") {

@@ -47,6 +47,13 @@ func TestUpgradeOfOneNode(t *testing.T) {
 		u := startUpgrade(t, 1)
 		u.restart(u.Nodes[0], e2e.Binary)
 		u.wantHeld(u.from)
+		host := e2e.CQLHost(u.Nodes[0])
+		e2e.Operate(t, 0, "", "shell", host, "-e", "CREATE DATABASE held; CREATE TABLE held.t (k text PRIMARY KEY)")
+		for _, unknown := range []string{
+			`CHECK (k COLLATE "sv-x-icu" < 'z')`, "CHECK (digest(k, 'md5') <> '')", "a int[] DEFAULT '{NULL}'",
+		} {
+			e2e.Operate(t, 2, "finish the upgrade", "shell", host, "-e", "ALTER TABLE held.t ADD "+unknown)
+		}
 		u.must(u.Nodes[0].Kill())
 		u.Binary = *upgradeFrom
 		u.must(u.Nodes[0].Start(e2e.Deadline(t, time.Minute)))
