@@ -111,7 +111,7 @@ func (w *Write) mayOverwrite() bool {
 	}
 	isFresh := func(r *Relation) bool {
 		x := r.Operand.Parts[0]
-		return x.Op == OpCall && x.Func.Keyspace == "" && slices.Contains([]string{"uuid", "now", "nextval"}, x.Func.Name)
+		return x.Op == OpCall && x.Func.Keyspace == "" && (x.Func.Name == "uuid" || x.Func.Name == "now")
 	}
 	return w.JSON != nil || !slices.ContainsFunc(w.Where.Keys, isFresh)
 }
