@@ -57,6 +57,9 @@ type Literal struct {
 	Relative bool // such as 'today'
 }
 
+// IsBytes reports whether the literal stands for bytes, or for an array of them.
+func (l Literal) IsBytes() bool { return l.Type != nil && holdsBytes(l.Type) }
+
 // ForFormulas returns a schema with the settings under which the expressions of tables are evaluated, whoever writes.
 func ForFormulas(s *plan.Schema) *plan.Schema {
 	names := *s
@@ -97,7 +100,7 @@ func bindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column
 	f.Objects = b.plan.Objects
 	for _, l := range b.literals {
 		if l.Relative || l.Type != nil && isInstant(l.Type) && s.Settings.Zone() != time.UTC ||
-			l.Type != nil && holdsBytes(l.Type) && eval.InputOf(s.Settings).Strict {
+			l.IsBytes() && eval.InputOf(s.Settings).Strict {
 			f.Literals = append(f.Literals, *l)
 		}
 	}

@@ -105,3 +105,9 @@ func TestWarningsOutsideADatabase(t *testing.T) {
 	f.want(t, "SELECT k FROM t WHERE at < $1", "[1] "+quietly, []byte(fine))
 	f.want(t, "SELECT '01:02+03'::timetz", "offset is dropped")
 }
+
+func TestAComputedDefaultReadsBytesAsPostgreSQLDoes(t *testing.T) {
+	f := enter(t, database, "CREATE DATABASE db")
+	f.want(t, "CREATE TABLE t (k int PRIMARY KEY, b bytea DEFAULT decode(md5(random()::text), 'hex') || '0x41')", "<nil>")
+	f.want(t, "INSERT INTO t VALUES (1) RETURNING length(b)", "[20]")
+}

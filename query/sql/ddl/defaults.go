@@ -120,7 +120,10 @@ func (d columnDefault) expressionTerm(e *syntax.Expr) (string, error) {
 	if d.stored == "" {
 		text = sql.QualifyReferences(s.schema, s.keyspace, t.Keyspace, text)
 	}
-	_, err := s.bindFormula(&schema.Table{Keyspace: t.Keyspace, Name: t.Name}, text, d.column) // it must not read a column
+	f, err := s.bindFormula(&schema.Table{Keyspace: t.Keyspace, Name: t.Name}, text, d.column) // it must not read a column
+	if err == nil && d.stored == "" { // a default's times are read for each row
+		text, err = fixLiterals(s, text, slices.DeleteFunc(f.Literals, func(l sql.Literal) bool { return !l.IsBytes() }))
+	}
 	return schema.SQLTerm(text), err
 }
 
