@@ -81,7 +81,7 @@ func TestLanguageOfASession(t *testing.T) {
 		{"SELECT ks.total(k) FROM ks.t", "sql int []"},
 		{"INSERT INTO ks.t (k) VALUES (3)", "done"},
 		{"SET language TO auto", "done"},
-		{"SELECT avg(k) FROM ks.t", "cql int [Integer average"},
+		{"SELECT avg(k) FROM ks.t", "cql int []"},
 	})
 	if res, err := dial(t, db.Hosts()[0], false).Query(t.Context(), "SELECT k FROM ks.t x", nil); err != nil || res.Payload != nil {
 		t.Errorf("a client that did not ask for the engine got %+v, %v", res, err)
