@@ -50,16 +50,10 @@ func TestSpaceOfRowsInBlobFilesReturns(t *testing.T) {
 			e := openSeparated(t, fs, func(o *Options) { o.DiskFloor = tightFloor })
 			defer func() { check(t, e.Close()) }()
 			for i := range files {
-				var ms []row.Mutation
-				for n := range rowsEach {
-					ms = append(ms, halfExpiring(i*rowsEach+n))
-				}
-				apply(t, e, ms...)
-				synctest.Wait()
-				check(t, e.Flush(t.Context()))
+				flushEach(t, e, e.db.Set, i*rowsEach, (i+1)*rowsEach, halfExpiring)
 			}
 			settleBlobs()
-			if size := must(e.Size(testTable, lowerHalf)); size < bytes*4/10 || size > bytes*7/10 || len(allBlobs(must(e.files()))) == 0 {
+			if size := must(e.Size(testTable, lowerHalf)); size < bytes*4/10 || size > bytes*7/10 || len(allBlobs(must(e.files()))) < files {
 				t.Errorf("half of %d bytes are estimated as %d, or are not in blob files", bytes, size)
 			}
 			removeHalf(t, e, fs)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -135,6 +136,7 @@ func (q *jobQueue) costs(kind string, dead int) (steps [3]uint64) {
 			steps[j] += q.e.counts.steps.Load() - before
 		}
 		apply(q.t, q.e, q.job(kind, i, int64(3+i)), q.job("live", i+20, 1))
+		synctest.Wait() // a hot header is collapsed in the background
 	}
 	return steps
 }
@@ -146,10 +148,13 @@ func TestReadsCostTheSameAfterManyDeletions(t *testing.T) {
 	for _, kind := range []string{"deleted", "expired", "covered", "swept"} {
 		for shape, name := range []string{"rows", "rows backward", "partitions", "partitions backward"} {
 			t.Run(kind+" "+name, func(t *testing.T) {
-				costs := func(dead int) [3]uint64 {
-					q := newJobQueue(t)
-					q.backward, q.partitions = shape&1 != 0, shape&2 != 0
-					return q.costs(kind, dead)
+				costs := func(dead int) (steps [3]uint64) {
+					synctest.Test(t, func(t *testing.T) {
+						q := newJobQueue(t)
+						q.backward, q.partitions = shape&1 != 0, shape&2 != 0
+						steps = q.costs(kind, dead)
+					})
+					return steps
 				}
 				few, many := costs(1000), costs(manyDeletions())
 				t.Logf("steps of point reads, slices and heads: %v, and %v after %d deletions", few, many, manyDeletions())

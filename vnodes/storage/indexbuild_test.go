@@ -73,7 +73,10 @@ func TestBuildUnderWriters(t *testing.T) {
 	}
 	apply(t, e, ms...)
 	var pages atomic.Int32
+	var builders sync.Mutex // setIndexes and the engine both build: neither may finish while the other crashes
 	disable, err := fault.Enable("storage/build-page", func() error {
+		builders.Lock()
+		defer builders.Unlock()
 		if pages.Add(1) != 4 {
 			return nil
 		}
