@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -37,9 +38,32 @@ func (a *API) storedCatalog(r *http.Request) (api.StoredCatalog, error) {
 		defer cancel()
 		answer.Sequences = positionsOf(ctx, a.Executor().Sequences(), tables)
 	}
+	if r.URL.Query().Has("grants") {
+		answer.Grants = grantsOf(catalog.Roles)
+	}
 	catalog.Roles = nil // a restore doesn't need the password hashes
 	answer.Catalog = catalog.Append(nil)
 	return answer, nil
+}
+
+// grantsOf returns the sorted memberships and permissions of each role.
+func grantsOf(roles *schema.Roles) map[string][]string {
+	all := map[string][]string{}
+	for _, name := range roles.Names() {
+		role, _ := roles.Role(name)
+		grants := []string{}
+		for _, other := range role.MemberOf {
+			grants = append(grants, "the role "+other)
+		}
+		for resource, held := range role.Granted {
+			for _, permission := range held.Names() {
+				grants = append(grants, permission+" on "+resource)
+			}
+		}
+		slices.Sort(grants)
+		all[name] = grants
+	}
+	return all
 }
 
 // hiddenRows compares outlines of rows (snapshot.Outline) with a table. The body is that of restore. It writes nothing.

@@ -31,7 +31,11 @@ func (r *restoring) timeOf(from *schema.Table) time.Time {
 	if r.past != nil && r.past.logs[from] != nil {
 		return time.UnixMicro(r.past.at)
 	}
-	m := r.originOf(from)
+	return r.originOf(from).takenAt()
+}
+
+// takenAt returns the time of the backup's contents.
+func (m *manifest) takenAt() time.Time {
 	if !m.Snapshot.IsZero() {
 		return m.Snapshot
 	}
@@ -40,7 +44,7 @@ func (r *restoring) timeOf(from *schema.Table) time.Time {
 
 // liveState returns what a node knows beside its catalog. A node of an earlier release reports nothing.
 func (r *restoring) liveState(ctx context.Context) (api.StoredCatalog, error) {
-	stored, err := remote.Get[api.StoredCatalog](ctx, r.node, "/v1/restore/catalog")
+	stored, err := remote.Get[api.StoredCatalog](ctx, r.node, "/v1/restore/catalog?grants=true")
 	if lacksRoute(err) {
 		return api.StoredCatalog{}, nil
 	}

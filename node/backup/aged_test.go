@@ -63,6 +63,35 @@ func TestRestoreLeavesOutRevokedAccessKeys(t *testing.T) {
 	}
 }
 
+func TestRestoreSeesARevocationWithoutASchemaChange(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY)", "CREATE ROLE app WITH LOGIN = true AND PASSWORD = 'first'")
+	must(t, c.remote().Call(t.Context(), "POST", "/v1/snapshots/early/take", nil, nil))
+	c.mustCommand("backup", place)
+	c.exec("DROP ROLE app", "CREATE ROLE app WITH LOGIN = true AND PASSWORD = 'second' AND OPTIONS = {'add_access_keys': '5,6'}")
+	id := c.mustCommand("backup", place).ID
+	c.exec("ALTER ROLE app WITH OPTIONS = {'revoke_access_keys': '5'}")
+	c.mustCommand("backup", place)
+	c.mustCommand("backup", "--snapshot", "early", place) // it lacks key 6, which is newer
+	c.exec("DROP ROLE app")
+	c.mustCommand("restore", "--roles", "--merge", "--id", id, place)
+	if role, _ := c.catalog().Roles.Role("app"); !slices.Equal(role.AccessKeys(), []int64{0, 6}) {
+		t.Errorf("the restored role has the keys %v", role.AccessKeys())
+	}
+}
+
+func TestRestoreNamesTheGrantsThatItGivesBack(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY)", "CREATE ROLE app", "CREATE ROLE boss WITH SUPERUSER = true",
+		"GRANT boss TO app", "GRANT SELECT, MODIFY ON ks.t TO app")
+	c.mustCommand("backup", place)
+	c.checkNoted(c.mustCommand("restore", "--roles", "--merge", place), "got back", false)
+	c.exec("REVOKE boss FROM app", "REVOKE MODIFY ON ks.t FROM app")
+	c.checkNoted(c.mustCommand("restore", "--roles", "--merge", place), "app got back MODIFY on data/ks/t, the role boss.", true)
+}
+
 func TestACopyOfAnItemTableHasNoTTL(t *testing.T) {
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()

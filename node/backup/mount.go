@@ -163,6 +163,10 @@ func (m *mount) load(ctx context.Context, d Destination) (s Summary, err error) 
 	if m.Roles && len(n.MetadataState().Catalog.Roles.Names()) == 0 {
 		return s, errors.New("the backup has no roles, so nobody could log in: leave out --roles")
 	}
+	if m.Roles {
+		s.Notes = append(s.Notes, "The mount's internal ports require no login, so every user of this machine can read "+
+			"all of it without masks. Mount the backup only on a machine whose users may do that.")
+	}
 	return s, awaitBuilds(ctx, n)
 }
 

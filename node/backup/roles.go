@@ -20,10 +20,11 @@ import (
 func (r *restoring) restoreRoles(ctx context.Context) error {
 	var creates, grants []string
 	catalog, objects := r.roleCatalogs()[0], r.securables()
-	keys, err := r.keysToRestore(ctx, catalog)
+	live, err := r.liveState(ctx)
 	if err != nil {
 		return err
 	}
+	keys := r.keysToRestore(ctx, catalog, live.Roles)
 	covered := map[string]bool{}
 	for _, o := range objects {
 		covered[o.resource] = true
@@ -60,19 +61,41 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 	if err := r.execute(ctx, creates); err != nil {
 		return err
 	}
-	return r.grant(ctx, append(r.privilegeStatements(objects), grants...))
+	if err := r.grant(ctx, append(r.privilegeStatements(objects), grants...)); err != nil {
+		return err
+	}
+	return r.noteRegained(ctx, live.Grants)
+}
+
+// noteRegained names what the restore has granted to roles that existed, because it may have been revoked on purpose.
+func (r *restoring) noteRegained(ctx context.Context, before map[string][]string) error {
+	live, err := r.liveState(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		regained := slices.DeleteFunc(live.Grants[name], func(grant string) bool {
+			_, had := slices.BinarySearch(before[name], grant)
+			return had
+		})
+		if len(regained) > 0 {
+			r.notes = append(r.notes, fmt.Sprintf("The existing role %s got back %s. REVOKE what it should no longer have.",
+				name, strings.Join(regained, ", ")))
+		}
+	}
+	return nil
 }
 
 // keysToRestore returns the access keys of a catalog's roles, without those that a later backup or archive run shows as
 // ended. It notes the logins that come back, because the destination may not know of all revocations.
-func (r *restoring) keysToRestore(ctx context.Context, catalog *schema.Catalog) (map[string][]int64, error) {
-	live, err := r.liveState(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var known []schemaAt
+func (r *restoring) keysToRestore(ctx context.Context, catalog *schema.Catalog, existing []string) map[string][]int64 {
+	var known []*schema.Catalog
 	if l, err := loadTimeline(ctx, r.store); err == nil {
-		known = l.stored
+		at := r.takenAt().UnixMicro()
+		if r.past != nil {
+			at = r.past.at
+		}
+		known = l.catalogsSince(at)
 	} else {
 		r.notes = append(r.notes, fmt.Sprintf("Later backups could not be searched for revoked access keys: %v.", err))
 	}
@@ -80,14 +103,14 @@ func (r *restoring) keysToRestore(ctx context.Context, catalog *schema.Catalog) 
 	for _, name := range catalog.Roles.Names() {
 		role, _ := catalog.Roles.Role(name)
 		keys[name] = slices.Clone(role.AccessKeys())
-		for _, s := range known {
-			if later, ok := s.catalog.Roles.Role(name); ok && s.catalog.Epoch > catalog.Epoch {
+		for _, c := range known {
+			if later, ok := c.Roles.Role(name); ok && c.Epoch >= catalog.Epoch {
 				keys[name] = slices.DeleteFunc(keys[name], func(key int64) bool {
 					return later.Hash != role.Hash || !slices.Contains(later.AccessKeys(), key)
 				})
 			}
 		}
-		if role.Hash == "" || !role.Login || slices.Contains(live.Roles, name) {
+		if role.Hash == "" || !role.Login || slices.Contains(existing, name) {
 			continue
 		}
 		if logins = append(logins, name); len(keys[name]) < len(role.AccessKeys()) {
@@ -96,9 +119,24 @@ func (r *restoring) keysToRestore(ctx context.Context, catalog *schema.Catalog) 
 	}
 	if logins != nil {
 		r.notes = append(r.notes, fmt.Sprintf("These roles can log in again with the backup's passwords and access keys: %s. "+
-			"If you have changed or revoked any since, end them with ALTER ROLE … WITH PASSWORD.", strings.Join(logins, ", ")))
+			"If you have ended any of that access since, use ALTER ROLE … WITH PASSWORD, or DROP ROLE.", strings.Join(logins, ", ")))
 	}
-	return keys, nil
+	return keys
+}
+
+// catalogsSince returns the catalogs from a time on. Their epochs can't tell: a change of roles leaves the epoch as it is.
+func (l *timeline) catalogsSince(at int64) (catalogs []*schema.Catalog) {
+	for _, m := range l.backups {
+		if m.takenAt().UnixMicro() >= at {
+			catalogs = append(catalogs, m.state.Catalog)
+		}
+	}
+	for _, r := range l.runs {
+		if r.Time >= at {
+			catalogs = append(catalogs, r.catalog)
+		}
+	}
+	return catalogs
 }
 
 // serviceLevelStatements returns the statements that create the missing service levels, and attach them to their roles.

@@ -14,6 +14,8 @@ type StoredCatalog struct {
 	Catalog []byte `json:"catalog"`
 	// Roles has the names of the roles, which Catalog leaves out.
 	Roles []string `json:"roles,omitempty"`
+	// Grants has what each role was granted, in words, if the request asks for that.
+	Grants map[string][]string `json:"grants,omitempty"`
 	// Purged has, by KEYSPACE.TABLE, the write timestamp up to which tombstones may have been purged.
 	Purged map[string]int64 `json:"purged,omitempty"`
 	// Sequences has the positions of the sequences of the tables, if the request asks for them.
