@@ -33,7 +33,7 @@ func UnloadCommand() *cli.Command {
 Add .gz or .zst to compress a text format. Use - for standard output. The rows of a table are
 written in no particular order.
 
-nodedb load reads the file back unchanged, except that an Excel workbook cannot store empty strings.
+nodedb load reads the file back unchanged, unless a note names values that the format cannot store.
 With --timestamps, it also restores the write time and TTL of every value.
 
 Examples:

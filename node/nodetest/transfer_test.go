@@ -131,6 +131,19 @@ func TestUnloadOfAQueryNotesItems(t *testing.T) {
 	}
 }
 
+func TestUnloadNotesZeroLengthValues(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec(`CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
+		CREATE TABLE k.t (k int PRIMARY KEY, n int, missing int, s text, b blob);
+		INSERT INTO k.t (k, n, s, b) VALUES (1, blobAsInt(0x), '', 0x)`)
+	for columns, want := range map[string]bool{"n": true, "k, missing, s, b": false} {
+		o := unload.Options{To: session.Options{Hosts: db.Hosts()}, Query: "SELECT " + columns + " FROM k.t", Format: formats.CSV}
+		if summary, err := unload.Run(t.Context(), o, new(strings.Builder)); err != nil || strings.Contains(summary.Note, "zero-length") != want {
+			t.Errorf("%s: %+v, %v", columns, summary, err)
+		}
+	}
+}
+
 func imported(t *testing.T, from, to *nodetest.Cluster, o migrate.Options) string {
 	t.Helper()
 	o.From, o.To = session.Options{Hosts: from.Hosts()}, session.Options{Hosts: to.Hosts()}

@@ -90,7 +90,7 @@ func (u *unload) writeTexts(res *wire.Result) (err error) {
 				return fmt.Errorf("column %s: %w", res.Columns[i].Name, err)
 			}
 		}
-		u.noteNullDocuments(values)
+		u.noteFalseNulls(values)
 		if err := u.writer.Write(values); err != nil {
 			return err
 		}

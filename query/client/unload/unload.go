@@ -82,7 +82,7 @@ type unload struct {
 	written []formats.Column // of the file
 	keys    int              // how many of them are the key's; with Times the others come with two columns each
 
-	nullNote sync.Once // see noteNullDocuments
+	nullNote sync.Once // see noteFalseNulls
 
 	mu     sync.Mutex
 	out    io.Writer
@@ -323,9 +323,15 @@ func hasNullDocument(t *types.Type, value []byte) bool {
 	return (t == formats.JSONText || t.IsJSONText()) && string(bytes.TrimSpace(value)) == "null"
 }
 
-// noteNullDocuments reports the one value that a JSON file can't tell from a missing one.
-func (u *unload) noteNullDocuments(row [][]byte) {
+// noteFalseNulls reports the first value that the file can't tell from a missing one.
+func (u *unload) noteFalseNulls(row [][]byte) {
 	for i, v := range row {
+		if t := u.written[i].Type; v != nil && len(v) == 0 && u.o.Format != formats.NDJSON && !t.IsText() && t.Kind != types.Blob {
+			u.nullNote.Do(func() {
+				u.notes = append(u.notes, "The column "+u.written[i].Name+" has a zero-length value, which nodedb load "+
+					"reads from this file as null. A JSON file keeps the difference")
+			})
+		}
 		if u.o.Format == formats.NDJSON && hasNullDocument(u.written[i].Type, v) {
 			u.nullNote.Do(func() {
 				u.notes = append(u.notes, "The column "+u.written[i].Name+" has a document that is just null, which "+
@@ -354,7 +360,7 @@ func (u *unload) page(writer formats.Writer, lines *bytes.Buffer, rows [][][]byt
 				return err
 			}
 		}
-		u.noteNullDocuments(row)
+		u.noteFalseNulls(row)
 		if err := writer.Write(row); err != nil {
 			return err
 		}
