@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync/atomic"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -107,13 +107,14 @@ func (c *cluster) publishDoomedLogs(ctx context.Context, ch *schema.Change) stri
 	defer cancel()
 	now := c.Changes().Now(ctx, tables[0].Log)
 	var all errgroup.Group
-	var hasChanges atomic.Bool
+	unread := make([]string, len(tables)) // the names of those that stay, and have logged changes
 	all.SetLimit(maxPublishing)
-	for _, t := range tables {
+	for i, t := range tables {
 		all.Go(func() error {
 			heads, err := c.Changes().Heads(ctx, t.Log, now)
-			if slices.ContainsFunc(heads, func(h changes.Link) bool { return h.Last.Time > now-t.Log.TTL*1e6 }) {
-				hasChanges.Store(true)
+			_, stays := next.TableByStorage(t.Storage)
+			if stays && slices.ContainsFunc(heads, func(h changes.Link) bool { return h.Last.Time > now-t.Log.TTL*1e6 }) {
+				unread[i] = t.Keyspace + "." + t.Name
 			}
 			return err
 		})
@@ -121,9 +122,10 @@ func (c *cluster) publishDoomedLogs(ctx context.Context, ch *schema.Change) stri
 	if err := all.Wait(); err != nil {
 		return fmt.Sprintf("The deleted change log may lack the last writes, so a restore to a time may not reach them (%v).", err)
 	}
-	if ch.Op == schema.AlterTable && hasChanges.Load() {
-		return fmt.Sprintf("The change log of %s.%s is deleted, with any changes that consumers have not read. To bring "+
-			"a consumer up to date, set cdc = true, and start it again with from=snapshot.", ch.Keyspace, ch.Name)
+	unread = slices.DeleteFunc(unread, func(name string) bool { return name == "" })
+	if len(unread) > 0 && (ch.Op == schema.AlterTable || ch.Op == schema.ChangeDraft) {
+		return fmt.Sprintf("The change log of %s is deleted, with any changes that consumers have not read. To bring "+
+			"a consumer up to date, set cdc = true, and start it again with from=snapshot.", strings.Join(unread, ", "))
 	}
 	return ""
 }

@@ -235,7 +235,7 @@ func TestWrongSinksAreRefusedWithoutShowingSecrets(t *testing.T) {
 }
 
 func TestKafkaRecordsOfAPartitionStayTogether(t *testing.T) {
-	s := &source{}
+	s := &source{Options: &Options{}}
 	const partition = `{"a":"x\\\",\\","b":[1,{"c":2,"d":3}]`
 	lines := []string{`{"schema":{"columns":[{"kind":"partition_key"},{"kind":"partition_key"},{"kind":"clustering"}]}}`,
 		`{"op":"t","key":null,"position":"1"}`, `{"op":"d","key":` + partition + `},"position":"2"}`}
@@ -263,7 +263,7 @@ func TestKafkaRecordsOfAPartitionStayTogether(t *testing.T) {
 }
 
 func TestEachKafkaPartitionLearnsOfColumnsAndGetsTombstones(t *testing.T) {
-	s := &source{}
+	s := &source{Options: &Options{}}
 	for _, text := range []string{
 		`{"schema":{"columns":[1],"whole_rows":true}}`, `{"op":"c","key":{"p":1}}`, `{"op":"d","key":{"p":1}}`,
 		`{"schema":{"columns":[2]}}`, `{"op":"d","key":{"p":1}}`, `{"op":"t"}`,
@@ -364,5 +364,26 @@ func TestAConsumerWarnsOnceOfTTLs(t *testing.T) {
 	s.db.Exec("INSERT INTO k.t (p) VALUES (2) USING TTL 600; INSERT INTO k.t (p) VALUES (3) USING TTL 600")
 	if s.want("c2 c3", nil); strings.Count(s.said, "expiry has no event") != 1 {
 		t.Errorf("it said:\n%s", s.said)
+	}
+}
+
+func TestAConsumerWarnsOfColumnsThatFlinkMisreads(t *testing.T) {
+	const schema = `{"schema": {"whole_rows": true, "columns": [{"name": "b", "type": "list<blob>"},
+		{"name": "d", "type": "decimal"}, {"name": "u", "type": "frozen<blobs>"}]}}`
+	for _, c := range []struct {
+		sink           Sink
+		encoding, want string
+	}{{&kafka{}, "", "b"}, {&kafka{}, "flink", "d"}, {&kafka{}, "debezium", ""}, {&Printer{}, "", ""}} {
+		var named string
+		say := func(_ string, args ...any) { named += fmt.Sprint(args...) }
+		s := newSource(&Options{Sink: c.sink, Encoding: c.encoding, Say: say}, "now")
+		for range 2 {
+			if _, err := s.take(remote.Node{}, []byte(schema)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if named != c.want {
+			t.Errorf("%T with the encoding %q warns of %q, want %q", c.sink, c.encoding, named, c.want)
+		}
 	}
 }

@@ -39,6 +39,7 @@ type source struct {
 	inSnapshot   bool
 	expires      bool     // the user knows that whole rows expire
 	nulled       []string // the columns of which the user knows that values were replaced by null
+	misread      []string // those of which the user knows that Flink may misread them
 	schema       []byte
 	connect      changefeed.ConnectSchemas
 	lines        int64
@@ -217,6 +218,7 @@ func (s *source) take(node remote.Node, text []byte) (end bool, err error) {
 		s.schema, s.wholeRows, s.connect = raw.Schema, l.Schema.WholeRows, l.Schema.Connect
 		s.noteKey(l.Schema.Columns)
 		s.noteName(l.Schema.Table)
+		s.noteMisread(l.Schema.Columns)
 	case l.Progress != nil:
 		b.checkpoint, s.inSnapshot = b.checkpoint || s.inSnapshot && !l.Progress.Snapshot, l.Progress.Snapshot
 		if b.scanned = l.Progress.Done; !l.Progress.Snapshot && b.complete.IsZero() {
@@ -273,6 +275,30 @@ func (s *source) noteNulled(columns []string) {
 			s.Say("the column %q has a value that the encoding %s lacks, such as NaN. Events have null in its place, "+
 				"and name the column in their member nulled", name, s.Encoding)
 		}
+	}
+}
+
+// noteMisread warns once for each column that Flink may read as another value, without an error.
+func (s *source) noteMisread(columns []changefeed.Column) {
+	if !s.wholeRows {
+		return
+	}
+	_, toKafka := s.Sink.(*kafka)
+	for _, c := range columns {
+		parts := strings.FieldsFunc(c.Type, func(r rune) bool { return strings.ContainsRune("<>, ", r) })
+		switch {
+		case slices.Contains(s.misread, c.Name):
+			continue
+		case s.Encoding == "" && toKafka && slices.Contains(parts, "blob"):
+			s.Say("the column %q is written in hexadecimal, which readers of Debezium's format take for base64. "+
+				"For Flink, use --encoding flink; for Kafka Connect, --encoding debezium", c.Name)
+		case s.Encoding == string(changefeed.Flink) && (slices.Contains(parts, "decimal") || slices.Contains(parts, "varint")):
+			s.Say("Flink rounds the column %q to the scale of its DECIMAL(p, s), and reads null beyond the precision. "+
+				"Unless all values fit, declare it as STRING", c.Name)
+		default:
+			continue
+		}
+		s.misread = append(s.misread, c.Name)
 	}
 }
 

@@ -47,3 +47,18 @@ func TestSessionsOutsideADatabaseAreWarnedOfCQLsMeanings(t *testing.T) {
 	driver.cql("INSERT INTO t (k) VALUES (1)", overwrites)
 	driver.cql("INSERT INTO t (k) VALUES (1) IF NOT EXISTS", "False")
 }
+
+func TestCommitWarnsOfADeletedChangeLog(t *testing.T) {
+	e := nodetest.Start(t).Nodes[0].Engine()
+	connect(t, e, "").script("CREATE DATABASE d")
+	for statement, want := range map[string]int{"ALTER TABLE t SET (cdc = false)": 1, "DROP TABLE t": 0, "TRUNCATE t": 0} {
+		c := connect(t, e, "d")
+		c.script("DROP TABLE IF EXISTS t")
+		c.script("CREATE TABLE t (k int PRIMARY KEY) WITH (cdc = true)")
+		c.script("INSERT INTO t VALUES (1)")
+		c.notices = nil
+		if c.script("BEGIN; " + statement + "; COMMIT"); len(c.notices) != want {
+			t.Errorf("%s: got the warnings %v, want %d", statement, c.notices, want)
+		}
+	}
+}
