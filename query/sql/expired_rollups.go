@@ -165,6 +165,9 @@ func (b *binder) withExpired(g *operators.Group) operators.Node {
 	if ok && s.deleted {
 		return g
 	}
+	if ok && s.countsStaleMarks(g.Calls) {
+		b.plan.CautionStaleCount(s.Table)
+	}
 	byTime := ok && s.hasExpired() && s.groupsByTime(over(g.Keys...))
 	if len(g.Calls) > 0 || !ok || byTime {
 		b.noteBucketsBelow(g.Input, g.Keys)

@@ -55,6 +55,22 @@ func TestAggregatesExplainStalenessMarks(t *testing.T) {
 	c.warns("SELECT v FROM t x", "")
 }
 
+func TestACountOfSamplesWarnsOfStalenessMarks(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.runAll("CREATE TABLE samples (tags frozen<map<text, text>>, time timestamp, value double, PRIMARY KEY (tags, time)) WITH series = {}",
+		"INSERT INTO samples (tags, time, value) VALUES ({'job': 'a'}, 1000, NaN)")
+	const warning = "includes Prometheus' staleness marks"
+	c.warns("SELECT count(*) FROM samples WHERE tags = {'job': 'a'}", warning)
+	c.warns("SELECT count(*) FROM samples WHERE tags = {'job': 'a'} AND value < 5 ALLOW FILTERING", "")
+	c.must("SET language = 'sql'")
+	c.warns("SELECT count(*) FROM samples", warning)
+	c.warns("SELECT count(*) FROM samples WHERE value > 5", warning)
+	c.warns("SELECT tags['job'], count(value) FROM samples GROUP BY 1", warning)
+	c.warns("SELECT count(*) FROM samples WHERE value <> 'NaN'", "")
+	c.warns("SELECT count(DISTINCT tags), max(time) FROM samples", "")
+	c.warns("DELETE FROM samples WHERE tags['job'] = 'a'", "")
+}
+
 func TestDeletingACounterWarnsUnlessAllReplicasAnswer(t *testing.T) {
 	c := start(t, 2, 2)[0]
 	c.must("CREATE TABLE t (k int PRIMARY KEY, n counter)")

@@ -189,6 +189,7 @@ func Prepare(parsed *cql.Parsed, s *Schema, keyspace string) (*Plan, error) {
 	p.Needs = append(c.needs(parsed.Statement), p.Needs...)
 	if p.Written {
 		p.reviewWrites()
+		p.reviewCounts()
 	}
 	return p, nil
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -94,6 +95,34 @@ func StaleMarkWarning(t *schema.Table) []string {
 		}
 	}
 	return nil
+}
+
+// SampleValues returns the column with the values of a table that Prometheus' remote write fills, or nil.
+func SampleValues(t *schema.Table) *schema.Column {
+	if c, ok := t.Column("value"); ok && t.Name == "samples" && MayHaveStaleMarks(t, c) {
+		return c
+	}
+	return nil
+}
+
+// CautionStaleCount warns of a count of Prometheus' samples without a condition that excludes NaN. Unlike a sum, a count
+// doesn't show whether it has met a staleness mark.
+func (p *Plan) CautionStaleCount(t *schema.Table) {
+	p.caution(fmt.Sprintf("a count of %s.%s includes Prometheus' staleness marks, which PromQL doesn't count. To leave "+
+		"them out, add the condition value <> 'NaN'", t.Keyspace, t.Name))
+}
+
+// reviewCounts applies CautionStaleCount to a query in CQL.
+func (p *Plan) reviewCounts() {
+	sel, ok := p.Body.(*Select)
+	if !ok || !slices.ContainsFunc(sel.Aggregates, func(a *Aggregate) bool { return a.Kind == AggCount || a.Kind == AggCountRows }) {
+		return
+	}
+	values := SampleValues(sel.Table)
+	mayExcludeNaN := func(r *Relation) bool { return r.Columns[0] == values && r.Op != cql.Greater && r.Op != cql.GreaterEq }
+	if values != nil && !slices.ContainsFunc(sel.Where.Filters, mayExcludeNaN) {
+		p.CautionStaleCount(sel.Table)
+	}
 }
 
 // KeptRollupsWarning is about a DELETE of a series table's points from a tick on. It is "" unless some of that time is
