@@ -62,7 +62,8 @@ func (s *Store) expire() {
 		if n := p.expireBefore(cutoff); n > 0 {
 			s.stats.expired.Add(n)
 			s.lose(id, n)
-			s.o.Logger.Warn("hints expired; repair will restore the missed writes", "host_id", id, "hints", n)
+			s.o.Logger.Warn("hints expired; repair will restore the missed writes, except writes at ANY that no replica has",
+				"host_id", id, "hints", n)
 			s.markDirty(p)
 		}
 	}

@@ -366,3 +366,9 @@ func (c *cluster) Topology() systables.Topology {
 	}
 	return t
 }
+
+// ReplicasDown implements exec.Cluster.
+func (c *cluster) ReplicasDown(t *schema.Table, token vnodes.Token, key []byte) bool {
+	place, _, ok := c.View().PlacementOf(t)
+	return ok && !slices.ContainsFunc(place.Replicas(token, key).All(), func(n *vnodes.Node) bool { return c.Alive(n.ID) })
+}

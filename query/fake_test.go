@@ -218,6 +218,8 @@ func (*oneNode) Narrowest([]storage.Lead) int { return 0 }
 
 func (*oneNode) SameOwners(*schema.Table, vnodes.Token) vnodes.Token { return vnodes.MaxToken }
 
+func (*oneNode) ReplicasDown(*schema.Table, vnodes.Token, []byte) bool { return false }
+
 func (*oneNode) Fence(context.Context, row.StorageID) error { return nil }
 
 func (*oneNode) AdmitPast(*schema.Table, vnodes.Token, int64, bool) error { return nil }

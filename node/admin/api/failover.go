@@ -100,6 +100,10 @@ func PrintFailover(w io.Writer, f *Failover) {
 			"until these nodes are started, replaced or removed. Start them if you can: the guarantees above count on their "+
 			"data, so replacing or removing them can lose writes acknowledged at QUORUM or SERIAL.\n", ListNames(f.Down))
 	}
+	if !f.Metadata.Guaranteed {
+		fmt.Fprintf(&b, "If %s is only cut off, stop its nodes: otherwise both sides can grant the same advisory lock, "+
+			"and neither holder gets an error until the sides meet again.\n", from)
+	}
 	if f.Metadata.Recovery {
 		fmt.Fprintf(&b, "If %s is only cut off, make sure that nobody fails over there: the two sides could never be merged.\n", from)
 	}

@@ -22,3 +22,13 @@ func TestPlansWarnOfASplitBrain(t *testing.T) {
 		}
 	}
 }
+
+func TestAFailoverToAMinorityWarnsOfAdvisoryLocks(t *testing.T) {
+	for _, guaranteed := range []bool{false, true} {
+		var text strings.Builder
+		PrintFailover(&text, &Failover{Metadata: FailoverMetadata{Recovery: true, Guaranteed: guaranteed}})
+		if strings.Contains(text.String(), "advisory") == guaranteed {
+			t.Errorf("the plan is %q", &text)
+		}
+	}
+}

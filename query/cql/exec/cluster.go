@@ -31,6 +31,8 @@ type Cluster interface {
 	Seconds() int64
 	// Topology describes the cluster for system.local and system.peers.
 	Topology() systables.Topology
+	// ReplicasDown reports whether all replicas of a partition are believed to be down.
+	ReplicasDown(t *schema.Table, token vnodes.Token, key []byte) bool
 	// ProtocolVersion returns the version that all members understand.
 	ProtocolVersion() byte
 

@@ -141,6 +141,7 @@ func (m *mutator) append(dst []coordinator.Write, p plan.Partition) ([]coordinat
 		return dst, nil
 	}
 	m.warnOfRemains(p)
+	m.warnOfSoleHint(p)
 	size := mutation.Size()
 	if size > MaxMutation {
 		return nil, wire.Errorf(wire.CodeInvalid, "Mutation of %d bytes is too large for the maximum size of %d", size, MaxMutation)

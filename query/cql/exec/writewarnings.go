@@ -25,6 +25,14 @@ func (m *mutator) warnOfRemains(p plan.Partition) {
 	}
 }
 
+// warnOfSoleHint tells the client of a write at ANY that no replica gets it now.
+func (m *mutator) warnOfSoleHint(p plan.Partition) {
+	if m.r.params.Level == consistency.Any && m.r.x.cluster.ReplicasDown(m.w.Table, p.Token, p.Key) {
+		m.r.caution("All replicas of a partition are unreachable, so this write at ANY is stored only as a hint. It can " +
+			"be lost unless this node reaches a replica within max_hint_window. To get an error instead, write at ONE")
+	}
+}
+
 // awaitsAllReplicas reports whether the request's consistency level requires every replica of a partition.
 func (m *mutator) awaitsAllReplicas(p plan.Partition) bool {
 	topology, catalog := m.r.x.cluster.Topology(), m.r.x.Catalog()
