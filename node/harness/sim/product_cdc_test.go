@@ -22,7 +22,7 @@ func (r *productRun) checkCDCTable(via int, t *model.Table) {
 		return
 	}
 	if c.window.IsZero() {
-		c.window = time.UnixMicro(log.Began).Truncate(time.Millisecond).Add(time.Millisecond)
+		c.window = time.UnixMicro(max(log.Began, c.gap)).Truncate(time.Millisecond).Add(time.Millisecond)
 	}
 	events, end := r.feedWindow(via, t, c.window)
 	if !end.After(c.window) {

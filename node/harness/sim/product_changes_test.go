@@ -27,6 +27,7 @@ type productLog struct {
 	copy      model.Rows
 	moments   []productMoment
 	window    time.Time // where the next read of the CDC table begins
+	gap       int64     // the time of the last loss that the consumer knows of, in microseconds
 }
 
 type productMoment struct {
@@ -309,8 +310,8 @@ func (r *productRun) checkChangeLog(via int, t *model.Table) {
 	}
 	r.awaitLog(via, t)
 	begun := time.Now()
-	if r.hasFault("hang") && !r.tolerates(t) {
-		r.heal() // the feed would wait for a quorum
+	if (r.hasFault("hang", "deaf") || r.fault.failover.acceptedLoss) && !r.tolerates(t) {
+		r.heal() // the feed would wait for a quorum, or get a gap when a later request heals the fault
 	}
 	r.await("unavailable", retryBound, func() string {
 		why := r.consume(via, t)

@@ -10,10 +10,11 @@ import (
 
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/harness/sim/model"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 )
 
 // pressTables is one transaction, which may run twice.
-const pressTables = `DROP TABLE IF EXISTS books, authors; DROP TYPE IF EXISTS stage;
+const pressTables = `DROP TABLE IF EXISTS books, authors, shelves, stock; DROP TYPE IF EXISTS stage;
 CREATE TYPE stage AS ENUM ('draft', 'printed', 'archived');
 CREATE SEQUENCE "book.numbers" START 100 INCREMENT 10;
 CREATE TABLE authors (id int PRIMARY KEY, name text DEFAULT 'Zola' COLLATE "fr-x-icu" CHECK (name > 'a'));
@@ -22,6 +23,9 @@ CREATE TABLE books (
   gross int GENERATED ALWAYS AS (price * 2) STORED, stage stage DEFAULT 'draft', copies int, CHECK (price < author),
   cover json DEFAULT '{"z":1,"a":2}', loan interval DEFAULT '1 mon -1 day', ratings int[] DEFAULT '{1,NULL}');
 CREATE INDEX "books/in stock" ON books (copies, price DESC) WITH (fillfactor = 90);
+CREATE TABLE shelves (width float8 PRIMARY KEY, label text UNIQUE);
+INSERT INTO shelves VALUES (0, ''), ('NaN', 'other');
+CREATE TABLE stock (id int PRIMARY KEY, books int); INSERT INTO stock VALUES (0, 0);
 ALTER SEQUENCE "book.numbers" OWNED BY books.number`
 
 // badBooks has the values (author, price, stage) of rows that must be refused, with the SQLSTATE. %d is an author.
@@ -69,12 +73,17 @@ func (r *productRun) needDatabase() *productApp {
 	a.hasDatabase = true
 	r.heal()
 	r.readIn(appDatabase, r.usable()[0], "%s", pressTables)
+	if r.allowsLostUpdates() {
+		r.readIn(appDatabase, r.usable()[0], "ALTER DATABASE %s SET allow_lost_updates = on", appDatabase)
+	}
 	r.awaitContact()
 	if plan := r.readIn(appDatabase, r.usable()[0], "EXPLAIN %s", booksInStock); !strings.Contains(fmt.Sprint(plan), "books/in stock") {
 		r.failf("wrong plan", "%s does not use its index: %q", booksInStock, plan)
 	}
 	return a
 }
+
+func (r *productRun) allowsLostUpdates() bool { return r.result.Seed%2 == 1 }
 
 func (r *productRun) databaseFits() bool {
 	return maps.Equal(r.replications(r.usable()[0])[appDatabase], r.app.replication)
@@ -146,12 +155,43 @@ func (a *author) write(c *appClient, inBlock bool) {
 // checkTransactionOverHTTP requires that a request whose second statement fails leaves nothing of its first.
 func (r *productRun) checkTransactionOverHTTP(via int) {
 	body := map[string]any{"database": appDatabase, "cql": "INSERT INTO authors VALUES (-1); " + insertBook("-2, -3, 'draft'")}
+	body["consistency"] = "QUORUM" // the node's datacenter may be newer than the database, and have no replica
 	if answer := r.request(via, "POST /v1/query", body, ""); answer.status == http.StatusOK {
 		r.failf("accepted", "%q has to be refused", body)
 	}
 	body["cql"] = "SELECT count(*) FROM authors WHERE id = -1"
 	if got := r.insistOnHTTP(via, "POST /v1/query", body); !strings.Contains(got, `{"count":0}`) {
 		r.failf("wrong rows", "a failed transaction over HTTP has left %s", got)
+	}
+}
+
+// checkShelves finds rows by unusual keys through a temporary view. Its keyspace must end with the session.
+func (r *productRun) checkShelves(via int) {
+	const find = `CREATE TEMPORARY VIEW found AS SELECT width FROM shelves WHERE width IN ('-0', 'NaN')
+UNION ALL SELECT width FROM shelves WHERE label = ''; SELECT * FROM found; DROP VIEW found`
+	if got := r.readIn(appDatabase, via, find); !slices.Equal(got, []string{"0", "0", "NaN"}) {
+		r.failf("wrong rows", "the keys of shelves find %q", got)
+	}
+	r.await("wrong schema", retryBound, func() string {
+		if slices.ContainsFunc(slices.Collect(maps.Keys(r.metadata(via).Catalog.Keyspaces)), dbname.IsTemporary) {
+			return "a temporary keyspace has outlived its session"
+		}
+		return ""
+	})
+	r.awaitContact()
+}
+
+// checkLostUpdate saves a row that has changed since it was loaded. That succeeds only with the database's setting.
+func (r *productRun) checkLostUpdate(via int) {
+	const save = "UPDATE stock SET books = %d WHERE id = 0"
+	c := &appClient{node: r.nodes.all[via], database: appDatabase}
+	defer c.disconnect()
+	r.judge(model.Accept, "loading a row", c.run("BEGIN; SELECT * FROM stock WHERE id = 0").err)
+	r.readIn(appDatabase, r.usable()[0], save, r.next())
+	if err := c.run(save+"; COMMIT", r.next()).err; r.allowsLostUpdates() {
+		r.judge(model.Accept, "saving a changed row with allow_lost_updates", err)
+	} else if stateOf(err) != "40001" {
+		r.failf("lost update", "saving a changed row through node %d gets %v, want 40001", via, err)
 	}
 }
 
@@ -167,6 +207,8 @@ func (r *productRun) checkAuthors(via int) {
 		r.failf("wrong rows", "the index of books lacks %q", got)
 	}
 	r.checkTransactionOverHTTP(via)
+	r.checkShelves(via)
+	r.checkLostUpdate(via)
 	rows := r.readIn(appDatabase, via, "SELECT a.id, price FROM authors a LEFT JOIN books ON author = a.id")
 	for _, a := range r.app.authors {
 		if a.accepted != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/nodedb/nodedb/node/harness/sim/model"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -46,11 +47,6 @@ func (r *productRun) failover(s productStep) stepOutcome {
 			verdict = model.Refuse
 		}
 	}
-	for _, t := range r.db.Tables() {
-		if acceptLoss && loggedTable(t) { // its consumers may be told of a gap, and again after the return
-			r.lostLogs[t] = true
-		}
-	}
 	r.loseDatacenter(lost, s.text("how"))
 	r.fault.failover = productFailover{dc, len(lost), acceptLoss}
 	r.admin(r.coordinator(s), "GET /v1/failover")
@@ -60,7 +56,34 @@ func (r *productRun) failover(s productStep) stepOutcome {
 		r.heal()
 	}
 	r.awaitContact()
+	if acceptLoss {
+		r.followGaps()
+	}
 	return outcome
+}
+
+// followGaps restarts the consumers of the logs that have a new gap, after --accept-loss or the return from it. They
+// must not be able to read across the gap. From their new snapshots on, all checks apply again.
+func (r *productRun) followGaps() {
+	via := r.usable()[0]
+	for _, t := range r.db.Tables() {
+		log := r.logIn(via, t)
+		if log == nil || log.LostUpTo() <= r.logOf(t).gap {
+			continue
+		}
+		old := r.logOf(t)
+		if old.start != "" && r.publishes(t) && r.tolerates(t) {
+			r.await("wrong log", retryBound, func() string {
+				if answer := r.feed(via, t, old.position); answer.status != http.StatusGone {
+					return fmt.Sprintf("a read across the gap of %s gets %d %s", t.FullName(), answer.status, answer.body)
+				}
+				return ""
+			})
+		}
+		delete(r.logs, t)
+		c := r.logOf(t)
+		c.gap, c.moments = log.LostUpTo(), old.moments
+	}
 }
 
 // loseDatacenter crashes some nodes, or cuts them off together.
@@ -120,6 +143,7 @@ func (r *productRun) awaitReturn() {
 		return
 	}
 	r.fault.failover = productFailover{}
+	defer func(begun time.Time) { r.fault.recovering += time.Since(begun) }(time.Now())
 	if f.acceptedLoss { // refused until the survivors have merged
 		r.await("return", returnBound, func() string { return reasonOf(r.request(r.usable()[0], failbackRoute, nil, "").err()) })
 	}
@@ -133,6 +157,9 @@ func (r *productRun) awaitReturn() {
 	})
 	r.moves.running = true // the datacenter gets its metadata voters back
 	r.settle()
+	if f.acceptedLoss {
+		r.followGaps()
+	}
 }
 
 // spanDatacenters pins the arguments that give a script two datacenters at a distance, with replicas in both.

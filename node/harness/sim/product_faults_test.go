@@ -20,7 +20,7 @@ type productFault struct {
 	// absent are the nodes of a large cluster that are down. No step heals that, and all must work without them.
 	absent []int
 
-	recovering time.Duration // spent in awaitHealth, which a request that heals the faults does not count
+	recovering time.Duration // spent in awaitHealth and awaitReturn, which a request that heals the faults does not count
 
 	hinted bool // a write at ANY may exist only as a hint
 	leapt  bool // all clocks were a year ahead, so the nodes' own timestamps are

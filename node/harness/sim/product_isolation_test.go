@@ -76,6 +76,9 @@ func (t *transfer) run(c *appClient, how string) history.Outcome {
 		fmt.Sprintf("UPDATE accounts SET n = n + %d WHERE id = %d", t.amount, t.to),
 		fmt.Sprintf("INSERT INTO ledger VALUES (%d)", t.id),
 	}
+	if err := c.run("SET allow_lost_updates = %t", t.id%4 >= 2).err; err != nil { // no transfer relies on that protection
+		return history.Refused
+	}
 	switch how {
 	case "string":
 		if t.id%2 == 1 && t.from != t.to { // a statement changes a row only once

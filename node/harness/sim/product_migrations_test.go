@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
@@ -120,21 +121,42 @@ func (l *load) slowUpdate(c *appClient) pgAnswer {
 	return c.run("UPDATE %s SET %s = CASE WHEN %s THEN %s END WHERE id IN (%d, %d)", l.table, column, sleep, value, id, id+1)
 }
 
-// copy pauses before each of the last two rows.
+// copy pauses before each of the last two rows. About one load in three has the binary format.
 func (l *load) copy(c *appClient) pgAnswer {
-	if answer := c.run("COPY %s (id, n, tag) FROM STDIN (FORMAT csv, NULL 'null')", l.table); answer.err != nil {
+	format, header, trailer, encode := "csv, NULL 'null'", "", "", csvRow
+	if l.first%3 == 0 {
+		format, header, trailer, encode = "binary", "PGCOPY\n\xff\r\n"+strings.Repeat("\x00", 9), "\xff\xff", binaryRow
+	}
+	if answer := c.run("COPY %s (id, n, tag) FROM STDIN (FORMAT %s)", l.table, format); answer.err != nil {
 		return answer
 	}
+	c.conn.send(&pgproto3.CopyData{Data: []byte(header)})
 	for i := range l.inserts {
 		if i >= len(l.inserts)-2 {
 			c.pause()
 		}
 		id, n, tag := l.row(i, true)
-		c.conn.send(&pgproto3.CopyData{Data: fmt.Appendf(nil, "%d,%s,%s\n", id, n, tag)})
+		c.conn.send(&pgproto3.CopyData{Data: encode(fmt.Sprint(id), n, tag)})
 	}
+	c.conn.send(&pgproto3.CopyData{Data: []byte(trailer)})
 	answer := c.conn.exchange(&pgproto3.CopyDone{})
 	c.node.w.history.say("COPY via %d has ended: %s %v", c.node.i, answer.tag, answer.err)
 	return answer
+}
+
+func csvRow(values ...string) []byte { return []byte(strings.Join(values, ",") + "\n") }
+
+// binaryRow encodes integers and "null".
+func binaryRow(values ...string) []byte {
+	row := []byte{0, byte(len(values))}
+	for _, value := range values {
+		if value == "null" {
+			row = append(row, 0xff, 0xff, 0xff, 0xff)
+		} else {
+			row = binary.BigEndian.AppendUint32(append(row, 0, 0, 0, 4), uint32(numbersIn(value)[0]))
+		}
+	}
+	return row
 }
 
 // alterations are the schema changes that validate or rewrite the rows of a table. None is ever undone.
