@@ -49,6 +49,9 @@ func (t *taking) checkCoverage(m *manifest) (uncovered []string, err error) {
 	uncovered, err = m.checkCoverage(func(hostID string) bool {
 		return t.isLeftOut(hostID) && !slices.Contains(t.absent, t.members[hostID].Host)
 	})
+	if t.unasked {
+		m.Unsound = append(m.Unsound, uncovered...)
+	}
 	if err != nil && len(t.absent) > 0 {
 		err = fmt.Errorf("%s is down, and %w. Start the nodes, or pass --exclude-down to back up the other tables",
 			strings.Join(t.absent, " is down, "), err)

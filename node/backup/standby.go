@@ -12,7 +12,8 @@ import (
 )
 
 // A backup includes a datacenter on standby while that works, because only that datacenter may have its local writes.
-// Otherwise it leaves the datacenter out as --exclude-datacenter does, and its manifest records that.
+// Otherwise it leaves the datacenter out as --exclude-datacenter does, and its manifest records that. If that costs a
+// table, the backup is incomplete.
 
 // excludeDownStandby leaves out the datacenters on standby that have a node down.
 func (t *taking) excludeDownStandby(ring *api.Status) {
@@ -43,7 +44,7 @@ func (t *taking) excludeAllStandby(ctx context.Context, failure error) bool {
 
 func (t *taking) excludeStandby(dc, why string) {
 	if !slices.Contains(t.down, dc) {
-		t.down = append(slices.Clip(t.down), dc)
+		t.down, t.unasked = append(slices.Clip(t.down), dc), true
 		t.notes = append(t.notes, fmt.Sprintf("Datacenter %s is on standby, and is left out because %s.", dc, why))
 	}
 }

@@ -51,6 +51,7 @@ type taking struct {
 
 	absent    []string // the addresses of nodes that are down, and that the operator has not excluded
 	uncovered []string // tables that are left out with the datacenters
+	unasked   bool     // down has a datacenter that the operator has not excluded
 
 	scratch      string              // see TakeOptions
 	excludeDown  bool                // see TakeOptions

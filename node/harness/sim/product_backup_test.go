@@ -86,6 +86,9 @@ func (r *productRun) backup(s productStep) stepOutcome {
 	}
 	id, err := r.takeBackupBesideDamage(r.coordinator(s), args...)
 	if r.judge(verdict, "backup", err) == stepRefused {
+		if strings.Contains(err.Error(), "the backup is incomplete") { // it exists, and counts for --keep
+			r.backups.kept = nil
+		}
 		return stepRefused
 	}
 	r.backups.kept = append(r.backups.kept, productBackup{id, source.Clone(time.Now())})
