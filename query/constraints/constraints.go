@@ -32,6 +32,8 @@ type Statement interface {
 	Move() *Move
 	// MayRead reports whether an error may show the client the values of a table.
 	MayRead(t *schema.Table) bool
+	// Allow fails unless the client has some permissions.
+	Allow(needs []plan.Need) error
 	// NewMeter returns a meter of the request's memory.
 	NewMeter() *budget.Meter
 	// ReadAtQuorum reads a page outside any round.

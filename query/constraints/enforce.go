@@ -165,6 +165,9 @@ func (e *enforcer) record(writes ...coordinator.Write) {
 // apply runs a wave. derived says that no plan has checked its values against the rules of their columns.
 func (e *enforcer) apply(writes []coordinator.Write, moves []Move, derived bool) error {
 	changes, err := e.changesOf(writes, moves)
+	if err == nil && !derived {
+		err = e.allowKeptMasks(writes)
+	}
 	if err != nil {
 		return err
 	}

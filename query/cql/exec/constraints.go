@@ -45,6 +45,8 @@ func (c checked) MayRead(t *schema.Table) bool {
 	return err == nil && me.may(schema.MaySelect, on) && (!t.Masked() || me.may(schema.MayUnmask, on))
 }
 
+func (c checked) Allow(needs []plan.Need) error { return (&mutator{r: c.r}).allow(needs) }
+
 func (c checked) NewMeter() *budget.Meter { return budget.NewMeter(c.r.ctx, c.r.x.memory) }
 
 func (c checked) ReadAtQuorum(read txn.Read) ([]byte, error) {

@@ -70,7 +70,7 @@ func writeNeeds(s *Schema, t *schema.Table, st cql.Statement) (needs []Need) {
 		if !s.Written || st.IfNotExists { // it keeps no stored value
 			return nil
 		}
-		return maskNeeds(t, func(c *schema.Column) bool {
+		return MaskNeeds(t, func(c *schema.Column) bool {
 			named := slices.ContainsFunc(st.Columns, func(n cql.Ident) bool { return n.Name == c.Name })
 			return named || st.JSON != nil && (!st.DefaultUnset || c.Mask == nil)
 		})
@@ -86,7 +86,7 @@ func writeNeeds(s *Schema, t *schema.Table, st cql.Statement) (needs []Need) {
 	if s.Catalog.HasPrivileges(t.Keyspace) { // PostgreSQL requires SELECT for a WHERE clause
 		needs = []Need{{May: schema.MaySelect | schema.HasModify, On: schema.TableResource(t.Keyspace, t.Name)}}
 	}
-	return append(needs, maskNeeds(t, func(c *schema.Column) bool { return slices.Contains(written, c.Name) })...)
+	return append(needs, MaskNeeds(t, func(c *schema.Column) bool { return slices.Contains(written, c.Name) })...)
 }
 
 // UnsetNeeds returns what a write requires if it names a masked column, but keeps its value by an unset bind parameter.
@@ -98,26 +98,26 @@ func (w *Write) UnsetNeeds(kept *schema.Column, env *Env) []Need {
 		isMarker := c.Value != nil && c.Value.Op == OpMarker
 		return c.Column == kept || isMarker && env.Unset != nil && env.Unset[c.Value.Index]
 	})
-	return maskNeeds(w.Table, func(column *schema.Column) bool {
+	return MaskNeeds(w.Table, func(column *schema.Column) bool {
 		return slices.ContainsFunc(cells, func(c Cell) bool { return c.Column.ID == column.ID })
 	})
 }
 
 // TimestampNeeds returns what a write with USING TIMESTAMP requires. Its masked values may lose to the stored ones, which
-// a generated column would then show. Constraints require nothing, because every load has a timestamp.
+// a generated column would then show. Every load has a timestamp, so constraints ask only once a value does lose.
 func (w *Write) TimestampNeeds() []Need {
 	if len(w.Table.Constraints.Generated) == 0 {
 		return nil
 	}
-	needs := maskNeeds(w.Table, func(column *schema.Column) bool {
+	needs := MaskNeeds(w.Table, func(column *schema.Column) bool {
 		return column.Mask == nil && slices.ContainsFunc(w.Cells, func(c Cell) bool { return c.Column.ID == column.ID })
 	})
 	return slices.DeleteFunc(needs, func(n Need) bool { return n.May != schema.MayUnmask })
 }
 
-// maskNeeds keeps a write from probing a masked value through a stored expression that combines it with written values.
+// MaskNeeds keeps a write from probing a masked value through a stored expression that combines it with written values.
 // Seeing the result requires UNMASK. Learning whether a constraint holds requires what a WHERE clause does.
-func maskNeeds(t *schema.Table, written func(*schema.Column) bool) (needs []Need) {
+func MaskNeeds(t *schema.Table, written func(*schema.Column) bool) (needs []Need) {
 	if !t.Masked() {
 		return nil
 	}

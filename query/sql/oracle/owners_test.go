@@ -115,6 +115,17 @@ var ownerScripts = map[string]string{
 		admin: ALTER TABLE m ADD CHECK (pin::int > 0) NOT VALID
 		bob: UPDATE m SET o = 2 WHERE id = 1 => The reason requires
 		admin: UPDATE m SET o = 2 WHERE id = 1 => x4711`,
+	"an old timestamp cannot probe a masked value": `
+		admin: CREATE TABLE pay (id int PRIMARY KEY, salary int, bonus int, CHECK (bonus < salary))
+		admin: INSERT INTO pay (id, salary) VALUES (1, 500); ALTER TABLE pay ALTER salary MASKED WITH DEFAULT
+		admin: GRANT ALL ON pay TO bob
+		cql: UPDATE grants.pay USING TIMESTAMP 1 SET salary = 999, bonus = 600 WHERE id = 1 => UNMASK
+		cql: UPDATE grants.pay USING TIMESTAMP 1 SET salary = 999, bonus = 400 WHERE id = 1 => UNMASK
+		cql: INSERT INTO grants.pay (id, salary, bonus) VALUES (2, 9, 1) USING TIMESTAMP 5
+		cql: INSERT INTO grants.pay (id, salary, bonus) VALUES (2, 9, 1) USING TIMESTAMP 5
+		cql: INSERT INTO grants.pay (id, salary, bonus) VALUES (2, 8, 2) USING TIMESTAMP 4
+		cql: INSERT INTO grants.pay (id, salary, bonus) VALUES (2, 0, 2) USING TIMESTAMP 5 => UNMASK
+		bob: UPDATE pay SET salary = 7, bonus = 3; UPDATE pay SET salary = 8, bonus = 4`,
 	"each write inside WITH requires its own privilege": `
 		admin: CREATE TABLE queue (id int PRIMARY KEY); GRANT SELECT, INSERT ON queue TO bob; GRANT SELECT, DELETE ON queue TO cat
 		bob: WITH i AS (INSERT INTO queue VALUES (1) RETURNING id) TABLE i
