@@ -128,6 +128,7 @@ func Diagnose(c *Cluster) Diagnosis {
 	d.damage(c)
 	d.restores(c.Catalog)
 	d.frozenDefaults(c.Catalog)
+	d.formerOwners(c.Catalog)
 	d.datacenters(c)
 	d.transitions(c)
 	d.Exposures = Exposures(c.Ring, c.Catalog, c.Voters)

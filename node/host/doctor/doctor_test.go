@@ -22,7 +22,8 @@ type patient struct {
 	nodes       []vnodes.Node
 	replication vnodes.Replication
 	comment     string
-	day         string // the default of a date column
+	day         string   // the default of a date column
+	owners      []string // roles with all permissions on the keyspace, which is a database
 	statuses    []vnodes.Datacenter
 	alter       *schema.Change // of the table
 }
@@ -30,6 +31,7 @@ type patient struct {
 // diagnose has something befall three healthy nodes.
 func diagnose(befall func(*patient)) Diagnosis {
 	p := patient{Cluster: Cluster{Self: &Vitals{}}, replication: vnodes.Replication{Factor: 2}, day: "'1970-01-01'"}
+	p.owners = []string{"ann"}
 	for i := range 3 {
 		n := vnodes.Node{ID: vnodes.HostID{byte(i + 1)}, State: vnodes.StateNormal, Weight: 1, Tokens: []vnodes.Token{vnodes.Token(i-1) * 6e18}}
 		p.nodes = append(p.nodes, n)
@@ -57,6 +59,19 @@ func diagnose(befall func(*patient)) Diagnosis {
 		var err error
 		if p.Catalog, _, err = p.Catalog.Apply(p.alter, 3); err != nil {
 			panic(err)
+		}
+	}
+	p.Catalog.Keyspaces["k"].Place = schema.Place{Database: "k", Schema: "public"}
+	for _, name := range p.owners {
+		on := schema.KeyspaceResource("k")
+		for _, change := range []*schema.Change{
+			{Op: schema.CreateRole, Name: name},
+			{Op: schema.Grant, Name: name, Role: schema.RoleDef{Resource: on[0], Permissions: on.Applicable()}},
+		} {
+			var err error
+			if p.Catalog, _, err = p.Catalog.Apply(change, p.Catalog.Epoch+1); err != nil {
+				panic(err)
+			}
 		}
 	}
 	return Diagnose(&p.Cluster)
@@ -139,6 +154,7 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"tablespace-move":    func(p *patient) { p.Vitals.Tablespaces[0].Error = "permission denied" },
 		"restore":            func(p *patient) { p.comment = schema.RestoringComment + "k.t" },
 		"frozen-default":     func(p *patient) { p.day = "'2026-12-01'" },
+		"former-owner":       func(p *patient) { p.owners = []string{"ann", "bob"} },
 		"too-few-nodes":      func(p *patient) { p.replication.Factor = 5 },
 		"one-copy":           func(p *patient) { p.replication.Factor = 1 },
 		"racks":              func(p *patient) { p.nodes[0].Rack = "other" },
