@@ -37,6 +37,9 @@ func (r *request) answerWith(res *query.Result, id *[16]byte, payload map[string
 	if err := c.chargeAnswer(res); err != nil {
 		return err
 	}
+	if c.python && res.Kind == query.ResultRows {
+		res.Rows = withEmptyElements(res)
+	}
 	r.endTrace(nil)
 	if res.Kind == query.ResultSetKeyspace {
 		s := *c.session.Load()

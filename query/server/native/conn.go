@@ -47,6 +47,7 @@ type conn struct {
 	started bool // STARTUP has been answered
 	ready   bool // and authenticated
 	reports bool // STARTUP had wire.OptionReportEngine
+	python  bool // STARTUP named pythonDriver
 	future  bool // STARTUP had wire.OptionFutureTimestamps
 
 	sql SQLSession // nil, unless STARTUP had wire.OptionSQLSession; set by then too
