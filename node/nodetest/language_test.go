@@ -153,6 +153,7 @@ func TestLanguageOverHTTP(t *testing.T) {
 		{json, `{"cql": "SELECT avg(k) AS a FROM ks.t", "language": "sql"}`, `[{"a":1.5}],` + rest + `"sql"`},
 		{json, `{"cql": "SELECT k FROM ks.t WHERE v = ?", "params": [1], "language": "sql"}`, `[{"k":2}],` + rest + `"sql"`},
 		{stream, `{"cql": "SELECT avg(k) AS a FROM ks.t", "language": "auto"}`, `cql {"a":1}`},
+		{stream, `{"cql": "SELECT count(*) FROM ks.t"}`, "Aggregation query used without partition key"},
 		{stream, `{"cql": "SELECT avg(k) AS a FROM ks.t", "language": "sql"}`, `sql {"a":1.5}`},
 		{json, `{"cql": "SELECT k FROM ks.t", "language": "cql"}`, "use auto or sql"},
 		{json, `{"cql": "SET language = sql"}`, "no effect over HTTP"},

@@ -167,8 +167,8 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 			f.endPage()
 			return err
 		}
-		for _, w := range res.Warnings { // a sum may overflow on any page
-			if strings.HasPrefix(w, integerWarning) && !slices.Contains(warned, w) {
+		for _, w := range res.Warnings { // any page may overflow a sum, or lose the snapshot
+			if len(warned) < maxWarnings && !slices.Contains(warned, w) {
 				warned = append(warned, w)
 				s.note("Warning: %s", w)
 			}
@@ -176,8 +176,8 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 	}
 }
 
-// integerWarning begins the server's warnings about a result that wrapped around or lost its fraction.
-const integerWarning = "Integer "
+// maxWarnings bounds the warnings of a result's later pages.
+const maxWarnings = 16
 
 // morePrompt begins as in cqlsh.
 const morePrompt = "---MORE--- (Enter for more, q to stop) "

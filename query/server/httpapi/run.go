@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -23,8 +25,7 @@ const flushSize = 64 << 10
 // engineHeader names the engine that answered, for streams, which have no place for it in the body.
 const engineHeader = "Nodedb-Engine"
 
-// warningHeader carries the warning about a sum that wrapped around, for the same reason. It is a trailer if that
-// happens after the first page.
+// warningHeader carries each warning, for the same reason. It is a trailer if the warning comes after the first page.
 const warningHeader = "Nodedb-Warning"
 
 // query answers POST /v1/query.
@@ -144,10 +145,12 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 	m := meterOf(r)
 	var rest []byte // nobody else has this paging state, so a query that is left unfinished would only wait
 	defer func() { s.opts.Engine.Abandon(rest) }()
+	var warned []string
 	for field := warningHeader; ; field = http.TrailerPrefix + warningHeader {
 		for _, warning := range res.Warnings {
-			if plan.IsIntegerWarning(warning) && !slices.Contains(h.Values(field), warning) {
-				h.Add(field, warning)
+			if len(warned) < plan.MaxCautions && !slices.Contains(warned, warning) {
+				warned = append(warned, warning)
+				h.Add(field, fmt.Sprintf("%.500s", strings.Join(strings.FieldsFunc(warning, unicode.IsControl), " ")))
 			}
 		}
 		var err error
