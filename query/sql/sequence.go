@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -103,6 +104,19 @@ func (q sequence) id() string {
 		return string(q.table.ID[:])
 	}
 	return fmt.Sprint(string(q.table.ID[:]), q.column.Ref())
+}
+
+// KeepCurrval gives the session's currval of a column's sequence to the sequence that replaces it.
+func KeepCurrval(ctx context.Context, t *schema.Table, c *schema.Column, newTable *schema.Table, newColumn *schema.Column) {
+	backend := settings.BackendOf(ctx)
+	if backend == nil {
+		return
+	}
+	if n, ok := backend.Drawn(sequence{t, c}.id()); ok {
+		lastval, _ := backend.Drawn("")
+		backend.Drew(sequence{newTable, newColumn}.id(), n)
+		backend.Drew("", lastval)
+	}
 }
 
 func (q sequence) note(x *eval.Run, n int64) int64 {

@@ -62,6 +62,9 @@ func (s *script) alterRelation(keyspace, name string) error {
 			err = s.act(s.current(t), &group[0])
 		}
 	}
+	if err == nil && len(s.Actions) > 1 && len(s.steps) > 1 {
+		return s.requireDraftFor(t)
+	}
 	return err
 }
 

@@ -155,6 +155,7 @@ func TestWorkOnRowsRequiresADraft(t *testing.T) {
 		"ALTER TABLE t ADD FOREIGN KEY (v) REFERENCES t": ErrNeedsDraft,
 		"CREATE TABLE n AS SELECT * FROM t":              ErrNeedsDraft,
 		"CREATE TABLE n AS SELECT * FROM t WITH NO DATA": nil,
+		"ALTER TABLE t ADD c int, ADD d int":             ErrNeedsDraft,
 		"ALTER TABLE t ADD c int":                        nil,
 	} {
 		e := newEngine(t)

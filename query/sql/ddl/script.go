@@ -89,7 +89,7 @@ func (s *script) requireDraft() error {
 	return nil
 }
 
-// requireDraftFor is requireDraft for a script that fills or validates the rows of a table, which a crash would leave half
+// requireDraftFor is requireDraft for a script that changes a table in several steps, which a crash would leave half
 // done. Plain tables go without a draft, and so do options, which may have to take effect at once.
 func (s *script) requireDraftFor(t *schema.Table) error {
 	setsOptions := func(a syntax.Action) bool { return a.Verb == syntax.SetOptions || a.Verb == syntax.SetTablespace }

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sequence"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -301,6 +302,7 @@ func (s *script) ownedSequences(t *schema.Table, columns []*schema.Column) (owne
 
 // moveTo has a new sequence go on where this sequence is. After a rollback, this sequence goes on where the new one is.
 func (seq sequenceChange) moveTo(to use) error {
+	sql.KeepCurrval(seq.script.ctx, seq.table, seq.column, to.table, to.column)
 	x := seq.script.engine.Sequences()
 	last, called, err := x.Position(seq.script.ctx, seq.table, seq.column)
 	if err == nil && called {

@@ -37,7 +37,7 @@ func (st *Statement) OnlyValidates(t *schema.Table) bool {
 	})
 }
 
-// Discards reports whether an ALTER TABLE drops or renames something, or may shorten a retention.
+// Discards reports whether an ALTER TABLE drops, renames or restarts something, or may shorten a retention.
 func (st *Statement) Discards() bool {
 	return slices.ContainsFunc(st.Actions, func(a syntax.Action) bool {
 		switch a.Verb {
@@ -45,6 +45,6 @@ func (st *Statement) Discards() bool {
 			syntax.RenameConstraint, syntax.RenameLabel, syntax.AdoptIndex:
 			return true
 		}
-		return false
+		return a.Sequence.Restart
 	})
 }
