@@ -8,12 +8,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -43,6 +45,8 @@ type Connection struct {
 	block    block
 	data     Transaction // the reads and writes of block
 	backend  backend
+
+	warnedOfLevel bool
 }
 
 // Options are what a server knows of a client at its login. Only Memory and Notify are required.
@@ -256,12 +260,10 @@ func (c *Connection) Run(ctx context.Context, p *plan.Plan, params *exec.Params)
 	c.data.Block, c.data.Alone = c.block.explicit, c.Last && !c.Script
 	res, err := c.engine.Run(settings.WithBackend(ctx, &c.backend), &c.session, p, params)
 	nameTable(err, p)
-	if dberr.Of(err).RowsWritten || sqlstate.Of(err) == "40003" {
-		return nil, err // also after a cancellation, the client has to know what was written
-	}
 	if err != nil {
-		return nil, interrupted(ctx, err)
+		return nil, c.failureOf(ctx, p, err)
 	}
+	c.warnOfWeakLevel(p, params.Level)
 	var warnings []string
 	c.settings, warnings = c.backend.takeBack()
 	c.follow()
@@ -276,6 +278,47 @@ func (c *Connection) Run(ctx context.Context, p *plan.Plan, params *exec.Params)
 		err = c.set(settings.SearchPath, new(settings.PathOf(c.SchemaName(res.Keyspace))), false)
 	}
 	return res, err
+}
+
+// failureOf returns the error that the client gets for a statement. Clients repeat a statement that was cancelled, or
+// whose node has stopped, so those errors must not hide that it may have taken effect.
+func (c *Connection) failureOf(ctx context.Context, p *plan.Plan, err error) error {
+	cause := context.Cause(ctx)
+	stopping, written := sqlstate.Of(cause) == sqlstate.AdminShutdown, dberr.Of(err).RowsWritten
+	switch {
+	case cause == nil, sqlstate.Of(err) == "40003", written && !stopping:
+		return err
+	case written:
+		return sqlstate.Errorf("40003", "%v", err)
+	case !c.takesEffectAtOnce(p):
+		return cause
+	case stopping, StateOf(err) == "40003", exec.WireError(err).Code == wire.CodeWriteFailure:
+		return sqlstate.Errorf("40003", "%v; the statement may have been applied, so check before you repeat it", cause)
+	}
+	return cause
+}
+
+// takesEffectAtOnce reports whether a statement may change something without a commit, which knows its own outcome.
+func (c *Connection) takesEffectAtOnce(p *plan.Plan) bool {
+	if IsDefinition(p) {
+		return c.data.draft == nil
+	}
+	return !c.block.explicit && (p.Writes() != nil || slices.ContainsFunc(WrittenBy(p), (*schema.Table).MayGetPlainWrites))
+}
+
+// warnOfWeakLevel warns of the session's first query that would have seen whole transactions at a higher level.
+func (c *Connection) warnOfWeakLevel(p *plan.Plan, level consistency.Level) {
+	if c.warnedOfLevel || level != consistency.One && level != consistency.LocalOne {
+		return
+	}
+	body, isSQL := p.Body.(*sql.Statement)
+	if !isSQL || body.Explain || body.OneRow != nil || WrittenBy(p) != nil ||
+		statementOf(&c.session, p, &exec.Params{}).Repeatable || !slices.ContainsFunc(p.Tables, coordinator.CanSnapshot) {
+		return
+	}
+	c.warnedOfLevel = true
+	c.warn(sqlstate.Warning, fmt.Sprintf("at consistency level %s, queries take no snapshot, so their results may have "+
+		"parts of concurrent transactions. Use LOCAL_QUORUM to see whole transactions", level))
 }
 
 // Snapshot fixes which of the transaction's writes a query sees, for a cursor that starts later.

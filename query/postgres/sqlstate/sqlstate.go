@@ -60,6 +60,7 @@ const (
 	NotInPrerequisiteState    = "55000"
 	CannotChangeParameter     = "55P02"
 	QueryCanceled             = "57014"
+	AdminShutdown             = "57P01"
 	InternalError             = "XX000"
 )
 

@@ -18,7 +18,7 @@ var (
 	errDone      = errors.New("the client stopped fetching rows")
 	errCancelled = errorf(sqlstate.QueryCanceled, "canceling statement due to user request")
 	errTimeout   = errorf(sqlstate.QueryCanceled, "canceling statement due to statement timeout")
-	errShutdown  = errorf("57P01", "terminating the connection because the node is shutting down")
+	errShutdown  = errorf(sqlstate.AdminShutdown, "terminating the connection because the node is shutting down")
 )
 
 func errorf(state, format string, args ...any) error { return sqlstate.Errorf(state, format, args...) }
