@@ -154,6 +154,9 @@ func (b *writeBinder) insertValues(s *RowStatement) {
 
 func (b *writeBinder) insertQuery(s *RowStatement) {
 	r, names := b.query(b.st.Query, b.with), b.st.Table.Columns
+	if names == nil {
+		b.warnOfColumnOrder(r.fields)
+	}
 	if names == nil && b.matchesByName() {
 		for _, f := range r.fields {
 			if _, ok := b.t.Column(f.name); !ok {

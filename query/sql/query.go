@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -43,8 +44,13 @@ func (b *binder) query(q *syntax.Query, s *scope) (r relation) {
 		sel = &syntax.Select{Items: []syntax.Item{{Expr: &syntax.Expr{Kind: syntax.Star}}}}
 	}
 	scans := b.Scans[first:]
+	if q.Limit != nil && len(scans) == 1 && plan.SharesTokens(scans[0].Table) && sel.Where != nil && sel.Where.Has(isTokenCall) {
+		b.Cautions.Caution(plan.TokenPagingWarning(scans[0].Table))
+	}
 	return lock(b.selection(q, sel, r, s), q.Locks, r, scans)
 }
+
+func isTokenCall(e *syntax.Expr) bool { return e.Kind == syntax.Call && e.Text == "token" }
 
 // define binds a table of WITH.
 func (b *binder) define(f *syntax.From, recursive bool, s *scope) *definition {

@@ -354,6 +354,9 @@ func (b *binder) inTimes(e *syntax.Expr, value, array *eval.Expr) *eval.Expr {
 	if e.Text != "ANY" || e.Operator != "=" || fine == nil || !array.Fixed() || !array.Type.Equal(types.NewArray(fine)) {
 		return nil
 	}
+	if value.Type.Kind == types.Timestamp {
+		b.Cautions.noteEquality(array)
+	}
 	return b.function("AND", eval.Form(eval.OpInArray, boolean, value, b.convert(array, types.NewArray(value.Type))),
 		eval.Form(eval.OpInArray, boolean, b.convert(value, fine), array))
 }

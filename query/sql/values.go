@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -59,7 +60,7 @@ func valueCast(b *binder, x *eval.Expr, name string) *eval.Expr {
 // Cautions are the warnings about a statement's values.
 type Cautions struct {
 	always []string
-	finer  []int // bind parameters in microseconds that a column of milliseconds must equal
+	finer  []*eval.Expr // bind parameters in microseconds that a column of milliseconds must equal
 }
 
 const finerThanColumn = "A timestamp with microseconds never equals a column that keeps milliseconds, not even in " +
@@ -68,25 +69,52 @@ const finerThanColumn = "A timestamp with microseconds never equals a column tha
 // Caution adds a warning for every run.
 func (c *Cautions) Caution(warning string) { c.always = plan.AddCaution(c.always, warning) }
 
-// noteEquality notes a timestamp in microseconds that is tested for equality with a column of milliseconds.
+// noteEquality notes a timestamp in microseconds, or an array of them, that is tested for equality with a column of
+// milliseconds.
 func (c *Cautions) noteEquality(e *eval.Expr) {
-	for e.Op == eval.OpCast && e.Args[0].Type.Kind == types.Timestamp {
+	for e.Op == eval.OpCast && scalarOf(e.Args[0].Type).Kind == types.Timestamp {
 		e = e.Args[0]
 	}
+	if e.Op == eval.OpCast && e.Args[0].Op == eval.OpValue && e.Args[0].Type.Equal(eval.Texts) { // see timeLiteral
+		if microsecondsText.Match(e.Args[0].Value.Value(0)) {
+			c.Caution(finerThanColumn)
+		}
+		return
+	}
 	switch {
-	case eval.InMillis(e.Type):
+	case eval.InMillis(scalarOf(e.Type)):
 	case e.Op == eval.OpParam:
-		c.finer = append(c.finer, e.Index)
-	case e.Op == eval.OpValue && hasMicroseconds(e.Value.I[0]):
+		c.finer = append(c.finer, e)
+	case e.Op == eval.OpValue && hasMicroseconds(e.Type, e.Value.Value(0)):
 		c.Caution(finerThanColumn)
 	}
 }
 
-func hasMicroseconds(us int64) bool { return us%1000 != 0 && !types.IsInfinite(us) }
+var microsecondsText = regexp.MustCompile(`:\d\d\.\d{3}0{0,2}[1-9]`)
+
+func scalarOf(t *types.Type) *types.Type {
+	if t.Kind == types.List {
+		return t.Elems[0]
+	}
+	return t
+}
+
+func hasMicroseconds(t *types.Type, value []byte) bool {
+	if t.Kind != types.List || value == nil {
+		us := types.Int64(value)
+		return us%1000 != 0 && !types.IsInfinite(us)
+	}
+	for it := t.Elements(value); it.Next(); {
+		if hasMicroseconds(t.Elems[0], it.Value()) {
+			return true
+		}
+	}
+	return false
+}
 
 // For returns the warnings of a run with some bind parameters.
 func (c *Cautions) For(values [][]byte) []string {
-	if slices.ContainsFunc(c.finer, func(i int) bool { return hasMicroseconds(types.Int64(values[i])) }) {
+	if slices.ContainsFunc(c.finer, func(e *eval.Expr) bool { return hasMicroseconds(e.Type, values[e.Index]) }) {
 		return plan.AddCaution(slices.Clip(c.always), finerThanColumn)
 	}
 	return c.always

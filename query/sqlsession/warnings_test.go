@@ -62,3 +62,69 @@ func TestCommitWarnsOfADeletedChangeLog(t *testing.T) {
 		}
 	}
 }
+
+const createKeyspace = "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}; "
+
+// warns runs statements, and checks which of them get a warning.
+func (c *client) warns(statements map[string]bool) {
+	c.t.Helper()
+	for text, want := range statements {
+		c.notices = nil
+		if c.script(text); len(c.notices) > 0 != want {
+			c.t.Errorf("%s: got the warnings %v, want any: %v", text, c.notices, want)
+		}
+	}
+}
+
+func TestInsertSelectWarnsOfColumnOrderAndEqualKeys(t *testing.T) {
+	c := connect(t, nodetest.Start(t).Nodes[0].Engine(), "")
+	c.script(createKeyspace + "CREATE SCHEMA s; CREATE TABLE s.t (k int, b int, a int); " +
+		"CREATE TABLE ks.t (k int PRIMARY KEY, b int, a int)")
+	const series = " FROM generate_series(1, 3) g"
+	c.warns(map[string]bool{
+		"INSERT INTO s.t SELECT * FROM ks.t":                 true,
+		"INSERT INTO s.t SELECT k, b, a FROM ks.t":           false,
+		"INSERT INTO s.t (k, b, a) SELECT k, a, b FROM ks.t": false,
+		"INSERT INTO ks.t SELECT k, a, b FROM ks.t":          true,
+		"INSERT INTO ks.t SELECT * FROM ks.t":                false,
+		"INSERT INTO ks.t (k, a) SELECT g, 1" + series:       false,
+		"INSERT INTO ks.t (k, a) SELECT 1, 1" + series:       false,
+		"INSERT INTO ks.t (k, a) SELECT g % 2, g" + series:   true,
+
+		"INSERT INTO ks.t (k, a) SELECT 1, g" + series + " ON CONFLICT DO NOTHING": false,
+		"CREATE TABLE ks.u PRIMARY KEY (k) AS SELECT 1 AS k, g" + series:           true,
+	})
+}
+
+func TestPagingBySharedTokensWarns(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE urls (k text PRIMARY KEY) WITH ordered = true; " +
+		"CREATE TABLE ids (k bigint PRIMARY KEY) WITH ordered = true; CREATE TABLE hashed (k text PRIMARY KEY)")
+	for from, warns := range map[string]bool{
+		"urls WHERE token(k) > 0 LIMIT 9": true, "urls WHERE token(k) > 0": false, "urls WHERE k > 'a' ORDER BY k LIMIT 9": false,
+		"ids WHERE token(k) > 0 LIMIT 9": false, "hashed WHERE token(k) > 0 LIMIT 9": false,
+	} {
+		c.cql("SELECT k FROM "+from, map[bool]string{true: "ok .* skips rows.*", false: "ok"}[warns])
+		c.warns(map[string]bool{"SELECT k FROM " + from: warns})
+	}
+	c.cql("SELECT k FROM urls WHERE token(k) > token('a') LIMIT 9", "ok")
+}
+
+func TestFirstQueryWithoutASnapshotAtOneWarns(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE t (k int PRIMARY KEY)")
+	c.want("SELECT sum(k) FROM t", "SELECT")
+	c.script("SET consistency = 'ONE'")
+	c.warns(map[string]bool{"SELECT 1": false, "SELECT k FROM t WHERE k = 1": false, "DELETE FROM t": false})
+	c.want("SELECT sum(k) FROM t", "01000 SELECT")
+	c.want("SELECT sum(k) FROM t", "SELECT")
+}
+
+func TestMicrosecondsInAnArrayWarn(t *testing.T) {
+	c := connect(t, nodetest.Start(t).Nodes[0].Engine(), "")
+	c.script("CREATE SCHEMA s; CREATE TABLE s.t (at timestamptz)")
+	c.warns(map[string]bool{
+		"SELECT 1 FROM s.t WHERE at = ANY ('{NULL,2024-01-01 00:00:00.123456}')": true,
+		"SELECT 1 FROM s.t WHERE at = ANY ('{NULL,2024-01-01 00:00:00.123}')":    false,
+	})
+}

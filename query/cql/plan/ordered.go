@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"slices"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -8,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // This file plans what only ordered tables allow: ranges of partition keys, and ORDER BY on them. Such a partition key
@@ -159,6 +161,31 @@ func (w *Where) KeySlices(env *Env) ([]storage.Slice, error) {
 func (w *Where) comparesKeys(r *Relation) bool {
 	x := r.Operand.Parts[0]
 	return w.Table.Ordered != nil && x.Op == OpToken && x.Func != nil
+}
+
+// SharesTokens reports whether a table is ordered, and has keys that are too long to get a token each.
+func SharesTokens(t *schema.Table) bool {
+	if t.Ordered == nil {
+		return false
+	}
+	key := t.PartitionKey[0].Type
+	fits := kindOf(key, types.Boolean, types.Tinyint, types.Smallint, types.Int, types.Date, types.Float) ||
+		t.Ordered.Shards <= 1 && kindOf(key, types.Bigint, types.Timestamp, types.Time, types.Double)
+	return len(t.PartitionKey) > 1 || !fits
+}
+
+// TokenPagingWarning is the warning of a query that pages by the numbers of tokens, although SharesTokens holds.
+func TokenPagingWarning(t *schema.Table) string {
+	return fmt.Sprintf("Table %s.%s is ordered, so many keys can share a token, and paging by tokens skips rows. "+
+		"Page by the key itself: WHERE key > ? ORDER BY key", t.Keyspace, t.Name)
+}
+
+// pagesByToken reports a LIMIT beside token(k) > number. Without LIMIT, adjacent ranges of tokens miss no row.
+func (s *Select) pagesByToken() bool {
+	skips := func(r *Relation) bool {
+		return (r.Op == cql.Greater || r.Op == cql.GreaterEq) && !s.Where.comparesKeys(r)
+	}
+	return s.Limit != nil && s.Near == nil && slices.ContainsFunc(s.Where.Tokens, skips)
 }
 
 // ComparesKeys reports whether TokenBounds has any.

@@ -95,6 +95,9 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 	}
 	c.finish(s)
 	c.warnAggregate(s)
+	if SharesTokens(s.Table) && s.pagesByToken() {
+		c.plan.caution(TokenPagingWarning(s.Table))
+	}
 	return s, nil
 }
 

@@ -185,7 +185,7 @@ func (st *Statement) Run(ctx context.Context, engine Engine, params *exec.Params
 	s := &script{Statement: st, ctx: ctx, engine: engine, params: params, locks: scriptLocks{takenAtStart: engine.LocksTaken()}}
 	s.schema, s.result = engine.Schema(), &exec.Result{Kind: exec.ResultVoid}
 	s.locks.catalogAtStart = s.schema.Catalog
-	s.rows = querier{ctx, engine, params, st.keyspace, s.schema.Memory, st.StepsAsClient()}
+	s.rows = querier{ctx, engine, params, st.keyspace, s.schema.Memory, st.StepsAsClient(), nil}
 	memory, names := s.schema.Memory.Used(), references{script: s, before: s.schema}
 	err := s.build()
 	if err == nil {

@@ -37,7 +37,8 @@ type querier struct {
 	params   *exec.Params // of the statement
 	keyspace string
 	memory   *budget.Meter
-	asClient bool // see Statement.StepsAsClient
+	asClient bool     // see Statement.StepsAsClient
+	warnings []string // of the last page
 }
 
 func (q *querier) paramsAt(level consistency.Level) *exec.Params {
@@ -82,6 +83,7 @@ func (q *querier) eachRowOf(ctx context.Context, p *plan.Plan, level consistency
 		if err != nil {
 			return err
 		}
+		q.warnings = res.Warnings
 		rest := res.Rows
 		for range res.RowCount {
 			row := make([][]byte, len(res.Columns))

@@ -226,6 +226,7 @@ func (st *Statement) StepsAsClient() bool { return st.into != nil }
 func (s *script) addQueryRows(target, query string, countInTag bool) {
 	s.addWork(func() error {
 		rows, err := s.rows.count("INSERT INTO "+target+" SELECT * FROM ("+query+")", s.params.Level)
+		s.result.Warnings = append(s.result.Warnings, s.rows.warnings...)
 		if countInTag {
 			s.result.Tag = fmt.Sprintf("SELECT %d", rows)
 		}

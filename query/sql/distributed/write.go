@@ -158,7 +158,7 @@ func (q *query) checkRows(x *eval.Run, w *sql.Write, input eval.Rows) (count int
 			eval.FailAs("21000", "ON CONFLICT DO UPDATE cannot affect a row a second time: the statement has two rows with one key")
 		}
 	}
-	rows := &rowPicker{Write: w}
+	rows, equal := &rowPicker{Write: w}, watchEqualKeys(w)
 	for b := range input {
 		count += b.N
 		s := w.Blind
@@ -172,6 +172,7 @@ func (q *query) checkRows(x *eval.Run, w *sql.Write, input eval.Rows) (count int
 				row := valuesAt(values, i)
 				if w.Blind != nil {
 					eval.Check(sql.CheckKey(w.Table, s.Columns, row))
+					equal.add(row)
 				} else if w.Kind == "DELETE" && w.Statics != nil && row[len(w.Table.PartitionKey)] == nil {
 					continue // static values without a row
 				}
@@ -179,6 +180,7 @@ func (q *query) checkRows(x *eval.Run, w *sql.Write, input eval.Rows) (count int
 			}
 		})
 	}
+	q.warnings.add(equal.warnings(w.Table))
 	return count
 }
 
