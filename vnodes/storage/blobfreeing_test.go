@@ -26,19 +26,20 @@ func halfExpiring(i int) row.Mutation {
 	return m
 }
 
+func expireHalf(t *testing.T, e *Engine, _ *tightDisk) {
+	must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: row.NoDeletion, FreeUpTo: testNow}, testNow*1e6, testNow*1e6, unpaced))
+}
+
 // Each blob file keeps half of its rows, so none can simply be deleted.
 func TestSpaceOfRowsInBlobFilesReturns(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	const files, rowsEach, bytes = 12, 300, 12 * 300 * 1000
-	expire := func(t *testing.T, e *Engine, _ *tightDisk) {
-		must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: row.NoDeletion, FreeUpTo: testNow}, testNow*1e6, testNow*1e6, unpaced))
-	}
 	lowerHalf := vnodes.Range{Start: vnodes.MinToken, End: 0}
 	for name, removeHalf := range map[string]func(*testing.T, *Engine, *tightDisk){
-		"expiry": expire,
+		"expiry": expireHalf,
 		"expiry on a full disk": func(t *testing.T, e *Engine, fs *tightDisk) {
 			fs.set(tightFloor-1, false)
-			expire(t, e, fs)
+			expireHalf(t, e, fs)
 		},
 		"cleanup": func(t *testing.T, e *Engine, _ *tightDisk) {
 			check(t, e.DeleteRange(testTable, lowerHalf))
@@ -61,6 +62,42 @@ func TestSpaceOfRowsInBlobFilesReturns(t *testing.T) {
 			synctest.Wait()
 			if size := e.FileBytes(); size < bytes*45/100 || size > bytes*65/100 {
 				t.Errorf("%s: %d of %d bytes are left", name, size, bytes)
+			}
+		})
+	}
+}
+
+// Blob files of the last level are up to half as large as the reserve, and deletions may have used a part of it.
+func TestAFullDiskFreesLargeBlobFiles(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	for name, c := range map[string]struct {
+		files, rowsEach int
+		free            int64
+		snapshot        bool
+	}{
+		"large files":            {files: 2, rowsEach: 2000, free: tightFloor - 1},
+		"little of the reserve":  {files: 12, rowsEach: 300, free: tightFloor * 9 / 16},
+		"a snapshot keeps files": {files: 24, rowsEach: 300, free: tightFloor - 1, snapshot: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			fs := &tightDisk{FS: disk.Memory(), free: 1 << 30}
+			e := openSeparated(t, fs, func(o *Options) { o.DiskFloor = tightFloor })
+			defer func() { check(t, e.Close()) }()
+			for i := range c.files {
+				flushEach(t, e, e.db.Set, i*c.rowsEach, (i+1)*c.rowsEach, halfExpiring)
+			}
+			settleBlobs()
+			before := e.FileBytes()
+			fs.set(c.free, c.snapshot)
+			expireHalf(t, e, fs)
+			settleBlobs()
+			free, least := fs.add(0)
+			t.Log(name, before, e.FileBytes(), free, least, e.blobs.relocated.Load(), len(allBlobs(must(e.files()))))
+			if least < tightFloor/8*eighthsForLogs || free < tightFloor/8*eighthsToSweep {
+				t.Errorf("%s: %d bytes are free, and only %d were", name, free, least)
+			}
+			if size := e.FileBytes(); !c.snapshot && (size < before*45/100 || size > before*65/100) {
+				t.Errorf("%s: %d of %d bytes are left", name, size, before)
 			}
 		})
 	}

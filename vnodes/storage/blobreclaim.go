@@ -87,17 +87,10 @@ func (bs *blobs) emptySparse(ctx context.Context, id row.StorageID, tolerated fl
 		return err
 	}
 	for {
-		room := bs.relocationRoom(id)
-		if !bs.holdsChunks(id) && bs.mayUseReserve() {
-			room = max(room, int64(bs.space.floor/16))
-		}
-		some := takeBlobs(sparse, room)
-		if len(some) == 0 && len(sparse) > 0 {
-			return fmt.Errorf("%w: no room to rewrite %d blob files; free some space", ErrDiskFull, len(sparse))
-		}
-		moved, err := bs.relocate(ctx, id, some)
-		if err == nil && moved {
-			err = bs.compact(ctx, id)
+		if bs.space.full.Load() && !bs.holdsChunks(id) && len(sparse) > 0 {
+			err = bs.emptyInReserve(ctx, id, sparse)
+		} else {
+			err = bs.emptySome(ctx, id, sparse, bs.relocationRoom(id))
 		}
 		if err != nil || len(sparse) == 0 {
 			return err
@@ -105,19 +98,44 @@ func (bs *blobs) emptySparse(ctx context.Context, id row.StorageID, tolerated fl
 	}
 }
 
-func (bs *blobs) holdsChunks(id row.StorageID) bool { return bs.tables.Load().inBlobs[id] }
-
-// mayUseReserve reports whether a full disk has room for a round, and has not shown that snapshots keep its files.
-func (bs *blobs) mayUseReserve() bool {
-	return bs.space.full.Load() && bs.space.hasEighths(eighthsToDelete) && bs.space.freeNow() >= bs.compactor.resumesAt.Load()
+// emptySome empties as many of the sparse blob files as fit in room, and removes them from sparse.
+func (bs *blobs) emptySome(ctx context.Context, id row.StorageID, sparse map[uint64]int64, room int64) error {
+	some := takeBlobs(sparse, room)
+	if len(some) == 0 && len(sparse) > 0 {
+		return fmt.Errorf("%w: no room to rewrite %d blob files; free some space", ErrDiskFull, len(sparse))
+	}
+	moved, err := bs.relocate(ctx, id, some)
+	if err == nil && moved {
+		err = bs.compact(ctx, id)
+	}
+	return err
 }
+
+// emptyInReserve is emptySome on a full disk. The rows may take half of what is free beyond the space that a compaction
+// needs to begin, because that compaction may copy them again.
+func (bs *blobs) emptyInReserve(ctx context.Context, id row.StorageID, sparse map[uint64]int64) error {
+	if err := bs.compactor.admit(); err != nil {
+		return err
+	}
+	if err := bs.compactor.flush(ctx); err != nil { // earlier writes must not take the room later
+		return err
+	}
+	before := bs.space.freeNow()
+	room := (int64(before) - int64(bs.space.floor/8*eighthsToCompact)) / 2
+	if err := bs.emptySome(ctx, id, sparse, room); err != nil {
+		return err
+	}
+	return bs.compactor.awaitSpace(ctx, before)
+}
+
+func (bs *blobs) holdsChunks(id row.StorageID) bool { return bs.tables.Load().inBlobs[id] }
 
 // admitRelocation lets an ordinary table use the reserve, as its sweeps and compactions do.
 func (bs *blobs) admitRelocation(id row.StorageID) error {
 	if bs.holdsChunks(id) {
 		return errors.Join(bs.space.admit(), bs.placement.admit(id))
 	}
-	return bs.space.admitFreeing(eighthsToSweep)
+	return bs.space.admitFreeing(eighthsToCompact)
 }
 
 // compactsInReserve reports whether a table's SSTables are small enough to be compacted on a full disk.

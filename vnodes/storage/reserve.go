@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -147,13 +148,14 @@ func (c *compactor) compact(ctx context.Context, lower, upper []byte) error {
 	return err
 }
 
-// admit refuses to begin a piece. REQUIRES: turn.
+// admit refuses to begin a piece.
 func (c *compactor) admit() error {
-	if c.space.freeNow() < c.resumesAt.Load() {
+	resumesAt := c.resumesAt.Load()
+	if c.space.freeNow() < resumesAt {
 		return fmt.Errorf("%w: compaction frees no space under %s, probably because snapshots keep the old files; "+
 			"delete snapshots or free some space", ErrDiskFull, c.dir)
 	}
-	c.resumesAt.Store(0)
+	c.resumesAt.CompareAndSwap(resumesAt, 0)
 	return c.space.admitFreeing(eighthsToCompact)
 }
 
@@ -191,19 +193,25 @@ func (c *compactor) runGuarded(ctx context.Context, from, to []byte) error {
 	}
 }
 
-// compactPiece compacts the SSTables between two keys, and waits until Pebble has deleted the old ones. If a full disk
-// has lost space instead, no further piece begins until some of that space is back.
+// compactPiece compacts the SSTables between two keys.
 func (c *compactor) compactPiece(ctx context.Context, from, to []byte) error {
 	if err := errors.Join(ctx.Err(), c.admit()); err != nil {
 		return err
 	}
 	defer c.space.kick()
-	before, tolerated := c.space.freeNow(), c.space.floor/32
+	before := c.space.freeNow()
 	err := c.runGuarded(ctx, from, to)
+	return cmp.Or(c.awaitSpace(ctx, before), err)
+}
+
+// awaitSpace waits until Pebble has deleted a compaction's old files, so that as much is free as before. If a full disk
+// has lost space instead, no further piece begins until some of that space is back.
+func (c *compactor) awaitSpace(ctx context.Context, before uint64) error {
+	tolerated := c.space.floor / 32
 	for wait := time.Millisecond; ; wait *= 2 {
 		free := c.space.freeNow()
 		if free+tolerated >= min(before, c.space.floor) {
-			return err
+			return nil
 		}
 		if wait > dropWait {
 			c.resumesAt.Store(free + tolerated)
