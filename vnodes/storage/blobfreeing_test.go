@@ -92,7 +92,6 @@ func TestAFullDiskFreesLargeBlobFiles(t *testing.T) {
 			expireHalf(t, e, fs)
 			settleBlobs()
 			free, least := fs.add(0)
-			t.Log(name, before, e.FileBytes(), free, least, e.blobs.relocated.Load(), len(allBlobs(must(e.files()))))
 			if least < tightFloor/8*eighthsForLogs || free < tightFloor/8*eighthsToSweep {
 				t.Errorf("%s: %d bytes are free, and only %d were", name, free, least)
 			}
@@ -101,6 +100,30 @@ func TestAFullDiskFreesLargeBlobFiles(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestBlobFilesAreFreedSoonAfterTheDiskFillsUp(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	synctest.Test(t, func(t *testing.T) {
+		fs := &tightDisk{FS: disk.Memory(), free: 1 << 30}
+		e := openSeparated(t, fs, func(o *Options) { o.DiskFloor = tightFloor })
+		defer func() { check(t, e.Close()) }()
+		flushEach(t, e, e.db.Set, 0, 2000, halfExpiring)
+		flushEach(t, e, e.db.Set, 2000, 4000, halfExpiring)
+		settleBlobs()
+		before := e.FileBytes()
+		fs.set(tightFloor+tightFloor/16, false) // not full, but without room for any file
+		expireHalf(t, e, fs)
+		time.Sleep(3 * surveyPause)
+		if size := e.FileBytes(); size < before*9/10 {
+			t.Fatalf("only %d of %d bytes are left before the disk is full", size, before)
+		}
+		fs.set(tightFloor-1, false)
+		time.Sleep(3 * surveyPause)
+		if size := e.FileBytes(); size > before*8/10 {
+			t.Errorf("%d of %d bytes are left", size, before)
+		}
+	})
 }
 
 func TestBlobGarbageIsCountedAfterCompression(t *testing.T) {

@@ -86,6 +86,7 @@ func (r *blobRewriter) rewriteDue(ctx context.Context, _ *background.Run) error 
 	if r.db.Metrics().BlobFiles.LiveCount == 0 {
 		return nil
 	}
+	wasFull := r.space.full.Load()
 	tables, failed := r.survey(ctx)
 	pause := min(max(reclaimSpacing*time.Since(begun), surveyPause), reclaimPause)
 	maps.DeleteFunc(r.states, func(id row.StorageID, _ *rewriteState) bool { return tables[id] == nil })
@@ -103,7 +104,9 @@ func (r *blobRewriter) rewriteDue(ctx context.Context, _ *background.Run) error 
 			failed, pause = errors.Join(failed, r.rewrite(ctx, t.id, piece)), 0
 		case t.share() > rewriteGarbage:
 			failed = errors.Join(failed, r.owner.emptySparse(ctx, id, rewriteGarbage/2))
-			pause = reclaimPause
+			if !wasFull {
+				pause = reclaimPause
+			}
 		}
 	}
 	if failed = r.unlessEnding(failed); failed != nil {
@@ -111,7 +114,18 @@ func (r *blobRewriter) rewriteDue(ctx context.Context, _ *background.Run) error 
 		pause = reclaimPause
 		background.Signal(r.look)
 	}
-	return errors.Join(failed, sleep(ctx, pause))
+	return errors.Join(failed, r.rest(ctx, pause, wasFull))
+}
+
+// rest sleeps between two passes. It ends early if the disk has filled up since the last one, because writes are then
+// refused, and the next pass may use the reserve.
+func (r *blobRewriter) rest(ctx context.Context, pause time.Duration, wasFull bool) error {
+	for ; pause > 0 && (wasFull || !r.space.full.Load()); pause -= surveyPause {
+		if err := sleep(ctx, min(pause, surveyPause)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // duePiece returns the piece of a table to rewrite next, or nil.
