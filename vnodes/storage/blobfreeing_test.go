@@ -75,9 +75,10 @@ func TestAFullDiskFreesLargeBlobFiles(t *testing.T) {
 		free            int64
 		snapshot        bool
 	}{
-		"large files":            {files: 2, rowsEach: 2000, free: tightFloor - 1},
-		"little of the reserve":  {files: 12, rowsEach: 300, free: tightFloor * 9 / 16},
-		"a snapshot keeps files": {files: 24, rowsEach: 300, free: tightFloor - 1, snapshot: true},
+		"large files":             {files: 2, rowsEach: 2000, free: tightFloor - 1},
+		"little of the reserve":   {files: 12, rowsEach: 300, free: tightFloor * 9 / 16},
+		"nearly enough to resume": {files: 12, rowsEach: 300, free: tightFloor * 6 / 5},
+		"a snapshot keeps files":  {files: 24, rowsEach: 300, free: tightFloor - 1, snapshot: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			fs := &tightDisk{FS: disk.Memory(), free: 1 << 30}
@@ -88,12 +89,16 @@ func TestAFullDiskFreesLargeBlobFiles(t *testing.T) {
 			}
 			settleBlobs()
 			before := e.FileBytes()
+			fs.set(tightFloor-1, false)
 			fs.set(c.free, c.snapshot)
 			expireHalf(t, e, fs)
 			settleBlobs()
 			free, least := fs.add(0)
 			if least < tightFloor/8*eighthsForLogs || free < tightFloor/8*eighthsToSweep {
 				t.Errorf("%s: %d bytes are free, and only %d were", name, free, least)
+			}
+			if copied := e.blobs.rewriter.rewritten.Load() + e.blobs.relocated.Load(); copied > before {
+				t.Errorf("%s: %d bytes were rewritten, in a table of %d", name, copied, before)
 			}
 			if size := e.FileBytes(); !c.snapshot && (size < before*45/100 || size > before*65/100) {
 				t.Errorf("%s: %d of %d bytes are left", name, size, before)

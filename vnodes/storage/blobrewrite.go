@@ -151,8 +151,9 @@ func (r *blobRewriter) duePiece(t *blobTable, state *rewriteState) *blobPiece {
 
 // hasRoom reports whether the disk takes the pieces that must be rewritten before the blob files of a flush are deleted.
 // Such a file spans about an eighth of its table, and relocationRoom is half of the spare space.
+// While the disk counts as full, compactions copy no rows, even if more than the reserve is free.
 func (r *blobRewriter) hasRoom(t *blobTable) bool {
-	return r.owner.relocationRoom(t.id) >= min(t.live, int64(r.depth)*r.memTable)/8
+	return !r.space.full.Load() && r.owner.relocationRoom(t.id) >= min(t.live, int64(r.depth)*r.memTable)/8
 }
 
 // rewriteTable leaves a table's blob files without garbage and, if the disk has room, in key order.
