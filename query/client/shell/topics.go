@@ -327,8 +327,8 @@ DESCRIBE CLUSTER`, `DESCRIBE TABLE orders`,
 	{"CONSISTENCY", "set the consistency level",
 		`CONSISTENCY [ANY | ONE | TWO | THREE | QUORUM | ALL | LOCAL_ONE |
   LOCAL_QUORUM | EACH_QUORUM | SERIAL | LOCAL_SERIAL]`, `CONSISTENCY QUORUM`,
-		"The consistency level is how many replicas must answer. The default is ONE, and LOCAL_QUORUM from the first BEGIN. " +
-			"Without an argument, the command " +
+		"The consistency level is how many replicas must answer. The default is ONE, and LOCAL_QUORUM in a database " +
+			"or from the first BEGIN. Without an argument, the command " +
 			"shows the current level."},
 	{"SERIAL CONSISTENCY", "set the level of lightweight transactions",
 		`SERIAL CONSISTENCY [SERIAL | LOCAL_SERIAL]`, `SERIAL CONSISTENCY LOCAL_SERIAL`, ""},
