@@ -225,10 +225,20 @@ var outageFeatures = [][2]string{
 // the network delivers old writes, hints and batches again.
 func TestPurgeDuringOutages(t *testing.T) {
 	count, advanced := *outageSeeds, map[string]int{}
+	var seeds []uint64
 	if count == 0 {
 		count = uint64(testscale.Count(2, 2, 200))
+		seeds = append(seeds, 59) // a round begins just after a delete of purgeInTurns
 	}
-	for s := *seed; s < *seed+count && !t.Failed(); s++ {
+	for i := range count {
+		seeds = append(seeds, *seed+i)
+	}
+	slices.Sort(seeds)
+	seeds = slices.Compact(seeds)
+	for _, s := range seeds {
+		if t.Failed() {
+			break
+		}
 		destination := t.TempDir()
 		tellOutages(t, s, 3, 2*time.Second, func(o *outages) {
 			feature := outageFeatures[s%uint64(len(outageFeatures))]
@@ -261,7 +271,7 @@ func TestPurgeDuringOutages(t *testing.T) {
 	if len(advanced) == 0 {
 		t.Error("no range was purged during a fault")
 	}
-	t.Logf("row 27: late/%s: %d seeds, ranges were purged during %v, %.0f s of CPU: %s", t.Name(), count, advanced, cpuSeconds(),
+	t.Logf("row 27: late/%s: %d seeds, ranges were purged during %v, %.0f s of CPU: %s", t.Name(), len(seeds), advanced, cpuSeconds(),
 		map[bool]string{false: "ok", true: "FAILED"}[t.Failed()])
 }
 

@@ -36,8 +36,10 @@ func (o *outages) purgeInTurns(write func(without int), tables ...string) {
 			write(down)
 			since = time.Now().Add(-time.Millisecond).UnixMicro()
 		}
-		for _, name := range tables { // no round begins without a tombstone
-			o.must(consistency.One, "DELETE FROM check."+name+" WHERE p = -1")
+		// A round closes only up to the newest tombstone that is due. Deleting the same partition again would replace
+		// that tombstone with one that is not due yet, and a round that began then would stop short of since.
+		for _, name := range tables {
+			o.must(consistency.One, fmt.Sprintf("DELETE FROM check.%s WHERE p = %d", name, -1-turn))
 		}
 		if time.Sleep(5 * time.Second); turn > 0 {
 			tables = slices.DeleteFunc(tables, purged)
