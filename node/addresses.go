@@ -52,7 +52,7 @@ func (n *Node) bindTransport(id vnodes.HostID) (Transport, *address.Book, error)
 	o := rpc.Options{
 		Identity: rpc.Identity{HostID: id, ClusterName: c.ClusterName}, Logger: n.logger, Cork: &n.cork,
 		Datacenter: c.Datacenter, Compression: compressions[c.InternodeCompression],
-		Dial: n.security.PeerDialer(), Advertise: n.network.Endpoints(c).Peer,
+		Dial: n.security.PeerDialer(), Advertise: n.network.Endpoints(c).Peer, OnOtherCluster: lostDiskReporter(n),
 		Guard: func(l net.Listener) net.Listener { return n.security.PeerListener(n.files.GuardNodes(l)) },
 	}
 	transport, err := n.Host.Transport(net.JoinHostPort(c.Listen, strconv.Itoa(c.StoragePort)), o)
@@ -90,19 +90,6 @@ func ping(t rpc.Transport, at string) error {
 		To: rpc.Peer{Addr: at}, Verb: rpc.VerbPing, Timeout: time.Second, Done: func(_ []byte, err error) { answered <- err },
 	})
 	return <-answered
-}
-
-// watchForSplit reports it if the name in the join list stands for more than one cluster.
-func watchForSplit(ctx context.Context, n *Node) {
-	other := n.network.AwaitSplit(ctx, n.Endpoints().Peer, func(at string) bool {
-		isThere := func(m *vnodes.Node) bool { return n.cluster.book.Of(m).Peer == at }
-		return !slices.ContainsFunc(n.cluster.View().Ring.Nodes(), isThere) && errors.Is(ping(n.transport, at), rpc.ErrWrongPeer)
-	})
-	if other != "" {
-		n.logger.Error("the name in join also resolves to a node of another cluster, and the two clusters share no data. "+
-			"Keep one: back up the other, and start its nodes with empty data directories. To prevent this, set "+
-			"bootstrap_expect to the number of nodes that start together", "address", other)
-	}
 }
 
 // startGossip starts failure detection. Then all ports are known, and the node tells the members where it is.

@@ -55,7 +55,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// ErrOtherCluster says that the data directory belongs to a cluster of another name.
+// ErrOtherCluster says that the data directory belongs to another cluster than the settings name.
 var ErrOtherCluster = errors.New("the data directory belongs to another cluster")
 
 // Options of Start.
@@ -343,10 +343,11 @@ func (n *Node) enter(ctx context.Context) error {
 		n.history.Note(startEvent(m, restarted))
 	}
 	err := n.transport.SetIdentity(rpc.Identity{HostID: n.cluster.self, ClusterName: st.Name, ClusterID: st.ClusterID})
-	if err == nil {
-		n.log.Addresses.Locate(ctx)
+	if err != nil {
+		return err
 	}
-	return err
+	n.log.Addresses.Locate(ctx)
+	return refuseFalseReplacement(ctx, n)
 }
 
 // isFirstSeed is true for exactly one of the nodes that have just bootstrapped a cluster, and for no node that joins.

@@ -179,6 +179,9 @@ func (c *serverConn) heard(f *frame) error {
 		return err
 	}
 	if us := c.t.ident.Load(); otherCluster(us, &h) {
+		if notify := c.t.opts.OnOtherCluster; notify != nil {
+			notify(h.addr)
+		}
 		return fmt.Errorf("%w: %s belongs to cluster %q and this node to cluster %q, "+
 			"which has a different cluster id", ErrWrongPeer, h.addr, h.ClusterName, us.ClusterName)
 	}

@@ -26,6 +26,8 @@ type Options struct {
 	// Datacenter and Compression are told to peers.
 	Datacenter  string
 	Compression Compression
+	// OnOtherCluster, if set, gets the address of each node of another cluster that dials this one.
+	OnOtherCluster func(address string)
 	// DialTimeout bounds connecting, hello included. Default 2 s. It and Silence grow with the distance to the peer.
 	DialTimeout time.Duration
 	// HelloTimeout is how long an inbound connection may take to say who it is. Default 5 s.
