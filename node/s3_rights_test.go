@@ -55,6 +55,26 @@ func (s *securedS3) run(statements ...string) {
 	}
 }
 
+// revokeWhenRead returns a part of a body that revokes the owner's permission. The request can be refused before REVOKE
+// has answered, so a test must wait for that.
+func (s *securedS3) revokeWhenRead() (_ then, await func()) {
+	answered := make(chan error, 1)
+	revoke := func() {
+		_, err := s.admin.Query(s.t.Context(), "REVOKE MODIFY ON s3.b_1 FROM owner", nil)
+		answered <- err
+	}
+	return revoke, func() {
+		select {
+		case err := <-answered:
+			if err != nil {
+				s.t.Error(err)
+			}
+		case <-time.After(time.Minute):
+			s.t.Error("the request ended before its permission was revoked")
+		}
+	}
+}
+
 func (s *securedS3) key(role string) (key httpapi.AccessKey) {
 	postAs(s.t, s.address, "/v1/access-key", basic(role, role), &key)
 	return key
@@ -227,11 +247,8 @@ func TestS3SignedBodies(t *testing.T) {
 	holder.want("403 SignatureDoesNotMatch", "GET "+link.RequestURI(), "")
 	holder.want("403 AccessDenied", "PUT "+link.RequestURI(), "", "X-Amz-Copy-Source: b-1/k")
 
-	revoke := then(func() {
-		if _, err := s.admin.Query(t.Context(), "REVOKE MODIFY ON s3.b_1 FROM owner", nil); err != nil {
-			t.Error(err)
-		}
-	})
+	revoke, awaitRevoke := s.revokeWhenRead()
+	defer awaitRevoke()
 	body := io.MultiReader(strings.NewReader(noise(16<<20)), revoke, strings.NewReader(content))
 	if got := owner.stream("PUT /b-1/revoked", body); got.outcome == "200" {
 		t.Error("an upload went on after its permission was revoked")
@@ -321,11 +338,8 @@ func TestS3RevokeDuringTheLastRead(t *testing.T) {
 	owner := s.signing(s.key("owner"), 0)
 	owner.want("200", "PUT /b-1", "")
 	owner.want("200", "PUT /b-1/k", "old")
-	revoke := then(func() {
-		if _, err := s.admin.Query(t.Context(), "REVOKE MODIFY ON s3.b_1 FROM owner", nil); err != nil {
-			t.Error(err)
-		}
-	})
+	revoke, awaitRevoke := s.revokeWhenRead()
+	defer awaitRevoke()
 	if got := owner.stream("PUT /b-1/k", revoke, "Expect: 100-continue").outcome; got != "403 AccessDenied" {
 		t.Errorf("an upload that ended after REVOKE got %s", got)
 	}

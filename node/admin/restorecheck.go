@@ -46,11 +46,14 @@ func (a *API) storedCatalog(r *http.Request) (api.StoredCatalog, error) {
 	return answer, nil
 }
 
-// grantsOf returns the sorted memberships and permissions of each role.
+// grantsOf returns the sorted memberships and permissions of each role but the superusers, who can gain nothing.
 func grantsOf(roles *schema.Roles) map[string][]string {
 	all := map[string][]string{}
 	for _, name := range roles.Names() {
 		role, _ := roles.Role(name)
+		if role.Superuser {
+			continue
+		}
 		grants := []string{}
 		for _, other := range role.MemberOf {
 			grants = append(grants, "the role "+other)
