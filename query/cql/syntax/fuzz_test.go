@@ -64,10 +64,11 @@ func checkParse(t tester, text string) {
 }
 
 // mayHavePassword matches the statements whose errors may hide the offending text.
-var mayHavePassword = regexp.MustCompile(`(?is)password|\b(create|alter)\b.*\b(role|user)\b`).MatchString
+var mayHavePassword = regexp.MustCompile(`(?is)pas+w|pwd|identified|\b(create|alter)\b.*\b(role|user)\b`).MatchString
 
 func TestErrorThatHidesAPasswordIsWellFormed(t *testing.T) {
 	checkParse(t, "CREATE USER 1 INSERT 'u' WITH PASSWORD 'p' SUPERUSER")
+	checkParse(t, "'PASW'")
 }
 
 func checkSplit(t tester, text string) {
