@@ -25,6 +25,16 @@ type step struct {
 	play func(context.Context) error
 }
 
+// paced slows the writers for a step that waits for maintenance. On a saturated machine, maintenance gets only its
+// minimum share, and the writers would add millions of rows for it to copy.
+func paced(w *localcluster.Workload, play func(context.Context, *localcluster.Workload) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		w.Pause = time.Millisecond
+		defer func() { w.Pause = 0 }()
+		return play(ctx, w)
+	}
+}
+
 // story plays all steps; the first that doesn't hold ends it.
 func (d *demo) story(ctx context.Context) error {
 	w := &localcluster.Workload{Table: Keyspace + ".story", Writers: 4, Window: 64}
@@ -39,9 +49,9 @@ func (d *demo) story(ctx context.Context) error {
 		{"kill -9 a node, and keep it down until its hints overflow", func(ctx context.Context) error { return d.outlastHints(ctx, w, lostHints) }},
 		{"restart the node, and wait for automatic repair", d.healed},
 		{"check that the replicas are identical again", d.compareReplicas},
-		{"damage a file of a running node during writes", func(ctx context.Context) error { return d.damageUnderLoad(ctx, w) }},
+		{"damage a file of a running node during writes", paced(w, d.damageUnderLoad)},
 		{"check that the healed replica is identical to the others", d.compareReplicas},
-		{"replace a permanently lost node during writes", func(ctx context.Context) error { return d.replaceUnderLoad(ctx, w) }},
+		{"replace a permanently lost node during writes", paced(w, d.replaceUnderLoad)},
 		{"check that the new node's replicas are identical too", d.compareReplicas},
 		{"kill -9 a node in the middle of its transactions", d.killDuringTransfers},
 		{"kill -9 all nodes during writes, and restart them", func(ctx context.Context) error { return d.killAll(ctx, w) }},
