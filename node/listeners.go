@@ -73,7 +73,8 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 	n.measure()
 	o := query.Options{
 		ReleaseVersion: cassandraRelease, Exec: exec.Options{Now: n.Host.Wall, UUID: n.Host.NewID, Guardrails: &n.Config.Guardrails,
-			Authorizes: n.Config.Authorizer == "CassandraAuthorizer", Passwords: n.security.Passwords},
+			Authorizes: n.Config.Authorizer == "CassandraAuthorizer", Passwords: n.security.Passwords,
+			CertificateRoles: n.Config.CertificateRoles},
 		Activity: &n.activity, Traces: n.cluster.traces, ReadOnly: n.ReadOnly, Scheduler: n.jobs.Scheduler(),
 	}
 	if n.security.Audit != nil { // not a nil *Log in an interface

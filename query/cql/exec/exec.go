@@ -190,8 +190,9 @@ type common struct {
 	sequences   sequence.Sequences
 	constraints *constraints.Node
 
-	authorizes     bool
-	compileFormula plan.FormulaCompiler
+	authorizes       bool
+	certificateRoles bool
+	compileFormula   plan.FormulaCompiler
 }
 
 // reused is what all executors of a node share.
@@ -212,7 +213,8 @@ type Options struct {
 	Memory         *budget.Pool // of all requests; nil: they have no limit
 	ReadCDC        CDCReader    // nil: CDC tables can't be read
 
-	CompileFormula plan.FormulaCompiler // nil: writes to tables with SQL expressions fail
+	CertificateRoles bool                 // a client certificate logs in as the role that it names
+	CompileFormula   plan.FormulaCompiler // nil: writes to tables with SQL expressions fail
 }
 
 // New makes an executor.
@@ -231,7 +233,7 @@ func New(c Cluster, o Options) *Executor {
 	x := &Executor{cluster: c, passwords: o.Passwords, readCDC: o.ReadCDC}
 	x.common = &common{
 		node: c, system: systables.Keyspaces(), release: o.ReleaseVersion, memory: o.Memory, rooms: new(rooms),
-		reused: new(reused), authorizes: o.Authorizes, compileFormula: o.CompileFormula,
+		reused: new(reused), authorizes: o.Authorizes, compileFormula: o.CompileFormula, certificateRoles: o.CertificateRoles,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next, Log: new(plan.LogCounter)},
 	}
 	x.bulk, x.bulkLines = make(chan struct{}, maxBulkRounds), new(turnqueue.Queues)

@@ -3,6 +3,7 @@ package exec
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -89,15 +90,21 @@ func (r *roleRequest) run(p *plan.Access, identity string) (_ *Result, err error
 }
 
 func (r *roleRequest) changeRoles(ch *schema.Change) (*Result, error) {
+	certificates := r.certificateWarning(ch)
 	_, warning, err := r.x.changeSchema(r.ctx, ch)
 	if err != nil {
 		return nil, err
 	}
-	res := &Result{Kind: ResultVoid}
-	if warning != "" {
-		res.Warnings = []string{warning}
+	return &Result{Kind: ResultVoid, Warnings: nonEmpty(warning, certificates)}, nil
+}
+
+// certificateWarning is for DROP ROLE. A certificate has only its role's name, and may be older than the role.
+func (r *roleRequest) certificateWarning(ch *schema.Change) string {
+	if _, exists := r.x.Catalog().Roles.Role(ch.Name); !exists || ch.Op != schema.DropRole || !r.x.certificateRoles {
+		return ""
 	}
-	return res, nil
+	return fmt.Sprintf("Client certificates of role %s are not revoked: they log in as any later role with this name. "+
+		"Give its successor another name.", ch.Name)
 }
 
 func (r *roleRequest) mayCreate(o *cql.RoleOptions) error {

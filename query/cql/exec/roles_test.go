@@ -118,3 +118,20 @@ func TestAGrantThatChangesNothingWarns(t *testing.T) {
 		t.Errorf("got %+v, %v", res, err)
 	}
 }
+
+func TestDropRoleWarnsOfItsCertificates(t *testing.T) {
+	for _, c := range []struct {
+		certificates bool
+		text         string
+		warnings     int
+	}{
+		{true, "DROP ROLE clerk", 1}, {false, "DROP ROLE clerk", 0},
+		{true, "DROP ROLE IF EXISTS nobody", 0}, {true, "ALTER ROLE clerk WITH LOGIN = true", 0},
+	} {
+		x := newWithRoles(t)
+		x.certificateRoles = c.certificates
+		if res, err := runAs(x, "root", c.text); err != nil || len(res.Warnings) != c.warnings {
+			t.Errorf("%+v: got %+v, %v", c, res, err)
+		}
+	}
+}
