@@ -26,6 +26,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/maintenance/transactional"
 	"github.com/nodedb/nodedb/node/monitor/peers"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/query/sql/distributed"
@@ -172,6 +173,7 @@ func (c *cluster) changeSchema(ctx context.Context, ch *schema.Change) (target s
 	if err != nil {
 		return schema.Target{}, "", unavailableVoters(err)
 	}
+	exec.ReportDecision(ctx, st.Catalog)
 	wait, cancel := context.WithTimeout(ctx, max(agreementTimeout, coordinator.TimeoutOf(ctx))) // TRUNCATE may have one
 	defer cancel()
 	slow, down := c.agree(wait, st, len(doomed) > 0)

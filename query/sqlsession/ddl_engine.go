@@ -64,7 +64,7 @@ func (d ddlEngine) Expect(step, next *schema.Change) error {
 	if d.engine.Draft() != nil {
 		return d.engine.Draft().Expect(step)
 	}
-	if next != nil && d.engine.Drafts().ClusterHas(schema.ExpectVersion) {
+	if next != nil && d.HasExpects() {
 		next.SQL().Expects = append(next.SQL().Expects, step.Append(nil))
 	}
 	return nil
@@ -93,6 +93,8 @@ func (d ddlEngine) HasExactTypes() bool { return d.engine.Executor().HasExactTyp
 func (d ddlEngine) HasCheckNames() bool { return d.engine.Executor().HasCheckNames() }
 
 func (d ddlEngine) HasCompanions() bool { return d.engine.Executor().HasCompanions() }
+
+func (d ddlEngine) HasExpects() bool { return d.engine.Drafts().ClusterHas(schema.ExpectVersion) }
 
 func (d ddlEngine) HasKeys() bool { return d.engine.Executor().HasKeys() }
 

@@ -32,6 +32,8 @@ type SQLChange struct {
 
 	// Expects has the steps of ExpectEnum that must hold for a change outside a draft. From version 13 on.
 	Expects []EncodedChange `msgpack:",omitempty"`
+	// Touch gives an altered table a new epoch even if nothing else changes. From version 13 on.
+	Touch bool `msgpack:",omitempty"`
 }
 
 func (s *SQLChange) hasVersion12() bool {

@@ -247,7 +247,7 @@ func (e *edit) alterTable() (Target, error) {
 	if k = e.next.Keyspaces[k.Name]; e.ch.sql().RenameTo != "" {
 		return e.renameTable(k, t.Table)
 	}
-	if bytes.Equal(t.at(old.Epoch).append(nil, catalogVersion), old.append(nil, catalogVersion)) {
+	if !e.ch.sql().Touch && bytes.Equal(t.at(old.Epoch).append(nil, catalogVersion), old.append(nil, catalogVersion)) {
 		return Target{}, nil // ADD IF NOT EXISTS of what is there, an option that has this value already …
 	}
 	e.own(k).put(t.Table)

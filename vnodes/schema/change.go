@@ -27,14 +27,15 @@ import (
 // So has 11, that of More.Log, of ordered tables, of the option dynamodb, and of the options in tablespace.go.
 // So has 12, that of a CHECK with a name, of More.Draft, of More.Companions, Sorted and KeyOrder, of LogChange.Lost, of
 // a rename with More.Log, of the reports about Table.Provisional, and of SQLChange.hasVersion12.
-// So has 13, that of the steps ExpectEnum and ExpectTable, of the changes that carry them, of More.Recovery,
+// So has 13, that of the steps ExpectEnum and ExpectTable, of the changes that carry them, of SQLChange.Touch, of More.Recovery,
 // of RoleDef.SQL, of More.Factors, of SetProperties, of the names in names.go, of identities with options, and of service levels.
 const changeVersion = 13
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch class, _ := IndexClass(c.Index.Using); {
-	case c.More.Draft.hasVersion13(), len(c.sql().Expects) > 0, c.More.Recovery != nil, c.Role.SQL, c.Op.isOnServiceLevel():
+	case c.More.Draft.hasVersion13(), len(c.sql().Expects) > 0, c.sql().Touch, c.More.Recovery != nil, c.Role.SQL,
+		c.Op.isOnServiceLevel():
 		return 13
 	case c.Op == SetProperties, c.More.Factors != FactorsUnmarked, c.addsQuotedName(), c.More.SQL.hasNewIdentity():
 		return 13

@@ -109,7 +109,7 @@ const (
 	ExpectTable
 )
 
-// ExpectVersion is the protocol version from which nodes know ExpectEnum, ExpectTable and SQLChange.Expects.
+// ExpectVersion is the protocol version from which nodes know ExpectEnum, ExpectTable, SQLChange.Expects and Touch.
 const ExpectVersion = 17
 
 // DraftChange is the part of a change of the Op ChangeDraft. The field names are stored.

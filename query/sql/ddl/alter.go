@@ -171,8 +171,12 @@ const invalidDefinition = "42P16"
 
 // addColumn adds the column, gives it its default, fills the existing rows, and only then requires a value.
 func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
-	if _, ok := t.Column(a.Column); ok && a.If {
+	worksOnRows := a.Table.Columns[0].Default != nil || a.Table.Columns[0].NotNull
+	if c, ok := t.Column(a.Column); ok && a.If {
 		s.remark("column %s of table %s already exists, skipping", a.Column, t.Name)
+		if worksOnRows && (columnChange{s, t, c}).mayBeUndone() {
+			return s.add(columnChange{s, t, c}.touching(schema.ColumnEdit{}))
+		}
 		return nil
 	} else if ok {
 		return s.errorf(sqlstate.DuplicateColumn, "column %s of table %s already exists", a.Column, t.Name)
@@ -209,6 +213,7 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 		if err := s.add(editPlan(t, c, schema.ColumnEdit{Default: &term})); err != nil {
 			return err
 		}
+		s.guard.watch(s, t)
 		s.addFence(t)
 		if _, isSQL := (&schema.Declaration{Default: term}).SQLDefault(); isSQL || t.Transactional() || a.Table.Columns[0].Identity != nil {
 			err = columnChange{s, t, c}.addUpdate()
@@ -231,14 +236,15 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 // was written before the constraint took effect.
 func (ch columnChange) setNotNull() error {
 	s, t, c := ch.script, ch.table, ch.column
-	if c.NotNull() {
-		return nil
-	}
 	needs := []schema.Permissions{schema.MaySelect}
 	if c.Mask != nil {
 		needs = append(needs, schema.MayUnmask)
 	}
-	if err := cmp.Or(s.need(t, needs...), s.requireDraftFor(t)); err != nil {
+	forbidden := s.need(t, needs...)
+	if c.NotNull() && (!ch.mayBeUndone() || forbidden != nil) {
+		return nil
+	}
+	if err := cmp.Or(forbidden, s.requireDraftFor(t)); err != nil {
 		return err
 	}
 	var nulls int64
@@ -254,10 +260,11 @@ func (ch columnChange) setNotNull() error {
 		return err
 	}
 	s.addWork(func() error { return check(scan(consistency.Quorum)) })
-	if err := s.add(editPlan(t, c, schema.ColumnEdit{NotNull: new(true)})); err != nil {
+	if err := s.add(ch.touching(schema.ColumnEdit{NotNull: new(true)})); err != nil {
 		return err
 	}
-	s.undoneBy(editPlan(t, c, schema.ColumnEdit{NotNull: new(false)}))
+	s.undoneBy(editPlan(t, c, schema.ColumnEdit{NotNull: new(c.NotNull())}))
+	s.guard.watch(s, t)
 	s.addFence(t)
 	s.addWork(func() error { return check(ch.scanFenced(scan)) })
 	return nil

@@ -56,6 +56,8 @@ type Engine interface {
 	HasCompanions() bool
 	// HasConstraints reports whether all nodes know what schema.ConstraintsVersion names.
 	HasConstraints() bool
+	// HasExpects reports whether all nodes know what schema.ExpectVersion names.
+	HasExpects() bool
 	// HasKeys reports whether all nodes know what schema.KeysVersion names.
 	HasKeys() bool
 	// HasPrivileges reports whether all nodes know what schema.PrivilegesVersion names.

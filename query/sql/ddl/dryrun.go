@@ -53,6 +53,7 @@ func (*dryEngine) HasCompanions() bool                       { return true }
 func (*dryEngine) HasPrivileges() bool                       { return true }
 func (*dryEngine) HasConstraints() bool                      { return true }
 func (*dryEngine) HasExactTypes() bool                       { return true }
+func (*dryEngine) HasExpects() bool                          { return true }
 func (*dryEngine) HasKeys() bool                             { return true }
 func (*dryEngine) Lock(context.Context, *schema.Table) error { return nil }
 func (*dryEngine) DropAtCommit(*schema.Table)                {}

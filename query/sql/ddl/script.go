@@ -42,7 +42,8 @@ type script struct {
 	at     int          // the place in the statement that errors point at
 	steps  []step
 	// undo is run backwards if a step fails. It removes what the steps so far have added.
-	undo []*plan.Plan
+	undo  []*plan.Plan
+	guard undoGuard
 
 	created string // the resource of the table that the steps so far create, or ""
 
@@ -67,7 +68,7 @@ func (s *script) run() error {
 	for _, step := range s.steps {
 		var err error
 		if step.plan != nil {
-			err = s.runPlan(s.ctx, step.plan)
+			err = s.guard.run(s, step.plan)
 		} else {
 			err = step.work()
 		}
@@ -151,7 +152,7 @@ func (s *script) rollBack(cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.ctx), undoTimeout)
 	defer cancel()
 	for _, p := range slices.Backward(s.undo) {
-		if err := s.runPlan(ctx, p); err != nil {
+		if err := s.guard.undo(ctx, s, p); err != nil {
 			return wire.Errorf(wire.CodeServer, "%v. The statement could not be undone, and is applied in part: %v", cause, err)
 		}
 	}
