@@ -75,6 +75,7 @@ Examples:
 			&cli.StringFlag{Name: "encoding", Usage: "`NAME` of the text encoding, such as windows-1251"},
 			&cli.StringFlag{Name: "escape", Usage: "`STYLE` of backslash escapes: none, backslash or cqlsh"},
 			&cli.BoolFlag{Name: "skip-unknown", Usage: "skip fields that have no column in the table"},
+			&cli.BoolFlag{Name: "write-nulls", Usage: "write nulls too, so that they clear the values of existing rows"},
 			&cli.Int64Flag{Name: "max-rejects", Value: load.DefaultMaxRejects,
 				Usage: "stop after more than `N` rejected rows; 0 means no limit"},
 			&cli.IntFlag{Name: "port", Value: 9042, Usage: "CQL `PORT`", EnvVars: []string{"NODEDB_NATIVE_TRANSPORT_PORT", "CQLSH_PORT"}},

@@ -124,16 +124,21 @@ func (r *productRun) httpWrite(s productStep) stepOutcome {
 	return stepRan
 }
 
-// load uploads a CSV file of one row.
+// load uploads a CSV file of one row. Every third has a null, which must clear the old value.
 func (r *productRun) load(s productStep, t *model.Table) stepOutcome {
 	if r.settle(); !r.localIsQuorum(r.placed(t)) {
 		return stepSkipped
 	}
 	k, value, begun := keyOf(s), r.next(), time.Now()
 	route := fmt.Sprintf("POST /v1/load/%s/%s", t.Keyspace, t.Name)
-	file := fmt.Sprintf("p,%s,v\n%d,%s,%d\n", t.Clustering, k.P, t.Written(k.C), value)
+	w, field := r.insertion(t, k, value, "v"), fmt.Sprint(value)
+	if value%3 == 0 {
+		w, field, route = r.insertion(t, k, value), "", route+"?write-nulls=true"
+		w.records = append(w.records, cellRecord(k, "v", 0, model.Null))
+	}
+	file := fmt.Sprintf("p,%s,v\n%d,%s,%s\n", t.Clustering, k.P, t.Written(k.C), field)
 	r.judge(model.Accept, route, r.request(r.coordinator(s), route, file, "").err())
-	r.apply(r.insertion(t, k, value, "v"), time.Now().UnixMicro(), 0, begun, false)
+	r.apply(w, time.Now().UnixMicro(), 0, begun, false)
 	return stepRan
 }
 

@@ -77,6 +77,8 @@ type Options struct {
 	// Null is text that means null. In quotes it is an ordinary text for columns of text. An empty field is null, too, for columns that are
 	// not text. nil: an empty field is null everywhere, unless it is in quotes, and so are NA and the like.
 	Null *string
+	// WriteNulls has a null clear the value of a row that exists.
+	WriteNulls bool
 	// Derive adds columns to CSV and TSV. It is called once with the names of the fields and gives the names it adds (which replace fields of
 	// these names) and a function that gives their values for a record. An error rejects the row. The record is reused.
 	Derive func(header []string) (names []string, values func(record []string) ([]string, error))

@@ -32,6 +32,7 @@ type loader struct {
 	sender     *sender
 	rejects    *rejects
 	groups     *groups
+	nulls      nulls
 	bar        *bar
 	stamp      int64 // the last row's timestamp, µs
 	stampBytes []byte
@@ -115,7 +116,7 @@ func (l *loader) report() {
 	var rounded, overwritten []string
 	l.result.Rounded, rounded = l.file.Losses()
 	l.result.Overwritten, overwritten = l.o.keys.report()
-	l.result.Notes = slices.Concat(l.file.Notes, l.result.Notes, rounded, overwritten)
+	l.result.Notes = slices.Concat(l.file.Notes, l.result.Notes, rounded, overwritten, l.nulls.report())
 }
 
 func (l *loader) summary() Summary {
@@ -187,12 +188,14 @@ func (l *loader) take(ctx context.Context, w *row, bad *reject) error {
 		l.o.keys.add(w, l.stmt)
 		key = l.o.keys.last
 	}
+	apart := l.apart != nil && (l.apart.times || w.onlyStatics(l.stmt.columns))
+	l.nulls.apply(w, l.stmt.columns, apart)
 	if !l.series || !l.sharesStamp(w, key) {
 		l.stamp = max(l.stamp+1, l.o.Now().UnixMicro())
 		l.stampBytes = types.AppendInt64(make([]byte, 0, 8), l.stamp)
 	}
 	w.set(len(w.values)-1, l.stampBytes)
-	if l.apart != nil && (l.apart.times || w.onlyStatics(l.stmt.columns)) {
+	if apart {
 		l.apart.submit(w)
 		return nil
 	}
@@ -327,6 +330,7 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 			return nil, nil, err
 		}
 	}
+	l.prepareNulls(ctx, conn, all)
 	l.groups = newGroups(columns)
 	l.rejects = &rejects{path: l.o.Rejects, header: header, most: l.o.MaxRejects, to: l.o.Rejected, account: l.o.account}
 	for _, other := range l.o.Hosts {

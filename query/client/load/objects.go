@@ -158,7 +158,7 @@ func (s *jsonSource) object(w *row, raw []byte) *reject {
 		if s.lost(marker, value, v) {
 			s.file.Lost(s.columns[marker].name, w.line, strings.Trim(textOf(value), `"`), s.readings[marker].Type, v)
 		}
-		if v != nil {
+		if w.null[marker] = v == nil; v != nil {
 			w.set(marker, v)
 		}
 	}

@@ -40,8 +40,8 @@ func (l *loader) splitAhead(ctx context.Context, conn Conn, all []column, nodes 
 		return
 	}
 	table := quote(l.keyspace) + "." + quote(l.table)
-	res, err := conn.Query(ctx, "SELECT "+quote(all[0].name)+" FROM "+table+" LIMIT 1", &wire.Params{Consistency: l.o.Consistency})
-	if err == nil && res.Next() {
+	empty, err := l.isEmpty(ctx, conn, all)
+	if err == nil && !empty {
 		return
 	}
 	var cuts []string

@@ -108,10 +108,13 @@ func (s *parquetSource) next() (*row, *reject, error) {
 	w := newRow(s.number, s.number, s.json(values), len(s.layout.columns))
 	w.count(s.counter)
 	for i, v := range values {
-		if v == nil {
+		from, marker := s.rows.Columns[i].Type, s.layout.bind[i]
+		if marker < 0 {
 			continue
 		}
-		from, marker := s.rows.Columns[i].Type, s.layout.bind[i]
+		if w.null[marker] = v == nil; v == nil {
+			continue
+		}
 		name, reading := s.layout.columns[marker].name, &s.readings[marker]
 		stored, lost, err := reading.Convert(from, v)
 		if err != nil {
@@ -120,7 +123,7 @@ func (s *parquetSource) next() (*row, *reject, error) {
 		if lost {
 			s.file.Lost(name, w.line, formats.TypedText(from, v), reading.Type, stored)
 		}
-		if stored != nil {
+		if w.null[marker] = stored == nil; stored != nil {
 			w.set(marker, stored)
 		}
 	}

@@ -16,7 +16,8 @@ type row struct {
 	raw          string
 	values       [][]byte // by marker
 	unset        []bool
-	size         int // bytes of the values
+	null         []bool // the file has a null there, and does not just lack the column
+	size         int    // bytes of the values
 }
 
 // reject is a row that isn't written, with its reason.
@@ -61,7 +62,9 @@ func newSource(o *Options, f *formats.File) rowSource {
 
 // newRow makes a row without values. The marker after the columns is the timestamp's.
 func newRow(number, line int64, raw string, columns int) *row {
-	w := &row{number: number, line: line, raw: raw, values: make([][]byte, columns+1), unset: make([]bool, columns+1)}
+	w := &row{number: number, line: line, raw: raw, values: make([][]byte, columns+1)}
+	flags := make([]bool, 2*columns+1)
+	w.null, w.unset = flags[:columns], flags[columns:]
 	for i := range columns {
 		w.unset[i] = true
 	}
@@ -75,7 +78,7 @@ func (w *row) set(marker int, value []byte) {
 
 // memory estimates the bytes that a row holds until it is acknowledged.
 func (w *row) memory() int {
-	const perValue = 25 // a slice and a bool
+	const perValue = 26 // a slice and two bools
 	return w.size + len(w.raw) + perValue*len(w.values)
 }
 
@@ -233,10 +236,12 @@ func (s *csvSource) convert(rec *formats.Record) (*row, *reject, error) {
 		return nil, w.reject("", "", reason), nil
 	}
 	for i, marker := range s.layout.bind {
-		if marker < 0 || i >= len(rec.Fields)-rec.Missing {
+		if marker < 0 {
 			continue
 		}
-		if r := s.field(w, marker, rec, i); r != nil {
+		if i >= len(rec.Fields)-rec.Missing {
+			w.null[marker] = true
+		} else if r := s.field(w, marker, rec, i); r != nil {
 			return nil, r, nil
 		}
 	}
@@ -291,7 +296,7 @@ func (s *csvSource) cell(w *row, marker int, text string, quoted bool) *reject {
 	if err != nil {
 		return w.reject(s.layout.columns[marker].name, text, err.Error())
 	}
-	if v != nil {
+	if w.null[marker] = v == nil; v != nil {
 		if r := &s.readings[marker]; r.Rounded(text, v) {
 			s.file.Lost(s.layout.columns[marker].name, w.line, text, r.Type, v)
 		}

@@ -11,7 +11,8 @@ import (
 
 // OptionNames are those that Set takes: the command's flags, the parameters of an upload, and COPY's options have the same names and meaning.
 var OptionNames = []string{"columns", "create", "database", "dates", "decimal", "delimiter", "dry-run", "encoding",
-	"escape", "format", "header", "key", "last-line", "max-rejects", "names", "null", "quote", "sheet", "short-rows", "skip-unknown"}
+	"escape", "format", "header", "key", "last-line", "max-rejects", "names", "null", "quote", "sheet", "short-rows", "skip-unknown",
+	"write-nulls"}
 
 // Set sets an option by its name from text.
 func (o *Options) Set(name, value string) (err error) {
@@ -62,6 +63,8 @@ func (o *Options) Set(name, value string) (err error) {
 		o.Sheet = value
 	case "skip-unknown":
 		o.SkipUnknown, err = strconv.ParseBool(value)
+	case "write-nulls":
+		o.WriteNulls, err = strconv.ParseBool(value)
 	default:
 		return o.setLayout(name, value)
 	}

@@ -249,11 +249,11 @@ func (o *copyOptions) set(name, value string) (err error) {
 		o.ttl = int32(ttl)
 	case "ERRFILE":
 		o.rejects = value
-	case "DATES", "DECIMAL", "ENCODING", "ESCAPE", "FORMAT", "SHEET", "MAXREJECTS", "SKIPUNKNOWN":
+	case "DATES", "DECIMAL", "ENCODING", "ESCAPE", "FORMAT", "SHEET", "MAXREJECTS", "SKIPUNKNOWN", "WRITENULLS":
 		if value == `\` { // as in cqlsh
 			value = string(files.EscapeBackslash)
 		}
-		flag := map[string]string{"MAXREJECTS": "max-rejects", "SKIPUNKNOWN": "skip-unknown"}
+		flag := map[string]string{"MAXREJECTS": "max-rejects", "SKIPUNKNOWN": "skip-unknown", "WRITENULLS": "write-nulls"}
 		err = o.files.Set(cmp.Or(flag[name], strings.ToLower(name)), value)
 	default:
 		var known bool
