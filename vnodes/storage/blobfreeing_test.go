@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -127,6 +128,58 @@ func TestBlobFilesAreFreedSoonAfterTheDiskFillsUp(t *testing.T) {
 		time.Sleep(3 * surveyPause)
 		if size := e.FileBytes(); size > before*8/10 {
 			t.Errorf("%d of %d bytes are left", size, before)
+		}
+	})
+}
+
+// sparseWithoutRoom returns a store whose blob files are half dead. Its disk is not full, but has no room for any of them.
+func sparseWithoutRoom(t *testing.T) (*Engine, *tightDisk) {
+	fs := &tightDisk{FS: disk.Memory(), free: 1 << 30}
+	open := func() *Engine { return openSeparated(t, fs, func(o *Options) { o.DiskFloor = tightFloor }) }
+	e := open()
+	flushEach(t, e, e.db.Set, 0, 2000, halfExpiring)
+	flushEach(t, e, e.db.Set, 2000, 4000, halfExpiring)
+	settleBlobs()
+	fs.set(tightFloor+tightFloor/16, false)
+	expireHalf(t, e, fs)
+	check(t, e.Close()) // the restart deletes the recycled logs
+	e = open()
+	t.Cleanup(func() { check(t, e.Close()) })
+	return e, fs
+}
+
+// The piece would seem to lose the space of the relocated rows, and stop the compaction that frees their old files.
+func TestRelocationInTheReserveWaitsForOtherCompactions(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	synctest.Test(t, func(t *testing.T) {
+		e, fs := sparseWithoutRoom(t)
+		e.compactor.turn <- struct{}{}
+		fs.set(tightFloor-1, false)
+		settleBlobs()
+		if n := e.blobs.relocated.Load(); n > 0 {
+			t.Errorf("%d bytes were relocated during a piece", n)
+		}
+		<-e.compactor.turn
+		settleBlobs()
+		check(t, e.Room())
+	})
+}
+
+func TestRelocationInTheReserveKeepsLogsSmall(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	synctest.Test(t, func(t *testing.T) {
+		e, fs := sparseWithoutRoom(t)
+		fs.set(tightFloor-1, false)
+		settleBlobs()
+		check(t, e.Room())
+		var logs int64
+		for _, name := range must(fs.List(e.dir)) {
+			if strings.HasSuffix(name, ".log") {
+				logs += must(fs.Stat(fs.PathJoin(e.dir, name))).Size()
+			}
+		}
+		if logs > tightFloor/8 {
+			t.Errorf("logs take %d bytes of a reserve of %d", logs, tightFloor)
 		}
 	})
 }

@@ -29,6 +29,9 @@ const (
 	toleratedGarbage = 0.5
 	// flushedPageBytes bounds the keys and rows that one iterator reads from SSTables.
 	flushedPageBytes = 4 << 20
+	// reserveLogShare divides the reserve into the bytes that are relocated between two flushes on a full disk.
+	// Pebble recycles up to six logs, which never shrink, so larger logs would keep the space that a round frees.
+	reserveLogShare = 128
 )
 
 // leftGarbage notes that rows of a table were overwritten or deleted. REQUIRES: that change is visible.
@@ -88,9 +91,9 @@ func (bs *blobs) emptySparse(ctx context.Context, id row.StorageID, tolerated fl
 	}
 	for {
 		if bs.space.full.Load() && !bs.holdsChunks(id) && len(sparse) > 0 {
-			err = bs.emptyInReserve(ctx, id, sparse)
+			err = bs.compactor.inTurn(ctx, func() error { return bs.emptyInReserve(ctx, id, sparse) })
 		} else {
-			err = bs.emptySome(ctx, id, sparse, bs.relocationRoom(id))
+			err = bs.emptySome(ctx, id, sparse)
 		}
 		if err != nil || len(sparse) == 0 {
 			return err
@@ -98,31 +101,36 @@ func (bs *blobs) emptySparse(ctx context.Context, id row.StorageID, tolerated fl
 	}
 }
 
-// emptySome empties as many of the sparse blob files as fit in room, and removes them from sparse.
-func (bs *blobs) emptySome(ctx context.Context, id row.StorageID, sparse map[uint64]int64, room int64) error {
+// relocateSome relocates the rows of as many sparse blob files as fit in room, and removes those files from sparse.
+func (bs *blobs) relocateSome(ctx context.Context, id row.StorageID, sparse map[uint64]int64, room int64) (moved bool, err error) {
 	some := takeBlobs(sparse, room)
 	if len(some) == 0 && len(sparse) > 0 {
-		return fmt.Errorf("%w: no room to rewrite %d blob files; free some space", ErrDiskFull, len(sparse))
+		return false, fmt.Errorf("%w: no room to rewrite %d blob files; free some space", ErrDiskFull, len(sparse))
 	}
-	moved, err := bs.relocate(ctx, id, some)
-	if err == nil && moved {
-		err = bs.compact(ctx, id)
+	return bs.relocate(ctx, id, some)
+}
+
+// emptySome empties as many of the sparse blob files as fit beside the reserve, and removes them from sparse.
+func (bs *blobs) emptySome(ctx context.Context, id row.StorageID, sparse map[uint64]int64) error {
+	if moved, err := bs.relocateSome(ctx, id, sparse, bs.relocationRoom(id)); err != nil || !moved {
+		return err
 	}
-	return err
+	return bs.compact(ctx, id)
 }
 
 // emptyInReserve is emptySome on a full disk. The rows may take half of what is free beyond the space that a compaction
-// needs to begin, because that compaction may copy them again.
+// needs to begin, because that compaction may copy them again. REQUIRES: compactor.turn.
 func (bs *blobs) emptyInReserve(ctx context.Context, id row.StorageID, sparse map[uint64]int64) error {
-	if err := bs.compactor.admit(); err != nil {
-		return err
-	}
-	if err := bs.compactor.flush(ctx); err != nil { // earlier writes must not take the room later
-		return err
-	}
 	before := bs.space.freeNow()
 	room := (int64(before) - int64(bs.space.floor/8*eighthsToCompact)) / 2
-	if err := bs.emptySome(ctx, id, sparse, room); err != nil {
+	if moved, err := bs.relocateSome(ctx, id, sparse, room); err != nil || !moved {
+		return err
+	}
+	if err := bs.compactor.flush(ctx); err != nil {
+		return err
+	}
+	lower, upper := tableSpan(id)
+	if err := bs.compactor.compactPieces(ctx, lower, upper); err != nil {
 		return err
 	}
 	return bs.compactor.awaitSpace(ctx, before)
@@ -200,10 +208,17 @@ func (bs *blobs) sparseBlobs(id row.StorageID, tolerated float64) (map[uint64]in
 // relocate writes rows again as they are, so that a flush puts them in new blob files: the rows of some blob files, and
 // the chunks that SSTables hold themselves. It reports whether there were any.
 func (bs *blobs) relocate(ctx context.Context, id row.StorageID, from map[uint64]bool) (moved bool, err error) {
+	var unflushed uint64
 	err = bs.eachFlushedRow(ctx, id, func(r flushedRow) error {
 		misplaced := r.blob == 0 && r.bytes >= minBlobBytes && bs.holdsChunks(id)
 		if !misplaced && !from[r.blob] {
 			return nil
+		}
+		if bs.space.full.Load() && unflushed >= bs.space.floor/reserveLogShare {
+			if err := bs.compactor.flush(ctx); err != nil {
+				return err
+			}
+			unflushed = 0
 		}
 		if err := bs.admitRelocation(id); err != nil {
 			return err
@@ -216,6 +231,7 @@ func (bs *blobs) relocate(ctx context.Context, id row.StorageID, from map[uint64
 			return err
 		}
 		moved = true
+		unflushed += uint64(r.bytes)
 		bs.space.wrote(r.bytes)
 		bs.relocated.Add(uint64(r.bytes))
 		return ctx.Err()

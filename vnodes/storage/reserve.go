@@ -83,7 +83,7 @@ type compactor struct {
 	part
 	flush func(context.Context) error
 
-	turn      chan struct{} // capacity 1; is held while a table is compacted in pieces
+	turn      chan struct{} // capacity 1; see inTurn
 	guarding  atomic.Int32  // see guard
 	resumesAt atomic.Uint64 // the free bytes that compactions wait for since a piece lost space; 0: they don't wait
 }
@@ -122,6 +122,11 @@ func (c *compactor) compact(ctx context.Context, lower, upper []byte) error {
 	if !c.space.watched || c.space.freeNow() >= c.space.floor+size {
 		return c.db.Compact(ctx, lower, upper, false)
 	}
+	return c.inTurn(ctx, func() error { return c.compactPieces(ctx, lower, upper) })
+}
+
+// inTurn runs work that may use the reserve. Only one runs at a time, because each judges itself by the free space.
+func (c *compactor) inTurn(ctx context.Context, work func() error) error {
 	select {
 	case c.turn <- struct{}{}:
 		defer func() { <-c.turn }()
@@ -132,9 +137,14 @@ func (c *compactor) compact(ctx context.Context, lower, upper []byte) error {
 	if err := c.admit(); err != nil {
 		return err
 	}
-	if err := c.flush(ctx); err != nil { // or the first piece would seem to lose space
+	if err := c.flush(ctx); err != nil { // or the work would seem to lose the space of earlier writes
 		return err
 	}
+	return work()
+}
+
+// compactPieces compacts the keys between two bounds in pieces. REQUIRES: turn, and the memtables were just flushed.
+func (c *compactor) compactPieces(ctx context.Context, lower, upper []byte) error {
 	bounds, err := c.pieces(lower, upper)
 	abandoned := 0
 	for i := 1; i < len(bounds) && err == nil && abandoned < maxAbandoned; i++ {
