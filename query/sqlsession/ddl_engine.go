@@ -120,6 +120,8 @@ func (d ddlEngine) OnRollback(undo func()) {
 	}
 }
 
+func (d ddlEngine) WaitsForCommit() bool { return d.engine.Draft() != nil }
+
 func (d ddlEngine) Draft() ddl.Draft {
 	if d.session.defining == nil {
 		return nil

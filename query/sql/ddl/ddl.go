@@ -58,6 +58,9 @@ type Engine interface {
 	HasConstraints() bool
 	// HasExpects reports whether all nodes know what schema.ExpectVersion names.
 	HasExpects() bool
+	// WaitsForCommit reports whether other clients see the steps only at COMMIT. On a plain table, that can be so although
+	// Draft is nil, because the table's rows are no part of the transaction.
+	WaitsForCommit() bool
 	// HasKeys reports whether all nodes know what schema.KeysVersion names.
 	HasKeys() bool
 	// HasPrivileges reports whether all nodes know what schema.PrivilegesVersion names.

@@ -25,7 +25,7 @@ type undoGuard struct {
 
 // watch guards the steps that alter a table. It is called while the script is built.
 func (g *undoGuard) watch(s *script, t *schema.Table) {
-	if s.engine.Draft() == nil {
+	if s.engine.Draft() == nil && !s.engine.WaitsForCommit() {
 		g.table, _ = s.locks.catalogAtStart.Table(t.Keyspace, t.Name)
 	}
 }
@@ -68,6 +68,9 @@ func (g *undoGuard) runIfUnaltered(ctx context.Context, s *script, p *plan.Plan)
 	err := s.runPlan(ctx, &guarded)
 	if err == nil || altered != nil {
 		g.table = altered
+	}
+	if altered != nil && altered.Transactional() != t.Transactional() {
+		g.table = nil // the nodes alter the table again as they switch it
 	}
 	return err
 }
