@@ -16,6 +16,7 @@ const emptyCheckTimeout = time.Second
 type nulls struct {
 	write     bool // Options.WriteNulls
 	hadRows   bool // the table may have had rows before the load
+	writable  bool // Options.WriteNulls would write some of the unwritten nulls
 	unwritten int64
 	first     string // where the first unwritten null is
 }
@@ -46,6 +47,7 @@ func (n *nulls) apply(w *row, columns []column, apart bool) {
 		case n.write && !apart:
 			w.set(i, nil)
 		case n.hadRows && (c.kind == "static" || !apart || !w.onlyStatics(columns)):
+			n.writable = n.writable || !apart
 			if n.unwritten++; n.unwritten == 1 {
 				n.first = fmt.Sprintf("line %d, column %s", w.line, c.name)
 			}
@@ -58,7 +60,7 @@ func (n *nulls) report() []string {
 		return nil
 	}
 	advice := "--write-nulls clears those values"
-	if n.write {
+	if !n.writable {
 		advice = "--write-nulls does not apply to rows with write times, or with only static columns"
 	}
 	return []string{fmt.Sprintf("%s not written (first: %s), so rows that existed keep their old values there; %s",
