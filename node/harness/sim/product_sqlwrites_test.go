@@ -68,8 +68,12 @@ func (r *productRun) sqlChanges(s productStep, t *model.Table, view model.View) 
 		case "add":
 			value := row[columnV] + offset
 			changes = append(changes, sqlChange{k, assignment(t, k, "", cellRecord(k, "v", 0, value)), value})
-		case "null": // the row stays, also if it had no marker
-			changes = append(changes, sqlChange{k, r.insertion(t, k, model.Null, "v"), model.Null})
+		case "null":
+			w := assignment(t, k, "", cellRecord(k, "v", 0, model.Null))
+			if _, marked := row[model.Cell{Column: model.Marker}]; !marked { // it gets one, so that it stays
+				w = r.insertion(t, k, model.Null, "v")
+			}
+			changes = append(changes, sqlChange{k, w, model.Null})
 		default:
 			changes = append(changes, sqlChange{k, deletion(t, k, "row"), model.Null})
 		}
