@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/node/harness/sim/model"
@@ -99,6 +101,8 @@ func (r *productRun) backup(s productStep) stepOutcome {
 	return stepRan
 }
 
+var backupSnapshot = regexp.MustCompile(`"backup-[0-9T.]+Z"`)
+
 // twoBackups starts a slow backup, and meanwhile writes and runs another with --keep 1. Both have to succeed.
 func (r *productRun) twoBackups(s productStep) stepOutcome {
 	if len(r.db.Tables()) == 0 {
@@ -111,8 +115,15 @@ func (r *productRun) twoBackups(s productStep) stepOutcome {
 	var ids [2]string
 	var errs [2]error
 	var slow sync.WaitGroup
-	slow.Go(func() { ids[0], errs[0] = r.takeBackup(via, "--throttle", "4KiB") })
-	defer slow.Wait()                                                              // also after a failure
+	var ended atomic.Bool
+	slow.Go(func() {
+		defer ended.Store(true)
+		ids[0], errs[0] = r.takeBackup(via, "--throttle", "4KiB")
+	})
+	defer slow.Wait() // also after a failure
+	for !ended.Load() && !backupSnapshot.MatchString(r.request(via, "GET /v1/snapshots", nil, "").body) {
+		time.Sleep(50 * time.Millisecond) // it first archives deleted change logs, at its throttle
+	}
 	time.Sleep(time.Duration(100+hash(r.w.seed, r.next())%300) * time.Millisecond) // it has its snapshots by then
 	// It first waits for open transactions, which take several round trips between datacenters.
 	time.Sleep(20 * time.Duration(r.setup.number("distance")) * time.Millisecond)

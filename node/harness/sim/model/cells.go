@@ -57,7 +57,8 @@ type Record struct {
 // The model is exact, with one exception that it states: a record is Unsure when
 //  1. the client never learned the outcome of its write,
 //  2. its only replica may have been destroyed, or
-//  3. it is a tombstone or an expired cell older than gc_grace_seconds, which the database may have purged.
+//  3. it is a tombstone or an expired cell older than gc_grace_seconds, which the database may have purged, or a value
+//     that such a record covers.
 //
 // Invariant: a value that a sure record has overwritten or deleted is removed at once. So no later purge, move or repair
 // can make it an allowed answer again; only a restore or an import brings it back, as a new arrival.
@@ -108,6 +109,16 @@ func (t *Rows) Age(now time.Time) {
 	for i := range t.records {
 		if r := &t.records[i]; !r.Dies.IsZero() && !now.Before(r.Dies.Add(t.Grace)) {
 			r.Unsure = true
+			t.doubtCovered(r)
+		}
+	}
+}
+
+// doubtCovered marks the values that a purge of r takes along. The model has them only if r may never have arrived.
+func (t *Rows) doubtCovered(r *Record) {
+	for i := range t.records {
+		if y := &t.records[i]; y.single() && r.covers(y.key(), y.Cell) && compare(r, y) >= 0 {
+			y.Unsure = true
 		}
 	}
 }
