@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
@@ -73,7 +74,9 @@ func (p *Purger) drive(ctx context.Context) {
 		run.After(wait)
 		return err
 	}
-	background.Loop(ctx, background.Job{Name: "tombstone_purge_rounds", Pause: wait, Step: step})
+	// The nanosecond puts a look after the work on the tables, which has the same interval. In a simulation, timers of
+	// the same instant fire in random order.
+	background.Loop(ctx, background.Job{Name: "tombstone_purge_rounds", Pause: wait + time.Nanosecond, Step: step})
 }
 
 // reopenFuture reopens the tables whose horizons lie in the future, where a clock that was ahead has left them: reads would hide rows before their TTL ends.
