@@ -30,6 +30,13 @@ func absentShape(r *rand.Rand, c *conf) {
 	c.busy, c.think = 85*time.Second, max(c.think, 600*time.Millisecond)
 }
 
+// fitAbsent doubles the requests if any replica that is down takes the quorum away. Most of them are then refused.
+func fitAbsent(c *conf) {
+	if c.rf < 3 {
+		c.think /= 2
+	}
+}
+
 // absentFaults keeps one machine down or cut off through a join and a decommission. A crash meets its return.
 func absentFaults(r *rand.Rand, c *conf) []*fault {
 	who := shuffled(r, all(c)[:c.founders()])

@@ -120,6 +120,9 @@ func (c *conf) replicate(r *rand.Rand, f *family) {
 	if other && !promised && (!two || !c.lookups && (c.rf == 2 || c.rf == 3)) && (two || f.leastRF < 2 || levels[0] == consistency.All) {
 		c.level, c.reads = levels[0], levels[1]
 	}
+	if f.fit != nil {
+		f.fit(c)
+	}
 }
 
 // quorate reports whether a majority of the nodes can do what a minority can't.

@@ -33,6 +33,13 @@ func copiesShape(r *rand.Rand, c *conf) {
 	c.think, c.busy = 40*time.Millisecond, c.busy/3
 }
 
+// fitCopies leaves a node that is no replica if one replica answers a read. Otherwise no node would need a copy.
+func fitCopies(c *conf) {
+	if c.reads == consistency.One || c.reads == consistency.LocalOne {
+		c.rf = min(c.rf, c.nodes-1)
+	}
+}
+
 // copiesFaults also loses, duplicates and reorders messages all the time, with delays well below a lease's term.
 func copiesFaults(r *rand.Rand, c *conf) []*fault {
 	net := simnet.Faults{Drop: 0.003, Duplicate: 0.02, MinDelay: c.net.MinDelay, MaxDelay: pick(r, 2*time.Millisecond, 10*time.Millisecond)}

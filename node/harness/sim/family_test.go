@@ -30,6 +30,8 @@ type family struct {
 	allOwn bool
 	// leastRF is how many replicas a write has to reach to be safe, where one may lose what it held.
 	leastRF int
+	// fit adapts a seed to its replication factor and consistency levels, which are drawn after shape. It may be nil.
+	fit func(*conf)
 	// mend is what makes the replicas equal in the end.
 	mend mend
 	// ending replaces the usual checks after the faults are healed, in a family whose nodes never become equal.
@@ -188,10 +190,10 @@ var families = []*family{
 		return append(oneByOne(r, c, func() *fault { return anyFault(r, c) }), mildLoss(r, c))
 	}},
 	{name: "hot", row: "-", shape: hotShape, faults: hotFaults},
-	{name: "copies", row: "-", shape: copiesShape, faults: copiesFaults},
+	{name: "copies", row: "-", shape: copiesShape, fit: fitCopies, faults: copiesFaults},
 	{name: "join", row: "4, 22", meets: []kind{kindJoin, kindLate, kindStale, kindUnwritten}, shape: joinShape, faults: joinFaults},
 	{name: "moves", row: "4, 22", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: movesShape, faults: movesFaults},
-	{name: "absent", row: "4, 22", meets: []kind{kindAbsent, kindLeave}, shape: absentShape, faults: absentFaults},
+	{name: "absent", row: "4, 22", meets: []kind{kindAbsent, kindLeave}, shape: absentShape, fit: fitAbsent, faults: absentFaults},
 	{name: "steps", row: "4", meets: []kind{kindStep}, shape: stepsShape, faults: stepsFaults},
 	{name: "purge", row: "27", shape: purging(purgeShape), faults: reopening(purgeFaults)},
 	{name: "purge-moves", row: "27", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: purging(movesShape), faults: reopening(movesFaults)},
