@@ -203,7 +203,9 @@ func (rb *Rebuilder) regain(ctx context.Context, s storage.Span, so *regained) (
 		if errors.Is(err, errNoSoundReplica) && rb.Store.Integrity.LossAccepted(s) {
 			rb.Logger.Error("corrupt rows are LOST: no other replica could supply them",
 				"table", name, "after_token", part.Range.Start, "to_token", part.Range.End)
-		} else if err != nil {
+			err = rb.Store.Integrity.RequireRecheck(t.Storage)
+		}
+		if err != nil {
 			failed = cmp.Or(failed, fmt.Errorf("%s: %w", name, err))
 			continue
 		}
