@@ -21,7 +21,7 @@ import (
 //	V1  No entry is offered unless every member understands it. proposer.round checks that at the state which the
 //	    entry would follow, so callers of Propose need no check of their own.
 //	V2  The cluster version only rises, and a node of a lower version is not added as a member.
-//	V3  No verb newer than the cluster version is sent, except VerbReadRemains (rpc.Gate).
+//	V3  No verb newer than the cluster version is sent, except those of healing (rpc.Gate).
 //	V4  While an upgrade is held, only FinishUpgrade raises the cluster version (hold.go).
 //
 // Once the cluster version covers an entry, no member is asked, and it doesn't matter which members are down.

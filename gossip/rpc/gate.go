@@ -11,7 +11,7 @@ import (
 const (
 	// Version is the protocol version of this release. Features compare the cluster version with a constant of their
 	// own, because this one rises with each release.
-	Version = 17
+	Version = 18
 	// FirstGatedVersion is the first version whose verbs wait for the cluster version. An older verb is always sent,
 	// and a node that lacks it answers CodeNoHandler.
 	FirstGatedVersion = 10
@@ -32,6 +32,7 @@ var lastVerbs = []struct {
 	{14, VerbBundle},
 	{15, VerbRevoke},
 	{16, VerbSnapshot},
+	{17, VerbAnnounce},
 }
 
 // Since is the protocol version that a node needs to serve the verb.
@@ -54,8 +55,8 @@ func Gate(c *Call, clusterVersion func() byte) bool {
 		c.Tag = sched.Tag{}
 	}
 	since := c.Verb.Since()
-	// Healing can't wait for a held upgrade. A node that lacks this verb answers CodeNoHandler.
-	if c.Verb == VerbReadRemains || since < FirstGatedVersion || since <= clusterVersion() {
+	// Healing can't wait for a held upgrade. A node that lacks these verbs answers CodeNoHandler.
+	if c.Verb == VerbReadRemains || c.Verb == VerbDoubts || since < FirstGatedVersion || since <= clusterVersion() {
 		return true
 	}
 	c.Done(nil, unsent{fmt.Errorf("%w: %s requires protocol version %d", ErrUpgrading, c.Verb, since)})

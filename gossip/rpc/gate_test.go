@@ -19,6 +19,9 @@ func TestNewVerbsWaitForTheClusterVersion(t *testing.T) {
 		{VerbSnapshot, 16, true},
 		{VerbReadRemains, 16, true},
 		{VerbReadRemains + 1, 16, false},
+		{VerbAnnounce, 17, true},
+		{VerbDoubts, 17, true},
+		{VerbDoubts + 1, 17, false},
 		{255, Version - 1, false},
 	} {
 		var ended error

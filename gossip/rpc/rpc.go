@@ -108,6 +108,8 @@ const (
 	VerbReadRemains
 	// VerbAnnounce tells a member that purging of some tables needs all members.
 	VerbAnnounce
+	// VerbDoubts asks a damaged replica about the rows whose deletion may have been in a damaged block.
+	VerbDoubts
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.
