@@ -232,7 +232,7 @@ func (e *explorer) round(m model, then successor) {
 	switch {
 	case h.Agreed == h.Closed && m.replicas[0].sweeping+m.replicas[1].sweeping == 0:
 		for _, r := range m.replicas {
-			if r.holds.deleted && int64(r.holds.time) > h.Closed {
+			if r.holds.op != 0 && int64(r.holds.time) > h.Closed { // above a write, for another key's tombstone
 				raise("close", int64(r.holds.time))
 			}
 		}
@@ -316,6 +316,9 @@ func explore(raise raiseFunc, without safeguard, script []cell) (states int, vio
 			}
 		}
 		e.check(m)
+		if e.without == "" || slices.Contains(healingSafeguards, e.without) {
+			e.checkHealing(m)
+		}
 		if int(m.count) < len(script) {
 			c := script[m.count]
 			c.op = m.count + 1
