@@ -25,7 +25,7 @@ func scrubOf(so *storage.Scrubbed, st *metalog.State, self vnodes.HostID) (s api
 	s = api.Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes, Ended: true, Damaged: []api.DamagedFile{}}
 	for _, d := range so.Damage {
 		f := api.DamagedFile{File: d.File, Why: strings.TrimPrefix(d.Why.Error(), "pebble: file 000000: "), System: d.System, Ranges: []api.DamagedRange{}}
-		for _, span := range d.Spans {
+		for _, span := range d.Missing {
 			if t, ok := st.Catalog.TableByStorage(span.Storage); ok {
 				alone := healing.IsOnlyCopy(st, self, span)
 				f.Ranges = append(f.Ranges, api.DamagedRange{

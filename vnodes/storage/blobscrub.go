@@ -37,8 +37,7 @@ type damagedBlob struct {
 	whole  map[blob.BlockID]bool
 	intact [][]byte // the keys of the rows in its whole blocks
 
-	unreadable [][]byte // the keys of its other rows
-	tokens     []Span   // the tokens of those rows, if they are too many for Damage.Spans, which then has one span around them
+	tokens []Span // the tokens of its other rows, if they are too many for Damage.Spans, which then has one span around them
 }
 
 // referrers returns the damaged blob files by their numbers, and the SSTables that refer to any of them.
@@ -103,24 +102,20 @@ func (bs *blobs) trace(ctx context.Context, damage []Damage, spansOf func(first,
 		return nil, nil
 	}
 	damaged, files, err := bs.referrers(damage)
-	for i := range files {
-		bs.eachReference(ctx, &files[i], func(key []byte, number uint64, in blob.BlockID) {
+	unreadable := map[uint64][]blobReference{}
+	for i := 0; err == nil && i < len(files); i++ {
+		err = bs.eachReference(ctx, &files[i], func(key []byte, number uint64, at *blob.InlineHandle) {
 			switch d := damaged[number]; {
 			case d == nil:
-			case d.blob.whole[in]:
+			case d.blob.whole[at.BlockID]:
 				d.blob.intact = append(d.blob.intact, bytes.Clone(key))
 			default:
-				d.blob.unreadable = append(d.blob.unreadable, bytes.Clone(key))
-				d.Spans = append(d.Spans, spansOf(key, key)...)
+				unreadable[number] = append(unreadable[number], blobReference{bytes.Clone(key), *at})
 			}
 		})
 	}
-	for _, d := range damaged {
-		slices.SortFunc(d.Spans, func(a, b Span) int { return cmp.Compare(a.First, b.First) }) // they are of one table
-		d.Spans = slices.Compact(d.Spans)
-		if s := d.Spans; len(s) > maxBlobSpans {
-			d.blob.tokens, d.Spans = s, []Span{{s[0].Storage, s[0].First, s[len(s)-1].Last}}
-		}
+	for _, number := range slices.Sorted(maps.Keys(unreadable)) {
+		err = cmp.Or(err, bs.assess(damaged[number], unreadable[number], spansOf))
 	}
 	inUse := allBlobs(files)
 	return slices.DeleteFunc(damage, func(d Damage) bool {
@@ -129,18 +124,51 @@ func (bs *blobs) trace(ctx context.Context, damage []Damage, spansOf func(first,
 	}), err
 }
 
+// blobReference is an SSTable's entry for a row in a blob file.
+type blobReference struct {
+	key []byte
+	at  blob.InlineHandle
+}
+
+// assess completes the Damage of a blob file from the rows that Pebble can't read. They are of one table.
+func (bs *blobs) assess(d *Damage, unreadable []blobReference, spansOf func(first, last []byte) []Span) error {
+	values, err := bs.blobRemains(d.blob.number)
+	if err != nil {
+		return err
+	}
+	defer values.Close()
+	slices.SortFunc(unreadable, func(a, b blobReference) int { return bytes.Compare(a.key, b.key) })
+	for _, r := range unreadable {
+		token := spansOf(r.key, r.key)
+		d.Spans = append(d.Spans, token...)
+		if _, sound := values.Value(&r.at); !sound {
+			d.Missing, d.gaps = append(d.Missing, token...), append(d.gaps, direct.Gap{First: r.key, Last: r.key})
+		}
+	}
+	around := func(s []Span) []Span { return []Span{{s[0].Storage, s[0].First, s[len(s)-1].Last}} }
+	if d.Spans = slices.Compact(d.Spans); len(d.Spans) > maxBlobSpans {
+		d.blob.tokens, d.Spans = d.Spans, around(d.Spans)
+	}
+	if d.Missing = slices.Compact(d.Missing); len(d.Missing) > maxBlobSpans {
+		d.Missing = around(d.Missing)
+	}
+	return nil
+}
+
 // eachReference calls do for the keys of an SSTable whose rows are in blob files. It skips what it can't read of the
 // SSTable, which scrubFile reports.
 func (bs *blobs) eachReference(
-	ctx context.Context, f *pebble.SSTableInfo, do func(key []byte, number uint64, in blob.BlockID),
-) {
-	bs.eachReadable(ctx, f, func(k pebble.InternalKey, v pebble.LazyValue) {
-		key := k.UserKey
+	ctx context.Context, f *pebble.SSTableInfo, do func(key []byte, number uint64, at *blob.InlineHandle),
+) error {
+	numbers := blobsOf(f)
+	_, err := bs.eachReadable(ctx, f, func(e direct.Entry) {
+		key := e.Key.UserKey
 		inBounds := bytes.Compare(key, f.Smallest.UserKey) >= 0 && bytes.Compare(key, f.Largest.UserKey) <= 0 // of a virtual SSTable
-		if inBounds && inBlobFile(v) {
-			do(key, uint64(v.Fetcher.BlobFileID), blob.DecodeHandleSuffix(v.ValueOrHandle).BlockID)
+		if inBounds && e.Blob != nil {
+			do(key, numbers[e.Blob.ReferenceID], e.Blob)
 		}
 	})
+	return err
 }
 
 func hasManyTokens(d Damage) bool { return d.blob != nil && d.blob.tokens != nil }

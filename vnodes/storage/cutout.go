@@ -22,7 +22,7 @@ var cutStep = fault.New("storage/cut-step")
 // serving. damage is the result of Scrub or Examine.
 //
 //  1. The spans are recorded as lost. From here on, reads of them are refused.
-//  2. While writers wait, a checkpoint keeps all files of the spans (salvage.go), and the spans are excised from all
+//  2. While writers wait, a checkpoint keeps all files of the spans (cutrecord.go), and the spans are excised from all
 //     levels: an unreadable block may have held the purge of older data below it.
 //  3. What is left of the damaged files is compacted, so that Pebble deletes them.
 //
@@ -32,6 +32,7 @@ func (in *Integrity) CutOutDamage(ctx context.Context, damage []Damage) error {
 		return err
 	}
 	defer in.leave()
+	damage = withSparingCuts(damage)
 	var spans []Span
 	for _, d := range damage {
 		if d.System {
@@ -73,7 +74,7 @@ func (in *Integrity) Separable(damage []Damage, mustStay func(Damage) bool) (cut
 	for before := -1; before != len(stays); {
 		before = len(stays)
 		cut = slices.DeleteFunc(cut, func(d Damage) bool {
-			split, failed := in.splitBy(cutsOf([]Damage{d}))
+			split, failed := in.splitBy(possibleCuts([]Damage{d}))
 			err = errors.Join(err, failed)
 			own, _ := fileNumber(d.File) // two virtual SSTables may share a file
 			if !mustStay(d) && !slices.ContainsFunc(append(numbersOf(split), own), func(n uint64) bool { return isAmong(n, stays) }) {
@@ -134,10 +135,11 @@ func (in *Integrity) excise(ctx context.Context, damage []Damage, spans []Span) 
 			return nil, err
 		}
 	}
-	if err := errors.Join(cutStep.Hit(), in.series.cutOtherAreas(damage), in.store.Flush(ctx)); err != nil {
+	fences, err := in.beginSparingCuts(damage)
+	if err := errors.Join(err, cutStep.Hit(), in.series.cutOtherAreas(damage), in.store.Flush(ctx)); err != nil {
 		return nil, err
 	}
-	cuts := cutsOf(excised)
+	cuts := append(fences, cutsOf(excised)...)
 	split, err := in.splitBy(cuts)
 	for i := 0; err == nil && i < len(cuts); i++ {
 		err = errors.Join(in.db.Excise(ctx, cuts[i]), cutStep.Hit())
@@ -149,6 +151,22 @@ func (in *Integrity) excise(ctx context.Context, damage []Damage, spans []Span) 
 		}
 	}
 	return unseen, err
+}
+
+// beginSparingCuts deletes the spans of all sparing cuts, and returns their fences. The first excise may take the damaged
+// block away, and after a crash nothing would have the other spans cut.
+func (in *Integrity) beginSparingCuts(damage []Damage) (fences []pebble.KeyRange, err error) {
+	for _, d := range damage {
+		if d.sparing == nil {
+			continue
+		}
+		fences = append(fences, d.sparing.fence)
+		for _, s := range d.Spans {
+			keys := s.keys()
+			err = errors.Join(err, in.db.DeleteRange(keys.Start, keys.End, pebble.NoSync))
+		}
+	}
+	return fences, err
 }
 
 // splitBy returns the SSTables in which one of some cuts begins or ends.

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"encoding/binary"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -21,18 +20,13 @@ func wholeTable(id row.StorageID) Span { return Span{id, vnodes.MinToken, vnodes
 // spansOf gives the whole tokens from one key to another, without the system key space. Of a series table it gives all
 // tokens: its keys are ordered by window first, and its log not by token at all.
 func (in *Integrity) spansOf(first, last []byte) (spans []Span) {
-	token := func(key []byte) vnodes.Token {
-		var padded [fixedBytes]byte
-		copy(padded[:], key)
-		return vnodes.Token(binary.BigEndian.Uint64(padded[storageBytes:]) ^ signBit)
-	}
 	for id := max(1, tableOf(first)); id <= tableOf(last); id++ {
 		s := wholeTable(id)
 		if id == tableOf(first) && !in.series.has(id) {
-			s.First = token(first)
+			s.First = tokenOfBound(first)
 		}
 		if id == tableOf(last) && !in.series.has(id) {
-			s.Last = token(last)
+			s.Last = tokenOfBound(last)
 		}
 		spans = append(spans, s)
 	}
@@ -48,6 +42,10 @@ func (s Span) keys() (r pebble.KeyRange) {
 		r.End = appendToken(nil, s.Storage, s.Last+1)
 	}
 	return r
+}
+
+func (s Span) includes(part Span) bool {
+	return s.Storage == part.Storage && s.First <= part.First && part.Last <= s.Last
 }
 
 // Within gives the ranges, none of which wraps, that a span has in common with one.

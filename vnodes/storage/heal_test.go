@@ -34,6 +34,8 @@ type intoStore struct{ *Engine }
 func (intoStore) Wanted(s Span) []vnodes.Range      { return []vnodes.Range{s.Range()} }
 func (s intoStore) Restore(ms []row.Mutation) error { return s.ApplyParts(ms) }
 
+func (intoStore) MayBePurged(row.StorageID, vnodes.Token) int64 { return row.NoDeletion }
+
 func largestFile(e *Engine) string {
 	f := slices.MaxFunc(must(e.files()), func(a, b pebble.SSTableInfo) int { return int(a.Size) - int(b.Size) })
 	return e.pathOf(&f)
@@ -53,13 +55,16 @@ func regainFrom(t *testing.T, e, replica *Engine) {
 	t.Helper()
 	loss := must(e.Integrity.Salvage(t.Context(), intoStore{e}))
 	for _, s := range loss.Spans {
-		if replica != nil {
-			check(t, errors.Join(replica.passRows(t.Context(), &ReadSpec{Storage: s.Storage, Range: s.Range()}, intoStore{e})))
+		spec := ReadSpec{Storage: s.Storage, Range: s.Range()}
+		for more := replica != nil; more; more = spec.After != nil {
+			ms, stop, err := row.PageMutations(s.Storage, must(replica.Read(t.Context(), &spec, nil)))
+			check(t, errors.Join(err, e.ApplyParts(ms)))
+			spec.After = stop
 		}
 		check(t, e.Integrity.Regained(loss, s))
 	}
 	must(e.Integrity.Salvage(t.Context(), intoStore{e}))
-	if kept, damage := must(e.Integrity.salvageCheckpoints()), scrubbed(t, e); len(kept)+len(damage)+len(must(e.Integrity.Lost())) > 0 {
+	if kept, damage := must(e.Integrity.allCuts()), scrubbed(t, e); len(kept)+len(damage)+len(must(e.Integrity.Lost())) > 0 {
 		t.Fatalf("after the rebuild: checkpoints %v, damage %v", kept, damage)
 	}
 }

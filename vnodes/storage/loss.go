@@ -39,7 +39,7 @@ type Loss struct {
 	Spans []Span
 
 	cut      []Span // the spans whose cut began this Loss
-	salvaged bool   // all readable rows of Spans are back in the store (salvage.go)
+	salvaged bool   // all readable rows of Spans are back in the store, or withheld (salvage.go)
 	next     atomic.Pointer[Loss]
 }
 
@@ -65,6 +65,9 @@ type healedStore interface {
 	GetSystem(key string) ([]byte, error)
 	PutSystem(pairs ...Pair) error
 	ScanSystem(prefix string, f func(key string, value []byte) bool) error
+	ScanSystemRange(start, end string, f func(key string, value []byte) bool) error
+	ApplySystem(pairs []Pair, done func(error))
+	Sync() error
 	Flush(ctx context.Context) error
 	checkpoint(dir string, parts []Span) error
 	rebuildIndex(id row.StorageID) error
@@ -88,6 +91,15 @@ func (l *Loss) cutSince() (spans []Span) {
 		spans = append(spans, l.cut...)
 	}
 	return spans
+}
+
+func (l *Loss) includes(part Span) bool {
+	return slices.ContainsFunc(l.Spans, func(s Span) bool { return s.includes(part) })
+}
+
+// concerns reports whether a table has had lost spans at any time since this Loss began.
+func (l *Loss) concerns(id row.StorageID) bool {
+	return slices.ContainsFunc(slices.Concat(l.Spans, l.cutSince()), wholeTable(id).includes)
 }
 
 // checkWhole returns ErrLost if a read may have missed rows. since is the Loss from before the read. page is its result,

@@ -1,66 +1,146 @@
 package storage
 
 import (
-	"bytes"
 	"context"
-	"slices"
+	"errors"
+	"fmt"
+	"os"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
 	"github.com/cockroachdb/pebble/v2/sstable"
-	"github.com/cockroachdb/pebble/v2/sstable/blob"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
-// This file reads SSTables that may be damaged.
+// This file reads SSTables that may be damaged, and replaces them by what is readable.
+
+// isInaccessible reports whether a file could not be opened for a reason that says nothing about its content.
+func isInaccessible(err error) bool { return isNoFile(err) || errors.Is(err, os.ErrPermission) }
 
 // eachReadable visits the entries of all sound blocks of an SSTable's file, in key order.
-func (e *engineCore) eachReadable(ctx context.Context, f *pebble.SSTableInfo, visit func(pebble.InternalKey, pebble.LazyValue)) {
+func (e *engineCore) eachReadable(ctx context.Context, f *pebble.SSTableInfo, visit func(direct.Entry)) (direct.Remains, error) {
+	file, err := e.fs.Open(e.pathOf(f))
+	if isInaccessible(err) {
+		return direct.Remains{}, err
+	} else if err != nil {
+		return direct.Remains{Gaps: []direct.Gap{{}}}, nil
+	}
+	defer func() { _ = file.Close() }() // it was only read
+
 	r, err := e.openFile(ctx, new(sched.Task), e.pathOf(f)) // the caller may hold the stripes
-	if err != nil {
-		return
+	if isInaccessible(err) {
+		return direct.Remains{}, err
+	} else if err == nil {
+		defer func() { _ = r.Close() }() // likewise
 	}
-	defer func() { _ = r.Close() }() // it was only read
-	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.TableBlobContext{References: referencesOf(f.GetBlobReferenceFiles())})
-	if err != nil {
-		return
-	}
-	defer func() { _ = it.Close() }() // it reports the damage again
-	var visited []byte
-	readToEnd := func(start []byte) bool {
-		for kv := it.SeekGE(start, 0); kv != nil; kv = it.Next() {
-			visited = append(visited[:0], kv.K.UserKey...)
-			visit(kv.K, kv.V.LazyValue())
-		}
-		return it.Error() == nil
-	}
-	if readToEnd([]byte{0}) {
-		return
-	}
-	starts, err := direct.BlockStarts(e.fs.FS, e.pathOf(f), r)
-	if err != nil { // a part of the index is damaged
-		_, tail := unreadable(ctx, r, []byte{}, []byte{})
-		starts = [][]byte{tail}
-	}
-	for _, start := range starts {
-		if bytes.Compare(start, visited) > 0 && readToEnd(start) {
-			return
-		}
-	}
+	return e.direct.ReadRemains(ctx, file, r, visit)
 }
 
-// references implements sstable.BlobReferences. It is generic because Pebble doesn't export the type of its ids.
-type references[ID comparable] []ID
+// blobRemains opens a damaged blob file. The result is nil if nothing of the file is left.
+func (e *engineCore) blobRemains(number uint64) (*direct.BlobRemains, error) {
+	file, err := e.fs.FS.Open(e.blobPath(number))
+	if isInaccessible(err) {
+		return nil, err
+	} else if err != nil {
+		return nil, nil
+	}
+	r, err := direct.ReadBlobRemains(file)
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return r, nil
+}
 
-func referencesOf[ID comparable](ids []ID) references[ID] { return ids }
+// openReadable takes the unreadable entries out of a store that no node uses, and opens it for reads. It calls found
+// before it changes a file.
+func openReadable(ctx context.Context, o Options, found func([]Damage) error) (*Engine, error) {
+	e, err := OpenToScrub(o)
+	if err != nil {
+		return nil, err
+	}
+	so, err := e.Integrity.Scrub(ctx, func(*Scrubbed, int) error { return nil })
+	if err == nil {
+		err = found(so.Damage)
+	}
+	for i := 0; err == nil && i < len(so.Damage); i++ {
+		err = e.Integrity.dropUnreadable(ctx, &so.Damage[i])
+	}
+	if err := errors.Join(err, e.Close()); err != nil {
+		return nil, err
+	}
+	o.Still, o.Heal, o.Fatal = true, true, func(error) {}
+	return Open(o)
+}
 
-func (r references[ID]) BlobFileIDByID(i blob.ReferenceID) ID { return r[i] }
+// dropUnreadable replaces a damaged SSTable by a file with its readable entries. The readable values of a damaged blob
+// file move to the SSTables that refer to them. The store must be opened again before Pebble reads these files.
+func (in *Integrity) dropUnreadable(ctx context.Context, d *Damage) error {
+	if d.table != nil {
+		return in.replaceFile(ctx, d.table, func(*direct.Entry) bool { return true })
+	}
+	if d.blob == nil {
+		return fmt.Errorf("%w: %s: %w", ErrCorrupt, d.File, d.Why)
+	}
+	values, err := in.blobRemains(d.blob.number)
+	if err != nil {
+		return err
+	}
+	defer values.Close()
+	_, files, err := in.blobs.referrers([]Damage{*d})
+	for i := 0; err == nil && i < len(files); i++ {
+		numbers := blobsOf(&files[i])
+		err = in.replaceFile(ctx, &files[i], func(e *direct.Entry) (keep bool) {
+			if e.Blob == nil || numbers[e.Blob.ReferenceID] != d.blob.number {
+				return true
+			}
+			e.Value, keep = values.Value(e.Blob)
+			if e.Blob = nil; !keep && e.Key.Kind() == pebble.InternalKeyKindSetWithDelete { // the deletion still holds
+				e.Key.SetKind(pebble.InternalKeyKindDelete)
+				return true
+			}
+			return keep
+		})
+	}
+	return err
+}
 
-func (r references[ID]) IDByBlobFileID(id ID) (blob.ReferenceID, bool) {
-	i := slices.Index(r, id)
-	return blob.ReferenceID(i), i >= 0
+// replaceFile replaces an SSTable's file by its range deletions and readable entries, as edit leaves them.
+func (in *Integrity) replaceFile(ctx context.Context, f *pebble.SSTableInfo, edit func(*direct.Entry) (keep bool)) error {
+	fs, path := in.fs.FS, in.pathOf(f)
+	file, err := fs.Create(path+".tmp", vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	w := sstable.NewRawWriter(objstorageprovider.NewFileWritable(file), sstable.WriterOptions{
+		Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(),
+		DisableValueBlocks: true,
+	})
+	remains, unread := in.eachReadable(ctx, f, func(e direct.Entry) {
+		switch {
+		case err != nil || !edit(&e):
+		case e.Blob == nil:
+			err = w.Add(e.Key, e.Value, false)
+		default:
+			// If a blob file's first reference is lost, Pebble 2.1.7 adds the entry and returns an error. That concerns
+			// only its own rewriting of blob files, which is off.
+			_ = w.AddWithBlobHandle(e.Key, *e.Blob, 0, false)
+			err = w.Error()
+		}
+	})
+	for i := 0; err == nil && i < len(remains.Deletions); i++ {
+		err = w.EncodeSpan(remains.Deletions[i])
+	}
+	if err := errors.Join(unread, err, w.Close()); err != nil {
+		return fmt.Errorf("storage: copy the readable part of %s: %w", path, err)
+	}
+	if err := fs.Rename(path+".tmp", path); err != nil {
+		return err
+	}
+	return disk.SyncDir(fs, in.dir)
 }
 
 // largeBlock is the size from which on a blockChecker verifies a read.

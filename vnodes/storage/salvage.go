@@ -1,107 +1,52 @@
 package storage
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
-	"strings"
-
-	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
-	"github.com/cockroachdb/pebble/v2/sstable"
-	"github.com/cockroachdb/pebble/v2/vfs"
+	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
-// A cut removes much more than the damaged block: the same tokens in all other files, and in the memtable. This node may
-// have the only copy of some of those rows, such as a write at ONE, or one that is still on its way to the other replicas.
-// So a cut first takes a checkpoint of its spans, and Salvage reads back from it whatever is readable. The checkpoints
-// stay until every span is regained.
+// This file moves the readable rows of a cut from its checkpoint (cutrecord.go) back into the store.
+//
+// Invariants:
+//  1. A readable row leaves the checkpoint only after it is durable in the store, as a row or withheld (doubts.go).
+//  2. A checkpoint's holes are recorded before its damaged files are replaced.
+//  3. No sweep changes a table while it has lost spans, so every tombstone that covers a salvaged row is still there,
+//     unless it was in a hole.
 
-const (
-	// SalvagePrefix begins the names of these checkpoints in Options.SalvageDir. A number follows.
-	SalvagePrefix = ".salvage-"
-)
-
-// keepForSalvage takes the checkpoint of a cut. REQUIRES: Integrity.mu and all stripes.
-func (in *Integrity) keepForSalvage(ctx context.Context, damage []Damage, spans []Span) error {
-	if in.salvageDir == "" {
-		return nil
-	}
-	earlier, err := in.salvageCheckpoints()
-	for _, d := range damage {
-		if d.File != "" {
-			err = errors.Join(err, standIn(in.fs.FS, in.fs.PathJoin(in.dir, in.fs.PathBase(d.File))))
-		}
-	}
-	if err := errors.Join(err, disk.MakeDir(in.fs.FS, in.salvageDir), in.store.Flush(ctx)); err != nil {
-		return err
-	}
-	var dir string
-	for n := 1; dir == "" || slices.Contains(earlier, dir); n++ {
-		dir = in.fs.PathJoin(in.salvageDir, SalvagePrefix+strconv.Itoa(n))
-	}
-	if err = in.store.checkpoint(dir, spans); err != nil { // it needs the manifest, and every file of the spans
-		manifest, _ := in.fs.witness.manifest()
-		in.suspects.add(manifestName(manifest), false)
-	}
-	if link, ok := errors.AsType[*os.LinkError](err); ok {
-		in.suspects.add(link.Old, false)
-	}
-	return err
-}
-
-func (in *Integrity) salvageCheckpoints() (dirs []string, err error) {
-	if in.salvageDir == "" {
-		return nil, nil
-	}
-	names, err := in.fs.List(in.salvageDir)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		if strings.HasPrefix(name, SalvagePrefix) {
-			dirs = append(dirs, in.fs.PathJoin(in.salvageDir, name))
-		}
-	}
-	return dirs, err
-}
+// releaseBytes is how much is salvaged before it is deleted from the checkpoint. A span may be a whole table, for whose
+// copy the disk has no room.
+const releaseBytes = 8 << 20
 
 // Salvager decides which salvaged rows return to the store.
 type Salvager interface {
 	// Wanted returns the parts of a lost span to salvage, as ranges that don't wrap.
 	Wanted(Span) []vnodes.Range
-	// Restore writes salvaged rows. They may include purged ones, so it must treat them like a late hint.
+	// MayBePurged returns the timestamp up to which other replicas may purge the tombstones of a token without this
+	// node, or row.NoDeletion.
+	MayBePurged(row.StorageID, vnodes.Token) int64
+	// Restore writes salvaged rows.
 	Restore([]row.Mutation) error
 }
 
 // Salvage restores the readable rows of all lost spans, unless that is done, and returns the Loss that this holds for.
-// If nothing is lost any more, it deletes the checkpoints. Calls must not overlap.
+// Calls must not overlap.
 func (in *Integrity) Salvage(ctx context.Context, to Salvager) (*Loss, error) {
 	if err := in.enter(); err != nil {
 		return nil, err
 	}
 	defer in.leave()
-	in.mu.Lock() // no cut is under way
-	loss := in.Loss()
-	dirs, err := in.salvageCheckpoints()
-	in.mu.Unlock()
-	for i := 0; err == nil && i < len(dirs); i++ {
-		if len(loss.Spans) == 0 {
-			err = in.fs.RemoveAll(dirs[i])
-		} else if !loss.salvaged {
-			err = in.salvageFrom(ctx, dirs[i], loss.Spans, to)
-		}
+	loss, cuts, err := in.openCuts()
+	for i := 0; err == nil && !loss.salvaged && i < len(cuts); i++ {
+		err = (&salvage{in: in, cut: cuts[i], loss: loss, to: to}).run(ctx)
 	}
 	if err != nil || loss.salvaged || len(loss.Spans) == 0 {
 		return loss, err
@@ -115,35 +60,80 @@ func (in *Integrity) Salvage(ctx context.Context, to Salvager) (*Loss, error) {
 	return in.Loss(), nil
 }
 
-// salvageFrom restores the rows that one checkpoint has of some spans.
-func (in *Integrity) salvageFrom(ctx context.Context, dir string, spans []Span, to Salvager) error {
-	if _, err := in.fs.Stat(in.fs.PathJoin(dir, formatFile)); errors.Is(err, os.ErrNotExist) {
-		return nil // the checkpoint is incomplete, so its cut never happened
+// salvage is the work on one checkpoint.
+type salvage struct {
+	in   *Integrity
+	cut  *cutRecord
+	loss *Loss
+	to   Salvager
+
+	from       *Engine
+	unreleased int   // bytes
+	unreadable error // why rows stay in the checkpoint, other than the damaged blocks
+}
+
+func (s *salvage) run(ctx context.Context) error {
+	dir := s.in.checkpointOf(s.cut)
+	if s.cut.Salvaged {
+		return s.in.fs.RemoveAll(dir)
 	}
-	// What is damaged beyond this is left to the other replicas.
-	skipDamage := func(err error) error {
-		if !errors.Is(err, ErrCorrupt) {
+	if err := s.moveRows(ctx, dir); err != nil {
+		return err
+	}
+	if s.unreadable != nil {
+		kept := s.in.fs.PathJoin(s.in.salvageDir, fmt.Sprint(".unreadable-", time.Now().Unix(), s.cut.name))
+		s.in.logger.Warn("storage: some rows beside a damaged block cannot be salvaged; delete their files once the "+
+			"rows are rebuilt from other replicas", "kept_in", kept, "why", s.unreadable)
+		if err := s.in.fs.FS.Rename(dir, kept); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
-		in.logger.Warn("storage: some rows beside a damaged block cannot be salvaged", "dir", dir, "why", err)
-		return nil
 	}
-	from, err := openReadable(ctx, Options{FS: in.fs.FS, Dir: dir, CacheBytes: minCacheBytes, RowBytes: 1}, spans)
+	s.cut.Salvaged = true
+	if err := s.in.saveCut(s.cut); err != nil { // which syncs the rows
+		return err
+	}
+	return s.in.fs.RemoveAll(dir)
+}
+
+// giveUp records that some spans can't be read from the checkpoint. It returns an error that another attempt may not have.
+func (s *salvage) giveUp(why error, spans ...Span) error {
+	if !errors.Is(why, ErrCorrupt) && !errors.Is(why, ErrNoStore) {
+		return why
+	}
+	s.unreadable, s.cut.Holes = why, append(s.cut.Holes, hole{Spans: spans})
+	return s.in.saveCut(s.cut)
+}
+
+func (s *salvage) moveRows(ctx context.Context, dir string) (err error) {
+	o := Options{FS: s.in.fs.FS, Dir: dir, CacheBytes: minCacheBytes, RowBytes: 1}
+	s.from, err = openReadable(ctx, o, func(damage []Damage) error {
+		for _, d := range damage {
+			if len(d.Missing) > 0 {
+				s.cut.Holes = append(s.cut.Holes, d.hole())
+			}
+		}
+		return s.in.saveCut(s.cut)
+	})
 	if err != nil {
-		return skipDamage(err)
+		return s.giveUp(err, s.cut.Lost...)
 	}
-	defer func() { _ = from.Close() }() // its rows were only read
+	defer func() { _ = s.from.Close() }() // nothing depends on what was deleted from it
 	kinds := map[row.StorageID]TableKind{}
-	for _, s := range spans {
-		kinds[s.Storage] = OnDisk
+	for _, span := range s.cut.Lost {
+		kinds[span.Storage] = OnDisk
 	}
-	if err := from.SetTables(kinds, maxStorageID); err != nil {
-		return skipDamage(err)
+	if err := s.from.SetTables(kinds, maxStorageID); err != nil {
+		return s.giveUp(err, s.cut.Lost...)
 	}
-	for _, s := range spans {
-		for _, r := range to.Wanted(s) {
-			unread, err := from.passRows(ctx, &ReadSpec{Storage: s.Storage, Range: r}, to)
-			if err := errors.Join(err, skipDamage(unread)); err != nil {
+	for i, span := range s.cut.Removed {
+		background.Progress(ctx, int64(i), int64(len(s.cut.Removed)), "ranges to salvage")
+		if !s.loss.includes(span) {
+			continue
+		}
+		ranges := s.to.Wanted(span)
+		slices.SortFunc(ranges, func(a, b vnodes.Range) int { return cmp.Compare(a.Start, b.Start) })
+		for _, r := range ranges {
+			if err := s.moveRange(ctx, span, r); err != nil {
 				return err
 			}
 		}
@@ -151,114 +141,55 @@ func (in *Integrity) salvageFrom(ctx context.Context, dir string, spans []Span, 
 	return nil
 }
 
-// passRows gives all rows of a scan to a Salvager.
-func (e *Engine) passRows(ctx context.Context, spec *ReadSpec, to Salvager) (readErr, restoreErr error) {
-	for {
-		page, err := e.Read(ctx, spec, nil)
-		if err != nil {
-			return err, nil
+// moveRange salvages a range of a span. REQUIRES: the ranges before it are salvaged.
+func (s *salvage) moveRange(ctx context.Context, span Span, r vnodes.Range) error {
+	for spec := (&ReadSpec{Storage: span.Storage, Range: r}); ; {
+		page, err := s.from.Read(ctx, spec, nil)
+		if errors.Is(err, ErrDamaged) { // since the checkpoint was scrubbed, which the next attempt does again
+			return err
+		} else if err != nil {
+			return s.giveUp(err, span)
 		}
-		ms, stop, err := row.PageMutations(spec.Storage, page)
-		if err != nil {
-			return err, nil
+		ms, stop, err := row.PageMutations(span.Storage, page)
+		if err == nil {
+			err = s.restore(ms)
 		}
-		if err := to.Restore(ms); err != nil || stop == nil {
-			return nil, err
+		if s.unreleased += len(page); err == nil && s.unreleased >= releaseBytes && len(ms) > 0 {
+			err = s.release(ctx, Span{span.Storage, span.First, ms[len(ms)-1].Token - 1})
+		}
+		if err != nil || stop == nil {
+			return err
 		}
 		spec.After = stop
 	}
 }
 
-// openReadable takes the unreadable entries out of a checkpoint, and opens it for reads of some spans.
-func openReadable(ctx context.Context, o Options, spans []Span) (*Engine, error) {
-	e, err := OpenToScrub(o)
-	if err != nil {
-		return nil, err
+// restore writes rows to the store, but withholds what a lost purge may have deleted.
+func (s *salvage) restore(ms []row.Mutation) error {
+	sound, doubtful := s.in.divide(ms, s.cut.Holes)
+	var withheld []row.Mutation
+	for _, m := range doubtful {
+		if upTo := s.to.MayBePurged(m.Storage, m.Token); m.MinTimestamp() <= upTo {
+			withheld = append(withheld, m)
+			m = m.Above(upTo)
+		}
+		sound = append(sound, m)
 	}
-	so, err := e.Integrity.Scrub(ctx, func(*Scrubbed, int) error { return nil })
-	for i := 0; err == nil && i < len(so.Damage); i++ {
-		err = e.Integrity.dropUnreadable(ctx, &so.Damage[i], spans)
-	}
-	if err := errors.Join(err, e.Close()); err != nil {
-		return nil, err
-	}
-	o.Still, o.Heal, o.Fatal = true, true, func(error) {}
-	return Open(o)
+	return errors.Join(s.to.Restore(sound), s.in.withhold(withheld))
 }
 
-// dropUnreadable replaces a checkpoint's link to a damaged SSTable by a file with its readable entries.
-func (in *Integrity) dropUnreadable(ctx context.Context, d *Damage, spans []Span) (err error) {
-	if d.blob != nil {
-		return in.keepReadableVersions(ctx, d.blob.unreadable)
+// release deletes salvaged tokens from the checkpoint. The keys of a series table are not in token order.
+func (s *salvage) release(ctx context.Context, done Span) error {
+	if done.First > done.Last || s.unreadable != nil || s.from.series.has(done.Storage) {
+		return nil
 	}
-	if d.table == nil {
-		return fmt.Errorf("%w: %s: %w", ErrCorrupt, d.File, d.Why)
-	}
-	fs, path := in.fs.FS, in.pathOf(d.table)
-	f, err := fs.Create(path+".tmp", vfs.WriteCategoryUnspecified)
-	if err != nil {
+	s.unreleased = 0
+	if err := s.in.store.Sync(); err != nil {
 		return err
 	}
-	w := sstable.NewRawWriter(objstorageprovider.NewFileWritable(f), sstable.WriterOptions{
-		Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(),
-		DisableValueBlocks: true,
-	})
-	if err := errors.Join(in.copyReadable(ctx, d.table, spans, w), w.Close()); err != nil {
-		return fmt.Errorf("storage: copy the readable part of %s: %w", d.File, err)
+	err := s.from.db.Excise(ctx, done.keys())
+	if err == nil && len(s.from.suspects.all()) > 0 { // Pebble has dropped the rest of a file: see sparingCut
+		return s.giveUp(ErrDamaged, s.cut.Lost...)
 	}
-	return fs.Rename(path+".tmp", path)
-}
-
-// keepReadableVersions replaces rows that have a version in a damaged block of a blob file by their other versions.
-func (in *Integrity) keepReadableVersions(ctx context.Context, keys [][]byte) error {
-	files, err := in.files()
-	damaged := map[string]bool{}
-	for _, key := range keys {
-		damaged[string(key)] = true
-		err = cmp.Or(err, in.db.Delete(key, pebble.NoSync))
-	}
-	blobs := in.direct.NewFetcher(true)
-	defer blobs.Close()
-	for i := range files {
-		in.eachReadable(ctx, &files[i], func(key pebble.InternalKey, v pebble.LazyValue) {
-			isDeletion := key.Kind() == pebble.InternalKeyKindDelete || key.Kind() == pebble.InternalKeyKindDeleteSized
-			if err != nil || isDeletion || !damaged[string(key.UserKey)] {
-				return
-			}
-			if value, unread := fetch(blobs, v); unread == nil {
-				err = in.db.Merge(key.UserKey, value, pebble.NoSync)
-			} else if isNoFile(unread) {
-				err = unread
-			}
-		})
-	}
-	return err
-}
-
-// fetch returns the value of an SSTable's entry. It reports no damage.
-func fetch(blobs *direct.Fetcher, v pebble.LazyValue) ([]byte, error) {
-	if inBlobFile(v) {
-		return blobs.Value(v)
-	}
-	value, _, err := v.Value(nil)
-	return value, err
-}
-
-// copyReadable copies the entries of an SSTable's sound blocks. The copy can't refer to blob files, so it gets their
-// values, for the keys of some spans.
-func (in *Integrity) copyReadable(ctx context.Context, f *pebble.SSTableInfo, spans []Span, w sstable.RawWriter) (err error) {
-	blobs := in.direct.NewFetcher(true)
-	defer blobs.Close()
-	in.eachReadable(ctx, f, func(key pebble.InternalKey, v pebble.LazyValue) {
-		has := func(s Span) bool { return new(s.keys()).Contains(bytes.Compare, key) }
-		if err != nil || inBlobFile(v) && !slices.ContainsFunc(spans, has) {
-			return
-		}
-		if value, unread := fetch(blobs, v); unread == nil {
-			err = w.Add(key, value, false)
-		} else if isNoFile(unread) {
-			err = unread
-		}
-	})
 	return err
 }

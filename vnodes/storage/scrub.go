@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -21,8 +20,10 @@ import (
 type Damage struct {
 	File string
 	Why  error
-	// Spans is what can't be read of tables and indexes, by whole tokens. None: all rows can; a filter is damaged, say.
+	// Spans is what has to be cut out of tables and indexes, by whole tokens. None: a filter is damaged, say.
 	Spans []Span
+	// Missing is the parts of Spans that have lost entries. None: all can be salvaged; the file's index is damaged, say.
+	Missing []Span
 	// System says that the node's own entries can't be read: votes, its identity. Nobody has a copy of them.
 	System bool
 	// HasSystem says that the file has such entries, readable or not. Only a store that is not serving can rewrite it.
@@ -34,12 +35,15 @@ type Damage struct {
 	allAreas []pebble.KeyRange   // the keys of that span in every area
 	blob     *damagedBlob        // if the file is a blob file
 	table    *pebble.SSTableInfo // if it is an SSTable
+	gaps     []direct.Gap        // the keys of the lost entries
+	filter   []byte              // the SSTable's Bloom filter, if that is sound
+	sparing  *sparingCut         // if a cut can leave tables between Spans alone
 }
 
 // inaccessible reports whether the file could not be opened for a reason that says nothing about its content. CutOutDamage would
 // cut out its intact rows. d may be nil.
 func (d *Damage) inaccessible() bool {
-	return d != nil && (isNoFile(d.Why) || errors.Is(d.Why, os.ErrPermission))
+	return d != nil && isInaccessible(d.Why)
 }
 
 func (d *Damage) accessError() error {
@@ -149,8 +153,8 @@ func (in *Integrity) ScrubFiles(ctx context.Context, numbers []uint64, step Scru
 	so.Files = len(files) + len(blobs)
 	for i := 0; err == nil && i < len(files); i++ {
 		f := &files[i]
-		if d := in.scrubFile(ctx, f); d.inaccessible() {
-			return so, d.accessError()
+		if d, err := in.scrubFile(ctx, f); err != nil {
+			return so, (&Damage{Why: err}).accessError()
 		} else if d != nil {
 			so.Damage = append(so.Damage, *d)
 		}
@@ -202,31 +206,33 @@ func (in *Integrity) scrubManifest(number uint64, synced int64) *Damage {
 }
 
 // scrubFile gives nil for a file that is whole, or was compacted away meanwhile.
-func (in *Integrity) scrubFile(ctx context.Context, f *pebble.SSTableInfo) *Damage {
-	d, first, last := &Damage{File: in.pathOf(f), table: f}, f.Smallest.UserKey, f.Largest.UserKey
+func (in *Integrity) scrubFile(ctx context.Context, f *pebble.SSTableInfo) (*Damage, error) {
 	task := sched.Begin(ctx)
 	defer task.End()
-	r, err := in.openFile(ctx, &task, d.File)
-	if errors.Is(err, os.ErrNotExist) {
-		if now, _ := in.files(); !slices.ContainsFunc(now, func(o pebble.SSTableInfo) bool { return o.BackingSSTNum == f.BackingSSTNum }) {
-			return nil
-		}
+	r, why := in.openFile(ctx, &task, in.pathOf(f))
+	if isInaccessible(why) {
+		return nil, why
 	}
-	if d.Why = err; err == nil {
+	var unsound direct.Gap
+	if why == nil {
 		defer func() { _ = r.Close() }() // it was only read
-		if d.Why = r.ValidateBlockChecksums(); d.Why != nil {
-			first, last = unreadable(ctx, r, first, last)
-		} else if first, last, d.Why = in.series.unsoundChunks(ctx, r, f); d.Why == nil {
-			return nil
+		if why = r.ValidateBlockChecksums(); why == nil {
+			unsound.First, unsound.Last, why = in.series.unsoundChunks(ctx, r, f)
 		}
 	}
-	d.File, d.HasSystem = in.placement.realPath(d.File), tableOf(f.Smallest.UserKey) == 0
-	// The damage of a virtual SSTable's file may lie outside of its bounds.
-	if first != nil && bytes.Compare(first, f.Largest.UserKey) <= 0 && bytes.Compare(f.Smallest.UserKey, last) <= 0 {
-		d.Spans, d.System = in.spansOf(first, last), tableOf(first) == 0
-		in.series.narrowToSeries(d, first, last)
+	if why == nil {
+		return nil, nil
 	}
-	return d
+	d := &Damage{File: in.placement.realPath(in.pathOf(f)), Why: why, table: f, HasSystem: tableOf(f.Smallest.UserKey) == 0}
+	if unsound.First != nil {
+		in.loseKeys(d, unsound)
+	} else if err := in.assess(ctx, d); err != nil {
+		return nil, err
+	}
+	if now, err := in.files(); err == nil && !slices.Contains(numbersOf(now), uint64(f.BackingSSTNum)) {
+		return nil, nil
+	}
+	return d, nil
 }
 
 // slicedFile has a checkpoint before each read, because Pebble verifies a whole SSTable in one call.
@@ -256,34 +262,4 @@ func (e *engineCore) openFile(ctx context.Context, task *sched.Task, path string
 		return nil, errors.Join(err, readable.Close())
 	}
 	return r, nil
-}
-
-// unreadable narrows a file's bounds to the last key that can be read from its beginning and the first from its end; nil: all can be.
-func unreadable(ctx context.Context, r *sstable.Reader, smallest, largest []byte) (first, last []byte) {
-	deletions, err := r.NewRawRangeDelIter(ctx, sstable.NoFragmentTransforms, sstable.NoReadEnv)
-	if err != nil {
-		return smallest, largest
-	}
-	if deletions != nil {
-		deletions.Close()
-	}
-	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.DebugHandlesBlobContext)
-	if err != nil {
-		return smallest, largest
-	}
-	defer func() { _ = it.Close() }() // it tells of the damage again
-	first, last = bytes.Clone(smallest), bytes.Clone(largest)
-	for kv := it.First(); kv != nil; kv = it.Next() {
-		first = append(first[:0], kv.K.UserKey...)
-	}
-	if it.Error() == nil {
-		return nil, nil
-	}
-	for kv := it.Last(); kv != nil; kv = it.Prev() {
-		last = append(last[:0], kv.K.UserKey...)
-	}
-	if it.Error() == nil { // a disk that fails now and then
-		return smallest, largest
-	}
-	return first, last
 }

@@ -206,7 +206,7 @@ func (in *Integrity) Examine(ctx context.Context) (damage []Damage, err error) {
 				in.suspects.clear(number)
 			}
 		}
-		split, err := in.splitBy(cutsOf(damage))
+		split, err := in.splitBy(possibleCuts(damage))
 		if err != nil {
 			return nil, err
 		}

@@ -67,6 +67,7 @@ func (e *Engine) Hide(id row.StorageID, p row.Purge) {
 type sweep struct {
 	e     *Engine
 	t     *table
+	loss  *Loss     // of its beginning
 	purge row.Purge // its Horizon follows the key at hand: see useHorizonOf
 	dead  row.Purge // what would go if all were agreed
 	due   row.Purge // what would go if the horizon were at its limit
@@ -119,6 +120,9 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 	}
 	limit = min(limit, now)
 	s := sweep{e: e, t: t, purge: p, second: time.UnixMicro(now).Unix(), horizons: hashOfHorizons(&p), swept: map[*zone]bool{}}
+	if s.loss = e.Integrity.Loss(); s.loss.concerns(id) {
+		return Census{}, ErrLost
+	}
 	s.dead = row.Purge{Horizon: now, Dropped: p.Dropped, Hidden: p.Hidden}
 	s.due = row.Purge{Horizon: limit, Dropped: p.Dropped, Hidden: p.Hidden}
 	if e.space.full.Load() {
@@ -196,8 +200,11 @@ func (s *sweep) failed(err error) error {
 }
 
 // reopened reports whether the horizon is below the sweep's now. Hide lowers it before a write below the former one is admitted, so a sweep
-// that sees false while it keeps writers out removes no such write.
+// that sees false while it keeps writers out removes no such write. A cut counts too, because its salvage writes old rows.
 func (s *sweep) reopened() bool {
+	if s.loss.concerns(s.t.id) {
+		return true
+	}
 	p := s.t.purge.Load()
 	return p != nil && p.Below(&s.purge)
 }

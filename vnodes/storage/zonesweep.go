@@ -102,10 +102,6 @@ func (s *sweep) purges(i int, counted, written int64) bool {
 	return written <= highest || counted <= highest && zones[i].Count.Horizons != s.horizons
 }
 
-func tokenOfBound(bound []byte) vnodes.Token {
-	return vnodes.Token(binary.BigEndian.Uint64(bound[storageBytes:]) ^ signBit)
-}
-
 func hashOfHorizons(p *row.Purge) uint64 {
 	var all []byte
 	for _, span := range p.Horizons() {

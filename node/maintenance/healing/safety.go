@@ -35,7 +35,7 @@ func isAlone(self vnodes.HostID, r *vnodes.Replicas) bool {
 
 // mayCutOut returns why the damaged rows of a file must stay in place.
 func mayCutOut(st *metalog.State, self vnodes.HostID, d storage.Damage) error {
-	for _, s := range d.Spans {
+	for _, s := range d.Missing {
 		if IsOnlyCopy(st, self, s) {
 			t, _ := st.Catalog.TableByStorage(s.Storage)
 			return fmt.Errorf("no other node has these rows of %s.%s", t.Keyspace, t.Name)

@@ -184,14 +184,16 @@ func (tm *Manager) Attach(p Parts) error {
 		tm.JoinNow()
 		in.Reply(nil, nil)
 	})
+	tm.Transport.Handle(rpc.VerbDoubts, tm.Rebuilder.handleDoubts)
 	tm.Metrics.GaugeFunc("nodedb_nodes_absent",
 		"Nodes that topology changes went on without, and that have not caught up yet.",
 		func() float64 { return float64(len(tm.Cluster.View().Absences)) })
 	return tm.sstables.open()
 }
 
-// Close waits for the SSTables that are being sent to other nodes.
+// Close waits for the SSTables and rows that are being sent to other nodes.
 func (tm *Manager) Close() {
+	tm.Rebuilder.answering.Wait()
 	if tm.sstables.source != nil {
 		tm.sstables.source.Close()
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,8 +25,9 @@ type Rebuilder struct {
 	*Parts
 	ranges rangeFetcher
 
-	pending  pendingTables
-	waitsFor atomic.Pointer[string] // why Rebuild's last attempt failed; nil if it did not
+	pending   pendingTables
+	answering sync.WaitGroup         // calls of VerbDoubts
+	waitsFor  atomic.Pointer[string] // why Rebuild's last attempt failed; nil if it did not
 
 	// These belong to the goroutine of Rebuild. A new loss voids the progress, because it may have cut fetched rows out.
 	loss     *storage.Loss
@@ -49,6 +51,7 @@ type rangeFetcher interface {
 	readPaxosState(context.Context, streamJob, func([]storage.Pair) error) error
 	ApplyLocally([]row.Mutation) error
 	renewShards(*schema.Table)
+	CleanedUp(ring uint64) bool
 }
 
 // HasLost reports whether a read covers damaged rows that were cut out and are not rebuilt yet.
@@ -112,6 +115,10 @@ func (rb *Rebuilder) rebuildAll(ctx context.Context) error {
 	if failed != nil || len(loss.Spans) == 0 {
 		return failed
 	}
+	missing, err := rb.Store.Integrity.Missing()
+	if err != nil {
+		return err
+	}
 	if rb.loss != loss {
 		rb.loss, rb.progress = loss, map[storage.Span]*regained{}
 	}
@@ -120,7 +127,7 @@ func (rb *Rebuilder) rebuildAll(ctx context.Context) error {
 		if rb.progress[s] == nil {
 			rb.progress[s] = &regained{}
 		}
-		err := rb.regain(ctx, s, rb.progress[s])
+		err := rb.regain(ctx, s, missing, rb.progress[s])
 		if err == nil {
 			err = rb.Store.Integrity.Regained(loss, s)
 		}
@@ -131,7 +138,7 @@ func (rb *Rebuilder) rebuildAll(ctx context.Context) error {
 	}
 	rb.Repairer.LostHints(rb.Self)
 	rb.Rebuilt()
-	return rb.rebuildAll(ctx) // which deletes the files that were kept for the salvage
+	return rb.rebuildAll(ctx) // which deletes the records of the cuts
 }
 
 // ownParts returns the table of a span, and the parts of the span of which this node is a replica. The span of an index or
@@ -156,28 +163,33 @@ func (rb *Rebuilder) ownParts(s storage.Span) (t *schema.Table, parts []vnodes.R
 // salvager implements storage.Salvager.
 type salvager struct{ *Rebuilder }
 
-// Wanted leaves out the ranges without another replica. Nothing would correct the old values that the damage had covered.
+// Wanted includes the ranges of earlier rings until the cleanup, which may have to hand their rows over.
 func (s salvager) Wanted(lost storage.Span) (ranges []vnodes.Range) {
-	_, parts := s.ownParts(lost)
+	t, parts := s.ownParts(lost)
+	if t != nil && !s.ranges.CleanedUp(s.Cluster.View().Ring.Epoch()) {
+		return []vnodes.Range{lost.Range()}
+	}
 	for _, part := range parts {
-		if len(part.Replicas.All()) > 1 {
-			ranges = append(ranges, part.Range)
-		}
+		ranges = append(ranges, part.Range)
 	}
 	return ranges
 }
 
-func (s salvager) Restore(ms []row.Mutation) error {
-	return s.Replica.Restore(ms, s.ranges.ApplyLocally)
+// MayBePurged includes the seal, because this node may have done its part of the agreement before the damage.
+func (s salvager) MayBePurged(id row.StorageID, token vnodes.Token) int64 {
+	h := s.Cluster.View().Horizons.At(id, token)
+	return max(h.Sealed, h.Stale(0))
 }
+
+func (s salvager) Restore(ms []row.Mutation) error { return s.ranges.ApplyLocally(ms) }
 
 // Regain fetches a span from every other replica, because any of them may be the only other member of a write's quorum.
 func (rb *Rebuilder) Regain(ctx context.Context, s storage.Span) error {
-	return rb.regain(ctx, s, &regained{})
+	return rb.regain(ctx, s, []storage.Span{s}, &regained{})
 }
 
-// regain continues Regain after earlier attempts.
-func (rb *Rebuilder) regain(ctx context.Context, s storage.Span, so *regained) (failed error) {
+// regain continues Regain after earlier attempts. Ranges without missing tokens are whole after the salvage.
+func (rb *Rebuilder) regain(ctx context.Context, s storage.Span, missing []storage.Span, so *regained) (failed error) {
 	before := rb.Cluster.View()
 	t, parts := rb.ownParts(s)
 	if t == nil {
@@ -188,24 +200,14 @@ func (rb *Rebuilder) regain(ctx context.Context, s storage.Span, so *regained) (
 		so.layout, so.from, so.done = layout, map[vnodes.Range]suppliers{}, map[vnodes.Range]bool{}
 	}
 	for _, part := range parts {
-		if so.done[part.Range] {
+		isMissing := func(m storage.Span) bool { return m.Storage == s.Storage && len(m.Within(part.Range)) > 0 }
+		if so.done[part.Range] || !slices.ContainsFunc(missing, isMissing) {
 			continue
 		}
-		var err error
-		if len(so.from[part.Range]) == 0 {
+		if so.from[part.Range] == nil {
 			so.from[part.Range] = suppliers{}
-			err = rb.redoCommits(ctx, t, part.Range, part.Replicas)
 		}
-		if err == nil {
-			j := streamJob{table: t, span: part.Range, tries: 1}
-			err = rb.fetchFromAll(ctx, j, rb.ranges.presentReplicas(part.Replicas), so.from[part.Range])
-		}
-		if errors.Is(err, errNoSoundReplica) && rb.Store.Integrity.LossAccepted(s) {
-			rb.Logger.Error("corrupt rows are LOST: no other replica could supply them",
-				"table", name, "after_token", part.Range.Start, "to_token", part.Range.End)
-			err = rb.Store.Integrity.RequireRecheck(t.Storage)
-		}
-		if err != nil {
+		if err := rb.regainPart(ctx, t, s, part, so.from[part.Range]); err != nil {
 			failed = cmp.Or(failed, fmt.Errorf("%s: %w", name, err))
 			continue
 		}
@@ -221,6 +223,43 @@ func (rb *Rebuilder) regain(ctx context.Context, s storage.Span, so *regained) (
 	rb.Logger.Warn("rebuilt corrupt rows from all replicas that have them",
 		"table", name, "from_token", s.First, "to_token", s.Last)
 	return nil
+}
+
+// regainPart fetches a range of a lost span, and decides on its withheld rows. whole is that of fetchFromAll.
+func (rb *Rebuilder) regainPart(
+	ctx context.Context, t *schema.Table, s storage.Span, part vnodes.RangeReplicas, whole suppliers,
+) error {
+	if len(whole) == 0 {
+		if err := rb.redoCommits(ctx, t, part.Range, part.Replicas); err != nil {
+			return err
+		}
+	}
+	j, replicas := streamJob{table: t, span: part.Range, tries: 1}, rb.ranges.presentReplicas(part.Replicas)
+	err := rb.fetchFromAll(ctx, j, replicas, whole)
+	if errors.Is(err, errNoSoundReplica) && rb.Store.Integrity.LossAccepted(s) {
+		err = rb.acceptLoss(ctx, j, replicas, whole)
+	}
+	if err == nil {
+		err = rb.restoreUnpurged(ctx, j, rb.damagedReplicas(replicas, whole))
+	}
+	if err != nil {
+		return err
+	}
+	return rb.Store.Integrity.DropWithheld(t.Storage, part.Range)
+}
+
+// acceptLoss completes a range that is damaged on all replicas with what they withhold.
+func (rb *Rebuilder) acceptLoss(ctx context.Context, j streamJob, replicas []*vnodes.Node, whole suppliers) error {
+	if err := rb.restoreUndecidable(ctx, j, rb.damagedReplicas(replicas, whole)); err != nil {
+		return err
+	}
+	// A replica that has accepted its loss meanwhile serves what it withheld.
+	if err := rb.fetchFromAll(ctx, j, replicas, whole); err != nil && !errors.Is(err, errNoSoundReplica) {
+		return err
+	}
+	rb.Logger.Error("corrupt rows are LOST where all their copies were in damaged blocks; all other rows are kept",
+		"table", j.table.Keyspace+"."+j.table.Name, "after_token", j.span.Start, "to_token", j.span.End)
+	return rb.Store.Integrity.RequireRecheck(j.table.Storage)
 }
 
 // redoCommits restores lightweight transactions that only this replica had committed when it lost a range's rows. It
@@ -268,15 +307,19 @@ func isIncomplete(err error) bool {
 	return ok && remote.Code == rpc.CodeDamaged
 }
 
+// awaitedReplicas returns the other replicas that have yet to supply a whole range.
+func (rb *Rebuilder) awaitedReplicas(replicas []*vnodes.Node, done suppliers) []*vnodes.Node {
+	return slices.DeleteFunc(slices.Clone(replicas), func(n *vnodes.Node) bool {
+		return n.ID == rb.Self || n.State == vnodes.StateRemoving || done[n.ID]
+	})
+}
+
 // fetchFromAll fetches a range from the other replicas, without those that are being removed. A replica that has lost rows
 // of the range sends what remains, because two such replicas would wait for each other. At least one must be whole.
 // It skips the replicas in done, and adds to them even if others are down.
 func (rb *Rebuilder) fetchFromAll(ctx context.Context, j streamJob, replicas []*vnodes.Node, done suppliers) error {
-	sources := slices.DeleteFunc(slices.Clone(replicas), func(n *vnodes.Node) bool {
-		return n.ID == rb.Self || n.State == vnodes.StateRemoving || done[n.ID]
-	})
 	var down error
-	sources = slices.DeleteFunc(sources, func(n *vnodes.Node) bool {
+	sources := slices.DeleteFunc(rb.awaitedReplicas(replicas, done), func(n *vnodes.Node) bool {
 		alive := rb.Cluster.Alive(n.ID)
 		if !alive && down == nil {
 			down = fmt.Errorf("%s is down", n.Address)

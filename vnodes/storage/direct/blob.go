@@ -81,9 +81,12 @@ func (x *blobIndex) readBlock(f vfs.File, i int, into *blockBuffers) ([]byte, er
 	if i >= x.blocks {
 		return nil, ErrWrongBlob
 	}
+	return into.readBlock(f, x.handle(i), block.ChecksumTypeCRC32c, math.MaxInt32)
+}
+
+func (x *blobIndex) handle(i int) block.Handle {
 	from, to := x.offsets.At(i), x.offsets.At(i+1)
-	handle := block.Handle{Offset: from, Length: to - from - block.TrailerLen}
-	return into.readBlock(f, handle, block.ChecksumTypeCRC32c, math.MaxInt32)
+	return block.Handle{Offset: from, Length: to - from - block.TrailerLen}
 }
 
 func decodeValues(data []byte) colblk.RawBytes {

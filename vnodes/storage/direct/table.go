@@ -276,34 +276,6 @@ func (x *blockIndex) addBlocks(comparer *pebble.Comparer, data []byte) error {
 	return nil
 }
 
-// BlockStarts returns, for each data block of an SSTable, a key at which a seek reads the next block. r reads that file.
-func BlockStarts(fs vfs.FS, path string, r *sstable.Reader) (starts [][]byte, err error) {
-	layout, err := r.Layout()
-	if err != nil || !layout.Format.BlockColumnar() {
-		return nil, errors.Join(errNotDirect, err)
-	}
-	f, err := fs.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }() // it was only read
-	var buffers blockBuffers
-	for _, handle := range layout.Index {
-		var it colblk.IndexIter
-		data, err := buffers.readBlock(f, handle, r.BlockReader().ChecksumType(), maxMetaBlock)
-		if err == nil {
-			err = it.Init(r.Comparer, data, block.NoTransforms)
-		}
-		if err != nil {
-			return nil, err
-		}
-		for ok := it.First(); ok; ok = it.Next() {
-			starts = append(starts, append(bytes.Clone(it.Separator()), 0))
-		}
-	}
-	return starts, nil
-}
-
 // addDeletions notes the span of the file's range deletions.
 func (x *blockIndex) addDeletions(r *sstable.Reader) error {
 	it, err := r.NewRawRangeDelIter(context.Background(), sstable.NoFragmentTransforms, sstable.NoReadEnv)
