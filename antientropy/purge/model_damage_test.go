@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -24,8 +25,6 @@ const (
 	undecidableReturn  safeguard = "rows that are doubtful on all replicas return"
 	otherReplicasAsked safeguard = "a replica on which a row is not doubtful decides"
 )
-
-var healingSafeguards = []safeguard{soundRowsReturn, doubtfulWithheld, unpurgedReturn, undecidableReturn, otherReplicasAsked}
 
 // damaged is a replica after a cut of the key's token.
 type damaged struct {
@@ -96,16 +95,29 @@ func judgeHealing(m *model, replicas [2]damaged, h row.Horizon, got cell) string
 	return ""
 }
 
+func exploreHealing(without safeguard, script []cell) (states int, violation string) {
+	return (&explorer{without: without, raise: row.Horizon.Advance, heals: true}).explore(script)
+}
+
+func TestModelOfHealing(t *testing.T) {
+	all := scripts()
+	for _, script := range all[:min(len(all), testscale.Count(2, len(all), len(all)))] {
+		if _, violation := exploreHealing("", script); violation != "" {
+			t.Fatal(violation)
+		}
+	}
+}
+
 func TestModelOfHealingNeedsEachSafeguard(t *testing.T) {
 	deleted, kept := []cell{{time: 1}, {time: 2, deleted: true}}, []cell{{time: 2}}
 	for without, script := range map[safeguard][]cell{
 		soundRowsReturn: kept, unpurgedReturn: kept, undecidableReturn: kept,
 		doubtfulWithheld: deleted, otherReplicasAsked: deleted,
 	} {
-		if _, violation := explore(row.Horizon.Advance, "", script); violation != "" {
+		if _, violation := exploreHealing("", script); violation != "" {
 			t.Error(violation)
 		}
-		if _, violation := explore(row.Horizon.Advance, without, script); violation == "" {
+		if _, violation := exploreHealing(without, script); violation == "" {
 			t.Errorf("nothing goes wrong without the safeguard %q", without)
 		}
 	}

@@ -88,6 +88,7 @@ type explorer struct {
 	raise     raiseFunc
 	horizons  map[[modelEntries + 1]int8]*[modelEntries + 1]row.Horizon
 	violation string
+	heals     bool // each state is damaged too, and rounds also begin for the tombstones of other keys
 }
 
 func (e *explorer) has(s safeguard) bool { return e.without != s }
@@ -232,7 +233,7 @@ func (e *explorer) round(m model, then successor) {
 	switch {
 	case h.Agreed == h.Closed && m.replicas[0].sweeping+m.replicas[1].sweeping == 0:
 		for _, r := range m.replicas {
-			if r.holds.op != 0 && int64(r.holds.time) > h.Closed { // above a write, for another key's tombstone
+			if (r.holds.deleted || e.heals && r.holds.op != 0) && int64(r.holds.time) > h.Closed {
 				raise("close", int64(r.holds.time))
 			}
 		}
@@ -300,12 +301,16 @@ func (e *explorer) check(m model) {
 
 // explore visits all states of a client's script, breadth first. It returns their number, and the shortest way to a violation.
 func explore(raise raiseFunc, without safeguard, script []cell) (states int, violation string) {
+	return (&explorer{without: without, raise: raise}).explore(script)
+}
+
+func (e *explorer) explore(script []cell) (states int, violation string) {
 	type visit struct {
 		model
 		parent int
 		what   string
 	}
-	e := &explorer{without: without, raise: raise, horizons: map[[modelEntries + 1]int8]*[modelEntries + 1]row.Horizon{}}
+	e.horizons = map[[modelEntries + 1]int8]*[modelEntries + 1]row.Horizon{}
 	queue, seen := []visit{{}}, map[model]bool{{}: true}
 	for at := 0; at < len(queue); at++ {
 		m := queue[at].model
@@ -316,7 +321,7 @@ func explore(raise raiseFunc, without safeguard, script []cell) (states int, vio
 			}
 		}
 		e.check(m)
-		if e.without == "" || slices.Contains(healingSafeguards, e.without) {
+		if e.heals {
 			e.checkHealing(m)
 		}
 		if int(m.count) < len(script) {
