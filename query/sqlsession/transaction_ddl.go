@@ -419,6 +419,11 @@ func (t *Transaction) commitDraft(ctx context.Context, e Engine, level consisten
 	}
 	t.buffer.ForgetDropped()
 	visible := t.buffer.Written(func(table *schema.Table) bool { return !t.draft.Stages(table) })
+	if visible != nil && t.draft.Pending() {
+		if err := t.buffer.MakeRoomForOutcome(ctx, visible); err != nil {
+			return "", exec.WireError(err)
+		}
+	}
 	if visible == nil || !t.draft.Pending() || t.buffer.Large() {
 		if err := t.commitRows(ctx, e, level); err != nil {
 			return "", rowsOnly(err, visible == nil || t.buffer.Large())
@@ -433,6 +438,10 @@ func (t *Transaction) commitDraft(ctx context.Context, e Engine, level consisten
 		v, err := t.buffer.Overlay(ctx, transaction.Statement{Writes: []*schema.Table{outcome}, Level: consistency.Quorum, Block: true})
 		if err == nil {
 			err = t.draft.WriteOutcome(ctx, outcome, v)
+		}
+		if err == nil && t.buffer.Large() { // a prepared draft would commit without its layers
+			err = wire.Errorf(wire.CodeInvalid, "the transaction outgrew one round while it was committing, so it was "+
+				"rolled back: run it again").WithState("40001")
 		}
 		if err == nil {
 			err = t.commitBuffer(ctx, e, level)

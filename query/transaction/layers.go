@@ -123,6 +123,22 @@ func (v *Overlay) grow(ctx context.Context) error {
 	return b.flush(ctx)
 }
 
+// outcomeBytes is an upper bound of the row that commits a prepared draft.
+const outcomeBytes = 1 << 10
+
+// MakeRoomForOutcome makes the transaction large if its round has no room for the row that commits a prepared draft. A
+// large transaction needs no such row. written is one of its tables.
+func (b *Buffer) MakeRoomForOutcome(ctx context.Context, written *schema.Table) error {
+	b.mu.Lock()
+	fits := b.targets < MaxRoundPartitions && b.pinned < b.maxParticipants() && b.rows < MaxRoundRows &&
+		b.readBytes+outcomeBytes <= MaxBytes && b.fitsRound(b.bytes+outcomeBytes, b.pinned+1, b.keyBytes+4)
+	b.mu.Unlock()
+	if fits || b.Large() || !b.upgraded || !written.Transactional() {
+		return nil
+	}
+	return (&Overlay{Cluster: b.x.Cluster(), b: b, waits: ctx}).grow(ctx)
+}
+
 // lockTables waits for the other writers of some tables, and keeps out further ones. It then validates the transaction's
 // reads of them for the last time.
 func (v *Overlay) lockTables(tables []*schema.Table) error {
