@@ -21,6 +21,13 @@ const (
 	keyLastFullBackup = "node/last_full_backup"
 )
 
+// copiedEntries are the prefixes of the system entries that survive damage to the store (storage.Rescue). Those that
+// requests wait for are left out, because the copy costs a sync: Paxos state, the outbox, the batch log and keyCeiling.
+var copiedEntries = []string{
+	keyHostID, "leases", "metalog/", "node/bookmarks/", "node/init_scripts", "node/mark", "node/old_copy", "node/protections",
+	"node/replaces", "purge", "security/",
+}
+
 // system is the store's system key space as the clock, gossip and the metadata log want it. Identity lies in the store itself, so that a
 // wiped directory is a new node.
 type system struct{ engine *storage.Engine }

@@ -44,6 +44,11 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	if st.Version >= storage.RowBlobsSince {
 		n.engine.AllowRowBlobs()
 	}
+	if st.Version >= storage.EntryCopySince && last.Version < storage.EntryCopySince {
+		if err := n.engine.Integrity.CopyEntries(copiedEntries...); err != nil {
+			n.fatal(err) // the view is still published, because a start relies on it
+		}
+	}
 	if err := changeTables(n.engine, last.Catalog, st.Catalog); err != nil {
 		n.fatal(fmt.Errorf("apply schema of epoch %d: %w", st.Epoch, err))
 		return

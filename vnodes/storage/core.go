@@ -43,6 +43,7 @@ type engineCore struct {
 	placement placement
 	log       atomic.Pointer[logState] // the newest log
 
+	copied   entryCopy
 	suspects suspects
 	dead     deadTables
 

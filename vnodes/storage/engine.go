@@ -71,6 +71,8 @@ type Options struct {
 	Heal bool
 	// SalvageDir is where a cut keeps the files of its spans, as hard links (salvage.go); "": they are not kept.
 	SalvageDir string
+	// CopyManifest writes each manifest twice, for Rescue. A store that has such a copy maintains it in any case.
+	CopyManifest bool
 
 	// Room is called when a disk that was too full for writes has room again; nil: nobody is told.
 	Room func()
@@ -89,6 +91,7 @@ type Options struct {
 	blobDepth      int   // for tests: replaces maxBlobDepth
 
 	scrubbing bool
+	rescue    *rescue // nil outside of Rescue
 	// DiskFloor is the free space in bytes below which writes are refused; 0: 256 MiB.
 	DiskFloor uint64
 }
@@ -177,6 +180,7 @@ func Open(o Options) (*Engine, error) {
 	e.suspects = suspects{heal: o.Heal, added: make(chan struct{}, 1), files: map[uint64]bool{}}
 	core := &e.engineCore
 	e.leasing.engineCore = core
+	e.copied.core, e.copied.writing = core, make(ioLock, 1)
 	e.syncer = syncer{part: part{engineCore: core}, rows: e.rows, sets: &e.blobs.sets, syncing: make(chan pendingSync, maxInFlight)}
 	e.collapser = collapser{part: part{engineCore: core}, queue: make(chan hotKey, maxLarge)}
 	e.ramp = memTableRamp{part: part{engineCore: core}, rotated: make(chan struct{}, 1)}
@@ -249,7 +253,7 @@ func (e *Engine) open(o *Options) (err error) {
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, e.fs.witness.close(), e.lock.Close())
+			err = errors.Join(err, e.copied.close(), e.fs.witness.close(), e.lock.Close())
 		}
 	}()
 	e.cache = e.cacheRoom.newCache(o.CacheBytes, o.memTable)
@@ -258,6 +262,7 @@ func (e *Engine) open(o *Options) (err error) {
 	if fs.witness.values, err = inspect(o, options); err != nil {
 		return err
 	}
+	fs.copyManifest, e.copied.sequence = o.CopyManifest, fs.witness.values[subject{magic: entriesMagic}]
 	e.format.Store(int32(fs.witness.values[subject{magic: formatMagic}]))
 	if err = e.placement.open(o); err != nil {
 		return err
@@ -277,8 +282,12 @@ func (e *Engine) open(o *Options) (err error) {
 	if f := e.failed.Load(); f != nil {
 		return errors.Join(fmt.Errorf("storage: open %s: %w", o.Dir, *f), e.db.Close())
 	}
+	if o.rescue != nil && !o.rescue.restored {
+		e.seals.off = true
+		return nil
+	}
 	err = errors.Join(e.blobs.checkExist(o), e.loadHeaderFlags(), e.loadRowSizes(), e.Statistics.load(o, kept),
-		e.seals.load(o, kept), e.series.load(o), e.Integrity.loadLoss(o))
+		e.seals.load(o, kept), e.series.load(o), e.Integrity.loadLoss(o), e.copied.resume())
 	if err != nil {
 		return errors.Join(err, e.db.Close())
 	}
@@ -299,8 +308,7 @@ func lockError(dir string, err error) error {
 // openError says what is wrong with the directory.
 func (e *engineCore) openError(err error) error {
 	if pebble.IsCorruptionError(err) || errors.Is(err, pebble.ErrDBNotPristine) || lacksSSTable(err) {
-		return fmt.Errorf("%w: open %s: %w; the files can't be trusted: run nodedb scrub --data to inspect them, "+
-			"replace this node, or restore its directory", ErrCorrupt, e.dir, err)
+		return fmt.Errorf("%w: open %s: %w", ErrCorrupt, e.dir, err)
 	}
 	return fmt.Errorf("storage: open %s: %w", e.dir, err)
 }
@@ -337,7 +345,7 @@ func (e *Engine) Close() error {
 	if flushed && errors.Join(errs...) == nil {
 		errs = append(errs, e.removeLogs())
 	}
-	errs = append(errs, e.fs.witness.close(), e.lock.Close())
+	errs = append(errs, e.copied.close(), e.fs.witness.close(), e.lock.Close())
 	if f := e.failed.Load(); f != nil {
 		return *f
 	}

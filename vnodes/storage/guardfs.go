@@ -47,6 +47,8 @@ type guardFS struct {
 	e       *Engine
 	opened  atomic.Bool
 	witness *witness
+
+	copyManifest bool // set before Pebble opens the store
 }
 
 // frozen reports whether nothing may reach the disk any more.
@@ -57,7 +59,8 @@ func (g *guardFS) frozen() bool { return g.e.failed.Load() != nil }
 func vital(g vfs.FS, name string) bool {
 	base := g.PathBase(name)
 	return strings.HasSuffix(base, ".log") || strings.HasPrefix(base, "MANIFEST-") || strings.HasPrefix(base, "marker.") ||
-		strings.HasPrefix(base, witnessFile) || strings.HasPrefix(base, formatFile)
+		strings.HasPrefix(base, witnessFile) || strings.HasPrefix(base, formatFile) ||
+		isManifestCopy(base) || strings.HasPrefix(base, entryCopyFile)
 }
 
 // file makes a file, and wraps it.
@@ -123,6 +126,9 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	}
 	if strings.HasPrefix(g.FS.PathBase(name), "marker.") {
 		return g.createMarker(name, c)
+	}
+	if g.manifestCopy(name) != "" {
+		return g.createWithCopy(name, c)
 	}
 	create := func() (vfs.File, error) { return g.FS.Create(name, c) }
 	if !isDataFile(name) {
@@ -202,6 +208,9 @@ func (g *guardFS) Remove(name string) error {
 	}
 	if number, ok := g.blobNumber(name); ok {
 		defer g.e.direct.Blobs.Deleted(number)
+	}
+	if second := g.manifestCopy(name); second != "" {
+		_ = g.FS.Remove(second) // the next start deletes a copy that stays
 	}
 	return g.FS.Remove(name)
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -20,7 +21,8 @@ const (
 )
 
 // inspection compares a locked directory with its witness file, before Pebble opens it. It changes nothing unless all
-// checks pass. SSTables and blob files are not its concern: the manifest lists them, and they have checksums.
+// checks pass, or it is a step of Rescue. SSTables and blob files are not its concern: the manifest lists them, and they
+// have checksums.
 type inspection struct {
 	*Options
 	fs     vfs.FS   // the guardFS
@@ -28,6 +30,7 @@ type inspection struct {
 	desc   *pebble.DBDesc
 	values witnessed // of the witness file; the checks bring them up to date
 
+	manifest []byte // the content of the current one
 	firstLog uint64 // older WALs are obsolete
 	fixes    []fix
 }
@@ -57,6 +60,9 @@ func inspect(o *Options, p *pebble.Options) (_ witnessed, err error) {
 	if err := in.checkFormat(); err != nil {
 		return nil, err
 	}
+	if o.rescue == nil && slices.Contains(in.names, rescueFile) {
+		return nil, in.corrupt(rescueFile, "shows that a repair was interrupted")
+	}
 	if in.desc, err = pebble.Peek(o.Dir, in.fs); err != nil {
 		return nil, fmt.Errorf("storage: read the markers in %s: %w", o.Dir, err)
 	}
@@ -77,7 +83,7 @@ func inspect(o *Options, p *pebble.Options) (_ witnessed, err error) {
 			return nil, fmt.Errorf("storage: write %s: %w", in.path(f.file), err)
 		}
 	}
-	return in.values, nil
+	return in.values, in.refreshManifestCopy()
 }
 
 // followsFirstMarker reports whether a file proves that the directory has had a durable manifest marker.
@@ -109,15 +115,18 @@ func (in *inspection) begin() (witnessed, error) {
 func (in *inspection) path(name string) string { return in.fs.PathJoin(in.Dir, name) }
 
 func (in *inspection) corrupt(name, format string, args ...any) error {
-	return fmt.Errorf("%w: %s %s; replace this node, or restore its directory",
-		ErrCorrupt, in.path(name), fmt.Sprintf(format, args...))
+	return fmt.Errorf("%w: %s %s", ErrCorrupt, in.path(name), fmt.Sprintf(format, args...))
 }
 
-// read returns a file's content. The error is ErrCorrupt if the file is missing, or its encryption header is damaged.
+// read returns a file's content. The error is ErrCorrupt if the file is missing, or a sector or its encryption header
+// is damaged.
 func (in *inspection) read(name string) ([]byte, error) {
 	b, err := readWhole(in.fs, in.path(name))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, in.corrupt(name, "is missing")
+	}
+	if errors.Is(err, syscall.EIO) {
+		return nil, in.corrupt(name, "cannot be read: %v", err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("storage: read %s: %w", in.path(name), err)
@@ -165,23 +174,36 @@ func (in *inspection) checkManifest(exact bool) error {
 	if number != marked {
 		in.fixMarker(manifestMarker, name)
 	}
-	b, err := in.read(name)
+	synced, err := in.readManifest(name, in.values[current])
+	if why := err; in.rescue != nil && errors.Is(why, ErrCorrupt) {
+		if synced, err = in.readManifest(manifestCopyName(number), in.values[current]); err != nil {
+			return errors.Join(why, err)
+		}
+		err = in.rescue.replace(in.path(name), in.manifest, why, nil)
+	}
 	if err != nil {
 		return err
 	}
-	synced := in.values[current]
-	if in.newest(logMagic) == 0 { // a clean stop or a checkpoint, which tear nothing
-		synced = max(synced, int64(len(b)))
-	}
-	end, firstLog := scanManifest(b)
-	if end < synced || end == 0 {
-		return in.endsEarly(name, end, synced)
-	}
 	maps.DeleteFunc(in.values, func(s subject, _ int64) bool {
-		return s.magic == manifestMagic || s.magic == logMagic && s.number < firstLog
+		return s.magic == manifestMagic || s.magic == logMagic && s.number < in.firstLog
 	})
-	in.values[current], in.firstLog = synced, firstLog
+	in.values[current] = synced
 	return nil
+}
+
+// readManifest reads a manifest or its copy, which must have some bytes. It returns how many are known to be synced.
+func (in *inspection) readManifest(name string, synced int64) (_ int64, err error) {
+	if in.manifest, err = in.read(name); err != nil {
+		return synced, err
+	}
+	if in.newest(logMagic) == 0 { // a clean stop or a checkpoint, which tear nothing
+		synced = max(synced, int64(len(in.manifest)))
+	}
+	var end int64
+	if end, in.firstLog = scanManifest(in.manifest); end < synced || end == 0 {
+		return synced, in.endsEarly(name, end, synced)
+	}
+	return synced, nil
 }
 
 func (in *inspection) endsEarly(name string, end, synced int64) error {
@@ -202,16 +224,43 @@ func (in *inspection) checkLogs() error {
 			continue
 		}
 		name := fmt.Sprintf("%06d.log", s.number)
-		b, err := in.read(name)
+		synced, err := in.checkLog(name, s)
+		if in.rescue != nil && errors.Is(err, ErrCorrupt) {
+			err = in.rescueLog(name, s, synced, err)
+		}
 		if err != nil {
 			return err
 		}
-		end := logEnd(b, uint32(s.number))
-		if synced := max(logs[s], furthestWitness(b[end:], s.number)); synced > int64(end) {
-			return in.endsEarly(name, int64(end), synced)
-		}
 	}
 	return nil
+}
+
+// checkLog checks one WAL, and returns how many of its bytes count as synced.
+func (in *inspection) checkLog(name string, s subject) (synced int64, _ error) {
+	b, err := in.read(name)
+	if err != nil {
+		return max(in.values[s], syncHeader), err
+	}
+	end := logEnd(b, uint32(s.number))
+	synced = max(in.values[s], furthestWitness(b[end:], s.number))
+	if in.rescue != nil && synced <= int64(end) && s.number < in.newest(logMagic) && end == recordsEnd(b, uint32(s.number)) {
+		synced = int64(len(b)) // it has no trailer, and Pebble accepts a torn end only in the last WAL
+	}
+	if synced > int64(end) {
+		return synced, in.endsEarly(name, int64(end), synced)
+	}
+	return synced, nil
+}
+
+// rescueLog replaces a damaged WAL by its sound records.
+func (in *inspection) rescueLog(name string, s subject, synced int64, why error) error {
+	b, err := readSectors(in.fs, in.path(name))
+	if err != nil {
+		return fmt.Errorf("storage: read %s: %w", in.path(name), err)
+	}
+	sound, lost := salvageLog(b, uint32(s.number), int(max(synced, furthestWitness(b, s.number))))
+	in.values[s] = int64(len(sound))
+	return in.rescue.replace(in.path(name), sound, why, lost)
 }
 
 // checkFormatMarker checks Pebble's format version. A first start writes it before the OPTIONS file.

@@ -146,7 +146,7 @@ func chunkBytes(block []byte, number uint32) int {
 		return 0
 	}
 	sum := crc32.Checksum(block[6:end], castagnoli)
-	if sum = (sum>>15 | sum<<17) + 0xa282ead8; binary.LittleEndian.Uint32(block) != sum {
+	if sum = (sum>>15 | sum<<17) + crcMask; binary.LittleEndian.Uint32(block) != sum {
 		return 0
 	}
 	return end

@@ -212,7 +212,7 @@ func (st *seriesTables) replay(s *seriesStore) error {
 // DefineSeries says which storage ids are series tables. Call it before ChangeTables names a new one, and whenever a
 // definition changes. The store remembers a series table until it is dropped, so a copy of the store can be read without
 // this call. From the first series table on, older releases refuse the store.
-func (e *Engine) DefineSeries(tables map[row.StorageID]series.Definition) error {
+func (e *Engine) DefineSeries(tables map[row.StorageID]series.Definition) (err error) {
 	if len(tables) == 0 {
 		return nil
 	}
@@ -220,6 +220,8 @@ func (e *Engine) DefineSeries(tables map[row.StorageID]series.Definition) error 
 		return err
 	}
 	defer e.leave()
+	var added [][]byte // the copy needs no later cut-off, because each start defines that again
+	defer func() { err = errors.Join(err, e.copied.update(added)) }()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if err := e.raiseFormat(seriesFormat); err != nil {
@@ -227,6 +229,9 @@ func (e *Engine) DefineSeries(tables map[row.StorageID]series.Definition) error 
 	}
 	defer e.series.wake()
 	for _, id := range slices.Sorted(maps.Keys(tables)) {
+		if !e.series.has(id) {
+			added = append(added, seriesKey(id))
+		}
 		if err := e.series.define(id, tables[id]); err != nil {
 			return fmt.Errorf("storage: define the series table with storage id %d: %w", id, err)
 		}

@@ -71,6 +71,7 @@ func (e *Engine) PutSystem(pairs ...Pair) error {
 	if err != nil {
 		return err
 	}
+	keys := systemKeysOf(b)
 	e.doubt.system.Add(1)
 	err = e.db.ApplyNoSyncWait(b, pebble.Sync)
 	e.doubt.system.Add(doubtAge - 1)
@@ -82,7 +83,7 @@ func (e *Engine) PutSystem(pairs ...Pair) error {
 		return err
 	}
 	e.syncer.witnessSync()
-	return b.Close()
+	return errors.Join(e.copied.update(keys), b.Close())
 }
 
 // systemBatch returns a batch of system entries.

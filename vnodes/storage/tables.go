@@ -377,6 +377,7 @@ func (d *dropper) dropStored(id row.StorageID) error {
 
 // rewrite commits, synced, a batch that takes content away, while no writer is between its check and its commit.
 func (e *engineCore) rewrite(b *pebble.Batch) error {
+	keys := systemKeysOf(b)
 	e.doubt.beginAll()
 	unlock := e.hot.lockAll()
 	err := e.db.ApplyNoSyncWait(b, pebble.Sync)
@@ -391,7 +392,7 @@ func (e *engineCore) rewrite(b *pebble.Batch) error {
 		return *f
 	}
 	e.doubt.endAll()
-	return errors.Join(err, b.Close())
+	return errors.Join(err, e.copied.update(keys), b.Close())
 }
 
 // DeleteRange drops a token range of a table for good (a former owner's clean-up). Not a tombstone: it is not

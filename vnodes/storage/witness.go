@@ -31,6 +31,7 @@ const (
 	manifestMagic = "nodedbM1" // the value is the synced length of a manifest that a marker has named
 	formatMagic   = "nodedbF1" // the value is the version in the format file
 	pebbleMagic   = "nodedbP1" // the value is the version in Pebble's format marker
+	entriesMagic  = "nodedbE1" // the value is the last sequence number in the copy of system entries
 
 	// maxWitnessRecords bounds the file to 896 KiB. A full file is replaced, which costs two syncs.
 	maxWitnessRecords = 32 << 10

@@ -30,6 +30,9 @@ const (
 	Options          Kind = "options"
 	Format           Kind = "format"
 	Witness          Kind = "witness"
+	ManifestCopy     Kind = "manifest-copy"
+	EntryCopy        Kind = "entry-copy"
+	RescueRecord     Kind = "rescue-record"
 	Seals            Kind = "seals"
 	Lock             Kind = "lock"
 	Encryption       Kind = "encryption"
@@ -62,6 +65,9 @@ var patterns = []struct {
 	{Options, regexp.MustCompile(`^store/OPTIONS-\d+$`)},
 	{Format, regexp.MustCompile(`^store/nodedb-format$`)},
 	{Witness, regexp.MustCompile(`^store/nodedb-manifest$`)},
+	{ManifestCopy, regexp.MustCompile(`^store/nodedb-copy-\d+$`)},
+	{EntryCopy, regexp.MustCompile(`^store/nodedb-entries$`)},
+	{RescueRecord, regexp.MustCompile(`^store/nodedb-rescue$`)},
 	{Seals, regexp.MustCompile(`^store/nodedb-seals$`)},
 	{Lock, regexp.MustCompile(`^(store/LOCK|nodedb-tablespace\.lock)$`)},
 	{Encryption, regexp.MustCompile(`^encryption$`)},

@@ -396,6 +396,7 @@ func TestEveryFileOfOneOfThreeNodesIsDamaged(t *testing.T) {
 	kinds := []damage.Kind{
 		damage.WAL, damage.SSTable, damage.Manifest, damage.ManifestMarker, damage.FormatMarker, damage.Options, damage.Format,
 		damage.Witness, damage.Seals, damage.Lock, damage.Hints, damage.History, damage.HealingRecord,
+		damage.ManifestCopy, damage.EntryCopy,
 	}
 	all := len(kinds) * len(damage.Ops) * 2
 	for n := range min(all, testscale.Count(2, len(kinds), all)) {

@@ -1,0 +1,263 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/batchrepr"
+	"github.com/cockroachdb/pebble/v2/record"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/disk"
+)
+
+// The system entries without which no row can be served, such as the schema, have a copy outside of Pebble. The file has
+// Pebble's batches, in the record format of a manifest. Applied in order, they restore those entries:
+//
+//	| a range deletion for each copied prefix | the entries when the file was begun … | a batch for each change … |
+//
+// A batch's sequence number is 0 if the copy is incomplete without the next batch. The others ascend.
+const (
+	entryCopyFile = "nodedb-entries"
+
+	// entryCopyBytes is the size of the first batches. The file is begun again once it has doubled and grown by that much.
+	entryCopyBytes = 1 << 20
+)
+
+// entryCopy writes that file. Safe for concurrent use.
+//
+// Invariants:
+//  1. A change is synced in the copy after it is in the store, and before it is acknowledged.
+//  2. Each process begins the file again, because a crash may have come between those two steps.
+//  3. The witness file has the last sequence number, so a truncated or outdated copy is not used.
+type entryCopy struct {
+	core   *engineCore
+	ranges atomic.Pointer[[]pebble.KeyRange] // the copied keys; nil: there is no copy
+
+	writing  ioLock // guards the fields below
+	file     vfs.File
+	records  *record.Writer
+	sequence int64
+	limit    int64 // the size at which the file is begun again
+}
+
+// CopyEntries keeps a second copy of the system entries with some prefixes, from which Rescue restores them. Each change
+// of them then costs a further sync, also in later processes. Only PutSystem may write them.
+//
+// REQUIRES: no release before 0.8.0 will write to the store again. It would not maintain the copy.
+func (in *Integrity) CopyEntries(prefixes ...string) error {
+	if err := in.enter(); err != nil {
+		return err
+	}
+	defer in.leave()
+	ranges := []pebble.KeyRange{entriesWith(spaceEngine, seriesPrefix)}
+	for _, prefix := range append([]string{cutPrefix, lostPrefix, recheckPrefix}, prefixes...) {
+		ranges = append(ranges, entriesWith(spaceSystem, prefix))
+	}
+	c := &in.copied
+	c.writing.lock()
+	defer c.writing.unlock()
+	same := func(a, b pebble.KeyRange) bool { return bytes.Equal(a.Start, b.Start) }
+	if was := c.ranges.Load(); was != nil && slices.EqualFunc(*was, ranges, same) {
+		return nil
+	}
+	return c.begin(ranges)
+}
+
+// EntryCopySince is the cluster version from which CopyEntries may be called.
+const EntryCopySince = 18
+
+// entriesWith returns the keys of the entries with a prefix.
+func entriesWith(space byte, prefix string) pebble.KeyRange {
+	start := appendSystemKey(nil, space, prefix)
+	end := bytes.Clone(start)
+	for end[len(end)-1] == 0xFF {
+		end = end[:len(end)-1]
+	}
+	end[len(end)-1]++
+	return pebble.KeyRange{Start: start, End: end}
+}
+
+func (c *entryCopy) path() string { return c.core.fs.PathJoin(c.core.dir, entryCopyFile) }
+
+// scan visits the batches up to the first damaged one. It returns the copied keys, and whether the copy is complete.
+func (c *entryCopy) scan(visit func(batch []byte) error) (ranges []pebble.KeyRange, complete bool, _ error) {
+	f, err := c.core.fs.Open(c.path())
+	if errors.Is(err, os.ErrNotExist) || errors.Is(err, ErrCorrupt) {
+		return nil, false, nil
+	} else if err != nil {
+		return nil, false, fmt.Errorf("storage: %w", err)
+	}
+	defer func() { _ = f.Close() }() // it was only read
+	for records := record.NewReader(f, 0); ; {
+		var batch []byte
+		next, err := records.Next()
+		if err == nil {
+			batch, err = io.ReadAll(next)
+		}
+		header, ok := batchrepr.ReadHeader(batch)
+		if err != nil || !ok {
+			return ranges, complete, nil
+		}
+		complete = int64(header.SeqNum) >= max(1, c.sequence)
+		eachInBatch(batch, func(kind pebble.InternalKeyKind, start, end []byte) {
+			if kind == pebble.InternalKeyKindRangeDelete {
+				ranges = append(ranges, pebble.KeyRange{Start: bytes.Clone(start), End: bytes.Clone(end)})
+			}
+		})
+		if err := visit(batch); err != nil {
+			return nil, false, err
+		}
+	}
+}
+
+// eachInBatch visits the entries of an encoded batch, and reports whether all could be decoded.
+func eachInBatch(batch []byte, visit func(kind pebble.InternalKeyKind, key, value []byte)) bool {
+	for r := batchrepr.Read(batch); ; {
+		kind, key, value, ok, err := r.Next()
+		if !ok {
+			return err == nil
+		}
+		visit(kind, key, value)
+	}
+}
+
+// resume continues the copy of an earlier process, if there is one.
+func (c *entryCopy) resume() error {
+	ranges, _, err := c.scan(func([]byte) error { return nil })
+	if len(ranges) == 0 {
+		return err
+	}
+	return c.begin(ranges)
+}
+
+// restore writes the copy into the store, unless the copy is missing or incomplete.
+func (c *entryCopy) restore() (restored bool, err error) {
+	if _, complete, err := c.scan(func([]byte) error { return nil }); !complete {
+		return false, err
+	}
+	_, restored, err = c.scan(func(batch []byte) error {
+		b := c.core.db.NewBatch()
+		if err := b.SetRepr(batch); err != nil {
+			return err
+		}
+		return errors.Join(c.core.db.Apply(b, pebble.NoSync), b.Close())
+	})
+	if err == nil && !restored {
+		err = fmt.Errorf("storage: %s could not be read a second time; run the repair again", c.path())
+	}
+	return restored, err
+}
+
+// begin replaces the file by one with the store's entries. If those can't be read, the old file stays in use.
+// REQUIRES: the lock is held, or the store is being opened.
+func (c *entryCopy) begin(ranges []pebble.KeyRange) error {
+	fs := c.core.fs
+	f, err := fs.Create(c.path()+".tmp", vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	was, records := c.ranges.Swap(&ranges), record.NewWriter(f) // before the entries are read: see update
+	if err := errors.Join(c.writeAll(records, ranges), f.Sync()); err != nil {
+		c.ranges.Store(was)
+		return errors.Join(c.core.readError("copy the system entries", err), f.Close())
+	}
+	err = errors.Join(c.close(), fs.Rename(c.path()+".tmp", c.path()),
+		fs.change("sync the directory of", c.path(), func() error { return disk.SyncDir(fs, c.core.dir) }))
+	c.file, c.records, c.limit = f, records, 2*records.Size()+entryCopyBytes
+	return c.synced(err)
+}
+
+func (c *entryCopy) writeAll(to *record.Writer, ranges []pebble.KeyRange) error {
+	b := new(pebble.Batch)
+	for _, r := range ranges {
+		_ = b.DeleteRange(r.Start, r.End, nil) // fails only for indexed batches
+	}
+	it, err := c.core.db.NewIter(nil)
+	if err != nil {
+		return err
+	}
+	for i := 0; i < len(ranges) && err == nil && it.Error() == nil; i++ {
+		it.SetBounds(ranges[i].Start, ranges[i].End)
+		for ok := it.First(); ok && err == nil; ok = it.Next() {
+			if _ = b.Set(it.Key(), it.Value(), nil); b.Len() >= entryCopyBytes {
+				err, b = writeBatch(to, b, 0), new(pebble.Batch)
+			}
+		}
+	}
+	return errors.Join(err, it.Close(), writeBatch(to, b, c.sequence+1))
+}
+
+func writeBatch(to *record.Writer, b *pebble.Batch, sequence int64) error {
+	batch := b.Repr()
+	batchrepr.SetSeqNum(batch, pebble.SeqNum(sequence))
+	_, err := to.WriteRecord(batch)
+	return errors.Join(err, to.Flush())
+}
+
+// synced ends a change of the file. A copy that has missed a change stops the engine.
+func (c *entryCopy) synced(err error) error {
+	if err != nil {
+		c.core.fail(fmt.Errorf("%w: write %s: %w", ErrFailStop, c.path(), err))
+	}
+	c.sequence++
+	c.core.fs.witness.record(subject{magic: entriesMagic}, c.sequence)
+	return c.core.verdict(nil)
+}
+
+// systemKeysOf returns the keys of the system entries that a batch writes. REQUIRES: it is not committed yet.
+func systemKeysOf(b *pebble.Batch) (keys [][]byte) {
+	eachInBatch(b.Repr(), func(kind pebble.InternalKeyKind, key, _ []byte) {
+		if kind != pebble.InternalKeyKindRangeDelete && tableOfBound(key) == 0 {
+			keys = append(keys, bytes.Clone(key))
+		}
+	})
+	return keys
+}
+
+// update is called after some keys were written. It copies their current values, so concurrent writers of one key need
+// no common order.
+func (c *entryCopy) update(keys [][]byte) error {
+	ranges := c.ranges.Load()
+	keys = slices.DeleteFunc(keys, func(key []byte) bool {
+		return ranges == nil || !slices.ContainsFunc(*ranges, lostKeys{key, key}.meets)
+	})
+	if len(keys) == 0 {
+		return nil
+	}
+	c.writing.lock()
+	defer c.writing.unlock()
+	if c.file == nil { // the first begin has failed meanwhile
+		return nil
+	}
+	if c.records.Size() > c.limit {
+		c.limit *= 2
+		_ = c.begin(*c.ranges.Load()) // damage has made a suspect, and a failed write has stopped the engine
+	}
+	b := new(pebble.Batch)
+	for _, key := range keys {
+		value, closer, err := c.core.db.Get(key)
+		if err == nil {
+			err = errors.Join(b.Set(key, value, nil), closer.Close())
+		} else if errors.Is(err, pebble.ErrNotFound) {
+			err = b.Delete(key, nil)
+		}
+		if err != nil {
+			return c.synced(c.core.systemError("copy a system entry", key, err))
+		}
+	}
+	return c.synced(errors.Join(writeBatch(c.records, b, c.sequence+1), c.file.SyncData()))
+}
+
+func (c *entryCopy) close() error {
+	if c.file == nil {
+		return nil
+	}
+	return c.file.Close()
+}

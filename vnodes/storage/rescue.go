@@ -1,0 +1,308 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// rescueFile has a Rescued as JSON, from before a rescue replaces its first file until it ends. Meanwhile only another
+// rescue opens the store, because the replaced files no longer show what was lost.
+const rescueFile = "nodedb-rescue"
+
+// RescueOptions are the options of Rescue.
+type RescueOptions struct {
+	// KeepIn is the folder for KeepFile; "": the replaced files are not kept.
+	KeepIn string
+	// Finish gets the store as from OpenToScrub, and deals with what was lost. Until it has succeeded, Open refuses a
+	// store in which a file was replaced. It may be nil, and must be safe to repeat.
+	Finish func(*Engine, Rescued) error
+}
+
+// Rescued is what a rescue has done.
+type Rescued struct {
+	Files []RescuedFile
+	// NoCopy says that the entries of CopyEntries could not be restored. Otherwise they are whole, whatever Files say.
+	NoCopy bool
+}
+
+// RescuedFile is a damaged file that was replaced.
+type RescuedFile struct {
+	File, Why string
+	// Lost has the keys that may have lost a write. Older values of them may show again.
+	Lost []lostKeys
+}
+
+// lostKeys is a range of keys, with both ends.
+type lostKeys struct{ First, Last []byte }
+
+var anyKeys = lostKeys{make([]byte, storageBytes), bytes.Repeat([]byte{0xFF}, storageBytes)}
+
+func (k lostKeys) meets(r pebble.KeyRange) bool {
+	return bytes.Compare(k.First, r.End) < 0 && bytes.Compare(r.Start, k.Last) <= 0
+}
+
+func (f RescuedFile) lostAmong(r pebble.KeyRange) bool {
+	return slices.ContainsFunc(f.Lost, func(k lostKeys) bool { return k.meets(r) })
+}
+
+// LostEntries reports whether system entries with a prefix may have lost a write.
+func (f RescuedFile) LostEntries(prefix string) bool {
+	return f.lostAmong(entriesWith(spaceSystem, prefix))
+}
+
+// LostSpans returns the parts of a table that may have lost a write with a file.
+func (in *Integrity) LostSpans(f RescuedFile, id row.StorageID) (spans []Span) {
+	whole := wholeTable(id)
+	keys := whole.keys()
+	for _, k := range f.Lost {
+		if !k.meets(keys) || bytes.Equal(k.Last, keys.Start) { // that is the end of a range deletion
+			continue
+		}
+		if bytes.Compare(k.First, keys.Start) < 0 {
+			k.First = keys.Start
+		}
+		if bytes.Compare(k.Last, keys.End) >= 0 {
+			k.Last = appendToken(nil, id, whole.Last)
+		}
+		spans = append(spans, in.spansOf(k.First, k.Last)...)
+	}
+	return slices.Compact(spans)
+}
+
+func (r *Rescued) lostAmong(keys pebble.KeyRange) bool {
+	return slices.ContainsFunc(r.Files, func(f RescuedFile) bool { return f.lostAmong(keys) })
+}
+
+// rescue is the state of Rescue.
+type rescue struct {
+	Rescued
+	fs          disk.FS
+	dir, keepIn string
+	restored    bool // the system entries can be read
+}
+
+// Rescue makes a closed store open again after damage to its WALs, its manifest or its system entries. It leaves damaged
+// SSTables and blob files of rows to Scrub and CutOutDamage. It is safe to interrupt, and to run again.
+//
+//  1. The inspection replaces a damaged manifest by its copy, and a damaged WAL by its sound records.
+//  2. Each damaged SSTable of system entries is replaced by its readable entries.
+//  3. Pebble rewrites those SSTables, so that the manifest describes them again.
+//  4. The entries of CopyEntries are restored, and the engine's other entries get values that are always right.
+func Rescue(ctx context.Context, o Options, ro RescueOptions) (Rescued, error) {
+	o = o.withDefaults()
+	r := &rescue{fs: o.FS, dir: o.Dir, keepIn: ro.KeepIn}
+	if err := errors.Join(checkIsStore(&o), r.load()); err != nil {
+		return Rescued{}, err
+	}
+	o.rescue, o.scrubbing, o.Heal, o.Fatal = r, true, true, func(error) {}
+	step := func(open func(Options) (*Engine, error), do func(*Engine) error) error {
+		e, err := open(o)
+		if err != nil {
+			return err
+		}
+		return cmp.Or(do(e), e.Close())
+	}
+	var err error
+	if _, missing := o.FS.Stat(o.FS.PathJoin(o.Dir, formatFile)); missing != nil { // the inspection restores it
+		err = step(Open, func(*Engine) error { return nil })
+	}
+	if err == nil {
+		err = step(OpenToScrub, func(e *Engine) error { return r.replaceSSTables(ctx, &e.Integrity) })
+	}
+	if err == nil && len(r.Files) > 0 {
+		err = step(OpenToScrub, func(e *Engine) error { return r.restoreEntries(ctx, e) })
+	}
+	if r.restored = true; err == nil && ro.Finish != nil {
+		err = step(OpenToScrub, func(e *Engine) error { return ro.Finish(e, r.Rescued) })
+	}
+	if err == nil && len(r.Files) > 0 {
+		err = errors.Join(o.FS.Remove(r.path()), disk.SyncDir(o.FS, o.Dir))
+	}
+	return r.Rescued, err
+}
+
+// TryRescue shows what Rescue would do, and changes no file of the store. It rescues hard links to the files in another
+// directory, calls look with the result, and deletes that directory.
+func TryRescue(ctx context.Context, o Options, dir string, look func(*Engine, Rescued) error) (err error) {
+	o = o.withDefaults()
+	if err := checkIsStore(&o); err != nil {
+		return err
+	}
+	fs := o.FS
+	lock, err := pebble.LockDirectory(o.Dir, fs)
+	if err != nil {
+		return lockError(o.Dir, err)
+	}
+	defer func() { err = cmp.Or(err, lock.Close()) }()
+	made := dir
+	if _, err := fs.Stat(fs.PathDir(dir)); errors.Is(err, os.ErrNotExist) {
+		made = fs.PathDir(dir)
+	} else if err := fs.RemoveAll(dir); err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(err, fs.RemoveAll(made)) }()
+	names, err := fs.List(o.Dir)
+	err = errors.Join(err, disk.MakeDir(fs, dir))
+	for _, name := range names {
+		from := fs.PathJoin(o.Dir, name)
+		if info, unknown := fs.Stat(from); err == nil && name != "LOCK" && (unknown != nil || !info.IsDir()) {
+			err = vfs.LinkOrCopy(fs, from, fs.PathJoin(dir, name))
+		}
+	}
+	if o.Dir, o.SalvageDir = dir, ""; err == nil {
+		_, err = Rescue(ctx, o, RescueOptions{Finish: look})
+	}
+	return err
+}
+
+func checkIsStore(o *Options) error {
+	names, err := o.FS.List(o.Dir)
+	if errors.Is(err, os.ErrNotExist) || err == nil && !slices.ContainsFunc(names, followsFirstMarker) {
+		return fmt.Errorf("storage: %s is %w: %w", o.Dir, ErrNoStore, os.ErrNotExist)
+	}
+	return err
+}
+
+// KeepFile makes a hard link to a store's file, unless the file is missing. folder is relative to the parent of the
+// file's directory, which is the data directory or a tablespace.
+func KeepFile(fs disk.FS, path, folder string) error {
+	if _, err := fs.Stat(path); folder == "" || errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	dir := fs.PathJoin(fs.PathDir(fs.PathDir(path)), folder)
+	err := disk.MakeDir(fs, dir)
+	if err == nil {
+		err = vfs.LinkOrCopy(fs, path, fs.PathJoin(dir, fs.PathBase(path)))
+	}
+	if err != nil && !errors.Is(err, os.ErrExist) {
+		return fmt.Errorf("storage: keep %s in %s: %w", path, dir, err)
+	}
+	return disk.SyncDir(fs, dir)
+}
+
+func (r *rescue) path() string { return r.fs.PathJoin(r.dir, rescueFile) }
+
+// load continues an interrupted rescue.
+func (r *rescue) load() error {
+	b, err := readWhole(r.fs, r.path())
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+	case err != nil && !errors.Is(err, ErrCorrupt):
+		return err
+	case json.Unmarshal(b, &r.Rescued) != nil || len(r.Files) == 0:
+		r.Files = []RescuedFile{{r.path(), "the record of an interrupted repair is damaged", []lostKeys{anyKeys}}}
+	}
+	return nil
+}
+
+func (r *rescue) save() error {
+	b, err := json.Marshal(r.Rescued)
+	if err != nil {
+		return err
+	}
+	return writeWhole(r.fs, r.path(), b)
+}
+
+func (r *rescue) has(path string) bool {
+	return slices.ContainsFunc(r.Files, func(f RescuedFile) bool { return r.fs.PathBase(f.File) == r.fs.PathBase(path) })
+}
+
+// note keeps and records a file that is about to be replaced, unless an interrupted rescue has done so.
+func (r *rescue) note(path string, why error, lost []lostKeys) error {
+	if r.has(path) {
+		return nil
+	}
+	if err := KeepFile(r.fs, path, r.keepIn); err != nil {
+		return err
+	}
+	text := strings.Replace(why.Error(), fmt.Sprintf("%v: %s", ErrCorrupt, path), "it", 1)
+	r.Files = append(r.Files, RescuedFile{path, text, lost})
+	return r.save()
+}
+
+// replace is step 1 for one file.
+func (r *rescue) replace(path string, content []byte, why error, lost []lostKeys) error {
+	if err := r.note(path, why, lost); err != nil {
+		return err
+	}
+	return writeWhole(r.fs, path, content)
+}
+
+// replaceSSTables is step 2.
+func (r *rescue) replaceSSTables(ctx context.Context, in *Integrity) error {
+	files, err := in.files()
+	files = slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool { return tableOfBound(f.Smallest.UserKey) != 0 })
+	if err != nil {
+		return err
+	}
+	found, err := in.ScrubFiles(ctx, numbersOf(files), func(*Scrubbed, int) error { return nil })
+	lost := map[string][]lostKeys{} // two virtual SSTables may share a file
+	for _, d := range found.Damage {
+		for _, gap := range d.gaps {
+			lost[d.File] = append(lost[d.File], lostKeys{gap.First, gap.Last})
+		}
+	}
+	for i := 0; err == nil && i < len(found.Damage); i++ {
+		d := &found.Damage[i]
+		if err = r.note(d.File, d.Why, joinLost(lost[d.File])); err == nil {
+			err = in.dropUnreadable(context.WithoutCancel(ctx), d)
+		}
+	}
+	return err
+}
+
+// restoreEntries is steps 3 and 4.
+func (r *rescue) restoreEntries(ctx context.Context, e *Engine) error {
+	files, err := e.files()
+	highest := row.StorageID(0)
+	for i := 0; err == nil && i < len(files); i++ {
+		if highest = max(highest, tableOfBound(files[i].Largest.UserKey)); r.has(e.pathOf(&files[i])) {
+			err = e.renew(ctx, &files[i])
+		}
+	}
+	if err == nil && r.lostAmong(wholeTable(0).keys()) {
+		var restored bool
+		if restored, err = e.copied.restore(); err == nil && !restored {
+			r.NoCopy = true
+			err = errors.Join(KeepFile(r.fs, e.copied.path(), r.keepIn), r.save())
+		}
+	}
+	if err != nil {
+		return err
+	}
+	// Row sizes are estimates, and any scrub voids seals and zones. That leaves the header flags and the indexes.
+	b := e.db.NewBatch()
+	for id := highest; id > 0; id-- {
+		if flag := entriesWith(spaceEngine, headersName(id)); r.lostAmong(flag) {
+			_ = b.Set(flag.Start, nil, nil) // fails only for indexed batches
+		}
+	}
+	err = e.scanSpace(spaceEngine, indexPrefix, "", func(name string, _ []byte) bool {
+		state, id := entriesWith(spaceEngine, name), tableOfBound([]byte(name[len(indexPrefix):]))
+		if r.lostAmong(state) || r.lostAmong(wholeTable(id).keys()) {
+			_ = b.Delete(state.Start, nil) // the index is built again
+		}
+		return true
+	})
+	return errors.Join(err, e.db.Apply(b, pebble.Sync), b.Close())
+}
+
+// StoresAbove reports whether any table or index with a higher id has data.
+func (in *Integrity) StoresAbove(id row.StorageID) (bool, error) {
+	files, err := in.files()
+	_, end := tableSpan(id)
+	return slices.ContainsFunc(files, func(f pebble.SSTableInfo) bool { return bytes.Compare(f.Largest.UserKey, end) > 0 }), err
+}
