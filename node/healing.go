@@ -43,8 +43,10 @@ func healStore(ctx context.Context, o Options, dir *healing.Directory) (err erro
 	switch {
 	case found.Repaired:
 		return errors.Join(dir.CountIncident(), dir.CheckLimit())
+	case errors.Is(damage, admin.ErrDataLoss):
+		return fmt.Errorf("%w: %s: %w", storage.ErrCorrupt, found.Damaged[0].File, damage)
 	case damage != nil && !errors.Is(damage, storage.ErrCorrupt) && !errors.Is(damage, storage.ErrNoStore):
-		return fmt.Errorf("the store is damaged, and nodedb scrub --data %s --repair fails: %w", o.Config.Data, damage)
+		return fmt.Errorf("the store is damaged, and its repair has failed: %w", damage)
 	case damage == nil:
 		return nil
 	}

@@ -154,9 +154,10 @@ func (o Options) withDefaults() Options {
 // Start opens the node's data, founds or joins its cluster, and opens the doors. It returns once requests are answered, or with the reason why not;
 // then nothing is left running. ctx bounds the start (waiting for other founders, too), not the node's life.
 // After ErrRestart, it first heals the store.
-func Start(ctx context.Context, o Options) (*Node, error) {
+func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	o = o.withDefaults()
 	dir := healing.OpenDirectory(o.FS, o.Config, o.Host.Wall, o.Logger)
+	defer func() { err = dir.Advise(err) }()
 	if err := dir.CheckLimit(); err != nil {
 		return nil, err
 	}
@@ -279,7 +280,7 @@ func (n *Node) fatal(err error) {
 		if !errors.Is(err, ErrLeft) && !errors.Is(err, ErrDrained) {
 			n.logger.Error("fatal error; the node is stopping", "why", err)
 		}
-		n.Fatal(n.directory.Stopping(err))
+		n.Fatal(n.directory.Advise(n.directory.Stopping(err)))
 	})
 }
 

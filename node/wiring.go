@@ -76,6 +76,7 @@ func (n *Node) openStore() error {
 		return fmt.Errorf("open %s: %w", n.Config.Data, err)
 	}
 	n.engine = engine
+	_ = n.FS.RemoveAll(filepath.Join(n.Config.Data, admin.TrialFolder)) // a killed scrub leaves it; it only takes space
 	sys := system{engine}
 	ceiling, err := sys.ceiling()
 	if err != nil {

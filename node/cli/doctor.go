@@ -110,7 +110,9 @@ func diagnose(c *cli.Context, n remote.Node) (d doctor.Diagnosis, err error) {
 		if err != nil {
 			return d, err
 		}
-		return doctor.BeforeStart(settings), nil
+		d = doctor.BeforeStart(settings)
+		diagnoseStore(c.Context, settings, &d)
+		return d, nil
 	case c.NArg() == 1:
 		n = n.At(c.Args().First())
 	}

@@ -2,12 +2,14 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
-	"slices"
 	"strings"
+	"time"
 
 	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v2"
@@ -15,6 +17,8 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/host/doctor"
+	"github.com/nodedb/nodedb/node/maintenance/healing"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 )
@@ -31,6 +35,10 @@ A running node heals the damage by itself, unless it has the only copy or disk_f
 --repair removes the damaged token ranges from a stopped node. At its next start, the node streams
 them from the other replicas, which serve those ranges until then.
 
+If no other node has the damaged rows, or the commit log or Paxos state is damaged, --repair only shows
+what would be lost. With --accept-data-loss, it gives up the damaged writes and keeps all others. The
+replaced files stay in DIR/damaged. If the repair is interrupted, run it again.
+
 Examples:
   nodedb scrub 127.0.0.2
   nodedb scrub --data /var/lib/nodedb --repair`,
@@ -43,7 +51,7 @@ Examples:
 			&cli.BoolFlag{Name: "repair", Aliases: []string{"mend"},
 				Usage: "with --data: remove the damaged ranges, to be rebuilt from other replicas"},
 			&cli.BoolFlag{Name: "accept-data-loss", Aliases: []string{"lose"},
-				Usage: "with --repair: also remove damaged ranges that have no other replica, and lose their rows"},
+				Usage: "with --repair: also give up damaged writes that no other replica may have"},
 			&cli.StringSliceFlag{Name: "lost-tablespace",
 				Usage: "with --repair: give up the tablespace `NAME`, whose disk is permanently lost, and treat its files as damaged"},
 		},
@@ -52,7 +60,7 @@ Examples:
 			if !s.Ended {
 				return err
 			}
-			if err = cmp.Or(err, printResult(c, s, func() { printScrub(&s, c.Bool("repair"), !c.IsSet("data")) })); err == nil && len(s.Damaged) > 0 && !s.Repaired {
+			if err = cmp.Or(err, printResult(c, s, func() { printScrub(c, &s, err) })); err == nil && len(s.Damaged) > 0 && !s.Repaired {
 				return cli.Exit("", exitDamaged)
 			}
 			return err
@@ -79,7 +87,14 @@ func scrub(c *cli.Context) (s api.Scrub, _ error) {
 		if err != nil {
 			return s, err
 		}
-		return node.ScrubData(c.Context, node.ScrubOptions{FS: fs, Data: c.String("data"), Repair: c.Bool("repair"), Lose: c.Bool("accept-data-loss"), Progress: scrubProgress})
+		return node.ScrubData(c.Context, node.ScrubOptions{
+			FS: fs, Data: c.String("data"), Repair: c.Bool("repair"), Lose: c.Bool("accept-data-loss"), Progress: scrubProgress,
+			Found: func(s api.Scrub) {
+				if scrubProgress(api.Scrub{}); !c.Bool("json") {
+					printDamage(&s)
+				}
+			},
+		})
 	case c.Bool("repair"):
 		return s, usage("--repair requires --data; stop the node and pass its data directory")
 	}
@@ -111,29 +126,73 @@ func scrubProgress(s api.Scrub) {
 	}
 }
 
-func printScrub(s *api.Scrub, mending, running bool) {
+func printDamage(s *api.Scrub) {
 	fmt.Printf("%d files, %.1f MiB: %d damaged\n", s.Files, float64(s.Bytes)/(1<<20), len(s.Damaged))
 	for _, f := range s.Damaged {
 		fmt.Printf("DAMAGED %s: %s\n", f.File, f.Why)
-		if f.System {
+		if f.System && f.Losses == nil {
 			fmt.Println("  this node's Paxos state or metadata")
 		}
-		for _, r := range f.Ranges {
-			fmt.Printf("  %s, tokens %s to %s, %.3g%% of the ring\n", r.Table, r.First, r.Last, 100*r.Share)
-			if r.OnlyCopy {
-				fmt.Println("  NO OTHER NODE has a replica of this range")
-			}
+		printDamagedRanges(f.Ranges)
+		for _, what := range f.Losses {
+			fmt.Println("  " + what)
 		}
 	}
+	if len(s.Rebuilding) > 0 {
+		fmt.Println("NOT REBUILT YET after earlier damage:")
+		printDamagedRanges(s.Rebuilding)
+	}
+}
+
+func printDamagedRanges(ranges []api.DamagedRange) {
+	for _, r := range ranges {
+		fmt.Printf("  the damaged writes to %s, tokens %s to %s, %.3g%% of the ring\n", r.Table, r.First, r.Last, 100*r.Share)
+		if r.OnlyCopy {
+			fmt.Println("  NO OTHER NODE has a replica of this range")
+		}
+	}
+}
+
+// printScrub ends the output. The damage of a stopped node was printed before its repair.
+func printScrub(c *cli.Context, s *api.Scrub, failed error) {
 	switch {
+	case !c.IsSet("data"):
+		if printDamage(s); len(s.Damaged) > 0 {
+			fmt.Println("The node heals this by itself where that is safe. Run nodedb doctor to see whether it needs help.")
+		}
 	case s.Repaired:
-		fmt.Println("The damaged ranges were removed. Start the node to stream those that have other replicas.")
-	case mending || len(s.Damaged) == 0:
-	case running:
-		fmt.Println("The node heals this by itself where that is safe. Run nodedb doctor to see whether it needs help.")
-	case slices.ContainsFunc(s.Damaged, func(f api.DamagedFile) bool { return f.System }):
-		fmt.Println("The node's identity or metadata log is damaged. Move its data directory away, and start it with --replace and its own address.")
-	default:
-		fmt.Println("To rebuild these ranges from other replicas: stop the node, run nodedb scrub --data DIR --repair, and start it.")
+		if s.KeptIn != "" {
+			fmt.Println("The replaced files are kept in " + s.KeptIn)
+		}
+		fmt.Println("The damage was removed. Start the node; it streams the ranges that have other replicas.")
+	case failed == nil && s.Advice != "":
+		fmt.Println(s.Advice)
+	}
+}
+
+// storeCheckTime bounds how long nodedb doctor verifies files of rows. The files that a start reads come first.
+const storeCheckTime = 30 * time.Second
+
+// diagnoseStore adds the damage in a stopped node's store. It skips a store that is missing, in use or inaccessible.
+func diagnoseStore(ctx context.Context, settings *config.Config, d *doctor.Diagnosis) {
+	ctx, cancel := context.WithTimeout(ctx, storeCheckTime)
+	defer cancel()
+	fs, err := node.StoredFS(ctx, settings)
+	if err != nil {
+		return
+	}
+	s, err := node.ScrubData(ctx, node.ScrubOptions{FS: fs, Data: settings.Data})
+	var files []string
+	for _, f := range s.Damaged {
+		files = append(files, f.File)
+	}
+	switch {
+	case files != nil:
+		d.Store(settings.Data, doctor.Fault, "has damage in "+api.ListNames(files), s.Advice+healing.KeyFlag(settings))
+	case s.Advice != "":
+		d.Store(settings.Data, doctor.Fault, "has a damaged store", s.Advice)
+	case errors.Is(err, context.DeadlineExceeded):
+		d.Store(settings.Data, doctor.Warning, "is too large to verify all its files here",
+			"If the node reports damage, run: nodedb scrub --data "+settings.Data+healing.KeyFlag(settings))
 	}
 }

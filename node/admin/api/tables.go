@@ -99,14 +99,19 @@ type Scrub struct {
 	Damaged  []DamagedFile `json:"damaged" doc:"damaged files; reported when the scrub ends"`
 	Repaired bool          `json:"mended" doc:"the damaged ranges were removed; the node streams them when it starts"`
 	Error    string        `json:"error,omitempty" doc:"why the scrub stopped before its end"`
+
+	Rebuilding []DamagedRange `json:"rebuilding,omitempty" doc:"of a stopped node: ranges of earlier damage that are not rebuilt yet"`
+	Advice     string         `json:"advice,omitempty" doc:"of a stopped node: what to do about the damage"`
+	KeptIn     string         `json:"kept_in,omitempty" doc:"of a stopped node: the folder with the files that the repair has replaced"`
 }
 
 // DamagedFile is a file whose content differs from what was written.
 type DamagedFile struct {
 	File   string         `json:"file"`
 	Why    string         `json:"why"`
-	System bool           `json:"system" doc:"the file held the node's identity or votes, so the node has to be replaced"`
+	System bool           `json:"system" doc:"the file held the node's metadata or Paxos state"`
 	Ranges []DamagedRange `json:"ranges" doc:"token ranges that cannot be read"`
+	Losses []string       `json:"losses,omitempty" doc:"of a stopped node: what a repair may lose besides rows"`
 }
 
 // DamagedRange is a damaged token range of a table. Both ends are included.

@@ -252,6 +252,7 @@ func TestDamageStopsANodeThatMustNotHeal(t *testing.T) {
 				s.mustPost(2, "/v1/scrub")
 				time.Sleep(noticed)
 				s.wantFinding(1, "has not healed the damage in "+path)
+				s.wantFinding(1, map[string]string{"heal": lastResort, "stop": `--data /data --repair"`}[c.policy])
 				s.kill(2) // its cache may have the sound block
 				s.machines[1].turnOn()
 				s.wantStop(2, func() {

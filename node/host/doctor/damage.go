@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -14,6 +15,33 @@ type Damage struct {
 	Incidents    int      // in the last week
 	SetAside     []string // paths of the stores that the node has replaced
 	ScrubOverdue bool
+
+	// Releases before 0.8.0 report none of these.
+	Fix     string   // what to do about Unhealed
+	GiveUp  string   // the command that gives up the node's damaged writes
+	Repairs []string // paths of the folders with the files that nodedb scrub has replaced
+}
+
+// Store adds a finding about the files of a stopped node.
+func (d *Diagnosis) Store(data, severity, problem, fix string) {
+	d.check("damage", true, severity, data, problem, fix)
+}
+
+// rebuildFix says what to do about RebuildWaits, which names the flag if no replica is whole.
+func (v *Damage) rebuildFix() string {
+	if v.GiveUp != "" && strings.Contains(v.RebuildWaits, "--accept-data-loss") {
+		return "Restore a backup, or stop the node and give up only the damaged writes with: " + v.GiveUp
+	}
+	return "The rebuild requires all other replicas of these ranges, so start those that are down. " +
+		"If such a node does not start, its log says what to do."
+}
+
+// lostAdvice says what to do about a member that is permanently lost. Only a majority of the voters can replace it.
+func (c *Cluster) lostAdvice(m *Member) string {
+	if m.Voter && len(c.Voters) == 2 {
+		return "run: nodedb recover " + cmp.Or(strings.TrimSuffix(c.HTTP, ":8181"), c.Address)
+	}
+	return "start a new node with --replace " + m.Address + ", or run: nodedb remove " + m.Address
 }
 
 func (d *Diagnosis) damage(c *Cluster) {
@@ -24,16 +52,14 @@ func (d *Diagnosis) damage(c *Cluster) {
 		}
 		d.check("damage", v.Unhealed != "", Fault, m.Address,
 			fmt.Sprintf("has not healed the damage in %s: %s", strings.Join(v.Files, ", "), v.Unhealed),
-			"If the node waits for a node that is down, or for disk space, provide that. Otherwise see \"The only copy\" and "+
-				"\"Two damaged replicas\" in the manual's page on disk failures.")
+			cmp.Or(v.Fix, "See the manual's page on disk failures."))
 		d.check("damage", v.Files != nil && v.Unhealed == "", Warning, m.Address,
 			"is removing the damage in "+strings.Join(v.Files, ", "), "No action is required. nodedb jobs shows the progress.")
 		rebuilding := "is fetching damaged ranges of " + strings.Join(v.Rebuilding, ", ") + " from the other replicas"
 		d.check("rebuild", v.Rebuilding != nil && v.RebuildWaits == "", Warning, m.Address, rebuilding,
 			"No action is required. nodedb jobs shows the progress.")
 		d.check("rebuild", v.Rebuilding != nil && v.RebuildWaits != "", Fault, m.Address, rebuilding+", and cannot finish: "+v.RebuildWaits,
-			"The rebuild requires all other replicas of these ranges. Start, replace or remove those that are down. "+
-				"If such a node's process runs, its store may be damaged too: read its log.")
+			v.rebuildFix())
 		times := fmt.Sprintf("%d times", v.Incidents)
 		if v.Incidents == 1 {
 			times = "once"
@@ -43,6 +69,9 @@ func (d *Diagnosis) damage(c *Cluster) {
 		d.check("set-aside", v.SetAside != nil, Warning, m.Address,
 			"has replaced itself, and keeps its damaged store in "+strings.Join(v.SetAside, ", "),
 			"Once nodedb status shows the node as up, delete that folder, and those of the same name in its tablespaces.")
+		d.check("set-aside", v.Repairs != nil, Warning, m.Address,
+			"keeps the files that nodedb scrub has replaced in "+strings.Join(v.Repairs, ", "),
+			"Once you have checked the data, delete that folder, and those of the same name in its tablespaces.")
 		d.check("scrub-overdue", v.ScrubOverdue, Warning, m.Address, "has not verified all of its files for over twice scrub_interval",
 			"Look at the job scheduled_scrub in nodedb jobs. If it is only slow, raise anti_entropy_throttle or scrub_interval.")
 	}

@@ -145,7 +145,7 @@ func (c *Cluster) findAdvice() string {
 func (d *Diagnosis) member(c *Cluster, m *Member) {
 	at, v := m.Address, m.Vitals
 	fix := "Start the node; if its address has changed, add --join " + cmp.Or(c.Peer, c.Address) +
-		". If it is permanently lost, start a new node with --replace " + at + ", or run: nodedb remove " + at
+		". If it does not start, its log says what to do. If it is permanently lost, " + c.lostAdvice(m)
 	if c.Stranded {
 		fix = c.findAdvice()
 	}

@@ -132,7 +132,7 @@ func (d *Directory) Replace(ctx context.Context, t rpc.Transport, seeds func() [
 		if time.Since(warned) >= repeatWarning || err.Error() != reason {
 			warned, reason = time.Now(), err.Error()
 			d.logger.Warn("the store is damaged, and the node will replace itself as soon as that is safe", "why", err,
-				"if_this_lasts", "see \"Two damaged replicas\" in the manual's page on disk failures")
+				"if_this_lasts", d.waitAdvice())
 		}
 		if stopped := clock.Sleep(ctx, surveyPause); stopped != nil {
 			return errors.Join(err, stopped)

@@ -65,7 +65,7 @@ type Healer struct {
 // unhealed is the damage that is still in place.
 type unhealed struct {
 	files      []string
-	why        string
+	why, fix   string
 	unreadable bool // rows or system entries are, and not only a filter
 }
 
@@ -147,16 +147,16 @@ func (h *Healer) examine(ctx context.Context) ([]storage.Damage, error) {
 			h.Dir.logger.Error("a file is damaged", "file", d.File, "why", d.Why.Error())
 		}
 	}
-	if h.setUnhealed(damage, before.why); isNew {
+	if h.setUnhealed(damage, before.why, before.fix); isNew {
 		h.Found()
 	}
 	return damage, nil
 }
 
-func (h *Healer) setUnhealed(damage []storage.Damage, why string) {
+func (h *Healer) setUnhealed(damage []storage.Damage, why, fix string) {
 	var u unhealed
 	for _, d := range damage {
-		u = unhealed{files: append(u.files, d.File), why: why, unreadable: u.unreadable || isUnreadable(d)}
+		u = unhealed{files: append(u.files, d.File), why: why, fix: fix, unreadable: u.unreadable || isUnreadable(d)}
 	}
 	h.unhealed.Store(&u)
 }
@@ -169,12 +169,13 @@ func (h *Healer) heal(ctx context.Context, damage []storage.Damage) error {
 		err = errors.Join(err, h.escalate(ctx, stays))
 	}
 	if err == nil {
-		h.setUnhealed(nil, "")
+		h.setUnhealed(nil, "", "")
 		return nil
 	}
 	before := h.unhealed.Load()
-	if h.setUnhealed(stays, err.Error()); err.Error() != before.why && ctx.Err() == nil && !errors.Is(err, ErrRestart) {
-		h.Dir.logger.Warn("damaged files are not healed", "files", h.unhealed.Load().files, "why", err)
+	fix := h.fixOf(stays, err)
+	if h.setUnhealed(stays, err.Error(), fix); err.Error() != before.why && ctx.Err() == nil && !errors.Is(err, ErrRestart) {
+		h.Dir.logger.Warn("damaged files are not healed", "files", h.unhealed.Load().files, "why", err, "fix", fix)
 	}
 	return err
 }
@@ -213,16 +214,14 @@ func (h *Healer) escalate(ctx context.Context, damage []storage.Damage) (why err
 	})
 	for _, d := range damage {
 		refusal := mayCutOut(st, h.Self, d)
-		advice := "Restore a backup, or see what is lost with: nodedb scrub --data " + h.Dir.config.Data + " --repair"
 		if refusal == nil && d.HasSystem {
-			advice = "Replace this node with --replace, or restore a backup if no other node has its data"
 			if refusal = refuseReplacement(); refusal == nil {
 				h.Fatal(corrupt(d))
 				return ErrRestart
 			}
 		}
 		if d.Met && refusal != nil && !errors.Is(refusal, errNotYet) {
-			h.Fatal(fmt.Errorf("%w: %w, because %w. No file was deleted. %s", corrupt(d), errUnhealable, refusal, advice))
+			h.Fatal(fmt.Errorf("%w: %w, because %w. No file was deleted", corrupt(d), errUnhealable, refusal))
 		}
 		why = cmp.Or(why, refusal)
 	}
@@ -245,8 +244,9 @@ func (h *Healer) Vitals() doctor.Damage {
 	u, catalog := h.unhealed.Load(), h.Cluster.View().Catalog
 	v := doctor.Damage{
 		Files: u.files, Unhealed: u.why, Incidents: len(h.Dir.record.get().recent(h.Dir.now())),
-		SetAside: h.Dir.aside(), ScrubOverdue: h.scrubber.overdue(),
+		Fix: u.fix, GiveUp: h.Dir.repairCommand(true), ScrubOverdue: h.scrubber.overdue(),
 	}
+	v.SetAside, v.Repairs = keptFolders(h.Dir.aside())
 	for _, s := range h.Store.Integrity.Loss().Spans {
 		if t, ok := catalog.TableByStorage(s.Storage); ok {
 			v.Rebuilding = append(v.Rebuilding, t.Keyspace+"."+t.Name)
