@@ -36,6 +36,7 @@ type ScrubOptions struct {
 	Lose     bool    // also where no other node has a copy, and from the commit log and the system entries
 	Progress func(api.Scrub)
 	Found    func(api.Scrub) // gets the findings before anything is repaired
+	KeyFlag  string          // ends the commands in its advice, if FS requires a key
 	FailFast bool            // stop at the first damage to anything but rows
 }
 
@@ -155,7 +156,7 @@ func (s *stoppedScrub) examine(e *storage.Engine, r storage.Rescued) error {
 }
 
 func (s *stoppedScrub) advice() string {
-	command := healing.RepairCommand(s.Data, s.loses)
+	command := healing.RepairCommand(s.Data, s.loses) + s.KeyFlag
 	switch {
 	case len(s.found.Damaged) == 0:
 		return ""

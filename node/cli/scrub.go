@@ -83,12 +83,17 @@ func scrub(c *cli.Context) (s api.Scrub, _ error) {
 				return s, err
 			}
 		}
-		fs, err := node.StoredFS(c.Context, &config.Config{Data: c.String("data"), EncryptionKeyFile: c.String("encryption-key-file"), EncryptionKeyCommand: c.String("encryption-key-command")})
+		settings := &config.Config{
+			Data:              c.String("data"),
+			EncryptionKeyFile: c.String("encryption-key-file"), EncryptionKeyCommand: c.String("encryption-key-command"),
+		}
+		fs, err := node.StoredFS(c.Context, settings)
 		if err != nil {
 			return s, err
 		}
 		return node.ScrubData(c.Context, node.ScrubOptions{
-			FS: fs, Data: c.String("data"), Repair: c.Bool("repair"), Lose: c.Bool("accept-data-loss"), Progress: scrubProgress,
+			FS: fs, Data: c.String("data"), Repair: c.Bool("repair"), Lose: c.Bool("accept-data-loss"),
+			KeyFlag: healing.KeyFlag(settings), Progress: scrubProgress,
 			Found: func(s api.Scrub) {
 				if scrubProgress(api.Scrub{}); !c.Bool("json") {
 					printDamage(&s)
@@ -181,14 +186,14 @@ func diagnoseStore(ctx context.Context, settings *config.Config, d *doctor.Diagn
 	if err != nil {
 		return
 	}
-	s, err := node.ScrubData(ctx, node.ScrubOptions{FS: fs, Data: settings.Data})
+	s, err := node.ScrubData(ctx, node.ScrubOptions{FS: fs, Data: settings.Data, KeyFlag: healing.KeyFlag(settings)})
 	var files []string
 	for _, f := range s.Damaged {
 		files = append(files, f.File)
 	}
 	switch {
 	case files != nil:
-		d.Store(settings.Data, doctor.Fault, "has damage in "+api.ListNames(files), s.Advice+healing.KeyFlag(settings))
+		d.Store(settings.Data, doctor.Fault, "has damage in "+api.ListNames(files), s.Advice)
 	case s.Advice != "":
 		d.Store(settings.Data, doctor.Fault, "has a damaged store", s.Advice)
 	case errors.Is(err, context.DeadlineExceeded):

@@ -125,6 +125,7 @@ func TestEachFileOfANode(t *testing.T) {
 			kinds := []Kind{
 				SSTable, Manifest, ManifestMarker, FormatMarker, Options, Format, Witness, Seals, Lock, TablespaceRecord,
 				TablespaceLabel, Hints, HintProgress, History, ColumnarCache, SnapshotMetadata, SnapshotFile,
+				ManifestCopy, EntryCopy,
 			}
 			if keyFile != "" {
 				kinds = append(kinds, Encryption)
