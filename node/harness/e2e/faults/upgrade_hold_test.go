@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // wantHeld checks that every node reports the hold, at the cluster version of the earlier release.
@@ -49,10 +50,14 @@ func TestUpgradeOfOneNode(t *testing.T) {
 		u.wantHeld(u.from)
 		host := e2e.CQLHost(u.Nodes[0])
 		e2e.Operate(t, 0, "", "shell", host, "-e", "CREATE DATABASE held; CREATE TABLE held.t (k text PRIMARY KEY)")
-		for _, unknown := range []string{
+		for _, since17 := range []string{
 			`CHECK (k COLLATE "sv-x-icu" < 'z')`, "CHECK (digest(k, 'md5') <> '')", "a int[] DEFAULT '{NULL}'",
 		} {
-			e2e.Operate(t, 2, "finish the upgrade", "shell", host, "-e", "ALTER TABLE held.t ADD "+unknown)
+			status, says := 0, "" // a hold takes nothing away that the earlier release has
+			if u.from < schema.ConstraintsVersion {
+				status, says = 2, "finish the upgrade"
+			}
+			e2e.Operate(t, status, says, "shell", host, "-e", "ALTER TABLE held.t ADD "+since17)
 		}
 		u.must(u.Nodes[0].Kill())
 		u.Binary = *upgradeFrom
