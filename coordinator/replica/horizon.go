@@ -36,14 +36,6 @@ func floorOf(m *message.WriteMessage, h row.Horizon, admitted uint64) int64 {
 	return row.NoDeletion
 }
 
-// Restore passes rows that were salvaged from damaged files to write. Like a late hint, they may be covered by tombstones
-// that are purged, so it leaves out what it would leave out of a hint.
-func (r *Replica) Restore(ms []row.Mutation, write func([]row.Mutation) error) error {
-	view, admitted := r.Admission.Enter(r.Cluster)
-	defer admitted.Leave()
-	return write(above(view, ms, func(h row.Horizon, _ uint64) int64 { return floorOf(&message.WriteMessage{}, h, 0) }))
-}
-
 // commitFloor is floorOf for a decided value, which some replica holds once no round is open.
 func commitFloor(h row.Horizon, admitted uint64) int64 {
 	return max(h.Agreed, stale(h, admitted))

@@ -58,6 +58,8 @@ type Integrity struct {
 	changed    chan struct{}        // signals a cut, capacity 1
 	salvageDir string               // Options.SalvageDir
 	offline    bool                 // the store was opened to be scrubbed
+
+	releaseBytes int // tests lower it
 }
 
 // healedStore is what Integrity requires of the engine.
@@ -76,6 +78,7 @@ type healedStore interface {
 func (in *Integrity) init(core *engineCore, store healedStore, series *seriesTables, blobs *blobs, seals *seals, o *Options) {
 	in.engineCore, in.store, in.series, in.blobs, in.seals = core, store, series, blobs, seals
 	in.salvageDir, in.offline, in.changed = o.SalvageDir, o.scrubbing, make(chan struct{}, 1)
+	in.releaseBytes = releaseBytes
 	in.now.Store(&Loss{})
 }
 

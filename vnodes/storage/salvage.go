@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -154,7 +156,7 @@ func (s *salvage) moveRange(ctx context.Context, span Span, r vnodes.Range) erro
 		if err == nil {
 			err = s.restore(ms)
 		}
-		if s.unreleased += len(page); err == nil && s.unreleased >= releaseBytes && len(ms) > 0 {
+		if s.unreleased += len(page); err == nil && s.unreleased >= s.in.releaseBytes && len(ms) > 0 {
 			err = s.release(ctx, Span{span.Storage, span.First, ms[len(ms)-1].Token - 1})
 		}
 		if err != nil || stop == nil {
@@ -178,16 +180,20 @@ func (s *salvage) restore(ms []row.Mutation) error {
 	return errors.Join(s.to.Restore(sound), s.in.withhold(withheld))
 }
 
-// release deletes salvaged tokens from the checkpoint. The keys of a series table are not in token order.
-func (s *salvage) release(ctx context.Context, done Span) error {
-	if done.First > done.Last || s.unreadable != nil || s.from.series.has(done.Storage) {
+// release deletes salvaged tokens from the checkpoint.
+func (s *salvage) release(ctx context.Context, done Span) (err error) {
+	if done.First > done.Last || s.unreadable != nil {
 		return nil
 	}
-	s.unreleased = 0
-	if err := s.in.store.Sync(); err != nil {
-		return err
+	cuts := []pebble.KeyRange{done.keys()}
+	if s.from.series.has(done.Storage) {
+		cuts, err = s.from.series.bounds(done.Storage, done.Range())
 	}
-	err := s.from.db.Excise(ctx, done.keys())
+	s.unreleased = (1 - len(cuts)) * s.in.releaseBytes // each excise costs a sync
+	err = errors.Join(err, s.in.store.Sync())
+	for i := 0; err == nil && i < len(cuts); i++ {
+		err = s.from.db.Excise(ctx, cuts[i])
+	}
 	if err == nil && len(s.from.suspects.all()) > 0 { // Pebble has dropped the rest of a file: see sparingCut
 		return s.giveUp(ErrDamaged, s.cut.Lost...)
 	}

@@ -220,6 +220,35 @@ func (s *untilFull) Restore(ms []row.Mutation) error {
 	return s.intoStore.Restore(ms)
 }
 
+func TestSalvageOfSeriesResumesAfterARelease(t *testing.T) {
+	e, all := twoWindows(t, disk.Crashable()), ReadSpec{Storage: seriesTable, Range: everything}
+	e.Integrity.salvageDir, e.Integrity.releaseBytes = "snapshots", 1
+	want := readAll(t, e, all)
+	check(t, e.Integrity.CutOutDamage(t.Context(), []Damage{{Spans: []Span{wholeTable(seriesTable)}}}))
+	if _, err := e.Integrity.Salvage(t.Context(), &inHalves{intoStore: intoStore{e}}); !errors.Is(err, ErrDiskFull) {
+		t.Fatal(err)
+	}
+	regainFrom(t, e, nil)
+	if got := readAll(t, e, all); !slices.Equal(values(got), values(want)) {
+		t.Errorf("%d rows, want %d", len(got), len(want))
+	}
+	check(t, e.Close())
+}
+
+// inHalves salvages only the negative tokens.
+type inHalves struct{ intoStore }
+
+func (inHalves) Wanted(Span) []vnodes.Range {
+	return []vnodes.Range{{Start: vnodes.MinToken, End: 0}, {Start: 0, End: vnodes.MaxToken}}
+}
+
+func (s inHalves) Restore(ms []row.Mutation) error {
+	if len(ms) > 0 && ms[0].Token > 0 {
+		return ErrDiskFull
+	}
+	return s.intoStore.Restore(ms)
+}
+
 func TestSalvageFreesItsCheckpointAsItGoes(t *testing.T) {
 	const rows, total = 300, 3 * releaseBytes
 	fs := disk.Crashable()

@@ -124,7 +124,7 @@ func TestTwoDamagedReplicasHealWithoutARestart(t *testing.T) {
 	})
 }
 
-// The second position is the footer, which costs all rows of the file.
+// The second position is the footer, without which Pebble reads no row of the file.
 func TestRowsInADamagedBlobFileHeal(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	for _, at := range []float64{0.5, 1} {
@@ -154,7 +154,8 @@ func TestHealingKeepsWritesThatOnlyDamagedReplicasHave(t *testing.T) {
 			s.must(consistency.Quorum, fmt.Sprintf("UPDATE check.cold SET n = 1 WHERE p = %d", p))
 		}
 		for i := 1; i <= 2; i++ {
-			s.flipLargest(i, damage.SSTable, 1)
+			_, err := damage.Truncate.Apply(s.machines[i-1].disk.mu.mem, s.flipLargest(i, damage.SSTable, 1), 0)
+			s.succeed(err)
 			s.mustPost(i, "/v1/scrub")
 		}
 		time.Sleep(noticed)

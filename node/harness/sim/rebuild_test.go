@@ -63,6 +63,32 @@ func TestRebuildOfTwoReplicasAtOnce(t *testing.T) {
 	})
 }
 
+// All rows are below the horizon, and doubtful everywhere. Machine 1 has none left, and the others withhold theirs.
+func TestAnAcceptedLossKeepsWhatOtherReplicasWithhold(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		s.fill(consistency.All, 10)
+		s.must(consistency.All, "DELETE FROM check.t WHERE p IN (1, 2, 3)")
+		if time.Sleep(time.Minute); s.metric(1, "purge_freed_bytes_total") == 0 {
+			s.t.Fatal("nothing was purged")
+		}
+		all := []storage.Damage{{Spans: []storage.Span{{Storage: 1, First: vnodes.MinToken, Last: vnodes.MaxToken}}}}
+		for i, salvageDir := range []string{"", "/data/snapshots", "/data/snapshots"} {
+			s.kill(i + 1)
+			e, err := storage.OpenToScrub(storage.Options{FS: s.machines[i].disk.mu.mem, Dir: "/data/store", SalvageDir: salvageDir})
+			s.succeed(err)
+			if s.succeed(e.Integrity.CutOutDamage(s.t.Context(), all)); i == 0 {
+				s.succeed(e.Integrity.AcceptLoss())
+			}
+			s.succeed(e.Close())
+		}
+		s.allOn()
+		time.Sleep(healedIn)
+		if n := s.alone(); n != 14 {
+			s.t.Errorf("%d rows, want 14", n)
+		}
+	})
+}
+
 func TestRebuildFromReplicasThatAreNeverUpTogether(t *testing.T) {
 	tell(t, 3, 1, func(s story) {
 		s.play("CREATE TABLE check.o (k bigint PRIMARY KEY) WITH ordered = true")
