@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -24,13 +25,20 @@ var agedSeeds = flag.Uint64("aged-seeds", 0, "seeds of TestDamageOnAgedStores, f
 const (
 	// stuckAfter is how long a cluster may neither recover nor advise anything.
 	stuckAfter = 40 * time.Second
+	// lastsAfter is when the operator follows advice that begins with "if this lasts".
+	lastsAfter = 12 * time.Second
+	// hangsAfter bounds the real time of a seed.
+	hangsAfter = 2 * time.Minute
 	// maxScrubs bounds the advised commands of a seed, and maxFailedStarts a machine's starts between two commands.
 	maxScrubs, maxFailedStarts = 8, 5
 
 	acceptLoss = " --accept-data-loss"
 )
 
-var scrubAdvice = regexp.MustCompile(`nodedb scrub --data \S+ --repair(` + acceptLoss + `)?`)
+var (
+	ifThisLasts = regexp.MustCompile(`(?i)if.this.lasts`)
+	scrubAdvice = regexp.MustCompile(`nodedb scrub --data \S+ --repair(` + acceptLoss + `)?`)
+)
 
 // TestDamageOnAgedStores damages one or two files of an aged cluster, and follows the product's advice. A write may be
 // lost only if all its copies were in damaged blocks. DESIGN.md has the rules.
@@ -50,6 +58,10 @@ func TestDamageOnAgedStores(t *testing.T) {
 				t.Logf("%.2f s of CPU; repeat: go test ./node/harness/sim -run TestDamageOnAgedStores -aged-seeds 1 "+
 					"-seed %d -story /tmp/story", cpuSeconds()-before, n)
 			}(cpuSeconds())
+			defer time.AfterFunc(hangsAfter, func() {
+				debug.SetTraceback("all")
+				panic(fmt.Sprintf("seed %d hangs: a goroutine spins, or waits for a mutex while its holder sleeps", n))
+			}).Stop()
 			damageAged(t, shape, n, aged[shape])
 		})
 	}
@@ -77,6 +89,7 @@ func damageAged(t *testing.T, shape agedShape, seed uint64, images agedImages) {
 			agedCluster: a, lives: map[*machine]*life{}, starts: map[*machine]int{},
 			verified: map[*machine]bool{}, scrubbed: map[*life]bool{},
 		}
+		r.wrapDisk = func(fs disk.FS) disk.FS { return &pacedFS{FS: fs} }
 		r.conf.purge = pick(r.random, 2*time.Second, time.Hour, time.Hour)
 		r.note("%+v, %s, purge_interval %v", shape, state, r.conf.purge)
 		layouts := image.layouts
@@ -135,10 +148,11 @@ func (r *agedRun) followAdvice() {
 		for _, i := range r.random.Perm(len(r.machines)) {
 			m, text := r.machines[i], complaints[i]
 			stopped := strings.HasPrefix(text, hasStopped)
+			due := time.Since(since) > lastsAfter || time.Since(since) > patience && !ifThisLasts.MatchString(text)
 			if stopped && strings.Contains(text, node.ErrRestart.Error()) && r.starts[m] <= maxFailedStarts {
 				r.note("machine %d %s", m.i, text)
 				r.start(m)
-			} else if scrubAdvice.MatchString(text) && (stopped || time.Since(since) > patience) {
+			} else if scrubAdvice.MatchString(text) && (stopped || due) {
 				r.note("ADVICE: machine %d %s", m.i, text)
 				r.scrubStopped(m, strings.HasSuffix(scrubAdvice.FindString(text), acceptLoss))
 				since, hasRead = time.Now(), false
