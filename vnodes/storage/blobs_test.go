@@ -325,6 +325,23 @@ func TestStoreThatLacksABlobFileIsRefused(t *testing.T) {
 	}
 }
 
+func TestNoCompactionStartsBesideAMissingBlobFile(t *testing.T) {
+	fs := disk.Crashable()
+	e := openBlobs(t, fs, uncompacted)
+	writeBlobs(t, e, 20)
+	number := allBlobs(must(e.files()))[0]
+	for range 8 { // enough for a compaction, which has to merge these with the rows
+		for i := range 20 {
+			apply(t, e, blobTombstone(i))
+		}
+		check(t, e.db.Flush())
+	}
+	check(t, errors.Join(e.Close(), fs.Remove(e.blobPath(number))))
+	if _, err := Open(Options{FS: fs, Dir: "data", Heal: true}); !errors.Is(err, ErrCorrupt) {
+		t.Error(err)
+	}
+}
+
 func TestRepairOfBlobFilesLosesOnlyWhatItNames(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	for seed := range 60 {

@@ -6,11 +6,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable/blob"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
@@ -55,8 +58,20 @@ func (bs *blobs) referrers(damage []Damage) (map[uint64]*Damage, []pebble.SSTabl
 	return damaged, files, err
 }
 
-// checkExist refuses a store that lacks a blob file, as Pebble does for SSTables.
-// REQUIRES: ChangeTables was not called yet, so no blob file is being made.
+// withoutLogs lets Pebble read the manifest of a locked store, and replay no WAL.
+type withoutLogs struct{ vfs.FS }
+
+// List implements vfs.FS.
+func (fs withoutLogs) List(dir string) ([]string, error) {
+	names, err := fs.FS.List(dir)
+	return slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, ".log") }), err
+}
+
+// Lock implements vfs.FS.
+func (withoutLogs) Lock(string) (io.Closer, error) { return blackHole{}, nil }
+
+// checkExist refuses a store that lacks a blob file, as Pebble does for SSTables. It runs before Pebble opens the store,
+// because that starts compactions, and Pebble 2.1.7 panics if one needs such a file.
 func (bs *blobs) checkExist(o *Options) error {
 	if o.scrubbing || !bs.enabled() {
 		return nil
@@ -66,13 +81,20 @@ func (bs *blobs) checkExist(o *Options) error {
 		return err
 	}
 	slices.Sort(names)
-	files, err := bs.files()
-	for _, number := range allBlobs(files) {
+	db, err := pebble.Open(bs.dir, inspectionOptions(withoutLogs{o.FS}))
+	if err != nil {
+		return bs.openError(err)
+	}
+	levels, err := db.SSTables()
+	if err := errors.Join(err, db.Close()); err != nil {
+		return bs.openError(err)
+	}
+	for _, number := range allBlobs(slices.Concat(levels...)) {
 		if _, found := slices.BinarySearch(names, blobName(number)); !found {
 			return bs.openError(fmt.Errorf("%w: %s is missing", pebble.ErrCorruption, blobName(number)))
 		}
 	}
-	return err
+	return nil
 }
 
 // scrub checks a blob file, and returns its size. The damage is nil if the file is whole, and has no spans yet.

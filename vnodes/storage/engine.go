@@ -267,6 +267,9 @@ func (e *Engine) open(o *Options) (err error) {
 	if err = e.placement.open(o); err != nil {
 		return err
 	}
+	if err = e.blobs.checkExist(o); err != nil {
+		return err
+	}
 	kept := sealsWereKept(fs, o.Dir)
 	e.direct = direct.New(options, o.CacheBytes, fs.openSharedBlob)
 	defer e.direct.Blobs.Close() // in case the store doesn't open
@@ -286,7 +289,7 @@ func (e *Engine) open(o *Options) (err error) {
 		e.seals.off = true
 		return nil
 	}
-	err = errors.Join(e.blobs.checkExist(o), e.loadHeaderFlags(), e.loadRowSizes(), e.Statistics.load(o, kept),
+	err = errors.Join(e.loadHeaderFlags(), e.loadRowSizes(), e.Statistics.load(o, kept),
 		e.seals.load(o, kept), e.series.load(o), e.Integrity.loadLoss(o), e.copied.resume())
 	if err != nil {
 		return errors.Join(err, e.db.Close())

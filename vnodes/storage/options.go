@@ -157,6 +157,9 @@ func (e *Engine) eventListener() *pebble.EventListener {
 			default:
 				e.logger.Error("storage: background work failed and will be retried", "err", err, "dir", e.dir)
 			}
+			if pebbleWillRetry() {
+				time.Sleep(retryPause)
+			}
 		},
 		WALCreated: func(pebble.WALCreateInfo) { e.ramp.logCreated() },
 		FlushBegin: func(pebble.FlushInfo) {

@@ -4,12 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"runtime"
-	"runtime/debug"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -164,50 +160,6 @@ func overwrite(fs disk.FS, path string, content []byte) error {
 	}
 	_, err = f.WriteAt(content, 0)
 	return errors.Join(err, f.Sync(), f.Close())
-}
-
-// pacedFS slows down Pebble's collector of table statistics. That retries an unreadable SSTable without a pause, so
-// virtual time would stand still.
-type pacedFS struct {
-	disk.FS
-	mu      sync.Mutex
-	instant time.Time
-	calls   int // at that instant
-}
-
-func (fs *pacedFS) pace() {
-	fs.mu.Lock()
-	if now := time.Now(); now.After(fs.instant) {
-		fs.instant, fs.calls = now, 0
-	}
-	fs.calls++
-	calls := fs.calls
-	fs.mu.Unlock()
-	if calls%50 != 0 || !bytes.Contains(debug.Stack(), []byte("collectTableStats")) {
-		return
-	}
-	if runtime.Gosched(); calls >= 300 { // until then, the node may heal the file at this instant
-		time.Sleep(time.Second)
-	}
-}
-
-func (fs *pacedFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
-	fs.pace()
-	f, err := fs.FS.Open(name, o...)
-	if err != nil {
-		return nil, err
-	}
-	return pacedFile{f, fs}, nil
-}
-
-type pacedFile struct {
-	vfs.File
-	fs *pacedFS
-}
-
-func (f pacedFile) ReadAt(p []byte, offset int64) (int, error) {
-	f.fs.pace()
-	return f.File.ReadAt(p, offset)
 }
 
 // describe counts the damaged entries by table. Indexes appear by their storage ids.

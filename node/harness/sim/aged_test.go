@@ -89,7 +89,6 @@ func damageAged(t *testing.T, shape agedShape, seed uint64, images agedImages) {
 			agedCluster: a, lives: map[*machine]*life{}, starts: map[*machine]int{},
 			verified: map[*machine]bool{}, scrubbed: map[*life]bool{},
 		}
-		r.wrapDisk = func(fs disk.FS) disk.FS { return &pacedFS{FS: fs} }
 		r.conf.purge = pick(r.random, 2*time.Second, time.Hour, time.Hour)
 		r.note("%+v, %s, purge_interval %v", shape, state, r.conf.purge)
 		layouts := image.layouts

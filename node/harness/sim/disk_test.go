@@ -42,9 +42,6 @@ func newDisk(m *machine) *simDisk {
 func (d *simDisk) mount(l *life) *lifeFS {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if wrap := d.m.w.wrapDisk; wrap != nil {
-		return &lifeFS{FS: wrap(d.mu.mem), d: d, l: l}
-	}
 	return &lifeFS{FS: d.mu.mem, d: d, l: l}
 }
 

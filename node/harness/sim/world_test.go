@@ -18,7 +18,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/history"
-	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // hash derives a number from a seed and what it is for.
@@ -79,8 +78,6 @@ type world struct {
 	configure func(*machine, *config.Config)
 	// blobBytes is the size from which on machines with odd numbers keep rows in blob files; 0: they keep none there.
 	blobBytes int
-	// wrapDisk returns what an incarnation uses for its disk; nil: the disk itself.
-	wrapDisk func(disk.FS) disk.FS
 	// resolve returns the numbers of the addresses that a name has for a machine; nil: no name resolves.
 	resolve func(m *machine, name string) []int
 	// ports are the CQL and HTTP ports of the nodes, for clients that connect in memory.
