@@ -37,7 +37,7 @@ func (n *Node) prepare(ctx context.Context) (err error) {
 		c.HTTPNames = append(slices.Clone(c.HTTPNames), c.Listen)
 	}
 	c.Listen, n.Config = n.network.Bind.String(), &c
-	if n.FS, err = security.DataFS(ctx, n.FS, n.Config, n.logger); err != nil {
+	if n.FS, err = security.DataFS(ctx, n.FS, n.Config, n.logger, n.directory.NeededFolders()...); err != nil {
 		return err
 	}
 	return security.UseOwnCertificate(n.Config, n.network)

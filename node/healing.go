@@ -6,10 +6,15 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/nodedb/nodedb/antientropy/purge"
+	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/maintenance/healing"
 	"github.com/nodedb/nodedb/node/monitor/timeline"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -70,6 +75,38 @@ func openHealer(n *Node) *healing.Healer {
 		Self: n.cluster.self, Dir: n.directory, Store: n.engine, Cluster: n.cluster, Transport: n.transport, State: n.log.State,
 		Metrics: n.metrics, Pace: n.repairer.Pace, Found: ownEvent(n, timeline.DamageFound), Fatal: n.fatal,
 	})
+}
+
+// openHandover wires the handover of the stores that the node has set aside.
+func openHandover(n *Node) *healing.Handover {
+	return &healing.Handover{
+		Self: n.cluster.self, Dir: n.directory, Cluster: n.cluster, Transport: n.transport, State: n.log.State,
+		Open: func(ctx context.Context, dir string, st *metalog.State) (*storage.Engine, error) {
+			return openRemains(ctx, n.FS, dir, st)
+		},
+	}
+}
+
+// openRemains opens a damaged store. It hides what is purged, so that it compares equal to a replica with the same rows.
+func openRemains(ctx context.Context, fs disk.FS, dir string, st *metalog.State) (*storage.Engine, error) {
+	var ids []row.StorageID
+	tables, definitions := st.Catalog.Stored(), map[row.StorageID]series.Definition{}
+	for _, t := range tables {
+		ids = append(ids, t.Storage)
+		if t.Series != nil && st.Catalog.Lists(t) {
+			definitions[t.Storage] = seriesOf(t)
+		}
+	}
+	engine, err := storage.OpenRemains(ctx, fs, dir, ids, definitions)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range tables {
+		if _, purged := st.Horizons.Tables[t.Storage]; purged {
+			engine.Hide(t.Storage, purge.Of(st, t))
+		}
+	}
+	return engine, nil
 }
 
 // ownEvent returns a function that adds an event about this node to the timeline.

@@ -121,6 +121,7 @@ type Node struct {
 	directory   *healing.Directory
 	deadlines   deadlines.Watcher
 	healer      *healing.Healer
+	handover    *healing.Handover
 	admin       *admin.API
 	security    *security.Guard
 	cluster     *cluster
@@ -159,6 +160,9 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	dir := healing.OpenDirectory(o.FS, o.Config, o.Host.Wall, o.Logger)
 	defer func() { err = dir.Advise(err) }()
 	if err := dir.CheckLimit(); err != nil {
+		return nil, err
+	}
+	if err := dir.Resume(); err != nil {
 		return nil, err
 	}
 	if !dir.Damaged() {
@@ -220,7 +224,7 @@ func start(ctx context.Context, n *Node) (_ *Node, err error) {
 	}
 	for _, run := range []func(context.Context){
 		n.hints.Run, n.topology.Run, n.topology.WatchDatacenters, n.topology.WatchAbsences,
-		n.topology.Rebuilder.Refill, n.topology.Rebuilder.Rebuild,
+		n.topology.Rebuilder.Refill, n.topology.Rebuilder.Rebuild, n.handover.Run,
 		n.skew.Run, n.repairer.Run, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run, n.balancer.Run,
 		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
 		func(ctx context.Context) { keepLogArchive(ctx, n) }, n.failover.Run, n.cluster.locks.Run,

@@ -54,6 +54,7 @@ func (n *Node) vitals() *doctor.Vitals {
 	v.Shortage = n.deadlines.Shortage()
 	v.Damage = n.healer.Vitals()
 	v.Damage.RebuildWaits = n.topology.Rebuilder.WaitsFor()
+	v.Damage.OldStores = n.handover.Vitals()
 	snapshots, _ := n.snapshots.Shelf.List() // those that can be read
 	for _, s := range snapshots {
 		if s.Expires.IsZero() && time.Since(s.Taken) > doctor.OldSnapshot {

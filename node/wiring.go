@@ -220,7 +220,7 @@ func (n *Node) openCluster() (err error) {
 		return err
 	}
 	openDeadlines(n)
-	n.healer = openHealer(n)
+	n.healer, n.handover = openHealer(n), openHandover(n)
 	return n.serveTransport()
 }
 
@@ -271,6 +271,7 @@ func (n *Node) serveTransport() error {
 		Log: n.log, Coordinator: n.coordinator, Replica: n.replica, Repairer: n.repairer, Hints: n.hints, Batches: n.batches,
 		PublishAnnouncements: func(ctx context.Context) error { return n.purger.Load().PublishAnnouncements(ctx) },
 		Changes:              c.Changes(),
+		OldStores:            n.handover,
 	})
 	if err == nil {
 		n.transport.Serve()

@@ -95,7 +95,7 @@ func (p *pair) windows(ctx context.Context, iv *merkle.Interval, heads bool) err
 
 // fetchAll brings everything of intervals in which this node holds nothing.
 func (p *pair) fetchAll(ctx context.Context, ivs []merkle.Interval) error {
-	if len(ivs) == 0 {
+	if len(ivs) == 0 || p.s.Offer != nil {
 		return nil
 	}
 	p.gain(ivs...)
@@ -232,7 +232,7 @@ const fetchTries = 3
 // fetch brings what this node lacks and writes it here. An item that was written to since the peer listed it has another hash now, so its old one is
 // not found: then the interval is listed anew, or this node would miss what the peer held.
 func (p *pair) fetch(ctx context.Context, lack lacking, heads bool, places *distinct) error {
-	for try := 0; len(lack.ivs) > 0; try++ {
+	for try := 0; len(lack.ivs) > 0 && p.s.Offer == nil; try++ {
 		want, got := lack.want, map[uint64]bool{}
 		if try == fetchTries {
 			want = nil

@@ -237,6 +237,10 @@ func checkMutation(b []byte, table row.StorageID) error {
 
 // push has mutations applied; nil: durably.
 func (r *remote) push(ctx context.Context, mutations [][]byte) error {
+	mutations, err := r.s.offered(mutations)
+	if err != nil {
+		return err
+	}
 	return together(mutations, func(part [][]byte) error { return r.pushPart(ctx, part) })
 }
 

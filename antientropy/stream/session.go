@@ -47,6 +47,9 @@ type Session struct {
 	Urgent bool          // the peers' pace is not for it either
 	// Report is told of each difference, and nothing is moved; nil: what differs is moved.
 	Report func(Difference)
+	// Offer, if set, makes the session one-way: nothing is fetched, and a peer gets what Offer leaves of each mutation
+	// that it lacks. Store then need not be a replica.
+	Offer func(*row.Mutation) row.Mutation
 }
 
 // Peer is another owner of the range.

@@ -26,7 +26,8 @@ const keyTimeout = time.Minute
 
 // DataFS wraps fs with the encryption and the tablespaces that the settings specify. It first rewrites the files that are
 // encrypted with any key but the first, once it is sure that no tablespace is missing.
-func DataFS(ctx context.Context, fs disk.FS, c *config.Config, logger *slog.Logger) (disk.FS, error) {
+// A key rotation also covers the further folders, in the data directory and in each tablespace.
+func DataFS(ctx context.Context, fs disk.FS, c *config.Config, logger *slog.Logger, further ...string) (disk.FS, error) {
 	keys, err := keysOf(ctx, c)
 	if err != nil {
 		return nil, err
@@ -41,6 +42,12 @@ func DataFS(ctx context.Context, fs disk.FS, c *config.Config, logger *slog.Logg
 	var others []string
 	for _, t := range tablespaces {
 		others = append(others, t.Folders()...)
+	}
+	for _, folder := range further {
+		others = append(others, fs.PathJoin(c.Data, folder))
+		for _, t := range tablespaces {
+			others = append(others, fs.PathJoin(t.Dir, folder))
+		}
 	}
 	files, said := 0, time.Time{}
 	fs, err = crypt.Open(ctx, crypt.Options{

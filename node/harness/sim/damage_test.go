@@ -328,6 +328,7 @@ func TestANodeWithoutItsStoreReplacesItself(t *testing.T) {
 		s.succeed(s.machines[0].disk.mu.mem.RemoveAll("/data/store"))
 		s.machines[0].turnOn()
 		time.Sleep(healedIn)
+		s.wantFinding(2, "not all of its rows are known to be on other replicas")
 		s.aloneHas(1, "SELECT * FROM check.t", 10)
 	})
 }

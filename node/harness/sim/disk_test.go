@@ -16,7 +16,10 @@ type simDisk struct {
 	m    *machine
 	hung atomic.Pointer[diskHang]
 	full atomic.Bool // see conf.watchedDisks
-	mu   struct {
+	// besideOldStore, unless it is 0, is the free space while the disk has a store that was set aside.
+	besideOldStore atomic.Uint64
+
+	mu struct {
 		sync.Mutex
 		mem  *disk.MemFS
 		plan *diskPlan
@@ -103,12 +106,16 @@ type lifeFS struct {
 }
 
 func (f *lifeFS) GetDiskUsage(dir string) (vfs.DiskUsage, error) {
-	if !f.d.m.w.conf.watchedDisks {
+	cramped := f.d.besideOldStore.Load()
+	if !f.d.m.w.conf.watchedDisks && cramped == 0 {
 		return f.FS.GetDiskUsage(dir)
 	}
 	usage := vfs.DiskUsage{TotalBytes: 10 << 30, AvailBytes: 9 << 30}
 	if f.d.full.Load() {
 		usage.AvailBytes = 200 << 20
+	}
+	if stores, _ := f.List("/data/damaged"); cramped > 0 && len(stores) > 0 { // usually there is no such folder
+		usage.AvailBytes = cramped
 	}
 	usage.UsedBytes = usage.TotalBytes - usage.AvailBytes
 	return usage, nil

@@ -20,6 +20,8 @@ type Damage struct {
 	Fix     string   // what to do about Unhealed
 	GiveUp  string   // the command that gives up the node's damaged writes
 	Repairs []string // paths of the folders with the files that nodedb scrub has replaced
+	// OldStores says what has become of the stores that the node has replaced.
+	OldStores []OldStore
 }
 
 // Store adds a finding about the files of a stopped node.
@@ -66,9 +68,7 @@ func (d *Diagnosis) damage(c *Cluster) {
 		}
 		d.check("damage-recent", v.Incidents > 0, Warning, m.Address, "has had damaged files "+times+" in the last week",
 			"Check the disk with smartctl and dmesg, and replace it if the damage recurs.")
-		d.check("set-aside", v.SetAside != nil, Warning, m.Address,
-			"has replaced itself, and keeps its damaged store in "+strings.Join(v.SetAside, ", "),
-			"Once nodedb status shows the node as up, delete that folder, and those of the same name in its tablespaces.")
+		d.oldStores(m.Address, &v)
 		d.check("set-aside", v.Repairs != nil, Warning, m.Address,
 			"keeps the files that nodedb scrub has replaced in "+strings.Join(v.Repairs, ", "),
 			"Once you have checked the data, delete that folder, and those of the same name in its tablespaces.")

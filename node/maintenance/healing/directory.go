@@ -5,10 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -19,13 +16,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 const (
-	// AsideFolder has the stores that a node has set aside, in the data directory and in each tablespace.
-	AsideFolder = "damaged"
 	// surveyPause is the wait between two looks at a cluster in which a replacement is not safe yet.
 	surveyPause = time.Second
 	// repeatWarning is how often the log repeats what a damaged node waits for.
@@ -140,57 +134,10 @@ func (d *Directory) Replace(ctx context.Context, t rpc.Transport, seeds func() [
 	}
 }
 
-// setAside moves the store out of the way. Hints and snapshots stay: hints may be the only copy of a write, and the new
-// node delivers them. The data directory's store moves last, so that a crash leaves it to be found damaged again.
-func (d *Directory) setAside() error {
-	tablespaces, err := tablespace.Parse(d.config.Tablespaces)
-	if err != nil {
-		return err
-	}
-	err = d.record.update(func(r *record) {
-		r.Replacing, r.Damaged = true, false
-		r.Incidents = append(r.recent(d.now()), incident{Time: d.now(), Replaced: true})
-	})
-	if err := errors.Join(err, d.CheckLimit()); err != nil {
-		return err
-	}
-	aside := filepath.Join(AsideFolder, d.now().UTC().Format("20060102T150405.000Z"))
-	for _, t := range append(tablespaces, tablespace.Tablespace{Dir: d.config.Data}) {
-		if err := moveStore(d.record.fs, t.Dir, filepath.Join(t.Dir, aside)); err != nil {
-			return fmt.Errorf("set the damaged store aside: %w", err)
-		}
-	}
-	d.logger.Warn("the damaged store was set aside; the node now replaces itself, and streams its data from the other replicas",
-		"kept_in", filepath.Join(d.config.Data, aside))
-	return nil
-}
-
-// moveStore moves the store of a data directory or a tablespace, with the checkpoints of its cuts.
-func moveStore(fs disk.FS, from, to string) error {
-	var paths []string
-	snapshots, _ := fs.List(filepath.Join(from, "snapshots")) // there may be none
-	for _, name := range snapshots {
-		if strings.HasPrefix(name, storage.SalvagePrefix) {
-			paths = append(paths, filepath.Join(from, "snapshots", name))
-		}
-	}
-	if err := disk.MakeDir(fs, to); err != nil {
-		return err
-	}
-	for _, path := range append(paths, filepath.Join(from, "store")) {
-		if err := fs.Rename(path, filepath.Join(to, filepath.Base(path))); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
-	}
-	return errors.Join(disk.SyncDir(fs, to), disk.SyncDir(fs, from))
-}
-
 // aside returns the paths of the stores that were set aside.
 func (d *Directory) aside() (paths []string) {
-	dir := filepath.Join(d.config.Data, AsideFolder)
-	names, _ := d.record.fs.List(dir) // usually there is no such folder
-	for _, name := range slices.Sorted(slices.Values(names)) {
-		paths = append(paths, filepath.Join(dir, name))
+	for _, name := range d.asideNames() {
+		paths = append(paths, d.pathOf(asideStore{Name: name}))
 	}
 	return paths
 }

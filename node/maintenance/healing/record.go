@@ -35,6 +35,8 @@ type record struct {
 	// Replacing lets a new store take the place of Host.
 	Replacing bool       `json:"replacing,omitempty"`
 	Incidents []incident `json:"incidents,omitempty"`
+	// Aside has the stores that were set aside. A store without an entry is neither read nor deleted.
+	Aside []asideStore `json:"aside,omitempty"`
 }
 
 // incident is one occasion on which damage was healed.

@@ -52,6 +52,9 @@ func joinDelay(st *metalog.State, own *metalog.Member) time.Duration {
 
 // join proposes the entry that begins this node's bootstrap.
 func (tm *Manager) join(ctx context.Context, st *metalog.State, m *metalog.Member) error {
+	if err := tm.OldStores.Pending(); err != nil {
+		return fmt.Errorf("%w to join: %w", errWaiting, err)
+	}
 	steps, err := tm.replacementSteps(st, m)
 	if err != nil {
 		return err

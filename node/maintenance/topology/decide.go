@@ -176,7 +176,8 @@ func checkCapacity(nodes []api.PlanMember, disks []*peers.Disk) error {
 		}
 		incoming := (m.After - m.Before) * data[m.DC] / ownership[m.DC]
 		if incoming > float64(disks[i].Spare) {
-			return fmt.Errorf("%w: %s", metalog.ErrInvalid, diskSpaceMessage(m.Address, uint64(incoming), disks[i].Spare))
+			message := diskSpaceMessage(m.Address, uint64(incoming), disks[i].Spare)
+			return &capacityError{m.Address, fmt.Errorf("%w: %s", metalog.ErrInvalid, message)}
 		}
 	}
 	return nil

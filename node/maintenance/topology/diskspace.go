@@ -2,12 +2,16 @@ package topology
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // checkDiskSpace refuses steps that would stream more to a node than its disk can hold. It asks the nodes whose
@@ -36,6 +40,46 @@ func (tm *Manager) checkDiskSpace(ctx context.Context, st *metalog.State, steps 
 		disks[i] = reports[m.ID].Disk
 	}
 	return checkCapacity(plan.Nodes, disks)
+}
+
+// capacityError refuses a change that would overfill the disk of the node at an address.
+type capacityError struct {
+	address string
+	error
+}
+
+func (e *capacityError) Unwrap() error { return e.error }
+
+// lacksRoom reports whether a disk of this node is full, or was the reason for which a change was refused.
+func (tm *Manager) lacksRoom(self *metalog.Member, refusal error) bool {
+	if tooSmall, ok := errors.AsType[*capacityError](refusal); ok && tooSmall.address == self.Address {
+		return true
+	}
+	isFull := func(t storage.TablespaceUsage) bool { return t.Full }
+	return tm.Store.Room() != nil || slices.ContainsFunc(tm.Store.Tablespaces.Room(), isFull)
+}
+
+// makeRoom has a node that has replaced itself delete an old store. It never deletes snapshots, but names them.
+func (tm *Manager) makeRoom(ctx context.Context, self *metalog.Member) error {
+	replaced, err := tm.replacedHost()
+	if err != nil || replaced.IsZero() {
+		return err
+	}
+	if err := tm.OldStores.MakeRoom(ctx, replaced); err != nil || self.State == vnodes.StateNormal {
+		return err
+	}
+	var names []string
+	snapshots, _ := tm.Snapshots.Shelf.List() // those that can be read
+	for _, s := range snapshots {
+		if s.HostID != tm.Self.String() {
+			names = append(names, s.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return fmt.Errorf("snapshots keep files of the replaced store on the disk (%s): if the space does not suffice, "+
+		"delete them with nodedb clearsnapshot -t NAME", api.ListNames(names))
 }
 
 // CheckReplication refuses changes of replication that would stream more to a node than its disk can hold. The

@@ -99,6 +99,15 @@ type Parts struct {
 	// PublishAnnouncements is that of purge.Purger.
 	PublishAnnouncements func(context.Context) error
 	Changes              *changes.Service
+	OldStores            OldStores
+}
+
+// OldStores are the damaged stores that this node has set aside in order to replace itself.
+type OldStores interface {
+	// Pending returns why the member that they belong to must not be removed yet.
+	Pending() error
+	// MakeRoom deletes a store, or returns why that is not safe now.
+	MakeRoom(ctx context.Context, replaced vnodes.HostID) error
 }
 
 // Manager carries out this node's part in topology changes.
@@ -263,6 +272,9 @@ func (tm *Manager) followRing(ctx context.Context, run *background.Run) error {
 		tm.seenRing, tm.seenAt, tm.answers = st.RingEpoch, time.Now(), newRingAnswers()
 	}
 	wait, err := tm.advance(ctx, st, m)
+	if tm.lacksRoom(m, err) {
+		err = errors.Join(err, tm.makeRoom(ctx, m))
+	}
 	tm.moveWait.record(ctx, tm.Logger, err)
 	run.After(wait)
 	if isUsualWait(err, st, func(id vnodes.HostID) bool { return id == tm.Self || tm.Cluster.Alive(id) }) {

@@ -23,6 +23,8 @@ const Default = "default"
 const (
 	storeFolder     = "store"
 	snapshotsFolder = "snapshots"
+	// DamagedFolder has the stores that a node has set aside.
+	DamagedFolder = "damaged"
 )
 
 // Tablespace is a named directory.
@@ -88,7 +90,8 @@ func isSSTable(name string) bool {
 func (f *FS) places(name string) []string {
 	paths := []string{name}
 	inside, err := filepath.Rel(f.all[0].Dir, name)
-	if top, _, _ := strings.Cut(inside, string(filepath.Separator)); err != nil || top != storeFolder && top != snapshotsFolder {
+	top, _, _ := strings.Cut(inside, string(filepath.Separator))
+	if err != nil || top != storeFolder && top != snapshotsFolder && top != DamagedFolder {
 		return paths
 	}
 	for _, t := range f.Tablespaces() {
