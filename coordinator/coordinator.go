@@ -95,6 +95,8 @@ type ReadRequest struct {
 	Snapshot *SnapshotRead
 	// LiveOnly says that the caller needs no tombstones or expired rows, so the page may lack them.
 	LiveOnly bool
+	// HasFallback says that the caller has another way to the answer, so the read does not wait for damage to heal.
+	HasFallback bool
 	// IfSettled makes a SERIAL read fail with ErrUnsettled where it would have to run a Paxos round.
 	IfSettled bool
 	// Waits lets the caller's goroutine do the read if this node is the only replica. It then waits for a stalled disk

@@ -645,7 +645,7 @@ func (op *readOp) finish(page []byte, err error) {
 	done, damaged := op.end(), op.mu.damaged
 	op.mu.Unlock()
 	op.admitted.Leave()
-	if damaged && op.awaitHealing(err, done) {
+	if damaged && !op.r.HasFallback && op.awaitHealing(err, done) {
 		return
 	}
 	if err == nil && op.rest != nil {

@@ -40,6 +40,7 @@ import (
 	"github.com/nodedb/nodedb/node/maintenance/handoff"
 	"github.com/nodedb/nodedb/node/maintenance/healing"
 	"github.com/nodedb/nodedb/node/maintenance/initscripts"
+	"github.com/nodedb/nodedb/node/maintenance/recheck"
 	"github.com/nodedb/nodedb/node/maintenance/retention"
 	"github.com/nodedb/nodedb/node/maintenance/spans"
 	"github.com/nodedb/nodedb/node/maintenance/topology"
@@ -122,6 +123,7 @@ type Node struct {
 	deadlines   deadlines.Watcher
 	healer      *healing.Healer
 	handover    *healing.Handover
+	rechecker   *recheck.Keeper
 	admin       *admin.API
 	security    *security.Guard
 	cluster     *cluster
@@ -140,6 +142,7 @@ type Node struct {
 	fatalOnce   sync.Once
 	closeOnce   sync.Once
 	closeErr    error
+	offline     bool // see RecheckData
 
 	addressChanges atomic.Int64 // of other members
 }
@@ -246,6 +249,7 @@ func start(ctx context.Context, n *Node) (_ *Node, err error) {
 		return nil, err
 	}
 	goWriters(life, n, n.retention.Load().Run, func(ctx context.Context) { collectObjects(ctx, n) }) // they run statements
+	goWriters(life, n, n.rechecker.Run)
 	n.jobs.Go(func() { n.doors.engine.Drafts().Run(life, n.cluster.self, n.cluster.healthy, n.logger) })
 	if n.security.RequiresLogin() {
 		n.jobs.Go(func() { n.security.EnsureAdministrator(life) })

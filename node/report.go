@@ -55,6 +55,7 @@ func (n *Node) vitals() *doctor.Vitals {
 	v.Damage = n.healer.Vitals()
 	v.Damage.RebuildWaits = n.topology.Rebuilder.WaitsFor()
 	v.Damage.OldStores = n.handover.Vitals()
+	v.Recheck = n.rechecker.Status()
 	snapshots, _ := n.snapshots.Shelf.List() // those that can be read
 	for _, s := range snapshots {
 		if s.Expires.IsZero() && time.Since(s.Taken) > doctor.OldSnapshot {

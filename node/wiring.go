@@ -161,7 +161,7 @@ func (n *Node) openCluster() (err error) {
 		Book: c.book, Seeds: n.seeds, OnAddress: n.readdressed,
 		Damage:  func(maxAge time.Duration) string { return n.healer.Damage(maxAge) },
 		Node:    vnodes.Node{ID: c.self, Address: n.network.Peer.String(), DC: n.Config.Datacenter, Rack: n.Config.Rack, Weight: n.Config.FirstTokens()},
-		Replace: n.Config.Replace, Replaces: n.topology.SetReplaces,
+		Replace: n.Config.Replace, Replaces: n.topology.SetReplaces, Offline: n.offline,
 		Now: n.Host.Wall, NewID: n.Host.NewID, OnApply: n.applied, Fatal: n.fatal, HoldUpgrade: n.Config.HoldUpgrade,
 	})
 	if err != nil {
@@ -241,6 +241,9 @@ func (n *Node) extendCoordinator() {
 // transport serves.
 func (n *Node) serveTransport() error {
 	c := n.cluster
+	if err := openRecheck(n); err != nil {
+		return err
+	}
 	if err := n.backups.open(n.engine); err != nil {
 		n.logger.Warn("cannot read the time of the last backup; the backup age ignores it", "why", err)
 	}

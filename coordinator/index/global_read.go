@@ -67,6 +67,7 @@ func (r *indexRead) read(t *schema.Table, level consistency.Level, spec storage.
 	spec.Storage, spec.Now = t.Storage, r.now
 	request := coordinator.ReadRequest{Level: level, Table: t, Spec: spec, Trace: r.trace, Snapshot: r.snapshot}
 	request.LiveOnly = t == r.entries
+	request.HasFallback = t == r.entries
 	if r.snapshot != nil && t == r.entries {
 		page, err = r.entriesSince(request, until)
 	} else {
@@ -139,6 +140,8 @@ type lookup struct {
 	page row.PageWriter
 	kept int // rows in the page
 	most int // bytes of the largest read of a partition
+
+	refused bool // replicas have refused the entries, as they do while those are rebuilt
 }
 
 // newLookup returns nil if a request has to scan instead: its index was dropped, or cannot serve it.
@@ -188,7 +191,7 @@ func (c *Coordinator) ReadGlobal(ctx context.Context, r *coordinator.ReadRequest
 	go func() {
 		page, err := l.run()
 		lacksQuorum := l.entryLevel() != l.level && errors.As(err, new(*coordinator.Unavailable))
-		if lacksQuorum || err != nil && !c.Cluster.View().Has(l.entries.Storage) {
+		if lacksQuorum || l.refused || err != nil && !c.Cluster.View().Has(l.entries.Storage) {
 			c.core.SendRead(ctx, &scan, until, done)
 			return
 		}
@@ -210,6 +213,7 @@ func (l *lookup) run() (_ []byte, failed error) {
 	span.Addf("Reading the entries of %d value(s) in global index %s", len(l.keys), l.index.Name)
 	rows, stop, err := l.find()
 	if err != nil {
+		l.refused = errors.As(err, new(*coordinator.Failure))
 		return nil, err
 	}
 	runs := byPartition(rows)

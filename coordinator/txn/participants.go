@@ -55,6 +55,7 @@ func (c *Coordinator) newParticipant(base *proposer, at Partition, trace [16]byt
 	p.proposer = *base
 	p.request = ConditionalRequest{Serial: consistency.Serial, Level: consistency.Quorum, Table: at.Table, Trace: trace,
 		Spec: storage.ReadSpec{Storage: at.Table.Storage, Token: at.Token, Key: at.Key, Slices: noRows}}
+	p.request.Spec.Now = storage.EvenIfSuspended // nothing is decided by this page, and a rebuild waits for recoveries
 	p.c, p.r, p.name = c, &p.request, message.PartitionName(at.Table.Storage, at.Key)
 	p.distance = c.distanceOf(p.r)
 	return p

@@ -117,8 +117,10 @@ func Open(o Options) (*Log, error) {
 	l.register()
 	l.wg.Go(l.run)
 	l.wg.Go(l.pull)
-	l.wg.Go(l.keepAddress)
-	l.wg.Go(l.keepVersion)
+	if !o.Offline {
+		l.wg.Go(l.keepAddress)
+		l.wg.Go(l.keepVersion)
+	}
 	l.wg.Go(l.finisher)
 	l.wakeFinisher() // a vote may be stored
 	return l, nil

@@ -103,6 +103,9 @@ type Options struct {
 	Version byte
 	// HoldUpgrade holds the upgrade to Version, unless it has finished (hold.go).
 	HoldUpgrade bool
+	// Offline says that a tool has opened the log without the node's settings. The log then neither records the node's
+	// address nor finishes an upgrade.
+	Offline bool
 	// Damage says what is wrong with this node's store, by a verification of at most some age. It must not block.
 	Damage func(maxAge time.Duration) string
 	// Jitter gives a random number below n for the pauses of contending proposers; nil: made from NewID.

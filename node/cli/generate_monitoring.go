@@ -47,6 +47,8 @@ var alerts = []struct{ name, when, lasting, severity, summary string }{
 		"has over 16 GiB of compaction debt; reduce the write load or add nodes"},
 	{"NodedbDamageNotHealed", "nodedb_damage_unhealed_files + nodedb_damage_rebuilding_ranges > 0", "1h", "critical",
 		"has damaged files that it has not healed; run nodedb doctor"},
+	{"NodedbConstraintsViolated", "nodedb_damage_violating_rows > 0", "10m", "warning",
+		"has found rows that violate constraints after a loss of writes; run nodedb doctor"},
 	{"NodedbDamageRecurs", "nodedb_damage_recent_incidents > 1", "10m", "warning",
 		"has had damaged files repeatedly within a week; replace its disk"},
 	{"NodedbHintsWait", "nodedb_hints_pending > 0", "1h", "warning",

@@ -147,7 +147,7 @@ func (c Checker) sweepClaim(index *schema.Index, stored, holder rowRef) (swept b
 	err = c.Commit(reads, Work{}, func(pages [][]byte, stamp int64) ([]coordinator.Write, error) {
 		swept = false
 		state, err := txn.ContentsOf(stored.table, pages[1:])
-		if now, ok := holderIn(t, state.Rows[""]); err != nil || !ok || !now.is(holder) {
+		if now, ok := holderIn(t, state.Rows[""]); err != nil || !ok || !now.is(holder) || isShared(state.Rows[""]) {
 			return nil, err
 		}
 		if keep, err := needed(pages[0]); keep || err != nil {

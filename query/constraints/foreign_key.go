@@ -182,7 +182,11 @@ func (e *enforcer) followReferences(changes []change) error {
 	if err != nil {
 		return err
 	}
-	return e.writeMarkers(gone)
+	first := len(e.owed)
+	if err := e.writeMarkers(gone); err != nil {
+		return err
+	}
+	return e.spareChildrenOfDuplicates(e.owed[first:])
 }
 
 // entriesOf returns the entries that a change of a child removes and writes.

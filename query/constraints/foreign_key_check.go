@@ -143,9 +143,7 @@ func (c *rowReader) parentsOf(values []reference) ([]rowRef, error) {
 	err := c.fetch(claims)
 	for i := 0; i < len(rows) && err == nil; i++ {
 		if l := values[i].link; l.Index != nil && rows[i].table != nil {
-			var stored row.View
-			stored, err = c.after(rows[i])
-			rows[i], _ = holderIn(l.Parent, stored)
+			rows[i], err = c.parentIn(l, rows[i])
 		}
 	}
 	return rows, err

@@ -112,12 +112,15 @@ func (c Checker) stored(k *claim) rowRef {
 }
 
 // holderIn returns the row of t that a stored claim names.
-func holderIn(t *schema.Table, stored row.View) (ref rowRef, ok bool) {
-	partition, ok := stored.Find(schema.ClaimPartition)
+func holderIn(t *schema.Table, stored row.View) (ref rowRef, ok bool) { return holderAt(t, stored, 0) }
+
+// holderAt is holderIn for any of the rows of a shared claim.
+func holderAt(t *schema.Table, stored row.View, i int) (ref rowRef, ok bool) {
+	partition, ok := stored.Find(holderColumn(schema.ClaimPartition, i))
 	if !ok || partition.Kind != row.Live {
 		return ref, false
 	}
-	clustering, _ := stored.Find(schema.ClaimClustering)
+	clustering, _ := stored.Find(holderColumn(schema.ClaimClustering, i))
 	p := plan.Partition{Token: t.Token(partition.Value), Key: partition.Value}
 	return rowRef{t, p, append([]byte{}, clustering.Value...)}, true
 }
@@ -170,6 +173,14 @@ func (c *rowReader) settle(wanted []claim, onDuplicate func(*claim) error) (writ
 		view, err := c.after(stored[i])
 		if err != nil {
 			return nil, err
+		}
+		if isShared(view) {
+			taken, err := c.takeShared(&claims[i], view, onDuplicate)
+			if err != nil {
+				return nil, err
+			}
+			writes = append(writes, taken...)
+			continue
 		}
 		holder, held := holderIn(k.row.table, view)
 		if held && holder.is(k.row) {
@@ -295,19 +306,15 @@ func (c Checker) Holder(insert *coordinator.Write, indexes []*schema.Index) (key
 
 // keyOfHolder returns the primary key of the row that has a claim's values, or nil. REQUIRES: the claim was read.
 func (c *rowReader) keyOfHolder(k *claim) ([][]byte, error) {
-	t := k.row.table
 	stored, err := c.after(c.stored(k))
-	holder, held := holderIn(t, stored)
-	if err != nil || !held {
+	if err != nil {
 		return nil, err
 	}
-	if err := c.fetch([]rowRef{holder}); err != nil {
+	holders, err := c.stillHolding(k, stored)
+	if err != nil || len(holders) == 0 {
 		return nil, err
 	}
-	if theirs, err := c.claimOf(holder, k.index); err != nil || !bytes.Equal(theirs.key, k.key) {
-		return nil, err
-	}
-	return holder.primaryKey()
+	return holders[0].primaryKey()
 }
 
 func (ref rowRef) primaryKey() ([][]byte, error) {
@@ -319,16 +326,19 @@ func (ref rowRef) primaryKey() ([][]byte, error) {
 	return append(key, clustering...), err
 }
 
-// ClaimedKey returns the primary key of the row of t that the page of one claim names, or nil. That row may be gone, or
+// ClaimedKeys returns the primary keys of the rows of t that the page of one claim names. Those rows may be gone, or
 // have other values now.
-func ClaimedKey(t *schema.Table, page []byte) ([][]byte, error) {
+func ClaimedKeys(t *schema.Table, page []byte) (keys [][][]byte, _ error) {
 	stored, _, err := row.PageMutations(0, page)
 	if err != nil || len(stored) == 0 || len(stored[0].Rows) == 0 {
 		return nil, err
 	}
-	holder, held := holderIn(t, stored[0].Rows[0].Fragment)
-	if !held {
-		return nil, nil
+	for _, holder := range holdersIn(t, stored[0].Rows[0].Fragment) {
+		key, err := holder.primaryKey()
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, key)
 	}
-	return holder.primaryKey()
+	return keys, nil
 }

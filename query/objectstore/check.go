@@ -34,6 +34,10 @@ func (b *Bucket) checkObject(ctx context.Context, object *Record, progress func(
 	if err := object.decode(); err != nil {
 		return err
 	}
+	return b.checkChunks(ctx, object, progress)
+}
+
+func (b *Bucket) checkChunks(ctx context.Context, object *Record, progress func(bytes int) error) error {
 	r := b.NewReader(ctx, object, 0, object.Size)
 	defer r.Close()
 	for {
@@ -53,4 +57,16 @@ func (b *Bucket) checkObject(ctx context.Context, object *Record, progress func(
 			return err
 		}
 	}
+}
+
+// IsDamaged is Check for one object. An object that does not exist is not damaged.
+func (b *Bucket) IsDamaged(ctx context.Context, key string) (bool, error) {
+	object, err := b.Get(ctx, key)
+	if err == nil && object != nil {
+		err = b.checkChunks(ctx, object, func(int) error { return nil })
+	}
+	if errors.Is(err, ErrDamaged) {
+		return true, nil
+	}
+	return false, err
 }

@@ -41,6 +41,8 @@ type Loss struct {
 	cut      []Span // the spans whose cut began this Loss
 	salvaged bool   // all readable rows of Spans are back in the store, or withheld (salvage.go)
 	next     atomic.Pointer[Loss]
+
+	suspended map[row.StorageID]Suspension // see Suspend
 }
 
 // Integrity finds damaged files (scrub.go, suspects.go), cuts their spans out (cutout.go), salvages the readable rows
@@ -51,6 +53,8 @@ type Integrity struct {
 	series *seriesTables
 	blobs  *blobs
 	seals  *seals
+
+	rechecks rechecks
 
 	// mu is held during a cut, and while a span is regained. It is taken before all other locks.
 	mu         sync.Mutex
@@ -84,6 +88,7 @@ func (in *Integrity) init(core *engineCore, store healedStore, series *seriesTab
 
 // publish requires mu.
 func (in *Integrity) publish(next *Loss) {
+	next.suspended = in.rechecks.suspended
 	in.now.Load().next.Store(next)
 	in.now.Store(next)
 }
@@ -108,6 +113,9 @@ func (l *Loss) concerns(id row.StorageID) bool {
 // checkWhole returns ErrLost if a read may have missed rows. since is the Loss from before the read. page is its result,
 // or nil if there is none.
 func (e *engineCore) checkWhole(since *Loss, spec *ReadSpec, page []byte) error {
+	if since.suspends(spec) {
+		return ErrLost
+	}
 	if len(since.Spans) == 0 && since.next.Load() == nil {
 		return nil
 	}

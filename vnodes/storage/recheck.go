@@ -3,11 +3,13 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"sync"
 
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// A table that may have lost writes permanently is a system entry, until its indexes and constraints are checked again:
+// A table that may have lost writes permanently is a system entry, until the node has planned its recheck:
 //
 //	recheck/STORAGE | 1 u8 |
 const (
@@ -15,7 +17,16 @@ const (
 	recheckName   = recheckPrefix + "%d"
 )
 
+// rechecks hands the tables of RequireRecheck to the node.
+type rechecks struct {
+	mu   sync.Mutex // taken before Integrity.mu
+	plan func([]row.StorageID) error
+
+	suspended map[row.StorageID]Suspension // immutable; the field requires Integrity.mu
+}
+
 // RequireRecheck records durably that some tables may have lost writes that no replica has.
+// REQUIRES: Integrity.mu is not held.
 func (in *Integrity) RequireRecheck(tables ...row.StorageID) error {
 	var pairs []Pair
 	for _, id := range tables {
@@ -24,10 +35,15 @@ func (in *Integrity) RequireRecheck(tables ...row.StorageID) error {
 	if len(pairs) == 0 {
 		return nil
 	}
-	return in.store.PutSystem(pairs...)
+	in.rechecks.mu.Lock()
+	defer in.rechecks.mu.Unlock()
+	if err := in.store.PutSystem(pairs...); err != nil {
+		return err
+	}
+	return in.planRechecks()
 }
 
-// Rechecks returns the tables of RequireRecheck that have not been passed to Rechecked.
+// Rechecks returns the tables of RequireRecheck that have not been passed to the function of OnRecheck.
 func (in *Integrity) Rechecks() (tables []row.StorageID, err error) {
 	scan := in.store.ScanSystem(recheckPrefix, func(name string, _ []byte) bool {
 		var id row.StorageID
@@ -38,7 +54,76 @@ func (in *Integrity) Rechecks() (tables []row.StorageID, err error) {
 	return tables, errors.Join(scan, err)
 }
 
-// Rechecked ends RequireRecheck for a table.
-func (in *Integrity) Rechecked(table row.StorageID) error {
-	return in.store.PutSystem(Pair{Key: fmt.Sprintf(recheckName, table)})
+// OnRecheck calls plan with the recorded tables, now and within each later RequireRecheck. The store builds their
+// local indexes and views again, and forgets the tables once plan has succeeded. REQUIRES: the tables are set.
+func (in *Integrity) OnRecheck(plan func([]row.StorageID) error) error {
+	in.rechecks.mu.Lock()
+	defer in.rechecks.mu.Unlock()
+	in.rechecks.plan = plan
+	return in.planRechecks()
+}
+
+// planRechecks requires rechecks.mu.
+func (in *Integrity) planRechecks() error {
+	if err := in.enter(); err != nil {
+		return err
+	}
+	defer in.leave()
+	tables, err := in.Rechecks()
+	if err != nil || len(tables) == 0 || in.rechecks.plan == nil {
+		return err
+	}
+	var planned []Pair
+	lost := map[row.StorageID]bool{}
+	for _, id := range tables {
+		lost[id] = true
+		planned = append(planned, Pair{Key: fmt.Sprintf(recheckName, id)})
+	}
+	for id, x := range in.tables.Load().indexes {
+		if !lost[id] && !lost[x.Table] {
+			continue
+		}
+		if err := in.store.rebuildIndex(id); err != nil { // an older value may be back, whose entry was swept
+			return err
+		}
+	}
+	if err := in.rechecks.plan(tables); err != nil {
+		return err
+	}
+	return in.store.PutSystem(planned...)
+}
+
+// Suspension says which reads of a table fail with ErrLost, while the table is rebuilt from the rows of other tables.
+type Suspension uint8
+
+// The kinds of Suspension.
+const (
+	ReadsByKey Suspension = iota + 1
+	AllReads
+)
+
+// EvenIfSuspended is the ReadSpec.Now of a read by key that does not rely on its table being complete. Such a read has
+// no use for the time, and that field reaches the replicas of every release, also inside a Paxos round.
+const EvenIfSuspended = 1
+
+// Suspend replaces the set of suspended tables, which is not stored. Writes go on. A read or a pin that began while
+// a table was suspended never gets its rows. The caller must not change the map afterwards.
+func (in *Integrity) Suspend(tables map[row.StorageID]Suspension) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if !maps.Equal(in.rechecks.suspended, tables) {
+		in.rechecks.suspended = tables
+		now := in.Loss()
+		in.publish(&Loss{Spans: now.Spans, salvaged: now.salvaged})
+	}
+}
+
+func (l *Loss) suspends(spec *ReadSpec) bool {
+	if len(l.suspended) == 0 {
+		return false
+	}
+	if spec.Key == nil {
+		return l.suspended[spec.Storage] == AllReads && !spec.Remains
+	}
+	return l.suspended[spec.Storage] != 0 && spec.Now != EvenIfSuspended
 }

@@ -126,6 +126,7 @@ func Diagnose(c *Cluster) Diagnosis {
 	d.tombstones(c)
 	d.tablespaces(c)
 	d.damage(c)
+	d.recheck(c)
 	d.restores(c.Catalog)
 	d.frozenDefaults(c.Catalog)
 	d.formerOwners(c.Catalog)

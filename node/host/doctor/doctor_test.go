@@ -103,16 +103,20 @@ func finds(d Diagnosis, check string) bool {
 
 func TestEachCheckFindsItsFault(t *testing.T) {
 	faults := map[string]func(*patient){
-		"down":          func(p *patient) { p.State = "down" },
-		"quorum":        func(p *patient) { p.State = "down" },
-		"split-brain":   func(p *patient) { p.State, p.Diverged = "down", true },
-		"voters":        func(p *patient) { p.State, p.Members[2].State = "down", "down" },
-		"moved":         func(p *patient) { p.State, p.Stranded = "down", true },
-		"replication":   func(p *patient) { p.Raisable = []string{"k"} },
-		"silent":        func(p *patient) { p.Silent = true },
-		"disk-stalled":  func(p *patient) { p.DiskStalled = true },
-		"damage":        func(p *patient) { p.Vitals.Damage.Unhealed = "no room" },
-		"rebuild":       func(p *patient) { p.Vitals.Damage.Rebuilding = []string{"k.t"} },
+		"down":         func(p *patient) { p.State = "down" },
+		"quorum":       func(p *patient) { p.State = "down" },
+		"split-brain":  func(p *patient) { p.State, p.Diverged = "down", true },
+		"voters":       func(p *patient) { p.State, p.Members[2].State = "down", "down" },
+		"moved":        func(p *patient) { p.State, p.Stranded = "down", true },
+		"replication":  func(p *patient) { p.Raisable = []string{"k"} },
+		"silent":       func(p *patient) { p.Silent = true },
+		"disk-stalled": func(p *patient) { p.DiskStalled = true },
+		"damage":       func(p *patient) { p.Vitals.Damage.Unhealed = "no room" },
+		"rebuild":      func(p *patient) { p.Vitals.Damage.Rebuilding = []string{"k.t"} },
+		"violated-constraint": func(p *patient) {
+			p.Vitals.Recheck.Violations = []Violation{{Table: "k.t", Constraint: "foreign key f", Rows: 1}}
+		},
+		"recheck":       func(p *patient) { p.Vitals.Recheck.Pending = []string{"k.t"} },
 		"damage-recent": func(p *patient) { p.Vitals.Damage.Incidents = 1 },
 		"set-aside":     func(p *patient) { p.Vitals.Damage.SetAside = []string{"damaged/1"} },
 		"scrub-overdue": func(p *patient) { p.Vitals.Damage.ScrubOverdue = true },

@@ -40,6 +40,7 @@ type Vitals struct {
 	PlainPasswords      bool
 	MoveWaits           string
 	Damage              Damage
+	Recheck             Recheck
 	Shortage            Shortage
 	OldSnapshots        []string
 	BuiltViews          []row.StorageID

@@ -64,6 +64,12 @@ func (k *Keeper) buildGlobal(ctx context.Context, t *schema.Table, x *schema.Ind
 	return k.report(ctx, t, schema.TxnChange{Advance: &schema.UniqueProgress{Claims: x.Storage, Stage: stage}})
 }
 
+// SettleRows is the barrier before a global index is built again. It returns nil once the writes that have begun have
+// reached a replica, or never will.
+func (k *Keeper) SettleRows(ctx context.Context, t *schema.Table) error {
+	return k.barrier(ctx, t, awaitedMembers, k.down(t, awaitedMembers), stepDrain, stepDeliver)
+}
+
 // AwaitGlobal returns once a global index is ready, or gone; exists tells which.
 // REQUIRES: this node's view has x, or a later version.
 func (k *Keeper) AwaitGlobal(ctx context.Context, t *schema.Table, x *schema.Index) (exists bool, err error) {

@@ -140,10 +140,11 @@ func (q *query) claimTasks(x *eval.Run, t, claims *schema.Table, keys [][]byte) 
 		if eval.Check(context.Cause(x.Ctx)); err != nil {
 			q.requireSnapshot()
 		}
-		holder := eval.Must(constraints.ClaimedKey(t, page))
-		listed := func(other task) bool { return slices.EqualFunc(other.key, holder, bytes.Equal) }
-		if holder != nil && !slices.ContainsFunc(list, listed) {
-			list = append(list, task{key: holder})
+		for _, holder := range eval.Must(constraints.ClaimedKeys(t, page)) {
+			listed := func(other task) bool { return slices.EqualFunc(other.key, holder, bytes.Equal) }
+			if !slices.ContainsFunc(list, listed) {
+				list = append(list, task{key: holder})
+			}
 		}
 	}
 	return list, sql.Restriction{Where: build.Equal(build.Names(t.Key())...)}
