@@ -60,6 +60,10 @@ Examples:
 			if !s.Ended {
 				return err
 			}
+			if err == nil && c.Bool("accept-data-loss") {
+				s.Recheck, err = recheckData(c)
+				defer printRecheck(c, s.Recheck)
+			}
 			if err = cmp.Or(err, printResult(c, s, func() { printScrub(c, &s, err) })); err == nil && len(s.Damaged) > 0 && !s.Repaired {
 				return cli.Exit("", exitDamaged)
 			}

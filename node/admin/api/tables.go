@@ -92,6 +92,8 @@ type RangeChecksum struct {
 
 // Scrub is the progress and result of a check of a node's files.
 type Scrub struct {
+	Recheck *Recheck `json:"recheck,omitempty" doc:"of a stopped node: its indexes and constraints after an accepted loss"`
+
 	Files    int           `json:"files"`
 	Done     int           `json:"done"`
 	Bytes    uint64        `json:"bytes" doc:"size of the files checked so far"`
