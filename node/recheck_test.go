@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/doctor"
+	"github.com/nodedb/nodedb/node/maintenance/healing"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/cql/syntax"
@@ -168,8 +169,9 @@ func (l *lossy) await(want ...string) {
 	for _, n := range l.nodes {
 		n.rechecker.Wake()
 		for tick, begun := time.Tick(5*time.Millisecond), time.Now(); ; <-tick {
+			whole := len(n.engine.Integrity.Loss().Spans) == 0
 			r := n.vitals().Recheck
-			if r.Pending == nil && slices.Equal(violationsIn(r), want) {
+			if whole && r.Pending == nil && slices.Equal(violationsIn(r), want) {
 				break
 			}
 			if time.Since(begun) > 30*time.Second {
@@ -354,4 +356,21 @@ func TestRecheckSparesTheChildrenOfADuplicate(t *testing.T) {
 	l.want("SELECT u FROM s.c", "[[1]]")
 	l.run("DELETE FROM s.p WHERE id = 3")
 	l.want("SELECT count(*) FROM s.c", "[[0]]")
+}
+
+func TestRecheckOfAnIndexNeedsNoOperator(t *testing.T) {
+	l := newLossy(t)
+	l.createFamily(3)
+	n := l.nodes[0]
+	lost := storage.Span{Storage: l.table("p").DerivedStorages()[0], First: vnodes.MinToken, Last: vnodes.MaxToken}
+	if healing.IsOnlyCopy(n.log.State(), n.cluster.self, lost) {
+		t.Error("claims count as the only copy")
+	}
+	l.must(n.engine.DeleteRange(lost.Storage, allTokens))
+	unaccepted := storage.Pair{Key: fmt.Sprintf("lost/%d/%d/%d", lost.Storage, lost.First, lost.Last), Value: []byte{2}}
+	l.must(n.engine.PutSystem(unaccepted))
+	l.stop()
+	l.start()
+	l.await()
+	l.want("INSERT INTO s.p VALUES (9, 2)", "23505")
 }
