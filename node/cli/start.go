@@ -51,7 +51,8 @@ func StartCommand() *cli.Command {
 		Usage: "run a node",
 		Description: `Without --join, the node bootstraps a new cluster. With --join, it joins the cluster of those seed
 nodes, or bootstraps one together with a majority of them. A node that already has data remembers
-its cluster, and uses --join only to find members whose address has changed.
+its cluster, and uses --join only to find members whose address has changed. A node that has only run
+alone joins the cluster of --join if it has no keyspaces or roles, and otherwise refuses to start.
 
 Each setting is a flag (--cluster-name), an environment variable (NODEDB_CLUSTER_NAME) and a key in
 the configuration file (cluster_name). A flag overrides a variable, and a variable overrides the
@@ -148,12 +149,16 @@ func runNode(cfg *config.Config, fs disk.FS, printPorts bool) error {
 		Administrator: func(name, password string) { showAdministrator(cfg, name, password) },
 	}
 	o.Host.EagerBlobBytes, _ = strconv.Atoi(os.Getenv("TEST_NODEDB_BLOB_BYTES")) // for tests of real processes; 0 if unset
+	probes := &probeServer{settings: cfg, logger: logger}
+	o.Host.Listen = probes.listenForNode
+	defer probes.start(ctx)()
 	for {
 		err := serveNode(ctx, cancel, o, printPorts)
 		if !errors.Is(err, node.ErrRestart) {
 			return err
 		}
-		logger.Warn("restarting to heal the store; no operator is needed unless the node stops", "why", err)
+		probes.open(ctx)
+		logger.Warn("the node restarts; no operator is needed unless the node stops", "why", err)
 	}
 }
 

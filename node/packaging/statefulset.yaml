@@ -73,6 +73,7 @@ spec:
           envFrom: [{secretRef: {name: nodedb-env, optional: true}}]
           ports: [{name: cql, containerPort: 9042}, {name: http, containerPort: 8181}]
           # The probes run a command, so they work under TLS and with client certificates too.
+          # A node that heals its store or waits for other nodes is live, however long that takes, but not ready.
           startupProbe: {exec: {command: [/nodedb, health, --live]}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 900}
           livenessProbe: {exec: {command: [/nodedb, health, --live]}, timeoutSeconds: 5, failureThreshold: 6}
           readinessProbe: {exec: {command: [/nodedb, health]}, periodSeconds: 5, timeoutSeconds: 5}
