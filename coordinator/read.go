@@ -64,13 +64,14 @@ type readOp struct {
 		page        []byte // the first data answer
 		unreduced   int    // its message.ReadReply.Unreduced
 		havePage    bool
-		pagesComing int        // data requests under way
-		digest      [16]byte   // of page
-		digests     [][16]byte // answered
-		pages       []answered // resolving: data of each replica
-		margin      int        // resolving: names the round (omitted.go)
-		merged      []byte     // repairing: the answer to give
-		spread      bool       // repairing: the owners that were not waited for are asked, too
+		pagesComing int               // data requests under way
+		digest      [16]byte          // of page
+		digests     [][16]byte        // answered
+		pages       []answered        // resolving: data of each replica
+		full        *storage.ReadSpec // resolving: what the replicas are asked for
+		margin      int               // resolving: names the round (omitted.go)
+		merged      []byte            // repairing: the answer to give
+		spread      bool              // repairing: the owners that were not waited for are asked, too
 		reason      error
 		broken      []string // addresses of the replicas that failed
 		timedOut    bool

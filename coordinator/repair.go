@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"bytes"
 	"slices"
 	"time"
 
@@ -46,6 +47,9 @@ func (op *readOp) requestPages(omitted, margin int) {
 	full := op.spec
 	full.PartitionRows, full.NoRows, full.Samples = 0, false, 0
 	full.OmitDead = max(0, omitted-margin)
+	op.mu.Lock()
+	op.mu.full = &full
+	op.mu.Unlock()
 	for _, remote := range []bool{true, false} {
 		for _, n := range candidates {
 			if (n.ID != op.c.Self) == remote {
@@ -167,7 +171,34 @@ func (op *readOp) sendRepair(n *vnodes.Node, ms []row.Mutation) {
 			op.sendRepair(n, rest)
 			return
 		}
+		if message.IsDiskFull(err) {
+			op.checkFullReplica(n, err)
+			return
+		}
 		op.repaired(n, err)
+	})
+}
+
+// checkFullReplica counts a replica that has no room for the merge if it holds the merge already. spread has not asked.
+func (op *readOp) checkFullReplica(n *vnodes.Node, refusal error) {
+	op.mu.Lock()
+	nodes, pages := op.answers()
+	full, ended := op.mu.full, op.mu.phase != repairing
+	op.mu.Unlock()
+	if ended || full == nil || slices.Contains(nodes, n) {
+		op.repaired(n, refusal)
+		return
+	}
+	op.request(n, full, false, func(reply *message.ReadReply, err error) {
+		op.mu.Lock()
+		if err == nil && op.mu.phase == repairing { // afterwards the pages are the caller's
+			all, err := readrepair.MergeInOrder(full.Storage, append(pages, reply.Page), full.Reverse, full.Descending())
+			if err == nil && len(all.Repairs[len(pages)]) == 0 && bytes.Equal(all.Page, op.mu.merged) {
+				refusal = nil
+			}
+		}
+		op.mu.Unlock()
+		op.repaired(n, refusal)
 	})
 }
 

@@ -69,6 +69,8 @@ type Options struct {
 	NewPin func(tables []row.StorageID) *storage.Pin
 	// Incomplete reports whether the replica lacks rows of any table that it should have.
 	Incomplete func() bool
+	// Reserve is nil if the disk is never full.
+	Reserve Reserve
 }
 
 // Acceptor answers the Paxos messages of this node's coordinator, and those of other nodes after Register.

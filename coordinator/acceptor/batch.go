@@ -58,6 +58,7 @@ type step struct {
 
 	state   round
 	changed bool // state is among the batch's pairs
+	owed    bool // see owesCommit
 }
 
 // A batch with more room than this is not kept for reuse.

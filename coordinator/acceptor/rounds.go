@@ -81,7 +81,7 @@ func (b *batch) promise(st *step) (err error) {
 		b.putPromised(st)
 	}
 	reply := &message.PrepareReply{OK: promise.OK, Promised: promise.Promised, Committed: s.committed, Stamp: s.stamp,
-		Recent: s.commits(m.Lost), Unsettled: s.unsettled}
+		Recent: s.commits(m.Lost), Unsettled: s.unsettled, LeastClass: a.leastClass(id)}
 	if accepted := s.acceptor.Accepted; accepted != nil {
 		reply.Accepted = accepted.Ballot
 		if s.open() || m.Whole {
@@ -148,6 +148,9 @@ func (b *batch) accept() {
 func (b *batch) consider(st *step) (err error) {
 	a, m, s, id := b.a, st.Propose, &st.state, st.mutation.Storage
 	if err := a.CheckWrite(b.view, &m.Fence, id, &b.admitted); err != nil {
+		return err
+	}
+	if err := b.checkRoom(st); err != nil {
 		return err
 	}
 	if missedClose(b.view, &m.Fence, &st.mutation) {
@@ -218,7 +221,7 @@ func (b *batch) commit() {
 	}
 	b.rows = b.a.TrimCommit(b.view, b.rows)
 	b.pairs = outbox.AppendEntries(b.pairs, b.view, b.rows)
-	b.a.Store.ApplyWith(b.rows, b.pairs, b.on.committed)
+	b.writeCommits()
 }
 
 func (b *batch) addCommit(st *step) (err error) {
@@ -229,6 +232,7 @@ func (b *batch) addCommit(st *step) (err error) {
 	if *s, err = b.a.states.load(st.name); err != nil {
 		return err
 	}
+	st.owed = st.owesCommit()
 	writes := message.WritesSomething(&st.mutation)
 	if writes {
 		b.rows = append(b.rows, st.mutation)

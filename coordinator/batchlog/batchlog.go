@@ -31,6 +31,8 @@ type Store interface {
 type Options struct {
 	Store Store
 	Clock *clock.HLC
+	// Admit refuses the mutations of an entry that the disk has no room for. It may be nil.
+	Admit func(mutations [][]byte) error
 	// Deliver writes an entry to all its owners (coordinator.Redeliver). It does not block, and keeps the entry's bytes.
 	Deliver func(entry []byte, done func(error))
 	// After is how long an entry is left to its coordinator, or after a try that failed, before it is written again: more than a request takes,
@@ -188,9 +190,17 @@ func (l *Log) Put(m *message.BatchMessage, done func(error)) {
 		done(&rpc.RemoteError{Code: rpc.CodeClock, Message: err.Error()})
 		return
 	}
-	if _, err := message.DecodeBatchEntry(m.Entry); err != nil {
+	mutations, err := message.DecodeBatchEntry(m.Entry)
+	if err != nil {
 		done(invalid(err))
 		return
+	}
+	if l.Admit != nil {
+		if err := l.Admit(mutations); err != nil {
+			l.stats.refused.Inc()
+			done(refusal(err))
+			return
+		}
 	}
 	if err := l.enqueue(m, done); err != nil {
 		l.stats.refused.Inc()

@@ -44,6 +44,9 @@ func IsClockRefusal(err error) bool { return hasCode(err, rpc.CodeClock) }
 // IsFull reports whether a replica's row is as large as it may become. Another replica may not have found that out yet.
 func IsFull(err error) bool { return hasCode(err, rpc.CodeFull) }
 
+// IsDiskFull reports whether a replica has no room for a write.
+func IsDiskFull(err error) bool { return hasCode(err, rpc.CodeDiskFull) }
+
 // IsUnfinished reports whether a replica has accepted what a conditional statement wants to write, and not committed it.
 func IsUnfinished(err error) bool { return hasCode(err, rpc.CodeUnfinished) }
 

@@ -64,7 +64,7 @@ type PrepareMessage struct {
 const RecentCommits = 4
 
 // PrepareReply answers it: [version, promised?, highest ballot promised, ballot committed, its timestamp, recent ones,
-// ballot accepted, value, page, unsettled?, marker, epoch, [more pages]].
+// ballot accepted, value, page, unsettled?, marker, epoch, [more pages], least class].
 type PrepareReply struct {
 	OK        bool
 	Promised  paxos.Ballot
@@ -78,6 +78,8 @@ type PrepareReply struct {
 	Marker    MarkerState
 	Epoch     uint64   // the replica's metadata epoch, if a marker was asked for
 	More      [][]byte // the pages of PrepareMessage.More
+	// LeastClass is the lowest class of writes that the replica's disk has room for. Releases before 0.8.0 ignore it.
+	LeastClass storage.WriteClass
 }
 
 // Epochs returns the fence of the message.
@@ -181,7 +183,7 @@ func EncodePrepareReply(r *PrepareReply, use func(body []byte)) {
 		e.bytes(r.Value)
 		e.bytes(r.Page)
 		e.bool(r.Unsettled)
-		if r.Epoch == 0 && len(r.More) == 0 {
+		if r.Epoch == 0 && len(r.More) == 0 && r.LeastClass == storage.Growing {
 			return
 		}
 		e.uint(uint64(r.Marker))
@@ -189,6 +191,9 @@ func EncodePrepareReply(r *PrepareReply, use func(body []byte)) {
 		e.array(len(r.More))
 		for _, page := range r.More {
 			e.bytes(page)
+		}
+		if r.LeastClass != storage.Growing {
+			e.uint(uint64(r.LeastClass))
 		}
 	}, use)
 }
@@ -210,6 +215,9 @@ func DecodePrepareReply(body []byte) (*PrepareReply, error) {
 		for n := d.array(); n > 0 && d.err == nil; n-- {
 			r.More = append(r.More, d.bytes())
 		}
+	}
+	if d.err == nil && d.r.Len() > 0 {
+		r.LeastClass = storage.WriteClass(d.uint())
 	}
 	return r, d.err
 }

@@ -35,7 +35,7 @@ type call struct {
 // startPrepare starts a call for the promises of a quorum.
 func (p *proposer) startPrepare(m *message.PrepareMessage) {
 	p.span.Addf("Preparing a Paxos round at %s and reading the partition", p.r.Serial)
-	p.call = call{verb: rpc.VerbPaxosPrepare, prepare: m}
+	p.call, p.room.least = call{verb: rpc.VerbPaxosPrepare, prepare: m}, 0
 	p.call.err = p.chooseQuorum()
 }
 
@@ -123,6 +123,9 @@ func (p *proposer) commit(ballot paxos.Ballot, value []byte, level consistency.L
 // count takes a replica's answer to the call, or its error.
 func (p *proposer) count(from *vnodes.Node, answer *message.Step, err error) {
 	c := &p.call
+	if err == nil && c.verb == rpc.VerbPaxosPrepare {
+		err = p.room.take(from, answer.Promise)
+	}
 	switch {
 	case err != nil:
 		if moved := p.newerRing(from, err); moved != nil {
@@ -195,7 +198,7 @@ func (p *proposer) failure(received, failed, required int) error {
 		return p.timeout(received, required)
 	}
 	return &coordinator.Failure{Write: true, Kind: coordinator.WriteCAS, Level: p.r.Serial, Received: received,
-		BlockFor: required, Failed: failed, Reason: p.reason.Error()}
+		BlockFor: required, Failed: failed, Reason: p.reason.Error(), DiskFull: message.IsDiskFull(p.reason)}
 }
 
 func (p *proposer) endCall(err error) {

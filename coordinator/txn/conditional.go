@@ -74,6 +74,7 @@ type proposer struct {
 
 	mayShare bool // after a lost round, the request can go to another node (share.go)
 	endTurn  func()
+	room     room
 
 	allowance allowance     // of a participant, only the weight is set
 	distance  time.Duration // of the partition (distance.go)
@@ -317,6 +318,9 @@ func (p *proposer) round() (done bool, err error) {
 	}
 	if m == nil {
 		return p.writeNothing(ballot, promises)
+	}
+	if p.room.limited() && !p.room.require(view.ClassOf(m)) {
+		return false, nil
 	}
 	p.c.Clock.Keep()
 	if err := p.c.core.Identify(view, m, int64(ballot.Time)); err != nil {

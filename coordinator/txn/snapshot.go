@@ -58,8 +58,8 @@ type Snapshot struct {
 }
 
 // TakeSnapshot returns a snapshot that has every transaction that was acknowledged before the call. The caller must
-// release it. It lacks the ranges of which no quorum answers in time. The only errors are those of ctx, of Pinned
-// and of followForSnapshot.
+// release it. It lacks the ranges of which no quorum answers in time. The only errors are those of ctx, of Pinned,
+// of checkPublishing and of followForSnapshot.
 // REQUIRES: the cluster version covers rpc.VerbSnapshot.
 func (c *Coordinator) TakeSnapshot(ctx context.Context, r SnapshotRequest) (*Snapshot, error) {
 	if r.Pinned != nil || len(r.Partitions) > 0 || len(c.Cluster.View().Ring.Nodes()) == 1 {
@@ -69,9 +69,13 @@ func (c *Coordinator) TakeSnapshot(ctx context.Context, r SnapshotRequest) (*Sna
 }
 
 func (c *Coordinator) takeOwnSnapshot(ctx context.Context, r SnapshotRequest) (*Snapshot, error) {
-	for giveUp := time.Now().Add(c.core.Timeouts().Range); ; {
+	began := time.Now()
+	for giveUp := began.Add(c.core.Timeouts().Range); ; {
 		s := c.newSnapshot(&r)
 		if s.publishing(&r) && !s.givenUp(&r) {
+			if err := c.checkPublishing(began); err != nil {
+				return nil, err
+			}
 			if err := clock.Sleep(ctx, publishPoll); err != nil {
 				return nil, context.Cause(ctx)
 			}

@@ -362,6 +362,9 @@ func (t *transactor) attempt() (*message.Vote, error) {
 	if err := checkPlanned(view, writes); err != nil {
 		return nil, err
 	}
+	if !t.hasRoom(writes) {
+		return nil, errAgain
+	}
 	t.c.Clock.Keep()
 	v, err := t.vote(writes, stamp)
 	if err != nil {

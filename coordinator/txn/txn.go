@@ -72,6 +72,8 @@ type Coordinator struct {
 	Local Replica
 	// DiskStalled reports whether this node's disk hangs. It may be nil.
 	DiskStalled func() bool
+	// CommitRoom returns an error if this node's disk has no room even for committed transactions. It may be nil.
+	CommitRoom func() error
 
 	core    Core
 	entries EntryWriter

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -16,6 +18,40 @@ type Layer struct {
 	From, To row.StorageID
 	Epoch    uint64 // of To, when the transaction last checked its writes against it
 	Stamp    int64  // the timestamp that the writes get
+}
+
+const layerCommentPrefix = "nodedb layer of "
+
+// LayerComment returns the comment by which a layer's table names the table that its rows are for.
+func LayerComment(target row.StorageID) string {
+	return layerCommentPrefix + strconv.FormatUint(uint64(target), 10)
+}
+
+// LayerTarget returns the table that a layer's rows are for. It is nil for other tables, and for a layer that a release
+// before 0.8.0 has made.
+func (c *Catalog) LayerTarget(t *Table) *Table {
+	text, named := strings.CutPrefix(t.Options.Comment, layerCommentPrefix)
+	if k := c.Keyspaces[t.Keyspace]; !named || k == nil || k.Draft == nil {
+		return nil
+	}
+	id, _ := strconv.ParseUint(text, 10, 32) // no table has the id 0
+	target, _ := c.TableByStorage(row.StorageID(id))
+	return target
+}
+
+// Layers returns the tables that have a LayerTarget, in no order.
+func (c *Catalog) Layers() (ids []row.StorageID) {
+	for _, k := range c.Keyspaces {
+		if k.Draft == nil {
+			continue
+		}
+		for t := range k.Tables.All() {
+			if c.LayerTarget(t) != nil {
+				ids = append(ids, t.Storage)
+			}
+		}
+	}
+	return ids
 }
 
 // Publishing reports whether a table has only a part of a committed transaction's rows.

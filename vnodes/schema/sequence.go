@@ -9,6 +9,12 @@ import (
 // OptionSequence makes a table what CREATE SEQUENCE has made. Its one row has the next number.
 const OptionSequence = "sequence"
 
+// SequencesTable is the table in which a keyspace keeps the next numbers of its serial and identity columns.
+const SequencesTable = "nodedb_sequences"
+
+// HoldsSequences reports whether the table's rows are the positions of sequences.
+func (t *Table) HoldsSequences() bool { return t.Name == SequencesTable || t.Options.IsSequence() }
+
 // Sequence is the value of OptionSequence.
 type Sequence struct {
 	Type      string `json:"type"` // smallint, integer or bigint

@@ -64,6 +64,8 @@ type write struct {
 	system  bool     // system entries are among it
 	patient bool     // it waits for read leases to end (leases.go)
 
+	least WriteClass // see apply
+
 	chunks      bool            // some mutation is for a table of chunks
 	overwritten []row.StorageID // those of such tables in which it meets an existing row
 	large       bool            // it has a large row of a selected table (blobselect.go)
@@ -96,20 +98,22 @@ func (e *Engine) Apply(ms []row.Mutation, done func(error)) {
 
 // ApplyWith is Apply that writes system entries with the mutations: all are there, or nothing is.
 func (e *Engine) ApplyWith(ms []row.Mutation, pairs []Pair, done func(error)) {
-	e.apply(ms, nil, pairs, true, done)
+	e.apply(Growing, ms, nil, pairs, true, done)
 }
 
 // apply is ApplyWith that also takes batches of series tables. Their headers are among the mutations.
-func (e *Engine) apply(ms []row.Mutation, points []series.Batch, pairs []Pair, patient bool, done func(error)) {
+// The write has at least the class least.
+func (e *Engine) apply(least WriteClass, ms []row.Mutation, points []series.Batch, pairs []Pair, patient bool,
+	done func(error)) {
 	if err := e.enter(); err != nil {
 		done(err)
 		return
 	}
 	w := writes.Get().(*write)
-	w.patient = patient
+	w.patient, w.least = patient, least
 	err := e.prepare(w, ms, points...)
 	if err == nil && len(pairs) > 0 {
-		err = e.encodeSystem(w, pairs)
+		err = e.encodeSystem(w, pairs, Decided) // the entries are admitted with their mutations
 	}
 	if err != nil {
 		e.counts.refused.Add(1)
@@ -145,7 +149,7 @@ func (w *write) drop() {
 // so a panic in it only refuses the write.
 func (e *Engine) prepare(w *write, ms []row.Mutation, points ...series.Batch) (failed error) {
 	defer budget.Recover(&failed, "encoding a write")
-	if err := e.space.admitWrite(ms, len(points) > 0); err != nil {
+	if err := ReserveOf(e).admitWrite(w.least, ms, len(points) > 0); err != nil {
 		return err
 	}
 	w.tables = e.tables.Load()
@@ -154,9 +158,6 @@ func (e *Engine) prepare(w *write, ms []row.Mutation, points ...series.Batch) (f
 		if t == nil || t.id != ms[i].Storage {
 			var err error
 			if t, err = w.tables.find(ms[i].Storage); err != nil {
-				return err
-			}
-			if err = e.placement.admit(t.id); err != nil {
 				return err
 			}
 		}

@@ -76,6 +76,8 @@ type Options struct {
 
 	// Room is called when a disk that was too full for writes has room again; nil: nobody is told.
 	Room func()
+	// ClassOf classifies a write to a full disk; nil: the function ClassOf.
+	ClassOf func(*row.Mutation) WriteClass
 
 	// Jobs is the node's runner, which lists the engine's jobs; nil: they are listed nowhere.
 	Jobs *background.Runner

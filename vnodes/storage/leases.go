@@ -56,7 +56,7 @@ func (e *Engine) Unchanging(id row.StorageID, token vnodes.Token) bool {
 
 // TryApply is ApplyWith that fails with ErrLeased instead of waiting for leases. It is for a batch of unrelated writes.
 func (e *Engine) TryApply(ms []row.Mutation, pairs []Pair, done func(error)) {
-	e.apply(ms, nil, pairs, false, done)
+	e.apply(Growing, ms, nil, pairs, false, done)
 }
 
 // commitLater commits a prepared write once its leases have ended. The caller and other writes go on meanwhile.

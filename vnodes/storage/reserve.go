@@ -14,7 +14,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
@@ -25,7 +24,7 @@ const (
 	eighthsToDelete  = 5
 	eighthsToSweep   = 4
 	eighthsToCompact = 3 // to begin, which flushes a memtable
-	eighthsForLogs   = 2 // a compaction is abandoned here
+	eighthsForLogs   = 2 // a compaction is abandoned here, and Decided writes are refused
 )
 
 const (
@@ -51,31 +50,6 @@ func (s *spaceGuard) freeNow() uint64 {
 		return usage.AvailBytes
 	}
 	return s.free.Load()
-}
-
-// admitWrite is admit, but lets a write that only deletes use the reserve.
-func (s *spaceGuard) admitWrite(ms []row.Mutation, hasPoints bool) error {
-	if s.full.Load() && !hasPoints && len(ms) > 0 && !slices.ContainsFunc(ms, writesValues) {
-		return s.admitFreeing(eighthsToDelete)
-	}
-	return s.admit()
-}
-
-// writesValues reports whether a mutation has anything but tombstones.
-func writesValues(m row.Mutation) bool {
-	h, err := row.DecodeHeader(m.Header)
-	return err != nil || hasValues(h.Static) ||
-		slices.ContainsFunc(m.Rows, func(e row.Entry) bool { return hasValues(e.Fragment) })
-}
-
-func hasValues(v row.View) bool {
-	x := v.Index()
-	for i := range x.Len() {
-		if kind := x.At(i).Kind; kind != row.Tombstone && kind != row.ComplexTombstone {
-			return true
-		}
-	}
-	return false
 }
 
 // compactor compacts tables within the free disk space. FAILURES.md has the design.

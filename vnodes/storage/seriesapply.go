@@ -33,7 +33,7 @@ func (e *Engine) ApplySeries(batches []series.Batch, done func(error)) {
 			}
 		}
 	}
-	e.apply(ms, points, nil, true, done)
+	e.apply(Growing, ms, points, nil, true, done)
 }
 
 // headWrites is the rows that one write has for series tables.

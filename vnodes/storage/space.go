@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const (
@@ -25,6 +26,8 @@ type spaceGuard struct {
 	dir   string
 	floor uint64 // bytes
 
+	classOf func(*row.Mutation) WriteClass
+
 	watched bool   // the file system tells its free space
 	room    func() // is told when there is room again
 	full    atomic.Bool
@@ -39,6 +42,9 @@ func (o *Options) diskFloor() uint64 { return cmp.Or(o.DiskFloor, defaultDiskFlo
 // start looks for the first time and keeps looking, where the file system can tell.
 func (s *spaceGuard) start(e *Engine, o *Options) {
 	s.fs, s.dir, s.room, s.look = o.FS, o.Dir, o.Room, make(chan struct{}, 1)
+	if s.classOf = o.ClassOf; s.classOf == nil {
+		s.classOf = ClassOf
+	}
 	if _, err := s.fs.GetDiskUsage(s.dir); err != nil {
 		return // a file system in memory
 	}

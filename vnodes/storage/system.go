@@ -113,7 +113,7 @@ func (p Pair) addTo(b *pebble.Batch) {
 }
 
 // ApplySystem writes entries atomically and calls done as Apply does, when they are as durable as the mode promises: for entries that come with each request
-// (the batch log). A full disk refuses them, unless they only delete.
+// (the batch log). They have the class Deleting, so the caller has to refuse those that add data to a full disk.
 //
 // Errors: as Apply's.
 func (e *Engine) ApplySystem(pairs []Pair, done func(error)) {
@@ -123,7 +123,7 @@ func (e *Engine) ApplySystem(pairs []Pair, done func(error)) {
 	}
 	w := writes.Get().(*write)
 	w.tables = e.tables.Load()
-	if err := e.encodeSystem(w, pairs); err != nil {
+	if err := e.encodeSystem(w, pairs, Deleting); err != nil {
 		e.counts.refused.Add(1)
 		w.drop()
 		e.leave()
@@ -134,15 +134,14 @@ func (e *Engine) ApplySystem(pairs []Pair, done func(error)) {
 }
 
 // encodeSystem adds system entries to a batch.
-func (e *Engine) encodeSystem(w *write, pairs []Pair) error {
+func (e *Engine) encodeSystem(w *write, pairs []Pair, class WriteClass) error {
 	if w.system = true; w.batch == nil {
 		w.batch = e.db.NewBatch()
 	}
+	full := e.space.admitClass(class)
 	for _, p := range pairs {
-		if p.Value != nil {
-			if err := e.space.admit(); err != nil {
-				return err
-			}
+		if p.Value != nil && full != nil {
+			return full
 		}
 		p.addTo(w.batch)
 	}

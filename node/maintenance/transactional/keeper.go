@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/index"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -89,6 +90,7 @@ type Keeper struct {
 		changed  chan struct{} // closed and replaced by Wake
 		driving  map[row.StorageID]bool
 		failures map[row.StorageID]*constraints.DuplicateError // by the claims of the index that failed
+		noRoom   map[row.StorageID]error                       // likewise, while a statement waits for it
 		repairs  map[row.StorageID]*repair
 		heard    map[row.StorageID]passes // see succession.go
 		barriers []time.Time              // when those began that this node is running
@@ -110,6 +112,7 @@ func New(o Options) *Keeper {
 	k.mu.changed, k.mu.driving = make(chan struct{}), map[row.StorageID]bool{}
 	k.mu.repairs, k.mu.heard = map[row.StorageID]*repair{}, map[row.StorageID]passes{}
 	k.mu.failures = map[row.StorageID]*constraints.DuplicateError{}
+	k.mu.noRoom = map[row.StorageID]error{}
 	swept := o.Metrics.Counter("nodedb_unique_claims_swept_total", "Claims of unique indexes that were removed because no row needs them.")
 	k.swept = swept.Add
 	o.Transport.Handle(rpc.VerbBarrier, k.handle)
@@ -317,6 +320,7 @@ func (k *Keeper) step(ctx context.Context, t *schema.Table, progress *scan, repe
 		return advance(schema.UniqueFailed)
 	}
 	if err != nil {
+		k.noteNoRoom(x, err)
 		return err
 	}
 	if next == nil {
@@ -335,6 +339,22 @@ func (k *Keeper) noteFailure(x *schema.Index, duplicate *constraints.DuplicateEr
 		clear(k.mu.failures)
 	}
 	k.mu.failures[x.Unique.Claims] = duplicate
+}
+
+// noteNoRoom ends the wait of an index's statement if a full disk has caused an error. The build goes on.
+func (k *Keeper) noteNoRoom(x *schema.Index, err error) {
+	if failure, ok := errors.AsType[*coordinator.Failure](err); !ok || !failure.DiskFull {
+		return
+	}
+	k.mu.Lock()
+	_, awaited := k.mu.noRoom[x.Unique.Claims]
+	if awaited {
+		k.mu.noRoom[x.Unique.Claims] = err
+	}
+	k.mu.Unlock()
+	if awaited {
+		k.Wake()
+	}
 }
 
 // report records progress in the catalog, and returns when this node's view has it.
@@ -382,9 +402,10 @@ func (k *Keeper) AwaitMigration(ctx context.Context, t *schema.Table) error {
 var ErrDropped = errors.New("it was dropped while it was being built, by a statement or because another node found a duplicate")
 
 // AwaitIndex returns nil once a unique index is ready. If the build fails, it returns an *constraints.DuplicateError or
-// ErrDropped. REQUIRES: this node's view has x, or a later version.
+// ErrDropped. It does not wait for disk space. REQUIRES: this node's view has x, or a later version.
 func (k *Keeper) AwaitIndex(ctx context.Context, t *schema.Table, x *schema.Index) error {
 	var now *schema.Index
+	var noRoom error
 	err := k.await(ctx, func(c *schema.Catalog) bool {
 		now = nil
 		if ks, ok := c.Keyspace(t.Keyspace); ok {
@@ -392,13 +413,22 @@ func (k *Keeper) AwaitIndex(ctx context.Context, t *schema.Table, x *schema.Inde
 				now = found
 			}
 		}
-		return now == nil || now.Unique.Stage == schema.UniqueReady
+		if now == nil || now.Unique.Stage == schema.UniqueReady {
+			return true
+		}
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		noRoom, k.mu.noRoom[x.Unique.Claims] = k.mu.noRoom[x.Unique.Claims], nil
+		return noRoom != nil
 	})
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	duplicate := k.mu.failures[x.Unique.Claims]
 	delete(k.mu.failures, x.Unique.Claims)
+	delete(k.mu.noRoom, x.Unique.Claims)
 	switch {
+	case noRoom != nil:
+		return noRoom
 	case err != nil || now != nil:
 		return err
 	case duplicate != nil:

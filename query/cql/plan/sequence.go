@@ -15,7 +15,7 @@ import (
 )
 
 // SequencesTable is the table in which a keyspace keeps the next numbers of its serial and identity columns.
-const SequencesTable = "nodedb_sequences"
+const SequencesTable = schema.SequencesTable
 
 // Sequence is the default of a serial or identity column. It is stored as the term nextval(), or as identity() for
 // GENERATED ALWAYS. Either may have the first number as its argument, and then the sequence's name. An identity column

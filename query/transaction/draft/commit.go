@@ -114,6 +114,7 @@ func (d *Draft) Commit(ctx context.Context) (warning string, err error) {
 	_, warning, err = d.keeper.cluster.ChangeSchema(ctx, commit)
 	switch {
 	case err == nil && d.layers != nil:
+		_ = rowsCommitted.Hit() // a test can only delay the commit
 		if err := d.keeper.finish(ctx, d.id, true, false); err != nil {
 			return "the transaction has committed, but its rows are not all in their tables yet (" + exec.WireError(err).Message +
 				"). The node keeps trying, and statements on those tables wait until then", nil

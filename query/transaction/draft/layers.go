@@ -58,7 +58,7 @@ func (d *Draft) NewLayer(ctx context.Context, t *schema.Table) (*schema.Table, e
 	create.ID, create.Columns = d.keeper.x.NewID(), []schema.ColumnDef{
 		{Name: "key", Type: "blob", Kind: schema.PartitionKey}, {Name: "clustering", Type: "blob", Kind: schema.Clustering},
 	}
-	create.Options = map[string]string{schema.OptionTransactionalMode: schema.ModeOff}
+	create.Options = map[string]string{schema.OptionTransactionalMode: schema.ModeOff, "comment": schema.LayerComment(t.Storage)}
 	if t.Ordered != nil {
 		create.Options[schema.OptionOrdered] = `{"shards":"` + strconv.Itoa(t.Ordered.Shards) + `"}`
 	}

@@ -1,0 +1,106 @@
+package storage
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// WriteClass says how much of the disk's reserve a write may use. A disk that admits a class admits the higher ones.
+// The numbers are on the wire.
+type WriteClass uint8
+
+const (
+	// Growing writes add data. They use none of the reserve.
+	Growing WriteClass = iota
+	// Deleting writes are tombstones, and the records that a deletion requires.
+	Deleting
+	// Decided writes complete a transaction that has committed, so readers wait for them.
+	Decided
+)
+
+// ClassOf returns the class of a mutation by its cells alone.
+func ClassOf(m *row.Mutation) WriteClass {
+	h, err := row.DecodeHeader(m.Header)
+	if err != nil || hasValues(h.Static) || slices.ContainsFunc(m.Rows, func(e row.Entry) bool { return hasValues(e.Fragment) }) {
+		return Growing
+	}
+	return Deleting
+}
+
+func hasValues(v row.View) bool {
+	x := v.Index()
+	for i := range x.Len() {
+		if kind := x.At(i).Kind; kind != row.Tombstone && kind != row.ComplexTombstone {
+			return true
+		}
+	}
+	return false
+}
+
+// admitClass is admit for a write that may use the reserve.
+func (s *spaceGuard) admitClass(class WriteClass) error {
+	switch class {
+	case Deleting:
+		return s.admitFreeing(eighthsToDelete)
+	case Decided:
+		return s.admitFreeing(eighthsForLogs)
+	}
+	return s.admit()
+}
+
+// Reserve admits writes to the disks of an Engine.
+type Reserve struct{ e *Engine }
+
+// ReserveOf returns the Reserve of an engine.
+func ReserveOf(e *Engine) Reserve { return Reserve{e} }
+
+// Admit returns ErrDiskFull if the data directory or a table's tablespace has no room for a class of writes.
+// The id 0 stands for the data directory alone.
+func (r Reserve) Admit(id row.StorageID, class WriteClass) error {
+	if l := r.e.placement.layout.Load(); l != nil && l.guards[id] != nil {
+		return cmp.Or(r.e.space.admitClass(class), l.guards[id].admitClass(class))
+	}
+	return r.e.space.admitClass(class)
+}
+
+// FitsDecided reports whether Decided writes of some size would leave room for sweeps and compactions.
+func (r Reserve) FitsDecided(bytes uint64) bool {
+	s := &r.e.space
+	return !s.watched || s.freeNow() >= bytes+s.floor/8*eighthsToSweep
+}
+
+// ApplyDecided is ApplyWith for Decided writes.
+func (r Reserve) ApplyDecided(ms []row.Mutation, pairs []Pair, done func(error)) {
+	r.e.apply(Decided, ms, nil, pairs, true, done)
+}
+
+// admitWrite admits mutations that have at least some class. It reads their cells only if a disk is full.
+func (r Reserve) admitWrite(least WriteClass, ms []row.Mutation, hasPoints bool) error {
+	if hasPoints {
+		if err := r.e.space.admit(); err != nil {
+			return err
+		}
+	}
+	for len(ms) > 0 {
+		id, n := ms[0].Storage, 1
+		for n < len(ms) && ms[n].Storage == id {
+			n++
+		}
+		if r.Admit(id, Growing) != nil {
+			class := Decided
+			for i := range n {
+				class = min(class, r.e.space.classOf(&ms[i]))
+			}
+			if hasPoints { // the mutations are only the headers of their series
+				class = Growing
+			}
+			if err := r.Admit(id, max(class, least)); err != nil {
+				return err
+			}
+		}
+		ms = ms[n:]
+	}
+	return nil
+}
