@@ -16,7 +16,7 @@ const (
 // openBatchLog opens what this node keeps of others' logged batches.
 func (n *Node) openBatchLog() (err error) {
 	n.batches, err = batchlog.Open(batchlog.Options{
-		Store: n.engine, Clock: n.clock,
+		Store: n.engine, Clock: n.clock, Admit: n.reserve.admitBatch,
 		Deliver: func(entry []byte, done func(error)) { n.coordinator.Redeliver(entry, done) }, // Run tells, when there is one
 		After:   min(batchAfter*time.Duration(n.Config.WriteRequestTimeout), maxBatchAfter),
 		Pacer:   n.jobs.Pacer,

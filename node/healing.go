@@ -19,7 +19,8 @@ import (
 )
 
 // ErrRestart is in the error of Start or Options.Fatal if the node's store is damaged, and the next Start will try to
-// heal it. Close the node, and start it again with the same options.
+// heal it; or if a node without data gives up its own cluster to join another.
+// Close the node, and start it again with the same options.
 var ErrRestart = healing.ErrRestart
 
 // scrubProgressEvery is how often the log shows the progress of a scrub before the start.

@@ -19,6 +19,8 @@ const (
 
 	keyLastBackup     = "node/last_backup"
 	keyLastFullBackup = "node/last_full_backup"
+
+	keyOrigin = "node/origin"
 )
 
 // copiedEntries are the prefixes of the system entries that survive damage to the store (storage.Rescue). Those that

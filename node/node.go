@@ -124,6 +124,8 @@ type Node struct {
 	healer      *healing.Healer
 	handover    *healing.Handover
 	rechecker   *recheck.Keeper
+	splits      *splitGuard
+	reserve     *reservePolicy
 	admin       *admin.API
 	security    *security.Guard
 	cluster     *cluster
@@ -169,7 +171,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		return nil, err
 	}
 	if !dir.Damaged() {
-		n, err := start(ctx, newNode(o, dir))
+		n, err := startOrStartOver(ctx, o, dir)
 		return n, dir.Stopping(err)
 	}
 	if err := errors.Join(healStore(ctx, o, dir), dir.Checked()); err != nil {
@@ -181,6 +183,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 func newNode(o Options, dir *healing.Directory) *Node {
 	o.Config = dir.Settings()
 	n := &Node{Options: o, logger: o.Logger, metrics: metrics.NewRegistry(), skew: peers.NewClockWatcher(o.Logger), directory: dir}
+	n.splits = newSplitGuard(n)
 	n.files = resources.ShareFiles(n.logger, n.metrics)
 	n.jobs, n.started = newRunner(n.metrics, n.Config, newScheduler(n)), time.Now()
 	return n
@@ -231,7 +234,7 @@ func start(ctx context.Context, n *Node) (_ *Node, err error) {
 		n.skew.Run, n.repairer.Run, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run, n.balancer.Run,
 		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
 		func(ctx context.Context) { keepLogArchive(ctx, n) }, n.failover.Run, n.cluster.locks.Run,
-		n.purger.Load().RecordAnnouncements, n.deadlines.Run, func(ctx context.Context) { watchForSplit(ctx, n) },
+		n.purger.Load().RecordAnnouncements, n.deadlines.Run, n.splits.run,
 	} {
 		n.jobs.Go(func() { run(life) })
 	}
@@ -285,7 +288,7 @@ func goWriters(life context.Context, n *Node, writers ...func(context.Context)) 
 
 func (n *Node) fatal(err error) {
 	n.fatalOnce.Do(func() {
-		if !errors.Is(err, ErrLeft) && !errors.Is(err, ErrDrained) {
+		if !errors.Is(err, ErrLeft) && !errors.Is(err, ErrDrained) && !errors.Is(err, errStartOver) {
 			n.logger.Error("fatal error; the node is stopping", "why", err)
 		}
 		n.Fatal(n.directory.Advise(n.directory.Stopping(err)))
@@ -345,18 +348,21 @@ func (n *Node) enter(ctx context.Context) error {
 		}
 	}
 	st := n.log.State()
+	err := n.transport.SetIdentity(rpc.Identity{HostID: n.cluster.self, ClusterName: st.Name, ClusterID: st.ClusterID})
+	if err != nil {
+		return err
+	}
+	if err := n.splits.checkStart(ctx, restarted); err != nil {
+		return err
+	}
 	if err := n.settled(st); err != nil {
 		return err
 	}
 	if m, ok := st.Member(n.cluster.self); ok {
 		n.history.Note(startEvent(m, restarted))
 	}
-	err := n.transport.SetIdentity(rpc.Identity{HostID: n.cluster.self, ClusterName: st.Name, ClusterID: st.ClusterID})
-	if err != nil {
-		return err
-	}
 	n.log.Addresses.Locate(ctx)
-	return refuseFalseReplacement(ctx, n)
+	return nil
 }
 
 // isFirstSeed is true for exactly one of the nodes that have just bootstrapped a cluster, and for no node that joins.

@@ -29,7 +29,6 @@ import (
 	"github.com/nodedb/nodedb/node/host/resources"
 	"github.com/nodedb/nodedb/node/maintenance/failover"
 	"github.com/nodedb/nodedb/node/maintenance/handoff"
-	"github.com/nodedb/nodedb/node/maintenance/healing"
 	"github.com/nodedb/nodedb/node/maintenance/retention"
 	"github.com/nodedb/nodedb/node/maintenance/spans"
 	"github.com/nodedb/nodedb/node/maintenance/topology"
@@ -61,21 +60,22 @@ func (n *Node) openStore() error {
 	if n.Config.CommitlogSync == "periodic" {
 		mode = storage.SyncPeriodic
 	}
-	siblings := []string{"hints", "snapshots", timeline.Folder, security.ColumnsFolder, healing.RecordFile}
+	siblings := storeSiblings()
 	if n.Config.Replace != "" { // a new store is meant, and takes over the hints and snapshots of the old one
 		siblings = nil
 	}
+	n.reserve = &reservePolicy{view: func() *view.View { return n.cluster.View() }, refused: map[string]bool{}}
 	engine, err := storage.Open(storage.Options{
 		Heal: n.directory.Heals(), SalvageDir: filepath.Join(n.Config.Data, "snapshots"),
 		FS: n.FS, Dir: filepath.Join(n.Config.Data, "store"), Sync: mode, SyncPeriod: time.Duration(n.Config.CommitlogSyncPeriod),
 		OpenTables: n.files.Tables, CacheBytes: int64(n.Config.CacheSize), RowBytes: int64(n.Config.RowCacheSize), Logger: n.logger, Fatal: n.fatal, Metrics: n.metrics, Room: n.roomAgain,
 		HeadBytes: n.Host.HeadBytes, EagerBlobBytes: n.Host.EagerBlobBytes, Jobs: n.jobs,
-		Siblings: siblings, CopyManifest: true,
+		Siblings: siblings, CopyManifest: true, ClassOf: n.reserve.classOf,
 	})
 	if err != nil {
 		return fmt.Errorf("open %s: %w", n.Config.Data, err)
 	}
-	n.engine = engine
+	n.engine, n.reserve.engine = engine, engine
 	_ = n.FS.RemoveAll(filepath.Join(n.Config.Data, admin.TrialFolder)) // a killed scrub leaves it; it only takes space
 	sys := system{engine}
 	ceiling, err := sys.ceiling()
@@ -170,6 +170,9 @@ func (n *Node) openCluster() (err error) {
 	c.log, n.failover = n.log, openFailover(n)
 	if st := n.log.State(); st != nil {
 		if st.Name != n.Config.ClusterName {
+			if mayStartOver(n.jobs.Context(), n) {
+				return errStartOver
+			}
 			return fmt.Errorf("%w: %s holds data of cluster %q, but cluster_name is %q", ErrOtherCluster, n.Config.Data, st.Name, n.Config.ClusterName)
 		}
 		n.applied(st, schema.Target{})
@@ -193,10 +196,10 @@ func (n *Node) openCluster() (err error) {
 	incarnation := binary.BigEndian.Uint64(id[:])
 	n.memory = requestPool(n.Config, storage.MemoryBytes())
 	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Rebuilder.Unreadable, Lost: n.topology.Rebuilder.HasLost, QueuedBytes: 2 * resources.QueuedBytes(),
-		Grow: n.engine.AdmitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
+		Grow: n.reserve.admitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
 		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine,
 		Scheduler: n.jobs.Scheduler(), Reduce: exec.Reduce,
-		Paxos: acceptor.Options{RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod),
+		Paxos: acceptor.Options{RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod), Reserve: storage.ReserveOf(n.engine),
 			SyncedWrites: n.Config.CommitlogSync != "periodic", NewPin: n.engine.NewPin, Incomplete: n.topology.Outdated}})
 	if err := errors.Join(n.replica.OutwaitLeases(), n.openBatchLog()); err != nil {
 		return err
@@ -231,6 +234,7 @@ func (n *Node) extendCoordinator() {
 	n.skew.CopiedReads = &n.hot.Stats().CopiedReads
 	n.txn = txn.New(core, n.replica.Acceptor, n.index)
 	n.txn.DiskStalled = func() bool { return n.cluster.health.Stalled(n.cluster.self) }
+	n.txn.CommitRoom = func() error { return storage.ReserveOf(n.engine).Admit(0, storage.Decided) }
 	core.Serial, core.Indexes, core.Relief = n.txn, n.index, n.hot
 	n.replica.Revoke = n.hot.Revoke
 	n.cluster.coordinator, n.cluster.txn = core, n.txn

@@ -212,6 +212,9 @@ func (l *Log) handleHello(in *rpc.Inbound) {
 	l.Gate.versions.lower(h.Host, h.Version)
 	l.noticeGeneration(h)
 	answer := l.hello()
+	if answer.clustered() && !h.clustered() {
+		answer.Uptime = time.Since(l.opened)
+	}
 	if h.Verify > 0 && l.o.Damage != nil {
 		answer.Damage = l.o.Damage(h.Verify)
 	}

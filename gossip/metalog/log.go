@@ -33,6 +33,7 @@ import (
 type Log struct {
 	o       Options
 	logger  *slog.Logger
+	opened  time.Time
 	state   atomic.Pointer[State]
 	founder atomic.Pointer[founder] // while FoundOrJoin runs
 
@@ -82,7 +83,7 @@ func Open(o Options) (*Log, error) {
 	l := &Log{
 		o: o, logger: o.Logger, tasks: make(chan func(), maxTasks+spareTasks), proposing: make(chan struct{}, 1),
 		proxied: make(chan struct{}, maxProxied), behind: make(chan struct{}, 1),
-		unfinished: make(chan struct{}, 1),
+		unfinished: make(chan struct{}, 1), opened: time.Now(),
 	}
 	l.o.Node.ID = o.Self
 	if l.o.MaxSchema == 0 {

@@ -143,6 +143,9 @@ type hello struct {
 	// Ages has, for each element of Set, the seconds since a node's join list resolved to it. It is empty unless the
 	// sender has Seeds.Expected. From version 17 on.
 	Ages []byte `msgpack:",omitempty"`
+
+	// Uptime is in a member's answer to a node without a cluster (visit.go). From version 18 on.
+	Uptime time.Duration `msgpack:",omitempty"`
 }
 
 func (h *hello) clustered() bool { return h.Cluster != [16]byte{} }

@@ -57,6 +57,8 @@ type Config struct {
 	JoinWithout []string `key:"ignore_dead_nodes" alias:"join_without" default:"" help:"addresses of permanently lost nodes that this node does not wait for while it joins; data that only they had is lost"`
 	// Replace: the one that is gone must be a member still; this node takes its tokens, and may have its address.
 	Replace string `key:"replace" default:"" help:"address or host ID of a permanently lost node that this node replaces"`
+	// ReuseAddress: without it, a new single node stops when another cluster expects a member at its address.
+	ReuseAddress bool `key:"reuse_address" default:"false" help:"keep serving as a new cluster although another cluster still has a member at this node's address"`
 	// Rebalance: with manual this node waits, once it is a member, until somebody applies the plan.
 	Rebalance  string `key:"rebalance" default:"auto" one:"auto manual" help:"when a new node streams its data: as soon as it joins (auto), or after nodedb ring apply (manual)"`
 	Datacenter string `key:"datacenter" default:"datacenter1" help:"datacenter of this node"`

@@ -8,8 +8,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// firstAdministrator is the role that is made where nobody could log in to make another.
-const firstAdministrator = "admin"
+// FirstAdministrator is the role that is made where nobody could log in to make another.
+const FirstAdministrator = "admin"
 
 // administratorRetry is how long to wait after the metadata log couldn't decide on the first administrator.
 const administratorRetry = 2 * time.Second
@@ -20,7 +20,7 @@ func (g *Guard) EnsureAdministrator(ctx context.Context) {
 	for ctx.Err() == nil {
 		made, err := g.makeAdministrator(ctx)
 		if made != "" && g.Administrator != nil {
-			g.Administrator(firstAdministrator, made)
+			g.Administrator(FirstAdministrator, made)
 		}
 		if err == nil {
 			return
@@ -45,14 +45,14 @@ func (g *Guard) makeAdministrator(ctx context.Context) (password string, err err
 		return "", err
 	}
 	yes := true
-	ch := &schema.Change{Op: schema.CreateRole, Name: firstAdministrator, IfExists: true, Role: schema.RoleDef{Hash: &hash, Login: &yes, Superuser: &yes}}
-	if _, ok := roles.Role(firstAdministrator); ok { // it lost its rights
+	ch := &schema.Change{Op: schema.CreateRole, Name: FirstAdministrator, IfExists: true, Role: schema.RoleDef{Hash: &hash, Login: &yes, Superuser: &yes}}
+	if _, ok := roles.Role(FirstAdministrator); ok { // it lost its rights
 		ch.Op = schema.AlterRole
 	}
 	if _, _, err := g.ChangeSchema(ctx, ch); err != nil {
 		return "", err
 	}
-	if made, ok := g.Roles().Role(firstAdministrator); !ok || schema.BcryptOf(made.Hash) != schema.BcryptOf(hash) {
+	if made, ok := g.Roles().Role(FirstAdministrator); !ok || schema.BcryptOf(made.Hash) != schema.BcryptOf(hash) {
 		return "", nil // another node was first
 	}
 	return password, nil

@@ -90,17 +90,3 @@ func TestAnAdvertisedNameIsWaitedFor(t *testing.T) {
 		}
 	})
 }
-
-func TestASecondClusterBehindOneNameIsFound(t *testing.T) {
-	const other = "10.0.0.3:7000"
-	for settings, want := range map[string]string{"join=all": other, "join=me": "", "": ""} {
-		synctest.Test(t, func(t *testing.T) {
-			c, a := resolve(t, settings, lookup)
-			begun := time.Now()
-			answersLate := func(at string) bool { return at == other && time.Since(begun) > time.Minute }
-			if got := a.AwaitSplit(t.Context(), a.Endpoints(c).Peer, answersLate); got != want {
-				t.Errorf("%s: found %q, want %q", settings, got, want)
-			}
-		})
-	}
-}

@@ -10,9 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
-	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/config"
 )
@@ -119,26 +117,4 @@ func (a *Addresses) Neighbor(ctx context.Context) (string, bool) {
 		}
 	}
 	return "", false
-}
-
-// The pause between two searches for a second cluster doubles from firstSplitCheck to lastSplitCheck.
-const (
-	firstSplitCheck = 5 * time.Second
-	lastSplitCheck  = time.Hour
-)
-
-// AwaitSplit returns an address of the join list that belongs to another cluster. Nodes that start through one name can
-// bootstrap several clusters if they are more than expected, and the name shows that only later. It returns "" if it
-// finds none in the node's first hour or so, or if ctx ends.
-func (a *Addresses) AwaitSplit(ctx context.Context, own string, inOtherCluster func(address string) bool) string {
-	for pause := firstSplitCheck; pause <= lastSplitCheck && clock.Sleep(ctx, pause) == nil; pause *= 2 {
-		seeds := a.Seeds(ctx, own)
-		if seeds.Expected == 0 {
-			break
-		}
-		if i := slices.IndexFunc(seeds.Addresses, inOtherCluster); i >= 0 {
-			return seeds.Addresses[i]
-		}
-	}
-	return ""
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // The first node of a cluster that has grown has no other node in its join list.
-func TestAFirstNodeThatLostItsDiskSaysSo(t *testing.T) {
+func TestAFirstNodeThatLostItsDiskStops(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, ctx := e2e.StartCluster(t, 1), e2e.Deadline(t, 2*time.Minute)
@@ -23,12 +23,10 @@ func TestAFirstNodeThatLostItsDiskSaysSo(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(first.Dir, "data")); err != nil {
 		t.Fatal(err)
 	}
-	e2e.Launch(t, first)
-	e2e.AwaitLog(t, ctx, first, "--replace "+first.Address)
-
-	e2e.Kill(t, first)
-	first.Flags = map[string]string{"join": second.Address, "replace": first.Address}
-	if err := first.Start(ctx); err == nil || !strings.Contains(e2e.ReadLog(t, first), "cannot replace a member") {
-		t.Errorf("a replacement with the new cluster's directory gets %v, and logs: %s", err, e2e.ReadLog(t, first))
+	for range 2 { // as a supervisor would
+		out, status := e2e.Run(t, nil, "start", "--listen", first.Address, "--data", filepath.Join(first.Dir, "data"))
+		if status == 0 || !strings.Contains(out, "--join "+second.Address) {
+			t.Errorf("status %d: %s", status, out)
+		}
 	}
 }

@@ -1,0 +1,191 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// machine is an address and a disk, on which a test starts and stops nodes.
+type machine struct {
+	*Node
+	t        *testing.T
+	address  string
+	settings *config.Config
+	disk     disk.FS
+	lines    heardLines
+	stopped  chan error
+}
+
+// newMachine places a machine at an address whose last number no other test of the package has.
+func newMachine(t *testing.T, number int) *machine {
+	m := &machine{t: t, settings: config.Default(), disk: disk.Memory()}
+	m.settings.Data, m.address = "data", placeAt(m.settings, fmt.Sprintf("127.239.%d.%d", 1+os.Getpid()%250, number))
+	t.Cleanup(m.stop)
+	return m
+}
+
+// try stops the node if it runs, and starts it with a join list.
+func (m *machine) try(seeds ...*machine) (err error) {
+	m.stop()
+	c := *m.settings
+	for _, seed := range seeds {
+		c.Join = append(c.Join, seed.address)
+	}
+	m.lines, m.stopped = make(heardLines, 10_000), make(chan error, 1)
+	m.Node, err = Start(m.t.Context(), Options{
+		Config: &c, FS: m.disk, Logger: slog.New(slog.NewTextHandler(m.lines, nil)), Progress: func(string) {},
+		Fatal: func(err error) { m.stopped <- err },
+	})
+	return err
+}
+
+func (m *machine) start(seeds ...*machine) *machine {
+	m.t.Helper()
+	if err := m.try(seeds...); err != nil {
+		m.t.Fatal(err)
+	}
+	return m
+}
+
+func (m *machine) stop() {
+	if m.Node != nil {
+		if err := m.Close(context.Background()); err != nil {
+			m.t.Error(err)
+		}
+	}
+}
+
+func (m *machine) wipe() *machine {
+	m.stop()
+	m.disk = disk.Memory()
+	return m
+}
+
+func (m *machine) addData() *machine {
+	m.t.Helper()
+	if _, _, err := m.cluster.ChangeSchema(m.t.Context(), &schema.Change{Op: schema.CreateRole, Name: "ann"}); err != nil {
+		m.t.Fatal(err)
+	}
+	return m
+}
+
+func (m *machine) awaitStop(want error) {
+	m.t.Helper()
+	select {
+	case err := <-m.stopped:
+		if !errors.Is(err, want) {
+			m.t.Fatalf("the node stopped with %v, want %v", err, want)
+		}
+	case <-time.After(time.Minute):
+		m.t.Fatal("the node keeps serving")
+	}
+}
+
+func (m *machine) wantClusterOf(other *machine) {
+	m.t.Helper()
+	if m.log.State().ClusterID != other.log.State().ClusterID {
+		m.t.Error("the nodes are in two clusters")
+	}
+}
+
+func TestANodeThatWasTriedAloneJoins(t *testing.T) {
+	t.Parallel()
+	seed, tried := newMachine(t, 1).start().addData(), newMachine(t, 2)
+	for i, m := range []*machine{tried, newMachine(t, 3)} {
+		m.settings.ClusterName, m.settings.Datacenter = []string{seed.Config.ClusterName, "trial"}[i], "trial"
+		m.start()
+		m.settings.ClusterName, m.settings.Datacenter = seed.Config.ClusterName, seed.Config.Datacenter
+		m.start(seed, m).wantClusterOf(seed)
+	}
+	if kept, err := tried.disk.List("data/" + formerFolder); len(kept) != 1 {
+		t.Errorf("the stores that were kept: %v, %v", kept, err)
+	}
+}
+
+func TestASeedOfAnotherClusterComesUpLater(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	t.Parallel()
+	seed := newMachine(t, 11)
+	empty, used := newMachine(t, 12).start().start(seed), newMachine(t, 13).start().addData().start(seed)
+	seed.start()
+	used.lines.await(t, "the two share no data") // a single seed node may be a stray one
+	used.start(seed)
+	empty.awaitStop(ErrRestart)
+	empty.start(seed).wantClusterOf(seed)
+	used.awaitStop(ErrOtherCluster)
+	if err := used.try(seed); !errors.Is(err, ErrOtherCluster) {
+		t.Errorf("a restart: %v", err)
+	}
+}
+
+func TestANodeWithDataDoesNotJoin(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	t.Parallel()
+	seed, used := newMachine(t, 21).start(), newMachine(t, 22).start().addData()
+	if err := used.try(seed); !errors.Is(err, ErrOtherCluster) || !strings.Contains(err.Error(), seed.address) {
+		t.Errorf("a start with join: %v", err)
+	}
+	if !hasUserData(used.start(used).cluster.Catalog()) || len(seed.stopped) > 0 {
+		t.Error("the data is gone, or the seed node has stopped")
+	}
+}
+
+func TestAWipedFirstNodeStaysOutOfService(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	t.Parallel()
+	first := newMachine(t, 31).start()
+	second := newMachine(t, 32).start(first)
+	first.wipe().settings.ReuseAddress = true
+	first.start().addData().settings.ReuseAddress = false
+	first.start().awaitStop(ErrOtherCluster)
+	second.stop()
+	if err := first.try(); !errors.Is(err, ErrOtherCluster) || !errors.Is(err, config.ErrConfig) {
+		t.Errorf("a restart while no peer calls: %v", err)
+	}
+	first.settings.ReuseAddress = true
+	first.start()
+}
+
+func TestAStrayNodeStopsNoSingleNodeWithData(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	t.Parallel()
+	first := newMachine(t, 41).start()
+	stray := newMachine(t, 42).start(first)
+	stray.stop()
+	first.wipe().start().addData()
+	stray.start(first)
+	first.lines.await(t, "keeps serving its own data")
+	if len(first.stopped)+len(stray.stopped) > 0 {
+		t.Error("a node has stopped")
+	}
+}
+
+func TestEvidenceOfALostDisk(t *testing.T) {
+	for _, c := range []struct {
+		age, uptime   time.Duration
+		quorate, lost bool
+	}{
+		{time.Hour, time.Hour + 1, false, true},
+		{time.Second, time.Second - 1, false, false},
+		{establishedAfter - 1, time.Second, true, true},
+		{establishedAfter, 2 * establishedAfter, true, false},
+		{calledWithin - 1, 0, false, true},
+		{calledWithin, 0, false, false},
+	} {
+		if lostItsDisk(c.age, metalog.OtherCluster{Quorate: c.quorate, Uptime: c.uptime}) != c.lost {
+			t.Errorf("wrong verdict for %+v", c)
+		}
+	}
+}
