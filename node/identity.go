@@ -27,7 +27,7 @@ const (
 // requests wait for are left out, because the copy costs a sync: Paxos state, the outbox, the batch log and keyCeiling.
 var copiedEntries = []string{
 	keyHostID, "leases", "metalog/", "node/bookmarks/", "node/init_scripts", "node/mark", "node/old_copy", "node/protections",
-	"node/replaces", "purge", "security/",
+	keyOrigin, "node/replaces", "purge", "recheck-task/", "security/",
 }
 
 // system is the store's system key space as the clock, gossip and the metadata log want it. Identity lies in the store itself, so that a
