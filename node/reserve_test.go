@@ -144,6 +144,10 @@ func TestALargeTransactionCommitsIntoTheReserve(t *testing.T) {
 	m.runs("app", "INSERT INTO parent SELECT g, g FROM generate_series(301, 9000) g")
 	disable()
 	m.wantRows("parent", 9000)
+	m.fill(127)
+	if _, answer := m.sql("app", "DELETE FROM parent"); !strings.Contains(answer, "no room to commit") {
+		t.Errorf("without room for a copy of the layers: %s", answer)
+	}
 	m.fill(245)
 	m.refuses("UPDATE parent SET v = -v")
 	m.runs("app", "DELETE FROM parent WHERE id > 1")

@@ -51,6 +51,15 @@ func mayStartOver(ctx context.Context, n *Node) bool {
 	return len(seeds.Addresses)+len(seeds.Missing) > 1
 }
 
+// otherNameError ends the start of a node whose store belongs to a cluster with another name than cluster_name.
+func otherNameError(n *Node, stored string) error {
+	if mayStartOver(n.jobs.Context(), n) {
+		return errStartOver
+	}
+	return fmt.Errorf("%w: %s holds data of cluster %q, but cluster_name is %q",
+		ErrOtherCluster, n.Config.Data, stored, n.Config.ClusterName)
+}
+
 // startOrStartOver is start, and begins again with an empty store after errStartOver.
 func startOrStartOver(ctx context.Context, o Options, dir *healing.Directory) (*Node, error) {
 	former := newNode(o, dir)

@@ -170,10 +170,7 @@ func (n *Node) openCluster() (err error) {
 	c.log, n.failover = n.log, openFailover(n)
 	if st := n.log.State(); st != nil {
 		if st.Name != n.Config.ClusterName {
-			if mayStartOver(n.jobs.Context(), n) {
-				return errStartOver
-			}
-			return fmt.Errorf("%w: %s holds data of cluster %q, but cluster_name is %q", ErrOtherCluster, n.Config.Data, st.Name, n.Config.ClusterName)
+			return otherNameError(n, st.Name)
 		}
 		n.applied(st, schema.Target{})
 		n.topology.Rebuilder.MarkPending(st.Catalog)

@@ -12,8 +12,8 @@ const OptionSequence = "sequence"
 // SequencesTable is the table in which a keyspace keeps the next numbers of its serial and identity columns.
 const SequencesTable = "nodedb_sequences"
 
-// HoldsSequences reports whether the table's rows are the positions of sequences.
-func (t *Table) HoldsSequences() bool { return t.Name == SequencesTable || t.Options.IsSequence() }
+// HoldsSequences reports whether a table's rows are the positions of sequences.
+func HoldsSequences(t *Table) bool { return t.Name == SequencesTable || t.Options.IsSequence() }
 
 // Sequence is the value of OptionSequence.
 type Sequence struct {
