@@ -51,12 +51,12 @@ type capacityError struct {
 func (e *capacityError) Unwrap() error { return e.error }
 
 // lacksRoom reports whether a disk of this node is full, or was the reason for which a change was refused.
-func (tm *Manager) lacksRoom(self *metalog.Member, refusal error) bool {
+func lacksRoom(store *storage.Engine, self *metalog.Member, refusal error) bool {
 	if tooSmall, ok := errors.AsType[*capacityError](refusal); ok && tooSmall.address == self.Address {
 		return true
 	}
 	isFull := func(t storage.TablespaceUsage) bool { return t.Full }
-	return tm.Store.Room() != nil || slices.ContainsFunc(tm.Store.Tablespaces.Room(), isFull)
+	return store.Room() != nil || slices.ContainsFunc(store.Tablespaces.Room(), isFull)
 }
 
 // makeRoom has a node that has replaced itself delete an old store. It never deletes snapshots, but names them.

@@ -272,7 +272,7 @@ func (tm *Manager) followRing(ctx context.Context, run *background.Run) error {
 		tm.seenRing, tm.seenAt, tm.answers = st.RingEpoch, time.Now(), newRingAnswers()
 	}
 	wait, err := tm.advance(ctx, st, m)
-	if tm.lacksRoom(m, err) {
+	if lacksRoom(tm.Store, m, err) {
 		err = errors.Join(err, tm.makeRoom(ctx, m))
 	}
 	tm.moveWait.record(ctx, tm.Logger, err)
