@@ -76,7 +76,8 @@ func (m *machine) createFamily() {
 	m.runs("", "CREATE DATABASE app")
 	m.runs("app", "CREATE TABLE parent (id int PRIMARY KEY, v int UNIQUE)",
 		"CREATE TABLE child (id int PRIMARY KEY, p int REFERENCES parent ON DELETE CASCADE)",
-		"CREATE TABLE orphan (id int PRIMARY KEY, p int REFERENCES parent ON DELETE SET NULL)",
+		"CREATE TABLE orphan (id int PRIMARY KEY, p int REFERENCES parent ON DELETE SET NULL, kind int DEFAULT 1)",
+		"CREATE INDEX ON orphan (kind, p)",
 		"CREATE TABLE other (id serial PRIMARY KEY, v int)",
 		"INSERT INTO parent SELECT g, g FROM generate_series(1, 300) g", "INSERT INTO other (v) VALUES (1)",
 		"INSERT INTO child VALUES (1, 1), (2, 2), (3, 200)", "INSERT INTO orphan VALUES (1, 1), (2, 2), (3, 200)")

@@ -56,9 +56,26 @@ func detaches(l *schema.Link, cells *row.Index) (found bool) {
 		switch {
 		case inKey && (c.Kind == row.Tombstone || l.OnDelete == schema.SetDefault):
 			found = true
-		case c.Column != row.Marker && c.Kind != row.Tombstone:
+		case c.Column != row.Marker && c.Kind != row.Tombstone && !accompanies(l, c.Column):
 			return false
 		}
 	}
 	return found
+}
+
+// accompanies reports whether a change of a foreign key's columns writes another column too: one that is generated, or
+// that shares a sorted index with them.
+func accompanies(l *schema.Link, id row.ColumnID) bool {
+	isIt := func(c *schema.Column) bool { return c.Kind == schema.Regular && c.ID == id }
+	inKey := func(c *schema.Column) bool {
+		return slices.ContainsFunc(l.From, func(from *schema.Column) bool { return from.Name == c.Name })
+	}
+	for _, g := range l.Child.Constraints.Generated {
+		if isIt(l.Child.ColumnAt(g.Column)) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(l.Child.Indexes, func(x *schema.Index) bool {
+		return x.Sorted && slices.ContainsFunc(x.SortedBy(l.Child), isIt) && slices.ContainsFunc(x.SortedBy(l.Child), inKey)
+	})
 }
