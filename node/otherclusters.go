@@ -22,7 +22,7 @@ import (
 // deletes nothing. "Two clusters" in gossip/metalog/DESIGN.md has the rules and their reasons.
 
 const (
-	// establishedAfter is the age from which no caller can stop a single node with data.
+	// establishedAfter is the age from which no other cluster can stop a single node with data.
 	establishedAfter = 24 * time.Hour
 	// calledWithin is how soon running nodes call a member that is back.
 	calledWithin = 15 * time.Second
@@ -44,11 +44,14 @@ type origin struct {
 	// Time and Address are those of the bootstrap. They are zero if a release before 0.8.0 made it.
 	Time    time.Time `json:"time,omitzero"`
 	Address string    `json:"address,omitempty"`
-	// Join is the join list with which the node last served.
-	Join []string `json:"join,omitempty"`
+	// Join is the join list with which the node last served, and JoinSince is when it got that list.
+	Join      []string  `json:"join,omitempty"`
+	JoinSince time.Time `json:"join_since,omitzero"`
 	// ClaimedBy is a node of the cluster whose member this node was before it lost its disk, and Member is that member.
 	ClaimedBy string `json:"claimed_by,omitempty"`
 	Member    string `json:"member,omitempty"`
+	// Pair says that this cluster has two voters, and so no majority for a replacement.
+	Pair bool `json:"pair,omitempty"`
 }
 
 // splitGuard looks for other clusters in the join list, and among the nodes that call. Except for called, its methods
@@ -90,7 +93,7 @@ func (g *splitGuard) save(o origin) error {
 func (g *splitGuard) checkStart(ctx context.Context, restarted bool) error {
 	n, c, st := g.n, g.n.Config, g.n.log.State()
 	if !restarted && alwaysAlone(st) {
-		return g.save(origin{Time: n.Host.Wall(), Address: n.Endpoints().Peer, Join: c.Join})
+		return g.save(origin{Time: n.Host.Wall(), Address: n.Endpoints().Peer, Join: c.Join, JoinSince: n.Host.Wall()})
 	}
 	raw, err := n.engine.GetSystem(keyOrigin)
 	if err == nil && raw != nil {
@@ -114,7 +117,7 @@ func (g *splitGuard) checkStart(ctx context.Context, restarted bool) error {
 		}
 	}
 	if changed || o.ClaimedBy != "" {
-		return g.save(origin{Time: o.Time, Address: o.Address, Join: c.Join})
+		return g.save(origin{Time: o.Time, Address: o.Address, Join: c.Join, JoinSince: n.Host.Wall()})
 	}
 	return nil
 }
@@ -171,12 +174,19 @@ func (g *splitGuard) judgeSeeds(ctx context.Context, foreign []string) error {
 			return nil
 		case !hasUserData(st.Catalog):
 			return errStartOver
+		case g.isEstablished():
+			return nil
 		}
 		if other, err := g.visit(ctx, at); err == nil && other.Quorate && alwaysAlone(g.n.log.State()) {
 			return g.joinError(at)
 		}
 	}
 	return nil
+}
+
+// isEstablished reports whether the node has had its join list for so long that other nodes must be the mistake.
+func (g *splitGuard) isEstablished() bool {
+	return slices.Equal(g.origin.Join, g.n.Config.Join) && g.n.Host.Wall().Sub(g.origin.JoinSince) >= establishedAfter
 }
 
 // run watches until ctx ends, or the node has to stop.
@@ -230,14 +240,14 @@ func (g *splitGuard) judgeCallers(ctx context.Context) error {
 			continue
 		}
 		o, st := g.origin, n.log.State()
+		o.ClaimedBy, o.Member, o.Pair = caller, other.Missing.String(), other.Voters == 2
 		if other.Name == st.Name && alwaysAlone(st) &&
 			(!hasUserData(st.Catalog) || o.Address == n.Endpoints().Peer && lostItsDisk(n.Host.Wall().Sub(o.Time), other)) {
-			o.ClaimedBy, o.Member = caller, other.Missing.String()
 			err := g.save(o)
 			return errors.Join(g.claimedError(), err)
 		}
 		_ = g.report(fmt.Errorf("%s belongs to another cluster, which expects a member at this node's address. This node "+
-			"keeps serving its own data. %s", caller, g.lostDiskAdvice(caller, other.Missing.String())))
+			"keeps serving its own data. %s", caller, g.lostDiskAdvice(o)))
 	}
 	return nil
 }
@@ -279,22 +289,27 @@ func (g *splitGuard) joinError(seed string) error {
 		wish = "replace a member of"
 	}
 	return refusal{fmt.Errorf("%w: %s holds a cluster of its own with keyspaces or roles, so this node cannot %s the cluster "+
-		"at %s. To keep that data, or to copy it with nodedb backup, start the node without join. To join, move the directory "+
-		"aside, and start the node again", ErrOtherCluster, g.n.Config.Data, wish, seed)}
+		"at %s. To keep that data, start this node without join; other nodes can then join it with empty data directories, or "+
+		"you can copy it with nodedb backup. To join without that data, move the directory aside, and start the node again",
+		ErrOtherCluster, g.n.Config.Data, wish, seed)}
 }
 
 func (g *splitGuard) claimedError() error {
 	return refusal{fmt.Errorf("%w: this node has bootstrapped a cluster of its own, but the cluster of %s expects a member "+
-		"at its address. %s", ErrOtherCluster, g.origin.ClaimedBy, g.lostDiskAdvice(g.origin.ClaimedBy, g.origin.Member))}
+		"at its address. %s", ErrOtherCluster, g.origin.ClaimedBy, g.lostDiskAdvice(g.origin))}
 }
 
-func (g *splitGuard) lostDiskAdvice(caller, member string) string {
+func (g *splitGuard) lostDiskAdvice(o origin) string {
 	first := ""
 	if st := g.n.log.State(); hasUserData(st.Catalog) || !alwaysAlone(st) {
 		first = fmt.Sprintf("move %s aside, which has what clients wrote here since, and ", g.n.Config.Data)
 	}
-	return fmt.Sprintf("If this node has lost its disk, %sstart it with --join %s --replace %s and its other settings. If it "+
-		"reuses the address on purpose, or to back up its data, set reuse_address to true", first, caller, member)
+	steps := "start it with --join " + o.ClaimedBy + " --replace " + o.Member
+	if o.Pair {
+		steps = "run nodedb recover on the other node, and then start this one with --join " + o.ClaimedBy
+	}
+	return fmt.Sprintf("If this node has lost its disk, %s%s and its other settings. If it reuses the address on purpose, "+
+		"or to back up its data, set reuse_address to true", first, steps)
 }
 
 // refusal is an error that a restart with the same settings repeats, so that a supervisor need not try one.

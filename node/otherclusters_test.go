@@ -130,6 +130,20 @@ func TestASeedOfAnotherClusterComesUpLater(t *testing.T) {
 	}
 }
 
+func TestNewNodesInAnOldJoinListStopNothing(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	t.Parallel()
+	seed := newMachine(t, 51)
+	used := newMachine(t, 52).start().addData().start(seed)
+	old := origin{Join: used.Config.Join, JoinSince: time.Now().Add(-establishedAfter)}
+	if err := newSplitGuard(used.Node).save(old); err != nil {
+		t.Fatal(err)
+	}
+	used.stop()
+	newMachine(t, 53).start(seed.start())
+	used.start(seed).lines.await(t, "the two share no data")
+}
+
 func TestANodeWithDataDoesNotJoin(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
@@ -153,6 +167,8 @@ func TestAWipedFirstNodeStaysOutOfService(t *testing.T) {
 	second.stop()
 	if err := first.try(); !errors.Is(err, ErrOtherCluster) || !errors.Is(err, config.ErrConfig) {
 		t.Errorf("a restart while no peer calls: %v", err)
+	} else if !strings.Contains(err.Error(), "nodedb recover") {
+		t.Errorf("one of two nodes can't be replaced: %v", err)
 	}
 	first.settings.ReuseAddress = true
 	first.start()

@@ -16,6 +16,8 @@ type OtherCluster struct {
 	Name string
 	// Quorate says that several of its nodes answer, among them a majority of its voters. So they are no stray nodes.
 	Quorate bool
+	// Voters is the number of its metadata voters.
+	Voters int
 	// Missing is the member that it expects at the visitor's address, or zero.
 	Missing vnodes.HostID
 	// Uptime is the longest of its nodes. It is 0 if they run a release before protocol version 18.
@@ -63,5 +65,6 @@ func Visit(ctx context.Context, t rpc.Transport, at, own string) (other OtherClu
 	}
 	voting := slices.DeleteFunc(slices.Clone(st.Voters), func(id vnodes.HostID) bool { return !up[id] })
 	other.Name, other.Quorate = st.Name, len(up) > 1 && len(voting) > len(st.Voters)/2
+	other.Voters = len(st.Voters)
 	return other, nil
 }
