@@ -51,6 +51,12 @@ func TestFormat(t *testing.T) {
 		flipped := bytes.Clone(raw)
 		flipped[bit/8] ^= 1 << (bit % 8)
 		must(0, replace(fs, "g", bytes.NewReader(flipped)))
+		got := make([]byte, len(want))
+		if must(must(one.over(fs).Open("g")).ReadAt(got, 0)); string(got) != want {
+			t.Errorf("bit %d: %q", bit, got)
+		}
+		flipped[bit/8] ^= 1 << ((bit + 1) % 8)
+		must(0, replace(fs, "g", bytes.NewReader(flipped)))
 		if _, err := one.over(fs).Open("g"); !errors.Is(err, ErrHeader) {
 			t.Errorf("bit %d: %v", bit, err)
 		}

@@ -75,7 +75,7 @@ func readHeader(f vfs.File) (_ header, more bool, _ error) {
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
-	return header(b[:headerBytes]), n == len(b), err
+	return header(b[:headerBytes]).corrected(), n == len(b), err
 }
 
 // OpenReadWrite implements vfs.FS.

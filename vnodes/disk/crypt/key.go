@@ -87,9 +87,29 @@ func (k Key) newHeader() (h header) {
 
 func (h *header) sum() uint32 { return crc32.ChecksumIEEE(h[len(magic):sumAt]) }
 
+func (h *header) check() (marked, summed bool) {
+	return string(h[:len(magic)]) == magic, binary.BigEndian.Uint32(h[sumAt:]) == h.sum()
+}
+
+// corrected undoes one flipped bit, which would otherwise cost the whole file. A wrong guess gives a wrong key, with which
+// the file's own checksums fail.
+func (h header) corrected() header {
+	if marked, summed := h.check(); marked == summed {
+		return h
+	}
+	for bit := range 8 * headerBytes {
+		guess := h
+		guess[bit/8] ^= 1 << (bit % 8)
+		if marked, summed := guess.check(); marked && summed {
+			return guess
+		}
+	}
+	return h
+}
+
 // key finds the one that a file was written by. It is plain only if it has neither magic nor sum: no flipped bit makes it so.
 func (h *header) key(keys ...Key) (Key, error) {
-	marked, summed := string(h[:len(magic)]) == magic, binary.BigEndian.Uint32(h[sumAt:]) == h.sum()
+	marked, summed := h.check()
 	if marked != summed {
 		return "", ErrHeader
 	}
