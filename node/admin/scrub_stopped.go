@@ -26,7 +26,7 @@ const KeyHostID = "node/host_id"
 const TrialFolder = "snapshots" + string(filepath.Separator) + ".scrub"
 
 // ErrDataLoss is in the error of a repair that requires ScrubOptions.Lose.
-var ErrDataLoss = errors.New("nothing was changed, because the repair may lose writes that no other node has")
+var ErrDataLoss = errors.New("nothing was removed, because the repair may lose writes that no other node has")
 
 // ScrubOptions are the options of ScrubData.
 type ScrubOptions struct {
@@ -110,9 +110,18 @@ func (s *stoppedScrub) withRescue() error {
 	}
 	s.keepIn = filepath.Join(healing.AsideFolder, healing.RepairPrefix+time.Now().UTC().Format("20060102T150405.000Z"))
 	_, err = storage.Rescue(s.ctx, s.store, storage.RescueOptions{KeepIn: s.keepIn, Finish: s.repair})
-	if _, absent := s.FS.Stat(filepath.Join(s.Data, s.keepIn)); absent == nil {
-		s.found.KeptIn = filepath.Join(s.Data, s.keepIn)
+	dirs := []string{s.Data}
+	for _, f := range s.found.Damaged { // some may be in tablespaces
+		dirs = append(dirs, filepath.Dir(filepath.Dir(f.File)))
 	}
+	var kept []string
+	for _, dir := range dirs {
+		path := filepath.Join(dir, s.keepIn)
+		if _, absent := s.FS.Stat(path); absent == nil && !slices.Contains(kept, path) {
+			kept = append(kept, path)
+		}
+	}
+	s.found.KeptIn = strings.Join(kept, ", ")
 	return err
 }
 

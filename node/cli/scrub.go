@@ -86,6 +86,7 @@ func scrub(c *cli.Context) (s api.Scrub, _ error) {
 			if err := tablespace.Forget(disk.Real(), c.String("data"), name); err != nil {
 				return s, err
 			}
+			fmt.Fprintf(os.Stderr, "Tablespace %s is given up, and its files now count as damaged.\n", name)
 		}
 		settings := &config.Config{
 			Data:              c.String("data"),
