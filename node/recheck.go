@@ -2,12 +2,14 @@ package node
 
 import (
 	"context"
+	"slices"
 
 	"github.com/nodedb/nodedb/node/maintenance/recheck"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -21,6 +23,10 @@ func openRecheck(n *Node) (err error) {
 		Objects:    func() *objectstore.Store { return n.doors.objects },
 		LogKeys:    !encrypted && !n.security.RequiresLogin(),
 		SettleRows: n.cluster.transactional.Load().SettleRows,
+		Removing: func() bool {
+			ring := n.cluster.View().Ring
+			return ring != nil && slices.ContainsFunc(ring.Nodes(), func(m *vnodes.Node) bool { return m.State == vnodes.StateRemoving })
+		},
 		SettleRounds: func(ctx context.Context, t *schema.Table) error {
 			_, err := n.txn.AwaitOpenWrites(ctx, []row.StorageID{t.Storage})
 			return err

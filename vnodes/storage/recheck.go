@@ -99,6 +99,8 @@ type Suspension uint8
 // The kinds of Suspension.
 const (
 	ReadsByKey Suspension = iota + 1
+	// QueryReads is AllReads but for those of streaming, which have no ReadSpec.Now.
+	QueryReads
 	AllReads
 )
 
@@ -123,7 +125,8 @@ func (l *Loss) suspends(spec *ReadSpec) bool {
 		return false
 	}
 	if spec.Key == nil {
-		return l.suspended[spec.Storage] == AllReads && !spec.Remains
+		kind := l.suspended[spec.Storage]
+		return (kind == AllReads || kind == QueryReads && spec.Now != 0) && !spec.Remains
 	}
 	return l.suspended[spec.Storage] != 0 && spec.Now != EvenIfSuspended
 }

@@ -202,6 +202,7 @@ func (a *agedCluster) changeAndPurge(round int) {
 // startAndWrite leaves unflushed writes.
 func (a *agedCluster) startAndWrite() {
 	a.allOn()
+	time.Sleep(5 * time.Second) // a clock restarts at its ceiling, so until now a later write could get an earlier timestamp
 	a.change(2)
 	a.writeToOneReplica()
 }

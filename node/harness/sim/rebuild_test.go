@@ -89,6 +89,23 @@ func TestAnAcceptedLossKeepsWhatOtherReplicasWithhold(t *testing.T) {
 	})
 }
 
+func TestTheRebuildOfAnIndexDoesNotBlockAReplacement(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		s.fill(consistency.All, 5)
+		s.play("CREATE INDEX ON check.t (v) USING 'global'")
+		time.Sleep(noticed)
+		s.kill(1)
+		s.kill(2)
+		e, err := storage.OpenToScrub(storage.Options{FS: s.machines[1].disk.mu.mem, Dir: "/data/store"})
+		s.succeed(err)
+		s.succeed(errors.Join(e.Integrity.RequireRecheck(1), e.Close(), s.machines[0].disk.mu.mem.RemoveAll("/data/store")))
+		s.machines[1].turnOn()
+		s.machines[0].turnOn()
+		time.Sleep(2 * healedIn)
+		s.aloneHas(1, "SELECT * FROM check.t", 10)
+	})
+}
+
 func TestRebuildFromReplicasThatAreNeverUpTogether(t *testing.T) {
 	tell(t, 3, 1, func(s story) {
 		s.play("CREATE TABLE check.o (k bigint PRIMARY KEY) WITH ordered = true")

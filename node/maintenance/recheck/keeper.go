@@ -57,6 +57,8 @@ type Options struct {
 	Objects func() *objectstore.Store
 	// SettleRounds waits for the transactions that are open on a table, and SettleRows for writes of any kind.
 	SettleRounds, SettleRows func(context.Context, *schema.Table) error
+	// Removing reports whether a lost member is being removed or replaced. A rebuild can't end before that has.
+	Removing func() bool
 	// LogKeys allows primary keys in the log.
 	LogKeys bool
 	Logger  *slog.Logger
@@ -195,11 +197,14 @@ func (k *Keeper) add(ids []row.StorageID) {
 
 // suspend tells the store of all tasks but one. REQUIRES: k.changing.
 func (k *Keeper) suspend(except *task) {
-	tables := map[row.StorageID]storage.Suspension{}
+	tables, most := map[row.StorageID]storage.Suspension{}, storage.AllReads
+	if k.Removing() {
+		most = storage.QueryReads
+	}
 	k.mu.Lock()
 	for id, w := range k.mu.tasks {
 		if w.suspended != 0 && w != except {
-			tables[id] = w.suspended
+			tables[id] = min(w.suspended, most)
 		}
 	}
 	k.mu.Unlock()
@@ -252,6 +257,9 @@ func (k *Keeper) step(ctx context.Context, run *background.Run) (failed error) {
 	if len(tasks) == 0 {
 		run.Skip()
 	}
+	k.changing.Lock()
+	k.suspend(nil) // a removal may have begun or ended
+	k.changing.Unlock()
 	var reviewing time.Duration
 	for i, w := range tasks {
 		if w.suspended == 0 && failed != nil && k.pause < maxPause { // most failures pass at once, and a scan may be long
