@@ -21,10 +21,6 @@ func (in *Integrity) assess(ctx context.Context, d *Damage) error {
 		return err
 	}
 	all := direct.Gap{First: d.table.Smallest.UserKey, Last: d.table.Largest.UserKey}
-	if !remains.DeletionsKnown {
-		in.loseKeys(d, all)
-		return nil
-	}
 	written, listed := decodeContents(remains.Properties[contentsProperty])
 	incomplete := slices.DeleteFunc(slices.Clone(written), func(t tableContents) bool { return slices.Contains(readable, t) })
 	d.gaps, d.filter = gapsWithin(remains.Gaps, all), remains.Filter
@@ -35,7 +31,10 @@ func (in *Integrity) assess(ctx context.Context, d *Damage) error {
 		}
 		d.Missing = append(d.Missing, spans...)
 	}
-	if !remains.Indexed {
+	if !remains.DeletionsKnown {
+		d.entries, d.filter = new(d.hole()), nil
+		in.loseKeys(d, all)
+	} else if !remains.Indexed {
 		in.planCut(d, all)
 	} else if len(d.gaps) > 0 {
 		around := direct.Gap{First: d.gaps[0].First, Last: d.gaps[len(d.gaps)-1].Last}

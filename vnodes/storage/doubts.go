@@ -26,9 +26,13 @@ type hole struct {
 	Spans  []Span
 	Gaps   []direct.Gap // ascending; none: any key of Spans
 	Filter []byte       // the file's Bloom filter; none: any partition
+	// Entries, if set, is the part that may lack entries. The rest may lack only range deletions.
+	Entries *hole
 }
 
-func (d *Damage) hole() hole { return hole{Spans: d.Missing, Gaps: d.gaps, Filter: d.filter} }
+func (d *Damage) hole() hole {
+	return hole{Spans: d.Missing, Gaps: d.gaps, Filter: d.filter, Entries: d.entries}
+}
 
 // mayHave reports whether a key of one of the hole's tokens may have lost an entry.
 func (h *hole) mayHave(key []byte) bool {
@@ -100,11 +104,48 @@ func (in *Integrity) Missing() (spans []Span, _ error) {
 	return spans, err
 }
 
-// Doubtful returns those of some rows that are doubtful in this store. It has lost no write or deletion of the others.
+// Doubtful returns those of some rows that are doubtful in this store. It serves all that is valid of the others. The loss
+// of a range deletion takes no row away, so it makes only the withheld rows doubtful.
 func (in *Integrity) Doubtful(ms []row.Mutation) ([]row.Mutation, error) {
 	holes, err := in.holes()
-	_, doubtful := in.divide(ms, holes)
+	for i, h := range holes {
+		if h.Entries != nil {
+			holes[i] = *h.Entries
+		}
+	}
+	others, doubtful := in.divide(ms, holes)
+	for i := 0; err == nil && i < len(others); i++ {
+		var m row.Mutation
+		if m, err = in.alsoWithheld(others[i]); len(m.Header)+len(m.Rows) > 0 {
+			doubtful = append(doubtful, m)
+		}
+	}
 	return doubtful, err
+}
+
+// alsoWithheld returns the part of a mutation whose keys this store withholds.
+func (in *Integrity) alsoWithheld(m row.Mutation) (_ row.Mutation, err error) {
+	header, withheld := false, map[string]bool{}
+	for _, r := range m.Rows {
+		withheld[string(r.Clustering)] = false
+	}
+	prefix := appendPrefix([]byte(withheldPrefix), m.Storage, m.Token, m.Key)
+	scan := in.store.ScanSystemRange(string(prefix), string(appendPrefixEnd(nil, prefix)), func(_ string, value []byte) bool {
+		var own row.Mutation
+		own, _, err = row.DecodeMutation(value)
+		header = header || len(own.Header) > 0
+		for _, r := range own.Rows {
+			if _, asked := withheld[string(r.Clustering)]; asked {
+				withheld[string(r.Clustering)] = true
+			}
+		}
+		return err == nil
+	})
+	if !header {
+		m.Header = nil
+	}
+	m.Rows = slices.DeleteFunc(m.Rows, func(r row.Entry) bool { return !withheld[string(r.Clustering)] })
+	return m, errors.Join(scan, err)
 }
 
 // withhold stores doubtful rows where no read finds them.

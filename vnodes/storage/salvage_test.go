@@ -146,6 +146,22 @@ func TestOnlyDoubtfulRowsAreWithheld(t *testing.T) {
 	check(t, e.Close())
 }
 
+func TestATruncatedFileStillShowsWhichRowsWerePurged(t *testing.T) {
+	fs := disk.Crashable()
+	e := openTest(t, fs, healing, uncompacted)
+	writeRandom(t, e, testTable, 0, 300, 200)
+	spoil(t, fs, flushedFile(t, e), func(b []byte) []byte { return b[:len(b)*3/4] })
+	check(t, e.Integrity.CutOutDamage(t.Context(), scrubbed(t, e)))
+	must(e.Integrity.Salvage(t.Context(), afterPurge{intoStore{e}}))
+	for i := range 600 {
+		m := insert(testTable, fmt.Sprint(i), "c", 1, "")
+		if doubtful := len(must(e.Integrity.Doubtful([]row.Mutation{m}))) > 0; m.Token < 0 && doubtful != (i < 300) {
+			t.Errorf("row %d, before the damage: doubtful is %t", i, doubtful)
+		}
+	}
+	check(t, e.Close())
+}
+
 func TestDamageOutsideTheBlocksOfRowsCostsNoRow(t *testing.T) {
 	for _, deletes := range []bool{false, true} {
 		sound := disk.Crashable()

@@ -37,6 +37,7 @@ type Damage struct {
 	table    *pebble.SSTableInfo // if it is an SSTable
 	gaps     []direct.Gap        // the keys of the lost entries
 	filter   []byte              // the SSTable's Bloom filter, if that is sound
+	entries  *hole               // see hole.Entries
 	sparing  *sparingCut         // if a cut can leave tables between Spans alone
 }
 
