@@ -54,6 +54,7 @@ func (n *Node) vitals() *doctor.Vitals {
 	v.Shortage = n.deadlines.Shortage()
 	v.Damage = n.healer.Vitals()
 	v.Damage.RebuildWaits = n.topology.Rebuilder.WaitsFor()
+	v.Damage.DiskFull = n.engine.Room() != nil
 	v.Damage.OldStores = n.handover.Vitals()
 	v.Recheck = n.rechecker.Status()
 	snapshots, _ := n.snapshots.Shelf.List() // those that can be read

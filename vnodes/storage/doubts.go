@@ -155,9 +155,6 @@ func (in *Integrity) withhold(ms []row.Mutation) error {
 		parts = ms[i].Split(parts)
 	}
 	for done := make(chan error, 1); len(parts) > 0; {
-		if err := in.space.admit(); err != nil {
-			return err
-		}
 		pairs := make([]Pair, row.Together(parts))
 		for i := range pairs {
 			m := &parts[i]

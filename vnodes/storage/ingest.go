@@ -190,10 +190,22 @@ func (in *Ingest) applyTable(table []byte) error {
 
 // ApplyParts writes the results of row.Mutation.Split, as many at a time as Apply accepts, and waits for them.
 func (e *Engine) ApplyParts(parts []row.Mutation) error {
+	return ReserveOf(e).applyParts(Growing, parts)
+}
+
+// ApplyHealed is ApplyParts for rows that take the place of damaged ones. They may use a part of the reserve.
+func (r Reserve) ApplyHealed(parts []row.Mutation) error {
+	if err := r.e.space.admitFreeing(eighthsToHeal); err != nil {
+		return err
+	}
+	return r.applyParts(Deleting, parts)
+}
+
+func (r Reserve) applyParts(least WriteClass, parts []row.Mutation) error {
 	done := make(chan error, 1)
 	for len(parts) > 0 {
 		n := row.Together(parts)
-		e.Apply(parts[:n], func(err error) { done <- err })
+		r.e.apply(least, parts[:n], nil, nil, true, func(err error) { done <- err })
 		if err := <-done; err != nil {
 			return err
 		}

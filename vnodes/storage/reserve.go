@@ -21,6 +21,7 @@ import (
 // of the reserve than the stage before it, whose work it finishes.
 const (
 	eighthsToRetry   = 7 // on command, after a compaction has lost space
+	eighthsToHeal    = 6
 	eighthsToDelete  = 5
 	eighthsToSweep   = 4
 	eighthsToCompact = 3 // to begin, which flushes a memtable

@@ -28,6 +28,10 @@ import (
 // copy the disk has no room.
 const releaseBytes = 8 << 20
 
+// Below tightFloors reserves of free space, the salvage releases at tightBytes, and flushes each time. Recycled WALs never
+// shrink, and would take that space.
+const tightFloors, tightBytes = 3, 1 << 20
+
 // Salvager decides which salvaged rows return to the store.
 type Salvager interface {
 	// Wanted returns the parts of a lost span to salvage, as ranges that don't wrap.
@@ -58,6 +62,7 @@ func (in *Integrity) Salvage(ctx context.Context, to Salvager) (*Loss, error) {
 	if in.Loss() != loss {
 		return nil, errCutAgain
 	}
+	in.space.borrowed.Store(true)
 	in.publish(&Loss{Spans: loss.Spans, salvaged: true})
 	return in.Loss(), nil
 }
@@ -156,7 +161,7 @@ func (s *salvage) moveRange(ctx context.Context, span Span, r vnodes.Range) erro
 		if err == nil {
 			err = s.restore(ms)
 		}
-		if s.unreleased += len(page); err == nil && s.unreleased >= s.in.releaseBytes && len(ms) > 0 {
+		if s.unreleased += len(page); err == nil && s.releaseIsDue() && len(ms) > 0 {
 			err = s.release(ctx, Span{span.Storage, span.First, ms[len(ms)-1].Token - 1})
 		}
 		if err != nil || stop == nil {
@@ -177,7 +182,19 @@ func (s *salvage) restore(ms []row.Mutation) error {
 		}
 		sound = append(sound, m)
 	}
-	return errors.Join(s.to.Restore(sound), s.in.withhold(withheld))
+	if err := s.to.Restore(sound); err != nil {
+		return err
+	}
+	return s.in.withhold(withheld)
+}
+
+func (s *salvage) diskIsTight() bool {
+	space := &s.in.space
+	return space.watched && space.freeNow() < tightFloors*space.floor
+}
+
+func (s *salvage) releaseIsDue() bool {
+	return s.unreleased >= s.in.releaseBytes || s.unreleased >= tightBytes && s.diskIsTight()
 }
 
 // release deletes salvaged tokens from the checkpoint.
@@ -191,6 +208,9 @@ func (s *salvage) release(ctx context.Context, done Span) (err error) {
 	}
 	s.unreleased = (1 - len(cuts)) * s.in.releaseBytes // each excise costs a sync
 	err = errors.Join(err, s.in.store.Sync())
+	if err == nil && s.diskIsTight() {
+		err = s.in.store.Flush(ctx)
+	}
 	for i := 0; err == nil && i < len(cuts); i++ {
 		err = s.from.db.Excise(ctx, cuts[i])
 	}

@@ -26,6 +26,8 @@ type spaceGuard struct {
 	dir   string
 	floor uint64 // bytes
 
+	borrowed atomic.Bool // a salvage has returned its space, so the next check requires only the floor
+
 	classOf func(*row.Mutation) WriteClass
 
 	watched bool   // the file system tells its free space
@@ -86,7 +88,7 @@ func (s *spaceGuard) check() (full bool) {
 	s.free.Store(usage.AvailBytes)
 	s.total.Store(usage.TotalBytes)
 	threshold := s.floor
-	if s.full.Load() {
+	if !s.borrowed.Swap(false) && s.full.Load() {
 		threshold += s.floor / 4
 	}
 	full = usage.AvailBytes < threshold

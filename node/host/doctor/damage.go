@@ -17,9 +17,10 @@ type Damage struct {
 	ScrubOverdue bool
 
 	// Releases before 0.8.0 report none of these.
-	Fix     string   // what to do about Unhealed
-	GiveUp  string   // the command that gives up the node's damaged writes
-	Repairs []string // paths of the folders with the files that nodedb scrub has replaced
+	Fix      string   // what to do about Unhealed
+	GiveUp   string   // the command that gives up the node's damaged writes
+	Repairs  []string // paths of the folders with the files that nodedb scrub has replaced
+	DiskFull bool     // the node refuses writes
 	// OldStores says what has become of the stores that the node has replaced.
 	OldStores []OldStore
 }
@@ -33,6 +34,9 @@ func (d *Diagnosis) Store(data, severity, problem, fix string) {
 func (v *Damage) rebuildFix() string {
 	if v.GiveUp != "" && strings.Contains(v.RebuildWaits, "--accept-data-loss") {
 		return "Restore a backup, or stop the node and give up only the damaged writes with: " + v.GiveUp
+	}
+	if v.DiskFull {
+		return "Free disk space on the node, or delete its snapshots, which keep the replaced files. It then heals by itself."
 	}
 	return "The rebuild requires all other replicas of these ranges, so start those that are down. " +
 		"If such a node does not start, its log says what to do."

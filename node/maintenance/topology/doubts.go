@@ -149,7 +149,7 @@ func (rb *Rebuilder) restoreUndecidable(ctx context.Context, j streamJob, replic
 			}
 		}
 		ms, err := rows.decode()
-		return errors.Join(err, rb.ranges.ApplyLocally(ms))
+		return errors.Join(err, applyHealed(rb.Store, ms))
 	})
 }
 
@@ -176,6 +176,6 @@ func (rb *Rebuilder) restoreUnpurged(ctx context.Context, j streamJob, replicas 
 			h := horizonOf(m)
 			ms[i] = m.Above(max(h.Agreed, h.Stale(0)))
 		}
-		return rb.ranges.ApplyLocally(ms)
+		return applyHealed(rb.Store, ms)
 	})
 }

@@ -1,7 +1,9 @@
 package topology
 
 import (
+	"bytes"
 	"context"
+	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -21,6 +23,8 @@ type streamJob struct {
 	tries int // attempts for each page
 	// remains accepts a source that has lost rows of the range.
 	remains bool
+	// salvaged says that this node has most rows of the range, which are then not written again.
+	salvaged bool
 	// noPaxosState is set if a survey found no state of lightweight transactions on the source, so none is requested.
 	noPaxosState bool
 	// hasPaxosState is set if the source has state of lightweight transactions in the range.
@@ -47,7 +51,12 @@ func (tm *Manager) fetch(ctx context.Context, j streamJob) error {
 		if err != nil {
 			return err
 		}
-		if err := tm.ApplyLocally(ms); err != nil {
+		if j.salvaged {
+			err = applyHealed(tm.Store, withoutStored(ctx, tm.Store, request.Spec, ms))
+		} else {
+			err = tm.ApplyLocally(ms)
+		}
+		if err != nil {
 			return err
 		}
 		if stop == nil {
@@ -77,10 +86,47 @@ func (tm *Manager) readPage(ctx context.Context, from *vnodes.Node, r *coordinat
 
 // ApplyLocally writes mutations that were read from other nodes. It splits them, because a row may have grown beyond
 // what the store accepts in one write.
-func (tm *Manager) ApplyLocally(ms []row.Mutation) error {
+func (tm *Manager) ApplyLocally(ms []row.Mutation) error { return tm.Store.ApplyParts(splitRows(ms)) }
+
+// applyHealed is ApplyLocally for the rows of a damaged range.
+func applyHealed(store *storage.Engine, ms []row.Mutation) error {
+	return storage.ReserveOf(store).ApplyHealed(splitRows(ms))
+}
+
+func splitRows(ms []row.Mutation) []row.Mutation {
 	parts := make([]row.Mutation, 0, len(ms))
 	for i := range ms {
 		parts = ms[i].Split(parts)
 	}
-	return tm.Store.ApplyParts(parts)
+	return parts
+}
+
+// withoutStored removes from another replica's page what the same page of this node has too. A copy from each replica
+// would fill the disk.
+func withoutStored(ctx context.Context, store *storage.Engine, spec storage.ReadSpec, ms []row.Mutation) []row.Mutation {
+	spec.Remains = true
+	page, err := store.Read(ctx, &spec, nil)
+	if err != nil {
+		return ms
+	}
+	own, _, _ := row.PageMutations(spec.Storage, page) // after an error, all is written
+	headers, rows := map[string][]byte{}, map[[2]string][]byte{}
+	for _, m := range own {
+		key := string(m.Key)
+		headers[key] = m.Header
+		for _, r := range m.Rows {
+			rows[[2]string{key, string(r.Clustering)}] = r.Fragment
+		}
+	}
+	var lacking []row.Mutation
+	for _, m := range ms {
+		key := string(m.Key)
+		m.Rows = slices.DeleteFunc(m.Rows, func(r row.Entry) bool {
+			return bytes.Equal(r.Fragment, rows[[2]string{key, string(r.Clustering)}])
+		})
+		if len(m.Rows) > 0 || !bytes.Equal(m.Header, headers[key]) {
+			lacking = append(lacking, m)
+		}
+	}
+	return lacking
 }

@@ -49,7 +49,6 @@ type rangeFetcher interface {
 	presentReplicas(*vnodes.Replicas) []*vnodes.Node
 	fetch(context.Context, streamJob) error
 	readPaxosState(context.Context, streamJob, func([]storage.Pair) error) error
-	ApplyLocally([]row.Mutation) error
 	renewShards(*schema.Table)
 	CleanedUp(ring uint64) bool
 }
@@ -181,7 +180,7 @@ func (s salvager) MayBePurged(id row.StorageID, token vnodes.Token) int64 {
 	return max(h.Sealed, h.Stale(0))
 }
 
-func (s salvager) Restore(ms []row.Mutation) error { return s.ranges.ApplyLocally(ms) }
+func (s salvager) Restore(ms []row.Mutation) error { return applyHealed(s.Store, ms) }
 
 // Regain fetches a span from every other replica, because any of them may be the only other member of a write's quorum.
 func (rb *Rebuilder) Regain(ctx context.Context, s storage.Span) error {
@@ -234,7 +233,7 @@ func (rb *Rebuilder) regainPart(
 			return err
 		}
 	}
-	j, replicas := streamJob{table: t, span: part.Range, tries: 1}, rb.ranges.presentReplicas(part.Replicas)
+	j, replicas := streamJob{table: t, span: part.Range, tries: 1, salvaged: true}, rb.ranges.presentReplicas(part.Replicas)
 	err := rb.fetchFromAll(ctx, j, replicas, whole)
 	if errors.Is(err, errNoSoundReplica) && schema.IsDerived(rb.Cluster.View().Catalog, t.Storage) {
 		err = rb.Store.Integrity.RequireRecheck(t.Storage) // which has it rebuilt from the rows of its table
