@@ -78,8 +78,10 @@ func (m *machine) createFamily() {
 		"CREATE TABLE child (id int PRIMARY KEY, p int REFERENCES parent ON DELETE CASCADE)",
 		"CREATE TABLE orphan (id int PRIMARY KEY, p int REFERENCES parent ON DELETE SET NULL, kind int DEFAULT 1)",
 		"CREATE INDEX ON orphan (kind, p)",
+		"CREATE TABLE adopted (id int PRIMARY KEY, p int DEFAULT 2 REFERENCES parent ON DELETE SET DEFAULT)",
 		"CREATE TABLE other (id serial PRIMARY KEY, v int)",
 		"INSERT INTO parent SELECT g, g FROM generate_series(1, 300) g", "INSERT INTO other (v) VALUES (1)",
+		"INSERT INTO adopted VALUES (1, 1)",
 		"INSERT INTO child VALUES (1, 1), (2, 2), (3, 200)", "INSERT INTO orphan VALUES (1, 1), (2, 2), (3, 200)")
 }
 
@@ -90,6 +92,7 @@ func (m *machine) deleteFamily() {
 	m.runs("app", "DELETE FROM other WHERE id = 1", "DELETE FROM parent WHERE id = 1", "DELETE FROM parent WHERE id > 2")
 	m.wantRows("parent WHERE v > 0", 1)
 	m.wantRows("child", 1)
+	m.wantRows("adopted WHERE p = 2", 1)
 	m.wantRows("orphan WHERE p IS NULL", 2)
 	m.runs("app", "TRUNCATE other RESTART IDENTITY", "DROP TABLE other")
 }

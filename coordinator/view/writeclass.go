@@ -34,9 +34,9 @@ func (v *View) servesDeletion(m *row.Mutation) bool {
 	others := *m
 	others.Rows = slices.DeleteFunc(slices.Clone(m.Rows), func(e row.Entry) bool {
 		cells := row.View(e.Fragment).Index()
-		if v.Catalog.Link(t.Storage) != nil { // the marker of a deleted parent names no child
+		if l := v.Catalog.Link(t.Storage); l != nil { // the marker of a deleted parent names no child
 			_, namesChild := cells.Find(schema.ClaimPartition)
-			return !namesChild
+			return !namesChild || l.OnDelete == schema.SetDefault // then the child's own write decides
 		}
 		return slices.ContainsFunc(v.Catalog.LinksOf(t), func(l *schema.Link) bool { return detaches(l, &cells) })
 	})
