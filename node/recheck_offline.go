@@ -35,8 +35,8 @@ const (
 // the indexes and checks the constraints. What it cannot do is pending in the result, and the node does that when it
 // starts. fs is that of ScrubOptions.
 func RecheckData(ctx context.Context, fs disk.FS, data string) (doctor.Recheck, error) {
-	st, pending, err := pendingRechecks(fs, data)
-	if err != nil || pending == nil || !canRecheckOffline(st) {
+	st, pending, cut, err := pendingRechecks(fs, data)
+	if err != nil || pending == nil && !cut || !canRecheckOffline(st) {
 		return doctor.Recheck{Pending: pending}, err
 	}
 	ctx, stop := context.WithCancelCause(ctx)
@@ -57,17 +57,18 @@ func RecheckData(ctx context.Context, fs disk.FS, data string) (doctor.Recheck, 
 	return status, n.Close(context.WithoutCancel(ctx))
 }
 
-func pendingRechecks(fs disk.FS, data string) (st *metalog.State, tables []string, err error) {
+// pendingRechecks also reports whether ranges are cut out, and wait for their salvage.
+func pendingRechecks(fs disk.FS, data string) (st *metalog.State, tables []string, cut bool, err error) {
 	e, err := storage.OpenToScrub(storage.Options{
 		FS: fs, Dir: filepath.Join(data, "store"), SalvageDir: filepath.Join(data, "snapshots"),
 	})
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, false, err
 	}
 	if st, err = metalog.Stored(e); err == nil && st != nil {
 		tables, err = recheck.Pending(e, st.Catalog)
 	}
-	return st, tables, errors.Join(err, e.Close())
+	return st, tables, len(e.Integrity.Loss().Spans) > 0, errors.Join(err, e.Close())
 }
 
 // canRecheckOffline is false if the work needs other nodes, could raise the cluster version, or has to wait for the

@@ -175,7 +175,7 @@ func (s *stoppedScrub) advice() string {
 		return "If the other nodes are sound, start this node with disk_failure_policy: heal, and it replaces itself. " +
 			"Otherwise give up only the damaged writes with: " + command
 	}
-	return "Restore a backup, or give up only the damaged writes with: " + command
+	return "Restore a backup into a new cluster, or give up only the damaged writes with: " + command
 }
 
 // readMetadata refuses metadata that damage has outdated, because a node would delete or misread rows by it.

@@ -26,7 +26,8 @@ func recheckData(c *cli.Context) (*doctor.Recheck, error) {
 		return nil, err
 	}
 	defer time.AfterFunc(quietRecheck, func() {
-		fmt.Fprintln(os.Stderr, "Rebuilding indexes and checking constraints. If this is interrupted, the node does it when it starts.")
+		fmt.Fprintln(os.Stderr, "Salvaging rows, rebuilding indexes and checking constraints. "+
+			"If this is interrupted, the node does it when it starts.")
 	}).Stop()
 	r, err := node.RecheckData(c.Context, fs, c.String("data"))
 	return &r, err
@@ -46,7 +47,7 @@ func printRecheck(c *cli.Context, r *doctor.Recheck) {
 		fmt.Printf("Sequence %s may have lost its position, and no column shows it. Call setval, or it may repeat numbers.\n", name)
 	}
 	if r.Waits != "" {
-		fmt.Println("The constraints could not be checked now:", r.Waits)
+		fmt.Println("The node finishes the repair when it starts, because this command cannot:", r.Waits)
 	}
 	if r.Pending != nil {
 		fmt.Printf("If writes are lost, the node rebuilds the indexes and checks the constraints of these tables when it starts: %s\n"+

@@ -15,15 +15,17 @@ import (
 
 // A span that was cut out is a system entry until it is regained:
 //
-//	lost/STORAGE/FIRST/LAST | lossAccepted or lossUnaccepted, u8 |
+//	lost/STORAGE/FIRST/LAST | one of the values below, u8 |
 //
-// Releases before 0.7.0 write lossAccepted, and ignore the value.
+// Releases before 0.7.0 write spanAccepted, and ignore the value. Release 0.7.0 drops the sound rows of a span with that
+// value, and takes lossAccepted for lossUnaccepted. So a node that goes back to it keeps them.
 const (
 	lostPrefix = "lost/"
 	lostName   = lostPrefix + "%d/%d/%d"
 
-	lossAccepted   = 1 // the span is served again even if no replica can supply its rows
+	spanAccepted   = 1 // it now means lossAccepted
 	lossUnaccepted = 2
+	lossAccepted   = 3 // the span is served again even if no replica can supply its rows
 )
 
 // ErrLost refuses a read of a span that was cut out and is not regained yet.
@@ -226,7 +228,7 @@ func (in *Integrity) AcceptLoss() error {
 // LossAccepted reports whether AcceptLoss covers a span.
 func (in *Integrity) LossAccepted(s Span) bool {
 	value, _ := in.store.GetSystem(s.name()) // after an error, nothing is given up
-	return slices.Equal(value, []byte{lossAccepted})
+	return slices.Equal(value, []byte{lossAccepted}) || slices.Equal(value, []byte{spanAccepted})
 }
 
 // Regained syncs the rows of a span, which were all written after a Loss began, and serves them again. The span of an

@@ -33,7 +33,7 @@ func (d *Diagnosis) Store(data, severity, problem, fix string) {
 // rebuildFix says what to do about RebuildWaits, which names the flag if no replica is whole.
 func (v *Damage) rebuildFix() string {
 	if v.GiveUp != "" && strings.Contains(v.RebuildWaits, "--accept-data-loss") {
-		return "Restore a backup, or stop the node and give up only the damaged writes with: " + v.GiveUp
+		return "Restore a backup into a new cluster, or stop the node and give up only the damaged writes with: " + v.GiveUp
 	}
 	if v.DiskFull {
 		return "Free disk space on the node, or delete its snapshots, which keep the replaced files. It then heals by itself."

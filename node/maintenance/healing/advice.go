@@ -87,7 +87,7 @@ func (d *Directory) Advise(why error) error {
 	if !d.Heals() && len(d.record.get().Peers) > 0 { // other replicas may have all; if not, the command says how to go on
 		return fmt.Errorf("%w\nTo repair the store, run: %s", why, d.repairCommand(false))
 	}
-	return fmt.Errorf("%w\nRestore a backup, or give up only the damaged writes with: %s\n"+
+	return fmt.Errorf("%w\nRestore a backup into a new cluster, or give up only the damaged writes with: %s\n"+
 		"Without --accept-data-loss, that command shows what would be lost", why, d.repairCommand(true))
 }
 
@@ -116,7 +116,7 @@ func (h *Healer) fixOf(stays []storage.Damage, why error) string {
 	system := slices.ContainsFunc(stays, func(d storage.Damage) bool { return d.HasSystem })
 	switch {
 	case onlyCopy || system && !Replaceable(st, h.Self):
-		return "Restore a backup, or stop the node and give up only the damaged writes with: " + h.Dir.repairCommand(true)
+		return "Restore a backup into a new cluster, or stop the node and give up only the damaged writes with: " + h.Dir.repairCommand(true)
 	case errors.Is(why, errNotYet):
 		return "If this lasts, " + h.Dir.waitAdvice()
 	case errors.Is(why, storage.ErrDiskFull):
