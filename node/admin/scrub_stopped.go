@@ -210,11 +210,14 @@ func (s *stoppedScrub) readMetadata(e *storage.Engine, r storage.Rescued) error 
 // account describes what is lost with a rescued file, and notes what the repair has to do about it.
 func (s *stoppedScrub) account(e *storage.Engine, f storage.RescuedFile, noCopy bool) api.DamagedFile {
 	var spans []storage.Span
-	var paxos []string
+	var paxos, logged []string
 	for _, t := range s.state.Catalog.Stored() {
 		lost, votes := e.Integrity.LostSpans(f, t.Storage), f.LostEntries(storage.TableEntry(t.Storage, ""))
 		if votes {
 			paxos = append(paxos, t.Keyspace+"."+t.Name)
+		}
+		if t.Log != nil && len(lost) > 0 {
+			logged = append(logged, t.Keyspace+"."+t.Name)
 		}
 		if !t.Options.Memory && (votes || len(lost) > 0) {
 			spans, s.recheck = append(spans, lost...), append(s.recheck, t.Storage)
@@ -233,6 +236,7 @@ func (s *stoppedScrub) account(e *storage.Engine, f storage.RescuedFile, noCopy 
 	add(paxos != nil, "Paxos state of "+api.ListNames(paxos)+": a transaction that was committing may be lost, or applied in part")
 	add(paxos != nil && len(s.state.Members) > 2, "this node's Paxos votes: with three or more replicas, a lightweight "+
 		"transaction that has not reached all of them may be lost, and one that has timed out may still take effect")
+	add(logged != nil, "changes of "+api.ListNames(logged)+" that consumers may have received: start those again from a snapshot")
 	add(f.LostEntries("outbox/"), "changes that had not reached their change log yet")
 	add(f.LostEntries("batch/"), "the batch log: an unfinished logged batch may stay applied in part")
 	add(f.LostEntries("withheld/"), "rows that were salvaged from earlier damage, if their rebuild is unfinished")
@@ -264,6 +268,7 @@ func (s *stoppedScrub) repair(e *storage.Engine, r storage.Rescued) error {
 			return fmt.Errorf("%s was damaged during the scrub: check the disk, and run the scrub again", path)
 		}
 	}
+	err = errors.Join(err, s.skipLostColumns(e, r))
 	if len(s.refetch) > 0 {
 		damage = append(damage, storage.Damage{Spans: s.refetch})
 	}
@@ -275,4 +280,17 @@ func (s *stoppedScrub) repair(e *storage.Engine, r storage.Rescued) error {
 	}
 	// This also accepts what a running node has cut out, and no replica can supply.
 	return errors.Join(e.Integrity.AcceptLoss(), e.Integrity.RequireRecheck(s.recheck...))
+}
+
+// skipLostColumns provides for schema changes that are lost, and that no other member has.
+func (s *stoppedScrub) skipLostColumns(e *storage.Engine, r storage.Rescued) error {
+	lostChanges := func(f storage.RescuedFile) bool { return f.LostEntries("metalog/entry/") }
+	if !r.NoCopy || len(s.state.Members) > 1 || !slices.ContainsFunc(r.Files, lostChanges) {
+		return nil
+	}
+	key, value, err := metalog.SkipColumnIDs(s.state)
+	if err != nil {
+		return err
+	}
+	return e.PutSystem(storage.Pair{Key: key, Value: value})
 }

@@ -156,7 +156,11 @@ func printDamage(s *api.Scrub) {
 
 func printDamagedRanges(ranges []api.DamagedRange) {
 	for _, r := range ranges {
-		fmt.Printf("  the damaged writes to %s, tokens %s to %s, %.3g%% of the ring\n", r.Table, r.First, r.Last, 100*r.Share)
+		share := fmt.Sprintf("%.3g%% of the ring", 100*r.Share)
+		if r.First == r.Last {
+			share = "which may have many rows"
+		}
+		fmt.Printf("  the damaged writes to %s, tokens %s to %s, %s\n", r.Table, r.First, r.Last, share)
 		if r.OnlyCopy {
 			fmt.Println("  NO OTHER NODE has a replica of this range")
 		}
@@ -175,6 +179,8 @@ func printScrub(c *cli.Context, s *api.Scrub, failed error) {
 			fmt.Println("The replaced files are kept in " + s.KeptIn)
 		}
 		fmt.Println("The damage was removed. Start the node; it streams the ranges that have other replicas.")
+	case failed == nil && len(s.Rebuilding) > 0 && c.Bool("accept-data-loss"):
+		fmt.Println("The loss is accepted. Start the node; it serves these ranges with all that any replica can read.")
 	case failed == nil && s.Advice != "":
 		fmt.Println(s.Advice)
 	}

@@ -118,6 +118,31 @@ func TestOneAndTwoNodesHaveAWayOutOfADamagedStore(t *testing.T) {
 	}
 }
 
+func tellAlone(t *testing.T, events func(story, *machine)) {
+	tellTopology(t, "a ", 0, "'a': 1", func(s topologyStory) {
+		s.reconfigure(func(c *config.Config) { c.Datacenter = "a" })
+		events(s.story, s.machines[0])
+	})
+}
+
+// The store has no copy of its schema, as one of release 0.7.0.
+func TestANewColumnDoesNotShowTheCellsOfALostOne(t *testing.T) {
+	tellAlone(t, func(s story, m *machine) {
+		s.play(`ALTER TABLE check.t ADD forgotten int
+			INSERT INTO check.t (p, c, v, forgotten) VALUES (1, 1, 1, 1)`)
+		m.crash(disk.Cut{Keep: 100})
+		s.succeed(m.disk.mu.mem.Remove("/data/store/nodedb-entries"))
+		for _, f := range m.files(damage.WAL) {
+			b, err := damage.Read(m.disk.mu.mem, f.Path)
+			s.succeed(errors.Join(err, overwrite(m.disk.mu.mem, f.Path, bytes.ReplaceAll(b, []byte("forgotten"), make([]byte, 9)))))
+		}
+		s.giveUpDamage(m)
+		s.allOn()
+		s.play("ALTER TABLE check.t ADD forgotten int")
+		s.wantThrough(1, consistency.One, "SELECT count(v), count(forgotten) FROM check.t", "1|0")
+	})
+}
+
 func TestTwoOfThreeNodesHaveAWayOutOfDamagedStores(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1, func(s story) {

@@ -21,12 +21,17 @@ import (
 // RepairPrefix begins the names of the folders in AsideFolder that have the files which nodedb scrub has replaced.
 const RepairPrefix = "repair-"
 
+// quoted returns a path as one word of a shell.
+func quoted(path string) string {
+	if plain, _ := regexp.MatchString(`^[\w./:@+=,-]+$`, path); plain { // the pattern is valid
+		return path
+	}
+	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+}
+
 // RepairCommand returns the command that repairs a stopped node's data directory.
 func RepairCommand(data string, acceptLoss bool) string {
-	if plain, _ := regexp.MatchString(`^[\w./:@+=,-]+$`, data); !plain { // the pattern is valid
-		data = "'" + strings.ReplaceAll(data, "'", `'\''`) + "'"
-	}
-	command := "nodedb scrub --data " + data + " --repair"
+	command := "nodedb scrub --data " + quoted(data) + " --repair"
 	if acceptLoss {
 		command += " --accept-data-loss"
 	}
@@ -37,7 +42,7 @@ func RepairCommand(data string, acceptLoss bool) string {
 func KeyFlag(c *config.Config) string {
 	switch {
 	case c.EncryptionKeyFile != "":
-		return " --encryption-key-file " + c.EncryptionKeyFile
+		return " --encryption-key-file " + quoted(c.EncryptionKeyFile)
 	case c.EncryptionKeyCommand != "": // it may contain a secret
 		return " --encryption-key-command COMMAND"
 	}
