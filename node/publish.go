@@ -2,8 +2,10 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator/view"
@@ -49,6 +51,9 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 			n.fatal(err) // the view is still published, because a start relies on it
 		}
 	}
+	if err := flushRewritten(n.engine, last.Catalog, st.Catalog); err != nil {
+		n.logger.Warn("cannot flush a rewritten table; its rows stay in the commit log for now", "why", err)
+	}
 	if err := changeTables(n.engine, last.Catalog, st.Catalog); err != nil {
 		n.fatal(fmt.Errorf("apply schema of epoch %d: %w", st.Epoch, err))
 		return
@@ -85,6 +90,25 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	} else if len(before.Catalog.Keyspaces) != len(st.Catalog.Keyspaces) || last.Version != st.Version {
 		n.topology.KeyspacesChanged()
 	}
+}
+
+// rewrittenFlushTimeout bounds how long flushRewritten holds up the metadata log.
+const rewrittenFlushTimeout = 5 * time.Second
+
+// flushRewritten flushes if a table is about to be deleted in favour of its rewritten copy. Otherwise damage to the commit
+// log would cost rows that were in SSTables long before.
+func flushRewritten(engine *storage.Engine, before, now *schema.Catalog) error {
+	for was, t := range now.ChangesSince(before) {
+		if t != nil || schema.IsTransient(was.Keyspace) || engine.Room() != nil {
+			continue
+		}
+		if successor, ok := now.Table(was.Keyspace, was.Name); ok && successor.Storage <= before.Highest {
+			ctx, cancel := context.WithTimeout(context.Background(), rewrittenFlushTimeout)
+			defer cancel()
+			return engine.Flush(ctx)
+		}
+	}
+	return nil
 }
 
 // changeTables tells the store how a catalog differs from the one that it has. before is nil at the start.

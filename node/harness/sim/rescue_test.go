@@ -143,6 +143,24 @@ func TestANewColumnDoesNotShowTheCellsOfALostOne(t *testing.T) {
 	})
 }
 
+func TestRewrittenRowsSurviveTheLossOfTheCommitLog(t *testing.T) {
+	tellAlone(t, func(s story, m *machine) {
+		s.play(`SQL: CREATE DATABASE shop
+			SQL: CREATE TABLE shop.t (p int PRIMARY KEY, n int)
+			SQL: INSERT INTO shop.t VALUES (1, 1), (2, 2)`)
+		s.mustPost(1, "/v1/flush")
+		s.play(`SQL: ALTER TABLE shop.t ALTER n TYPE bigint
+			INSERT INTO check.t (p, c, v) VALUES (1, 1, 1)`)
+		m.crash(disk.Cut{Keep: 100})
+		for _, f := range m.files(damage.WAL) {
+			s.succeed(m.disk.mu.mem.Remove(f.Path))
+		}
+		s.giveUpDamage(m)
+		s.allOn()
+		s.wantThrough(1, consistency.Quorum, "SELECT count(n) FROM shop.t", "2")
+	})
+}
+
 func TestTwoOfThreeNodesHaveAWayOutOfDamagedStores(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1, func(s story) {
