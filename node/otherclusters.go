@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -54,13 +55,16 @@ type origin struct {
 	Pair bool `json:"pair,omitempty"`
 }
 
-// splitGuard looks for other clusters in the join list, and among the nodes that call. Except for called, its methods
+// splitGuard looks for other clusters in the join list, and among the nodes that call. Except for called and problem, its methods
 // run one after the other.
 type splitGuard struct {
 	n       *Node
 	callers chan string
 	wake    chan struct{}
 
+	met atomic.Pointer[meeting] // the last sign of a second cluster that stops nothing
+
+	asked    bool // the join list is new with this start
 	origin   origin
 	pause    time.Duration
 	visited  time.Time
@@ -111,8 +115,9 @@ func (g *splitGuard) checkStart(ctx context.Context, restarted bool) error {
 	}
 	checked := alwaysAlone(st) || len(st.Members) == 1 && c.Replace != "" // a member ignores replace
 	changed := checked && !slices.Equal(o.Join, c.Join)
+	g.asked = changed && raw != nil || c.Replace != "" // release 0.7.0 has recorded no list
 	if checked {
-		if err := g.checkSeedsAtStart(ctx, changed || c.Replace != ""); err != nil {
+		if err := g.checkSeedsAtStart(ctx); err != nil {
 			return err
 		}
 	}
@@ -122,15 +127,15 @@ func (g *splitGuard) checkStart(ctx context.Context, restarted bool) error {
 	return nil
 }
 
-// checkSeedsAtStart is judgeSeeds for a node that does not serve yet. asked says that the operator has just named them.
-func (g *splitGuard) checkSeedsAtStart(ctx context.Context, asked bool) error {
+// checkSeedsAtStart is judgeSeeds for a node that does not serve yet.
+func (g *splitGuard) checkSeedsAtStart(ctx context.Context) error {
 	for began := time.Now(); ; {
 		foreign, silent := g.probeSeeds(ctx)
 		if len(foreign) == 0 && silent != nil {
 			g.n.logger.Warn("this node is a cluster of its own, and cannot reach all seed nodes in join; it keeps checking "+
 				"whether they belong to another cluster", "why", silent)
 		}
-		if err := g.judgeSeeds(ctx, foreign); err != nil || len(foreign) == 0 || !asked {
+		if err := g.judgeSeeds(ctx, foreign); err != nil || len(foreign) == 0 || !g.asked {
 			return err
 		}
 		if time.Since(began) >= seedPatience {
@@ -177,7 +182,8 @@ func (g *splitGuard) judgeSeeds(ctx context.Context, foreign []string) error {
 		case g.isEstablished():
 			return nil
 		}
-		if other, err := g.visit(ctx, at); err == nil && other.Quorate && alwaysAlone(g.n.log.State()) {
+		other, err := g.visit(ctx, at)
+		if err == nil && other.Quorate && (g.asked || !other.Empty) && alwaysAlone(g.n.log.State()) {
 			return g.joinError(at)
 		}
 	}
@@ -197,11 +203,11 @@ func (g *splitGuard) run(ctx context.Context) {
 		if alone := alwaysAlone(g.n.log.State()); alone || time.Since(probed) >= g.pause {
 			foreign, _ := g.probeSeeds(ctx)
 			probed, g.pause, split = time.Now(), min(2*g.pause, maxSeedPause), nil
-			if alone {
+			if alone || len(foreign) > 0 {
 				g.pause = min(g.pause, maxSeedPauseAlone)
 			}
 			if stop = g.judgeSeeds(ctx, foreign); stop == nil && len(foreign) > 0 {
-				split = g.report(fmt.Errorf("the seed node %s in join belongs to another cluster, and the two share no data: "+
+				split = g.meet(fmt.Errorf("the seed node %s in join belongs to another cluster, and the two share no data: "+
 					"correct join, or back up one cluster and start its nodes with empty data directories. If they started "+
 					"together through one name, also set bootstrap_expect to their number", foreign[0]))
 			}
@@ -246,7 +252,7 @@ func (g *splitGuard) judgeCallers(ctx context.Context) error {
 			err := g.save(o)
 			return errors.Join(g.claimedError(), err)
 		}
-		_ = g.report(fmt.Errorf("%s belongs to another cluster, which expects a member at this node's address. This node "+
+		_ = g.meet(fmt.Errorf("%s belongs to another cluster, which expects a member at this node's address. This node "+
 			"keeps serving its own data. %s", caller, g.lostDiskAdvice(o)))
 	}
 	return nil
@@ -272,6 +278,26 @@ func (g *splitGuard) visit(ctx context.Context, at string) (metalog.OtherCluster
 		_ = g.report(fmt.Errorf("%s belongs to another cluster, which this node cannot query: %w", at, err))
 	}
 	return other, errors.Join(err, t.Close())
+}
+
+// meeting is a sign of a second cluster.
+type meeting struct {
+	problem string
+	at      time.Time
+}
+
+// meet is report for a problem that nodedb doctor shows too.
+func (g *splitGuard) meet(problem error) error {
+	g.met.Store(&meeting{problem.Error(), time.Now()})
+	return g.report(problem)
+}
+
+// problem describes a second cluster that the node has met lately, or returns "".
+func (g *splitGuard) problem() string {
+	if m := g.met.Load(); m != nil && time.Since(m.at) < repeatSplitEvery {
+		return m.problem
+	}
+	return ""
 }
 
 // report logs a problem that does not stop the node, and returns it.

@@ -124,6 +124,11 @@ func TestASeedOfAnotherClusterComesUpLater(t *testing.T) {
 	used.start(seed)
 	empty.awaitStop(ErrRestart)
 	empty.start(seed).wantClusterOf(seed)
+	used.start(seed).lines.await(t, "the two share no data") // and so may an empty cluster
+	if used.vitals().OtherCluster == "" {
+		t.Error("doctor doesn't know of the other cluster")
+	}
+	seed.runs("", "CREATE DATABASE app")
 	used.awaitStop(ErrOtherCluster)
 	if err := used.try(seed); !errors.Is(err, ErrOtherCluster) {
 		t.Errorf("a restart: %v", err)
@@ -140,7 +145,7 @@ func TestNewNodesInAnOldJoinListStopNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	used.stop()
-	newMachine(t, 53).start(seed.start())
+	newMachine(t, 53).start(seed.start()).runs("", "CREATE DATABASE app")
 	used.start(seed).lines.await(t, "the two share no data")
 }
 

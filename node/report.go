@@ -56,6 +56,7 @@ func (n *Node) vitals() *doctor.Vitals {
 	v.Damage.RebuildWaits = n.topology.Rebuilder.WaitsFor()
 	v.Damage.DiskFull = n.engine.Room() != nil
 	v.Damage.OldStores = n.handover.Vitals()
+	v.OtherCluster = n.splits.problem()
 	v.Recheck = n.rechecker.Status()
 	snapshots, _ := n.snapshots.Shelf.List() // those that can be read
 	for _, s := range snapshots {

@@ -16,6 +16,8 @@ type OtherCluster struct {
 	Name string
 	// Quorate says that several of its nodes answer, among them a majority of its voters. So they are no stray nodes.
 	Quorate bool
+	// Empty says that it has no keyspace.
+	Empty bool
 	// Voters is the number of its metadata voters.
 	Voters int
 	// Missing is the member that it expects at the visitor's address, or zero.
@@ -65,6 +67,6 @@ func Visit(ctx context.Context, t rpc.Transport, at, own string) (other OtherClu
 	}
 	voting := slices.DeleteFunc(slices.Clone(st.Voters), func(id vnodes.HostID) bool { return !up[id] })
 	other.Name, other.Quorate = st.Name, len(up) > 1 && len(voting) > len(st.Voters)/2
-	other.Voters = len(st.Voters)
+	other.Voters, other.Empty = len(st.Voters), len(st.Catalog.Keyspaces) == 0
 	return other, nil
 }

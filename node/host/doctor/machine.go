@@ -40,6 +40,7 @@ type Vitals struct {
 	PlainPasswords      bool
 	MoveWaits           string
 	Damage              Damage
+	OtherCluster        string // a second cluster that the node has met, and what to do
 	Recheck             Recheck
 	Shortage            Shortage
 	OldSnapshots        []string
