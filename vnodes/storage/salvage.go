@@ -138,7 +138,9 @@ func (s *salvage) moveRows(ctx context.Context, dir string) (err error) {
 			continue
 		}
 		ranges := s.to.Wanted(span)
-		slices.SortFunc(ranges, func(a, b vnodes.Range) int { return cmp.Compare(a.Start, b.Start) })
+		slices.SortFunc(ranges, func(a, b vnodes.Range) int {
+			return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.After, b.After))
+		})
 		for _, r := range ranges {
 			if err := s.moveRange(ctx, span, r); err != nil {
 				return err
@@ -162,7 +164,7 @@ func (s *salvage) moveRange(ctx context.Context, span Span, r vnodes.Range) erro
 			err = s.restore(ms)
 		}
 		if s.unreleased += len(page); err == nil && s.releaseIsDue() && len(ms) > 0 {
-			err = s.release(ctx, Span{span.Storage, span.First, ms[len(ms)-1].Token - 1})
+			err = s.release(ctx, span, &ms[len(ms)-1])
 		}
 		if err != nil || stop == nil {
 			return err
@@ -197,14 +199,15 @@ func (s *salvage) releaseIsDue() bool {
 	return s.unreleased >= s.in.releaseBytes || s.unreleased >= tightBytes && s.diskIsTight()
 }
 
-// release deletes salvaged tokens from the checkpoint.
-func (s *salvage) release(ctx context.Context, done Span) (err error) {
-	if done.First > done.Last || s.unreadable != nil {
+// release deletes the part of a span before a partition from the checkpoint.
+func (s *salvage) release(ctx context.Context, span Span, next *row.Mutation) (err error) {
+	isSeries := s.from.series.has(span.Storage)
+	if isSeries && next.Token == span.First || s.unreadable != nil {
 		return nil
 	}
-	cuts := []pebble.KeyRange{done.keys()}
-	if s.from.series.has(done.Storage) {
-		cuts, err = s.from.series.bounds(done.Storage, done.Range())
+	cuts := []pebble.KeyRange{{Start: span.keys().Start, End: appendPrefix(nil, span.Storage, next.Token, next.Key)}}
+	if isSeries {
+		cuts, err = s.from.series.bounds(span.Storage, Span{span.Storage, span.First, next.Token - 1}.Range())
 	}
 	s.unreleased = (1 - len(cuts)) * s.in.releaseBytes // each excise costs a sync
 	err = errors.Join(err, s.in.store.Sync())
