@@ -281,7 +281,7 @@ func TestRecheckOfAStoppedNode(t *testing.T) {
 	if err != nil || r.Pending != nil || !slices.Equal(violationsIn(r), want) || !slices.Equal(r.Sequences, []string{"s.unused"}) {
 		t.Fatalf("got %+v, %v", r, err)
 	}
-	after, _, err := pendingRechecks(l.options.FS, "data")
+	after, _, _, err := pendingRechecks(l.options.FS, "data")
 	if l.must(err); after.Members[0].Address != before.Members[0].Address {
 		t.Error("the node has moved to", after.Members[0].Address)
 	}
