@@ -226,7 +226,7 @@ var productActions = []*productAction{
 	{"tablespace", groupUpkeep, 3, argTable + argNode + " to=cold|cold|default wait=yes|no", "fill tablespace backup restart power-loss",
 		(*productRun).tablespace},
 	{"repair", groupUpkeep, 1, argTable + argNode, "", (*productRun).repairStep},
-	{"flip-bit", groupUpkeep, 3, argNode + " file=newest|newest|older", "", (*productRun).flipBit},
+	{"flip-bit", groupUpkeep, 3, argNode + " file=newest|newest|older|log", "", (*productRun).flipBit},
 	{"maintain", groupUpkeep, 4, argNode + " what=flush|compact|scrub|setting|inspect|statistics", "", (*productRun).maintain},
 }
 

@@ -1,13 +1,18 @@
 package sim
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/damage"
+	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -20,6 +25,9 @@ func (r *productRun) flipBit(s productStep) stepOutcome {
 	i := chooseNode(s, "node", r.joined())
 	if !r.survivesLossOf(i) {
 		return stepSkipped
+	}
+	if s.text("file") == "log" {
+		return r.loseCommitLog(i)
 	}
 	m := r.nodes.all[i].machine
 	r.admin(i, "POST /v1/flush")
@@ -53,6 +61,33 @@ func (r *productRun) flipBit(s productStep) stepOutcome {
 	return stepRan
 }
 
+// loseCommitLog deletes a node's commit log after a flush, and accepts the loss. The node can't know what the log had, so it
+// salvages, fetches and rechecks every table.
+func (r *productRun) loseCommitLog(i int) stepOutcome {
+	r.prepareRestarts()
+	r.repairAll()
+	r.loseAppDisk()
+	m := r.nodes.all[i].machine
+	settings := m.alive().running().Config
+	r.admin(i, "POST /v1/flush")
+	r.repairAll() // its records are synced, so the log will be missed
+	m.crash(disk.Cut{Keep: 100})
+	fs, err := security.DataFS(context.Background(), m.disk.mu.mem, settings, slog.New(slog.DiscardHandler))
+	for _, f := range m.files(damage.WAL) {
+		err = errors.Join(err, m.disk.mu.mem.Remove(f.Path))
+	}
+	if err == nil {
+		_, err = node.ScrubData(context.Background(), node.ScrubOptions{Data: settings.Data, FS: fs, Repair: true, Lose: true})
+	}
+	if err != nil {
+		r.failf("scrub", "node %d: %v", i, err)
+	}
+	r.start(i)
+	r.awaitContact()
+	r.await("healing", moveLimit, func() string { return r.unhealed(i) })
+	return stepRan
+}
+
 // survivesLossOf reports whether other nodes have all ranges of a node, and a majority of the metadata voters.
 func (r *productRun) survivesLossOf(i int) bool {
 	st := r.metadata(i)
@@ -67,6 +102,8 @@ func (r *productRun) survivesLossOf(i int) bool {
 	return len(st.Voters) >= 3 && r.ring[i].Tokens > 0
 }
 
+var stillHealing = regexp.MustCompile(`"check":"(rebuild|recheck|violated-constraint)"`)
+
 // unhealed says what a damaged node has yet to do.
 func (r *productRun) unhealed(i int) string {
 	if st := r.metadata(i); st == nil || st.Moving() || memberOf(st, i).State != vnodes.StateNormal {
@@ -74,7 +111,8 @@ func (r *productRun) unhealed(i int) string {
 	}
 	var scrub node.Scrub
 	r.lastLine(r.admin(i, "POST /v1/scrub"), &scrub)
-	if findings := r.admin(i, "GET /v1/doctor"); len(scrub.Damaged) > 0 || strings.Contains(findings, `"check":"rebuild"`) {
+	findings := r.admin(i, "GET /v1/doctor")
+	if len(scrub.Damaged) > 0 || stillHealing.MatchString(findings) {
 		return fmt.Sprintf("node %d: %+v: %s", i, scrub.Damaged, findings)
 	}
 	return ""

@@ -82,8 +82,11 @@ func TestTheOnlyCopyIsGivenUpOnlyWhenAsked(t *testing.T) {
 	e2e.Start(t, c, n)
 	e2e.Eventually(t, func() string {
 		rows, err := e2e.TryAsk(t, n, consistency.One, "SELECT k FROM k.t")
-		return e2e.Not(len(rows) > 2000 && len(rows) < 3000 && strings.Contains(e2e.ReadLog(t, n), "LOST"), fmt.Sprint(len(rows), " rows: ", err))
+		return e2e.Not(len(rows) > 2900 && len(rows) < 3000, fmt.Sprint(len(rows), " rows: ", err))
 	})
+	if out, _ := e2e.Run(t, nil, "doctor", n.Address); !strings.Contains(out, "nodedb scrub has replaced") {
+		t.Errorf("doctor doesn't report the repair: %s", out)
+	}
 }
 
 func TestHotPartitionIsFoundAndItsDeletionPurged(t *testing.T) {
