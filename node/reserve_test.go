@@ -93,6 +93,7 @@ func (m *machine) deleteFamily() {
 	m.wantRows("parent WHERE v > 0", 1)
 	m.wantRows("child", 1)
 	m.wantRows("adopted WHERE p = 2", 1)
+	m.runs("app", "DELETE FROM adopted")
 	m.wantRows("orphan WHERE p IS NULL", 2)
 	m.runs("app", "TRUNCATE other RESTART IDENTITY", "DROP TABLE other")
 }

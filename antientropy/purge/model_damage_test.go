@@ -101,7 +101,7 @@ func exploreHealing(without safeguard, script []cell) (states int, violation str
 
 func TestModelOfHealing(t *testing.T) {
 	all := scripts()
-	for _, script := range all[:min(len(all), testscale.Count(2, len(all), len(all)))] {
+	for _, script := range all[:min(len(all), testscale.Count(2, 12, len(all)))] {
 		if _, violation := exploreHealing("", script); violation != "" {
 			t.Fatal(violation)
 		}

@@ -154,8 +154,9 @@ func TestHealingKeepsWritesThatOnlyDamagedReplicasHave(t *testing.T) {
 			s.must(consistency.Quorum, fmt.Sprintf("UPDATE check.cold SET n = 1 WHERE p = %d", p))
 		}
 		for i := 1; i <= 2; i++ {
-			_, err := damage.Truncate.Apply(s.machines[i-1].disk.mu.mem, s.flipLargest(i, damage.SSTable, 1), 0)
-			s.succeed(err)
+			fs, path := s.machines[i-1].disk.mu.mem, s.flipLargest(i, damage.SSTable, 1)
+			content, err := damage.Read(fs, path)
+			s.succeed(errors.Join(err, overwrite(fs, path, make([]byte, len(content)))))
 			s.mustPost(i, "/v1/scrub")
 		}
 		time.Sleep(noticed)
