@@ -15,9 +15,10 @@ import (
 
 // This file draws and injects the faults of TestDamageOnAgedStores.
 
+const zeroSector damage.Op = "zero a sector"
+
 const (
-	zeroSector  damage.Op = "zero a sector"
-	sectorBytes           = 512
+	sectorBytes = 512
 
 	systemPrefix = "\x00\x00\x00\x00" // the storage id of system entries
 	storageBytes = len(systemPrefix)
