@@ -15,19 +15,33 @@ import (
 func OpenRemains(
 	ctx context.Context, fs disk.FS, dir string, tables []row.StorageID, definitions map[row.StorageID]series.Definition,
 ) (*Engine, error) {
+	return openRemains(ctx, fs, dir, tables, definitions, func([]Damage) error { return nil })
+}
+
+// openRemains is OpenRemains that passes the damage of rows to found, before it is forgotten.
+func openRemains(
+	ctx context.Context, fs disk.FS, dir string, tables []row.StorageID, definitions map[row.StorageID]series.Definition,
+	found func([]Damage) error,
+) (*Engine, error) {
 	o := Options{FS: fs, Dir: dir, CacheBytes: minCacheBytes, RowBytes: 1}
-	if _, err := Rescue(ctx, o, RescueOptions{}); err != nil {
+	finish := func(e *Engine, r Rescued) error {
+		// A store reads the newest points of a series table only when it opens.
+		if err := e.DefineSeries(definitions); err != nil || len(r.Files) == 0 {
+			return err
+		}
+		var lost Damage
+		for _, f := range r.Files {
+			for _, id := range tables {
+				lost.Missing = append(lost.Missing, e.Integrity.LostSpans(f, id)...)
+			}
+		}
+		return found([]Damage{lost})
+	}
+	if _, err := Rescue(ctx, o, RescueOptions{Finish: finish}); err != nil {
 		return nil, err
 	}
-	e, err := OpenToScrub(o)
+	e, err := openReadable(ctx, o, found)
 	if err != nil {
-		return nil, err
-	}
-	// A store reads the newest points of a series table only when it opens.
-	if err := errors.Join(e.DefineSeries(definitions), e.Close()); err != nil {
-		return nil, err
-	}
-	if e, err = openReadable(ctx, o, func([]Damage) error { return nil }); err != nil {
 		return nil, err
 	}
 	kinds := map[row.StorageID]TableKind{}

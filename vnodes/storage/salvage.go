@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
 )
 
 // This file moves the readable rows of a cut from its checkpoint (cutrecord.go) back into the store.
@@ -112,8 +113,15 @@ func (s *salvage) giveUp(why error, spans ...Span) error {
 }
 
 func (s *salvage) moveRows(ctx context.Context, dir string) (err error) {
-	o := Options{FS: s.in.fs.FS, Dir: dir, CacheBytes: minCacheBytes, RowBytes: 1}
-	s.from, err = openReadable(ctx, o, func(damage []Damage) error {
+	var tables []row.StorageID
+	definitions := map[row.StorageID]series.Definition{}
+	for _, span := range s.cut.Lost {
+		tables = append(tables, span.Storage)
+		if store := s.in.series.all()[span.Storage]; store != nil {
+			definitions[span.Storage] = *store.def.Load()
+		}
+	}
+	s.from, err = openRemains(ctx, s.in.fs.FS, dir, slices.Compact(tables), definitions, func(damage []Damage) error {
 		for _, d := range damage {
 			if len(d.Missing) > 0 {
 				s.cut.Holes = append(s.cut.Holes, d.hole())
@@ -125,13 +133,6 @@ func (s *salvage) moveRows(ctx context.Context, dir string) (err error) {
 		return s.giveUp(err, s.cut.Lost...)
 	}
 	defer func() { _ = s.from.Close() }() // nothing depends on what was deleted from it
-	kinds := map[row.StorageID]TableKind{}
-	for _, span := range s.cut.Lost {
-		kinds[span.Storage] = OnDisk
-	}
-	if err := s.from.SetTables(kinds, maxStorageID); err != nil {
-		return s.giveUp(err, s.cut.Lost...)
-	}
 	for i, span := range s.cut.Removed {
 		background.Progress(ctx, int64(i), int64(len(s.cut.Removed)), "ranges to salvage")
 		if !s.loss.includes(span) {

@@ -251,6 +251,29 @@ func TestSalvageOfSeriesResumesAfterARelease(t *testing.T) {
 	check(t, e.Close())
 }
 
+func TestSalvageNeedsNoSystemEntriesOfItsCheckpoint(t *testing.T) {
+	for id, open := range map[row.StorageID]func(*testing.T, disk.FS) *Engine{testTable: layered, seriesTable: twoWindows} {
+		fs, all := disk.Crashable(), ReadSpec{Storage: id, Range: everything}
+		e := open(t, fs)
+		e.Integrity.salvageDir = "snapshots"
+		want := readAll(t, e, all)
+		check(t, e.Integrity.CutOutDamage(t.Context(), []Damage{{Spans: []Span{wholeTable(id)}}}))
+		kept := must(OpenToScrub(Options{FS: fs, Dir: "snapshots/" + SalvagePrefix + "1"}))
+		files := must(kept.files())
+		check(t, kept.Close())
+		for _, f := range files {
+			if tableOf(f.Smallest.UserKey) == 0 {
+				spoil(t, fs, kept.pathOf(&f), flipAt(20))
+			}
+		}
+		regainFrom(t, e, nil)
+		if got := readAll(t, e, all); !slices.Equal(values(got), values(want)) {
+			t.Errorf("table %d: %d rows, want %d", id, len(got), len(want))
+		}
+		check(t, e.Close())
+	}
+}
+
 // inHalves salvages only the negative tokens.
 type inHalves struct{ intoStore }
 
