@@ -154,9 +154,12 @@ func TestHealingKeepsWritesThatOnlyDamagedReplicasHave(t *testing.T) {
 			s.must(consistency.Quorum, fmt.Sprintf("UPDATE check.cold SET n = 1 WHERE p = %d", p))
 		}
 		for i := 1; i <= 2; i++ {
+			s.kill(i) // or a compaction would save the rows from its cache
 			fs, path := s.machines[i-1].disk.mu.mem, s.flipLargest(i, damage.SSTable, 1)
 			content, err := damage.Read(fs, path)
 			s.succeed(errors.Join(err, overwrite(fs, path, make([]byte, len(content)))))
+			s.machines[i-1].turnOn()
+			time.Sleep(noticed)
 			s.mustPost(i, "/v1/scrub")
 		}
 		time.Sleep(noticed)
