@@ -127,6 +127,7 @@ func Diagnose(c *Cluster) Diagnosis {
 	d.tablespaces(c)
 	d.damage(c)
 	d.recheck(c)
+	d.otherClusters(c)
 	d.restores(c.Catalog)
 	d.frozenDefaults(c.Catalog)
 	d.formerOwners(c.Catalog)
@@ -207,7 +208,6 @@ func (d *Diagnosis) member(c *Cluster, m *Member) {
 	d.check("move", v.MoveWaits != "", Warning, at,
 		"has an unfinished topology change: "+v.MoveWaits,
 		"Run nodedb ring plan to see the pending streams, or nodedb ring cancel to cancel the change.")
-	d.check("other-cluster", v.OtherCluster != "", Warning, at, "has met another cluster within the last minute", v.OtherCluster)
 	d.check("snapshots", len(v.OldSnapshots) > 0, Warning, at,
 		"has snapshots older than 30 days: "+strings.Join(v.OldSnapshots, ", "),
 		"Delete them to free disk space: nodedb clearsnapshot -t NAME --host "+cmp.Or(strings.TrimSuffix(m.HTTPAddress, ":8181"), at))

@@ -135,6 +135,7 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"compaction":    func(p *patient) { p.Vitals.CompactionDebt = 1 << 40 },
 		"move":          func(p *patient) { p.Vitals.MoveWaits = "room" },
 		"snapshots":     func(p *patient) { p.Vitals.OldSnapshots = []string{"s"} },
+		"other-cluster": func(p *patient) { p.Vitals.OtherCluster = "Correct join." },
 		"disk-full":     func(p *patient) { p.Vitals.DiskFull = true },
 		"disk":          func(p *patient) { p.Vitals.DiskFree = 5 },
 		"absent": func(p *patient) {
