@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -241,7 +242,11 @@ type lineReader struct {
 	held *reserved
 }
 
-const firstBuffer = 256 << 10
+// firstBuffer is the size of a lineReader's buffer, until a row requires more.
+var firstBuffer = sizes.Vary("formats.firstBuffer", 256<<10, 16)
+
+// longRowBytes is the size from which an unfinished row waits for more than one read.
+const longRowBytes = 256 << 10
 
 // next gives the next row without the end of its line, as find sees it: find gives the index of the LF that ends the row at the front, or -1,
 // and whether what it saw ends inside quotes. A row that is inside quotes at the end of the input is cut at its first line, and one
@@ -316,7 +321,7 @@ func (r *lineReader) fill() error {
 	}
 	// The unfinished row is searched again after each fill. A long one has to double first, or that would be quadratic.
 	want := r.stop + 1
-	if r.stop >= firstBuffer {
+	if r.stop >= longRowBytes {
 		want = min(2*r.stop, len(r.buf))
 	}
 	var err error
@@ -337,6 +342,9 @@ func (r *lineReader) fill() error {
 	}
 	return err
 }
+
+// flushBytes is how much text the writers of CSV and JSON collect for one write.
+var flushBytes = sizes.Vary("formats.flushBytes", 64<<10, 16)
 
 // CSVWriter writes rows as RFC 4180 has them: fields in double quotes where they need to be, lines that end in CRLF unless LF is set.
 type CSVWriter struct {
@@ -398,7 +406,7 @@ func (w *CSVWriter) endRow() error {
 		w.buf = append(w.buf, '\r')
 	}
 	w.buf = append(w.buf, '\n')
-	if len(w.buf) < 64<<10 {
+	if len(w.buf) < flushBytes {
 		return nil
 	}
 	return w.Flush()

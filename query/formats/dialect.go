@@ -18,7 +18,7 @@ type Dialect struct {
 }
 
 // sniffBytes of the sample tell the dialect.
-const sniffBytes = 128 << 10
+var sniffBytes = SampleBytes / 8
 
 // openText finds out what the sample tells about a file of CSV.
 func (f *File) openText() error {

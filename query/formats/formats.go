@@ -1,7 +1,7 @@
 // Package formats reads and writes tabular files: CSV, JSON, Parquet and spreadsheets. It detects a file's compression,
 // encoding, delimiter, quoting and header row, and the number and date format of each column. Ambiguous input is an
 // error that names the option which resolves it. The package may import query/postgres, vnodes/types and
-// vnodes/base/budget. Start reading at Open, then Decide.
+// vnodes/base. Start reading at Open, then Decide.
 package formats
 
 import (
@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Errors of this package; what it returns wraps one of them.
@@ -101,7 +102,7 @@ type File struct {
 }
 
 // SampleBytes is how much of an input is looked at before its first row is read.
-const SampleBytes = 1 << 20
+var SampleBytes = sizes.Vary("formats.SampleBytes", 1<<20, 4<<10)
 
 // Open looks at an input.
 func Open(in *Input, o Options) (*File, error) {

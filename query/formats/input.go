@@ -18,10 +18,14 @@ import (
 
 	"github.com/nodedb/nodedb/query/formats/xlsx"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // MaxWindow bounds the memory that a .zst file may ask for.
 const MaxWindow = 128 << 20
+
+// readBytes is the size of one read of an input.
+var readBytes = sizes.Vary("formats.readBytes", 64<<10, 64)
 
 // Input is where bytes come from, decompressed.
 type Input struct {
@@ -105,7 +109,7 @@ func (c countingReader) Read(b []byte) (int, error) {
 }
 
 func (in *Input) decompress(r io.Reader) error {
-	buffered := bufio.NewReaderSize(countingReader{r, &in.Read}, 64<<10)
+	buffered := bufio.NewReaderSize(countingReader{r, &in.Read}, readBytes)
 	magic, err := buffered.Peek(4)
 	if err != nil && err != io.EOF {
 		return err
@@ -268,7 +272,7 @@ func (a *ahead) ask() {
 		var c chunk
 		defer func() { a.got <- c }()
 		defer budget.Recover(&c.err, "reading a file")
-		b := make([]byte, 64<<10)
+		b := make([]byte, readBytes)
 		n, err := a.r.Read(b)
 		c = chunk{b[:n], err}
 	}()

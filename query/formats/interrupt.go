@@ -3,6 +3,8 @@ package formats
 import (
 	"context"
 	"io"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Interruptible returns a reader whose reads fail when ctx ends, also while they wait. It is for standard input, where
@@ -11,7 +13,7 @@ func Interruptible(ctx context.Context, r io.Reader) io.Reader {
 	return &interruptible{ctx: ctx, r: r}
 }
 
-const interruptibleBytes = 256 << 10 // of one read
+var interruptibleBytes = sizes.Vary("formats.interruptibleBytes", 256<<10, 16) // of one read
 
 type interruptible struct {
 	ctx    context.Context

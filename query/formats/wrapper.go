@@ -140,7 +140,7 @@ func (f *File) outlineOfAll() (*outline, error) {
 // drain reads to the end of the text that an outline describes.
 func (f *File) drain(r io.Reader, o *outline) error {
 	for !o.followed && f.o.Context.Err() == nil {
-		if _, err := io.CopyN(io.Discard, r, SampleBytes); err == io.EOF {
+		if _, err := io.CopyN(io.Discard, r, int64(SampleBytes)); err == io.EOF {
 			return nil
 		} else if err != nil {
 			return err
@@ -157,7 +157,7 @@ func (f *File) sampleFrom(offset int64) (err error) {
 	}
 	f.rest = io.MultiReader(bytes.NewReader(f.sample), f.rest)
 	if _, err = io.CopyN(io.Discard, f.rest, offset); err == nil {
-		f.sample, err = io.ReadAll(io.LimitReader(f.rest, SampleBytes))
+		f.sample, err = io.ReadAll(io.LimitReader(f.rest, int64(SampleBytes)))
 	}
 	return err
 }

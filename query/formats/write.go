@@ -147,7 +147,7 @@ func (w *jsonWriter) Write(values [][]byte) error {
 		w.buf = append(types.AppendJSONString(w.buf, []byte(w.columns[i].Name)), ':')
 		w.buf = appendJSON(w.buf, w.columns[i].Type, v)
 	}
-	if w.buf = append(w.buf, "}\n"...); len(w.buf) < 64<<10 {
+	if w.buf = append(w.buf, "}\n"...); len(w.buf) < flushBytes {
 		return nil
 	}
 	return w.Flush()

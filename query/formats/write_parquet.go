@@ -12,13 +12,14 @@ import (
 	"github.com/parquet-go/parquet-go/compress/zstd"
 
 	reader "github.com/nodedb/nodedb/query/formats/parquet"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // The most rows and bytes of a row group, which is kept in memory until it is written.
-const (
-	parquetRows  = 50_000
-	parquetBytes = 64 << 20
+var (
+	parquetRows  = sizes.Vary("formats.parquetRows", 50_000, 3)
+	parquetBytes = sizes.Vary("formats.parquetBytes", 64<<20, 1024)
 )
 
 // parquetWriter writes Parquet: numbers, dates, times, lists, maps and structs as such; what Parquet has no

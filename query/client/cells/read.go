@@ -11,15 +11,16 @@ import (
 
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // A page has as many rows as fill pageBytes, going by the page before it.
-const (
-	pageBytes = 1 << 20
-	firstPage = 200
-	leastPage = 5
-	mostPage  = 5000
+var (
+	pageBytes = sizes.Vary("cells.pageBytes", 1<<20, 128)
+	firstPage = sizes.Vary[int32]("cells.firstPage", 200, 1)
+	leastPage = sizes.Vary("cells.leastPage", 5, 1)
+	mostPage  = sizes.Vary("cells.mostPage", 5000, 2)
 )
 
 // Reader reads rows of one table from one cluster.

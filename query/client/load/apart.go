@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -32,10 +33,9 @@ type apart struct {
 	owned sync.WaitGroup
 }
 
-const (
-	apartLanes = 32
-	laneRows   = 16 // that wait in one
-)
+const apartLanes = 32
+
+var laneRows = sizes.Vary("load.laneRows", 16, 1) // that wait in one lane
 
 // tellsTimes reports whether a file has columns that say when others were written.
 func tellsTimes(f *formats.File) bool {

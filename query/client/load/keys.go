@@ -10,13 +10,18 @@ import (
 
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const (
-	firstKeySlots = 1 << 10
-	maxKeySlots   = 8 << 20 // 64 MiB, for 6,291,456 keys
-	slotBytes     = 8
+	maxKeySlots = 8 << 20 // 64 MiB, for 6,291,456 keys
+	slotBytes   = 8
+)
+
+var (
+	firstKeyBits  = sizes.Vary("load.firstKeyBits", 10, 2)
+	firstKeySlots = 1 << firstKeyBits
 )
 
 // keySet finds rows whose primary key, as the table stores it, an earlier row has.

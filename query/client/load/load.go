@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Errors of Run; what it returns wraps one of them, or the context's. Rejected rows are no error: see Summary.
@@ -33,15 +34,20 @@ const (
 	DefaultAttempts  = 12               // of one request, with the backoff below some 20 s
 	DefaultTimeout   = 15 * time.Second // of one request
 	DefaultBatchRows = 100              // rows of one partition in one request
-	MaxBatchBytes    = 16 << 10         // values in one batch; Cassandra refuses batches over 50 KiB
 	MaxHosts         = 16               // connections, one a host
 	DefaultBytes     = 64 << 20         // of rows sent and not yet acknowledged, with their text; one request may be over it alone
-	windowRows       = 1024             // rows looked at together for their partitions
-	windowBytes      = 4 << 20
-	firstBackoff     = 25 * time.Millisecond // doubles with each attempt, up to
-	lastBackoff      = 3 * time.Second
-	stopGrace        = 3 * time.Second // for requests in flight when a load is stopped
-	localQuorum      = 6               // consistency by default: LOCAL_QUORUM
+
+	firstBackoff = 25 * time.Millisecond // doubles with each attempt, up to
+	lastBackoff  = 3 * time.Second
+	stopGrace    = 3 * time.Second // for requests in flight when a load is stopped
+	localQuorum  = 6               // consistency by default: LOCAL_QUORUM
+)
+
+var (
+	// MaxBatchBytes bounds the values in one batch; Cassandra refuses batches over 50 KiB.
+	MaxBatchBytes = sizes.Vary("load.MaxBatchBytes", 16<<10, 64)
+	windowRows    = sizes.Vary("load.windowRows", 1024, 2) // rows looked at together for their partitions
+	windowBytes   = sizes.Vary("load.windowBytes", 4<<20, 128)
 )
 
 // Options of Run. Table and one of File and Input must be given.

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -402,9 +403,9 @@ func explain(err error) error {
 
 // A batch for a table with unique indexes is a transaction, in which each indexed value is one more partition. Batches
 // of one partition run one after the other.
-const (
-	uniqueBatchValues = 16
-	uniqueInFlight    = 128
+var (
+	uniqueBatchValues = sizes.Vary("load.uniqueBatchValues", 16, 1)
+	uniqueInFlight    = sizes.Vary("load.uniqueInFlight", 128, 1)
 )
 
 // fitUniqueIndexes lowers the bounds of requests if the table has unique indexes.

@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -270,7 +271,9 @@ func (s *csvSource) convert(rec *formats.Record) (*row, *reject, error) {
 }
 
 // roomBytes are allocated for values at a time, when less than leastRoom is left.
-const roomBytes, leastRoom = 4096, 64
+var roomBytes = sizes.Vary("load.roomBytes", 4096, leastRoom)
+
+const leastRoom = 64
 
 // field converts a field of a record. A workbook's own numbers have a decimal point, whatever its texts have.
 func (s *csvSource) field(w *row, marker int, rec *formats.Record, i int) *reject {

@@ -9,16 +9,17 @@ import (
 
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // A series table takes large batches of many partitions, which reach each replica as one message. It also stores a write
 // time for each row, and equal ones take no space.
-const (
-	seriesWindowRows = 8192
-	seriesBatchRows  = 2048
-	seriesBatchBytes = 256 << 10 // of values
-	seriesInFlight   = 8
+var (
+	seriesWindowRows = sizes.Vary("load.seriesWindowRows", 8192, 3)
+	seriesBatchRows  = sizes.Vary("load.seriesBatchRows", 2048, 2)
+	seriesBatchBytes = sizes.Vary("load.seriesBatchBytes", 256<<10, 64) // of values
+	seriesInFlight   = sizes.Vary("load.seriesInFlight", 8, 1)
 )
 
 // extensionsOf returns the names of the options that nodedb adds to a table. A server that is not nodedb has none.

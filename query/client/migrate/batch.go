@@ -8,12 +8,13 @@ import (
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Bounds of one request.
-const (
-	batchRows  = 100
-	batchBytes = 256 << 10
+var (
+	batchRows  = sizes.Vary("migrate.batchRows", 100, 2)
+	batchBytes = sizes.Vary("migrate.batchBytes", 256<<10, 256)
 )
 
 // Rejection is a row that the cluster refused. The import goes on without it.

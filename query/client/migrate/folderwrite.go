@@ -13,7 +13,7 @@ import (
 )
 
 // fileChunkRows is enough rows for two batches of every writer.
-const fileChunkRows = 2 * writers * batchRows
+var fileChunkRows = 2 * writers * batchRows
 
 // fileWriter writes merged SSTables into a table.
 //

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Errors of Run; what it returns wraps one of them, a server's, or the context's.
@@ -28,16 +29,19 @@ var (
 
 // Bounds and defaults.
 const (
-	DefaultParallel = 8   // parts read at once
-	writers         = 16  // requests of one part at once
-	chunkRows       = 500 // rows that differ, written before the next are looked at
-	chunkBytes      = 4 << 20
+	DefaultParallel = 8                // parts read at once
 	saveEvery       = 2 * time.Second  // how often a part without changes keeps how far it is
 	slack           = 5                // seconds by which ends differ where a server can't be told what time it is
 	localQuorum     = 6                // consistency
 	mostExamples    = 20               // of differences
 	restBetween     = time.Second      // between two passes of Follow, at least
 	connectTimeout  = 10 * time.Second // to a node
+)
+
+var (
+	writers    = sizes.Vary("migrate.writers", 16, 1)    // requests of one part at once
+	chunkRows  = sizes.Vary("migrate.chunkRows", 500, 1) // rows that differ, written before the next are looked at
+	chunkBytes = sizes.Vary("migrate.chunkBytes", 4<<20, 128)
 )
 
 // Options of Run.

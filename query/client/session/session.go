@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -26,8 +27,9 @@ const (
 	firstBackoff   = 25 * time.Millisecond
 	lastBackoff    = 3 * time.Second
 	defaultTimeout = 20 * time.Second // of one request
-	pageRows       = 1000             // of Rows
 )
+
+var pageRows = sizes.Vary[int32]("session.pageRows", 1000, 3) // of Rows
 
 // ErrUnknown says that nobody knows whether a write that must not be made twice was made.
 var ErrUnknown = errors.New("the outcome of a write is unknown")

@@ -11,6 +11,7 @@ import (
 	files "github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/postgres/pgtext"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -36,7 +37,7 @@ func newOutput(w io.Writer, colour bool) *output {
 }
 
 // outputBytes is the buffer in front of Stdout.
-const outputBytes = 64 << 10
+var outputBytes = sizes.Vary("shell.outputBytes", 64<<10, 16)
 
 func newFormatter(format string, out *output) formatter {
 	switch format {

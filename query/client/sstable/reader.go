@@ -13,16 +13,19 @@ import (
 	"os"
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // maxValue bounds a value, in bytes: a longer one is damage.
 const (
 	maxValue   = 256 << 20
-	readAtOnce = 1 << 20
 	maxChunk   = 16 << 20 // of compressed data, unpacked; the default is 16 KiB
 	emptyChunk = 16       // the most bytes that a compressor makes of none
 )
+
+// readAtOnce is the longest value that is allocated before it is read.
+var readAtOnce = sizes.Vary("sstable.readAtOnce", 1<<20, 4)
 
 // reader reads primitives. The first error sticks: later reads give zero values.
 type reader struct {

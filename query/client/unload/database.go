@@ -51,7 +51,7 @@ func (u *unload) queryInDatabase(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = conn.Close() }() // it has written nothing
-	p := &wire.Params{Consistency: localQuorum, PageSize: mostPage}
+	p := &wire.Params{Consistency: localQuorum, PageSize: int32(mostPage)}
 	if _, err := conn.Query(ctx, "SET default_transaction_read_only = on", p); err != nil {
 		return err
 	}

@@ -1,5 +1,5 @@
 // Package unload writes tables, and answers of SELECT, to files, in parallel. What is written is read back by package load. It may import query/client/cells, query/client/session,
-// query/formats, query/wire and vnodes/types. Start reading at Run.
+// query/formats, query/wire, vnodes/types and vnodes/base. Start reading at Run.
 package unload
 
 import (
@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -31,12 +32,17 @@ var ErrOptions = errors.New("unload: invalid option")
 // Bounds and defaults.
 const (
 	DefaultParallel = 4
-	partsEach       = 16 // ranges of tokens for each that is read at once
-	pageBytes       = 1 << 20
-	firstPage       = 500
-	leastPage       = 5
-	mostPage        = 5000
 	localQuorum     = 6
+)
+
+var partsEach = sizes.Vary("unload.partsEach", 16, 2) // ranges of tokens for each that is read at once
+
+// A page has as many rows as fill pageBytes, going by the page before it.
+var (
+	pageBytes = sizes.Vary("unload.pageBytes", 1<<20, 128)
+	firstPage = sizes.Vary[int32]("unload.firstPage", 500, 1)
+	leastPage = sizes.Vary("unload.leastPage", 5, 1)
+	mostPage  = sizes.Vary("unload.mostPage", 5000, 2)
 )
 
 // Options of Run. One of Table and Query is given.

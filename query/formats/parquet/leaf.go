@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/bits"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -165,6 +166,9 @@ func parsePageHeader(t *thrift) (h pageHeader) {
 	return h
 }
 
+// headerWindow is how many bytes readHeader tries first.
+var headerWindow = sizes.Vary[int64]("parquet.headerWindow", 512, 1)
+
 // readHeader reads a page's header. Its length isn't stored, so ever more is read until it fits.
 func (l *leaf) readHeader() (pageHeader, error) {
 	r := l.r
@@ -172,7 +176,7 @@ func (l *leaf) readHeader() (pageHeader, error) {
 		return pageHeader{}, damaged("a page is outside the file")
 	}
 	left := r.size - l.chunk.offset
-	for window := int64(512); ; window *= 8 {
+	for window := headerWindow; ; window *= 8 {
 		if err := r.resize(&r.stored, min(window, left)); err != nil {
 			return pageHeader{}, err
 		}
