@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -33,10 +34,12 @@ const (
 	runTimeout = 5 * time.Second
 	askEvery   = 250 * time.Millisecond
 	asksLost   = 3
-	// recordsPage bounds the records of an answer, and maxDown the hosts of a request.
-	recordsPage = 8192
-	maxDown     = 1 << 14
+	// maxDown bounds the hosts of a request.
+	maxDown = 1 << 14
 )
+
+// recordsPage bounds the records of an answer.
+var recordsPage = sizes.Vary("antientropy.recordsPage", 8192, 32)
 
 // runRequest is VerbRepairRun's body: a positional msgpack envelope.
 type runRequest struct {

@@ -11,12 +11,11 @@ import (
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const (
-	// jobWorkers is how many ranges of a job are compared at a time among nearby replicas.
-	jobWorkers = 4
 	// maxJobs bounds the jobs on a node. jobLease is how long one goes on that nobody asks about: who started it is gone.
 	maxJobs  = 8
 	jobLease = 30 * time.Second
@@ -25,6 +24,9 @@ const (
 	// busyWait is how long a job waits for a range that is being compared anyway.
 	busyWait = 100 * time.Millisecond
 )
+
+// jobWorkers is how many ranges of a job are compared at a time among nearby replicas.
+var jobWorkers = sizes.Vary("antientropy.jobWorkers", 4, 1)
 
 // Difference is a header or row that is not the same on two replicas.
 type Difference struct {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -160,7 +161,7 @@ func (r *Repairer) load() error {
 }
 
 // storedAtOnce bounds the records that are written together, far below what the store takes as one: after a DROP of many tables there may be a million.
-const storedAtOnce = 4096
+var storedAtOnce = sizes.Vary("antientropy.storedAtOnce", 4096, 16)
 
 // store writes the records that changed. What fails is written the next time: nobody waits for it.
 func (r *Repairer) store() {

@@ -9,11 +9,12 @@ import (
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // maxSurveyed bounds the tasks of one survey.
-const maxSurveyed = 4096
+var maxSurveyed = sizes.Vary("antientropy.maxSurveyed", 4096, 16)
 
 // surveyEvery is how much of the schedule's future an ordinary turn may survey at once.
 func (r *Repairer) surveyEvery() time.Duration { return min(time.Minute, r.Target/100) }
@@ -45,7 +46,7 @@ func (r *Repairer) claimFollowers(first *task) (tasks []*task, gap time.Duration
 	queue, most := &r.mu.agenda.byUrgency, maxSurveyed
 	if !r.mu.urgent {
 		queue, gap = &r.mu.agenda.byAge, r.gap(r.mu.agenda.byAge.Len()+1)
-		most = int(min(r.surveyEvery()/gap, maxSurveyed))
+		most = int(min(r.surveyEvery()/gap, time.Duration(maxSurveyed)))
 	}
 	wanted := func(t *task) bool { return !t.unsettled && (t.equal == nil || r.mu.urgent) } // stamps are cheaper
 	if !wanted(first) {

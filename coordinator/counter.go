@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -46,12 +47,11 @@ type countOp struct {
 	done     func(error)
 }
 
-const (
-	// maxCounting is how many partitions of one batch are counted at once.
-	maxCounting = 64
-	// maxLives is how often one leader may turn out to have restarted before it is given up.
-	maxLives = 3
-)
+// maxLives is how often one leader may turn out to have restarted before it is given up.
+const maxLives = 3
+
+// maxCounting is how many partitions of one batch are counted at once.
+var maxCounting = sizes.Vary("coordinator.maxCounting", 64, 2)
 
 // startCounting counts a request's partitions, each by itself: none of it is atomic, as in Cassandra. Levels are looked at for all of them before anything is done.
 func (c *Coordinator) startCounting(ctx context.Context, r *WriteRequest, until time.Time, done func(error)) {

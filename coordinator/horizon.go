@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -23,7 +24,7 @@ type backdated struct {
 }
 
 // maxBackdatedTokens of a table are kept apart. Further old writes count for the whole table.
-const maxBackdatedTokens = 256
+var maxBackdatedTokens = sizes.Vary("coordinator.maxBackdatedTokens", 256, 1)
 
 func (b *backdated) note(id row.StorageID, tokens vnodes.Range, timestamp int64) {
 	if recent := b.recent.Load(); recent != 0 && timestamp >= recent {

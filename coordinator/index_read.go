@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -20,10 +21,10 @@ import (
 // Whoever asked looks at the value again, and at what else it wants of a row: a=1 may be here and b=2 there.
 
 // maxOpenPartitions bounds the reads by key that one page leads to. Behind them it ends.
-const maxOpenPartitions = 128
+var maxOpenPartitions = sizes.Vary("coordinator.maxOpenPartitions", 128, 1)
 
 // openPartitionBytes bounds each of these reads, where whole partitions are open.
-const openPartitionBytes = 64 << 10
+var openPartitionBytes = sizes.Vary("coordinator.openPartitionBytes", 64<<10, 64)
 
 // byStatics reports whether the index finds partitions. An open one is read whole then: a replica that was silent about it may have rows that nobody has named.
 func (op *readOp) byStatics() bool {

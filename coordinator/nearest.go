@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -15,11 +16,11 @@ import (
 // for beyond those needed, the result is as good as the replicas' searches: the winning vector of any other row is on some
 // replica, which found enough better ones. Otherwise the search is repeated with more rows to spare.
 
-const (
+var (
 	// maxOpenNearest bounds the reads by key that one search leads to.
-	maxOpenNearest = 2048
+	maxOpenNearest = sizes.Vary("coordinator.maxOpenNearest", 2048, 1)
 	// maxSpareRows bounds the rows that replicas are asked for beyond those needed.
-	maxSpareRows = 2048
+	maxSpareRows = sizes.Vary("coordinator.maxSpareRows", 2048, 1)
 )
 
 // byNearest reports whether replicas answer with their nearest rows.

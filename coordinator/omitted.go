@@ -4,15 +4,16 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // When replicas have omitted different dead entries, a read requests the last firstMargin of them, and marginGrowth
 // times as many in each further round. The replicas of a queue differ just before its head.
-const (
-	firstMargin  = 32
-	marginGrowth = 8
+var (
+	firstMargin  = sizes.Vary("coordinator.firstMargin", 32, 1)
+	marginGrowth = sizes.Vary("coordinator.marginGrowth", 8, 2)
 )
 
 // omitDead lets the replicas omit dead entries, if the caller doesn't need them.

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -84,7 +85,7 @@ func (r *ReadRequest) Shareable() bool {
 }
 
 // maxCombinedWrite is the size of the largest write that is combined with others. A group then has at most 4 MiB.
-const maxCombinedWrite = 16 << 10
+var maxCombinedWrite = sizes.Vary("coordinator.maxCombinedWrite", 16<<10, 64)
 
 // combinable reports whether a write may travel with others. Series tables have batches of points instead. The leader
 // of a counter orders deletions among increments, so those travel alone.

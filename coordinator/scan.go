@@ -10,22 +10,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 const (
-	// pageBytes and pageWork are the limits of a page whose request names none, as in package storage.
-	pageBytes = 1 << 20
-	pageWork  = 100_000
-	// nearestPageBytes replaces pageBytes in a vector search, which needs the best rows of all runs.
-	nearestPageBytes = 8 << 20
-
-	// maxScanRounds bounds the round trips of one page, and maxRoundRuns the runs of each.
-	maxScanRounds = 64
-	maxRoundRuns  = 4096
-	// maxUnbundledRuns replaces maxRoundRuns for searches while the cluster's version is below message.ScanSince.
-	maxUnbundledRuns = 8
 	// runMemory is the memory of one run's request, in bytes.
 	runMemory = 2 << 10
 
@@ -34,6 +24,20 @@ const (
 	roundTarget = 0.75
 	// resumedGrowth bounds a round of a scan's later pages, as a multiple of what the page has covered.
 	resumedGrowth = 16
+)
+
+var (
+	// pageBytes and pageWork are the limits of a page whose request names none, as in package storage.
+	pageBytes = sizes.Vary("coordinator.pageBytes", 1<<20, 256)
+	pageWork  = sizes.Vary("coordinator.pageWork", 100_000, 8)
+	// nearestPageBytes replaces pageBytes in a vector search, which needs the best rows of all runs.
+	nearestPageBytes = sizes.Vary("coordinator.nearestPageBytes", 8<<20, 1024)
+
+	// maxScanRounds bounds the round trips of one page, and maxRoundRuns the runs of each.
+	maxScanRounds = sizes.Vary("coordinator.maxScanRounds", 64, 3)
+	maxRoundRuns  = sizes.Vary("coordinator.maxRoundRuns", 4096, 3)
+	// maxUnbundledRuns replaces maxRoundRuns for searches while the cluster's version is below message.ScanSince.
+	maxUnbundledRuns = sizes.Vary("coordinator.maxUnbundledRuns", 8, 2)
 )
 
 // scan reads one page of a token range that has several runs, which are stretches with the same replicas. The first
@@ -218,7 +222,7 @@ func (s *scan) fill() float64 {
 // takes its table for small, unless it has needed an earlier page.
 func (s *scan) growth() float64 {
 	fill, found := s.fill(), float64(s.page.Partitions)
-	growth := roundTarget * (1 - fill) / max(fill, 1.0/pageBytes)
+	growth := roundTarget * (1 - fill) / max(fill, 1/float64(pageBytes))
 	if found > 0 {
 		growth *= found / (found + 1) // few partitions say little
 	} else if s.page.RowLimit > 0 {

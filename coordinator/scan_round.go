@@ -15,16 +15,18 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const (
-	// A node may read twice its runs' share of the page, and bundleSlack bytes more.
-	bundleSlack = 16 << 10
 	// A round waits roundPatience times as long as a single read before it asks spare replicas, and runPatience more
 	// for each run.
 	roundPatience = 4
 	runPatience   = 100 * time.Microsecond
 )
+
+// A node may read twice its runs' share of the page, and bundleSlack bytes more.
+var bundleSlack = sizes.Vary("coordinator.bundleSlack", 16<<10, 32)
 
 // errNotInRound ends the read of a run that did not fit into a replica's reply, or whose page has ended before it.
 var errNotInRound = errors.New("the token range has to be read alone")

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Interval is the items behind Lower up to Upper, cut into pieces: a node of the tree, whose children are its pieces. A piece that differs
@@ -119,13 +120,14 @@ const (
 	LeafItems = 16
 	// Fanout is into how many pieces a differing piece is cut at most.
 	Fanout = 16
-	// RootItems is how many items a piece of the first cut has, on average.
-	RootItems = 256
 	// MaxRoot bounds the pieces of the first cut.
 	MaxRoot = 1 << 14
 	// evenItems is about how many items an even part shall have.
 	evenItems = 6
 )
+
+// RootItems is how many items a piece of the first cut has, on average.
+var RootItems = sizes.Vary[uint64]("merkle.RootItems", 256, 2)
 
 // RootPieces says into how many parts a whole range is cut first: a power of two, no more than there are partitions to tell apart.
 func RootPieces(s Sum) int {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -65,7 +66,7 @@ type mark struct {
 }
 
 // maxMarkSpans bounds the spans of a mark's tokens. Beyond it, the mark covers the whole table.
-const maxMarkSpans = 512
+var maxMarkSpans = sizes.Vary("purge.maxMarkSpans", 512, 3)
 
 // marksPerGrace is how many spans a grace is cut into, and how many rounds it has at most.
 const marksPerGrace = 8

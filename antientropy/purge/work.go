@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -21,7 +22,7 @@ import (
 const Job = "tombstone_purge"
 
 // workers is how many tables are worked on at a time, under one throttle: a small one doesn't wait for a large one.
-const workers = 4
+var workers = sizes.Vary("purge.workers", 4, 1)
 
 // goal has the raises of a table that wait for this node's part.
 type goal struct {

@@ -133,8 +133,8 @@ func TestSurveyAgainstScans(t *testing.T) {
 				if _, err := scan.sum(t.Context(), &iv, anyChunk, func(it *item) { add(&want, it) }); err != nil {
 					t.Fatal(err)
 				}
-				if !own[i].Small && !theirs[i].Small && scan.read >= pageBytes/2 {
-					if large++; own[i].Bytes < pageBytes || own[i].Bytes != theirs[i].Bytes {
+				if !own[i].Small && !theirs[i].Small && scan.read >= uint64(pageBytes/2) {
+					if large++; own[i].Bytes < uint64(pageBytes) || own[i].Bytes != theirs[i].Bytes {
 						t.Fatalf("%v: estimates of %d and %d bytes", r.Range, own[i].Bytes, theirs[i].Bytes)
 					}
 				} else if !own[i].Equal(theirs[i]) || own[i].Items != want.Items || own[i].Hash != want.Hash {

@@ -144,7 +144,10 @@ func (p *pair) exchange(ctx context.Context, ivs []merkle.Interval, heads bool) 
 	return p.move(ctx, ivs, lists, heads, places)
 }
 
-// diff is how one interval differs. Of extra only the first maxListed are kept.
+// maxExtra bounds diff.extra. It is far above wholeItems, because verify requires all of a small leaf's hashes.
+const maxExtra = 4096
+
+// diff is how one interval differs. Of extra only the first maxExtra are kept.
 type diff struct {
 	theirs  map[uint64]bool // the peer's hashes; true: this node has the item too
 	missing []uint64        // of theirs, not here
@@ -160,7 +163,7 @@ func (p *pair) diff(ctx context.Context, iv *merkle.Interval, theirs []uint64, h
 	err := p.visit(ctx, iv, heads, func(it *item) {
 		if _, there := d.theirs[it.hash]; there {
 			d.theirs[it.hash] = true
-		} else if len(d.extra) < maxListed {
+		} else if len(d.extra) < maxExtra {
 			d.extra = append(d.extra, it.hash)
 		}
 	})

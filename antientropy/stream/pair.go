@@ -7,24 +7,26 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
-const (
+// wholeItems is how many items a piece of whole partitions may have, and not be cut inside them: what one write did to a partition shall arrive together.
+const wholeItems = 4 * merkle.LeafItems
+
+var (
 	// batchPieces is how many differing pieces are cut finer at a time.
-	batchPieces = 256
+	batchPieces = sizes.Vary("stream.batchPieces", 256, 1)
 	// maxLeaves bounds the differing pieces that wait to settle.
-	maxLeaves = 8192
+	maxLeaves = sizes.Vary("stream.maxLeaves", 8192, 4)
 	// maxListed is how many items a piece may have whose hashes are listed at once, with those of other pieces.
-	maxListed = 4096
+	maxListed = sizes.Vary[uint64]("stream.maxListed", 4096, 2)
 	// batchItems bounds the items, of both nodes, in the large leaves that are listed together.
-	batchItems = 1 << 15
-	// wholeItems is how many items a piece of whole partitions may have, and not be cut inside them: what one write did to a partition shall arrive together.
-	wholeItems = 4 * merkle.LeafItems
+	batchItems = sizes.Vary[uint64]("stream.batchItems", 1<<15, 2)
 	// densePoints: a piece of a series table is not cut further if one side lacks at least one of so many points. Every
 	// smaller piece would decode a whole chunk again, which costs more than listing that many hashes.
-	densePoints = 256
+	densePoints = sizes.Vary[uint64]("stream.densePoints", 256, 2)
 	// maxGained bounds the intervals in which this node gained something; more are joined to one.
-	maxGained = 8192
+	maxGained = sizes.Vary("stream.maxGained", 8192, 1)
 )
 
 // pair is this node and one peer.

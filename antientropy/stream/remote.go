@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -20,9 +21,10 @@ const (
 	// shedRetries is how often a request that was shed is tried again, after shedWait, doubled each time.
 	shedRetries = 6
 	shedWait    = 100 * time.Millisecond
-	// requestBytes is about how much one request says; more intervals go in another.
-	requestBytes = 1 << 20
 )
+
+// requestBytes is about how much one request says; more intervals go in another.
+var requestBytes = sizes.Vary("stream.requestBytes", 1<<20, 64)
 
 // remote is one peer as a session sees it.
 type remote struct {

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -21,11 +22,11 @@ type Store interface {
 	Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error)
 }
 
-const (
+var (
 	// pageBytes is read at a time, and hashed without a checkpoint.
-	pageBytes = 32 << 10
+	pageBytes = sizes.Vary("stream.pageBytes", 32<<10, 128)
 	// stepBytes bounds what one request has read at a time; the rest is asked for again.
-	stepBytes = 4 << 20
+	stepBytes = sizes.Vary("stream.stepBytes", 4<<20, 512)
 )
 
 // item is a header or a row as a page has it; it aliases the page.

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -60,11 +61,12 @@ const (
 	// serverWorkers read for others at a time; serverQueue requests may wait for one, more are shed.
 	serverWorkers = 2
 	serverQueue   = 256
-	// replyBytes is about how much one answer brings.
-	replyBytes = 1 << 20
 	// maxHeld bounds the answer's share of a request's time: what is not read by then is asked for again.
 	maxHeld = 2 * time.Second
 )
+
+// replyBytes is about how much one answer brings.
+var replyBytes = sizes.Vary("stream.replyBytes", 1<<20, 256)
 
 // Server answers other nodes' sessions.
 type Server struct {
@@ -352,7 +354,7 @@ func (a *answer) run(ctx context.Context) (skip int, after *merkle.Bound, err er
 
 // full reports whether the answer should leave now. Time counts: with a slow pace or disk an answer must not come after its deadline.
 func (a *answer) full() bool {
-	return a.scanner.left == 0 || a.scanner.read >= stepBytes || a.out.bytes >= replyBytes || a.hashes >= replyBytes/8 || time.Now().After(a.until)
+	return a.scanner.left == 0 || a.scanner.read >= uint64(stepBytes) || a.replyFull() || time.Now().After(a.until)
 }
 
 // interval reads one interval from a piece on, and gives where and in which piece it stopped; nil: it was read to its end.

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -39,6 +40,9 @@ const (
 	// surveyTimeout bounds a request. It is short, because a survey that fails only leaves its ranges to sessions.
 	surveyTimeout = 3 * maxHeld
 )
+
+// groupTables is how many tables this node puts into one request.
+var groupTables = sizes.Vary("stream.groupTables", surveyTables, 2)
 
 // TableRange is one range of one table. The range does not wrap.
 type TableRange struct {
@@ -104,7 +108,7 @@ func groupRanges(all []TableRange) (groups []*surveyGroup) {
 			}
 			key := string(merkle.AppendIntervals(nil, ivs))
 			g := open[key]
-			if g == nil || len(g.tables) == surveyTables {
+			if g == nil || len(g.tables) == groupTables {
 				g = &surveyGroup{ivs: slices.Clone(ivs)}
 				open[key], groups = g, append(groups, g)
 			}
@@ -240,7 +244,7 @@ func (s *scanner) survey(ctx context.Context, ivs []merkle.Interval) ([]Summary,
 // and is too low where partitions are larger than a page.
 func estimateBytes(iv *merkle.Interval, stop *merkle.Bound) uint64 {
 	width, read := uint64(iv.Upper.Token)-uint64(iv.Lower.Token), uint64(stop.Token)-uint64(iv.Lower.Token)
-	return min(width/max(read, 1), math.MaxUint32) * pageBytes
+	return min(width/max(read, 1), math.MaxUint32) * uint64(pageBytes)
 }
 
 // survey answers OpSurvey.
@@ -255,7 +259,7 @@ func (s *Server) survey(ctx context.Context, r *Request, ivs []merkle.Interval) 
 		scan.table = row.StorageID(binary.BigEndian.Uint32(table))
 		list := s.surveyTable(ctx, &scan, ivs, r.Urgent)
 		lists, words = append(lists, list), words+len(list)
-		if scan.read >= stepBytes || words >= replyBytes/8 || time.Now().After(scan.until) {
+		if scan.read >= uint64(stepBytes) || words >= replyBytes/8 || time.Now().After(scan.until) {
 			break
 		}
 	}

@@ -98,7 +98,7 @@ func (p *pair) report(ctx context.Context, ivs []merkle.Interval, theirs [][]uin
 		if len(d.missing) > 0 {
 			lack.add(ivs[i], d.missing)
 		}
-		if err == nil && len(found) >= batchItems {
+		if err == nil && uint64(len(found)) >= batchItems {
 			err = p.reportFound(ctx, found, lack)
 			found, lack = differences{}, lacking{}
 		}

@@ -9,12 +9,13 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // PageBytes bounds the entries in one page of RoundsOf.
-const PageBytes = 256 << 10
+var PageBytes = sizes.Vary("acceptor.PageBytes", 256<<10, 256)
 
 // handleRounds sends a page of a range's Paxos state to another replica.
 func (a *Acceptor) handleRounds(in *rpc.Inbound, m *message.RoundsMessage) {

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -19,7 +20,7 @@ import (
 // half allows for clock skew.
 
 // PagePartitions bounds the partitions in one page of RestingRounds, OpenRounds or OldMarkers.
-const PagePartitions = 256
+var PagePartitions = sizes.Vary("acceptor.PagePartitions", 256, 4)
 
 // since returns the time a duration ago, in microseconds.
 func (a *Acceptor) since(ago time.Duration) int64 { return a.Clock.Time() - ago.Microseconds() }

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // stateCache has the Paxos state of recently used partitions, so that the steps of a round need not read it from disk.
@@ -23,11 +24,11 @@ type cachedRound struct {
 	ended paxos.Ballot
 }
 
-// maxCached bounds the cached partitions, and maxCachedBytes the name and the proposal of each.
-const (
-	maxCached      = 1 << 13
-	maxCachedBytes = 4 << 10
-)
+// maxCached bounds the cached partitions.
+const maxCached = 1 << 13
+
+// maxCachedBytes bounds the name and the proposal of a cached partition.
+var maxCachedBytes = sizes.Vary("acceptor.maxCachedBytes", 4<<10, 128)
 
 func (c *stateCache) state(name string) (s round, ok bool) {
 	c.mu.RLock()

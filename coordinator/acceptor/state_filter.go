@@ -7,6 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/bloom"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -27,9 +28,9 @@ type stateFilter struct {
 }
 
 // A filter has two bytes for each name that it has room for. A store with over maxStored/2 names has no filter.
-const (
-	minStored = 1 << 14
-	maxStored = 1 << 22
+var (
+	minStored = sizes.Vary("acceptor.minStored", 1<<14, 4)
+	maxStored = sizes.Vary("acceptor.maxStored", 1<<22, 256)
 )
 
 func (f *stateFilter) add(name string) {

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -51,11 +52,14 @@ const (
 	maxEntries = 1 << 17
 	// maxQueued bounds the entries that wait for the store.
 	maxQueued = 4096
+)
+
+var (
 	// maxBurst bounds how many entries are written as one batch, and maxBurstBytes their bytes beside the last one's.
-	maxBurst      = 64
-	maxBurstBytes = 1 << 20
+	maxBurst      = sizes.Vary("batchlog.maxBurst", 64, 2)
+	maxBurstBytes = sizes.Vary("batchlog.maxBurstBytes", 1<<20, 128)
 	// maxEnded bounds how many ends go along with a burst.
-	maxEnded = 4096
+	maxEnded = sizes.Vary("batchlog.maxEnded", 4096, 2)
 )
 
 // keyPrefix and 16 bytes in hexadecimal are an entry's key. Permanent: it is on disk.
@@ -266,7 +270,7 @@ func (l *Log) endLocked(e *entry) {
 }
 
 // compactSlack is how many ended entries due may hold beside as many as live.
-const compactSlack = 1024
+var compactSlack = sizes.Vary("batchlog.compactSlack", 1024, 1)
 
 // compactLocked keeps due from growing by what was ended before its turn. REQUIRES: mu.
 func (l *Log) compactLocked() {

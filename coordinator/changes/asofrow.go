@@ -7,11 +7,12 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // maxStartedPage bounds the pages that a startedRead merges itself, because it runs on the reader of a connection.
-const maxStartedPage = 64 << 10
+var maxStartedPage = sizes.Vary("changes.maxStartedPage", 64<<10, 128)
 
 // startedRead is readAsOf for one row, by callbacks instead of a goroutine that waits. It hands over to readAsOf
 // whatever has to wait for the watermark, or has more versions than a small page.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -146,7 +147,7 @@ func decodeBatch(b []byte) (*batch, error) {
 }
 
 // maxBatchBytes bounds the mutations of a batch, unless it has only one.
-const maxBatchBytes = 512 << 10
+var maxBatchBytes = sizes.Vary("changes.maxBatchBytes", 512<<10, 512)
 
 // extend returns the batch that follows h with the changes up to through, and the head after it. The batch is nil if
 // there are none. If they are too many, the new watermark is lower than through.

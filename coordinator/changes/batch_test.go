@@ -77,7 +77,7 @@ func TestDamagedHeadsAndBatchesAreCorrupt(t *testing.T) {
 }
 
 func TestExtend(t *testing.T) {
-	const half = maxBatchBytes / 2
+	half := maxBatchBytes / 2
 	h := head{Watermark: EndOf(5), Last: onTime(idAt(4)), Trimmed: onTime(idAt(2)), Storage: 3, Hash: [32]byte{9}}
 	for _, c := range []struct {
 		name      string

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -140,7 +141,7 @@ func (p *partition) stored(ctx context.Context, level consistency.Level, after P
 }
 
 // storedPageBytes is the size at which a StoredPage ends.
-const storedPageBytes = 1 << 20
+var storedPageBytes = sizes.Vary("changes.storedPageBytes", 1<<20, 256)
 
 // add takes the rows of a stream's partition.
 func (p *StoredPage) add(partition *row.Mutation) error {

@@ -11,19 +11,21 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-const (
+// entryOverhead is about the memory of a remembered row or slice beside its bytes.
+const entryOverhead = 64
+
+var (
 	// followerBytes bounds the rows that a Follower remembers. It forgets them all when they are half of that.
-	followerBytes = 8 << 20
-	// entryOverhead is about the memory of a remembered row or slice beside its bytes.
-	entryOverhead = 64
+	followerBytes = sizes.Vary[int64]("changes.followerBytes", 8<<20, 1024)
 	// PrefetchChanges is how many changes Prefetch should get at a time. It reads prefetchReads partitions at once.
-	PrefetchChanges = 256
-	prefetchReads   = 128
+	PrefetchChanges = sizes.Vary("changes.PrefetchChanges", 256, 1)
+	prefetchReads   = sizes.Vary("changes.prefetchReads", 128, 1)
 )
 
 // Follower gives the images of the rows that each change of a log touches. Reading a row's history costs all its

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -117,7 +118,7 @@ func versionsOf(m *row.Mutation, at Position, into row.StorageID) row.Mutation {
 }
 
 // maxWrites bounds the partitions of one write to a hidden table.
-const maxWrites = 1024
+var maxWrites = sizes.Vary("changes.maxWrites", 1024, 2)
 
 // write writes mutations of hidden tables at QUORUM, in requests of a moderate size. It skips tables that are gone.
 func (s *Service) write(ctx context.Context, mutations []row.Mutation) error {

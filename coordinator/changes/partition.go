@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -97,7 +98,7 @@ func readPage(ctx context.Context, c *coordinator.Coordinator, r coordinator.Rea
 }
 
 // pageBytes is the size at which a page of batches ends.
-const pageBytes = 256 << 10
+var pageBytes = sizes.Vary("changes.pageBytes", 256<<10, 256)
 
 // read returns the first page of a slice.
 func (p *partition) read(ctx context.Context, level consistency.Level, rows storage.Slice, after *row.Position) (*logPage, error) {
@@ -200,7 +201,7 @@ func (p *partition) swap(ctx context.Context, was, next head, b *batch, encoded 
 }
 
 // lookupPages bounds the pages of batches that one call of contains reads.
-const lookupPages = 8
+var lookupPages = sizes.Vary("changes.lookupPages", 8, 1)
 
 // contains reports which of some ascending ids are in the log. It may answer for the first ones only.
 // It reads at SERIAL, because read repair can bring a head to a quorum without its rows.

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -131,7 +132,7 @@ func (p Purged) Apply(v row.View) (row.View, error) {
 }
 
 // maxRowSlices bounds the rows that a read names. For more, it reads everything between the first and the last.
-const maxRowSlices = 256
+var maxRowSlices = sizes.Vary("changes.maxRowSlices", 256, 2)
 
 // readOfRows returns a read of a partition that has some of its rows, and its static row.
 func readOfRows(partition *row.Mutation, keys [][]byte) *storage.ReadSpec {

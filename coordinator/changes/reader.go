@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -25,11 +26,12 @@ const (
 	pollPause = 100 * time.Millisecond
 	// heartbeat is how old a reader lets the watermark of an idle log get.
 	heartbeat = 5 * time.Second
-	// maxReads bounds the streams that a reader reads at a time.
-	maxReads = 16
 	// maxPageReads bounds the pages that all readers of a node read at a time.
 	maxPageReads = 32
 )
+
+// maxReads bounds the streams that a reader reads at a time.
+var maxReads = sizes.Vary("changes.maxReads", 16, 2)
 
 // ExpiredError says that changes after a position have left the log's retention, or were lost with their replicas.
 type ExpiredError struct {
@@ -107,7 +109,7 @@ func (r *streamReader) take(page *logPage) bool {
 		if !r.started {
 			r.storage, r.started = b.Storage, true
 		}
-		if r.skipsLarge && len(b.Changes[0].Mutation) > maxBatchBytes { // it is alone in its batch
+		if r.skipsLarge && len(b.Changes) == 1 && len(b.Changes[0].Mutation) > maxBatchBytes {
 			for i := range r.changes {
 				r.changes[i].Mutation = bytes.Clone(r.changes[i].Mutation) // so that the page is freed
 			}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -17,8 +18,9 @@ import (
 // This file makes the pages of a table of versions (schema.Table.Versions). A row's steps are replayed, and a version
 // ends whenever a step or an expiry changes its live cells.
 
-// maxRowsWalked ends a page that has looked at many rows without a version in its period.
-const maxRowsWalked = 20_000
+// maxRowsWalked ends a page that has looked at many rows without a version in its period. It is at least 2,
+// because the next page walks the last row again.
+var maxRowsWalked = sizes.Vary("changes.maxRowsWalked", 20_000, 2)
 
 // NameOf returns the name that the changes of one statement, batch or transaction share. Events have it as txId.
 func NameOf(id row.ChangeID) string { return fmt.Sprintf("%d-%x", id.Time, id.Node) }

@@ -13,22 +13,12 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/view"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 const (
-	// A node has at most maxCopies copies with maxCopiedBytes together. One partition has at most maxCopiesOfPartition.
-	maxCopies            = 4096
-	maxCopiesOfPartition = 256
-	maxCopiedBytes       = 32 << 20
-	// maxCopy bounds the page of a copy, and maxCopiedSpec the encoded read that names it.
-	maxCopy       = 256 << 10
-	maxCopiedSpec = 1 << 10
-	// A partition of up to maxWholeBytes and maxWholeRows is copied whole for the reads of its single rows.
-	maxWholeBytes = 32 << 10
-	maxWholeRows  = 1000
-
 	// readsPerFetch is how many reads a copy needs for each fetch, which costs the replicas as much as a read.
 	readsPerFetch = 4
 	// After a fetch that fails, the next one waits. The pause doubles from minFetchPause to maxFetchPause.
@@ -38,6 +28,19 @@ const (
 	largePause = 10 * time.Second
 	// copyIdle is how long a copy that is not read stays in memory, at least.
 	copyIdle = time.Second
+)
+
+var (
+	// A node has at most maxCopies copies with maxCopiedBytes together. One partition has at most maxCopiesOfPartition.
+	maxCopies            = sizes.Vary("hot.maxCopies", 4096, 2)
+	maxCopiesOfPartition = sizes.Vary("hot.maxCopiesOfPartition", 256, 1)
+	maxCopiedBytes       = sizes.Vary("hot.maxCopiedBytes", 32<<20, 1024)
+	// maxCopy bounds the page of a copy, and maxCopiedSpec the encoded read that names it.
+	maxCopy       = sizes.Vary("hot.maxCopy", 256<<10, 128)
+	maxCopiedSpec = sizes.Vary("hot.maxCopiedSpec", 1<<10, 64)
+	// A partition of up to maxWholeBytes and maxWholeRows is copied whole for the reads of its single rows.
+	maxWholeBytes = sizes.Vary("hot.maxWholeBytes", 32<<10, 128)
+	maxWholeRows  = sizes.Vary("hot.maxWholeRows", 1000, 3)
 )
 
 // copies has the answers of hot partitions' replicas, under read leases (DESIGN.md, "Copies under leases").

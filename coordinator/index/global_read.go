@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -25,20 +26,20 @@ import (
 //	decide   a row is in the page if it has one of the values now
 //
 // All reads are at the request's consistency level, except as entryLevel says.
-const (
+var (
 	// lookupEntries bounds the entries that one page follows. leastEntries are read of each value, however many there
 	// are.
-	lookupEntries = 1024
-	leastEntries  = 8
+	lookupEntries = sizes.Vary("index.lookupEntries", 1024, 2)
+	leastEntries  = sizes.Vary("index.leastEntries", 8, 1)
 	// entryPasses bounds how often one page reads entries of a value.
-	entryPasses = 8
+	entryPasses = sizes.Vary("index.entryPasses", 8, 1)
 	// lookupBytes ends a page after a wave, and mostLookupBytes within one. wavePartitionBytes bounds the read of one
 	// partition.
-	lookupBytes        = 1 << 20
+	lookupBytes        = sizes.Vary("index.lookupBytes", 1<<20, 128)
 	mostLookupBytes    = 4 * lookupBytes
-	wavePartitionBytes = 256 << 10
+	wavePartitionBytes = sizes.Vary("index.wavePartitionBytes", 256<<10, 64)
 	// A page's first wave has firstWave partitions. Later ones have as many as fill a page, up to wavePartitions.
-	firstWave      = 4
+	firstWave      = sizes.Vary("index.firstWave", 4, 1)
 	wavePartitions = 2 * maxViewReads
 )
 

@@ -9,18 +9,18 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-const (
-	// entryScanRows are in one page of an EntryScan.
-	entryScanRows = 512
-	// expiryMargin is how long a value has to be expired for its row to need no entry, in seconds. Other clocks may be
-	// behind.
-	expiryMargin = 3600
-)
+// expiryMargin is how long a value has to be expired for its row to need no entry, in seconds. Other clocks may be
+// behind.
+const expiryMargin = 3600
+
+// entryScanRows are in one page of an EntryScan.
+var entryScanRows = sizes.Vary("index.entryScanRows", 512, 3)
 
 // EntryScan is the work on a global index that no statement asks for. Each call of one of its methods takes one
 // page, and may be repeated after an error. A scan serves one of them. Package node/maintenance/transactional decides when they

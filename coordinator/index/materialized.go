@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -23,15 +24,15 @@ import (
 //	parts    the ranges that have the same owners are one part, and one read at the request's level
 //	settle   a row that a part's replicas don't show alike is read from the table, by its key: that merges and repairs. It counts if it has the same place then
 //	merge    the parts' rows are put in order as far as all parts have come. The one that has come least far goes on, with more each time
-const (
+var (
 	// maxViewReads bounds the reads that one page has under way in each of these steps.
-	maxViewReads = 16
+	maxViewReads = sizes.Vary("index.maxViewReads", 16, 2)
 	// viewRows and viewBytes bound a page, and maxViewRefills how often its parts go on.
-	viewRows       = 5001
-	viewBytes      = 4 << 20
-	maxViewRefills = 64
+	viewRows       = sizes.Vary("index.viewRows", 5001, 3)
+	viewBytes      = sizes.Vary("index.viewBytes", 4<<20, 256)
+	maxViewRefills = sizes.Vary("index.maxViewRefills", 64, 1)
 	// maxRereads bounds the rows of a page that are read again from the table. The page ends after the last of them.
-	maxRereads = 128
+	maxRereads = sizes.Vary("index.maxRereads", 128, 1)
 )
 
 // viewRow is a row at its place in a view.

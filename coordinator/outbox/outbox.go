@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -293,7 +294,7 @@ func (o *Outbox) Read(s Stream, after, through row.ChangeID, limit int) (page Pa
 }
 
 // outboxChunk is the size of the allocations that the small entries of a page share.
-const outboxChunk = 8 << 10
+var outboxChunk = sizes.Vary("outbox.outboxChunk", 8<<10, 64)
 
 // Sync makes what Read has returned durable, together with the rows that it wrote.
 func (o *Outbox) Sync() error { return o.store.Sync() }
@@ -325,7 +326,7 @@ func (o *Outbox) Adopt(s Stream, mutations [][]byte) error {
 }
 
 // dropPage bounds the entries that DropStale deletes in one batch.
-const dropPage = 4096
+var dropPage = sizes.Vary("outbox.dropPage", 4096, 2)
 
 // DropStale deletes the entries of the logs that are gone in a view.
 func (o *Outbox) DropStale(view *view.View) error {

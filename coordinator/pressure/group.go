@@ -7,18 +7,20 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const (
-	// MaxGroup is how many requests one trip serves at most.
-	MaxGroup = 256
 	// MaxWait is how long a request waits for the trip before its own, which may be slow or lost.
 	MaxWait = 5 * time.Millisecond
 
 	// inFlightSlots is far above the usual number of requests in flight, so that few partitions share a slot.
 	inFlightSlots = 4096
 )
+
+// MaxGroup is how many requests one trip serves at most.
+var MaxGroup = sizes.Vary("pressure.MaxGroup", 256, 2)
 
 // InFlight counts the requests in flight by a hash of their partition. Partitions that share a slot look busier than they
 // are, which only sends their requests through a queue of their own. The zero value is ready.

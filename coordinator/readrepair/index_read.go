@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -16,7 +17,7 @@ type Open struct {
 }
 
 // maxOpenRows bounds the rows of one partition that are open.
-const maxOpenRows = 1000
+var maxOpenRows = sizes.Vary("readrepair.maxOpenRows", 1000, 1)
 
 // Agree compares pages of rows that replicas found by an index. There, silence about a row says nothing: the replica may have the row with another value, older or newer. So only a row that all
 // found, and alike, is in the page; the others are open, and have to be read by their keys. The page ends where any replica stopped early, and behind so many partitions with open rows.

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/turnqueue"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -26,12 +27,14 @@ type counts struct {
 }
 
 const (
-	// maxCountRound is how many requests one round takes, and maxCountWaiting how many may wait for the next: more are refused as overload.
-	maxCountRound   = 256
+	// maxCountWaiting is how many requests may wait for the next round: more are refused as overload.
 	maxCountWaiting = 8192
 	// maxSenders is how many processes' messages are told apart; beyond it the memory begins anew.
 	maxSenders = 4096
 )
+
+// maxCountRound is how many requests one round takes.
+var maxCountRound = sizes.Vary("replica.maxCountRound", 256, 2)
 
 // counted is a request to count.
 type counted struct {

@@ -61,7 +61,7 @@ func (c *testCluster) wantKept(want ...int) {
 
 func TestRoundsAreForgotten(t *testing.T) {
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
-		const many = acceptor.PagePartitions + 44
+		many := acceptor.PagePartitions + 44
 		for i := range many {
 			if _, err := c.nodes[i%3].addOne(context.Background(), fmt.Sprint("k", i)); err != nil {
 				t.Fatal(err)

@@ -7,22 +7,26 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const (
 	// maxRangesTime is how long a replica begins further ranges of one request.
 	maxRangesTime = 500 * time.Millisecond
-	// maxViewPartsBytes bounds the pages of one request for several parts of a materialized view.
-	maxViewPartsBytes = 4 << 20
 	// rangeCost is about what reading an empty range takes.
 	rangeCost = 10 * time.Microsecond
+)
+
+var (
+	// maxViewPartsBytes bounds the pages of one request for several parts of a materialized view.
+	maxViewPartsBytes = sizes.Vary("replica.maxViewPartsBytes", 4<<20, 128)
 
 	// Smaller pages of a partition and of a range are not worth reducing.
-	minReducedPartition = 2 << 10
-	minReducedRange     = 128
+	minReducedPartition = sizes.Vary("replica.minReducedPartition", 2<<10, 16)
+	minReducedRange     = sizes.Vary("replica.minReducedRange", 128, 16)
 	// maxInlineReduction is the longest reduction that is applied to a cached row on the connection's goroutine.
-	maxInlineReduction = 256
+	maxInlineReduction = sizes.Vary("replica.maxInlineReduction", 256, 16)
 )
 
 // readRanges answers a read of several ranges, which share its byte limit. It answers only whole ranges, so a digest

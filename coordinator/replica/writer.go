@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -21,13 +22,16 @@ const (
 	// maxQueuedWrites bounds the messages that wait for the store, and maxQueuedBytes their mutations; more are refused as overload.
 	maxQueuedWrites = 8192
 	maxQueuedBytes  = 128 << 20
-	// maxBurst bounds how many messages are written as one batch, and maxBurstBytes their mutations.
-	maxBurst      = 64
-	maxBurstBytes = 1 << 20
 	// maxQueuedBackground bounds the messages that wait though no client waits for them; more are refused as overload, and their senders slow down.
 	// A distant sender's whole window may arrive at once. maxBackgroundBytes bounds their mutations.
 	maxQueuedBackground = 256
 	maxBackgroundBytes  = 64 << 20
+)
+
+var (
+	// maxBurst bounds how many messages are written as one batch, and maxBurstBytes their mutations.
+	maxBurst      = sizes.Vary("replica.maxBurst", 64, 2)
+	maxBurstBytes = sizes.Vary("replica.maxBurstBytes", 1<<20, 128)
 )
 
 // writer brings messages to the store: what arrived while it wrote the last batch becomes the next one. A store whose disk stalls holds up the writer alone, not the

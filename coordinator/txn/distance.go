@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/forward"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // A partition's distance is the round-trip time to its farthest replica in another datacenter. Each wait of a round is
@@ -82,7 +83,7 @@ func (p *proposer) turnWeight() int {
 }
 
 // minForwarded is the size from which an accept or a commit is forwarded. A smaller one isn't worth a further hop.
-const minForwarded = 1 << 10
+var minForwarded = sizes.Vary("txn.minForwarded", 1<<10, 64)
 
 // dispatch sends a call of a round, or adds it to a fanout if it takes a large proposal to another datacenter. A
 // proposal then crosses the link once, for its accept and its commit together.

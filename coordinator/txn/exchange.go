@@ -10,13 +10,14 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/forward"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
-const (
+var (
 	// maxBundle bounds the bytes of a bundle of more than one message. Whatever they hold then fits one storage batch.
-	maxBundle = 32 << 10
+	maxBundle = sizes.Vary("txn.maxBundle", 32<<10, 256)
 	// maxInline bounds the partitions of a step that the local replica runs on the caller's goroutine.
-	maxInline = 32
+	maxInline = sizes.Vary("txn.maxInline", 32, 1)
 )
 
 // exchange runs the calls of one step, on the caller's goroutine. They have the same verb and deadline.

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/coordinator/turnqueue"
 	"github.com/nodedb/nodedb/coordinator/view"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -51,11 +52,11 @@ func (s groupStart[M]) await(ctx context.Context, withdraw func() bool) ([]M, er
 	return <-s, nil
 }
 
-// maxGroup bounds the LWTs or transactions of a round, and maxGroupBytes what the LWTs write together.
-const (
-	maxGroup      = 128
-	maxGroupBytes = 1 << 20
-)
+// maxGroup bounds the LWTs or transactions of a round.
+var maxGroup = sizes.Vary("txn.maxGroup", 128, 2)
+
+// maxGroupBytes bounds what the LWTs of a round write together. Further ones are refused as overload.
+const maxGroupBytes = 1 << 20
 
 // join waits until the request is to lead a group, or has been led. In the first case the caller calls leave when its
 // group's rounds have ended.

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // commitWatch follows the commits of a transaction, also after its client has an answer. Once all replicas have
@@ -74,12 +75,11 @@ func (w *commitWatch) release() {
 	}
 }
 
-const (
-	// dropEvery is how long markers are gathered, so that one message and one sync drop many.
-	dropEvery = 200 * time.Millisecond
-	// maxDrops bounds the markers of one message, which stays below the limit on frames even with the longest keys.
-	maxDrops = 256
-)
+// dropEvery is how long markers are gathered, so that one message and one sync drop many.
+const dropEvery = 200 * time.Millisecond
+
+// maxDrops bounds the markers of one message, which stays below the limit on frames even with the longest keys.
+var maxDrops = sizes.Vary("txn.maxDrops", 256, 2)
 
 // drops are the markers that replicas will be told to drop. A marker whose message is lost is swept (ForgetMarker).
 type drops struct {

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -83,7 +84,7 @@ func (t *transactor) enlist() error {
 }
 
 // fewParticipants is how many are searched without a map.
-const fewParticipants = 8
+var fewParticipants = sizes.Vary("txn.fewParticipants", 8, 1)
 
 // find returns a partition's participant, or nil.
 func (t *transactor) find(id row.StorageID, key []byte) *participant {

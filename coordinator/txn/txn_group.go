@@ -10,12 +10,13 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // maxTxnGroupParts bounds the partitions of a group.
-const maxTxnGroupParts = 64
+var maxTxnGroupParts = sizes.Vary("txn.maxTxnGroupParts", 64, 3)
 
 // txnGroups let this node's transactions on contended partitions share a round, as LWTs do on one partition. While a
 // group runs, transactions that overlap it wait. They then run as one transaction, which evaluates each of them on

@@ -7,12 +7,12 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
-const (
-	sealAtOnce = 64 << 10 // bytes that are encrypted before the socket is waited for
-	maxHeld    = 1 << 20  // reached only by a peer that asks for new keys, and doesn't read
-)
+const maxHeld = 1 << 20 // reached only by a peer that asks for new keys, and doesn't read
+
+var sealAtOnce = sizes.Vary("certs.sealAtOnce", 64<<10, 256) // bytes that are encrypted before the socket is waited for
 
 var errUnread = errors.New("the peer is not reading the TLS responses that it requested")
 

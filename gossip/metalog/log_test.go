@@ -240,7 +240,7 @@ func TestCatchUp(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if n := len(m.entries()); n > keepEntries+snapshotEvery {
+		if n := len(m.entries()); n > keepEntries+int(snapshotEvery) {
 			t.Errorf("%d entries are kept", n)
 		}
 		away.on(1, 2, 3)

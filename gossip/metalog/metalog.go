@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -48,19 +49,23 @@ const (
 	maxTokens = vnodes.MaxTokens
 	// maxEntryBytes bounds an entry, so that a page of entries fits a message.
 	maxEntryBytes = limits.Entry
-	// keepEntries is how many entries are kept for those that are behind; who is further behind gets a snapshot.
-	// Proposal ids are remembered as long.
+	// keepEntries is for how many entries proposal ids are remembered. All nodes must agree on it.
 	keepEntries = 1000
-	// snapshotEvery is after how many entries the state is written out whole: so many are replayed at a start, at most.
-	snapshotEvery = 200
 	// maxTasks bounds the requests that wait for the log's goroutine; more are answered with CodeOverloaded.
 	maxTasks = 1024
 	// maxProxied bounds the proposals made for nodes that join.
 	maxProxied = 16
-	// maxPullBytes bounds the entries of one answer (one entry is always sent).
-	maxPullBytes = 1 << 20
 	// maxSet bounds a founding set.
 	maxSet = 1000
+)
+
+var (
+	// storedEntries is how many entries are kept for nodes that are behind. A node further behind gets a snapshot.
+	storedEntries = sizes.Vary[uint64]("metalog.storedEntries", keepEntries, 4)
+	// snapshotEvery is after how many entries the state is written out whole: so many are replayed at a start, at most.
+	snapshotEvery = sizes.Vary[uint64]("metalog.snapshotEvery", 200, 3)
+	// maxPullBytes bounds the entries of one answer (one entry is always sent).
+	maxPullBytes = sizes.Vary("metalog.maxPullBytes", 1<<20, 256)
 )
 
 // Times.

@@ -177,7 +177,7 @@ func (l *Log) apply(epoch uint64, raw []byte) error {
 	}
 	if epoch%snapshotEvery == 0 {
 		pairs[keySnapshot] = next.Append(nil)
-		for ; first+keepEntries <= epoch; first++ {
+		for ; first+storedEntries <= epoch; first++ {
 			pairs[keyEntry(first)] = nil
 		}
 	}

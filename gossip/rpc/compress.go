@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 
 	"github.com/klauspost/compress/s2"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Compression says which of its connections a node wants compressed. A connection is compressed if both ends want it.
@@ -48,6 +50,9 @@ const (
 	blockS2     byte = 1
 )
 
+// blockBytes is how many bytes this node puts into one block.
+var blockBytes = sizes.Vary("rpc.blockBytes", maxBlock, 2*minCompressed)
+
 // appendBlock appends at most maxBlock bytes as a block. Bytes that S2 doesn't shrink are stored as they are.
 func appendBlock(dst, raw []byte) []byte {
 	dst = slices.Grow(dst, blockHeaderSize+s2.MaxEncodedLen(len(raw)))
@@ -68,7 +73,7 @@ type blockWriter struct {
 }
 
 func (w *blockWriter) Write(b []byte) (n int, err error) {
-	for raw := range slices.Chunk(b, maxBlock) {
+	for raw := range slices.Chunk(b, blockBytes) {
 		w.block = appendBlock(w.block[:0], raw)
 		w.sent.Add(int64(len(w.block)))
 		if _, err := w.Conn.Write(w.block); err != nil {

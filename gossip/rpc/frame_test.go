@@ -205,7 +205,7 @@ func TestLargeLengthAllocatesLittle(t *testing.T) {
 	if err := fr.next(&f); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Fatal(err)
 	}
-	if held := fr.held.Load(); held > 4*chunkSize {
+	if held := fr.held.Load(); held > int64(4*chunkSize) {
 		t.Fatalf("a 16 MiB length of which %d bytes came holds %d bytes", len(in), held)
 	}
 }

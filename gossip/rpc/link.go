@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // lane separates bulk transfers from requests that someone waits for: each has a connection of its own.
@@ -20,7 +22,7 @@ const (
 )
 
 // maxSmallCall is the largest body that travels to another datacenter on laneData.
-const maxSmallCall = 16 << 10
+var maxSmallCall = sizes.Vary("rpc.maxSmallCall", 16<<10, 128)
 
 func laneOf(v Verb) lane {
 	switch v {

@@ -9,14 +9,15 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // chunkSize is what a connection reads at most in one system call while its frames are small. Larger frames get a chunk
 // of their own, that grows as their bytes arrive: a length alone makes nobody allocate.
-const chunkSize = 32 << 10
+var chunkSize = sizes.Vary("rpc.chunkSize", 32<<10, 256)
 
 // minRead is the room below which the rest of a chunk isn't worth a system call.
-const minRead = 4 << 10
+var minRead = chunkSize / 8
 
 // chunk is a read buffer that frames are views into. It goes back to the pool when the reader has moved on and every
 // request in it was answered.
@@ -70,9 +71,9 @@ type frameReader struct {
 }
 
 // maxHeld is how many frames are given out before those who go on with them are woken, and maxHeldBytes the size of those that are cheap enough to let others wait.
-const (
-	maxHeld      = 64
-	maxHeldBytes = 4 << 10
+var (
+	maxHeld      = sizes.Vary("rpc.maxHeld", 64, 1)
+	maxHeldBytes = sizes.Vary("rpc.maxHeldBytes", 4<<10, 64)
 )
 
 // hold begins or ends to hold wake-ups back.

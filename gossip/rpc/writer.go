@@ -7,10 +7,11 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // keepBuffer is the largest output buffer that is kept for reuse after a burst.
-const keepBuffer = 1 << 20
+var keepBuffer = sizes.Vary("rpc.keepBuffer", 1<<20, 256)
 
 // largeBuffers are those above keepBuffer, up to maxLargeBuffer. All connections share them: fresh memory for each streamed file costs more than its copy.
 var largeBuffers sync.Pool
@@ -18,7 +19,7 @@ var largeBuffers sync.Pool
 const maxLargeBuffer = 16 << 20
 
 // maxAtOnce is the largest burst that is written by who brought it, in bytes: the kernel's copy of more would keep him from his work.
-const maxAtOnce = 64 << 10
+var maxAtOnce = sizes.Vary("rpc.maxAtOnce", 64<<10, 64)
 
 // writer collects frames and writes them from one goroutine, run. It yields once before each write, so that whoever is about
 // to append does; never a timer (PERFORMANCE.md, rule 1: 2.7 to 4 times the throughput).

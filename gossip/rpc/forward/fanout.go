@@ -11,11 +11,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const (
-	// minSaving is how many bytes forwarding must save for each call. Its own fields take about half of that.
-	minSaving = 96
 	// maxGap is the longest run of bytes between two parts that joins the payload, so that both are one step.
 	maxGap = 8
 	// maxInFlightBytes bounds the payloads that a sender keeps until their calls end. Further calls are sent directly.
@@ -26,6 +25,9 @@ const (
 	patientRoundTrips = 6
 	slowLink          = 256 << 10 // bytes a second
 )
+
+// minSaving is how many bytes forwarding must save for each call. Its own fields take about half of that.
+var minSaving = sizes.Vary("forward.minSaving", 96, 1)
 
 // Fanout gathers calls to other datacenters whose bodies have parts in common. The zero value takes no calls.
 type Fanout struct {

@@ -5,14 +5,14 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
-const (
-	// avoidFor is how long a node is passed over after it has failed as a holder.
-	avoidFor = 5 * time.Second
-	// maxRemembered bounds the payloads whose holders a sender remembers.
-	maxRemembered = 8 << 10
-)
+// avoidFor is how long a node is passed over after it has failed as a holder.
+const avoidFor = 5 * time.Second
+
+// maxRemembered bounds the payloads whose holders a sender remembers.
+var maxRemembered = sizes.Vary("forward.maxRemembered", 8<<10, 1)
 
 // holders is what a sender remembers of the nodes that it has sent payloads to.
 type holders struct {
