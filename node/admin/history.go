@@ -15,10 +15,11 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // historyFanOut is how many members one request queries at a time.
-const historyFanOut = 16
+var historyFanOut = sizes.Vary("admin.historyFanOut", 16, 1)
 
 // historyRoute is for all logins: /metrics, /v1/ring and /v1/schema show them the same figures and names.
 func (a *API) historyRoute() httpapi.Extra {

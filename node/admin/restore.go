@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -27,7 +28,7 @@ import (
 const maxRestoreBody = 512 << 20
 
 // restoredWrite bytes go as one write: requests wait behind it.
-const restoredWrite = 256 << 10
+var restoredWrite = sizes.Vary("admin.restoredWrite", 256<<10, 64)
 
 // restore writes rows with the timestamps that they have, unless the table has another ID than table_id. The body:
 //

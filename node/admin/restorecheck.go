@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -121,10 +122,12 @@ func passedBy(p *row.PrimaryKey, stop *row.Position) bool {
 	return p.Static || order < 0 || order == 0 && !stop.Inclusive
 }
 
+// leastRows is the size of the shortest read of countHidden.
+var leastRows = sizes.Vary("admin.leastRows", 16, 1)
+
 // countHidden scans the table alongside outlines that are in its order. Each read starts at the next outline, and is about
 // twice as long as the last was useful, so the work grows with the outlines and not with the table.
 func (a *API) countHidden(ctx context.Context, t *schema.Table, outlines []row.Keyed) (hidden int64, err error) {
-	const leastRows = 16
 	spec := storage.ReadSpec{Storage: t.Storage, Now: a.Clock.Seconds(), RowLimit: leastRows}
 	for len(outlines) > 0 {
 		if spec.After == nil {

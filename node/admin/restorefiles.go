@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -29,10 +30,10 @@ type ingestHead struct {
 	End     vnodes.Token
 }
 
-const (
-	leastRestoredFile = 512 << 10
-	ingestTimeout     = 10 * time.Second
-)
+const ingestTimeout = 10 * time.Second
+
+// leastRestoredFile is the size from which rows are sent as an SSTable.
+var leastRestoredFile = sizes.Vary("admin.leastRestoredFile", 512<<10, 64)
 
 var errNoFiles = errors.New("the table cannot ingest SSTables now")
 

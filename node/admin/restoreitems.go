@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -17,7 +18,7 @@ import (
 // gets only the writes that change it.
 
 // itemReads bounds the partitions that are read at a time.
-const itemReads = 128
+var itemReads = sizes.Vary("admin.itemReads", 128, 1)
 
 // withoutStoredItems removes from restored partitions what the table has already, or has a newer version of.
 func withoutStoredItems(ctx context.Context, a *API, t *schema.Table, ms []row.Mutation) ([]row.Mutation, error) {

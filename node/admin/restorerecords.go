@@ -5,13 +5,14 @@ import (
 	"context"
 	"slices"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // rowsPerRead bounds the restored rows that one read names.
-const rowsPerRead = 128
+var rowsPerRead = sizes.Vary("admin.rowsPerRead", 128, 1)
 
 // reconcileRecords changes the restored records of a bucket so that none mixes with another version of its object. A
 // write that follows the read has all its tombstones, so it needs no such help. The chunks of the version that loses

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const restoreJob = "restore"
@@ -26,18 +27,20 @@ func (a *API) asJob(job string, handler http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-const (
+// sentPerMicrosecond estimates the CPU time of sending, which is mixed with waits for the client.
+const sentPerMicrosecond = 2 << 10
+
+var (
 	// A file is sent in pieces of quietPiece bytes, or of hurriedPiece beside requests.
-	quietPiece, hurriedPiece = 1 << 20, 128 << 10
-	// sentPerMicrosecond estimates the CPU time of sending, which is mixed with waits for the client.
-	sentPerMicrosecond = 2 << 10
+	quietPiece   = 8 * hurriedPiece
+	hurriedPiece = sizes.Vary[int64]("admin.hurriedPiece", 128<<10, 128)
 )
 
 // copyInSlices is io.Copy under the scheduler.
 func copyInSlices(ctx context.Context, to io.Writer, from io.Reader) (err error) {
 	var work sched.Estimate
 	for flow := sched.From(ctx); err == nil; {
-		size := int64(quietPiece)
+		size := quietPiece
 		if flow.Scheduler().Hurried() {
 			size = hurriedPiece
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -28,9 +29,10 @@ const (
 	archiveVersion = 1
 	// runLayout makes a run's name of its time.
 	runLayout = "20060102T150405.000000Z"
-	// runsAtOnce is how many runs are loaded at a time.
-	runsAtOnce = 16
 )
+
+// runsAtOnce is how many runs are loaded at a time.
+var runsAtOnce = sizes.Vary("backup.runsAtOnce", 16, 1)
 
 // run is what one command added to the archive of the change logs. It is stored after its files, and never changes.
 //

@@ -18,11 +18,12 @@ import (
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // logFileBytes is the size at which a file of the archive ends. Each is held in memory.
-const logFileBytes = 4 << 20
+var logFileBytes = sizes.Vary("backup.logFileBytes", 4<<20, 128)
 
 // clockPoll is the pause between two looks at a cluster's clock.
 const clockPoll = 100 * time.Millisecond

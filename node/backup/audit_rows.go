@@ -19,15 +19,16 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // So many suspects, or bytes of them, are collected before they are judged again.
-const (
-	maxSuspects     = 2 * maxFindings
-	maxSuspectBytes = 32 << 20
+var (
+	maxSuspects     = sizes.Vary("backup.maxSuspects", 2*maxFindings, 8)
+	maxSuspectBytes = sizes.Vary("backup.maxSuspectBytes", 32<<20, 1<<10)
 )
 
 // recheckPauses are the pauses before a row that still differs is read again. A replica that is only behind gets all

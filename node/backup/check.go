@@ -13,11 +13,12 @@ import (
 	"syscall"
 
 	"github.com/nodedb/nodedb/node/backup/destination"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // tailBytes of a file's end are kept in memory while it is copied. They normally include its whole index.
-const tailBytes = 4 << 20
+var tailBytes = sizes.Vary[int64]("backup.tailBytes", 4<<20, 64)
 
 var (
 	// errChanged means that the destination returns other bytes than it was given.

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -119,16 +120,18 @@ func checkCut(epochs map[string]uint64, complete map[string]bool, snapshots []sn
 	return nil
 }
 
+// commitsAtOnce is how many mutations applyCommits writes at a time.
+var commitsAtOnce = sizes.Vary("backup.commitsAtOnce", 256, 1)
+
 // applyCommits writes the commits of a node's cut to the store that was unpacked in dir, if it has any for its tables.
 func applyCommits(e *storage.Engine, dir string, tables map[row.StorageID]storage.TableKind) error {
 	rest, err := os.ReadFile(filepath.Join(dir, snapshot.CommitsFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	const atOnce = 256
 	for len(rest) > 0 && err == nil {
 		var some []row.Mutation
-		for len(rest) > 0 && len(some) < atOnce && err == nil {
+		for len(rest) > 0 && len(some) < commitsAtOnce && err == nil {
 			var m row.Mutation
 			m, rest, err = row.DecodeMutation(rest)
 			if _, wanted := tables[m.Storage]; wanted {

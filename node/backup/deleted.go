@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -24,7 +25,7 @@ import (
 // (snapshot/logs.go). The logs of one statement become one run, with the time and the schema from just before it.
 
 // nodesAtOnce is how many nodes are asked for their snapshots at a time.
-const nodesAtOnce = 16
+var nodesAtOnce = sizes.Vary("backup.nodesAtOnce", 16, 1)
 
 // keptLogs is one node's snapshot of deleted logs.
 type keptLogs struct {

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -19,9 +20,9 @@ import (
 )
 
 // So many bytes are read, and written, at a time.
-const (
-	pageBytes = 256 << 10
-	fileBytes = 4 << 20 // of a table that takes SSTables
+var (
+	pageBytes = sizes.Vary("backup.pageBytes", 256<<10, 64)
+	fileBytes = sizes.Vary("backup.fileBytes", 4<<20, 128) // of a table that takes SSTables
 )
 
 // reading is a walk over all replicas' rows in a backup. One node's files at a time are copied or linked to a scratch folder and opened as a store.

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -26,10 +27,13 @@ const (
 	// writeTries is how often a page is sent to a cluster that is busy, twice as late each time.
 	writeTries = 7
 	firstRetry = 250 * time.Millisecond
+)
+
+var (
 	// pagesUnderWay: more only stand in the way of requests.
-	pagesUnderWay = 2
+	pagesUnderWay = sizes.Vary("backup.pagesUnderWay", 2, 1)
 	// maxRemembered bounds the digests of pages that were written: those of a terabyte.
-	maxRemembered = 4 << 20
+	maxRemembered = sizes.Vary("backup.maxRemembered", 4<<20, 1)
 )
 
 // olderCounters warns of what the count of hidden rows can't see: older releases reuse a shard's key after a TRUNCATE.

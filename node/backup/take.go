@@ -19,17 +19,19 @@ import (
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 const (
 	// longest is how long a backup may take: then nodes delete its snapshots, should the command have died.
 	longest = 72 * time.Hour
-	// workers is how many files are copied at a time.
-	workers = 4
 	// patience is how long a node may be silent.
 	patience = 2 * time.Minute
 )
+
+// workers is how many files are copied at a time.
+var workers = sizes.Vary("backup.workers", 4, 1)
 
 var errNeedsKey = errors.New("the nodes use encryption at rest: pass --key-file to encrypt the backup, or " +
 	"--no-encryption to store it unencrypted")

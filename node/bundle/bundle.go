@@ -26,14 +26,14 @@ import (
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
-const (
-	// maxNodesAtOnce bounds the nodes that are queried at the same time.
-	maxNodesAtOnce = 16
-	// maxResponseBytes bounds one response.
-	maxResponseBytes = 64 << 20
-)
+// maxResponseBytes bounds one response.
+const maxResponseBytes = 64 << 20
+
+// maxNodesAtOnce bounds the nodes that are queried at the same time.
+var maxNodesAtOnce = sizes.Vary("bundle.maxNodesAtOnce", 16, 1)
 
 // Options configure Write.
 type Options struct {

@@ -26,16 +26,19 @@ import (
 	"github.com/nodedb/nodedb/query/formats/lineproto"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/ingest"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Files in line protocol name their tables themselves, so they go to the node's /write, one part after the other.
 const (
-	linesPart    = 1 << 20  // bytes of a request, unless one line is longer
 	longestLine  = 16 << 20 // bytes
 	linesTimeout = time.Minute
 	linesBackoff = 25 * time.Millisecond
 	maxLineNotes = 20
 )
+
+// linesPart is the size of a request in bytes, unless one line is longer.
+var linesPart = sizes.Vary("cli.linesPart", 1<<20, 64)
 
 // isLineProtocol reports whether the files of a load are in InfluxDB's line protocol.
 func isLineProtocol(c *cli.Context, files []string) bool {

@@ -31,15 +31,10 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/query/changes/changefeed"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const (
-	// A batch ends at maxBatchEvents, or once it has maxBatchBytes.
-	maxBatchEvents = 1000
-	maxBatchBytes  = 512 << 10
-	// maxQueued bounds the batches between the source and the sink.
-	maxQueued = 16
-
 	// The pause after a failure doubles from firstPause to longestPause.
 	firstPause   = 100 * time.Millisecond
 	longestPause = 30 * time.Second
@@ -52,6 +47,14 @@ const (
 	// The progress is reported every reportEvery, during a snapshot and while the consumer lags by more than farBehind.
 	reportEvery = 10 * time.Second
 	farBehind   = time.Minute
+)
+
+var (
+	// A batch ends at maxBatchEvents, or once it has maxBatchBytes.
+	maxBatchEvents = sizes.Vary("consumer.maxBatchEvents", 1000, 1)
+	maxBatchBytes  = sizes.Vary("consumer.maxBatchBytes", 512<<10, 256)
+	// maxQueued bounds the batches between the source and the sink.
+	maxQueued = sizes.Vary("consumer.maxQueued", 16, 1)
 )
 
 // Options of Run.

@@ -18,13 +18,14 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/query/changes/changefeed"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
-const (
-	// silenceTimeout is how long a node may send nothing. A healthy one sends a line at least every 10 s.
-	silenceTimeout = 20 * time.Second
-	readBuffer     = 256 << 10
-)
+// silenceTimeout is how long a node may send nothing. A healthy one sends a line at least every 10 s.
+const silenceTimeout = 20 * time.Second
+
+// readBuffer is how many bytes of the stream are read at a time.
+var readBuffer = sizes.Vary("consumer.readBuffer", 256<<10, 16)
 
 // source reads the stream from one node after another. Each continues where the last one has stopped.
 type source struct {

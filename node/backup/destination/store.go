@@ -13,6 +13,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Store keeps objects under names with slashes.
@@ -50,7 +52,7 @@ func Open(location string) (Store, error) {
 }
 
 // copyBytes are written at a time.
-const copyBytes = 256 << 10
+var copyBytes = sizes.Vary("destination.copyBytes", 256<<10, 1<<10)
 
 // Folder is a store on this machine. Only its owner may read it: it has all rows, and the hashes of passwords.
 type Folder string

@@ -11,15 +11,15 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-const (
-	// keyScrub is the system entry of a scrubProgress.
-	keyScrub = "node/scrub"
-	// scrubBatch is how many files are verified between two writes of that entry.
-	scrubBatch = 64
-)
+// keyScrub is the system entry of a scrubProgress.
+const keyScrub = "node/scrub"
+
+// scrubBatch is how many files are verified between two writes of that entry.
+var scrubBatch = sizes.Vary("healing.scrubBatch", 64, 1)
 
 // scrubProgress lets a pass go on after a restart. Times are Unix milliseconds.
 //

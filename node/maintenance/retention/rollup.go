@@ -16,6 +16,7 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -25,10 +26,13 @@ const (
 	// are under way, and the difference between clocks.
 	closedFor = time.Minute
 
-	fieldsAQuery  = 100      // a statement has a limit on its columns
-	rowsAPage     = 1000     // of a query's result
-	bytesABatch   = 32 << 10 // of values
-	rollupWindows = 24       // about so many windows make up 'keep_rollup'
+	rollupWindows = 24 // about so many windows make up 'keep_rollup'
+)
+
+var (
+	fieldsAQuery = sizes.Vary("retention.fieldsAQuery", 100, 1)    // a statement has a limit on its columns
+	rowsAPage    = sizes.Vary("retention.rowsAPage", 1000, 2)      // of a query's result
+	bytesABatch  = sizes.Vary("retention.bytesABatch", 32<<10, 64) // of values
 )
 
 // Summariser writes the rollup tables of tables with 'keep_rollup' (schema.Keyspace.RollupTable). Its BeforeDrop is for

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // This file decides how a task gets what its sources hold with few bytes and round trips. It never drops a source: the
@@ -22,10 +23,12 @@ const (
 	leaderPoll = 200 * time.Millisecond
 	// leaderTries is how many of those requests in a row may fail, and how often a file is requested from a neighbor.
 	leaderTries = 5
-	// ringParts is into how many parts the whole ring is cut at most, and partBytes how large they are at least.
+	// ringParts is into how many parts the whole ring is cut at most.
 	ringParts = 16
-	partBytes = 2 * stream.FileBytes
 )
+
+// partBytes is the least size of a part: two full SSTables.
+var partBytes = sizes.Vary[uint64]("topology.partBytes", 4<<20, 256)
 
 // route is a task, with what is known about its sources.
 type route struct {

@@ -12,18 +12,21 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 const (
-	// commitFiles and commitPeriod bound how many received SSTables are committed together, and how long they wait for
-	// that. A node that is killed streams the uncommitted ones again.
-	commitFiles  = 32
+	// commitPeriod bounds how long received SSTables wait for their commit. A node that is killed streams the
+	// uncommitted ones again.
 	commitPeriod = 5 * time.Second
 	// smallFileDivisor defines a small SSTable as a fraction of a full one. The rows of a small one are written singly.
 	smallFileDivisor = 8
 )
+
+// commitFiles bounds how many received SSTables are committed together.
+var commitFiles = sizes.Vary("topology.commitFiles", 32, 1)
 
 // keyCheckpoints is the prefix of the checkpoints' keys in the system key space.
 const keyCheckpoints = "node/bookmarks/"

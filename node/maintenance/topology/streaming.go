@@ -14,14 +14,16 @@ import (
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
-const (
+// streamTries is how often a page is requested, retryInterval apart, before the range is left for a later attempt.
+const streamTries = 20
+
+var (
 	// streamWorkers is how many ranges are streamed at once from nearby sources; streamPage the bytes asked for at a time.
-	streamWorkers = 4
-	streamPage    = 1 << 20
-	// streamTries is how often a page is requested, retryInterval apart, before the range is left for a later attempt.
-	streamTries = 20
+	streamWorkers = sizes.Vary("topology.streamWorkers", 4, 1)
+	streamPage    = sizes.Vary("topology.streamPage", 1<<20, 128)
 )
 
 // streamRanges streams all ranges of which this node is a target, syncs them to disk, and reports the ring as streamed.

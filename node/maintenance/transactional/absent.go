@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -17,12 +18,11 @@ import (
 
 // This file lets work go on without the members that are down. DESIGN.md has the reasons.
 
-const (
-	// absenceVersion is the cluster version from which members read the absentees of a question.
-	absenceVersion = 17
-	// repairPageRows is the size of the pages that a pass repairs.
-	repairPageRows = 512
-)
+// absenceVersion is the cluster version from which members read the absentees of a question.
+const absenceVersion = 17
+
+// repairPageRows is the size of the pages that a pass repairs.
+var repairPageRows = sizes.Vary("transactional.repairPageRows", 512, 2)
 
 // absentees are the members that a barrier or a scan leaves out. They may be running, and have clients.
 type absentees []vnodes.HostID

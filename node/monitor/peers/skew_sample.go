@@ -6,10 +6,11 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // clockSample is about how many members a periodic check of the clock queries. They take turns.
-const clockSample = 6
+var clockSample = sizes.Vary("peers.clockSample", 6, 2)
 
 // clockRequest is what the next check of the clock has to cover.
 type clockRequest struct {

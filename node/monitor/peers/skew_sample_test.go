@@ -68,12 +68,12 @@ func TestASampleConfirmsTheClockAndOnlyAllMembersOverruleIt(t *testing.T) {
 			}
 		}
 		want("the start", skewSoon*3/2, 99, true)
-		want("two idle periods", 2*skewEvery, 2*clockSample, true)
+		want("two idle periods", 2*skewEvery, 2*int64(clockSample), true)
 		w.CompareWith(vnodes.HostID{50})
-		want("a member comes up", skewEvery, 1+clockSample, true)
+		want("a member comes up", skewEvery, 1+int64(clockSample), true)
 		p.ahead.Store(40)
-		want("the whole sample is in a wrong minority", skewEvery, clockSample+99, true)
+		want("the whole sample is in a wrong minority", skewEvery, int64(clockSample)+99, true)
 		p.ahead.Store(70)
-		want("a majority disagrees", skewEvery, clockSample+99, false)
+		want("a majority disagrees", skewEvery, int64(clockSample)+99, false)
 	})
 }

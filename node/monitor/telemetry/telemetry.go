@@ -13,14 +13,17 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const (
 	maxQueued   = 2048 // sessions; more are dropped
-	maxBatch    = 256  // sessions of one message
 	gatherFor   = 200 * time.Millisecond
 	lastTimeout = time.Second // for all that is left when the node stops
 )
+
+// maxBatch bounds the sessions of one message.
+var maxBatch = sizes.Vary("telemetry.maxBatch", 256, 2)
 
 // Options of New.
 type Options struct {
