@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const (
@@ -19,9 +20,10 @@ const (
 	ReaderGrace = time.Hour
 	// AbandonedAfter is when an upload that makes no progress is aborted.
 	AbandonedAfter = 24 * time.Hour
-	// deleteBatch is how many chunks one request deletes.
-	deleteBatch = 32
 )
+
+// deleteBatch is how many chunks one request deletes.
+var deleteBatch = sizes.Vary("objectstore.deleteBatch", 32, 1)
 
 // Run collects garbage until ctx ends, with a pause between two collections.
 func (s *Store) Run(ctx context.Context, pause time.Duration) {

@@ -11,12 +11,13 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Page sizes of a cursor, in records.
-const (
-	minPage = 4
-	maxPage = 256
+var (
+	minPage = min(4, maxPage)
+	maxPage = sizes.Vary("objectstore.maxPage", 256, 1)
 )
 
 // beyond, appended to a prefix, sorts after every key with that prefix.

@@ -26,6 +26,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -39,15 +40,17 @@ const (
 	MaxPart = 5 << 30
 	// MaxParts bounds the parts of an object.
 	MaxParts = 10_000
+)
 
+var (
 	// maxInline is the size up to which an object is stored in its record. A listing reads those bytes too.
-	maxInline = 16 << 10
+	maxInline = sizes.Vary("objectstore.maxInline", 16<<10, 16)
 	// window is how many chunks one transfer reads or writes at a time, and smallWindow how many of
 	// busyChunkBytes.
-	window      = 3
-	smallWindow = 12
+	window      = sizes.Vary("objectstore.window", 3, 1)
+	smallWindow = 4 * window
 	// maxChunksInFlight bounds the reads and writes of chunks of all transfers of a node.
-	maxChunksInFlight = 16
+	maxChunksInFlight = sizes.Vary("objectstore.maxChunksInFlight", 16, 2)
 )
 
 // Errors. Others are *wire.Error, or come from the caller's readers and conditions.

@@ -13,11 +13,10 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const (
-	// reservedChunks is how many chunks a writer reserves at a time. The collector deletes that many for a writer that died.
-	reservedChunks = 256
 	// renewAfter is when a slow writer renews its reservation, so that it doesn't look abandoned.
 	renewAfter = 10 * time.Minute
 	// quorumFor is how long chunks wait only for a quorum after a replica has failed to write one.
@@ -25,6 +24,9 @@ const (
 	// discardTimeout bounds how long a failed request tries to hand its chunks to the collector.
 	discardTimeout = 5 * time.Second
 )
+
+// reservedChunks is how many chunks a writer reserves at a time. The collector deletes that many for a writer that died.
+var reservedChunks = sizes.Vary[int64]("objectstore.reservedChunks", 256, 1)
 
 // Content is data that was received and stored, but is not yet part of an object or of a multipart upload.
 type Content struct {

@@ -6,6 +6,8 @@ import (
 
 	"github.com/klauspost/compress/snappy"
 	"github.com/pierrec/lz4/v4"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Compression of frame bodies (v4) and segments (v5: LZ4 only). As STARTUP and SUPPORTED spell it.
@@ -19,7 +21,7 @@ const (
 )
 
 // minCompressBytes is the size from which a body is worth compressing: below, the flag is left off.
-const minCompressBytes = 512
+var minCompressBytes = sizes.Vary("wire.minCompressBytes", 512, 16)
 
 // maxLZ4Ratio is the most that an LZ4 block can grow: a claimed size beyond it is a lie, found before anything is allocated.
 const maxLZ4Ratio = 255

@@ -6,12 +6,13 @@ import (
 	"io"
 
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Sizes of the reader's buffer, in bytes. It starts small, since most connections idle, and grows with what arrives.
-const (
-	minSlabBytes = 4 << 10
-	maxSlabBytes = 64 << 10
+var (
+	minSlabBytes = sizes.Vary("wire.minSlabBytes", 4<<10, 16)
+	maxSlabBytes = 16 * minSlabBytes
 )
 
 // FrameReader reads frames from a connection. Bodies alias its buffer and may be kept: the buffer is never written twice, it is replaced when it

@@ -10,10 +10,11 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // keepBufferBytes is the largest buffer that a Writer keeps for the next burst.
-const keepBufferBytes = 1 << 20
+var keepBufferBytes = sizes.Vary("wire.keepBufferBytes", 1<<20, 64)
 
 // Writer sends frames over a connection. Any goroutine appends frames to its buffer; one goroutine, Run, writes. It yields once before it takes what
 // has gathered, so that one system call carries what a burst of requests brought (2.7 to 4 times the throughput), and it never waits for more.
@@ -106,7 +107,7 @@ func (w *Writer) Reserve(buf []byte, n int) []byte {
 var largeBuffers sync.Pool
 
 // maxLargeBytes is the largest buffer that is used again.
-const maxLargeBytes = 16 << 20
+var maxLargeBytes = 16 * keepBufferBytes
 
 // leaveLarge gives a buffer to whoever needs a large one next.
 func leaveLarge(b []byte) {
@@ -143,7 +144,7 @@ func (w *Writer) signal() {
 }
 
 // maxAtOnce is the largest burst that is written by who brought it, in bytes: to compress and copy more would keep him from his work.
-const maxAtOnce = 64 << 10
+var maxAtOnce = sizes.Vary("wire.maxAtOnce", 64<<10, 64)
 
 // Wake implements wake.Sleeper. At the end of a burst it writes what has gathered, as far as that takes no waiting, and leaves the rest to Run.
 func (w *Writer) Wake(burst bool) {

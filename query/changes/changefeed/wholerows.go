@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -53,7 +54,7 @@ func (f *Feed) followRows() error {
 }
 
 // rowsPerCheck is how many rows a snapshot or a change visits between two checks of the consumer's rights.
-const rowsPerCheck = 1000
+var rowsPerCheck = sizes.Vary("changefeed.rowsPerCheck", 1000, 2)
 
 // sendRowChanges sends the events of some changes.
 func (f *Feed) sendRowChanges(ctx context.Context, e *encoder, events []changes.Event, sink Sink) error {

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -226,13 +227,14 @@ func (t *Table) eachChange(ctx context.Context, log *schema.ChangeLog, from, to 
 	}
 }
 
-const (
+// What a partition and a slice cost beside their keys.
+const partitionBytes, sliceBytes = 384, 64
+
+var (
 	// maxTargetBytes bounds the keys that an undo collects from the log. With more, it walks the whole table.
-	maxTargetBytes = 32 << 20
+	maxTargetBytes = sizes.Vary("undo.maxTargetBytes", 32<<20, 256)
 	// maxSlices is the most slices that are read of a partition. With more, it is walked as a whole.
-	maxSlices = 1024
-	// What a partition and a slice cost beside their keys.
-	partitionBytes, sliceBytes = 384, 64
+	maxSlices = sizes.Vary("undo.maxSlices", 1024, 1)
 )
 
 var errManyTargets = errors.New("too many rows to look them up")

@@ -20,19 +20,23 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 const (
-	// Rows are written when there are batchRows of them, or batchBytes.
-	batchRows  = 1024
-	batchBytes = 512 << 10
-	// maxReads bounds the partitions that are read at a time.
-	maxReads = 16
 	// A write that was refused is sent again maxRefusals times. The pauses double, and add up to about ten seconds.
 	maxRefusals = 10
 	firstPause  = 10 * time.Millisecond
+)
+
+var (
+	// Rows are written when there are batchRows of them, or batchBytes.
+	batchRows  = sizes.Vary("undo.batchRows", 1024, 1)
+	batchBytes = sizes.Vary("undo.batchBytes", 512<<10, 64)
+	// maxReads bounds the partitions that are read at a time.
+	maxReads = sizes.Vary("undo.maxReads", 16, 1)
 )
 
 func (r *run) add(ctx context.Context, u *undoneRow) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/formats/attribute"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -18,12 +19,15 @@ const (
 	maxBatchGets   = 100
 	maxBatchBytes  = 16 << 20 // of the items that one BatchGetItem returns
 
-	// maxParallel bounds the reads or rounds that one request has under way.
-	maxParallel = 25
-	// maxStreamedWrites bounds the items of one round on a table with a stream, whose mutation also holds the old items.
-	maxStreamedWrites = 4
 	// maxBatchText is the text of items after which BatchGetItem returns no more of them.
 	maxBatchText = 2 * maxBatchBytes
+)
+
+var (
+	// maxParallel bounds the reads or rounds that one request has under way.
+	maxParallel = sizes.Vary("dynamodb.maxParallel", 25, 2)
+	// maxStreamedWrites bounds the items of one round on a table with a stream, whose mutation also holds the old items.
+	maxStreamedWrites = sizes.Vary("dynamodb.maxStreamedWrites", 4, 1)
 )
 
 // inParallel runs jobs 0 to n-1, and returns the error of each.

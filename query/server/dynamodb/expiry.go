@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -23,8 +24,6 @@ import (
 const (
 	// sweepPause is the time between two looks for expired items.
 	sweepPause = 2 * time.Second
-	// sweepItems is the number of items that are deleted from one table before the next has its turn.
-	sweepItems = 1000
 	// expiryCost is the estimated CPU time of deleting an item.
 	expiryCost = 100 * time.Microsecond
 	// oldestExpiry is how far in the past a TTL may be, in seconds. DynamoDB takes an older one for a mistake.
@@ -32,6 +31,9 @@ const (
 	// warnEvery is the least time between two warnings about sweeps that fail.
 	warnEvery = time.Minute
 )
+
+// sweepItems is the number of items that are deleted from one table before the next has its turn.
+var sweepItems = sizes.Vary("dynamodb.sweepItems", 1000, 2)
 
 // Run deletes expired items and old streams until ctx ends. Every node runs it, whether or not its port is open. One live
 // node sweeps each table; two that disagree on which only repeat work, because the deletions are conditional.

@@ -149,7 +149,7 @@ func (o *Options) setDefaults() {
 	setDefault(&o.BodyTimeout, 30*time.Second)
 	setDefault(&o.WriteTimeout, 30*time.Second)
 	setDefault(&o.PageSize, 5000)
-	setDefault(&o.StreamPage, 1000)
+	setDefault(&o.StreamPage, streamPageRows)
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}

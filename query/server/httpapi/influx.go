@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/ingest"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // This file has the routes that InfluxDB's clients write to. Statuses, members and headers are InfluxDB's.
@@ -27,13 +28,14 @@ import (
 const (
 	// maxLinesBytes bounds a body of line protocol, before and after decompression.
 	maxLinesBytes = 32 << 20
-	// maxPooledLines is the largest buffer of a body that is used again.
-	maxPooledLines = 8 << 20
 	// influxVersion is the release of InfluxDB that has the same routes for writes. Clients parse it.
 	influxVersion = "1.8.10"
 	// WarningHeader says what looks wrong about points that were written. The response has no body for that.
 	WarningHeader = "Nodedb-Warning"
 )
+
+// maxPooledLines is the largest buffer of a body that is used again.
+var maxPooledLines = sizes.Vary("httpapi.maxPooledLines", 8<<20, 256)
 
 // InfluxError is an error as InfluxDB's clients read it: those of version 1 read Error, and later ones the other two.
 type InfluxError struct {

@@ -17,10 +17,14 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
+// streamPageRows is the default of Options.StreamPage.
+var streamPageRows = sizes.Vary("httpapi.streamPageRows", 1000, 1)
+
 // flushSize is how many bytes of a stream are collected before they are sent.
-const flushSize = 64 << 10
+var flushSize = sizes.Vary("httpapi.flushSize", 64<<10, 32)
 
 // engineHeader names the engine that answered, for streams, which have no place for it in the body.
 const engineHeader = "Nodedb-Engine"

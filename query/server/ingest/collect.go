@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -24,11 +25,12 @@ const (
 	tableCost, seriesCost, pointCost, fieldCost, valueCost = 2 << 10, 256, 80, 256, 24
 	// textCopies is how often a key or a string is charged.
 	textCopies = 4
-	// maxPooledBytes is the largest request whose buffers are used again.
-	maxPooledBytes = 32 << 20
 	// placeBits of an index's entry hold a place in one of the request's slices.
 	placeBits = 1<<32 - 1
 )
+
+// maxPooledBytes is the largest request whose buffers are used again.
+var maxPooledBytes = sizes.Vary("ingest.maxPooledBytes", 32<<20, 4<<10)
 
 // buffers is what a request collects. Its parts refer to each other by index.
 type buffers struct {

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // maxResultBytes of rows in one answer: what a frame can carry, less what stands around them.
@@ -161,10 +162,10 @@ func columnsOf(specs []query.ColumnSpec) []wire.Column {
 }
 
 // maxMetaEntries bounds the cache of encoded metadata; beyond it, it begins anew.
-const maxMetaEntries = 16384
+var maxMetaEntries = sizes.Vary("native.maxMetaEntries", 16384, 1)
 
 // maxMetaBytes bounds its encoded bytes in the same way.
-const maxMetaBytes = 8 << 20
+var maxMetaBytes = sizes.Vary("native.maxMetaBytes", 8<<20, 64)
 
 // metaCache keeps the encoded column specs of prepared statements. An entry is right as long as the engine gives the very same slice of columns, as it
 // does until it plans the statement anew.

@@ -18,12 +18,13 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // maxBurst is how many requests the reader hands to the pool at once; maxHeld is how many of them are started before those who go on with them are woken.
-const (
-	maxBurst = 128
-	maxHeld  = 64
+var (
+	maxBurst = sizes.Vary("native.maxBurst", 128, 1)
+	maxHeld  = sizes.Vary("native.maxHeld", 64, 1)
 )
 
 // lingerTime is how long a connection that is closed after an error waits for the client to read it; lingerBytes is how much it reads meanwhile.

@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/workers"
 )
 
 // maxIdleWorkers is how many workers stay when there is nothing to do.
-const maxIdleWorkers = 64
+var maxIdleWorkers = sizes.Vary("native.maxIdleWorkers", 64, 1)
 
 // workerTurn is how long a worker runs on in a crowd before it lets others. Go's own 10 ms, times the workers, would be what a connection's reader waits for a processor:
 // before any queue that is timed, and before it can refuse.

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // request is one QUERY, PREPARE, EXECUTE or BATCH on its way. Requests are reused; the bytes of their bodies are not.
@@ -42,7 +43,7 @@ type request struct {
 }
 
 // maxKeptValues bounds the room for a batch's values that a request keeps for its next use. No account is charged for it.
-const maxKeptValues = 128 << 10
+var maxKeptValues = sizes.Vary("native.maxKeptValues", 128<<10, 2)
 
 var requests sync.Pool
 

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // conn is one client. Its messages are answered one after the other.
@@ -101,8 +102,11 @@ func (r flushingReader) Read(p []byte) (int, error) {
 	return r.c.client.Read(r.Conn, p)
 }
 
-// The answers to requests that have arrived together are sent together, up to sendBytes. Each counts as messageBytes beside its values.
-const sendBytes, messageBytes = 8 << 10, 64
+// The answers to requests that have arrived together are sent together, up to sendBytes.
+var sendBytes = sizes.Vary("pgwire.sendBytes", 8<<10, 64)
+
+// messageBytes is what an answer counts towards sendBytes, beside its values.
+const messageBytes = 64
 
 // Send queues a message for the client.
 func (c *conn) Send(m pgproto3.BackendMessage) {

@@ -100,7 +100,7 @@ func (c *conn) advance(ctx context.Context, p *portal, most int64, to *portal) (
 		}
 	}
 	for n < most && !p.drained {
-		p.params.PageSize = int(min(most-n, eval.BatchRows))
+		p.params.PageSize = int(min(most-n, int64(eval.BatchRows)))
 		res, err := c.nextPage(ctx, p)
 		if err != nil {
 			return n, err

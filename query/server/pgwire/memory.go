@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const (
@@ -17,9 +18,10 @@ const (
 	stallTimeout = 30 * time.Second
 	// rowCopies is how often a row's text is charged: it is formatted, converted and buffered.
 	rowCopies = 3
-	// flushBytes of rows are buffered at most.
-	flushBytes = 1 << 20
 )
+
+// flushBytes of rows are buffered at most.
+var flushBytes = sizes.Vary("pgwire.flushBytes", 1<<20, 32)
 
 // meteredReader charges for a message as its bytes arrive.
 type meteredReader struct {

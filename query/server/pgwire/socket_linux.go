@@ -8,10 +8,12 @@ import (
 	"os"
 	"syscall"
 	"unsafe"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // maxRawBytes bounds a raw system call, because the garbage collector has to wait for its end.
-const maxRawBytes = 16 << 10
+var maxRawBytes = sizes.Vary("pgwire.maxRawBytes", 16<<10, 32)
 
 // rawSocket reads and writes small messages by raw system calls, which Go's scheduler doesn't hear of. The socket never
 // blocks, so the scheduler has nothing to do. An ordinary call wakes its monitor thread whenever the process was idle,

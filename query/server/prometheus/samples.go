@@ -11,17 +11,18 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // How many samples of one series are read together with other series, and then by each request for it alone.
-const (
-	firstSamples = 2048
-	laterSamples = 16384
+var (
+	firstSamples = sizes.Vary("prometheus.firstSamples", 2048, 1)
+	laterSamples = sizes.Vary("prometheus.laterSamples", 16384, 2)
 	// fewSamples are kept of the first ones, once those of other series take a quarter of the request's memory.
-	fewSamples = 64
+	fewSamples = min(64, firstSamples)
 )
 
 type sample struct {

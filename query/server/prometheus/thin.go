@@ -7,13 +7,15 @@ import (
 
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/storage"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // The engine spends more on a sample than reading it costs, and a panel over a year has a thousand samples in each
 // window. Some functions depend on only a few of them, so the engine gets those alone, and computes the same bits.
 
 // minThinned is the least number of samples for each window at which thinning pays.
-const minThinned = 16
+var minThinned = sizes.Vary("prometheus.minThinned", 16, 1)
 
 // window is the range of a function at one step.
 type window struct {

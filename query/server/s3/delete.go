@@ -8,14 +8,14 @@ import (
 
 	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
-const (
-	// maxDeleted bounds the keys of DeleteObjects.
-	maxDeleted = 1000
-	// deletesAtOnce is how many of them are deleted at a time. Those of one shard share their Paxos rounds.
-	deletesAtOnce = 64
-)
+// maxDeleted bounds the keys of DeleteObjects.
+const maxDeleted = 1000
+
+// deletesAtOnce is how many of them are deleted at a time. Those of one shard share their Paxos rounds.
+var deletesAtOnce = sizes.Vary("s3.deletesAtOnce", 64, 1)
 
 func (r *request) deleteObject() error {
 	condition, err := r.writeCondition(conditionsOf(r.Header, ""), true)

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/sigv4"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const (
@@ -31,9 +32,10 @@ const (
 	// stallTimeout is how long a client may send or accept nothing in the middle of a transfer.
 	stallTimeout = time.Minute
 	idleTimeout  = 2 * time.Minute
-	// maxWrite bounds the bytes that a client has to accept within one stallTimeout.
-	maxWrite = 128 << 10
 )
+
+// maxWrite bounds the bytes that a client has to accept within one stallTimeout.
+var maxWrite = sizes.Vary("s3.maxWrite", 128<<10, 256)
 
 // Options of New. All but Names are required.
 type Options struct {

@@ -22,6 +22,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/auth"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Limits, as AWS has them.
@@ -86,7 +87,7 @@ type Verifier struct {
 type keyScope struct{ secret, day, region string }
 
 // maxSigningKeys bounds the signing keys that are kept. Deriving one takes four HMACs.
-const maxSigningKeys = 1024
+var maxSigningKeys = sizes.Vary("sigv4.maxSigningKeys", 1024, 1)
 
 // Signed is a request that was accepted. It is not safe for concurrent use.
 type Signed struct {
