@@ -98,6 +98,9 @@ func (s *scanner) pages(ctx context.Context, iv *merkle.Interval, read pageReade
 			return nil, err
 		}
 		at := merkle.AtPosition(stop)
+		if at.Compare(&iv.Upper) >= 0 { // a page may stop behind the partition in which the interval ends
+			return nil, nil
+		}
 		if s.left >= 0 {
 			if s.left -= size; s.left <= 0 {
 				s.left = 0
