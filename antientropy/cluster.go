@@ -402,8 +402,9 @@ func (r *Repairer) recordsOf(ctx context.Context, n *vnodes.Node) (all []Status,
 	}
 }
 
+// sortStatuses leaves no ties, because pages of statuses are requested by their offset.
 func sortStatuses(all []Status) {
 	slices.SortFunc(all, func(a, b Status) int {
-		return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Range.Start, b.Range.Start))
+		return cmp.Or(cmp.Compare(a.Table, b.Table), a.Range.Lower().Compare(b.Range.Lower()))
 	})
 }

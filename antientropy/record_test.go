@@ -69,3 +69,13 @@ func TestRecordsAreStoredAtLast(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusesOfOneTokenHaveOneOrder(t *testing.T) {
+	first := Status{Record: Record{Range: vnodes.Range{Start: 4, End: 5, After: "a", Through: "b"}}}
+	second := Status{Record: Record{Range: vnodes.Range{Start: 4, End: 5, After: "b", Through: "c"}}}
+	for _, all := range [][]Status{{first, second}, {second, first}} {
+		if sortStatuses(all); all[0].Range != first.Range {
+			t.Errorf("%v is sorted before %v", all[0].Range, all[1].Range)
+		}
+	}
+}
