@@ -95,3 +95,13 @@ func TestCallTableGenerationWraps(t *testing.T) {
 		t.Fatalf("id %d", id)
 	}
 }
+
+func TestALateAnswerAfterADrainFindsNoCall(t *testing.T) {
+	table, next := callTable{limit: 1}, &Call{}
+	drained, _ := table.add(&Call{}, 1)
+	table.drain()
+	id, _ := table.add(next, 1)
+	if table.take(drained) != nil || table.take(id) != next {
+		t.Error("the id of a drained call names the next call in its slot")
+	}
+}
