@@ -163,10 +163,13 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 			s.lastLine(w, control, buf, problemOf(err))
 			return
 		}
-		if len(res.PageState) == 0 || r.Context().Err() != nil {
+		if len(res.PageState) == 0 {
 			return
 		}
 		select {
+		case <-r.Context().Done(): // a client that has closed only its sending side still reads
+			s.lastLine(w, control, buf, problemOf(r.Context().Err()))
+			return
 		case <-s.closing:
 			s.lastLine(w, control, buf, problemf(http.StatusServiceUnavailable, wire.CodeBootstrapping, "the node is shutting down"))
 			return
