@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Memory returns the pool of the node's requests; nil: they have no limit.
@@ -39,7 +40,10 @@ func (e *Engine) statement(m *budget.Meter, in *settings.Session, from dialect.C
 }
 
 // A statement with longText bytes, or a batch with longBatch statements, takes about a slice to plan.
-const longText, longBatch = 8 << 10, 64
+var (
+	longText  = sizes.Vary("query.longText", 8<<10, 64)
+	longBatch = sizes.Vary("query.longBatch", 64, 2)
+)
 
 // planningTask has the planning of a long statement wait for a slice. The caller must end the task.
 func planningTask(ctx context.Context, long bool) sched.Task {

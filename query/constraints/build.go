@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -17,13 +18,14 @@ import (
 // This file scans tables. It builds unique indexes and foreign keys for existing rows, and sweeps the claims that no row
 // needs any more. Outside SQL transactions, node/maintenance/transactional decides when, and on which node.
 
-const (
-	scanRows      = 512 // of a page
-	adoptedAtOnce = 16  // rows in one transaction of a build
-	buildRounds   = 4   // transactions that a build has under way
-	// sweepMargin is how long a value has to be expired for its claim to be swept, in seconds. Other clocks may be behind.
-	sweepMargin = 3600
+var (
+	scanRows      = sizes.Vary("constraints.scanRows", 512, 3)     // of a page
+	adoptedAtOnce = sizes.Vary("constraints.adoptedAtOnce", 16, 1) // rows in one transaction of a build
+	buildRounds   = sizes.Vary("constraints.buildRounds", 4, 1)    // transactions that a build has under way
 )
+
+// sweepMargin is how long a value has to be expired for its claim to be swept, in seconds. Other clocks may be behind.
+const sweepMargin = 3600
 
 // scanPage reads one page of a range at QUORUM, and calls each for its rows. It returns where the next page
 // begins, or nil after the last page.

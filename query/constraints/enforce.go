@@ -139,7 +139,7 @@ func (e *enforcer) finish() error {
 	var open agenda
 	for {
 		open.add(e.owed)
-		next := open.next()
+		next := open.next(obligationsAtOnce)
 		if e.owed = nil; next == nil {
 			return nil
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -22,6 +23,20 @@ const (
 	obligationsAtOnce = 32
 	childrenAtOnce    = 512
 )
+
+// On a transaction's buffer, waves may be smaller. In one round they may not, because maxWaves limits their number.
+var (
+	bufferedObligations = sizes.Vary("constraints.bufferedObligations", obligationsAtOnce, 1)
+	bufferedChildren    = sizes.Vary("constraints.bufferedChildren", childrenAtOnce, 2)
+)
+
+// childrenPerValue returns how many entries a wave with so many values reads for each value.
+func (c Checker) childrenPerValue(values int) int {
+	if c.buffers() {
+		return max(1, bufferedChildren/values)
+	}
+	return childrenAtOnce / values
+}
 
 // cause is the write that an Obligation stems from.
 type cause uint8
@@ -101,7 +116,7 @@ func (a *agenda) add(list []Obligation) {
 }
 
 // next returns the obligations of the next wave, or nil.
-func (a *agenda) next() (batch []Obligation) {
+func (a *agenda) next(most int) (batch []Obligation) {
 	stack := &a.actions
 	if len(*stack) == 0 {
 		stack = &a.checks
@@ -110,7 +125,7 @@ func (a *agenda) next() (batch []Obligation) {
 	shares := func(o Obligation) bool {
 		return o.action <= schema.Restrict || o.action == schema.Cascade && o.cause == deleted
 	}
-	for n := len(*stack) - 1; n >= 0 && len(batch) < obligationsAtOnce; n-- {
+	for n := len(*stack) - 1; n >= 0 && len(batch) < most; n-- {
 		if batch != nil && (!shares(batch[0]) || !shares((*stack)[n])) {
 			break
 		}
@@ -131,7 +146,7 @@ func (c Checker) Settle(ctx context.Context, owed []Obligation, defers func(*Obl
 			}
 			return later
 		}))
-		work := &Work{settles: open.next()}
+		work := &Work{settles: open.next(bufferedObligations)}
 		if work.settles == nil {
 			return deferred, nil
 		}
@@ -155,7 +170,7 @@ func (e *enforcer) discharge(batch []Obligation) error {
 	if batch[0].action < schema.Cascade {
 		return e.verify(batch)
 	}
-	lists, err := e.childrenOf(batch, childrenAtOnce/len(batch), txn.ForWrite)
+	lists, err := e.childrenOf(batch, e.childrenPerValue(len(batch)), txn.ForWrite)
 	if err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func (e *enforcer) verify(batch []Obligation) error {
 		if o.cause == inserted { // only the transaction's own children count, so nobody has to wait
 			use = txn.Unlocked
 		}
-		lists, err := e.childrenOf([]Obligation{o}, obligationsAtOnce, use)
+		lists, err := e.childrenOf([]Obligation{o}, min(obligationsAtOnce, e.childrenPerValue(1)), use)
 		if err != nil {
 			return err
 		}

@@ -8,12 +8,13 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // maxFormulas bounds the compiled expressions that a node keeps.
-const maxFormulas = 4096
+var maxFormulas = sizes.Vary("constraints.maxFormulas", 4096, 1)
 
 // formulas are the compiled expressions of tables. Safe for concurrent use.
 type formulas struct {

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -19,7 +20,7 @@ import (
 // and needs no lock. It writes only claims and references. node/maintenance/recheck decides when.
 
 // recheckedAtOnce is the most rows in one transaction. Each may bring three further partitions.
-const recheckedAtOnce = 64
+var recheckedAtOnce = sizes.Vary("constraints.recheckedAtOnce", 64, 1)
 
 var wholeRing = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 

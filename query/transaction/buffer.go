@@ -29,16 +29,23 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
+// A write beyond MaxRoundPartitions or MaxRoundRows makes a transaction large: see layers.go. A statement that cannot make
+// its transaction large may go on to the limits of a round.
+var (
+	MaxRoundPartitions = sizes.Vary("transaction.MaxRoundPartitions", roundPartitionLimit, 2)
+	MaxRoundRows       = sizes.Vary("transaction.MaxRoundRows", roundRowLimit, 4)
+)
+
 // Limits of a transaction.
 const (
-	// MaxRoundPartitions and MaxRoundRows bound what it writes to its statements' tables in one Paxos round. Beyond them it
-	// is large: see layers.go.
-	MaxRoundPartitions, MaxRoundRows = 4096, 32768
+	// roundPartitionLimit and roundRowLimit bound what it writes to its statements' tables in one Paxos round.
+	roundPartitionLimit, roundRowLimit = 4096, 32768
 	// MaxBatchPartitions bounds the partitions that it writes in other tables.
 	MaxBatchPartitions = limits.Items
 	// MaxBytes bounds the writes of that round, and also the rows that it has to validate.
@@ -421,8 +428,8 @@ func (b *Buffer) pin(p *partition) error {
 	switch {
 	case b.pinned >= most:
 		return overflow("write or validate at most %d partitions", most)
-	case inRound && p.table.target && b.targets >= MaxRoundPartitions:
-		return overflow("write or validate at most %d partitions", MaxRoundPartitions)
+	case inRound && p.table.target && b.targets >= roundPartitionLimit:
+		return overflow("write or validate at most %d partitions", roundPartitionLimit)
 	case inRound && !b.fitsRound(b.bytes, b.pinned+1, b.keyBytes+len(p.key)):
 		return tooManyBytes()
 	}
@@ -486,8 +493,8 @@ func cost(m *row.Mutation) int64 { return int64(3*m.Size() + entryBytes*(1+len(m
 // committedSize allows for the timestamps of COMMIT, which are longer than those of stampOf.
 func committedSize(m *row.Mutation) int { return m.Size() + binary.MaxVarintLen64*(1+len(m.Rows)) }
 
-// add buffers the writes of one request, all or none.
-func (b *Buffer) add(writes []coordinator.Write) error {
+// add buffers the writes of one request, all or none. mayGrow says that an overflow makes the transaction large.
+func (b *Buffer) add(writes []coordinator.Write, mayGrow bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	before := b.last
@@ -496,6 +503,10 @@ func (b *Buffer) add(writes []coordinator.Write) error {
 			b.dropWritesAfter(before)
 			return err
 		}
+	}
+	if mayGrow && b.large == nil && (b.targets > MaxRoundPartitions || b.rows > MaxRoundRows) {
+		b.dropWritesAfter(before)
+		return overflow("write at most %d partitions and %d rows", MaxRoundPartitions, MaxRoundRows)
 	}
 	return nil
 }
@@ -543,8 +554,8 @@ func (b *Buffer) fit(p *partition, size, rows int) error {
 	if b.bytes+size > most {
 		return overflow("write at most %d bytes", most)
 	}
-	if inRound && b.upgraded && b.rows+rows > MaxRoundRows {
-		return overflow("write at most %d rows", MaxRoundRows)
+	if inRound && b.upgraded && b.rows+rows > roundRowLimit {
+		return overflow("write at most %d rows", roundRowLimit)
 	}
 	err := b.pin(p)
 	if err == nil && inRound && !b.fitsRound(b.bytes+size, b.pinned, b.keyBytes) {

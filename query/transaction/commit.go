@@ -17,16 +17,16 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-const (
-	// guardsPerTable is how many guards a table has. A writer joins one, and a scanner all: see DESIGN.md.
-	guardsPerTable = 4
-	// parallelReads is how many reads validate at a time.
-	parallelReads = 16
-)
+// parallelReads is how many reads validate at a time.
+var parallelReads = sizes.Vary("transaction.parallelReads", 16, 1)
+
+// guardsPerTable is how many guards a table has. A writer joins one, and a scanner all: see DESIGN.md.
+const guardsPerTable = 4
 
 // outcome is what COMMIT has to do.
 type outcome struct {

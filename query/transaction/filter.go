@@ -5,13 +5,17 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/base/bloom"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
+// minFilterShift is the binary logarithm of the words in the first part of a rowFilter.
+var minFilterShift = sizes.Vary("transaction.minFilterShift", 14, 1)
+
 const (
-	// Each part of a rowFilter is four times as large as the one before, from minFilterWords up to maxFilterWords.
-	minFilterWords, maxFilterWords = 1 << 14, 1 << 22
+	// Each part of a rowFilter is four times as large as the one before, up to maxFilterWords.
+	maxFilterWords = 1 << 22
 	// rowsPerWord is how many rows a part takes before the next one is added.
 	rowsPerWord = 2
 )
@@ -35,7 +39,7 @@ func hashOfRow(key, clustering []byte) uint64 {
 
 // add returns by how many bytes the filter has grown.
 func (f *rowFilter) add(m *row.Mutation) (bytes int) {
-	if words := minFilterWords << (2 * len(f.parts)); f.room <= 0 && words <= maxFilterWords {
+	if words := 1 << (minFilterShift + 2*len(f.parts)); f.room <= 0 && words <= maxFilterWords {
 		f.parts, f.room, bytes = append(f.parts, make(bloom.Filter, words)), rowsPerWord*words, 8*words
 	}
 	set := func(hash uint64) {

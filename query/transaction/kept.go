@@ -4,6 +4,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -11,7 +12,7 @@ import (
 // If a writer gets past the lock, COMMIT fails, because the read is pinned.
 
 // maxKeptBytes bounds the pages that a transaction keeps.
-const maxKeptBytes = 2 << 20
+var maxKeptBytes = sizes.Vary("transaction.maxKeptBytes", 2<<20, 256)
 
 // keptRow is the stored page of one locked row.
 type keptRow struct {

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -22,14 +23,17 @@ import (
 // A transaction that outgrows one round is large. It locks the tables that it writes, so that it needs no row locks and
 // nothing to validate there. It empties its buffer into layers, which are hidden tables of its draft.
 
-const (
+var (
 	// A large transaction empties its buffer at so many bytes or rows.
-	flushBytes, flushRows = 2 << 20, 4096
-	// maxLayers is how many layers a table gets for savepoints and cursors. Each costs a schema change and a read.
-	maxLayers = 16
+	flushBytes = sizes.Vary("transaction.flushBytes", 2<<20, 256)
+	flushRows  = sizes.Vary("transaction.flushRows", 4096, 2)
 	// surveyRows is the size of a page of the survey, and surveyPace how many rows it reads for each that is looked up.
-	surveyRows, surveyPace = 4096, 8
+	surveyRows = sizes.Vary("transaction.surveyRows", 4096, 2)
+	surveyPace = sizes.Vary("transaction.surveyPace", 8, 1)
 )
+
+// maxLayers is how many layers a table gets for savepoints and cursors. Each costs a schema change and a read.
+const maxLayers = 16
 
 // layered is what a large transaction keeps of a table.
 type layered struct {

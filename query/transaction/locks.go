@@ -26,7 +26,7 @@ const (
 	MaxLockedRows = 65536
 	// A locked row is validated only while the transaction has fewer than maxFencedPartitions, which leaves room for its
 	// writes. maxLockBytes bounds what the tombstones write.
-	maxFencedPartitions = MaxRoundPartitions / 4
+	maxFencedPartitions = roundPartitionLimit / 4
 	maxLockBytes        = 1 << 20
 	// lockBytes is what a tombstone writes beside its clustering key.
 	lockBytes = 32

@@ -130,7 +130,7 @@ func TestATransactionSeesItsWritesUpToASavepoint(t *testing.T) {
 				want[key] = fmt.Sprint(99 - i) // in a tie, the earlier and greater value would win
 				writes = append(writes, rowWrite(key, fragmentOf(0, cell(1, want[key]))))
 			}
-			if err := b.add(writes); err != nil {
+			if err := b.add(writes, false); err != nil {
 				t.Fatal(err)
 			}
 			if got := seen(t, b, stored); !maps.Equal(got, want) {
@@ -144,7 +144,7 @@ func TestARequestThatOverflowsBuffersNothing(t *testing.T) {
 	b := newBuffer()
 	defer b.Close()
 	small, large := fragmentOf(0, cell(1, "v")), fragmentOf(0, cell(1, string(make([]byte, 4096))))
-	if err := b.add([]coordinator.Write{rowWrite(0, small), rowWrite(1, large)}); !isOverflow(err) || b.Pending() {
+	if err := b.add([]coordinator.Write{rowWrite(0, small), rowWrite(1, large)}, false); !isOverflow(err) || b.Pending() {
 		t.Errorf("got %v; writes are pending: %t", err, b.Pending())
 	}
 }
@@ -256,7 +256,7 @@ func TestPagesOfARangeHaveEachOwnRowOnce(t *testing.T) {
 			at, clustering := bound(), small.Draw(t, "row")
 			w := rowWrite(clustering, fragmentOf(0, cell(1, "v")))
 			w.Mutation.Token, w.Mutation.Key = at.Token, at.Key
-			if err := b.add([]coordinator.Write{w}); err != nil {
+			if err := b.add([]coordinator.Write{w}, false); err != nil {
 				t.Fatal(err)
 			}
 			if spec.Reaches(at.Token, at.Key) && clustering != 2 {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -50,7 +51,7 @@ func (v *Overlay) finds(t *schema.Table) bool {
 }
 
 // maxNearbyReads is how many partitions a transaction may have pinned before findNearby gives up, since it pins more.
-const maxNearbyReads = 64
+var maxNearbyReads = sizes.Vary("transaction.maxNearbyReads", 64, 1)
 
 // findNearby reads one row at the statement's own consistency level, which spares a trip to other datacenters. If the
 // row is there, COMMIT validates it. Otherwise the page is nil, and the read has to be ordered.

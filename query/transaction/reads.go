@@ -19,7 +19,7 @@ const maxOptionalReads = 1024
 
 // maxStrictPartitions is how many partitions a transaction may have pinned before further reads under SERIALIZABLE are
 // validated by comparing their whole table.
-const maxStrictPartitions = MaxRoundPartitions / 2
+const maxStrictPartitions = roundPartitionLimit / 2
 
 // maxDeletedBytes is how many bytes a transaction may have pinned before the deletion of a range makes it large. If it
 // cannot become large, its reads of deleted ranges become early.

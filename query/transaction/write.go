@@ -76,7 +76,7 @@ func (v *Overlay) write(ctx context.Context, exclusive bool, buffered, direct fu
 // Write implements exec.Cluster. It returns after done.
 func (v *Overlay) Write(ctx context.Context, r *coordinator.WriteRequest, done func(error)) {
 	direct := func() error { return coordinator.WriteAndWait(ctx, v.Cluster.Write, r) }
-	done(v.write(ctx, false, func() error { return v.b.add(r.Writes) }, direct))
+	done(v.write(ctx, false, func() error { return v.b.add(r.Writes, v.mayGrow()) }, direct))
 }
 
 // decision is the reads from which one request decides its writes.
@@ -213,7 +213,7 @@ func (v *Overlay) decide(ctx context.Context, reads []txn.Read, evaluate func(*t
 	if err != nil {
 		return err
 	}
-	return v.b.add(writes)
+	return v.b.add(writes, v.mayGrow())
 }
 
 // Conditional reads a row, decides, and buffers the write.

@@ -6,12 +6,13 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // maxAhead bounds how many pages of one statement are read at the same time.
-const maxAhead = 8
+var maxAhead = sizes.Vary("exec.maxAhead", 8, 2)
 
 // ahead reads a range of tokens for an aggregate, which needs all of it, on several cores or nodes at the same time. The first page is read alone: most
 // tables have no other. How many tokens it spans says how many make a page, and the rest of the range is cut into parts of about that, of twice as many

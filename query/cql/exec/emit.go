@@ -5,18 +5,19 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Rows of one shape are given without asking anew where each column lies.
-const (
+var (
 	// emitFrom is how many rows a result has before it is worth to learn their shape.
-	emitFrom = 4
+	emitFrom = sizes.Vary("exec.emitFrom", 4, 1)
 	// maxShapes is how many shapes a result knows at once: most tables have few, of rows whose optional columns are there or not. Where each row has
 	// another, looking for the columns is cheaper.
-	maxShapes = 8
+	maxShapes = sizes.Vary("exec.maxShapes", 8, 1)
 )
 
 // layout is where the columns of a select list lie in rows of one shape.

@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
@@ -158,7 +159,7 @@ func (r *Result) Release() {
 }
 
 // maxReleased is the largest memory of a result's rows that is used again, in bytes. A full page is a little over 1 MiB.
-const maxReleased = 2 << 20
+var maxReleased = sizes.Vary("exec.maxReleased", 2<<20, 512)
 
 // Executor runs plans. Safe for concurrent use.
 type Executor struct {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -17,11 +18,12 @@ import (
 //  2. Ask for more of the nearest rows than LIMIT, and for more again, until enough of them pass the filters.
 //  3. Compare all rows that pass the filters.
 
+// mostNearest is the most rows that step 2 asks a token range for, unless LIMIT times maxWidening is more.
+var mostNearest = sizes.Vary("exec.mostNearest", 4096, 1)
+
 const (
 	// fewMatches is the most rows that step 1 reads.
 	fewMatches = 2000
-	// mostNearest is the most rows that step 2 asks a token range for, unless LIMIT times maxWidening is more.
-	mostNearest = 4096
 	// firstWidening multiplies LIMIT for the first attempt of step 2, and maxWidening bounds the factor of each other.
 	firstWidening = 4
 	maxWidening   = 16

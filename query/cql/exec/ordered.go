@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -87,11 +88,13 @@ func (w *walk) endsSpan(at *row.Position) bool {
 	return t.Ordered.Spans[t.Ordered.Spans.Find(at.Token, at.Key)].Key == string(at.Key)
 }
 
-const (
+var (
 	// maxShardReads bounds the shards that one statement reads at the same time.
-	maxShardReads = 32
+	maxShardReads = sizes.Vary("exec.maxShardReads", 32, 1)
+	// mergedBytes is divided among the pages of all shards.
+	mergedBytes = sizes.Vary("exec.mergedBytes", 2*wholeRead, 512)
 	// leastShardBytes is the smallest limit of a shard's page.
-	leastShardBytes = 16 << 10
+	leastShardBytes = mergedBytes / 128
 )
 
 // shardMerge reads a range of keys in all shards of a table, and merges their pages into pages in key order.
@@ -113,7 +116,7 @@ type shard struct {
 func newShardMerge(w *walk, spec storage.ReadSpec, keys storage.Slice, resume *row.Position) *shardMerge {
 	m, table := &shardMerge{w: w}, w.sel.Table.Ordered
 	spec.Count, spec.Columns = false, nil // only whole rows are copied
-	spec.ByteLimit = max(2*wholeRead/table.Shards, leastShardBytes)
+	spec.ByteLimit = max(mergedBytes/table.Shards, leastShardBytes)
 	for i := range table.Shards {
 		s := &shard{spec: spec, stale: true}
 		aim(&s.spec, table, i, keys, w.sel.Descending, resume)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -195,7 +196,7 @@ func (o *output) emit(order []byte) error {
 }
 
 // nearSlack is how many rows beside twice those wanted are kept before the farthest are let go.
-const nearSlack = 100
+var nearSlack = sizes.Vary("exec.nearSlack", 100, 1)
 
 // given counts the rows that were just appended.
 func (o *output) given(rows int) error {

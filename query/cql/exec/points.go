@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -41,7 +42,7 @@ func (x *Executor) HasSeriesTables() bool { return x.clusterHas(seriesVersion) }
 
 // maxPointsBytes bounds a CQL batch that travels as points. Up to here a partition's rows stay in one section, and so
 // in one hint, which keeps them atomic.
-const maxPointsBytes = 1 << 20
+var maxPointsBytes = sizes.Vary("exec.maxPointsBytes", 1<<20, 256)
 
 // asPoints turns the writes of an unlogged batch into points, if they are rows of one series table. That saves merging
 // them by partition, and counting acknowledgements for each. It returns nil for other writes.

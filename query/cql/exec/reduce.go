@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -99,7 +100,7 @@ func Reduce(ctx context.Context, t *schema.Table, reduction, page []byte, now in
 }
 
 // maxFoldedBytes bounds the memory of a reducer's accumulators.
-const maxFoldedBytes = 32 << 20
+var maxFoldedBytes = sizes.Vary("exec.maxFoldedBytes", 32<<20, 256)
 
 func (r *reducer) partition() (err error) {
 	// With static columns, the walk has to know which partitions have rows.

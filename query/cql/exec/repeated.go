@@ -7,17 +7,19 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-const (
+var (
 	// A repeatedInsert allocates for this many rows at a time, and at most for this many bytes.
-	repeatedRows  = 64
-	repeatedBytes = 32 << 10
-	// plainRowBytes and plainCellBytes bound what row.AppendPlain adds to the values, once and for each cell.
-	plainRowBytes, plainCellBytes = 16, 6
+	repeatedRows  = sizes.Vary("exec.repeatedRows", 64, 1)
+	repeatedBytes = sizes.Vary("exec.repeatedBytes", 32<<10, 256)
 )
+
+// plainRowBytes and plainCellBytes bound what row.AppendPlain adds to the values, once and for each cell.
+const plainRowBytes, plainCellBytes = 16, 6
 
 // repeatedInsert builds the rows of a batch that runs one prepared INSERT into a series table many times, as loaders do.
 // What depends only on the statement was checked for the batch's first row. It never reports an error: any row that is

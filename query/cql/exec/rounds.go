@@ -15,6 +15,7 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -22,14 +23,17 @@ import (
 
 // This file turns INSERT, UPDATE, DELETE and BATCH on transactional tables into rounds.
 
-const (
+var (
 	// maxRounds bounds the rounds that one bulk write has under way.
-	maxRounds = 32
-	// maxBulkRounds bounds those of all bulk writes that a node coordinates. The others wait before their timeouts begin.
+	maxRounds = sizes.Vary("exec.maxRounds", 32, 2)
+	// bulkClaims bounds the values of unique indexes in one round of a COPY. The work of a round grows with their square.
+	bulkClaims = sizes.Vary("exec.bulkClaims", 16, 1)
+)
+
+const (
+	// maxBulkRounds bounds the rounds of all bulk writes that a node coordinates. The others wait before their timeouts begin.
 	// Without it a load starts so many rounds that none ends in time, and their recovery adds to the work.
 	maxBulkRounds = 48
-	// bulkClaims bounds the values of unique indexes in one round of a COPY. The work of a round grows with their square.
-	bulkClaims = 16
 	// maxLead is how far a client's own timestamp may be ahead of this node's clock. The write waits for the clock:
 	// no cell may be newer than its round, or a later deletion of its partition would miss it.
 	maxLead = 5 * time.Second

@@ -20,17 +20,19 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // A RowWriter sends a request when it has requestRows or requestBytes, and has at most maxRequests under way.
-const (
-	requestRows  = 256
-	requestBytes = 256 << 10
-	maxRequests  = 8
-	// maxRefusals is how often a request that an overloaded node refused is sent again. The pauses double, and add up
-	// to about eight seconds.
-	maxRefusals = 13
+var (
+	requestRows  = sizes.Vary("exec.requestRows", 256, 2)
+	requestBytes = sizes.Vary("exec.requestBytes", 256<<10, 64)
+	maxRequests  = sizes.Vary("exec.maxRequests", 8, 1)
 )
+
+// maxRefusals is how often a request that an overloaded node refused is sent again. The pauses double, and add up
+// to about eight seconds.
+const maxRefusals = 13
 
 // Bound is a planned INSERT, UPDATE or DELETE of one row, with the values of its bind parameters.
 type Bound struct {

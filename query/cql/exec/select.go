@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -180,7 +181,7 @@ func (w *walk) resume(s *pageState) {
 const oneAtATime = "SERIAL/LOCAL_SERIAL consistency may only be requested for one partition at a time"
 
 // shortPartitions is how many partitions of an IN are read before the rest is bulk work.
-const shortPartitions = 100
+var shortPartitions = sizes.Vary("exec.shortPartitions", 100, 2)
 
 func (w *walk) run() error {
 	if w.sel.Where.Keys == nil {

@@ -10,18 +10,19 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Bounds of what is started and not ended; beyond them Start declines, and the statement waits for a worker. They are well below what the replica's
 // own queues take, so that a burst waits in the door instead of being refused there.
-const (
-	maxStartedWrites = 4096
-	maxStartedReads  = 512
+var (
+	maxStartedWrites = sizes.Vary[int64]("exec.maxStartedWrites", 4096, 1)
+	maxStartedReads  = sizes.Vary[int64]("exec.maxStartedReads", 512, 1)
 	// maxStartedSlices of the reads may be of slices. Any of those may turn out large, and it is not shed as on a worker.
-	maxStartedSlices = 64
+	maxStartedSlices = sizes.Vary[int64]("exec.maxStartedSlices", 64, 1)
 	// maxStartedBytes bounds the values of a write that is started, which is one of one partition: together such writes stay below half of the replica's queue.
-	maxStartedBytes = 16 << 10
+	maxStartedBytes = sizes.Vary("exec.maxStartedBytes", 16<<10, 64)
 	// maxStartedMemory bounds what such a write is charged: literals and functions add to its values.
 	maxStartedMemory = 2 * mutationCopies * maxStartedBytes
 )
@@ -61,7 +62,7 @@ func readsLittle(sel *plan.Select) bool {
 		return false
 	}
 	largest := sel.LargestPage.Load()
-	return largest > 0 && largest <= maxKeptRows
+	return largest > 0 && largest <= int64(maxKeptRows)
 }
 
 // void is the result of every write.
@@ -104,9 +105,9 @@ type startedWrite struct {
 var startedWrites sync.Pool
 
 // Sizes of the room of a startedWrite's bytes: what it begins with, and what it keeps at most.
-const (
-	firstRoom   = 512
-	maxKeptRoom = 4 << 10
+var (
+	firstRoom   = sizes.Vary("exec.firstRoom", 512, 16)
+	maxKeptRoom = 8 * firstRoom
 )
 
 func newStartedWrite() *startedWrite {
@@ -175,7 +176,7 @@ func newStartedRead() *startedRead {
 }
 
 // maxKeptRows is the largest room of rows, and of a page, that a startedRead keeps, in bytes.
-const maxKeptRows = 32 << 10
+var maxKeptRows = sizes.Vary("exec.maxKeptRows", 32<<10, 128)
 
 func (s *startedRead) release() {
 	s.closeMemory()

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -186,7 +187,7 @@ func (r *request) commitLargeDeletions(steps []step, bulk bool) error {
 }
 
 // checkedRows bounds the rows in a page of commitLargeDeletions.
-const checkedRows = 4096
+var checkedRows = sizes.Vary("exec.checkedRows", 4096, 2)
 
 // eachPage reads a partition outside any round, for as long as visit asks for more.
 func (r *request) eachPage(

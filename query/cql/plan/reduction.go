@@ -7,6 +7,7 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -24,10 +25,11 @@ import (
 // A release that changes the meaning of a filter or an aggregate raises the version.
 const (
 	reductionVersion = 1
-	// maxReduction bounds the bytes of a reduction. Filters beyond it stay with the coordinator.
-	maxReduction = 16 << 10
-	undecided    = -1
+	undecided        = -1
 )
+
+// maxReduction bounds the bytes of a reduction. Filters beyond it stay with the coordinator.
+var maxReduction = sizes.Vary("plan.maxReduction", 16<<10, 32)
 
 // filterOperators numbers the operators of a reduction. Only append to this list.
 var filterOperators = []cql.Operator{

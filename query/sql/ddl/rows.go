@@ -19,15 +19,16 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // This file reads and writes the existing rows of a table that is altered.
 
-const (
-	pageRows     = 1000
-	parallelRows = 32 // writes in flight while a new column is filled
+var (
+	pageRows     = sizes.Vary("ddl.pageRows", 1000, 2)
+	parallelRows = sizes.Vary("ddl.parallelRows", 32, 1) // writes in flight while a new column is filled
 )
 
 // querier runs the queries of a script. They see the node's newest schema, without the steps that have yet to run.

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -22,14 +23,17 @@ import (
 
 // This file keeps the layers of a large transaction (../layers.go), and copies rows from one table to another.
 
-const (
+var (
 	// copiedRows is the size of a page that is copied, and copiers how many pages are written at a time.
-	copiedRows, copiers = 2048, 3
+	copiedRows = sizes.Vary("draft.copiedRows", 2048, 2)
+	copiers    = sizes.Vary("draft.copiers", 3, 1)
 	// A request has at most requestPartitions partitions, and little more than requestBytes.
-	requestPartitions, requestBytes = 512, 1 << 20
-	// writeAttempts is how often a request is sent that a replica was too busy for. The pauses add up to four seconds.
-	writeAttempts = 9
+	requestPartitions = sizes.Vary("draft.requestPartitions", 512, 1)
+	requestBytes      = sizes.Vary("draft.requestBytes", 1<<20, 64)
 )
+
+// writeAttempts is how often a request is sent that a replica was too busy for. The pauses add up to four seconds.
+const writeAttempts = 9
 
 // NewLayer creates a table that is replicated like t, and keeps its rows in the same order. Storage treats keys and cells
 // as bytes, so the layer needs none of t's columns.
