@@ -7,10 +7,11 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // LockSlack is how many rows beyond its LIMIT a query with FOR UPDATE looks for at first. Others may hold or change some.
-const LockSlack = 256
+var LockSlack = sizes.Vary("sql.LockSlack", 256, 1)
 
 // Locker is the Source of a run whose transaction can lock rows.
 type Locker interface {

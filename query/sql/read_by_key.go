@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -20,10 +21,9 @@ import (
 // maxPartitions is how many partitions are read by key rather than by a scan of all.
 const maxPartitions = 4096
 
-const (
-	cachedRowsPerSeek = 2000 // are scanned in the time that a read by key takes
-	fewSeeks          = 16   // take no longer than starting the tasks of a scan
-)
+const cachedRowsPerSeek = 2000 // are scanned in the time that a read by key takes
+
+var fewSeeks = sizes.Vary("sql.fewSeeks", 16, 1) // take no longer than starting the tasks of a scan
 
 // Keys are reads by key or index that hold all rows of a scan, and maybe more: its conditions are applied all the same.
 type Keys struct {

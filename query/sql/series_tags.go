@@ -9,13 +9,14 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // maxTagBytes bounds the values of one condition on a tag that are sent to the replicas. A longer condition is applied
 // to the rows alone.
-const maxTagBytes = 64 << 10
+var maxTagBytes = sizes.Vary("sql.maxTagBytes", 64<<10, 8)
 
 func init() { constructs["->>"] = (*block).tagByArrow }
 

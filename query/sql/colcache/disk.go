@@ -15,16 +15,19 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 const (
-	defaultMinStoredRows = 128              // fewer are read from the table as fast as from a file
-	minFileCharge        = 32 << 10         // bytes; it bounds the number of files, and the memory that describes them
-	diskReserve          = 256 << 20        // bytes that the cache leaves free, above those at which writes are refused
-	evictAfter           = 10 * time.Minute // a block that was used more recently does not make way for another
-	retryStoringAfter    = time.Minute      // when a block did not fit, or could not be written
+	minFileCharge     = 32 << 10         // bytes; it bounds the number of files, and the memory that describes them
+	diskReserve       = 256 << 20        // bytes that the cache leaves free, above those at which writes are refused
+	evictAfter        = 10 * time.Minute // a block that was used more recently does not make way for another
+	retryStoringAfter = time.Minute      // when a block did not fit, or could not be written
 )
+
+// defaultMinStoredRows is the size of the smallest block with a file. Fewer rows are read as fast from the table.
+var defaultMinStoredRows = sizes.Vary("colcache.defaultMinStoredRows", 128, 2)
 
 // DiskOptions say where the columnar cache keeps its files.
 type DiskOptions struct {

@@ -9,10 +9,14 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // MaxRow bounds the bytes of one row of COPY FROM, as they are sent.
 const MaxRow = 64 << 20
+
+// bufferBytes is how much of the stream is read at a time.
+var bufferBytes = sizes.Vary("copyformat.bufferBytes", 64<<10, 16)
 
 // endMarker is the line that ends the data in the text and CSV formats.
 const endMarker = `\.`
@@ -38,7 +42,7 @@ type Reader struct {
 
 // NewReader returns a reader that calls reserve before it allocates more memory.
 func NewReader(o *Options, in io.Reader, reserve func(bytes int) error) *Reader {
-	return &Reader{o: o, in: bufio.NewReaderSize(in, 64<<10), reserve: reserve}
+	return &Reader{o: o, in: bufio.NewReaderSize(in, bufferBytes), reserve: reserve}
 }
 
 // Next returns a field for each column, nil for NULL, or io.EOF after the last row. They are valid until the next call.

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -35,13 +36,14 @@ type block struct {
 }
 
 const (
-	// rowsPerSeek is how many rows are read in the time that finding a partition takes.
-	rowsPerSeek = 32
 	// maxPatchedBytes bounds what patching adds to a block.
 	maxPatchedBytes = exec.MaxPage
 	// columnOverhead is the memory of a block or column apart from its values, in bytes.
 	columnOverhead = 512
 )
+
+// rowsPerSeek is how many rows are read in the time that finding a partition takes.
+var rowsPerSeek = sizes.Vary("distributed.rowsPerSeek", 32, 1)
 
 // keepBlock puts a block into the cache in memory.
 func (r *Runner) keepBlock(key colcache.Key, b *block) {

@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -30,8 +31,10 @@ const (
 	sumsPatience = 100 * time.Millisecond // then the other replicas are asked too
 	sumsTimeout  = 2 * time.Second        // then the page is read without the cache
 	avoidFor     = 10 * time.Second       // a replica that was late or failed is asked last for so long
-	rowsPerRead  = 256                    // that are read in the time of one more request to the replicas
 )
+
+// rowsPerRead is how many rows are read in the time of one more request to the replicas.
+var rowsPerRead = sizes.Vary("distributed.rowsPerRead", 256, 1)
 
 // Comparisons counts the blocks whose sums were compared with other replicas, by outcome.
 type Comparisons struct {

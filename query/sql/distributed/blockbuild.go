@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -19,8 +20,9 @@ import (
 
 // Reading a row costs much more than encoding one of its values. A block that goes to disk therefore gets all columns
 // of numbers, times and short texts at once, whichever the query needs.
+var maxSpareText = sizes.Vary("distributed.maxSpareText", 256, 4) // bytes a row, of a column that no query has needed
+
 const (
-	maxSpareText = 256             // bytes a row, of a column that no query has needed
 	shortLived   = 5 * time.Minute // a table whose blocks are outdated so soon gets only needed columns for as long
 	minFileLife  = 60              // seconds; a block in which a cell expires sooner is not worth a file
 	pagesInBlock = 3               // pages of CQL, which end at exec.MaxPage, that one block with spare columns may take
@@ -28,11 +30,11 @@ const (
 
 // readStep is how many rows of a block are read at a time. Short ones then fit the processor's cache, and the buffers
 // that CQL reuses.
-const readStep = 2048
+var readStep = sizes.Vary("distributed.readStep", 2048, 1)
 
 // hurriedBytes ends a block that is built beside requests, once one of its columns is so large. A column is compressed,
 // written and opened in one step each, and requests wait for that step.
-const hurriedBytes = 512 << 10
+var hurriedBytes = sizes.Vary("distributed.hurriedBytes", 512<<10, 64)
 
 type tableKey struct {
 	table row.StorageID

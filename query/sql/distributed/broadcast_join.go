@@ -113,7 +113,7 @@ func (q *query) leaderOf(node *sql.Join, inputs []operators.Input) int {
 	for _, i := range open {
 		// An input that is half read will soon be known whole, and one of few rows may yet find the others' by key.
 		if r := q.reading[node.Scans[i]]; r.share > 0.5 || len(open) > 1 && inputs[i].Expected <= operators.MaxSeeks ||
-			r.left() > left*maxBesidePages/2 {
+			r.left() > left*float64(maxBesidePages)/2 {
 			return -1
 		}
 	}

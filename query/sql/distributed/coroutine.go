@@ -1,9 +1,13 @@
 package distributed
 
-import "iter"
+import (
+	"iter"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
+)
 
 // spareCoroutines is how many are kept between queries.
-const spareCoroutines = 32
+var spareCoroutines = sizes.Vary("distributed.spareCoroutines", 32, 1)
 
 // coroutine runs one job after the other. Switching to it wakes no thread, and its stack has grown already.
 type coroutine struct {

@@ -19,13 +19,16 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
+
+// pageBytes is the size at which a page of a result ends early.
+var pageBytes = sizes.Vary("distributed.pageBytes", 1<<20, 128)
 
 // Limits of the queries that one node was asked.
 const (
 	MaxQueries = 128             // beyond it the one that has waited longest for its client is ended
 	MaxIdle    = 5 * time.Minute // between two pages
-	pageBytes  = 1 << 20         // a page that reaches it ends early
 )
 
 // A result begins with usualValue bytes of room for each value of its first batch, and at most firstPageBytes.

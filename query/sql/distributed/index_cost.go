@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -15,13 +16,16 @@ import (
 )
 
 const (
-	fewEntries   = 4096 // are read by an index whatever the size of their table
-	rowsPerEntry = 16   // are scanned in the time that a row takes by an index
-	probedLeads  = 8    // stand for all of a list
-	assumedRow   = 128  // bytes of a row, in a table whose partitions have several
+	rowsPerEntry = 16  // are scanned in the time that a row takes by an index
+	assumedRow   = 128 // bytes of a row, in a table whose partitions have several
 
 	fewWalks        = 2 // around the ring are made whatever the size of the table
 	entriesPerRange = 8 // take as long as a read of a range of the ring that finds nothing
+)
+
+var (
+	fewEntries  = sizes.Vary("distributed.fewEntries", 4096, 4) // are read by an index whatever the size of their table
+	probedLeads = sizes.Vary("distributed.probedLeads", 8, 1)   // stand for all of a list
 )
 
 // IndexCost implements sql.Cluster. This node's entries are a sample of the ring's.
@@ -43,7 +47,7 @@ func (q *query) IndexCost(t *schema.Table, leads []storage.Lead) float64 {
 			return guess.(float64)
 		}
 		entries := q.probe(t, probed, 1)
-		if entries <= quietRows/2 {
+		if entries <= float64(quietRows/2) {
 			q.Reads.Store(index, entries)
 		}
 		return entries
@@ -97,18 +101,19 @@ func (q *query) probe(t *schema.Table, sample []storage.Lead, all int) float64 {
 		}
 		return entries
 	}
-	entries := count(fewEntries)
+	few := float64(fewEntries)
+	entries := count(few)
 	if all > fewWalks && q.exec.Guardrails().AllowFiltering && !isSorted(t, sample[0]) {
 		// Each value is looked for in each range of the ring that has other owners, which a scan reads once.
 		if ranges := q.rangesOf(t); ranges > 1 && float64((all-fewWalks)*ranges*entriesPerRange) > rowsOf(node, t)/rowsPerEntry {
 			return math.Inf(1)
 		}
 	}
-	if entries <= fewEntries || !q.exec.Guardrails().AllowFiltering {
+	if entries <= few || !q.exec.Guardrails().AllowFiltering {
 		return entries
 	}
 	most := rowsOf(node, t) / rowsPerEntry
-	if entries >= math.MaxInt64 && most > fewEntries {
+	if entries >= math.MaxInt64 && most > few {
 		entries = count(most)
 	}
 	if entries > most {

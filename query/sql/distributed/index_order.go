@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -16,11 +17,14 @@ import (
 // own entries say where to cut. They are a sample of the ring's, and any cut gives the right rows.
 
 const (
-	// bandEntries is the size of the largest band, and bandGrowth how much larger each is than the one before.
-	bandEntries, bandGrowth = 4096, 4
+	// bandGrowth is how much larger each band is than the one before.
+	bandGrowth = 4
 	// walkShare is the part of a scan's cost after which InOrder gives up.
 	walkShare = 4
 )
+
+// bandEntries is the size of the largest band.
+var bandEntries = sizes.Vary("distributed.bandEntries", 4096, 2)
 
 // cut takes a band of about so many entries from one end of a span. ok is false unless the index is ready.
 func (q *query) cut(t plan.Terms, reverse bool, entries int) (band, rest plan.Span, ok bool) {
@@ -133,10 +137,10 @@ func (w *walking) fails(walk sql.Walk) bool {
 // affords reports whether reading some more rows leaves the walk cheaper than the whole input.
 func (w *walking) affords(walk *sql.Walk, more int) bool {
 	rows := float64(w.rows.Load() - w.before + int64(more))
-	if rows > fewEntries && w.most == 0 {
+	if rows > float64(fewEntries) && w.most == 0 {
 		w.most = 1 + rowsOf(w.Runner.exec.Cluster().(indexed), walk.Index.Table)/rowsPerEntry/walkShare
 	}
-	return rows <= walk.Rival && rows <= max(fewEntries, w.most) && !w.memory.Tight()
+	return rows <= walk.Rival && rows <= max(float64(fewEntries), w.most) && !w.memory.Tight()
 }
 
 // read runs the input for a band, and counts its rows. ok is false if that has become too expensive.

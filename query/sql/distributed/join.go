@@ -10,13 +10,17 @@ import (
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // A task gives up a join that is larger than this, and the asked node streams it.
-const (
-	maxJoinedBytes = 8 << 20 // of its rows
-	maxPairs       = 2 << 20 // of rows that it tries: it keeps other queries' tasks waiting
-	maxBesidePages = 16      // of each table that lies beside the leading one
+var (
+	// maxJoinedBytes bounds the joined rows.
+	maxJoinedBytes = sizes.Vary("distributed.maxJoinedBytes", 8<<20, 256)
+	// maxPairs bounds the pairs of rows that a task tries, because it keeps other queries' tasks waiting.
+	maxPairs = sizes.Vary("distributed.maxPairs", 2<<20, 4)
+	// maxBesidePages bounds the pages of each table beside the leading one.
+	maxBesidePages = sizes.Vary("distributed.maxBesidePages", 16, 2)
 )
 
 var errTooLarge = errors.New("the joined rows of one page are too large for one response")

@@ -7,15 +7,16 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // This file has the tasks that read by key.
 
-const (
+var (
 	// fewKeys take less time on a sole node than their goroutines would.
 	fewKeys = 2 * maxAhead
 	// keyedPageBytes is the size at which a task with several keys leaves the rest to the next task.
-	keyedPageBytes = 64 << 10
+	keyedPageBytes = sizes.Vary("distributed.keyedPageBytes", 64<<10, 32)
 )
 
 // keyTasks returns the first tasks of reads by key. On a sole node, the few rows that a join looks up share a task, and

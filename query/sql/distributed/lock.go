@@ -11,18 +11,18 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // FOR UPDATE runs its input twice. The first run finds candidates at the statement's snapshot. Those that are wanted are
 // locked, and the second run reads only their newest versions. So a row that no longer meets the conditions drops out.
 
-const (
-	// lockedAtOnce is how many rows are locked before they are read again.
-	lockedAtOnce = 4096
-	// candidateBytes is the memory of a candidate beside its key.
-	candidateBytes = 160
-)
+// candidateBytes is the memory of a candidate beside its key.
+const candidateBytes = 160
+
+// lockedAtOnce is how many rows are locked before they are read again.
+var lockedAtOnce = sizes.Vary("distributed.lockedAtOnce", 4096, 2)
 
 // candidate is a row that may be locked.
 type candidate struct {

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -19,7 +20,7 @@ import (
 // This file keeps a statement that reads a few rows from involving all nodes.
 
 // maxNarrowReads bounds the keys of a narrow snapshot. More would involve most nodes anyway.
-const maxNarrowReads = 64
+var maxNarrowReads = sizes.Vary("distributed.maxNarrowReads", 64, 2)
 
 // pinning says what an attempt of a statement takes a snapshot of at once. The zero value says nothing.
 type pinning struct {

@@ -6,6 +6,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -13,12 +14,11 @@ import (
 // On a sole node, reads see whole transactions as long as nobody writes their tables. A small query then needs neither a
 // snapshot nor a second read. See "Quiet tables" in coordinator/txn/SNAPSHOTS.md.
 
-const (
-	// quietRows bounds the rows that a query reads by index without a snapshot, and so the work that a restart wastes.
-	quietRows = 256
-	// cautiousRuns is how many runs of a statement do without a quietWatch after one with a watch had to start again.
-	cautiousRuns = 32
-)
+// cautiousRuns is how many runs of a statement do without a quietWatch after one with a watch had to start again.
+const cautiousRuns = 32
+
+// quietRows bounds the rows that a query reads by index without a snapshot, and so the work that a restart wastes.
+var quietRows = sizes.Vary("distributed.quietRows", 256, 2)
 
 // WriteCounter reports the writes to transactional tables on this node's replica. acceptor.Acceptor implements it.
 type WriteCounter interface {

@@ -20,15 +20,17 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const (
 	taskTimeout = 5 * time.Second // then another owner is asked
 	maxGuests   = 256             // requests of other nodes at a time
-	maxPlans    = 32              // of their statements; then the list begins anew
 	taskFormat  = 4               // of tasks and their answers; it is part of the fingerprint
 )
+
+var maxPlans = sizes.Vary("distributed.maxPlans", 32, 1) // of their statements; then the list begins anew
 
 // userTaskTimeout replaces taskTimeout if a user-defined aggregate runs for each row, which takes seconds for a full
 // page. The transport notices a node that has stopped sooner than that.

@@ -6,14 +6,15 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // When one of the lists below reaches its limit, it begins anew. That costs a request for each block.
-const (
-	maxAgreements = 1 << 16
-	maxSightings  = 1 << 12
+var (
+	maxAgreements = sizes.Vary("distributed.maxAgreements", 1<<16, 1)
+	maxSightings  = sizes.Vary("distributed.maxSightings", 1<<12, 1)
 )
 
 // stamp identifies the content of one replica's table: it changes with every write, and with a restart. The zero

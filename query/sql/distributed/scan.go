@@ -15,16 +15,23 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const (
-	sliceBits   = 5                  // the ring is cut into 2^sliceBits slices, the same for all tables and queries
-	pageRows    = 4 * eval.BatchRows // of one task
-	smallRows   = eval.BatchRows     // a table that had fewer when it was last read is one slice
-	maxAhead    = 16                 // tasks of one scan that are under way, or wait to be taken
-	smallTables = 1024               // that are remembered
+	sliceBits   = 5    // the ring is cut into 2^sliceBits slices, the same for all tables and queries
+	smallTables = 1024 // that are remembered
+)
+
+var (
+	// pageRows is the size of one task, and of a block of the columnar cache.
+	pageRows = sizes.Vary("distributed.pageRows", 4*eval.MaxBatchRows, 2)
+	// smallRows is the size below which a table is one slice, judged by its last scan.
+	smallRows = sizes.Vary("distributed.smallRows", eval.MaxBatchRows, 4)
+	// maxAhead is how many tasks of one scan are under way, or wait to be taken.
+	maxAhead = sizes.Vary("distributed.maxAhead", 16, 1)
 )
 
 // task is one page of a scan: of a range of tokens, or of a partition.
@@ -271,7 +278,7 @@ func (s *scan) each(x *eval.Run, todo []task, complete func(*task), take func(*t
 		}
 		eval.Check(b.err)
 		s.count(b.outcome)
-		if s.quiet.isRequired() && s.rows.Load() >= quietRows {
+		if s.quiet.isRequired() && s.rows.Load() >= int64(quietRows) {
 			s.requireSnapshot()
 		}
 		more := flow.note(&b.task, &b.outcome) && take(&b.task, &b.outcome)
@@ -439,7 +446,7 @@ func (s *scan) here(ctx context.Context, t *task) (o outcome) {
 }
 
 // fewRows are not worth a sort of their own page.
-const fewRows = 64
+var fewRows = sizes.Vary("distributed.fewRows", 64, 1)
 
 // reduce applies the scan's conditions and its Reduction to a page. A few rows that stay on this node are only filtered.
 func (s *scan) reduce(x *eval.Run, t *task, p *page) []*eval.Batch {

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -22,8 +23,9 @@ import (
 // gather the same page and add up its rows' hashes. Whatever differs is read again by the coordinator, which merges and
 // repairs it. That is usually the newest points of some series, whose writes were under way.
 
-const (
-	tailRows      = 128          // about so many of a series' newest points have a sum of their own
+var (
+	// tailRows is about how many of a series' newest points have a sum of their own.
+	tailRows      = sizes.Vary("distributed.tailRows", 128, 1)
 	maxRereadRows = 4 * pageRows // of one page; with more, the coordinator reads all of it
 )
 

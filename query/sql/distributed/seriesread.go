@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -20,15 +21,17 @@ import (
 // This file copies a task's page of a series table from this node's replica. Chunks stay encoded.
 
 // The size of a page. It ends behind the series with which it reaches one of these, or within a series at twice as much.
-const (
+var (
 	seriesPageRows  = 2 * pageRows
 	groupedPageRows = 16 * pageRows // if few rows are left of it
-	seriesPageBytes = 4 << 20       // that are copied, or a sixteenth of those of the rows in its chunks
-	seriesBytes     = 256           // that a series counts as, besides its key and header
+	// seriesPageBytes counts the bytes that are copied, or a sixteenth of those of the rows in the chunks.
+	seriesPageBytes = sizes.Vary("distributed.seriesPageBytes", 4<<20, 1024)
 
 	// endSlack is how many points that don't count are passed at the end of a series. Then all of it is read.
-	endSlack = 64
+	endSlack = sizes.Vary("distributed.endSlack", 64, 1)
 )
+
+const seriesBytes = 256 // that a series counts as, besides its key and header
 
 // pointsRead is the reading of one page.
 type pointsRead struct {

@@ -7,15 +7,17 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // A task costs as much as many thousand points of a chunk. So a scan of a series table has as many slices as the last
 // scan of its kind was worth. The kind says whether it reads the ends of series, some of the series, and some times.
-const (
-	seriesKinds  = 8
+var (
 	pointsASlice = groupedPageRows
-	endsASlice   = 256
+	endsASlice   = sizes.Vary("distributed.endsASlice", 256, 2)
 )
+
+const seriesKinds = 8
 
 // sliceBitsOf says into how many slices a scan cuts the ring: 2 to the power of the result.
 func (q *query) sliceBitsOf(x *eval.Run, node *sql.Scan) int {

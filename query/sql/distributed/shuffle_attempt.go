@@ -18,12 +18,12 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const (
 	maxPartitions = 256
-	partitionRows = 250_000 // that a partition should have at most
-	maxParts      = 32      // of one shuffle at a time on one node
+	maxParts      = 32 // of one shuffle at a time on one node
 	// A partition with more than heavyFactor times the mean of the rows has a heavy key.
 	heavyFactor = 2
 	// A part may give maxGrowth times the rows that its stage reads, shared among the parts, and growthSlack more.
@@ -31,6 +31,8 @@ const (
 	maxGrowth   = 16
 	growthSlack = 1 << 20
 )
+
+var partitionRows = sizes.Vary("distributed.partitionRows", 250_000, 16) // that a partition should have at most
 
 var errMiscounted = errors.New("the nodes do not have the rows that their tasks reported")
 
@@ -161,7 +163,7 @@ func (a *attempt) close() {
 
 // run returns the operator's rows, or why the attempt has failed. An error of an input is that of the query.
 func (a *attempt) run(x *eval.Run, stages []sql.Stage, rows float64, need eval.Set, inputs []operators.Input) (eval.Rows, error) {
-	a.partitions, a.stages = min(max(2*a.cores(), int(rows/partitionRows)), maxPartitions), len(stages)
+	a.partitions, a.stages = min(max(2*a.cores(), int(rows/float64(partitionRows))), maxPartitions), len(stages)
 	var result *written
 	for n, stage := range stages {
 		var from []*written

@@ -13,14 +13,16 @@ import (
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const (
 	maxLeases  = MaxQueries // shuffles that a node takes part in at a time
 	leaseTime  = 2 * taskTimeout
 	renewEvery = time.Second
-	readBytes  = 1 << 20 // after which the answer to a read ends
 )
+
+var readBytes = sizes.Vary("distributed.readBytes", 1<<20, 64) // after which the answer to a read ends
 
 var (
 	errNoLease = errors.New("the node does not take part in this shuffle")

@@ -8,15 +8,17 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
-const (
-	// A ring of fewNodes has so few tasks that their cached blocks are worth them.
-	fewNodes = 3
+// A ring of fewNodes has so few tasks that their cached blocks are worth them.
+const fewNodes = 3
+
+var (
 	// rowsPerTask is how many rows cost as much to send as a task does.
-	rowsPerTask = 16
+	rowsPerTask = sizes.Vary("distributed.rowsPerTask", 16, 1)
 	// maxGatheredBytes is the most that this node may store of a table that it tries to read as one page.
-	maxGatheredBytes = 256 << 10
+	maxGatheredBytes = sizes.Vary[int64]("distributed.maxGatheredBytes", 256<<10, 256)
 )
 
 var wholeRing = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -29,7 +30,7 @@ import (
 // only by key, that snapshot is of those partitions (narrow.go). A sole node can often do with less (quiet.go).
 
 // maxUnpinnedReads is how many reads by key a statement makes without a snapshot.
-const maxUnpinnedReads = 16
+var maxUnpinnedReads = sizes.Vary("distributed.maxUnpinnedReads", 16, 2)
 
 var errNeedsSnapshot = errors.New("the statement requires a snapshot")
 

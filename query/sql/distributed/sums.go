@@ -13,18 +13,21 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 const (
-	sumsFormat = 1 // of the bytes below, and of the hashes
+	sumsFormat = 1       // of the bytes below, and of the hashes
+	longestRun = 600_000 // milliseconds; a query that seems older means that a clock was set back
+)
 
-	leafItems     = 32      // a leaf's usual number of rows and partition headers
-	maxSummedRows = 1 << 19 // of one read; what lies beyond them has no sum
-	maxLeaves     = 1 << 15 // of one interval; likewise
-	sumsPageBytes = 256 << 10
-	longestRun    = 600_000 // milliseconds; a query that seems older means that a clock was set back
+var (
+	leafBits      = sizes.Vary[uint32]("distributed.leafBits", 5, 0)  // a leaf has about 2^leafBits rows and headers
+	maxSummedRows = sizes.Vary("distributed.maxSummedRows", 1<<19, 8) // of one read; what lies beyond them has no sum
+	maxLeaves     = sizes.Vary("distributed.maxLeaves", 1<<15, 4)     // of one interval; likewise
+	sumsPageBytes = sizes.Vary("distributed.sumsPageBytes", 256<<10, 128)
 )
 
 // sums describe what one replica stores in an interval of tokens, by repair's hashes: they cover every timestamp,
@@ -165,7 +168,7 @@ func (m *summer) refresh(old sums, in vnodes.Range, changed []vnodes.Token, run 
 		for ; len(changed) > 0 && changed[0] <= l.end; changed = changed[1:] {
 			stale = true
 		}
-		if stale && l.items > pageRows {
+		if stale && l.items > uint32(pageRows) {
 			if stale = run > old.run() || run < old.run()-longestRun; stale {
 				binary.LittleEndian.PutUint64(m.out, uint64(run))
 			}
@@ -204,7 +207,7 @@ func (m *summer) sum(r vnodes.Range, closed bool) {
 				continue // the previous page ended in it, and had its header
 			}
 			if reader.Token != open.end {
-				if uint64(open.end)%leafItems < ofToken {
+				if uint64(open.end)&(1<<leafBits-1) < ofToken {
 					m.out, open = m.out.with(open), leaf{}
 				}
 				open.end, ofToken = reader.Token, 0

@@ -7,15 +7,17 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const (
 	// scanningTasks within garbageEvery are more than queries of tiny tables have.
 	scanningTasks = 8
 	garbageEvery  = 100 * time.Millisecond
-	// shortQueryRows is how many rows a query reads before its further tasks are bulk work.
-	shortQueryRows = 4096
 )
+
+// shortQueryRows is how many rows a query reads before its further tasks are bulk work.
+var shortQueryRows = sizes.Vary[int64]("distributed.shortQueryRows", 4096, 4)
 
 // workers bounds the tasks that scan on this node, since each holds a page in memory. A role has one for each core.
 type workers struct {

@@ -15,16 +15,19 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
+const maxLanes = 64
+
 // maxTransactions is how many lightweight transactions of one statement are under way at a time.
-const maxTransactions = 64
+var maxTransactions = sizes.Vary[uint64]("distributed.maxTransactions", maxLanes, 1)
 
 // change runs a transaction for each row, and returns the needed columns of those that it wrote, in their order. Rows
 // with one key are written one after the other.
 func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set) *eval.Batch {
-	var lanes [maxTransactions][]int
+	var lanes [maxLanes][]int
 	for i, key := range rows.keys {
 		if w.Kind != "INSERT" && !rows.sweeping && q.touched.has(w.Table, key) {
 			continue

@@ -117,7 +117,7 @@ func UpTo(n int) []int32 {
 }
 
 // ascending is 0, 1, 2, …, for the rows of a page.
-var ascending = func() (list [4 * BatchRows]int32) {
+var ascending = func() (list [4 * MaxBatchRows]int32) {
 	for i := range list {
 		list[i] = int32(i)
 	}
@@ -138,11 +138,11 @@ func (b *Batch) PickAscending(rows []int32) *Batch {
 	return b.Pick(rows)
 }
 
-var batchOfZeros [BatchRows]int32
+var batchOfZeros [MaxBatchRows]int32
 
 // Zeros gives n zeros that nobody may change.
 func Zeros(n int) []int32 {
-	if n <= BatchRows {
+	if n <= MaxBatchRows {
 		return batchOfZeros[:n]
 	}
 	return make([]int32, n)

@@ -1,8 +1,10 @@
 package eval
 
+import "github.com/nodedb/nodedb/vnodes/base/sizes"
+
 // longCase is the number of branches from which a CASE may be worth a hash table. An ORM's bulk update has a branch
 // for each row, WHEN id = constant, and is evaluated one row at a time.
-const longCase = 16
+var longCase = sizes.Vary("eval.longCase", 16, 1)
 
 // firstBranch returns the position in the arguments of a CASE before which no condition holds for a batch.
 func firstBranch(x *Run, e *Expr, b *Batch) int {

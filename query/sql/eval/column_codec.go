@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// Batches travel between nodes as frames of 1 to BatchRows rows, column by column. Both sides know the columns' types.
+// Batches travel between nodes as frames of 1 to MaxBatchRows rows, column by column. Both sides know the columns' types.
 // Only nodes of one release exchange frames, and none is stored, so a frame has no version. Numbers are little-endian.
 //
 //	frame     | rows u16 | column … |
@@ -132,7 +132,7 @@ func DecodeColumns(data []byte, columns []int, of []*types.Type) (list []*Batch)
 	}
 	for len(r.rest) > 0 {
 		b := &Batch{N: int(binary.LittleEndian.Uint16(r.take(2))), Cols: make([]*Vector, width)}
-		if b.N == 0 || b.N > BatchRows {
+		if b.N == 0 || b.N > MaxBatchRows {
 			Fail(errFrame)
 		}
 		for i, c := range columns {

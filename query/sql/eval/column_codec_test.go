@@ -43,7 +43,7 @@ func TestColumnsTravelUnchanged(t *testing.T) {
 	r, columns := rand.New(rand.NewPCG(1, 2)), []int{1, 2, 3, 4}
 	for bits := 1; bits < 70; bits++ {
 		var data, want, got []byte
-		for _, n := range []int{1, 0, 9, BatchRows + 3} {
+		for _, n := range []int{1, 0, 9, MaxBatchRows + 3} {
 			b := drawBatch(r, n, bits)
 			data, want = b.AppendColumns(data, columns), b.AppendRows(want, columns)
 		}

@@ -4,10 +4,11 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // maxDictionary is how many distinct texts a vector may have to get codes.
-const maxDictionary = 4096
+var maxDictionary = sizes.Vary[uint64]("eval.maxDictionary", 4096, 2)
 
 // Splice gives the rows of batches with the same columns as one.
 func Splice(parts []*Batch) *Batch {
@@ -54,10 +55,13 @@ func (x *Run) byDictionary(e *Expr, b *Batch) *Vector {
 	return x.compute(e, texts).Pick(v.codes)
 }
 
+// minCodedRows is the size of a batch from which byCodes looks for repeated texts.
+var minCodedRows = sizes.Vary("eval.minCodedRows", ShortRows, 2)
+
 // byCodes evaluates a function of one column with a dictionary once for each text that the batch has; nil: it is
 // something else, or that saves little.
 func (x *Run) byCodes(e *Expr, b *Batch) *Vector {
-	if e.volatile || b.N < ShortRows || e.columns.Len() != 1 {
+	if e.volatile || b.N < minCodedRows || e.columns.Len() != 1 {
 		return nil
 	}
 	column := e.columns.List()[0]
@@ -157,7 +161,7 @@ func OnceForEachCode(codes []int32, size int, of func(rows []int32) []int32) []i
 	return numbers
 }
 
-var batchOfOnes = slices.Repeat([]int32{1}, BatchRows)
+var batchOfOnes = slices.Repeat([]int32{1}, MaxBatchRows)
 
 // RepeatWithDictionary gives value i of a vector n times. A text gets a dictionary, so that it is hashed once.
 func RepeatWithDictionary(v *Vector, i, n int) *Vector {

@@ -13,10 +13,14 @@ import (
 	"iter"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
+// MaxBatchRows bounds BatchRows. The frames between nodes and the limit on a column's text depend on it.
+const MaxBatchRows = 4096
+
 // BatchRows is how many rows operators put into a batch.
-const BatchRows = 4096
+var BatchRows = sizes.Vary("eval.BatchRows", MaxBatchRows, 2)
 
 // Rows are the batches of an operator.
 type Rows = iter.Seq[*Batch]

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -168,7 +169,7 @@ func (e *Expr) Replace(f func(*Expr) *Expr) *Expr {
 }
 
 // sharedFrom is the number of terms from which Replace keeps shared subexpressions shared, instead of copying each use.
-const sharedFrom = 256
+var sharedFrom = sizes.Vary("eval.sharedFrom", 256, 2)
 
 // Terms counts the terms, with each use of a shared one.
 func (e *Expr) Terms() int { return e.terms }

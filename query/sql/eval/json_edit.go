@@ -114,7 +114,7 @@ func (c *containment) contains(a, b jsontree.Node) bool {
 	for key, wanted := range b.Children() {
 		found := false
 		for k, child := range a.Children() {
-			if c.steps++; c.steps%(16*BatchRows) == 0 {
+			if c.steps++; c.steps%(16*MaxBatchRows) == 0 {
 				c.x.Checkpoint()
 			}
 			if found = k == key && c.contains(child, wanted); found {

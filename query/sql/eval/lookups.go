@@ -1,11 +1,18 @@
 package eval
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
+)
 
 // A query that reads n keys has a run for each key. If each run hashed the list of those keys, that would take n² steps.
 
 // The hash tables that runs share have so many entries. Only the first run is charged for one.
-const minSharedEntries, maxSharedEntries = 16, 1 << 16
+var (
+	minSharedEntries = sizes.Vary("eval.minSharedEntries", 16, 1)
+	maxSharedEntries = sizes.Vary("eval.maxSharedEntries", 1<<16, 4)
+)
 
 // lookupTable returns the hash table of an expression's constants. It is built once for a run, or once for all runs
 // with the same Lookups if the client has sent the constants as they are, which bounds their size.

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -205,9 +206,14 @@ func (a *Account) Grow(bytes int) {
 // Free releases all that the operator holds.
 func (a *Account) Free() { a.Grow(int(-a.Held)) }
 
+// spillBytes is the size beyond which an operator spills, however much memory its query may use. Unlike a small
+// sql_query_memory, a small value refuses no query.
+var spillBytes = sizes.Vary[int64]("eval.spillBytes", 1<<40, 128)
+
 // Tight reports whether the operator should spill: it holds a quarter of the query's memory, or half of the memory is
 // in use and the operator holds enough to matter.
 func (a *Account) Tight() bool {
 	p := a.Run.Pool
-	return p.Disk > 0 && (a.Held > p.Query/4 || a.Held > p.Query/32 && (a.Run.InUse() > p.Query/2 || p.used.Load() > p.Total/2))
+	return p.Disk > 0 && (a.Held > min(p.Query/4, spillBytes) ||
+		a.Held > p.Query/32 && (a.Run.InUse() > p.Query/2 || p.used.Load() > p.Total/2))
 }

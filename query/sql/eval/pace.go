@@ -3,6 +3,8 @@ package eval
 import (
 	"context"
 	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Pace has a run leave time for others. Operators cut their work into steps, and call Run.Checkpoint between them.
@@ -23,6 +25,9 @@ const (
 	ShortValues = 1024 // that are only moved
 )
 
+// hurriedRows is the size of a step while other requests wait.
+var hurriedRows = sizes.Vary("eval.hurriedRows", ShortRows, 1)
+
 // Rest lets other requests run, if the run has a Pace.
 func (x *Run) Rest() {
 	if x.Pace != nil {
@@ -37,10 +42,12 @@ func (x *Run) Checkpoint() {
 	}
 }
 
+func (x *Run) hurried() bool { return x.Pace != nil && x.Pace.Hurried() }
+
 // StepRows is how many rows to work on at a time.
 func (x *Run) StepRows() int {
-	if x.Pace != nil && x.Pace.Hurried() {
-		return ShortRows
+	if x.hurried() {
+		return min(hurriedRows, BatchRows)
 	}
 	return BatchRows
 }
@@ -68,7 +75,7 @@ func moved[T any](x *Run, list []T, more int) []T {
 		return slices.Grow(list, more)
 	}
 	out := make([]T, len(list), len(list)+max(more, len(list)*3/4))
-	if x.StepRows() != ShortRows {
+	if !x.hurried() {
 		copy(out, list)
 		return out
 	}
@@ -82,7 +89,7 @@ func moved[T any](x *Run, list []T, more int) []T {
 // Deliver passes an operator's batch to its consumer, in short steps if others wait, and reports whether more rows are
 // wanted. It skips an empty batch. What was charged for the batch is released afterwards.
 func (x *Run) Deliver(b *Batch, yield func(*Batch) bool) bool {
-	if x.Checkpoint(); b.N > ShortRows && x.StepRows() == ShortRows {
+	if x.Checkpoint(); b.N > hurriedRows && x.hurried() {
 		return x.handOn(b, func(b *Batch) bool { return x.DeliverInSteps(b, yield) })
 	}
 	return x.handOn(b, func(b *Batch) bool { return b.N == 0 || yield(b) })

@@ -3,6 +3,7 @@ package eval
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -37,7 +38,7 @@ const (
 
 // smallDictionary is the number of distinct texts up to which a column has a dictionary even if few of them repeat. A
 // larger one of that kind saves no work, and an opened dictionary has a pointer for each entry.
-const smallDictionary = 64
+var smallDictionary = sizes.Vary("eval.smallDictionary", 64, 1)
 
 // Encode returns the bytes of a vector of at most colcodec.MaxRows rows, which OpenPacked reads.
 func Encode(v *Vector, c colcodec.Compression) []byte {

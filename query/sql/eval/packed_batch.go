@@ -25,16 +25,16 @@ type unpackedInts struct {
 }
 
 // intLists lends lists of integers until release.
-type intLists struct{ lent []*[BatchRows]int64 }
+type intLists struct{ lent []*[MaxBatchRows]int64 }
 
-var freeIntLists = sync.Pool{New: func() any { return new([BatchRows]int64) }}
+var freeIntLists = sync.Pool{New: func() any { return new([MaxBatchRows]int64) }}
 
 // take returns n integers of any value.
 func (l *intLists) take(n int) []int64 {
-	if n > BatchRows {
+	if n > MaxBatchRows {
 		return make([]int64, n)
 	}
-	list := freeIntLists.Get().(*[BatchRows]int64)
+	list := freeIntLists.Get().(*[MaxBatchRows]int64)
 	l.lent = append(l.lent, list)
 	return list[:n]
 }

@@ -16,7 +16,7 @@ type PackedRows struct {
 }
 
 // rowList has room for a step, behind less than half of one.
-type rowList [BatchRows + BatchRows/2]int32
+type rowList [MaxBatchRows + MaxBatchRows/2]int32
 
 var rowLists = sync.Pool{New: func() any { return new(rowList) }}
 

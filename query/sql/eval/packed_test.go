@@ -50,7 +50,7 @@ func TestPackedComparisonsKeepTheSameRows(t *testing.T) {
 }
 
 func TestBlocksKeepTheSameRowsInAnyOrderOfConditions(t *testing.T) {
-	const n = 3*BatchRows + 77
+	const n = 3*MaxBatchRows + 77
 	r := rand.New(rand.NewPCG(1, 1))
 	b := &Batch{N: n, Cols: []*Vector{NewVector(bigint, n), NewVector(bigint, n), NewVector(bigint, n), NewVector(types.VarcharType, n)}}
 	for i := range n {

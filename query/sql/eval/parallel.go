@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // The work on a table's pages is spread over the cores by tasks, outside this package. The operators above them use
@@ -138,11 +140,13 @@ func (x *Run) Parallel(forks []*Run, f func(i int, w *Run)) {
 	}
 }
 
-const (
+var (
 	// serialBatches are mapped by the caller, so that a short query starts no goroutines.
-	serialBatches = 4
+	serialBatches = sizes.Vary("eval.serialBatches", 4, 0)
+	// minForkedRows is the size from which a batch is worth a goroutine.
+	minForkedRows = sizes.Vary("eval.minForkedRows", ShortValues, 1)
 	// mappedAhead is how many results of one batch may wait for the consumer.
-	mappedAhead = 2
+	mappedAhead = sizes.Vary("eval.mappedAhead", 2, 1)
 )
 
 // mapping is a batch that a fork works on.
@@ -160,7 +164,7 @@ func (x *Run) Map(rows Rows, f func(w *Run, b *Batch, emit func(*Batch) bool), y
 	more, seen := true, 0
 	for b := range rows {
 		// A batch with charged values is released when this loop goes on, so it cannot be left to a fork.
-		if seen++; seen > serialBatches && b.N >= ShortValues && x.Cores() > 1 && x.scratch.Used() == 0 {
+		if seen++; seen > serialBatches && b.N >= minForkedRows && x.Cores() > 1 && x.scratch.Used() == 0 {
 			more = m.finish(2*x.Cores()-1, yield)
 			if more {
 				m.begin(b)

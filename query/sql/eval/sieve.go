@@ -9,6 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Sieve is a filter of the keys of a join's smaller side. Whoever reads another side may leave out the rows that don't
@@ -55,9 +56,9 @@ func (w *words) UnmarshalBinary(data []byte) error {
 	return nil
 }
 
-const (
-	sieveSample  = 64                  // rows of a batch that say whether to look at all of them
-	mostOfSample = sieveSample * 3 / 4 // a sieve that passes more of them is skipped
+var (
+	sieveSample  = sizes.Vary("eval.sieveSample", 64, 2) // rows of a batch that say whether to look at all of them
+	mostOfSample = sieveSample * 3 / 4                   // a sieve that passes more of them is skipped
 )
 
 // AddColumn adds a column to the sieve's key. from is the expression of the other side whose values the column must have.

@@ -185,8 +185,8 @@ func (v *Vector) CheckTexts() {
 	for _, s := range v.S {
 		size += len(s)
 	}
-	if size > MaxBatchText*(1+(len(v.S)-1)/BatchRows) {
-		Failf("a column may hold at most %d MiB per %d rows", MaxBatchText>>20, BatchRows)
+	if size > MaxBatchText*(1+(len(v.S)-1)/MaxBatchRows) {
+		Failf("a column may hold at most %d MiB per %d rows", MaxBatchText>>20, MaxBatchRows)
 	}
 }
 

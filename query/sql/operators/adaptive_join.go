@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // The inputs of a join are read until only the largest goes on. Each that ends narrows the others to the rows that can
@@ -22,7 +23,7 @@ type Seeker interface {
 }
 
 // MaxSeeks is the most rows of one input of a join whose partners are looked up by key.
-const MaxSeeks = 512
+var MaxSeeks = sizes.Vary("operators.MaxSeeks", 512, 2)
 
 // side is an input of a join that is being read.
 type side struct {

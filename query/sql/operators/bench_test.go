@@ -10,7 +10,7 @@ import (
 
 // BenchmarkFilterGroupSort runs the inner loops of a typical query over one cached block.
 func BenchmarkFilterGroupSort(b *testing.B) {
-	const rows = 4 * eval.BatchRows
+	const rows = 4 * eval.MaxBatchRows
 	numbers, names := eval.NewVector(types.BigintType, rows), eval.NewVector(types.VarcharType, rows)
 	for i := range rows {
 		numbers.I[i], names.S[i] = int64(i*7919%10007), fmt.Sprint("name ", i%500)

@@ -37,8 +37,20 @@ func (f *buffer) add(b *eval.Batch) {
 	}
 	if f.memory.Append(b, &f.Account); f.Tight() {
 		f.memory.EachPiece(func(b *eval.Batch) bool { f.write(b); return true })
+		f.checkSpilled()
 		f.onDisk = true
 		f.drop()
+	}
+}
+
+// checkSpilled fails unless all rows are in the file.
+func (f *buffer) checkSpilled() {
+	spilled := 0
+	for _, e := range f.extents {
+		spilled += e.Rows
+	}
+	if spilled != f.n {
+		eval.FailAs("XX000", "internal error: the query spilled %d of %d rows to disk; report this bug", spilled, f.n)
 	}
 }
 

@@ -7,11 +7,12 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // maxCutoffText is the longest text that is kept as a cutoff, which no account pays for.
-const maxCutoffText = 1024
+var maxCutoffText = sizes.Vary("operators.maxCutoffText", 1024, 4)
 
 // Cutoff is what the pages of one scan below ORDER BY … LIMIT tell each other: a value of the first sort key that enough
 // rows have reached. Later pages skip the rows beyond it before they unpack any column. Safe for concurrent use.

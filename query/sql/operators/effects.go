@@ -1,6 +1,9 @@
 package operators
 
-import "github.com/nodedb/nodedb/query/sql/eval"
+import (
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
+)
 
 // inStepsFor returns the rows one at a time if some expressions have side effects. The effects of a row then precede
 // those of the next row, and a LIMIT stops them.
@@ -25,7 +28,7 @@ func InSteps(x *eval.Run, rows eval.Rows) eval.Rows {
 }
 
 // rebatchedBytes is the size at which rebatched ends a batch.
-const rebatchedBytes = 64 << 10
+var rebatchedBytes = sizes.Vary("operators.rebatchedBytes", 64<<10, 64)
 
 // rebatched joins a series of single rows into batches, so that they are not spilled and written one by one.
 func rebatched(x *eval.Run, rows eval.Rows) eval.Rows {

@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -32,7 +33,7 @@ func (e *Expand) Shape() Shape {
 }
 
 // expandBytes is how many bytes of generated values end a batch.
-const expandBytes = 1 << 20
+var expandBytes = sizes.Vary("operators.expandBytes", 1<<20, 16)
 
 // expansion is a batch of Expand that is being made.
 type expansion struct {

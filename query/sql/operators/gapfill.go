@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/postgres/datetime"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -90,6 +91,9 @@ func (g *GapFill) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool)
 	f.flush()
 }
 
+// filledRows is the size of a GapFill's batches.
+var filledRows = sizes.Vary("operators.filledRows", eval.ShortRows, 1)
+
 // filler makes the rows of a GapFill, one series after the other.
 type filler struct {
 	*GapFill
@@ -146,13 +150,13 @@ func (f *filler) fillTo(last int64) {
 
 // add appends a row of NULLs, and returns its place.
 func (f *filler) add() int {
-	if f.out != nil && f.out.N == eval.ShortRows {
+	if f.out != nil && f.out.N == filledRows {
 		f.flush()
 	}
 	if f.out == nil {
 		f.out = &eval.Batch{}
 		for _, c := range f.columns {
-			f.out.Put(c, eval.Nulls(f.Column(c).Type, eval.ShortRows))
+			f.out.Put(c, eval.Nulls(f.Column(c).Type, filledRows))
 		}
 	}
 	f.out.N++

@@ -104,10 +104,9 @@ func (g *Group) fold(x *eval.Run, rows eval.Rows, level int, yield func(*eval.Ba
 }
 
 // A partial Group gives up if, after trialRows, more than uselessPercent of its rows were groups of their own.
-const (
-	trialRows      = eval.BatchRows
-	uselessPercent = 70
-)
+var trialRows = eval.BatchRows
+
+const uselessPercent = 70
 
 // foldWhileItPays folds rows until that turns out to leave most of them, or memory is tight. From then on each row is a group.
 func (g *Group) foldWhileItPays(x *eval.Run, rows eval.Rows, yield func(*eval.Batch) bool) {

@@ -13,10 +13,11 @@ import (
 // locked or merged, and the rows of a group are folded in the order in which they came.
 
 const (
-	roundRows     = 16 * eval.BatchRows // that are divided and folded at a time; an input with fewer stays on one core
-	roundShare    = 64                  // a round may take one in so many bytes of the query's memory
+	roundShare    = 64 // a round may take one in so many bytes of the query's memory
 	maxGroupCores = 16
 )
+
+var roundRows = 16 * eval.BatchRows // that are divided and folded at a time; an input with fewer stays on one core
 
 // divisible reports whether the rows can be folded by forks.
 func (g *Group) divisible() bool {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // matching says which rows of two sides belong together.
@@ -57,11 +58,14 @@ type hashJoin struct {
 // maxLevels bounds partitions within partitions: what is too large after that is one key, and no hash splits it.
 const maxLevels = 4
 
+// maxTableBytes is the size beyond which a join is partitioned on disk, however much memory its query may use.
+var maxTableBytes = sizes.Vary[int64]("operators.maxTableBytes", 1<<40, 256)
+
 // fits reports whether the table is to be joined in memory.
 func (h *hashJoin) fits() bool {
 	x, more := h.Run, int64(h.table.size)-h.table.Held+int64(h.table.n)*int64(tableRowBytes+9*len(h.build))
 	return h.hashTable != nil || h.table.shared != nil || x.Pool.Disk == 0 || h.level == maxLevels || len(h.build) == 0 ||
-		more <= (x.Pool.Query-x.InUse())/4
+		more <= min((x.Pool.Query-x.InUse())/4, maxTableBytes)
 }
 
 func (h *hashJoin) buildTable() {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Join is the inner join of any number of inputs.
@@ -39,9 +40,9 @@ type Input struct {
 }
 
 // So many rows of the stream decide the order of joins; fewer where the stream is one page of many.
-const (
-	sampleRows     = 1024
-	pageSampleRows = 128
+var (
+	sampleRows     = sizes.Vary("operators.sampleRows", 1024, 1)
+	pageSampleRows = sizes.Vary("operators.pageSampleRows", 128, 1)
 )
 
 // Shape implements Node.

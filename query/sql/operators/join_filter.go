@@ -6,13 +6,16 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
-const (
-	maxSentSieve  = 1 << 15 // words of a sieve that travels with each task
-	maxLocalSieve = 1 << 20 // words of one that stays on its node
-	smallBitmap   = 1 << 12 // words that a bitmap may take however few its keys are
-	maxKeysOfWord = 16      // a Bloom filter with so many passes a sixth of the other keys
+const maxKeysOfWord = 16 // a Bloom filter with so many passes a sixth of the other keys
+
+var (
+	maxSentSieve  = sizes.Vary("operators.maxSentSieve", 1<<15, 1)         // words of a sieve that travels with each task
+	maxLocalSieve = sizes.Vary[int64]("operators.maxLocalSieve", 1<<20, 1) // words of one that stays on its node
+	// smallBitmap is how many words a bitmap may take, however few its keys are.
+	smallBitmap = sizes.Vary("operators.smallBitmap", 1<<12, 1)
 )
 
 // SievesFor gives those for an operator's rows. More may come while it runs.
@@ -91,7 +94,7 @@ func sievesOf(x *eval.Run, m matching, from *buffer) (list []eval.Sieve) {
 	defer x.ReleaseTo(x.Mark())
 	most := maxSentSieve
 	if x.Alone {
-		most = int(min(maxLocalSieve, max(maxSentSieve, x.Pool.Query/512)))
+		most = int(min(maxLocalSieve, max(int64(maxSentSieve), x.Pool.Query/512)))
 	}
 	var all eval.Sieve
 	var keys []*eval.Expr

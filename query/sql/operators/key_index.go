@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // index numbers distinct keys from 0, in the order in which they came. It is the hash table of groups and subqueries.
@@ -38,7 +39,7 @@ type slots struct {
 }
 
 // cachedSlots are few enough to stay in the processor's cache.
-const cachedSlots = 1 << 15
+var cachedSlots = sizes.Vary("operators.cachedSlots", 1<<15, 16)
 
 func (s *slots) begin() { s.list, s.shift = make([]uint64, 16), 64-4 }
 

@@ -1,16 +1,18 @@
 package operators
 
-import "github.com/nodedb/nodedb/query/sql/eval"
+import (
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
+)
 
 // fanOut is how many partitions rows are spilled to at a time.
 const fanOut = 16
 
 // A partition gathers rows before it writes them, or each level of partitions would cut batches to a sixteenth. It holds
-// at most this share of the query's memory, and at most so many bytes.
-const (
-	gatherShare    = 512
-	maxGatherBytes = 256 << 10
-)
+// at most this share of the query's memory, and at most maxGatherBytes.
+const gatherShare = 512
+
+var maxGatherBytes = sizes.Vary[int64]("operators.maxGatherBytes", 256<<10, 64)
 
 // partitions are rows on disk, those of equal keys together.
 type partitions [fanOut]struct {
@@ -70,6 +72,7 @@ func (p *partitions) flush(i int) {
 func (p *partitions) finish() (all [fanOut]*buffer) {
 	for i := range p {
 		p.flush(i)
+		p[i].checkSpilled()
 		p[i].Free()
 		all[i], p[i].gathered = p[i].buffer, nil
 	}

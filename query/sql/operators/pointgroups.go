@@ -183,7 +183,7 @@ func (g *pointGroups) runsOf(x *eval.Run, m *pointMemory, o *outline) *runs {
 				s.to = o.spans[i+1].to
 			}
 			for end := s.to; s.from < end; s.from = s.to {
-				s.to = min(end, s.from+eval.BatchRows)
+				s.to = min(end, s.from+int32(eval.BatchRows))
 				if rows := x.Passing(o.perRow, o.view(c, part, tested, int(s.from), int(s.to), nil)); len(rows) > 0 {
 					g.addDecoded(x, c, r, terms, s, rows)
 				}

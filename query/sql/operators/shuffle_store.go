@@ -7,10 +7,11 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // chunkBytes ends a chunk that has fewer than BatchRows rows.
-const chunkBytes = 256 << 10
+var chunkBytes = sizes.Vary("operators.chunkBytes", 256<<10, 64)
 
 var (
 	errStoreClosed = errors.New("the shuffle has ended")

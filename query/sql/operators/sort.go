@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Sort orders rows: in memory, or as sorted runs on disk that are merged.
@@ -17,7 +18,7 @@ type Sort struct {
 }
 
 // runRows is how many rows of each run are in memory while runs are merged.
-const runRows = 256
+var runRows = sizes.Vary("operators.runRows", 256, 1)
 
 // Shape implements Node.
 func (s *Sort) Shape() Shape {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -22,10 +23,9 @@ type textIndex struct {
 
 type textPlace struct{ chunk, from, to uint32 }
 
-const (
-	textPlaceBytes = 12
-	maxChunkBytes  = 256 << 10 // unless one text is longer
-)
+const textPlaceBytes = 12
+
+var maxChunkBytes = sizes.Vary("operators.maxChunkBytes", 256<<10, 16) // unless one text is longer
 
 // isPlain reports whether values are equal exactly if their bytes are.
 func isPlain(v *eval.Vector) bool {

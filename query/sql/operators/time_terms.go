@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/postgres/datetime"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -138,7 +139,7 @@ func (t *timeTerms) changes(x *eval.Run, ticks []int64) []bool {
 }
 
 // probeEvery is the distance of the rows at which runs looks first.
-const probeEvery = 32
+var probeEvery = sizes.Vary("operators.probeEvery", 32, 2)
 
 // runs divides ticks that are in order into runs in which no term changes, and returns where those end.
 func (t *timeTerms) runs(x *eval.Run, ticks []int64) (ends []int) {

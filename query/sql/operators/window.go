@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Window adds a column that a function makes of each row's neighbours. One partition at a time has to fit in memory.
@@ -247,7 +248,7 @@ func (f *frames) add(s eval.AggregateState, i int) int {
 }
 
 // shortFrame is how many rows are folded anew rather than found in a tree.
-const shortFrame = 32
+var shortFrame = sizes.Vary("operators.shortFrame", 32, 1)
 
 // aggregate goes on from the last frame where that began at the same row.
 func (f *frames) aggregate(i int, parts frame) {

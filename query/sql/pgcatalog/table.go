@@ -152,7 +152,7 @@ func (s *Scan) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 		}
 	}
 	var batch *eval.Batch
-	n, size := 0, 64 // most catalogs are small
+	n, size := 0, min(64, eval.BatchRows) // most catalogs are small
 	r := s.Catalog.reader(x)
 	owner := eval.Integer(r.roleOID(r.defaultOwner())).Value
 	s.Table.rows(r, func(values ...any) {

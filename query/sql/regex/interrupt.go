@@ -3,13 +3,15 @@ package regex
 import (
 	"regexp"
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Package regexp cannot be interrupted, but it can read its text from a reader, and that can panic. A reader is slower,
 // so only long searches use one.
-const (
-	longSearch = 1 << 25 // bytes of the text times instructions of the pattern
-	checkAfter = 1 << 20 // of that work
+var (
+	longSearch = sizes.Vary[int64]("regex.longSearch", 1<<25, 16) // bytes of the text times instructions of the pattern
+	checkAfter = sizes.Vary("regex.checkAfter", 1<<20, 16)        // of that work
 )
 
 // MatchString is re.MatchString for a pattern of size instructions. A long search calls check, which may panic to end it.

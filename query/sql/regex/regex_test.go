@@ -52,7 +52,7 @@ func TestALongSearchFindsTheSame(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const n = longSearch / 1000
+	n := 1 + int(longSearch/1000)
 	want := []int{n, n + 6, n, n + 4, -1, -1, n + 4, n + 6}
 	if got := re.Find(strings.Repeat("a", n)+"éébcd", 1, func() {}); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
