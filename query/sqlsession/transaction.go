@@ -196,6 +196,9 @@ func (t *Transaction) Commit(ctx context.Context, e Engine, s *Session, level co
 		return err
 	}
 	if warning, err = t.commit(ctx, e, level); err == nil {
+		err = t.draft.CheckNoLayersLeft()
+	}
+	if err == nil {
 		t.undo = nil
 	}
 	e.Executor().ConstraintCounts().Count(err)
@@ -214,7 +217,10 @@ func (t *Transaction) commit(ctx context.Context, e Engine, level consistency.Le
 	}
 	if t.draft == nil {
 		if err := t.commitRows(ctx, e.Under(nil), level); err != nil {
-			return "", err
+			return "", rowsOnly(err, t.buffer.Large())
+		}
+		if t.draft != nil { // its steps have run again after a conflict, and have made it large
+			return t.draft.Commit(ctx)
 		}
 		return t.buffer.CommitWarning(), nil
 	}

@@ -342,6 +342,9 @@ func (t *Transaction) flush(ctx context.Context, e Engine, s *Session, level con
 	if err := t.commitRows(ctx, e, level); err != nil {
 		return err
 	}
+	if t.buffer.Large() { // its steps have run again after a conflict, and its rows now wait in layers
+		return errOutgrewRound()
+	}
 	t.buffer.Close()
 	next.draft, next.engine, next.altered, next.shortLived = t.draft, t.engine, t.altered, t.shortLived
 	next.untied, next.undo = t.untied || t.tied, t.undo
@@ -440,8 +443,7 @@ func (t *Transaction) commitDraft(ctx context.Context, e Engine, level consisten
 			err = t.draft.WriteOutcome(ctx, outcome, v)
 		}
 		if err == nil && t.buffer.Large() { // a prepared draft would commit without its layers
-			err = wire.Errorf(wire.CodeInvalid, "the transaction outgrew one round while it was committing, so it was "+
-				"rolled back: run it again").WithState("40001")
+			err = errOutgrewRound()
 		}
 		if err == nil {
 			err = t.commitBuffer(ctx, e, level)
@@ -452,6 +454,11 @@ func (t *Transaction) commitDraft(ctx context.Context, e Engine, level consisten
 		return "", err
 	}
 	return t.draft.CommitPrepared(ctx)
+}
+
+func errOutgrewRound() error {
+	return wire.Errorf(wire.CodeInvalid, "the transaction outgrew one round while it was committing, so it was "+
+		"rolled back: run it again").WithState("40001")
 }
 
 // rowsOnly corrects the error of a commit whose rows are all staged: whatever became of them, nothing has committed.

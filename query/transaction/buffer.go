@@ -150,9 +150,10 @@ type partition struct {
 	reads   tree[keyRead] // by keyRead.key
 	locks   map[rowLock]bool
 	// pinnedBy is the number of the next write when the partition was pinned; 0: it is not.
-	pinnedBy int64
-	isTarget bool // it counts in Buffer.targets while it is pinned
-	run      *run // the last one of a flush that has it
+	pinnedBy   int64
+	isTarget   bool     // it counts in Buffer.targets while it is pinned
+	run        *run     // the last one of a flush that has it
+	includedIn *outcome // the last outcome that has its writes
 }
 
 // pin records that a partition or one of its reads was pinned, so that RollBackTo visits only what it undoes.
@@ -620,6 +621,12 @@ func overflow(limit string, args ...any) error {
 }
 
 func isOverflow(err error) bool { return err != nil && errors.As(err, new(overflowError)) }
+
+// leftBehind is the error of a bug that would lose a buffered write.
+func leftBehind(w *write) error {
+	return wire.Errorf(wire.CodeInvalid, "internal error: a write to table %s would be lost, so the transaction cannot "+
+		"commit. Nothing was written; please report this bug", w.partition.table.title()).WithState(sqlstate.InternalError)
+}
 
 func unsupported(format string, args ...any) error {
 	return wire.Errorf(wire.CodeInvalid, format, args...).WithState(sqlstate.FeatureNotSupported)

@@ -63,6 +63,14 @@ func (b *Buffer) outcome() (*outcome, error) {
 		if m.Header != nil || m.Rows != nil {
 			o.writes = append(o.writes, coordinator.Write{Table: p.table.Table, Mutation: m})
 		}
+		if p.isWritten() {
+			p.includedIn = o
+		}
+	}
+	for i := range b.log {
+		if w := &b.log[i]; w.partition.includedIn != o && (w.mutation.Header != nil || len(w.mutation.Rows) > 0) {
+			return nil, leftBehind(w)
+		}
 	}
 	o.guards = b.guards(o.writes)
 	for _, p := range all {

@@ -230,6 +230,9 @@ func (b *Buffer) flush(ctx context.Context) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if err == nil {
+		err = b.checkFlushed()
+	}
 	if err != nil {
 		b.failedFlush = rolledBack(err)
 		return b.failedFlush
@@ -246,6 +249,17 @@ func (b *Buffer) flush(ctx context.Context) error {
 	}
 	b.log, b.bytes, b.rows = b.log[:0], 0, 0
 	b.recount()
+	return nil
+}
+
+// checkFlushed fails unless the layers reach up to every buffered write. REQUIRES: mu is held.
+func (b *Buffer) checkFlushed() error {
+	for i := range b.log {
+		w := &b.log[i]
+		if t := b.tables[w.mutation.Storage]; t == nil || len(t.layers) == 0 || t.layers[len(t.layers)-1].last < w.number {
+			return leftBehind(w)
+		}
+	}
 	return nil
 }
 
@@ -339,7 +353,9 @@ func (b *Buffer) handOver(ctx context.Context) error {
 			}
 		}
 	}
-	b.Schema.draft.Load().CommitLayers(list)
+	if err := b.Schema.draft.Load().CommitLayers(list); err != nil {
+		return err
+	}
 	return b.checkSchema() // last, so that the epochs are not newer than what it checks
 }
 

@@ -6,9 +6,10 @@ import "context"
 // and all while a node runs an older release.
 
 // maySpill reports whether the statement may give up being atomic. In a block, that requires that the transaction has
-// written only tables that it has created or truncated, where no row is lost.
+// written only tables that it has created or truncated, where no row is lost. A large transaction never spills, because
+// only the commit of its draft applies its layers.
 func (v *Overlay) maySpill() bool {
-	if v.s.Serializable || v.s.Locks || v.s.Repeated || v.s.Compound || v.b.OwesClaims() {
+	if v.s.Serializable || v.s.Locks || v.s.Repeated || v.s.Compound || v.b.OwesClaims() || v.b.Large() {
 		return false
 	}
 	if !v.s.Block {

@@ -114,6 +114,7 @@ func (d *Draft) Commit(ctx context.Context) (warning string, err error) {
 	_, warning, err = d.keeper.cluster.ChangeSchema(ctx, commit)
 	switch {
 	case err == nil && d.layers != nil:
+		d.layers = nil
 		_ = rowsCommitted.Hit() // a test can only delay the commit
 		if err := d.keeper.finish(ctx, d.id, true, false); err != nil {
 			return "the transaction has committed, but its rows are not all in their tables yet (" + exec.WireError(err).Message +
@@ -208,6 +209,9 @@ var rowsCommitted = fault.New("draft/rows-committed")
 // CommitPrepared applies the changes of a prepared draft whose rows are committed. It returns a warning for the client,
 // or "". Errors are *wire.Error.
 func (d *Draft) CommitPrepared(ctx context.Context) (warning string, err error) {
+	if err := d.CheckNoLayersLeft(); err != nil {
+		return "", err
+	}
 	_ = rowsCommitted.Hit() // a test can only delay the commit
 	_, warning, err = d.keeper.cluster.ChangeSchema(context.WithoutCancel(ctx), d.step(schema.CommitDraft, d.id, ""))
 	if err != nil {

@@ -14,6 +14,8 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -102,7 +104,22 @@ func (d *Draft) MergeLayer(ctx context.Context, from, into *schema.Table, stamp 
 }
 
 // CommitLayers has Commit commit some layers. Their Stamp is added to the time of that commit.
-func (d *Draft) CommitLayers(layers []schema.Layer) { d.layers = layers }
+func (d *Draft) CommitLayers(layers []schema.Layer) error {
+	if err := d.CheckNoLayersLeft(); err != nil {
+		return err
+	}
+	d.layers = layers
+	return nil
+}
+
+// CheckNoLayersLeft fails if the draft has got layers that Commit has not committed. d may be nil.
+func (d *Draft) CheckNoLayersLeft() error {
+	if d == nil || d.layers == nil {
+		return nil
+	}
+	return wire.Errorf(wire.CodeInvalid, "internal error: the rows of a large transaction were not committed; "+
+		"please report this bug").WithState(sqlstate.InternalError)
+}
 
 // write sends plain writes at QUORUM. They have their timestamps, so a request can be repeated.
 func (k *Keeper) write(ctx context.Context, writes []coordinator.Write) error {
