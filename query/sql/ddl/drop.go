@@ -292,10 +292,26 @@ func (d dropper) dropIndex(keyspace, name string) error {
 			if err := d.dropLinksTo(t, func(l *schema.Link) bool { return needsIndex(l, x) }); err != nil {
 				return err
 			}
+			d.noteKeptLinks(t, x)
 			return d.script.addCQL(&cql.DropIndex{Index: cql.Name{Keyspace: keyspace, Name: name}, IfExists: true})
 		}
 	}
 	return d.script.missing(d.script.If, sqlstate.UndefinedObject, "index "+name)
+}
+
+// noteKeptLinks warns of the foreign keys that CASCADE keeps, because another key has the columns of a dropped index.
+// PostgreSQL ties each foreign key to one index, and may drop them. The catalog does not record such a tie.
+func (d dropper) noteKeptLinks(t *schema.Table, x *schema.Index) {
+	if !d.cascade || x.Unique == nil || x.IsComputed() {
+		return
+	}
+	columns := slices.Sorted(slices.Values(x.Unique.Columns))
+	for _, l := range d.script.schema.Catalog.LinksTo(t) {
+		if slices.Equal(columns, slices.Sorted(slices.Values(build.Names(l.To)))) && !needsIndex(l, x) {
+			d.script.notice("dropping %s does not cascade to constraint %s on table %s, because table %s has another "+
+				"unique key with the same columns", x.Name, l.Name, l.Child.Name, t.Name)
+		}
+	}
 }
 
 func (d dropper) dropSequence(keyspace, name string) error {
