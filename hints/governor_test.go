@@ -155,8 +155,8 @@ func TestReplaysAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPeers()
 		s := open(t, testOptions(disk.Crashable(), p))
-		const hosts = maxReplays + 3
-		for id := byte(1); id <= hosts; id++ {
+		hosts := maxReplays + 3
+		for id := byte(1); int(id) <= hosts; id++ {
 			add(t, s, host(id), "a")
 		}
 		p.set(func() { p.hold = true })

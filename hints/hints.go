@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -86,14 +87,20 @@ type Options struct {
 const (
 	// MaxQueuedBytes bounds the hints that wait for the disk, of all peers.
 	MaxQueuedBytes = 64 << 20
-	// MaxInFlightBytes bounds the unacknowledged hints of a peer, beside InFlight. One hint may always be under way.
-	MaxInFlightBytes = 8 << 20
 	// maxInFlight bounds the Delivers to a distant peer that have not ended.
 	maxInFlight = 256
-	// maxReplays bounds the peers that are sent to at once; the others wait in line.
-	maxReplays = 8
 	// ReplayInterval is how often peers with hints are tried without a Wake, and old hints dropped.
 	ReplayInterval = time.Second
+)
+
+var (
+	// MaxInFlightBytes bounds the unacknowledged hints of a peer, beside InFlight. One hint may always be under way.
+	MaxInFlightBytes = sizes.Vary[int64]("hints.MaxInFlightBytes", 8<<20, 1<<10)
+	// segmentBytes and batchBytes are the defaults of Options.Segment and Options.BatchBytes.
+	segmentBytes = sizes.Vary[int64]("hints.segmentBytes", 16<<20, 256)
+	batchBytes   = sizes.Vary[int64]("hints.batchBytes", 32<<10, 64)
+	// maxReplays bounds the peers that are sent to at once; the others wait in line.
+	maxReplays = sizes.Vary("hints.maxReplays", 8, 1)
 )
 
 func (o *Options) setDefaults() {
@@ -104,13 +111,13 @@ func (o *Options) setDefaults() {
 		o.MaxAge = 3 * time.Hour
 	}
 	if o.Segment <= 0 {
-		o.Segment = 16 << 20
+		o.Segment = segmentBytes
 	}
 	if o.Pacer == nil {
 		o.Pacer = &background.Pacer{}
 	}
 	if o.BatchBytes <= 0 {
-		o.BatchBytes = 32 << 10
+		o.BatchBytes = batchBytes
 	}
 	if o.InFlight <= 0 {
 		o.InFlight = 4

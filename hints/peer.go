@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/window"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -77,18 +78,21 @@ type batch struct {
 
 // Bounds of a replay.
 const (
-	// maxBatch bounds the hints in one Deliver.
-	maxBatch = 1024
-	// maxWindow bounds the entries behind the acked position: how far others go ahead of one that keeps failing.
-	// A distant peer may have maxBatch of them for each batch in flight.
-	maxWindow = 4096
 	// maxRefused is how many hints fail before a replay does, unless the peer took many more.
 	maxRefused = 4
-	// saveEvery bounds the bytes that a crash makes a replay deliver again, beside the window.
-	saveEvery = 1 << 20
 	// firstBackoff doubles with each replay that fails, up to maxBackoff; the next tick after it tries again.
 	firstBackoff = ReplayInterval / 2
 	maxBackoff   = time.Minute
+)
+
+var (
+	// maxBatch bounds the hints in one Deliver.
+	maxBatch = sizes.Vary("hints.maxBatch", 1024, 1)
+	// maxWindow bounds the entries behind the acked position: how far others go ahead of one that keeps failing.
+	// A distant peer may have maxBatch of them for each batch in flight.
+	maxWindow = sizes.Vary("hints.maxWindow", 4096, 8)
+	// saveEvery bounds the bytes that a crash makes a replay deliver again, beside the window.
+	saveEvery = sizes.Vary[int64]("hints.saveEvery", 1<<20, 64)
 )
 
 // peer is the log of one host. Guarded by Store.mu but for id, kick, and what is the writer's.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
 	"github.com/nodedb/nodedb/vnodes/base/window"
 )
@@ -399,7 +400,7 @@ type reader struct {
 }
 
 // chunkBytes is how much is read at once.
-const chunkBytes = 256 << 10
+var chunkBytes = sizes.Vary[int64]("hints.chunkBytes", 256<<10, 16)
 
 func (r *reader) close() {
 	if r.file != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -155,7 +156,7 @@ func (s *Store) appendSome(p *peer, batch []queued) (n int, err error) {
 }
 
 // gatherBytes is how many bytes of small hints are copied into one write. Larger hints are written from where they are.
-const gatherBytes = 64 << 10
+var gatherBytes = sizes.Vary[int64]("hints.gatherBytes", 64<<10, 16)
 
 // appendSynced writes to the active segment and syncs it, the first time its directory entry too. After an error the segment is not
 // appended to any more: what lies behind its synced size is unknown.

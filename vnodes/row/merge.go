@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"sync"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Merge appends the merge of row fragments to dst. It is total, commutative, associative and idempotent, and its result is
@@ -64,7 +66,7 @@ func Merge(dst []byte, fragments ...[]byte) ([]byte, error) {
 }
 
 // dominantBytes is the least size of a fragment that is worth a merge of its own.
-const dominantBytes = 64 << 10
+var dominantBytes = sizes.Vary("row.dominantBytes", 64<<10, 16)
 
 // dominant gives the fragment that is larger than all others together; -1: there is none, or nothing to gain. Small writes to a large row are merged with each other
 // first, and then with the row: else its cells would be copied in each of log(fragments) passes.
@@ -117,7 +119,7 @@ type merger struct {
 var mergers = sync.Pool{New: func() any { return new(merger) }}
 
 // maxPooledCells bounds the scratch a merger keeps between merges.
-const maxPooledCells = 4096
+var maxPooledCells = sizes.Vary("row.maxPooledCells", 4096, 2)
 
 func (m *merger) release() {
 	if cap(m.from)+cap(m.to) > 2*maxPooledCells {

@@ -3,11 +3,13 @@ package row
 import (
 	"encoding/binary"
 	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // maxShapes is how many shapes a Picker knows at once: most tables have few, of rows whose optional columns are there or not. Where each row has another,
 // looking for the columns is cheaper.
-const maxShapes = 8
+var maxShapes = sizes.Vary("row.maxShapes", 8, 1)
 
 // Picker gives the values of some columns of plain rows (Shape), in the form that a client is sent:
 //

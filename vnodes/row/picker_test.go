@@ -13,7 +13,7 @@ func TestPickerLearnsAnew(t *testing.T) {
 	}
 	var p Picker
 	p.Reset([]ColumnID{1})
-	for c := ColumnID(2); c < 2+maxShapes; c++ {
+	for c := ColumnID(2); int(c) < 2+maxShapes; c++ {
 		if p.of(shaped(c)) == nil {
 			t.Fatalf("shape %d is not picked", c-1)
 		}

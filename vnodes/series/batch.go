@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -228,7 +229,7 @@ func (w *BatchWriter) Reset(id row.StorageID) {
 
 // maxContinuedBytes is the size from which Series begins a new section for the same series, so that every section
 // fits into a mutation.
-const maxContinuedBytes = 1 << 20
+var maxContinuedBytes = sizes.Vary("series.maxContinuedBytes", 1<<20, 32)
 
 // Series begins a section. Without a header, and for the series of the last section, it goes on with that one.
 func (w *BatchWriter) Series(token vnodes.Token, key, header []byte) {

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -50,11 +51,13 @@ const (
 
 // The limits of a chunk.
 const (
-	FullRows    = 1024             // what the packer aims at
 	MaxRows     = colcodec.MaxRows // beyond this and the next two, encoding fails
 	MaxRowBytes = colcodec.MaxTextBytes
 	maxCells    = 1 << 26 // rows × columns
 )
+
+// FullRows is the number of rows in a chunk that the packer aims at.
+var FullRows = sizes.Vary("series.FullRows", 1024, 2)
 
 var (
 	le = binary.LittleEndian

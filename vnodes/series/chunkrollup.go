@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -19,9 +20,9 @@ import (
 //
 // Ticks are relative to the chunk's least. Counts are there if some row has no value. The sums of floats are doubles.
 
-const (
-	minSummarisedRows = 64 // a smaller chunk has no rollups
-	minRowsPerStep    = 4  // with fewer on average, the whole chunk is one step
+var (
+	minSummarisedRows = sizes.Vary("series.minSummarisedRows", 64, 2) // a smaller chunk has no rollups
+	minRowsPerStep    = sizes.Vary("series.minRowsPerStep", 4, 1)     // with fewer on average, the whole chunk is one step
 )
 
 // Steps divides the rows of a chunk, in their stored order.

@@ -7,6 +7,7 @@ import (
 	"github.com/klauspost/compress/s2"
 
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -15,10 +16,10 @@ import (
 //	| 0x80 u8 | an S2 block of the batch's sections |
 //
 // Rows repeat their keys and columns, so compressing them costs less than writing, flushing and compacting them.
-const (
-	entryCompressed    = 0x80
-	minCompressedBytes = 1 << 10
-)
+const entryCompressed = 0x80
+
+// minCompressedBytes is the size from which an entry is compressed.
+var minCompressedBytes = sizes.Vary("series.minCompressedBytes", 1<<10, 16)
 
 var entryScratch = sync.Pool{New: func() any { return new([]byte) }}
 

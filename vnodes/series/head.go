@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -62,13 +63,16 @@ type headSeries struct {
 }
 
 const (
-	runHeadBytes    = 20
-	firstBlockBytes = 4 << 10
-	maxBlockBytes   = 1 << 20
+	runHeadBytes = 20
 	// seriesBytes is what a series takes beside its key and runs: in series, byToken and sorted, with room to grow.
 	seriesBytes = 160
+)
+
+var (
+	firstBlockBytes = sizes.Vary("series.firstBlockBytes", 4<<10, 32)
+	maxBlockBytes   = sizes.Vary("series.maxBlockBytes", 1<<20, 64)
 	// sectionsPerLock bounds how long Add keeps readers waiting.
-	sectionsPerLock = 64
+	sectionsPerLock = sizes.Vary("series.sectionsPerLock", 64, 1)
 )
 
 // Bytes is the memory that the head takes.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -58,7 +59,7 @@ type source struct {
 }
 
 // maxPooledBytes bounds what a source keeps for the next series.
-const maxPooledBytes = 1 << 20
+var maxPooledBytes = sizes.Vary("series.maxPooledBytes", 1<<20, 64)
 
 // Reset begins the rows of a series that lie in a span, whose bytes must not change meanwhile. With few, the caller is
 // likely to stop after a row or a handful.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -14,9 +15,10 @@ import (
 const (
 	smallPlain = 1
 	smallChunk = 2
-	// maxPlainBytes of rows are not worth encoding by column: they are soon merged again.
-	maxPlainBytes = 1 << 10
 )
+
+// maxPlainBytes of rows are not worth encoding by column: they are soon merged again.
+var maxPlainBytes = sizes.Vary("series.maxPlainBytes", 1<<10, 16)
 
 // AppendSmall appends a small chunk of merged, ascending rows.
 func (e *Encoder) AppendSmall(dst []byte, l *Layout, rows []row.Entry) ([]byte, error) {

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
@@ -30,9 +31,10 @@ const (
 	maxInFlight = 1024
 	// maxApplyBytes bounds one call of Apply: a batch beyond half a memtable is a flush of its own.
 	maxApplyBytes = limits.Apply
-	// maxPooledOps bounds the scratch a write keeps for the next one.
-	maxPooledOps = 1024
 )
+
+// maxPooledOps bounds the scratch a write keeps for the next one.
+var maxPooledOps = sizes.Vary("storage.maxPooledOps", 1024, 2)
 
 // keepBatchBuffer has Pebble reuse the buffer of a batch of a little over 1 MiB, which is what a full burst of writes or
 // one large row makes.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
@@ -27,12 +28,13 @@ const (
 	maxReclaimPause = time.Hour
 	// toleratedGarbage is the share of a blob file that deleted rows may take before its other rows are relocated.
 	toleratedGarbage = 0.5
-	// flushedPageBytes bounds the keys and rows that one iterator reads from SSTables.
-	flushedPageBytes = 4 << 20
 	// reserveLogShare divides the reserve into the bytes that are relocated between two flushes on a full disk.
 	// Pebble recycles up to six logs, which never shrink, so larger logs would keep the space that a round frees.
 	reserveLogShare = 128
 )
+
+// flushedPageBytes bounds the keys and rows that one iterator reads from SSTables.
+var flushedPageBytes = sizes.Vary("storage.flushedPageBytes", 4<<20, 64)
 
 // leftGarbage notes that rows of a table were overwritten or deleted. REQUIRES: that change is visible.
 func (bs *blobs) leftGarbage(id row.StorageID) {

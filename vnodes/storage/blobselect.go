@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block/blockkind"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -20,8 +21,6 @@ import (
 const RowBlobsSince = 17
 
 const (
-	// largeRowBytes is the smallest row of an ordinary table that goes to a blob file.
-	largeRowBytes = 512
 	// selectedMemTables is the size, in memtables, from which a table passes through enough levels to gain.
 	selectedMemTables = 2
 	// zstdMemTables takes its place for rows that are stored with zstd. Compactions move few bytes of those, while each
@@ -36,6 +35,9 @@ const (
 	// narrowKeys is the most keys of a partition whose rows gain nothing from being stored together.
 	narrowKeys = 2
 )
+
+// largeRowBytes is the smallest row of an ordinary table that goes to a blob file.
+var largeRowBytes = sizes.Vary("storage.largeRowBytes", 512, 32)
 
 // largeWrites is what a table has received of large rows since the last flush.
 type largeWrites struct {
@@ -122,7 +124,7 @@ func (s *blobSelection) note(t *table, prefix []byte, r *row.Entry) bool {
 		sample := largeWrite{key: slices.Concat(prefix, []byte{markerRow}, r.Clustering), bytes: len(r.Fragment)}
 		t.large.mu.Lock()
 		t.large.samples = append(t.large.samples, sample)
-		t.large.text = append(t.large.text, r.Fragment[:min(size, blockBytes/sampledWrites)]...)
+		t.large.text = append(t.large.text, r.Fragment[:min(size, int64(blockBytes)/sampledWrites)]...)
 		t.large.mu.Unlock()
 	}
 	return s.has(t.id)

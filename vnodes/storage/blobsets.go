@@ -16,6 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
@@ -24,10 +25,12 @@ const (
 	collapsePause = 2 * time.Millisecond
 	// maxCollapseTries is in how many rounds a row is tried while its partition is being written.
 	maxCollapseTries = 8
-	// A round has one goroutine for each rowsPerReader rows, up to maxCollapseReaders, so that disk reads overlap.
-	rowsPerReader      = 64
+	// maxCollapseReaders bounds the goroutines of a round.
 	maxCollapseReaders = 16
 )
+
+// A round has one goroutine for each rowsPerReader rows, up to maxCollapseReaders, so that disk reads overlap.
+var rowsPerReader = sizes.Vary("storage.rowsPerReader", 64, 1)
 
 // blobSets is the part that stores large rows as Sets, because Pebble moves no merge operand to a blob file. A write
 // becomes a Set if its key holds nothing. Any other large write to a selected table is collapsed in the background.

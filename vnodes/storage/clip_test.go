@@ -196,7 +196,7 @@ func TestCachedHeaderAndRowsAreFromOneMoment(t *testing.T) {
 
 func TestHeaderCacheIsBounded(t *testing.T) {
 	c := headerCache{limit: maxHeaderCacheBytes}
-	large := &seekableHeader{ranges: &rangeTree{rangeTotals: rangeTotals{memory: maxHeaderCacheBytes / 5}}}
+	large := &seekableHeader{ranges: &rangeTree{rangeTotals: rangeTotals{memory: int(maxHeaderCacheBytes / 5)}}}
 	m := rangeDeletes("", 1, evenKeys(100)...)
 	var prefix []byte
 	for i := range 20 {
@@ -250,7 +250,7 @@ func TestSeekForFirstRowLoadsNoHeaderBlock(t *testing.T) {
 	check(t, e.Flush(t.Context()))
 	it := must(e.db.NewIter(nil))
 	found := it.SeekPrefixGE(append(appendPrefix(nil, m.Storage, m.Token, m.Key), markerRow))
-	if loaded := it.Stats().InternalStats.BlockBytes; !found || loaded > blockBytes {
+	if loaded := it.Stats().InternalStats.BlockBytes; !found || int(loaded) > blockBytes {
 		t.Errorf("found a row: %v, in blocks of %d bytes", found, loaded)
 	}
 	check(t, it.Close())

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -45,7 +46,7 @@ var sparingCompression = func() *block.CompressionProfile {
 }()
 
 // recompressFiles are written anew at a time: so much room is needed beside them.
-const recompressFiles = 8
+var recompressFiles = sizes.Vary("storage.recompressFiles", 8, 1)
 
 // compression gives each file the codec of its table.
 //

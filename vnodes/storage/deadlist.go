@@ -4,17 +4,20 @@ import (
 	"bytes"
 	"slices"
 	"sort"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
-const (
+// runOverhead is the memory of a run or a change beside its keys.
+const runOverhead = 112
+
+var (
 	// minRunCost is the number of Pebble's keys from which a span is worth remembering, and skipping by a seek.
-	minRunCost = 32
+	minRunCost = sizes.Vary("storage.minRunCost", 32, 2)
 	// A write into a run makes the next read walk all of that run. So adjoining runs are joined only up to a cost of
 	// joinedRunCost, or up to one of chainParts parts of their chain.
-	joinedRunCost = 1024
-	chainParts    = 128
-	// runOverhead is the memory of a run or a change beside its keys.
-	runOverhead = 112
+	joinedRunCost = sizes.Vary("storage.joinedRunCost", 1024, 2)
+	chainParts    = sizes.Vary("storage.chainParts", 128, 1)
 )
 
 // deadSum stands for some dead entries. The zero value stands for none.

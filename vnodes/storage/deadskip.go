@@ -6,11 +6,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // publishEvery is how many runs a skipper collects at most. The sooner it publishes them, the likelier the table's
 // log of changes still reaches back to its view.
-const publishEvery = 64
+var publishEvery = sizes.Vary("storage.publishEvery", 64, 1)
 
 // skipper moves a cursor over a span of keys, unit by unit. A unit is an entry or a partition. The skipper seeks past
 // the dead runs that it may use, and learns new runs from what it walks over. Its user calls start, and then move and

@@ -11,22 +11,23 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-const (
+var (
 	// A table or index gets dead runs once a read passes trackFromSteps of Pebble's keys, and more than
 	// trackFromRatio for each live entry.
-	trackFromSteps = 256
-	trackFromRatio = 4
+	trackFromSteps = sizes.Vary("storage.trackFromSteps", 256, 2)
+	trackFromRatio = sizes.Vary("storage.trackFromRatio", 4, 1)
 	// maxDeadTables bounds the tables and indexes with dead runs. One more replaces the least recently read of them,
 	// if the engine has served idleReads since.
-	maxDeadTables = 64
-	idleReads     = 4096
+	maxDeadTables = sizes.Vary("storage.maxDeadTables", 64, 1)
+	idleReads     = sizes.Vary[uint64]("storage.idleReads", 4096, 8)
 	// maxRunBytes bounds all runs together, maxRunListBytes one list, and maxChangeLogBytes the log of one table.
-	maxRunBytes       = 32 << 20
-	maxRunListBytes   = 8 << 20
-	maxChangeLogBytes = 512 << 10
+	maxRunBytes       = 4 * maxRunListBytes
+	maxRunListBytes   = sizes.Vary("storage.maxRunListBytes", 8<<20, 256)
+	maxChangeLogBytes = sizes.Vary("storage.maxChangeLogBytes", 512<<10, 256)
 )
 
 // deadTables knows which tables and indexes have dead runs.

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/record"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -23,12 +24,10 @@ import (
 //	| a range deletion for each copied prefix | the entries when the file was begun … | a batch for each change … |
 //
 // A batch's sequence number is 0 if the copy is incomplete without the next batch. The others ascend.
-const (
-	entryCopyFile = "nodedb-entries"
+const entryCopyFile = "nodedb-entries"
 
-	// entryCopyBytes is the size of the first batches. The file is begun again once it has doubled and grown by that much.
-	entryCopyBytes = 1 << 20
-)
+// entryCopyBytes is the size of the first batches. The file is begun again once it has doubled and grown by that much.
+var entryCopyBytes = sizes.Vary("storage.entryCopyBytes", 1<<20, 256)
 
 // entryCopy writes that file. Safe for concurrent use.
 //
@@ -170,7 +169,7 @@ func (c *entryCopy) begin(ranges []pebble.KeyRange) error {
 	}
 	err = errors.Join(c.close(), fs.Rename(c.path()+".tmp", c.path()),
 		fs.change("sync the directory of", c.path(), func() error { return disk.SyncDir(fs, c.core.dir) }))
-	c.file, c.records, c.limit = f, records, 2*records.Size()+entryCopyBytes
+	c.file, c.records, c.limit = f, records, 2*records.Size()+int64(entryCopyBytes)
 	return c.synced(err)
 }
 

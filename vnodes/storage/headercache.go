@@ -10,22 +10,26 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const (
-	// maxHeaderCacheBytes has room for two headers of the largest size. The cache takes at most an eighth of the memory.
-	maxHeaderCacheBytes = 4 * limits.Row
-	// minCachedRanges is the number of range tombstones from which a header is cached.
-	minCachedRanges = 2 * leafRanges
-	// minCachedOperandBytes is the size of replaced tombstones from which a small header is cached.
-	minCachedOperandBytes = 4 << 10
-	// maxPendingBytes bounds the writes that wait for an entry's next read. Beyond it, the entry is dropped.
-	maxPendingBytes = 1 << 20
 	// headerEntryOverhead and operandOverhead are the memory of an entry and of a pending write, beside their bytes.
 	headerEntryOverhead, operandOverhead = 512, 32
 	// evictionSample is the number of entries among which the least recently used one is evicted.
 	evictionSample = 8
+)
+
+var (
+	// maxHeaderCacheBytes has room for two headers of the largest size. The cache takes at most an eighth of the memory.
+	maxHeaderCacheBytes = sizes.Vary[int64]("storage.maxHeaderCacheBytes", 4*limits.Row, 2<<10)
+	// minCachedRanges is the number of range tombstones from which a header is cached.
+	minCachedRanges = 2 * leafRanges
+	// minCachedOperandBytes is the size of replaced tombstones from which a small header is cached.
+	minCachedOperandBytes = sizes.Vary("storage.minCachedOperandBytes", 4<<10, 0)
+	// maxPendingBytes bounds the writes that wait for an entry's next read. Beyond it, the entry is dropped.
+	maxPendingBytes = sizes.Vary("storage.maxPendingBytes", 1<<20, 64)
 )
 
 // headerCache keeps the headers with many range tombstones in a form that reads can seek in. On disk, a header is one

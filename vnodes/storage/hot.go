@@ -10,28 +10,32 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // collapseRead is hit between the read and the write of a collapse; an error gives the collapse up.
 var collapseRead = fault.New("storage/collapse-read")
 
 const (
-	// hotWrites bounds a key's chain of merge operands: after so many writes its content is put as one value.
-	hotWrites = 16
 	// hotSlots is the number of keys that are counted at once, 8 bytes each. A key is missed only while its slot sees
 	// more writes of others than of it, so what is missed has few operands between two flushes.
 	hotSlots = 1 << 14
 	// stripeCount is the number of locks that keys share.
 	stripeCount = 256
-	// smallBytes is the largest value that is collapsed by who wrote the key, on the way: others wait for that.
-	smallBytes = 64 << 10
 	// bytesPerWrite has a larger value collapsed after as many writes more as it has times so many bytes: a write costs that much of the next collapse.
 	bytesPerWrite = 4 << 10
 	// bytesPerRangeWrite takes its place for a small range deletion. Reads of such headers use the header cache, so a
 	// longer chain costs them nothing.
 	bytesPerRangeWrite = 256
+)
+
+var (
+	// hotWrites bounds a key's chain of merge operands: after so many writes its content is put as one value.
+	hotWrites = sizes.Vary("storage.hotWrites", 16, 2)
+	// smallBytes is the largest value that is collapsed by who wrote the key, on the way: others wait for that.
+	smallBytes = sizes.Vary("storage.smallBytes", 64<<10, 64)
 	// lookBytes, and a quarter of a key's size, are written to it before its size is looked at again.
-	lookBytes = 1 << 20
+	lookBytes = sizes.Vary[uint64]("storage.lookBytes", 1<<20, 1<<10)
 )
 
 // hotKeys counts writes a key and orders plain writers with those who rewrite a key's content (invariant 3 of Engine).
@@ -98,9 +102,9 @@ func (h *hotKeys) count(hash uint64, bytes int, perWrite uint64) hotStep {
 	s = s&^writtenMask | hotSlot(written<<writtenShift) + 1
 	step := leaveKey
 	switch {
-	case s.writes() >= min(hotWrites+size/perWrite, slotWrites):
+	case s.writes() >= min(uint64(hotWrites)+size/perWrite, slotWrites):
 		step = collapseLarge
-		if size > 0 && size <= smallBytes {
+		if size > 0 && size <= uint64(smallBytes) {
 			step = collapseSmall
 		}
 		s &^= slotWrites | writtenMask
@@ -115,7 +119,7 @@ func (h *hotKeys) count(hash uint64, bytes int, perWrite uint64) hotStep {
 // frequent reports whether a key is written so often that its count will have it collapsed.
 func (h *hotKeys) frequent(hash uint64) bool {
 	s := hotSlot(h.slots[(hash>>8)%hotSlots].Load())
-	return s.of(hash) && s.writes() > hotWrites/4
+	return s.of(hash) && s.writes() > uint64(hotWrites)/4
 }
 
 // learn notes the size of a key, if its slot is still its own.

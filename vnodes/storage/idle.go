@@ -5,6 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -13,11 +14,12 @@ const (
 	idleAfter = 5 * time.Second
 	idleBytes = 1 << 20
 	idleLook  = 2 * time.Second // between two looks at the log's size, at least
-	// idleFlushBytes of the log are worth a flush: replaying less at a start takes no time that anybody notices.
-	idleFlushBytes = 8 << 20
 	// restWorth is how many times what a table has in L0 may be rewritten to bring it down. So a large table, of which L0 has little, is left to Pebble.
 	restWorth = 4
 )
+
+// idleFlushBytes of the log are worth a flush: replaying less at a start takes no time that anybody notices.
+var idleFlushBytes = sizes.Vary[uint64]("storage.idleFlushBytes", 8<<20, 4<<10)
 
 // idleFlush flushes a log that has come to rest. A process that is killed while nobody writes then starts as after a clean stop, rather than replay up to a memtable first. Then the tables
 // are compacted that were loaded last.

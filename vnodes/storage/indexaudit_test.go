@@ -23,7 +23,7 @@ func wantAudit(t *testing.T, e *Engine, x Index, fix bool, want [3]int) {
 }
 
 func TestAuditFindsAndMends(t *testing.T) {
-	const rows = 2 * walkEntries
+	rows := 2 * walkEntries
 	for _, x := range []Index{plainIndex, plainView} {
 		e := openTest(t, disk.Crashable())
 		check(t, setIndexes(e, x))

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -36,14 +37,15 @@ const (
 	indexPrefix  = "index/"
 )
 
-const (
+// buildRetry is how long it waits where it can't go on: the disk is full, say.
+const buildRetry = time.Second
+
+var (
 	// buildBytes and buildRows bound a page of a build. Its entries are applied without a checkpoint,
 	// so beside requests a page has hurriedBuildRows.
-	buildBytes       = 64 << 10
-	buildRows        = 512
-	hurriedBuildRows = 96
-	// buildRetry is how long it waits where it can't go on: the disk is full, say.
-	buildRetry = time.Second
+	buildBytes       = sizes.Vary("storage.buildBytes", 64<<10, 64)
+	buildRows        = sizes.Vary("storage.buildRows", 512, 1)
+	hurriedBuildRows = sizes.Vary("storage.hurriedBuildRows", 96, 1)
 )
 
 // buildPage is hit before a page's entries are written; an error has the build wait and read the page again.

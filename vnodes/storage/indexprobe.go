@@ -3,6 +3,8 @@ package storage
 import (
 	"encoding/binary"
 	"math"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Lead is one way to a query's rows: what ReadSpec has as Match and Between.
@@ -11,11 +13,11 @@ type Lead struct {
 	Between *Between
 }
 
-const (
+var (
 	// probeEntries of a term are counted. They lie in the order of tokens, which are spread evenly: how far they reach says how many there are in all.
-	probeEntries = 64
+	probeEntries = sizes.Vary("storage.probeEntries", 64, 1)
 	// probeRangeEntries of a range of terms are counted. One with more comes after any single term, whose entries need no sorting.
-	probeRangeEntries = 4096
+	probeRangeEntries = sizes.Vary("storage.probeRangeEntries", 4096, 1)
 )
 
 // Narrowest picks the lead that has the fewest entries on this node, by a bounded look at each; of equal ones the first. Any is right, so errors only make a lead look wide.
@@ -30,7 +32,7 @@ func (si *Indexes) Narrowest(leads []Lead) (best int) {
 	fewest := math.Inf(1)
 	for i := 0; i < len(leads) && fewest > 1; i++ {
 		if x := si.tables.Load().indexes[leads[i].Match.Index]; x != nil && x.ready.Load() {
-			if n := si.probe(x, leads[i], probeRangeEntries, fewest); n < fewest {
+			if n := si.probe(x, leads[i], float64(probeRangeEntries), fewest); n < fewest {
 				best, fewest = i, n
 			}
 		}
@@ -89,7 +91,7 @@ func (si *Indexes) probe(x *index, lead Lead, most, enough float64) (n float64) 
 	if lead.Between != nil {
 		m.between(lead.Between)
 	} else {
-		m.term, most = x.appendTerm(nil, lead.Match.Value), probeEntries
+		m.term, most = x.appendTerm(nil, lead.Match.Value), float64(probeEntries)
 		m.end = appendPrefixEnd(nil, m.term)
 	}
 	if !m.wants(m.term) {

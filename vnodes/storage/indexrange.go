@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"slices"
 	"sort"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // Between asks for the rows whose indexed column lies from one value to another, both included; nil: there is no such bound. The index's terms have to be in the order of its values.
@@ -15,7 +17,7 @@ type Between struct {
 }
 
 // maxRangeEntries bounds the entries that a read sorts into the table's order. Where more rows match, a scan finds a page of them as soon.
-const maxRangeEntries = 20_000
+var maxRangeEntries = sizes.Vary("storage.maxRangeEntries", 20_000, 2)
 
 // between makes the matcher one of all terms in a range.
 func (m *matcher) between(b *Between) {
@@ -57,7 +59,7 @@ type foundEntry struct {
 func (e foundEntry) place() []byte { return e.key[e.placeAt:] }
 
 // keysPerAllocation is how many keys of entries share their memory.
-const keysPerAllocation = 12
+var keysPerAllocation = sizes.Vary("storage.keysPerAllocation", 12, 1)
 
 // readTerms is readEntries of a range of terms, over a range of tokens.
 func (r *reader) readTerms(from source, t *table) error {

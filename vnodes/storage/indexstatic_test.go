@@ -29,8 +29,8 @@ func TestStaticsAreFoundByEntries(t *testing.T) {
 	snapshot := e.NewSnapshot() // is scanned
 	defer func() { check(t, snapshot.Close()) }()
 	for most, read := range map[uint64]func(*ReadSpec) ([]byte, error){
-		10 * entryWork: func(s *ReadSpec) ([]byte, error) { return e.Read(t.Context(), s, nil) },
-		3 * buildRows:  func(s *ReadSpec) ([]byte, error) { return snapshot.Read(t.Context(), s, nil) },
+		10 * entryWork:        func(s *ReadSpec) ([]byte, error) { return e.Read(t.Context(), s, nil) },
+		uint64(3 * buildRows): func(s *ReadSpec) ([]byte, error) { return snapshot.Read(t.Context(), s, nil) },
 	} {
 		spec, before := withValue(x, "7"), e.counts.entries.Load()
 		spec.RowLimit, spec.WorkLimit = 1, 100

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // The sweeper removes the entries of indexes and views that their rows no longer have: at once those that reads have met, the others on a slow walk over all of them.
@@ -28,8 +29,10 @@ const (
 	// indexes are walked less often: the time between two walks is at least walkPerStep for each step.
 	walkPerStep = 50 * time.Millisecond
 	walkEvery   = time.Hour
-	walkEntries = 512
 )
+
+// walkEntries is how many entries one step of a walk or an audit checks.
+var walkEntries = sizes.Vary("storage.walkEntries", 512, 2)
 
 // entryLooked is hit between the sweeper's first look at a row and its second.
 var entryLooked = fault.New("storage/entry-looked")

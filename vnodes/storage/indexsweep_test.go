@@ -31,7 +31,7 @@ func withValue(x Index, value string) *ReadSpec {
 }
 
 func TestStaleEntriesGo(t *testing.T) {
-	const rows = walkEntries + 10
+	rows := walkEntries + 10
 	for _, x := range []Index{plainIndex, plainView} {
 		synctest.Test(t, func(t *testing.T) {
 			e := openTest(t, disk.Crashable())
@@ -120,7 +120,7 @@ func TestAViewMeetsWhatItsTableHasLost(t *testing.T) {
 
 // A narrow range costs its own rows, and one with too many entries is scanned for.
 func TestRangesOfEntries(t *testing.T) {
-	const rows = maxRangeEntries + 100
+	rows := maxRangeEntries + 100
 	e := openTest(t, disk.Crashable())
 	defer func() { check(t, e.Close()) }()
 	check(t, setIndexes(e, plainIndex))

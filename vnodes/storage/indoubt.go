@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -117,7 +118,7 @@ func (d *inDoubt) holds(spec *ReadSpec) bool {
 }
 
 // shortPage is the size up to which looking at a page's partitions costs much less than a sync.
-const shortPage = 64 << 10
+var shortPage = sizes.Vary("storage.shortPage", 64<<10, 64)
 
 // spares reports whether a short page of a range has no partition in doubt, although others are. A write that the read
 // saw has left its partition in the page, if only as a tombstone, unless rows were counted or searched for.

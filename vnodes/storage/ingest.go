@@ -13,21 +13,26 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // stagedPrefix begins the names of SSTables that lie in the store's directory and are not part of it yet.
 const stagedPrefix = "staged-"
 
-// sharedLogBytes is how much of a file is written to the commit log at a time while many requests wait for that log.
-const sharedLogBytes = 64 << 10
+var (
+	// bulkLogBytes is how much of a file is written to the commit log at a time.
+	bulkLogBytes = sizes.Vary("storage.bulkLogBytes", limits.Part/4, 64)
+	// sharedLogBytes takes its place while many requests wait for that log.
+	sharedLogBytes = bulkLogBytes / 16
+)
 
 // bulkWriteBytes returns how much of a file is written to the commit log at a time.
 func (e *engineCore) bulkWriteBytes() int {
 	if e.jobs.Scheduler().SyncsAwaited() {
 		return sharedLogBytes
 	}
-	return limits.Part / 4
+	return bulkLogBytes
 }
 
 // Ingest takes the SSTables (export.go) of one range of a table, in their order. Their rows are merged with what is here, and with what is written meanwhile.

@@ -8,6 +8,7 @@ import (
 	"github.com/google/btree"
 
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -118,15 +119,18 @@ func (t *memTable) size(lower, upper []byte) (total uint64) {
 	return total
 }
 
+// maxMemChunk is the room for items in a memCursor.
+const maxMemChunk = 64
+
 // memChunk is how many items a memCursor takes from the tree at once.
-const memChunk = 64
+var memChunk = sizes.Vary("storage.memChunk", maxMemChunk, 1)
 
 // memCursor walks over a memTable. It holds mu shared where single is set, a clone otherwise.
 type memCursor struct {
 	table        *memTable
 	tree         *btree.BTreeG[memItem]
 	lower, upper []byte
-	items        [memChunk]memItem
+	items        [maxMemChunk]memItem
 	n, at        int
 	reverse      bool // items descend
 	single       bool

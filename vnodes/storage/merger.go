@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -46,7 +47,7 @@ func (m *valueMerger) marker(key []byte) byte {
 var valueMergers = sync.Pool{New: func() any { return new(valueMerger) }}
 
 // maxPooledMerge bounds the bytes a pooled valueMerger keeps. Each flush, compaction and read copies a row into it.
-const maxPooledMerge = limits.LargePage
+var maxPooledMerge = sizes.Vary("storage.maxPooledMerge", limits.LargePage, 64)
 
 // valueMerger collects copies of the operands and merges them at the end.
 type valueMerger struct {

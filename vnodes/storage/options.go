@@ -19,19 +19,13 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 const (
-	memTableBytes   = 2 * limits.Apply
-	blockBytes      = 8 << 10 // a point read loads one block, a scan many: measured in DESIGN.md
-	indexBlockBytes = 128 << 10
-	bloomBits       = 10 // 1% false positives
-
-	// flushFileBytes is the size of a flush's files, and so of its blob files.
-	flushFileBytes = 8 << 20
-	// baseFileBytes is the size of SSTables on the first level below L0. It doubles with each further level.
-	baseFileBytes = 4 << 20
+	memTableBytes = 2 * limits.Apply
+	bloomBits     = 10 // 1% false positives
 
 	// stopWritesMemTables bounds memory: writers wait when so many memtables are unflushed.
 	stopWritesMemTables = 4
@@ -46,6 +40,24 @@ const (
 	// formatMajorVersion is pinned: raising it is a decision, made with a new formatVersion. V6 has checksummed
 	// footers, and WAL chunks that tell a torn tail from corruption.
 	formatMajorVersion = pebble.FormatTableFormatV6
+)
+
+var (
+	// A point read loads one block, a scan many: measured in DESIGN.md.
+	blockBytes      = sizes.Vary("storage.blockBytes", 8<<10, 128)
+	indexBlockBytes = sizes.Vary("storage.indexBlockBytes", 128<<10, 128)
+
+	// flushFileBytes is the size of a flush's files, and so of its blob files.
+	flushFileBytes = 2 * baseFileBytes
+	// baseFileBytes is the size of SSTables on the first level below L0. It doubles with each further level.
+	baseFileBytes = sizes.Vary[int64]("storage.baseFileBytes", 4<<20, 4<<10)
+
+	// baseLevelBytes is the size of that level.
+	baseLevelBytes = sizes.Vary[int64]("storage.baseLevelBytes", 64<<20, 4<<10)
+	// l0CompactFrom is the depth of L0 from which it is compacted.
+	l0CompactFrom = sizes.Vary("storage.l0CompactFrom", 4, 1)
+	// maxMemTableBytes bounds a memtable, whatever the memory.
+	maxMemTableBytes = sizes.Vary[int64]("storage.maxMemTableBytes", memTableBytes, 64<<10)
 )
 
 func (o Options) withDefaults() Options {
@@ -79,7 +91,7 @@ func (o *Options) sizeFor(memory int64) {
 	if o.HeadBytes <= 0 {
 		o.HeadBytes = min(memory/16, maxHeadBytes)
 	}
-	o.memTable = max(minMemTableBytes, min(memory/16, memTableBytes))
+	o.memTable = min(max(minMemTableBytes, memory/16), maxMemTableBytes)
 	if o.shrink > 0 {
 		o.memTable = memTableBytes / o.shrink
 	}
@@ -99,9 +111,9 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 		EventListener:               e.eventListener(),
 		MemTableSize:                uint64(o.memTable),
 		MemTableStopWritesThreshold: stopWritesMemTables,
-		L0CompactionThreshold:       4,
+		L0CompactionThreshold:       l0CompactFrom,
 		L0StopWritesThreshold:       l0StopWrites,
-		LBaseMaxBytes:               64 << 20 / shrink,
+		LBaseMaxBytes:               baseLevelBytes / shrink,
 		MaxOpenFiles:                o.OpenTables,
 		BytesPerSync:                1 << 20,
 		FlushDelayDeleteRange:       flushDelayDeleteRange,

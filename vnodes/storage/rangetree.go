@@ -4,15 +4,15 @@ import (
 	"bytes"
 	"math/rand/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-const (
-	// leafRanges is the most range tombstones in one leaf. A seek decodes one leaf.
-	leafRanges = 32
-	// leafOverhead is the memory of a leaf and its node, beside the encoded tombstones.
-	leafOverhead = 256
-)
+// leafOverhead is the memory of a leaf and its node, beside the encoded tombstones.
+const leafOverhead = 256
+
+// leafRanges is the most range tombstones in one leaf. A seek decodes one leaf.
+var leafRanges = sizes.Vary("storage.leafRanges", 32, 1)
 
 // rangeTree holds the range tombstones of one partition, normalised as in row.Header. It is an immutable treap: a
 // change copies the nodes on its path, so readers need no lock. nil is the empty tree.

@@ -15,21 +15,23 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
-const (
-	defaultByteLimit = 1 << 20
-	defaultWorkLimit = 100_000
-	// stepBytes of a row take about as long to read as a small row does.
-	stepBytes = 1 << 10
+// stepBytes of a row take about as long to read as a small row does.
+const stepBytes = 1 << 10
+
+var (
+	defaultByteLimit = sizes.Vary("storage.defaultByteLimit", 1<<20, 256)
+	defaultWorkLimit = sizes.Vary("storage.defaultWorkLimit", 100_000, 3)
 	// shortRows is the largest limit of a range read that doesn't count as a scan.
-	shortRows = 128
+	shortRows = sizes.Vary("storage.shortRows", 128, 1)
 	// maxPooledReader bounds the scratch bytes a reader keeps for the next read.
-	maxPooledReader = 1 << 20
+	maxPooledReader = sizes.Vary("storage.maxPooledReader", 1<<20, 64)
 )
 
 // Slice is a half-open interval [Start, End) of encoded clustering keys; a nil End is unbounded.

@@ -189,7 +189,7 @@ func TestRescueCopyOfEntriesIsBounded(t *testing.T) {
 		check(t, e.PutSystem(Pair{fmt.Sprint("schema/", i%3), bytes.Repeat([]byte{byte(i)}, entryCopyBytes/2)}))
 	}
 	size := must(e.fs.Stat(e.copied.path())).Size()
-	if size > 5*entryCopyBytes || !must(e.copied.restore()) {
+	if int(size) > 5*entryCopyBytes || !must(e.copied.restore()) {
 		t.Errorf("the copy has %d bytes, or is incomplete", size)
 	}
 	for i := 17; i < 20; i++ {

@@ -17,9 +17,11 @@ const (
 	// segmentBytes is what a shard grows by, and forgets at once. An entry lies in one segment.
 	segmentBytes = 64 << 10
 	segmentShift = 16 // log2 of segmentBytes
-	// maxCachedRow bounds an entry, in bytes: larger rows are read at the speed of their bytes anyway.
-	maxCachedRow = 16 << 10
 )
+
+// maxCachedRow bounds an entry, in bytes: larger rows are read at the speed of their bytes anyway.
+// A page that reaches defaultByteLimit has a stop, and must not be cached.
+var maxCachedRow = min(16<<10, defaultByteLimit)
 
 // rowCache keeps the pages of single rows as they were read, so that the rows that are read most cost neither a search nor a merge, and can be given where
 // nobody may wait for a disk (ReadCached).

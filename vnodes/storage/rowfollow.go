@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -21,11 +22,11 @@ import (
 //   - All rows of a write show it at once: an entry has the ticket of the write that changed it, and is given only when that write is followed whole.
 //   - What merging one row can't express ends the slot's entries before it is visible: a header (the partition's deletion, range tombstones, statics), and what
 //     rewrites ranges. An entry whose page has a header is forgotten when its row is written.
-const (
+var (
 	// maxUnread is how many writes an entry follows without being asked for. Then it is forgotten, so that what is written and not read costs nothing.
-	maxUnread = 16
+	maxUnread = sizes.Vary("storage.maxUnread", 16, 1)
 	// followSpare is the room, in bytes, that an entry gets when it has grown: for the timestamps of its other cells.
-	followSpare = 64
+	followSpare = sizes.Vary("storage.followSpare", 64, 0)
 )
 
 // rowRef is a row that a write's batch has an operand of.

@@ -11,15 +11,15 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-const (
-	// runBytes of dead rows side by side are worth a range deletion, which every read near it pays for until it is compacted.
-	runBytes = 256 << 10
-	// dropWait is the longest of the waits for Pebble to drop files, each of which is twice the one before.
-	dropWait = 2 * time.Second
-)
+// dropWait is the longest of the waits for Pebble to drop files, each of which is twice the one before.
+const dropWait = 2 * time.Second
+
+// runBytes of dead rows side by side are worth a range deletion, which every read near it pays for until it is compacted.
+var runBytes = sizes.Vary[int64]("storage.runBytes", 256<<10, 64)
 
 // A run is rows side by side of which a sweep leaves nothing. It goes by one range deletion, and Pebble drops the files that lie inside without reading them:
 //
@@ -133,7 +133,7 @@ func (s *sweep) lookAtRun(ctx context.Context, r *run, upper []byte) (err error)
 	}
 	defer func() { err = errors.Join(err, cur.close()) }()
 	var partition []byte
-	for ok, until := cur.seekGE(r.to), r.bytes+sweepBytes; ok; ok = cur.next() {
+	for ok, until := cur.seekGE(r.to), r.bytes+int64(sweepBytes); ok; ok = cur.next() {
 		key := cur.key()
 		value, err := cur.value()
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
@@ -27,7 +28,7 @@ import (
 
 // releaseBytes is how much is salvaged before it is deleted from the checkpoint. A span may be a whole table, for whose
 // copy the disk has no room.
-const releaseBytes = 8 << 20
+var releaseBytes = sizes.Vary("storage.releaseBytes", 8<<20, 256)
 
 // Below tightFloors reserves of free space, the salvage releases at tightBytes, and flushes each time. Recycled WALs never
 // shrink, and would take that space.

@@ -289,7 +289,8 @@ func (s inHalves) Restore(ms []row.Mutation) error {
 }
 
 func TestSalvageFreesItsCheckpointAsItGoes(t *testing.T) {
-	const rows, total = 300, 3 * releaseBytes
+	const rows = 300
+	total := 3 * releaseBytes
 	fs := disk.Crashable()
 	e := openTest(t, fs, healing, uncompacted, func(o *Options) { o.shrink = 2 })
 	writeRandom(t, e, testTable, 0, rows, total/rows)
@@ -307,7 +308,7 @@ func TestSalvageFreesItsCheckpointAsItGoes(t *testing.T) {
 	}
 	before := kept()
 	_, err := e.Integrity.Salvage(t.Context(), &untilFull{intoStore{e}, total * 3 / 4})
-	if !errors.Is(err, ErrDiskFull) || kept() > before-releaseBytes {
+	if !errors.Is(err, ErrDiskFull) || kept() > before-int64(releaseBytes) {
 		t.Errorf("%d of %d bytes are kept: %v", kept(), before, err)
 	}
 	crashed := must(disk.Cut{}.Clone(fs))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
@@ -58,7 +59,7 @@ func (h *headWrite) batch() *series.Batch {
 }
 
 // maxPooledHeadWrite bounds the bytes for one table that a write keeps for the next one.
-const maxPooledHeadWrite = 256 << 10
+var maxPooledHeadWrite = sizes.Vary("storage.maxPooledHeadWrite", 256<<10, 64)
 
 // emptied keeps the buffers.
 func (h *headWrites) emptied() headWrites {

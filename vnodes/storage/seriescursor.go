@@ -7,9 +7,13 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
+
+// fewSeriesRows is the largest limit for which a read decodes chunks in small steps.
+var fewSeriesRows = sizes.Vary("storage.fewSeriesRows", 32, 1)
 
 // seriesCursor shows a series table under the keys of an ordinary one, so that read.go serves both.
 //
@@ -35,10 +39,9 @@ func (c *seriesCursor) open(ctx context.Context, from source, t *table, spec *Re
 	if n := len(spec.Slices); n > 0 {
 		in = series.Span{Start: spec.Slices[0].Start, End: spec.Slices[n-1].End}
 	}
-	const few = 32
 	c.upper, c.one, c.prefix, c.rows = upper, spec.Key != nil, 0, nil
-	c.few = spec.NoRows || len(spec.Slices) > 1 || spec.RowLimit > 0 && spec.RowLimit <= few ||
-		spec.PartitionRows > 0 && spec.PartitionRows <= few
+	c.few = spec.NoRows || len(spec.Slices) > 1 || spec.RowLimit > 0 && spec.RowLimit <= fewSeriesRows ||
+		spec.PartitionRows > 0 && spec.PartitionRows <= fewSeriesRows
 	if c.after, c.until = nil, nil; !spec.Reverse && spec.Match == nil {
 		c.after, c.until = spec.After, spec.Until
 	}

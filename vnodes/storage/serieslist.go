@@ -15,18 +15,20 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
 )
 
 const (
-	// maxListBytes bounds the list of one table: over a million series. Beyond it, series are listed from their chunks.
-	maxListBytes = 256 << 20
 	// listedBytes is what a series takes beside its key.
 	listedBytes = 56
 	// listRetry is how long a table goes without a list after its list has overflowed.
 	listRetry = 10 * time.Minute
 )
+
+// maxListBytes bounds the list of one table: over a million series. Beyond it, series are listed from their chunks.
+var maxListBytes = sizes.Vary("storage.maxListBytes", 256<<20, 128)
 
 // timeSpan is some ticks, with both ends.
 type timeSpan struct{ first, last int64 }
@@ -342,7 +344,7 @@ func (s *tagSearch) storedTimes(name series.Name) timeSpan {
 }
 
 // shortTagSearch is how many names a search may pass over within one step of its caller.
-const shortTagSearch = 1024
+var shortTagSearch = sizes.Vary("storage.shortTagSearch", 1024, 1)
 
 // next returns the first series at or after a name that passes, if that is before best. Otherwise it returns best.
 func (s *tagSearch) next(from series.Name, back bool, best *series.Name) (*series.Name, error) {
@@ -361,7 +363,7 @@ func (s *tagSearch) next(from series.Name, back bool, best *series.Name) (*serie
 			}
 		}
 		for ; i < len(names) && names[i].Token <= s.until; i++ {
-			if i%hashedBlock == 0 && s.ctx.Err() != nil {
+			if i&(hashedBlock-1) == 0 && s.ctx.Err() != nil {
 				return nil, s.ctx.Err()
 			}
 			if looked++; looked > shortTagSearch {

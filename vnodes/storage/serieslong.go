@@ -6,18 +6,19 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
 
 // A chunk costs some 60 bytes and a seek, however few rows it has. So where a series has few rows in a window, they
 // share long chunks with those of its other such windows in the period. When a window gets more, its rows move out.
-const (
+var (
 	// A window is sparse with sparseRows, and with as many more as make sparseRate rows in a whole window. So a series that
 	// is written often has chunks in its window from the first minutes on.
-	sparseRows  = 16
+	sparseRows  = sizes.Vary("storage.sparseRows", 16, 1)
 	sparseRate  = series.FullRows / 2
-	sparseBytes = 64 << 10
+	sparseBytes = sizes.Vary("storage.sparseBytes", 64<<10, 64)
 )
 
 // AllowSeriesFormat4 lets the store write long chunks, and chunks of version 2. From the first on, earlier releases refuse it.
@@ -39,7 +40,7 @@ func (st *seriesTables) findLongChunks(s *seriesStore) error {
 func (p *packer) isSparse(rows []row.Entry) bool {
 	a, b := p.def.TimeAt(rows[0].Clustering), p.def.TimeAt(rows[len(rows)-1].Clustering)
 	share := float64(max(a, b)-min(a, b)) / float64(p.def.Window)
-	return len(rows) <= sparseRows+int(share*sparseRate) && series.RowBytes(rows) <= sparseBytes && p.def.Extended
+	return len(rows) <= sparseRows+int(share*float64(sparseRate)) && series.RowBytes(rows) <= sparseBytes && p.def.Extended
 }
 
 // mergeIntoPeriod writes ascending rows of one period. The series has no chunks in their windows, but for long ones.

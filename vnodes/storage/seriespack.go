@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
@@ -22,19 +23,20 @@ import (
 // packCommit is hit before each batch of the packer; an error ends the pack there.
 var packCommit = fault.New("storage/pack-commit")
 
-const (
+// seriesStore.passes is at least unknownPasses while there may be small chunks of an earlier process. It begins at
+// random, so that it doesn't repeat their numbers.
+const unknownPasses = 1 << 62
+
+var (
 	// maxChunkBytes of rows end a chunk before it has series.FullRows.
-	maxChunkBytes = 1 << 20
+	maxChunkBytes = sizes.Vary("storage.maxChunkBytes", 1<<20, 256)
 	// maxSmallChunks of one series are merged with its next rows: a read opens them all.
-	maxSmallChunks = 6
+	maxSmallChunks = sizes.Vary("storage.maxSmallChunks", 6, 1)
 	// A series with fewer rows and bytes in the head gets a small chunk without a look at its others, while it cannot
 	// have too many. So the first passes over many series don't read what the earlier ones wrote.
 	blindRows, blindBytes = series.FullRows / maxSmallChunks, maxChunkBytes / 4 / maxSmallChunks
 	// packBytes of chunks are written as one batch, unless one series has more.
-	packBytes = 256 << 10
-	// seriesStore.passes is at least unknownPasses while there may be small chunks of an earlier process. It begins at
-	// random, so that it doesn't repeat their numbers.
-	unknownPasses = 1 << 62
+	packBytes = sizes.Vary("storage.packBytes", 256<<10, 64)
 )
 
 // packer turns rows into chunks, for the holder of a table's turn.
@@ -302,7 +304,7 @@ func (p *packer) packSeries(name series.Name, head series.HeadRows) error {
 	p.prefix = append(appendArea(p.prefix[:0], p.s.id, areaSmall), p.escaped...)
 	kept := p.def.Kept()
 	p.rows, p.arena = head.AppendTo(p.rows[:0], p.def, kept), p.arena[:0]
-	few := p.wide && len(p.rows) <= wideRows || p.s.passes <= maxSmallChunks && len(p.rows) < blindRows
+	few := p.wide && len(p.rows) <= wideRows || p.s.passes <= uint64(maxSmallChunks) && len(p.rows) < blindRows
 	if !p.settle && few && series.RowBytes(p.rows) < blindBytes {
 		var err error
 		if p.rows, err = series.Merged(p.rows); err != nil || len(p.rows) == 0 {

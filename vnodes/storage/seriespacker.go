@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
@@ -19,8 +20,6 @@ import (
 // When the packer works. It packs a head when that is ripe, or the largest one when all heads together take half of their
 // limit. It settles a table, which leaves only full chunks, when writes pause, and at the latest after settleEvery.
 const (
-	// ripeRows is the least that is packed for its own sake: each pack leaves a range deletion in Pebble.
-	ripeRows = 32 << 10
 	// After shortPause a table is settled if that rewrites no more rows than were written, and after longPause anyway. A
 	// sender's interval between two batches must not have every series' last chunk rewritten each time.
 	shortPause  = 5 * time.Second
@@ -29,6 +28,9 @@ const (
 	// packRetry is the packer's wait after an error.
 	packRetry = time.Second
 )
+
+// ripeRows is the least that is packed for its own sake: each pack leaves a range deletion in Pebble.
+var ripeRows = sizes.Vary("storage.ripeRows", 32<<10, 2)
 
 // isRipe reports whether a head's series fill a chunk each, on average, or one is long: a read sorts its rows.
 func isRipe(h *series.Head) bool {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
@@ -18,7 +19,7 @@ import (
 // right only for a row that is merged with all that was written to it up to the horizon, which settling sees to.
 
 // seriesStepBytes are looked at in one step. A chunk takes far less time for its bytes than rows do.
-const seriesStepBytes = 1 << 20
+var seriesStepBytes = sizes.Vary("storage.seriesStepBytes", 1<<20, 64)
 
 type pacer = func(ctx context.Context, bytes int) error
 

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"weak"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
 )
@@ -16,10 +17,11 @@ import (
 // are made by the first search that needs them, a block at a time. So writes pay nothing, and a search pays at most
 // about what the keys would have cost it.
 
-const (
-	hashedBlock   = 1024 // names
-	maxHashedTags = 8    // of one list; another one replaces the oldest
-	maxWanted     = 64   // values of one term
+var (
+	hashedBlockBits = sizes.Vary("storage.hashedBlockBits", 10, 0)
+	hashedBlock     = 1 << hashedBlockBits                      // names
+	maxHashedTags   = sizes.Vary("storage.maxHashedTags", 8, 1) // of one list; another one replaces the oldest
+	maxWanted       = sizes.Vary("storage.maxWanted", 64, 1)    // values of one term
 )
 
 var tagSeed = maphash.MakeSeed()
@@ -66,7 +68,7 @@ func (h *tagHashes) column(names []series.Name, tag string) tagColumn {
 
 // from returns the hashes from that of name i to the end of its block.
 func (c *tagColumn) from(names []series.Name, i int) []uint16 {
-	b, start := &c.blocks[i/hashedBlock], i/hashedBlock*hashedBlock
+	b, start := &c.blocks[i>>hashedBlockBits], i&^(hashedBlock-1)
 	b.once.Do(func() {
 		b.hashes = make([]uint16, min(hashedBlock, len(names)-start))
 		for k := range b.hashes {
@@ -130,7 +132,7 @@ func valuesOf(t keyfilter.Term) []string {
 
 // skip passes the names from i on that the hashes rule out, but not beyond the end of a block.
 func (s *hashedNames) skip(i int) int {
-	end := min(len(s.names), (i/hashedBlock+1)*hashedBlock)
+	end := min(len(s.names), (i>>hashedBlockBits+1)*hashedBlock)
 	for k, agreed := 0, 0; agreed < len(s.terms) && i < end; k = (k + 1) % len(s.terms) {
 		t := &s.terms[k]
 		hashes := t.from(s.names, i)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
 
@@ -12,11 +13,12 @@ import (
 // Merging each series' small chunks would then read and rewrite all of them for every few rows. So those rows become
 // small chunks without any read, and each pack settles the next part of the tokens instead. That also spreads the cost
 // of settling, which would hold up writes for a minute.
-const (
-	wideRows   = 4 // of a series
-	wideSeries = 1024
+const wideRows = 4 // of a series
+
+var (
+	wideSeries = sizes.Vary("storage.wideSeries", 1024, 2)
 	// maxWidePacks bounds the packs of one turn through the tokens, and so the small chunks of a series.
-	maxWidePacks = 256
+	maxWidePacks = sizes.Vary("storage.maxWidePacks", 256, 1)
 )
 
 func isWide(h *series.Head) bool {
@@ -27,7 +29,7 @@ func isWide(h *series.Head) bool {
 func (p *packer) settleNextPart() error {
 	s, now := p.s, time.Now()
 	s.mu.RLock()
-	share := max(1.0/maxWidePacks, now.Sub(s.unsettled).Seconds()/settleEvery.Seconds())
+	share := max(1/float64(maxWidePacks), now.Sub(s.unsettled).Seconds()/settleEvery.Seconds())
 	s.mu.RUnlock()
 	part := vnodes.Range{Start: s.settledTo, End: vnodes.MaxToken}
 	if end := float64(part.Start) + share*math.MaxUint64; end < math.MaxInt64 {

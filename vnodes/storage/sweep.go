@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -22,12 +23,12 @@ var sweepLooked = fault.New("storage/sweep-looked")
 // ErrReopened ends a sweep whose table's horizon was lowered meanwhile: the table may hold new tombstones below the sweep's horizon.
 var ErrReopened = errors.New("the table was reopened for old timestamps during the sweep")
 
-const (
+var (
 	// sweepBytes are looked at in one step, and sweepKeys rewritten at most: all writers wait for that, some 100 µs.
-	sweepBytes = 64 << 10
-	sweepKeys  = 128
+	sweepBytes = sizes.Vary("storage.sweepBytes", 64<<10, 64)
+	sweepKeys  = sizes.Vary("storage.sweepKeys", 128, 1)
 	// worthCompacting is the least garbage for which a compaction follows a sweep. Less is left to Pebble's own.
-	worthCompacting = 1 << 20
+	worthCompacting = sizes.Vary[int64]("storage.worthCompacting", 1<<20, 1<<10)
 )
 
 // Census is what a sweep left of a table, and what it took. Bytes are those of keys and rows, not compressed.

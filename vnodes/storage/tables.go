@@ -325,7 +325,7 @@ func (d *dropper) freeSpan(ctx context.Context, lower, upper []byte) error {
 		size, err := d.db.EstimateDiskUsage(lower, upper)
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		return err == nil && size >= worthCompacting && len(d.mu.snapshots) == 0 && !d.space.full.Load()
+		return err == nil && int64(size) >= worthCompacting && len(d.mu.snapshots) == 0 && !d.space.full.Load()
 	}
 	if !worth() {
 		return nil
@@ -369,7 +369,7 @@ func (d *dropper) dropStored(id row.StorageID) error {
 	d.mu.Unlock()
 	d.logger.Info("storage: data of a dropped table or index deleted", "storage_id", id)
 	size, err := d.db.EstimateDiskUsage(lower, upper)
-	if size >= worthCompacting {
+	if int64(size) >= worthCompacting {
 		_, err = d.db.AsyncFlush() // Pebble deletes files once the deletion is in one
 	}
 	return err

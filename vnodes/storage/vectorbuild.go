@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
 )
@@ -37,12 +38,14 @@ const (
 	minRebuildChanges = 1024
 	// saveChangesEvery is how many changes a restart may forget.
 	saveChangesEvery = 4096
-	vectorPageBytes  = 256 << 10
 	// tuningRows is the number of vectors, from the beginning of the table, among which the tuner's are chosen.
 	tuningRows = 32 * ivf.TuningQueries
 	// expiredFor is how long ago a vector must have expired for a build to leave it out. Clocks differ by far less.
 	expiredFor = time.Hour
 )
+
+// vectorPageBytes bounds a page of the rows that a build reads.
+var vectorPageBytes = sizes.Vary("storage.vectorPageBytes", 256<<10, 256)
 
 // Where the steps of a build begin, as shares of its progress.
 const (

@@ -281,7 +281,8 @@ func TestVectorIndexSurvivesCrashes(t *testing.T) {
 			v.e = openTest(v.t, fs)
 			v.createIndex()
 		}
-		const rows, pages = 10 * buildRows, 4
+		const pages = 4
+		rows := 10 * buildRows
 		var tried, allowed atomic.Int32
 		allowed.Store(pages)
 		disable, err := fault.Enable("storage/vector-page", func() error {
@@ -304,7 +305,7 @@ func TestVectorIndexSurvivesCrashes(t *testing.T) {
 		v.write(100, 200)
 		allowed.Store(100)
 		v.settle()
-		if v.wantEntries("a crash during the build"); tried.Load() > rows/buildRows+1 {
+		if v.wantEntries("a crash during the build"); int(tried.Load()) > rows/buildRows+1 {
 			v.t.Errorf("the build wrote %d pages", tried.Load())
 		}
 		v.write(200, 300)

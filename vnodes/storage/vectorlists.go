@@ -14,16 +14,16 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
 )
 
-const (
-	// maxPostingsBytes bounds what is read of a list at a time. A longer list is not cached.
-	maxPostingsBytes = 32 << 20
-	// staleExpiry replaces the expiry of an entry whose row turned out to have another vector.
-	staleExpiry = math.MinInt64
-)
+// staleExpiry replaces the expiry of an entry whose row turned out to have another vector.
+const staleExpiry = math.MinInt64
+
+// maxPostingsBytes bounds what is read of a list at a time. A longer list is not cached.
+var maxPostingsBytes = sizes.Vary[int64]("storage.maxPostingsBytes", 32<<20, 256)
 
 // postings are entries of one list, in memory.
 type postings struct {

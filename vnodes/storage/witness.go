@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -32,10 +33,10 @@ const (
 	formatMagic   = "nodedbF1" // the value is the version in the format file
 	pebbleMagic   = "nodedbP1" // the value is the version in Pebble's format marker
 	entriesMagic  = "nodedbE1" // the value is the last sequence number in the copy of system entries
-
-	// maxWitnessRecords bounds the file to 896 KiB. A full file is replaced, which costs two syncs.
-	maxWitnessRecords = 32 << 10
 )
+
+// maxWitnessRecords bounds the file to 896 KiB. A full file is replaced, which costs two syncs.
+var maxWitnessRecords = sizes.Vary("storage.maxWitnessRecords", 32<<10, 64)
 
 // subject is what a record is about.
 type subject struct {

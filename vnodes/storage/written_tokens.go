@@ -7,15 +7,18 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // The limits of writtenTokens. Beyond them, its oldest versions become unknown.
 const (
-	maxChanges = 1 << 15 // writes that are known at least; at most twice as many are
-	maxEras    = 256
-	maxCuts    = 1024
+	maxEras = 256
+	maxCuts = 1024
 )
+
+// maxChanges is how many writes are known at least. At most twice as many are.
+var maxChanges = sizes.Vary("storage.maxChanges", 1<<15, 2)
 
 // writtenTokens is a log of the tokens that a table was last written to, for code that keeps copies of rows. A write is
 // noted once it is visible, and before it is acknowledged. written_tokens_saved.go keeps the log across restarts.
@@ -68,8 +71,8 @@ func (c *writtenTokens) add(token vnodes.Token) {
 	if c.borrowed { // a copy of the data directory may have gone on in that era, with other writes
 		c.borrowed, c.eras = false, append(c.eras[max(0, len(c.eras)+1-maxEras):], newEra(c.end()))
 	}
-	if len(c.tokens) == 2*maxChanges {
-		c.forgetBefore(c.first + maxChanges)
+	if len(c.tokens) >= 2*maxChanges {
+		c.forgetBefore(c.first + uint64(maxChanges))
 	}
 	c.tokens = append(c.tokens, token)
 }

@@ -41,7 +41,7 @@ func (c *compactor) compactGarbage(ctx context.Context, t *table) error {
 		if err != nil {
 			return err
 		}
-		zm.unsure = size >= worthCompacting
+		zm.unsure = int64(size) >= worthCompacting
 	}
 	if !zm.unsure && zm.groups(nil)[0].garbage < worthCompacting {
 		return nil

@@ -9,15 +9,15 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-const (
-	// minZoneBytes is the size of a zone, before compression. A table that would have more than zonesPerTable of them
-	// has larger ones.
-	minZoneBytes  = baseFileBytes
-	zonesPerTable = 1024
-)
+// minZoneBytes is the size of a zone, before compression. A table that would have more than zonesPerTable of them
+// has larger ones.
+var minZoneBytes = min(baseFileBytes, sizes.Vary[int64]("storage.minZoneBytes", 4<<20, 256))
+
+const zonesPerTable = 1024
 
 // zoneMap divides a table into zones of about an SSTable's size, and has their statistics. SWEEPS.md has the design.
 //

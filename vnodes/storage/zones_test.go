@@ -78,7 +78,7 @@ func (z *zonedTable) compacted() (bytes uint64) {
 	return bytes
 }
 
-const oneZone = minZoneBytes * 3 / 2
+var oneZone = int(minZoneBytes) * 3 / 2
 
 func TestZonesSurviveRestarts(t *testing.T) {
 	fs := disk.Crashable()

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -25,11 +26,12 @@ const (
 	zonesPrefix  = "zones/"
 	zonesVersion = 1
 
-	// minSavedBytes is the size of the smallest table whose zones are saved. A smaller one is counted again.
-	minSavedBytes = 1 << 20
 	// saveZonesEvery is the least time between two saves of a table's zones.
 	saveZonesEvery = 10 * time.Minute
 )
+
+// minSavedBytes is the size of the smallest table whose zones are saved. A smaller one is counted again.
+var minSavedBytes = sizes.Vary[int64]("storage.minSavedBytes", 1<<20, 256)
 
 type savedZones struct {
 	Dropped []row.ColumnID

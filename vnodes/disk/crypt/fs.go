@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -111,7 +112,7 @@ type file struct {
 }
 
 // maxPiece is encrypted and written at a time.
-const maxPiece = 256 << 10
+var maxPiece = sizes.Vary("crypt.maxPiece", 256<<10, 100)
 
 func (f *file) xor(dst, src []byte, at int64) {
 	var counter, skipped [aes.BlockSize]byte

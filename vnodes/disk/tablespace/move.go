@@ -8,15 +8,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
-const (
-	// copySuffix marks a copy that is not complete yet.
-	copySuffix = ".moving"
-	// copyBytes are copied, and handed to the disk, at a time.
-	copyBytes = 1 << 20
-)
+// copySuffix marks a copy that is not complete yet.
+const copySuffix = ".moving"
+
+// copyBytes are copied, and handed to the disk, at a time.
+var copyBytes = sizes.Vary("tablespace.copyBytes", 1<<20, 256)
 
 // Move moves an SSTable to a tablespace, while others read, link or remove it. pace is called after each piece, and may
 // wait, or end the move with an error. A file that is there already, or was removed meanwhile, is no error. Calls must

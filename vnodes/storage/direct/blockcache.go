@@ -7,11 +7,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const (
-	// maxCachedBlock is the largest block that is cached. A larger one has a single row, such as the chunk of an object.
-	maxCachedBlock = 32 << 10
 	// A blockCache has a shard for every minShardBytes, up to maxShards.
 	minShardBytes = 4 << 20
 	maxShards     = 32
@@ -24,6 +24,9 @@ const (
 	// entryBytes is what a cached block takes beside its buffer.
 	entryBytes = int64(unsafe.Sizeof(entry[cachedBlock]{}))
 )
+
+// maxCachedBlock is the largest block that is cached. A larger one has a single row, such as the chunk of an object.
+var maxCachedBlock = sizes.Vary("direct.maxCachedBlock", 32<<10, 128)
 
 // cachedBlock is a checked and decompressed block.
 type cachedBlock struct {
@@ -65,7 +68,7 @@ func (c *blockCache) shard(key cacheKey) *blockShard {
 // an eviction, and one that is read often soon gets its turn.
 func (c *blockCache) admits(key cacheKey) bool {
 	s := c.shard(key)
-	return s.cost.Load()+maxCachedBlock <= s.limit() || s.misses.Add(1)%missesPerAdmission == 0
+	return s.cost.Load()+int64(maxCachedBlock) <= s.limit() || s.misses.Add(1)%missesPerAdmission == 0
 }
 
 // newEntry returns an entry with a copy of a block. The caller decodes the block, and adds the entry.

@@ -122,7 +122,7 @@ func (b *compactedBlob) ReadIndexBlock(
 func (b *compactedBlob) ReadValueBlock(
 	ctx context.Context, env block.ReadEnv, from objstorage.ReadHandle, h block.Handle,
 ) (block.BufferHandle, error) {
-	if plain := &b.c.plain; h.Length <= maxCachedBlock && b.c.load(b.file, h.Offset) == nil {
+	if plain := &b.c.plain; h.Length <= uint64(maxCachedBlock) && b.c.load(b.file, h.Offset) == nil {
 		plain.ReadHandle = from
 		from, h.Length = plain, uint64(len(plain.data))
 	}

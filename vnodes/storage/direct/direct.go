@@ -1,6 +1,6 @@
 // Package direct speeds up reads by going around Pebble's API: it reads memtables in Pebble's private
 // memory, and decodes the blocks of SSTables and blob files itself. No other package depends on those internals, so
-// an upgrade of Pebble is checked here. It imports nothing of nodedb. Start reading at Reader.
+// an upgrade of Pebble is checked here. Of nodedb, it imports only sizes. Start reading at Reader.
 package direct
 
 import (
@@ -15,6 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const (
@@ -28,9 +30,6 @@ const (
 	minBlobCacheBytes = 8 << 20
 	// minBlobDescriptors is the part of the store's descriptors that blob files get even if SSTables use all of them.
 	minBlobDescriptors = 8
-	// maxCachedStore is the largest store whose single rows are read through the block cache, if that is no smaller.
-	// Beyond it, filling the cache costs more than the cache saves.
-	maxCachedStore = 256 << 20
 	// maxDirectStore is the largest store that is read directly, as a multiple of the block cache. Block indexes and
 	// the filters above the last level take about a 200th of a store.
 	maxDirectStore = 200 / indexShare
@@ -39,6 +38,10 @@ const (
 	minStaleReads     = 8
 	filesPerStaleRead = 4
 )
+
+// maxCachedStore is the largest store whose single rows are read through the block cache, if that is no smaller.
+// Beyond it, filling the cache costs more than the cache saves.
+var maxCachedStore = sizes.Vary[int64]("direct.maxCachedStore", 256<<20, 0)
 
 // Reader reads single rows. In all but small stores, it searches the SSTables itself: it
 // opens no iterators, and reads the row's block into a buffer that it reuses. Safe for concurrent use.

@@ -7,6 +7,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // This file finds the blocks of a file whose index or footer is damaged. SSTables and blob files begin with blocks that
@@ -14,13 +16,14 @@ import (
 //
 //	| content | codec u8 | masked crc32c of content and codec, u32 LE |
 const (
-	// usualBlock is how much of a block is read first.
-	usualBlock = 16 << 10
 	// maxSkipped is how far the search for the next block goes behind damage.
 	maxSkipped = 1 << 20
 	// maxGuessed is the size up to which that search finds a compressed block. Each wrong guess reads so much.
 	maxGuessed = 256 << 10
 )
+
+// usualBlock is how much of a block is read first.
+var usualBlock = sizes.Vary("direct.usualBlock", 16<<10, 64)
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 

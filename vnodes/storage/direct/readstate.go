@@ -11,6 +11,8 @@ import (
 	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // readState reads what Pebble's own reads begin with: the list of memtables, and the version, which is the set of
@@ -100,7 +102,7 @@ func (s *readState) collect(version versionID, key []byte, l *lookup) bool {
 }
 
 // maxMemTableValue is the largest value that is copied while Pebble's lock is held.
-const maxMemTableValue = 64 << 10
+var maxMemTableValue = sizes.Vary("direct.maxMemTableValue", 64<<10, 64)
 
 // A node of a skip list is, in the machine's byte order:
 //

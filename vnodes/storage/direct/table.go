@@ -20,11 +20,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const (
-	// maxDirectBlock is the largest block of rows that is read directly, in bytes. It bounds the reused buffers.
-	maxDirectBlock = 2 << 20
 	// maxMetaBlock is the same for a block of the index, or a filter.
 	maxMetaBlock = 16 << 20
 	// maxTokenBlocks is how many blocks are searched for a key. The index knows only tokens, so rows of larger
@@ -35,6 +35,9 @@ const (
 	// minBufferBytes is the smallest buffer for blocks: twice the size at which the engine ends a block.
 	minBufferBytes = 16 << 10
 )
+
+// maxDirectBlock is the largest block of rows that is read directly, in bytes. It bounds the reused buffers.
+var maxDirectBlock = sizes.Vary("direct.maxDirectBlock", 2<<20, 512)
 
 // Searches compare only the first fixedBytes of a key, as two integers. In the engine's keys these are the storage id
 // and the token. With other keys the results are still right, because the integers have the order of the bytes.
@@ -269,7 +272,7 @@ func (x *blockIndex) addBlocks(comparer *pebble.Comparer, data []byte) error {
 		if err != nil {
 			return err
 		}
-		b := indexedBlock{offset: handle.Offset, length: uint32(min(handle.Length, maxDirectBlock+1))}
+		b := indexedBlock{offset: handle.Offset, length: uint32(min(handle.Length, uint64(maxDirectBlock)+1))}
 		b.storage, b.token = storageAndToken(it.Separator())
 		x.blocks = append(x.blocks, b)
 	}
@@ -439,7 +442,7 @@ func (l *lookup) take(key []byte, kind pebble.InternalKeyKind, value []byte) err
 // addReferenced adds a value from a blob file. Its block is not cached: the row cache keeps the rows that are read often.
 func (l *lookup) addReferenced(key []byte, blobs []uint64) error {
 	preface, rest := blob.DecodeInlineHandlePreface(l.reference)
-	if int(preface.ReferenceID) >= len(blobs) || preface.ValueLen > maxDirectBlock {
+	if int(preface.ReferenceID) >= len(blobs) || int(preface.ValueLen) > maxDirectBlock {
 		return errNotDirect
 	}
 	handle := blob.DecodeHandleSuffix(rest)
