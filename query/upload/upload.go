@@ -14,14 +14,14 @@ import (
 	"github.com/nodedb/nodedb/query/client/load"
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
-const (
-	// maxRequests bounds the batches of rows that one upload has in flight.
-	maxRequests = 64
-	// maxRejects bounds the rejected rows, which are kept in memory until the response.
-	maxRejects = 10_000
-)
+// maxRejects bounds the rejected rows, which are kept in memory until the response.
+const maxRejects = 10_000
+
+// maxRequests bounds the batches of rows that one upload has in flight.
+var maxRequests = sizes.Vary("upload.maxRequests", 64, 1)
 
 // Upload is the report of a load. OpenAPI clients know it by this name.
 type Upload struct {
