@@ -1,6 +1,7 @@
 package formats
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/binary"
 	"fmt"
@@ -28,6 +29,9 @@ func (f *File) decode(raw []byte, rest io.Reader, whole bool) ([]byte, io.Reader
 	}
 	raw = raw[mark:]
 	if enc == nil {
+		if at := firstHigh(raw); !whole && at >= 0 && !utf8.FullRune(raw[at:]) { // too little to tell the encoding
+			raw, rest = raw[:at], io.MultiReader(bytes.NewReader(raw[at:]), rest)
+		}
 		if firstHigh(raw) < 0 && !whole {
 			rest = &watcher{f: f, r: rest}
 		}
@@ -40,9 +44,15 @@ func (f *File) decode(raw []byte, rest io.Reader, whole bool) ([]byte, io.Reader
 		text, err := enc.NewDecoder().Bytes(raw)
 		return text, rest, err
 	}
-	n := decodable(raw)
-	text, err := enc.NewDecoder().Bytes(raw[:n])
-	return text, transform.NewReader(io.MultiReader(bytes.NewReader(raw[n:]), rest), enc.NewDecoder()), err
+	// The sample may end inside a character, and a decoder may have state. So the sample is what a decoder makes of it
+	// while more may follow, and a second decoder reads the file from its start.
+	var text bytes.Buffer
+	if _, err := transform.NewWriter(&text, enc.NewDecoder()).Write(raw); err != nil {
+		return nil, nil, err
+	}
+	rest = transform.NewReader(io.MultiReader(bytes.NewReader(raw), rest), enc.NewDecoder())
+	_, err = io.CopyN(io.Discard, rest, int64(text.Len()))
+	return text.Bytes(), rest, err
 }
 
 // encodingOf tells a text's encoding, nil for UTF-8, how long its mark is, and a label for people where it had to be judged.
@@ -112,28 +122,17 @@ func firstHigh(b []byte) int {
 // mostlyUTF8 allows strays: letters of another encoding in a file of UTF-8. Their rows are refused by the columns' types.
 func mostlyUTF8(b []byte) bool {
 	good, bad := 0, 0
-	for len(b) > 0 {
+	for utf8.FullRune(b) { // a rune that the sample cuts says nothing
 		r, n := utf8.DecodeRune(b)
 		switch {
 		case n > 1:
 			good++
-		case r == utf8.RuneError && (len(b) >= utf8.UTFMax || utf8.FullRune(b)): // a rune that the sample cuts says nothing
+		case r == utf8.RuneError:
 			bad++
 		}
 		b = b[n:]
 	}
 	return bad == 0 || good > 4*bad
-}
-
-// decodable gives how much of a text can be decoded alone: up to the end of its last line, or else to a byte that no encoding has within a character.
-func decodable(b []byte) int {
-	if i := bytes.LastIndexByte(b, '\n'); i >= 0 {
-		if i+1 < len(b) && b[i+1] == 0 && i&1 == 0 { // UTF-16, little endian
-			return i + 2
-		}
-		return i + 1
-	}
-	return len(b) &^ 1
 }
 
 // western finds out whether bytes make sense as Windows-1252, or are text of another code page.
@@ -145,7 +144,10 @@ func western(raw []byte) error {
 	odd, before := 0, rune(' ')
 	high := 0 // letters beyond ASCII in a row
 	for i, r := range string(text) {
-		next, _ := utf8.DecodeRune(text[i+utf8.RuneLen(r):])
+		next, size := utf8.DecodeRune(text[i+utf8.RuneLen(r):])
+		if size == 0 {
+			next = ' '
+		}
 		switch {
 		case r < utf8.RuneSelf:
 			high = 0
@@ -213,15 +215,23 @@ func (w *watcher) Read(p []byte) (int, error) {
 		return n, err
 	}
 	w.settled = true
-	enc, _, _, bad := w.f.encodingOf(p[at:n])
-	switch {
-	case bad != nil:
-		return at, bad
-	case enc == nil:
-		return n, err
+	// The rest of the line is evidence too, wherever this read has ended.
+	head, left := bytes.Clone(p[at:n]), bufio.NewReader(w.r)
+	if err == nil && !bytes.ContainsAny(head, "\r\n") {
+		var more []byte
+		more, err = left.ReadSlice('\n')
+		head = append(head, more...)
 	}
-	left := io.MultiReader(bytes.NewReader(bytes.Clone(p[at:n])), w.r)
-	w.r = transform.NewReader(left, enc.NewDecoder())
+	if err != nil && err != io.EOF && err != bufio.ErrBufferFull {
+		return at, err
+	}
+	enc, _, _, err := w.f.encodingOf(head)
+	if err != nil {
+		return at, err
+	}
+	if w.r = io.MultiReader(bytes.NewReader(head), left); enc != nil {
+		w.r = transform.NewReader(w.r, enc.NewDecoder())
+	}
 	if at > 0 {
 		return at, nil
 	}
