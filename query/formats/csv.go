@@ -230,6 +230,7 @@ type lineReader struct {
 	buf         []byte
 	start, stop int
 	eof         bool
+	partial     bool // r is a sample that may end inside a row
 	begun       bool
 	line        int64  // lines before start
 	beforeRead  func() // called when the next row may have to be waited for
@@ -263,6 +264,8 @@ func (r *lineReader) next(find func([]byte) (at int, open bool)) (raw []byte, li
 			raw, line = r.take(at, at+1)
 			return raw, line, "", nil
 		case r.eof && len(b) == 0:
+			return nil, 0, "", io.EOF
+		case r.eof && r.partial && r.line > 0: // a part of the first row is better than no sample at all
 			return nil, 0, "", io.EOF
 		case r.eof && !open:
 			raw, line = r.take(len(b), len(b))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -211,13 +212,17 @@ func (t *tally) score() (score float64) {
 	if steady := t.steady / float64(max(t.rows-t.titles, 2)); steady > 0.55 {
 		score += steady / 2
 	}
+	// A few long rows without a flaw outweigh the many lines that another delimiter makes of their quoted texts.
+	if width > 1 && usual == t.rows {
+		score += 0.5
+	}
 	return score + 2*float64(t.named)
 }
 
 func (f *File) try(text []byte, d Dialect) fit {
-	r := f.reader(bytes.NewReader(text), d)
+	r := f.sampleReader(d)
 	t := tally{widths: map[int]int{}}
-	for rec, err := r.Read(); err == nil; rec, err = r.Read() {
+	for rec := range r.rowsBegunIn(text) {
 		if blank(rec) && rec.Bad == "" {
 			continue
 		}
@@ -309,9 +314,9 @@ func (f *File) judgeBackslashes(text []byte) error {
 func (f *File) bare(text []byte) (times, escapes, tabs bool) {
 	d := f.dialect
 	d.Escape = EscapeNone
-	r := f.reader(bytes.NewReader(text), d)
+	r := f.sampleReader(d)
 	plain := d.Delimiter != '\t'
-	for rec, err := r.Read(); err == nil; rec, err = r.Read() {
+	for rec := range r.rowsBegunIn(text) {
 		for i, s := range rec.Fields {
 			if rec.Quoted[i] {
 				continue
@@ -348,6 +353,27 @@ func (f *File) reader(r io.Reader, d Dialect) *CSVReader {
 	}
 	c.lines.line, c.lines.end = f.lines, f.end
 	return c
+}
+
+// sampleReader reads the sample's complete rows. The row that the sample ends in is no evidence: it lacks fields, and
+// the lines of its quoted text would pass for rows, titles and headers.
+func (f *File) sampleReader(d Dialect) *CSVReader {
+	r := f.reader(bytes.NewReader(f.sample), d)
+	r.lines.partial = !f.whole
+	return r
+}
+
+// rowsBegunIn yields the rows that begin in a prefix of the reader's text. The last row may end beyond the prefix.
+func (r *CSVReader) rowsBegunIn(prefix []byte) iter.Seq[*Record] {
+	end := []byte{r.lines.end}
+	last := r.lines.line + int64(bytes.Count(bytes.TrimSuffix(prefix, end), end))
+	return func(yield func(*Record) bool) {
+		for r.lines.line <= last {
+			if rec, err := r.Read(); err != nil || !yield(rec) {
+				return
+			}
+		}
+	}
 }
 
 // blank says whether a row has nothing in it, not even an empty text.

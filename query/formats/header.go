@@ -1,7 +1,6 @@
 package formats
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strconv"
@@ -88,7 +87,7 @@ func (f *File) addRowNames(top []*shape, at int) {
 
 // topRows returns the first rows that aren't blank, from the header's line on if that is given.
 func (f *File) topRows() (top []*shape) {
-	r := f.reader(bytes.NewReader(f.sample), f.dialect)
+	r := f.sampleReader(f.dialect)
 	for len(top) < headerRows+belowRows {
 		rec, err := r.Read()
 		if err != nil {

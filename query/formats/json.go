@@ -60,7 +60,7 @@ func (f *File) SampleObjects() (*Objects, error) {
 	case bytes.HasPrefix(trimmed, []byte{'['}) && looksJSON(trimmed):
 		o.list, o.end = true, endOfElement
 		at++
-	case !f.hasLines(trimmed) && json.NewDecoder(bytes.NewReader(trimmed)).Decode(new(json.RawMessage)) == nil:
+	case !f.hasLines(trimmed) && f.beginsWithValue(trimmed):
 		o.end = endOfObject
 	default:
 		at, nested = 0, false
@@ -68,6 +68,12 @@ func (f *File) SampleObjects() (*Objects, error) {
 	o.lines = lineReader{r: bytes.NewReader(f.sample[at:]), begun: true, end: '\n', nested: nested}
 	o.lines.line = f.lines + int64(bytes.Count(f.sample[:at], []byte{'\n'}))
 	return o, nil
+}
+
+// beginsWithValue reports whether the sample begins with a JSON value, or ends inside a first value of several lines.
+func (f *File) beginsWithValue(text []byte) bool {
+	err := json.NewDecoder(bytes.NewReader(text)).Decode(new(json.RawMessage))
+	return err == nil || err == io.ErrUnexpectedEOF && !f.whole && bytes.IndexByte(text, '\n') >= 0
 }
 
 // hasLines reports whether the sample has one object a line. The first line may be damaged, or longer than the sample.

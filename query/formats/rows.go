@@ -56,11 +56,7 @@ func (r *Rows) isNullRow(rec *Record) bool {
 
 // Sample reads the sample's rows.
 func (f *File) Sample() *Rows {
-	text := f.sample
-	if i := bytes.LastIndexByte(text, f.end); i >= 0 && !f.whole {
-		text = text[:i+1]
-	}
-	return &Rows{csv: f.reader(bytes.NewReader(text), f.dialect), file: f, skip: f.skip}
+	return &Rows{csv: f.sampleReader(f.dialect), file: f, skip: f.skip}
 }
 
 // Again reads everything, before Rows does. It is nil for what can be read only once.

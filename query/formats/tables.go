@@ -1,7 +1,6 @@
 package formats
 
 import (
-	"bytes"
 	"fmt"
 	"strconv"
 )
@@ -68,7 +67,7 @@ func (f *File) findEnd(header *shape) error {
 	if f.o.LastLine != 0 || f.unloaded || header.used < 2 {
 		return nil
 	}
-	r := f.reader(bytes.NewReader(f.sample), f.dialect)
+	r := f.sampleReader(f.dialect)
 	scan := newTableScan(header)
 	for rec, err := r.Read(); err == nil; rec, err = r.Read() {
 		if rec.Line <= f.skip || rec.Bad == "" && blank(rec) {
