@@ -160,19 +160,21 @@ func (s *shell) describeRelation(ctx context.Context, name string) error {
 		return err
 	}
 	p := s.params()
-	p.PageSize = maxOwnRows
-	res, err := s.askSession(ctx, fmt.Sprintf(footerQuery, types.QuoteString(name)), p)
-	if err != nil {
-		return err
-	}
-	for heading := ""; res.Next(); {
-		if string(res.Row()[0]) != heading {
-			heading = string(res.Row()[0])
-			_, _ = fmt.Fprintln(s.out, heading)
+	query := fmt.Sprintf(footerQuery, types.QuoteString(name))
+	res, err := s.askSession(ctx, query, p)
+	for heading := ""; err == nil; res, err = s.page(ctx, query, p) {
+		for res.Next() {
+			if string(res.Row()[0]) != heading {
+				heading = string(res.Row()[0])
+				_, _ = fmt.Fprintln(s.out, heading)
+			}
+			_, _ = fmt.Fprintln(s.out, "    "+printable(string(res.Row()[1]))) // Flush reports an error
 		}
-		_, _ = fmt.Fprintln(s.out, "    "+printable(string(res.Row()[1]))) // Flush reports an error
+		if p.PageState = res.PageState; p.PageState == nil || res.Err() != nil {
+			return cmp.Or(res.Err(), s.out.Flush())
+		}
 	}
-	return cmp.Or(res.Err(), s.out.Flush())
+	return err
 }
 
 // columnsOfDatabase returns the schema, table and name of each column, for completion. It has a session of its own,
