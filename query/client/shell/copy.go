@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/client/load"
+	cqlsession "github.com/nodedb/nodedb/query/client/session"
 	files "github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -326,9 +327,15 @@ func (s *shell) export(ctx context.Context, c *copyPlan, out io.Writer) (rows in
 	buf := make([]byte, 0, rowBytes)
 	progress := s.progress("exported")
 	defer progress.end()
+	var firstColumns []wire.Column
 	for first := true; ; first = false {
 		res, err := s.request(ctx, statement, p)
 		if err != nil {
+			return rows, err
+		}
+		if first {
+			firstColumns = res.Columns
+		} else if err := cqlsession.CheckColumns(firstColumns, res); err != nil {
 			return rows, err
 		}
 		columns := fileColumns(res.Columns, declared)

@@ -239,6 +239,31 @@ func TestPages(t *testing.T) {
 	}
 }
 
+func TestColumnsChangeBetweenPages(t *testing.T) {
+	const query = "SELECT * FROM ks.t"
+	text := types.VarcharType
+	for name, later := range map[string]*wire.Result{
+		"added":    result(t, columns("k", text, "a", text, "b", text), nil, []any{"2", "2", "2"}),
+		"dropped":  result(t, columns("k", text), nil, []any{"2"}),
+		"replaced": result(t, columns("k", text, "c", text), nil, []any{"2", "2"}),
+		"retyped":  result(t, columns("k", text, "b", types.IntType), nil, []any{"2", "2"}),
+	} {
+		for _, script := range []string{query, "COPY ks.t TO STDOUT"} {
+			f := newFake(t)
+			f.answers[query] = func(p *wire.Params) (*wire.Result, error) {
+				if p.PageState != nil {
+					return later, nil
+				}
+				return result(t, columns("k", text, "b", text), []byte{1}, []any{"1", "1"}), nil
+			}
+			code, stdout, stderr := run(t, f, Options{Execute: script, Format: "csv"})
+			if code != ExitFailed || strings.Contains(stdout, "2") || !strings.Contains(stderr, "columns changed") {
+				t.Errorf("%s, %s: exit %d, %q, %q", name, script, code, stdout, stderr)
+			}
+		}
+	}
+}
+
 // TestWiderPage: a page that needs more room gets a header of its own; one that needs less keeps the widths.
 func TestWiderPage(t *testing.T) {
 	var b strings.Builder

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	cqlsession "github.com/nodedb/nodedb/query/client/session"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
@@ -163,7 +164,10 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 		}
 		p.PageState = res.PageState
 		var err error
-		if res, err = s.page(ctx, text, p); err != nil {
+		if res, err = s.page(ctx, text, p); err == nil {
+			err = cqlsession.CheckColumns(first.Columns, res)
+		}
+		if err != nil {
 			f.endPage()
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/postgres/pgtext"
 	"github.com/nodedb/nodedb/query/wire"
@@ -59,6 +60,8 @@ func (u *unload) queryInDatabase(ctx context.Context) error {
 		res, err := conn.Query(ctx, u.o.Query, p)
 		if err == nil && first {
 			err = u.beginTexts(res.Columns)
+		} else if err == nil {
+			err = session.CheckColumns(u.columns, res)
 		}
 		if err == nil {
 			err = u.writeTexts(res)
@@ -75,6 +78,7 @@ func (u *unload) beginTexts(columns []wire.Column) (err error) {
 	if len(columns) == 0 {
 		return fmt.Errorf("%w: the statement does not return rows", ErrOptions)
 	}
+	u.columns = columns
 	for _, c := range columns {
 		u.written = append(u.written, formats.Column{Name: c.Name, Type: fileTypeOf(pgtext.NameOf(c.Type))})
 	}

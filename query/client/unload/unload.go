@@ -293,6 +293,9 @@ func (u *unload) read(ctx context.Context, st *session.Statement) error {
 		if err != nil {
 			return err
 		}
+		if err := session.CheckColumns(u.columns, res); err != nil {
+			return err
+		}
 		rows, err := res.All()
 		if err != nil {
 			return err
