@@ -16,10 +16,10 @@ func init() {
 		},
 	}
 	scenes["docs/concepts/choosing-a-protocol.md"] = scene{empty: true}
-	scenes["docs/developing/postgresql-clients.md"] = scene{empty: true, needs: []string{"psql"}}
+	scenes["docs/developing/postgresql-clients.md"] = scene{empty: true}
 	scenes["docs/developing/s3.md"] = scene{empty: true}
 	scenes["docs/developing/dynamodb.md"] = scene{empty: true}
-	scenes["docs/reference/sql-writes.md"] = scene{empty: true, needs: []string{"psql"}}
+	scenes["docs/reference/sql-writes.md"] = scene{empty: true}
 	scenes["docs/developing/views.md"] = scene{before: events{
 		"FROM best": func(p *e2e.Typist) { p.Until(`nodedb shell -e "SELECT * FROM ks.best"`) }, // the view is built
 	}}

@@ -28,7 +28,7 @@ func init() {
 		"--verify":           func(p *e2e.Typist) { p.Until("nodedb repair shop.orders --verify") },
 	}}
 	scenes["docs/getting-started/three-machines.md"] = scene{empty: true, before: events{"nodedb status": ringOf(3)}}
-	scenes["docs/getting-started/from-postgresql.md"] = scene{empty: true, needs: []string{"psql"}, setup: func(p *e2e.Typist) {
+	scenes["docs/getting-started/from-postgresql.md"] = scene{empty: true, setup: func(p *e2e.Typist) {
 		p.Write("customers.csv", "id,name,since\n1,Ada,2026-03-01 10:00:00+00\n2,\"\",\n")
 	}}
 	snapshot, _ := filepath.Abs(e2e.Repository + "/query/client/sstable/testdata/snapshot") // the page's command fails without it
@@ -58,7 +58,6 @@ func init() {
 	}}
 	scenes["docs/operating/security.md"] = scene{
 		empty:   true,
-		needs:   []string{"openssl"},
 		replace: []string{"'the printed password'", `$(sed -n 's/.*the password //p' ?.log)`, "--data encrypted", "--listen 10.0.0.4 --data 4"},
 		before: events{
 			"export NODEDB_TLS_CA": func(p *e2e.Typist) { p.Until("grep 'the password' ?.log") },

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,7 +16,6 @@ import (
 // scene is what a page needs beyond one node at 10.0.0.1 with the tables of furnish.
 type scene struct {
 	empty   bool                           // no node runs at first: the page starts its own
-	needs   []string                       // programs without which the page is skipped
 	setup   func(p *e2e.Typist)            // runs before the first command
 	replace []string                       // pairs: words of the page, and what the test types in their place
 	before  map[string]func(p *e2e.Typist) // by words of a command: what has happened when that command is typed
@@ -31,6 +31,7 @@ var elsewhere = regexp.MustCompile(`^(docker |kubectl |nodedb start --ephemeral|
 
 var (
 	useKeyspace = regexp.MustCompile(`(?m)^USE (\w+);`)
+	optional    = regexp.MustCompile(`\b(psql|pg_dump|pg_restore|pgbench|openssl|jq|python3)\s`)
 	hereDoc     = regexp.MustCompile(`<<'?(\w+)'?`)
 )
 
@@ -74,7 +75,7 @@ func typePage(t *testing.T, page string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := reader{t: t, scene: scenes[page], keyspace: "ks"}
+	r := reader{t: t, scene: scenes[page], needs: programsOf(string(text)), keyspace: "ks"}
 	if r.empty {
 		r.keyspace = "system"
 	}
@@ -107,10 +108,33 @@ func typePage(t *testing.T, page string) {
 	}
 }
 
+// programsOf returns the programs that a page's typed commands use, and that a machine may lack.
+func programsOf(text string) (programs []string) {
+	for _, block := range e2e.FencedBlock.FindAllStringSubmatch(text, -1) {
+		if block[2] != "sh" {
+			continue
+		}
+		for _, command := range slices.DeleteFunc(splitCommands(block[3]), elsewhere.MatchString) {
+			for _, found := range optional.FindAllStringSubmatch(command, -1) {
+				programs = append(programs, found[1])
+			}
+		}
+	}
+	return programs
+}
+
+func TestNeedsComeFromCommands(t *testing.T) {
+	page := "Use jq here.\n```sh\nA=b psql -c x | openssl md5  # or pgbench -i\ndocker run pg_dump x\n```\n"
+	if got, want := programsOf(page), []string{"psql", "openssl"}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 // reader follows one page. It sets the scene when it meets the first command.
 type reader struct {
 	scene
 	t        *testing.T
+	needs    []string // programs without which the page is skipped
 	typist   *e2e.Typist
 	keyspace string // of the last USE
 }
