@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,12 +18,20 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// Binary is nodedb, built once for the whole package.
-var Binary string
+// built is the path of nodedb, which Main builds once for the whole package.
+var built string
+
+var watchSources = sync.OnceValue(executable.WatchSources)
+
+// Binary returns the path of nodedb, and makes a cached result of the calling test depend on nodedb's sources.
+func Binary() string {
+	_ = watchSources() // Main has failed if they can't be listed
+	return built
+}
 
 // Main is the TestMain of each subject's package.
 func Main(m *testing.M) {
-	if Binary = os.Getenv(InNamespace); Binary != "" { // see RunInNamespace
+	if built = os.Getenv(InNamespace); built != "" { // see RunInNamespace
 		os.Exit(m.Run())
 	}
 	dir, err := os.MkdirTemp("", "nodedb-e2e-")
@@ -31,7 +40,7 @@ func Main(m *testing.M) {
 		os.Exit(1)
 	}
 	code := 1
-	if Binary, err = executable.Build(dir); err != nil {
+	if built, err = executable.Build(dir); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	} else {
 		code = m.Run()
@@ -50,7 +59,7 @@ func NewCluster(t testing.TB, n int, flags map[string]string) *localcluster.Clus
 func NewClusterAt(t testing.TB, prefix string, n int, flags map[string]string) *localcluster.Cluster {
 	t.Helper()
 	c := localcluster.New(localcluster.Options{
-		Binary: Binary, Dir: t.TempDir(), Prefix: prefix, Flags: flags, Ports: ownPorts(t),
+		Binary: Binary(), Dir: t.TempDir(), Prefix: prefix, Flags: flags, Ports: ownPorts(t),
 	}, n)
 	t.Cleanup(func() {
 		for _, m := range c.Nodes {

@@ -19,7 +19,7 @@ import (
 // Operate runs a command, which has to end with a status and say something. It gives what matched.
 func Operate(t testing.TB, status int, says string, args ...string) string {
 	t.Helper()
-	cmd := exec.CommandContext(Deadline(t, time.Minute), Binary, args...)
+	cmd := exec.CommandContext(Deadline(t, time.Minute), Binary(), args...)
 	out, _ := cmd.CombinedOutput()
 	found := regexp.MustCompile(says).FindIndex(out)
 	if got := cmd.ProcessState.ExitCode(); got != status || found == nil {
@@ -85,7 +85,7 @@ var FencedBlock = regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)\n *```")
 // RepairRun runs `nodedb repair` without a terminal.
 func RepairRun(t testing.TB, args ...string) (stdout, stderr string, status int) {
 	t.Helper()
-	cmd := exec.CommandContext(Deadline(t, 2*Wait), Binary, append([]string{"repair"}, args...)...)
+	cmd := exec.CommandContext(Deadline(t, 2*Wait), Binary(), append([]string{"repair"}, args...)...)
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	err := cmd.Run()
@@ -114,7 +114,7 @@ func Certificates(t *testing.T, c *localcluster.Cluster) (dir string) {
 // Run runs nodedb to its end and gives what it printed and its exit status.
 func Run(t testing.TB, env []string, args ...string) (output string, status int) {
 	t.Helper()
-	cmd := exec.CommandContext(Deadline(t, time.Minute), Binary, args...)
+	cmd := exec.CommandContext(Deadline(t, time.Minute), Binary(), args...)
 	cmd.Env = append(os.Environ(), env...)
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out

@@ -40,7 +40,7 @@ func (p *Typist) command(line string) *exec.Cmd {
 		"curl ", "curl --noproxy '*' --fail-with-body ")
 	cmd := exec.CommandContext(Deadline(p.T, 5*time.Minute), "bash", "-eo", "pipefail", "-c", here.Replace(p.Exports+line))
 	cmd.Dir = p.dir
-	cmd.Env = append(os.Environ(), "HOME="+p.dir, "NODEDB_LISTEN="+first, "PATH="+filepath.Dir(Binary)+":"+os.Getenv("PATH"))
+	cmd.Env = append(os.Environ(), "HOME="+p.dir, "NODEDB_LISTEN="+first, "PATH="+filepath.Dir(Binary())+":"+os.Getenv("PATH"))
 	return cmd
 }
 

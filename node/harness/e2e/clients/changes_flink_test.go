@@ -53,7 +53,7 @@ func TestFlinkKeepsACopyThroughKafka(t *testing.T) {
 	fill()
 	e2e.Exec(t, conn, "ALTER TABLE k.t WITH cdc = {'enabled': true, 'whole_rows': true}")
 	follow := func() *background {
-		return startBackground(t, k.dir+"/consumer", nil, e2e.Binary, "changes", "k.t", e2e.HTTPHost(c.Nodes[2]), e2e.HTTPHost(n),
+		return startBackground(t, k.dir+"/consumer", nil, e2e.Binary(), "changes", "k.t", e2e.HTTPHost(c.Nodes[2]), e2e.HTTPHost(n),
 			"--to", "kafka://"+k.plain, "--encoding", "flink")
 	}
 	consumer := follow()

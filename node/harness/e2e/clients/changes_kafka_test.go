@@ -155,7 +155,7 @@ func TestKafkaReceivesTheStream(t *testing.T) {
 	}
 	table := func() []string { return e2e.Ask(t, n, consistency.One, "SELECT p, c, v FROM k.t") }
 	write(0, 200)
-	consumer := startBackground(t, k.dir+"/consumer", nil, e2e.Binary, "changes", "k.t", e2e.HTTPHost(n), "--to", "kafka://"+k.plain)
+	consumer := startBackground(t, k.dir+"/consumer", nil, e2e.Binary(), "changes", "k.t", e2e.HTTPHost(n), "--to", "kafka://"+k.plain)
 	failures := func() int { return strings.Count(consumer.output(), "cannot deliver to kafka://") }
 	consumer.await(t, func() string { return e2e.Not(failures() > 0, "a report of the missing broker") })
 	k.start(t)

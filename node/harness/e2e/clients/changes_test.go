@@ -205,7 +205,7 @@ func TestConsumerBuildsAnExactCopy(t *testing.T) {
 	hook := httptest.NewServer(copied)
 	defer hook.Close()
 	log := filepath.Join(t.TempDir(), "log")
-	args := []string{e2e.Binary, "changes", "k.t", "--to", hook.URL, e2e.HTTPHost(c.Nodes[0]), e2e.HTTPHost(c.Nodes[1]), e2e.HTTPHost(c.Nodes[2])}
+	args := []string{e2e.Binary(), "changes", "k.t", "--to", hook.URL, e2e.HTTPHost(c.Nodes[0]), e2e.HTTPHost(c.Nodes[1]), e2e.HTTPHost(c.Nodes[2])}
 	consumer := startBackground(t, log, nil, args...)
 	consumer.await(t, func() string { return e2e.Not(copied.count() > 0, "the snapshot") })
 	stop := writeChanges(c)

@@ -73,7 +73,7 @@ const copyTimeout = 5 * time.Minute
 
 func copyByShell(t *testing.T, c *localcluster.Cluster, statement string) {
 	t.Helper()
-	cmd := exec.CommandContext(e2e.Deadline(t, copyTimeout), e2e.Binary, "shell", e2e.CQLHost(c.Nodes[0]), "-e", "CONSISTENCY QUORUM; "+statement)
+	cmd := exec.CommandContext(e2e.Deadline(t, copyTimeout), e2e.Binary(), "shell", e2e.CQLHost(c.Nodes[0]), "-e", "CONSISTENCY QUORUM; "+statement)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", statement, err, out)
 	}

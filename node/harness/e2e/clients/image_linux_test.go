@@ -55,7 +55,7 @@ type instance struct {
 
 func (im *image) create(number int, env ...string) *instance {
 	c := &instance{image: im, number: number, root: filepath.Join(im.dir, fmt.Sprint("root", number)), env: slices.Concat(im.env, env)}
-	if out, err := exec.Command("../../../packaging/rootfs", c.root, e2e.Binary).CombinedOutput(); err != nil {
+	if out, err := exec.Command("../../../packaging/rootfs", c.root, e2e.Binary()).CombinedOutput(); err != nil {
 		im.Fatalf("%v: %s", err, out)
 	}
 	return c

@@ -87,7 +87,7 @@ func TestEncryptionAtRest(t *testing.T) {
 func startSecure(t *testing.T, address, data, pattern string, flags ...string) (found []string) {
 	t.Helper()
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	cmd := exec.CommandContext(t.Context(), e2e.Binary, append([]string{"start", "--secure", "--listen", address, "--data", data}, flags...)...)
+	cmd := exec.CommandContext(t.Context(), e2e.Binary(), append([]string{"start", "--secure", "--listen", address, "--data", data}, flags...)...)
 	cmd.Stdout, cmd.Stderr = log, log
 	if err = errors.Join(err, cmd.Start(), log.Close()); err != nil {
 		t.Fatal(err)

@@ -36,7 +36,7 @@ func inOwnNetwork(t *testing.T) bool {
 	if os.Getenv(e2e.InNamespace) != "" {
 		return true
 	}
-	e2e.Needs(t, "nft", "nftables")
+	e2e.NeedsFirewall(t)
 	t.Parallel()
 	e2e.RunInNamespace(t, "-networks", "-clients-dir="+*clientsDir)
 	return false
@@ -149,7 +149,7 @@ func (s *site) run(i int, ip string, flags ...string) {
 	container := s.container(i, ip)
 	const enter = `mount --bind hosts /etc/hosts && mount --bind nsswitch.conf /etc/nsswitch.conf && exec "$@" >>"$0" 2>&1`
 	args := []string{"-t", container, "-n", "unshare", "-m", "sh", "-c", enter, fmt.Sprint("log", i),
-		e2e.Binary, "start", "--listen", "0.0.0.0", "--data", fmt.Sprint("data", i)}
+		e2e.Binary(), "start", "--listen", "0.0.0.0", "--data", fmt.Sprint("data", i)}
 	cmd := exec.Command("nsenter", append(args, flags...)...)
 	cmd.Dir, cmd.SysProcAttr = s.dir, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	s.ok(cmd.Start())
@@ -187,7 +187,7 @@ func (s *site) awaitUp(ips ...string) {
 	for i := range s.nodes {
 		e2e.Eventually(s.T, func() string {
 			var status api.Status
-			out, _ := exec.Command(e2e.Binary, "status", "--json", mappedHTTP(i)).Output()
+			out, _ := exec.Command(e2e.Binary(), "status", "--json", mappedHTTP(i)).Output()
 			other := func(n api.RingNode) bool { return n.State != "up" || !slices.Contains(ips, n.Address) }
 			up := json.Unmarshal(out, &status) == nil && len(status.Nodes) == len(ips) && !slices.ContainsFunc(status.Nodes, other)
 			return e2e.Not(up && s.isReady(i), fmt.Sprintf("node %d has %s", i, out))
@@ -197,7 +197,7 @@ func (s *site) awaitUp(ips ...string) {
 
 func (s *site) nodedb(args ...string) {
 	s.Helper()
-	if out, err := exec.Command(e2e.Binary, args...).CombinedOutput(); err != nil {
+	if out, err := exec.Command(e2e.Binary(), args...).CombinedOutput(); err != nil {
 		s.Fatalf("nodedb %q: %v: %s", args, err, out)
 	}
 }
@@ -253,7 +253,7 @@ func TestNetworksDemoOnOneAddress(t *testing.T) {
 	if !inOwnNetwork(t) {
 		return
 	}
-	demo := exec.Command("sh", "-ec", `ip addr del 127.0.0.1/8 dev lo; ip addr add 127.0.0.1/32 dev lo; exec "$0" demo --batch`, e2e.Binary)
+	demo := exec.Command("sh", "-ec", `ip addr del 127.0.0.1/8 dev lo; ip addr add 127.0.0.1/32 dev lo; exec "$0" demo --batch`, e2e.Binary())
 	if out, err := demo.CombinedOutput(); err != nil || !strings.Contains(string(out), "127.0.0.1:9043") {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -20,7 +20,7 @@ func shellRun(t *testing.T, n *localcluster.Node, stdin string, args ...string) 
 
 func shellAt(t *testing.T, host, stdin string, args ...string) (stdout, stderr string, status int) {
 	t.Helper()
-	cmd := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary, append([]string{"shell", host}, args...)...)
+	cmd := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary(), append([]string{"shell", host}, args...)...)
 	var out, errs bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &out, &errs
 	err := cmd.Run()

@@ -15,6 +15,14 @@ import (
 // count is how often a row does what it does: so often in the short form, or the campaign's share of the full count.
 func count(short, full int) int { return testscale.Count(short, short, full) }
 
+// byTier returns long in a campaign of any scale, and otherwise short.
+func byTier[T any](short, long T) T {
+	if testscale.AtLeast(testscale.Campaign) {
+		return long
+	}
+	return short
+}
+
 // begins is when a row began, to be given to its report.
 func begins() time.Time { return time.Now() }
 
@@ -35,7 +43,7 @@ func isolated(t *testing.T) bool {
 	if os.Getenv(e2e.InNamespace) != "" {
 		return true
 	}
-	e2e.Needs(t, "nft", "nftables")
+	e2e.NeedsFirewall(t)
 	for line := range strings.Lines(e2e.RunInNamespace(t)) {
 		if _, figures, ok := strings.Cut(line, ": row "); ok {
 			t.Logf("row %s", strings.TrimSpace(figures))

@@ -62,7 +62,7 @@ func TestHangUp(t *testing.T) {
 	for _, nohup := range []bool{false, true} {
 		c := e2e.NewCluster(t, 1, nil)
 		n := c.Nodes[0]
-		args := []string{e2e.Binary, "start", "--listen", n.Address, "--data", t.TempDir()}
+		args := []string{e2e.Binary(), "start", "--listen", n.Address, "--data", t.TempDir()}
 		if nohup {
 			args = append([]string{"nohup"}, args...)
 		}

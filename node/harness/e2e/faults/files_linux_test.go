@@ -18,7 +18,7 @@ import (
 func limited(t *testing.T, soft, hard int) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "nodedb")
-	script := fmt.Sprintf("#!/bin/sh\nulimit -Sn %d && ulimit -Hn %d && exec %s \"$@\"\n", soft, hard, e2e.Binary)
+	script := fmt.Sprintf("#!/bin/sh\nulimit -Sn %d && ulimit -Hn %d && exec %s \"$@\"\n", soft, hard, e2e.Binary())
 	if err := os.WriteFile(path, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}

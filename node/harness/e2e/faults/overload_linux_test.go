@@ -26,6 +26,7 @@ type flooded struct {
 	good, failed, unsent int
 	refused              []time.Duration // how soon
 	why                  error
+	unexpected           error // a failure that slowness does not explain
 }
 
 func (f *flooded) note(err error, took time.Duration, inTime bool) {
@@ -38,9 +39,19 @@ func (f *flooded) note(err error, took time.Duration, inTime bool) {
 		f.unsent++
 	case err != nil:
 		f.failed, f.why = f.failed+1, err
+		if !isTimeout(err) {
+			f.unexpected = err
+		}
 	case inTime:
 		f.good++
 	}
+}
+
+func isTimeout(err error) bool {
+	if e, ok := errors.AsType[*wire.Error](err); ok {
+		return e.Code == wire.CodeReadTimeout || e.Code == wire.CodeWriteTimeout
+	}
+	return errors.Is(err, wire.ErrTimeout)
 }
 
 const floodLasts, floodPairs = 10 * time.Second, 3
@@ -51,9 +62,13 @@ const floodRun = 32
 
 // flood sends a statement with a random key at a rate, whatever is answered; at a rate below 0 it keeps so many in flight.
 func flood(t testing.TB, clients []*wire.Client, st *wire.Prepared, rate int, more ...[]byte) *flooded {
+	return floodFor(t, floodLasts, clients, st, rate, more...)
+}
+
+func floodFor(t testing.TB, lasts time.Duration, clients []*wire.Client, st *wire.Prepared, rate int, more ...[]byte) *flooded {
 	var all sync.WaitGroup
 	f, begun, room := &flooded{}, time.Now(), make(chan struct{}, max(0, -rate))
-	for i := 0; time.Since(begun) < floodLasts; i++ {
+	for i := 0; time.Since(begun) < lasts; i++ {
 		if rate < 0 {
 			room <- struct{}{}
 		} else if ahead := time.Duration(i)*time.Second/time.Duration(rate) - time.Since(begun); ahead > 0 {
@@ -65,7 +80,7 @@ func flood(t testing.TB, clients []*wire.Client, st *wire.Prepared, rate int, mo
 			if err == nil {
 				err = r.Err()
 			}
-			if f.note(err, time.Since(sent), time.Since(begun) < floodLasts); rate < 0 {
+			if f.note(err, time.Since(sent), time.Since(begun) < lasts); rate < 0 {
 				<-room
 			}
 			all.Done()
@@ -89,14 +104,14 @@ func flood(t testing.TB, clients []*wire.Client, st *wire.Prepared, rate int, mo
 
 // TestTenfoldOverload offers a node that is told of 512 MB ten times what it takes: reads that cost it much more than the client beside it, then writes to a slow disk.
 func TestTenfoldOverload(t *testing.T) {
-	testscale.Require(t, testscale.Campaign)
+	testscale.Require(t, testscale.CI)
 	t.Setenv("GOMEMLIMIT", "512MiB")
 	began := begins()
 	overload := func(n *localcluster.Node, cql string, saturating int, more ...[]byte) string {
 		clients := toFlood(t, func() *wire.Client { return e2e.Dial(t, n) })
-		figures, held := tenfold(t, func() []*wire.Client { return clients }, cql, saturating, more...)
+		figures, held := byTier(briefTenfold, tenfold)(t, func() []*wire.Client { return clients }, cql, saturating, more...)
 		if !held {
-			t.Error("beyond FAULTS.md's figures")
+			t.Error("beyond the fault table's figures:", figures)
 		}
 		if e2e.PeakMiB(t, n) > 512 {
 			t.Error("too much memory")
@@ -115,7 +130,7 @@ func startOnSlowDisk(t *testing.T, by time.Duration) *localcluster.Node {
 	c := e2e.NewCluster(t, 1, nil)
 	c.Binary = filepath.Join(t.TempDir(), "slow")
 	script := fmt.Sprintf("#!/bin/sh\nexec strace -D -f --seccomp-bpf -qq -o /dev/null -e signal=none -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_enter=%d '%s' \"$@\"\n",
-		by.Microseconds(), e2e.Binary)
+		by.Microseconds(), e2e.Binary())
 	if err := os.WriteFile(c.Binary, []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -171,6 +186,33 @@ func prepare(t testing.TB, c *wire.Client, cql string) *wire.Prepared {
 		t.Fatal(err)
 	}
 	return st
+}
+
+// briefTenfold is tenfold without its demands on speed. The node must refuse the flood with OVERLOADED and no other
+// error, spare most requests of a modest client, and serve again afterwards.
+func briefTenfold(t testing.TB, connections func() []*wire.Client, cql string, saturating int, more ...[]byte) (figures string, held bool) {
+	const lasts = 3 * time.Second
+	clients := connections()
+	st := prepare(t, clients[0], cql)
+	peak := max(saturating, floodFor(t, time.Second, clients[1:], st, -saturating, more...).good)
+	f, modest := &flooded{}, &flooded{}
+	// On a busy machine the measured peak can be far too low.
+	for rate := 10 * peak; rate <= 80*peak && len(f.refused) == 0; rate *= 2 {
+		var beside sync.WaitGroup
+		beside.Go(func() { modest = floodFor(t, lasts, clients[:1], st, 5, more...) })
+		f = floodFor(t, lasts, clients[1:], st, rate, more...)
+		beside.Wait()
+		if err := errors.Join(f.unexpected, modest.unexpected); err != nil {
+			t.Error("want an answer or OVERLOADED, got:", err)
+		}
+	}
+	e2e.Eventually(t, func() string {
+		return e2e.Not(floodFor(t, time.Second, clients[1:], st, -1, more...).good > 0, "an answer after the flood")
+	})
+	sent := 5 * int(lasts.Seconds())
+	figures = fmt.Sprintf("%d answers, %d OVERLOADED, %d failed; of a modest client's %d, %d refused",
+		f.good, len(f.refused), f.failed, sent, len(modest.refused))
+	return figures, len(f.refused) > f.failed && len(modest.refused) <= sent/3
 }
 
 // tenfold finds the peak with so many in flight, then offers ten times that; the first client asks for little meanwhile. The machine's speed changes by a fifth

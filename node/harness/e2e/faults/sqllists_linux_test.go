@@ -205,7 +205,7 @@ func (l *listClients) step(conn *pgx.Conn, random *rand.Rand) error {
 
 // TestSQLIsolationUnderFaults: histories of appends to lists have no anomaly that their isolation level forbids.
 func TestSQLIsolationUnderFaults(t *testing.T) {
-	testscale.Require(t, testscale.Campaign)
+	testscale.Require(t, testscale.CI)
 	if !isolated(t) {
 		return
 	}
@@ -218,9 +218,9 @@ func TestSQLIsolationUnderFaults(t *testing.T) {
 	}
 	began, s := begins(), newSQLClients(t, tables...)
 	for _, l := range all {
-		s.start(5, l.step)
+		s.start(byTier(3, 5), l.step)
 	}
-	faults := s.until(&committed, count(3000, 60_000))
+	faults := s.until(&committed, byTier(300, count(3000, 60_000)))
 	e2e.Eventually(t, func() string {
 		return e2e.Not(e2e.Counter(t, s.c, "nodedb_transactions_open_votes") == 0, "no open vote")
 	})

@@ -123,7 +123,7 @@ func (s *sqlClients) disturb(turn int) {
 		}
 	case 2:
 		cut(t, s.c, between(3, turn%3)...)
-		e2e.Pass(8 * time.Second)
+		e2e.Pass(byTier(3*time.Second, 8*time.Second))
 		heal(t, s.c)
 	case 3:
 		members := s.c.Nodes

@@ -64,9 +64,8 @@ func inject(t *testing.T, n *localcluster.Node, calls, how string) *tracer {
 
 func needStrace(t *testing.T) {
 	t.Helper()
-	if _, err := exec.LookPath("strace"); err != nil {
-		t.Skip("makes system calls fail with strace, which isn't there: install Debian's package strace")
-	}
+	e2e.Needs(t, "strace", "strace")
+	e2e.NeedsRight(t, "tracing a process", "strace", "-o", "/dev/null", "true")
 }
 
 // detach lets the process go on untouched.

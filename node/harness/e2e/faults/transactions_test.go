@@ -21,16 +21,16 @@ const faultEvery = 20_000
 // TestTransactionsUnderKills: transactions, lightweight transactions and SERIAL reads stay strictly serializable while one
 // node after another is killed or stands still. Only acknowledged transactions count: a million at the full scale.
 func TestTransactionsUnderKills(t *testing.T) {
-	testscale.Require(t, testscale.Campaign)
-	began, wanted := begins(), count(3000, 1_000_000)
+	testscale.Require(t, testscale.CI)
+	began, wanted := begins(), count(600, 1_000_000)
 	c := e2e.StartCluster(t, 3)
 	// Each workload has its own sessions. Transfers share rounds well, and would otherwise wait behind the lists.
-	lists := startSuite(t, c, history.Options{Sessions: 64, Workloads: []string{"lists"}})
-	bank := startSuite(t, c, history.Options{Sessions: 300, Workloads: []string{"bank"}, Keyspace: "bank"})
+	lists := startSuite(t, c, history.Options{Sessions: byTier(12, 64), Workloads: []string{"lists"}})
+	bank := startSuite(t, c, history.Options{Sessions: byTier(24, 300), Workloads: []string{"bank"}, Keyspace: "bank"})
 	onLists, onBank := lists.check.History().Transactions, bank.check.History().Transactions
 	done, faults := func() int { return onLists() + onBank() }, 0
-	for ; done() < wanted; faults++ {
-		next := min(wanted, done()+min(faultEvery, wanted/6))
+	for ; done() < wanted || faults < 2; faults++ { // at least a kill and a pause
+		next := min(wanted, done()+min(faultEvery, wanted/byTier(2, 6)))
 		disturb(t, lists, c.Nodes[faults%len(c.Nodes)], faults)
 		for done() < next {
 			awaitStatements(t, lists, 50)

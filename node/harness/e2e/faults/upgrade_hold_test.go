@@ -39,14 +39,14 @@ func (u *upgrade) wantRestored(binary, destination string, loads []*localcluster
 func TestUpgradeOfOneNode(t *testing.T) {
 	t.Run("by default", func(t *testing.T) {
 		u := startUpgrade(t, 1)
-		u.restart(u.Nodes[0], e2e.Binary)
+		u.restart(u.Nodes[0], e2e.Binary())
 		u.must(u.Nodes[0].Await(u.ctx, func(s node.Status) bool { return s.ClusterVersion == rpc.Version }))
 		e2e.Operate(t, 1, "no upgrade to hold", "upgrade", "hold", e2e.HostFlag(u.Nodes[0]))
 	})
 	t.Run("held", func(t *testing.T) {
 		t.Setenv("NODEDB_HOLD_UPGRADE", "true")
 		u := startUpgrade(t, 1)
-		u.restart(u.Nodes[0], e2e.Binary)
+		u.restart(u.Nodes[0], e2e.Binary())
 		u.wantHeld(u.from)
 		host := e2e.CQLHost(u.Nodes[0])
 		e2e.Operate(t, 0, "", "shell", host, "-e", "CREATE DATABASE held; CREATE TABLE held.t (k text PRIMARY KEY)")

@@ -40,7 +40,7 @@ func TestQueriesDuringUpgrade(t *testing.T) {
 	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE ks.t (k int PRIMARY KEY, d decimal)", "CREATE TABLE ks.u (k int PRIMARY KEY)",
 		"INSERT INTO ks.t (k, d) SELECT n, 0.3 FROM generate_series(1, 20000) AS g (n)", "INSERT INTO ks.u (k) SELECT k FROM ks.t")
-	c.Binary = e2e.Binary
+	c.Binary = e2e.Binary()
 	for i, upgraded := range c.Nodes {
 		must(upgraded.Drain())
 		must(upgraded.Start(ctx))

@@ -150,7 +150,7 @@ func TestRollingUpgrade(t *testing.T) {
 	hasBackups := exec.CommandContext(u.ctx, *upgradeFrom, "help", "backup").Run() == nil // the first release has none
 	for i, n := range u.Nodes {
 		u.during(u.Nodes[(i+1)%3], func() {
-			u.restart(n, e2e.Binary)
+			u.restart(n, e2e.Binary())
 			changeSchemaDuringUpgrade(t, n, "step"+e2e.Itoa(i), i == len(u.Nodes)-1)
 		})
 		if i == 0 && held {
@@ -170,7 +170,7 @@ func TestRollingUpgrade(t *testing.T) {
 		u.roll(*upgradeFrom)
 		u.wantRows(joined, u.loads)
 		u.wantRestored(*upgradeFrom, destination, backedUp)
-		u.roll(e2e.Binary)
+		u.roll(e2e.Binary())
 		u.wantHeld(u.from)
 		u.during(first, func() { e2e.Operate(t, 0, "is finished", "upgrade", "finish", e2e.HostFlag(joined)) })
 	}
@@ -178,5 +178,5 @@ func TestRollingUpgrade(t *testing.T) {
 		u.must(n.Await(u.ctx, func(s node.Status) bool { return s.ClusterVersion == rpc.Version && !s.UpgradeHeld }))
 	}
 	u.wantRows(joined, u.loads)
-	u.wantRestored(e2e.Binary, destination, backedUp)
+	u.wantRestored(e2e.Binary(), destination, backedUp)
 }

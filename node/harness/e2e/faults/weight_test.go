@@ -74,7 +74,7 @@ func TestWeightsThatCannotBe(t *testing.T) {
 	e2e.Eventually(t, func() string {
 		return e2e.Not(strings.Contains(e2e.ReadLog(t, n), "fewer nodes than the replication factor"), "the reason in the log")
 	})
-	alone := localcluster.New(localcluster.Options{Binary: e2e.Binary, Dir: t.TempDir(), Prefix: e2e.NewPrefix()}, 1).Nodes[0]
+	alone := localcluster.New(localcluster.Options{Binary: e2e.Binary(), Dir: t.TempDir(), Prefix: e2e.NewPrefix()}, 1).Nodes[0]
 	for weight, want := range map[string]string{"0": "cannot bootstrap a cluster", "1e9": "1 is normal"} {
 		if out, status := e2e.Run(t, nil, "start", "--listen", alone.Address, "--data", t.TempDir(), "--weight", weight); status == 0 || !strings.Contains(out, want) {
 			t.Errorf("weight %s: status %d: %s", weight, status, fmt.Sprint(out))

@@ -65,7 +65,7 @@ func TestImportRandomSchemas(t *testing.T) {
 			s := corpusSession(t, to.CQL())
 			for _, flags := range [][]string{nil, {"--verify"}, nil} { // the second import changes nothing
 				args := append([]string{"import", folder, to.Address}, flags...)
-				if out, err := exec.CommandContext(t.Context(), e2e.Binary, args...).CombinedOutput(); err != nil {
+				if out, err := exec.CommandContext(t.Context(), e2e.Binary(), args...).CombinedOutput(); err != nil {
 					t.Errorf("%s: %v\n%s", args, err, out)
 				}
 				if flags == nil {

@@ -19,7 +19,7 @@ type importCost struct {
 
 func measureImport(t *testing.T, rows int, args ...string) importCost {
 	t.Helper()
-	cmd, began := exec.CommandContext(t.Context(), e2e.Binary, append([]string{"import"}, args...)...), time.Now()
+	cmd, began := exec.CommandContext(t.Context(), e2e.Binary(), append([]string{"import"}, args...)...), time.Now()
 	out, err := cmd.CombinedOutput()
 	if err != nil || !strings.Contains(string(out), fmt.Sprintf(" %d rows ", rows)) {
 		t.Fatalf("import %s of %d rows: %v\n%s", args, rows, err, out)

@@ -88,7 +88,7 @@ func importChange(random *rand.Rand, now int64, shortest int) string {
 // importRun runs `nodedb import` to its end, or until stop kills it.
 func importRun(t *testing.T, stop <-chan struct{}, args ...string) (summary map[string]any, status int) {
 	t.Helper()
-	cmd := exec.Command(e2e.Binary, append([]string{"import", "--json"}, args...)...)
+	cmd := exec.Command(e2e.Binary(), append([]string{"import", "--json"}, args...)...)
 	var out, notes bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &notes
 	if err := cmd.Start(); err != nil {
@@ -248,7 +248,7 @@ func awaitRows(t *testing.T, n *localcluster.Node, count int64) {
 // importFollow runs `nodedb import --follow` until what was done meanwhile has been brought.
 func importFollow(t *testing.T, change func(), args ...string) {
 	t.Helper()
-	cmd := exec.Command(e2e.Binary, append([]string{"import"}, args...)...)
+	cmd := exec.Command(e2e.Binary(), append([]string{"import"}, args...)...)
 	told, err := cmd.StderrPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -282,7 +282,7 @@ func TestImportFolder(t *testing.T) {
 	const folder = "../../../../query/client/sstable/testdata/"
 	command := func(args ...string) {
 		t.Helper()
-		if out, err := exec.CommandContext(t.Context(), e2e.Binary, args...).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(t.Context(), e2e.Binary(), args...).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
 		}
 	}

@@ -43,7 +43,7 @@ func TestLoadSeries(t *testing.T) {
 		}
 		load := func(flags ...string) (string, error) {
 			args := append([]string{"load", e2e.WriteFile(t, "export.lp", []byte(file)), n.Address}, flags...)
-			out, err := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary, args...).CombinedOutput()
+			out, err := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary(), args...).CombinedOutput()
 			return string(out), err
 		}
 		if out, err := load(); err != nil || !strings.Contains(out, "all times are in 1970") {
@@ -64,7 +64,7 @@ func TestLoadSeries(t *testing.T) {
 		}
 		file.WriteString("m v=oops\nm v=1i 1700000000")
 		path := e2e.WriteFile(t, "m.lp.zst", zstded(t, file.String()))
-		out, err := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary, "load", path, n.Address, "--keyspace", "l", "--precision", "s").CombinedOutput()
+		out, err := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary(), "load", path, n.Address, "--keyspace", "l", "--precision", "s").CombinedOutput()
 		exit, _ := errors.AsType[*exec.ExitError](err)
 		if exit == nil || exit.ExitCode() != 2 || !strings.Contains(string(out), "l: 20001 rows, 1 rejects") ||
 			!strings.Contains(string(out), "line 40002: unable to parse 'm v=oops'") {

@@ -105,7 +105,7 @@ func TestLoad(t *testing.T) {
 func runLoad(t *testing.T, n *localcluster.Node, table, file string, content []byte, args []string) (output string, status int) {
 	t.Helper()
 	path := "-"
-	cmd := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary)
+	cmd := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary())
 	if file == "" {
 		cmd.Stdin = bytes.NewReader(content)
 	} else {
@@ -246,7 +246,7 @@ func TestLoadCreates(t *testing.T) {
 			want: []string{`1|1|['a']|{"b": 1}|null`, "2|2|null|2|True"}},
 	} {
 		table := cmp.Or(tc.table, "l.t")
-		cmd := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary, append([]string{"load", "--create", "--table", table}, append(tc.args, e2e.CQLHost(n))...)...)
+		cmd := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary(), append([]string{"load", "--create", "--table", table}, append(tc.args, e2e.CQLHost(n))...)...)
 		cmd.Stdin = strings.NewReader(tc.std)
 		out, err := cmd.CombinedOutput()
 		if cmd.ProcessState == nil {

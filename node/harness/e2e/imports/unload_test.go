@@ -23,7 +23,7 @@ func TestUnload(t *testing.T) {
 	importChanges(t, source, 5, importRows(), 5000)()
 	command := func(t *testing.T, args ...string) {
 		t.Helper()
-		if out, err := exec.CommandContext(t.Context(), e2e.Binary, args...).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(t.Context(), e2e.Binary(), args...).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
 		}
 	}

@@ -95,7 +95,7 @@ func BenchmarkBackupUnderLoad(b *testing.B) {
 	for _, args := range [][]string{{"backup", place}, {"restore", place, "big.t", "--as", "big.again"}} {
 		var rate float64
 		p99 := p99Beside(b, n, rows, func() {
-			cmd, begun := exec.CommandContext(b.Context(), e2e.Binary, append(args, n.Address, "--json", "--throttle", "0")...), time.Now()
+			cmd, begun := exec.CommandContext(b.Context(), e2e.Binary(), append(args, n.Address, "--json", "--throttle", "0")...), time.Now()
 			cmd.Stderr = b.Output()
 			out, err := cmd.Output()
 			var summary struct{ Bytes float64 }

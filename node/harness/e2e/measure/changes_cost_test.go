@@ -56,7 +56,7 @@ func benchInserts(t testing.TB, c *localcluster.Cluster, workload string) insert
 	for _, n := range c.Nodes {
 		args = append(args, n.CQL())
 	}
-	out, err := exec.CommandContext(t.Context(), e2e.Binary, args...).Output()
+	out, err := exec.CommandContext(t.Context(), e2e.Binary(), args...).Output()
 	var report struct{ Results []insertRun }
 	if err != nil || json.Unmarshal(out, &report) != nil || len(report.Results) != 1 {
 		t.Fatalf("bench: %v: %s", err, out)

@@ -19,7 +19,7 @@ func BenchmarkIdleWithData(b *testing.B) {
 	maps.Copy(c.Flags, notComparing)
 	e2e.Start(b, c, c.Nodes...)
 	command := func(args ...string) {
-		if out, err := exec.CommandContext(b.Context(), e2e.Binary, args...).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(b.Context(), e2e.Binary(), args...).CombinedOutput(); err != nil {
 			b.Fatalf("%v: %v: %s", args, err, out)
 		}
 	}

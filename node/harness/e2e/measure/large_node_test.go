@@ -76,7 +76,7 @@ func BenchmarkLargeNode(b *testing.B) {
 
 // load runs a workload of nodedb bench, which checks every value that it reads. With work, it runs until that returns.
 func (l *largeNode) load(work func(), workload string, flags ...string) bench.Result {
-	args := append([]string{e2e.Binary, "bench", e2e.CQLHost(l.first), "--only", workload, "--rows", e2e.Itoa(l.rows),
+	args := append([]string{e2e.Binary(), "bench", e2e.CQLHost(l.first), "--only", workload, "--rows", e2e.Itoa(l.rows),
 		"--consistency", "ONE", "--warmup", "0", "--json", "--quiet"}, flags...)
 	if workload != "fill" {
 		args = append(args, "--reuse-data")
@@ -170,7 +170,7 @@ func (l *largeNode) restart(state string) {
 // repeat runs a command again and again for repeatFor, and then interrupts it.
 func (l *largeNode) repeat(args ...string) {
 	for ctx := e2e.Deadline(l.b, repeatFor); ctx.Err() == nil; {
-		cmd := exec.CommandContext(ctx, e2e.Binary, args...)
+		cmd := exec.CommandContext(ctx, e2e.Binary(), args...)
 		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 		if out, err := cmd.CombinedOutput(); err != nil && ctx.Err() == nil {
 			l.b.Fatalf("%v: %v: %s", args, err, out)
@@ -200,7 +200,7 @@ func (l *largeNode) join() {
 }
 
 func (l *largeNode) command(args ...string) {
-	if out, err := exec.CommandContext(l.b.Context(), e2e.Binary, args...).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(l.b.Context(), e2e.Binary(), args...).CombinedOutput(); err != nil {
 		l.b.Fatalf("%v: %v: %s", args, err, out)
 	}
 }

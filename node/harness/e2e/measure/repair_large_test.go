@@ -57,7 +57,7 @@ func BenchmarkRepairLarge(b *testing.B) {
 		if err := os.WriteFile(name, csv, 0o600); err != nil {
 			b.Fatal(err)
 		}
-		cmd := exec.Command(e2e.Binary, "load", name, "--table", "big.t", c.Nodes[0].Address)
+		cmd := exec.Command(e2e.Binary(), "load", name, "--table", "big.t", c.Nodes[0].Address)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			b.Fatalf("load: %v\n%s", err, out)
 		}

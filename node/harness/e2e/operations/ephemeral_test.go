@@ -13,7 +13,7 @@ import (
 
 func TestEphemeralNodePrintsItsPortsAndLeavesNoFile(t *testing.T) {
 	dir := t.TempDir()
-	cmd := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary, "start", "--ephemeral")
+	cmd := exec.CommandContext(e2e.Deadline(t, e2e.Wait), e2e.Binary(), "start", "--ephemeral")
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "TMPDIR="+dir)
 	out, err := cmd.StdoutPipe()
 	if err != nil || cmd.Start() != nil {

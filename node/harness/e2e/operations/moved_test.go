@@ -21,7 +21,7 @@ func TestRowsThatAMoveDeletedAreRestored(t *testing.T) {
 	name := ""
 	for _, each := range c.Nodes {
 		e2e.Until(t, "a snapshot of moved ranges", func() bool {
-			out, _ := exec.CommandContext(t.Context(), e2e.Binary, "listsnapshots", e2e.HostFlag(each)).Output()
+			out, _ := exec.CommandContext(t.Context(), e2e.Binary(), "listsnapshots", e2e.HostFlag(each)).Output()
 			name = regexp.MustCompile(`moved-\d+`).FindString(string(out))
 			return name != ""
 		})
