@@ -3,7 +3,6 @@ package structure
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -87,12 +86,8 @@ func checkGoTest(root string, args []string) error {
 
 func TestPagesNameTestsAndScriptsThatExist(t *testing.T) {
 	const root = "../../.."
-	out, err := exec.Command("git", "-C", root, "ls-files", "-z", "*.md", ":!CHANGELOG.md").Output()
-	if err != nil {
-		t.Skip("not a git checkout")
-	}
 	checked := 0
-	for page := range strings.SplitSeq(strings.TrimSuffix(string(out), "\x00"), "\x00") {
+	for _, page := range tracked(t, "*.md", ":!CHANGELOG.md") {
 		text, err := os.ReadFile(filepath.Join(root, page))
 		if err != nil {
 			t.Fatal(err)

@@ -2,7 +2,6 @@ package structure
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -72,12 +71,8 @@ func resolves(path, fragment string) bool {
 
 func TestRelativeMarkdownLinksResolve(t *testing.T) {
 	const root = "../../.."
-	out, err := exec.Command("git", "-C", root, "ls-files", "-z", "*.md").Output()
-	if err != nil {
-		t.Skip("not a git checkout")
-	}
 	total := 0
-	for page := range strings.SplitSeq(strings.TrimSuffix(string(out), "\x00"), "\x00") {
+	for _, page := range tracked(t, "*.md") {
 		broken, checked := brokenLinks(t, filepath.Join(root, page))
 		total += checked
 		for _, link := range broken {

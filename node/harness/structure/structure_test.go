@@ -92,6 +92,17 @@ func load(t *testing.T) ([]source, *token.FileSet) {
 	return all, positions
 }
 
+// tracked returns the files of the checkout that match git's patterns.
+func tracked(t *testing.T, patterns ...string) []string {
+	t.Helper()
+	load(t) // it lists the folders, so that go test's cache notices a new file or a change in .git
+	out, err := exec.Command("git", append([]string{"-C", "../../..", "ls-files", "-z"}, patterns...)...).Output()
+	if err != nil {
+		t.Skip("not a git checkout")
+	}
+	return strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00")
+}
+
 // own gives the nodedb packages a file imports.
 func (s *source) own() []string {
 	var out []string
@@ -242,6 +253,7 @@ func TestFormatted(t *testing.T) {
 
 func TestVet(t *testing.T) {
 	testscale.Require(t, testscale.CI)
+	load(t) // go test's cache can't see what a subprocess reads
 	cmd := exec.Command("go", "vet", "./...")
 	cmd.Dir = "../../.."
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -252,11 +264,7 @@ func TestVet(t *testing.T) {
 func TestTopLevelIsTheUsers(t *testing.T) {
 	allowed := []string{"main.go", "node", "gossip", "vnodes", "coordinator", "query", "hints", "antientropy", "testdata", "go.mod", "go.sum",
 		"README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE", "Dockerfile", "docs"}
-	out, err := exec.Command("git", "-C", "../../..", "ls-files").Output()
-	if err != nil {
-		t.Skip("not a git checkout")
-	}
-	for _, path := range strings.Fields(string(out)) {
+	for _, path := range tracked(t) {
 		top, _, _ := strings.Cut(path, "/")
 		if !strings.HasPrefix(top, ".") && !slices.Contains(allowed, top) {
 			t.Errorf("%s: %s does not belong at the top level", path, top)

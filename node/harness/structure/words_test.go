@@ -5,7 +5,6 @@ import (
 	"go/parser"
 	"go/token"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -112,11 +111,7 @@ func TestMessagesUseCommonTerms(t *testing.T) {
 
 func TestPagesUseCommonTerms(t *testing.T) {
 	const root = "../../.."
-	out, err := exec.Command("git", "-C", root, "ls-files", "-z", "*.md").Output()
-	if err != nil {
-		t.Skip("not a git checkout")
-	}
-	for page := range strings.SplitSeq(strings.TrimSuffix(string(out), "\x00"), "\x00") {
+	for _, page := range tracked(t, "*.md") {
 		raw, err := os.ReadFile(filepath.Join(root, page))
 		if err != nil {
 			t.Error(err)
