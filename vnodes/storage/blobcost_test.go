@@ -160,6 +160,7 @@ func TestLargeRowsAreWrittenFewTimes(t *testing.T) {
 		inline.overwrite(rows/2, rows)
 		inline.overwrite(rows, rows)
 		m.wantAtMost("mean space against SSTables", m.mean/inline.mean, 1.25)
+		m.wantAtMost("peak space against SSTables", float64(m.largest)/float64(inline.largest), 1.4)
 	})
 }
 
