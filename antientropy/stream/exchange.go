@@ -75,7 +75,7 @@ func (p *pair) listAndMove(ctx context.Context, ivs []merkle.Interval) error {
 func (p *pair) windows(ctx context.Context, iv *merkle.Interval, heads bool) error {
 	rest := *iv
 	for rest.Lower.Compare(&rest.Upper) < 0 {
-		hashes, end, err := p.remote.window(ctx, &rest, heads)
+		hashes, end, err := p.remote.wholeWindow(ctx, &rest, heads)
 		if err != nil {
 			return err
 		}
@@ -345,13 +345,15 @@ func (p *pair) push(ctx context.Context, iv *merkle.Interval, d *diff, heads boo
 		if _, there := d.theirs[it.hash]; there {
 			return true
 		}
+		if out.bytes >= replyBytes && !out.continuesSmall(it) {
+			if failed = p.remote.push(ctx, out.take()); failed != nil {
+				return false
+			}
+		}
 		out.add(it)
 		p.pushed++
 		p.differed(it.token, it.key, it.clustering, places)
-		if out.bytes >= replyBytes {
-			failed = p.remote.push(ctx, out.take())
-		}
-		return failed == nil
+		return true
 	})
 	p.scan.heads = false
 	if gained {

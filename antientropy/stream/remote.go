@@ -218,13 +218,18 @@ func (r *remote) fetch(ctx context.Context, ivs []merkle.Interval, want [][]uint
 		if want != nil {
 			q.Want = merkle.AppendLists(nil, want[first:first+len(part)])
 		}
+		var whole joiner
 		return r.pages(ctx, rpc.VerbRepair, q, len(part), func(_ int, p *Reply) (int, error) {
 			for i, m := range p.Mutations {
 				if err := checkMutation(m, r.s.Table); err != nil {
 					return 0, fmt.Errorf("mutation %d of an answer: %w", i, err)
 				}
 			}
-			return 0, take(p.Mutations)
+			mutations, err := whole.next(p)
+			if err != nil {
+				return 0, err
+			}
+			return 0, take(mutations)
 		})
 	})
 }

@@ -178,11 +178,23 @@ type builder struct {
 // splitBytes is where a partition's items go on in another mutation.
 const splitBytes = 1 << 20
 
+func (i *item) storedSize() int { return len(i.clustering) + len(i.bytes) + 2*len(i.key) + 64 }
+
+// continues reports whether an item goes into the open mutation.
+func (b *builder) continues(it *item) bool {
+	m := &b.open
+	return m.Key != nil && m.Token == it.token && bytes.Equal(m.Key, it.key) && b.size+it.storedSize() <= splitBytes
+}
+
+// continuesSmall reports whether a message that ended before an item could cut a small partition.
+func (b *builder) continuesSmall(it *item) bool {
+	return b.continues(it) && len(b.open.Rows) < wholeItems
+}
+
 // add copies an item.
 func (b *builder) add(it *item) {
 	m := &b.open
-	size := len(it.clustering) + len(it.bytes) + 2*len(it.key) + 64
-	if m.Key == nil || m.Token != it.token || !bytes.Equal(m.Key, it.key) || b.size+size > splitBytes {
+	if !b.continues(it) {
 		b.flush()
 		*m = row.Mutation{Storage: b.table, Token: it.token, Key: append([]byte{}, it.key...)}
 	}
@@ -191,7 +203,7 @@ func (b *builder) add(it *item) {
 	} else {
 		m.Rows = append(m.Rows, row.Entry{Clustering: append([]byte{}, it.clustering...), Fragment: bytes.Clone(it.bytes)})
 	}
-	b.size += size
+	b.size += it.storedSize()
 	b.bytes += len(it.clustering) + len(it.bytes) + len(it.key) + 16
 }
 

@@ -3,6 +3,7 @@ package stream
 import (
 	"testing"
 
+	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -41,6 +42,44 @@ func TestAWriteToASmallPartitionArrivesWhole(t *testing.T) {
 				}
 				k.equal()
 			})
+		}
+	}
+}
+
+func TestASmallPartitionArrivesWholeWhereverAMessageEnds(t *testing.T) {
+	defer func(reply, step, page int, listed uint64) {
+		replyBytes, stepBytes, pageBytes, maxListed = reply, step, page, listed
+	}(replyBytes, stepBytes, pageBytes, maxListed)
+	const partitions, rows = 20, 7
+	for _, c := range []struct{ reply, step int }{{256, 1 << 20}, {1 << 20, 512}} {
+		replyBytes, stepBytes, pageBytes, maxListed = c.reply, c.step, 128, 2
+		for has := range 2 {
+			for _, byWindows := range []bool{false, true} {
+				bubble(t, 2, func(t *testing.T, k *kit) {
+					for n := range partitions * rows {
+						k.nodes[has].write(insert(n/rows, n%rows, 10, "value"))
+					}
+					k.nodes[1-has].before = func(ms []row.Mutation) {
+						for _, m := range ms {
+							if len(m.Rows) != rows {
+								t.Errorf("%+v, from replica %d, windows %t: %d of %d rows", c, has, byWindows, len(m.Rows), rows)
+							}
+						}
+					}
+					if byWindows {
+						s, peers := k.session()
+						p := pair{s: s, remote: remote{s: s, peer: peers[0].Addr},
+							scan: scanner{store: s.Store, table: s.Table, now: s.Now, left: -1}}
+						all := merkle.Interval{Lower: merkle.AtToken(everything.Start), Upper: merkle.AtToken(everything.End)}
+						if err := p.windows(t.Context(), &all, false); err != nil {
+							t.Fatal(err)
+						}
+					} else {
+						k.repair()
+					}
+					k.equal()
+				})
+			}
 		}
 	}
 }
