@@ -78,6 +78,9 @@ func (op *readOp) readOpen(agreed []byte, open []readrepair.Open, whole bool, do
 	for i := range open {
 		r := &ReadRequest{Level: op.r.Level, Table: op.r.Table, Trace: op.r.Trace, Snapshot: op.r.Snapshot, Spec: storage.ReadSpec{
 			Storage: op.spec.Storage, Token: open[i].Token, Key: open[i].Key, Slices: RowSlices(open[i].Rows), Reverse: op.spec.Reverse, Now: op.spec.Now}}
+		if op.spec.Reverse { // the open rows are in the order of the page, but slices always ascend
+			slices.Reverse(r.Spec.Slices)
+		}
 		if whole {
 			r.Spec.Slices, r.Spec.RowLimit, r.Spec.ByteLimit = op.spec.Slices, op.spec.RowLimit, openPartitionBytes
 			if a := op.spec.After; a != nil && bytes.Equal(a.Key, open[i].Key) {

@@ -136,3 +136,35 @@ func withValue(t *testing.T, read func(storage.ReadSpec) ([]byte, error), spec s
 	t.Fatal("the pages don't end")
 	return nil
 }
+
+func TestAReversedIndexReadKeepsItsOrderWhereReplicasDiffer(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		engines := c.keepOnDisk()
+		defer func() {
+			c.settle()
+			for _, e := range engines {
+				if err := e.Close(); err != nil {
+					t.Error(err)
+				}
+			}
+		}()
+		var m row.Mutation
+		for i, e := range engines {
+			for clustering := range byte(3) {
+				m = mutation("k", clustering, "1", int64(10+i))
+				done := make(chan error, 1)
+				e.Apply([]row.Mutation{m}, func(err error) { done <- err })
+				if err := <-done; err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		plain := storage.ReadSpec{Token: m.Token, Key: m.Key, Reverse: true}
+		indexed := plain
+		indexed.Match = &storage.Match{Index: valueIndex.ID, Value: []byte("1")}
+		got := withValue(t, c.nodes[0].scan, indexed, "1")
+		if want := withValue(t, c.nodes[0].scan, plain, "1"); len(got) != 3 || !slices.Equal(got, want) {
+			t.Errorf("found %q, want %q", got, want)
+		}
+	})
+}
