@@ -327,18 +327,19 @@ func (s *shell) export(ctx context.Context, c *copyPlan, out io.Writer) (rows in
 	buf := make([]byte, 0, rowBytes)
 	progress := s.progress("exported")
 	defer progress.end()
-	var firstColumns []wire.Column
+	var projection *cqlsession.Projection
 	for first := true; ; first = false {
 		res, err := s.request(ctx, statement, p)
 		if err != nil {
 			return rows, err
 		}
 		if first {
-			firstColumns = res.Columns
-		} else if err := cqlsession.CheckColumns(firstColumns, res); err != nil {
+			projection = s.projection(ctx, res.Columns)
+		}
+		if err := projection.Begin(res); err != nil {
 			return rows, err
 		}
-		columns := fileColumns(res.Columns, declared)
+		columns := fileColumns(projection.PageColumns(), declared)
 		if first && c.options.files.Format == files.SafeCSV {
 			w.EscapeFormulas(columnTypes(res.Columns))
 		}
@@ -351,9 +352,10 @@ func (s *shell) export(ctx context.Context, c *copyPlan, out io.Writer) (rows in
 			}
 		}
 		for res.Next() && rows != c.options.maxRows {
-			fields, buf = appendTexts(fields[:0], buf[:0], columns, res.Row())
+			values := projection.Row(res.Row())
+			fields, buf = appendTexts(fields[:0], buf[:0], columns, values)
 			if c.options.times != nil {
-				c.options.times.format(fields, columns, res.Row())
+				c.options.times.format(fields, columns, values)
 			}
 			if err := w.WriteNullable(fields, c.options.null); err != nil {
 				return rows, err

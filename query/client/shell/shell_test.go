@@ -243,7 +243,6 @@ func TestColumnsChangeBetweenPages(t *testing.T) {
 	const query = "SELECT * FROM ks.t"
 	text := types.VarcharType
 	for name, later := range map[string]*wire.Result{
-		"added":    result(t, columns("k", text, "a", text, "b", text), nil, []any{"2", "2", "2"}),
 		"dropped":  result(t, columns("k", text), nil, []any{"2"}),
 		"replaced": result(t, columns("k", text, "c", text), nil, []any{"2", "2"}),
 		"retyped":  result(t, columns("k", text, "b", types.IntType), nil, []any{"2", "2"}),
@@ -260,6 +259,37 @@ func TestColumnsChangeBetweenPages(t *testing.T) {
 			if code != ExitFailed || strings.Contains(stdout, "2") || !strings.Contains(stderr, "columns changed") {
 				t.Errorf("%s, %s: exit %d, %q, %q", name, script, code, stdout, stderr)
 			}
+		}
+	}
+}
+
+func TestLaterPagesKeepTheFirstColumns(t *testing.T) {
+	const query = "SELECT * FROM ks.t"
+	const where = " WHERE keyspace_name = 'ks' AND table_name = 't' AND column_name = "
+	text := types.VarcharType
+	added := columns("k", text, "a", text, "b", text)
+	for _, c := range []struct {
+		script, format string
+		later          *wire.Result
+		want           string
+	}{
+		{query, "csv", result(t, added, nil, []any{"K", "A", "B"}), "K,B"},
+		{"COPY ks.t TO STDOUT", "csv", result(t, added, nil, []any{"K", "A", "B"}), "K,B"},
+		{query, "csv", result(t, columns("k", text, "renamed", text), nil, []any{"K", "B"}), "K,B"},
+		{query, "ndjson", result(t, columns("k", text), nil, []any{"K"}), `{"k": "K"}`},
+	} {
+		f := newFake(t)
+		f.rows("SELECT kind FROM system_schema.columns"+where+"'renamed'", columns("kind", text), []any{"regular"})
+		f.rows("SELECT column_name FROM system_schema.dropped_columns"+where+"'b'", columns("column_name", text))
+		f.answers[query] = func(p *wire.Params) (*wire.Result, error) {
+			if p.PageState != nil {
+				return c.later, nil
+			}
+			return result(t, columns("k", text, "b", text), []byte{1}, []any{"1", "1"}), nil
+		}
+		code, stdout, stderr := run(t, f, Options{Execute: c.script, Format: c.format})
+		if code != ExitDone || !strings.Contains(stdout, c.want) {
+			t.Errorf("%s, want %s: exit %d, %q, %q", c.script, c.want, code, stdout, stderr)
 		}
 	}
 }

@@ -137,11 +137,16 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 		t.screen = fit
 	}
 	first, warned := res, slices.Clone(res.Warnings)
+	projection := s.projection(ctx, res.Columns)
+	projection.Named = slices.Contains([]string{"json", "ndjson", "vertical"}, s.format())
+	if err := projection.Begin(res); err != nil {
+		return err
+	}
 	f.begin(res.Columns)
 	shown := 0 // rows since the last question; pages may be short, or empty
 	for {
 		for res.Next() {
-			f.row(res.Row())
+			f.row(projection.Row(res.Row()))
 			shown++
 		}
 		if err := res.Err(); err != nil {
@@ -165,7 +170,7 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 		p.PageState = res.PageState
 		var err error
 		if res, err = s.page(ctx, text, p); err == nil {
-			err = cqlsession.CheckColumns(first.Columns, res)
+			err = projection.Begin(res)
 		}
 		if err != nil {
 			f.endPage()
@@ -178,6 +183,12 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 			}
 		}
 	}
+}
+
+// projection keeps a result's pages to the columns of its first.
+func (s *shell) projection(ctx context.Context, first []wire.Column) *cqlsession.Projection {
+	query := func(text string) (*wire.Result, error) { return s.request(ctx, text, s.params()) }
+	return &cqlsession.Projection{Columns: first, Query: query}
 }
 
 // maxWarnings bounds the warnings of a result's later pages.

@@ -56,15 +56,15 @@ func (u *unload) queryInDatabase(ctx context.Context) error {
 	if _, err := conn.Query(ctx, "SET default_transaction_read_only = on", p); err != nil {
 		return err
 	}
+	var projection *session.Projection
 	for first := true; first || p.PageState != nil; first = false {
 		res, err := conn.Query(ctx, u.o.Query, p)
 		if err == nil && first {
+			projection = u.projection(ctx, res.Columns)
 			err = u.beginTexts(res.Columns)
-		} else if err == nil {
-			err = session.CheckColumns(u.columns, res)
 		}
 		if err == nil {
-			err = u.writeTexts(res)
+			err = u.writeTexts(res, projection)
 		}
 		if err != nil {
 			return err
@@ -78,7 +78,6 @@ func (u *unload) beginTexts(columns []wire.Column) (err error) {
 	if len(columns) == 0 {
 		return fmt.Errorf("%w: the statement does not return rows", ErrOptions)
 	}
-	u.columns = columns
 	for _, c := range columns {
 		u.written = append(u.written, formats.Column{Name: c.Name, Type: fileTypeOf(pgtext.NameOf(c.Type))})
 	}
@@ -86,12 +85,16 @@ func (u *unload) beginTexts(columns []wire.Column) (err error) {
 	return err
 }
 
-func (u *unload) writeTexts(res *wire.Result) (err error) {
-	values := make([][]byte, len(res.Columns))
+func (u *unload) writeTexts(res *wire.Result, projection *session.Projection) (err error) {
+	if err := projection.Begin(res); err != nil {
+		return err
+	}
+	columns := projection.PageColumns()
 	for ; res.Next(); u.rows++ {
-		for i, text := range res.Row() {
-			if values[i], err = fileValue(pgtext.NameOf(res.Columns[i].Type), text); err != nil {
-				return fmt.Errorf("column %s: %w", res.Columns[i].Name, err)
+		values := projection.Row(res.Row())
+		for i, text := range values {
+			if values[i], err = fileValue(pgtext.NameOf(columns[i].Type), text); err != nil {
+				return fmt.Errorf("column %s: %w", columns[i].Name, err)
 			}
 		}
 		u.noteFalseNulls(values)

@@ -276,6 +276,12 @@ func (u *unload) ranges(ctx context.Context) error {
 	return cmp.Or(context.Cause(ctx), err)
 }
 
+// projection keeps a statement's pages to the columns of the file.
+func (u *unload) projection(ctx context.Context, columns []wire.Column) *session.Projection {
+	query := func(cql string) (*wire.Result, error) { return u.s.Exec(ctx, cql) }
+	return &session.Projection{Columns: columns, Named: u.o.Format == formats.NDJSON, Query: query}
+}
+
 // read writes all pages of a statement.
 func (u *unload) read(ctx context.Context, st *session.Statement) error {
 	var lines bytes.Buffer
@@ -284,6 +290,7 @@ func (u *unload) read(ctx context.Context, st *session.Statement) error {
 		writer, _ = formats.NewRowWriter(&lines, u.o.Format, u.written)
 	}
 	p := wire.Params{PageSize: firstPage}
+	projection := u.projection(ctx, u.columns)
 	for {
 		now := cmp.Or(u.second, time.Now().Unix())
 		if u.s.TellsNow() {
@@ -293,7 +300,7 @@ func (u *unload) read(ctx context.Context, st *session.Statement) error {
 		if err != nil {
 			return err
 		}
-		if err := session.CheckColumns(u.columns, res); err != nil {
+		if err := projection.Begin(res); err != nil {
 			return err
 		}
 		rows, err := res.All()
@@ -306,10 +313,11 @@ func (u *unload) read(ctx context.Context, st *session.Statement) error {
 			}
 		}
 		size := 0
-		for _, row := range rows {
+		for i, row := range rows {
 			for _, v := range row {
 				size += len(v)
 			}
+			rows[i] = projection.Row(row)
 		}
 		if err := u.page(writer, &lines, rows, now); err != nil {
 			return err

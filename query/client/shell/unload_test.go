@@ -1,0 +1,45 @@
+package shell
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/query/client/unload"
+)
+
+func TestUnloadWhileColumnsChange(t *testing.T) {
+	const rows = 501 // more than the first page
+	db := nodetest.Start(t)
+	db.Exec(`CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
+		CREATE TABLE ks.t (k int, n int, b text, c text, PRIMARY KEY (k, n))`)
+	for first := 0; first < rows; first += 50 {
+		var batch strings.Builder
+		for n := first; n < min(first+50, rows); n++ {
+			fmt.Fprintf(&batch, "INSERT INTO ks.t (k, n, b, c) VALUES (1, %d, 'B', 'C') ", n)
+		}
+		db.Exec("BEGIN UNLOGGED BATCH " + batch.String() + "APPLY BATCH")
+	}
+	for _, c := range []struct{ change, each string }{ // without each, the unload fails
+		{"RENAME n TO m", ",B,C"},
+		{"ADD bb text", ",B,C"},
+		{"ADD z text", ",B,,C"},
+		{"DROP z; ALTER TABLE ks.t ADD y text", ""},
+		{"DROP b", ""},
+	} {
+		alter := sync.OnceFunc(func() { db.Exec("ALTER TABLE ks.t " + c.change) })
+		o := unload.Options{Query: "SELECT * FROM ks.t", Format: "csv", Progress: func(int64) { alter() }}
+		o.To.Hosts = db.Hosts()
+		var out strings.Builder
+		_, err := unload.Run(t.Context(), o, &out)
+		if c.each == "" {
+			if err == nil || !strings.Contains(err.Error(), "columns changed") {
+				t.Errorf("%s: %v", c.change, err)
+			}
+		} else if right := strings.Count(out.String(), c.each); err != nil || right != rows {
+			t.Errorf("%s: %d of %d rows are right: %v", c.change, right, rows, err)
+		}
+	}
+}
