@@ -3,6 +3,7 @@ package node_test
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/nodedb/nodedb/node/nodetest"
@@ -30,4 +31,31 @@ func TestConditionOnARowLargerThanAPage(t *testing.T) {
 			t.Errorf("%s gave %.300s, which lacks %s", c.statement, reply.body, c.want)
 		}
 	}
+}
+
+// Concurrent statements share a round, whose page holds only two of these rows.
+func TestConcurrentConditionsOnLargeRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	db := nodetest.Start(t)
+	db.Exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};" +
+		"CREATE TABLE ks.t (k int, c int, n int, v text, PRIMARY KEY (k, c))")
+	const rows = 8
+	for c := range rows {
+		db.Exec(fmt.Sprintf("INSERT INTO ks.t (k, c, n, v) VALUES (0, %d, 0, '%s')", c, strings.Repeat("x", 600_000)))
+	}
+	var clients sync.WaitGroup
+	for c := range rows {
+		clients.Go(func() {
+			web := &s3Client{t: t, host: strings.TrimPrefix(db.URL(), "http://")}
+			for n := range 5 {
+				body := fmt.Sprintf(`{"cql": "UPDATE ks.t SET n = %d WHERE k = 0 AND c = %d IF n = %d"}`, n+1, c, n)
+				reply := web.stream("POST /v1/query", strings.NewReader(body), "Content-Type: application/json")
+				if !strings.Contains(reply.body, `"[applied]":true`) {
+					t.Errorf("%s gave %.300s", body, reply.body)
+					return
+				}
+			}
+		})
+	}
+	clients.Wait()
 }

@@ -41,6 +41,9 @@ type ConditionalRequest struct {
 	Decide func(page []byte, stamp int64) (*row.Mutation, error)
 
 	reads bool // Decide reads the partition by itself
+
+	// Alone keeps the request out of shared rounds, so that the rows of other requests cannot fill its page.
+	Alone bool
 }
 
 // proposer plays a request's Paxos rounds, one after the other, until a value of its own is decided or none is needed.

@@ -108,13 +108,18 @@ func (r *ConditionalRequest) check(view *view.View, m *row.Mutation) error {
 // shares reports whether two requests for one partition can be decided in one round: both look at rows that they name.
 // A change log has to get them one by one.
 func (r *ConditionalRequest) shares(o *ConditionalRequest) bool {
-	return r.Table.Log == nil && r.Serial == o.Serial && r.Level == o.Level && r.Table.ID == o.Table.ID && len(r.Spec.Slices) > 0 && len(o.Spec.Slices) > 0
+	return !r.Alone && !o.Alone && r.Table.Log == nil && r.Serial == o.Serial && r.Level == o.Level &&
+		r.Table.ID == o.Table.ID && len(r.Spec.Slices) > 0 && len(o.Spec.Slices) > 0
 }
 
-// specOf is what all members look at.
+// maxReadBytes and maxReadWork end the only page of an LWT that has a round to itself. Users meet them as a refusal.
+const maxReadBytes, maxReadWork = 1 << 20, 100_000
+
+// specOf is what all members look at. The page of a shared round may stop before a member's rows.
 func specOf(group []*member) storage.ReadSpec {
 	spec := group[0].r.Spec
 	if len(group) == 1 {
+		spec.ByteLimit, spec.WorkLimit = cmp.Or(spec.ByteLimit, maxReadBytes), cmp.Or(spec.WorkLimit, maxReadWork)
 		return spec
 	}
 	spec.Slices = nil

@@ -3,6 +3,7 @@ package exec
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -172,10 +173,16 @@ func (c *conditional) play(decide func(page []byte, stamp int64) (*row.Mutation,
 
 // playPlain runs a lightweight transaction on a table that is not transactional.
 func playPlain(r *request, read txn.Read, decide func(page []byte, stamp int64) (*row.Mutation, error)) error {
-	return r.x.cluster.Conditional(r.ctx, &txn.ConditionalRequest{
-		Serial: r.params.serialLevel(), Level: r.params.Level, Table: read.Table, Spec: read.Spec, Trace: r.trace,
-		Plain: true, Decide: decide,
-	})
+	play := func(alone bool) error {
+		return r.x.cluster.Conditional(r.ctx, &txn.ConditionalRequest{
+			Serial: r.params.serialLevel(), Level: r.params.Level, Table: read.Table, Spec: read.Spec, Trace: r.trace,
+			Plain: true, Decide: decide, Alone: alone,
+		})
+	}
+	if err := play(false); !errors.Is(err, errRowsTooLarge) {
+		return err
+	}
+	return play(true) // nothing was written, and the large rows may be those of other statements
 }
 
 func (p *Params) serialLevel() consistency.Level {
@@ -282,6 +289,15 @@ func (c *conditional) decide(page []byte, stamp int64) (_ *row.Mutation, failed 
 
 var errRowsTooLarge = invalid("The rows that the IF conditions reference are too large to be read at once")
 
+// stopsBefore reports whether an ascending page of one partition may have ended before a row.
+func stopsBefore(stop *row.Position, clustering []byte) bool {
+	if stop == nil {
+		return false
+	}
+	order := bytes.Compare(stop.Clustering, clustering)
+	return order < 0 || order == 0 && (stop.Inclusive || len(clustering) == 0)
+}
+
 // take keeps what a round found.
 func (c *conditional) take(page []byte) error {
 	c.before, c.order = txn.Contents{Rows: map[string]row.View{}}, nil
@@ -290,7 +306,7 @@ func (c *conditional) take(page []byte) error {
 		return err
 	}
 	asked := c.namedRows(true)
-	if stop != nil && len(asked) > 0 {
+	if len(asked) > 0 && stopsBefore(stop, asked[len(asked)-1].Start) {
 		// A page that ends early has whole rows, so it is enough that it reaches the last one.
 		if _, reached := c.before.Rows[string(asked[len(asked)-1].Start)]; !reached {
 			return errRowsTooLarge

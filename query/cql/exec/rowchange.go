@@ -242,7 +242,7 @@ func (c *rowChange) take(page []byte) (exists bool, err error) {
 			hasRows = hasRows || live(unreadable.Visible(reader.Row))
 		case event == row.PageRow && bytes.Equal(reader.Clustering, c.row):
 			found, reached = unreadable.Visible(reader.Row), true
-		case event == row.PageEnd && !reached && reader.Stop() != nil:
+		case event == row.PageEnd && !reached && stopsBefore(reader.Stop(), c.row):
 			return false, errRowsTooLarge
 		case event == row.PageEnd:
 			return live(found) || c.row == nil && !hasRows && live(at.before.Static), at.look(env, c.row, found)
