@@ -209,7 +209,11 @@ func (p *partition) contains(ctx context.Context, ids []row.ChangeID) ([]bool, e
 	found, last := map[row.ChangeID]bool{}, onTime(ids[len(ids)-1])
 	known := 0
 	for pages := 0; known < len(ids) && pages < lookupPages; pages++ {
-		page, err := p.read(ctx, consistency.Serial, rowsBetween(kindBatch, onTime(ids[known]).previous(), endOfLog), nil)
+		rows := rowsBetween(kindBatch, onTime(ids[known]).previous(), endOfLog)
+		page, err := p.read(ctx, consistency.Serial, rows, nil)
+		for err == nil && len(page.batches) == 0 && page.stop != nil { // the page has met only trimmed batches
+			page, err = p.read(ctx, consistency.Serial, rows, page.stop)
+		}
 		if err != nil {
 			return nil, err
 		}
