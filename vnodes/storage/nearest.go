@@ -172,6 +172,7 @@ func (f *search) readCandidates(ctx context.Context) ([]byte, error) {
 			end := append([]byte(rest[0].clustering), 0)
 			spec.Slices = append(spec.Slices, Slice{end[:len(end)-1], end})
 		}
+		spec.WorkLimit = 2 * maxCandidates // never reached: the page must have all candidates
 		page, err := f.owner.rows.Read(ctx, &spec, nil)
 		if room -= len(page); err != nil || room <= 0 {
 			return nil, cmp.Or(err, errScan)

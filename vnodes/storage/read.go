@@ -103,7 +103,7 @@ func (s *ReadSpec) Scans() bool {
 // merged, shadowed by their header, canonical. ctx is looked at now and then.
 //
 // Limits stop a page behind a row, or behind a partition, never between a partition's header and its first row, so each
-// page gets ahead. A read of one partition that reaches its end has no stop, whatever limit it met there.
+// page gets ahead. A limit that is met at the last row gives a stop too, unless Key is set and the clustering key is empty.
 // PartitionRows, and NoRows' one row, skip the rest of a partition without a stop; they count from where the page
 // begins. Dead rows on the way are in the page, but for OmitDead. Rows that are counted are not in the page; a partition
 // in which it stops is counted on in the next.
