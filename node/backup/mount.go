@@ -178,7 +178,7 @@ func awaitBuilds(ctx context.Context, n *node.Node) error {
 			views += len(t.NamedViews())
 			building = building || slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Building })
 		}
-		params := query.Params{Level: consistency.One, PageSize: views + 1, Timestamp: query.NoTimestamp}
+		params := query.Params{Level: consistency.One, Timestamp: query.NoTimestamp}
 		built, err := n.Engine().Query(ctx, &query.Session{Internal: true}, "SELECT view_name FROM system.built_views", &params)
 		if err != nil || !building && int(built.RowCount) >= views {
 			return err
