@@ -105,9 +105,10 @@ func (c *conn) advance(ctx context.Context, p *portal, most int64, to *portal) (
 		if err != nil {
 			return n, err
 		}
+		first := p.params.PageState == nil
 		// Closing the portal now ends the query, also if the rows can't be sent.
 		p.params.PageState, p.drained = res.PageState, res.PageState == nil
-		if !p.drained && p.position == 0 && !p.declared {
+		if !p.drained && first && !p.declared {
 			p.sees = c.state.Session().Transaction.Hold()
 		}
 		n, p.position = n+int64(res.RowCount), p.position+int64(res.RowCount)
