@@ -71,11 +71,17 @@ func (t *Transaction) checkDeferred(ctx context.Context, e Engine, level consist
 	return t.buffer.CheckDeferred(ctx, x, settling(t, level), why)
 }
 
-// claimDeferred comes before the choice of how to commit, because the claims of deferred unique constraints may make the
-// transaction large.
-func (t *Transaction) claimDeferred(ctx context.Context, e Engine, level consistency.Level) error {
-	if !t.buffer.OwesClaims() {
+// settleDeferred comes before the choice of how to commit, because the reads and claims of deferred constraints may make
+// the transaction large.
+func (t *Transaction) settleDeferred(ctx context.Context, e Engine, level consistency.Level) error {
+	if !t.buffer.HasDeferred() {
 		return nil
+	}
+	if t.draft != nil {
+		if err := t.draft.Check(); err != nil {
+			return err
+		}
+		t.buffer.ForgetDropped()
 	}
 	e = t.Engine(e)
 	return t.persist(ctx, e, func() error { return t.checkDeferred(ctx, e, level, transaction.BeforeCommit) })

@@ -212,7 +212,7 @@ func (t *Transaction) commit(ctx context.Context, e Engine, level consistency.Le
 	if err := t.checkLocks(); err != nil {
 		return "", err
 	}
-	if err := t.claimDeferred(ctx, e, level); err != nil {
+	if err := t.settleDeferred(ctx, e, level); err != nil {
 		return "", err
 	}
 	if t.draft == nil {
@@ -526,6 +526,8 @@ func (t *Transaction) runBuffered(ctx context.Context, e Engine, s step, p *exec
 func (s *Session) runAlone(ctx context.Context, e Engine, planned *plan.Plan, p *exec.Params) (res *exec.Result, err error) {
 	st := statementOf(s, planned, p)
 	st.Alone, st.Repeatable = true, st.Serializable
+	// A second draft could not see a table that the session's draft stages. Nobody else can either, so the rows may spill.
+	st.KeepsSize = e.Draft() != nil && slices.ContainsFunc(st.Writes, e.Draft().Stages)
 	t := &Transaction{final: p.Rows != nil, owner: s.Locks, lockTimeout: st.LockTimeout}
 	if t.owner == nil {
 		t.owner = newOwner(e, 0)
@@ -567,7 +569,7 @@ func (t *Transaction) commitAlone(ctx context.Context, e Engine, level consisten
 		return err
 	}
 	if err := t.commitBuffer(ctx, e, level); err != nil || t.draft == nil {
-		return err
+		return rowsOnly(err, t.buffer.Large())
 	}
 	warning, err := t.draft.Commit(ctx)
 	if warning != "" {

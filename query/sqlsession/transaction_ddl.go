@@ -324,13 +324,11 @@ func (t *Transaction) flush(ctx context.Context, e Engine, s *Session, level con
 	if t.buffer == nil {
 		return nil
 	}
-	if t.buffer.Large() { // its rows commit with its draft
-		_, err := t.commit(ctx, e, level)
-		t.buffer.Close()
-		t.draft.Close(t.unknown)
-		*t = Transaction{owner: t.owner, lockMark: t.lockMark, lockTimeout: t.lockTimeout, Alone: t.Alone, split: err == nil}
-		t.openBuffer(e.Under(nil))
+	if err := t.settleDeferred(ctx, e, level); err != nil {
 		return err
+	}
+	if t.buffer.Large() {
+		return t.flushLarge(ctx, e, level)
 	}
 	next := Transaction{lockTimeout: t.lockTimeout, owner: t.owner, lockMark: t.lockMark, Alone: t.Alone, split: t.Outgrown() || t.buffer.Pending()}
 	t.buffer.ForgetDropped()
@@ -351,6 +349,26 @@ func (t *Transaction) flush(ctx context.Context, e Engine, s *Session, level con
 	*t = next
 	t.openBuffer(e)
 	return nil
+}
+
+// flushLarge is flush for a large transaction. Its rows commit with its draft, so it goes on without one.
+func (t *Transaction) flushLarge(ctx context.Context, e Engine, level consistency.Level) error {
+	_, err := t.commit(ctx, e, level)
+	if err == nil {
+		err = t.draft.CheckNoLayersLeft()
+	}
+	next := Transaction{
+		owner: t.owner, lockMark: t.lockMark, lockTimeout: t.lockTimeout, Alone: t.Alone,
+		altered: t.altered, shortLived: t.shortLived, split: err == nil || t.Outgrown(),
+	}
+	if err != nil {
+		t.undoAfter(0)
+	}
+	t.buffer.Close()
+	t.draft.Close(t.unknown)
+	*t = next
+	t.openBuffer(e.Under(nil))
+	return err
 }
 
 // overwrites reports whether a statement is meant to change or delete rows that exist.
@@ -404,7 +422,13 @@ func (t *Transaction) runBesideDraft(
 		if err := t.flush(ctx, e, s, p.Level); err != nil {
 			return nil, err
 		}
-		p.Buffer = nil
+		if p.Buffer = nil; t.draft == nil { // it was large
+			renewed, err := t.Engine(e).Renew(ctx, planned)
+			if err != nil {
+				return nil, err
+			}
+			return t.runOnRows(ctx, t.Engine(e), s, renewed, p)
+		}
 	}
 	if ties {
 		if err := t.draft.Keep(ctx, WrittenBy(planned)); err != nil {

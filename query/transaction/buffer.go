@@ -623,9 +623,9 @@ func overflow(limit string, args ...any) error {
 func isOverflow(err error) bool { return err != nil && errors.As(err, new(overflowError)) }
 
 // leftBehind is the error of a bug that would lose a buffered write.
-func leftBehind(w *write) error {
+func leftBehind(t *table) error {
 	return wire.Errorf(wire.CodeInvalid, "internal error: a write to table %s would be lost, so the transaction cannot "+
-		"commit. Nothing was written; please report this bug", w.partition.table.title()).WithState(sqlstate.InternalError)
+		"commit. Nothing was written; please report this bug", t.title()).WithState(sqlstate.InternalError)
 }
 
 func unsupported(format string, args ...any) error {

@@ -69,7 +69,7 @@ func (b *Buffer) outcome() (*outcome, error) {
 	}
 	for i := range b.log {
 		if w := &b.log[i]; w.partition.includedIn != o && (w.mutation.Header != nil || len(w.mutation.Rows) > 0) {
-			return nil, leftBehind(w)
+			return nil, leftBehind(w.partition.table)
 		}
 	}
 	o.guards = b.guards(o.writes)

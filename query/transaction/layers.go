@@ -75,8 +75,8 @@ func (b *Buffer) hasLayers(t *schema.Table) bool {
 
 // mayGrow reports whether the transaction can become large.
 func (v *Overlay) mayGrow() bool {
-	return v.b.upgraded && v.b.Draft != nil && len(v.s.Writes) > 0 && v.s.Writes[0].Transactional() && !v.Direct() &&
-		!v.s.keepsSize
+	transactional := v.s.checksDeferred || len(v.s.Writes) > 0 && v.s.Writes[0].Transactional()
+	return v.b.upgraded && v.b.Draft != nil && transactional && !v.Direct() && !v.s.KeepsSize
 }
 
 // unlocked returns those of some tables that the transaction has not locked for being large. REQUIRES: mu is held.
@@ -257,7 +257,7 @@ func (b *Buffer) checkFlushed() error {
 	for i := range b.log {
 		w := &b.log[i]
 		if t := b.tables[w.mutation.Storage]; t == nil || len(t.layers) == 0 || t.layers[len(t.layers)-1].last < w.number {
-			return leftBehind(w)
+			return leftBehind(w.partition.table)
 		}
 	}
 	return nil
@@ -348,9 +348,10 @@ func (b *Buffer) handOver(ctx context.Context) error {
 		stored, exists := b.x.Cluster().Catalog().TableByStorage(id)
 		_, kept := b.Schema.catalog().TableByStorage(id)
 		for i, l := range b.tables[id].layers {
-			if exists && kept {
-				list = append(list, schema.Layer{From: l.Storage, To: id, Epoch: stored.Epoch, Stamp: int64(2 * (i + 1))})
+			if !exists || !kept { // ForgetDropped has removed the tables that the transaction itself drops
+				return cmp.Or(b.checkSchema(), leftBehind(b.tables[id]))
 			}
+			list = append(list, schema.Layer{From: l.Storage, To: id, Epoch: stored.Epoch, Stamp: int64(2 * (i + 1))})
 		}
 	}
 	if err := b.Schema.draft.Load().CommitLayers(list); err != nil {

@@ -159,7 +159,7 @@ type Occasion uint8
 const (
 	// MadeImmediate checks the constraints that SetConstraints has made immediate.
 	MadeImmediate Occasion = iota
-	// BeforeCommit checks all, and forgets them. The claims that it writes may make the transaction large.
+	// BeforeCommit checks all, and forgets them. Its reads and claims may make the transaction large.
 	BeforeCommit
 	// InCommit is BeforeCommit after the way to commit has been chosen, when the transaction cannot become large.
 	InCommit
@@ -179,7 +179,7 @@ func (b *Buffer) CheckDeferred(ctx context.Context, x *exec.Executor, params *ex
 	block := b.block
 	b.mu.Unlock()
 	v, err := b.Overlay(ctx, Statement{
-		Writes: b.owingClaims(), Level: params.Level, Block: block, keepsSize: why == InCommit,
+		Writes: b.owingClaims(), Level: params.Level, Block: block, KeepsSize: why == InCommit, checksDeferred: true,
 	})
 	if err == nil {
 		_, err = x.Within(v).Constraints(ctx, params).Settle(ctx, owed, func(o *constraints.Obligation) bool { return !all && b.defers(o) })

@@ -32,10 +32,11 @@ type Statement struct {
 	Linked       bool // one of Writes has a foreign key or a deferrable index, or is referred to by a foreign key
 	Compound     bool // it has writes inside WITH
 	LosesUpdates bool // it has PostgreSQL's READ COMMITTED: see settings.AllowLostUpdates
+	KeepsSize    bool // it must not make the transaction large
 	LockTimeout  time.Duration
 	plan.Intent  // of the running write
 
-	keepsSize bool // it must not make the transaction large
+	checksDeferred bool // its reads may make the transaction large, although it has no Writes
 }
 
 // Overlay is the cluster as one statement sees it. Its queries see the writes of earlier statements. A write that reads
