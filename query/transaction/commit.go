@@ -3,6 +3,7 @@ package transaction
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -290,12 +291,16 @@ func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.
 	return coordinator.WriteAndWait(ctx, b.x.Cluster().Write, r)
 }
 
+var errNeedsOwnRound = errors.New("the commit cannot share a round")
+
 func (b *Buffer) commitPartition(ctx context.Context, k *check, m *row.Mutation, level consistency.Level) error {
 	r := &txn.ConditionalRequest{Serial: consistency.Serial, Level: level, Table: k.Table, Spec: k.spec(), Plain: true}
 	r.Decide = func(page []byte, stamp int64) (*row.Mutation, error) {
 		c, err := b.validator.contentsOf(page, nil, b.validator.began, k.Table.NextColumn)
 		switch {
 		case err != nil:
+		case c.stop != nil && !r.Alone: // a reread would miss the writes of the round's earlier members
+			err = errNeedsOwnRound
 		case c.stop != nil: // too large for the round's own read
 			err = b.validator.reread(ctx, k, consistency.Quorum)
 		default:
@@ -307,6 +312,11 @@ func (b *Buffer) commitPartition(ctx context.Context, k *check, m *row.Mutation,
 		stamped, err := exec.Restamp(m, stamp)
 		return &stamped, err
 	}
+	if err := b.x.Cluster().Conditional(ctx, r); !errors.Is(err, errNeedsOwnRound) {
+		return err
+	}
+	alone := *r // the leader of the shared round may still refer to the first request
+	alone.Alone, r = true, &alone
 	return b.x.Cluster().Conditional(ctx, r)
 }
 
