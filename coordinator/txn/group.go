@@ -128,7 +128,17 @@ func specOf(group []*member) storage.ReadSpec {
 		spec.Now = max(spec.Now, m.r.Spec.Now)
 	}
 	slices.SortFunc(spec.Slices, func(a, b storage.Slice) int { return bytes.Compare(a.Start, b.Start) })
-	spec.Slices = slices.CompactFunc(spec.Slices, func(a, b storage.Slice) bool { return bytes.Equal(a.Start, b.Start) })
+	disjoint := spec.Slices[:1]
+	for _, s := range spec.Slices[1:] {
+		switch last := &disjoint[len(disjoint)-1]; {
+		case last.End == nil:
+		case bytes.Compare(s.Start, last.End) >= 0:
+			disjoint = append(disjoint, s)
+		case s.End == nil || bytes.Compare(s.End, last.End) > 0:
+			last.End = s.End
+		}
+	}
+	spec.Slices = disjoint
 	return spec
 }
 
