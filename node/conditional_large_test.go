@@ -59,3 +59,20 @@ func TestConcurrentConditionsOnLargeRows(t *testing.T) {
 	}
 	clients.Wait()
 }
+
+func TestStaticConditionFindsTheRowBehindPagesOfTombstones(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	db := nodetest.Start(t)
+	db.Exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};" +
+		"CREATE TABLE ks.t (k int, c text, s int static, PRIMARY KEY (k, c));" +
+		"INSERT INTO ks.t (k, c, s) VALUES (0, 'first', 7); INSERT INTO ks.t (k, c) VALUES (0, 'second')")
+	for c := range 80 {
+		db.Exec(fmt.Sprintf("DELETE FROM ks.t WHERE k = 0 AND c = '%d%s'", c, strings.Repeat("x", 30_000)))
+	}
+	web := &s3Client{t: t, host: strings.TrimPrefix(db.URL(), "http://")}
+	const body = `{"cql": "INSERT INTO ks.t (k, s) VALUES (0, 1) IF NOT EXISTS"}`
+	got := web.stream("POST /v1/query", strings.NewReader(body), "Content-Type: application/json").body
+	if !strings.Contains(got, `"first"`) || !strings.Contains(got, `"s":7`) || strings.Contains(got, `"second"`) {
+		t.Errorf("got %.300s, want only the first live row", got)
+	}
+}

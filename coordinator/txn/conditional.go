@@ -74,6 +74,7 @@ type proposer struct {
 	highest paxos.Ballot // that any replica told of
 	whole   bool         // promises bring committed values, too
 	known   paxos.Ballot // committed before the round under way began
+	search  *rowSearch   // nil unless Decide has returned ErrNeedsFirstRow
 
 	mayShare bool // after a lost round, the request can go to another node (share.go)
 	endTurn  func()
@@ -306,8 +307,8 @@ func (p *proposer) round() (done bool, err error) {
 	if settled, err := p.settle(promises); settled || err != nil {
 		return settled, err
 	}
-	page, err := promises.page(p.r.Spec.Storage)
-	if err != nil {
+	page, ok, err := p.pageOf(promises, newest)
+	if !ok {
 		return false, err
 	}
 	latest, err := row.LatestOf(page)
@@ -318,6 +319,9 @@ func (p *proposer) round() (done bool, err error) {
 	m, err := decide(view, p.group, page, stamp)
 	if err != nil {
 		return true, err
+	}
+	if errors.Is(p.group[0].err, ErrNeedsFirstRow) {
+		return false, p.searchOn(page, newest)
 	}
 	if m == nil {
 		return p.writeNothing(ballot, promises)
@@ -338,8 +342,7 @@ func (p *proposer) round() (done bool, err error) {
 	}
 	m.Admitted, _ = view.Horizons.At(m.Storage, m.Token).Admit(m.MinTimestamp()) // the stamp is above Closed
 	stamp += 2 * int64(len(p.group))
-	value := message.EncodeProposal(ballot, stamp, m, nil)
-	return p.propose(ballot, value)
+	return p.propose(ballot, message.EncodeProposal(ballot, stamp, m, nil))
 }
 
 // propose has the group's own value decided and committed.
@@ -377,6 +380,9 @@ func (p *proposer) prepare(ballot paxos.Ballot) (promises, error) {
 	m := &message.PrepareMessage{Ballot: ballot, Whole: p.whole, Read: message.ReadMessage{Fence: p.fence(), Spec: specOf(p.group)}}
 	if p.proposed {
 		m.Lost = p.mine
+	}
+	if p.search != nil {
+		m.Read.Spec.After, m.Read.Spec.RowLimit = p.search.after, searchRows
 	}
 	p.startPrepare(m)
 	err := runCalls(p)

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -72,16 +73,19 @@ func whole(spec storage.ReadSpec, read func(storage.ReadSpec) ([]byte, error)) (
 		if err != nil {
 			return nil, err
 		}
+		onlyDead := txn.StopsBeforeFirstRow(&spec, page)
 		for _, m := range parts {
 			if !begun {
 				w.Partition(m.Token, m.Key, m.Header)
 			}
-			begun = true
+			if begun = true; onlyDead && !first {
+				continue
+			}
 			for _, e := range m.Rows {
 				w.Row(e.Clustering, e.Fragment)
 			}
 		}
-		if stop == nil || stop.Done || spec.RowLimit > 0 {
+		if stop == nil || stop.Done || spec.RowLimit > 0 && !onlyDead {
 			return w.Finish(stop), nil
 		}
 		if spec.After = stop; w.Len() > MaxBytes {

@@ -28,6 +28,8 @@ type guardedWrite struct {
 
 // conditional is a write with conditions, or a batch of one partition in which some statements have them: all are done, or none.
 type conditional struct {
+	read storage.ReadSpec // set by play
+
 	r         *request
 	batch     bool
 	items     []guardedWrite
@@ -165,10 +167,11 @@ func (c *conditional) play(decide func(page []byte, stamp int64) (*row.Mutation,
 	if err := checkRoundLevels(c.r); err != nil {
 		return err
 	}
+	c.read = c.spec()
 	if c.r.x.Catalog().Current(c.table).Transactional() {
 		return c.playInRound(decide)
 	}
-	return playPlain(c.r, txn.Read{Table: c.table, Spec: c.spec()}, decide)
+	return playPlain(c.r, txn.Read{Table: c.table, Spec: c.read}, decide)
 }
 
 // playPlain runs a lightweight transaction on a table that is not transactional.
@@ -255,6 +258,9 @@ func (c *conditional) decide(page []byte, stamp int64) (_ *row.Mutation, failed 
 		}
 		c.applied = c.applied && ok
 	}
+	if txn.StopsBeforeFirstRow(&c.read, page) && c.needsFirstRow() {
+		return nil, txn.ErrNeedsFirstRow
+	}
 	if !c.applied {
 		return nil, nil
 	}
@@ -285,6 +291,15 @@ func (c *conditional) decide(page []byte, stamp int64) (_ *row.Mutation, failed 
 		return nil, err
 	}
 	return &writes[0].Mutation, nil
+}
+
+// needsFirstRow reports whether the outcome or the result of conditions on static columns depends on the first live row.
+func (c *conditional) needsFirstRow() bool {
+	if len(c.before.Static) == 0 || !c.before.Static.LiveAt(c.r.env.Now) {
+		return !c.applied || slices.ContainsFunc(c.items, func(g guardedWrite) bool { return g.asksForAnyRow(g.w) })
+	}
+	_, all := c.columns()
+	return !c.applied && (all || c.batch) // the result shows the row's key
 }
 
 var errRowsTooLarge = invalid("The rows that the IF conditions reference are too large to be read at once")
@@ -325,6 +340,9 @@ func (c *conditional) take(page []byte) error {
 		}
 	}
 	slices.Sort(c.order)
+	if c.read.RowLimit == 1 && len(c.order) > 1 { // the limit was raised to get past tombstones
+		c.order = c.order[:1]
+	}
 	return nil
 }
 

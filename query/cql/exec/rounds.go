@@ -299,6 +299,9 @@ func (r *request) commitSteps(steps []step, bulk bool) error {
 			earlier := len(writes)
 			if writes, err = r.build(writes, s, stamp, &state); err == nil && len(writes) > earlier {
 				writes, s.missing, err = guard.admit(writes, s.w, s.rowRules, pages[place[s.id()]])
+				if s.missing > 0 && txn.StopsBeforeFirstRow(&reads[place[s.id()]].Spec, pages[place[s.id()]]) {
+					err = txn.ErrNeedsFirstRow
+				}
 			}
 		}
 		if err != nil {
@@ -487,7 +490,7 @@ func (w *RowWriter) buffer(r *request, writes []coordinator.Write) error {
 func (c *conditional) playInRound(decide func(page []byte, stamp int64) (*row.Mutation, error)) error {
 	r := c.r
 	return r.commit(&Txn{
-		Reads: []txn.Read{{Table: c.table, Spec: c.spec()}}, byKey: true,
+		Reads: []txn.Read{{Table: c.table, Spec: c.read}}, byKey: true,
 		Decide: func(pages [][]byte, stamp int64) ([]coordinator.Write, error) {
 			r.beginEvaluation(stamp)
 			for i := range c.items {

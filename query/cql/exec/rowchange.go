@@ -123,6 +123,7 @@ type rowChange struct {
 	row       []byte // the clustering key; nil: the row of the static columns alone
 	stamp     int64  // of what the last round proposed; 0: nothing
 
+	read       storage.ReadSpec
 	txn        Txn
 	evaluation evaluation
 }
@@ -157,6 +158,7 @@ func (c *rowChange) run(statement context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.read = read.Spec
 	refusal := checkRoundLevels(r)
 	if c.Unread {
 		if found, err := c.find(statement, &read, refusal == nil); err != nil || !found {
@@ -270,6 +272,9 @@ func (c *rowChange) decideRow(page []byte, stamp int64) (_ []coordinator.Write, 
 	c.r.closeMemory()
 	env := &c.r.env
 	exists, err := c.take(page)
+	if err == nil && exists && txn.StopsBeforeFirstRow(&c.read, page) {
+		err = txn.ErrNeedsFirstRow
+	}
 	if err == nil && !exists && c.Sought {
 		err = constraints.CheckUnmoved(c.table, page, env.Now)
 	}
