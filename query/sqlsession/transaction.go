@@ -38,7 +38,8 @@ type Transaction struct {
 	Block bool // BEGIN has run
 	Alone bool // no statement follows the next one before the transaction ends
 
-	warnings []string // the warnings of the last Commit
+	warnings      []string // the warnings of the last Commit
+	earlyWarnings []string // the warnings of flush, which Commit passes on
 
 	owner       *locks.Owner  // the session's locks, or nil
 	lockMark    int64         // the owner's locks up to this mark outlast the transaction
@@ -188,9 +189,9 @@ func (t *Transaction) RollBackTo(to Savepoint) error {
 func (t *Transaction) Commit(ctx context.Context, e Engine, s *Session, level consistency.Level) (err error) {
 	warning := ""
 	defer func() {
-		if t.RollBack(); warning != "" {
-			t.warnings = []string{warning}
-		}
+		warnings := t.warningsWith(warning)
+		t.RollBack()
+		t.warnings = warnings
 	}()
 	if err := t.dropShortLived(ctx, e, s, level); err != nil {
 		return err
@@ -203,6 +204,14 @@ func (t *Transaction) Commit(ctx context.Context, e Engine, s *Session, level co
 	}
 	e.Executor().ConstraintCounts().Count(err)
 	return err
+}
+
+// warningsWith returns the warnings of the early commits and of another commit, whose warning may be "".
+func (t *Transaction) warningsWith(warning string) []string {
+	if warning == "" || slices.Contains(t.earlyWarnings, warning) {
+		return t.earlyWarnings
+	}
+	return append(t.earlyWarnings, warning)
 }
 
 func (t *Transaction) commit(ctx context.Context, e Engine, level consistency.Level) (warning string, err error) {
