@@ -1,4 +1,4 @@
-package httpapi_test
+package httpapi
 
 import (
 	"context"
@@ -9,13 +9,12 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // cancellingEngine cancels the request, and returns a page that is not the last.
 type cancellingEngine struct {
-	httpapi.Engine
+	Engine
 	cancel context.CancelFunc
 }
 
@@ -33,7 +32,7 @@ func (cancellingEngine) Abandon([]byte) {}
 func TestACancelledStreamDoesNotLookComplete(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	s := httpapi.New(httpapi.Options{Engine: cancellingEngine{cancel: cancel}, Logger: slog.New(slog.DiscardHandler)})
+	s := New(Options{Engine: cancellingEngine{cancel: cancel}, Logger: slog.New(slog.DiscardHandler)})
 	r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/v1/query", strings.NewReader(`{"cql":"S"}`))
 	r.Header.Set("Accept", "application/x-ndjson")
 	w := httptest.NewRecorder()

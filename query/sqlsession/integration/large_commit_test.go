@@ -1,0 +1,43 @@
+package integration
+
+import (
+	"testing"
+
+	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/query/transaction"
+)
+
+// shrinkRounds makes transactions of more than four partitions large. The test must not be parallel.
+func shrinkRounds(t *testing.T) {
+	before := transaction.MaxRoundPartitions
+	transaction.MaxRoundPartitions = 4
+	t.Cleanup(func() { transaction.MaxRoundPartitions = before })
+}
+
+func TestATransactionThatBecomesLargeInItsRetryKeepsTheRows(t *testing.T) {
+	shrinkRounds(t)
+	e := startShop(t).Nodes[0].Engine()
+	c, other := connect(t, e, "shop"), connect(t, e, "shop")
+	c.must(`CREATE TABLE originals (id int PRIMARY KEY); CREATE TABLE copies (id int PRIMARY KEY);
+		INSERT INTO originals VALUES (1); SET default_transaction_isolation = 'serializable'`)
+	c.Last = false
+	if _, err := c.run("WITH copied AS (INSERT INTO copies SELECT id FROM originals) SELECT 'done'"); err != nil {
+		t.Fatal(err)
+	}
+	other.must("INSERT INTO originals SELECT generate_series(2, 10)")
+	if err := c.Finish(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	other.want("SELECT count(*)::text FROM copies", "10")
+}
+
+// A small transaction would spill its rows, so that the query sees them.
+func TestALargeTransactionDoesNotSpill(t *testing.T) {
+	shrinkRounds(t)
+	c := connect(t, nodetest.Start(t).Nodes[0].Engine(), "")
+	c.must(`CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}; CREATE SCHEMA s;
+		BEGIN; CREATE TABLE s.t (k int PRIMARY KEY); INSERT INTO s.t SELECT generate_series(1, 10); SAVEPOINT loaded`)
+	c.want("CREATE TABLE ks.u PRIMARY KEY (k) AS SELECT k FROM s.t", "55006")
+	c.must("ROLLBACK TO loaded; COMMIT")
+	c.want("SELECT count(*)::text FROM s.t", "10")
+}

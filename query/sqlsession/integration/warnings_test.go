@@ -1,0 +1,130 @@
+package integration
+
+import (
+	"testing"
+
+	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/query/dialect"
+)
+
+func TestCQLWarnsOfInexactIntegers(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE t (k int, c int, n int, big bigint, PRIMARY KEY (k, c)); " +
+		"INSERT INTO t VALUES (1, 1, 2147483647, -9223372036854775808), (1, 2, 1, 0)")
+	const wraps, row = ".* Integer overflow: the operator.*", " WHERE k = 1 AND c = 1"
+	for selector, want := range map[string]string{
+		"n + 0": "2147483647", "n - 1": "2147483646", "big + n": "-9223372034707292161", "big % -1": "0",
+		"n * 2.0": `[0-9.e+]*`, "n + 1": wraps, "n * 2": wraps, "big - 1": wraps, "big + big": wraps, "-1 * big": wraps,
+		"big * -1": wraps, "big / -1": wraps, "-big": wraps,
+	} {
+		c.cql("SELECT "+selector+" FROM t"+row, want)
+	}
+	c.cql("SELECT avg(n) FROM t WHERE k = 1", "1073741824")
+	c.cql("SELECT avg(CAST(c AS double)) FROM t WHERE k = 1", `1\.5`)
+	c.cql("SELECT avg(c) FROM t WHERE k = 1", "1 Integer average: .*")
+	c.cql("SELECT avg(CAST(c AS varint)) FROM t WHERE k = 1", "1 Integer average: .*")
+	c.cql("BEGIN TRANSACTION UPDATE t SET n += 1"+row+"; COMMIT TRANSACTION", wraps)
+	c.cql("UPDATE t SET n = 2147483647 + 1"+row, wraps)
+}
+
+func TestSessionsOutsideADatabaseAreWarnedOfCQLsMeanings(t *testing.T) {
+	e := nodetest.Start(t).Nodes[0].Engine()
+	connect(t, e, "").script("CREATE DATABASE other; CREATE SCHEMA d; CREATE TABLE d.t (k int PRIMARY KEY)")
+	for name, want := range map[string]int{"": 0, "nodedb": 0, "postgres": 0, "system": 0, "d": 0, "other": 0, "ohter": 1} {
+		if got := connect(t, e, name).notices; len(got) != want {
+			t.Errorf("a login to %q gets the warnings %v, want %d", name, got, want)
+		}
+	}
+	for text, want := range map[string]int{
+		"INSERT INTO t VALUES (1)": 0, "INSERT INTO t (k) VALUES (2) USING TTL 900": 1, "SELECT '//'": 0, "SELECT 4 // 2": 1,
+	} {
+		c := connectAs(t, e, "d", dialect.Client{Interface: dialect.Postgres, Language: dialect.SQL})
+		if c.script(text); len(c.notices) != want {
+			t.Errorf("%s: got the warnings %v, want %d", text, c.notices, want)
+		}
+	}
+	driver := twoClients{client: connect(t, e, "d"), engine: e}
+	driver.cql("INSERT INTO t (k) VALUES (1)", overwrites)
+	driver.cql("INSERT INTO t (k) VALUES (1) IF NOT EXISTS", "False")
+}
+
+func TestCommitWarnsOfADeletedChangeLog(t *testing.T) {
+	e := nodetest.Start(t).Nodes[0].Engine()
+	connect(t, e, "").script("CREATE DATABASE d")
+	for statement, want := range map[string]int{"ALTER TABLE t SET (cdc = false)": 1, "DROP TABLE t": 0, "TRUNCATE t": 0} {
+		c := connect(t, e, "d")
+		c.script("DROP TABLE IF EXISTS t")
+		c.script("CREATE TABLE t (k int PRIMARY KEY) WITH (cdc = true)")
+		c.script("INSERT INTO t VALUES (1)")
+		c.notices = nil
+		if c.script("BEGIN; " + statement + "; COMMIT"); len(c.notices) != want {
+			t.Errorf("%s: got the warnings %v, want %d", statement, c.notices, want)
+		}
+	}
+}
+
+const createKeyspace = "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}; "
+
+// warns runs statements, and checks which of them get a warning.
+func (c *client) warns(statements map[string]bool) {
+	c.t.Helper()
+	for text, want := range statements {
+		c.notices = nil
+		if c.script(text); len(c.notices) > 0 != want {
+			c.t.Errorf("%s: got the warnings %v, want any: %v", text, c.notices, want)
+		}
+	}
+}
+
+func TestInsertSelectWarnsOfColumnOrderAndEqualKeys(t *testing.T) {
+	c := connect(t, nodetest.Start(t).Nodes[0].Engine(), "")
+	c.script(createKeyspace + "CREATE SCHEMA s; CREATE TABLE s.t (k int, b int, a int); " +
+		"CREATE TABLE ks.t (k int PRIMARY KEY, b int, a int)")
+	const series = " FROM generate_series(1, 3) g"
+	c.warns(map[string]bool{
+		"INSERT INTO s.t SELECT * FROM ks.t":                 true,
+		"INSERT INTO s.t SELECT k, b, a FROM ks.t":           false,
+		"INSERT INTO s.t (k, b, a) SELECT k, a, b FROM ks.t": false,
+		"INSERT INTO ks.t SELECT k, a, b FROM ks.t":          true,
+		"INSERT INTO ks.t SELECT * FROM ks.t":                false,
+		"INSERT INTO ks.t (k, a) SELECT g, 1" + series:       false,
+		"INSERT INTO ks.t (k, a) SELECT 1, 1" + series:       false,
+		"INSERT INTO ks.t (k, a) SELECT g % 2, g" + series:   true,
+
+		"INSERT INTO ks.t (k, a) SELECT 1, g" + series + " ON CONFLICT DO NOTHING": false,
+		"CREATE TABLE ks.u PRIMARY KEY (k) AS SELECT 1 AS k, g" + series:           true,
+	})
+}
+
+func TestPagingBySharedTokensWarns(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE urls (k text PRIMARY KEY) WITH ordered = true; " +
+		"CREATE TABLE ids (k bigint PRIMARY KEY) WITH ordered = true; CREATE TABLE hashed (k text PRIMARY KEY)")
+	for from, warns := range map[string]bool{
+		"urls WHERE token(k) > 0 LIMIT 9": true, "urls WHERE token(k) > 0": false, "urls WHERE k > 'a' ORDER BY k LIMIT 9": false,
+		"ids WHERE token(k) > 0 LIMIT 9": false, "hashed WHERE token(k) > 0 LIMIT 9": false,
+	} {
+		c.cql("SELECT k FROM "+from, map[bool]string{true: "ok .* skips rows.*", false: "ok"}[warns])
+		c.warns(map[string]bool{"SELECT k FROM " + from: warns})
+	}
+	c.cql("SELECT k FROM urls WHERE token(k) > token('a') LIMIT 9", "ok")
+}
+
+func TestFirstQueryWithoutASnapshotAtOneWarns(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE t (k int PRIMARY KEY)")
+	c.want("SELECT sum(k) FROM t", "SELECT")
+	c.script("SET consistency = 'ONE'")
+	c.warns(map[string]bool{"SELECT 1": false, "SELECT k FROM t WHERE k = 1": false, "DELETE FROM t": false})
+	c.want("SELECT sum(k) FROM t", "01000 SELECT")
+	c.want("SELECT sum(k) FROM t", "SELECT")
+}
+
+func TestMicrosecondsInAnArrayWarn(t *testing.T) {
+	c := connect(t, nodetest.Start(t).Nodes[0].Engine(), "")
+	c.script("CREATE SCHEMA s; CREATE TABLE s.t (at timestamptz)")
+	c.warns(map[string]bool{
+		"SELECT 1 FROM s.t WHERE at = ANY ('{NULL,2024-01-01 00:00:00.123456}')": true,
+		"SELECT 1 FROM s.t WHERE at = ANY ('{NULL,2024-01-01 00:00:00.123}')":    false,
+	})
+}
