@@ -28,6 +28,14 @@ var (
 	prefetchReads   = sizes.Vary("changes.prefetchReads", 128, 1)
 )
 
+// rowTree is a B-tree. As an interface, it is not compiled again by every importer.
+type rowTree interface {
+	Get(row.Entry) (row.Entry, bool)
+	ReplaceOrInsert(row.Entry) (row.Entry, bool)
+	Delete(row.Entry) (row.Entry, bool)
+	AscendGreaterOrEqual(from row.Entry, visit btree.ItemIteratorG[row.Entry])
+}
+
 // Follower gives the images of the rows that each change of a log touches. Reading a row's history costs all its
 // versions and two round trips. So a Follower reads many rows at once, remembers them, and merges later changes itself.
 // What is too large to remember, it reads from the history while it visits.
@@ -38,7 +46,6 @@ type Follower struct {
 	s          *Service
 	log        row.StorageID
 	partitions map[partitionID]*knownPartition
-	nodes      *btree.FreeListG[row.Entry]
 	bytes      atomic.Int64
 	charged    int64
 }
@@ -52,7 +59,7 @@ type partitionID struct {
 type knownPartition struct {
 	known []storage.Slice // the rows that it has, ascending and apart
 	// rows have the deletions that cover them. A known row that is missing has only those.
-	rows    *btree.BTreeG[row.Entry]
+	rows    rowTree
 	header  row.Header // only its deletions count
 	encoded []byte     // the header
 	statics row.View
@@ -63,13 +70,13 @@ type knownPartition struct {
 
 // Follow returns a follower of a log whose table has a history. Its memory is charged to the account of its calls.
 func (s *Service) Follow(log *schema.ChangeLog) *Follower {
-	return &Follower{s: s, log: log.Storage, partitions: map[partitionID]*knownPartition{}, nodes: btree.NewFreeListG[row.Entry](0)}
+	return &Follower{s: s, log: log.Storage, partitions: map[partitionID]*knownPartition{}}
 }
 
 func (f *Follower) newPartition(id partitionID) *knownPartition {
 	const degree = 16
 	less := func(a, b row.Entry) bool { return bytes.Compare(a.Clustering, b.Clustering) < 0 }
-	p := &knownPartition{header: row.EmptyHeader, rows: btree.NewWithFreeListG(degree, less, f.nodes)}
+	p := &knownPartition{header: row.EmptyHeader, rows: btree.NewWithFreeListG(degree, less, btree.NewFreeListG[row.Entry](0))}
 	f.partitions[id] = p
 	f.grow(p, len(id.key)+5*entryOverhead)
 	return p

@@ -14,6 +14,13 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
+// entryTree is a B-tree. As an interface, it is not compiled again by every importer.
+type entryTree interface {
+	ReplaceOrInsert(indexEntry) (indexEntry, bool)
+	AscendRange(from, to indexEntry, visit btree.ItemIteratorG[indexEntry])
+	DescendRange(from, to indexEntry, visit btree.ItemIteratorG[indexEntry])
+}
+
 // ownIndex has the entries that the buffered writes add to a stored index. The first read by the index builds it, and
 // each later one adds the writes since. Buffer.mu guards it.
 //
@@ -26,7 +33,7 @@ type ownIndex struct {
 	encode func(dst, value []byte) []byte
 
 	through int64
-	entries *btree.BTreeG[indexEntry]
+	entries entryTree
 	unknown map[*ownRow]bool // their terms depend on stored cells that the transaction has not kept
 	bytes   int              // that are charged
 }

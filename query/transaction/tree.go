@@ -24,14 +24,37 @@ func (p place) compare(other place) int {
 
 // tree is an ordered map. Most trees of a transaction have one item, and such a tree allocates nothing. The zero value is
 // empty. It is not safe for concurrent use, and must not change during a walk.
-type tree[V any] struct {
-	only    item[V] // unless there are several
-	several *btree.BTreeG[item[V]]
+type tree[V any] struct{ items }
+
+// get returns nil for a missing key.
+func (t *tree[V]) get(at place) *V {
+	value, _ := t.items.get(at).(*V)
+	return value
 }
 
-type item[V any] struct {
+// put adds a missing key, whose bytes it keeps.
+func (t *tree[V]) put(at place, value *V) { t.items.put(item{at, value}) }
+
+// all visits the values in ascending order.
+func (t *tree[V]) all(yield func(*V) bool) { t.walk(nil, false, yield) }
+
+// walk visits the values from a place on, which is included. For nil it begins at one end.
+func (t *tree[V]) walk(from *place, descending bool, yield func(*V) bool) {
+	t.items.walk(from, descending, func(i item) bool { return yield(i.value.(*V)) })
+}
+
+// items is a tree without the type of its values. Its fields don't name the B-tree's type either, or every importer would
+// compile the B-tree again (CONTRIBUTING.md, "Build time").
+type items struct {
+	only    item // unless there are several
+	several any  // nil, or an itemTree
+}
+
+type itemTree = *btree.BTreeG[item]
+
+type item struct {
 	place
-	value *V
+	value any
 }
 
 func newBTree[T any](less btree.LessFunc[T]) *btree.BTreeG[T] {
@@ -39,20 +62,22 @@ func newBTree[T any](less btree.LessFunc[T]) *btree.BTreeG[T] {
 	return btree.NewWithFreeListG(degree, less, btree.NewFreeListG[T](0))
 }
 
-func (t *tree[V]) len() int {
-	switch {
-	case t.several != nil:
-		return t.several.Len()
+// len is not inlined, which would show the B-tree to importers.
+//
+//go:noinline
+func (t *items) len() int {
+	switch several, _ := t.several.(itemTree); {
+	case several != nil:
+		return several.Len()
 	case t.only.value != nil:
 		return 1
 	}
 	return 0
 }
 
-// get returns nil for a missing key.
-func (t *tree[V]) get(at place) *V {
-	if t.several != nil {
-		found, _ := t.several.Get(item[V]{place: at})
+func (t *items) get(at place) any {
+	if several, ok := t.several.(itemTree); ok {
+		found, _ := several.Get(item{place: at})
 		return found.value
 	}
 	if t.only.compare(at) != 0 {
@@ -61,47 +86,42 @@ func (t *tree[V]) get(at place) *V {
 	return t.only.value
 }
 
-// put adds a missing key, whose bytes it keeps.
-func (t *tree[V]) put(at place, value *V) {
+func (t *items) put(i item) {
 	if t.len() == 0 {
-		*t = tree[V]{only: item[V]{at, value}}
+		*t = items{only: i}
 		return
 	}
-	if t.several == nil {
-		t.several = newBTree(func(a, b item[V]) bool { return a.compare(b.place) < 0 })
-		t.several.ReplaceOrInsert(t.only)
-		t.only = item[V]{}
+	several, ok := t.several.(itemTree)
+	if !ok {
+		several = newBTree(func(a, b item) bool { return a.compare(b.place) < 0 })
+		several.ReplaceOrInsert(t.only)
+		*t = items{several: several}
 	}
-	t.several.ReplaceOrInsert(item[V]{at, value})
+	several.ReplaceOrInsert(i)
 }
 
-func (t *tree[V]) remove(at place) {
-	if t.several != nil {
-		t.several.Delete(item[V]{place: at})
+func (t *items) remove(at place) {
+	if several, ok := t.several.(itemTree); ok {
+		several.Delete(item{place: at})
 	} else if t.only.compare(at) == 0 {
-		t.only = item[V]{}
+		t.only = item{}
 	}
 }
 
-// all visits the values in ascending order.
-func (t *tree[V]) all(yield func(*V) bool) { t.walk(nil, false, yield) }
-
-// walk visits the values from a place on, which is included. For nil it begins at one end.
-func (t *tree[V]) walk(from *place, descending bool, yield func(*V) bool) {
-	visit := func(i item[V]) bool { return yield(i.value) }
-	switch {
-	case t.several == nil:
+func (t *items) walk(from *place, descending bool, visit func(item) bool) {
+	switch several, _ := t.several.(itemTree); {
+	case several == nil:
 		if t.only.value != nil && (from == nil || direction(descending)*t.only.compare(*from) >= 0) {
-			yield(t.only.value)
+			visit(t.only)
 		}
 	case from == nil && descending:
-		t.several.Descend(visit)
+		several.Descend(visit)
 	case from == nil:
-		t.several.Ascend(visit)
+		several.Ascend(visit)
 	case descending:
-		t.several.DescendLessOrEqual(item[V]{place: *from}, visit)
+		several.DescendLessOrEqual(item{place: *from}, visit)
 	default:
-		t.several.AscendGreaterOrEqual(item[V]{place: *from}, visit)
+		several.AscendGreaterOrEqual(item{place: *from}, visit)
 	}
 }
 

@@ -24,11 +24,19 @@ type memItem struct{ key, value []byte }
 
 func lessItem(a, b memItem) bool { return bytes.Compare(a.key, b.key) < 0 }
 
+// memTree is a B-tree. As an interface, it is not compiled again by every importer.
+type memTree interface {
+	Get(memItem) (memItem, bool)
+	ReplaceOrInsert(memItem) (memItem, bool)
+	Delete(memItem) (memItem, bool)
+	AscendRange(from, to memItem, visit btree.ItemIteratorG[memItem])
+}
+
 // memTable keeps a table's rows and headers under the same keys as the disk does. Readers of one partition hold mu
 // shared for a page; readers of a token range take a copy-on-write clone and hold nothing.
 type memTable struct {
 	mu   sync.RWMutex
-	tree *btree.BTreeG[memItem]
+	tree memTree
 	full *fullKeys
 }
 
@@ -140,11 +148,11 @@ func newMemCursor(t *memTable, lower, upper []byte, single bool) *memCursor {
 	c := &memCursor{table: t, lower: lower, upper: upper, single: single}
 	if single {
 		t.mu.RLock()
-		c.tree = t.tree
+		c.tree = t.tree.(*btree.BTreeG[memItem])
 		return c
 	}
 	t.mu.Lock()
-	c.tree = t.tree.Clone()
+	c.tree = t.tree.(*btree.BTreeG[memItem]).Clone()
 	t.mu.Unlock()
 	return c
 }
