@@ -43,7 +43,7 @@ type move struct {
 	id    joinID
 	title string              // for EXPLAIN ANALYZE
 	small func() []smallInput // encodes them, once
-	told  sync.Map            // of the nodes that were sent those: a *sync.Once by vnodes.HostID
+	told  sync.Map            // of the nodes that were sent those: by vnodes.HostID, a channel that closes at the answer
 
 	pages, back int // of the leading table; those that were joined on the asked node after all
 }
@@ -186,15 +186,16 @@ func (m *move) call(ctx context.Context, to *vnodes.Node, req *request, timeout 
 		}
 		a, err = m.query.call(ctx, to, req, timeout)
 	}
-	once, _ := m.told.LoadOrStore(to.ID, &sync.Once{})
-	once.(*sync.Once).Do(func() {
+	first, later := m.told.LoadOrStore(to.ID, make(chan struct{}))
+	answered := first.(chan struct{})
+	if !later {
+		defer close(answered)
 		if withSmall(); err != nil {
 			m.failed.Store(to.ID, true)
 		}
-	})
-	if req.Small != nil {
 		return a, err
 	}
+	<-answered // unlike a mutex, a channel lets a simulation's time pass
 	if _, failed := m.failed.Load(to.ID); failed {
 		return nil, errors.New("the node already failed to answer this task")
 	}
