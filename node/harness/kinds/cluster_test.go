@@ -87,6 +87,7 @@ func firstPort() int {
 // startDatabase starts a cluster, which is killed when the test ends. own are further flags of its first nodes.
 func startDatabase(t *testing.T, nodes int, own ...map[string]string) *database {
 	t.Helper()
+	must(t, executable.WatchSources())
 	scripts := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(scripts, "roles.cql"), []byte(createRole(superuser)+";"), 0o600))
 	first := firstPort()

@@ -14,6 +14,7 @@ import (
 	"unicode"
 
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const (
@@ -81,7 +82,7 @@ func runWorker(name string, first, many uint64, drop string, steps int) (list []
 	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(many)*seedTimeout)
 	defer cancel()
 	err := startStill(ctx, []string{"-test.run=^TestSeeds$", "-test.timeout=0", "-worker", "-family", name, "-seed", fmt.Sprint(first), "-seeds", fmt.Sprint(many),
-		"-twice", fmt.Sprint(*twice), "-drop", drop, "-steps", fmt.Sprint(steps)}, &out)
+		"-twice", fmt.Sprint(*twice), "-drop", drop, "-steps", fmt.Sprint(steps), sizes.Current().Argument()}, &out)
 	for line := range strings.Lines(out.String()) {
 		if text, ok := strings.CutPrefix(line, workerMark); ok {
 			r := &report{}
@@ -249,6 +250,9 @@ func (r *report) command() string {
 	s := fmt.Sprintf("go test ./node/harness/sim -run TestSeeds -timeout 0 -family %s -seed %d -seeds 1 -v", r.Family, r.Seed)
 	if r.Drop != "" {
 		s += " -drop " + r.Drop
+	}
+	if sizes.Current() != "" {
+		s += " " + sizes.Current().Argument()
 	}
 	if r.Steps > 0 {
 		s += fmt.Sprintf(" -steps %d", r.Steps)

@@ -30,19 +30,19 @@ type layout struct {
 	acceptLoss  bool           // the operator fails over even to too few replicas
 }
 
-// sizes is a cluster: nodes and replication factors of one datacenter, and of the other.
-type sizes struct{ nodes, factors [2]int }
+// datacenterSizes is a cluster: nodes and replication factors of one datacenter, and of the other.
+type datacenterSizes struct{ nodes, factors [2]int }
 
 var (
-	equalSizes = []sizes{
+	equalSizes = []datacenterSizes{
 		{[2]int{1, 1}, [2]int{1, 1}}, {[2]int{2, 2}, [2]int{2, 2}}, {[2]int{3, 2}, [2]int{2, 2}},
 		{[2]int{3, 3}, [2]int{3, 3}}, {[2]int{3, 3}, [2]int{3, 3}},
 	}
-	unequalSizes = []sizes{{[2]int{2, 1}, [2]int{2, 1}}, {[2]int{3, 1}, [2]int{3, 1}}, {[2]int{3, 2}, [2]int{3, 2}}}
+	unequalSizes = []datacenterSizes{{[2]int{2, 1}, [2]int{2, 1}}, {[2]int{3, 1}, [2]int{3, 1}}, {[2]int{3, 2}, [2]int{3, 2}}}
 )
 
 // spread makes a configuration one of two datacenters, with short seeds and few ranges.
-func (c *conf) spread(r *rand.Rand, s sizes, tieBreaker bool) {
+func (c *conf) spread(r *rand.Rand, s datacenterSizes, tieBreaker bool) {
 	c.layout = layout{factors: map[string]int{}, distance: pick(r, 10*time.Millisecond, 80*time.Millisecond, 150*time.Millisecond)}
 	names := pick(r, [2]string{east, west}, [2]string{west, east})
 	for i, name := range names {

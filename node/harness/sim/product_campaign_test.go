@@ -1,9 +1,6 @@
 package sim
 
 import (
-	"bytes"
-	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,10 +9,10 @@ import (
 	"strings"
 	"sync"
 	"time"
-)
 
-// productTimeout is how long one script may take in real time before it counts as hung.
-const productTimeout = time.Minute
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes/sizetest"
+)
 
 // productCampaign runs seeds of TestWholeProduct in child processes, one for each processor.
 type productCampaign struct {
@@ -42,10 +39,10 @@ func runProductCampaign() int {
 		return 2
 	} else {
 		c.quiet = true
-		c.add([]*productResult{replayInChild(script)})
+		c.add(replayInChild(script))
 	}
-	for _, result := range c.failed[:min(len(c.failed), shrinkLimit)] {
-		short := shrinkFailure(result, runtime.NumCPU(), replayInChild)
+	for _, result := range c.failed[:min(len(c.failed), *shrinkLimit)] {
+		short := shrinkFailure(result)
 		fmt.Printf("\nSeed %d, shrunk and saved as %s:\n# %s\n%s", short.Seed, saveScript(short, fmt.Sprint(short.Seed)), short.Failure, short.Script)
 	}
 	return min(len(c.failed), 1)
@@ -70,7 +67,7 @@ func searchBugs(bugs []string) (code int) {
 			short := c.failed[0]
 			if inject(""); replayInChild(drawScript(short.Seed)).Failure == "" {
 				inject(bug)
-				short = shrinkFailure(short, runtime.NumCPU(), replayInChild)
+				short = shrinkFailure(short)
 				file := saveScript(short, strings.ReplaceAll(bug, "/", "-"))
 				verdict = fmt.Sprintf("seed %d, %d steps in %s: %.150s", short.Seed, strings.Count(short.Script, "\n"), file, short.Failure)
 				break
@@ -90,8 +87,8 @@ func (c *productCampaign) run() {
 	var workers sync.WaitGroup
 	for range runtime.NumCPU() {
 		workers.Go(func() {
-			for first, count := c.take(); count > 0; first, count = c.take() {
-				c.add(runSeedsInChild(first, count))
+			for seed, more := c.take(); more; seed, more = c.take() {
+				c.add(runProductSeed(seed))
 			}
 		})
 	}
@@ -99,35 +96,30 @@ func (c *productCampaign) run() {
 	slices.SortFunc(c.failed, func(a, b *productResult) int { return int(a.Seed) - int(b.Seed) })
 }
 
-// take returns the next seeds to run.
-func (c *productCampaign) take() (first, count uint64) {
+// take returns the next seed to run.
+func (c *productCampaign) take() (next uint64, more bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.quiet && len(c.failed) > 0 {
-		return 0, 0
-	}
-	end, most := *seed+*productSeeds, uint64(chunk)
-	if *withActions != "" {
-		for most = 1; c.next < end && !drawScript(c.next).has(strings.Split(*withActions, ",")); {
-			c.next++
+	for c.next < *seed+*productSeeds && (!c.quiet || len(c.failed) == 0) {
+		next = c.next
+		c.next++
+		if *withActions == "" || drawScript(next).has(strings.Split(*withActions, ",")) {
+			return next, true
 		}
 	}
-	first, count = c.next, min(most, end-c.next)
-	c.next += count
-	return first, count
+	return 0, false
 }
 
-func (c *productCampaign) add(results []*productResult) {
+func (c *productCampaign) add(r *productResult) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.results = append(c.results, results...)
-	for _, r := range results {
-		if r.Failure == "" {
-			continue
-		}
-		if c.failed = append(c.failed, r); !c.quiet {
-			fmt.Printf("FAILED seed %d: %s\n  repeat and shrink: go test ./node/harness/sim -v -timeout 0 -product 1 -seed %[1]d\n", r.Seed, r.Failure)
-		}
+	c.results = append(c.results, r)
+	if r.Failure != "" {
+		c.failed = append(c.failed, r)
+	}
+	if r.Failure != "" && !c.quiet {
+		fmt.Printf("FAILED seed %d, saved as %s: %s\n  repeat and shrink: go test ./node/harness/sim -v -timeout 0 -product 1 -seed %[1]d\n",
+			r.Seed, saveScript(r, fmt.Sprint(r.Seed)), r.Failure)
 	}
 	if !c.quiet && time.Since(c.reported) > progressEvery {
 		c.reported = time.Now()
@@ -158,43 +150,16 @@ func (c *productCampaign) printCounts() {
 		time.Since(c.begun).Round(time.Second), cpu/float64(len(c.results)), (virtual / time.Duration(len(c.results))).Round(time.Second))
 }
 
-// runInChild runs TestWholeProduct in a process of its own. If that ends before it has reported so many scripts, crash
-// describes why.
-func runInChild(scripts uint64, args ...string) (results []*productResult, crash string) {
-	var out bytes.Buffer
-	timeout := productTimeout + time.Duration(scripts)*5*time.Second
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	err := startStill(ctx, append(args, "-test.run=^TestWholeProduct$", "-test.timeout=0", "-worker"), &out)
-	var other strings.Builder
-	for line := range strings.Lines(out.String()) {
-		r := &productResult{}
-		if text, ok := strings.CutPrefix(line, workerMark); ok && json.Unmarshal([]byte(text), r) == nil {
-			results = append(results, r)
-			other.Reset()
-		} else {
-			other.WriteString(line)
-		}
+// runProductSeed runs the script of a seed, and a second time if -twice selects the seed.
+func runProductSeed(seed uint64) *productResult {
+	result := replayInChild(drawScript(seed))
+	if result.Failure == "" && *twice > 0 && seed%*twice == 0 && replayInChild(drawScript(seed)).Hash != result.Hash {
+		result.Failure = "replay: a second run has another history; compare the files of -story"
 	}
-	if uint64(len(results)) < scripts {
-		crash = fmt.Sprintf("crash: %v\n%.*s", err, shownOutput, other.String())
-	}
-	return results, crash
+	return result
 }
 
-func runSeedsInChild(first, count uint64) []*productResult {
-	results, crash := runInChild(count, "-seed", fmt.Sprint(first), "-seeds", fmt.Sprint(count))
-	if crash == "" {
-		return results
-	}
-	crashed := first + uint64(len(results))
-	results = append(results, &productResult{Seed: crashed, Failure: crash, Script: drawScript(crashed).String()})
-	if rest := count - uint64(len(results)); rest > 0 {
-		results = append(results, runSeedsInChild(crashed+1, rest)...)
-	}
-	return results
-}
-
+// replayInChild runs a script in a process of its own, which has the script's sizes.
 func replayInChild(script productScript) *productResult {
 	result := &productResult{Seed: uint64(script[0].number("seed")), Script: script.String()}
 	folder, err := os.MkdirTemp("", "nodedb-sim-")
@@ -206,24 +171,23 @@ func replayInChild(script productScript) *productResult {
 	if err := os.WriteFile(file, []byte(result.Script), 0o600); err != nil {
 		panic(err)
 	}
-	results, crash := runInChild(1, "-script", file)
-	if result.Failure = crash; crash != "" {
-		return result
+	if err := runAlone("TestWholeProduct", script.sizes(), result, "-script", file); err != nil {
+		result.Failure = fmt.Sprintf("crash: %.*s", shownOutput, err)
 	}
-	return results[0]
+	return result
 }
 
-// shrinkFailure returns the result of a short script that fails in the same way. It runs width scripts at a time.
-func shrinkFailure(failed *productResult, width int, replay func(productScript) *productResult) *productResult {
+// shrinkFailure returns the result of a short script that fails in the same way, with few sizes other than the defaults.
+func shrinkFailure(failed *productResult) *productResult {
 	script, err := parseScript(failed.Script)
 	if err != nil {
 		panic(err) // it was printed from a script
 	}
-	shrinkScript(script, width, func(candidates []productScript) int {
+	firstFailing := func(candidates []productScript) int {
 		results := make([]*productResult, len(candidates))
 		var all sync.WaitGroup
 		for i, candidate := range candidates {
-			all.Go(func() { results[i] = replay(candidate) })
+			all.Go(func() { results[i] = replayInChild(candidate) })
 		}
 		all.Wait()
 		found := slices.IndexFunc(results, func(r *productResult) bool { return failureKind(r.Failure) == failureKind(failed.Failure) })
@@ -231,6 +195,10 @@ func shrinkFailure(failed *productResult, width int, replay func(productScript) 
 			failed = results[found]
 		}
 		return found
+	}
+	script = shrinkScript(script, runtime.NumCPU(), firstFailing)
+	sizetest.Narrow(script.sizes(), func(c sizes.Choice) bool {
+		return firstFailing([]productScript{script.withSizes(c)}) == 0
 	})
 	return failed
 }

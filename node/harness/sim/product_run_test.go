@@ -50,6 +50,7 @@ type productResult struct {
 	Counts  map[string]map[stepOutcome]int
 	CPU     float64 // seconds
 	Virtual time.Duration
+	Hash    uint64 // of the history
 
 	AgreedBlocks, DifferingBlocks int64 // of the columnar cache, in the steps cached-quorum
 
@@ -85,6 +86,7 @@ func runScript(t *testing.T, script productScript) *productResult {
 		Seed: uint64(r.setup.number("seed")), Counts: map[string]map[stepOutcome]int{},
 		statements: map[string]bool{}, requests: map[string]bool{},
 	}
+	seedRandom(t, r.result.Seed)
 	synctest.Test(t, func(t *testing.T) {
 		r.T, r.w = t, newProductWorld(r.result.Seed)
 		r.w.configure = r.configure
@@ -99,7 +101,7 @@ func runScript(t *testing.T, script productScript) *productResult {
 		if r.result.Failure == "" && r.w.failed() {
 			r.result.Failure = "node stopped: " + r.w.mu.failures[0]
 		}
-		r.result.Virtual = r.w.history.now()
+		r.result.Virtual, r.result.Hash = r.w.history.now(), r.w.history.hash()
 	})
 	if err := os.RemoveAll(r.folder); err != nil {
 		t.Error(err)
@@ -109,8 +111,10 @@ func runScript(t *testing.T, script productScript) *productResult {
 			t.Error(err)
 		}
 	}
-	runtime.GC()
-	runtime.GC()       // the second one empties sync.Pools: a channel from this bubble must not be used in the next
+	if !*worker {
+		runtime.GC()
+		runtime.GC() // the second one empties sync.Pools: a channel from this bubble must not be used in the next
+	}
 	result := r.result // a copy, which does not keep the nodes in memory
 	result.CPU = cpuSeconds() - used
 	return &result
@@ -118,8 +122,8 @@ func runScript(t *testing.T, script productScript) *productResult {
 
 // scratchFolder prefers a file system in memory, because a backup syncs every file that it writes.
 func scratchFolder(t *testing.T) string {
-	folder, err := os.MkdirTemp("/dev/shm", "nodedb-sim-")
-	if err != nil {
+	folder := fmt.Sprintf("/dev/shm/nodedb-sim-%07d", os.Getpid()) // all workers would draw the same random name
+	if os.RemoveAll(folder) != nil || os.Mkdir(folder, 0o700) != nil {
 		return t.TempDir()
 	}
 	return folder
@@ -130,7 +134,8 @@ var quietNetwork = simnet.Faults{MinDelay: 100 * time.Microsecond, MaxDelay: 2 *
 // newProductWorld returns a world without machines.
 func newProductWorld(seed uint64) *world {
 	f := &family{name: "product", faults: func(*rand.Rand, *conf) []*fault { return nil }}
-	w := newWorld(scenario{seed: seed, family: f}, *traced != "")
+	// A worker always keeps the nodes' logs. Logging draws on the runtime's random numbers, so -story would change its history.
+	w := newWorld(scenario{seed: seed, family: f}, *traced != "" || *worker)
 	w.blobBytes = smallBlobBytes
 	w.machines = nil
 	w.conf.tokens = make([]int, firstLargeNode+largeClusterSize)

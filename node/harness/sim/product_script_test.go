@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // A productScript is all that decides a run of the whole-product test. Its text has one step a line:
@@ -84,6 +86,12 @@ func (s productScript) String() string {
 	return text.String()
 }
 
+func (s productScript) sizes() sizes.Choice { return sizes.Choice(s[0].text("sizes")) }
+
+func (s productScript) withSizes(c sizes.Choice) productScript {
+	return append(productScript{s[0].with("sizes", string(c))}, s[1:]...)
+}
+
 // has reports whether the script has steps with these actions, in this order.
 func (s productScript) has(actions []string) bool {
 	for _, step := range s {
@@ -156,6 +164,10 @@ func drawScript(seed uint64) productScript {
 	}
 	g.add(&clusterAction)
 	g.script[0].args["seed"] = fmt.Sprint(seed)
+	if beginsAged(seed) {
+		g.age()
+		length += len(g.script)
+	}
 	for range 1 + g.random.IntN(2) {
 		for _, name := range []string{"create-keyspace", "create-table", "fill", "create-table", "fill"} {
 			g.add(actionNamed(name))
@@ -164,7 +176,36 @@ func drawScript(seed uint64) productScript {
 	for len(g.script) < length {
 		g.add(g.next())
 	}
-	return g.script
+	return g.script.withSizes(sizesOf(seed))
+}
+
+// age adds the steps of a cluster's past. Its first table then has rows in several SSTables, purged deletes and a dropped
+// column. One node has healed a damaged file, if the cluster has enough nodes for that.
+func (g *scriptGenerator) age() {
+	step := func(action string, args ...string) {
+		g.add(actionNamed(action))
+		for _, arg := range args {
+			name, value, _ := strings.Cut(arg, "=")
+			g.script[len(g.script)-1].args[name] = value
+		}
+	}
+	cluster := g.script[0]
+	flush := func() {
+		for i := range cluster.number("east") + cluster.number("west") {
+			step("maintain", "what=flush", fmt.Sprint("node=", i+1))
+		}
+	}
+	step("create-keyspace", "keyspace=k1", "simple=0", "east="+cluster.text("east"), "west="+cluster.text("west"))
+	step("create-table", "kind=plain")
+	step("fill")
+	flush()
+	step("delete", "time=now")
+	step("readd-column", "seconds=0")
+	step("purge")
+	step("insert")
+	flush()
+	step("flip-bit")
+	step("replication")
 }
 
 func (g *scriptGenerator) pinArguments() {

@@ -1,9 +1,8 @@
 package sim
 
 import (
-	"encoding/json"
+	"cmp"
 	"flag"
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -16,28 +15,21 @@ var (
 	scriptFile   = flag.String("script", "", "TestWholeProduct replays the script in this file; with -product 1 it is shrunk")
 	productBugs  = flag.String("bugs", "", "with -product and the overlay of injected bugs: search a failing seed for each of these injected bugs, joined by commas")
 	withActions  = flag.String("with", "", "with -product: only the seeds whose script has these actions in this order, joined by commas")
+	shrinkLimit  = flag.Int("shrink", 3, "with -product: how many failures are shrunk")
 )
-
-// shrinkLimit is how many failures of a campaign are shrunk.
-const shrinkLimit = 3
 
 // TestWholeProduct runs random scripts of operator actions, schema changes, writes and faults on whole nodes, and
 // compares the database with a model. PRODUCT.md says how to run it and how to add an action.
 func TestWholeProduct(t *testing.T) {
-	if *scriptFile != "" {
-		reportScript(t, runScript(t, readScript(t, *scriptFile)))
-		return
-	}
-	count := *seeds
-	if count == 0 {
-		count = testscale.Count[uint64](3, 8, 8) // a campaign follows in TestMain
-	}
-	for s := *seed; s < *seed+count; s++ {
-		result := runScript(t, drawScript(s))
-		if result.Failure != "" && *seeds == 0 {
-			result = shrinkFailure(result, 1, func(script productScript) *productResult { return runScript(t, script) })
+	switch {
+	case *worker:
+		printResult(t, runScript(t, readScript(t, *scriptFile)))
+	case *scriptFile != "":
+		reportScript(t, replayInChild(readScript(t, *scriptFile)))
+	default:
+		for i := range cmp.Or(*seeds, testscale.Count[uint64](3, 8, 8)) { // a campaign follows in TestMain
+			reportScript(t, runProductSeed(*seed+i))
 		}
-		reportScript(t, result)
 	}
 }
 
@@ -49,7 +41,13 @@ func TestProductRegressions(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, file := range files {
-		t.Run(filepath.Base(file), func(t *testing.T) { reportScript(t, runScript(t, readScript(t, file))) })
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			if script := readScript(t, file); script.sizes() == "" {
+				reportScript(t, runScript(t, script))
+			} else {
+				reportScript(t, replayInChild(script))
+			}
+		})
 	}
 }
 
@@ -70,17 +68,9 @@ func readScript(t *testing.T, file string) productScript {
 }
 
 func reportScript(t *testing.T, result *productResult) {
-	switch {
-	case *worker:
-		line, err := json.Marshal(result)
-		if err != nil {
-			t.Fatal(err)
-		}
-		fmt.Printf("%s%s\n", workerMark, line)
-	case result.Failure != "":
-		t.Errorf("seed %d: %s\nSave this script and replay it with -run TestWholeProduct -script FILE -story LOG:\n%s",
-			result.Seed, result.Failure, result.Script)
-	default:
-		t.Logf("seed %d: %.2f s of CPU, %v of virtual time", result.Seed, result.CPU, result.Virtual)
+	if result.Failure != "" {
+		t.Errorf("seed %d: %s\nSave this script. Replay it with -run TestWholeProduct$ -script FILE -story LOG, "+
+			"or shrink it and its sizes with -product 1 -script FILE:\n%s", result.Seed, result.Failure, result.Script)
 	}
+	t.Logf("seed %d: %.2f s of CPU, %v of virtual time, history %x", result.Seed, result.CPU, result.Virtual, result.Hash)
 }

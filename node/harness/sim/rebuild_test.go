@@ -14,9 +14,14 @@ import (
 // cutOut stops a machine, and does to it what a scrub does that can't read these tokens of check.t.
 func (s story) cutOut(i int, first, last vnodes.Token) {
 	s.kill(i)
+	s.cutOutSpan(i, storage.Span{Storage: 1, First: first, Last: last})
+}
+
+// cutOutSpan is cutOut for any table, on a machine that is off.
+func (s story) cutOutSpan(i int, span storage.Span) {
 	e, err := storage.OpenToScrub(storage.Options{FS: s.machines[i-1].disk.mu.mem, Dir: "data/store"})
 	if err == nil {
-		err = errors.Join(e.Integrity.CutOutDamage(s.t.Context(), []storage.Damage{{Spans: []storage.Span{{Storage: 1, First: first, Last: last}}}}), e.Close())
+		err = errors.Join(e.Integrity.CutOutDamage(s.t.Context(), []storage.Damage{{Spans: []storage.Span{span}}}), e.Close())
 	}
 	if err != nil {
 		s.t.Fatal(err)

@@ -4,13 +4,11 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
 	"regexp"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,7 +31,7 @@ var (
 )
 
 // still says that nothing but goroutines decides in which order they run: only then does a seed have to repeat itself.
-var still bool
+var still = os.Getenv(childEnv) == "true"
 
 // TestMain runs the tests in a child in which goroutines run in an order that only they decide, or a campaign in many.
 func TestMain(m *testing.M) {
@@ -44,13 +42,7 @@ func TestMain(m *testing.M) {
 			fmt.Println(f.name)
 		}
 	case os.Getenv(childEnv) != "":
-		var err error
-		if still, err = waitGate(); err != nil {
-			fmt.Fprintln(os.Stderr, "sim: the parent is gone:", err)
-			os.Exit(1)
-		}
 		startZstd()
-		debug.SetGCPercent(-1) // see world.settle
 		os.Exit(m.Run())
 	case *productSeeds > 0:
 		os.Exit(runProductCampaign())
@@ -141,11 +133,7 @@ func TestSeeds(t *testing.T) {
 		for s := *seed; s < *seed+max(1, *seeds); s++ {
 			r := runSeed(t, scenario{family: f, seed: s, drop: numbers(*drop), steps: *steps, short: *seeds == 0, twice: again(f, s)})
 			if *worker {
-				line, err := json.Marshal(r)
-				if err != nil {
-					t.Fatal(err)
-				}
-				fmt.Printf("%s%s\n", workerMark, line)
+				printResult(t, r)
 				continue
 			}
 			t.Log(r)

@@ -20,7 +20,7 @@ const mergeTime = 15 * time.Second
 
 func splitBrainShape(r *rand.Rand, c *conf) {
 	size := 1 + r.IntN(3)
-	c.spread(r, sizes{nodes: [2]int{size, size}, factors: [2]int{size, size}}, false)
+	c.spread(r, datacenterSizes{nodes: [2]int{size, size}, factors: [2]int{size, size}}, false)
 	c.loads, c.busy = []string{"local"}, 8*time.Second
 	c.hints, c.window, c.target, c.grace = 1<<20, time.Hour, mergeTime/2, time.Second
 }

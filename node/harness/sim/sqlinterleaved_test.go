@@ -6,17 +6,25 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/antientropy/purge"
+	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sqlsession"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes/sizetest"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 var interleavings = flag.Uint64("interleavings", 0, "run so many seeds of TestInterleavedSchemaChanges, from -seed on")
@@ -24,10 +32,38 @@ var interleavings = flag.Uint64("interleavings", 0, "run so many seeds of TestIn
 // TestInterleavedSchemaChanges has three clients run DDL, DML and savepoints while they lose their locks and a node is
 // killed. Afterwards every transaction is whole or absent, every constraint holds, and every index equals its table.
 func TestInterleavedSchemaChanges(t *testing.T) {
-	for i := range cmp.Or(*interleavings, testscale.Count[uint64](3, 10, 5000)) {
-		t.Run(fmt.Sprint(*seed+i), func(t *testing.T) {
-			tell(t, 3, 1<<20, func(s story) { (&interleaving{story: s}).run(*seed + i) })
+	if *worker {
+		seedRandom(t, *seed)
+		tell(t, 3, 1<<20, func(s story) {
+			(&interleaving{story: s}).run(*seed)
+			printResult(t, s.history.hash())
 		})
+		return
+	}
+	var running sync.WaitGroup
+	processors := make(chan struct{}, runtime.NumCPU())
+	for i := range cmp.Or(*interleavings, testscale.Count[uint64](3, 10, 5000)) {
+		processors <- struct{}{}
+		running.Go(func() {
+			t.Run(fmt.Sprint(*seed+i), func(t *testing.T) { checkInterleaving(t, *seed+i) })
+			<-processors
+		})
+	}
+	running.Wait()
+}
+
+// checkInterleaving runs a seed with its sizes, and a second time if -twice selects the seed.
+func checkInterleaving(t *testing.T, seed uint64) {
+	var history uint64
+	run := func(c sizes.Choice) error {
+		return runAlone("TestInterleavedSchemaChanges", c, &history, "-seed", fmt.Sprint(seed))
+	}
+	if err := run(sizesOf(seed)); err != nil {
+		t.Fatalf("%v\nRepeat it with -run TestInterleavedSchemaChanges -interleavings 1 -seed %d\n%s", err, seed,
+			sizetest.Explain(sizesOf(seed), func(c sizes.Choice) bool { return run(c) != nil }))
+	}
+	if first := history; *twice > 0 && seed%*twice == 0 && (run(sizesOf(seed)) != nil || history != first) {
+		t.Error("a second run has another history; compare the files of -story")
 	}
 }
 
@@ -53,6 +89,7 @@ type interleavedTransaction struct {
 }
 
 func (r *interleaving) note(format string, args ...any) {
+	r.history.say(format, args...)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.log = append(r.log, time.Now().Format("04:05.000 ")+fmt.Sprintf(format, args...))
@@ -60,7 +97,10 @@ func (r *interleaving) note(format string, args ...any) {
 
 func (r *interleaving) run(seed uint64) {
 	defer func() {
-		if r.t.Failed() || testing.Verbose() {
+		if *traced != "" {
+			r.succeed(r.history.save(*traced))
+		}
+		if r.t.Failed() {
 			r.t.Log("\n" + strings.Join(r.log, "\n"))
 		}
 	}()
@@ -68,6 +108,9 @@ func (r *interleaving) run(seed uint64) {
 	for _, table := range []string{"a", "b"} {
 		r.play(strings.ReplaceAll(`SQL: CREATE TABLE @ (k int PRIMARY KEY, u int, v int, parent int, e pg.e, trail text, n serial)
 			SQL: INSERT INTO @ (k, u, v, e, trail) SELECT i, i, 1, 'a', '' FROM generate_series(0, 3) i`, "@", "pg."+table))
+	}
+	if beginsAged(seed) {
+		r.age()
 	}
 	random := rand.New(rand.NewPCG(seed, 3))
 	r.pace, r.losesLocks = 2*time.Millisecond<<random.IntN(7), random.IntN(4) > 0
@@ -98,6 +141,39 @@ func (r *interleaving) run(seed uint64) {
 	r.checkTransactions()
 	r.checkTable("a")
 	r.checkTable("b")
+}
+
+// age leaves the tables with their rows in SSTables, beside purged rows and a dropped column. One node has lost its rows
+// to damage, and fetched them again.
+func (r *interleaving) age() {
+	both := func(script string) {
+		r.play(strings.ReplaceAll(script, "@", "pg.a"))
+		r.play(strings.ReplaceAll(script, "@", "pg.b"))
+	}
+	both(`SQL: ALTER TABLE @ ADD former int DEFAULT 1
+		SQL: INSERT INTO @ (k, u, v) SELECT i, i % 4, -1 FROM generate_series(4, 9) i`)
+	for _, m := range r.machines {
+		r.mustPost(m.i, "/v1/flush")
+	}
+	deleted := time.Now()
+	both(`SQL: DELETE FROM @ WHERE k >= 4
+		SQL: ALTER TABLE @ DROP former
+		ALTER TABLE @ WITH gc_grace_seconds = 0`)
+	table := func() (*metalog.State, *schema.Table) {
+		st := r.machines[1].alive().running().MetadataState()
+		t, _ := st.Catalog.Table("pg", "a")
+		return st, t
+	}
+	for purge.Of(table()).Horizon < deleted.UnixMicro() {
+		if time.Sleep(time.Second / 2); time.Since(deleted) > time.Minute {
+			r.t.Fatal("the deleted rows are not purged")
+		}
+	}
+	_, t := table()
+	r.machines[0].crash(disk.Cut{Keep: 100})
+	r.cutOutSpan(1, storage.Span{Storage: t.Storage, First: vnodes.MinToken, Last: vnodes.MaxToken})
+	r.allOn()
+	time.Sleep(noticed)
 }
 
 // awaitDrafts gives the nodes ten seconds to finish abandoned drafts. Idle time is much of the cost of a seed.

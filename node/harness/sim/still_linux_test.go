@@ -4,6 +4,7 @@ package sim
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -11,9 +12,7 @@ import (
 	"os/exec"
 	"runtime"
 	"slices"
-	"strconv"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -22,110 +21,95 @@ import (
 // is any goroutine, since its thread may have been put aside meanwhile; others then run first, and a seed tells another story. Nothing turns that off, so
 // the test runs in a child whose sysmon is stopped: with one processor and no sysmon, goroutines run until they wait.
 
+// The runtime also draws random numbers: for the order of maps, select, timers of one instant, math/rand and maphash. It
+// derives them all from 16 bytes that the kernel gives each process. The child always gets the same bytes.
+
 // childEnv marks the child.
 const childEnv = "NODEDB_SIM_CHILD"
-
-// stopTries bounds how often sysmon is looked at until it is asleep and so holds no lock of the runtime; it sleeps most of the time.
-const stopTries = 1000
 
 // startStill runs this test binary again, with the arguments given, in such a child, and waits. Where stopping is not allowed it says so and goes on without.
 func startStill(ctx context.Context, args []string, out io.Writer) error {
 	runtime.LockOSThread() // a tracer is a thread
 	defer runtime.UnlockOSThread()
-	self, err := os.Executable()
+	c, output, err := startChild(ctx, args, true)
+	if errors.Is(err, os.ErrPermission) || errors.Is(err, errors.ErrUnsupported) {
+		fmt.Fprintln(os.Stderr, "sim: ptrace is not allowed here, so not every seed repeats itself:", err)
+		c, output, err = startChild(ctx, args, false)
+	}
 	if err != nil {
 		return err
 	}
-	gate, open, err := os.Pipe()
-	if err != nil {
-		return err
+	sysmon := 0
+	if c.SysProcAttr.Ptrace {
+		if sysmon, err = makeStill(c.Process.Pid); err != nil {
+			return errors.Join(fmt.Errorf("ptrace: %w", err), c.Process.Kill())
+		}
 	}
-	c := exec.CommandContext(ctx, self, args...)
-	c.Stdout, c.Stderr = out, out
-	c.ExtraFiles = []*os.File{gate}
-	c.Env = append(os.Environ(), childEnv+"=1", "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1")
-	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := c.Start(); err != nil {
-		return err
-	}
-	gate.Close()
-	tid, err := stopSysmon(c.Process.Pid)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "sim: the runtime's sysmon could not be stopped; on a busy machine not every seed repeats itself:", err)
-	}
-	how := []byte{moving}
-	if tid != 0 {
-		how[0] = stopped
-	}
-	_, err = open.Write(how)
-	open.Close()
-	if tid != 0 { // a thread's end is its tracer's to see, before its process ends
-		var status unix.WaitStatus
-		_, _ = unix.Wait4(tid, &status, unix.WALL, nil)
+	// The caller may be such a child itself. A long system call would then hold its only processor, but a pipe does not.
+	_, err = io.Copy(out, output)
+	if sysmon != 0 { // a thread's end is its tracer's to see, before its process ends
+		_, _ = awaitThread(sysmon)
 	}
 	return errors.Join(err, c.Wait())
 }
 
-// What comes through the gate: whether sysmon is stopped.
-const moving, stopped byte = 0, 1
-
-// waitGate returns once the parent has stopped the child's sysmon, or found that it can't.
-func waitGate() (still bool, err error) {
-	gate := os.NewFile(3, "gate")
-	defer gate.Close()
-	var how [1]byte
-	_, err = gate.Read(how[:])
-	return how[0] == stopped, err
+// startChild starts the process. A traced one waits before its first instruction.
+func startChild(ctx context.Context, args []string, traced bool) (c *exec.Cmd, output io.Reader, err error) {
+	self, err := os.Executable()
+	if err != nil {
+		return nil, nil, err
+	}
+	c = exec.CommandContext(ctx, self, args...)
+	if output, err = c.StdoutPipe(); err != nil {
+		return nil, nil, err
+	}
+	c.Stderr = c.Stdout
+	// world.settle collects the garbage.
+	c.Env = append(os.Environ(), fmt.Sprint(childEnv, "=", traced), "GOMAXPROCS=1", "GOGC=off",
+		"GODEBUG=asyncpreemptoff=1,memprofilerate=0")
+	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Ptrace: traced}
+	c.Cancel = func() error { return c.Process.Signal(syscall.SIGQUIT) } // it prints where it hangs
+	return c, output, c.Start()
 }
 
-// stopSysmon stops the thread that the runtime started first, while it sleeps.
-func stopSysmon(pid int) (tid int, err error) {
-	for try := 0; tid == 0; try++ {
-		if tid, err = secondThread(pid); err != nil || try == stopTries {
-			return 0, errors.Join(err, errors.New("no second thread"))
-		}
-		time.Sleep(time.Millisecond)
+// makeStill fixes the random bytes of a traced process, and lets it run without the first thread that it starts, which is
+// sysmon.
+func makeStill(pid int) (sysmon int, err error) {
+	status, err := awaitThread(pid)
+	if err == nil {
+		err = errors.Join(fixRandomBytes(pid), unix.PtraceSetOptions(pid, unix.PTRACE_O_TRACECLONE))
 	}
-	if err := unix.PtraceSeize(tid); err != nil {
-		return 0, fmt.Errorf("ptrace: %w", err)
+	for err == nil && status.TrapCause() != unix.PTRACE_EVENT_CLONE {
+		if err = unix.PtraceCont(pid, 0); err == nil {
+			status, err = awaitThread(pid)
+		}
 	}
-	for range stopTries {
-		if err := unix.PtraceInterrupt(tid); err != nil {
-			return 0, fmt.Errorf("ptrace: %w", err)
-		}
-		var status unix.WaitStatus
-		if _, err := unix.Wait4(tid, &status, unix.WALL, nil); err != nil {
-			return 0, fmt.Errorf("wait: %w", err)
-		}
-		asleep, err := sleeping(tid)
-		if err != nil {
-			return 0, err
-		}
-		if asleep {
-			return tid, nil
-		}
-		if err := unix.PtraceCont(tid, 0); err != nil {
-			return 0, fmt.Errorf("ptrace: %w", err)
-		}
-		time.Sleep(50 * time.Microsecond)
-	}
-	return 0, errors.New("sysmon does not sleep")
-}
-
-// secondThread gives the oldest thread of a process beside its first: sysmon, which the runtime starts before all others. 0: there is none yet.
-func secondThread(pid int) (int, error) {
-	list, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
 	if err != nil {
 		return 0, err
 	}
-	var tids []int
-	for _, e := range list {
-		if tid, err := strconv.Atoi(e.Name()); err == nil && tid != pid {
-			tids = append(tids, tid)
+	thread, err := unix.PtraceGetEventMsg(pid)
+	if err == nil {
+		_, err = awaitThread(int(thread)) // a new thread of a traced process begins stopped
+	}
+	return int(thread), errors.Join(err, unix.PtraceDetach(pid))
+}
+
+func awaitThread(id int) (status unix.WaitStatus, err error) {
+	for {
+		if _, err = unix.Wait4(id, &status, unix.WALL, nil); !errors.Is(err, unix.EINTR) {
+			return status, err
 		}
 	}
-	if len(tids) == 0 {
-		return 0, nil
+}
+
+// fixRandomBytes overwrites the bytes that AT_RANDOM of the auxiliary vector points to; see getauxval(3).
+func fixRandomBytes(pid int) error {
+	const atRandom = 25
+	vector, err := os.ReadFile(fmt.Sprintf("/proc/%d/auxv", pid))
+	for pair := range slices.Chunk(vector, 16) {
+		if binary.NativeEndian.Uint64(pair) == atRandom {
+			_, err = unix.PtracePokeData(pid, uintptr(binary.NativeEndian.Uint64(pair[8:])), []byte("nodedb simulated"))
+		}
 	}
-	return slices.Min(tids), nil
+	return err
 }

@@ -14,5 +14,3 @@ const childEnv = "NODEDB_SIM_CHILD"
 func startStill(context.Context, []string, io.Writer) error {
 	return errors.New("the simulation runs on Linux, amd64 or arm64: elsewhere a seed would not repeat itself")
 }
-
-func waitGate() (still bool, err error) { return false, nil }

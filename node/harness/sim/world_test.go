@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/harness/sim/runtimerand"
 )
 
 // hash derives a number from a seed and what it is for.
@@ -179,6 +180,7 @@ func (w *world) settle() {
 			runtime.GC()
 			runtime.ReadMemStats(&m)
 			w.mu.liveBytes = m.HeapAlloc
+			runtimerand.Align()
 		}
 	}
 }

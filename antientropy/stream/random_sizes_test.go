@@ -1,0 +1,12 @@
+package stream
+
+import (
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes/sizetest"
+)
+
+func TestWithRandomSizes(t *testing.T) {
+	sizetest.Rerun(t, 1, "TestSessionAgainstMerge", "TestEveryKindOfDifference", "TestStoredSumsEqualTheSumsOfRows",
+		"TestVerifyReports", "TestAWriteToASmallPartitionArrivesWhole")
+}

@@ -1,0 +1,11 @@
+package values
+
+import (
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes/sizetest"
+)
+
+func TestWithRandomSizes(t *testing.T) {
+	sizetest.Rerun(t, 1, "TestEveryTypeThroughEveryInterface")
+}

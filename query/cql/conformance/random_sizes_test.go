@@ -1,0 +1,11 @@
+package conformance
+
+import (
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes/sizetest"
+)
+
+func TestWithRandomSizes(t *testing.T) {
+	sizetest.Rerun(t, 1, "TestRecorded", "TestIndexesChangeNoAnswer", "TestShortcutsChangeNoAnswer")
+}

@@ -1,0 +1,12 @@
+package integration
+
+import (
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes/sizetest"
+)
+
+func TestWithRandomSizes(t *testing.T) {
+	sizetest.Rerun(t, 2, "TestAsPostgreSQL", "TestDatabaseAsPostgreSQL", "TestWritesInsideWith",
+		"TestCopyRoundTrips", "TestValuesComeBack", "TestArraysAndJSONComeBack", "TestOwnWrites")
+}

@@ -1,0 +1,12 @@
+package sql_test
+
+import (
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes/sizetest"
+)
+
+func TestWithRandomSizes(t *testing.T) {
+	sizetest.Rerun(t, 1, "TestAnswers", "TestTimeSeriesAnswers", "TestRandomJoinsAreTheSameWhereverTheyRun",
+		"TestShufflesChangeNoAnswer", "TestBlocksAreNeverStale", "TestEqualValuesGroupAndJoinAcrossNodes")
+}

@@ -1,0 +1,13 @@
+package storage
+
+import (
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes/sizetest"
+)
+
+func TestWithRandomSizes(t *testing.T) {
+	sizetest.Rerun(t, 1, "TestEngineAgainstTwin", "TestSeriesTableEqualsOrdinaryTable", "TestIndexAgainstTwin",
+		"TestIndexOfWholeRows", "TestIngestIsAMerge", "TestFreeingChangesNoRead", "TestSweepLeavesWhatIsShown",
+		"TestLargeRowsAreTheMergeOfTheirWrites")
+}
