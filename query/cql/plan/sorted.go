@@ -143,6 +143,20 @@ func (s Span) IsOneTerm() bool {
 // After returns the first term after one.
 func After(term []byte) []byte { return append(slices.Clip(term), 0) }
 
+// Beyond returns the part of s after one of its terms. It begins with a term that storage does not cut: After of a term of
+// the greatest length would be cut back to that term.
+func (s Span) Beyond(term []byte) Span {
+	if len(term) < storage.MaxTermBytes {
+		return Span{After(term), s.To}
+	}
+	for i, b := range slices.Backward(term) {
+		if b < 0xFF {
+			return Span{append(slices.Clip(term[:i]), b+1), s.To}
+		}
+	}
+	return Span{}
+}
+
 // Stored returns the span of what the terms of s are cut to.
 func (s Span) Stored() Span {
 	if s.From = s.From[:min(len(s.From), storage.MaxTermBytes)]; len(s.To) > storage.MaxTermBytes {

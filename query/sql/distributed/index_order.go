@@ -37,7 +37,7 @@ func (q *query) cut(t plan.Terms, reverse bool, entries int) (band, rest plan.Sp
 		ownFirst, ownEdge := q.buffer.Stride(t.Index.Table, t.Lead(), reverse, entries)
 		first, edge = earlierTerm(first, ownFirst, reverse), earlierTerm(edge, ownEdge, reverse)
 	}
-	if edge == nil || bytes.Compare(edge, t.To) >= 0 {
+	if edge == nil || bytes.Compare(edge, t.From) < 0 || bytes.Compare(edge, t.To) >= 0 {
 		return t.Span, plan.Span{}, ok
 	}
 	// A term with many entries gets a band of its own.
@@ -47,7 +47,7 @@ func (q *query) cut(t plan.Terms, reverse bool, entries int) (band, rest plan.Sp
 		}
 		return plan.Span{From: edge, To: t.To}, plan.Span{From: t.From, To: edge}, ok
 	} else if alone && bytes.Equal(t.From, edge) {
-		edge = plan.After(edge)
+		return plan.Span{From: edge, To: plan.After(edge)}, t.Beyond(edge), ok
 	}
 	return plan.Span{From: t.From, To: edge}, plan.Span{From: edge, To: t.To}, ok
 }

@@ -198,6 +198,25 @@ func TestSortedIndexesChangeNoAnswer(t *testing.T) {
 	}
 }
 
+// Long values with the same beginning share a term, which a read must pass once.
+func TestIndexReadsPassATermOfTheGreatestLength(t *testing.T) {
+	startNode(t)
+	nodedbSession(t, "").must("CREATE DATABASE terms")
+	s := connect(t, "port=15432 dbname=terms host="+nodeAddress)
+	fault.IndexOrder.Switch(true)
+	defer fault.IndexOrder.Reset()
+	s.must("CREATE TABLE t (id int PRIMARY KEY, b text)", "CREATE INDEX ON t (b)")
+	for _, step := range []string{
+		`BEGIN; INSERT INTO t SELECT g, CASE WHEN g <= 300 THEN repeat('x', 300) ELSE 'y' || g END
+			FROM generate_series(1, 400) g`,
+		"COMMIT",
+	} {
+		s.must(step)
+		s.wantRows("SELECT id FROM t WHERE id % 300 = 1 ORDER BY b LIMIT 2", "1; 301")
+		s.wantRows("SELECT id FROM t WHERE id % 300 = 1 ORDER BY b DESC LIMIT 3", "301; 1")
+	}
+}
+
 var rowsRead = regexp.MustCompile(`Read at \w+: (\d+) rows`)
 
 func TestQueriesByIndexReadFewRows(t *testing.T) {
