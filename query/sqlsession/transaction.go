@@ -237,6 +237,7 @@ func (t *Transaction) commit(ctx context.Context, e Engine, level consistency.Le
 	if warning, err = t.commitDraft(ctx, t.Engine(e), level); err != nil {
 		return warning, err
 	}
+	warning = strings.TrimSpace(t.buffer.CommitWarning() + " " + warning)
 	return strings.TrimSpace(warning + " " + t.Engine(e).Executor().Sequences().CommitRewinds(ctx, catalog)), nil
 }
 

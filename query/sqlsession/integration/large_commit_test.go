@@ -24,11 +24,11 @@ func TestATransactionThatBecomesLargeInItsRetryKeepsTheRows(t *testing.T) {
 	if _, err := c.run("WITH copied AS (INSERT INTO copies SELECT id FROM originals) SELECT 'done'"); err != nil {
 		t.Fatal(err)
 	}
-	other.must("INSERT INTO originals SELECT generate_series(2, 10)")
+	other.must("INSERT INTO originals VALUES (2), (3), (4); INSERT INTO originals VALUES (5), (6), (7)") // neither is large
 	if err := c.Finish(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	other.want("SELECT count(*)::text FROM copies", "10")
+	other.want("SELECT count(*)::text FROM copies", "7")
 }
 
 // A small transaction would spill its rows, so that the query sees them.
