@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -65,4 +66,21 @@ func FuzzDecodePageState(f *testing.F) {
 			t.Fatalf("%+v reads back as %+v, %v", s, again, err)
 		}
 	})
+}
+
+func TestPageStateCountsOnlyRowsOfItsOwnPartition(t *testing.T) {
+	for key, want := range map[string]int{"entered": 1, "left out": 0} {
+		sel := &plan.Select{}
+		w := &walk{sel: sel, inside: true, key: []byte("entered"), sawRow: true}
+		w.o = &output{sel: sel, rows: []byte{}, left: -1, emitted: 1}
+		var page row.PageWriter
+		page.Reset(nil)
+		stop, _, err := w.page(page.Finish(&row.Position{Key: []byte(key), Clustering: []byte{1}}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := w.placeAt(stop); got.emitted != want || got.sawRow != (want > 0) {
+			t.Errorf("a stop in the partition %q gives %+v, want %d rows", key, got, want)
+		}
+	}
 }

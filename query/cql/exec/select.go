@@ -385,10 +385,19 @@ func (w *walk) take(page []byte) (ended, stopped bool, err error) {
 		w.emptyReads++
 	}
 	if w.spend(len(page), stop); w.exhausted() {
-		w.pause(place{*stop, w.sawRow, w.o.emitted})
+		w.pause(w.placeAt(stop))
 		return true, true, nil
 	}
 	return false, false, nil
+}
+
+// placeAt returns the place where a read has stopped. That may be in a partition which the walk has not entered,
+// because replicas have left out all its rows so far.
+func (w *walk) placeAt(stop *row.Position) place {
+	if !w.inside {
+		return place{Position: *stop}
+	}
+	return place{*stop, w.sawRow, w.o.emitted}
 }
 
 // exhausted reports whether a paged SELECT has read so much that its page ends short rather than late.
