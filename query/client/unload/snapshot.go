@@ -12,19 +12,20 @@ import (
 )
 
 // asOneQuery returns a SQL query of the whole table, which has one snapshot for all its pages. It returns "" if the table
-// is not transactional, or with a note if SQL would not return what CQL does.
-func (u *unload) asOneQuery(ctx context.Context) string {
+// is not transactional, or with a note if SQL would not return what CQL does. SQL has its own names for computed
+// columns.
+func (u *unload) asOneQuery(ctx context.Context) (string, []wire.Column) {
 	if !u.transactional {
-		return ""
+		return "", nil
 	}
 	query := "SELECT " + u.selectList() + " FROM (" + u.cql + ") AS unloaded" // CQL has no subqueries
 	p, err := u.s.Prepare(ctx, query)
 	if err == nil && slices.EqualFunc(p.Columns, u.columns, func(a, b wire.Column) bool { return a.Type.String() == b.Type.String() }) {
-		return query
+		return query, p.Columns
 	}
 	u.notes = append(u.notes, "The table could not be read by one SQL query, so the file may have parts of transactions "+
 		"that committed meanwhile")
-	return ""
+	return "", nil
 }
 
 // inMicroseconds turns a timestamp into the number that CQL shows. The CQL protocol would cut it to milliseconds.

@@ -134,7 +134,7 @@ func (u *unload) run(ctx context.Context) error {
 		return err
 	}
 	if u.o.Query != "" {
-		return u.read(ctx, &session.Statement{CQL: u.cql})
+		return u.read(ctx, &session.Statement{CQL: u.cql}, u.columns)
 	}
 	return u.ranges(ctx)
 }
@@ -255,9 +255,10 @@ func (u *unload) ranges(ctx context.Context) error {
 	if after >= through {
 		return fmt.Errorf("%w: the token range (%d, %d] is empty", ErrOptions, after, through)
 	}
-	if query := u.asOneQuery(ctx); query != "" {
+	if query, columns := u.asOneQuery(ctx); query != "" {
 		u.second = time.Now().Unix()
-		return u.read(ctx, &session.Statement{CQL: query, Values: [][]byte{types.AppendInt64(nil, after), types.AppendInt64(nil, through)}})
+		bounds := [][]byte{types.AppendInt64(nil, after), types.AppendInt64(nil, through)}
+		return u.read(ctx, &session.Statement{CQL: query, Values: bounds}, columns)
 	}
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(u.o.Parallel)
@@ -269,7 +270,7 @@ func (u *unload) ranges(ctx context.Context) error {
 			to = int64(uint64(at) + width)
 		}
 		st := session.Statement{CQL: u.cql, Values: [][]byte{types.AppendInt64(nil, at), types.AppendInt64(nil, to)}}
-		group.Go(func() error { return u.read(running, &st) })
+		group.Go(func() error { return u.read(running, &st, u.columns) })
 		at = to
 	}
 	err := group.Wait()
@@ -282,15 +283,15 @@ func (u *unload) projection(ctx context.Context, columns []wire.Column) *session
 	return &session.Projection{Columns: columns, Named: u.o.Format == formats.NDJSON, Query: query}
 }
 
-// read writes all pages of a statement.
-func (u *unload) read(ctx context.Context, st *session.Statement) error {
+// read writes all pages of a statement, which was prepared with the given columns.
+func (u *unload) read(ctx context.Context, st *session.Statement, columns []wire.Column) error {
 	var lines bytes.Buffer
 	writer := u.writer
 	if formats.IsText(u.o.Format) {
 		writer, _ = formats.NewRowWriter(&lines, u.o.Format, u.written)
 	}
 	p := wire.Params{PageSize: firstPage}
-	projection := u.projection(ctx, u.columns)
+	projection := u.projection(ctx, columns)
 	for {
 		now := cmp.Or(u.second, time.Now().Unix())
 		if u.s.TellsNow() {
