@@ -236,11 +236,17 @@ func (t *trial) shellFields(script string) map[*sample]string {
 
 // post runs a statement over HTTP, in a database unless that is "".
 func (t *trial) post(database, statement string, params ...json.RawMessage) ([]object, error) {
+	return t.postFrom(nil, database, statement, params)
+}
+
+// postFrom returns the rows of all pages from a page state on.
+func (t *trial) postFrom(state *string, database, statement string, params []json.RawMessage) ([]object, error) {
 	body, err := json.Marshal(struct {
-		CQL      string            `json:"cql"`
-		Database string            `json:"database,omitempty"`
-		Params   []json.RawMessage `json:"params,omitempty"`
-	}{statement, database, params})
+		CQL       string            `json:"cql"`
+		Database  string            `json:"database,omitempty"`
+		Params    []json.RawMessage `json:"params,omitempty"`
+		PageState *string           `json:"page_state,omitempty"`
+	}{statement, database, params, state})
 	must(t.T, err)
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, t.URL()+"/v1/query", bytes.NewReader(body))
 	must(t.T, err)
@@ -253,10 +259,15 @@ func (t *trial) post(database, statement string, params ...json.RawMessage) ([]o
 		return nil, errors.New(string(body))
 	}
 	var answer struct {
-		Rows     []object
-		Warnings []string
+		Rows      []object
+		Warnings  []string
+		PageState *string `json:"page_state"`
 	}
 	must(t.T, json.Unmarshal(body, &answer))
 	t.warnings = append(t.warnings, answer.Warnings...)
-	return answer.Rows, nil
+	if answer.PageState == nil {
+		return answer.Rows, nil
+	}
+	rest, err := t.postFrom(answer.PageState, database, statement, params)
+	return append(answer.Rows, rest...), err
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -262,10 +263,26 @@ func play(t *testing.T, s *Step, got []string, rows map[string]bool) {
 	if s.Reason != "" {
 		want = s.Local
 	}
+	if sizes.Current() != "" {
+		want, got = withAnySizes(s, want), withAnySizes(s, got)
+	}
 	if slices.Equal(want, got) || s.Reason == "" && verdict == Placed {
 		return
 	}
 	t.Errorf("%s\n  got\n    %s\n  want (%s)\n    %s", s.Statement, strings.Join(got, "\n    "), s.Reason, strings.Join(want, "\n    "))
+}
+
+// withAnySizes returns an answer without what depends on internal sizes: how many tombstones were read one by one,
+// and the order of SQL's rows without ORDER BY.
+func withAnySizes(s *Step, answer []string) []string {
+	answer = slices.DeleteFunc(slices.Clone(answer), func(line string) bool {
+		return strings.HasSuffix(line, "(see tombstone_warn_threshold)")
+	})
+	isSQL := slices.ContainsFunc(answer, func(line string) bool { return strings.HasPrefix(line, ".: ") }) // no table
+	if isSQL && !strings.Contains(strings.ToUpper(s.Statement), "ORDER BY") {
+		slices.Sort(answer)
+	}
+	return answer
 }
 
 // tally counts the classes of a script's steps.

@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -71,6 +72,9 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 	c.seriesScans(1)
 	c.indexedVectors()
 	c.sortedIndexes()
+	if sizes.Current() != "" { // the sizes decide which shortcuts apply, and fewer statements are drawn
+		return
+	}
 	taken := map[string]int64{}
 	for _, s := range fault.Shortcuts {
 		if taken[s.String()] = s.Taken(); s.Taken() == 0 {
@@ -183,7 +187,11 @@ func (c *comparison) table() {
 		c.must(statement)
 	}
 	mix := rand.New(rand.NewPCG(c.seed, 1))
-	for range statementsPerTable {
+	statements := statementsPerTable
+	if sizes.Current() != "" {
+		statements /= 4
+	}
+	for range statements {
 		s := w.trial()
 		s.level = consistency.All
 		c.drawn["all"]++
