@@ -2,6 +2,7 @@ package sql_test
 
 import (
 	"compress/gzip"
+	"crypto/sha256"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/nodedb/nodedb/query/sql/distributed"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
@@ -68,7 +70,9 @@ func holdAnswers(t *testing.T, c *client, file string, most int) {
 			c.must("%s", step.SQL)
 			continue
 		}
-		asked++
+		if asked++; !isSampled(step.SQL) {
+			continue
+		}
 		for _, policy := range []distributed.JoinPolicy{distributed.MoveWhatPays, distributed.MoveNone, distributed.MoveAll} {
 			c.Engine().SQL().Moves = policy
 			if got, err := c.rest(step.SQL, nil); err != nil || !slices.EqualFunc(got, step.Rows, func(a, b []string) bool { return slices.EqualFunc(a, b, same) }) {
@@ -87,10 +91,16 @@ func holdAnswers(t *testing.T, c *client, file string, most int) {
 	}
 	stats := &c.Engine().SQL().ShuffleStats
 	t.Logf("%d queries, %d with a join at the owners, %d shuffles", asked, moved, stats.Done.Load())
-	if moved == 0 || stats.Done.Load() == 0 || stats.Failed.Load() > 0 {
+	if sizes.Current() == "" && (moved == 0 || stats.Done.Load() == 0) || stats.Failed.Load() > 0 {
 		t.Logf("%d shuffles failed", stats.Failed.Load())
 		t.Fail()
 	}
+}
+
+// isSampled gives each seed of the sizes its own fifth of the queries. A list of sizes gets all, so that a failure can be narrowed.
+func isSampled(text string) bool {
+	seed := string(sizes.Current())
+	return seed == "" || strings.Contains(seed, "=") || sha256.Sum256([]byte(seed + text))[0]%5 == 0
 }
 
 func same(a, b string) bool {

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql/distributed"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
@@ -22,8 +23,10 @@ func shop(t testing.TB, replicas int, settings ...string) []*client {
 	nodes := start(t, 3, replicas, append(settings, "num_tokens=4")...)
 	c := nodes[0]
 	c.params.Level = consistency.All
-	c.fill(12000, 3000)
-	c.must("CREATE TABLE heads PRIMARY KEY (k) AS SELECT n::int AS k, n %% 4 AS kind FROM generate_series(100, 3099) n")
+	partitions := bySizes(3000, 120)
+	c.fill(4*partitions, partitions)
+	c.must("CREATE TABLE heads PRIMARY KEY (k) AS SELECT n::int AS k, n %% 4 AS kind FROM generate_series(%d, %d) n",
+		partitions/30, partitions/30+partitions-1)
 	c.must("CREATE TABLE names PRIMARY KEY (id) AS SELECT n AS id, nullif(n %% 6, 3) AS v, 'n' || n AS name FROM generate_series(0, 7) n")
 	c.must("CREATE TABLE copies (v int PRIMARY KEY, name text) WITH replicated = 'everywhere'")
 	c.must("INSERT INTO copies SELECT n AS v, 'c' || n %% 2 AS name FROM generate_series(1, 5) n")
@@ -120,17 +123,17 @@ func TestRandomJoinsAreTheSameWhereverTheyRun(t *testing.T) {
 	c, r := shop(t, 2)[0], rand.New(rand.NewPCG(2, 2))
 	oneOf := func(list ...string) string { return list[r.IntN(len(list))] }
 	moved := 0
-	for range 60 {
+	for range bySizes(60, 20) {
 		from := oneOf("t", "t", "(SELECT k, c, v + 1 AS v, s FROM t WHERE c % 3 > 0) t") + oneOf(" ", " ", " LEFT ", " RIGHT ") + "JOIN " +
 			oneOf("names x ON x.v = t.v", "copies x ON x.v = t.v", "(SELECT k, kind AS v, 'h' AS name FROM heads) x ON x.k = t.k", "names x ON x.v > t.v + 2") + oneOf("", " AND x.v < t.c % 5") +
-			oneOf("", "", " JOIN heads h ON h.k = t.k", " JOIN copies y ON y.v = x.v", " LEFT JOIN names y ON y.v = t.v") + oneOf("", " WHERE t.s > 's1'", " WHERE x.v IS NULL OR t.c < 900")
+			oneOf("", "", " JOIN heads h ON h.k = t.k", " JOIN copies y ON y.v = x.v", " LEFT JOIN names y ON y.v = t.v") + oneOf("", " WHERE t.s > 's1'", fmt.Sprint(" WHERE x.v IS NULL OR t.c < ", bySizes(900, 36)))
 		text := fmt.Sprintf(oneOf("SELECT x.name, count(*), avg(t.c), min(t.s) FROM %s GROUP BY 1", "SELECT count(x.v), sum(t.c) FROM %s", "SELECT DISTINCT t.s, x.v FROM %s",
 			"SELECT t.c, x.v FROM %s ORDER BY 1 DESC, 2 LIMIT 9", "SELECT t.c, x.name FROM %s", "SELECT count(DISTINCT t.c + x.v) FROM %s"), from)
 		if _, plan := c.moves(distributed.MoveAll, text, ""); strings.Contains(plan, "on the replicas") {
 			moved++
 		}
 	}
-	if moved < 30 {
+	if moved < 30 && sizes.Current() == "" {
 		t.Errorf("%d joins have moved", moved)
 	}
 }

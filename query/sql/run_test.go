@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -65,7 +66,7 @@ func TestPagesOfAnyNodeWhileOneGoes(t *testing.T) {
 // TestBlocksAreNeverStale holds SQL against CQL's scan after each change, with short partitions and with one that is longer than a block.
 func TestBlocksAreNeverStale(t *testing.T) {
 	testscale.Require(t, testscale.CI)
-	for _, size := range [][3]int{{600, 200, 200}, {17000, 1, 12}} {
+	for _, size := range [][3]int{{bySizes(600, 120), bySizes(200, 40), bySizes(200, 120)}, {bySizes(17000, 600), 1, 12}} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			c, r := start(t, 1, 1)[0], rand.New(rand.NewPCG(1, 2))
 			c.params.HasNow, c.params.NowSeconds = true, time.Now().Unix()
@@ -85,7 +86,7 @@ func TestBlocksAreNeverStale(t *testing.T) {
 					t.Fatalf("step %d differs", step)
 				}
 			}
-			if plan := c.must("EXPLAIN ANALYZE SELECT v FROM t"); strings.Contains(plan, " 0 from the columnar cache") {
+			if plan := c.must("EXPLAIN ANALYZE SELECT v FROM t"); sizes.Current() == "" && strings.Contains(plan, " 0 from the columnar cache") {
 				t.Error(plan)
 			}
 			if c.must("TRUNCATE t"); c.must("SELECT count(*) FROM t x") != "0" {

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql/distributed"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
@@ -34,7 +35,7 @@ func (c *client) shuffles(rows int, text, pattern string) {
 	if !slices.Equal(got, want) {
 		c.t.Errorf("%s:\ngot %d rows %.200s\nwant %d rows %.200s", text, len(got), fmt.Sprint(got), len(want), fmt.Sprint(want))
 	}
-	if plan := c.withShuffles(rows, "EXPLAIN ANALYZE "+text); !regexp.MustCompile(pattern).MatchString(plan) {
+	if plan := c.withShuffles(rows, "EXPLAIN ANALYZE "+text); sizes.Current() == "" && !regexp.MustCompile(pattern).MatchString(plan) {
 		c.t.Errorf("%s: want %s in\n%s", text, pattern, plan)
 	}
 }
@@ -60,7 +61,8 @@ const (
 
 func TestShufflesChangeNoAnswer(t *testing.T) {
 	testscale.Require(t, testscale.CI)
-	nodes := orders(t, 4800, 2)
+	rows, least := bySizes(4800, 240), bySizes(1600, distributed.ShuffleAll)
+	nodes := orders(t, rows, 2)
 	c := nodes[0]
 	for _, text := range []string{
 		largeJoin,
@@ -81,11 +83,27 @@ func TestShufflesChangeNoAnswer(t *testing.T) {
 		"SELECT id, rank() OVER w, sum(id) OVER w FROM a WINDOW w AS (PARTITION BY s ORDER BY id)",
 		"SELECT id FROM (SELECT id, row_number() OVER (PARTITION BY x ORDER BY id) n FROM a) WHERE n = 2",
 	} {
-		c.shuffles(1600, text, onAllNodes)
+		c.shuffles(least, text, onAllNodes)
 	}
-	c.shuffles(1600, "SELECT count(*), sum(o.x) FROM a JOIN b ON a.x = y JOIN a o ON o.heavy = -b.id", ", 2 stages")
+	c.shuffles(least, "SELECT count(*), sum(o.x) FROM a JOIN b ON a.x = y JOIN a o ON o.heavy = -b.id", ", 2 stages")
+	if sizes.Current() == "" {
+		checkWhatIsShuffled(t, nodes, least)
+	}
+	dividesByZero := fmt.Sprintf("SELECT count(*) FROM a JOIN b ON x = y AND 1 / (a.id + b.id + %d) > 0", rows/4)
+	if _, err := c.rest(dividesByZero, nil); err == nil {
+		t.Error("no division by zero without a shuffle")
+	}
+	c.Engine().SQL().ShuffleRows = least
+	c.refuses(dividesByZero, nil, "division by zero")
+	c.refuses("SELECT count(*) FROM a JOIN b ON x = 1 / (y - 50)", nil, "division by zero")
+	freed(t, nodes)
+}
+
+// checkWhatIsShuffled checks that shuffles are left out where they don't pay, and that each node has taken part in some.
+func checkWhatIsShuffled(t *testing.T, nodes []*client, least int) {
+	c := nodes[0]
 	for _, text := range []string{largeJoin + " LIMIT 1", "SELECT x, array_agg(id) FROM a GROUP BY x", "SELECT kind, count(*) FROM b GROUP BY kind"} {
-		if plan := c.withShuffles(1600, "EXPLAIN ANALYZE "+text); strings.Contains(plan, "Shuffle") {
+		if plan := c.withShuffles(least, "EXPLAIN ANALYZE "+text); strings.Contains(plan, "Shuffle") {
 			t.Errorf("%s is shuffled:\n%s", text, plan)
 		}
 	}
@@ -97,13 +115,6 @@ func TestShufflesChangeNoAnswer(t *testing.T) {
 			t.Errorf("node %d has computed %d parts, of %d bytes from others", i, stats.Parts.Load(), stats.Bytes.Load())
 		}
 	}
-	if _, err := c.rest("SELECT count(*) FROM a JOIN b ON x = y AND 1 / (a.id + b.id + 1200) > 0", nil); err == nil {
-		t.Error("no division by zero without a shuffle")
-	}
-	c.Engine().SQL().ShuffleRows = 1600
-	c.refuses("SELECT count(*) FROM a JOIN b ON x = y AND 1 / (a.id + b.id + 1200) > 0", nil, "division by zero")
-	c.refuses("SELECT count(*) FROM a JOIN b ON x = 1 / (y - 500)", nil, "division by zero")
-	freed(t, nodes)
 }
 
 func TestHeavyKeyIsDivided(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
@@ -168,7 +169,11 @@ func TestSortedIndexesChangeNoAnswer(t *testing.T) {
 			t.Fatalf("%.500s\n%s\ngot  %.900s\nwant %.900s", text, s.ask("SELECT indexdef FROM pg_indexes"), got, want)
 		}
 	}
-	for seed := range uint64(testscale.Count(6, 20, 500)) {
+	tables := testscale.Count(6, 20, 500)
+	if sizes.Current() != "" {
+		tables = testscale.Count(2, 2, 50)
+	}
+	for seed := range uint64(tables) {
 		w := &twins{Rand: rand.New(rand.NewPCG(seed, 0)), terms: [][]string{{"id"}}}
 		key := pickOf(w.Rand, "id", "id", "id, n")
 		s.must("CREATE TABLE indexed ("+indexedColumns+", n int DEFAULT 0, PRIMARY KEY ("+key+"))", w.index(), w.index(),
@@ -193,7 +198,7 @@ func TestSortedIndexesChangeNoAnswer(t *testing.T) {
 		}
 		s.must("DROP TABLE indexed, plain")
 	}
-	if taken := fault.IndexOrder.Taken(); taken < 100 {
+	if taken := fault.IndexOrder.Taken(); taken < 100 && sizes.Current() == "" {
 		t.Errorf("only %d queries read an index in order", taken)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sqlsession"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 func startShop(t *testing.T) *nodetest.Cluster {
@@ -146,7 +147,11 @@ func TestATransactionSeesWhatCommitsWouldHaveLeft(t *testing.T) {
 		}
 		both("CREATE TABLE @ (k int, c int, a int, b int, PRIMARY KEY (" + key + "));" +
 			"CREATE INDEX ON @ (a, b); CREATE INDEX ON @ (b); CREATE INDEX ON @ ((a + b))")
-		for range 8 {
+		rounds := 8
+		if sizes.Current() != "" {
+			rounds = 5
+		}
+		for range rounds {
 			inside.must("BEGIN")
 			for range 12 {
 				both(draw(randomWrites))

@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 var (
@@ -167,6 +168,9 @@ func replay(t *testing.T, file, server string, opened ...func(c *pgconn.PgConn, 
 			continue
 		}
 		request, want, _ := strings.Cut(line, " => ")
+		if sizes.Current() != "" && strings.HasSuffix(request, "/* bulk */") {
+			continue // it is there to cross the default sizes, and no later response depends on it
+		}
 		name, messages := "", request
 		if len(request) > 3 && request[1:3] == ": " {
 			name, messages = request[:1], request[3:]
