@@ -49,6 +49,12 @@ func (u undoer) guardRecord(ctx context.Context, undone *plan.Row, dryRun bool) 
 	if rule := b.DueRule(column); rule != nil {
 		return fmt.Sprintf("the lifecycle rule %q would delete the object again: disable that rule first", rule.ID), nil
 	}
+	switch due, err := b.IsDueGarbage(ctx, column); {
+	case err != nil:
+		return "", err
+	case due:
+		return "the data that this record lists is about to be deleted", nil
+	}
 	whole, err := b.CanRevive(ctx, column)
 	if whole && !dryRun {
 		err = b.Supersede(ctx, column)

@@ -230,7 +230,9 @@ func TestUndoLeavesObjectsWhole(t *testing.T) {
 	from := overwrite(3)
 	wantVersion(3, c.undo("s3.pics__chunks", from), "an object may need this chunk")
 	c.ageGarbage()
-	wantVersion(3, c.undo("s3.pics", from), "no longer kept")
+	for range 2 { // the first undo must leave the records that tell of the collection
+		wantVersion(3, c.undo("s3.pics", from), "no longer kept")
+	}
 
 	c.exec("TRUNCATE s3.pics__chunks") // as a collection that has finished
 	wantVersion(4, c.undo("s3.pics", overwrite(4)), "no longer kept")

@@ -43,16 +43,32 @@ func (b *Bucket) CanRevive(ctx context.Context, column func(name string) []byte)
 	return true, nil
 }
 
+// IsDueGarbage reports whether the stored version of a record is garbage whose collection is near, or under way. Such a
+// record must stay as it is, because CanRevive relies on it. column returns the record's key.
+func (b *Bucket) IsDueGarbage(ctx context.Context, column func(name string) []byte) (bool, error) {
+	if string(column("kind")) != kindGarbage {
+		return false, nil
+	}
+	stored, err := b.read(ctx, &Record{kind: kindGarbage, Key: string(column("key")), ID: string(column("id"))})
+	if err != nil && !errors.Is(err, ErrDamaged) {
+		return false, err
+	}
+	return stored != nil && b.nearsCollection(stored), nil
+}
+
+func (b *Bucket) nearsCollection(garbage *Record) bool {
+	return garbage.Modified.Before(b.store.now().Add(revivalMargin - ReaderGrace))
+}
+
 // isDue reports whether the collection of some of a key's parts is near, or under way.
 func (b *Bucket) isDue(ctx context.Context, key string, parts []Part) (bool, error) {
-	due := b.store.now().Add(revivalMargin - ReaderGrace)
 	wanted := func(p Part) bool { return slices.ContainsFunc(parts, func(own Part) bool { return own.id == p.id }) }
 	for c := b.scan(shardOf(key), kindGarbage, scanWhole, key, ""); ; {
 		garbage, err := c.next(ctx)
 		if garbage == nil || garbage.Key != key {
 			return false, err
 		}
-		if garbage.Modified.Before(due) && garbage.decode() == nil && slices.ContainsFunc(garbage.Parts, wanted) {
+		if b.nearsCollection(garbage) && garbage.decode() == nil && slices.ContainsFunc(garbage.Parts, wanted) {
 			return true, nil
 		}
 	}
