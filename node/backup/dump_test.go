@@ -16,6 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
@@ -135,7 +136,11 @@ func TestRestoredDatabasesEqualTheirDumps(t *testing.T) {
 		t.Skip("requires pg_dump")
 	}
 	const perCluster = 5
-	for first, count := 0, testscale.Count(2, 2, 200); first < count; first += perCluster {
+	count := testscale.Count(2, 2, 200)
+	if sizes.Current() != "" {
+		count = 1
+	}
+	for first := 0; first < count; first += perCluster {
 		t.Run(fmt.Sprint(first), func(t *testing.T) {
 			t.Parallel()
 			restoreGenerated(startPostgres(t), first, min(count, first+perCluster))

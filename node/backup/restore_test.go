@@ -60,7 +60,19 @@ func (c *cluster) catalog() *schema.Catalog { return c.node.MetadataState().Cata
 
 func (c *cluster) query(text string) (*query.Result, error) {
 	params := query.Params{Level: consistency.Quorum, PageSize: 5000, Timestamp: query.NoTimestamp}
-	return c.node.Engine().Query(c.Context(), &query.Session{Internal: true}, text, &params)
+	var rows []byte
+	for count := 0; ; {
+		page, err := c.node.Engine().Query(c.Context(), &query.Session{Internal: true}, text, &params)
+		if err != nil {
+			return nil, err
+		}
+		rows, count = append(rows, page.Rows...), count+page.RowCount
+		if params.PageState = page.PageState; page.PageState == nil {
+			all := *page
+			all.Rows, all.RowCount = rows, count
+			return &all, nil
+		}
+	}
 }
 
 func (c *cluster) exec(statements ...string) {
