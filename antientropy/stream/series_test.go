@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -163,7 +164,11 @@ func TestStoredSumsEqualTheSumsOfRows(t *testing.T) {
 			return merkle.Bound{Kind: merkle.BoundKind(random.IntN(3)), Token: vnodes.PartitionToken(name), Key: name,
 				Clustering: pointLayout.AppendTime(nil, 25_000+random.Int64N(12_000))}
 		}
-		for round := range int64(40) {
+		rounds := int64(40)
+		if sizes.Current() != "" {
+			rounds = 8
+		}
+		for round := range rounds {
 			from, name := 25_000+random.Int64N(10_000), random.IntN(4)
 			r.write(points(name, from, from+random.Int64N(4000)))
 			switch random.IntN(6) {

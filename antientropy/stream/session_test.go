@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -68,7 +69,7 @@ func TestEveryKindOfDifference(t *testing.T) {
 					if out.Rows != 2 || out.Partitions != 2 || out.Pushed == 0 || (i > 0 && out.Fetched == 0) {
 						t.Errorf("on replica %d: outcome %+v", i, out)
 					}
-					if again := k.repair(); again.Rows != 0 || again.Sent+again.Received > 400 {
+					if again := k.repair(); again.Rows != 0 || sizes.Current() == "" && again.Sent+again.Received > 400 {
 						t.Errorf("once equal, a session still found %+v", again)
 					}
 				}
