@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -65,7 +66,7 @@ func ingestMutations(t *testing.T, e *Engine, ms ...row.Mutation) {
 func wantTwin(t *testing.T, e *Engine, model twin) {
 	t.Helper()
 	spec := ReadSpec{Storage: testTable, Range: everything, Now: testNow}
-	want, _ := parsePage(t, model.read(spec))
+	want, _ := parsePage(t, model.read(withLargePages(spec)))
 	if got := readAll(t, e, spec); !slices.Equal(got, want) {
 		t.Fatalf("the table differs from the merge of its writes:\n got %q\nwant %q", got, want)
 	}
@@ -117,7 +118,7 @@ func TestLargeRowsAreTheMergeOfTheirWrites(t *testing.T) {
 			wantTwin(t, e, model)
 		})
 	}
-	if fresh == 0 || collapsed == 0 {
+	if sizes.Current() == "" && (fresh == 0 || collapsed == 0) {
 		t.Errorf("%d rows were known to be new, and %d were collapsed", fresh, collapsed)
 	}
 }

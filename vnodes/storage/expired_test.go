@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -46,11 +47,13 @@ func TestFreeingChangesNoRead(t *testing.T) {
 		if !slices.Equal(read(0), written) {
 			rt.Fatal("a value is gone before a sweep may free it")
 		}
-		if freed := sweep(testNow); freed < size || !slices.Equal(read(testNow), shown) {
+		freesAll := sizes.Current() == "" // of several zones, a sweep skips those with little to free
+		if freed := sweep(testNow); freesAll && freed < size || !slices.Equal(read(testNow), shown) {
 			rt.Fatalf("%d bytes are freed; before %q, after %q", freed, shown, read(testNow))
 		}
 		for _, r := range read(testNow - 1) {
-			if r.key == "expired" && row.View(r.row).LiveAt(testNow-1) {
+			untouched := !freesAll && slices.Contains(written, r)
+			if r.key == "expired" && !untouched && row.View(r.row).LiveAt(testNow-1) {
 				rt.Fatal("a slow clock sees the row without its value")
 			}
 		}

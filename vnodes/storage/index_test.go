@@ -106,7 +106,7 @@ func (s *indexTwin) find(t *rapid.T) {
 	value := []byte(rapid.SampledFrom([]string{"", "x", "yy", "zz", "none"}).Draw(t, "value"))
 	whole := spec
 	whole.RowLimit, whole.ByteLimit, whole.WorkLimit = 0, 0, 0
-	all, err := findAll(func(s2 *ReadSpec) ([]byte, error) { return s.disk.read(*s2), nil }, whole)
+	all, err := findAll(func(s2 *ReadSpec) ([]byte, error) { return s.disk.read(withLargePages(*s2)), nil }, whole)
 	failRapid(t, err)
 	want := slices.DeleteFunc(all, func(f found) bool {
 		cell, ok := row.View(f.row).Find(x.Column)

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -100,9 +102,18 @@ type readRow struct {
 	header, row     string
 }
 
+// withLargePages keeps random sizes from dividing a small result, because each page repeats its partition's header line.
+func withLargePages(spec ReadSpec) ReadSpec {
+	if sizes.Current() != "" {
+		spec.ByteLimit, spec.WorkLimit = cmp.Or(spec.ByteLimit, 1<<20), cmp.Or(spec.WorkLimit, 100_000)
+	}
+	return spec
+}
+
 // readAll reads pages until the end and gives header lines (clustering "") and rows.
 func readAll(tb testing.TB, e *Engine, spec ReadSpec) (rows []readRow) {
 	tb.Helper()
+	spec = withLargePages(spec)
 	for range 100_000 {
 		page, err := e.Read(context.Background(), &spec, nil)
 		check(tb, err)

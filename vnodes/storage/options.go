@@ -50,10 +50,10 @@ var (
 	// flushFileBytes is the size of a flush's files, and so of its blob files.
 	flushFileBytes = 2 * baseFileBytes
 	// baseFileBytes is the size of SSTables on the first level below L0. It doubles with each further level.
-	baseFileBytes = sizes.Vary[int64]("storage.baseFileBytes", 4<<20, 4<<10)
+	baseFileBytes = sizes.Vary[int64]("storage.baseFileBytes", 4<<20, leastFileBytes)
 
 	// baseLevelBytes is the size of that level.
-	baseLevelBytes = sizes.Vary[int64]("storage.baseLevelBytes", 64<<20, 4<<10)
+	baseLevelBytes = sizes.Vary[int64]("storage.baseLevelBytes", 64<<20, leastFileBytes)
 	// l0CompactFrom is the depth of L0 from which it is compacted.
 	l0CompactFrom = sizes.Vary("storage.l0CompactFrom", 4, 1)
 	// maxMemTableBytes bounds a memtable, whatever the memory.
@@ -97,9 +97,12 @@ func (o *Options) sizeFor(memory int64) {
 	}
 }
 
+// leastFileBytes bounds how far tests shrink files and levels. With a target of some dozen bytes, compactions stall.
+const leastFileBytes = 4 << 10
+
 // pebbleOptions configures Pebble; PERFORMANCE.md has the measurements behind it.
 func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
-	shrink := max(o.shrink, 1)
+	shrink := min(max(o.shrink, 1), min(baseFileBytes, baseLevelBytes)/leastFileBytes)
 	p := &pebble.Options{
 		FS:                          fs,
 		Lock:                        e.lock,

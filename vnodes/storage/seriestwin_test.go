@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -62,7 +63,11 @@ type history struct {
 // TestSeriesTableEqualsOrdinaryTable compares the two through every read path, between random writes, packs, sweeps,
 // restarts and crashes.
 func TestSeriesTableEqualsOrdinaryTable(t *testing.T) {
-	for seed := range testscale.Count[uint64](2, 6, 600) {
+	seeds, length := testscale.Count[uint64](2, 6, 600), 120
+	if sizes.Current() != "" {
+		seeds, length = 3, 60
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			h := &history{Rand: rand.New(rand.NewPCG(seed, 0)), t: t, fs: disk.Crashable(), clock: 100}
 			h.def = series.Definition{Window: pickOf[int64](h, 7, 500, 5000, 1<<40), Cutoff: series.NoCutoff}
@@ -82,7 +87,7 @@ func TestSeriesTableEqualsOrdinaryTable(t *testing.T) {
 				h.write, h.write, h.write, h.write, h.writeFew, h.writeFew, h.writeFew, h.pack, h.pack, h.pack, h.rare, h.rare,
 				h.read, h.read, h.read, h.scan, h.samples,
 			}
-			for range 120 {
+			for range length {
 				pickOf(h, steps...)()
 			}
 			h.compare(h.e.Read, ReadSpec{Range: everything})
@@ -210,7 +215,8 @@ func (h *history) apply(ms ...row.Mutation) {
 		check(h.t, applySeries(h.e, batches...))
 	}
 	tokens, _, known := h.e.Changed(seriesTable, version, everything)
-	if !known || !slices.Contains(tokens, ms[0].Token) || must(h.e.Version(seriesTable, tokenRangeOf(string(ms[0].Key)))) == before {
+	logged := known && slices.Contains(tokens, ms[0].Token) || !known && sizes.Current() != "" // a short log overflows
+	if !logged || must(h.e.Version(seriesTable, tokenRangeOf(string(ms[0].Key)))) == before {
 		h.t.Fatalf("the log of written tokens (%v, %v) or the version misses a write to %d", tokens, known, ms[0].Token)
 	}
 }

@@ -61,7 +61,7 @@ type twinReader struct {
 }
 
 func (w twin) read(spec ReadSpec) []byte {
-	spec.ByteLimit, spec.WorkLimit = cmp.Or(spec.ByteLimit, 1<<20), cmp.Or(spec.WorkLimit, 100_000)
+	spec.ByteLimit, spec.WorkLimit = cmp.Or(spec.ByteLimit, defaultByteLimit), cmp.Or(spec.WorkLimit, defaultWorkLimit)
 	r := &twinReader{spec: &spec}
 	r.w.Reset(nil)
 	for _, key := range w.keys() {
@@ -405,7 +405,7 @@ func (s *twinState) readAll(t *rapid.T) {
 	spec := drawSpec(t)
 	spec.NoRows, spec.PartitionRows, spec.Storage = false, 0, testTable
 	whole := spec
-	whole.RowLimit, whole.ByteLimit, whole.WorkLimit = 0, 0, 0
+	whole.RowLimit, whole.ByteLimit, whole.WorkLimit = 0, 1<<20, 100_000
 	var got, want [][2]string
 	whole.Count = false
 	if !spec.Count && rapid.Bool().Draw(t, "picked") {
