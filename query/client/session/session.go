@@ -29,7 +29,8 @@ const (
 	defaultTimeout = 20 * time.Second // of one request
 )
 
-var pageRows = sizes.Vary[int32]("session.pageRows", 1000, 3) // of Rows
+// pageRows is the page size of Rows. Much smaller pages make reading a large schema slow.
+var pageRows = sizes.Vary[int32]("session.pageRows", 1000, 64)
 
 // ErrUnknown says that nobody knows whether a write that must not be made twice was made.
 var ErrUnknown = errors.New("the outcome of a write is unknown")
