@@ -76,7 +76,7 @@ def follow(lines: Iterable[str]) -> Iterator[Result]:
 def record(path: Path) -> None:
     with path.open("a") as file:
         for result in follow(sys.stdin):
-            print(json.dumps(result), file=file)
+            print(json.dumps(result), file=file, flush=True)  # two runs may append at once
 
 
 def print_skipped(results: Iterable[Result]) -> None:

@@ -245,6 +245,7 @@ func (r *productRun) command(name string, args ...string) (string, error) {
 	}
 	line := append(strings.Fields("nodedb "+name+" --json"), args...)
 	err := app.Run(line)
-	r.w.history.say("%s: %v %s", strings.ReplaceAll(strings.Join(line, " "), r.folder, ""), err, strings.Join(strings.Fields(out.String()), " "))
+	told := fmt.Sprintf("%s: %v %s", strings.Join(line, " "), err, strings.Join(strings.Fields(out.String()), " "))
+	r.w.history.say("%s", strings.ReplaceAll(told, r.folder, "")) // the folder differs from run to run
 	return out.String(), err
 }

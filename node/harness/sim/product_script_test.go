@@ -176,6 +176,14 @@ func drawScript(seed uint64) productScript {
 	for len(g.script) < length {
 		g.add(g.next())
 	}
+	// Small pages multiply the round trips, so between distant datacenters the product's own timeouts would end requests.
+	const nearby = 20
+	if cluster := g.script[0]; cluster.number("distance") > nearby && sizesOf(seed) != "" {
+		if cluster.number("west") > 0 {
+			return g.script
+		}
+		cluster.args["distance"] = fmt.Sprint(nearby) // of the nodes that join later
+	}
 	return g.script.withSizes(sizesOf(seed))
 }
 

@@ -62,6 +62,9 @@ func checkGoTest(root string, args []string) error {
 		if err != nil {
 			return err
 		}
+		if slices.Contains(names, "TestWithRandomSizes") { // the flags of the packages sizes and sizetest
+			flags = append(flags, "nodedb.sizes", "size-seed", "size-seeds", "narrow")
+		}
 		for _, arg := range args {
 			name, _, _ := strings.Cut(arg, "=")
 			if name, isFlag := strings.CutPrefix(name, "-"); isFlag && !slices.Contains(flags, name) && !slices.Contains(goTestFlags, name) {
