@@ -199,13 +199,25 @@ func (r *request) awaitSorted(before *schema.Catalog, ch *schema.Change) {
 		return
 	}
 	building := func(x *schema.Index) bool {
-		return x.Sorted && x.Storage > before.Highest && !r.x.cluster.Built(x.Storage)
+		return x.Sorted && x.Storage > before.Highest && !r.x.cluster.Built(x.Storage) && !builtAfterCommit(r.x, t, x)
 	}
 	for begun := time.Now(); slices.ContainsFunc(t.Indexes, building) && time.Since(begun) < buildPatience; {
 		if clock.Sleep(r.ctx, buildPoll+time.Since(begun)/16) != nil {
 			return
 		}
 	}
+}
+
+// builtAfterCommit reports whether replicas cannot compile an index yet, as when it names a label that only the
+// transaction knows.
+func builtAfterCommit(x *Executor, t *schema.Table, index *schema.Index) bool {
+	if x.draft == nil {
+		return false
+	}
+	stored, exists := x.cluster.Catalog().TableByStorage(t.Storage)
+	return exists && slices.ContainsFunc(stored.Indexes, func(staged *schema.Index) bool {
+		return staged.Storage == index.Storage && plan.NewSorted(stored, staged, x.compileFormula) == nil
+	})
 }
 
 // unmaskedCopies returns the warning for a change that has a column without a mask generated from a masked one, or "".
