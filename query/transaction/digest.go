@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // digest stands for the state of some rows. It has one hash for each aspect. That of several rows is the sum of theirs.
@@ -44,11 +45,12 @@ const recentSeconds = 60
 
 // contents is the digests of a page.
 type contents struct {
-	statics   digest
-	deletions uint64 // the recent tombstones of partitions and ranges
-	rows      []rowDigest
-	live      int // of rows
-	stop      *row.Position
+	statics    digest
+	rowStatics digest // the static cells of each live row's partition, once for each row
+	deletions  uint64 // the recent tombstones of partitions and ranges
+	rows       []rowDigest
+	live       int // of rows
+	stop       *row.Position
 }
 
 type rowDigest struct {
@@ -56,10 +58,11 @@ type rowDigest struct {
 	digest     digest
 }
 
-// contentsOf reads a page as it is at a second, without the columns from unknown on. It skips the header of a
-// partition that an earlier page has begun.
+// contentsOf reads a page as it is at a second, without the columns from unknown on. The header of a
+// partition that an earlier page has begun counts only in rowStatics.
 func (val *validator) contentsOf(page []byte, begun *row.Position, now int64, unknown row.ColumnID) (c contents, err error) {
 	h := hasher{seed: val.seed, now: now, unknown: unknown, recent: (val.began - recentSeconds) * 1e6}
+	var statics digest // of the current partition
 	var r row.PageReader
 	for r.Reset(page); ; {
 		event, err := r.Next()
@@ -76,9 +79,14 @@ func (val *validator) contentsOf(page []byte, begun *row.Position, now int64, un
 			}
 			if d[values] != 0 {
 				c.live++
+				c.rowStatics.add(statics)
 			}
-		case begun == nil || begun.Clustering == nil || !bytes.Equal(begun.Key, r.Key):
-			c.statics.add(h.row(r.Key, nil, r.Header.Static))
+		default:
+			statics = h.row(r.Key, nil, r.Header.Static)
+			if begun != nil && begun.Clustering != nil && bytes.Equal(begun.Key, r.Key) {
+				continue
+			}
+			c.statics.add(statics)
 			latest := r.Header.Deletion
 			for _, deleted := range r.Header.Ranges {
 				latest = max(latest, deleted.Timestamp)
@@ -149,8 +157,12 @@ func (h *hasher) tombstone(name uint64, column row.ColumnID, timestamp int64) ui
 // ofScan is the digest of a scan's page. It includes versions, because a scan is not repeated at one moment: one half
 // of a write and the other half of the write that undoes it would look like no change.
 // An index returns dead rows only when replicas differ, so they do not count there.
-func (c *contents) ofScan(byIndex bool) uint64 {
-	sum := c.statics
+// The sum over a scan's pages must not depend on where they stop.
+func (c *contents) ofScan(t *schema.Table, match *storage.Match) uint64 {
+	sum, byIndex := c.statics, match != nil
+	if byIndex && !findsPartitions(t, match) { // a header comes only with a matching row, which may be on any page
+		sum = c.rowStatics
+	}
 	for _, r := range c.rows {
 		if !byIndex || r.digest[values] != 0 {
 			sum.add(r.digest)
@@ -160,6 +172,14 @@ func (c *contents) ofScan(byIndex bool) uint64 {
 		sum[versions] += c.deletions
 	}
 	return sum[values] + sum[versions]
+}
+
+// findsPartitions reports whether a match is of a static column, so that a partition without rows may be a result.
+func findsPartitions(t *schema.Table, match *storage.Match) bool {
+	return slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool {
+		c, ok := t.Column(x.Column)
+		return ok && x.Storage == match.Index && c.Kind == schema.Static
+	})
 }
 
 // ofWindow is the digest of a window. REQUIRES: the page is of one partition, in ascending order.

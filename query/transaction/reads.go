@@ -202,7 +202,7 @@ func (b *Buffer) noteScan(t *schema.Table, spec *storage.ReadSpec, page []byte) 
 	if err != nil {
 		return err
 	}
-	s := scan{table: t, spec: *spec, stop: c.stop, digest: c.ofScan(spec.Match != nil), rows: c.live, bytes: len(page)}
+	s := scan{table: t, spec: *spec, stop: c.stop, digest: c.ofScan(t, spec.Match), rows: c.live, bytes: len(page)}
 	s.spec.After, s.spec.RowLimit = spec.After.Clone(), 0
 	if len(spec.Slices) > 0 {
 		s.spec.Slices = windowOf(&storage.ReadSpec{Slices: spec.Slices}, nil, nil).clone()

@@ -146,7 +146,7 @@ func (val *validator) digestOf(ctx context.Context, s *scan, at *coordinator.Sna
 		if err != nil {
 			return 0, err
 		}
-		if sum, spec.After = sum+c.ofScan(spec.Match != nil), c.stop; samePosition(c.stop, s.stop) {
+		if sum, spec.After = sum+c.ofScan(s.table, spec.Match), c.stop; samePosition(c.stop, s.stop) {
 			return sum, nil
 		}
 	}
