@@ -79,7 +79,9 @@ func TestSeedsWithSQLReplayExactly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first, second := replayInChild(script), replayInChild(script)
+	first := replayInChild(script)
+	t.Setenv("NODEDB_SIM_PADDING", strings.Repeat("x", 100)) // another layout of the heap
+	second := replayInChild(script)
 	reportScript(t, first)
 	if first.Hash != second.Hash {
 		t.Errorf("two runs of this script have different histories; compare the files of -story:\n%s", script)
