@@ -13,7 +13,7 @@ func (v *Overlay) maySpill() bool {
 		return false
 	}
 	if !v.s.Block {
-		return !v.b.HasDeferred() // the rows may still violate a constraint
+		return !v.s.checksDeferred // the rows may still violate a constraint
 	}
 	b := v.b
 	b.mu.Lock()
