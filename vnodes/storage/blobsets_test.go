@@ -58,7 +58,9 @@ func ingestMutations(t *testing.T, e *Engine, ms ...row.Mutation) {
 	source := openTest(t, disk.Memory())
 	apply(t, source, ms...)
 	in := e.NewIngest(testTable, everything, 0)
-	check(t, in.Add(sortedFiles(source, 0)[0]))
+	for _, file := range sortedFiles(source, 0) {
+		check(t, in.Add(file))
+	}
 	check(t, in.Commit())
 	check(t, source.Close())
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // seriesWorld draws statements for a series table. Its doubles are quarters, whose sums are exact in any order.
@@ -166,7 +167,11 @@ func (c *comparison) seriesScans(stream uint64) {
 					c.compact(n.Endpoints().HTTP)
 				}
 			}
-			for range []int{5, 40, 20, 15, 15}[round] {
+			queries := []int{5, 40, 20, 15, 15}[round]
+			if sizes.Current() != "" { // each takes many more pages
+				queries /= 5
+			}
+			for range queries {
 				s := trial{Step: Step{Statement: w.query()}, sql: true, unordered: true, anyForm: true, node: mix.IntN(len(c.nodes))}
 				s.level = []consistency.Level{consistency.One, consistency.Quorum}[mix.IntN(2)]
 				c.must(s.Statement) // equal errors must not pass for equal answers
