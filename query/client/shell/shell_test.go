@@ -274,7 +274,7 @@ func TestLaterPagesKeepTheFirstColumns(t *testing.T) {
 		want           string
 	}{
 		{query, "csv", result(t, added, nil, []any{"K", "A", "B"}), "K,B"},
-		{"COPY ks.t TO STDOUT", "csv", result(t, added, nil, []any{"K", "A", "B"}), "K,B"},
+		{"COPY ks.t TO STDOUT", "csv", result(t, added, nil, []any{"2", "3", "4"}), "2,4"},
 		{query, "csv", result(t, columns("k", text, "renamed", text), nil, []any{"K", "B"}), "K,B"},
 		{query, "ndjson", result(t, columns("k", text), nil, []any{"K"}), `{"k": "K"}`},
 	} {
