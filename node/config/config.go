@@ -253,11 +253,6 @@ func keyOf(f reflect.StructField) Key {
 	}
 }
 
-// isNamed reports whether a field is the setting with this name or alias.
-func isNamed(f reflect.StructField, name string) bool {
-	return name != "" && (f.Tag.Get("key") == name || f.Tag.Get("alias") == name)
-}
-
 // Default is the configuration that nothing was said about.
 func Default() *Config {
 	c := &Config{}
@@ -271,21 +266,18 @@ func Default() *Config {
 
 // Set gives a setting its value from text.
 func (c *Config) Set(name, text string) error {
-	v := reflect.ValueOf(c).Elem()
-	for _, f := range fields {
-		if isNamed(f, name) {
-			text = canonical(name, strings.TrimSpace(text))
-			text, err := oneOf(f.Tag.Get("one"), text)
-			if err == nil {
-				err = setField(v.FieldByIndex(f.Index), text)
-			}
-			if err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-			return nil
-		}
+	f, ok := fieldsByName[name]
+	if !ok {
+		return Known(name)
 	}
-	return Known(name)
+	text, err := oneOf(f.Tag.Get("one"), canonical(name, strings.TrimSpace(text)))
+	if err == nil {
+		err = setField(reflect.ValueOf(c).Elem().FieldByIndex(f.Index), text)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
 }
 
 // Values returns all settings by name and by alias, in the form that Set accepts.
