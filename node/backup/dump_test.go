@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
@@ -23,10 +23,7 @@ import (
 // startPostgres is startCluster with a PostgreSQL port.
 func startPostgres(t *testing.T) *cluster {
 	return startCluster(t, func(c *config.Config) {
-		free, err := net.Listen("tcp", net.JoinHostPort(c.Listen, "0"))
-		must(t, err)
-		c.PostgresPort, c.AutoSnapshot = free.Addr().(*net.TCPAddr).Port, false
-		must(t, free.Close())
+		c.PostgresPort, c.AutoSnapshot = loopback.Ports(), false
 	})
 }
 

@@ -1,21 +1,23 @@
 package cli
 
 import (
+	"fmt"
 	"log/slog"
 	"net"
 	"strings"
 	"testing"
 
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
 
 func TestARecoveringNodeIsLiveButNotReady(t *testing.T) {
 	p := &probeServer{settings: config.Default(), logger: slog.New(slog.DiscardHandler)}
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	p.settings.HTTPPort = loopback.Ports()
+	free, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", p.settings.HTTPPort))
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.settings.HTTPPort = free.Addr().(*net.TCPAddr).Port
 	defer p.start(t.Context())()
 	for l, restarts := free, 0; ; restarts++ {
 		if err := l.Close(); err != nil {
