@@ -10,12 +10,13 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/maintenance/failover"
+	"github.com/nodedb/nodedb/node/maintenance/topology"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
 // failoverRoutes are those of nodedb failover and nodedb failback.
-func failoverRoutes(m *failover.Manager) []httpapi.Extra {
+func failoverRoutes(m *failover.Manager, tm *topology.Manager) []httpapi.Extra {
 	const from = "The repeatable query parameter from=DATACENTER names the datacenters (default: the unreachable ones)."
 	plan := jsonRoute(http.MethodGet, "/v1/failover", "planFailover", "Show what a failover would do, and what it can guarantee",
 		from, changeRoute(func(ctx context.Context, r *http.Request) (*api.Failover, error) {
@@ -36,7 +37,16 @@ func failoverRoutes(m *failover.Manager) []httpapi.Extra {
 	back := jsonRoute(http.MethodPost, "/v1/failback", "failback", "Let datacenters return after a planned failover or an accepted loss",
 		"The query parameter datacenter=NAME selects a datacenter (default: all).",
 		changeRoute(func(ctx context.Context, r *http.Request) (*api.Failback, error) {
-			return m.Failback(ctx, r.URL.Query().Get("datacenter"))
+			out, err := m.Failback(ctx, r.URL.Query().Get("datacenter"))
+			if err != nil {
+				return nil, err
+			}
+			for _, dc := range out.Datacenters {
+				if keyspaces := tm.BlockingKeyspaces(m.Log.State(), dc); len(keyspaces) > 0 {
+					out.Warnings = append(out.Warnings, api.BlockedReturnWarning(dc, keyspaces))
+				}
+			}
+			return out, nil
 		}))
 	return []httpapi.Extra{forEverybody(plan), run, back}
 }

@@ -114,7 +114,7 @@ func failBack(c *cli.Context) error {
 		switch d := api.DatacenterOf(&s, name); {
 		case d.AwaitsFailback:
 			return fmt.Errorf("another failover has put datacenter %s on standby again", name)
-		case d.Status != "active":
+		case d.Status != "active" && len(d.BlockingKeyspaces) == 0:
 			_, _ = fmt.Fprintf(progressWriter(c), "Datacenter %s returns by itself once its nodes are reachable.\n", name)
 		}
 	}

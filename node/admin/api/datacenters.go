@@ -22,7 +22,14 @@ func datacenterHeading(s *Status, name string) string {
 	return "Datacenter " + name
 }
 
-// printNetwork writes a line for each direction between two datacenters, and one for the broken links.
+// BlockedReturnWarning names the keyspaces that keep a datacenter on standby, and says what to do.
+func BlockedReturnWarning(datacenter string, keyspaces []string) string {
+	problem, fix := ringstatus.BlockedReturn(datacenter, keyspaces)
+	return fmt.Sprintf("Datacenter %s %s. %s", datacenter, problem, fix)
+}
+
+// printNetwork writes a line for each direction between two datacenters, for each datacenter that can't return, and for
+// the broken links.
 func printNetwork(w io.Writer, n *ringstatus.Network) {
 	for _, from := range n.Datacenters {
 		for _, l := range from.Links {
@@ -32,6 +39,11 @@ func printNetwork(w io.Writer, n *ringstatus.Network) {
 			}
 			lag := time.Duration(l.LagSeconds * float64(time.Second)).Round(100 * time.Millisecond)
 			_, _ = fmt.Fprintf(w, "From %s to %s: round trip %s, lag %v\n", from.Name, l.To, delay, lag)
+		}
+	}
+	for _, dc := range n.Datacenters {
+		if len(dc.BlockingKeyspaces) > 0 {
+			_, _ = fmt.Fprintln(w, BlockedReturnWarning(dc.Name, dc.BlockingKeyspaces))
 		}
 	}
 	var broken []string

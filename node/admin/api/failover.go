@@ -48,7 +48,8 @@ type FailoverMetadata struct {
 
 // Failback is the result of a failback.
 type Failback struct {
-	Datacenters []string `json:"datacenters" nullable:"false" doc:"the datacenters that return as soon as they are reachable"`
+	Datacenters []string `json:"datacenters" nullable:"false" doc:"the datacenters that return as soon as they are reachable, unless a warning names them"`
+	Warnings    []string `json:"warnings,omitempty" doc:"the keyspaces that keep a datacenter on standby, and what to do"`
 }
 
 // DatacenterStatus is the status of a datacenter.
@@ -179,6 +180,9 @@ func printProgress(w io.Writer, s *Status, names []string, said map[string]strin
 		line := dc + ": " + d.Status
 		if ranges > 0 && (d.Status == "withdrawing" || d.Status == "returning") {
 			line += fmt.Sprintf("; merging ranges: %s %d of %d", bar(merged, ranges), merged, ranges)
+		}
+		if len(d.BlockingKeyspaces) > 0 {
+			line += "\n" + BlockedReturnWarning(dc, d.BlockingKeyspaces)
 		}
 		if line != said[dc] {
 			said[dc] = line

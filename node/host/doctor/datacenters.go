@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -58,6 +59,15 @@ func (c *Cluster) describe(dc vnodes.Datacenter) (problem, fix string) {
 			"If a keyspace still names it, take it out with ALTER KEYSPACE. It is forgotten within seconds once none does."
 	}
 	up := len(slices.DeleteFunc(members, func(m Member) bool { return m.gone() }))
+	for _, status := range c.Network.Datacenters {
+		if status.Name == dc.Name && len(status.BlockingKeyspaces) > 0 && up == all {
+			problem, fix = ringstatus.BlockedReturn(dc.Name, status.BlockingKeyspaces)
+			if dc.AwaitsFailback() {
+				fix += " Then run: nodedb failback"
+			}
+			return problem, fix
+		}
+	}
 	return fmt.Sprintf("is on standby, with %d of %d nodes up: its replicas count for no quorum, and tombstones are kept for it", up, all),
 		"Start or reconnect its nodes. If it then stays on standby, run: nodedb failback. " +
 			"If it is permanently lost, give it up with: nodedb recover"

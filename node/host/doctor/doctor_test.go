@@ -3,6 +3,7 @@ package doctor
 import (
 	"net"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -90,6 +91,22 @@ func TestADatacenterOnStandbyIsNoFault(t *testing.T) {
 	})
 	if slices.ContainsFunc(d.Findings, func(f Finding) bool { return f.Severity == Fault }) {
 		t.Errorf("%+v", d.Findings)
+	}
+}
+
+func TestABlockedReturnNamesItsKeyspaces(t *testing.T) {
+	for _, held := range []bool{false, true} {
+		d := diagnose(func(p *patient) {
+			p.failOver()
+			p.statuses[0].Held = held
+			p.Network.Datacenters = []ringstatus.Datacenter{{Name: "west", BlockingKeyspaces: []string{"shop"}}}
+		})
+		if !slices.ContainsFunc(d.Findings, func(f Finding) bool {
+			return strings.Contains(f.Problem, "shop") && strings.Contains(f.Fix, "ALTER KEYSPACE") &&
+				strings.Contains(f.Fix, "failback") == held
+		}) {
+			t.Errorf("held %v: %+v", held, d.Findings)
+		}
 	}
 }
 

@@ -137,16 +137,23 @@ func isWhole(st *metalog.State, dc string, reachable func(*vnodes.Node) bool) bo
 
 // anyRange reports whether a test holds for some run of ranges in a keyspace that has tables.
 func anyRange(st *metalog.State, test func(*vnodes.Replicas, vnodes.Replication) bool) bool {
+	return len(keyspacesWithRange(st, test)) > 0
+}
+
+// keyspacesWithRange returns the sorted names of the keyspaces with tables in which a test holds for some run of ranges.
+func keyspacesWithRange(st *metalog.State, test func(*vnodes.Replicas, vnodes.Replication) bool) (names []string) {
 	for _, ks := range st.Catalog.Placed(st.Ring) {
 		place := st.Ring.Place(ks.Replication)
 		for at := vnodes.FirstBoundary; at != vnodes.LastBoundary && ks.Tables.Len() > 0; {
 			replicas, end := place.RunAfter(at)
 			if at = end; test(replicas, ks.Replication) {
-				return true
+				names = append(names, ks.Name)
+				break
 			}
 		}
 	}
-	return false
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // isAvailable reports whether the reachable replicas meet a level.
@@ -176,12 +183,25 @@ func addition(st *metalog.State, dc string, whole bool, reachable func(*vnodes.N
 	return adds, stops
 }
 
-// mayReturn reports whether a datacenter can return without stopping any range. One without members returns only once
-// no keyspace names it, which deletes its record.
+// mayReturn reports whether a datacenter can return without stopping any range.
 func mayReturn(st *metalog.State, dc string, reachable func(*vnodes.Node) bool) bool {
+	return !st.Datacenters.Any(vnodes.Withdrawing) && len(blockingKeyspaces(st, dc, reachable)) == 0
+}
+
+// BlockingKeyspaces returns the keyspaces that keep a datacenter on standby even when all its nodes are reachable.
+func (tm *Manager) BlockingKeyspaces(st *metalog.State, dc string) []string {
+	if st.Datacenters.Get(dc).Status != vnodes.Standby {
+		return nil
+	}
+	return blockingKeyspaces(st, dc, func(n *vnodes.Node) bool { return n.DC == dc || tm.reachable(n) })
+}
+
+// blockingKeyspaces returns the keyspaces in which a range would lose its quorum if a datacenter returned. A datacenter
+// without members is blocked by every keyspace that names it, because its return deletes its record.
+func blockingKeyspaces(st *metalog.State, dc string, reachable func(*vnodes.Node) bool) []string {
 	empty := !slices.ContainsFunc(st.Ring.Nodes(), func(n *vnodes.Node) bool { return n.DC == dc && takesPart(n) })
 	returning := st.Datacenters.With(vnodes.Datacenter{Name: dc, Status: vnodes.Returning})
-	return !st.Datacenters.Any(vnodes.Withdrawing) && !anyRange(st, func(r *vnodes.Replicas, rep vnodes.Replication) bool {
+	return keyspacesWithRange(st, func(r *vnodes.Replicas, rep vnodes.Replication) bool {
 		return empty && rep.Datacenters[dc]+rep.Former().Datacenters[dc] > 0 ||
 			isAvailable(consistency.Quorum, r, rep, reachable) && !isAvailable(consistency.Quorum, r.Under(returning), rep, reachable)
 	})

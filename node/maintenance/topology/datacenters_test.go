@@ -68,6 +68,26 @@ func TestAutomaticSteps(t *testing.T) {
 	}
 }
 
+func TestBlockingKeyspaces(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodes, westFactor int
+		down, want        string
+	}{
+		"enough nodes":                {6, 3, "1", ""},
+		"too few nodes, but a quorum": {4, 3, "", ""},
+		"too few nodes for a quorum":  {4, 5, "", "ks"},
+		"too few while one is down":   {4, 3, "1", "ks"},
+		"no quorum on standby either": {4, 5, "12", ""},
+		"no nodes":                    {3, 1, "", "ks"},
+	} {
+		st := eastAndWest(vnodes.Datacenter{Status: vnodes.Standby}, sixNormal[:c.nodes]...)
+		st.Catalog.Keyspaces["ks"].Replication.Datacenters["west"] = c.westFactor
+		if got := strings.Join(blockingKeyspaces(st, "west", allBut(c.down)), " "); got != c.want {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
 func TestAFlappingDatacenterWaitsLongerEachTime(t *testing.T) {
 	watch, now := newDatacenterWatch(), time.Unix(0, 0)
 	standby := eastAndWest(vnodes.Datacenter{Status: vnodes.Standby}, sixNormal...)

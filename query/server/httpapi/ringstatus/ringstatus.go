@@ -2,6 +2,8 @@
 // Start reading at Ring.
 package ringstatus
 
+import "strings"
+
 // Ring is the cluster as one node sees it.
 type Ring struct {
 	Cluster string     `json:"cluster" doc:"the cluster's name"`
@@ -58,6 +60,15 @@ type Datacenter struct {
 
 	AwaitsFailback bool `json:"awaits_failback,omitempty" doc:"it returns only after nodedb failback"`
 	Paused         bool `json:"paused,omitempty" doc:"it became unreachable while it was being added"`
+
+	BlockingKeyspaces []string `json:"blocking_keyspaces,omitempty" doc:"it stays on standby, because it has too few nodes for their replication factor"`
+}
+
+// BlockedReturn says why some keyspaces keep a datacenter on standby, and what to do. The problem lacks its subject.
+func BlockedReturn(datacenter string, keyspaces []string) (problem, fix string) {
+	return "can't return from standby, because it has too few nodes for the replication factor of these keyspaces: " +
+			strings.Join(keyspaces, ", "),
+		"Lower their replication factor with ALTER KEYSPACE, or add nodes to datacenter " + datacenter + "."
 }
 
 // Link is one direction between two datacenters.
