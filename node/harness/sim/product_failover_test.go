@@ -1,12 +1,16 @@
 package sim
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/sim/model"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -148,6 +152,9 @@ func (r *productRun) awaitReturn() {
 		r.await("return", returnBound, func() string { return reasonOf(r.request(r.usable()[0], failbackRoute, nil, "").err()) })
 	}
 	r.await("return", returnBound, func() string {
+		if reason := r.unblockReturn(f.datacenter); reason != "" {
+			return reason
+		}
 		for _, i := range r.members() {
 			if st := r.metadata(i); st == nil || len(st.Datacenters) > 0 {
 				return fmt.Sprintf("node %d does not see %s as active", i, f.datacenter)
@@ -160,6 +167,66 @@ func (r *productRun) awaitReturn() {
 	if f.acceptedLoss {
 		r.followGaps()
 	}
+}
+
+// unblockReturn follows the database's advice for one keyspace that keeps a datacenter on standby, if the model agrees
+// that the keyspace lacks nodes. It returns what the datacenter was waiting for, or "" if there is no such keyspace.
+func (r *productRun) unblockReturn(dc string) string {
+	via := r.usable()[0]
+	lowered := r.loweredReplications(via, dc)
+	if len(lowered) == 0 {
+		return ""
+	}
+	var status api.Status
+	if err := json.Unmarshal([]byte(r.admin(via, "GET /v1/ring")), &status); err != nil {
+		r.failf("return", "GET /v1/ring: %v", err)
+	}
+	blocking := api.DatacenterOf(&status, dc).BlockingKeyspaces
+	i := slices.IndexFunc(blocking, func(name string) bool { return len(lowered[name]) > 0 })
+	if i < 0 {
+		return ""
+	}
+	problem, _ := ringstatus.BlockedReturn(dc, blocking)
+	for _, route := range []string{"GET /v1/doctor", failbackRoute} {
+		if answer := r.request(via, route, nil, ""); !strings.Contains(answer.body, problem) {
+			return fmt.Sprintf("%s does not say that %s %s: %s", route, dc, problem, answer.body)
+		}
+	}
+	name := blocking[i]
+	// A move that has just begun may refuse the statement. The next call then repeats it.
+	outcome := r.ddl(model.Either, "ALTER KEYSPACE %q WITH replication = %s", name, lowered[name].CQL())
+	if k := r.db[name]; k != nil && outcome == stepRan {
+		k.Replication = lowered[name]
+	}
+	return dc + " " + problem
+}
+
+// loweredReplications returns a replication that fits the ring for each keyspace that has too few nodes for a
+// datacenter's return, unless ranges are moving. The replicas stay the same. The keyspaces are taken from a node's
+// catalog, because the running step may have created or altered one that the model does not know yet.
+func (r *productRun) loweredReplications(via int, dc string) map[string]model.Replication {
+	st := r.metadata(via)
+	if st == nil || st.Moving() {
+		return nil
+	}
+	lowered := map[string]model.Replication{}
+	for name, k := range st.Catalog.Keyspaces {
+		stated := model.Replication(k.Replication.Datacenters)
+		if k.Replication.Factor > 0 {
+			stated = model.Replication{model.Anywhere: k.Replication.Factor}
+		}
+		lacksNodes := r.ring.Replicas(stated) < stated.Quorum() || stated[dc] > 0 && r.ring.Owners(dc) == 0
+		if hasAutomaticReplication(name) || len(stated) == 0 || !lacksNodes {
+			continue
+		}
+		lowered[name] = model.Replication{}
+		for where, factor := range stated {
+			if owners := r.ring.Owners(where); owners > 0 {
+				lowered[name][where] = min(factor, owners)
+			}
+		}
+	}
+	return lowered
 }
 
 // spanDatacenters pins the arguments that give a script two datacenters at a distance, with replicas in both.

@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+func hasAutomaticReplication(keyspace string) bool {
+	return keyspace == appSchema || keyspace == appDatabase || strings.HasPrefix(keyspace, "nodedb_")
+}
+
 // followRing gives the automatic keyspaces of the model the replication for its ring.
 func (r *productRun) followRing() {
 	if r.app != nil {
@@ -16,7 +20,7 @@ func (r *productRun) followRing() {
 // from the database: if a datacenter's last node leaves while another joins, the order decides whether it is kept.
 func (r *productRun) checkAutomatic() {
 	for name, got := range r.replications(r.usable()[0]) {
-		if name != appSchema && name != appDatabase && !strings.HasPrefix(name, "nodedb_") {
+		if !hasAutomaticReplication(name) {
 			continue
 		}
 		if want := r.ring.Automatic(got); !maps.Equal(got, want) {
