@@ -31,7 +31,8 @@ func clusterParts() []part {
 	return []part{
 		document("status.json", "/v1/ring", allowList{
 			"": {text: "cluster self unreplicated_keyspaces"}, "nodes": {text: memberText}, "losses": {text: "name"},
-			"datacenters": {text: "name status"}, "datacenters.links": {text: "to"}, "broken_links": {text: "from to"},
+			"datacenters": {text: "name status blocking_keyspaces"}, "datacenters.links": {text: "to"},
+			"broken_links":    {text: "from to"},
 			"fault_tolerance": {text: "limiting_keyspaces summary"},
 		}),
 		document("doctor.json", "/v1/doctor", allowList{
