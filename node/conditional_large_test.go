@@ -76,3 +76,17 @@ func TestStaticConditionFindsTheRowBehindPagesOfTombstones(t *testing.T) {
 		t.Errorf("got %.300s, want only the first live row", got)
 	}
 }
+
+func TestStaticConditionFindsTheRowBehindRowsOfADroppedColumn(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};" +
+		"CREATE TABLE ks.t (k int, c text, s int static, v int, PRIMARY KEY (k, c));" +
+		"INSERT INTO ks.t (k, c, s) VALUES (0, 'first', 7); INSERT INTO ks.t (k, c) VALUES (0, 'second');" +
+		"UPDATE ks.t SET v = 1 WHERE k = 0 AND c IN ('a', 'b'); ALTER TABLE ks.t DROP v")
+	web := &s3Client{t: t, host: strings.TrimPrefix(db.URL(), "http://")}
+	const body = `{"cql": "INSERT INTO ks.t (k, s) VALUES (0, 1) IF NOT EXISTS"}`
+	got := web.stream("POST /v1/query", strings.NewReader(body), "Content-Type: application/json").body
+	if !strings.Contains(got, `"first"`) || strings.Contains(got, `"second"`) {
+		t.Errorf("got %.300s, want only the first live row", got)
+	}
+}
