@@ -307,8 +307,8 @@ func (p *proposer) round() (done bool, err error) {
 	if settled, err := p.settle(promises); settled || err != nil {
 		return settled, err
 	}
-	page, ok, err := p.pageOf(promises, newest)
-	if !ok {
+	page, err := p.pageOf(promises, newest)
+	if err != nil {
 		return false, err
 	}
 	latest, err := row.LatestOf(page)
@@ -382,7 +382,7 @@ func (p *proposer) prepare(ballot paxos.Ballot) (promises, error) {
 		m.Lost = p.mine
 	}
 	if p.search != nil {
-		m.Read.Spec.After, m.Read.Spec.RowLimit = p.search.after, searchRows
+		p.search.applyTo(&m.Read.Spec)
 	}
 	p.startPrepare(m)
 	err := runCalls(p)

@@ -113,7 +113,11 @@ func (c Checker) Transact(round *txn.Request, work *Work, decide Decide) error {
 	round.Evaluate = func(tx *txn.Transaction) ([]coordinator.Write, error) {
 		work.deleted, work.updated = 0, 0
 		work.releaseMemory()
-		writes, err := decide(tx.Pages, tx.Stamp)
+		var writes []coordinator.Write
+		err := tx.WithFirstRows(reads, func(pages [][]byte) (err error) {
+			writes, err = decide(pages, tx.Stamp)
+			return err
+		})
 		if err != nil {
 			return nil, err
 		}

@@ -73,7 +73,7 @@ func whole(spec storage.ReadSpec, read func(storage.ReadSpec) ([]byte, error)) (
 		if err != nil {
 			return nil, err
 		}
-		onlyDead := txn.StopsBeforeFirstRow(&spec, page)
+		onlyDead := txn.StopsBeforeFirstRow(&spec, nil, page) // WithFirstRows passes the rows of dropped columns
 		for _, m := range parts {
 			if !begun {
 				w.Partition(m.Token, m.Key, m.Header)

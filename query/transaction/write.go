@@ -221,7 +221,11 @@ func (v *Overlay) Conditional(ctx context.Context, r *txn.ConditionalRequest) er
 	reads := []txn.Read{{Table: r.Table, Spec: r.Spec}}
 	return v.write(ctx, len(r.Table.Statics) > 0, func() error {
 		return v.decide(ctx, reads, func(tx *txn.Transaction) ([]coordinator.Write, error) {
-			m, err := r.Decide(tx.Pages[0], tx.Stamp)
+			var m *row.Mutation
+			err := tx.WithFirstRows(reads, func(pages [][]byte) (err error) {
+				m, err = r.Decide(pages[0], tx.Stamp)
+				return err
+			})
 			if err != nil || m == nil {
 				return nil, err
 			}

@@ -258,7 +258,7 @@ func (c *conditional) decide(page []byte, stamp int64) (_ *row.Mutation, failed 
 		}
 		c.applied = c.applied && ok
 	}
-	if txn.StopsBeforeFirstRow(&c.read, page) && c.needsFirstRow() {
+	if txn.StopsBeforeFirstRow(&c.read, c.table.Unreadable(), page) && c.needsFirstRow() {
 		return nil, txn.ErrNeedsFirstRow
 	}
 	if !c.applied {

@@ -298,8 +298,9 @@ func (r *request) commitSteps(steps []step, bulk bool) error {
 			}
 			earlier := len(writes)
 			if writes, err = r.build(writes, s, stamp, &state); err == nil && len(writes) > earlier {
-				writes, s.missing, err = guard.admit(writes, s.w, s.rowRules, pages[place[s.id()]])
-				if s.missing > 0 && txn.StopsBeforeFirstRow(&reads[place[s.id()]].Spec, pages[place[s.id()]]) {
+				at := place[s.id()]
+				writes, s.missing, err = guard.admit(writes, s.w, s.rowRules, pages[at])
+				if s.missing > 0 && txn.StopsBeforeFirstRow(&reads[at].Spec, s.w.Table.Unreadable(), pages[at]) {
 					err = txn.ErrNeedsFirstRow
 				}
 			}

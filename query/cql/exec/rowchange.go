@@ -272,7 +272,7 @@ func (c *rowChange) decideRow(page []byte, stamp int64) (_ []coordinator.Write, 
 	c.r.closeMemory()
 	env := &c.r.env
 	exists, err := c.take(page)
-	if err == nil && exists && txn.StopsBeforeFirstRow(&c.read, page) {
+	if err == nil && exists && txn.StopsBeforeFirstRow(&c.read, c.table.Unreadable(), page) {
 		err = txn.ErrNeedsFirstRow
 	}
 	if err == nil && !exists && c.Sought {

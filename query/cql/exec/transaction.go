@@ -213,6 +213,7 @@ func (t *transaction) returnReferences() error {
 func (t *transaction) write(pages [][]byte, stamp int64) (writes []coordinator.Write, err error) {
 	guard := rowGuard{r: t.r}
 	pages = slices.Clone(pages)
+	reads := t.reads[len(t.reads)-len(pages):]
 	unseen := make([][]*row.Mutation, len(pages))
 	for i := range t.steps {
 		s, state := &t.steps[i], txn.Contents{}
@@ -231,8 +232,12 @@ func (t *transaction) write(pages [][]byte, stamp int64) (writes []coordinator.W
 			return nil, err
 		}
 		if len(writes) > earlier {
-			if writes, _, err = guard.admit(writes, s.w, s.rowRules, pages[at]); err != nil {
+			var missing int
+			if writes, missing, err = guard.admit(writes, s.w, s.rowRules, pages[at]); err != nil {
 				return nil, err
+			}
+			if missing > 0 && txn.StopsBeforeFirstRow(&reads[at].Spec, s.w.Table.Unreadable(), pages[at]) {
+				return nil, txn.ErrNeedsFirstRow
 			}
 		}
 		if len(writes) > earlier {
