@@ -92,13 +92,19 @@ func (c *Connection) Finish(ctx context.Context) error {
 // commit commits the transaction's writes and schema changes. If that succeeds, it begins the next transaction.
 func (c *Connection) commit(ctx context.Context) error {
 	err := c.data.Commit(ctx, c.engine, &c.session, c.level)
-	for _, w := range c.data.warnings {
-		c.warn(sqlstate.Warning, w)
-	}
+	c.sendCommitWarnings()
 	if err == nil {
 		c.beginNext()
 	}
 	return err
+}
+
+// sendCommitWarnings sends the warnings about committed rows. Rows that have committed early stay after a rollback.
+func (c *Connection) sendCommitWarnings() {
+	for _, w := range c.data.warnings {
+		c.warn(sqlstate.Warning, w)
+	}
+	c.data.warnings = nil
 }
 
 // beginNext ends the block, and begins the next. REQUIRES: the transaction's writes are committed or discarded.
@@ -115,6 +121,7 @@ func (c *Connection) beginNext() {
 // rollBack undoes the transaction, and begins the next.
 func (c *Connection) rollBack() {
 	c.data.RollBack()
+	c.sendCommitWarnings()
 	c.returnTo(c.block.start)
 	c.beginNext()
 }

@@ -38,8 +38,7 @@ type Transaction struct {
 	Block bool // BEGIN has run
 	Alone bool // no statement follows the next one before the transaction ends
 
-	warnings      []string // the warnings of the last Commit
-	earlyWarnings []string // the warnings of flush, which Commit passes on
+	warnings []string // of commits, early ones included; they outlast the transaction, until the client has them
 
 	owner       *locks.Owner  // the session's locks, or nil
 	lockMark    int64         // the owner's locks up to this mark outlast the transaction
@@ -96,7 +95,7 @@ func (t *Transaction) RollBack() {
 	if t.owner != nil {
 		t.owner.ReleaseAfter(t.lockMark)
 	}
-	*t = Transaction{owner: t.owner, lockMark: t.lockMark}
+	*t = Transaction{owner: t.owner, lockMark: t.lockMark, warnings: t.warnings}
 }
 
 func (t *Transaction) undoAfter(kept int) {
@@ -189,9 +188,8 @@ func (t *Transaction) RollBackTo(to Savepoint) error {
 func (t *Transaction) Commit(ctx context.Context, e Engine, s *Session, level consistency.Level) (err error) {
 	warning := ""
 	defer func() {
-		warnings := t.warningsWith(warning)
+		t.warnings = t.warningsWith(warning)
 		t.RollBack()
-		t.warnings = warnings
 	}()
 	if err := t.dropShortLived(ctx, e, s, level); err != nil {
 		return err
@@ -208,10 +206,10 @@ func (t *Transaction) Commit(ctx context.Context, e Engine, s *Session, level co
 
 // warningsWith returns the warnings of the early commits and of another commit, whose warning may be "".
 func (t *Transaction) warningsWith(warning string) []string {
-	if warning == "" || slices.Contains(t.earlyWarnings, warning) {
-		return t.earlyWarnings
+	if warning == "" || slices.Contains(t.warnings, warning) {
+		return t.warnings
 	}
-	return append(t.earlyWarnings, warning)
+	return append(t.warnings, warning)
 }
 
 func (t *Transaction) commit(ctx context.Context, e Engine, level consistency.Level) (warning string, err error) {

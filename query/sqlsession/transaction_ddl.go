@@ -343,7 +343,7 @@ func (t *Transaction) flush(ctx context.Context, e Engine, s *Session, level con
 	if t.buffer.Large() { // its steps have run again after a conflict, and its rows now wait in layers
 		return errOutgrewRound()
 	}
-	next.earlyWarnings = t.warningsWith(t.buffer.CommitWarning())
+	next.warnings = t.warningsWith(t.buffer.CommitWarning())
 	t.buffer.Close()
 	next.draft, next.engine, next.altered, next.shortLived = t.draft, t.engine, t.altered, t.shortLived
 	next.untied, next.undo = t.untied || t.tied, t.undo
@@ -361,7 +361,7 @@ func (t *Transaction) flushLarge(ctx context.Context, e Engine, level consistenc
 	next := Transaction{
 		owner: t.owner, lockMark: t.lockMark, lockTimeout: t.lockTimeout, Alone: t.Alone,
 		altered: t.altered, shortLived: t.shortLived, split: err == nil || t.Outgrown(),
-		earlyWarnings: t.warningsWith(warning),
+		warnings: t.warningsWith(warning),
 	}
 	if err != nil {
 		t.undoAfter(0)
