@@ -27,6 +27,13 @@ func TestUnloadWhileColumnsChange(t *testing.T) {
 		{"ADD bb text", ",B,C"},
 		{"ADD z text", ",B,,C"},
 		{"DROP z; ALTER TABLE ks.t ADD y text", ""},
+		{"RENAME COLUMN b TO b1; ALTER TABLE ks.t RENAME COLUMN c TO c1", ",B,,C"},
+		{"RENAME COLUMN b1 TO d", ",B,,C"}, // moves behind c1
+		{"RENAME COLUMN d TO b; ALTER TABLE ks.t RENAME COLUMN c1 TO d", ",,C,B"},
+		{"DROP y; ALTER TABLE ks.t ADD y text", ",B,,C"},
+		{"RENAME COLUMN y TO x", ",B,,C"}, // y was dropped before
+		{"RENAME COLUMN x TO w; ALTER TABLE ks.t DROP w; ALTER TABLE ks.t ADD v text", ""},
+		{"DROP bb; ALTER TABLE ks.t RENAME COLUMN d TO bb; ALTER TABLE ks.t ADD d text", ""},
 		{"DROP b", ""},
 	} {
 		alter := sync.OnceFunc(func() { db.Exec("ALTER TABLE ks.t " + c.change) })
