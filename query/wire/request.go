@@ -22,6 +22,10 @@ type Startup struct{ Options map[string]string }
 const (
 	OptionReportEngine = "NODEDB_REPORT_ENGINE"
 	PayloadEngine      = "nodedb-engine"
+	// PayloadColumnIDs comes with each page of CQL's SELECT *. It has ColumnIDBytes opaque bytes for each column, which
+	// a rename does not change.
+	PayloadColumnIDs = "nodedb-column-ids"
+	ColumnIDBytes    = 8
 )
 
 // OptionSQLSession is nodedb's own option of Startup, for a client that has one connection and sends one QUERY at a time.

@@ -15,51 +15,104 @@ var errColumnsChanged = errors.New("the table's columns changed while its rows w
 
 // Projection gives the rows of every page the columns that their result began with. Each page of SELECT * has the
 // table's columns at the time of that page, so ALTER TABLE would otherwise move values under other names.
-// An added column is left out, and a column that was renamed in place keeps its first name.
+// An added column is left out, and a renamed column keeps its first name and position.
 type Projection struct {
 	Columns []wire.Column
 	// Named says that the output names the columns in each row, so that a row may lack the last ones.
 	Named bool
-	// Query reads system_schema, to tell a renamed column from a replaced one.
+	// Query reads system_schema, to tell a renamed column from a replaced one if the server sends no column ids.
 	Query func(cql string) (*wire.Result, error)
 
-	page []wire.Column // that from is for
-	from []int         // for each of Columns, its index in the page; ascending
+	ids     []string      // of Columns; nil until a page has had them
+	page    []wire.Column // that from is for
+	pageIDs []string      // of page, or nil
+	from    []int         // for each of Columns, its index in the page
+	row     [][]byte      // scratch space of Row
 }
 
 // Begin prepares for a page's rows. It fails if they lack a column that the output requires.
-func (p *Projection) Begin(page *wire.Result) error {
-	if page.RowCount == 0 {
-		return nil
+func (p *Projection) Begin(page *wire.Result) (err error) {
+	ids := columnIDs(page)
+	from := p.from
+	switch {
+	case slices.Equal(p.pageIDs, ids) && slices.EqualFunc(p.page, page.Columns, sameColumn):
+	case page.RowCount == 0 && (p.ids != nil || !slices.EqualFunc(p.Columns, page.Columns, sameColumn)):
+		return nil // an empty page matters only if it gives the first ids
+	case p.ids != nil && ids != nil:
+		from, err = p.matchIDs(page.Columns, ids)
+	default:
+		from, err = p.matchNames(page.Columns)
 	}
-	if slices.EqualFunc(p.page, page.Columns, sameColumn) {
-		p.page = page.Columns
-		return nil
+	if err != nil {
+		return err
 	}
-	var from []int
-	for i, c := range page.Columns {
+	if p.ids == nil && ids != nil {
+		for _, i := range from {
+			p.ids = append(p.ids, ids[i])
+		}
+	}
+	p.page, p.pageIDs, p.from = page.Columns, ids, from
+	return nil
+}
+
+// columnIDs returns the ids of a page's columns, or nil. Cassandra and older releases of nodedb send none.
+func columnIDs(page *wire.Result) (ids []string) {
+	if all := page.Payload[wire.PayloadColumnIDs]; len(all) == len(page.Columns)*wire.ColumnIDBytes {
+		for id := range slices.Chunk(all, wire.ColumnIDBytes) {
+			ids = append(ids, string(id))
+		}
+	}
+	return ids
+}
+
+// matchIDs finds Columns in a page by their ids. A new column takes the place of a dropped column of the same name.
+func (p *Projection) matchIDs(page []wire.Column, ids []string) (from []int, err error) {
+	for n, id := range p.ids {
+		i := slices.Index(ids, id)
+		if i < 0 {
+			i = slices.IndexFunc(page, func(c wire.Column) bool { return c.Name == p.Columns[n].Name })
+			if i < 0 || slices.Contains(p.ids, ids[i]) {
+				break
+			}
+		}
+		if !sameEncoding(p.Columns[n].Type, page[i].Type) {
+			break
+		}
+		from = append(from, i)
+	}
+	if !p.suffices(from, page) {
+		return nil, errColumnsChanged
+	}
+	return from, nil
+}
+
+// matchNames finds Columns in a page by their names, or else by their positions.
+func (p *Projection) matchNames(page []wire.Column) (from []int, err error) {
+	for i, c := range page {
 		if len(from) < len(p.Columns) && sameColumn(p.Columns[len(from)], c) {
 			from = append(from, i)
 		}
 	}
-	shortened := p.Named && len(from) == len(page.Columns)
-	if len(from) < len(p.Columns) && !shortened {
-		if err := p.checkRenamed(page.Columns); err != nil {
-			return err
-		}
-		from = from[:0]
-		for i := range p.Columns {
-			from = append(from, i)
-		}
+	if p.suffices(from, page) {
+		return from, nil
 	}
-	p.page, p.from = page.Columns, from
-	return nil
+	from = from[:0]
+	for i := range p.Columns {
+		from = append(from, i)
+	}
+	return from, p.checkRenamed(page)
+}
+
+// suffices reports whether the columns that were found in a page are all that the output requires.
+func (p *Projection) suffices(from []int, page []wire.Column) bool {
+	return len(from) == len(p.Columns) || p.Named && len(from) == len(page)
 }
 
 // Row projects a row of the page, in place.
 func (p *Projection) Row(values [][]byte) [][]byte {
+	p.row = append(p.row[:0], values...)
 	for i, from := range p.from {
-		values[i] = values[from]
+		values[i] = p.row[from]
 	}
 	return values[:len(p.from)]
 }

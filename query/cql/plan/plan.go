@@ -34,6 +34,8 @@ const (
 type ColumnSpec struct {
 	Keyspace, Table, Name string
 	Type                  *types.Type
+	// ID identifies a column of SELECT * under any name. It is 0 for all other columns.
+	ID uint64
 }
 
 // Schema is where names are looked up: the catalog, and the system keyspaces beside it.

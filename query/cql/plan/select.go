@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"hash/crc32"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -156,6 +157,7 @@ func (c *compiler) selection(st *cql.Select, s *Select) error {
 		}
 		s.Exprs = append(s.Exprs, x)
 		c.output(s, col.Name, col.Type)
+		c.plan.Columns[len(c.plan.Columns)-1].ID = identityOf(c.table, col)
 	}
 	for _, sel := range st.Selectors {
 		x, err := c.selector(sel)
@@ -170,6 +172,17 @@ func (c *compiler) selection(st *cql.Select, s *Select) error {
 		c.output(s, name, x.Type)
 	}
 	return c.jsonColumn(s)
+}
+
+// identityOf returns a column's ColumnSpec.ID. Key columns have no id in the schema, but their positions never change.
+//
+//	checksum of the table's id, 32 bits | 1 + kind, 16 bits | id or position in the key, 16 bits
+func identityOf(t *schema.Table, col *schema.Column) uint64 {
+	number := uint16(col.ID)
+	if col.Kind < schema.Static {
+		number = uint16(col.Position)
+	}
+	return uint64(crc32.ChecksumIEEE(t.ID[:]))<<32 | (1+uint64(col.Kind))<<16 | uint64(number)
 }
 
 // selector compiles one item of a select list.

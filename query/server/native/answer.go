@@ -57,6 +57,9 @@ func (r *request) answerWith(res *query.Result, id *[16]byte, payload map[string
 			payload = map[string][]byte{}
 		}
 		payload[wire.PayloadEngine] = []byte(query.EngineOf(res))
+		if ids := columnIDs(res.Columns); ids != nil {
+			payload[wire.PayloadColumnIDs] = ids
+		}
 	}
 	var meta *wire.Metadata
 	var o wire.RowsOptions
@@ -80,6 +83,17 @@ func (r *request) answerWith(res *query.Result, id *[16]byte, payload map[string
 	_ = c.writer.End(buf)
 	res.Release()
 	return nil
+}
+
+// columnIDs returns the value of wire.PayloadColumnIDs, or nil unless all columns have an id.
+func columnIDs(columns []query.ColumnSpec) (ids []byte) {
+	for _, c := range columns {
+		if c.ID == 0 {
+			return nil
+		}
+		ids = binary.BigEndian.AppendUint64(ids, c.ID)
+	}
+	return ids
 }
 
 // rowsHeadBytes is more than what a ROWS result has beside its rows, its page state and its metadata.
@@ -156,7 +170,7 @@ func (r *request) answerPrepared(p *query.Prepared) error {
 func columnsOf(specs []query.ColumnSpec) []wire.Column {
 	columns := make([]wire.Column, len(specs))
 	for i, s := range specs {
-		columns[i] = wire.Column(s)
+		columns[i] = wire.Column{Keyspace: s.Keyspace, Table: s.Table, Name: s.Name, Type: s.Type}
 	}
 	return columns
 }
