@@ -40,7 +40,7 @@ func (e *Engine) planForRerun(ctx context.Context, old *plan.Plan) *plan.Plan {
 	}
 	fresh, err := e.PlanOnlySQL(ctx, old.Settings, old.Text, old.Session, body.Hints)
 	if err != nil || !reflect.DeepEqual(fresh.Needs, old.Needs) ||
-		!slices.EqualFunc(fresh.Columns, old.Columns, sameMetadata) || !reflect.DeepEqual(fresh.Markers, old.Markers) {
+		!reflect.DeepEqual(fresh.Columns, old.Columns) || !reflect.DeepEqual(fresh.Markers, old.Markers) {
 		return nil
 	}
 	return fresh
@@ -60,10 +60,4 @@ func (e *Engine) explainFailedRead(p *plan.Plan, err error) error {
 		}
 	}
 	return err
-}
-
-// sameMetadata reports whether two columns have the same names and type.
-func sameMetadata(a, b ColumnSpec) bool {
-	a.ID = b.ID
-	return reflect.DeepEqual(a, b)
 }
