@@ -36,7 +36,7 @@ func TestUnloadWhileColumnsChange(t *testing.T) {
 		{"DROP bb; ALTER TABLE ks.t RENAME COLUMN d TO bb; ALTER TABLE ks.t ADD d text", ""},
 		{"DROP b", ""},
 	} {
-		alter := sync.OnceFunc(func() { db.Exec("ALTER TABLE ks.t " + c.change) })
+		alter := sync.OnceFunc(func() { db.Exec("SET language = 'sql'; ALTER TABLE ks.t " + c.change) })
 		o := unload.Options{Query: "SELECT * FROM ks.t", Format: "csv", Progress: func(int64) { alter() }}
 		o.To.Hosts = db.Hosts()
 		var out strings.Builder
