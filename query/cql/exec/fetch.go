@@ -50,10 +50,12 @@ func (w *walk) await(r reading) ([]byte, error) {
 	page, err := r.wait.wait()
 	switch {
 	case r.in == nil:
+		w.r.x.rooms.noteOutside(page)
 	case err == nil && r.in.holds(page):
-		w.room = r.in
+		w.room, r.in.filled = r.in, len(page)
 	default:
 		w.r.x.rooms.leave(r.in, false)
+		w.r.x.rooms.noteOutside(page)
 	}
 	return page, err
 }

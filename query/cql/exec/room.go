@@ -17,15 +17,21 @@ var roomSizes = [...]struct {
 }{{32, 64 << 10, 256}, {128, 256 << 10, 64}, {0, 1<<20 + 64<<10, 16}}
 
 // rooms are memory for pages, used again: a page that grows from nothing is copied five times over until it is full, and the collector follows.
-type rooms [len(roomSizes)]struct {
-	free sync.Pool
-	used atomic.Int32
+type rooms struct {
+	bySize [len(roomSizes)]struct {
+		free sync.Pool
+		used atomic.Int32
+	}
+	// lost is the bytes of rooms that could not be used again, less the bytes of the pages read outside rooms since.
+	// No room is allocated while it is positive. Otherwise every small read at QUORUM would waste a whole room.
+	lost atomic.Int64
 }
 
 // room is memory for one page.
 type room struct {
-	size  int
-	bytes []byte
+	size   int
+	bytes  []byte
+	filled int // by its page
 }
 
 // take gives a room for a page, or nil.
@@ -40,14 +46,18 @@ func (p *rooms) take(spec *storage.ReadSpec, rowBytes int) *room {
 	for size < len(roomSizes)-1 && !fits(size) {
 		size++
 	}
-	if p[size].used.Add(1) > roomSizes[size].most {
-		p[size].used.Add(-1)
+	if p.bySize[size].used.Add(1) > roomSizes[size].most {
+		p.bySize[size].used.Add(-1)
 		return nil
 	}
-	if r, ok := p[size].free.Get().(*room); ok {
+	if r, ok := p.bySize[size].free.Get().(*room); ok {
 		return r
 	}
-	return &room{size, make([]byte, 0, roomSizes[size].bytes)}
+	if p.lost.Load() > 0 {
+		p.bySize[size].used.Add(-1)
+		return nil
+	}
+	return &room{size: size, bytes: make([]byte, 0, roomSizes[size].bytes)}
 }
 
 // isPoint reports whether a read is one of a single row.
@@ -58,9 +68,19 @@ func isPoint(spec *storage.ReadSpec) bool {
 
 // leave takes a room back. again: nobody else writes into it, now or later.
 func (p *rooms) leave(r *room, again bool) {
-	p[r.size].used.Add(-1)
+	p.bySize[r.size].used.Add(-1)
 	if again {
-		p[r.size].free.Put(r)
+		r.filled = 0
+		p.bySize[r.size].free.Put(r)
+	} else if r.filled < cap(r.bytes)/4 { // a larger page was worth the allocation
+		p.lost.Add(int64(cap(r.bytes)))
+	}
+}
+
+// noteOutside counts a page that was read into memory of its own.
+func (p *rooms) noteOutside(page []byte) {
+	if lost := p.lost.Load(); lost > 0 {
+		p.lost.Add(-min(lost, int64(len(page))))
 	}
 }
 
