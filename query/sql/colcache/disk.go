@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -45,6 +46,14 @@ type Block struct {
 	files  atomic.Pointer[[]blockFile] // nil: the block was removed
 	used   atomic.Int64                // Unix nanoseconds; 0: not by this process
 	reread atomic.Int64                // partitions that were read to patch copies of it
+
+	start, end cut // of Key.After and Next; set by Disk.add, which compares them with those of all blocks of the range
+}
+
+// cut is where a block begins or ends.
+type cut struct {
+	token  vnodes.Token
+	inside bool // false: at the edge of the range
 }
 
 func (b *Block) fileList() []blockFile {
@@ -338,6 +347,8 @@ func (d *Disk) add(b *Block, f blockFile, isNew bool) bool {
 		unused = []blockFile{f}
 		return false
 	default:
+		b.start.token, b.start.inside = exec.TokenOf([]byte(b.Key.After))
+		b.end.token, b.end.inside = exec.TokenOf(b.Next)
 		for _, old := range d.mu.ranges[rangeOf(b.Key)] {
 			if old == known || b.covers(old) {
 				unused = append(unused, d.forget(old)...)
@@ -359,10 +370,8 @@ func (b *Block) covers(other *Block) bool {
 	if b.Key.isSums() || other.Key.isSums() {
 		return b.Key.isSums() == other.Key.isSums()
 	}
-	start, isPage := exec.TokenOf([]byte(other.Key.After))
-	low, cutBelow := exec.TokenOf([]byte(b.Key.After))
-	high, cutAbove := exec.TokenOf(b.Next)
-	return isPage && b.Rows > 0 && (!cutBelow || low < start) && (!cutAbove || start < high)
+	at := other.start.token
+	return other.start.inside && b.Rows > 0 && (!b.start.inside || b.start.token < at) && (!b.end.inside || at < b.end.token)
 }
 
 // forget returns the files to delete. REQUIRES: mu is held.
