@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // MaxVirtual bounds the rows of a system table that one SELECT gathers.
@@ -63,7 +64,8 @@ func (w *walk) visitVirtual(v virtualRow) (full bool, err error) {
 	return w.virtualRow(v, same)
 }
 
-// gather collects the rows that satisfy the whole WHERE, in storage order.
+// gather collects the rows that satisfy the whole WHERE, in storage order. It leaves out those of earlier pages, and
+// may leave out those of later ones.
 func (r *request) gather(w *walk) ([]virtualRow, error) {
 	t := w.sel.Table
 	if err := w.rankPartitions(); err != nil {
@@ -82,6 +84,14 @@ func (r *request) gather(w *walk) ([]virtualRow, error) {
 		return nil, err
 	}
 	filter := &systables.Filter{Catalog: r.x.Catalog(), Wanted: wanted, Second: w.sel.Where.ClusteringValue(&r.env, 1)}
+	var groups []virtualGroup
+	filter.Postpone = func(of *schema.Table, emit func(*schema.Table) error) error {
+		prefix, err := virtualPlace(t, [][]byte{[]byte(of.Keyspace), []byte(of.Name)})
+		if err == nil && !w.hasPassed(prefix) {
+			groups = append(groups, virtualGroup{prefix, of, emit})
+		}
+		return err
+	}
 	err = systables.Rows(t, source, filter, func(values [][]byte) error {
 		r.env.Row.Values = values
 		ok, err := w.sel.Where.MatchAll(&r.env)
@@ -92,21 +102,53 @@ func (r *request) gather(w *walk) ([]virtualRow, error) {
 			return wire.Errorf(wire.CodeInvalid, "%s.%s has more than %d matching rows: "+
 				"narrow the query with a WHERE clause", t.Keyspace, t.Name, MaxVirtual)
 		}
-		v := virtualRow{values: slices.Clone(values)}
-		n := len(t.PartitionKey)
-		if v.key, err = t.AppendPartitionKey(nil, values[:n]); err != nil {
-			return err
+		v, err := virtualPlace(t, values[:len(t.PartitionKey)+len(t.Clustering)])
+		if err == nil && (w.after == nil || w.beyond(v)) {
+			v.values = slices.Clone(values)
+			rows = append(rows, v)
 		}
-		v.token = vnodes.PartitionToken(v.key)
-		v.clustering, err = t.AppendClustering([]byte{}, values[n:n+len(t.Clustering)])
-		rows = append(rows, v)
 		return err
 	})
+	slices.SortFunc(groups, func(a, b virtualGroup) int { return w.compareVirtual(&a.prefix, &b.prefix) })
+	for i := 0; err == nil && i < len(groups) && !w.exceedsPage(len(rows)); i++ {
+		err = groups[i].emit(groups[i].of)
+	}
 	if err != nil {
 		return nil, err
 	}
 	slices.SortFunc(rows, func(a, b virtualRow) int { return w.compareVirtual(&a, &b) })
 	return rows, nil
+}
+
+// virtualGroup stands for the consecutive rows that describe one table. They are built only if the page needs them.
+type virtualGroup struct {
+	prefix virtualRow
+	of     *schema.Table
+	emit   func(*schema.Table) error
+}
+
+// virtualPlace returns the place in storage order of a primary key, which may lack its last clustering columns.
+func virtualPlace(t *schema.Table, key [][]byte) (v virtualRow, err error) {
+	n := len(t.PartitionKey)
+	if v.key, err = t.AppendPartitionKey(nil, key[:n]); err != nil {
+		return v, err
+	}
+	v.token = vnodes.PartitionToken(v.key)
+	v.clustering, err = t.AppendClustering([]byte{}, key[n:])
+	return v, err
+}
+
+// hasPassed reports whether the client's earlier pages had all rows with a prefix.
+func (w *walk) hasPassed(prefix virtualRow) bool {
+	if w.after == nil || bytes.Equal(w.after.Key, prefix.key) && bytes.HasPrefix(w.after.Clustering, prefix.clustering) {
+		return false
+	}
+	return !w.beyond(prefix)
+}
+
+// exceedsPage reports whether so many matching rows are certain to fill the client's page and to begin the next.
+func (w *walk) exceedsPage(rows int) bool {
+	return w.o.wanted >= 0 && rows > w.o.wanted && !w.sel.Grouped && !w.sel.Distinct && w.o.perLimit < 0
 }
 
 // rankPartitions finds the order of the partitions that an IN names, which isn't that of their tokens: as of a stored table.

@@ -171,7 +171,12 @@ func parameter(t *types.Type, option string) ([]byte, error) {
 }
 
 func columnRows(e *emitter) error {
-	return cmp.Or(e.eachTable(e.columnsOf), e.eachView(e.columnsOf), e.eachCDCTable(e.columnsOf))
+	emit := e.columnsOf
+	visit := emit
+	if e.postpone != nil {
+		visit = func(t *schema.Table) error { return e.postpone(t, emit) }
+	}
+	return cmp.Or(e.eachTable(visit), e.eachView(visit), e.eachCDCTable(visit))
 }
 
 func (e *emitter) columnsOf(t *schema.Table) error {

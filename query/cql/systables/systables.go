@@ -123,6 +123,7 @@ func Rows(t *schema.Table, src Source, filter *Filter, emit func(values [][]byte
 	e := &emitter{table: t, src: src, catalog: src.Catalog().Public(), emit: emit}
 	if filter != nil {
 		e.wanted, e.second, e.catalog = filter.Wanted, filter.Second, cmp.Or(filter.Catalog, e.catalog)
+		e.postpone = filter.Postpone
 	}
 	return f(e)
 }
@@ -135,6 +136,9 @@ type Filter struct {
 	Wanted func(first [][]byte) (bool, error)
 	// Second is the only value of the second column that matches; nil: there is no such value.
 	Second []byte
+	// Postpone, if it is not nil, may be given a table in place of the rows that describe it. Their primary keys begin
+	// with its keyspace and its name. They are emitted only if the caller calls emit, which it may after Rows returns.
+	Postpone func(of *schema.Table, emit func(*schema.Table) error) error
 }
 
 // emitter puts named values into the order of a table's columns.
@@ -145,6 +149,8 @@ type emitter struct {
 	wanted  func(first [][]byte) (bool, error)
 	emit    func(values [][]byte) error
 	second  []byte
+
+	postpone func(of *schema.Table, emit func(*schema.Table) error) error
 }
 
 // fields is a row by column name; what is missing is null.
