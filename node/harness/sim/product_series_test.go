@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/harness/sim/model"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -26,9 +27,17 @@ const (
 	seriesKeep  = 10 * time.Minute
 	seriesSpan  = 240 // points are up to so many seconds old, so they are in several windows of a minute
 	seriesCount = 5
-	longRun     = 1100 // points: more than a full chunk
 	seriesPage  = "173"
 )
+
+// longRun returns a number of points that exceeds a full chunk. Random sizes shrink chunks, and also pages: reading that
+// many points again and again would take minutes.
+func longRun() int {
+	if sizes.Current() != "" {
+		return 150
+	}
+	return 1100
+}
 
 // productSeries is what a run knows of those tables.
 type productSeries struct {
@@ -193,7 +202,7 @@ func (r *productRun) seriesWrite(s productStep) stepOutcome {
 				insert(i%seriesCount, r.pointTime(x))
 			}
 		case "run":
-			for i := range longRun {
+			for i := range longRun() {
 				insert(p, at+int64(i)*7)
 			}
 		case "update":
