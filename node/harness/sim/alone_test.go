@@ -75,7 +75,7 @@ func TestSeedsWithSQLReplayExactly(t *testing.T) {
 		t.Skip("requires ptrace")
 	}
 	script, err := parseScript("cluster seed=1 east=3 sizes=1\ncreate-keyspace simple=2\ncreate-table\nfill\n" +
-		"transfers how=serializable\nmigrate\nlossy\nsql-write\nlock-row clients=3")
+		"aggregate\ntransfers how=serializable\nmigrate\nlossy\nsql-write\nlock-row clients=3")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/query/cql/udf"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
@@ -42,6 +43,7 @@ func TestMain(m *testing.M) {
 			fmt.Println(f.name)
 		}
 	case os.Getenv(childEnv) != "":
+		udf.BlockingPipes = true
 		startZstd()
 		os.Exit(m.Run())
 	case *productSeeds > 0:

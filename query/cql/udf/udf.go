@@ -97,6 +97,10 @@ type worker struct {
 	out *json.Decoder
 }
 
+// BlockingPipes makes a call keep its thread while it waits for its worker. A simulation sets it, so that real time does not
+// decide which goroutines run meanwhile.
+var BlockingPipes bool
+
 func takeWorker() (*worker, error) {
 	select {
 	case w := <-idle:
@@ -115,6 +119,9 @@ func takeWorker() (*worker, error) {
 	}
 	if err := cmd.Start(); err != nil {
 		return nil, err
+	}
+	if pipe, ok := out.(*os.File); ok && BlockingPipes {
+		pipe.Fd() // puts it into blocking mode
 	}
 	w := &worker{cmd, json.NewEncoder(in), json.NewDecoder(out)}
 	_, err = w.ask(request{Function: &Function{}}, maxStart)
