@@ -50,3 +50,52 @@ func TestUnloadWhileColumnsChange(t *testing.T) {
 		}
 	}
 }
+
+func TestUnloadWhileNamesMove(t *testing.T) {
+	const (
+		replace = "RENAME COLUMN b TO b_old; ADD b text"
+		swap    = "RENAME COLUMN b TO x; RENAME COLUMN c TO b; RENAME COLUMN x TO c"
+		rows    = 550 // more than the first page, but not in any one token range
+	)
+	db := nodetest.Start(t)
+	db.Exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+	for i, c := range []struct {
+		query, change, each string // without each, the unload fails
+		times               bool
+	}{
+		{change: replace},
+		{change: swap, times: true},
+		{change: "DROP b; ADD b text"},
+		{change: "ADD a text", each: ",B,C"},
+		{query: "SELECT b AS v, c FROM %s", change: swap},
+		{query: "SELECT k, writetime(b) FROM %s", change: replace},
+		{query: "SELECT * FROM %s WHERE b = 'B' ALLOW FILTERING", change: swap},
+		{query: "SELECT JSON * FROM %s", change: swap},
+		{query: "SELECT JSON * FROM %s", change: "ADD a text", each: "B"},
+		{query: "SELECT c, c AS b FROM %s", change: replace, each: "C,C"},
+	} {
+		name := fmt.Sprint("t", i)
+		db.Exec("CREATE TABLE ks." + name + " (k int PRIMARY KEY, b text, c text)")
+		db.Exec(fmt.Sprintf("SET language = 'sql'; "+
+			"INSERT INTO ks.%s (k, b, c) SELECT g, 'B', 'C' FROM generate_series(1, %d) g", name, rows))
+		alter := sync.OnceFunc(func() {
+			db.Exec(strings.ReplaceAll("SET language = 'sql'; "+c.change, ";", "; ALTER TABLE ks."+name))
+		})
+		o := unload.Options{Format: "csv", Times: c.times, Parallel: 1, Progress: func(int64) { alter() }}
+		o.To.Hosts = db.Hosts()
+		if c.query == "" {
+			o.Keyspace, o.Table = "ks", name
+		} else {
+			o.Query = fmt.Sprintf(c.query, "ks."+name)
+		}
+		var out strings.Builder
+		_, err := unload.Run(t.Context(), o, &out)
+		if c.each == "" {
+			if err == nil || !strings.Contains(err.Error(), "columns changed") {
+				t.Errorf("%+v: %v", c, err)
+			}
+		} else if right := strings.Count(out.String(), c.each); err != nil || right != rows {
+			t.Errorf("%+v: %d of %d rows are right: %v", c, right, rows, err)
+		}
+	}
+}
