@@ -256,7 +256,11 @@ type fetch struct {
 
 // resultMark is the same for plans that give the same columns of the same tables by the same text.
 func resultMark(p *plan.Plan) uint64 {
-	b := fmt.Appendf(nil, "%q %v", p.Text, p.Columns)
+	columns := make([]string, len(p.Columns))
+	for i, c := range p.Columns { // nodes of different releases compare marks, so this text must not change
+		columns[i] = fmt.Sprintf("{%s %s %s %v}", c.Keyspace, c.Table, c.Name, c.Type)
+	}
+	b := fmt.Appendf(nil, "%q %v", p.Text, columns)
 	for _, t := range p.Tables {
 		b = append(b, t.ID[:]...)
 	}
