@@ -22,6 +22,8 @@ type Projection struct {
 	Named bool
 	// Query reads system_schema, to tell a renamed column from a replaced one if the server sends no column ids.
 	Query func(cql string) (*wire.Result, error)
+	// Bindings is required. All statements that write to one output share it.
+	Bindings *wire.Bindings
 
 	ids     []string      // of Columns; nil until a page has had them
 	page    []wire.Column // that from is for
@@ -31,7 +33,11 @@ type Projection struct {
 }
 
 // Begin prepares for a page's rows. It fails if they lack a column that the output requires.
+// It also fails if a name in the statement now means another column, even without rows: a filter may have that name.
 func (p *Projection) Begin(page *wire.Result) (err error) {
+	if !p.Bindings.Agree(page.Payload[wire.PayloadBindings]) {
+		return errColumnsChanged
+	}
 	ids := columnIDs(page)
 	from := p.from
 	switch {

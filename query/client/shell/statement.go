@@ -188,7 +188,7 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 // projection keeps a result's pages to the columns of its first.
 func (s *shell) projection(ctx context.Context, first []wire.Column) *cqlsession.Projection {
 	query := func(text string) (*wire.Result, error) { return s.request(ctx, text, s.params()) }
-	return &cqlsession.Projection{Columns: first, Query: query}
+	return &cqlsession.Projection{Columns: first, Query: query, Bindings: new(wire.Bindings)}
 }
 
 // maxWarnings bounds the warnings of a result's later pages.

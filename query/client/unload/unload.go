@@ -88,7 +88,8 @@ type unload struct {
 	written []formats.Column // of the file
 	keys    int              // how many of them are the key's; with Times the others come with two columns each
 
-	nullNote sync.Once // see noteFalseNulls
+	nullNote sync.Once     // see noteFalseNulls
+	bindings wire.Bindings // of all token ranges
 
 	mu     sync.Mutex
 	out    io.Writer
@@ -280,7 +281,7 @@ func (u *unload) ranges(ctx context.Context) error {
 // projection keeps a statement's pages to the columns of the file.
 func (u *unload) projection(ctx context.Context, columns []wire.Column) *session.Projection {
 	query := func(cql string) (*wire.Result, error) { return u.s.Exec(ctx, cql) }
-	return &session.Projection{Columns: columns, Named: u.o.Format == formats.NDJSON, Query: query}
+	return &session.Projection{Columns: columns, Named: u.o.Format == formats.NDJSON, Query: query, Bindings: &u.bindings}
 }
 
 // read writes all pages of a statement, which was prepared with the given columns.

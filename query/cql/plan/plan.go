@@ -36,6 +36,8 @@ type ColumnSpec struct {
 	Type                  *types.Type
 	// ID identifies a column of SELECT * under any name. It is 0 for all other columns.
 	ID uint64
+	// Bindings is the wire.PayloadBindings of a whole SELECT. Only its first column has it.
+	Bindings string
 }
 
 // Schema is where names are looked up: the catalog, and the system keyspaces beside it.
@@ -283,6 +285,7 @@ type compiler struct {
 	plan     *Plan
 	table    *schema.Table // what column names mean
 	ordinal  map[*schema.Column]int
+	resolved map[*schema.Column]bool // the columns that a SELECT has looked up by name; nil in other statements
 
 	// inRow admits columns in expressions; aggregates collects calls of aggregate functions, nil where they aren't
 	// allowed.
@@ -366,6 +369,9 @@ func (c *compiler) column(id cql.Ident) (*schema.Column, error) {
 	if !ok {
 		return nil, refuse(dberr.UndefinedColumn, id,
 			"Undefined column name %s in table %s.%s%s", id.Name, c.table.Keyspace, c.table.Name, c.nearColumn(id.Name))
+	}
+	if c.resolved != nil {
+		c.resolved[col] = true
 	}
 	return col, nil
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -74,6 +75,7 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 		return nil, at(o, "Unknown option '%s' of SELECT", o.Name)
 	}
 	s := &Select{Table: c.table, CDC: source, JSON: st.JSON, Distinct: st.Distinct, Filtering: st.AllowFiltering}
+	c.resolved = map[*schema.Column]bool{}
 	if err := c.selection(st, s); err != nil {
 		return nil, err
 	}
@@ -95,6 +97,7 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 		s.Exprs[i] = c.plan.shownInJSON(s.Exprs[i])
 	}
 	c.finish(s)
+	c.noteBindings(st)
 	c.warnAggregate(s)
 	if SharesTokens(s.Table) && s.pagesByToken() {
 		c.plan.caution(TokenPagingWarning(s.Table))
@@ -183,6 +186,20 @@ func identityOf(t *schema.Table, col *schema.Column) uint64 {
 		number = uint16(col.Position)
 	}
 	return uint64(crc32.ChecksumIEEE(t.ID[:]))<<32 | (1+uint64(col.Kind))<<16 | uint64(number)
+}
+
+// noteBindings sets ColumnSpec.Bindings. The documents of SELECT JSON * name all columns.
+func (c *compiler) noteBindings(st *cql.Select) {
+	if c.table.Virtual || len(c.plan.Columns) == 0 {
+		return
+	}
+	var bindings []byte
+	for _, col := range c.table.Columns {
+		if c.resolved[col] || st.JSON && len(st.Selectors) == 0 {
+			bindings = wire.AppendBinding(bindings, col.Name, identityOf(c.table, col))
+		}
+	}
+	c.plan.Columns[0].Bindings = string(bindings)
 }
 
 // selector compiles one item of a select list.

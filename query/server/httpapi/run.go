@@ -150,6 +150,7 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 	var rest []byte // nobody else has this paging state, so a query that is left unfinished would only wait
 	defer func() { s.opts.Engine.Abandon(rest) }()
 	var warned []string
+	var bindings wire.Bindings
 	for field := warningHeader; ; field = http.TrailerPrefix + warningHeader {
 		for _, warning := range res.Warnings {
 			if len(warned) < plan.MaxCautions && !slices.Contains(warned, warning) {
@@ -159,6 +160,10 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 		}
 		var err error
 		rest = res.PageState
+		if !bindings.Agree(bindingsOf(res)) {
+			s.lastLine(w, control, buf, invalidf("the table's columns changed while its rows were read: run the query again"))
+			return
+		}
 		if buf, err = s.streamPage(r.Context(), m, w, control, buf, res); err != nil {
 			s.lastLine(w, control, buf, problemOf(err))
 			return
@@ -181,6 +186,17 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 			return
 		}
 	}
+}
+
+// bindingsOf returns the columns that are meant by the names in a page's statement, and in the rows of SELECT *.
+func bindingsOf(res *query.Result) (bindings []byte) {
+	for _, c := range res.Columns {
+		bindings = append(bindings, c.Bindings...)
+		if c.ID != 0 {
+			bindings = wire.AppendBinding(bindings, c.Name, c.ID)
+		}
+	}
+	return bindings
 }
 
 // streamPage writes a page's rows and sends them.

@@ -60,6 +60,9 @@ func (r *request) answerWith(res *query.Result, id *[16]byte, payload map[string
 		if ids := columnIDs(res.Columns); ids != nil {
 			payload[wire.PayloadColumnIDs] = ids
 		}
+		if len(res.Columns) > 0 && res.Columns[0].Bindings != "" {
+			payload[wire.PayloadBindings] = []byte(res.Columns[0].Bindings)
+		}
 	}
 	var meta *wire.Metadata
 	var o wire.RowsOptions
