@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/damage"
 	"github.com/nodedb/nodedb/node/security"
@@ -106,7 +107,9 @@ var stillHealing = regexp.MustCompile(`"check":"(rebuild|recheck|violated-constr
 
 // unhealed says what a damaged node has yet to do.
 func (r *productRun) unhealed(i int) string {
-	if st := r.metadata(i); st == nil || st.Moving() || memberOf(st, i).State != vnodes.StateNormal {
+	// While a replacement waits to join, its old self is still a normal member at the same address.
+	unsettled := func(m metalog.Member) bool { return m.Address == ip(i) && m.State != vnodes.StateNormal }
+	if st := r.metadata(i); st == nil || st.Moving() || slices.ContainsFunc(st.Members, unsettled) {
 		return fmt.Sprintf("node %d is replacing itself", i)
 	}
 	var scrub node.Scrub
