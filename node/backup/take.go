@@ -368,6 +368,9 @@ func (m *manifest) coverageError(t *schema.Table, dc string) error {
 	if slices.ContainsFunc(m.state.Ring.Nodes(), func(n *vnodes.Node) bool { return n.DC != dc }) {
 		advice = fmt.Sprintf(". To back up the other datacenters all the same, pass --exclude-datacenter %s", dc)
 	}
+	if slices.ContainsFunc(m.state.Ring.Nodes(), func(n *vnodes.Node) bool { return n.DC == dc && n.State == vnodes.StateRemoving }) {
+		advice = ". A node that is being replaced or removed counts as excluded: try again when that has finished" + advice
+	}
 	return fmt.Errorf("the excluded nodes are a majority of the replicas of a range of keyspace %s: the "+
 		"backup could miss acknowledged writes%s", t.Keyspace, advice)
 }
