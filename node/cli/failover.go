@@ -102,6 +102,9 @@ func failBack(c *cli.Context) error {
 	if err := callNode(c, http.MethodPost, c.Args().First(), path, &result); err != nil {
 		return explainOlderRelease(c, err)
 	}
+	if len(result.Warnings) > 0 {
+		_, _ = fmt.Fprintln(progressWriter(c), "Waiting until the problem below is fixed. Ctrl-C ends the wait, but not the failback.")
+	}
 	var s api.Status
 	err := followDatacenters(c, &s, result.Datacenters, func(d api.DatacenterStatus) bool {
 		down := func(n api.RingNode) bool { return n.DC == d.Name && (n.State == "down" || n.Unreported) }

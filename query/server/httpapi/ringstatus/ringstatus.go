@@ -68,7 +68,8 @@ type Datacenter struct {
 func BlockedReturn(datacenter string, keyspaces []string) (problem, fix string) {
 	return "can't return from standby, because it has too few nodes for the replication factor of these keyspaces: " +
 			strings.Join(keyspaces, ", "),
-		"Lower their replication factor with ALTER KEYSPACE, or add nodes to datacenter " + datacenter + "."
+		"Start any node that is down. Otherwise lower their replication factor with ALTER KEYSPACE, or add nodes to datacenter " +
+			datacenter + "."
 }
 
 // Link is one direction between two datacenters.
