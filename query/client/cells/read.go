@@ -33,6 +33,8 @@ type Reader struct {
 	typed  bool                                                    // fields has the typed JSON of json columns: see withItemTypes
 	Paged  func(ctx context.Context, rows int, took time.Duration) // if set, told of each page; it may wait
 	Adjust func(*Row)                                              // if set, it may change each row that is read
+
+	bindings wire.Bindings
 }
 
 // NewReader makes one. The table may be another cluster's, if it has the same columns here.
@@ -156,6 +158,9 @@ func (r *Reader) ask(ctx context.Context, st *session.Statement, p wire.Params) 
 		p.HasNow, p.NowInSeconds = true, int32(now)
 	}
 	res, err := r.s.Page(ctx, st, p)
+	if err == nil && !r.bindings.Agree(res.Payload[wire.PayloadBindings]) {
+		return nil, now, fmt.Errorf("the columns of %s changed while its rows were read: run the command again", r.t)
+	}
 	return res, now, err
 }
 

@@ -133,6 +133,7 @@ type Result struct {
 	Keyspace  string // SetKeyspace
 	Change    Change // SchemaChange
 	TraceID   [16]byte
+	Bindings  []byte // plan.Select.Bindings; read-only
 
 	SQL         bool // the SQL engine produced the result
 	SetLanguage bool // the statement changed the session's language

@@ -104,7 +104,7 @@ func (w *walk) result(res *Result) {
 	if w.sel.Sort != nil {
 		o.sort()
 	}
-	*res = Result{Kind: ResultRows, Columns: r.plan.Columns, Rows: o.rows, RowCount: o.count}
+	*res = Result{Kind: ResultRows, Columns: r.plan.Columns, Rows: o.rows, RowCount: o.count, Bindings: w.sel.Bindings}
 	if w.next != nil && o.left != 0 {
 		w.next.statement, w.next.left, w.next.table = statementHash(r.plan.Hash, &r.env), o.left, tableMark(w.sel.Table)
 		w.next.past = plan.Period{From: w.sel.Table.VersionsFrom, To: w.sel.Table.AsOf}

@@ -36,8 +36,6 @@ type ColumnSpec struct {
 	Type                  *types.Type
 	// ID identifies a column of SELECT * under any name. It is 0 for all other columns.
 	ID uint64
-	// Bindings is the wire.PayloadBindings of a whole SELECT. Only its first column has it.
-	Bindings string
 }
 
 // Schema is where names are looked up: the catalog, and the system keyspaces beside it.

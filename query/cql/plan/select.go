@@ -58,6 +58,8 @@ type Select struct {
 
 	reduction []byte // the part of Reduction that is the same in all runs; nil: pages are never reduced
 	narrow    bool   // the statement leaves columns unused, or replicas can aggregate for it
+
+	Bindings []byte // the value of wire.PayloadBindings
 }
 
 func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
@@ -97,7 +99,7 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 		s.Exprs[i] = c.plan.shownInJSON(s.Exprs[i])
 	}
 	c.finish(s)
-	c.noteBindings(st)
+	s.Bindings = c.bindings(st)
 	c.warnAggregate(s)
 	if SharesTokens(s.Table) && s.pagesByToken() {
 		c.plan.caution(TokenPagingWarning(s.Table))
@@ -188,18 +190,17 @@ func identityOf(t *schema.Table, col *schema.Column) uint64 {
 	return uint64(crc32.ChecksumIEEE(t.ID[:]))<<32 | (1+uint64(col.Kind))<<16 | uint64(number)
 }
 
-// noteBindings sets ColumnSpec.Bindings. The documents of SELECT JSON * name all columns.
-func (c *compiler) noteBindings(st *cql.Select) {
-	if c.table.Virtual || len(c.plan.Columns) == 0 {
-		return
+// bindings returns Select.Bindings. The documents of SELECT JSON * name all columns.
+func (c *compiler) bindings(st *cql.Select) (bindings []byte) {
+	if c.table.Virtual {
+		return nil
 	}
-	var bindings []byte
 	for _, col := range c.table.Columns {
 		if c.resolved[col] || st.JSON && len(st.Selectors) == 0 {
 			bindings = wire.AppendBinding(bindings, col.Name, identityOf(c.table, col))
 		}
 	}
-	c.plan.Columns[0].Bindings = string(bindings)
+	return bindings
 }
 
 // selector compiles one item of a select list.

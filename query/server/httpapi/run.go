@@ -189,9 +189,9 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 }
 
 // bindingsOf returns the columns that are meant by the names in a page's statement, and in the rows of SELECT *.
-func bindingsOf(res *query.Result) (bindings []byte) {
+func bindingsOf(res *query.Result) []byte {
+	bindings := slices.Clip(res.Bindings)
 	for _, c := range res.Columns {
-		bindings = append(bindings, c.Bindings...)
 		if c.ID != 0 {
 			bindings = wire.AppendBinding(bindings, c.Name, c.ID)
 		}

@@ -60,8 +60,8 @@ func (r *request) answerWith(res *query.Result, id *[16]byte, payload map[string
 		if ids := columnIDs(res.Columns); ids != nil {
 			payload[wire.PayloadColumnIDs] = ids
 		}
-		if len(res.Columns) > 0 && res.Columns[0].Bindings != "" {
-			payload[wire.PayloadBindings] = []byte(res.Columns[0].Bindings)
+		if res.Bindings != nil {
+			payload[wire.PayloadBindings] = res.Bindings
 		}
 	}
 	var meta *wire.Metadata
