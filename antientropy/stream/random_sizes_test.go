@@ -9,5 +9,5 @@ import (
 func TestWithRandomSizes(t *testing.T) {
 	t.Setenv("RAPID_CHECKS", "25")
 	sizetest.Rerun(t, 1, "TestSessionAgainstMerge", "TestEveryKindOfDifference", "TestStoredSumsEqualTheSumsOfRows",
-		"TestVerifyReports", "TestAWriteToASmallPartitionArrivesWhole")
+		"TestVerifyReports", "TestAWriteToASmallPartitionArrivesWhole", "TestOneSided")
 }

@@ -7,5 +7,6 @@ import (
 )
 
 func TestWithRandomSizes(t *testing.T) {
-	sizetest.Rerun(t, 2, "TestATransactionSeesWhatCommitsWouldHaveLeft", "TestEachKindOfIndexFindsBufferedWrites")
+	sizetest.Rerun(t, 2, "TestATransactionSeesWhatCommitsWouldHaveLeft", "TestEachKindOfIndexFindsBufferedWrites",
+		"TestLargeDeleteWithATimestamp")
 }

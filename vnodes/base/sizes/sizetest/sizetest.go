@@ -4,8 +4,10 @@ package sizetest
 
 import (
 	"cmp"
+	"context"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -37,6 +39,20 @@ var failedTest = regexp.MustCompile(`(?m)^--- FAIL: (\w+)`)
 // Rerun runs the named tests of this binary in a new process for each seed of the sizes, at scale 1. CI runs ciSeeds
 // seeds. The tests must check results, and no costs.
 func Rerun(t *testing.T, ciSeeds uint64, tests ...string) {
+	RerunBy(t, startProcess, ciSeeds, tests...)
+}
+
+// A Starter runs this test binary with other arguments, and waits for it.
+type Starter func(ctx context.Context, args []string, output io.Writer) error
+
+func startProcess(ctx context.Context, args []string, output io.Writer) error {
+	command := exec.CommandContext(ctx, os.Args[0], args...)
+	command.Stdout, command.Stderr = output, output
+	return command.Run()
+}
+
+// RerunBy is Rerun for a package that has its own way to start its binary.
+func RerunBy(t *testing.T, start Starter, ciSeeds uint64, tests ...string) {
 	testscale.Require(t, testscale.CI)
 	if sizes.Current() != "" {
 		t.Skip("the sizes of this process are chosen already")
@@ -44,7 +60,8 @@ func Rerun(t *testing.T, ciSeeds uint64, tests ...string) {
 	for i := range cmp.Or(*seedCount, testscale.Count(ciSeeds, ciSeeds, fullSeeds)) {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			output, err := run(t, sizes.Seed(seed), tests)
+			t.Setenv(testscale.Variable, fmt.Sprint(testscale.CI))
+			output, err := run(t, start, sizes.Seed(seed), tests)
 			if err == nil {
 				return
 			}
@@ -54,7 +71,7 @@ func Rerun(t *testing.T, ciSeeds uint64, tests ...string) {
 			}
 			t.Errorf("%v\n%s\nRepeat it with -run TestWithRandomSizes -size-seed %d -size-seeds 1", err, output, seed)
 			t.Log(Explain(sizes.Seed(seed), func(c sizes.Choice) bool {
-				_, err := run(t, c, failed)
+				_, err := run(t, start, c, failed)
 				return err != nil
 			}))
 		})
@@ -62,22 +79,21 @@ func Rerun(t *testing.T, ciSeeds uint64, tests ...string) {
 }
 
 // run fails unless each of the tests exists, runs and passes.
-func run(t *testing.T, c sizes.Choice, tests []string) (output string, err error) {
+func run(t *testing.T, start Starter, c sizes.Choice, tests []string) (output string, err error) {
 	inputs := filepath.Join(t.TempDir(), "inputs")
 	args := append(Arguments(c), "-test.v", "-test.run=^("+strings.Join(tests, "|")+")$",
 		"-test.timeout="+runTimeout.String(), "-test.testlogfile="+inputs)
-	command := exec.CommandContext(t.Context(), os.Args[0], args...)
-	command.Env = append(os.Environ(), fmt.Sprint(testscale.Variable, "=", testscale.CI))
-	out, err := command.CombinedOutput()
+	var out strings.Builder
+	err = start(t.Context(), args, &out)
 	for _, name := range tests {
-		if err == nil && !strings.Contains(string(out), "--- PASS: "+name+" ") {
+		if err == nil && !strings.Contains(out.String(), "--- PASS: "+name+" ") {
 			err = fmt.Errorf("%s was skipped, or does not exist", name)
 		}
 	}
 	if err == nil {
 		err = dependOn(inputs)
 	}
-	return progressLine.ReplaceAllString(string(out), ""), err
+	return progressLine.ReplaceAllString(out.String(), ""), err
 }
 
 var progressLine = regexp.MustCompile(`(?m)^ *(=== |--- PASS).*\n`)
