@@ -133,7 +133,7 @@ func (a *API) Register() {
 func (a *API) Routes() []httpapi.Extra {
 	routes := append(append(a.adminRoutes(), a.operatorRoutes()...), a.historyRoute(), a.profileRoute())
 	routes = append(routes, a.logRoutes()...)
-	routes = append(routes, failoverRoutes(a.Failover, a.Topology)...)
+	routes = append(routes, failoverRoutes(a.Failover)...)
 	routes = append(routes, upgradeRoutes(a.Log)...)
 	for i := range routes {
 		if job, ok := routeJobs[routes[i].ID]; ok {

@@ -16,7 +16,7 @@ import (
 )
 
 // failoverRoutes are those of nodedb failover and nodedb failback.
-func failoverRoutes(m *failover.Manager, tm *topology.Manager) []httpapi.Extra {
+func failoverRoutes(m *failover.Manager) []httpapi.Extra {
 	const from = "The repeatable query parameter from=DATACENTER names the datacenters (default: the unreachable ones)."
 	plan := jsonRoute(http.MethodGet, "/v1/failover", "planFailover", "Show what a failover would do, and what it can guarantee",
 		from, changeRoute(func(ctx context.Context, r *http.Request) (*api.Failover, error) {
@@ -42,7 +42,7 @@ func failoverRoutes(m *failover.Manager, tm *topology.Manager) []httpapi.Extra {
 				return nil, err
 			}
 			for _, dc := range out.Datacenters {
-				if keyspaces := tm.BlockingKeyspaces(m.Log.State(), dc); len(keyspaces) > 0 {
+				if keyspaces := topology.BlockingKeyspaces(m.Log.State(), dc, m.Cluster.Alive); len(keyspaces) > 0 {
 					out.Warnings = append(out.Warnings, api.BlockedReturnWarning(dc, keyspaces))
 				}
 			}

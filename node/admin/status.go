@@ -70,7 +70,7 @@ func (a *API) status(local bool) api.Status {
 	for i := range s.Datacenters {
 		d := st.Datacenters.Get(s.Datacenters[i].Name)
 		s.Datacenters[i].AwaitsFailback, s.Datacenters[i].Paused = d.AwaitsFailback(), d.Paused
-		s.Datacenters[i].BlockingKeyspaces = a.Topology.BlockingKeyspaces(st, d.Name)
+		s.Datacenters[i].BlockingKeyspaces = topology.BlockingKeyspaces(st, d.Name, a.Cluster.Alive)
 	}
 	s.ClusterVersion, s.UpgradeHeld = int(st.Version), a.Log.Gate.UpgradeHeld()
 	if len(st.Ring.Nodes()) > 1 {

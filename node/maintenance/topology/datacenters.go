@@ -189,11 +189,11 @@ func mayReturn(st *metalog.State, dc string, reachable func(*vnodes.Node) bool) 
 }
 
 // BlockingKeyspaces returns the keyspaces that keep a datacenter on standby even when all its nodes are reachable.
-func (tm *Manager) BlockingKeyspaces(st *metalog.State, dc string) []string {
+func BlockingKeyspaces(st *metalog.State, dc string, isUp func(vnodes.HostID) bool) []string {
 	if st.Datacenters.Get(dc).Status != vnodes.Standby {
 		return nil
 	}
-	return blockingKeyspaces(st, dc, func(n *vnodes.Node) bool { return n.DC == dc || tm.reachable(n) })
+	return blockingKeyspaces(st, dc, func(n *vnodes.Node) bool { return n.DC == dc || isUp(n.ID) })
 }
 
 // blockingKeyspaces returns the keyspaces in which a range would lose its quorum if a datacenter returned. A datacenter
