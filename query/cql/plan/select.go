@@ -99,7 +99,7 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 		s.Exprs[i] = c.plan.shownInJSON(s.Exprs[i])
 	}
 	c.finish(s)
-	s.Bindings = c.bindings(st)
+	s.Bindings = bindingsOf(st, c.table, c.resolved)
 	c.warnAggregate(s)
 	if SharesTokens(s.Table) && s.pagesByToken() {
 		c.plan.caution(TokenPagingWarning(s.Table))
@@ -190,14 +190,14 @@ func identityOf(t *schema.Table, col *schema.Column) uint64 {
 	return uint64(crc32.ChecksumIEEE(t.ID[:]))<<32 | (1+uint64(col.Kind))<<16 | uint64(number)
 }
 
-// bindings returns Select.Bindings. The documents of SELECT JSON * name all columns.
-func (c *compiler) bindings(st *cql.Select) (bindings []byte) {
-	if c.table.Virtual {
+// bindingsOf returns Select.Bindings. The documents of SELECT JSON * name all columns.
+func bindingsOf(st *cql.Select, t *schema.Table, named map[*schema.Column]bool) (bindings []byte) {
+	if t.Virtual {
 		return nil
 	}
-	for _, col := range c.table.Columns {
-		if c.resolved[col] || st.JSON && len(st.Selectors) == 0 {
-			bindings = wire.AppendBinding(bindings, col.Name, identityOf(c.table, col))
+	for _, col := range t.Columns {
+		if named[col] || st.JSON && len(st.Selectors) == 0 {
+			bindings = wire.AppendBinding(bindings, col.Name, identityOf(t, col))
 		}
 	}
 	return bindings
