@@ -36,12 +36,12 @@ func TestAProcessHasTheSizesOfItsChoice(t *testing.T) {
 		"test.pageRows=1":                "must be a number from 2 to 1000",
 		"other.size1=5,test.pageRows=1k": "must be a number from 2 to 1000",
 	} {
-		output, err := run(t, choice, []string{"TestPageHoldsTenRows"})
+		output, err := run(t, startProcess, choice, []string{"TestPageHoldsTenRows"})
 		if (err == nil) != (want == "") || !strings.Contains(output, want) {
 			t.Errorf("%q: got %v, want %q in\n%s", choice, err, want, output)
 		}
 	}
-	if _, err := run(t, "", []string{"TestPageHoldsTenRows", "TestThatWasRenamed"}); err == nil {
+	if _, err := run(t, startProcess, "", []string{"TestPageHoldsTenRows", "TestThatWasRenamed"}); err == nil {
 		t.Error("a test that does not exist has passed")
 	}
 }
