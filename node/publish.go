@@ -161,7 +161,9 @@ func (n *Node) followHorizons(last, st *metalog.State) {
 			n.engine.Hide(t.Storage, purge.Of(st, t))
 		}
 		if purge.FreesExpired(st, t) {
-			n.engine.HideExpired(t.Storage, func() int64 { return purge.HiddenUpTo(t, n.clock.Seconds()) })
+			// Replicas must hide the same values. After clocks were set back they agree on Time, but not on Seconds,
+			// which stays ahead until a node restarts.
+			n.engine.HideExpired(t.Storage, func() int64 { return purge.HiddenUpTo(t, n.clock.Time()/1_000_000) })
 		} else {
 			n.engine.HideExpired(t.Storage, nil)
 		}
