@@ -142,6 +142,7 @@ func (c *entryCopy) restore() (restored bool, err error) {
 		return false, err
 	}
 	_, restored, err = c.scan(func(batch []byte) error {
+		batchrepr.SetSeqNum(batch, 0) // Pebble panics if a large batch has one already
 		b := c.core.db.NewBatch()
 		if err := b.SetRepr(batch); err != nil {
 			return err

@@ -200,6 +200,18 @@ func TestRescueCopyOfEntriesIsBounded(t *testing.T) {
 	check(t, e.Close())
 }
 
+// Pebble commits a batch of half a memtable or more by another path.
+func TestRescueRestoresALargeEntry(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	value := bytes.Repeat([]byte{7}, int(e.memTable/2))
+	check(t, errors.Join(e.Integrity.CopyEntries("schema/"), e.PutSystem(Pair{"schema/1", value})))
+	check(t, e.db.Delete(appendSystemKey(nil, spaceSystem, "schema/1"), nil))
+	if !must(e.copied.restore()) || !bytes.Equal(must(e.GetSystem("schema/1")), value) {
+		t.Error("the entry was not restored")
+	}
+	check(t, e.Close())
+}
+
 func TestRescueJoinsManyLostKeys(t *testing.T) {
 	var keys []lostKeys
 	for i := range maxLostKeys + 1 {
