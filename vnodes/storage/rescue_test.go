@@ -202,6 +202,7 @@ func TestRescueCopyOfEntriesIsBounded(t *testing.T) {
 
 // Pebble commits a batch of half a memtable or more by another path.
 func TestRescueRestoresALargeEntry(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	e := openTest(t, disk.Crashable())
 	value := bytes.Repeat([]byte{7}, int(e.memTable/2))
 	check(t, errors.Join(e.Integrity.CopyEntries("schema/"), e.PutSystem(Pair{"schema/1", value})))
