@@ -216,9 +216,12 @@ func (w *world) request(dial dialer, via int, route string, body any, key string
 	if err != nil {
 		answer = httpAnswer{body: err.Error()}
 	}
-	w.history.say("HTTP via %d: %s %s: %d %.300s", via, route, text, answer.status, answer.body)
+	w.history.say("HTTP via %d: %s %s: %d %.300s", via, route, text, answer.status, realMemory.ReplaceAllString(answer.body, ""))
 	return answer
 }
+
+// realMemory matches figures of the real process, which would give two runs of a seed different histories.
+var realMemory = regexp.MustCompile(`"heap_bytes":\d+,"memory_bytes":\d+,`)
 
 // admin sends a request that has to succeed, and returns the answer's body.
 func (r *productRun) admin(via int, format string, args ...any) string {
