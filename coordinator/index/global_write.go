@@ -171,8 +171,9 @@ func (c *Coordinator) closeStamp(stamp int64) {
 }
 
 // EntriesSettled reports whether all writes have ended here whose entries have a timestamp up to floor, and no more
-// can begin.
+// can begin. It moves the clock up to floor: after all clocks were set back, waiting would not get it there.
 func (c *Coordinator) EntriesSettled(floor int64) bool {
+	_ = c.Clock.Update(floor) // a floor that is too far ahead is not followed, and so is not settled
 	s := &c.stamps
 	s.mu.Lock()
 	defer s.mu.Unlock()
