@@ -290,6 +290,18 @@ func (r *productRun) seriesExpire(s productStep) stepOutcome {
 // followCutoff deletes from the twin what has expired in the series table.
 func (r *productRun) followCutoff(x *productSeries, via int, cutoff int64) {
 	twin := x.table(twinTable)
+	seriesWith := func(comparison string) []string {
+		const query = "SELECT p FROM TABLE WHERE p IN (0, 1, 2, 3, 4) AND at %s %s PER PARTITION LIMIT 1"
+		return r.seriesRows(via, twin, fmt.Sprintf(query, comparison, x.at(cutoff)))
+	}
+	// A series loses its static columns some time after its last point, unless replicas are down. So both tables get
+	// that deletion now.
+	remaining := seriesWith(">=")
+	for _, p := range seriesWith("<") {
+		if !slices.Contains(remaining, p) {
+			r.writeTwins(x, via, "DELETE z FROM TABLE WHERE p = "+p, false)
+		}
+	}
 	cql := fmt.Sprintf("DELETE FROM %s WHERE p IN (0, 1, 2, 3, 4) AND at < %s", twin.FullName(), x.at(cutoff))
 	r.sleep(time.Microsecond)
 	r.insist(via, twin, history.Statement{CQL: cql, Level: r.level(twin), Timestamp: time.Now().UnixMicro()})
