@@ -39,7 +39,7 @@ func openTransactional(n *Node) {
 	c.transactional.Store(transactional.New(transactional.Options{
 		Self: c.self, Node: barriers{purging{c, n}}, Log: n.log, Transport: n.transport, Logger: n.logger, Metrics: n.metrics,
 		Executor:      exec.New(c, exec.Options{Guardrails: &guardrails.Settings{}, CompileFormula: sql.CompileFormula}),
-		SweepInterval: purgesPerSweep * interval, EntryMargin: interval, Entries: n.index,
+		SweepInterval: purgesPerSweep * interval, EntryMargin: interval, Entries: n.index, Clock: n.clock,
 	}))
 	if c.protocolVersion() >= transactional.SealVersion { // seals are not stored, so a restart renews all that there can be
 		for _, t := range c.Catalog().Stored() {

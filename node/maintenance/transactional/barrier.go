@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -43,6 +44,14 @@ type question struct {
 	Ring    uint64
 	Table   row.StorageID
 }
+
+// wantsClock, as the ring epoch of stepRounds, asks for this answer instead of an empty one. Releases before 0.8.0 ignore it.
+//
+//	| 0 | a timestamp of the member's clock u64 |
+const (
+	wantsClock       = math.MaxUint64
+	clockAnswerBytes = 9
+)
 
 const (
 	// askTimeout bounds a question: more than the writes take that its answer waits for.
@@ -169,7 +178,9 @@ func (k *Keeper) send(q *question, absent absentees, members []metalog.Member) <
 	for i := range members {
 		m := &members[i].Node
 		done := func(answer []byte, err error) {
-			if err == nil && len(answer) > 0 {
+			if err == nil && len(answer) == clockAnswerBytes && answer[0] == 0 {
+				_ = k.Clock.Update(int64(binary.BigEndian.Uint64(answer[1:]))) // replicas refuse the writes of a clock too far ahead
+			} else if err == nil && len(answer) > 0 {
 				err = notDone(answer)
 			}
 			if err != nil {
@@ -232,7 +243,11 @@ func (k *Keeper) serve(ctx context.Context, running *sync.WaitGroup) {
 					a.reply([]byte(err.Error()), nil)
 					return
 				}
-				a.reply(nil, nil)
+				var done []byte
+				if a.Step == stepRounds && a.Ring == wantsClock {
+					done = binary.BigEndian.AppendUint64([]byte{0}, uint64(k.Clock.Tentative()))
+				}
+				a.reply(done, nil)
 			})
 		}
 	}

@@ -28,7 +28,8 @@ const (
 )
 
 // Fence returns once no write that was planned for an older version of a table can still be acknowledged without being
-// checked under the present one. A scan that begins afterwards sees the others.
+// checked under the present one. A scan that begins afterwards sees the others. This node's clock has then passed the
+// members' clocks, so its next writes replace what they have written.
 //
 // It is a barrier that goes on without the members that are down: the replicas seal the table against them. That
 // requires a quorum of each range's replicas, or all of them if a plain table is read-only because it is being replaced.
@@ -74,7 +75,11 @@ func (f *fence) run(ctx context.Context) error {
 		steps = []barrierStep{stepDrain, stepRounds}
 	}
 	for _, step := range steps {
-		if err := f.ask(ctx, &question{Version: 1, Step: step, Epoch: f.table.Epoch, Table: f.table.Storage}); err != nil {
+		q := &question{Version: 1, Step: step, Epoch: f.table.Epoch, Table: f.table.Storage}
+		if step == stepRounds {
+			q.Ring = wantsClock
+		}
+		if err := f.ask(ctx, q); err != nil {
 			return err
 		}
 		if err := f.checkReplicas(); err != nil {

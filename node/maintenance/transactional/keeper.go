@@ -59,6 +59,7 @@ type Options struct {
 	Node      Node
 	Log       Log
 	Transport rpc.Transport
+	Clock     *clock.HLC
 	Executor  *exec.Executor
 	Entries   *index.Coordinator // of global indexes
 	// SweepInterval is the least pause between two sweeps of this node's claims or entries.
