@@ -43,9 +43,7 @@ func connect(t *testing.T, more string) (*pgx.Conn, error) {
 }
 
 func open(t *testing.T) *pgx.Conn {
-	settings := config.Default()
-	eval.Check(settings.Set("write_request_timeout", "1m")) // a busy machine must not make an outcome unknown
-	start(t, settings)
+	start(t, config.Default())
 	c := eval.Must(connect(t, ""))
 	says(t, c, "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}; CREATE TABLE t (k int PRIMARY KEY, v text)", "CREATE TABLE")
 	return c
