@@ -86,6 +86,10 @@ func (d ddlEngine) Fence(ctx context.Context, t *schema.Table) error {
 
 func (d ddlEngine) Timestamp() int64 { return d.engine.Executor().Cluster().Timestamp() }
 
+func (d ddlEngine) LastDeletion(ctx context.Context, write *plan.Plan, params *exec.Params) (int64, error) {
+	return d.engine.Executor().LastDeletion(ctx, write, params)
+}
+
 func (d ddlEngine) HasTransactions() bool { return d.engine.Executor().HasTransactions() }
 
 func (d ddlEngine) HasExactTypes() bool { return d.engine.Executor().HasExactTypes() }

@@ -48,6 +48,8 @@ type Engine interface {
 	RequireAwaited(t *schema.Table) error
 	// Timestamp returns a write timestamp that is below those of later writes.
 	Timestamp() int64
+	// LastDeletion is exec.Executor.LastDeletion.
+	LastDeletion(ctx context.Context, write *plan.Plan, params *exec.Params) (int64, error)
 	// HasTransactions reports whether all nodes know transactional tables and sequences.
 	HasTransactions() bool
 	// HasCheckNames reports whether all nodes know the names of CHECK constraints.

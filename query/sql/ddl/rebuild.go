@@ -241,7 +241,7 @@ func (r *rebuild) copyRows() error {
 		level = consistency.Quorum
 	}
 	locked, _ := s.engine.Schema().Catalog.Table(from.Keyspace, from.Name)
-	if err := s.eachLastingRow(s.ctx, from, level, func([][]byte) {}); err != nil {
+	if err := s.eachLastingRow(s.ctx, from, level, nil, func(_, _ [][]byte) {}); err != nil {
 		return err
 	}
 	for _, column := range slices.Concat(r.key...) {

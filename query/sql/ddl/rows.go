@@ -1,6 +1,7 @@
 package ddl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -142,6 +143,7 @@ func (ch columnChange) scanFenced(scan func(consistency.Level) error) error {
 
 // addFill adds the step that writes a new column's default to the existing rows. The values get a timestamp from
 // before the column existed, so they replace no concurrent write and bring back no row that is deleted meanwhile.
+// A second pass fills the rows that were deleted after that timestamp, and written again without the default.
 func (ch columnChange) addFill(term string, timestamp int64) error {
 	s, t, c := ch.script, ch.table, ch.column
 	key := slices.Concat(t.PartitionKey, t.Clustering)
@@ -156,38 +158,54 @@ func (ch columnChange) addFill(term string, timestamp int64) error {
 	}
 	update := build.Update(build.NameOf(t), build.Equal(build.Names(key)...), c.Name)
 	update.Set[0].Value, update.Using.TTL = value, build.Int(0)
-	if t.Transactional() { // which ignores the timestamp of a request
-		update.Using.Timestamp = build.Int(timestamp)
-	}
 	fill := func(level consistency.Level) error {
 		write, err := planCQL(update, s.engine.Schema())
 		if err != nil {
 			return err
 		}
-		group, ctx := errgroup.WithContext(s.ctx)
-		group.SetLimit(parallelRows)
-		err = s.eachLastingRow(ctx, t, level, func(key [][]byte) {
+		writeAt := func(ctx context.Context, key [][]byte, timestamp int64) error {
 			params := s.rows.paramsAt(consistency.Quorum)
 			params.Values, params.Timestamp = key, timestamp
-			group.Go(func() error {
-				_, err := s.engine.Run(ctx, write, params)
-				return err
-			})
-		})
-		if failed := group.Wait(); failed != nil {
-			return failed
+			_, err := s.engine.Run(ctx, write, params)
+			return err
 		}
-		return err
+		err = ch.eachNullRow(level, func(ctx context.Context, key [][]byte) error { return writeAt(ctx, key, timestamp) })
+		if err != nil {
+			return err
+		}
+		return ch.eachNullRow(level, func(ctx context.Context, key [][]byte) error {
+			params := s.rows.paramsAt(level)
+			params.Values = key
+			deleted, err := s.engine.LastDeletion(ctx, write, params)
+			if err != nil || deleted < timestamp {
+				return err
+			}
+			return writeAt(ctx, key, deleted+1)
+		})
 	}
 	s.addWork(func() error { return ch.scanFenced(fill) })
 	return nil
 }
 
-// eachLastingRow visits the primary key of each row. It fails at a row that expires, which a value that is written
-// without its TTL would outlive.
-func (s *script) eachLastingRow(ctx context.Context, t *schema.Table, level consistency.Level, visit func(key [][]byte)) error {
+// eachNullRow visits the primary keys of the rows that have no value in the column, several at a time.
+func (ch columnChange) eachNullRow(level consistency.Level, visit func(ctx context.Context, key [][]byte) error) error {
+	group, ctx := errgroup.WithContext(ch.script.ctx)
+	group.SetLimit(parallelRows)
+	err := ch.script.eachLastingRow(ctx, ch.table, level, []string{ch.column.Name}, func(key, values [][]byte) {
+		if values[0] == nil || ch.column.Mask != nil { // a mask may hide a null
+			group.Go(func() error { return visit(ctx, key) })
+		}
+	})
+	return cmp.Or(group.Wait(), err)
+}
+
+// eachLastingRow visits the primary key and some other columns of each row. It fails at a row that expires, which a value
+// that is written without its TTL would outlive.
+func (s *script) eachLastingRow(
+	ctx context.Context, t *schema.Table, level consistency.Level, others []string, visit func(key, values [][]byte),
+) error {
 	key := build.Names(slices.Concat(t.PartitionKey, t.Clustering))
-	st := build.Select(build.NameOf(t), nil, key...)
+	st := build.Select(build.NameOf(t), nil, slices.Concat(key, others)...)
 	for _, c := range t.Regulars {
 		st.Selectors = append(st.Selectors, cql.Selector{Expr: build.Call("ttl", build.Column(c.Name))})
 	}
@@ -197,7 +215,7 @@ func (s *script) eachLastingRow(ctx context.Context, t *schema.Table, level cons
 	}
 	return s.rows.eachRowOf(ctx, read, level, func(columns []plan.ColumnSpec, row [][]byte) error {
 		expires := t.Options.DefaultTTL > 0
-		for i := len(key); i < len(row); i++ {
+		for i := len(key) + len(others); i < len(row); i++ {
 			expires = expires || hasTTL(columns[i].Type, row[i])
 		}
 		if expires {
@@ -205,7 +223,7 @@ func (s *script) eachLastingRow(ctx context.Context, t *schema.Table, level cons
 				"create a new table, or add the column without DEFAULT and then SET DEFAULT for later rows", t.Name)
 		}
 		if row[len(key)-1] != nil { // otherwise the partition has only static values
-			visit(row[:len(key)])
+			visit(row[:len(key)], row[len(key):][:len(others)])
 		}
 		return context.Cause(ctx)
 	})
