@@ -78,6 +78,7 @@ type Buffer struct {
 	validator   validator
 	obligations obligations
 	families    families
+	ahead       writesAhead
 
 	// gate is held shared by each write, and exclusively by those that look beyond their row, and to empty the buffer.
 	gate        gate
@@ -236,6 +237,7 @@ func (b *Buffer) lastWrite() int64 {
 // reset REQUIRES: mu is held.
 func (b *Buffer) reset() {
 	clear(b.tables)
+	b.ahead.forget(func(writeAhead) bool { return true })
 	b.log, b.scans, b.lockBytes, b.unordered = nil, nil, 0, false
 	b.bytes, b.rows, b.keptBytes, b.fenced = 0, 0, 0, nil
 	b.recount()
@@ -302,6 +304,7 @@ func (b *Buffer) RollBackTo(mark int64) {
 	defer b.mu.Unlock()
 	b.dropWritesAfter(mark)
 	b.dropLayers(mark)
+	b.ahead.forget(func(w writeAhead) bool { return w.number > mark })
 	b.obligations.rollBackTo(mark)
 	b.families.rollBackTo(mark)
 	b.unlockAfter(mark)

@@ -275,6 +275,9 @@ func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.
 		o.checks[0].Table.Storage == m.Storage && string(o.checks[0].key) == string(m.Key) {
 		return b.commitPartition(ctx, &o.checks[0], m, level)
 	}
+	if err := b.ahead.awaitClock(ctx, b.x.Cluster()); err != nil {
+		return err
+	}
 	if err := b.validator.validate(ctx, consistency.Quorum, o.checks, nil); err != nil {
 		return err
 	}

@@ -105,6 +105,7 @@ func (b *Buffer) forget(goes func(row.StorageID) bool) {
 		}
 		return gone
 	})
+	b.ahead.forget(func(w writeAhead) bool { return b.tables[w.table.Storage] == nil })
 	b.scans = slices.DeleteFunc(b.scans, func(s scan) bool { return b.tables[s.spec.Storage] == nil })
 	b.recount()
 }

@@ -338,6 +338,9 @@ func (b *Buffer) dropLayers(mark int64) {
 
 // handOver empties the buffer, and gives the layers to the draft.
 func (b *Buffer) handOver(ctx context.Context) error {
+	if err := b.ahead.awaitClock(ctx, b.x.Cluster()); err != nil {
+		return err
+	}
 	if err := b.flush(ctx); err != nil {
 		return err
 	}

@@ -24,15 +24,15 @@ const (
 	stamp  = second * 1_000_000
 )
 
-// clock is a cluster that can only tell the time.
-type clock struct{ exec.Cluster }
+// clockOnly is a cluster that can only tell the time.
+type clockOnly struct{ exec.Cluster }
 
-func (clock) ProtocolVersion() byte { return 0 }
+func (clockOnly) ProtocolVersion() byte { return 0 }
 
-func (clock) Seconds() int64 { return second }
+func (clockOnly) Seconds() int64 { return second }
 
 func newBuffer() *Buffer {
-	return New(exec.New(clock{}, exec.Options{Guardrails: &guardrails.Settings{BatchSizeFail: 4096}}), nil, Host{})
+	return New(exec.New(clockOnly{}, exec.Options{Guardrails: &guardrails.Settings{BatchSizeFail: 4096}}), nil, Host{})
 }
 
 func cell(timestamp int64, value string) row.Cell {

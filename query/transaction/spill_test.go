@@ -10,7 +10,7 @@ import (
 )
 
 // olderCluster has no tables, and a protocol version without large transactions.
-type olderCluster struct{ clock }
+type olderCluster struct{ clockOnly }
 
 func (olderCluster) Catalog() *schema.Catalog { return nil }
 

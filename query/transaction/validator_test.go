@@ -11,7 +11,7 @@ import (
 
 // indexedPartition is a cluster with one partition of the rows 0 to 3, of which the odd ones match an index.
 type indexedPartition struct {
-	clock
+	clockOnly
 	static    string
 	workLimit int // in rows
 }

@@ -84,6 +84,7 @@ type decision struct {
 	*Overlay
 	ctx       context.Context
 	tx        txn.Transaction
+	now       int64                 // this node's timestamp before the reads
 	tentative bool                  // without a write, it leaves neither a lock nor a read: see TryRow
 	outdated  atomic.Pointer[error] // a row has changed since the transaction's snapshot
 
@@ -91,6 +92,7 @@ type decision struct {
 
 	mu      sync.Mutex
 	pending []pendingRead
+	ahead   []pageAhead
 }
 
 // read locks some rows, and returns them as they are then, with all of the transaction's writes.
@@ -169,6 +171,9 @@ func (d *decision) current(read *txn.Read) ([]byte, error) {
 	return whole(spec, func(spec storage.ReadSpec) ([]byte, error) {
 		r := &coordinator.ReadRequest{Level: level, Table: t, Spec: spec, Waits: true}
 		page, err := d.storedRows(r, how)
+		if err == nil {
+			err = d.keepIfAhead(&spec, page)
+		}
 		if err == nil && read.Use == txn.ForWrite {
 			err = d.b.families.checkChildren(&spec, page)
 		}
@@ -188,8 +193,8 @@ func (d *decision) current(read *txn.Read) ([]byte, error) {
 // decide reads, and buffers the writes that a round would have made. COMMIT validates the reads. An error of evaluate,
 // such as a duplicate key, comes before a conflict with the snapshot, as in PostgreSQL.
 func (v *Overlay) decide(ctx context.Context, reads []txn.Read, evaluate func(*txn.Transaction) ([]coordinator.Write, error)) error {
-	d := &decision{Overlay: v, ctx: ctx, tentative: v.tried.Swap(false)}
-	d.tx.Stamp, d.tx.Read = v.Timestamp(), d.read
+	d := &decision{Overlay: v, ctx: ctx, now: v.Timestamp(), tentative: v.tried.Swap(false)}
+	d.tx.Stamp, d.tx.Read = d.now, d.read
 	var err error
 	if d.tx.Pages, err = d.read(reads...); err != nil {
 		return err
@@ -210,10 +215,13 @@ func (v *Overlay) decide(ctx context.Context, reads []txn.Read, evaluate func(*t
 	for i := 0; i < len(writes) && err == nil; i++ {
 		err = v.readDeleted(ctx, &writes[i])
 	}
+	if err == nil {
+		err = v.b.add(writes, v.mayGrow())
+	}
 	if err != nil {
 		return err
 	}
-	return v.b.add(writes, v.mayGrow())
+	return d.noteAhead(writes)
 }
 
 // Conditional reads a row, decides, and buffers the write.

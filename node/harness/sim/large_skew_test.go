@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -38,4 +40,48 @@ func TestLargeTransactionOverwritesRowsOfAFasterClock(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Two kinds of COMMIT have no Paxos round to stamp them above what they have read.
+func TestCommitWithoutRoundOverCellsOfTheFuture(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	for _, c := range []struct{ mode, filler string }{{"off", "'x'"}, {"full", "repeat('x', 90000)"}} {
+		tell(t, 1, 1<<20, func(s story) {
+			s.play(`CREATE KEYSPACE ahead WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}
+				CREATE TABLE ahead.t (k int PRIMARY KEY, soon int, late int, v text)`)
+			increment := func(column, rest, want, sum string) {
+				t.Helper()
+				err := s.planEarly(1, fmt.Sprintf("UPDATE ahead.t SET %s = %[1]s + 1%s", column, rest), true)()
+				got := s.via(0, "SELECT sum("+column+") FROM ahead.t").Rows
+				if !strings.Contains(fmt.Sprint(err), want) || !slices.Equal(got, []string{sum}) {
+					t.Errorf("mode %s, column %s: %v and a sum of %v, want %s and %s", c.mode, column, err, got, want, sum)
+				}
+			}
+			s.play("INSERT INTO ahead.t (k, soon, late) SELECT i, 0, 0 FROM generate_series(1, 200) AS i")
+			soon := time.Now().Add(2 * time.Minute)
+			s.play(fmt.Sprintf(`UPDATE ahead.t USING TIMESTAMP %d SET soon = 0 WHERE k = 1
+				UPDATE ahead.t USING TIMESTAMP %d SET late = 0 WHERE k = 1
+				ALTER TABLE ahead.t WITH transactional_mode = '%s'`, soon.UnixMicro(), soon.Add(time.Hour).UnixMicro(), c.mode))
+			time.Sleep(time.Until(soon) - 9*time.Second)
+			increment("soon", ", v = "+c.filler, "<nil>", "200")
+			increment("late", ", v = "+c.filler, "in the future", "0")
+			increment("late", " WHERE k = 1", "<nil>", "1")
+		})
+	}
+}
+
+func TestNewColumnsDefaultReachesRowsAboveALaterDeletion(t *testing.T) {
+	tell(t, 1, 1<<20, func(s story) {
+		ahead := time.Now().Add(time.Hour).UnixMicro()
+		s.play(`CREATE KEYSPACE ahead WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}
+			CREATE TABLE ahead.t (p int, c int, PRIMARY KEY (p, c))`)
+		for p, rows := range []string{"", "AND c = 1", "AND c > 0"} {
+			s.play(fmt.Sprintf(`DELETE FROM ahead.t USING TIMESTAMP %d WHERE p = %d %s
+				INSERT INTO ahead.t (p, c) VALUES (%[2]d, 1) USING TIMESTAMP %[4]d`, ahead, p, rows, ahead+1))
+		}
+		s.play(chooseSQL + "ALTER TABLE ahead.t ADD COLUMN v int DEFAULT 7")
+		if got := s.via(0, "SELECT v FROM ahead.t"); !slices.Equal(got.Rows, []string{"7", "7", "7"}) {
+			t.Errorf("got %v, %v", got.Rows, got.Err)
+		}
+	})
 }
