@@ -313,13 +313,16 @@ func (r *productRun) checkChangeLog(via int, t *model.Table) {
 	if (r.hasFault("hang", "deaf") || r.fault.failover.acceptedLoss) && !r.tolerates(t) {
 		r.heal() // the feed would wait for a quorum, or get a gap when a later request heals the fault
 	}
-	r.await("unavailable", retryBound, func() string {
+	catchUp := func() string {
 		why := r.consume(via, t)
 		if why != "" && !r.tolerates(t) {
 			r.heal()
 		}
 		return why
-	})
+	}
+	if r.tolerates(t) || catchUp() != "" { // the feed's wait for a quorum that is down does not count towards the bound
+		r.await("unavailable", retryBound, catchUp)
+	}
 	c := r.logOf(t)
 	if differences := r.viewSince(t, begun).DifferencesOfCopy(c.copy.Read(time.Now(), time.Now())); len(differences) > 0 {
 		r.failf("wrong log", "the replayed log of %s: %s", t.FullName(), strings.Join(differences, "; "))
