@@ -25,6 +25,13 @@ type Record struct {
 	AfterBlank bool     // a blank row is before it
 	Missing    int      // fields at the end that the row lacks: they were added, empty, and are null
 	Total      bool     // it is the last row, or followed by such only, and looks like one of totals
+	Footnote   bool     // as Total, but it looks like a footnote
+}
+
+// reject turns a record into a malformed one.
+func (r *Record) reject(reason string) *Record {
+	r.Bad, r.Fields, r.Quoted = reason, r.Fields[:0], r.Quoted[:0]
+	return r
 }
 
 // TotalInQuotes says whether the word for totals is in quotes: then it may be a text like others.
@@ -87,7 +94,7 @@ func (r *CSVReader) Read() (*Record, error) {
 		rec.Fields, rec.Quoted = rec.Fields[:0], rec.Quoted[:0]
 		if bad == "" {
 			if rec.Bad = r.fields(); len(rec.Fields) > MaxFields {
-				rec.Bad = "the row has more than 65,536 fields"
+				rec.Bad = tooManyFields
 			}
 			if rec.Bad != "" {
 				rec.Fields, rec.Quoted = rec.Fields[:0], rec.Quoted[:0]
@@ -148,7 +155,7 @@ func (r *CSVReader) fields() (bad string) {
 
 func (r *CSVReader) split() (bad string) {
 	s := r.record.Raw
-	for {
+	for len(r.record.Fields) <= MaxFields {
 		if r.spaced && s != "" && s[0] == ' ' {
 			s = strings.TrimLeft(s, " ")
 			r.trimmed++
@@ -186,6 +193,7 @@ func (r *CSVReader) split() (bad string) {
 		}
 		s = s[1:]
 	}
+	return tooManyFields
 }
 
 // misplacedQuote reports whether an unquoted field has a quote that would open a field, or be escaped, in another

@@ -11,44 +11,50 @@ import (
 
 // Decide tells how each column is read. It is an error, that names two rows and the option which decides, where values allow two readings.
 func (s *Study) Decide(f *File) ([]Reading, error) {
-	if s.units(f) {
-		f.skip = s.first.Line
-		f.note("line %d contains units and was skipped: %s; to read it as data, pass --header with the header's line number",
-			s.first.Line, clip(s.first.Raw))
+	if units, doubted := s.units(f); units {
+		f.skip, f.unitsLine, f.unitsDoubted = s.first.Line, s.first.Line, doubted
+		if !doubted {
+			f.note("line %d contains units and was skipped: %s; to read it as data, pass --header with the header's "+
+				"line number", s.first.Line, clip(s.first.Raw))
+		}
 	} else if s.first != nil {
 		s.add(s.first, s.bind)
 	}
-	s.first = nil
+	s.first, s.rows = nil, max(s.rows, 1) // No later row is held back as one of units.
 	var doubts []string
 	all := make([]Reading, len(s.columns))
 	decimal := s.decimal()
 	for i := range s.columns {
-		c, r := &s.columns[i], &all[i]
-		*r = Reading{Type: c.Type, null: s.given.Null, words: f.sheet == nil, strict: f.strict}
 		var doubt string
-		switch {
-		case c.Type.IsText() && r.words:
-			doubt = s.nulls(c)
-		case isNumber(c.Type):
-			r.Decimal, doubt = s.number(c, decimal, f.dialect.Delimiter)
-			if len(c.units) == 1 {
-				r.Unit = slices.Collect(maps.Keys(c.units))[0]
-				f.note("%s: the unit %s next to the numbers is dropped", c.Name, r.Unit)
-			}
-		case c.Type.Kind == types.Date, c.Type.Kind == types.Timestamp:
-			doubt = s.date(f, c, r)
-		}
-		if doubt != "" {
-			doubts = append(doubts, c.Name+": "+doubt)
+		if all[i], doubt = s.reading(f, &s.columns[i], decimal); doubt != "" {
+			doubts = append(doubts, s.columns[i].Name+": "+doubt)
 		}
 	}
 	if len(doubts) > 0 {
 		return nil, fmt.Errorf("%w: %s", ErrDoubt, strings.Join(doubts, "\n"))
 	}
-	if f.strict && s.given.Null == nil {
+	if f.strict && !s.plain && s.given.Null == nil {
 		f.note(`every field is in quotes, so "" is read as null`)
 	}
 	return all, nil
+}
+
+// reading decides how one column is read. decimal is the whole file's decimal separator, or 0.
+func (s *Study) reading(f *File, c *evidence, decimal byte) (r Reading, doubt string) {
+	r = Reading{Type: c.Type, null: s.given.Null, words: f.sheet == nil, strict: f.strict && !s.plain}
+	switch {
+	case c.Type.IsText() && r.words:
+		doubt = s.nulls(c)
+	case isNumber(c.Type):
+		r.Decimal, doubt = s.number(c, decimal, f.dialect.Delimiter)
+		if len(c.units) == 1 {
+			r.Unit = slices.Collect(maps.Keys(c.units))[0]
+			f.note("%s: the unit %s next to the numbers is dropped", c.Name, r.Unit)
+		}
+	case c.Type.Kind == types.Date, c.Type.Kind == types.Timestamp:
+		doubt = s.date(f, c, &r)
+	}
+	return r, doubt
 }
 
 // nulls doubts NA among short codes: it may be Namibia.
@@ -108,7 +114,7 @@ func (s *Study) date(f *File, c *evidence, r *Reading) (doubt string) {
 	}
 	if slices.Contains(orders, Order(given)) {
 		r.Order = Order(given)
-	} else if doubt = s.order(c, r); doubt != "" {
+	} else if doubt = c.decideOrder(r); doubt != "" {
 		return doubt
 	}
 	if slices.Contains(counts, Count(given)) {
@@ -130,7 +136,7 @@ func (s *Study) date(f *File, c *evidence, r *Reading) (doubt string) {
 	return ""
 }
 
-func (s *Study) order(c *evidence, r *Reading) (doubt string) {
+func (c *evidence) decideOrder(r *Reading) (doubt string) {
 	var found []Order
 	for _, o := range orders {
 		if len(c.order[o]) > 0 {

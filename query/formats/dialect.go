@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // Dialect is how a file of CSV is written.
@@ -23,7 +24,11 @@ var sniffBytes = SampleBytes / 8
 
 // openText finds out what the sample tells about a file of CSV.
 func (f *File) openText() error {
-	f.end = rowEnd(f.sample[:min(len(f.sample), sniffBytes)])
+	if err := f.growSample(); err != nil {
+		return err
+	}
+	firstLine := max(0, bytes.IndexAny(f.sample, "\r\n"))
+	f.end = rowEnd(f.sample[:min(len(f.sample), firstLine+sniffBytes)])
 	f.separatorLine()
 	f.dialect = Dialect{Delimiter: f.o.Delimiter, Escape: f.o.Escape}
 	if f.Format == TSV && f.dialect.Delimiter == 0 {
@@ -38,6 +43,48 @@ func (f *File) openText() error {
 		return err
 	}
 	return f.findHeader()
+}
+
+// growSample doubles a sample that ends inside one of its first two rows, which are needed to find the header. The
+// short sample of a pipe that has paused stays as it is.
+func (f *File) growSample() error {
+	for !f.whole && len(f.sample) >= SampleBytes/4 && len(f.sample) < MaxRowBytes && !hasTwoRows(f.sample) {
+		size := min(2*len(f.sample), MaxRowBytes)
+		need := max(f.held.sample, rowCopies*int64(size))
+		if err := budget.From(f.o.Context).Charge(need - f.held.sample); err != nil {
+			return fmt.Errorf("reading its first rows: %w", err)
+		}
+		f.held.sample = need
+		more, err := io.ReadAll(io.LimitReader(f.rest, int64(size-len(f.sample))))
+		if err != nil {
+			return fmt.Errorf("%w: %w", ErrInput, err)
+		}
+		f.sample = slices.Concat(f.sample, more)
+		f.whole = len(f.sample) < size
+	}
+	return nil
+}
+
+// hasTwoRows reports whether two rows end in a text whose dialect is not known yet. Many lines count as rows too: they
+// more likely follow a stray quote than belong to one field.
+func hasTwoRows(text []byte) bool {
+	const manyLines = 1000
+	rows, lines, quoted, last := 0, 0, false, byte('\n')
+	for _, c := range text {
+		switch {
+		case c == '"':
+			quoted = !quoted && strings.IndexByte(",;|\t\r\n\"", last) >= 0
+		case c != '\n' && c != '\r' || last == '\n' || last == '\r':
+		case quoted:
+			lines++
+		default:
+			rows++
+		}
+		if last = c; rows == 2 || rows == 1 && lines > manyLines {
+			return true
+		}
+	}
+	return false
 }
 
 // rowEnd tells what ends a row: a line feed, or, in files of old Macs, a carriage return alone. Line feeds are then text.
@@ -92,26 +139,33 @@ func (f *File) sniff() error {
 			escapes = append(escapes, EscapeBackslash)
 		}
 	}
-	best := fit{score: -1}
+	best, crowded := fit{score: -1}, false
 	for _, escape := range escapes {
 		for _, delimiter := range delimiters {
 			for _, after := range []bool{false, true} {
 				if after && !bytes.Contains(text, []byte{delimiter, ' '}) {
 					continue
 				}
-				if c := f.try(text, Dialect{delimiter, escape, after, f.o.Quote}); c.score > best.score {
+				c := f.try(text, Dialect{delimiter, escape, after, f.o.Quote})
+				if crowded = crowded || c.crowded; c.score > best.score {
 					best = c
 				}
 			}
 		}
+	}
+	if crowded && !best.divided {
+		return fmt.Errorf("%w: at its beginning, %s: check the line endings, or pass --delimiter", ErrInput, tooManyFields)
+	}
+	if best.Spaced {
+		f.note("the spaces after each delimiter are dropped; a value keeps its spaces if it is in quotes")
 	}
 	if f.o.Quote == 0 {
 		best = f.trySingleQuotes(text, best)
 	}
 	f.dialect = best.Dialect
 	f.strict = best.strict
-	if f.o.Escape == EscapeAuto {
-		return f.judgeBackslashes(text)
+	if f.o.Escape == EscapeAuto && bytes.IndexByte(f.sample, '\\') >= 0 {
+		return f.judgeBackslashes()
 	}
 	return nil
 }
@@ -125,9 +179,12 @@ func (f *File) trySingleQuotes(text []byte, double fit) fit {
 	d := double.Dialect
 	d.Quote = '\''
 	single := f.try(text, d)
-	better := single.score > double.score || single.score == double.score && single.quotedColumn
+	better := single.score > double.score || single.score == double.score && single.quotedColumn > 0
 	if !better || single.quoted == 0 || single.bad > double.bad {
 		return double
+	}
+	if single.score == double.score {
+		f.quotedColumn = single.quotedColumn
 	}
 	f.note(`fields are in single quotes; --quote '"' keeps these as part of the values`)
 	return single
@@ -139,7 +196,9 @@ type fit struct {
 	score        float64
 	strict       bool
 	quoted, bad  int  // fields, and rows
-	quotedColumn bool // a column has quotes around all its values, two at least
+	quotedColumn int  // the first column, from 1, with quotes around all its values, two at least
+	divided      bool // some row has several fields
+	crowded      bool // the first row has more than MaxFields
 }
 
 // tally counts what a dialect makes of a sample.
@@ -221,7 +280,8 @@ func (t *tally) score() (score float64) {
 
 func (f *File) try(text []byte, d Dialect) fit {
 	r := f.sampleReader(d)
-	t := tally{widths: map[int]int{}}
+	t, c := tally{widths: map[int]int{}}, fit{Dialect: d}
+	var top *Record // the likely header: the first row with the most names, or else with the most fields
 	for rec := range r.rowsBegunIn(text) {
 		if blank(rec) && rec.Bad == "" {
 			continue
@@ -229,21 +289,33 @@ func (f *File) try(text []byte, d Dialect) fit {
 		t.rows++
 		if rec.Bad != "" {
 			t.bad++
+			c.crowded = c.crowded || t.rows == 1 && rec.Bad == tooManyFields
 			continue
 		}
-		t.add(rec, d.Delimiter)
-		if t.rows <= headerRows {
-			t.named = max(t.named, f.named(rec.Fields))
+		if t.add(rec, d.Delimiter); t.rows > headerRows {
+			continue
+		}
+		if n := f.named(rec.Fields); top == nil || n > t.named || t.named == 0 && len(rec.Fields) > len(top.Fields) {
+			top, t.named = rec.clone(), n
 		}
 	}
-	c := fit{Dialect: d, score: t.score(), quoted: t.quoted, bad: t.bad}
+	c.score, c.quoted, c.bad, c.divided = t.score(), t.quoted, t.bad, t.delimiters > 0
 	c.strict = t.plain == 0 && t.needless > 0 && t.rows > 1
-	c.quotedColumn = slices.ContainsFunc(t.inQuotes, func(n int) bool { return n > 1 })
-	if d.Spaced {
-		if 5*r.trimmed < 4*t.delimiters { // a few texts may begin with a space; where nearly all do, it belongs to the delimiter
-			c.score = -1
-		}
+	c.quotedColumn = 1 + slices.IndexFunc(t.inQuotes, func(n int) bool { return n > 1 })
+	if t.named > 0 && t.widths[t.named] == t.rows {
+		c.score += 1.5 // The file is valid for the table as it stands, even with one column.
+	}
+	if !d.Spaced || top == nil {
+		return c
+	}
+	// The header decides whether spaces belong to the delimiter. Without a header, nearly all fields must have one.
+	// Below a header without spaces, they are dropped only if that makes more rows valid.
+	spaces := strings.Count(top.Raw, string([]byte{d.Delimiter, ' '}))
+	switch mostly := 5*r.trimmed >= 4*t.delimiters; {
+	case spaces > 0 && (mostly || t.named > 1 && spaces >= len(top.Fields)-1 && !slices.Contains(top.Quoted, true)):
 		c.score += 0.01
+	case !mostly:
+		c.score = -1
 	}
 	return c
 }
@@ -261,83 +333,6 @@ func (f *File) named(fields []string) (n int) {
 		}
 	}
 	return n
-}
-
-var (
-	cqlshTime   = regexp.MustCompile(`\d\d:\d\d:\d\d\.\d{3}\+0000$`)
-	backslashes = regexp.MustCompile(`\\+`)
-)
-
-// judgeBackslashes tells cqlsh's files from others: in these, what looks like an escape may be an ordinary text.
-func (f *File) judgeBackslashes(text []byte) error {
-	if bytes.IndexByte(text, '\\') < 0 {
-		return nil
-	}
-	times, escapes, tabs := f.bare(text)
-	if tabs && !times && f.dialect.Escape == EscapeNone {
-		return fmt.Errorf("%w: its backslashes may be escapes, as in the tab-separated output of MySQL and "+
-			"PostgreSQL: pass --escape backslash, or --escape none to read them literally", ErrDoubt)
-	}
-	escaped := f.dialect.Escape == EscapeBackslash
-	byCqlsh := bytes.Contains(text, []byte("True")) || bytes.Contains(text, []byte("False"))
-	even, quoted := 0, 0
-	for _, at := range backslashes.FindAllIndex(text, -1) {
-		next := byte(0)
-		if at[1] < len(text) {
-			next = text[at[1]]
-		}
-		switch n := at[1] - at[0]; {
-		case next == '"' && n&1 == 1:
-			quoted++
-		case n&1 == 1:
-			return nil // cqlsh writes two for each
-		default:
-			even++
-		}
-	}
-	switch {
-	case even == 0:
-	case times || escaped && byCqlsh:
-		f.dialect.Escape = EscapeCqlsh
-	case escaped:
-		return fmt.Errorf("%w: it contains %s, which is a backslash to most programs and part of an escape to cqlsh: "+
-			"pass --escape backslash or --escape cqlsh", ErrDoubt, `\\`)
-	case escapes:
-		return fmt.Errorf("%w: it contains %s, which is a line break if cqlsh wrote it: pass --escape cqlsh, or "+
-			"--escape none to read it literally", ErrDoubt, `\\n`)
-	}
-	return nil
-}
-
-// bare looks for what programs write outside quotes: cqlsh's timestamps, what it makes of the ends of lines, and, between tabs, backslashes that all make
-// sense as escapes. Others put backslashes there too, but seldom two before an n, nor always one before a letter that is an escape.
-func (f *File) bare(text []byte) (times, escapes, tabs bool) {
-	d := f.dialect
-	d.Escape = EscapeNone
-	r := f.sampleReader(d)
-	plain := d.Delimiter != '\t'
-	for rec := range r.rowsBegunIn(text) {
-		for i, s := range rec.Fields {
-			if rec.Quoted[i] {
-				continue
-			}
-			times = times || isCqlshTime([]byte(s))
-			escapes = escapes || strings.Contains(s, `\\n`) || strings.Contains(s, `\\r`)
-			if !plain && s != `\N` && strings.IndexByte(s, '\\') >= 0 {
-				tabs = true
-				plain = !onlyEscapes.MatchString(s)
-			}
-		}
-	}
-	return times, escapes, tabs && !plain
-}
-
-// onlyEscapes are texts whose backslashes all stand before what an escape has.
-var onlyEscapes = regexp.MustCompile(`^(?s:[^\\]|\\[nrtbfv0Z\\])*$`)
-
-// isCqlshTime knows timestamps in cqlsh's own form; nodedb writes six digits behind the point.
-func isCqlshTime(s []byte) bool {
-	return len(s) == len("2006-01-02 15:04:05.000+0000") && cqlshTime.Match(s)
 }
 
 // reader reads CSV of a dialect.

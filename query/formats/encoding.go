@@ -32,13 +32,13 @@ func (f *File) decode(raw []byte, rest io.Reader, whole bool) ([]byte, io.Reader
 		if at := firstHigh(raw); !whole && at >= 0 && !utf8.FullRune(raw[at:]) { // too little to tell the encoding
 			raw, rest = raw[:at], io.MultiReader(bytes.NewReader(raw[at:]), rest)
 		}
-		if firstHigh(raw) < 0 && !whole {
+		if firstHigh(raw) < 0 && !whole && mark == 0 {
 			rest = &watcher{f: f, r: rest}
 		}
 		return raw, rest, nil
 	}
 	if label != "" {
-		f.note("the text is read as %s; pass --encoding to override this", label)
+		rest = f.guessed(label, rest)
 	}
 	if whole {
 		text, err := enc.NewDecoder().Bytes(raw)
@@ -53,6 +53,12 @@ func (f *File) decode(raw []byte, rest io.Reader, whole bool) ([]byte, io.Reader
 	rest = transform.NewReader(io.MultiReader(bytes.NewReader(raw), rest), enc.NewDecoder())
 	_, err = io.CopyN(io.Discard, rest, int64(text.Len()))
 	return text.Bytes(), rest, err
+}
+
+// guessed reports that the encoding is a guess, and has the rest of the input checked against it.
+func (f *File) guessed(label string, rest io.Reader) io.Reader {
+	f.note("the text is read as %s; pass --encoding to override this", label)
+	return &westernReader{r: rest}
 }
 
 // encodingOf tells a text's encoding, nil for UTF-8, how long its mark is, and a label for people where it had to be judged.
@@ -225,11 +231,14 @@ func (w *watcher) Read(p []byte) (int, error) {
 	if err != nil && err != io.EOF && err != bufio.ErrBufferFull {
 		return at, err
 	}
-	enc, _, _, err := w.f.encodingOf(head)
+	enc, label, _, err := w.f.encodingOf(head)
 	if err != nil {
 		return at, err
 	}
-	if w.r = io.MultiReader(bytes.NewReader(head), left); enc != nil {
+	if w.r = io.MultiReader(bytes.NewReader(head), left); label != "" {
+		w.r = w.f.guessed(label, w.r)
+	}
+	if enc != nil {
 		w.r = transform.NewReader(w.r, enc.NewDecoder())
 	}
 	if at > 0 {

@@ -14,7 +14,7 @@ var footnoteMark = regexp.MustCompile(`(?i)^([*†‡§©¹²³]|# |[(\[]?\w[)\]
 	`((data )?sources?|(foot)?notes?|quellen?|hinweise?|anmerkung(en)?|fuente|fonte|notas?|bron)( \d+)? ?(:|$))`)
 
 // footnotes follows the rows of a table, to tell the text below it from its last rows. A row with one text and
-// otherwise nulls is valid data. So a line is skipped only on further evidence, and is otherwise loaded with a note.
+// otherwise nulls is valid data. So a line is marked only on further evidence, and is otherwise loaded with a note.
 type footnotes struct {
 	rows    int64 // of data
 	spaced  bool  // blank lines separate the rows of data too
@@ -23,7 +23,8 @@ type footnotes struct {
 
 	suspect Example // the first of the lines since the last row of data
 	evident bool    // suspect is reported even if data follows
-	skipped []*shape
+
+	afterTotal bool // no data has followed a row of totals
 }
 
 // loneText returns the beginning of a row's only text. A field that begins with a space continues a sentence.
@@ -58,10 +59,12 @@ func (n *footnotes) add(f *File, rec *Record) bool {
 		n.suspect, n.evident = Example{rec.Line, strings.Clone(clip(rec.Raw))}, marked && apart
 	}
 	// An unloaded file has blank lines only as rows of nulls, and is loaded into a table that exists.
-	misfit := f.o.Known == nil && n.numbers && rec.Fields[0] != ""
-	labelled := f.o.Known == nil && marked && strings.Contains(text, ":")
-	apart = apart && !f.nullRows && (marked || n.numbers && rec.Fields[0] != "") // a name may have several words
-	begins := (marked || sentence) && (apart || misfit || labelled)
+	misfit := n.numbers && rec.Fields[0] != ""
+	short := len(rec.Fields) < len(f.Names)
+	worded := marked && strings.ContainsAny(text, " :") // *NSYNC is a name
+	begins := marked && (misfit || short) && (apart || f.o.Known == nil) ||
+		(apart && !f.nullRows || n.afterTotal) && (worded || sentence && misfit) ||
+		sentence && misfit && short && f.o.Known == nil
 	n.begun = (n.begun || begins) && (lone || strings.HasSuffix(text, ":")) && len(rec.Raw) <= maxFootnoteBytes
 	return n.begun
 }
@@ -71,20 +74,17 @@ func (n *footnotes) addData(rec *Record) {
 	digits := first != "" && strings.Trim(first, "0123456789") == "" // the usual case, and faster than kindOf
 	n.rows++
 	n.numbers = (n.numbers || n.rows == 1) && (digits || kindOf(first).isValue())
-	n.spaced, n.begun = rec.AfterBlank && n.rows > 1, false
+	n.spaced, n.begun, n.afterTotal = rec.AfterBlank && n.rows > 1, false, false
 	if !n.evident {
 		n.suspect = Example{}
 	}
 }
 
-// notes reports the footnotes that were skipped, and the first line that was read although it may be one.
+// notes reports the first line that was read as a row although it may be a footnote.
 func (n *footnotes) notes() (notes []string) {
-	if n.suspect.Line > 0 && (n.skipped == nil || n.suspect.Line < n.skipped[0].Line) {
+	if n.suspect.Line > 0 {
 		notes = append(notes, fmt.Sprintf("%s may be a footnote, and was read as a row; "+
 			"--last-line %d loads only the lines above it", n.suspect, n.suspect.Line-1))
-	}
-	if n.skipped != nil {
-		notes = append(notes, "skipped as footnotes: "+describeRows(n.skipped)+"; --last-line end reads them as rows")
 	}
 	return notes
 }

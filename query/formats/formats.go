@@ -65,6 +65,8 @@ type Options struct {
 
 	// Context ends the reading, and carries the memory account (budget.From) that it is charged to; nil: neither.
 	Context context.Context
+
+	backslashes *backslashes // shared by all readings of one input
 }
 
 // File is an input that was looked at. Its rows are read once; those of its sample as often as one likes.
@@ -97,6 +99,13 @@ type File struct {
 	nullRows  bool   // see KeepNullRows
 	unloaded  bool   // a workbook as Writer left it: a header, and then nothing but data
 
+	header       *shape // its first row, or nil
+	unitsLine    int64  // the line below the header that has units, or 0
+	unitsDoubted bool   // that line could also be a row
+	quotedColumn int    // the column, from 1, that is the only evidence for single quotes; or 0
+	skipped      int64  // see Skipped
+	skips        []Skip
+
 	wrapper   *outline // the JSON object that has the rows in a member, or nil
 	unwrapped bool     // wrapper has been looked for
 }
@@ -106,10 +115,15 @@ var SampleBytes = sizes.Vary("formats.SampleBytes", 1<<20, 4<<10)
 
 // Open looks at an input.
 func Open(in *Input, o Options) (*File, error) {
+	o.backslashes = &backslashes{}
+	return openFile(in, o, &reserved{})
+}
+
+func openFile(in *Input, o Options, held *reserved) (*File, error) {
 	if o.Context == nil {
 		o.Context = context.Background()
 	}
-	f := &File{input: in, o: &o, held: &reserved{}}
+	f := &File{input: in, o: &o, held: held}
 	if err := f.open(); err != nil {
 		return nil, fmt.Errorf("%s: %w", in.Name, err)
 	}
@@ -201,16 +215,18 @@ func (f *File) Describe() string {
 }
 
 // Reopen opens the same input again, from its beginning. The file is nil if the input can be read only once.
-func (f *File) Reopen() (again *File, done func(), err error) {
+func (f *File) Reopen() (again *File, done func(), err error) { return f.reopenWith(*f.o) }
+
+func (f *File) reopenWith(o Options) (again *File, done func(), err error) {
 	in, err := f.input.again()
 	if in == nil || err != nil {
 		return nil, nil, err
 	}
-	if again, err = Open(in, *f.o); err != nil {
+	if again, err = openFile(in, o, f.held); err != nil {
 		in.Close()
 		return nil, nil, err
 	}
-	again.Names, again.held = f.Names, f.held
+	again.Names = f.Names
 	return again, in.Close, nil
 }
 

@@ -34,7 +34,7 @@ func (f *File) findHeader() error {
 	if header.Bad != "" {
 		return fmt.Errorf("%w: invalid header in line %d: %s", ErrInput, header.Line, header.Bad)
 	}
-	f.skip, f.Header = max(header.Line, f.o.HeaderEnd), header.Raw
+	f.skip, f.Header, f.header = max(header.Line, f.o.HeaderEnd), header.Raw, header
 	if len(f.Names) == 0 {
 		f.Names = header.Fields
 	}
@@ -345,7 +345,7 @@ func (f *File) allowShortRows() {
 	}
 	rows, short := 0, 0
 	sample := f.Sample()
-	for rec, err := sample.Read(); err == nil; rec, err = sample.Read() {
+	for rec, err := sample.Read(); err == nil && (f.last == 0 || rec.Line <= f.last); rec, err = sample.Read() {
 		if rows++; isShort(rec, f.width) {
 			short++
 		}

@@ -1,6 +1,7 @@
 package formats
 
 import (
+	"cmp"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -23,6 +24,8 @@ type Guess struct {
 	truths        [2]string // the column's words for false and true, in lower case
 	nonFinite     bool      // a value of JSON is NaN or infinite, which only a double holds
 	timed         bool      // a date has a time of day
+	shortYear     bool      // a date has a year of two digits
+	dates         *evidence // for the order of day, month and year; nil if no date needs one
 	elements      *Guess    // of JSON's arrays
 	seen          hashes
 	given         Given
@@ -164,8 +167,21 @@ func (g *Guess) isDate(text string) bool {
 	case !slices.ContainsFunc(orders, func(o Order) bool { _, ok := m.in(o); return ok }):
 		return false
 	}
+	if m.order == "" {
+		if g.dates == nil {
+			g.dates = &evidence{order: map[Order][]Example{}, dots: true}
+		}
+		g.dates.date(Example{Text: text})
+		g.shortYear = g.shortYear || m.short
+	}
 	g.timed = g.timed || m.timed
 	return true
+}
+
+// lacksOrder reports whether the column has values such as 1/3/24, and neither they nor the user tell their order.
+func (g *Guess) lacksOrder() bool {
+	given := Order(cmp.Or(g.given.Dates[g.Name], g.given.Dates[""]))
+	return g.might&aDate != 0 && g.shortYear && !slices.Contains(orders, given) && g.dates.decideOrder(&Reading{}) != ""
 }
 
 // Type is the column's.
@@ -176,7 +192,7 @@ func (g *Guess) Type(given byte) *types.Type {
 	switch {
 	case g.nonFinite && g.might&aNumber != 0:
 		return types.DoubleType
-	case g.values == 0:
+	case g.values == 0, g.lacksOrder():
 		return types.VarcharType
 	case g.might&anArray != 0:
 		return types.NewList(g.elements.Type(given), false)

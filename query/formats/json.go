@@ -3,6 +3,7 @@ package formats
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
 	"strings"
 )
@@ -13,6 +14,7 @@ type Objects struct {
 	end   func([]byte) (at int, open bool)
 	list  bool // the elements of an array
 	ended bool
+	all   bool // the input is the whole file, and not its sample
 	// finish reads the rest of the object that has the array, and returns io.EOF. It is nil without such an object.
 	finish func() error
 }
@@ -37,7 +39,7 @@ func (f *File) Objects() (*Objects, error) {
 		return nil, err
 	}
 	o.lines.r, o.lines.ctx, o.lines.held = io.MultiReader(o.lines.r, f.rest), f.o.Context, f.held
-	if f.wrapper != nil {
+	if o.all = true; f.wrapper != nil {
 		o.finish = f.endWrapper
 	}
 	return o, nil
@@ -137,14 +139,13 @@ func (o *Objects) Next() (raw []byte, line int64, bad string, err error) {
 			return nil, 0, "", o.finish()
 		}
 		if o.ended {
-			if _, _, _, err := o.lines.next(endOfLine); err != nil {
-				return nil, 0, "", err
-			}
-			continue
+			return o.afterArray()
 		}
 		raw, line, bad, err = o.lines.next(o.end)
 		if err == io.EOF && o.finish != nil {
 			err = o.finish()
+		} else if err == io.EOF && o.list && o.all {
+			err = errUnclosed
 		}
 		if err != nil {
 			return nil, 0, "", err
@@ -160,30 +161,61 @@ func (o *Objects) Next() (raw []byte, line int64, bad string, err error) {
 	}
 }
 
+var errUnclosed = fmt.Errorf("%w: the JSON ends before its last bracket, so rows may be missing", ErrInput)
+
+// afterArray returns the next line after the array of rows, as a malformed row.
+func (o *Objects) afterArray() (raw []byte, line int64, bad string, err error) {
+	for {
+		if raw, line, bad, err = o.lines.next(endOfLine); err != nil || bad != "" {
+			return raw, line, bad, err
+		}
+		if len(bytes.Trim(raw, " \t\r,;\x00\x1a")) > 0 {
+			return raw, line, "the line follows the end of the array of rows: load each array separately", nil
+		}
+	}
+}
+
 // partBytes is about what one member or element takes once its object is decoded.
 const partBytes = 128
 
 // checked charges the request for decoding an object, and makes NaN and Infinity in it valid JSON.
 func (o *Objects) checked(raw []byte, line int64, bad string) ([]byte, int64, string, error) {
-	if o.lines.ctx != nil && len(raw) > 1024 {
-		if err := o.lines.reserve(&o.lines.held.parsed, partBytes*countParts(raw)); err != nil {
-			return nil, 0, "", err
+	if len(raw) > 1024 {
+		parts, members := countParts(raw)
+		if members > MaxFields {
+			return raw, line, tooManyFields, nil
+		}
+		if o.lines.ctx != nil {
+			if err := o.lines.reserve(&o.lines.held.parsed, partBytes*parts); err != nil {
+				return nil, 0, "", err
+			}
 		}
 	}
 	return quoteNonFinite(raw), line, bad, nil
 }
 
 // countParts counts the commas and opening brackets outside strings: about one for each member and element.
-func countParts(text []byte) (parts int64) {
+// It also counts the members of the outermost object.
+func countParts(text []byte) (parts, members int64) {
+	depth := 0
 	for i := 0; i < len(text); i++ {
 		switch text[i] {
 		case '"':
 			i += stringLength(text[i:]) - 1
-		case ',', '[', '{':
+		case ',':
 			parts++
+		case '[', '{':
+			parts++
+			depth++
+		case ']', '}':
+			depth--
+		case ':':
+			if depth == 1 {
+				members++
+			}
 		}
 	}
-	return parts
+	return parts, members
 }
 
 func endOfLine(b []byte) (at int, open bool) { return bytes.IndexByte(b, '\n'), false }

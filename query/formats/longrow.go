@@ -16,6 +16,8 @@ const (
 	rowCopies = 4
 )
 
+const tooManyFields = "the row has more than 65,536 fields"
+
 const tooLong = "the row is longer than 16 MiB, and is not copied to the rejects"
 
 // skipLong consumes a row that is longer than MaxRowBytes, to its very end: its tail must not pass for a row. That end
@@ -79,5 +81,6 @@ func (r *lineReader) reserve(held *int64, need int64) error {
 // reserved is what the readers of one file have charged. They run one after the other, and so share it.
 type reserved struct {
 	buffer int64 // for the longest row
+	sample int64 // for a sample that had to grow
 	parsed int64 // for the JSON object with the most members and elements
 }

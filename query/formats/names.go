@@ -13,6 +13,9 @@ type Names struct {
 	folded map[string]int // -1: of two columns, which differ in signs or case only
 }
 
+// maxFoldedBytes bounds the names that are looked up in other spellings, which is slow.
+const maxFoldedBytes = 4 << 10
+
 // NewNames takes the columns' names.
 func NewNames(columns []string) *Names {
 	n := &Names{map[string]int{}, map[string]int{}}
@@ -34,6 +37,9 @@ func (n *Names) Find(name string) (column int, ok bool) {
 		if i, ok := n.exact[want]; ok {
 			return i, true
 		}
+	}
+	if len(name) > maxFoldedBytes {
+		return 0, false
 	}
 	for _, want := range []string{fold(name), fold(withoutUnit(name))} {
 		if i, ok := n.folded[want]; ok && want != "" {

@@ -56,7 +56,7 @@ func TestRowsInAMemberAtAnySize(t *testing.T) {
 func TestFootnotes(t *testing.T) {
 	const (
 		byName, byNumber = "k,a,b\nOslo,1,2\nRome,3,4\n", "k,a,b\n1,x,2\n2,y,4\n"
-		skipped, read    = "skipped as footnotes", "may be a footnote"
+		skipped, read    = "", "may be a footnote"
 	)
 	existing := Options{Known: NewNames([]string{"k", "a", "b"}).Find}
 	for _, c := range []struct {
@@ -76,13 +76,16 @@ func TestFootnotes(t *testing.T) {
 		{byName + "Source: census,,\n", existing, 3, read},
 		{byName + "Rio de Janeiro,,\n", Options{}, 3, read},
 		{byName + "\n" + strings.Repeat("* a note,,\n", maxFootnotes+1), Options{}, maxFootnotes + 3, read},
+		{byName + "\n*NSYNC,,\n", existing, 3, read},
+		{byName + "Note: call Bo,,\n", Options{}, 3, read},
+		{byNumber + "The Name of the Rose,,\n", Options{}, 3, read},
 		{byName + "New York,,\n", Options{}, 3, ""},
 		{byName + "\nRio de Janeiro,,\nBern,5,6\n", Options{}, 4, ""},
 		{byName + "\nSource: census,,\n", Options{LastLine: ToTheEnd}, 3, ""},
 	} {
 		rows, count := openWith(t, OpenReader, c.text, c.o).Rows(), 0
 		for rec, err := rows.Read(); err == nil; rec, err = rows.Read() {
-			if !rec.Total {
+			if !rec.Total && !rec.Footnote {
 				count++
 			}
 		}
@@ -99,7 +102,8 @@ func TestTwoDigitYears(t *testing.T) {
 		dates map[string]string
 		want  string
 	}{
-		{"1/31/24", nil, "date"}, {"1/2/24 9:30 PM", nil, "timestamp"}, {"1/2/3", all, "text"},
+		{"1/31/24", nil, "date"}, {"1/31/24 9:30 PM", nil, "timestamp"}, {"1/2/3", all, "text"},
+		{"1/3/24", nil, "text"}, {"1/3/24", all, "date"},
 		{"10.11.12", nil, "text"}, {"10.11.12", all, "date"}, {"1.2.10", all, "text"}, {"1.2.10", named, "date"},
 	} {
 		g := guesses([]string{"day"}, nil, Given{Dates: c.dates})[0]

@@ -217,7 +217,7 @@ func inOrder(decided, own Order) string {
 	if own != "" {
 		return ""
 	}
-	return " in the order " + string(decided)
+	return " in the order " + string(decided) + " (see --dates)"
 }
 
 // moment makes the value of a time.

@@ -8,18 +8,18 @@ import (
 	"unicode/utf8"
 )
 
-// Rows gives the rows of data: without titles, header, blank rows, units below the header and footnotes.
-// Totals at the end are marked.
+// Rows gives the rows of data, and accounts for all other records but the header: see File.Skipped. Totals and
+// footnotes at the end are marked.
 type Rows struct {
 	csv     *CSVReader
 	file    *File
 	skip    int64     // the last line before the data
 	padded  int64     // rows that were shorter than the header
 	trimmed int64     // rows that had more fields than the header, all of them blank
-	repeats int64     // of the header
 	held    []*Record // rows that look like totals or footnotes: they are data if other rows follow
 	ready   []*Record
 	ended   bool
+	sample  bool // only the sample is read, and nothing is reported
 	below   footnotes
 
 	scan               *tableScan // nil if the table's end is known
@@ -40,6 +40,9 @@ func (f *File) Rows() *Rows {
 	csv.lines.ctx, csv.lines.held = f.o.Context, f.held
 	csv.keepEmpty = f.nullRows && len(f.Names) == 1
 	rows := &Rows{csv: csv, file: f, skip: f.skip}
+	if f.o.Escape == EscapeAuto && bytes.IndexByte(f.sample, '\\') < 0 {
+		csv.lines.r = &firstBackslash{rows: rows, r: csv.lines.r}
+	}
 	if f.openEnded != nil {
 		rows.scan = newTableScan(f.openEnded)
 	}
@@ -56,26 +59,19 @@ func (r *Rows) isNullRow(rec *Record) bool {
 
 // Sample reads the sample's rows.
 func (f *File) Sample() *Rows {
-	return &Rows{csv: f.sampleReader(f.dialect), file: f, skip: f.skip}
+	return &Rows{csv: f.sampleReader(f.dialect), file: f, skip: f.skip, sample: true}
 }
 
 // Again reads everything, before Rows does. It is nil for what can be read only once.
 func (f *File) Again() (rows *Rows, done func(), err error) {
-	in, err := f.input.again()
-	if in == nil || err != nil {
+	g, done, err := f.Reopen()
+	if g == nil {
 		return nil, nil, err
 	}
-	o := *f.o
-	o.Delimiter, o.Escape = f.dialect.Delimiter, f.dialect.Escape
-	g, err := Open(in, o)
-	if err != nil {
-		in.Close()
-		return nil, nil, err
-	}
-	g.skip, g.held = f.skip, f.held
+	g.skip = f.skip
 	rows = g.Rows()
 	rows.ahead = true
-	return rows, in.Close, nil
+	return rows, done, nil
 }
 
 // Note returns what is to be said about the rows that were read, or "".
@@ -87,9 +83,6 @@ func (r *Rows) Note() string {
 	}
 	if r.trimmed > 0 {
 		notes = append(notes, Counted(r.trimmed, "row")+" had blank fields after the last column, which were ignored")
-	}
-	if r.repeats > 0 {
-		notes = append(notes, "the header was repeated after a blank line, and skipped, "+Counted(r.repeats, "time"))
 	}
 	return strings.Join(notes, "; ")
 }
@@ -135,23 +128,29 @@ func (r *Rows) Read() (*Record, error) {
 			return rec, nil
 		}
 		if r.ended {
-			return nil, io.EOF
+			return nil, r.verifyEscape()
 		}
 		rec, err := r.scanned()
-		if err == io.EOF || err == nil && r.file.last > 0 && rec.Line > r.file.last {
+		if err == io.EOF || err == nil && r.file.o.LastLine > 0 && rec.Line > r.file.o.LastLine {
 			r.end()
+			r.ended = true
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
 		switch {
-		case rec.Line <= r.skip:
+		case rec.Line <= r.skip || r.file.last > 0 && rec.Line > r.file.last:
+			r.end()
+			if bad := r.outside(rec); bad != "" {
+				r.ready = append(r.ready, rec.clone().reject(bad))
+			}
 		case rec.Bad != "":
 			return r.release(rec), nil
 		case strings.TrimSpace(rec.Fields[0]) == "" && blank(rec) && !r.isNullRow(rec):
+			r.skipBlank(rec)
 		case rec.AfterBlank && rec.Raw == r.file.Header && rec.Raw != "":
-			r.repeats++
+			r.Skip(rec, "repeated header")
 		default:
 			r.trim(rec)
 			if r.pad(rec); r.file.unloaded || !r.mayEnd(rec) {
@@ -164,22 +163,22 @@ func (r *Rows) Read() (*Record, error) {
 
 // mayEnd reports whether a row has totals or a footnote, unless data follows.
 func (r *Rows) mayEnd(rec *Record) bool {
-	if isTotal(rec) {
+	if r.file.o.LastLine != ToTheEnd && isTotal(rec) {
+		r.below.afterTotal = true
 		return len(r.held) < maxHeld
 	}
 	return r.below.add(r.file, rec) && len(r.held) < maxFootnotes && len(r.held)*len(rec.Fields) <= MaxFields
 }
 
-// end marks the totals at the end of the table, and skips the footnotes.
+// end marks the totals and footnotes at the end of the table.
 func (r *Rows) end() {
 	for _, rec := range r.held {
-		if rec.Total = isTotal(rec); rec.Total {
-			r.ready = append(r.ready, rec)
-		} else {
-			r.below.skipped = append(r.below.skipped, &shape{Record: rec})
+		rec.Total = isTotal(rec)
+		if rec.Footnote = !rec.Total; rec.Line == r.below.suspect.Line {
+			r.below.suspect = Example{}
 		}
 	}
-	r.ended, r.held = true, nil
+	r.ready, r.held = append(r.ready, r.held...), nil
 }
 
 // release gives the rows that were held, if any, before one that follows.

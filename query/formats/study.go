@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -69,6 +70,7 @@ type evidence struct {
 	units                  map[string]bool
 	nulls                  []Example // NA in a column of text
 	texts, codes           bool      // in a column of text: longer ones, and short ones in capitals
+	empty                  bool      // a column of text has ""
 	readable               int       // values that are no text
 }
 
@@ -80,6 +82,7 @@ type Study struct {
 	first   *Record // the first row, which may be one of units
 	bind    []int
 	rows    int
+	plain   bool // some field is not in quotes
 }
 
 // NewStudy begins.
@@ -93,7 +96,7 @@ func NewStudy(columns []Column, given Given) *Study {
 
 // Row looks at a row; bind has the column of each field, or -1.
 func (s *Study) Row(rec *Record, bind []int) {
-	if rec.Total {
+	if rec.Total || rec.Footnote || rec.Bad != "" {
 		return
 	}
 	s.rows++
@@ -105,9 +108,10 @@ func (s *Study) Row(rec *Record, bind []int) {
 }
 
 func (s *Study) add(rec *Record, bind []int) {
-	if len(rec.Fields) < len(bind) {
+	if len(rec.Fields) != len(bind) {
 		return
 	}
+	s.plain = s.plain || slices.Contains(rec.Quoted[:len(rec.Quoted)-rec.Missing], false)
 	for i, c := range bind {
 		if c >= 0 && rec.IsTyped(i) && isNumber(s.columns[c].Type) {
 			s.columns[c].readable++ // and no evidence of how texts write numbers
@@ -121,6 +125,10 @@ func (s *Study) add(rec *Record, bind []int) {
 func (s *Study) Value(column int, e Example, quoted bool) {
 	c := &s.columns[column]
 	if c.Type.IsText() {
+		c.empty = c.empty || quoted && e.Text == ""
+		if c.texts {
+			return
+		}
 		if !quoted && textNulls[e.Text] {
 			if e.Text == "NA" { // the others are no codes
 				c.nulls = appendExample(c.nulls, e)
@@ -132,6 +140,9 @@ func (s *Study) Value(column int, e Example, quoted bool) {
 		}
 		return
 	}
+	if isNumber(c.Type) && c.addsNothing(e.Text) {
+		return
+	}
 	s.missing = s.missing || !quoted && textNulls[e.Text]
 	if e.Text = strings.TrimSpace(e.Text); e.Text == "" || nullWords[e.Text] || s.given.Null != nil && e.Text == *s.given.Null {
 		return
@@ -141,12 +152,21 @@ func (s *Study) Value(column int, e Example, quoted bool) {
 		c.number(e)
 	case c.Type.Kind == types.Date, c.Type.Kind == types.Timestamp:
 		c.date(e)
-	default:
+	case c.readable == 0:
 		r := Reading{Type: c.Type}
 		if _, err := r.Parse(e.Text, false); err == nil {
 			c.readable++
 		}
 	}
+}
+
+// addsNothing is a quick test for the usual numbers, which repeat the evidence that the column has.
+func (c *evidence) addsNothing(text string) bool {
+	if c.readable == 0 || !isPlain(text) {
+		return false
+	}
+	point := strings.IndexByte(text, '.')
+	return point < 0 || len(c.points) > 0 && (len(c.either) > 0 || len(text)-point != len(".000"))
 }
 
 func (c *evidence) number(e Example) {
@@ -215,15 +235,20 @@ func (c *evidence) date(e Example) {
 func (s *Study) Open() bool {
 	decimal := s.decimal()
 	return slices.ContainsFunc(s.columns, func(c evidence) bool {
+		undated := c.readable == 0 && (c.Type.Kind == types.Date || c.Type.Kind == types.Timestamp)
+		if undated || s.nulls(&c) != "" || c.empty && !s.plain {
+			return true
+		}
 		return len(c.either) > 0 && decimal == 0 || len(c.open) > 0 || len(c.order) > 0 || c.numbers.n > 0
 	})
 }
 
 // units says whether the first row has the units of the columns: where others have values, it has texts without digits, or nothing but dashes.
 // A row that has a text for a text column could be data, and is taken for units only if its other words look like units.
-func (s *Study) units(f *File) bool {
+// The row is doubted if any of its words is no known unit.
+func (s *Study) units(f *File) (units, doubted bool) {
 	if s.first == nil || f.Header == "" || f.o.HeaderLine > 0 || f.unloaded || len(s.first.Fields) < len(s.bind) {
-		return false
+		return false, false
 	}
 	found, dashes, texts, words := false, false, false, false
 	for i, c := range s.bind {
@@ -231,23 +256,23 @@ func (s *Study) units(f *File) bool {
 		switch {
 		case c < 0 || text == "":
 		case s.first.Quoted[i]:
-			texts = true
+			texts, doubted = true, doubted || !looksLikeUnit(text)
 		case strings.Trim(text, "-–—=") == "":
-			dashes = true
+			dashes = dashes || utf8.RuneCountInString(text) > 1 // A single dash is a value, or null.
 		case s.columns[c].Type.IsText():
-			texts = true
+			texts, doubted = true, doubted || !looksLikeUnit(text)
 		case nullWords[text]:
 		case strings.ContainsAny(text, "0123456789") || s.columns[c].readable == 0:
-			return false
+			return false, false
 		default:
 			r := Reading{Type: s.columns[c].Type, Decimal: '.'}
 			if _, err := r.Parse(text, false); err == nil {
-				return false
+				return false, false
 			}
 			found, words = true, words || !looksLikeUnit(text)
 		}
 	}
-	return found && (!texts || !words) || dashes && !texts
+	return found && (!texts || !words) || dashes && !texts, doubted || words
 }
 
 // looksLikeUnit accepts known units, and words with brackets or signs: kg, EUR, (years), m/s, %.

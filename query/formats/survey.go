@@ -45,6 +45,12 @@ func (f *File) Survey(given Given) (*Survey, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, g := range s.Columns {
+		if g.lacksOrder() && g.Type(given.Decimal).IsText() {
+			f.note("%s is kept as text, because the order of day, month and year in its values is unknown: "+
+				"pass --dates with one of %s to read them as dates", g.Name, joined(orders))
+		}
+	}
 	return s, nil
 }
 
@@ -71,7 +77,7 @@ func (s *Survey) rows(f *File) error {
 			return s.end(f)
 		case err != nil:
 			return err
-		case rec.Bad != "" || rec.Total:
+		case rec.Bad != "" || rec.Total || rec.Footnote:
 			continue
 		}
 		if s.Columns == nil {
@@ -113,7 +119,7 @@ func (s *Survey) end(f *File) error {
 		study.bind = append(study.bind, i)
 		study.columns = append(study.columns, evidence{Column: Column{g.Name, g.Type(s.given.Decimal)}, readable: g.values})
 	}
-	if s.Rows == 1 || !study.units(f) {
+	if units, _ := study.units(f); s.Rows == 1 || !units {
 		s.row(s.first)
 	} else {
 		s.Rows--
@@ -122,32 +128,41 @@ func (s *Survey) end(f *File) error {
 	return nil
 }
 
-func (s *Survey) objects(f *File) error {
-	open := f.SampleObjects
+// ObjectsAhead reads all objects before Objects does, or only those of the sample if the input can be read only once.
+func (f *File) ObjectsAhead() (objects *Objects, done func(), err error) {
+	open, done := f.SampleObjects, func() {}
 	if !f.whole {
-		again, done, err := f.Reopen()
+		again, closeAgain, err := f.Reopen()
 		if err != nil {
-			return err
+			return nil, nil, err
 		}
 		if again != nil {
-			defer done()
-			open = again.Objects
+			open, done = again.Objects, closeAgain
 		}
 	}
-	objects, err := open()
+	if objects, err = open(); err != nil {
+		done()
+		return nil, nil, err
+	}
+	objects.lines.ctx, objects.lines.held = f.o.Context, f.held
+	return objects, done, nil
+}
+
+func (s *Survey) objects(f *File) error {
+	objects, done, err := f.ObjectsAhead()
 	if err != nil {
 		return err
 	}
-	objects.lines.ctx, objects.lines.held = f.o.Context, f.held
+	defer done()
 	for {
-		raw, _, _, err := objects.Next()
+		raw, _, bad, err := objects.Next()
 		if err == io.EOF {
 			break
 		} else if err != nil {
 			return err
 		}
 		var members map[string]json.RawMessage
-		if json.Unmarshal(raw, &members) != nil {
+		if bad != "" || json.Unmarshal(raw, &members) != nil {
 			continue
 		}
 		s.Rows++

@@ -90,7 +90,7 @@ func (r *Rows) scanned() (*Record, error) {
 		if r.failed != nil {
 			return nil, r.failed
 		}
-		rec, err := r.csv.Read()
+		rec, err := r.verified()
 		if err != nil {
 			r.decided, r.undecided, r.failed = r.undecided, nil, err
 			continue
@@ -102,6 +102,7 @@ func (r *Rows) scanned() (*Record, error) {
 			if r.isNullRow(rec) {
 				return rec, nil
 			}
+			r.skipBlank(rec)
 			continue
 		}
 		if b, v := r.scan.add(rec); v == maybeAnother && !r.ahead {

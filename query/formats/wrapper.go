@@ -172,7 +172,7 @@ func (f *File) endWrapper() error {
 	case f.wrapper.followed:
 		return fmt.Errorf("%w: more JSON follows the object that has the rows: load each object separately", ErrInput)
 	case f.wrapper.depth > 0:
-		return fmt.Errorf("%w: the JSON ends before its last bracket, so rows may be missing", ErrInput)
+		return errUnclosed
 	}
 	f.noteIgnoredMembers()
 	return io.EOF

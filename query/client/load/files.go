@@ -69,6 +69,11 @@ func (s *Summary) add(one Summary, file string) {
 	s.Bytes += one.Bytes
 	s.Requests += one.Requests
 	s.Retries += one.Retries
+	s.Skipped += one.Skipped
+	for _, skip := range one.SkippedLines {
+		skip.File = file
+		s.SkippedLines = append(s.SkippedLines, skip)
+	}
 	for _, note := range one.Notes {
 		s.Notes = append(s.Notes, file+": "+note)
 	}

@@ -146,7 +146,8 @@ var createCases = []struct{ name, file, flags, want, says string }{
 	{"the second table", twoTables, "header=6",
 		"item text,count int,price double|'nut',5,1.5|'bolt',7,2.5|'nail',9,3.5", ""},
 	{"three tables", "a,b\n1,2\n\nc,d,e\n3,4,5\n\nf,g,h,i\n6,7,8,9\n", "", "a int,b int|1,2", "several tables"},
-	{"tables of one width", "id,name\n1,Ada\n\ncode,city\n7,Oslo\n", "", "id int,name text|1,'Ada'", "several tables"},
+	{"tables of one width", "id,name\n1,Ada\n\ncode,city\n7,Oslo\n", "last-line=2", "id int,name text|1,'Ada'", ""},
+	{"short dates", "day\n1/3/24\n2/1/24\n", "", "day text|'1/3/24'|'2/1/24'", "pass --dates"},
 	{"perhaps two tables", "name,n\nAda,1\n\nBo,absent\nCy,3\n", "", "", "--last-line 2 if"},
 	{"a lone word among words", "a,b,c\nx,y,z\n\nw,,\np,q,\nr,s,\n", "", "", "--last-line 2 if"},
 	{"one table, said", "name,n\nAda,1\n\nBo,absent\nCy,3\n", "last-line=end",
@@ -197,7 +198,7 @@ func TestSecondTableBeyondTheSample(t *testing.T) {
 		says          string
 		doubt         bool
 	}{
-		{"\nOrders\ncode,city\n1,Oslo\n2,Rome\n", 0, 0, "up to line 1101", false},
+		{"\nOrders\ncode,city\n1,Oslo\n2,Rome\n", 0, 3, "up to line 1101", false},
 		{"\nsoon,y\nnever,z\n-1,z\n", 1, 2, "may be the header of a second table", true},
 		{"\n-1,y\n-2,z\n\n-3,w\n", 3, 0, "", false},
 	} {

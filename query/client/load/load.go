@@ -128,7 +128,7 @@ type Conn interface {
 
 var _ Conn = (*wire.Client)(nil)
 
-// Summary of a load. Rows + Rejects is every row that was read (after Skip).
+// Summary of a load. Rows + Rejects + Skipped is every record that was read, apart from the header and Options.Skip.
 type Summary struct {
 	Table       string   `json:"table"`
 	Rows        int64    `json:"rows"` // acknowledged
@@ -144,6 +144,9 @@ type Summary struct {
 	Hosts       int      `json:"hosts"`             // connected at the end
 	Preview     *Preview `json:"preview,omitempty"` // of a dry run
 	Notes       []string `json:"notes,omitempty"`   // how the file was understood, where it isn't plain
+
+	Skipped      int64          `json:"skipped"` // records that cannot be rows, such as titles
+	SkippedLines []formats.Skip `json:"skipped_lines,omitempty"`
 }
 
 // String is the line for people.
@@ -157,6 +160,17 @@ func (s Summary) String() string {
 	}
 	if s.RejectsFile != "" {
 		line += fmt.Sprintf(" (rejects in %s, reasons in %s)", s.RejectsFile, s.RejectsFile+".errors")
+	}
+	const shown = 8
+	for i, skip := range s.SkippedLines {
+		switch i {
+		case 0:
+			line += fmt.Sprintf("; %s skipped: %s", formats.Counted(s.Skipped, "record"), skip)
+		case shown:
+			return line + ", and more, which --json lists"
+		default:
+			line += ", " + skip.String()
+		}
 	}
 	return line
 }

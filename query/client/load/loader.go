@@ -114,6 +114,7 @@ func (l *loader) report() {
 	if l.file == nil {
 		return
 	}
+	l.result.Skipped, l.result.SkippedLines = l.file.Skipped()
 	var rounded, overwritten []string
 	l.result.Rounded, rounded = l.file.Losses()
 	l.result.Overwritten, overwritten = l.o.keys.report()

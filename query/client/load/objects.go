@@ -2,6 +2,7 @@ package load
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/hex"
 	"encoding/json"
 	"io"
@@ -22,6 +23,7 @@ type jsonSource struct {
 	names    *formats.Names
 	marker   map[string]int // by a member's name; -1: none
 	readings []formats.Reading
+	evidence *formats.Study // goes on during the load, to verify the readings
 	number   int64
 	counter  int // the marker of the row's number, or 0
 }
@@ -49,40 +51,58 @@ func (s *jsonSource) begin(all []column) ([]column, string, error) {
 	return s.columns, "", nil
 }
 
-// use decides by the strings of the sample how strings are read. Numbers need no decision, but where they are dates.
+// use decides how strings, and numbers that are dates, are read. It studies the sample, and all of a large file if the
+// other rows could change the decision.
 func (s *jsonSource) use(t []*types.Type) error {
 	columns := make([]formats.Column, len(t))
 	for i, c := range s.columns {
 		columns[i] = formats.Column{Name: c.name, Type: t[i]}
 	}
-	study := formats.NewStudy(columns, s.o.given())
+	s.evidence = formats.NewStudy(columns, s.o.given())
 	objects, err := s.file.SampleObjects()
 	if err != nil {
 		return err
 	}
+	if err := s.study(objects, t); err != nil {
+		return err
+	}
+	if s.evidence.Open() && !s.file.Whole() {
+		all, done, err := s.file.ObjectsAhead()
+		if err != nil {
+			return err
+		}
+		defer done()
+		s.evidence = formats.NewStudy(columns, s.o.given())
+		if err := s.study(all, t); err != nil {
+			return err
+		}
+	}
+	if s.readings, err = s.evidence.Decide(s.file); err == nil {
+		s.objects, err = s.file.Objects()
+	}
+	return err
+}
+
+func (s *jsonSource) study(objects *formats.Objects, t []*types.Type) error {
 	for {
-		raw, line, _, err := objects.Next()
+		raw, line, bad, err := objects.Next()
 		if err == io.EOF {
-			break
+			return nil
 		} else if err != nil {
 			return err
 		}
 		var members map[string]json.RawMessage
-		if json.Unmarshal(raw, &members) != nil {
+		if bad != "" || json.Unmarshal(raw, &members) != nil {
 			continue
 		}
 		for name, value := range members {
 			if marker := s.find(name); marker >= 0 {
 				if text, ok := scalar(t[marker], value); ok {
-					study.Value(marker, formats.Example{Line: line, Text: text}, true)
+					s.evidence.Value(marker, formats.Example{Line: line, Text: text}, true)
 				}
 			}
 		}
 	}
-	if s.readings, err = study.Decide(s.file); err == nil {
-		s.objects, err = s.file.Objects()
-	}
-	return err
 }
 
 // scalar gives a value's text where people may have typed it: strings, and numbers that are dates.
@@ -115,6 +135,9 @@ const maxNames = 10_000
 
 func (s *jsonSource) next() (*row, *reject, error) {
 	raw, line, bad, err := s.objects.Next()
+	if err == io.EOF && s.evidence != nil {
+		err = cmp.Or(s.evidence.Verify(s.file, s.readings), err)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -151,7 +174,7 @@ func (s *jsonSource) object(w *row, raw []byte) *reject {
 		case !w.unset[marker]:
 			return w.reject(name, "", "the column is given twice, in different case")
 		}
-		v, err := s.value(marker, value)
+		v, err := s.value(marker, value, w.line)
 		if err != nil {
 			return w.reject(name, strings.Trim(string(value), `"`), err.Error())
 		}
@@ -207,7 +230,7 @@ func (s *jsonSource) marked(marker int, raw json.RawMessage) (v []byte, ok bool)
 	return v, ok
 }
 
-func (s *jsonSource) value(marker int, raw json.RawMessage) ([]byte, error) {
+func (s *jsonSource) value(marker int, raw json.RawMessage, line int64) ([]byte, error) {
 	r := &s.readings[marker]
 	if v, ok := s.marked(marker, raw); ok {
 		return v, r.Type.Validate(v)
@@ -225,6 +248,7 @@ func (s *jsonSource) value(marker int, raw json.RawMessage) ([]byte, error) {
 		return []byte(formats.OneLine([]byte(textOf(raw)))), nil // the column has values of several kinds, which were made text
 	}
 	if text, ok := scalar(r.Type, raw); ok && text != "" {
+		s.evidence.Value(marker, formats.Example{Line: line, Text: text}, true)
 		return r.Parse(text, true)
 	}
 	v, err := r.FromJSON(raw)

@@ -9,9 +9,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// studyRows of a Parquet file are looked at to decide how its strings are read, unless later rows could change that.
-const studyRows = 10_000
-
 // parquetSource reads a Parquet file. A row's line is its number.
 type parquetSource struct {
 	o        *Options
@@ -83,7 +80,7 @@ func (s *parquetSource) study(study *formats.Study, t []*types.Type) error {
 			rows.Skip(i)
 		}
 	}
-	for line := int64(1); needed && (line != studyRows || study.Open()); line++ {
+	for line := int64(1); needed; line++ {
 		values, err := rows.Next()
 		if err == io.EOF {
 			break

@@ -8,5 +8,6 @@ import (
 
 func TestWithRandomSizes(t *testing.T) {
 	sizetest.Rerun(t, 2, "TestRoundTrip", "TestLastRowWins", "TestCompressedFiles", "TestCreateFromParquet",
-		"TestCreateFromFiles", "TestLoadCSV", "TestLoadNDJSON", "TestRejects")
+		"TestCreateFromFiles", "TestLoadCSV", "TestLoadNDJSON", "TestRejects",
+		"TestShuffledRowsKeepTheirValues", "TestProseOfOtherWriters")
 }

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -133,6 +134,7 @@ type csvSource struct {
 	file     *formats.File
 	rows     *formats.Rows
 	layout   *layout
+	evidence *formats.Study    // goes on during the load, to verify the readings; nil if it has seen every row
 	readings []formats.Reading // by marker
 	derive   func(record []string) ([]string, error)
 	room     []byte // for values, which share an allocation with their neighbours; never used twice
@@ -154,10 +156,13 @@ func (s *csvSource) note() string { return s.rows.Note() }
 func (s *csvSource) use(t []*types.Type) error {
 	study := formats.NewStudy(s.layout.studied(t), s.o.given())
 	err := s.study(study, s.file.Sample())
+	if !s.file.Whole() {
+		s.evidence = study
+	}
 	if err == nil && study.Open() && !s.file.Whole() {
 		rows, done, again := s.file.Again()
 		if err = again; rows != nil {
-			study = formats.NewStudy(s.layout.studied(t), s.o.given())
+			study, s.evidence = formats.NewStudy(s.layout.studied(t), s.o.given()), nil
 			err = s.study(study, rows)
 			done()
 		}
@@ -207,20 +212,33 @@ func (s *csvSource) begin(all []column) ([]column, string, error) {
 
 func (s *csvSource) next() (*row, *reject, error) {
 	rec, err := s.rows.Read()
+	if err == io.EOF && s.evidence != nil {
+		err = cmp.Or(s.evidence.Verify(s.file, s.readings), err)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
+	if s.evidence != nil {
+		s.evidence.Row(rec, s.layout.bind)
+	}
 	s.number++
 	w, bad, err := s.convert(rec)
-	switch {
-	case !rec.Total || err != nil:
-	case bad != nil || s.counter > 0:
-		s.file.Notes = append(s.file.Notes, fmt.Sprintf("line %d is a row of totals and was skipped: %.200s", rec.Line, rec.Raw))
-		return s.next()
-	case !rec.TotalInQuotes():
-		return nil, w.reject("", "", "the row looks like a row of totals; if it is data, put its first text field in quotes"), nil
+	if err != nil || !rec.Total && !rec.Footnote {
+		return w, bad, err
 	}
-	return w, bad, err
+	kind := "footnote"
+	if rec.Total {
+		kind = "row of totals"
+	}
+	switch {
+	case bad != nil: // The table cannot hold the line, so it is no row.
+		s.rows.Skip(rec, kind)
+		return s.next()
+	case rec.Total && rec.TotalInQuotes() && s.counter == 0:
+		return w, nil, nil
+	}
+	return nil, w.reject("", "", fmt.Sprintf("the line looks like a %s, but could be data: "+
+		"--last-line %d leaves it out, and --last-line end loads it", kind, rec.Line-1)), nil
 }
 
 func (s *csvSource) convert(rec *formats.Record) (*row, *reject, error) {

@@ -1,0 +1,151 @@
+package formats
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+)
+
+// backslashes is the evidence for a file's escape style. It doesn't depend on the order of the rows.
+type backslashes struct {
+	complete bool // no further row can change the style
+
+	sniffed   bool // the sample's rows are more regular with escapes
+	quotes    bool // a row is valid only if \" is a quote
+	foreign   bool // a backslash precedes a character that no program escapes
+	odd, even bool // the lengths of runs of backslashes, apart from \"; cqlsh writes only even runs
+
+	// The rest describes unquoted fields.
+	times, booleans bool // in the form that cqlsh writes
+	breaks          bool // \\n or \\r, which cqlsh writes for a line break
+	tabs, notTabs   bool // between tabs, a field's backslashes are all escapes of MySQL; or they are not
+}
+
+var (
+	cqlshTime = regexp.MustCompile(`\d\d:\d\d:\d\d\.\d{3}\+0000$`)
+	// onlyEscapes matches the texts in which each backslash begins an escape of MySQL or PostgreSQL.
+	onlyEscapes = regexp.MustCompile(`^(?s:[^\\]|\\[nrtbfv0Z\\])*$`)
+)
+
+// isCqlshTime knows timestamps in cqlsh's own form; nodedb writes six digits behind the point.
+func isCqlshTime(s []byte) bool {
+	return len(s) == len("2006-01-02 15:04:05.000+0000") && cqlshTime.Match(s)
+}
+
+// add looks at the record that a reader has just returned.
+func (b *backslashes) add(r *CSVReader, rec *Record) {
+	some := strings.IndexByte(rec.Raw, '\\') >= 0
+	for i, s := range rec.Fields {
+		if rec.Quoted[i] {
+			continue
+		}
+		b.times = b.times || strings.HasSuffix(s, "+0000") && isCqlshTime([]byte(s))
+		b.booleans = b.booleans || s == "True" || s == "False"
+		if !some || s == `\N` || strings.IndexByte(s, '\\') < 0 {
+			continue
+		}
+		b.breaks = b.breaks || strings.Contains(s, `\\n`) || strings.Contains(s, `\\r`)
+		if r.delimiter == '\t' && !b.notTabs {
+			b.tabs, b.notTabs = true, !onlyEscapes.MatchString(s)
+		}
+	}
+	if !some {
+		return
+	}
+	b.addRuns(rec.Raw, r.delimiter)
+	if rec.Bad != "" && !b.quotes && strings.Contains(rec.Raw, `\"`) {
+		escaped := *r
+		escaped.record = Record{Raw: rec.Raw}
+		b.quotes = escaped.splitEscaped() == ""
+	}
+}
+
+func (b *backslashes) addRuns(text string, delimiter byte) {
+	for at := strings.IndexByte(text, '\\'); at >= 0; at = strings.IndexByte(text, '\\') {
+		after := strings.TrimLeft(text[at:], `\`)
+		switch {
+		case (len(text)-at-len(after))%2 == 0:
+			b.even = true
+		case after == "":
+			b.odd = true
+		case after[0] != '"':
+			b.odd = true
+			b.foreign = b.foreign || after[0] != delimiter && strings.IndexByte("nrtbfv0ZN'\r\n", after[0]) < 0
+		}
+		text = after
+	}
+}
+
+// style returns the escape style that the evidence proves.
+func (b *backslashes) style() (Escape, error) {
+	escaped := b.sniffed || b.quotes && !b.foreign
+	doubled := b.even && !b.odd
+	switch {
+	case escaped && b.foreign:
+		return "", fmt.Errorf("%w: some of its backslashes escape quotes, and others are no escapes: "+
+			"pass --escape backslash, or --escape none to read them literally", ErrDoubt)
+	case b.tabs && !b.notTabs && !b.foreign && !b.times && !escaped:
+		return "", fmt.Errorf("%w: its backslashes may be escapes, as in the tab-separated output of MySQL and "+
+			"PostgreSQL: pass --escape backslash, or --escape none to read them literally", ErrDoubt)
+	case doubled && (b.times || escaped && b.booleans):
+		return EscapeCqlsh, nil
+	case doubled && escaped:
+		return "", fmt.Errorf("%w: it contains %s, which is a backslash to most programs and part of an escape to "+
+			"cqlsh: pass --escape backslash or --escape cqlsh", ErrDoubt, `\\`)
+	case doubled && b.breaks:
+		return "", fmt.Errorf("%w: it contains %s, which is a line break if cqlsh wrote it: pass --escape cqlsh, or "+
+			"--escape none to read it literally", ErrDoubt, `\\n`)
+	case escaped:
+		return EscapeBackslash, nil
+	}
+	return EscapeNone, nil
+}
+
+// judgeBackslashes decides the escape style from all rows of a file, or from the sample of a pipe.
+func (f *File) judgeBackslashes() (err error) {
+	if b := f.o.backslashes; !b.complete {
+		b.sniffed, b.complete = f.dialect.Escape == EscapeBackslash, f.whole
+		r := f.sampleReader(f.dialect)
+		if !f.whole {
+			o := *f.o
+			o.Delimiter, o.Escape, o.Header, o.Columns = f.dialect.Delimiter, f.dialect.Escape, HeaderNo, nil
+			again, done, err := f.reopenWith(o)
+			if err != nil {
+				return err
+			}
+			if again != nil {
+				defer done()
+				again.dialect = f.dialect
+				r, b.complete = again.Rows().csv, true
+			}
+		}
+		// The load meets an error of this reader again, and reports it after the rows that precede it.
+		for rec, err := r.Read(); err == nil && !b.foreign; rec, err = r.Read() {
+			b.add(r, rec)
+		}
+	}
+	f.dialect.Escape, err = f.o.backslashes.style()
+	return err
+}
+
+// firstBackslash reads what follows a sample without backslashes. All styles read such text alike, so the style is
+// decided only if a backslash comes, and other files are read once.
+type firstBackslash struct {
+	rows *Rows
+	r    io.Reader
+	seen bool
+}
+
+func (w *firstBackslash) Read(p []byte) (int, error) {
+	n, err := w.r.Read(p)
+	if !w.seen && bytes.IndexByte(p[:n], '\\') >= 0 {
+		w.seen = true
+		if err := w.rows.file.judgeBackslashes(); err != nil {
+			return 0, err
+		}
+		w.rows.csv.escape = w.rows.file.dialect.Escape
+	}
+	return n, err
+}
