@@ -126,7 +126,7 @@ func (b *binder) defaultOf(c *schema.Column) *eval.Expr {
 }
 
 func cqlTerm(name string, x *plan.Expr, t *types.Type) *eval.Expr {
-	return eval.Custom(name, t, nil, func(run *eval.Run, _ []byte) []byte { return run.Source.(Writer).Default(x) })
+	return eval.Custom(name, t, nil, func(run *eval.Run, _ []byte) []byte { return run.Source.(Writer).Default(run.Ctx, x) })
 }
 
 func (b *binder) planInsert(t *schema.Table, columns []*schema.Column) *plan.Plan {

@@ -365,6 +365,8 @@ var functionDocs = []struct {
 		{"lastval() → bigint", "The number that this session took last from any sequence."},
 		{"setval(sequence, number[, called]) → bigint", "Has the sequence go on after the number, or with it if `called` is false."},
 		{"pg_get_serial_sequence(table, column) → text", "Name of the sequence that belongs to a column, or NULL."},
+		{"nodedb_default(keyspace, table, column) → blob", "Evaluates a column's default, and returns it in CQL's binary " +
+			"format. It requires `MODIFY` on the table. `nodedb load` gets generated keys from it."},
 		{"enum_range(value) → array", "The labels of the value's enum, in their order."},
 	}},
 	{"Sessions", "See [PostgreSQL sessions](postgresql-sessions.md). " +

@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -17,7 +18,7 @@ import (
 type Writer interface {
 	Write(x *eval.Run, w *Write, need eval.Set, yield func(*eval.Batch) bool)
 	// Default evaluates an expression of plan.DefaultOf, or fails.
-	Default(e *plan.Expr) []byte
+	Default(ctx context.Context, e *plan.Expr) []byte
 }
 
 // Write is the operator of INSERT, UPDATE and DELETE. It checks all rows of its input, and only then writes them. Each

@@ -48,6 +48,10 @@ func (r *productRun) sqlSchema(s productStep) stepOutcome {
 	if stored := send("SELECT count(*) FROM pg.s"); !slices.Equal(got, []string{"2|3"}) || !slices.Equal(stored, []string{"2"}) {
 		r.failf("wrong rows", "a SQL transaction saw %q, and left %q rows", got, stored)
 	}
+	got = send("SELECT count(DISTINCT nodedb_default('pg', 's', 'id')) FROM generate_series(1, 3)")
+	if !slices.Equal(got, []string{"3"}) {
+		r.failf("wrong rows", "three defaults of a serial column have %q values", got)
+	}
 	run("CREATE TABLE pg.w (k text PRIMARY KEY, j jsonb UNIQUE INITIALLY DEFERRED)")
 	send(beginSQL + "DELETE FROM pg.w; INSERT INTO pg.w VALUES ('a', '1'), ('', '1.0'); DELETE FROM pg.w WHERE k = 'a'")
 	r.ddl(model.Refuse, "INSERT INTO pg.w (k, j) VALUES ('b', '1')")

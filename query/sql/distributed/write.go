@@ -43,7 +43,14 @@ func openWriter(ctx context.Context, q *query, w *sql.Write) {
 }
 
 // Default implements sql.Writer.
-func (q *query) Default(e *plan.Expr) []byte { return eval.Must(q.writer.Default(e)) }
+func (q *query) Default(ctx context.Context, e *plan.Expr) []byte {
+	writer := q.writer
+	if writer == nil { // a query calls nodedb_default
+		writer = q.exec.NewRowWriter(ctx, &q.params, q.warnings.add)
+		defer writer.Release()
+	}
+	return eval.Must(writer.Default(e))
+}
 
 // Write implements sql.Writer.
 func (q *query) Write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval.Batch) bool) {

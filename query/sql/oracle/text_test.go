@@ -71,7 +71,7 @@ func init() {
 	argument("quote_ident", 0, either(values["text"], oneOf("select", "name", "user", "_a1", `a"b`)))
 	argument("parse_ident", 0, oneOf("a", "A.b", `"A b".c`, ` a . "x""y" `, "a.", "1", "a(int)", `""`))
 	excuse("it is from an extension; see cases/digests.txt", "digest", "hmac")
-	own("regexp_extract", "ends_with", "contains")
+	own("regexp_extract", "ends_with", "contains", "nodedb_default")
 	excuse("the result depends on the catalog; see cases/catalog.txt", "pg_get_*", "pg_*_is_visible", "has_*", "to_reg*",
 		"*_description", "pg_*_size", "pg_has_role", "pg_is_*", "pg_my_temp_schema", "pg_relation_is_publishable",
 		"pg_stat_get_numscans", "pg_tablespace_location", "pg_*_to_*", "pg_typeof", "user", "pg_partition_ancestors", "acl*", "format_type",
