@@ -14,6 +14,7 @@ import (
 type Survey struct {
 	Columns []*Guess
 	Rows    int64
+	Ignored int64 // records that are not among Rows, because they are malformed or have totals
 
 	first *Record // may be one of units
 	index map[string]int
@@ -78,6 +79,7 @@ func (s *Survey) rows(f *File) error {
 		case err != nil:
 			return err
 		case rec.Bad != "" || rec.Total || rec.Footnote:
+			s.Ignored++
 			continue
 		}
 		if s.Columns == nil {
@@ -163,6 +165,7 @@ func (s *Survey) objects(f *File) error {
 		}
 		var members map[string]json.RawMessage
 		if bad != "" || json.Unmarshal(raw, &members) != nil {
+			s.Ignored++
 			continue
 		}
 		s.Rows++

@@ -22,6 +22,7 @@ type design struct {
 	columns []column // of the file
 	types   map[string]*types.Type
 	number  string // the column for the row's number, which is then the key, or ""
+	next    int64  // where the sequence of that column starts, which is above the file's rows; 0: it has none
 	key     []string
 	cql     string
 	in      cells.KeyspaceKind
@@ -51,7 +52,7 @@ func (l *loader) design(ctx context.Context, conn Conn, f *formats.File) (*desig
 	if len(survey.Columns) == 0 {
 		return nil, fmt.Errorf("%w: the file has no rows from which to infer a table", ErrInput)
 	}
-	d := &design{types: map[string]*types.Type{}}
+	d := &design{types: map[string]*types.Type{}, next: survey.Rows + survey.Ignored + 1}
 	var names []string
 	for _, g := range survey.Columns {
 		names = append(names, g.Name)
@@ -100,9 +101,6 @@ func (l *loader) completeDesign(ctx context.Context, conn Conn, f *formats.File,
 	} else if err := l.checkKey(f, d); err != nil {
 		return explain(err)
 	}
-	if d.in.Database != "" && d.number != "" {
-		l.generated = []string{d.number}
-	}
 	d.cql = d.statement(l.keyspace, l.table)
 	if d.keyspace, err = missingKeyspace(ctx, conn, l.keyspace); err != nil {
 		return fmt.Errorf("%w: looking up the keyspace %s: %w", ErrTable, l.keyspace, err)
@@ -133,7 +131,9 @@ func (d *design) statement(keyspace, name string) string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "CREATE TABLE %s.%s (\n", types.QuoteName(keyspace), types.QuoteName(name))
-	if d.number != "" {
+	if d.number != "" && d.next > 0 {
+		fmt.Fprintf(&b, "    %s bigint DEFAULT nextval(%d),\n", types.QuoteName(d.number), d.next)
+	} else if d.number != "" {
 		fmt.Fprintf(&b, "    %s bigint,\n", types.QuoteName(d.number))
 	}
 	for _, c := range d.columns {
@@ -173,7 +173,12 @@ func (l *loader) create(ctx context.Context, conn Conn, d *design) (*wire.Prepar
 		l.result.Notes = append(l.result.Notes, "the keyspace did not exist and was created: "+created)
 	}
 	for _, cql := range append(d.typeStatements(l.keyspace), d.cql) {
-		if _, err := conn.Query(ctx, cql, &wire.Params{Consistency: 1}); err != nil {
+		_, err := conn.Query(ctx, cql, &wire.Params{Consistency: 1})
+		if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.CodeSyntax && cql == d.cql && d.in.Database == "" {
+			d.next = 0 // Cassandra has no sequences
+			_, err = conn.Query(ctx, d.statement(l.keyspace, l.table), &wire.Params{Consistency: 1})
+		}
+		if err != nil {
 			return nil, fmt.Errorf("%w %s.%s: %w", ErrTable, l.keyspace, l.table, err)
 		}
 	}
@@ -222,6 +227,8 @@ func (l *loader) preview(f *formats.File, made *design) error {
 		for i := range texts {
 			if texts[i] = "null"; !w.unset[i] {
 				texts[i] = previewLiteral(l.boundType(i), w.values[i])
+			} else if slices.Contains(l.key.markers, i) {
+				texts[i] = "DEFAULT"
 			}
 		}
 		p.Rows = append(p.Rows, texts)

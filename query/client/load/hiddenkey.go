@@ -7,7 +7,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -18,7 +17,7 @@ import (
 
 // declaredColumns puts the columns of a table that SQL's SELECT * shows in their declared order into that order, which
 // a file without a header is expected to have. A hidden key is last, and the name of its last column is returned.
-// It also notes the serial and identity columns.
+// It also notes the columns' defaults.
 func (l *loader) declaredColumns(ctx context.Context, conn Conn, all []column) (hiddenKey string, err error) {
 	keyspace, table := l.keyspace, l.table
 	res, err := conn.Query(ctx, "SELECT column_name, position, hidden, sql_schema, default_value FROM system_views.declared_columns "+
@@ -26,15 +25,14 @@ func (l *loader) declaredColumns(ctx context.Context, conn Conn, all []column) (
 	if err != nil && !session.Passing(err) {
 		return "", nil // the server is not nodedb, or an older release
 	}
+	l.defaults = map[string]string{}
 	order, declared := map[string]int32{}, false
 	for err == nil && res.Next() {
 		row := res.Row()
 		if len(row) != 5 {
 			continue
 		}
-		if cells.IsSequence(string(row[4])) {
-			l.generated = append(l.generated, string(row[0]))
-		}
+		l.defaults[string(row[0])] = string(row[4])
 		order[string(row[0])] = types.Int32(row[1])
 		if string(row[2]) == "\x01" && order[string(row[0])] >= order[hiddenKey] {
 			hiddenKey = string(row[0])

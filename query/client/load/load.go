@@ -193,7 +193,11 @@ func Run(ctx context.Context, o Options) (_ Summary, err error) {
 	}
 	defer l.in.Close()
 	err = l.run(ctx)
-	l.advanceSequences(ctx)
+	if l.sender != nil && l.number > 0 { // a load that failed may have written rows too
+		if _, given := l.sequences(); given {
+			l.advanceSequences(ctx)
+		}
+	}
 	l.report()
 	return l.summary(), err
 }

@@ -53,7 +53,8 @@ type loader struct {
 
 	refersToItself bool // by a foreign key: see postpone.go
 
-	generated []string // the serial and identity columns: see advanceSequences
+	defaults map[string]string // by column, as CQL
+	key      defaultKey
 }
 
 func (l *loader) run(ctx context.Context) error {
@@ -61,6 +62,9 @@ func (l *loader) run(ctx context.Context) error {
 	defer fail(nil)
 	if err := l.prepare(ctx); err != nil || l.o.DryRun {
 		return err
+	}
+	if drawn, _ := l.sequences(); drawn { // a number that a row already has would overwrite that row
+		l.advanceSequences(ctx)
 	}
 	l.sender = newSender(&l.o, l.hosts, l.rejects, fail)
 	// Retries end with ctx; what is in flight then has a moment for its answer before the connections go.
@@ -181,6 +185,10 @@ func (l *loader) take(ctx context.Context, w *row, bad *reject) error {
 		}
 		return nil
 	}
+	if len(l.key.markers) > 0 {
+		l.awaitKey(ctx, w)
+		return nil
+	}
 	var key uint64 // its hash, unless it cannot repeat
 	if l.log != nil {
 		l.log.draw(w, l.o.Now())
@@ -190,6 +198,12 @@ func (l *loader) take(ctx context.Context, w *row, bad *reject) error {
 		l.o.keys.add(w, l.stmt)
 		key = l.o.keys.last
 	}
+	l.write(ctx, w, key)
+	return nil
+}
+
+// write gives a complete row its timestamp, and puts it into its group. key is the hash of its primary key.
+func (l *loader) write(ctx context.Context, w *row, key uint64) {
 	apart := l.apart != nil && (l.apart.times || w.onlyStatics(l.stmt.columns))
 	l.nulls.apply(w, l.stmt.columns, apart)
 	if !l.series || !l.sharesStamp(w, key) {
@@ -199,7 +213,7 @@ func (l *loader) take(ctx context.Context, w *row, bad *reject) error {
 	w.set(len(w.values)-1, l.stampBytes)
 	if apart {
 		l.apart.submit(w)
-		return nil
+		return
 	}
 	if full := l.groups.add(w, l.o.BatchRows); full != nil {
 		l.sender.submit(ctx, full.rows)
@@ -207,11 +221,11 @@ func (l *loader) take(ctx context.Context, w *row, bad *reject) error {
 	if l.groups.rows >= windowRows && !l.series || l.groups.rows >= seriesWindowRows || l.groups.size >= windowBytes {
 		l.flush(ctx)
 	}
-	return nil
 }
 
 // flush gives all groups to the sender.
 func (l *loader) flush(ctx context.Context) {
+	l.giveKeys(ctx)
 	if l.series {
 		l.flushSeries(ctx)
 		return
@@ -257,6 +271,9 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 // beginSource maps the file's fields to columns, and adds the key if the loader provides it. A file with write times
 // has the hidden key itself.
 func (l *loader) beginSource(all []column, made *design, hiddenKey string) (columns []column, header string, err error) {
+	if hiddenKey == "" && made == nil {
+		return l.beginWithDefaults(all)
+	}
 	if l.drawsKey = hiddenKey != "" && (l.apart == nil || !l.apart.times); l.drawsKey {
 		if hiddenKey == schema.LogSequence {
 			return l.beginLog(all)
@@ -340,7 +357,7 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 	}
 	if !l.o.Single {
 		peers := session.Peers(ctx, conn, addr)
-		if others = append(others, peers...); l.apart == nil && !l.drawsKey {
+		if others = append(others, peers...); l.apart == nil && !l.drawsKey && len(l.key.markers) == 0 {
 			l.splitAhead(ctx, conn, all, 1+len(peers))
 		}
 	}
@@ -423,13 +440,8 @@ func (l *loader) fitUniqueIndexes(ctx context.Context, conn Conn) error {
 	return nil
 }
 
-// advanceSequences has the table's serial and identity columns go on above the numbers that the file gave them. It
-// also follows a load that failed, since that may have written rows.
+// advanceSequences has the table's serial and identity columns go on above the numbers that its rows have.
 func (l *loader) advanceSequences(ctx context.Context) {
-	generated := func(c column) bool { return slices.Contains(l.generated, c.name) }
-	if l.sender == nil || l.number == 0 || !slices.ContainsFunc(l.stmt.columns, generated) {
-		return
-	}
 	conn, _, err := dialFirst(ctx, &l.o)
 	if err == nil {
 		_, err = conn.Query(ctx, cells.AdvanceSequences(l.keyspace, l.table), &wire.Params{Consistency: l.o.Consistency})

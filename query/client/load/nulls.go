@@ -30,7 +30,8 @@ func (l *loader) isEmpty(ctx context.Context, conn Conn, all []column) (bool, er
 
 // prepareNulls finds out whether an unwritten null can leave an old value.
 func (l *loader) prepareNulls(ctx context.Context, conn Conn, all []column) {
-	if l.nulls.write = l.o.WriteNulls; l.o.Create || l.drawsKey || l.log != nil {
+	drawn, _ := l.sequences()
+	if l.nulls.write = l.o.WriteNulls; l.o.Create || drawn || l.drawsKey || l.log != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, emptyCheckTimeout)

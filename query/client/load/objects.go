@@ -30,6 +30,10 @@ type jsonSource struct {
 
 func (s *jsonSource) numbered(c column) []column {
 	s.counter = len(s.columns)
+	return s.extend(c)
+}
+
+func (s *jsonSource) extend(c column) []column {
 	s.columns = append(s.columns, c)
 	return s.columns
 }
@@ -244,8 +248,8 @@ func (s *jsonSource) value(marker int, raw json.RawMessage, line int64) ([]byte,
 	if r.Type.IsJSONText() {
 		return r.FromJSON(raw)
 	}
-	if s.o.Create && r.Type.IsText() && raw[0] != '"' && raw[0] != 'n' {
-		return []byte(formats.OneLine([]byte(textOf(raw)))), nil // the column has values of several kinds, which were made text
+	if r.Type.IsText() && raw[0] != '"' && raw[0] != 'n' {
+		return []byte(formats.OneLine([]byte(textOf(raw)))), nil // Create makes text of objects and of mixed values
 	}
 	if text, ok := scalar(r.Type, raw); ok && text != "" {
 		s.evidence.Value(marker, formats.Example{Line: line, Text: text}, true)

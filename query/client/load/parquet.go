@@ -23,6 +23,10 @@ type parquetSource struct {
 
 func (s *parquetSource) numbered(c column) []column {
 	s.counter = len(s.layout.columns)
+	return s.extend(c)
+}
+
+func (s *parquetSource) extend(c column) []column {
 	s.layout.columns = append(s.layout.columns, c)
 	return s.layout.columns
 }

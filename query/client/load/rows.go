@@ -48,6 +48,8 @@ type rowSource interface {
 	next() (*row, *reject, error)
 	// numbered adds a column for the number of the row, after begin.
 	numbered(c column) []column
+	// extend adds a column that the source leaves unset, after begin.
+	extend(c column) []column
 	beforeWait(func())
 	note() string // what is to be told at the end, or ""
 }
@@ -144,6 +146,10 @@ type csvSource struct {
 
 func (s *csvSource) numbered(c column) []column {
 	s.counter = len(s.layout.columns)
+	return s.extend(c)
+}
+
+func (s *csvSource) extend(c column) []column {
 	s.layout.columns = append(s.layout.columns, c)
 	return s.layout.columns
 }

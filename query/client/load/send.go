@@ -279,11 +279,15 @@ func (s *sender) later(j *job, why error) {
 	if e := (*wire.Error)(nil); errors.As(why, &e) && e.Code == wire.CodeUnprepared {
 		j.host.reprepare()
 	}
-	backoff := min(firstBackoff<<min(j.attempts, 20), lastBackoff)
+	backoff := backoffAfter(j.attempts)
 	j.attempts++
 	j.due = time.Now().Add(backoff/2 + rand.N(backoff/2+1))
 	s.retries.Add(1)
 	heap.Push(&s.waiting, j)
+}
+
+func backoffAfter(attempts int) time.Duration {
+	return min(firstBackoff<<min(attempts, 20), lastBackoff)
 }
 
 func (s *sender) rejectAll(rows []*row, why error) {

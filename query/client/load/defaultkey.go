@@ -1,0 +1,208 @@
+package load
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// defaultKey has the key columns that the file lacks and the table generates: serial and identity columns, and others
+// with a DEFAULT. A node evaluates the defaults before the rows are sent, so that a retry writes the same row again.
+type defaultKey struct {
+	markers []int
+	conn    Conn   // the last one that answered; a sequence ascends only on each node
+	waiting []*row // rows that have no key yet
+	bytes   int    // their memory
+}
+
+// beginWithDefaults is beginSource for a table with a declared key.
+func (l *loader) beginWithDefaults(all []column) (columns []column, header string, err error) {
+	if len(l.file.Names) == 0 && l.file.Format != formats.NDJSON && (l.o.ShortRows == nil || !*l.o.ShortRows) {
+		l.file.Names = l.positionalFields(all)
+	}
+	var missing []column
+	all = slices.Clone(all)
+	known := namesOf(all)
+	for i, c := range all {
+		isColumn := func(field string) bool {
+			at, ok := known.Find(field)
+			return ok && at == i
+		}
+		if c.isKey() && l.defaults[c.name] != "" && !l.hasField(isColumn) {
+			missing = append(missing, c)
+			all[i].kind = "regular" // so that the source accepts rows without it
+		}
+	}
+	if len(missing) > 0 && !slices.ContainsFunc(all, column.isKey) {
+		l.file.KeepNullRows()
+	}
+	if columns, header, err = l.source.begin(all); err != nil {
+		return nil, "", err
+	}
+	for _, c := range missing {
+		marker := slices.IndexFunc(columns, func(o column) bool { return o.name == c.name })
+		if marker < 0 {
+			marker, columns = len(columns), l.source.extend(column{c.name, "regular", -1})
+		}
+		l.key.markers = append(l.key.markers, marker)
+		l.file.Notes = append(l.file.Notes, "the file has no field for the primary key column "+c.name+
+			", so the table generates its values")
+	}
+	columns = slices.Clone(columns)
+	for i, marker := range l.key.markers {
+		columns[marker] = missing[i]
+	}
+	return columns, header, nil
+}
+
+// positionalFields returns the names of a headerless file's fields, if Create has made the table from such a file and
+// this one has no row numbers either. Otherwise it returns nil.
+func (l *loader) positionalFields(all []column) []string {
+	names := formats.DistinctNames(make([]string, len(all)-1))
+	for _, c := range all {
+		if c.isKey() == slices.Contains(names, c.name) || c.isKey() && l.defaults[c.name] == "" {
+			return nil
+		}
+	}
+	for rows := l.file.Sample(); ; {
+		rec, err := rows.Read()
+		if err != nil { // the source reports any error but the sample's end
+			return names
+		}
+		if len(rec.Fields) == len(all) {
+			return nil
+		}
+	}
+}
+
+// hasField reports whether the file may have a field with a matching name. JSON is judged by its sample.
+func (l *loader) hasField(matches func(name string) bool) bool {
+	switch {
+	case l.apart != nil && l.apart.times:
+		return true
+	case len(l.o.Columns) > 0:
+		return slices.ContainsFunc(l.o.Columns, matches)
+	case l.file.Format != formats.NDJSON:
+		return len(l.file.Names) == 0 || slices.ContainsFunc(l.file.Names, matches)
+	}
+	for objects, err := l.file.SampleObjects(); err == nil; { // the source reports any error but the sample's end
+		var raw []byte
+		var members map[string]json.RawMessage
+		if raw, _, _, err = objects.Next(); err == nil && json.Unmarshal(raw, &members) == nil {
+			for name := range members {
+				if matches(name) {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+// awaitKey keeps a row until a window of rows can get their keys with one request.
+func (l *loader) awaitKey(ctx context.Context, w *row) {
+	for _, marker := range l.key.markers {
+		if !w.unset[marker] { // an earlier row may have been given that value
+			l.sender.rejectAll([]*row{w}, fmt.Errorf("the row has the primary key column %s, but the first rows do not: "+
+				"load the rows that have it separately", l.stmt.columns[marker].name))
+			return
+		}
+	}
+	l.key.waiting, l.key.bytes = append(l.key.waiting, w), l.key.bytes+w.memory()
+	if len(l.key.waiting) >= windowRows || l.key.bytes >= windowBytes {
+		l.giveKeys(ctx)
+	}
+}
+
+// giveKeys completes the waiting rows and passes them on. If it gets no keys, it rejects the rows and ends the load.
+func (l *loader) giveKeys(ctx context.Context) {
+	rows := l.key.waiting
+	l.key.waiting, l.key.bytes = nil, 0
+	for len(rows) > 0 {
+		keys, err := l.fetchKeys(ctx, len(rows))
+		if err != nil {
+			err = fmt.Errorf("generating the primary key that the file lacks: %w", err)
+			l.sender.fail(fmt.Errorf("%w: %w", ErrStopped, err))
+			l.sender.rejectAll(rows, err)
+			return
+		}
+		for i, key := range keys {
+			w := rows[i]
+			for j, marker := range l.key.markers {
+				w.set(marker, bytes.Clone(key[j]))
+			}
+			if hash := l.o.keys.hash(w, l.stmt); l.o.keys.insert(hash) {
+				l.write(ctx, w, hash)
+			} else {
+				l.sender.rejectAll([]*row{w}, errRepeatedDefault)
+			}
+		}
+		rows = rows[len(keys):]
+	}
+}
+
+var errRepeatedDefault = errors.New("the table's DEFAULT gives the row the primary key of an earlier row: " +
+	"add the key's columns to the file")
+
+// fetchKeys returns 1 to count keys. A failed attempt only leaves a gap in a sequence.
+func (l *loader) fetchKeys(ctx context.Context, count int) ([][][]byte, error) {
+	var calls []string
+	for _, marker := range l.key.markers {
+		calls = append(calls, fmt.Sprintf("nodedb_default(%s, %s, %s)", types.QuoteString(l.keyspace),
+			types.QuoteString(l.table), types.QuoteString(l.stmt.columns[marker].name)))
+	}
+	query := fmt.Sprintf("SELECT %s FROM generate_series(1, %d)", strings.Join(calls, ", "), count)
+	for attempt := 0; ; attempt++ {
+		keys, err := l.queryKeys(ctx, query)
+		if err == nil && (len(keys) == 0 || len(keys) > count) {
+			return nil, fmt.Errorf("the node returned %d keys, expected %d", len(keys), count)
+		}
+		if err == nil || !session.Passing(err) || attempt+1 >= l.o.Attempts {
+			return keys, err
+		}
+		l.key.conn = nil
+		l.sender.retries.Add(1)
+		select {
+		case <-time.After(backoffAfter(attempt)):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+func (l *loader) queryKeys(ctx context.Context, query string) ([][][]byte, error) {
+	if l.key.conn == nil {
+		_, on := l.hosts.pick()
+		if on == nil {
+			return nil, errNoHost
+		}
+		l.key.conn = on.conn
+	}
+	res, err := l.key.conn.Query(ctx, query, &wire.Params{Consistency: l.o.Consistency})
+	if err != nil {
+		return nil, err
+	}
+	return res.All()
+}
+
+// sequences reports whether the load takes numbers from a sequence, and whether it gives such a column its own.
+func (l *loader) sequences() (drawn, given bool) {
+	for marker, c := range l.stmt.columns {
+		if cells.IsSequence(l.defaults[c.name]) {
+			generated := slices.Contains(l.key.markers, marker)
+			drawn, given = drawn || generated, given || !generated
+		}
+	}
+	return drawn, given
+}
