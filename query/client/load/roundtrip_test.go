@@ -25,7 +25,7 @@ func TestRoundTrip(t *testing.T) {
 			s := newServer(t)
 			for i := range testscale.Count[uint64](15, 60, 6000) {
 				g := generator{rand.New(rand.NewPCG(*roundTripSeed+i, 0)), format == formats.Workbook}
-				if err := roundTrip(t, s, format, g); err != nil {
+				if err := roundTrip(t, s, format, pick(g, g.table, g.table, g.table, g.table, g.articles)); err != nil {
 					t.Errorf("-seed %d: %v", *roundTripSeed+i, err)
 				}
 			}
@@ -33,8 +33,8 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-func roundTrip(t *testing.T, s *server, format formats.Format, g generator) error {
-	columns, rows := g.table()
+func roundTrip(t *testing.T, s *server, format formats.Format, table func() ([]formats.Column, [][][]byte)) error {
+	columns, rows := table()
 	var file bytes.Buffer
 	w, err := formats.NewWriter(&file, format, columns)
 	for _, row := range rows {
@@ -112,6 +112,38 @@ func (g generator) table() (columns []formats.Column, rows [][][]byte) {
 		}
 	}
 	return columns, rows
+}
+
+// articles returns a table of prose. Its file is longer than the sample if random sizes have made that small.
+func (g generator) articles() (columns []formats.Column, rows [][][]byte) {
+	columns = []formats.Column{{Name: "id", Type: types.IntType}}
+	for _, name := range []string{"body", "title", "note"}[:1+g.IntN(3)] {
+		columns = append(columns, formats.Column{Name: name, Type: types.VarcharType})
+	}
+	length := min(formats.SampleBytes, 16<<10) * 3
+	plain := pick(g, 0, g.IntN(length)) // so many bytes come before the first quote
+	for size := 0; size < length; {
+		row := [][]byte{types.AppendInt32(nil, int32(len(rows)))}
+		for range columns[1:] {
+			text := pick(g, nil, g.prose(), g.prose(), g.prose())
+			if size < plain {
+				text = bytes.Repeat([]byte("word"), 1+g.IntN(99))
+			}
+			row, size = append(row, text), size+len(text)
+		}
+		rows = append(rows, row)
+	}
+	return columns, rows
+}
+
+// prose returns paragraphs whose lines may look like rows, headers, totals or footnotes.
+func (g generator) prose() (text []byte) {
+	for range 1 + g.IntN(40) {
+		text = append(text, pick(g, `"Well," she said, "it's late."`, `A 5" nail; a café 😀`, "id,body", "7,seven", "8\teight",
+			"Total,12", "Source: the archive", "* a footnote", `""`, "Chapter 2", "So"+pick(g, trickyTexts...))...)
+		text = append(text, pick(g, "", " ", "\n", "\n\n", "\r\n\r\n", "\n\n\n")...)
+	}
+	return text
 }
 
 func (g generator) kind(depth int) *types.Type {
