@@ -14,6 +14,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
 
 // Files of a certificate, all PEM.
@@ -85,7 +87,7 @@ func read(name string) ([]byte, error) {
 	if info.Size() > maxFile {
 		return nil, fmt.Errorf("%s has %d bytes, at most %d are allowed", name, info.Size(), maxFile)
 	}
-	return os.ReadFile(name)
+	return textfile.Read(name)
 }
 
 func load(f Files) (*loaded, error) {

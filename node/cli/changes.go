@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/consumer"
 	"github.com/nodedb/nodedb/query/client/load"
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
 
 const (
@@ -143,7 +144,7 @@ func openSink(c *cli.Context, topic string) (consumer.NamedSink, error) {
 		URL: c.String("to"), Topic: topic, Username: c.String("sink-username"), Secret: os.Getenv("NODEDB_SINK_SECRET"), SASL: c.String("sasl"),
 	}
 	if file := c.String("sink-secret-file"); file != "" {
-		text, err := os.ReadFile(file)
+		text, err := textfile.Read(file)
 		if err != nil {
 			return nil, err
 		}

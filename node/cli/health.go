@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/security"
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
 
 // healthTimeout is less than what the packaged probes allow.
@@ -57,7 +58,7 @@ func probe(ctx context.Context, settings *config.Config, host, path string) erro
 	address := config.WithPort(cmp.Or(host, settings.LocalHost()), settings.HTTPPort)
 	// The server is not verified: the request holds no secret, and the certificate need not name the loopback address.
 	secure := &tls.Config{InsecureSkipVerify: true}
-	if certificate, err := tls.LoadX509KeyPair(security.CertificateFiles(ctx, settings)); err == nil {
+	if certificate, err := readKeyPair(security.CertificateFiles(ctx, settings)); err == nil {
 		secure.Certificates = []tls.Certificate{certificate}
 	}
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: secure, DisableKeepAlives: true}}
@@ -86,4 +87,14 @@ func fetch(ctx context.Context, client *http.Client, url string) (status int, bo
 	defer func() { _ = answer.Body.Close() }()
 	body, err = io.ReadAll(io.LimitReader(answer.Body, maxProblem))
 	return answer.StatusCode, body, err
+}
+
+// readKeyPair is tls.LoadX509KeyPair for all encodings in which a node accepts the files.
+func readKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, certErr := textfile.Read(certFile)
+	key, keyErr := textfile.Read(keyFile)
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/migrate"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
 
 const importDescription = `Copies keyspaces, types, tables and indexes, then the rows, in parallel. SOURCE is a node of the
@@ -249,7 +250,7 @@ func importOptions(c *cli.Context) (migrate.Options, error) {
 		o.From.Connect.TLS = &tls.Config{}
 	}
 	if file := c.String("source-ca"); file != "" {
-		pem, err := os.ReadFile(file)
+		pem, err := textfile.Read(file)
 		if err != nil {
 			return o, usage("--source-ca: %v", err)
 		}

@@ -2,13 +2,14 @@ package cli
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
 
 // Each option of Cassandra's nodetool either works, has nothing to do here, or is refused. Names are written as
@@ -49,7 +50,7 @@ func commonOptions() []cli.Flag {
 }
 
 func readPasswordFile(c *cli.Context, file string) error {
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(file)
 	if err != nil {
 		return err
 	}

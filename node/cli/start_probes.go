@@ -73,7 +73,7 @@ func (p *probeServer) open(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	if certificate, err := tls.LoadX509KeyPair(security.CertificateFiles(ctx, p.settings)); err == nil {
+	if certificate, err := readKeyPair(security.CertificateFiles(ctx, p.settings)); err == nil {
 		l = &certs.Listener{Listener: l, Plain: true, Config: &tls.Config{Certificates: []tls.Certificate{certificate}}}
 	}
 	server := &http.Server{

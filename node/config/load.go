@@ -9,6 +9,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
+
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
 
 // maxFile bounds the configuration file, in bytes.
@@ -95,7 +97,7 @@ func readFile(path string) ([]byte, error) {
 	if info.Size() > maxFile {
 		return nil, fmt.Errorf("%w: %s is too large for a configuration file: %d bytes, limit %d", ErrConfig, path, info.Size(), maxFile)
 	}
-	raw, err := os.ReadFile(path)
+	raw, err := textfile.Read(path)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}

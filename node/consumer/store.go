@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/query/changes/changefeed"
 	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -38,7 +39,7 @@ func (f FileStore) String() string { return "the file " + f.Path }
 
 // Load implements Store.
 func (f FileStore) Load(context.Context) (string, error) {
-	text, err := os.ReadFile(f.Path)
+	text, err := textfile.Read(f.Path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}

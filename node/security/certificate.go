@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/network"
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
 
 // SecureConfig is config.Load with `secure` given as a flag. It also creates the node's certificate, if it has none.
@@ -113,7 +114,7 @@ func exists(path string) bool {
 
 // covers reports whether a certificate is valid for all hosts. One that can't be read is left for certs.Open to report.
 func covers(path string, hosts []string) bool {
-	text, _ := os.ReadFile(path)
+	text, _ := textfile.Read(path)
 	block, _ := pem.Decode(text)
 	if block == nil {
 		return true

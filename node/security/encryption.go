@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/disk/crypt"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
@@ -90,13 +91,15 @@ func keysOf(ctx context.Context, c *config.Config) (keys []crypt.Key, err error)
 	case c.EncryptionKeyFile != "" && c.EncryptionKeyCommand != "":
 		err = errors.New("cannot be combined with encryption_key_command")
 	case c.EncryptionKeyFile != "":
-		text, err = os.ReadFile(c.EncryptionKeyFile)
+		text, err = textfile.Read(c.EncryptionKeyFile)
 	case c.EncryptionKeyCommand != "":
 		ctx, cancel := context.WithTimeout(ctx, keyTimeout)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, "/bin/sh", "-c", c.EncryptionKeyCommand)
 		setting, cmd.Stderr, cmd.WaitDelay = "encryption_key_command", os.Stderr, time.Second
-		text, err = cmd.Output()
+		if text, err = cmd.Output(); err == nil {
+			text, err = textfile.Decode(text)
+		}
 	default:
 		return nil, nil
 	}

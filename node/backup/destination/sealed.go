@@ -8,10 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/minio/sio"
+
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
 
 const keyBytes = 32
@@ -27,7 +28,7 @@ type sealed struct {
 
 // Seal returns the same store, read and written with the key in keyFile.
 func Seal(s Store, keyFile string) (Store, error) {
-	text, err := os.ReadFile(keyFile)
+	text, err := textfile.Read(keyFile)
 	if err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/network"
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -82,7 +83,7 @@ func Machine(c *config.Config, fs disk.FS) *Vitals {
 
 // textOf is empty where there is no such file, as /proc's are not on all systems.
 func textOf(path string) string {
-	text, _ := os.ReadFile(path)
+	text, _ := textfile.Read(path)
 	return string(text)
 }
 

@@ -13,14 +13,12 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -107,12 +105,11 @@ func (s Scripts) runFile(ctx context.Context, engine *query.Engine, name string)
 
 // readStatements reads UTF-8, or UTF-16 with a byte order mark. The last statement needs no semicolon.
 func readStatements(path string) ([]cql.Piece, error) {
-	raw, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
-	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), raw)
-	if err != nil || !utf8.Valid(text) {
+	if !utf8.Valid(text) {
 		return nil, errors.New("the file is not UTF-8: save it in that encoding")
 	}
 	script := cql.Split(string(text))

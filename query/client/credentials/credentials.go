@@ -1,10 +1,11 @@
 // Package credentials finds the user name, password and TLS settings with which a command logs in. It looks at the
 // flags first, then at ~/.nodedb/config (or else ~/.cassandra/cqlshrc and the credentials file named there), and last
-// prompts on the terminal. It may import query/wire and gossip/certs. Start reading at Account.
+// prompts on the terminal. It may import query/wire, gossip/certs and vnodes/base. Start reading at Account.
 package credentials
 
 import (
 	"bufio"
+	"bytes"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -16,6 +17,8 @@ import (
 	"strings"
 
 	"golang.org/x/term"
+
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
 
 // Account is a name and its password, and where the person's nodes are, and what makes a TLS connection, if a file says so.
@@ -121,16 +124,15 @@ const maxFile = 1 << 20
 // read reads a file in the form of Python's configparser: [sections] and name = value. The names are section.name in small letters. A file that isn't there has none.
 func read(path string) (map[string]string, error) {
 	values := map[string]string{}
-	file, err := os.Open(path)
+	text, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return values, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = file.Close() }() // it was only read
 	section := ""
-	lines := bufio.NewScanner(file)
+	lines := bufio.NewScanner(bytes.NewReader(text))
 	lines.Buffer(nil, maxFile)
 	for lines.Scan() {
 		line := strings.TrimSpace(lines.Text())

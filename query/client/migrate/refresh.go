@@ -3,10 +3,10 @@ package migrate
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
 
 // Refresh writes the rows of a folder's SSTables into a table that exists. Nothing is written unless all files fit it.
@@ -26,7 +26,7 @@ func Refresh(ctx context.Context, to session.Options, keyspace, table, folder st
 	if len(s.files) == 0 {
 		return m.summary, fmt.Errorf("no SSTables to load: %s has no *-Data.db", folder)
 	}
-	if text, err := os.ReadFile(filepath.Join(folder, "schema.cql")); err == nil { // it tells which columns were dropped, and when
+	if text, err := textfile.Read(filepath.Join(folder, "schema.cql")); err == nil { // it tells which columns were dropped, and when
 		s.schema = string(text)
 	}
 	to.Consistency = localQuorum

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/client/sstable"
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -143,7 +144,7 @@ func (m *migration) findSnapshots(root string) ([]*snapshot, error) {
 	own, shared := map[*directory]*snapshot{}, map[string]*snapshot{}
 	for _, d := range dirs {
 		path := filepath.Join(d.path, "schema.cql")
-		text, err := os.ReadFile(path)
+		text, err := textfile.Read(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		} else if err != nil {
@@ -261,7 +262,7 @@ func (s *snapshot) check() error {
 	}
 	for _, path := range s.manifests {
 		var manifest struct{ Files []string }
-		text, err := os.ReadFile(path)
+		text, err := textfile.Read(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

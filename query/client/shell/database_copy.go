@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
 
 // maxCopyBytes bounds the data of COPY FROM inside a database. It travels in one request, which a node accepts up to
@@ -49,6 +50,9 @@ func (s *shell) copyInDatabase(ctx context.Context, text string, script *splitte
 		return done(s.runCopy(ctx, head+" STDOUT "+w.rest, nil, out))
 	}
 	data, err := s.copyData(file, script)
+	if err == nil && len(data) <= maxCopyBytes && !strings.Contains(strings.ToUpper(w.rest), "ENCODING") {
+		data, err = textfile.Decode(data) // the binary format never begins with a byte order mark
+	}
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/credentials"
 	files "github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
 
 // Exit codes of Run.
@@ -245,6 +246,9 @@ func (s *shell) script() (script, name string, err error) {
 	if err == nil && len(b) > maxScript {
 		err = fmt.Errorf("standard input exceeds %d MiB: split the script, or import data with nodedb load", maxScript>>20)
 	}
+	if err == nil {
+		b, err = textfile.Decode(b)
+	}
 	return string(b), "", err
 }
 
@@ -259,7 +263,7 @@ func readScript(file string) (string, error) {
 	if info.Size() > maxScript {
 		return "", fmt.Errorf("%s exceeds %d MiB: split the script, or import data with nodedb load", file, maxScript>>20)
 	}
-	b, err := os.ReadFile(file)
+	b, err := textfile.Read(file)
 	return string(b), err
 }
 

@@ -338,7 +338,13 @@ func TestBatchErrors(t *testing.T) {
 func TestStdinAndFiles(t *testing.T) {
 	f := newFake(t)
 	f.rows("SELECT 1", columns("k", types.IntType), []any{"1"})
+	utf16 := "\xFF\xFE" + strings.Join(strings.Split("SELECT 1;\r\n", ""), "\x00") + "\x00"
+	windows := filepath.Join(t.TempDir(), "windows.cql")
+	if err := os.WriteFile(windows, []byte(utf16), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	for _, o := range []Options{
+		{Stdin: strings.NewReader(utf16)}, {File: windows}, {Execute: "SOURCE '" + windows + "'"},
 		{Stdin: strings.NewReader("\ufeffSELECT 1"), StdoutTerminal: true, NoColor: true},
 		{Stdin: strings.NewReader("SELECT 1;"), File: "-"},
 	} {

@@ -1,0 +1,48 @@
+// Package textfile reads the text files that users write, such as settings, scripts and keys, also as Windows saves them.
+package textfile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+
+	"golang.org/x/text/encoding/unicode"
+)
+
+// Read is os.ReadFile followed by Decode.
+func Read(path string) ([]byte, error) {
+	raw, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	text, err := Decode(raw)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return text, nil
+}
+
+// Decode removes a byte order mark, and converts the text to UTF-8 if the mark is that of UTF-16. All other bytes stay
+// as they are. That includes CRLF, which may be part of a quoted value, so the caller's parser must accept it.
+func Decode(raw []byte) ([]byte, error) {
+	order := unicode.LittleEndian
+	switch {
+	case bytes.HasPrefix(raw, []byte("\xFF\xFE\x00\x00")), bytes.HasPrefix(raw, []byte("\x00\x00\xFE\xFF")):
+		return nil, errors.New("the encoding UTF-32 is not supported: save the text as UTF-8")
+	case bytes.HasPrefix(raw, []byte("\xFE\xFF")):
+		order = unicode.BigEndian
+	case !bytes.HasPrefix(raw, []byte("\xFF\xFE")):
+		return bytes.TrimPrefix(raw, []byte("\uFEFF")), nil
+	}
+	utf16 := unicode.UTF16(order, unicode.IgnoreBOM)
+	text, err := utf16.NewDecoder().Bytes(raw[2:])
+	if err != nil {
+		return nil, err
+	}
+	// The decoder silently replaces invalid code units, which would change a value or a password.
+	if again, err := utf16.NewEncoder().Bytes(text); err != nil || !bytes.Equal(again, raw[2:]) {
+		return nil, errors.New("the text begins as UTF-16, but is not valid in that encoding: save it as UTF-8")
+	}
+	return text, nil
+}
