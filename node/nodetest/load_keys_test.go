@@ -73,7 +73,7 @@ func TestLoadGeneratesKeys(t *testing.T) {
 	for table, key := range map[string]string{
 		"d.a": "id serial PRIMARY KEY",
 		"d.b": "id smallint GENERATED ALWAYS AS IDENTITY PRIMARY KEY",
-		"d.c": "id text DEFAULT 'x' || nextval('d.q') PRIMARY KEY",
+		"d.c": "id text DEFAULT 'x' || nextval('q') PRIMARY KEY",
 		"d.e": "id uuid DEFAULT gen_random_uuid(), at timestamptz DEFAULT now(), PRIMARY KEY (id, at)",
 		"k.a": "shop text DEFAULT 'x', id timeuuid DEFAULT now(), PRIMARY KEY ((shop, n), id)",
 	} {
