@@ -28,9 +28,9 @@ func TestProseSurvivesUnloadAndLoad(t *testing.T) {
 		for range 1 + random.IntN(80) {
 			body.WriteString(pieces[random.IntN(len(pieces))])
 		}
-		rows = append(rows, fmt.Sprintf("(%d, %s)", id, types.QuoteString(body.String())))
+		rows = append(rows, fmt.Sprintf("INSERT INTO s.t (id, body) VALUES (%d, %s);", id, types.QuoteString(body.String())))
 	}
-	from.Exec(table + "INSERT INTO s.t VALUES " + strings.Join(rows, ", ") + ";")
+	from.Exec(table + strings.Join(rows, "\n"))
 	to.Exec(table)
 	for _, extension := range []string{"csv", "tsv", "ndjson", "json", "parquet", "xlsx"} {
 		transfer(t, from, to, "s.t", extension)
