@@ -39,6 +39,7 @@ type partCopy struct {
 	metadata map[string][]byte // the content of the files that have no blocks
 	damage   []fileDamage      // on the node
 	recopied []string          // files of earlier backups that were damaged in the destination
+	archived int               // the number of files of earlier backups that S3 has archived
 	unusable error             // why none of the part's rows can be used
 }
 
@@ -114,16 +115,20 @@ func isSourceDamage(err error) bool {
 	return errors.Is(err, errBadBlock) || errors.Is(err, errUnreadable)
 }
 
-// copyFile stores a file, unless an earlier backup has a sound copy.
+// copyFile stores a file, unless an earlier backup has a sound copy that can be read.
 func (c *partCopy) copyFile(ctx context.Context, o *object) (err error) {
 	if err := c.part.check(o); err != nil {
 		return err
 	}
 	if o.SHA256 != "" {
-		if err = c.verifyReused(ctx, o); !isDamage(err) {
+		switch err = c.verifyReused(ctx, o); {
+		case errors.Is(err, destination.ErrArchived):
+			c.archived++
+		case isDamage(err):
+			c.recopied = append(c.recopied, c.part.nameOf(o))
+		default:
 			return err
 		}
-		c.recopied = append(c.recopied, c.part.nameOf(o))
 		*o = object{File: o.File, Backup: c.backup.ID}
 	}
 	for range downloadTries {
@@ -198,6 +203,9 @@ func (c *partCopy) fallBack(ctx context.Context) {
 	for _, name := range c.recopied {
 		c.notes = append(c.notes, fmt.Sprintf("%s is damaged in the destination, and was copied again. "+
 			"Check the earlier backups with nodedb backup verify --id.", name))
+	}
+	if c.archived > 0 {
+		c.notes = append(c.notes, fmt.Sprintf("S3 has archived %d of the files of %s, which were copied again.", c.archived, address))
 	}
 	for _, d := range c.damage {
 		c.notes = append(c.notes, fmt.Sprintf("%s is damaged on %s: %v.", d.file.Name, address, d.why))

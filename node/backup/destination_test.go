@@ -77,3 +77,29 @@ func TestUploadOfAKilledBackupIsAborted(t *testing.T) {
 		}
 	})
 }
+
+func TestArchivedFileIsCopiedAgain(t *testing.T) {
+	t.Parallel()
+	mock, b := newMockS3(t)
+	c, d := startCluster(t), Destination{b}
+	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY)", "INSERT INTO ks.t (k) VALUES (1)")
+	must(t, c.remote().Call(t.Context(), http.MethodPost, "/v1/snapshots/same/take", nil, nil))
+	first, err := d.Take(t.Context(), c.remote(), TakeOptions{Snapshot: "same"})
+	must(t, err)
+	mock.Fault = func(r *http.Request) (*http.Response, error) {
+		if r.Method != http.MethodGet || !strings.Contains(r.URL.Path, "files/"+first.ID) {
+			return mock.Serve(r), nil
+		}
+		w := httptest.NewRecorder()
+		http.Error(w, "<Error><Code>InvalidObjectState</Code></Error>", http.StatusForbidden)
+		return w.Result(), nil
+	}
+	if _, err := d.Verify(t.Context(), ReadOptions{}); !errors.Is(err, destination.ErrArchived) {
+		t.Errorf("verifying an archived backup: %v", err)
+	}
+	second, err := d.Take(t.Context(), c.remote(), TakeOptions{Snapshot: "same"})
+	must(t, err)
+	c.checkNoted(second, "S3 has archived", true)
+	_, err = d.Verify(t.Context(), ReadOptions{})
+	must(t, err)
+}

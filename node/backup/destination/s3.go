@@ -13,6 +13,9 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
+// ErrArchived means that an object is in a storage class, such as Glacier, from which it cannot be read directly.
+var ErrArchived = errors.New("S3 has archived the object (InvalidObjectState): make it readable with aws s3api restore-object")
+
 // bucket is a store that speaks S3. s3_settings.go finds its endpoint and credentials.
 //
 // Each request is retried on its own (retry.go), so a failure costs one part of an upload or one page of a listing, and
@@ -96,6 +99,8 @@ type download struct {
 func (d *download) failure(err error) error {
 	if hasCode(err, minio.NoSuchKey) {
 		err = fs.ErrNotExist
+	} else if hasCode(err, "InvalidObjectState") {
+		err = ErrArchived
 	}
 	return fmt.Errorf("s3://%s/%s: %w", d.bucket.name, d.key, err)
 }
