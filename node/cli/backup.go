@@ -65,7 +65,7 @@ command copies only what those logs have gained, which is cheap enough to run ev
   nodedb backup /mnt/backups 127.0.0.2 --keep 7
   nodedb backup s3://acme-backups/nodedb shop --key-file backup.key
   nodedb backup /mnt/backups --log-only`,
-		Flags: []cli.Flag{databaseFlag(), keyFileFlag(), throttleFlag(), scratchFlag(),
+		Flags: []cli.Flag{databasesFlag(), keyFileFlag(), throttleFlag(), scratchFlag(),
 			&cli.BoolFlag{Name: "no-encryption", Aliases: []string{"plain"},
 				Usage: "allow an unencrypted backup of nodes that use encryption at rest"},
 			&cli.UintFlag{Name: "keep",
@@ -86,7 +86,7 @@ command copies only what those logs have gained, which is cheap enough to run ev
 			p.localCommand(&cli.Command{Name: "verify", Usage: "check a backup's files, rows and schema, without a cluster",
 				ArgsUsage:   backupArguments,
 				Description: destinationHelp + "Example: nodedb backup verify /mnt/backups",
-				Flags:       []cli.Flag{databaseFlag(), backupIDFlag(), keyFileFlag(), scratchFlag(), throttleFlag()}}, verifyBackup),
+				Flags:       []cli.Flag{databasesFlag(), backupIDFlag(), keyFileFlag(), scratchFlag(), throttleFlag()}}, verifyBackup),
 			mountCommand(p),
 		},
 	}, takeBackup)

@@ -21,7 +21,7 @@ interrupted. It then deletes that directory. All writes are refused. A port of 0
 ` + destinationHelp + `Examples:
   nodedb backup mount /mnt/backups
   nodedb backup mount /mnt/backups shop.orders --to 2026-01-31T10:00:00Z`,
-		Flags: []cli.Flag{backupIDFlag(), toTimeFlag(), keyFileFlag(),
+		Flags: []cli.Flag{databasesFlag(), backupIDFlag(), toTimeFlag(), keyFileFlag(),
 			&cli.StringFlag{Name: "temp-dir", Usage: "`DIR` with space for one copy of the tables (default: the system's temporary directory)"},
 			&cli.StringFlag{Name: "throttle", Value: "0", Usage: "limit the transfer to `SIZE` per second; 0 means unlimited"},
 			&cli.StringFlag{Name: "listen", Value: "127.0.0.1", Usage: "IP `ADDRESS` to serve on"},
@@ -49,8 +49,12 @@ func mountBackup(c *cli.Context) error {
 	if !ip.IsLoopback() && !c.Bool("roles") && !c.Bool("allow-insecure") {
 		return usageWithHelp(c, "anyone who reaches %s could read the whole backup: pass --roles to require logins, or --allow-insecure", ip)
 	}
+	names, err := storedNames(c, c.Args().Tail())
+	if err != nil {
+		return err
+	}
 	o := backup.MountOptions{
-		ReadOptions: readOptions(c, c.Args().Tail(), throttle), To: c.String("to"), Roles: c.Bool("roles"), Listen: ip.String(), Release: version(),
+		ReadOptions: readOptions(c, names, throttle), To: c.String("to"), Roles: c.Bool("roles"), Listen: ip.String(), Release: version(),
 		CQLPort: c.Int("native-transport-port"), HTTPPort: c.Int("http-port"), PostgresPort: c.Int("postgres-port"),
 	}
 	return d.Mount(c.Context, o, func(m backup.Mounted) error {

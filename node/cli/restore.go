@@ -21,8 +21,9 @@ func RestoreCommand(p Program) *cli.Command {
 	return p.nodeCommand(&cli.Command{
 		Name: "restore", Usage: "restore a backup into a cluster of any size", ArgsUsage: backupArguments + " [HOST]",
 		Description: `Creates the keyspaces, types, tables and indexes, and writes the rows with their original timestamps
-and TTLs. If a restore is interrupted, run the same command again. Each table comes from its newest backup.
-At the end, the schema is compared with the backup's. If something is missing, the exit status is 3.
+and TTLs. If a restore is interrupted, run the same command again. Each table comes from its newest complete
+copy. At the end, the schema is compared with the backup's. If rows or definitions may be missing,
+the exit status is 3.
 
 With --to, tables that have a change log are restored as they were at a time, with whole transactions.
 nodedb backup list shows the times that are possible.
@@ -31,7 +32,7 @@ nodedb backup list shows the times that are possible.
   nodedb restore /mnt/backups 127.0.0.2
   nodedb restore /mnt/backups shop.orders --as shop.orders_before
   nodedb restore /mnt/backups shop --as shop_before --to 2026-01-31T10:00:00Z`,
-		Flags: []cli.Flag{databaseFlag(), backupIDFlag(), toTimeFlag(), keyFileFlag(), scratchFlag(), throttleFlag(),
+		Flags: []cli.Flag{databasesFlag(), backupIDFlag(), toTimeFlag(), keyFileFlag(), scratchFlag(), throttleFlag(),
 			&cli.StringFlag{Name: "as", Usage: "restore under another `NAME`: KEYSPACE or KEYSPACE.TABLE"},
 			&cli.BoolFlag{Name: "merge", Usage: "restore into existing tables; their newer writes and deletes are kept"},
 			&cli.BoolFlag{Name: "yes", Usage: "on a terminal, do not ask before a merge that may bring back deleted rows"},
