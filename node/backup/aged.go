@@ -31,15 +31,7 @@ func (r *restoring) timeOf(from *schema.Table) time.Time {
 	if r.past != nil && r.past.logs[from] != nil {
 		return time.UnixMicro(r.past.at)
 	}
-	return r.originOf(from).takenAt()
-}
-
-// takenAt returns the time of the backup's contents.
-func (m *manifest) takenAt() time.Time {
-	if !m.Snapshot.IsZero() {
-		return m.Snapshot
-	}
-	return time.UnixMicro(m.time())
+	return time.UnixMicro(r.originOf(from).time())
 }
 
 // liveState returns what a node knows beside its catalog. A node of an earlier release reports nothing.

@@ -24,7 +24,7 @@ type comparison struct {
 
 // compare returns what a catalog lacks after the restore, and notes on the tables that were merged into.
 func (p *restorePlan) compare(catalog *schema.Catalog) (missing, notes []string) {
-	c := comparison{restorePlan: p, catalog: catalog, missing: slices.Clone(p.asked.absent)}
+	c := comparison{restorePlan: p, catalog: catalog, missing: p.lacking()}
 	for _, name := range p.asked.whole {
 		c.keyspace(p.asked.backup.Keyspaces[name])
 	}

@@ -18,6 +18,7 @@ import (
 // coverage says what a backup may lack of a table, because parts are absent or have lost spans. A write that was
 // acknowledged at QUORUM is on a majority of its replicas, so the backup has it unless a majority lacks its token.
 type coverage struct {
+	partial       bool   // some replica lacks some token
 	noReplica     bool   // all replicas lack some token
 	noQuorum      bool   // a majority of the replicas lack some token
 	noLocalQuorum string // a datacenter in which a majority of the replicas lack some token
@@ -93,6 +94,7 @@ func (c *coverage) addPiece(m *manifest, piece storage.Span, parts map[string]*p
 			c.noQuorum = c.noQuorum || slices.Contains(slices.Collect(maps.Values(former)), false)
 			continue
 		}
+		c.partial = c.partial || slices.ContainsFunc(r.Replicas.Old, func(n *vnodes.Node) bool { return !sound[n.ID.String()] })
 		owners := slices.DeleteFunc(slices.Clone(r.Replicas.Old), isExcluded)
 		if len(owners) == 0 {
 			continue

@@ -166,6 +166,16 @@ var damageCases = map[string]func(r *replicas, d Destination){
 		r.spoil(d, 0, false, nil)
 		r.wantRestored(d, 1, 1)
 	},
+	"the last copy from all replicas is kept": func(r *replicas, d Destination) {
+		whole, partial := r.mustTake(d).ID, Summary{}
+		for range 2 {
+			var err error
+			partial, err = r.take(d, TakeOptions{Without: []string{r.node.MetadataState().Ring.Nodes()[0].Address}})
+			must(r.T, err)
+		}
+		must(r.T, d.Prune(r.Context(), 1, partial.ID))
+		r.wantBackups(string(d.store.(destination.Folder)), whole, partial.ID)
+	},
 	"encrypted": func(r *replicas, d Destination) {
 		key := filepath.Join(r.TempDir(), "key")
 		must(r.T, os.WriteFile(key, bytes.Repeat([]byte("a"), 64), 0o600))

@@ -89,6 +89,10 @@ func (d Destination) Take(ctx context.Context, n remote.Node, o TakeOptions) (Su
 		s.Notes = append(s.Notes, "An S3 object that was finished while the nodes took this snapshot may lack data; a restore "+
 			"names such objects. In a backup without --snapshot, all objects are whole.")
 	}
+	if len(s.Incomplete) > 0 {
+		s.Notes = append(s.Notes, fmt.Sprintf("A restore of these tables has not finished, so their earlier backups stay "+
+			"in use: %s. Complete that restore or give it up, and back up again.", strings.Join(s.Incomplete, ", ")))
+	}
 	t.reportFallbacks(m, &s)
 	return s, nil
 }
@@ -134,6 +138,7 @@ func (r *reading) open(ctx context.Context, s destination.Store, o ReadOptions) 
 	}
 	asked := selected.request()
 	r.manifest, r.tables, r.origins = selected.backups()[0], asked.tables, asked.origins
+	r.fallbacks = selected.notes
 	return asked, nil
 }
 
@@ -157,6 +162,7 @@ func (d Destination) Verify(ctx context.Context, o ReadOptions) (Summary, error)
 	}
 	s := r.summary()
 	s.Rows, s.Notes = r.rows, slices.Concat(r.olderNotes(), r.lackNotes(), planned.notes)
+	s.Missing = planned.lacking()
 	if len(o.Tables) == 0 && slices.ContainsFunc(r.backups(), func(m *manifest) bool { return m.inScope(everything) }) {
 		s.Missing, _ = planned.compare(planned.withCutoffs(planned.outcome)) // a part of a cluster may rely on the rest
 	}

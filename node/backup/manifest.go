@@ -215,6 +215,11 @@ func (m *manifest) complete(ctx context.Context, s destination.Store) error {
 	if err != nil {
 		return err
 	}
+	return m.checkStored(stored)
+}
+
+// checkStored fails unless a listing of the destination has all files of the backup.
+func (m *manifest) checkStored(stored map[string]int64) error {
 	for name, size := range m.objects() {
 		if got, ok := stored[name]; !ok || got != size {
 			return fmt.Errorf("backup %s is incomplete: %s is missing or truncated", m.ID, name)

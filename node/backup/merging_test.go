@@ -113,9 +113,8 @@ func TestMergeThatIsCutOffSaysWhatTheTableLacks(t *testing.T) {
 		t.Errorf("the comment is %q", comment)
 	}
 	c.mustCommand("backup", meanwhile)
-	if notes := c.mustCommand("restore", "--as", "copy", meanwhile).Notes; !strings.Contains(strings.Join(notes, ""), "may lack rows") {
-		t.Errorf("the notes are %q", notes)
-	}
+	_, err = c.command("restore", "--as", "copy", meanwhile)
+	wantError(t, err, "the restore is incomplete", "any rows of copy.t")
 	wantWhole("copy.t")
 	c.mustCommand("restore", "--merge", place)
 	wantWhole("app.t")

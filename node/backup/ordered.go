@@ -46,7 +46,7 @@ func (t *taking) run(ctx context.Context) (m *manifest, err error) {
 		if err == nil || ctx.Err() != nil {
 			break
 		}
-		passing := isRingChange(err) || errors.Is(err, errUncut)
+		passing := isRingChange(err) || errors.Is(err, errUncut) || errors.Is(err, errRestoreEnded)
 		if f, ok := errors.AsType[*nodeFailure](err); ok && !passing && t.leftOut[f.address] == "" && t.mayLeaveOut(f) {
 			t.leaveOut(f.address, f)
 			i-- // the number of nodes bounds these attempts

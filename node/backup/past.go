@@ -35,6 +35,9 @@ func (m *manifest) time() int64 {
 	if m.Logs != nil {
 		return m.Logs.Ended
 	}
+	if !m.Snapshot.IsZero() {
+		return m.Snapshot.UnixMicro()
+	}
 	at, _ := time.Parse(idLayout, m.ID) // ids has checked it
 	return at.UnixMicro()
 }
@@ -130,6 +133,7 @@ func loadTimeline(ctx context.Context, s destination.Store) (_ *timeline, err er
 	if l.archive, err = loadArchive(ctx, s); err != nil {
 		return nil, err
 	}
+	slices.SortFunc(l.backups, byAge)
 	for _, m := range l.backups {
 		holds := func(t *schema.Table) bool { return slices.Contains(m.Tables, nameOf(t)) }
 		at := m.time()

@@ -22,11 +22,13 @@ type request struct {
 	id      string                      // of the newest backup
 	backup  *schema.Catalog             // has each keyspace as its newest backup has it
 	tables  []*schema.Table             // by keyspace and name
-	origins map[*schema.Table]*manifest // the backups of the tables; a table that it lacks is of id and backup
+	origins map[*schema.Table]*manifest // the backups of the tables; nil: all are of id and backup
 	whole   []string                    // the keyspaces that are wanted with all that they had, even without a table
 	absent  []string                    // describes their tables that cannot be restored
 	// earlier is set in a restore to a time, whose backup is the schema from after it. What only one has is not certain.
 	earlier *schema.Catalog
+
+	passedOver map[*schema.Table]tableCopy // see selection
 
 	as       string // KEYSPACE or KEYSPACE.TABLE; "": as they were called
 	merge    bool
@@ -182,7 +184,9 @@ func (p *planner) checkNewName() error {
 // planKeyspace plans a keyspace as its newest backup has it, and then the tables of older backups, whose types fit the newer.
 func (p *planner) planKeyspace(newest *schema.Keyspace) error {
 	tables := slices.DeleteFunc(slices.Clone(p.tables), func(t *schema.Table) bool { return t.Keyspace != newest.Name })
-	slices.SortStableFunc(tables, func(a, b *schema.Table) int { return strings.Compare(p.idOf(b), p.idOf(a)) })
+	if p.origins != nil {
+		slices.SortStableFunc(tables, func(a, b *schema.Table) int { return byAge(p.origins[b], p.origins[a]) })
+	}
 	for from := newest; ; from = p.keyspaceOf(tables[0]) {
 		count := 0
 		for count < len(tables) && p.keyspaceOf(tables[count]) == from {
@@ -352,9 +356,6 @@ func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 	}
 	if renamed := tableWithID(k.live, from.ID); renamed != nil && !to.incomplete && live.ID != from.ID && k.as == "" {
 		k.note("The backup's %s has been renamed to %s. Its rows are merged into the table that has its name now.", to, nameOf(renamed))
-	}
-	if from.Options.Restoring() {
-		k.note("%s may lack rows, because a restore had not completed it when backup %s was taken.", to, k.idOf(from))
 	}
 	if from.Supports(schema.FeatureBackup) != nil {
 		k.note("%s is a memory table: backups do not contain its rows.", to)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/node/backup/destination"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // prune deletes all but the newest keep backups of each table, and then the files that no backup needs. It spares the
@@ -23,10 +24,15 @@ func prune(ctx context.Context, s destination.Store, keep int, own string) error
 	if err != nil {
 		return err
 	}
+	stored, err := s.List(ctx, "files")
+	if err != nil {
+		return err
+	}
+	intact := slices.DeleteFunc(slices.Clone(all), func(m *manifest) bool { return m.checkStored(stored) != nil })
 	var kept []*manifest
 	unused := map[string]int64{}
-	for i, m := range all {
-		if !m.isOutdated(all[i+1:], keep) || m.ID == own || isRunning(running, m.ID) {
+	for _, m := range all {
+		if !m.isOutdated(intact, keep) || m.ID == own || isRunning(running, m.ID) {
 			kept = append(kept, m)
 			continue
 		}
@@ -34,10 +40,6 @@ func prune(ctx context.Context, s destination.Store, keep int, own string) error
 			return err
 		}
 		maps.Copy(unused, m.objects())
-	}
-	stored, err := s.List(ctx, "files")
-	if err != nil {
-		return err
 	}
 	for name := range stored {
 		if isAbandoned(name) {
@@ -51,18 +53,25 @@ func prune(ctx context.Context, s destination.Store, keep int, own string) error
 	return pruneArchive(ctx, s, kept, running)
 }
 
-// isOutdated reports whether at least keep of the later backups replace each of the backup's tables, and each of its
-// whole keyspaces, whose views and functions no backup of single tables restores.
-func (m *manifest) isOutdated(later []*manifest, keep int) bool {
+// follows reports whether the backup was written after another, and has rows that are no older. Backups of moved ranges
+// have the same ranges only if they are of the same snapshot.
+func (m *manifest) follows(other *manifest) bool {
+	return m.ID > other.ID && byAge(m, other) > 0 && (!m.Moved || m.Snapshot.Equal(other.Snapshot))
+}
+
+// isOutdated reports whether at least keep later backups replace each of the backup's tables, and each of its whole
+// keyspaces, whose views and functions no backup of single tables restores. The source of an unfinished restore is not
+// outdated, and neither is the last copy of a table from all its replicas.
+func (m *manifest) isOutdated(others []*manifest, keep int) bool {
+	later := slices.DeleteFunc(slices.Clone(others), func(l *manifest) bool { return !l.follows(m) })
+	if len(later) == 0 || slices.MaxFunc(later, byAge).sawRestoreOf(m) {
+		return false
+	}
 	tables, _ := m.tablesNamed(everything)
 	for _, t := range tables {
-		newer := 0
-		for _, l := range later {
-			if l.replaces(t) {
-				newer++
-			}
-		}
-		if newer < keep {
+		newer := slices.DeleteFunc(slices.Clone(later), func(l *manifest) bool { return !l.replaces(t, m) })
+		hasAll := func(b *manifest) bool { return !b.lacksReplicaOf(t) }
+		if len(newer) < keep || !slices.ContainsFunc(newer, hasAll) && hasAll(m) {
 			return false
 		}
 	}
@@ -72,6 +81,15 @@ func (m *manifest) isOutdated(later []*manifest, keep int) bool {
 		}
 	}
 	return len(later) >= keep
+}
+
+// lacksReplicaOf reports whether a replica of a table, or of its successor by name, was absent or damaged.
+func (m *manifest) lacksReplicaOf(t *schema.Table) bool {
+	own, _ := m.state.Catalog.Table(t.Keyspace, t.Name)
+	if m.held[t.ID] && (own == nil || own.ID != t.ID) {
+		own = tableWithID(m.state.Catalog, t.ID)
+	}
+	return own != nil && m.coverageOf(own).partial
 }
 
 func isRunning(claims []claim, id string) bool {

@@ -41,7 +41,7 @@ type reading struct {
 	rows int64  // of all replicas, deleted ones too
 
 	damaged   []string // see Summary
-	fallbacks []string // notes on what was read from fewer replicas
+	fallbacks []string // notes on what was read from fewer replicas, or from another backup
 	atRisk    []string // for Summary.Missing
 }
 

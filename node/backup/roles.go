@@ -91,7 +91,7 @@ func (r *restoring) noteRegained(ctx context.Context, before map[string][]string
 func (r *restoring) keysToRestore(ctx context.Context, catalog *schema.Catalog, existing []string) map[string][]int64 {
 	var known []*schema.Catalog
 	if l, err := loadTimeline(ctx, r.store); err == nil {
-		at := r.takenAt().UnixMicro()
+		at := r.time()
 		if r.past != nil {
 			at = r.past.at
 		}
@@ -127,7 +127,7 @@ func (r *restoring) keysToRestore(ctx context.Context, catalog *schema.Catalog, 
 // catalogsSince returns the catalogs from a time on. Their epochs can't tell: a change of roles leaves the epoch as it is.
 func (l *timeline) catalogsSince(at int64) (catalogs []*schema.Catalog) {
 	for _, m := range l.backups {
-		if m.takenAt().UnixMicro() >= at {
+		if m.time() >= at {
 			catalogs = append(catalogs, m.state.Catalog)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -48,6 +49,9 @@ type contents struct {
 	held map[[16]byte]bool // by the ID of each table of the catalog
 	// scope has the keyspaces and tables that the backup was asked for. A table in it that the catalog lacks was dropped.
 	scope []string
+
+	incomplete   map[[16]byte]bool // by ID, the tables of the catalog that were being restored (incomplete.go)
+	restoreMarks []string          // the comments of those tables
 }
 
 // index fills the contents of a decoded manifest.
@@ -57,10 +61,14 @@ func (m *manifest) index() {
 		listed[name] = true
 	}
 	m.held, m.scope = map[[16]byte]bool{}, m.Scope
+	m.incomplete, m.restoreMarks = map[[16]byte]bool{}, nil
 	for _, k := range m.state.Catalog.Keyspaces {
 		for t := range k.Tables.All() {
 			if m.held[t.ID] = listed[nameOf(t)]; !m.held[t.ID] && !schema.IsTransient(k.Name) {
 				partial[k.Name] = true
+			}
+			if isIncomplete(t) {
+				m.incomplete[t.ID], m.restoreMarks = true, append(m.restoreMarks, t.Options.Comment)
 			}
 		}
 	}
@@ -92,13 +100,34 @@ func (c *contents) inScope(name string) bool {
 	return slices.ContainsFunc(c.scope, func(has string) bool { return has == everything || has == keyspace || has == name })
 }
 
-// replaces reports whether the backup makes an earlier backup of a table outdated: it has the table, under any name, or
-// would have it if it had not been dropped. A backup of an old snapshot knows nothing of the tables that came after it.
-func (m *manifest) replaces(t *schema.Table) bool {
-	if held, exists := m.held[t.ID]; exists {
-		return held
+// rowsTime returns the time of the backup's rows in the form of an ID. It is never after the backup's own ID.
+func (m *manifest) rowsTime() string {
+	if m.Snapshot.IsZero() || m.Moved {
+		return m.ID
 	}
-	return m.inScope(nameOf(t)) && t.Storage <= m.state.Catalog.Highest
+	return min(m.ID, m.Snapshot.UTC().Format(idLayout))
+}
+
+// byAge orders backups by the time of their rows, the oldest first.
+func byAge(a, b *manifest) int {
+	return cmp.Or(strings.Compare(a.rowsTime(), b.rowsTime()), strings.Compare(a.ID, b.ID))
+}
+
+// replaces reports whether the backup makes an older backup's copy of a table outdated: it has the table, under any name,
+// or would have it if it had not been dropped. An incomplete copy replaces no complete one.
+func (m *manifest) replaces(t *schema.Table, older *manifest) bool {
+	isAsGood := func(id [16]byte) bool { return m.held[id] && (!m.incomplete[id] || isIncomplete(t)) }
+	if _, exists := m.held[t.ID]; exists {
+		return isAsGood(t.ID)
+	}
+	// Earlier releases did not record the time of an old snapshot, which knows nothing of the tables that came after it.
+	if !m.inScope(nameOf(t)) || t.Storage > m.state.Catalog.Highest {
+		return false
+	}
+	if successor, ok := m.state.Catalog.Table(t.Keyspace, t.Name); ok { // a restored table has a new ID
+		return isAsGood(successor.ID)
+	}
+	return !m.sawRestoreOf(older) // that restore may have been about to create the table
 }
 
 // tablesNamed returns the backup's tables that a name stands for, with their companions. all reports whether those are
@@ -132,9 +161,12 @@ type selection struct {
 	byName   map[string]*schema.Table    // the same tables
 	definers map[string]*manifest        // for each keyspace, the newest backup of which something is read
 	whole    map[string]bool             // the keyspaces that are wanted with all that they had
+
+	passedOver map[*schema.Table]tableCopy // for a selected table, the newest copy, if that is incomplete
+	notes      []string
 }
 
-// selectBackups finds the newest backup of each named table. With an ID, it looks only at that backup.
+// selectBackups finds the newest complete copy of each named table. With an ID, it looks only at that backup.
 func selectBackups(ctx context.Context, s destination.Store, id string, names []string) (*selection, error) {
 	list, err := idsIncluding(ctx, s, id)
 	if err != nil {
@@ -144,15 +176,12 @@ func selectBackups(ctx context.Context, s destination.Store, id string, names []
 		list = []string{id}
 	}
 	loaded := map[string]*manifest{} // only those that are needed, so a damaged older one does no harm
-	get := func(id string) (m *manifest, err error) {
-		if loaded[id] == nil {
-			loaded[id], err = load(ctx, s, id)
-		}
-		return loaded[id], err
+	c := &selection{
+		origins: map[*schema.Table]*manifest{}, byName: map[string]*schema.Table{}, definers: map[string]*manifest{},
+		whole: map[string]bool{}, passedOver: map[*schema.Table]tableCopy{},
 	}
-	c := &selection{map[*schema.Table]*manifest{}, map[string]*schema.Table{}, map[string]*manifest{}, map[string]bool{}}
 	for _, name := range orEverything(names) {
-		switch found, err := c.add(name, list, get); {
+		switch found, err := c.add(name, loadNewestFirst(ctx, s, list, loaded)); {
 		case err != nil:
 			return nil, err
 		case !found && name == everything:
@@ -172,42 +201,100 @@ func selectBackups(ctx context.Context, s destination.Store, id string, names []
 			return nil, err
 		}
 	}
+	c.noteOldSnapshot(loaded[list[len(list)-1]])
 	return c, nil
 }
 
-// add selects what a name stands for, beginning with the newest backup that has anything of it.
-func (c *selection) add(name string, ids []string, get func(id string) (*manifest, error)) (found bool, _ error) {
+// loadNewestFirst yields the backups with some IDs in the order of newestFirst. It loads each only when it may be next.
+func loadNewestFirst(
+	ctx context.Context, s destination.Store, ids []string, loaded map[string]*manifest,
+) iter.Seq2[*manifest, error] {
+	return func(yield func(*manifest, error) bool) {
+		var waiting []*manifest
+		for i, id := range slices.Backward(ids) {
+			if loaded[id] == nil {
+				m, err := load(ctx, s, id)
+				if err != nil {
+					yield(nil, err)
+					return
+				}
+				loaded[id] = m
+			}
+			waiting = newestFirst(append(waiting, loaded[id]))
+			for ; len(waiting) > 0 && (i == 0 || waiting[0].rowsTime() >= ids[i-1]); waiting = waiting[1:] {
+				if !yield(waiting[0], nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// noteOldSnapshot says so if tables of the backup that was written last are read from backups with newer rows.
+func (c *selection) noteOldSnapshot(last *manifest) {
+	for t, m := range c.origins {
+		if byAge(last, m) < 0 && slices.Contains(last.Tables, nameOf(t)) {
+			c.notes = append(c.notes, fmt.Sprintf("Backup %s was written last, but from an older snapshot. "+
+				"To use its rows instead, pass --id %[1]s.", last.ID))
+			return
+		}
+	}
+}
+
+// add selects what a name stands for, beginning with the newest backup that has anything complete of it.
+func (c *selection) add(name string, backups iter.Seq2[*manifest, error]) (found bool, _ error) {
 	var later []*manifest
-	for _, id := range slices.Backward(ids) {
-		m, err := get(id)
+	var incomplete []tableCopy
+	for m, err := range backups {
 		if err != nil {
 			return false, err
 		}
 		tables, all := m.tablesNamed(name)
-		keyspaces := m.keyspacesNamed(name)
-		if later == nil && len(tables)+len(keyspaces) == 0 {
+		begins := len(tables) == 0 && len(m.keyspacesNamed(name)) > 0
+		for _, t := range tables {
+			switch {
+			case slices.ContainsFunc(later, func(l *manifest) bool { return l.replaces(t, m) }):
+				all = all && !isIncomplete(t)
+			case isIncomplete(t) && !m.Moved:
+				incomplete, all = append(incomplete, tableCopy{t, m}), false
+			default:
+				c.take(t, m)
+				begins = true
+			}
+		}
+		if later == nil && !begins {
 			continue
 		}
-		for _, t := range tables {
-			if slices.ContainsFunc(later, func(l *manifest) bool { return l.replaces(t) }) {
-				continue
-			}
-			if t = c.underFreeName(t, m); c.byName[nameOf(t)] == nil {
-				c.origins[t], c.byName[nameOf(t)] = m, t
-				c.define(t.Keyspace, m)
-			}
-		}
-		for _, keyspace := range keyspaces {
-			if !slices.ContainsFunc(later, func(l *manifest) bool { return l.inScope(keyspace) }) {
-				c.whole[keyspace] = true
-				c.define(keyspace, m)
-			}
-		}
+		c.takeKeyspaces(name, m, later)
 		if later = append(later, m); all || m.Moved { // each backup of moved ranges has other rows
 			break
 		}
 	}
-	return later != nil, nil
+	for _, newer := range incomplete {
+		c.addIncomplete(newer)
+	}
+	if later == nil && incomplete != nil {
+		c.takeKeyspaces(name, incomplete[0].backup, nil)
+	}
+	return later != nil || incomplete != nil, nil
+}
+
+// take selects a table of a backup, unless its name is taken.
+func (c *selection) take(t *schema.Table, m *manifest) {
+	if t = c.underFreeName(t, m); c.byName[nameOf(t)] == nil {
+		c.origins[t], c.byName[nameOf(t)] = m, t
+		c.define(t.Keyspace, m)
+	}
+}
+
+// takeKeyspaces selects the whole keyspaces of a backup that a name stands for, unless later backups replace them.
+func (c *selection) takeKeyspaces(name string, m *manifest, later []*manifest) {
+	for _, keyspace := range m.keyspacesNamed(name) {
+		if !slices.ContainsFunc(later, func(l *manifest) bool { return l.inScope(keyspace) }) {
+			c.whole[keyspace] = true
+			c.define(keyspace, m)
+		}
+	}
 }
 
 // underFreeName returns a table of a backup. If a table of a newer backup has taken its name or its owner's, it gets the
@@ -243,13 +330,13 @@ func formerName(name string, newest *manifest, loaded map[string]*manifest) stri
 }
 
 func (c *selection) define(keyspace string, m *manifest) {
-	if other := c.definers[keyspace]; other == nil || other.ID < m.ID {
+	if other := c.definers[keyspace]; other == nil || byAge(other, m) < 0 {
 		c.definers[keyspace] = m
 	}
 }
 
 func newestFirst(backups []*manifest) []*manifest {
-	slices.SortFunc(backups, func(a, b *manifest) int { return strings.Compare(b.ID, a.ID) })
+	slices.SortFunc(backups, func(a, b *manifest) int { return byAge(b, a) })
 	return slices.Compact(backups)
 }
 
@@ -263,6 +350,7 @@ func (c *selection) request() request {
 	newest := c.backups()[0]
 	r := request{
 		id: newest.ID, origins: c.origins, whole: slices.Sorted(maps.Keys(c.whole)),
+		passedOver: c.passedOver, absent: c.unrestoredViews(),
 		backup: &schema.Catalog{Keyspaces: maps.Clone(newest.state.Catalog.Keyspaces)},
 	}
 	for keyspace, m := range c.definers {
@@ -274,6 +362,9 @@ func (c *selection) request() request {
 	selected := map[[16]byte]bool{}
 	for _, t := range r.tables {
 		selected[t.ID] = true
+	}
+	for _, newer := range c.passedOver {
+		selected[newer.table.ID] = true
 	}
 	for _, t := range allTables(r.backup) {
 		if c.whole[t.Keyspace] && !selected[t.ID] {

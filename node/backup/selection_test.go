@@ -2,6 +2,7 @@ package backup
 
 import (
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -152,4 +153,43 @@ func TestKeepSparesTheOnlyBackupOfAView(t *testing.T) {
 	c.exec(oneReplica, "CREATE TABLE ks.a (k int PRIMARY KEY)", "CREATE SCHEMA reports", "CREATE VIEW reports.v AS SELECT k FROM ks.a")
 	full := c.mustCommand("backup", place).ID
 	c.wantBackups(place, full, c.mustCommand("backup", "--keep", "1", place, "ks").ID)
+}
+
+func TestBackupOfAnOldSnapshotDoesNotReplaceNewerRows(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY)")
+	must(t, c.remote().Call(t.Context(), http.MethodPost, "/v1/snapshots/old/take", nil, nil))
+	c.exec("INSERT INTO ks.t (k) VALUES (1)")
+	c.mustCommand("backup", place)
+	newer := c.mustCommand("backup", place).ID
+	old := c.mustCommand("backup", "--keep", "1", "--snapshot", "old", place).ID
+	c.wantBackups(place, newer, old)
+	c.checkNoted(c.mustCommand("restore", "--as", "copy", place), "pass --id "+old, true)
+	c.wantRows("copy.t", 1)
+}
+
+func TestKeepDoesNotCountABackupThatLostItsFiles(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec(oneReplica, "CREATE TABLE ks.a (k int PRIMARY KEY)", "CREATE TABLE ks.b (k int PRIMARY KEY)")
+	intact := c.mustCommand("backup", place, "ks.a").ID
+	c.exec("INSERT INTO ks.a (k) VALUES (1)")
+	broken := c.mustCommand("backup", place, "ks.a").ID
+	must(t, os.RemoveAll(destination.Folder(place).Path("files/"+broken)))
+	c.wantBackups(place, intact, broken, c.mustCommand("backup", "--keep", "1", place, "ks.b").ID)
+}
+
+func TestRepeatedDatabaseFlagsAddUp(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	for _, name := range []string{"a", "b", "c"} {
+		c.exec("CREATE DATABASE "+name, "CREATE TABLE "+name+".t (k int PRIMARY KEY)")
+	}
+	for _, args := range [][]string{{"backup", place}, {"backup", place, "t"}, {"restore", "--merge", place}} {
+		s := c.mustCommand(slices.Insert(args, 1, "-d", "a", "-d", "b")...)
+		if !slices.Equal(s.Tables, []string{"a.t", "b.t"}) {
+			t.Errorf("%s has the tables %q", args, s.Tables)
+		}
+	}
 }

@@ -29,6 +29,13 @@ type Summary struct {
 	// WithoutDatacenters were left out: the backup lacks the writes that had reached only them.
 	WithoutDatacenters []string `json:"without_datacenters,omitempty"`
 
+	// Incomplete has the tables that may lack rows in the backup, because a restore of them had not finished.
+	Incomplete []string `json:"incomplete,omitempty"`
+	// LeftOut has the tables that the backup lacks, because too many of their replicas were down or damaged.
+	LeftOut []string `json:"left_out,omitempty"`
+	// Snapshot is the time of the rows in a backup of an existing snapshot.
+	Snapshot time.Time `json:"snapshot,omitzero"`
+
 	// Damaged has the files that the command found damaged. The notes say what it used instead.
 	Damaged []string `json:"damaged,omitempty"`
 
@@ -49,6 +56,7 @@ type Summary struct {
 
 func (m *manifest) summary() Summary {
 	s := Summary{ID: m.ID, Cluster: m.state.Name, Without: m.Without, WithoutDatacenters: m.WithoutDatacenters, Tables: m.Tables}
+	s.Incomplete, s.LeftOut, s.Snapshot = m.incompleteTables(), m.Unsound, m.Snapshot
 	for _, p := range m.Nodes {
 		if len(p.Records) == 0 {
 			s.Nodes++
@@ -63,12 +71,23 @@ func (m *manifest) summary() Summary {
 }
 
 func (s Summary) String() string {
-	text := fmt.Sprintf("%s: %s on %s of cluster %s, %s (%s new)", s.ID, english.Plural(len(s.Tables), "table", ""), english.Plural(s.Nodes, "node", ""), s.Cluster, size(s.Bytes), size(s.NewBytes))
+	text := fmt.Sprintf("%s: %s on %s of cluster %s",
+		s.ID, english.Plural(len(s.Tables), "table", ""), english.Plural(s.Nodes, "node", ""), s.Cluster)
+	if !s.Snapshot.IsZero() {
+		text += " as of " + s.Snapshot.Format(time.RFC3339)
+	}
+	text += fmt.Sprintf(", %s (%s new)", size(s.Bytes), size(s.NewBytes))
 	if len(s.Without) > 0 {
 		text += ", without " + strings.Join(s.Without, ", ")
 	}
 	if len(s.WithoutDatacenters) > 0 {
 		text += " and the local writes of " + strings.Join(s.WithoutDatacenters, ", ")
+	}
+	if len(s.Incomplete) > 0 {
+		text += "; incomplete: " + strings.Join(s.Incomplete, ", ")
+	}
+	if len(s.LeftOut) > 0 {
+		text += "; left out: " + strings.Join(s.LeftOut, ", ")
 	}
 	return text
 }

@@ -305,6 +305,9 @@ func (m *manifest) gather(snapshots []snapshot.Snapshot) error {
 		if m.state != nil && (!slices.Equal(m.Tables, s.Tables) || !m.hasReplicasOf(st, s.Tables)) {
 			return errRingChanged
 		}
+		if m.state != nil && !m.Moved && restoreEnded(m.state.Catalog, st.Catalog, s.Tables) {
+			return errRestoreEnded
+		}
 		if m.state == nil || m.state.Epoch < st.Epoch {
 			m.state, m.State, m.Tables = st, s.State, s.Tables
 		}

@@ -94,7 +94,7 @@ func (r *productRun) backup(s productStep) stepOutcome {
 		return stepRefused
 	}
 	r.backups.kept = append(r.backups.kept, productBackup{id, source.Clone(time.Now())})
-	if keep := s.number("keep"); keep > 0 {
+	if keep := s.number("keep"); keep > 0 { // more stay after a backup of an old snapshot, or without a node
 		r.backups.kept = r.backups.kept[max(0, len(r.backups.kept)-keep):]
 	}
 	r.verifyBackups(false)
