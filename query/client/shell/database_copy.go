@@ -79,7 +79,7 @@ func (s *shell) copyData(file string, script *splitter) ([]byte, error) {
 			return []byte(rows[:strings.LastIndexByte(rows, '\n')+1]), nil
 		}
 	}
-	if s.o.Execute == "" {
+	if !s.stdinHasRows {
 		s.quit = !s.interactive // rows may follow, and must not run as statements
 		return nil, errors.New(`FROM STDIN requires -e, or a script in which a line with \. ends the rows after COPY`)
 	}

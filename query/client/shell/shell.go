@@ -7,10 +7,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -36,9 +36,10 @@ type Options struct {
 	Keyspace string   // USE it after connecting; with Database, a schema
 	Database string   // enter it after connecting
 
-	Execute string // -e: run these statements and leave
-	File    string // -f: run this file and leave; - is Stdin
-	Format  string // table (default), vertical, csv, json, ndjson or markdown
+	Scripts []Script // -e and -f: run these in order and leave
+	Execute string   // short for a further Script with this Text
+	File    string   // short for a further Script with this File
+	Format  string   // table (default), vertical, csv, json, ndjson or markdown
 
 	Language string // auto (default) or sql: see \language
 
@@ -49,7 +50,7 @@ type Options struct {
 
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
-	// What is a terminal. Without a terminal on both Stdin and Stdout statements are read from Stdin in batch mode, unless Execute or File is given. The line
+	// What is a terminal. Without a terminal on both Stdin and Stdout statements are read from Stdin in batch mode, unless a script is given. The line
 	// editor works on the process's own terminal: with StdinTerminal and StdoutTerminal Stdin and Stdout must be os.Stdin and os.Stdout.
 	StdinTerminal, StdoutTerminal, StderrTerminal bool
 	NoColor                                       bool // as with the variable NO_COLOR set: no colour on a terminal either
@@ -59,6 +60,9 @@ type Options struct {
 	Banner      string    // shown before the first prompt, instead of the usual greeting
 	Version     string    // of nodedb, for SHOW VERSION
 }
+
+// Script is either the Text of statements, or a File that has them. The File - is Stdin.
+type Script struct{ Text, File string }
 
 // Command is a command of the shell that its caller adds. Its Name begins with a backslash.
 type Command struct {
@@ -71,6 +75,14 @@ type Command struct {
 
 // withDefaults fills in what wasn't said.
 func (o Options) withDefaults() Options {
+	for _, short := range []Script{{Text: o.Execute}, {File: o.File}} {
+		if short != (Script{}) {
+			o.Scripts = append(slices.Clip(o.Scripts), short)
+		}
+	}
+	if len(o.Scripts) == 0 && (!o.StdinTerminal || !o.StdoutTerminal) {
+		o.Scripts = []Script{{File: "-"}}
+	}
 	if o.Port == "" {
 		o.Port = wire.DefaultPort
 	}
@@ -131,6 +143,8 @@ type shell struct {
 	source []string // files being read by SOURCE, the innermost last
 	failed bool     // a statement failed
 	quit   bool     // EXIT was said
+
+	stdinHasRows bool // the running script is from -e, and no other has used up Stdin
 }
 
 const (
@@ -146,7 +160,7 @@ func newShell(o Options) *shell {
 		o: o, hosts: o.Hosts, keyspace: o.Keyspace, level: consistency.One, serial: consistency.Serial, paging: true, pageSize: batchPage,
 		out: newOutput(o.Stdout, colour && o.StdoutTerminal), errColour: colour && o.StderrTerminal,
 		expand: expandOff, language: languageAuto,
-		interactive: o.StdinTerminal && o.StdoutTerminal && o.Execute == "" && o.File == "",
+		interactive: len(o.Scripts) == 0,
 	}
 	if s.interactive {
 		s.pageSize, s.expand, s.timing = interactivePage, expandAuto, true
@@ -177,9 +191,6 @@ func Run(ctx context.Context, o Options) (exitCode int) {
 }
 
 func checkOptions(o Options) error {
-	if o.Execute != "" && o.File != "" {
-		return errors.New("-e and -f cannot be used together")
-	}
 	for _, c := range o.Commands {
 		if !strings.HasPrefix(c.Name, `\`) || c.Run == nil {
 			return fmt.Errorf("command %q must begin with a backslash and have a Run", c.Name)
@@ -193,10 +204,13 @@ func checkOptions(o Options) error {
 
 func (s *shell) run(ctx context.Context) int {
 	defer s.out.Flush()
-	script, name, err := s.script()
-	if err != nil {
-		s.complain("%v", err)
-		return ExitFailed
+	texts, names := make([]string, len(s.o.Scripts)), make([]string, len(s.o.Scripts))
+	for i, from := range s.o.Scripts {
+		var err error
+		if texts[i], names[i], err = s.script(from); err != nil {
+			s.complain("%v", err)
+			return ExitFailed
+		}
 	}
 	if err := s.connect(ctx); err != nil {
 		s.complain("%v%s", err, credentials.Advice(err, s.o.TLS != nil))
@@ -212,7 +226,14 @@ func (s *shell) run(ctx context.Context) int {
 		defer s.leaveTransaction()
 		return s.interact(ctx)
 	}
-	s.batch(ctx, name, script)
+	for i, from := range s.o.Scripts {
+		if s.quit {
+			s.complain("skipping %s, because an earlier script has ended the shell", cmp.Or(from.File, "-e"))
+			continue
+		}
+		s.stdinHasRows = from.File == "" && !slices.Contains(s.o.Scripts, Script{File: "-"})
+		s.batch(ctx, names[i], texts[i])
+	}
 	s.leaveTransaction()
 	if s.failed {
 		return ExitFailed
@@ -232,15 +253,13 @@ func (s *shell) begin(ctx context.Context) error {
 }
 
 // script reads what is to be run in batch mode. It is read whole, before anything is done.
-func (s *shell) script() (script, name string, err error) {
+func (s *shell) script(from Script) (script, name string, err error) {
 	switch {
-	case s.interactive:
-		return "", "", nil
-	case s.o.Execute != "":
-		return s.o.Execute, "", nil
-	case s.o.File != "" && s.o.File != "-":
-		script, err = readScript(s.o.File)
-		return script, s.o.File, err
+	case from.File == "":
+		return from.Text, "", nil
+	case from.File != "-":
+		script, err = readScript(from.File)
+		return script, from.File, err
 	}
 	b, err := io.ReadAll(io.LimitReader(s.o.Stdin, maxScript+1))
 	if err == nil && len(b) > maxScript {

@@ -310,6 +310,29 @@ func TestWiderPage(t *testing.T) {
 	}
 }
 
+func TestScriptsRunInOrder(t *testing.T) {
+	f := newFake(t)
+	f.rows("SELECT 1", columns("k", types.IntType), []any{"1"})
+	f.rows("SELECT 2", columns("k", types.IntType), []any{"2"})
+	one := Script{Text: "SELECT 1 -- no semicolon"}
+	f.rows(one.Text, columns("k", types.IntType), []any{"1"})
+	for _, c := range []struct {
+		scripts      []Script
+		code         int
+		rows, stderr string
+	}{
+		{[]Script{one, {File: "-"}, one}, ExitDone, "k 1 k 2 k 1", ""},
+		{[]Script{{Text: "SELECT 'open"}, one}, ExitFailed, "k 1", "unterminated"},
+		{[]Script{one, {File: filepath.Join(t.TempDir(), "missing")}}, ExitFailed, "", "missing"},
+		{[]Script{{Text: "EXIT"}, one}, ExitDone, "", "skipping -e"},
+	} {
+		code, stdout, stderr := run(t, f, Options{Scripts: c.scripts, Stdin: strings.NewReader("SELECT 2"), Format: "csv"})
+		if code != c.code || strings.Join(strings.Fields(stdout), " ") != c.rows || !strings.Contains(stderr, c.stderr) {
+			t.Errorf("%v: exit %d, %q, %q", c.scripts, code, stdout, stderr)
+		}
+	}
+}
+
 func TestBatchErrors(t *testing.T) {
 	f := newFake(t)
 	f.fails("SELECT a\n  FORM t", wire.Errorf(wire.CodeSyntax, `line 2:2 unexpected "FORM", expected FROM`))
@@ -369,7 +392,7 @@ func TestExitCodes(t *testing.T) {
 	if code, _, stderr := run(t, f, Options{Execute: "SELECT 1", Keyspace: "nope"}); code != ExitNoConnection || !strings.Contains(stderr, "keyspace nope") {
 		t.Errorf("no keyspace: exit %d, %q", code, stderr)
 	}
-	for _, o := range []Options{{Format: "xml"}, {Language: "cql"}, {Execute: "a", File: "b"}, {Commands: []Command{{Name: "kill"}}}} {
+	for _, o := range []Options{{Format: "xml"}, {Language: "cql"}, {Commands: []Command{{Name: "kill"}}}} {
 		var stderr strings.Builder
 		o.Stderr = &stderr
 		if code := Run(t.Context(), o); code != ExitUsage || stderr.Len() == 0 {

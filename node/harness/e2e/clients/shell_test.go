@@ -120,7 +120,8 @@ func TestShellExitCodes(t *testing.T) {
 		{"nobody listens", nobody, []string{"-e", "SELECT key FROM system.local"}, 1, "", []string{nobody + ":9042", "refused"}},
 		{"another port", n.Address, []string{"8181", "-e", "SELECT key FROM system.local"}, 1, "", []string{n.Address + ":8181"}},
 		{"no such format", n.Address, []string{"--format", "xml", "-e", "SELECT key FROM system.local"}, 64, "", []string{"xml", "ndjson"}},
-		{"-e and -f", n.Address, []string{"-e", "x", "-f", script}, 64, "", []string{"-e and -f"}},
+		{"-e and -f", n.Address, []string{"-e", "SELECT key AS early FROM system.local", "-f", script, "--format", "csv"}, 2,
+			"early\r\nlocal\r\nkey\r\nlocal\r\nagain\r\nlocal\r\n", []string{script + ":3"}},
 		{"three arguments", n.Address, []string{"9042", "more"}, 64, "", []string{"more"}},
 		{"unknown flag", n.Address, []string{"--colour"}, 64, "", []string{"colour"}},
 	} {
