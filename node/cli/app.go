@@ -7,6 +7,7 @@
 //  2. A command that connects to a node is wrapped in WithLogin, which sets the login before the command runs.
 //  3. Each command's Description ends with "Examples:" and one command on each line. A test parses them.
 //  4. Only main and tests import this package, and no library declares a command or a flag.
+//  5. Each word of a command line is obeyed, refused or reported. See commandLine.
 //
 // In this package, the name cli refers to github.com/urfave/cli. Start reading at Run.
 package cli
@@ -16,7 +17,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 )
@@ -43,7 +43,7 @@ func Run(args []string, commands ...*cli.Command) int {
 	}
 	hint, err := checkCommand(app, args[min(1, len(args)):])
 	if err == nil {
-		err = app.Run(flagsFirst(app, args))
+		err = new(commandLine).run(app, args[min(1, len(args)):])
 	}
 	if err == nil {
 		return 0
@@ -89,59 +89,4 @@ func usage(format string, args ...any) error {
 // usageWithHelp ends a command that was called wrongly, and points to its help.
 func usageWithHelp(c *cli.Context, format string, args ...any) error {
 	return cli.Exit(fmt.Sprintf(format, args...)+"; see "+c.Command.HelpName+" --help", exitUsage)
-}
-
-// flagsFirst moves flags before positional arguments, where urfave/cli looks for them: `shell HOST -e x` is as good as `shell -e x HOST`.
-func flagsFirst(app *cli.App, args []string) []string {
-	at := slices.IndexFunc(args[min(1, len(args)):], func(a string) bool { return !strings.HasPrefix(a, "-") }) + 1
-	if at == 0 {
-		return args
-	}
-	cmd := app.Command(args[at])
-	if cmd == nil || cmd.SkipFlagParsing {
-		return args
-	}
-	for at+1 < len(args) { // bench compare
-		i := slices.IndexFunc(cmd.Subcommands, func(sub *cli.Command) bool { return sub.HasName(args[at+1]) })
-		if i < 0 {
-			break
-		}
-		cmd, at = cmd.Subcommands[i], at+1
-	}
-	var flags, rest []string
-	for i := at + 1; i < len(args); i++ {
-		a := args[i]
-		switch {
-		case a == "--":
-			rest = append(rest, args[i+1:]...)
-			i = len(args)
-		case len(a) < 2 || a[0] != '-':
-			rest = append(rest, a)
-		default:
-			flags = append(flags, a)
-			if takesValue(cmd, a) && i+1 < len(args) {
-				i++
-				flags = append(flags, args[i])
-			}
-		}
-	}
-	out := append(slices.Clone(args[:at+1]), flags...)
-	if len(rest) > 0 && !slices.Contains(flags, "--help") { // the library would read them as a help topic
-		out = append(append(out, "--"), rest...)
-	}
-	return out
-}
-
-func takesValue(cmd *cli.Command, arg string) bool {
-	name := strings.TrimLeft(arg, "-")
-	if strings.Contains(name, "=") {
-		return false
-	}
-	for _, f := range cmd.Flags {
-		if slices.Contains(f.Names(), name) {
-			_, isBool := f.(*cli.BoolFlag)
-			return !isBool
-		}
-	}
-	return false
 }

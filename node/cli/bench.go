@@ -112,6 +112,9 @@ func benchOptions(c *cli.Context, files fs.FS) (bench.Options, error) {
 // runBench is the command without a subcommand.
 func runBench(c *cli.Context, files fs.FS) error {
 	if c.Bool("list") {
+		if c.Args().Present() {
+			printWarning("HOST has no effect with --list")
+		}
 		return listWorkloads(c.App.Writer)
 	}
 	o, err := benchOptions(c, files)

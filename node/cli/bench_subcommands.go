@@ -82,9 +82,6 @@ Examples:
 }
 
 func runCompare(c *cli.Context, files fs.FS) error {
-	if c.Args().Present() {
-		return usageWithHelp(c, "unexpected argument %q: compare starts its own nodes", c.Args().First())
-	}
 	if (c.String("peer") == "") == (c.String("peer-binary") == "") {
 		return usageWithHelp(c, "compare requires --peer COMMAND or --peer-binary FILE, but not both")
 	}
@@ -240,9 +237,6 @@ func quietFlag() cli.Flag {
 // ownNodes runs a subcommand that starts nodes of its own, and prints what it gave, with an error too: what was measured before it took its time. print is nil
 // where that is nothing.
 func ownNodes(c *cli.Context, run func(ctx context.Context, binary string, progress io.Writer) (result any, print func(io.Writer) error, err error)) error {
-	if c.Args().Present() {
-		return usageWithHelp(c, "unexpected argument %q: %s starts its own nodes", c.Args().First(), c.Command.Name)
-	}
 	binary, err := os.Executable()
 	if err != nil {
 		return err

@@ -30,9 +30,6 @@ func DemoCommand(flights fs.FS) *cli.Command {
 			&cli.StringFlag{Name: "data", Usage: "keep the nodes' data in `DIR` (default: a temporary directory, removed on exit)"},
 		},
 		Action: func(c *cli.Context) error {
-			if c.Args().Present() {
-				return usage("unexpected argument %q: demo accepts only flags", c.Args().First())
-			}
 			if err := demo.CheckOptions(c.Int("nodes"), c.Int("datacenters"), c.Bool("batch")); err != nil {
 				return usage("%v", err)
 			}

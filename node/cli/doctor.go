@@ -34,8 +34,6 @@ Examples:
 				"connecting to a node"}),
 	}, func(c *cli.Context, n remote.Node) error {
 		switch {
-		case c.NArg() > 1:
-			return usageWithHelp(c, "doctor accepts only one HOST")
 		case c.NArg() == 1 && c.IsSet("host"):
 			return errTwoHosts(c, c.Args().First())
 		case c.Bool("bundle"):
@@ -106,6 +104,9 @@ func printExposures(all []doctor.Exposure) {
 func diagnose(c *cli.Context, n remote.Node) (d doctor.Diagnosis, err error) {
 	switch {
 	case c.IsSet("config"):
+		if c.Args().Present() {
+			printWarning("HOST has no effect with --config")
+		}
 		settings, err := config.Load(c.String("config"), os.Environ(), nil)
 		if err != nil {
 			return d, err

@@ -35,9 +35,6 @@ Examples:
 		Flags: []cli.Flag{jsonFlag(), hostFlag(anyNode), &cli.BoolFlag{Name: "live",
 			Usage: "check only that the process responds (/livez instead of /readyz)"}},
 		Action: func(c *cli.Context) error {
-			if c.Args().Present() {
-				return usageWithHelp(c, "health accepts no arguments: it checks the node on this machine, or that of --host")
-			}
 			path := "/readyz"
 			if c.Bool("live") {
 				path = "/livez"

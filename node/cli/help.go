@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/node/config"
 )
 
 const (
@@ -117,7 +119,8 @@ var placeholder = regexp.MustCompile("^`([^`]*)`: |`([^`]*)`")
 func flagEntry(f cli.Flag) (e helpEntry) {
 	var names []string
 	for i, name := range f.Names() {
-		if i > 0 && slices.Contains(olderFlags, dashed(name)) {
+		_, isSetting := config.Lookup(strings.ReplaceAll(name, "-", "_"))
+		if i > 0 && (isSetting || slices.Contains(olderFlags, dashed(name))) {
 			e.olderName = dashed(name)
 		} else {
 			names = append(names, dashed(name))

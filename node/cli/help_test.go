@@ -33,11 +33,9 @@ func allPages() []helpPage {
 func parse(t *testing.T, args ...string) (parsed *cli.Context, err error) {
 	t.Helper()
 	app := newApp(Commands(nil))
-	if len(args) > 1 && args[1] == nodetoolName {
-		app = newNodetool(ThisProcess())
-		args = append([]string{app.Name}, respell(app.Commands, args[2:])...)
-	} else {
-		args = flagsFirst(app, args)
+	line := commandLine{nodetool: len(args) > 1 && args[1] == nodetoolName}
+	if line.nodetool {
+		app, args = newNodetool(ThisProcess()), args[1:]
 	}
 	var disarm func([]*cli.Command)
 	disarm = func(commands []*cli.Command) {
@@ -51,7 +49,7 @@ func parse(t *testing.T, args ...string) (parsed *cli.Context, err error) {
 	if _, err := checkCommand(app, args[1:]); err != nil {
 		return nil, err
 	}
-	if err := app.Run(args); err != nil {
+	if err := line.run(app, args[1:]); err != nil {
 		return nil, err
 	}
 	if parsed == nil {
@@ -119,19 +117,26 @@ func TestOlderFlagsKeepWorking(t *testing.T) {
 // runCaptured calls Run, and returns all that it printed.
 func runCaptured(t *testing.T, line string) (output string, status int) {
 	t.Helper()
+	output = capture(t, func() { status = Run(strings.Fields("nodedb "+line), Commands(nil)...) })
+	return output, status
+}
+
+// capture returns all that run prints.
+func capture(t *testing.T, run func()) string {
+	t.Helper()
 	file, err := os.Create(filepath.Join(t.TempDir(), "output"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	stdout, stderr := os.Stdout, os.Stderr
 	os.Stdout, os.Stderr = file, file
-	status = Run(strings.Fields("nodedb "+line), Commands(nil)...)
+	run()
 	os.Stdout, os.Stderr = stdout, stderr
 	text, err := os.ReadFile(file.Name())
 	if err = errors.Join(err, file.Close()); err != nil {
 		t.Fatal(err)
 	}
-	return string(text), status
+	return string(text)
 }
 
 func TestMistakesGetASuggestion(t *testing.T) {
@@ -155,7 +160,6 @@ func TestMistakesGetASuggestion(t *testing.T) {
 		"import ./missing a":    "./missing is not a directory",
 		"hot --top":             "--top requires a value",
 		"hot --top many":        `invalid value "many" for --top`,
-		"scrub --mend --repair": "are the same flag",
 	} {
 		if got, status := runCaptured(t, line); status != exitUsage || !strings.Contains(got, want) {
 			t.Errorf("%s: got status %d and %q, want %q", line, status, got, want)

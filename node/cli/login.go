@@ -48,8 +48,16 @@ func WithLogin(cmd *cli.Command) *cli.Command {
 		if err != nil {
 			return err
 		}
+		if found.User == "" && c.String("password") != "" {
+			warnUnused(c, "without --username", "password")
+		}
 		useLogin(found)
 		err = run(c) // may turn on TLS, see localNode
+		if me.TLS == nil {
+			warnUnused(c, "without TLS; pass --tls-ca", "tls-cert", "tls-key")
+		} else if c.String("tls-cert") == "" {
+			warnUnused(c, "without --tls-cert", "tls-key")
+		}
 		return withTLSAdvice(err, me)
 	}
 	return cmd

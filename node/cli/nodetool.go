@@ -22,9 +22,6 @@ func verbs(p Program) []*cli.Command {
 		return p.nodeCommand(&cli.Command{
 			Name: name, ArgsUsage: args, Usage: usage, Description: verbExample(name), Flags: append(flags, commonOptions()...),
 		}, func(c *cli.Context, n remote.Node) error {
-			if !strings.Contains(args, "...") && c.NArg() > len(strings.Fields(args)) {
-				return usageWithHelp(c, "unexpected argument %q for %s; select a node with --host", c.Args().Get(c.NArg()-1), name)
-			}
 			if i := slices.IndexFunc(c.Args().Slice(), isAddress); i >= 0 && strings.HasPrefix(args, "[KEYSPACE") {
 				return usageWithHelp(c, "%q is not a keyspace or a table; select a node with --host", c.Args().Get(i))
 			}
@@ -160,6 +157,9 @@ Examples:
 		Commands: verbs(p),
 		Action:   chooseCommand,
 	}
+	for _, verb := range tool.Commands {
+		verb.Flags = append(verb.Flags, jmxPortOption())
+	}
 	explainMistakes(tool.Commands)
 	return tool
 }
@@ -169,38 +169,6 @@ func NodetoolCommand(p Program) *cli.Command {
 	return &cli.Command{Name: nodetoolName, Usage: nodetoolUsage, SkipFlagParsing: true, HideHelp: true, Action: func(c *cli.Context) error {
 		tool := newNodetool(p)
 		tool.ExitErrHandler = c.App.ExitErrHandler
-		args := respell(tool.Commands, c.Args().Slice())
-		if _, err := checkCommand(tool, args); err != nil {
-			return err
-		}
-		return tool.Run(append([]string{tool.Name}, args...))
+		return (&commandLine{nodetool: true}).run(tool, c.Args().Slice())
 	}}
-}
-
-// respell gives nodetool's arguments, whose options stand anywhere, as the verb, our flags, and the rest.
-func respell(all []*cli.Command, args []string) []string {
-	valued := valuedOptions(all, args)
-	var flags, words []string
-	for i := 0; i < len(args); i++ {
-		switch name := strings.TrimLeft(args[i], "-"); {
-		case args[i] == "--":
-			words, i = append(words, args[i+1:]...), len(args)
-		case strings.HasPrefix(args[i], "--port="):
-		case name == args[i] || strings.Trim(name, "0123456789.") == "": // a negative number is no option
-			words = append(words, args[i])
-		case !slices.Contains(valued, name) || i+1 == len(args):
-			flags = append(flags, args[i])
-		case name == "p" || name == "port":
-			i++
-		default:
-			if ours, ok := map[string]string{"h": "host", "pw": "password"}[name]; ok {
-				name = ours
-			}
-			flags, i = append(flags, "--"+name+"="+args[i+1]), i+1
-		}
-	}
-	if len(words) == 0 {
-		return nil
-	}
-	return slices.Concat(words[:1], flags, []string{"--"}, words[1:])
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -56,6 +55,7 @@ func readPasswordFile(c *cli.Context, file string) error {
 	}
 	for line := range strings.Lines(string(text)) {
 		if words := strings.Fields(line); len(words) == 2 && words[0] == c.String("username") {
+			warnUnused(c, "with --password-file", "password")
 			return c.Set("password", words[1])
 		}
 	}
@@ -116,27 +116,14 @@ func parsePeriod(c *cli.Context, option string) (time.Duration, error) {
 	return d, nil
 }
 
-// valuedEverywhere are the options of all verbs that take a value.
-var valuedEverywhere = strings.Fields("h host p port pw password pwf password-file u username user http-port tls-ca tls-cert tls-key")
+// nodetoolSpellings are the names that mean another flag after "nodedb nodetool" than they do elsewhere.
+var nodetoolSpellings = map[string]string{"h": "host", "p": "port", "pw": "password"}
 
-// valuedOptions lists the options that take a value in a command line of nodetool. They depend on its verb.
-func valuedOptions(all []*cli.Command, args []string) []string {
-	valued := slices.Clone(valuedEverywhere)
-	for i := 0; i < len(args); i++ {
-		if name := strings.TrimLeft(args[i], "-"); name != args[i] && slices.Contains(valuedEverywhere, name) {
-			i++
-			continue
-		}
-		at := slices.IndexFunc(all, func(verb *cli.Command) bool { return verb.HasName(args[i]) })
-		if at < 0 {
-			continue
-		}
-		for _, f := range all[at].Flags {
-			if _, alone := f.(*cli.BoolFlag); !alone {
-				valued = append(valued, f.Names()...)
-			}
-		}
-		break
-	}
-	return valued
+func jmxPortOption() cli.Flag {
+	return &cli.StringFlag{Name: "port", Hidden: true, Usage: noEffect("there is no JMX port; --http-port selects a port")}
+}
+
+// nodetoolGlobalOptions are the options that are known before the verb is.
+func nodetoolGlobalOptions() []cli.Flag {
+	return WithLogin(&cli.Command{Flags: append(commonOptions(), hostFlag(anyNode), httpPort, jmxPortOption())}).Flags
 }

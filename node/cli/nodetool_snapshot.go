@@ -24,7 +24,10 @@ func takeSnapshot(c *cli.Context, n remote.Node) error {
 		if len(tables) != 1 {
 			return usageWithHelp(c, "--table requires exactly one KEYSPACE")
 		}
-		tables[0] += "." + c.String("table")
+		tables = nil
+		for table := range strings.SplitSeq(c.String("table"), ",") {
+			tables = append(tables, c.Args().First()+"."+table)
+		}
 	}
 	if c.IsSet("kt-list") {
 		if len(tables) > 0 {

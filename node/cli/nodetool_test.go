@@ -133,6 +133,9 @@ func TestNodetoolOptionsTakeEffect(t *testing.T) {
 		"tablestats -i k.large -F yaml":          `^k:\n  tables:\n    small:\n(      .*\n)+total_number_of_tables: 1\n$`,
 		"tablestats -s read_latency":             `is not supported: the keys are`,
 		"snapshot -t x -kt k.a,k.b --ttl 2d":     `POST /v1/snapshots/x/take\?table=k.a&table=k.b&ttl=48h`,
+		"snapshot -t x -cf a --table b k":        `take\?table=k.a&table=k.b&`,
+		"clearsnapshot -t old --tag both -t old": `both\nDELETE /v1/snapshots/old\nDELETE /v1/snapshots/both\n$`,
+		"clearsnapshot --all --older-than=":      `^error: --older-than has an empty value`,
 		"listsnapshots -nt":                      `time\nold .*\n$`,
 		"clearsnapshot --all --older-than 1d":    `^Cleared: old\nDELETE /v1/snapshots/old\n$`,
 		"clearsnapshot -t old other":             `^Cleared: none\n$`,
@@ -148,7 +151,7 @@ func TestNodetoolOptionsTakeEffect(t *testing.T) {
 		"decommission":                           `POST /v1/ring/a/decommission\n`,
 		"removenode b":                           `DELETE /v1/ring/b\n`,
 		"removenode status":                      `No token removals`,
-		"toppartitions -a WRITES -s 9 k small 1": `^Frequency of writes.*\n.*\n$`,
+		"toppartitions -a WRITES -s 9 k small 1": `^nodedb: warning: -s has no effect.*\nFrequency of writes.*\n.*\n$`,
 		"tpstats -F json":                        `^{}\n`,
 	} {
 		if got := run(strings.Fields(command)...); !regexp.MustCompile(want).MatchString(got) {

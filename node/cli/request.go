@@ -112,16 +112,9 @@ func getJSON(c *cli.Context, host, path string, into any) error {
 
 // withHostArgument gives a command one optional HOST argument, --host, --json and --http-port.
 func withHostArgument(cmd *cli.Command) *cli.Command {
-	action := cmd.Action
 	cmd.ArgsUsage = "[HOST[:PORT]]"
 	cmd.Flags = append(cmd.Flags, jsonFlag(),
 		&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}})
-	cmd.Action = func(c *cli.Context) error {
-		if c.NArg() > 1 {
-			return usageWithHelp(c, "unexpected argument %q: %s accepts only one HOST", c.Args().Get(1), cmd.Name)
-		}
-		return action(c)
-	}
 	return withHostFlag(cmd, 0, anyNode)
 }
 

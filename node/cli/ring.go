@@ -51,9 +51,6 @@ func ringShowCommand() *cli.Command {
 		Flags: []cli.Flag{httpPort, jsonFlag(), allNodesFlag(),
 			&cli.StringFlag{Name: "svg", Usage: "draw the ring as SVG into `FILE`; - is standard output"}},
 		Action: func(c *cli.Context) error {
-			if c.NArg() > 1 {
-				return usageWithHelp(c, "unexpected argument %q: ring show accepts only one HOST", c.Args().Get(1))
-			}
 			if c.IsSet("svg") && (c.String("svg") == "" || c.Bool("json")) {
 				return usage("--svg requires a FILE, and cannot be combined with --json")
 			}

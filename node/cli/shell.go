@@ -22,6 +22,7 @@ func ShellCommand() *cli.Command {
 		Usage:     "run CQL and SQL statements, interactively or from a script",
 		ArgsUsage: "[HOST [PORT]]",
 		Description: "On a terminal, without -e or -f, the shell is interactive: type HELP for statements and \\? for commands.\n\n" +
+			"-e and -f can be repeated and mixed. They run in their order, in one session.\n\n" +
 			"Example: nodedb shell 127.0.0.2 -e \"SELECT * FROM ks.t LIMIT 10\" --format json",
 		OnUsageError: usageError,
 		Flags: []cli.Flag{
@@ -42,12 +43,23 @@ func ShellCommand() *cli.Command {
 	}, 0, anyNode)
 }
 
-func runShell(c *cli.Context) error {
-	if c.NArg() > 2 {
-		return usage("unexpected argument %q: shell accepts only HOST and PORT", c.Args().Get(2))
+// scriptsOf returns those of -e and -f that are not empty, in their order.
+func scriptsOf(c *cli.Context) (scripts []shell.Script) {
+	for _, f := range occurrences(c, "e", "f") {
+		switch {
+		case f.value == "":
+		case f.name() == "e":
+			scripts = append(scripts, shell.Script{Text: f.value})
+		default:
+			scripts = append(scripts, shell.Script{File: f.value})
+		}
 	}
+	return scripts
+}
+
+func runShell(c *cli.Context) error {
 	o := shell.Options{
-		Port: os.Getenv("CQLSH_PORT"), Keyspace: c.String("k"), Execute: c.String("e"), File: c.String("f"), Format: c.String("format"),
+		Port: os.Getenv("CQLSH_PORT"), Keyspace: c.String("k"), Scripts: scriptsOf(c), Format: c.String("format"),
 		User: me.User, Password: me.Password, TLS: me.TLS, ConnectTimeout: c.Duration("connect-timeout"), RequestTimeout: c.Duration("request-timeout"),
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, StdinTerminal: terminal(os.Stdin), StdoutTerminal: terminal(os.Stdout),
 		StderrTerminal: terminal(os.Stderr), NoColor: os.Getenv("NO_COLOR") != "", Version: version(), Language: c.String("language"),
@@ -79,7 +91,7 @@ func runShell(c *cli.Context) error {
 	if _, err := strconv.ParseUint(o.Port, 10, 16); o.Port != "" && err != nil {
 		return usage("invalid port %q: use a number from 1 to 65535", o.Port)
 	}
-	if c.IsSet("e") && o.Execute == "" {
+	if c.IsSet("e") && len(o.Scripts) == 0 {
 		return nil
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM) // Ctrl-C is the shell's own

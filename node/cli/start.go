@@ -57,6 +57,7 @@ alone joins the cluster of --join if it has no keyspaces or roles, and otherwise
 Each setting is a flag (--cluster-name), an environment variable (NODEDB_CLUSTER_NAME) and a key in
 the configuration file (cluster_name). A flag overrides a variable, and a variable overrides the
 file. Write a SIZE as 64MiB, a DURATION as 10s, a LIST with commas, and a BOOLEAN as true or false.
+The values of a repeated LIST flag add up.
 
 Examples:
   nodedb start --data d1
@@ -83,9 +84,6 @@ func startFlags() []cli.Flag {
 			if !slices.Contains(commonSettings, k.Name) {
 				flags = append(flags, settingFlag(k, topic.Name))
 			}
-			if k.Alias != "" { // a flag of its own, so that config.Load can compare the two values
-				flags = append(flags, &cli.StringFlag{Name: config.Key{Name: k.Alias}.Flag(), Hidden: true})
-			}
 		}
 	}
 	return flags
@@ -100,19 +98,18 @@ func settingFlag(k config.Key, category string) cli.Flag {
 	if k.Default != "" {
 		usage += " (default: " + k.Default + ")"
 	}
-	return &cli.StringFlag{Name: k.Flag(), Category: category, Usage: usage}
+	f := &cli.StringFlag{Name: k.Flag(), Category: category, Usage: usage}
+	if k.Alias != "" {
+		f.Aliases = []string{config.Key{Name: k.Alias}.Flag()}
+	}
+	return f
 }
 
 func start(c *cli.Context) error {
-	if c.Args().Present() {
-		return usageWithHelp(c, "unexpected argument %q: start accepts only flags", c.Args().First())
-	}
 	given := map[string]string{}
 	for _, k := range config.Keys() {
-		for _, name := range k.Names() {
-			if flag := (config.Key{Name: name}).Flag(); c.IsSet(flag) {
-				given[name] = c.String(flag)
-			}
+		if c.IsSet(k.Flag()) {
+			given[k.Name] = c.String(k.Flag())
 		}
 	}
 	environ, fs := os.Environ(), disk.Real()

@@ -80,9 +80,7 @@ func checkCommand(app *cli.App, args []string) (hint string, err error) {
 // The errors of the flag packages, which have no types.
 var (
 	undefinedFlag = regexp.MustCompile(`^flag provided but not defined: -(.+)`)
-	missingValue  = regexp.MustCompile(`^flag needs an argument: -(.+)`)
 	invalidValue  = regexp.MustCompile(`^invalid (?:boolean )?value (".*") for (?:flag )?-([\w-]+)`)
-	bothNames     = regexp.MustCompile(`^Cannot use two forms of the same flag: (\S+) (\S+)`)
 )
 
 // usageError rewords an error in a command's flags, and suggests the flag that was probably meant.
@@ -97,14 +95,8 @@ func usageError(c *cli.Context, err error, _ bool) error {
 		}
 		return usageWithHelp(c, "unknown flag %s", dashed(m[1]))
 	}
-	if m := missingValue.FindStringSubmatch(err.Error()); m != nil {
-		return usageWithHelp(c, "%s requires a value", dashed(m[1]))
-	}
 	if m := invalidValue.FindStringSubmatch(err.Error()); m != nil {
 		return usageWithHelp(c, "invalid value %s for %s", m[1], dashed(m[2]))
-	}
-	if m := bothNames.FindStringSubmatch(err.Error()); m != nil {
-		return usageWithHelp(c, "%s and %s are the same flag; use only one of them", dashed(m[1]), dashed(m[2]))
 	}
 	return usageWithHelp(c, "%v", err)
 }

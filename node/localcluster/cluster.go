@@ -200,7 +200,9 @@ func (m *Node) Launch() error {
 func (m *Node) arguments() []string {
 	args := []string{"start", "--listen", m.IP, "--data", filepath.Join(m.Dir, "data"), "--join", strings.Join(m.cluster.join, ",")}
 	for name, value := range m.cluster.Flags {
-		args = append(args, "--"+name, value)
+		if _, overridden := m.Flags[name]; !overridden { // the values of a repeated list would add up
+			args = append(args, "--"+name, value)
+		}
 	}
 	for name, value := range m.Flags {
 		args = append(args, "--"+name, value)

@@ -99,6 +99,16 @@ var commandsIntro = quoted(`# Commands
 
 The exit status is 0 for success, 1 for a failure, and 64 for an invalid command line or configuration.
 A command that uses another status says so in its section.
+
+| On the command line | Result |
+|---|---|
+| A repeated flag that names several things, as in ´--join a --join b´ | The values add up. |
+| Any other repeated flag | The last value is used, with a warning on standard error. |
+| A flag in place of a value, as in ´--data --secure´ | An error. Write such a value as ´--data=--secure´. |
+| An empty value | A warning, or an error if the default could destroy data or stop the wrong node. |
+| ´--json false´ | The same as ´--json=false´. |
+| A flag before a subcommand | It applies to the subcommand. |
+| A flag or an argument that has no effect | A warning or an error. |
 `)
 
 var settingsIntro = quoted(`# Settings
@@ -116,7 +126,7 @@ A list is separated by commas, or is a YAML list. A boolean is ´true´ or ´fal
 Defaults that depend on "memory" use the limit of the machine, the container or ´GOMEMLIMIT´.
 
 ´nodedb settings NAME=VALUE´ changes a **live** setting on one running node, until that node restarts. Other settings need a restart.
-An older name works wherever the current name does. Giving the two names different values in the same form is an error.
+An older name works wherever the current name does. Giving the two names different values in the file, or in variables, is an error.
 `)
 
 func settingsPage() string {

@@ -1,0 +1,140 @@
+package cli
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/node/config"
+)
+
+// repetition says what a flag means when it is given several times.
+type repetition int
+
+const (
+	keepLast   repetition = iota // The last value is used, with a warning.
+	joinValues                   // The values form one comma-separated list.
+	joinByName                   // The values form one list of [NAME=]VALUE, in which the last value of a name is used.
+	keepAll                      // The command reads all values, from a slice flag or with occurrences.
+	runForEach                   // The command runs once for each value.
+)
+
+// flagRule says how the values of a flag are read.
+type flagRule struct {
+	repeat  repetition
+	anyText bool // A value may be empty, or look like a flag that the command doesn't have.
+}
+
+// flagRules has the rules that don't follow from a flag's type, by "COMMAND --FLAG", or by "--FLAG" for all commands.
+// Commands are named without "nodetool". TestEveryFlagIsClassified lists the text flags that have the zero rule.
+var flagRules = map[string]flagRule{
+	"--password":               {anyText: true},
+	"import --source-password": {anyText: true},
+	"load --null":              {anyText: true},
+	"unload --query":           {anyText: true},
+	"shell -e":                 {repeat: keepAll, anyText: true},
+	"shell -f":                 {repeat: keepAll},
+
+	"--only":             {repeat: joinValues},
+	"changes --streams":  {repeat: joinValues},
+	"load --columns":     {repeat: joinValues},
+	"load --dates":       {repeat: joinByName},
+	"load --key":         {repeat: joinValues},
+	"snapshot --kt-list": {repeat: joinValues},
+	"snapshot --table":   {repeat: joinValues},
+	"toppartitions -a":   {repeat: joinValues},
+
+	"access-key --revoke":   {repeat: runForEach},
+	"check-bucket --bucket": {repeat: runForEach},
+	"clearsnapshot --tag":   {repeat: runForEach},
+	"failback --to":         {repeat: runForEach},
+	"rebuild --keyspace":    {repeat: runForEach},
+}
+
+func ruleOf(command string, f cli.Flag) flagRule {
+	name := f.Names()[0]
+	if slice, ok := f.(cli.DocGenerationSliceFlag); ok && slice.IsSliceFlag() {
+		return flagRule{repeat: keepAll}
+	}
+	if k, _ := config.Lookup(strings.ReplaceAll(name, "-", "_")); command == "start" && k.List {
+		return flagRule{repeat: joinValues}
+	}
+	return cmp.Or(flagRules[command+" "+dashed(name)], flagRules[dashed(name)])
+}
+
+// emptyIsHarmful reports whether a flag's default would direct a change that can't be undone at something that the user
+// hasn't named. Other empty values only get a warning, because scripts pass them to get the default.
+func emptyIsHarmful(c *cli.Context, command, flag string) bool {
+	switch command {
+	case "restore":
+		return c.Bool("merge") && slices.Contains([]string{"as", "to", "id", "database"}, flag)
+	case "import":
+		return (c.Bool("finish") || c.Bool("ignore-local-writes")) && (flag == "only" || flag == "database")
+	case "clearsnapshot":
+		return flag == "older-than"
+	case "decommission", "drain":
+		return flag == "host"
+	case "failback":
+		return flag == "to" && len(occurrences(c, flag)) > 1
+	}
+	return false
+}
+
+// toleratesSurplus matches the commands that earlier releases ran with too many arguments. They warn; all others refuse.
+var toleratesSurplus = regexp.MustCompile(`^(version|generate \w+|ring (plan|apply|cancel)|backup list|cert ca|bench null)$`)
+
+// mode is a way to run a command in which some of its flags have no effect. Flags that contradict each other are
+// refused by the command itself.
+type mode struct {
+	command string
+	name    string // It completes "--FLAG has no effect".
+	applies func(*cli.Context) bool
+	unused  string // The flags' names are separated by spaces.
+}
+
+const loginFlags = "username password tls-ca tls-cert tls-key"
+
+var modes = []mode{
+	modeWith("start", "ephemeral", "data"),
+	{"shell", "in a database, whose language is SQL", func(c *cli.Context) bool {
+		return databaseOf(c) != "" && c.String("language") != "sql"
+	}, "language"},
+	modeWith("unload", "query", "parallel"),
+	modeWith("import", "verify", "replication"),
+	modeWith("import", "finish", "replication counters ignore-local-writes future-timestamps rate parallel"),
+	{"import", "on a directory", func(c *cli.Context) bool { return isFolder(c.Args().First()) },
+		"source-user source-password source-tls source-ca"},
+	modeWith("backup", "log-only", "trust-destination"),
+	modeOffline("backup list"),
+	modeOffline("backup verify"),
+	modeOffline("backup mount"),
+	modeWithout("changes", "to", "sink-username sink-secret-file sasl sink-tls-ca sink-tls-cert sink-tls-key max-record-size"),
+	modeWith("undo", "list", "deletions yes"),
+	{"status", "without a table", func(c *cli.Context) bool { return c.NArg() == 0 }, "database"},
+	modeWith("doctor", "config", "host http-port "+loginFlags),
+	modeWith("doctor", "bundle", "all"),
+	modeWith("ring show", "svg", "all"),
+	{"repair", "on repair status", func(c *cli.Context) bool { return c.Args().First() == "status" }, "database"},
+	modeWith("scrub", "data", "http-port "+loginFlags),
+	modeWithout("scrub", "data", "encryption-key-file encryption-key-command"),
+	modeWith("bench", "list", "only seconds warmup ops rows in-flight connections rate keys driver protocol consistency "+
+		"replication keyspace reuse-data pid json host "+loginFlags),
+	modeWith("bench compare", "peer-binary", "peer-sync peer-warmup"),
+}
+
+func isOn(c *cli.Context, flag string) bool { return c.Value(flag) != "" && c.Value(flag) != false }
+
+func modeWith(command, flag, unused string) mode {
+	return mode{command, "with " + dashed(flag), func(c *cli.Context) bool { return isOn(c, flag) }, unused}
+}
+
+func modeWithout(command, flag, unused string) mode {
+	return mode{command, "without " + dashed(flag), func(c *cli.Context) bool { return !isOn(c, flag) }, unused}
+}
+
+func modeOffline(command string) mode {
+	return mode{command, "on " + command + ", which connects to no node", func(*cli.Context) bool { return true }, loginFlags}
+}
