@@ -72,5 +72,8 @@ func (e *Engine) withHistory(ctx context.Context, s *Session, keyspace, table st
 		a.Masks, err = e.exec.Masks(s.Identity, all)
 		return a, err
 	}
-	return f(&undo.Table{Executor: e.exec, Changes: cluster.Changes(), Role: s.Identity, Allow: allow})
+	read := func(other *schema.Table, f func(*undo.Table) error) error {
+		return e.withHistory(ctx, s, other.Keyspace, other.Name, false, f)
+	}
+	return f(&undo.Table{Executor: e.exec, Changes: cluster.Changes(), Role: s.Identity, Allow: allow, Read: read})
 }

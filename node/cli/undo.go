@@ -30,7 +30,8 @@ func UndoCommand() *cli.Command {
 position of an event in the change stream. It stands for a whole statement, batch or transaction.
 
 The command shows the rows, and asks for confirmation. Cells that were written since are skipped,
-and the exit status is then 2. An interrupted undo can be repeated.
+and the exit status is then 2. An interrupted undo can be repeated. If foreign keys cascaded the
+changes to other tables, it prints the commands that undo those.
 
 Examples:
   nodedb undo shop.orders
@@ -213,6 +214,11 @@ func (r *undoReport) summary(s *undo.UndoSummary) error {
 	}
 	if r.hidden > 0 {
 		text = fmt.Sprintf("… and %d more; --show prints more\n", r.hidden) + text
+	}
+	for _, table := range s.LeftOut {
+		if text += table.Message + "\n"; table.Command != "" {
+			text += "  Run next: " + table.Command + "\n"
+		}
 	}
 	_, err := io.WriteString(r.out, text)
 	return err

@@ -28,6 +28,8 @@ type undoneRow struct {
 	refilled      bool     // a selected step was a TRUNCATE
 	guarded       string   // why Table.Guard has the row skipped
 
+	cascadedAt []changes.Position // the selected steps, in a search for a cascade
+
 	// What decide has decided.
 	fragment row.View // to write; nil: nothing
 	action   string
@@ -58,9 +60,9 @@ func (u *undoneRow) take(step *changes.Step, s *selection) (err error) {
 	if u.current, err = row.Merge(nil, previous, fragment); step.Truncates {
 		u.current = nil
 	}
-	switch {
+	switch deletes := err == nil && (step.Truncates || fragment.Deletion() != row.NoDeletion); {
 	case err != nil:
-	case s.hasStep(step, step.Truncates || fragment.Deletion() != row.NoDeletion):
+	case s.hasStep(step, deletes) && (s.trace == nil || s.trace(u, step, previous, deletes)):
 		u.before, u.after, u.touched, u.truncated = u.without, u.current, true, false
 		u.refilled = u.refilled || step.Truncates
 	case step.Truncates:

@@ -31,6 +31,9 @@ type selection struct {
 
 	alone map[row.ChangeID]bool // the changes that belong to no burst, though they were made during one
 	last  RecentChange          // the one that note has seen last
+
+	// trace gets each selected step with the row before it, and may deselect the step. It may be nil.
+	trace func(u *undoneRow, step *changes.Step, previous row.View, deletes bool) (selected bool)
 }
 
 // name is one change, or a burst: the changes of one kind that a node made up to a later time.

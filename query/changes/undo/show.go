@@ -52,6 +52,9 @@ func (r *run) report(u *undoneRow) error {
 	if u.fragment == nil && u.reason == "" {
 		return nil
 	}
+	if r.cause != nil && u.fragment != nil {
+		r.cause.found(u)
+	}
 	t, now := r.access.Table, r.Executor.Cluster().Seconds()
 	before, err := rowOf(t, u.key, u.clustering, u.current, now)
 	after, errAfter := u.undone(t, now)

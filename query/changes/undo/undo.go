@@ -48,6 +48,7 @@ type UndoSummary struct {
 	Deleted  int       `json:"deleted"`
 	Skipped  int       `json:"skipped" doc:"rows of which some or all cells were not undone"`
 	Warning  string    `json:"warning,omitempty"`
+	LeftOut  []LeftOut `json:"left_out,omitempty" doc:"tables that the changes cascaded to; undo them in this order"`
 }
 
 // BurstWarning is about a name that stands for several changes.
@@ -71,6 +72,8 @@ type Table struct {
 	// Allow checks the role's permissions. It is called again as the work goes on.
 	Allow func() (Access, error)
 	Guard Guard // may be nil
+	// Read calls f with another table, which the role only reads.
+	Read func(other *schema.Table, f func(*Table) error) error
 }
 
 // Guard protects what a table's rows refer to. It gets a row as an action would leave it, and returns why the row must be
@@ -99,25 +102,20 @@ type run struct {
 
 	contested      []*undoneRow // see contested.go
 	contestedBytes int
+
+	cascades *cascades // see cascade.go
+	cause    *cascade  // what a dry run in a child table looks for; nil in the undo itself
 }
 
 // Undo reverses changes, and reports each row after it is written.
-func (t *Table) Undo(ctx context.Context, request *UndoRequest, emit func(*UndoLine) error) (err error) {
-	r := &run{Table: t, stamp: t.Executor.Cluster().Timestamp(), emit: emit, told: time.Now()}
-	if r.access, err = t.Allow(); err != nil {
+func (t *Table) Undo(ctx context.Context, request *UndoRequest, emit func(*UndoLine) error) error {
+	r, err := t.begin(request, emit)
+	if err != nil {
 		return err
 	}
-	r.summary.TableID = hex.EncodeToString(r.access.Table.ID[:])
-	if request.TableID != "" && request.TableID != r.summary.TableID {
-		return invalid("%s.%s is the name of another table now, after a RENAME or DROP; nothing was changed",
-			r.access.Table.Keyspace, r.access.Table.Name)
-	}
-	if r.summary.DryRun = request.DryRun; r.access.Table.Log == nil || r.access.Table.Log.Keep == 0 {
-		return invalid("Table %s.%s keeps no history, so its changes cannot be undone: restore the rows from a backup. %s",
-			r.access.Table.Keyspace, r.access.Table.Name, r.access.Table.HistoryAdvice())
-	}
-	if r.selected, err = parseSelection(r.access.Table, request, r.stamp); err == nil {
-		err = r.all(ctx)
+	r.cascades = newCascades(r)
+	if err = r.all(ctx); err == nil {
+		r.summary.LeftOut, err = r.cascades.leftOut(ctx)
 	}
 	if err != nil {
 		return exec.ClientError(err)
@@ -126,6 +124,28 @@ func (t *Table) Undo(ctx context.Context, request *UndoRequest, emit func(*UndoL
 		r.summary.Warning = BurstWarning
 	}
 	return emit(&UndoLine{Summary: &r.summary})
+}
+
+// begin checks a request.
+func (t *Table) begin(request *UndoRequest, emit func(*UndoLine) error) (_ *run, err error) {
+	r := &run{Table: t, stamp: t.Executor.Cluster().Timestamp(), emit: emit, told: time.Now()}
+	if r.access, err = t.Allow(); err != nil {
+		return nil, err
+	}
+	r.summary.TableID = hex.EncodeToString(r.access.Table.ID[:])
+	if request.TableID != "" && request.TableID != r.summary.TableID {
+		return nil, invalid("%s.%s is the name of another table now, after a RENAME or DROP; nothing was changed",
+			r.access.Table.Keyspace, r.access.Table.Name)
+	}
+	if r.summary.DryRun = request.DryRun; r.access.Table.Log == nil || r.access.Table.Log.Keep == 0 {
+		return nil, invalid("Table %s.%s keeps no history, so its changes cannot be undone: restore the rows from a backup. %s",
+			r.access.Table.Keyspace, r.access.Table.Name, r.access.Table.HistoryAdvice())
+	}
+	if r.selected, err = parseSelection(r.access.Table, request, r.stamp); err != nil {
+		return nil, exec.ClientError(err)
+	}
+	r.selected.trace = r.trace
+	return r, nil
 }
 
 func (r *run) all(ctx context.Context) error {
