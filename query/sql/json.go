@@ -26,6 +26,10 @@ func defineJSONFunctions(prefix string, t *types.Type) {
 	builds := func(name string, least, most int, build func(b *binder, args []*eval.Expr) *eval.Expr) {
 		define(least, most, func(b *binder, _ string, args []*eval.Expr) *eval.Expr {
 			for i := range args {
+				isKey := name == prefix+"_build_object" && i%2 == 0
+				if a := args[i]; a.Op == eval.OpParam && b.loose[a] && !isKey {
+					b.JSONMarkers = append(b.JSONMarkers, a.Index)
+				}
 				args[i] = withNames(b, args[i])
 			}
 			return b.convert(build(b, args), t)

@@ -54,6 +54,7 @@ type Statement struct {
 	Into             *Into    // of CREATE TABLE … AS, which package ddl runs
 	Views            []string // the definitions of those that it reads
 	Functions        []string // the definitions of the user-defined aggregates that it calls
+	JSONMarkers      []int    // the markers that become JSON values, and are texts only because nothing gives them a type
 	Personal         bool     // it depends on more of its session than settings.Session.Shared
 
 	// What its runs on a node share: the plans of its reads, and whether the last has needed a snapshot.

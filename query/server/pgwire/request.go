@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -153,10 +154,45 @@ func (c *conn) bindStatement(ctx context.Context, in Statement) (*portal, error)
 		parameters[at] = planned.plan.Markers[i]
 	}
 	values, err := in.Bind(parameters)
+	if err == nil {
+		st, err = c.keepJSONTypes(ctx, st, in, parameters)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return c.bind(ctx, st, &pgproto3.Bind{Parameters: values})
+}
+
+// keepJSONTypes plans a statement again if a function such as jsonb_build_object would turn a parameter into a string
+// that the request has as another JSON value. It overwrites the types of the parameters.
+func (c *conn) keepJSONTypes(ctx context.Context, st *statement, in Statement, parameters []query.ColumnSpec) (*statement, error) {
+	if st.plan == nil {
+		return st, nil
+	}
+	body, isSQL := st.plan.Body.(*sql.Statement)
+	if !isSQL || body.JSONMarkers == nil {
+		return st, nil
+	}
+	for i := range parameters {
+		parameters[i].Type = hintOf(pgtype.JSONBOID)
+	}
+	documents, err := in.Bind(parameters)
+	if err != nil {
+		return nil, err
+	}
+	oids := make([]uint32, len(parameters))
+	for _, marker := range body.JSONMarkers {
+		switch at := st.places[marker]; {
+		case len(documents[at]) == 0 || documents[at][0] == '"':
+		case documents[at][0] == '{' || documents[at][0] == '[':
+			oids[at] = pgtype.JSONBOID
+		case documents[at][0] == 't' || documents[at][0] == 'f':
+			oids[at] = pgtype.BoolOID
+		default:
+			oids[at] = pgtype.NumericOID
+		}
+	}
+	return c.prepare(ctx, st.source, oids)
 }
 
 // Check plans statements without running them. It returns what a second attempt at them would do, and the first reason
