@@ -1,42 +1,34 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
-	"strconv"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/maintenance/failover"
 	"github.com/nodedb/nodedb/node/maintenance/topology"
 	"github.com/nodedb/nodedb/query/server/httpapi"
-	"github.com/nodedb/nodedb/query/wire"
 )
 
 // failoverRoutes are those of nodedb failover and nodedb failback.
 func failoverRoutes(m *failover.Manager) []httpapi.Extra {
-	const from = "The repeatable query parameter from=DATACENTER names the datacenters (default: the unreachable ones)."
+	from := httpapi.Repeated("from", "the datacenters (default: the unreachable ones)")
 	plan := jsonRoute(http.MethodGet, "/v1/failover", "planFailover", "Show what a failover would do, and what it can guarantee",
-		from, changeRoute(func(ctx context.Context, r *http.Request) (*api.Failover, error) {
+		"", changeRoute(func(ctx context.Context, r *http.Request) (*api.Failover, error) {
 			return m.Plan(ctx, r.URL.Query()["from"])
-		}))
+		}), from)
 	run := jsonRoute(http.MethodPost, "/v1/failover", "failover", "Put datacenters on standby, so that the others go on without them",
-		from+" With expect=DATACENTER, also repeatable, the request fails if it would withdraw other datacenters. "+
-			"GET /v1/ring shows the progress.",
+		"GET /v1/ring shows the progress.",
 		changeRoute(func(ctx context.Context, r *http.Request) (*api.Failover, error) {
-			query := r.URL.Query()
-			accept, err := strconv.ParseBool(cmp.Or(query.Get("accept_loss"), "false"))
-			if err != nil {
-				return nil, wire.Errorf(wire.CodeInvalid, "accept_loss: expected true or false, got %q", query.Get("accept_loss"))
-			}
+			query, accept := r.URL.Query(), httpapi.IsOn(r, "accept_loss")
 			return m.Run(ctx, failover.Request{From: query["from"], Expect: query["expect"], AcceptLoss: accept})
-		}))
-	run.Switches = map[string]string{"accept_loss": "Fail over although acknowledged writes may be lost"}
+		}), from,
+		httpapi.Repeated("expect", "the request fails if it would withdraw other datacenters than these"),
+		httpapi.Switch("accept_loss", "fail over although acknowledged writes may be lost"))
 	back := jsonRoute(http.MethodPost, "/v1/failback", "failback", "Let datacenters return after a planned failover or an accepted loss",
-		"The query parameter datacenter=NAME selects a datacenter (default: all).",
-		changeRoute(func(ctx context.Context, r *http.Request) (*api.Failback, error) {
+		"", changeRoute(func(ctx context.Context, r *http.Request) (*api.Failback, error) {
 			out, err := m.Failback(ctx, r.URL.Query().Get("datacenter"))
 			if err != nil {
 				return nil, err
@@ -47,7 +39,7 @@ func failoverRoutes(m *failover.Manager) []httpapi.Extra {
 				}
 			}
 			return out, nil
-		}))
+		}), httpapi.Text("datacenter", "selects a datacenter (default: all)"))
 	return []httpapi.Extra{forEverybody(plan), run, back}
 }
 

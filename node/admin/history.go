@@ -23,10 +23,11 @@ var historyFanOut = sizes.Vary("admin.historyFanOut", 16, 1)
 
 // historyRoute is for all logins: /metrics, /v1/ring and /v1/schema show them the same figures and names.
 func (a *API) historyRoute() httpapi.Extra {
-	return forEverybody(jsonRoute(http.MethodGet, "/v1/history", "history", "Key metrics and events of the last day",
-		"Query parameters: last is a duration (default 15m; at most 24h) that ends at to (RFC 3339; default now). "+
-			"node is an address or host ID (default: the sum of all nodes). "+
-			"table is a KEYSPACE.TABLE, for its reads and writes.", a.history))
+	return forEverybody(jsonRoute(http.MethodGet, "/v1/history", "history", "Key metrics and events of the last day", "", a.history,
+		httpapi.Text("last", "the length of the period (default 15m, at most 24h)"),
+		httpapi.Text("to", "the end of the period, in RFC 3339 (default: now)"),
+		httpapi.Text("node", "an address or host ID (default: the sum of all nodes)"),
+		httpapi.Text("table", "a KEYSPACE.TABLE, for its reads and writes")))
 }
 
 func (a *API) history(r *http.Request) (timeline.History, error) {

@@ -37,10 +37,10 @@ func (a *API) info(r *http.Request) (api.Info, error) {
 	info.Compactions, info.CompactionDebt = a.Store.Backlog()
 	info.Moving = st.Catalog.Moving()
 	info.Reads, info.Writes = a.latencies()
-	if r.URL.Query().Get("ranges") == "true" {
+	if httpapi.IsOn(r, "ranges") {
 		info.Ranges = tokenRanges(st.Ring.Place(replication))
 	}
-	status := a.status(r.URL.Query().Get("local") == "true")
+	status := a.status(httpapi.IsOn(r, "local"))
 	info.Network, info.Tolerance = status.Network, status.Tolerance
 	for _, seen := range a.examine(status) {
 		one := api.MemberInfo{RingNode: seen.RingNode}

@@ -39,15 +39,18 @@ const (
 func (a *API) logRoutes() []httpapi.Extra {
 	return []httpapi.Extra{
 		jsonRoute(http.MethodGet, "/v1/logs", "logHeads", "Get the heads of the change logs' hash chains",
-			"Used by nodedb backup, nodedb changes digest and nodedb verify. The repeatable query parameter "+
-				"table=KEYSPACE[.TABLE] selects tables (default: all). With snapshot=NAME, it gets this node's heads of the "+
-				"deleted logs in that snapshot.", a.logHeads),
+			"Used by nodedb backup, nodedb changes digest and nodedb verify.", a.logHeads,
+			tablesParameter,
+			sequencesParameter,
+			httpapi.Text("snapshot", "get this node's heads of the deleted logs in this snapshot")),
 		jsonRoute(http.MethodGet, "/v1/logs/{log}/{stream}", "logBatches", "Get batches of a change log as they are stored",
-			"Used by nodedb backup and nodedb verify. With snapshot=NAME, it reads this node's snapshot of a deleted log.", a.logBatches),
+			"Used by nodedb backup and nodedb verify.", a.logBatches,
+			httpapi.Text("after", "the head after which the batches start"),
+			httpapi.Text("snapshot", "read a deleted log from this snapshot of the node")),
 		jsonRoute(http.MethodGet, "/v1/replica/{keyspace}/{table}/ranges", "replicaRanges",
 			"List the token ranges of this node's replica of a table", "Used by nodedb verify.", a.replicaRanges),
-		jsonRoute(http.MethodPost, "/v1/replica/{keyspace}/{table}/rows", "replicaRows",
-			"Read this node's replica of a table as it is stored", "Used by nodedb verify. It writes nothing.", a.replicaRows),
+		withRawBody(jsonRoute(http.MethodPost, "/v1/replica/{keyspace}/{table}/rows", "replicaRows",
+			"Read this node's replica of a table as it is stored", "Used by nodedb verify. It writes nothing.", a.replicaRows)),
 	}
 }
 
@@ -88,7 +91,7 @@ func (a *API) logHeads(r *http.Request) (answer api.LogHeads, err error) {
 		})
 	}
 	_ = all.Wait() // each log has its own error
-	if r.URL.Query().Has("sequences") && a.Log.ClusterVersion() >= archivedSequencesVersion {
+	if httpapi.IsOn(r, "sequences") && a.Log.ClusterVersion() >= archivedSequencesVersion {
 		answer.Sequences = a.sequencePositions(ctx, current, tables)
 	}
 	a.describeLogs(&answer, a.Log.State())

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,13 +27,8 @@ func (a *API) removeMember(w http.ResponseWriter, r *http.Request) {
 
 // decommission answers POST /v1/ring/HOST_ID/decommission[?cancel=true].
 func (a *API) decommission(w http.ResponseWriter, r *http.Request) {
-	cancel, err := strconv.ParseBool(cmp.Or(r.URL.Query().Get("cancel"), "false"))
-	if err != nil {
-		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "cancel: expected true or false, got %q", r.URL.Query().Get("cancel")))
-		return
-	}
 	a.changeMember(w, r, func(ctx context.Context, id vnodes.HostID) ([]api.LostKeyspace, error) {
-		return nil, a.Topology.Decommission(ctx, id, cancel)
+		return nil, a.Topology.Decommission(ctx, id, httpapi.IsOn(r, "cancel"))
 	})
 }
 

@@ -20,7 +20,10 @@ func (a *API) profileRoute() httpapi.Extra {
 			Method: http.MethodGet, Path: "/v1/profile/{kind}", ID: "profile", Errors: []int{400, 403, 500, 503},
 			Summary: "Take a Go profile of this node",
 			Description: "The kind is cpu, heap, allocs, goroutine, mutex or block for go tool pprof, or trace for go tool " +
-				"trace. The query parameter seconds=N sets the duration (at most 120).",
+				"trace.",
+			Parameters: []httpapi.Parameter{
+				httpapi.Text("seconds", "the duration (at most 120)"),
+			},
 		},
 		Handler: func(w http.ResponseWriter, r *http.Request) {
 			if err := a.sendProfile(w, r); err != nil {

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -62,18 +61,15 @@ const lineTimeout = 30 * time.Second
 // repairTable answers POST /v1/repair/KEYSPACE/TABLE[?verify=true]: a line of JSON for each look at the progress, the last with ended.
 func (a *API) repairTable(w http.ResponseWriter, r *http.Request) {
 	t, entries, ok := repaired(a.Cluster.Catalog(), r.PathValue("keyspace"), r.PathValue("table"))
-	verify, err := strconv.ParseBool(cmp.Or(r.URL.Query().Get("verify"), "false"))
-	switch {
-	case err != nil:
-		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "verify: expected true or false, got %q", r.URL.Query().Get("verify")))
-		return
-	case !ok:
+	verify := httpapi.IsOn(r, "verify")
+	if !ok {
 		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "%s.%s: %v", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable))
 		return
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	control := http.NewResponseController(w)
 	enc := json.NewEncoder(w)
+	var err error
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	report := func(p api.RepairProgress) {

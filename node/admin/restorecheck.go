@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
@@ -34,12 +35,12 @@ func (a *API) storedCatalog(r *http.Request) (api.StoredCatalog, error) {
 			answer.Purged[t.Keyspace+"."+t.Name] = purged
 		}
 	}
-	if r.URL.Query().Has("sequences") && a.Log.ClusterVersion() >= archivedSequencesVersion {
+	if httpapi.IsOn(r, "sequences") && a.Log.ClusterVersion() >= archivedSequencesVersion {
 		ctx, cancel := context.WithTimeout(r.Context(), settleTimeout)
 		defer cancel()
 		answer.Sequences = positionsOf(ctx, a.Executor().Sequences(), tables)
 	}
-	if r.URL.Query().Has("grants") {
+	if httpapi.IsOn(r, "grants") {
 		answer.Grants = grantsOf(catalog.Roles)
 	}
 	catalog.Roles = nil // a restore doesn't need the password hashes

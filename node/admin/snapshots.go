@@ -25,7 +25,7 @@ func (a *API) takeSnapshot(r *http.Request) (*snapshot.Snapshot, error) {
 	}
 	return a.Snapshots.TakeRequested(r.Context(), snapshot.Request{
 		Name: r.PathValue("name"), TTL: ttl, Tables: q["table"],
-		Records: q.Get("bucket_records") == "true", AllowLost: q.Get("allow_lost") == "true",
+		Records: httpapi.IsOn(r, "bucket_records"), AllowLost: httpapi.IsOn(r, "allow_lost"),
 	})
 }
 
@@ -35,7 +35,7 @@ func (a *API) clearSnapshot(r *http.Request) (httpapi.Health, error) {
 		a.Store.Integrity.Suspect(file)
 	}
 	err := a.Snapshots.Shelf.Clear(r.PathValue("name"))
-	if err == nil && r.URL.Query().Get("backed_up") == "true" {
+	if err == nil && httpapi.IsOn(r, "backed_up") {
 		err = a.BackedUp(time.Now())
 	}
 	return wellDone, err

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -62,13 +63,15 @@ func (a *API) splitSpans(r *http.Request) (*api.RingPlan, error) {
 	return a.Topology.Plan(), nil
 }
 
-// cutsOf reads the boundaries of a split, from the query or else from the body.
+// cutsOf reads the boundaries of a split, from the query and from the body.
 func cutsOf(r *http.Request) (cuts []vnodes.Boundary, err error) {
 	var ask api.SplitRequest
-	if r.URL.Query().Has("at") {
-		ask.At = strings.Split(r.URL.Query().Get("at"), ",")
-	} else if err := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxSplitRequest)).Decode(&ask); err != nil {
-		return nil, fmt.Errorf("it is neither in the query nor in a JSON body: %w", err)
+	err = json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxSplitRequest)).Decode(&ask)
+	if query := r.URL.Query(); query.Has("at") && (err == nil || errors.Is(err, io.EOF)) {
+		ask.At, err = append(ask.At, strings.Split(query.Get("at"), ",")...), nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("expected it in the query or in a JSON body: %w", err)
 	}
 	if len(ask.At) == 0 || len(ask.At) > schema.MaxSpans {
 		return nil, fmt.Errorf("it must list between 1 and %d places", schema.MaxSpans)

@@ -32,9 +32,15 @@ type Upload struct {
 // Loader implements httpapi.Loader. Its parameters are the flags of `nodedb load`.
 type Loader struct{ Engine Engine }
 
-// Describe returns the names of the parameters, and an empty report.
-func (Loader) Describe() (parameters []string, report any) {
-	return slices.Sorted(slices.Values(load.OptionNames)), Upload{}
+// Describe returns the names of the parameters, those of the boolean ones, and an empty report.
+func (Loader) Describe() (parameters, switches []string, report any) {
+	for _, name := range load.OptionNames {
+		accepts := func(value string) bool { return new(load.Options).Set(name, value) == nil }
+		if accepts("true") && !accepts("neither") {
+			switches = append(switches, name)
+		}
+	}
+	return slices.Sorted(slices.Values(load.OptionNames)), switches, Upload{}
 }
 
 // Check validates the parameters, and reports whether the load may create its table.
@@ -63,11 +69,11 @@ func (l Loader) Load(ctx context.Context, s *query.Session, table string, level 
 	return u, u.Rows, err
 }
 
-// parse applies a request's parameters to the options. Of a repeated parameter, the last value counts.
+// parse applies a request's parameters to the options.
 func parse(parameters url.Values, o load.Options) (load.Options, error) {
 	o.MaxRejects = load.DefaultMaxRejects
-	for name, values := range parameters {
-		if err := o.Set(name, values[len(values)-1]); err != nil {
+	for name := range parameters {
+		if err := o.Set(name, parameters.Get(name)); err != nil {
 			return o, fmt.Errorf("parameter %s: %w", name, err)
 		}
 	}

@@ -156,7 +156,10 @@ var routeTopics = []topic{
 }
 
 func (n runningNode) routesPage(t *testing.T) string {
-	type operation struct{ Summary, Description string }
+	type operation struct {
+		Summary, Description string
+		Parameters           []struct{ Name, In, Description string }
+	}
 	var doc struct {
 		Paths map[string]map[string]operation
 	}
@@ -169,6 +172,13 @@ func (n runningNode) routesPage(t *testing.T) string {
 		for _, method := range slices.Sorted(maps.Keys(doc.Paths[path])) {
 			op, method := doc.Paths[path][method], strings.ToUpper(method)
 			text := strings.TrimSpace(cli.MarkdownSentence(op.Summary) + " " + cli.MarkdownText(op.Description))
+			for _, parameter := range op.Parameters {
+				isFlag := strings.HasPrefix(parameter.Description, "--") // the page of commands explains it
+				if parameter.In == "query" && parameter.Description != "" && !isFlag {
+					meaning := cli.MarkdownText(strings.TrimSuffix(parameter.Description, "."))
+					text += " " + code(parameter.Name) + ": " + meaning + "."
+				}
+			}
 			p.row(code(method+" "+path), n.access(t, method, path), text)
 		}
 	})

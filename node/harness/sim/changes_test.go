@@ -283,7 +283,7 @@ func TestFeedBadInput(t *testing.T) {
 		s.wantFeedStatus("check.t?from=-1h", 410, "began only at")
 		s.wantFeedStatus("check.t?from=-5s", 410, "began only at")
 		s.wantFeedStatus("check.t?from=-1d", 410, "began only at")
-		s.wantFeedStatus("check.t?from=earliest;&to=now", 400, "invalid query string")
+		s.wantFeedStatus("check.t?from=earliest;&to=now", 400, "earliest;")
 		s.wantFeedStatus("check.t?stream=2", 400, "0 to 1")
 		s.wantFeedStatus("check.t?form=now", 400, "unknown parameter")
 		time.Sleep(3 * time.Minute)

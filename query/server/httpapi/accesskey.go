@@ -47,8 +47,9 @@ func (a AccessKeys) Routes() []Extra {
 			Summary: "Get your role's newest access key for AWS clients",
 			Description: "The key has the role's permissions, and is valid until it is revoked or the role's password changes. If " +
 				"the nodes have certificates from nodedb cert, it works on all of them; otherwise only on this node.",
-			Answer: AccessKey{}, Errors: []int{400, 403, 503}},
-		Switches: map[string]string{"new": "create a further key"}, Everybody: true, Handler: a.issue,
+			Parameters: []Parameter{Switch("new", "create a further key")},
+			Answer:     AccessKey{}, Errors: []int{400, 403, 503}},
+		Everybody: true, Handler: a.issue,
 	}, {
 		Route: Route{Method: http.MethodGet, Path: "/v1/access-keys", ID: "accessKeys", Summary: "List your role's access keys",
 			Answer: AccessKeyList{}, Errors: []int{400, 403}},
@@ -82,11 +83,7 @@ func (a AccessKeys) keyFor(r *http.Request) (key AccessKey, _ error) {
 	if _, byToken := bearer(r); byToken {
 		return key, wire.Errorf(wire.CodeUnauthorized, "a token cannot be used to get an access key: send the user name and password")
 	}
-	isNew, err := strconv.ParseBool(r.URL.Query().Get("new"))
-	if err != nil && r.URL.Query().Has("new") {
-		return key, wire.Errorf(wire.CodeInvalid, "new: expected true or false")
-	}
-	number := a.Stamp()
+	isNew, number := IsOn(r, "new"), a.Stamp()
 	if isNew {
 		if err := a.alter(r, identityOf(r), schema.OptionAddKeys, number); err != nil {
 			return key, err

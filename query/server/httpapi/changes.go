@@ -5,11 +5,8 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
-
-	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/changes/changefeed"
@@ -37,24 +34,18 @@ var changesRoute = Route{
 		"changes there are {\"schema\": …} lines with the columns, and {\"resolved\": time, \"position\": …} lines. " +
 		"A failed stream ends with {\"error\": problem}. A position whose changes are gone gets 410.",
 	Line: ChangeEvent{}, Errors: []int{400, 403, 410, 500, 503, 504},
-}
-
-func describeChanges(doc *huma.OpenAPI, registry huma.Registry) {
-	op := changesRoute.operation(registry)
-	for _, p := range [][2]string{
-		{databaseParameter, databaseDoc},
-		{"from", "now (the default), earliest, snapshot, a time in RFC 3339, a duration such as -90m, or the position of the " +
-			"last line that was received. The header Last-Event-ID overrides it."},
-		{"to", "now or a time, at which the stream ends. By default it does not end."},
-		{"stream", "numbers of streams, separated by commas, to divide a log among consumers. By default all."},
-		{"encoding", "for whole rows: debezium writes values as Debezium does, and adds Kafka Connect's schemas to " +
-			"the schema line; flink writes them as Flink's format debezium-json reads them."},
-		{"progress", "true adds {\"progress\": …, \"position\": …} lines: one first, and one after each page of a snapshot. " +
-			"Their positions resume a stream that failed before its first change, or within its snapshot."},
-	} {
-		op.Parameters = append(op.Parameters, &huma.Param{Name: p[0], In: "query", Description: p[1], Schema: &huma.Schema{Type: huma.TypeString}})
-	}
-	doc.AddOperation(op)
+	strict: true,
+	Parameters: []Parameter{
+		Text(databaseParameter, databaseDoc),
+		Text("from", "now (the default), earliest, snapshot, a time in RFC 3339, a duration such as -90m, or the position of the "+
+			"last line that was received. The header Last-Event-ID overrides it."),
+		Text("to", "now or a time, at which the stream ends. By default it does not end."),
+		List("stream", "numbers of streams, separated by commas, to divide a log among consumers. By default all."),
+		Text("encoding", "for whole rows: debezium writes values as Debezium does, and adds Kafka Connect's schemas to "+
+			"the schema line; flink writes them as Flink's format debezium-json reads them."),
+		Switch("progress", "true adds {\"progress\": …, \"position\": …} lines: one first, and one after each page of a snapshot. "+
+			"Their positions resume a stream that failed before its first change, or within its snapshot."),
+	},
 }
 
 func (s *Server) registerFeedMetrics(r *metrics.Registry) {
@@ -67,36 +58,17 @@ func (s *Server) registerFeedMetrics(r *metrics.Registry) {
 }
 
 func feedRequest(r *http.Request) (q changefeed.Request, _ *Problem) {
-	parameters, err := url.ParseQuery(r.URL.RawQuery)
-	if err != nil {
-		return q, invalidf("invalid query string: %.120v", err)
-	}
-	for name, values := range parameters {
-		switch {
-		case len(values) > 1:
-			return q, invalidf("the parameter %.80q is given twice", name)
-		case name == databaseParameter:
-		case name == "from":
-			q.From = strings.ReplaceAll(values[0], " ", "+") // the + of a time zone, if it was not escaped
-		case name == "to":
-			q.To = strings.ReplaceAll(values[0], " ", "+")
-		case name == "encoding":
-			q.Encoding = changefeed.Encoding(values[0])
-		case name == "progress":
-			var err error
-			if q.Progress, err = strconv.ParseBool(values[0]); err != nil {
-				return q, invalidf("progress: expected true or false, got %.80q", values[0])
+	parameters := r.URL.Query()
+	q.From = strings.ReplaceAll(parameters.Get("from"), " ", "+") // the + of a time zone, if it was not escaped
+	q.To = strings.ReplaceAll(parameters.Get("to"), " ", "+")
+	q.Encoding, q.Progress = changefeed.Encoding(parameters.Get("encoding")), IsOn(r, "progress")
+	if streams := parameters.Get("stream"); parameters.Has("stream") {
+		for text := range strings.SplitSeq(streams, ",") {
+			n, err := strconv.Atoi(text)
+			if err != nil {
+				return q, invalidf("stream: expected numbers separated by commas, got %.80q", streams)
 			}
-		case name == "stream":
-			for text := range strings.SplitSeq(values[0], ",") {
-				n, err := strconv.Atoi(text)
-				if err != nil {
-					return q, invalidf("stream: expected numbers separated by commas, got %.80q", values[0])
-				}
-				q.Streams = append(q.Streams, n)
-			}
-		default:
-			return q, invalidf("unknown parameter %.80q; expected database, from, to, stream, encoding or progress", name)
+			q.Streams = append(q.Streams, n)
 		}
 	}
 	if last := r.Header.Get("Last-Event-ID"); last != "" {

@@ -198,9 +198,6 @@ const (
 // keyspaceOf returns the keyspace for a name in a request's path, which inside a database is the name of a schema.
 func (s *Server) keyspaceOf(r *http.Request, name string) (string, *Problem) {
 	database := r.URL.Query().Get(databaseParameter)
-	if len(r.URL.Query()[databaseParameter]) > 1 {
-		return "", invalidf("the parameter %q is given twice", databaseParameter)
-	}
 	if database == "" || database == dbname.Default {
 		return name, nil
 	}

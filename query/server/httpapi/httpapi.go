@@ -180,7 +180,7 @@ type Server struct {
 func New(o Options) *Server {
 	o.setDefaults()
 	s := &Server{opts: o, closing: make(chan struct{}), origins: http.NewCrossOriginProtection()}
-	s.openapi = sync.OnceValues(func() ([]byte, error) { return json.Marshal(openAPI(&s.opts)) }) // few ask, and it costs 3 ms
+	s.openapi = sync.OnceValues(func() ([]byte, error) { return json.Marshal(s.openAPI()) }) // few ask, and it costs 3 ms
 	s.http = http.Server{
 		Handler: s.Handler(), ReadHeaderTimeout: o.HeaderTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 		ErrorLog:    slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
@@ -220,42 +220,27 @@ func (s *Server) describe(w http.ResponseWriter, _ *http.Request) {
 // Handler answers all routes.
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("/v1/query", only(s.limited(s.query), http.MethodPost))
-	mux.Handle("/v1/batch", only(s.limited(s.batch), http.MethodPost))
-	if s.opts.Loader != nil {
-		mux.Handle(uploadPath, only(s.limited(s.upload), http.MethodPost))
+	for _, r := range s.routes() {
+		if h := s.declared(&r.Route, r.handler); r.Method == http.MethodGet && r.Line == nil {
+			mux.Handle(r.Path, get(h))
+		} else {
+			mux.Handle(r.Path, only(h, r.Method))
+		}
 	}
 	if s.opts.Ingest != nil {
 		s.handleInflux(mux)
 		s.handlePrometheus(mux)
 	}
-	if s.opts.Changes != nil {
-		mux.Handle(changesRoute.Path, only(s.changes, http.MethodGet))
-	}
-	if s.opts.Undo != nil {
-		s.handleUndo(mux)
-	}
-	if s.opts.Catalog != nil {
-		mux.Handle("/v1/schema", get(s.schema))
-	}
-	if s.opts.Ring != nil {
-		mux.Handle("/v1/ring", get(s.ring))
-	}
-	if s.opts.Metrics != nil {
-		mux.Handle("/metrics", get(s.opts.Metrics.ServeHTTP))
-	}
 	if s.opts.Console != nil {
 		mux.Handle("/{$}", get(s.opts.Console))
 		mux.Handle("/console/{file}", get(s.opts.Console))
 	}
-	mux.Handle("/livez", get(func(w http.ResponseWriter, _ *http.Request) { answerJSON(w, Health{"ok"}) }))
-	mux.Handle("/readyz", get(s.ready))
-	mux.Handle("/openapi.json", get(s.describe))
 	for i := range s.opts.Extra {
 		x := &s.opts.Extra[i]
-		h := s.ownPages(x.Handler) // which lets every GET pass
+		handler := s.declared(&x.Route, x.Handler)
+		h := s.ownPages(handler) // which lets every GET pass
 		if !x.Everybody {
-			h = s.administrators(x.Handler)
+			h = s.administrators(handler)
 		}
 		if x.EndsAtShutdown {
 			h = s.untilShutdown(h)

@@ -68,7 +68,7 @@ func TestOpenAPIValidates(t *testing.T) {
 			t.Errorf("%s.params is %v", name, params)
 		}
 	}
-	if all := len(allRoutes) + len(extras()); len(ids) != all {
+	if all := len(s.routes()) + len(extras()); len(ids) != all {
 		t.Errorf("%d operations of %d", len(ids), all)
 	}
 }
@@ -81,7 +81,8 @@ func extras() []Extra {
 	return []Extra{
 		{Route: Route{Method: http.MethodGet, Path: "/v1/things", ID: "things", Answer: Health{}}, Handler: ok},
 		{Route: Route{Method: http.MethodDelete, Path: "/v1/thing/{id}", ID: "noThing", Answer: Health{}}, Handler: ok},
-		{Route: Route{Method: http.MethodPost, Path: "/v1/thing/{id}/{part}", ID: "thing", Line: Health{}}, Switches: map[string]string{"dry": "Do nothing"}, Handler: ok},
+		{Route: Route{Method: http.MethodPost, Path: "/v1/thing/{id}/{part}", ID: "thing", Line: Health{},
+			Parameters: []Parameter{Switch("dry", "Do nothing")}}, Handler: ok},
 	}
 }
 
@@ -268,7 +269,7 @@ func TestAnswersMatchTheDocument(t *testing.T) {
 			return ringstatus.Ring{Cluster: "demo", Nodes: []ringstatus.RingNode{{HostID: vnodes.HostID{1}.String(), State: "joining"}}}, nil
 		}
 	})
-	registry := openAPI(&s.opts).Components.Schemas
+	registry := s.openAPI().Components.Schemas
 	for _, r := range []struct{ method, path, body, schema string }{
 		{http.MethodPost, "/v1/query", `{"cql":"S","params":[1]}`, "QueryAnswer"}, {http.MethodGet, "/v1/schema", "", "Schema"},
 		{http.MethodGet, "/v1/ring", "", "Ring"}, {http.MethodGet, "/livez", "", "Health"}, {http.MethodGet, "/nothing", "", "Problem"},

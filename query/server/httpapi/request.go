@@ -79,7 +79,10 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request, v any) *Problem {
 	if p := charge(m, itemBytes*countOutsideStrings(body, ",")); p != nil {
 		return p
 	}
-	return decode(body, v)
+	if p := decode(body, v); p != nil || r.URL.RawQuery == "" {
+		return p
+	}
+	return setMembers(v, r.URL.Query())
 }
 
 func (s *Server) tooLarge() *Problem {

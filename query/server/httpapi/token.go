@@ -30,10 +30,10 @@ type IssueAuditor func(client, role, credential string, expires time.Time, refus
 // TokenRoute gives tokens to who logs in otherwise: one that made the next would never end.
 func TokenRoute(issue func(role string, end time.Time) (string, error), audit IssueAuditor) Extra {
 	route := Route{Method: http.MethodPost, Path: "/v1/token", ID: "token", Summary: "Create a bearer token for your role",
-		Description: "The query parameter for=DURATION sets its lifetime (default 1h, at most 720h). If the nodes have " +
-			"certificates from nodedb cert, the token works on all of them; otherwise only on this node, " +
-			"until it restarts.",
-		Answer: Token{}, Errors: []int{400, 403}}
+		Description: "If the nodes have certificates from nodedb cert, the token works on all of them; otherwise " +
+			"only on this node, until it restarts.",
+		Parameters: []Parameter{Text("for", "the lifetime (default 1h, at most 720h)")},
+		Answer:     Token{}, Errors: []int{400, 403}}
 	return Extra{Route: route, Everybody: true, Handler: func(w http.ResponseWriter, r *http.Request) {
 		life, _ := time.ParseDuration(cmp.Or(r.URL.Query().Get("for"), "1h"))
 		end := time.Now().Add(life).UTC().Truncate(time.Second)

@@ -6,8 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/changes/undo"
 	"github.com/nodedb/nodedb/query/wire"
@@ -27,36 +25,20 @@ var (
 		Method: http.MethodPost, Path: "/v1/undo/{table}", ID: "undo", Summary: "Undo changes of a table with history, named KEYSPACE.TABLE",
 		Description: "Streams a line for each row after it is written, lines of progress, and at last a summary. A failed undo " +
 			"ends with {\"error\": problem}, and can be repeated.",
-		Body: undo.UndoRequest{}, Line: undo.UndoLine{}, Errors: []int{400, 403, 500, 503, 504},
+		Parameters: []Parameter{Text(databaseParameter, databaseDoc)},
+		Body:       undo.UndoRequest{}, Line: undo.UndoLine{}, Errors: []int{400, 403, 500, 503, 504},
 	}
 	undoListRoute = Route{
 		Method: http.MethodGet, Path: "/v1/undo/{table}/changes", ID: "undo-changes", Summary: "List the last changes that can be undone",
-		Answer: undo.RecentChanges{}, Errors: []int{400, 403, 500, 503, 504},
+		Parameters: []Parameter{
+			Text(databaseParameter, databaseDoc),
+			Text("from", "a time in RFC 3339, or a duration such as -90m. By default -15m."),
+			Text("to", "likewise. By default now."),
+			Text("limit", "the most deletions, and the most other writes, to list. By default 10."),
+		},
+		strict: true, Answer: undo.RecentChanges{}, Errors: []int{400, 403, 500, 503, 504},
 	}
 )
-
-func describeUndo(doc *huma.OpenAPI, registry huma.Registry) {
-	op := undoRoute.operation(registry)
-	op.Parameters = op.Parameters[:1] // it needs no idempotency key
-	op.Parameters = append(op.Parameters,
-		&huma.Param{Name: databaseParameter, In: "query", Description: databaseDoc, Schema: &huma.Schema{Type: huma.TypeString}})
-	doc.AddOperation(op)
-	op = undoListRoute.operation(registry)
-	for _, p := range [][2]string{
-		{databaseParameter, databaseDoc},
-		{"from", "a time in RFC 3339, or a duration such as -90m. By default -15m."},
-		{"to", "likewise. By default now."},
-		{"limit", "the most deletions, and the most other writes, to list. By default 10."},
-	} {
-		op.Parameters = append(op.Parameters, &huma.Param{Name: p[0], In: "query", Description: p[1], Schema: &huma.Schema{Type: huma.TypeString}})
-	}
-	doc.AddOperation(op)
-}
-
-func (s *Server) handleUndo(mux *http.ServeMux) {
-	mux.Handle(undoRoute.Path, only(s.ownPages(s.ofHistory(s.undo)), http.MethodPost))
-	mux.Handle(undoListRoute.Path, only(s.ofHistory(s.listChanges), http.MethodGet))
-}
 
 // ofHistory admits a request, and gives it its table.
 func (s *Server) ofHistory(h func(w http.ResponseWriter, r *http.Request, keyspace, table string)) http.HandlerFunc {
@@ -76,12 +58,6 @@ func (s *Server) ofHistory(h func(w http.ResponseWriter, r *http.Request, keyspa
 // listChanges answers GET /v1/undo/{table}/changes.
 func (s *Server) listChanges(w http.ResponseWriter, r *http.Request, keyspace, table string) {
 	q, most := r.URL.Query(), undo.DefaultListed
-	for name := range q {
-		if name != "from" && name != "to" && name != "limit" && name != databaseParameter {
-			refuse(w, invalidf("unknown parameter %.80q; expected database, from, to or limit", name))
-			return
-		}
-	}
 	if q.Has("limit") {
 		if most, _ = strconv.Atoi(q.Get("limit")); most < 1 || most > undo.MaxListed { // what is no number gives 0
 			refuse(w, invalidf("limit: expected a number from 1 to %d", undo.MaxListed))

@@ -1,12 +1,15 @@
 package httpapi
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"mime/multipart"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -26,44 +29,93 @@ const maxUpload = 16 << 30
 
 // Loader loads an uploaded file into a table. Package query/upload implements it, and documents the methods.
 type Loader interface {
-	Describe() (parameters []string, report any)
+	Describe() (parameters, switches []string, report any)
 	Check(parameters url.Values) (create bool, err error)
 	Load(ctx context.Context, s *query.Session, table string, level consistency.Level,
 		parameters url.Values, file io.Reader, spool formats.Spool) (report any, rows int64, err error)
 }
 
-// upload loads the body into a table, as `nodedb load` loads a file.
+// upload loads the body, or the file in a multipart form, into a table, as `nodedb load` loads a file.
 func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
-	keyspace, p := s.keyspaceOf(r, r.PathValue("keyspace"))
-	if p != nil {
+	if p := s.admitUpload(r); p != nil {
 		s.refuseUnread(w, p)
 		return
 	}
-	table, parameters := r.PathValue("table"), r.URL.Query()
-	create, err := s.opts.Loader.Check(parameters)
-	if err != nil {
-		refuse(w, problemf(http.StatusBadRequest, wire.CodeInvalid, "%v", err))
-		return
-	}
-	if err := s.opts.Engine.AllowLoad(session(r, ""), keyspace, table, create); err != nil {
-		s.refuseUnread(w, problemOf(err))
-		return
-	}
 	control := http.NewResponseController(w)
-	body := bodyReader{http.MaxBytesReader(w, r.Body, maxUpload), control, s.opts.BodyTimeout}
-	name := types.QuoteName(r.PathValue("keyspace")) + "." + types.QuoteName(table)
-	report, rows, err := s.opts.Loader.Load(r.Context(), session(r, ""), name, s.opts.Consistency, parameters, body, s.spool)
+	body := bufio.NewReader(bodyReader{http.MaxBytesReader(w, r.Body, maxUpload), control, s.opts.BodyTimeout})
+	var report any
+	var p *Problem
+	if boundary, isForm := formBoundary(r); isForm && (boundary != "" || startsLikeForm(body)) {
+		report, p = s.loadForm(w, r, multipart.NewReader(body, boundary))
+	} else {
+		report, p = s.loadFile(r, body)
+	}
 	if r.Header.Get("Origin") != "" {
 		// A dry run or an error leaves the body unread. A browser reads no response until it has sent the whole body, so
 		// it would report only a reset connection. The load's outcome stands even if this read fails.
 		_, _ = io.Copy(io.Discard, body)
 	}
 	_ = control.SetReadDeadline(time.Time{}) // a test's recorder has none
-	if err != nil {
-		refuse(w, uploadProblem(err, rows))
+	if p != nil {
+		refuse(w, p)
 		return
 	}
 	answerJSON(w, report)
+}
+
+// startsLikeForm tells a form from a plain file that a client has only labelled as one.
+func startsLikeForm(body *bufio.Reader) bool {
+	start, err := body.Peek(2)
+	return err != nil || string(start) == "--"
+}
+
+// admitUpload checks an upload's parameters and permissions.
+func (s *Server) admitUpload(r *http.Request) *Problem {
+	keyspace, p := s.keyspaceOf(r, r.PathValue("keyspace"))
+	if p != nil {
+		return p
+	}
+	create, err := s.opts.Loader.Check(r.URL.Query())
+	if err != nil {
+		return invalidf("%v", err)
+	}
+	if err := s.opts.Engine.AllowLoad(session(r, ""), keyspace, r.PathValue("table"), create); err != nil {
+		return problemOf(err)
+	}
+	return nil
+}
+
+// loadForm spools the file of a form before it loads it, because a field such as dry-run may follow the file.
+func (s *Server) loadForm(w http.ResponseWriter, r *http.Request, form *multipart.Reader) (report any, p *Problem) {
+	file, err := s.spool()
+	if err != nil {
+		return nil, problemOf(err)
+	}
+	defer func() { _ = file.Close() }() // it is temporary
+	fields, size, err := readMultipart(form, file)
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // it would cancel a long load
+	switch {
+	case err != nil:
+		return nil, uploadProblem(fmt.Errorf("the form could not be read: %w", err), 0)
+	case size == noFile:
+		return nil, invalidf("the form has no file; send one as curl -F file=@NAME does")
+	}
+	if r, p = uploadRoute(s.opts.Loader).resolve(w, r, fields); p == nil {
+		p = s.admitUpload(r)
+	}
+	if p != nil {
+		return nil, p
+	}
+	return s.loadFile(r, io.NewSectionReader(file, 0, size))
+}
+
+func (s *Server) loadFile(r *http.Request, file io.Reader) (any, *Problem) {
+	name := types.QuoteName(r.PathValue("keyspace")) + "." + types.QuoteName(r.PathValue("table"))
+	report, rows, err := s.opts.Loader.Load(r.Context(), session(r, ""), name, s.opts.Consistency, r.URL.Query(), file, s.spool)
+	if err != nil {
+		return nil, uploadProblem(err, rows)
+	}
+	return report, nil
 }
 
 // uploadProblem says how much was written before the load ended.
@@ -95,16 +147,34 @@ func (b bodyReader) Read(p []byte) (int, error) {
 	return b.Reader.Read(p)
 }
 
-// uploadOperation adds to the route what reflection can't find: the body is a file, and the loader defines the
-// parameters and the response.
-func uploadOperation(r Route, loader Loader, registry huma.Registry) *huma.Operation {
-	parameters, report := loader.Describe()
-	r.Answer = report
-	op := r.operation(registry)
-	op.RequestBody = &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{
-		"application/octet-stream": {Schema: &huma.Schema{Description: "the file's bytes"}}}}
-	for _, name := range parameters {
-		op.Parameters = append(op.Parameters, &huma.Param{Name: name, In: "query", Description: "--" + name + " of nodedb load", Schema: &huma.Schema{Type: huma.TypeString}})
+// uploadRoute declares the route of a loader, which defines the parameters and the response.
+func uploadRoute(loader Loader) *Route {
+	names, switches, report := loader.Describe()
+	route := &Route{
+		Method: http.MethodPost, Path: uploadPath, ID: "load", Summary: "Load a file into a table",
+		Description: "The body is a CSV, JSON, .xlsx or Parquet file, optionally compressed, or a multipart form with " +
+			"one such file. Its format is detected. An ambiguous file is rejected before anything is written, and " +
+			"the error names the parameter to set.",
+		Answer: report, Errors: []int{400, 403, 500, 503, 504}, RawBody: true, strict: true,
 	}
-	return op
+	for _, name := range names {
+		declare := Text
+		if slices.Contains(switches, name) {
+			declare = Switch
+		} else if name == "columns" || name == "key" {
+			declare = List
+		}
+		route.Parameters = append(route.Parameters, declare(name, "--"+name+" of nodedb load"))
+	}
+	return route
+}
+
+// uploadBody describes the body of an upload, which reflection cannot.
+func uploadBody() *huma.RequestBody {
+	file := &huma.Schema{Type: huma.TypeString, Format: "binary"}
+	form := &huma.Schema{Type: huma.TypeObject, Properties: map[string]*huma.Schema{"file": file}}
+	return &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{
+		"application/octet-stream": {Schema: &huma.Schema{Description: "the file's bytes"}},
+		multipartType:              {Schema: form},
+	}}
 }

@@ -74,7 +74,7 @@ func (b binder) bindObject(markers []query.ColumnSpec, raw json.RawMessage) ([][
 	values := make([][]byte, len(markers))
 	used := map[string]bool{}
 	for i := range markers {
-		name := markers[i].Name
+		name := memberFor(markers[i].Name, markers, items)
 		item, ok := items[name]
 		if !ok {
 			return nil, invalidf("params has no value for the bind marker %q", name)
@@ -96,6 +96,21 @@ func (b binder) bindObject(markers []query.ColumnSpec, raw json.RawMessage) ([][
 		return nil, invalidf("params has %s, but the statement has no such bind marker", strings.Join(stray, ", "))
 	}
 	return values, nil
+}
+
+// memberFor returns the name under which params has a marker's value. A statement folds :userId to lower case.
+func memberFor(marker string, markers []query.ColumnSpec, items map[string]json.RawMessage) string {
+	if _, exact := items[marker]; exact {
+		return marker
+	}
+	found := marker
+	for name := range items {
+		named := func(other query.ColumnSpec) bool { return other.Name == name }
+		if strings.EqualFold(name, marker) && !slices.ContainsFunc(markers, named) {
+			found = min(found, name) // upper case sorts first; bindObject refuses a second spelling as unused
+		}
+	}
+	return found
 }
 
 func (b binder) bindOne(place string, marker *query.ColumnSpec, item json.RawMessage) ([]byte, *Problem) {

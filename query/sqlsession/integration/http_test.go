@@ -53,6 +53,7 @@ func TestInsideADatabase(t *testing.T) {
 	s.transactions()
 	s.pages()
 	s.repeats()
+	s.cascades()
 }
 
 func (s shop) statements() {
@@ -61,6 +62,9 @@ func (s shop) statements() {
 		`[{"id":1,"name":"","at":"2024-01-02T03:04:05.123456+00:00","tags":["a,b","\""],"doc":{"a":1}}]`)
 	s.query("INSERT INTO t (name, id) VALUES ($2, $1)", `,"params":[1,"bob"]`, `"sqlstate":"23505"`)
 	s.query("UPDATE t SET name = ? WHERE id = ?", `,"params":["bob",9]`, `"UPDATE 0"`)
+	s.query("SELECT id FROM t WHERE id = :userId", `,"params":{"userId":1}`, `[{"id":1}]`)
+	s.post("/v1/query?database=shop", `{"cql":"SELECT id FROM t"}`, `[{"id":1}]`)
+	s.query("SELECT jsonb_build_array($2, $1, $3, $4, $5)", `,"params":[5,false,"5",{"a":1},null]`, `[false,5,"5",{"a":1},null]`)
 	s.query("SELECT $1", "", "params has 0 values")
 	s.query("SELECT 1 + 1", "", `{"name":"?column?","type":"int","sql_type":"integer"}`)
 	s.query("SELECT interval '1 month -1 day' AS i", "", `"1 mon -1 days"`)

@@ -1,0 +1,101 @@
+package httpapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"mime"
+	"mime/multipart"
+	"net/http"
+	"slices"
+	"time"
+)
+
+// This file reads the parameters that clients send in a body, as curl's -d, --json and -F do. Together they may be as
+// large as those in a URL, which is maxHeader.
+
+const multipartType = "multipart/form-data"
+
+// postedArguments reads the body of a route that has no other use for it.
+func (s *Server) postedArguments(w http.ResponseWriter, r *http.Request) (all []argument, _ *Problem) {
+	control := http.NewResponseController(w)
+	_ = control.SetReadDeadline(time.Now().Add(s.opts.HeaderTimeout)) // a test's recorder has none
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxHeader))
+	_ = control.SetReadDeadline(time.Time{})
+	text := bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff")))
+	switch boundary, isForm := formBoundary(r); {
+	case err != nil:
+	case isForm:
+		all, _, err = readMultipart(multipart.NewReader(bytes.NewReader(body), boundary), nil)
+	case bytes.HasPrefix(text, []byte("{")):
+		return jsonArguments(text)
+	default:
+		all = parseArguments(string(text))
+	}
+	if err != nil {
+		return nil, invalidf("the parameters in the body could not be read: %v", err)
+	}
+	return all, nil
+}
+
+// jsonArguments reads the members of an object. An array repeats its parameter, and null omits it.
+func jsonArguments(body []byte) (all []argument, _ *Problem) {
+	var members map[string]any
+	if p := decode(body, &members); p != nil {
+		return nil, p
+	}
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		values, isArray := members[name].([]any)
+		if !isArray {
+			values = []any{members[name]}
+		}
+		for _, value := range values {
+			switch value.(type) {
+			case nil:
+			case string, bool, json.Number:
+				all = append(all, argument{name: name, value: fmt.Sprint(value)})
+			default:
+				all = append(all, argument{name: name, err: errors.New("expected a string, a number or a boolean")})
+			}
+		}
+	}
+	return all, nil
+}
+
+// formBoundary returns what separates the parts of a multipart form.
+func formBoundary(r *http.Request) (boundary string, isForm bool) {
+	kind, parameters, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // an invalid type is not that of a form
+	return parameters["boundary"], kind == multipartType
+}
+
+// noFile is the size of the file in a form that has none.
+const noFile = -1
+
+// readMultipart returns the fields of a form, and copies its only file to a writer. Without one, all parts are fields.
+func readMultipart(form *multipart.Reader, file io.Writer) (fields []argument, size int64, _ error) {
+	size = noFile
+	for room := maxHeader; room > 0; {
+		part, err := form.NextPart()
+		switch {
+		case err == io.EOF: //nolint:errorlint // a form that is cut short has an error that wraps io.EOF
+			return fields, size, nil
+		case err != nil:
+		case file == nil || part.FileName() == "":
+			var value []byte
+			value, err = io.ReadAll(io.LimitReader(part, int64(room)))
+			fields = append(fields, argument{name: part.FormName(), value: string(value)})
+			room -= len(part.FormName()) + len("=") + len(value)
+		case size != noFile:
+			err = fmt.Errorf("it has a second file, %.80q; send one file with each request", part.FileName())
+		default:
+			size, err = io.Copy(file, part)
+		}
+		if err != nil {
+			return nil, noFile, err
+		}
+	}
+	return nil, noFile, fmt.Errorf("its fields have more than %d bytes", maxHeader)
+}

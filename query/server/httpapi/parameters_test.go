@@ -1,0 +1,140 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/query"
+)
+
+const formType = multipartType + "; boundary=B"
+
+// formOf writes a multipart form from pairs of names and values. The name "file" makes a file.
+func formOf(pairs ...string) (form string) {
+	for i := 0; i < len(pairs); i += 2 {
+		name := strings.Replace(pairs[i], "file", "file; filename=a.csv", 1)
+		form += "--B\r\nContent-Disposition: form-data; name=" + name + "\r\n\r\n" + pairs[i+1] + "\r\n"
+	}
+	return form + "--B--\r\n"
+}
+
+// CheckSpellings sends each parameter of this package's routes, and of some others, in every spelling.
+func CheckSpellings(t *testing.T, others []Extra) {
+	s := newServer(t, &fake{}, func(o *Options) { o.Changes, o.Undo = new(query.Engine), new(query.Engine) })
+	for _, own := range s.routes() {
+		others = append(others, Extra{Route: own.Route})
+	}
+	for _, x := range others {
+		route := routeProbe{t, s, &x.Route}
+		for _, p := range x.accepted() {
+			route.checkParameter(p)
+		}
+		if w := route.send("nonsense=1", ""); (w.Code != http.StatusOK) != x.strict ||
+			!strings.Contains(fmt.Sprint(w.Header(), w.Body), `unknown parameter`) {
+			t.Errorf("%s, an unknown parameter: %d %s", x.ID, w.Code, w.Body)
+		}
+		if w := route.send("dryRun", ""); x.Method != http.MethodGet && !strings.Contains(w.Body.String(), "dry") {
+			t.Errorf("%s ignores a dry run", x.ID)
+		}
+	}
+}
+
+// routeProbe shows what the handler of a route would get.
+type routeProbe struct {
+	t      *testing.T
+	server *Server
+	*Route
+}
+
+func (route routeProbe) send(query, body string) *httptest.ResponseRecorder {
+	w := httptest.NewRecorder()
+	r := httptest.NewRequestWithContext(route.t.Context(), route.Method, "/?"+query, strings.NewReader(body))
+	if strings.HasPrefix(body, "--B") {
+		r.Header.Set("Content-Type", formType)
+	}
+	route.server.declared(route.Route, func(_ http.ResponseWriter, r *http.Request) { w.Body.WriteString(r.URL.RawQuery) })(w, r)
+	return w
+}
+
+func (route routeProbe) checkParameter(p Parameter) {
+	// want requires some values, or a refusal if there are none. N stands for each spelling of the name.
+	want := func(query, body string, values ...string) {
+		joined := func(by string) string { return strings.NewReplacer("-", by, "_", by).Replace(p.Name) }
+		for _, name := range []string{joined("-"), joined("_"), strings.ToUpper(joined("")), "--" + p.Name} {
+			w := route.send(strings.ReplaceAll(query, "N", name), strings.ReplaceAll(body, "N", name))
+			if values == nil && w.Code != http.StatusBadRequest ||
+				values != nil && w.Body.String() != (url.Values{p.Name: values}).Encode() {
+				route.t.Errorf("%s, %s in %q and %q: got %s, want %q", route.ID, name, query, body, w.Body, values)
+			}
+		}
+	}
+	want("N=true", "", "true")
+	want("N=%", "")
+	if route.Body == nil && !route.RawBody {
+		for _, body := range []string{"N=true", `{"N": true}`, `{"N": ["true"]}`, formOf("N", "true")} {
+			want("", body, "true")
+		}
+	}
+	switch twice := "N=true&N=false"; {
+	case p.Kind == KindRepeated:
+		want(twice, "", "true", "false")
+	case p.Kind == KindList:
+		want(twice, "", "true,false")
+	case route.Path == uploadPath:
+		want(twice, "", "false")
+	default:
+		want(twice, "")
+	}
+	if p.Kind != KindSwitch {
+		want("N=;", "", ";")
+		return
+	}
+	want("N&N=1&N=yes&N=True&N=on", "", "true")
+	want("N=0&N=no&N=off", "", "false")
+	want("N=", "")
+	want("N=maybe", "")
+}
+
+func TestMembersInTheURLAreUsedOrRefused(t *testing.T) {
+	for _, route := range []Route{queryRoute, batchRoute, undoRoute} {
+		for _, p := range route.accepted()[len(route.Parameters):] {
+			body, value := reflect.New(reflect.TypeOf(route.Body)), "1"
+			if p.Kind == KindSwitch {
+				value = "true"
+			}
+			if setMembers(body.Interface(), url.Values{p.Name: {value}}) == nil && body.Elem().IsZero() {
+				t.Errorf("%s ignores %s", route.ID, p.Name)
+			}
+			if setMembers(body.Interface(), url.Values{p.Name: {"2"}}) == nil {
+				t.Errorf("%s accepts two values of %s", route.ID, p.Name)
+			}
+		}
+	}
+}
+
+func TestUploadOfAForm(t *testing.T) {
+	s := realServer(t)
+	run(t, s, `{"cql":"CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"}`)
+	const other = "k\n2\n"
+	for _, c := range [][2]string{
+		{formOf("create", "yes", "file", "k\n1\n", "key", "k"), `"rows":1`},
+		{formOf("file", other, "dry_run", "on"), `"rejected":[]`},
+		{formOf("file", other, "file", other), "second file"},
+		{formOf("file", other, "speed", "1"), "unknown parameter"},
+		{formOf("format", "csv"), "no file"},
+		{strings.TrimSuffix(formOf("file", other), "--B--\r\n"), "could not be read"},
+	} {
+		if w := do(s, "POST", "/v1/load/ks/t", c[0], "Content-Type", formType); !strings.Contains(w.Body.String(), c[1]) {
+			t.Errorf("%q: got %s, want %s", c[0], w.Body, c[1])
+		}
+	}
+	rows := run(t, s, `{"cql":"SELECT * FROM ks.t WHERE k IN (:firstKey, 2)", "params": {"firstKey": 1}}`)
+	if len(rows) != 1 || s.spooled.Load() != 0 {
+		t.Errorf("rows %s, with %d bytes still spooled", rows, s.spooled.Load())
+	}
+}
