@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -130,10 +131,26 @@ func (r *run) trace(u *undoneRow, step *changes.Step, previous row.View, deletes
 			return constraints.ChildrenKey(l, constraints.RowKey{Key: u.key, Clustering: u.clustering}, v)
 		})
 		if key != nil {
-			all.lose(l, key, step.ID.Time)
+			all.lose(l, key, cascadeStart(l.Child, step))
 		}
 	}
 	return true
+}
+
+// cascadeStart returns the time from which a parent's step may have changed a child table. TRUNCATE … CASCADE gives each
+// table its own time, so the child's truncation is the one that is nearest to the parent's.
+func cascadeStart(child *schema.Table, step *changes.Step) int64 {
+	at := step.ID.Time
+	if !step.Truncates || child.Log == nil {
+		return at
+	}
+	start, nearest := at, int64(math.MaxInt64)
+	for _, id := range truncations(child) {
+		if distance := max(at-id.Time, id.Time-at); distance < nearest {
+			start, nearest = min(at, id.Time), distance
+		}
+	}
+	return start
 }
 
 // found notes a row of the child table that is not undone yet.

@@ -47,4 +47,8 @@ func (s shop) cascades() {
 		s.Errorf("the undo names %q: %s", named, report)
 	}
 	s.query("SELECT c.id, g.up FROM child c, grandchild g", "", `[{"id":10,"up":10}]`)
+
+	request = `{"from":"` + time.Now().Format(time.RFC3339Nano) + `"}`
+	s.query("TRUNCATE parent CASCADE", "", "TRUNCATE")
+	s.post("/v1/undo/shop.parent", request, "nodedb undo shop.grandchild ")
 }
