@@ -185,7 +185,7 @@ func checkSchema(t *testing.T, at string, v any, schemas object) {
 					t.Errorf("%s requires %v, which is no property", at, name)
 				}
 			}
-		case "description", "format", "enum", "minimum", "maximum", "maxItems", "examples":
+		case "description", "format", "enum", "minimum", "maximum", "maxItems", "examples", "contentMediaType":
 		default:
 			t.Errorf("%s: unknown keyword %q", at, key)
 		}
