@@ -4,6 +4,7 @@ import (
 	"math"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -51,6 +52,33 @@ func (c *compiler) cellCall(e *cql.Call) (*Expr, error) {
 	}
 	if !one {
 		x.Type = types.NewList(x.Type, false)
+	}
+	return c.perRow(x), nil
+}
+
+// markerCall compiles row_writetime and row_ttl, which read the row marker that INSERT writes. Their argument says which
+// table of a join is meant.
+func (c *compiler) markerCall(e *cql.Call) (*Expr, error) {
+	if c.table == nil || !c.inRow || c.table.Virtual {
+		return nil, at(e, "%s is not allowed here", e)
+	}
+	isKey := false
+	if len(e.Args) == 1 {
+		if ref, ok := e.Args[0].(*cql.Column); ok {
+			col, err := c.column(ref.Ident)
+			if err != nil {
+				return nil, err
+			}
+			isKey = col.Kind < schema.Static
+		}
+	}
+	if !isKey {
+		return nil, at(e, "The function %s requires one argument, a PRIMARY KEY column", e.Name.Name)
+	}
+	marker := &schema.Column{Name: e.String(), ID: row.Marker, Kind: schema.Regular, Type: types.BlobType}
+	x := &Expr{Op: OpWriteTime, Type: types.BigintType, Column: marker, Name: e.Name.Name}
+	if e.Name.Name == "row_ttl" {
+		x.Op, x.Type = OpTTL, types.IntType
 	}
 	return c.perRow(x), nil
 }

@@ -30,7 +30,9 @@ type Function struct {
 func (f *Function) String() string { return cmp.Or(f.Keyspace, "system") + "." + f.Name }
 
 // apart are the functions that the compiler knows by name.
-var apart = []string{"token", "writetime", "maxwritetime", "ttl", "from_json", "random_float_vector"}
+var apart = []string{
+	"token", "writetime", "maxwritetime", "ttl", "row_writetime", "row_ttl", "from_json", "random_float_vector",
+}
 
 // functions is the registry, by lower-case name. Only init functions of this package add to it.
 var functions = map[string][]*Function{}
@@ -61,6 +63,8 @@ func (c *compiler) call(e *cql.Call, want *types.Type) (*Expr, error) {
 		return c.tokenCall(e)
 	case "writetime", "maxwritetime", "ttl":
 		return c.cellCall(e)
+	case "row_writetime", "row_ttl":
+		return c.markerCall(e)
 	}
 	if isAggregate(name) {
 		return c.aggregate(e)

@@ -26,6 +26,9 @@ var functionDocs = []FunctionTopic{
 		{"writetime(column) → bigint", "Write timestamp in microseconds since 1970. A list of them for a non-frozen collection."},
 		{"maxwritetime(column) → bigint", "Newest write timestamp of a value or of a collection's elements."},
 		{"ttl(column) → int", "Seconds until the value expires, or null if it has no TTL. A list for a non-frozen collection."},
+		{"row_writetime(key_column) → bigint",
+			"Write timestamp of the row itself, which `INSERT` sets. Null if the row exists only through its values."},
+		{"row_ttl(key_column) → int", "Seconds that are left of the TTL of the row's `INSERT`, or null."},
 	}},
 	{"Time and UUIDs", "Times are in UTC. Names also work without underscores, as in `toTimestamp` and `minTimeuuid`.", []FunctionDoc{
 		{"now() → timeuuid\ncurrent_timeuuid() → timeuuid", "New time-based UUID."},

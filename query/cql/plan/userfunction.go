@@ -47,8 +47,9 @@ func typesOf(args []*Expr) (list []string) {
 
 // usersOwn gives the functions and aggregates of users that a name means. Without a keyspace it means a built-in one first, then those beside the table.
 func (c *compiler) usersOwn(n cql.Name) (k *schema.Keyspace, list []*schema.Function) {
-	retired := n.Name == "dateof" || n.Name == "unixtimestampof" // Cassandra 5 has neither, so users have made their own
-	if c.table == nil || n.Keyspace == "" && !retired && (IsFunction(n.Name) || isAggregate(n.Name)) {
+	// Cassandra 5 has none of these functions, so users may have made their own.
+	yields := slices.Contains([]string{"dateof", "unixtimestampof", "row_writetime", "row_ttl"}, n.Name)
+	if c.table == nil || n.Keyspace == "" && !yields && (IsFunction(n.Name) || isAggregate(n.Name)) {
 		return nil, nil
 	}
 	k, ok := c.schema.Keyspace(cmp.Or(n.Keyspace, c.table.Keyspace))
