@@ -67,3 +67,20 @@ func (w *Writer) bindRequired(st *session.Statement, want *Row, at stamp) {
 		}
 	}
 }
+
+// Mark gives a row that has all its cells the marker that a file has recorded.
+//
+// Constraints and defaults apply to the INSERT that writes a marker, so that INSERT must come with values, and must not
+// override any. In a table that may have either, the row keeps its lifetime but not always the marker's timestamp.
+func (w *Writer) Mark(r *Row, m Marker) {
+	hasRules := func(c Column) bool { return c.Declared.NotNull || c.Declared.Default != "" || c.Declared.Checks != "" }
+	if w.t.SQL || slices.ContainsFunc(w.t.Columns[len(w.t.Key(true)):], hasRules) {
+		if ofCells, ok := w.marker(r, r.Read); ok && (!m.There || ofCells.end == 0 || m.End != 0 && m.End <= ofCells.end) {
+			return
+		}
+		for i := range r.Cells {
+			m.Time = min(m.Time, r.Cells[i].Time-1)
+		}
+	}
+	r.Marker = m
+}

@@ -56,7 +56,7 @@ func (w *Writer) put(c *Change, want *Row, cells []Cell) {
 	}
 }
 
-// marker is what says that a row is there though all its columns may be null. No server tells its time: it gets that of the row's oldest cell without end, or if all have
+// marker is what says that a row is there though all its columns may be null. If its time is not known, it gets that of the row's oldest cell without end, or if all have
 // one, of the oldest cell that ends last. false: all have ended.
 func (w *Writer) marker(want *Row, now int64) (best stamp, ok bool) {
 	if m := &want.Marker; m.Known {

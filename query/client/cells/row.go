@@ -16,7 +16,7 @@ type Row struct {
 	Statics    bool
 	Cells      []Cell // by column; elements as their collection shows them
 	Read       int64  // when, in seconds since 1970
-	Marker     Marker // of files alone: no server tells it
+	Marker     Marker // of files alone: a Reader does not ask for it
 	Guessed    bool   // the server didn't reveal the timestamps of its collection elements
 	Partial    bool   // it says nothing about the columns for which it has no cells
 }

@@ -228,6 +228,9 @@ func asDeclared(columns [][][]byte, flat map[string]bool) (all [][][]byte) {
 	return all
 }
 
+// RowItself stands for the row marker in TimeName and EndName. No column has this name.
+const RowItself = ""
+
 // TimeName names what says in a file when the values of a column were written, µs since 1970: a number, or one for each element.
 func TimeName(column string) string { return "writetime(" + column + ")" }
 

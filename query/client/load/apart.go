@@ -28,12 +28,16 @@ type apart struct {
 	time   []int // of its write times
 	end    []int // of its ends
 
+	rowTime, rowEnd int // the same of the row itself
+
 	seed  maphash.Seed
 	lanes [apartLanes]chan *row // by partition: two rows bring the same statics
 	owned sync.WaitGroup
 }
 
 const apartLanes = 32
+
+var rowTimeName, rowEndName = cells.TimeName(cells.RowItself), cells.EndName(cells.RowItself)
 
 var laneRows = sizes.Vary("load.laneRows", 16, 1) // that wait in one lane
 
@@ -91,7 +95,7 @@ func (a *apart) extra() (all []column) {
 	for _, c := range a.table.Columns[len(a.table.Key(true)):] {
 		all = append(all, column{cells.TimeName(c.Name), "times", 0}, column{cells.EndName(c.Name), "times", 0})
 	}
-	return all
+	return append(all, column{rowTimeName, "times", 0}, column{rowEndName, "times", 0})
 }
 
 // begin finds the markers of the columns, and starts to write.
@@ -103,6 +107,7 @@ func (a *apart) begin(ctx context.Context, columns []column) {
 	for _, c := range a.table.Columns {
 		a.value, a.time, a.end = append(a.value, marker[c.Name]-1), append(a.time, marker[cells.TimeName(c.Name)]-1), append(a.end, marker[cells.EndName(c.Name)]-1)
 	}
+	a.rowTime, a.rowEnd = marker[rowTimeName]-1, marker[rowEndName]-1
 	for i := range a.lanes {
 		a.lanes[i] = make(chan *row, laneRows)
 		a.owned.Go(func() {
@@ -115,7 +120,7 @@ func (a *apart) begin(ctx context.Context, columns []column) {
 
 // typesOf gives the types of the markers.
 func (a *apart) typesOf(columns []column) []*types.Type {
-	known := map[string]*types.Type{}
+	known := map[string]*types.Type{rowTimeName: types.BigintType, rowEndName: types.BigintType}
 	for i := range a.table.Columns {
 		c := &a.table.Columns[i]
 		known[c.Name], known[cells.TimeName(c.Name)], known[cells.EndName(c.Name)] = c.Type, c.TimesType(), c.TimesType()
@@ -209,9 +214,25 @@ func (a *apart) rowsOf(w *row) (all []*cells.Row) {
 		all = append(all, statics)
 	}
 	if len(r.Clustering) == whole-keys {
+		a.mark(r, w)
 		all = append(all, r)
 	}
 	return all
+}
+
+// mark gives a row its own write time and expiry. Files of older releases and of Cassandra's tables have neither.
+func (a *apart) mark(r *cells.Row, w *row) {
+	number := func(i int) (int64, bool) {
+		if i < 0 || w.unset[i] || len(w.values[i]) == 0 {
+			return 0, false
+		}
+		return types.Int64(w.values[i]), true
+	}
+	written, inserted := number(a.rowTime)
+	end, recorded := number(a.rowEnd)
+	if inserted || recorded && len(r.Cells) > 0 {
+		a.writer.Mark(r, cells.Marker{Known: true, There: inserted, Time: written, End: end})
+	}
 }
 
 // numbers reads times or ends, or gives each element the usual one.

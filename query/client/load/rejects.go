@@ -113,8 +113,11 @@ func (r *rejects) close() error {
 		return nil
 	}
 	if r.mu.rows == nil {
-		_ = os.Remove(r.path)
-		_ = os.Remove(r.path + ".errors")
+		for _, path := range []string{r.path, r.path + ".errors"} {
+			if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() { // Links, pipes and devices stay.
+				_ = os.Remove(path)
+			}
+		}
 		return nil
 	}
 	err := r.mu.buffer.Flush()

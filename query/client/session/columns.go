@@ -13,29 +13,24 @@ import (
 var errColumnsChanged = errors.New("the table's columns changed while its rows were read, so the output is " +
 	"incomplete: run the command again")
 
-// Projection gives the rows of every page the columns that their result began with. Each page of SELECT * has the
+// projection gives the rows of every page the columns that their result began with. Each page of SELECT * has the
 // table's columns at the time of that page, so ALTER TABLE would otherwise move values under other names.
 // An added column is left out, and a renamed column keeps its first name and position.
-type Projection struct {
+type projection struct {
+	*Pager
 	Columns []wire.Column
-	// Named says that the output names the columns in each row, so that a row may lack the last ones.
-	Named bool
-	// Query reads system_schema, to tell a renamed column from a replaced one if the server sends no column ids.
-	Query func(cql string) (*wire.Result, error)
-	// Bindings is required. All statements that write to one output share it.
-	Bindings *wire.Bindings
 
 	ids     []string      // of Columns; nil until a page has had them
 	page    []wire.Column // that from is for
 	pageIDs []string      // of page, or nil
 	from    []int         // for each of Columns, its index in the page
-	row     [][]byte      // scratch space of Row
+	row     [][]byte      // scratch space of project
 }
 
-// Begin prepares for a page's rows. It fails if they lack a column that the output requires.
+// begin prepares for a page's rows. It fails if they lack a column that the output requires.
 // It also fails if a name in the statement now means another column, even without rows: a filter may have that name.
-func (p *Projection) Begin(page *wire.Result) (err error) {
-	if !p.Bindings.Agree(page.Payload[wire.PayloadBindings]) {
+func (p *projection) begin(page *wire.Result) (err error) {
+	if !p.bindings.Agree(page.Payload[wire.PayloadBindings]) {
 		return errColumnsChanged
 	}
 	ids := columnIDs(page)
@@ -72,7 +67,7 @@ func columnIDs(page *wire.Result) (ids []string) {
 }
 
 // matchIDs finds Columns in a page by their ids. A new column takes the place of a dropped column of the same name.
-func (p *Projection) matchIDs(page []wire.Column, ids []string) (from []int, err error) {
+func (p *projection) matchIDs(page []wire.Column, ids []string) (from []int, err error) {
 	for n, id := range p.ids {
 		i := slices.Index(ids, id)
 		if i < 0 {
@@ -93,7 +88,7 @@ func (p *Projection) matchIDs(page []wire.Column, ids []string) (from []int, err
 }
 
 // matchNames finds Columns in a page by their names, or else by their positions.
-func (p *Projection) matchNames(page []wire.Column) (from []int, err error) {
+func (p *projection) matchNames(page []wire.Column) (from []int, err error) {
 	for i, c := range page {
 		if len(from) < len(p.Columns) && sameColumn(p.Columns[len(from)], c) {
 			from = append(from, i)
@@ -110,12 +105,12 @@ func (p *Projection) matchNames(page []wire.Column) (from []int, err error) {
 }
 
 // suffices reports whether the columns that were found in a page are all that the output requires.
-func (p *Projection) suffices(from []int, page []wire.Column) bool {
+func (p *projection) suffices(from []int, page []wire.Column) bool {
 	return len(from) == len(p.Columns) || p.Named && len(from) == len(page)
 }
 
-// Row projects a row of the page, in place.
-func (p *Projection) Row(values [][]byte) [][]byte {
+// project rearranges a row of the page, in place.
+func (p *projection) project(values [][]byte) [][]byte {
 	p.row = append(p.row[:0], values...)
 	for i, from := range p.from {
 		values[i] = p.row[from]
@@ -123,8 +118,7 @@ func (p *Projection) Row(values [][]byte) [][]byte {
 	return values[:len(p.from)]
 }
 
-// PageColumns returns Columns with the page's types, which have the fields that ALTER TYPE has added since.
-func (p *Projection) PageColumns() []wire.Column {
+func (p *projection) pageColumns() []wire.Column {
 	columns := slices.Clone(p.Columns)
 	for i, from := range p.from {
 		columns[i].Type = p.page[from].Type
@@ -133,7 +127,7 @@ func (p *Projection) PageColumns() []wire.Column {
 }
 
 // checkRenamed fails unless a page has the first columns in their first order, under whatever names.
-func (p *Projection) checkRenamed(page []wire.Column) error {
+func (p *projection) checkRenamed(page []wire.Column) error {
 	if !slices.EqualFunc(p.Columns, page, func(a, b wire.Column) bool { return sameEncoding(a.Type, b.Type) }) {
 		return errColumnsChanged
 	}
@@ -161,7 +155,7 @@ func (p *Projection) checkRenamed(page []wire.Column) error {
 }
 
 // lookUp returns a field of a column's row in a table of system_schema, or "" if there is no such row.
-func (p *Projection) lookUp(field, table string, c wire.Column) (string, error) {
+func (p *projection) lookUp(field, table string, c wire.Column) (string, error) {
 	escape := strings.NewReplacer("'", "''").Replace
 	res, err := p.Query(fmt.Sprintf(
 		"SELECT %s FROM system_schema.%s WHERE keyspace_name = '%s' AND table_name = '%s' AND column_name = '%s'",

@@ -65,7 +65,7 @@ type node struct {
 
 // Open connects to the first host that answers, by the newest version of the protocol that both speak, and learns of the others.
 func Open(ctx context.Context, o Options) (*Session, error) {
-	o.Connect.ReportEngine = true // Projection uses the column ids that come with the report
+	o.Connect.ReportEngine = true // Pager uses the column ids that come with the report
 	if o.Connect.Timeout == 0 {
 		o.Connect.Timeout = defaultTimeout
 	}

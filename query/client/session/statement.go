@@ -39,6 +39,17 @@ func (s *Session) Prepare(ctx context.Context, cql string) (p *wire.Prepared, er
 	return p, err
 }
 
+// PrepareOnAll fails if a reachable node refuses a statement, as an older release may during an upgrade. It relies on
+// requests going to the nodes in turn, so no other request may run meanwhile.
+func (s *Session) PrepareOnAll(ctx context.Context, cql string) error {
+	for range s.nodes {
+		if _, err := s.Prepare(ctx, cql); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Page reads one page. p has what the statement's values don't say; the session's consistency is used.
 func (s *Session) Page(ctx context.Context, st *Statement, p wire.Params) (*wire.Result, error) {
 	p.Consistency, p.Values, p.Unset = s.o.Consistency, st.Values, st.Unset

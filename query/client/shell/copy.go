@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/client/load"
-	cqlsession "github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/client/outfile"
 	files "github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -271,13 +271,13 @@ func (o *copyOptions) set(name, value string) (err error) {
 
 // copyTo writes a table to a file. The file appears under its name only when it is whole.
 func (s *shell) copyTo(ctx context.Context, c *copyPlan) (err error) {
-	out, done, err := s.copyTarget(c)
-	if err != nil {
-		return err
-	}
 	begun := time.Now()
-	rows, err := s.export(ctx, c, out)
-	if err = done(err); err != nil {
+	var rows int64
+	err = s.out.orFile(ctx, c.file, func(out io.Writer) (err error) {
+		rows, err = s.export(ctx, c, out)
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	seconds := time.Since(begun).Seconds()
@@ -292,21 +292,12 @@ func name(file, otherwise string) string {
 	return file
 }
 
-// copyTarget opens what COPY TO writes to. done, with the error so far, makes the file final or removes it.
-func (s *shell) copyTarget(c *copyPlan) (out io.Writer, done func(error) error, err error) {
-	if c.file == "" {
-		return s.out, func(err error) error { return errors.Join(err, s.out.Flush()) }, nil
+// orFile calls write for the content of a file, or for "" of standard output.
+func (o *output) orFile(ctx context.Context, file string, write func(io.Writer) error) error {
+	if file == "" {
+		return cmp.Or(write(o), o.Flush())
 	}
-	f, err := os.Create(c.file + ".part")
-	if err != nil {
-		return nil, nil, err
-	}
-	return f, func(err error) error {
-		if err = errors.Join(err, f.Close()); err != nil {
-			return errors.Join(err, os.Remove(f.Name()))
-		}
-		return os.Rename(f.Name(), c.file)
-	}, nil
+	return outfile.Write(ctx, file, write)
 }
 
 // export streams the table as CSV.
@@ -327,32 +318,28 @@ func (s *shell) export(ctx context.Context, c *copyPlan, out io.Writer) (rows in
 	buf := make([]byte, 0, rowBytes)
 	progress := s.progress("exported")
 	defer progress.end()
-	var projection *cqlsession.Projection
-	for first := true; ; first = false {
-		res, err := s.request(ctx, statement, p)
+	fetch := func(state []byte) (*wire.Result, error) {
+		p.PageState = state
+		return s.request(ctx, statement, p)
+	}
+	for page, err := range s.pager(ctx).Pages(nil, fetch) {
 		if err != nil {
 			return rows, err
 		}
-		if first {
-			projection = s.projection(ctx, res.Columns)
-		}
-		if err := projection.Begin(res); err != nil {
-			return rows, err
-		}
-		columns := fileColumns(projection.PageColumns(), declared)
-		if first && c.options.files.Format == files.SafeCSV {
-			w.EscapeFormulas(columnTypes(res.Columns))
+		columns := fileColumns(page.Columns(), declared)
+		if page.First && c.options.files.Format == files.SafeCSV {
+			w.EscapeFormulas(columnTypes(page.Columns()))
 		}
 		header := c.options.header != nil && *c.options.header
-		if first && !header {
-			w.Names = files.NewNames(columnNames(res.Columns))
-		} else if first {
-			if err := w.Write(columnNames(res.Columns)...); err != nil {
+		if page.First && !header {
+			w.Names = files.NewNames(columnNames(page.Columns()))
+		} else if page.First {
+			if err := w.Write(columnNames(page.Columns())...); err != nil {
 				return rows, err
 			}
 		}
-		for res.Next() && rows != c.options.maxRows {
-			values := projection.Row(res.Row())
+		for page.Next() && rows != c.options.maxRows {
+			values := page.Row()
 			fields, buf = appendTexts(fields[:0], buf[:0], columns, values)
 			if c.options.times != nil {
 				c.options.times.format(fields, columns, values)
@@ -363,14 +350,11 @@ func (s *shell) export(ctx context.Context, c *copyPlan, out io.Writer) (rows in
 			rows++
 		}
 		progress.show(rows)
-		if err := res.Err(); err != nil {
-			return rows, err
+		if rows == c.options.maxRows {
+			break
 		}
-		if res.PageState == nil || rows == c.options.maxRows {
-			return rows, w.Flush()
-		}
-		p.PageState = res.PageState
 	}
+	return rows, w.Flush()
 }
 
 func selectList(columns []string) string {

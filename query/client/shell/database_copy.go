@@ -43,11 +43,7 @@ func (s *shell) copyInDatabase(ctx context.Context, text string, script *splitte
 	}
 	s.elapsed = 0
 	if !from {
-		out, done, err := s.copyTarget(&copyPlan{file: file})
-		if err != nil {
-			return err
-		}
-		return done(s.runCopy(ctx, head+" STDOUT "+w.rest, nil, out))
+		return s.out.orFile(ctx, file, func(out io.Writer) error { return s.runCopy(ctx, head+" STDOUT "+w.rest, nil, out) })
 	}
 	data, err := s.copyData(file, script)
 	if err == nil && len(data) <= maxCopyBytes && !strings.Contains(strings.ToUpper(w.rest), "ENCODING") {
@@ -90,19 +86,17 @@ func (s *shell) copyData(file string, script *splitter) ([]byte, error) {
 func (s *shell) runCopy(ctx context.Context, text string, values [][]byte, out io.Writer) error {
 	p := &wire.Params{Consistency: uint16(s.level), Values: values}
 	res, err := s.askSession(ctx, text, p)
-	for ; err == nil; res, err = s.page(ctx, text, p) {
-		for _, warning := range res.Warnings {
-			s.note("Warning: %s", warning)
+	if err != nil {
+		return err
+	}
+	for page, err := range s.pager(ctx).Pages(nil, s.pagesFrom(ctx, text, p, res)) {
+		for err == nil && page.Next() {
+			_, err = out.Write(page.Row()[0])
 		}
-		for res.Next() {
-			if _, err := out.Write(res.Row()[0]); err != nil {
-				return err
-			}
-		}
-		if p.PageState = res.PageState; p.PageState == nil || res.Err() != nil {
-			s.summarize(ctx, text, res)
-			return res.Err()
+		if err != nil {
+			return err
 		}
 	}
-	return err
+	s.summarize(ctx, text, res)
+	return nil
 }

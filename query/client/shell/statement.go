@@ -1,6 +1,7 @@
 package shell
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,8 +43,10 @@ func (s *shell) statement(ctx context.Context, text string) error {
 		return err
 	}
 	trace := res.TraceID
-	for _, w := range res.Warnings {
-		s.note("Warning: %s", w)
+	if res.Kind != wire.KindRows { // The pager reports the warnings that come with rows.
+		for _, w := range res.Warnings {
+			s.note("Warning: %s", w)
+		}
 	}
 	switch res.Kind {
 	case wire.KindRows:
@@ -136,26 +139,27 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 	if t, ok := f.(*table); ok {
 		t.screen = fit
 	}
-	first, warned := res, slices.Clone(res.Warnings)
-	projection := s.projection(ctx, res.Columns)
-	projection.Named = slices.Contains([]string{"json", "ndjson", "vertical"}, s.format())
-	if err := projection.Begin(res); err != nil {
-		return err
-	}
-	f.begin(res.Columns)
+	pager := s.pager(ctx)
+	pager.Named = slices.Contains([]string{"json", "ndjson", "vertical"}, s.format())
 	shown := 0 // rows since the last question; pages may be short, or empty
-	for {
-		for res.Next() {
-			f.row(projection.Row(res.Row()))
-			shown++
+	begun := false
+	for page, err := range pager.Pages(nil, s.pagesFrom(ctx, text, p, res)) {
+		if page.First {
+			f.begin(res.Columns)
+			begun = true
 		}
-		if err := res.Err(); err != nil {
+		if err != nil {
+			if begun {
+				f.endPage()
+			}
 			return err
 		}
-		if res.PageState == nil {
-			f.end()
-			first.Payload = res.Payload // the last page has the command tag
-			return s.out.Flush()
+		for page.Next() {
+			f.row(page.Row())
+			shown++
+		}
+		if page.PageState == nil || page.Err() != nil {
+			continue
 		}
 		if s.interactive && s.paging && shown >= s.pageSize {
 			f.endPage()
@@ -167,32 +171,31 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 		if err := s.out.failed(); err != nil || fit != nil && fit.stopped {
 			return err
 		}
-		p.PageState = res.PageState
-		var err error
-		if res, err = s.page(ctx, text, p); err == nil {
-			err = projection.Begin(res)
+	}
+	f.end()
+	return s.out.Flush()
+}
+
+// pager returns the pager for one result.
+func (s *shell) pager(ctx context.Context) *cqlsession.Pager {
+	query := func(text string) (*wire.Result, error) { return s.request(ctx, text, s.params()) }
+	return &cqlsession.Pager{Query: query, Warn: func(w string) { s.note("Warning: %s", w) }}
+}
+
+// pagesFrom fetches the pages of a statement whose first page has arrived. That page gets the payload of the last,
+// which has the command tag.
+func (s *shell) pagesFrom(ctx context.Context, text string, p *wire.Params, first *wire.Result) cqlsession.Fetch {
+	return func(state []byte) (*wire.Result, error) {
+		if p.PageState = state; state == nil {
+			return first, nil
 		}
-		if err != nil {
-			f.endPage()
-			return err
+		res, err := s.page(ctx, text, p)
+		if err == nil && res.PageState == nil {
+			first.Payload = res.Payload
 		}
-		for _, w := range res.Warnings { // any page may overflow a sum, or lose the snapshot
-			if len(warned) < maxWarnings && !slices.Contains(warned, w) {
-				warned = append(warned, w)
-				s.note("Warning: %s", w)
-			}
-		}
+		return res, err
 	}
 }
-
-// projection keeps a result's pages to the columns of its first.
-func (s *shell) projection(ctx context.Context, first []wire.Column) *cqlsession.Projection {
-	query := func(text string) (*wire.Result, error) { return s.request(ctx, text, s.params()) }
-	return &cqlsession.Projection{Columns: first, Query: query, Bindings: new(wire.Bindings)}
-}
-
-// maxWarnings bounds the warnings of a result's later pages.
-const maxWarnings = 16
 
 // morePrompt begins as in cqlsh.
 const morePrompt = "---MORE--- (Enter for more, q to stop) "
@@ -233,6 +236,9 @@ func (s *shell) batch(ctx context.Context, name, script string) {
 			} else {
 				err = s.scriptStatement(ctx, sp, p.Text)
 			}
+		}
+		if unwritten := s.out.Flush(); unwritten != nil { // The next statement may drop what this one was to save.
+			err, s.quit = cmp.Or(err, unwritten), true
 		}
 		if err != nil {
 			s.failed = true

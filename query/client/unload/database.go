@@ -56,20 +56,20 @@ func (u *unload) queryInDatabase(ctx context.Context) error {
 	if _, err := conn.Query(ctx, "SET default_transaction_read_only = on", p); err != nil {
 		return err
 	}
-	var projection *session.Projection
-	for first := true; first || p.PageState != nil; first = false {
-		res, err := conn.Query(ctx, u.o.Query, p)
-		if err == nil && first {
-			projection = u.projection(ctx, res.Columns)
-			err = u.beginTexts(res.Columns)
+	fetch := func(state []byte) (*wire.Result, error) {
+		p.PageState = state
+		return conn.Query(ctx, u.o.Query, p)
+	}
+	for page, err := range u.pager.Pages(nil, fetch) {
+		if err == nil && page.First {
+			err = u.beginTexts(page.Columns())
 		}
 		if err == nil {
-			err = u.writeTexts(res, projection)
+			err = u.writeTexts(page)
 		}
 		if err != nil {
 			return err
 		}
-		p.PageState = res.PageState
 	}
 	return nil
 }
@@ -85,13 +85,10 @@ func (u *unload) beginTexts(columns []wire.Column) (err error) {
 	return err
 }
 
-func (u *unload) writeTexts(res *wire.Result, projection *session.Projection) (err error) {
-	if err := projection.Begin(res); err != nil {
-		return err
-	}
-	columns := projection.PageColumns()
-	for ; res.Next(); u.rows++ {
-		values := projection.Row(res.Row())
+func (u *unload) writeTexts(page session.Page) (err error) {
+	columns := page.Columns()
+	for ; page.Next(); u.rows++ {
+		values := page.Row()
 		for i, text := range values {
 			if values[i], err = fileValue(pgtext.NameOf(columns[i].Type), text); err != nil {
 				return fmt.Errorf("column %s: %w", columns[i].Name, err)
@@ -105,5 +102,5 @@ func (u *unload) writeTexts(res *wire.Result, projection *session.Projection) (e
 	if u.o.Progress != nil {
 		u.o.Progress(u.rows)
 	}
-	return res.Err()
+	return nil
 }

@@ -22,7 +22,7 @@ func (u *unload) noteItemsOfQuery(ctx context.Context) {
 			continue
 		}
 		if _, err := cells.ItemOption(u.s.Exec(ctx, cells.DescribeTable(c.Keyspace, c.Table))); err == nil {
-			u.notes = append(u.notes, plainItems)
+			u.note(plainItems)
 			return
 		}
 	}
@@ -42,7 +42,7 @@ func (u *unload) itemColumns(ctx context.Context, t *cells.Table) (names []strin
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", t, err)
 	case !wanted:
-		u.notes = append(u.notes, plainItems)
+		u.note(plainItems)
 		return nil, nil
 	}
 	u.itemKey = layout.Key

@@ -23,7 +23,7 @@ func (u *unload) asOneQuery(ctx context.Context) (string, []wire.Column) {
 	if err == nil && slices.EqualFunc(p.Columns, u.columns, func(a, b wire.Column) bool { return a.Type.String() == b.Type.String() }) {
 		return query, p.Columns
 	}
-	u.notes = append(u.notes, "The table could not be read by one SQL query, so the file may have parts of transactions "+
+	u.note("The table could not be read by one SQL query, so the file may have parts of transactions " +
 		"that committed meanwhile")
 	return "", nil
 }

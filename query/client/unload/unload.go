@@ -69,9 +69,6 @@ type Summary struct {
 	Note string `json:"note,omitempty"`
 }
 
-// maxNotes bounds the warnings of a query that are passed on.
-const maxNotes = 16
-
 // unload is one Run.
 type unload struct {
 	fileTypes map[string]*types.Type // of the columns that the file holds otherwise than CQL shows them
@@ -81,15 +78,17 @@ type unload struct {
 	second        int64 // at which all pages are read; 0: each has its own
 
 	o       *Options
-	notes   []string
 	s       *session.Session
 	cql     string
 	columns []wire.Column    // of the answer
 	written []formats.Column // of the file
-	keys    int              // how many of them are the key's; with Times the others come with two columns each
+	times   []timePair       // with Options.Times
 
-	nullNote sync.Once     // see noteFalseNulls
-	bindings wire.Bindings // of all token ranges
+	nullNote sync.Once // see noteFalseNulls
+	pager    session.Pager
+
+	notesMu sync.Mutex
+	notes   []string
 
 	mu     sync.Mutex
 	out    io.Writer
@@ -110,6 +109,10 @@ func Run(ctx context.Context, o Options, out io.Writer) (Summary, error) {
 	}
 	defer s.Close()
 	u := &unload{o: &o, s: s, out: out}
+	u.pager = session.Pager{
+		Named: o.Format == formats.NDJSON, Ranges: o.Query == "", Warn: u.note,
+		Query: func(cql string) (*wire.Result, error) { return s.Exec(ctx, cql) },
+	}
 	if err = u.run(ctx); err == nil {
 		err = u.writer.Close()
 	}
@@ -157,21 +160,14 @@ func (u *unload) begin(ctx context.Context) error {
 	if u.columns = p.Columns; u.o.Query != "" {
 		u.noteItemsOfQuery(ctx)
 	}
-	for i, c := range p.Columns {
+	for _, c := range p.Columns {
 		column := formats.Column{Name: c.Name, Type: c.Type}
 		if t := u.fileTypes[c.Name]; t != nil {
 			column.Type = t
 		}
-		if u.o.Times && i >= u.keys {
-			switch of := p.Columns[i-(i-u.keys)%3].Name; (i - u.keys) % 3 {
-			case 1:
-				column.Name = cells.TimeName(of)
-			case 2:
-				column.Name, column.Type = cells.EndName(of), p.Columns[i-1].Type
-			}
-		}
 		u.written = append(u.written, column)
 	}
+	u.nameTimes()
 	if u.itemKey != nil {
 		u.written = []formats.Column{{Name: "Item", Type: formats.JSONText}}
 	}
@@ -203,15 +199,17 @@ func (u *unload) table(ctx context.Context) error {
 		}
 		name := types.QuoteName(c.Name)
 		if names = append(names, name); i >= len(t.Key(true)) && u.o.Times {
+			u.times = append(u.times, timePair{len(names), c.Name})
 			names = append(names, "writetime("+name+")", "ttl("+name+")")
 		}
 	}
-	if u.keys = len(t.Key(true)); u.o.Times && t.Counter {
+	if u.o.Times && t.Counter {
 		return fmt.Errorf("%w: counters have no write times or TTLs", ErrOptions)
 	}
-	if u.o.Times && u.keys == len(t.Columns) {
-		u.notes = append(u.notes, t.String()+" has only primary key columns, whose write times CQL doesn't reveal. "+
-			"nodedb load writes these rows with the current time, and so brings back those deleted in between")
+	if u.o.Times {
+		if names, err = u.selectRowTimes(ctx, t, names); err != nil {
+			return err
+		}
 	}
 	if err := u.noteCompanion(ctx, t); err != nil {
 		return err
@@ -242,7 +240,7 @@ func (u *unload) noteCompanion(ctx context.Context, t *cells.Table) error {
 	} else if err != nil {
 		return err
 	}
-	u.notes = append(u.notes, fmt.Sprintf("The file of %s lacks %s: unload and load %s too, or use nodedb backup",
+	u.note(fmt.Sprintf("The file of %s lacks %s: unload and load %s too, or use nodedb backup",
 		t, c.Holds(), found[0]))
 	return nil
 }
@@ -278,10 +276,11 @@ func (u *unload) ranges(ctx context.Context) error {
 	return cmp.Or(context.Cause(ctx), err)
 }
 
-// projection keeps a statement's pages to the columns of the file.
-func (u *unload) projection(ctx context.Context, columns []wire.Column) *session.Projection {
-	query := func(cql string) (*wire.Result, error) { return u.s.Exec(ctx, cql) }
-	return &session.Projection{Columns: columns, Named: u.o.Format == formats.NDJSON, Query: query, Bindings: &u.bindings}
+// note adds a line to Summary.Note.
+func (u *unload) note(text string) {
+	u.notesMu.Lock()
+	defer u.notesMu.Unlock()
+	u.notes = append(u.notes, text)
 }
 
 // read writes all pages of a statement, which was prepared with the given columns.
@@ -292,45 +291,35 @@ func (u *unload) read(ctx context.Context, st *session.Statement, columns []wire
 		writer, _ = formats.NewRowWriter(&lines, u.o.Format, u.written)
 	}
 	p := wire.Params{PageSize: firstPage}
-	projection := u.projection(ctx, columns)
-	for {
-		now := cmp.Or(u.second, time.Now().Unix())
+	var now int64
+	fetch := func(state []byte) (*wire.Result, error) {
+		p.PageState, now = state, cmp.Or(u.second, time.Now().Unix())
 		if u.s.TellsNow() {
 			p.HasNow, p.NowInSeconds = true, int32(now)
 		}
-		res, err := u.s.Page(ctx, st, p)
+		return u.s.Page(ctx, st, p)
+	}
+	for page, err := range u.pager.Pages(columns, fetch) {
 		if err != nil {
 			return err
 		}
-		if err := projection.Begin(res); err != nil {
-			return err
-		}
-		rows, err := res.All()
-		if err != nil {
-			return err
-		}
-		for _, warning := range res.Warnings {
-			if u.o.Query != "" && len(u.notes) < maxNotes && !slices.Contains(u.notes, warning) { // a query has one reader
-				u.notes = append(u.notes, warning)
-			}
-		}
+		var rows [][][]byte
 		size := 0
-		for i, row := range rows {
+		for page.Next() {
+			row := slices.Clone(page.Row())
 			for _, v := range row {
 				size += len(v)
 			}
-			rows[i] = projection.Row(row)
+			rows = append(rows, row)
 		}
 		if err := u.page(writer, &lines, rows, now); err != nil {
 			return err
 		}
-		if res.PageState == nil {
-			return nil
-		}
-		if p.PageState = res.PageState; len(rows) > 0 {
+		if len(rows) > 0 {
 			p.PageSize = int32(min(max(pageBytes/(size/len(rows)+1), leastPage), mostPage))
 		}
 	}
+	return nil
 }
 
 func hasNullDocument(t *types.Type, value []byte) bool {
@@ -347,13 +336,13 @@ func (u *unload) noteFalseNulls(row [][]byte) {
 	for i, v := range row {
 		if t := u.written[i].Type; v != nil && len(v) == 0 && u.o.Format != formats.NDJSON && !t.IsText() && t.Kind != types.Blob {
 			u.nullNote.Do(func() {
-				u.notes = append(u.notes, "The column "+u.written[i].Name+" has a zero-length value, which nodedb load "+
+				u.note("The column " + u.written[i].Name + " has a zero-length value, which nodedb load " +
 					"reads from this file as null. A JSON file keeps the difference")
 			})
 		}
 		if u.o.Format == formats.NDJSON && hasNullDocument(u.written[i].Type, v) {
 			u.nullNote.Do(func() {
-				u.notes = append(u.notes, "The column "+u.written[i].Name+" has a document that is just null, which "+
+				u.note("The column " + u.written[i].Name + " has a document that is just null, which " +
 					"a JSON file shows as a missing value. CSV and Parquet keep the difference")
 			})
 		}
@@ -367,12 +356,7 @@ func (u *unload) page(writer formats.Writer, lines *bytes.Buffer, rows [][][]byt
 		defer u.mu.Unlock()
 	}
 	for _, row := range rows {
-		if u.o.Times {
-			for i := u.keys + 2; i < len(row); i += 3 {
-				many := u.columns[i].Type.Kind == types.List
-				row[i-1], row[i] = cells.Stamps(many, row[i-1]), cells.Ends(many, row[i], now)
-			}
-		}
+		u.convertTimes(row, now)
 		if u.itemKey != nil {
 			var err error
 			if row, err = u.itemLine(row); err != nil {
