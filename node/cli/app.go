@@ -8,6 +8,7 @@
 //  3. Each command's Description ends with "Examples:" and one command on each line. A test parses them.
 //  4. Only main and tests import this package, and no library declares a command or a flag.
 //  5. Each word of a command line is obeyed, refused or reported. See commandLine.
+//  6. Commands print through the variable stdout, so that Run notices a failed write. A test checks this.
 //
 // In this package, the name cli refers to github.com/urfave/cli. Start reading at Run.
 package cli
@@ -45,6 +46,9 @@ func Run(args []string, commands ...*cli.Command) int {
 	if err == nil {
 		err = new(commandLine).run(app, args[min(1, len(args)):])
 	}
+	if failure := stdout.failure.Swap(nil); failure != nil && err == nil {
+		err = *failure
+	}
 	if err == nil {
 		return 0
 	}
@@ -66,6 +70,7 @@ func newApp(commands []*cli.Command) *cli.App {
 		Usage:           "a peer-to-peer, wide-column database in a single binary",
 		UsageText:       "nodedb COMMAND [FLAGS] [ARGUMENTS]",
 		Version:         version(),
+		Writer:          stdout,
 		HideHelpCommand: true,
 		ExitErrHandler:  func(*cli.Context, error) {}, // Run prints and exits
 		OnUsageError:    usageError,

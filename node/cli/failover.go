@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -49,7 +50,7 @@ func failOver(c *cli.Context) error {
 		return explainOlderRelease(c, err)
 	}
 	if c.Bool("dry-run") {
-		return printResult(c, plan, func() { api.PrintFailover(os.Stdout, &plan) })
+		return printResult(c, plan, func() { api.PrintFailover(stdout, &plan) })
 	}
 	out := progressWriter(c)
 	api.PrintFailover(out, &plan)
@@ -123,7 +124,7 @@ func failBack(c *cli.Context) error {
 	}
 	return printResult(c, result, func() {
 		if len(result.Datacenters) == 0 {
-			_, _ = fmt.Fprintln(os.Stdout, "Nothing to do: no datacenter waits for a failback.")
+			_, _ = fmt.Fprintln(stdout, "Nothing to do: no datacenter waits for a failback.")
 		}
 	})
 }
@@ -138,11 +139,11 @@ func explainOlderRelease(c *cli.Context, err error) error {
 }
 
 // progressWriter returns standard output, unless that is for JSON.
-func progressWriter(c *cli.Context) *os.File {
+func progressWriter(c *cli.Context) io.Writer {
 	if c.Bool("json") {
 		return os.Stderr
 	}
-	return os.Stdout
+	return stdout
 }
 
 // followDatacenters shows the statuses of datacenters until they have settled, and what delays that.

@@ -15,7 +15,7 @@ func GenerateCommand() *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, Description: "Example: nodedb generate " + name, Action: func(c *cli.Context) error {
 			out, err := text(c.App)
 			if err == nil {
-				_, err = fmt.Println(strings.TrimSpace(out))
+				_, err = fmt.Fprintln(stdout, strings.TrimSpace(out))
 			}
 			return err
 		}}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"slices"
@@ -93,9 +94,9 @@ func isAddress(argument string) bool {
 
 func needlessVerb(name, why string) *cli.Command {
 	return &cli.Command{Name: name, Usage: "does nothing: " + why, SkipFlagParsing: true, Description: verbExample(name), Action: func(c *cli.Context) error {
-		out := os.Stdout
+		var out io.Writer = stdout
 		if slices.ContainsFunc(c.Args().Slice(), func(arg string) bool { return arg == "-F" || strings.HasPrefix(arg, "--format") }) {
-			fmt.Println("{}") // in JSON and YAML alike
+			stdout.Println("{}") // in JSON and YAML alike
 			out = os.Stderr
 		}
 		_, err := fmt.Fprintf(out, "%s does nothing in nodedb: %s.\n", name, why)

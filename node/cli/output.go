@@ -1,13 +1,53 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"os"
+	"sync/atomic"
 
 	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/query/client/outfile"
 )
+
+// stdout is the standard output of all commands. Run fails if a write to it has failed.
+var stdout = new(checkedOutput)
+
+// checkedOutput writes to os.Stdout, and remembers the first error.
+type checkedOutput struct{ failure atomic.Pointer[error] }
+
+func (o *checkedOutput) Write(p []byte) (int, error) {
+	if len(p) == 0 {
+		return 0, nil
+	}
+	n, err := os.Stdout.Write(p)
+	if err != nil {
+		o.failure.CompareAndSwap(nil, &err)
+	}
+	return n, err
+}
+
+// Fd lets callers find out whether the output is a terminal.
+func (o *checkedOutput) Fd() uintptr { return os.Stdout.Fd() }
+
+func (o *checkedOutput) Print(args ...any)                 { _, _ = fmt.Fprint(o, args...) }
+func (o *checkedOutput) Println(args ...any)               { _, _ = fmt.Fprintln(o, args...) }
+func (o *checkedOutput) Printf(format string, args ...any) { _, _ = fmt.Fprintf(o, format, args...) }
+
+// toFile calls write for the content of a file, or for "-" of standard output.
+func toFile(ctx context.Context, name string, write func(io.Writer) error) error {
+	if name == "-" {
+		return write(stdout)
+	}
+	return outfile.Write(ctx, name, write)
+}
+
+// isStdout reports whether toFile would write to standard output.
+func isStdout(name string) bool { return name == "-" || outfile.Is(name, os.Stdout) }
 
 func jsonFlag() cli.Flag { return &cli.BoolFlag{Name: "json", Usage: "print the result as JSON"} }
 
@@ -20,7 +60,7 @@ func printResult(c *cli.Context, answer any, forPeople func()) error {
 	return writeJSON(c.App.Writer, answer)
 }
 
-func printJSON(v any) error { return writeJSON(os.Stdout, v) }
+func printJSON(v any) error { return writeJSON(stdout, v) }
 
 func writeJSON(out io.Writer, v any) error {
 	enc := json.NewEncoder(out)
@@ -29,4 +69,4 @@ func writeJSON(out io.Writer, v any) error {
 }
 
 // terminal reports whether a file is one that a person sits at.
-func terminal(f *os.File) bool { return isatty.IsTerminal(f.Fd()) }
+func terminal(f interface{ Fd() uintptr }) bool { return isatty.IsTerminal(f.Fd()) }

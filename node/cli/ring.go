@@ -1,9 +1,8 @@
 package cli
 
 import (
-	"bytes"
+	"io"
 	"net/http"
-	"os"
 
 	"github.com/urfave/cli/v2"
 
@@ -21,7 +20,7 @@ func RingCommand() *cli.Command {
 				if err := callNode(c, method, c.Args().First(), path, &p); err != nil {
 					return err
 				}
-				return printResult(c, p, func() { api.PrintPlan(os.Stdout, &p, detailOf(c)) })
+				return printResult(c, p, func() { api.PrintPlan(stdout, &p, detailOf(c)) })
 			},
 		}, 0, anyNode)
 	}
@@ -61,16 +60,10 @@ func ringShowCommand() *cli.Command {
 			switch {
 			case c.Bool("json"):
 				return printJSON(p)
-			case c.String("svg") == "-":
-				return api.DrawRing(os.Stdout, &p)
 			case c.IsSet("svg"):
-				var picture bytes.Buffer
-				if err := api.DrawRing(&picture, &p); err != nil {
-					return err
-				}
-				return os.WriteFile(c.String("svg"), picture.Bytes(), 0o644)
+				return toFile(c.Context, c.String("svg"), func(out io.Writer) error { return api.DrawRing(out, &p) })
 			}
-			api.PrintRing(os.Stdout, &p, detailOf(c))
+			api.PrintRing(stdout, &p, detailOf(c))
 			return nil
 		},
 	}, 0, anyNode)

@@ -34,7 +34,7 @@ Add .gz or .zst to compress a text format. Use - for standard output. The rows o
 written in no particular order.
 
 nodedb load reads the file back unchanged, unless a note names values that the format cannot store.
-With --timestamps, it also restores the write time and TTL of every value.
+With --timestamps, it also restores the write time and TTL of every row and value.
 
 Examples:
   nodedb unload people.csv.zst --table shop.people 10.0.0.1
@@ -46,7 +46,7 @@ Examples:
 			&cli.StringFlag{Name: "query", Usage: "`SELECT` statement whose result is exported"},
 			&cli.StringFlag{Name: "tokens", Usage: "with --table: export only the token range `FIRST:LAST`"},
 			&cli.BoolFlag{Name: "timestamps", Aliases: []string{"times"},
-				Usage: "add columns with the write time and expiry of each value and collection element"},
+				Usage: "add columns with the write time and expiry of each row, value and collection element"},
 			&cli.BoolFlag{Name: "declared-order",
 				Usage: "with --table: write the columns in the order of CREATE TABLE, as is the default in a keyspace made by CREATE SCHEMA"},
 			&cli.StringFlag{Name: "format",
@@ -91,7 +91,17 @@ func runUnload(ctx context.Context, c *cli.Context) error {
 		o.Format = formats.Format(c.String("format"))
 	}
 	o.Progress = unloadProgress(os.Stderr)
-	summary, err := toFile(args[0], compression, func(w io.Writer) (unload.Summary, error) { return unload.Run(ctx, o, w) })
+	var summary unload.Summary
+	err = toFile(ctx, args[0], func(out io.Writer) error {
+		packed, err := compressed(out, compression)
+		if err != nil {
+			return err
+		}
+		if summary, err = unload.Run(ctx, o, packed); err != nil {
+			return err
+		}
+		return packed.Close()
+	})
 	if errors.Is(err, unload.ErrOptions) || errors.Is(err, formats.ErrOption) {
 		return usage("%v", err)
 	}
@@ -102,8 +112,8 @@ func runUnload(ctx context.Context, c *cli.Context) error {
 		fmt.Fprintln(os.Stderr, summary.Note)
 	}
 	if c.Bool("json") {
-		out := os.Stdout
-		if args[0] == "-" {
+		var out io.Writer = stdout
+		if isStdout(args[0]) {
 			out = os.Stderr
 		}
 		return json.NewEncoder(out).Encode(summary)
@@ -122,34 +132,6 @@ func parseTokens(text string) (after, through int64, err error) {
 		after--
 	}
 	return after, through, err
-}
-
-// toFile has write make a file, which appears under its name only when it is whole.
-func toFile(name, compression string, write func(io.Writer) (unload.Summary, error)) (s unload.Summary, err error) {
-	out := os.Stdout
-	if name != "-" {
-		if out, err = os.Create(name + ".part"); err != nil {
-			return s, err
-		}
-		defer func() {
-			if e := out.Close(); err == nil {
-				err = e
-			}
-			if err == nil {
-				err = os.Rename(out.Name(), name)
-			} else {
-				_ = os.Remove(out.Name())
-			}
-		}()
-	}
-	packed, err := compressed(out, compression)
-	if err != nil {
-		return s, err
-	}
-	if s, err = write(packed); err != nil {
-		return s, err
-	}
-	return s, packed.Close()
 }
 
 type uncompressed struct{ io.Writer }
