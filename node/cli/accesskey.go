@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -56,13 +55,13 @@ func printAccessKey(c *cli.Context, path string) error {
 		return err
 	}
 	return printResult(c, key, func() {
-		fmt.Printf("export AWS_ACCESS_KEY_ID=%s\n", shellQuote(key.ID))
-		fmt.Printf("export AWS_SECRET_ACCESS_KEY=%s\n", shellQuote(key.Secret))
+		stdout.Printf("export AWS_ACCESS_KEY_ID=%s\n", shellQuote(key.ID))
+		stdout.Printf("export AWS_SECRET_ACCESS_KEY=%s\n", shellQuote(key.Secret))
 		switch key.Scope {
 		case "any":
-			fmt.Println("# This node requires no login, so it accepts any key.")
+			stdout.Println("# This node requires no login, so it accepts any key.")
 		case "node":
-			fmt.Println("# Only this node accepts the key. With certificates from nodedb cert, all nodes share keys.")
+			stdout.Println("# Only this node accepts the key. With certificates from nodedb cert, all nodes share keys.")
 		}
 	})
 }
@@ -74,16 +73,16 @@ func listAccessKeys(c *cli.Context, method, path string) error {
 	}
 	return printResult(c, list, func() {
 		if method == http.MethodDelete {
-			fmt.Printf("Revoked %s. Keys left: %d\n", c.String("revoke"), len(list.Keys))
+			stdout.Printf("Revoked %s. Keys left: %d\n", c.String("revoke"), len(list.Keys))
 		} else if len(list.Keys) == 0 {
-			fmt.Println("The role has no access keys. Create one with --new.")
+			stdout.Println("The role has no access keys. Create one with --new.")
 		}
 		for _, key := range list.Keys {
 			created := "with the password"
 			if !key.Created.IsZero() {
 				created = key.Created.Format(time.RFC3339)
 			}
-			fmt.Printf("%s  created %s\n", key.ID, created)
+			stdout.Printf("%s  created %s\n", key.ID, created)
 		}
 	})
 }

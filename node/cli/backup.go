@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -185,14 +184,14 @@ func archiveLogs(c *cli.Context, n remote.Node, d backup.Destination, o backup.T
 
 func printLines(lines []string) {
 	for _, line := range lines {
-		fmt.Println(line)
+		stdout.Println(line)
 	}
 }
 
 // printTimes lists the times to which the tables of a backup can be restored.
 func printTimes(s *backup.Summary) {
 	for _, table := range slices.Sorted(maps.Keys(s.Times)) {
-		fmt.Printf("  %s can be restored to any time from %s\n", table, s.Times[table])
+		stdout.Printf("  %s can be restored to any time from %s\n", table, s.Times[table])
 	}
 }
 
@@ -207,11 +206,11 @@ func listBackups(c *cli.Context) error {
 	}
 	return printResult(c, summaries, func() {
 		for _, s := range summaries {
-			fmt.Println(s)
+			stdout.Println(s)
 			printTimes(&s)
 		}
 		if len(summaries) == 0 {
-			fmt.Println("There is no backup in", c.Args().First())
+			stdout.Println("There is no backup in", c.Args().First())
 		}
 	})
 }
@@ -242,7 +241,7 @@ func verifyBackup(c *cli.Context) error {
 		files = "Some files are damaged"
 	}
 	err = printResult(c, s, func() {
-		fmt.Printf("Backup %s\n%s; %s rows were read, counting every replica. %s\n", s, files, humanize.Comma(s.Rows), verdict)
+		stdout.Printf("Backup %s\n%s; %s rows were read, counting every replica. %s\n", s, files, humanize.Comma(s.Rows), verdict)
 		printTimes(&s)
 		printLines(s.Notes)
 	})

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"fmt"
 	"path/filepath"
 
 	"github.com/urfave/cli/v2"
@@ -21,7 +20,7 @@ func CertCommand() *cli.Command {
 				return err
 			}
 			base := filepath.Join(c.String("dir"), name)
-			fmt.Printf("Created %s.pem and %s.key\n", base, base)
+			stdout.Printf("Created %s.pem and %s.key\n", base, base)
 		}
 		return nil
 	}
@@ -45,7 +44,7 @@ Examples:
 					if err := certs.Found(c.String("dir")); err != nil {
 						return err
 					}
-					fmt.Printf("Created %s (copy it to nodes and clients) and %s (keep it secret)\n",
+					stdout.Printf("Created %s (copy it to nodes and clients) and %s (keep it secret)\n",
 						filepath.Join(c.String("dir"), certs.AuthorityCert), filepath.Join(c.String("dir"), certs.AuthorityKey))
 					return nil
 				}},

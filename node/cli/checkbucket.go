@@ -59,14 +59,14 @@ func bucketCheckLine(c *objectstore.BucketCheck) string {
 }
 
 func printBucketCheck(c *objectstore.BucketCheck) {
-	fmt.Println(bucketCheckLine(c))
+	stdout.Println(bucketCheckLine(c))
 	for _, o := range c.Listed {
-		fmt.Printf("DAMAGED %q: %s\n", o.Key, o.Why)
+		stdout.Printf("DAMAGED %q: %s\n", o.Key, o.Why)
 	}
 	if more := c.Damaged - int64(len(c.Listed)); more > 0 {
-		fmt.Printf("and %d more\n", more)
+		stdout.Printf("and %d more\n", more)
 	}
 	if c.Damaged > 0 {
-		fmt.Println("Upload these objects again, or delete them.")
+		stdout.Println("Upload these objects again, or delete them.")
 	}
 }

@@ -99,6 +99,6 @@ func changeRing(c *cli.Context, method, host, member, rest string) error {
 	}); err != nil {
 		return err
 	}
-	api.PrintStatus(os.Stdout, &s)
+	api.PrintStatus(stdout, &s)
 	return nil
 }

@@ -46,9 +46,9 @@ Examples:
 			return err
 		}
 		err = printResult(c, d, func() {
-			printFindings(os.Stdout, d.Findings, detailOf(c))
+			printFindings(stdout, d.Findings, detailOf(c))
 			printExposures(d.Exposures)
-			fmt.Printf("Checks run: %d. Problems found: %d.\n", len(d.Checks), len(d.Findings))
+			stdout.Printf("Checks run: %d. Problems found: %d.\n", len(d.Checks), len(d.Findings))
 		})
 		if err == nil && slices.ContainsFunc(d.Findings, func(f doctor.Finding) bool { return f.Severity == doctor.Fault }) {
 			return cli.Exit("", exitFault)
@@ -84,7 +84,7 @@ func printFindings(w io.Writer, findings []doctor.Finding, detail api.Detail) {
 // printExposures writes what the loss of a datacenter or rack would stop. Long lists of names are cut short.
 func printExposures(all []doctor.Exposure) {
 	for _, e := range all {
-		fmt.Printf("\n%s %s, after the loss of\n", english.PluralWord(len(e.Keyspaces), "Keyspace", ""), api.ListNames(e.Keyspaces))
+		stdout.Printf("\n%s %s, after the loss of\n", english.PluralWord(len(e.Keyspaces), "Keyspace", ""), api.ListNames(e.Keyspaces))
 		for _, o := range e.Outages {
 			kind, names := "datacenter", o.Datacenters
 			if len(names) == 0 {
@@ -93,11 +93,11 @@ func printExposures(all []doctor.Exposure) {
 			if len(names) > 1 {
 				kind = "any one " + kind + " of"
 			}
-			fmt.Printf("  %s %s:\n    %s\n", kind, api.ListNames(names), o.Summary)
+			stdout.Printf("  %s %s:\n    %s\n", kind, api.ListNames(names), o.Summary)
 		}
 	}
 	if len(all) > 0 {
-		fmt.Println()
+		stdout.Println()
 	}
 }
 

@@ -54,9 +54,9 @@ func saveBundle(c *cli.Context, n remote.Node) error {
 	}
 	return printResult(c, object{"file": file, "files": manifest.Files, "missing": manifest.Missing}, func() {
 		for _, m := range manifest.Missing {
-			fmt.Printf("Missing %s: %s\n", m.Path, m.Reason)
+			stdout.Printf("Missing %s: %s\n", m.Path, m.Reason)
 		}
-		fmt.Printf("Saved %d files in %s.\n", len(manifest.Files), file)
-		fmt.Println("The bundle has the nodes' addresses and the names in the schema, but no rows, statements or secrets.")
+		stdout.Printf("Saved %d files in %s.\n", len(manifest.Files), file)
+		stdout.Println("The bundle has the nodes' addresses and the names in the schema, but no rows, statements or secrets.")
 	})
 }

@@ -42,7 +42,7 @@ Examples:
 			if err := probe(c.Context, localSettings(), c.String("host"), path); err != nil {
 				return err
 			}
-			return printResult(c, map[string]string{"status": "ok"}, func() { fmt.Println("ok") })
+			return printResult(c, map[string]string{"status": "ok"}, func() { stdout.Println("ok") })
 		},
 	}
 }

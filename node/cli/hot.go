@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"time"
 	"unicode"
@@ -51,11 +50,11 @@ Examples:
 }
 
 func printHot(h *api.Hot, anew bool) {
-	if anew && isatty.IsTerminal(os.Stdout.Fd()) {
-		fmt.Print("\x1b[H\x1b[J")
+	if anew && isatty.IsTerminal(stdout.Fd()) {
+		stdout.Print("\x1b[H\x1b[J")
 	}
 	rate := func(n int64) int64 { return int64(float64(n)/h.Seconds + 0.5) }
-	fmt.Printf("%d reads and %d writes per second, over %g s\n", rate(h.Reads), rate(h.Writes), h.Seconds)
+	stdout.Printf("%d reads and %d writes per second, over %g s\n", rate(h.Reads), rate(h.Writes), h.Seconds)
 	out := table.NewWriter()
 	out.SetStyle(table.StyleLight)
 	out.AppendHeader(table.Row{"table", "partition", "reads/s", "writes/s", "share",
@@ -68,19 +67,19 @@ func printHot(h *api.Hot, anew bool) {
 			strings.Join(p.Replicas, " ")})
 	}
 	if len(h.Partitions) > 0 {
-		fmt.Println(out.Render())
+		stdout.Println(out.Render())
 	}
 	for _, p := range h.Partitions {
 		if p.Grows {
 			key := text.Snip(strings.Map(printable, p.Partition), keyWidth, "…")
-			fmt.Printf("Partition %s of %s keeps growing: most writes add a row at one end. %s\n", key, p.Table, doctor.BucketAdvice)
+			stdout.Printf("Partition %s of %s keeps growing: most writes add a row at one end. %s\n", key, p.Table, doctor.BucketAdvice)
 		}
 	}
 	for _, name := range h.Ascending {
-		fmt.Printf("Table %s has ascending keys: most writes go to one end of the table. %s\n", name, doctor.ShardAdvice)
+		stdout.Printf("Table %s has ascending keys: most writes go to one end of the table. %s\n", name, doctor.ShardAdvice)
 	}
 	for _, why := range h.Unheard {
-		fmt.Println("Not counted:", why)
+		stdout.Println("Not counted:", why)
 	}
 }
 

@@ -139,7 +139,7 @@ func runImport(ctx context.Context, c *cli.Context) error {
 		return usage("%v", err)
 	}
 	if c.Bool("json") {
-		if err := json.NewEncoder(os.Stdout).Encode(summary); err != nil {
+		if err := json.NewEncoder(stdout).Encode(summary); err != nil {
 			return err
 		}
 	}

@@ -57,10 +57,10 @@ func printJobs(all *api.Jobs) {
 		}
 		out.AppendRow(table.Row{j.Name, j.State, progress, j.Runs, j.Failures, lastRun})
 	}
-	fmt.Println(out.Render())
+	stdout.Println(out.Render())
 	for _, j := range all.Jobs {
 		if j.LastError != "" {
-			fmt.Printf("%s last failed at %s: %s\n",
+			stdout.Printf("%s last failed at %s: %s\n",
 				j.Name, j.LastErrorAt.UTC().Format(time.RFC3339), strings.Map(printable, j.LastError))
 		}
 	}
@@ -86,7 +86,7 @@ func printCPUUsage(all *api.Usage) {
 		}
 		out.AppendSeparator()
 	}
-	fmt.Println(out.Render())
-	fmt.Printf("Cores in use (of %d) and waiting tasks are means over %.1f s. Totals date from the node's start.\n",
+	stdout.Println(out.Render())
+	stdout.Printf("Cores in use (of %d) and waiting tasks are means over %.1f s. Totals date from the node's start.\n",
 		all.Cores, all.Seconds)
 }

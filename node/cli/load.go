@@ -129,7 +129,7 @@ func reportLoad(c *cli.Context, summary load.Summary, err error) error {
 		return usage("%v", err)
 	}
 	if c.Bool("json") {
-		if err := json.NewEncoder(os.Stdout).Encode(summary); err != nil {
+		if err := json.NewEncoder(stdout).Encode(summary); err != nil {
 			return err
 		}
 	}
@@ -137,7 +137,7 @@ func reportLoad(c *cli.Context, summary load.Summary, err error) error {
 		fmt.Fprintln(os.Stderr, note)
 	}
 	if summary.Preview != nil && !c.Bool("json") {
-		fmt.Print(summary.Preview)
+		stdout.Print(summary.Preview)
 	} else if summary.Preview == nil {
 		fmt.Fprintln(os.Stderr, summary)
 	}

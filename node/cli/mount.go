@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"fmt"
 	"net/netip"
 	"strings"
 	"time"
@@ -65,13 +64,13 @@ func mountBackup(c *cli.Context) error {
 func printMounted(m *backup.Mounted) {
 	printLines(m.Notes)
 	for _, what := range m.Missing {
-		fmt.Println("Not in the mount:", what)
+		stdout.Println("Not in the mount:", what)
 	}
 	what := "Backup " + m.ID
 	if !m.AsOf.IsZero() {
 		what += ", replayed up to " + m.AsOf.Format(time.RFC3339Nano) + ","
 	}
-	fmt.Printf("%s is mounted read-only: %s\n", what, strings.Join(m.Tables, ", "))
-	fmt.Printf("  CQL         nodedb shell %s\n  PostgreSQL  psql postgres://%s\n  HTTP        http://%s\n", m.CQL, m.Postgres, m.HTTP)
-	fmt.Println("Press Ctrl-C to unmount it.")
+	stdout.Printf("%s is mounted read-only: %s\n", what, strings.Join(m.Tables, ", "))
+	stdout.Printf("  CQL         nodedb shell %s\n  PostgreSQL  psql postgres://%s\n  HTTP        http://%s\n", m.CQL, m.Postgres, m.HTTP)
+	stdout.Println("Press Ctrl-C to unmount it.")
 }

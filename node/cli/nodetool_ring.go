@@ -81,7 +81,7 @@ func describeRing(c *cli.Context, n remote.Node) error {
 		members[m.HostID] = m
 	}
 	return printResult(c, info.Ranges, func() {
-		fmt.Printf("Schema Version:%s\nTokenRange: \n", self(&info).Schema)
+		stdout.Printf("Schema Version:%s\nTokenRange: \n", self(&info).Schema)
 		for _, r := range info.Ranges {
 			var addresses, details []string
 			for _, id := range r.Replicas {
@@ -89,7 +89,7 @@ func describeRing(c *cli.Context, n remote.Node) error {
 				addresses = append(addresses, show(m.Address))
 				details = append(details, fmt.Sprintf("EndpointDetails(host:%s, datacenter:%s, rack:%s)", show(m.Address), m.DC, m.Rack))
 			}
-			fmt.Printf("\tTokenRange(start_token:%s, end_token:%s, endpoints:[%s], rpc_endpoints:[%[3]s], endpoint_details:[%s])\n",
+			stdout.Printf("\tTokenRange(start_token:%s, end_token:%s, endpoints:[%s], rpc_endpoints:[%[3]s], endpoint_details:[%s])\n",
 				r.Start, r.End, strings.Join(addresses, ", "), strings.Join(details, ", "))
 		}
 	})
@@ -123,10 +123,10 @@ func removeNode(c *cli.Context, n remote.Node) error {
 	}
 	return printResult(c, removing, func() {
 		if len(removing) == 0 {
-			fmt.Println("RemovalStatus: No token removals in process.")
+			stdout.Println("RemovalStatus: No token removals in process.")
 		}
 		for _, m := range removing {
-			fmt.Printf("RemovalStatus: Removing node %s (%s).\n", m.HostID, m.Address)
+			stdout.Printf("RemovalStatus: Removing node %s (%s).\n", m.HostID, m.Address)
 		}
 	})
 }

@@ -76,7 +76,7 @@ func (k numericSetting) get(c *cli.Context, n remote.Node) error {
 	} else if size, err := humanize.ParseBytes(s.Value); err == nil && k.bytes > 0 {
 		number = humanize.FtoaWithDigits(float64(size)/k.bytes, digits)
 	}
-	return printResult(c, s, func() { fmt.Printf(k.says+"\n", number) })
+	return printResult(c, s, func() { stdout.Printf(k.says+"\n", number) })
 }
 
 func (k numericSetting) set(c *cli.Context, n remote.Node) error {
@@ -122,7 +122,7 @@ func getLogLevel(c *cli.Context, n remote.Node) error {
 		return err
 	}
 	return printResult(c, s, func() {
-		fmt.Printf("\n%-50s%10s\n%-50s%10s\n", "Logger Name", "Log Level", "ROOT", strings.ToUpper(s.Value))
+		stdout.Printf("\n%-50s%10s\n%-50s%10s\n", "Logger Name", "Log Level", "ROOT", strings.ToUpper(s.Value))
 	})
 }
 
@@ -163,7 +163,7 @@ func getGuardrails(c *cli.Context, n remote.Node) error {
 	}
 	return printResult(c, named, func() {
 		for _, s := range named {
-			fmt.Printf("%-48s %s\n", s.Name, shown(s.Value))
+			stdout.Printf("%-48s %s\n", s.Name, shown(s.Value))
 		}
 	})
 }

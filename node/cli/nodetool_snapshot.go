@@ -44,7 +44,7 @@ func takeSnapshot(c *cli.Context, n remote.Node) error {
 		return err
 	}
 	s.State = nil
-	return printResult(c, s, func() { fmt.Println("Snapshot directory:", s.Name) })
+	return printResult(c, s, func() { stdout.Println("Snapshot directory:", s.Name) })
 }
 
 func listSnapshots(c *cli.Context, n remote.Node) error {
@@ -60,11 +60,11 @@ func listSnapshots(c *cli.Context, n remote.Node) error {
 	}
 	return printResult(c, all, func() {
 		const line = "%-28s %-16s %-20s %-14s %-21s %s\n"
-		if fmt.Println("Snapshot Details:"); len(all.Snapshots) == 0 {
-			fmt.Println("There are no snapshots")
+		if stdout.Println("Snapshot Details:"); len(all.Snapshots) == 0 {
+			stdout.Println("There are no snapshots")
 			return
 		}
-		fmt.Printf(line, "Snapshot name", "Keyspace name", "Column family name", "Snapshot size", "Creation time", "Expiration time")
+		stdout.Printf(line, "Snapshot name", "Keyspace name", "Column family name", "Snapshot size", "Creation time", "Expiration time")
 		for _, s := range all.Snapshots {
 			expires := ""
 			if !s.Expires.IsZero() {
@@ -75,7 +75,7 @@ func listSnapshots(c *cli.Context, n remote.Node) error {
 			}
 			for _, name := range s.Tables {
 				keyspace, table, _ := strings.Cut(name, ".")
-				fmt.Printf(line, s.Name, keyspace, table, humanize.IBytes(uint64(s.Bytes())), s.Taken.Format(time.RFC3339), expires)
+				stdout.Printf(line, s.Name, keyspace, table, humanize.IBytes(uint64(s.Bytes())), s.Taken.Format(time.RFC3339), expires)
 			}
 		}
 	})
@@ -137,5 +137,5 @@ func clearSnapshots(c *cli.Context, n remote.Node) error {
 	if err != nil {
 		return err
 	}
-	return printResult(c, cleared, func() { fmt.Println("Cleared:", cmp.Or(strings.Join(cleared, ", "), "none")) })
+	return printResult(c, cleared, func() { stdout.Println("Cleared:", cmp.Or(strings.Join(cleared, ", "), "none")) })
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -96,38 +95,38 @@ func tableStats(c *cli.Context, n remote.Node) error {
 	case format == "json":
 		return printJSON(statsDocument(c, tables))
 	case format == "yaml":
-		return yaml.NewEncoder(os.Stdout).Encode(statsDocument(c, tables))
+		return yaml.NewEncoder(stdout).Encode(statsDocument(c, tables))
 	}
 	return printResult(c, api.TableStats{Tables: tables}, func() {
-		fmt.Println("Total number of tables:", len(tables))
+		stdout.Println("Total number of tables:", len(tables))
 		for i, t := range tables {
 			if i == 0 || t.Keyspace != tables[i-1].Keyspace {
-				fmt.Println("----------------\nKeyspace:", t.Keyspace)
+				stdout.Println("----------------\nKeyspace:", t.Keyspace)
 			}
-			fmt.Printf("\t\tTable: %s\n\t\tSpace used (live): %s\n", t.Table, formatSize(c, t.Bytes))
-			fmt.Printf("\t\tNumber of partitions (estimate): %d\n\t\tCompacted partition mean bytes: %d\n", t.Partitions, t.MeanBytes)
+			stdout.Printf("\t\tTable: %s\n\t\tSpace used (live): %s\n", t.Table, formatSize(c, t.Bytes))
+			stdout.Printf("\t\tNumber of partitions (estimate): %d\n\t\tCompacted partition mean bytes: %d\n", t.Partitions, t.MeanBytes)
 			printDeadData(c, &t)
-			fmt.Println()
+			stdout.Println()
 		}
 	})
 }
 
 func printDeadData(c *cli.Context, t *api.TableStat) {
-	fmt.Printf("\t\tCompacted partition maximum bytes: %d\n", t.MaxBytes)
-	fmt.Printf("\t\tAverage tombstones per slice (last five minutes): %.1f\n", t.Tombstones.Mean)
-	fmt.Printf("\t\tMaximum tombstones per slice (last five minutes): %d\n", t.Tombstones.Max)
+	stdout.Printf("\t\tCompacted partition maximum bytes: %d\n", t.MaxBytes)
+	stdout.Printf("\t\tAverage tombstones per slice (last five minutes): %.1f\n", t.Tombstones.Mean)
+	stdout.Printf("\t\tMaximum tombstones per slice (last five minutes): %d\n", t.Tombstones.Max)
 	if t.Counted == nil {
 		return
 	}
-	fmt.Printf("\t\tLive data (uncompressed): %s\n", formatSize(c, uint64(t.LiveBytes)))
-	fmt.Printf("\t\tDead data (uncompressed): %s\n", formatSize(c, uint64(t.DeadBytes)))
+	stdout.Printf("\t\tLive data (uncompressed): %s\n", formatSize(c, uint64(t.LiveBytes)))
+	stdout.Printf("\t\tDead data (uncompressed): %s\n", formatSize(c, uint64(t.DeadBytes)))
 	list := func(by string, top []api.TopPartition, format func(int64) string) {
 		for i, p := range top {
 			if i == 0 {
-				fmt.Printf("\t\tTop partitions by %s (last update: %s):\n", by, t.Counted.Format(time.RFC3339))
+				stdout.Printf("\t\tTop partitions by %s (last update: %s):\n", by, t.Counted.Format(time.RFC3339))
 			}
 			quoted := strconv.Quote(p.Key) // a key may have control characters
-			fmt.Printf("\t\t  %-20s %s\n", quoted[1:len(quoted)-1], format(p.Value))
+			stdout.Printf("\t\t  %-20s %s\n", quoted[1:len(quoted)-1], format(p.Value))
 		}
 	}
 	if t.Top != nil {
@@ -169,20 +168,20 @@ func statsDocument(c *cli.Context, tables []api.TableStat) map[string]any {
 func printProxyHistograms(_ *cli.Context, info *api.Info) {
 	const line = "%-10s%19v%19v%19v%19v%19v%19v\n"
 	const unit = "(micros)"
-	fmt.Println("proxy histograms")
-	fmt.Printf(line, "Percentile", "Read Latency", "Write Latency", "Range Latency", "CAS Read Latency", "CAS Write Latency", "View Write Latency")
-	fmt.Printf(line, "", unit, unit, unit, unit, unit, unit)
+	stdout.Println("proxy histograms")
+	stdout.Printf(line, "Percentile", "Read Latency", "Write Latency", "Range Latency", "CAS Read Latency", "CAS Write Latency", "View Write Latency")
+	stdout.Printf(line, "", unit, unit, unit, unit, unit, unit)
 	for i, label := range []string{"50%", "75%", "95%", "98%", "99%", "Min", "Max"} {
 		of := func(p api.Percentiles) string {
 			return fmt.Sprint([]int64{p.P50, p.P75, p.P95, p.P98, p.P99, p.Min, p.Max}[i], ".00")
 		}
-		fmt.Printf(line, label, of(info.Reads), of(info.Writes), "NaN", "NaN", "NaN", "NaN")
+		stdout.Printf(line, label, of(info.Reads), of(info.Writes), "NaN", "NaN", "NaN", "NaN")
 	}
-	fmt.Println()
+	stdout.Println()
 }
 
 // printRunning answers for a service that runs for as long as the node answers.
-func printRunning(*cli.Context, *api.Info) { fmt.Println("running") }
+func printRunning(*cli.Context, *api.Info) { stdout.Println("running") }
 
 func handoffStatus(c *cli.Context, n remote.Node) error {
 	s, err := getSetting(c, n, "max_hint_window")
@@ -193,5 +192,5 @@ func handoffStatus(c *cli.Context, n remote.Node) error {
 	if window, err := time.ParseDuration(s.Value); err == nil && window == 0 {
 		state = "not running"
 	}
-	return printResult(c, state, func() { fmt.Println("Hinted handoff is", state) })
+	return printResult(c, state, func() { stdout.Println("Hinted handoff is", state) })
 }

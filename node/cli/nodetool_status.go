@@ -65,7 +65,7 @@ func self(info *api.Info) *api.MemberInfo {
 }
 
 func printDatacenter(dc string) {
-	fmt.Printf("Datacenter: %s\n%s\n", dc, strings.Repeat("=", len("Datacenter: ")+len(dc)))
+	stdout.Printf("Datacenter: %s\n%s\n", dc, strings.Repeat("=", len("Datacenter: ")+len(dc)))
 }
 
 func printStatus(_ *cli.Context, info *api.Info) {
@@ -73,9 +73,9 @@ func printStatus(_ *cli.Context, info *api.Info) {
 	for i, m := range info.Members {
 		if i == 0 || m.DC != info.Members[i-1].DC {
 			printDatacenter(m.DC)
-			fmt.Printf("Status=Up/Down\n|/ State=Normal/Leaving/Joining/Moving\n"+line, "-", "-", "Address", "Load", "Tokens", "Owns", "Host ID", "Rack")
+			stdout.Printf("Status=Up/Down\n|/ State=Normal/Leaving/Joining/Moving\n"+line, "-", "-", "Address", "Load", "Tokens", "Owns", "Host ID", "Rack")
 		}
-		fmt.Printf(line, states[m.State].status, states[m.State].mode, m.Address, formatLoad(&m), m.Tokens, fmt.Sprintf("%.1f%%", 100*m.Owns), m.HostID, m.Rack)
+		stdout.Printf(line, states[m.State].status, states[m.State].mode, m.Address, formatLoad(&m), m.Tokens, fmt.Sprintf("%.1f%%", 100*m.Owns), m.HostID, m.Rack)
 	}
 }
 
@@ -91,10 +91,10 @@ func printRing(_ *cli.Context, info *api.Info) {
 			continue
 		}
 		printDatacenter(m.DC)
-		fmt.Printf(line, "Address", "Rack", "Status", "State", "Load", "Owns", "Token")
+		stdout.Printf(line, "Address", "Rack", "Status", "State", "Load", "Owns", "Token")
 		for _, token := range slices.Sorted(maps.Keys(owners)) {
 			o := owners[token]
-			fmt.Printf(line, o.Address, o.Rack, states[o.State].status, states[o.State].mode, formatLoad(o), fmt.Sprintf("%.2f%%", 100*o.Owns), token)
+			stdout.Printf(line, o.Address, o.Rack, states[o.State].status, states[o.State].mode, formatLoad(o), fmt.Sprintf("%.2f%%", 100*o.Owns), token)
 		}
 		clear(owners)
 	}
@@ -108,52 +108,52 @@ func printInfo(c *cli.Context, info *api.Info) {
 		{"Heap Memory (MB)", fmt.Sprintf("%.2f / %.2f", float64(info.Heap)/(1<<20), float64(info.Memory)/(1<<20))},
 		{"Data Center", m.DC}, {"Rack", m.Rack}, {"Release", info.Release},
 	} {
-		fmt.Printf("%-23s: %v\n", line[0], line[1])
+		stdout.Printf("%-23s: %v\n", line[0], line[1])
 	}
 	if c.Bool("tokens") {
 		for _, token := range m.Positions {
-			fmt.Printf("%-23s: %s\n", "Token", token)
+			stdout.Printf("%-23s: %s\n", "Token", token)
 		}
 	}
 }
 
 func printCluster(_ *cli.Context, info *api.Info) {
-	fmt.Printf("Cluster Information:\n\tName: %s\n\tPartitioner: org.apache.cassandra.dht.Murmur3Partitioner\n\tSchema versions:\n", info.Cluster)
+	stdout.Printf("Cluster Information:\n\tName: %s\n\tPartitioner: org.apache.cassandra.dht.Murmur3Partitioner\n\tSchema versions:\n", info.Cluster)
 	versions := map[string][]string{}
 	for _, m := range info.Members {
 		version := cmp.Or(m.Schema, "UNREACHABLE")
 		versions[version] = append(versions[version], m.Address)
 	}
 	for _, version := range slices.Sorted(maps.Keys(versions)) {
-		fmt.Printf("\t\t%s: [%s]\n\n", version, strings.Join(versions[version], ", "))
+		stdout.Printf("\t\t%s: [%s]\n\n", version, strings.Join(versions[version], ", "))
 	}
 }
 
 func printGossip(_ *cli.Context, info *api.Info) {
 	for _, m := range info.Members {
-		fmt.Printf("/%s\n  STATUS:%s\n  LOAD:%d\n  SCHEMA:%s\n  DC:%s\n  RACK:%s\n  HOST_ID:%s\n  RPC_READY:%t\n",
+		stdout.Printf("/%s\n  STATUS:%s\n  LOAD:%d\n  SCHEMA:%s\n  DC:%s\n  RACK:%s\n  HOST_ID:%s\n  RPC_READY:%t\n",
 			m.Address, strings.ToUpper(states[m.State].mode), liveBytes(&m), m.Schema, m.DC, m.Rack, m.HostID, states[m.State].status == "Up")
 	}
 }
 
 func printStreams(_ *cli.Context, info *api.Info) {
 	m := self(info)
-	fmt.Println("Mode:", strings.ToUpper(states[m.State].mode))
+	stdout.Println("Mode:", strings.ToUpper(states[m.State].mode))
 	if m.Ranges > 0 {
-		fmt.Printf("Receiving %d ranges. Already received %d ranges\n", m.Ranges, m.Copied)
+		stdout.Printf("Receiving %d ranges. Already received %d ranges\n", m.Ranges, m.Copied)
 	}
 	if !slices.ContainsFunc(info.Members, func(m api.MemberInfo) bool { return m.Ranges > 0 }) {
-		fmt.Println("Not sending any streams.")
+		stdout.Println("Not sending any streams.")
 	}
 }
 
 func printCompactions(c *cli.Context, info *api.Info) {
-	fmt.Printf("pending tasks: %d\npending bytes: %s\n", info.Compactions, formatSize(c, info.CompactionDebt))
+	stdout.Printf("pending tasks: %d\npending bytes: %s\n", info.Compactions, formatSize(c, info.CompactionDebt))
 }
 
 func printVersion(c *cli.Context, info *api.Info) {
-	fmt.Println("ReleaseVersion:", info.Compatible)
+	stdout.Println("ReleaseVersion:", info.Compatible)
 	if c.Bool("verbose") {
-		fmt.Println("nodedb:", info.Release)
+		stdout.Println("nodedb:", info.Release)
 	}
 }

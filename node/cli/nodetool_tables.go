@@ -51,14 +51,14 @@ func tableHistograms(c *cli.Context, n remote.Node) error {
 	return printResult(c, all, func() {
 		const line = "%-10s%18v%18v%18v%18v%18v\n"
 		for _, t := range all.Tables {
-			fmt.Printf("%s/%s histograms\n", t.Keyspace, t.Table)
-			fmt.Printf(line, "Percentile", "Read Latency", "Write Latency", "SSTables", "Partition Size", "Cell Count")
-			fmt.Printf(line, "", "(micros)", "(micros)", "", "(bytes)", "")
+			stdout.Printf("%s/%s histograms\n", t.Keyspace, t.Table)
+			stdout.Printf(line, "Percentile", "Read Latency", "Write Latency", "SSTables", "Partition Size", "Cell Count")
+			stdout.Printf(line, "", "(micros)", "(micros)", "", "(bytes)", "")
 			for i, label := range []string{"50%", "75%", "95%", "98%", "99%", "Min", "Max"} {
 				of := func(p api.Percentiles) int64 { return []int64{p.P50, p.P75, p.P95, p.P98, p.P99, p.Min, p.Max}[i] }
-				fmt.Printf(line, label, fmt.Sprint(of(t.Reads), ".00"), fmt.Sprint(of(t.Writes), ".00"), "NaN", of(t.Bytes), of(t.Cells))
+				stdout.Printf(line, label, fmt.Sprint(of(t.Reads), ".00"), fmt.Sprint(of(t.Writes), ".00"), "NaN", of(t.Bytes), of(t.Cells))
 			}
-			fmt.Println()
+			stdout.Println()
 		}
 	})
 }
@@ -84,7 +84,7 @@ func refresh(c *cli.Context, n remote.Node) error {
 		return err
 	}
 	return printResult(c, done, func() {
-		fmt.Println(strings.Join(append(done.Notes, fmt.Sprintf("Loaded %d rows; the files in %s can be deleted.", done.Rows, folder)), "\n"))
+		stdout.Println(strings.Join(append(done.Notes, fmt.Sprintf("Loaded %d rows; the files in %s can be deleted.", done.Rows, folder)), "\n"))
 	})
 }
 
@@ -104,7 +104,7 @@ func endpoints(c *cli.Context, n remote.Node) error {
 	for i := range e.Addresses {
 		e.Addresses[i] = show(e.Addresses[i])
 	}
-	return printResult(c, e, func() { fmt.Println(strings.Join(e.Addresses, "\n")) })
+	return printResult(c, e, func() { stdout.Println(strings.Join(e.Addresses, "\n")) })
 }
 
 func nodetoolRepair(c *cli.Context, n remote.Node) error {
@@ -116,7 +116,7 @@ func nodetoolRepair(c *cli.Context, n remote.Node) error {
 		return err
 	}
 	if c.Bool("paxos-only") {
-		fmt.Println("Nothing to repair: lightweight transactions need no repair of their own in nodedb.")
+		stdout.Println("Nothing to repair: lightweight transactions need no repair of their own in nodedb.")
 		return nil
 	}
 	someDown := slices.ContainsFunc(info.Members, func(m api.MemberInfo) bool { return states[m.State].status == "Down" })
@@ -147,7 +147,7 @@ func repairTables(c *cli.Context, n remote.Node, names []string, partly bool) er
 			fmt.Fprintln(os.Stderr, problem)
 		}
 		if err := printResult(c, p, func() {
-			fmt.Printf("%s: %s.%s, %d rows differed\n", done, t.Keyspace, t.Table, p.Rows)
+			stdout.Printf("%s: %s.%s, %d rows differed\n", done, t.Keyspace, t.Table, p.Rows)
 		}); err != nil {
 			return err
 		}
@@ -157,7 +157,7 @@ func repairTables(c *cli.Context, n remote.Node, names []string, partly bool) er
 
 func topPartitions(c *cli.Context, n remote.Node) error {
 	if c.Bool("list") || c.Bool("stop") {
-		fmt.Println("There are no scheduled sampling jobs.")
+		stdout.Println("There are no scheduled sampling jobs.")
 		return nil
 	}
 	samplers := strings.Split(strings.ToLower(cmp.Or(c.String("a"), "reads,writes")), ",")
@@ -179,10 +179,10 @@ func topPartitions(c *cli.Context, n remote.Node) error {
 			}
 			count := func(p api.HotPartition) int64 { return [...]int64{p.Reads, p.Writes}[i] }
 			slices.SortStableFunc(hot.Partitions, func(a, b api.HotPartition) int { return cmp.Compare(count(b), count(a)) })
-			fmt.Printf("Frequency of %s by partition:\n\tTable\tPartition\tCount\n", what)
+			stdout.Printf("Frequency of %s by partition:\n\tTable\tPartition\tCount\n", what)
 			for _, p := range hot.Partitions[:min(c.Uint("k"), uint(len(hot.Partitions)))] {
 				if count(p) > 0 {
-					fmt.Printf("\t%s\t%q\t%d\n", p.Table, p.Partition, count(p))
+					stdout.Printf("\t%s\t%q\t%d\n", p.Table, p.Partition, count(p))
 				}
 			}
 		}

@@ -73,7 +73,7 @@ func saveProfile(c *cli.Context) error {
 		return err
 	}
 	return printResult(c, object{"file": file, "kind": kind.Name, "seconds": duration.Seconds()}, func() {
-		fmt.Printf("Saved the profile. Read it with: go tool %s %s\n", tool, file)
+		stdout.Printf("Saved the profile. Read it with: go tool %s %s\n", tool, file)
 	})
 }
 

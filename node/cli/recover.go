@@ -49,7 +49,7 @@ Examples:
 			if err := callNode(c, http.MethodPost, c.Args().First(), fmt.Sprintf("/v1/recovery/run?lost=%d", len(plan.Lost)), &plan); err != nil {
 				return err
 			}
-			return printResult(c, plan, func() { api.PrintRecovery(os.Stdout, &plan) })
+			return printResult(c, plan, func() { api.PrintRecovery(stdout, &plan) })
 		},
 	}, 0, "`HOST[:PORT]` of a running node")
 }

@@ -74,7 +74,7 @@ func repairStatus(c *cli.Context, host string) error {
 	if err := callNode(c, http.MethodGet, host, "/v1/repair", &s); err != nil {
 		return err
 	}
-	return printResult(c, s, func() { api.PrintRepairStatus(os.Stdout, &s, c.Bool("ranges")) })
+	return printResult(c, s, func() { api.PrintRepairStatus(stdout, &s, c.Bool("ranges")) })
 }
 
 // repairTable follows a repair or a verification to its end. The exit status is 3 where replicas differ, 1 where not all could be compared.
@@ -94,7 +94,7 @@ func repairTable(c *cli.Context, host, path string) error {
 	if err != nil {
 		return err
 	}
-	err = printResult(c, p, func() { api.PrintRepair(os.Stdout, p, verify) })
+	err = printResult(c, p, func() { api.PrintRepair(stdout, p, verify) })
 	for _, problem := range p.Problems {
 		fmt.Fprintln(os.Stderr, "nodedb: not compared:", problem)
 	}

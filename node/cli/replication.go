@@ -3,7 +3,6 @@ package cli
 import (
 	"net/http"
 	"net/url"
-	"os"
 
 	"github.com/urfave/cli/v2"
 
@@ -36,7 +35,7 @@ Examples:
 			if err := callNode(c, method, "", path+url.Values{"keyspace": c.Args().Slice()}.Encode(), &plan); err != nil {
 				return err
 			}
-			return printResult(c, plan, func() { api.PrintReplication(os.Stdout, &plan) })
+			return printResult(c, plan, func() { api.PrintReplication(stdout, &plan) })
 		},
 	}
 }

@@ -92,7 +92,7 @@ func restore(c *cli.Context, n remote.Node) error {
 		lines = append(lines, fmt.Sprintf("Rows written: %s. Hidden by newer writes or deletes: %s.", humanize.Comma(s.Written), humanize.Comma(s.Hidden)))
 	}
 	s.Notes = append(s.Notes, advice...)
-	err = printResult(c, s, func() { fmt.Println(strings.Join(append(lines, advice...), "\n")) })
+	err = printResult(c, s, func() { stdout.Println(strings.Join(append(lines, advice...), "\n")) })
 	return cmp.Or(err, failIfMissing(&s, "the restore is incomplete; the cluster lacks"))
 }
 

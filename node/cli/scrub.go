@@ -137,19 +137,19 @@ func scrubProgress(s api.Scrub) {
 }
 
 func printDamage(s *api.Scrub) {
-	fmt.Printf("%d files, %.1f MiB: %d damaged\n", s.Files, float64(s.Bytes)/(1<<20), len(s.Damaged))
+	stdout.Printf("%d files, %.1f MiB: %d damaged\n", s.Files, float64(s.Bytes)/(1<<20), len(s.Damaged))
 	for _, f := range s.Damaged {
-		fmt.Printf("DAMAGED %s: %s\n", f.File, f.Why)
+		stdout.Printf("DAMAGED %s: %s\n", f.File, f.Why)
 		if f.System && f.Losses == nil {
-			fmt.Println("  this node's Paxos state or metadata")
+			stdout.Println("  this node's Paxos state or metadata")
 		}
 		printDamagedRanges(f.Ranges)
 		for _, what := range f.Losses {
-			fmt.Println("  " + what)
+			stdout.Println("  " + what)
 		}
 	}
 	if len(s.Rebuilding) > 0 {
-		fmt.Println("NOT REBUILT YET after earlier damage:")
+		stdout.Println("NOT REBUILT YET after earlier damage:")
 		printDamagedRanges(s.Rebuilding)
 	}
 }
@@ -160,9 +160,9 @@ func printDamagedRanges(ranges []api.DamagedRange) {
 		if r.First == r.Last {
 			share = "which may have many rows"
 		}
-		fmt.Printf("  the damaged writes to %s, tokens %s to %s, %s\n", r.Table, r.First, r.Last, share)
+		stdout.Printf("  the damaged writes to %s, tokens %s to %s, %s\n", r.Table, r.First, r.Last, share)
 		if r.OnlyCopy {
-			fmt.Println("  NO OTHER NODE has a replica of this range")
+			stdout.Println("  NO OTHER NODE has a replica of this range")
 		}
 	}
 }
@@ -172,17 +172,17 @@ func printScrub(c *cli.Context, s *api.Scrub, failed error) {
 	switch {
 	case !c.IsSet("data"):
 		if printDamage(s); len(s.Damaged) > 0 {
-			fmt.Println("The node heals this by itself where that is safe. Run nodedb doctor to see whether it needs help.")
+			stdout.Println("The node heals this by itself where that is safe. Run nodedb doctor to see whether it needs help.")
 		}
 	case s.Repaired:
 		if s.KeptIn != "" {
-			fmt.Println("The replaced files are kept in " + s.KeptIn)
+			stdout.Println("The replaced files are kept in " + s.KeptIn)
 		}
-		fmt.Println("The damage was removed. Start the node; it streams the ranges that have other replicas.")
+		stdout.Println("The damage was removed. Start the node; it streams the ranges that have other replicas.")
 	case failed == nil && len(s.Rebuilding) > 0 && c.Bool("accept-data-loss"):
-		fmt.Println("The loss is accepted. Start the node; it serves these ranges with all that any replica can read.")
+		stdout.Println("The loss is accepted. Start the node; it serves these ranges with all that any replica can read.")
 	case failed == nil && s.Advice != "":
-		fmt.Println(s.Advice)
+		stdout.Println(s.Advice)
 	}
 }
 

@@ -38,19 +38,19 @@ func printRecheck(c *cli.Context, r *doctor.Recheck) {
 		return
 	}
 	for _, v := range r.Violations {
-		fmt.Println("VIOLATED", v.Table, v.Problem())
+		stdout.Println("VIOLATED", v.Table, v.Problem())
 	}
 	if r.Violations != nil {
-		fmt.Println(doctor.ViolationFix, "Until then, nodedb doctor lists them.")
+		stdout.Println(doctor.ViolationFix, "Until then, nodedb doctor lists them.")
 	}
 	for _, name := range r.Sequences {
-		fmt.Printf("Sequence %s may have lost its position, and no column shows it. Call setval, or it may repeat numbers.\n", name)
+		stdout.Printf("Sequence %s may have lost its position, and no column shows it. Call setval, or it may repeat numbers.\n", name)
 	}
 	if r.Waits != "" {
-		fmt.Println("The node finishes the repair when it starts, because this command cannot:", r.Waits)
+		stdout.Println("The node finishes the repair when it starts, because this command cannot:", r.Waits)
 	}
 	if r.Pending != nil {
-		fmt.Printf("If writes are lost, the node rebuilds the indexes and checks the constraints of these tables when it starts: %s\n"+
+		stdout.Printf("If writes are lost, the node rebuilds the indexes and checks the constraints of these tables when it starts: %s\n"+
 			"nodedb doctor then names the rows that violate a constraint.\n", strings.Join(r.Pending, ", "))
 	}
 }

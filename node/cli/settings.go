@@ -45,13 +45,13 @@ Examples:
 			if err != nil {
 				return err
 			}
-			return printResult(c, s, func() { fmt.Printf("%s is %s on %s until the node restarts.\n", s.Name, shown(s.Value), n.Host) })
+			return printResult(c, s, func() { stdout.Printf("%s is %s on %s until the node restarts.\n", s.Name, shown(s.Value), n.Host) })
 		}
 		s, err := getSetting(c, n, name)
 		if err != nil {
 			return err
 		}
-		return printResult(c, s, func() { fmt.Println(s.Value) })
+		return printResult(c, s, func() { stdout.Println(s.Value) })
 	})
 }
 
@@ -74,7 +74,7 @@ func listSettings(c *cli.Context, n remote.Node) error {
 			if s.Value != s.AtStart {
 				remark += "; started with " + shown(s.AtStart)
 			}
-			fmt.Printf("%-48s %-22s %s\n", s.Name, shown(s.Value), remark)
+			stdout.Printf("%-48s %-22s %s\n", s.Name, shown(s.Value), remark)
 		}
 	})
 }

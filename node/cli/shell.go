@@ -61,7 +61,7 @@ func runShell(c *cli.Context) error {
 	o := shell.Options{
 		Port: os.Getenv("CQLSH_PORT"), Keyspace: c.String("k"), Scripts: scriptsOf(c), Format: c.String("format"),
 		User: me.User, Password: me.Password, TLS: me.TLS, ConnectTimeout: c.Duration("connect-timeout"), RequestTimeout: c.Duration("request-timeout"),
-		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, StdinTerminal: terminal(os.Stdin), StdoutTerminal: terminal(os.Stdout),
+		Stdin: os.Stdin, Stdout: stdout, Stderr: os.Stderr, StdinTerminal: terminal(os.Stdin), StdoutTerminal: terminal(stdout),
 		StderrTerminal: terminal(os.Stderr), NoColor: os.Getenv("NO_COLOR") != "", Version: version(), Language: c.String("language"),
 		Database: databaseOf(c),
 	}

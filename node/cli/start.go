@@ -227,7 +227,7 @@ func showPorts(c *config.Config) {
 		DynamoDB int    `json:"dynamodb_port,omitempty"`
 		S3       int    `json:"s3_port,omitempty"`
 	}{c.LocalHost(), c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.PostgresPort, c.DynamoDBPort, c.S3Port})
-	fmt.Println(string(line))
+	stdout.Println(string(line))
 }
 
 // showAdministrator tells who started the node, and no log, how to log in.
@@ -239,7 +239,7 @@ func showAdministrator(c *config.Config, name, password string) {
 	if c.ClientEncryption != "none" && ca != "" {
 		to += " --tls-ca " + strconv.Quote(ca)
 	}
-	fmt.Printf("\nThe first administrator is %s, the password %s\nThe password is shown only once. To change it: nodedb shell %s -u %s -e \"ALTER ROLE %s WITH PASSWORD = '…'\"\n\n", name, password, to, name, name)
+	stdout.Printf("\nThe first administrator is %s, the password %s\nThe password is shown only once. To change it: nodedb shell %s -u %s -e \"ALTER ROLE %s WITH PASSWORD = '…'\"\n\n", name, password, to, name, name)
 }
 
 func newLogger(cfg *config.Config) (*slog.Logger, *slog.LevelVar) {

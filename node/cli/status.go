@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -26,7 +25,7 @@ func StatusCommand() *cli.Command {
 			&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}},
 		},
 		Action: tableStatusOr(show("/v1/ring", func(c *cli.Context, s *api.Status) {
-			api.PrintStatusWithin(os.Stdout, s, api.StatusWidthOf(os.Stdout), detailOf(c))
+			api.PrintStatusWithin(stdout, s, api.StatusWidthOf(stdout), detailOf(c))
 		})),
 	}, 1, anyNode)
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -61,13 +60,13 @@ func printTablespaces(all *api.Tablespaces, detail api.Detail) {
 		out.AppendRow(table.Row{t.Node, t.Name, t.Directory, t.State, humanize.IBytes(t.Bytes), humanize.IBytes(t.WaitingBytes),
 			humanize.IBytes(t.FreeBytes), strings.Map(printable, strings.Join(t.Tables, " "))})
 	}
-	fmt.Println(out.Render())
+	stdout.Println(out.Render())
 	for _, t := range all.Tablespaces {
 		if t.Error != "" {
-			fmt.Printf("%s cannot move files to %s: %s\n", t.Node, t.Name, t.Error)
+			stdout.Printf("%s cannot move files to %s: %s\n", t.Node, t.Name, t.Error)
 		}
 	}
 	for _, node := range all.Unheard {
-		fmt.Println("No answer from", node)
+		stdout.Println("No answer from", node)
 	}
 }

@@ -42,7 +42,7 @@ func upgradeStep(name, use string) *cli.Command {
 			if err != nil {
 				return err
 			}
-			return printResult(c, u, func() { fmt.Println(u) })
+			return printResult(c, u, func() { stdout.Println(u) })
 		},
 	})
 }

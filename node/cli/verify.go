@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -103,27 +102,27 @@ func printAudit(a *backup.Audit) {
 		if t.Backup != "" {
 			base = " on top of backup " + t.Backup
 		}
-		fmt.Printf("%s: replayed %s log entries%s, and compared %s rows on %s.\n",
+		stdout.Printf("%s: replayed %s log entries%s, and compared %s rows on %s.\n",
 			t.Table, humanize.Comma(t.Changes), base, humanize.Comma(t.Rows), english.Plural(t.Replicas, "node", ""))
 	}
 	printLines(a.Notes)
 	onNode := false
 	for _, f := range a.Findings {
-		fmt.Println(f)
+		stdout.Println(f)
 		onNode = onNode || f.Node != ""
 	}
 	for _, text := range a.Unchecked {
-		fmt.Println("NOT CHECKED", text)
+		stdout.Println("NOT CHECKED", text)
 	}
 	switch digest := a.Digest.Format(time.RFC3339); {
 	case len(a.Findings) > 0:
-		fmt.Printf("%s against the digest of %s.\n", english.Plural(len(a.Findings), "finding", ""), digest)
+		stdout.Printf("%s against the digest of %s.\n", english.Plural(len(a.Findings), "finding", ""), digest)
 	case len(a.Unchecked) > 0:
-		fmt.Printf("What could be checked matches the digest of %s.\n", digest)
+		stdout.Printf("What could be checked matches the digest of %s.\n", digest)
 	default:
-		fmt.Printf("The logs match the digest of %s, and all replicas match the logs.\n", digest)
+		stdout.Printf("The logs match the digest of %s, and all replicas match the logs.\n", digest)
 	}
 	if onNode {
-		fmt.Println("A replica that has missed writes differs too. Look at the rows before you repair: repair can spread a forged value.")
+		stdout.Println("A replica that has missed writes differs too. Look at the rows before you repair: repair can spread a forged value.")
 	}
 }

@@ -20,7 +20,7 @@ func VersionCommand(p Program) *cli.Command {
 	}, func(c *cli.Context) error {
 		formats := map[string]int{"storage": storage.Format, "metadata": int(metalog.EntryVersion), "backup": backup.Version}
 		return printResult(c, map[string]any{"release": c.App.Version, "formats": formats}, func() {
-			fmt.Printf("nodedb %s\nformats: storage %d, metadata %d, backup %d\n", c.App.Version, formats["storage"], formats["metadata"], formats["backup"])
+			stdout.Printf("nodedb %s\nformats: storage %d, metadata %d, backup %d\n", c.App.Version, formats["storage"], formats["metadata"], formats["backup"])
 		})
 	})
 }
