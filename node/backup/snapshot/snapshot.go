@@ -58,6 +58,20 @@ type Snapshot struct {
 	State     []byte     `json:"state,omitempty" doc:"ring and schema, as the metadata log stores them"`
 }
 
+// sameContentAs has the cluster versions that add nothing to the schema, the ring or the rows of a snapshot, each with
+// the last version that did.
+var sameContentAs = map[byte]byte{18: 17}
+
+// encodeState records the version that a reader of the snapshot needs, in place of the cluster's. Commands refuse a
+// state of a later version than their own.
+func encodeState(st *metalog.State) []byte {
+	recorded := *st
+	if earlier, ok := sameContentAs[st.Version]; ok {
+		recorded.Version = earlier
+	}
+	return recorded.Append(nil)
+}
+
 // File is one of a snapshot. Equal Files of one node have the same content.
 type File struct {
 	Name    string `json:"name"`
@@ -110,7 +124,7 @@ func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table, flu
 	if _, err := h.FS.Stat(dir); err == nil {
 		return fmt.Errorf("%w %s already exists", ErrInvalid, s.Name)
 	}
-	s.Version, s.State = Version, st.Append(nil)
+	s.Version, s.State = Version, encodeState(st)
 	var ids []row.StorageID
 	for _, t := range tables {
 		ids, s.Tables = append(ids, t.Storage), append(s.Tables, t.Keyspace+"."+t.Name)
