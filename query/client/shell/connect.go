@@ -195,15 +195,12 @@ func (s *shell) rowsOn(ctx context.Context, conn session, statement string) ([]w
 		if err := res.Err(); err != nil {
 			return nil, nil, err
 		}
-		if res.PageState == nil || len(all) > maxOwnRows {
+		if res.PageState == nil {
 			return columns, all, nil
 		}
 		p.PageState = res.PageState
 	}
 }
-
-// maxOwnRows bounds what the shell reads for itself: schema rows, trace events.
-const maxOwnRows = 100_000
 
 // text is a value of a named column as plain text; "" when there is none.
 func text(columns []wire.Column, row [][]byte, name string) string {
