@@ -66,3 +66,17 @@ func TestKeepSparesTheSourceOfAnUnfinishedRestore(t *testing.T) {
 		t.Errorf("snapshots around the end of a restore: %v", err)
 	}
 }
+
+func TestKeyspaceThatAnInterruptedRestoreLeftEmptyComesFromItsSource(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY)", "INSERT INTO ks.t (k) VALUES (1)",
+		"CREATE SCHEMA later", "CREATE TABLE later.t (k int PRIMARY KEY)", "INSERT INTO later.t (k) VALUES (1)")
+	c.mustCommand("backup", place)
+	c.exec("DROP TABLE ks.t", "DROP TABLE later.t")
+	first := RestoreOptions{ReadOptions: ReadOptions{Tables: []string{"ks"}}}
+	wantError(t, c.cutOff(Destination{destination.Folder(place)}, first, "ks.t"), "cut off")
+	c.mustCommand("backup", place)
+	c.mustCommand("restore", place, "later")
+	c.wantRows("later.t", 1)
+}

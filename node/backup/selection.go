@@ -250,6 +250,7 @@ func (c *selection) add(name string, backups iter.Seq2[*manifest, error]) (found
 			return false, err
 		}
 		tables, all := m.tablesNamed(name)
+		all = all && len(m.restoreMarks) == 0 // the restore may not have created all its tables yet
 		begins := len(tables) == 0 && len(m.keyspacesNamed(name)) > 0
 		for _, t := range tables {
 			switch {
