@@ -102,6 +102,7 @@ var modes = []mode{
 	{"shell", "in a database, whose language is SQL", func(c *cli.Context) bool {
 		return databaseOf(c) != "" && c.String("language") != "sql"
 	}, "language"},
+	modeWithout("load", "create", "names"),
 	modeWith("unload", "query", "parallel"),
 	modeWith("import", "verify", "replication"),
 	modeWith("import", "finish", "replication counters ignore-local-writes future-timestamps rate parallel"),

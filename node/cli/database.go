@@ -28,6 +28,11 @@ func databasesOf(c *cli.Context) (databases []string) {
 	if len(given) == 0 {
 		name, _ := c.Value("database").(string)
 		given = []string{name}
+	} else if c.App.Metadata[commandLineKey] != nil { // the library has split each name at its commas
+		given = nil
+		for _, f := range occurrences(c, "database") {
+			given = append(given, f.value)
+		}
 	}
 	for _, name := range given {
 		if name == dbname.Default {
