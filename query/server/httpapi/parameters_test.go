@@ -23,13 +23,13 @@ func formOf(pairs ...string) (form string) {
 	return form + "--B--\r\n"
 }
 
-// CheckSpellings sends each parameter of this package's routes, and of some others, in every spelling.
-func CheckSpellings(t *testing.T, others []Extra) {
+func TestEveryRouteReadsEverySpelling(t *testing.T) {
+	routes := append(AccessKeys{}.Routes(), TokenRoute(nil, nil))
 	s := newServer(t, &fake{}, func(o *Options) { o.Changes, o.Undo = new(query.Engine), new(query.Engine) })
 	for _, own := range s.routes() {
-		others = append(others, Extra{Route: own.Route})
+		routes = append(routes, Extra{Route: own.Route})
 	}
-	for _, x := range others {
+	for _, x := range routes {
 		route := routeProbe{t, s, &x.Route}
 		for _, p := range x.accepted() {
 			route.checkParameter(p)

@@ -1,4 +1,5 @@
 // Package textfile reads the text files that users write, such as settings, scripts and keys, also as Windows saves them.
+// Start reading at Decode.
 package textfile
 
 import (

@@ -1,0 +1,34 @@
+package admin
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/query/server/httpapi"
+)
+
+func TestEveryRouteReadsEverySpelling(t *testing.T) {
+	for _, route := range new(API).Routes() {
+		var got string
+		route.Path, route.Handler = "/probe", func(_ http.ResponseWriter, r *http.Request) { got = r.URL.RawQuery }
+		handler := httpapi.New(httpapi.Options{Extra: []httpapi.Extra{route}}).Handler()
+		send := func(query string) (warning string) {
+			w := httptest.NewRecorder()
+			got = ""
+			handler.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), route.Method, "http://127.0.0.1/probe?"+query, nil))
+			return w.Header().Get(httpapi.WarningHeader)
+		}
+		for _, p := range route.Parameters {
+			for _, name := range []string{strings.ReplaceAll(p.Name, "_", "-"), strings.ToUpper(strings.ReplaceAll(p.Name, "_", ""))} {
+				if warning := send(name + "=true"); warning != "" || got != p.Name+"=true" {
+					t.Errorf("%s, %s: the handler got %q, with the warning %q", route.ID, name, got, warning)
+				}
+			}
+		}
+		if !strings.Contains(send("nonsense=1"), "unknown parameter") {
+			t.Errorf("%s does not warn of an unknown parameter", route.ID)
+		}
+	}
+}
