@@ -15,6 +15,7 @@ type backslashes struct {
 	sniffed   bool // the sample's rows are more regular with escapes
 	quotes    bool // a row is valid only if \" is a quote
 	foreign   bool // a backslash precedes a character that no program escapes
+	notCqlsh  bool // a pair of backslashes begins none of cqlsh's escapes
 	odd, even bool // the lengths of runs of backslashes, apart from \"; cqlsh writes only even runs
 
 	// The rest describes unquoted fields.
@@ -68,6 +69,10 @@ func (b *backslashes) addRuns(text string, delimiter byte) {
 		switch {
 		case (len(text)-at-len(after))%2 == 0:
 			b.even = true
+			// cqlsh writes a backslash as four, so that two more must begin one of its escapes.
+			if (len(text)-at-len(after))%4 == 2 && strings.IndexAny(after, "nrtx") != 0 {
+				b.notCqlsh = true
+			}
 		case after == "":
 			b.odd = true
 		case after[0] != '"':
@@ -81,7 +86,7 @@ func (b *backslashes) addRuns(text string, delimiter byte) {
 // style returns the escape style that the evidence proves.
 func (b *backslashes) style() (Escape, error) {
 	escaped := b.sniffed || b.quotes && !b.foreign
-	doubled := b.even && !b.odd
+	doubled := b.even && !b.odd && (escaped || !b.notCqlsh)
 	switch {
 	case escaped && b.foreign:
 		return "", fmt.Errorf("%w: some of its backslashes escape quotes, and others are no escapes: "+
@@ -105,7 +110,8 @@ func (b *backslashes) style() (Escape, error) {
 
 // judgeBackslashes decides the escape style from all rows of a file, or from the sample of a pipe.
 func (f *File) judgeBackslashes() (err error) {
-	if b := f.o.backslashes; !b.complete {
+	b := f.o.backslashes
+	if !b.complete {
 		b.sniffed, b.complete = f.dialect.Escape == EscapeBackslash, f.whole
 		r := f.sampleReader(f.dialect)
 		if !f.whole {
@@ -126,7 +132,9 @@ func (f *File) judgeBackslashes() (err error) {
 			b.add(r, rec)
 		}
 	}
-	f.dialect.Escape, err = f.o.backslashes.style()
+	if f.dialect.Escape, err = b.style(); f.dialect.Escape == EscapeCqlsh && !b.sniffed && !b.quotes {
+		f.note("its timestamps look like cqlsh's, so backslashes are read as cqlsh's escapes; --escape none keeps them")
+	}
 	return err
 }
 

@@ -141,6 +141,9 @@ func (f *File) sniff() error {
 	}
 	best, crowded := fit{score: -1}, false
 	for _, escape := range escapes {
+		if best.flawless { // The rows are valid as they stand.
+			break
+		}
 		for _, delimiter := range delimiters {
 			for _, after := range []bool{false, true} {
 				if after && !bytes.Contains(text, []byte{delimiter, ' '}) {
@@ -198,6 +201,7 @@ type fit struct {
 	quoted, bad  int  // fields, and rows
 	quotedColumn int  // the first column, from 1, with quotes around all its values, two at least
 	divided      bool // some row has several fields
+	flawless     bool // all rows are well-formed, and have the same number of fields, several
 	crowded      bool // the first row has more than MaxFields
 }
 
@@ -300,6 +304,7 @@ func (f *File) try(text []byte, d Dialect) fit {
 		}
 	}
 	c.score, c.quoted, c.bad, c.divided = t.score(), t.quoted, t.bad, t.delimiters > 0
+	c.flawless = c.divided && t.rows > 1 && t.bad == 0 && len(t.widths) == 1
 	c.strict = t.plain == 0 && t.needless > 0 && t.rows > 1
 	c.quotedColumn = 1 + slices.IndexFunc(t.inQuotes, func(n int) bool { return n > 1 })
 	if t.named > 0 && t.widths[t.named] == t.rows {

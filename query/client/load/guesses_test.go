@@ -84,6 +84,8 @@ func TestShuffledRowsKeepTheirValues(t *testing.T) {
 	}{
 		{"k,v", []string{"1,a", `1,"b\"c"`, `1,d\ne`}, text, []string{"a", `b"c`, "d\ne"}, "--escape"},
 		{"k,v", []string{`1,a\\n`, `1,C:\Users`}, text, []string{`C:\Users`, `a\\n`}, "--escape"},
+		{"k,v", []string{"1,2024-01-01 10:00:00.000+0000", `1,a\\b`}, text,
+			[]string{"2024-01-01 10:00:00.000+0000", `a\\b`}, "no error"},
 		{"k\tv", []string{"1\ta", "1\tb\\nc"}, text, nil, "--escape"},
 		{"k,v", []string{`1,"b\"c"`, `1,C:\Users`}, text, nil, "--escape"},
 		{"k,v", []string{"1, a", "1,b"}, text, []string{" a", "b"}, "no error"},
