@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -195,7 +196,13 @@ func Run(ctx context.Context, o Options) (_ Summary, err error) {
 	err = l.run(ctx)
 	if l.sender != nil && l.number > 0 { // a load that failed may have written rows too
 		if _, given := l.sequences(); given {
-			l.advanceSequences(ctx)
+			if err := l.advanceSequences(ctx); err != nil {
+				l.result.Notes = append(l.result.Notes, cells.SequencesBehind(l.keyspace, l.table, err))
+			}
+		}
+		if err != nil && (len(l.key.markers) > 0 || l.drawsKey) && l.summary().Rows > 0 {
+			err = fmt.Errorf("%w. The rows that were loaded have generated keys: delete them before you load the "+
+				"file again, or the table will have them twice", err)
 		}
 	}
 	l.report()

@@ -64,7 +64,10 @@ func (l *loader) run(ctx context.Context) error {
 		return err
 	}
 	if drawn, _ := l.sequences(); drawn { // a number that a row already has would overwrite that row
-		l.advanceSequences(ctx)
+		if err := l.advanceSequences(ctx); err != nil {
+			return fmt.Errorf("%w %s.%s: its sequence could not be advanced, so generated keys might overwrite rows: %w",
+				ErrTable, l.keyspace, l.table, err)
+		}
 	}
 	l.sender = newSender(&l.o, l.hosts, l.rejects, fail)
 	// Retries end with ctx; what is in flight then has a moment for its answer before the connections go.
@@ -441,13 +444,11 @@ func (l *loader) fitUniqueIndexes(ctx context.Context, conn Conn) error {
 }
 
 // advanceSequences has the table's serial and identity columns go on above the numbers that its rows have.
-func (l *loader) advanceSequences(ctx context.Context) {
+func (l *loader) advanceSequences(ctx context.Context) error {
 	conn, _, err := dialFirst(ctx, &l.o)
-	if err == nil {
-		_, err = conn.Query(ctx, cells.AdvanceSequences(l.keyspace, l.table), &wire.Params{Consistency: l.o.Consistency})
-		err = errors.Join(err, conn.Close())
-	}
 	if err != nil {
-		l.result.Notes = append(l.result.Notes, cells.SequencesBehind(l.keyspace, l.table, err))
+		return err
 	}
+	_, err = conn.Query(ctx, cells.AdvanceSequences(l.keyspace, l.table), &wire.Params{Consistency: l.o.Consistency})
+	return errors.Join(err, conn.Close())
 }
