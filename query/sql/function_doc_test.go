@@ -11,7 +11,8 @@ import (
 )
 
 func TestEveryFunctionIsDocumented(t *testing.T) {
-	known := append(sql.RegisteredNames(), "unnest", "generate_series", "nextval", "currval", "setval", "lastval")
+	known := append(sql.RegisteredNames(), "unnest", "generate_series", "nextval", "currval", "setval", "lastval",
+		"nodedb_default")
 	documented := []string{"like", "ilike"} // operators
 	for _, topic := range sql.FunctionDocs() {
 		for _, f := range topic.Functions {
