@@ -25,7 +25,7 @@ func bindColumnDefault(k *block, e *syntax.Expr) *eval.Expr {
 	if !ok {
 		eval.FailAs(sqlstate.UndefinedTable, "table %.200s.%.200s does not exist", e.Args[0].Text, e.Args[1].Text)
 	}
-	c := k.binder.columnOf(t, e.Args[2].Text)
+	c := k.columnOf(t, e.Args[2].Text)
 	k.plan.Needs = append(k.plan.Needs, plan.Need{May: schema.MayModify, On: schema.TableResource(t.Keyspace, t.Name)})
 	k.plan.Qualified, k.Effects, k.Draws = false, true, true
 	k.noteSequence(sequence{t, c})
