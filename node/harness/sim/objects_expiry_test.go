@@ -66,8 +66,9 @@ func TestExpiryMeetsARestoreAndAnUpload(t *testing.T) {
 			t.Errorf("the undo of an expiry answers %s", body)
 		}
 
-		if out := s.mustOperate("restore", "--scratch", t.TempDir(), "--as", "s3.b_2", backup, "s3.b_1"); !strings.Contains(out, "are disabled") {
-			t.Errorf("the restore says %s", out)
+		out, err := s.operate("restore", "--scratch", t.TempDir(), "--as", "s3.b_2", backup, "s3.b_1")
+		if !strings.Contains(out, "are disabled") || err == nil || !strings.Contains(err.Error(), "an unfinished restore") {
+			t.Errorf("the restore says %s, %v", out, err)
 		}
 		s.play("ALTER TABLE s3.b_2 WITH comment = ''")
 		s.wantObjects("b_2", "kept", "logs/a", "tmp/a")
