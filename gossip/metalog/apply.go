@@ -46,6 +46,7 @@ func Apply(s *State, e *Entry) (next *State, target schema.Target, err error) {
 	next.Epoch = s.Epoch + 1
 	if v := e.Version(); v >= firstClusterVersion { // only a member that understands v gets past this entry
 		next.Version = max(next.Version, v)
+		next.Catalog = next.Catalog.Upgraded(s.Version, next.Version, next.Epoch)
 	}
 	next.recent = remember(s.recent, proposal{e.ID, ok})
 	return next, target, err

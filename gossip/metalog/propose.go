@@ -39,6 +39,9 @@ func (l *Log) ProposeIf(ctx context.Context, e *Entry, condition func(*State) er
 	if err := p.check(); err != nil {
 		return nil, schema.Target{}, err
 	}
+	if err := l.upgradeInOneStep(ctx, e); err != nil {
+		return nil, schema.Target{}, err
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(l.ctx, cancel)()

@@ -125,6 +125,17 @@ func (l *Log) Require(ctx context.Context, version byte, what string) error {
 	return err
 }
 
+// upgradeInOneStep finishes an upgrade from release 0.6.0 before an entry raises the cluster version only to that of
+// 0.7.0, which would change the meanings of the databases (schema.Catalog.Upgraded).
+func (l *Log) upgradeInOneStep(ctx context.Context, e *Entry) error {
+	st := l.state.Load()
+	if st.Version >= schema.PrivilegesVersion || e.Version() != schema.PrivilegesVersion ||
+		l.o.Version < schema.CompatibilityVersion || len(st.Catalog.Databases()) == 0 {
+		return nil
+	}
+	return l.Require(ctx, schema.CompatibilityVersion, "This change")
+}
+
 // keepVersion raises the cluster version to this release's as soon as all members run it, unless the upgrade is held.
 func (l *Log) keepVersion() {
 	for _, changed := l.applied(); l.state.Load() == nil; _, changed = l.applied() {

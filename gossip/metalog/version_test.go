@@ -206,3 +206,26 @@ func TestNewKindsOfEntryAreGated(t *testing.T) {
 		}
 	}
 }
+
+func TestDatabasesKeepTheirMeaningsThroughAnUpgrade(t *testing.T) {
+	for from, want := range map[byte]string{16: "0.6", 17: ""} {
+		simulate(t, 2, 1, simnet.Faults{}, func(w *world) {
+			w.bootstrapWith(EntryVersion, from)
+			create, err := schema.DecodeChange(keyspace("db").Change)
+			if err != nil {
+				t.Fatal(err)
+			}
+			create.SQL().Place = &schema.Place{Database: "db", Schema: "public"}
+			w.machines[1].mustAccept(&Entry{Kind: EntrySchema, Change: create.Append(nil)})
+			w.machines[2].restartAs(EntryVersion)
+			for _, version := range []byte{17, EntryVersion} { // a feature of 0.7.0 is used before the upgrade ends
+				if err := w.machines[1].log.Require(context.Background(), version, "X"); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if got := w.agree().Catalog.CompatibilityOf("db"); got != want {
+				t.Errorf("from version %d, compatibility is %q, want %q", from, got, want)
+			}
+		})
+	}
+}

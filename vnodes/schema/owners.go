@@ -14,7 +14,7 @@ import (
 // Invariants:
 //  1. The owner of an object is the role whose grant on it has Owns. Its other privileges can be revoked.
 //  2. An object of an earlier release has no owner. The roles that have all of CQL's permissions on it count as its
-//     owners, and lose that grant when it gets one.
+//     owners, and lose that grant to a Grant of only Owns. A Grant of OwnerPermissions takes nothing from any role.
 //  3. The sequence of a serial or identity column has the owner of its table.
 
 // OwnerPermissions returns what the first owner of an object gets, or 0 if no database has such an object.
@@ -153,11 +153,14 @@ func (e *rolesEdit) dropUnrecordedOwners(c *Catalog, resource string) {
 	}
 	on := objectResource(keyspace, name).InCQL()
 	for _, role := range e.names() {
-		if e.byName[role].Granted[on[0]]&on.Applicable() == on.Applicable() {
+		if e.byName[role].HasAllOn(on) {
 			e.set(role, on[0], 0)
 		}
 	}
 }
+
+// HasAllOn reports whether the role itself was granted all of CQL's permissions on exactly one resource.
+func (r *Role) HasAllOn(on Resource) bool { return r.Granted[on[0]]&on.Applicable() == on.Applicable() }
 
 // followCreate records the owner of the object that a change with RoleDef.SQL has created.
 func (e *rolesEdit) followCreate(before, after *Catalog, ch *Change) {

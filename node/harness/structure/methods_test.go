@@ -19,6 +19,7 @@ var methodLimits = map[string]int{
 	"query/cql/syntax.parser": 156,
 	"query/sql.binder":        189,
 	"query/sql/syntax.parser": 186,
+	"vnodes/schema.Catalog":   102, // it is one immutable value, with a method for each question about it
 }
 
 func TestTypesHaveFewMethods(t *testing.T) {

@@ -20,7 +20,7 @@ func (d *Diagnosis) formerOwners(c *schema.Catalog) {
 		}
 		on, owners := schema.KeyspaceResource(keyspace), 0
 		for _, name := range c.Roles.Names() {
-			if role, _ := c.Roles.Role(name); !role.Superuser && role.Granted[on[0]]&on.Applicable() == on.Applicable() {
+			if role, _ := c.Roles.Role(name); !role.Superuser && role.HasAllOn(on) {
 				owners++
 			}
 		}
