@@ -43,6 +43,16 @@ func post(path string) func(*cli.Context, remote.Node) error {
 	}
 }
 
+// garbageCollect succeeds for every role, as it did in release 0.6.0, because nodes also purge by themselves.
+func garbageCollect(c *cli.Context, n remote.Node) error {
+	err := post("/v1/compact")(c, n)
+	if refusal, ok := errors.AsType[*remote.Refusal](err); ok && refusal.Status == http.StatusForbidden {
+		fmt.Fprintf(os.Stderr, "Nothing was compacted: %v\nDeleted data is purged automatically; see nodedb tombstones.\n", err)
+		return nil
+	}
+	return err
+}
+
 func tableHistograms(c *cli.Context, n remote.Node) error {
 	var all api.Histograms
 	if err := n.Call(c.Context, http.MethodGet, "/v1/node/histograms"+tablesQuery(qualified(c.Args())), nil, &all); err != nil {
