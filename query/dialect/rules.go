@@ -19,7 +19,7 @@ const (
 	PostgresFunctionErrors
 	TruncatedNames
 
-	// The rules of tables depend only on the table's keyspace: see Rule.In and Rule.On.
+	// The rules of tables depend only on the table's keyspace: see Rule.In, Rule.On and Rule.Under.
 
 	SQLDefinitionsFirst
 	Transactional
@@ -41,9 +41,17 @@ const (
 	KeyOrder
 	Collations
 	DeclaredNames
+	LastingSequences
+	CopiedTypes
+	Privileges
 
 	FirstOfTables = SQLDefinitionsFirst
 )
+
+// Since07 has the rules that changed what a correct program of release 0.6.0 does. They don't hold in a database with
+// the setting compatibility = 0.6, or before the upgrade from that release is finished.
+const Since07 Rules = 1<<NoUpserts | 1<<SQLComments | 1<<PostgresInput | 1<<TruncatedNames |
+	1<<ExactTypes | 1<<LastingSequences | 1<<CopiedTypes | 1<<Privileges
 
 // Row says where a rule holds, and what it means to users.
 type Row struct {
@@ -135,4 +143,10 @@ var Table = [...]Row{
 		"only an expression can"},
 	DeclaredNames: {everyone, Database, "keys, constraints, indexes and sequences keep their own names and definitions",
 		"some are derived from the table"},
+	LastingSequences: {everyone, Database, "a serial column's sequence outlives `DROP DEFAULT` and `SET DEFAULT`",
+		"it goes with the default"},
+	CopiedTypes: {everyone, Database, "`CREATE TABLE … AS` keeps enums, lengths and precisions",
+		"its columns accept any value of the underlying type"},
+	Privileges: {everyone, Database, "new objects have owners, and `GRANT` gives only PostgreSQL's privileges",
+		"creators and grantees get CQL's permissions, such as `MODIFY`"},
 }

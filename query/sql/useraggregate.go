@@ -13,7 +13,14 @@ import (
 
 // Overridable are the built-in functions that give way to a user's function of their name, since users have defined
 // functions with these names before there were built-in ones.
-var Overridable = wordSet("first last rate increase locf interpolate digest hmac " + gapfillName)
+var Overridable = wordSet("first last rate increase locf interpolate digest hmac " + gapfillName + " " + sharedNames)
+
+// sharedNames were users' names in release 0.6.0 and built-in ones in 0.7.0. So the built-in function still gets the
+// calls that the user's function does not accept.
+const sharedNames = "host has_sequence_privilege json_to_record jsonb_to_record json_to_recordset jsonb_to_recordset " +
+	"json_populate_record jsonb_populate_record json_populate_recordset jsonb_populate_recordset"
+
+var isSharedName = wordSet(sharedNames)
 
 // userAggregates returns the user-defined aggregates that a call can mean.
 func (k *block) userAggregates(e *syntax.Expr) (*schema.Keyspace, []*schema.Function) {
@@ -34,6 +41,12 @@ func (k *block) overridden(e *syntax.Expr) *eval.Expr {
 		return nil
 	case found[0].Aggregate:
 		return k.userAggregate(e)
+	case isSharedName[e.Text]:
+		var x *eval.Expr
+		if k.inSchema || eval.Fails(func() { x = k.selector(e) }) {
+			return nil
+		}
+		return x
 	}
 	return k.selector(e)
 }

@@ -107,6 +107,7 @@ func Open(e Engine, client *Session, o Options) *Connection {
 	s := &settings.Session{User: cmp.Or(client.Identity, o.User), PID: o.PID, Postgres: o.PID != 0 || o.Entered}
 	s.Database = cmp.Or(o.Database, settings.DefaultDatabase)
 	s.InDatabase = e.Catalog().HasDatabase(s.Database)
+	s.Like06 = s.InDatabase && (!e.Executor().HasPrivileges() || dialect.Like06(e.Catalog(), s.Keyspace(dbname.Public)))
 	s.Temporary, c.releaseTemporary = e.Drafts().NewTemporary()
 	s.Values = map[string]string{settings.SessionAuthorization: s.User}
 	if e.IsSuperuser(client.Identity) {

@@ -100,6 +100,10 @@ func (d ddlEngine) HasCompanions() bool { return d.engine.Executor().HasCompanio
 
 func (d ddlEngine) HasExpects() bool { return d.engine.Drafts().ClusterHas(schema.ExpectVersion) }
 
+func (d ddlEngine) HasCompatibility() bool {
+	return d.engine.Drafts().ClusterHas(schema.CompatibilityVersion)
+}
+
 func (d ddlEngine) HasKeys() bool { return d.engine.Executor().HasKeys() }
 
 func (d ddlEngine) HasConstraints() bool { return d.engine.Executor().HasConstraints() }

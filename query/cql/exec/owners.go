@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -37,6 +38,9 @@ func recordCreator(x *Executor, ch *schema.Change, role string) {
 	}
 	catalog := x.Catalog()
 	if ch.Op != schema.CreateTable && ch.Op != schema.CreateSQLView && !isEnum || !catalog.HasPrivileges(ch.Keyspace) {
+		return
+	}
+	if !dialect.Privileges.Under(catalog, ch.Keyspace) {
 		return
 	}
 	me, database := catalog.Roles.Access(role), schema.DatabaseResource(catalog.DatabaseOf(ch.Keyspace))

@@ -159,7 +159,8 @@ func (ch columnChange) alter(a *syntax.Action) error {
 			}
 			return s.engine.Sequences().Raise(s.ctx, t, c, q.Start)
 		})
-	} else if a.Verb == syntax.SetDefault && term != c.Default && (sequenceChange{s, t, c}).canDetach() { // its sequence stays
+	} else if a.Verb == syntax.SetDefault && term != c.Default && (sequenceChange{s, t, c}).canDetach() &&
+		s.follows(dialect.LastingSequences, t.Keyspace) {
 		if _, err := (sequenceChange{s, t, c}).detach(); err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -45,6 +46,7 @@ func (s *script) keyspacePlan(name string, place schema.Place) (*plan.Plan, erro
 	if public := s.schema.Catalog.Keyspaces[dbname.Keyspace(place.Database, dbname.Public)]; public != nil {
 		change.Class, change.Replication, change.Expand = public.Class, public.Options, false
 		change.More.Factors = public.Factors
+		change.Role.SQL = change.Role.SQL && s.follows(dialect.Privileges, public.Name)
 		p.Needs = []plan.Need{{May: schema.MayCreate, On: schema.DatabaseResource(place.Database)}}
 	}
 	return p, nil

@@ -1,7 +1,11 @@
 package ddl
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -26,7 +30,28 @@ func setDatabaseSettings(s *script, keyspace string) error {
 	}
 	p := propertyPlan(keyspace, changes...)
 	p.Needs = []plan.Need{{May: schema.MayAlter, On: schema.DatabaseResource(database)}}
+	for _, change := range changes {
+		if change.Key != schema.Compatibility06.Key {
+			continue
+		}
+		if !s.engine.HasCompatibility() {
+			return s.errorf(sqlstate.FeatureNotSupported,
+				"the setting compatibility requires all nodes to run this release: finish the upgrade")
+		}
+		// The setting decides what other roles' statements grant, so it requires the right to grant all of that.
+		for _, name := range slices.Sorted(maps.Keys(s.schema.Catalog.Keyspaces)) {
+			if s.schema.Catalog.Keyspaces[name].Principal() == keyspace {
+				on := schema.KeyspaceResource(name)
+				p.Needs = append(p.Needs, eachOf(on, on.Applicable())...)
+			}
+		}
+	}
 	return s.add(p)
+}
+
+// follows reports whether a rule of dialect.Since07 holds in a keyspace.
+func (s *script) follows(rule dialect.Rule, keyspace string) bool {
+	return s.engine.HasPrivileges() && rule.Under(s.schema.Catalog, keyspace)
 }
 
 // settingProperty checks an assignment, and returns it as it is stored.

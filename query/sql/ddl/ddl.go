@@ -69,6 +69,8 @@ type Engine interface {
 	HasPrivileges() bool
 	// HasAutoReplication reports whether all nodes know keyspaces with automatic replication.
 	HasAutoReplication() bool
+	// HasCompatibility reports whether all nodes know what schema.CompatibilityVersion names.
+	HasCompatibility() bool
 	// HasExactTypes reports whether all nodes know types.ExactPrefix.
 	HasExactTypes() bool
 	// Sequences returns the sequences that a script reads and sets.

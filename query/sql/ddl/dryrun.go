@@ -54,6 +54,7 @@ func (*dryEngine) HasPrivileges() bool                       { return true }
 func (*dryEngine) HasConstraints() bool                      { return true }
 func (*dryEngine) HasExactTypes() bool                       { return true }
 func (*dryEngine) HasExpects() bool                          { return true }
+func (*dryEngine) HasCompatibility() bool                    { return true }
 func (*dryEngine) HasKeys() bool                             { return true }
 func (*dryEngine) WaitsForCommit() bool                      { return false }
 func (*dryEngine) Lock(context.Context, *schema.Table) error { return nil }

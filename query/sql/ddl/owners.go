@@ -2,10 +2,13 @@ package ddl
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -30,38 +33,91 @@ func hasPrivileges(s *script, keyspace string) bool {
 	return s.engine.HasPrivileges() && s.schema.Catalog.HasPrivileges(keyspace)
 }
 
-// applies reports whether the role can own something in a keyspace, and warns if not. A dump of PostgreSQL names its
+// applies reports whether the role can own an object, and warns if not. A dump of PostgreSQL names its
 // own roles, and must load without them.
-func (o newOwner) applies(keyspace string) bool {
+func (o newOwner) applies(on schema.Resource) bool {
+	keyspace := on.Keyspace()
 	_, exists := o.script.schema.Catalog.Roles.Role(o.role)
 	switch {
 	case !hasPrivileges(o.script, keyspace):
 		o.script.notice(noOwners)
 	case !exists:
 		o.script.notice("OWNER TO changed nothing: role %s does not exist", o.role)
+	case o.staysUnowned(on) && !isDatabase(o.script.schema.Catalog, on):
+		o.script.notice("OWNER TO changed nothing: objects get no owners in a database with compatibility = 0.6. " +
+			"Use GRANT to give a role permissions")
 	default:
 		return true
 	}
 	return false
 }
 
+// staysUnowned reports whether an object has no owner, and can get none.
+func (o newOwner) staysUnowned(on schema.Resource) bool {
+	return !o.script.follows(dialect.Privileges, on.Keyspace()) && o.script.schema.Catalog.Roles.OwnerOf(on) == ""
+}
+
+func isDatabase(c *schema.Catalog, on schema.Resource) bool {
+	return slices.Equal(on, schema.DatabaseResource(c.DatabaseOf(on.Keyspace())))
+}
+
 // ofNew gives the role what the statement has created.
 func (o newOwner) ofNew(on schema.Resource, needs ...plan.Need) error {
-	if !o.applies(on.Keyspace()) {
+	if !o.applies(on) {
 		return nil
 	}
-	if o.script.schema.Catalog.Roles.OwnerOf(on) == "" &&
-		(o.script.Kind == "ALTER DATABASE" || o.script.Kind == "ALTER TABLE") {
+	c := o.script.schema.Catalog
+	if !o.staysUnowned(on) {
+		needs = append(needs, plan.Need{May: schema.IsMember, On: schema.RoleResource(o.role)})
+	}
+	switch kind := o.script.Kind; {
+	case kind == "ALTER DATABASE", kind == "ALTER SCHEMA" && c.Keyspaces[on.Keyspace()].Place.Schema != dbname.Public:
+		return o.ofKeyspace(on, needs)
+	case kind == "ALTER TABLE" && c.Roles.OwnerOf(on) == "":
 		o.script.remark("%s had no owner: the roles with all of CQL's permissions on it lose that grant", on)
 	}
-	needs = append(needs, plan.Need{May: schema.IsMember, On: schema.RoleResource(o.role)})
 	return o.script.add(grantPlan(o.role, on, schema.Owns, false, needs))
+}
+
+// ofKeyspace gives the role an existing database or schema. Release 0.6.0 stored that ownership as all permissions on
+// the keyspace, and objects without owners are reached only through these. So the role keeps such a grant, and former
+// owners lose it. The owner is recorded last, so that repeating an interrupted statement completes it.
+func (o newOwner) ofKeyspace(on schema.Resource, needs []plan.Need) error {
+	s, roles, all := o.script, o.script.schema.Catalog.Roles, on.InCQL()
+	// The needs are checked only here, because a step may take them from the session's role.
+	err := s.engine.Allow(&plan.Plan{Kind: s.Kind, Needs: needs})
+	if err != nil {
+		return err
+	}
+	role, _ := roles.Role(o.role)
+	owner, recorded := roles.OwnerOf(on), schema.Owns
+	if !s.follows(dialect.Privileges, on.Keyspace()) && s.mayGrantInCQL(all, all.Applicable()) {
+		err = o.grantKeyspace(on.Keyspace())
+	} else if owner == "" && role.HasAllOn(all) && !role.Superuser {
+		recorded = s.schema.Catalog.OwnerPermissions(on[0])
+	}
+	for _, name := range roles.Names() {
+		if former, _ := roles.Role(name); name != o.role && (owner == "" || name == owner) && former.HasAllOn(all) {
+			s.remark("role %s counts as a former owner, and loses its permissions on %s", name, all)
+			err = cmp.Or(err, s.add(grantPlan(name, all, all.Applicable(), true, nil)))
+		}
+	}
+	if err != nil || o.staysUnowned(on) {
+		return err
+	}
+	return s.add(grantPlan(o.role, on, recorded, false, nil))
+}
+
+// grantKeyspace gives the role all of CQL's permissions on a keyspace.
+func (o newOwner) grantKeyspace(keyspace string) error {
+	all := cql.Resource{Kind: cql.OneKeyspace, Name: cql.Name{Keyspace: keyspace}}
+	return o.script.addCQL(&cql.Grant{On: all, Role: cql.Ident{Name: o.role}})
 }
 
 // of gives the role an object. create is what creating the object would require.
 func (o newOwner) of(on schema.Resource, create plan.Need) error {
 	needs := ownerOr(on, on.InCQL(), on.InCQL().Applicable())
-	if o.script.schema.Catalog.Roles.OwnerOf(on) != o.role {
+	if o.script.schema.Catalog.Roles.OwnerOf(on) != o.role && !o.staysUnowned(on) {
 		needs = append(needs, create)
 	}
 	return o.ofNew(on, needs...)
@@ -80,8 +136,7 @@ func (o newOwner) ofDatabase(name string) error {
 	case exists && !s.engine.HasPrivileges():
 		s.notice("role %s gets all permissions on keyspace %s and none loses any: repeat OWNER TO after the upgrade",
 			o.role, on.Keyspace())
-		all := cql.Resource{Kind: cql.OneKeyspace, Name: cql.Name{Keyspace: on.Keyspace()}}
-		return s.addCQL(&cql.Grant{On: all, Role: cql.Ident{Name: o.role}})
+		return o.grantKeyspace(on.Keyspace())
 	case s.Kind == "CREATE DATABASE":
 		return o.ofNew(on)
 	}
@@ -111,10 +166,10 @@ func (o newOwner) ofTable(t *schema.Table) (err error) {
 
 // ofRelation is for a view, a sequence or an index.
 func (o newOwner) ofRelation(k *schema.Keyspace, name string) error {
-	if !o.applies(k.Name) {
+	s, on := o.script, schema.TableResource(k.Name, name)
+	if !o.applies(on) {
 		return nil
 	}
-	s, on := o.script, schema.TableResource(k.Name, name)
 	roles := s.schema.Catalog.Roles
 	switch t, c := plan.FindSequence(k, name); {
 	case c != nil && roles.OwnerOf(schema.SerialResource(t, c)) != o.role:

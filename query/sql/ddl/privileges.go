@@ -78,7 +78,7 @@ func (g privileges) add() error {
 				return err
 			}
 		}
-		return nil
+		return g.onSequencesAsTables(k)
 	})
 }
 
@@ -143,10 +143,17 @@ func (g privileges) on(on schema.Resource, applicable schema.Permissions) error 
 		named |= p
 	}
 	needs := needsToGrant(on, named, applicable)
+	if g.revoke && named == schema.TablePrivileges { // in release 0.6.0, ALL had no REFERENCES
+		needs = needsToGrant(on, named&^schema.MayReference, applicable)
+	}
 	for _, role := range g.grantees() {
 		p := named
 		if g.revoke {
 			p |= g.alsoRevoked(role, on, named, applicable)
+		} else if covered, err := g.grantInCQL(role, on, named, applicable); err != nil {
+			return err
+		} else if p &^= covered; p == 0 && covered != 0 {
+			continue
 		}
 		if err := s.add(grantPlan(role, on, p, g.revoke, needs)); err != nil {
 			return err
@@ -175,19 +182,6 @@ func (g privileges) grantees() (roles []string) {
 	return roles
 }
 
-// alsoRevoked returns CQL's permissions that the matching GRANT gave in earlier releases.
-func (g privileges) alsoRevoked(
-	role string, on schema.Resource, named, applicable schema.Permissions,
-) schema.Permissions {
-	switch held := g.script.schema.Catalog.Roles.GrantedTo(role, on[0]); {
-	case g.script.Grant.MayBeCQLAll() && held&schema.Owns == 0:
-		return held
-	case applicable == schema.SequencePrivileges && named&plan.MayDraw != 0:
-		return held & schema.MayModify
-	}
-	return 0
-}
-
 // needsToGrant requires the object's owner, or as in CQL a role with AUTHORIZE that has the privileges itself.
 func needsToGrant(on schema.Resource, named, applicable schema.Permissions) []plan.Need {
 	if applicable == schema.SequencePrivileges && named&schema.MayUse != 0 {
@@ -198,9 +192,17 @@ func needsToGrant(on schema.Resource, named, applicable schema.Permissions) []pl
 
 // ownerOr requires the ownership of an object, or else each of some permissions on a resource.
 func ownerOr(object, on schema.Resource, all schema.Permissions) (needs []plan.Need) {
+	for _, need := range eachOf(on, all) {
+		needs = append(needs, plan.Need{May: schema.Owns, On: object, Or: &need})
+	}
+	return needs
+}
+
+// eachOf requires each of some permissions on a resource.
+func eachOf(on schema.Resource, all schema.Permissions) (needs []plan.Need) {
 	for i := range schema.PermissionNames {
 		if p := all & (1 << i); p != 0 {
-			needs = append(needs, plan.Need{May: schema.Owns, On: object, Or: &plan.Need{May: p, On: on}})
+			needs = append(needs, plan.Need{May: p, On: on})
 		}
 	}
 	return needs

@@ -112,9 +112,7 @@ func (g *grants) collect() error {
 			return err
 		}
 		for _, t := range k.Tables.Sorted() {
-			if g.revoke || !t.Options.IsSequence() || k.Place.Database == "" {
-				g.onTable(t, permissions)
-			}
+			g.onTable(t, permissions)
 		}
 		return nil
 	})
@@ -155,7 +153,8 @@ func (g *grants) onSequences() error {
 // tablePermissions returns at least one permission. To CQL, none would mean all.
 func (g *grants) tablePermissions() (permissions []string, _ error) {
 	s := g.script
-	if g.revoke && s.Grant.MayBeCQLAll() && namesDatabaseObjects(s.DDL, s.schema, s.keyspace) { // during an upgrade
+	if (g.revoke && s.Grant.MayBeCQLAll() || s.isCQLAll()) &&
+		namesDatabaseObjects(s.DDL, s.schema, s.keyspace) { // during an upgrade
 		return schema.CQLPermissions.Names(), nil
 	}
 	given := map[string]bool{}

@@ -254,7 +254,7 @@ func (n newTable) columnsOfQuery() (columns []*schema.Column, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if dialect.DeclaredNames.In(n.keyspace) {
+		if n.script.follows(dialect.CopiedTypes, n.keyspace.Name) {
 			keepDeclaredType(n.keyspace, c, p.Body.(*sql.Statement), i)
 		}
 		if err := (columnDefiner{n.script, n.keyspace}).collate(c, p.Body.(*sql.Statement).CollationOf(i)); err != nil {

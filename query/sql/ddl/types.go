@@ -109,8 +109,8 @@ func (cd columnDefiner) typed(column string, t syntax.TypeName) (*schema.Column,
 // isExact reports whether a column gets one of the exact types. CQL's name duration keeps its meaning.
 func (cd columnDefiner) isExact(name, declared string) bool {
 	s, k := cd.script, cd.keyspace
-	if name != declared || types.ExactType(name) == nil || k.Types[name] != nil || !dialect.ExactTypes.In(k) ||
-		s.With().Has("series") {
+	if name != declared || types.ExactType(name) == nil || k.Types[name] != nil ||
+		!dialect.ExactTypes.Under(s.schema.Catalog, k.Name) || s.With().Has("series") {
 		return false
 	}
 	if !s.engine.HasExactTypes() {

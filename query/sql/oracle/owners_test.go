@@ -10,6 +10,34 @@ import (
 	"github.com/nodedb/nodedb/coordinator/locks"
 )
 
+// oldDatabase makes a database with the grants that release 0.6.0 stored. Its owner was first cat, and then ann.
+const oldDatabase = `
+	root: DROP DATABASE grants
+	root: CREATE KEYSPACE grants WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1} ` +
+	`AND database = {'name': 'grants', 'schema': 'public'}
+	admin: CREATE TABLE t (id serial PRIMARY KEY); CREATE SEQUENCE q; CREATE TYPE e AS ENUM ('a')
+	root: GRANT ALL ON KEYSPACE grants TO cat
+	root: GRANT ALL ON KEYSPACE grants TO ann
+	root: GRANT SELECT, MODIFY ON grants.t TO bob
+	root: GRANT SELECT, MODIFY ON grants.q TO bob`
+
+const like06 = `
+	root: ALTER DATABASE grants SET compatibility = 0.6`
+
+const oldGrantsEnd = `
+	admin: REVOKE INSERT, UPDATE, DELETE ON t FROM bob
+	bob: TRUNCATE t => 42501
+	bob: TABLE t; SELECT setval('q', 1)
+	admin: REVOKE ALL ON ALL TABLES IN SCHEMA public FROM bob
+	bob: SELECT setval('q', 1) => 42501
+	bob: ALTER DATABASE grants OWNER TO bob => 42501
+	admin: ALTER DATABASE grants OWNER TO ann
+	admin: ALTER DATABASE grants OWNER TO ann
+	ann: TABLE t; ALTER TYPE e ADD VALUE 'b'
+	cat: TABLE t => 42501
+	admin: ALTER DATABASE grants OWNER TO cat
+	ann: TABLE t => 42501`
+
 // ownerScripts have lines of "role: statement", with " => " and a part of the answer unless any success will do. The
 // sessions root and cql are those of admin and bob outside the database.
 var ownerScripts = map[string]string{
@@ -82,6 +110,25 @@ var ownerScripts = map[string]string{
 		bob: DELETE FROM t
 		admin: ALTER DATABASE grants OWNER TO cat
 		ann: SELECT * FROM t => 42501`,
+	"old grants and owners":                    oldDatabase + oldGrantsEnd,
+	"old grants and owners with compatibility": oldDatabase + like06 + oldGrantsEnd,
+	"grants with compatibility": oldDatabase + like06 + `
+		ann: CREATE TABLE n (id serial); CREATE VIEW v AS TABLE n; GRANT INSERT ON n TO bob
+		bob: INSERT INTO n VALUES (7)
+		bob: TRUNCATE n => 42501
+		ann: GRANT SELECT, INSERT, UPDATE, DELETE ON n TO bob; ALTER TABLE n OWNER TO bob
+		bob: INSERT INTO n DEFAULT VALUES; TABLE v; TRUNCATE n
+		bob: DROP TABLE n CASCADE => 42501
+		ann: GRANT ALL ON t TO bob; GRANT ALL ON DATABASE grants TO bob
+		bob: ALTER TABLE t ADD m int; CREATE TABLE mine (id int)
+		ann: REVOKE ALL ON DATABASE grants FROM bob
+		bob: CREATE TABLE more (id int) => 42501`,
+	"compatibility gives an owner nothing": `
+		admin: ALTER DATABASE grants OWNER TO ann; CREATE TABLE secret (id int)
+		ann: ALTER DATABASE grants SET compatibility = 0.6 => 42501` + like06 + `
+		ann: ALTER DATABASE grants OWNER TO ann; GRANT ALL ON DATABASE grants TO ann
+		ann: TABLE secret => 42501
+		ann: ALTER DATABASE grants RESET ALL => 42501`,
 	"names are checked where they are found": `
 		admin: GRANT ALL ON KEYSPACE grants TO bob
 		bob: SET search_path = public, s

@@ -70,6 +70,12 @@ var probes = map[dialect.Rule]probe{
 	dialect.KeyOrder:       {"", plainTable, "EXPLAIN SELECT k FROM # ORDER BY k LIMIT 1", "pkey", "Scan"},
 	dialect.DeclaredNames: {plainTable + "; ALTER TABLE # RENAME TO #n", "SELECT indexname FROM pg_indexes i WHERE tablename = '#n'", "",
 		`\d_pkey`, "n_pkey"},
+	dialect.LastingSequences: {"CREATE TABLE # (k int PRIMARY KEY, v serial); ALTER TABLE # ALTER v DROP DEFAULT", "",
+		"SELECT nextval('#_v_seq')::text", "^1$", "^(42P01|error)"},
+	dialect.CopiedTypes: {"CREATE TABLE #f (k int PRIMARY KEY, v varchar(1)); CREATE TABLE # AS SELECT v FROM #f", "",
+		"INSERT INTO # (v) VALUES ('ab')", "^22001", "^INSERT"},
+	dialect.Privileges: {plainTable + "; CREATE ROLE #r; GRANT INSERT, UPDATE, DELETE ON # TO #r", "",
+		"SELECT permissions::text FROM system_auth.role_permissions p WHERE role = '#r'", "INSERT", "MODIFY"},
 }
 
 // script runs statements, and returns the result or the SQLSTATE of each.
@@ -117,6 +123,34 @@ func TestEveryDialectRule(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestCompatibilityTurnsRulesOff(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec("CREATE DATABASE d; ALTER DATABASE d SET compatibility = 0.6")
+	c := connect(t, db.Nodes[0].Engine(), "d")
+	for rule, p := range probes {
+		if !dialect.Since07.Has(rule) {
+			continue
+		}
+		own := strings.NewReplacer("#", fmt.Sprint("t", rule)).Replace
+		c.script(own(p.setup))
+		got := strings.Join(c.script(own(p.act+"; "+p.check)), "; ")
+		if regexp.MustCompile(p.with).MatchString(got) || !regexp.MustCompile(p.without).MatchString(got) {
+			t.Errorf("%.30q holds: %.200q", dialect.Table[rule].With, got)
+		}
+	}
+	c.want("SELECT current_setting('compatibility')", "0.6")
+	c.want("SET compatibility = 0.7", "55P02")
+}
+
+func TestUsersFunctionComesBeforeALaterBuiltInOne(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec("CREATE DATABASE d; CREATE TABLE d.t (v text PRIMARY KEY, a inet)")
+	db.Exec("CREATE FUNCTION d.host(v text) CALLED ON NULL INPUT RETURNS text LANGUAGE javascript AS 'return v + v'")
+	c := connect(t, db.Nodes[0].Engine(), "d")
+	c.want("INSERT INTO t VALUES ('x', '192.0.2.1')", "INSERT")
+	c.want("SELECT host(v) || host(a) FROM t", "xx192.0.2.1")
 }
 
 func TestCQLSyntaxCausesNoUpsertInADatabase(t *testing.T) {
