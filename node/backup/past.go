@@ -410,6 +410,10 @@ func (r *restoring) pastRequest(l *timeline, names []string, left []*schema.Tabl
 	before, after := l.around(r.past.at)
 	asked := request{
 		id: r.ID + " as of " + timeText(r.past.at), backup: r.past.catalog, tables: r.tables, earlier: l.schemas[before].catalog,
+		of06: map[string]bool{},
+	}
+	for keyspace := range r.state.Catalog.Keyspaces {
+		asked.of06[keyspace] = r.state.Version < schema.PrivilegesVersion
 	}
 	for _, name := range orEverything(names) {
 		asked.whole = append(asked.whole, r.keyspacesNamed(name)...)

@@ -352,10 +352,11 @@ func (c *selection) request() request {
 	r := request{
 		id: newest.ID, origins: c.origins, whole: slices.Sorted(maps.Keys(c.whole)),
 		passedOver: c.passedOver, absent: c.unrestoredViews(),
-		backup: &schema.Catalog{Keyspaces: maps.Clone(newest.state.Catalog.Keyspaces)},
+		backup: &schema.Catalog{Keyspaces: maps.Clone(newest.state.Catalog.Keyspaces)}, of06: map[string]bool{},
 	}
 	for keyspace, m := range c.definers {
 		r.backup.Keyspaces[keyspace] = m.state.Catalog.Keyspaces[keyspace]
+		r.of06[keyspace] = m.state.Version < schema.PrivilegesVersion
 	}
 	r.tables = slices.SortedFunc(maps.Keys(c.origins), func(a, b *schema.Table) int {
 		return cmp.Or(strings.Compare(a.Keyspace, b.Keyspace), strings.Compare(a.Name, b.Name))
