@@ -200,7 +200,7 @@ func contrast(was, is string) string {
 // shortManual has the pages that are typed without -upgrade-full, by life.
 var shortManual = map[string]string{
 	"fresh":    "tutorial",
-	"upgraded": "backup|load-and-unload|monitoring|disk-failures|repair|history",
+	"upgraded": "backup|load-and-unload|monitoring|disk-failures|repair-and-tombstones|nodetool|history",
 	"held":     "views|postgresql-applications",
 }
 
