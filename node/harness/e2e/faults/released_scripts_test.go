@@ -49,6 +49,8 @@ type corpus struct {
 	parse    func(t *testing.T, s script, text string) []script
 }
 
+const sessionFolders = "query/server/pgwire/testdata query/server/pgwire/integration/testdata"
+
 var corpora = []corpus{
 	{"roles", "upgraded", "testdata/conform", "^roles", "roles.yaml", parseCQL},
 	{"guardrails_roles", "", "testdata/conform", "^guardrails_roles", "guardrails.yaml", parseCQL},
@@ -61,7 +63,8 @@ var corpora = []corpus{
 	{"stored", "fresh upgraded held", "query/sql/oracle/testdata", "", "", parseSQL(inDatabase)},
 	{"cases", "fresh held", "query/sql/oracle/testdata/cases", "", "", parseSQL(inKeyspace)},
 	{"calls", "fresh", "query/sql/oracle/testdata/calls", "", "", parseSQL("")},
-	{"sessions", "upgraded held", "query/server/pgwire/testdata query/server/pgwire/integration/testdata", "", "", parseSession},
+	{"bulk", "", sessionFolders, "^(large|locks|migrations)", "", parseSession},
+	{"sessions", "upgraded held", sessionFolders, "", "", parseSession},
 }
 
 // scripts reads the corpus from a source tree. A file with the same name and content gets the same space in each tree.
