@@ -2,6 +2,7 @@ package formats
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"regexp"
@@ -15,17 +16,20 @@ type backslashes struct {
 	sniffed   bool // the sample's rows are more regular with escapes
 	quotes    bool // a row is valid only if \" is a quote
 	foreign   bool // a backslash precedes a character that no program escapes
-	notCqlsh  bool // a pair of backslashes begins none of cqlsh's escapes
+	notCqlsh  bool // a pair of backslashes begins none of cqlsh's escapes, or a field has a real line break
 	odd, even bool // the lengths of runs of backslashes, apart from \"; cqlsh writes only even runs
 
 	// The rest describes unquoted fields.
 	times, booleans bool // in the form that cqlsh writes
 	breaks          bool // \\n or \\r, which cqlsh writes for a line break
+	paths           bool // as in C:\temp or \\nas; they are no evidence of escapes
+	nulls           bool // \N between tabs
 	tabs, notTabs   bool // between tabs, a field's backslashes are all escapes of MySQL; or they are not
 }
 
 var (
-	cqlshTime = regexp.MustCompile(`\d\d:\d\d:\d\d\.\d{3}\+0000$`)
+	cqlshTime   = regexp.MustCompile(`\d\d:\d\d:\d\d\.\d{3}\+0000$`)
+	windowsPath = regexp.MustCompile(`^([A-Za-z]:|\\)\\\w`)
 	// onlyEscapes matches the texts in which each backslash begins an escape of MySQL or PostgreSQL.
 	onlyEscapes = regexp.MustCompile(`^(?s:[^\\]|\\[nrtbfv0Z\\])*$`)
 )
@@ -40,16 +44,20 @@ func (b *backslashes) add(r *CSVReader, rec *Record) {
 	some := strings.IndexByte(rec.Raw, '\\') >= 0
 	for i, s := range rec.Fields {
 		if rec.Quoted[i] {
+			b.notCqlsh = b.notCqlsh || !some && strings.IndexByte(s, '\n') >= 0
 			continue
 		}
 		b.times = b.times || strings.HasSuffix(s, "+0000") && isCqlshTime([]byte(s))
 		b.booleans = b.booleans || s == "True" || s == "False"
+		b.nulls = b.nulls || s == `\N` && r.delimiter == '\t'
 		if !some || s == `\N` || strings.IndexByte(s, '\\') < 0 {
 			continue
 		}
-		b.breaks = b.breaks || strings.Contains(s, `\\n`) || strings.Contains(s, `\\r`)
+		path := windowsPath.MatchString(s)
+		b.paths = b.paths || path
+		b.breaks = b.breaks || !path && (strings.Contains(s, `\\n`) || strings.Contains(s, `\\r`))
 		if r.delimiter == '\t' && !b.notTabs {
-			b.tabs, b.notTabs = true, !onlyEscapes.MatchString(s)
+			b.tabs, b.notTabs = b.tabs || !path, !onlyEscapes.MatchString(s)
 		}
 	}
 	if !some {
@@ -91,7 +99,7 @@ func (b *backslashes) style() (Escape, error) {
 	case escaped && b.foreign:
 		return "", fmt.Errorf("%w: some of its backslashes escape quotes, and others are no escapes: "+
 			"pass --escape backslash, or --escape none to read them literally", ErrDoubt)
-	case b.tabs && !b.notTabs && !b.foreign && !b.times && !escaped:
+	case (b.tabs || b.paths && b.nulls) && !b.notTabs && !b.foreign && !b.times && !escaped:
 		return "", fmt.Errorf("%w: its backslashes may be escapes, as in the tab-separated output of MySQL and "+
 			"PostgreSQL: pass --escape backslash, or --escape none to read them literally", ErrDoubt)
 	case doubled && (b.times || escaped && b.booleans):
@@ -112,6 +120,9 @@ func (b *backslashes) style() (Escape, error) {
 func (f *File) judgeBackslashes() (err error) {
 	b := f.o.backslashes
 	if !b.complete {
+		if found, err := f.hasBackslash(); !found {
+			return err
+		}
 		b.sniffed, b.complete = f.dialect.Escape == EscapeBackslash, f.whole
 		r := f.sampleReader(f.dialect)
 		if !f.whole {
@@ -127,33 +138,38 @@ func (f *File) judgeBackslashes() (err error) {
 				r, b.complete = again.Rows().csv, true
 			}
 		}
-		// The load meets an error of this reader again, and reports it after the rows that precede it.
 		for rec, err := r.Read(); err == nil && !b.foreign; rec, err = r.Read() {
 			b.add(r, rec)
 		}
 	}
 	if f.dialect.Escape, err = b.style(); f.dialect.Escape == EscapeCqlsh && !b.sniffed && !b.quotes {
 		f.note("its timestamps look like cqlsh's, so backslashes are read as cqlsh's escapes; --escape none keeps them")
+	} else if f.dialect.Escape == EscapeNone && b.paths && !b.foreign {
+		f.note("its backslashes look like those of paths, and are read literally; --escape reads them as escapes")
 	}
 	return err
 }
 
-// firstBackslash reads what follows a sample without backslashes. All styles read such text alike, so the style is
-// decided only if a backslash comes, and other files are read once.
-type firstBackslash struct {
-	rows *Rows
-	r    io.Reader
-	seen bool
-}
-
-func (w *firstBackslash) Read(p []byte) (int, error) {
-	n, err := w.r.Read(p)
-	if !w.seen && bytes.IndexByte(p[:n], '\\') >= 0 {
-		w.seen = true
-		if err := w.rows.file.judgeBackslashes(); err != nil {
-			return 0, err
-		}
-		w.rows.csv.escape = w.rows.file.dialect.Escape
+// hasBackslash reports whether the file, or the sample of a pipe, has a backslash. It is much faster than reading rows.
+func (f *File) hasBackslash() (bool, error) {
+	if found := bytes.IndexByte(f.sample, '\\') >= 0; found || f.whole {
+		return found, nil
 	}
-	return n, err
+	o := *f.o
+	o.Format = NDJSON // so that the text is only decoded
+	again, done, err := f.reopenWith(o)
+	if again == nil {
+		return false, err
+	}
+	defer done()
+	text, buffer := io.MultiReader(bytes.NewReader(again.sample), again.rest), make([]byte, readBytes)
+	for o.Context.Err() == nil {
+		n, err := text.Read(buffer)
+		// The load meets an error of this reader again, and reports it after the rows that precede it.
+		if found := bytes.IndexByte(buffer[:n], '\\') >= 0; found || err != nil {
+			f.o.backslashes.complete = !found
+			return found, nil
+		}
+	}
+	return false, context.Cause(o.Context)
 }

@@ -146,7 +146,7 @@ func (f *File) sniff() error {
 		}
 		for _, delimiter := range delimiters {
 			for _, after := range []bool{false, true} {
-				if after && !bytes.Contains(text, []byte{delimiter, ' '}) {
+				if after && (f.o.KeepSpaces || !bytes.Contains(text, []byte{delimiter, ' '})) {
 					continue
 				}
 				c := f.try(text, Dialect{delimiter, escape, after, f.o.Quote})
@@ -160,14 +160,14 @@ func (f *File) sniff() error {
 		return fmt.Errorf("%w: at its beginning, %s: check the line endings, or pass --delimiter", ErrInput, tooManyFields)
 	}
 	if best.Spaced {
-		f.note("the spaces after each delimiter are dropped; a value keeps its spaces if it is in quotes")
+		f.note("the spaces after each delimiter are dropped; --keep-spaces keeps them")
 	}
 	if f.o.Quote == 0 {
 		best = f.trySingleQuotes(text, best)
 	}
 	f.dialect = best.Dialect
 	f.strict = best.strict
-	if f.o.Escape == EscapeAuto && bytes.IndexByte(f.sample, '\\') >= 0 {
+	if f.o.Escape == EscapeAuto {
 		return f.judgeBackslashes()
 	}
 	return nil

@@ -58,6 +58,7 @@ type Options struct {
 	Known     func(name string) (column int, ok bool) // the table's column of a field's name; nil: there is no table yet
 
 	Quote      byte  // around fields: " or '
+	KeepSpaces bool  // after delimiters; otherwise they are dropped if the header has them too
 	HeaderLine int64 // the header's line; 0: it is looked for
 	HeaderEnd  int64 // the last line before the data, if units or the like follow the header
 	LastLine   int64 // of the table, or ToTheEnd; 0: it is looked for
@@ -135,6 +136,9 @@ func (f *File) open() error {
 		if err := f.input.openZstd(f.input.zstd, budget.From(f.o.Context)); err != nil {
 			return err
 		}
+	}
+	if f.o.Sheet != "" && f.input.book == nil {
+		f.note("--sheet has no effect, because the file is no workbook")
 	}
 	if f.input.parquet != nil {
 		return f.openParquet()

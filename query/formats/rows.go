@@ -40,9 +40,6 @@ func (f *File) Rows() *Rows {
 	csv.lines.ctx, csv.lines.held = f.o.Context, f.held
 	csv.keepEmpty = f.nullRows && len(f.Names) == 1
 	rows := &Rows{csv: csv, file: f, skip: f.skip}
-	if f.o.Escape == EscapeAuto && bytes.IndexByte(f.sample, '\\') < 0 {
-		csv.lines.r = &firstBackslash{rows: rows, r: csv.lines.r}
-	}
 	if f.openEnded != nil {
 		rows.scan = newTableScan(f.openEnded)
 	}
