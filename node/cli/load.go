@@ -61,6 +61,7 @@ Examples:
 				Usage: "`POLICY` for rows with fewer fields than the header: null or reject (default: null if a fifth of " +
 					"the rows are short)"},
 			&cli.StringFlag{Name: "quote", Usage: "quote `CHARACTER`: \" or '"},
+			&cli.BoolFlag{Name: "keep-spaces", Usage: "keep the spaces after delimiters, even if every row has them"},
 			&cli.StringFlag{Name: "null",
 				Usage: "`TEXT` that means null (default: an empty field, and unquoted NA, #N/A and NULL)"},
 			&cli.StringFlag{Name: "dates",

@@ -96,6 +96,37 @@ func TestLoadGeneratesKeys(t *testing.T) {
 	}
 }
 
+func TestGeneratedKeysReplaceNoRow(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec("CREATE DATABASE d;")
+	c := dial(t, db.Hosts()[0], false)
+	for table, key := range map[string]string{"d.single": "id", "d.batched": "(p), id"} {
+		db.Exec(fmt.Sprintf(`CREATE TABLE %s (id serial, p int, price numeric(5,2), at timestamptz DEFAULT now(),
+			state text DEFAULT 'new', twice int GENERATED ALWAYS AS (2 * p) STORED, PRIMARY KEY (%s));`, table, key))
+		file := `{"p": 1, "price": 1.5}` + "\n" + `{"p": 1}` + "\n" + `{"p": 1, "state": null}` + "\n"
+		s := loadLossily(t, load.Options{Hosts: db.Hosts(), Table: table}, file, func() {
+			db.Exec("INSERT INTO " + table + " (id, p, state) VALUES (5, 1, 'theirs');") // 1 to 3 were lost
+		})
+		if s.Rows != 2 || s.Rejects != 1 {
+			t.Error(s)
+		}
+		for _, state := range []string{"= 'theirs'", "= 'new'", "IS NULL"} {
+			expectRowCount(t, c, table+" WHERE extract(year FROM at) BETWEEN 2020 AND 2200 AND state "+state, 1)
+		}
+	}
+}
+
+func TestCreateSkipsOnlyTotalsThatAddUp(t *testing.T) {
+	db := nodetest.Start(t)
+	for rejects, last := range []string{"Total,,0.3", "Total,,0.4"} {
+		o := load.Options{Hosts: db.Hosts(), Table: fmt.Sprint("k.t", rejects), Create: true}
+		s := loadLossily(t, o, "firm,city,share\nShell,London,0.1\nEni,Rome,0.2\n"+last+"\n", func() {})
+		if s.Rows != 2 || s.Rejects != int64(rejects) || s.Skipped != 1-s.Rejects {
+			t.Errorf("%s: %s", last, s)
+		}
+	}
+}
+
 func TestSecondFileLoadsWhileTheFirstCreatesItsTable(t *testing.T) {
 	db := nodetest.Start(t)
 	db.Exec("CREATE DATABASE d;")

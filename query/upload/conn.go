@@ -30,11 +30,14 @@ type engineConn struct {
 
 // Send implements load.Conn.
 func (c *engineConn) Send(req wire.Request, done func(wire.Response, error)) error {
-	c.owned.Go(func() { done(wire.Response{Header: wire.Header{Op: wire.OpResult}}, c.run(req)) })
+	c.owned.Go(func() {
+		res, err := c.run(req)
+		done(responseOf(res), err)
+	})
 	return nil
 }
 
-func (c *engineConn) run(req wire.Request) (failed error) {
+func (c *engineConn) run(req wire.Request) (_ *query.Result, failed error) {
 	defer func() {
 		if p := recover(); p != nil {
 			failed = wire.Errorf(wire.CodeServer, "%v", budget.Panicked(nil, p, "writing an upload's rows"))
@@ -42,17 +45,15 @@ func (c *engineConn) run(req wire.Request) (failed error) {
 	}()
 	switch m := req.(type) {
 	case *wire.Execute:
-		_, err := c.engine.Execute(c.ctx, c.session, [16]byte(m.ID), paramsOf(&m.Params))
-		return err
+		return c.engine.Execute(c.ctx, c.session, [16]byte(m.ID), paramsOf(&m.Params))
 	case *wire.Batch:
 		all := make([]query.BatchStatement, len(m.Statements))
 		for i, st := range m.Statements {
 			all[i] = query.BatchStatement{ID: (*[16]byte)(st.ID), Values: st.Values, Unset: st.Unset}
 		}
-		_, err := c.engine.Batch(c.ctx, c.session, query.BatchKind(m.Kind), all, paramsOf(&m.Params))
-		return err
+		return c.engine.Batch(c.ctx, c.session, query.BatchKind(m.Kind), all, paramsOf(&m.Params))
 	}
-	return wire.Errorf(wire.CodeProtocol, "unexpected request of type %T during a load", req)
+	return nil, wire.Errorf(wire.CodeProtocol, "unexpected request of type %T during a load", req)
 }
 
 func paramsOf(p *wire.Params) *query.Params {
@@ -68,9 +69,17 @@ func (c *engineConn) Query(ctx context.Context, cql string, p *wire.Params) (*wi
 	if res.Kind != query.ResultRows {
 		return &wire.Result{}, nil
 	}
-	r := wire.Response{Header: wire.Header{Op: wire.OpResult, Version: wire.V4},
-		Body: wire.EncodeMetadata(columnsOf(res.Columns), wire.V4).AppendRows(nil, wire.RowsOptions{}, res.RowCount, res.Rows)}
+	r := responseOf(res)
 	return r.Result(nil)
+}
+
+// responseOf encodes the rows of a result, which may be nil. Other results have no body.
+func responseOf(res *query.Result) wire.Response {
+	r := wire.Response{Header: wire.Header{Op: wire.OpResult, Version: wire.V4}}
+	if res != nil && res.Kind == query.ResultRows {
+		r.Body = wire.EncodeMetadata(columnsOf(res.Columns), wire.V4).AppendRows(nil, wire.RowsOptions{}, res.RowCount, res.Rows)
+	}
+	return r
 }
 
 func columnsOf(specs []query.ColumnSpec) []wire.Column {

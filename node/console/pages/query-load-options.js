@@ -18,6 +18,7 @@ const options = {
   null: {label: 'Text for null', hint: "NA, or '' for empty", value: /NA|''/},
   delimiter: {label: 'Delimiter', hint: 'a character, or tab'},
   quote: {label: 'Quote character'},
+  'keep-spaces': {label: 'Keep spaces after delimiters', hint: 'true or false', value: /(?:)/},
   escape: {label: 'Escapes', hint: 'none, backslash or cqlsh', value: /none|backslash|cqlsh/},
   encoding: {label: 'Encoding', hint: 'windows-1251, …', value: /[\w-]*[-_\d][\w-]*|gbk/},
   format: {label: 'Format', hint: 'csv, tsv or ndjson', value: /csv|tsv|ndjson/},

@@ -61,7 +61,7 @@ func (l *loader) openIfApart(ctx context.Context, f *formats.File, all []column)
 
 // keyStatement is an INSERT of a key alone, for the connections that rows with times don't use.
 func (l *loader) keyStatement(all []column) string {
-	return newStatement(l.keyspace, l.table, slices.DeleteFunc(slices.Clone(all), func(c column) bool { return !c.isKey() }), 0).cql
+	return newStatement(l.keyspace, l.table, slices.DeleteFunc(slices.Clone(all), func(c column) bool { return !c.isKey() }), 0, false).cql
 }
 
 // openApart learns the table's types. Uploads through a node's own listener have no session.

@@ -129,36 +129,49 @@ func (l *loader) awaitKey(ctx context.Context, w *row) {
 func (l *loader) giveKeys(ctx context.Context) {
 	rows := l.key.waiting
 	l.key.waiting, l.key.bytes = nil, 0
-	for len(rows) > 0 {
-		keys, err := l.fetchKeys(ctx, len(rows))
-		if err != nil {
-			err = fmt.Errorf("generating the primary key that the file lacks: %w", err)
-			l.sender.fail(fmt.Errorf("%w: %w", ErrStopped, err))
-			l.sender.rejectAll(rows, err)
-			return
-		}
-		for i, key := range keys {
-			w := rows[i]
-			for j, marker := range l.key.markers {
-				w.set(marker, bytes.Clone(key[j]))
-			}
-			if hash := l.o.keys.hash(w, l.stmt); l.o.keys.insert(hash) {
-				l.write(ctx, w, hash)
-			} else {
-				l.sender.rejectAll([]*row{w}, errRepeatedDefault)
-			}
-		}
-		rows = rows[len(keys):]
+	err := l.generate(ctx, rows, l.key.markers...)
+	if err == nil {
+		err = l.fillOptional(ctx, rows)
 	}
+	if err != nil {
+		err = fmt.Errorf("generating the values that the file lacks: %w", err)
+		l.sender.fail(fmt.Errorf("%w: %w", ErrStopped, err))
+		l.sender.rejectAll(rows, err)
+		return
+	}
+	for _, w := range rows {
+		if hash := l.o.keys.hash(w, l.stmt); l.o.keys.insert(hash) {
+			l.write(ctx, w, hash)
+		} else {
+			l.sender.rejectAll([]*row{w}, errRepeatedDefault)
+		}
+	}
+}
+
+// generate sets some markers of the rows to their columns' defaults.
+func (l *loader) generate(ctx context.Context, rows []*row, markers ...int) error {
+	for len(rows) > 0 {
+		defaults, err := l.fetchDefaults(ctx, len(rows), markers)
+		if err != nil {
+			return err
+		}
+		for i, values := range defaults {
+			for j, marker := range markers {
+				rows[i].set(marker, bytes.Clone(values[j]))
+			}
+		}
+		rows = rows[len(defaults):]
+	}
+	return nil
 }
 
 var errRepeatedDefault = errors.New("the table's DEFAULT gives the row the primary key of an earlier row: " +
 	"add the key's columns to the file")
 
-// fetchKeys returns 1 to count keys. A failed attempt only leaves a gap in a sequence.
-func (l *loader) fetchKeys(ctx context.Context, count int) ([][][]byte, error) {
+// fetchDefaults returns the values for 1 to count rows. A failed attempt only leaves a gap in a sequence.
+func (l *loader) fetchDefaults(ctx context.Context, count int, markers []int) ([][][]byte, error) {
 	var calls []string
-	for _, marker := range l.key.markers {
+	for _, marker := range markers {
 		calls = append(calls, fmt.Sprintf("nodedb_default(%s, %s, %s)", types.QuoteString(l.keyspace),
 			types.QuoteString(l.table), types.QuoteString(l.stmt.columns[marker].name)))
 	}

@@ -138,6 +138,8 @@ var createCases = []struct{ name, file, flags, want, says string }{
 		"id int,name text,score int,why text|1,'Ada',3,null|2,'Bo',null,null", ""},
 	{"short rows, rejected", "id,name,score\n1,Ada,3\n2,Bo\n", "short-rows=reject",
 		"id int,name text,score int|1,'Ada',3|line 3: the row has 2 fields, expected 3; --short-rows null loads it", ""},
+	{"spaces are kept", "id, word\n1, tea\n2, milk\n", "keep-spaces=true", "id int,word text|1,' tea'|2,' milk'", ""},
+	{"a sheet of no workbook", "id,word\n1,tea\n", "sheet=a", "id int,word text|1,'tea'", "--sheet has no effect"},
 	{"single quotes", "id,word\n1,'tea'\n2,'milk, cold'\n3,'it''s'\n", "",
 		"id int,word text|1,'tea'|2,'milk, cold'|3,'it''s'", "single quotes"},
 	{"apostrophes", "id,word\n1,'tis\n2,dogs'\n3,'a'\n", "", "id int,word text|1,'''tis'|2,'dogs'''|3,'''a'''", ""},

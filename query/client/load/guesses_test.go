@@ -2,6 +2,7 @@ package load
 
 import (
 	"encoding/csv"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -44,7 +45,7 @@ func readValues(t *testing.T, text string, of *types.Type, pipe bool) (values []
 		case err == io.EOF:
 			return values, rejected
 		case err != nil:
-			return nil, err
+			return values, err
 		case bad != nil:
 			rejected = fmt.Errorf("line %d: %s", bad.line, bad.reason)
 		case of.IsText() && !w.unset[1]:
@@ -88,6 +89,10 @@ func TestShuffledRowsKeepTheirValues(t *testing.T) {
 			[]string{"2024-01-01 10:00:00.000+0000", `a\\b`}, "no error"},
 		{"k\tv", []string{"1\ta", "1\tb\\nc"}, text, nil, "--escape"},
 		{"k,v", []string{`1,"b\"c"`, `1,C:\Users`}, text, nil, "--escape"},
+		{"k\tv", []string{"1\ta", "1\tC:\\temp"}, text, []string{`C:\temp`, "a"}, "no error"},
+		{"k,v", []string{"1,a", `1,\\nas`}, text, []string{`\\nas`, "a"}, "no error"},
+		{"k,v", []string{"1,2024-01-01 10:00:00.000+0000", `1,a\\tb`, "1,\"c\nd\""}, text,
+			[]string{"2024-01-01 10:00:00.000+0000", `a\\tb`, "c\nd"}, "--escape"},
 		{"k,v", []string{"1, a", "1,b"}, text, []string{" a", "b"}, "no error"},
 		{"k, v", []string{"1,a", "1, b"}, text, []string{"a", "b"}, "no error"},
 		{`"k","v"`, []string{`"1",""`, `"1",`}, text, []string{"", "null"}, "--null"},
@@ -167,6 +172,15 @@ func TestBeyondTheSample(t *testing.T) {
 	})
 }
 
+func TestLateDoubtComesBeforeTheFirstRow(t *testing.T) {
+	withSmallSamples(1, func(*rand.Rand) {
+		got, err := readValues(t, "k\tv\n"+strings.Repeat("1\ta\n", 100_000)+"2\tb\\nc\n", types.VarcharType, false)
+		if len(got) > 0 || !errors.Is(err, formats.ErrDoubt) {
+			t.Errorf("%d rows, %v", len(got), err)
+		}
+	})
+}
+
 func TestEveryRecordIsAccountedFor(t *testing.T) {
 	for _, c := range []struct {
 		file          string
@@ -177,7 +191,7 @@ func TestEveryRecordIsAccountedFor(t *testing.T) {
 			"line 3 (units), line 5 (empty), line 6 (repeated header), line 9 (footnote)"},
 		{"k,v\na,1\n\nx,y,z\n1,2,3\n", 1, 0, "2 records skipped: lines 4-5 (another table)"},
 		{"k,v\na,1\n\nx,y,z\n1,2,3\nb,2\n", 1, 1, "lines 4-5 (another table)"},
-		{"k,v\na,1\n\nSource: us,\n", 1, 1, ""},
+		{"k,v\na,1\n\nSource: us,\n", 1, 0, "line 4 (footnote)"},
 		{"k,v\nAda,(unknown)\nb,2\n", 1, 1, ""},
 		{"a,b\nk,v\nc,2\n", 1, 1, ""},
 		{"k,v\n-,-\nb,2\n\n*NSYNC,\n", 3, 0, ""},

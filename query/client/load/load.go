@@ -73,7 +73,8 @@ type Options struct {
 	Dates      map[string]string // as formats.ParseDates gives them
 	Columns    []string          // names in the order of the fields; "" or "-" skips one
 	Header     formats.Header    // with HeaderNo and without Columns the fields are the table's columns, in its order
-	Quote      byte              // these five as in formats.Options
+	Quote      byte              // these six as in formats.Options
+	KeepSpaces bool
 	HeaderLine int64
 	HeaderEnd  int64
 	LastLine   int64

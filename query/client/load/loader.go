@@ -55,6 +55,7 @@ type loader struct {
 
 	defaults map[string]string // by column, as CQL
 	key      defaultKey
+	optional []optionalColumn
 }
 
 func (l *loader) run(ctx context.Context) error {
@@ -63,13 +64,13 @@ func (l *loader) run(ctx context.Context) error {
 	if err := l.prepare(ctx); err != nil || l.o.DryRun {
 		return err
 	}
-	if drawn, _ := l.sequences(); drawn { // a number that a row already has would overwrite that row
+	if drawn, _ := l.sequences(); drawn { // a number that a row already has is of no use
 		if err := l.advanceSequences(ctx); err != nil {
-			return fmt.Errorf("%w %s.%s: its sequence could not be advanced, so generated keys might overwrite rows: %w",
+			return fmt.Errorf("%w %s.%s: its sequence could not be advanced, so it might give numbers that rows already have: %w",
 				ErrTable, l.keyspace, l.table, err)
 		}
 	}
-	l.sender = newSender(&l.o, l.hosts, l.rejects, fail)
+	l.sender = newSender(&l.o, l.stmt, l.hosts, l.rejects, fail)
 	// Retries end with ctx; what is in flight then has a moment for its answer before the connections go.
 	stopping := context.AfterFunc(ctx, func() {
 		time.AfterFunc(stopGrace, l.hosts.stop)
@@ -125,7 +126,7 @@ func (l *loader) report() {
 	var rounded, overwritten []string
 	l.result.Rounded, rounded = l.file.Losses()
 	l.result.Overwritten, overwritten = l.o.keys.report()
-	l.result.Notes = slices.Concat(l.file.Notes, l.result.Notes, rounded, overwritten, l.nulls.report())
+	l.result.Notes = slices.Concat(l.file.Notes, l.result.Notes, rounded, overwritten, l.nulls.report(), l.reportDefaults())
 }
 
 func (l *loader) summary() Summary {
@@ -192,6 +193,7 @@ func (l *loader) take(ctx context.Context, w *row, bad *reject) error {
 		l.awaitKey(ctx, w)
 		return nil
 	}
+	l.countLacking(w)
 	var key uint64 // its hash, unless it cannot repeat
 	if l.log != nil {
 		l.log.draw(w, l.o.Now())
@@ -327,7 +329,7 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s into %s.%s: %w", l.in.Name, l.keyspace, l.table, err)
 	}
-	l.stmt = newStatement(l.keyspace, l.table, made.storedColumns(columns), l.o.TTL)
+	l.stmt = newStatement(l.keyspace, l.table, made.storedColumns(columns), l.o.TTL, false)
 	if l.apart != nil && l.apart.times {
 		l.stmt = &statement{columns: columns, types: l.apart.typesOf(columns), cql: l.keyStatement(all)}
 		p, err = conn.Prepare(ctx, l.stmt.cql)
@@ -353,6 +355,7 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 		}
 	}
 	l.prepareNulls(ctx, conn, all)
+	l.findOptional()
 	l.groups = newGroups(columns)
 	l.rejects = &rejects{path: l.o.Rejects, header: header, most: l.o.MaxRejects, to: l.o.Rejected, account: l.o.account}
 	for _, other := range l.o.Hosts {
@@ -398,13 +401,17 @@ func (l *loader) prepareStatement(ctx context.Context, conn Conn) (*wire.Prepare
 	if err != nil {
 		return nil, fmt.Errorf("%w %s.%s: %w", ErrTable, l.keyspace, l.table, err)
 	}
-	return p, l.stmt.adopt(p)
+	if err := l.stmt.adopt(p); err != nil || l.stmt.conditional || !l.keyMayExist() {
+		return p, err
+	}
+	l.stmt = newStatement(l.keyspace, l.table, l.stmt.columns, l.o.TTL, true)
+	return l.prepareStatement(ctx, conn)
 }
 
 // file says what the options and the table tell about the file.
 func (o *Options) file(ctx context.Context, all []column) formats.Options {
 	t := formats.Options{Format: o.Format, Delimiter: o.Delimiter, Encoding: o.Encoding, Escape: o.Escape, Sheet: o.Sheet, Columns: o.Columns, Header: o.Header}
-	t.Context, t.Quote, t.ShortRows = ctx, o.Quote, o.ShortRows
+	t.Context, t.Quote, t.KeepSpaces, t.ShortRows = ctx, o.Quote, o.KeepSpaces, o.ShortRows
 	t.HeaderLine, t.HeaderEnd, t.LastLine = o.HeaderLine, o.HeaderEnd, o.LastLine
 	if o.Format == formats.DynamoDB {
 		t.Format = formats.NDJSON

@@ -237,10 +237,10 @@ func (s *csvSource) next() (*row, *reject, error) {
 		kind = "row of totals"
 	}
 	switch {
-	case bad != nil: // The table cannot hold the line, so it is no row.
+	case bad != nil, rec.Footnote, s.counter > 0 && s.addsUp(rec): // The line is no row.
 		s.rows.Skip(rec, kind)
 		return s.next()
-	case rec.Total && rec.TotalInQuotes() && s.counter == 0:
+	case rec.TotalInQuotes() && s.counter == 0:
 		return w, nil, nil
 	}
 	return nil, w.reject("", "", fmt.Sprintf("the line looks like a %s, but could be data: "+

@@ -22,6 +22,7 @@ type job struct {
 	size     int64 // bytes of the rows
 	single   int   // sent one by one: the next one is rows[single-1]; 0: all at once
 	attempts int
+	repeated bool // an attempt has failed that may have written rows
 	freed    bool
 	due      time.Time
 	host     *host
@@ -49,6 +50,7 @@ type result struct {
 // Invariant: a job in a slot has exactly one of: a request at a node, a result in results, a place in waiting. So results never fills.
 type sender struct {
 	o       *Options
+	stmt    *statement
 	hosts   *hosts
 	rejects *rejects
 	fail    func(error) // ends the load
@@ -67,8 +69,8 @@ type sender struct {
 	rows, requests, retries atomic.Int64
 }
 
-func newSender(o *Options, h *hosts, r *rejects, fail func(error)) *sender {
-	return &sender{o: o, hosts: h, rejects: r, fail: fail, slots: make(chan struct{}, o.InFlight),
+func newSender(o *Options, stmt *statement, h *hosts, r *rejects, fail func(error)) *sender {
+	return &sender{o: o, stmt: stmt, hosts: h, rejects: r, fail: fail, slots: make(chan struct{}, o.InFlight),
 		freed: make(chan struct{}, 1), results: make(chan result, o.InFlight), done: make(chan struct{})}
 }
 
@@ -154,7 +156,7 @@ func (s *sender) send(j *job) {
 	err := on.conn.Send(s.requestOf(j, on), func(r wire.Response, err error) {
 		one.inFlight.Add(-1)
 		if err == nil {
-			err = r.Err()
+			err = s.stmt.outcome(j, &r)
 		}
 		s.results <- result{j, err}
 	})
@@ -167,15 +169,15 @@ func (s *sender) send(j *job) {
 
 // requestOf builds an EXECUTE for one row and an unlogged BATCH for several.
 func (s *sender) requestOf(j *job, on *prepared) wire.Request {
-	part := j.part()
+	part, n, params := j.part(), s.stmt.markers(), wire.Params{Consistency: s.o.Consistency}
 	if len(part) == 1 {
-		j.request = wire.Execute{ID: on.id, ResultID: on.rid,
-			Params: wire.Params{Consistency: s.o.Consistency, Values: part[0].values, Unset: part[0].unset, SkipMetadata: true}}
+		params.Values, params.Unset, params.SkipMetadata = part[0].values[:n], part[0].unset[:n], !s.stmt.conditional
+		j.request = wire.Execute{ID: on.id, ResultID: on.rid, Params: params}
 		return &j.request
 	}
-	j.batch = wire.Batch{Kind: wire.BatchUnlogged, Statements: j.batch.Statements[:0], Params: wire.Params{Consistency: s.o.Consistency}}
+	j.batch = wire.Batch{Kind: wire.BatchUnlogged, Statements: j.batch.Statements[:0], Params: params}
 	for _, w := range part {
-		j.batch.Statements = append(j.batch.Statements, wire.BatchStatement{ID: on.id, Values: w.values, Unset: w.unset})
+		j.batch.Statements = append(j.batch.Statements, wire.BatchStatement{ID: on.id, Values: w.values[:n], Unset: w.unset[:n]})
 	}
 	return &j.batch
 }
@@ -280,7 +282,7 @@ func (s *sender) later(j *job, why error) {
 		j.host.reprepare()
 	}
 	backoff := backoffAfter(j.attempts)
-	j.attempts++
+	j.attempts, j.repeated = j.attempts+1, true
 	j.due = time.Now().Add(backoff/2 + rand.N(backoff/2+1))
 	s.retries.Add(1)
 	heap.Push(&s.waiting, j)

@@ -11,8 +11,8 @@ import (
 
 // OptionNames are those that Set takes: the command's flags, the parameters of an upload, and COPY's options have the same names and meaning.
 var OptionNames = []string{"columns", "create", "database", "dates", "decimal", "delimiter", "dry-run", "encoding",
-	"escape", "format", "header", "key", "last-line", "max-rejects", "names", "null", "quote", "sheet", "short-rows", "skip-unknown",
-	"write-nulls"}
+	"escape", "format", "header", "keep-spaces", "key", "last-line", "max-rejects", "names", "null", "quote", "sheet",
+	"short-rows", "skip-unknown", "write-nulls"}
 
 // Set sets an option by its name from text.
 func (o *Options) Set(name, value string) (err error) {
@@ -76,6 +76,9 @@ func (o *Options) setLayout(name, value string) (err error) {
 	switch name {
 	case "header":
 		return o.setHeader(value)
+	case "keep-spaces":
+		o.KeepSpaces, err = strconv.ParseBool(value)
+		return err
 	case "last-line":
 		if value == "end" {
 			o.LastLine = formats.ToTheEnd

@@ -68,26 +68,42 @@ type statement struct {
 	cql     string
 	columns []column      // of the markers, in order; the last marker is the timestamp
 	types   []*types.Type // of the markers, without the timestamp
+
+	conditional bool // it has IF NOT EXISTS instead of the timestamp: see conditional.go
 }
 
-func newStatement(keyspace, table string, columns []column, ttl int32) *statement {
+func newStatement(keyspace, table string, columns []column, ttl int32, conditional bool) *statement {
 	names := make([]string, len(columns))
 	for i, c := range columns {
 		names[i] = quote(c.name)
 	}
-	using := "TIMESTAMP ?"
-	if ttl > 0 {
-		using = fmt.Sprintf("TTL %d AND TIMESTAMP ?", ttl)
+	clauses := "USING TIMESTAMP ?"
+	switch {
+	case conditional && ttl > 0:
+		clauses = fmt.Sprintf("IF NOT EXISTS USING TTL %d", ttl)
+	case conditional:
+		clauses = "IF NOT EXISTS"
+	case ttl > 0:
+		clauses = fmt.Sprintf("USING TTL %d AND TIMESTAMP ?", ttl)
 	}
-	return &statement{columns: columns, cql: fmt.Sprintf("INSERT INTO %s.%s (%s) VALUES (%s) USING %s", quote(keyspace), quote(table),
-		strings.Join(names, ", "), strings.TrimSuffix(strings.Repeat("?, ", len(names)), ", "), using)}
+	cql := fmt.Sprintf("INSERT INTO %s.%s (%s) VALUES (%s) %s", quote(keyspace), quote(table),
+		strings.Join(names, ", "), strings.TrimSuffix(strings.Repeat("?, ", len(names)), ", "), clauses)
+	return &statement{cql: cql, columns: columns, conditional: conditional}
+}
+
+// markers counts the bind parameters.
+func (s *statement) markers() int {
+	if s.conditional {
+		return len(s.columns)
+	}
+	return len(s.columns) + 1
 }
 
 // adopt takes the markers' types from a node that prepared the statement.
 func (s *statement) adopt(p *wire.Prepared) error {
-	if len(p.Markers) != len(s.columns)+1 {
+	if len(p.Markers) != s.markers() {
 		return fmt.Errorf("%w: the node reports %d bind parameters in %q, expected %d",
-			ErrTable, len(p.Markers), s.cql, len(s.columns)+1)
+			ErrTable, len(p.Markers), s.cql, s.markers())
 	}
 	s.types = make([]*types.Type, len(s.columns))
 	for i := range s.columns {

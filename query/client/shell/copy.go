@@ -250,11 +250,12 @@ func (o *copyOptions) set(name, value string) (err error) {
 		o.ttl = int32(ttl)
 	case "ERRFILE":
 		o.rejects = value
-	case "DATES", "DECIMAL", "ENCODING", "ESCAPE", "FORMAT", "SHEET", "MAXREJECTS", "SKIPUNKNOWN", "WRITENULLS":
+	case "DATES", "DECIMAL", "ENCODING", "ESCAPE", "FORMAT", "SHEET", "MAXREJECTS", "SKIPUNKNOWN", "WRITENULLS", "KEEPSPACES":
 		if value == `\` { // as in cqlsh
 			value = string(files.EscapeBackslash)
 		}
-		flag := map[string]string{"MAXREJECTS": "max-rejects", "SKIPUNKNOWN": "skip-unknown", "WRITENULLS": "write-nulls"}
+		flag := map[string]string{"MAXREJECTS": "max-rejects", "SKIPUNKNOWN": "skip-unknown", "WRITENULLS": "write-nulls",
+			"KEEPSPACES": "keep-spaces"}
 		err = o.files.Set(cmp.Or(flag[name], strings.ToLower(name)), value)
 	default:
 		var known bool
