@@ -90,7 +90,7 @@ func (s *Server) declared(route *Route, h http.HandlerFunc) http.HandlerFunc {
 		var posted []argument
 		var p *Problem
 		if route.Body == nil && !route.RawBody && r.ContentLength != 0 {
-			posted, p = s.postedArguments(w, r)
+			posted, p = s.postedArguments(w, r, route)
 		}
 		if p == nil {
 			r, p = route.resolve(w, r, posted)
@@ -135,28 +135,55 @@ func (route *Route) resolve(w http.ResponseWriter, r *http.Request, posted []arg
 	return r, nil
 }
 
-// add adds an argument to the values of its parameter.
+// isSafeguard reports whether a request that lost this switch would do what its sender wants to prevent.
+func isSafeguard(name string) bool {
+	return slices.Contains([]string{"dryrun", "deletion", "verify", "cancel", "new"}, foldName(name))
+}
+
+// add adds an argument to the values of its parameter. What it cannot use is refused only if ignoring it could do harm.
 func (route *Route) add(w http.ResponseWriter, values url.Values, to Parameter, a argument) *Problem {
-	if a.err != nil {
-		return invalidf("%s: %v", to.Name, a.err)
-	}
-	if to.Kind == KindSwitch {
-		on, valid := a.boolean()
-		if !valid {
-			return invalidf("%s: expected true or false, got %.80q", to.Name, a.value)
+	if to.Kind == KindSwitch && a.err == nil {
+		if on, valid := a.boolean(); valid {
+			a.value = strconv.FormatBool(on)
+		} else {
+			// Scripts send verify= and cancel= to mean false. The safeguards in a body have never had that form.
+			harmful := isSafeguard(to.Name) && (a.value != "" || route.Body != nil)
+			return ignore(w, route.strict || harmful, "%s: expected true or false, got %+.80q", to.Name, a.value)
 		}
-		a.value = strconv.FormatBool(on)
 	}
+	if a.err != nil {
+		return ignore(w, route.strict || route.Method != http.MethodGet, "%s: %v", to.Name, a.err)
+	}
+	isUpload := route.Path == uploadPath // its parameters are the flags of a command
 	switch earlier := values.Get(to.Name); {
-	case !values.Has(to.Name), to.Kind == KindRepeated, to.Kind == KindList && earlier != a.value:
+	case !values.Has(to.Name), to.Kind == KindRepeated:
 		values.Add(to.Name, a.value)
 	case earlier == a.value:
-	case route.Path == uploadPath: // its parameters are the flags of a command
+	case to.Kind == KindList && (!isUpload || !overlap(earlier, a.value)):
+		values.Add(to.Name, a.value)
+	case isUpload:
 		warnf(w, "the parameter %q is given twice; the last value counts", to.Name)
 		values.Set(to.Name, a.value)
-	default:
+	case route.strict && route.Line != nil, to.Name == databaseParameter, isSafeguard(to.Name) && a.value == "true":
 		return invalidf("the parameter %q is given twice, as %.80q and %.80q", to.Name, earlier, a.value)
+	default:
+		warnf(w, "the parameter %q is given twice; the first value counts", to.Name)
 	}
+	return nil
+}
+
+// overlap reports whether a comma-separated list repeats the first item of an earlier one, and so replaces that list.
+func overlap(earlier, later string) bool {
+	first, _, _ := strings.Cut(earlier, ",")
+	return slices.Contains(strings.Split(later, ","), first)
+}
+
+// ignore warns of a part of a request that cannot be used, or refuses the request if going on would be harmful.
+func ignore(w http.ResponseWriter, harmful bool, format string, args ...any) *Problem {
+	if harmful {
+		return invalidf(format, args...)
+	}
+	warnf(w, "%s; it is ignored", fmt.Sprintf(format, args...))
 	return nil
 }
 
@@ -206,8 +233,8 @@ func memberName(field reflect.StructField) string {
 	return name
 }
 
-// setMembers completes a decoded body by the members that are in the URL.
-func setMembers(body any, values url.Values) *Problem {
+// setMembers completes a decoded body by the members that are in the URL. Those of the body come first.
+func setMembers(w http.ResponseWriter, body any, values url.Values) {
 	request := reflect.ValueOf(body).Elem()
 	for i := range request.NumField() {
 		name, member := memberName(request.Type().Field(i)), request.Field(i)
@@ -225,15 +252,17 @@ func setMembers(body any, values url.Values) *Problem {
 		case int:
 			var err error
 			if value, err = strconv.Atoi(text); err != nil {
-				return invalidf("%s: expected a whole number, got %.80q", name, text)
+				warnf(w, "%s: expected a whole number, got %+.80q; it is ignored", name, text)
+				continue
 			}
 		default:
-			return invalidf("%s must be a member of the JSON body, not a parameter of the URL", name)
+			warnf(w, "%s is ignored in the URL; make it a member of the JSON body", name)
+			continue
 		}
 		if !member.IsZero() && !reflect.DeepEqual(member.Interface(), value) {
-			return invalidf("%s has different values in the URL and in the body", name)
+			warnf(w, "%s has different values in the URL and in the body; that of the body counts", name)
+			continue
 		}
 		member.Set(reflect.ValueOf(value))
 	}
-	return nil
 }

@@ -74,7 +74,9 @@ func (route routeProbe) checkParameter(p Parameter) {
 		}
 	}
 	want("N=true", "", "true")
-	want("N=%", "")
+	if route.strict || route.Method != http.MethodGet {
+		want("N=%", "")
+	}
 	if route.Body == nil && !route.RawBody {
 		for _, body := range []string{"N=true", `{"N": true}`, `{"N": ["true"]}`, formOf("N", "true")} {
 			want("", body, "true")
@@ -87,8 +89,10 @@ func (route routeProbe) checkParameter(p Parameter) {
 		want(twice, "", "true,false")
 	case route.Path == uploadPath:
 		want(twice, "", "false")
-	default:
+	case route.strict && route.Line != nil, p.Name == databaseParameter:
 		want(twice, "")
+	default:
+		want(twice, "", "true")
 	}
 	if p.Kind != KindSwitch {
 		want("N=;", "", ";")
@@ -96,21 +100,58 @@ func (route routeProbe) checkParameter(p Parameter) {
 	}
 	want("N&N=1&N=yes&N=True&N=on", "", "true")
 	want("N=0&N=no&N=off", "", "false")
-	want("N=", "")
-	want("N=maybe", "")
 }
 
-func TestMembersInTheURLAreUsedOrRefused(t *testing.T) {
+func TestOnlyHarmfulArgumentsAreRefused(t *testing.T) {
+	s := newServer(t, &fake{}, func(*Options) {})
+	repair := &Route{Method: http.MethodPost, Parameters: []Parameter{Switch("verify", ""), Switch("local", ""), Text("ttl", "")}}
+	upload := &Route{Method: http.MethodPost, Path: uploadPath, Parameters: []Parameter{List("key", "")}}
+	const refused = "refused"
+	for _, c := range []struct {
+		route             *Route
+		query, body, want string
+	}{
+		{repair, "verify=", "", ""},
+		{repair, "local=maybe", "", ""},
+		{repair, "ttl=1h&ttl=2h", "", "ttl=1h"},
+		{repair, "ttl=1h", `{"ttl":"2h"}`, "ttl=1h"},
+		{repair, "verify", "{oops", "verify=true"},
+		{repair, "", strings.Repeat("x", maxHeader+1), ""},
+		{upload, "key=a&key=b,a", "", "key=b%2Ca"},
+		{repair, "verify=maybe", "", refused},
+		{repair, "verify=0&verify=1", "", refused},
+		{repair, "", "{verify: true}", refused},
+		{repair, "", "{dry_run: true}", refused},
+		{&undoRoute, "dry_run=", "", refused},
+		{&undoRoute, "deletions=maybe", "", refused},
+	} {
+		w := routeProbe{t, s, c.route}.send(c.query, c.body)
+		got := w.Body.String()
+		if w.Code == http.StatusBadRequest {
+			got = refused
+		}
+		if warning := w.Header().Get(WarningHeader); got != c.want || got != refused && warning == "" {
+			t.Errorf("%q with the body %.20q: got %q and the warning %q, want %q", c.query, c.body, got, warning, c.want)
+		}
+	}
+}
+
+func TestMembersInTheURLAreUsedOrReported(t *testing.T) {
+	silent := func(body reflect.Value, name, value string) bool {
+		w := httptest.NewRecorder()
+		setMembers(w, body.Interface(), url.Values{name: {value}})
+		return w.Header().Get(WarningHeader) == ""
+	}
 	for _, route := range []Route{queryRoute, batchRoute, undoRoute} {
 		for _, p := range route.accepted()[len(route.Parameters):] {
 			body, value := reflect.New(reflect.TypeOf(route.Body)), "1"
 			if p.Kind == KindSwitch {
 				value = "true"
 			}
-			if setMembers(body.Interface(), url.Values{p.Name: {value}}) == nil && body.Elem().IsZero() {
+			if silent(body, p.Name, value) && body.Elem().IsZero() {
 				t.Errorf("%s ignores %s", route.ID, p.Name)
 			}
-			if setMembers(body.Interface(), url.Values{p.Name: {"2"}}) == nil {
+			if silent(body, p.Name, "2") {
 				t.Errorf("%s accepts two values of %s", route.ID, p.Name)
 			}
 		}
@@ -136,5 +177,16 @@ func TestUploadOfAForm(t *testing.T) {
 	rows := run(t, s, `{"cql":"SELECT * FROM ks.t WHERE k IN (:firstKey, 2)", "params": {"firstKey": 1}}`)
 	if len(rows) != 1 || s.spooled.Load() != 0 {
 		t.Errorf("rows %s, with %d bytes still spooled", rows, s.spooled.Load())
+	}
+}
+
+func TestUploadFoldsOnlyShortNames(t *testing.T) {
+	s := realServer(t)
+	run(t, s, `{"cql":"CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"}`)
+	run(t, s, `{"cql":"CREATE TABLE ks.t (k int PRIMARY KEY, ab int)"}`)
+	for dashes, want := range map[int]int{4094: http.StatusOK, 4095: http.StatusBadRequest} { // formats.maxFoldedBytes
+		if w := do(s, "POST", "/v1/load/ks/t?header=1", "k,a"+strings.Repeat("-", dashes)+"b\n1,2\n"); w.Code != want {
+			t.Errorf("%d dashes: %d %.200s", dashes, w.Code, w.Body)
+		}
 	}
 }

@@ -82,7 +82,8 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request, v any) *Problem {
 	if p := decode(body, v); p != nil || r.URL.RawQuery == "" {
 		return p
 	}
-	return setMembers(v, r.URL.Query())
+	setMembers(w, v, r.URL.Query())
+	return nil
 }
 
 func (s *Server) tooLarge() *Problem {
