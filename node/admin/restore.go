@@ -30,16 +30,25 @@ const maxRestoreBody = 512 << 20
 // restoredWrite bytes go as one write: requests wait behind it.
 var restoredWrite = sizes.Vary("admin.restoredWrite", 256<<10, 64)
 
-// restore writes rows with the timestamps that they have, unless the table has another ID than table_id. The body:
+// restoredTable returns the table in a request's path, unless it has another ID than table_id.
+func restoredTable(catalog *schema.Catalog, r *http.Request) (*schema.Table, error) {
+	t, ok := catalog.Table(r.PathValue("keyspace"), r.PathValue("table"))
+	if !ok {
+		return nil, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable)
+	}
+	if id := r.URL.Query().Get("table_id"); id != "" && id != hex.EncodeToString(t.ID[:]) {
+		return nil, wire.Errorf(wire.CodeInvalid, "%s.%s is the name of another table now, after a RENAME or DROP", t.Keyspace, t.Name)
+	}
+	return t, nil
+}
+
+// restore writes rows with the timestamps that they have. The body:
 //
 //	| snapshot.Layout, a line of JSON | page (vnodes/row); nothing: only see that the layout fits |
 func (a *API) restore(r *http.Request) (httpapi.Health, error) {
-	t, ok := a.Cluster.Catalog().Table(r.PathValue("keyspace"), r.PathValue("table"))
-	if !ok {
-		return wellDone, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable)
-	}
-	if id := r.URL.Query().Get("table_id"); id != "" && id != hex.EncodeToString(t.ID[:]) {
-		return wellDone, wire.Errorf(wire.CodeInvalid, "%s.%s is the name of another table now, after a RENAME or DROP", t.Keyspace, t.Name)
+	t, err := restoredTable(a.Cluster.Catalog(), r)
+	if err != nil {
+		return wellDone, err
 	}
 	room := restoreBuffers.Get().(*[]byte)
 	ms, err := restoredRows(r.Context(), t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), room)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 	"slices"
 
@@ -73,9 +72,9 @@ func grantsOf(roles *schema.Roles) map[string][]string {
 
 // hiddenRows compares outlines of rows (snapshot.Outline) with a table. The body is that of restore. It writes nothing.
 func (a *API) hiddenRows(r *http.Request) (answer api.HiddenRows, err error) {
-	t, ok := a.Cluster.Catalog().Table(r.PathValue("keyspace"), r.PathValue("table"))
-	if !ok {
-		return answer, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable)
+	t, err := restoredTable(a.Cluster.Catalog(), r)
+	if err != nil {
+		return answer, err
 	}
 	ms, err := restoredRows(r.Context(), t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), new([]byte))
 	if err != nil {

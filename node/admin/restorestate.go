@@ -2,7 +2,6 @@ package admin
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"slices"
 
@@ -11,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // maxStateBody bounds an api.TableState.
@@ -19,9 +17,9 @@ const maxStateBody = 1 << 20
 
 // restoreState sets what a restored table has beside its rows and its definition. Repeating it does no harm.
 func (a *API) restoreState(r *http.Request) (httpapi.Health, error) {
-	t, ok := a.Cluster.Catalog().Table(r.PathValue("keyspace"), r.PathValue("table"))
-	if !ok {
-		return wellDone, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable)
+	t, err := restoredTable(a.Cluster.Catalog(), r)
+	if err != nil {
+		return wellDone, err
 	}
 	var state api.TableState
 	if err := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxStateBody)).Decode(&state); err != nil {

@@ -13,6 +13,7 @@ import (
 )
 
 var (
+	tableIDParameter   = httpapi.Text("table_id", "the request fails if the table has another ID")
 	tablesParameter    = httpapi.Repeated("table", "selects tables, as KEYSPACE[.TABLE] (default: all)")
 	sequencesParameter = httpapi.Switch("sequences", "add the positions of the tables' sequences")
 )
@@ -134,11 +135,12 @@ func (a *API) backupRoutes() []httpapi.Extra {
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/snapshots/{name}/files/{file}", ID: "snapshotFile", Summary: "Download a file of a snapshot", Errors: []int{400, 403}},
 			Handler: a.snapshotFile},
 		withRawBody(jsonRoute(http.MethodPost, "/v1/restore/{keyspace}/{table}", "restore", "Write rows of a backup to all replicas", "Used by nodedb restore.", a.restore,
-			httpapi.Text("table_id", "the request fails if the table has another ID"))),
+			tableIDParameter)),
 		withRawBody(jsonRoute(http.MethodPost, "/v1/restore/{keyspace}/{table}/hidden", "hiddenRows", "Count restored rows that newer writes or deletes hide",
-			"Used by nodedb restore. It writes nothing.", a.hiddenRows)),
+			"Used by nodedb restore. It writes nothing.", a.hiddenRows, tableIDParameter)),
 		withRawBody(jsonRoute(http.MethodPost, "/v1/restore/{keyspace}/{table}/state", "restoreState",
-			"Set a restored table's retention cut-off, or advance its sequences", "Used by nodedb restore.", a.restoreState)),
+			"Set a restored table's retention cut-off, or advance its sequences", "Used by nodedb restore.", a.restoreState,
+			tableIDParameter)),
 		jsonRoute(http.MethodGet, "/v1/restore/catalog", "restoreCatalog", "Get the schema in its stored form", "Used by nodedb restore.", a.storedCatalog,
 			tablesParameter,
 			sequencesParameter,

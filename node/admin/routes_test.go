@@ -12,6 +12,7 @@ import (
 func TestEveryRouteReadsEverySpelling(t *testing.T) {
 	for _, route := range new(API).Routes() {
 		var got string
+		restores := strings.HasPrefix(route.Path, "/v1/restore/{keyspace}")
 		route.Path, route.Handler = "/probe", func(_ http.ResponseWriter, r *http.Request) { got = r.URL.RawQuery }
 		handler := httpapi.New(httpapi.Options{Extra: []httpapi.Extra{route}}).Handler()
 		send := func(query string) (warning string) {
@@ -26,6 +27,9 @@ func TestEveryRouteReadsEverySpelling(t *testing.T) {
 					t.Errorf("%s, %s: the handler got %q, with the warning %q", route.ID, name, got, warning)
 				}
 			}
+		}
+		if restores && send("table_id=00") != "" {
+			t.Errorf("%s ignores the table's ID", route.ID)
 		}
 		if !strings.Contains(send("nonsense=1"), "unknown parameter") {
 			t.Errorf("%s does not warn of an unknown parameter", route.ID)

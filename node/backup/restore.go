@@ -349,7 +349,7 @@ func (t *target) isEmpty(ctx context.Context, n remote.Node) bool {
 	return t.post(ctx, n, "/hidden", t.layout, &answer) == nil && answer.Empty
 }
 
-// post sends the layout and a page to a route of the table, again while the cluster is busy.
+// post sends a body to a route of the table, again while the cluster is busy.
 func (t *target) post(ctx context.Context, n remote.Node, suffix string, body []byte, answer any) error {
 	return callPatiently(ctx, n, http.MethodPost, fmt.Sprintf("%s%s?table_id=%x", t.path(), suffix, t.id), body, answer)
 }

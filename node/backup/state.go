@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"time"
@@ -126,5 +125,5 @@ func isNumbered(t *schema.Table, c *schema.Column) bool {
 
 func (r *restoring) setState(ctx context.Context, to *target, state api.TableState) error {
 	body, _ := json.Marshal(state) // numbers
-	return callPatiently(ctx, r.node, http.MethodPost, to.path()+"/state", body, nil)
+	return to.post(ctx, r.node, "/state", body, nil)
 }
