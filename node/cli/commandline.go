@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/urfave/cli/v2"
 )
@@ -25,6 +26,7 @@ type commandLine struct {
 	unknown   []string    // --help, and the flags that the library will refuse
 	arguments []string
 	warnings  []string
+	warned    *sync.Map // Its keys are the warnings of the running command.
 }
 
 // givenFlag is one occurrence of a flag.
@@ -274,6 +276,7 @@ func assignsTwice(list string) bool {
 
 // checkFlags runs once the library has accepted the flags, just before the command. It prints all warnings.
 func (l *commandLine) checkFlags(c *cli.Context) error {
+	l.warned = new(sync.Map)
 	for _, f := range l.flags {
 		if strings.TrimSpace(f.value) == "" && emptyIsHarmful(c, l.command(), f.name()) {
 			return usageWithHelp(c, "%s has an empty value; give it a value, or leave it out", dashed(f.name()))
@@ -312,10 +315,20 @@ func occurrences(c *cli.Context, names ...string) (given []givenFlag) {
 // they are not reported.
 func warnUnused(c *cli.Context, mode string, names ...string) {
 	for _, name := range names {
-		if len(occurrences(c, name)) > 0 {
-			printWarning(dashed(name) + " has no effect " + mode)
+		if text := dashed(name) + " has no effect " + mode; len(occurrences(c, name)) > 0 && isNewWarning(c, text) {
+			printWarning(text)
 		}
 	}
+}
+
+// isNewWarning notes a warning, and reports whether the command has not given it before.
+func isNewWarning(c *cli.Context, text string) bool {
+	l, ok := c.App.Metadata[commandLineKey].(*commandLine)
+	if !ok || l.warned == nil {
+		return true
+	}
+	_, repeated := l.warned.LoadOrStore(text, true)
+	return !repeated
 }
 
 // forEachValue runs an action once for each different value of a flag, until it fails. Without the flag it runs once.

@@ -103,11 +103,13 @@ var modes = []mode{
 		return databaseOf(c) != "" && c.String("language") != "sql"
 	}, "language"},
 	modeWithout("load", "create", "names"),
+	{"load", "on line protocol, which uses --http-port", loadsLines, "port"},
+	{"load", "except on line protocol; use --port", func(c *cli.Context) bool { return !loadsLines(c) }, "http-port"},
 	modeWith("unload", "query", "parallel"),
-	modeWith("import", "verify", "replication"),
+	modeWith("import", "verify", "replication counters ignore-local-writes"),
 	modeWith("import", "finish", "replication counters ignore-local-writes future-timestamps rate parallel"),
 	{"import", "on a directory", func(c *cli.Context) bool { return isFolder(c.Args().First()) },
-		"source-user source-password source-tls source-ca"},
+		"source-user source-password source-tls source-ca rate parallel ignore-local-writes"},
 	modeWith("backup", "log-only", "trust-destination"),
 	modeOffline("backup list"),
 	modeOffline("backup verify"),
@@ -124,6 +126,11 @@ var modes = []mode{
 	modeWith("bench", "list", "only seconds warmup ops rows in-flight connections rate keys driver protocol consistency "+
 		"replication keyspace reuse-data pid json host "+loginFlags),
 	modeWith("bench compare", "peer-binary", "peer-sync peer-warmup"),
+}
+
+func loadsLines(c *cli.Context) bool {
+	files, _ := filesAndHost(c.Args().Slice())
+	return isLineProtocol(c, files)
 }
 
 func isOn(c *cli.Context, flag string) bool { return c.Value(flag) != "" && c.Value(flag) != false }

@@ -156,6 +156,8 @@ func TestCommandLines(t *testing.T) {
 		{"start --ephemeral=false --data d", "data", "d []", ""},
 		{"load f --key a h --key b --create", "key", "a,b [f h]", ""},
 		{"load f --dates a=dmy --dates mdy", "dates", "a=dmy,mdy [f]", ""},
+		{"load f --http-port 1", "http-port", "1 [f]", "--http-port has no effect"},
+		{"load f --format lp --port 1", "port", "1 [f]", "--port has no effect"},
 		{"load --null -- -- -f", "null", "-- [-f]", ""},
 		{"shell -p --secret", "password", "--secret []", ""},
 		{"undo k.t -p --dry-run", "", "", "-p requires a value"},
@@ -198,5 +200,32 @@ func TestShellKeepsTheOrderOfScripts(t *testing.T) {
 	want := []shell.Script{{File: "a,b"}, {Text: "-- comment"}, {File: "-"}, {Text: "--k=1\nx"}}
 	if got := scriptsOf(c); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestOverriddenPortIsReportedOnce(t *testing.T) {
+	c, err := parse(t, "nodedb", "status", "--http-port", "1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	said := capture(t, func() {
+		for _, host := range []string{"h", "h:1", "::2", "h:2", "h:2"} {
+			nodeAddress(c, host)
+		}
+	})
+	if said != "nodedb: warning: --http-port has no effect on h:2, which has its own port\n" {
+		t.Errorf("got %q", said)
+	}
+}
+
+func TestDatabaseNamesKeepTheirCommas(t *testing.T) {
+	for _, command := range []string{"backup", "backup verify", "backup mount", "restore"} {
+		c, err := parse(t, strings.Fields("nodedb "+command+" dir --database a,b -d c")...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := databasesOf(c); !slices.Equal(got, []string{"a,b", "c"}) {
+			t.Errorf("%s: got %q", command, got)
+		}
 	}
 }

@@ -63,6 +63,7 @@ func localNode() *config.Config {
 // Without a host it is the node on this machine, of whose settings port selects one.
 func addressOf(c *cli.Context, host, flag string, port func(*config.Config) int) string {
 	if host = cmp.Or(host, c.String("host")); host != "" {
+		warnOfOwnPort(c, host, flag)
 		return config.WithPort(host, c.Int(flag))
 	}
 	local := localNode()
@@ -70,6 +71,13 @@ func addressOf(c *cli.Context, host, flag string, port func(*config.Config) int)
 		return config.WithPort(local.LocalHost(), c.Int(flag))
 	}
 	return config.WithPort(local.LocalHost(), port(local))
+}
+
+// warnOfOwnPort reports a port flag that the port in an address overrides.
+func warnOfOwnPort(c *cli.Context, address, flag string) {
+	if _, own, _ := config.SplitAddress(address); own != 0 && own != c.Int(flag) {
+		warnUnused(c, "on "+address+", which has its own port", flag)
+	}
 }
 
 // nodeAddress is addressOf for the HTTP API.

@@ -43,6 +43,7 @@ func (p Program) nodeCommand(cmd *cli.Command, action func(*cli.Context, remote.
 		if host == "" {
 			host = strings.TrimSuffix(nodeAddress(c, ""), fmt.Sprint(":", c.Int("http-port")))
 		}
+		warnOfOwnPort(c, c.String("host"), "http-port")
 		var clients []*http.Client
 		defer func() {
 			for _, client := range clients {
@@ -53,7 +54,10 @@ func (p Program) nodeCommand(cmd *cli.Command, action func(*cli.Context, remote.
 			clients = append(clients, p.client(host, login))
 			return remote.New(host, c.Int("http-port"), login, clients[len(clients)-1])
 		}
-		c.Context = context.WithValue(c.Context, namedNode{}, func(host string) remote.Node { return connect(host, given) })
+		c.Context = context.WithValue(c.Context, namedNode{}, func(host string) remote.Node {
+			warnOfOwnPort(c, host, "http-port")
+			return connect(host, given)
+		})
 		return action(c, connect(host, *p.Me))
 	})
 }

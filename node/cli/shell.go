@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/client/shell"
 )
 
@@ -82,6 +83,9 @@ func runShell(c *cli.Context) error {
 	}
 	if c.NArg() > 1 {
 		o.Port = c.Args().Get(1)
+		if _, own, _ := config.SplitAddress(c.Args().First()); own != 0 && strconv.Itoa(own) != o.Port {
+			printWarning("PORT has no effect on " + c.Args().First() + ", which has its own port")
+		}
 	}
 	if len(o.Hosts) == 0 {
 		local := localNode()
