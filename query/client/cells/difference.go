@@ -24,6 +24,9 @@ func (w *Writer) Differences(want, have *Row) (all []string) {
 			all = append(all, fmt.Sprintf("%s: source %s, here %s", w.t.Columns[i].Name, w.text(a), w.text(b)))
 		}
 	}
+	if all == nil && !w.sameLifetime(want, have) {
+		all = append(all, fmt.Sprintf("the row's expiry: source %s, here %s", want.expiryText(), have.expiryText()))
+	}
 	return all
 }
 

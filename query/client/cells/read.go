@@ -35,6 +35,7 @@ type Reader struct {
 	Adjust func(*Row)                                              // if set, it may change each row that is read
 
 	bindings wire.Bindings
+	markers  bool // fields ends with MarkerSelectors
 }
 
 // NewReader makes one. The table may be another cluster's, if it has the same columns here.
@@ -194,6 +195,9 @@ func (r *Reader) decode(out []Row, values [][]byte, read int64, partition *[][]b
 			}
 			into.Add(t, i, value, Times(few[0][:0], c.many(), times), endsOf(few[1][:0], c.many(), ttls, read))
 		}
+	}
+	if r.markers {
+		row.Marker = markerOf(values[at], values[at+1], read)
 	}
 	if r.Guesses {
 		row.guess(t)

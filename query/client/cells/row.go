@@ -16,7 +16,7 @@ type Row struct {
 	Statics    bool
 	Cells      []Cell // by column; elements as their collection shows them
 	Read       int64  // when, in seconds since 1970
-	Marker     Marker // of files alone: a Reader does not ask for it
+	Marker     Marker // from a file, or after Reader.ReadMarkers
 	Guessed    bool   // the server didn't reveal the timestamps of its collection elements
 	Partial    bool   // it says nothing about the columns for which it has no cells
 }
@@ -25,6 +25,7 @@ type Row struct {
 type Marker struct {
 	Known, There bool
 	Time, End    int64 // as a cell's
+	Untimed      bool  // the writer chooses Time: see Writer.stamped
 }
 
 // Cell is a value, or an element of a column that has a cell for each.

@@ -10,7 +10,9 @@ import (
 // value besides its primary key, or it has collection elements from a server that hides their timestamps.
 func (r *Row) Untimed() bool { return r.Guessed || r.keyOnly() }
 
-func (r *Row) keyOnly() bool { return len(r.Cells) == 0 && !r.Statics && !r.Marker.Known }
+func (r *Row) keyOnly() bool {
+	return len(r.Cells) == 0 && !r.Statics && (!r.Marker.Known || r.Marker.Untimed)
+}
 
 // stamped returns want with a timestamp for everything that has none. The row itself is not changed.
 //
@@ -24,7 +26,7 @@ func (w *Writer) stamped(want, have *Row, known int64) *Row {
 	stamp := known + 1
 	out := *want
 	if want.keyOnly() {
-		out.Marker = Marker{Known: true, There: true, Time: stamp}
+		out.Marker = Marker{Known: true, There: true, Time: stamp, End: want.Marker.End}
 		return &out
 	}
 	if have == nil {

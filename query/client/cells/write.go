@@ -106,7 +106,7 @@ func (w *Writer) Change(want, have *Row, known int64) Change {
 	case have == nil:
 		w.put(&c, want, want.Cells)
 	default:
-		if put := w.difference(&c, want, have, known); len(put) > 0 {
+		if put := w.difference(&c, want, have, known); w.fixLifetime(&c, want, have, known) || len(put) > 0 {
 			w.put(&c, want, put)
 		}
 	}
@@ -118,12 +118,12 @@ func (w *Writer) same(a, b *Cell) bool {
 		bytes.Equal(a.Value, b.Value) && (a.Value == nil) == (b.Value == nil)
 }
 
-// Same reports whether two rows have the same cells. A nil row has none.
+// Same reports whether two rows have the same cells and lifetime. A nil row has none.
 func (w *Writer) Same(a, b *Row) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
-	return slices.EqualFunc(a.Cells, b.Cells, func(x, y Cell) bool {
+	return w.sameLifetime(a, b) && slices.EqualFunc(a.Cells, b.Cells, func(x, y Cell) bool {
 		if a.Guessed && w.t.Columns[x.Column].many() {
 			return w.sameButTime(x, &y)
 		}

@@ -43,6 +43,7 @@ func (m *migration) stamp(t *cells.Table, timestamp int64) int64 {
 }
 
 func (m *migration) clampRow(t *cells.Table, r *cells.Row) {
+	r.Marker.Time = m.stamp(t, r.Marker.Time)
 	for i := range r.Cells {
 		r.Cells[i].Time = m.stamp(t, r.Cells[i].Time)
 	}

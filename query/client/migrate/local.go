@@ -90,6 +90,9 @@ func watermarkOf(r *cells.Row, known int64, written bool) (newest int64) {
 			newest = t
 		}
 	}
+	if m := r.Marker; !m.Untimed && m.Time > newest && plausible(m.Time) {
+		newest = m.Time
+	}
 	if written && r.Untimed() {
 		return max(newest, known) + 1
 	}

@@ -308,10 +308,16 @@ func (m *migration) leaves(t *source) bool {
 func (m *migration) table(ctx context.Context, t *cells.Table) (*source, error) {
 	one := &source{Table: t, writer: cells.NewWriter(t), digests: t.Counter || t.HasLists(), capping: newRequestLock()}
 	var err error
-	if one.want, err = cells.NewReader(ctx, m.from, t); err != nil {
+	if one.want, err = cells.NewReader(ctx, m.from, t); err == nil {
+		err = one.want.ReadMarkers(ctx)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrSource, t, err)
 	}
-	if one.have, err = cells.NewReader(ctx, m.to, t); err != nil {
+	if one.have, err = cells.NewReader(ctx, m.to, t); err == nil {
+		err = one.have.ReadMarkers(ctx)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("%s, here: %w", t, err)
 	}
 	if one.want.Guesses {
@@ -322,8 +328,9 @@ func (m *migration) table(ctx context.Context, t *cells.Table) (*source, error) 
 		one.writer.Slack = slack
 	}
 	one.want.Paged = m.pace.page
-	if m.o.Future == ClampFuture {
-		one.want.Adjust = func(r *cells.Row) { m.clampRow(t, r) }
+	one.want.Adjust = func(r *cells.Row) {
+		m.clampRow(t, r)
+		one.writer.Adopt(r)
 	}
 	one.weight = m.weigh(ctx, t)
 	return one, nil

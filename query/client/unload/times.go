@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/query/client/cells"
-	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -17,14 +16,12 @@ type timePair struct {
 
 // selectRowTimes appends the selectors of the row's own write time and TTL, or notes that the server lacks them.
 func (u *unload) selectRowTimes(ctx context.Context, t *cells.Table, selectors []string) ([]string, error) {
-	key := types.QuoteName(t.Columns[0].Name)
-	written, ttl := "system.row_writetime("+key+")", "system.row_ttl("+key+")"
-	switch err := u.s.PrepareOnAll(ctx, "SELECT "+written+" FROM "+t.String()); {
-	case err == nil:
-		u.times = append(u.times, timePair{len(selectors), cells.RowItself})
-		return append(selectors, written, ttl), nil
-	case session.Passing(err):
+	switch own, err := cells.MarkerSelectors(ctx, u.s, t); {
+	case err != nil:
 		return nil, err
+	case own != nil:
+		u.times = append(u.times, timePair{len(selectors), cells.RowItself})
+		return append(selectors, own...), nil
 	case len(u.times) == 0:
 		u.note(t.String() + " has only primary key columns, whose write times this server doesn't reveal. " +
 			"nodedb load writes these rows with the current time and no TTL, and so brings back those deleted in between")
