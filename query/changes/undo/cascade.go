@@ -185,7 +185,7 @@ func (all *cascades) leftOut(ctx context.Context) (list []LeftOut, _ error) {
 		case c.names == nil:
 			continue
 		default:
-			c.advise(&out, all.root.summary.Skipped > 0)
+			c.advise(&out, all.root.summary.Skipped > 0, all.root.summary.Restored > 0)
 		}
 		list = slices.DeleteFunc(list, func(o LeftOut) bool { return o.Table == out.Table && o.Command == out.Command })
 		list = append(list, out)
@@ -208,10 +208,12 @@ func (all *cascades) search(ctx context.Context, c *cascade) error {
 	})
 }
 
-// advise says how to undo what the last pass has found. skipped says that the undo has skipped rows.
-func (c *cascade) advise(out *LeftOut, skipped bool) {
+// advise says how to undo what the last pass has found. The flags say that the undo has skipped and restored rows.
+func (c *cascade) advise(out *LeftOut, skipped, restored bool) {
 	out.Message = fmt.Sprintf("The changes cascaded to %s, which this undo leaves out.", out.Table)
-	if skipped && c.link.OnUpdate == schema.Cascade {
+	if skipped && restored { // An UPDATE back to the old key would collide with the restored row.
+		out.Message += " After undoing that table, repeat this undo for the skipped rows."
+	} else if skipped && c.link.OnUpdate == schema.Cascade {
 		out.Message += " If an UPDATE changed a referenced key, change the key back with an UPDATE, which cascades too."
 	}
 	slices.Sort(c.names)

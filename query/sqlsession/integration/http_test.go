@@ -54,6 +54,8 @@ func TestInsideADatabase(t *testing.T) {
 	s.pages()
 	s.repeats()
 	s.cascades()
+	s.cascadesInACycle()
+	s.cascadesOfAnUpdate()
 }
 
 func (s shop) statements() {

@@ -52,3 +52,29 @@ func (s shop) cascades() {
 	s.query("TRUNCATE parent CASCADE", "", "TRUNCATE")
 	s.post("/v1/undo/shop.parent", request, "nodedb undo shop.grandchild ")
 }
+
+// cascadesInACycle deletes a chain that alternates between two tables.
+func (s shop) cascadesInACycle() {
+	s.query("CREATE TABLE hen (id int PRIMARY KEY, up int) WITH (history = '1d')", "", `"CREATE TABLE"`)
+	s.query("CREATE TABLE egg (id int PRIMARY KEY, up int REFERENCES hen ON DELETE CASCADE) WITH (history = '1d')", "", `"CREATE TABLE"`)
+	s.query("INSERT INTO hen SELECT g, nullif(g - 1, 0) FROM generate_series(1, 3) g; "+
+		"INSERT INTO egg SELECT id, id FROM hen", "", `"INSERT 0 3"`)
+	s.query("ALTER TABLE hen ADD FOREIGN KEY (up) REFERENCES egg ON DELETE CASCADE", "", `"ALTER TABLE"`)
+	request := `{"from":"` + time.Now().Format(time.RFC3339Nano) + `"}`
+	s.query("DELETE FROM hen WHERE id = 1", "", `"DELETE 1"`)
+	s.post("/v1/undo/shop.hen", request, "nodedb undo shop.egg ")
+}
+
+// cascadesOfAnUpdate changes a referenced key.
+func (s shop) cascadesOfAnUpdate() {
+	s.query("CREATE TABLE team (id int PRIMARY KEY) WITH (history = '1d')", "", `"CREATE TABLE"`)
+	s.query("CREATE TABLE player (id int PRIMARY KEY, up int REFERENCES team ON UPDATE CASCADE) WITH (history = '1d')", "", `"CREATE TABLE"`)
+	s.query("INSERT INTO team VALUES (1); INSERT INTO player VALUES (10, 1)", "", `"INSERT 0 1"`)
+	from := time.Now().Format(time.RFC3339Nano)
+	s.query("UPDATE team SET id = 2", "", `"UPDATE 1"`)
+	request := `{"from":"` + from + `","to":"` + time.Now().Format(time.RFC3339Nano) + `"}`
+	s.post("/v1/undo/shop.team", request, `repeat this undo for the skipped rows.","command":"nodedb undo shop.player `)
+	s.post("/v1/undo/shop.player", request, `"summary"`)
+	s.post("/v1/undo/shop.team", request, `"deleted":1`)
+	s.query("SELECT t.id, up FROM team t, player", "", `[{"id":1,"up":1}]`)
+}
