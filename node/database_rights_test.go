@@ -15,6 +15,7 @@ import (
 var whoInDatabase = []struct{ method, path, body, privileges string }{
 	{"POST", "/v1/query", `{"database": "d", "cql": "SELECT * FROM t"}`, "SELECT"},
 	{"POST", "/v1/query", `{"database": "d", "cql": "INSERT INTO t VALUES (1)"}`, "INSERT"},
+	{"POST", "/v1/query", `{"database": "d", "cql": "SELECT nodedb_default('d', 't', 'k')"}`, "INSERT UPDATE DELETE"},
 	{"POST", "/v1/batch", `{"database": "d", "statements": [{"cql": "DELETE FROM t WHERE k = 1"}]}`, "SELECT DELETE"},
 	{"POST", "/v1/load/public/t?database=d&format=csv", "k\n2\n", "INSERT UPDATE DELETE"},
 	{"GET", "/v1/changes/t?database=d", "", "SELECT"},

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/client/cells"
 	cqlsession "github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 func TestCellsReaderWhileNamesMove(t *testing.T) {
@@ -48,5 +49,18 @@ func TestCellsReaderWhileNamesMove(t *testing.T) {
 	err = readAcross("ALTER TABLE ks.t RENAME COLUMN b TO b_old; ALTER TABLE ks.t ADD b text")
 	if err == nil || !strings.Contains(err.Error(), "changed while its rows were read") {
 		t.Errorf("after replacing a column: %v", err)
+	}
+}
+
+func TestShellReadsAllRowsOfItsOwnQueries(t *testing.T) {
+	conn, err := wire.Dial(t.Context(), nodetest.Start(t).Hosts()[0], wire.ClientOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	s := shell{level: consistency.One, pageSize: 5000}
+	_, rows, err := s.rowsOn(t.Context(), conn, "SELECT g FROM generate_series(1, 120000) g")
+	if err != nil || len(rows) != 120_000 {
+		t.Errorf("got %d rows: %v", len(rows), err)
 	}
 }
