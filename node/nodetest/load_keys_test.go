@@ -127,6 +127,15 @@ func TestCreateSkipsOnlyTotalsThatAddUp(t *testing.T) {
 	}
 }
 
+func TestUploadOfKeysWithRowTimes(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec("CREATE DATABASE d; CREATE TABLE d.t (id int PRIMARY KEY);")
+	s := loadLossily(t, load.Options{Hosts: db.Hosts(), Table: "d.t"}, "id,writetime(),expires()\n1,5,\n", func() {})
+	if s.Rows != 1 || !strings.Contains(fmt.Sprint(s.Notes), "are ignored") {
+		t.Errorf("%v: %q", s, s.Notes)
+	}
+}
+
 func TestSecondFileLoadsWhileTheFirstCreatesItsTable(t *testing.T) {
 	db := nodetest.Start(t)
 	db.Exec("CREATE DATABASE d;")

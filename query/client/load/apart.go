@@ -46,9 +46,23 @@ func tellsTimes(f *formats.File) bool {
 	return slices.ContainsFunc(f.FieldNames(), func(name string) bool { return strings.HasPrefix(name, "writetime(") })
 }
 
+// tellsOnlyRowTimes reports whether all fields are columns, apart from the row's own times. An export of a table with
+// only key columns is such a file.
+func tellsOnlyRowTimes(f *formats.File, all []column) bool {
+	known := namesOf(all)
+	return !slices.ContainsFunc(f.FieldNames(), func(name string) bool {
+		_, isColumn := known.Find(name)
+		return !isColumn && name != rowTimeName && name != rowEndName
+	})
+}
+
 // openIfApart gets ready for what one INSERT can't write, if there may be such rows. It gives the columns that the file may have.
 func (l *loader) openIfApart(ctx context.Context, f *formats.File, all []column) ([]column, error) {
 	times := tellsTimes(f)
+	if times && l.o.lent && tellsOnlyRowTimes(f, all) {
+		f.Notes = append(f.Notes, "the rows' write times and TTLs are ignored: the nodedb load command keeps them")
+		times, l.o.SkipUnknown = false, true
+	}
 	if !times && (l.o.lent || !slices.ContainsFunc(all, func(c column) bool { return c.kind == "static" })) {
 		return all, nil
 	}
