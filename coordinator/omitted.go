@@ -1,9 +1,9 @@
 package coordinator
 
 import (
-	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -19,7 +19,7 @@ var (
 // omitDead lets the replicas omit dead entries, if the caller doesn't need them.
 func (r *ReadRequest) omitDead(v *view.View, spec *storage.ReadSpec) {
 	spec.Clip = r.clips(v)
-	understood := v.Version >= message.OmitDeadSince
+	understood := feature.OmitDead.In(v.Version)
 	if r.LiveOnly && understood && r.Table.Series == nil && spec.CanOmit() && fault.OmitDead.Take() {
 		spec.OmitDead = storage.AllDead
 	}
@@ -28,7 +28,7 @@ func (r *ReadRequest) omitDead(v *view.View, spec *storage.ReadSpec) {
 // clips reports whether replicas are to leave out the range tombstones that a page doesn't overlap. Unlike omitting, it
 // also applies to single rows, and to all rounds after a digest mismatch.
 func (r *ReadRequest) clips(v *view.View) bool {
-	return r.LiveOnly && v.Version >= message.OmitDeadSince && len(r.Table.Clustering) > 0 && r.Table.Series == nil &&
+	return r.LiveOnly && feature.OmitDead.In(v.Version) && len(r.Table.Clustering) > 0 && r.Table.Series == nil &&
 		r.Spec.CanClip() && fault.ClippedHeaders.Take()
 }
 

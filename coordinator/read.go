@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -459,7 +460,7 @@ func (r *replicaRead) remote(spec *storage.ReadSpec) {
 // allowReduction lets another node reduce its page. Digests still cover whole pages, so the reduced page is used only
 // if the replicas agree in every cell. Otherwise resolve requests whole pages, and only those are merged and repaired.
 func (op *readOp) allowReduction(m *message.ReadMessage) {
-	if op.view.Version >= message.ScanSince {
+	if feature.BundledScans.In(op.view.Version) {
 		m.Reduction, m.Compared = op.r.Reduction, !op.single
 	}
 }

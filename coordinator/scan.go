@@ -6,10 +6,10 @@ import (
 	"errors"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -36,7 +36,7 @@ var (
 	// maxScanRounds bounds the round trips of one page, and maxRoundRuns the runs of each.
 	maxScanRounds = sizes.Vary("coordinator.maxScanRounds", 64, 3)
 	maxRoundRuns  = sizes.Vary("coordinator.maxRoundRuns", 4096, 3)
-	// maxUnbundledRuns replaces maxRoundRuns for searches while the cluster's version is below message.ScanSince.
+	// maxUnbundledRuns replaces maxRoundRuns for searches while the cluster lacks feature.BundledScans.
 	maxUnbundledRuns = sizes.Vary("coordinator.maxUnbundledRuns", 8, 2)
 )
 
@@ -255,7 +255,7 @@ func (s *scan) readRound(patience context.Context) (more bool, err error) {
 	var memory budget.Account
 	memory.Init(s.c.Memory)
 	defer memory.Close()
-	most, bundles := 1, s.c.Cluster.View().Version >= message.ScanSince
+	most, bundles := 1, feature.BundledScans.In(s.c.Cluster.View().Version)
 	if bundles {
 		most = maxRoundRuns
 	} else if s.r.Spec.Match != nil || s.r.Spec.Nearest != nil {

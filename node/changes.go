@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -54,10 +55,10 @@ func (c *cluster) withLogChange(ctx context.Context, ch *schema.Change) *schema.
 		if sets && !newForm && !logged && !c.canReachQuorum(ch.Keyspace) {
 			sets = false // earlier releases accepted this, and the table took writes at ONE
 		}
-		if sets && !newForm && !logged && c.log.ClusterVersion() < schema.ChangeLogVersion {
-			sets = setsCDC(ch) && c.log.Require(ctx, schema.ChangeLogVersion, "A change log") == nil
+		if sets && !newForm && !logged && !feature.ChangeLogs.In(c.log.ClusterVersion()) {
+			sets = setsCDC(ch) && c.log.Require(ctx, feature.ChangeLogs.Since(), "A change log") == nil
 		}
-		sets = sets || logged && ch.RenamesTable() && c.log.ClusterVersion() >= schema.FormerNamesVersion
+		sets = sets || logged && ch.RenamesTable() && feature.FormerNames.In(c.log.ClusterVersion())
 	default:
 		sets = false
 	}

@@ -33,6 +33,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -193,7 +194,7 @@ func (c *cluster) changeSchema(ctx context.Context, ch *schema.Change) (target s
 
 // ProposeSchema has a schema change decided. A change of replication begins a move of ranges.
 func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalog.State, schema.Target, error) {
-	if ch.Role.HasVerifier() && c.log.ClusterVersion() < schema.VerifierVersion { // passwords can be set during an upgrade
+	if ch.Role.HasVerifier() && !feature.SCRAM.In(c.log.ClusterVersion()) { // passwords can be set during an upgrade
 		older := *ch
 		older.Role.Hash, ch = new(schema.BcryptOf(*ch.Role.Hash)), &older
 	}
@@ -201,7 +202,7 @@ func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalo
 		return c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Change: ch.Append(nil)})
 	}
 	ch = c.withRecoveryTime(ctx, c.withLogChange(ctx, ch))
-	if c.log.ClusterVersion() >= schema.CompanionsVersion {
+	if feature.Companions.In(c.log.ClusterVersion()) {
 		ch = ch.WithCompanions()
 	}
 	if hasTimestamp(ch) {

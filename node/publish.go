@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -40,13 +41,13 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	n.cluster.published = st
 	n.cluster.stored.Store(st.Catalog)
 	n.cluster.version.Store(uint32(st.Version))
-	if st.Version >= schema.ConstraintsVersion { // no earlier release can come back
+	if st.Has(feature.PackedPoints) { // no earlier release can come back
 		n.engine.AllowSeriesFormat4()
 	}
-	if st.Version >= storage.RowBlobsSince {
+	if st.Has(feature.RowBlobs) {
 		n.engine.AllowRowBlobs()
 	}
-	if st.Version >= storage.EntryCopySince && last.Version < storage.EntryCopySince {
+	if st.Has(feature.EntryCopy) && !last.Has(feature.EntryCopy) {
 		if err := n.engine.Integrity.CopyEntries(copiedEntries...); err != nil {
 			n.fatal(err) // the view is still published, because a start relies on it
 		}

@@ -19,8 +19,8 @@ import (
 	"github.com/nodedb/nodedb/node/maintenance/recheck"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -79,7 +79,7 @@ func canRecheckOffline(st *metalog.State) bool {
 			return false
 		}
 	}
-	return len(st.Members) == 1 && st.Version >= schema.ConstraintsVersion
+	return len(st.Members) == 1 && st.Has(feature.OfflineRecheck)
 }
 
 // startOffline starts the request path and the jobs that a recheck waits for. The node's settings are unknown, so it

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -41,7 +42,7 @@ func openTransactional(n *Node) {
 		Executor:      exec.New(c, exec.Options{Guardrails: &guardrails.Settings{}, CompileFormula: sql.CompileFormula}),
 		SweepInterval: purgesPerSweep * interval, EntryMargin: interval, Entries: n.index, Clock: n.clock,
 	}))
-	if c.protocolVersion() >= transactional.SealVersion { // seals are not stored, so a restart renews all that there can be
+	if feature.Seals.In(c.protocolVersion()) { // seals are not stored, so a restart renews all that there can be
 		for _, t := range c.Catalog().Stored() {
 			n.replica.Seal(t.Storage, t.Epoch)
 		}

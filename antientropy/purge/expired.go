@@ -5,16 +5,14 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// FreedCellsSince is the cluster version from which rows may have freed cells (row.Free).
-const FreedCellsSince = 17
-
 // FreesExpired reports whether replicas free a table's expired values without an agreement.
 func FreesExpired(st *metalog.State, t *schema.Table) bool {
-	return st.Version >= FreedCellsSince && st.Catalog.MayFreeExpired(t)
+	return st.Has(feature.FreedCells) && st.Catalog.MayFreeExpired(t)
 }
 
 // readMargin is more than clocks differ, and than a statement takes to get its snapshot, in seconds.

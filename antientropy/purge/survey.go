@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -107,7 +108,7 @@ func (s *survey) hearsMajority() bool {
 }
 
 // bySpans reports whether rounds may leave out ranges and members.
-func bySpans(st *metalog.State) bool { return st.Version >= metalog.HorizonSpansSince }
+func bySpans(st *metalog.State) bool { return st.Has(feature.HorizonSpans) }
 
 // step is what happens next to a span: it rises by one stage, or waits.
 type step struct {

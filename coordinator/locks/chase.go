@@ -4,10 +4,8 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
-
-// chaseSince is the cluster version from which all nodes report where their sessions wait.
-const chaseSince = 17
 
 // queuedAt says that a session of the answering node waits at a host.
 type queuedAt struct {
@@ -30,7 +28,7 @@ func (s *Service) queues() (list []queuedAt) {
 // chase collects the edges that lead away from some sessions. A session's node knows the hosts at which it waits, and
 // those know its blockers. If one of these nodes does not answer, the trail may go on anywhere, and all nodes are asked.
 func (s *Service) chase(sessions []ID) []Edge {
-	if s.version() < chaseSince {
+	if !feature.DeadlockChase.In(s.version()) {
 		return s.edges()
 	}
 	t := trail{asked: map[vnodes.HostID]bool{}, hosts: map[ID][]vnodes.HostID{}}

@@ -8,17 +8,14 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 // deadlockAfter is how long a session waits before its node looks for a deadlock, and the pause between two looks.
 const deadlockAfter = 500 * time.Millisecond
 
-const (
-	// yieldSince is the cluster version from which the requests of all nodes yield.
-	yieldSince = 17
-	// maxYields is how often a request yields before it fails as a deadlock.
-	maxYields = 16
-)
+// maxYields is how often a request yields before it fails as a deadlock.
+const maxYields = 16
 
 // errYield makes a request give up its claims and queue again.
 var errYield = errors.New("the request holds up a session that it waits for")
@@ -84,7 +81,7 @@ func (s *Service) breakDeadlocks(_ context.Context, run *background.Run) error {
 	}
 	edges := slices.DeleteFunc(s.chase(waiters), func(e Edge) bool { return !seen[e] })
 	var yielding []ID
-	if s.version() >= yieldSince {
+	if feature.YieldingLocks.In(s.version()) {
 		yielding = yielders(edges, isLong)
 		edges = slices.DeleteFunc(edges, graphOf(edges).isSoft)
 	}

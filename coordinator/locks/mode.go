@@ -48,9 +48,6 @@ const (
 	Update = AccessExclusive
 )
 
-// RowModesSince is the cluster version from which all hosts know the modes of rows. Until then, formerModes stand in.
-const RowModesSince = 17
-
 var formerModes = map[Mode]Mode{KeyShare: Share, KeyChange: Atomic, Update: NoKeyUpdate}
 
 var modeNames = [modes]string{

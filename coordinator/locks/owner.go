@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 // Owner is the locks of one session. They never conflict with each other. It is safe for concurrent use.
@@ -112,7 +113,7 @@ func (o *Owner) Service() *Service { return o.s }
 // Acquire takes locks. With SkipLocked it returns the places of those that others hold. After an error it has taken none
 // of the rows.
 func (o *Owner) Acquire(ctx context.Context, r Request) (skipped []int, err error) {
-	if former, ok := formerModes[r.Mode]; ok && len(r.Locks) > 0 && r.Locks[0].table != nil && o.s.version() < RowModesSince {
+	if former, ok := formerModes[r.Mode]; ok && len(r.Locks) > 0 && r.Locks[0].table != nil && !feature.RowLockModes.In(o.s.version()) {
 		r.Mode = former
 	}
 	wanted := o.appendMissing(make([]int, 0, fewLocks), &r)
@@ -287,7 +288,7 @@ func namesAtFirstHost(all []string, rows []hostedRow) (names []string) {
 // that it has no claim on the others until that wait is over.
 func (o *Owner) acquireOne(ctx context.Context, r Request, l Lock) error {
 	var first vnodes.HostID
-	if r.Mode.sole() && r.Policy == Wait && o.s.version() < yieldSince {
+	if r.Mode.sole() && r.Policy == Wait && !feature.YieldingLocks.In(o.s.version()) {
 		// No waiter yields, so a session that waited with its weak locks would deadlock. COMMIT validates its writes.
 		attempt := r
 		attempt.Policy = NoWait

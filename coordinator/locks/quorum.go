@@ -6,10 +6,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
-
-// votersSufficeSince is the cluster version from which all nodes ask the metadata voters for an advisory lock.
-const votersSufficeSince = 17
 
 // errTooSoon says that a majority for an advisory lock rests on hosts that may have forgotten its holder.
 var errTooSoon = errors.New("a host of the lock has just started")
@@ -49,7 +47,7 @@ func votersAmong(nodes []*vnodes.Node, ids []vnodes.HostID, isAwaited func(*vnod
 
 // requiresHosts reports whether a lock requires a majority of its hosts, given the result of votersOf.
 func (s *Service) requiresHosts(voters []*vnodes.Node) bool {
-	return voters == nil || s.version() < votersSufficeSince
+	return voters == nil || !feature.VoterLocks.In(s.version())
 }
 
 // withVoters returns all nodes that are asked for a lock.

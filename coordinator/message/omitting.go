@@ -5,9 +5,6 @@ package message
 //	[3, OmitDead, the ReadMessage without it]
 const omittingReadVersion = 3
 
-// OmitDeadSince is the cluster version from which all replicas understand such a read.
-const OmitDeadSince = 17
-
 func (m *ReadMessage) encodeOmitting(e *encoder) {
 	whole := *m
 	whole.Spec.OmitDead, whole.Spec.Clip = 0, false

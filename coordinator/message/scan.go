@@ -13,9 +13,6 @@ import (
 //	reply    a ReadReply; with ranges, its page is [version, [ReadReply, …]], for the first so many of them
 const scanReadVersion = 4
 
-// ScanSince is the cluster version from which all replicas understand such a read.
-const ScanSince = 17
-
 // RangeRead is one of the ranges of a ReadMessage.
 type RangeRead struct {
 	Range  vnodes.Range

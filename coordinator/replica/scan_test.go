@@ -12,10 +12,10 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -50,7 +50,7 @@ func scanBubble(t *testing.T, size int, onDisk bool, f func(*testing.T, *scanBed
 			slices.Sort(nodes[i].Tokens)
 		}
 		b := &scanBed{testCluster: clusterOf(t, nodes, catalogOf(t, 3))}
-		b.nodes[0].view.Version = message.ScanSince // the nodes share their view
+		b.nodes[0].view.Version = feature.BundledScans.Since() // the nodes share their view
 		var engines []*storage.Engine
 		if onDisk {
 			engines = b.keepOnDisk()
@@ -194,7 +194,7 @@ func TestScansOfReplicasThatDiffer(t *testing.T) {
 
 func TestScansSendOlderReleasesWhatTheyKnow(t *testing.T) {
 	scanBubble(t, 6, false, func(t *testing.T, b *scanBed) {
-		b.nodes[0].view.Version = message.ScanSince - 1
+		b.nodes[0].view.Version = feature.BundledScans.Since() - 1
 		for _, n := range b.nodes {
 			n.handlers[rpc.VerbRead] = func(in *rpc.Inbound) {
 				if in.Body[0] != 1 {

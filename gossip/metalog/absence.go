@@ -8,9 +8,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// AbsenceSince is the cluster version from which ring changes go on without members (vnodes/ABSENCE.md).
-const AbsenceSince = 17
-
 // markAbsent applies an EntryAbsent. The new ring epoch makes all targets plan again.
 func markAbsent(s *State, e *Entry) (*State, error) {
 	if e.Ring != s.RingEpoch {

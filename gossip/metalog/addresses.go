@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/address"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 // This file keeps the address book (package address) up to date. Records travel in VerbHello, which requires no quorum
@@ -28,8 +29,6 @@ import (
 // round, so a quick restart can lose a record that it has acknowledged, and nothing tells the sender.
 
 const (
-	// endpointsVersion is the first protocol version in which members may have different ports.
-	endpointsVersion = 11
 	// greetTimeout bounds a greeting, and the lookup of the join list before it.
 	greetTimeout = time.Second
 	// Bounds of the pause between rounds of greetings. The pause doubles.
@@ -353,7 +352,7 @@ func (l *Log) keepAddress() {
 				return
 			}
 			// Older releases add their port to the name and dial it, so it has to be an IP address.
-			if name != m.Address && (st.Version >= endpointsVersion || isIP(name)) {
+			if name != m.Address && (st.Has(feature.Endpoints) || isIP(name)) {
 				if !l.proposeAddress(name) {
 					return
 				}
@@ -392,9 +391,9 @@ func (a *Addresses) joiningName(st *State, replaces vnodes.HostID, via rpc.Peer)
 	}
 	name, _ := a.o.Book.Name("", others)
 	samePort := vnodes.ParseAddress(own).Port() == vnodes.ParseAddress(via.Addr).Port()
-	if st.Version < endpointsVersion && (!isIP(name) || !samePort) {
+	if !st.Has(feature.Endpoints) && (!isIP(name) || !samePort) {
 		return "", fmt.Errorf("this node is at %s, but until all members run a release of protocol version %d, "+
-			"each node must have its own IP address and the same ports: finish the upgrade first", own, endpointsVersion)
+			"each node must have its own IP address and the same ports: finish the upgrade first", own, feature.Endpoints.Since())
 	}
 	return name, nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -22,9 +23,6 @@ import (
 // another entry wins the epoch, it checks again. So concurrent changes can't combine into what neither may do.
 // Rejected: a check in Apply. Old logs are replayed, so that would take a new version of every kind of entry, and give
 // no protection until all members are upgraded.
-
-// streamingVersion is the first protocol version in which staying replicas stream from other datacenters.
-const streamingVersion = 10
 
 // StrandedError refuses a change that would leave a keyspace without a replica. It is an ErrInvalid for operators'
 // commands, and a schema.ErrInvalid for statements.
@@ -51,14 +49,14 @@ func (l *Log) admit(ctx context.Context, st, next *State, e *Entry) error {
 	if st.hasNewRing() && !next.hasNewRing() { // the replacement of the only node with tokens is given up
 		return invalid("no node would own tokens any more: start another new node first")
 	}
-	if st.Version >= streamingVersion {
+	if st.Has(feature.RemoteStreaming) {
 		return nil
 	}
 	before := unsafeInVersion9(st)
 	for _, name := range unsafeInVersion9(next) {
 		if !slices.Contains(before, name) {
 			what := fmt.Sprintf("Removing replicas of keyspace %s from one of its datacenters", name)
-			return l.Gate.checkMembers(ctx, need{what: what, version: streamingVersion}, next.Members)
+			return l.Gate.checkMembers(ctx, need{what: what, version: feature.RemoteStreaming.Since()}, next.Members)
 		}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -147,7 +148,7 @@ func TestNoOrderOfChangesLeavesARangeWithoutAReplica(t *testing.T) {
 // While members of version 9 remain, a datacenter can be added, and the only one can shrink, but none can be dropped.
 func TestDroppingADatacenterRequiresVersion10(t *testing.T) {
 	s := modelStart(t)
-	l := &Log{o: Options{Self: host(1), Version: streamingVersion - 1}}
+	l := &Log{o: Options{Self: host(1), Version: feature.RemoteStreaming.Since() - 1}}
 	l.Gate = VersionGate{o: &l.o, state: l.State}
 	propose := func(e Entry) error {
 		e.ID = proposalID(int(s.Epoch))
@@ -182,7 +183,7 @@ func TestDroppingADatacenterRequiresVersion10(t *testing.T) {
 	if err := alter("east", "1"); err == nil || !strings.Contains(err.Error(), "Upgrade these nodes first") {
 		t.Fatalf("with members of version 9: %v", err)
 	}
-	l.o.Version = streamingVersion
+	l.o.Version = feature.RemoteStreaming.Since()
 	if err := alter("east", "1"); err != nil {
 		t.Errorf("after the upgrade: %v", err)
 	}

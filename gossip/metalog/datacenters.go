@@ -6,9 +6,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// DatacenterVersion is the first protocol version in which datacenters have a status.
-const DatacenterVersion = 16
-
 // safeSteps are the changes of a datacenter's status that lose no acknowledged write (vnodes/DATACENTERS.md). The
 // proposer of a withdrawal checks that the other datacenters have enough replicas. Every other change requires
 // AcceptedLoss. A withdrawal can't be taken back: its writes may be on only half of the replicas.

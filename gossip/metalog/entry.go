@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -155,7 +156,7 @@ func (e *Entry) Version() byte {
 	case e.Kind > EntryDatacenter, len(e.Absences) > 0, len(e.Change) > 0 && e.Change[0] > 12: // all that version 16 lacks
 		return 17
 	case e.Kind == EntryDatacenter:
-		return DatacenterVersion
+		return feature.Failover.Since()
 	case len(e.Change) > 0 && e.Change[0] > 11:
 		return 16
 	case len(e.Change) > 0 && e.Change[0] > 10:
@@ -232,7 +233,7 @@ func (e *Entry) Append(dst []byte) []byte {
 		}
 		dst = appendText(dst, string(e.Change))
 	case EntrySettle, EntryAbsent, EntryCaughtUp:
-		if dst = appendNumber(dst, e.Ring); e.Version() >= AbsenceSince {
+		if dst = appendNumber(dst, e.Ring); feature.Absences.In(e.Version()) {
 			dst = appendAbsences(dst, e.Absences)
 		}
 	case EntryHorizons:
@@ -297,7 +298,7 @@ func DecodeEntry(b []byte) (*Entry, error) {
 			e.Change = nil
 		}
 	case EntrySettle, EntryAbsent, EntryCaughtUp:
-		if e.Ring = r.number(1<<64 - 1); v >= AbsenceSince {
+		if e.Ring = r.number(1<<64 - 1); feature.Absences.In(v) {
 			e.Absences = r.absences()
 		}
 	case EntryHorizons, EntryRaiseSpans, EntryReopen, EntryReopenToken, EntryConfirm, EntryTurn:

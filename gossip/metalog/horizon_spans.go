@@ -11,8 +11,6 @@ import (
 )
 
 const (
-	// HorizonSpansSince is the cluster version from which a horizon may differ between tokens, and rise without some members.
-	HorizonSpansSince = 17
 	// maxSpansOfTable and maxSpans bound the spans of one split horizon, and those of all together.
 	maxSpansOfTable = 2048
 	maxSpans        = 32768

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -142,10 +143,10 @@ func (s *State) checkNew() error {
 }
 
 // replacesAllReplicas reports whether every member that owned tokens is permanently lost, and a joining member takes
-// over. Releases before version 10 refuse that, so it depends on the cluster version.
+// over. Older releases refuse that.
 func (s *State) replacesAllReplicas() bool {
 	survives := func(m Member) bool { return m.OnOldRing() && m.State != vnodes.StateRemoving }
-	return s.Version >= 10 && !slices.ContainsFunc(s.Members, survives) && s.hasNewRing()
+	return s.Has(feature.ReplacingAllReplicas) && !slices.ContainsFunc(s.Members, survives) && s.hasNewRing()
 }
 
 // hasNewRing reports whether any member owns tokens once all moves have ended.

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -300,15 +301,12 @@ func (l *Log) roomFor(was, next *schema.Catalog) error {
 	return nil
 }
 
-// Releases before manyTablesVersion apply no CREATE TABLE beyond olderMaxTables.
-const (
-	manyTablesVersion = 16
-	olderMaxTables    = 10000
-)
+// Releases before feature.ManyTables apply no CREATE TABLE beyond olderMaxTables.
+const olderMaxTables = 10000
 
 // roomForTable refuses a table that an older member would not create.
 func (p *proposer) roomForTable(st, next *State) error {
-	if p.change.Op != schema.CreateTable || st.Version >= manyTablesVersion || next.Catalog == st.Catalog ||
+	if p.change.Op != schema.CreateTable || st.Has(feature.ManyTables) || next.Catalog == st.Catalog ||
 		st.Catalog.TableCount() < olderMaxTables {
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -188,7 +189,7 @@ func TestAMinorityRecoversOnlyByForce(t *testing.T) {
 }
 
 func TestRecoveryTakesALostDatacenterOutOfTheReplication(t *testing.T) {
-	for _, version := range []byte{DatacenterVersion - 1, DatacenterVersion} {
+	for _, version := range []byte{feature.Failover.Since() - 1, feature.Failover.Since()} {
 		simulate(t, 2, 1, slowLink, func(w *world) {
 			t := w.t
 			east, west := w.machines[1], w.machines[2]
@@ -204,7 +205,7 @@ func TestRecoveryTakesALostDatacenterOutOfTheReplication(t *testing.T) {
 			must(t, east.log.Recover(t.Context(), plan))
 			st := east.log.State()
 			got := fmt.Sprint(st.Catalog.Keyspaces["both"].Replication.Datacenters, st.Catalog.Keyspaces["lost"].Replication.Datacenters)
-			if got != "map[east:1] map[west:1]" || (len(st.Lineage) > 0) != (version == DatacenterVersion) {
+			if got != "map[east:1] map[west:1]" || (len(st.Lineage) > 0) != (version == feature.Failover.Since()) {
 				t.Errorf("version %d: replication %s, lineage %v", version, got, st.Lineage)
 			}
 			w.net.HealAll()

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -14,9 +15,9 @@ func TestTablesBeyondTheOlderLimitWaitForTheUpgrade(t *testing.T) {
 		version byte
 		refused bool
 	}{
-		{olderMaxTables - 1, manyTablesVersion - 1, false},
-		{olderMaxTables, manyTablesVersion - 1, true},
-		{olderMaxTables, manyTablesVersion, false},
+		{olderMaxTables - 1, feature.ManyTables.Since() - 1, false},
+		{olderMaxTables, feature.ManyTables.Since() - 1, true},
+		{olderMaxTables, feature.ManyTables.Since(), false},
 	} {
 		k := &schema.Keyspace{}
 		for i := range c.tables {

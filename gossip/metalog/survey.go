@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 // Survey is what the members that answer know together. It requires no majority.
@@ -58,7 +59,7 @@ func (l *Log) SurveyWithout(ctx context.Context, datacenters []string) (*Survey,
 			case r.state.Generation == st.Generation && r.state.RingEpoch > st.Epoch && !caughtUp: // there may be new members
 				again = l.own(func() error { return l.take(&pages[i]) }) == nil || again
 				reports[m.ID] = r
-			case r.state.Generation == st.Generation || st.Version < DatacenterVersion:
+			case r.state.Generation == st.Generation || !st.Has(feature.Failover):
 				reports[m.ID] = r
 			case !caughtUp: // one of the two has missed a recovery, unless they have diverged
 				again = l.compare(ctx, l.peer(m)) == nil || again

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -107,6 +108,9 @@ func (l *Log) ClusterVersion() byte {
 	return 0
 }
 
+// Has reports whether all members are recorded to have a feature.
+func (s *State) Has(f feature.Feature) bool { return f.In(s.Version) }
+
 // Require returns nil if the cluster version is at least version, and raises it first if all members allow that.
 // Otherwise the error names the hold or the members to upgrade, after what: a subject such as "Reopening a table".
 // REQUIRES: version is at least rpc.FirstGatedVersion.
@@ -129,11 +133,11 @@ func (l *Log) Require(ctx context.Context, version byte, what string) error {
 // 0.7.0, which would change the meanings of the databases (schema.Catalog.Upgraded).
 func (l *Log) upgradeInOneStep(ctx context.Context, e *Entry) error {
 	st := l.state.Load()
-	if st.Version >= schema.PrivilegesVersion || e.Version() != schema.PrivilegesVersion ||
-		l.o.Version < schema.CompatibilityVersion || len(st.Catalog.Databases()) == 0 {
+	if st.Has(feature.Meanings07) || e.Version() != feature.Meanings07.Since() ||
+		!feature.Compatibility.In(l.o.Version) || len(st.Catalog.Databases()) == 0 {
 		return nil
 	}
-	return l.Require(ctx, schema.CompatibilityVersion, "This change")
+	return l.Require(ctx, feature.Compatibility.Since(), "This change")
 }
 
 // keepVersion raises the cluster version to this release's as soon as all members run it, unless the upgrade is held.

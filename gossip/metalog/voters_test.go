@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -24,7 +25,7 @@ func healthOf(h Health, hosts ...int) func(vnodes.HostID) Health {
 // keyspace has replicas in the datacenters of holders.
 func spread(t *testing.T, members, holders string) *State {
 	s := founded(t, len(members))
-	s.Version, s.Ring = DatacenterVersion, nil
+	s.Version, s.Ring = feature.VoterSpread.Since(), nil
 	for i := range s.Members {
 		m := &s.Members[i]
 		if m.DC, m.Rack = members[i:i+1], "rack"; m.DC == "t" {
@@ -145,7 +146,7 @@ func TestTheFirstRackOfOneDatacenterGivesUpItsMajority(t *testing.T) {
 // Members of older releases add voters up to MaxVoters, so two rules would undo each other's steps.
 func TestVotersStayDuringAnUpgrade(t *testing.T) {
 	s := spread(t, "aaab", "a")
-	s.Version = DatacenterVersion - 1
+	s.Version = feature.VoterSpread.Since() - 1
 	if e, more := NextVoter(s, nil); more {
 		t.Errorf("%+v", e)
 	}

@@ -4,19 +4,17 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // Protocol versions. They also number the formats of metadata entries (gossip/metalog/version.go).
 const (
-	// Version is the protocol version of this release. Features compare the cluster version with a constant of their
-	// own, because this one rises with each release.
+	// Version is the protocol version of this release. It rises with each release, so it gates nothing: see package feature.
 	Version = 18
 	// FirstGatedVersion is the first version whose verbs wait for the cluster version. An older verb is always sent,
 	// and a node that lacks it answers CodeNoHandler.
 	FirstGatedVersion = 10
-	// tagVersion is the first version whose requests may have a tag.
-	tagVersion = 17
 )
 
 // lastVerbs holds, for each released version, the last verb that it had. Verbs are only appended, so every verb after
@@ -51,7 +49,7 @@ var ErrUpgrading = errors.New("rpc: not all nodes have been upgraded yet")
 // Gate reports whether a call may be sent in a cluster of the given version. If not, Gate has ended the call with
 // ErrUpgrading. It removes a tag that some node could not read.
 func Gate(c *Call, clusterVersion func() byte) bool {
-	if c.Tag != (sched.Tag{}) && clusterVersion() < tagVersion {
+	if c.Tag != (sched.Tag{}) && !feature.ServiceLevels.In(clusterVersion()) {
 		c.Tag = sched.Tag{}
 	}
 	since := c.Verb.Since()

@@ -12,9 +12,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// archivedSequencesVersion is the cluster version from which the archive of the change logs has the positions of sequences.
-const archivedSequencesVersion = 17
-
 // sequencePositions reads the sequences in the databases of some tables.
 func (a *API) sequencePositions(ctx context.Context, catalog *schema.Catalog, tables []*schema.Table) []*api.SequencePosition {
 	wanted := map[string]bool{}

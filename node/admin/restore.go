@@ -11,13 +11,12 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -55,7 +54,7 @@ func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 	if err != nil {
 		return wellDone, wire.Errorf(wire.CodeInvalid, "%v", err)
 	}
-	if a.Log.ClusterVersion() < purge.FreedCellsSince && slices.ContainsFunc(ms, func(m row.Mutation) bool { return m.HasFreed() }) {
+	if !feature.FreedCells.In(a.Log.ClusterVersion()) && slices.ContainsFunc(ms, func(m row.Mutation) bool { return m.HasFreed() }) {
 		return wellDone, wire.Errorf(wire.CodeInvalid, "the backup of %s.%s has a format that earlier releases cannot read: "+
 			"upgrade all nodes and run nodedb upgrade finish, then restore again", t.Keyspace, t.Name)
 	}
@@ -146,7 +145,7 @@ func writesNothing(m row.Mutation) bool { return len(m.Header)+len(m.Rows) == 0 
 // them: a replica that lacked its own shard would count on from zero. In a new table, no restored shard is a replica's own.
 func (a *API) withoutDown(ctx context.Context, t *schema.Table) context.Context {
 	isNew := t.Options.Restoring() && !t.Options.Merging()
-	if a.Log.ClusterVersion() < api.MajorityRestoreVersion || t.IsCounter() && !isNew {
+	if !feature.MajorityRestore.In(a.Log.ClusterVersion()) || t.IsCounter() && !isNew {
 		return ctx
 	}
 	return a.Coordinator.WithoutDown(ctx)

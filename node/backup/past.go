@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/backup/destination"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -413,7 +414,7 @@ func (r *restoring) pastRequest(l *timeline, names []string, left []*schema.Tabl
 		of06: map[string]bool{},
 	}
 	for keyspace := range r.state.Catalog.Keyspaces {
-		asked.of06[keyspace] = r.state.Version < schema.PrivilegesVersion
+		asked.of06[keyspace] = !r.state.Has(feature.Meanings07)
 	}
 	for _, name := range orEverything(names) {
 		asked.whole = append(asked.whole, r.keyspacesNamed(name)...)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -37,8 +38,8 @@ func (p *planner) setProperties() {
 // fitCompatibility reports what the setting compatibility means for the restore, and leaves the setting out if the
 // cluster cannot store it yet. A cluster that is still at the version of release 0.6.0 adds it when its upgrade ends.
 func (r *restoring) fitCompatibility(clusterVersion byte) {
-	if clusterVersion < schema.CompatibilityVersion {
-		if clusterVersion >= schema.PrivilegesVersion && len(r.last) > 0 {
+	if !feature.Compatibility.In(clusterVersion) {
+		if feature.Meanings07.In(clusterVersion) && len(r.last) > 0 {
 			r.notes = append(r.notes, "Finish the upgrade, and then run: "+strings.Join(r.last, " "))
 		}
 		r.last = nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -356,7 +357,7 @@ func (c *selection) request() request {
 	}
 	for keyspace, m := range c.definers {
 		r.backup.Keyspaces[keyspace] = m.state.Catalog.Keyspaces[keyspace]
-		r.of06[keyspace] = m.state.Version < schema.PrivilegesVersion
+		r.of06[keyspace] = !m.state.Has(feature.Meanings07)
 	}
 	r.tables = slices.SortedFunc(maps.Keys(c.origins), func(a, b *schema.Table) int {
 		return cmp.Or(strings.Compare(a.Keyspace, b.Keyspace), strings.Compare(a.Name, b.Name))

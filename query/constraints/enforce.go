@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -291,7 +292,7 @@ func (e *enforcer) move(c *change) ([]coordinator.Write, error) {
 	} else {
 		gone.Delete(e.stamp())
 	}
-	if !c.respells && e.Cluster.ProtocolVersion() >= movedSince {
+	if !c.respells && feature.MovedRows.In(e.Cluster.ProtocolVersion()) {
 		gone.Add(row.Cell{Column: schema.MovedColumn, Kind: row.Tombstone, Timestamp: e.stamp() + 1})
 	}
 	cells := moved.Index()

@@ -88,9 +88,6 @@ func (e *enforcer) losesKey(c *change) bool {
 	return live(c.before) && (!live(c.after) || !c.from.is(c.to) || slices.ContainsFunc(KeyColumns(c.from.table), differs))
 }
 
-// movedSince is the cluster version from which moved rows leave a schema.MovedColumn.
-const movedSince = 17
-
 // CheckUnmoved fails if a row of a page is gone because it has got another primary key. The statement that has found
 // the row would miss it.
 func CheckUnmoved(t *schema.Table, page []byte, now int64) error {

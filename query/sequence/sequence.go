@@ -27,6 +27,7 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -296,11 +297,8 @@ func (k Key) staged() Key {
 	return k
 }
 
-// stagedRowsSince is the cluster version from which all nodes continue from the row of Key.staged.
-const stagedRowsSince = 17
-
 func (s *allocator) hasStagedRows() bool {
-	return s.cluster.ProtocolVersion() >= stagedRowsSince
+	return feature.StagedSequences.In(s.cluster.ProtocolVersion())
 }
 
 var (

@@ -41,7 +41,7 @@ type Formula struct {
 	columns []*schema.Column // by their numbers in value
 }
 
-// IsNew reports whether releases before types.VariantsSince cannot compute the formula.
+// IsNew reports whether releases before feature.NewFormulas cannot compute the formula.
 func (f *Formula) IsNew() (found bool) {
 	f.value.Replace(func(e *eval.Expr) *eval.Expr {
 		found = found || e.Collation.Name != "" || slices.Contains([]string{"digest", "hmac", "host"}, e.Op)

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -64,7 +65,7 @@ func (d ddlEngine) Expect(step, next *schema.Change) error {
 	if d.engine.Draft() != nil {
 		return d.engine.Draft().Expect(step)
 	}
-	if next != nil && d.HasExpects() {
+	if next != nil && d.Has(feature.Expectations) {
 		next.SQL().Expects = append(next.SQL().Expects, step.Append(nil))
 	}
 	return nil
@@ -90,27 +91,7 @@ func (d ddlEngine) LastDeletion(ctx context.Context, write *plan.Plan, params *e
 	return d.engine.Executor().LastDeletion(ctx, write, params)
 }
 
-func (d ddlEngine) HasTransactions() bool { return d.engine.Executor().HasTransactions() }
-
-func (d ddlEngine) HasExactTypes() bool { return d.engine.Executor().HasExactTypes() }
-
-func (d ddlEngine) HasCheckNames() bool { return d.engine.Executor().HasCheckNames() }
-
-func (d ddlEngine) HasCompanions() bool { return d.engine.Executor().HasCompanions() }
-
-func (d ddlEngine) HasExpects() bool { return d.engine.Drafts().ClusterHas(schema.ExpectVersion) }
-
-func (d ddlEngine) HasCompatibility() bool {
-	return d.engine.Drafts().ClusterHas(schema.CompatibilityVersion)
-}
-
-func (d ddlEngine) HasKeys() bool { return d.engine.Executor().HasKeys() }
-
-func (d ddlEngine) HasConstraints() bool { return d.engine.Executor().HasConstraints() }
-
-func (d ddlEngine) HasPrivileges() bool { return d.engine.Executor().HasPrivileges() }
-
-func (d ddlEngine) HasAutoReplication() bool { return d.engine.Executor().HasAutoReplication() }
+func (d ddlEngine) Has(f feature.Feature) bool { return d.engine.Executor().Has(f) }
 
 func (d ddlEngine) Sequences() *sequence.Sequences { return d.engine.Executor().Sequences() }
 

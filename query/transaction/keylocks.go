@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -95,7 +96,7 @@ func (v *Overlay) readKeyShared(ctx context.Context, r *coordinator.ReadRequest,
 	}
 	old := *r
 	old.Level = consistency.Quorum
-	if !v.s.Repeatable && v.ProtocolVersion() >= locks.RowModesSince {
+	if !v.s.Repeatable && feature.RowLockModes.In(v.ProtocolVersion()) {
 		old.Snapshot = at
 	}
 	if err = v.atSnapshot(ctx, &old); err == nil && old.Snapshot != nil {

@@ -1,8 +1,6 @@
 package schema
 
-import (
-	"slices"
-)
+import "slices"
 
 // This file keeps a companion in step with its owner.
 
@@ -22,7 +20,7 @@ func (e *edit) linkCompanions() {
 	}
 }
 
-// following returns the companions that a RENAME, TRUNCATE or DROP of a table includes. Before CompanionsVersion, that
+// following returns the companions that a RENAME, TRUNCATE or DROP of a table includes. Before feature.Companions, that
 // was only its rollup table.
 func (k *Keyspace) following(t *Table, ch *Change) []*Table {
 	all := k.companions(t)

@@ -20,8 +20,6 @@ const (
 	AutoReplicationOption = "auto_replication"
 	// AutoReplicationClause follows the replication in the definition of a keyspace with automatic replication.
 	AutoReplicationClause = " AND " + AutoReplicationOption + " = true"
-	// AutoReplicationVersion is the cluster version from which Keyspace.Factors is recorded.
-	AutoReplicationVersion = 17
 	// AutoReplicas is the automatic replication factor in a datacenter with enough nodes.
 	AutoReplicas = 3
 )

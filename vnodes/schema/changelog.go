@@ -14,12 +14,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// ChangeLogVersion is the protocol version that a change log requires.
-const ChangeLogVersion = 15
-
-// FormerNamesVersion is the protocol version from which a change log records that its table was renamed.
-const FormerNamesVersion = 16
-
 // ClockMargin is more than the clocks of two nodes that accept writes differ.
 const ClockMargin = 10 * time.Second
 

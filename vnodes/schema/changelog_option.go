@@ -107,7 +107,7 @@ func readHistory(name, value string) (string, error) {
 }
 
 // LogOptions reports whether a change sets an option of the change log, and whether it does so in a form that releases
-// before ChangeLogVersion refuse.
+// before feature.ChangeLogs refuse.
 func (c *Change) LogOptions() (sets, newForm bool) {
 	cdc, setsCDC := c.Options[OptionCDC]
 	_, setsHistory := c.Options[OptionHistory]

@@ -4,12 +4,10 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 // This file stores the setting with which a database keeps the meanings of release 0.6.0. Package dialect has its rules.
-
-// CompatibilityVersion is the protocol version from which nodes obey the setting compatibility.
-const CompatibilityVersion = 18
 
 // Compatibility06 is the setting of a database that comes from release 0.6.0.
 var Compatibility06 = Property{PropertyKey{Kind: DatabaseSetting, Name: "compatibility"}, "compatibility=0.6"}
@@ -27,7 +25,7 @@ func (c *Catalog) CompatibilityOf(keyspace string) string {
 // Upgraded returns the catalog after the cluster version has changed. If the cluster skips release 0.7.0, each database
 // gets Compatibility06.
 func (c *Catalog) Upgraded(from, to byte, epoch uint64) *Catalog {
-	if from >= PrivilegesVersion || to < CompatibilityVersion || len(c.Databases()) == 0 {
+	if feature.Meanings07.In(from) || !feature.Compatibility.In(to) || len(c.Databases()) == 0 {
 		return c
 	}
 	e := newEdit(c, &Change{}, epoch)

@@ -6,9 +6,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
-// ConstraintsVersion is the protocol version from which nodes know Constraints, Shape, enums, sequences and databases.
-const ConstraintsVersion = 16
-
 // MaxConstraints bounds the CHECK constraints of a table, and also its foreign keys.
 const MaxConstraints = 1024
 

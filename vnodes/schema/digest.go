@@ -8,13 +8,11 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/trie"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
-
-// DigestVersion is the cluster version from which the schema version is Catalog.Digest.
-const DigestVersion = 16
 
 // lastTableLayout is the catalog version from which only the drafts of keyspaces are laid out differently.
 const lastTableLayout = 9
@@ -216,7 +214,7 @@ func nameUUID(name []byte) [16]byte {
 // Version returns the schema_version that a node reports at a cluster version. It is equal on all nodes with this schema.
 // Older releases report a hash of the catalog's bytes, so that is computed for as long as a member may run one of them.
 func (c *Catalog) Version(cluster byte) [16]byte {
-	if cluster >= DigestVersion || c.wholeHash == nil {
+	if feature.SchemaDigest.In(cluster) || c.wholeHash == nil {
 		return c.Digest
 	}
 	return c.wholeHash()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -19,10 +20,10 @@ func TestOlderClustersGetTheHashOfTheBytes(t *testing.T) {
 	c := apply(t, Empty(), simple("ks"), flights("ks"))
 	want := md5.Sum(c.Append(nil))
 	want[6], want[8] = want[6]&0x0f|0x30, want[8]&0x3f|0x80
-	if got := c.Version(DigestVersion - 1); got != want {
+	if got := c.Version(feature.SchemaDigest.Since() - 1); got != want {
 		t.Errorf("version %x, but older nodes report %x", got, want)
 	}
-	if next := apply(t, c, numbered(1)); next.Version(DigestVersion) == c.Version(DigestVersion) {
+	if next := apply(t, c, numbered(1)); next.Version(feature.SchemaDigest.Since()) == c.Version(feature.SchemaDigest.Since()) {
 		t.Error("a new table has not changed the version")
 	}
 }

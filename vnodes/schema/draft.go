@@ -13,9 +13,6 @@ import (
 // This file has the part that all nodes must know: the keyspaces in which a draft stages its tables, and the changes
 // that commit it in one step.
 
-// DraftVersion is the protocol version from which nodes know drafts.
-const DraftVersion = 16
-
 // Draft marks a keyspace of a draft. Clients don't see such a keyspace. The draft's first keyspace is named ID, and only
 // that one has the members after ID. The field names are stored.
 type Draft struct {
@@ -108,9 +105,6 @@ const (
 	// ExpectTable changes nothing. It fails unless the change's table has Epoch, if that is not 0.
 	ExpectTable
 )
-
-// ExpectVersion is the protocol version from which nodes know ExpectEnum, ExpectTable, SQLChange.Expects and Touch.
-const ExpectVersion = 17
 
 // DraftChange is the part of a change of the Op ChangeDraft. The field names are stored.
 type DraftChange struct {

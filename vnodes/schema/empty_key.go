@@ -1,6 +1,9 @@
 package schema
 
-import "github.com/nodedb/nodedb/vnodes/types"
+import (
+	"github.com/nodedb/nodedb/vnodes/base/feature"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
 
 // No stored partition key is empty: reads, positions and messages use the empty key for "none". So an empty value that is
 // a whole partition key is stored as a placeholder, which every layer below treats like any other key.
@@ -44,7 +47,7 @@ func (t *Table) IsEmptyKey(key []byte) bool {
 
 // CheckWrittenKey refuses a write to a partition whose key some node of a cluster would misread.
 func (t *Table) CheckWrittenKey(key []byte, clusterVersion func() byte) error {
-	if t.IsEmptyKey(key) && clusterVersion() < KeysVersion {
+	if t.IsEmptyKey(key) && !feature.EmptyKeys.In(clusterVersion()) {
 		return invalid("Key may not be empty until the upgrade of all nodes is finished: column %s", t.PartitionKey[0].Name)
 	}
 	return nil

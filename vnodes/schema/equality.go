@@ -9,9 +9,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types/jsontree"
 )
 
-// KeysVersion is the protocol version from which nodes know empty partition keys, and the members of Shape from Primary on.
-const KeysVersion = 17
-
 // NeedsByValue reports whether one of some columns has documents or intervals. Those have no encoding as a clustering key
 // that is the same for equal values, so only an index with Shape.ByValue can keep them unique.
 func NeedsByValue(columns ...*Column) bool {

@@ -8,9 +8,7 @@ import "strings"
 const (
 	// VerifierPrefix begins a SCRAM verifier.
 	VerifierPrefix = "SCRAM-SHA-256$"
-	// VerifierVersion is the protocol version from which roles may have one.
-	VerifierVersion = 12
-	maxVerifier     = 256 // bytes
+	maxVerifier    = 256 // bytes
 )
 
 // SplitHash returns the two parts of a Role.Hash. The verifier is "" if there is none.

@@ -8,9 +8,6 @@ import (
 
 // This file decides what a role may do in a database. query/auth/DESIGN.md has the design, and owners.go the changes.
 
-// PrivilegesVersion is the protocol version from which nodes know owners, PUBLIC and the permissions that CQL lacks.
-const PrivilegesVersion = 17
-
 // PublicRole holds the grants to PUBLIC. It is stored like a role, but Roles.Role and Roles.Names don't know it.
 const PublicRole = "\x00public"
 

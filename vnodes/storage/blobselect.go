@@ -17,9 +17,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// RowBlobsSince is the cluster version from which ordinary tables may have blob files.
-const RowBlobsSince = 17
-
 const (
 	// selectedMemTables is the size, in memtables, from which a table passes through enough levels to gain.
 	selectedMemTables = 2
@@ -81,7 +78,7 @@ func (s *blobSelection) init(core *engineCore, eagerBytes int, changed chan stru
 }
 
 // AllowRowBlobs lets ordinary tables have blob files. The first such table raises the store's format, so call it only
-// once the cluster version is RowBlobsSince.
+// once the cluster has feature.RowBlobs.
 func (e *Engine) AllowRowBlobs() {
 	s := &e.blobs.selection
 	if s.allowed.Load() || e.enter() != nil {

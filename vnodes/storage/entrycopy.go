@@ -69,9 +69,6 @@ func (in *Integrity) CopyEntries(prefixes ...string) error {
 	return c.begin(ranges)
 }
 
-// EntryCopySince is the cluster version from which CopyEntries may be called.
-const EntryCopySince = 18
-
 // entriesWith returns the keys of the entries with a prefix.
 func entriesWith(space byte, prefix string) pebble.KeyRange {
 	start := appendSystemKey(nil, space, prefix)

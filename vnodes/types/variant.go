@@ -30,9 +30,6 @@ const (
 // values of CQL's json, duration and inet, as they do outside databases and in the columns of earlier releases.
 const ExactPrefix = "pg_catalog."
 
-// VariantsSince is the first protocol version that knows the exact types, and null elements in stored arrays.
-const VariantsSince = 17
-
 // The exact types keep values as PostgreSQL does.
 var (
 	JSONTextType = &Type{Kind: Varchar, variant: jsonText}     // valid JSON, as it was written

@@ -11,14 +11,14 @@ import (
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // upgrading is a cluster in which a member runs a release without the exact types.
 type upgrading struct{ exec.Cluster }
 
-func (upgrading) ProtocolVersion() byte { return types.VariantsSince - 1 }
+func (upgrading) ProtocolVersion() byte { return feature.ExactTypes.Since() - 1 }
 
 // want runs a statement on the PostgreSQL port. Its rows, its error and its warnings must contain a text.
 func (f *fixture) want(t *testing.T, statement, want string, params ...[]byte) {

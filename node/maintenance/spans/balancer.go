@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -175,7 +176,7 @@ func (b *Balancer) liveness(st *metalog.State) presence {
 	for _, n := range st.Ring.Nodes() {
 		switch {
 		case b.isUp(n) || !st.Ring.Awaited(n):
-		case st.Version < metalog.AbsenceSince:
+		case !st.Has(feature.Absences):
 			p[n.ID] = blocking
 		default:
 			p[n.ID] = down

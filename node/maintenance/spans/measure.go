@@ -10,9 +10,9 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/view"
-	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -84,7 +84,7 @@ func (b *Balancer) measureTable(ctx context.Context, view *view.View, t *schema.
 	var total uint64
 	for _, r := range place.Ranges() {
 		reporters := r.Replicas.Old
-		if view.Version < metalog.AbsenceSince {
+		if !feature.Absences.In(view.Version) {
 			reporters = reporters[:min(len(reporters), 1)]
 		}
 		if vnodes.Includes(reporters, b.Self) {

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/prometheus"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -23,7 +24,7 @@ func (tm *Manager) adoptInternalKeyspaces(ctx context.Context) {
 	for _, name := range []string{schema.AnswersKeyspace, schema.ImportKeyspace} {
 		st := tm.Log.State()
 		k, ok := st.Catalog.Keyspace(name)
-		if !ok || !k.AwaitsAutomatic() || st.Version >= schema.AutoReplicationVersion && tm.rank(st) > 0 {
+		if !ok || !k.AwaitsAutomatic() || st.Has(feature.AutoReplication) && tm.rank(st) > 0 {
 			continue
 		}
 		anyDown := slices.ContainsFunc(st.Members, func(m metalog.Member) bool { return !tm.reachable(&m.Node) })
@@ -45,7 +46,7 @@ func adoption(st *metalog.State, k *schema.Keyspace, anyDown bool) *schema.Chang
 	options := k.AutoOptions(owners.New)
 	fits, resizing := maps.Equal(options, k.Options), !maps.Equal(owners.Old, owners.New)
 	switch {
-	case st.Version >= schema.AutoReplicationVersion && (fits || resizing || !anyDown):
+	case st.Has(feature.AutoReplication) && (fits || resizing || !anyDown):
 		return makeAutomatic(k.Name)
 	case resizing && !fits:
 		return &schema.Change{Op: schema.AlterKeyspace, Keyspace: k.Name, Class: k.Class, Replication: options}

@@ -7,12 +7,13 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // grownCluster has three nodes, and keyspaces without marks, as an earlier release has left them.
 func grownCluster(t *testing.T) *metalog.State {
-	st := &metalog.State{Catalog: schema.Empty(), Version: schema.AutoReplicationVersion}
+	st := &metalog.State{Catalog: schema.Empty(), Version: feature.AutoReplication.Since()}
 	for i := range 3 {
 		n := vnodes.Node{DC: "east", State: vnodes.StateNormal, Tokens: []vnodes.Token{vnodes.Token(i)}}
 		st.Members = append(st.Members, metalog.Member{Node: n})

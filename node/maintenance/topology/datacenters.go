@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 const (
@@ -235,7 +236,7 @@ func (tm *Manager) WatchDatacenters(ctx context.Context) {
 		}
 		rank, proposes := tm.rankAmongActive(st)
 		ripe := watch.look(st, time.Now(), time.Duration(rank)*proposalStagger, tm.reachable)
-		if ripe == nil || !proposes || time.Since(started) < refillGrace || st.Version < metalog.DatacenterVersion {
+		if ripe == nil || !proposes || time.Since(started) < refillGrace || !st.Has(feature.Failover) {
 			run.Skip()
 			return nil
 		}

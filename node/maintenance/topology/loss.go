@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -65,9 +66,6 @@ func (tm *Manager) recordReturnedWrites(ctx context.Context, st *metalog.State) 
 	})
 }
 
-// mayReturnSince is the cluster version from which nodes know schema.Loss.MayReturn.
-const mayReturnSince = 17
-
 // recordGaps records a schema.Loss in some streams of each change log.
 func (tm *Manager) recordGaps(ctx context.Context, st *metalog.State, failover bool, streamsOf func(*schema.Table) []int) error {
 	anyAway := st.Ring.RequireAwaited(vnodes.Replication{}) != nil
@@ -85,7 +83,7 @@ func (tm *Manager) recordGaps(ctx context.Context, st *metalog.State, failover b
 			}
 		}
 		report := schema.More{Log: &schema.LogChange{Lost: st.RingEpoch, LostStreams: streams, Time: tm.Clock.Now()}}
-		report.Log.MayReturn = failover && st.Version >= mayReturnSince || anyAway && t.Log.Loss != nil && t.Log.Loss.MayReturn
+		report.Log.MayReturn = failover && st.Has(feature.ReturningLosses) || anyAway && t.Log.Loss != nil && t.Log.Loss.MayReturn
 		change := &schema.Change{Op: schema.AlterTable, IfExists: true, Keyspace: t.Keyspace, Name: t.Name, More: report}
 		_, target, err := tm.Cluster.ProposeSchema(ctx, change)
 		if err == nil && target == (schema.Target{}) {

@@ -18,9 +18,6 @@ import (
 
 // This file lets work go on without the members that are down. DESIGN.md has the reasons.
 
-// absenceVersion is the cluster version from which members read the absentees of a question.
-const absenceVersion = 17
-
 // repairPageRows is the size of the pages that a pass repairs.
 var repairPageRows = sizes.Vary("transactional.repairPageRows", 512, 2)
 

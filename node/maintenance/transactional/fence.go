@@ -10,14 +10,9 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-)
-
-// Protocol versions from which members answer barriers, and know stepSeal.
-const (
-	barrierVersion = 13
-	SealVersion    = 16
 )
 
 const (
@@ -69,9 +64,9 @@ type fence struct {
 func (f *fence) run(ctx context.Context) error {
 	// The drain comes first, so that the seals refuse no write of a member that takes part.
 	steps := []barrierStep{stepDrain, stepSeal, stepRounds}
-	if version := f.Log.State().Version; version < barrierVersion {
+	if version := f.Log.State().Version; !feature.Barriers.In(version) {
 		return nil
-	} else if version < SealVersion {
+	} else if !feature.Seals.In(version) {
 		steps = []barrierStep{stepDrain, stepRounds}
 	}
 	for _, step := range steps {
@@ -150,7 +145,7 @@ func (f *fence) checkReplicas() error {
 			}
 		}
 		level, required := consistency.Quorum, min(len(replicas), len(replicas)/2+1)
-		if f.table.ReadOnly && (f.table.MayGetPlainWrites() || view.Version < absenceVersion) {
+		if f.table.ReadOnly && (f.table.MayGetPlainWrites() || !feature.AbsentFences.In(view.Version)) {
 			level, required = consistency.All, len(replicas)
 		}
 		if present < required {

@@ -3,17 +3,15 @@ package exec
 import (
 	"fmt"
 
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
-
-// HasAutoReplication reports whether all nodes know keyspaces with automatic replication.
-func (x *Executor) HasAutoReplication() bool { return x.clusterHas(schema.AutoReplicationVersion) }
 
 // markFactors completes who chooses the factors of a keyspace that a change creates or alters. It returns a warning for
 // the client, or "".
 func (x *Executor) markFactors(ch *schema.Change) (warning string) {
 	mode := &ch.More.Factors
-	if !x.HasAutoReplication() {
+	if !x.Has(feature.AutoReplication) {
 		if ch.Op != schema.CreateKeyspace {
 			return "" // the metadata log refuses the option, and names the nodes to upgrade
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -91,14 +92,8 @@ func (x *Executor) buffers() bool {
 
 // buffersAll reports whether that stays so for any number of writes to transactional tables.
 func (x *Executor) buffersAll() bool {
-	return x.buffers() && x.clusterHas(schema.DraftVersion)
+	return x.buffers() && x.Has(feature.Drafts)
 }
-
-// transactionsVersion is the protocol version from which nodes know transactional tables and sequences.
-const transactionsVersion = 13
-
-// HasTransactions reports whether all nodes know transactional tables and sequences.
-func (x *Executor) HasTransactions() bool { return x.clusterHas(transactionsVersion) }
 
 // WireError gives an error of the coordinator its code.
 func WireError(err error) *wire.Error {

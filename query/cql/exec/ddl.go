@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/udf"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -39,7 +40,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	if c.Ignored {
 		return ignoredChange(c, ch)
 	}
-	if len(ch.Dropped) > 0 && ch.More.Drop == nil && r.x.clusterHas(keysVersion) {
+	if len(ch.Dropped) > 0 && ch.More.Drop == nil && r.x.Has(feature.DroppedColumns) {
 		ch.More.Drop = &schema.Drop{Timestamp: r.x.cluster.Timestamp()}
 	}
 	fixed := r.x.markFactors(&ch)
@@ -130,14 +131,6 @@ func ignoredChange(c *plan.Change, ch schema.Change) (*Result, error) {
 	return &Result{Kind: ResultSchemaChange, Change: Change(target), Warnings: []string{warning}}, nil
 }
 
-// HasCompanions reports whether all nodes make a table's companions follow it.
-func (x *Executor) HasCompanions() bool { return x.clusterHas(schema.CompanionsVersion) }
-
-// HasConstraints reports whether all nodes know what schema.ConstraintsVersion names.
-func (x *Executor) HasConstraints() bool {
-	return x.clusterHas(schema.ConstraintsVersion)
-}
-
 // placed points a judgement on a change at what it is about in the text.
 func placed(c *plan.Change, err error) error {
 	se := (*schema.Error)(nil)
@@ -170,16 +163,10 @@ func expand(given map[string]string, nodes []systables.NodeInfo) map[string]stri
 	return out
 }
 
-// checkNamesVersion is the protocol version from which nodes know the names of CHECK constraints.
-const checkNamesVersion = 16
-
-// HasCheckNames reports whether all nodes know the names of CHECK constraints.
-func (x *Executor) HasCheckNames() bool { return x.clusterHas(checkNamesVersion) }
-
 // askForSorted has a change make its indexes sorted where they can be.
 func (r *request) askForSorted(ch *schema.Change) {
 	k, ok := r.x.Catalog().Keyspace(ch.Keyspace)
-	if !ok || !dialect.SortedIndexes.In(k) || !r.x.clusterHas(schema.ConstraintsVersion) {
+	if !ok || !dialect.SortedIndexes.In(k) || !r.x.Has(feature.SortedIndexes) {
 		return
 	}
 	switch t := k.Tables.Get(ch.Name); {

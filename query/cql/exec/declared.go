@@ -3,15 +3,13 @@ package exec
 import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// declaredVersion is the protocol version from which tables record the order of their columns.
-const declaredVersion = 12
-
 // recordOrder makes a new table record the order of its columns, unless a member could not follow that.
 func (r *request) recordOrder(ch *schema.Change) {
-	if ch.Op == schema.CreateTable && r.x.clusterHas(declaredVersion) {
+	if ch.Op == schema.CreateTable && r.x.Has(feature.DeclaredOrder) {
 		ch.SQL()
 	}
 }

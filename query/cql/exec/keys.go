@@ -5,26 +5,20 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// keysVersion is the protocol version from which nodes keep spellings, read short clustering keys and record dropped
-// columns.
-const keysVersion = 11
-
-func (x *Executor) clusterHas(version byte) bool { return x.cluster.ProtocolVersion() >= version }
-
-// HasKeys reports whether all nodes know what schema.KeysVersion names.
-func (x *Executor) HasKeys() bool { return x.clusterHas(schema.KeysVersion) }
+// Has reports whether all nodes have a feature.
+func (x *Executor) Has(f feature.Feature) bool { return f.In(x.cluster.ProtocolVersion()) }
 
 // finishKeys checks the clustering keys of the rows that a statement writes, and adds their spellings.
 func (m *mutator) finishKeys(key []byte, rows []row.Entry) error {
 	t := m.w.Table
-	if m.w.Where.ShortRows && !m.r.x.clusterHas(keysVersion) {
+	if m.w.Where.ShortRows && !m.r.x.Has(feature.ShortKeys) {
 		return invalid("Writing a row with a prefix of the clustering key requires all nodes to run a release of protocol "+
-			"version %d or later: finish the upgrade, or give all clustering columns", keysVersion)
+			"version %d or later: finish the upgrade, or give all clustering columns", feature.ShortKeys.Since())
 	}
 	for i := 0; t.Compact && i < len(rows); i++ {
 		if err := m.w.CheckDenseRow(rows[i].Clustering); err != nil {
@@ -32,7 +26,7 @@ func (m *mutator) finishKeys(key []byte, rows []row.Entry) error {
 		}
 	}
 	m.warnIfLeftOutOfViews(key, rows)
-	if !t.HasSpellings() || m.w.Remove != plan.RemoveNothing || !m.r.x.clusterHas(keysVersion) {
+	if !t.HasSpellings() || m.w.Remove != plan.RemoveNothing || !m.r.x.Has(feature.KeySpellings) {
 		return nil
 	}
 	written, err := m.w.Where.Written(&m.r.env)

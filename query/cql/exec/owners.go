@@ -8,11 +8,9 @@ import (
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
-
-// HasPrivileges reports whether all nodes know what schema.PrivilegesVersion names.
-func (x *Executor) HasPrivileges() bool { return x.clusterHas(schema.PrivilegesVersion) }
 
 // AllowDatabase checks that a role has CONNECT on a database, which is "" for a session that has entered none.
 func (x *Executor) AllowDatabase(role, database string) error {
@@ -44,7 +42,7 @@ func recordCreator(x *Executor, ch *schema.Change, role string) {
 		return
 	}
 	me, database := catalog.Roles.Access(role), schema.DatabaseResource(catalog.DatabaseOf(ch.Keyspace))
-	if me != nil && x.HasPrivileges() && (!me.Superuser || catalog.Roles.OwnerOf(database) != "") {
+	if me != nil && x.Has(feature.Privileges) && (!me.Superuser || catalog.Roles.OwnerOf(database) != "") {
 		ch.Owner, ch.Role.SQL = role, true
 	}
 }

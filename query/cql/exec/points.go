@@ -34,12 +34,6 @@ func (x *Executor) WritePoints(ctx context.Context, level consistency.Level, poi
 	}
 }
 
-// seriesVersion is the protocol version from which nodes have series tables.
-const seriesVersion = 13
-
-// HasSeriesTables reports whether all nodes are known to run a release that has series tables.
-func (x *Executor) HasSeriesTables() bool { return x.clusterHas(seriesVersion) }
-
 // maxPointsBytes bounds a CQL batch that travels as points. Up to here a partition's rows stay in one section, and so
 // in one hint, which keeps them atomic.
 var maxPointsBytes = sizes.Vary("exec.maxPointsBytes", 1<<20, 256)

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -27,9 +28,6 @@ func (w *walk) skipSeries(spec *storage.ReadSpec) (err error) {
 	return err
 }
 
-// samplesVersion is the protocol version from which replicas know storage.ReadSpec.Samples.
-const samplesVersion = 16
-
 // ReadPages reads what spec asks for in the whole ring, for a query language that needs no CQL results. It checks no
 // permission. After the first page, several ranges are read at the same time. visit gets the pages in token order. It
 // has to read a page to its end, and return the page's stop. A spec.Range that ends with the ring skips the tokens before it.
@@ -40,7 +38,7 @@ func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *sc
 		return err
 	}
 	spec.Storage, spec.Now = t.Storage, x.cluster.Seconds()
-	if !x.clusterHas(samplesVersion) {
+	if !x.Has(feature.SeriesSamples) {
 		spec.Samples = 0
 	}
 	type pending struct {

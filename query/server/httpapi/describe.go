@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -97,7 +98,7 @@ type Field struct {
 }
 
 func (s *Server) schema(w http.ResponseWriter, _ *http.Request) {
-	cluster := byte(schema.DigestVersion)
+	cluster := feature.SchemaDigest.Since()
 	if s.opts.ClusterVersion != nil {
 		cluster = s.opts.ClusterVersion()
 	}

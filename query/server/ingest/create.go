@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -124,7 +125,7 @@ func (t *Table) createTable(name cql.Name) error {
 		create.Options = append(create.Options, build.Option("comment", w.target.Source.comment(t.measurement)))
 	}
 	err := t.change(create)
-	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.CodeInvalid && !s.exec.HasSeriesTables() {
+	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.CodeInvalid && !s.exec.Has(feature.SeriesTables) {
 		return wire.Errorf(wire.CodeOverloaded, "cannot create the table %s yet; send the points again later. %s", t.name, e.Message)
 	}
 	return err

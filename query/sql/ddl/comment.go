@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -21,7 +22,7 @@ func propertyPlan(keyspace string, changes ...schema.Property) *plan.Plan {
 }
 
 // hasProperties reports whether all nodes know properties, which have the same protocol version as privileges.
-func hasProperties(e Engine) bool { return e.HasPrivileges() }
+func hasProperties(e Engine) bool { return e.Has(feature.Privileges) }
 
 // comments runs COMMENT ON, and keeps comments through ALTER.
 type comments struct{ script *script }

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -77,7 +78,7 @@ func (s *script) bindFormula(t *schema.Table, text string, as *schema.Column) (*
 	if err != nil {
 		return nil, s.placed(err)
 	}
-	if f.IsNew() && !s.engine.HasExactTypes() {
+	if f.IsNew() && !s.engine.Has(feature.NewFormulas) {
 		return nil, s.errorf(sqlstate.FeatureNotSupported, "earlier releases can't compute %.100s: finish the upgrade", text)
 	}
 	s.locks.pending.Used = append(s.locks.pending.Used, f.Objects...)

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -42,7 +43,7 @@ func (s *script) keyspacePlan(name string, place schema.Place) (*plan.Plan, erro
 	}
 	change := p.Body.(*plan.Change)
 	change.SQL().Place = &place
-	change.Role.SQL = s.engine.HasPrivileges() && !dbname.IsTemporary(name)
+	change.Role.SQL = s.engine.Has(feature.Privileges) && !dbname.IsTemporary(name)
 	if public := s.schema.Catalog.Keyspaces[dbname.Keyspace(place.Database, dbname.Public)]; public != nil {
 		change.Class, change.Replication, change.Expand = public.Class, public.Options, false
 		change.More.Factors = public.Factors
@@ -62,7 +63,7 @@ func (s *script) replication() string {
 			advice = ". After adding nodes, raise it to 3 with ALTER KEYSPACE"
 		}
 	}
-	if advice != "" && s.engine.HasAutoReplication() {
+	if advice != "" && s.engine.Has(feature.AutoReplication) {
 		advice = ". The factor rises to 3 as nodes join"
 	}
 	return replication + "}" + advice

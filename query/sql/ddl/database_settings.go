@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -34,7 +35,7 @@ func setDatabaseSettings(s *script, keyspace string) error {
 		if change.Key != schema.Compatibility06.Key {
 			continue
 		}
-		if !s.engine.HasCompatibility() {
+		if !s.engine.Has(feature.Compatibility) {
 			return s.errorf(sqlstate.FeatureNotSupported,
 				"the setting compatibility requires all nodes to run this release: finish the upgrade")
 		}
@@ -51,7 +52,7 @@ func setDatabaseSettings(s *script, keyspace string) error {
 
 // follows reports whether a rule of dialect.Since07 holds in a keyspace.
 func (s *script) follows(rule dialect.Rule, keyspace string) bool {
-	return s.engine.HasPrivileges() && rule.Under(s.schema.Catalog, keyspace)
+	return s.engine.Has(feature.Privileges) && rule.Under(s.schema.Catalog, keyspace)
 }
 
 // settingProperty checks an assignment, and returns it as it is stored.

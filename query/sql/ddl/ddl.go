@@ -30,6 +30,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -50,29 +51,11 @@ type Engine interface {
 	Timestamp() int64
 	// LastDeletion is exec.Executor.LastDeletion.
 	LastDeletion(ctx context.Context, write *plan.Plan, params *exec.Params) (int64, error)
-	// HasTransactions reports whether all nodes know transactional tables and sequences.
-	HasTransactions() bool
-	// HasCheckNames reports whether all nodes know the names of CHECK constraints.
-	HasCheckNames() bool
-	// HasCompanions reports whether all nodes make a table's companions follow it.
-	HasCompanions() bool
-	// HasConstraints reports whether all nodes know what schema.ConstraintsVersion names.
-	HasConstraints() bool
-	// HasExpects reports whether all nodes know what schema.ExpectVersion names.
-	HasExpects() bool
+	// Has reports whether all nodes have a feature.
+	Has(feature.Feature) bool
 	// WaitsForCommit reports whether other clients see the steps only at COMMIT. On a plain table, that can be so although
 	// Draft is nil, because the table's rows are no part of the transaction.
 	WaitsForCommit() bool
-	// HasKeys reports whether all nodes know what schema.KeysVersion names.
-	HasKeys() bool
-	// HasPrivileges reports whether all nodes know what schema.PrivilegesVersion names.
-	HasPrivileges() bool
-	// HasAutoReplication reports whether all nodes know keyspaces with automatic replication.
-	HasAutoReplication() bool
-	// HasCompatibility reports whether all nodes know what schema.CompatibilityVersion names.
-	HasCompatibility() bool
-	// HasExactTypes reports whether all nodes know types.ExactPrefix.
-	HasExactTypes() bool
 	// Sequences returns the sequences that a script reads and sets.
 	Sequences() *sequence.Sequences
 	// CreateTemporary runs the plan that creates the session's keyspace of temporary tables, outside its transaction.

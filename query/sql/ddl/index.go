@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -120,7 +121,7 @@ func (n newIndex) needsShape() bool {
 	}
 	if !dialect.DeclaredNames.In(s.keyspaceOf(t)) {
 		c, _ := t.Column(x.Columns[0])
-		sorts := s.engine.HasConstraints() && (&schema.Index{Column: c.Name}).CanSort(t)
+		sorts := s.engine.Has(feature.SortedIndexes) && (&schema.Index{Column: c.Name}).CanSort(t)
 		return sorts && !x.Unique && (len(x.Columns) > 1 || c.Kind == schema.PartitionKey)
 	}
 	plain := func(term syntax.IndexTerm) bool { return !term.Desc && !term.NullsFirst && term.Class == "" }
@@ -195,7 +196,7 @@ func (n newIndex) addShaped() error {
 	}
 	if x.Unique && shape.IsComputed() {
 		index.Unique.Columns = build.Names(t.ColumnsAt(shape.Columns()))
-		shape.ByValue = s.engine.HasKeys() && !x.ByForm
+		shape.ByValue = s.engine.Has(feature.KeysByValue) && !x.ByForm
 	}
 	if !x.ByForm {
 		index.Shape = shapeByValue(s, t, index)

@@ -35,9 +35,6 @@ func newEngine(t *testing.T) *testEngine {
 
 func (*testEngine) NodesByDatacenter() map[string]int { return map[string]int{"dc": 1} }
 func (*testEngine) Timestamp() int64                  { return 1 }
-func (*testEngine) HasTransactions() bool             { return true }
-func (*testEngine) HasAutoReplication() bool          { return true }
-func (*testEngine) HasCheckNames() bool               { return true }
 func (e *testEngine) LocksTaken() int64               { return int64(len(e.locked)) }
 
 func (*testEngine) Fence(context.Context, *schema.Table) error { return nil }

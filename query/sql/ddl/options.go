@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -105,7 +106,7 @@ func (n newTable) transactionalByDefault(t *schema.Table, with cql.With) bool {
 	case refusal != nil && (t.IsCounter() || t.HiddenKey() != nil): // no INSERT names a key
 	case refusal != nil:
 		n.script.notice("table %s is not transactional, so "+overwrites+". %v", t.Name, refusal)
-	case !n.script.engine.HasTransactions():
+	case !n.script.engine.Has(feature.Transactions):
 		n.script.notice("the table is not transactional, because a node of the cluster runs an older release. After the upgrade, "+
 			"use ALTER TABLE … WITH %s = '%s'", schema.OptionTransactionalMode, schema.ModeMixedReads)
 	default:

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -30,7 +31,7 @@ func ownerNamed(s *script, role string) newOwner {
 
 // hasPrivileges reports whether the objects of a keyspace can get owners and PostgreSQL's privileges.
 func hasPrivileges(s *script, keyspace string) bool {
-	return s.engine.HasPrivileges() && s.schema.Catalog.HasPrivileges(keyspace)
+	return s.engine.Has(feature.Privileges) && s.schema.Catalog.HasPrivileges(keyspace)
 }
 
 // applies reports whether the role can own an object, and warns if not. A dump of PostgreSQL names its
@@ -133,7 +134,7 @@ func (o newOwner) inSchema(on schema.Resource) error {
 func (o newOwner) ofDatabase(name string) error {
 	s, on := o.script, schema.DatabaseResource(name)
 	switch _, exists := s.schema.Catalog.Roles.Role(o.role); {
-	case exists && !s.engine.HasPrivileges():
+	case exists && !s.engine.Has(feature.Privileges):
 		s.notice("role %s gets all permissions on keyspace %s and none loses any: repeat OWNER TO after the upgrade",
 			o.role, on.Keyspace())
 		return o.grantKeyspace(on.Keyspace())

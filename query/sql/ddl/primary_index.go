@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -90,7 +91,7 @@ func mayHaveTwoZeros(s *script, t *schema.Table, names []string) bool {
 	hasFloats := func(c *schema.Column) bool {
 		return c.Kind == schema.Regular && plan.HasFloats(c.Type) && slices.Contains(names, c.Name)
 	}
-	return slices.ContainsFunc(t.Columns, hasFloats) && dialect.EqualZerosInCQL.In(s.keyspaceOf(t)) && s.engine.HasKeys()
+	return slices.ContainsFunc(t.Columns, hasFloats) && dialect.EqualZerosInCQL.In(s.keyspaceOf(t)) && s.engine.Has(feature.KeysByValue)
 }
 
 // shapeByValue returns the shape of an index, with ByValue if the types of its columns require that.

@@ -9,6 +9,7 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -68,7 +69,7 @@ func (g *grants) add() error {
 		}
 		return nil
 	}
-	if s.engine.HasPrivileges() && namesDatabaseObjects(s.DDL, s.schema, s.keyspace) {
+	if s.engine.Has(feature.Privileges) && namesDatabaseObjects(s.DDL, s.schema, s.keyspace) {
 		return privileges{s, g.revoke}.add()
 	}
 	if _, exists := s.schema.Catalog.Roles.Role(publicName); !exists && slices.Contains(s.Roles, publicName) {

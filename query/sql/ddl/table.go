@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -141,7 +142,7 @@ func (n newTable) addCreate(columns []*schema.Column, create *cql.CreateTable) e
 	if name == "" && n.def.Key != nil {
 		name = shortKeyName(n.script, t)
 	}
-	if name != "" && name != t.KeyName() && dialect.Constraints.In(n.keyspace) && n.script.engine.HasConstraints() {
+	if name != "" && name != t.KeyName() && dialect.Constraints.In(n.keyspace) && n.script.engine.Has(feature.Constraints) {
 		p.Body.(*plan.Change).SQL().Constraint = &schema.ConstraintChange{KeyName: name}
 	}
 	return n.script.add(p)

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -113,7 +114,7 @@ func (cd columnDefiner) isExact(name, declared string) bool {
 		!dialect.ExactTypes.Under(s.schema.Catalog, k.Name) || s.With().Has("series") {
 		return false
 	}
-	if !s.engine.HasExactTypes() {
+	if !s.engine.Has(feature.ExactTypes) {
 		s.notice("a new column of type %s normalizes its values, because the cluster's upgrade is not finished", name)
 		return false
 	}
@@ -293,7 +294,7 @@ func (cd columnDefiner) definitions(
 
 // checkName returns the name that the terms of a CHECK keep.
 func (cd columnDefiner) checkName(name string) string {
-	if name != "" && !cd.script.engine.HasCheckNames() {
+	if name != "" && !cd.script.engine.Has(feature.CheckNames) {
 		cd.script.notice("the name of constraint %s is not kept, because a node of the cluster runs an older release", name)
 		return ""
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -77,7 +78,7 @@ func (d *Draft) decided(step schema.DraftStep) (*schema.Change, error) {
 		expect.More.Draft.Epoch = now.Epoch
 		changes = slices.Insert(changes, 0, expect)
 	}
-	if !d.keeper.ClusterHas(schema.ExpectVersion) { // then only this node has tested them
+	if !d.keeper.x.Has(feature.Expectations) { // then only this node has tested them
 		changes = slices.DeleteFunc(changes, func(c *schema.Change) bool {
 			return c.Op == schema.ChangeDraft && (c.More.Draft.Step == schema.ExpectEnum || c.More.Draft.Step == schema.ExpectTable)
 		})

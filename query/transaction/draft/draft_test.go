@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -39,7 +40,7 @@ func newCluster(t *testing.T) *fakeCluster {
 }
 
 func (c *fakeCluster) Catalog() *schema.Catalog   { return c.catalog }
-func (*fakeCluster) ProtocolVersion() byte        { return schema.ExpectVersion }
+func (*fakeCluster) ProtocolVersion() byte        { return feature.Expectations.Since() }
 func (*fakeCluster) Timestamp() int64             { return 1 }
 func (*fakeCluster) Topology() systables.Topology { return systables.Topology{Self: self} }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -61,7 +62,7 @@ const (
 
 // New returns an empty draft, or nil while a node of the cluster runs a release without drafts.
 func (k *Keeper) New(await Await) *Draft {
-	if !k.ClusterHas(schema.DraftVersion) {
+	if !k.x.Has(feature.Drafts) {
 		return nil
 	}
 	id := k.x.NewID()
@@ -72,9 +73,6 @@ func (k *Keeper) New(await Await) *Draft {
 	k.open[d.id] = true
 	return d
 }
-
-// ClusterHas reports whether the cluster version has reached a protocol version.
-func (k *Keeper) ClusterHas(version byte) bool { return k.cluster.ProtocolVersion() >= version }
 
 func (k *Keeper) release(id string) {
 	k.mu.Lock()

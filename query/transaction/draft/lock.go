@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -46,7 +47,7 @@ func (d *Draft) LockFor(ctx context.Context, ch *schema.Change) error {
 // validatedBy returns the stored foreign key that a change only marks as valid, in a table that the draft has not locked.
 // Otherwise it returns nil. Writers obey such a key already, so they can go on.
 func (d *Draft) validatedBy(ch *schema.Change) *schema.Link {
-	if !ch.More.Replace || ch.More.SQL == nil || ch.More.SQL.Constraint == nil || !d.keeper.ClusterHas(schema.ExpectVersion) {
+	if !ch.More.Replace || ch.More.SQL == nil || ch.More.SQL.Constraint == nil || !d.keeper.x.Has(feature.Expectations) {
 		return nil
 	}
 	key := ch.More.SQL.Constraint.ForeignKey

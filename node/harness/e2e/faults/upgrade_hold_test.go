@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
-	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 // wantHeld checks that every node reports the hold, at the cluster version of the earlier release.
@@ -54,7 +54,7 @@ func TestUpgradeOfOneNode(t *testing.T) {
 			`CHECK (k COLLATE "sv-x-icu" < 'z')`, "CHECK (digest(k, 'md5') <> '')", "a int[] DEFAULT '{NULL}'",
 		} {
 			status, says := 0, "" // a hold takes nothing away that the earlier release has
-			if u.from < schema.ConstraintsVersion {
+			if !feature.Constraints.In(byte(u.from)) {
 				status, says = 2, "finish the upgrade"
 			}
 			e2e.Operate(t, status, says, "shell", host, "-e", "ALTER TABLE held.t ADD "+since17)
