@@ -111,7 +111,7 @@ func (n *Node) startGossip(ctx context.Context) error {
 	n.gossip = g
 	n.cluster.members.Store(&g)
 	g.SetEpoch(n.log.State().Epoch)
-	watchHealth(n)
+	n.watchHealth()
 	n.log.Addresses.Announce(ctx)
 	return nil
 }

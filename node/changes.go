@@ -19,7 +19,7 @@ import (
 )
 
 // openChanges wires the publishing of change logs.
-func openChanges(n *Node) {
+func (n *Node) openChanges() {
 	c := n.cluster
 	c.changes.Store(changes.New(changes.Options{
 		Coordinator: n.coordinator, Rounds: n.txn, Outbox: n.replica.Outbox,

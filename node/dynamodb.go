@@ -10,13 +10,13 @@ import (
 )
 
 // serveDynamoDB opens the port of DynamoDB's API, if one is set. Until life ends, the node deletes expired items even without it.
-func serveDynamoDB(life context.Context, n *Node) error {
+func (n *Node) serveDynamoDB(life context.Context) error {
 	service := dynamodb.New(dynamodb.Options{
 		Engine: n.doors.engine, Signatures: n.security.Signatures("dynamodb"), AllowsHost: httpapi.HostFilter(n.webNames()),
 		Logger: n.logger, Metrics: n.metrics,
 	})
 	if !n.Mounted {
-		goWriters(life, n, service.Run)
+		n.goWriters(life, service.Run)
 	}
 	if n.Config.DynamoDBPort == 0 {
 		return nil

@@ -71,15 +71,15 @@ func healStore(ctx context.Context, o Options, dir *healing.Directory) (err erro
 }
 
 // openHealer wires the healing of a running node.
-func openHealer(n *Node) *healing.Healer {
+func (n *Node) openHealer() *healing.Healer {
 	return healing.New(healing.Options{
 		Self: n.cluster.self, Dir: n.directory, Store: n.engine, Cluster: n.cluster, Transport: n.transport, State: n.log.State,
-		Metrics: n.metrics, Pace: n.repairer.Pace, Found: ownEvent(n, timeline.DamageFound), Fatal: n.fatal,
+		Metrics: n.metrics, Pace: n.repairer.Pace, Found: n.ownEvent(timeline.DamageFound), Fatal: n.fatal,
 	})
 }
 
 // openHandover wires the handover of the stores that the node has set aside.
-func openHandover(n *Node) *healing.Handover {
+func (n *Node) openHandover() *healing.Handover {
 	return &healing.Handover{
 		Self: n.cluster.self, Dir: n.directory, Cluster: n.cluster, Transport: n.transport, State: n.log.State,
 		Open: func(ctx context.Context, dir string, st *metalog.State) (*storage.Engine, error) {
@@ -111,6 +111,6 @@ func openRemains(ctx context.Context, fs disk.FS, dir string, st *metalog.State)
 }
 
 // ownEvent returns a function that adds an event about this node to the timeline.
-func ownEvent(n *Node, kind string) func() {
+func (n *Node) ownEvent(kind string) func() {
 	return func() { n.history.Note(timeline.Event{Kind: kind, Subject: nameIn(n.log.State(), n.cluster.self)}) }
 }

@@ -25,7 +25,7 @@ func (c *cluster) Unhealthy(id vnodes.HostID) bool { return c.health.Unhealthy(i
 func (c *cluster) healthy(id vnodes.HostID) bool { return c.Alive(id) && !c.Unhealthy(id) }
 
 // watchHealth starts the jobs that probe the disk and judge the members. REQUIRES: gossip runs.
-func watchHealth(n *Node) {
+func (n *Node) watchHealth() {
 	life := n.jobs.Context()
 	gossip, _ := n.gossip.(peers.StallGossip) // a Host's own Membership need not spread stalls
 	n.cluster.health.Measure(n.metrics)
@@ -34,7 +34,7 @@ func watchHealth(n *Node) {
 }
 
 // awaitSnapshots returns the node once its replica takes part in snapshots. The ports answer meanwhile.
-func awaitSnapshots(ctx context.Context, n *Node) (*Node, error) {
+func (n *Node) awaitSnapshots(ctx context.Context) (*Node, error) {
 	select {
 	case <-n.replica.Acceptor.PinsAllowed():
 		return n, nil
@@ -44,7 +44,7 @@ func awaitSnapshots(ctx context.Context, n *Node) (*Node, error) {
 }
 
 // snapshotsWork reports whether the node's replica takes part in snapshots.
-func snapshotsWork(n *Node) bool {
+func (n *Node) snapshotsWork() bool {
 	select {
 	case <-n.replica.Acceptor.PinsAllowed():
 		return true

@@ -13,15 +13,15 @@ import (
 
 // openHistory loads the history that the console's graphs show. REQUIRES: the store is open, and so locks the data
 // directory.
-func openHistory(n *Node) *timeline.Recorder {
+func (n *Node) openHistory() *timeline.Recorder {
 	return timeline.Open(timeline.Options{
 		FS: n.FS, Dir: n.FS.PathJoin(n.Config.Data, timeline.Folder), Logger: n.logger, Now: n.Host.Wall,
-		Room: n.engine.Room, Read: func() timeline.Point { return readMetrics(n) },
+		Room: n.engine.Room, Read: n.readMetrics,
 	})
 }
 
 // readMetrics reads the gauges and counters that the history keeps.
-func readMetrics(n *Node) timeline.Point {
+func (n *Node) readMetrics() timeline.Point {
 	s := n.metrics.Requests().Snapshot()
 	requests, failures := map[string]int64{}, map[string]int64{}
 	for op := range metrics.NumOperations {

@@ -112,7 +112,7 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 	ask, askWeb := n.security.Authenticators()
 	n.doors.native = native.New(native.Options{Authenticate: ask, Certified: n.security.CertifiedLogin, Engine: engine, Log: n.logger, Stats: n.metrics, MaxConnections: n.Config.MaxConnections,
 		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: resources.QueuedBytes(), MaxWorkers: resources.Workers(), QueueTimeout: time.Duration(n.Config.QueueTimeout),
-		Traces: n.cluster.traces, Cork: &n.cork, Memory: engine.Memory(), OpenSQLSession: sqlSessions(n),
+		Traces: n.cluster.traces, Cork: &n.cork, Memory: engine.Memory(), OpenSQLSession: n.sqlSessions(),
 		Scheduler: engine.Scheduler()})
 	n.cluster.door.Store(n.doors.native)
 	n.doors.connections = connlimit.New(n.files.HTTPConnections())
@@ -123,7 +123,7 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 	n.jobs.Go(func() {
 		n.ended("HTTP", http.ErrServerClosed, n.doors.http.Serve(n.security.ClientListener(n.files.GuardHTTP(web, n.doors.connections.MakeRoom), security.PlainHTTP)))
 	})
-	return errors.Join(n.serveTLSPort(), n.servePostgres(ask), serveS3(n), serveDynamoDB(life, n))
+	return errors.Join(n.serveTLSPort(), n.servePostgres(ask), n.serveS3(), n.serveDynamoDB(life))
 }
 
 // serveTLSPort opens the CQL port that takes nothing but TLS, if one is set.

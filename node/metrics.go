@@ -69,10 +69,10 @@ func (n *Node) measure() {
 		}
 		return float64(sum)
 	})
-	measureClockAndVersions(n)
+	n.measureClockAndVersions()
 }
 
-func measureClockAndVersions(n *Node) {
+func (n *Node) measureClockAndVersions() {
 	n.metrics.GaugeFunc("nodedb_clock_doubt", "1 while the node ignores a jump of the machine's wall clock, otherwise 0.", func() float64 {
 		return oneIf(n.clock.Doubt() != nil)
 	})

@@ -177,7 +177,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if err := errors.Join(healStore(ctx, o, dir), dir.Checked()); err != nil {
 		return nil, err
 	}
-	return start(ctx, newNode(o, dir))
+	return newNode(o, dir).start(ctx)
 }
 
 func newNode(o Options, dir *healing.Directory) *Node {
@@ -190,7 +190,7 @@ func newNode(o Options, dir *healing.Directory) *Node {
 }
 
 // start is Start on a store that is not known to be damaged.
-func start(ctx context.Context, n *Node) (_ *Node, err error) {
+func (n *Node) start(ctx context.Context) (_ *Node, err error) {
 	life := n.jobs.Context()
 	defer func() {
 		if err != nil {
@@ -232,14 +232,14 @@ func start(ctx context.Context, n *Node) (_ *Node, err error) {
 		n.hints.Run, n.topology.Run, n.topology.WatchDatacenters, n.topology.WatchAbsences,
 		n.topology.Rebuilder.Refill, n.topology.Rebuilder.Rebuild, n.handover.Run,
 		n.skew.Run, n.repairer.Run, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run, n.balancer.Run,
-		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
-		func(ctx context.Context) { keepLogArchive(ctx, n) }, n.failover.Run, n.cluster.locks.Run,
+		n.watchVotes, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
+		n.keepLogArchive, n.failover.Run, n.cluster.locks.Run,
 		n.purger.Load().RecordAnnouncements, n.deadlines.Run, n.splits.run,
 	} {
 		n.jobs.Go(func() { run(life) })
 	}
 	n.healer.Start(n.jobs)
-	goWriters(life, n, n.batches.Run, n.forgetRounds)
+	n.goWriters(life, n.batches.Run, n.forgetRounds)
 	if restarted {
 		n.catchUp(ctx)
 	}
@@ -251,14 +251,14 @@ func start(ctx context.Context, n *Node) (_ *Node, err error) {
 	if err := n.serveClients(ctx, life); err != nil {
 		return nil, err
 	}
-	goWriters(life, n, n.retention.Load().Run, func(ctx context.Context) { collectObjects(ctx, n) }) // they run statements
-	goWriters(life, n, n.rechecker.Run)
+	n.goWriters(life, n.retention.Load().Run, func(ctx context.Context) { n.collectObjects(ctx) }) // they run statements
+	n.goWriters(life, n.rechecker.Run)
 	n.jobs.Go(func() { n.doors.engine.Drafts().Run(life, n.cluster.self, n.cluster.healthy, n.logger) })
 	if n.security.RequiresLogin() {
 		n.jobs.Go(func() { n.security.EnsureAdministrator(life) })
 	}
 	n.ready.Store(true)
-	return awaitSnapshots(ctx, n)
+	return n.awaitSnapshots(ctx)
 }
 
 // catchUpTimeout is how long a node that restarts asks for what was decided meanwhile before it opens its doors anyway: without a majority of the
@@ -277,7 +277,7 @@ func (n *Node) catchUp(ctx context.Context) {
 
 // goWriters starts background work that writes with timestamps, once the clock has been checked. If the node stops first,
 // each function is still called, with the context that has ended.
-func goWriters(life context.Context, n *Node, writers ...func(context.Context)) {
+func (n *Node) goWriters(life context.Context, writers ...func(context.Context)) {
 	for _, run := range writers {
 		n.jobs.Go(func() {
 			_ = n.clock.AwaitCheck(life) // run sees it too

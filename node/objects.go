@@ -28,12 +28,12 @@ func newObjectStore(n *Node, engine *query.Engine) *objectstore.Store {
 // purgesPerCollection is the pause between two collections of buckets' garbage, as a multiple of purge_interval.
 const purgesPerCollection = 5
 
-func collectObjects(life context.Context, n *Node) {
+func (n *Node) collectObjects(life context.Context) {
 	n.doors.objects.Run(life, purgesPerCollection*time.Duration(n.Config.PurgeInterval))
 }
 
 // serveS3 opens the S3 port, if one is set.
-func serveS3(n *Node) error {
+func (n *Node) serveS3() error {
 	if n.Config.S3Port == 0 {
 		return nil
 	}

@@ -108,7 +108,7 @@ func (g *splitGuard) checkStart(ctx context.Context, restarted bool) error {
 	}
 	o := g.origin
 	if o.ClaimedBy != "" && !c.ReuseAddress {
-		if mayStartOver(ctx, n) {
+		if n.mayStartOver(ctx) {
 			return errStartOver
 		}
 		return g.claimedError()

@@ -32,10 +32,10 @@ func (n *Node) openPurge(life uint64) error {
 		return err
 	}
 	n.purger.Store(p)
-	openTransactional(n)
-	openSpans(n)
-	openRetention(n)
-	openChanges(n)
+	n.openTransactional()
+	n.openSpans()
+	n.openRetention()
+	n.openChanges()
 	return nil
 }
 

@@ -6,7 +6,6 @@ import (
 
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
-	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Each replica needs the suspended tables of the others for its own rebuild.
@@ -19,7 +18,7 @@ func TestRecheckOnAllReplicasAtOnce(t *testing.T) {
 	l.createFamily(70)
 	resume := l.pause("recheck/page")
 	l.set("p", 2, "u", 1)
-	l.empty(slices.Concat(schema.DerivedStorages(l.table("p")), schema.DerivedStorages(l.table("c")))...)
+	l.empty(slices.Concat(l.table("p").DerivedStorages(), l.table("c").DerivedStorages())...)
 	resume()
 	l.await("s.p unique constraint p_u_key: id = 1, id = 2", "s.c foreign key c_u_fkey: id = 2")
 	l.want("INSERT INTO s.p VALUES (1000, 7)", "23505")

@@ -48,8 +48,8 @@ func RecheckData(ctx context.Context, fs disk.FS, data string) (doctor.Recheck, 
 	o = o.withDefaults()
 	n := newNode(o, healing.OpenDirectory(o.FS, c, o.Host.Wall, o.Logger))
 	var status doctor.Recheck
-	if err = startOffline(ctx, n); err == nil {
-		status, err = awaitRecheck(ctx, n)
+	if err = n.startOffline(ctx); err == nil {
+		status, err = n.awaitRecheck(ctx)
 	}
 	if err != nil {
 		status.Pending, status.Waits = pending, err.Error()
@@ -84,7 +84,7 @@ func canRecheckOffline(st *metalog.State) bool {
 
 // startOffline starts the request path and the jobs that a recheck waits for. The node's settings are unknown, so it
 // opens no port, records no setting, and starts no job that purges or expires data.
-func startOffline(ctx context.Context, n *Node) (err error) {
+func (n *Node) startOffline(ctx context.Context) (err error) {
 	n.offline = true
 	if n.network, err = network.Resolve(ctx, n.Config, n.Host.Lookup, nil); err != nil {
 		return err
@@ -99,13 +99,13 @@ func startOffline(ctx context.Context, n *Node) (err error) {
 	}
 	n.catchUp(ctx)
 	n.doors.objects = newObjectStore(n, query.NewEngine(n.cluster, query.Options{Exec: n.rechecker.Exec}))
-	goWriters(n.jobs.Context(), n, n.topology.Rebuilder.Rebuild, n.cluster.transactional.Load().Run, n.batches.Run,
-		func(ctx context.Context) { watchVotes(ctx, n) }, n.rechecker.Run)
+	n.goWriters(n.jobs.Context(), n.topology.Rebuilder.Rebuild, n.cluster.transactional.Load().Run, n.batches.Run,
+		n.watchVotes, n.rechecker.Run)
 	return nil
 }
 
 // awaitRecheck waits until the damaged ranges are served again, and all tables are checked.
-func awaitRecheck(ctx context.Context, n *Node) (doctor.Recheck, error) {
+func (n *Node) awaitRecheck(ctx context.Context) (doctor.Recheck, error) {
 	for working := time.Now(); ; {
 		whole := len(n.engine.Integrity.Loss().Spans) == 0 // a range has its tasks before it is served
 		status := n.rechecker.Status()

@@ -194,7 +194,7 @@ func TestRecheckRebuildsHiddenTables(t *testing.T) {
 	l.createFamily(520) // more than a page
 	asker(t, l.nodes[0])("CREATE INDEX g ON s.c (u) USING 'global'")
 	resume := l.pause("recheck/page")
-	l.empty(slices.Concat(schema.DerivedStorages(l.table("p")), schema.DerivedStorages(l.table("c")))...)
+	l.empty(slices.Concat(l.table("p").DerivedStorages(), l.table("c").DerivedStorages())...)
 	l.stop()
 	l.start()
 	l.want("SELECT id FROM s.c WHERE u = 7", "[[7]]")
@@ -362,7 +362,7 @@ func TestRecheckOfAnIndexNeedsNoOperator(t *testing.T) {
 	l := newLossy(t)
 	l.createFamily(3)
 	n := l.nodes[0]
-	lost := storage.Span{Storage: schema.DerivedStorages(l.table("p"))[0], First: vnodes.MinToken, Last: vnodes.MaxToken}
+	lost := storage.Span{Storage: l.table("p").DerivedStorages()[0], First: vnodes.MinToken, Last: vnodes.MaxToken}
 	if healing.IsOnlyCopy(n.log.State(), n.cluster.self, lost) {
 		t.Error("claims count as the only copy")
 	}

@@ -62,7 +62,7 @@ func (p *reservePolicy) admitGrowth(ms []row.Mutation) error {
 	if len(ms) == 0 || c == c.Public() {
 		return p.engine.AdmitGrowth(ms)
 	}
-	if t, ok := c.TableByStorage(ms[0].Storage); ok && schema.LayerTarget(c, t) != nil {
+	if t, ok := c.TableByStorage(ms[0].Storage); ok && c.LayerTarget(t) != nil {
 		if err := p.admitStaging(c, ms); err != nil {
 			p.mu.Lock()
 			defer p.mu.Unlock()
@@ -77,7 +77,7 @@ func (p *reservePolicy) admitGrowth(ms []row.Mutation) error {
 // admitStaging refuses a write to a layer unless it fits, and a copy of all layers does too.
 func (p *reservePolicy) admitStaging(c *schema.Catalog, ms []row.Mutation) error {
 	var staged uint64
-	for _, id := range schema.Layers(c) {
+	for _, id := range c.Layers() {
 		size, _ := p.engine.Size(id, vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}) // it may just have been dropped
 		staged += size
 	}

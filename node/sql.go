@@ -96,7 +96,7 @@ func (n *Node) servePostgres(ask security.Authenticator) error {
 }
 
 // sqlSessions returns what opens the SQL sessions of the CQL port, or nil for a node without SQL.
-func sqlSessions(n *Node) func(database string, hangUp func()) native.SQLSession {
+func (n *Node) sqlSessions() func(database string, hangUp func()) native.SQLSession {
 	if !n.Config.SQLEnabled {
 		return nil
 	}
@@ -106,7 +106,7 @@ func sqlSessions(n *Node) func(database string, hangUp func()) native.SQLSession
 }
 
 // webSessions is sqlSessions for the HTTP port, whose sessions are never idle.
-func webSessions(n *Node) func(database string) *pgwire.Session {
+func (n *Node) webSessions() func(database string) *pgwire.Session {
 	if !n.Config.SQLEnabled {
 		return nil
 	}

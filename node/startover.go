@@ -43,7 +43,7 @@ func hasUserData(c *schema.Catalog) bool {
 }
 
 // mayStartOver reports whether the node has nothing to lose, and other seed nodes to join.
-func mayStartOver(ctx context.Context, n *Node) bool {
+func (n *Node) mayStartOver(ctx context.Context) bool {
 	if st := n.log.State(); !alwaysAlone(st) || hasUserData(st.Catalog) {
 		return false
 	}
@@ -52,8 +52,8 @@ func mayStartOver(ctx context.Context, n *Node) bool {
 }
 
 // otherNameError ends the start of a node whose store belongs to a cluster with another name than cluster_name.
-func otherNameError(n *Node, stored string) error {
-	if mayStartOver(n.jobs.Context(), n) {
+func (n *Node) otherNameError(stored string) error {
+	if n.mayStartOver(n.jobs.Context()) {
 		return errStartOver
 	}
 	return fmt.Errorf("%w: %s holds data of cluster %q, but cluster_name is %q",
@@ -63,16 +63,16 @@ func otherNameError(n *Node, stored string) error {
 // startOrStartOver is start, and begins again with an empty store after errStartOver.
 func startOrStartOver(ctx context.Context, o Options, dir *healing.Directory) (*Node, error) {
 	former := newNode(o, dir)
-	n, err := start(ctx, former)
+	n, err := former.start(ctx)
 	if !errors.Is(err, errStartOver) {
 		return n, err
 	}
-	if mayStartOver(ctx, former) { // another node may have joined it before it closed
+	if former.mayStartOver(ctx) { // another node may have joined it before it closed
 		if err := setClusterAside(o); err != nil {
 			return nil, fmt.Errorf("set the store of this node's own cluster aside: %w", err)
 		}
 	}
-	return start(ctx, newNode(o, dir))
+	return newNode(o, dir).start(ctx)
 }
 
 // setClusterAside moves the store and the folders that depend on it. Keys and certificates stay. The data directory's

@@ -49,7 +49,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 		Authenticate: authenticate,
 		Consistency:  n.cluster.defaultLevel(),
 		Scheduler:    engine.Scheduler(),
-		OpenSession:  webSessions(n),
+		OpenSession:  n.webSessions(),
 		PromQL:       engine,
 		Changes:      engine,
 		Registry:     n.metrics,
@@ -63,12 +63,12 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 			a := n.cluster.Catalog().Roles.Access(role)
 			return a != nil && (a.Superuser || n.Config.Authorizer == "AllowAllAuthorizer")
 		},
-		Engine: engine, Memory: engine.Memory(), Catalog: engine.Catalog, Metrics: metricsHandler(n), Logger: n.logger,
+		Engine: engine, Memory: engine.Memory(), Catalog: engine.Catalog, Metrics: n.metricsHandler(), Logger: n.logger,
 		ClusterVersion: n.cluster.protocolVersion,
 		Ring:           func(context.Context) (ringstatus.Ring, error) { return n.Status(), nil },
 		Ready: func() error {
 			switch {
-			case !n.ready.Load(), !snapshotsWork(n):
+			case !n.ready.Load(), !n.snapshotsWork():
 				return admin.ErrStarting
 			case n.cluster.Unhealthy(n.cluster.self):
 				return errUnhealthy

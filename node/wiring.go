@@ -123,7 +123,7 @@ func (n *Node) openTransport() error {
 // openTopology builds the parts that the metadata log calls as soon as it applies a state.
 func (n *Node) openTopology() error {
 	c := n.cluster
-	n.history = openHistory(n)
+	n.history = n.openHistory()
 	n.peers = &peers.Client{
 		Self: c.self, Cluster: c, Transport: n.transport, Own: n.report, OwnVitals: n.vitals,
 		OwnHistory: n.history.Excerpt, Go: c.waits.Go, Health: &c.health,
@@ -142,7 +142,7 @@ func (n *Node) openTopology() error {
 	n.topology = topology.New(topology.Options{
 		Self: c.self, Config: n.Config, Cluster: c, Store: n.engine, Clock: n.clock, Transport: n.transport,
 		Peers: n.peers, Snapshots: n.snapshots, Logger: n.logger, Metrics: n.metrics, NewID: n.Host.NewID,
-		FileBytes: n.Host.FileBytes, Pacer: n.jobs.Pacer, Fatal: n.fatal, Rebuilt: ownEvent(n, timeline.DamageHealed),
+		FileBytes: n.Host.FileBytes, Pacer: n.jobs.Pacer, Fatal: n.fatal, Rebuilt: n.ownEvent(timeline.DamageHealed),
 		Outdated: func() bool { return n.outdated.Load() != nil }, Scheduler: n.jobs.Scheduler(),
 		CreateTemporary: func() (topology.TemporaryFile, error) { return create() },
 	})
@@ -167,10 +167,10 @@ func (n *Node) openCluster() (err error) {
 	if err != nil {
 		return err
 	}
-	c.log, n.failover = n.log, openFailover(n)
+	c.log, n.failover = n.log, n.openFailover()
 	if st := n.log.State(); st != nil {
 		if st.Name != n.Config.ClusterName {
-			return otherNameError(n, st.Name)
+			return n.otherNameError(st.Name)
 		}
 		n.applied(st, schema.Target{})
 		n.topology.Rebuilder.MarkPending(st.Catalog)
@@ -219,8 +219,8 @@ func (n *Node) openCluster() (err error) {
 	if err := errors.Join(n.openRepair(incarnation), n.openPurge(incarnation)); err != nil {
 		return err
 	}
-	openDeadlines(n)
-	n.healer, n.handover = openHealer(n), openHandover(n)
+	n.openDeadlines()
+	n.healer, n.handover = n.openHealer(), n.openHandover()
 	return n.serveTransport()
 }
 
@@ -242,7 +242,7 @@ func (n *Node) extendCoordinator() {
 // transport serves.
 func (n *Node) serveTransport() error {
 	c := n.cluster
-	if err := openRecheck(n); err != nil {
+	if err := n.openRecheck(); err != nil {
 		return err
 	}
 	if err := n.backups.open(n.engine); err != nil {
@@ -304,7 +304,7 @@ func (n *Node) tune(c *config.Config) {
 
 // openFailover builds the part that begins failovers, and keeps data from crossing between diverged histories.
 // REQUIRES: the metadata log is open, and the transport does not serve yet.
-func openFailover(n *Node) *failover.Watcher {
+func (n *Node) openFailover() *failover.Watcher {
 	n.witness.Require(n.log.Vouch)
 	n.metrics.GaugeFunc("nodedb_members_diverged", "Nodes whose metadata has diverged from this node's. Above 0 means split brain.",
 		func() float64 { return float64(len(n.log.Diverged())) })
@@ -319,7 +319,7 @@ func openFailover(n *Node) *failover.Watcher {
 
 // openRetention wires the expiry of series tables. It follows the purger's steady clock, which believes a large jump
 // ahead only after a day, and it waits while the other nodes' clocks disagree with this one.
-func openRetention(n *Node) {
+func (n *Node) openRetention() {
 	purger := n.purger.Load()
 	rollups := &retention.Summariser{Engine: n.Engine, Log: n.log, Now: n.Host.Wall}
 	n.retention.Store(retention.New(retention.Options{
@@ -333,7 +333,7 @@ func openRetention(n *Node) {
 const leastSpanSize = 64 << 10
 
 // openSpans wires the balancer of ordered tables.
-func openSpans(n *Node) {
+func (n *Node) openSpans() {
 	n.balancer = spans.New(spans.Options{
 		Self: n.cluster.self, Cluster: n.cluster, Log: n.log, Transport: n.transport, Logger: n.logger, Metrics: n.metrics,
 		Size: n.engine.Size, Ends: n.engine.Ends,

@@ -25,10 +25,10 @@ func (v *View) servesDeletion(m *row.Mutation) bool {
 	if !ok {
 		return false
 	}
-	if target := schema.LayerTarget(v.Catalog, t); target != nil {
+	if target := v.Catalog.LayerTarget(t); target != nil {
 		t = target
 	}
-	if v.Catalog.Draft(t.Keyspace) != nil || schema.HoldsSequences(t) { // a draft's outcome, and RESTART IDENTITY
+	if v.Catalog.Draft(t.Keyspace) != nil || t.HoldsSequences() { // a draft's outcome, and RESTART IDENTITY
 		return true
 	}
 	others := *m

@@ -64,7 +64,7 @@ func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 		}
 	}
 	if t.Has(schema.TraitItems) && t.Has(schema.TraitChangeLog) {
-		if ms, err = withoutStoredItems(r.Context(), a, t, ms); err != nil {
+		if ms, err = a.withoutStoredItems(r.Context(), t, ms); err != nil {
 			return wellDone, restoreFailure(t, err)
 		}
 	}

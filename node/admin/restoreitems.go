@@ -21,13 +21,13 @@ import (
 var itemReads = sizes.Vary("admin.itemReads", 128, 1)
 
 // withoutStoredItems removes from restored partitions what the table has already, or has a newer version of.
-func withoutStoredItems(ctx context.Context, a *API, t *schema.Table, ms []row.Mutation) ([]row.Mutation, error) {
+func (a *API) withoutStoredItems(ctx context.Context, t *schema.Table, ms []row.Mutation) ([]row.Mutation, error) {
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(itemReads)
 	for i := range ms {
 		reads.Go(func() error {
 			m := &ms[i]
-			err := readStored(ctx, a, t, m, func(stored *row.Mutation) error { return subtractItems(m, stored) })
+			err := a.readStored(ctx, t, m, func(stored *row.Mutation) error { return subtractItems(m, stored) })
 			m.Rows = slices.DeleteFunc(m.Rows, func(e row.Entry) bool { return len(e.Fragment) == 0 })
 			return err
 		})

@@ -22,7 +22,7 @@ func (a *API) reconcileRecords(ctx context.Context, t *schema.Table, m *row.Muta
 	if err != nil {
 		return err
 	}
-	return readStored(ctx, a, t, m, func(stored *row.Mutation) (err error) {
+	return a.readStored(ctx, t, m, func(stored *row.Mutation) (err error) {
 		for _, old := range stored.Rows {
 			if e := findRow(m, old.Clustering); e != nil {
 				if e.Fragment, err = bucket.Merge(ctx, *e, old.Fragment); err != nil {
@@ -35,7 +35,7 @@ func (a *API) reconcileRecords(ctx context.Context, t *schema.Table, m *row.Muta
 }
 
 // readStored calls visit with each page that the table has of a restored partition's header and rows.
-func readStored(ctx context.Context, a *API, t *schema.Table, m *row.Mutation, visit func(*row.Mutation) error) error {
+func (a *API) readStored(ctx context.Context, t *schema.Table, m *row.Mutation, visit func(*row.Mutation) error) error {
 	rows := m.Rows
 	if len(rows) == 0 {
 		rows = []row.Entry{{}} // the read of any row returns the header

@@ -120,7 +120,7 @@ func (r *restoring) tableAndSerials(t *schema.Table) (list []securable) {
 	for _, c := range t.Columns {
 		if _, ok := cqlplan.SequenceOf(c); ok {
 			add("SEQUENCE", cqlplan.SequenceName(t, c), schema.SequencePrivileges,
-				func(then *schema.Table) schema.Resource { return schema.SerialResource(then, c) })
+				func(then *schema.Table) schema.Resource { return then.SerialResource(c) })
 		}
 	}
 	return list

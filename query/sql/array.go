@@ -127,7 +127,7 @@ func (b *binder) arrayFunction(name string, args []*eval.Expr) *eval.Expr {
 		return x
 	}
 	if name == "array_to_string" {
-		args[0] = withNames(b, args[0])
+		args[0] = b.withNames(args[0])
 	}
 	overloads := eval.ArrayFunctions[name]
 	takes(name, len(args), len(overloads[0].Args), len(overloads[len(overloads)-1].Args))

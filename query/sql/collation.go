@@ -142,7 +142,7 @@ var (
 )
 
 // overCollated binds the functions that depend on the collation of their arguments, and returns nil for all else.
-func overCollated(b *binder, name string, args []*eval.Expr) *eval.Expr {
+func (b *binder) overCollated(name string, args []*eval.Expr) *eval.Expr {
 	mapping := caseMappings[name]
 	if !ordering[name] && name != "ilike" && (mapping == nil || len(args) != 1) {
 		return nil

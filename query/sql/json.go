@@ -30,7 +30,7 @@ func defineJSONFunctions(prefix string, t *types.Type) {
 				if a := args[i]; a.Op == eval.OpParam && b.loose[a] && !isKey {
 					b.JSONMarkers = append(b.JSONMarkers, a.Index)
 				}
-				args[i] = withNames(b, args[i])
+				args[i] = b.withNames(args[i])
 			}
 			return b.convert(build(b, args), t)
 		}, name)
@@ -108,7 +108,7 @@ func defineJSONAggregate(name string, t *types.Type, arguments int, finish func(
 		if collect.Text = "array_agg"; arguments == 2 {
 			collect.Args = []*syntax.Expr{{Kind: syntax.Call, At: e.At, End: e.End, Text: "JSON PAIR", Args: e.Args}}
 		}
-		return k.convert(finish(withNames(k.binder, k.call(&collect))), t)
+		return k.convert(finish(k.binder.withNames(k.call(&collect))), t)
 	}
 }
 
@@ -134,7 +134,7 @@ func (b *binder) nestedToJSON(name string, args []*eval.Expr) *eval.Expr {
 	}
 	args = append(args, constant(boolean, "false"))[:2]
 	b.overload(name, [][]*types.Type{{nil, boolean}}, args)
-	return eval.NestedToJSON(name, withNames(b, args[0]), args[1])
+	return eval.NestedToJSON(name, b.withNames(args[0]), args[1])
 }
 
 // jsonOperator applies one of eval.JSONOperators.

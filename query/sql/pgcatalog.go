@@ -154,7 +154,7 @@ func (b *binder) convertByName(e *eval.Expr, t *types.Type) *eval.Expr {
 }
 
 // withNames has a function that prints its argument print regclass and its like as names.
-func withNames(b *binder, e *eval.Expr) *eval.Expr {
+func (b *binder) withNames(e *eval.Expr) *eval.Expr {
 	if !pgcatalog.HasNames(e.Type) {
 		return e
 	}

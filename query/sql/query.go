@@ -55,7 +55,7 @@ func isTokenCall(e *syntax.Expr) bool { return e.Kind == syntax.Call && e.Text =
 // define binds a table of WITH.
 func (b *binder) define(f *syntax.From, recursive bool, s *scope) *definition {
 	if f.Write != nil {
-		return defineWrite(b, f, s)
+		return b.defineWrite(f, s)
 	}
 	return b.share(f, true, func() relation {
 		defer func(before *syntax.From) { b.defines = before }(b.defines)

@@ -70,7 +70,7 @@ func (b *binder) reported(name string, args []*eval.Expr) *eval.Expr {
 	if x := b.overEnums(name, given); x != nil {
 		return x
 	}
-	if x := overCollated(b, name, given); x != nil {
+	if x := b.overCollated(name, given); x != nil {
 		return x
 	}
 	e := b.resolve(name, given)

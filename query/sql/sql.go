@@ -197,7 +197,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 		}
 	}
 	if b.Compound {
-		r.node = sequenceWrites(b, r)
+		r.node = b.sequenceWrites(r)
 	}
 	b.ReadsLate = b.AllWrites != nil && readsLate(r.node)
 	b.Root, b.Columns = b.place(b.push(r.node, nil), map[*operators.Shared]bool{}), r.exprs()

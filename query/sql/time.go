@@ -168,7 +168,7 @@ func (b *binder) timeLiteral(e *eval.Expr, t *types.Type) *eval.Expr {
 		}
 		return eval.Cast(constant(eval.Texts, s), t)
 	}
-	v := inputOf(b).Parse(t, s)
+	v := b.inputOf().Parse(t, s)
 	if l := b.literals[e]; l != nil {
 		l.Type, l.Relative = t, datetime.IsRelative(s)
 	}

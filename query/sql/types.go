@@ -82,7 +82,7 @@ func (b *binder) convert(e *eval.Expr, t *types.Type) *eval.Expr {
 			size = types.ParseBytes(t, e.Value.S[0])
 		}
 		b.charge(size)
-		converted := &eval.Expr{Op: eval.OpValue, Type: t, Value: parseLiteral(b, e, t)}
+		converted := &eval.Expr{Op: eval.OpValue, Type: t, Value: b.parseLiteral(e, t)}
 		b.labels.noteConverted(e, converted)
 		return converted
 	}

@@ -15,7 +15,7 @@ import (
 // statement whose values mean something else than in PostgreSQL.
 
 // inputOf returns how a statement's literals are read. The expressions of a table mean the same in every session.
-func inputOf(b *binder) eval.Input {
+func (b *binder) inputOf() eval.Input {
 	if b.inSchema {
 		return eval.Input{Zone: b.zone()}
 	}
@@ -24,8 +24,8 @@ func inputOf(b *binder) eval.Input {
 
 // parseLiteral reads a string as a value. In stored texts 0x is hexadecimal, as it was when the oldest were written. A
 // table's new expression avoids that form: see Formula.Literals.
-func parseLiteral(b *binder, e *eval.Expr, t *types.Type) *eval.Vector {
-	in, s := inputOf(b), e.Value.S[0]
+func (b *binder) parseLiteral(e *eval.Expr, t *types.Type) *eval.Vector {
+	in, s := b.inputOf(), e.Value.S[0]
 	if holdsBytes(t) && (strings.Contains(s, "0x") || strings.Contains(s, "0X")) {
 		in.Strict = in.Strict && len(b.within) == 0
 		if l := b.literals[e]; l != nil {
@@ -40,7 +40,7 @@ func holdsBytes(t *types.Type) bool {
 }
 
 // valueCast binds the casts to blob, and those from and to a database's inet. It returns nil for other casts.
-func valueCast(b *binder, x *eval.Expr, name string) *eval.Expr {
+func (b *binder) valueCast(x *eval.Expr, name string) *eval.Expr {
 	switch {
 	case name == "blob" && b.isLiteral(x): // how the parser gives 0x41 without quotes
 		b.charge(len(x.Value.S[0]))
@@ -49,9 +49,9 @@ func valueCast(b *binder, x *eval.Expr, name string) *eval.Expr {
 		return eval.AddressText(x)
 	case name == "timetz":
 		b.Cautions.Caution("A timetz is a time without time zone here, so its offset is dropped; use timestamptz")
-	case name == "inet" && inputOf(b).Strict:
+	case name == "inet" && b.inputOf().Strict:
 		return b.convert(x, types.AddressType)
-	case name == "inet[]" && inputOf(b).Strict:
+	case name == "inet[]" && b.inputOf().Strict:
 		return b.convert(x, types.NewArray(types.AddressType))
 	}
 	return nil

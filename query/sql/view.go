@@ -24,7 +24,7 @@ func (b *binder) changeView(st *syntax.Statement) {
 		eval.FailAs(sqlstate.InvalidSchemaName,
 			"No keyspace has been specified. USE a keyspace, or explicitly specify keyspace.%s", v.Name)
 	}
-	if !v.Drop && v.Keyspace == "" && readsTemporary(b, st.Query) {
+	if !v.Drop && v.Keyspace == "" && b.readsTemporary(st.Query) {
 		keyspace = b.schema.Settings.Temporary
 		b.plan.Warnings = append(b.plan.Warnings, "view "+v.Name+" will be a temporary view")
 	}
@@ -59,7 +59,7 @@ func (b *binder) changeView(st *syntax.Statement) {
 }
 
 // readsTemporary reports whether a query in a database names a temporary table or view.
-func readsTemporary(b *binder, q *syntax.Query) bool {
+func (b *binder) readsTemporary(q *syntax.Query) bool {
 	session := b.schema.Settings
 	if session.OwnDatabase() == "" || b.schema.Catalog.Keyspaces[session.Temporary] == nil {
 		return false

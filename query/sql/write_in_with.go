@@ -17,12 +17,12 @@ type nestedWrites struct {
 }
 
 // defineWrite binds an INSERT, UPDATE or DELETE as a table of WITH.
-func defineWrite(b *binder, f *syntax.From, s *scope) *definition {
+func (b *binder) defineWrite(f *syntax.From, s *scope) *definition {
 	b.countPart()
 	needs, past := b.plan.Needs, b.past
 	b.plan.Needs, b.past = nil, nil
 	_, r := b.write(f.Write, s)
-	result := materialized(b, r)
+	result := b.materialized(r)
 	result.Name, r.node = f.Alias, result
 	b.nested.results, b.nested.needs = append(b.nested.results, result), append(b.nested.needs, b.plan.Needs...)
 	b.plan.Needs, b.past = needs, past
@@ -30,7 +30,7 @@ func defineWrite(b *binder, f *syntax.From, s *scope) *definition {
 }
 
 // materialized returns an operator that computes a relation once and whole, however much of it is read.
-func materialized(b *binder, r relation) *operators.Shared {
+func (b *binder) materialized(r relation) *operators.Shared {
 	shared, ok := r.node.(*operators.Shared)
 	if !ok {
 		shared = &operators.Shared{Input: r.node, Columns: eval.ColumnsOf(r.exprs()...)}
@@ -41,9 +41,9 @@ func materialized(b *binder, r relation) *operators.Shared {
 
 // sequenceWrites returns the root of a statement with writes inside WITH. Their order is PostgreSQL's: those that the
 // main statement reads, the main statement, and then the others from last to first. Each follows the writes that it reads.
-func sequenceWrites(b *binder, main relation) operators.Node {
+func (b *binder) sequenceWrites(main relation) operators.Node {
 	b.plan.Needs = append(b.plan.Needs, b.nested.needs...)
-	result := materialized(b, main)
+	result := b.materialized(main)
 	root, parts := &writeSequence{result: result}, append(slices.Clip(b.nested.results), result)
 	seen := map[operators.Node]bool{}
 	for _, part := range slices.Backward(parts) {

@@ -80,7 +80,7 @@ func (x *Index) settle(t *Table) error {
 		return about(x.Column, dberr.With(dberr.UndefinedColumn,
 			invalid("Undefined column name %s in table %s.%s; it has %s", x.Column, t.Keyspace, t.Name, t.columnNames())))
 	}
-	if err := checkSeriesIndex(t, c); err != nil {
+	if err := t.checkSeriesIndex(c); err != nil {
 		return err
 	}
 	if x.Target == IndexValue && c.Type.IsCollection() {

@@ -166,7 +166,7 @@ func (t tableBuilder) checkLogKey() error {
 }
 
 // checkSeriesIndex refuses an index that would have an entry for each point.
-func checkSeriesIndex(t *Table, c *Column) error {
+func (t *Table) checkSeriesIndex(c *Column) error {
 	if t.Series == nil || c.Kind == Static || c.Kind == PartitionKey {
 		return nil
 	}

@@ -9,14 +9,14 @@ func (c *Catalog) ConsumerWarning(ch *Change, next *Catalog) string {
 	switch {
 	case !exists:
 	case ch.Op == TruncateTable && t.HasItemStream():
-		return UnrecordedDeletion(t)
-	case expiresUnlogged(t) && (!existed || !expiresUnlogged(was)):
+		return t.UnrecordedDeletion()
+	case t.expiresUnlogged() && (!existed || !was.expiresUnlogged()):
 		return fmt.Sprintf("The rows of %s.%s expire by default_time_to_live, and an expiry has no event in the change "+
 			"log. A consumer that keeps a copy must delete values at the expires_at of their events.", t.Keyspace, t.Name)
 	}
 	return ""
 }
 
-func expiresUnlogged(t *Table) bool {
+func (t *Table) expiresUnlogged() bool {
 	return t.Log != nil && isMapText(t.Options.Option(OptionCDC)) && t.Options.DefaultTTL > 0
 }

@@ -18,7 +18,7 @@ func (c *Catalog) CheckCompanionChange(ch *Change) error {
 	if !exists || ch.Op != AlterTable {
 		return nil
 	}
-	if err := checkFormerRollups(c, t, ch); err != nil {
+	if err := c.checkFormerRollups(t, ch); err != nil {
 		return err
 	}
 	k := c.Keyspaces[t.Keyspace]
@@ -37,7 +37,7 @@ func (c *Catalog) CheckCompanionChange(ch *Change) error {
 
 // checkFormerRollups refuses to give a table its former rollup table back if only the table was truncated since. Storage
 // ids only rise, and a TRUNCATE of both gives the rollup table the higher one.
-func checkFormerRollups(c *Catalog, t *Table, ch *Change) error {
+func (c *Catalog) checkFormerRollups(t *Table, ch *Change) error {
 	if t.Series == nil || t.Has(TraitRollups) || ch.Options[optionSeries] == "" {
 		return nil
 	}

@@ -8,7 +8,7 @@ import (
 
 // DerivedStorages returns the ids of the hidden tables that can be built again from the table's rows: those of unique
 // indexes, foreign keys and global indexes. Change logs, histories, rollups and chunks have data that the rows lack.
-func DerivedStorages(t *Table) []row.StorageID {
+func (t *Table) DerivedStorages() []row.StorageID {
 	ids := t.ConstraintStorages()
 	for _, x := range t.Indexes.Global() {
 		ids = append(ids, x.Storage)
@@ -17,13 +17,13 @@ func DerivedStorages(t *Table) []row.StorageID {
 }
 
 // DerivedFrom returns the table that has an id among its DerivedStorages, or nil.
-func DerivedFrom(c *Catalog, id row.StorageID) *Table {
+func (c *Catalog) DerivedFrom(id row.StorageID) *Table {
 	hidden, ok := c.TableByStorage(id)
 	if !ok || c.Lists(hidden) {
 		return nil
 	}
 	for t := range c.Keyspaces[hidden.Keyspace].Tables.Having(WithIndexes | WithForeignKeys) {
-		if slices.Contains(DerivedStorages(t), id) {
+		if slices.Contains(t.DerivedStorages(), id) {
 			return t
 		}
 	}
@@ -31,4 +31,4 @@ func DerivedFrom(c *Catalog, id row.StorageID) *Table {
 }
 
 // IsDerived reports whether a table can be built again from the rows of another, so that damage to it loses nothing.
-func IsDerived(c *Catalog, id row.StorageID) bool { return DerivedFrom(c, id) != nil }
+func (c *Catalog) IsDerived(id row.StorageID) bool { return c.DerivedFrom(id) != nil }

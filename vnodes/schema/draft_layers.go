@@ -29,7 +29,7 @@ func LayerComment(target row.StorageID) string {
 
 // LayerTarget returns the table that a layer's rows are for. It is nil for other tables, and for a layer that a release
 // before 0.8.0 has made.
-func LayerTarget(c *Catalog, t *Table) *Table {
+func (c *Catalog) LayerTarget(t *Table) *Table {
 	text, named := strings.CutPrefix(t.Options.Comment, layerCommentPrefix)
 	if k := c.Keyspaces[t.Keyspace]; !named || k == nil || k.Draft == nil {
 		return nil
@@ -40,13 +40,13 @@ func LayerTarget(c *Catalog, t *Table) *Table {
 }
 
 // Layers returns the tables that have a LayerTarget, in no order.
-func Layers(c *Catalog) (ids []row.StorageID) {
+func (c *Catalog) Layers() (ids []row.StorageID) {
 	for _, k := range c.Keyspaces {
 		if k.Draft == nil {
 			continue
 		}
 		for t := range k.Tables.All() {
-			if LayerTarget(c, t) != nil {
+			if c.LayerTarget(t) != nil {
 				ids = append(ids, t.Storage)
 			}
 		}

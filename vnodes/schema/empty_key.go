@@ -14,7 +14,7 @@ const (
 )
 
 // placeholder returns the stored key of an empty value, or "" if the partition key has none.
-func placeholder(t *Table) string {
+func (t *Table) placeholder() string {
 	switch kind := t.PartitionKey[0].Type.Kind; {
 	case len(t.PartitionKey) > 1:
 	case kind == types.Varchar, kind == types.Ascii:
@@ -31,10 +31,10 @@ func (t *Table) AllowsEmptyKey() bool {
 	switch {
 	case !t.SQL || t.Series != nil:
 		return false
-	case t.View != nil && placeholder(t) == emptyBlobKey: // older rows with that value in another column have no entries
+	case t.View != nil && t.placeholder() == emptyBlobKey: // older rows with that value in another column have no entries
 		return t.Base.isWholePartitionKey(t.PartitionKey[0].Name)
 	}
-	return placeholder(t) != ""
+	return t.placeholder() != ""
 }
 
 // IsEmptyKey reports whether a serialized partition key is that of one empty value.
@@ -42,7 +42,7 @@ func (t *Table) IsEmptyKey(key []byte) bool {
 	if t.Ordered != nil {
 		return len(key) == 1 // only the marker of one value
 	}
-	return len(key) > 0 && key[0] == 0xff && string(key) == placeholder(t)
+	return len(key) > 0 && key[0] == 0xff && string(key) == t.placeholder()
 }
 
 // CheckWrittenKey refuses a write to a partition whose key some node of a cluster would misread.
@@ -54,10 +54,10 @@ func (t *Table) CheckWrittenKey(key []byte, clusterVersion func() byte) error {
 }
 
 // appendSingleKey is AppendPartitionKey for a key of one column.
-func appendSingleKey(t *Table, dst, value []byte) ([]byte, error) {
+func (t *Table) appendSingleKey(dst, value []byte) ([]byte, error) {
 	switch {
 	case len(value) == 0 && t.AllowsEmptyKey():
-		return append(dst, placeholder(t)...), nil
+		return append(dst, t.placeholder()...), nil
 	case len(value) == 0:
 		return nil, invalid("Key may not be empty: column %s", t.PartitionKey[0].Name)
 	case string(value) == emptyBlobKey:

@@ -22,7 +22,7 @@ type itemSettings struct {
 // ServesItems reports whether DynamoDB's API serves the table. It does not serve a copy in another keyspace.
 func (t *Table) ServesItems() bool { return t.Keyspace == ItemKeyspace && t.Has(TraitItems) }
 
-func itemSettingsOf(t *Table) (s itemSettings) {
+func (t *Table) itemSettings() (s itemSettings) {
 	if t.ServesItems() {
 		_ = json.Unmarshal([]byte(t.Options.Option(OptionDynamoDB)), &s) // a member of a wrong type stays zero
 	}
@@ -31,7 +31,7 @@ func itemSettingsOf(t *Table) (s itemSettings) {
 
 // HasItemStream reports whether the table has an enabled DynamoDB stream.
 func (t *Table) HasItemStream() bool {
-	streams := itemSettingsOf(t).Streams
+	streams := t.itemSettings().Streams
 	return t.Log != nil && len(streams) > 0 && streams[len(streams)-1].Ended == 0
 }
 
@@ -47,7 +47,7 @@ func (c *Catalog) CheckProtection(ch *Change) error {
 		names = k.Tables.Names()
 	}
 	for _, name := range names {
-		if t := k.Tables.Get(name); t != nil && itemSettingsOf(t).Protected {
+		if t := k.Tables.Get(name); t != nil && t.itemSettings().Protected {
 			return invalid("Table %s.%s is protected against deletion: disable DeletionProtectionEnabled with "+
 				"DynamoDB's UpdateTable first", k.Name, name)
 		}
@@ -56,7 +56,7 @@ func (c *Catalog) CheckProtection(ch *Change) error {
 }
 
 // UnrecordedDeletion is the warning for a statement that deletes items without records in their stream.
-func UnrecordedDeletion(t *Table) string {
+func (t *Table) UnrecordedDeletion() string {
 	return fmt.Sprintf("The DynamoDB stream of %s.%s gets no records of this deletion, so its consumers keep the items. "+
 		"For a record of each item, use DELETE … RETURNING %s", t.Keyspace, t.Name, t.PartitionKey[0].Name)
 }

@@ -23,7 +23,7 @@ func (t *Table) AppendPartitionKey(dst []byte, values [][]byte) ([]byte, error) 
 		return nil, invalid("Partition key of %s.%s has %d columns, got %d values", t.Keyspace, t.Name, len(t.PartitionKey), len(values))
 	}
 	if t.Ordered != nil {
-		return appendOrderedKey(t, dst, values)
+		return t.appendOrderedKey(dst, values)
 	}
 	from := len(dst)
 	for i, v := range values {
@@ -35,7 +35,7 @@ func (t *Table) AppendPartitionKey(dst []byte, values [][]byte) ([]byte, error) 
 			return nil, tooLong(len(v))
 		}
 		if len(values) == 1 {
-			return appendSingleKey(t, dst, v)
+			return t.appendSingleKey(dst, v)
 		}
 		dst = binary.BigEndian.AppendUint16(dst, uint16(len(v)))
 		dst = append(dst, v...)
@@ -64,7 +64,7 @@ func tooLong(n int) error {
 func (t *Table) SplitPartitionKey(dst [][]byte, key []byte) ([][]byte, error) {
 	dst = dst[:0]
 	if t.Ordered != nil {
-		return splitOrderedKey(t, dst, key)
+		return t.splitOrderedKey(dst, key)
 	}
 	if len(t.PartitionKey) == 1 {
 		if t.IsEmptyKey(key) {

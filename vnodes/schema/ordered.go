@@ -86,7 +86,7 @@ func (o *Ordered) MayEndAt(b vnodes.Boundary) bool {
 }
 
 // appendOrderedKey is AppendPartitionKey for an ordered table.
-func appendOrderedKey(t *Table, dst []byte, values [][]byte) ([]byte, error) {
+func (t *Table) appendOrderedKey(dst []byte, values [][]byte) ([]byte, error) {
 	from, size := len(dst), 0
 	for _, v := range values {
 		size += len(v) + 3
@@ -114,7 +114,7 @@ func appendOrderedKey(t *Table, dst []byte, values [][]byte) ([]byte, error) {
 }
 
 // splitOrderedKey is SplitPartitionKey for an ordered table.
-func splitOrderedKey(t *Table, dst [][]byte, key []byte) ([][]byte, error) {
+func (t *Table) splitOrderedKey(dst [][]byte, key []byte) ([][]byte, error) {
 	var arena []byte
 	rest := key
 	for _, c := range t.PartitionKey {

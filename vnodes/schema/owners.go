@@ -97,7 +97,7 @@ func (c *Catalog) serialsOf(resource string) (list []string) {
 	if t, ok := c.Table(TableOfResource(resource)); ok {
 		for _, column := range t.Columns {
 			if hasSequence(column) {
-				list = append(list, SerialResource(t, column)[0])
+				list = append(list, t.SerialResource(column)[0])
 			}
 		}
 	}

@@ -56,7 +56,7 @@ func EnumResource(keyspace, name string) Resource {
 }
 
 // SerialResource is that of the sequence of a serial or identity column.
-func SerialResource(t *Table, c *Column) Resource {
+func (t *Table) SerialResource(c *Column) Resource {
 	table := TableResource(t.Keyspace, t.Name)
 	return append(Resource{table[0] + "/" + c.Name}, table...)
 }

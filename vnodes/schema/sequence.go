@@ -13,7 +13,7 @@ const OptionSequence = "sequence"
 const SequencesTable = "nodedb_sequences"
 
 // HoldsSequences reports whether a table's rows are the positions of sequences.
-func HoldsSequences(t *Table) bool { return t.Name == SequencesTable || t.Options.IsSequence() }
+func (t *Table) HoldsSequences() bool { return t.Name == SequencesTable || t.Options.IsSequence() }
 
 // Sequence is the value of OptionSequence.
 type Sequence struct {

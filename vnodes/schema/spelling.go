@@ -49,7 +49,7 @@ func (t *Table) Respell(values [][]byte, v row.View) {
 	base := t
 	if t.Base != nil {
 		base = t.Base
-		respellFromCells(t, values, v)
+		t.respellFromCells(values, v)
 	}
 	for rest := v.Spelling(); len(rest) > 0; {
 		r := reader{b: rest}
@@ -65,7 +65,7 @@ func (t *Table) Respell(values [][]byte, v row.View) {
 }
 
 // respellFromCells takes the clustering column of a view that is a regular column of its table from its cell.
-func respellFromCells(t *Table, values [][]byte, v row.View) {
+func (t *Table) respellFromCells(values [][]byte, v row.View) {
 	for i, c := range t.Clustering {
 		if own := t.Base.byName[c.Name]; own.Kind == Regular {
 			if cell, ok := v.Find(own.ID); ok && len(cell.Value) > 0 {

@@ -148,7 +148,7 @@ func (t *Table) Place(key, clustering []byte, v row.View, now int64) (at row.Pos
 	if !r.live() || slices.ContainsFunc(t.View.Where, r.fails) {
 		return at, false
 	}
-	if len(values[0]) == 0 && placeholder(t) == emptyTextKey {
+	if len(values[0]) == 0 && t.placeholder() == emptyTextKey {
 		values[0] = []byte(emptyTextKey)
 	}
 	var err error

@@ -20,7 +20,7 @@ var errNotYet = errors.New("waiting")
 // because they need no file.
 func IsOnlyCopy(st *metalog.State, self vnodes.HostID, s storage.Span) bool {
 	t, ok := st.Catalog.TableByStorage(s.Storage)
-	if !ok || t.Options.Memory || schema.IsDerived(st.Catalog, s.Storage) {
+	if !ok || t.Options.Memory || st.Catalog.IsDerived(s.Storage) {
 		return false
 	}
 	return slices.ContainsFunc(st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Ranges(), func(r vnodes.RangeReplicas) bool {

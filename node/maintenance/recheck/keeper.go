@@ -136,7 +136,7 @@ func affected(c *schema.Catalog, lost []row.StorageID) (ids []row.StorageID) {
 		if !ok {
 			continue
 		}
-		if base := schema.DerivedFrom(c, id); base != nil {
+		if base := c.DerivedFrom(id); base != nil {
 			ids = append(ids, id)
 			if slices.Contains(base.ConstraintStorages(), id) {
 				ids = append(ids, base.Storage)
@@ -146,7 +146,7 @@ func affected(c *schema.Catalog, lost []row.StorageID) (ids []row.StorageID) {
 		if !c.Lists(t) {
 			continue
 		}
-		ids = append(ids, schema.DerivedStorages(t)...)
+		ids = append(ids, t.DerivedStorages()...)
 		if constraints.Exist(t) || sequence.IsHome(t) || t.Has(schema.TraitBucket) {
 			ids = append(ids, id)
 		}
@@ -183,7 +183,7 @@ func (k *Keeper) add(ids []row.StorageID) {
 	k.mu.Lock()
 	for _, id := range ids {
 		w := &task{id: id, of: id}
-		if base := schema.DerivedFrom(c, id); base != nil {
+		if base := c.DerivedFrom(id); base != nil {
 			w.of, w.suspended = base.Storage, storage.AllReads
 		} else if t, ok := c.TableByStorage(id); ok && sequence.IsHome(t) {
 			w.suspended = storage.ReadsByKey // a damaged replica has to fetch the rows before it can join a quorum

@@ -55,7 +55,7 @@ func Pending(store *storage.Engine, c *schema.Catalog) ([]string, error) {
 // namesOf names some tables, and for a derived table its base.
 func namesOf(c *schema.Catalog, ids []row.StorageID) (names []string) {
 	for _, id := range ids {
-		if base := schema.DerivedFrom(c, id); base != nil {
+		if base := c.DerivedFrom(id); base != nil {
 			id = base.Storage
 		}
 		if t, ok := c.TableByStorage(id); ok {

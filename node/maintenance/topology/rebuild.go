@@ -235,7 +235,7 @@ func (rb *Rebuilder) regainPart(
 	}
 	j, replicas := streamJob{table: t, span: part.Range, tries: 1, salvaged: true}, rb.ranges.presentReplicas(part.Replicas)
 	err := rb.fetchFromAll(ctx, j, replicas, whole)
-	if errors.Is(err, errNoSoundReplica) && schema.IsDerived(rb.Cluster.View().Catalog, t.Storage) {
+	if errors.Is(err, errNoSoundReplica) && rb.Cluster.View().Catalog.IsDerived(t.Storage) {
 		err = rb.Store.Integrity.RequireRecheck(t.Storage) // which has it rebuilt from the rows of its table
 	}
 	if errors.Is(err, errNoSoundReplica) && rb.Store.Integrity.LossAccepted(s) {

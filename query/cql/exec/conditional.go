@@ -164,18 +164,18 @@ func (c *conditional) run() (*Result, error) {
 
 // play has the coordinator play the rounds.
 func (c *conditional) play(decide func(page []byte, stamp int64) (*row.Mutation, error)) error {
-	if err := checkRoundLevels(c.r); err != nil {
+	if err := c.r.checkRoundLevels(); err != nil {
 		return err
 	}
 	c.read = c.spec()
 	if c.r.x.Catalog().Current(c.table).Transactional() {
 		return c.playInRound(decide)
 	}
-	return playPlain(c.r, txn.Read{Table: c.table, Spec: c.read}, decide)
+	return c.r.playPlain(txn.Read{Table: c.table, Spec: c.read}, decide)
 }
 
 // playPlain runs a lightweight transaction on a table that is not transactional.
-func playPlain(r *request, read txn.Read, decide func(page []byte, stamp int64) (*row.Mutation, error)) error {
+func (r *request) playPlain(read txn.Read, decide func(page []byte, stamp int64) (*row.Mutation, error)) error {
 	play := func(alone bool) error {
 		return r.x.cluster.Conditional(r.ctx, &txn.ConditionalRequest{
 			Serial: r.params.serialLevel(), Level: r.params.Level, Table: read.Table, Spec: read.Spec, Trace: r.trace,
@@ -196,7 +196,7 @@ func (p *Params) serialLevel() consistency.Level {
 }
 
 // checkRoundLevels checks the consistency levels of a lightweight transaction.
-func checkRoundLevels(r *request) error {
+func (r *request) checkRoundLevels() error {
 	if err := checkCommitLevel(r.params.Level); err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ import (
 // change has a change of the schema decided.
 func (r *request) change(c *plan.Change) (*Result, error) {
 	ch := c.Change // plans are shared: this run's own copy
-	recordCreator(r.x, &ch, r.params.Identity)
+	r.x.recordCreator(&ch, r.params.Identity)
 	if f := &ch.More.Function; f.Language != "" && len(f.Body) <= schema.MaxBody {
 		if err := (&udf.Function{Args: f.ArgNames, Body: f.Body}).Check(r.ctx.Done()); err != nil {
 			return nil, invalid("%s", c.At("BODY", "The body does not compile: "+err.Error()))
@@ -186,7 +186,7 @@ func (r *request) awaitSorted(before *schema.Catalog, ch *schema.Change) {
 		return
 	}
 	building := func(x *schema.Index) bool {
-		return x.Sorted && x.Storage > before.Highest && !r.x.cluster.Built(x.Storage) && !builtAfterCommit(r.x, t, x)
+		return x.Sorted && x.Storage > before.Highest && !r.x.cluster.Built(x.Storage) && !r.x.builtAfterCommit(t, x)
 	}
 	for begun := time.Now(); slices.ContainsFunc(t.Indexes, building) && time.Since(begun) < buildPatience; {
 		if clock.Sleep(r.ctx, buildPoll+time.Since(begun)/16) != nil {
@@ -197,7 +197,7 @@ func (r *request) awaitSorted(before *schema.Catalog, ch *schema.Change) {
 
 // builtAfterCommit reports whether replicas cannot compile an index yet, as when it names a label that only the
 // transaction knows.
-func builtAfterCommit(x *Executor, t *schema.Table, index *schema.Index) bool {
+func (x *Executor) builtAfterCommit(t *schema.Table, index *schema.Index) bool {
 	if x.draft == nil {
 		return false
 	}

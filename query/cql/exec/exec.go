@@ -296,7 +296,7 @@ func (x *Executor) Catalog() *schema.Catalog {
 func (x *Executor) Run(ctx context.Context, p *plan.Plan, params *Params) (*Result, error) {
 	r := x.newRequest(ctx, p, params)
 	if sel, ok := p.Body.(*plan.Select); ok && sel.OneRow() { // it reads nothing ahead
-		defer releaseRequest(r)
+		defer r.release()
 	} else {
 		defer r.closeMemory()
 	}
@@ -350,8 +350,8 @@ func (x *Executor) newRequest(ctx context.Context, p *plan.Plan, params *Params)
 	return r
 }
 
-// releaseRequest is closeMemory for a request that nothing refers to any more.
-func releaseRequest(r *request) {
+// release is closeMemory for a request that nothing refers to any more.
+func (r *request) release() {
 	r.closeMemory()
 	*r = request{}
 	requests.Put(r)

@@ -15,7 +15,7 @@ import (
 // guardChange holds a change of the schema to the guardrails. What it would make is looked at on this node's catalog, which may be a moment behind: guardrails are
 // for mistakes of people, not for races.
 func (r *request) guardChange(ch *schema.Change) error {
-	if err := checkExactTypes(r.x, ch); err != nil {
+	if err := r.x.checkExactTypes(ch); err != nil {
 		return err
 	}
 	g := r.x.guards.Load()

@@ -29,7 +29,7 @@ func lacksConnect(role, database string) error {
 
 // recordCreator gives a role what a change creates. What a superuser creates in a database without an owner gets no
 // owner, so that a restore brings back the objects of earlier releases as they were.
-func recordCreator(x *Executor, ch *schema.Change, role string) {
+func (x *Executor) recordCreator(ch *schema.Change, role string) {
 	isEnum := ch.Op == schema.CreateType && ch.More.SQL != nil && ch.More.SQL.Enum != nil
 	if ch.Op == schema.CreateKeyspace || ch.Op == schema.CreateTable || ch.Op == schema.CreateFunction {
 		ch.Owner = role

@@ -28,7 +28,7 @@ func (x *Executor) WithGuardrails(g *guardrails.Settings) *Executor {
 // Bind checks a read that is run elsewhere. It gives its values in the markers' order, and its time in seconds.
 func (x *Executor) Bind(p *plan.Plan, params *Params) (values [][]byte, now int64, err error) {
 	r := x.newRequest(context.Background(), p, params)
-	defer releaseRequest(r)
+	defer r.release()
 	if err := r.bind(p, params.Values, params.Unset, params.Names); err != nil {
 		return nil, 0, err
 	}

@@ -159,7 +159,7 @@ func (c *rowChange) run(statement context.Context) error {
 		return err
 	}
 	c.read = read.Spec
-	refusal := checkRoundLevels(r)
+	refusal := r.checkRoundLevels()
 	if c.Unread {
 		if found, err := c.find(statement, &read, refusal == nil); err != nil || !found {
 			return err
@@ -169,7 +169,7 @@ func (c *rowChange) run(statement context.Context) error {
 		return refusal
 	}
 	if !r.x.Catalog().Current(c.table).Transactional() {
-		return playPlain(r, read, c.decidePlain)
+		return r.playPlain(read, c.decidePlain)
 	}
 	// All values are bind parameters, so the evaluation has no results of functions to remember.
 	c.evaluation = evaluation{marks: [3]int{2: len(r.warnings)}, sources: r.x.sources}

@@ -105,7 +105,7 @@ func (w *RowWriter) Release() {
 // Default evaluates an expression of plan.DefaultOf.
 func (w *RowWriter) Default(e *plan.Expr) ([]byte, error) {
 	r := w.x.newRequest(w.ctx, nil, &w.params)
-	defer releaseRequest(r)
+	defer r.release()
 	r.openMemory()
 	r.env.Sources, r.env.Now = &w.x.sources, w.x.cluster.Seconds()
 	return e.Eval(&r.env)
@@ -231,7 +231,7 @@ func (w *RowWriter) deliver(next rowRequest) {
 		w.failure.CompareAndSwap(nil, new(w.rowsError(err)))
 		return
 	}
-	releaseRequest(r)
+	r.release()
 }
 
 // checkPlanned stops a statement whose table was altered before it sends more rows. The coordinator would refuse them,

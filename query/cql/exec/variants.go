@@ -18,7 +18,7 @@ func errBeforeVariants(what, column string) error {
 		WithState(sqlstate.FeatureNotSupported)
 }
 
-func checkExactTypes(x *Executor, ch *schema.Change) error {
+func (x *Executor) checkExactTypes(ch *schema.Change) error {
 	if ch.More.SQL == nil || x.Has(feature.ExactTypes) {
 		return nil
 	}

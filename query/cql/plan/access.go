@@ -31,8 +31,8 @@ type Access struct {
 // needs says what a role has to be granted for a statement that has been planned. Who may log in may run what needs nothing.
 func (c *compiler) needs(st cql.Statement) []Need {
 	one := func(p schema.Permissions, r schema.Resource) []Need { return []Need{{May: p, On: r}} }
-	table := func(n cql.Name) schema.Resource { return schema.TableResource(changedKeyspace(c, n), n.Name) }
-	tables := func(n cql.Name) schema.Resource { return schema.TablesResource(changedKeyspace(c, n)) }
+	table := func(n cql.Name) schema.Resource { return schema.TableResource(c.changedKeyspace(n), n.Name) }
+	tables := func(n cql.Name) schema.Resource { return schema.TablesResource(c.changedKeyspace(n)) }
 	switch st := st.(type) {
 	case *cql.Select:
 		if readable(c.guarded(st.Table).Keyspace(), st.Table.Name) {
@@ -117,7 +117,7 @@ func mayAlter(st *cql.AlterTable) schema.Permissions {
 }
 
 // changedKeyspace returns the keyspace that a planned schema change is in. In a database, its name is that of a schema.
-func changedKeyspace(c *compiler, n cql.Name) string {
+func (c *compiler) changedKeyspace(n cql.Name) string {
 	if ch, ok := c.plan.Body.(*Change); ok {
 		return ch.Keyspace
 	}
@@ -151,7 +151,7 @@ func (c *compiler) writes(st cql.Statement, n cql.Name, conditional bool) []Need
 
 // dropsIndex needs what the index's table does; an index that isn't there needs nothing.
 func (c *compiler) dropsIndex(st *cql.DropIndex) (needs []Need) {
-	k, ok := c.schema.Keyspace(changedKeyspace(c, st.Index))
+	k, ok := c.schema.Keyspace(c.changedKeyspace(st.Index))
 	if !ok {
 		return nil
 	}

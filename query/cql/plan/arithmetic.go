@@ -130,7 +130,7 @@ func (c *compiler) operands(e *cql.Binary, want *types.Type) (left, right *Expr,
 	shifted := want
 	want = withoutUnit(want) // the operands of to_unix_timestamp(now()) * 1000 are no microseconds
 	switch l, r := kind(e.Left), kind(e.Right); {
-	case shiftsMicros(c, shifted, e.Right):
+	case c.shiftsMicros(shifted, e.Right):
 		if left, err = c.beside(e.Left, shifted, name); err == nil {
 			right, err = c.expr(e.Right, nil, name)
 		}

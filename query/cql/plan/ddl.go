@@ -76,7 +76,7 @@ func (c *compiler) change(st cql.Statement) (*Change, error) {
 		err = c.named(ch, st.Table)
 	case *cql.Truncate:
 		ch.Op, ch.Truncate = schema.TruncateTable, true
-		err = cmp.Or(c.named(ch, st.Table), addTimeout(c, st.Timeout))
+		err = cmp.Or(c.named(ch, st.Table), c.addTimeout(st.Timeout))
 	case *cql.CreateType:
 		ch.Op, ch.IfExists = schema.CreateType, st.IfNotExists
 		if err = c.named(ch, st.Type); err == nil {

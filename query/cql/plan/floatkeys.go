@@ -69,7 +69,7 @@ func OneFloat(t *types.Type, value []byte) []byte {
 
 // withOneFloat applies OneFloat to a client's value of some columns, if one of them needs it. x may be nil. The node's
 // own statements keep the bytes, so SQL still reaches a -0 that an earlier release has stored.
-func withOneFloat(c *compiler, x *Expr, columns ...*schema.Column) *Expr {
+func (c *compiler) withOneFloat(x *Expr, columns ...*schema.Column) *Expr {
 	needs := func(col *schema.Column) bool { return NeedsOneFloatInCQL(c.schema.Catalog, c.table, col) }
 	switch {
 	case x == nil || !c.schema.Written || !slices.ContainsFunc(columns, needs):
@@ -87,16 +87,16 @@ func (r *Relation) useOneFloat(c *compiler) {
 		return
 	}
 	convert := func(o *Operand) {
-		o.Whole = withOneFloat(c, o.Whole, r.Columns...)
+		o.Whole = c.withOneFloat(o.Whole, r.Columns...)
 		for i := range o.Parts {
-			o.Parts[i] = withOneFloat(c, o.Parts[i], r.Columns[i])
+			o.Parts[i] = c.withOneFloat(o.Parts[i], r.Columns[i])
 		}
 	}
 	convert(&r.Operand)
 	for i := range r.List {
 		convert(&r.List[i])
 	}
-	r.ListOf = withOneFloat(c, r.ListOf, r.Columns...)
+	r.ListOf = c.withOneFloat(r.ListOf, r.Columns...)
 }
 
 var toOneFloat = &Function{Name: "key", Call: func(env *Env, e *Expr, args [][]byte) ([]byte, error) {

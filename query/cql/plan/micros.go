@@ -63,7 +63,7 @@ func unitOfResult(t *types.Type, op byte, a, b *types.Type) *types.Type {
 }
 
 // shiftsMicros reports whether a database's timestamp of type t, which may be nil, is moved by a duration.
-func shiftsMicros(c *compiler, t *types.Type, by cql.Expr) bool {
+func (c *compiler) shiftsMicros(t *types.Type, by cql.Expr) bool {
 	return t != nil && t.IsMicros() && types.DurationType.Equal(c.ownType(by))
 }
 

@@ -32,7 +32,7 @@ func IndexNeeds(catalog *schema.Catalog, table schema.Resource) []Need {
 // sequence of a column has the permissions of its table.
 func SequenceResource(catalog *schema.Catalog, t *schema.Table, col *schema.Column) schema.Resource {
 	if col != nil && catalog.HasPrivileges(t.Keyspace) {
-		return schema.SerialResource(t, col)
+		return t.SerialResource(col)
 	}
 	return schema.TableResource(t.Keyspace, t.Name)
 }
@@ -47,7 +47,7 @@ func DefaultNeeds(s *Schema, t *schema.Table, col *schema.Column) (needs []Need)
 		return nil
 	}
 	if q, ok := SequenceOf(col); ok && !q.Always && !q.ByDefault {
-		return []Need{{May: MayDraw, On: schema.SerialResource(t, col)}}
+		return []Need{{May: MayDraw, On: t.SerialResource(col)}}
 	}
 	text, _ := col.SQLDefault()
 	if !strings.Contains(strings.ToLower(text), "nextval") {

@@ -70,7 +70,7 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 	if err := c.usePast(st); err != nil {
 		return nil, err
 	}
-	if err := addTimeout(c, st.Timeout); err != nil {
+	if err := c.addTimeout(st.Timeout); err != nil {
 		return nil, err
 	}
 	for _, o := range st.Options {

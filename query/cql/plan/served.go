@@ -22,7 +22,7 @@ func (p *Plan) ReviewServed(writes []*Write) {
 				"can make an object unreadable, or leave data that is never freed. Use PutObject, CopyObject or "+
 				"DeleteObjects", t.Keyspace, t.Name))
 		case severalRows && t.HasItemStream():
-			p.caution(schema.UnrecordedDeletion(t))
+			p.caution(t.UnrecordedDeletion())
 		case w.maySetTTL() && t.HasItemStream():
 			p.caution(fmt.Sprintf("The DynamoDB stream of %s.%s gets no record when this TTL expires. For such records, "+
 				"use an attribute and UpdateTimeToLive", t.Keyspace, t.Name))

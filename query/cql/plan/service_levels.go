@@ -31,7 +31,7 @@ func serviceLevelColumns(st *cql.ListServiceLevels) []ColumnSpec {
 }
 
 // addTimeout plans a USING TIMEOUT, which may be nil.
-func addTimeout(c *compiler, timeout cql.Expr) error {
+func (c *compiler) addTimeout(timeout cql.Expr) error {
 	if timeout == nil {
 		return nil
 	}

@@ -267,7 +267,7 @@ func (c *compiler) adjusted(a *cql.Assignment, col *schema.Column) (*Expr, error
 		op = '-'
 	}
 	by := withoutUnit(col.Type)
-	if rank(by) == 0 && !by.IsText() || shiftsMicros(c, col.Type, a.Value) {
+	if rank(by) == 0 && !by.IsText() || c.shiftsMicros(col.Type, a.Value) {
 		by = types.DurationType
 	}
 	x := &Expr{Op: OpCall, Name: string(op), at: a.Pos}

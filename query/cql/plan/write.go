@@ -110,7 +110,7 @@ func (c *compiler) target(n cql.Name) error {
 }
 
 func (c *compiler) using(u cql.Using, w *Write) (err error) {
-	if err := addTimeout(c, u.Timeout); err != nil {
+	if err := c.addTimeout(u.Timeout); err != nil {
 		return err
 	}
 	if u.Timestamp != nil {
@@ -162,7 +162,7 @@ func (c *compiler) insert(st *cql.Insert) (*Write, error) {
 		if err != nil {
 			return nil, err
 		}
-		keys = w.give(keys, col, withOneFloat(c, v, col), id)
+		keys = w.give(keys, col, c.withOneFloat(v, col), id)
 	}
 	if keys, err = c.giveDefaults(w, keys, func(col *schema.Column) bool { return seen[col] }, st.Columns[0]); err != nil {
 		return nil, err
@@ -375,7 +375,7 @@ func (c *compiler) assignment(a *cql.Assignment, w *Write) (err error) {
 		return err
 	}
 	if cell.Op == CellSet {
-		cell.Value = fitted(col, withOneFloat(c, cell.Value, col))
+		cell.Value = fitted(col, c.withOneFloat(cell.Value, col))
 	}
 	return w.put(cell, a.Column)
 }
@@ -559,7 +559,7 @@ func (c *compiler) batch(st *cql.Batch) (*Batch, error) {
 	if st.Using.TTL != nil {
 		return nil, at(st.Using.TTL, "Global TTL on the BATCH statement is not supported.")
 	}
-	if err := addTimeout(c, st.Using.Timeout); err != nil {
+	if err := c.addTimeout(st.Using.Timeout); err != nil {
 		return nil, err
 	}
 	if st.Using.Timestamp != nil {

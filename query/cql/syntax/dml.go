@@ -16,7 +16,7 @@ func (p *parser) parseStatement() Statement {
 		if !p.accept("TABLE") {
 			p.accept("COLUMNFAMILY")
 		}
-		return &Truncate{Pos: at, Table: p.qualified("a table"), Timeout: usingTimeout(p)}
+		return &Truncate{Pos: at, Table: p.qualified("a table"), Timeout: p.usingTimeout()}
 	case p.accept("BEGIN"):
 		if p.accept("TRANSACTION") {
 			return p.transaction(at)
@@ -116,7 +116,7 @@ func (p *parser) using(u *Using, ttl bool) {
 			u.Timestamp = p.number("a timestamp in microseconds")
 		case u.Timeout == nil && p.is("TIMEOUT"):
 			p.next()
-			u.Timeout = timeoutValue(p)
+			u.Timeout = p.timeoutValue()
 		case ttl && p.accept("TTL"):
 			u.TTL = p.number("a TTL in seconds")
 		default:
@@ -381,7 +381,7 @@ func (p *parser) selectTail(st *Select) {
 		p.next()
 		p.next()
 	}
-	st.Timeout = usingTimeout(p)
+	st.Timeout = p.usingTimeout()
 	if p.accept("WITH") {
 		st.Options = p.properties()
 	}

@@ -65,9 +65,9 @@ func (p *parser) access(at Pos) Statement {
 	case p.accept("REVOKE"):
 		return p.grant(at, true)
 	case p.accept("ATTACH"):
-		return levelParser{p}.change(at, "ATTACH")
+		return p.levelChange(at, "ATTACH")
 	case p.accept("DETACH"):
-		return levelParser{p}.change(at, "DETACH")
+		return p.levelChange(at, "DETACH")
 	case p.accept("ADD"):
 		if p.at("IDENTITY") {
 			return p.unsupported(at, "ADD")

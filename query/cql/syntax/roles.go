@@ -163,8 +163,8 @@ func (p *parser) role() Ident {
 
 // roleStatement reads what follows CREATE, ALTER or DROP if it is ROLE, USER or SERVICE LEVEL, or gives nil.
 func (p *parser) roleStatement(at Pos, verb string) Statement {
-	if levels := (levelParser{p}); levels.atService() {
-		return levels.change(at, verb)
+	if p.atService() {
+		return p.levelChange(at, verb)
 	}
 	user := p.at("USER")
 	if !user && !p.at("ROLE") {
@@ -380,7 +380,7 @@ func (p *parser) isResource() bool {
 
 // listed reads what follows LIST.
 func (p *parser) listed(at Pos) Statement {
-	if st := (levelParser{p}).listing(at); st != nil {
+	if st := p.levelListing(at); st != nil {
 		return st
 	}
 	if p.at("ROLES") || p.at("USERS") {

@@ -28,43 +28,40 @@ func (*ListServiceLevels) Kind() string { return "LIST SERVICE LEVELS" }
 func (*ChangeServiceLevel) statement() {}
 func (*ListServiceLevels) statement()  {}
 
-// levelParser reads the statements on service levels.
-type levelParser struct{ *parser }
-
 // atService reports whether SERVICE LEVEL begins here, in any spelling.
-func (p levelParser) atService() bool { return p.is("SERVICE") || p.is("SERVICE_LEVEL") }
+func (p *parser) atService() bool { return p.is("SERVICE") || p.is("SERVICE_LEVEL") }
 
 // service reads SERVICE and a word, with a space or an underscore between them.
-func (p levelParser) service(word string) {
+func (p *parser) service(word string) {
 	if !p.accept("SERVICE_" + word) {
 		p.expect("SERVICE", word)
 	}
 }
 
-func (p levelParser) level() *Ident {
+func (p *parser) levelName() *Ident {
 	if p.tok.kind == tokenString {
 		return new(p.role())
 	}
 	return new(p.name("a service level"))
 }
 
-// change reads what follows the verb.
-func (p levelParser) change(at Pos, verb string) Statement {
+// levelChange reads what follows the verb.
+func (p *parser) levelChange(at Pos, verb string) Statement {
 	st := &ChangeServiceLevel{Pos: at, Verb: verb}
 	p.service("LEVEL")
 	switch verb {
 	case "CREATE":
-		if st.If, st.Level = p.ifNotExists(), p.level(); p.accept("WITH") {
+		if st.If, st.Level = p.ifNotExists(), p.levelName(); p.accept("WITH") {
 			st.Options = p.properties()
 		}
 	case "ALTER":
-		st.If, st.Level = p.ifExists(), p.level()
+		st.If, st.Level = p.ifExists(), p.levelName()
 		p.expect("WITH")
 		st.Options = p.properties()
 	case "DROP":
-		st.If, st.Level = p.ifExists(), p.level()
+		st.If, st.Level = p.ifExists(), p.levelName()
 	case "ATTACH":
-		st.Level = p.level()
+		st.Level = p.levelName()
 		p.expect("TO")
 		st.Role = new(p.role())
 	case "DETACH":
@@ -74,8 +71,8 @@ func (p levelParser) change(at Pos, verb string) Statement {
 	return st
 }
 
-// listing reads what follows LIST, or returns nil if that is not about service levels.
-func (p levelParser) listing(at Pos) Statement {
+// levelListing reads what follows LIST, or returns nil if that is not about service levels.
+func (p *parser) levelListing(at Pos) Statement {
 	st := &ListServiceLevels{Pos: at}
 	switch next := p.peek().sym; {
 	case p.is("ALL") && (next == "ATTACHED" || next == "SERVICE" || next == "SERVICE_LEVELS"):
@@ -90,7 +87,7 @@ func (p levelParser) listing(at Pos) Statement {
 		st.Name = new(p.role())
 	case p.atService():
 		p.service("LEVEL")
-		st.Name = p.level()
+		st.Name = p.levelName()
 	default:
 		return nil
 	}
@@ -98,7 +95,7 @@ func (p levelParser) listing(at Pos) Statement {
 }
 
 // timeoutValue reads what follows TIMEOUT.
-func timeoutValue(p *parser) Expr {
+func (p *parser) timeoutValue() Expr {
 	if p.atMarker() {
 		return p.marker()
 	}
@@ -109,12 +106,12 @@ func timeoutValue(p *parser) Expr {
 }
 
 // usingTimeout reads the USING TIMEOUT of a SELECT or a TRUNCATE, or returns nil.
-func usingTimeout(p *parser) Expr {
+func (p *parser) usingTimeout() Expr {
 	if !p.is("USING") {
 		return nil
 	}
 	p.expect("USING", "TIMEOUT")
-	return timeoutValue(p)
+	return p.timeoutValue()
 }
 
 func (w *printer) changeServiceLevel(st *ChangeServiceLevel) {

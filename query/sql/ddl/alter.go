@@ -26,7 +26,7 @@ func (s *script) alterRelation(keyspace, name string) error {
 		isTable := k.Tables.Get(name) != nil && !k.Tables.Get(name).Options.IsSequence() && s.Kind == "ALTER TABLE"
 		switch s.at = a.At; {
 		case a.Verb == syntax.SetOwner && !isTable && isTaken(k, name):
-			return ownerNamed(s, a.To).ofRelation(k, name)
+			return s.ownerNamed(a.To).ofRelation(k, name)
 		case sequence != nil && !isTable && (a.Verb == syntax.RenameTable || a.Verb == syntax.AlterSequence):
 			return sequenceChange{s, sequence, column}.alter(a)
 		case a.Verb == syntax.Tune && s.Kind == "ALTER INDEX":
@@ -91,9 +91,9 @@ func (s *script) act(t *schema.Table, a *syntax.Action) error {
 	case syntax.SetTablespace:
 		return s.setTablespace(t, a.To)
 	case syntax.SetOwner:
-		return ownerNamed(s, a.To).ofTable(t)
+		return s.ownerNamed(a.To).ofTable(t)
 	case syntax.AdoptIndex:
-		return adoptIndex(s, t, a)
+		return s.adoptIndex(t, a)
 	case syntax.Tune:
 		if a.Column == "" {
 			return nil
@@ -347,7 +347,7 @@ func (s *script) renameView(k *schema.Keyspace, from, to string) error {
 	before, create := s.schema, schema.Change{Op: schema.CreateSQLView, Keyspace: k.Name, Name: to}
 	create.Options = map[string]string{schema.DefinitionOption: k.SQLViews[from]}
 	view := schema.TableResource(k.Name, from)
-	p := succeeding(s, view, changePlan(create, schema.MayCreate, schema.TablesResource(k.Name)))
+	p := s.succeeding(view, changePlan(create, schema.MayCreate, schema.TablesResource(k.Name)))
 	if s.schema.Catalog.Roles.OwnerOf(view) != "" {
 		p.Needs = append(p.Needs, plan.Need{May: schema.MayAlter, On: view})
 	}

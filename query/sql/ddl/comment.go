@@ -24,16 +24,14 @@ func propertyPlan(keyspace string, changes ...schema.Property) *plan.Plan {
 // hasProperties reports whether all nodes know properties, which have the same protocol version as privileges.
 func hasProperties(e Engine) bool { return e.Has(feature.Privileges) }
 
-// comments runs COMMENT ON, and keeps comments through ALTER.
-type comments struct{ script *script }
+// This file runs COMMENT ON, and keeps comments through ALTER.
 
-// set fails only for a table or a column. Earlier releases accepted any other COMMENT, so that gets a warning instead.
-func (c comments) set(keyspace, name string) error {
-	s := c.script
+// setComment fails only for a table or a column. Earlier releases accepted any other COMMENT, so that gets a warning instead.
+func (s *script) setComment(keyspace, name string) error {
 	if s.Object == "table" || s.Object == "column" && s.schema.Catalog.SQLView(keyspace, name) == "" {
-		return s.eachTable(c.setInTable)
+		return s.eachTable(s.commentInTable)
 	}
-	err := c.setInKeyspace(keyspace, name)
+	err := s.commentInKeyspace(keyspace, name)
 	if err == nil || s.Object == "column" {
 		return err
 	}
@@ -41,8 +39,7 @@ func (c comments) set(keyspace, name string) error {
 	return context.Cause(s.ctx)
 }
 
-func (c comments) setInKeyspace(keyspace, name string) error {
-	s := c.script
+func (s *script) commentInKeyspace(keyspace, name string) error {
 	k, err := s.existingKeyspace(keyspace)
 	switch database := s.Names[0].Database; {
 	case s.Object == "database" && !s.schema.Catalog.HasDatabase(database):
@@ -54,8 +51,8 @@ func (c comments) setInKeyspace(keyspace, name string) error {
 		alter.Options = append(alter.Options, build.Option("comment", s.Comment))
 		return s.addCQL(alter)
 	}
-	key, on := c.subject(k, name)
-	if err := c.checkExists(k, name, key); err != nil {
+	key, on := s.commentSubject(k, name)
+	if err := s.checkCommentSubject(k, name, key); err != nil {
 		return err
 	}
 	if !hasProperties(s.engine) {
@@ -66,8 +63,7 @@ func (c comments) setInKeyspace(keyspace, name string) error {
 	return s.add(p)
 }
 
-func (c comments) setInTable(t *schema.Table) error {
-	s := c.script
+func (s *script) commentInTable(t *schema.Table) error {
 	if s.Column == "" {
 		return s.addCQL(build.SetOptions(build.NameOf(t), build.Option("comment", s.Comment)))
 	}
@@ -78,9 +74,9 @@ func (c comments) setInTable(t *schema.Table) error {
 	return s.add(editPlan(t, column, schema.ColumnEdit{Comment: &s.Comment}))
 }
 
-// subject returns the key of the statement's comment, and the resource on which it requires ALTER.
-func (c comments) subject(k *schema.Keyspace, name string) (key schema.PropertyKey, on schema.Resource) {
-	switch s := c.script; s.Object {
+// commentSubject returns the key of the statement's comment, and the resource on which it requires ALTER.
+func (s *script) commentSubject(k *schema.Keyspace, name string) (key schema.PropertyKey, on schema.Resource) {
+	switch s.Object {
 	case "database":
 		return schema.PropertyKey{Kind: schema.DatabaseComment}, schema.DatabaseResource(k.Place.Database)
 	case "schema":
@@ -106,8 +102,8 @@ func (c comments) subject(k *schema.Keyspace, name string) (key schema.PropertyK
 	return key, schema.TableResource(k.Name, key.Name)
 }
 
-func (c comments) checkExists(k *schema.Keyspace, name string, key schema.PropertyKey) error {
-	switch s := c.script; {
+func (s *script) checkCommentSubject(k *schema.Keyspace, name string, key schema.PropertyKey) error {
+	switch {
 	case s.Object == "column":
 		if columns, _ := sql.ViewColumns(s.schema, k.Name, name); !slices.Contains(columns, s.Column) {
 			return s.missing(false, sqlstate.UndefinedColumn, "column "+s.Column+" of view "+name)
@@ -123,9 +119,8 @@ func (c comments) checkExists(k *schema.Keyspace, name string, key schema.Proper
 	return nil
 }
 
-// keep sets the comments again that the steps of an ALTER have removed, by renaming their objects or by rebuilding them.
-func (c comments) keep(before *schema.Catalog) error {
-	s := c.script
+// keepComments sets the comments again that the steps of an ALTER have removed, by renaming their objects or by rebuilding them.
+func (s *script) keepComments(before *schema.Catalog) error {
 	if len(s.Actions) == 0 {
 		return nil
 	}
@@ -136,7 +131,7 @@ func (c comments) keep(before *schema.Catalog) error {
 		}
 		var kept []schema.Property
 		for _, p := range was.SortedProperties() {
-			if key, ok := c.keyAfter(p.Key); ok && now.Properties[p.Key] == "" && now.HasObject(key) {
+			if key, ok := s.commentKeyAfter(p.Key); ok && now.Properties[p.Key] == "" && now.HasObject(key) {
 				kept = append(kept, schema.Property{Key: key, Text: p.Text})
 			}
 		}
@@ -150,10 +145,10 @@ func (c comments) keep(before *schema.Catalog) error {
 	return nil
 }
 
-// keyAfter returns the new key of a comment that the statement has removed. It returns false if the object was dropped.
-func (c comments) keyAfter(key schema.PropertyKey) (schema.PropertyKey, bool) {
-	altered := c.script.Names[0].Name
-	for _, a := range c.script.Actions {
+// commentKeyAfter returns the new key of a comment that the statement has removed. It returns false if the object was dropped.
+func (s *script) commentKeyAfter(key schema.PropertyKey) (schema.PropertyKey, bool) {
+	altered := s.Names[0].Name
+	for _, a := range s.Actions {
 		switch {
 		case a.Verb == syntax.DropConstraint && key.Part == a.To:
 			return key, false

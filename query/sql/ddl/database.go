@@ -90,7 +90,7 @@ func (s *script) createSchema(keyspace, _ string) error {
 	if err := s.add(p); err != nil || s.Owner == "" {
 		return err
 	}
-	return ownerNamed(s, s.Owner).ofNew(schema.SchemaResource(keyspace))
+	return s.ownerNamed(s.Owner).ofNew(schema.SchemaResource(keyspace))
 }
 
 var hashedKeyspace = regexp.MustCompile(`^(.{1,35})_[0-9a-f]{12}$`)
@@ -137,13 +137,13 @@ func (s *script) alterDatabase(keyspace, _ string) error {
 		return s.missing(false, unknownDatabase, "database "+name)
 	}
 	if s.Setting != nil {
-		return setDatabaseSettings(s, keyspace)
+		return s.setDatabaseSettings(keyspace)
 	}
 	for _, option := range s.Options {
 		name, value := option[0], strings.ToLower(option[1])
 		switch {
 		case name == "owner":
-			if err := ownerNamed(s, option[1]).ofDatabase(s.Names[0].Database); err != nil {
+			if err := s.ownerNamed(option[1]).ofDatabase(s.Names[0].Database); err != nil {
 				return err
 			}
 		case name == schema.RecoveryOption:
@@ -155,7 +155,7 @@ func (s *script) alterDatabase(keyspace, _ string) error {
 			name == "strategy", name == "is_template" && value == "false", name == "allow_connections" && value == "true",
 			name == "connection limit" && value == "-1", name == "tablespace" && isDataDirectory(value):
 		case name == "locale", name == "lc_collate", name == "lc_ctype":
-			if err := setLocale(s, keyspace, name, option[1]); err != nil {
+			if err := s.setLocale(keyspace, name, option[1]); err != nil {
 				return err
 			}
 		default:
@@ -166,7 +166,7 @@ func (s *script) alterDatabase(keyspace, _ string) error {
 }
 
 // setLocale records whether a database was asked to have the locale C, which programs look for in pg_database.
-func setLocale(s *script, keyspace, option, locale string) error {
+func (s *script) setLocale(keyspace, option, locale string) error {
 	recorded := ""
 	if name := strings.ToLower(locale); name == "c" || name == "posix" {
 		recorded = "C"

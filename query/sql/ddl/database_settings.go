@@ -14,7 +14,7 @@ import (
 )
 
 // setDatabaseSettings runs ALTER DATABASE … SET and RESET.
-func setDatabaseSettings(s *script, keyspace string) error {
+func (s *script) setDatabaseSettings(keyspace string) error {
 	database := s.Names[0].Database
 	var changes []schema.Property
 	if s.Setting.Assignments == nil { // RESET ALL
@@ -23,7 +23,7 @@ func setDatabaseSettings(s *script, keyspace string) error {
 		}
 	}
 	for _, a := range s.Setting.Assignments {
-		change, err := settingProperty(s, a)
+		change, err := s.settingProperty(a)
 		if err != nil {
 			return s.errorf(sqlstate.Of(err), "%v", err)
 		}
@@ -56,7 +56,7 @@ func (s *script) follows(rule dialect.Rule, keyspace string) bool {
 }
 
 // settingProperty checks an assignment, and returns it as it is stored.
-func settingProperty(s *script, a syntax.Assignment) (p schema.Property, err error) {
+func (s *script) settingProperty(a syntax.Assignment) (p schema.Property, err error) {
 	definition := settings.Find(a.Name)
 	if definition == nil {
 		return p, settings.Unknown(a.Name)

@@ -181,7 +181,7 @@ func (st *Statement) Run(ctx context.Context, engine Engine, params *exec.Params
 	memory, names := s.schema.Memory.Used(), references{script: s, before: s.schema}
 	err := s.build()
 	if err == nil {
-		err = cmp.Or(names.keep(), comments{s}.keep(names.before.Catalog))
+		err = cmp.Or(names.keep(), s.keepComments(names.before.Catalog))
 	}
 	if err == nil {
 		err = s.run()
@@ -223,7 +223,7 @@ func (s *script) build() error {
 	case "CREATE SCHEMA":
 		return s.eachName(s.createSchema)
 	case "ALTER SCHEMA":
-		return s.eachName(ownerNamed(s, s.Owner).ofSchema)
+		return s.eachName(s.ownerNamed(s.Owner).ofSchema)
 	case "CREATE TABLE":
 		if s.into != nil {
 			s.steps = append(s.steps, step{plan: s.into.Create}) // not s.add, which would reword CQL's errors
@@ -253,11 +253,11 @@ func (s *script) build() error {
 		if s.Names == nil {
 			s.remark("the comment was not kept: COMMENT ON %s is not supported", strings.ToUpper(s.Object))
 		}
-		return s.eachName(comments{s}.set)
+		return s.eachName(s.setComment)
 	case "CREATE EXTENSION":
-		return s.eachName(extensions{s}.create)
+		return s.eachName(s.createExtension)
 	case "DROP EXTENSION":
-		return s.eachName(extensions{s}.drop)
+		return s.eachName(s.dropExtension)
 	case "ANALYZE", "VACUUM": // there are no statistics to collect, and compaction runs by itself
 		return s.eachTable(func(*schema.Table) error { return nil })
 	case "CREATE ROLE", "ALTER ROLE":

@@ -123,7 +123,7 @@ func (d columnDefault) expressionTerm(e *syntax.Expr) (string, error) {
 	}
 	f, err := s.bindFormula(&schema.Table{Keyspace: t.Keyspace, Name: t.Name}, text, d.column) // it must not read a column
 	if err == nil && d.stored == "" {                                                          // a default's times are read for each row
-		text, err = fixLiterals(s, text, slices.DeleteFunc(f.Literals, func(l sql.Literal) bool { return !l.IsBytes() }))
+		text, err = s.fixLiterals(text, slices.DeleteFunc(f.Literals, func(l sql.Literal) bool { return !l.IsBytes() }))
 	}
 	return schema.SQLTerm(text), err
 }

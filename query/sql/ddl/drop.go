@@ -500,7 +500,7 @@ func (d dropper) emptyPublic(k *schema.Keyspace) (err error) {
 	for _, name := range slices.AppendSeq(types, maps.Keys(k.Enums)) {
 		err = cmp.Or(err, d.dropType(k.Name, name))
 	}
-	err = cmp.Or(err, dropSchemaProperties(s, k))
+	err = cmp.Or(err, s.dropSchemaProperties(k))
 	roles, on := s.schema.Catalog.Roles, schema.SchemaResource(k.Name)
 	for _, role := range append(roles.Names(), schema.PublicRole) { // its privileges go with it
 		if held := roles.GrantedTo(role, on[0]); held != 0 && held&schema.Owns == 0 && s.engine.Has(feature.Privileges) {

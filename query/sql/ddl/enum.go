@@ -67,11 +67,11 @@ func (s *script) alterEnum(keyspace, name string) error {
 	at := slices.Index(e.Labels, a.Column)
 	switch s.at = a.At; {
 	case a.Verb == syntax.SetOwner:
-		return ownerNamed(s, a.To).inSchema(schema.EnumResource(keyspace, name))
+		return s.ownerNamed(a.To).inSchema(schema.EnumResource(keyspace, name))
 	case a.Verb == syntax.RenameTable:
 		renamed := &schema.Enum{Keyspace: keyspace, Name: a.To, Labels: e.Labels}
 		on := schema.EnumResource(keyspace, name)
-		create := succeeding(s, on, enumPlan(schema.CreateType, renamed, schema.MayCreate))
+		create := s.succeeding(on, enumPlan(schema.CreateType, renamed, schema.MayCreate))
 		if s.schema.Catalog.Roles.OwnerOf(on) != "" {
 			create.Needs = []plan.Need{{May: schema.MayAlter, On: on}}
 		}

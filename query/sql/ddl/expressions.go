@@ -55,7 +55,7 @@ func (x expressions) store(e *syntax.Expr, as *schema.Column, immutable bool) (s
 }
 
 // fixLiterals writes some literals as this session reads them now, so that they mean the same to all writers.
-func fixLiterals(s *script, text string, literals []sql.Literal) (string, error) {
+func (s *script) fixLiterals(text string, literals []sql.Literal) (string, error) {
 	for _, l := range slices.Backward(literals) {
 		typeName := strings.Replace(eval.TypeName(l.Type), "blob", "bytea", 1) // a cast to blob reads CQL's 0x
 		fixed, err := s.literalOf("CAST(" + text[l.At:l.End] + " AS " + typeName + ")::text")
@@ -70,7 +70,7 @@ func fixLiterals(s *script, text string, literals []sql.Literal) (string, error)
 // withFixedLiterals is fixLiterals for an expression over the table's columns.
 func (x expressions) withFixedLiterals(text string, literals []sql.Literal) (schema.Expression, error) {
 	s, t := x.script, x.table
-	text, err := fixLiterals(s, text, literals)
+	text, err := s.fixLiterals(text, literals)
 	if err != nil {
 		return schema.Expression{}, err
 	}

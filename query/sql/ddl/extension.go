@@ -12,16 +12,15 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// extensions runs CREATE and DROP EXTENSION. They change only pg_extension: what nodedb has of an extension is built in.
-type extensions struct{ script *script }
+// This file runs CREATE and DROP EXTENSION. They change only pg_extension: what nodedb has of an extension is built in.
 
 // procedural is an extension that dumps and migrations name even if they don't use it. It is accepted, and not listed.
 const procedural = "plpgsql"
 
-// home returns the keyspace that lists an extension, among the schemas of a keyspace's database, or nil.
-func (x extensions) home(keyspace, name string) *schema.Keyspace {
-	catalog := x.script.schema.Catalog
-	database := cmp.Or(catalog.DatabaseOf(keyspace), x.script.schema.Settings.OwnDatabase())
+// extensionHome returns the keyspace that lists an extension, among the schemas of a keyspace's database, or nil.
+func (s *script) extensionHome(keyspace, name string) *schema.Keyspace {
+	catalog := s.schema.Catalog
+	database := cmp.Or(catalog.DatabaseOf(keyspace), s.schema.Settings.OwnDatabase())
 	for _, k := range catalog.Keyspaces {
 		if k.Place.Database == database && k.Properties[schema.PropertyKey{Kind: schema.Extension, Name: name}] != "" {
 			return k
@@ -41,8 +40,7 @@ func extensionPlan(k *schema.Keyspace, name, version string) *plan.Plan {
 	return p
 }
 
-func (x extensions) create(keyspace, name string) error {
-	s := x.script
+func (s *script) createExtension(keyspace, name string) error {
 	version, k := pgcatalog.Extensions[name].Version, s.schema.Catalog.Keyspaces[keyspace]
 	switch {
 	case name == procedural:
@@ -50,7 +48,7 @@ func (x extensions) create(keyspace, name string) error {
 	case version == "":
 		return s.errorf(sqlstate.FeatureNotSupported, "extensions are not supported, except for parts of %s",
 			strings.Join(slices.Sorted(maps.Keys(pgcatalog.Extensions)), ", "))
-	case x.home(keyspace, name) != nil:
+	case s.extensionHome(keyspace, name) != nil:
 		s.remark("extension %s already exists, skipping", name) // earlier releases accepted that without IF NOT EXISTS
 	case k == nil, !hasProperties(s.engine), s.engine.Allow(extensionPlan(k, name, version)) != nil:
 		s.notice("extension %s is built in, but was not added to pg_extension: that requires CREATE on an existing "+
@@ -61,9 +59,8 @@ func (x extensions) create(keyspace, name string) error {
 	return nil
 }
 
-func (x extensions) drop(keyspace, name string) error {
-	s := x.script
-	if k := x.home(keyspace, name); k != nil {
+func (s *script) dropExtension(keyspace, name string) error {
+	if k := s.extensionHome(keyspace, name); k != nil {
 		return s.add(extensionPlan(k, name, ""))
 	}
 	_, accepted := pgcatalog.Extensions[name] // CREATE EXTENSION may have succeeded without listing it
@@ -71,7 +68,7 @@ func (x extensions) drop(keyspace, name string) error {
 }
 
 // dropSchemaProperties removes the extensions and the comment of a schema whose keyspace stays.
-func dropSchemaProperties(s *script, k *schema.Keyspace) error {
+func (s *script) dropSchemaProperties(k *schema.Keyspace) error {
 	var gone []schema.Property
 	for _, p := range k.SortedProperties() {
 		if p.Key.Kind == schema.Extension || p.Key.Kind == schema.SchemaComment {

@@ -41,7 +41,7 @@ func (n newIndex) create() error {
 		return n.addShaped()
 	case x.Global:
 		return n.addGlobal()
-	case x.Unique && !x.ByForm && mayHaveTwoZeros(s, t, x.Columns):
+	case x.Unique && !x.ByForm && s.mayHaveTwoZeros(t, x.Columns):
 		return n.addShaped()
 	case x.Unique:
 		return n.addUnique()
@@ -90,7 +90,7 @@ func (n newIndex) addUnique() error {
 	if n.constraint {
 		options, suffix = map[string]string{schema.OptionConstraint: "true"}, "key"
 	}
-	name := cmp.Or(n.def.Name, uniqueName(n.script, n.table, n.def.Columns, suffix, nil))
+	name := cmp.Or(n.def.Name, n.script.uniqueName(n.table, n.def.Columns, suffix, nil))
 	create := build.CreateIndex(build.NameOf(n.table), name, n.def.Columns...)
 	create.Unique, create.Options = true, build.IndexOptions(options)
 	return n.script.addCQL(create)
@@ -199,7 +199,7 @@ func (n newIndex) addShaped() error {
 		shape.ByValue = s.engine.Has(feature.KeysByValue) && !x.ByForm
 	}
 	if !x.ByForm {
-		index.Shape = shapeByValue(s, t, index)
+		index.Shape = s.shapeByValue(t, index)
 	}
 	if n.constraint {
 		index.Options, suffix = map[string]string{schema.OptionConstraint: "true"}, "key"
@@ -264,7 +264,7 @@ func (s *script) renameIndex(t *schema.Table, from, to string) error {
 }
 
 // adoptIndex is ADD CONSTRAINT … USING INDEX. It replaces the index, and so reads the rows again.
-func adoptIndex(s *script, t *schema.Table, a *syntax.Action) error {
+func (s *script) adoptIndex(t *schema.Table, a *syntax.Action) error {
 	on, x := s.keyspaceOf(t).Index(a.To)
 	isExpression := func(term schema.Term) bool { return !term.Value.IsColumn() }
 	switch {

@@ -47,7 +47,7 @@ func (s *script) freeName(t *schema.Table, columns []string, suffix string, take
 
 // uniqueName returns the name of an unnamed unique index, or "" if the catalog chooses the same one as PostgreSQL.
 // others are the indexes of a table that does not exist yet.
-func uniqueName(s *script, t *schema.Table, columns []string, suffix string, others []cql.UniqueConstraint) string {
+func (s *script) uniqueName(t *schema.Table, columns []string, suffix string, others []cql.UniqueConstraint) string {
 	k, whole := s.keyspaceOf(t), t.Name+"_"+strings.Join(columns, "_")+"_"+suffix
 	if !dialect.DeclaredNames.In(k) || schema.IsPlainName(whole) && len(whole) < syntax.MaxName {
 		return ""
@@ -58,19 +58,19 @@ func uniqueName(s *script, t *schema.Table, columns []string, suffix string, oth
 }
 
 // nameUniques names the UNIQUE constraints of a new table.
-func nameUniques(s *script, create *cql.CreateTable) {
+func (s *script) nameUniques(create *cql.CreateTable) {
 	t := &schema.Table{Keyspace: create.Table.Keyspace, Name: create.Table.Name}
 	for i, u := range create.Unique {
 		var columns []string
 		for _, c := range u.Columns {
 			columns = append(columns, c.Name)
 		}
-		create.Unique[i].Name.Name = cmp.Or(u.Name.Name, uniqueName(s, t, columns, "key", create.Unique))
+		create.Unique[i].Name.Name = cmp.Or(u.Name.Name, s.uniqueName(t, columns, "key", create.Unique))
 	}
 }
 
 // shortKeyName returns the name of an unnamed primary key, or "" if table_pkey is short enough.
-func shortKeyName(s *script, t *schema.Table) string {
+func (s *script) shortKeyName(t *schema.Table) string {
 	k := s.keyspaceOf(t)
 	if !dialect.DeclaredNames.In(k) || len(t.Name+schema.KeyIndexSuffix) <= syntax.MaxName {
 		return ""

@@ -22,7 +22,7 @@ type newOwner struct {
 	role   string
 }
 
-func ownerNamed(s *script, role string) newOwner {
+func (s *script) ownerNamed(role string) newOwner {
 	if role == "current_user" || role == "current_role" || role == "session_user" {
 		role = cmp.Or(s.params.Identity, role)
 	}
@@ -30,7 +30,7 @@ func ownerNamed(s *script, role string) newOwner {
 }
 
 // hasPrivileges reports whether the objects of a keyspace can get owners and PostgreSQL's privileges.
-func hasPrivileges(s *script, keyspace string) bool {
+func (s *script) hasPrivileges(keyspace string) bool {
 	return s.engine.Has(feature.Privileges) && s.schema.Catalog.HasPrivileges(keyspace)
 }
 
@@ -40,7 +40,7 @@ func (o newOwner) applies(on schema.Resource) bool {
 	keyspace := on.Keyspace()
 	_, exists := o.script.schema.Catalog.Roles.Role(o.role)
 	switch {
-	case !hasPrivileges(o.script, keyspace):
+	case !o.script.hasPrivileges(keyspace):
 		o.script.notice(noOwners)
 	case !exists:
 		o.script.notice("OWNER TO changed nothing: role %s does not exist", o.role)
@@ -173,7 +173,7 @@ func (o newOwner) ofRelation(k *schema.Keyspace, name string) error {
 	}
 	roles := s.schema.Catalog.Roles
 	switch t, c := plan.FindSequence(k, name); {
-	case c != nil && roles.OwnerOf(schema.SerialResource(t, c)) != o.role:
+	case c != nil && roles.OwnerOf(t.SerialResource(c)) != o.role:
 		return s.errorf(sqlstate.FeatureNotSupported, "sequence %s has the owner of table %s: alter the table", name,
 			t.Name)
 	case c != nil:
@@ -190,8 +190,8 @@ func (o newOwner) ofRelation(k *schema.Keyspace, name string) error {
 }
 
 // succeeding has the object that a plan creates take over the owner and the privileges of another.
-func succeeding(s *script, from schema.Resource, p *plan.Plan) *plan.Plan {
-	if hasPrivileges(s, from.Keyspace()) {
+func (s *script) succeeding(from schema.Resource, p *plan.Plan) *plan.Plan {
+	if s.hasPrivileges(from.Keyspace()) {
 		p.Body.(*plan.Change).Role = schema.RoleDef{SQL: true, Resource: from[0]}
 	}
 	return p

@@ -87,7 +87,7 @@ func (r *rebuild) placeKey() {
 }
 
 // mayHaveTwoZeros reports whether a new unique index has to allow for a -0 that is stored already. Later writes store 0.
-func mayHaveTwoZeros(s *script, t *schema.Table, names []string) bool {
+func (s *script) mayHaveTwoZeros(t *schema.Table, names []string) bool {
 	hasFloats := func(c *schema.Column) bool {
 		return c.Kind == schema.Regular && plan.HasFloats(c.Type) && slices.Contains(names, c.Name)
 	}
@@ -95,9 +95,9 @@ func mayHaveTwoZeros(s *script, t *schema.Table, names []string) bool {
 }
 
 // shapeByValue returns the shape of an index, with ByValue if the types of its columns require that.
-func shapeByValue(s *script, t *schema.Table, x *schema.Index) *schema.Shape {
+func (s *script) shapeByValue(t *schema.Table, x *schema.Index) *schema.Shape {
 	if x.Unique == nil || x.IsComputed() ||
-		!schema.NeedsByValue(x.Columns(t)...) && !mayHaveTwoZeros(s, t, x.Unique.Columns) {
+		!schema.NeedsByValue(x.Columns(t)...) && !s.mayHaveTwoZeros(t, x.Unique.Columns) {
 		return x.Shape
 	}
 	shape := *cmp.Or(x.Shape, &schema.Shape{Terms: x.KeyTerms(t)})

@@ -62,7 +62,7 @@ func (r *rebuild) addPrimaryKey(d *syntax.TableDefinition) error {
 	if u := primaryIndex(d, r.script.keyspaceOf(r.table), r.columns); u != nil {
 		return r.addPrimaryIndex(u)
 	}
-	r.key, r.keyName = d.Key, cmp.Or(d.KeyName, shortKeyName(r.script, r.table))
+	r.key, r.keyName = d.Key, cmp.Or(d.KeyName, r.script.shortKeyName(r.table))
 	if d.KeyName == r.table.Name+schema.KeyIndexSuffix {
 		r.keyName = ""
 	}
@@ -172,7 +172,7 @@ func (r *rebuild) swap() error {
 			slices.Equal(build.Names(now.PartitionKey), []string{x.Column}) {
 			moved.Shape = &schema.Shape{Terms: []schema.Term{{Value: schema.ColumnExpression(now.PartitionKey[0])}}}
 		}
-		moved.Shape = shapeByValue(s, now, &moved)
+		moved.Shape = s.shapeByValue(now, &moved)
 		if err := s.add(indexPlan(now, &moved)); err != nil {
 			return err
 		}

@@ -171,7 +171,7 @@ func (s *script) add(p *plan.Plan) error {
 	if ch, ok := p.Body.(*plan.Change); ok && ch.Op == schema.CreateIndex && len(p.Needs) == 1 {
 		p.Needs = append(p.Needs, plan.IndexNeeds(s.schema.Catalog, p.Needs[0].On)...)
 	}
-	if err := allowAhead(s, p); err != nil {
+	if err := s.allowAhead(p); err != nil {
 		return err
 	}
 	if planned, ok := p.Body.(*plan.Change); ok {
@@ -261,11 +261,11 @@ func (s *script) need(t *schema.Table, permissions ...schema.Permissions) error 
 	for _, may := range permissions {
 		p.Needs = append(p.Needs, plan.Need{May: may, On: schema.TableResource(t.Keyspace, t.Name)})
 	}
-	return allowAhead(s, p)
+	return s.allowAhead(p)
 }
 
 // allowAhead checks a step before the earlier ones have run. The role will own the table that a CREATE TABLE has added.
-func allowAhead(s *script, p *plan.Plan) error {
+func (s *script) allowAhead(p *plan.Plan) error {
 	ahead := *p
 	ahead.Needs = slices.DeleteFunc(slices.Clone(p.Needs), func(n plan.Need) bool { return n.On[0] == s.created })
 	return s.engine.Allow(&ahead)

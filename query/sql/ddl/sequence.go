@@ -339,7 +339,7 @@ func (seq sequenceChange) detach() (*schema.Table, error) {
 	}
 	named := &schema.Table{Keyspace: t.Keyspace, Name: serial.Name}
 	s.locks.pending.Renumbered = append(s.locks.pending.Renumbered, t)
-	create = succeeding(s, schema.SerialResource(t, c), create)
+	create = s.succeeding(t.SerialResource(c), create)
 	if err := s.addImplied(create, editPlan(t, c, schema.ColumnEdit{Default: new(plan.NextOf(t.Keyspace, named))})); err != nil {
 		return nil, err
 	}

@@ -118,7 +118,7 @@ func (n newTable) addCreate(columns []*schema.Column, create *cql.CreateTable) e
 		return err
 	}
 	create.Options, create.Order, create.CompactStorage = with.Options, with.Order, with.CompactStorage
-	nameUniques(n.script, create)
+	n.script.nameUniques(create)
 	t, err := n.preview(create)
 	if err != nil {
 		return err
@@ -140,7 +140,7 @@ func (n newTable) addCreate(columns []*schema.Column, create *cql.CreateTable) e
 	}
 	name := n.def.KeyName
 	if name == "" && n.def.Key != nil {
-		name = shortKeyName(n.script, t)
+		name = n.script.shortKeyName(t)
 	}
 	if name != "" && name != t.KeyName() && dialect.Constraints.In(n.keyspace) && n.script.engine.Has(feature.Constraints) {
 		p.Body.(*plan.Change).SQL().Constraint = &schema.ConstraintChange{KeyName: name}

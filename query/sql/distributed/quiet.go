@@ -38,7 +38,7 @@ type quietWatch struct {
 }
 
 // watchTables returns a watch over the tables of a query, or nil. REQUIRES: the query may start again.
-func watchTables(q *query, tables []*schema.Table) *quietWatch {
+func (q *query) watchTables(tables []*schema.Table) *quietWatch {
 	v := q.Cluster.View()
 	if q.Written == nil || len(v.Ring.Nodes()) > 1 || q.Writes() || q.Locks || q.Explain || q.private {
 		return nil

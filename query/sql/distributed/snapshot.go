@@ -210,7 +210,7 @@ func (q *query) readWhole(ctx context.Context, pins pinning) error {
 	pinned := pins.tables || q.isBehind(q.terms.Level)
 	if !pinned && !others && !q.Effects && !locksInJoin && !slices.ContainsFunc(tables, publishing) {
 		if pins.partitions == nil {
-			q.quiet = watchTables(q, tables)
+			q.quiet = q.watchTables(tables)
 			q.whole.quiet = q.quiet
 		}
 		if q.quiet != nil || !q.Pins.Load() {

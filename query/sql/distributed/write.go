@@ -30,14 +30,14 @@ type writing struct {
 
 // runWrite runs an INSERT, UPDATE or DELETE. Whatever it fails with says how many rows were written.
 func (q *query) runWrite(ctx context.Context, x *eval.Run, run func()) {
-	openWriter(ctx, q, q.AllWrites[0])
+	q.openWriter(ctx, q.AllWrites[0])
 	if err := q.guard(run); err != nil {
 		x.Pace.Wait(func() { _ = q.writer.Close() }) // its error is err, or came later
 		eval.Fail(q.writer.Report(wireError(err)))
 	}
 }
 
-func openWriter(ctx context.Context, q *query, w *sql.Write) {
+func (q *query) openWriter(ctx context.Context, w *sql.Write) {
 	q.writer = q.exec.NewRowWriter(ctx, &q.params, q.warnings.add)
 	q.writer.Ordered, q.writer.Unique, q.writer.FreshKeys = w.Ordered, w.Unique, w.FreshKeys
 }
@@ -55,7 +55,7 @@ func (q *query) Default(ctx context.Context, e *plan.Expr) []byte {
 // Write implements sql.Writer.
 func (q *query) Write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval.Batch) bool) {
 	if q.Compound {
-		beginPart(q, x, w)
+		q.beginPart(x, w)
 	}
 	input := operators.RowsOf(x, w.Input, w.Input.Columns)
 	if w.Counts != nil {

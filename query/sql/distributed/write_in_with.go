@@ -12,7 +12,7 @@ import (
 )
 
 // beginPart prepares the next write of a statement that has writes inside WITH. The write before has ended.
-func beginPart(q *query, x *eval.Run, w *sql.Write) {
+func (q *query) beginPart(x *eval.Run, w *sql.Write) {
 	t := &q.touched
 	if q.buffer == nil || slices.Contains(t.begun, w) {
 		eval.FailAs(sqlstate.FeatureNotSupported, "a write inside WITH can run only once, and only in its own transaction")
@@ -21,7 +21,7 @@ func beginPart(q *query, x *eval.Run, w *sql.Write) {
 	t.recording = q.Locks || slices.ContainsFunc(q.AllWrites, func(other *sql.Write) bool {
 		return other.Table.Storage == w.Table.Storage && other.Overwrites() && !slices.Contains(t.begun, other)
 	})
-	openWriter(x.Ctx, q, w)
+	q.openWriter(x.Ctx, w)
 	x.Pace.Wait(func() { q.buffer.BeginWrite(w.Intent()) })
 }
 

@@ -102,7 +102,7 @@ func (p *parser) refuse(message string) {
 // verbAndObject reads what follows CREATE, ALTER or DROP up to the name. It returns "" if it has read the whole statement.
 func (p *parser) verbAndObject(d *DDL, verb string) string {
 	switch {
-	case verb == "drop" && dropsNothing(p, d):
+	case verb == "drop" && p.dropsNothing(d):
 		return ""
 	case p.accept("statistics"):
 		d.Kind, d.NoEffect = strings.ToUpper(verb)+" STATISTICS", "statistics objects are not kept: the planner does not use them"
@@ -147,7 +147,7 @@ func (p *parser) ddl(d *DDL) {
 	case "do":
 		p.do(d)
 	case "reindex", "cluster":
-		reorganization(p, d)
+		p.reorganization(d)
 	case "create table":
 		p.createTable(d)
 	case "alter table", "alter index", "alter view":
@@ -161,7 +161,7 @@ func (p *parser) ddl(d *DDL) {
 	case "create extension", "drop extension":
 		p.extensionStatement(d)
 	case "create schema":
-		createSchema(p, d)
+		p.createSchema(d)
 	case "alter schema":
 		d.Names = []*From{p.schemaName()}
 		p.refuseAny([]lacking{{"rename", "a schema cannot be renamed: restore a backup of it with nodedb restore --as"}})
@@ -191,7 +191,7 @@ func (p *parser) ddl(d *DDL) {
 	}
 }
 
-func createSchema(p *parser, d *DDL) {
+func (p *parser) createSchema(d *DDL) {
 	d.If = p.accept("if", "not", "exists")
 	namedByOwner := p.acceptBeforeName("authorization")
 	if namedByOwner && (p.is("current_user") || p.is("current_role") || p.is("session_user")) {
@@ -251,7 +251,7 @@ func (p *parser) maintenance(d *DDL) {
 	if d.Kind != "VACUUM" {
 		d.Kind = "ANALYZE"
 	}
-	maintenanceOptions(p)
+	p.maintenanceOptions()
 	if p.isName() {
 		d.Names = list(p, func() *From {
 			table := p.tableName()

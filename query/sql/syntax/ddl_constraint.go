@@ -63,8 +63,8 @@ func (p *parser) tableConstraint(t *TableDefinition) {
 	switch p.refuseAny(lackingConstraints); {
 	case p.accept("unique"):
 		t.Unique = append(t.Unique, IndexDefinition{Name: name, NullsEqual: p.nullsEqual(), Columns: p.names(), Unique: true})
-		t.Unique[len(t.Unique)-1].ByForm = indexStorage(p)
-		t.Unique[len(t.Unique)-1].Timing = timingOf(p)
+		t.Unique[len(t.Unique)-1].ByForm = p.indexStorage()
+		t.Unique[len(t.Unique)-1].Timing = p.timingOf()
 	case p.accept("check"):
 		t.Checks = append(t.Checks, p.check(name))
 	case p.accept("foreign", "key"):
@@ -72,8 +72,8 @@ func (p *parser) tableConstraint(t *TableDefinition) {
 	default:
 		p.expect("primary", "key")
 		p.setKey(t, p.keyColumns())
-		indexStorage(p)
-		t.KeyName, t.KeyTiming = name, timingOf(p)
+		p.indexStorage()
+		t.KeyName, t.KeyTiming = name, p.timingOf()
 	}
 	p.accept("not", "deferrable")
 	p.accept("initially", "immediate")
@@ -120,15 +120,15 @@ func (p *parser) references(name string, columns []string) ForeignKey {
 
 // timing reads when a foreign key is checked.
 func (p *parser) timing(f *ForeignKey) {
-	f.Timing = timingOf(p)
+	f.Timing = p.timingOf()
 	if f.NotValid = p.accept("not", "valid"); f.NotValid {
-		rest := timingOf(p)
+		rest := p.timingOf()
 		f.Deferrable, f.Deferred = f.Deferrable || rest.Deferrable, f.Deferred || rest.Deferred
 	}
 }
 
 // timingOf reads [[NOT] DEFERRABLE] [INITIALLY {DEFERRED | IMMEDIATE}], in any order.
-func timingOf(p *parser) (t Timing) {
+func (p *parser) timingOf() (t Timing) {
 	for {
 		switch {
 		case p.accept("deferrable"):
@@ -167,7 +167,7 @@ func (p *parser) createIndex(d *DDL) {
 		x.Include = p.names()
 	}
 	x.NullsEqual = p.nullsEqual()
-	x.ByForm = indexStorage(p)
+	x.ByForm = p.indexStorage()
 	if p.accept("where") {
 		x.Where = p.wholeExpr()
 	}

@@ -12,7 +12,7 @@ type Like struct {
 
 var likeOptions = strings.Fields("all comments compression constraints defaults generated identity indexes statistics storage")
 
-func likeClause(p *parser) *Like {
+func (p *parser) likeClause() *Like {
 	like := &Like{Table: p.tableName(), Including: map[string]bool{}}
 	for p.is("including") || p.is("excluding") {
 		includes, named := p.next() == "including", p.phrase(likeOptions...)
@@ -36,7 +36,7 @@ func SelectInto(source string) string {
 		p.items()
 		into, verb := p.token.at, "CREATE TABLE "
 		p.expect("into")
-		if ahead := *p; acceptTemporary(&ahead) && ahead.isName() {
+		if ahead := *p; ahead.acceptTemporary() && ahead.isName() {
 			*p, verb = ahead, "CREATE TEMPORARY TABLE "
 		}
 		p.accept("unlogged")

@@ -78,7 +78,7 @@ var (
 )
 
 // dropsNothing reads the rest of a DROP … IF EXISTS of a kind of object that cannot exist.
-func dropsNothing(p *parser, d *DDL) bool {
+func (p *parser) dropsNothing(d *DDL) bool {
 	for _, object := range lackingObjects {
 		if object.words != "tablespace" && p.accept(append(strings.Fields(object.words), "if", "exists")...) {
 			d.Kind = "DROP " + strings.ToUpper(object.words)

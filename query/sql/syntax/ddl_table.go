@@ -145,7 +145,7 @@ func (p *parser) createTable(d *DDL) {
 func (p *parser) createTemporary(d *DDL) bool {
 	ahead := *p
 	replaces := ahead.accept("or", "replace")
-	if d.Temporary = acceptTemporary(&ahead) || ahead.is("view", "pg_temp", "."); !d.Temporary {
+	if d.Temporary = ahead.acceptTemporary() || ahead.is("view", "pg_temp", "."); !d.Temporary {
 		return false
 	}
 	switch *p = ahead; {
@@ -164,7 +164,7 @@ func (p *parser) createTemporary(d *DDL) bool {
 	return true
 }
 
-func acceptTemporary(p *parser) bool {
+func (p *parser) acceptTemporary() bool {
 	return p.accept("temp") || p.accept("temporary") || p.oneOf("global", "local") != "" && p.oneOf("temp", "temporary") != ""
 }
 
@@ -185,7 +185,7 @@ func (p *parser) tableElement(t *TableDefinition) {
 	switch {
 	case p.accept("like"):
 		at := p.token.at
-		t.Columns = append(t.Columns, &ColumnDefinition{At: at, Like: likeClause(p)})
+		t.Columns = append(t.Columns, &ColumnDefinition{At: at, Like: p.likeClause()})
 	case p.isTableConstraint():
 		p.tableConstraint(t)
 	default:
@@ -242,7 +242,7 @@ func (p *parser) columnDefinition(t *TableDefinition) {
 			c.Default = p.spanned(p.restricted)
 		case p.accept("primary", "key"):
 			p.setKey(t, [][]string{{c.Name}})
-			t.KeyName, t.KeyTiming = name, timingOf(p)
+			t.KeyName, t.KeyTiming = name, p.timingOf()
 		case p.accept("check"):
 			t.Checks = append(t.Checks, p.check(name))
 		case p.is("references"):
@@ -252,11 +252,11 @@ func (p *parser) columnDefinition(t *TableDefinition) {
 		case p.accept("not", "deferrable"):
 		case p.accept("unique"):
 			t.Unique = append(t.Unique, IndexDefinition{Name: name, NullsEqual: p.nullsEqual(), Columns: []string{c.Name}, Unique: true})
-			t.Unique[len(t.Unique)-1].Timing = timingOf(p)
+			t.Unique[len(t.Unique)-1].Timing = p.timingOf()
 		case p.accept("storage"), p.accept("compression"):
 			p.parameterValue()
 		case p.is("with", "("), p.is("using", "index", "tablespace"):
-			indexStorage(p)
+			p.indexStorage()
 		case name != "":
 			p.expected("a constraint")
 		default:
@@ -299,7 +299,7 @@ func (p *parser) alterTable(d *DDL) {
 	switch {
 	case p.accept("rename", "to"):
 		a.Verb, a.To = RenameTable, p.name()
-	case d.Kind == "ALTER INDEX" && indexTuning(p):
+	case d.Kind == "ALTER INDEX" && p.indexTuning():
 		a.Verb = Tune
 	case p.accept("with"):
 		a.Verb = SetOptions
@@ -352,7 +352,7 @@ func (p *parser) action() Action {
 		a.Verb, a.Table.With.Options = SetOptions, p.parameters(cql.AsReset)
 	case p.accept("set", "tablespace"):
 		a.Verb, a.To = SetTablespace, p.name()
-	case tableTuning(p):
+	case p.tableTuning():
 		a.Verb = Tune
 	default:
 		p.refuseAny(lackingActions)
@@ -362,7 +362,7 @@ func (p *parser) action() Action {
 }
 
 func (p *parser) addition(a *Action) {
-	if usingIndex(p, a) {
+	if p.usingIndex(a) {
 		return
 	}
 	if p.isTableConstraint() {
@@ -381,7 +381,7 @@ func (p *parser) addition(a *Action) {
 }
 
 // usingIndex reads [CONSTRAINT name] {UNIQUE | PRIMARY KEY} USING INDEX index, if that comes.
-func usingIndex(p *parser, a *Action) bool {
+func (p *parser) usingIndex(a *Action) bool {
 	ahead, name := *p, ""
 	if ahead.accept("constraint") {
 		name = ahead.name()
@@ -393,9 +393,9 @@ func usingIndex(p *parser, a *Action) bool {
 	*p = ahead
 	a.Verb, a.To = AdoptIndex, p.name()
 	if name = cmp.Or(name, a.To); isKey {
-		a.Table.KeyName, a.Table.KeyTiming = name, timingOf(p)
+		a.Table.KeyName, a.Table.KeyTiming = name, p.timingOf()
 	} else {
-		a.Table.Unique = []IndexDefinition{{Name: name, Unique: true, Timing: timingOf(p)}}
+		a.Table.Unique = []IndexDefinition{{Name: name, Unique: true, Timing: p.timingOf()}}
 	}
 	return true
 }
@@ -429,7 +429,7 @@ func (p *parser) columnAction(a *Action) {
 	case p.accept("drop", "expression"):
 		a.Verb = SetExpression
 		p.accept("if", "exists")
-	case columnTuning(p):
+	case p.columnTuning():
 		a.Verb = Tune
 	case p.is("restart"), p.is("set") && slices.Contains(identityOptions, p.peek().text):
 		p.alterIdentity(a)

@@ -10,7 +10,7 @@ import (
 // This file reads what only tunes PostgreSQL's storage or planner. It changes no result, so it is accepted and ignored.
 
 // tableTuning reads an action of ALTER TABLE, if it is such.
-func tableTuning(p *parser) bool {
+func (p *parser) tableTuning() bool {
 	if p.accept("cluster", "on") || p.accept("replica", "identity", "using", "index") {
 		p.name()
 		return true
@@ -25,13 +25,13 @@ var tuningActions = []string{
 }
 
 // columnTuning reads an action of ALTER COLUMN, if it is such.
-func columnTuning(p *parser) bool {
+func (p *parser) columnTuning() bool {
 	switch {
 	case p.accept("set", "statistics"), p.accept("set", "storage"), p.accept("set", "compression"):
 		p.parameterValue()
 	case p.is("set", "("), p.is("reset", "("):
 		p.next()
-		knownParameters(p, "n_distinct", "n_distinct_inherited")
+		p.knownParameters("n_distinct", "n_distinct_inherited")
 	default:
 		return false
 	}
@@ -41,7 +41,7 @@ func columnTuning(p *parser) bool {
 var indexParameters = strings.Fields("fillfactor deduplicate_items buffering fastupdate gin_pending_list_limit " +
 	"pages_per_range autosummarize")
 
-func knownParameters(p *parser, known ...string) []cql.Property {
+func (p *parser) knownParameters(known ...string) []cql.Property {
 	options := p.parameters(cql.AsParameter)
 	for _, option := range options {
 		if !slices.Contains(known, option.Name) {
@@ -53,10 +53,10 @@ func knownParameters(p *parser, known ...string) []cql.Property {
 
 // indexStorage reads [WITH (parameter, …)] [[USING INDEX] TABLESPACE pg_default], of an index or of a key.
 // It returns IndexDefinition.ByForm, the only parameter with an effect.
-func indexStorage(p *parser) (byForm bool) {
+func (p *parser) indexStorage() (byForm bool) {
 	if p.is("with", "(") {
 		p.next()
-		for _, option := range knownParameters(p, append([]string{"by_value"}, indexParameters...)...) {
+		for _, option := range p.knownParameters(append([]string{"by_value"}, indexParameters...)...) {
 			if option.Name != "by_value" {
 				continue
 			}
@@ -72,14 +72,14 @@ func indexStorage(p *parser) (byForm bool) {
 }
 
 // indexTuning reads the SET or RESET of ALTER INDEX, if one comes.
-func indexTuning(p *parser) bool {
+func (p *parser) indexTuning() bool {
 	switch {
 	case p.is("set", "("), p.is("reset", "("):
 		p.next()
-		knownParameters(p, indexParameters...)
+		p.knownParameters(indexParameters...)
 	case p.is("set", "tablespace"):
 		p.next()
-		indexStorage(p)
+		p.indexStorage()
 	default:
 		return false
 	}
@@ -87,9 +87,9 @@ func indexTuning(p *parser) bool {
 }
 
 // reorganization reads REINDEX and CLUSTER. Names has the table or index, if there is one.
-func reorganization(p *parser, d *DDL) {
+func (p *parser) reorganization(d *DDL) {
 	d.NoEffect = d.Kind + " changed nothing: compaction keeps tables and indexes in order"
-	maintenanceOptions(p)
+	p.maintenanceOptions()
 	object := "table"
 	if d.Kind == "REINDEX" {
 		object = p.phrase("table", "index", "schema", "database", "system")
@@ -105,7 +105,7 @@ func reorganization(p *parser, d *DDL) {
 	}
 }
 
-func maintenanceOptions(p *parser) {
+func (p *parser) maintenanceOptions() {
 	if p.is("(") {
 		enclosed(p, func() string {
 			if p.label(); !p.is(",") && !p.is(")") {

@@ -132,10 +132,10 @@ func (p *parser) table() *From {
 		p.sample(f)
 	} else if f.Calls != nil && p.is("as", "(") {
 		p.next()
-		readColumnAliases(p, f)
+		p.readColumnAliases(f)
 	} else if alias := p.alias(); alias != "" {
 		if f.Alias = alias; p.is("(") {
-			readColumnAliases(p, f)
+			p.readColumnAliases(f)
 		}
 		if p.forSystemTime(f); p.isSample() {
 			p.sample(f)
@@ -145,7 +145,7 @@ func (p *parser) table() *From {
 }
 
 // readColumnAliases reads the names after a table's alias. Those of a function may all have types.
-func readColumnAliases(p *parser, f *From) {
+func (p *parser) readColumnAliases(f *From) {
 	f.Columns = enclosed(p, func() string {
 		name := p.name()
 		if at := p.token.at; f.Calls != nil && !p.is(",") && !p.is(")") {

@@ -127,14 +127,14 @@ func isCreateView(ahead parser) bool {
 		return false
 	}
 	ahead.accept("or", "replace")
-	acceptTemporary(&ahead)
+	ahead.acceptTemporary()
 	return ahead.is("view")
 }
 
 // view reads all that comes before a view's query.
 func (p *parser) view() *View {
 	v := &View{Drop: p.next() == "drop", Replace: p.accept("or", "replace")}
-	temporary := acceptTemporary(p)
+	temporary := p.acceptTemporary()
 	p.expect("view")
 	p.evident = true
 	if v.Drop {
