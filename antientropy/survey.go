@@ -147,13 +147,13 @@ func (r *Repairer) surveyClaimed(ctx context.Context, tasks []*task, settled fun
 }
 
 // newSurvey returns a survey under the newest view, and those of the tasks that it may compare.
-func (r *Repairer) newSurvey(tasks []*task, begun time.Time) (*stream.Survey, []*surveyed) {
+func (r *Repairer) newSurvey(tasks []*task, begun time.Time) (*stream.RangeSurvey, []*surveyed) {
 	r.refresh()
 	r.mu.Lock()
 	view := r.mu.view
 	tasks = slices.DeleteFunc(slices.Clone(tasks), func(t *task) bool { return r.mu.tasks[t.key] != t })
 	r.mu.Unlock()
-	survey := &stream.Survey{
+	survey := &stream.RangeSurvey{
 		Needs: view.Ring.Epoch(), Ring: view.Ring.Epoch(), Now: begun.Unix(), Store: r.Store, Transport: r.Transport, Pace: r.pace,
 	}
 	all := make([]*surveyed, 0, len(tasks))
@@ -168,7 +168,7 @@ func (r *Repairer) newSurvey(tasks []*task, begun time.Time) (*stream.Survey, []
 }
 
 // surveyPeers surveys all live owners at once, and counts those that are equal to this node.
-func surveyPeers(ctx context.Context, survey *stream.Survey, all []*surveyed) {
+func surveyPeers(ctx context.Context, survey *stream.RangeSurvey, all []*surveyed) {
 	shared := map[rpc.Peer][]*surveyed{}
 	for _, s := range all {
 		for _, p := range s.peers {
@@ -201,8 +201,9 @@ func rangesOf(all []*surveyed) []stream.TableRange {
 }
 
 // Survey returns a survey of ranges that move, under the ring of an epoch. needs is the newest epoch of their tables.
-func (r *Repairer) Survey(ring, needs uint64) *stream.Survey {
-	return &stream.Survey{Needs: max(ring, needs), Ring: ring, Now: r.Now().Unix(), Store: r.Store, Transport: r.Transport, Urgent: true}
+func (r *Repairer) Survey(ring, needs uint64) *stream.RangeSurvey {
+	return &stream.RangeSurvey{Needs: max(ring, needs), Ring: ring, Now: r.Now().Unix(), Store: r.Store,
+		Transport: r.Transport, Urgent: true}
 }
 
 // Exchange makes this node and another equal in a range that moves, under the ring of an epoch. Where it gives no error, all that the other held when it began is durable here. It goes

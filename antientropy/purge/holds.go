@@ -37,7 +37,7 @@ func because(reason string) func(*hold) {
 }
 
 // holds returns the holds of a table's tokens.
-func (s *survey) holds(t *schema.Table) row.Spans[hold] {
+func (s *purgeSurvey) holds(t *schema.Table) row.Spans[hold] {
 	var marked row.Spans[bool]
 	for i := range s.reports {
 		if r := &s.reports[i]; r.byTable[t.Storage].Marked {
@@ -60,7 +60,7 @@ func (s *survey) holds(t *schema.Table) row.Spans[hold] {
 }
 
 // heldRanges returns the holds that follow from a table's placement: moves, cleanups and absent replicas.
-func (s *survey) heldRanges(t *schema.Table) row.Spans[hold] {
+func (s *purgeSurvey) heldRanges(t *schema.Table) row.Spans[hold] {
 	place, id := s.st.Ring.Place(s.st.Catalog.ReplicationOf(t, s.st.Ring)), s.st.PlacementID(t)
 	if held, known := s.held[place]; known && id == 0 {
 		return held
@@ -103,7 +103,7 @@ type turnsOfStage struct {
 }
 
 // takeTurn returns what a turn would do to the stage of a horizon that is in a round.
-func (s *survey) takeTurn(h row.Horizon, turns metalog.Turns) turnOutcome {
+func (s *purgeSurvey) takeTurn(h row.Horizon, turns metalog.Turns) turnOutcome {
 	stage := turnsOfStage{turns, h.Sealed == h.Closed}
 	if _, known := s.outcomes[stage]; !known {
 		after, completes := turns.After(s.absent, stage.agrees)

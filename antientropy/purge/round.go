@@ -143,7 +143,7 @@ func (p *Purger) advance(ctx context.Context, st *metalog.State) (_ outcome, err
 }
 
 // entries returns the metadata entries for raises that are ready. Turns come first, because raises would void them.
-func (s *survey) entries(raises []metalog.Raise) (all []*metalog.Entry) {
+func (s *purgeSurvey) entries(raises []metalog.Raise) (all []*metalog.Entry) {
 	for _, kind := range []metalog.EntryKind{metalog.EntryTurn, metalog.EntryRaiseSpans} {
 		e := &metalog.Entry{Kind: metalog.EntryHorizons, Ring: s.st.RingEpoch}
 		if bySpans(s.st) {
@@ -180,8 +180,8 @@ func oneEntry(raises []metalog.Raise) []metalog.Raise {
 	return raises
 }
 
-// plan is survey.plan at this node's time.
-func (p *Purger) plan(s *survey, t *schema.Table) row.Spans[step] {
+// plan is purgeSurvey.plan at this node's time.
+func (p *Purger) plan(s *purgeSurvey, t *schema.Table) row.Spans[step] {
 	p.mu.Lock()
 	var sinceClose int64
 	if known, now := p.mu.tables[t.Storage], p.now(); known != nil {
@@ -193,7 +193,7 @@ func (p *Purger) plan(s *survey, t *schema.Table) row.Spans[step] {
 }
 
 // raises returns the steps of all tables that wait for nothing.
-func (p *Purger) raises(s *survey) (all []metalog.Raise) {
+func (p *Purger) raises(s *purgeSurvey) (all []metalog.Raise) {
 	added := 0
 	for _, t := range tablesOf(s.st) {
 		steps := p.plan(s, t)
@@ -218,7 +218,7 @@ func (p *Purger) raises(s *survey) (all []metalog.Raise) {
 
 // turnsInstead lets the steps that got no spans take a turn. They then rise together with their neighbours, which
 // needs no span.
-func (s *survey) turnsInstead(t *schema.Table, steps row.Spans[step]) row.Spans[step] {
+func (s *purgeSurvey) turnsInstead(t *schema.Table, steps row.Spans[step]) row.Spans[step] {
 	return row.Combine(steps, s.st.Turns[t.Storage], func(next step, turns metalog.Turns) step {
 		if next.waitsFor == waitSpans && next.from.InRound() && s.takeTurn(next.from, turns).advances {
 			next.waitsFor, next.turn = "", true

@@ -74,7 +74,7 @@ func (p *Purger) Status(ctx context.Context) Space {
 	return s
 }
 
-func (p *Purger) tableStatus(surveyed *survey, t *schema.Table) TableSpace {
+func (p *Purger) tableStatus(surveyed *purgeSurvey, t *schema.Table) TableSpace {
 	st, reports := surveyed.st, surveyed.reports
 	h := st.Horizons.Of(t.Storage)
 	s := TableSpace{Keyspace: t.Keyspace, Table: t.Name, Grace: p.grace(t) / time.Second.Microseconds(), Purged: dateOf(Of(st, t).Horizon), Closed: dateOf(h.Closed), Nodes: []NodeSpace{}}

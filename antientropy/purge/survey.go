@@ -26,8 +26,8 @@ const (
 	waitDeferred = ", which may hold logged batches or old writes at ANY"
 )
 
-// survey is what follows from the members' reports under one state. It has no clock and does no I/O.
-type survey struct {
+// purgeSurvey is what follows from the members' reports under one state. It has no clock and does no I/O.
+type purgeSurvey struct {
 	st      *metalog.State
 	reports []report // in the order of st.Members
 
@@ -46,8 +46,8 @@ type survey struct {
 	outcomes map[turnsOfStage]turnOutcome          // caches takeTurn
 }
 
-func newSurvey(st *metalog.State, reports []report) *survey {
-	s := &survey{
+func newSurvey(st *metalog.State, reports []report) *purgeSurvey {
+	s := &purgeSurvey{
 		st: st, reports: reports, deferred: map[row.StorageID]bool{}, isAbsent: map[vnodes.HostID]bool{},
 		held: map[*vnodes.Placement]row.Spans[hold]{}, outcomes: map[turnsOfStage]turnOutcome{},
 	}
@@ -95,7 +95,7 @@ func newSurvey(st *metalog.State, reports []report) *survey {
 
 // hearsMajority reports whether more than half of the members have answered, so that no announcement is missed. That
 // must also hold without the new members, because an announcement may be older than they are.
-func (s *survey) hearsMajority() bool {
+func (s *purgeSurvey) hearsMajority() bool {
 	known, absent := 0, 0
 	for id, c := range s.st.Clearances {
 		if c.HintWindow != 0 {
@@ -127,7 +127,7 @@ type tally struct {
 	failing                bool // some member's last work on the table has failed
 }
 
-func (s *survey) tally(t *schema.Table, grace int64) tally {
+func (s *purgeSurvey) tally(t *schema.Table, grace int64) tally {
 	sum := tally{
 		limit: row.Never, markedLimit: row.Never, due: row.Never, newest: row.NoDeletion, newestDue: row.NoDeletion,
 		pause: grace / marksPerGrace, swept: true,
@@ -154,7 +154,7 @@ func (s *survey) tally(t *schema.Table, grace int64) tally {
 //
 // Spans that were held converge again: a round begins only when all earlier ones have ended or are held, and then
 // includes every span that it can raise.
-func (s *survey) plan(t *schema.Table, grace, sinceClose int64) row.Spans[step] {
+func (s *purgeSurvey) plan(t *schema.Table, grace, sinceClose int64) row.Spans[step] {
 	sum, horizons := s.tally(t, grace), s.st.Horizons.Spans(t.Storage)
 	unfinished, worthwhile := false, false
 	steps := row.Combine(horizons, s.holds(t), func(h row.Horizon, held hold) step {
@@ -189,7 +189,7 @@ func (s *survey) plan(t *schema.Table, grace, sinceClose int64) row.Spans[step] 
 // fullRangesLast lets the ranges with a full replica wait while the other ranges finish a round, and reports whether
 // they do. A full replica refuses hints and repairs, which would fail the step of the whole table. Its ranges still get
 // their turn, because purging may be what frees its disk.
-func (s *survey) fullRangesLast(t *schema.Table, steps row.Spans[step]) (_ row.Spans[step], others bool) {
+func (s *purgeSurvey) fullRangesLast(t *schema.Table, steps row.Spans[step]) (_ row.Spans[step], others bool) {
 	var ranges []vnodes.Range
 	for _, r := range s.st.Ring.Place(s.st.Catalog.ReplicationOf(t, s.st.Ring)).Ranges() {
 		if slices.ContainsFunc(s.full, r.Replicas.Contains) {
@@ -212,13 +212,13 @@ func (s *survey) fullRangesLast(t *schema.Table, steps row.Spans[step]) (_ row.S
 	return steps, false
 }
 
-func (s *survey) waitHints() string {
+func (s *purgeSurvey) waitHints() string {
 	return s.away + ", until its hints are older than max_hint_window"
 }
 
 // hintsExpired returns the timestamp up to which no hint of an ordinary write is left on or for an absent member. At
 // ANY, such a hint may be the only copy of its write.
-func (s *survey) hintsExpired(sum *tally) int64 {
+func (s *purgeSurvey) hintsExpired(sum *tally) int64 {
 	if s.away == "" {
 		return row.Never
 	}
@@ -226,7 +226,7 @@ func (s *survey) hintsExpired(sum *tally) int64 {
 }
 
 // undelivered returns the address of a member that has yet to confirm a round's close. It prefers an absent member.
-func (s *survey) undelivered(h row.Horizon) (address string) {
+func (s *purgeSurvey) undelivered(h row.Horizon) (address string) {
 	for i := range s.st.Members {
 		m := &s.st.Members[i]
 		if m.State != vnodes.StateRemoving && s.st.Clearances[m.ID].Delivered < closeEpoch(h) {
@@ -239,7 +239,7 @@ func (s *survey) undelivered(h row.Horizon) (address string) {
 }
 
 // continueRound returns the step of a span that is in a round.
-func (s *survey) continueRound(t *schema.Table, sum *tally, h row.Horizon, held hold, sinceClose int64) step {
+func (s *purgeSurvey) continueRound(t *schema.Table, sum *tally, h row.Horizon, held hold, sinceClose int64) step {
 	next, seals := step{from: h, to: h.Closed}, h.Sealed < h.Closed
 	switch {
 	case s.away == "", s.delivered >= closeEpoch(h):
@@ -262,7 +262,7 @@ func (s *survey) continueRound(t *schema.Table, sum *tally, h row.Horizon, held 
 }
 
 // beginRound returns the close of a span, and the highest timestamp that it may be closed to. A close needs no replica.
-func (s *survey) beginRound(t *schema.Table, sum *tally, h row.Horizon, held hold) (next step, limit int64) {
+func (s *purgeSurvey) beginRound(t *schema.Table, sum *tally, h row.Horizon, held hold) (next step, limit int64) {
 	limit, limitedBy := sum.limit, waitGrace
 	if held.backdated {
 		limit, limitedBy = sum.markedLimit, waitBackdated

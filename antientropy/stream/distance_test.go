@@ -120,7 +120,7 @@ func TestSurveyAgainstScans(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, k *kit) {
 		random := rand.New(rand.NewPCG(1, 2))
 		s, peers := k.session()
-		survey := &Survey{Needs: s.Needs, Ring: s.Ring, Now: s.Now, Store: k.nodes[1].engine, Transport: s.Transport, Urgent: true}
+		survey := &RangeSurvey{Needs: s.Needs, Ring: s.Ring, Now: s.Now, Store: k.nodes[1].engine, Transport: s.Transport, Urgent: true}
 		withPaxos := vnodes.PartitionToken(key(1))
 		k.nodes[1].server.HasPaxosState = func(_ row.StorageID, r vnodes.Range) (bool, error) { return r.Contains(withPaxos), nil }
 		large := 0

@@ -66,11 +66,11 @@ func (s Summary) Equal(o Summary) bool {
 	return s.Small && o.Small && s.Items == o.Items && s.Hash == o.Hash
 }
 
-// Survey sums up many ranges of many tables at once, so that those which are empty, or small and equal, need neither a
+// RangeSurvey sums up many ranges of many tables at once, so that those which are empty, or small and equal, need neither a
 // session nor a stream. It reads an empty table once, and at most about a page of each range.
 //
 // A survey never fails. What it can't find out stays unknown, and the session or stream reports the cause.
-type Survey struct {
+type RangeSurvey struct {
 	Needs, Ring uint64 // as in Session, for all tables
 	Now         int64
 	Store       Store
@@ -119,7 +119,7 @@ func groupRanges(all []TableRange) (groups []*surveyGroup) {
 }
 
 // Own surveys this node. It says nothing about Paxos state.
-func (s *Survey) Own(ctx context.Context, all []TableRange) []Summary {
+func (s *RangeSurvey) Own(ctx context.Context, all []TableRange) []Summary {
 	found := make([]Summary, len(all))
 	ctx, _, end := sched.Join(ctx)
 	defer end()
@@ -138,7 +138,7 @@ func (s *Survey) Own(ctx context.Context, all []TableRange) []Summary {
 }
 
 // Of surveys a peer. It gives up at the first request that fails, as it does on a release without surveys.
-func (s *Survey) Of(ctx context.Context, peer rpc.Peer, all []TableRange) []Summary {
+func (s *RangeSurvey) Of(ctx context.Context, peer rpc.Peer, all []TableRange) []Summary {
 	found, groups := make([]Summary, len(all)), groupRanges(all)
 	_ = Each(ctx, 1, len(groups), func(ctx context.Context, i int) error { // the rest stays unknown
 		return s.ask(ctx, peer, groups[i], found)
@@ -147,7 +147,7 @@ func (s *Survey) Of(ctx context.Context, peer rpc.Peer, all []TableRange) []Summ
 }
 
 // ask surveys one group, in as many requests as it takes.
-func (s *Survey) ask(ctx context.Context, peer rpc.Peer, g *surveyGroup, found []Summary) error {
+func (s *RangeSurvey) ask(ctx context.Context, peer rpc.Peer, g *surveyGroup, found []Summary) error {
 	session := &Session{Table: g.tables[0], Needs: s.Needs, Ring: s.Ring, Now: s.Now, Transport: s.Transport, Urgent: s.Urgent}
 	r := remote{s: session, peer: peer}
 	for done := 0; done < len(g.tables); {

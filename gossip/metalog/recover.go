@@ -87,7 +87,7 @@ func (l *Log) Recover(ctx context.Context, r *Recovery) error {
 
 // RegainMajority makes the members that answered a survey the voters, and removes nobody. Unless force is set, it
 // returns ErrIncomplete rather than risk a decided entry. REQUIRES: the cluster has feature.Failover.
-func (l *Log) RegainMajority(ctx context.Context, s *Survey, force bool) error {
+func (l *Log) RegainMajority(ctx context.Context, s *MemberSurvey, force bool) error {
 	in := s.intent(force)
 	if _, err := s.recovery(in, [16]byte{}); err != nil { // before anybody is fenced
 		return err
@@ -95,7 +95,7 @@ func (l *Log) RegainMajority(ctx context.Context, s *Survey, force bool) error {
 	return l.agree(ctx, s.State.Generation, in)
 }
 
-func (s *Survey) intent(force bool) intent {
+func (s *MemberSurvey) intent(force bool) intent {
 	in := intent{Force: force}
 	for i := range s.State.Members {
 		if m := &s.State.Members[i]; s.Answered[m.ID] && m.State != vnodes.StateRemoving {
@@ -106,7 +106,7 @@ func (s *Survey) intent(force bool) intent {
 }
 
 // recovery makes the state after a recovery: the survivors vote, and the ranges of the removed members move.
-func (s *Survey) recovery(in intent, random [16]byte) (*Recovery, error) {
+func (s *MemberSurvey) recovery(in intent, random [16]byte) (*Recovery, error) {
 	if !s.Complete && !in.Force {
 		return nil, ErrIncomplete
 	}

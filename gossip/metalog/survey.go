@@ -14,8 +14,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
-// Survey is what the members that answer know together. It requires no majority.
-type Survey struct {
+// MemberSurvey is what the members that answer know together. It requires no majority.
+type MemberSurvey struct {
 	// State is the newest state that one of them has applied, followed by the entries that they have only accepted.
 	State *State
 	// Answered has the members that answered, and share this node's history.
@@ -30,10 +30,10 @@ type Survey struct {
 }
 
 // Survey asks all members for their states and votes.
-func (l *Log) Survey(ctx context.Context) (*Survey, error) { return l.SurveyWithout(ctx, nil) }
+func (l *Log) Survey(ctx context.Context) (*MemberSurvey, error) { return l.SurveyWithout(ctx, nil) }
 
 // SurveyWithout is Survey as if some datacenters were unreachable.
-func (l *Log) SurveyWithout(ctx context.Context, datacenters []string) (*Survey, error) {
+func (l *Log) SurveyWithout(ctx context.Context, datacenters []string) (*MemberSurvey, error) {
 	for caughtUp := false; ; caughtUp = true {
 		st := l.state.Load()
 		if st == nil {
@@ -128,8 +128,8 @@ func readReport(p *page) (*report, error) {
 
 // combine takes over what the members have accepted, as a Paxos proposer does: for each epoch the value with the
 // highest ballot. If that epoch was decided and half of its voters have reported, the value is the decided one.
-func combine(newest *State, reports map[vnodes.HostID]*report) (*Survey, error) {
-	s := &Survey{Answered: map[vnodes.HostID]bool{}, Complete: true}
+func combine(newest *State, reports map[vnodes.HostID]*report) (*MemberSurvey, error) {
+	s := &MemberSurvey{Answered: map[vnodes.HostID]bool{}, Complete: true}
 	fenced := false
 	for id, r := range reports {
 		s.Answered[id], fenced = true, fenced || r.fenced
@@ -158,12 +158,12 @@ func combine(newest *State, reports map[vnodes.HostID]*report) (*Survey, error) 
 }
 
 // VotersAnswered returns how many of State's voters answered.
-func (s *Survey) VotersAnswered() int {
+func (s *MemberSurvey) VotersAnswered() int {
 	return len(slices.DeleteFunc(slices.Clone(s.State.Voters), func(id vnodes.HostID) bool { return !s.Answered[id] }))
 }
 
 // Health is for NextVoter: the members that answered are up.
-func (s *Survey) Health(id vnodes.HostID) Health {
+func (s *MemberSurvey) Health(id vnodes.HostID) Health {
 	if s.Answered[id] {
 		return Up
 	}
@@ -171,7 +171,7 @@ func (s *Survey) Health(id vnodes.HostID) Health {
 }
 
 // Reaches reports whether any member of a datacenter answered.
-func (s *Survey) Reaches(datacenter string) bool {
+func (s *MemberSurvey) Reaches(datacenter string) bool {
 	return slices.ContainsFunc(s.State.Members, func(m Member) bool { return m.DC == datacenter && s.Answered[m.ID] })
 }
 

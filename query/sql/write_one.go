@@ -9,8 +9,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// OneWrite stands for the operators around a Write of one row: an INSERT of one list of values, or an UPDATE or DELETE
-// that names a primary key. They come to lists of expressions.
+// OneWrite is the fast path for a single-row write: an INSERT of one list of values, or an UPDATE or DELETE that names
+// a primary key. It evaluates expressions without an operator tree.
 type OneWrite struct {
 	Input     Projection // of an INSERT
 	Returning Projection

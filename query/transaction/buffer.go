@@ -145,7 +145,7 @@ func (t *table) pending() bool { return t.writes > 0 || len(t.layers) > 0 }
 
 type partition struct {
 	table *table
-	place
+	treeKey
 	headers history
 	rows    tree[ownRow]  // by clustering key
 	reads   tree[keyRead] // by keyRead.key
@@ -313,7 +313,7 @@ func (b *Buffer) RollBackTo(mark int64) {
 	}
 	for _, undone := range b.pins[firstAfter(b.pins, mark):] {
 		if p, r := undone.partition, undone.read; r != nil {
-			p.reads.remove(place{key: r.key})
+			p.reads.remove(treeKey{key: r.key})
 			b.readBytes -= r.bytes
 		} else {
 			p.pinnedBy, b.optional = 0, b.optional+1
@@ -349,7 +349,7 @@ func (b *Buffer) dropWritesAfter(mark int64) {
 			r := p.row(e.Clustering)
 			if r.writes = r.writes[:len(r.writes)-1]; len(r.writes) == 0 {
 				r.writes = nil // an index may still have the row
-				p.rows.remove(place{key: e.Clustering})
+				p.rows.remove(treeKey{key: e.Clustering})
 			}
 		}
 		b.uncount(&w)
@@ -388,10 +388,10 @@ func (b *Buffer) recount() {
 	}
 }
 
-func placeOf(spec *storage.ReadSpec) place { return place{spec.Token, spec.Key} }
+func treeKeyOf(spec *storage.ReadSpec) treeKey { return treeKey{spec.Token, spec.Key} }
 
 // find returns nil for a partition that the transaction has not touched. REQUIRES: mu is held.
-func (b *Buffer) find(id row.StorageID, at place) *partition {
+func (b *Buffer) find(id row.StorageID, at treeKey) *partition {
 	if t := b.tables[id]; t != nil {
 		return t.partitions.get(at)
 	}
@@ -407,15 +407,15 @@ func (b *Buffer) tableOf(t *schema.Table) *table {
 }
 
 // touch returns a partition, and adds it if it is new. REQUIRES: mu is held.
-func (b *Buffer) touch(t *schema.Table, at place) (*partition, error) {
+func (b *Buffer) touch(t *schema.Table, at treeKey) (*partition, error) {
 	if p := b.find(t.Storage, at); p != nil {
 		return p, nil
 	}
 	if err := b.Charge(entryBytes + 2*len(at.key)); err != nil {
 		return nil, err
 	}
-	p := &partition{table: b.tableOf(t), place: place{at.token, slices.Clone(at.key)}}
-	p.table.partitions.put(p.place, p)
+	p := &partition{table: b.tableOf(t), treeKey: treeKey{at.token, slices.Clone(at.key)}}
+	p.table.partitions.put(p.treeKey, p)
 	b.optional++
 	return p, nil
 }
@@ -521,7 +521,7 @@ func (b *Buffer) addOne(w *coordinator.Write) error {
 		return err
 	}
 	size := committedSize(&m)
-	p, err := b.touch(w.Table, place{m.Token, m.Key})
+	p, err := b.touch(w.Table, treeKey{m.Token, m.Key})
 	if err == nil && b.large == nil {
 		err = b.fit(p, size, len(m.Rows))
 	}
@@ -539,7 +539,7 @@ func (b *Buffer) addOne(w *coordinator.Write) error {
 		r := p.row(e.Clustering)
 		if r == nil {
 			r = &ownRow{partition: p, clustering: append([]byte{}, e.Clustering...)}
-			p.rows.put(place{key: r.clustering}, r)
+			p.rows.put(treeKey{key: r.clustering}, r)
 		}
 		m.Rows[i].Clustering, r.writes = r.clustering, r.writes.with(b.last, e.Fragment, row.Merge)
 	}

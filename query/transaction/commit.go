@@ -112,7 +112,7 @@ func (o *outcome) addChecks(p *partition) {
 
 // check returns the check of some reads of a partition.
 func (o *outcome) check(p *partition, reads []keyRead) check {
-	return check{p.table.Table, p.place, o.now, reads}
+	return check{p.table.Table, p.treeKey, o.now, reads}
 }
 
 // guards returns the partitions without rows at which this transaction meets those that scan its tables, or write the

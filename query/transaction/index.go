@@ -54,7 +54,7 @@ func (e indexEntry) less(other indexEntry) bool {
 }
 
 func (r *ownRow) compare(other *ownRow) int {
-	return cmp.Or(r.partition.compare(other.partition.place), bytes.Compare(r.clustering, other.clustering))
+	return cmp.Or(r.partition.compare(other.partition.treeKey), bytes.Compare(r.clustering, other.clustering))
 }
 
 // newIndex returns nil for an index that it cannot follow. A write of a static column changes rows that it does not name.
@@ -253,7 +253,7 @@ func (b *Buffer) matching(r *coordinator.ReadRequest, page []byte, number int64)
 	var met, lacking []*ownRow
 	found := x.find(&r.Spec, stop, number)
 	for _, m := range stored {
-		p := b.find(m.Storage, place{m.Token, m.Key})
+		p := b.find(m.Storage, treeKey{m.Token, m.Key})
 		if p == nil {
 			continue
 		}

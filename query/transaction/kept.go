@@ -60,7 +60,7 @@ func (b *Buffer) keptPage(r *coordinator.ReadRequest) (page []byte, ok bool) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	p := b.find(r.Table.Storage, placeOf(&r.Spec))
+	p := b.find(r.Table.Storage, treeKeyOf(&r.Spec))
 	if p == nil || b.closed {
 		return nil, false
 	}

@@ -144,14 +144,14 @@ func (b *Buffer) pinKeys(r *coordinator.ReadRequest, read *keyRead) error {
 		return nil
 	}
 	read.key = append([]byte("keys of "), read.window.key()...)
-	p, err := b.touch(r.Table, placeOf(&r.Spec))
-	if err != nil || p.reads.get(place{key: read.key}) != nil || p.reads.len() >= maxOptionalReads {
+	p, err := b.touch(r.Table, treeKeyOf(&r.Spec))
+	if err != nil || p.reads.get(treeKey{key: read.key}) != nil || p.reads.len() >= maxOptionalReads {
 		return err
 	}
 	if err := b.Charge(entryBytes + 2*len(read.key) + columnBytes*len(read.columns)); err != nil {
 		return err
 	}
-	p.reads.put(place{key: read.key}, read)
+	p.reads.put(treeKey{key: read.key}, read)
 	b.keyShared = true
 	return b.pinRead(p, read, shared)
 }

@@ -166,7 +166,7 @@ func (v *Overlay) lockTables(tables []*schema.Table) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, k := range checks {
-		if p := b.find(k.Table.Storage, k.place); p != nil {
+		if p := b.find(k.Table.Storage, k.treeKey); p != nil {
 			p.reads = tree[keyRead]{}
 			p.pinnedBy, p.locks = 0, nil
 		}
@@ -242,8 +242,8 @@ func (b *Buffer) flush(ctx context.Context) error {
 		p.headers, p.rows, p.table.writes = nil, tree[ownRow]{}, 0
 		b.dropIndexes(p.table)
 		b.memory.Release(cost(&w.mutation))
-		if p.reads.len() == 0 && p.table.partitions.get(p.place) == p {
-			p.table.partitions.remove(p.place)
+		if p.reads.len() == 0 && p.table.partitions.get(p.treeKey) == p {
+			p.table.partitions.remove(p.treeKey)
 			b.memory.Release(int64(entryBytes + 2*len(p.key)))
 		}
 	}
@@ -419,7 +419,7 @@ func (b *Buffer) isAbsent(ctx context.Context, r *txn.Read) (bool, error) {
 			return false, err
 		}
 	}
-	if p := t.partitions.get(placeOf(&r.Spec)); p != nil {
+	if p := t.partitions.get(treeKeyOf(&r.Spec)); p != nil {
 		if own, err := p.merged(math.MaxInt64, windowOf(&r.Spec, p.key, nil)); err != nil || own.Header != nil || own.Rows != nil {
 			return false, err
 		}

@@ -248,7 +248,7 @@ func (v *Overlay) fences(r *coordinator.ReadRequest) bool {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	p := b.find(t.Storage, placeOf(&r.Spec))
+	p := b.find(t.Storage, treeKeyOf(&r.Spec))
 	return b.lockBytes < maxLockBytes && (p != nil && p.pinnedBy != 0 || b.pinned < min(maxFencedPartitions, b.maxParticipants()/2))
 }
 
@@ -257,7 +257,7 @@ func (b *Buffer) addLocks(r *coordinator.ReadRequest, page []byte, mode locks.Mo
 	c, err := b.validator.partitionContents(&r.Spec, page, r.Table.NextColumn)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	t, p := r.Table, b.find(r.Table.Storage, placeOf(&r.Spec))
+	t, p := r.Table, b.find(r.Table.Storage, treeKeyOf(&r.Spec))
 	if err != nil || p == nil || b.closed {
 		return err
 	}

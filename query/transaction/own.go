@@ -65,7 +65,7 @@ func (h history) upTo(number int64, merge merger) ([]byte, error) {
 	return merge(nil, append(parts, h[i].bytes)...)
 }
 
-func (p *partition) row(clustering []byte) *ownRow { return p.rows.get(place{key: clustering}) }
+func (p *partition) row(clustering []byte) *ownRow { return p.rows.get(treeKey{key: clustering}) }
 
 func (p *partition) isWritten() bool { return len(p.headers)+p.rows.len() > 0 }
 
@@ -88,7 +88,7 @@ func (r *ownRow) appendTo(m *row.Mutation, number int64) (cells row.View, err er
 func (p *partition) eachRow(in window, reverse bool, yield func(*ownRow) bool) {
 	for i, more := 0, true; i < len(in) && more; i++ {
 		s := in[i]
-		from := &place{key: s.Start}
+		from := &treeKey{key: s.Start}
 		if reverse {
 			if s = in[len(in)-1-i]; s.End == nil {
 				from = nil
@@ -203,14 +203,14 @@ func (p *partition) isPast(spec *storage.ReadSpec, stop *row.Position) bool {
 	if stop == nil || p.token == stop.Token && len(stop.Key) == 0 {
 		return false
 	}
-	return direction(spec.Descending())*p.compare(place{stop.Token, stop.Key}) > 0
+	return direction(spec.Descending())*p.compare(treeKey{stop.Token, stop.Key}) > 0
 }
 
 // eachPartition visits the written partitions that a page reaches, in its order.
 func (t *table) eachPartition(spec *storage.ReadSpec, stop *row.Position, yield func(*partition) bool) {
 	visit := func(p *partition) bool { return !p.isWritten() || !spec.Reaches(p.token, p.key) || yield(p) }
 	if spec.Key != nil {
-		if p := t.partitions.get(place{spec.Token, spec.Key}); p != nil {
+		if p := t.partitions.get(treeKey{spec.Token, spec.Key}); p != nil {
 			visit(p)
 		}
 		return
@@ -221,7 +221,7 @@ func (t *table) eachPartition(spec *storage.ReadSpec, stop *row.Position, yield 
 		from, to = to, from
 	}
 	if at := spec.After; at != nil {
-		if resumed := (place{at.Token, at.Key}); from == nil || direction(descending)*resumed.compare(*from) > 0 {
+		if resumed := (treeKey{at.Token, at.Key}); from == nil || direction(descending)*resumed.compare(*from) > 0 {
 			from = &resumed
 		}
 	}
@@ -231,16 +231,16 @@ func (t *table) eachPartition(spec *storage.ReadSpec, stop *row.Position, yield 
 }
 
 // boundsOf returns two places that have all partitions of a range between them. high may be nil.
-func boundsOf(spec *storage.ReadSpec) (low, high *place) {
-	low = &place{token: spec.Range.Start}
+func boundsOf(spec *storage.ReadSpec) (low, high *treeKey) {
+	low = &treeKey{token: spec.Range.Start}
 	if spec.Range.End != vnodes.MaxToken {
-		high = &place{token: spec.Range.End + 1}
+		high = &treeKey{token: spec.Range.End + 1}
 	}
 	if w := spec.Within; w != nil && w.Low != nil && w.Low.Token >= spec.Range.Start {
-		low = &place{w.Low.Token, w.Low.Key}
+		low = &treeKey{w.Low.Token, w.Low.Key}
 	}
 	if w := spec.Within; w != nil && w.High != nil && w.High.Token <= spec.Range.End {
-		high = &place{w.High.Token, w.High.Key}
+		high = &treeKey{w.High.Token, w.High.Key}
 	}
 	return low, high
 }

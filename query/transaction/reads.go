@@ -59,7 +59,7 @@ type scan struct {
 }
 
 // read returns the read of a window, or nil.
-func (p *partition) read(w window) *keyRead { return p.reads.get(place{key: w.key()}) }
+func (p *partition) read(w window) *keyRead { return p.reads.get(treeKey{key: w.key()}) }
 
 // need says how much a transaction depends on a read.
 type need uint8
@@ -103,14 +103,14 @@ func (b *Buffer) noteRead(asked *coordinator.ReadRequest, page []byte, how need)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.closed || !how.pins() && b.optional >= maxOptionalReads && b.find(t.Storage, placeOf(spec)) == nil {
+	if b.closed || !how.pins() && b.optional >= maxOptionalReads && b.find(t.Storage, treeKeyOf(spec)) == nil {
 		return nil
 	}
-	p, err := b.touch(t, placeOf(spec))
+	p, err := b.touch(t, treeKeyOf(spec))
 	if err != nil {
 		return err
 	}
-	r := p.reads.get(place{key: key})
+	r := p.reads.get(treeKey{key: key})
 	switch {
 	case r == nil && !how.pins() && p.reads.len() >= maxOptionalReads:
 		return nil
@@ -119,7 +119,7 @@ func (b *Buffer) noteRead(asked *coordinator.ReadRequest, page []byte, how need)
 			return err
 		}
 		r = &keyRead{key: key, window: w.clone(), bytes: len(page) + omittedBytes*row.OmittedOf(page).Count}
-		p.reads.put(place{key: key}, r)
+		p.reads.put(treeKey{key: key}, r)
 	case r.need >= strict && how <= strict, r.need == shown && how == sought:
 		return b.pinRead(p, r, how)
 	case r.need >= strict:
@@ -146,7 +146,7 @@ func (b *Buffer) noteRead(asked *coordinator.ReadRequest, page []byte, how need)
 func (b *Buffer) checkShown(r *coordinator.ReadRequest, page []byte, columns []row.ColumnID) error {
 	var read keyRead
 	b.mu.Lock()
-	if p := b.find(r.Table.Storage, placeOf(&r.Spec)); p != nil {
+	if p := b.find(r.Table.Storage, treeKeyOf(&r.Spec)); p != nil {
 		if shown := p.read(windowOf(&r.Spec, r.Spec.Key, nil)); shown != nil {
 			read = *shown
 		}

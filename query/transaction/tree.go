@@ -9,13 +9,13 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// place is a key of a tree. Only partitions have a token.
-type place struct {
+// treeKey is a key of a tree. Only partitions have a token.
+type treeKey struct {
 	token vnodes.Token
 	key   []byte
 }
 
-func (p place) compare(other place) int {
+func (p treeKey) compare(other treeKey) int {
 	if p.token != other.token {
 		return cmp.Compare(p.token, other.token)
 	}
@@ -27,19 +27,19 @@ func (p place) compare(other place) int {
 type tree[V any] struct{ items }
 
 // get returns nil for a missing key.
-func (t *tree[V]) get(at place) *V {
+func (t *tree[V]) get(at treeKey) *V {
 	value, _ := t.items.get(at).(*V)
 	return value
 }
 
 // put adds a missing key, whose bytes it keeps.
-func (t *tree[V]) put(at place, value *V) { t.items.put(item{at, value}) }
+func (t *tree[V]) put(at treeKey, value *V) { t.items.put(item{at, value}) }
 
 // all visits the values in ascending order.
 func (t *tree[V]) all(yield func(*V) bool) { t.walk(nil, false, yield) }
 
-// walk visits the values from a place on, which is included. For nil it begins at one end.
-func (t *tree[V]) walk(from *place, descending bool, yield func(*V) bool) {
+// walk visits the values from a key on, which is included. For nil it begins at one end.
+func (t *tree[V]) walk(from *treeKey, descending bool, yield func(*V) bool) {
 	t.items.walk(from, descending, func(i item) bool { return yield(i.value.(*V)) })
 }
 
@@ -53,7 +53,7 @@ type items struct {
 type itemTree = *btree.BTreeG[item]
 
 type item struct {
-	place
+	treeKey
 	value any
 }
 
@@ -75,9 +75,9 @@ func (t *items) len() int {
 	return 0
 }
 
-func (t *items) get(at place) any {
+func (t *items) get(at treeKey) any {
 	if several, ok := t.several.(itemTree); ok {
-		found, _ := several.Get(item{place: at})
+		found, _ := several.Get(item{treeKey: at})
 		return found.value
 	}
 	if t.only.compare(at) != 0 {
@@ -93,22 +93,22 @@ func (t *items) put(i item) {
 	}
 	several, ok := t.several.(itemTree)
 	if !ok {
-		several = newBTree(func(a, b item) bool { return a.compare(b.place) < 0 })
+		several = newBTree(func(a, b item) bool { return a.compare(b.treeKey) < 0 })
 		several.ReplaceOrInsert(t.only)
 		*t = items{several: several}
 	}
 	several.ReplaceOrInsert(i)
 }
 
-func (t *items) remove(at place) {
+func (t *items) remove(at treeKey) {
 	if several, ok := t.several.(itemTree); ok {
-		several.Delete(item{place: at})
+		several.Delete(item{treeKey: at})
 	} else if t.only.compare(at) == 0 {
 		t.only = item{}
 	}
 }
 
-func (t *items) walk(from *place, descending bool, visit func(item) bool) {
+func (t *items) walk(from *treeKey, descending bool, visit func(item) bool) {
 	switch several, _ := t.several.(itemTree); {
 	case several == nil:
 		if t.only.value != nil && (from == nil || direction(descending)*t.only.compare(*from) >= 0) {
@@ -119,9 +119,9 @@ func (t *items) walk(from *place, descending bool, visit func(item) bool) {
 	case from == nil:
 		several.Ascend(visit)
 	case descending:
-		several.DescendLessOrEqual(item{place: *from}, visit)
+		several.DescendLessOrEqual(item{treeKey: *from}, visit)
 	default:
-		several.AscendGreaterOrEqual(item{place: *from}, visit)
+		several.AscendGreaterOrEqual(item{treeKey: *from}, visit)
 	}
 }
 

@@ -155,7 +155,7 @@ func (val *validator) digestOf(ctx context.Context, s *scan, at *coordinator.Sna
 // check is reads of one partition, as COMMIT validates them.
 type check struct {
 	Table *schema.Table
-	place
+	treeKey
 	now   int64
 	reads []keyRead
 }

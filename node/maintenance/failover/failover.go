@@ -71,7 +71,7 @@ func (m *Manager) plan(ctx context.Context, from []string) (*plan, error) {
 
 // survey treats a datacenter as unreachable if all its live nodes are unhealthy: they may answer, but cannot vote. They
 // are asked all the same if the other voters may have missed an entry.
-func (m *Manager) survey(ctx context.Context) (*metalog.Survey, error) {
+func (m *Manager) survey(ctx context.Context) (*metalog.MemberSurvey, error) {
 	st := m.Log.State()
 	serving := datacenters(st, func(n *metalog.Member) bool { return m.Cluster.Alive(n.ID) && !m.Cluster.Unhealthy(n.ID) })
 	stalled := datacenters(st, func(n *metalog.Member) bool {

@@ -13,7 +13,7 @@ import (
 
 // plan is a failover from some datacenters at one state. Making it is pure.
 type plan struct {
-	survey *metalog.Survey
+	survey *metalog.MemberSurvey
 	from   []string
 	// promote has the datacenters that become active although they may lack writes, because no other is left.
 	promote []string
@@ -37,7 +37,7 @@ func datacenters(st *metalog.State, has func(*metalog.Member) bool) []string {
 func hasTokens(m *metalog.Member) bool { return len(m.Tokens) > 0 }
 
 // newPlan plans a failover from the named datacenters or, if there are none, from the unreachable ones.
-func newPlan(s *metalog.Survey, from []string) (*plan, error) {
+func newPlan(s *metalog.MemberSurvey, from []string) (*plan, error) {
 	st := s.State
 	all := datacenters(st, func(*metalog.Member) bool { return true })
 	if len(all) == 1 {

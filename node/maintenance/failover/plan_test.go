@@ -14,9 +14,9 @@ import (
 
 // surveyOf describes a cluster with a member for each letter, which names its datacenter. Members in upper case don't
 // answer. Each keyspace has a table, and a replica for each letter of its name.
-func surveyOf(t *testing.T, members string, statuses vnodes.Datacenters, keyspaces ...string) *metalog.Survey {
+func surveyOf(t *testing.T, members string, statuses vnodes.Datacenters, keyspaces ...string) *metalog.MemberSurvey {
 	st := &metalog.State{Catalog: schema.Empty(), Datacenters: statuses}
-	s := &metalog.Survey{State: st, Answered: map[vnodes.HostID]bool{}, Complete: true}
+	s := &metalog.MemberSurvey{State: st, Answered: map[vnodes.HostID]bool{}, Complete: true}
 	var nodes []vnodes.Node
 	for i, letter := range strings.Split(members, "") {
 		n := vnodes.Node{

@@ -114,7 +114,7 @@ func (d *Directory) Replace(ctx context.Context, t rpc.Transport, seeds func() [
 	}
 	var warned time.Time
 	var reason string
-	others := survey{transport: t, self: vnodes.HostID(id)}
+	others := safetySurvey{transport: t, self: vnodes.HostID(id)}
 	for {
 		err := others.ask(ctx, slices.Concat(r.Peers, seeds()))
 		if err == nil {

@@ -59,7 +59,7 @@ type Healer struct {
 	found        metrics.Counter
 	unhealed     atomic.Pointer[unhealed]
 	retry        time.Duration // only step uses it
-	others       survey        // likewise
+	others       safetySurvey  // likewise
 }
 
 // unhealed is the damage that is still in place.
@@ -71,7 +71,7 @@ type unhealed struct {
 
 // New returns a Healer, and registers its metrics.
 func New(o Options) *Healer {
-	h := &Healer{Options: o, others: survey{transport: o.Transport, self: o.Self, running: true}}
+	h := &Healer{Options: o, others: safetySurvey{transport: o.Transport, self: o.Self, running: true}}
 	h.verification.wake = make(chan struct{}, 1)
 	h.unhealed.Store(&unhealed{})
 	h.scrubber.init(&h.Options)

@@ -24,8 +24,8 @@ const (
 	isDown = "is down"
 )
 
-// survey asks the cluster, again and again, whether a member may be replaced.
-type survey struct {
+// safetySurvey asks the cluster, again and again, whether a member may be replaced.
+type safetySurvey struct {
 	transport rpc.Transport
 	self      vnodes.HostID
 	running   bool      // the member itself asks
@@ -33,7 +33,7 @@ type survey struct {
 }
 
 // ask returns why the member may not be replaced now.
-func (s *survey) ask(ctx context.Context, addresses []string) error {
+func (s *safetySurvey) ask(ctx context.Context, addresses []string) error {
 	if err := s.observe(ctx, addresses, 0); err != nil { // no node reads its files while another is down
 		s.allUp = time.Time{}
 		return err
@@ -44,7 +44,7 @@ func (s *survey) ask(ctx context.Context, addresses []string) error {
 	return s.observe(ctx, addresses, time.Since(s.allUp)+surveySlack)
 }
 
-func (s *survey) observe(ctx context.Context, addresses []string, verify time.Duration) error {
+func (s *safetySurvey) observe(ctx context.Context, addresses []string, verify time.Duration) error {
 	st, damage, err := metalog.Observe(ctx, s.transport, addresses, verify)
 	if err != nil {
 		return fmt.Errorf("%w for the other nodes: %w", errNotYet, err)

@@ -308,9 +308,9 @@ func (b *Balancer) ask(ctx context.Context, st *metalog.State) ([]*report, error
 }
 
 // survey gathers what the reports say of one table. They cover the requests of some time.
-func (b *Balancer) survey(st *metalog.State, t *schema.Table, reports []*report, over time.Duration) survey {
+func (b *Balancer) survey(st *metalog.State, t *schema.Table, reports []*report, over time.Duration) tableSurvey {
 	spanSize, _ := b.Settings()
-	s := survey{
+	s := tableSurvey{
 		ordered: t.Ordered, ring: st.Ring.Place(st.Catalog.Keyspaces[t.Keyspace].Replication),
 		spanSize: float64(spanSize), spare: map[vnodes.HostID]float64{}, awaits: t.Options.Restoring(),
 		members: b.presenceOf(st, reports), inTransition: slices.Contains(st.Catalog.Having(schema.InTransition), t),

@@ -45,8 +45,8 @@ type point struct {
 	weight weight
 }
 
-// survey is what is known of one table.
-type survey struct {
+// tableSurvey is what is known of one table.
+type tableSurvey struct {
 	ordered  *schema.Ordered   // none of its spans is moving
 	ring     *vnodes.Placement // of its keyspace, in which no range is moving
 	points   []point
@@ -62,7 +62,7 @@ type survey struct {
 
 // planner is a table after the moves that were chosen so far.
 type planner struct {
-	survey
+	tableSurvey
 	spans vnodes.Spans
 	sums  []weight // sums[i] is the weight of points[:i]
 	index map[vnodes.HostID]int
@@ -80,7 +80,7 @@ type move struct {
 
 // plan returns the next moves of a table, or nil if it needs none. Spans that are too large come first, then nodes that
 // are overloaded, and then spans that need not be apart.
-func plan(s survey) (moves []schema.SpanMove) {
+func plan(s tableSurvey) (moves []schema.SpanMove) {
 	p := newPlanner(s)
 	for len(moves) < maxMoves {
 		var m move
@@ -101,8 +101,8 @@ func plan(s survey) (moves []schema.SpanMove) {
 	return moves
 }
 
-func newPlanner(s survey) *planner {
-	p := &planner{survey: s, spans: s.ordered.Spans, sums: []weight{{}}, index: map[vnodes.HostID]int{}}
+func newPlanner(s tableSurvey) *planner {
+	p := &planner{tableSurvey: s, spans: s.ordered.Spans, sums: []weight{{}}, index: map[vnodes.HostID]int{}}
 	p.points = slices.SortedStableFunc(slices.Values(s.points), func(a, b point) int { return a.at.Compare(b.at) })
 	for i, one := range p.points {
 		p.sums = append(p.sums, p.sums[i].plus(one.weight))

@@ -13,14 +13,14 @@ import (
 )
 
 // newSurvey returns an empty table of one span, on a ring with a replication factor of 3.
-func newSurvey(nodes int) survey {
+func newSurvey(nodes int) tableSurvey {
 	var members []vnodes.Node
 	for i := range nodes {
 		n := vnodes.Node{ID: vnodes.HostID{byte(i + 1)}, DC: "dc", Rack: "r", Weight: 16}
 		n.Tokens = vnodes.ChooseTokens(vnodes.NewRing(1, members), &n, uint64(i))
 		members = append(members, n)
 	}
-	return survey{
+	return tableSurvey{
 		ordered: &schema.Ordered{Shards: 1, Spans: vnodes.Spans{{End: vnodes.MaxToken}}},
 		ring:    vnodes.NewRing(1, members).Place(vnodes.Replication{Factor: 3}),
 		counts:  [2]bool{true, true}, spanSize: math.Inf(1),
@@ -34,7 +34,7 @@ func at(i int) vnodes.Boundary {
 }
 
 // settle applies plans until there is none, and returns how many moves that took.
-func (s *survey) settle(t *testing.T) (moved int) {
+func (s *tableSurvey) settle(t *testing.T) (moved int) {
 	t.Helper()
 	for range 50 {
 		moves := plan(*s)
@@ -52,7 +52,7 @@ func (s *survey) settle(t *testing.T) (moved int) {
 }
 
 // highestToMean counts the load of each node without the planner.
-func (s *survey) highestToMean(measure, nodes int) float64 {
+func (s *tableSurvey) highestToMean(measure, nodes int) float64 {
 	load, highest, total := map[vnodes.HostID]float64{}, 0.0, 0.0
 	for _, p := range s.points {
 		for _, n := range s.ring.Replicas(s.ordered.Spans[s.ordered.Spans.Find(p.at.Token, []byte(p.at.Key))].At, nil).Old {

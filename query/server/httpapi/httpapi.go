@@ -160,8 +160,8 @@ func (o *Options) setDefaults() {
 type Server struct {
 	opts    Options
 	http    http.Server
-	slots   sched.Places  // one for each query that runs
-	closing chan struct{} // closed by Shutdown: streams end after their page
+	slots   sched.RoleLimiter // one for each query that runs
+	closing chan struct{}     // closed by Shutdown: streams end after their page
 	once    sync.Once
 	openapi func() ([]byte, error)
 	origins *http.CrossOriginProtection

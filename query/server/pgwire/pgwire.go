@@ -65,8 +65,8 @@ type Server struct {
 	cancel  context.CancelCauseFunc
 	running sync.WaitGroup
 	sockets chan struct{}
-	places  sched.Places // of sessions
-	conns   sync.Map     // *conn, by pid
+	places  sched.RoleLimiter // of sessions
+	conns   sync.Map          // *conn, by pid
 }
 
 // Serve answers on a listener, until Close.

@@ -86,7 +86,7 @@ type Runner struct {
 	scans   *exec.Executor // without the guardrails of clients' pages
 	own     *exec.Executor // and on this node's replica alone
 	workers *workers
-	guests  sched.Places // a place for each request of another node
+	guests  sched.RoleLimiter // a place for each request of another node
 	blocks  colcache.Memory[block]
 	disk    *colcache.Disk
 	habits  sync.Map // *tableHabits by tableKey

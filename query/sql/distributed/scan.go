@@ -414,11 +414,11 @@ func (s *scan) owners(t *task) []*vnodes.Node {
 // here runs a task on this node.
 func (s *scan) here(ctx context.Context, t *task) (o outcome) {
 	if t.key == nil {
-		var core *turn
+		var core *workerSlot
 		ctx, core = s.workers.enter(ctx)
 		defer core.end()
-	} else if turnOf(ctx) != nil {
-		ctx = context.WithValue(ctx, turnKey{}, nil)
+	} else if workerSlotOf(ctx) != nil {
+		ctx = context.WithValue(ctx, workerSlotKey{}, nil)
 	}
 	x := s.newRun(ctx)
 	defer x.Close()
@@ -557,7 +557,7 @@ func (s *scan) readPage(ctx context.Context, x *exec.Executor, p *plan.Plan, par
 func (s *scan) execute(ctx context.Context, x *exec.Executor, p *plan.Plan, params *exec.Params) *exec.Result {
 	params.Level, params.Identity = s.terms.Level, s.terms.Identity
 	params.HasNow, params.NowSeconds, params.Period = true, s.terms.Seconds, s.period()
-	if t := turnOf(ctx); t != nil { // the read has tasks of its own
+	if t := workerSlotOf(ctx); t != nil { // the read has tasks of its own
 		t.pace.Checkpoint()
 		t.pace.Pause()
 		defer t.pace.Resume()

@@ -26,7 +26,7 @@ type workers struct {
 
 	mu struct {
 		sync.Mutex
-		slots   sched.Slots[*turn]
+		slots   sched.Slots[*workerSlot]
 		entered int // tasks since looked
 		looked  time.Time
 	}
@@ -34,37 +34,37 @@ type workers struct {
 
 func newWorkers(cores int, o *Options) *workers {
 	w := &workers{cores: cores, garbage: func() { o.Garbage(o.Jobs.Scheduler().Hurried()) }}
-	w.mu.slots = sched.Slots[*turn]{Limit: cores, PerOwner: true}
+	w.mu.slots = sched.Slots[*workerSlot]{Limit: cores, PerOwner: true}
 	return w
 }
 
-// turn is a task's place among the node's workers. The task's context carries it, and stays on the task's goroutine.
-type turn struct {
+// workerSlot is a task's place among the node's workers. The task's context carries it, and stays on the task's goroutine.
+type workerSlot struct {
 	workers *workers
 	pace    *pace
 	ready   chan struct{}
 
 	// Under workers.mu:
-	slot   *sched.Slot[*turn] // nil while the task has no place
+	slot   *sched.Slot[*workerSlot] // nil while the task has no place
 	queued bool
 }
 
-type turnKey struct{}
+type workerSlotKey struct{}
 
-func turnOf(ctx context.Context) *turn {
-	t, _ := ctx.Value(turnKey{}).(*turn)
+func workerSlotOf(ctx context.Context) *workerSlot {
+	t, _ := ctx.Value(workerSlotKey{}).(*workerSlot)
 	return t
 }
 
-// enter waits for a place, and returns the task's context. The caller must end the turn.
-func (w *workers) enter(ctx context.Context) (context.Context, *turn) {
-	t := &turn{workers: w, ready: make(chan struct{}, 1)}
+// enter waits for a place, and returns the task's context. The caller must end the slot.
+func (w *workers) enter(ctx context.Context) (context.Context, *workerSlot) {
+	t := &workerSlot{workers: w, ready: make(chan struct{}, 1)}
 	t.take(ctx)
 	t.pace = newPace(ctx)
-	return context.WithValue(ctx, turnKey{}, t), t
+	return context.WithValue(ctx, workerSlotKey{}, t), t
 }
 
-func (t *turn) take(ctx context.Context) {
+func (t *workerSlot) take(ctx context.Context) {
 	w, tag := t.workers, sched.From(ctx).Tag()
 	w.mu.Lock()
 	t.queued = true
@@ -106,7 +106,7 @@ func (w *workers) grant() {
 }
 
 // leave gives up the place, or the wait for it.
-func (t *turn) leave() {
+func (t *workerSlot) leave() {
 	w := t.workers
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -115,14 +115,14 @@ func (t *turn) leave() {
 	w.grant()
 }
 
-func (t *turn) end() {
+func (t *workerSlot) end() {
 	t.pace.End()
 	t.leave()
 }
 
 // idle calls f, which waits for other nodes. Meanwhile another task may have the caller's place.
 func idle(ctx context.Context, f func()) {
-	t := turnOf(ctx)
+	t := workerSlotOf(ctx)
 	if t == nil {
 		f()
 		return
@@ -141,7 +141,7 @@ func newPace(ctx context.Context) *pace { return &pace{sched.Begin(ctx)} }
 
 // paceOf returns the pace of the task that ctx belongs to, or else a new one.
 func paceOf(ctx context.Context) *pace {
-	if t := turnOf(ctx); t != nil {
+	if t := workerSlotOf(ctx); t != nil {
 		return t.pace
 	}
 	return newPace(ctx)

@@ -7,35 +7,35 @@ import "sync"
 // another out.
 func Fits(held, total, limit int) bool { return total < limit || held < 2*limit-total }
 
-// Places counts by role what a server refuses beyond a limit, such as connections. The zero value is empty, and is safe
-// for concurrent use.
-type Places struct {
+// RoleLimiter counts by role what a server refuses beyond a limit, such as connections. The zero value is empty, and
+// is safe for concurrent use.
+type RoleLimiter struct {
 	mu    sync.Mutex
 	held  map[string]int
 	total int
 }
 
 // Take takes a place for a role if Fits allows it.
-func (p *Places) Take(role string, limit int) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !Fits(p.held[role], p.total, limit) {
+func (l *RoleLimiter) Take(role string, limit int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !Fits(l.held[role], l.total, limit) {
 		return false
 	}
-	if p.held == nil {
-		p.held = map[string]int{}
+	if l.held == nil {
+		l.held = map[string]int{}
 	}
-	p.held[role]++
-	p.total++
+	l.held[role]++
+	l.total++
 	return true
 }
 
 // Leave returns a place.
-func (p *Places) Leave(role string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.total--
-	if p.held[role]--; p.held[role] == 0 {
-		delete(p.held, role)
+func (l *RoleLimiter) Leave(role string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.total--
+	if l.held[role]--; l.held[role] == 0 {
+		delete(l.held, role)
 	}
 }
