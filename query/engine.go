@@ -236,9 +236,7 @@ func (e *Engine) runBody(ctx context.Context, s *Session, planned *plan.Plan, p 
 		res, err := e.runSQL(ctx, s, planned, body, p)
 		if err == nil {
 			res.SQL = true
-			for _, warning := range planned.Cautions {
-				res.Warnings = plan.AddCaution(res.Warnings, warning)
-			}
+			res.Warnings = planned.AppendWarnings(res.Warnings, plan.WarnAlways)
 		}
 		return res, err
 	case *ddl.Statement:

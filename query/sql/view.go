@@ -26,7 +26,7 @@ func (b *binder) changeView(st *syntax.Statement) {
 	}
 	if !v.Drop && v.Keyspace == "" && b.readsTemporary(st.Query) {
 		keyspace = b.schema.Settings.Temporary
-		b.plan.Warnings = append(b.plan.Warnings, "view "+v.Name+" will be a temporary view")
+		b.plan.Warn(plan.WarnAlone, "view "+v.Name+" will be a temporary view")
 	}
 	ch := &plan.Change{Change: schema.Change{Op: schema.DropSQLView, Keyspace: keyspace, Name: v.Name, IfExists: v.If}}
 	b.plan.Body, b.plan.Kind = ch, "DROP VIEW"

@@ -315,7 +315,7 @@ func (x *Executor) Run(ctx context.Context, p *plan.Plan, params *Params) (*Resu
 		span.Addf("Made a page of %d row(s), %d bytes", res.RowCount, len(res.Rows))
 	}
 	res.TraceID = r.trace
-	res.Warnings = append(append(r.warnings, res.Warnings...), p.Warnings...)
+	res.Warnings = p.AppendWarnings(append(r.warnings, res.Warnings...), plan.WarnAlone)
 	return res, nil
 }
 

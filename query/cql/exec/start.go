@@ -42,7 +42,8 @@ type starts struct{ reads, slices, writes atomic.Int64 }
 // Start begins a plain write, or a read of one row or a small slice, without a goroutine that waits for it. done is called once, with what Run would have given, from whichever
 // goroutine brought the last answer; params are Start's until then, and the result is Start's again when done returns. False: not this plan, or not now, or it is refused: ask Run, done is not called.
 func (x *Executor) Start(ctx context.Context, p *plan.Plan, params *Params, done func(*Result, error)) bool {
-	if params.Trace || len(p.Warnings) > 0 || x.guards.Load().requests || p.Calls || p.Masked != nil ||
+	warns := p.AppendWarnings(nil, plan.WarnAlone) != nil
+	if params.Trace || warns || x.guards.Load().requests || p.Calls || p.Masked != nil ||
 		p.FloatKeys != nil { // findExactFloats may wait for a read
 		return false
 	}

@@ -214,11 +214,9 @@ func (r *request) caution(warning string) { r.warnings = plan.AddCaution(r.warni
 // cautionBound warns about the client's statement that has just been bound.
 func (r *request) cautionBound() {
 	p := r.bound
-	for _, warning := range p.Cautions {
-		r.caution(warning)
-	}
-	for i := 0; i < len(p.Overwrites) && !p.Rules.Has(dialect.NoUpserts); i++ {
-		r.caution(p.Overwrites[i])
+	r.warnings = p.AppendWarnings(r.warnings, plan.WarnAlways)
+	if !p.Rules.Has(dialect.NoUpserts) {
+		r.warnings = p.AppendWarnings(r.warnings, plan.WarnOverwrite)
 	}
 	for i, v := range r.env.Values {
 		r.cautionMillis(p.Markers[i].Name, p.Markers[i].Type, v)

@@ -22,7 +22,39 @@ func AddCaution(list []string, warning string) []string {
 	return append(list, warning)
 }
 
-func (p *Plan) caution(warning string) { p.Cautions = AddCaution(p.Cautions, warning) }
+// Warning is a text for the client of a plan.
+type Warning struct {
+	Kind WarningKind
+	Text string
+}
+
+// WarningKind says when the client gets a warning.
+type WarningKind byte
+
+const (
+	WarnAlone     WarningKind = iota // unless the statement is in a batch
+	WarnAlways                       // in a batch too
+	WarnOverwrite                    // in a batch too, unless dialect.NoUpserts holds
+)
+
+// Warn adds a warning.
+func (p *Plan) Warn(kind WarningKind, text string) {
+	if had := p.AppendWarnings(nil, kind); kind == WarnAlone || len(AddCaution(had, text)) > len(had) {
+		p.Warnings = append(p.Warnings, Warning{kind, text})
+	}
+}
+
+// AppendWarnings appends the warnings of a kind. All but WarnAlone go through AddCaution.
+func (p *Plan) AppendWarnings(list []string, kind WarningKind) []string {
+	for _, w := range p.Warnings {
+		if w.Kind == kind && kind == WarnAlone {
+			list = append(list, w.Text)
+		} else if w.Kind == kind {
+			list = AddCaution(list, w.Text)
+		}
+	}
+	return list
+}
 
 // Writes returns the statement's writes in CQL.
 func (p *Plan) Writes() []*Write {
@@ -44,14 +76,14 @@ func (p *Plan) reviewWrites() {
 		t := w.Table
 		w.refuseEmptyValues()
 		if w.mayOverwrite() && dialect.StrictWrites.On(t) {
-			p.Overwrites = AddCaution(p.Overwrites, overwriteWarning(p.Catalog, t))
+			p.Warn(WarnOverwrite, overwriteWarning(p.Catalog, t))
 		}
 		if w.Updates && w.If == nil && !t.Transactional() && slices.ContainsFunc(RequiredColumns(t), w.omits) {
-			p.caution(fmt.Sprintf("Table %s.%s is not transactional, so this UPDATE may create a row with nulls in its "+
+			p.Warn(WarnAlways, fmt.Sprintf("Table %s.%s is not transactional, so this UPDATE may create a row with nulls in its "+
 				"NOT NULL columns. To prevent that, add IF EXISTS", t.Keyspace, t.Name))
 		}
 		if w.If == nil && !t.Transactional() && w.mayEndRequiredValue() {
-			p.caution(fmt.Sprintf("Table %s.%s is not transactional, so this TTL or timestamp may remove the value of "+
+			p.Warn(WarnAlways, fmt.Sprintf("Table %s.%s is not transactional, so this TTL or timestamp may remove the value of "+
 				"a NOT NULL column and leave its row. To prevent that, INSERT all columns, or DELETE without a "+
 				"timestamp", t.Keyspace, t.Name))
 		}

@@ -95,7 +95,7 @@ func acceptsLiteral(t *types.Type, kind cql.ConstantKind) bool {
 func (p *Plan) finishMicros(x *Expr, e *cql.Constant) {
 	p.QuotesMicros = p.QuotesMicros || e.Type == cql.String
 	if _, err := strconv.ParseInt(e.Text, 10, 64); err == nil {
-		p.caution(MillisWarning(x.Name, x.Type, x.Value))
+		p.Warn(WarnAlways, MillisWarning(x.Name, x.Type, x.Value))
 	}
 	x.Value = p.inZone(x.Type, e.Text, x.Value)
 }

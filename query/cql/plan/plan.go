@@ -112,11 +112,9 @@ type Plan struct {
 	// Cost is the memory that planning was charged, in bytes. Whoever keeps the plan charges as much.
 	Cost int
 	// Warnings for the client.
-	Warnings []string
+	Warnings []Warning
 	// Written is Schema.Written: the statement is a client's CQL.
 	Written bool
-	// Cautions are warnings that a client also gets in a batch. It gets Overwrites unless dialect.NoUpserts holds.
-	Cautions, Overwrites []string
 	// QuotesMicros says that a string literal stands for a timestamp of a database.
 	QuotesMicros bool
 	// FloatKeys are the WHERE clauses and inserted keys for which ChangedFloats may find something.

@@ -102,7 +102,7 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 	s.Bindings = bindingsOf(st, c.table, c.resolved)
 	c.warnAggregate(s)
 	if SharesTokens(s.Table) && s.pagesByToken() {
-		c.plan.caution(TokenPagingWarning(s.Table))
+		c.plan.Warn(WarnAlways, TokenPagingWarning(s.Table))
 	}
 	return s, nil
 }
@@ -119,9 +119,9 @@ func (c *compiler) warnAggregate(s *Select) {
 		}
 	}
 	if len(keys) == 0 {
-		c.plan.Warnings = append(c.plan.Warnings, "Aggregation query used without partition key")
+		c.plan.Warn(WarnAlone, "Aggregation query used without partition key")
 	} else if slices.ContainsFunc(keys, func(r *Relation) bool { return r.Op == cql.In }) {
-		c.plan.Warnings = append(c.plan.Warnings, "Aggregation query used on multiple partition keys (IN restriction)")
+		c.plan.Warn(WarnAlone, "Aggregation query used on multiple partition keys (IN restriction)")
 	}
 }
 

@@ -108,7 +108,7 @@ func SampleValues(t *schema.Table) *schema.Column {
 // CautionStaleCount warns of a count of Prometheus' samples without a condition that excludes NaN. Unlike a sum, a count
 // doesn't show whether it has met a staleness mark.
 func (p *Plan) CautionStaleCount(t *schema.Table) {
-	p.caution(fmt.Sprintf("a count of %s.%s includes Prometheus' staleness marks, which PromQL doesn't count. To leave "+
+	p.Warn(WarnAlways, fmt.Sprintf("a count of %s.%s includes Prometheus' staleness marks, which PromQL doesn't count. To leave "+
 		"them out, add the condition value <> 'NaN'", t.Keyspace, t.Name))
 }
 

@@ -131,7 +131,7 @@ func NoteCQLMeaning(p *plan.Plan, catalog *schema.Catalog) {
 	}
 	t, ok := next.Table(change.Keyspace, change.Name)
 	if ok && !t.Transactional() && t.Supports(schema.TraitTransactional) == nil {
-		p.Warnings = append(p.Warnings, "table "+t.Name+" is not transactional, because its statement has CQL's own syntax: "+
+		p.Warn(plan.WarnAlone, "table "+t.Name+" is not transactional, because its statement has CQL's own syntax: "+
 			overwrites+". To change that, use ALTER TABLE … SET ("+schema.OptionTransactionalMode+" = '"+schema.ModeMixedReads+"')")
 	}
 }
