@@ -76,23 +76,12 @@ func (bs *blobs) checkExist(o *Options) error {
 	if o.scrubbing || !bs.enabled() {
 		return nil
 	}
-	names, err := bs.fs.List(bs.dir)
+	_, missing, err := manifestFiles(o)
+	if len(missing) > 0 {
+		err = fmt.Errorf("%w: %s is missing", pebble.ErrCorruption, missing[0])
+	}
 	if err != nil {
-		return err
-	}
-	slices.Sort(names)
-	db, err := pebble.Open(bs.dir, inspectionOptions(withoutLogs{o.FS}))
-	if err != nil {
-		return bs.openError(err)
-	}
-	levels, err := db.SSTables()
-	if err := errors.Join(err, db.Close()); err != nil {
-		return bs.openError(err)
-	}
-	for _, number := range allBlobs(slices.Concat(levels...)) {
-		if _, found := slices.BinarySearch(names, blobName(number)); !found {
-			return bs.openError(fmt.Errorf("%w: %s is missing", pebble.ErrCorruption, blobName(number)))
-		}
+		return openError(o, err)
 	}
 	return nil
 }

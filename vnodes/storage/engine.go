@@ -279,7 +279,7 @@ func (e *Engine) open(o *Options) (err error) {
 		if f := e.failed.Load(); f != nil {
 			return fmt.Errorf("storage: open %s: %w", o.Dir, *f)
 		}
-		return e.openError(err)
+		return openError(o, err)
 	}
 	fs.opened.Store(true)
 	fs.witness.sync()
@@ -311,11 +311,11 @@ func lockError(dir string, err error) error {
 }
 
 // openError says what is wrong with the directory.
-func (e *engineCore) openError(err error) error {
-	if pebble.IsCorruptionError(err) || errors.Is(err, pebble.ErrDBNotPristine) || lacksSSTable(err) {
-		return fmt.Errorf("%w: open %s: %w", ErrCorrupt, e.dir, err)
+func openError(o *Options, err error) error {
+	if pebble.IsCorruptionError(err) || errors.Is(err, pebble.ErrDBNotPristine) || lacksSSTable(o) {
+		return fmt.Errorf("%w: open %s: %w", ErrCorrupt, o.Dir, err)
 	}
-	return fmt.Errorf("storage: open %s: %w", e.dir, err)
+	return fmt.Errorf("storage: open %s: %w", o.Dir, err)
 }
 
 // Close syncs and closes. Outstanding Apply calls complete first.

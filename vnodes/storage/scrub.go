@@ -70,37 +70,16 @@ func OpenToScrub(o Options) (*Engine, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("storage: %w", err)
 	}
-	for last := ""; ; {
-		e, err := Open(o)
-		if err != nil {
-			return nil, err
-		}
-		files, err := e.files()
-		if err == nil {
-			return e.withAllBlobs(o, files)
-		}
-		// Pebble lists no files while one is missing, and names that in words alone. An empty one stands for it.
-		var missing string
-		if _, bad := fmt.Sscanf(err.Error(), "file %s (type sstable) unknown", &missing); bad != nil || missing == last {
-			return nil, errors.Join(err, e.Close())
-		}
-		last = missing
-		if err = errors.Join(standIn(o.FS, o.FS.PathJoin(o.Dir, missing+".sst")), e.Close()); err != nil {
-			return nil, err
-		}
+	e, err := Open(o)
+	if err != nil {
+		return nil, err
 	}
-}
-
-// withAllBlobs returns the engine if no blob file is missing. Otherwise empty files stand in, and it opens the store again.
-func (e *Engine) withAllBlobs(o Options, files []pebble.SSTableInfo) (_ *Engine, err error) {
-	missing := false
-	for _, number := range allBlobs(files) {
-		if _, absent := o.FS.Stat(e.blobPath(number)); errors.Is(absent, os.ErrNotExist) {
-			missing, err = true, errors.Join(err, standIn(o.FS, e.blobPath(number)))
-		}
-	}
-	if !missing {
+	_, missing, err := manifestFiles(&o)
+	if err == nil && len(missing) == 0 {
 		return e, nil
+	}
+	for _, name := range missing {
+		err = errors.Join(err, standIn(o.FS, o.FS.PathJoin(o.Dir, name)))
 	}
 	if err := errors.Join(err, e.Close()); err != nil {
 		return nil, err

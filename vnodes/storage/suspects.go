@@ -146,13 +146,6 @@ func (e *engineCore) asDamage(err error) error {
 	return nil
 }
 
-// lacksSSTable reports whether Pebble refuses to open a store because an SSTable is missing or has the wrong size. It says
-// that only in words.
-func lacksSSTable(err error) bool {
-	text := err.Error()
-	return strings.Contains(text, "object size mismatch") || strings.Contains(text, "unknown to the objstorage provider")
-}
-
 // systemError is readError for the system entries at a key. Damage to Paxos state only fails the read, because the
 // other replicas can form a majority. The node can't run without its other entries, so their damage stops the engine.
 func (e *engineCore) systemError(op string, key []byte, err error) error {

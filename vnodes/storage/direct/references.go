@@ -2,6 +2,7 @@ package direct
 
 import (
 	"reflect"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -32,4 +33,25 @@ func References(f *pebble.TableInfo) []Reference {
 		}
 	}
 	return references
+}
+
+// LiveFiles returns the names of a store's SSTables and blob files, ascending, and the sizes of the SSTables. Unlike
+// DB.SSTables, it works while files are missing. REQUIRES: o.ReadOnly, because nothing pins the version.
+func LiveFiles(dir string, o *pebble.Options) (names []string, sizes map[string]int64, err error) {
+	db, err := pebble.Open(dir, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	version, sizes := db.DebugCurrentVersion(), map[string]int64{}
+	for _, level := range version.Levels {
+		for f := range level.All() {
+			name := f.TableBacking.DiskFileNum.String() + ".sst"
+			names, sizes[name] = append(names, name), int64(f.TableBacking.Size)
+		}
+	}
+	for f := range version.BlobFiles.All() {
+		names = append(names, f.Physical.FileNum.String()+".blob")
+	}
+	slices.Sort(names)
+	return slices.Compact(names), sizes, db.Close()
 }
