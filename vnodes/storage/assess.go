@@ -38,7 +38,7 @@ func (in *Integrity) assess(ctx context.Context, d *Damage) error {
 		in.planCut(d, all)
 	} else if len(d.gaps) > 0 {
 		around := direct.Gap{First: d.gaps[0].First, Last: d.gaps[len(d.gaps)-1].Last}
-		if in.planCut(d, around); listed && len(d.Spans) > 1 && !d.table.Virtual {
+		if in.planCut(d, around); listed && len(d.Spans) > 1 && !d.table.Virtual && direct.Enabled() {
 			d.spare(in.restrict(d.Spans, written), around.Last, remains.Deletions)
 		}
 	}

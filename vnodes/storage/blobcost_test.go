@@ -150,6 +150,7 @@ func (m *scaleModel) wantAtMost(what string, got, most float64) {
 }
 
 func TestLargeRowsAreWrittenFewTimes(t *testing.T) {
+	needsDirect(t)
 	withAndWithoutBlobs(t, func(t *testing.T, m, inline *scaleModel) {
 		const rows = 4000
 		m.wantAtMost("written for the fill", m.write(rows, m.row), 3)

@@ -119,12 +119,12 @@ func (bs *blobs) begin(c pebble.CompactionInfo) {
 	if fetches {
 		plan.reads = bs.direct.FindCompaction(&c)
 	}
-	bs.plans.Store(goroutine(), plan)
+	bs.plans.Store(direct.Job(), plan)
 }
 
 // end drops the caller's plan.
 func (bs *blobs) end() {
-	if plan, ok := bs.plans.LoadAndDelete(goroutine()); ok {
+	if plan, ok := bs.plans.LoadAndDelete(direct.Job()); ok {
 		plan.(*blobPlan).reads.Close()
 	}
 }
@@ -134,7 +134,7 @@ func (bs *blobs) plan() *blobPlan {
 	if !bs.enabled() {
 		return nil
 	}
-	stored, _ := bs.plans.Load(goroutine())
+	stored, _ := bs.plans.Load(direct.Job())
 	plan, _ := stored.(*blobPlan)
 	return plan
 }

@@ -128,6 +128,7 @@ func readKilobyteRows(t *testing.T, e *Engine, rows int) {
 }
 
 func TestScanReadsEachBlockOfBlobFilesOnce(t *testing.T) {
+	needsDirect(t)
 	const files, rowsEach, rowsPerBlock = 20, 210, 7
 	fs := &readCounts{FS: disk.Memory()}
 	e := openSeparated(t, fs, uncompacted, func(o *Options) { o.CacheBytes = 256 << 10 })
@@ -146,6 +147,7 @@ func TestScanReadsEachBlockOfBlobFilesOnce(t *testing.T) {
 }
 
 func TestCompactionReadsEachBlockOfBlobFilesOnce(t *testing.T) {
+	needsDirect(t)
 	const files, rowsEach, rowsPerBlock = 20, 70, 7
 	compressible := func(i int) row.Mutation {
 		return scattered(insert(testTable, fmt.Sprint(i), "", 1, strings.Repeat(fmt.Sprintf("%5d", i), 200)))
@@ -173,6 +175,7 @@ func TestCompactionReadsEachBlockOfBlobFilesOnce(t *testing.T) {
 }
 
 func TestRowInABlobFileIsOneRead(t *testing.T) {
+	needsDirect(t)
 	const files, rowsEach, descriptors = 30, 50, 16
 	synctest.Test(t, func(t *testing.T) {
 		fs := &readCounts{FS: disk.Memory()}

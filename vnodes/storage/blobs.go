@@ -34,7 +34,7 @@ type blobs struct {
 	sets      blobSets
 	rewriter  blobRewriter
 	compactor *compactor
-	plans     sync.Map // goroutine -> *blobPlan
+	plans     sync.Map // direct.Job -> *blobPlan
 	failures  blobFailures
 
 	relocated atomic.Uint64 // bytes

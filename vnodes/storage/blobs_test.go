@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 const blobRowBytes = 10_000
@@ -104,7 +105,8 @@ func TestBlobRowsAreWrittenOnceAndBypassTheCache(t *testing.T) {
 			t.Fatalf("row %d differs", i)
 		}
 	}
-	if rows, cached := values(readAll(t, e, allBlobRows)), e.db.Metrics().BlockCache.Size; len(rows) != 201 || cached > 10*blobRowBytes {
+	rows, cached := values(readAll(t, e, allBlobRows)), e.db.Metrics().BlockCache.Size
+	if len(rows) != 201 || direct.Enabled() && cached > 10*blobRowBytes {
 		t.Errorf("%d rows left %d bytes in the block cache", len(rows), cached)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"runtime"
 	"slices"
 	"sync"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 // codecs are those of the kinds that have one of their own. Files of the other tables have their level's.
@@ -58,7 +58,7 @@ type compression struct {
 	touch spanToucher
 	blobs *blobs
 
-	writing sync.Map      // goroutine -> *block.CompressionProfile; nil: that of the level
+	writing sync.Map      // direct.Job -> *block.CompressionProfile; nil: that of the level
 	look    chan struct{} // asks recompressTables to look, capacity 1
 	altered sync.Map      // row.StorageID of tables whose files may have another codec
 }
@@ -72,13 +72,6 @@ func (c *compression) init(core *engineCore, touch spanToucher, bs *blobs) {
 
 func (c *compression) start() {
 	c.jobs.Start(background.Job{Name: "recompression", Wake: c.look, Step: c.recompressTables})
-}
-
-// goroutine names the caller's: its stack begins "goroutine 12 [".
-func goroutine() string {
-	var buf [32]byte
-	name, _, _ := bytes.Cut(buf[:runtime.Stack(buf[:], false)], []byte("["))
-	return string(name)
 }
 
 // setCodecs gives the tables of a change, and their indexes, the codecs of their kinds. former is the indexes that they had.
@@ -122,10 +115,10 @@ func (c *compression) span(s *tableSet, start []byte) (end []byte) {
 		return c.seriesSpan(s, id, start)
 	}
 	if lower, upper := tableSpan(id); s.codecs[id] != nil && bytes.Compare(start, lower) >= 0 {
-		c.writing.Store(goroutine(), s.codecs[id])
+		c.writing.Store(direct.Job(), s.codecs[id])
 		return upper
 	}
-	c.writing.Store(goroutine(), c.blobs.keysCodec(s, tableOfBound(start)))
+	c.writing.Store(direct.Job(), c.blobs.keysCodec(s, tableOfBound(start)))
 	if id == 0 {
 		end, _ = tableSpan(1) // system entries have files of their own: damage to rows can be repaired, to votes not
 	} else if next, _ := slices.BinarySearch(s.coded, id); next < len(s.coded) {
@@ -143,13 +136,13 @@ func (c *compression) seriesSpan(s *tableSet, id row.StorageID, start []byte) (e
 	} else if end = appendArea(nil, id, firstPeriod); bytes.Compare(start, end) >= 0 {
 		_, end = tableSpan(id)
 	}
-	c.writing.Store(goroutine(), codec)
+	c.writing.Store(direct.Job(), codec)
 	return end
 }
 
 // settings are those of the file that the caller begins. Pebble asks for the codec of blob files before the first span.
 func (c *compression) settings() pebble.DBCompressionSettings {
-	ofSpan, ok := c.writing.Load(goroutine())
+	ofSpan, ok := c.writing.Load(direct.Job())
 	if !ok {
 		return pebble.UniformDBCompressionSettings(c.blobs.blobCodec())
 	}
@@ -160,7 +153,7 @@ func (c *compression) settings() pebble.DBCompressionSettings {
 }
 
 // ended is told that the caller writes no more files of its span.
-func (c *compression) ended() { c.writing.Delete(goroutine()) }
+func (c *compression) ended() { c.writing.Delete(direct.Job()) }
 
 // follow notes the tables that have another codec than before. At a start that is each with one of its own.
 func (c *compression) follow(old, next *tableSet, changed map[row.StorageID]TableKind) {

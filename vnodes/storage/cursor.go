@@ -74,7 +74,7 @@ func (c *pebbleCursor) value() ([]byte, error) {
 	if v.Fetcher == nil {
 		return v.ValueOrHandle, nil
 	}
-	if c.blobs == nil || !inBlobFile(v) {
+	if c.blobs == nil || !inBlobFile(v) || !direct.Enabled() {
 		return c.it.ValueAndErr()
 	}
 	if c.blob == nil {

@@ -20,7 +20,16 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
+
+// needsDirect skips a test of direct itself, or of a cost that it saves, under NODEDB_TEST_UNKNOWN_PEBBLE=1.
+func needsDirect(t *testing.T) {
+	t.Helper()
+	if !direct.Enabled() {
+		t.Skip("direct is off")
+	}
+}
 
 // directCache is a block cache that the stores of these tests outgrow.
 const directCache = 16 << 10
@@ -118,6 +127,7 @@ func changeNumbered(t *testing.T, e *Engine, r *rand.Rand, rows int) {
 }
 
 func TestDirectReadsEqualPebbles(t *testing.T) {
+	needsDirect(t)
 	testscale.Require(t, testscale.CI)
 	const rows, steps = 2000, 16
 	for i, kind := range []TableKind{OnDisk, Uncompressed, Snappy, Zstd} {
@@ -172,7 +182,7 @@ func TestDirectReadsSeeDeletedRanges(t *testing.T) {
 				check(t, remove(e.db))
 			}
 		}
-		if e.direct.Reads() == 0 {
+		if direct.Enabled() && e.direct.Reads() == 0 {
 			t.Errorf("%s: no read was direct", name)
 		}
 		check(t, e.Close())
@@ -181,6 +191,7 @@ func TestDirectReadsSeeDeletedRanges(t *testing.T) {
 
 // Rows of 1 MiB don't displace other blocks from the cache. Larger ones are left to Pebble.
 func TestDirectReadsOfLargeRows(t *testing.T) {
+	needsDirect(t)
 	for size, wantDirect := range map[int]bool{1 << 20: true, 2 << 20: false} {
 		e := openTest(t, disk.Crashable(), smallCache, func(o *Options) { o.Still, o.CacheBytes = true, 1<<20 })
 		check(t, e.SetTables(map[row.StorageID]TableKind{testTable: Uncompressed}, 10))
@@ -202,6 +213,7 @@ func TestDirectReadsOfLargeRows(t *testing.T) {
 }
 
 func TestOnlyLargeStoresAreReadDirectly(t *testing.T) {
+	needsDirect(t)
 	for cache, want := range map[int64]bool{directCache / 64: false, directCache: true, 8 << 20: false} {
 		e := openTest(t, disk.Crashable(), func(o *Options) { o.CacheBytes, o.RowBytes = cache, -1 })
 		fillNumbered(t, e, rand.New(rand.NewPCG(1, 1)), 2000)
@@ -217,6 +229,7 @@ func TestOnlyLargeStoresAreReadDirectly(t *testing.T) {
 
 // TestDirectReadsLeaveRoomForBlocks fills the indexes' share of the block cache while memtables take theirs.
 func TestDirectReadsLeaveRoomForBlocks(t *testing.T) {
+	needsDirect(t)
 	const cacheBytes, files, rowsPerFile, first = 128 << 10, 8, 400, 1000
 	e := openTest(t, disk.Crashable(), func(o *Options) { o.CacheBytes, o.RowBytes, o.Still = cacheBytes, -1, true })
 	defer func() { check(t, e.Close()) }()
@@ -287,7 +300,7 @@ func TestDirectReadsMissNoAcknowledgedWrite(t *testing.T) {
 		readers.Wait()
 		readSome()
 	}
-	if e.direct.Reads() == 0 {
+	if direct.Enabled() && e.direct.Reads() == 0 {
 		t.Error("no read was direct")
 	}
 }
@@ -327,7 +340,7 @@ func TestDirectReadsReportCorruption(t *testing.T) {
 	for range 100 {
 		readAll(t, e, *numberedSpec(1000))
 	}
-	if e.direct.Reads() == 0 {
+	if direct.Enabled() && e.direct.Reads() == 0 {
 		t.Error("no read was direct")
 	}
 	fs.rotten.Store(true)

@@ -247,6 +247,9 @@ func (e *Engine) startJobs(o *Options) {
 func (e *Engine) open(o *Options) (err error) {
 	fs := &guardFS{FS: o.FS, e: e}
 	e.fs, fs.witness = fs, newWitness(fs)
+	if err := direct.CheckPebble(); err != nil {
+		return err
+	}
 	if err := disk.MakeDir(fs, o.Dir); err != nil {
 		return err
 	}

@@ -214,6 +214,7 @@ func TestDamageIsCutOutBesideDamageThatStays(t *testing.T) {
 }
 
 func TestPebbleDoesNotSearchALargeBlockForItsFlippedBit(t *testing.T) {
+	needsDirect(t)
 	fs, value := disk.Crashable(), make([]byte, 2*largeBlock)
 	e := openTest(t, fs, healing, uncompacted)
 	must(rand.NewChaCha8([32]byte{}).Read(value))

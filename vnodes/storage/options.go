@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 const (
@@ -162,8 +163,10 @@ func (e *Engine) eventListener() *pebble.EventListener {
 			_ = e.metDamage(info.Path, info.Details) // Pebble returns its own error
 		},
 		BackgroundError: func(err error) {
+			e.suspects.retryDue.Store(false) // Pebble's mutex may be held, so asDamage must not pause
 			switch {
 			case e.asDamage(err) != nil: // Pebble tries again, and succeeds once the damage is cut out
+				e.suspects.retryDue.Store(!direct.Enabled())
 			case isCorruption(err):
 				e.fail(fmt.Errorf("%w: background work in %s: %w", ErrCorrupt, corruptPath(err, e.dir), err))
 			case isNoSpace(err):
@@ -172,7 +175,7 @@ func (e *Engine) eventListener() *pebble.EventListener {
 			default:
 				e.logger.Error("storage: background work failed and will be retried", "err", err, "dir", e.dir)
 			}
-			if pebbleWillRetry() {
+			if direct.InRetriedJob() {
 				time.Sleep(retryPause)
 			}
 		},

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 // Placement puts a table, with its indexes and views, in a tablespace.
@@ -35,7 +36,7 @@ type placement struct {
 
 	mu      sync.Mutex // for changes of layout
 	layout  atomic.Pointer[layout]
-	writing sync.Map     // goroutine -> the tablespace of the span that it writes; see compression
+	writing sync.Map     // direct.Job -> the tablespace of the span that it writes; see compression
 	ranOut  atomic.Int64 // when a flush or compaction last met a full disk, in ns
 }
 
@@ -169,7 +170,7 @@ func (p *placement) span(start, end []byte) []byte {
 	bound := s.lower
 	if bytes.Compare(start, s.lower) >= 0 {
 		bound = s.upper
-		p.writing.Store(goroutine(), s.tablespace)
+		p.writing.Store(direct.Job(), s.tablespace)
 	}
 	if end == nil || bytes.Compare(bound, end) < 0 {
 		return bound
@@ -180,7 +181,7 @@ func (p *placement) span(start, end []byte) []byte {
 // ended is told that the caller writes no more files of its span.
 func (p *placement) ended() {
 	if p.fs != nil {
-		p.writing.Delete(goroutine())
+		p.writing.Delete(direct.Job())
 	}
 }
 
@@ -190,7 +191,7 @@ func (p *placement) create(name string, c vfs.DiskWriteCategory) vfs.File {
 	if p.fs == nil || c != "pebble-compaction" || time.Since(time.Unix(0, p.ranOut.Load())) < directPause {
 		return nil
 	}
-	to, ok := p.writing.Load(goroutine())
+	to, ok := p.writing.Load(direct.Job())
 	if !ok || p.guards[to.(string)].full.Load() {
 		return nil
 	}

@@ -119,6 +119,7 @@ func (in *Integrity) replaceFile(ctx context.Context, f *pebble.SSTableInfo, edi
 		Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(),
 		DisableValueBlocks: true,
 	})
+	var references uint64
 	remains, unread := in.eachReadable(ctx, f, func(e direct.Entry) {
 		switch {
 		case err != nil || !edit(&e):
@@ -128,7 +129,7 @@ func (in *Integrity) replaceFile(ctx context.Context, f *pebble.SSTableInfo, edi
 			// If a blob file's first reference is lost, Pebble 2.1.7 adds the entry and returns an error. That concerns
 			// only its own rewriting of blob files, which is off.
 			_ = w.AddWithBlobHandle(e.Key, *e.Blob, 0, false)
-			err = w.Error()
+			references, err = references+1, w.Error()
 		}
 	})
 	for i := 0; err == nil && i < len(remains.Deletions); i++ {
@@ -136,6 +137,9 @@ func (in *Integrity) replaceFile(ctx context.Context, f *pebble.SSTableInfo, edi
 	}
 	if err := errors.Join(unread, err, w.Close()); err != nil {
 		return fmt.Errorf("storage: copy the readable part of %s: %w", path, err)
+	}
+	if written, err := w.Metadata(); err != nil || written.Properties.NumValuesInBlobFiles != references {
+		return errors.Join(fmt.Errorf("storage: %s is not replaced, because its copy lacks large rows", path), err)
 	}
 	if err := fs.Rename(path+".tmp", path); err != nil {
 		return err
@@ -152,7 +156,7 @@ type blockChecker struct{ vfs.File }
 
 // ReadAt implements vfs.File.
 func (f blockChecker) ReadAt(p []byte, offset int64) (int, error) {
-	if len(p) < largeBlock {
+	if len(p) < largeBlock || !direct.Enabled() {
 		return f.File.ReadAt(p, offset)
 	}
 	if err := direct.ReadChecked(f.File, p, offset); err != nil {

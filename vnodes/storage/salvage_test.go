@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 // afterPurge salvages into a store whose purge horizon is above all rows.
@@ -88,7 +89,7 @@ func TestASharedBlockCostsOnlyItsOwnTables(t *testing.T) {
 			}
 			e = open(crashed)
 			check(t, e.Integrity.CutOutDamage(t.Context(), scrubbed(t, e)))
-			if crashAt == 0 && e.Integrity.Loss().concerns(between) {
+			if crashAt == 0 && direct.Enabled() && e.Integrity.Loss().concerns(between) {
 				t.Errorf("lost: %v", e.Integrity.Loss().Spans)
 			}
 			regainFrom(t, e, nil)

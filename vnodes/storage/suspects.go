@@ -8,7 +8,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +19,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 // ErrDamaged is the ErrCorrupt of an operation that met a damaged SSTable or blob file, and changed nothing. The engine
@@ -33,6 +33,8 @@ type suspects struct {
 	added chan struct{} // capacity 1
 	// onRetry is called for each compaction that fails on damage, while a cut waits for compactions.
 	onRetry atomic.Pointer[func()]
+	// retryDue replaces direct.InRetriedJob with an unknown Pebble: the first failed read after a failed job is its retry.
+	retryDue atomic.Bool
 
 	mu    sync.Mutex
 	files map[uint64]bool // by number; true if a read or a compaction has failed on the file
@@ -89,7 +91,7 @@ func (in *Integrity) Suspected() <-chan struct{} { return in.suspects.added }
 // metDamage reports that a data file can't be read. Unless the engine heals, it stops. The result does not wrap the
 // cause, because Pebble 2.1.7 panics when it meets corruption while it opens a blob file.
 func (e *engineCore) metDamage(path string, cause error) error {
-	if pebbleWillRetry() {
+	if direct.InRetriedJob() || e.suspects.retryDue.Swap(false) {
 		defer time.Sleep(retryPause)
 		if notify := e.suspects.onRetry.Load(); notify != nil {
 			(*notify)()
@@ -126,13 +128,6 @@ func (s *suspects) untilStarved(ctx context.Context) (_ context.Context, stop fu
 		s.onRetry.Store(nil)
 		cancel(nil)
 	}
-}
-
-// pebbleWillRetry reports whether the caller is in a compaction, or loads the statistics of SSTables. Pebble 2.1.7 repeats
-// either at once after an error, and has no option for a pause. Neither of these functions holds Pebble's mutex.
-func pebbleWillRetry() bool {
-	stack := string(debug.Stack())
-	return strings.Contains(stack, "(*DB).compactAndWrite(") || strings.Contains(stack, "(*DB).scanReadStateTableStats(")
 }
 
 // asDamage returns an error as an ErrDamaged if metDamage was told of its cause, and otherwise nil.

@@ -27,6 +27,13 @@ func check(t *testing.T, err error) {
 	}
 }
 
+func needsDirect(t *testing.T) {
+	t.Helper()
+	if !enabled {
+		t.Skip("direct is off")
+	}
+}
+
 func testKey(token uint64) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(nil, testTable), token)
 }
@@ -100,12 +107,13 @@ func TestGetFollowsWrites(t *testing.T) {
 			}
 		}
 	}
-	if d.Reads() < 2*keys+keys/2 { // those of keys in the memtable too
+	if enabled && d.Reads() < 2*keys+keys/2 { // those of keys in the memtable too
 		t.Errorf("only %d reads were direct", d.Reads())
 	}
 }
 
 func TestGetSkipsUnpublishedWrites(t *testing.T) {
+	needsDirect(t)
 	d := openTest(t)
 	check(t, d.db.Set(testKey(1), []byte("old"), pebble.NoSync))
 	state := *d.state

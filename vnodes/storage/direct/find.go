@@ -1,6 +1,7 @@
 package direct
 
 import (
+	"os"
 	"reflect"
 	"runtime/debug"
 	"slices"
@@ -19,8 +20,10 @@ const (
 	checkedPebble = "v2.1.7"
 )
 
-// arenaIsSafe is false in a program that embeds the node and builds it with another Pebble.
-var arenaIsSafe = hasCheckedPebble(debug.ReadBuildInfo())
+var enabled = hasCheckedPebble(debug.ReadBuildInfo()) && os.Getenv("NODEDB_TEST_UNKNOWN_PEBBLE") == ""
+
+// Enabled is false in a program that embeds the node and builds it with another Pebble. DESIGN.md has the fallbacks.
+func Enabled() bool { return enabled }
 
 // hasCheckedPebble reports whether a build names no other Pebble than the checked one. Tests name no modules at all.
 func hasCheckedPebble(build *debug.BuildInfo, known bool) bool {
@@ -32,7 +35,7 @@ func hasCheckedPebble(build *debug.BuildInfo, known bool) bool {
 // findReadState locates Pebble's read state, which it does not export, in a store that was just opened. The result is nil
 // if Pebble's fields are not as expected, which TestGetFollowsWrites reports.
 func findReadState(db *pebble.DB) *readState {
-	if !arenaIsSafe {
+	if !enabled {
 		return nil
 	}
 	guarded := field(reflect.ValueOf(db), "readState")

@@ -13,7 +13,7 @@ type Reference struct {
 	Bytes int64 // on disk, rounded down
 }
 
-// References returns an SSTable's references. Pebble doesn't export their sizes, which are 0 if it has renamed them.
+// References returns an SSTable's references. Pebble doesn't export their sizes, so CheckPebble verifies them.
 func References(f *pebble.TableInfo) []Reference {
 	files := f.GetBlobReferenceFiles()
 	if len(files) == 0 {
