@@ -103,7 +103,8 @@ func (p *restorePlan) lacking() []string {
 		live, exists := p.asked.live.Table(to.keyspace, to.name)
 		if !exists || live.ID != newer.table.ID || live.Storage != newer.table.Storage {
 			missing = append(missing, fmt.Sprintf("any writes to %s since backup %s, its last complete copy. Backup %s "+
-				"was taken during an unfinished restore; to add its rows, restore %s --id %[3]s --merge --as %[5]s",
+				"was taken during an unfinished restore. To add its rows before --keep prunes it, run this, which also "+
+				"exits with 3: nodedb restore DESTINATION %s --id %[3]s --merge --as %[5]s",
 				to, p.asked.idOf(from), newer.backup.ID,
 				schema.ShellArgument(nameOf(newer.table)), schema.ShellArgument(to.String())))
 		}

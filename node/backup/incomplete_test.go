@@ -32,7 +32,7 @@ func TestBackupOfAnInterruptedRestoreReplacesNothing(t *testing.T) {
 			wantError(t, err, "any rows of ks.t", complete)
 
 			s, err := c.command("restore", "--as", "copy", place)
-			wantError(t, err, "restore ks.t --id "+half.ID+" --merge --as copy.t")
+			wantError(t, err, "nodedb restore DESTINATION ks.t --id "+half.ID+" --merge --as copy.t")
 			if len(s.Missing) != 1 || !slices.Equal(s.Tables, []string{"copy.other", "copy.t"}) {
 				t.Errorf("restored %q, without %q", s.Tables, s.Missing)
 			}
