@@ -125,6 +125,13 @@ func TestCreateSkipsOnlyTotalsThatAddUp(t *testing.T) {
 			t.Errorf("%s: %s", last, s)
 		}
 	}
+	for i, rows := range []string{"a,x,10%\nb,y,90%\nTotal,,100%", "a,x,4\nb,y,-4\nTotal,,0", "a,x,60\nb,y,41\nTotal,,100",
+		"a,x,1\nb,y,2\n\nTotal,,7"} {
+		o := load.Options{Hosts: db.Hosts(), Table: fmt.Sprint("k.u", i), Create: true}
+		if s := loadLossily(t, o, "firm,city,share\n"+rows+"\n", func() {}); s.Rows != 2 || s.Skipped != 1 {
+			t.Errorf("%q: %s", rows, s)
+		}
+	}
 }
 
 func TestUploadOfKeysWithRowTimes(t *testing.T) {

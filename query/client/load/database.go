@@ -37,7 +37,7 @@ func (l *loader) keyspaceKind(ctx context.Context, conn Conn) (cells.KeyspaceKin
 }
 
 // checkDatabase requires that the named database has the table's schema. Otherwise, Create would make a plain keyspace
-// of that name. It also tells the user if the load may replace rows, which an INSERT in a database never does.
+// of that name.
 func (l *loader) checkDatabase(ctx context.Context, conn Conn) error {
 	if l.o.Database == "" || l.o.Database == dbname.Default {
 		return nil
@@ -50,11 +50,15 @@ func (l *loader) checkDatabase(ctx context.Context, conn Conn) error {
 		return fmt.Errorf("%w %s: the database %s or the table's schema does not exist: first run CREATE DATABASE or "+
 			"CREATE SCHEMA", ErrTable, l.o.Table, l.o.Database)
 	}
-	if !l.o.Create {
+	return nil
+}
+
+// noteUpserts tells the user if the load may replace rows, which an INSERT in a database never does.
+func (l *loader) noteUpserts() {
+	if l.o.Database != "" && l.o.Database != dbname.Default && !l.o.Create && len(l.key.markers) == 0 {
 		l.result.Notes = append(l.result.Notes, "a row whose primary key is already in the table updates that row; "+
 			`the shell's \copy refuses such a file instead`)
 	}
-	return nil
 }
 
 // postgresNames has PostgreSQL's names of the types that CQL calls otherwise.

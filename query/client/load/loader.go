@@ -108,6 +108,10 @@ func (l *loader) prepare(ctx context.Context) error {
 		return err
 	}
 	others, p, err := l.prepareOn(ctx, conn, addr)
+	if err == nil {
+		l.findOptional()
+		l.noteUpserts()
+	}
 	if err != nil || l.o.DryRun {
 		_ = conn.Close()
 		return err
@@ -355,7 +359,6 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 		}
 	}
 	l.prepareNulls(ctx, conn, all)
-	l.findOptional()
 	l.groups = newGroups(columns)
 	l.rejects = &rejects{path: l.o.Rejects, header: header, most: l.o.MaxRejects, to: l.o.Rejected, account: l.o.account}
 	for _, other := range l.o.Hosts {

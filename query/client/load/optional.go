@@ -50,7 +50,8 @@ func (l *loader) reportDefaults() (notes []string) {
 	for _, c := range l.optional {
 		if c.lacking > 0 {
 			notes = append(notes, fmt.Sprintf("%s: not written in %s without this member; to write its DEFAULT, "+
-				"name the other columns with --columns", l.stmt.columns[c.marker].name, formats.Counted(c.lacking, "object")))
+				"load only those objects, and name their members with --columns",
+				l.stmt.columns[c.marker].name, formats.Counted(c.lacking, "object")))
 		}
 	}
 	return notes

@@ -21,7 +21,10 @@ type refusal struct {
 	why error
 }
 
-// readForeignKeys learns whether the table refers to itself.
+// childrenInFlight bounds the requests for a table with foreign keys, whose rows contend for their parents.
+const childrenInFlight = 16
+
+// readForeignKeys learns whether the table refers to others, or to itself.
 func (l *loader) readForeignKeys(ctx context.Context, conn Conn) error {
 	var rows [][][]byte
 	res, err := conn.Query(ctx, cells.DescribeTable(l.keyspace, l.table), &wire.Params{Consistency: 1})
@@ -32,9 +35,12 @@ func (l *loader) readForeignKeys(ctx context.Context, conn Conn) error {
 		return fmt.Errorf("%w %s.%s: reading its foreign keys: %w", ErrTable, l.keyspace, l.table, err)
 	}
 	itself := " REFERENCES " + types.QuoteName(l.keyspace) + "." + types.QuoteName(l.table) + "("
-	l.refersToItself = slices.ContainsFunc(rows, func(r [][]byte) bool {
-		return len(r) == 4 && string(r[1]) == "constraint" && strings.Contains(unquoted(string(r[3])), unquoted(itself))
-	})
+	for _, r := range rows {
+		if len(r) == 4 && string(r[1]) == "constraint" && strings.Contains(string(r[3]), " REFERENCES ") {
+			l.o.InFlight = min(l.o.InFlight, childrenInFlight)
+			l.refersToItself = l.refersToItself || strings.Contains(unquoted(string(r[3])), unquoted(itself))
+		}
+	}
 	return nil
 }
 

@@ -141,7 +141,8 @@ type csvSource struct {
 	derive   func(record []string) ([]string, error)
 	room     []byte // for values, which share an allocation with their neighbours; never used twice
 	number   int64
-	counter  int // the marker of the row's number, or 0
+	counter  int  // the marker of the row's number, or 0
+	keyless  bool // the loader provides the key
 }
 
 func (s *csvSource) numbered(c column) []column {
@@ -150,7 +151,7 @@ func (s *csvSource) numbered(c column) []column {
 }
 
 func (s *csvSource) extend(c column) []column {
-	s.layout.columns = append(s.layout.columns, c)
+	s.layout.columns, s.keyless = append(s.layout.columns, c), true
 	return s.layout.columns
 }
 
@@ -237,7 +238,7 @@ func (s *csvSource) next() (*row, *reject, error) {
 		kind = "row of totals"
 	}
 	switch {
-	case bad != nil, rec.Footnote, s.counter > 0 && s.addsUp(rec): // The line is no row.
+	case bad != nil, rec.Footnote, s.keyless && (rec.AfterBlank || s.addsUp(rec)): // The line is no row.
 		s.rows.Skip(rec, kind)
 		return s.next()
 	case rec.TotalInQuotes() && s.counter == 0:

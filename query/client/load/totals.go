@@ -3,6 +3,8 @@ package load
 import (
 	"math"
 	"strconv"
+	"strings"
+	"unicode"
 
 	"github.com/nodedb/nodedb/query/formats"
 )
@@ -14,37 +16,37 @@ func (s *csvSource) addsUp(total *formats.Record) bool {
 		return false
 	}
 	defer done()
-	sums := make([]float64, len(total.Fields))
+	sums, sizes := make([]float64, len(total.Fields)), make([]float64, len(total.Fields))
 	for rec, err := rows.Read(); err == nil && rec.Line < total.Line; rec, err = rows.Read() {
-		if len(rec.Fields) == len(sums) && !rec.Total {
-			for i := range sums {
-				sums[i] += s.numberIn(rec, i)
-			}
+		for i := 0; i < len(sums) && len(rec.Fields) == len(sums) && !rec.Total; i++ {
+			n, _ := s.numberIn(rec, i)
+			sums[i], sizes[i] = sums[i]+n, sizes[i]+math.Abs(n)
 		}
 	}
-	const tolerance = 1e-9
+	const rounding = 0.01 // of the rows' figures
 	for i, sum := range sums {
-		if math.Abs(sum-s.numberIn(total, i)) < tolerance*math.Abs(sum) {
+		if n, ok := s.numberIn(total, i); ok && math.Abs(sum-n) < rounding*sizes[i] {
 			return true
 		}
 	}
 	return false
 }
 
-// numberIn returns the number in a field, or 0.
-func (s *csvSource) numberIn(rec *formats.Record, field int) float64 {
+// numberIn returns the number in a field. In a column of text it may have a unit.
+func (s *csvSource) numberIn(rec *formats.Record, field int) (n float64, ok bool) {
 	marker := s.layout.bind[field]
 	if marker < 0 {
-		return 0
+		return 0, false
 	}
-	reading := s.readings[marker]
+	reading, text := s.readings[marker], rec.Fields[field]
 	if rec.IsTyped(field) {
 		reading.Decimal = '.'
 	}
-	value, err := reading.Parse(rec.Fields[field], rec.Quoted[field])
-	if err != nil {
-		return 0
+	if reading.Type.IsText() {
+		text = strings.TrimRightFunc(text, func(r rune) bool { return !unicode.IsDigit(r) })
+	} else if value, err := reading.Parse(text, rec.Quoted[field]); err == nil {
+		text = string(reading.Type.AppendText(nil, value))
 	}
-	n, _ := strconv.ParseFloat(string(reading.Type.AppendText(nil, value)), 64) // 0 for other types
-	return n
+	n, err := strconv.ParseFloat(text, 64)
+	return n, err == nil
 }

@@ -130,6 +130,9 @@ func uploadProblem(err error, rows int64) *Problem {
 		p = newProblem(http.StatusBadRequest, wire.CodeInvalid, err.Error())
 	}
 	if rows > 0 {
+		if e != nil { // The load's own text says which row has failed, and whether the upload can be repeated.
+			p.Detail = err.Error()
+		}
 		p.Detail = fmt.Sprintf("%d rows were written. %s", rows, p.Detail)
 	}
 	return p
