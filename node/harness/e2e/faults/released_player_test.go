@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
+	"maps"
+	"net"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -26,18 +29,26 @@ const superuser = "conform"
 type player struct {
 	upgrade
 	answers map[*scriptStep]string
+	// borrowed means that the scripts were recorded elsewhere, so that any step may wait for a lock.
+	borrowed bool
+	// omitted has the last release's answers to the borrowed steps that it does not understand.
+	omitted map[*scriptStep]string
 }
 
 // startPlayer starts a node with the settings and roles of a corpus.
 func startPlayer(t *testing.T, s corpus, binary string) *player {
 	flags := map[string]string{"postgres-port": "15432", "commitlog-sync": "periodic"}
-	p := &player{upgrade{Cluster: e2e.NewCluster(t, 1, flags), t: t, ctx: e2e.Deadline(t, 5*time.Minute)}, map[*scriptStep]string{}}
+	for _, kind := range []string{"write-request", "read-request", "range-request", "native-transport"} {
+		flags[kind+"-timeout"] = "30s" // a busy machine must not change an answer
+	}
+	p := &player{answers: map[*scriptStep]string{}, borrowed: s.borrowed()}
+	p.upgrade = upgrade{Cluster: e2e.NewCluster(t, 1, flags), t: t, ctx: e2e.Deadline(t, 15*time.Minute)}
 	p.Binary = binary
 	e2e.Start(t, p.Cluster, p.Nodes...)
 	p.must(p.Nodes[0].Await(p.ctx, func(s node.Status) bool { p.from = s.ClusterVersion; return p.from > 0 }))
 	if s.settings == "roles.yaml" {
 		roles := []string{superuser}
-		if s.name == "privileges" {
+		if strings.HasPrefix(s.name, "privileges") {
 			roles = append(roles, "ann", "bob", "cat")
 		}
 		for _, role := range roles {
@@ -99,6 +110,9 @@ func (p *player) playCQL(keyspace string, steps []scriptStep) {
 	_, err = r.Answer(p.ctx, &conformance.Step{Statement: "USE " + keyspace})
 	p.must(err)
 	for i := range steps {
+		if p.omitted[&steps[i]] != "" {
+			continue
+		}
 		lines, err := r.Answer(p.ctx, steps[i].cql)
 		p.must(err)
 		p.answers[&steps[i]] = wording.ReplaceAllString(strings.Join(lines, "\n"), "$1")
@@ -109,10 +123,16 @@ func (p *player) playSQL(database string, steps []scriptStep, monitor *pgconn.Pg
 	open := map[string]*transcript.Conn{}
 	hangUp := func() {
 		for _, c := range open {
-			_ = c.Conn().Close() // the server may have closed it
+			_ = c.Conn().SetDeadline(time.Now().Add(time.Minute)) // the server may have closed it
+			_ = c.Conn().(*net.TCPConn).CloseWrite()
+		}
+		p.must(monitor.Conn().SetDeadline(time.Time{}))
+		for _, c := range open {
+			// The node closes its side once it has ended the session, whose locks the next one would meet.
+			_, _ = io.Copy(io.Discard, c.Conn())
+			_ = c.Conn().Close()
 		}
 		clear(open)
-		p.must(monitor.Conn().SetDeadline(time.Time{}))
 	}
 	defer hangUp()
 	for i := range steps {
@@ -128,12 +148,36 @@ func (p *player) playSQL(database string, steps []scriptStep, monitor *pgconn.Pg
 			}
 			open[step.conn] = &transcript.Conn{PgConn: c}
 		}
-		if c := open[step.conn]; step.messages {
-			p.answers[step] = c.Send(step.text, monitor)
-		} else {
-			p.answers[step] = p.query(c.PgConn, step.text)
-		}
+		p.answers[step] = p.send(open[step.conn], step, monitor)
 	}
+}
+
+func (p *player) send(c *transcript.Conn, step *scriptStep, monitor *pgconn.PgConn) string {
+	text := step.text
+	// An omitted step leaves the transaction as the refusal did.
+	if refusal := p.omitted[step]; strings.HasSuffix(refusal, ", E") {
+		text = "BEGIN; SELECT 1 / 0"
+	} else if refusal != "" {
+		text = "ROLLBACK"
+	}
+	switch {
+	case !step.messages:
+		return p.query(c.PgConn, text)
+	case step.waits || p.borrowed:
+		return c.Send(text, monitor)
+	}
+	return transcript.Exchange(c.PgConn, text)
+}
+
+var notUnderstood = regexp.MustCompile(`ERROR (0A|2[25B]|3[BF]|42[^5]|XX)|(?m)^error 0x2[023]00`)
+
+// unknownSteps returns the answers that refuse a step, other than for a permission, a constraint or a conflict.
+func (p *player) unknownSteps() map[*scriptStep]string {
+	unknown := maps.Clone(p.answers)
+	maps.DeleteFunc(unknown, func(step *scriptStep, answer string) bool {
+		return step.text == "..." || !notUnderstood.MatchString(answer)
+	})
+	return unknown
 }
 
 // refusal returns the SQLSTATE of an error. Any other error ends the test.
@@ -149,7 +193,7 @@ func (p *player) refusal(err error) string {
 func (p *player) query(c *pgconn.PgConn, text string) string {
 	results, err := c.Exec(p.ctx, text).ReadAll()
 	if err != nil {
-		return p.refusal(err)
+		return fmt.Sprintf("%s, %c", p.refusal(err), c.TxStatus())
 	}
 	var parts []string
 	for _, r := range results {

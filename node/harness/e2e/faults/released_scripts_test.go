@@ -10,15 +10,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/transcript"
 	"github.com/nodedb/nodedb/query/cql/conformance"
 )
 
-// scriptStep is a request of a transcript. Its recorded answer is not used, because the last release itself is asked.
+// scriptStep is a request of a transcript. Its recorded answer is not compared, because the last release itself is asked.
 type scriptStep struct {
 	text     string
 	cql      *conformance.Step // or nil for the PostgreSQL port
 	messages bool              // text has the syntax of package transcript
+	waits    bool              // it is recorded as waiting for a lock, or it collects the answer of such a step
 	conn     string            // the name of the connection
 	role     string            // or "" for the superuser
 	hangUp   bool              // all connections are closed first
@@ -28,6 +30,7 @@ type scriptStep struct {
 // script is a transcript that runs in a keyspace, schema or database of its own.
 type script struct {
 	file   string
+	digest string // of the file's name and content
 	space  string
 	create string // the statements that create the space, with %[1]s for its name
 	steps  []scriptStep
@@ -58,13 +61,53 @@ var corpora = []corpus{
 	{"guardrails_select", "", "testdata/conform", "^guardrails_select", "guardrails.yaml", parseCQL},
 	{"guardrails_write", "", "testdata/conform", "^guardrails_write", "guardrails.yaml", parseCQL},
 	{"forbidden", "", "testdata/conform", "^forbidden", "forbidden.yaml", parseCQL},
-	{"cql", "upgraded", "testdata/conform", "", "", parseCQL},
+	{"cql", "upgraded", "testdata/conform", "^(batches|conditions|counters|deletes|inserts|paging|select|statics|udt|updates)", "", parseCQL},
+	{"cql_values", "", "testdata/conform", "^(types|functions)", "", parseCQL},
+	{"cql_other", "", "testdata/conform", "", "", parseCQL},
 	{"privileges", "fresh upgraded held", "query/sql/oracle/testdata", "^privileges", "roles.yaml", parseGrants},
 	{"stored", "fresh upgraded held", "query/sql/oracle/testdata", "", "", parseSQL(inDatabase)},
 	{"cases", "fresh held", "query/sql/oracle/testdata/cases", "", "", parseSQL(inKeyspace)},
 	{"calls", "fresh", "query/sql/oracle/testdata/calls", "", "", parseSQL("")},
-	{"bulk", "", sessionFolders, "^(large|locks|migrations)", "", parseSession},
+	{"bulk", "", sessionFolders, "^(large|migrations|conflicts|foreignkeys|effects)", "", parseSession},
+	{"concurrent", "", sessionFolders, "locks|^(waiting|hermitage|lost_updates)", "", parseSession},
 	{"sessions", "upgraded held", sessionFolders, "", "", parseSession},
+}
+
+// These suffixes name corpora whose transcripts were not written for the last release, or not for a database.
+// The steps that the last release understands are a program of that release all the same.
+const (
+	newer = "_newer"       // this release's new and changed transcripts
+	moved = "_in_database" // transcripts for a keyspace, played in a database through the PostgreSQL port
+)
+
+// allCorpora adds the borrowed corpora, which only -upgrade-full plays.
+func allCorpora() []corpus {
+	all := slices.Clone(corpora)
+	for _, s := range corpora {
+		switch {
+		case s.name == "cases":
+			all = append(all, corpus{s.name + moved, "", s.folders, s.files, "", parseSQL(inDatabase)})
+		case strings.HasPrefix(s.name, "cql"):
+			all = append(all, corpus{s.name + moved, "", s.folders, s.files, "", parseCQLAsSQL})
+		}
+	}
+	for _, s := range all {
+		s.name, s.short = s.name+newer, ""
+		all = append(all, s)
+	}
+	return all
+}
+
+func (s corpus) borrowed() bool {
+	return strings.HasSuffix(s.name, newer) || strings.HasSuffix(s.name, moved)
+}
+
+// added returns the scripts that this release has added or changed.
+func (s corpus) added(t *testing.T) []script {
+	released := s.scripts(t, *upgradeSource)
+	return slices.DeleteFunc(s.scripts(t, e2e.Repository), func(own script) bool {
+		return slices.ContainsFunc(released, func(old script) bool { return old.digest == own.digest })
+	})
 }
 
 // scripts reads the corpus from a source tree. A file with the same name and content gets the same space in each tree.
@@ -76,10 +119,10 @@ func (s corpus) scripts(t *testing.T, root string) (all []script) {
 			first := slices.IndexFunc(corpora, func(other corpus) bool {
 				return other.folders == s.folders && regexp.MustCompile(other.files).MatchString(file)
 			})
-			if corpora[first].name == s.name {
+			if corpora[first].files == s.files {
 				text := readText(t, path)
-				space := "s" + digestOf(file+text)
-				all = append(all, s.parse(t, script{file: strings.TrimSuffix(file, ".txt"), space: space}, text)...)
+				digest := digestOf(file + text)
+				all = append(all, s.parse(t, script{file: strings.TrimSuffix(file, ".txt"), digest: digest, space: "s" + digest}, text)...)
 			}
 		}
 	}
@@ -121,6 +164,17 @@ func parseCQL(t *testing.T, s script, text string) []script {
 	return []script{s}
 }
 
+// parseCQLAsSQL leaves out the steps that need CQL's protocol, and those whose answers vary and are masked.
+func parseCQLAsSQL(t *testing.T, s script, text string) []script {
+	for _, step := range parseCQL(t, s, text)[0].steps {
+		if step.cql.Values == nil && step.cql.Options == "" {
+			s.steps = append(s.steps, scriptStep{text: step.text})
+		}
+	}
+	s.space, s.create = s.file, inDatabase
+	return []script{s}
+}
+
 var sqlEntry = regexp.MustCompile(`(?m)^((?:@\w+ )*)([^-> \t\n].*(?:\n[ \t].*)*)`)
 
 // parseSQL reads the entries of query/sql/oracle. Those of stored.txt are a type and a literal.
@@ -153,7 +207,7 @@ var changesGrants = regexp.MustCompile("^GRANT|^REVOKE|OWNER TO")
 // parseGrants reads sequences of lines "verdict role statement", and prepares each as TestRecordedPrivileges does.
 func parseGrants(_ *testing.T, file script, text string) (all []script) {
 	for i, sequence := range strings.Split(strings.TrimSpace(text), "\n\n") {
-		s := script{file: fmt.Sprint(file.file, i+1), space: fmt.Sprint(file.space, i), create: inDatabase}
+		s := script{file: fmt.Sprint(file.file, i+1), digest: file.digest, space: fmt.Sprint(file.space, i), create: inDatabase}
 		for _, statement := range []string{
 			"REVOKE ann, bob, cat FROM ann, bob, cat", "CREATE SCHEMA s", "CREATE SEQUENCE q", "CREATE TYPE e AS ENUM ('a')",
 			"CREATE TABLE t (id int PRIMARY KEY, n bigint DEFAULT nextval('q'))", "CREATE TABLE s.u (id serial PRIMARY KEY, n int)",
@@ -193,7 +247,7 @@ func parseSession(_ *testing.T, s script, text string) []script {
 			clear(open)
 			continue
 		}
-		request, _, _ := strings.Cut(line, " => ")
+		request, recorded, _ := strings.Cut(line, " => ")
 		name, messages := transcript.Sender(request)
 		first := !open[name]
 		add := func(text string) {
@@ -211,6 +265,7 @@ func parseSession(_ *testing.T, s script, text string) []script {
 			add("SET allow_lost_updates = on")
 		}
 		add(messages)
+		s.steps[len(s.steps)-1].waits = messages == "..." || strings.HasSuffix(recorded, "waits")
 	}
 	return []script{s}
 }

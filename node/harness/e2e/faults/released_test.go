@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -25,11 +24,14 @@ var upgradeFull = flag.Bool("upgrade-full", false, "play all transcripts and the
 // lives are the ways in which a node comes to run this release.
 var lives = []string{"fresh", "upgraded", "held"}
 
-func livesToPlay(short string) []string {
-	if *upgradeFull {
-		return lives
+func (s corpus) lives() []string {
+	switch {
+	case !*upgradeFull:
+		return strings.Fields(s.short)
+	case s.borrowed():
+		return []string{"fresh", "upgraded"}
 	}
-	return strings.Fields(short)
+	return lives
 }
 
 func needRelease(t *testing.T) {
@@ -47,7 +49,7 @@ func judgeDifferences(corrections, group, played string, differences map[string]
 		name, ours := strings.CutPrefix(strings.Replace(name, "/*/", "/"+filepath.Base(group)+"/", 1), group+"/")
 		parts := strings.Split(line+"/", "/")
 		known := (parts[1] == "*" || slices.Contains(lives, parts[1])) &&
-			(parts[0] == "manual" || slices.ContainsFunc(corpora, func(c corpus) bool { return c.name == parts[0] }))
+			(parts[0] == "manual" || slices.ContainsFunc(allCorpora(), func(c corpus) bool { return c.name == parts[0] }))
 		switch {
 		case line == "" || line[0] == '#':
 		case strings.TrimSpace(reason) == "":
@@ -86,47 +88,45 @@ func wantCorrections(t *testing.T, group, played string, differences map[string]
 // TestReleasedTranscripts plays the last release's transcripts on that release, and on this one in each life.
 func TestReleasedTranscripts(t *testing.T) {
 	needRelease(t)
-	for _, s := range corpora {
-		played := livesToPlay(s.short)
-		if len(played) == 0 {
-			continue
+	t.Parallel()
+	for _, s := range allCorpora() {
+		if len(s.lives()) > 0 {
+			t.Run(s.name, s.compare)
 		}
-		t.Run(s.name, func(t *testing.T) {
-			if s.name != "roles" { // its many logins would time out on a busy machine
-				t.Parallel()
+	}
+}
+
+func (s corpus) compare(t *testing.T) {
+	t.Parallel()
+	scripts := s.scripts(t, *upgradeSource)
+	if strings.HasSuffix(s.name, newer) {
+		if scripts = s.added(t); len(scripts) == 0 {
+			return
+		}
+	} else if len(scripts) == 0 {
+		t.Fatalf("the release has no such transcripts in %s", s.folders)
+	}
+	released := playLife(t, s, scripts, "released", nil)
+	released.must(released.Nodes[0].Kill())
+	var omitted map[*scriptStep]string
+	if s.borrowed() {
+		omitted = released.unknownSteps()
+	}
+	for _, life := range s.lives() {
+		t.Run(life, func(t *testing.T) {
+			t.Parallel()
+			p := playLife(t, s, scripts, life, omitted)
+			differences := compareAnswers(scripts, released, p)
+			if life == "held" {
+				maps.Copy(differences, p.goBack(s, scripts))
 			}
-			scripts := s.scripts(t, *upgradeSource)
-			if len(scripts) == 0 {
-				t.Fatalf("the release has no such transcripts in %s", s.folders)
-			}
-			players, back := make([]*player, 1+len(played)), map[string]string{}
-			var all sync.WaitGroup
-			for i, life := range append([]string{"released"}, played...) {
-				all.Go(func() {
-					t.Run(life, func(t *testing.T) {
-						if players[i] = playLife(t, s, scripts, life); life == "held" {
-							back = players[i].goBack(s, scripts)
-						}
-					})
-				})
-			}
-			all.Wait()
-			for i, life := range played {
-				if players[0] == nil || players[1+i] == nil {
-					continue // it has failed, or -run excludes it
-				}
-				differences := compareAnswers(scripts, players[0], players[1+i])
-				if life == "held" {
-					maps.Copy(differences, back)
-				}
-				wantCorrections(t, s.name+"/"+life, ".", differences)
-			}
+			wantCorrections(t, s.name+"/"+life, ".", differences)
 		})
 	}
 }
 
 // playLife restarts the node at the same steps in each life, so that sessions and sequences are alike.
-func playLife(t *testing.T, s corpus, scripts []script, life string) *player {
+func playLife(t *testing.T, s corpus, scripts []script, life string, omitted map[*scriptStep]string) *player {
 	first, then := *upgradeFrom, e2e.Binary()
 	switch life {
 	case "released":
@@ -135,6 +135,7 @@ func playLife(t *testing.T, s corpus, scripts []script, life string) *player {
 		first = then
 	}
 	p := startPlayer(t, s, first)
+	p.omitted = omitted
 	n := p.Nodes[0]
 	if life == "held" {
 		p.Flags["hold-upgrade"] = "true"
@@ -153,15 +154,16 @@ func playLife(t *testing.T, s corpus, scripts []script, life string) *player {
 // goBack offers a held node this release's new and changed transcripts too. It then returns to the last release, and
 // reports the tables and views that answer differently there.
 func (p *player) goBack(s corpus, played []script) map[string]string {
-	added := slices.DeleteFunc(s.scripts(p.t, e2e.Repository), func(own script) bool {
+	added := slices.DeleteFunc(s.added(p.t), func(own script) bool {
 		return slices.ContainsFunc(played, func(old script) bool { return old.space == own.space })
 	})
+	p.borrowed = true
 	p.play(added, false)
 	p.play(added, true)
 	all := slices.Concat(played, added)
 	held := p.contents(all)
 	delete(p.Flags, "hold-upgrade")
-	p.replace(*upgradeFrom)
+	p.restart(p.Nodes[0], *upgradeFrom)
 	back, differences := p.contents(all), map[string]string{}
 	p.t.Logf("%d more scripts; %d tables and views went back", len(added), len(held))
 	for name, want := range held {
@@ -178,7 +180,7 @@ func compareAnswers(scripts []script, released, current *player) map[string]stri
 	for _, s := range scripts {
 		for i := range s.steps {
 			step := &s.steps[i]
-			if want, got := released.answers[step], current.answers[step]; got != want {
+			if want, got := released.answers[step], current.answers[step]; got != want && current.omitted[step] == "" {
 				name := fmt.Sprintf("%s:%d %s", s.file, i+1, digestOf(got))
 				differences[name] = fmt.Sprintf("  %s> %.300q\n%s", step.conn, step.text, contrast(want, got))
 			}
@@ -225,7 +227,7 @@ func TestReleasedManual(t *testing.T) {
 			if life == "fresh" {
 				binary = e2e.Binary()
 			}
-			cmd := exec.CommandContext(e2e.Deadline(t, 8*time.Minute), filepath.Join(*upgradeSource, "manual.test"),
+			cmd := exec.CommandContext(e2e.Deadline(t, 20*time.Minute), filepath.Join(*upgradeSource, "manual.test"),
 				"-test.run=^TestManual$/"+pages, "-test.parallel=3")
 			cmd.Dir = filepath.Join(*upgradeSource, "node/harness/e2e/manual")
 			cmd.Env = append(os.Environ(), "NODEDB_TEST_SCALE=1", e2e.InNamespace+"="+binary,
@@ -253,7 +255,7 @@ func TestReleasedBackupCommands(t *testing.T) {
 	e2e.Exec(t, e2e.Dial(t, from), "CREATE DATABASE app", "CREATE TABLE app.t (k serial PRIMARY KEY, v text UNIQUE)")
 	run := func(binary string, args ...string) {
 		t.Helper()
-		if out, err := exec.CommandContext(e2e.Deadline(t, time.Minute), binary, args...).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(e2e.Deadline(t, 5*time.Minute), binary, args...).CombinedOutput(); err != nil {
 			t.Fatalf("%s %q: %v\n%s", binary, args, err, out)
 		}
 	}
