@@ -120,7 +120,7 @@ func (p *player) playCQL(keyspace string, steps []scriptStep) {
 }
 
 func (p *player) playSQL(database string, steps []scriptStep, monitor *pgconn.PgConn) {
-	open := map[string]*transcript.Conn{}
+	open, waiting := map[string]*transcript.Conn{}, map[*transcript.Conn]bool{}
 	hangUp := func() {
 		for _, c := range open {
 			_ = c.Conn().SetDeadline(time.Now().Add(time.Minute)) // the server may have closed it
@@ -148,7 +148,10 @@ func (p *player) playSQL(database string, steps []scriptStep, monitor *pgconn.Pg
 			}
 			open[step.conn] = &transcript.Conn{PgConn: c}
 		}
-		p.answers[step] = p.send(open[step.conn], step, monitor)
+		if c := open[step.conn]; !waiting[c] || step.text == "..." { // a connection that waits takes no statement
+			p.answers[step] = p.send(c, step, monitor)
+			waiting[c] = p.answers[step] == "waits"
+		}
 	}
 }
 

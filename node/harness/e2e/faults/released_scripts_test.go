@@ -64,7 +64,7 @@ var corpora = []corpus{
 	{"cql", "upgraded", "testdata/conform", "^(batches|conditions|counters|deletes|inserts|paging|select|statics|udt|updates)", "", parseCQL},
 	{"cql_values", "", "testdata/conform", "^(types|functions)", "", parseCQL},
 	{"cql_other", "", "testdata/conform", "", "", parseCQL},
-	{"privileges", "fresh upgraded held", "query/sql/oracle/testdata", "^privileges", "roles.yaml", parseGrants},
+	{"privileges", "upgraded held", "query/sql/oracle/testdata", "^privileges", "roles.yaml", parseGrants},
 	{"stored", "fresh upgraded held", "query/sql/oracle/testdata", "", "", parseSQL(inDatabase)},
 	{"cases", "fresh held", "query/sql/oracle/testdata/cases", "", "", parseSQL(inKeyspace)},
 	{"calls", "fresh", "query/sql/oracle/testdata/calls", "", "", parseSQL("")},
@@ -204,6 +204,9 @@ func parseSQL(create string) func(*testing.T, script, string) []script {
 
 var changesGrants = regexp.MustCompile("^GRANT|^REVOKE|OWNER TO")
 
+// readsSequence matches values that depend on the size of a sequence's blocks, and so on the machine's speed.
+var readsSequence = regexp.MustCompile(`nextval\(.*?\)|last_value`)
+
 // parseGrants reads sequences of lines "verdict role statement", and prepares each as TestRecordedPrivileges does.
 func parseGrants(_ *testing.T, file script, text string) (all []script) {
 	for i, sequence := range strings.Split(strings.TrimSpace(text), "\n\n") {
@@ -217,6 +220,7 @@ func parseGrants(_ *testing.T, file script, text string) (all []script) {
 		}
 		for line := range strings.SplitSeq(strings.ReplaceAll(sequence, "DATABASE grants", "DATABASE "+s.space), "\n") {
 			words := strings.SplitN(line, " ", 3)
+			words[2] = readsSequence.ReplaceAllString(words[2], "$0 > 0")
 			statements, role := words[2:], strings.TrimPrefix(words[1], "admin")
 			if !changesGrants.MatchString(words[2]) {
 				statements = []string{"BEGIN; " + words[2], "ROLLBACK"}
