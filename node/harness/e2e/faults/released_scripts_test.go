@@ -55,7 +55,7 @@ type corpus struct {
 const sessionFolders = "query/server/pgwire/testdata query/server/pgwire/integration/testdata"
 
 var corpora = []corpus{
-	{"roles", "upgraded", "testdata/conform", "^roles", "roles.yaml", parseCQL},
+	{"roles", "", "testdata/conform", "^roles", "roles.yaml", parseCQL},
 	{"guardrails_roles", "", "testdata/conform", "^guardrails_roles", "guardrails.yaml", parseCQL},
 	{"guardrails_schema", "", "testdata/conform", "^guardrails_schema", "guardrails.yaml", parseCQL},
 	{"guardrails_select", "", "testdata/conform", "^guardrails_select", "guardrails.yaml", parseCQL},
@@ -164,10 +164,10 @@ func parseCQL(t *testing.T, s script, text string) []script {
 	return []script{s}
 }
 
-// parseCQLAsSQL leaves out the steps that need CQL's protocol, and those whose answers vary and are masked.
+// parseCQLAsSQL leaves out the steps that need CQL's protocol, and those whose answers vary.
 func parseCQLAsSQL(t *testing.T, s script, text string) []script {
 	for _, step := range parseCQL(t, s, text)[0].steps {
-		if step.cql.Values == nil && step.cql.Options == "" {
+		if step.cql.Values == nil && step.cql.Options == "" && !strings.Contains(step.text, "'now'") {
 			s.steps = append(s.steps, scriptStep{text: step.text})
 		}
 	}

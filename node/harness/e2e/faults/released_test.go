@@ -96,8 +96,16 @@ func TestReleasedTranscripts(t *testing.T) {
 	}
 }
 
+// parallel makes an exception of the corpus with wrong passwords. They delay the next login,
+// which would time out on a busy machine.
+func (s corpus) parallel(t *testing.T) {
+	if !strings.HasPrefix(s.name, "roles") {
+		t.Parallel()
+	}
+}
+
 func (s corpus) compare(t *testing.T) {
-	t.Parallel()
+	s.parallel(t)
 	scripts := s.scripts(t, *upgradeSource)
 	if strings.HasSuffix(s.name, newer) {
 		if scripts = s.added(t); len(scripts) == 0 {
@@ -114,7 +122,7 @@ func (s corpus) compare(t *testing.T) {
 	}
 	for _, life := range s.lives() {
 		t.Run(life, func(t *testing.T) {
-			t.Parallel()
+			s.parallel(t)
 			p := playLife(t, s, scripts, life, omitted)
 			differences := compareAnswers(scripts, released, p)
 			if life == "held" {
