@@ -18,7 +18,7 @@ var (
 
 var mayCompareVersions = []string{
 	// These implement the cluster version.
-	"gossip/metalog/version.go", "gossip/metalog/hold.go", "gossip/rpc/gate.go",
+	"gossip/metalog/apply.go", "gossip/metalog/version.go", "gossip/metalog/hold.go", "gossip/rpc/gate.go",
 	// These compare the version of a codec.
 	"gossip/metalog/entry.go", "gossip/metalog/state.go", "node/backup/digest.go", "query/wire",
 	"vnodes/disk/tablespace/attach.go", "vnodes/schema/change.go",
