@@ -9,12 +9,14 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 )
 
 // Limit is the connections of some ports. A connection waits for its client unless Mark has said otherwise. So the
 // time in which net/http reads headers, or discards a body, counts as waiting. A Limit is safe for concurrent use.
 type Limit struct {
-	most int
+	most        int
+	noKeepAlive atomic.Bool
 
 	mu      sync.Mutex
 	open    map[net.Conn]*list.Element // nil while the connection doesn't wait
@@ -72,6 +74,23 @@ func (l *Limit) closeOldest(least int) {
 	}
 	l.mu.Unlock()
 	HangUp(oldest)
+}
+
+// EndKeepAlive makes each further response the last of its connection. Idle connections stay open, because a request
+// may be on its way.
+func (l *Limit) EndKeepAlive() { l.noKeepAlive.Store(true) }
+
+// KeepsAlive reports whether a connection may stay open after a response.
+func (l *Limit) KeepsAlive() bool { return !l.noKeepAlive.Load() }
+
+// Handler returns a handler that obeys EndKeepAlive.
+func (l *Limit) Handler(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !l.KeepsAlive() {
+			w.Header().Set("Connection", "close")
+		}
+		h.ServeHTTP(w, r)
+	})
 }
 
 // HangUp closes a connection at once, without TLS's closing alert, which might wait for the client. c may be nil.

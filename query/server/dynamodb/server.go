@@ -197,7 +197,7 @@ func (c *connection) serve(s *Server) (panicked error) {
 		}
 		r.Body, r.RemoteAddr, c.status = &c.body, from, http.StatusOK
 		s.service.handle(s.ctx, c, r)
-		if !c.body.ended || r.Close || r.ProtoMinor == 0 || s.closing.Load() {
+		if !c.body.ended || r.Close || r.ProtoMinor == 0 || s.closing.Load() || !s.limit.KeepsAlive() {
 			c.sendLast(r.Method != http.MethodHead)
 			return nil
 		}

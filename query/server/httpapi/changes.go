@@ -101,7 +101,7 @@ func (s *Server) changes(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	go func() {
 		select {
-		case <-s.closing:
+		case <-s.draining:
 			cancel()
 		case <-ctx.Done():
 		}

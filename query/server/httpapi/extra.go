@@ -17,7 +17,7 @@ func RoleOf(r *http.Request) string { return identityOf(r) }
 // Reply answers one of Options.Extra's routes in JSON.
 func Reply(w http.ResponseWriter, v any) { answerJSON(w, v) }
 
-// untilShutdown cancels the context of a handler's requests when Shutdown begins.
+// untilShutdown cancels the context of a handler's requests when Drain or Shutdown begins.
 func (s *Server) untilShutdown(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var watching sync.WaitGroup
@@ -26,7 +26,7 @@ func (s *Server) untilShutdown(h http.HandlerFunc) http.HandlerFunc {
 		defer cancel(nil)
 		watching.Go(func() {
 			select {
-			case <-s.closing:
+			case <-s.draining:
 				cancel(wire.Errorf(wire.CodeBootstrapping, "the node is shutting down"))
 			case <-ctx.Done():
 			}

@@ -168,6 +168,10 @@ type Server struct {
 	answers answers
 	feeds   atomic.Int64 // consumers of change logs
 
+	draining  chan struct{} // closed by Drain
+	drainOnce sync.Once
+	probed    atomic.Pointer[time.Time] // see Balanced
+
 	changesSent atomic.Int64
 	spooled     atomic.Int64 // bytes in the temporary files of uploads
 
@@ -180,9 +184,11 @@ type Server struct {
 func New(o Options) *Server {
 	o.setDefaults()
 	s := &Server{opts: o, closing: make(chan struct{}), origins: http.NewCrossOriginProtection()}
+	s.draining = make(chan struct{})
 	s.openapi = sync.OnceValues(func() ([]byte, error) { return json.Marshal(s.openAPI()) }) // few ask, and it costs 3 ms
 	s.http = http.Server{
-		Handler: s.Handler(), ReadHeaderTimeout: o.HeaderTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
+		Handler:           o.Connections.Handler(s.Handler()),
+		ReadHeaderTimeout: o.HeaderTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 		ErrorLog:    slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
 		ConnContext: connlimit.WithConn, ConnState: o.Connections.Track,
 	}
@@ -201,7 +207,7 @@ func (s *Server) Serve(l net.Listener) error {
 // after their page with an error line.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.once.Do(func() { close(s.closing) })
-	err := s.http.Shutdown(ctx)
+	err := s.Drain(ctx)
 	if err != nil {
 		err = errors.Join(fmt.Errorf("httpapi: running requests were interrupted: %w", err), s.http.Close())
 	}
@@ -265,13 +271,14 @@ type Health struct {
 	Status string `json:"status" doc:"ok"`
 }
 
-func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) ready(w http.ResponseWriter, r *http.Request) {
 	if s.opts.Ready != nil {
 		if err := s.opts.Ready(); err != nil {
 			refuse(w, problemf(http.StatusServiceUnavailable, wire.CodeBootstrapping, "not ready: %v", err))
 			return
 		}
 	}
+	s.noteProbe(r)
 	answerJSON(w, Health{"ok"})
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -61,6 +62,10 @@ type conn struct {
 	frames  atomic.Int64                     // requests that came
 	lane    lane                             // under the pool's mutex
 	burst   []*request
+
+	movesOn    bool        // its driver repeats a refused request on another node; set by STARTUP
+	unfinished atomic.Bool // its SQL session has an open transaction, or further pages
+	refusing   sync.Mutex  // keeps the writer open while refuseHeld runs
 
 	heldBack bool // the last burst had to wait for the scheduler; the reader's own
 
@@ -119,9 +124,10 @@ func (c *conn) serve() {
 	if c.sql != nil {
 		c.sql.Close()
 	}
+	active := c.server.pool.draining.Load() && c.refuseHeld()
 	c.writer.Close()
 	<-writerEnded
-	if errors.Is(err, errHangUp) {
+	if errors.Is(err, errHangUp) || active {
 		c.linger()
 	}
 	c.cancel(nil)
@@ -312,6 +318,10 @@ func (c *conn) take(h wire.Header, body []byte, tooLarge error) error {
 		}
 		if c.sql != nil && h.Op != wire.OpQuery { // it would run outside the session's transaction
 			c.protocolError(h, "a connection with %s accepts only QUERY, not %s", wire.OptionSQLSession, h.Op)
+			return nil
+		}
+		if c.movesOn && ended == nil && c.server.pool.draining.Load() {
+			c.hold(h)
 			return nil
 		}
 		c.burst = append(c.burst, newRequest(c, h, body))

@@ -269,11 +269,8 @@ func (s *Server) forget(c *conn) {
 // Shutdown stops listening and reading, lets the requests in flight end and their answers go out, and closes the connections. When ctx ends
 // first, it cancels what still runs, and gives ctx's error. Either way nothing of the server runs afterwards.
 func (s *Server) Shutdown(ctx context.Context) error {
+	s.stopListening()
 	s.mu.Lock()
-	s.mu.closed = true
-	for l := range s.mu.listeners {
-		l.Close()
-	}
 	for c := range s.mu.open {
 		c.stopReading()
 	}

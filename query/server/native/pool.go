@@ -3,8 +3,10 @@ package native
 import (
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/workers"
@@ -25,6 +27,8 @@ type pool struct {
 	maxInFlight, maxConnBytes                              int
 	workers                                                *workers.Set
 
+	draining atomic.Bool // see Server.Drain
+
 	mu struct {
 		sync.Mutex
 		ready   sched.Slots[*conn]
@@ -44,6 +48,8 @@ type lane struct {
 	bytes    int
 	waiting  bool // the reader waits for room
 	gone     bool // nothing more is to be begun
+
+	departure departure
 }
 
 func newPool(o Options) *pool {
@@ -75,6 +81,7 @@ func (p *pool) admit(c *conn, burst []*request) (admitted, shed []*request) {
 		p.mu.queued++
 		p.mu.bytes += len(r.body)
 		c.lane.inFlight++
+		c.lane.departure.lastRequest = r.received
 		c.lane.bytes += len(r.body)
 	}
 	return burst, nil
@@ -227,6 +234,9 @@ func (p *pool) finish(r *request) {
 	p.mu.bytes -= len(r.body)
 	c.lane.inFlight--
 	c.lane.bytes -= len(r.body)
+	if p.draining.Load() && !c.movesOn && r.header.Op != wire.OpPrepare { // an EXECUTE follows a PREPARE at once
+		c.dismiss()
+	}
 	p.giveRoom(c)
 	r.release()
 }

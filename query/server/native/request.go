@@ -147,6 +147,7 @@ func (r *request) runQuery() error {
 		if err != nil {
 			return err
 		}
+		r.conn.unfinished.Store(len(payload[wire.PayloadTransaction]) > 0 || res.PageState != nil)
 		return r.answerWith(res, nil, payload)
 	}
 	res, err := r.conn.server.o.Engine.Query(r.conn.ctx, &r.session, r.query.CQL, &r.params)

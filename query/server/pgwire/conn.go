@@ -37,6 +37,9 @@ type conn struct {
 	between bool                                    // it is receiving its next request
 	reply   *reply                                  // of a Session, which has no socket and no Backend; nil on the PostgreSQL port
 
+	// rest is set while the session waits between transactions. Another goroutine ends the session by clearing it.
+	rest atomic.Uint32
+
 	state    *sqlsession.Connection // nil before the login
 	reported *settings.Session      // the settings as the client knows them
 
@@ -161,6 +164,13 @@ var idleStates = map[string]string{settings.IdleSessionTimeout: "57P05", setting
 
 // receive reads the next message. If the connection is idle, the session's timeout for that applies.
 func (c *conn) receive(idle bool) (pgproto3.FrontendMessage, error) {
+	var r rest
+	if idle {
+		r = c.restAfterReady()
+	}
+	if c.server.dismisses(r) {
+		return nil, c.server.dismissal()
+	}
 	timeout, setting := c.state.IdleTimeout()
 	if idle = idle && timeout > 0; idle {
 		_ = c.socket.SetReadDeadline(time.Now().Add(timeout)) // Receive reports a closed socket
@@ -168,9 +178,13 @@ func (c *conn) receive(idle bool) (pgproto3.FrontendMessage, error) {
 	}
 	c.message.Reset()
 	c.between = true
+	c.rest.Store(r)
 	m, err := c.Receive()
 	c.between = false
 	c.arrived = metrics.Now()
+	if c.rest.Swap(0) != r {
+		return nil, c.server.dismissal()
+	}
 	if failed := c.message.Err(); failed != nil {
 		return nil, plan.MemoryError(failed)
 	}

@@ -12,6 +12,7 @@ import (
 	mathrand "math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -52,6 +53,8 @@ type Options struct {
 	Certified    func(net.Conn) *query.Login // the login of a client by its certificate; nil: none
 	TLS          *tls.Config                 // nil: none
 	RequireTLS   bool
+	// CannotServe returns why clients should use another node for now; nil (the function or the error): they need not.
+	CannotServe func() error
 
 	// Authenticate requires these two. See auth.SCRAM.
 	BeginSCRAM  func(user string) *auth.SCRAM
@@ -67,6 +70,9 @@ type Server struct {
 	sockets chan struct{}
 	places  sched.RoleLimiter // of sessions
 	conns   sync.Map          // *conn, by pid
+
+	draining atomic.Bool // see Drain
+	unable   atomic.Bool // CannotServe has last returned an error
 }
 
 // Serve answers on a listener, until Close.
@@ -90,6 +96,9 @@ func Serve(l net.Listener, o Options) *Server {
 			}
 		}
 	})
+	if o.CannotServe != nil {
+		s.running.Go(s.watchServing)
+	}
 	return s
 }
 
@@ -144,6 +153,9 @@ func (s *Server) admit(c *conn) error {
 	}
 	parameters, err := c.startup()
 	if err != nil {
+		return err
+	}
+	if err := s.refusal(parameters); err != nil {
 		return err
 	}
 	login, err := c.identify(parameters["user"])

@@ -70,7 +70,7 @@ func New(o Options) *Server {
 	s := &Server{opts: o}
 	s.counters = newCounters(o.Metrics, &s.running)
 	s.http = http.Server{
-		Handler: s, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
+		Handler: o.Connections.Handler(s), ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 		ErrorLog:  slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
 		ConnState: o.Connections.Track, ConnContext: connlimit.WithConn,
 	}
@@ -79,6 +79,9 @@ func New(o Options) *Server {
 
 // Serve accepts connections until Shutdown, and then returns http.ErrServerClosed.
 func (s *Server) Serve(l net.Listener) error { return s.http.Serve(l) }
+
+// Drain stops accepting, and returns once the running requests have ended, or ctx has. Shutdown must follow.
+func (s *Server) Drain(ctx context.Context) error { return s.http.Shutdown(ctx) }
 
 // drainTimeout is how long Shutdown waits. A transfer may take hours, so those that remain are cut off.
 const drainTimeout = 5 * time.Second

@@ -131,3 +131,6 @@ type RingNode struct {
 	CQLAddress  string `json:"cql_address,omitempty" doc:"IP:PORT that it advertises to drivers"`
 	HTTPAddress string `json:"http_address,omitempty" doc:"IP:PORT of its HTTP API"`
 }
+
+// ToolAgent is the User-Agent of nodedb's own tools. They route no requests, so a drain does not wait for their probes.
+const ToolAgent = "nodedb"

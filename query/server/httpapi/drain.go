@@ -1,0 +1,32 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
+)
+
+// probeMemory is twice the longest interval at which common load balancers probe by default.
+const probeMemory = time.Minute
+
+// Balanced reports whether a load balancer has lately been told that the node is ready.
+func (s *Server) Balanced() bool {
+	at := s.probed.Load()
+	return at != nil && time.Since(*at) < probeMemory
+}
+
+// Drain stops accepting, and returns once the requests in flight have ended, or ctx has. Only the requests that have no
+// end of their own, such as change streams, are told to stop. Shutdown must follow.
+func (s *Server) Drain(ctx context.Context) error {
+	s.drainOnce.Do(func() { close(s.draining) })
+	return s.http.Shutdown(ctx)
+}
+
+// noteProbe records a readiness probe that has succeeded.
+func (s *Server) noteProbe(r *http.Request) {
+	if r.UserAgent() != ringstatus.ToolAgent {
+		s.probed.Store(new(time.Now()))
+	}
+}

@@ -1,0 +1,129 @@
+package native
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
+)
+
+// The protocol has no message that asks a driver to leave, and a request that crosses the end of its connection fails.
+// STATUS_CHANGE DOWN does not help: the Java and Python drivers ignore it while they have connections, and gocql closes
+// its connections with their requests in flight. So Drain closes each connection when a request is least likely to come.
+//
+//   - Most drivers send any request to the next node after IS_BOOTSTRAPPING. These refusals are held back for a moment,
+//     and go out with the end of the connection. Meanwhile their callers wait, and the driver prefers less busy nodes.
+//   - gocql repeats nothing by default. It is served as before, and its connection ends right after an answer that leaves
+//     nothing in flight. The same holds for a SQL session outside a transaction.
+const (
+	quietTime = 100 * time.Millisecond // without a request, after which a connection counts as idle
+	maxHold   = 400 * time.Millisecond // of a refusal; the Java driver's requests time out after 2 s
+	drainPoll = 10 * time.Millisecond
+)
+
+var errDraining = wire.Errorf(wire.CodeBootstrapping, "the node is shutting down; nothing was done, use another node")
+
+// departure is a connection's state in a drain. The pool's mutex guards it.
+type departure struct {
+	lastRequest metrics.Instant
+	held        []wire.Header // of the requests whose refusals wait
+	heldSince   metrics.Instant
+	stopped     bool // the reader was told to end
+}
+
+// triesNextNode reports whether the driver with a DRIVER_NAME is expected to repeat a request after IS_BOOTSTRAPPING.
+func triesNextNode(driver string) bool {
+	return driver != "" && !strings.Contains(strings.ToLower(driver), "gocql")
+}
+
+// Drain stops listening, and returns once all connections have ended, or ctx has. Shutdown must follow.
+func (s *Server) Drain(ctx context.Context) error {
+	s.pool.draining.Store(true)
+	s.stopListening()
+	for {
+		s.mu.Lock()
+		open := make([]*conn, 0, len(s.mu.open))
+		for c := range s.mu.open {
+			open = append(open, c)
+		}
+		s.mu.Unlock()
+		if len(open) == 0 {
+			return nil
+		}
+		for _, c := range open {
+			if s.pool.dismissIfIdle(c) {
+				c.refuseHeld()
+			}
+		}
+		if err := clock.Sleep(ctx, drainPoll); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *Server) stopListening() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.closed = true
+	for l := range s.mu.listeners {
+		_ = l.Close() // it accepts nobody either way
+	}
+	clear(s.mu.listeners)
+}
+
+// dismissIfIdle ends a connection whose moment has come. It reports whether the connection stays, with overdue refusals.
+func (p *pool) dismissIfIdle(c *conn) (overdue bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	d := &c.lane.departure
+	overdue = len(d.held) > 0 && d.heldSince.Elapsed() > maxHold
+	if overdue || d.lastRequest.Elapsed() > quietTime {
+		c.dismiss()
+	}
+	return overdue && c.lane.inFlight > 0
+}
+
+// dismiss ends the connection unless it has unfinished work. REQUIRES: the pool's mutex is held.
+func (c *conn) dismiss() {
+	if d := &c.lane.departure; !d.stopped && c.lane.inFlight == 0 && !c.unfinished.Load() {
+		d.stopped = true
+		c.stopReading()
+	}
+}
+
+// hold keeps a request's refusal for later.
+func (c *conn) hold(h wire.Header) {
+	p, d := c.server.pool, &c.lane.departure
+	p.mu.Lock()
+	if d.lastRequest = metrics.Now(); len(d.held) == 0 {
+		d.heldSince = d.lastRequest
+	}
+	d.held = append(d.held, h)
+	full := len(d.held) >= p.maxInFlight
+	if full {
+		c.dismiss()
+	}
+	p.mu.Unlock()
+	if full {
+		c.refuseHeld()
+		p.waitRoom(c)
+	}
+}
+
+// refuseHeld sends the refusals that wait. It reports whether the client has sent a request lately.
+func (c *conn) refuseHeld() (active bool) {
+	c.refusing.Lock()
+	defer c.refusing.Unlock()
+	p, d := c.server.pool, &c.lane.departure
+	p.mu.Lock()
+	held := d.held
+	d.held, active = nil, len(held) > 0 || d.lastRequest.Elapsed() <= quietTime
+	p.mu.Unlock()
+	for _, h := range held {
+		c.refuse(h, errDraining)
+	}
+	return active
+}

@@ -1,0 +1,45 @@
+package native
+
+import (
+	"context"
+	"testing"
+
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/wire"
+)
+
+// In a drain a running request ends well. A later one is refused only if its driver will try another node.
+func TestDrainAnswersEachDriverInItsWay(t *testing.T) {
+	for driver, later := range map[string]wire.Opcode{
+		"Apache Cassandra Java Driver": wire.OpError, "github.com/apache/cassandra-gocql-driver": wire.OpResult,
+	} {
+		begun, release := make(chan struct{}), make(chan struct{})
+		run := func(_ context.Context, _ *query.Session, cql string, _ *query.Params) (*query.Result, error) {
+			if cql == "slow" {
+				close(begun)
+				<-release
+			}
+			return void, nil
+		}
+		s, address := start(t, Options{Engine: &fakeEngine{query: run}})
+		idle, r := dialRaw(t, address), dialRaw(t, address)
+		idle.startup()
+		hello := wire.Startup{Options: map[string]string{"CQL_VERSION": "3.0.0", "DRIVER_NAME": driver}}
+		r.send(wire.Header{Version: 4, Op: wire.OpStartup}, hello.AppendBody(nil, 4))
+		r.expect(wire.OpReady, 0, "")
+		r.send(wire.Header{Version: 4, Stream: 1, Op: wire.OpQuery}, (&wire.Query{CQL: "slow"}).AppendBody(nil, 4))
+		<-begun
+		drained := make(chan error, 1)
+		go func() { drained <- s.Drain(t.Context()) }()
+		idle.expectEnd()
+		r.send(wire.Header{Version: 4, Stream: 2, Op: wire.OpQuery}, (&wire.Query{CQL: "x"}).AppendBody(nil, 4))
+		r.expect(later, 2, "use another node")
+		close(release)
+		r.expect(wire.OpResult, 1, "")
+		r.expectEnd()
+		_, _ = r.Close(), idle.Close()
+		if err := <-drained; err != nil {
+			t.Error(driver, err)
+		}
+	}
+}
