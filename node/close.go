@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// drainTimeout bounds how long a stopping node waits for requests in flight.
-const drainTimeout = 10 * time.Second
+// closeTimeout bounds how long Close waits for requests in flight.
+const closeTimeout = 10 * time.Second
 
-// Close drains the node: the doors stop taking requests and finish those in flight, the others are told goodbye, and what is buffered is
+// Close stops the node without a Drain: the doors stop taking requests and finish those in flight, the others are told goodbye, and what is buffered is
 // synced. It is also right for a node that started only in part. A second call waits for the first, and returns its error.
 func (n *Node) Close(ctx context.Context) error {
 	n.closeOnce.Do(func() { n.closeErr = n.close(ctx) })
@@ -17,7 +17,7 @@ func (n *Node) Close(ctx context.Context) error {
 }
 
 func (n *Node) close(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
+	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
 	wasReady := n.ready.Swap(false)
 	var errs []error

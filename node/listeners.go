@@ -34,7 +34,7 @@ type listeners struct {
 	// connections are those of the ports that speak HTTP.
 	connections *connlimit.Limit
 	// early holds the listeners on ports that were chosen at startup, until they are served. Other ports are bound only
-	// then, so that a starting node refuses connections.
+	// then, so that a starting node refuses connections; but see bindEarly.
 	early map[int]net.Listener
 }
 
@@ -60,6 +60,14 @@ func (n *Node) reservePorts() error {
 	return nil
 }
 
+// bindEarly makes a port's connections wait until it is served. Once gossip runs, the other nodes tell drivers that this
+// node is up, and gocql tries again only a minute after a refused connection. serveClients meets and reports any error.
+func bindEarly(n *Node, port int) {
+	if l, err := n.listen(port); err == nil {
+		n.doors.early[port] = l
+	}
+}
+
 func (n *Node) listen(port int) (net.Listener, error) {
 	if l, ok := n.doors.early[port]; ok {
 		delete(n.doors.early, port)
@@ -71,6 +79,12 @@ func (n *Node) listen(port int) (net.Listener, error) {
 // serveClients starts the listeners. ctx bounds the start, and life the work in the background.
 func (n *Node) serveClients(ctx, life context.Context) error {
 	n.measure()
+	n.metrics.GaugeFunc("nodedb_draining", "1 while the node sends its clients away before a planned stop.", func() float64 {
+		if n.endDrain.Load() != nil {
+			return 1
+		}
+		return 0
+	})
 	o := query.Options{
 		ReleaseVersion: cassandraRelease, Exec: exec.Options{Now: n.Host.Wall, UUID: n.Host.NewID, Guardrails: &n.Config.Guardrails,
 			Authorizes: n.Config.Authorizer == "CassandraAuthorizer", Passwords: n.security.Passwords,

@@ -146,6 +146,8 @@ type Node struct {
 	closeErr    error
 	offline     bool // see RecheckData
 
+	endDrain atomic.Pointer[context.CancelFunc] // nil until Drain begins
+
 	addressChanges atomic.Int64 // of other members
 }
 
@@ -267,6 +269,9 @@ const catchUpTimeout = 2 * time.Second
 
 // catchUp applies what was decided while the node was down, or a client that asks this node first could see a table that was truncated since.
 func (n *Node) catchUp(ctx context.Context) {
+	if !n.offline {
+		bindEarly(n, n.Config.NativeTransportPort)
+	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	if err := n.log.CatchUp(ctx); err != nil {
@@ -287,6 +292,9 @@ func (n *Node) goWriters(life context.Context, writers ...func(context.Context))
 }
 
 func (n *Node) fatal(err error) {
+	if end := n.endDrain.Load(); end != nil && !errors.Is(err, ErrLeft) && !errors.Is(err, ErrDrained) {
+		(*end)()
+	}
 	n.fatalOnce.Do(func() {
 		if !errors.Is(err, ErrLeft) && !errors.Is(err, ErrDrained) && !errors.Is(err, errStartOver) {
 			n.logger.Error("fatal error; the node is stopping", "why", err)

@@ -90,7 +90,7 @@ func (n *Node) servePostgres(ask security.Authenticator) error {
 	o := pgwire.Options{Engine: n.doors.engine, Logger: n.logger, Authenticate: ask, Certified: n.security.CertifiedLogin, RequireTLS: c.ClientEncryption == "required"}
 	o.BeginSCRAM, o.VerifySCRAM = n.security.Passwords.BeginSCRAM, n.security.VerifySCRAM
 	o.TLS, o.Requests = n.security.ClientTLS(), n.metrics.Requests()
-	o.Consistency = n.cluster.defaultLevel()
+	o.Consistency, o.CannotServe = n.cluster.defaultLevel(), n.cannotServe
 	n.doors.postgres = pgwire.Serve(n.files.GuardClients(l), o)
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/security"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
 
@@ -76,6 +78,9 @@ func fetch(ctx context.Context, client *http.Client, url string) (status int, bo
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return 0, nil, err
+	}
+	if os.Getenv("KUBERNETES_SERVICE_HOST") == "" { // Kubernetes routes by this probe, and Docker does not
+		request.Header.Set("User-Agent", ringstatus.ToolAgent)
 	}
 	answer, err := client.Do(request)
 	if err != nil {

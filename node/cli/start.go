@@ -181,23 +181,22 @@ func serveNode(ctx context.Context, cancel func(), o node.Options, printPorts bo
 	if printPorts {
 		showPorts(n.Config)
 	}
+	// Only a second signal ends the process at once. A supervisor often sends the first during a drain that has begun.
+	defer context.AfterFunc(ctx, cancel)()
 	select {
 	case err := <-failed:
 		if errors.Is(err, node.ErrLeft) || errors.Is(err, node.ErrDrained) {
-			cancel()
 			logger.Info(err.Error())
-			return n.Close(context.Background())
+			return n.Drain(context.Background())
 		}
 		if errors.Is(err, node.ErrRestart) {
-			_ = n.Close(context.Background()) // it repeats the damage
+			_ = n.Drain(context.Background()) // it repeats the damage
 			return err
 		}
 		return fmt.Errorf("the node stopped itself: %w", err)
 	case <-ctx.Done():
 	}
-	cancel() // a second signal ends the process at once
-	logger.Info("draining")
-	return n.Close(context.Background())
+	return n.Drain(context.Background())
 }
 
 // openPorts returns the ports that a running node listens on, as attributes of a log line.

@@ -131,6 +131,8 @@ type Config struct {
 	WriteRequestTimeout Duration `key:"write_request_timeout" live:"yes" default:"2s" topic:"Requests" help:"how long a coordinator waits for replicas to acknowledge a write"`
 	ReadRequestTimeout  Duration `key:"read_request_timeout" live:"yes" default:"5s" help:"how long a coordinator waits for a single-partition read"`
 	RangeRequestTimeout Duration `key:"range_request_timeout" live:"yes" default:"10s" help:"how long a coordinator waits for one page of a range scan"`
+	DrainWait           Duration `key:"drain_wait" zero:"yes" default:"8s" help:"how long a stopping node fails /readyz but still serves, if a load balancer has probed it in the last minute; 0s: no wait"`
+	DrainTimeout        Duration `key:"drain_timeout" default:"10s" help:"how long a stopping node then waits for running requests and open transactions"`
 
 	HotPartitionThreshold int `key:"hot_partition_threshold" live:"yes" default:"4" help:"number of requests in flight for one partition on this node, above which its reads share trips to the replicas and its writes are combined; 0 disables both"`
 	HotPartitionCopyRate  int `key:"hot_partition_copy_rate" live:"yes" default:"200" help:"number of reads a second of one partition on this node, above which the node answers them from a copy that the replicas revoke before a write; 0 disables copies"`
@@ -271,8 +273,11 @@ func (c *Config) Set(name, text string) error {
 		return Known(name)
 	}
 	text, err := oneOf(f.Tag.Get("one"), canonical(name, strings.TrimSpace(text)))
-	if err == nil {
-		err = setField(reflect.ValueOf(c).Elem().FieldByIndex(f.Index), text)
+	field := reflect.ValueOf(c).Elem().FieldByIndex(f.Index)
+	if d, invalid := time.ParseDuration(text); f.Tag.Get("zero") != "" && invalid == nil && d == 0 {
+		field.SetZero() // other durations must be positive
+	} else if err == nil {
+		err = setField(field, text)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)

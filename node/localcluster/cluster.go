@@ -20,6 +20,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/admin"
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
@@ -28,7 +29,7 @@ const (
 	// StartTimeout is how long a node may take until it answers.
 	StartTimeout = 30 * time.Second
 	// stopTimeout is how long a node may take to drain before it is killed.
-	stopTimeout = 15 * time.Second
+	stopTimeout = 30 * time.Second
 	// pollEvery is how often a starting node, or a condition on the cluster, is looked at.
 	pollEvery = 10 * time.Millisecond
 	// logTail is how much of a failed node's log an error shows, in bytes.
@@ -324,6 +325,7 @@ func (m *Node) answers(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
+	req.Header.Set("User-Agent", ringstatus.ToolAgent)
 	resp, err := m.do(req)
 	if err != nil {
 		return false

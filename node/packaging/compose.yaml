@@ -5,7 +5,7 @@ name: nodedb
 x-node: &node
   build: ../..
   restart: on-failure
-  stop_grace_period: 30s
+  stop_grace_period: 60s # above drain_wait plus drain_timeout
   mem_limit: 2g
 
 services:

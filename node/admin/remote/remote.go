@@ -83,6 +83,7 @@ func (n Node) Open(ctx context.Context, method, path string, body []byte) (io.Re
 	if err != nil {
 		return nil, err
 	}
+	r.Header.Set("User-Agent", ringstatus.ToolAgent)
 	if n.me.TLS != nil {
 		r.URL.Scheme = "https"
 	}

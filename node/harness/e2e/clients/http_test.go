@@ -209,7 +209,7 @@ func httpRoutes(t *testing.T, c *localcluster.Cluster) {
 		}
 	}
 	for _, path := range []string{"/livez", "/readyz"} {
-		if resp, raw := e2e.HTTPDo(t, n, "GET", path, ""); resp.StatusCode != 200 || raw != `{"status":"ok"}` {
+		if resp, raw := e2e.HTTPDo(t, n, "GET", path, "", "User-Agent", "nodedb"); resp.StatusCode != 200 || raw != `{"status":"ok"}` {
 			t.Errorf("%s: %s %s", path, resp.Status, raw)
 		}
 	}

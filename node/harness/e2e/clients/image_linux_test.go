@@ -202,7 +202,7 @@ func TestNetworksStatefulSet(t *testing.T) {
 		ip := fmt.Sprint("10.9.1.", i)
 		c := im.create(i, "NODEDB_ADVERTISE="+ip, "NODEDB_SECURE=true", "NODEDB_TLS_CA=/tls/ca.pem", "NODEDB_TLS_CERT=/tls/nodedb-client.pem",
 			"NODEDB_TLS_KEY=/tls/nodedb-client.key", "NODEDB_USERNAME=ops", "NODEDB_PASSWORD=secret",
-			"KUBERNETES_SERVICE_HOST=example.com", "KUBERNETES_SERVICE_PORT=6443")
+			"KUBERNETES_SERVICE_HOST=example.com", "KUBERNETES_SERVICE_PORT=6443", "NODEDB_DRAIN_WAIT=0s")
 		for _, found := range regexp.MustCompile(`\{name: (NODEDB_\w+), value: "?(.*?)"?\}`).FindAllStringSubmatch(string(manifest), -1) {
 			c.env = append(c.env, found[1]+"="+found[2])
 		}
