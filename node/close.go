@@ -22,6 +22,7 @@ func (n *Node) close(ctx context.Context) error {
 	wasReady := n.ready.Swap(false)
 	var errs []error
 	errs = append(errs, n.doors.shutdown(ctx))
+	n.handOverLocks(ctx)
 	n.jobs.Stop()
 	if wasReady && !n.cluster.Unhealthy(n.cluster.self) { // a disk that hangs must not delay the news that the node leaves
 		n.witness.Leave()

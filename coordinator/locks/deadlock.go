@@ -71,6 +71,14 @@ func (s *Service) breakDeadlocks(_ context.Context, run *background.Run) error {
 	}
 	isLong := func(claim ID) bool { return long[claim] != nil }
 	first := s.chase(waiters)
+	// A request that has got past a lock's holder at a new host keeps that holder from claiming the lock there.
+	g := graphOf(first)
+	for _, e := range first {
+		if w := long[e.Claim]; w != nil && w.partial && e.Spreads && !g.isSoft(e) && s.locksMove() {
+			w.abort(errYield)
+			delete(long, e.Claim)
+		}
+	}
 	if victims(first, isLong) == nil && yielders(first, isLong) == nil {
 		return nil
 	}

@@ -49,8 +49,12 @@ type Service struct {
 	silent  sync.Map // when a host last failed to answer: a time.Time by vnodes.HostID
 	shared  sync.Map // when a table last had a conflict at COMMIT: a time.Time by row.StorageID
 
+	unlinked sync.Map                // like silent, but of calls without a relay
+	history  atomic.Pointer[history] // never nil
+	leaving  atomic.Bool
+
 	mu     sync.Mutex
-	owners map[ID]*Owner // those with claims on other nodes, or that wait
+	owners map[ID]*Owner // those that wait, or have more than weak table locks
 
 	advisory atomic.Int64 // see MaxNodeAdvisory
 }
@@ -58,25 +62,32 @@ type Service struct {
 // Stats counts what became of this node's requests for locks.
 type Stats struct {
 	Waits, Deadlocks, Timeouts atomic.Int64
+	Copied, Relayed, Lost      atomic.Int64
 	Waiting                    atomic.Int64 // now
 }
 
 // New returns the service of a coordinator's node. The caller must run it.
 func New(o *coordinator.Options, version func() byte, voters func() []vnodes.HostID) *Service {
-	return &Service{
+	s := &Service{
 		Options: o, version: version, voters: voters, started: time.Now(), self: &vnodes.Node{ID: o.Self, DC: o.DC},
 		table: newTable(), owners: map[ID]*Owner{},
 	}
+	s.history.Store(&history{})
+	return s
 }
 
 func (s *Service) newID() ID { return ID{s.Self, s.Incarnation + s.numbers.Add(1)} }
 
-// request is the body of rpc.VerbLocks, as msgpack with names. It has one of its members.
+// request is the body of rpc.VerbLocks, as msgpack with names. It has one of its members, apart from For.
 type request struct {
 	Claim   *claimRequest `msgpack:",omitempty"`
 	Release []ID          `msgpack:",omitempty"`
 	Renew   []ID          `msgpack:",omitempty"`
 	Edges   bool          `msgpack:",omitempty"`
+	// Copies are row locks that their owners hold already. They require feature.MovingLocks, as For does.
+	Copies []claimRequest `msgpack:",omitempty"`
+	// For names the host to which the receiver relays the request.
+	For *vnodes.HostID `msgpack:",omitempty"`
 }
 
 // answer is the reply to a request.
@@ -88,6 +99,10 @@ type answer struct {
 	Queues []queuedAt `msgpack:",omitempty"`
 	// JustStarted says that the host has run for less than a lease. Older releases neither send nor read it.
 	JustStarted bool `msgpack:",omitempty"`
+	// Unsettled says that the host has just started or is about to stop, so its grant alone does not lock a row.
+	Unsettled bool `msgpack:",omitempty"`
+	// Unreached says that the host has not answered the relay.
+	Unreached bool `msgpack:",omitempty"`
 
 	err error // instead of all else
 }
@@ -97,7 +112,8 @@ var errMalformed = &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "malformed r
 // Handle is the handler of rpc.VerbLocks.
 func (s *Service) Handle(in *rpc.Inbound) {
 	var r request
-	if msgpack.Unmarshal(in.Body, &r) != nil || r.Claim != nil && r.Claim.Mode >= modes {
+	invalid := func(c claimRequest) bool { return c.Mode >= modes }
+	if msgpack.Unmarshal(in.Body, &r) != nil || r.Claim != nil && invalid(*r.Claim) || slices.ContainsFunc(r.Copies, invalid) {
 		in.Reply(nil, errMalformed)
 		return
 	}
@@ -106,9 +122,14 @@ func (s *Service) Handle(in *rpc.Inbound) {
 
 func (s *Service) serve(r *request, reply func(answer)) {
 	switch {
+	case r.For != nil:
+		s.relay(*r, reply)
+	case r.Copies != nil:
+		s.table.adopt(r.Copies, time.Now())
+		reply(answer{})
 	case r.Claim != nil:
 		s.table.acquire(r.Claim, time.Now(), func(a claimAnswer) {
-			reply(answer{Claim: a, JustStarted: time.Since(s.started) < Lease})
+			reply(answer{Claim: a, JustStarted: time.Since(s.started) < Lease, Unsettled: s.unsettled()})
 		})
 	case r.Edges:
 		reply(answer{Edges: s.table.edges(), Queues: s.queues()})
@@ -118,64 +139,23 @@ func (s *Service) serve(r *request, reply func(answer)) {
 	}
 }
 
-// send calls done once with a host's answer. done must not block.
-func (s *Service) send(to *vnodes.Node, r *request, done func(answer)) {
-	if to.ID == s.Self {
-		s.serve(r, done)
-		return
-	}
-	body, err := msgpack.Marshal(r)
-	if err != nil {
-		done(answer{err: err})
-		return
-	}
-	timeout := callTimeout + 2*s.Links.Distance(to)
-	if r.Claim != nil {
-		timeout += renewEvery
-	}
-	s.Transport.Send(&rpc.Call{To: s.Cluster.Peer(to), Verb: rpc.VerbLocks, Body: body, Timeout: timeout, Done: func(body []byte, err error) {
-		var a answer
-		if a.err = err; err == nil {
-			a.err = msgpack.Unmarshal(body, &a)
-		}
-		if a.err == nil {
-			s.silent.Delete(to.ID)
-		} else {
-			s.silent.Store(to.ID, time.Now())
-		}
-		done(a)
-	}})
-}
-
-// ask is send that gives the answer to a channel.
-func (s *Service) ask(to *vnodes.Node, r *request) <-chan answer {
-	answered := make(chan answer, 1)
-	s.send(to, r, func(a answer) { answered <- a })
-	return answered
-}
-
-// usable reports whether a node can be asked. Older releases host no locks.
-func (s *Service) usable(n *vnodes.Node) bool {
-	if n.ID == s.Self {
-		return true
-	}
-	failed, silent := s.silent.Load(n.ID)
-	return s.version() >= rpc.VerbLocks.Since() && s.Reachable(n.ID) && (!silent || time.Since(failed.(time.Time)) > renewEvery)
-}
-
 // hostsOf returns the nodes that keep a strong table lock or an advisory lock, in the order in which they are asked, and
 // how many of them must have it.
 func (s *Service) hostsOf(l Lock, mode Mode) (hosts []*vnodes.Node, required int) {
 	if s.version() < rpc.VerbLocks.Since() && mode.sole() {
 		return []*vnodes.Node{s.self}, 0
 	}
-	ring := s.Cluster.View().Ring
-	most := len(ring.Nodes())
+	return s.hostsAmong(s.Cluster.View().Ring.Nodes(), l, mode)
+}
+
+// hostsAmong is hostsOf for the present or former members of the cluster.
+func (s *Service) hostsAmong(members []*vnodes.Node, l Lock, mode Mode) (hosts []*vnodes.Node, required int) {
+	ring, most := s.Cluster.View().Ring, len(members)
 	if l.name[0] == kindAdvisory {
 		most = advisoryHosts
 	}
 	var ranks []uint64 // of hosts, ascending
-	for _, n := range ring.Nodes() {
+	for _, n := range members {
 		rank := xxhash.Sum64String(string(n.ID[:]) + l.name)
 		if at, _ := slices.BinarySearch(ranks, rank); at < most && ring.Awaited(n) {
 			count := min(most, len(hosts)+1)
@@ -248,6 +228,7 @@ func (s *Service) sortedOwners() (list []*Owner) {
 
 // Run renews leases and looks for deadlocks, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
+	s.recordView()
 	var detector sync.WaitGroup
 	defer detector.Wait()
 	detector.Go(func() {
@@ -261,10 +242,15 @@ func (s *Service) Run(ctx context.Context) {
 // renew doesn't wait for answers, so that a silent host delays no other.
 func (s *Service) renew(_ context.Context, run *background.Run) error {
 	s.table.tick(s.Self, time.Now())
+	s.recordView()
+	s.probe()
 	var parts []*part
+	var copies []rowCopy
 	for _, o := range s.sortedOwners() {
 		parts = append(parts, o.upkeep()...)
+		copies = o.appendCopies(copies)
 	}
+	s.sendCopies(copies)
 	if parts == nil {
 		run.Skip()
 	}

@@ -143,6 +143,18 @@ func Row(t *schema.Table, token vnodes.Token, key, clustering []byte) Lock {
 	return Lock{name: string(append(name, clustering...)), table: t, token: token, key: key}
 }
 
+// rowNamed returns the lock to which Row has given a name.
+func rowNamed(t *schema.Table, name string) Lock {
+	b := []byte(name)
+	token, length := binary.BigEndian.Uint64(b[5:]), binary.BigEndian.Uint32(b[13:])
+	return Lock{name: name, table: t, token: vnodes.Token(token), key: b[17:][:length]}
+}
+
+// spreads reports whether a lock is a strong table lock or an advisory lock, which all its hosts must grant.
+func spreads(name string, mode Mode) bool {
+	return name != "" && (name[0] == kindAdvisory || name[0] == kindTable && !mode.weak())
+}
+
 // Advisory returns a lock whose meaning the application decides.
 func Advisory(name string) Lock { return Lock{name: string(kindAdvisory) + name} }
 

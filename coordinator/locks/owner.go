@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/feature"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Owner is the locks of one session. They never conflict with each other. It is safe for concurrent use.
@@ -57,6 +58,13 @@ type grant struct {
 	released bool
 	holding  bool // it counts in Owner.holding
 
+	queued atomic.Bool // a host has made the request wait
+
+	// If it has rows, and names is not empty:
+	everywhere bool
+	tables     []*schema.Table // of each name
+	oneTable   [1]*schema.Table
+
 	// If it spreads:
 	lapsed bool  // safeAt was once longer ago than the lease
 	safeAt int64 // when a quorum last had it, in Unix nanoseconds
@@ -66,17 +74,23 @@ type grant struct {
 type part struct {
 	id        ID
 	host      *vnodes.Node
+	names     []string     // ascending
 	confirmed atomic.Int64 // when the host was last known to have granted it, in Unix nanoseconds; 0: never
 	forgotten atomic.Bool  // the host has restarted, or has let the lease end
+	released  atomic.Bool
+	answered  time.Time // when the grant arrived; only its request uses this
 
-	justStarted atomic.Bool // as in the answer that granted it
+	justStarted, unsettled atomic.Bool // as in the answer that granted it
 }
+
+func (p *part) isGranted() bool { return p.confirmed.Load() != 0 && !p.forgotten.Load() }
 
 // wait is a claim that is not granted yet.
 type wait struct {
-	host  vnodes.HostID
-	since time.Time
-	abort context.CancelCauseFunc
+	host    vnodes.HostID
+	since   time.Time
+	abort   context.CancelCauseFunc
+	partial bool // another host has granted the request
 }
 
 // Request asks for locks of one kind.
@@ -203,85 +217,14 @@ func (o *Owner) finish(g *grant, names []string, err error) error {
 	}
 	if g.holding = len(names) > 0 && (names[0][0] != kindTable || !g.mode.weak()); g.holding {
 		o.holding.Add(1)
+		if !o.registered && !g.released { // rows on this node are copied too
+			o.s.register(o)
+		}
 	}
 	for i := 0; i < len(names) && !g.lasting; i++ {
 		o.held[heldLock{names[i], g.mode}]++
 	}
 	return nil
-}
-
-// acquireRows asks the hosts of this datacenter, and then those of others. All owners ask the hosts of each step in one
-// order, so two requests never deadlock each other. A row whose replicas are all down gets no lock.
-func (o *Owner) acquireRows(ctx context.Context, r *Request, wanted []int) (skipped []int, err error) {
-	g := o.begin(r)
-	all, refused := g.oneName[:0], map[int]bool{}
-	for _, i := range wanted {
-		all = append(all, r.Locks[i].name)
-	}
-	rest := make([]hostedRow, 0, fewLocks)
-	for _, everywhere := range []bool{false, true} {
-		rest = rest[:0]
-		for at := range wanted {
-			if !refused[at] && (!everywhere || r.Everywhere) {
-				rest = append(rest, hostedRow{at: at})
-			}
-		}
-		for silent := 0; err == nil && silent < maxSilent; {
-			if rest = o.sortByHost(r, wanted, rest, everywhere); len(rest) == 0 {
-				break
-			}
-			names := namesAtFirstHost(all, rest)
-			var a claimAnswer
-			if a, err = o.claim(ctx, g, rest[0].host, r, names); errors.Is(err, errSilent) {
-				err, silent = nil, silent+1
-				continue
-			}
-			for _, i := range a.Refused {
-				refused[rest[i].at], skipped = true, append(skipped, wanted[rest[i].at])
-			}
-			rest = rest[len(names):]
-		}
-	}
-	got := all
-	if skipped != nil {
-		got = nil
-		for at, name := range all {
-			if !refused[at] {
-				got = append(got, name)
-			}
-		}
-	}
-	return skipped, o.finish(g, got, err)
-}
-
-// hostedRow is a row that has yet to be claimed.
-type hostedRow struct {
-	at   int // among those that are wanted
-	host *vnodes.Node
-}
-
-// sortByHost finds the present hosts of some rows, and sorts the rows by them. It removes those that have none.
-func (o *Owner) sortByHost(r *Request, wanted []int, rows []hostedRow, everywhere bool) []hostedRow {
-	for i := range rows {
-		rows[i].host = o.s.hostOfRow(&r.Locks[wanted[rows[i].at]], everywhere)
-	}
-	rows = slices.DeleteFunc(rows, func(row hostedRow) bool { return row.host == nil || everywhere && row.host.DC == o.s.DC })
-	slices.SortFunc(rows, func(a, b hostedRow) int {
-		return cmp.Or(slices.Compare(a.host.ID[:], b.host.ID[:]), cmp.Compare(a.at, b.at))
-	})
-	return rows
-}
-
-// namesAtFirstHost returns the names of the first rows that have one host.
-func namesAtFirstHost(all []string, rows []hostedRow) (names []string) {
-	count := sort.Search(len(rows), func(i int) bool { return rows[i].host.ID != rows[0].host.ID })
-	if count == len(all) {
-		return all
-	}
-	for _, row := range rows[:count] {
-		names = append(names, all[row.at])
-	}
-	return names
 }
 
 // acquireOne takes a table lock or an advisory lock. After it has yielded, it begins at the host where it waited, so
@@ -344,17 +287,36 @@ func (o *Owner) acquireFrom(ctx context.Context, r *Request, l Lock, first vnode
 	return o.finish(g, g.oneName[:], err)
 }
 
-// claimAtAll asks one host, which orders the contenders, and then the others at once. first may be no host of the lock.
+// claimAtAll asks all hosts of a lock. After a wait it asks those that have joined or restarted meanwhile.
 func (o *Owner) claimAtAll(ctx context.Context, g *grant, r *Request, l Lock, first vnodes.HostID) error {
-	keepers, required := o.s.hostsOf(l, r.Mode)
-	voters := o.s.votersOf(l)
-	hosts := withVoters(keepers, voters)
+	for {
+		keepers, required := o.s.hostsOf(l, r.Mode)
+		voters, former := o.s.votersOf(l), o.s.formerHosts(l, r.Mode, settleRenewals)
+		switch err := o.claimAtEach(ctx, g, r, union(union(keepers, voters), slices.Concat(former...)), first); {
+		case err != nil:
+			return err
+		case g.queued.Swap(false):
+		case required == 0:
+			return nil
+		default:
+			return o.checkQuorum(g, l, keepers, voters, former)
+		}
+	}
+}
+
+// claimAtEach asks one host, which orders the contenders, and then the others at once. first may be none of them.
+func (o *Owner) claimAtEach(ctx context.Context, g *grant, r *Request, hosts []*vnodes.Node, first vnodes.HostID) error {
 	if i := slices.IndexFunc(hosts, func(n *vnodes.Node) bool { return n.ID == first }); i > 0 {
 		hosts[0], hosts[i] = hosts[i], hosts[0]
 	}
-	hosts = slices.DeleteFunc(hosts, func(n *vnodes.Node) bool { return !o.s.usable(n) })
+	o.mu.Lock()
+	hosts = slices.DeleteFunc(hosts, func(n *vnodes.Node) bool { return g.isClaimedAt(n, g.oneName[0]) })
+	o.mu.Unlock()
 	var granted atomic.Int64
 	take := func(ctx context.Context, host *vnodes.Node) error {
+		if !o.s.usable(host) {
+			return nil
+		}
 		_, err := o.claim(ctx, g, host, r, g.oneName[:])
 		switch {
 		case err == nil:
@@ -384,9 +346,6 @@ func (o *Owner) claimAtAll(ctx context.Context, g *grant, r *Request, l Lock, fi
 		others.Wait()
 		err = context.Cause(ctx)
 	}
-	if err == nil && required > 0 {
-		err = o.checkQuorum(g, l, keepers, voters)
-	}
 	return err
 }
 
@@ -397,28 +356,33 @@ const maxSilent = 3
 
 // claim asks one host, and waits until it has decided on all names.
 func (o *Owner) claim(ctx context.Context, g *grant, host *vnodes.Node, r *Request, names []string) (claimAnswer, error) {
-	sent, p := time.Now(), o.addPart(g, host)
+	sent, p := time.Now(), o.addPart(g, host, names)
 	asked, a := claimRequest{p.id, o.session, r.Mode, r.Policy, names, r.since}, answer{Claim: claimAnswer{Waiting: true}}
 	if host.ID == o.s.Self {
-		a = answer{Claim: o.s.table.try(&asked), JustStarted: sent.Sub(o.s.started) < Lease}
+		a = answer{Claim: o.s.table.try(&asked), JustStarted: sent.Sub(o.s.started) < Lease, Unsettled: o.s.unsettled()}
+		if a.Claim.Waiting {
+			g.queued.Store(true)
+		}
 	}
-	if a.Claim.Waiting {
+	if p.answered = sent; a.Claim.Waiting {
 		ctx, cancel := o.s.limit(ctx, r)
 		defer cancel()
 		var err error
-		if a, sent, err = o.await(ctx, p, asked); err != nil {
+		if a, sent, err = o.await(ctx, g, p, asked); err != nil {
 			return claimAnswer{}, err
 		}
+		p.answered = time.Now()
 	}
 	if r.Policy == NoWait && len(a.Claim.Refused) > 0 {
 		return claimAnswer{}, ErrTaken
 	}
+	p.unsettled.Store(a.Unsettled)
 	p.justStarted.Store(a.JustStarted)
 	p.confirmed.Store(sent.UnixNano())
 	return a.Claim, nil
 }
 
-func (o *Owner) addPart(g *grant, host *vnodes.Node) *part {
+func (o *Owner) addPart(g *grant, host *vnodes.Node, names []string) *part {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	p := &g.first
@@ -427,13 +391,13 @@ func (o *Owner) addPart(g *grant, host *vnodes.Node) *part {
 	} else {
 		p = &part{}
 	}
-	p.id, p.host, g.parts = o.s.newID(), host, append(g.parts, p)
+	p.id, p.host, p.names, g.parts = o.s.newID(), host, names, append(g.parts, p)
 	return p
 }
 
 // await sends a claim until it no longer waits. It returns the last answer, and when it has asked for that.
-func (o *Owner) await(ctx context.Context, p *part, asked claimRequest) (a answer, sent time.Time, err error) {
-	ctx, done := o.waiting(ctx, p, time.Now())
+func (o *Owner) await(ctx context.Context, g *grant, p *part, asked claimRequest) (a answer, sent time.Time, err error) {
+	ctx, done := o.waiting(ctx, g, p, time.Now())
 	defer done()
 	for a.Claim.Waiting = true; a.Claim.Waiting; {
 		sent = time.Now()
@@ -452,16 +416,19 @@ func (o *Owner) await(ctx context.Context, p *part, asked claimRequest) (a answe
 			o.s.send(p.host, &request{Release: []ID{p.id}}, func(answer) {})
 			return a, sent, errSilent
 		}
+		if a.Claim.Waiting {
+			g.queued.Store(true)
+		}
 	}
 	return a, sent, nil
 }
 
 // waiting returns a context that the detection of a deadlock can end.
-func (o *Owner) waiting(ctx context.Context, p *part, since time.Time) (_ context.Context, done func()) {
+func (o *Owner) waiting(ctx context.Context, g *grant, p *part, since time.Time) (_ context.Context, done func()) {
 	ctx, abort := context.WithCancelCause(ctx)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.waits[p.id] = &wait{p.host.ID, since, abort}
+	o.waits[p.id] = &wait{p.host.ID, since, abort, slices.ContainsFunc(g.parts, (*part).isGranted)}
 	o.s.register(o)
 	o.s.Stats.Waiting.Add(1)
 	return ctx, func() {
@@ -514,6 +481,7 @@ func (o *Owner) ReleaseRows(ctx context.Context, mark int64, mode Mode, except [
 	}
 	o.mu.Unlock()
 	if places != nil { // a host releases only whole claims
+		again.sort(places)
 		if _, err := o.acquireRows(ctx, &again, places); err != nil {
 			return // all rows stay locked
 		}
@@ -576,6 +544,7 @@ func (o *Owner) releaseAfterIf(mark int64, goes func(*grant) bool) {
 		}
 		o.countAdvisory(g, -1)
 		for _, p := range g.parts {
+			p.released.Store(true)
 			if p.host.ID == o.s.Self {
 				local = append(local, p.id)
 			} else {
@@ -631,7 +600,7 @@ func idsOf(parts []*part) []ID {
 
 // spreads reports whether a grant is of a lock that several nodes keep.
 func (g *grant) spreads() bool {
-	return len(g.names) == 1 && (g.names[0][0] == kindAdvisory || g.names[0][0] == kindTable && !g.mode.weak())
+	return len(g.names) == 1 && spreads(g.names[0], g.mode)
 }
 
 // upkeep returns the claims to renew. It also gives table locks and advisory locks to the hosts that lack them.
@@ -668,11 +637,11 @@ func (o *Owner) upkeep() (parts []*part) {
 func (o *Owner) spread(g *grant) {
 	l := Lock{name: g.names[0]}
 	hosts, _ := o.s.hostsOf(l, g.mode)
-	for _, host := range withVoters(hosts, o.s.votersOf(l)) {
+	for _, host := range union(hosts, o.s.votersOf(l)) {
 		if !o.s.usable(host) || slices.ContainsFunc(g.parts, func(p *part) bool { return p.host.ID == host.ID }) {
 			continue
 		}
-		sent, p := time.Now(), &part{id: o.s.newID(), host: host}
+		sent, p := time.Now(), &part{id: o.s.newID(), host: host, names: g.names}
 		g.parts = append(g.parts, p)
 		o.s.send(host, &request{Claim: &claimRequest{p.id, o.session, g.mode, NoWait, g.names, sent.UnixMicro()}}, func(a answer) {
 			if a.err == nil && len(a.Claim.Refused) == 0 {

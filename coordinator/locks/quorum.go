@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
-// errTooSoon says that a majority for an advisory lock rests on hosts that may have forgotten its holder.
+// errTooSoon says that a majority rests on hosts that may have forgotten the holder, or may not know it yet.
 var errTooSoon = errors.New("a host of the lock has just started")
 
 // votersOf returns the metadata voters if a lock requires a majority of them, and otherwise nil. That is an advisory lock
@@ -50,11 +50,11 @@ func (s *Service) requiresHosts(voters []*vnodes.Node) bool {
 	return voters == nil || !feature.VoterLocks.In(s.version())
 }
 
-// withVoters returns all nodes that are asked for a lock.
-func withVoters(hosts, voters []*vnodes.Node) []*vnodes.Node {
+// union returns a new list of some hosts and further ones, each once.
+func union(hosts, further []*vnodes.Node) []*vnodes.Node {
 	all := slices.Clone(hosts)
-	for _, n := range voters {
-		if !vnodes.Includes(hosts, n.ID) {
+	for _, n := range further {
+		if !vnodes.Includes(all, n.ID) {
 			all = append(all, n)
 		}
 	}
@@ -83,12 +83,12 @@ func (o *Owner) confirmedBy(g *grant, nodes []*vnodes.Node, count int) int64 {
 }
 
 // checkQuorum fails unless enough nodes have granted a new lock.
-func (o *Owner) checkQuorum(g *grant, l Lock, hosts, voters []*vnodes.Node) error {
+func (o *Owner) checkQuorum(g *grant, l Lock, hosts, voters []*vnodes.Node, former [][]*vnodes.Node) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var granted, remembering []*vnodes.Node
 	for _, p := range g.parts {
-		if p.confirmed.Load() == 0 || p.forgotten.Load() {
+		if !p.isGranted() {
 			continue
 		}
 		if granted = append(granted, p.host); !p.justStarted.Load() {
@@ -99,11 +99,17 @@ func (o *Owner) checkQuorum(g *grant, l Lock, hosts, voters []*vnodes.Node) erro
 		return (voters == nil || isMajority(some, voters)) && (!o.s.requiresHosts(voters) || isMajority(some, hosts))
 	}
 	// If all nodes have granted the lock, those include the node of any holder, which cannot have forgotten it.
-	byAll := len(granted) == len(o.s.Cluster.View().Ring.Nodes())
+	lacks := func(n *vnodes.Node) bool { return !vnodes.Includes(granted, n.ID) }
+	byAll := !slices.ContainsFunc(o.s.Cluster.View().Ring.Nodes(), lacks)
+	mayHaveHolder := func(hosts []*vnodes.Node) bool {
+		return !isMajority(granted, hosts) || l.name[0] == kindAdvisory && !isMajority(remembering, hosts)
+	}
 	switch {
 	case !suffice(granted):
 		return ErrNoQuorum
 	case l.name[0] == kindAdvisory && !byAll && !suffice(remembering):
+		return errTooSoon
+	case !byAll && o.s.requiresHosts(voters) && slices.ContainsFunc(former, mayHaveHolder):
 		return errTooSoon
 	}
 	return nil
@@ -129,6 +135,9 @@ func (o *Owner) isLost(g *grant) bool {
 	expired := func(at int64) bool { return time.Since(time.Unix(0, at)) >= Lease }
 	// A contender needs a majority, and can't get it while this owner has half.
 	byHosts := o.confirmedBy(g, hosts, max(1, len(hosts)-required+1))
+	for _, former := range o.s.formerHosts(l, g.mode, handoverRenewals) { // contenders still require a majority of them
+		byHosts = max(byHosts, o.confirmedBy(g, former, (len(former)+1)/2))
+	}
 	safe, voters := byHosts, o.s.votersOf(l)
 	if voters != nil {
 		safe = o.confirmedBy(g, voters, len(voters)/2+1)
@@ -150,6 +159,7 @@ func (o *Owner) Check() (err error) {
 	o.releaseIf(func(g *grant) bool {
 		lost := g.spreads() && o.isLost(g)
 		if lost {
+			o.s.Stats.Lost.Add(1)
 			err = ErrLost
 		}
 		return lost

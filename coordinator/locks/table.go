@@ -75,7 +75,7 @@ type queue struct {
 // table has the locks that a node hosts. It is safe for concurrent use, and its methods don't block.
 //
 // Invariants:
-//  1. No two holders of a lock conflict, except as admitSoleWriters allows.
+//  1. No two holders of a lock conflict, except as admitSoleWriters and adopt allow.
 //  2. A waiter conflicts with a holder, or with a waiter before it.
 type table struct {
 	mu     sync.Mutex
@@ -133,15 +133,52 @@ func (t *table) claimOf(r *claimRequest) *claim {
 	return c
 }
 
+// queueOf REQUIRES: mu is held.
+func (t *table) queueOf(name string) *queue {
+	q := t.queues[name]
+	if q == nil {
+		q = &queue{}
+		q.holders = q.room[:0]
+		t.queues[name] = q
+	}
+	return q
+}
+
+// adopt records row locks that other hosts have granted. A conflicting holder here does not prevent that: its request
+// has yet to pass those hosts, or else a failure has given the row two holders and COMMIT decides between them.
+func (t *table) adopt(copies []claimRequest, now time.Time) {
+	t.mu.Lock()
+	defer t.unlock()
+	for _, r := range copies {
+		if t.claims[r.ID] != nil {
+			continue
+		}
+		c := &claim{claimRequest: r, next: len(r.Names), renewed: now}
+		t.claims[r.ID] = c
+		for _, name := range r.Names {
+			q := t.queueOf(name)
+			q.holders = append(q.holders, c)
+		}
+	}
+}
+
+// guests returns the claims of other nodes.
+func (t *table) guests(self vnodes.HostID) []*claim {
+	t.mu.Lock()
+	defer t.unlock()
+	return t.sorted(func(c *claim) bool { return c.ID.Node != self })
+}
+
+func (t *table) has(c *claim) bool {
+	t.mu.Lock()
+	defer t.unlock()
+	return t.claims[c.ID] != nil
+}
+
 // advance takes a claim's next locks until it has to wait. REQUIRES: mu is held.
 func (t *table) advance(c *claim) {
 	for ; c.waiting(); c.next++ {
-		q := t.queues[c.Names[c.next]]
-		if q == nil {
-			q = &queue{}
-			q.holders = q.room[:0]
-			t.queues[c.Names[c.next]] = q
-		}
+		q := t.queueOf(c.Names[c.next])
 		place := q.placeOf(c)
 		switch {
 		case !q.blocks(c, place):
@@ -275,6 +312,7 @@ type Edge struct {
 	Since           int64  // microseconds, by the waiter's clock
 	Queued          bool   // the blocker doesn't hold the lock, but is ahead in its queue
 	BlockerSince    int64  // the Since of the blocker's claim
+	Spreads         bool   // the blocker holds a lock that it requires on all hosts of that lock
 }
 
 // admitSoleWriters lets a large transaction lock a further table although other writers hold it, if all of those are
@@ -320,12 +358,12 @@ func (t *table) edges() (list []Edge) {
 		q := t.queues[name]
 		for _, h := range q.holders {
 			if c.conflicts(h) {
-				list = append(list, Edge{c.Owner, h.Owner, c.ID, name, c.Mode, c.Since, false, h.Since})
+				list = append(list, Edge{c.Owner, h.Owner, c.ID, name, c.Mode, c.Since, false, h.Since, spreads(name, h.Mode)})
 			}
 		}
 		for _, w := range slices.Backward(q.waiters[:slices.Index(q.waiters, c)]) {
 			if c.conflicts(w) {
-				list = append(list, Edge{c.Owner, w.Owner, c.ID, name, c.Mode, c.Since, true, w.Since})
+				list = append(list, Edge{c.Owner, w.Owner, c.ID, name, c.Mode, c.Since, true, w.Since, false})
 				break
 			}
 		}

@@ -108,9 +108,12 @@ func (s story) sharedSnapshots() {
 	}
 }
 
-// chasedDeadlock has three sessions on three nodes wait for each other's rows.
+// chasedDeadlock has three sessions on three nodes wait for each other's rows, which have the same three keepers.
 func (s story) chasedDeadlock() {
-	const lock = "SELECT id FROM pg.a WHERE id = %d FOR UPDATE"
+	const lock = "SELECT id FROM pg.cycle_rows WHERE p = 0 AND id = %d FOR UPDATE"
+	s.play(`CREATE TABLE pg.cycle_rows (p int, id int, PRIMARY KEY (p, id))
+		SQL: INSERT INTO pg.cycle_rows VALUES (0, 1), (0, 2), (0, 3)`)
+	time.Sleep(10 * time.Second) // until locks no longer go to former replicas
 	var clients sync.WaitGroup
 	failures := make([]error, 3)
 	asked := s.requestsDuring(func() {

@@ -74,3 +74,24 @@ func TestValidationMarksOnlyTheKeyThatItChecked(t *testing.T) {
 		{name: "copied", setUp: setUp, begin: validate, other: "INSERT INTO @t VALUES (2, 1)", end: raceRetype, want: "ok ok", check: raceCount + "2"},
 	})
 }
+
+func TestRowLocksSurviveARollingRestart(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play(`CREATE SCHEMA pg
+			CREATE TABLE pg.jobs (k int PRIMARY KEY, n int)
+			SQL: INSERT INTO pg.jobs SELECT i, 0 FROM generate_series(1, 20) AS i`)
+		time.Sleep(10 * time.Second) // until one replica alone grants a row
+		holder := s.begin(0, "read committed")
+		defer holder.close()
+		holder.want("UPDATE pg.jobs SET n = 1", "20")
+		for _, machine := range []int{1, 2} {
+			s.succeed(s.machines[machine].off())
+			s.allOn()
+			time.Sleep(15 * time.Second)
+			other := s.begin(machine, "read committed")
+			other.want("SELECT k FROM pg.jobs FOR UPDATE SKIP LOCKED", "")
+			other.close()
+		}
+		holder.want("COMMIT", "")
+	})
+}

@@ -80,5 +80,6 @@ var (
 	FreedCells           = add(17, "freeing expired values")
 	BundledScans         = add(17, "scans of several ranges in one request")
 	EntryCopy            = add(18, "the [second copy of the schema](disk-failures.md#giving-up-damaged-writes) in each store")
+	MovingLocks          = add(18, "locks that survive topology changes, restarts and a broken link")
 	Compatibility        = add(18, "the setting `compatibility`")
 )
