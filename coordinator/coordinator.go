@@ -172,6 +172,8 @@ type Options struct {
 	Reopen func(table row.StorageID, tokens vnodes.Range, done func(error))
 	// Announcer is required where tables are purged.
 	Announcer Announcer
+	// FailFast reports whether this node reaches too few members to wait for broken links. It may be nil.
+	FailFast func() bool
 
 	// Links is set by New.
 	Links latency.Links
@@ -179,6 +181,15 @@ type Options struct {
 
 // Reachable reports whether a node is up, and the link to it is not broken.
 func (o *Options) Reachable(id vnodes.HostID) bool { return o.Cluster.Alive(id) && !o.Links.Broken(id) }
+
+// Available reports whether a replica counts when a request checks that its consistency level can be met. A broken link
+// is normally worth a try. A node that has lost most links answers Unavailable, so that drivers try the next node.
+func (o *Options) Available(id vnodes.HostID) bool {
+	if o.FailFast != nil && o.FailFast() {
+		return o.Reachable(id)
+	}
+	return o.Cluster.Alive(id)
+}
 
 func (o *Options) setDefaults() {
 	if o.WriteTimeout == 0 {

@@ -139,7 +139,7 @@ func (op *countOp) plan() error {
 	if err != nil {
 		return err
 	}
-	need, live, ok := tracker.Available(op.c.Cluster.Alive)
+	need, live, ok := tracker.Available(op.c.Available)
 	if !ok {
 		return &Unavailable{Level: op.r.Level, Required: need, Alive: live, Shortage: tracker.Shortage()}
 	}

@@ -175,7 +175,7 @@ func (op *readOp) usable(id vnodes.HostID) bool {
 	if s := op.r.Snapshot; s != nil && (!s.Has(id) || op.c.Links.Broken(id)) {
 		return false
 	}
-	return op.c.Cluster.Alive(id) && !slices.Contains(op.excluded, id)
+	return op.c.Available(id) && !slices.Contains(op.excluded, id)
 }
 
 // snapshotID is zero for a read of the present.

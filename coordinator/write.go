@@ -379,7 +379,7 @@ func (op *writeOp) track(target int, owners *vnodes.Replicas, rep vnodes.Replica
 		return false, err
 	}
 	t.Excuse(op.excused())
-	if need, live, ok := t.Available(op.c.Cluster.Alive); !ok {
+	if need, live, ok := t.Available(op.c.Available); !ok {
 		return false, &Unavailable{Level: op.r.Level, Required: need, Alive: live, Shortage: t.Shortage()}
 	}
 	for _, n := range owners.All() {

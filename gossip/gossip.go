@@ -205,17 +205,34 @@ func (m *Members) Load(id vnodes.HostID) (bytes uint64, ok bool) {
 
 // SetStalled tells the other nodes at once whether this node's disk hangs or is very slow.
 func (m *Members) SetStalled(stalled bool) {
-	m.news.update(func(n *news) {
-		flags := n.flags() &^ flagStalled
-		if stalled {
-			flags |= flagStalled
-		}
-		n.extra = []byte{flags}
-	}, true)
+	m.news.update(func(n *news) { n.setFlag(flagStalled, stalled) }, true)
 }
 
 // Stalled returns the other nodes that last reported a stalled disk, in no order. They may be down by now.
 func (m *Members) Stalled() []vnodes.HostID { return m.news.stalled() }
+
+// Contact is a node's judgement of its own calls to the other members.
+type Contact struct {
+	Minority bool // they reach too few members
+	CutOff   bool // the node sends its clients away for that reason
+}
+
+// SetContact tells the other nodes this node's judgement at once.
+func (m *Members) SetContact(c Contact) {
+	m.news.update(func(n *news) {
+		n.setFlag(flagMinority, c.Minority)
+		n.setFlag(flagCutOff, c.CutOff)
+	}, true)
+}
+
+// Contact returns the judgement that a node last reported. The node may be down by now.
+func (m *Members) Contact(id vnodes.HostID) Contact {
+	n, _ := m.news.of(id)
+	return Contact{Minority: n.flags()&flagMinority != 0, CutOff: n.flags()&flagCutOff != 0}
+}
+
+// Left reports whether the last news of a node announced its shutdown.
+func (m *Members) Left(id vnodes.HostID) bool { return m.view.fact(id).leaving }
 
 // Port is the gossip port, also when 0 was asked for.
 func (m *Members) Port() int { return int(m.list.LocalNode().Port) }

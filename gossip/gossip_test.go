@@ -300,6 +300,18 @@ func TestSockets(t *testing.T) {
 	}
 }
 
+func TestContactSpreadsBesideAStall(t *testing.T) {
+	inBubble(t, 3, func(b *bench) {
+		b.nodes[3].SetStalled(true)
+		for _, c := range []Contact{{Minority: true}, {Minority: true, CutOff: true}, {}} {
+			b.nodes[3].SetContact(c)
+			b.await(time.Second, "the flags to spread", func() bool {
+				return b.nodes[1].Contact(hostID(3)) == c && len(b.nodes[1].Stalled()) == 1
+			})
+		}
+	})
+}
+
 func TestStallSpreadsAndEnds(t *testing.T) {
 	inBubble(t, 3, func(b *bench) {
 		known := func(count int) func() bool {

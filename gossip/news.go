@@ -21,7 +21,8 @@ import (
 //	entry   0            16        24          32         40          42
 //	        | host id    | seq u64 | epoch u64 | load u64 | n u16     | flags u8, if n > 0 | n-1 bytes for later versions |
 //
-// Flags: 1, the node is leaving; 2, its disk is stalled. A node passes on the flags that it does not know.
+// Flags: 1, the node is leaving; 2, its disk is stalled; 4, Contact.Minority; 8, Contact.CutOff.
+// A node passes on the flags that it does not know.
 //
 // Of two entries of one node the larger seq is the newer. A node that hears of itself with a seq that it has not
 // reached (its wall clock went back across a restart) goes on above it.
@@ -39,8 +40,10 @@ const (
 	// maxExtra bounds what a later version may add, so that news fits into a packet.
 	maxExtra = 512
 
-	flagLeaving = 1
-	flagStalled = 2
+	flagLeaving  = 1
+	flagStalled  = 2
+	flagMinority = 4
+	flagCutOff   = 8
 )
 
 // leaving reports whether the node says goodbye.
@@ -51,6 +54,14 @@ func (n *news) flags() byte {
 		return 0
 	}
 	return n.extra[0]
+}
+
+func (n *news) setFlag(flag byte, on bool) {
+	flags := n.flags() &^ flag
+	if on {
+		flags |= flag
+	}
+	n.extra = []byte{flags}
 }
 
 var errNews = errors.New("gossip: malformed state message")

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -14,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/address"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/node/admin"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/network"
 	"github.com/nodedb/nodedb/node/security"
@@ -165,50 +163,6 @@ func (c *cluster) notifyStatus(m *vnodes.Node, up bool) {
 	if at := c.clientAddress(m); at.IsValid() {
 		c.door.Load().NotifyStatus(at, up)
 	}
-}
-
-// checkContact returns an error if the node reaches too few members to serve requests.
-func (c *cluster) checkContact() error {
-	ring, dc := c.View().Ring, c.Config().Datacenter
-	members := ring.Nodes()
-	if ring.RequireAwaited(vnodes.Replication{}) != nil {
-		members = slices.DeleteFunc(slices.Clone(members), func(n *vnodes.Node) bool { return n.DC != dc && !ring.Awaited(n) })
-	}
-	return contactProblem(members, dc, c.Alive, c.log.Addresses.Stranded())
-}
-
-// contactProblem requires half of the nodes that own tokens in a datacenter to be up, or of all such nodes if it has
-// none. Half, and not a majority: the loss of one node of two must not take the other out of service. A stranded node
-// also has to have found another one.
-func contactProblem(members []*vnodes.Node, dc string, alive func(vnodes.HostID) bool, stranded bool) error {
-	var local, all struct{ up, total int }
-	reached := 0
-	for _, m := range members {
-		up := 0
-		if alive(m.ID) {
-			up = 1
-		}
-		reached += up
-		if !m.OnOldRing() || m.State == vnodes.StateRemoving {
-			continue
-		}
-		all.up, all.total = all.up+up, all.total+1
-		if m.DC == dc {
-			local.up, local.total = local.up+up, local.total+1
-		}
-	}
-	if local.total == 0 {
-		local = all
-	}
-	var err error
-	if 2*local.up < local.total || stranded && reached == 1 && all.up < all.total {
-		err = fmt.Errorf("%w: %d of %d are up", admin.ErrNoContact, local.up, local.total)
-	}
-	if err != nil && stranded {
-		err = errors.Join(err, errors.New("this node's address has changed; if the other nodes' addresses have "+
-			"changed too, set join to one of their new addresses"))
-	}
-	return err
 }
 
 // nameIn returns the address under which a state lists a node, or else the node's host id.

@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/vnodes"
 )
 
 func startChanged(t *testing.T, change func(*config.Config)) (*Node, error) {
@@ -77,25 +76,5 @@ func TestASecondNodeOnOneAddressDoesNotBootstrapSilently(t *testing.T) {
 	})
 	if err == nil || !strings.Contains(err.Error(), "--join "+ip+":7000") {
 		t.Errorf("got %v", err)
-	}
-}
-
-func TestReadinessRequiresHalfOfTheDatacenter(t *testing.T) {
-	for _, c := range []struct {
-		members  string // a letter for each: its datacenter, in capitals if it is up. The first is this node.
-		stranded bool
-		ready    bool
-	}{
-		{"A", true, true}, {"Aa", false, true}, {"Aa", true, false}, {"AAa", true, true}, {"Aaa", false, false},
-		{"AAbbbbb", false, true}, {"AaaBBBB", false, false},
-	} {
-		var members []*vnodes.Node
-		for i, letter := range strings.ToLower(c.members) {
-			members = append(members, &vnodes.Node{ID: vnodes.HostID{byte(i)}, DC: string(letter), Tokens: []vnodes.Token{1}})
-		}
-		alive := func(id vnodes.HostID) bool { return c.members[id[0]] < 'a' }
-		if err := contactProblem(members, "a", alive, c.stranded); (err == nil) != c.ready {
-			t.Errorf("%+v: %v", c, err)
-		}
 	}
 }

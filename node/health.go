@@ -28,6 +28,9 @@ func (c *cluster) healthy(id vnodes.HostID) bool { return c.Alive(id) && !c.Unhe
 func (n *Node) watchHealth() {
 	life := n.jobs.Context()
 	gossip, _ := n.gossip.(peers.StallGossip) // a Host's own Membership need not spread stalls
+	if g, ok := n.gossip.(peers.ContactGossip); ok {
+		n.cluster.health.Contact.Attach(g)
+	}
 	n.cluster.health.Measure(n.metrics)
 	n.jobs.Go(func() { n.engine.ProbeDisk(life, n.FS, n.Config.Data) })
 	n.jobs.Go(func() { n.cluster.health.Run(life, gossip) })

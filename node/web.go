@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,14 +71,12 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 			switch {
 			case !n.ready.Load(), n.endDrain.Load() != nil, !n.snapshotsWork():
 				return admin.ErrStarting
-			case n.cluster.Unhealthy(n.cluster.self):
-				return errUnhealthy
 			case n.clock.Trusted() != nil:
 				return errClock
 			case n.Refilling() && !n.topology.Rebuilder.RefillBlocked():
 				return errRefilling
 			}
-			return n.cluster.checkContact()
+			return cmp.Or(n.cluster.health.Contact.Established(n.log.Addresses.Stranded()), n.cannotServe())
 		},
 		Copies: n.cluster.nodesOf, Stamp: n.cluster.Timestamp,
 		Names: n.webNames(), Console: console.Serve, Requests: n.metrics.Requests(),

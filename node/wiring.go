@@ -110,6 +110,7 @@ func (n *Node) openTransport() error {
 	}
 	n.transport = gatedTransport{transport, n.cluster.protocolVersion, n.witness}
 	n.cluster.transport = n.transport
+	n.cluster.health.Contact = peers.Contact{Self: id, DC: n.Config.Datacenter, Cluster: n.cluster, Transport: transport}
 	n.forwarder = forward.New(forward.Options{
 		Self: id, Datacenter: n.Config.Datacenter, Transport: n.transport, Peer: n.cluster.peerByID, Version: n.cluster.protocolVersion,
 	})
@@ -204,6 +205,7 @@ func (n *Node) openCluster() (err error) {
 	n.coordinator = coordinator.New(coordinator.Options{
 		Self: c.self, DC: n.Config.Datacenter, Cluster: c, Transport: n.transport, Local: n.replica, Hints: n.hints, BatchLog: n.batches, Clock: n.clock,
 		Forwarder:    n.forwarder,
+		FailFast:     c.health.Contact.FailFast,
 		Admission:    &c.admission,
 		Memory:       n.memory,
 		Traces:       c.traces,

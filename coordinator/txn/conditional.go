@@ -415,7 +415,7 @@ func (p *proposer) electorate(t *consistency.Tracker) (to []*vnodes.Node, err er
 	if err = t.StartSerial(p.r.Serial, p.owners, p.rep, p.c.DC); err != nil {
 		return nil, err
 	}
-	if need, live, ok := t.Available(p.c.Cluster.Alive); !ok {
+	if need, live, ok := t.Available(p.c.Available); !ok {
 		return nil, &coordinator.Unavailable{Level: p.r.Serial, Required: need, Alive: live, Shortage: t.Shortage()}
 	}
 	if err := coordinator.CheckOwed(p.view, p.r.Level, p.owners, &p.r.Spec); err != nil {

@@ -586,7 +586,7 @@ func (p *participant) mutation(list []*row.Mutation, level consistency.Level) (*
 	if err := tracker.StartWrite(level, p.owners, p.rep, p.c.DC); err != nil {
 		return nil, err
 	}
-	if need, live, ok := tracker.Available(p.c.Cluster.Alive); !ok {
+	if need, live, ok := tracker.Available(p.c.Available); !ok {
 		return nil, &coordinator.Unavailable{Level: level, Required: need, Alive: live, Shortage: tracker.Shortage()}
 	}
 	if err := coordinator.CheckOwed(p.view, level, p.owners, &p.r.Spec); err != nil {

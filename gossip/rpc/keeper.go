@@ -10,9 +10,9 @@ import (
 const sweepStep = 2 * time.Millisecond
 
 const (
-	// maxWatched is how many main links are pinged while they have no calls. A small cluster thus knows of a broken link
+	// MaxWatched is how many main links are pinged while they have no calls. A small cluster thus knows of a broken link
 	// before a request needs it, and an idle node of a large cluster pays no more than that.
-	maxWatched = 6
+	MaxWatched = 6
 	// watchedFactor is how many times Options.Idle a watched connection stays open without calls.
 	watchedFactor = 10
 	// trailingPings is for how many intervals after its last call any other main link is pinged.

@@ -20,11 +20,11 @@ func echoPeers(t *testing.T, n int) (peers []Peer) {
 // The test runs the keepers' pings itself, at times of its choice.
 func TestOnlyAFewIdleLinksArePingedAndKept(t *testing.T) {
 	a := newTCP(t, Options{Identity: identity(1, 9), Ping: time.Hour, Idle: 30 * time.Hour, Silence: time.Hour})
-	for i, peer := range echoPeers(t, 3*maxWatched) {
+	for i, peer := range echoPeers(t, 3*MaxWatched) {
 		if r := call(a, peer, VerbPing, nil, time.Minute); r.err != nil {
 			t.Fatal(r.err)
 		}
-		c, watched := a.link(peer, laneData).cur.Load(), i < maxWatched
+		c, watched := a.link(peer, laneData).cur.Load(), i < MaxWatched
 		if c.ping(a.now() + int64(time.Hour)); c.rested != 0 {
 			t.Errorf("link %d rests right after a call", i)
 		}
@@ -44,7 +44,7 @@ func TestOnlyAFewIdleLinksArePingedAndKept(t *testing.T) {
 func TestClosingIdleConnectionsFailsNoCall(t *testing.T) {
 	a := newTCP(t, Options{Identity: identity(1, 9), Ping: time.Millisecond, Idle: time.Nanosecond})
 	var all sync.WaitGroup
-	for _, peer := range echoPeers(t, maxWatched+2) {
+	for _, peer := range echoPeers(t, MaxWatched+2) {
 		all.Go(func() {
 			for a.Stats().Dials.Load() < 50 {
 				if r := call(a, peer, VerbPing, nil, time.Minute); r.err != nil {

@@ -38,7 +38,7 @@ type Options struct {
 	// two pings and the retransmission of a lost packet (0.2 to 1 s) would cut healthy connections. Default 4 s.
 	Silence time.Duration
 	// Idle closes a connection we dialled that had no call for so long; the next call dials again. Default 30 s. A
-	// watched connection (maxWatched) stays watchedFactor times as long.
+	// watched connection (MaxWatched) stays watchedFactor times as long.
 	Idle time.Duration
 	// Backoff is the pause after a failed dial, doubling up to MaxBackoff; calls in a pause fail at once. Defaults
 	// 50 ms and 1 s.
@@ -168,7 +168,7 @@ func Listen(addr string, o Options) (*TCP, error) {
 	t := &TCP{opts: o, ln: ln, start: time.Now(), hellos: make(chan struct{}, o.MaxHellos)}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.ident.Store(hello)
-	t.watched = make(chan struct{}, maxWatched)
+	t.watched = make(chan struct{}, MaxWatched)
 	t.links.m = map[linkKey]*link{}
 	t.mu.conns = map[conn]struct{}{}
 	t.failures.init()

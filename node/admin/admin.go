@@ -44,7 +44,7 @@ import (
 var ErrStarting = errors.New("the node is starting or draining")
 
 // ErrNoContact is what /readyz reports while the node runs, but too many of the others are down or out of reach.
-var ErrNoContact = errors.New("the node reaches too few members")
+var ErrNoContact = peers.ErrNoContact
 
 // ErrDrained reports that an operator has asked this node to stop.
 var ErrDrained = errors.New("this node was asked to drain and stop")

@@ -31,6 +31,7 @@ func (a *API) status(local bool) api.Status {
 			PeerAddress: at.Peer, CQLAddress: at.CQL, HTTPAddress: at.HTTP,
 			Voter: st.IsVoter(m.ID), Diverged: m.State != vnodes.StateRemoving && a.Log.HasDiverged(m.ID),
 			DiskStalled: a.Peers.Health.Stalled(m.ID), Unhealthy: a.Cluster.Unhealthy(m.ID),
+			CutOff: a.Peers.Health.Contact.CutOff(m.ID),
 		}
 		if local && m.ID != a.Self {
 			s.Nodes[i].Unreported = true

@@ -115,7 +115,7 @@ const plainChecks = `absent ascending-keys balance certificate clock clock-refus
 	dead-data disk disk-full disk-stalled down file-system growing-partition hints hot-partition lag link memory moved
 	one-copy open open-files plain-passwords provisional-index quorum racks release schema scrub-overdue settings silent
 	split-brain swap tablespace-disk tablespace-full tablespace-missing timestamps-ahead too-few-nodes upgrade-held
-	voters large-partition tombstones-per-read too-small throttled replication`
+	voters large-partition tombstones-per-read too-small throttled replication cut-off`
 
 func findingText(finding object, member, _ string) bool {
 	return listed("problem fix", member) && listed(plainChecks, finding["check"])

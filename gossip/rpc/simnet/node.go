@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -179,7 +180,7 @@ func (n *Network) fail(f *flight, at time.Time, err error) {
 
 // reset ends a call as a closed connection does, after the time a packet takes. REQUIRES: mu.
 func (n *Network) reset(f *flight) {
-	err := fmt.Errorf("%w: %s: connection refused", rpc.ErrUnreachable, f.call.To.Addr)
+	err := fmt.Errorf("%w: %s: %w", rpc.ErrUnreachable, f.call.To.Addr, syscall.ECONNREFUSED)
 	n.fail(f, time.Now().Add(n.delay(f.call.To.Addr, f.from.addr, mix(f.hash, 2))), err)
 }
 

@@ -224,6 +224,8 @@ func printClusterNotes(w io.Writer, nodes []RingNode) {
 	}
 	note("SPLIT BRAIN: the metadata of %s has diverged from this node's, so no data is exchanged with them. "+
 		SplitBrainAdvice+"\n", func(n *RingNode) bool { return n.Diverged })
+	note("CUT OFF: too few nodes can be reached from %s, so clients are sent to other nodes.\n",
+		func(n *RingNode) bool { return n.CutOff })
 	note("UNHEALTHY: the disk of %s hangs or is very slow, so requests use other replicas where they can.\n",
 		func(n *RingNode) bool { return n.Unhealthy })
 	note("The disk of %s hangs or is very slow.\n", func(n *RingNode) bool { return n.DiskStalled && !n.Unhealthy })

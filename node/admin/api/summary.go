@@ -55,7 +55,7 @@ func compareAddresses(a, b string) int {
 // urgency is above 0 for a node that needs attention. Faults that the counts of a rack do not show come first.
 func urgency(n *RingNode) int {
 	switch {
-	case n.Diverged, n.DiskStalled, n.Unhealthy, n.Unreported && n.State == "up":
+	case n.Diverged, n.DiskStalled, n.Unhealthy, n.CutOff, n.Unreported && n.State == "up":
 		return 4
 	case n.State == "down":
 		return 3

@@ -262,6 +262,27 @@ func TestHungDisksOfADatacenterCauseAFailover(t *testing.T) {
 	})
 }
 
+func TestCutOffNodeIsUnreadyButASurvivorIsReady(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.net.Partition([]string{ip(1)}, []string{ip(2), ip(3)})
+		time.Sleep(7 * time.Second)
+		s.wantPage(1, "/readyz", http.StatusServiceUnavailable, "too few members")
+		s.wantPage(2, "/readyz", http.StatusOK, "")
+		s.wantPage(1, "/v1/ring", http.StatusOK, `"cut_off"`)
+		s.wantPage(1, "/v1/doctor", http.StatusOK, "sends its clients away")
+		s.wantPage(1, "/metrics", http.StatusOK, "\nnodedb_cut_off 1")
+		s.net.HealAll()
+		time.Sleep(2 * time.Second)
+		s.wantPage(1, "/readyz", http.StatusOK, "")
+		s.kill(2)
+		s.kill(3)
+		for range 12 {
+			time.Sleep(time.Second)
+			s.wantPage(1, "/readyz", http.StatusOK, "")
+		}
+	})
+}
+
 func TestNotReadyBeforeSnapshotsWork(t *testing.T) {
 	tellTopology(t, "east", 0, "'east': 1", func(s topologyStory) {
 		s.play(healthTables)

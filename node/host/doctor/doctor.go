@@ -160,6 +160,8 @@ func (d *Diagnosis) member(c *Cluster, m *Member) {
 	d.check("down", m.State == "down" && c.expected(m), Fault, at, "is down", fix)
 	d.check("disk-stalled", m.DiskStalled, Fault, at, "has a disk that hangs or is very slow",
 		"Check the device and the kernel's log. The node recovers by itself when its disk does; otherwise stop and replace it.")
+	d.check("cut-off", m.CutOff, Fault, at, "reaches too few nodes, and sends its clients away",
+		"Check its network, and open storage_port and gossip_port in both directions. The node then recovers by itself.")
 	d.check("silent", m.Silent && c.expected(m), Fault, at,
 		"is up according to gossip, but does not respond to "+c.Address,
 		"If the node is running, open storage_port between the nodes and check its load.")

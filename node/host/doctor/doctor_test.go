@@ -128,6 +128,7 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"replication":  func(p *patient) { p.Raisable = []string{"k"} },
 		"silent":       func(p *patient) { p.Silent = true },
 		"disk-stalled": func(p *patient) { p.DiskStalled = true },
+		"cut-off":      func(p *patient) { p.CutOff = true },
 		"damage":       func(p *patient) { p.Vitals.Damage.Unhealed = "no room" },
 		"rebuild":      func(p *patient) { p.Vitals.Damage.Rebuilding = []string{"k.t"} },
 		"violated-constraint": func(p *patient) {

@@ -32,6 +32,8 @@ type Health struct {
 	Cluster Cluster
 	Disk    func() storage.DiskState
 	Logger  *slog.Logger
+	// Contact is checked by Run too.
+	Contact Contact
 
 	stalled atomic.Pointer[map[vnodes.HostID]bool] // live members with a stalled disk; true for the unhealthy ones
 
@@ -56,15 +58,31 @@ func (h *Health) Stalled(id vnodes.HostID) bool {
 	return stalled
 }
 
-// Run samples this node's disk and follows the other members' news, until ctx ends. gossip may be nil.
+// Run samples this node's disk and links, and follows the members' news, until ctx ends. gossip may be nil.
 func (h *Health) Run(ctx context.Context, gossip StallGossip) {
 	step := func(_ context.Context, run *background.Run) error {
 		run.Skip()
 		h.update(run, gossip)
+		h.checkContact(run)
 		return nil
 	}
 	background.Loop(ctx, background.Job{
 		Name: "health_check", Control: true, Pause: storage.DiskSamplePause, Step: step,
+	})
+}
+
+func (h *Health) checkContact(run *background.Run) {
+	if !h.Contact.check(time.Now()) {
+		return
+	}
+	err := h.Contact.Err()
+	run.Go(func() error { // the log may be on a disk that hangs
+		if err != nil {
+			h.Logger.Warn("this node is cut off, and sends clients to other nodes; check the network", "error", err)
+		} else {
+			h.Logger.Info("this node is no longer cut off")
+		}
+		return nil
 	})
 }
 
@@ -151,6 +169,8 @@ func (h *Health) Measure(r *metrics.Registry) {
 	number := map[bool]float64{true: 1}
 	r.GaugeFunc("nodedb_storage_disk_stalled", "1 while this node's disk hangs or is very slow, otherwise 0.",
 		func() float64 { return number[h.Stalled(h.Self)] })
+	r.GaugeFunc("nodedb_cut_off", "1 while this node sends clients away because it reaches too few nodes, otherwise 0.",
+		func() float64 { return number[h.Contact.CutOff(h.Self)] })
 	r.GaugeVecFunc("nodedb_member_unhealthy",
 		"1 for each node that requests avoid because its disk is stalled. Only this node is listed while it is healthy.",
 		[]string{"address"}, func(emit metrics.Emit) {

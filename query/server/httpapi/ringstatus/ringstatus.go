@@ -126,6 +126,7 @@ type RingNode struct {
 
 	DiskStalled bool `json:"disk_stalled,omitempty" doc:"the node reports that its disk hangs or is very slow"`
 	Unhealthy   bool `json:"unhealthy,omitempty" doc:"requests avoid the node, because its disk is stalled and at least half of the disks are not"`
+	CutOff      bool `json:"cut_off,omitempty" doc:"the node sends clients away, because it reaches too few nodes"`
 
 	PeerAddress string `json:"peer_address,omitempty" doc:"IP:PORT that it advertises to other nodes"`
 	CQLAddress  string `json:"cql_address,omitempty" doc:"IP:PORT that it advertises to drivers"`
