@@ -66,3 +66,22 @@ func TestUnhealthyReplicaIsAwaitedOrExcluded(t *testing.T) {
 		}
 	})
 }
+
+func TestNodeInAMinorityAnswersUnavailable(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		node := c.nodes[0]
+		c.mu.Lock()
+		c.mu.broken = func(from, _ int) bool { return from == 0 }
+		c.mu.Unlock()
+		node.coordinator.FailFast = func() bool { return true }
+		_, readErr := node.read(consistency.Quorum, "k")
+		for _, err := range []error{readErr, node.write(consistency.Quorum, mutation("k", 1, "a", 10))} {
+			if e, ok := errors.AsType[*coordinator.Unavailable](err); !ok || e.Alive != 1 {
+				t.Errorf("at QUORUM: %v", err)
+			}
+		}
+		if _, err := node.read(consistency.One, "k"); err != nil {
+			t.Errorf("at ONE: %v", err)
+		}
+	})
+}
