@@ -160,6 +160,9 @@ func (c *cluster) notifyTopology(m *vnodes.Node, change native.TopologyChange) {
 
 // notifyStatus tells drivers that a member came up or went down. REQUIRES: the node is ready.
 func (c *cluster) notifyStatus(m *vnodes.Node, up bool) {
+	if rival := addressOf(c.clientAddress).rival(c.View().Ring, m); !up && rival != nil && c.Alive(rival.ID) {
+		return // Drivers would stop using the live member that has the address now.
+	}
 	if at := c.clientAddress(m); at.IsValid() {
 		c.door.Load().NotifyStatus(at, up)
 	}

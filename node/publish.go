@@ -185,17 +185,8 @@ func (n *Node) notify(before *view.View, st *metalog.State, target schema.Target
 			n.doors.native.NotifySchema(change)
 		}
 	}
-	for i := range st.Members {
-		m := &st.Members[i]
-		old, known := before.Ring.Node(m.ID)
-		if m.State == vnodes.StateNormal && (!known || old.State != vnodes.StateNormal) {
-			n.cluster.notifyTopology(&m.Node, native.NewNode)
-		}
-	}
-	for _, old := range before.Ring.Nodes() {
-		if _, still := st.Ring.Node(old.ID); !still {
-			n.cluster.notifyTopology(old, native.RemovedNode)
-		}
+	if before.Ring != st.Ring {
+		notifyMembers(n.doors.native, before.Ring, st.Ring, n.cluster.clientAddress)
 	}
 }
 
