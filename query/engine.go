@@ -34,6 +34,9 @@ type Session = sqlsession.Session
 // Params are a request's options: see exec.Params.
 type Params = exec.Params
 
+// Warned has the warnings that a connection has received: see plan.Warned.
+type Warned = plan.Warned
+
 // NoTimestamp in Params says that the client gave none.
 const NoTimestamp = exec.NoTimestamp
 
@@ -191,7 +194,7 @@ func (e *Engine) Query(ctx context.Context, s *Session, cql string, p *Params) (
 		}
 		return nil, err
 	}
-	return e.run(ctx, s, planned, p)
+	return e.runForClient(ctx, s, planned, p)
 }
 
 func (e *Engine) run(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
@@ -269,17 +272,6 @@ func (e *Engine) runBody(ctx context.Context, s *Session, planned *plan.Plan, p 
 // statementID names a prepared statement as Cassandra does: MD5 of the session's keyspace and the text.
 func statementID(keyspace, text string) [16]byte { return md5.Sum([]byte(keyspace + text)) }
 
-// idFor names a statement for a client that prepares it. One whose names are all full keeps its id after USE: the session's keyspace isn't in it. Nodes of before had it in, and a driver that
-// has such an id gives up on the statement when it gets another one: so it gets the id again that it has just asked for in vain.
-func (e *Engine) idFor(s *Session, p *plan.Plan) [16]byte {
-	language := preparedLanguage(s, p)
-	id := idIn(language, p.Session, p.Text)
-	if p.Qualified && p.Session != "" && !e.missed.has(s.Client, id) {
-		return idIn(language, "", p.Text)
-	}
-	return id
-}
-
 // Prepare plans a statement for Execute.
 func (e *Engine) Prepare(ctx context.Context, s *Session, cql, keyspace string) (*Prepared, error) {
 	if err := ctx.Err(); err != nil {
@@ -299,8 +291,8 @@ func (e *Engine) Prepare(ctx context.Context, s *Session, cql, keyspace string) 
 			"the limit is %d (prepared_statements_cache_size); "+
 			"use bind parameters for its values", len(cql), st.bytes, e.prepared.maxBytes)
 	}
-	id := e.idFor(s, planned)
-	e.prepared.put(id, st)
+	id := e.identify(s, st)
+	e.prepared.put(keyOf(id), st)
 	return describePrepared(id, planned), nil
 }
 
@@ -335,6 +327,12 @@ func (e *Engine) Start(ctx context.Context, s *Session, id [16]byte, p *Params, 
 		return false
 	}
 	p.Identity, p.Operation = s.Identity, operationOf(planned)
+	if answer := done; len(planned.Warnings) > 0 {
+		done = func(res *Result, err error) {
+			dropRepeatedWarnings(res, p, planned)
+			answer(res, err)
+		}
+	}
 	return e.allow(s, planned) == nil && e.exec.Start(e.WithLevelTimeout(ctx, s), planned, p, done)
 }
 
@@ -345,43 +343,74 @@ func (e *Engine) Execute(ctx context.Context, s *Session, id [16]byte, p *Params
 	if err != nil {
 		return nil, err
 	}
-	return e.run(ctx, s, planned, p)
+	return e.runForClient(ctx, s, planned, p)
 }
 
-// lookupFor is lookup for a client, which will prepare the statement anew where it isn't known.
+// runForClient runs a statement, and leaves out the warnings that the client's connection has had.
+func (e *Engine) runForClient(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	res, err := e.run(ctx, s, planned, p)
+	dropRepeatedWarnings(res, p, planned)
+	return res, err
+}
+
+// dropRepeatedWarnings applies Params.Warned to a result, which may be nil.
+func dropRepeatedWarnings(res *Result, p *Params, plans ...*plan.Plan) {
+	if res != nil && len(res.Warnings) > 0 { // results without warnings may be shared
+		res.Warnings = p.Warned.Filter(res.Warnings, plans...)
+	}
+}
+
+// lookupFor is lookup for a client, which prepares the statement again after UNPREPARED. That is also how gocql learns
+// the new types of bind parameters. A driver that then repeats the old id gets an error, or it would never stop.
 func (e *Engine) lookupFor(s *Session, id [16]byte) (*plan.Plan, error) {
 	p, err := e.lookup(id)
-	var answered *wire.Error
-	if errors.As(err, &answered) && answered.Code == wire.CodeUnprepared {
-		e.missed.add(s.Client, id)
+	answered, ok := errors.AsType[*wire.Error](err)
+	if retyped := answered == wire.ErrRetyped; retyped || ok && answered.Code == wire.CodeUnprepared {
+		if insists := e.missed.add(s.Client, id); retyped && !insists {
+			return nil, &wire.Error{Code: wire.CodeUnprepared, Message: answered.Message, ID: id}
+		}
 	}
 	return p, err
 }
 
-// lookup finds a prepared statement's plan, made anew if its table changed.
+// lookup finds a prepared statement's plan. It returns wire.ErrRetyped if the id is for other types of values.
 func (e *Engine) lookup(id [16]byte) (*plan.Plan, error) {
-	st, ok := e.prepared.get(id)
+	st, ok := e.prepared.get(keyOf(id))
 	if !ok {
 		err := wire.Errorf(wire.CodeUnprepared, "Prepared query with ID %x not found (either the query was not prepared on this host, "+
 			"the host has been restarted, or you have prepared too many queries and it has been evicted)", id)
 		err.ID = id
 		return nil, err
 	}
+	planned, err := e.currentPlan(st)
+	if err != nil {
+		return nil, err
+	}
+	if !e.fits(id, st, planned) {
+		return nil, wire.ErrRetyped
+	}
+	return planned.Plan, nil
+}
+
+// currentPlan returns a statement's plan, made anew if its table changed.
+func (e *Engine) currentPlan(st *statement) (*signedPlan, error) {
 	planned := st.plan.Load()
 	if planned.Catalog == e.exec.Catalog() {
 		return planned, nil
 	}
 	now := e.exec.Schema()
 	if planned.Valid(now) {
-		fresh := *planned
+		fresh := *planned.Plan
 		fresh.Catalog = now.Catalog
-		st.plan.Store(&fresh)
-		return &fresh, nil
+		planned = &signedPlan{&fresh, planned.signature}
+		st.plan.Store(planned)
+		return planned, nil
 	}
-	planned, err := e.planAlone(context.Background(), nil, st.language, st.text, st.keyspace) // for all its clients
+	fresh, err := e.planAlone(context.Background(), nil, st.language, st.text, st.keyspace) // for all its clients
 	if err != nil {
 		return nil, err
 	}
+	planned = sign(fresh)
 	st.plan.Store(planned)
 	return planned, nil
 }
@@ -423,12 +452,15 @@ func (e *Engine) Batch(ctx context.Context, s *Session, kind BatchKind, sts []Ba
 		res, err = e.batchTimed(ctx, s, k, items, p)
 		e.ConstraintCounts().Count(err)
 	}
-	if e.audited(s) {
+	if e.audited(s) || res != nil && len(res.Warnings) > 0 {
 		plans := make([]*plan.Plan, 0, len(items))
 		for i := range items {
 			plans = append(plans, items[i].Plan)
 		}
-		e.audit.Ran(s, err, plans...)
+		dropRepeatedWarnings(res, p, plans...)
+		if e.audited(s) {
+			e.audit.Ran(s, err, plans...)
+		}
 	}
 	return res, err
 }

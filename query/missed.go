@@ -1,47 +1,70 @@
 package query
 
 import (
+	"cmp"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// missed keeps which prepared statements clients have just asked for in vain.
+// missed keeps which prepared statements clients have just asked for in vain. Each miss is kept for the connection and
+// for its machine, because drivers may prepare again on another connection.
 type missed struct {
-	mu sync.Mutex
-	at map[miss]time.Time
+	mu            sync.Mutex
+	recent, older map[missKey]*miss
 }
 
-// miss is a client's machine and the id that it asked for: drivers may prepare anew on another connection.
+type missKey struct {
+	client    string
+	statement statementKey
+}
+
 type miss struct {
-	host string
-	id   [16]byte
+	id       [16]byte
+	at       time.Time
+	replaced atomic.Bool // the client has prepared the statement since, and got another id
 }
 
 const (
-	maxMissed  = 4096 // beyond it the list begins anew
+	maxMissed  = 16384 // beyond it the recent misses replace the older ones
 	missedTime = time.Minute
 )
 
-func missOf(client string, id [16]byte) miss {
+func machineOf(client string) string {
 	if host, _, err := net.SplitHostPort(client); err == nil {
-		client = host
+		return host
 	}
-	return miss{client, id}
+	return client
 }
 
-func (m *missed) add(client string, id [16]byte) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.at == nil || len(m.at) >= maxMissed {
-		m.at = make(map[miss]time.Time)
+// find returns a miss that has not expired, or nil. REQUIRES: mu is held.
+func (m *missed) find(client string, statement statementKey) *miss {
+	for _, misses := range [...]map[missKey]*miss{m.recent, m.older} {
+		if found := misses[missKey{client, statement}]; found != nil && time.Since(found.at) < missedTime {
+			return found
+		}
 	}
-	m.at[missOf(client, id)] = time.Now()
+	return nil
 }
 
-func (m *missed) has(client string, id [16]byte) bool {
+// add records a miss. It reports whether the connection has kept the id although it was given another.
+func (m *missed) add(client string, id [16]byte) (insists bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	at, ok := m.at[missOf(client, id)]
-	return ok && time.Since(at) < missedTime
+	key := keyOf(id)
+	last := m.find(client, key)
+	if m.recent == nil || len(m.recent) >= maxMissed {
+		m.recent, m.older = map[missKey]*miss{}, m.recent
+	}
+	now := &miss{id: id, at: time.Now()}
+	m.recent[missKey{client, key}], m.recent[missKey{machineOf(client), key}] = now, now
+	return last != nil && last.id == id && last.replaced.Load()
+}
+
+// last returns a client's last miss of a statement, or nil.
+func (m *missed) last(client string, statement statementKey) *miss {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return cmp.Or(m.find(client, statement), m.find(machineOf(client), statement))
 }

@@ -12,9 +12,12 @@ import (
 type statement struct {
 	text, keyspace string
 	language       Language
-	plan           atomic.Pointer[plan.Plan]
+	plan           atomic.Pointer[signedPlan]
 	used           atomic.Int64 // the cache's tick when it was last asked for
 	bytes          int64        // what it is taken to cost in memory
+
+	plainID        [16]byte
+	plainSignature signature // the first that this node saw, which clients with plainID are taken to have
 }
 
 // A prepared statement is taken to cost this much memory, in bytes: its entry, plan and metadata; and a literal of two characters (`1,` in a list) is a node of
@@ -32,7 +35,7 @@ const denseBytes = 1 << 20
 
 func newStatement(text, keyspace string, p *plan.Plan) *statement {
 	s := &statement{text: text, keyspace: keyspace, bytes: max(costOf(len(text)), int64(p.Cost))}
-	s.plan.Store(p)
+	s.plan.Store(sign(p))
 	return s
 }
 
@@ -45,18 +48,18 @@ type cache struct {
 	tick     atomic.Int64
 	mu       struct {
 		sync.RWMutex
-		statements map[[16]byte]*statement
+		statements map[statementKey]*statement
 		bytes      int64 // cost of all
 	}
 }
 
 func newCache(max int, maxBytes int64) *cache {
 	c := &cache{max: max, maxBytes: maxBytes}
-	c.mu.statements = make(map[[16]byte]*statement)
+	c.mu.statements = make(map[statementKey]*statement)
 	return c
 }
 
-func (c *cache) get(id [16]byte) (*statement, bool) {
+func (c *cache) get(id statementKey) (*statement, bool) {
 	c.mu.RLock()
 	s, ok := c.mu.statements[id]
 	c.mu.RUnlock()
@@ -67,7 +70,7 @@ func (c *cache) get(id [16]byte) (*statement, bool) {
 }
 
 // put keeps a statement. REQUIRES: it costs at most maxBytes.
-func (c *cache) put(id [16]byte, s *statement) {
+func (c *cache) put(id statementKey, s *statement) {
 	s.used.Store(c.tick.Add(1))
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -80,7 +83,7 @@ func (c *cache) put(id [16]byte, s *statement) {
 }
 
 // drop forgets a statement, if it is there. REQUIRES: mu is held.
-func (c *cache) drop(id [16]byte) {
+func (c *cache) drop(id statementKey) {
 	if s, ok := c.mu.statements[id]; ok {
 		c.mu.bytes -= s.bytes
 		delete(c.mu.statements, id)
@@ -90,7 +93,7 @@ func (c *cache) drop(id [16]byte) {
 // evict drops the least recently used sixteenth, at least one. REQUIRES: mu is held, and there is one.
 func (c *cache) evict() {
 	type entry struct {
-		id   [16]byte
+		id   statementKey
 		used int64
 	}
 	list := make([]entry, 0, len(c.mu.statements))

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/sql/distributed"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -95,7 +96,11 @@ func (e *Engine) personalize(ctx context.Context, s *Session, p *plan.Plan) (*pl
 		return p, nil
 	}
 	in := &settings.Session{User: s.Identity, Database: settings.DefaultDatabase}
-	return e.planSQL(ctx, in, LanguageSQL, p.Text, p.Session, body.Hints)
+	own, err := e.planSQL(ctx, in, LanguageSQL, p.Text, p.Session, body.Hints)
+	if err == nil && own.Catalog != p.Catalog && !plan.BindsAlike(p.Markers, own.Markers) {
+		return nil, wire.ErrRetyped
+	}
+	return own, err
 }
 
 // Run runs a plan of PlanSQL.

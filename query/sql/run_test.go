@@ -267,3 +267,25 @@ func TestMasksAndViews(t *testing.T) {
 		}
 	}
 }
+
+func TestPagesKeepTheirColumns(t *testing.T) {
+	nodes := start(t, 2, 1)
+	a := nodes[0]
+	a.fill(9, 3)
+	const text = "SELECT * FROM t x ORDER BY v"
+	a.params.PageSize, nodes[1].params.PageSize = 2, 2
+	res, err := a.page(text, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	first := res.Columns
+	sameName := func(a, b query.ColumnSpec) bool { return a.Name == b.Name }
+	for i, c := range nodes {
+		c.must("ALTER TABLE t ADD a%d int", i)
+		if res, err = c.page(text, res.PageState); err != nil || !slices.EqualFunc(res.Columns, first, sameName) {
+			t.Fatalf("node %d: %+v, %v", i, res, err)
+		}
+	}
+	a.must("ALTER TABLE t DROP s")
+	a.refuses(text, res.PageState, "columns changed")
+}

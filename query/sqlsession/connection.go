@@ -47,6 +47,7 @@ type Connection struct {
 	data     Transaction // the reads and writes of block
 	backend  backend
 
+	warned        plan.Warned
 	warnedOfLevel bool
 }
 
@@ -269,7 +270,7 @@ func (c *Connection) Run(ctx context.Context, p *plan.Plan, params *exec.Params)
 	var warnings []string
 	c.settings, warnings = c.backend.takeBack()
 	c.follow()
-	for _, w := range append(warnings, res.Warnings...) {
+	for _, w := range append(warnings, c.warned.Filter(res.Warnings, p)...) {
 		if !slices.Contains(res.Remarks, w) {
 			c.warn(sqlstate.Warning, w)
 		} else if least := c.Settings().Values[settings.ClientMinMessages]; least != "error" && least != "warning" {

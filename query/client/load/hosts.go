@@ -15,6 +15,8 @@ import (
 
 var errNoHost = errors.New("no node is connected")
 
+var errRetyped = fmt.Errorf("%w: the type of a column changed during the load; load the file again", ErrStopped)
+
 // host is one node: a connection, kept up by a goroutine of its own, and the statement prepared on it.
 type host struct {
 	addr     string
@@ -38,6 +40,9 @@ type hosts struct {
 	turn  atomic.Uint32
 	owned sync.WaitGroup
 	stop  context.CancelFunc
+
+	first   *wire.Prepared // has the types for which the rows are encoded
+	retyped atomic.Bool    // a node has prepared the statement with other types
 }
 
 // dialFirst connects to the first host that answers.
@@ -64,7 +69,7 @@ func withPort(addr string) string {
 // newHosts takes over the first connection, on which the statement is prepared, and connects to the others on its own.
 func newHosts(ctx context.Context, o *Options, cql string, first Conn, addr string, p *wire.Prepared, others []string) *hosts {
 	ctx, stop := context.WithCancel(ctx)
-	h := &hosts{o: o, cql: cql, stop: stop}
+	h := &hosts{o: o, cql: cql, stop: stop, first: p}
 	seen := map[string]bool{}
 	for _, a := range append([]string{addr}, others...) {
 		if !seen[a] && len(h.all) < MaxHosts {
@@ -126,6 +131,10 @@ func (h *hosts) prepare(ctx context.Context, one *host, conn Conn) bool {
 	defer budget.Recover(&ignored, "preparing a load's statement")
 	p, err := conn.Prepare(ctx, h.cql)
 	if err != nil {
+		return false
+	}
+	if !p.BindsLike(h.first) {
+		h.retyped.Store(true)
 		return false
 	}
 	one.live.Store(&prepared{conn, p.ID, p.ResultID})

@@ -146,6 +146,11 @@ func (s *sender) send(j *job) {
 			s.results <- result{j, budget.Panicked(nil, p, "sending rows")}
 		}
 	}()
+	if s.hosts.retyped.Load() {
+		s.fail(errRetyped)
+		s.results <- result{j, errRetyped}
+		return
+	}
 	one, on := s.hosts.pick()
 	if one == nil {
 		s.results <- result{j, errNoHost}

@@ -49,6 +49,8 @@ type Session struct {
 	version wire.Version
 	nodes   []*node
 	turn    atomic.Uint32
+
+	firstPrepared sync.Map // *wire.Prepared, by its text
 }
 
 // node is a node, and what is prepared on its connection.

@@ -33,10 +33,23 @@ func (s *Session) Exec(ctx context.Context, cql string) (*wire.Result, error) {
 func (s *Session) Prepare(ctx context.Context, cql string) (p *wire.Prepared, err error) {
 	_, err = s.do(ctx, false, func(n *node, c *wire.Client) (*wire.Result, error) {
 		var err error
-		p, err = n.prepare(ctx, c, cql)
+		p, err = s.prepareOn(ctx, n, c, cql)
 		return nil, err
 	})
 	return p, err
+}
+
+// prepareOn prepares a statement on a node. It fails if the types of the bind parameters have changed during the session,
+// because the caller still encodes its values for the first ones.
+func (s *Session) prepareOn(ctx context.Context, n *node, c *wire.Client, cql string) (*wire.Prepared, error) {
+	p, err := n.prepare(ctx, c, cql)
+	if err != nil {
+		return nil, err
+	}
+	if first, _ := s.firstPrepared.LoadOrStore(cql, p); first != p && !p.BindsLike(first.(*wire.Prepared)) {
+		return nil, wire.Errorf(wire.CodeInvalid, "the type of a column changed while the command ran: run it again")
+	}
+	return p, nil
 }
 
 // PrepareOnAll fails if a reachable node refuses a statement, as an older release may during an upgrade. It relies on
@@ -54,7 +67,7 @@ func (s *Session) PrepareOnAll(ctx context.Context, cql string) error {
 func (s *Session) Page(ctx context.Context, st *Statement, p wire.Params) (*wire.Result, error) {
 	p.Consistency, p.Values, p.Unset = s.o.Consistency, st.Values, st.Unset
 	return s.do(ctx, false, func(n *node, c *wire.Client) (*wire.Result, error) {
-		known, err := n.prepare(ctx, c, st.CQL)
+		known, err := s.prepareOn(ctx, n, c, st.CQL)
 		if err != nil {
 			return nil, err
 		}
@@ -123,7 +136,7 @@ func (s *Session) Write(ctx context.Context, w *Write) error {
 		known := make([]*wire.Prepared, len(w.Statements))
 		for i := range known {
 			var err error
-			if known[i], err = n.prepare(ctx, c, w.Statements[i].CQL); err != nil {
+			if known[i], err = s.prepareOn(ctx, n, c, w.Statements[i].CQL); err != nil {
 				return nil, fmt.Errorf("%s: %w", w.Statements[i].CQL, err)
 			}
 		}

@@ -14,14 +14,15 @@ import (
 
 // pageState is where a SELECT goes on. Its bytes are opaque to clients and good on any node:
 //
-//	| version u8 = 1 | statement u64 | flags u8 | left uvarint | emitted uvarint | [as of i64] | [since i64] | position | checksum u32 |
+//	| version u8 = 1 | statement u64 | flags u8 | left uvarint | emitted uvarint | [as of i64] | [since i64] | [mark u32] | position | checksum u32 |
 //
 //	statement  hash of the text, its keyspace and the bound values
-//	flags      bit 0: the position's partition has shown live rows already; bit 1: there is a LIMIT; bit 2: as of; bit 3: since
+//	flags      bit 0: the position's partition has shown live rows already; bit 1: there is a LIMIT; bit 2: as of; bit 3: since; bit 4: mark
 //	left       rows that LIMIT still allows; without one, which table it is (tableMark), or 0 from older nodes, who look at neither
 //	emitted    rows of the position's partition given so far, for PER PARTITION LIMIT
 //	as of      the time of AS OF SYSTEM TIME, which may be relative to the first page
 //	since      the start of FOR SYSTEM_TIME's period, which ends at as of
+//	mark       plan.Select.Mark: which table and columns the statement's names meant
 //	checksum   CRC-32C of all before it
 const pageVersion = 1
 
@@ -30,6 +31,7 @@ const (
 	pageLimited
 	pageAsOf
 	pageSince
+	pageMarked
 )
 
 // MaxPageState bounds a page state's bytes: a position has a partition key and a clustering key of at most 64 KiB each,
@@ -41,6 +43,7 @@ type pageState struct {
 	sawRow    bool
 	left      int    // -1: no limit
 	table     uint32 // tableMark, where there is no limit
+	mark      uint32 // 0: none
 	emitted   int
 	past      plan.Period
 	position  row.Position
@@ -64,6 +67,9 @@ func (s *pageState) append(dst []byte) []byte {
 	if s.past.From != 0 {
 		flags |= pageSince
 	}
+	if s.mark != 0 {
+		flags |= pageMarked
+	}
 	dst = append(dst, flags)
 	left := uint64(s.table)
 	if s.left >= 0 {
@@ -76,9 +82,16 @@ func (s *pageState) append(dst []byte) []byte {
 			dst = binary.BigEndian.AppendUint64(dst, uint64(at))
 		}
 	}
+	if s.mark != 0 {
+		dst = binary.BigEndian.AppendUint32(dst, s.mark)
+	}
 	dst = s.position.Append(dst)
 	return binary.BigEndian.AppendUint32(dst, crc32.Checksum(dst[from:], castagnoli))
 }
+
+// ErrColumnsChanged refuses the next page of a statement in which a name now means another table or column.
+var ErrColumnsChanged = wire.Errorf(wire.CodeInvalid, "the table's columns changed while its rows were read, so the "+
+	"result is incomplete: run the query again")
 
 func badState(why string) error {
 	return wire.Errorf(wire.CodeInvalid, "Invalid value for the paging state: %s. Send the previous page's paging state "+
@@ -100,7 +113,7 @@ func decodePageState(b []byte) (*pageState, error) {
 	s := &pageState{statement: binary.BigEndian.Uint64(body[1:]), left: -1}
 	flags, rest := body[9], body[10:]
 	left, n := binary.Uvarint(rest)
-	if flags >= 2*pageSince || n <= 0 || left > 1<<31 {
+	if flags >= 2*pageMarked || n <= 0 || left > 1<<31 {
 		return nil, badState("its bytes are damaged")
 	}
 	emitted, m := binary.Uvarint(rest[n:])
@@ -118,6 +131,9 @@ func decodePageState(b []byte) (*pageState, error) {
 	}
 	if flags&pageSince != 0 && len(rest) >= 8 {
 		s.past.From, rest = int64(binary.BigEndian.Uint64(rest)), rest[8:]
+	}
+	if flags&pageMarked != 0 && len(rest) >= 4 {
+		s.mark, rest = binary.BigEndian.Uint32(rest), rest[4:]
 	}
 	var err error
 	if s.position, rest, err = row.DecodePosition(rest); err != nil || len(rest) > 0 {

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -93,6 +94,9 @@ func (w *walk) open(r *request, sel *plan.Select) error {
 		if !r.goesOn(sel, state) {
 			return badState("it belongs to another statement, or to other bound values")
 		}
+		if state.mark != 0 && sel.Mark != 0 && state.mark != sel.Mark && r.owns(state.statement) {
+			return ErrColumnsChanged
+		}
 		w.resume(state)
 	}
 	return nil
@@ -108,6 +112,9 @@ func (w *walk) result(res *Result) {
 	if w.next != nil && o.left != 0 {
 		w.next.statement, w.next.left, w.next.table = statementHash(r.plan.Hash, &r.env), o.left, tableMark(w.sel.Table)
 		w.next.past = plan.Period{From: w.sel.Table.VersionsFrom, To: w.sel.Table.AsOf}
+		if r.x.Has(feature.SchemaMarks) {
+			w.next.mark = w.sel.Mark
+		}
 		res.PageState = w.next.append(nil)
 	}
 }

@@ -5,6 +5,7 @@ package plan
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -36,6 +37,11 @@ type ColumnSpec struct {
 	Type                  *types.Type
 	// ID identifies a column of SELECT * under any name. It is 0 for all other columns.
 	ID uint64
+}
+
+// BindsAlike reports whether values that were encoded for some bind parameters mean the same for others.
+func BindsAlike(was, now []ColumnSpec) bool {
+	return slices.EqualFunc(was, now, func(was, now ColumnSpec) bool { return wire.ReadsAlike(was.Type, now.Type) })
 }
 
 // Schema is where names are looked up: the catalog, and the system keyspaces beside it.

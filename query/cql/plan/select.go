@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/cespare/xxhash/v2"
+
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
@@ -60,6 +62,7 @@ type Select struct {
 	narrow    bool   // the statement leaves columns unused, or replicas can aggregate for it
 
 	Bindings []byte // the value of wire.PayloadBindings
+	Mark     uint32 // of a client's statement, for its paging states: see markOf
 }
 
 func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
@@ -100,6 +103,9 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 	}
 	c.finish(s)
 	s.Bindings = bindingsOf(st, c.table, c.resolved)
+	if c.plan.Written && !c.table.Virtual {
+		s.Mark = markOf(c.table, c.resolved)
+	}
 	c.warnAggregate(s)
 	if SharesTokens(s.Table) && s.pagesByToken() {
 		c.plan.Warn(WarnAlways, TokenPagingWarning(s.Table))
@@ -201,6 +207,17 @@ func bindingsOf(st *cql.Select, t *schema.Table, named map[*schema.Column]bool) 
 		}
 	}
 	return bindings
+}
+
+// markOf returns a checksum of a table's id and of the bindings of a statement's names. It is never 0.
+func markOf(t *schema.Table, named map[*schema.Column]bool) uint32 {
+	mark := crc32.ChecksumIEEE(t.ID[:])
+	var binding []byte
+	for col := range named {
+		binding = wire.AppendBinding(binding[:0], col.Name, identityOf(t, col))
+		mark += uint32(xxhash.Sum64(binding))
+	}
+	return mark | 1
 }
 
 // selector compiles one item of a select list.

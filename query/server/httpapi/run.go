@@ -103,6 +103,9 @@ func (s *Server) runner(r *http.Request, session *query.Session, q *QueryRequest
 		if err != nil {
 			return nil, err
 		}
+		if !plan.BindsAlike(prepared.Markers, again.Markers) {
+			return nil, wire.ErrRetyped
+		}
 		prepared = again
 		return s.opts.Engine.Execute(ctx, session, prepared.ID, p)
 	}, nil

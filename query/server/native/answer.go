@@ -41,6 +41,7 @@ func (r *request) answerWith(res *query.Result, id *[16]byte, payload map[string
 	if c.python && res.Kind == query.ResultRows {
 		res.Rows = withEmptyElements(res)
 	}
+	c.stageReplacements(res)
 	r.endTrace(nil)
 	if res.Kind == query.ResultSetKeyspace {
 		s := *c.session.Load()
@@ -142,7 +143,8 @@ func (r *request) metadata(res *query.Result, id *[16]byte) (*wire.Metadata, wir
 		return wire.EncodeMetadata(columnsOf(res.Columns), r.header.Version), o
 	}
 	entry := r.conn.server.metas.entry(*id, res.Columns, r.header.Version)
-	if r.header.Version < wire.V5 {
+	// A later page of SQL has the columns of its first page, which may no longer be those of the statement.
+	if r.header.Version < wire.V5 || res.SQL && len(r.params.PageState) > 0 {
 		return entry.meta, o
 	}
 	switch known := string(r.execute.ResultID); {

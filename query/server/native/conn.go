@@ -50,6 +50,7 @@ type conn struct {
 	ready   bool // and authenticated
 	reports bool // STARTUP had wire.OptionReportEngine
 	python  bool // STARTUP named pythonDriver
+	gocql   bool // STARTUP named goDriver
 	future  bool // STARTUP had wire.OptionFutureTimestamps
 
 	sql SQLSession // nil, unless STARTUP had wire.OptionSQLSession; set by then too
@@ -66,6 +67,9 @@ type conn struct {
 	movesOn    bool        // its driver repeats a refused request on another node; set by STARTUP
 	unfinished atomic.Bool // its SQL session has an open transaction, or further pages
 	refusing   sync.Mutex  // keeps the writer open while refuseHeld runs
+
+	peers  shownPeers
+	warned query.Warned
 
 	heldBack bool // the last burst had to wait for the scheduler; the reader's own
 

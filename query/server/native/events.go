@@ -58,9 +58,13 @@ func (s *Server) notify(e *wire.Event) {
 			c.nc.Close()
 			continue
 		}
-		h := wire.Header{Version: c.version, Response: true, Stream: wire.EventStream, Op: wire.OpEvent}
-		_ = c.writer.End(e.Append(c.writer.Begin(h), c.version)) // an error: the connection is ending
+		c.sendEvent(e)
 	}
+}
+
+func (c *conn) sendEvent(e *wire.Event) {
+	h := wire.Header{Version: c.version, Response: true, Stream: wire.EventStream, Op: wire.OpEvent}
+	_ = c.writer.End(e.Append(c.writer.Begin(h), c.version)) // an error: the connection is ending
 }
 
 func (s *Server) registered(bit uint32) (list []*conn) {

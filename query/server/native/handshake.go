@@ -62,6 +62,7 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 	c.version, c.started = h.Version, true
 	c.future = m.Options[wire.OptionFutureTimestamps] == "true"
 	c.python = strings.HasSuffix(m.Options["DRIVER_NAME"], pythonDriver)
+	c.gocql = strings.Contains(strings.ToLower(m.Options["DRIVER_NAME"]), goDriver)
 	c.reports = m.Options[wire.OptionReportEngine] == "true" && h.Version >= wire.V4
 	if open := c.server.o.OpenSQLSession; open != nil && m.Options[wire.OptionSQLSession] == "true" && h.Version >= wire.V4 {
 		c.sql = open(m.Options[wire.OptionDatabase], c.stopReading)

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -50,7 +51,8 @@ var (
 	stateHead = [2]byte{'S', 1}
 	errGone   = wire.Errorf(wire.CodeInvalid, "The paging state has expired: the pages of a result must be fetched once, "+
 		"in order, at most %v apart, and a node that is short of memory closes results that wait; run the query again", MaxIdle)
-	errState = wire.Errorf(wire.CodeProtocol, "Invalid value for the paging state: it belongs to another statement")
+	errState = wire.Errorf(wire.CodeInvalid, "Invalid value for the paging state: it belongs to another statement, "+
+		"or the table's columns changed while its rows were read; run the query again")
 )
 
 // cursor is a query on a coroutine, which stands still between pages.
@@ -252,6 +254,34 @@ type fetch struct {
 	Rows     int
 	Identity string
 	Result   uint64 // resultMark
+
+	// Older releases send neither of these.
+	Source  uint64   // sourceMark
+	Columns []uint64 // columnMarks
+}
+
+// sourceMark is resultMark without the columns.
+func sourceMark(p *plan.Plan) uint64 { return resultMark(&plan.Plan{Text: p.Text, Tables: p.Tables}) }
+
+// columnMarks identifies each column of a result by its name and type.
+func columnMarks(p *plan.Plan) []uint64 {
+	marks := make([]uint64, len(p.Columns))
+	for i, c := range p.Columns {
+		marks[i] = xxhash.Sum64String(c.Name + "\x00" + c.Type.String())
+	}
+	return marks
+}
+
+// locate finds the columns of a cursor's plan among those that the statement has now, which are more after ALTER TABLE
+// ADD. The places are nil if the columns are the same.
+func (f *fetch) locate(p *plan.Plan) (places []int, ok bool) {
+	if resultMark(p) == f.Result {
+		return nil, true
+	}
+	for _, mark := range columnMarks(p) {
+		places = append(places, slices.Index(f.Columns, mark))
+	}
+	return places, sourceMark(p) == f.Source && !slices.Contains(places, -1)
 }
 
 // resultMark is the same for plans that give the same columns of the same tables by the same text.
@@ -277,11 +307,24 @@ func (r *Runner) resume(ctx context.Context, p *plan.Plan, params *exec.Params) 
 	if !ok {
 		return nil, errState
 	}
-	f := &fetch{state, params.PageSize, params.Identity, resultMark(p)}
-	if state.Node == r.Self {
+	f := &fetch{state, params.PageSize, params.Identity, resultMark(p), sourceMark(p), columnMarks(p)}
+	a, err := r.fetchFromKeeper(ctx, f)
+	if err != nil {
+		return nil, err
+	}
+	res := &exec.Result{Rows: a.Rows, RowCount: a.Count, PageState: a.Next, Warnings: a.Warnings}
+	for _, i := range a.Places {
+		res.Columns = append(res.Columns, p.Columns[i])
+	}
+	return res, nil
+}
+
+// fetchFromKeeper gets a page from the node that has its cursor.
+func (r *Runner) fetchFromKeeper(ctx context.Context, f *fetch) (*answer, error) {
+	if f.State.Node == r.Self {
 		return r.fetch(ctx, f)
 	}
-	keeper, ok := r.Cluster.View().Ring.Node(state.Node)
+	keeper, ok := r.Cluster.View().Ring.Node(f.State.Node)
 	if !ok {
 		return nil, errGone
 	}
@@ -289,7 +332,7 @@ func (r *Runner) resume(ctx context.Context, p *plan.Plan, params *exec.Params) 
 	if err != nil {
 		return nil, fmt.Errorf("cannot fetch the next page from %s, the node that holds this result: %w", keeper.Address, err)
 	}
-	return &exec.Result{Rows: a.Rows, RowCount: a.Count, PageState: a.Next, Warnings: a.Warnings}, nil
+	return a, nil
 }
 
 func (r *Runner) cursorOf(s pageState) *cursor {
@@ -298,15 +341,20 @@ func (r *Runner) cursorOf(s pageState) *cursor {
 	return r.mu.cursors[s.Cursor]
 }
 
-func (r *Runner) fetch(ctx context.Context, f *fetch) (*exec.Result, error) {
-	switch c := r.cursorOf(f.State); {
-	case c == nil:
+func (r *Runner) fetch(ctx context.Context, f *fetch) (*answer, error) {
+	c := r.cursorOf(f.State)
+	if c == nil {
 		return nil, errGone
-	case c.terms.Identity != f.Identity || resultMark(c.plan) != f.Result:
-		return nil, errState
-	default:
-		return c.page(ctx, f.State.Page, f.Rows)
 	}
+	places, ok := f.locate(c.plan)
+	if !ok || c.terms.Identity != f.Identity {
+		return nil, errState
+	}
+	res, err := c.page(ctx, f.State.Page, f.Rows)
+	if err != nil {
+		return nil, err
+	}
+	return &answer{Rows: res.Rows, Count: res.RowCount, Next: res.PageState, Warnings: res.Warnings, Places: places}, nil
 }
 
 // underWay visits the statements that this node coordinates. It holds mu meanwhile.

@@ -158,7 +158,10 @@ func (r *Runner) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (re
 	if err != nil {
 		return nil, wireError(err)
 	}
-	res.Kind, res.Columns = exec.ResultRows, p.Columns
+	res.Kind = exec.ResultRows
+	if len(params.PageState) == 0 || res.Columns == nil { // a later page keeps the columns of the first
+		res.Columns = p.Columns
+	}
 	return res, nil
 }
 

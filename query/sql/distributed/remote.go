@@ -70,6 +70,7 @@ type answer struct {
 	Kept        int // rows that the task has added to a shuffle
 	Shuffle     *shuffleAnswer
 	Warnings    []string // of a fetched page, or of a task
+	Places      []int    `msgpack:",omitempty"` // of a fetched page's columns: see fetch.locate
 
 	Joined bool // a node that knows nothing of joins says false, like one that finds the join too large
 	Beside [][]byte
@@ -224,8 +225,7 @@ func (r *Runner) serve(ctx context.Context, body []byte) []byte {
 	a := &answer{}
 	switch {
 	case req.Fetch != nil:
-		res := eval.Must(r.fetch(ctx, req.Fetch))
-		a = &answer{Rows: res.Rows, Count: res.RowCount, Next: res.PageState, Warnings: res.Warnings}
+		a = eval.Must(r.fetch(ctx, req.Fetch))
 	case req.Forget != nil:
 		r.hosted.forget(*req.Forget)
 		r.leases.end(*req.Forget)

@@ -81,5 +81,6 @@ var (
 	BundledScans         = add(17, "scans of several ranges in one request")
 	EntryCopy            = add(18, "the [second copy of the schema](disk-failures.md#giving-up-damaged-writes) in each store")
 	MovingLocks          = add(18, "locks that survive topology changes, restarts and a broken link")
+	SchemaMarks          = add(18, "prepared statement ids and paging states that notice schema changes")
 	Compatibility        = add(18, "the setting `compatibility`")
 )

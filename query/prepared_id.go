@@ -1,0 +1,148 @@
+package query
+
+import (
+	"encoding/binary"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// EXECUTE does not say for which types the client has encoded its values, so the statement's id does:
+//
+//	| key: the start of the plain id, 10 bytes | fields of user types, modulo 256, u8 | hash of the types, 5 bytes |
+//
+// The plain id is a hash of the text (idIn). It is used without bind parameters, and before feature.SchemaMarks.
+// Drivers keep ids across upgrades, so none of this may change.
+type (
+	statementKey [10]byte
+	signature    [6]byte
+)
+
+func keyOf(id [16]byte) statementKey { return statementKey(id[:]) }
+
+// shape describes how the values of bind parameters are encoded.
+type shape struct {
+	bytes  []byte
+	fields []int          // how many fields count, for each user type in the order of first appearance
+	places map[string]int // in fields, by the type's name
+}
+
+// shapeOf describes bind parameters as they were when their first user types had the given numbers of fields.
+func shapeOf(markers []ColumnSpec, fields []int) *shape {
+	s := &shape{fields: append([]int(nil), fields...), places: map[string]int{}}
+	for _, m := range markers {
+		s.add(m.Type)
+	}
+	return s
+}
+
+func (s *shape) add(t *types.Type) {
+	kind, elems, micros := wire.EncodingOf(t.Kind), t.Elems, 0
+	switch {
+	case t.IsMicros():
+		micros = 1
+	case kind == types.JSON: // Drivers send it as text.
+		kind = types.Varchar
+	case kind == types.Custom:
+		s.bytes = append(s.bytes, t.Name...)
+	case kind == types.UDT:
+		name := t.Keyspace + "." + t.Name
+		if _, known := s.places[name]; !known {
+			s.places[name] = len(s.places)
+		}
+		if len(s.fields) < len(s.places) {
+			s.fields = append(s.fields, len(elems))
+		}
+		elems = elems[:min(len(elems), s.fields[s.places[name]])]
+	}
+	for _, n := range [...]int{int(kind), micros, t.Dim, len(elems)} {
+		s.bytes = binary.AppendUvarint(s.bytes, uint64(n))
+	}
+	for _, elem := range elems {
+		s.add(elem)
+	}
+}
+
+func (s *shape) signature() signature {
+	sig := signature(binary.BigEndian.AppendUint64(nil, xxhash.Sum64(s.bytes)))
+	sig[0] = 0
+	for _, n := range s.fields {
+		sig[0] += byte(n)
+	}
+	return sig
+}
+
+// maxShapeBytes bounds the work of grownFrom to a few milliseconds.
+const maxShapeBytes = 256 << 10
+
+// grownFrom reports whether bind parameters had a signature before ALTER TYPE added fields. The signature says how many
+// were added, and the search tries each way to take that many away.
+func grownFrom(markers []ColumnSpec, old signature) bool {
+	left := maxShapeBytes
+	var search func(fields []int, most int) bool
+	search = func(fields []int, most int) bool {
+		s := shapeOf(markers, fields)
+		sig := s.signature()
+		surplus := int(sig[0] - old[0])
+		if left -= len(s.bytes); surplus == 0 || surplus > most {
+			return sig == old
+		}
+		for i := max(0, len(fields)-1); i < len(s.fields) && left > 0; i++ {
+			if s.fields[i] > 1 && search(append(s.fields[:i:i], s.fields[i]-1), surplus) {
+				return true
+			}
+		}
+		return false
+	}
+	return search(nil, 255)
+}
+
+// signedPlan is a plan with the signature of its bind parameters.
+type signedPlan struct {
+	*plan.Plan
+	signature signature
+}
+
+func sign(p *plan.Plan) *signedPlan { return &signedPlan{p, shapeOf(p.Markers, nil).signature()} }
+
+// fits reports whether a statement's plan can read the values of a client that has an id.
+func (e *Engine) fits(id [16]byte, st *statement, p *signedPlan) bool {
+	sig, plain := signature(id[len(statementKey{}):]), id == st.plainID
+	if plain {
+		sig = st.plainSignature
+	}
+	// During an upgrade there is no other id to give to a client that prepares the statement again.
+	return sig == p.signature || plain && !e.exec.Has(feature.SchemaMarks) || grownFrom(p.Markers, sig)
+}
+
+// identify sets the plain id of a statement that a client is preparing, and returns the id for that client.
+//
+// A driver gives up on a statement if preparing it again returns another id. So it gets the id that it has just asked
+// for in vain, if that still fits. Older releases had the keyspace also in the id of a fully qualified statement.
+func (e *Engine) identify(s *Session, st *statement) [16]byte {
+	p := st.plan.Load()
+	st.plainID, st.plainSignature = idIn(st.language, p.Session, p.Text), p.signature
+	wanted := e.missed.last(s.Client, keyOf(st.plainID))
+	if p.Qualified && p.Session != "" && wanted == nil {
+		st.plainID = idIn(st.language, "", p.Text)
+		wanted = e.missed.last(s.Client, keyOf(st.plainID))
+	}
+	id := st.plainID
+	if len(p.Markers) > 0 && e.exec.Has(feature.SchemaMarks) {
+		copy(id[len(statementKey{}):], p.signature[:])
+		if earlier, ok := e.prepared.get(keyOf(id)); ok {
+			st.plainSignature = earlier.plainSignature
+		}
+	}
+	if wanted != nil {
+		if e.fits(wanted.id, st, p) {
+			return wanted.id
+		}
+		wanted.replaced.Store(true)
+	}
+	return id
+}
