@@ -44,6 +44,7 @@ func (n *Node) Drain(ctx context.Context) error {
 	if finished {
 		return n.Close(ctx)
 	}
+	n.handOverLocks(ctx) // Close would have too little time
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), lastWordsTimeout)
 	defer stop()
 	return n.Close(ctx)

@@ -62,7 +62,7 @@ func (n *Node) reservePorts() error {
 
 // bindEarly makes a port's connections wait until it is served. Once gossip runs, the other nodes tell drivers that this
 // node is up, and gocql tries again only a minute after a refused connection. serveClients meets and reports any error.
-func bindEarly(n *Node, port int) {
+func (n *Node) bindEarly(port int) {
 	if l, err := n.listen(port); err == nil {
 		n.doors.early[port] = l
 	}

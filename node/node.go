@@ -270,7 +270,7 @@ const catchUpTimeout = 2 * time.Second
 // catchUp applies what was decided while the node was down, or a client that asks this node first could see a table that was truncated since.
 func (n *Node) catchUp(ctx context.Context) {
 	if !n.offline {
-		bindEarly(n, n.Config.NativeTransportPort)
+		n.bindEarly(n.Config.NativeTransportPort)
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()

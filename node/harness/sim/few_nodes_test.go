@@ -44,7 +44,11 @@ func TestRequestsByKeyInvolveFewNodes(t *testing.T) {
 		s.statementsWithoutSnapshots()
 		s.contendedReads()
 		s.sharedSnapshots()
-		s.chasedDeadlock()
+		s.play(`CREATE TABLE pg.cycle_rows (p int, id int, PRIMARY KEY (p, id))
+			SQL: INSERT INTO pg.cycle_rows VALUES (0, 1), (0, 2), (0, 3)`)
+		time.Sleep(10 * time.Second) // until locks no longer go to former replicas
+		s.chasedDeadlock("SELECT id FROM pg.cycle_rows WHERE p = 0 AND id = %d FOR UPDATE", 1)
+		s.chasedDeadlock("SELECT id FROM pg.a WHERE id = %d FOR UPDATE", 3)
 	})
 }
 
@@ -108,12 +112,8 @@ func (s story) sharedSnapshots() {
 	}
 }
 
-// chasedDeadlock has three sessions on three nodes wait for each other's rows, which have the same three keepers.
-func (s story) chasedDeadlock() {
-	const lock = "SELECT id FROM pg.cycle_rows WHERE p = 0 AND id = %d FOR UPDATE"
-	s.play(`CREATE TABLE pg.cycle_rows (p int, id int, PRIMARY KEY (p, id))
-		SQL: INSERT INTO pg.cycle_rows VALUES (0, 1), (0, 2), (0, 3)`)
-	time.Sleep(10 * time.Second) // until locks no longer go to former replicas
+// chasedDeadlock has three sessions on three nodes wait for each other's rows. Each partition has three keepers.
+func (s story) chasedDeadlock(lock string, partitions int) {
 	var clients sync.WaitGroup
 	failures := make([]error, 3)
 	asked := s.requestsDuring(func() {
@@ -131,7 +131,7 @@ func (s story) chasedDeadlock() {
 		clients.Wait()
 	}, rpc.VerbLocks)
 	failures = slices.DeleteFunc(failures, func(err error) bool { return err == nil })
-	if len(failures) != 1 || !strings.Contains(failures[0].Error(), "deadlock") || len(asked) > 6 {
+	if len(failures) != 1 || !strings.Contains(failures[0].Error(), "deadlock") || len(asked) > 3+3*partitions {
 		s.t.Errorf("a deadlock involves %d nodes, and ends with %v", len(asked), failures)
 	}
 }

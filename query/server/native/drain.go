@@ -2,7 +2,6 @@ package native
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -32,11 +31,6 @@ type departure struct {
 	held        []wire.Header // of the requests whose refusals wait
 	heldSince   metrics.Instant
 	stopped     bool // the reader was told to end
-}
-
-// triesNextNode reports whether the driver with a DRIVER_NAME is expected to repeat a request after IS_BOOTSTRAPPING.
-func triesNextNode(driver string) bool {
-	return driver != "" && !strings.Contains(strings.ToLower(driver), "gocql")
 }
 
 // Drain stops listening, and returns once all connections have ended, or ctx has. Shutdown must follow.

@@ -67,7 +67,7 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 	if open := c.server.o.OpenSQLSession; open != nil && m.Options[wire.OptionSQLSession] == "true" && h.Version >= wire.V4 {
 		c.sql = open(m.Options[wire.OptionDatabase], c.stopReading)
 	}
-	c.movesOn = c.sql == nil && triesNextNode(m.Options["DRIVER_NAME"])
+	c.movesOn = c.sql == nil && m.Options["DRIVER_NAME"] != "" && !c.gocql
 	c.show(&m)
 	if c.server.o.Certified != nil {
 		c.session.Store(query.NewSession(c.nc.RemoteAddr().String(), c.server.o.Certified(c.nc)))
