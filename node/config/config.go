@@ -146,7 +146,7 @@ type Config struct {
 
 	// SpanSize and SpanBalanceInterval count on the node that balances, which may be any: give all nodes the same.
 	SpanSize            Size     `key:"span_size" live:"yes" default:"1GiB" help:"size on disk above which a span of an ordered table is split"`
-	SpanBalanceInterval Duration `key:"span_balance_interval" live:"yes" default:"1m" help:"how often the spans of ordered tables are split, merged and moved by size and load; 0 disables that"`
+	SpanBalanceInterval Duration `key:"span_balance_interval" zero:"yes" live:"yes" default:"1m" help:"how often the spans of ordered tables are split, merged and moved by size and load; 0 disables that"`
 
 	// AutoSnapshot keeps the space of what is dropped until AutoSnapshotTTL has passed. A table opts out by allow_auto_snapshot = false.
 	AutoSnapshot    bool     `key:"auto_snapshot" live:"yes" default:"false" topic:"Backup" help:"take a snapshot of a table before it is dropped or truncated"`
@@ -159,7 +159,7 @@ type Config struct {
 	// BackupTrustDestination passes --trust-destination to scheduled backups.
 	BackupTrustDestination bool `key:"backup_trust_destination" live:"yes" default:"false" help:"scheduled backups reuse the files of earlier backups without reading them again"`
 	// BackupLogInterval bounds what a restore to a time can lack.
-	BackupLogInterval Duration `key:"backup_log_interval" live:"yes" default:"5m" help:"how often the change logs are archived in backup_destination, for nodedb restore --to; 0s: only with each backup"`
+	BackupLogInterval Duration `key:"backup_log_interval" zero:"yes" live:"yes" default:"5m" help:"how often the change logs are archived in backup_destination, for nodedb restore --to; 0s: only with each backup"`
 
 	// BatchlogReplayRate bounds what this node writes again of logged batches whose coordinators died.
 	BatchlogReplayRate Size `key:"batchlog_replay_throttle" live:"yes" default:"1MiB" topic:"Hints, streaming and repair" help:"maximum rate at which logged batches of failed coordinators are replayed, in bytes per second"`
