@@ -19,8 +19,9 @@ func (s *script) mayGrantInCQL(on schema.Resource, p schema.Permissions) bool {
 }
 
 // isCQLAll reports whether the statement is also CQL's GRANT ALL, which names one table and one role.
+// Release 0.6.0 refused it with a schema's name, which is how pg_dump writes PostgreSQL's ALL.
 func (s *script) isCQLAll() bool {
-	return s.Grant.MayBeCQLAll() && len(s.Names) == 1 && len(s.Roles) == 1
+	return s.Grant.MayBeCQLAll() && len(s.Names) == 1 && s.Names[0].Keyspace == "" && len(s.Roles) == 1
 }
 
 // grantInCQL adds the grant that release 0.6.0 made for some privileges, and returns the privileges that it covers.

@@ -123,6 +123,11 @@ var ownerScripts = map[string]string{
 		bob: ALTER TABLE t ADD m int; CREATE TABLE mine (id int)
 		ann: REVOKE ALL ON DATABASE grants FROM bob
 		bob: CREATE TABLE more (id int) => 42501`,
+	"a dump's ALL with compatibility": oldDatabase + like06 + `
+		ann: CREATE TABLE n (id int); GRANT ALL ON TABLE public.n TO bob
+		bob: INSERT INTO n VALUES (1); TABLE n
+		bob: GRANT SELECT ON n TO cat => 42501
+		bob: DROP TABLE n => 42501`,
 	"compatibility gives an owner nothing": `
 		admin: ALTER DATABASE grants OWNER TO ann; CREATE TABLE secret (id int)
 		ann: ALTER DATABASE grants SET compatibility = 0.6 => 42501` + like06 + `
