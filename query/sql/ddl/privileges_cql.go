@@ -50,6 +50,13 @@ func (g privileges) grantInCQL(
 	return covered, s.add(step)
 }
 
+// isImplicit reports whether release 0.6.0 let any role grant some privileges, because all roles have them.
+func (g privileges) isImplicit(on schema.Resource, p, applicable schema.Permissions) bool {
+	s := g.script
+	return (p == schema.MayConnect || p == schema.MayUse && applicable == schema.SchemaPrivileges) &&
+		!s.follows(dialect.Privileges, on.Keyspace()) && s.schema.Catalog.Roles.GrantedTo(schema.PublicRole, on[0])&p != 0
+}
+
 // alsoRevoked returns CQL's permissions that the matching GRANT gave in earlier releases.
 func (g privileges) alsoRevoked(
 	role string, on schema.Resource, named, applicable schema.Permissions,

@@ -128,6 +128,13 @@ var ownerScripts = map[string]string{
 		bob: INSERT INTO n VALUES (1); TABLE n
 		bob: GRANT SELECT ON n TO cat => 42501
 		bob: DROP TABLE n => 42501`,
+	"implicit privileges with compatibility": oldDatabase + `
+		bob: GRANT USAGE ON SCHEMA public TO bob => 42501` + like06 + `
+		bob: GRANT USAGE ON SCHEMA public TO bob; GRANT CONNECT ON DATABASE grants TO bob
+		bob: GRANT USAGE, CREATE ON SCHEMA public TO bob => 42501
+		admin: REVOKE USAGE ON SCHEMA public FROM PUBLIC
+		bob: GRANT USAGE ON SCHEMA public TO bob => 42501
+		bob: TABLE public.t => 42501`,
 	"compatibility gives an owner nothing": `
 		admin: ALTER DATABASE grants OWNER TO ann; CREATE TABLE secret (id int)
 		ann: ALTER DATABASE grants SET compatibility = 0.6 => 42501` + like06 + `
