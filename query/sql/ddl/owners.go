@@ -53,9 +53,11 @@ func (o newOwner) applies(on schema.Resource) bool {
 	return false
 }
 
-// staysUnowned reports whether an object has no owner, and can get none.
+// staysUnowned reports whether an object has no owner, and can get none. Release 0.6.0 refused
+// CREATE SCHEMA … AUTHORIZATION, so that has only one meaning.
 func (o newOwner) staysUnowned(on schema.Resource) bool {
-	return !o.script.follows(dialect.Privileges, on.Keyspace()) && o.script.schema.Catalog.Roles.OwnerOf(on) == ""
+	return o.script.Kind != "CREATE SCHEMA" && !o.script.follows(dialect.Privileges, on.Keyspace()) &&
+		o.script.schema.Catalog.Roles.OwnerOf(on) == ""
 }
 
 func isDatabase(c *schema.Catalog, on schema.Resource) bool {

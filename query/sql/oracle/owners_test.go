@@ -135,6 +135,10 @@ var ownerScripts = map[string]string{
 		admin: REVOKE USAGE ON SCHEMA public FROM PUBLIC
 		bob: GRANT USAGE ON SCHEMA public TO bob => 42501
 		bob: TABLE public.t => 42501`,
+	"AUTHORIZATION with compatibility": oldDatabase + like06 + `
+		admin: CREATE SCHEMA his AUTHORIZATION bob
+		bob: CREATE TABLE his.t (id int)
+		bob: TABLE his.t`,
 	"compatibility gives an owner nothing": `
 		admin: ALTER DATABASE grants OWNER TO ann; CREATE TABLE secret (id int)
 		ann: ALTER DATABASE grants SET compatibility = 0.6 => 42501` + like06 + `
