@@ -50,7 +50,7 @@ const (
 
 // Since07 has the rules that changed what a correct program of release 0.6.0 does. They don't hold in a database with
 // the setting compatibility = 0.6, or before the upgrade from that release is finished.
-const Since07 Rules = 1<<NoUpserts | 1<<SQLComments | 1<<PostgresInput | 1<<TruncatedNames |
+const Since07 Rules = 1<<NoUpserts | 1<<SQLComments | 1<<SQLTimestamps | 1<<PostgresInput | 1<<TruncatedNames |
 	1<<ExactTypes | 1<<LastingSequences | 1<<CopiedTypes | 1<<Privileges
 
 // Row says where a rule holds, and what it means to users.

@@ -140,6 +140,8 @@ func TestCompatibilityTurnsRulesOff(t *testing.T) {
 			t.Errorf("%.30q holds: %.200q", dialect.Table[rule].With, got)
 		}
 	}
+	c.script("CREATE TABLE j (at timestamp PRIMARY KEY); INSERT INTO j VALUES ('2020-01-01')")
+	c.want("SELECT JSON at FROM j", `{"at": 1577836800000000}`)
 	c.want("SELECT current_setting('compatibility')", "0.6")
 	c.want("SET compatibility = 0.7", "55P02")
 }
