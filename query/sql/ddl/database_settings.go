@@ -52,7 +52,17 @@ func (s *script) setDatabaseSettings(keyspace string) error {
 
 // follows reports whether a rule of dialect.Since07 holds in a keyspace.
 func (s *script) follows(rule dialect.Rule, keyspace string) bool {
-	return s.engine.Has(feature.Privileges) && rule.Under(s.schema.Catalog, keyspace)
+	return s.engine.Has(feature.Privileges) && s.wants(rule, keyspace)
+}
+
+// wants is follows for a cluster of any version. A dump describes its objects in PostgreSQL's terms, so the session that
+// loads one ignores the setting compatibility. pg_dump and pg_restore begin by turning these two settings off.
+func (s *script) wants(rule dialect.Rule, keyspace string) bool {
+	in := s.schema.Settings
+	if in != nil && in.Values["row_security"] == "off" && in.Values["check_function_bodies"] == "off" {
+		return rule.In(s.schema.Catalog.Keyspaces[keyspace])
+	}
+	return rule.Under(s.schema.Catalog, keyspace)
 }
 
 // settingProperty checks an assignment, and returns it as it is stored.

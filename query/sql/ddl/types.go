@@ -111,7 +111,7 @@ func (cd columnDefiner) typed(column string, t syntax.TypeName) (*schema.Column,
 func (cd columnDefiner) isExact(name, declared string) bool {
 	s, k := cd.script, cd.keyspace
 	if name != declared || types.ExactType(name) == nil || k.Types[name] != nil ||
-		!dialect.ExactTypes.Under(s.schema.Catalog, k.Name) || s.With().Has("series") {
+		!s.wants(dialect.ExactTypes, k.Name) || s.With().Has("series") {
 		return false
 	}
 	if !s.engine.Has(feature.ExactTypes) {

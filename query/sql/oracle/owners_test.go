@@ -128,6 +128,11 @@ var ownerScripts = map[string]string{
 		bob: INSERT INTO n VALUES (1); TABLE n
 		bob: GRANT SELECT ON n TO cat => 42501
 		bob: DROP TABLE n => 42501`,
+	"a dump keeps its meaning with compatibility": oldDatabase + like06 + `
+		admin: SET check_function_bodies = false; SET row_security = off; CREATE TABLE n (id int); ALTER TABLE n OWNER TO cat; GRANT INSERT, UPDATE, DELETE ON n TO bob; RESET ALL
+		bob: INSERT INTO n VALUES (1)
+		bob: TRUNCATE n => 42501
+		cat: DROP TABLE n`,
 	"implicit privileges with compatibility": oldDatabase + `
 		bob: GRANT USAGE ON SCHEMA public TO bob => 42501` + like06 + `
 		bob: GRANT USAGE ON SCHEMA public TO bob; GRANT CONNECT ON DATABASE grants TO bob
