@@ -49,6 +49,9 @@ func (r *eventRun) startLoad() (stop func()) {
 	const keysPerApplication = 1_000_000
 	var stopped atomic.Bool
 	var running sync.WaitGroup
+	for i, a := range r.apps { // On a busy machine, the JVM would take minutes to start beside the others' load.
+		a.send(a.writers[0], i*keysPerApplication)
+	}
 	for i, a := range r.apps {
 		var sent atomic.Int32
 		for _, write := range a.writers {
