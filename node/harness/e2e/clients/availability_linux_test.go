@@ -211,6 +211,7 @@ func (r *eventRun) healEach() {
 		for _, path := range manifests {
 			r.ok(os.Remove(path))
 		}
+		r.step()
 		r.ok(n.Launch())
 		r.ok(n.AwaitHealed(e2e.Deadline(r.T, 2*time.Minute)))
 		r.awaitAllUp()
