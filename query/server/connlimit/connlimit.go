@@ -21,10 +21,15 @@ type Limit struct {
 	mu      sync.Mutex
 	open    map[net.Conn]*list.Element // nil while the connection doesn't wait
 	waiting list.List                  // of net.Conn, from the one that has waited longest
+
+	working   map[net.Conn]int // the number of requests between Begin and End
+	dismissed bool
 }
 
 // New returns a limit of some connections.
-func New(most int) *Limit { return &Limit{most: most, open: map[net.Conn]*list.Element{}} }
+func New(most int) *Limit {
+	return &Limit{most: most, open: map[net.Conn]*list.Element{}, working: map[net.Conn]int{}}
+}
 
 // Track is an http.Server's ConnState. It only needs to hear when a connection begins and ends.
 func (l *Limit) Track(c net.Conn, state http.ConnState) {

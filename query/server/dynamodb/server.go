@@ -196,7 +196,7 @@ func (c *connection) serve(s *Server) (panicked error) {
 			c.body.waiting = c.Conn
 		}
 		r.Body, r.RemoteAddr, c.status = &c.body, from, http.StatusOK
-		s.service.handle(s.ctx, c, r)
+		s.handle(c, r)
 		if !c.body.ended || r.Close || r.ProtoMinor == 0 || s.closing.Load() || !s.limit.KeepsAlive() {
 			c.sendLast(r.Method != http.MethodHead)
 			return nil
@@ -209,6 +209,16 @@ func (c *connection) serve(s *Server) (panicked error) {
 		c.busy.Store(false)
 	}
 	return nil
+}
+
+// handle runs a request, unless the node has sent its clients away.
+func (s *Server) handle(c *connection, r *http.Request) {
+	if !s.limit.Begin(c.Conn) {
+		_ = refuse(c, failf(unavailable, connlimit.Dismissed))
+		return
+	}
+	defer s.limit.End(c.Conn)
+	s.service.handle(s.ctx, c, r)
 }
 
 // isWellFormed has the checks that net/http's server adds to its parser. A proxy might read a name with a space otherwise.

@@ -5,7 +5,9 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/nodedb/nodedb/query/server/connlimit"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // probeMemory is twice the longest interval at which common load balancers probe by default.
@@ -28,5 +30,18 @@ func (s *Server) Drain(ctx context.Context) error {
 func (s *Server) noteProbe(r *http.Request) {
 	if r.UserAgent() != ringstatus.ToolAgent {
 		s.probed.Store(new(time.Now()))
+	}
+}
+
+// dismissible marks a route that runs statements. A leaving node refuses those, and still answers the others.
+func (s *Server) dismissible(h http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		conn := connlimit.ConnOf(r.Context())
+		if !s.opts.Connections.Begin(conn) {
+			refuse(w, problemf(http.StatusServiceUnavailable, wire.CodeBootstrapping, connlimit.Dismissed))
+			return
+		}
+		defer s.opts.Connections.End(conn)
+		h(w, r)
 	}
 }

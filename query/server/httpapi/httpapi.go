@@ -320,6 +320,7 @@ func (s *Server) checkOrigin(r *http.Request) error {
 
 // limited sheds queries beyond MaxConcurrent. Those of slow clients don't count.
 func (s *Server) limited(h http.HandlerFunc) http.HandlerFunc {
+	h = s.dismissible(h)
 	return s.ownPages(func(w http.ResponseWriter, r *http.Request) {
 		role := identityOf(r)
 		if !s.slots.Take(role, s.opts.MaxConcurrent) {

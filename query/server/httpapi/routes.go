@@ -84,8 +84,8 @@ func (s *Server) routes() []ownRoute {
 		all = append(all, ownRoute{changesRoute, s.changes})
 	}
 	if s.opts.Undo != nil {
-		all = append(all, ownRoute{undoRoute, s.ownPages(s.ofHistory(s.undo))},
-			ownRoute{undoListRoute, s.ofHistory(s.listChanges)})
+		all = append(all, ownRoute{undoRoute, s.ownPages(s.dismissible(s.ofHistory(s.undo)))},
+			ownRoute{undoListRoute, s.dismissible(s.ofHistory(s.listChanges))})
 	}
 	return all
 }

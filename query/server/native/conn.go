@@ -66,6 +66,7 @@ type conn struct {
 
 	movesOn    bool        // its driver repeats a refused request on another node; set by STARTUP
 	unfinished atomic.Bool // its SQL session has an open transaction, or further pages
+	sentAway   atomic.Bool // the reader was told to end
 	refusing   sync.Mutex  // keeps the writer open while refuseHeld runs
 
 	peers  shownPeers
@@ -120,7 +121,7 @@ func (c *conn) serve() {
 	}()
 	c.deadline(c.server.o.HandshakeTimeout)
 	err := c.read()
-	lost := !errors.Is(err, errHangUp) && !c.server.isClosed()
+	lost := !errors.Is(err, errHangUp) && !c.server.isClosed() && !c.sentAway.Load()
 	if lost {
 		c.cancel(errClientGone)
 	}
@@ -128,7 +129,8 @@ func (c *conn) serve() {
 	if c.sql != nil {
 		c.sql.Close()
 	}
-	active := c.server.pool.draining.Load() && c.refuseHeld()
+	draining := c.server.pool.draining.Load()
+	active := c.refuseHeld() && draining || c.sentAway.Load() && !draining
 	c.writer.Close()
 	<-writerEnded
 	if errors.Is(err, errHangUp) || active {
@@ -154,7 +156,7 @@ func (c *conn) deadline(d time.Duration) {
 		at = time.Now().Add(d)
 	}
 	_ = c.nc.SetReadDeadline(at)
-	if c.server.isClosed() {
+	if c.server.isClosed() || c.sentAway.Load() {
 		c.stopReading()
 	}
 }

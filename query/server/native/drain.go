@@ -2,8 +2,12 @@ package native
 
 import (
 	"context"
+	"maps"
+	"net"
+	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
@@ -30,20 +34,19 @@ type departure struct {
 	lastRequest metrics.Instant
 	held        []wire.Header // of the requests whose refusals wait
 	heldSince   metrics.Instant
-	stopped     bool // the reader was told to end
 }
 
-// Drain stops listening, and returns once all connections have ended, or ctx has. Shutdown must follow.
+// Drain stops listening, and then does what Dismiss does. Shutdown must follow.
 func (s *Server) Drain(ctx context.Context) error {
-	s.pool.draining.Store(true)
 	s.stopListening()
+	return s.Dismiss(ctx)
+}
+
+// Dismiss closes new connections until Resume. It returns once all connections have ended, or ctx has.
+func (s *Server) Dismiss(ctx context.Context) error {
+	s.pool.draining.Store(true)
 	for {
-		s.mu.Lock()
-		open := make([]*conn, 0, len(s.mu.open))
-		for c := range s.mu.open {
-			open = append(open, c)
-		}
-		s.mu.Unlock()
+		open := s.openConns()
 		if len(open) == 0 {
 			return nil
 		}
@@ -56,6 +59,28 @@ func (s *Server) Drain(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// Interrupt cuts off the connections that have outlasted Dismiss.
+func (s *Server) Interrupt() {
+	for _, c := range s.openConns() {
+		c.cancel(errDraining)
+		_ = c.nc.Close() // it may be closed already
+	}
+}
+
+// Resume serves clients again after Dismiss has returned.
+func (s *Server) Resume() {
+	s.pool.draining.Store(false)
+	for _, c := range s.openConns() {
+		c.refuseHeld()
+	}
+}
+
+func (s *Server) openConns() []*conn {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.mu.open))
 }
 
 func (s *Server) stopListening() {
@@ -82,8 +107,14 @@ func (p *pool) dismissIfIdle(c *conn) (overdue bool) {
 
 // dismiss ends the connection unless it has unfinished work. REQUIRES: the pool's mutex is held.
 func (c *conn) dismiss() {
-	if d := &c.lane.departure; !d.stopped && c.lane.inFlight == 0 && !c.unfinished.Load() {
-		d.stopped = true
+	if c.lane.inFlight == 0 && !c.unfinished.Load() {
+		c.sendAway()
+	}
+}
+
+// sendAway ends the connection once the requests that it has read are answered.
+func (c *conn) sendAway() {
+	if !c.sentAway.Swap(true) {
 		c.stopReading()
 	}
 }
@@ -101,7 +132,7 @@ func (c *conn) hold(h wire.Header) {
 		c.dismiss()
 	}
 	p.mu.Unlock()
-	if full {
+	if full || !p.draining.Load() { // Resume may have missed this refusal
 		c.refuseHeld()
 		p.waitRoom(c)
 	}
@@ -120,4 +151,35 @@ func (c *conn) refuseHeld() (active bool) {
 		c.refuse(h, errDraining)
 	}
 	return active
+}
+
+// moveStuckClient sends gocql away if a request has failed for lack of a quorum on a node that cannot serve. The driver
+// avoids a node only while it has no connection to it, so further ones from its machine are refused. Connections whose
+// requests succeed, or need only one replica, stay.
+func (c *conn) moveStuckClient(e *wire.Error) {
+	s, level := c.server, consistency.Level(e.Consistency)
+	lacksReplicas := e.Code == wire.CodeUnavailable || e.Code == wire.CodeReadTimeout || e.Code == wire.CodeWriteTimeout
+	needsOne := level == consistency.One || level == consistency.LocalOne
+	if c.gocql && lacksReplicas && !needsOne && s.o.CannotServe != nil && s.o.CannotServe() != nil {
+		s.moved.Store(c.machine(), true)
+		c.sendAway()
+	}
+}
+
+// refusal returns why a new connection has to use another node, or nil.
+func (c *conn) refusal() *wire.Error {
+	if _, moved := c.server.moved.Load(c.machine()); !moved || !c.gocql {
+		return nil
+	}
+	if why := c.server.o.CannotServe(); why != nil {
+		return wire.Errorf(wire.CodeBootstrapping, "the node cannot serve requests: %v; use another node", why)
+	}
+	c.server.moved.Clear()
+	return nil
+}
+
+// machine returns the client's address without its port.
+func (c *conn) machine() string {
+	host, _, _ := net.SplitHostPort(c.nc.RemoteAddr().String()) // clients without an IP address count as one
+	return host
 }

@@ -62,12 +62,17 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 	c.version, c.started = h.Version, true
 	c.future = m.Options[wire.OptionFutureTimestamps] == "true"
 	c.python = strings.HasSuffix(m.Options["DRIVER_NAME"], pythonDriver)
-	c.gocql = strings.Contains(strings.ToLower(m.Options["DRIVER_NAME"]), goDriver)
+	driver, named := m.Options["DRIVER_NAME"] // gocql sends an empty name from a binary without a list of its modules
+	c.gocql = named && driver == "" || strings.Contains(strings.ToLower(driver), goDriver)
+	if e := c.refusal(); e != nil {
+		c.refuse(h, e)
+		return errHangUp
+	}
 	c.reports = m.Options[wire.OptionReportEngine] == "true" && h.Version >= wire.V4
 	if open := c.server.o.OpenSQLSession; open != nil && m.Options[wire.OptionSQLSession] == "true" && h.Version >= wire.V4 {
 		c.sql = open(m.Options[wire.OptionDatabase], c.stopReading)
 	}
-	c.movesOn = c.sql == nil && m.Options["DRIVER_NAME"] != "" && !c.gocql
+	c.movesOn = c.sql == nil && named && !c.gocql
 	c.show(&m)
 	if c.server.o.Certified != nil {
 		c.session.Store(query.NewSession(c.nc.RemoteAddr().String(), c.server.o.Certified(c.nc)))

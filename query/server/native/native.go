@@ -75,6 +75,9 @@ type Options struct {
 	// Certified gives the login that a connection has without being asked; nil (the function or the login): none.
 	Certified func(net.Conn) *query.Login
 
+	// CannotServe returns why clients should use another node for now; nil (the function or the error): they need not.
+	CannotServe func() error
+
 	// MaxConnections open at once, default 4096. One more is told so and closed. Each costs about 30 KiB while it idles.
 	MaxConnections int
 	// MaxInFlight requests of one connection, default 1024; beyond it (by at most one burst of maxBurst) nothing more is read from it until half are
@@ -134,6 +137,7 @@ type Server struct {
 	metas    metaCache
 	stats    stats
 	requests *metrics.Requests
+	moved    sync.Map // its keys are the machines whose gocql was sent away; see moveStuckClient
 
 	ctx    context.Context // of all requests
 	cancel context.CancelFunc
@@ -231,7 +235,7 @@ func (s *Server) isClosed() bool {
 // accept starts a connection, or refuses it.
 func (s *Server) accept(nc net.Conn) {
 	s.mu.Lock()
-	full, closed := len(s.mu.open) >= s.o.MaxConnections, s.mu.closed
+	full, closed := len(s.mu.open) >= s.o.MaxConnections, s.mu.closed || s.pool.draining.Load()
 	if !full && !closed {
 		c := newConn(s, nc)
 		s.mu.open[c] = struct{}{}

@@ -315,6 +315,7 @@ func (r *request) fail(err error) {
 	r.endTrace(e)
 	r.observe()
 	r.conn.refuseTraced(r.header, e, r.params.TraceID)
+	r.conn.moveStuckClient(e)
 }
 
 // observe records the request in the metrics, just before its response is written.

@@ -35,7 +35,8 @@ func needsNoQuorum(level consistency.Level) bool {
 	return level == consistency.One || level == consistency.LocalOne
 }
 
-// Drain returns once all sessions have ended, or ctx has. The port stays open for CancelRequests. Close must follow.
+// Drain returns once all sessions have ended, or ctx has. The port stays open for CancelRequests.
+// Close or Resume must follow.
 func (s *Server) Drain(ctx context.Context) error {
 	s.draining.Store(true)
 	for s.dismissResting() > 0 {
@@ -45,6 +46,18 @@ func (s *Server) Drain(ctx context.Context) error {
 	}
 	return nil
 }
+
+// Interrupt cuts off the sessions that have outlasted Drain.
+func (s *Server) Interrupt() {
+	for _, value := range s.conns.Range {
+		c := value.(*conn)
+		_ = c.socket.Close() // it may be closed already
+		c.interrupt()
+	}
+}
+
+// Resume accepts sessions again after Drain has returned.
+func (s *Server) Resume() { s.draining.Store(false) }
 
 // watchServing ends resting sessions while the node cannot serve, until Close.
 func (s *Server) watchServing() {

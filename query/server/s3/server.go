@@ -115,7 +115,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	var err error
 	if s.running.Add(1)-s.slow.Load() > maxRequests {
 		err = errorf(slowDown, "this node runs %d S3 requests already; try again later", maxRequests)
+	} else if conn := connlimit.ConnOf(r.ctx); !s.opts.Connections.Begin(conn) {
+		err = errorf(serviceUnavailable, connlimit.Dismissed)
 	} else {
+		defer s.opts.Connections.End(conn)
 		err = r.serve()
 	}
 	if r.plan != nil {
