@@ -2,11 +2,14 @@ package node
 
 import (
 	"context"
-	"log/slog"
+	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/node/admin"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // lastWordsTimeout is how long the requests that have outlasted drain_timeout get to tell their clients.
@@ -21,26 +24,23 @@ const lastWordsTimeout = time.Second
 // The node is a full member meanwhile, because its own requests need its replica. The end of ctx cuts both phases
 // short, and so does a fatal error.
 func (n *Node) Drain(ctx context.Context) error {
+	if m, ok := n.log.State().Member(n.cluster.self); !ok || m.State == vnodes.StateRemoving {
+		return n.Close(ctx) // only a member may serve; see departure
+	}
 	phases, cancel := context.WithCancel(ctx)
 	defer cancel()
+	n.departure.mu.Lock()
 	n.endDrain.Store(&cancel)
-	n.doors.connections.EndKeepAlive()
-	n.logger.Info("draining")
-
-	var early sync.WaitGroup
-	ring := n.cluster.View().Ring
-	_, member := ring.Node(n.cluster.self)
-	if !member { // drivers have heard of the removal, and some will close their connections with requests in flight
-		early.Go(func() { _ = n.doors.native.Drain(phases) }) // the second phase reports what is left
+	n.departure.mu.Unlock()
+	d := &n.doors
+	ports := portDrains{"cql": d.native.Drain, "http": d.http.Drain}
+	if d.s3 != nil {
+		ports["s3"] = d.s3.Drain
 	}
-	alone := member && len(ring.Nodes()) == 1
-	if wait := time.Duration(n.Config.DrainWait); wait > 0 && !alone && n.doors.http.Balanced() {
-		n.logger.Info("waiting for load balancers to notice that the node is not ready", "drain_wait", wait)
-		_ = clock.Sleep(phases, wait) // the second phase then ends at once too
+	if d.dynamodb != nil {
+		ports["dynamodb"] = d.dynamodb.Shutdown
 	}
-	finished := n.doors.drain(phases, time.Duration(n.Config.DrainTimeout), n.logger)
-	cancel()
-	early.Wait()
+	finished := n.departure.drain(phases, ports)
 	if finished {
 		return n.Close(ctx)
 	}
@@ -50,32 +50,91 @@ func (n *Node) Drain(ctx context.Context) error {
 	return n.Close(ctx)
 }
 
-// drain drains all ports at once, and reports whether their work has ended in time.
-func (d *listeners) drain(ctx context.Context, timeout time.Duration, logger *slog.Logger) bool {
-	logger.Info("waiting for running requests and transactions", "drain_timeout", timeout)
+// portDrains has a function for each port, which refuses new work and waits for the rest.
+type portDrains map[string]func(context.Context) error
+
+// departure moves a node's clients to other nodes. As topology.Clients it leaves the ports open, so that an operator
+// can follow a decommission, or cancel it.
+type departure struct {
+	node    *Node
+	mu      sync.Mutex  // keeps Resume from reversing a Drain
+	leaving atomic.Bool // Dismiss has begun
+	gone    atomic.Bool // Dismiss has succeeded
+}
+
+// active reports whether the node is sending its clients away, or has done so.
+func (d *departure) active() bool { return d.leaving.Load() || d.node.endDrain.Load() != nil }
+
+// Dismiss implements topology.Clients.
+func (d *departure) Dismiss(ctx context.Context) error {
+	if !d.node.ready.Load() {
+		return admin.ErrStarting
+	}
+	if d.leaving.Store(true); d.gone.Load() {
+		return nil
+	}
+	doors := &d.node.doors
+	finished := d.drain(ctx, portDrains{"cql": doors.native.Dismiss, "http": doors.connections.Dismiss})
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if !finished {
+		doors.native.Interrupt()
+		doors.connections.Interrupt()
+		if doors.postgres != nil {
+			doors.postgres.Interrupt()
+		}
+	}
+	d.gone.Store(true)
+	return nil
+}
+
+// Resume implements topology.Clients.
+func (d *departure) Resume() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.leaving.Load() || d.node.endDrain.Load() != nil {
+		return
+	}
+	doors := &d.node.doors
+	doors.native.Resume()
+	doors.connections.Resume()
+	if doors.postgres != nil {
+		doors.postgres.Resume()
+	}
+	d.gone.Store(false)
+	d.leaving.Store(false)
+	d.node.logger.Info("serving clients again")
+}
+
+// drain runs both phases for some ports and the PostgreSQL port, and reports whether their work has ended in time.
+func (d *departure) drain(ctx context.Context, ports portDrains) bool {
+	n := d.node
+	n.doors.connections.EndKeepAlive()
+	n.logger.Info("draining")
+	wait, timeout := time.Duration(n.Config.DrainWait), time.Duration(n.Config.DrainTimeout)
+	if wait > 0 && !d.gone.Load() && len(n.cluster.View().Ring.Nodes()) > 1 && n.doors.http.Balanced() {
+		n.logger.Info("waiting for load balancers to notice that the node is not ready", "drain_wait", wait)
+		if clock.Sleep(ctx, wait) != nil {
+			return false
+		}
+	}
+	if n.doors.postgres != nil {
+		ports["postgres"] = n.doors.postgres.Drain
+	}
+	n.logger.Info("waiting for running requests and transactions", "drain_timeout", timeout)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var ports sync.WaitGroup
-	start := func(port string, drain func(context.Context) error) {
-		ports.Go(func() {
-			if err := drain(ctx); err != nil {
-				logger.Warn("interrupting the clients that have not finished; see drain_timeout", "port", port, "why", err)
+	var running sync.WaitGroup
+	begun := time.Now()
+	for port, drain := range ports {
+		running.Go(func() {
+			if err := drain(ctx); err != nil && !errors.Is(err, context.Canceled) {
+				n.logger.Warn("interrupting the clients that have not finished; see drain_timeout", "port", port, "why", err)
 			}
 		})
 	}
-	begun := time.Now()
-	start("cql", d.native.Drain)
-	start("http", d.http.Drain)
-	if d.postgres != nil {
-		start("postgres", d.postgres.Drain)
-	}
-	if d.s3 != nil {
-		start("s3", d.s3.Drain)
-	}
-	if d.dynamodb != nil {
-		start("dynamodb", d.dynamodb.Shutdown)
-	}
-	ports.Wait()
-	logger.Info("the drain has ended; stopping", "after", time.Since(begun).Round(time.Millisecond))
+	running.Wait()
+	n.logger.Info("the drain has ended", "after", time.Since(begun).Round(time.Millisecond))
 	return ctx.Err() == nil
 }

@@ -41,3 +41,27 @@ func TestEventsAreTrueOfTheirAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestAMinorityDoesNotCallOthersDown(t *testing.T) {
+	// Gossip says d(own) or u(p). A check finds nothing (.), doubt (?), this node cut off (!), or the member cut off (a).
+	settled := strings.Repeat(".", settleChecks)
+	ring := vnodes.NewRing(1, []vnodes.Node{{ID: vnodes.HostID{1}, DC: "dc", Tokens: []vnodes.Token{1}}})
+	for steps, want := range map[string]string{
+		"d..u": "DU", "d?!!..u" + settled: "U", "d?!" + settled: "D", "d.?!!" + settled: "DUD", "aa..": "U", "ad.": "D",
+	} {
+		var s statusEvents
+		got := ""
+		send := func(_ *vnodes.Node, up bool) { got += map[bool]string{true: "U", false: "D"}[up] }
+		for _, step := range steps {
+			if step == 'd' || step == 'u' {
+				s.changed(ring.Nodes()[0], step == 'u', send)
+				continue
+			}
+			away := func(vnodes.HostID) bool { return step == 'a' }
+			s.check(ring, outlook{doubtful: step == '?' || step == '!', cutOff: step == '!', sendsAway: away}, send)
+		}
+		if got != want {
+			t.Errorf("%s: got %q, want %q", steps, got, want)
+		}
+	}
+}

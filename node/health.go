@@ -31,6 +31,14 @@ func (n *Node) watchHealth() {
 	if g, ok := n.gossip.(peers.ContactGossip); ok {
 		n.cluster.health.Contact.Attach(g)
 	}
+	n.cluster.health.Checked = func() {
+		if c := n.cluster; n.ready.Load() {
+			sendsAway := func(id vnodes.HostID) bool { return c.Unhealthy(id) || c.health.Contact.CutOff(id) }
+			n.statuses.check(c.View().Ring, outlook{
+				doubtful: c.health.Contact.Doubtful(), cutOff: c.health.Contact.CutOff(c.self), sendsAway: sendsAway,
+			}, c.notifyStatus)
+		}
+	}
 	n.cluster.health.Measure(n.metrics)
 	n.jobs.Go(func() { n.engine.ProbeDisk(life, n.FS, n.Config.Data) })
 	n.jobs.Go(func() { n.cluster.health.Run(life, gossip) })

@@ -80,7 +80,7 @@ func (n *Node) listen(port int) (net.Listener, error) {
 func (n *Node) serveClients(ctx, life context.Context) error {
 	n.measure()
 	n.metrics.GaugeFunc("nodedb_draining", "1 while the node sends its clients away before a planned stop.", func() float64 {
-		if n.endDrain.Load() != nil {
+		if n.departure.active() {
 			return 1
 		}
 		return 0
@@ -127,7 +127,7 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 	n.doors.native = native.New(native.Options{Authenticate: ask, Certified: n.security.CertifiedLogin, Engine: engine, Log: n.logger, Stats: n.metrics, MaxConnections: n.Config.MaxConnections,
 		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: resources.QueuedBytes(), MaxWorkers: resources.Workers(), QueueTimeout: time.Duration(n.Config.QueueTimeout),
 		Traces: n.cluster.traces, Cork: &n.cork, Memory: engine.Memory(), OpenSQLSession: n.sqlSessions(),
-		Scheduler: engine.Scheduler()})
+		Scheduler: engine.Scheduler(), CannotServe: n.cannotServe})
 	n.cluster.door.Store(n.doors.native)
 	n.doors.connections = connlimit.New(n.files.HTTPConnections())
 	n.doors.http = n.newWeb(engine, askWeb, spool)

@@ -74,6 +74,8 @@ type Options struct {
 	ArchiveLogs func(context.Context, *config.Config) (summary string, err error)
 	// ReadOnly, if not empty, refuses all writes and changes that clients ask for, and is the reason that they are told.
 	ReadOnly string
+	// DrainBeforeLeaving makes a decommission move the clients to other nodes, as Drain does, before it removes this node.
+	DrainBeforeLeaving bool
 	// Mounted says that the node shows a backup as it was taken, so it does not delete the expired items of DynamoDB's API.
 	Mounted bool
 	// Administrator gets the first administrator's name and password, if this node made one; nil: nobody does. Nothing else has the password.
@@ -146,7 +148,9 @@ type Node struct {
 	closeErr    error
 	offline     bool // see RecheckData
 
-	endDrain atomic.Pointer[context.CancelFunc] // nil until Drain begins
+	endDrain  atomic.Pointer[context.CancelFunc] // nil until Drain begins
+	departure departure
+	statuses  statusEvents
 
 	addressChanges atomic.Int64 // of other members
 }
@@ -292,7 +296,7 @@ func (n *Node) goWriters(life context.Context, writers ...func(context.Context))
 }
 
 func (n *Node) fatal(err error) {
-	if end := n.endDrain.Load(); end != nil && !errors.Is(err, ErrLeft) && !errors.Is(err, ErrDrained) {
+	if end := n.endDrain.Load(); end != nil && !errors.Is(err, ErrDrained) {
 		(*end)()
 	}
 	n.fatalOnce.Do(func() {
@@ -410,7 +414,7 @@ func (n *Node) changed(id vnodes.HostID, address string, up bool) {
 		n.skew.CompareWith(id) // its clock may differ
 	}
 	if member && n.ready.Load() {
-		n.cluster.notifyStatus(&m.Node, up)
+		n.statuses.changed(&m.Node, up, n.cluster.notifyStatus)
 		n.history.Note(livenessEvent(m, up))
 	}
 }

@@ -69,7 +69,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 		Ring:           func(context.Context) (ringstatus.Ring, error) { return n.Status(), nil },
 		Ready: func() error {
 			switch {
-			case !n.ready.Load(), n.endDrain.Load() != nil, !n.snapshotsWork():
+			case !n.ready.Load(), n.departure.active(), !n.snapshotsWork():
 				return admin.ErrStarting
 			case n.clock.Trusted() != nil:
 				return errClock

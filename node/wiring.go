@@ -147,6 +147,9 @@ func (n *Node) openTopology() error {
 		Outdated: func() bool { return n.outdated.Load() != nil }, Scheduler: n.jobs.Scheduler(),
 		CreateTemporary: func() (topology.TemporaryFile, error) { return create() },
 	})
+	if n.departure.node = n; n.DrainBeforeLeaving {
+		n.topology.Clients = &n.departure
+	}
 	rebuilder := &n.topology.Rebuilder
 	n.snapshots.Incomplete = func(id row.StorageID) bool { return rebuilder.Incomplete(id) || rebuilder.Lacks(id) }
 	n.snapshots.Unreadable = func(id row.StorageID) bool { return rebuilder.Unreadable(id) || rebuilder.Lacks(id) }

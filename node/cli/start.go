@@ -164,6 +164,7 @@ func serveNode(ctx context.Context, cancel func(), o node.Options, printPorts bo
 	cfg, logger, begun := o.Config, o.Logger, time.Now()
 	failed := make(chan error, 1)
 	o.Fatal = func(err error) { failed <- err }
+	o.DrainBeforeLeaving = true
 	n, err := node.Start(ctx, o)
 	if err != nil {
 		if ctx.Err() != nil {

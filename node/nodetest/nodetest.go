@@ -86,7 +86,7 @@ func (c *Cluster) add(ctx context.Context, settings map[string]string) error {
 	}
 	n, err := node.Start(ctx, node.Options{
 		Host:   testhost.New(c.t),
-		Config: cfg, FS: disk.Memory(), Release: "nodetest", Progress: func(string) {},
+		Config: cfg, FS: disk.Memory(), Release: "nodetest", Progress: func(string) {}, DrainBeforeLeaving: true,
 		Logger: slog.New(slog.NewTextHandler(c.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 		Fatal: func(err error) {
 			if !errors.Is(err, node.ErrLeft) && !errors.Is(err, node.ErrDrained) {

@@ -60,7 +60,7 @@ func (tm *Manager) finishChange(ctx context.Context, st *metalog.State) error {
 	}
 	debts, err := newDebts(st)
 	if err == nil || st.Datacenters.Merging() {
-		err = tm.checkFinished(ctx, st)
+		err = tm.checkFinished(ctx, st, st.Ring.Nodes())
 	}
 	if tm.answers.waiting = err; err != nil {
 		tm.answers.askedAt = time.Now()
@@ -80,11 +80,11 @@ func (tm *Manager) finishChange(ctx context.Context, st *metalog.State) error {
 }
 
 // checkFinished returns an error that names the targets, and the joining and leaving members, that have not reported
-// the ring as streamed.
-func (tm *Manager) checkFinished(ctx context.Context, st *metalog.State) error {
+// the ring as streamed. It considers only the given members.
+func (tm *Manager) checkFinished(ctx context.Context, st *metalog.State, members []*vnodes.Node) error {
 	isTarget, finished := targets(st, tm.reachable), tm.answers.finished
 	var missing []*vnodes.Node
-	for _, n := range st.Ring.Nodes() {
+	for _, n := range members {
 		if !finished[n.ID] && (isTarget[n.ID] || joinsOrLeaves(n) && !st.Datacenters.Merging()) {
 			missing = append(missing, n)
 		}

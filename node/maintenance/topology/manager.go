@@ -84,6 +84,8 @@ type Options struct {
 	Outdated func() bool
 	// Rebuilt is called when all damaged rows have been fetched again.
 	Rebuilt func()
+	// Clients are sent away before this node leaves; nil: they stay until it stops.
+	Clients Clients
 	// Fatal stops the node.
 	Fatal func(error)
 }
@@ -123,7 +125,7 @@ type OldStores interface {
 //     rings. So every write that a source acknowledges is either streamed, or was sent to the pending replica as well.
 //     vnodes.RangeMove states which writes the chosen sources cover.
 //  2. A node reports a ring as streamed only after the data is synced to its disk. A leaving node also hands over its
-//     hints and logged batches first.
+//     hints and logged batches first, and sends its clients away (departure.go).
 //  3. A streamed range counts under a later ring only if its old and new replicas were the same in every ring between.
 //     Otherwise it is streamed again or, if a checkpoint of the older ring remains, compared with the source.
 //  4. Cleanup deletes a range only while no change is under way in the newest ring that this node has applied, and this
@@ -140,6 +142,7 @@ type Manager struct {
 	Rebuilder Rebuilder
 
 	sstables       sstableStreamer
+	departure      departure
 	wakeup         chan struct{} // wakes Run
 	watchWakeup    chan struct{} // wakes WatchDatacenters
 	absenceWakeup  chan struct{} // wakes WatchAbsences
@@ -182,6 +185,7 @@ func New(o Options) *Manager {
 	tm.absenceWakeup = make(chan struct{}, 1)
 	tm.Rebuilder = Rebuilder{Options: &tm.Options, Parts: &tm.Parts, ranges: tm}
 	tm.sstables = sstableStreamer{Options: &tm.Options, unreadable: tm.Rebuilder.Unreadable}
+	tm.departure.tm = tm
 	tm.progress.Store(&Progress{})
 	return tm
 }
@@ -215,6 +219,7 @@ func (tm *Manager) RingChanged(st *metalog.State, next bool) {
 	}
 	tm.follow(st, next)
 	tm.statusWatch.Load().check(st)
+	tm.departure.interrupt()
 	tm.wake()
 }
 
@@ -270,6 +275,7 @@ func (tm *Manager) followRing(ctx context.Context, run *background.Run) error {
 	tm.lastState = m.State
 	if tm.seenRing != st.RingEpoch {
 		tm.seenRing, tm.seenAt, tm.answers = st.RingEpoch, time.Now(), newRingAnswers()
+		tm.departure.reverse()
 	}
 	wait, err := tm.advance(ctx, st, m)
 	if lacksRoom(tm.Store, m, err) {

@@ -67,6 +67,9 @@ func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
 		if err := errors.Join(tm.handOver(st), tm.PublishAnnouncements(ctx)); err != nil {
 			return err
 		}
+		if err := tm.departure.prepare(ctx, st); err != nil {
+			return err
+		}
 	}
 	if now := tm.Log.State(); now.RingEpoch != st.RingEpoch {
 		return nil // a new change began

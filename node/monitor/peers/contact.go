@@ -64,6 +64,9 @@ func (c *Contact) Attach(g ContactGossip) { c.gossip.Store(&g) }
 // FailFast reports whether replicas behind broken links count as down, because the node reaches too few members.
 func (c *Contact) FailFast() bool { return c.failFast.Load() }
 
+// Doubtful reports whether the node is in a minority while others may be serving. Only Health.Checked may call it.
+func (c *Contact) Doubtful() bool { return c.streaks.disputed > 0 }
+
 // Err returns an error while this node is cut off: it reaches too few members, and others are likely to do better.
 func (c *Contact) Err() error {
 	if !c.cutOff.Load() {

@@ -34,6 +34,8 @@ type Health struct {
 	Logger  *slog.Logger
 	// Contact is checked by Run too.
 	Contact Contact
+	// Checked, if set, is called by Run after each check.
+	Checked func()
 
 	stalled atomic.Pointer[map[vnodes.HostID]bool] // live members with a stalled disk; true for the unhealthy ones
 
@@ -64,6 +66,9 @@ func (h *Health) Run(ctx context.Context, gossip StallGossip) {
 		run.Skip()
 		h.update(run, gossip)
 		h.checkContact(run)
+		if h.Checked != nil {
+			h.Checked()
+		}
 		return nil
 	}
 	background.Loop(ctx, background.Job{
