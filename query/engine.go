@@ -366,7 +366,7 @@ func (e *Engine) lookupFor(s *Session, id [16]byte) (*plan.Plan, error) {
 	p, err := e.lookup(id)
 	answered, ok := errors.AsType[*wire.Error](err)
 	if retyped := answered == wire.ErrRetyped; retyped || ok && answered.Code == wire.CodeUnprepared {
-		if insists := e.missed.add(s.Client, id); retyped && !insists {
+		if insists := e.missed.add(s.Client, id, retyped); retyped && !insists {
 			return nil, &wire.Error{Code: wire.CodeUnprepared, Message: answered.Message, ID: id}
 		}
 	}

@@ -1,29 +1,33 @@
 package query
 
 import (
-	"cmp"
+	"iter"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
-// missed keeps which prepared statements clients have just asked for in vain. Each miss is kept for the connection and
-// for its machine, because drivers may prepare again on another connection.
+// missed keeps which prepared statements clients have just asked for in vain. A client may have several ids for one
+// statement, so the misses form a queue, and each PREPARE uses one up. The connections of a machine share the queue,
+// because drivers may prepare again on another connection.
 type missed struct {
 	mu            sync.Mutex
-	recent, older map[missKey]*miss
+	recent, older map[missKey][]*miss
+	count         int // of the recent misses
 }
 
 type missKey struct {
-	client    string
+	machine   string
 	statement statementKey
 }
 
 type miss struct {
+	client   string
 	id       [16]byte
 	at       time.Time
-	replaced atomic.Bool // the client has prepared the statement since, and got another id
+	used     bool // no connection can take it
+	private  bool // only its own connection can take it
+	replaced bool // the client has prepared the statement since, and got another id
 }
 
 const (
@@ -38,33 +42,71 @@ func machineOf(client string) string {
 	return client
 }
 
-// find returns a miss that has not expired, or nil. REQUIRES: mu is held.
-func (m *missed) find(client string, statement statementKey) *miss {
-	for _, misses := range [...]map[missKey]*miss{m.recent, m.older} {
-		if found := misses[missKey{client, statement}]; found != nil && time.Since(found.at) < missedTime {
-			return found
+// queue visits the unexpired misses of a client's machine, the oldest first. REQUIRES: mu is held.
+func (m *missed) queue(client string, statement statementKey) iter.Seq[*miss] {
+	key, expired := missKey{machineOf(client), statement}, time.Now().Add(-missedTime)
+	return func(yield func(*miss) bool) {
+		for _, misses := range [...][]*miss{m.older[key], m.recent[key]} {
+			for _, one := range misses {
+				if one.at.After(expired) && !yield(one) {
+					return
+				}
+			}
 		}
 	}
-	return nil
 }
 
-// add records a miss. It reports whether the connection has kept the id although it was given another.
-func (m *missed) add(client string, id [16]byte) (insists bool) {
+// add records a miss. It reports whether the connection has kept an id for other types although it was given another.
+func (m *missed) add(client string, id [16]byte, retyped bool) (insists bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	key := keyOf(id)
-	last := m.find(client, key)
-	if m.recent == nil || len(m.recent) >= maxMissed {
-		m.recent, m.older = map[missKey]*miss{}, m.recent
+	if retyped {
+		for one := range m.queue(client, keyOf(id)) {
+			if one.id == id && one.client == client {
+				insists = one.replaced
+			}
+		}
 	}
-	now := &miss{id: id, at: time.Now()}
-	m.recent[missKey{client, key}], m.recent[missKey{machineOf(client), key}] = now, now
-	return last != nil && last.id == id && last.replaced.Load()
+	if m.recent == nil || m.count >= maxMissed {
+		m.recent, m.older, m.count = map[missKey][]*miss{}, m.recent, 0
+	}
+	key := missKey{machineOf(client), keyOf(id)}
+	m.recent[key] = append(m.recent[key], &miss{client: client, id: id, at: time.Now(), used: insists})
+	m.count++
+	return insists
 }
 
-// last returns a client's last miss of a statement, or nil.
-func (m *missed) last(client string, statement statementKey) *miss {
+// take uses up the connection's oldest miss of a statement, or else that of its machine. It returns nil if there is none.
+func (m *missed) take(client string, statement statementKey) *miss {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return cmp.Or(m.find(client, statement), m.find(machineOf(client), statement))
+	var own, other *miss
+	for one := range m.queue(client, statement) {
+		switch {
+		case one.used:
+		case one.client == client:
+			one.private = true // A driver may prepare once for many misses, and the rest must not go to another client.
+			if own == nil {
+				own, one.used = one, true
+			}
+		case other == nil && !one.private:
+			other = one
+		}
+	}
+	if own != nil || other == nil {
+		return own
+	}
+	other.private = true
+	return other
+}
+
+// replace records that a client has got another id than that of its miss.
+func (m *missed) replace(wanted *miss) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for one := range m.queue(wanted.client, keyOf(wanted.id)) {
+		if one.id == wanted.id && one.client == wanted.client {
+			one.replaced = true
+		}
+	}
 }

@@ -126,10 +126,10 @@ func (e *Engine) fits(id [16]byte, st *statement, p *signedPlan) bool {
 func (e *Engine) identify(s *Session, st *statement) [16]byte {
 	p := st.plan.Load()
 	st.plainID, st.plainSignature = idIn(st.language, p.Session, p.Text), p.signature
-	wanted := e.missed.last(s.Client, keyOf(st.plainID))
+	wanted := e.missed.take(s.Client, keyOf(st.plainID))
 	if p.Qualified && p.Session != "" && wanted == nil {
 		st.plainID = idIn(st.language, "", p.Text)
-		wanted = e.missed.last(s.Client, keyOf(st.plainID))
+		wanted = e.missed.take(s.Client, keyOf(st.plainID))
 	}
 	id := st.plainID
 	if len(p.Markers) > 0 && e.exec.Has(feature.SchemaMarks) {
@@ -142,7 +142,7 @@ func (e *Engine) identify(s *Session, st *statement) [16]byte {
 		if e.fits(wanted.id, st, p) {
 			return wanted.id
 		}
-		wanted.replaced.Store(true)
+		e.missed.replace(wanted)
 	}
 	return id
 }

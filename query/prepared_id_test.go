@@ -110,3 +110,27 @@ func TestStatementWarnsOnceForAConnection(t *testing.T) {
 		}
 	}
 }
+
+func TestEachPrepareUsesUpOneMiss(t *testing.T) {
+	old, n, s := smallTable(t)
+	const text = "INSERT INTO ks.r (k, a) VALUES (1, ?)"
+	must(t, old, s, "CREATE TYPE a (x int)", "CREATE TABLE r (k int PRIMARY KEY, a a)")
+	plain, before := preparedID(t, old, s, text), preparedID(t, restarted(n), s, text)
+	must(t, old, s, "ALTER TYPE a ADD y int")
+	after, e := preparedID(t, restarted(n), s, text), restarted(n)
+	client, neighbour := &Session{Client: "127.0.0.1:1"}, &Session{Client: "127.0.0.1:2"}
+	ids := [][16]byte{before, after, before, plain, plain}
+	for _, id := range ids {
+		if _, err := e.Execute(t.Context(), client, id, testParams()); code(t, err) != wire.CodeUnprepared {
+			t.Fatal(err)
+		}
+	}
+	for i, want := range append(ids, after) {
+		if got := preparedID(t, e, client, text); got != want {
+			t.Errorf("PREPARE %d: got %x, want %x", i, got, want)
+		}
+		if got := preparedID(t, e, neighbour, text); got != after {
+			t.Errorf("after PREPARE %d, a new client gets the old id %x", i, got)
+		}
+	}
+}
