@@ -50,11 +50,11 @@ func look(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	defer l.in.Close()
-	conn, addr, err := dialFirst(ctx, &l.o)
+	conn, err := dialSetup(ctx, &l.o)
 	if err != nil {
 		return err
 	}
-	_, _, err = l.prepareOn(ctx, conn, addr)
+	_, _, err = l.prepareOn(ctx, conn, conn.addr)
 	return errors.Join(err, conn.Close())
 }
 

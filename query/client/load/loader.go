@@ -103,11 +103,11 @@ func (l *loader) run(ctx context.Context) error {
 
 // prepare connects, learns the table's columns, reads the header and prepares the statement. Nothing is written before all of it holds.
 func (l *loader) prepare(ctx context.Context) error {
-	conn, addr, err := dialFirst(ctx, &l.o)
+	conn, err := dialSetup(ctx, &l.o)
 	if err != nil {
 		return err
 	}
-	others, p, err := l.prepareOn(ctx, conn, addr)
+	others, p, err := l.prepareOn(ctx, conn, conn.addr)
 	if err == nil {
 		l.findOptional()
 		l.noteUpserts()
@@ -117,7 +117,7 @@ func (l *loader) prepare(ctx context.Context) error {
 		return err
 	}
 	// Connections outlive ctx for a moment (run), hence the context without its end.
-	l.hosts = newHosts(context.WithoutCancel(ctx), &l.o, l.stmt.cql, conn, addr, p, others)
+	l.hosts = newHosts(context.WithoutCancel(ctx), &l.o, l.stmt.cql, conn.Conn, conn.addr, p, others)
 	return nil
 }
 

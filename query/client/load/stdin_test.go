@@ -3,7 +3,9 @@ package load
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
+	"strings"
 	"testing"
 	"time"
 )
@@ -25,4 +27,21 @@ func TestLoadEndsWhileItWaitsForInput(t *testing.T) {
 			t.Errorf("with create=%t: %v", create, err)
 		}
 	}
+}
+
+// readHook is an empty input that calls a function when it is read.
+type readHook func()
+
+func (h readHook) Read([]byte) (int, error) { h(); return 0, io.EOF }
+
+func TestSetupMovesToAPeer(t *testing.T) {
+	first, peer := newServer(t, "k partition_key int"), newServer(t, "k partition_key int")
+	first.mu.peers = []string{peer.Addr().String()}
+	o := options(t, first, "")
+	o.Input = io.MultiReader(strings.NewReader("k\n"+strings.Repeat("1000000\n", 100)), readHook(func() {
+		_ = first.Close()
+		first.drop()
+	}))
+	mustLoad(t, o, 100, 0)
+	wantRows(t, peer, "k=1000000")
 }
