@@ -117,7 +117,9 @@ func (s *shell) takeKeyspace(ctx context.Context) error {
 		return nil
 	}
 	_, err := s.conn.Query(ctx, "USE "+quote(s.keyspace), s.params())
-	if err != nil {
+	if turnedAway(err) {
+		s.keyspaceIsNew = true
+	} else if err != nil {
 		err = fmt.Errorf("cannot use keyspace %s: %w", s.keyspace, err)
 		s.keyspace, s.keyspaceIsNew = "", true
 	}

@@ -51,6 +51,9 @@ func (s *shell) copyCommand(ctx context.Context, line string) error {
 	if s.noticeLostSession(); s.sql.transaction != noTransaction {
 		return errors.New("COPY cannot be part of a transaction in the shell: first run COMMIT or ROLLBACK")
 	}
+	if s.quit {
+		return errScriptEnded
+	}
 	plan, err := s.copyPlan(line)
 	if err != nil {
 		if s.language == languageSQL {

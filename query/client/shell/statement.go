@@ -32,7 +32,7 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	s.elapsed = 0
 	p := s.params()
 	res, err := s.firstPage(ctx, text, p)
-	if lost(err) && ctx.Err() == nil && !errors.Is(err, errNoAnswer) && reads(text) && s.sql.transaction == noTransaction {
+	if lost(err) && ctx.Err() == nil && !errors.Is(err, errNoAnswer) && reads(text) && s.sql.transaction == noTransaction && !s.quit {
 		// The node may have gone a moment ago, unnoticed. To ask again changes nothing.
 		res, err = s.firstPage(ctx, text, p)
 	}
@@ -80,10 +80,22 @@ func (s *shell) firstPage(ctx context.Context, text string, p *wire.Params) (*wi
 	if s.language == languageSQL {
 		connect = s.openSQL
 	}
-	if err := connect(ctx); err != nil {
-		return nil, err
+	for moves := 0; !s.quit; moves++ {
+		inTransaction := s.sql.transaction != noTransaction
+		var res *wire.Result
+		err := connect(ctx)
+		if err == nil {
+			if res, err = s.page(ctx, text, p); s.language != languageSQL {
+				return res, err // request has tried the other nodes
+			}
+		}
+		if !turnedAway(err) || inTransaction || moves == len(s.hosts) {
+			return res, err
+		}
+		s.dropSession()
+		_ = s.conn.Close() // its node is stopping
 	}
-	return s.page(ctx, text, p)
+	return nil, errScriptEnded
 }
 
 var errNoAnswer = errors.New("no answer")
@@ -97,9 +109,16 @@ func (s *shell) page(ctx context.Context, text string, p *wire.Params) (*wire.Re
 	return res, s.followSQL(ctx, text, res, err)
 }
 
-// request sends a statement in the language auto, and awaits one page.
+// request sends a statement in the language auto, and awaits one page. It moves to another node if its own stops.
 func (s *shell) request(ctx context.Context, text string, p *wire.Params) (*wire.Result, error) {
+	unsent := isClosed(s.conn)
 	res, err := s.send(ctx, s.conn, text, p)
+	for moves := 0; (turnedAway(err) || unsent && lost(err)) && moves < len(s.hosts) && ctx.Err() == nil; moves++ {
+		_ = s.conn.Close() // its node is stopping
+		if unsent, err = false, s.connected(ctx); err == nil {
+			res, err = s.send(ctx, s.conn, text, p)
+		}
+	}
 	if (ctx.Err() != nil || errors.Is(err, errNoAnswer)) && reads(text) { // the protocol has no other way to end a long query
 		s.hungUp = true
 		_ = s.conn.Close()

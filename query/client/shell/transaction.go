@@ -19,8 +19,11 @@ type sqlSession struct {
 	conn        session // nil: it is not open
 	keyspace    string
 	transaction transactionState
-	reports     bool // the server supports the option; an older one runs each statement by itself
-	hasState    bool // it has settings, prepared statements or cursors
+	reports     bool   // the server supports the option; an older one runs each statement by itself
+	hasState    bool   // it has prepared statements or cursors, or settings that an older server does not report
+	movable     bool   // the server reports holds and settings
+	holds       bool   // see payloadHolds
+	settings    string // see payloadSettings; they outlast the connection
 }
 
 type transactionState uint8
@@ -99,7 +102,12 @@ func (s *shell) connectSQL(ctx context.Context) error {
 	res, err := conn.Query(ctx, "SET language = 'sql'", s.params())
 	if err == nil {
 		_, s.sql.reports = res.Payload[wire.PayloadTransaction]
-		s.sql.conn, s.sql.keyspace = conn, string(res.Payload[wire.PayloadKeyspace])
+		_, s.sql.movable = res.Payload[payloadSettings]
+		s.sql.keyspace = string(res.Payload[wire.PayloadKeyspace])
+		err = s.sql.restoreSettings(ctx, conn, s.params())
+	}
+	if err == nil {
+		s.sql.conn = conn
 		return nil
 	}
 	_ = conn.Close() // it is of no use
@@ -169,7 +177,10 @@ func (s *shell) takeReport(res *wire.Result) {
 		s.level, s.levelGiven = level, true
 	}
 	tag := string(res.Payload[wire.PayloadTag])
-	s.sql.hasState = s.sql.hasState || slices.Contains([]string{"SET", "PREPARE", "DECLARE CURSOR"}, tag)
+	s.sql.hasState = s.sql.hasState || tag == "PREPARE" || tag == "DECLARE CURSOR" || tag == "SET" && !s.sql.movable
+	if changed, ok := res.Payload[payloadSettings]; ok {
+		s.sql.settings, s.sql.holds = string(changed), len(res.Payload[payloadHolds]) > 0
+	}
 }
 
 const transactionLost = "The transaction is rolled back, because its connection has ended. Run ROLLBACK, then start it again"
@@ -184,13 +195,23 @@ func (s *shell) noticeLostSession() {
 	}
 }
 
-// dropSession closes the SQL session, and abandons its transaction.
+// dropSession closes the SQL session, and abandons its transaction. It ends a script that would go on without its locks,
+// or would take permanent tables for its temporary ones.
 func (s *shell) dropSession() {
 	was := s.sql
 	if s.sql.close(); was.transaction != noTransaction {
 		s.sql.transaction = abandonedTransaction
 	}
-	if was.hasState {
+	s.sql.settings = was.settings
+	switch {
+	case was.holds && !s.interactive:
+		s.failed, s.quit = true, true
+		s.complain("the script ends here, because its SQL session has ended with advisory locks or temporary tables")
+	case was.holds:
+		s.note("The SQL session has ended: its advisory locks, temporary tables, prepared statements and cursors are gone.")
+	case was.hasState && was.movable:
+		s.note("The SQL session has ended: its prepared statements and cursors are gone.")
+	case was.hasState:
 		s.note("The SQL session has ended: its settings, prepared statements and cursors are gone.")
 	}
 }

@@ -43,8 +43,13 @@ func TestSQLScripts(t *testing.T) {
 		{script: "BEGIN; INSERT INTO t VALUES (1)", stderr: "the shell has ended before COMMIT", exit: ExitFailed},
 		{script: "BEGIN; INSERT INTO t VALUES (1);\n\\cut\nINSERT INTO t VALUES (2); COMMIT AND CHAIN; INSERT INTO t VALUES (3); " +
 			"COMMIT; INSERT INTO t VALUES (4)", stderr: "its connection has ended", keys: "4", exit: ExitFailed},
-		{script: "SET idle_in_transaction_session_timeout = 1; BEGIN;\n\\await\nINSERT INTO t VALUES (1); ROLLBACK",
-			stderr: "its settings, prepared statements and cursors are gone", exit: ExitFailed},
+		{script: "PREPARE p AS SELECT 1; SET idle_in_transaction_session_timeout = 1; BEGIN;\n\\await\nINSERT INTO t VALUES (1); ROLLBACK",
+			stderr: "its prepared statements and cursors are gone", exit: ExitFailed},
+		{script: "SET search_path = system, s; SET a.b = 'it''s'; BEGIN; SET a.b = 'no'; ROLLBACK;\n\\cut\n" +
+			"INSERT INTO t VALUES (1, current_setting('a.b')) RETURNING v", stdout: "v it's", keys: "1"},
+		{script: "SELECT pg_advisory_lock(1);\n\\cut\nINSERT INTO t VALUES (1); INSERT INTO t VALUES (2)",
+			stdout: "*", stderr: "the script ends here", exit: ExitFailed},
+		{script: "CREATE TEMP TABLE t (k int);\n\\cut\nINSERT INTO t VALUES (1)", stderr: "the script ends here", exit: ExitFailed},
 		{script: "BEGIN; INSERT INTO t VALUES (1); INSERT INTO t VALUES (2, '" + strings.Repeat("x", 17<<20) + "'); COMMIT",
 			stderr: "nothing was committed", exit: ExitFailed},
 		{script: "\\language auto\nBEGIN; INSERT INTO t (k) VALUES (1); COMMIT", stderr: "SET language = 'sql'", exit: ExitFailed},

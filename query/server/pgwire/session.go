@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -42,10 +43,11 @@ type Session struct {
 
 	mu     sync.Mutex
 	c      *conn
-	idle   *time.Timer // nil, or it calls hangUp at the session's timeout
-	state  string      // the SQLSTATE of the last request, if that has failed
-	resume []byte      // the paging state that continues the unnamed portal; nil: it has no more rows
-	pages  int64       // paging states so far
+	first  *settings.Session // the settings after the login
+	idle   *time.Timer       // nil, or it calls hangUp at the session's timeout
+	state  string            // the SQLSTATE of the last request, if that has failed
+	resume []byte            // the paging state that continues the unnamed portal; nil: it has no more rows
+	pages  int64             // paging states so far
 }
 
 // NewSession returns a session that its caller must close. It calls hangUp when it has been idle for too long.
@@ -89,11 +91,55 @@ func (s *Session) Query(
 		s.resume, s.state = nil, sqlsession.StateOf(err)
 		return nil, nil, asWireError(err, text)
 	}
-	return &c.reply.Result, map[string][]byte{
+	payload = map[string][]byte{
 		wire.PayloadTransaction: []byte(transactionNames[c.status()]), wire.PayloadKeyspace: []byte(c.state.SchemaName(c.state.Keyspace())),
 		wire.PayloadTag: []byte(c.reply.Tag), wire.PayloadSQLState: []byte(before), wire.PayloadConsistency: []byte(c.state.Level().String()),
 		wire.PayloadDatabase: []byte(s.database),
-	}, nil
+	}
+	if s.resting() {
+		payload[payloadSettings] = s.changedSettings()
+		if s.holds() {
+			payload[payloadHolds] = []byte("true")
+		}
+	}
+	return &c.reply.Result, payload, nil
+}
+
+// Between transactions, the payload also tells the shell whether and how it can go on in a new session.
+const (
+	payloadSettings = "nodedb-settings" // a JSON object of the settings that have changed since the login
+	payloadHolds    = "nodedb-holds"    // not empty: the session has advisory locks or temporary tables
+)
+
+// Unfinished reports whether the session has something that its client cannot take to another node.
+func (s *Session) Unfinished() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.c.state != nil && (!s.resting() || s.holds() || len(s.c.statements)+len(s.c.portals.byName) > 0)
+}
+
+func (s *Session) resting() bool { return s.c.status() == 'I' && s.resume == nil }
+
+// holds reports whether a resting session has advisory locks or temporary tables.
+func (s *Session) holds() bool {
+	k, ok := s.c.server.Engine.Catalog().Keyspace(s.c.state.Settings().Temporary)
+	return s.c.state.Session().Locks.HoldsAny() || ok && len(k.Tables.Sorted())+len(k.SQLViews) > 0
+}
+
+// changedSettings returns the value of payloadSettings. It omits what each request or transaction sets anew.
+func (s *Session) changedSettings() []byte {
+	changed := map[string]string{}
+	for name, value := range s.c.state.Settings().Values {
+		switch name {
+		case settings.Consistency, settings.Language, settings.ReadOnly, settings.Isolation, settings.Deferrable:
+		default:
+			if value != s.first.Value(name) {
+				changed[name] = value
+			}
+		}
+	}
+	text, _ := json.Marshal(changed) // it has only text
+	return text
 }
 
 // login opens the connection's state at the first request. Inside a database, the
@@ -112,6 +158,7 @@ func (s *Session) login(client *query.Session) error {
 		}
 	}
 	s.c.openState(client, parameters)
+	s.first = s.c.state.Settings()
 	return nil
 }
 
