@@ -5,13 +5,17 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/cql/systables"
@@ -63,6 +67,7 @@ type cursor struct {
 	cancel context.CancelCauseFunc
 	memory *budget.Account // of the query, on this node
 	idle   atomic.Int64    // since when it waits for its client, in ns; 0: it works
+	paged  atomic.Bool     // its result has more than one page
 	client budget.Client   // holds memory between two pages
 
 	turn    chan struct{} // whoever has put a value into it may resume the query, and use the rest
@@ -119,6 +124,7 @@ func (c *cursor) resume() {
 	c.idle.Store(0)
 	if ended := c.worker.resume(); !ended {
 		c.idle.Store(time.Now().UnixNano())
+		c.paged.Store(true)
 		expiry, stop := time.AfterFunc(MaxIdle, func() { c.cancel(errGone) }), context.AfterFunc(c.ctx, c.unwind)
 		c.client.Wait()
 		c.unwatch = func() {
@@ -330,6 +336,9 @@ func (r *Runner) fetchFromKeeper(ctx context.Context, f *fetch) (*answer, error)
 	}
 	a, err := r.call(ctx, keeper, &request{Fetch: f}, r.Timeout+time.Second)
 	if err != nil {
+		if !errors.As(err, new(*rpc.RemoteError)) && ctx.Err() == nil {
+			err = fmt.Errorf("it has stopped or is unreachable (%w); run the query again", err)
+		}
 		return nil, fmt.Errorf("cannot fetch the next page from %s, the node that holds this result: %w", keeper.Address, err)
 	}
 	return a, nil
@@ -389,4 +398,25 @@ func (r *Runner) Abandon(state []byte) {
 	if c := r.cursorOf(s); c != nil {
 		c.cancel(errGone)
 	}
+}
+
+// A result counts as being read until its client has asked for no page for readerPause.
+const readerPause, readerPoll = 3 * time.Second, 10 * time.Millisecond
+
+// AwaitReaders returns once no client is reading the pages of a result that is open now, or ctx has ended.
+func (r *Runner) AwaitReaders(ctx context.Context) error {
+	r.mu.Lock()
+	open := slices.Collect(maps.Values(r.mu.cursors))
+	r.mu.Unlock()
+	for slices.ContainsFunc(open, (*cursor).beingRead) {
+		if err := clock.Sleep(ctx, readerPoll); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *cursor) beingRead() bool {
+	since := c.idle.Load()
+	return c.paged.Load() && c.ctx.Err() == nil && (since == 0 || time.Since(time.Unix(0, since)) < readerPause)
 }

@@ -187,7 +187,11 @@ func (t *task) gives() eval.Set {
 func (r *Runner) Handle(in *rpc.Inbound) {
 	role := in.Tag.Owner
 	if !r.admit(role) {
-		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "the node cannot accept more query fragments"})
+		why := "the node cannot accept more query fragments"
+		if r.life.Err() != nil {
+			why = "the node is shutting down; run the query again"
+		}
+		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: why})
 		return
 	}
 	go func() {
