@@ -3,6 +3,7 @@
 package admin
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -106,6 +107,8 @@ type API struct {
 	Objects func() *objectstore.Store
 	// Ready reports whether the node answers requests.
 	Ready func() bool
+	// Lifetime ends when the node has stopped, and has closed its store.
+	Lifetime context.Context
 	// Tune puts changed settings in force.
 	Tune func(*config.Config)
 	// Go runs a function on a goroutine that the node waits for before it closes the store.

@@ -160,15 +160,6 @@ func (a *API) compact(r *http.Request) (httpapi.Health, error) {
 	return wellDone, err
 }
 
-// drain is answered: the listeners finish what is in flight.
-func (a *API) drain(r *http.Request) (httpapi.Health, error) {
-	err := a.Store.Flush(r.Context())
-	if err == nil {
-		a.Fatal(ErrDrained)
-	}
-	return wellDone, err
-}
-
 // Space collects the disk usage of tables from all members.
 func (a *API) Space(ctx context.Context) api.Space { return a.Purger.Status(ctx) }
 

@@ -75,7 +75,7 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 			tablesParameter),
 		jsonRoute(http.MethodPost, "/v1/compact", "compact", "Compact this node's SSTables", "", a.compact,
 			tablesParameter),
-		jsonRoute(http.MethodPost, "/v1/drain", "drain", "Finish running requests and stop this node", "", a.drain),
+		a.drainRoute(),
 		forEverybody(jsonRoute(http.MethodGet, "/v1/node", "node", "Describe this node and its view of the cluster", "", a.info,
 			httpapi.Text("keyspace", "compute ownership for this keyspace (default: for a replication factor of 1)"),
 			httpapi.Switch("local", "query no other node, so that their sizes are unknown"),
