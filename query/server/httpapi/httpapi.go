@@ -170,6 +170,7 @@ type Server struct {
 
 	draining  chan struct{} // closed by Drain
 	drainOnce sync.Once
+	interrupt context.CancelCauseFunc   // cancels all requests
 	probed    atomic.Pointer[time.Time] // see Balanced
 
 	changesSent atomic.Int64
@@ -192,6 +193,8 @@ func New(o Options) *Server {
 		ErrorLog:    slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
 		ConnContext: connlimit.WithConn, ConnState: o.Connections.Track,
 	}
+	requests, interrupt := context.WithCancelCause(context.Background())
+	s.interrupt, s.http.BaseContext = interrupt, func(net.Listener) context.Context { return requests }
 	if o.Registry != nil {
 		s.registerFeedMetrics(o.Registry)
 	}
@@ -203,13 +206,13 @@ func (s *Server) Serve(l net.Listener) error {
 	return s.http.Serve(l)
 }
 
-// Shutdown stops accepting and waits for the requests in flight until ctx ends; then it cuts them off. Streams end
+// Shutdown stops accepting and waits for the requests in flight until ctx ends; then it cancels them. Streams end
 // after their page with an error line.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.once.Do(func() { close(s.closing) })
 	err := s.Drain(ctx)
 	if err != nil {
-		err = errors.Join(fmt.Errorf("httpapi: running requests were interrupted: %w", err), s.http.Close())
+		err = errors.Join(fmt.Errorf("httpapi: running requests were interrupted: %w", err), s.cancelRequests())
 	}
 	return err
 }

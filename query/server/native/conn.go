@@ -65,7 +65,7 @@ type conn struct {
 	burst   []*request
 
 	movesOn    bool        // its driver repeats a refused request on another node; set by STARTUP
-	unfinished atomic.Bool // its SQL session has an open transaction, or further pages
+	unfinished atomic.Bool // see SQLSession.Unfinished
 	sentAway   atomic.Bool // the reader was told to end
 	refusing   sync.Mutex  // keeps the writer open while refuseHeld runs
 
@@ -325,6 +325,10 @@ func (c *conn) take(h wire.Header, body []byte, tooLarge error) error {
 		if c.sql != nil && h.Op != wire.OpQuery { // it would run outside the session's transaction
 			c.protocolError(h, "a connection with %s accepts only QUERY, not %s", wire.OptionSQLSession, h.Op)
 			return nil
+		}
+		if c.sql != nil && ended == nil && c.server.pool.draining.Load() && !c.unfinished.Load() {
+			c.refuse(h, errDraining)
+			return errHangUp
 		}
 		if c.movesOn && ended == nil && c.server.pool.draining.Load() {
 			c.hold(h)

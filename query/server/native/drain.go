@@ -20,18 +20,25 @@ import (
 //   - Most drivers send any request to the next node after IS_BOOTSTRAPPING. These refusals are held back for a moment,
 //     and go out with the end of the connection. Meanwhile their callers wait, and the driver prefers less busy nodes.
 //   - gocql repeats nothing by default. It is served as before, and its connection ends right after an answer that leaves
-//     nothing in flight. The same holds for a SQL session outside a transaction.
+//     nothing in flight.
+//   - A SQL session is served while it has unfinished work. Its next request is refused, which ends the connection.
 const (
-	quietTime = 100 * time.Millisecond // without a request, after which a connection counts as idle
-	maxHold   = 400 * time.Millisecond // of a refusal; the Java driver's requests time out after 2 s
-	drainPoll = 10 * time.Millisecond
+	quietTime        = 100 * time.Millisecond // without a request, after which a connection counts as idle
+	sessionQuietTime = time.Second            // the same for a SQL session, whose client may be printing a result
+	maxHold          = 400 * time.Millisecond // of a refusal; the Java driver's requests time out after 2 s
+	drainPoll        = 10 * time.Millisecond
 )
 
 var errDraining = wire.Errorf(wire.CodeBootstrapping, "the node is shutting down; nothing was done, use another node")
 
+// errInterrupted cancels a running request. Unlike errDraining, it does not make clients repeat the request.
+var errInterrupted = wire.Errorf(wire.CodeServer,
+	"the request was cancelled, because the node is shutting down; a write may have been applied").WithState("57P01")
+
 // departure is a connection's state in a drain. The pool's mutex guards it.
 type departure struct {
 	lastRequest metrics.Instant
+	session     bool          // a SQL session has answered a request
 	held        []wire.Header // of the requests whose refusals wait
 	heldSince   metrics.Instant
 }
@@ -64,7 +71,7 @@ func (s *Server) Dismiss(ctx context.Context) error {
 // Interrupt cuts off the connections that have outlasted Dismiss.
 func (s *Server) Interrupt() {
 	for _, c := range s.openConns() {
-		c.cancel(errDraining)
+		c.cancel(errInterrupted)
 		_ = c.nc.Close() // it may be closed already
 	}
 }
@@ -99,10 +106,20 @@ func (p *pool) dismissIfIdle(c *conn) (overdue bool) {
 	defer p.mu.Unlock()
 	d := &c.lane.departure
 	overdue = len(d.held) > 0 && d.heldSince.Elapsed() > maxHold
-	if overdue || d.lastRequest.Elapsed() > quietTime {
+	if quiet := d.lastRequest.Elapsed(); overdue || quiet > sessionQuietTime || quiet > quietTime && !d.session {
 		c.dismiss()
 	}
 	return overdue && c.lane.inFlight > 0
+}
+
+// answered follows the end of a request. A client that repeats refused requests gets time to send its next one.
+// REQUIRES: the pool's mutex is held.
+func (c *conn) answered(op wire.Opcode, draining bool) {
+	if d := &c.lane.departure; c.movesOn || c.sql != nil {
+		d.lastRequest, d.session = metrics.Now(), c.sql != nil
+	} else if draining && op != wire.OpPrepare { // an EXECUTE follows a PREPARE at once
+		c.dismiss()
+	}
 }
 
 // dismiss ends the connection unless it has unfinished work. REQUIRES: the pool's mutex is held.

@@ -44,6 +44,8 @@ type Starter interface {
 type SQLSession interface {
 	// Query is Engine.Query within the session. It also returns the result's custom payload.
 	Query(ctx context.Context, s *query.Session, text string, p *query.Params) (*query.Result, map[string][]byte, error)
+	// Unfinished reports whether the session has something that its client cannot take to another node.
+	Unfinished() bool
 	// Close rolls an open transaction back.
 	Close()
 }
@@ -140,7 +142,7 @@ type Server struct {
 	moved    sync.Map // its keys are the machines whose gocql was sent away; see moveStuckClient
 
 	ctx    context.Context // of all requests
-	cancel context.CancelFunc
+	cancel context.CancelCauseFunc
 	conns  sync.WaitGroup
 
 	mu struct {
@@ -163,7 +165,7 @@ func New(o Options) *Server {
 	s := &Server{o: o.withDefaults()}
 	s.pool, s.requests = newPool(s.o), s.o.Stats.Requests()
 	s.starter, _ = s.o.Engine.(Starter)
-	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.mu.listeners = make(map[net.Listener]struct{})
 	s.mu.open = make(map[*conn]struct{})
 	if s.o.Stats != nil {
@@ -286,17 +288,17 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	case <-drained:
 	case <-ctx.Done():
 		err = fmt.Errorf("drain CQL connections: %w", context.Cause(ctx))
-		s.abort()
+		s.cancel(errInterrupted)
+		defer time.AfterFunc(lingerTime, s.abort).Stop() // Until then the requests can answer.
 		<-drained
 	}
-	s.cancel()
+	s.cancel(nil)
 	s.pool.close()
 	return err
 }
 
-// abort cancels all requests and cuts all connections.
+// abort cuts all connections.
 func (s *Server) abort() {
-	s.cancel()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.mu.open {

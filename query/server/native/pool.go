@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/workers"
@@ -234,8 +233,8 @@ func (p *pool) finish(r *request) {
 	p.mu.bytes -= len(r.body)
 	c.lane.inFlight--
 	c.lane.bytes -= len(r.body)
-	if p.draining.Load() && !c.movesOn && r.header.Op != wire.OpPrepare { // an EXECUTE follows a PREPARE at once
-		c.dismiss()
+	if draining := p.draining.Load(); draining || c.sql != nil {
+		c.answered(r.header.Op, draining)
 	}
 	p.giveRoom(c)
 	r.release()

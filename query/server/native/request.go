@@ -144,10 +144,10 @@ func (r *request) runQuery() error {
 	r.beginTrace()
 	if r.conn.sql != nil {
 		res, payload, err := r.conn.sql.Query(r.conn.ctx, &r.session, r.query.CQL, &r.params)
+		r.conn.unfinished.Store(r.conn.sql.Unfinished())
 		if err != nil {
 			return err
 		}
-		r.conn.unfinished.Store(len(payload[wire.PayloadTransaction]) > 0 || res.PageState != nil)
 		return r.answerWith(res, nil, payload)
 	}
 	res, err := r.conn.server.o.Engine.Query(r.conn.ctx, &r.session, r.query.CQL, &r.params)
