@@ -19,9 +19,14 @@ func (n *Node) Close(ctx context.Context) error {
 func (n *Node) close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
+	defer n.endLifetime()
 	wasReady := n.ready.Swap(false)
 	var errs []error
-	errs = append(errs, n.doors.shutdown(ctx))
+	if err := n.doors.shutdown(ctx); err != nil && ctx.Err() != nil {
+		n.logger.Warn("running requests were interrupted", "why", err) // Their clients know, and no data is lost.
+	} else {
+		errs = append(errs, err)
+	}
 	n.handOverLocks(ctx)
 	n.jobs.Stop()
 	if wasReady && !n.cluster.Unhealthy(n.cluster.self) { // a disk that hangs must not delay the news that the node leaves

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// lastWordsTimeout is how long the requests that have outlasted drain_timeout get to tell their clients.
+// lastWordsTimeout is how long the requests that have outlasted drain_timeout get to end, before they are cancelled.
 const lastWordsTimeout = time.Second
 
 // Drain is Close for a planned stop. It first moves the clients to other nodes:
@@ -129,12 +129,25 @@ func (d *departure) drain(ctx context.Context, ports portDrains) bool {
 	begun := time.Now()
 	for port, drain := range ports {
 		running.Go(func() {
+			if port == "http" || port == "cql" && len(n.cluster.View().Ring.Nodes()) == 1 {
+				d.awaitReaders(ctx, timeout-timeout/4) // These clients may know no other node to ask for the next page.
+			}
 			if err := drain(ctx); err != nil && !errors.Is(err, context.Canceled) {
 				n.logger.Warn("interrupting the clients that have not finished; see drain_timeout", "port", port, "why", err)
 			}
 		})
 	}
 	running.Wait()
+	d.awaitReaders(ctx, timeout)
 	n.logger.Info("the drain has ended", "after", time.Since(begun).Round(time.Millisecond))
 	return ctx.Err() == nil
+}
+
+// awaitReaders waits for the clients that are paging through SQL results, which only this node has.
+func (d *departure) awaitReaders(ctx context.Context, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if r := d.node.doors.engine.SQL(); r != nil && errors.Is(r.AwaitReaders(ctx), context.DeadlineExceeded) {
+		d.node.logger.Warn("clients are still reading the pages of SQL results; see drain_timeout")
+	}
 }

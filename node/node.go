@@ -148,7 +148,11 @@ type Node struct {
 	closeErr    error
 	offline     bool // see RecheckData
 
-	endDrain  atomic.Pointer[context.CancelFunc] // nil until Drain begins
+	endDrain atomic.Pointer[context.CancelFunc] // nil until Drain begins
+
+	lifetime    context.Context // ends when Close has finished
+	endLifetime context.CancelFunc
+
 	departure departure
 	statuses  statusEvents
 
@@ -189,6 +193,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 func newNode(o Options, dir *healing.Directory) *Node {
 	o.Config = dir.Settings()
 	n := &Node{Options: o, logger: o.Logger, metrics: metrics.NewRegistry(), skew: peers.NewClockWatcher(o.Logger), directory: dir}
+	n.lifetime, n.endLifetime = context.WithCancel(context.Background())
 	n.splits = newSplitGuard(n)
 	n.files = resources.ShareFiles(n.logger, n.metrics)
 	n.jobs, n.started = newRunner(n.metrics, n.Config, newScheduler(n)), time.Now()
