@@ -38,6 +38,8 @@ const (
 	PayloadConsistency = "nodedb-consistency" // the request's level, unless SET has changed it
 	PayloadTag         = "nodedb-tag"         // PostgreSQL's command tag, such as INSERT 0 2
 	PayloadSQLState    = "nodedb-sqlstate"    // of an empty QUERY: the SQLSTATE of the error before it
+	PayloadSettings    = "nodedb-settings"    // between transactions: a JSON object of the settings changed since the login
+	PayloadHolds       = "nodedb-holds"       // between transactions: not empty with advisory locks or temporary tables
 
 	TransactionOpen   = "open"
 	TransactionFailed = "failed"

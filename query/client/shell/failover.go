@@ -12,12 +12,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// Between transactions, pgwire.Session reports whether and how the shell can go on in a new session.
-const (
-	payloadSettings = "nodedb-settings" // a JSON object of the settings that have changed since the login
-	payloadHolds    = "nodedb-holds"    // not empty: the session has advisory locks or temporary tables
-)
-
 // errScriptEnded is the error of a statement before which dropSession has ended the script.
 var errScriptEnded = errors.New("not run, because the script has lost its session")
 

@@ -22,8 +22,8 @@ type sqlSession struct {
 	reports     bool   // the server supports the option; an older one runs each statement by itself
 	hasState    bool   // it has prepared statements or cursors, or settings that an older server does not report
 	movable     bool   // the server reports holds and settings
-	holds       bool   // see payloadHolds
-	settings    string // see payloadSettings; they outlast the connection
+	holds       bool   // see wire.PayloadHolds
+	settings    string // see wire.PayloadSettings; they outlast the connection
 }
 
 type transactionState uint8
@@ -102,7 +102,7 @@ func (s *shell) connectSQL(ctx context.Context) error {
 	res, err := conn.Query(ctx, "SET language = 'sql'", s.params())
 	if err == nil {
 		_, s.sql.reports = res.Payload[wire.PayloadTransaction]
-		_, s.sql.movable = res.Payload[payloadSettings]
+		_, s.sql.movable = res.Payload[wire.PayloadSettings]
 		s.sql.keyspace = string(res.Payload[wire.PayloadKeyspace])
 		err = s.sql.restoreSettings(ctx, conn, s.params())
 	}
@@ -178,8 +178,8 @@ func (s *shell) takeReport(res *wire.Result) {
 	}
 	tag := string(res.Payload[wire.PayloadTag])
 	s.sql.hasState = s.sql.hasState || tag == "PREPARE" || tag == "DECLARE CURSOR" || tag == "SET" && !s.sql.movable
-	if changed, ok := res.Payload[payloadSettings]; ok {
-		s.sql.settings, s.sql.holds = string(changed), len(res.Payload[payloadHolds]) > 0
+	if changed, ok := res.Payload[wire.PayloadSettings]; ok {
+		s.sql.settings, s.sql.holds = string(changed), len(res.Payload[wire.PayloadHolds]) > 0
 	}
 }
 

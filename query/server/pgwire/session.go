@@ -97,19 +97,13 @@ func (s *Session) Query(
 		wire.PayloadDatabase: []byte(s.database),
 	}
 	if s.resting() {
-		payload[payloadSettings] = s.changedSettings()
+		payload[wire.PayloadSettings] = s.changedSettings()
 		if s.holds() {
-			payload[payloadHolds] = []byte("true")
+			payload[wire.PayloadHolds] = []byte("true")
 		}
 	}
 	return &c.reply.Result, payload, nil
 }
-
-// Between transactions, the payload also tells the shell whether and how it can go on in a new session.
-const (
-	payloadSettings = "nodedb-settings" // a JSON object of the settings that have changed since the login
-	payloadHolds    = "nodedb-holds"    // not empty: the session has advisory locks or temporary tables
-)
 
 // Unfinished reports whether the session has something that its client cannot take to another node.
 func (s *Session) Unfinished() bool {
@@ -126,7 +120,7 @@ func (s *Session) holds() bool {
 	return s.c.state.Session().Locks.HoldsAny() || ok && len(k.Tables.Sorted())+len(k.SQLViews) > 0
 }
 
-// changedSettings returns the value of payloadSettings. It omits what each request or transaction sets anew.
+// changedSettings returns the value of wire.PayloadSettings. It omits what each request or transaction sets anew.
 func (s *Session) changedSettings() []byte {
 	changed := map[string]string{}
 	for name, value := range s.c.state.Settings().Values {
