@@ -181,9 +181,14 @@ func (d *Diagnosis) member(c *Cluster, m *Member) {
 	d.check("release", v == nil || v.Release != c.Self.Release, Warning, at,
 		"runs a different release from "+c.Address,
 		"Finish the rolling upgrade, one node at a time.")
-	if v == nil {
-		return
+	if v != nil {
+		d.vitals(c, m)
 	}
+}
+
+// vitals checks what a member reports about itself.
+func (d *Diagnosis) vitals(c *Cluster, m *Member) {
+	at, v := m.Address, m.Vitals
 	d.check("schema", v.Schema != c.Self.Schema, Warning, at,
 		"has a different schema version from "+c.Address,
 		"If this lasts more than a few seconds, check that the node can reach the metadata voters.")
