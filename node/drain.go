@@ -73,16 +73,16 @@ func (d *departure) Dismiss(ctx context.Context) error {
 	if d.leaving.Store(true); d.gone.Load() {
 		return nil
 	}
-	doors := &d.node.doors
-	finished := d.drain(ctx, portDrains{"cql": doors.native.Dismiss, "http": doors.connections.Dismiss})
+	servers := &d.node.doors
+	finished := d.drain(ctx, portDrains{"cql": servers.native.Dismiss, "http": servers.connections.Dismiss})
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	if !finished {
-		doors.native.Interrupt()
-		doors.connections.Interrupt()
-		if doors.postgres != nil {
-			doors.postgres.Interrupt()
+		servers.native.Interrupt()
+		servers.connections.Interrupt()
+		if servers.postgres != nil {
+			servers.postgres.Interrupt()
 		}
 	}
 	d.gone.Store(true)
@@ -96,11 +96,11 @@ func (d *departure) Resume() {
 	if !d.leaving.Load() || d.node.endDrain.Load() != nil {
 		return
 	}
-	doors := &d.node.doors
-	doors.native.Resume()
-	doors.connections.Resume()
-	if doors.postgres != nil {
-		doors.postgres.Resume()
+	servers := &d.node.doors
+	servers.native.Resume()
+	servers.connections.Resume()
+	if servers.postgres != nil {
+		servers.postgres.Resume()
 	}
 	d.gone.Store(false)
 	d.leaving.Store(false)
