@@ -23,10 +23,9 @@ import (
 //     nothing in flight.
 //   - A SQL session is served while it has unfinished work. Its next request is refused, which ends the connection.
 const (
-	quietTime        = 100 * time.Millisecond // without a request, after which a connection counts as idle
-	sessionQuietTime = time.Second            // the same for a SQL session, whose client may be printing a result
-	maxHold          = 400 * time.Millisecond // of a refusal; the Java driver's requests time out after 2 s
-	drainPoll        = 10 * time.Millisecond
+	quietTime = time.Second            // without a request, after which a connection counts as idle
+	maxHold   = 400 * time.Millisecond // of a refusal; the Java driver's requests time out after 2 s
+	drainPoll = 10 * time.Millisecond
 )
 
 var errDraining = wire.Errorf(wire.CodeBootstrapping, "the node is shutting down; nothing was done, use another node")
@@ -38,7 +37,6 @@ var errInterrupted = wire.Errorf(wire.CodeServer,
 // departure is a connection's state in a drain. The pool's mutex guards it.
 type departure struct {
 	lastRequest metrics.Instant
-	session     bool          // a SQL session has answered a request
 	held        []wire.Header // of the requests whose refusals wait
 	heldSince   metrics.Instant
 }
@@ -106,7 +104,7 @@ func (p *pool) dismissIfIdle(c *conn) (overdue bool) {
 	defer p.mu.Unlock()
 	d := &c.lane.departure
 	overdue = len(d.held) > 0 && d.heldSince.Elapsed() > maxHold
-	if quiet := d.lastRequest.Elapsed(); overdue || quiet > sessionQuietTime || quiet > quietTime && !d.session {
+	if overdue || d.lastRequest.Elapsed() > quietTime {
 		c.dismiss()
 	}
 	return overdue && c.lane.inFlight > 0
@@ -115,8 +113,8 @@ func (p *pool) dismissIfIdle(c *conn) (overdue bool) {
 // answered follows the end of a request. A client that repeats refused requests gets time to send its next one.
 // REQUIRES: the pool's mutex is held.
 func (c *conn) answered(op wire.Opcode, draining bool) {
-	if d := &c.lane.departure; c.movesOn || c.sql != nil {
-		d.lastRequest, d.session = metrics.Now(), c.sql != nil
+	if c.movesOn || c.sql != nil {
+		c.lane.departure.lastRequest = metrics.Now()
 	} else if draining && op != wire.OpPrepare { // an EXECUTE follows a PREPARE at once
 		c.dismiss()
 	}
