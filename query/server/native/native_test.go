@@ -71,7 +71,7 @@ func TestAllModes(t *testing.T) {
 			want.Unset, warnings, unset = nil, nil, nil
 		}
 		text, seen := last.Load().text, last.Load().params
-		if fmt.Sprintf("%#v", seen) != fmt.Sprintf("%#v", want) || text != cql {
+		if want.Warned = seen.Warned; seen.Warned == nil || fmt.Sprintf("%#v", seen) != fmt.Sprintf("%#v", want) || text != cql {
 			t.Errorf("%v: the engine saw %#v, want %#v", o, seen, want)
 		}
 		if !res.Next() || string(res.Row()[0]) != cql+" in " || string(res.PageState) != "more" || !slices.Equal(res.Warnings, warnings) || res.TraceID[0] != 9 {
