@@ -108,7 +108,7 @@ func defineJSONAggregate(name string, t *types.Type, arguments int, finish func(
 		if collect.Text = "array_agg"; arguments == 2 {
 			collect.Args = []*syntax.Expr{{Kind: syntax.Call, At: e.At, End: e.End, Text: "JSON PAIR", Args: e.Args}}
 		}
-		return k.convert(finish(k.binder.withNames(k.call(&collect))), t)
+		return k.convert(finish(k.withNames(k.call(&collect))), t)
 	}
 }
 

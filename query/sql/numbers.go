@@ -75,7 +75,7 @@ func (k *block) scalarCast(e *syntax.Expr, args []*eval.Expr) *eval.Expr {
 	case (name == "character" || name == "char") && !modified:
 		return eval.Padded(k.convert(x, text), 1)
 	case !modified:
-		return k.binder.valueCast(x, name)
+		return k.valueCast(x, name)
 	case name == "character" || name == "char" || name == "bpchar":
 		return eval.Padded(k.convert(x, text), modifier(1, 1, maxCharacters))
 	case name == "varchar" || name == "text":

@@ -297,7 +297,7 @@ func (b *writeBinder) returning() (r relation, reads eval.Set) {
 		b.readBack(reads)
 	}
 	// All rows are written before the first is returned, so a client that stops fetching leaves nothing half done.
-	r.node = b.binder.materialized(r)
+	r.node = b.materialized(r)
 	return r, reads
 }
 
