@@ -51,7 +51,7 @@ type origin struct {
 	// ClaimedBy is a node of the cluster whose member this node was before it lost its disk, and Member is that member.
 	ClaimedBy string `json:"claimed_by,omitempty"`
 	Member    string `json:"member,omitempty"`
-	// Pair says that this cluster has two voters, and so no majority for a replacement.
+	// Pair says that this cluster has at most two voters, and so no majority for a replacement.
 	Pair bool `json:"pair,omitempty"`
 }
 
@@ -246,7 +246,7 @@ func (g *splitGuard) judgeCallers(ctx context.Context) error {
 			continue
 		}
 		o, st := g.origin, n.log.State()
-		o.ClaimedBy, o.Member, o.Pair = caller, other.Missing.String(), other.Voters == 2
+		o.ClaimedBy, o.Member, o.Pair = caller, other.Missing.String(), needsRecovery(other)
 		if other.Name == st.Name && alwaysAlone(st) &&
 			(!hasUserData(st.Catalog) || o.Address == n.Endpoints().Peer && lostItsDisk(n.Host.Wall().Sub(o.Time), other)) {
 			err := g.save(o)
@@ -257,6 +257,10 @@ func (g *splitGuard) judgeCallers(ctx context.Context) error {
 	}
 	return nil
 }
+
+// needsRecovery reports whether a cluster has no majority without its missing member. A second node becomes a voter
+// only some time after it has joined.
+func needsRecovery(other metalog.OtherCluster) bool { return other.Voters <= 2 && !other.Quorate }
 
 // lostItsDisk judges a node with data, which bootstrapped some time ago at the address of another cluster's member.
 func lostItsDisk(age time.Duration, other metalog.OtherCluster) bool {

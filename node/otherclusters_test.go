@@ -193,6 +193,14 @@ func TestAStrayNodeStopsNoSingleNodeWithData(t *testing.T) {
 	}
 }
 
+func TestLosingTheOnlyVoterNeedsRecovery(t *testing.T) {
+	for voters, want := range map[int]bool{1: true, 2: true, 3: false} {
+		if got := needsRecovery(metalog.OtherCluster{Voters: voters}); got != want {
+			t.Errorf("%d voters: got %t", voters, got)
+		}
+	}
+}
+
 func TestEvidenceOfALostDisk(t *testing.T) {
 	for _, c := range []struct {
 		age, uptime   time.Duration
