@@ -167,9 +167,8 @@ func (w *world) hold(l Lock) (release func()) {
 		})
 	}
 	return func() {
-		r.Mode = AccessExclusive
 		if l.table != nil {
-			if _, err := holder.Acquire(t.Context(), r); err != nil {
+			if _, err := holder.Acquire(t.Context(), Request{Locks: r.Locks, Mode: AccessExclusive}); err != nil {
 				t.Errorf("the holder cannot upgrade %q: %v", l.name, err)
 			}
 		}
