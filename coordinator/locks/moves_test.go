@@ -251,6 +251,18 @@ func TestBusyLocksHaveOneHolderThroughChanges(t *testing.T) {
 	})
 }
 
+func TestBriefWaitsAreNoEdges(t *testing.T) {
+	host := newTable()
+	for i, brief := range []bool{false, false, true} {
+		id := ID{vnodes.HostID{1}, uint64(i)}
+		r := &claimRequest{ID: id, Owner: Session{ID: id}, Mode: Exclusive, Names: []string{"r"}, Brief: brief}
+		host.acquire(r, time.Now(), func(claimAnswer) {})
+	}
+	if edges := host.edges(); len(edges) != 1 {
+		t.Errorf("got %v, want only the wait of the second claim", edges)
+	}
+}
+
 func TestLocksOfAnIsolatedNodeAreSoonFree(t *testing.T) {
 	inWorlds(t, 4, func(t *testing.T, w *world) {
 		holder, list := w.nodes[1].Load().NewOwner(1), w.newLocks()

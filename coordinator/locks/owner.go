@@ -59,6 +59,7 @@ type grant struct {
 	holding  bool // it counts in Owner.holding
 
 	queued atomic.Bool // a host has made the request wait
+	brief  bool        // its further claims are Brief
 
 	// If it has rows, and names is not empty:
 	everywhere bool
@@ -357,7 +358,7 @@ const maxSilent = 3
 // claim asks one host, and waits until it has decided on all names.
 func (o *Owner) claim(ctx context.Context, g *grant, host *vnodes.Node, r *Request, names []string) (claimAnswer, error) {
 	sent, p := time.Now(), o.addPart(g, host, names)
-	asked, a := claimRequest{p.id, o.session, r.Mode, r.Policy, names, r.since}, answer{Claim: claimAnswer{Waiting: true}}
+	asked, a := claimRequest{p.id, o.session, r.Mode, r.Policy, names, r.since, g.brief}, answer{Claim: claimAnswer{Waiting: true}}
 	if host.ID == o.s.Self {
 		a = answer{Claim: o.s.table.try(&asked), JustStarted: sent.Sub(o.s.started) < Lease, Unsettled: o.s.unsettled()}
 		if a.Claim.Waiting {
@@ -643,7 +644,7 @@ func (o *Owner) spread(g *grant) {
 		}
 		sent, p := time.Now(), &part{id: o.s.newID(), host: host, names: g.names}
 		g.parts = append(g.parts, p)
-		o.s.send(host, &request{Claim: &claimRequest{p.id, o.session, g.mode, NoWait, g.names, sent.UnixMicro()}}, func(a answer) {
+		o.s.send(host, &request{Claim: &claimRequest{p.id, o.session, g.mode, NoWait, g.names, sent.UnixMicro(), false}}, func(a answer) {
 			if a.err == nil && len(a.Claim.Refused) == 0 {
 				p.confirmed.Store(sent.UnixNano())
 			} else {

@@ -16,7 +16,7 @@ const (
 	// restarted or handed the row over.
 	promptly = renewEvery / 2
 	// keeperPatience is how long a request waits at a further keeper before it yields. It covers a release that is under
-	// way, and ends before the wait can count as a deadlock.
+	// way. The heads of two queues for one row may wait for each other so long, which is no deadlock.
 	keeperPatience = deadlockAfter / 2
 )
 
@@ -165,7 +165,7 @@ func (o *Owner) claimAtKeepers(ctx context.Context, g *grant, r *Request, places
 		}
 		for _, gap := range gaps {
 			limited, cancel := ctx, func() {}
-			if mayYield && r.Policy == Wait {
+			if g.brief = mayYield && r.Policy == Wait; g.brief {
 				limited, cancel = context.WithTimeoutCause(ctx, keeperPatience+2*o.s.Links.Distance(gap.host), errYield)
 			}
 			a, err := o.claim(limited, g, gap.host, r, gap.names)

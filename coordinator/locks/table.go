@@ -43,6 +43,8 @@ type claimRequest struct {
 	Policy Policy
 	Names  []string
 	Since  int64 // when the owner began the request, in microseconds; it differs for each of its requests
+	// Brief says that the owner will soon give up waiting, so the wait is part of no deadlock.
+	Brief bool `msgpack:",omitempty"`
 }
 
 // claimAnswer is the state of a claim.
@@ -354,6 +356,9 @@ func (t *table) edges() (list []Edge) {
 	defer t.unlock()
 	t.admitSoleWriters()
 	for _, c := range t.sorted((*claim).waiting) {
+		if c.Brief {
+			continue
+		}
 		name := c.Names[c.next]
 		q := t.queues[name]
 		for _, h := range q.holders {
