@@ -128,7 +128,7 @@ func (rb *Rebuilder) rebuildAll(ctx context.Context) error {
 		}
 		err := rb.regain(ctx, s, missing, rb.progress[s])
 		if err == nil {
-			err = rb.Store.Integrity.Regained(loss, s)
+			err = rb.serveAgain(loss, s)
 		}
 		failed = cmp.Or(failed, err)
 	}
@@ -138,6 +138,18 @@ func (rb *Rebuilder) rebuildAll(ctx context.Context) error {
 	rb.Repairer.LostHints(rb.Self)
 	rb.Rebuilt()
 	return rb.rebuildAll(ctx) // which deletes the records of the cuts
+}
+
+// serveAgain ends the loss of a span whose rows are back. Whoever sees its log line can read them.
+func (rb *Rebuilder) serveAgain(loss *storage.Loss, s storage.Span) error {
+	if err := rb.Store.Integrity.Regained(loss, s); err != nil {
+		return err
+	}
+	if t, _ := rb.ownParts(s); t != nil {
+		rb.Logger.Warn("rebuilt corrupt rows from all replicas that have them",
+			"table", t.Keyspace+"."+t.Name, "from_token", s.First, "to_token", s.Last)
+	}
+	return nil
 }
 
 // ownParts returns the table of a span, and the parts of the span of which this node is a replica. The span of an index or
@@ -219,8 +231,6 @@ func (rb *Rebuilder) regain(ctx context.Context, s storage.Span, missing []stora
 		return fmt.Errorf("%s: the ring changed during the rebuild", name)
 	}
 	rb.ranges.renewShards(t) // the newest sums of this node's shards may have been in the damage, and in a hint
-	rb.Logger.Warn("rebuilt corrupt rows from all replicas that have them",
-		"table", name, "from_token", s.First, "to_token", s.Last)
 	return nil
 }
 
