@@ -39,21 +39,27 @@ from isolation_systems import (
 )
 from nodes import until
 
-PARTITION_ROWS, SLICE_ROWS, BATCH_ROWS = 20, 10, 100
+SLICE_ROWS, BATCH_ROWS = 10, 100
 WARM_REQUESTS_PER_MIB = 40
 COUNTED_REQUESTS = 1000
 SCENARIOS = "reads", "backup", "join", "repair"
 CONDITIONS = {"point": "p = ? AND c = ?", "slice": f"p = ? AND c >= ? LIMIT {SLICE_ROWS}", "index": "tag = ?"}
 INSERT = f"INSERT INTO {TABLE} (p, c, tag, v) VALUES (?, ?, ?, ?);"
 DATA_FILE = r"(?:\.sst|\.blob|\w+\.db)"
+# A node would otherwise begin to repair and sweep soon after its start, during the measurements.
+QUIET = "--anti-entropy-grace 24h --anti-entropy-target 8760h --purge off"
 NOISE = random.Random(0).randbytes(32 << 20)
 
 
-def row(n: int) -> tuple[int, int, int, bytes]:
-    """Returns row number n. Tags are unique and scattered, so the values in a block repeat no part of the noise."""
+def row(n: int, width: int) -> tuple[int, int, int, bytes]:
+    """Returns row n, for partitions of width rows. Tags are unique and scattered, so a block does not compress."""
     tag = n * 2654435761 % (1 << 32)
     start = tag * (len(NOISE) - ROW_BYTES) >> 32
-    return n // PARTITION_ROWS, n % PARTITION_ROWS, tag, NOISE[start:start + ROW_BYTES]
+    return n // width, n % width, tag, NOISE[start:start + ROW_BYTES]
+
+
+def process_figure(pid: int, file: str, name: str) -> int:
+    return int(Path(f"/proc/{pid}/{file}").read_text().partition(f"{name}:")[2].split()[0])
 
 
 class Client:
@@ -65,13 +71,13 @@ class Client:
                            for kind, condition in CONDITIONS.items()} | {"write": session.prepare(INSERT)}
 
     def request(self, kind: str) -> None:
-        n = self.random.randrange(self.system.rows)
+        n, width = self.random.randrange(self.system.rows), self.system.args.partition_rows
         if kind == "slice":
-            n += self.random.randint(0, PARTITION_ROWS - SLICE_ROWS) - n % PARTITION_ROWS
-        first = row(n)
+            n += self.random.randint(0, width - SLICE_ROWS) - n % width
+        first = row(n, width)
         values, count = {"point": (first[:2], 1), "slice": (first[:2], SLICE_ROWS), "index": (first[2:3], 1),
                          "write": (first, 0)}[kind]
-        if list(self.session.execute(self.statements[kind], values)) != [row(n + i) for i in range(count)]:
+        if list(self.session.execute(self.statements[kind], values)) != [row(n + i, width) for i in range(count)]:
             sys.exit(f"wrong answer to the {kind} request for row {n}")
 
     def warm(self, kind: str) -> None:
@@ -106,7 +112,8 @@ class Cold(System):
             # The driver keeps each request until its result is taken, so it gets the batches in portions.
             starts, portion = range(0, self.rows, BATCH_ROWS), 500
             for i in range(0, len(starts), portion):
-                values = ([v for n in range(s, s + BATCH_ROWS) for v in row(n)] for s in starts[i:i + portion])
+                values = ([v for n in range(s, s + BATCH_ROWS) for v in row(n, self.args.partition_rows)]
+                          for s in starts[i:i + portion])
                 execute_concurrent_with_args(session, batch, values, concurrency=8)
 
     def warm(self) -> None:
@@ -124,6 +131,28 @@ class ColdNodedb(Cold, Nodedb):
                       "-e", f"inject=pread64,sendfile:delay_enter={self.args.delay}ms", *prefix)
         return super().node(host, folder, *prefix)
 
+    def prepare(self) -> None:
+        """Also runs the kept nodes with limited memory until they stop reading, because a restart may compact."""
+        settled = self.kept / "settled"
+        if settled.exists():
+            return
+        super().prepare()
+        self.loading = False
+        for count in 1, 2:
+            with ExitStack() as stack:
+                nodes = [stack.enter_context(self.node(host, self.kept / str(count)))
+                         for host in [self.host, self.second][:count]]
+                self.await_up(nodes)
+                before = -1e6
+                while (read := sum(process_figure(node.pid, "io", "rchar") for node in nodes)) > before + 1e5:
+                    before = read
+                    time.sleep(3)
+                for node in nodes:
+                    node.terminate()
+                for node in nodes:
+                    node.wait()
+        settled.touch()
+
 
 class ColdCassandra(Cold, Cassandra):
     table_options = " WITH compaction = {'class': 'UnifiedCompactionStrategy'}"
@@ -132,7 +161,8 @@ class ColdCassandra(Cold, Cassandra):
         memory = max(self.args.memory, 2048 if self.loading else 256)  # The JVM needs a minimum to start.
         settings = ["disk_access_mode: standard", "storage_compatibility_mode: NONE", "sstable: {selected_format: bti}",
                     "column_index_size: 4KiB", "file_cache_enabled: true", f"file_cache_size: {memory // 4}MiB",
-                    "batch_size_warn_threshold: 1MiB", "batch_size_fail_threshold: 1MiB"]
+                    "batch_size_warn_threshold: 1MiB", "batch_size_fail_threshold: 1MiB",
+                    f"unlogged_batch_across_partitions_warn_threshold: {BATCH_ROWS}"]
         settings += [f"{name}_timeout: {LOAD_SECONDS}s"
                      for name in ("request", "read_request", "write_request", "range_request", "native_transport")]
         *environment, program = super().script()
@@ -166,16 +196,17 @@ def reads(system: System) -> None:
     with system.nodes(1), system.connect() as session:
         client = Client(system, session)
         for kind in CONDITIONS:
+            if kind == "slice" and system.args.partition_rows < SLICE_ROWS:
+                continue
             client.warm(kind)
             with counted(system, kind, COUNTED_REQUESTS):
                 for _ in range(COUNTED_REQUESTS):
                     client.request(kind)
         with counted(system, "an idle second", 3):
             time.sleep(3)
-        process = Path(f"/proc/{system.pid}")
-        memory = int((process / "status").read_text().partition("RssAnon:")[2].split()[0]) >> 10
+        memory = process_figure(system.pid, "status", "RssAnon") >> 10
         files = {f: f.stat().st_size for f in system.work.rglob("*") if re.search(f"{DATA_FILE}$", f.name)}
-        maps = (process / "maps").read_text()
+        maps = Path(f"/proc/{system.pid}/maps").read_text()
         mapped = {f: count for f, count in files.items() if str(f) in maps}
         print(f"{sum(files.values()) >> 20} MiB in {len(files)} data files; {memory} MiB of anonymous memory")
         if mapped:
@@ -244,6 +275,8 @@ def arguments() -> argparse.Namespace:
     add("binary", help="nodedb's path, or the word cassandra")
     add("scenarios", nargs="*", help="default: all")
     add("--memory", type=int, default=512, help="MiB for a node; the data is ten times that (default: %(default)s)")
+    add("--partition-rows", type=int, choices=(1, 20, 100), default=20,
+        help="rows in a partition; with 1, nodedb uses blob files, and there is no slice (default: %(default)s)")
     add("--delay", type=int, default=5, help="milliseconds for a slow read (default: %(default)s)")
     add("--seconds", type=int, default=20, help="length of a window (default: %(default)s)")
     add("--rate", type=int, default=250, help="requests per second (default: %(default)s)")
@@ -257,6 +290,8 @@ def arguments() -> argparse.Namespace:
     if unknown := set(args.scenarios) - set(known):
         parser.error(f"unknown scenario {min(unknown)}: expected one of {', '.join(known)}")
     args.scenarios, args.gb = args.scenarios or known, (10 * args.memory << 20) / 1e9
+    args.keep /= f"partitions-of-{args.partition_rows}"
+    args.flags = f"{QUIET} {args.flags}"
     return args
 
 
