@@ -143,10 +143,10 @@ class ColdNodedb(Cold, Nodedb):
                 nodes = [stack.enter_context(self.node(host, self.kept / str(count)))
                          for host in [self.host, self.second][:count]]
                 self.await_up(nodes)
-                before = -1e6
-                while (read := sum(process_figure(node.pid, "io", "rchar") for node in nodes)) > before + 1e5:
+                before = -1e9
+                while (read := sum(process_figure(node.pid, "io", "rchar") for node in nodes)) > before + 1e6:
                     before = read
-                    time.sleep(3)
+                    time.sleep(12)  # An idle node begins to compact within this time.
                 for node in nodes:
                     node.terminate()
                 for node in nodes:
