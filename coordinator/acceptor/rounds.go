@@ -2,6 +2,7 @@ package acceptor
 
 import (
 	"bytes"
+	"context"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/message"
@@ -10,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/workers"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -18,7 +20,11 @@ import (
 
 // prepare promises each ballot unless a higher one was promised, and reads the partitions.
 func (b *batch) prepare() {
+	var overlap workers.Overlap
 	for i := range b.steps {
+		if n := overlap.Next(len(b.steps) - i); n > 0 && b.reads == nil {
+			b.a.prefetch(&overlap, b.steps[i:i+n])
+		}
 		if err := b.promise(&b.steps[i]); err != nil {
 			b.end(err)
 			return
@@ -29,6 +35,15 @@ func (b *batch) prepare() {
 		return
 	}
 	b.save()
+}
+
+// prefetch brings what some promises will read into the caches. The promises report any errors.
+func (a *Acceptor) prefetch(overlap *workers.Overlap, steps []step) {
+	overlap.Go(len(steps), func(k int) int {
+		_, _ = a.states.load(steps[k].name)
+		page, _ := a.Read(context.Background(), &steps[k].Prepare.Read, nil)
+		return len(page)
+	})
 }
 
 // mayForget reports whether a crash may lose the batch's promises.

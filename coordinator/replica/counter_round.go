@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/nodedb/nodedb/vnodes/base/workers"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -69,7 +70,11 @@ func (c *counter) load(in *row.Mutation, h *row.Header) (err error) {
 			return err
 		}
 	}
-	for _, e := range in.Rows {
+	var overlap workers.Overlap
+	for i, e := range in.Rows {
+		if n := overlap.Next(len(in.Rows) - i); n > 0 {
+			c.loadWave(&overlap, in, in.Rows[i:i+n])
+		}
 		if err := row.View(e.Fragment).Check(); err != nil {
 			return err
 		}
@@ -81,6 +86,24 @@ func (c *counter) load(in *row.Mutation, h *row.Header) (err error) {
 		}
 	}
 	return nil
+}
+
+// loadWave reads some rows at the same time. It leaves those that fail to load, which reports the error.
+func (c *counter) loadWave(overlap *workers.Overlap, in *row.Mutation, rows []row.Entry) {
+	found, reader := make([]*held, len(rows)), &counter{r: c.r} // c stays on the stack
+	overlap.Go(len(rows), func(k int) int {
+		at, err := reader.read(in, rows[k].Clustering, false)
+		if err != nil {
+			return 0
+		}
+		found[k] = at
+		return len(at.row)
+	})
+	for k, at := range found {
+		if name := string(rows[k].Clustering); at != nil && c.rows[name] == nil {
+			c.rows[name] = at
+		}
+	}
 }
 
 // read reads one row, or the statics, which come with any row, also one that isn't there. What ReadCached leaves out are writes that are not acknowledged yet: none of

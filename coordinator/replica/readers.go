@@ -58,6 +58,7 @@ const rowCopies = 4
 func newReaders(run func(*readJob), o *Options) *readers {
 	p := &readers{run: run, mostQueue: o.Queue, largestRow: o.LargestRow, mostBytes: o.LargeReadBytes}
 	p.mu.queue.Limit, p.mu.large.Limit = o.Readers, o.Readers
+	p.mu.queue.ShortLimit = o.ShortReaders
 	p.workers = workers.New(&p.mu.Mutex, p.mu.queue.Most()+p.mu.large.Most(), 2*o.Readers, p.work)
 	return p
 }

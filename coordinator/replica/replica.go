@@ -59,6 +59,9 @@ type Options struct {
 	// Readers is how many reads run at once; default 16 a core. Queue is how many may wait for one; default 2,048, well over what this node's own engine
 	// asks for at once: more are refused as overload.
 	Readers, Queue int
+	// ShortReaders, if it is higher than Readers, is how many short reads and votes run at once. They mostly wait for the
+	// disk, so their number depends on the memory and not on the cores.
+	ShortReaders int
 	// LargestRow returns the size of the largest row that a read may meet, or 0 if all rows are small.
 	// Reads of large rows run in LargeReadBytes of memory together, and wait for it in the queue.
 	LargestRow     func(*storage.ReadSpec) int

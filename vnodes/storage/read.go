@@ -268,6 +268,8 @@ type reader struct {
 	counted       int  // with Count: live rows since the last count in the page
 	resumed       bool // the page begins inside this partition
 
+	overlap sliceOverlap
+
 	// Range tombstones.
 	core       *engineCore     // nil: the read doesn't use the header cache
 	cached     *seekableHeader // nil: the cursor reads the header
@@ -609,6 +611,7 @@ func (r *reader) readForward() (outside bool, err error) {
 				continue
 			}
 			if bytes.Compare(clustering, slices[0].Start) < 0 {
+				r.prefetch(slices)
 				r.ok = r.seekRow(slices[0].Start)
 				continue
 			}
@@ -624,6 +627,7 @@ func (r *reader) readForward() (outside bool, err error) {
 			if slices = slices[1:]; len(slices) == 0 {
 				return false, nil
 			}
+			r.prefetch(slices)
 			r.ok = r.seekRow(slices[0].Start)
 			continue
 		}
@@ -648,6 +652,7 @@ func (r *reader) readBackward() error {
 		return err
 	}
 	for i := len(r.spec.Slices) - 1; i >= 0; i-- {
+		r.prefetch(r.spec.Slices[:i+1])
 		if done, err := r.sliceBackward(r.spec.Slices[i]); done || err != nil {
 			return err
 		}

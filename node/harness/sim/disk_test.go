@@ -18,6 +18,8 @@ type simDisk struct {
 	full atomic.Bool // see conf.watchedDisks
 	// besideOldStore, unless it is 0, is the free space while the disk has a store that was set aside.
 	besideOldStore atomic.Uint64
+	// device, unless it is nil, delays the reads and syncs of later incarnations.
+	device *disk.Device
 
 	mu struct {
 		sync.Mutex
@@ -45,6 +47,9 @@ func newDisk(m *machine) *simDisk {
 func (d *simDisk) mount(l *life) *lifeFS {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.device != nil {
+		return &lifeFS{FS: d.device.Wrap(d.mu.mem), d: d, l: l}
+	}
 	return &lifeFS{FS: d.mu.mem, d: d, l: l}
 }
 

@@ -14,6 +14,10 @@ func (w *walk) fetch(spec *storage.ReadSpec) ([]byte, error) {
 		w.tombstones = 0 // else no large table could be counted
 	}
 	w.moveOut()
+	if first := w.first; first.isRead() {
+		w.first = firstPage{}
+		return first.page, first.err
+	}
 	if w.shards != nil {
 		return w.shards.page(spec)
 	}
@@ -29,10 +33,15 @@ type reading struct {
 	in   *room // nil: memory of its own
 }
 
-// begin asks for a page.
-func (w *walk) begin(spec *storage.ReadSpec) (r reading) {
+func (w *walk) requestFor(spec *storage.ReadSpec) coordinator.ReadRequest {
 	req := coordinator.ReadRequest{Level: w.r.params.Level, Table: w.sel.Table, Spec: *spec, Trace: w.r.trace, Statement: w.r.statement()}
 	req.LiveOnly, req.Reduction = w.liveOnly(), w.reduction
+	return req
+}
+
+// begin asks for a page.
+func (w *walk) begin(spec *storage.ReadSpec) (r reading) {
+	req := w.requestFor(spec)
 	req.Waits = w.r.params.Waits && w.ahead == nil && w.shards == nil
 	// SQL's first page by key or index is usually small. A quorum or a transaction would not use its room, which is then lost.
 	small := req.Waits && spec.After == nil && w.r.params.RowBytes == 0

@@ -73,27 +73,44 @@ func (r *request) liveRows(w *plan.Write, writes []coordinator.Write, visit func
 	if len(w.Table.Clustering) == 0 {
 		slices = txn.OnlyRow
 	}
+	level := r.params.Level
+	if level == consistency.Any {
+		level = consistency.One
+	}
+	requestFor := func(m *row.Mutation) coordinator.ReadRequest {
+		spec := storage.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Slices: slices, Now: r.env.Now}
+		return coordinator.ReadRequest{Level: level, Table: w.Table, Spec: spec, Trace: r.trace, LiveOnly: true}
+	}
+	var firsts firstPages
 	for i := 0; i < len(writes) && err == nil; i++ {
-		m := &writes[i].Mutation
+		if n := firsts.Next(len(writes) - i); n > 0 {
+			requests := make([]coordinator.ReadRequest, n)
+			for k := range requests {
+				requests[k] = requestFor(&writes[i+k].Mutation)
+			}
+			firsts.read(r, requests)
+		}
 		var n int64
-		n, err = r.liveRowsIn(w, storage.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Slices: slices, Now: r.env.Now}, visit)
+		n, err = r.liveRowsIn(w, requestFor(&writes[i].Mutation), &firsts, visit)
 		rows += n
 	}
 	return rows, err
 }
 
-func (r *request) liveRowsIn(w *plan.Write, spec storage.ReadSpec, visit func([]constraints.RowKey) error) (rows int64, err error) {
-	level := r.params.Level
-	if level == consistency.Any {
-		level = consistency.One
-	}
+func (r *request) liveRowsIn(
+	w *plan.Write, request coordinator.ReadRequest, firsts *firstPages, visit func([]constraints.RowKey) error,
+) (rows int64, err error) {
+	spec := &request.Spec
 	live := func(v row.View) bool { return len(v) > 0 && v.LiveAt(spec.Now) }
-	for static := false; ; {
-		request := &coordinator.ReadRequest{Level: level, Table: w.Table, Spec: spec, Trace: r.trace, LiveOnly: true}
-		page, err := r.x.beginRead(r.ctx, request).wait()
+	for static, first := false, firsts.take(); ; first = (firstPage{}) {
+		page, err := first.page, first.err
+		if !first.isRead() || visit != nil { // a visit may have waited for locks, so the wave only fills the caches
+			page, err = r.x.beginRead(r.ctx, new(request)).wait()
+		}
 		if err != nil {
 			return 0, err
 		}
+		firsts.Count(len(page))
 		found := txn.Contents{Rows: map[string]row.View{}}
 		if spec.After, err = found.Add(w.Table, page); err != nil {
 			return 0, err

@@ -157,6 +157,9 @@ type walk struct {
 	spent  int       // on these reads, in bytes
 	begun  time.Time // when the first of them had ended
 
+	first     firstPage // of the next partition
+	pageBytes int       // read of the current partition
+
 	tombstones int  // met so far, of an aggregate in this page of the replicas
 	dropped    bool // the table has had columns that are gone: their cells don't make a row live
 	wantKey    bool
@@ -214,6 +217,7 @@ func (w *walk) run() error {
 	}
 	const partitionCost = 5 * time.Microsecond // of a read that is too short for a task of its own
 	var work sched.Estimate
+	var firsts firstPages
 	for i, p := range partitions {
 		if i == shortPartitions {
 			w.r.ctx = sched.AsBulk(w.r.ctx)
@@ -222,6 +226,9 @@ func (w *walk) run() error {
 			work.Add(w.r.ctx, partitionCost)
 		}
 		spec.Token, spec.Key = p.Token, p.Key
+		if len(partitions) > 1 {
+			w.first = w.firstPageOf(&firsts, &spec, partitions, i)
+		}
 		stopped, err := w.read(&spec)
 		if err != nil || stopped {
 			return err
@@ -376,6 +383,7 @@ func (w *walk) take(page []byte) (ended, stopped bool, err error) {
 	if largest := w.sel.LargestPage; largest != nil && int64(len(page)) > largest.Load() {
 		largest.Store(int64(len(page))) // a lost race is made up for by the next such page
 	}
+	w.pageBytes += len(page)
 	before := w.o.count
 	stop, full, err := w.page(page)
 	if err == nil && w.near != nil {

@@ -85,7 +85,7 @@ type Runner struct {
 	exec    *exec.Executor // as clients have it
 	scans   *exec.Executor // without the guardrails of clients' pages
 	own     *exec.Executor // and on this node's replica alone
-	workers *workers
+	workers *workerSlots
 	guests  sched.RoleLimiter // a place for each request of another node
 	blocks  colcache.Memory[block]
 	disk    *colcache.Disk

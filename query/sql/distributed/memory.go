@@ -19,13 +19,13 @@ const (
 )
 
 // chargeOutcome charges for the rows of a task that wait to be taken, or fails.
-func chargeOutcome(ctx context.Context, m *budget.Meter, o *outcome) {
-	size := 0
+func chargeOutcome(ctx context.Context, m *budget.Meter, o *outcome) (size int) {
 	for _, b := range o.batches {
 		size += b.Bytes()
 	}
 	m.Open(ctx, nil)
 	eval.Check(m.Charge(max(0, size-usualOutcome)))
+	return size
 }
 
 // chargeStatement charges for the plan and the values, which a cursor keeps after its request has ended, or fails.

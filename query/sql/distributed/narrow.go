@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/base/workers"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -132,12 +133,21 @@ func (q *query) claimTasks(x *eval.Run, t, claims *schema.Table, keys [][]byte) 
 	w.mu.Lock()
 	w.direct = append(w.direct, t.Storage, claims.Storage)
 	w.mu.Unlock()
-	for _, key := range keys {
-		spec := storage.ReadSpec{Storage: claims.Storage, Token: claims.Token(key), Key: key, Now: q.terms.Seconds}
-		r := &coordinator.ReadRequest{Level: q.terms.Level, Table: claims, Spec: spec}
-		var page []byte
-		var err error
-		x.Pace.Wait(func() { page, err = coordinator.ReadAndWait(x.Ctx, w.Read, r) })
+	var overlap workers.Overlap
+	var wave []claimPage
+	for i, key := range keys {
+		var read claimPage
+		x.Pace.Wait(func() {
+			if n := overlap.Next(len(keys) - i); n > 0 {
+				wave = q.readClaims(x.Ctx, &overlap, claims, keys[i:i+n])
+			}
+			if len(wave) > 0 {
+				read, wave = wave[0], wave[1:]
+			} else {
+				read = q.readClaim(x.Ctx, claims, key)
+			}
+		})
+		page, err := read.page, read.err
 		if eval.Check(context.Cause(x.Ctx)); err != nil {
 			q.requireSnapshot()
 		}
@@ -149,6 +159,27 @@ func (q *query) claimTasks(x *eval.Run, t, claims *schema.Table, keys [][]byte) 
 		}
 	}
 	return list, sql.Restriction{Where: build.Equal(build.Names(t.Key())...)}
+}
+
+type claimPage struct {
+	page []byte
+	err  error
+}
+
+func (q *query) readClaim(ctx context.Context, claims *schema.Table, key []byte) claimPage {
+	spec := storage.ReadSpec{Storage: claims.Storage, Token: claims.Token(key), Key: key, Now: q.terms.Seconds}
+	r := &coordinator.ReadRequest{Level: q.terms.Level, Table: claims, Spec: spec}
+	page, err := coordinator.ReadAndWait(ctx, q.whole.Read, r)
+	return claimPage{page, err}
+}
+
+func (q *query) readClaims(ctx context.Context, overlap *workers.Overlap, claims *schema.Table, keys [][]byte) []claimPage {
+	wave := make([]claimPage, len(keys))
+	overlap.Go(len(keys), func(k int) int {
+		wave[k] = q.readClaim(ctx, claims, keys[k])
+		return len(wave[k].page)
+	})
+	return wave
 }
 
 // clusterOf returns where a table is read by key.

@@ -217,12 +217,13 @@ type begun struct {
 	err    error
 	done   chan struct{} // closed when outcome and err are set; nil: the task ran on the scan's goroutine
 	memory budget.Meter
+	bytes  int // of the outcome
 }
 
 func (s *scan) perform(ctx context.Context, b *begun) {
 	b.err = s.guard(func() {
 		b.outcome = s.anywhere(s.classified(ctx), &b.task)
-		chargeOutcome(ctx, &b.memory, &b.outcome)
+		b.bytes = chargeOutcome(ctx, &b.memory, &b.outcome)
 	})
 }
 
@@ -239,16 +240,17 @@ func (s *scan) each(x *eval.Run, todo []task, complete func(*task), take func(*t
 	}()
 	flow, end := s.watch()
 	defer end()
-	ctx, most := x.Ctx, s.mostAhead(todo)
-	if most > 1 {
+	ctx, window := x.Ctx, taskWindow{most: s.mostAhead(todo)}
+	if window.most > 1 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)
 		defer cancel()
 	}
 	s.known.Add(int64(len(todo)))
 	defer func() { s.known.Add(-int64(len(todo) + len(queue))) }()
-	for ahead := 1; len(todo)+len(queue) > 0; ahead = min(2*ahead, most) { // a LIMIT may need no more than the first
-		for ; len(todo) > 0 && len(queue) < ahead; todo = todo[1:] {
+	for ahead := 1; len(todo)+len(queue) > 0; ahead *= 2 { // a LIMIT may need no more than the first
+		window.widen(todo)
+		for ahead = min(ahead, window.most); len(todo) > 0 && len(queue) < ahead; todo = todo[1:] {
 			b := &begun{task: todo[0]}
 			complete(&b.task)
 			flow.direct(&b.task)
@@ -278,6 +280,7 @@ func (s *scan) each(x *eval.Run, todo []task, complete func(*task), take func(*t
 		}
 		eval.Check(b.err)
 		s.count(b.outcome)
+		window.Count(b.bytes)
 		if s.quiet.isRequired() && s.rows.Load() >= int64(quietRows) {
 			s.requireSnapshot()
 		}

@@ -19,8 +19,8 @@ const (
 // shortQueryRows is how many rows a query reads before its further tasks are bulk work.
 var shortQueryRows = sizes.Vary[int64]("distributed.shortQueryRows", 4096, 4)
 
-// workers bounds the tasks that scan on this node, since each holds a page in memory. A role has one for each core.
-type workers struct {
+// workerSlots bounds the tasks that scan on this node, since each holds a page in memory. A role has one for each core.
+type workerSlots struct {
 	cores   int
 	garbage func()
 
@@ -32,15 +32,15 @@ type workers struct {
 	}
 }
 
-func newWorkers(cores int, o *Options) *workers {
-	w := &workers{cores: cores, garbage: func() { o.Garbage(o.Jobs.Scheduler().Hurried()) }}
+func newWorkers(cores int, o *Options) *workerSlots {
+	w := &workerSlots{cores: cores, garbage: func() { o.Garbage(o.Jobs.Scheduler().Hurried()) }}
 	w.mu.slots = sched.Slots[*workerSlot]{Limit: cores, PerOwner: true}
 	return w
 }
 
 // workerSlot is a task's place among the node's workers. The task's context carries it, and stays on the task's goroutine.
 type workerSlot struct {
-	workers *workers
+	workers *workerSlots
 	pace    *pace
 	ready   chan struct{}
 
@@ -57,7 +57,7 @@ func workerSlotOf(ctx context.Context) *workerSlot {
 }
 
 // enter waits for a place, and returns the task's context. The caller must end the slot.
-func (w *workers) enter(ctx context.Context) (context.Context, *workerSlot) {
+func (w *workerSlots) enter(ctx context.Context) (context.Context, *workerSlot) {
 	t := &workerSlot{workers: w, ready: make(chan struct{}, 1)}
 	t.take(ctx)
 	t.pace = newPace(ctx)
@@ -84,7 +84,7 @@ func (t *workerSlot) take(ctx context.Context) {
 }
 
 // countTask reports, at most once in garbageEvery, that queries are scanning. REQUIRES: mu.
-func (w *workers) countTask(tag sched.Tag) (scanning bool) {
+func (w *workerSlots) countTask(tag sched.Tag) (scanning bool) {
 	if w.mu.entered++; time.Since(w.mu.looked) < garbageEvery {
 		return false
 	}
@@ -94,7 +94,7 @@ func (w *workers) countTask(tag sched.Tag) (scanning bool) {
 }
 
 // grant gives the free places away. REQUIRES: mu.
-func (w *workers) grant() {
+func (w *workerSlots) grant() {
 	for t, slot := w.mu.slots.Take(); slot != nil; t, slot = w.mu.slots.Take() {
 		if !t.queued {
 			w.mu.slots.Release(slot)

@@ -20,6 +20,9 @@ type Slots[T any] struct {
 	Limit    int  // of each class
 	PerOwner bool // each owner has the whole limit, for a limit that is too low to divide
 
+	// ShortLimit replaces Limit for the classes Control and Short, if it is higher.
+	ShortLimit int
+
 	totals  [classes]count
 	owners  map[Tag]*slotOwner[T]
 	clients map[Tag]*Slot[T]
@@ -33,6 +36,7 @@ type count struct{ queued, running int }
 type slotOwner[T any] struct {
 	count
 	class *count
+	short bool
 	turns workers.Queue[*Slot[T]] // its clients with queued jobs
 }
 
@@ -45,7 +49,7 @@ type Slot[T any] struct {
 }
 
 // Most returns the most jobs that can run at once, without PerOwner.
-func (s *Slots[T]) Most() int { return 2 * s.Limit * int(classes) }
+func (s *Slots[T]) Most() int { return 2 * max(s.Limit, s.ShortLimit) * int(classes) }
 
 // Len returns the number of queued jobs.
 func (s *Slots[T]) Len() int { return s.all.queued }
@@ -68,7 +72,7 @@ func (s *Slots[T]) client(tag Tag) *Slot[T] {
 	key := tag
 	key.Client = 0
 	if s.owners[key] == nil {
-		s.owners[key] = &slotOwner[T]{class: &s.totals[tag.Class]}
+		s.owners[key] = &slotOwner[T]{class: &s.totals[tag.Class], short: tag.Class == Short || tag.Class == Control}
 	}
 	s.last = &Slot[T]{tag: tag, owner: s.owners[key]}
 	s.clients[tag] = s.last
@@ -117,7 +121,11 @@ func (s *Slots[T]) mayBegin(o *slotOwner[T]) bool {
 	if s.PerOwner {
 		return o.running < s.Limit
 	}
-	return Fits(o.running, o.class.running, s.Limit) || o.class.running < s.Limit+s.Limit/4 && o.findIdleClient()
+	limit := s.Limit
+	if o.short {
+		limit = max(limit, s.ShortLimit)
+	}
+	return Fits(o.running, o.class.running, limit) || o.class.running < limit+limit/4 && o.findIdleClient()
 }
 
 // findIdleClient gives the turn to a client that runs nothing. Such a client doesn't wait for its owner's other jobs.

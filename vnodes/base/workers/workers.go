@@ -1,6 +1,6 @@
 // Package workers runs queued jobs on a bounded set of goroutines that wake each other. The caller owns the queue and
-// its mutex, so admission and the order of jobs are the caller's choice. It imports nothing of nodedb.
-// Start reading at Set.
+// its mutex, so admission and the order of jobs are the caller's choice. Start reading at Set.
+// Overlap runs the reads of one request side by side.
 package workers
 
 import "sync"
