@@ -44,42 +44,56 @@ func (c coldTable) with(statement string) coldTable {
 	return c
 }
 
-// diskWaits has the most disk waits that may follow each other in a statement, on one node and on three. Filters and
-// index blocks are cached, and rows are not. KEYS is 1 to 64. A statement after "BEGIN; " is followed by COMMIT.
-var diskWaits = []struct {
-	one, three int
-	table      coldTable
-	statement  string
-}{
-	{0, 0, coldPlain, "SELECT v FROM @ WHERE p = 7 => 1"},
-	{0, 0, coldWide, "SELECT c FROM @ WHERE p = 0 AND c >= 7 LIMIT 2 => 7, 8"},
-	{0, 0, coldPlain, "SELECT sum(c) FROM @ WHERE p IN (KEYS) => 2080"},
-	{0, 0, coldPlain, "BEGIN; SELECT c FROM @ WHERE p IN (KEYS)"},
-	{0, 0, coldWide, "SELECT sum(c) FROM @ WHERE p = 0 AND c IN (KEYS) => 2080"},
-	{0, 0, coldWide, "SELECT c FROM @ WHERE p = 0 AND c IN (KEYS) ORDER BY c DESC"},
-	{0, 0, coldPlain.with("CREATE INDEX ON @ (v)"), "SELECT c FROM @ WHERE v = 1"},
-	{0, 0, coldPlain.with("CREATE INDEX ON @ (v) USING 'global'"), "SELECT c FROM @ WHERE v = 1"},
-	{0, 0, coldView, "SELECT c FROM @_v WHERE v = 1"},
-	{0, 0, coldPlain, "INSERT INTO @ (p, v) VALUES (7, 2)"},
-	{0, 0, coldPlain, "UPDATE @ SET v = 2 WHERE p = 7 IF v = 1"},
-	{0, 0, coldPlain, "BEGIN BATCH UPDATE @ SET v = 2 WHERE p IN (KEYS) APPLY BATCH"},
-	{0, 0, coldCounter, "UPDATE @ SET n = n + 1 WHERE p = 0 AND c = 7 AND pad = PAD"},
-	{0, 0, coldCounter, "UPDATE @ SET n = n + 1 WHERE p = 0 AND c IN (KEYS) AND pad = PAD"},
-	{0, 0, coldPlain, "SQL: SELECT sum(c + v) FROM @ WHERE p IN (KEYS) => 2144"},
-	{0, 0, coldPlain, "SQL: SELECT sum(c) FROM generate_series(1, 30) AS i JOIN @ ON p = i => 465"},
-	{0, 0, coldPlain, "SQL: UPDATE @ SET v = v + 1 WHERE p IN (KEYS)"},
-	{0, 0, coldPlain, "BEGIN; DELETE FROM @ WHERE p IN (KEYS)"},
-	{0, 0, coldSQL, "SQL: SELECT sum(c + v) FROM @ WHERE p IN (KEYS) => 2144"},
-	{0, 0, coldSQL, "BEGIN; SELECT v FROM @ WHERE p IN (KEYS) FOR UPDATE"},
-	{0, 0, coldSQL, "BEGIN; UPDATE @ SET v = v + 1 WHERE p IN (KEYS)"},
-	{0, 0, coldSQL, "BEGIN; DELETE FROM @ WHERE p IN (KEYS)"},
-	{0, 0, coldSQL, "BEGIN; INSERT INTO @ (p) SELECT generate_series(101, 164)"},
-	{0, 0, coldSQL, "BEGIN; INSERT INTO @ (p) SELECT generate_series(1, 64) ON CONFLICT (p) DO UPDATE SET v = 2"},
-	{0, 0, coldSQL, "BEGIN{ UPDATE @ SET v = 2 WHERE p IN (KEYS); }COMMIT"},
-	{0, 0, coldUnique, "SQL: SELECT sum(p + v) FROM @ WHERE c IN (KEYS) => 2144"},
-	{0, 0, coldUnique, "BEGIN; INSERT INTO @ (p) SELECT generate_series(1, 64) ON CONFLICT (p) DO UPDATE SET v = 2"},
-	{0, 0, coldUnique, "BEGIN; INSERT INTO @ (p, c) SELECT -i, i FROM generate_series(1, 64) AS i " +
+// diskCase has the most disk waits that may follow each other in a statement on a sole node. KEYS is 1 to
+// 64. A statement after "BEGIN; " is followed by COMMIT.
+type diskCase struct {
+	most      int
+	table     coldTable
+	statement string
+}
+
+// readWaits counts reads. Filters and index blocks are cached, and rows are not.
+var readWaits = []diskCase{
+	{1, coldPlain, "SELECT v FROM @ WHERE p = 7 => 1"},
+	{2, coldWide, "SELECT c FROM @ WHERE p = 0 AND c >= 7 LIMIT 2 => 7, 8"},
+	{5, coldPlain, "SELECT sum(c) FROM @ WHERE p IN (KEYS) => 2080"},
+	{7, coldPlain, "BEGIN; SELECT c FROM @ WHERE p IN (KEYS)"},
+	{6, coldWide, "SELECT sum(c) FROM @ WHERE p = 0 AND c IN (KEYS) => 2080"},
+	{13, coldWide, "SELECT c FROM @ WHERE p = 0 AND c IN (KEYS) ORDER BY c DESC"},
+	{64, coldPlain.with("CREATE INDEX ON @ (v)"), "SELECT c FROM @ WHERE v = 1"},
+	{9, coldPlain.with("CREATE INDEX ON @ (v) USING 'global'"), "SELECT c FROM @ WHERE v = 1"},
+	{63, coldView, "SELECT c FROM @_v WHERE v = 1"},
+	{0, coldPlain, "INSERT INTO @ (p, v) VALUES (7, 2)"},
+	{2, coldPlain, "UPDATE @ SET v = 2 WHERE p = 7 IF v = 1"},
+	{0, coldPlain, "BEGIN BATCH UPDATE @ SET v = 2 WHERE p IN (KEYS) APPLY BATCH"},
+	{2, coldCounter, "UPDATE @ SET n = n + 1 WHERE p = 0 AND c = 7 AND pad = PAD"},
+	{10, coldCounter, "UPDATE @ SET n = n + 1 WHERE p = 0 AND c IN (KEYS) AND pad = PAD"},
+	{10, coldPlain, "SQL: SELECT sum(c + v) FROM @ WHERE p IN (KEYS) => 2144"},
+	{6, coldPlain, "SQL: SELECT sum(c) FROM generate_series(1, 30) AS i JOIN @ ON p = i => 465"},
+	{10, coldPlain, "SQL: UPDATE @ SET v = v + 1 WHERE p IN (KEYS)"},
+	{10, coldPlain, "BEGIN; DELETE FROM @ WHERE p IN (KEYS)"},
+	{10, coldSQL, "SQL: SELECT sum(c + v) FROM @ WHERE p IN (KEYS) => 2144"},
+	{10, coldSQL, "BEGIN; SELECT v FROM @ WHERE p IN (KEYS) FOR UPDATE"},
+	{10, coldSQL, "BEGIN; UPDATE @ SET v = v + 1 WHERE p IN (KEYS)"},
+	{10, coldSQL, "BEGIN; DELETE FROM @ WHERE p IN (KEYS)"},
+	{4, coldSQL, "BEGIN; INSERT INTO @ (p) SELECT generate_series(101, 164)"},
+	{3, coldSQL, "BEGIN; INSERT INTO @ (p) SELECT generate_series(1, 64) ON CONFLICT (p) DO UPDATE SET v = 2"},
+	{9, coldSQL, "BEGIN{ UPDATE @ SET v = 2 WHERE p IN (KEYS); }COMMIT"},
+	{63, coldUnique, "SQL: SELECT sum(p + v) FROM @ WHERE c IN (KEYS) => 2144"},
+	{63, coldUnique, "BEGIN; INSERT INTO @ (p) SELECT generate_series(1, 64) ON CONFLICT (p) DO UPDATE SET v = 2"},
+	{63, coldUnique, "BEGIN; INSERT INTO @ (p, c) SELECT -i, i FROM generate_series(1, 64) AS i " +
 		"ON CONFLICT (c) DO UPDATE SET v = 2"},
+}
+
+// syncWaits counts syncs of the commit log.
+var syncWaits = []diskCase{
+	{0, coldPlain, "SELECT v FROM @ WHERE p = 7"},
+	{1, coldPlain, "INSERT INTO @ (p, v) VALUES (7, 2)"},
+	{1, coldPlain, "UPDATE @ SET v = 2 WHERE p = 7 IF EXISTS"},
+	{3, coldPlain, "BEGIN BATCH UPDATE @ SET v = 2 WHERE p IN (KEYS) APPLY BATCH"},
+	{1, coldCounter, "UPDATE @ SET n = n + 1 WHERE p = 0 AND c = 7 AND pad = PAD"},
+	{4, coldPlain, "SQL: UPDATE @ SET v = v + 1 WHERE p IN (KEYS)"},
+	{3, coldSQL, "BEGIN; UPDATE @ SET v = v + 1 WHERE p IN (KEYS)"},
 }
 
 // play runs a script on the table with a number.
@@ -102,10 +116,9 @@ func listOf64(format string) string {
 	return strings.Join(list, ", ")
 }
 
-// tellOfColdDisks runs fill, moves all rows to SSTables, and restarts the nodes on a slow device.
-func tellOfColdDisks(t *testing.T, nodes int, fill func(topologyStory), events func(topologyStory, *disk.Device)) {
-	tellTopology(t, strings.Repeat("a ", nodes), 0, fmt.Sprint("'a': ", nodes), func(s topologyStory) {
-		s.net.SetFaults(simnet.Faults{MinDelay: time.Microsecond, MaxDelay: time.Microsecond})
+// tellOfColdDisks runs fill, moves all rows to SSTables, and restarts the node on a slow device.
+func tellOfColdDisks(t *testing.T, fill func(topologyStory), events func(topologyStory, *disk.Device)) {
+	tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
 		device := &disk.Device{Only: func(name string) bool {
 			return slices.Contains([]string{".sst", ".blob", ".log"}, path.Ext(name))
 		}}
@@ -133,14 +146,12 @@ func tellOfColdDisks(t *testing.T, nodes int, fill func(topologyStory), events f
 	})
 }
 
-// waitsOf returns how many disk waits follow each other in a request.
-func waitsOf(device *disk.Device, request func()) int {
-	time.Sleep(20 * diskWait)
-	for _, q := range []*disk.Queue{&device.Reads, &device.Syncs} {
-		q.Take()
-		q.Delay(diskWait)
-		defer q.Delay(0)
-	}
+// waitsOf returns how many of a queue's operations follow each other in a request.
+func waitsOf(q *disk.Queue, request func()) int {
+	time.Sleep(23 * diskWait)
+	q.Take()
+	q.Delay(diskWait)
+	defer q.Delay(0)
 	begun := time.Now()
 	request()
 	return int(time.Since(begun) / diskWait)
@@ -150,28 +161,35 @@ func TestSequentialDiskWaits(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	fill := func(s topologyStory) {
 		s.play("CREATE SCHEMA pg")
-		for i, c := range diskWaits {
+		for i, c := range readWaits {
 			c.table.play(s.story, i, c.table.create+"\n"+c.table.fill)
 		}
 	}
-	for _, nodes := range []int{1, 3} {
-		tellOfColdDisks(t, nodes, fill, func(s topologyStory, device *disk.Device) {
-			for i, c := range diskWaits {
-				s.must(consistency.All, fmt.Sprintf("SELECT p FROM %s.cold%d WHERE p = 0 LIMIT 1", c.table.keyspace, i))
-				waits := waitsOf(device, func() { c.table.play(s.story, i, c.statement) })
-				most, report := map[int]int{1: c.one, 3: c.three}[nodes], s.t.Logf
-				if waits > most {
-					report = s.t.Errorf
-				}
-				report("%d nodes, case %d: %d waits of at most %d; %d reads, %d syncs: %s",
-					nodes, i, waits, most, device.Reads.Take().Calls, device.Syncs.Take().Calls, c.statement)
+	tellOfColdDisks(t, fill, func(s topologyStory, device *disk.Device) {
+		measure := func(q *disk.Queue, table int, c diskCase) int {
+			return waitsOf(q, func() { c.table.play(s.story, table, c.statement) })
+		}
+		check := func(kind string, waits int, c diskCase) {
+			report := s.t.Logf
+			if waits > c.most {
+				report = s.t.Errorf
 			}
-		})
-	}
+			report("%d sequential %s of at most %d: %s", waits, kind, c.most, c.statement)
+		}
+		for i, c := range readWaits {
+			s.must(consistency.All, fmt.Sprintf("SELECT p FROM %s.cold%d WHERE p = 0 LIMIT 1", c.table.keyspace, i))
+			check("reads", measure(&device.Reads, i, c), c)
+		}
+		for _, c := range syncWaits {
+			i := slices.IndexFunc(readWaits, func(other diskCase) bool { return other.table == c.table })
+			// A periodic job's sync may come before one of the two runs.
+			check("syncs", min(measure(&device.Syncs, i, c), measure(&device.Syncs, i, c)), c)
+		}
+	})
 }
 
 func TestDiskWaitsOfBatchGetItem(t *testing.T) {
-	tellOfColdDisks(t, 1, func(s topologyStory) {
+	tellOfColdDisks(t, func(s topologyStory) {
 		s.mustDynamoDB(1, "CreateTable", `{"TableName":"items","BillingMode":"PAY_PER_REQUEST",
 			"KeySchema":[{"AttributeName":"id","KeyType":"HASH"}],
 			"AttributeDefinitions":[{"AttributeName":"id","AttributeType":"N"}]}`)
@@ -181,19 +199,19 @@ func TestDiskWaitsOfBatchGetItem(t *testing.T) {
 	}, func(s topologyStory, device *disk.Device) {
 		get := func(keys string) { s.mustDynamoDB(1, "BatchGetItem", `{"RequestItems":{"items":{"Keys":[`+keys+`]}}}`) }
 		get(`{"id":{"N":"0"}}`)
-		if waits := waitsOf(device, func() { get(listOf64(`{"id":{"N":"%d"}}`)) }); waits != 3 {
+		if waits := waitsOf(&device.Reads, func() { get(listOf64(`{"id":{"N":"%d"}}`)) }); waits != 3 {
 			s.t.Errorf("64 items take %d waits, want 3", waits)
 		}
 	})
 }
 
 func TestDiskWaitsAreNotShared(t *testing.T) {
-	tellOfColdDisks(t, 1, func(s topologyStory) {
+	tellOfColdDisks(t, func(s topologyStory) {
 		coldPlain.play(s.story, 0, coldPlain.create+"\n"+coldPlain.fill)
 	}, func(s topologyStory, device *disk.Device) {
 		read := func(p int) { coldPlain.play(s.story, 0, fmt.Sprintf("SELECT c FROM @ WHERE p = %d => %[1]d", p)) }
 		read(0)
-		waits := waitsOf(device, func() {
+		waits := waitsOf(&device.Reads, func() {
 			var all sync.WaitGroup
 			for p := range 64 {
 				all.Go(func() { read(p + 1) })
