@@ -92,6 +92,11 @@ type ReadSpec struct {
 	PartitionRows int   // PER PARTITION LIMIT; 0: no limit
 	ByteLimit     int   // stop at a page of so many bytes (at least one row is given); 0: 1 MiB
 	WorkLimit     int   // stop after looking at so many entries, dead ones included; 0: 100,000. The page may be empty with a stop
+
+	// ReadLimit stops the page after reading rows of so many bytes, whether they are returned or not; 0: no limit.
+	ReadLimit int
+	// TimeLimit stops the page after about so long; 0: no limit. Equal replicas may then stop at different places.
+	TimeLimit time.Duration
 }
 
 // Scans reports whether a read is expected to be long: it walks many partitions, and no index leads it.
@@ -251,6 +256,7 @@ type reader struct {
 
 	// Progress.
 	rows, work int
+	allowance  allowance
 	tombstones int64 // dead rows and partition tombstones among work
 	stop       row.Position
 	stopped    bool
@@ -697,6 +703,7 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 		return true, err
 	}
 	r.size.see(r.token, len(value))
+	r.allowance.bytes += len(value)
 	if r.shadowing {
 		if deletion := r.covering(clustering); deletion != row.NoDeletion {
 			r.shadow = row.Shadow(r.shadow[:0], value, deletion)
@@ -756,7 +763,7 @@ func (r *reader) rowTaken(clustering []byte) (done bool) {
 
 func (r *reader) limitReached() bool {
 	return (r.spec.RowLimit > 0 && r.rows >= r.spec.RowLimit) || r.w.Len()-r.extraBytes >= r.byteLimit ||
-		r.work >= r.workLimit
+		r.allowance.spent(r.spec, r.work)
 }
 
 // stopHere ends the page behind a row, or behind the partition. An empty clustering key is its partition's only one.
