@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
@@ -13,6 +12,7 @@ var clockSteps = sizes.Vary("storage.clockSteps", 16, 1)
 // allowance bounds what a page may cost, whatever it returns. The zero value is ready for a page.
 type allowance struct {
 	bytes  int       // of the rows that were read; the page's reader adds to it
+	passed int       // partitions that were sought, but count as no work
 	looked int       // the steps at the last look at the clock
 	began  time.Time // the first look, so that a short read never calls the clock
 	late   bool
@@ -21,10 +21,10 @@ type allowance struct {
 // spent reports whether a page that has done so much work must end, by WorkLimit, ReadLimit or TimeLimit. Once it is
 // true, it stays true.
 func (a *allowance) spent(s *ReadSpec, work int) bool {
-	if a.late || work >= cmp.Or(max(s.WorkLimit, 0), defaultWorkLimit) || s.ReadLimit > 0 && a.bytes >= s.ReadLimit {
+	if a.late || work >= s.mostWork() || s.ReadLimit > 0 && a.bytes >= s.ReadLimit {
 		return true
 	}
-	steps := work + a.bytes/stepBytes
+	steps := work + a.passed + a.bytes/stepBytes
 	if s.TimeLimit <= 0 || steps-a.looked < clockSteps {
 		return false
 	}
@@ -35,4 +35,29 @@ func (a *allowance) spent(s *ReadSpec, work int) bool {
 	}
 	a.looked = steps
 	return a.late
+}
+
+func (s *ReadSpec) mostWork() int {
+	if s.WorkLimit <= 0 {
+		return defaultWorkLimit
+	}
+	return s.WorkLimit
+}
+
+// isFull reports whether the page has as many rows or bytes as it may return.
+func (r *reader) isFull() bool {
+	return r.spec.RowLimit > 0 && r.rows >= r.spec.RowLimit || r.w.Len()-r.extraBytes >= r.byteLimit
+}
+
+// limitReached reports whether the page ends behind the current partition.
+func (r *reader) limitReached() bool { return r.isFull() || r.allowance.spent(r.spec, r.work) }
+
+// limitReachedInside reports whether the page ends behind the current row. ReadLimit and TimeLimit don't split a
+// partition that would fit into a page, or a slow disk would show half of a batch. An index seeks each row, so its
+// pages may end anywhere.
+func (r *reader) limitReachedInside() bool {
+	if r.allowance.bytes-r.bytesBefore >= r.byteLimit || r.match != nil && r.match.walks {
+		return r.limitReached()
+	}
+	return r.isFull() || r.work >= r.spec.mostWork()
 }

@@ -38,6 +38,8 @@ type pebbleCursor struct {
 	// fence, unless it is nil, is the key after a partition's header. The cursor stops there, so that a search for the
 	// header doesn't walk over the removed rows that follow.
 	fence []byte
+
+	versions *versionWatch // nil: backward moves pass every version of a row
 }
 
 func (c *pebbleCursor) seekPrefixGE(key []byte) bool {
@@ -54,11 +56,9 @@ func (c *pebbleCursor) seekGE(key []byte) bool {
 // steps is the number of Pebble's keys that the cursor has passed, with old versions and Pebble's own tombstones.
 func (c *pebbleCursor) steps() int { return int(c.it.Stats().InternalStats.PointCount) }
 
-func (c *pebbleCursor) seekLT(key []byte) bool { return c.it.SeekLT(key) || c.ended() }
-func (c *pebbleCursor) next() bool             { return c.fence == nil && c.it.Next() || c.ended() }
-func (c *pebbleCursor) prev() bool             { return c.it.Prev() || c.ended() }
-func (c *pebbleCursor) nextPrefix() bool       { return c.it.NextPrefix() || c.ended() }
-func (c *pebbleCursor) key() []byte            { return c.it.Key() }
+func (c *pebbleCursor) next() bool       { return c.fence == nil && c.it.Next() || c.ended() }
+func (c *pebbleCursor) nextPrefix() bool { return c.it.NextPrefix() || c.ended() }
+func (c *pebbleCursor) key() []byte      { return c.it.Key() }
 
 // ended keeps the error of a move that found no entry, and returns false. The next seek would clear that error, and a
 // damaged block would read as an empty one.

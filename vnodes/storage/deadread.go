@@ -222,9 +222,10 @@ func (r *reader) firstPartition(seek func() bool) bool {
 type scanMark struct {
 	pageBytes int
 	sum       uint64
+	work      int
 }
 
-func (r *reader) mark() scanMark { return scanMark{r.w.Len(), r.dead.omitted.Sum} }
+func (r *reader) mark() scanMark { return scanMark{r.w.Len(), r.dead.omitted.Sum, r.work} }
 
 // nextPartition follows the reading of a partition in a scan. It ends the page if a limit is reached, and otherwise
 // moves the cursor on. step does that without dead runs.
@@ -232,6 +233,9 @@ func (r *reader) nextPartition(before scanMark, step func() bool) {
 	o := &r.dead
 	if o.omitted.Sum != before.sum && !o.inDoubt {
 		o.inDoubt = o.view.inDoubt(r.token)
+	}
+	if r.work == before.work {
+		r.allowance.passed++
 	}
 	switch {
 	case r.stopped:

@@ -271,6 +271,7 @@ type reader struct {
 	shadowing     bool // the header deletes something
 	staticLive    bool
 	partitionRows int
+	bytesBefore   int  // allowance.bytes when it began
 	counted       int  // with Count: live rows since the last count in the page
 	resumed       bool // the page begins inside this partition
 
@@ -291,6 +292,7 @@ type reader struct {
 	lower, upper, seek, shadow []byte
 	purged, raised             []byte
 	fromBuf                    []byte
+	versions                   *versionWatch
 }
 
 // release empties the reader but keeps its scratch.
@@ -301,7 +303,7 @@ func (r *reader) release() {
 	}
 	r.w.Forget()
 	*r = reader{
-		w: r.w, picker: r.picker, series: r.series, raised: r.raised[:0],
+		w: r.w, picker: r.picker, series: r.series, raised: r.raised[:0], versions: r.versions,
 		prefix: r.prefix[:0], partitionKey: r.partitionKey[:0], headerBytes: r.headerBytes[:0], resumePrefix: r.resumePrefix[:0],
 		lower: r.lower[:0], upper: r.upper[:0], seek: r.seek[:0], shadow: r.shadow[:0], purged: r.purged[:0], fromBuf: r.fromBuf[:0],
 	}
@@ -483,6 +485,7 @@ func (r *reader) openIterator(from source, t *table) error {
 		return r.series.open(r.ctx, from, t, r.spec, r.upper)
 	}
 	r.bounds = pebble.IterOptions{LowerBound: r.lower, UpperBound: r.upper}
+	r.watchVersions()
 	it, err := r.newIterator(from)
 	if err != nil {
 		return err
@@ -703,7 +706,7 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 		return true, err
 	}
 	r.size.see(r.token, len(value))
-	r.allowance.bytes += len(value)
+	r.allowance.bytes += len(clustering) + len(value)
 	if r.shadowing {
 		if deletion := r.covering(clustering); deletion != row.NoDeletion {
 			r.shadow = row.Shadow(r.shadow[:0], value, deletion)
@@ -754,16 +757,11 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 
 // rowTaken ends the page behind a row where a limit is reached. done: no more rows of this partition, for now or at all.
 func (r *reader) rowTaken(clustering []byte) (done bool) {
-	if r.limitReached() {
+	if r.limitReachedInside() {
 		r.stopHere(clustering)
 		return true
 	}
 	return r.partitionLimit > 0 && r.partitionRows >= r.partitionLimit
-}
-
-func (r *reader) limitReached() bool {
-	return (r.spec.RowLimit > 0 && r.rows >= r.spec.RowLimit) || r.w.Len()-r.extraBytes >= r.byteLimit ||
-		r.allowance.spent(r.spec, r.work)
 }
 
 // stopHere ends the page behind a row, or behind the partition. An empty clustering key is its partition's only one.

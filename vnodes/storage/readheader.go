@@ -51,7 +51,7 @@ func (r *reader) readPartition(from source, t *table) error {
 // beginPartition takes the header, if the cursor stands on it, and goes on to the next entry.
 func (r *reader) beginPartition() error {
 	r.useHorizonOfPartition()
-	r.partitionRows, r.extraBytes = 0, 0
+	r.partitionRows, r.extraBytes, r.bytesBefore = 0, 0, r.allowance.bytes
 	if !r.clean { // most partitions have no header: don't pay for forgetting one
 		r.header, r.shadowing, r.staticLive, r.headerBytes, r.clean = row.EmptyHeader, false, false, r.headerBytes[:0], true
 	}

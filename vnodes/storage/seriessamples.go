@@ -38,6 +38,7 @@ type samplePage struct {
 	rows  int // in the page
 	taken int // of the series
 
+	allowance allowance
 	chunk     series.Chunk
 	periods   []timeSpan // for each slice, the ticks whose bare keys it has
 	run, last []byte     // the samples that are not in the page yet; the key of the last row
@@ -107,6 +108,9 @@ func (p *samplePage) walk() (stop *row.Position, err error) {
 		}
 		if p.pageRoom() == 0 {
 			return &row.Position{Token: p.Token, Key: bytes.Clone(p.Key), Clustering: bytes.Clone(p.last), Done: p.seriesRoom() == 0}, nil
+		}
+		if p.allowance.passed++; p.spec.Key == nil && p.allowance.spent(p.spec, 0) {
+			return &row.Position{Token: p.Token, Key: bytes.Clone(p.Key), Done: true}, nil
 		}
 	}
 	return nil, nil
