@@ -93,7 +93,8 @@ type ReadRequest struct {
 	Others int64
 	// Snapshot is what the read sees; nil: the present.
 	Snapshot *SnapshotRead
-	// LiveOnly says that the caller needs no tombstones or expired rows, so the page may lack them.
+	// LiveOnly says that the caller needs no tombstones or expired rows, so the page may lack them. A page of a large
+	// partition may then also end by time.
 	LiveOnly bool
 	// HasFallback says that the caller has another way to the answer, so the read does not wait for damage to heal.
 	HasFallback bool

@@ -307,6 +307,7 @@ func (op *readOp) enough() (n int) {
 
 // ask sends the first requests: as many as the level needs.
 func (op *readOp) ask() {
+	op.bound()
 	op.r.omitDead(op.view, &op.spec)
 	enough := op.enough()
 	if !op.single {

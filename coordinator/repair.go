@@ -47,6 +47,7 @@ func (op *readOp) requestPages(omitted, margin int) {
 	full := op.spec
 	full.PartitionRows, full.NoRows, full.Samples = 0, false, 0
 	full.OmitDead = max(0, omitted-margin)
+	full.TimeLimit = min(full.TimeLimit, PageTime(time.Until(op.until)))
 	op.mu.Lock()
 	op.mu.full = &full
 	op.mu.Unlock()
@@ -120,7 +121,11 @@ func (op *readOp) mergePages() {
 		return
 	}
 	nodes, pages := op.answers()
-	merged, err := readrepair.MergeInOrder(op.spec.Storage, pages, op.spec.Reverse, op.spec.Descending())
+	merge := readrepair.MergeInOrder
+	if op.spec.Clip {
+		merge = readrepair.MergeClipped
+	}
+	merged, err := merge(op.spec.Storage, pages, op.spec.Reverse, op.spec.Descending())
 	if err != nil {
 		op.fail(err)
 		return

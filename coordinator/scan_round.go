@@ -168,6 +168,7 @@ func (r *scanRound) messageOf(reads []*replicaRead) *message.ReadMessage {
 	if m.Spec.Among != nil { // a digest depends on the limits, which the view has divided among its parts
 		return m
 	}
+	m.Spec.ReadLimit = 0 // a run that stops early is read in vain
 	m.Spec.ByteLimit = int(2*r.density*width) + bundleSlack
 	m.Spec.WorkLimit = max(1, cmp.Or(m.Spec.WorkLimit, pageWork)/len(reads))
 	return m

@@ -158,6 +158,14 @@ func (m *WriteMessage) encodeTo(e *encoder) {
 func (m *ReadMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
 
 func (m *ReadMessage) encodeTo(e *encoder) {
+	if m.Spec.ReadLimit != 0 || m.Spec.TimeLimit != 0 {
+		m.encodeBounded(e)
+		return
+	}
+	m.encodeUnbounded(e)
+}
+
+func (m *ReadMessage) encodeUnbounded(e *encoder) {
 	if m.Reduction != nil || m.Ranges != nil {
 		m.encodeScan(e)
 		return
@@ -427,6 +435,13 @@ func (m *WriteMessage) Decode(body []byte) error {
 
 // DecodeRead reads a ReadMessage in place: it aliases body.
 func DecodeRead(body []byte) (*ReadMessage, error) {
+	if len(body) > 0 && body[0] == boundedReadVersion {
+		return decodeBoundedRead(body)
+	}
+	return decodeUnboundedRead(body)
+}
+
+func decodeUnboundedRead(body []byte) (*ReadMessage, error) {
 	if len(body) > 0 && body[0] == scanReadVersion {
 		return decodeScanRead(body)
 	}

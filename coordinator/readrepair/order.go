@@ -97,3 +97,14 @@ func (o order) rowBefore(token vnodes.Token, key, clustering []byte, stop *row.P
 	order := o.compareRows(clustering, stop.Clustering)
 	return order < 0 || (order == 0 && !stop.Inclusive)
 }
+
+// rangeBefore reports whether a replica that stopped at stop (nil: nowhere) has reached a range tombstone.
+func (o order) rangeBefore(token vnodes.Token, key []byte, r row.RangeDeletion, stop *row.Position) bool {
+	if !o.reverse {
+		return o.rowBefore(token, key, r.Start, stop)
+	}
+	if stop == nil || o.compareStop(token, key, stop) != 0 || stage(stop) != 1 {
+		return o.headerBefore(token, key, stop)
+	}
+	return r.End == nil || bytes.Compare(r.End, stop.Clustering) > 0
+}

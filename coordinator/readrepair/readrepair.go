@@ -37,7 +37,17 @@ func Merge(storage row.StorageID, pages [][]byte, reverse bool) (*Answer, error)
 }
 
 // MergeInOrder is Merge for pages whose partitions may be in descending order.
-func MergeInOrder(storage row.StorageID, pages [][]byte, reverse, descending bool) (_ *Answer, failed error) {
+func MergeInOrder(storage row.StorageID, pages [][]byte, reverse, descending bool) (*Answer, error) {
+	return mergePages(storage, pages, order{reverse, descending}, false)
+}
+
+// MergeClipped is MergeInOrder for pages that have only the range tombstones before their own stops. A replica that
+// has stopped early is not taken to lack the later ones.
+func MergeClipped(storage row.StorageID, pages [][]byte, reverse, descending bool) (*Answer, error) {
+	return mergePages(storage, pages, order{reverse, descending}, true)
+}
+
+func mergePages(storage row.StorageID, pages [][]byte, o order, clipped bool) (_ *Answer, failed error) {
 	defer budget.Recover(&failed, "merging the pages of replicas")
 	answer := &Answer{Repairs: make([][]row.Mutation, len(pages))}
 	if len(pages) == 0 {
@@ -47,7 +57,7 @@ func MergeInOrder(storage row.StorageID, pages [][]byte, reverse, descending boo
 		answer.Page = pages[0]
 		return answer, nil
 	}
-	w := walk{storage: storage, order: order{reverse, descending}, cursors: make([]cursor, len(pages)), answer: answer}
+	w := walk{storage: storage, order: o, clipped: clipped, cursors: make([]cursor, len(pages)), answer: answer}
 	w.repairs = make([]repair, len(pages))
 	if answer.Page, failed = w.run(pages); failed != nil {
 		return nil, failed
@@ -113,6 +123,7 @@ func equal(pages [][]byte) bool {
 type walk struct {
 	storage row.StorageID
 	order   order
+	clipped bool
 	stop    *row.Position // the lowest of all pages; nil: all read everything
 	cursors []cursor
 	page    row.PageWriter
@@ -206,14 +217,17 @@ func (w *walk) mergeHeader() error {
 // that the replica has, which may be very many.
 func (w *walk) headerFor(i int) []byte {
 	c := &w.cursors[i]
-	if !c.at(w.token, w.key) {
-		return w.headerBytes
+	own := &row.EmptyHeader
+	if c.at(w.token, w.key) {
+		if own = &c.reader.Header; bytes.Equal(c.reader.HeaderBytes, w.headerBytes) {
+			return nil
+		}
 	}
-	if bytes.Equal(c.reader.HeaderBytes, w.headerBytes) {
-		return nil
-	}
-	lacking, has := row.Header{Deletion: w.header.Deletion, Static: w.header.Static}, c.reader.Header.Ranges
+	lacking, has := row.Header{Deletion: w.header.Deletion, Static: w.header.Static}, own.Ranges
 	for _, r := range w.header.Ranges {
+		if w.clipped && !w.order.rangeBefore(w.token, w.key, r, w.stop) {
+			continue
+		}
 		for len(has) > 0 && bytes.Compare(has[0].Start, r.Start) < 0 {
 			has = has[1:]
 		}
@@ -221,6 +235,9 @@ func (w *walk) headerFor(i int) []byte {
 			!bytes.Equal(has[0].Start, r.Start) || !bytes.Equal(has[0].End, r.End) {
 			lacking.Ranges = append(lacking.Ranges, r)
 		}
+	}
+	if lacking.Ranges == nil && lacking.Deletion == own.Deletion && bytes.Equal(lacking.Static, own.Static) {
+		return nil
 	}
 	return lacking.Append(nil)
 }

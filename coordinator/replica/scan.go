@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -34,6 +35,7 @@ var (
 // The parts of a materialized view have the limits each for itself, so their pages may stop early.
 func (r *Replica) readRanges(ctx context.Context, m *message.ReadMessage, buf []byte) (*message.ReadReply, error) {
 	one, begun, size := *m, time.Now(), 0
+	patience := min(cmp.Or(m.Spec.TimeLimit, maxRangesTime), maxRangesTime)
 	var work sched.Estimate
 	var replies []*message.ReadReply
 	for _, part := range m.Ranges {
@@ -52,7 +54,7 @@ func (r *Replica) readRanges(ctx context.Context, m *message.ReadMessage, buf []
 		if err != nil || !fits { // the coordinator reads this range alone, and then gets its error
 			break
 		}
-		if replies = append(replies, new(r.replyWith(ctx, &one, page))); time.Since(begun) > maxRangesTime {
+		if replies = append(replies, new(r.replyWith(ctx, &one, page))); time.Since(begun) > patience {
 			break
 		}
 	}

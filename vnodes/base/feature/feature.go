@@ -83,4 +83,5 @@ var (
 	MovingLocks          = add(18, "locks that survive topology changes, restarts and a broken link")
 	SchemaMarks          = add(18, "prepared statement ids and paging states that notice schema changes")
 	Compatibility        = add(18, "the setting `compatibility`")
+	BoundedPages         = add(18, "pages that replicas end by time")
 )
