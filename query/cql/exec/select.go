@@ -155,7 +155,7 @@ type walk struct {
 	arena  []byte
 	reads  int
 	spent  int       // on these reads, in bytes
-	begun  time.Time // when the first of them had ended
+	begun  time.Time // of the client's page; a read by key calls the clock only if it needs more reads
 
 	first     firstPage // of the next partition
 	pageBytes int       // read of the current partition
@@ -219,6 +219,9 @@ func (w *walk) run() error {
 	var work sched.Estimate
 	var firsts firstPages
 	for i, p := range partitions {
+		if w.pausesBefore(partitions, i) {
+			return nil
+		}
 		if i == shortPartitions {
 			w.r.ctx = sched.AsBulk(w.r.ctx)
 		}
@@ -291,6 +294,9 @@ func (w *walk) specify(spec *storage.ReadSpec) (empty bool, err error) {
 	}
 	if err = w.lead(spec); err != nil {
 		return false, err
+	}
+	if w.sel.Where.Keys == nil || t.View != nil {
+		w.begun = time.Now()
 	}
 	w.allowReduction(spec)
 	if spec.Slices, empty, err = w.sel.Where.Slices(&w.r.env); err == nil && w.sel.Where.Keys != nil && len(t.Clustering) == 0 {
@@ -415,16 +421,8 @@ func (w *walk) placeAt(stop *row.Position) place {
 	return place{*stop, w.sawRow, w.o.emitted}
 }
 
-// exhausted reports whether a paged SELECT has read so much that its page ends short rather than late.
-func (w *walk) exhausted() bool {
-	return w.o.wanted >= 0 && (w.spent >= MaxReads*wholeRead || time.Since(w.begun) > maxPageTime) && !w.o.open
-}
-
 // spend counts a read. One that ends where a range's owners change has read what there is, which may be nothing: with many tokens there are hundreds of them.
 func (w *walk) spend(page int, stop *row.Position) {
-	if w.spent == 0 {
-		w.begun = time.Now()
-	}
 	if len(stop.Key) > 0 || w.sel.Counts {
 		w.spent += wholeRead
 		return

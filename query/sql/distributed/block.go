@@ -3,6 +3,7 @@ package distributed
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/message"
@@ -313,6 +314,9 @@ type ownRead struct {
 func (o ownReplica) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
 	read := ctx.Value(ownRead{}).(ownRead)
 	m := &message.ReadMessage{Fence: message.Fence{Ring: read.view.Ring.Epoch()}, Spec: r.Spec, Room: r.Room}
+	if deadline, limited := ctx.Deadline(); limited {
+		m.Spec.TimeLimit = coordinator.PageTime(time.Until(deadline))
+	}
 	o.r.ReadOwn(ctx, m, func(reply *message.ReadReply, err error) {
 		if err != nil {
 			done(nil, err)

@@ -126,7 +126,7 @@ func (s *scan) extend(ctx context.Context, t *task, b *block, needed []string) b
 }
 
 // readRows reads up to a number of rows from the beginning of a task, and about as many bytes as some pages hold.
-// A new block may end earlier; see hurriedBytes.
+// A new block may end earlier; see hurriedBytes. On a slow disk, the rows end in time for the task's deadline.
 func (s *scan) readRows(
 	ctx context.Context, t *task, selectors []string, rows, pages int, isNew bool,
 ) (*eval.Packer, []byte) {
@@ -137,7 +137,7 @@ func (s *scan) readRows(
 	if hurried {
 		step = min(step, eval.ShortRows)
 	}
-	for {
+	for begun := time.Now(); ; {
 		res := s.execute(ctx, s.own, p, &exec.Params{Values: bounds(t.Range), PageSize: step, PageState: next})
 		page.Add(res.Rows, res.RowCount)
 		if bytes += len(res.Rows); res.RowCount < step { // it has done all the work that a page may
@@ -149,7 +149,8 @@ func (s *scan) readRows(
 		if pace.Checkpoint(); hurried {
 			step = min(step, 1+hurriedBytes/2/rowBytes)
 		}
-		if next == nil || step <= 0 || hurried && isNew && page.WidestText() >= hurriedBytes {
+		if next == nil || step <= 0 || hurried && isNew && page.WidestText() >= hurriedBytes ||
+			exec.HalfSpent(ctx, begun) {
 			return page, next
 		}
 	}
