@@ -23,6 +23,8 @@ import (
 var (
 	beforeCommit = fault.New("storage/before-commit")
 	beforeAck    = fault.New("storage/before-ack")
+	// beforeVisible is hit while a write has its stripes and claims.
+	beforeVisible = fault.New("storage/before-visible")
 )
 
 const (
@@ -51,10 +53,10 @@ type write struct {
 	batch   *pebble.Batch // nil: nothing for the disk
 	tables  *tableSet
 	stripes stripeSet
-	turns   stripeSet // that it holds (indexrows.go)
-	slots   []uint16  // of the partitions that hold a doubt until the sync (indoubt.go)
-	ended   []uint16  // those of them whose rows the row cache can't follow
-	rows    []rowRef  // that it can (rowfollow.go)
+	turn    rowTurn  // that it holds (indexrows.go)
+	slots   []uint16 // of the partitions that hold a doubt until the sync (indoubt.go)
+	ended   []uint16 // those of them whose rows the row cache can't follow
+	rows    []rowRef // that it can (rowfollow.go)
 	follow  follower
 	prefix  []byte
 	hot     []hotKey
@@ -68,11 +70,11 @@ type write struct {
 
 	least WriteClass // see apply
 
-	chunks      bool            // some mutation is for a table of chunks
-	overwritten []row.StorageID // those of such tables in which it meets an existing row
-	large       bool            // it has a large row of a selected table (blobselect.go)
-	operands    []largeWrite    // those of such rows that are collapsed after the sync
-	seen        map[uint64]bool // scratch of setNewRows
+	chunks      bool                 // some mutation is for a table of chunks
+	overwritten []row.StorageID      // those of such tables in which it meets an existing row
+	operands    []largeWrite         // the large rows that are collapsed after the sync
+	absent      map[string]*keyWatch // the chunks whose keys held nothing when they were looked up
+	entered     []uint64             // its keys in keyClaims
 }
 
 var writes = sync.Pool{New: func() any { return new(write) }}
@@ -81,7 +83,7 @@ func (w *write) release() {
 	if max(cap(w.hot), cap(w.slots), cap(w.rows)) <= maxPooledOps {
 		*w = write{
 			slots: w.slots[:0], ended: w.ended[:0], rows: w.rows[:0], prefix: w.prefix[:0], hot: w.hot[:0], headers: w.headers[:0], follow: w.follow,
-			heads: w.heads.emptied(), seen: w.seen,
+			heads: w.heads.emptied(), entered: w.entered,
 		}
 		writes.Put(w)
 	}
@@ -204,6 +206,7 @@ func (e *Engine) encode(w *write, t *table, m *row.Mutation) error {
 	}
 	if len(w.tables.inBlobs) > 0 && w.tables.inBlobs[t.id] {
 		w.chunks = true
+		e.blobs.sets.allow(t)
 	}
 	if len(m.Header) > 0 {
 		w.ended = append(w.ended, slotOf(partition))
@@ -223,7 +226,7 @@ func (e *Engine) encode(w *write, t *table, m *row.Mutation) error {
 			e.merge(w, markerRow, m.Rows[i].Clustering, m.Rows[i].Fragment)
 		}
 		if s := &e.blobs.selection; len(m.Rows[i].Fragment) >= s.minBytes && s.note(t, w.prefix, &m.Rows[i]) {
-			w.large = true
+			e.blobs.sets.allow(t)
 		}
 	}
 	return nil
@@ -250,16 +253,15 @@ func (e *Engine) merge(w *write, marker byte, clustering, fragment []byte) {
 
 // commit makes the write visible, in its order with whoever rewrites the same keys, and sees to done.
 func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
-	err := cmp.Or(beforeCommit.Hit(), e.Indexes.readRows(w, ms))
+	err := cmp.Or(beforeCommit.Hit(), e.blobs.sets.lookUpChunks(w), e.Indexes.readRows(w, ms))
 	e.doubt.begin(w.slots, w.ended)
 	if leases := e.leasing.leases.Load(); leases != nil && err == nil && !(*leases).Permit(ms) {
-		e.Indexes.endTurns(w)
+		w.endReads(&e.Indexes.turns)
 		e.doubt.end(w.slots)
 		e.commitLater(*leases, w, ms, done)
 		return
 	}
-	maySet := w.chunks || w.large
-	e.hot.lock(&w.stripes, maySet)
+	e.hot.lockShared(&w.stripes)
 	e.order.RLock()
 	if err == nil {
 		err = e.admitAgain(w, ms)
@@ -267,25 +269,12 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	if err == nil {
 		err = e.seals.unseal(w.tables, ms)
 	}
-	if err == nil && maySet { // after admitAgain, which may have the commit begin again
-		err = e.blobs.sets.setNewRows(w)
-	}
-	changes := e.dead.beginBatch(w.batch)
-	if err == nil && len(w.heads.list) > 0 {
-		err = e.series.applyWithHeads(w)
-	} else if err == nil && w.batch != nil {
-		err = e.applyBatch(w)
-	}
-	changes.end()
-	if f := e.hot.large.following.Load(); f != nil && err == nil && w.batch != nil {
-		f.follow(w.batch, &w.stripes)
-	}
-	if err == nil && w.batch != nil && e.sweeps.Load() > 0 {
-		w.tables.followRuns(w.batch, ms)
+	if err == nil && w.batch != nil { // after admitAgain, which may have the commit begin again
+		err = e.makeVisible(w, ms)
 	}
 	e.headers.follow(w, ms, err != nil)
-	e.hot.unlock(&w.stripes, maySet)
-	if e.Indexes.endTurns(w); err != nil {
+	e.hot.unlockShared(&w.stripes)
+	if w.endReads(&e.Indexes.turns); err != nil {
 		e.order.RUnlock()
 		e.failCommit(w, ms, err, done)
 		return
@@ -295,21 +284,68 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	}
 	w.tables.noteChanges(ms)
 	w.heads.noteChanges()
-	hot := e.afterVisible(w)
+	e.afterVisible(w)
 	if w.batch != nil {
 		e.syncer.syncing <- pendingSync{w, done} // w, done, and leave are the sync waiter's now
 		e.order.RUnlock()
-		e.collapseAll(hot)
 		return
 	}
 	e.order.RUnlock()
 	e.rows.follow(w, 0)
 	e.doubt.end(w.slots)
 	w.drop()
-	e.collapseAll(hot)
 	err = e.verdict(nil)
 	e.leave()
 	done(err)
+}
+
+// makeVisible applies a write's batch, and shows it to those who rewrite its keys. REQUIRES: its stripes and order.
+func (e *Engine) makeVisible(w *write, ms []row.Mutation) (err error) {
+	if w.tables.setsRows(ms) {
+		e.blobs.sets.setNewRows(w)
+		defer e.blobs.sets.leaveKeys(w)
+	}
+	// Pebble empties a batch of over half a memtable when it applies it, so nothing may read w.batch afterwards.
+	ops := w.batch.Reader()
+	if e.sweeps.Load() > 0 {
+		w.tables.followRuns(w.batch, ms)
+	}
+	changes := e.dead.beginBatch(w.batch)
+	_ = beforeVisible.Hit() // It only delays.
+	if len(w.heads.list) > 0 {
+		err = e.series.applyWithHeads(w)
+	} else {
+		err = e.applyBatch(w)
+	}
+	changes.end()
+	if err == nil {
+		e.hot.copyToWatches(ops)
+	}
+	return err
+}
+
+// WriteReads reports whether applying the mutations may read from disk, as for chunks and sorted indexes. The caller
+// should then use a goroutine that no other write waits for.
+func (e *engineCore) WriteReads(ms []row.Mutation) bool {
+	tables := e.tables.Load()
+	if len(tables.inBlobs) == 0 && len(tables.indexes) == 0 {
+		return false
+	}
+	for i := range ms {
+		if id := ms[i].Storage; tables.inBlobs[id] || tables.kinds.get(id) != nil && tables.readingRows(id) != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// endReads ends the turn and the watches that have kept a write's reads valid.
+func (w *write) endReads(turns *rowTurns) {
+	turns.end(&w.turn)
+	for _, watch := range w.absent {
+		watch.end()
+	}
+	w.absent = nil
 }
 
 // failCommit ends a commit that has failed, or begins it again.
@@ -324,8 +360,8 @@ func (e *Engine) failCommit(w *write, ms []row.Mutation, err error, done func(er
 	done(e.verdict(err))
 }
 
-// afterVisible does what may wait until the write is visible, and gives the keys to collapse once it is queued.
-func (e *Engine) afterVisible(w *write) (hot []hotKey) {
+// afterVisible does what may wait until the write is visible.
+func (e *Engine) afterVisible(w *write) {
 	e.counts.writes.Add(1)
 	e.vectors.follow(&w.vectors)
 	for _, id := range w.overwritten {
@@ -338,26 +374,10 @@ func (e *Engine) afterVisible(w *write) (hot []hotKey) {
 	for _, t := range w.headers {
 		t.headersLogged.Store(true)
 	}
-	if len(w.hot) > 0 {
-		e.active.Add(1) // the write's own share may end before they are collapsed
-		hot, w.hot = w.hot, nil
+	for i := range w.hot {
+		e.collapser.enqueue(&w.hot[i])
 	}
-	return hot
-}
-
-// collapseAll collapses what afterVisible gave. Not while order is held: a collapse waits for writers, and those for order.
-func (e *Engine) collapseAll(hot []hotKey) {
-	if len(hot) == 0 {
-		return
-	}
-	for i := range hot {
-		if hot[i].step == collapseSmall {
-			e.collapse(&hot[i])
-		} else {
-			e.collapser.enqueue(&hot[i])
-		}
-	}
-	e.leave()
+	clear(w.hot)
 }
 
 // admitAgain repeats the check of the tables once the stripes are held: from here on a drop waits for this write and

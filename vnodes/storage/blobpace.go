@@ -26,6 +26,8 @@ func (bs *blobs) awaitFlush() {
 	}
 	bs.pace.slept.Add(1)
 	defer bs.flushing.hurry()()
+	bs.braking.lock()
+	defer bs.braking.unlock()
 	for begun := time.Now(); behind() && time.Since(begun) < maxFlushWait; {
 		time.Sleep(time.Millisecond)
 	}

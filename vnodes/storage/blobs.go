@@ -39,10 +39,13 @@ type blobs struct {
 
 	relocated atomic.Uint64 // bytes
 	pause     time.Duration // before the next run of reclaimBlobs, which alone uses it
+
+	braking ioLock // Writes take turns in awaitFlush, so that more writers do not weaken it.
 }
 
 func (bs *blobs) init(core *engineCore, o *Options, touch spanToucher, c *compactor) {
 	bs.engineCore, bs.compactor, bs.look = core, c, make(chan struct{}, 1)
+	bs.braking = make(ioLock, 1)
 	bs.sets.init(core, &bs.selection)
 	bs.selection.init(core, o.EagerBlobBytes, bs.sets.stale)
 	bs.rewriter = blobRewriter{

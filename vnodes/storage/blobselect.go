@@ -50,7 +50,6 @@ type largeWrites struct {
 type largeWrite struct {
 	key   []byte
 	bytes int
-	tries int // to collapse it
 }
 
 // replaces reports whether the write is most of a row of that size, so that writing the row again costs about as much.

@@ -17,14 +17,13 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 const (
 	// collapsePause precedes each round of collapses, so that one round serves many writes.
 	collapsePause = 2 * time.Millisecond
-	// maxCollapseTries is in how many rounds a row is tried while its partition is being written.
-	maxCollapseTries = 8
 	// maxCollapseReaders bounds the goroutines of a round.
 	maxCollapseReaders = 16
 )
@@ -39,9 +38,10 @@ type blobSets struct {
 	part
 	selection *blobSelection
 	direct    *direct.Reader
+	claims    keyClaims
 
 	filters  atomic.Pointer[keyFilters] // nil: none
-	rewrites atomic.Uint64              // largeKeys.rewrites, as a writer has last seen it
+	rewrites atomic.Uint64              // hotKeys.rewrites, as a writer has last seen it
 	stale    chan struct{}              // wakes loadFilters, capacity 1
 
 	mu      sync.Mutex
@@ -52,7 +52,7 @@ type blobSets struct {
 	fresh, collapsed, skipped atomic.Uint64 // writes
 }
 
-// keyFilters is valid while largeKeys.rewrites, which each ingestion raises, stays the same.
+// keyFilters is valid while hotKeys.rewrites, which each ingestion raises, stays the same.
 type keyFilters struct {
 	*direct.Filters
 	rewrites uint64
@@ -73,62 +73,119 @@ func (s *blobSets) start(reader *direct.Reader) {
 // chargeSince accounts for work that didn't wait for the scheduler.
 func chargeSince(ctx context.Context, begun time.Time) { sched.From(ctx).Charge(time.Since(begun), 0) }
 
-// setNewRows turns a batch's merge operands into Sets where their keys hold nothing. A Set on top of anything would
-// erase it. Chunks are looked up, and other rows are checked in memory only.
-//
-// REQUIRES: the batch's stripes are held exclusively until it is applied.
-func (s *blobSets) setNewRows(w *write) (err error) {
-	var it *pebble.Iterator
-	if w.chunks {
-		if it, err = s.db.NewIter(nil); err != nil {
+// allow lets writes to a table become Sets. The first call waits for the writes that have not entered their keys.
+func (s *blobSets) allow(t *table) {
+	if !t.setsRows.Load() {
+		defer s.hot.lockAll()()
+		t.setsRows.Store(true)
+	}
+}
+
+// setsRows reports whether any mutation's table has setsRows. REQUIRES: a stripe is held.
+func (s *tableSet) setsRows(ms []row.Mutation) bool {
+	for i := range ms {
+		if (i == 0 || ms[i].Storage != ms[i-1].Storage) && s.kinds.get(ms[i].Storage).setsRows.Load() {
+			return true
+		}
+	}
+	return false
+}
+
+// lookUpChunks fills w.absent. It may read from disk, and holds no lock. The caller calls endReads, also after an error.
+func (s *blobSets) lookUpChunks(w *write) error {
+	if !w.chunks {
+		return nil
+	}
+	w.absent = map[string]*keyWatch{}
+	for ops := w.batch.Reader(); ; {
+		kind, key, _, ok, err := ops.Next()
+		if !ok {
 			return err
 		}
-		defer func() {
-			if failed := it.Close(); failed != nil {
-				err = s.readError("look for a row before it is written", failed)
-			}
-		}()
+		if kind != pebble.InternalKeyKindMerge || !w.tables.inBlobs[tableOf(key)] || w.absent[string(key)] != nil {
+			continue
+		}
+		watch := s.hot.watch(key)
+		found, err := s.exists(w.tables.kinds.get(tableOf(key)), key)
+		if err == nil && !found {
+			w.absent[string(key)] = watch
+		} else if watch.end(); err != nil {
+			return s.readError("look for a row before it is written", err)
+		}
 	}
-	rows := make([]batchRow, 0, direct.MaxKeys)
-	if w.seen == nil {
-		w.seen = map[uint64]bool{}
-	}
-	defer clear(w.seen)
-	for ops := w.batch.Reader(); len(ops) > 0 && (it == nil || it.Error() == nil); {
-		op := ops // its first byte is its kind, and Sets and merges have the same encoding
-		kind, key, value, _, err := ops.Next()
+}
+
+func (s *blobSets) exists(t *table, key []byte) (found bool, err error) {
+	err = s.readPublished(doubtSlot(t.id, t.tokenIn(key)), func() error {
+		it, err := s.db.NewIter(nil)
 		if err != nil {
 			return err
 		}
-		if kind != pebble.InternalKeyKindMerge {
+		found = it.SeekPrefixGE(key) && bytes.Equal(it.Key(), key)
+		return it.Close()
+	})
+	return found, err
+}
+
+// setNewRows turns a batch's merge operands into Sets where their keys hold nothing. A Set on top of anything would
+// erase it. It reads only memory. The caller calls leaveKeys once the batch is visible.
+//
+// REQUIRES: the batch's stripes and Engine.order are held until then.
+func (s *blobSets) setNewRows(w *write) {
+	var chunks []batchRow
+	rows := make([]batchRow, 0, direct.MaxKeys)
+	for ops := w.batch.Reader(); ; {
+		op := ops                             // its first byte is its kind, and Sets and merges have the same encoding
+		kind, key, value, ok, _ := ops.Next() // This process has encoded the batch.
+		if !ok {
+			break
+		}
+		if kind != pebble.InternalKeyKindMerge || !w.tables.kinds.get(tableOf(key)).setsRows.Load() {
 			continue
 		}
-		id, hash := tableOf(key), xxhash.Sum64(key)
-		switch {
-		case w.chunks && w.tables.inBlobs[id]:
-			if w.seen[hash] || it.SeekPrefixGE(key) && bytes.Equal(it.Key(), key) {
-				w.overwritten = append(w.overwritten, id)
-			} else {
-				op[0] = byte(pebble.InternalKeyKindSet)
-			}
-		case len(value) < s.selection.minBytes || !s.selection.has(id) || key[splitKey(key)] != markerRow:
-		default:
-			rows = append(rows, batchRow{kind: &op[0], key: key, bytes: len(value), repeated: w.seen[hash]})
+		r := batchRow{kind: &op[0], key: key, hash: xxhash.Sum64(key), bytes: len(value)}
+		s.claims.enter(r.hash)
+		w.entered = append(w.entered, r.hash)
+		if id := tableOf(key); w.chunks && w.tables.inBlobs[id] {
+			chunks = append(chunks, r)
+		} else if len(value) >= s.selection.minBytes && s.selection.has(id) && key[splitKey(key)] == markerRow {
+			rows = append(rows, r)
 		}
-		w.seen[hash] = true
+	}
+	for _, r := range chunks {
+		s.setChunk(w, r)
 	}
 	for some := range slices.Chunk(rows, direct.MaxKeys) {
 		s.setAbsent(w, some)
 	}
-	return nil
+}
+
+func (s *blobSets) leaveKeys(w *write) {
+	for _, hash := range w.entered {
+		s.claims.leave(hash)
+	}
+	w.entered = w.entered[:0]
 }
 
 // batchRow is a large merge operand in a batch.
 type batchRow struct {
-	kind     *byte
-	key      []byte
-	bytes    int
-	repeated bool // the batch has an earlier operand for the key
+	kind  *byte
+	key   []byte
+	hash  uint64
+	bytes int
+}
+
+// setChunk turns a chunk into a Set if its key still holds nothing.
+func (s *blobSets) setChunk(w *write, r batchRow) {
+	watch := w.absent[string(r.key)]
+	if watch != nil && watch.valid() && len(watch.take()) == 0 && s.claims.claim(r.hash) {
+		*r.kind = byte(pebble.InternalKeyKindSet)
+		return
+	}
+	w.overwritten = append(w.overwritten, tableOf(r.key))
+	if watch != nil { // It may be that no write of this key has become a Set.
+		w.operands = append(w.operands, largeWrite{key: bytes.Clone(r.key), bytes: r.bytes})
+	}
 }
 
 // setAbsent turns the rows that are certainly new into Sets, and has the others collapsed.
@@ -142,10 +199,10 @@ func (s *blobSets) setAbsent(w *write, rows []batchRow) {
 		absent = filters.Absent(keys)
 	}
 	for i, r := range rows {
-		if !r.repeated && absent>>i&1 != 0 {
+		if absent>>i&1 != 0 && s.claims.claim(r.hash) {
 			*r.kind = byte(pebble.InternalKeyKindSet)
 			s.fresh.Add(1)
-		} else if !s.hot.frequent(xxhash.Sum64(r.key)) {
+		} else if !s.hot.frequent(r.hash) {
 			w.operands = append(w.operands, largeWrite{key: bytes.Clone(r.key), bytes: r.bytes})
 		}
 	}
@@ -153,10 +210,10 @@ func (s *blobSets) setAbsent(w *write, rows []batchRow) {
 
 // currentFilters returns the filters, or asks for new ones and returns nil. REQUIRES: a stripe is held.
 func (s *blobSets) currentFilters() *keyFilters {
-	if f := s.filters.Load(); f != nil && f.rewrites == s.hot.large.rewrites && f.Current() {
+	if f := s.filters.Load(); f != nil && f.rewrites == s.hot.rewrites && f.Current() {
 		return f
 	}
-	s.rewrites.Store(s.hot.large.rewrites)
+	s.rewrites.Store(s.hot.rewrites)
 	background.Signal(s.stale)
 	return nil
 }
@@ -194,7 +251,7 @@ func (s *blobSets) enqueue(writes ...largeWrite) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, w := range writes {
-		if w.tries >= maxCollapseTries || s.waiting.Load() > s.memTable {
+		if s.waiting.Load() > s.memTable {
 			s.skipped.Add(1)
 			continue
 		}
@@ -220,11 +277,7 @@ func (s *blobSets) collapseRound(ctx context.Context, _ *background.Run) error {
 		readers.Go(func() {
 			for i := reader; i < len(writes); i += len(failures) {
 				w := writes[i]
-				switch err := s.collapseQuiet(&w); {
-				case errors.Is(err, errBeingWritten):
-					w.tries++
-					s.enqueue(w)
-				case err != nil:
+				if err := s.collapseWrite(&w); err != nil {
 					s.skipped.Add(1)
 					failures[reader] = err
 				}
@@ -236,11 +289,8 @@ func (s *blobSets) collapseRound(ctx context.Context, _ *background.Run) error {
 	return s.unlessEnding(errors.Join(failures...))
 }
 
-var errBeingWritten = errors.New("the partition is being written")
-
-// collapseQuiet collapses a row without holding its stripe during the read. It writes nothing if the partition's word in
-// inDoubt shows any change from before the read until the stripe is held (invariant 7 of Engine).
-func (s *blobSets) collapseQuiet(w *largeWrite) error {
+// collapseWrite collapses a row if the write is most of it.
+func (s *blobSets) collapseWrite(w *largeWrite) error {
 	if err := s.enter(); err != nil {
 		return err
 	}
@@ -252,32 +302,17 @@ func (s *blobSets) collapseQuiet(w *largeWrite) error {
 	if err := errors.Join(s.space.admit(), s.placement.admit(t.id)); err != nil {
 		return err
 	}
-	slots := []uint16{doubtSlot(t.id, t.tokenIn(w.key))}
-	word := &s.doubt.slots[slots[0]].word
-	before := word.Load()
-	if before&doubtMask != 0 {
-		return errBeingWritten
+	k := hotKey{slot: doubtSlot(t.id, t.tokenIn(w.key)), step: collapseCold, key: w.key}
+	done, err := s.collapseIf(&k, func(size int) bool {
+		if !w.replaces(size) {
+			return false
+		}
+		s.space.wrote(size)
+		s.pace.reserve(size, time.Now()) // clients wait instead
+		return true
+	})
+	if done {
+		s.collapsed.Add(1)
 	}
-	value, closer, err := s.direct.Get(w.key)
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil
-	} else if err != nil {
-		return s.readError(fmt.Sprintf("read the large row %v", keyFormatter(w.key)), err)
-	}
-	defer func() { _ = closer.Close() }() // it was only read
-	if err := collapseRead.Hit(); err != nil || !w.replaces(len(value)) {
-		return err
-	}
-	s.space.wrote(len(value))
-	s.pace.reserve(len(value), time.Now()) // clients wait instead
-	stripe := &s.hot.stripes[xxhash.Sum64(w.key)%stripeCount]
-	stripe.Lock()
-	defer stripe.Unlock()
-	if word.Load() != before {
-		return errBeingWritten
-	}
-	s.doubt.begin(slots, nil)
-	defer s.doubt.end(slots)
-	s.collapsed.Add(1)
-	return s.verdict(s.db.Set(w.key, value, pebble.NoSync))
+	return err
 }

@@ -29,7 +29,7 @@ func openWithRowBlobs(t *testing.T, fs disk.FS) *Engine {
 }
 
 func awaitCollapses() {
-	time.Sleep(2 * maxCollapseTries * collapsePause)
+	time.Sleep(16 * collapsePause)
 	synctest.Wait()
 }
 

@@ -243,7 +243,7 @@ func (e *Engine) touch(span pebble.KeyRange) error {
 		if t := e.tables.Load().kinds.get(tableOf(it.Key())); t != nil && t.series != nil && areaOf(it.Key()) != areaHeaders {
 			return errors.Join(e.series.touchChunk(t.series, it.Key()), it.Close())
 		} else if t != nil {
-			_, _ = it.ValueAndErr() // into the block cache, before writers wait; it.Error has a failure
+			_, _ = it.ValueAndErr() // A collapse only logs a failure, which it.Error then has.
 			e.collapse(&hotKey{hash: xxhash.Sum64(it.Key()), slot: doubtSlot(t.id, t.tokenIn(it.Key())), key: it.Key()})
 		}
 	}

@@ -124,7 +124,7 @@ func (in *Integrity) excise(ctx context.Context, damage []Damage, spans []Span) 
 	defer in.doubt.endAll()
 	defer in.flushing.hurry()()
 	defer in.hot.lockAll()()
-	in.hot.large.rewrites++
+	in.hot.rewrites++
 	defer in.headers.forgetAll()
 	if err := in.keepForSalvage(ctx, damage, spans); err != nil {
 		return nil, err

@@ -103,11 +103,10 @@ type Options struct {
 // Invariants:
 //  1. done(nil) is called only after the write is visible and a sync that covers it succeeded; in SyncPeriodic that is a write to the log's file.
 //  2. A write reads nothing: rows and headers are merge operands, and the merger makes rows of them when somebody reads or compacts.
-//     Only a hot key is read, once in hotWrites writes, to shorten its chain (hot.go). A table of chunks looks up keys (blobsets.go).
-//  3. Whoever rewrites content under a key (hot.go's collapse, DeleteRange) holds the key's stripe exclusively from its read until its write is
-//     visible; plain writers hold it shared until theirs is. Where the read takes long (large.go), writers leave a copy of what they write instead, and the
-//     stripe is held from when the copies are taken; or they say what they wrote, and that is spared (run.go); or the
-//     rewrite is given up if anything was written meanwhile (blobsets.go).
+//     The exceptions are chunks and sorted indexes (WriteReads). They read before they take a lock that other partitions need.
+//  3. Whoever rewrites content under a key holds the key's stripe exclusively until its write is visible; plain writers hold it shared
+//     until theirs is. The read comes before the lock: writers leave a copy of what they write meanwhile (watch.go), or they say what
+//     they wrote, and that is spared (run.go). A writer that makes a new row a Set claims only that key (claims.go).
 //  4. After the first failed sync or vital write nothing reaches the disk any more and nothing is acknowledged (guardfs.go).
 //  5. A read shows only what is durable, as the mode has it: what a crash could take back, it waits for (indoubt.go).
 //  6. What the row cache gives is what a read would give, without what is not synced yet; a write is in it before the write is acknowledged, and before
@@ -116,7 +115,7 @@ type Options struct {
 //  8. No write, ingested file or drop changes a partition while it has a read lease (leases.go).
 //
 // A write takes this way: admit (tables, limits, space) -> one Pebble batch -> its turn where compactions are behind (pace.go) -> stripes shared -> order shared -> ApplyNoSyncWait,
-// visible -> stripes free -> the sync queue, bounded by maxInFlight -> order free -> hot keys collapsed; and the one sync waiter, in the
+// visible -> stripes free -> the sync queue, bounded by maxInFlight -> order free; and the one sync waiter, in the
 // queue's order -> the row cache follows -> out of doubt -> done. Stripes are taken before order, never while it is held.
 //
 // Rejected: a goroutine per write that waits for its sync (2 to 3 times the CPU), batching by timer (the group commit
@@ -184,7 +183,7 @@ func Open(o Options) (*Engine, error) {
 	e.leasing.engineCore = core
 	e.copied.core, e.copied.writing = core, make(ioLock, 1)
 	e.syncer = syncer{part: part{engineCore: core}, rows: e.rows, sets: &e.blobs.sets, syncing: make(chan pendingSync, maxInFlight)}
-	e.collapser = collapser{part: part{engineCore: core}, queue: make(chan hotKey, maxLarge)}
+	e.collapser.init(core)
 	e.ramp = memTableRamp{part: part{engineCore: core}, rotated: make(chan struct{}, 1)}
 	e.dropper = dropper{
 		part: part{engineCore: core}, mu: &e.mu, seals: &e.seals, indexes: &e.Indexes, series: &e.series,
@@ -229,7 +228,7 @@ func (e *Engine) startJobs(o *Options) {
 	e.compression.start()
 	e.Indexes.start()
 	e.vectors.start()
-	jobs.Go(e.collapser.run)
+	e.collapser.start()
 	jobs.Go(e.ramp.run)
 	jobs.Go(e.watchPace)
 	e.seals.start()

@@ -1,20 +1,12 @@
 package storage
 
 import (
-	"errors"
-	"fmt"
 	"math/bits"
 	"sync"
 	"sync/atomic"
 
-	"github.com/cockroachdb/pebble/v2"
-
-	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
-
-// collapseRead is hit between the read and the write of a collapse; an error gives the collapse up.
-var collapseRead = fault.New("storage/collapse-read")
 
 const (
 	// hotSlots is the number of keys that are counted at once, 8 bytes each. A key is missed only while its slot sees
@@ -32,7 +24,7 @@ const (
 var (
 	// hotWrites bounds a key's chain of merge operands: after so many writes its content is put as one value.
 	hotWrites = sizes.Vary("storage.hotWrites", 16, 2)
-	// smallBytes is the largest value that is collapsed by who wrote the key, on the way: others wait for that.
+	// smallBytes is the largest value that is collapsed beside others (collapse.go).
 	smallBytes = sizes.Vary("storage.smallBytes", 64<<10, 64)
 	// lookBytes, and a quarter of a key's size, are written to it before its size is looked at again.
 	lookBytes = sizes.Vary[uint64]("storage.lookBytes", 1<<20, 1<<10)
@@ -42,8 +34,11 @@ var (
 type hotKeys struct {
 	slots   [hotSlots]atomic.Uint64 // of hotSlot
 	stripes [stripeCount]sync.RWMutex
-	large   largeKeys
 	full    fullKeys
+
+	watches  [stripeCount]watchList
+	watching atomic.Int32 // watches in all lists
+	rewrites uint64       // ranges deleted and files ingested; changed with all stripes held, read with one
 }
 
 // hotKey is a key whose chain has to be shortened, or whose size is to be looked at.
@@ -59,9 +54,10 @@ type hotStep uint8
 
 const (
 	leaveKey      hotStep = iota
-	collapseSmall         // at once
-	collapseLarge         // behind the writes, as all of what size isn't known (large.go)
-	lookAtSize            // likewise
+	collapseSmall         // of at most smallBytes
+	collapseLarge         // also for an unknown size
+	lookAtSize
+	collapseCold // not for its chain, but to reach a blob file (blobsets.go)
 )
 
 // hotSlot is what is known of one key: | key hash, upper 27 bits | KiB written since its size was looked at, 16 | size, 5 | writes since it was collapsed, 16 |.
@@ -135,8 +131,6 @@ type stripeSet [stripeCount / 64]uint64
 
 func (s *stripeSet) add(hash uint64) { s[hash%stripeCount/64] |= 1 << (hash % 64) }
 
-func (s *stripeSet) has(stripe uint64) bool { return s[stripe/64]>>(stripe%64)&1 != 0 }
-
 // lockShared takes the stripes in ascending order: two batches and two collapses could wait for each other in a circle
 // otherwise.
 func (h *hotKeys) lockShared(s *stripeSet) {
@@ -155,31 +149,6 @@ func (h *hotKeys) unlockShared(s *stripeSet) {
 	}
 }
 
-// lock is lockShared, or takes the stripes exclusively, in the same order.
-func (h *hotKeys) lock(s *stripeSet, exclusive bool) {
-	if exclusive {
-		h.each(s, (*sync.RWMutex).Lock)
-	} else {
-		h.lockShared(s)
-	}
-}
-
-func (h *hotKeys) unlock(s *stripeSet, exclusive bool) {
-	if exclusive {
-		h.each(s, (*sync.RWMutex).Unlock)
-	} else {
-		h.unlockShared(s)
-	}
-}
-
-func (h *hotKeys) each(s *stripeSet, do func(*sync.RWMutex)) {
-	for i := range h.stripes {
-		if s.has(uint64(i)) {
-			do(&h.stripes[i])
-		}
-	}
-}
-
 // lockAll waits for every writer and keeps all out.
 func (h *hotKeys) lockAll() (unlock func()) {
 	for i := range h.stripes {
@@ -190,44 +159,4 @@ func (h *hotKeys) lockAll() (unlock func()) {
 			h.stripes[i].Unlock()
 		}
 	}
-}
-
-// collapse puts the merge of what lies under a key as one value. The content stays what it was, so a crash that loses
-// it loses nothing, and nobody waits for its sync.
-func (e *engineCore) collapse(k *hotKey) {
-	stripe := &e.hot.stripes[k.hash%stripeCount]
-	stripe.Lock()
-	defer stripe.Unlock()
-	value, closer, err := e.db.Get(k.key)
-	if errors.Is(err, pebble.ErrNotFound) {
-		return // its table was dropped, or its range, since
-	}
-	if err != nil {
-		err = e.readError(fmt.Sprintf("read the hot key %v", keyFormatter(k.key)), err)
-		e.logger.Error("storage: cannot merge the pending updates of a hot key", "err", err)
-		return
-	}
-	e.hot.learn(k.hash, len(value))
-	b := e.db.NewBatch()
-	_ = b.Set(k.key, value, nil) // fails only for indexed batches
-	if err = errors.Join(collapseRead.Hit(), closer.Close()); err == nil {
-		err = e.putCollapsed(k, b)
-	} else {
-		err = errors.Join(err, b.Close())
-	}
-	if err != nil {
-		e.logger.Error("storage: cannot merge the pending updates of a hot key", "err", err)
-	}
-}
-
-// putCollapsed applies the batch of a collapse. REQUIRES: the key's stripe is held.
-func (e *engineCore) putCollapsed(k *hotKey, b *pebble.Batch) error {
-	slots := []uint16{k.slot}
-	e.doubt.begin(slots, nil)
-	err := e.db.Apply(b, pebble.NoSync)
-	e.doubt.end(slots)
-	if err = errors.Join(err, b.Close()); err == nil {
-		e.counts.collapses.Add(1)
-	}
-	return err
 }

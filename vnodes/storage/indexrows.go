@@ -18,15 +18,51 @@ import (
 // errIndexedMeanwhile says that a write has to read its rows after all.
 var errIndexedMeanwhile = errors.New("storage: a table has got an index since the write read its rows")
 
-// rowTurns are taken in ascending order, before any other lock.
-type rowTurns [stripeCount]sync.Mutex
+// rowTurns orders the writes of each partition. A write queues for all its partitions at once, so it waits only for
+// earlier writes. It does so before it takes any lock.
+type rowTurns struct {
+	mu   sync.Mutex
+	last map[uint64]chan struct{} // by the partition's hash: rowTurn.ended of the last write in its queue
+}
 
-func (t *rowTurns) each(s *stripeSet, do func(*sync.Mutex)) {
-	for i := range t {
-		if s.has(uint64(i)) {
-			do(&t[i])
+// rowTurn is a write's place in the queues of its partitions.
+type rowTurn struct {
+	partitions []uint64
+	ended      chan struct{}
+}
+
+func (t *rowTurns) await(turn *rowTurn) {
+	turn.ended = make(chan struct{})
+	var earlier []chan struct{}
+	t.mu.Lock()
+	if t.last == nil {
+		t.last = map[uint64]chan struct{}{}
+	}
+	for _, p := range turn.partitions {
+		if last := t.last[p]; last != nil && last != turn.ended {
+			earlier = append(earlier, last)
+		}
+		t.last[p] = turn.ended
+	}
+	t.mu.Unlock()
+	for _, ended := range earlier {
+		<-ended
+	}
+}
+
+func (t *rowTurns) end(turn *rowTurn) {
+	if turn.ended == nil {
+		return
+	}
+	t.mu.Lock()
+	for _, p := range turn.partitions {
+		if t.last[p] == turn.ended {
+			delete(t.last, p)
 		}
 	}
+	t.mu.Unlock()
+	close(turn.ended)
+	*turn = rowTurn{}
 }
 
 // readingRows returns a table's indexes with ReadsRows.
@@ -41,7 +77,7 @@ func (s *tableSet) readingRows(id row.StorageID) (list []*index) {
 	return list
 }
 
-// readRows adds the entries of indexes with ReadsRows to a write. The caller calls endTurns, also after an error.
+// readRows adds the entries of indexes with ReadsRows to a write. The caller calls endReads, also after an error.
 func (si *Indexes) readRows(w *write, ms []row.Mutation) (err error) {
 	if !w.indexed {
 		return nil
@@ -51,13 +87,13 @@ func (si *Indexes) readRows(w *write, ms []row.Mutation) (err error) {
 	for i := range ms {
 		if m := &ms[i]; w.tables.readingRows(m.Storage) != nil {
 			list = append(list, m)
-			w.turns.add(partitionHash(m.Storage, m.Token))
+			w.turn.partitions = append(w.turn.partitions, rowHash(partitionHash(m.Storage, m.Token), m.Key, nil))
 		}
 	}
 	if list == nil {
 		return nil
 	}
-	si.turns.each(&w.turns, (*sync.Mutex).Lock)
+	si.turns.await(&w.turn)
 	compare := func(a, b *row.Mutation) int {
 		return cmp.Or(cmp.Compare(a.Storage, b.Storage), bytes.Compare(a.Key, b.Key))
 	}
@@ -75,13 +111,6 @@ func (si *Indexes) readRows(w *write, ms []row.Mutation) (err error) {
 		}
 	}
 	return err
-}
-
-func (si *Indexes) endTurns(w *write) {
-	if w.turns != (stripeSet{}) {
-		si.turns.each(&w.turns, (*sync.Mutex).Unlock)
-		w.turns = stripeSet{}
-	}
 }
 
 // rowIndexer adds the entries of one partition after the other.

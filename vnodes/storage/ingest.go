@@ -292,7 +292,7 @@ func (e *Engine) ingest(id row.StorageID, paths []string) error {
 	defer e.flushing.hurry()()
 	e.leasing.revokeTable(id)
 	defer e.hot.lockAll()() // who has read a key to put it as one value would cover the file's operand; a drop would miss it
-	e.hot.large.rewrites++
+	e.hot.rewrites++
 	defer e.headers.forgetAll()
 	e.order.RLock() // the build of an index that comes from here on waits, and finds these rows
 	defer e.order.RUnlock()

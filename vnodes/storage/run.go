@@ -188,9 +188,7 @@ func (s *sweep) deleteRun(r *run) error {
 		unlock()
 		return nil
 	}
-	if f := e.hot.large.following.Load(); f != nil && tableOf(f.key) == s.t.id {
-		e.hot.large.rewrites++ // that collapse would put back what it has read
-	}
+	e.hot.notePurgedRange(r.from, r.to)
 	e.doubt.begin(slots, slots)
 	err := e.db.DeleteRange(r.from, r.to, pebble.NoSync)
 	e.doubt.end(slots)

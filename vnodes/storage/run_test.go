@@ -166,7 +166,7 @@ func TestRunBesideTheCollapseOfALargeRow(t *testing.T) {
 		return nil
 	}))()
 	m := fresh(500)
-	check(t, e.collapser.look(&hotKey{step: collapseLarge, key: append(append(appendPrefix(nil, testTable, m.Token, m.Key), markerRow), m.Rows[0].Clustering...)}))
+	check(t, e.lookAtKey(&hotKey{step: collapseLarge, key: append(append(appendPrefix(nil, testTable, m.Token, m.Key), markerRow), m.Rows[0].Clustering...)}))
 	if n := stored(t, e, testTable); n > 0 {
 		t.Errorf("%d keys are back", n)
 	}

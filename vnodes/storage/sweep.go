@@ -224,7 +224,7 @@ func (s *sweep) open(from, upper []byte) (cursor, error) {
 	}
 	defer s.e.hot.lockAll()()
 	it, err := s.e.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper})
-	return &pebbleCursor{it: it, blobs: &s.e.blobs, keeps: true}, err // fill reads them again, while writers wait
+	return &pebbleCursor{it: it, blobs: &s.e.blobs, keeps: true}, err // readDoomed reads them again
 }
 
 // look is the first half of a step.
@@ -396,13 +396,16 @@ func (s *sweep) rewrite() error {
 	for i := range s.doomed {
 		slots[i] = doubtSlot(s.t.id, s.t.tokenIn(s.doomed[i].key))
 	}
+	values, unlock, err := s.lockDoomed()
+	if err != nil {
+		return err
+	}
 	b := s.e.db.NewBatch()
-	unlock := s.e.hot.lockAll()
 	if s.reopened() {
 		unlock()
 		return errors.Join(ErrReopened, b.Close())
 	}
-	err := s.fill(b)
+	err = s.fill(b, values)
 	if err == nil {
 		s.e.doubt.begin(slots, slots)
 		err = s.e.db.Apply(b, pebble.NoSync)
@@ -417,33 +420,18 @@ func (s *sweep) rewrite() error {
 	return errors.Join(s.e.verdict(err), b.Close())
 }
 
-// fill reads the doomed keys again, and puts what stays of them. REQUIRES: all stripes.
-func (s *sweep) fill(b *pebble.Batch) (err error) {
-	it, err := s.e.db.NewIter(nil)
-	if err != nil {
-		return err
-	}
-	cur := pebbleCursor{it: it, blobs: &s.e.blobs}
-	defer func() { err = errors.Join(err, cur.close()) }()
-	for i := range s.doomed {
+// fill puts what stays of the doomed keys' values. REQUIRES: all stripes.
+func (s *sweep) fill(b *pebble.Batch, values [][]byte) error {
+	for i, value := range values {
 		d := &s.doomed[i]
-		if !it.SeekPrefixGE(d.key) || !bytes.Equal(it.Key(), d.key) {
-			if it.Error() != nil {
-				return it.Error()
-			}
+		if value == nil {
 			continue // its range was deleted
-		}
-		value, err := cur.value()
-		if err != nil {
-			return err
 		}
 		kept, err := s.kept(d, value)
 		if err != nil {
 			return err
 		}
-		if f := s.e.hot.large.following.Load(); f != nil && bytes.Equal(f.key, d.key) {
-			s.e.hot.large.rewrites++ // that collapse would put back what it has read
-		}
+		s.e.hot.notePurge(d.key)
 		if len(kept) == 0 {
 			_ = b.DeleteSized(d.key, uint32(len(value)), nil) // batches that are not indexed take anything
 		} else {

@@ -137,7 +137,7 @@ func TestSweepBesideTheCollapseOfALargeRow(t *testing.T) {
 		must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, row.Never, unpaced))
 		return nil
 	}))()
-	check(t, e.collapser.look(&hotKey{step: collapseLarge, key: append(appendPrefix(nil, testTable, tokenOf([]byte("k")), []byte("k")), markerRow, '0')}))
+	check(t, e.lookAtKey(&hotKey{step: collapseLarge, key: append(appendPrefix(nil, testTable, tokenOf([]byte("k")), []byte("k")), markerRow, '0')}))
 	if n := stored(t, e, testTable); n > 0 {
 		t.Errorf("%d keys are back", n)
 	}

@@ -41,6 +41,9 @@ const (
 
 // table is one storage id.
 type table struct {
+	// setsRows says that writers enter their keys in keyClaims. It is set with all stripes held, and stays set.
+	setsRows atomic.Bool
+
 	id     row.StorageID
 	memory *memTable    // nil: on disk
 	series *seriesStore // nil: an ordinary table
@@ -381,7 +384,7 @@ func (e *engineCore) rewrite(b *pebble.Batch) error {
 	e.doubt.beginAll()
 	unlock := e.hot.lockAll()
 	err := e.db.ApplyNoSyncWait(b, pebble.Sync)
-	e.hot.large.rewrites++
+	e.hot.rewrites++
 	e.headers.forgetAll()
 	unlock()
 	if err == nil {

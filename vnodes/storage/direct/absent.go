@@ -147,7 +147,7 @@ func (f *Filters) currentHeld() bool { return f.oldest.Value() == (*byte)(f.d.st
 const MaxKeys = 64
 
 // Absent returns the keys that certainly hold nothing: bit i stands for keys[i].
-// REQUIRES: nobody is writing the keys, and no file was ingested since LoadFilters was called.
+// It may miss a write that is in progress. REQUIRES: no file was ingested since LoadFilters was called.
 func (f *Filters) Absent(keys [][]byte) (absent uint64) {
 	for i, key := range keys {
 		if !f.mayBeInFiles(key) {

@@ -1,0 +1,73 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+)
+
+// sweepRead is hit after a sweep has read the keys that it rewrites, and before it keeps writers out.
+var sweepRead = fault.New("storage/sweep-read")
+
+// lockDoomed takes all stripes, and returns the values that the doomed keys have then. It reads before it locks.
+// A key that holds nothing has the value nil.
+func (s *sweep) lockDoomed() (values [][]byte, unlock func(), err error) {
+	for {
+		if values, unlock, err = s.tryLockDoomed(); !errors.Is(err, errWatchInvalid) {
+			return values, unlock, err
+		}
+	}
+}
+
+func (s *sweep) tryLockDoomed() ([][]byte, func(), error) {
+	watches := make([]*keyWatch, len(s.doomed))
+	for i := range watches {
+		watches[i] = s.e.hot.watch(s.doomed[i].key)
+		defer watches[i].end()
+	}
+	values, err := s.readDoomed()
+	if err != nil {
+		return nil, nil, err
+	}
+	unlock := s.e.hot.lockAll()
+	for i, watch := range watches {
+		if !watch.valid() {
+			err = errWatchInvalid
+		} else if operands := watch.take(); len(operands) > 0 {
+			if len(values[i]) > 0 {
+				operands = append(operands, values[i])
+			}
+			values[i], err = watch.merge(operands)
+		}
+		if err != nil {
+			unlock()
+			return nil, nil, err
+		}
+	}
+	return values, unlock, nil
+}
+
+func (s *sweep) readDoomed() (values [][]byte, err error) {
+	unlock := s.e.hot.lockAll() // As in open, no flush may hide a row.
+	it, err := s.e.db.NewIter(nil)
+	unlock()
+	if err != nil {
+		return nil, err
+	}
+	cur := pebbleCursor{it: it, blobs: &s.e.blobs}
+	defer func() { err = errors.Join(err, cur.close()) }()
+	values = make([][]byte, len(s.doomed))
+	for i, d := range s.doomed {
+		if it.SeekPrefixGE(d.key) && bytes.Equal(it.Key(), d.key) {
+			value, err := cur.value()
+			if err != nil {
+				return nil, err
+			}
+			values[i] = append([]byte{}, value...)
+		} else if it.Error() != nil {
+			return nil, it.Error()
+		}
+	}
+	return values, sweepRead.Hit()
+}
