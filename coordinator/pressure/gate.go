@@ -5,6 +5,7 @@ package pressure
 
 import (
 	"context"
+	"hash/maphash"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,12 +45,19 @@ type Gate struct {
 	}
 }
 
-// holder is one whose places are counted: one member is set.
-type holder struct {
-	client   uint64 // never 0
-	role     string
-	keyspace string
-	token    vnodes.Token
+// holder is the hash of a connection, keyspace, partition or role whose places are counted; 0 is none. It is computed
+// before the gate's lock is taken.
+type holder uint64
+
+var holderSeed = maphash.MakeSeed()
+
+// holderOf tells equal names apart by their index in Place.holders.
+func holderOf[T comparable](index int, name T) holder {
+	var none T
+	if name == none {
+		return 0
+	}
+	return holder(maphash.Comparable(holderSeed, name) + uint64(index))
 }
 
 // shares say, in the order of Place.holders, what part of the places that one holds it has to leave free.
@@ -69,7 +77,9 @@ func (g *Gate) Enter(ctx context.Context, keyspace string, token vnodes.Token) (
 		return nil, ""
 	}
 	flow := sched.From(ctx)
-	p := Place{[...]holder{{client: flow.Tag().Client | 1<<63}, {keyspace: keyspace}, {token: token}, {role: flow.Role()}}}
+	p := Place{[...]holder{
+		holderOf(0, flow.Tag().Client|1<<63), holderOf(1, keyspace), holderOf(2, token), holderOf(3, flow.Role()),
+	}}
 	if whose := g.take(&p, others); whose != "" {
 		g.Leave()
 		return nil, "too many requests " + whose + " are waiting on this coordinator; nothing was done, try again later"
@@ -78,11 +88,12 @@ func (g *Gate) Enter(ctx context.Context, keyspace string, token vnodes.Token) (
 }
 
 func (g *Gate) take(p *Place, others int64) (whose string) {
+	now := time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	free, most, whose := g.limit(others)-others, int64(0), "from all clients"
+	free, most, whose := g.limit(now, others)-others, int64(0), "from all clients"
 	for i, h := range p.holders {
-		if h == (holder{}) {
+		if h == 0 {
 			continue
 		}
 		left := g.mu.held[h] / shares[i].part
@@ -109,8 +120,8 @@ func (g *Gate) take(p *Place, others int64) (whose string) {
 }
 
 // limit is how many may be in flight now. A new burst has shown nothing yet, and is taken whole. REQUIRES: mu.
-func (g *Gate) limit(inFlight int64) int64 {
-	now, ended := time.Now(), g.calm.Load()+g.mu.taken-inFlight
+func (g *Gate) limit(now time.Time, inFlight int64) int64 {
+	ended := g.calm.Load() + g.mu.taken - inFlight
 	if age := now.Sub(g.mu.since); age >= g.Wait {
 		g.mu.since, g.mu.before, g.mu.ended = now, ended, ended-g.mu.before
 		if age >= 2*g.Wait || inFlight < leastLimit/2 {
