@@ -199,7 +199,7 @@ func (n *Node) openCluster() (err error) {
 	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Rebuilder.Unreadable, Lost: n.topology.Rebuilder.HasLost, QueuedBytes: 2 * resources.QueuedBytes(),
 		Grow: n.reserve.admitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
 		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine,
-		Scheduler: n.jobs.Scheduler(), Reduce: exec.Reduce, ShortReaders: resources.Workers(),
+		Scheduler: n.jobs.Scheduler(), Reduce: exec.Reduce, ShortReaders: resources.Workers(), WriteReads: n.engine.WriteReads,
 		Paxos: acceptor.Options{RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod), Reserve: storage.ReserveOf(n.engine),
 			SyncedWrites: n.Config.CommitlogSync != "periodic", NewPin: n.engine.NewPin, Incomplete: n.topology.Outdated}})
 	if err := errors.Join(n.replica.OutwaitLeases(), n.openBatchLog()); err != nil {

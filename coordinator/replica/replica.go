@@ -56,6 +56,8 @@ type Options struct {
 	QueuedBytes int
 	// Grow says why mutations may not add to their rows, which are as large as they may become. It is asked for what clients write.
 	Grow func([]row.Mutation) error
+	// WriteReads reports whether Store may read from disk to apply mutations; nil: it never does.
+	WriteReads func([]row.Mutation) bool
 	// Readers is how many reads run at once; default 16 a core. Queue is how many may wait for one; default 2,048, well over what this node's own engine
 	// asks for at once: more are refused as overload.
 	Readers, Queue int
@@ -116,7 +118,7 @@ func New(o Options) *Replica {
 		MaxAdopting:    min(o.Readers, o.Queue),
 	}, o.Paxos)
 	r.Outbox = r.Acceptor.Outbox
-	r.writer.wrote = r.Outbox.Wrote
+	r.writer.wrote, r.writer.reads = r.Outbox.Wrote, o.WriteReads
 	r.leases.r, r.writer.leasing = r, o.Leasing
 	if o.QueuedBytes > 0 {
 		r.writer.mostBytes = min(o.QueuedBytes, maxQueuedBytes)

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"math"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -26,6 +27,12 @@ const (
 	// A distant sender's whole window may arrive at once. maxBackgroundBytes bounds their mutations.
 	maxQueuedBackground = 256
 	maxBackgroundBytes  = 64 << 20
+	// readingPerCore is how many messages that read from disk are applied at once, for each core.
+	readingPerCore = 8
+	// manyCores is the number of cores from which less than a full batch is worth another core, and minHandOff the
+	// fewest messages that are.
+	manyCores  = 8
+	minHandOff = 8
 )
 
 var (
@@ -44,13 +51,21 @@ var (
 // that it takes, it starts assistants, which write batches beside it until the queue is empty. Messages may thus reach
 // the store in any order, as they may over the network.
 //
+// With many cores, the writer and the store's sync waiter would limit the node long before a full batch waits. There,
+// handOff messages are enough to start an assistant, and to be answered on another goroutine.
+//
+// A message that makes the store read from disk joins no batch, and has a goroutine of its own.
+//
 // Invariant: while messages are queued, the writer runs or its wake-up is on its way.
 type writer struct {
 	store           applier
-	leasing         LeaseStore           // nil: no partition is leased
-	wrote           func([]storage.Pair) // hears of entries of the outbox before their write is answered
-	mostBytes       int                  // in queue
-	assistants      int                  // that may run at once
+	leasing         LeaseStore                // nil: no partition is leased
+	wrote           func([]storage.Pair)      // hears of entries of the outbox before their write is answered
+	mostBytes       int                       // in queue
+	assistants      int                       // that may run at once
+	handOff         int                       // messages that are worth another core
+	reads           func([]row.Mutation) bool // Options.WriteReads
+	reading         chan struct{}             // has an element for each such message that is being applied
 	cork            *wake.Cork
 	wake            wake.Bell
 	background      chan queued
@@ -68,7 +83,9 @@ type writer struct {
 		idle   bool // the writer waits for wake
 		closed bool
 
-		assisting int // assistants that run
+		assisting  int // assistants that run
+		apart      int // messages that read, until the store has taken them
+		apartBytes int // of their mutations
 	}
 }
 
@@ -115,7 +132,11 @@ func (w *writer) apply(ms []row.Mutation, points []series.Batch, outbox []storag
 
 func newWriter(store applier, cork *wake.Cork, s *sched.Scheduler) *writer {
 	w := &writer{store: store, mostBytes: maxQueuedBytes, cork: cork, wake: wake.NewBell(), background: make(chan queued, maxQueuedBackground)}
-	w.assistants = max(1, runtime.GOMAXPROCS(0)/2)
+	cores := runtime.GOMAXPROCS(0)
+	w.assistants, w.handOff, w.reading = max(1, cores/2), math.MaxInt, make(chan struct{}, readingPerCore*cores)
+	if cores >= manyCores {
+		w.handOff = max(minHandOff, 2*maxBurst/cores)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	w.stopBackground = cancel
 	w.urgent = make(chan queued, maxQueuedBackground)
@@ -179,19 +200,28 @@ func (w *writer) pushBackground(q *queued) error {
 }
 
 func (w *writer) push(q *queued) error {
+	reads := w.reads != nil && w.reads(q.ms)
 	w.mu.Lock()
 	if w.mu.closed {
 		w.mu.Unlock()
 		return message.ErrClosing
 	}
 	waiting := len(w.mu.queue) - w.mu.head
-	if waiting >= maxQueuedWrites || waiting > 0 && w.mu.bytes+q.size > w.mostBytes {
+	if all := waiting + w.mu.apart; all >= maxQueuedWrites || all > 0 && w.mu.bytes+w.mu.apartBytes+q.size > w.mostBytes {
 		w.mu.Unlock()
 		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many writes are waiting for the replica's disk"}
+	}
+	if reads {
+		w.writeApart(q)
+		w.mu.Unlock()
+		return nil
 	}
 	w.makeRoom()
 	w.mu.queue = append(w.mu.queue, *q)
 	w.mu.bytes += q.size
+	if waiting == w.handOff {
+		w.startAssistant()
+	}
 	idle := w.mu.idle
 	w.mu.idle = false
 	w.mu.Unlock()
@@ -199,6 +229,23 @@ func (w *writer) push(q *queued) error {
 		w.cork.Wake(w.wake)
 	}
 	return nil
+}
+
+// writeApart starts the goroutine of a message that reads. REQUIRES: mu is held.
+func (w *writer) writeApart(q *queued) {
+	b, size := w.newBatch(), q.size
+	b.messages = append(b.messages, *q)
+	w.mu.apart++
+	w.mu.apartBytes += size
+	w.ended.Go(func() {
+		w.reading <- struct{}{}
+		w.write(b)
+		<-w.reading
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.mu.apart--
+		w.mu.apartBytes -= size
+	})
 }
 
 // makeRoom moves what is queued to the front when that spares an allocation. REQUIRES: mu is held.
@@ -267,12 +314,20 @@ func (w *writer) nextBatch() *batch {
 	if waiting == 0 {
 		w.mu.queue, w.mu.head = w.mu.queue[:0], 0
 	}
-	b.behind = waiting >= maxBurst || w.mu.bytes >= maxBurstBytes
-	if b.behind && w.mu.assisting < w.assistants {
+	behind := waiting >= min(maxBurst, w.handOff) || w.mu.bytes >= maxBurstBytes
+	if behind {
+		w.startAssistant()
+	}
+	b.behind = behind || len(b.messages) >= w.handOff
+	return b
+}
+
+// startAssistant does nothing if all assistants run. REQUIRES: mu is held.
+func (w *writer) startAssistant() {
+	if w.mu.assisting < w.assistants {
 		w.mu.assisting++
 		w.ended.Go(w.assist)
 	}
-	return b
 }
 
 func sizeOf(ms []row.Mutation) (n int) {
@@ -288,7 +343,7 @@ type batch struct {
 	messages []queued
 	all      []row.Mutation // of all messages
 	done     func(error)    // written, made once
-	behind   bool           // another full batch was waiting when this one was taken
+	behind   bool           // enough was waiting, when it was taken, to answer it on another core
 }
 
 func (w *writer) newBatch() *batch {

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"math"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -87,7 +88,7 @@ func TestAssistantsWriteOnlyWhileTheWriterIsBehind(t *testing.T) {
 			s, cork := &gatedStore{pickyStore: pickyStore{gate: make(chan struct{})}}, &wake.Cork{}
 			w := newWriter(s, cork, nil)
 			synctest.Wait()
-			w.assistants = 3
+			w.assistants, w.handOff = 3, math.MaxInt
 			var answered atomic.Int32
 			cork.Hold()
 			for range c.messages {
@@ -109,4 +110,39 @@ func TestAssistantsWriteOnlyWhileTheWriterIsBehind(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestWithManyCoresFewMessagesStartAnAssistant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &gatedStore{pickyStore: pickyStore{gate: make(chan struct{})}}
+		w := newWriter(s, nil, nil)
+		defer w.close()
+		defer close(s.gate)
+		w.assistants, w.handOff = 3, minHandOff
+		for range 5 * minHandOff {
+			w.add(queued{ms: []row.Mutation{{Storage: testStorage}}, done: func(error) {}})
+			synctest.Wait()
+		}
+		if got := s.applying.Load(); got != 4 {
+			t.Errorf("%d batches are written at once, want 4", got)
+		}
+	})
+}
+
+func TestAMessageThatReadsHoldsUpNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &pickyStore{entered: make(chan struct{}), gate: make(chan struct{})}
+		w := newWriter(s, nil, nil)
+		w.reads = func(ms []row.Mutation) bool { return string(ms[0].Key) == "reads" }
+		var answered atomic.Int32
+		for _, key := range []string{"reads", "blind", "reads"} {
+			w.add(queued{ms: []row.Mutation{{Storage: testStorage, Key: []byte(key)}}, done: func(error) { answered.Add(1) }})
+			synctest.Wait()
+		}
+		early := answered.Load()
+		close(s.gate)
+		if w.close(); early != 2 || answered.Load() != 3 || w.mu.apartBytes != 0 {
+			t.Errorf("%d were answered during the read and %d in all; %d bytes are left", early, answered.Load(), w.mu.apartBytes)
+		}
+	})
 }
