@@ -190,7 +190,12 @@ func TestWritesWaitForNoReadOfAnotherPartition(t *testing.T) {
 				check(t, e.Close())
 				e = openBlobs(t, fs, func(o *Options) { o.Dir = "chunks" })
 			case "sorted index":
-				check(t, setIndexes(e, pairIndex))
+				x := pairIndex // The other writes take their turns, but need nothing from the slow SSTable.
+				x.Decides = func(v row.View) bool {
+					_, found := v.Find(2)
+					return found
+				}
+				check(t, setIndexes(e, x))
 			}
 			defer func() { check(t, e.Close()) }()
 			hot := slices.Repeat([]row.Mutation{largeCell("k", 1, 1)}, hotWrites)
@@ -209,7 +214,7 @@ func TestWritesWaitForNoReadOfAnotherPartition(t *testing.T) {
 			}
 			var others []row.Mutation
 			for i := range 4 * stripeCount {
-				others = append(others, scattered(largeCell(uint32Key(i), 1, 1)))
+				others = append(others, scattered(largeCell(uint32Key(i), 2, 1)))
 			}
 			if apply(t, e, others...); time.Since(begun) >= time.Second {
 				t.Errorf("%s: other partitions waited for its read", cause)
