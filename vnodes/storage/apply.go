@@ -310,6 +310,7 @@ func (e *Engine) makeVisible(w *write, ms []row.Mutation) (err error) {
 	if e.sweeps.Load() > 0 {
 		w.tables.followRuns(w.batch, ms)
 	}
+	e.Indexes.noteWrite(w, ms)
 	changes := e.dead.beginBatch(w.batch)
 	_ = beforeVisible.Hit() // It only delays.
 	if len(w.heads.list) > 0 {

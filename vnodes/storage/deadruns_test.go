@@ -11,7 +11,6 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -179,9 +178,7 @@ func TestTheHeadOfASortedIndexStaysCheap(t *testing.T) {
 		q.write("deleted", 0, dead, 2)
 		old := q.e.NewPin(nil) // it keeps Pebble's tombstones from compactions
 		defer func() { _ = old.Close() }()
-		for from := must(q.e.Indexes.walkOn(new(sched.Task), nil)); from != nil; {
-			from = must(q.e.Indexes.walkOn(new(sched.Task), from))
-		}
+		sweepWholeIndex(t, q.e, x.ID)
 		var before uint64
 		for range 2 {
 			before = q.e.counts.steps.Load()
@@ -206,6 +203,7 @@ func TestTheHeadOfASortedIndexStaysCheap(t *testing.T) {
 }
 
 func TestAScanReportsTheStaleEntriesThatCausedIt(t *testing.T) {
+	defer must(fault.Enable("storage/entry-looked", func() error { return ErrDiskFull }))() // the entries stay
 	q := newJobQueue(t)
 	check(t, setIndexes(q.e, Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, v []byte) []byte { return append(dst, v...) }}))
 	q.write("live", 0, maxRangeEntries, 1)

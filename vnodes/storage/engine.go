@@ -226,7 +226,7 @@ func (e *Engine) startJobs(o *Options) {
 		jobs.Start(background.Job{Name: "table_drop", Wake: e.dropper.drop, Step: e.dropper.dropTables})
 	}
 	e.compression.start()
-	e.Indexes.start()
+	e.Indexes.start(o.Still || o.scrubbing)
 	e.vectors.start()
 	e.collapser.start()
 	jobs.Go(e.ramp.run)
@@ -335,7 +335,7 @@ func (e *Engine) Close() error {
 	open := e.mu.snapshots
 	e.mu.snapshots = nil
 	e.mu.Unlock()
-	var errs []error
+	errs := []error{e.Indexes.close()}
 	for s := range open {
 		errs = append(errs, s.snap.Close())
 	}

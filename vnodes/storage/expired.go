@@ -40,7 +40,15 @@ func (s *sweep) freeExpired(v row.View) row.View {
 	if s.purge.FreeUpTo == 0 || expired.Cells == 0 {
 		return v
 	}
+	s.noteExpired(v)
 	return row.Free(nil, v, s.purge.FreeUpTo)
+}
+
+// noteExpired precedes the rewrite of a row. The index entries of its expired values become stale without a write.
+func (s *sweep) noteExpired(v row.View) {
+	if v.HasExpiry() {
+		s.e.Indexes.noteMissed(s.t, 1)
+	}
 }
 
 // showsExpired reports whether a page of one row has an expired cell. Such a page depends on the time of its read, so

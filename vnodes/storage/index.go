@@ -60,8 +60,13 @@ type Indexes struct {
 	turns   rowTurns
 	look    chan struct{} // asks the builder to look, capacity 1
 	stale   chan *matcher // what reads leave to the sweeper
-	doubted chan struct{} // wakes the sweeper for them, capacity 1
+	doubted chan struct{} // wakes the sweeper for them, for an epoch or for a walk; capacity 1
 	failing row.StorageID // the index whose build failed last time; only buildIndexes uses it
+
+	changes     indexLog
+	mayWalk     atomic.Bool  // a walk may be due sooner than the sweeper has planned
+	still       bool         // the store is only looked at, so there are no walks
+	rowsChecked atomic.Int64 // by the sweeper
 }
 
 func (si *Indexes) init(core *engineCore, rows pageReader, vectors *vectorIndexes, sync func() error) {
@@ -70,7 +75,8 @@ func (si *Indexes) init(core *engineCore, rows pageReader, vectors *vectorIndexe
 	si.doubted = make(chan struct{}, 1)
 }
 
-func (si *Indexes) start() {
+func (si *Indexes) start(still bool) {
+	si.still = still
 	si.jobs.Start(background.Job{Name: "index_build", Wake: si.look, Step: si.buildIndexes})
 	si.jobs.Start(si.sweeper())
 }
@@ -87,6 +93,7 @@ type indexState struct {
 	gone  atomic.Bool   // the index was dropped: its entries may be, too
 	place atomic.Uint64 // how many tokens its build has passed
 	since time.Time     // when this process heard of it
+	walk  indexWalk
 
 	vectors *vectorIndex // with Vector
 }
@@ -163,6 +170,7 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 		if indexes == nil {
 			continue
 		}
+		w.indexed = true
 		if readsRows := func(x *index) bool { return x.ReadsRows }; slices.ContainsFunc(*indexes, readsRows) {
 			indexes = new(slices.DeleteFunc(slices.Clone(*indexes), readsRows))
 		}

@@ -28,7 +28,7 @@ func (si *Indexes) Audit(ctx context.Context, id row.StorageID, fix bool, report
 	ctx, task, end := sched.Join(ctx)
 	defer end()
 	a := audit{build: build{owner: si, ctx: ctx, task: task}, id: id, fix: fix}
-	a.row = rowReader{ctx: sched.AsControl(ctx), from: si.db} // it reads under a stripe
+	a.row = rowReader{ctx: ctx}
 	for _, part := range []func() (bool, error){a.someRows, a.someEntries} {
 		for done := false; !done; {
 			var err error
@@ -107,7 +107,7 @@ func (a *audit) someRows() (done bool, err error) {
 
 // lookFor adds an entry to missing if it is.
 func (a *audit) lookFor(one entry, missing *pebble.Batch) error {
-	if has, err := a.owner.hasEntry(one); has || err != nil {
+	if has, err := hasEntry(a.owner.db, one); has || err != nil {
 		return err
 	}
 	if err := a.row.locate(a.x.origin(one)); err != nil {
@@ -131,20 +131,20 @@ func (a *audit) lookFor(one entry, missing *pebble.Batch) error {
 	return missing.Set(one.key, one.value, nil)
 }
 
-// lost looks again while nobody writes the row: it may have changed since its page was read, and the entry have been swept.
-func (a *audit) lost(one entry) (bool, error) {
-	stripe := a.owner.stripeOf(a.x, &a.row)
-	stripe.Lock()
-	defer stripe.Unlock()
+// lost looks again, at a snapshot: the row may have changed since its page was read, and the entry have been swept.
+func (a *audit) lost(one entry) (_ bool, err error) {
+	snapshot := a.owner.db.NewSnapshot()
+	defer func() { err = errors.Join(err, snapshot.Close()) }()
+	a.row.from = snapshot
 	if stale, err := a.x.lacks(&a.row, one.key); stale || err != nil {
 		return false, err
 	}
-	has, err := a.owner.hasEntry(one)
+	has, err := hasEntry(snapshot, one)
 	return !has, err
 }
 
-func (si *Indexes) hasEntry(one entry) (bool, error) {
-	value, closer, err := si.db.Get(one.key)
+func hasEntry(from getter, one entry) (bool, error) {
+	value, closer, err := from.Get(one.key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return false, nil
 	}
@@ -160,6 +160,7 @@ func (a *audit) someEntries() (done bool, err error) {
 	if m, a.next, err = a.owner.entriesFrom(a.x, a.next); err != nil {
 		return false, err
 	}
-	a.found.Stale, err = a.owner.findStale(a.task, a.x, &a.row, m.stale, a.fix && a.owner.space.admit() == nil)
+	s := indexSweep{Indexes: a.owner, ctx: a.ctx, task: a.task}
+	a.found.Stale, err = s.findStale(a.x, a.row.t, m.stale, a.fix && a.owner.space.admit() == nil)
 	return len(m.stale) < walkEntries, err
 }

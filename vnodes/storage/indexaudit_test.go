@@ -4,10 +4,10 @@ import (
 	"errors"
 	"strconv"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -22,7 +22,10 @@ func wantAudit(t *testing.T, e *Engine, x Index, fix bool, want [3]int) {
 	}
 }
 
-func TestAuditFindsAndMends(t *testing.T) {
+// The clock stands still, so the sweeper leaves the stale entry to the audit.
+func TestAuditFindsAndMends(t *testing.T) { synctest.Test(t, auditFindsAndMends) }
+
+func auditFindsAndMends(t *testing.T) {
 	rows := 2 * walkEntries
 	for _, x := range []Index{plainIndex, plainView} {
 		e := openTest(t, disk.Crashable())
@@ -46,7 +49,9 @@ func TestAuditFindsAndMends(t *testing.T) {
 	}
 }
 
-func TestAuditMissesNoEntryOfARowThatChanged(t *testing.T) {
+func TestAuditMissesNoEntryOfARowThatChanged(t *testing.T) { synctest.Test(t, auditOfAChangingRow) }
+
+func auditOfAChangingRow(t *testing.T) {
 	e := openTest(t, disk.Crashable())
 	defer func() { check(t, e.Close()) }()
 	x, armed := plainView, false
@@ -54,8 +59,7 @@ func TestAuditMissesNoEntryOfARowThatChanged(t *testing.T) {
 		if armed { // the audit has read its page
 			armed = false
 			apply(t, e, insert(testTable, "k", "c", 2, "b"))
-			_, err := e.Indexes.walkOn(new(sched.Task), nil)
-			check(t, err)
+			sweepWholeIndex(t, e, x.ID)
 		}
 		return plainView.Place(key, clustering, v, now)
 	}

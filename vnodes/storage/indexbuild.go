@@ -58,6 +58,9 @@ func indexName(id row.StorageID) string {
 
 // buildIndexes builds one index after the other. It runs whenever ChangeTables asks, and after a failure.
 func (si *Indexes) buildIndexes(ctx context.Context, run *background.Run) error {
+	if len(si.tables.Load().indexes) > 0 {
+		si.lookForWalks() // an earlier process may have begun a walk
+	}
 	var left []*build
 	for _, x := range si.tables.Load().indexes { // first those that an earlier process built: they needn't wait for others
 		if b := (&build{owner: si, x: x}); x.Vector == nil && !x.ready.Load() && !b.built() {

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
 	"sort"
 
@@ -104,18 +103,20 @@ func (r *reader) readTerms(from source, t *table) error {
 	}
 	slices.SortFunc(entries, func(a, b foundEntry) int { return bytes.Compare(a.place(), b.place()) })
 	r.prefix = r.prefix[:0]
-	for i, entry := range entries {
-		found, again := m.found, i > 0 && bytes.Equal(entry.place(), entries[i-1].place())
-		if again {
+	ahead := r.prefetcher(from, t)
+	take := func(one entry) (bool, error) { return r.takeEntry(t, one.key, entryPlace(one.key)) }
+	for i, one := range entries {
+		if i > 0 && bytes.Equal(one.place(), entries[i-1].place()) {
 			m.doubt(entries[i-1].key, nil)
-		} else if err := cmp.Or(r.steps.Add(r.ctx, entryWork), r.readEntry(t, entry.place())); err != nil || r.stopped {
+			m.doubt(one.key, nil)
+		} else if r.outsideSlices(one.place()) {
+			r.work++
+		} else if done, err := ahead.add(entry{key: one.key}, take); done || err != nil {
 			return err
 		}
-		if m.found == found && len(r.spec.Slices) == 0 {
-			m.doubt(entry.key, nil)
-		}
 	}
-	return nil
+	_, err = ahead.flush(take)
+	return err
 }
 
 // entryPlace returns the key of an entry's row, without table and marker.

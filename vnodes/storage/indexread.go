@@ -131,21 +131,47 @@ func (r *reader) readEntries(from source, t *table) error {
 	}
 	r.prefix = r.prefix[:0]
 	err = r.match.openSieve(from, t, r.spec.Also)
-	for ok := it.first(lower, upper); ok && err == nil && !r.stopped; ok = it.following() {
+	ahead := r.prefetcher(from, t)
+	take := func(one entry) (bool, error) { return r.takeEntry(t, one.key, one.key[len(r.match.term)+1:]) }
+	for ok := err == nil && it.first(lower, upper); ok; ok = err == nil && !r.stopped && it.following() {
 		place := it.key()[len(r.match.term)+1:]
-		if r.work < r.workLimit && r.match.sieve.lacks(place) { // at the limit the row is read, and the page ends behind it
+		// At the limit the row is read, and the page ends behind it.
+		if r.outsideSlices(place) || r.match.sieve.lacks(place) && !r.allowance.spent(r.spec, r.work) {
 			r.work++
+			err = r.steps.Add(r.ctx, 1)
 			continue
 		}
-		if err = r.steps.Add(r.ctx, entryWork); err == nil {
-			found := r.match.found
-			err = r.readEntry(t, place)
-			if r.match.found == found && len(r.spec.Slices) == 0 {
-				r.match.doubt(it.key(), nil)
-			}
-		}
+		_, err = ahead.add(entry{key: it.key()}, take)
+	}
+	if err == nil {
+		_, err = ahead.flush(take)
 	}
 	return errors.Join(err, it.close(), r.match.sieve.close())
+}
+
+func (r *reader) prefetcher(from source, t *table) prefetcher {
+	return prefetcher{from: from, t: t, x: r.match.index, blobs: r.disk.blobs, limit: r.spec.RowLimit}
+}
+
+// outsideSlices reports whether the read doesn't ask for the row at a place.
+func (r *reader) outsideSlices(place []byte) bool {
+	if len(r.spec.Slices) == 0 || r.match.index.Static || len(place) < tokenBytes {
+		return false
+	}
+	_, clustering, ok := bytes.Cut(place[tokenBytes:], terminator)
+	return ok && !slices.ContainsFunc(r.spec.Slices, func(s Slice) bool { return s.holds(clustering) })
+}
+
+// takeEntry reads the row of an entry, and doubts the entry if the row doesn't match.
+func (r *reader) takeEntry(t *table, key, place []byte) (done bool, err error) {
+	found := r.match.found
+	if err = r.steps.Add(r.ctx, entryWork); err == nil {
+		err = r.readEntry(t, place)
+	}
+	if err == nil && r.match.found == found {
+		r.match.doubt(key, nil)
+	}
+	return r.stopped, err
 }
 
 // readEntry reads the row at a place: its key without table and marker.
@@ -158,10 +184,6 @@ func (r *reader) readEntry(t *table, place []byte) (err error) {
 	}
 	if r.match.index.Static {
 		return r.readFoundPartition(t, r.seek[:n])
-	}
-	if clustering := place[n-storageBytes:]; len(r.spec.Slices) > 0 && !slices.ContainsFunc(r.spec.Slices, func(s Slice) bool { return s.holds(clustering) }) {
-		r.work++
-		return nil
 	}
 	if !bytes.Equal(r.prefix, r.seek[:n]) {
 		r.prefix = append(r.prefix[:0], r.seek[:n]...)

@@ -187,6 +187,9 @@ func (r *rowIndexer) each(rows Slice, take func(clustering []byte, v row.View)) 
 // add adds the entries that a row has after the write, and did not have before.
 func (r *rowIndexer) add(clustering []byte, before, merged row.View, storedDeletion int64) {
 	r.shadowed = row.Shadow(r.shadowed[:0], merged, max(storedDeletion, r.header.Covering(clustering)))
+	if before.HasExpiry() {
+		before = nil // its expired values may be freed, and their entries removed, before this write is visible
+	}
 	for _, x := range r.indexes {
 		had := x.Values(r.m.Key, clustering, before, ever)
 		for _, term := range x.Values(r.m.Key, clustering, r.shadowed, ever) {

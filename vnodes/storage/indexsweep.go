@@ -7,34 +7,29 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// The sweeper removes the entries of indexes and views that their rows no longer have: at once those that reads have met, the others on a slow walk over all of them.
-// Between its look at a row and its delete the value may be written again, so it looks once more while it holds the row's stripe.
+// The sweeper removes the entries of indexes and views that their rows no longer have. Writes (indexfollow.go), reads
+// and walks (indexwalk.go) nominate entries, and findStale decides. INDEXES.md has the design.
 const (
 	// maxStaleReads and maxStaleEntries bound what waits for it: so many reads, with so many entries each. Others are met again.
-	maxStaleReads   = 16
+	maxStaleReads   = 32
 	maxStaleEntries = 4096
-	// walkEvery is the least time between two walks, and walkEntries a step of one. Most walks find little, so large
-	// indexes are walked less often: the time between two walks is at least walkPerStep for each step.
-	walkPerStep = 50 * time.Millisecond
-	walkEvery   = time.Hour
 )
 
-// walkEntries is how many entries one step of a walk or an audit checks.
-var walkEntries = sizes.Vary("storage.walkEntries", 512, 2)
+// removalsPerBatch bounds the deletions for which writers of indexed tables wait.
+var removalsPerBatch = sizes.Vary("storage.removalsPerBatch", 64, 1)
 
-// entryLooked is hit between the sweeper's first look at a row and its second.
+// entryLooked is hit between the sweeper's look at some rows and the removal of their entries.
 var entryLooked = fault.New("storage/entry-looked")
 
 // entry is one of an index or a view.
@@ -60,24 +55,32 @@ func (si *Indexes) sweepSoon(m *matcher) {
 
 // sweeper returns the sweeper's job.
 func (si *Indexes) sweeper() background.Job {
-	var from []byte
-	var pause time.Duration // after this walk
-	due := time.Now().Add(walkEvery)
-	step := func(ctx context.Context, run *background.Run) (err error) {
-		task := sched.Begin(ctx)
-		defer task.End()
-		for range len(si.stale) {
-			err = cmp.Or(si.removeStale(&task, <-si.stale), err)
+	var walkDue time.Time
+	removed := map[row.StorageID]removedSpan{}
+	step := func(ctx context.Context, run *background.Run) error {
+		ctx, task, end := sched.Join(ctx)
+		defer end()
+		if si.enter() != nil {
+			return nil
 		}
-		if !time.Now().Before(due) {
-			var failed error
-			pause += walkPerStep
-			if from, failed = si.walkOn(&task, from); from == nil {
-				due, pause = time.Now().Add(max(walkEvery, pause)), 0
-			}
-			err = cmp.Or(failed, err)
+		defer si.leave()
+		s := indexSweep{Indexes: si, ctx: ctx, task: task, removed: removed}
+		defer s.steps.End()
+		err := s.serveReads()
+		if due, ok := si.epochDue(); ok && !time.Now().Before(due) {
+			err = errors.Join(err, s.followEpoch(si.takeEpoch()))
 		}
-		run.After(time.Until(due))
+		if si.mayWalk.Swap(false) || !time.Now().Before(walkDue) {
+			pause, failed := s.walkSome()
+			walkDue, err = time.Now().Add(pause), errors.Join(err, failed)
+		}
+		if time.Now().Before(walkDue) {
+			err = errors.Join(err, s.passRemoved())
+		}
+		run.After(time.Until(walkDue))
+		if due, ok := si.epochDue(); ok && due.Before(walkDue) {
+			run.After(time.Until(due))
+		}
 		if err = si.unlessEnding(err); err != nil {
 			si.logger.Warn("storage: cannot remove stale index entries", "err", err)
 		}
@@ -86,81 +89,115 @@ func (si *Indexes) sweeper() background.Job {
 	return background.Job{Name: "index_sweep", Pause: walkEvery, Wake: si.doubted, Step: step}
 }
 
-// walkOn sweeps some entries from a key on, and gives where to go on; nil: all were seen.
-func (si *Indexes) walkOn(task *sched.Task, from []byte) (next []byte, err error) {
-	indexes := si.tables.Load().indexes
-	for _, id := range slices.Sorted(maps.Keys(indexes)) {
-		if _, upper := tableSpan(id); bytes.Compare(from, upper) >= 0 {
-			continue
-		}
-		m, next, err := si.entriesFrom(indexes[id], from)
-		if err != nil {
-			return nil, err
-		}
-		return next, si.removeStale(task, m)
-	}
-	return nil, nil
+// indexSweep is one run of the sweeper, or one step of an audit. Its user keeps the engine open.
+type indexSweep struct {
+	*Indexes
+	ctx     context.Context // has task
+	task    *sched.Task
+	steps   sched.Steps
+	removed map[row.StorageID]removedSpan // since the last passRemoved; nil: nobody asks
 }
 
-// entriesFrom doubts up to walkEntries of an index from a key on, and gives where to go on.
-func (si *Indexes) entriesFrom(x *index, from []byte) (m *matcher, next []byte, err error) {
-	lower, upper := tableSpan(x.ID)
-	if bytes.Compare(from, lower) > 0 {
-		lower = from
-	}
-	it, err := si.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
-	if err != nil {
-		return nil, nil, err
-	}
-	m = &matcher{index: x}
-	for ok := it.First(); ok && len(m.stale) < walkEntries; ok = it.Next() {
-		m.doubt(it.Key(), it.Value())
-	}
-	if it.Valid() {
-		upper = bytes.Clone(it.Key())
-	}
-	return m, upper, errors.Join(it.Error(), it.Close())
+// removedSpan is where entries of an index were removed.
+type removedSpan struct {
+	first, last []byte
+	count       int
 }
 
-// removeStale removes those of some entries that are stale.
-func (si *Indexes) removeStale(task *sched.Task, m *matcher) error {
-	if err := si.enter(); err != nil {
-		return err
+// step counts a little work. ended reports the error.
+func (s *indexSweep) step() { _ = s.steps.Add(s.ctx, 1) }
+
+// ended returns why the sweep has to stop, or nil.
+func (s *indexSweep) ended() error {
+	if s.closing.Load() {
+		return ErrClosed
 	}
-	defer si.leave()
-	tables := si.tables.Load()
-	x := tables.indexes[m.index.ID]
-	if x == nil || si.space.admit() != nil {
-		return nil
+	return s.ctx.Err()
+}
+
+// serveReads removes the stale entries that reads have met.
+func (s *indexSweep) serveReads() (err error) {
+	for range len(s.stale) {
+		m := <-s.stale
+		err = cmp.Or(s.removeStale(m.index.ID, m.stale), err)
 	}
-	r := &rowReader{ctx: context.Background(), from: si.db, t: tables.kinds.get(x.Table)}
-	_, err := si.findStale(task, x, r, m.stale, true)
 	return err
 }
 
-// findStale counts those of some entries that are stale, and may remove them.
-func (si *Indexes) findStale(
-	task *sched.Task, x *index, r *rowReader, entries []entry, remove bool,
-) (n int, err error) {
-	for _, one := range entries {
-		task.Checkpoint()
-		if x.Vector != nil && isModelKey(one.key) {
-			continue
+// removeStale removes those of some entries that are stale.
+func (s *indexSweep) removeStale(id row.StorageID, entries []entry) error {
+	tables := s.tables.Load()
+	x := tables.indexes[id]
+	if x == nil || len(entries) == 0 {
+		return nil
+	}
+	if s.space.admit() != nil {
+		s.noteMissedBy(x, int64(len(entries)))
+		return nil
+	}
+	_, err := s.findStale(x, tables.kinds.get(x.Table), entries, true)
+	return err
+}
+
+// eachRow has r locate the row of each entry, and calls read. x is as in a prefetcher.
+func (s *indexSweep) eachRow(x *index, r *rowReader, entries []entry, read func(entry) error) error {
+	ahead := prefetcher{from: r.from, t: r.t, x: x}
+	return ahead.each(entries, func(one entry) (bool, error) {
+		if s.task.Checkpoint(); ahead.cold {
+			s.task.Disk(blockBytes)
 		}
-		if err := r.locate(x.origin(one)); err != nil {
-			return n, err
+		if err := cmp.Or(s.ended(), r.locate(ahead.origin(one))); err != nil {
+			return true, err
 		}
-		stale, err := x.lacks(r, one.key)
-		if stale {
-			if n++; remove && entryLooked.Hit() == nil {
-				err = si.removeEntry(x, r, one.key)
+		s.rowsChecked.Add(1)
+		return false, read(one)
+	})
+}
+
+// findStale counts those of some entries that are stale, and may remove them. It reads their rows without any lock.
+//
+// A row gains an entry only by a write that has the entry in its batch. Such a write is visible before the row is read,
+// or it takes the entry off the watch, or it is applied after the removal. So no live entry is removed.
+func (s *indexSweep) findStale(x *index, t *table, entries []entry, remove bool) (int, error) {
+	entries = slices.DeleteFunc(slices.Clone(entries), func(one entry) bool { return x.Vector != nil && isModelKey(one.key) })
+	slices.SortFunc(entries, func(a, b entry) int { return bytes.Compare(a.key, b.key) })
+	entries = slices.CompactFunc(entries, func(a, b entry) bool { return bytes.Equal(a.key, b.key) })
+	watch, end := s.watch(entries)
+	defer end()
+	found, r := matcher{walks: true}, &rowReader{ctx: s.ctx, from: s.db, core: s.engineCore, t: t}
+	err := s.eachRow(x, r, entries, func(one entry) error {
+		for slot := doubtSlot(t.id, r.at.Token); ; {
+			before := s.doubt.glance(&s.doubt.slots[slot].word)
+			if stale, err := x.lacks(r, one.key); !stale || err != nil {
+				return err
+			}
+			if before.sawAll(&s.doubt) {
+				found.stale, found.slots = append(found.stale, one), append(found.slots, slot)
+				return nil
+			}
+			if err := s.awaitSync(); err != nil {
+				return err
 			}
 		}
-		if err != nil {
-			return n, err
+	})
+	if err != nil || !remove || len(found.stale) == 0 || entryLooked.Hit() != nil {
+		return len(found.stale), err
+	}
+	if found.inDoubt(&s.doubt) { // no read may show a write that can still be lost, by the absence of an entry
+		err = s.awaitSync()
+	}
+	for some := range slices.Chunk(found.stale, removalsPerBatch) {
+		if s.task.Checkpoint(); err == nil {
+			err = s.removeUnwritten(x, watch, some)
 		}
 	}
-	return n, nil
+	s.noteRemoved(x, found.stale)
+	return len(found.stale), err
+}
+
+func (s *indexSweep) awaitSync() (err error) {
+	s.task.Wait(func() { err = s.awaitPublished(s.ctx) })
+	return err
 }
 
 // origin is where an entry's row lies: its key without table and marker.
@@ -174,15 +211,6 @@ func (x *index) origin(one entry) []byte {
 	return one.key[splitKey(one.key)+1:]
 }
 
-// stripeOf is the lock that writers of what r has located share.
-func (si *Indexes) stripeOf(x *index, r *rowReader) *sync.RWMutex {
-	marker := byte(markerRow)
-	if x.Static {
-		marker = markerHeader
-	}
-	return &si.hot.stripes[xxhash.Sum64(slices.Concat(r.prefix, []byte{marker}, r.at.Clustering))%stripeCount]
-}
-
 // lacks reports whether the row that r has located has no such entry.
 func (x *index) lacks(r *rowReader, key []byte) (bool, error) {
 	v, err := r.read(x.Static)
@@ -194,19 +222,94 @@ func (x *index) lacks(r *rowReader, key []byte) (bool, error) {
 	return !has, err
 }
 
-// removeEntry deletes an entry unless its row has it again. It stays, too, while a write to the partition may yet be lost: no read may show that write by the entry's absence.
-func (si *Indexes) removeEntry(x *index, r *rowReader, key []byte) error {
-	stripe := si.stripeOf(x, r)
-	word := &si.doubt.slots[doubtSlot(x.Table, r.at.Token)].word
-	stripe.Lock()
-	defer stripe.Unlock()
-	before := si.doubt.glance(word)
-	if stale, err := x.lacks(r, key); !stale || !before.sawAll(&si.doubt) || word.Load()&doubtMask != 0 {
-		return err
+// removeUnwritten deletes those of some entries that are still on their watch.
+func (s *indexSweep) removeUnwritten(x *index, watch *entryWatch, entries []entry) error {
+	size := len(entries) * len(entries[0].key)
+	s.space.wrote(size)
+	s.task.Wait(func() { s.pace.await(size) })
+	stripe := &s.hot.stripes[0] // beginRemoval requires any stripe
+	stripe.RLock()
+	defer stripe.RUnlock()
+	s.changes.Lock()
+	defer s.changes.Unlock()
+	b := s.db.NewBatch()
+	var pending pendingChanges
+	for _, one := range entries {
+		if !watch.unwritten[string(one.key)] {
+			continue
+		}
+		if x.Vector != nil {
+			s.vectors.noteChange(x)
+		}
+		pending = append(pending, s.dead.beginRemoval(one.key)...)
+		_ = b.Delete(one.key, nil) // fails only for indexed batches
 	}
-	if x.Vector != nil {
-		si.vectors.noteChange(x)
+	defer pending.end()
+	return errors.Join(s.verdict(s.db.Apply(b, pebble.NoSync)), b.Close())
+}
+
+// noteRemoved adds sorted entries to the span of their index.
+func (s *indexSweep) noteRemoved(x *index, entries []entry) {
+	if s.removed == nil || x.Vector != nil {
+		return
 	}
-	defer si.dead.beginRemoval(key).end()
-	return si.verdict(si.db.Delete(key, pebble.NoSync))
+	span := s.removed[x.ID]
+	if first := entries[0].key; span.count == 0 || bytes.Compare(first, span.first) < 0 {
+		span.first = bytes.Clone(first)
+	}
+	if last := entries[len(entries)-1].key; bytes.Compare(last, span.last) > 0 {
+		span.last = bytes.Clone(last)
+	}
+	span.count += len(entries)
+	s.removed[x.ID] = span
+}
+
+// passRemoved walks over the tombstones that many removals have left in Pebble. That makes them dead runs
+// (TOMBSTONES.md), which even the first query skips.
+func (s *indexSweep) passRemoved() (err error) {
+	for _, id := range slices.Sorted(maps.Keys(s.removed)) {
+		span := s.removed[id]
+		if s.tables.Load().indexes[id] == nil {
+			delete(s.removed, id)
+		} else if span.count >= maxStaleEntries {
+			delete(s.removed, id)
+			err = errors.Join(err, s.passSpan(id, span))
+		}
+	}
+	return err
+}
+
+// passSpan passes a span in both directions. A cursor skips only the runs that begin at its live entry, so the span is
+// first widened to the live entries around it.
+func (s *indexSweep) passSpan(id row.StorageID, span removedSpan) error {
+	lower, upper := tableSpan(id)
+	lower, err := s.pass(Slice{lower, span.first}, true, 0)
+	if err == nil {
+		upper, err = s.pass(Slice{span.last, upper}, false, 0)
+	}
+	for i, backward := range []bool{false, true, false} { // the first pass gives the index dead runs, if they pay
+		if err == nil && (i == 0 || s.dead.all()[id] != nil) {
+			_, err = s.pass(Slice{lower, upper}, backward, span.count)
+		}
+	}
+	return err
+}
+
+// pass moves a cursor past at most so many live entries, and returns the key or the bound at which it has stopped.
+func (s *indexSweep) pass(span Slice, backward bool, live int) (stop []byte, err error) {
+	it, err := openEntries(s.db, s.viewDead(s.db, tableOf(span.Start)), span.Start, span.End, backward)
+	if err != nil {
+		return nil, err
+	}
+	ok := it.first(span.Start, span.End)
+	for ; ok && live > 0; ok = it.following() {
+		live--
+		s.step()
+	}
+	if stop = span.End; ok {
+		stop = bytes.Clone(it.key())
+	} else if backward {
+		stop = span.Start
+	}
+	return stop, it.close()
 }

@@ -179,8 +179,8 @@ func (e *Engine) read(ctx context.Context, from source, spec *ReadSpec, buf []by
 		if found != nil || !e.doubt.spares(spec, page) {
 			err = e.durable(ctx, spec, t, found)
 		}
-		e.Indexes.sweepSoon(found)
 	}
+	e.Indexes.sweepSoon(found) // also after a timeout, or the next try would meet the same entries
 	if f := e.failed.Load(); f != nil {
 		return nil, *f // what was read may be from files that never were
 	}
@@ -218,7 +218,7 @@ func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *Rea
 			return page, found, err
 		}
 		if err = e.awaitPublished(ctx); err != nil {
-			return nil, nil, err
+			return nil, found, err
 		}
 	}
 }
@@ -251,8 +251,8 @@ type reader struct {
 	inBlobs bool           // the table has blob files, which only disk reads past the block cache
 
 	// The limits, with defaults filled in.
-	byteLimit, workLimit, partitionLimit int
-	needLive, picking, raising           bool
+	byteLimit, partitionLimit  int
+	needLive, picking, raising bool
 
 	// Progress.
 	rows, work int
@@ -366,9 +366,6 @@ func (r *reader) setLimits() {
 	s := r.spec
 	if r.byteLimit = s.ByteLimit; r.byteLimit <= 0 {
 		r.byteLimit = defaultByteLimit
-	}
-	if r.workLimit = s.WorkLimit; r.workLimit <= 0 {
-		r.workLimit = defaultWorkLimit
 	}
 	if r.partitionLimit = s.PartitionRows; s.NoRows {
 		r.partitionLimit = 1

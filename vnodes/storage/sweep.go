@@ -349,6 +349,7 @@ func (s *sweep) keptRow(v row.View, covered int64) row.View {
 		v = row.Shadow(nil, v, covered)
 	}
 	if s.purge.Touches(v) {
+		s.noteExpired(v)
 		v = s.purge.Row(nil, v)
 	}
 	return s.freeExpired(v)
@@ -356,6 +357,9 @@ func (s *sweep) keptRow(v row.View, covered int64) row.View {
 
 // keptHeader returns what stays of a header.
 func (s *sweep) keptHeader(h *row.Header) row.Header {
+	if s.purge.Touches(h.Static) {
+		s.noteExpired(h.Static)
+	}
 	kept := s.purge.Header(h)
 	kept.Static = s.freeExpired(kept.Static)
 	return kept

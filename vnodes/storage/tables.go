@@ -73,6 +73,8 @@ type table struct {
 
 	tombstones tombstoneCounts
 
+	insertsOverwrite atomic.Bool // the last sample of inserts had a row that existed (indexfollow.go)
+
 	version version // last: it is large, and the garbage collector reads a struct only up to its last pointer
 }
 
@@ -360,6 +362,7 @@ func (d *dropper) dropStored(id row.StorageID) error {
 	_ = b.Delete(appendSystemKey(nil, spaceEngine, indexName(id)), nil)
 	_ = b.Delete(seriesKey(id), nil)
 	_ = b.Delete(zonesKey(id), nil)
+	_ = b.Delete(walkKey(id), nil)
 	_ = b.DeleteRange(appendSystemKey(nil, spaceEngine, rowSizeName(id)), appendSystemKey(nil, spaceEngine, rowSizeName(id+1)), nil)
 	_ = b.DeleteRange(appendSystemKey(nil, spaceSystem, TableEntry(id, "")), appendSystemKey(nil, spaceSystem, TableEntry(id+1, "")), nil)
 	if err := d.rewrite(b); err != nil {
@@ -431,6 +434,7 @@ func (e *Engine) DeleteRange(id row.StorageID, r vnodes.Range) error {
 	if err := e.rewrite(b); err != nil {
 		return fmt.Errorf("storage: delete a range of storage id %d: %w", id, err)
 	}
+	e.Indexes.noteMissed(t, missedMany)
 	e.blobs.leftGarbage(id)
 	return nil
 }

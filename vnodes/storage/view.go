@@ -40,7 +40,7 @@ func (x *index) appendPlace(dst []byte, at *row.Position) []byte {
 	return append(append(appendPrefix(dst, x.ID, at.Token, at.Key), markerRow), at.Clustering...)
 }
 
-// readView is Read of a view. Of the limits it takes RowLimit, ByteLimit and WorkLimit; Reverse is for one partition.
+// readView is Read of a view. Of the limits it takes RowLimit, ByteLimit and those of an allowance; Reverse is for one partition.
 func (si *Indexes) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
 	if err := si.enter(); err != nil {
 		return nil, err
@@ -69,6 +69,7 @@ func (si *Indexes) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]
 		if err == nil && (!whole || v.found.inDoubt(&si.doubt)) {
 			err = si.awaitPublished(ctx) // and durable
 		}
+		si.sweepSoon(v.found) // also after a timeout
 		switch f := si.failed.Load(); {
 		case f != nil:
 			return nil, *f
@@ -77,7 +78,6 @@ func (si *Indexes) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]
 		case err != nil:
 			return nil, si.readError(fmt.Sprintf("read view %d", x.ID), err)
 		case whole && !v.found.lost():
-			si.sweepSoon(v.found)
 			return page, nil
 		}
 	}
@@ -95,6 +95,9 @@ type viewReader struct {
 	steps  sched.Steps
 	origin row.Builder
 	merged []byte
+
+	allowance allowance
+	ahead     prefetcher
 }
 
 // read sees entries and rows of one moment, or a row that moves meanwhile would be at neither place.
@@ -103,6 +106,7 @@ func (v *viewReader) read(db *pebble.DB, buf []byte) (page []byte, err error) {
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
 	defer v.steps.End()
 	v.rows.from, v.rows.now = snapshot, v.spec.Now
+	v.ahead = prefetcher{from: snapshot, t: v.rows.t, limit: v.spec.RowLimit}
 	v.page.Reset(buf)
 	for _, s := range v.spans() {
 		if bytes.Compare(s.Start, s.End) >= 0 {
@@ -168,17 +172,36 @@ func (v *viewReader) walk(span Slice) (stop *row.Position, err error) {
 		return nil, err
 	}
 	s := v.spec
-	for ok := it.first(span.Start, span.End); ok && err == nil && stop == nil; ok = it.following() {
+	take := func(one entry) (done bool, err error) {
 		before := v.work
-		if err = v.take(it.key(), it.it.Value()); err == nil {
+		if err = v.take(one.key, one.value); err == nil {
 			err = v.steps.Add(v.rows.ctx, v.work-before)
 		}
-		if s.RowLimit > 0 && v.found.found >= s.RowLimit || v.page.Len() >= cmp.Or(s.ByteLimit, defaultByteLimit) || v.work >= cmp.Or(s.WorkLimit, defaultWorkLimit) {
-			token, key, n := parseKey(nil, it.key())
-			stop = &row.Position{Token: token, Key: key, Clustering: bytes.Clone(it.key()[n+1:])}
+		full := s.RowLimit > 0 && v.found.found >= s.RowLimit || v.page.Len() >= cmp.Or(s.ByteLimit, defaultByteLimit)
+		if full || v.allowance.spent(s, v.work) {
+			token, key, n := parseKey(nil, one.key)
+			stop = &row.Position{Token: token, Key: key, Clustering: bytes.Clone(one.key[n+1:])}
 		}
+		return stop != nil, err
+	}
+	for ok := it.first(span.Start, span.End); ok; ok = err == nil && stop == nil && it.following() {
+		one := entry{it.key(), it.it.Value()}
+		if v.ahead.cold && v.skips(one) {
+			v.work++
+			continue
+		}
+		_, err = v.ahead.add(one, take)
+	}
+	if err == nil {
+		_, err = v.ahead.flush(take)
 	}
 	return stop, errors.Join(err, it.close())
+}
+
+// skips reports whether an entry needs no place in a wave: its row is not asked for, and the page doesn't end with it.
+func (v *viewReader) skips(one entry) bool {
+	return v.rows.locate(one.value) == nil && !v.wanted(one.key[splitKey(one.key)+1:], v.rows.at.Token) &&
+		!v.allowance.spent(v.spec, v.work)
 }
 
 // wanted reports whether an entry is one of those that are asked for.
@@ -202,6 +225,7 @@ func (v *viewReader) take(key, origin []byte) error {
 	if err != nil {
 		return err
 	}
+	v.allowance.bytes += len(cells)
 	at, ok := x.Place(r.at.Key, r.at.Clustering, cells, v.spec.Now)
 	if v.found.room = x.appendPlace(v.found.room[:0], &at); !ok || !bytes.Equal(v.found.room, key) {
 		v.found.doubt(key, origin)
@@ -223,7 +247,7 @@ func (v *viewReader) take(key, origin []byte) error {
 type rowReader struct {
 	ctx    context.Context
 	from   source
-	core   *engineCore // for the header cache; nil if the caller may hold a stripe
+	core   *engineCore // for the header cache; may be nil
 	t      *table
 	now    int64 // ReadSpec.Now
 	at     row.Position

@@ -1,0 +1,267 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+const (
+	// followAfter is the length of an epoch while the sweeper keeps up.
+	followAfter = time.Second
+	// followAtMost bounds the work on one epoch, because its state keeps old memtables and SSTables.
+	followAtMost = 30 * time.Second
+	// Of an epoch's inserts, leastSamples and one in insertsPerSample are looked up. If all of these rows are new, the
+	// others count as new too.
+	leastSamples     = 16
+	insertsPerSample = 128
+)
+
+var errEpochTooLong = errors.New("storage: the sweeper of indexes is behind")
+
+// followEpoch removes the entries that the writes of an epoch have made stale, or leaves them to a walk.
+func (s *indexSweep) followEpoch(epoch *indexEpoch) (failed error) {
+	until := time.Now().Add(followAtMost)
+	for _, id := range slices.Sorted(maps.Keys(epoch.records)) {
+		t := s.tables.Load().kinds.get(id)
+		if t == nil {
+			continue
+		}
+		f := changeFollower{sweep: s, indexes: t.indexList(), records: epoch.records[id], until: until}
+		f.old = rowReader{ctx: s.ctx, from: epoch.before, core: s.engineCore, t: t}
+		if err := f.run(); err != nil {
+			s.abandon(t, f.records)
+			s.noteMissed(t, f.oldRows) // a deleted range may have as many rows again
+			if !errors.Is(err, errEpochTooLong) {
+				failed = err
+			}
+		}
+	}
+	return errors.Join(failed, epoch.frozen.Close())
+}
+
+// abandon leaves some changes to a walk.
+func (si *Indexes) abandon(t *table, records changeRecords) {
+	for kind := range records.all {
+		if t.leavesStale(kind) {
+			si.noteMissed(t, 1)
+		}
+	}
+}
+
+// changeFollower finds the entries that an epoch may have made stale in one table: those that the changed rows had
+// before the epoch, and those that they got during it. It only nominates entries; findStale decides.
+type changeFollower struct {
+	sweep   *indexSweep
+	indexes []*index
+	records changeRecords
+	until   time.Time
+	old     rowReader // of the state before the epoch
+
+	kinds    map[uint64]changeKind // by the hash of a row's origin
+	headers  map[string][][]byte   // by the partition's origin
+	suspects [][]entry             // for each of indexes
+	oldRows  int64                 // that were found
+	key      []byte                // scratch
+}
+
+func (f *changeFollower) run() error {
+	for _, x := range f.indexes {
+		if err := f.sweep.beginFollowing(x); err != nil {
+			return err
+		}
+	}
+	f.kinds, f.headers, f.suspects = map[uint64]changeKind{}, map[string][][]byte{}, make([][]entry, len(f.indexes))
+	overwrites, err := f.insertsOverwrite()
+	if err != nil {
+		return err
+	}
+	rows := f.changedRows(overwrites)
+	if len(rows) == 0 && len(f.headers) == 0 {
+		return nil
+	}
+	if err := f.readOldRows(rows); err != nil {
+		return err
+	}
+	for _, origin := range slices.Sorted(maps.Keys(f.headers)) {
+		if err := f.readOldPartition(origin); err != nil {
+			return err
+		}
+	}
+	for kind, one := range f.records.all {
+		f.sweep.step()
+		i, origin := f.originOf(kind, one)
+		if origin == nil || f.kinds[xxhash.Sum64(origin)] != rowChanged && !f.hasHeader(origin) {
+			continue
+		}
+		f.suspects[i] = append(f.suspects[i], one)
+		if err := f.settle(maxStaleEntries); err != nil {
+			return err
+		}
+	}
+	return f.settle(1)
+}
+
+// originOf returns the index and the row of an entry's record. The origin is nil for any other record.
+func (f *changeFollower) originOf(kind changeKind, one entry) (int, []byte) {
+	for i, x := range f.indexes {
+		if kind == entryWritten && x.ID == tableOf(one.key) {
+			return i, x.origin(one)
+		}
+	}
+	return 0, nil
+}
+
+func (f *changeFollower) hasHeader(origin []byte) bool {
+	return len(f.headers) > 0 && f.old.locate(origin) == nil && f.headers[string(f.old.prefix[storageBytes:])] != nil
+}
+
+// changedRows fills kinds and headers, and returns the rows that matter. Each origin is the value of an entry.
+func (f *changeFollower) changedRows(insertsToo bool) (rows []entry) {
+	changed := func(origin []byte) {
+		if hash := xxhash.Sum64(origin); f.kinds[hash] != rowChanged {
+			f.kinds[hash], rows = rowChanged, append(rows, entry{value: origin})
+		}
+	}
+	for kind, one := range f.records.all {
+		switch f.sweep.step(); {
+		case kind == headerWritten:
+			f.headers[string(one.key)] = append(f.headers[string(one.key)], one.value)
+		case kind == rowChanged, kind == rowInserted && insertsToo:
+			changed(one.key)
+		case kind == rowUpdated:
+			hash := xxhash.Sum64(one.key)
+			f.kinds[hash] = max(f.kinds[hash], rowUpdated)
+		case kind == entryWritten && len(f.kinds) > len(rows):
+			if _, origin := f.originOf(kind, one); origin != nil && f.kinds[xxhash.Sum64(origin)] == rowUpdated {
+				changed(origin)
+			}
+		}
+	}
+	for _, x := range f.indexes {
+		if x.Vector != nil { // to compute such an entry costs more than to check it in a walk
+			f.sweep.noteMissedBy(x, int64(len(rows)+len(f.headers)))
+		}
+	}
+	return rows
+}
+
+// insertsOverwrite reports whether a sample of the inserts has a row that existed, or that is inserted again.
+func (f *changeFollower) insertsOverwrite() (overwrites bool, err error) {
+	var sample []entry
+	sampled, seen := map[uint64]bool{}, uint64(0)
+	for kind, one := range f.records.all {
+		if f.sweep.step(); kind != rowInserted {
+			continue
+		}
+		hash := xxhash.Sum64(one.key)
+		if overwrites = sampled[hash]; overwrites {
+			break
+		}
+		if seen++; seen <= leastSamples || (hash+seen)%insertsPerSample == 0 {
+			sampled[hash], sample = true, append(sample, entry{value: one.key})
+		}
+	}
+	if !overwrites {
+		err = f.readOldRows(sample)
+		overwrites = f.oldRows > 0
+	}
+	if seen > 0 {
+		f.old.t.insertsOverwrite.Store(overwrites)
+	}
+	return overwrites, err
+}
+
+func (f *changeFollower) readOldRows(rows []entry) error {
+	slices.SortFunc(rows, func(a, b entry) int { return bytes.Compare(a.value, b.value) })
+	return f.sweep.eachRow(nil, &f.old, rows, func(entry) error {
+		v, err := f.old.read(false)
+		f.suspect(false, f.old.at.Clustering, v)
+		return cmp.Or(err, f.settle(maxStaleEntries))
+	})
+}
+
+// readOldPartition suspects the entries of a partition's statics, and of the rows that its new deletions cover.
+func (f *changeFollower) readOldPartition(origin string) error {
+	merged, err := row.MergeHeaders(nil, f.headers[origin]...)
+	header, undecoded := row.DecodeHeader(merged)
+	if err = cmp.Or(err, undecoded, f.old.locate([]byte(origin)), f.settle(maxStaleEntries)); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(f.indexes, isStaticIndex) {
+		statics, err := f.old.read(true)
+		if err != nil {
+			return err
+		}
+		f.suspect(true, nil, statics)
+	}
+	spec := ReadSpec{Storage: f.old.t.id, Token: f.old.at.Token, Key: f.old.at.Key, Clip: true, ByteLimit: buildBytes}
+	if header.Deletion == row.NoDeletion {
+		for _, r := range header.Ranges {
+			spec.Slices = append(spec.Slices, Slice{r.Start, r.End})
+		}
+	}
+	for more := deletes(&header); more && err == nil; more = spec.After != nil {
+		spec.After, err = f.readOldPage(&spec)
+	}
+	return err
+}
+
+func (f *changeFollower) readOldPage(spec *ReadSpec) (stop *row.Position, err error) {
+	old := &f.old
+	if old.page, _, err = f.sweep.rows.readWhole(old.ctx, old.from, old.t, spec, old.page); err != nil {
+		return nil, err
+	}
+	f.sweep.task.Disk(len(old.page))
+	var page row.PageReader
+	for page.Reset(old.page); ; {
+		f.sweep.task.Checkpoint()
+		switch event, err := page.Next(); {
+		case err != nil:
+			return nil, err
+		case event == row.PageEnd:
+			return page.Stop().Clone(), f.settle(maxStaleEntries)
+		case event == row.PageRow:
+			f.suspect(false, page.Clustering, page.Row)
+		}
+	}
+}
+
+// suspect nominates the entries of an old row, or of old statics, of the partition that f.old has located.
+func (f *changeFollower) suspect(static bool, clustering []byte, v row.View) {
+	if len(v) == 0 {
+		return
+	}
+	f.oldRows++
+	for i, x := range f.indexes {
+		if x.Vector == nil && x.Static == static {
+			f.key = x.entries(f.key, f.old.prefix, f.old.at.Key, clustering, v, func(key, value []byte) {
+				f.suspects[i] = append(f.suspects[i], entry{bytes.Clone(key), bytes.Clone(value)})
+			})
+		}
+	}
+}
+
+// settle checks the suspects of each index that has at least so many.
+func (f *changeFollower) settle(least int) error {
+	for i, list := range f.suspects {
+		if len(list) < least {
+			continue
+		}
+		f.suspects[i] = list[:0]
+		if err := cmp.Or(f.sweep.removeStale(f.indexes[i].ID, list), f.sweep.serveReads()); err != nil {
+			return err
+		}
+	}
+	if time.Now().After(f.until) {
+		return errEpochTooLong
+	}
+	return f.sweep.ended()
+}

@@ -1,0 +1,326 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// rowReadingIndex is plainIndex, kept as a sorted index is.
+var rowReadingIndex = Index{ID: 22, Table: testTable, Term: plainIndex.Term, ReadsRows: true,
+	Values: func(_, _ []byte, v row.View, now int64) [][]byte {
+		return (&index{Index: plainIndex}).values(nil, nil, nil, v, now)
+	}}
+
+var sweptIndexes = []Index{plainIndex, plainView, rowReadingIndex}
+
+func sweepWholeIndex(t *testing.T, e *Engine, id row.StorageID) {
+	s := indexSweep{Indexes: &e.Indexes, ctx: t.Context(), task: new(sched.Task)}
+	for from, more := []byte(nil), true; more; {
+		m, next, err := s.entriesFrom(e.tables.Load().indexes[id], from)
+		check(t, err)
+		check(t, s.removeStale(id, m.stale))
+		from, more = next, len(m.stale) == walkEntries
+	}
+}
+
+// indexedStore is an engine with indexes, in virtual time.
+type indexedStore struct {
+	*Engine
+	t       *testing.T
+	device  disk.Device
+	fs      disk.FS
+	indexes []Index
+}
+
+func withIndexedStore(t *testing.T, indexes []Index, test func(*testing.T, *indexedStore)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &indexedStore{t: t, indexes: indexes}
+		s.device.Only = func(name string) bool { return strings.HasSuffix(name, ".sst") }
+		s.fs = s.device.Wrap(disk.Memory())
+		s.reopen()
+		defer func() { check(t, s.Close()) }()
+		s.Indexes.noteMissed(s.tables.Load().kinds.get(testTable), missedMany) // a new index has its walk sooner
+		s.after(walkDelay(0, 1))
+		test(t, s)
+	})
+}
+
+func (s *indexedStore) reopen() {
+	if s.Engine != nil {
+		check(s.t, s.Close())
+	}
+	s.Engine = must(Open(Options{FS: s.fs, Dir: "data", CacheBytes: 8 << 20, Fatal: func(err error) { s.t.Error(err) }}))
+	check(s.t, setIndexes(s.Engine, s.indexes...))
+	synctest.Wait()
+}
+
+// after lets time pass, and returns how many rows the sweeper has read since the last call.
+func (s *indexedStore) after(d time.Duration) int {
+	time.Sleep(d)
+	synctest.Wait()
+	return int(s.Indexes.rowsChecked.Swap(0))
+}
+
+func (s *indexedStore) write(from, to int, mutation func(key string) row.Mutation) {
+	var ms []row.Mutation
+	for i := from; i < to; i++ {
+		ms = append(ms, mutation(strconv.Itoa(i)))
+	}
+	apply(s.t, s.Engine, ms...)
+}
+
+func (s *indexedStore) wantEntries(when string, want int) {
+	s.t.Helper()
+	for _, x := range s.indexes {
+		if n := stored(s.t, s.Engine, x.ID); n != want {
+			s.t.Errorf("%s: index %d has %d entries, want %d", when, x.ID, n, want)
+		}
+	}
+}
+
+func (s *indexedStore) wantNoWalk() {
+	s.t.Helper()
+	for id, x := range s.tables.Load().indexes {
+		if w := &x.walk; !w.loaded || w.missed.Load() > 0 || w.from != nil {
+			s.t.Errorf("index %d waits for a walk", id)
+		}
+	}
+}
+
+func insertOfStatus(stamp int64, value string) func(string) row.Mutation {
+	return func(key string) row.Mutation { return insert(testTable, key, "c", stamp, value) }
+}
+
+func updateOfCell(key string, cell row.Cell) row.Mutation {
+	var b row.Builder
+	b.Add(cell)
+	return rowMutation(testTable, key, "c", b.Append(nil))
+}
+
+// unindexing returns the ways to take the value "a" from a row. The first two give it another.
+func unindexing(key string, stamp int64) []row.Mutation {
+	var deletion row.Builder
+	deletion.Delete(stamp)
+	ranges := []row.RangeDeletion{{Start: []byte("b"), End: []byte("d"), Timestamp: stamp}}
+	return []row.Mutation{
+		insert(testTable, key, "c", stamp, "b"),
+		updateOfCell(key, row.Cell{Column: 1, Timestamp: stamp, Value: []byte("b")}),
+		updateOfCell(key, row.Cell{Column: 1, Timestamp: stamp, Kind: row.Tombstone}),
+		rowMutation(testTable, key, "c", deletion.Append(nil)),
+		headerMutation(testTable, key, row.Header{Deletion: row.NoDeletion, Ranges: ranges}),
+		headerMutation(testTable, key, row.Header{Deletion: stamp}),
+	}
+}
+
+func TestTheSweeperFollowsEachKindOfWrite(t *testing.T) {
+	for way := range unindexing("", 0) {
+		for _, x := range sweptIndexes {
+			withIndexedStore(t, []Index{x}, func(t *testing.T, s *indexedStore) {
+				s.write(0, 1000, insertOfStatus(1, "a"))
+				s.after(followAfter)
+				s.write(1000, 1050, insertOfStatus(1, "a")) // these change within their epoch
+				s.write(950, 1050, func(key string) row.Mutation { return unindexing(key, 2)[way] })
+				check(t, s.db.Flush()) // it merges the old rows away
+				rows, want := s.after(followAfter), 950
+				if way < 2 {
+					want = 1050
+				}
+				s.wantEntries("way "+strconv.Itoa(way), want)
+				if s.wantNoWalk(); rows > 350 {
+					t.Errorf("way %d, index %d: %d rows were read for 100 changes", way, x.ID, rows)
+				}
+			})
+		}
+	}
+}
+
+func TestTheSweeperFollowsStatics(t *testing.T) {
+	x := plainIndex
+	x.Static = true
+	withIndexedStore(t, []Index{x}, func(t *testing.T, s *indexedStore) {
+		for stamp, value := range []string{"a", "b"} {
+			cells := updateOfCell("k", row.Cell{Column: 1, Timestamp: int64(stamp), Value: []byte(value)}).Rows[0].Fragment
+			apply(t, s.Engine, headerMutation(testTable, "k", row.Header{Deletion: row.NoDeletion, Static: cells}))
+			s.after(followAfter)
+			s.wantEntries(value, 1)
+		}
+	})
+}
+
+func TestInsertsAndOtherColumnsCostTheSweeperLittle(t *testing.T) {
+	withIndexedStore(t, sweptIndexes[:2], func(t *testing.T, s *indexedStore) {
+		s.write(0, 5000, insertOfStatus(1, "a"))
+		if rows := s.after(followAfter); rows > 100 {
+			t.Errorf("%d rows were read for 5000 inserts", rows)
+		}
+		s.write(0, 100, func(key string) row.Mutation { return updateOfCell(key, row.Cell{Column: 2, Timestamp: 2}) })
+		rows := s.after(followAfter)
+		s.reopen()
+		if s.wantNoWalk(); rows > 0 {
+			t.Errorf("%d rows were read for another column and a restart", rows)
+		}
+	})
+}
+
+func TestAWalkTakesWhatWasNotFollowedAndResumes(t *testing.T) {
+	withIndexedStore(t, sweptIndexes[:1], func(t *testing.T, s *indexedStore) {
+		rows, steps := 4*walkEntries, 0
+		s.write(0, rows, insertOfStatus(1, "c"))
+		s.write(0, rows, func(key string) row.Mutation { return unindexing(key, 2)[1] })
+		s.reopen()
+		halfway := make(chan struct{})
+		defer must(fault.Enable("storage/entry-looked", func() error {
+			if steps++; steps == 2 { // the live entries come first
+				close(halfway)
+				time.Sleep(time.Second)
+			}
+			return nil
+		}))()
+		<-halfway
+		s.reopen()
+		if n := s.after(time.Second); n != rows/2 {
+			t.Errorf("%d rows were read after the restart, want %d", n, rows/2)
+		}
+		s.wantEntries("after the walk", rows)
+	})
+}
+
+func TestTheEntriesOfFreedValuesGo(t *testing.T) {
+	withIndexedStore(t, sweptIndexes, func(t *testing.T, s *indexedStore) {
+		apply(t, s.Engine, updateOfCell("k", row.Cell{Column: 1, Timestamp: 1, Value: []byte("a"), TTL: 5, Expiry: 10}))
+		s.after(followAfter)
+		s.wantEntries("expired", 1)
+		unpaced := func(context.Context, int) error { return nil }
+		must(s.Sweep(t.Context(), testTable, row.Purge{Horizon: row.NoDeletion, FreeUpTo: 20}, 20e6, 0, unpaced))
+		s.after(walkEvery)
+		s.wantEntries("freed", 0)
+	})
+}
+
+func TestTheFirstReadOfAQueueSkipsItsRemovedEntries(t *testing.T) {
+	withIndexedStore(t, sweptIndexes[:2], func(t *testing.T, s *indexedStore) {
+		const epochs = 4
+		s.write(0, epochs*maxStaleEntries+1, insertOfStatus(1, "a"))
+		old := s.NewPin(nil) // it keeps Pebble's tombstones from compactions
+		defer func() { _ = old.Close() }()
+		for i := range epochs {
+			s.write(i*maxStaleEntries, (i+1)*maxStaleEntries, func(key string) row.Mutation { return unindexing(key, 2)[3] })
+			s.after(followAfter)
+		}
+		for _, x := range s.indexes {
+			before := s.counts.steps.Load()
+			got := values(readAll(t, s.Engine, *withValue(x, "a")))
+			if steps := s.counts.steps.Load() - before; len(got) != 1 || steps > 100 {
+				t.Errorf("index %d: %q in %d steps", x.ID, got, steps)
+			}
+		}
+	})
+}
+
+// coldRows writes rows of a block each, changes the value of some, and restarts before the sweeper has followed.
+func (s *indexedStore) coldRows(rows, changed int, delay time.Duration) {
+	s.write(0, rows, insertOfStatus(1, "a"))
+	s.write(0, rows, func(key string) row.Mutation {
+		return updateOfCell(key, row.Cell{Column: 2, Timestamp: 1, Value: make([]byte, blockBytes)})
+	})
+	s.write(0, changed, insertOfStatus(2, "b"))
+	s.reopen()
+	s.device.Reads.Delay(delay)
+	s.device.Reads.Take()
+}
+
+func TestAnIndexReadOverlapsItsDiskReads(t *testing.T) {
+	const rows, delay = 200, 5 * time.Millisecond
+	ranged := withValue(plainIndex, "")
+	ranged.Between = &Between{}
+	for i, spec := range []*ReadSpec{withValue(plainIndex, "a"), withValue(plainView, "a"), ranged} {
+		withIndexedStore(t, sweptIndexes[:2], func(t *testing.T, s *indexedStore) {
+			s.coldRows(rows, 0, delay)
+			spec.ByteLimit = 1 << 30
+			began := time.Now()
+			cold := readAll(t, s.Engine, *spec)
+			waits, reads := time.Since(began)/delay, s.device.Reads.Take()
+			if waits > rows/6 || reads.MaxInFlight < 15 || reads.Calls > rows+20 { // a row's read may load the next block
+				t.Errorf("read %d: %d waits, %+v", i, waits, reads)
+			}
+			if len(values(cold)) != rows || !slices.Equal(cold, readAll(t, s.Engine, *spec)) {
+				t.Errorf("read %d: the cold and the cached result differ", i)
+			}
+			s.reopen()
+			spec.TimeLimit = 7 * delay
+			if _, stop := parsePage(t, must(s.Read(t.Context(), spec, nil))); stop == nil {
+				t.Errorf("read %d: the page has not ended in time", i)
+			}
+			if !slices.Equal(values(cold), values(readAll(t, s.Engine, *spec))) {
+				t.Errorf("read %d: short pages have other rows", i)
+			}
+		})
+	}
+}
+
+func TestAReadThatTimesOutReportsItsStaleEntries(t *testing.T) {
+	for _, x := range sweptIndexes[:2] {
+		withIndexedStore(t, []Index{x}, func(t *testing.T, s *indexedStore) {
+			s.coldRows(200, 200, time.Millisecond)
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
+			defer cancel()
+			if _, err := s.Read(ctx, withValue(x, "a"), nil); !errors.Is(err, context.DeadlineExceeded) {
+				t.Fatal(err)
+			}
+			if s.after(time.Second); stored(t, s.Engine, x.ID) == 400 {
+				t.Errorf("index %d has all its stale entries", x.ID)
+			}
+		})
+	}
+}
+
+// Each writer takes a value from its row and gives it back, while the indexes are swept without a pause.
+func TestTheSweeperRemovesNoLiveEntry(t *testing.T) {
+	e := openTest(t, disk.Memory())
+	defer func() { check(t, e.Close()) }()
+	check(t, setIndexes(e, sweptIndexes...))
+	defer must(fault.Enable("storage/entry-looked", func() error { runtime.Gosched(); return nil }))()
+	var all sync.WaitGroup
+	var writers atomic.Int32
+	for seed := range uint64(4) {
+		writers.Add(1)
+		all.Go(func() {
+			defer writers.Add(-1)
+			random, key := rand.New(rand.NewPCG(seed, 0)), strconv.Itoa(int(seed))
+			own := func(found string) bool { return found == key+"/c=a" || found == "a/"+key+"c=a" }
+			for stamp := int64(0); stamp < 400 && !t.Failed(); stamp += 2 {
+				ways := unindexing(key, stamp)
+				apply(t, e, ways[random.IntN(len(ways))])
+				apply(t, e, insert(testTable, key, "c", stamp+1, "a"))
+				if random.IntN(32) == 0 {
+					must(e.db.AsyncFlush())
+				}
+				for _, x := range sweptIndexes {
+					if runtime.Gosched(); !slices.ContainsFunc(values(readAll(t, e, *withValue(x, "a"))), own) {
+						t.Errorf("seed %d, timestamp %d: index %d has lost the row", seed, stamp, x.ID)
+					}
+				}
+			}
+		})
+	}
+	for i := 0; writers.Load() > 0; i++ {
+		sweepWholeIndex(t, e, sweptIndexes[i%len(sweptIndexes)].ID)
+		runtime.Gosched()
+	}
+	all.Wait()
+}

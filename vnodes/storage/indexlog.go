@@ -1,0 +1,238 @@
+package storage
+
+import (
+	"cmp"
+	"encoding/binary"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// maxEpochBytes bounds the records of an epoch, as half a memtable does. Further changes are left to a walk.
+var maxEpochBytes = sizes.Vary("storage.maxEpochBytes", 16<<20, 256)
+
+// indexLog is what the writers of indexed tables tell the sweeper. A writer reports before its batch is visible, while
+// it holds Engine.order shared. The lock is taken after stripes and order, and no disk read happens under it.
+type indexLog struct {
+	sync.Mutex
+	epoch   *indexEpoch // nil: nothing was written since the sweeper took the last epoch
+	watches []*entryWatch
+}
+
+// indexEpoch is the writes of about a second, and the state that they have changed.
+type indexEpoch struct {
+	began   time.Time
+	frozen  frozenState
+	before  *pinSource                      // reads frozen
+	records map[row.StorageID]changeRecords // by table
+	bytes   int
+}
+
+// changeKind says what a record is. The key of a row's record is the row's origin (index.origin).
+type changeKind byte
+
+const (
+	rowUpdated    changeKind = iota + 1 // matters only if the write has added an entry
+	rowInserted                         // matters only if the row existed
+	rowChanged                          // probably leaves a stale entry
+	headerWritten                       // the key is the partition's origin, and the value has the header's deletions
+	entryWritten
+)
+
+// changeRecords is a sequence of records, which never leave memory:
+//
+//	| kind u8 | length uvarint | key | length uvarint | value |
+type changeRecords []byte
+
+func (r changeRecords) with(kind changeKind, key, restOfKey, value []byte) changeRecords {
+	r = binary.AppendUvarint(append(r, byte(kind)), uint64(len(key)+len(restOfKey)))
+	r = append(append(r, key...), restOfKey...)
+	return append(binary.AppendUvarint(r, uint64(len(value))), value...)
+}
+
+func (r changeRecords) all(yield func(changeKind, entry) bool) {
+	field := func() (b []byte) {
+		length, n := binary.Uvarint(r)
+		b, r = slices.Clip(r[n:n+int(length)]), r[n+int(length):]
+		return b
+	}
+	for len(r) > 0 {
+		kind := changeKind(r[0])
+		if r = r[1:]; !yield(kind, entry{field(), field()}) {
+			return
+		}
+	}
+}
+
+// kindOfChange classifies the fragment of a row.
+func kindOfChange(indexes []*index, fragment row.View) changeKind {
+	cells := fragment.Index()
+	if marker, ok := cells.Find(row.Marker); ok && marker.Kind == row.Live {
+		return rowInserted
+	}
+	if fragment.Deletion() != row.NoDeletion {
+		return rowChanged
+	}
+	for _, x := range indexes {
+		if from, to := cells.Span(x.Column); from < to || x.ReadsRows {
+			return rowChanged
+		}
+		if x.Place != nil {
+			for i := range fragment.Len() {
+				if cells.At(i).Kind != row.Live {
+					return rowChanged
+				}
+			}
+		}
+	}
+	return rowUpdated
+}
+
+// noteWrite reports a write to the sweeper. REQUIRES: order is held shared from now until the batch is visible.
+func (si *Indexes) noteWrite(w *write, ms []row.Mutation) {
+	if !w.indexed {
+		return
+	}
+	si.changes.Lock()
+	defer si.changes.Unlock()
+	if si.changes.epoch == nil {
+		si.changes.epoch = si.newEpoch()
+		background.Signal(si.doubted)
+	}
+	epoch := si.changes.epoch
+	full := epoch.bytes >= min(maxEpochBytes, int(si.memTable/2))
+	add := func(id row.StorageID, kind changeKind, key, restOfKey, value []byte) {
+		if !full {
+			epoch.records[id] = epoch.records[id].with(kind, key, restOfKey, value)
+			epoch.bytes += len(key) + len(restOfKey) + len(value)
+		} else if t := w.tables.kinds.get(id); t.leavesStale(kind) {
+			si.noteMissed(t, 1)
+		}
+	}
+	for i := range ms {
+		m := &ms[i]
+		indexes := w.tables.kinds.get(m.Storage).indexes.Load()
+		if indexes == nil {
+			continue
+		}
+		w.prefix = appendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
+		if len(m.Header) > 0 {
+			header, _ := row.DecodeHeader(m.Header) // a read reports a header that can't be decoded
+			if header.Static = nil; deletes(&header) || slices.ContainsFunc(*indexes, isStaticIndex) {
+				add(m.Storage, headerWritten, w.prefix[storageBytes:], nil, header.Append(nil))
+			}
+		}
+		for _, r := range m.Rows {
+			add(m.Storage, kindOfChange(*indexes, r.Fragment), w.prefix[storageBytes:], r.Clustering, nil)
+		}
+	}
+	for r := w.batch.Reader(); len(r) > 0; {
+		_, key, value, _, _ := r.Next() // this process has encoded the batch
+		for _, watch := range si.changes.watches {
+			delete(watch.unwritten, string(key))
+		}
+		if x := w.tables.indexes[tableOfBound(key)]; x != nil && x.Vector == nil {
+			add(x.Table, entryWritten, key, nil, value)
+		}
+	}
+}
+
+func isStaticIndex(x *index) bool { return x.Static }
+
+// leavesStale guesses whether a record that nobody follows stands for a stale entry.
+func (t *table) leavesStale(kind changeKind) bool {
+	switch kind {
+	case rowInserted:
+		return t.insertsOverwrite.Load()
+	case rowUpdated:
+		return slices.ContainsFunc(t.indexList(), func(x *index) bool { return x.Place != nil })
+	}
+	return kind != entryWritten
+}
+
+func (t *table) indexList() []*index {
+	if list := t.indexes.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+func (si *Indexes) newEpoch() *indexEpoch {
+	glance := si.doubt.glance(&si.doubt.all)
+	before := &pinSource{dead: si.dead.moments(), headerClock: si.headers.clock.Load()}
+	it, _ := si.db.NewIter(nil) // it fails only for invalid options
+	if before.source = (frozenState{it}); !glance.sawAll(&si.doubt) {
+		before.dead = nil // a flush may hide rows from this state, so no dead run may be learnt from it
+	}
+	return &indexEpoch{began: time.Now(), frozen: frozenState{it}, before: before, records: map[row.StorageID]changeRecords{}}
+}
+
+// frozenState is a source that shows what an unused iterator does. Unlike a snapshot, it doesn't keep compactions from
+// dropping deleted data: it only delays the removal of their input files.
+type frozenState struct{ *pebble.Iterator }
+
+func (s frozenState) NewIter(o *pebble.IterOptions) (*pebble.Iterator, error) {
+	return s.Clone(pebble.CloneOptions{IterOptions: o})
+}
+
+func (s frozenState) Get(key []byte) (value []byte, _ io.Closer, err error) {
+	it, err := s.NewIter(&pebble.IterOptions{UpperBound: append(slices.Clip(key), 0), UseL6Filters: true})
+	if err != nil {
+		return nil, nil, err
+	}
+	if err = pebble.ErrNotFound; it.SeekPrefixGE(key) {
+		value, err = it.ValueAndErr()
+	}
+	if err != nil {
+		return nil, nil, cmp.Or(it.Close(), err)
+	}
+	return value, it, nil
+}
+
+// epochDue returns when the present epoch is to be followed, or false if there is none.
+func (si *Indexes) epochDue() (time.Time, bool) {
+	si.changes.Lock()
+	defer si.changes.Unlock()
+	if si.changes.epoch == nil {
+		return time.Time{}, false
+	}
+	return si.changes.epoch.began.Add(followAfter), true
+}
+
+// takeEpoch ends the present epoch, and returns it or nil. All of its writes are visible.
+func (si *Indexes) takeEpoch() (epoch *indexEpoch) {
+	si.order.Lock()
+	defer si.order.Unlock()
+	si.changes.Lock()
+	defer si.changes.Unlock()
+	epoch, si.changes.epoch = si.changes.epoch, nil
+	return epoch
+}
+
+// entryWatch has the keys of some entries that no write has added since the watch began. indexLog's lock guards it.
+type entryWatch struct{ unwritten map[string]bool }
+
+// watch begins a watch. Each write is either visible when it returns, or reports to the watch.
+func (si *Indexes) watch(entries []entry) (_ *entryWatch, end func()) {
+	w, log := &entryWatch{make(map[string]bool, len(entries))}, &si.changes
+	for _, one := range entries {
+		w.unwritten[string(one.key)] = true
+	}
+	si.order.Lock()
+	defer si.order.Unlock()
+	log.Lock()
+	defer log.Unlock()
+	log.watches = append(log.watches, w)
+	return w, func() {
+		log.Lock()
+		defer log.Unlock()
+		log.watches = slices.DeleteFunc(log.watches, func(other *entryWatch) bool { return other == w })
+	}
+}

@@ -1,0 +1,222 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"maps"
+	"math/bits"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// A walk checks all entries of an index. Only changes that the sweeper has not followed call for a walk. Its state is
+// in an entry of the engine's own space, which older releases ignore:
+//
+//	name    | "walk/" | index u32 BE |
+//	value   | version u8 = 1 | missed changes u64 BE | since, unix seconds u64 BE | the key at which a walk goes on |
+const (
+	walkPrefix     = "walk/"
+	walkVersion    = 1
+	walkFixedBytes = 17
+
+	// A missed change waits for a walk at most walkPerEntry for each entry, but between walkEvery and walkAtLatest.
+	walkPerEntry = 10 * time.Millisecond
+	walkEvery    = time.Hour
+	walkAtLatest = 24 * time.Hour
+	// An index has about one entry for storedEntryBytes of its SSTables, and unflushedEntries more.
+	storedEntryBytes = 16
+	unflushedEntries = 4096
+	// missedMany stands for an unknown, large number of changes.
+	missedMany = 1 << 32
+)
+
+// walkEntries is how many entries one step of a walk or an audit checks.
+var walkEntries = sizes.Vary("storage.walkEntries", 512, 2)
+
+// indexWalk is the state of an index's walks. All but missed belongs to the sweeper.
+type indexWalk struct {
+	missed    atomic.Int64 // changes that were not followed, since the last walk began
+	since     time.Time    // when the sweeper noticed the first of them; zero: it has not
+	from      []byte       // where the walk goes on; nil: there is no walk
+	loaded    bool
+	following bool // the table was written to, so a crash may lose an epoch
+}
+
+func walkKey(id row.StorageID) []byte {
+	return binary.BigEndian.AppendUint32(appendSystemKey(nil, spaceEngine, walkPrefix), uint32(id))
+}
+
+// noteMissed counts changes of a table that may have left stale entries, and are in no epoch.
+func (si *Indexes) noteMissed(t *table, changes int64) {
+	for _, x := range t.indexList() {
+		si.noteMissedBy(x, changes)
+	}
+}
+
+func (si *Indexes) noteMissedBy(x *index, changes int64) {
+	if now := x.walk.missed.Add(changes); bits.Len64(uint64(now)) > bits.Len64(uint64(now-changes)) { // it has doubled
+		si.lookForWalks()
+	}
+}
+
+func (si *Indexes) lookForWalks() {
+	si.mayWalk.Store(true)
+	background.Signal(si.doubted)
+}
+
+// loadWalk reads an index's state, once. An index without a state gets one walk, for what its build or an older release
+// has left.
+func (si *Indexes) loadWalk(x *index) error {
+	w := &x.walk
+	if w.loaded {
+		return nil
+	}
+	value, closer, err := si.db.Get(walkKey(x.ID))
+	if err == nil {
+		value = bytes.Clone(value)
+		err = closer.Close()
+	}
+	if err != nil && !errors.Is(err, pebble.ErrNotFound) {
+		return err
+	}
+	if w.loaded = true; len(value) < walkFixedBytes || value[0] != walkVersion {
+		w.missed.Add(1)
+		return nil
+	}
+	w.missed.Add(int64(binary.BigEndian.Uint64(value[1:])))
+	w.since = time.Unix(min(int64(binary.BigEndian.Uint64(value[9:])), time.Now().Unix()), 0)
+	w.from = append(w.from, value[walkFixedBytes:]...)
+	return nil
+}
+
+// saveWalk stores an index's state without a sync. The log keeps it behind the removals that it accounts for.
+func (si *Indexes) saveWalk(x *index) error {
+	if si.still || si.space.admit() != nil {
+		return nil
+	}
+	missed := x.walk.missed.Load()
+	if x.walk.following {
+		missed++
+	}
+	value := binary.BigEndian.AppendUint64([]byte{walkVersion}, uint64(missed))
+	value = binary.BigEndian.AppendUint64(value, uint64(x.walk.since.Unix()))
+	b := si.db.NewBatch()
+	_ = b.Set(walkKey(x.ID), append(value, x.walk.from...), nil) // fails only for indexed batches
+	if err := errors.Join(si.applyBuilt(x, b), b.Close()); !errors.Is(err, ErrDropped) {
+		return err
+	}
+	return nil
+}
+
+// beginFollowing makes sure that a walk follows a crash.
+func (si *Indexes) beginFollowing(x *index) error {
+	if err := si.loadWalk(x); err != nil || x.walk.following {
+		return err
+	}
+	x.walk.following = true
+	return si.saveWalk(x)
+}
+
+// close saves what is left to do. REQUIRES: writers and the sweeper have ended.
+func (si *Indexes) close() (err error) {
+	tables := si.tables.Load()
+	if epoch := si.takeEpoch(); epoch != nil {
+		for id, records := range epoch.records {
+			if t := tables.kinds.get(id); t != nil {
+				si.abandon(t, records)
+			}
+		}
+		err = epoch.frozen.Close()
+	}
+	for _, id := range slices.Sorted(maps.Keys(tables.indexes)) {
+		if x := tables.indexes[id]; si.failed.Load() == nil && si.loadWalk(x) == nil {
+			x.walk.following = false
+			err = errors.Join(err, si.saveWalk(x))
+		}
+	}
+	return err
+}
+
+// walkDelay is how long missed changes wait for a walk: 4 s if they are half of the entries, and an hour if they are
+// a sixtieth.
+func walkDelay(entries, missed int64) time.Duration {
+	ratio := time.Duration(min(max(entries/missed, 2), 1000))
+	return min(ratio*ratio*time.Second, max(walkEvery, time.Duration(entries)*walkPerEntry), walkAtLatest)
+}
+
+// walkSome takes one step of each walk that is due. It returns the pause until its next call.
+func (s *indexSweep) walkSome() (pause time.Duration, failed error) {
+	pause = walkEvery
+	indexes := s.tables.Load().indexes
+	for _, id := range slices.Sorted(maps.Keys(indexes)) {
+		wait, err := s.walkIfDue(indexes[id])
+		if err != nil {
+			wait, failed = time.Minute, err
+		}
+		pause = min(pause, wait)
+	}
+	return pause, failed
+}
+
+func (s *indexSweep) walkIfDue(x *index) (pause time.Duration, err error) {
+	w := &x.walk
+	if err := s.loadWalk(x); err != nil || s.still || w.from == nil && w.missed.Load() == 0 {
+		return walkEvery, err
+	}
+	if s.space.admit() != nil {
+		return time.Minute, nil
+	}
+	lower, upper := tableSpan(x.ID)
+	if w.from == nil {
+		if w.since.IsZero() {
+			w.since = time.Now()
+			return 0, s.saveWalk(x)
+		}
+		size, err := s.db.EstimateDiskUsage(lower, upper)
+		delay := walkDelay(int64(size/storedEntryBytes)+unflushedEntries, w.missed.Load())
+		if wait := delay - time.Since(w.since); wait > 0 || err != nil {
+			return wait, err
+		}
+		w.missed.Store(0)
+		w.since, w.from = time.Time{}, lower
+	}
+	m, next, err := s.entriesFrom(x, w.from)
+	if err != nil {
+		return 0, err
+	}
+	if err = s.removeStale(x.ID, m.stale); err != nil {
+		return 0, err
+	}
+	if w.from = next; bytes.Equal(next, upper) {
+		w.from = nil
+	}
+	return 0, s.saveWalk(x)
+}
+
+// entriesFrom doubts up to walkEntries of an index from a key on, and gives where to go on.
+func (si *Indexes) entriesFrom(x *index, from []byte) (m *matcher, next []byte, err error) {
+	lower, upper := tableSpan(x.ID)
+	if bytes.Compare(from, lower) > 0 {
+		lower = from
+	}
+	it, err := si.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	if err != nil {
+		return nil, nil, err
+	}
+	m = &matcher{index: x}
+	for ok := it.First(); ok && len(m.stale) < walkEntries; ok = it.Next() {
+		m.doubt(it.Key(), it.Value())
+	}
+	if it.Valid() {
+		upper = bytes.Clone(it.Key())
+	}
+	return m, upper, errors.Join(it.Error(), it.Close())
+}
