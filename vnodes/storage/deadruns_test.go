@@ -165,7 +165,10 @@ func TestReadsCostTheSameAfterManyDeletions(t *testing.T) {
 	}
 }
 
-func TestTheHeadOfASortedIndexStaysCheap(t *testing.T) {
+// The clock stands still, so no steps of the sweeper are counted.
+func TestTheHeadOfASortedIndexStaysCheap(t *testing.T) { synctest.Test(t, headOfASortedIndex) }
+
+func headOfASortedIndex(t *testing.T) {
 	x := Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, value []byte) []byte { return append(dst, value...) }}
 	lead := Lead{&Match{Index: x.ID}, &Between{}}
 	spec := ReadSpec{Storage: testTable, Range: everything, Match: lead.Match, Between: lead.Between, Now: testNow}

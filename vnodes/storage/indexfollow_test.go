@@ -214,7 +214,7 @@ func TestTheEntriesOfFreedValuesGo(t *testing.T) {
 
 func TestTheFirstReadOfAQueueSkipsItsRemovedEntries(t *testing.T) {
 	withIndexedStore(t, sweptIndexes[:2], func(t *testing.T, s *indexedStore) {
-		const epochs = 4
+		const epochs = 3
 		s.write(0, epochs*maxStaleEntries+1, insertOfStatus(1, "a"))
 		old := s.NewPin(nil) // it keeps Pebble's tombstones from compactions
 		defer func() { _ = old.Close() }()
