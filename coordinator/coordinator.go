@@ -106,6 +106,8 @@ type ReadRequest struct {
 	// Reduction, unless it is nil, lets other nodes send only what a statement needs (replica.Options.Reduce). The page
 	// may then lack cells and rows, so it must not be merged, compared or stored.
 	Reduction []byte
+	// Elements lets the page of a partition lack other elements of some collections, with the same consequences.
+	Elements []row.Elements
 
 	run       *scanRun // the part of a scan that it reads, or nil
 	settled   bool     // a read at SERIAL since whose beginning all rounds have ended

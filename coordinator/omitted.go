@@ -16,9 +16,9 @@ var (
 	marginGrowth = sizes.Vary("coordinator.marginGrowth", 8, 2)
 )
 
-// omitDead lets the replicas omit dead entries, if the caller doesn't need them.
+// omitDead lets the replicas omit dead entries and elements of collections, if the caller doesn't need them.
 func (r *ReadRequest) omitDead(v *view.View, spec *storage.ReadSpec) {
-	spec.Clip = r.clips(v)
+	spec.Clip, spec.Elements = r.clips(v), r.wantedElements(v)
 	understood := feature.OmitDead.In(v.Version)
 	if r.LiveOnly && understood && r.Table.Series == nil && spec.CanOmit() && fault.OmitDead.Take() {
 		spec.OmitDead = storage.AllDead
@@ -30,6 +30,15 @@ func (r *ReadRequest) omitDead(v *view.View, spec *storage.ReadSpec) {
 func (r *ReadRequest) clips(v *view.View) bool {
 	return r.LiveOnly && feature.OmitDead.In(v.Version) && len(r.Table.Clustering) > 0 && r.Table.Series == nil &&
 		r.Spec.CanClip() && fault.ClippedHeaders.Take()
+}
+
+// wantedElements returns storage.ReadSpec.Elements for a plain read of one partition, and nil for any other.
+func (r *ReadRequest) wantedElements(v *view.View) []row.Elements {
+	if r.Elements == nil || r.Spec.Key == nil || r.Spec.Match != nil || r.Spec.Nearest != nil || r.Snapshot != nil ||
+		r.Level.IsSerial() || r.settled || r.inRound || !feature.ElementReads.In(v.Version) {
+		return nil
+	}
+	return r.Elements
 }
 
 // omittedAlike reports whether all pages lack the same dead entries, and returns the smallest number of them.

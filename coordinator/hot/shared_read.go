@@ -37,6 +37,7 @@ func (c *Coordinator) ShareRead(w coordinator.WaitingRead) {
 	if key.rows {
 		m.Spec = rowsSpec(&w.Request.Spec, nil)
 	}
+	m.Spec.Elements = w.Request.Elements
 	m.Encode(func(body []byte) { key.spec = string(body) })
 	c.reads.Join(key, w)
 }
@@ -58,7 +59,7 @@ func (c *Coordinator) readTogether(group []coordinator.WaitingRead, ended func()
 	r := &coordinator.ReadRequest{Level: first.Request.Level, Table: first.Request.Table, Spec: first.Request.Spec, Others: int64(len(group) - 1)}
 	r.Spec.Columns = nil // the reads may select different columns, and all of them accept whole rows
 	rows := distinctRows(group)
-	r.LiveOnly = first.Request.LiveOnly
+	r.LiveOnly, r.Elements = first.Request.LiveOnly, first.Request.Elements
 	if len(rows) > 1 {
 		r.Spec = rowsSpec(&r.Spec, coordinator.RowSlices(rows))
 	}

@@ -158,7 +158,7 @@ func (m *WriteMessage) encodeTo(e *encoder) {
 func (m *ReadMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
 
 func (m *ReadMessage) encodeTo(e *encoder) {
-	if m.Spec.ReadLimit != 0 || m.Spec.TimeLimit != 0 {
+	if m.Spec.ReadLimit != 0 || m.Spec.TimeLimit != 0 || m.Spec.Elements != nil {
 		m.encodeBounded(e)
 		return
 	}

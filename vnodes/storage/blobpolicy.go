@@ -84,7 +84,11 @@ func (bs *blobs) begin(c pebble.CompactionInfo) {
 	}
 	tables, last := bs.tables.Load(), c.Output.Level == lastLevel
 	mayCopy := tables.inBlobs != nil && !bs.space.full.Load()
-	plan := &blobPlan{tables: slices.Clone(bs.selection.selected()), work: newScheduledWork()}
+	returns := func(id row.StorageID) bool {
+		t := tables.kinds.get(id)
+		return t != nil && t.large.credit.returning.Load()
+	}
+	plan := &blobPlan{tables: slices.DeleteFunc(slices.Clone(bs.selection.selected()), returns), work: newScheduledWork()}
 	plan.keysCodecs = map[row.StorageID]*block.CompressionProfile{}
 	var rows tableBytes
 	var kept int64 // bytes that are not worth copying
@@ -96,7 +100,7 @@ func (bs *blobs) begin(c pebble.CompactionInfo) {
 			continue
 		case !mayCopy || !tables.ordinary(tables.kinds.get(id)):
 			kept += size.referenced
-		case bs.format.Load() < rowBlobFormat, last && size.inline > size.referenced && !bs.selection.has(id):
+		case bs.format.Load() < rowBlobFormat, returns(id), last && size.inline > size.referenced && !bs.selection.has(id):
 			continue // its rows return to the SSTables
 		default:
 			rows.inline += size.inline

@@ -137,6 +137,8 @@ func (r *blobRewriter) duePiece(t *blobTable, state *rewriteState) *blobPiece {
 	pieces := t.deeperThan(r.depth / 2)
 	state.ordering = (state.ordering || begins) && len(pieces) > 0
 	switch {
+	case r.decideReturn(t) && len(t.deeperThan(0)) > 0:
+		pieces = t.deeperThan(0)
 	case state.ordering:
 	case t.share() > rewriteGarbage && t.garbage >= r.memTable/selectedShare:
 		pieces = t.pieces

@@ -41,6 +41,8 @@ type largeWrites struct {
 	bytes atomic.Int64
 	lean  int // flushes in a row at which the table failed the conditions; only selectTables uses it
 
+	credit readCredit
+
 	mu      sync.Mutex
 	samples []largeWrite
 	text    []byte // their first bytes, about a block in all
@@ -142,7 +144,7 @@ func (s *blobSelection) selectTables(context.Context, *background.Run) (failed e
 		if t.large.lean++; gains {
 			t.large.lean = 0
 		}
-		if gains || t.large.lean < maxLeanFlushes && s.has(id) {
+		if gains || t.large.lean < maxLeanFlushes && s.has(id) && !t.large.credit.returning.Load() {
 			ids = append(ids, id)
 		}
 	}
@@ -167,7 +169,7 @@ func (s *blobSelection) gains(t *table) (bool, error) {
 	}
 	size, err := s.db.EstimateDiskUsage(tableSpan(t.id))
 	memTables := int64(size) / s.memTable
-	if err != nil || memTables < selectedMemTables {
+	if err != nil || t.large.credit.settle(written, int64(size)) || memTables < selectedMemTables {
 		return false, err
 	}
 	if memTables < zstdMemTables && getsZstd(s.tables.Load().lastCodec(t.id), text) {

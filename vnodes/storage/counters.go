@@ -10,6 +10,8 @@ import (
 
 // counters are the engine's figures.
 type counters struct {
+	narrowed atomic.Uint64 // rows that ReadSpec.Elements has applied to
+
 	writes, refused, collapses, reads, entries, doubts atomic.Uint64
 	steps                                              atomic.Uint64
 	rangeTombstones, headerBytes                       atomic.Uint64

@@ -79,6 +79,10 @@ type ReadSpec struct {
 	// travel.
 	Until *row.Position
 
+	// Elements lets large rows lack the other elements of the collections that it names (row.Narrow). Such pages can be
+	// compared, but not merged.
+	Elements []row.Elements
+
 	// Remains accepts a range that lacks damaged rows, once all of its readable rows are salvaged. It travels as its own verb.
 	Remains bool
 
@@ -140,8 +144,10 @@ func (e *Engine) readStored(ctx context.Context, spec *ReadSpec, buf []byte) ([]
 	if page, ok := e.cached(&look, buf); ok {
 		return page, nil
 	}
+	narrowed := e.counts.narrowed.Load()
 	page, err := e.read(ctx, e.db, spec, buf)
-	if err == nil && !showsExpired(page, spec.Now) {
+	whole := spec.Elements == nil || e.counts.narrowed.Load() == narrowed
+	if err == nil && whole && !showsExpired(page, spec.Now) {
 		e.rows.keep(&look, page)
 	}
 	return page, err
@@ -204,6 +210,9 @@ func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *Rea
 		page, err = r.read(ctx, from, t, spec, buf)
 		e.counts.addHeaderCost(r.cost)
 		e.counts.entries.Add(uint64(r.work))
+		if r.largeRows > 0 && !spec.Scans() {
+			e.blobs.creditReads(t, r.largeRows)
+		}
 		if found = r.match; r.dead.inDoubt {
 			found = &matcher{} // as in a search, the page doesn't show which partitions were read
 		}
@@ -258,6 +267,7 @@ type reader struct {
 	rows, work int
 	allowance  allowance
 	tombstones int64 // dead rows and partition tombstones among work
+	largeRows  int   // see earnsCredit
 	stop       row.Position
 	stopped    bool
 
@@ -704,6 +714,9 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 	}
 	r.size.see(r.token, len(value))
 	r.allowance.bytes += len(clustering) + len(value)
+	if earnsCredit(len(value)) {
+		r.largeRows++
+	}
 	if r.shadowing {
 		if deletion := r.covering(clustering); deletion != row.NoDeletion {
 			r.shadow = row.Shadow(r.shadow[:0], value, deletion)
@@ -741,7 +754,7 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 	}
 	switch {
 	case !r.spec.Count:
-		r.w.Row(clustering, value)
+		r.w.Row(clustering, r.wantedOf(value))
 	case row.View(value).LiveAt(r.spec.Now):
 		r.counted++
 	}

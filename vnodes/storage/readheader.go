@@ -123,6 +123,9 @@ func (r *reader) useHeader() {
 	if shown.Static.HasExpiry() {
 		shown.Static, changed = r.expiry.apply(shown.Static, r.spec.Now), true
 	}
+	if static := r.wantedOf(shown.Static); len(static) != len(shown.Static) {
+		shown.Static, changed = static, true
+	}
 	if changed {
 		r.headerBytes = shown.Append(nil) // r.header aliases the old bytes
 	}
@@ -130,6 +133,25 @@ func (r *reader) useHeader() {
 		ranges := len(r.headerBytes) - len(shown.Static)
 		r.extraBytes = ranges + ranges/repeatedHeaderRatio
 	}
+}
+
+// wantedOf applies ReadSpec.Elements to a row or to static cells.
+func (r *reader) wantedOf(v row.View) row.View {
+	if r.spec.Elements == nil {
+		return v
+	}
+	return r.narrowRow(v)
+}
+
+// narrowRow leaves a row whole if the row cache could have it, so that pages don't depend on what is cached.
+func (r *reader) narrowRow(v row.View) row.View {
+	if len(v) <= maxCachedRow || r.core == nil {
+		return v
+	}
+	r.core.counts.narrowed.Add(1)
+	narrow := row.Narrow(v, r.spec.Elements, r.spec.Now)
+	r.byteLimit -= len(v) - len(narrow) // the limit also bounds the work
+	return narrow
 }
 
 // covering returns the newest partition or range tombstone over a row. Of a cached header, r.header has one leaf.

@@ -35,7 +35,7 @@ type reading struct {
 
 func (w *walk) requestFor(spec *storage.ReadSpec) coordinator.ReadRequest {
 	req := coordinator.ReadRequest{Level: w.r.params.Level, Table: w.sel.Table, Spec: *spec, Trace: w.r.trace, Statement: w.r.statement()}
-	req.LiveOnly, req.Reduction = w.liveOnly(), w.reduction
+	req.LiveOnly, req.Reduction, req.Elements = w.liveOnly(), w.reduction, w.elements
 	return req
 }
 

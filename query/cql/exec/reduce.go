@@ -19,7 +19,7 @@ import (
 // allowReduction lets other nodes reduce the walk's pages, unless a history or an index has to look at their cells.
 func (w *walk) allowReduction(spec *storage.ReadSpec) {
 	if w.r.x.direct && w.liveOnly() && w.r.params.Terms == nil && !isGlobal(spec) && fault.ReplicaColumns.Allowed() {
-		w.reduction = w.sel.Reduction(&w.r.env)
+		w.reduction, w.elements = w.sel.Reduction(&w.r.env), w.sel.Elements(&w.r.env)
 	}
 }
 

@@ -165,7 +165,8 @@ type walk struct {
 	wantKey    bool
 	wantRows   bool // clustering values are looked at
 
-	reduction []byte // what other nodes may leave out of pages; nil: nothing
+	reduction []byte         // what other nodes may leave out of pages; nil: nothing
+	elements  []row.Elements // what is needed of some collections; nil: all
 
 	rank map[string]int // of a system table: the order of the partitions that IN names; nil without
 }

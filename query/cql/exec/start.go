@@ -248,7 +248,7 @@ func (s *startedRead) open(sel *plan.Select) bool {
 	one, ok := s.walk.onePartition(spec)
 	spec.Token, spec.Key = one.Token, one.Key
 	s.read.Level, s.read.Table, s.read.Statement = s.params.Level, s.walk.sel.Table, s.plan.Text
-	s.read.LiveOnly, s.read.Reduction = s.walk.liveOnly(), s.walk.reduction
+	s.read.LiveOnly, s.read.Reduction, s.read.Elements = s.walk.liveOnly(), s.walk.reduction, s.walk.elements
 	return ok
 }
 

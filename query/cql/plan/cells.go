@@ -124,7 +124,7 @@ func (c *compiler) sliceRef(e *cql.Slice) (*Expr, error) {
 
 // slice cuts a set or map; a bound that is null leaves nothing, one that is unset is open.
 func (e *Expr) slice(env *Env) ([]byte, error) {
-	of, err := e.Args[0].Eval(env)
+	of, err := e.source(env)
 	if err != nil || of == nil {
 		return nil, err
 	}
@@ -201,12 +201,16 @@ func (e *Expr) stamps(env *Env) ([]byte, error) {
 	if env.Row.Values != nil && (which == nil || which(nil)) {
 		return e.cdcStamp(&env.Row), nil
 	}
+	var keys elementKeys
+	if len(e.Args) > 0 && e.Args[0].selectsKeys() {
+		keys = e.Args[0].selectedKeys(env)
+	}
 	list := e.Type.Kind == types.List
 	switch e.Op {
 	case OpMaxWriteTime:
-		return env.Row.maxWriteTime(e.Column, which), nil
+		return env.Row.maxWriteTime(e.Column, keys, which), nil
 	case OpTTL:
-		return env.Row.ttl(e.Column, which, list), nil
+		return env.Row.ttl(e.Column, keys, which, list), nil
 	}
-	return env.Row.writeTime(e.Column, which, list), nil
+	return env.Row.writeTime(e.Column, keys, which, list), nil
 }

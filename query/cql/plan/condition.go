@@ -262,7 +262,7 @@ func (c *Conditions) Hold(env *Env) (bool, error) {
 }
 
 func (x *Condition) holds(env *Env) (bool, error) {
-	have, err := x.part(env, env.Row.Value(x.Ordinal, x.Column))
+	have, err := x.part(env, testedValue(env, x.Ordinal, x.Column, x.Key, x.Op, x.Value))
 	if err != nil {
 		return false, err
 	}

@@ -109,7 +109,7 @@ func (r *Row) Value(i int, c *schema.Column) []byte {
 
 func (r *Row) cells(x *row.Index, c *schema.Column) []byte {
 	if c.Type.IsMultiCell() {
-		return r.collection(x, c)
+		return r.collection(c, elementKeys{})
 	}
 	cell, ok := x.Find(c.ID)
 	if !ok || !cell.LiveAt(r.Now) {
@@ -135,18 +135,13 @@ func notNil(v []byte) []byte {
 //	set  | path: element              | value: empty   |
 //	map  | path: key                  | value: value   |
 //	UDT  | path: field number, 2 bytes big endian | value: field |
-func (r *Row) collection(x *row.Index, c *schema.Column) []byte {
-	from, to := x.Span(c.ID)
+func (r *Row) collection(c *schema.Column, keys elementKeys) []byte {
 	var values [][]byte
-	n, outdated := 0, x.Outdated(c.ID, c.Type.LooseKeys())
+	n := 0
 	if c.Type.Kind == types.UDT {
 		values = make([][]byte, len(c.Type.Elems))
 	}
-	for i := from; i < to; i++ {
-		cell := x.At(i)
-		if !cell.LiveAt(r.Now) || outdated[i] {
-			continue
-		}
+	r.eachLive(c, keys, func(cell row.Cell) {
 		n++
 		switch c.Type.Kind {
 		case types.List:
@@ -162,7 +157,7 @@ func (r *Row) collection(x *row.Index, c *schema.Column) []byte {
 				}
 			}
 		}
-	}
+	})
 	if n == 0 {
 		return nil
 	}
@@ -180,7 +175,7 @@ func (r *Row) cell(c *schema.Column) (row.Cell, bool) {
 }
 
 // stamped gives what of makes of a column's cell; or of the elements that which selects (nil: of all), as a list or of the only one. nil where there are none.
-func (r *Row) stamped(c *schema.Column, which func(path []byte) bool, list bool, of func(row.Cell) []byte) []byte {
+func (r *Row) stamped(c *schema.Column, keys elementKeys, which func(path []byte) bool, list bool, of func(row.Cell) []byte) []byte {
 	if !c.Type.IsMultiCell() {
 		cell, ok := r.cell(c)
 		if !ok || which != nil && !which(nil) {
@@ -189,7 +184,7 @@ func (r *Row) stamped(c *schema.Column, which func(path []byte) bool, list bool,
 		return of(cell)
 	}
 	var values [][]byte
-	r.elements(c, func(cell row.Cell, live bool) {
+	r.elements(c, keys, func(cell row.Cell, live bool) {
 		switch {
 		case which != nil && !which(cell.Path):
 		case live:
@@ -212,20 +207,9 @@ func (r *Row) stamped(c *schema.Column, which func(path []byte) bool, list bool,
 }
 
 // elements calls f with the live elements of a column, in the order that the collection is shown in; of a user type, with every field.
-func (r *Row) elements(c *schema.Column, f func(cell row.Cell, live bool)) {
-	x := &r.Cells
-	if c.Kind == schema.Static {
-		x = &r.Static
-	}
-	from, to := x.Span(c.ID)
+func (r *Row) elements(c *schema.Column, keys elementKeys, f func(cell row.Cell, live bool)) {
 	var live []row.Cell
-	outdated := x.Outdated(c.ID, c.Type.LooseKeys())
-	for i := from; i < to; i++ {
-		if cell := x.At(i); cell.LiveAt(r.Now) && !outdated[i] {
-			cell.Path = notNil(cell.Path)
-			live = append(live, cell)
-		}
-	}
+	r.eachLive(c, keys, func(cell row.Cell) { live = append(live, cell) })
 	switch c.Type.Kind {
 	case types.Set, types.Map:
 		key := c.Type.Elems[0]
@@ -251,17 +235,17 @@ func (r *Row) fields(c *schema.Column, live []row.Cell, f func(cell row.Cell, li
 	}
 }
 
-func (r *Row) writeTime(c *schema.Column, which func([]byte) bool, list bool) []byte {
-	return r.stamped(c, which, list, func(cell row.Cell) []byte { return types.AppendInt64(nil, cell.Timestamp) })
+func (r *Row) writeTime(c *schema.Column, keys elementKeys, which func([]byte) bool, list bool) []byte {
+	return r.stamped(c, keys, which, list, func(cell row.Cell) []byte { return types.AppendInt64(nil, cell.Timestamp) })
 }
 
 // maxWriteTime is the latest timestamp of a column's cells.
-func (r *Row) maxWriteTime(c *schema.Column, which func([]byte) bool) []byte {
+func (r *Row) maxWriteTime(c *schema.Column, keys elementKeys, which func([]byte) bool) []byte {
 	if !c.Type.IsMultiCell() {
-		return r.writeTime(c, which, false)
+		return r.writeTime(c, keys, which, false)
 	}
 	latest, any := int64(math.MinInt64), false
-	r.elements(c, func(cell row.Cell, live bool) {
+	r.elements(c, keys, func(cell row.Cell, live bool) {
 		if live && (which == nil || which(cell.Path)) {
 			latest, any = max(latest, cell.Timestamp), true
 		}
@@ -272,8 +256,8 @@ func (r *Row) maxWriteTime(c *schema.Column, which func([]byte) bool) []byte {
 	return types.AppendInt64(nil, latest)
 }
 
-func (r *Row) ttl(c *schema.Column, which func([]byte) bool, list bool) []byte {
-	return r.stamped(c, which, list, func(cell row.Cell) []byte {
+func (r *Row) ttl(c *schema.Column, keys elementKeys, which func([]byte) bool, list bool) []byte {
+	return r.stamped(c, keys, which, list, func(cell row.Cell) []byte {
 		if cell.Expiry == row.NoExpiry {
 			return nil
 		}

@@ -186,7 +186,7 @@ func inlineWidth(t *types.Type) bool {
 }
 
 func (e *Expr) element(env *Env) ([]byte, error) {
-	of, err := e.Args[0].Eval(env)
+	of, err := e.source(env)
 	if err != nil || of == nil {
 		return nil, err
 	}

@@ -114,7 +114,7 @@ func (r *Relation) match(env *Env) (bool, error) {
 	var fixed [4][]byte
 	values := fixed[:0]
 	for i, col := range r.Columns {
-		v, err := r.part(env, col, env.Row.Value(r.Ordinals[i], col))
+		v, err := r.part(env, col, testedValue(env, r.Ordinals[i], col, r.Key, r.Op, r.Operand.Parts...))
 		if v == nil || err != nil {
 			return false, err
 		}

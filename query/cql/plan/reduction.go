@@ -78,6 +78,7 @@ func (s *Select) planReduction() {
 	}
 	slices.Sort(used)
 	used = slices.Compact(used)
+	s.planElements(used)
 	var folded []*Aggregate
 	if s.Grouped && !s.Distinct && s.Sort == nil && s.GroupCall == nil &&
 		!slices.ContainsFunc(s.Aggregates, needsRows) {

@@ -61,6 +61,9 @@ type Select struct {
 	reduction []byte // the part of Reduction that is the same in all runs; nil: pages are never reduced
 	narrow    bool   // the statement leaves columns unused, or replicas can aggregate for it
 
+	elements []*Expr // see planElements
+	unused   []row.Elements
+
 	Bindings []byte // the value of wire.PayloadBindings
 	Mark     uint32 // of a client's statement, for its paging states: see markOf
 }

@@ -82,6 +82,7 @@ var (
 	EntryCopy            = add(18, "the [second copy of the schema](disk-failures.md#giving-up-damaged-writes) in each store")
 	MovingLocks          = add(18, "locks that survive topology changes, restarts and a broken link")
 	SchemaMarks          = add(18, "prepared statement ids and paging states that notice schema changes")
+	ElementReads         = add(18, "reads of single elements of large collections")
 	Compatibility        = add(18, "the setting `compatibility`")
 	BoundedPages         = add(18, "pages that replicas end by time")
 )

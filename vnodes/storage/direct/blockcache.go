@@ -99,15 +99,32 @@ func (c *blockCache) passed(key cacheKey) {
 	}
 }
 
-// reservation is memory that is taken from Pebble's block cache until the store closes.
+// forget evicts a block of a closed file, and returns its memory to Pebble's block cache.
+func (c *blockCache) forget(key cacheKey) {
+	s := c.shard(key)
+	s.remove(key)
+	s.memory.cover(s.cost.Load())
+}
+
+// reservation is memory that is taken from Pebble's block cache. Safe for concurrent use.
 type reservation struct {
 	from  *pebble.Cache // nil: nothing is taken
 	bytes atomic.Int64
+
+	mu      sync.Mutex
+	release func() // of bytes; nil: there are none
 }
 
-// cover raises the reservation to about so many bytes.
+// cover sets the reservation to about so many bytes.
 func (r *reservation) cover(bytes int64) {
-	if had := r.bytes.Load(); r.from != nil && bytes >= had+reserveStep && r.bytes.CompareAndSwap(had, bytes) {
-		r.from.Reserve(int(bytes - had))
+	if had := r.bytes.Load(); r.from == nil || max(bytes-had, had-bytes) < reserveStep {
+		return
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.release != nil {
+		r.release()
+	}
+	r.release = r.from.Reserve(int(bytes))
+	r.bytes.Store(bytes)
 }

@@ -119,6 +119,11 @@ func (t *openTable) leave() error {
 	if index := t.index.Swap(nil); index != nil {
 		t.d.held.Add(-index.size)
 		index.giveToCache()
+		if len(index.blobs) > 0 {
+			for _, b := range index.blocks {
+				t.d.blocks.forget(cacheKey{t.number, b.offset})
+			}
+		}
 	}
 	t.d.openTables.Add(-1)
 	return t.File.Close()

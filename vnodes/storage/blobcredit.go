@@ -1,0 +1,62 @@
+package storage
+
+import (
+	"sync/atomic"
+
+	"github.com/nodedb/nodedb/vnodes/base/background"
+)
+
+const (
+	// savedPerByte is about how many bytes of compactions' reads and writes a byte in a blob file saves.
+	savedPerByte = 16
+	// cachedKeysBlocks is the size of rows, in blocks, from which a table has so few keys that they stay cached.
+	cachedKeysBlocks = 2
+)
+
+// readCredit weighs a table's reads of large rows against its writes. A row in a blob file costs each read a second
+// block, and saves each write most of its compactions. Both are counted wherever the rows are now.
+// Safe for concurrent use.
+type readCredit struct {
+	bytes     atomic.Int64 // what reads would cost in blob files, beyond what the flushed writes would save
+	returning atomic.Bool  // flushes and compactions write the table's rows to SSTables
+}
+
+// earnsCredit reports whether the read of a row of that size counts.
+func earnsCredit(rowBytes int) bool {
+	return rowBytes >= largeRowBytes && rowBytes < cachedKeysBlocks*blockBytes
+}
+
+// creditReads counts rows that were read outside a scan, and now and then wakes the rewriter.
+func (bs *blobs) creditReads(t *table, rows int) {
+	if bs.selection.eager {
+		return
+	}
+	cost := int64(rows * blockBytes)
+	if after := t.large.credit.bytes.Add(cost); after/bs.memTable != (after-cost)/bs.memTable {
+		background.Signal(bs.rewriter.look)
+	}
+}
+
+// settle charges the bytes of a flush, and reports whether reads still prevail. The table's size bounds the credit, so
+// a bulk load soon gets blob files again. A concurrent read may go uncounted.
+func (c *readCredit) settle(written, tableBytes int64) bool {
+	left := max(0, min(c.bytes.Load()-savedPerByte*written, 2*tableBytes))
+	if c.bytes.Store(left); left == 0 {
+		c.returning.Store(false)
+	}
+	return left > 0
+}
+
+// decideReturn reports whether a table's rows are to leave their blob files. That begins once reads have cost as many
+// bytes as the rewrite will, so a wrong guess about the future wastes no more than those reads did.
+func (r *blobRewriter) decideReturn(surveyed *blobTable) bool {
+	t := r.tables.Load().kinds.get(surveyed.id)
+	if t == nil {
+		return false
+	}
+	c := &t.large.credit
+	paid := c.bytes.Load()-savedPerByte*t.large.bytes.Load() >= surveyed.live
+	returns := (paid || c.returning.Load()) && r.hasRoom(surveyed)
+	c.returning.Store(returns)
+	return returns
+}

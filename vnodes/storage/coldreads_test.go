@@ -1,0 +1,146 @@
+package storage
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// tenfoldMemory is the memory of a node with a tenfoldStore.
+const tenfoldMemory = 2 << 20
+
+// tenfoldStore has a table of ten times its node's memory, and counts the read calls on its files. Its cache has
+// room for only 28 blocks of rows, so they evict its tiny indexes and filters sooner than those of a real store.
+type tenfoldStore struct {
+	*scaleModel
+	counts                   *readCounts
+	rows, rowBytes, rowsEach int
+}
+
+func withTenfoldStore(t *testing.T, rowBytes, rowsEach int, shrink int64, test func(*tenfoldStore)) {
+	needsDirect(t)
+	testscale.Require(t, testscale.CI)
+	if sizes.Current() != "" {
+		t.Skip("the counts are those of the default sizes")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		const overhead = 40 // of a key and a row's head
+		s := &tenfoldStore{counts: &readCounts{FS: disk.Memory()}, rowBytes: rowBytes, rowsEach: rowsEach}
+		s.rows = 10 * tenfoldMemory / (rowBytes + overhead) / rowsEach * rowsEach
+		s.scaleModel = newScaleModel(t, s.counts, true, func(o *Options) {
+			o.shrink, o.CacheBytes, o.RowBytes = shrink, tenfoldMemory/8, -1
+		})
+		s.load(0, s.rows)
+		check(t, s.Flush(t.Context()))
+		time.Sleep(reclaimPause)
+		// The memtables are not to scale. They get an eighth of the cache, as on a node with 8 GiB.
+		m := s.db.Metrics().MemTable
+		s.cache.Reserve(tenfoldMemory/64 - int(m.Size+m.ZombieSize))
+		test(s)
+	})
+}
+
+func (s *tenfoldStore) mutation(i int) row.Mutation {
+	value := make([]byte, s.rowBytes)
+	_, _ = s.source.Read(value)
+	return scattered(insert(testTable, fmt.Sprintf("%08d", i/s.rowsEach), uint32Key(i%s.rowsEach), 1, string(value)))
+}
+
+func (s *tenfoldStore) load(from, to int) {
+	var batch []row.Mutation
+	for i := from; i < to; i++ {
+		if batch = append(batch, s.mutation(i)); len(batch)*s.rowBytes > 32<<10 || i == to-1 {
+			apply(s.t, s.Engine, batch...)
+			batch = batch[:0]
+			time.Sleep(50 * time.Millisecond)
+		}
+	}
+	time.Sleep(reclaimPause)
+}
+
+// reads returns the mean number of read calls for a slice of so many rows, after a warm-up.
+func (s *tenfoldStore) reads(rows int) float64 {
+	const times = 1000
+	var before int64
+	for i := -times; i < times; i++ {
+		if i == 0 {
+			before = s.counts.blobReads.Load() + s.counts.tableReads.Load()
+		}
+		first := s.random.IntN(s.rows) / rows * rows
+		m, last := s.mutation(first), uint32Key(first%s.rowsEach+rows-1)
+		spec := ReadSpec{Storage: testTable, Token: m.Token, Key: m.Key, Now: testNow,
+			Slices: []Slice{{m.Rows[0].Clustering, []byte(last + "\x00")}}}
+		if page := must(s.Read(s.t.Context(), &spec, nil)); len(page) < rows*s.rowBytes {
+			s.t.Fatalf("row %d: the page has only %d bytes", first, len(page))
+		}
+	}
+	return float64(s.counts.blobReads.Load()+s.counts.tableReads.Load()-before) / times
+}
+
+func (s *tenfoldStore) addHeader() {
+	apply(s.t, s.Engine, headerMutation(testTable, "deleted", row.Header{Deletion: 1}))
+}
+
+func TestTenfoldDataOfSmallRows(t *testing.T) {
+	withTenfoldStore(t, 100, 1, 8, func(s *tenfoldStore) {
+		s.wantAtMost("reads", s.reads(1), 1.2)
+		s.addHeader()
+		s.wantAtMost("reads with headers", s.reads(1), 1.2)
+	})
+}
+
+func TestTenfoldDataLargeRowsFollowTheWorkload(t *testing.T) {
+	withTenfoldStore(t, 1000, 1, 16, func(s *tenfoldStore) {
+		s.t.Logf("reads in blob files: %.2f", s.reads(1))
+		if time.Sleep(reclaimPause); s.depth() == 0 || s.blobs.rewriter.rewritten.Load() > 0 {
+			s.t.Fatal("a few reads took the rows out of their blob files")
+		}
+		before := writtenBytes(s.db.Metrics())
+		s.reads(1)
+		s.reads(1)
+		time.Sleep(reclaimPause)
+		s.wantAtMost("written for the return", (writtenBytes(s.db.Metrics())-before)/(10*tenfoldMemory), 2)
+		s.wantAtMost("reads", s.reads(1), 1.2)
+		s.addHeader()
+		s.wantAtMost("reads with headers", s.reads(1), 1.2)
+		if s.load(s.rows, s.rows*3/2); !s.blobs.selection.has(testTable) {
+			s.t.Error("a bulk load got no blob files")
+		}
+	})
+}
+
+func TestTenfoldDataInWidePartitions(t *testing.T) {
+	withTenfoldStore(t, 1000, 100, 8, func(s *tenfoldStore) {
+		s.wantAtMost("reads", s.reads(1), 1.2)
+		s.wantAtMost("reads for ten rows", s.reads(10), 2.7)
+		s.addHeader()
+		s.wantAtMost("reads with headers", s.reads(1), 1.2)
+	})
+}
+
+func TestNarrowedRowIsSmallAndNotCached(t *testing.T) {
+	e := openTest(t, disk.Memory(), func(o *Options) { o.RowBytes = 64 << 20 })
+	defer func() { check(t, e.Close()) }()
+	var b row.Builder
+	for i := range 3000 {
+		b.Add(row.Cell{Column: 1, Timestamp: 1, Path: []byte(uint32Key(i)), Value: []byte("value")})
+	}
+	m := rowMutation(testTable, "k", "", b.Append(nil))
+	apply(t, e, m, headerMutation(testTable, "static", row.Header{Deletion: row.NoDeletion, Static: b.Append(nil)}))
+	for _, key := range []string{"k", "static"} {
+		whole := partition(testTable, key)
+		whole.Slices = []Slice{{[]byte{}, []byte{0}}}
+		one := whole
+		one.Elements = []row.Elements{{Column: 1, Start: []byte(uint32Key(7)), End: []byte(uint32Key(8))}}
+		small, large := len(must(e.Read(t.Context(), &one, nil))), len(must(e.Read(t.Context(), &whole, nil)))
+		if small > 100 || large < len(m.Rows[0].Fragment) {
+			t.Errorf("%s: an element takes %d bytes, and then the row %d", key, small, large)
+		}
+	}
+}
