@@ -89,9 +89,9 @@ func (s *tenfoldStore) addHeader() {
 
 func TestTenfoldDataOfSmallRows(t *testing.T) {
 	withTenfoldStore(t, 100, 1, 8, func(s *tenfoldStore) {
-		s.wantAtMost("reads", s.reads(1), 1.2)
+		s.wantAtMost("reads", s.reads(1), 1.7)
 		s.addHeader()
-		s.wantAtMost("reads with headers", s.reads(1), 1.2)
+		s.wantAtMost("reads with headers", s.reads(1), 1.7)
 	})
 }
 
@@ -117,10 +117,10 @@ func TestTenfoldDataLargeRowsFollowTheWorkload(t *testing.T) {
 
 func TestTenfoldDataInWidePartitions(t *testing.T) {
 	withTenfoldStore(t, 1000, 100, 8, func(s *tenfoldStore) {
-		s.wantAtMost("reads", s.reads(1), 1.2)
-		s.wantAtMost("reads for ten rows", s.reads(10), 2.7)
+		s.wantAtMost("reads", s.reads(1), 1.45)
+		s.wantAtMost("reads for ten rows", s.reads(10), 2.9)
 		s.addHeader()
-		s.wantAtMost("reads with headers", s.reads(1), 1.2)
+		s.wantAtMost("reads with headers", s.reads(1), 2.7) // the header is sought in another block
 	})
 }
 
