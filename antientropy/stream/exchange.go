@@ -130,7 +130,7 @@ func (p *pair) exchange(ctx context.Context, ivs []merkle.Interval, heads bool) 
 		}
 	}
 	if len(first) > 0 {
-		if err := p.remote.push(ctx, out.take()); err != nil {
+		if err := p.send(ctx, out.take()); err != nil {
 			return err
 		}
 		again, err := p.remote.lists(ctx, first, false)
@@ -216,7 +216,7 @@ func (p *pair) move(ctx context.Context, ivs []merkle.Interval, theirs [][]uint6
 			return err
 		}
 	}
-	return p.remote.push(ctx, out.take())
+	return p.send(ctx, out.take())
 }
 
 // lacking is intervals and, for each, the hashes of the peer's items that this node lacks.
@@ -346,7 +346,7 @@ func (p *pair) push(ctx context.Context, iv *merkle.Interval, d *diff, heads boo
 			return true
 		}
 		if out.bytes >= replyBytes && !out.continuesSmall(it) {
-			if failed = p.remote.push(ctx, out.take()); failed != nil {
+			if failed = p.send(ctx, out.take()); failed != nil {
 				return false
 			}
 		}
@@ -363,6 +363,17 @@ func (p *pair) push(ctx context.Context, iv *merkle.Interval, d *diff, heads boo
 		return &ownError{err}
 	}
 	return failed
+}
+
+// send pushes rows of this node, once they are durable here.
+func (p *pair) send(ctx context.Context, mutations [][]byte) error {
+	if len(mutations) == 0 {
+		return nil
+	}
+	if err := p.scan.awaitDurable(ctx); err != nil {
+		return &ownError{err}
+	}
+	return p.remote.push(ctx, mutations)
 }
 
 // gain notes where this node gained something.

@@ -13,6 +13,8 @@ const (
 	paceBurst = 5 * time.Millisecond
 	// leastWait is what a timer is worth: shorter waits add up.
 	leastWait = time.Millisecond
+	// turnsPerSecond bounds what one reader takes at a time, because all others wait until that is paid for.
+	turnsPerSecond = 32
 )
 
 // Pace applies anti_entropy_throttle to all that a node reads to repair, purge and scrub, for itself and for others.
@@ -21,6 +23,16 @@ type Pace struct{ limit *throttle.Limit }
 
 // NewPace makes a pace under a node's throttle of repair.
 func NewPace(limit *throttle.Limit) *Pace { return &Pace{limit} }
+
+// bound returns how many of n bytes should be read at once.
+func (p *Pace) bound(n int) int {
+	if p != nil {
+		if rate, _ := p.limit.Rate(); rate > 0 {
+			return int(min(int64(n), rate/turnsPerSecond))
+		}
+	}
+	return n
+}
 
 // Take accounts for n bytes, and waits until they are due or the throttle changes.
 func (p *Pace) Take(ctx context.Context, n int) error {

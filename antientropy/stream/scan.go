@@ -23,8 +23,10 @@ type Store interface {
 }
 
 var (
-	// pageBytes is read at a time, and hashed without a checkpoint.
+	// pageBytes is the size of a scan's first page.
 	pageBytes = sizes.Vary("stream.pageBytes", 32<<10, 128)
+	// maxPageBytes bounds the later pages, which double. Each page seeks in all levels, and starts the readahead anew.
+	maxPageBytes = sizes.Vary("stream.maxPageBytes", 1<<20, 512)
 	// stepBytes bounds what one request has read at a time; the rest is asked for again.
 	stepBytes = sizes.Vary("stream.stepBytes", 4<<20, 512)
 )
@@ -54,6 +56,9 @@ type scanner struct {
 	until time.Time // a scan stops behind the page at which this is past; zero: no bound
 	read  uint64    // bytes
 	buf   []byte
+
+	// unsynced must be awaited before anything that was read is sent, or counts as repaired.
+	unsynced storage.Unsynced
 }
 
 // scan visits an interval's items in order. It gives where it stopped for want of left or time; nil: everything was visited, or visit said false.
@@ -65,7 +70,12 @@ func (s *scanner) scan(ctx context.Context, iv *merkle.Interval, visit func(*ite
 			return 0, nil, err
 		}
 		s.buf = page
-		stop, err := walk(page, spec.After, s.heads, h, visit)
+		var steps sched.Steps
+		defer steps.End()
+		stop, err := walk(page, spec.After, s.heads, h, func(it *item) bool {
+			_ = steps.Add(ctx, 1+len(it.bytes)>>10) // the pace reports that ctx has ended
+			return visit(it)
+		})
 		return len(page), stop, err
 	})
 }
@@ -76,7 +86,7 @@ type pageReader func(context.Context, *storage.ReadSpec) (int, *row.Position, er
 // pages reads an interval page by page, as one task.
 func (s *scanner) pages(ctx context.Context, iv *merkle.Interval, read pageReader) (*merkle.Bound, error) {
 	spec := storage.ReadSpec{Storage: s.table, Range: vnodes.Range{Start: iv.Lower.Token, End: iv.Upper.Token}, Now: s.now, ByteLimit: pageBytes,
-		After: iv.Lower.Position(), Until: iv.Upper.Position(), NoRows: s.heads}
+		After: iv.Lower.Position(), Until: iv.Upper.Position(), NoRows: s.heads, Unsynced: &s.unsynced}
 	if spec.After != nil {
 		spec.Range.Start-- // the partition itself may go on
 	}
@@ -113,7 +123,23 @@ func (s *scanner) pages(ctx context.Context, iv *merkle.Interval, read pageReade
 		if spec.After = at.Position(); spec.After == nil {
 			spec.Range.Start = at.Token
 		}
+		spec.ByteLimit = s.nextPageBytes(spec.ByteLimit)
 	}
+}
+
+// awaitDurable returns once all that the scanner has read is durable.
+func (s *scanner) awaitDurable(ctx context.Context) (err error) {
+	sched.Wait(ctx, func() { err = s.unsynced.Await(ctx) })
+	return err
+}
+
+// nextPageBytes returns the size of the page that follows one of a given size.
+func (s *scanner) nextPageBytes(last int) int {
+	next := s.pace.bound(min(2*last, maxPageBytes))
+	if s.left >= 0 {
+		next = min(next, s.left)
+	}
+	return max(next, pageBytes)
 }
 
 // walk visits a page's items. A page that goes on inside a partition repeats its header, which was visited before.

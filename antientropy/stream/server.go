@@ -302,6 +302,9 @@ func (s *Server) answer(ctx context.Context, r *Request, ivs []merkle.Interval) 
 		}
 	}
 	skip, after, err := a.run(ctx)
+	if err == nil {
+		err = a.scanner.awaitDurable(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -141,7 +141,19 @@ func (s *Session) Run(ctx context.Context, peers []Peer) (*Outcome, error) {
 			}
 		}
 	}
-	return out, nil
+	return out, awaitOwnReads(ctx, &local, pairs)
+}
+
+// awaitOwnReads returns once all that a session has read on this node is durable.
+func awaitOwnReads(ctx context.Context, local *scanner, pairs []*pair) error {
+	err := local.awaitDurable(ctx)
+	for i := 0; err == nil && i < len(pairs); i++ {
+		err = pairs[i].scan.awaitDurable(ctx)
+	}
+	if err != nil {
+		return &ownError{err}
+	}
+	return nil
 }
 
 // askRoots asks those peers at once for the sums of the range's first cut whose sums aren't known.

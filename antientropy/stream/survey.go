@@ -134,6 +134,9 @@ func (s *RangeSurvey) Own(ctx context.Context, all []TableRange) []Summary {
 			}
 		}
 	}
+	if scan.awaitDurable(ctx) != nil {
+		clear(found)
+	}
 	return found
 }
 
@@ -262,6 +265,9 @@ func (s *Server) survey(ctx context.Context, r *Request, ivs []merkle.Interval) 
 		if scan.read >= uint64(stepBytes) || words >= replyBytes/8 || time.Now().After(scan.until) {
 			break
 		}
+	}
+	if err := scan.awaitDurable(ctx); err != nil {
+		return nil, err
 	}
 	if err := s.checkRing(r); err != nil { // after the reads: under a newer ring, a range may have been deleted here
 		return nil, err

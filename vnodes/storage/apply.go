@@ -164,6 +164,9 @@ func (e *Engine) prepare(w *write, ms []row.Mutation, points ...series.Batch) (f
 			if t, err = w.tables.find(ms[i].Storage); err != nil {
 				return err
 			}
+			if t.memory == nil {
+				w.slots = append(w.slots, tableSlot(t.id))
+			}
 		}
 		if err := ms[i].CheckSize(); err != nil {
 			return fmt.Errorf("%w: %w", ErrTooLarge, err)

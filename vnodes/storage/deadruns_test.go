@@ -224,7 +224,7 @@ func TestAScanWaitsForTheSyncOfAnOmittedDeletion(t *testing.T) {
 	q := newJobQueue(t)
 	q.partitions = true
 	q.write("deleted", 0, 1, 1)
-	slots := []uint16{doubtSlot(testTable, 0)}
+	slots := []uint16{tableSlot(testTable), doubtSlot(testTable, 0)}
 	q.e.doubt.begin(slots, nil)
 	defer q.e.doubt.end(slots)
 	if q.read(q.head(1)); q.e.counts.doubts.Load() != 1 {

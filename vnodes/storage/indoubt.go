@@ -14,6 +14,8 @@ const (
 	// doubtSlots is how many counters partitions share. A partition that shares one with another that is being written costs its readers a sync, no more.
 	doubtSlots    = 1 << doubtSlotBits
 	doubtSlotBits = 14
+	// tableSlots is how many counters tables share. Storage ids are consecutive, so few tables share one.
+	tableSlots = 1 << 12
 	// doubtMask are the bits of a slot that count: more than writes can be in flight (maxInFlight of maxApplyBytes). Those above are the slot's age.
 	doubtMask = doubtAge - 1
 	doubtAge  = 1 << 28
@@ -26,13 +28,15 @@ const (
 // only what is durable. Else it asks for a sync that begins after its read: the log is one sequence, so that sync covers all it saw. Waiting
 // for the count to fall to zero instead would starve the readers of a hot partition.
 //
+// A write that waits for a sync is also counted in the slot of its table, so that no read waits for another table.
+//
 // A slot that has seen a write end is older than before. So one whose word is what it was, with nothing in doubt, has the same content as then: only what was
 // read under such a word enters the row cache (rowcache.go).
 //
 // Who waited for a sync also waits until the writes that it saw have ended, and the row cache has followed them (rowfollow.go): else the cache would give somebody an older
 // row after this reader has shown the newer one.
 type inDoubt struct {
-	slots  [doubtSlots]partitionSlot
+	slots  [doubtSlots + tableSlots]partitionSlot
 	all    atomic.Uint64 // as a slot's word, for all partitions
 	system atomic.Uint64 // as a slot's word, for system entries that are being written
 	wake   chan struct{} // capacity 1
@@ -61,6 +65,13 @@ func partitionHash(id row.StorageID, token vnodes.Token) uint64 {
 func doubtSlot(id row.StorageID, token vnodes.Token) uint16 { return slotOf(partitionHash(id, token)) }
 
 func slotOf(partition uint64) uint16 { return uint16(partition >> (64 - doubtSlotBits)) }
+
+func tableSlot(id row.StorageID) uint16 { return doubtSlots + uint16(id%tableSlots) }
+
+// inTable reports whether a table may have a write that is not durable.
+func (d *inDoubt) inTable(id row.StorageID) bool {
+	return d.slots[tableSlot(id)].word.Load()&doubtMask != 0
+}
 
 // begin counts a write's partitions, before it is visible; those in ended are also in slots, and lose their entries in the row cache.
 func (d *inDoubt) begin(slots, ended []uint16) {
@@ -111,7 +122,7 @@ func (d *inDoubt) endAll() {
 
 // holds reports whether what was read may be lost: of one partition, or of any where spec is for a range.
 func (d *inDoubt) holds(spec *ReadSpec) bool {
-	if d.all.Load()&doubtMask == 0 {
+	if !d.inTable(spec.Storage) {
 		return false
 	}
 	return spec.Key == nil || d.slots[doubtSlot(spec.Storage, spec.Token)].word.Load()&doubtMask != 0
@@ -120,10 +131,10 @@ func (d *inDoubt) holds(spec *ReadSpec) bool {
 // shortPage is the size up to which looking at a page's partitions costs much less than a sync.
 var shortPage = sizes.Vary("storage.shortPage", 64<<10, 64)
 
-// spares reports whether a short page of a range has no partition in doubt, although others are. A write that the read
-// saw has left its partition in the page, if only as a tombstone, unless rows were counted or searched for.
+// spares reports whether a short page of a range has no partition in doubt, although its table has. A write that the
+// read saw has left its partition in the page, if only as a tombstone, unless rows were counted or searched for.
 func (d *inDoubt) spares(spec *ReadSpec, page []byte) bool {
-	if spec.Key != nil || spec.Count || spec.Match != nil || len(page) > shortPage || d.all.Load()&doubtMask == 0 {
+	if spec.Key != nil || spec.Count || spec.Match != nil || len(page) > shortPage || !d.inTable(spec.Storage) {
 		return false
 	}
 	settled := func(token vnodes.Token) bool {
@@ -177,6 +188,34 @@ func (e *engineCore) durable(ctx context.Context, spec *ReadSpec, t *table, foun
 	if t.memory != nil || !e.doubt.holds(spec) || !found.inDoubt(&e.doubt) {
 		return nil
 	}
+	if spec.Unsynced != nil {
+		spec.Unsynced.core = e
+		return nil
+	}
 	e.counts.doubts.Add(1)
 	return e.doubt.await(ctx)
+}
+
+// Unsynced lets many reads of one engine share a wait for a sync. Nothing that they returned may leave the node, or
+// count as stored, before Await has succeeded. The zero value is ready. It is not safe for concurrent use.
+type Unsynced struct {
+	core *engineCore // nil: all that was read is durable
+}
+
+// Await returns once all that was read so far is durable.
+func (u *Unsynced) Await(ctx context.Context) error {
+	e := u.core
+	if e == nil {
+		return nil
+	}
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	e.counts.doubts.Add(1)
+	err := e.awaitPublished(ctx)
+	if err == nil {
+		u.core = nil
+	}
+	return err
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"syscall"
 	"testing"
 	"time"
@@ -65,6 +66,45 @@ func TestAReadShowsOnlyWhatIsDurable(t *testing.T) {
 		if got := values(readAll(t, e, spec)); len(got) < 2 {
 			t.Errorf("%s: after the sync: %q", name, got)
 		}
+	}
+}
+
+func TestNoReadWaitsForAnotherTable(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	apply(t, e, insert(testTable, "k", "a", 1, "v"))
+	busy := []uint16{tableSlot(testTable + 2), doubtSlot(testTable, tokenOf([]byte("k")))} // their partitions collide
+	e.doubt.begin(busy, nil)
+	defer e.doubt.end(busy)
+	for _, spec := range []ReadSpec{
+		partition(testTable, "k"),
+		{Storage: testTable, Range: everything},
+		{Storage: testTable, Range: everything, Count: true},
+	} {
+		if must(e.Read(t.Context(), &spec, nil)); e.counts.doubts.Swap(0) != 0 {
+			t.Errorf("%+v has waited", spec)
+		}
+	}
+}
+
+func TestUnsyncedReadsShareOneWait(t *testing.T) {
+	for result, want := range map[error]error{nil: nil, syscall.EIO: ErrFailStop} {
+		t.Run(fmt.Sprint(result), func(t *testing.T) {
+			e, verdict := heldSync(t)
+			spec := ReadSpec{Storage: testTable, Range: everything, Unsynced: new(Unsynced)}
+			for range 3 {
+				must(e.Read(t.Context(), &spec, nil))
+			}
+			if err := spec.Unsynced.Await(brief(t)); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("before the sync: %v", err)
+			}
+			for range cap(verdict) {
+				verdict <- result
+			}
+			if err := spec.Unsynced.Await(t.Context()); !errors.Is(err, want) {
+				t.Errorf("after the sync: %v, want %v", err, want)
+			}
+		})
 	}
 }
 

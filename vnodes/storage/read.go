@@ -85,6 +85,8 @@ type ReadSpec struct {
 
 	// Remains accepts a range that lacks damaged rows, once all of its readable rows are salvaged. It travels as its own verb.
 	Remains bool
+	// Unsynced, if set, takes over the wait for a sync from a read of a range. It doesn't travel.
+	Unsynced *Unsynced
 
 	// OmitDead is how many dead rows and headers, from the first on, the page replaces by their hash (row.Omitted).
 	OmitDead int

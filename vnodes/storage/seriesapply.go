@@ -116,6 +116,7 @@ func (st *seriesTables) addPoints(w *write, b *series.Batch) error {
 		w.batch = st.db.NewBatch()
 	}
 	def := t.series.def.Load()
+	w.slots = append(w.slots, tableSlot(t.id))
 	for r := b.Read(); r.Next(); {
 		w.slots = append(w.slots, doubtSlot(t.id, r.Token))
 		for rows := r.Rows; len(rows) > 0; {

@@ -32,6 +32,7 @@ const seriesWork = 256
 func (e *Engine) ReadPieces(ctx context.Context, spec *ReadSpec, v PieceVisitor) (read int, stop *row.Position, err error) {
 	s, err := e.OpenSeries(ctx, &SeriesSpec{
 		Storage: spec.Storage, Range: spec.Range, After: spec.After, MinTime: math.MinInt64, MaxTime: math.MaxInt64,
+		unsynced: spec.Unsynced,
 	})
 	if err != nil {
 		return 0, nil, err

@@ -25,6 +25,8 @@ type SeriesSpec struct {
 
 	MinTime, MaxTime int64 // in ticks, both included
 	Reverse          bool  // a series' pieces come last first
+
+	unsynced *Unsynced // see ReadSpec
 }
 
 // SeriesReader is a SeriesScan for other layers.
@@ -91,7 +93,7 @@ func (e *Engine) OpenSeries(ctx context.Context, spec *SeriesSpec) (*SeriesScan,
 }
 
 func (s *SeriesScan) open() error {
-	e, asRead := s.core, &ReadSpec{Storage: s.spec.Storage, Token: s.spec.Token, Key: s.spec.Key}
+	e, asRead := s.core, &ReadSpec{Storage: s.spec.Storage, Token: s.spec.Token, Key: s.spec.Key, Unsynced: s.spec.unsynced}
 	t, err := e.tables.Load().find(s.spec.Storage)
 	if err != nil {
 		return fmt.Errorf("storage: scan: %w", err)

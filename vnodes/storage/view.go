@@ -66,7 +66,7 @@ func (si *Indexes) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]
 		page, err := v.read(si.db, buf)
 		si.counts.entries.Add(uint64(v.work))
 		whole := before.sawAll(&si.doubt)
-		if err == nil && (!whole || v.found.inDoubt(&si.doubt)) {
+		if err == nil && (!whole || si.doubt.inTable(x.Table) && v.found.inDoubt(&si.doubt)) {
 			err = si.awaitPublished(ctx) // and durable
 		}
 		si.sweepSoon(v.found) // also after a timeout

@@ -18,6 +18,15 @@ func Join(ctx context.Context) (_ context.Context, task *Task, end func()) {
 	return ctx, task, task.End
 }
 
+// Wait calls f during a pause of the task that Join has put into ctx, if there is one.
+func Wait(ctx context.Context, f func()) {
+	if task := sharedTask(ctx); task != nil {
+		task.Pause()
+		defer task.Resume()
+	}
+	f()
+}
+
 // sharedTask returns the task that Steps use under a context, or nil.
 func sharedTask(ctx context.Context) *Task {
 	if f := From(ctx); f != nil && f.tag.Class != Control {
