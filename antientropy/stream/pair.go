@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -92,6 +93,8 @@ func (p *pair) compare(ctx context.Context, own []merkle.Sum, later []*pair) err
 
 // again compares intervals in which this node gained something.
 func (p *pair) again(ctx context.Context, gained []merkle.Interval) error {
+	ctx, _, end := sched.Join(ctx)
+	defer end()
 	own := make([]merkle.Sum, len(gained))
 	for i := range gained {
 		_, err := p.scan.sum(ctx, &gained[i], anyChunk, func(it *item) { add(&own[i], it) })
@@ -120,8 +123,14 @@ func differing(to []piece, iv *merkle.Interval, own, theirs []merkle.Sum, heads 
 	return to
 }
 
-// descend cuts differing pieces finer, depth first and in order, until they are leaves.
+// descend cuts differing pieces finer, depth first and in order, until they are leaves. It is one task, or each
+// small scan would queue for a slice.
 func (p *pair) descend(ctx context.Context, frontier []piece) error {
+	if len(frontier) == 0 {
+		return nil
+	}
+	ctx, _, end := sched.Join(ctx)
+	defer end()
 	stack := [][]piece{frontier}
 	for len(stack) > 0 {
 		top := stack[len(stack)-1]

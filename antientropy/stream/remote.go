@@ -42,6 +42,7 @@ func (r *remote) call(ctx context.Context, verb rpc.Verb, q *Request) (*Reply, e
 	if err != nil {
 		return nil, err
 	}
+	defer sched.Pause(ctx)()
 	wait, timeout := shedWait, callTimeout
 	if q.Op == OpSurvey {
 		timeout = surveyTimeout
@@ -75,6 +76,7 @@ func shed(err error) bool {
 }
 
 func sleep(ctx context.Context, d time.Duration) error {
+	defer sched.Pause(ctx)()
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

@@ -128,9 +128,9 @@ func (s *scanner) pages(ctx context.Context, iv *merkle.Interval, read pageReade
 }
 
 // awaitDurable returns once all that the scanner has read is durable.
-func (s *scanner) awaitDurable(ctx context.Context) (err error) {
-	sched.Wait(ctx, func() { err = s.unsynced.Await(ctx) })
-	return err
+func (s *scanner) awaitDurable(ctx context.Context) error {
+	defer sched.Pause(ctx)()
+	return s.unsynced.Await(ctx)
 }
 
 // nextPageBytes returns the size of the page that follows one of a given size.

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -217,6 +218,7 @@ func (s *Session) apply(ctx context.Context, mutations [][]byte) error {
 }
 
 func (s *Session) applyPart(ctx context.Context, mutations [][]byte) error {
+	defer sched.Pause(ctx)()
 	ch := make(chan error, 1)
 	s.Apply(s.Needs, s.Ring, mutations, func(err error) { ch <- err })
 	select {

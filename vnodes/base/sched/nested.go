@@ -18,13 +18,14 @@ func Join(ctx context.Context) (_ context.Context, task *Task, end func()) {
 	return ctx, task, task.End
 }
 
-// Wait calls f during a pause of the task that Join has put into ctx, if there is one.
-func Wait(ctx context.Context, f func()) {
-	if task := sharedTask(ctx); task != nil {
-		task.Pause()
-		defer task.Resume()
+// Pause pauses the task that Join has put into ctx, if there is one.
+func Pause(ctx context.Context) (resume func()) {
+	task := sharedTask(ctx)
+	if task == nil {
+		return func() {}
 	}
-	f()
+	task.Pause()
+	return task.Resume
 }
 
 // sharedTask returns the task that Steps use under a context, or nil.
