@@ -55,9 +55,14 @@ func (e *engineCore) blobRemains(number uint64) (*direct.BlobRemains, error) {
 	return r, nil
 }
 
+// entryFilter reports whether the copy of a damaged SSTable needs an entry.
+type entryFilter func(*direct.Entry) bool
+
+func everyEntry(*direct.Entry) bool { return true }
+
 // openReadable takes the unreadable entries out of a store that no node uses, and opens it for reads. It calls found
 // before it changes a file.
-func openReadable(ctx context.Context, o Options, found func([]Damage) error) (*Engine, error) {
+func openReadable(ctx context.Context, o Options, needed entryFilter, found func([]Damage) error) (*Engine, error) {
 	e, err := OpenToScrub(o)
 	if err != nil {
 		return nil, err
@@ -67,7 +72,7 @@ func openReadable(ctx context.Context, o Options, found func([]Damage) error) (*
 		err = found(so.Damage)
 	}
 	for i := 0; err == nil && i < len(so.Damage); i++ {
-		err = e.Integrity.dropUnreadable(ctx, &so.Damage[i])
+		err = e.Integrity.dropUnreadable(ctx, &so.Damage[i], needed)
 	}
 	if err := errors.Join(err, e.Close()); err != nil {
 		return nil, err
@@ -78,9 +83,9 @@ func openReadable(ctx context.Context, o Options, found func([]Damage) error) (*
 
 // dropUnreadable replaces a damaged SSTable by a file with its readable entries. The readable values of a damaged blob
 // file move to the SSTables that refer to them. The store must be opened again before Pebble reads these files.
-func (in *Integrity) dropUnreadable(ctx context.Context, d *Damage) error {
+func (in *Integrity) dropUnreadable(ctx context.Context, d *Damage, needed entryFilter) error {
 	if d.table != nil {
-		return in.replaceFile(ctx, d.table, func(*direct.Entry) bool { return true })
+		return in.replaceFile(ctx, d.table, needed)
 	}
 	if d.blob == nil {
 		return fmt.Errorf("%w: %s: %w", ErrCorrupt, d.File, d.Why)

@@ -15,13 +15,13 @@ import (
 func OpenRemains(
 	ctx context.Context, fs disk.FS, dir string, tables []row.StorageID, definitions map[row.StorageID]series.Definition,
 ) (*Engine, error) {
-	return openRemains(ctx, fs, dir, tables, definitions, func([]Damage) error { return nil })
+	return openRemains(ctx, fs, dir, tables, definitions, everyEntry, func([]Damage) error { return nil })
 }
 
 // openRemains is OpenRemains that passes the damage of rows to found, before it is forgotten.
 func openRemains(
 	ctx context.Context, fs disk.FS, dir string, tables []row.StorageID, definitions map[row.StorageID]series.Definition,
-	found func([]Damage) error,
+	needed entryFilter, found func([]Damage) error,
 ) (*Engine, error) {
 	o := Options{FS: fs, Dir: dir, CacheBytes: minCacheBytes, RowBytes: 1}
 	finish := func(e *Engine, r Rescued) error {
@@ -40,7 +40,7 @@ func openRemains(
 	if _, err := Rescue(ctx, o, RescueOptions{Finish: finish}); err != nil {
 		return nil, err
 	}
-	e, err := openReadable(ctx, o, found)
+	e, err := openReadable(ctx, o, needed, found)
 	if err != nil {
 		return nil, err
 	}

@@ -258,7 +258,7 @@ func (r *rescue) replaceSSTables(ctx context.Context, in *Integrity) error {
 	for i := 0; err == nil && i < len(found.Damage); i++ {
 		d := &found.Damage[i]
 		if err = r.note(d.File, d.Why, joinLost(lost[d.File])); err == nil {
-			err = in.dropUnreadable(context.WithoutCancel(ctx), d)
+			err = in.dropUnreadable(context.WithoutCancel(ctx), d, everyEntry)
 		}
 	}
 	return err

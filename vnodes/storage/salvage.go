@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 // This file moves the readable rows of a cut from its checkpoint (cutrecord.go) back into the store.
@@ -122,7 +123,8 @@ func (s *salvage) moveRows(ctx context.Context, dir string) (err error) {
 			definitions[span.Storage] = *store.def.Load()
 		}
 	}
-	s.from, err = openRemains(ctx, s.in.fs.FS, dir, slices.Compact(tables), definitions, func(damage []Damage) error {
+	tables = slices.Compact(tables)
+	s.from, err = openRemains(ctx, s.in.fs.FS, dir, tables, definitions, s.needs, func(damage []Damage) error {
 		for _, d := range damage {
 			if len(d.Missing) > 0 {
 				s.cut.Holes = append(s.cut.Holes, d.hole())
@@ -150,6 +152,18 @@ func (s *salvage) moveRows(ctx context.Context, dir string) (err error) {
 		}
 	}
 	return nil
+}
+
+// needs reports whether an entry of a damaged file may matter to the salvage. A cut is usually a small part of the file,
+// and the store has kept the rest.
+func (s *salvage) needs(e *direct.Entry) bool {
+	key := e.Key.UserKey
+	if len(key) < fixedBytes || e.Blob != nil || tableOf(key) == 0 || s.in.series.has(tableOf(key)) {
+		return true
+	}
+	token := tokenOfBound(key)
+	at := Span{tableOf(key), token, token}
+	return slices.ContainsFunc(s.cut.Lost, func(lost Span) bool { return lost.includes(at) })
 }
 
 // moveRange salvages a range of a span. REQUIRES: the ranges before it are salvaged.

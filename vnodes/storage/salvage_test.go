@@ -321,3 +321,47 @@ func TestSalvageFreesItsCheckpointAsItGoes(t *testing.T) {
 	}
 	check(t, e.Close())
 }
+
+// measuredSalvage notes the size of a file while rows are restored.
+type measuredSalvage struct {
+	intoStore
+	path string
+	size int64
+}
+
+func (s *measuredSalvage) Restore(ms []row.Mutation) error {
+	s.size = must(s.fs.Stat(s.path)).Size()
+	return s.intoStore.Restore(ms)
+}
+
+func TestSalvageCopiesOnlyTheCutOfADamagedFile(t *testing.T) {
+	const rows = 2000
+	fs := disk.Crashable()
+	e := openTest(t, fs, healing, uncompacted)
+	defer func() { check(t, e.Close()) }()
+	var ms []row.Mutation
+	for i := range rows {
+		ms = append(ms, insert(testTable, fmt.Sprint(i), "c", 1, fmt.Sprint(rand.New(rand.NewPCG(uint64(i), 0)).Perm(20))))
+		ms[i].Token = vnodes.Token(i / 10)
+	}
+	check(t, e.ApplyParts(ms))
+	path := flushedFile(t, e)
+	whole := must(fs.Stat(path)).Size()
+	check(t, disk.FlipBit(fs, path, 0.3))
+	check(t, e.Integrity.CutOutDamage(t.Context(), scrubbed(t, e)))
+	dir := e.Integrity.checkpointOf(must(e.Integrity.cuts())[0])
+	to := &measuredSalvage{intoStore: intoStore{e}, path: fs.PathJoin(dir, fs.PathBase(path))}
+	if must(e.Integrity.Salvage(t.Context(), to)); to.size == 0 || to.size > whole/4 {
+		t.Errorf("%d of %d bytes were copied", to.size, whole)
+	}
+}
+
+func TestCompactionsAreUrgentWhileACutWaits(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	_, stop := e.suspects.untilStarved(t.Context())
+	during := e.urgency(compactionJob)
+	if stop(); during != sched.RecoveryUrgency || e.urgency(compactionJob) != 0 {
+		t.Errorf("the urgency is %d during a cut, and %d after it", during, e.urgency(compactionJob))
+	}
+}

@@ -74,10 +74,13 @@ func (e *engineCore) urgency(job string) int {
 	if e.pace.rate.Load() != 0 || e.closing.Load() || e.space.full.Load() {
 		return overdue
 	}
-	if job == compactionJob {
-		return min(max(int(e.pace.sublevels.Load())-calmL0, 0), overdue)
-	}
 	least := 0
+	if job == compactionJob {
+		if e.suspects.awaitsCompaction() {
+			least = sched.RecoveryUrgency
+		}
+		return min(max(int(e.pace.sublevels.Load())-calmL0, least), overdue)
+	}
 	if e.flushing.awaited.Load() > 0 {
 		least = sched.MaxUrgency
 	}

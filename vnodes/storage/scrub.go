@@ -196,7 +196,10 @@ func (in *Integrity) scrubFile(ctx context.Context, f *pebble.SSTableInfo) (*Dam
 	var unsound direct.Gap
 	if why == nil {
 		defer func() { _ = r.Close() }() // it was only read
-		if why = r.ValidateBlockChecksums(); why == nil {
+		if !in.checksumsHold(&task, r, in.pathOf(f)) {
+			why = r.ValidateBlockChecksums() // which names the damage
+		}
+		if why == nil {
 			unsound.First, unsound.Last, why = in.series.unsoundChunks(ctx, r, f)
 		}
 	}
@@ -213,6 +216,21 @@ func (in *Integrity) scrubFile(ctx context.Context, f *pebble.SSTableInfo) (*Dam
 		return nil, nil
 	}
 	return d, nil
+}
+
+// checksumsHold verifies the blocks of an SSTable as they are stored. Pebble would also decompress them, which takes
+// most of its time.
+func (in *Integrity) checksumsHold(task *sched.Task, r *sstable.Reader, path string) bool {
+	layout, err := r.Layout() // which verifies the indexes and the metaindex
+	if err != nil {
+		return false
+	}
+	file, err := in.fs.Open(path)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = file.Close() }() // it was only read
+	return direct.CheckBlocks(slicedFile{file, task}, layout) == nil
 }
 
 // slicedFile has a checkpoint before each read, because Pebble verifies a whole SSTable in one call.

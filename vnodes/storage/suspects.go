@@ -130,6 +130,9 @@ func (s *suspects) untilStarved(ctx context.Context) (_ context.Context, stop fu
 	}
 }
 
+// awaitsCompaction reports whether a cut waits for the compaction of a damaged file.
+func (s *suspects) awaitsCompaction() bool { return s.onRetry.Load() != nil }
+
 // asDamage returns an error as an ErrDamaged if metDamage was told of its cause, and otherwise nil.
 func (e *engineCore) asDamage(err error) error {
 	if errors.Is(err, ErrDamaged) {

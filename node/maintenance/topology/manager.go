@@ -250,7 +250,7 @@ func (tm *Manager) Run(ctx context.Context) {
 		m, ok := st.Member(tm.Self)
 		tm.resumed = ok && m.State != vnodes.StateWaiting
 	}
-	background.Loop(ctx, background.Job{Name: "topology", AtStart: true, Wake: tm.wakeup, Step: tm.followRing})
+	background.Loop(ctx, background.Job{Name: topologyJob, AtStart: true, Wake: tm.wakeup, Step: tm.followRing})
 }
 
 // followRing notes this node's state in the ring, and does what that requires.
@@ -277,6 +277,7 @@ func (tm *Manager) followRing(ctx context.Context, run *background.Run) error {
 		tm.seenRing, tm.seenAt, tm.answers = st.RingEpoch, time.Now(), newRingAnswers()
 		tm.departure.reverse()
 	}
+	setMoveUrgency(tm.Scheduler, st)
 	wait, err := tm.advance(ctx, st, m)
 	if lacksRoom(tm.Store, m, err) {
 		err = errors.Join(err, tm.makeRoom(ctx, m))

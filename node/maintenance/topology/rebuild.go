@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -68,6 +69,8 @@ func (rb *Rebuilder) Unreadable(id row.StorageID) bool {
 	return rb.pending.Contains(id) || rb.Outdated()
 }
 
+const rebuildJob = "rebuild"
+
 // maxRebuildPause bounds the pause after a failed rebuild, which doubles from retryInterval on.
 const maxRebuildPause = 5 * time.Second
 
@@ -82,6 +85,8 @@ func (rb *Rebuilder) Rebuild(ctx context.Context) {
 		if len(rb.Store.Integrity.Loss().Spans) == 0 {
 			run.Skip()
 		}
+		rb.Scheduler.SetUrgency(rebuildJob, sched.RecoveryUrgency)
+		defer rb.Scheduler.SetUrgency(rebuildJob, 0)
 		err := rb.rebuildAll(ctx)
 		if err == nil {
 			rb.waitsFor.Store(nil)
@@ -97,7 +102,7 @@ func (rb *Rebuilder) Rebuild(ctx context.Context) {
 		pause = min(2*pause, maxRebuildPause)
 		return err
 	}
-	background.Loop(ctx, background.Job{Name: "rebuild", AtStart: true, Wake: rb.Store.Integrity.LossChanged(), Step: step})
+	background.Loop(ctx, background.Job{Name: rebuildJob, AtStart: true, Wake: rb.Store.Integrity.LossChanged(), Step: step})
 }
 
 // WaitsFor says why damaged rows are not rebuilt, or returns "".

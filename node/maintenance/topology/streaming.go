@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -25,6 +26,18 @@ var (
 	streamWorkers = sizes.Vary("topology.streamWorkers", 4, 1)
 	streamPage    = sizes.Vary("topology.streamPage", 1<<20, 128)
 )
+
+const topologyJob = "topology"
+
+// setMoveUrgency gives sources and targets a larger share while they restore the replicas of a lost member.
+func setMoveUrgency(s *sched.Scheduler, st *metalog.State) {
+	urgency := 0
+	if slices.ContainsFunc(st.Ring.Nodes(), isRemoving) {
+		urgency = sched.RecoveryUrgency
+	}
+	s.SetUrgency(topologyJob, urgency)
+	s.SetUrgency(stream.Streaming.Owner, urgency)
+}
 
 // streamRanges streams all ranges of which this node is a target, syncs them to disk, and reports the ring as streamed.
 // A leaving node hands over its hints and logged batches before it reports. An absent node catches up first.

@@ -25,6 +25,10 @@ func (c Class) String() string { return [...]string{"short", "bulk", "maintenanc
 // MaxUrgency gives a job as much CPU as all clients together.
 const MaxUrgency = clientsWeight - 1
 
+// RecoveryUrgency is that of work which restores a lost replica. It gets 5/13 of a saturated node, so that requests
+// take less than twice as long.
+const RecoveryUrgency = 4
+
 // Tag says whose work something is. It travels with requests between nodes.
 type Tag struct {
 	Class Class
