@@ -61,16 +61,20 @@ func (m *Node) HasFinding(ctx context.Context, checks ...string) (bool, error) {
 
 // AwaitHealed returns once the node has no damaged file, lacks no rows, and sees all members up.
 func (m *Node) AwaitHealed(ctx context.Context) error {
+	healing := func() bool {
+		found, err := m.HasFinding(ctx, "damage", "rebuild")
+		return found || err != nil
+	}
 	return m.Await(ctx, func(s api.Status) bool {
 		for i := range s.Nodes {
 			if s.Nodes[i].State != "up" {
 				return false
 			}
 		}
-		if found, err := m.Scrub(ctx); err != nil || len(found.Damaged) > 0 {
+		if healing() { // a scrub would compete with it
 			return false
 		}
-		healing, err := m.HasFinding(ctx, "damage", "rebuild")
-		return !healing && err == nil
+		found, err := m.Scrub(ctx)
+		return err == nil && len(found.Damaged) == 0 && !healing()
 	})
 }
