@@ -50,6 +50,14 @@ func (op *writeOp) verb() rpc.Verb {
 	return rpc.VerbWrite
 }
 
+// firstToken returns the token of a node's first mutation, which chooses the call's connection. Points have none.
+func (op *writeOp) firstToken(n *nodeWrite) vnodes.Token {
+	if len(op.r.Points) > 0 {
+		return 0
+	}
+	return op.r.Writes[n.targets[0]].Mutation.Token
+}
+
 // planPoints is plan for a request of points.
 func (op *writeOp) planPoints() error {
 	var parts []pointsPart

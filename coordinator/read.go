@@ -449,6 +449,9 @@ func (r *replicaRead) remote(spec *storage.ReadSpec) {
 	r.call = rpc.Call{To: op.c.Cluster.Peer(r.node), Verb: rpc.VerbRead, Timeout: left, Trace: op.r.Trace, Done: r.answered}
 	r.call.Tag = sched.From(op.ctx).Tag()
 	m := message.ReadMessage{Fence: op.fence(), Digest: r.digest, Spec: *spec, Serial: op.serial(), Snapshot: op.snapshotID()}
+	if !op.r.Level.IsSerial() && op.r.Snapshot == nil { // Those reads should arrive after the commits that were sent before them.
+		r.call.Token = spec.Token
+	}
 	if r.mayReduce {
 		op.allowReduction(&m)
 	}

@@ -528,8 +528,8 @@ func (op *writeOp) makeCall(n *nodeWrite, body []byte, done func([]byte, error))
 		return false
 	}
 	n.call = rpc.Call{To: op.c.Cluster.Peer(n.node), Verb: op.verb(), Body: body, Timeout: left, Trace: op.r.Trace, Done: done}
-	n.call.Class = op.class
-	n.call.Tag = op.tag()
+	n.call.Class, n.call.Tag = op.class, op.tag()
+	n.call.Token = op.firstToken(n)
 	return true
 }
 

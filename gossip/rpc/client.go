@@ -192,6 +192,7 @@ func (c *clientConn) dial() (*frameReader, net.Conn, error) {
 	}
 	c.link.health.answered(c.t.now() - sent)
 	c.link.far.Store(far(us, &peer))
+	c.link.setConnected(true)
 	s, dst := c.t.newSocket(nc, us, &peer, fr, &c.out)
 	fr.limit = c.t.opts.MaxAnswer
 	c.mu.Lock()
@@ -308,6 +309,7 @@ func (c *clientConn) abort(cause error) {
 // end fails what is outstanding.
 func (c *clientConn) end(worked bool, err error) {
 	c.abort(err)
+	c.link.setConnected(false)
 	c.mu.Lock()
 	c.mu.ended = true
 	err = c.failure(c.mu.cause)

@@ -80,6 +80,9 @@ func (c *clientConn) ping(now int64) {
 		c.mu.ended = true // from here on send dials anew
 	}
 	c.mu.Unlock()
+	if c.link.lane >= laneSpread {
+		c.t.link(c.link.to, laneData).noteUse(used) // Its pings show the health of a peer that is in use.
+	}
 	switch {
 	case idle:
 		c.abort(errIdle)

@@ -3,10 +3,12 @@ package rpc
 import (
 	"errors"
 	"fmt"
+	"math/bits"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -18,8 +20,12 @@ const (
 	laneBulk
 	laneLarge     // large calls to another datacenter, and the payloads of forwarded calls within one
 	laneUnawaited // to another datacenter
-	lanes
+	laneSpread    // the first of the further connections for a nearby peer's reads and writes
+	lanes         = laneSpread + maxDataConns - 1
 )
+
+// maxDataConns bounds the connections for reads and writes to one peer, including laneData.
+const maxDataConns = 8
 
 // maxSmallCall is the largest body that travels to another datacenter on laneData.
 var maxSmallCall = sizes.Vary("rpc.maxSmallCall", 16<<10, 128)
@@ -38,7 +44,9 @@ func laneOf(v Verb) lane {
 func (t *TCP) linkFor(c *Call) *link {
 	l := t.link(c.To, laneOf(c.Verb))
 	switch {
-	case l.lane != laneData || !l.far.Load():
+	case l.lane != laneData:
+	case !l.far.Load():
+		return l.spread(c.Token)
 	case c.Class == Bulk:
 		return t.link(c.To, laneBulk)
 	case c.Class == Unawaited:
@@ -47,6 +55,41 @@ func (t *TCP) linkFor(c *Call) *link {
 		return t.link(c.To, laneLarge)
 	}
 	return l
+}
+
+// spread returns the link for a partition's calls to the nearby peer of a data link. Calls stay on the data link until
+// it is connected, because it alone shows the peer's health and datacenter.
+func (l *link) spread(token vnodes.Token) *link {
+	t := l.t
+	if t.opts.DataConns <= 1 || !l.connected.Load() {
+		return l
+	}
+	conns := min(t.opts.DataConns/max(int(t.mainConns.Load()), 1), maxDataConns)
+	hash := uint64(token) * 0x9e3779b97f4a7c15 // The tokens of ordered tables are not uniform.
+	if i, _ := bits.Mul64(hash, uint64(conns)); i > 0 {
+		return t.link(l.to, laneSpread+lane(i-1))
+	}
+	return l
+}
+
+// setConnected records whether a main link has a connection that has completed its handshake.
+func (l *link) setConnected(connected bool) {
+	switch {
+	case !l.main() || l.connected.Swap(connected) == connected:
+	case connected:
+		l.t.mainConns.Add(1)
+	default:
+		l.t.mainConns.Add(-1)
+	}
+}
+
+// noteUse keeps the link's connection from resting or closing, as a call at that time would.
+func (l *link) noteUse(at int64) {
+	if c := l.cur.Load(); c != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.mu.used = max(c.mu.used, at)
+	}
 }
 
 // main reports whether the link is the one by which a peer's health is judged.
@@ -72,6 +115,8 @@ type link struct {
 		retryAt int64 // transport clock
 		err     error // why the last connection failed
 	}
+
+	connected atomic.Bool // see setConnected
 }
 
 func (t *TCP) link(to Peer, ln lane) *link {

@@ -221,6 +221,8 @@ type Call struct {
 	Trace   [16]byte
 	Class   Class
 	Tag     sched.Tag // whose work it is, for the receiver's scheduler
+	// Token is the partition of a plain read or write. Calls with different tokens may use different connections.
+	Token vnodes.Token
 	// Done is called exactly once, from any goroutine, with the answer or the error. It must not block. body is valid
 	// only during the call.
 	Done func(body []byte, err error)

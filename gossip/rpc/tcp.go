@@ -58,6 +58,8 @@ type Options struct {
 	// HeldBytes bounds the read buffers that unanswered requests of one inbound connection keep; beyond it
 	// CodeOverloaded. Default 128 MiB.
 	HeldBytes int
+	// DataConns is how many connections carry calls with a Token, to all peers together. Each peer has at least one.
+	DataConns int
 	// MaxConns bounds the inbound connections; MaxHellos those that have not said who they are. Defaults 8192 and 256.
 	MaxConns, MaxHellos int
 	// Guard wraps the listener, to refuse connections; nil: all are taken, within MaxConns.
@@ -122,7 +124,8 @@ type TCP struct {
 	failures failures
 	stats    Stats
 
-	mainLinks sync.Map // vnodes.HostID to *link: see mainLink
+	mainLinks sync.Map     // vnodes.HostID to *link: see mainLink
+	mainConns atomic.Int32 // main links that are connected now
 
 	links struct {
 		sync.RWMutex
