@@ -44,7 +44,7 @@ func (r *Repairer) Agree(
 	if err != nil {
 		return agreed, err
 	}
-	err = stream.Each(ctx, 1, len(rest), func(ctx context.Context, i int) error {
+	err = stream.Each(ctx, r.Parallel, len(rest), func(ctx context.Context, i int) error {
 		failure := r.agreeOn(ctx, rest[i])
 		ended(rest[i], failure)
 		return excuse(failure, absent)

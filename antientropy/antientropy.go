@@ -49,6 +49,9 @@ type Options struct {
 	Pending func(row.StorageID) bool
 	// Pacer has the throttle of all comparisons together; nil: there is none.
 	Pacer *background.Pacer
+	// Parallel is how many ranges the schedule compares at once; default 1. It also multiplies the ranges of a job, and
+	// the reads for other nodes.
+	Parallel int
 	// HasPaxosState is stream.ServerOptions'.
 	HasPaxosState func(row.StorageID, vnodes.Range) (bool, error)
 	// Scheduler runs the repairs that operators and other nodes ask for. It may be nil.
@@ -68,6 +71,7 @@ type Options struct {
 }
 
 func (o *Options) setDefaults() {
+	o.Parallel = max(o.Parallel, 1)
 	if o.Target <= 0 {
 		o.Target = 24 * time.Hour
 	}
@@ -135,7 +139,7 @@ func New(o Options) (*Repairer, error) {
 	}
 	r.server = stream.NewServer(stream.ServerOptions{Store: o.Store, Stamp: r.stamp, View: o.View, Await: o.Await, Apply: o.Apply, Pending: o.Pending,
 		Record: r.told, Suspect: r.Suspect, Hinted: o.Hinted, Pace: r.pace, Records: r.toldAll, HasPaxosState: o.HasPaxosState, Peer: o.Peer,
-		Scheduler: o.Scheduler})
+		Scheduler: o.Scheduler, Parallel: o.Parallel})
 	r.measure()
 	return r, nil
 }

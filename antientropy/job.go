@@ -164,7 +164,7 @@ func (r *Repairer) work(ctx context.Context, j *job, tasks []*task, verify bool)
 			j.mu.progress.problem(err.Error())
 		}
 	})
-	_ = stream.Each(ctx, jobWorkers, len(rest), func(ctx context.Context, i int) error { // it fails only if cancelled
+	_ = stream.Each(ctx, jobWorkers*r.Parallel, len(rest), func(ctx context.Context, i int) error { // it fails only if cancelled
 		if j.idle() {
 			j.cancel()
 		}

@@ -61,7 +61,7 @@ func (r *Repairer) Run(ctx context.Context) {
 			}
 			return nil
 		})
-		return windows.AwaitRoom(ctx, 1)
+		return windows.AwaitRoom(ctx, r.Parallel)
 	}
 	background.Loop(ctx, background.Job{Name: stream.RepairJob, AtStart: true, Wake: r.wake, Step: step})
 }

@@ -50,6 +50,8 @@ type ServerOptions struct {
 	Records func([][]byte) error
 	// Peer returns the address of a member; nil: nothing is relayed.
 	Peer func(*vnodes.Node) rpc.Peer
+	// Parallel multiplies serverWorkers; default 1.
+	Parallel int
 	// Scheduler runs the reads. It may be nil.
 	Scheduler *sched.Scheduler
 }
@@ -84,9 +86,10 @@ type Server struct {
 
 // NewServer starts the workers; Close stops them.
 func NewServer(o ServerOptions) *Server {
+	o.Parallel = max(o.Parallel, 1)
 	s := &Server{ServerOptions: o, jobs: make(chan func(), serverQueue)}
 	s.life, s.stop = context.WithCancel(context.Background())
-	for range serverWorkers {
+	for range serverWorkers * o.Parallel {
 		s.workers.Go(func() {
 			for job := range s.jobs {
 				job()
@@ -265,7 +268,7 @@ func (s *Server) paceOf(r *Request) *Pace {
 // answerBy returns when an answer that begins now stops reading. It is sooner the more requests wait, so that the last
 // of them is answered before its deadline too.
 func (s *Server) answerBy() time.Time {
-	return time.Now().Add(maxHeld / time.Duration(1+len(s.jobs)/serverWorkers))
+	return time.Now().Add(maxHeld / time.Duration(1+len(s.jobs)/(serverWorkers*s.Parallel)))
 }
 
 // answer is one request under way.

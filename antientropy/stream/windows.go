@@ -28,6 +28,7 @@ type Windows struct {
 	peers   map[vnodes.HostID]*peerWindow
 	changed chan struct{} // closed and replaced when a call or a range ends
 	running int           // ranges
+	least   int           // the smallest window
 }
 
 type peerWindow struct {
@@ -39,7 +40,7 @@ type windowsKey struct{}
 
 // NewWindows begins a transfer.
 func NewWindows() *Windows {
-	return &Windows{peers: map[vnodes.HostID]*peerWindow{}, changed: make(chan struct{})}
+	return &Windows{peers: map[vnodes.HostID]*peerWindow{}, changed: make(chan struct{}), least: leastCalls}
 }
 
 // Context returns a context whose calls belong to the transfer.
@@ -103,6 +104,7 @@ func (w *Windows) AwaitRoom(ctx context.Context, least int) error {
 // others, and is returned.
 func Each(ctx context.Context, least, n int, work func(ctx context.Context, i int) error) error {
 	w := NewWindows()
+	w.least = min(max(least, leastCalls), mostCalls)
 	running, cancel := context.WithCancelCause(w.Context(ctx))
 	defer cancel(nil)
 	var all sync.WaitGroup
@@ -132,7 +134,7 @@ func InWindow(ctx context.Context, t rpc.Transport, to vnodes.HostID, call func(
 	var p *peerWindow
 	err := w.await(ctx, func() bool {
 		if p = w.peers[to]; p == nil {
-			p = &peerWindow{Window: window.New(leastCalls, mostCalls)}
+			p = &peerWindow{Window: window.New(w.least, mostCalls)}
 			w.peers[to] = p
 		}
 		room := p.inFlight < p.Size()
