@@ -259,7 +259,8 @@ func (w *Writer) pack(b *burst) []byte {
 	if !b.segmented {
 		return b.buf
 	}
-	w.segments = append(w.segments[:0], b.buf[:b.plain]...)
+	w.segments = w.Reserve(w.segments[:0], len(b.buf)+len(b.buf)>>10) // with room for headers and checksums
+	w.segments = append(w.segments, b.buf[:b.plain]...)
 	w.segments, w.scratch = appendSegments(w.segments, b.buf[b.plain:], b.compression, w.scratch)
 	return w.segments
 }
@@ -271,6 +272,7 @@ func (w *Writer) keep(b *burst) {
 		w.spare = nil
 	}
 	if cap(w.segments) > keepBufferBytes {
+		leaveLarge(w.segments)
 		w.segments = nil
 	}
 }

@@ -78,6 +78,10 @@ func (o *output) chargeRows(size int) error {
 	return o.env.Retain(2 * more)
 }
 
+// crowds reports whether the client's page is large while the node is short of memory. Ending the page serves many more
+// clients than letting all pages grow until some are refused.
+func (w *walk) crowds() bool { return len(w.o.rows) >= wholeRead/2 && w.r.x.memory.Crowded() }
+
 func errResultSize() error {
 	return wire.Errorf(wire.CodeInvalid, "The result is larger than %d MiB: fetch it in pages, or add a LIMIT", MaxResult>>20)
 }

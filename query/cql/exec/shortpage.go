@@ -36,7 +36,7 @@ func (w *walk) exhausted() bool {
 	if late && w.o.open {
 		w.o.wanted = min(w.o.wanted, w.o.count+1)
 	}
-	return (late || w.spent >= MaxReads*wholeRead) && !w.o.open
+	return (late || w.spent >= MaxReads*wholeRead || w.crowds()) && !w.o.open
 }
 
 // pausesBefore ends a late page between two partitions of an IN.

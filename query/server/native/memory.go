@@ -7,7 +7,7 @@ import (
 )
 
 // largeAnswer is the size from which rows are charged while they wait for the client. MaxPendingBytes bounds the others.
-const largeAnswer = 2 << 20
+const largeAnswer = 512 << 10
 
 // chargeAnswer charges for large rows until the client has taken them. The answer of a lightweight transaction is
 // always sent, because OVERLOADED would say that nothing was done.

@@ -18,6 +18,8 @@ import (
 	"fmt"
 	"math"
 	"sync/atomic"
+
+	"github.com/nodedb/nodedb/vnodes/base/limits"
 )
 
 // Errors of Charge. Repeating a request that failed with ErrBusy may succeed; with ErrLimit it will not.
@@ -55,6 +57,11 @@ func (p *Pool) Open() *Account {
 
 // Used returns the bytes that accounts have drawn.
 func (p *Pool) Used() int64 { return p.used.Load() }
+
+// Crowded reports whether the pool is short of room for one large request. Work that can do with less memory then should.
+func (p *Pool) Crowded() bool {
+	return p != nil && p.Total-p.used.Load() < min(limits.OneRequest, p.Total/4*3)
+}
 
 // Refused returns the number of charges that have failed.
 func (p *Pool) Refused() int64 { return p.refused.Load() }
