@@ -50,6 +50,7 @@ func (n *Node) bindTransport(id vnodes.HostID) (Transport, *address.Book, error)
 	o := rpc.Options{
 		Identity: rpc.Identity{HostID: id, ClusterName: c.ClusterName}, Logger: n.logger, Cork: &n.cork,
 		Datacenter: c.Datacenter, Compression: compressions[c.InternodeCompression],
+		DataConns: n.shares.PeerConnections, QueueBytes: int(n.shares.PeerQueue), HeldBytes: 2 * int(n.shares.PeerQueue),
 		Dial: n.security.PeerDialer(), Advertise: n.network.Endpoints(c).Peer, OnOtherCluster: n.splits.called,
 		Guard: func(l net.Listener) net.Listener { return n.security.PeerListener(n.files.GuardNodes(l)) },
 	}

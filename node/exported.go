@@ -158,7 +158,8 @@ func StoredFS(ctx context.Context, c *config.Config) (disk.FS, error) {
 	return security.StoredFS(ctx, c)
 }
 
-// BoundGarbage tunes the garbage collector. A process that is a node calls it once, before Start.
+// BoundGarbage tunes the garbage collector, and sets Go's memory limit unless one is set. Start does neither.
+// A process that is a node calls it once, before Start.
 func BoundGarbage() { resources.BoundGarbage() }
 
 // RestAfterLoad returns free memory to the system after each load, until ctx ends; then the channel is closed.

@@ -12,11 +12,14 @@ import (
 	"github.com/nodedb/nodedb/node/host/network"
 	"github.com/nodedb/nodedb/node/host/resources"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/hardware"
 )
 
 // Host is what a node has of the machine it runs on, beside its disk. Zero fields are the real machine's; a simulation (package node/harness/sim) gives its own, so
 // that what it runs is this code and no other.
 type Host struct {
+	// Machine is the memory and the cores by which the node sizes its parts. Default: all that the process may use.
+	Machine hardware.Machine
 	// FileBytes bounds the rows of a sorted file that this node asks for; 0: stream.FileBytes. A simulation has few rows, and wants many files.
 	FileBytes int
 	// MinStoredRows is the fewest rows of a block that the columnar cache keeps on disk; 0: its default. A simulation has few rows.
@@ -71,6 +74,7 @@ type Membership interface {
 }
 
 func (h Host) withDefaults() Host {
+	h.Machine = h.Machine.OrLocal()
 	if h.Transport == nil {
 		h.Transport = func(addr string, o rpc.Options) (Transport, error) { return rpc.Listen(addr, o) }
 	}

@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/nodedb/nodedb/node/host/resources"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -102,7 +101,7 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 	if err != nil {
 		return err
 	}
-	limitMemory(&o, n.memory, n.Config, n.metrics)
+	limitMemory(&o, n.memory, n.shares.PreparedCache, n.metrics)
 	engine := query.NewEngine(n.cluster, o)
 	measureConstraints(n.metrics, engine.ConstraintCounts())
 	if engine.SQL() != nil {
@@ -125,7 +124,7 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 	}
 	ask, askWeb := n.security.Authenticators()
 	n.doors.native = native.New(native.Options{Authenticate: ask, Certified: n.security.CertifiedLogin, Engine: engine, Log: n.logger, Stats: n.metrics, MaxConnections: n.Config.MaxConnections,
-		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: resources.QueuedBytes(), MaxWorkers: resources.Workers(), QueueTimeout: time.Duration(n.Config.QueueTimeout),
+		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: int(n.shares.ClientQueue), MaxWorkers: n.shares.Statements, QueueTimeout: time.Duration(n.Config.QueueTimeout),
 		Traces: n.cluster.traces, Cork: &n.cork, Memory: engine.Memory(), OpenSQLSession: n.sqlSessions(),
 		Scheduler: engine.Scheduler(), CannotServe: n.cannotServe})
 	n.cluster.door.Store(n.doors.native)

@@ -51,6 +51,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -138,6 +139,7 @@ type Node struct {
 	doors       listeners
 	cork        wake.Cork // of all that hands bursts on: doors, transport, replica
 	files       *resources.Files
+	shares      hardware.Shares
 	memory      *budget.Pool // of requests
 	activity    activity.Board
 	started     time.Time
@@ -194,6 +196,7 @@ func newNode(o Options, dir *healing.Directory) *Node {
 	o.Config = dir.Settings()
 	n := &Node{Options: o, logger: o.Logger, metrics: metrics.NewRegistry(), skew: peers.NewClockWatcher(o.Logger), directory: dir}
 	n.lifetime, n.endLifetime = context.WithCancel(context.Background())
+	n.shares = configuredShares(o.Host.Machine, o.Config)
 	n.splits = newSplitGuard(n)
 	n.files = resources.ShareFiles(n.logger, n.metrics)
 	n.jobs, n.started = newRunner(n.metrics, n.Config, newScheduler(n)), time.Now()

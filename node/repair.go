@@ -16,6 +16,7 @@ func (n *Node) openRepair(life uint64) (err error) {
 	n.repairer, err = antientropy.New(antientropy.Options{
 		Self: c.self, Alive: c.Alive, Peer: c.Peer, Await: c.Await, Transport: n.transport, Store: n.engine, System: n.engine, Pending: n.topology.Rebuilder.Incomplete,
 		Pacer:         n.jobs.Pacer,
+		Parallel:      n.shares.Repairs,
 		Hinted:        n.replica.Hinted,
 		HasPaxosState: n.replica.Acceptor.HasRounds,
 		Scheduler:     n.jobs.Scheduler(),

@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/node/maintenance/topology"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/node/security"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 func (n *Node) report() peers.Report {
@@ -42,7 +41,7 @@ func (n *Node) report() peers.Report {
 func (n *Node) vitals() *doctor.Vitals {
 	v := doctor.Machine(n.Config, n.FS)
 	v.Schema = n.cluster.Catalog().Version(n.cluster.protocolVersion())
-	v.Release, v.OpenFiles, v.Memory = n.Release, int64(resources.OpenFileLimit()), storage.MemoryBytes()
+	v.Release, v.OpenFiles, v.Memory = n.Release, int64(resources.OpenFileLimit()), n.Host.Machine.Memory
 	v.DiskFull, v.ClockRefused = n.engine.Room() != nil, n.clock.Trusted() != nil
 	v.TimestampsAhead = n.clock.AheadUntil()
 	_, v.CompactionDebt = n.engine.Backlog()

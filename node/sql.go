@@ -28,8 +28,7 @@ const sqlCrossPairs = 2_000_000_000
 // sqlOptions wires SQL; nil: it is switched off.
 func (n *Node) sqlOptions() (*distributed.Options, error) {
 	c := n.Config
-	share := storage.MemoryBytes() / 8
-	blockBytes := cmp.Or(c.SQLBlockCacheSize, share/2) >> 20 << 20
+	blockBytes, total := n.shares.ColumnarCache, n.shares.SQL
 	files := colcache.DiskOptions{
 		FS: n.FS, Dir: n.FS.PathJoin(c.Data, security.ColumnsFolder), Bytes: c.SQLBlockDiskSize,
 		MinRows: n.Host.MinStoredRows, Spare: n.engine.Spare, Metrics: n.metrics,
@@ -44,7 +43,6 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 		return nil, nil
 	}
 	create, err := distributed.SpillTo(n.FS, n.FS.PathJoin(c.Data, "spill"), n.engine.Room)
-	total := cmp.Or(c.SQLMemory, max(share, c.SQLQueryMemory))
 	return &distributed.Options{
 		Self: n.cluster.self, DC: c.Datacenter, Release: n.Release, Cluster: n.cluster, Transport: n.transport, Logger: n.logger, Now: n.Host.Wall,
 		Pool:    &eval.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create, CrossPairs: sqlCrossPairs},

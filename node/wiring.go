@@ -69,13 +69,16 @@ func (n *Node) openStore() error {
 		Heal: n.directory.Heals(), SalvageDir: filepath.Join(n.Config.Data, "snapshots"),
 		FS: n.FS, Dir: filepath.Join(n.Config.Data, "store"), Sync: mode, SyncPeriod: time.Duration(n.Config.CommitlogSyncPeriod),
 		OpenTables: n.files.Tables, CacheBytes: int64(n.Config.CacheSize), RowBytes: int64(n.Config.RowCacheSize), Logger: n.logger, Fatal: n.fatal, Metrics: n.metrics, Room: n.roomAgain,
-		HeadBytes: n.Host.HeadBytes, EagerBlobBytes: n.Host.EagerBlobBytes, Jobs: n.jobs,
+		HeadBytes: n.Host.HeadBytes, EagerBlobBytes: n.Host.EagerBlobBytes, Jobs: n.jobs, Machine: n.Host.Machine,
 		Siblings: siblings, CopyManifest: true, ClassOf: n.reserve.classOf,
 	})
 	if err != nil {
 		return fmt.Errorf("open %s: %w", n.Config.Data, err)
 	}
 	n.engine, n.reserve.engine = engine, engine
+	n.shares.MemTable = engine.MemTableBytes() // A small disk lowers it.
+	resources.SetStoreBytes(n.shares.Store())
+	measureShares(n.metrics, n.Host.Machine, n.shares)
 	_ = n.FS.RemoveAll(filepath.Join(n.Config.Data, admin.TrialFolder)) // a killed scrub leaves it; it only takes space
 	sys := system{engine}
 	ceiling, err := sys.ceiling()
@@ -195,8 +198,9 @@ func (n *Node) openCluster() (err error) {
 	}
 	id := n.Host.NewID()
 	incarnation := binary.BigEndian.Uint64(id[:])
-	n.memory = requestPool(n.Config, storage.MemoryBytes())
-	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Rebuilder.Unreadable, Lost: n.topology.Rebuilder.HasLost, QueuedBytes: 2 * resources.QueuedBytes(),
+	n.memory = requestPool(n.Config, n.shares.Requests)
+	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Rebuilder.Unreadable, Lost: n.topology.Rebuilder.HasLost,
+		QueuedBytes: int(n.shares.WriteQueue), Readers: n.shares.Readers,
 		Grow: n.reserve.admitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
 		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine,
 		Scheduler: n.jobs.Scheduler(), Reduce: exec.Reduce, ShortReaders: resources.Workers(), WriteReads: n.engine.WriteReads,

@@ -16,9 +16,9 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 func (a *API) info(r *http.Request) (api.Info, error) {
@@ -33,7 +33,7 @@ func (a *API) info(r *http.Request) (api.Info, error) {
 	var memory runtime.MemStats
 	runtime.ReadMemStats(&memory)
 	info := api.Info{Cluster: st.Name, HostID: a.Self.String(), Release: a.Release, Compatible: a.Compatible, Started: a.Started.UTC(),
-		Uptime: int64(time.Since(a.Started).Seconds()), Heap: memory.HeapAlloc, Memory: storage.MemoryBytes()}
+		Uptime: int64(time.Since(a.Started).Seconds()), Heap: memory.HeapAlloc, Memory: hardware.Local().Memory}
 	info.Compactions, info.CompactionDebt = a.Store.Backlog()
 	info.Moving = st.Catalog.Moving()
 	info.Reads, info.Writes = a.latencies()

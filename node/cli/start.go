@@ -177,6 +177,7 @@ func serveNode(ctx context.Context, cancel func(), o node.Options, printPorts bo
 	}
 	logger.Info("node is up", slices.Concat([]any{"listen", n.Config.Listen}, openPorts(n.Config), []any{
 		"advertise", n.Endpoints().Peer, "advertise_client", n.Endpoints().CQL,
+		"memory_mib", n.Host.Machine.Memory >> 20, "cores", n.Host.Machine.Cores,
 		"commitlog_sync", cfg.CommitlogSync, "after", time.Since(begun).Round(time.Millisecond),
 	})...)
 	if printPorts {

@@ -3,8 +3,8 @@ package storage
 import "github.com/cockroachdb/pebble/v2"
 
 // cacheRoom keeps half of the block cache for blocks. Pebble takes the memtables' memory out of the cache, and a node
-// that is written to has two full-size memtables. They would leave nothing of a cache of that size, which is the
-// default up to 1 GiB of memory, and every read would load its filters and indexes again.
+// that is written to has two full-size memtables. They would leave nothing of a cache of that size, and
+// every read would load its filters and indexes again.
 //
 // So the cache is made larger by what two memtables take beyond half of it, and that addition stays reserved while the
 // memtables don't use it. Not safe for concurrent use.

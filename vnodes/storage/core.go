@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
@@ -40,6 +41,7 @@ type engineCore struct {
 	pace      pace
 	flushing  flushState
 	memTable  int64 // bytes of one
+	shares    hardware.Shares
 	placement placement
 	log       atomic.Pointer[logState] // the newest log
 

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -53,14 +54,18 @@ type Options struct {
 	Dir        string
 	Sync       SyncMode
 	SyncPeriod time.Duration // default 10 s, as Cassandra's commitlog_sync_period
-	CacheBytes int64         // block cache; 0: sized from MemoryBytes, at most an eighth of it
-	RowBytes   int64         // row cache; 0: sized from MemoryBytes, at most a 64th of it; less than 1 MiB: none
-	HeadBytes  int64         // heads of series tables; 0: sized from MemoryBytes, at most a 16th of it
+	CacheBytes int64         // block cache; 0: the machine's share
+	RowBytes   int64         // row cache; 0: the machine's share; less than 1 MiB: none
+	HeadBytes  int64         // heads of series tables; 0: the machine's share
 	OpenTables int           // sstables kept open; default 1,000. Pebble keeps 64 at least
 	Logger     *slog.Logger
 	// Fatal is called once, from any goroutine, when the engine can't go on (corruption, failed fsync): the process
 	// must stop. It names the file.
 	Fatal func(error)
+
+	// Machine decides the sizes that are not set here. Its zero fields are those of the local machine.
+	Machine hardware.Machine
+	shares  hardware.Shares
 
 	// Siblings names files and folders beside Dir that are written only once the store exists. After that, a missing
 	// store is ErrCorrupt.
@@ -94,7 +99,7 @@ type Options struct {
 
 	scrubbing bool
 	rescue    *rescue // nil outside of Rescue
-	// DiskFloor is the free space in bytes below which writes are refused; 0: 256 MiB.
+	// DiskFloor is the free space in bytes below which writes are refused; 0: four memtables, at least 256 MiB.
 	DiskFloor uint64
 }
 
@@ -172,8 +177,8 @@ func Open(o Options) (*Engine, error) {
 	}
 	e.active.Store(1)
 	e.slow.start(o.Logger)
-	e.memTable = o.memTable
-	e.rows, e.headers.limit = newRowCache(o.RowBytes), min(maxHeaderCacheBytes, MemoryBytes()/8)
+	e.memTable, e.shares = o.memTable, o.shares
+	e.rows, e.headers.limit = newRowCache(o.RowBytes), min(maxHeaderCacheBytes, o.shares.HeaderCache)
 	e.tables.Store(&tableSet{})
 	e.mu.snapshots = make(map[*Snapshot]struct{})
 	e.doubt.wake = make(chan struct{}, 1)

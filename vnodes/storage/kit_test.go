@@ -40,6 +40,7 @@ func (f *fatals) call(err error) {
 func openTest(tb testing.TB, fs disk.FS, change ...func(*Options)) *Engine {
 	tb.Helper()
 	o := Options{FS: fs, Dir: "data", CacheBytes: 8 << 20, Fatal: func(err error) { tb.Errorf("fatal: %v", err) }}
+	o.Machine.Cores = 2 // More cores would change the memtables and the disk's reserve.
 	for _, c := range change {
 		c(&o)
 	}

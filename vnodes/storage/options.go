@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"math"
 	"os"
-	"runtime"
 	"strconv"
 	"strings"
 	"time"
@@ -18,14 +17,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 const (
-	memTableBytes = 2 * limits.Apply
+	memTableBytes = hardware.UsualMemTable
 	bloomBits     = 10 // 1% false positives
 
 	// stopWritesMemTables bounds memory: writers wait when so many memtables are unflushed.
@@ -34,9 +33,9 @@ const (
 	l0StopWrites = 24
 
 	minCacheBytes = 8 << 20
-	// minMemTableBytes is a memtable's size in the smallest container; from 1 GiB of memory on it is memTableBytes.
-	minMemTableBytes = 4 << 20
-	maxHeadBytes     = 256 << 20 // unless asked for more
+	// freeDiskPerMemTable is how many times its size a memtable above memTableBytes requires in free disk space. The
+	// disk's reserve grows with the memtables, and has to stay a small part of the disk.
+	freeDiskPerMemTable = 256
 
 	// formatMajorVersion is pinned: raising it is a decision, made with a new formatVersion. V6 has checksummed
 	// footers, and WAL chunks that tell a torn tail from corruption.
@@ -57,7 +56,7 @@ var (
 	baseLevelBytes = sizes.Vary[int64]("storage.baseLevelBytes", 64<<20, leastFileBytes)
 	// l0CompactFrom is the depth of L0 from which it is compacted.
 	l0CompactFrom = sizes.Vary("storage.l0CompactFrom", 4, 1)
-	// maxMemTableBytes bounds a memtable, whatever the memory.
+	// maxMemTableBytes bounds a memtable if a test has lowered it.
 	maxMemTableBytes = sizes.Vary[int64]("storage.maxMemTableBytes", memTableBytes, 64<<10)
 )
 
@@ -71,7 +70,7 @@ func (o Options) withDefaults() Options {
 	if o.OpenTables <= 0 {
 		o.OpenTables = 1000
 	}
-	o.sizeFor(MemoryBytes())
+	o.setSizes()
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -81,22 +80,49 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// sizeFor sets the sizes in memory that nobody set, for a process that may use so many bytes.
-func (o *Options) sizeFor(memory int64) {
+// setSizes takes the sizes that nobody set from the machine's shares.
+func (o *Options) setSizes() {
+	o.shares = o.Machine.OrLocal().Shares()
 	if o.CacheBytes <= 0 {
-		o.CacheBytes = max(minCacheBytes, memory/8) // an idle node stays small: the cache fills only as it is used
+		o.CacheBytes = o.shares.BlockCache
 	}
 	if o.RowBytes == 0 {
-		o.RowBytes = memory / 64
+		o.RowBytes = o.shares.RowCache
 	}
 	if o.HeadBytes <= 0 {
-		o.HeadBytes = min(memory/16, maxHeadBytes)
+		o.HeadBytes = o.shares.SeriesHeads
 	}
-	o.memTable = min(max(minMemTableBytes, memory/16), maxMemTableBytes)
+	o.memTable = o.shares.MemTable
+	if maxMemTableBytes < memTableBytes {
+		o.memTable = min(o.memTable, maxMemTableBytes)
+	}
+	if o.memTable > memTableBytes {
+		o.memTable = min(o.memTable, max(memTableBytes, int64(freeSpaceFor(o.FS, o.Dir)/freeDiskPerMemTable)))
+	}
 	if o.shrink > 0 {
 		o.memTable = memTableBytes / o.shrink
 	}
 }
+
+// freeSpaceFor returns the free bytes of the disk on which a directory is or will be created, or 0 if that is unknown.
+func freeSpaceFor(fs vfs.FS, dir string) uint64 {
+	for {
+		if usage, err := fs.GetDiskUsage(dir); err == nil {
+			return usage.AvailBytes
+		}
+		parent := fs.PathDir(dir)
+		if parent == dir {
+			return 0
+		}
+		dir = parent
+	}
+}
+
+// withMemTables scales a size that suits memtables of memTableBytes up to larger ones.
+func (o *Options) withMemTables(bytes int64) int64 { return max(bytes, bytes*o.memTable/memTableBytes) }
+
+// MemTableBytes returns the size of the engine's memtables.
+func (c *engineCore) MemTableBytes() int64 { return c.memTable }
 
 // leastFileBytes bounds how far tests shrink files and levels. With a target of some dozen bytes, compactions stall.
 const leastFileBytes = 4 << 10
@@ -117,11 +143,11 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 		MemTableStopWritesThreshold: stopWritesMemTables,
 		L0CompactionThreshold:       l0CompactFrom,
 		L0StopWritesThreshold:       l0StopWrites,
-		LBaseMaxBytes:               baseLevelBytes / shrink,
+		LBaseMaxBytes:               o.withMemTables(baseLevelBytes) / shrink,
 		MaxOpenFiles:                o.OpenTables,
 		BytesPerSync:                1 << 20,
 		FlushDelayDeleteRange:       flushDelayDeleteRange,
-		CompactionConcurrencyRange:  e.compactionConcurrency,
+		CompactionConcurrencyRange:  func() (int, int) { return e.compactionConcurrency(&o.shares) },
 	}
 	for i := range p.Levels {
 		p.Levels[i].BlockSize = blockBytes
@@ -151,9 +177,9 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 
 // compactionConcurrency returns how many compactions run at once: normally, and under load. A rewrite of blob files is
 // long, so it comes on top.
-func (e *Engine) compactionConcurrency() (normal, most int) {
+func (e *Engine) compactionConcurrency(s *hardware.Shares) (normal, most int) {
 	rewrites := min(int(e.blobs.rewriter.running.Load()), 1)
-	return 1 + rewrites, runtime.GOMAXPROCS(0)/2 + 1 + rewrites
+	return s.Compactions + rewrites, s.MostCompactions + rewrites
 }
 
 // eventListener watches for what must stop the node. Everything else Pebble reports would be noise.

@@ -13,8 +13,7 @@ const (
 	paceL0       = l0StopWrites / 2                        // sublevels of L0 from which on writes are slowed down
 	paceMemory   = stopWritesMemTables / 2 * memTableBytes // bytes of memtables, likewise: one that is written to and one that is flushed
 	stopMemory   = stopWritesMemTables * memTableBytes
-	paceFastest  = 64 << 20 // bytes/s of batches where it begins, more than two cores take by CQL
-	paceSlowest  = 1 << 20  // bytes/s: 512 rows of 1 KiB in half a second, when a write would wait two
+	paceSlowest  = 1 << 20 // bytes/s: 512 rows of 1 KiB in half a second, when a write would wait two
 	paceMostWait = time.Second
 )
 
@@ -39,7 +38,7 @@ func (p *pace) changed() {
 
 // paceOf is the rate for so much that waits to be flushed, if memtables have memTableBytes, and compacted. It falls with the square of what is left until writes stop: the last step, however long it
 // takes, begins slowly.
-func paceOf(sublevels int, memory uint64) (rate int64) {
+func paceOf(sublevels int, memory uint64, fastest int64) (rate int64) {
 	left := min(
 		float64(l0StopWrites-sublevels)/(l0StopWrites-paceL0),
 		(stopMemory-float64(memory))/(stopMemory-paceMemory))
@@ -49,7 +48,7 @@ func paceOf(sublevels int, memory uint64) (rate int64) {
 	case left <= 0:
 		return paceSlowest
 	}
-	return max(paceSlowest, int64(paceFastest*left*left))
+	return max(paceSlowest, int64(float64(fastest)*left*left))
 }
 
 // watchPace sets the pace by how things are.
@@ -65,7 +64,7 @@ func (e *Engine) watchPace() {
 		}
 		m := e.db.Metrics()
 		e.pace.sublevels.Store(m.Levels[0].Sublevels)
-		rate := paceOf(int(m.Levels[0].Sublevels), m.MemTable.Size*memTableBytes/uint64(e.memTable))
+		rate := paceOf(int(m.Levels[0].Sublevels), m.MemTable.Size*memTableBytes/uint64(e.memTable), e.shares.BrakeRate)
 		if before := e.pace.rate.Swap(rate); (before == 0) != (rate == 0) {
 			message := "storage: flushes and compactions have caught up, writes are no longer slowed down"
 			if rate != 0 {

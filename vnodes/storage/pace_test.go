@@ -22,7 +22,7 @@ func TestPaceOf(t *testing.T) {
 		sublevels int
 		memory    uint64
 	}{{0, 0}, {12, 128 << 20}, {13, 0}, {18, 0}, {21, 0}, {23, 0}, {24, 0}, {40, 0}, {0, 192 << 20}, {0, 256 << 20}, {18, 240 << 20}} {
-		fmt.Fprintf(&b, "%d/%d: %.1f ", s.sublevels, s.memory>>20, float64(paceOf(s.sublevels, s.memory))/(1<<20))
+		fmt.Fprintf(&b, "%d/%d: %.1f ", s.sublevels, s.memory>>20, float64(paceOf(s.sublevels, s.memory, 64<<20))/(1<<20))
 	}
 	want := "0/0: 0.0 12/128: 0.0 13/0: 53.8 18/0: 16.0 21/0: 4.0 23/0: 1.0 24/0: 1.0 40/0: 1.0 0/192: 16.0 0/256: 1.0 18/240: 1.0 "
 	if got := b.String(); got != want {

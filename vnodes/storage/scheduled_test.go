@@ -76,7 +76,7 @@ func TestFlushesAndCompactionsWaitUnlessOverdue(t *testing.T) {
 			{4, e.memTable / 8, 0, "[true true false]"},
 			{paceL0 - 1, 0, 0, "[true false false]"},
 			{0, e.memTable / 3, 0, "[false true false]"},
-			{0, 0, paceFastest, "[false false false]"},
+			{0, 0, e.shares.BrakeRate, "[false false false]"},
 		} {
 			e.pace.sublevels.Store(c.sublevels)
 			e.pace.rate.Store(c.rate)

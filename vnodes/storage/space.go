@@ -39,7 +39,9 @@ type spaceGuard struct {
 	look    chan struct{}
 }
 
-func (o *Options) diskFloor() uint64 { return cmp.Or(o.DiskFloor, defaultDiskFloor) }
+func (o *Options) diskFloor() uint64 {
+	return cmp.Or(o.DiskFloor, uint64(o.withMemTables(defaultDiskFloor)))
+}
 
 // start looks for the first time and keeps looking, where the file system can tell.
 func (s *spaceGuard) start(e *Engine, o *Options) {

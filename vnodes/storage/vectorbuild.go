@@ -176,7 +176,7 @@ func (b *vectorBuild) begin() error {
 	var model *ivf.Model
 	if b.x.needsGeneration(s.vectors) {
 		b.x.ready.Store(s.current != nil)
-		trainer := ivf.NewTrainer(options.Measure, options.Dimensions, int(s.vectors), int(MemoryBytes()/32))
+		trainer := ivf.NewTrainer(options.Measure, options.Dimensions, int(s.vectors), int(b.owner.shares.VectorCache/4))
 		err := b.readAll(sampleShare, trainShare, func(vector []byte) error { trainer.Add(vector); return nil })
 		if err != nil {
 			return err

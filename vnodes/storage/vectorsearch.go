@@ -54,8 +54,8 @@ type vectorIndexes struct {
 
 func (vi *vectorIndexes) init(core *engineCore, rows vectorTables, sweepSoon func(*matcher)) {
 	vi.engineCore, vi.rows, vi.sweepSoon = core, rows, sweepSoon
-	vi.sketches.most, vi.sketches.columns = MemoryBytes()/8, map[sketchID]*sketchedColumn{}
-	vi.lists.most, vi.look = MemoryBytes()/8, make(chan struct{}, 1)
+	vi.sketches.most, vi.sketches.columns = core.shares.VectorCache, map[sketchID]*sketchedColumn{}
+	vi.lists.most, vi.look = core.shares.VectorCache, make(chan struct{}, 1)
 }
 
 func (vi *vectorIndexes) start() { vi.jobs.Start(vi.builder()) }

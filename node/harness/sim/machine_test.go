@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -118,6 +119,7 @@ func (l *life) options() node.Options {
 		Host: node.Host{
 			FileBytes: 512 << (l.m.i % 3 * 3), MinStoredRows: 1, HeadBytes: 8 << 10 << (l.m.i % 3 * 3),
 			ObjectChunkBytes: objectChunkBytes, EagerBlobBytes: l.m.i % 2 * w.blobBytes,
+			Machine: hardware.Machine{Memory: 8 << 30, Cores: 1},
 
 			Transport: l.listen, Membership: l.join, Listen: l.listenForClients, Lookup: l.lookup,
 			Process: func() (cpuSeconds, residentBytes float64) { return 0, 64 << 20 }, // the real ones differ from run to run

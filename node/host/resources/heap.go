@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/base/hardware"
 )
 
 // How much garbage a node makes before it is collected: garbagePercent of what is alive and of the slack together, so 30 MB beside a small heap, and a sixth of
@@ -29,14 +29,17 @@ const (
 const defaultProfileRate, heapProfileRate = 512 << 10, 8 << 20
 
 // slack is never touched: it takes address space, no memory. The collector counts it.
-var slack []byte //nolint:unused // it only has to stay reachable
+var slack []byte
 
-// BoundGarbage is called once, by a process that is a node: before Start, which fills the heap. Who sets GOGC has the last word.
+// BoundGarbage is called once, by a process that is a node: before Start, which fills the heap.
+// GOGC and GOMEMLIMIT override what it sets.
 func BoundGarbage() {
 	if runtime.MemProfileRate == defaultProfileRate { // GODEBUG may have set another
 		runtime.MemProfileRate = heapProfileRate
 	}
-	slack = make([]byte, min(slackBytes, storage.MemoryBytes()/slackShare))
+	machine := hardware.Local()
+	slack = make([]byte, min(slackBytes, machine.Memory/slackShare))
+	processLimit.start(machine.Shares().Process + int64(len(slack)))
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(garbagePercent)
 		queryGarbage.own.Store(true)
@@ -93,13 +96,6 @@ func (g *moreGarbage) set(percent int) {
 		g.mu.end = time.AfterFunc(queryGarbageFor, func() { g.set(garbagePercent) })
 	}
 }
-
-// QueuedBytes bounds the bytes of requests that wait at the CQL port; twice as much may wait for the disk. Each request
-// is in memory several times: as a frame, a mutation and a message.
-func QueuedBytes() int { return int(min(storage.MemoryBytes()/32, 256<<20)) }
-
-// Workers bounds the statements that run at once: each may hold a few pages of 1 MiB.
-func Workers() int { return int(max(32, min(storage.MemoryBytes()>>23, 1024))) }
 
 // After a load the heap's free memory goes back to the system. Go alone would keep most of it: it gives back what lies above its next goal, and at rest no cycle
 // comes that would lower that. Caches stay as they are.

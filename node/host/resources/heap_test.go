@@ -60,6 +60,7 @@ func TestGiveBack(t *testing.T) {
 
 // TestBoundGarbage: who sets GOGC has the last word.
 func TestBoundGarbage(t *testing.T) {
+	withoutLimit(t, &processLimit)
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	defer func() { slack = nil; queryGarbage.own.Store(false) }()
 	for _, set := range []struct {

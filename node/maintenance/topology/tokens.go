@@ -5,13 +5,12 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"runtime"
 	"slices"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/base/hardware"
 )
 
 // minTokens and maxTokens bound the number of tokens that is derived from a machine's size.
@@ -19,7 +18,8 @@ const minTokens, maxTokens = 4, 256
 
 // MachineSize returns this machine's relative capacity: its number of cores, limited to one for each 4 GiB of memory.
 func MachineSize() float64 {
-	return min(float64(runtime.GOMAXPROCS(0)), float64(storage.MemoryBytes())/(4<<30))
+	m := hardware.Local()
+	return min(float64(m.Cores), float64(m.Memory)/(4<<30))
 }
 
 // wantedTokens returns how many tokens this node joins with. Unless a setting gives the number, the node uses the other

@@ -1,6 +1,7 @@
-package storage
+package hardware
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -25,25 +26,12 @@ func TestMemoryOfContainers(t *testing.T) {
 		c.files["proc/meminfo"] = machine
 		for file, text := range c.files {
 			path := filepath.Join(root, file)
-			check(t, os.MkdirAll(filepath.Dir(path), 0o755))
-			check(t, os.WriteFile(path, []byte(text), 0o644))
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
+				t.Fatal(err)
+			}
 		}
 		if got := memoryUnder(root); got != c.mib<<20 {
 			t.Errorf("%s: %d MiB, want %d", name, got>>20, c.mib)
-		}
-	}
-}
-
-// All sizes together leave most of a small container to the rest of the process.
-func TestSizesFollowTheMemory(t *testing.T) {
-	for _, memory := range []int64{256 << 20, 1 << 30, 64 << 30} {
-		o := Options{}
-		o.sizeFor(memory)
-		if all := o.CacheBytes + o.RowBytes + stopWritesMemTables*o.memTable; all > memory/2 {
-			t.Errorf("%d MiB of %d for caches and memtables", all>>20, memory>>20)
-		}
-		if o.CacheBytes != memory/8 || o.RowBytes != memory/64 {
-			t.Errorf("with %d MiB, the caches have %d and %d MiB", memory>>20, o.CacheBytes>>20, o.RowBytes>>20)
 		}
 	}
 }

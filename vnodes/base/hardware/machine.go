@@ -1,9 +1,13 @@
-package storage
+// Package hardware finds the memory and cores that a process may use, and derives the sizes of a node's parts from
+// them. Start reading at Machine.Shares.
+package hardware
 
 import (
+	"cmp"
 	"math"
 	"os"
 	"path"
+	"runtime"
 	"runtime/debug"
 	"strconv"
 	"strings"
@@ -13,9 +17,24 @@ import (
 // unknownMemory is taken where nothing tells.
 const unknownMemory = 2 << 30
 
-// MemoryBytes is what this process may use, in bytes: the machine's memory, or what its container (cgroup v1 or v2) or GOMEMLIMIT allows where that is less. All sizes of
-// memory that nobody set follow from it.
-var MemoryBytes = sync.OnceValue(func() int64 { return min(memoryUnder("/"), debug.SetMemoryLimit(-1)) })
+// Machine is what a node may use.
+type Machine struct {
+	Memory int64 // bytes
+	Cores  int
+}
+
+// Local returns the machine of this process. Its memory is the least of the RAM, the limit of the cgroup (v1 or v2) and
+// Go's memory limit. Its cores are GOMAXPROCS, which follows the cgroup's quota.
+func Local() Machine { return Machine{Memory: localMemory(), Cores: runtime.GOMAXPROCS(0)} }
+
+// OrLocal fills the zero fields from Local.
+func (m Machine) OrLocal() Machine {
+	local := Local()
+	return Machine{Memory: cmp.Or(m.Memory, local.Memory), Cores: cmp.Or(m.Cores, local.Cores)}
+}
+
+// localMemory is read once, so the limit that a node derives from it and gives to Go does not change it.
+var localMemory = sync.OnceValue(func() int64 { return min(memoryUnder("/"), debug.SetMemoryLimit(-1)) })
 
 // memoryUnder reads the files of the system that lies under root.
 func memoryUnder(root string) int64 {

@@ -1,0 +1,35 @@
+package storage
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/hardware"
+	"github.com/nodedb/nodedb/vnodes/disk"
+)
+
+// A flush must fit into the disk's reserve, so memtables and the reserve grow together, and only on a large disk.
+func TestTheStoreFollowsItsMachine(t *testing.T) {
+	small, large := hardware.Machine{Memory: 512 << 20, Cores: 1}, hardware.Machine{Memory: 512 << 30, Cores: 128}
+	for _, c := range []struct {
+		machine hardware.Machine
+		free    uint64
+		want    string
+	}{
+		{small, 1 << 40, "memtable 16, reserve 256, compactions 1-1"},
+		{large, 1 << 40, "memtable 256, reserve 1024, compactions 4-65"},
+		{large, 512 << 20, "memtable 64, reserve 256, compactions 4-65"},
+	} {
+		fs := &smallDisk{FS: disk.Crashable()}
+		fs.free.Store(c.free)
+		e := openTest(t, fs, func(o *Options) { o.Machine = c.machine })
+		apply(t, e, insert(testTable, "k", "a", 1, "v"))
+		check(t, e.db.Flush())
+		normal, most := e.compactionConcurrency(&e.shares)
+		got := fmt.Sprintf("memtable %d, reserve %d, compactions %d-%d", e.memTable>>20, e.space.floor>>20, normal, most)
+		if got != c.want {
+			t.Errorf("%+v with %d MiB free: %s, want %s", c.machine, c.free>>20, got, c.want)
+		}
+		check(t, e.Close())
+	}
+}
