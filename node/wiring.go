@@ -203,7 +203,7 @@ func (n *Node) openCluster() (err error) {
 		QueuedBytes: int(n.shares.WriteQueue), Readers: n.shares.Readers,
 		Grow: n.reserve.admitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
 		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine,
-		Scheduler: n.jobs.Scheduler(), Reduce: exec.Reduce, ShortReaders: resources.Workers(), WriteReads: n.engine.WriteReads,
+		Scheduler: n.jobs.Scheduler(), Reduce: exec.Reduce, ShortReaders: n.shares.Statements, WriteReads: n.engine.WriteReads,
 		Paxos: acceptor.Options{RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod), Reserve: storage.ReserveOf(n.engine),
 			SyncedWrites: n.Config.CommitlogSync != "periodic", NewPin: n.engine.NewPin, Incomplete: n.topology.Outdated}})
 	if err := errors.Join(n.replica.OutwaitLeases(), n.openBatchLog()); err != nil {
