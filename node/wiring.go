@@ -199,13 +199,7 @@ func (n *Node) openCluster() (err error) {
 	id := n.Host.NewID()
 	incarnation := binary.BigEndian.Uint64(id[:])
 	n.memory = requestPool(n.Config, n.shares.Requests)
-	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Rebuilder.Unreadable, Lost: n.topology.Rebuilder.HasLost,
-		QueuedBytes: int(n.shares.WriteQueue), Readers: n.shares.Readers,
-		Grow: n.reserve.admitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
-		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine,
-		Scheduler: n.jobs.Scheduler(), Reduce: exec.Reduce, ShortReaders: n.shares.Statements, WriteReads: n.engine.WriteReads,
-		Paxos: acceptor.Options{RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod), Reserve: storage.ReserveOf(n.engine),
-			SyncedWrites: n.Config.CommitlogSync != "periodic", NewPin: n.engine.NewPin, Incomplete: n.topology.Outdated}})
+	n.replica = n.newReplica(incarnation)
 	if err := errors.Join(n.replica.OutwaitLeases(), n.openBatchLog()); err != nil {
 		return err
 	}
@@ -231,6 +225,17 @@ func (n *Node) openCluster() (err error) {
 	n.openDeadlines()
 	n.healer, n.handover = n.openHealer(), n.openHandover()
 	return n.serveTransport()
+}
+
+func (n *Node) newReplica(incarnation uint64) *replica.Replica {
+	c := n.cluster
+	return replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Rebuilder.Unreadable, Lost: n.topology.Rebuilder.HasLost,
+		QueuedBytes: int(n.shares.WriteQueue), Readers: n.shares.Readers,
+		Grow: n.reserve.admitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
+		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine,
+		Scheduler: n.jobs.Scheduler(), Reduce: exec.Reduce, ShortReaders: n.shares.Statements, WriteReads: n.engine.WriteReads,
+		Paxos: acceptor.Options{RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod), Reserve: storage.ReserveOf(n.engine),
+			SyncedWrites: n.Config.CommitlogSync != "periodic", NewPin: n.engine.NewPin, Incomplete: n.topology.Outdated}})
 }
 
 // extendCoordinator builds the parts of the request path that are not plain reads and writes.
