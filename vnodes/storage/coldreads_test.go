@@ -124,6 +124,22 @@ func TestTenfoldDataInWidePartitions(t *testing.T) {
 	})
 }
 
+func TestNarrowedStaticsLeaveThePageToTheRows(t *testing.T) {
+	e := openTest(t, disk.Memory())
+	defer func() { check(t, e.Close()) }()
+	var b row.Builder
+	for i := range 3000 {
+		b.Add(row.Cell{Column: 2, Timestamp: 1, Path: []byte(uint32Key(i)), Value: []byte("value")})
+	}
+	apply(t, e, headerMutation(testTable, "k", row.Header{Deletion: row.NoDeletion, Static: b.Append(nil)}),
+		insert(testTable, "k", "a", 1, "v"), insert(testTable, "k", "b", 1, "v"))
+	spec := partition(testTable, "k")
+	spec.ByteLimit, spec.WorkLimit, spec.Elements = 1000, 1000, []row.Elements{{Column: 2, End: []byte(uint32Key(1))}}
+	if stop := must(new(row.Joiner).Add(must(e.Read(t.Context(), &spec, nil)))); stop != nil {
+		t.Errorf("the page ends at row %q, so each row costs a read of all statics", stop.Clustering)
+	}
+}
+
 func TestNarrowedRowIsSmallAndNotCached(t *testing.T) {
 	e := openTest(t, disk.Memory(), func(o *Options) { o.RowBytes = 64 << 20 })
 	defer func() { check(t, e.Close()) }()

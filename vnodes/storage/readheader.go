@@ -123,8 +123,10 @@ func (r *reader) useHeader() {
 	if shown.Static.HasExpiry() {
 		shown.Static, changed = r.expiry.apply(shown.Static, r.spec.Now), true
 	}
-	if static := r.wantedOf(shown.Static); len(static) != len(shown.Static) {
-		shown.Static, changed = static, true
+	if limit := r.byteLimit; r.spec.Elements != nil {
+		static := r.narrowRow(shown.Static)
+		shown.Static, changed = static, changed || len(static) != len(shown.Static)
+		r.byteLimit = limit // Each page reads the statics again, so shorter pages would only add work.
 	}
 	if changed {
 		r.headerBytes = shown.Append(nil) // r.header aliases the old bytes
@@ -135,7 +137,7 @@ func (r *reader) useHeader() {
 	}
 }
 
-// wantedOf applies ReadSpec.Elements to a row or to static cells.
+// wantedOf applies ReadSpec.Elements to a row.
 func (r *reader) wantedOf(v row.View) row.View {
 	if r.spec.Elements == nil {
 		return v
