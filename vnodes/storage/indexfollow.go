@@ -172,6 +172,9 @@ func (f *changeFollower) insertsOverwrite() (overwrites bool, err error) {
 	if !overwrites {
 		err = f.readOldRows(sample)
 		overwrites = f.oldRows > 0
+		if f.oldRows == 1 && uint64(len(sample)) < seen { // Overwrites are so rare that other samples will miss theirs.
+			f.sweep.noteMissed(f.old.t, 1)
+		}
 	}
 	if seen > 0 {
 		f.old.t.insertsOverwrite.Store(overwrites)
@@ -183,9 +186,20 @@ func (f *changeFollower) readOldRows(rows []entry) error {
 	slices.SortFunc(rows, func(a, b entry) int { return bytes.Compare(a.value, b.value) })
 	return f.sweep.eachRow(nil, &f.old, rows, func(entry) error {
 		v, err := f.old.read(false)
+		if err == nil && len(v) == 0 && f.old.isCovered() {
+			f.oldRows++ // As with a row's own tombstone, an insert that comes late leaves stale entries.
+		}
 		f.suspect(false, f.old.at.Clustering, v)
 		return cmp.Or(err, f.settle(maxStaleEntries))
 	})
+}
+
+// isCovered reports whether the row that was read last lies under a partition or range tombstone.
+func (r *rowReader) isCovered() bool {
+	var page row.PageReader
+	page.Reset(r.page)
+	event, err := page.Next()
+	return err == nil && event == row.PagePartition && page.Header.Covering(r.at.Clustering) != row.NoDeletion
 }
 
 // readOldPartition suspects the entries of a partition's statics, and of the rows that its new deletions cover.

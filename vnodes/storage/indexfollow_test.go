@@ -149,6 +149,30 @@ func TestTheSweeperFollowsEachKindOfWrite(t *testing.T) {
 	}
 }
 
+func TestTheSweeperFollowsInsertsThatComeAfterTheirDeletion(t *testing.T) {
+	for way := 3; way < len(unindexing("", 0)); way++ {
+		withIndexedStore(t, sweptIndexes, func(t *testing.T, s *indexedStore) {
+			s.write(0, 50, func(key string) row.Mutation { return unindexing(key, 2)[way] })
+			s.after(followAfter)
+			s.write(0, 50, insertOfStatus(1, "a"))
+			s.after(followAfter)
+			s.wantEntries("way "+strconv.Itoa(way), 0)
+		})
+	}
+}
+
+func TestRareOverwritesAmongInsertsLeadToAWalk(t *testing.T) {
+	withIndexedStore(t, sweptIndexes[:1], func(t *testing.T, s *indexedStore) {
+		s.write(100, 200, insertOfStatus(1, "a"))
+		s.after(followAfter)
+		s.write(0, 101, insertOfStatus(2, "b")) // The sample misses the last row.
+		s.after(followAfter)
+		s.write(199, 300, insertOfStatus(2, "b")) // It has the first row.
+		s.after(followAfter + walkEvery)
+		s.wantEntries("after an hour", 300)
+	})
+}
+
 func TestTheSweeperFollowsStatics(t *testing.T) {
 	x := plainIndex
 	x.Static = true
