@@ -3,18 +3,22 @@ package storage
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // TestMemTablesLeaveRoomForBlocks reads one row again and again while the memtables are larger than the block cache.
-func TestMemTablesLeaveRoomForBlocks(t *testing.T) {
+func TestMemTablesLeaveRoomForBlocks(t *testing.T) { synctest.Test(t, memTablesLeaveRoomForBlocks) }
+
+func memTablesLeaveRoomForBlocks(t *testing.T) {
 	const cacheBytes = 2 << 20
 	e := openTest(t, disk.Crashable(), func(o *Options) { o.CacheBytes, o.RowBytes = cacheBytes, -1 })
 	defer func() { check(t, e.Close()) }()
 	apply(t, e, insert(testTable, "large", "", 1, strings.Repeat("x", cacheBytes)), insert(testTable, "k", "", 1, "v"))
 	check(t, e.db.Flush())
-	new(idleFlush).look(e) // nothing else looks, on a file system in memory
+	time.Sleep(2 * paceSecondLook)
 	readAll(t, e, partition(testTable, "k"))
 	before := e.db.Metrics()
 	if before.MemTable.Size < cacheBytes {

@@ -15,8 +15,8 @@ import (
 // tenfoldMemory is the memory of a node with a tenfoldStore.
 const tenfoldMemory = 2 << 20
 
-// tenfoldStore has a table of ten times its node's memory, and counts the read calls on its files. Its cache has
-// room for only 28 blocks of rows, so they evict its tiny indexes and filters sooner than those of a real store.
+// tenfoldStore has a table of ten times its node's memory, and counts the read calls on its files. Memtables take
+// half of its cache, as on a node with 512 MiB.
 type tenfoldStore struct {
 	*scaleModel
 	counts                   *readCounts
@@ -36,12 +36,15 @@ func withTenfoldStore(t *testing.T, rowBytes, rowsEach int, shrink int64, test f
 		s.scaleModel = newScaleModel(t, s.counts, true, func(o *Options) {
 			o.shrink, o.CacheBytes, o.RowBytes = shrink, tenfoldMemory/8, -1
 		})
-		s.load(0, s.rows)
+		// A store of 5 GiB has about an eighth above its last level. Levels that are to scale would take long to fill.
+		old := s.rows - s.rows/8
+		if s.load(0, old); !s.blobs.selection.has(testTable) {
+			lower, upper := tableSpan(testTable)
+			check(t, s.db.Compact(t.Context(), lower, upper, false))
+		}
+		s.load(old, s.rows)
 		check(t, s.Flush(t.Context()))
 		time.Sleep(reclaimPause)
-		// The memtables are not to scale. They get an eighth of the cache, as on a node with 8 GiB.
-		m := s.db.Metrics().MemTable
-		s.cache.Reserve(tenfoldMemory/64 - int(m.Size+m.ZombieSize))
 		test(s)
 	})
 }
@@ -89,9 +92,16 @@ func (s *tenfoldStore) addHeader() {
 
 func TestTenfoldDataOfSmallRows(t *testing.T) {
 	withTenfoldStore(t, 100, 1, 8, func(s *tenfoldStore) {
-		s.wantAtMost("reads", s.reads(1), 1.7)
+		s.wantAtMost("reads", s.reads(1), 1.2)
 		s.addHeader()
-		s.wantAtMost("reads with headers", s.reads(1), 1.7)
+		s.wantAtMost("reads with headers", s.reads(1), 1.2)
+	})
+}
+
+// The filters of these rows don't all fit, and must leave room for the indexes.
+func TestTenfoldDataOfTinyRows(t *testing.T) {
+	withTenfoldStore(t, 20, 1, 32, func(s *tenfoldStore) {
+		s.wantAtMost("reads", s.reads(1), 1.7)
 	})
 }
 
@@ -117,10 +127,17 @@ func TestTenfoldDataLargeRowsFollowTheWorkload(t *testing.T) {
 
 func TestTenfoldDataInWidePartitions(t *testing.T) {
 	withTenfoldStore(t, 1000, 100, 8, func(s *tenfoldStore) {
-		s.wantAtMost("reads", s.reads(1), 1.45)
-		s.wantAtMost("reads for ten rows", s.reads(10), 2.9)
+		s.wantAtMost("reads", s.reads(1), 1.2)
+		s.wantAtMost("reads for ten rows", s.reads(10), 2.7) // they lie in two or three blocks
 		s.addHeader()
-		s.wantAtMost("reads with headers", s.reads(1), 2.7) // the header is sought in another block
+		s.wantAtMost("reads with headers", s.reads(1), 1.2)
+	})
+}
+
+// Nearly every partition lies in two blocks, between which the index doesn't tell.
+func TestTenfoldDataInPartitionsOfABlock(t *testing.T) {
+	withTenfoldStore(t, 1000, 7, 8, func(s *tenfoldStore) {
+		s.wantAtMost("reads", s.reads(1), 1.2)
 	})
 }
 

@@ -97,12 +97,28 @@ func (c *pebbleCursor) close() error {
 }
 
 // getCursor gives one row on disk: seekPrefixGE finds the very key or nothing, and nothing is behind it.
+// After takeMerged it may stand on the header before that row.
 type getCursor struct {
 	from   getter
 	found  []byte // its key
 	bytes  []byte
 	closer io.Closer // of bytes; nil: nothing found
 	err    error
+
+	rowKey []byte
+	row    pebble.ValueMerger // what next goes to; nil: nothing
+}
+
+// takeMerged goes to a key whose entries were read already, and reports whether there are any.
+func (c *getCursor) takeMerged(key []byte, entries pebble.ValueMerger) bool {
+	if entries == nil {
+		return false
+	}
+	if c.err = c.close(); c.err == nil {
+		c.found = key
+		c.bytes, c.closer, c.err = entries.Finish(true)
+	}
+	return c.err == nil
 }
 
 func (c *getCursor) seekPrefixGE(key []byte) bool {
@@ -121,7 +137,7 @@ func (c *getCursor) seekPrefixGE(key []byte) bool {
 
 func (c *getCursor) seekGE([]byte) bool     { return false }
 func (c *getCursor) seekLT([]byte) bool     { return false }
-func (c *getCursor) next() bool             { return false }
+func (c *getCursor) next() bool             { return c.takeMerged(c.rowKey, c.row) }
 func (c *getCursor) prev() bool             { return false }
 func (c *getCursor) nextPrefix() bool       { return false }
 func (c *getCursor) key() []byte            { return c.found }

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -161,6 +163,48 @@ func TestDirectReadsEqualPebbles(t *testing.T) {
 	}
 }
 
+// TestDirectReadsWithHeadersEqualIterators compares pages with those of a snapshot, which only Pebble reads.
+func TestDirectReadsWithHeadersEqualIterators(t *testing.T) {
+	needsDirect(t)
+	const rows, steps = 2000, 8
+	r := rand.New(rand.NewPCG(1, 1))
+	e := openTest(t, disk.Crashable(), smallCache, func(o *Options) { o.Still, o.CacheBytes = true, 2*directCache })
+	defer func() { check(t, e.Close()) }()
+	fillNumbered(t, e, r, rows)
+	for step := range int64(steps) {
+		for range 1 + step*step {
+			m := numberedRow(r.IntN(rows+rows/10), r.Int64N(100), noisyText(r))
+			h, at := row.EmptyHeader, m.Rows[0].Clustering
+			switch r.IntN(3) {
+			case 0:
+				h.Deletion = 1 + step
+			case 1:
+				var b row.Builder
+				b.Add(row.Cell{Column: 1, Timestamp: 10 + step, Value: make([]byte, 1<<r.IntN(14))})
+				h.Static = b.Append(nil)
+			default:
+				h.Ranges = []row.RangeDeletion{{Start: at, End: append(bytes.Clone(at), '5'), Timestamp: 50}}
+			}
+			m.Header, m.Rows = h.Append(nil), nil
+			apply(t, e, m)
+		}
+		changeNumbered(t, e, r, rows)
+		snapshot := e.db.NewSnapshot()
+		for range rows / 2 {
+			spec := numberedSpec(r.IntN(rows + rows/10))
+			spec.Clip, spec.OmitDead, spec.RowLimit = r.IntN(2) == 0, r.IntN(3), r.IntN(4)
+			got, want := must(e.Read(t.Context(), spec, nil)), must(e.read(t.Context(), snapshot, spec, nil))
+			if !bytes.Equal(got, want) {
+				t.Fatalf("step %d, %+v: got %.200q, want %.200q", step, spec, got, want)
+			}
+		}
+		check(t, snapshot.Close())
+	}
+	if n := e.direct.Reads(); n < rows {
+		t.Errorf("only %d reads were direct", n)
+	}
+}
+
 func TestDirectReadsSeeDeletedRanges(t *testing.T) {
 	key := numberedKey(1000)
 	start, end := key[:splitKey(key)], appendPrefixEnd(nil, key[:splitKey(key)])
@@ -230,6 +274,10 @@ func TestOnlyLargeStoresAreReadDirectly(t *testing.T) {
 // TestDirectReadsLeaveRoomForBlocks fills the indexes' share of the block cache while memtables take theirs.
 func TestDirectReadsLeaveRoomForBlocks(t *testing.T) {
 	needsDirect(t)
+	synctest.Test(t, directReadsLeaveRoomForBlocks)
+}
+
+func directReadsLeaveRoomForBlocks(t *testing.T) {
 	const cacheBytes, files, rowsPerFile, first = 128 << 10, 8, 400, 1000
 	e := openTest(t, disk.Crashable(), func(o *Options) { o.CacheBytes, o.RowBytes, o.Still = cacheBytes, -1, true })
 	defer func() { check(t, e.Close()) }()
@@ -246,7 +294,7 @@ func TestDirectReadsLeaveRoomForBlocks(t *testing.T) {
 	check(t, e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk, smallTable: OnDisk}, 10))
 	apply(t, e, insert(smallTable, "k", "", 1, "v"))
 	check(t, e.db.Flush())
-	new(idleFlush).look(e)
+	time.Sleep(2 * paceSecondLook)
 	for n := range 100 {
 		readAll(t, e, *numberedSpec(first + n))
 	}

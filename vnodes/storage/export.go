@@ -17,6 +17,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 // A SSTable is a page of a token range in the form in which another store can take it without writing its rows one by one:
@@ -77,6 +78,8 @@ func AppendSortedFile(ctx context.Context, dst []byte, ms []row.Mutation) ([]byt
 func appendSorted(dst []byte, fill func(add func(key, value []byte) error) error) ([]byte, error) {
 	out := appender(dst)
 	w := sstable.NewRawWriter(&out, sstable.WriterOptions{
+		BlockPropertyCollectors: []func() sstable.BlockPropertyCollector{direct.MarkHeaders(endsWithHeaderMarker)},
+
 		Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(), Compression: block.FastestCompression,
 		BlockSize: blockBytes, IndexBlockSize: indexBlockBytes, FilterPolicy: bloom.FilterPolicy(bloomBits), DisableValueBlocks: true,
 	})

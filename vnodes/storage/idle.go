@@ -60,7 +60,6 @@ func (i *idleFlush) look(e *Engine) {
 	}
 	i.looked = now
 	m := e.db.Metrics()
-	e.cacheRoom.follow(int64(m.MemTable.Size + m.MemTable.ZombieSize))
 	if i.due(m.WAL.Size, now) {
 		_, _ = e.db.AsyncFlush() // it is a courtesy
 	} else if i.dueCompact(now) {

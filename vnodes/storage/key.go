@@ -188,10 +188,16 @@ var comparer = &pebble.Comparer{
 	FormatKey:            func(k []byte) fmt.Formatter { return keyFormatter(k) },
 }
 
+// endsWithHeaderMarker reports whether a key is that of a partition's header.
+func endsWithHeaderMarker(key []byte) bool {
+	n := len(key) - 1
+	return n > 0 && key[n] == markerHeader && splitKey(key) == n
+}
+
 // separator appends the index key of a block that ends with a. After a header it is the header's own key, so that a
 // seek for a row never loads the header's block, which may be too large for the block cache.
 func separator(dst, a, b []byte) []byte {
-	if n := len(a) - 1; n > 0 && a[n] == markerHeader && splitKey(a) == n {
+	if endsWithHeaderMarker(a) {
 		return append(dst, a...)
 	}
 	return pebble.DefaultComparer.Separator(dst, a, b)

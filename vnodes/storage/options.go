@@ -154,7 +154,7 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 		p.Levels[i].IndexBlockSize = indexBlockBytes
 		p.Levels[i].FilterPolicy = upperFilters{bloomBits, &e.blobs}
 	}
-	p.BlockPropertyCollectors = append(p.BlockPropertyCollectors, newContentsCollector)
+	p.BlockPropertyCollectors = append(p.BlockPropertyCollectors, newContentsCollector, direct.MarkHeaders(endsWithHeaderMarker))
 	p.Levels[lastLevel].FilterPolicy = bloom.FilterPolicy(bloomBits)
 	p.ApplyCompressionSettings(e.compression.settings)
 	// Rows of one partition share their prefix, yet are no versions of one another: values stay beside their keys.

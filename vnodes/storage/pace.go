@@ -15,6 +15,9 @@ const (
 	stopMemory   = stopWritesMemTables * memTableBytes
 	paceSlowest  = 1 << 20 // bytes/s: 512 rows of 1 KiB in half a second, when a write would wait two
 	paceMostWait = time.Second
+
+	// paceSecondLook follows the last change, because Pebble announces a new log before it allocates the memtable.
+	paceSecondLook = time.Second
 )
 
 // pace slows writes down. Safe for concurrent use.
@@ -51,18 +54,22 @@ func paceOf(sublevels int, memory uint64, fastest int64) (rate int64) {
 	return max(paceSlowest, int64(float64(fastest)*left*left))
 }
 
-// watchPace sets the pace by how things are.
+// watchPace sets the pace by how things are, and fits the block cache to the memtables.
 func (e *Engine) watchPace() {
+	var again <-chan time.Time
 	for {
 		select {
 		case <-e.stop:
 			return
 		case <-e.pace.look:
+			again = time.After(paceSecondLook)
+		case <-again:
 		}
 		if e.failed.Load() != nil {
 			continue
 		}
 		m := e.db.Metrics()
+		e.cacheRoom.follow(int64(m.MemTable.Size + m.MemTable.ZombieSize))
 		e.pace.sublevels.Store(m.Levels[0].Sublevels)
 		rate := paceOf(int(m.Levels[0].Sublevels), m.MemTable.Size*memTableBytes/uint64(e.memTable), e.shares.BrakeRate)
 		if before := e.pace.rate.Swap(rate); (before == 0) != (rate == 0) {

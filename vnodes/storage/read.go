@@ -464,14 +464,17 @@ func (r *reader) partitionBounds() {
 	}
 }
 
-// open makes the cursor. One row of a table without headers needs no iterator, which costs as much as the search does.
+// open makes the cursor. One row mostly needs no iterator, which costs as much as the search does.
 func (r *reader) open(from source, t *table) error {
-	if t.memory == nil && t.series == nil && !r.inBlobs && !t.headers.Load() && r.spec.OneRow() && fault.PointGet.Take() {
-		r.one = getCursor{from: from}
+	switch {
+	case t.memory != nil || t.series != nil || r.inBlobs || !r.spec.OneRow() || !fault.PointGet.Take():
+	case !t.headers.Load():
+		r.one, r.cur = getCursor{from: from}, &r.one
 		if r.direct != nil {
 			r.one.from = r.direct
 		}
-		r.cur = &r.one
+		return nil
+	case r.getWithHeader():
 		return nil
 	}
 	return r.openIterator(from, t)

@@ -16,12 +16,31 @@ type headerCost struct{ ranges, bytes int }
 
 func (c *headerCost) add(ranges, bytes int) { c.ranges, c.bytes = c.ranges+ranges, c.bytes+bytes }
 
+// getWithHeader reads one row and its partition's header directly, and puts the cursor on the first that exists.
+// It reports false if that takes an iterator.
+func (r *reader) getWithHeader() bool {
+	if r.direct == nil || r.match != nil || r.core.headers.find(r.prefix) != nil {
+		return false
+	}
+	r.lower = append(append(r.lower[:0], r.prefix...), markerHeader)
+	r.upper = append(append(append(r.upper[:0], r.prefix...), markerRow), r.firstRow()...)
+	header, entries, ok := r.direct.GetWithHeader(r.lower, r.upper, minCachedOperandBytes)
+	if !ok {
+		return false
+	}
+	r.one, r.cur = getCursor{}, &r.one
+	r.ok = r.one.takeMerged(r.lower, header)
+	r.one.rowKey, r.one.row = r.upper, entries
+	r.ok = r.ok || r.one.next()
+	return true
+}
+
 // readPartition reads one partition: one seek where the table has no headers, or where the rows asked for begin near
 // the header.
 func (r *reader) readPartition(from source, t *table) error {
 	r.token, r.partitionKey = r.spec.Token, append(r.partitionKey, r.spec.Key...)
 	start := r.firstRow()
-	if r.cur == &r.one {
+	if r.cur == &r.one && r.one.from != nil { // getWithHeader has not read the row
 		if r.ok = r.seekRow(start); t.headers.Load() { // the first header came meanwhile, and may be this partition's
 			if err := errors.Join(r.cur.close(), r.openIterator(from, t)); err != nil {
 				return err
@@ -86,7 +105,7 @@ func (r *reader) decodeHeader() error {
 		return fmt.Errorf("header of partition %x: %w", r.partitionKey, err)
 	}
 	r.cost.add(len(r.header.Ranges), len(value))
-	if r.cur == &r.disk && r.mayUseHeaderCache() && r.headerIsCostly() {
+	if (r.cur == &r.disk || r.cur == &r.one) && r.mayUseHeaderCache() && r.headerIsCostly() {
 		r.core.headers.admit(r.prefix)
 	}
 	return nil
@@ -95,7 +114,7 @@ func (r *reader) decodeHeader() error {
 // headerIsCostly reports whether the header that was just decoded is worth caching. That includes a small header whose
 // deletion has replaced many others, because Pebble merges all of them until a compaction.
 func (r *reader) headerIsCostly() bool {
-	return len(r.header.Ranges) >= minCachedRanges || deletes(&r.header) &&
+	return len(r.header.Ranges) >= minCachedRanges || r.cur == &r.disk && deletes(&r.header) &&
 		int(r.disk.it.Stats().InternalStats.ValueBytes) > minCachedOperandBytes+2*hotWrites*len(r.headerBytes)
 }
 

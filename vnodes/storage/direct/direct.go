@@ -20,19 +20,21 @@ import (
 )
 
 const (
-	// indexShare is the part of the block cache that block indexes and filters may take: a quarter. Memtables take up to
-	// half (storage's cacheroom.go), and all other reads need the rest.
-	indexShare = 4
-	// blobShare is the part that the indexes of blob files may take: an eighth. Cached blocks may take at least as much.
+	// indexShare is the part that block indexes and filters may take of what memtables leave of the block cache: half.
+	// Memtables leave at least half (storage's cacheroom.go).
+	indexShare = 2
+	// upperShare is the part of that which the last level leaves to new files above it, which far more reads pass.
+	upperShare = 8
+	// blobShare is the part of the cache that the indexes of blob files may take: an eighth. Cached blocks may take at least as much.
 	blobShare = 8
 	// minBlobCacheBytes is what a scan needs for the blocks, and for the indexes, of the most blob files that overlap.
 	// A small block cache, such as that of a restore, doesn't pay for it.
 	minBlobCacheBytes = 8 << 20
 	// minBlobDescriptors is the part of the store's descriptors that blob files get even if SSTables use all of them.
 	minBlobDescriptors = 8
-	// maxDirectStore is the largest store that is read directly, as a multiple of the block cache. Block indexes and
-	// the filters above the last level take about a 200th of a store.
-	maxDirectStore = 200 / indexShare
+	// maxDirectStore is the largest store that is read directly, as a multiple of indexRoom. Block indexes and
+	// the filters above the last level take about an 800th of a store of 1 KB rows, and a 400th with 100 bytes.
+	maxDirectStore = 800
 	// A list of files is made again after minStaleReads reads, plus one for every filesPerStaleRead files, have found it
 	// out of date. That bounds its cost per read, however often files change.
 	minStaleReads     = 8
@@ -65,6 +67,7 @@ type Reader struct {
 	filter     pebble.FilterPolicy
 	cache      *pebble.Cache
 	cacheBytes int64
+	indexRoom  int64 // the most bytes of block indexes and filters
 	blockBytes int
 	mostFiles  int // that Pebble keeps open
 
@@ -75,6 +78,9 @@ type Reader struct {
 	held    atomic.Int64 // bytes of all block indexes and filters
 	lookups sync.Pool    // of *lookup
 	answers atomic.Uint64
+
+	filters    atomic.Int64 // the part of held that is filters
+	filterRoom atomic.Int64 // what the indexes of all files are expected to leave for those
 
 	openTables atomic.Int64
 	blocks     blockCache
@@ -96,7 +102,7 @@ type listedFile struct {
 	number     uint64
 	info       pebble.TableInfo // lists the blob files that it refers to
 	virtual    bool
-	bottom     bool                      // on the last level
+	below      int                       // the number of levels under its own
 	open       atomic.Pointer[openTable] // what Reader.open had for it last
 }
 
@@ -112,6 +118,7 @@ func New(o *pebble.Options, cacheBytes int64, openBlob func(number uint64) (vfs.
 	d.lookups.New = func() any { return newLookup(&d.format, &d.Blobs) }
 	d.fetchers.New = func() any { return &Fetcher{d: d} }
 	besideMemTables := cacheBytes - 2*int64(o.MemTableSize)
+	d.indexRoom = max(besideMemTables, cacheBytes/2) / indexShare
 	share, from := cacheBytes/blobShare, o.Cache
 	if share < minBlobCacheBytes {
 		share, from = min(cacheBytes, minBlobCacheBytes), nil
@@ -148,9 +155,9 @@ func (d *Reader) Get(key []byte) ([]byte, io.Closer, error) {
 		return d.askPebble(list, key)
 	}
 	l := d.lookups.Get().(*lookup)
-	ok := d.state.collect(list.version, key, l) && (l.complete || d.search(list, key, l))
-	merged := l.merged
-	l.merged, l.complete = nil, false
+	l.keys[1].key = key
+	ok := d.search(list, l.keys[1:], l)
+	merged := l.keys[1].end()
 	d.lookups.Put(l)
 	if !ok {
 		return d.askPebble(list, key)
@@ -162,8 +169,27 @@ func (d *Reader) Get(key []byte) ([]byte, io.Closer, error) {
 	return merged.Finish(true)
 }
 
-// askPebble reads a key that a list could not answer for, and replaces that list in time if it is out of date.
-func (d *Reader) askPebble(list *fileList, key []byte) ([]byte, io.Closer, error) {
+// GetWithHeader returns the entries of a row and of its partition's header, from one state of the store. Each is nil if
+// there are none. It reports false if an iterator has to read them, as it does for a header of more than headerBytes.
+func (d *Reader) GetWithHeader(headerKey, rowKey []byte, headerBytes int) (header, row pebble.ValueMerger, ok bool) {
+	list := d.list.Load()
+	if len(list.runs) > 0 {
+		l := d.lookups.Get().(*lookup)
+		l.keys[0].key, l.keys[0].header, l.keys[0].room, l.keys[1].key = headerKey, true, headerBytes, rowKey
+		ok = d.search(list, l.keys[:], l)
+		header, row = l.keys[0].end(), l.keys[1].end()
+		d.lookups.Put(l)
+	}
+	if !ok {
+		d.refresh(list)
+		return nil, nil, false
+	}
+	d.answers.Add(1)
+	return header, row, true
+}
+
+// refresh follows a read that a list could not answer, and replaces that list in time if it is out of date.
+func (d *Reader) refresh(list *fileList) {
 	switch {
 	case d.state == nil || d.state.currentVersion() == list.version:
 	case d.stale.Add(1) >= int64(minStaleReads+list.files/filesPerStaleRead) && !d.listing.Swap(true):
@@ -171,6 +197,11 @@ func (d *Reader) askPebble(list *fileList, key []byte) ([]byte, io.Closer, error
 		d.stale.Store(0)
 		d.listing.Store(false)
 	}
+}
+
+// askPebble reads a key that a list could not answer for.
+func (d *Reader) askPebble(list *fileList, key []byte) ([]byte, io.Closer, error) {
+	d.refresh(list)
 	value, closer, err := d.db.Get(key)
 	if len(value) >= d.blockBytes { // it has cost the block cache as much as that many small rows
 		d.stale.Add(int64(len(value) / d.blockBytes))
@@ -192,12 +223,13 @@ func (d *Reader) listFiles() {
 			size += int64(level[i].Size)
 		}
 	}
-	if d.outgrowsCache(size) && size/maxDirectStore <= d.cacheBytes && list.files <= d.mostFiles {
+	if d.outgrowsCache(size) && size/maxDirectStore <= d.indexRoom && list.files <= d.mostFiles {
+		d.filterRoom.Store(max(d.indexRoom/2, d.indexRoom-2*size/maxDirectStore))
 		for _, run := range runsOfL0(levels[0]) {
-			list.addRun(run, false)
+			list.addRun(run, len(levels)-1)
 		}
 		for i, level := range levels[1:] {
-			list.addRun(level, i+2 == len(levels))
+			list.addRun(level, len(levels)-2-i)
 		}
 	}
 	d.list.Store(list)
@@ -233,7 +265,7 @@ func runsOfL0(files []pebble.SSTableInfo) (runs [][]pebble.SSTableInfo) {
 	return runs
 }
 
-func (l *fileList) addRun(files []pebble.SSTableInfo, bottom bool) {
+func (l *fileList) addRun(files []pebble.SSTableInfo, below int) {
 	if len(files) == 0 {
 		return
 	}
@@ -244,26 +276,43 @@ func (l *fileList) addRun(files []pebble.SSTableInfo, bottom bool) {
 		if !from.Largest.IsExclusiveSentinel() {
 			f.end = append(f.end, 0)
 		}
-		f.number, f.info, f.virtual, f.bottom = uint64(from.BackingSSTNum), from.TableInfo, from.Virtual, bottom
+		f.number, f.info, f.virtual, f.below = uint64(from.BackingSSTNum), from.TableInfo, from.Virtual, below
 	}
 	l.runs = append(l.runs, run)
 }
 
-// search collects a key's entries, newest first. It reports false if Pebble has to read the key.
-func (d *Reader) search(list *fileList, key []byte, l *lookup) bool {
+// search collects the entries of a row, or of a header and a row, newest first. It reports false if Pebble has to read them.
+func (d *Reader) search(list *fileList, keys []sought, l *lookup) bool {
+	if !d.state.collect(list.version, keys, l) {
+		return false
+	}
 	for _, run := range list.runs {
-		i := sort.Search(len(run), func(i int) bool { return bytes.Compare(key, run[i].end) < 0 })
-		if i == len(run) || bytes.Compare(key, run[i].first) < 0 {
-			continue
-		}
-		if t := d.opened(&run[i]); t == nil || !t.search(key, &run[i], l) {
-			return false
-		}
-		if l.complete {
-			break
+		for rest := keys; len(rest) > 0; {
+			n := 1
+			if f := fileWith(run, &rest[0]); f != nil {
+				if len(rest) > 1 && bytes.Compare(rest[1].key, f.end) < 0 {
+					n++
+				}
+				if t := d.opened(f); t == nil || !t.search(rest[:n], f, l) {
+					return false
+				}
+			}
+			rest = rest[n:]
 		}
 	}
 	return true
+}
+
+// fileWith returns the file of a run that may have more entries of a key, or nil.
+func fileWith(run []listedFile, s *sought) *listedFile {
+	if s.complete {
+		return nil
+	}
+	i := sort.Search(len(run), func(i int) bool { return bytes.Compare(s.key, run[i].end) < 0 })
+	if i == len(run) || bytes.Compare(s.key, run[i].first) < 0 {
+		return nil
+	}
+	return &run[i]
 }
 
 // opened returns a file as Pebble has it open, or nil.

@@ -120,7 +120,7 @@ func TestGetSkipsUnpublishedWrites(t *testing.T) {
 	state.visible = new(atomic.Uint64)
 	state.visible.Store(d.state.visible.Load())
 	check(t, d.db.Delete(testKey(1), pebble.NoSync))
-	if l := newLookup(&d.format, nil); !state.collect(state.currentVersion(), testKey(1), l) || l.merged == nil {
+	if l := newLookup(&d.format, nil); !state.collect(state.currentVersion(), []sought{{key: testKey(1)}}, l) || l.merged == nil {
 		t.Error("a deletion is seen before it is published")
 	}
 }

@@ -70,15 +70,25 @@ func (s *readState) list(entry unsafe.Pointer, which uintptr) (a arena, tail uin
 	return a, uint32(fieldAt[uintptr](list, s.tail) - start), true
 }
 
-// collect adds the memtables' published entries for a key to a lookup. It reports whether a version is the current one,
-// and has all else that is stored under the key.
-func (s *readState) collect(version versionID, key []byte, l *lookup) bool {
+// collect adds the memtables' entries for some keys, as published at one moment. It reports whether a version is the
+// current one, and has all else that is stored under the keys.
+func (s *readState) collect(version versionID, keys []sought, l *lookup) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.versionHeld() != version {
 		return false
 	}
 	visible := pebble.SeqNum(s.visible.Load())
+	for i := range keys {
+		if l.sought = &keys[i]; !s.collectKey(visible, l.key, l) {
+			return false
+		}
+	}
+	return true
+}
+
+// collectKey adds a key's entries below a sequence number. REQUIRES: mu is held.
+func (s *readState) collectKey(visible pebble.SeqNum, key []byte, l *lookup) bool {
 	for _, entry := range slices.Backward(s.entries()) {
 		deletions, end, ok := s.list(entry, s.deletions)
 		if !ok || deletions.link(deletions.head, 0) != end {

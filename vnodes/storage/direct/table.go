@@ -8,10 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sort"
+	"slices"
 	"sync/atomic"
 	"time"
-	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
@@ -27,9 +26,6 @@ import (
 const (
 	// maxMetaBlock is the same for a block of the index, or a filter.
 	maxMetaBlock = 16 << 20
-	// maxTokenBlocks is how many blocks are searched for a key. The index knows only tokens, so rows of larger
-	// partitions are left to Pebble.
-	maxTokenBlocks = 2
 	// maxReferenceBytes is the mean size of entries up to which a block counts as one of keys and references.
 	maxReferenceBytes = 128
 	// minBufferBytes is the smallest buffer for blocks: twice the size at which the engine ends a block.
@@ -39,8 +35,7 @@ const (
 // maxDirectBlock is the largest block of rows that is read directly, in bytes. It bounds the reused buffers.
 var maxDirectBlock = sizes.Vary("direct.maxDirectBlock", 2<<20, 512)
 
-// Searches compare only the first fixedBytes of a key, as two integers. In the engine's keys these are the storage id
-// and the token. With other keys the results are still right, because the integers have the order of the bytes.
+// The engine's keys begin with a storage id and a token.
 const (
 	storageBytes = 4
 	fixedBytes   = storageBytes + 8
@@ -62,28 +57,13 @@ type openTable struct {
 
 // blockIndex says where a key may be in an SSTable.
 type blockIndex struct {
-	blocks      []indexedBlock
-	filter      []byte   // nil on the last level, where most keys that are asked for exist
+	blocks      blockList
+	filter      []byte   // nil: the file may have any key
 	first, end  []byte   // all range deletions are within [first, end)
 	blobs       []uint64 // the numbers of the blob files that it refers to
 	checksum    block.ChecksumType
 	size        int64  // bytes
 	giveToCache func() // ends the reservation of size
-}
-
-// indexedBlock is a block of rows. No key in it has a later storage id and token, and no key after it an earlier one.
-type indexedBlock struct {
-	token   uint64
-	storage uint32
-	length  uint32
-	offset  uint64
-}
-
-// storageAndToken returns the storage id and token of a key or separator. A short one is padded, which keeps the order.
-func storageAndToken(key []byte) (storage uint32, token uint64) {
-	var padded [fixedBytes]byte
-	copy(padded[:], key)
-	return binary.BigEndian.Uint32(padded[:]), binary.BigEndian.Uint64(padded[storageBytes:])
 }
 
 // Share returns the file that Pebble's cache of open SSTables is to use in place of f, the SSTable with that number.
@@ -118,10 +98,11 @@ func (t *openTable) leave() error {
 	}
 	if index := t.index.Swap(nil); index != nil {
 		t.d.held.Add(-index.size)
+		t.d.filters.Add(-int64(len(index.filter)))
 		index.giveToCache()
 		if len(index.blobs) > 0 {
-			for _, b := range index.blocks {
-				t.d.blocks.forget(cacheKey{t.number, b.offset})
+			for b := range index.blocks.all {
+				t.d.blocks.forget(cacheKey{t.number, b.Offset})
 			}
 		}
 	}
@@ -129,46 +110,83 @@ func (t *openTable) leave() error {
 	return t.File.Close()
 }
 
-// search adds the file's entries for a key to a lookup. It reports false if Pebble has to read the key.
-func (t *openTable) search(key []byte, f *listedFile, l *lookup) bool {
+// search adds the file's entries for some keys of one partition, which ascend. It reports false if Pebble has to read them.
+func (t *openTable) search(keys []sought, f *listedFile, l *lookup) bool {
 	if !t.enter() {
 		return false
 	}
 	defer func() { _ = t.leave() }() // the file was only read
 	index := t.loadIndex(f)
-	if index == nil || bytes.Compare(key, index.end) < 0 && bytes.Compare(key, index.first) >= 0 {
+	low, high := keys[0].key, keys[len(keys)-1].key
+	if index == nil || bytes.Compare(low, index.end) < 0 && bytes.Compare(high, index.first) >= 0 {
 		return false
 	}
 	if index.filter != nil &&
-		!t.d.filter.MayContain(pebble.TableFilter, index.filter, t.d.format.Comparer.Split.Prefix(key)) {
+		!t.d.filter.MayContain(pebble.TableFilter, index.filter, t.d.format.Comparer.Split.Prefix(low)) {
 		return true
 	}
-	blocks := index.blocksFor(key)
-	if len(blocks) > maxTokenBlocks {
-		return false
-	}
-	for _, b := range blocks {
-		if t.searchBlock(index, b, key, l) != nil {
+	var first, last indexedBlock
+	for i := range keys {
+		s := &keys[i]
+		if !s.findBlocks(&index.blocks, &l.bound) {
 			return false
+		}
+		for _, b := range s.blocks {
+			if first.Length == 0 || b.Offset < first.Offset {
+				first = b
+			}
+			if b.Offset >= last.Offset {
+				last = b
+			}
+		}
+	}
+	file := l.window.over(t.File, first, last)
+	l.decoded = indexedBlock{}
+	for i := range keys {
+		l.sought = &keys[i]
+		for _, b := range l.blocks {
+			if !l.complete && t.searchBlock(file, index, b, l) != nil {
+				return false
+			}
 		}
 	}
 	return true
 }
 
+// findBlocks lists the blocks of a file that have to be searched. It reports false if they are too many or too large.
+func (s *sought) findBlocks(list *blockList, scratch *[]byte) bool {
+	if s.blocks = s.blocks[:0]; s.complete {
+		return true
+	}
+	if s.blocks = list.find(s.blocks, s.key, scratch); len(s.blocks) > maxKeyBlocks {
+		return false
+	}
+	if !s.header {
+		return true
+	}
+	s.blocks = slices.DeleteFunc(s.blocks, func(b indexedBlock) bool { return !b.headers })
+	return !slices.ContainsFunc(s.blocks, func(b indexedBlock) bool { return b.Length > maxWindow })
+}
+
 // searchBlock adds a block's entries for a key to a lookup. A block that has mostly references is cached, because it
 // serves hundreds of rows.
-func (t *openTable) searchBlock(index *blockIndex, b indexedBlock, key []byte, l *lookup) error {
-	cache, at := &t.d.blocks, cacheKey{t.number, b.offset}
+func (t *openTable) searchBlock(file vfs.File, index *blockIndex, b indexedBlock, l *lookup) error {
+	key := l.key
+	if b == l.decoded {
+		return l.collect(&l.decoder, key, index.blobs)
+	}
+	cache, at := &t.d.blocks, cacheKey{t.number, b.Offset}
 	var cached *entry[cachedBlock]
 	if len(index.blobs) > 0 {
 		cached = cache.get(at)
 	}
 	if cached == nil {
-		data, err := l.readBlock(t.File, block.Handle{Offset: b.offset, Length: uint64(b.length)}, index.checksum, maxDirectBlock)
+		data, err := l.readBlock(file, b.Handle, index.checksum, maxDirectBlock)
 		if err != nil {
 			return err
 		}
 		l.decoder.Init(l.schema, data)
+		l.decoded = b
 		most := min(maxCachedBlock, maxReferenceBytes*l.decoder.BlockDecoder().Rows())
 		if len(index.blobs) == 0 || len(data) > most || !cache.admits(at) {
 			return l.collect(&l.decoder, key, index.blobs)
@@ -181,43 +199,37 @@ func (t *openTable) searchBlock(index *blockIndex, b indexedBlock, key []byte, l
 	return l.collect(&cached.value.keys, key, index.blobs)
 }
 
-// blocksFor returns the blocks that may have a key, but at most one more than maxTokenBlocks.
-func (x *blockIndex) blocksFor(key []byte) []indexedBlock {
-	storage, token := storageAndToken(key)
-	blocks := x.blocks[sort.Search(len(x.blocks), func(i int) bool {
-		b := &x.blocks[i]
-		return b.storage > storage || b.storage == storage && b.token >= token
-	}):]
-	for i, b := range blocks {
-		if b.token != token || b.storage != storage || i == maxTokenBlocks {
-			return blocks[:i+1]
-		}
-	}
-	return blocks
-}
-
 // loadIndex returns the index, or nil. The first read of a file loads it, into memory that is taken from the block cache.
 func (t *openTable) loadIndex(f *listedFile) *blockIndex {
 	if index := t.index.Load(); index != nil {
 		return index
 	}
-	if t.tried.Load() || t.d.held.Load()+t.needs.Load() > t.d.cacheBytes/indexShare || t.tried.Swap(true) {
+	room := t.d.indexRoom
+	if f.below == 0 {
+		room -= room / upperShare
+	}
+	if t.tried.Load() || t.d.held.Load()+t.needs.Load() > room || t.tried.Swap(true) {
 		return nil
 	}
-	index, err := t.d.readIndex(t.File, f.bottom)
+	index, err := t.d.readIndex(t.File, f.below == 0)
 	if err != nil {
 		return nil // Pebble reads the file, and reports what is wrong with it
 	}
 	for _, id := range f.info.GetBlobReferenceFiles() {
 		index.blobs = append(index.blobs, uint64(id))
 	}
-	index.size = int64(len(index.filter) + 8*cap(index.blobs) + cap(index.blocks)*int(unsafe.Sizeof(indexedBlock{})))
-	if t.d.held.Add(index.size) > t.d.cacheBytes/indexShare {
+	// The level above the last has most of the filters. Going without one costs a read, as loading it each time would.
+	if f.below == 1 && t.d.filters.Load()+int64(len(index.filter)) > t.d.filterRoom.Load() {
+		index.filter = nil
+	}
+	index.size = int64(len(index.filter) + 8*cap(index.blobs) + index.blocks.memory())
+	if t.d.held.Add(index.size) > room {
 		t.d.held.Add(-index.size)
 		t.needs.Store(index.size)
 		t.tried.Store(false) // again when other files have made room
 		return nil
 	}
+	t.d.filters.Add(int64(len(index.filter)))
 	index.giveToCache = t.d.cache.Reserve(int(index.size))
 	t.index.Store(index)
 	return index
@@ -245,18 +257,24 @@ func (d *Reader) readIndex(f vfs.File, bottom bool) (_ *blockIndex, err error) {
 	if !layout.Format.BlockColumnar() || r.Attributes.Intersects(sstable.AttributeValueBlocks) {
 		return nil, errNotDirect
 	}
-	x := &blockIndex{blocks: make([]indexedBlock, 0, len(layout.Data)), checksum: r.BlockReader().ChecksumType()}
+	blocks := make([]separatedBlock, 0, len(layout.Data))
+	x := &blockIndex{checksum: r.BlockReader().ChecksumType()}
 	var buffers blockBuffers
 	for _, handle := range layout.Index {
 		data, err := buffers.readBlock(f, handle, x.checksum, maxMetaBlock)
 		if err == nil {
-			err = x.addBlocks(d.format.Comparer, data)
+			blocks, err = appendBlocks(blocks, r, data)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	if handle, ok := layout.FilterByName("fullfilter." + d.filter.Name()); ok && !bottom {
+	if x.blocks, err = newBlockList(blocks); err != nil {
+		return nil, err
+	}
+	// On the last level a filter saves a read only for the few rows that are newer or absent, so only a small one is kept.
+	handle, ok := layout.FilterByName("fullfilter." + d.filter.Name())
+	if ok && (!bottom || int(handle.Length) <= x.blocks.memory()/2) {
 		data, err := buffers.readBlock(f, handle, x.checksum, maxMetaBlock)
 		if err != nil {
 			return nil, err
@@ -266,22 +284,22 @@ func (d *Reader) readIndex(f vfs.File, bottom bool) (_ *blockIndex, err error) {
 	return x, x.addDeletions(r)
 }
 
-// addBlocks adds the entries of one block of Pebble's index.
-func (x *blockIndex) addBlocks(comparer *pebble.Comparer, data []byte) error {
+// appendBlocks appends the entries of one block of a file's index.
+func appendBlocks(blocks []separatedBlock, r *sstable.Reader, data []byte) ([]separatedBlock, error) {
 	var it colblk.IndexIter
-	if err := it.Init(comparer, data, block.NoTransforms); err != nil {
-		return err
+	if err := it.Init(r.Comparer, data, block.NoTransforms); err != nil {
+		return nil, err
 	}
+	marks := r.UserProperties[headersProperty]
 	for ok := it.First(); ok; ok = it.Next() {
 		handle, err := it.BlockHandleWithProperties()
 		if err != nil {
-			return err
+			return nil, err
 		}
-		b := indexedBlock{offset: handle.Offset, length: uint32(min(handle.Length, uint64(maxDirectBlock)+1))}
-		b.storage, b.token = storageAndToken(it.Separator())
-		x.blocks = append(x.blocks, b)
+		b := indexedBlock{handle.Handle, mayHaveHeaders(marks, handle.Props)}
+		blocks = append(blocks, separatedBlock{b, bytes.Clone(it.Separator())})
 	}
-	return nil
+	return blocks, nil
 }
 
 // addDeletions notes the span of the file's range deletions.
@@ -389,8 +407,29 @@ type lookup struct {
 	values    blockBuffers // for the block of a blob file
 	reference []byte       // of the iterator's entry; nil: its value is in the SSTable
 
+	window  window
+	decoded indexedBlock // the block of the current file that decoder has
+	bound   []byte       // scratch
+
+	keys    [2]sought // a header and a row
+	*sought           // the one whose entries are being added
+}
+
+// sought is a key, and what a lookup has found of it.
+type sought struct {
+	key      []byte
+	header   bool
+	room     int                // for more bytes of a header's entries
+	blocks   []indexedBlock     // of the current file
 	merged   pebble.ValueMerger // of the entries so far; nil: none
 	complete bool               // older entries don't count
+}
+
+// end returns the entries, and makes s ready for another key.
+func (s *sought) end() pebble.ValueMerger {
+	merged := s.merged
+	*s = sought{blocks: s.blocks}
+	return merged
 }
 
 func newLookup(o *sstable.ReaderOptions, blobs *BlobFiles) *lookup {
@@ -464,6 +503,9 @@ func (l *lookup) addReferenced(key []byte, blobs []uint64) error {
 }
 
 func (l *lookup) add(key, value []byte) (err error) {
+	if l.room -= len(value); l.header && l.room < 0 {
+		return errNotDirect
+	}
 	if l.merged != nil {
 		return l.merged.MergeOlder(value)
 	}
