@@ -4,20 +4,14 @@ import (
 	"bytes"
 	"encoding/binary"
 	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/base/workers"
 )
 
-// slowRow is the time from which a row counts as read from the disk. A cached row takes a few microseconds.
-const slowRow = 80 * time.Microsecond
-
-// rowsInFlight is how many rows a read by an index or a view loads at once.
-var rowsInFlight = sizes.Vary("storage.rowsInFlight", 16, 2)
+// untimedRows come first, so that a short read never calls the clock.
+const untimedRows = 2
 
 // prefetcher overlaps the disk reads of the rows that entries name. While rows are cached, it passes each entry
 // straight on. Once they are slow, it collects a wave of entries, loads their rows into the block cache in parallel, and
@@ -29,51 +23,59 @@ type prefetcher struct {
 	blobs *blobs // as pebbleCursor's
 	limit int    // the rows that will probably be enough; 0: all are needed
 
-	cold    bool
-	wave    []entry
-	taken   int // entries so far
-	timed   int // entries at the last look at the clock; 0: there was none
-	timedAt time.Time
+	overlap  workers.Overlap
+	wave     []entry
+	waveSize int // 0: there is no wave
+	taken    int // entries so far
 }
 
-// takeEntry reads the row of an entry. done says that no more are needed.
-type takeEntry func(entry) (done bool, err error)
+// takeEntry reads the row of an entry, and returns its size. done says that no more are needed.
+type takeEntry func(entry) (size int, done bool, err error)
+
+// cold reports whether a wave is being collected or passed on.
+func (p *prefetcher) cold() bool { return p.waveSize > 0 }
 
 // add passes an entry to take, now or in a later call. flush must follow the last call.
 func (p *prefetcher) add(one entry, take takeEntry) (done bool, err error) {
-	if !p.cold && !p.turnsCold() {
-		p.taken++
-		return take(one)
+	if !p.cold() && p.taken >= untimedRows {
+		p.waveSize = p.overlap.Next(p.expected())
 	}
-	p.wave = append(p.wave, entry{bytes.Clone(one.key), bytes.Clone(one.value)})
-	if len(p.wave) < min(rowsInFlight, 4*p.taken) && p.taken+len(p.wave) != p.limit {
+	if !p.cold() {
+		return p.pass(one, take)
+	}
+	if p.wave = append(p.wave, entry{bytes.Clone(one.key), bytes.Clone(one.value)}); len(p.wave) < p.waveSize {
 		return false, nil
 	}
 	return p.flush(take)
 }
 
-// turnsCold times the rows since its last look at the clock. It looks after 2, 4 and 8 rows, and then once in a wave.
-func (p *prefetcher) turnsCold() bool {
-	rows := p.taken - p.timed
-	if rows < max(2, min(p.timed, rowsInFlight)) {
-		return false
+// expected estimates how many more rows will be read. Stale entries make a read go beyond its limit.
+func (p *prefetcher) expected() int {
+	if p.taken < p.limit {
+		return p.limit - p.taken
 	}
-	now := time.Now()
-	p.cold = p.timed > 0 && now.Sub(p.timedAt) >= time.Duration(rows)*slowRow
-	p.timed, p.timedAt = p.taken, now
-	return p.cold
+	return 4 * p.taken
+}
+
+func (p *prefetcher) pass(one entry, take takeEntry) (bool, error) {
+	size, done, err := take(one)
+	p.overlap.Count(size)
+	p.taken++
+	return done, err
 }
 
 // flush passes the waiting entries to take.
 func (p *prefetcher) flush(take takeEntry) (done bool, err error) {
-	wave := p.wave
-	if len(wave) > 1 {
-		p.cold, p.timed = p.loadWave() > 1, 0
+	if len(p.wave) > 1 {
+		p.loadWave()
 	}
-	p.wave, p.taken = wave[:0], p.taken+len(wave)
-	for i := 0; i < len(wave) && !done && err == nil; i++ {
-		done, err = take(wave[i])
+	for i := 0; i < len(p.wave) && !done && err == nil; i++ {
+		done, err = p.pass(p.wave[i], take)
 	}
+	for range p.waveSize - 1 { // the wave's other steps, also those for which no entry came
+		p.overlap.Next(0)
+	}
+	p.wave, p.waveSize = p.wave[:0], 0
 	return done, err
 }
 
@@ -95,37 +97,41 @@ func (p *prefetcher) origin(one entry) []byte {
 	return p.x.origin(one)
 }
 
-// loadWave returns the number of rows that were slow.
-func (p *prefetcher) loadWave() int32 {
-	var loads sync.WaitGroup
-	var slow atomic.Int32
+func (p *prefetcher) loadWave() {
 	from, t, blobs := p.from, p.t, p.blobs // so that p stays on its user's stack
-	for _, one := range p.wave {
-		key := append(binary.BigEndian.AppendUint32(nil, uint32(t.id)), p.origin(one)...)
-		loads.Go(func() {
-			began, n := time.Now(), splitKey(key)
-			if t.headers.Load() {
-				loadBlocksOf(from, blobs, slices.Concat(key[:n], []byte{markerHeader}))
-			}
-			loadBlocksOf(from, blobs, slices.Insert(key, n, markerRow))
-			if time.Since(began) >= slowRow {
-				slow.Add(1)
-			}
-		})
+	keys := make([][]byte, len(p.wave))
+	for i, one := range p.wave {
+		keys[i] = append(binary.BigEndian.AppendUint32(nil, uint32(t.id)), p.origin(one)...)
 	}
-	loads.Wait()
-	return slow.Load()
+	p.overlap.Go(len(keys), func(i int) (size int) {
+		key, n, most := keys[i], splitKey(keys[i]), workers.WaveBytes/len(keys)
+		load := func(key []byte) int {
+			// A full cache may evict a block at the next insertion, unless the block has had a hit.
+			loadBlocksOf(from, blobs, key, most)
+			return loadBlocksOf(from, blobs, key, most)
+		}
+		if t.headers.Load() {
+			size = load(slices.Concat(key[:n], []byte{markerHeader}))
+		}
+		return size + load(slices.Insert(key, n, markerRow))
+	})
 }
 
-// loadBlocksOf brings a key into the block cache. It ignores errors, because the read that follows meets them too.
-func loadBlocksOf(from source, blobs *blobs, key []byte) {
+// loadBlocksOf brings a key into the block cache, and its value unless that has more than most bytes. It returns the
+// value's size. It ignores errors, because the read that follows meets them too.
+func loadBlocksOf(from source, blobs *blobs, key []byte, most int) int {
 	it, err := from.NewIter(&pebble.IterOptions{LowerBound: key, UpperBound: append(slices.Clip(key), 0)})
 	if err != nil {
-		return
+		return 0
 	}
 	cur := pebbleCursor{it: it, blobs: blobs, keeps: true}
-	if cur.seekPrefixGE(key) {
+	defer func() { _ = cur.close() }()
+	if !cur.seekPrefixGE(key) {
+		return 0
+	}
+	value := it.LazyValue()
+	if value.Len() <= most {
 		_, _ = cur.value()
 	}
-	_ = cur.close()
+	return value.Len()
 }

@@ -64,7 +64,7 @@ func (s *indexedStore) reopen() {
 	if s.Engine != nil {
 		check(s.t, s.Close())
 	}
-	s.Engine = must(Open(Options{FS: s.fs, Dir: "data", CacheBytes: 8 << 20, Fatal: func(err error) { s.t.Error(err) }}))
+	s.Engine = must(Open(Options{FS: s.fs, Dir: "data", CacheBytes: 256 << 20, Fatal: func(err error) { s.t.Error(err) }}))
 	check(s.t, setIndexes(s.Engine, s.indexes...))
 	synctest.Wait()
 }
@@ -292,6 +292,23 @@ func TestAnIndexReadOverlapsItsDiskReads(t *testing.T) {
 			}
 			if !slices.Equal(values(cold), values(readAll(t, s.Engine, *spec))) {
 				t.Errorf("read %d: short pages have other rows", i)
+			}
+		})
+	}
+}
+
+// The read must not step through the blocks between its rows, which no wave loads.
+func TestScatteredRowsOfAnIndexAreReadInWaves(t *testing.T) {
+	const rows, matches, delay = 1500, 150, 5 * time.Millisecond
+	for _, x := range sweptIndexes[:2] {
+		withIndexedStore(t, []Index{x}, func(t *testing.T, s *indexedStore) {
+			s.coldRows(rows, matches, delay)
+			spec := withValue(x, "b")
+			spec.ByteLimit = 1 << 30
+			began := time.Now()
+			found := len(values(readAll(t, s.Engine, *spec)))
+			if waits := time.Since(began) / delay; found != matches || waits > matches/3 {
+				t.Errorf("index %d: %d rows in %d waits", x.ID, found, waits)
 			}
 		})
 	}

@@ -104,7 +104,7 @@ func (r *reader) readTerms(from source, t *table) error {
 	slices.SortFunc(entries, func(a, b foundEntry) int { return bytes.Compare(a.place(), b.place()) })
 	r.prefix = r.prefix[:0]
 	ahead := r.prefetcher(from, t)
-	take := func(one entry) (bool, error) { return r.takeEntry(t, one.key, entryPlace(one.key)) }
+	take := func(one entry) (int, bool, error) { return r.takeEntry(t, one.key, entryPlace(one.key), ahead.cold()) }
 	for i, one := range entries {
 		if i > 0 && bytes.Equal(one.place(), entries[i-1].place()) {
 			m.doubt(entries[i-1].key, nil)

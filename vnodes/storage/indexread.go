@@ -40,6 +40,8 @@ type matcher struct {
 	value  []byte   // likewise
 	found  int      // rows that passed
 	stale  []entry  // those that led to no such row
+
+	confines bool // see reader.confine; it stays true
 }
 
 // matcher gives what leaves rows out of a read; nil: nothing does.
@@ -132,7 +134,9 @@ func (r *reader) readEntries(from source, t *table) error {
 	r.prefix = r.prefix[:0]
 	err = r.match.openSieve(from, t, r.spec.Also)
 	ahead := r.prefetcher(from, t)
-	take := func(one entry) (bool, error) { return r.takeEntry(t, one.key, one.key[len(r.match.term)+1:]) }
+	take := func(one entry) (int, bool, error) {
+		return r.takeEntry(t, one.key, one.key[len(r.match.term)+1:], ahead.cold())
+	}
 	for ok := err == nil && it.first(lower, upper); ok; ok = err == nil && !r.stopped && it.following() {
 		place := it.key()[len(r.match.term)+1:]
 		// At the limit the row is read, and the page ends behind it.
@@ -163,15 +167,16 @@ func (r *reader) outsideSlices(place []byte) bool {
 }
 
 // takeEntry reads the row of an entry, and doubts the entry if the row doesn't match.
-func (r *reader) takeEntry(t *table, key, place []byte) (done bool, err error) {
-	found := r.match.found
+func (r *reader) takeEntry(t *table, key, place []byte, cold bool) (size int, done bool, err error) {
+	found, before := r.match.found, r.allowance.bytes
+	r.match.confines = r.match.confines || cold || before-r.bytesBefore >= blockBytes/seekSteps
 	if err = r.steps.Add(r.ctx, entryWork); err == nil {
 		err = r.readEntry(t, place)
 	}
 	if err == nil && r.match.found == found {
 		r.match.doubt(key, nil)
 	}
-	return r.stopped, err
+	return r.allowance.bytes - before, r.stopped, err
 }
 
 // readEntry reads the row at a place: its key without table and marker.
@@ -188,6 +193,7 @@ func (r *reader) readEntry(t *table, place []byte) (err error) {
 	if !bytes.Equal(r.prefix, r.seek[:n]) {
 		r.prefix = append(r.prefix[:0], r.seek[:n]...)
 		r.match.slots = append(r.match.slots, doubtSlot(t.id, r.token))
+		r.confine()
 		r.ok = t.headers.Load() && r.cur.seekPrefixGE(append(r.seek[:n], markerHeader))
 		if err = r.beginPartition(); err != nil {
 			return err
@@ -206,6 +212,19 @@ func (r *reader) readEntry(t *table, place []byte) (err error) {
 	}
 	r.rowTaken(clustering)
 	return nil
+}
+
+// seekSteps is how many keys Pebble steps over before it seeks a later partition.
+const seekSteps = 4
+
+// confine bounds the iterator to the present partition, which makes Pebble seek without those steps. They pay for small
+// cached rows, but otherwise read blocks that no entry names, one after the other.
+func (r *reader) confine() {
+	if m := r.match; m.confines && r.spec.Key == nil && r.cur == &r.disk {
+		n := len(r.prefix) + 1
+		m.room = appendPrefixEnd(append(append(m.room[:0], r.prefix...), markerHeader), r.prefix)
+		r.disk.it.SetBounds(m.room[:n], m.room[n:])
+	}
 }
 
 // holds reports whether a clustering key is in the slice.

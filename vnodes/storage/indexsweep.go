@@ -142,15 +142,16 @@ func (s *indexSweep) removeStale(id row.StorageID, entries []entry) error {
 // eachRow has r locate the row of each entry, and calls read. x is as in a prefetcher.
 func (s *indexSweep) eachRow(x *index, r *rowReader, entries []entry, read func(entry) error) error {
 	ahead := prefetcher{from: r.from, t: r.t, x: x}
-	return ahead.each(entries, func(one entry) (bool, error) {
-		if s.task.Checkpoint(); ahead.cold {
+	return ahead.each(entries, func(one entry) (int, bool, error) {
+		if s.task.Checkpoint(); ahead.cold() {
 			s.task.Disk(blockBytes)
 		}
 		if err := cmp.Or(s.ended(), r.locate(ahead.origin(one))); err != nil {
-			return true, err
+			return 0, true, err
 		}
 		s.rowsChecked.Add(1)
-		return false, read(one)
+		err := read(one)
+		return len(r.page), false, err
 	})
 }
 

@@ -172,8 +172,8 @@ func (v *viewReader) walk(span Slice) (stop *row.Position, err error) {
 		return nil, err
 	}
 	s := v.spec
-	take := func(one entry) (done bool, err error) {
-		before := v.work
+	take := func(one entry) (size int, done bool, err error) {
+		before, bytesBefore := v.work, v.allowance.bytes
 		if err = v.take(one.key, one.value); err == nil {
 			err = v.steps.Add(v.rows.ctx, v.work-before)
 		}
@@ -182,11 +182,11 @@ func (v *viewReader) walk(span Slice) (stop *row.Position, err error) {
 			token, key, n := parseKey(nil, one.key)
 			stop = &row.Position{Token: token, Key: key, Clustering: bytes.Clone(one.key[n+1:])}
 		}
-		return stop != nil, err
+		return v.allowance.bytes - bytesBefore, stop != nil, err
 	}
 	for ok := it.first(span.Start, span.End); ok; ok = err == nil && stop == nil && it.following() {
 		one := entry{it.key(), it.it.Value()}
-		if v.ahead.cold && v.skips(one) {
+		if v.ahead.cold() && v.skips(one) {
 			v.work++
 			continue
 		}
