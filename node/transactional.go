@@ -40,7 +40,7 @@ func (n *Node) openTransactional() {
 	c.transactional.Store(transactional.New(transactional.Options{
 		Self: c.self, Node: barriers{purging{c, n}}, Log: n.log, Transport: n.transport, Logger: n.logger, Metrics: n.metrics,
 		Executor:      exec.New(c, exec.Options{Guardrails: &guardrails.Settings{}, CompileFormula: sql.CompileFormula}),
-		SweepInterval: purgesPerSweep * interval, EntryMargin: interval, Entries: n.index, Clock: n.clock,
+		SweepInterval: purgesPerSweep * interval, EntryMargin: interval, Entries: n.index, Clock: n.clock, Store: n.engine,
 	}))
 	if feature.Seals.In(c.protocolVersion()) { // seals are not stored, so a restart renews all that there can be
 		for _, t := range c.Catalog().Stored() {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -57,6 +58,8 @@ type indexRead struct {
 	now     int64           // unix seconds
 	until   time.Time       // zero: each read has a timeout of its own
 	memory  *budget.Account // of the pages that were read; nil: their number bounds them
+
+	undecided atomic.Bool // see EntryScan.Undecided
 }
 
 // read waits for one page.
@@ -376,6 +379,11 @@ func (l *lookup) readWave(wave [][]row.Position) (*row.Position, error) {
 			return stop, err
 		}
 		l.c.stats.Stale.Add(int64(len(wave[i]) - (l.kept - before)))
+		if l.kept-before < len(wave[i]) && len(l.keys) == 1 && l.snapshot == nil {
+			for _, at := range wave[i] {
+				l.c.nominated.add(l.index, l.keys[0], &at)
+			}
+		}
 		if l.page.Len() >= mostLookupBytes {
 			return lastRow(wave[i]), err
 		}

@@ -28,11 +28,17 @@ var entryScanRows = sizes.Vary("index.entryScanRows", 512, 3)
 type EntryScan struct {
 	// Done says that the last page was taken.
 	Done bool
+	// After is where the next page begins; nil: at the start of the range.
+	After *row.Position
 
-	r     indexRead
-	span  vnodes.Range
-	after *row.Position
+	r         indexRead
+	span      vnodes.Range
+	nominated []entry // that ScanSuspects has left
 }
+
+// Undecided reports whether Sweep has kept an entry that a later sweep may remove without any write in between: the
+// entry is too new, its row expires, or a replica is down.
+func (s *EntryScan) Undecided() bool { return s.r.undecided.Load() }
 
 // ScanEntries begins a scan of a token range: of the table for Build and Check, and of the entries for the others.
 func (c *Coordinator) ScanEntries(t *schema.Table, x *schema.Index, span vnodes.Range) *EntryScan {
@@ -42,10 +48,10 @@ func (c *Coordinator) ScanEntries(t *schema.Table, x *schema.Index, span vnodes.
 // page prepares the reads of one page.
 func (s *EntryScan) page(ctx context.Context, margin int64) storage.ReadSpec {
 	s.r.ctx, s.r.now = ctx, s.r.c.Clock.Seconds()-margin
-	return storage.ReadSpec{Range: s.span, After: s.after, RowLimit: entryScanRows}
+	return storage.ReadSpec{Range: s.span, After: s.After, RowLimit: entryScanRows}
 }
 
-func (s *EntryScan) advance(stop *row.Position) { s.after, s.Done = stop, stop == nil }
+func (s *EntryScan) advance(stop *row.Position) { s.After, s.Done = stop, stop == nil }
 
 // required returns the entries that the rows of one page require, and where the page stopped.
 func (r *indexRead) required(level consistency.Level, spec storage.ReadSpec) (list []entry, stop *row.Position, err error) {
@@ -61,6 +67,9 @@ func (r *indexRead) required(level consistency.Level, spec storage.ReadSpec) (li
 		case event == row.PageRow:
 			if key := r.index.EntryKeyOf(r.table, reader.Key, reader.Clustering, reader.Row, r.now); key != nil {
 				list = append(list, entry{key: key, row: row.Position{Token: reader.Token, Key: reader.Key, Clustering: reader.Clustering}})
+				if reader.Row.HasExpiry() {
+					r.undecided.Store(true)
+				}
 			}
 		}
 	}
@@ -76,6 +85,7 @@ func (r *indexRead) isRequired(level consistency.Level, e *entry) (bool, error) 
 func (r *indexRead) mayBeRequired(level consistency.Level, e *entry) (bool, error) {
 	required, err := r.isRequired(level, e)
 	if errors.As(err, new(*coordinator.Unavailable)) {
+		r.undecided.Store(true)
 		return true, nil
 	}
 	return required, err
@@ -183,7 +193,10 @@ func (s *EntryScan) suspects(ctx context.Context, margin, floor int64) ([]entry,
 	if err != nil {
 		return nil, nil, err
 	}
-	list = slices.DeleteFunc(list, func(e entry) bool { return e.stamp > floor })
+	all := len(list)
+	if list = slices.DeleteFunc(list, func(e entry) bool { return e.stamp > floor }); len(list) < all {
+		s.r.undecided.Store(true)
+	}
 	list, err = entriesWhere(list, consistency.One, s.r.isRequired, false)
 	return list, stop, err
 }
@@ -195,7 +208,18 @@ func (s *EntryScan) suspects(ctx context.Context, margin, floor int64) ([]entry,
 // by a write whose entry is above the deletion.
 func (s *EntryScan) Sweep(ctx context.Context, floor int64, settle func() error) (removed int, err error) {
 	list, stop, err := s.suspects(ctx, expiryMargin, floor)
-	if err == nil && len(list) > 0 {
+	if err == nil {
+		removed, err = s.removeStale(ctx, list, floor, settle)
+	}
+	if err == nil {
+		s.advance(stop)
+	}
+	return removed, err
+}
+
+// removeStale deletes, up to floor, those of some entries whose rows lack their values.
+func (s *EntryScan) removeStale(ctx context.Context, list []entry, floor int64, settle func() error) (_ int, err error) {
+	if len(list) > 0 {
 		err = settle()
 	}
 	if err == nil {
@@ -206,12 +230,11 @@ func (s *EntryScan) Sweep(ctx context.Context, floor int64, settle func() error)
 	}
 	var deletion row.Builder
 	deletion.Delete(floor)
-	writer := s.r // a replica that misses a deletion only keeps a stale entry
-	writer.ctx = s.r.c.WithoutDown(ctx)
+	// A replica that misses a deletion only keeps a stale entry.
+	writer := indexRead{c: s.r.c, ctx: s.r.c.WithoutDown(ctx), entries: s.r.entries}
 	if err := writer.writeToAll(&entryBatch{fragment: deletion.Append(nil)}, list); err != nil {
 		return 0, err
 	}
 	s.r.c.stats.Swept.Add(int64(len(list)))
-	s.advance(stop)
 	return len(list), nil
 }

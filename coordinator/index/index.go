@@ -11,11 +11,13 @@ type Coordinator struct {
 	core   coordinator.Sender
 	stamps openStamps
 	stats  Stats
+
+	nominated nominations
 }
 
 // New returns a Coordinator that sends through core, and shares its options. The caller sets it as core.Indexes.
 func New(core *coordinator.Coordinator) *Coordinator {
-	return &Coordinator{Options: &core.Options, core: core}
+	return &Coordinator{Options: &core.Options, core: core, nominated: nominations{first: make(chan struct{}, 1)}}
 }
 
 // Stats returns the counters.

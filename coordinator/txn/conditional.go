@@ -334,6 +334,7 @@ func (p *proposer) round() (done bool, err error) {
 		return true, err
 	}
 	if view.HasGlobalIndex(m.Storage) {
+		p.c.entries.NoteReplaced(p.r.Table, m, page)
 		end, err := p.writeEntries(m)
 		defer end()
 		if err != nil {

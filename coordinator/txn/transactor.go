@@ -334,6 +334,21 @@ func (t *transactor) nothingWritten(err error) error {
 	return err
 }
 
+// noteReplaced shows global indexes the old rows that this attempt happens to have read.
+func (t *transactor) noteReplaced(writes []coordinator.Write) {
+	for i := range writes {
+		m := &writes[i].Mutation
+		if !t.view.HasGlobalIndex(m.Storage) {
+			continue
+		}
+		for _, r := range t.reads {
+			if r.spec.Token == m.Token && r.spec.Storage == m.Storage && r.page != nil {
+				t.c.entries.NoteReplaced(writes[i].Table, m, r.page)
+			}
+		}
+	}
+}
+
 // attempt runs one round up to its accepts. It returns the vote if any was sent; then a nil error means that all
 // were chosen. A sole replica sends no vote, and ends the round here.
 func (t *transactor) attempt() (*message.Vote, error) {
@@ -371,6 +386,7 @@ func (t *transactor) attempt() (*message.Vote, error) {
 	if err != nil {
 		return nil, err
 	}
+	t.noteReplaced(writes)
 	end, err := t.c.entries.EnterRound(t.ctx, view, consistency.Serial,
 		coordinator.WriteRequest{Level: t.r.Level, Trace: t.r.Trace, Writes: writes})
 	defer end()

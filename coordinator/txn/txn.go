@@ -64,6 +64,8 @@ type EntryWriter interface {
 	// after an error.
 	EnterRound(ctx context.Context, v *view.View, serial consistency.Level, r coordinator.WriteRequest) (
 		end func(), err error)
+	// NoteReplaced tells of a mutation, and of a page of its partition from before it. It retains neither.
+	NoteReplaced(t *schema.Table, m *row.Mutation, page []byte)
 }
 
 // Coordinator runs one node's LWTs and transactions, and recovers those of other nodes. Its methods block.

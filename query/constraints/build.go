@@ -105,10 +105,16 @@ func (c Checker) BuildFailed(e *DuplicateError) error {
 	return c.duplicate(e, `could not create unique index "%s": Key %s is duplicated`)
 }
 
+// SweptClaims is the result of sweeping a page of claims.
+type SweptClaims struct {
+	Removed  int
+	Expiring bool // a claim's row has a TTL, so the claim may die without a write
+}
+
 // SweepClaims removes the claims of one page whose rows no longer have their values. It calls pace before each claim
-// that it looks at, and returns where the next page begins, or nil, and the number of claims that it removed.
+// that it looks at, and returns where the next page begins, or nil.
 func (c Checker) SweepClaims(t *schema.Table, index *schema.Index, span vnodes.Range,
-	after *row.Position, pace func() error) (next *row.Position, removed int, err error) {
+	after *row.Position, pace func() error) (next *row.Position, result SweptClaims, err error) {
 	var found [][2]rowRef // a claim, and the row that it names
 	next, err = c.scanPage(index.ClaimsTable(t), span, after, func(stored rowRef, v row.View) {
 		if holder, ok := holderIn(t, v); ok {
@@ -118,24 +124,26 @@ func (c Checker) SweepClaims(t *schema.Table, index *schema.Index, span vnodes.R
 	for i := 0; i < len(found) && err == nil; i++ {
 		var swept bool
 		if err = pace(); err == nil {
-			swept, err = c.sweepClaim(index, found[i][0], found[i][1])
+			swept, err = c.sweepClaim(index, found[i][0], found[i][1], &result.Expiring)
 		}
 		if swept {
-			removed++
+			result.Removed++
 		}
 	}
-	return next, removed, err
+	return next, result, err
 }
 
 // sweepClaim looks at a claim's row by a plain read first: most claims are needed, and cost no round then.
-func (c Checker) sweepClaim(index *schema.Index, stored, holder rowRef) (swept bool, err error) {
+func (c Checker) sweepClaim(index *schema.Index, stored, holder rowRef, expiring *bool) (swept bool, err error) {
 	t, now := holder.table, c.Cluster.Seconds()-sweepMargin
 	needed := func(page []byte) (bool, error) {
 		state, err := txn.ContentsOf(t, [][]byte{page})
 		if err != nil {
 			return false, err
 		}
-		k, err := c.claimIn(index, holder, state.Rows[string(holder.clustering)], now)
+		v := state.Rows[string(holder.clustering)]
+		*expiring = *expiring || v.HasExpiry()
+		k, err := c.claimIn(index, holder, v, now)
 		return bytes.Equal(k.key, stored.partition.Key), err
 	}
 	reads := []txn.Read{holder.read(now+sweepMargin, txn.ForWrite), stored.read(now+sweepMargin, txn.ForWrite)}

@@ -29,6 +29,7 @@ const (
 	stepSeal                                  // refuse the writes of coordinators that lack the epoch; protocol version 16
 	stepDeliverAwaited                        // stepDeliver, but for the hints of members that are not awaited; likewise
 	stepNotePass                              // remember that a pass has ended; protocol version 17
+	stepVersion                               // report the version of a table; older releases answer that they lack the step
 )
 
 // question is the body of VerbBarrier. The answer is empty, or says in words why the step is not done yet.
@@ -52,6 +53,11 @@ const (
 	wantsClock       = math.MaxUint64
 	clockAnswerBytes = 9
 )
+
+// versionAnswer begins the answer to stepVersion, which is as long as that with a clock.
+//
+//	| 1 | Keeper.localVersion u64 |
+const versionAnswer = 1
 
 const (
 	// askTimeout bounds a question: more than the writes take that its answer waits for.
@@ -159,8 +165,9 @@ func (k *Keeper) askAll(ctx context.Context, q *question, absent absentees, memb
 
 // memberAnswer is what came of a question to one member.
 type memberAnswer struct {
-	from vnodes.HostID
-	err  error
+	from    vnodes.HostID
+	err     error
+	version uint64 // for stepVersion
 }
 
 // notDone is a member's reason why it has not done a step yet.
@@ -178,15 +185,18 @@ func (k *Keeper) send(q *question, absent absentees, members []metalog.Member) <
 	for i := range members {
 		m := &members[i].Node
 		done := func(answer []byte, err error) {
+			var version uint64
 			if err == nil && len(answer) == clockAnswerBytes && answer[0] == 0 {
 				_ = k.Clock.Update(int64(binary.BigEndian.Uint64(answer[1:]))) // replicas refuse the writes of a clock too far ahead
+			} else if err == nil && len(answer) == clockAnswerBytes && answer[0] == versionAnswer {
+				version = binary.BigEndian.Uint64(answer[1:])
 			} else if err == nil && len(answer) > 0 {
 				err = notDone(answer)
 			}
 			if err != nil {
 				err = fmt.Errorf("%s: %w", m.Address, err)
 			}
-			answers <- memberAnswer{m.ID, err}
+			answers <- memberAnswer{m.ID, err, version}
 		}
 		if m.ID != k.Self {
 			k.Transport.Send(&rpc.Call{To: k.Node.Peer(m), Verb: rpc.VerbBarrier, Body: body, Timeout: askTimeout, Done: done})
@@ -247,6 +257,9 @@ func (k *Keeper) serve(ctx context.Context, running *sync.WaitGroup) {
 				if a.Step == stepRounds && a.Ring == wantsClock {
 					done = binary.BigEndian.AppendUint64([]byte{0}, uint64(k.Clock.Tentative()))
 				}
+				if a.Step == stepVersion {
+					done = binary.BigEndian.AppendUint64([]byte{versionAnswer}, k.localVersion(a.Table))
+				}
 				a.reply(done, nil)
 			})
 		}
@@ -264,7 +277,7 @@ func (k *Keeper) answer(life context.Context, running *sync.WaitGroup, a *asked)
 		return nil
 	}
 	switch a.Step {
-	case stepDrain:
+	case stepDrain, stepVersion:
 		return nil
 	case stepRounds:
 		return k.Node.FinishRounds(ctx, t, len(a.absent) > 0)

@@ -86,12 +86,12 @@ func (k *Keeper) AwaitGlobal(ctx context.Context, t *schema.Table, x *schema.Ind
 }
 
 // sweepGlobals removes stale entries, from the ranges whose first replica this node is.
-func (k *Keeper) sweepGlobals(ctx context.Context, run *background.Run) (failed error) {
+func (k *Keeper) sweepGlobals(ctx context.Context, run *background.Run, progress *sweepProgress) (failed error) {
 	if k.Node.View().Ring.RequireAwaited(vnodes.Replication{}) != nil { // see settle
 		run.Skip()
 		return nil
 	}
-	begun, floors := time.Now(), k.floors
+	floors := k.floors
 	k.floors = map[row.StorageID]*slowFloor{}
 	for _, t := range k.Node.View().Catalog.Stored() {
 		if t.Options.Restoring() || len(t.Indexes.Global()) == 0 {
@@ -104,13 +104,16 @@ func (k *Keeper) sweepGlobals(ctx context.Context, run *background.Run) (failed 
 			failed = fmt.Errorf("%s.%s: %w", t.Keyspace, t.Name, err)
 		}
 		for _, x := range t.Indexes.Global() {
-			if _, err := k.sweepEntries(ctx, t, x, k.ownRanges(t), f); err != nil && ctx.Err() == nil {
+			if x.Building {
+				continue
+			}
+			version, page := k.versionOf(ctx, t, x.Storage), k.entrySweeper(ctx, t, x, f, new(int))
+			if err := progress.sweep(x.Storage, version, k.ownRanges(t), page); err != nil && ctx.Err() == nil {
 				k.Logger.Info("the sweep of a global index ended early", "keyspace", t.Keyspace, "index", x.Name, "why", err)
 				failed = fmt.Errorf("%s.%s: %w", t.Keyspace, x.Name, err)
 			}
 		}
 	}
-	k.planNextSweep(run, begun, failed)
 	return failed
 }
 
@@ -133,7 +136,12 @@ func (k *Keeper) ownRanges(t *schema.Table) (list []vnodes.Range) {
 
 // SweepNow removes the stale entries of a whole global index, and returns their number.
 func (k *Keeper) SweepNow(ctx context.Context, t *schema.Table, x *schema.Index) (removed int, err error) {
-	return k.sweepEntries(ctx, t, x, []vnodes.Range{wholeRing}, floor{})
+	page := k.entrySweeper(ctx, t, x, floor{}, &removed)
+	var after *row.Position
+	for more := !x.Building; more && err == nil; more = after != nil {
+		after, _, err = page(wholeRing, after)
+	}
+	return removed, err
 }
 
 // floor is the timestamp up to which a sweep removes entries.
@@ -173,28 +181,65 @@ func (k *Keeper) floorWithoutSome(ctx context.Context, t *schema.Table, f *slowF
 	return floor{stamp: f.settled, settled: f.settled != 0, fixed: f.settled != 0}, err
 }
 
-func (k *Keeper) sweepEntries(
-	ctx context.Context, t *schema.Table, x *schema.Index, spans []vnodes.Range, f floor,
-) (removed int, err error) {
-	defer budget.Recover(&err, "sweeping a global index")
+// renew replaces a floor that has become old.
+func (k *Keeper) renew(f *floor) {
+	if now := time.Now(); !f.fixed && now.Sub(f.chosen) > marginsPerFloor*k.EntryMargin {
+		*f = floor{stamp: k.Entries.Clock.Tentative() - k.EntryMargin.Microseconds(), chosen: now}
+	}
+}
+
+// entrySweeper returns the function that sweeps a page of a global index, and adds to removed.
+func (k *Keeper) entrySweeper(ctx context.Context, t *schema.Table, x *schema.Index, f floor, removed *int) sweepPage {
 	var work sched.Estimate
 	settle := func() error { return k.settle(ctx, t, &f) }
-	for _, span := range spans {
-		for s := k.Entries.ScanEntries(t, x, span); !s.Done && !x.Building; {
-			begun := time.Now()
-			if !f.fixed && begun.Sub(f.chosen) > marginsPerFloor*k.EntryMargin {
-				f = floor{stamp: k.Entries.Clock.Tentative() - k.EntryMargin.Microseconds(), chosen: begun}
-			}
-			n, err := s.Sweep(ctx, f.stamp, settle)
-			if removed += n; err != nil {
-				return removed, err
-			}
-			if work.Add(ctx, entryPageCost); ctx.Err() != nil {
-				return removed, ctx.Err()
+	return func(span vnodes.Range, after *row.Position) (_ *row.Position, undecided bool, err error) {
+		defer budget.Recover(&err, "sweeping a global index")
+		s := k.Entries.ScanEntries(t, x, span)
+		s.After = after
+		k.renew(&f)
+		n, err := s.Sweep(ctx, f.stamp, settle)
+		*removed += n
+		work.Add(ctx, entryPageCost)
+		return s.After, s.Undecided(), cmp.Or(err, ctx.Err())
+	}
+}
+
+// sweepSuspects removes the stale entries that this node's requests have nominated. Those wait for EntryMargin, so that
+// the floor is above them. What cannot be removed now is left to sweepGlobals.
+func (k *Keeper) sweepSuspects(ctx context.Context, run *background.Run) error {
+	if len(k.suspects) == 0 || !k.allAlive() {
+		run.Skip()
+	} else {
+		for _, t := range k.Node.View().Catalog.Stored() {
+			if err := k.sweepSuspectsOf(ctx, t); err != nil && ctx.Err() == nil {
+				k.Logger.Debug("stale index entries wait for the next sweep", "keyspace", t.Keyspace, "table", t.Name, "why", err)
 			}
 		}
 	}
-	return removed, nil
+	var more <-chan struct{}
+	if k.suspects, more = k.Entries.TakeSuspects(); len(k.suspects) > 0 {
+		run.After(k.EntryMargin)
+	} else {
+		run.WakeOn(more)
+	}
+	return nil
+}
+
+func (k *Keeper) sweepSuspectsOf(ctx context.Context, t *schema.Table) (err error) {
+	defer budget.Recover(&err, "sweeping a global index")
+	var work sched.Estimate
+	var f floor
+	settle := func() error { return k.settle(ctx, t, &f) }
+	for _, x := range t.Indexes.Global() {
+		if x.Building || t.Options.Restoring() {
+			continue
+		}
+		for s := k.Entries.ScanSuspects(t, x, k.suspects); !s.Done && err == nil; work.Add(ctx, entryPageCost) {
+			k.renew(&f)
+			err = cmp.Or(s.SweepSuspects(ctx, f.stamp, settle), ctx.Err())
+		}
+	}
+	return err
 }
 
 // settle waits, for some seconds at most, until the writes of the entries up to a floor have ended on all members.

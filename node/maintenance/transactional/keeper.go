@@ -27,6 +27,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Log is the metadata log.
@@ -53,11 +54,18 @@ type Node interface {
 	Agree(ctx context.Context, table row.StorageID, spans []vnodes.Range, absent ...vnodes.HostID) ([]vnodes.Range, error)
 }
 
+// Store is what a Keeper needs of the storage engine.
+type Store interface {
+	storage.System
+	Version(row.StorageID, vnodes.Range) (uint64, error)
+}
+
 // Options of New.
 type Options struct {
 	Self      vnodes.HostID
 	Node      Node
 	Log       Log
+	Store     Store
 	Transport rpc.Transport
 	Clock     *clock.HLC
 	Executor  *exec.Executor
@@ -81,10 +89,12 @@ type Options struct {
 // standby.go decide what goes on without some. Every step can be repeated, and two drivers at once do no harm.
 type Keeper struct {
 	Options
-	asked   chan asked
-	swept   func(float64)
-	stopped chan struct{}                // closed when Run is told to end
-	floors  map[row.StorageID]*slowFloor // by table; only sweepGlobals uses it
+	asked    chan asked
+	swept    func(float64)
+	stopped  chan struct{}                // closed when Run is told to end
+	floors   map[row.StorageID]*slowFloor // by table; only sweepGlobals uses it
+	suspects index.Suspects               // only sweepSuspects uses it
+	started  time.Time
 
 	mu struct {
 		sync.Mutex
@@ -109,7 +119,7 @@ const maxFailures = 64
 
 // New sets the verb's handler; Run starts the work.
 func New(o Options) *Keeper {
-	k := &Keeper{Options: o, asked: make(chan asked, maxAsked), stopped: make(chan struct{})}
+	k := &Keeper{Options: o, started: time.Now(), asked: make(chan asked, maxAsked), stopped: make(chan struct{})}
 	k.mu.changed, k.mu.driving = make(chan struct{}), map[row.StorageID]bool{}
 	k.mu.repairs, k.mu.heard = map[row.StorageID]*repair{}, map[row.StorageID]passes{}
 	k.mu.failures = map[row.StorageID]*constraints.DuplicateError{}
@@ -144,11 +154,10 @@ func (k *Keeper) Run(ctx context.Context) {
 	if k.Entries.Clock.AwaitCheck(ctx) != nil {
 		return
 	}
+	running.Go(func() { background.Loop(ctx, k.sweepJob("unique_index_sweep", k.sweep)) })
+	running.Go(func() { background.Loop(ctx, k.sweepJob("global_index_sweep", k.sweepGlobals)) })
 	running.Go(func() {
-		background.Loop(ctx, background.Job{Name: "unique_index_sweep", Pause: k.SweepInterval, Step: k.sweep})
-	})
-	running.Go(func() {
-		background.Loop(ctx, background.Job{Name: "global_index_sweep", Pause: k.SweepInterval, Step: k.sweepGlobals})
+		background.Loop(ctx, background.Job{Name: "global_index_cleanup", AtStart: true, Step: k.sweepSuspects})
 	})
 	background.Loop(ctx, background.Job{Name: "table_transition", AtStart: true, Step: k.startDrivers})
 }
