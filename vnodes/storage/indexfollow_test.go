@@ -256,6 +256,21 @@ func TestTheFirstReadOfAQueueSkipsItsRemovedEntries(t *testing.T) {
 	})
 }
 
+func TestAReadAfterSomeThousandRemovalsWaitsForNoDisk(t *testing.T) {
+	withIndexedStore(t, sweptIndexes[:1], func(t *testing.T, s *indexedStore) {
+		s.write(0, 4000, insertOfStatus(1, "a"))
+		s.after(followAfter)
+		s.reopen()
+		s.write(0, 4000, func(key string) row.Mutation { return unindexing(key, 2)[1] })
+		s.after(followAfter)
+		s.device.Reads.Take()
+		found := values(readAll(t, s.Engine, *withValue(plainIndex, "a")))
+		if reads := s.device.Reads.Take().Calls; len(found) > 0 || reads > 3 {
+			t.Errorf("%d rows in %d reads", len(found), reads)
+		}
+	})
+}
+
 // coldRows writes rows of a block each, changes the value of some, and restarts before the sweeper has followed.
 func (s *indexedStore) coldRows(rows, changed int, delay time.Duration) {
 	s.write(0, rows, insertOfStatus(1, "a"))

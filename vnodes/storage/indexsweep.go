@@ -29,6 +29,10 @@ const (
 // removalsPerBatch bounds the deletions for which writers of indexed tables wait.
 var removalsPerBatch = sizes.Vary("storage.removalsPerBatch", 64, 1)
 
+// removalsPerPass is the number of removed entries from which the sweeper passes over their tombstones. They fill a few
+// blocks.
+var removalsPerPass = sizes.Vary("storage.removalsPerPass", 1024, 8)
+
 // entryLooked is hit between the sweeper's look at some rows and the removal of their entries.
 var entryLooked = fault.New("storage/entry-looked")
 
@@ -272,7 +276,7 @@ func (s *indexSweep) passRemoved() (err error) {
 		span := s.removed[id]
 		if s.tables.Load().indexes[id] == nil {
 			delete(s.removed, id)
-		} else if span.count >= maxStaleEntries {
+		} else if span.count >= removalsPerPass {
 			delete(s.removed, id)
 			err = errors.Join(err, s.passSpan(id, span))
 		}
