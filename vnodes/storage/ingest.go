@@ -242,6 +242,13 @@ func (in *Ingest) stage(table []byte) error {
 // errIndexed says that staged files can't be ingested any more.
 var errIndexed = errors.New("an index was created on the table in the meantime")
 
+// errFlushFirst says that Pebble can't queue more files behind its memtables. It would wait for their flush, and so would
+// all writers.
+var errFlushFirst = errors.New("too many memtables wait for their flush")
+
+// maxFlushesFirst bounds how often a Commit gives way to writers that fill the queue again.
+const maxFlushesFirst = 4
+
 // Commit returns once all that was added is visible and survives a power loss.
 func (in *Ingest) Commit() error {
 	e := in.e
@@ -261,7 +268,13 @@ func (in *Ingest) Commit() error {
 	if t, err := e.tables.Load().find(in.id); err == nil {
 		defer e.seals.beginReplacing(t, in.tokens)()
 	}
-	err := e.ingest(in.id, in.staged)
+	err := e.ingest(in.id, in.staged, false)
+	for flushes := 1; errors.Is(err, errFlushFirst); flushes++ {
+		if err := e.Flush(in.ctx); err != nil {
+			return err
+		}
+		err = e.ingest(in.id, in.staged, flushes == maxFlushesFirst)
+	}
 	if errors.Is(err, errIndexed) {
 		err = in.applyStaged()
 	}
@@ -286,7 +299,7 @@ func (in *Ingest) applyStaged() error {
 }
 
 // ingest makes files part of the store while nobody else changes a key.
-func (e *Engine) ingest(id row.StorageID, paths []string) error {
+func (e *Engine) ingest(id row.StorageID, paths []string, mayAwaitFlush bool) error {
 	e.doubt.beginAll() // the row cache can't follow
 	defer e.doubt.endAll()
 	defer e.flushing.hurry()()
@@ -302,6 +315,9 @@ func (e *Engine) ingest(id row.StorageID, paths []string) error {
 	}
 	if !t.takesFiles() {
 		return errIndexed
+	}
+	if !mayAwaitFlush && e.db.Metrics().MemTable.Count >= stopWritesMemTables {
+		return errFlushFirst
 	}
 	if r := t.run.Load(); r != nil {
 		r.wrote(r.from)
