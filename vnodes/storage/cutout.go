@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -40,6 +41,7 @@ func (in *Integrity) CutOutDamage(ctx context.Context, damage []Damage) error {
 		}
 		spans = append(spans, d.Spans...)
 	}
+	defer in.suspects.isolate(damage)()
 	if len(spans) > 0 {
 		if err := in.cutOut(ctx, damage, spans); err != nil {
 			return fmt.Errorf("storage: remove damaged data: %w", err)
@@ -205,14 +207,41 @@ func cutsOf(damage []Damage) (cuts []pebble.KeyRange) {
 	return cuts
 }
 
+// renewPoll is how often renew checks whether its file is still in use.
+const renewPoll = 100 * time.Millisecond
+
 // renew has a file rewritten. Pebble compacts no file without a newer key above it, so the file's first key is written
 // again as it is. REQUIRES: the file has no system entries, or nobody writes any.
 func (e *engineCore) renew(ctx context.Context, f *pebble.SSTableInfo) error {
+	if e.isRewritten(f) {
+		return nil
+	}
 	first := firstKey(f)
 	if err := e.writeUnchanged(first); err != nil {
 		return err
 	}
-	return e.db.Compact(ctx, first.Start, first.End, false)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	compacted := make(chan error, 1)
+	go func() { compacted <- e.db.Compact(ctx, first.Start, first.End, false) }()
+	for {
+		select {
+		case err := <-compacted:
+			return err
+		case <-time.After(renewPoll):
+		}
+		if e.isRewritten(f) { // Pebble would go on to the last level, behind all of its own compactions.
+			cancel()
+			<-compacted
+			return nil
+		}
+	}
+}
+
+// isRewritten reports whether it is certain that none of an SSTable's keys are read from its file any more.
+func (e *engineCore) isRewritten(f *pebble.SSTableInfo) bool {
+	levels, err := e.db.SSTables(pebble.WithKeyRangeFilter(f.Smallest.UserKey, append(bytes.Clone(f.Largest.UserKey), 0)))
+	return err == nil && !slices.Contains(numbersOf(slices.Concat(levels...)), uint64(f.BackingSSTNum))
 }
 
 // firstKey returns the range that has only the first key of an SSTable.

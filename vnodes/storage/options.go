@@ -161,6 +161,7 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 	p.Experimental.SpanPolicyFunc = func(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
 		tables := e.tables.Load()
 		values, end := e.blobs.blobSpan(tables, start, e.placement.span(start, e.compression.span(tables, start)))
+		end = e.suspects.span(start, end)
 		return pebble.SpanPolicy{DisableValueSeparationBySuffix: true, ValueStoragePolicy: values}, end, nil
 	}
 	p.Experimental.ValueSeparationPolicy = e.blobs.blobPolicy

@@ -35,6 +35,8 @@ type suspects struct {
 	onRetry atomic.Pointer[func()]
 	// retryDue replaces direct.InRetriedJob with an unknown Pebble: the first failed read after a failed job is its retry.
 	retryDue atomic.Bool
+	// bounds are the first keys and the ends of the SSTables that are being cut, ascending.
+	bounds atomic.Pointer[[][]byte]
 
 	mu    sync.Mutex
 	files map[uint64]bool // by number; true if a read or a compaction has failed on the file
@@ -128,6 +130,33 @@ func (s *suspects) untilStarved(ctx context.Context) (_ context.Context, stop fu
 		s.onRetry.Store(nil)
 		cancel(nil)
 	}
+}
+
+// isolate has flushes and compactions end their files at the bounds of damaged SSTables. Otherwise the key that renew
+// writes would share a file with distant writes, and all that lies between them would be rewritten. Calls must not overlap.
+func (s *suspects) isolate(damage []Damage) (stop func()) {
+	var bounds [][]byte
+	for _, d := range damage {
+		if d.table != nil {
+			last := d.table.Largest.UserKey
+			bounds = append(bounds, d.table.Smallest.UserKey, immediateSuccessor(nil, last[:splitKey(last)]))
+		}
+	}
+	slices.SortFunc(bounds, bytes.Compare)
+	s.bounds.Store(&bounds)
+	return func() { s.bounds.Store(nil) }
+}
+
+// span returns where files that begin at start have to end, which is no later than end. A nil end is no bound.
+func (s *suspects) span(start, end []byte) []byte {
+	if bounds := s.bounds.Load(); bounds != nil {
+		for _, bound := range *bounds {
+			if bytes.Compare(start, bound) < 0 {
+				return earlierEnd(end, bound)
+			}
+		}
+	}
+	return end
 }
 
 // awaitsCompaction reports whether a cut waits for the compaction of a damaged file.
