@@ -20,7 +20,7 @@ const (
 var (
 	waveReads = sizes.Vary("workers.waveReads", 16, 2)
 	// waitTime is the duration from which a small read is taken to have waited for a disk or for another node.
-	waitTime = time.Duration(sizes.Vary("workers.waitNanoseconds", 100_000, 1))
+	waitTime = sizes.Vary("workers.waitTime", 100*time.Microsecond, time.Nanosecond)
 
 	overlapped atomic.Int64 // reads of the running waves
 )
