@@ -12,7 +12,7 @@ import (
 func TestElementsPrecedeTheOrdinaryRead(t *testing.T) {
 	m := &ReadMessage{Spec: storage.ReadSpec{Storage: 7, Key: []byte("k"), Clip: true}, Reduction: []byte("r")}
 	var want []byte
-	m.Encode(func(body []byte) { want = append([]byte{5, 0x91, 2, 0xc4, 1, 'a', 0xc4, 1, 'b'}, body...) })
+	m.Encode(func(body []byte) { want = append([]byte{5, 0, 0, 0x91, 2, 0xc4, 1, 'a', 0xc4, 1, 'b'}, body...) })
 	m.Spec.Elements = []row.Elements{{Column: 2, Start: []byte("a"), End: []byte("b")}}
 	m.Encode(func(body []byte) {
 		if got, err := DecodeRead(body); err != nil || !reflect.DeepEqual(got, m) || !bytes.Equal(body, want) {

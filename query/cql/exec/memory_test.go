@@ -3,7 +3,6 @@ package exec
 import (
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
@@ -26,7 +25,7 @@ func TestLargePagesEndEarlyWhileMemoryIsShort(t *testing.T) {
 			if err := x.memory.Open().Charge(c.used); err != nil {
 				t.Fatal(err)
 			}
-			w := walk{r: &request{x: x}, o: &output{rows: make([]byte, c.bytes), wanted: c.wanted}, begun: time.Now()}
+			w := walk{r: &request{x: x, ctx: t.Context()}, o: &output{rows: make([]byte, c.bytes), wanted: c.wanted}}
 			if w.exhausted() != c.ends {
 				t.Errorf("%+v: the page ends: %v", c, !c.ends)
 			}

@@ -41,6 +41,9 @@ func (w *walk) exhausted() bool {
 
 // pausesBefore ends a late page between two partitions of an IN.
 func (w *walk) pausesBefore(partitions []plan.Partition, i int) bool {
+	if i == 0 && len(partitions) > clockPartitions {
+		w.begun = time.Now() // The first wave comes before the first look at the clock.
+	}
 	if i == 0 || i%clockPartitions != 0 || !w.exhausted() {
 		return false
 	}
