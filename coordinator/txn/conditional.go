@@ -334,8 +334,7 @@ func (p *proposer) round() (done bool, err error) {
 		return true, err
 	}
 	if view.HasGlobalIndex(m.Storage) {
-		p.c.entries.NoteReplaced(p.r.Table, m, page)
-		end, err := p.writeEntries(m)
+		end, err := p.writeEntries(m, page)
 		defer end()
 		if err != nil {
 			return false, err
@@ -368,7 +367,9 @@ func (p *proposer) commitOwn(ballot paxos.Ballot, value []byte) error {
 }
 
 // writeEntries writes the entries of global indexes that a round's mutation requires: see EntryWriter.
-func (p *proposer) writeEntries(m *row.Mutation) (end func(), err error) {
+// before is the page that the round has read.
+func (p *proposer) writeEntries(m *row.Mutation, before []byte) (end func(), err error) {
+	p.c.entries.NoteReplaced(p.r.Table, m, before)
 	writes := []coordinator.Write{{Table: p.r.Table, Mutation: *m}}
 	r := coordinator.WriteRequest{Level: p.r.Level, Trace: p.r.Trace, Writes: writes}
 	return p.c.entries.EnterRound(p.ctx, p.view, p.r.Serial, r)
