@@ -92,7 +92,7 @@ func TestMemoryTableIsRefilled(t *testing.T) {
 	if !strings.Contains(logs, "level=WARN msg=\"memory table is EMPTY") { // from the first that was sure; the others took that over
 		t.Error("no node warned that the table starts empty")
 	}
-	e2e.Exec(t, e2e.Dial(t, three), "INSERT INTO m.t (k, c, v) VALUES (1, 2, 'again')")
+	e2e.Ask(t, three, consistency.Quorum, "INSERT INTO m.t (k, c, v) VALUES (1, 2, 'again')")
 	e2e.WantRows(t, e2e.Ask(t, one, consistency.Quorum, "SELECT k, c, v FROM m.t"), []string{"1|2|again"})
 }
 

@@ -71,7 +71,8 @@ func TestSchemaChangesFromAllNodesAtOnce(t *testing.T) {
 	}
 	for i, n := range c.Nodes { // a row through each, of a table made through the one before it
 		table := fmt.Sprintf("s.n%d_%d", (i+2)%3+1, each-1)
-		e2e.Exec(t, e2e.Dial(t, n), "INSERT INTO "+table+" (k, v) VALUES (1, 'x')", fmt.Sprintf("INSERT INTO s.same0 (k, v) VALUES (%d, 'x')", i))
+		e2e.Ask(t, n, consistency.Quorum, "INSERT INTO "+table+" (k, v) VALUES (1, 'x')")
+		e2e.Ask(t, n, consistency.Quorum, fmt.Sprintf("INSERT INTO s.same0 (k, v) VALUES (%d, 'x')", i))
 		e2e.WantRows(t, e2e.Ask(t, c.Nodes[(i+1)%3], consistency.Quorum, "SELECT k, v FROM "+table), []string{"1|x"})
 	}
 	e2e.WantRows(t, e2e.Ask(t, c.Nodes[0], consistency.Quorum, "SELECT k FROM s.same0"), []string{"0", "1", "2"})
