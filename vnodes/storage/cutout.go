@@ -222,11 +222,15 @@ func (e *engineCore) renew(ctx context.Context, f *pebble.SSTableInfo) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	compacted := make(chan error, 1)
-	go func() { compacted <- e.db.Compact(ctx, first.Start, first.End, false) }()
+	var err error
+	compacted := make(chan struct{})
+	go func() {
+		defer close(compacted)
+		err = e.db.Compact(ctx, first.Start, first.End, false)
+	}()
 	for {
 		select {
-		case err := <-compacted:
+		case <-compacted:
 			return err
 		case <-time.After(renewPoll):
 		}
