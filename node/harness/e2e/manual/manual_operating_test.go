@@ -22,10 +22,10 @@ func init() {
 		p.Until("nodedb nodetool -h 10.0.0.5 status >ring; cat ring; test $(grep -c ^UN ring) = 3")
 	}}}
 	scenes["docs/getting-started/tutorial.md"] = scene{empty: true, before: events{
-		"--data node2":       (*e2e.Typist).AwaitStarts,
-		"nodedb status":      ringOf(3),
-		"CONSISTENCY QUORUM": func(p *e2e.Typist) { p.Kill("3") },
-		"--verify":           func(p *e2e.Typist) { p.Until("nodedb repair shop.orders --verify") },
+		"--data node2":  (*e2e.Typist).AwaitStarts,
+		"nodedb status": ringOf(3),
+		"cocoa":         func(p *e2e.Typist) { p.Kill("3") },
+		"--verify":      func(p *e2e.Typist) { p.Until("nodedb repair shop.orders --verify") },
 	}}
 	scenes["docs/getting-started/three-machines.md"] = scene{empty: true, before: events{"nodedb status": ringOf(3)}}
 	scenes["docs/getting-started/from-postgresql.md"] = scene{empty: true, setup: func(p *e2e.Typist) {
