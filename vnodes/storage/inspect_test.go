@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -153,4 +154,18 @@ func TestARaisedFormatIsRestored(t *testing.T) {
 		t.Errorf("the formats are %d and %v, want %d and %v", got, e.db.FormatMajorVersion(), blobFormat, want)
 	}
 	check(t, e.Close())
+}
+
+func TestAFirstStartThatCannotCreateItsManifestLeavesANewStore(t *testing.T) {
+	fs := disk.Crashable()
+	full := disk.Watch(fs, func(op disk.Op) error {
+		if op.Kind == "create" && fs.PathBase(op.Name) == manifestName(1) {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	if _, err := Open(Options{FS: full, Dir: "data", CacheBytes: 8 << 20, Fatal: func(error) {}}); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("the first start gave %v", err)
+	}
+	check(t, openTest(t, fs).Close())
 }

@@ -223,6 +223,9 @@ func (w *witness) release(path string) {
 	if !recorded && !isDataFile(path) || w.fs.inCheckpoint(path) {
 		return
 	}
+	if number, _ := w.manifest(); number == 0 {
+		return // A first start has failed. A witness file would tell the next one that a manifest is lost.
+	}
 	w.sync()
 	if recorded {
 		w.writing.lock()
