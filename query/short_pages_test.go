@@ -12,11 +12,14 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 )
 
-// laggingNode takes 100 ms of virtual time for each read.
-type laggingNode struct{ *oneNode }
+// laggingNode takes some virtual time for each read.
+type laggingNode struct {
+	*oneNode
+	lag time.Duration
+}
 
 func (n laggingNode) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
-	time.Sleep(100 * time.Millisecond)
+	time.Sleep(n.lag)
 	n.oneNode.Read(ctx, r, done)
 }
 
@@ -41,7 +44,12 @@ func TestSlowReadsGiveShortPages(t *testing.T) {
 				return res, err
 			}, cql, 5000)
 		}
-		slow, in := NewEngine(laggingNode{n}, plainOptions()), "WHERE k IN ("+strings.Join(keys, ", ")+")"
+		slower, few := NewEngine(laggingNode{n, 3 * time.Second}, plainOptions()), "SELECT * FROM slow WHERE k IN (1, 2, 3)"
+		if got, want := answer(slower, few), answer(quick, few); !slices.Equal(got, want) {
+			t.Errorf("%s: %v, want %v", few, got, want)
+		}
+		slow := NewEngine(laggingNode{n, 100 * time.Millisecond}, plainOptions())
+		in := "WHERE k IN (" + strings.Join(keys, ", ") + ")"
 		for cql, work := range map[string]int{
 			"SELECT * FROM slow WHERE v = 7 ALLOW FILTERING USING TIMEOUT 500ms": 3,
 			"SELECT k, c, sum(v) FROM slow " + in + " GROUP BY k, c":             1,

@@ -50,6 +50,9 @@ func (f *firstPages) read(r *request, requests []coordinator.ReadRequest) {
 	})
 }
 
+// hasNext reports whether the next partition's page was read already.
+func (f *firstPages) hasNext() bool { return len(f.queue) > 0 && f.queue[0].page != nil }
+
 // take must be called once for each partition.
 func (f *firstPages) take() (first firstPage) {
 	if len(f.queue) > 0 {

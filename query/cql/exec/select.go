@@ -220,7 +220,7 @@ func (w *walk) run() error {
 	var work sched.Estimate
 	var firsts firstPages
 	for i, p := range partitions {
-		if w.pausesBefore(partitions, i) {
+		if !firsts.hasNext() && w.pausesBefore(partitions, i) {
 			return nil
 		}
 		if i == shortPartitions {

@@ -5,12 +5,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
-
-// clockPartitions is the number of partitions of an IN between two looks at the clock.
-var clockPartitions = sizes.Vary("exec.clockPartitions", 8, 1)
 
 // late reports whether the client's page has used its time: maxPageTime, or half of what its deadline allows.
 func (w *walk) late() bool {
@@ -41,10 +37,10 @@ func (w *walk) exhausted() bool {
 
 // pausesBefore ends a late page between two partitions of an IN.
 func (w *walk) pausesBefore(partitions []plan.Partition, i int) bool {
-	if i == 0 && len(partitions) > clockPartitions {
-		w.begun = time.Now() // The first wave comes before the first look at the clock.
+	if i == 0 && len(partitions) > 1 {
+		w.begun = time.Now()
 	}
-	if i == 0 || i%clockPartitions != 0 || !w.exhausted() {
+	if i == 0 || !w.exhausted() {
 		return false
 	}
 	last := &partitions[i-1]
