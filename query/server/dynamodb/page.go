@@ -1,6 +1,7 @@
 package dynamodb
 
 import (
+	"bytes"
 	"context"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 const (
 	// pageBytes is the size of items at which a page ends, as in DynamoDB.
 	pageBytes = 1 << 20
-	// pageTime is how long a page may read deleted rows before it ends short, or empty.
+	// pageTime is how long a page may read deleted rows, or a slow disk, before it ends short, or empty.
 	pageTime = 2 * time.Second
 )
 
@@ -28,6 +29,8 @@ type pager struct {
 	limit int
 	// counted are the attributes that count towards the page's size; nil: all.
 	counted *expression.Paths
+	// reached is the latest place that a key may name, with no visited item behind it; nil: the page has none yet.
+	reached *row.Position
 
 	// The outcome:
 	count, bytes int
@@ -37,7 +40,7 @@ type pager struct {
 // read passes the page's items to visit, with their positions in the table.
 func (p *pager) read(ctx context.Context, s *Service, visit func(at *row.Position, item attribute.Value)) error {
 	p.spec.Storage, p.spec.Now = p.stored.Storage, s.exec.Cluster().Seconds()
-	p.count, p.bytes, p.lastKey = 0, 0, ""
+	p.count, p.bytes, p.lastKey, p.reached = 0, 0, "", nil
 	for begun := time.Now(); ; {
 		p.spec.RowLimit = max(1, p.limit-p.count)
 		page, err := s.readPage(ctx, &coordinator.ReadRequest{Level: p.level, Table: p.stored, Spec: p.spec, LiveOnly: true})
@@ -48,10 +51,39 @@ func (p *pager) read(ctx context.Context, s *Service, visit func(at *row.Positio
 		if stop == nil || err != nil {
 			return err
 		}
-		if p.spec.After = stop; time.Since(begun) > pageTime && p.endAt(stop) {
+		if err := p.advance(stop); err != nil {
+			return err
+		}
+		if time.Since(begun) > pageTime && p.reached != nil && p.endAt(p.reached) {
 			return nil
 		}
 	}
+}
+
+// advance moves the page to the stop of a read. Replicas that run out of time stop behind a partition, which a key with
+// a sort key cannot name. The partition's last item then stands for the stop, or any sort key if it has no item.
+func (p *pager) advance(stop *row.Position) error {
+	from := p.spec.After
+	p.spec.After = stop
+	inPartition := func(at *row.Position) bool { return at != nil && bytes.Equal(at.Key, stop.Key) }
+	switch {
+	case len(stop.Key) == 0: // No key names the end of a token range.
+	case !stop.Done || len(p.columns) == 1:
+		p.reached = stop
+	case !inPartition(p.reached) && !inPartition(from):
+		values := [][]byte{stop.Key}
+		for _, a := range p.columns[1:] {
+			value := []byte("0")
+			if a.Type == "N" {
+				value = make([]byte, 5) // the decimal 0: a scale of four bytes, and one byte of digits
+			}
+			values = append(values, value)
+		}
+		at, err := p.place(values)
+		p.reached = &at
+		return err
+	}
+	return nil
 }
 
 // stepBytes of an item take about a microsecond to decode, filter and encode.
@@ -86,6 +118,7 @@ func (p *pager) take(
 			continue
 		}
 		visit(inTable, item)
+		p.reached = at
 		_ = steps.Add(ctx, 1+len(item)/stepBytes) // the next read reports that ctx has ended
 		p.count, p.bytes = p.count+1, p.bytes+attribute.ItemSize(p.counted.Project(item))
 		if (p.count >= p.limit || p.bytes >= pageBytes) && p.endAt(at) {
