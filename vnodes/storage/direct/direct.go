@@ -35,10 +35,12 @@ const (
 	// maxDirectStore is the largest store that is read directly, as a multiple of indexRoom. Block indexes and
 	// the filters above the last level take about an 800th of a store of 1 KB rows, and a 400th with 100 bytes.
 	maxDirectStore = 800
-	// A list of files is made again after minStaleReads reads, plus one for every filesPerStaleRead files, have found it
-	// out of date. That bounds its cost per read, however often files change.
-	minStaleReads     = 8
-	filesPerStaleRead = 4
+	// A new list of files takes minListReads reads, plus one for every filesPerListRead files. That bounds its cost per
+	// read, however often files change.
+	minListReads     = 8
+	filesPerListRead = 4
+	// savedLists is how many lists the direct reads may pay for in advance. A flush often starts several compactions.
+	savedLists = 64
 )
 
 // maxCachedStore is the largest store whose single rows are read through the block cache, if that is no smaller.
@@ -73,6 +75,7 @@ type Reader struct {
 
 	list    atomic.Pointer[fileList]
 	stale   atomic.Int64 // reads that found list out of date
+	spent   atomic.Int64 // the part of answers that has paid for lists
 	listing atomic.Bool
 	open    sync.Map     // file number (uint64) -> *openTable
 	held    atomic.Int64 // bytes of all block indexes and filters
@@ -189,11 +192,16 @@ func (d *Reader) GetWithHeader(headerKey, rowKey []byte, headerBytes int) (heade
 }
 
 // refresh follows a read that a list could not answer, and replaces that list in time if it is out of date.
+// Earlier direct reads count too: they leave Pebble's cache cold, so each read by Pebble waits for the disk many times.
 func (d *Reader) refresh(list *fileList) {
-	switch {
-	case d.state == nil || d.state.currentVersion() == list.version:
-	case d.stale.Add(1) >= int64(minStaleReads+list.files/filesPerStaleRead) && !d.listing.Swap(true):
+	if d.state == nil || d.state.currentVersion() == list.version {
+		return
+	}
+	price, answers := int64(minListReads+list.files/filesPerListRead), int64(d.answers.Load())
+	saved := min(answers-d.spent.Load(), savedLists*price)
+	if saved+d.stale.Add(1) >= price && !d.listing.Swap(true) {
 		d.listFiles()
+		d.spent.Store(answers - max(saved-price, 0))
 		d.stale.Store(0)
 		d.listing.Store(false)
 	}

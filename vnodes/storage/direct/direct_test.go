@@ -124,3 +124,66 @@ func TestGetSkipsUnpublishedWrites(t *testing.T) {
 		t.Error("a deletion is seen before it is published")
 	}
 }
+
+// flushKeys writes one SSTable that is larger than the cache.
+func flushKeys(t *testing.T, d *Reader, first uint64) {
+	t.Helper()
+	noise, value := rand.NewChaCha8([32]byte{}), make([]byte, 1000)
+	for n := range uint64(100) {
+		_, _ = noise.Read(value)
+		check(t, d.db.Set(testKey(first+n), value, pebble.NoSync))
+	}
+	check(t, d.db.Flush())
+}
+
+func TestReadsStayDirectAfterFlushes(t *testing.T) {
+	needsDirect(t)
+	d := openTest(t)
+	leftToPebble := func(reads uint64) uint64 {
+		before := d.Reads()
+		for range reads {
+			_, closer, err := d.Get(testKey(0))
+			if check(t, err); closer != nil {
+				check(t, closer.Close())
+			}
+		}
+		return reads - (d.Reads() - before)
+	}
+	flushKeys(t, d, 0)
+	leftToPebble(100)
+	for range 3 {
+		flushKeys(t, d, 1000)
+		if n := leftToPebble(5); n > 1 {
+			t.Errorf("Pebble answered %d of 5 reads after a flush", n)
+		}
+	}
+}
+
+type countedFile struct {
+	vfs.File
+	reads int
+}
+
+func (f *countedFile) ReadAt(p []byte, offset int64) (int, error) {
+	f.reads++
+	return f.File.ReadAt(p, offset)
+}
+
+func TestAnIndexTakesOneRead(t *testing.T) {
+	needsDirect(t)
+	if maxWindow < 4<<10 {
+		t.Skip("the window is smaller than the index")
+	}
+	d := openTest(t)
+	flushKeys(t, d, 0)
+	_, closer, err := d.db.Get(testKey(0))
+	check(t, err)
+	check(t, closer.Close())
+	var f countedFile
+	for _, table := range d.open.Range {
+		f.File = table.(*openTable).File
+	}
+	if _, err := d.readIndex(&f, false); err != nil || f.reads != 1 {
+		t.Errorf("%d reads: %v", f.reads, err)
+	}
+}

@@ -241,6 +241,9 @@ type borrowedFile struct{ vfs.File }
 func (borrowedFile) Close() error { return nil }
 
 func (d *Reader) readIndex(f vfs.File, bottom bool) (_ *blockIndex, err error) {
+	if f, err = withTail(f); err != nil {
+		return nil, err
+	}
 	readable, err := sstable.NewSimpleReadable(borrowedFile{f})
 	if err != nil {
 		return nil, err

@@ -16,7 +16,7 @@ type window struct {
 	bytes      []byte // empty until the first read
 }
 
-// over returns the file from which to read the blocks from first to last, and no others.
+// over returns the file from which to read the blocks from first to last.
 func (w *window) over(f vfs.File, first, last indexedBlock) vfs.File {
 	if first == last || endOf(last.Handle)-first.Offset > maxWindow {
 		return f
@@ -25,8 +25,21 @@ func (w *window) over(f vfs.File, first, last indexedBlock) vfs.File {
 	return w
 }
 
+// withTail returns f with a window over its end, where an SSTable has its index, filter, properties and footer.
+func withTail(f vfs.File) (vfs.File, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	size := uint64(info.Size())
+	return &window{File: f, start: size - min(size, maxWindow), end: size}, nil
+}
+
 // ReadAt implements vfs.File.
 func (w *window) ReadAt(p []byte, offset int64) (int, error) {
+	if at := uint64(offset); at < w.start || at > w.end || uint64(len(p)) > w.end-at {
+		return w.File.ReadAt(p, offset)
+	}
 	if len(w.bytes) == 0 {
 		all := alignedBytes(w.bytes, int(w.end-w.start))
 		if n, err := w.File.ReadAt(all, int64(w.start)); n < len(all) {
