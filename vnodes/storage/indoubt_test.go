@@ -180,3 +180,27 @@ func BenchmarkReadWhileWritten(b *testing.B) {
 		})
 	}
 }
+
+// Tables whose ids are tableSlots apart share a counter. That may cost a read a sync, but never spares it one.
+func TestTablesThatShareASlot(t *testing.T) {
+	const twin, neighbour = testTable + tableSlots, testTable + tableSlots + 1
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	check(t, e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk, twin: OnDisk, neighbour: OnDisk}, neighbour))
+	wantWaits := func(want map[row.StorageID]bool) {
+		t.Helper()
+		for id, waits := range want {
+			must(e.Read(t.Context(), &ReadSpec{Storage: id, Range: everything, Count: true}, nil))
+			if got := e.counts.doubts.Swap(0) != 0; got != waits {
+				t.Errorf("table %d has waited: %t, want %t", id, got, waits)
+			}
+		}
+	}
+	unsynced := []uint16{tableSlot(twin)}
+	e.doubt.begin(unsynced, nil)
+	// The end of this write, which is counted twice in the slot, must not end the other's doubt.
+	apply(t, e, insert(testTable, "k", "a", 1, "v"), insert(twin, "k", "a", 1, "v"), insert(neighbour, "k", "a", 1, "v"))
+	wantWaits(map[row.StorageID]bool{testTable: true, twin: true, neighbour: false})
+	e.doubt.end(unsynced)
+	wantWaits(map[row.StorageID]bool{testTable: false, twin: false, neighbour: false})
+}
