@@ -40,7 +40,7 @@ func newStatement(text, keyspace string, p *plan.Plan) *statement {
 }
 
 // cache keeps prepared statements, at most max of them that cost at most maxBytes together. Looking one up takes a read
-// lock and two atomic operations; what is least recently used is found only when the cache is full, and then a sixteenth
+// lock and up to two atomic operations; what is least recently used is found only when the cache is full, and then a sixteenth
 // of it goes at once, so that a flood of new statements costs little each.
 type cache struct {
 	max      int
@@ -63,7 +63,7 @@ func (c *cache) get(id statementKey) (*statement, bool) {
 	c.mu.RLock()
 	s, ok := c.mu.statements[id]
 	c.mu.RUnlock()
-	if ok {
+	if ok && s.used.Load() != c.tick.Load() { // otherwise it is the most recently used already
 		s.used.Store(c.tick.Add(1))
 	}
 	return s, ok

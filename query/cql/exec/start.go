@@ -163,6 +163,8 @@ type startedRead struct {
 	res    Result
 	done   func(*Result, error)
 	onPage func([]byte, error) // receive, made once
+
+	counted bool // in starts, which a read that is answered from memory never enters
 }
 
 var startedReads sync.Pool
@@ -198,7 +200,7 @@ func (x *Executor) startRead(ctx context.Context, p *plan.Plan, sel *plan.Select
 	if x.started.reads.Load() >= maxStartedReads || sel.AsOf.Versions() || checkReadLevel(params.Level) != nil || ctx.Err() != nil {
 		return false
 	}
-	if !sel.OneRow() && x.started.slices.Load() >= maxStartedSlices {
+	if x.started.slices.Load() >= maxStartedSlices && !sel.OneRow() {
 		return false
 	}
 	s := newStartedRead()
@@ -207,7 +209,6 @@ func (x *Executor) startRead(ctx context.Context, p *plan.Plan, sel *plan.Select
 		s.release()
 		return false
 	}
-	s.count(1)
 	if page, ok := s.atHand(); ok {
 		s.take(page, nil)
 		return true
@@ -254,6 +255,10 @@ func (s *startedRead) open(sel *plan.Select) bool {
 
 // fetch asks for the next page.
 func (s *startedRead) fetch() {
+	if !s.counted {
+		s.counted = true
+		s.count(1)
+	}
 	s.walk.shape(&s.read.Spec)
 	s.walk.reads++
 	r := s.read // a copy is the coordinator's, which may send repairs for it after it has answered
@@ -276,7 +281,9 @@ func (s *startedRead) take(page []byte, err error) {
 		s.fetch()
 		return
 	}
-	s.count(-1)
+	if s.counted {
+		s.count(-1)
+	}
 	s.done(res, err)
 	s.release()
 }
