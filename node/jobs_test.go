@@ -24,7 +24,7 @@ func TestJobsAreListed(t *testing.T) {
 	missing := strings.Fields(`absent_members auto_failover batchlog_replay blob_reclaim datacenter_status deadlock_detection dynamodb_expiry lock_renewal
 		damaged_store_handover blob_collapse blob_filters blob_rewrite blob_selection
 		deadline_check disk_probe expiry_check global_index_cleanup global_index_sweep health_check hint_delivery
-		index_build index_sweep memory_table_refill other_clusters paxos_purge recompression repair s3_garbage_collection
+		index_build index_cleanup index_sweep memory_table_refill other_clusters paxos_purge recompression repair s3_garbage_collection
 		schema_change_recovery series_compaction series_retention snapshot_expiry span_balancing table_drop
 		recheck table_seal table_transition tombstone_purge tombstone_purge_rounds topology transaction_recovery
 		unique_index_sweep vector_index_build healing rebuild scheduled_scrub scrub_for_replacement`)

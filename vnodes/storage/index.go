@@ -49,8 +49,8 @@ type Index struct {
 // MaxTermBytes bounds a term: values that differ only behind it share their entries.
 const MaxTermBytes = 256
 
-// Indexes is the part of the engine that builds, probes and sweeps indexes and views. It has two goroutines:
-// the builder (indexbuild.go) and the sweeper (indexsweep.go).
+// Indexes is the part of the engine that builds, probes and sweeps indexes and views. It has three goroutines:
+// the builder (indexbuild.go), and the sweeper and the cleaner (indexsweep.go).
 type Indexes struct {
 	part
 	rows    pageReader
@@ -59,8 +59,9 @@ type Indexes struct {
 
 	turns   rowTurns
 	look    chan struct{} // asks the builder to look, capacity 1
-	stale   chan *matcher // what reads leave to the sweeper
-	doubted chan struct{} // wakes the sweeper for them, for an epoch or for a walk; capacity 1
+	stale   chan *matcher // what reads leave to the cleaner
+	met     chan struct{} // wakes the cleaner; capacity 1
+	doubted chan struct{} // wakes the sweeper for an epoch or for a walk; capacity 1
 	failing row.StorageID // the index whose build failed last time; only buildIndexes uses it
 
 	changes     indexLog
@@ -72,13 +73,14 @@ type Indexes struct {
 func (si *Indexes) init(core *engineCore, rows pageReader, vectors *vectorIndexes, sync func() error) {
 	si.engineCore, si.rows, si.vectors, si.sync = core, rows, vectors, sync
 	si.look, si.stale = make(chan struct{}, 1), make(chan *matcher, maxStaleReads)
-	si.doubted = make(chan struct{}, 1)
+	si.doubted, si.met = make(chan struct{}, 1), make(chan struct{}, 1)
 }
 
 func (si *Indexes) start(still bool) {
 	si.still = still
 	si.jobs.Start(background.Job{Name: "index_build", Wake: si.look, Step: si.buildIndexes})
 	si.jobs.Start(si.sweeper())
+	si.jobs.Start(si.cleaner())
 }
 
 // index is an Index that the engine keeps.

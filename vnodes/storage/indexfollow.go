@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// followAfter is the length of an epoch while the sweeper keeps up.
+	// followAfter is the length of an epoch with few changes.
 	followAfter = time.Second
 	// followAtMost bounds the work on one epoch, because its state keeps old memtables and SSTables.
 	followAtMost = 30 * time.Second
@@ -44,6 +44,9 @@ func (s *indexSweep) followEpoch(epoch *indexEpoch) (failed error) {
 			}
 		}
 	}
+	s.changes.Lock()
+	s.addBacklog(-epoch.changes)
+	s.changes.Unlock()
 	return errors.Join(failed, epoch.frozen.Close())
 }
 
@@ -270,7 +273,7 @@ func (f *changeFollower) settle(least int) error {
 			continue
 		}
 		f.suspects[i] = list[:0]
-		if err := cmp.Or(f.sweep.removeStale(f.indexes[i].ID, list), f.sweep.serveReads()); err != nil {
+		if err := f.sweep.removeStale(f.indexes[i].ID, list); err != nil {
 			return err
 		}
 	}

@@ -173,6 +173,45 @@ func TestRareOverwritesAmongInsertsLeadToAWalk(t *testing.T) {
 	})
 }
 
+func TestOverwritesBehindTheFirstSamplesAreFollowed(t *testing.T) {
+	withIndexedStore(t, sweptIndexes[:1], func(t *testing.T, s *indexedStore) {
+		const fresh, rows = 2 * leastSamples, 12 * insertsPerSample
+		s.write(fresh, rows, insertOfStatus(1, "a"))
+		s.after(followAfter)
+		s.write(0, rows, insertOfStatus(2, "b"))
+		s.after(followAfter)
+		s.wantEntries("after an epoch", rows)
+	})
+}
+
+func TestManyChangesAreFollowedAtOnce(t *testing.T) {
+	withIndexedStore(t, sweptIndexes[:1], func(t *testing.T, s *indexedStore) {
+		deletion := func(key string) row.Mutation { return unindexing(key, 2)[5] }
+		s.write(0, epochChanges, insertOfStatus(1, "a"))
+		s.write(1, epochChanges, deletion)
+		s.after(0)
+		s.wantEntries("before the last change", epochChanges)
+		s.write(0, 1, deletion)
+		s.after(0)
+		if s.wantEntries("after it", 0); s.Indexes.changes.backlog != 0 {
+			t.Errorf("a backlog of %d is left", s.Indexes.changes.backlog)
+		}
+	})
+}
+
+func TestStaleEntriesGoWhileTheirReadGoesOn(t *testing.T) {
+	for _, x := range sweptIndexes[:2] {
+		withIndexedStore(t, []Index{x}, func(t *testing.T, s *indexedStore) {
+			rows := 10 * staleHandover
+			s.coldRows(rows, rows, time.Millisecond)
+			readAll(t, s.Engine, *withValue(x, "a"))
+			if n := int(s.Indexes.rowsChecked.Load()); n < rows/2 {
+				t.Errorf("index %d: %d of %d entries were checked during the read", x.ID, n, rows)
+			}
+		})
+	}
+}
+
 func TestTheSweeperFollowsStatics(t *testing.T) {
 	x := plainIndex
 	x.Static = true

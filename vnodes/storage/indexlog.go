@@ -18,21 +18,26 @@ import (
 // maxEpochBytes bounds the records of an epoch, as half a memtable does. Further changes are left to a walk.
 var maxEpochBytes = sizes.Vary("storage.maxEpochBytes", 16<<20, 256)
 
+// epochChanges make an epoch due at once. Each such number in the backlog adds a step to the sweeper's urgency.
+var epochChanges = sizes.Vary("storage.epochChanges", 2048, 16)
+
 // indexLog is what the writers of indexed tables tell the sweeper. A writer reports before its batch is visible, while
 // it holds Engine.order shared. The lock is taken after stripes and order, and no disk read happens under it.
 type indexLog struct {
 	sync.Mutex
 	epoch   *indexEpoch // nil: nothing was written since the sweeper took the last epoch
 	watches []*entryWatch
+	backlog int // the changes of this epoch, and of the one that is being followed
 }
 
-// indexEpoch is the writes of about a second, and the state that they have changed.
+// indexEpoch is the writes of up to about a second, and the state that they have changed.
 type indexEpoch struct {
 	began   time.Time
 	frozen  frozenState
 	before  *pinSource                      // reads frozen
 	records map[row.StorageID]changeRecords // by table
 	bytes   int
+	changes int // that have probably left stale entries
 }
 
 // changeKind says what a record is. The key of a row's record is the row's origin (index.origin).
@@ -108,17 +113,25 @@ func (si *Indexes) noteWrite(w *write, ms []row.Mutation) {
 	}
 	epoch := si.changes.epoch
 	full := epoch.bytes >= min(maxEpochBytes, int(si.memTable/2))
+	var table *table // of the present mutation
 	add := func(id row.StorageID, kind changeKind, key, restOfKey, value []byte) {
+		if kind != entryWritten && table.leavesStale(kind) {
+			if epoch.changes++; epoch.changes == epochChanges {
+				background.Signal(si.doubted)
+			}
+			if si.addBacklog(1); full {
+				si.noteMissed(table, 1)
+			}
+		}
 		if !full {
 			epoch.records[id] = epoch.records[id].with(kind, key, restOfKey, value)
 			epoch.bytes += len(key) + len(restOfKey) + len(value)
-		} else if t := w.tables.kinds.get(id); t.leavesStale(kind) {
-			si.noteMissed(t, 1)
 		}
 	}
 	for i := range ms {
 		m := &ms[i]
-		indexes := w.tables.kinds.get(m.Storage).indexes.Load()
+		table = w.tables.kinds.get(m.Storage)
+		indexes := table.indexes.Load()
 		if indexes == nil {
 			continue
 		}
@@ -141,6 +154,15 @@ func (si *Indexes) noteWrite(w *write, ms []row.Mutation) {
 		if x := w.tables.indexes[tableOfBound(key)]; x != nil && x.Vector == nil {
 			add(x.Table, entryWritten, key, nil, value)
 		}
+	}
+}
+
+// addBacklog makes the sweeper's share follow its backlog. REQUIRES: changes is locked.
+func (si *Indexes) addBacklog(changes int) {
+	before := si.changes.backlog / epochChanges
+	si.changes.backlog += changes
+	if urgency := si.changes.backlog / epochChanges; urgency != before {
+		si.jobs.Scheduler().SetUrgency(sweeperJob, urgency)
 	}
 }
 
@@ -202,6 +224,9 @@ func (si *Indexes) epochDue() (time.Time, bool) {
 	defer si.changes.Unlock()
 	if si.changes.epoch == nil {
 		return time.Time{}, false
+	}
+	if si.changes.epoch.changes >= epochChanges {
+		return si.changes.epoch.began, true
 	}
 	return si.changes.epoch.began.Add(followAfter), true
 }

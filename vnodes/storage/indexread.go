@@ -174,7 +174,9 @@ func (r *reader) takeEntry(t *table, key, place []byte, cold bool) (size int, do
 		err = r.readEntry(t, place)
 	}
 	if err == nil && r.match.found == found {
-		r.match.doubt(key, nil)
+		if r.match.doubt(key, nil); r.indexes != nil {
+			r.indexes.sweepBehind(r.match)
+		}
 	}
 	return r.allowance.bytes - before, r.stopped, err
 }

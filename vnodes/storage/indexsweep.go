@@ -26,6 +26,11 @@ const (
 	maxStaleEntries = 4096
 )
 
+const sweeperJob = "index_sweep"
+
+// staleHandover is the least number of entries that a read hands over before its page ends.
+var staleHandover = sizes.Vary("storage.staleHandover", 32, 1)
+
 // removalsPerBatch bounds the deletions for which writers of indexed tables wait.
 var removalsPerBatch = sizes.Vary("storage.removalsPerBatch", 64, 1)
 
@@ -46,33 +51,43 @@ func (m *matcher) doubt(key, value []byte) {
 	}
 }
 
-// sweepSoon leaves what a read has doubted to the sweeper.
+// sweepSoon leaves what a read has doubted to the cleaner.
 func (si *Indexes) sweepSoon(m *matcher) {
 	if m != nil && len(m.stale) > 0 {
 		select {
 		case si.stale <- m:
 		default:
 		}
-		background.Signal(si.doubted)
+		background.Signal(si.met)
 	}
+}
+
+// sweepBehind lets an idle cleaner begin while a read goes on, so that it finds the read's rows still cached.
+func (si *Indexes) sweepBehind(m *matcher) {
+	if len(m.stale) >= staleHandover && len(si.stale) == 0 {
+		si.sweepSoon(&matcher{index: m.index, stale: m.stale})
+		m.stale = nil
+	}
+}
+
+// cleaner returns the job that removes the stale entries which reads have met. These never wait for an epoch or a walk.
+func (si *Indexes) cleaner() background.Job {
+	step := si.sweepStep(func(s *indexSweep, _ *background.Run) (err error) {
+		for range len(s.stale) {
+			m := <-s.stale
+			err = cmp.Or(s.removeStale(m.index.ID, m.stale), err)
+		}
+		return errors.Join(err, s.passRemoved())
+	})
+	return background.Job{Name: "index_cleanup", Wake: si.met, Step: step}
 }
 
 // sweeper returns the sweeper's job.
 func (si *Indexes) sweeper() background.Job {
 	var walkDue time.Time
-	removed := map[row.StorageID]removedSpan{}
-	step := func(ctx context.Context, run *background.Run) error {
-		ctx, task, end := sched.Join(ctx)
-		defer end()
-		if si.enter() != nil {
-			return nil
-		}
-		defer si.leave()
-		s := indexSweep{Indexes: si, ctx: ctx, task: task, removed: removed}
-		defer s.steps.End()
-		err := s.serveReads()
+	step := si.sweepStep(func(s *indexSweep, run *background.Run) (err error) {
 		if due, ok := si.epochDue(); ok && !time.Now().Before(due) {
-			err = errors.Join(err, s.followEpoch(si.takeEpoch()))
+			err = s.followEpoch(si.takeEpoch())
 		}
 		if si.mayWalk.Swap(false) || !time.Now().Before(walkDue) {
 			pause, failed := s.walkSome()
@@ -85,15 +100,32 @@ func (si *Indexes) sweeper() background.Job {
 		if due, ok := si.epochDue(); ok && due.Before(walkDue) {
 			run.After(time.Until(due))
 		}
-		if err = si.unlessEnding(err); err != nil {
+		return err
+	})
+	return background.Job{Name: sweeperJob, Pause: walkEvery, Wake: si.doubted, Step: step}
+}
+
+// sweepStep returns the step of a job that removes entries.
+func (si *Indexes) sweepStep(work func(*indexSweep, *background.Run) error) func(context.Context, *background.Run) error {
+	removed := map[row.StorageID]removedSpan{}
+	return func(ctx context.Context, run *background.Run) error {
+		ctx, task, end := sched.Join(ctx)
+		defer end()
+		if si.enter() != nil {
+			return nil
+		}
+		defer si.leave()
+		s := indexSweep{Indexes: si, ctx: ctx, task: task, removed: removed}
+		defer s.steps.End()
+		err := si.unlessEnding(work(&s, run))
+		if err != nil {
 			si.logger.Warn("storage: cannot remove stale index entries", "err", err)
 		}
 		return err
 	}
-	return background.Job{Name: "index_sweep", Pause: walkEvery, Wake: si.doubted, Step: step}
 }
 
-// indexSweep is one run of the sweeper, or one step of an audit. Its user keeps the engine open.
+// indexSweep is one run of the sweeper or the cleaner, or one step of an audit. Its user keeps the engine open.
 type indexSweep struct {
 	*Indexes
 	ctx     context.Context // has task
@@ -117,15 +149,6 @@ func (s *indexSweep) ended() error {
 		return ErrClosed
 	}
 	return s.ctx.Err()
-}
-
-// serveReads removes the stale entries that reads have met.
-func (s *indexSweep) serveReads() (err error) {
-	for range len(s.stale) {
-		m := <-s.stale
-		err = cmp.Or(s.removeStale(m.index.ID, m.stale), err)
-	}
-	return err
 }
 
 // removeStale removes those of some entries that are stale.

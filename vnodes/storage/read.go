@@ -208,7 +208,7 @@ func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *Rea
 			r.direct = e.direct
 		}
 		r.dead.view = e.viewDead(from, t.id)
-		r.core = &e.engineCore
+		r.core, r.indexes = &e.engineCore, &e.Indexes
 		page, err = r.read(ctx, from, t, spec, buf)
 		e.counts.addHeaderCost(r.cost)
 		e.counts.entries.Add(uint64(r.work))
@@ -258,6 +258,7 @@ type reader struct {
 
 	purgeHere row.Purge // what purge points to if the horizon depends on the partition
 
+	indexes *Indexes       // takes the stale entries of a read by an index; may be nil
 	direct  *direct.Reader // nil: the source reads single rows too
 	inBlobs bool           // the table has blob files, which only disk reads past the block cache
 

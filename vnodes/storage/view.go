@@ -62,7 +62,7 @@ func (si *Indexes) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]
 		v := viewReader{spec: spec, found: &matcher{index: x, walks: true}, rows: rowReader{ctx: ctx, t: tables.kinds.get(x.Table)}}
 		before := si.doubt.glance(&si.doubt.all)
 		v.dead = si.viewDead(si.db, x.ID)
-		v.rows.core = si.engineCore
+		v.owner, v.rows.core = si, si.engineCore
 		page, err := v.read(si.db, buf)
 		si.counts.entries.Add(uint64(v.work))
 		whole := before.sawAll(&si.doubt)
@@ -85,6 +85,7 @@ func (si *Indexes) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]
 
 // viewReader reads one page of a view.
 type viewReader struct {
+	owner  *Indexes
 	spec   *ReadSpec
 	found  *matcher
 	rows   rowReader
@@ -229,6 +230,7 @@ func (v *viewReader) take(key, origin []byte) error {
 	at, ok := x.Place(r.at.Key, r.at.Clustering, cells, v.spec.Now)
 	if v.found.room = x.appendPlace(v.found.room[:0], &at); !ok || !bytes.Equal(v.found.room, key) {
 		v.found.doubt(key, origin)
+		v.owner.sweepBehind(v.found)
 		return nil
 	}
 	if !bytes.Equal(v.prefix, key[:n]) {
