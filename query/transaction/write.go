@@ -150,6 +150,18 @@ func (d *decision) isAbsent(r *txn.Read) (bool, error) {
 
 var emptyPage = new(storage.ReadSpec).PageOf(nil, nil)
 
+// Peek implements exec.Buffered.
+func (v *Overlay) Peek(ctx context.Context, read txn.Read) ([]byte, error) {
+	if v.b.Schema.isPrivate(read.Table) {
+		return emptyPage, nil
+	}
+	r := &coordinator.ReadRequest{Level: consistency.Quorum, Table: read.Table, Spec: read.Spec}
+	if v.s.Level == consistency.LocalQuorum {
+		r.Level = v.s.Level
+	}
+	return coordinator.ReadAndWait(ctx, v.Cluster.Read, r)
+}
+
 func (d *decision) current(read *txn.Read) ([]byte, error) {
 	t, spec, how := read.Table, read.Spec, changed
 	switch {

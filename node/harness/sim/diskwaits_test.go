@@ -33,6 +33,7 @@ var (
 	coldWide   = coldTable{"check", coldColumns + "(p, c))", fmt.Sprintf(coldInsert, "0")}
 	coldSQL    = coldTable{"pg", coldPlain.create, coldPlain.fill}
 	coldUnique = coldSQL.with("CREATE UNIQUE INDEX ON @ (c)")
+	coldParent = coldSQL.with("SQL: CREATE TABLE @_c (id int PRIMARY KEY, p int REFERENCES @ (p))")
 	coldView   = coldPlain.with("CREATE MATERIALIZED VIEW @_v AS SELECT * FROM @ " +
 		"WHERE p IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, p)")
 	coldCounter = coldTable{"check", "CREATE TABLE @ (p int, c int, pad text, n counter, PRIMARY KEY (p, c, pad))",
@@ -80,9 +81,12 @@ var readWaits = []diskCase{
 	{3, coldSQL, "BEGIN; INSERT INTO @ (p) SELECT generate_series(1, 64) ON CONFLICT (p) DO UPDATE SET v = 2"},
 	{9, coldSQL, "BEGIN{ UPDATE @ SET v = 2 WHERE p IN (KEYS); }COMMIT"},
 	{14, coldUnique, "SQL: SELECT sum(p + v) FROM @ WHERE c IN (KEYS) => 2144"},
-	{63, coldUnique, "BEGIN; INSERT INTO @ (p) SELECT generate_series(1, 64) ON CONFLICT (p) DO UPDATE SET v = 2"},
-	{63, coldUnique, "BEGIN; INSERT INTO @ (p, c) SELECT -i, i FROM generate_series(1, 64) AS i " +
+	{12, coldUnique, "BEGIN; INSERT INTO @ (p) SELECT generate_series(1, 64) ON CONFLICT (p) DO UPDATE SET v = 2"},
+	{12, coldUnique, "BEGIN; INSERT INTO @ (p, c) SELECT -i, i FROM generate_series(1, 64) AS i " +
 		"ON CONFLICT (c) DO UPDATE SET v = 2"},
+	{12, coldParent, "BEGIN; INSERT INTO @_c SELECT i, i FROM generate_series(1, 64) AS i"},
+	{12, coldParent, "BEGIN; INSERT INTO @_c SELECT i, i FROM generate_series(1, 64) AS i ON CONFLICT (id) DO NOTHING"},
+	{12, coldParent.with("SQL: INSERT INTO @_c (id) SELECT generate_series(1, 64)"), "BEGIN; UPDATE @_c SET p = id WHERE id > 0"},
 }
 
 // syncWaits counts syncs of the commit log.

@@ -31,6 +31,8 @@ type Buffered interface {
 	Unindexed(t *schema.Table) bool
 	// KeepsRows reports whether a read by key may return a row as it was when the transaction locked it.
 	KeepsRows() bool
+	// Peek reads a stored page only to have it cached. It takes no lock, and COMMIT does not validate it.
+	Peek(ctx context.Context, read txn.Read) ([]byte, error)
 	// Stride is storage.Indexes.Stride for the entries that the transaction's writes add to an index.
 	Stride(t *schema.Table, lead storage.Lead, reverse bool, skip int) (first, next []byte)
 	// TryRow locks the only row that the statement may write, unless that requires a wait. If it succeeds, the statement

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/workers"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -71,4 +72,21 @@ func (w *RowWriter) Holder(insert Bound, indexes []*schema.Index) (key [][]byte,
 		return nil, err
 	}
 	return w.x.Constraints(context.WithoutCancel(w.ctx), &w.params).Holder(&writes[0], indexes)
+}
+
+// Prefetch is constraints.Checker.Prefetch for some rows, as one wave. It must not run beside Check or Write.
+func (w *RowWriter) Prefetch(overlap *workers.Overlap, from Buffered, rows []Bound, ownRows bool) {
+	writes := make([][]coordinator.Write, len(rows))
+	for i, b := range rows {
+		writes[i], _ = w.build(nil, b) // Change reports the error.
+	}
+	w.builder.stamp = 0
+	stamp := from.Timestamp()
+	read := func(r txn.Read) ([]byte, error) { return from.Peek(w.ctx, r) }
+	overlap.Go(len(rows), func(i int) (size int) {
+		for _, write := range writes[i] {
+			size += w.x.Constraints(w.ctx, &w.params).Prefetch(write, ownRows, stamp, read)
+		}
+		return size
+	})
 }

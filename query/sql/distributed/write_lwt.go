@@ -2,6 +2,7 @@ package distributed
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/base/workers"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -27,17 +29,7 @@ var maxTransactions = sizes.Vary[uint64]("distributed.maxTransactions", maxLanes
 // change runs a transaction for each row, and returns the needed columns of those that it wrote, in their order. Rows
 // with one key are written one after the other.
 func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set) *eval.Batch {
-	var lanes [maxLanes][]int
-	for i, key := range rows.keys {
-		if w.Kind != "INSERT" && !rows.sweeping && q.touched.has(w.Table, key) {
-			continue
-		}
-		lane := xxhash.Sum64(bytes.Join(key, nil)) % maxTransactions
-		if len(w.Arbiters) > 0 || w.NewKey != nil && w.Kind == "UPDATE" { // rows may meet in a unique index, or at a new key
-			lane = 0
-		}
-		lanes[lane] = append(lanes[lane], i)
-	}
+	lanes, serial := q.lanesOf(w, rows)
 	results := make([][][]byte, rows.N) // the needed values of sql.Write.Current; nil: the row was not written
 	keys := make([][2][][]byte, rows.N) // before and after
 	sought := w.Scan != nil && !w.Scan.NamesOneRow(x)
@@ -55,7 +47,11 @@ func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set
 			own.Pace = nil // it must not rest inside a Paxos round
 			defer own.Close()
 			err := q.guard(func() {
+				var overlap workers.Overlap
 				for j := 0; j < len(lane) && failure.Load() == nil; j++ {
+					if serial {
+						q.prefetch(own, w, &overlap, rows, lane[j:])
+					}
 					i := lane[j]
 					c := &rowChange{Write: w, x: own, input: rows.Slice(i, i+1), key: rows.keys[i], need: need, effects: effects}
 					c.touched = &q.touched
@@ -86,6 +82,44 @@ func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set
 		}
 	}
 	return changedRows(w, rows.Batch, results, need)
+}
+
+// lanesOf divides rows into lists that are changed side by side. serial says that all have to be in one list: they may
+// meet in a unique index or at a new key, or a transaction checks their constraints, which it does for one row at a time.
+func (q *query) lanesOf(w *sql.Write, rows pickedRows) (lanes [maxLanes][]int, serial bool) {
+	serial = len(w.Arbiters) > 0 || w.NewKey != nil && w.Kind == "UPDATE" ||
+		rows.N > 1 && q.buffer != nil && !q.buffer.Direct() && constraints.NeedsTransaction(q.exec.Catalog(), w.Table)
+	for i, key := range rows.keys {
+		if w.Kind != "INSERT" && !rows.sweeping && q.touched.has(w.Table, key) {
+			continue
+		}
+		lane := xxhash.Sum64(bytes.Join(key, nil)) % maxTransactions
+		if serial {
+			lane = 0
+		}
+		lanes[lane] = append(lanes[lane], i)
+	}
+	return lanes, serial
+}
+
+// prefetch precedes each change of a serial lane. Once the changes wait, it overlaps the reads of the next rows.
+func (q *query) prefetch(x *eval.Run, w *sql.Write, overlap *workers.Overlap, rows pickedRows, left []int) {
+	s, inserts := cmp.Or(w.Blind, w.Change), w.Kind == "INSERT"
+	n := overlap.Next(len(left))
+	if n == 0 || q.buffer == nil || s.Plan == nil || rows.sweeping {
+		return
+	}
+	if !inserts && constraints.PartitionsPerRow(q.exec.Catalog(), w.Table) == 0 { // The statement has just read its rows.
+		return
+	}
+	wave := make([]exec.Bound, n)
+	checked, unset := withoutEffects(s.Values)
+	for k, i := range left[:n] {
+		x.Evaluate(checked, rows.Slice(i, i+1), func(values []*eval.Vector) {
+			wave[k] = exec.Bound{Plan: s.Plan, Values: valuesAt(values, 0), Unset: unset}
+		})
+	}
+	q.writer.Prefetch(overlap, q.buffer, wave, inserts)
 }
 
 func changedRows(w *sql.Write, input *eval.Batch, results [][][]byte, need eval.Set) *eval.Batch {
