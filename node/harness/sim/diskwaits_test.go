@@ -184,6 +184,8 @@ func TestSequentialDiskWaits(t *testing.T) {
 			s.must(consistency.All, fmt.Sprintf("SELECT p FROM %s.cold%d WHERE p = 0 LIMIT 1", c.table.keyspace, i))
 			check("reads", measure(&device.Reads, i, c), c)
 		}
+		// A write that fills the memtable syncs under a mutex, and a job that waits for it would stop virtual time.
+		s.mustPost(1, "/v1/flush")
 		for _, c := range syncWaits {
 			i := slices.IndexFunc(readWaits, func(other diskCase) bool { return other.table == c.table })
 			// A periodic job's sync may come before one of the two runs.
