@@ -156,6 +156,13 @@ func measureSQL(registry *metrics.Registry, c *cluster) {
 	counter("nodedb_sql_blocks_unconfirmed_total",
 		"Blocks of the columnar cache that were not used, because too few replicas sent their row hashes in time.",
 		func(s *distributed.Stats) int64 { return s.Unconfirmed.Load() })
+	counter("nodedb_sql_columnar_cache_built_rows_total", "Rows that were read to build blocks of the columnar cache.",
+		func(s *distributed.Stats) int64 { return s.Built.Load() })
+	counter("nodedb_sql_columnar_cache_reread_rows_total",
+		"Changed or expired rows that were read again for the columnar cache, by queries or in the background.",
+		func(s *distributed.Stats) int64 { return s.Reread.Load() })
+	counter("nodedb_sql_columnar_cache_merges_total", "Blocks of the columnar cache that were merged with their changes.",
+		func(s *distributed.Stats) int64 { return s.Merges.Load() })
 	counter("nodedb_sql_hashed_bytes_total",
 		"Bytes of rows that this node read and hashed, so that replicas can compare blocks of the columnar cache.",
 		func(s *distributed.Stats) int64 { return s.SummedBytes.Load() })

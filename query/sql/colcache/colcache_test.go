@@ -22,7 +22,7 @@ func testKey(i int) Key {
 func TestGoldenBlockHeader(t *testing.T) {
 	const path = "../../../testdata/sql/block-header.txt"
 	h := Header{
-		Key: Key{7, 9, vnodes.Range{Start: -1, End: 5}, "after"}, id: 11, Written: 1000,
+		Key: Key{7, 9, vnodes.Range{Start: -1, End: 5}, "after"}, Written: 1000,
 		State: State{Rows: 3, Next: []byte("next"), Version: 12, From: math.MinInt64, Until: 2000},
 	}
 	b := appendHeader(nil, &h, []Column{{`"v"`, []byte("abc")}, {`"w"`, []byte("de")}})

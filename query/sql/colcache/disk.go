@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
@@ -13,11 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/query/cql/exec"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/rowkey"
 )
 
 const (
@@ -40,32 +38,24 @@ type DiskOptions struct {
 	Metrics *metrics.Registry
 }
 
-// Block is a block on disk. Its rows never change; columns are added in further files.
+// Block is a block on disk. Its file never changes.
 type Block struct {
 	Header
-	files  atomic.Pointer[[]blockFile] // nil: the block was removed
-	used   atomic.Int64                // Unix nanoseconds; 0: not by this process
-	reread atomic.Int64                // partitions that were read to patch copies of it
+	file    blockFile
+	removed atomic.Bool
+	used    atomic.Int64 // Unix nanoseconds; 0: not by this process
 
-	start, end cut // of Key.After and Next; set by Disk.add, which compares them with those of all blocks of the range
+	in rowkey.Interval // set by Disk.add, which compares it with those of all blocks of the range
 }
 
-// cut is where a block begins or ends.
-type cut struct {
-	token  vnodes.Token
-	inside bool // false: at the edge of the range
-}
-
-func (b *Block) fileList() []blockFile {
-	if files := b.files.Load(); files != nil {
-		return *files
+// Selectors returns those of the table's columns that the block has.
+func (b *Block) Selectors() (list []string) {
+	for _, c := range b.file.columns {
+		if selector := c.selector.Value(); selector != KeysSelector {
+			list = append(list, selector)
+		}
 	}
-	return nil
-}
-
-// Has reports whether a column is in one of the files.
-func (b *Block) Has(selector string) bool {
-	return slices.ContainsFunc(b.fileList(), func(f blockFile) bool { return f.find(selector) >= 0 })
+	return list
 }
 
 func (f *blockFile) find(selector string) int {
@@ -74,11 +64,8 @@ func (f *blockFile) find(selector string) int {
 
 func (f *blockFile) charge() int64 { return max(f.bytes, minFileCharge) }
 
-// Removed reports whether the block's files were deleted.
-func (b *Block) Removed() bool { return b.fileList() == nil }
-
-// AddRereads counts partitions that were read to patch a copy of the block, and returns their total.
-func (b *Block) AddRereads(partitions int) int64 { return b.reread.Add(int64(partitions)) }
+// Removed reports whether the block's file was deleted.
+func (b *Block) Removed() bool { return b.removed.Load() }
 
 // Touch records a use of the block, which delays its eviction.
 func (b *Block) Touch() { b.used.Store(time.Now().UnixNano()) }
@@ -140,7 +127,7 @@ func (d *Disk) Load() {
 			d.deleteFiles([]blockFile{{name: d.FS.PathJoin(d.Dir, name)}})
 			continue
 		}
-		d.add(&Block{Header: h}, f, true)
+		d.add(&Block{Header: h, file: f})
 	}
 	if torn > 0 {
 		d.logger.Info("deleted files of the columnar cache that are incomplete or of another release", "files", torn)
@@ -168,6 +155,13 @@ func (d *Disk) Find(key Key) *Block {
 	return d.mu.ranges[rangeOf(key)][key.After]
 }
 
+// Starts returns the After of each block of a key's range, in any order.
+func (d *Disk) Starts(key Key) []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Collect(maps.Keys(d.mu.ranges[rangeOf(key)]))
+}
+
 // All returns the blocks, the least recently used first.
 func (d *Disk) All() (blocks []*Block) {
 	d.mu.Lock()
@@ -184,11 +178,9 @@ func (d *Disk) All() (blocks []*Block) {
 // Read returns the bytes of some columns. If it cannot, it removes the block and returns nil.
 func (d *Disk) Read(b *Block, selectors []string) [][]byte {
 	columns := make([][]byte, len(selectors))
-	for _, file := range b.fileList() {
-		if err := d.readFile(&file, selectors, columns); err != nil {
-			d.Damaged(b, file.name, err)
-			return nil
-		}
+	if err := d.readFile(&b.file, selectors, columns); err != nil {
+		d.Damaged(b, err)
+		return nil
 	}
 	if slices.ContainsFunc(columns, func(c []byte) bool { return c == nil }) {
 		return nil
@@ -198,17 +190,14 @@ func (d *Disk) Read(b *Block, selectors []string) [][]byte {
 }
 
 // Damaged removes a block, and reports why unless it was removed while it was read.
-func (d *Disk) Damaged(b *Block, name string, err error) {
+func (d *Disk) Damaged(b *Block, err error) {
 	if d.Remove(b) > 0 {
-		d.failed(name, err)
+		d.failed(b.file.name, err)
 	}
 }
 
 // readFile fills those of the columns that the file has.
 func (d *Disk) readFile(file *blockFile, selectors []string, columns [][]byte) error {
-	if !slices.ContainsFunc(selectors, func(s string) bool { return file.find(s) >= 0 }) {
-		return nil
-	}
 	f, err := d.FS.Open(file.name)
 	if err != nil {
 		return err
@@ -242,32 +231,17 @@ func (d *Disk) Accepts() bool {
 
 // Store writes a new block, in place of any with its key. It returns nil if the block is not stored.
 func (d *Disk) Store(h Header, columns []Column) *Block {
-	if old := d.Find(h.Key); old != nil {
-		d.Remove(old)
-	}
-	h.id = rand.Uint64()
-	b := &Block{Header: h}
-	b.Touch()
-	if !d.write(b, columns, true) {
+	old := d.Find(h.Key)
+	if !d.Accepts() {
 		return nil
 	}
-	return b
-}
-
-// Extend adds columns to a block, if there is room.
-func (d *Disk) Extend(b *Block, columns []Column) {
-	b.Touch()
-	d.write(b, columns, false)
-}
-
-// write makes a file and adds it to a block, if there is room.
-func (d *Disk) write(b *Block, columns []Column, isNew bool) (ok bool) {
-	if !d.Accepts() {
-		return false
-	}
-	header := appendHeader(nil, &b.Header, columns)
+	header := appendHeader(nil, &h, columns)
 	_, f, err := parseHeader(header[blockFilePrefix:])
-	if ok = err == nil && d.makeRoom(f.charge()); ok {
+	if old != nil && d.excess(f.charge()) > 0 { // Otherwise queries use the old file until the new one is there.
+		d.Remove(old)
+	}
+	ok := err == nil && d.makeRoom(f.charge())
+	if ok {
 		defer d.endWriting(f.charge())
 		f.name = d.FS.PathJoin(d.Dir, strconv.FormatUint(d.number.Add(1), 10))
 		if err = d.FS.MkdirAll(d.Dir, 0o700); err == nil {
@@ -282,10 +256,13 @@ func (d *Disk) write(b *Block, columns []Column, isNew bool) (ok bool) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.mu.refused = time.Now()
-		return false
+		return nil
 	}
 	d.writtenBytes.Add(float64(f.bytes))
-	return d.add(b, f, isNew)
+	b := &Block{Header: h, file: f}
+	b.Touch()
+	d.add(b)
+	return b
 }
 
 // excess is the number of bytes by which the files, and some more, are above the limit.
@@ -334,34 +311,23 @@ func (d *Disk) evict(bytes int64, unused time.Duration) {
 	}
 }
 
-// add makes a file known, and reports whether it is kept. If its block is not known, it becomes so only if isNew.
-func (d *Disk) add(b *Block, f blockFile, isNew bool) bool {
+// add makes a block known, and deletes those that it replaces.
+func (d *Disk) add(b *Block) {
 	var unused []blockFile
 	defer func() { d.deleteFiles(unused) }()
+	b.in = b.Key.Interval(b.Next)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	switch known := d.mu.ranges[rangeOf(b.Key)][b.Key.After]; {
-	case known != nil && known.id == b.id:
-		b = known
-	case !isNew:
-		unused = []blockFile{f}
-		return false
-	default:
-		b.start.token, b.start.inside = exec.TokenOf([]byte(b.Key.After))
-		b.end.token, b.end.inside = exec.TokenOf(b.Next)
-		for _, old := range d.mu.ranges[rangeOf(b.Key)] {
-			if old == known || b.covers(old) {
-				unused = append(unused, d.forget(old)...)
-			}
+	for _, old := range d.mu.ranges[rangeOf(b.Key)] {
+		if old.Key == b.Key || b.covers(old) {
+			unused = append(unused, d.forget(old)...)
 		}
-		if d.mu.ranges[rangeOf(b.Key)] == nil {
-			d.mu.ranges[rangeOf(b.Key)] = map[string]*Block{}
-		}
-		d.mu.ranges[rangeOf(b.Key)][b.Key.After] = b
 	}
-	b.files.Store(new(append(slices.Clone(b.fileList()), f)))
-	d.mu.bytes += f.charge()
-	return true
+	if d.mu.ranges[rangeOf(b.Key)] == nil {
+		d.mu.ranges[rangeOf(b.Key)] = map[string]*Block{}
+	}
+	d.mu.ranges[rangeOf(b.Key)][b.Key.After] = b
+	d.mu.bytes += b.file.charge()
 }
 
 // covers reports whether another block of the range begins inside this one, so that no scan reaches it any more.
@@ -370,24 +336,19 @@ func (b *Block) covers(other *Block) bool {
 	if b.Key.isSums() || other.Key.isSums() {
 		return b.Key.isSums() == other.Key.isSums()
 	}
-	at := other.start.token
-	return other.start.inside && b.Rows > 0 && (!b.start.inside || b.start.token < at) && (!b.end.inside || at < b.end.token)
+	return b.in.From < other.in.From && other.in.From < b.in.To
 }
 
 // forget returns the files to delete. REQUIRES: mu is held.
 func (d *Disk) forget(b *Block) []blockFile {
-	files := b.fileList()
-	if files == nil {
+	if b.removed.Swap(true) {
 		return nil
 	}
-	b.files.Store(nil)
 	if delete(d.mu.ranges[rangeOf(b.Key)], b.Key.After); len(d.mu.ranges[rangeOf(b.Key)]) == 0 {
 		delete(d.mu.ranges, rangeOf(b.Key))
 	}
-	for i := range files {
-		d.mu.bytes -= files[i].charge()
-	}
-	return files
+	d.mu.bytes -= b.file.charge()
+	return []blockFile{b.file}
 }
 
 // Remove deletes a block, and returns the bytes that it was charged; 0 if it was removed already.

@@ -14,19 +14,19 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// A block file holds some columns of one block. It is written once and never synced: after a crash, its checksums
+// A block file holds the columns of one block. It is written once and never synced: after a crash, its checksums
 // tell what is whole. All numbers are little-endian.
 //
-//	| magic "nodedbC1" | length of the header u32 | CRC-32C of the header u32 | header | column … |
+//	| magic "nodedbC2" | length of the header u32 | CRC-32C of the header u32 | header | column … |
 //
-//	header  u64s: sql.Semantics, storage id, table epoch, range start, range end, block id, rows, version, from, until,
+//	header  u64s: sql.Semantics, storage id, table epoch, range start, range end, rows, version, from, until,
 //	        written; then bytes: after, next; then for each column: bytes: its selector; u64s: its length, its CRC-32C
 //	bytes   | length u64 | bytes |
-//	column  what eval.Encode returns
+//	column  what eval.Encode returns, or the block's Keys
 //
 // The magic ends with the format's version. A file of another version, or of other sql.Semantics, is deleted.
 const (
-	blockMagic      = "nodedbC1"
+	blockMagic      = "nodedbC2"
 	blockFilePrefix = len(blockMagic) + 4 + 4
 	maxBlockHeader  = 16 << 20
 )
@@ -36,10 +36,9 @@ var (
 	errDamagedBlock = errors.New("the file is damaged, or of another release")
 )
 
-// Header is what all files of one block say.
+// Header describes a block on disk.
 type Header struct {
 	Key Key
-	id  uint64 // random: columns fit together only if their files have the same
 	State
 	Written int64 // seconds
 }
@@ -77,7 +76,7 @@ func appendHeader(dst []byte, h *Header, columns []Column) []byte {
 		b = append(b, s...)
 	}
 	put(sql.Semantics, uint64(h.Key.Table), h.Key.Epoch, uint64(h.Key.Tokens.Start), uint64(h.Key.Tokens.End))
-	put(h.id, uint64(h.Rows), h.Version, uint64(h.From), uint64(h.Until), uint64(h.Written))
+	put(uint64(h.Rows), h.Version, uint64(h.From), uint64(h.Until), uint64(h.Written))
 	putBytes(h.Key.After)
 	putBytes(string(h.Next))
 	for _, c := range columns {
@@ -105,7 +104,7 @@ func parseHeader(b []byte) (h Header, f blockFile, err error) {
 	}
 	h.Key.Table, h.Key.Epoch = row.StorageID(next()), next()
 	h.Key.Tokens = vnodes.Range{Start: vnodes.Token(next()), End: vnodes.Token(next())}
-	h.id, h.Rows, h.Version = next(), int(next()), next()
+	h.Rows, h.Version = int(next()), next()
 	h.From, h.Until, h.Written = int64(next()), int64(next()), int64(next())
 	h.Key.After = string(take(next()))
 	h.Next = append(h.Next, take(next())...) // nil if it is empty

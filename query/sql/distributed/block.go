@@ -3,70 +3,134 @@ package distributed
 import (
 	"context"
 	"slices"
-	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
-	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/sizes"
-	"github.com/nodedb/nodedb/vnodes/colcodec"
-	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/rowkey"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// block is a task's page of this node's replica, as vectors. It is immutable once it is in the cache.
+// block is a task's page of this node's replica: stable rows as vectors, and a delta with what has changed since. It
+// is immutable once it is in the cache, so whoever changes one works on a copy.
 //
-// It is never stale. The table's log of changes is looked at before rows are read, and a write enters that log before
-// it is acknowledged: so what a block may lack is in the log behind its version, and those partitions are read again.
-// Nothing is merged here: the read path alone knows timestamps and tombstones.
+// It is never stale. A write is among the table's changed rows before it is acknowledged, and every use first reads
+// the rows again that have changed since the block's version (blockrefresh.go). No cells are merged here: the read
+// path alone knows timestamps and tombstones.
 //
 // A block comes from memory or disk (package colcache), or else from the table (blockbuild.go). The same
 // code checks it, wherever it comes from.
 type block struct {
-	colcache.State
-	columns   []*eval.Packed  // one for each selector
-	selectors []string        // with the token, unless stored has it
-	stored    *colcache.Block // the same rows on disk, or nil
+	colcache.State // of the present rows; From leaves out what expired lists
+	*stable        // nil: the cache's entry is no block of rows, and has its bytes in Next
+
+	delta   *colcache.Delta
+	expired []expiredRow
+
+	// What is loaded. A block without a file has everything.
+	keys    *colcache.Keys
+	columns []column
+
+	reread int // changes that were applied to the stable rows
+	unused int // those that the background job has applied since the last query
 }
 
-const (
-	// maxPatchedBytes bounds what patching adds to a block.
-	maxPatchedBytes = exec.MaxPage
-	// columnOverhead is the memory of a block or column apart from its values, in bytes.
-	columnOverhead = 512
-)
+// stable describes the rows that a block had when it was built or merged. Immutable.
+type stable struct {
+	key       colcache.Key
+	table     *schema.Table
+	in        rowkey.Interval
+	selectors []string
+	unchanged *colcache.Delta
+	stored    *colcache.Block // or nil
+}
 
-// rowsPerSeek is how many rows are read in the time that finding a partition takes.
-var rowsPerSeek = sizes.Vary("distributed.rowsPerSeek", 32, 1)
+// column has the rows of some delta. It catches up with its block when a scan needs it.
+type column struct {
+	*eval.Packed
+	selector string
+	delta    *colcache.Delta
+	reread   int // block.reread at that delta
+}
+
+// columnOverhead is the memory of a block or column apart from its values, in bytes.
+const columnOverhead = 512
+
+// newBlock returns a block without changes, of which nothing is loaded.
+func newBlock(key colcache.Key, table *schema.Table, state colcache.State, selectors []string, stored *colcache.Block) *block {
+	delta := colcache.Unchanged(state.Rows)
+	return &block{State: state, stable: &stable{key, table, key.Interval(state.Next), selectors, delta, stored}, delta: delta}
+}
+
+func (b *block) bytes() int64 {
+	bytes := columnOverhead + len(b.Next)
+	counted := []*colcache.Delta{b.delta}
+	for _, c := range b.columns {
+		if bytes += columnOverhead + c.Bytes(); !slices.Contains(counted, c.delta) {
+			bytes, counted = bytes+c.delta.BytesBeside(b.reread-c.reread), append(counted, c.delta)
+		}
+	}
+	for _, e := range b.expired {
+		bytes += expiredOverhead + len(e.key)
+	}
+	if b.keys != nil {
+		bytes += b.keys.Bytes()
+	}
+	if b.delta != nil {
+		bytes += b.delta.Bytes()
+	}
+	return int64(bytes)
+}
+
+// shrunk returns a block without what its file has, so that eviction doesn't make a query read its changes again.
+func (b *block) shrunk() (*block, int64) {
+	if b.stable == nil || b.stored == nil {
+		return nil, 0
+	}
+	rest := *b
+	rest.keys, rest.columns = nil, nil
+	return &rest, rest.bytes()
+}
 
 // keepBlock puts a block into the cache in memory.
 func (r *Runner) keepBlock(key colcache.Key, b *block) {
-	bytes := columnOverhead + len(b.Next)
-	for _, column := range b.columns {
-		bytes += columnOverhead + column.Bytes()
+	r.blocks.Put(key, b, b.bytes())
+	background.Signal(r.scanned)
+}
+
+// current returns a column if it is loaded and has caught up, or nil.
+func (b *block) current(selector string) *eval.Packed {
+	for i := range b.columns {
+		if c := &b.columns[i]; c.selector == selector && c.delta == b.delta {
+			return c.Packed
+		}
 	}
-	r.blocks.Put(key, b, int64(bytes))
+	return nil
 }
 
-func (b *block) column(selector string) *eval.Packed {
-	return b.columns[slices.Index(b.selectors, selector)]
+// add takes a column of the stable rows.
+func (b *block) add(selector string, values *eval.Packed) {
+	b.columns = append(slices.Clip(b.columns), column{Packed: values, selector: selector, delta: b.unchanged})
 }
 
-func (b *block) add(selector string, column *eval.Packed) {
-	b.selectors, b.columns = append(slices.Clip(b.selectors), selector), append(slices.Clip(b.columns), column)
+// loaded returns the selectors of the columns in memory.
+func (b *block) loaded() (list []string) {
+	for _, c := range b.columns {
+		list = append(list, c.selector)
+	}
+	return list
 }
 
-// lacks returns those of some selectors that the block has no column for.
+// lacks returns those of some selectors whose columns are not current.
 func (b *block) lacks(selectors []string) (list []string) {
 	for _, s := range selectors {
-		if !slices.Contains(b.selectors, s) && !slices.Contains(list, s) {
+		if b.current(s) == nil && !slices.Contains(list, s) {
 			list = append(list, s)
 		}
 	}
@@ -87,18 +151,11 @@ func (b *block) rowsFor(s *scan, sieves []eval.Sieve) operators.Node {
 func (b *block) where(s *scan, conditions []*eval.Expr) *operators.Block {
 	n := &operators.Block{N: b.Rows, Columns: map[int]*eval.Packed{}, Where: conditions}
 	for _, c := range s.reads {
-		if i := slices.Index(b.selectors, c.ID); i >= 0 {
-			n.Columns[c.Index] = b.columns[i]
+		if values := b.current(c.ID); values != nil {
+			n.Columns[c.Index] = values
 		}
 	}
 	return n
-}
-
-func (b *block) pack(page *eval.Batch) {
-	b.Rows, b.columns = page.N, nil
-	for _, v := range page.Cols {
-		b.columns = append(b.columns, eval.Pack(v))
-	}
 }
 
 func placement(v *view.View, node *sql.Scan) (*vnodes.Placement, vnodes.Replication) {
@@ -109,87 +166,57 @@ func placement(v *view.View, node *sql.Scan) (*vnodes.Placement, vnodes.Replicat
 	return place, replication
 }
 
-// block gives a task's rows, and whether they were kept; nil: the coordinator has to read them.
-func (s *scan) block(ctx context.Context, t *task) (b *block, kept bool) {
-	view, table := s.Cluster.View(), s.node.Table
-	if s.BlockBytes == 0 || !table.Options.ColumnBlocks() || t.key != nil ||
-		slices.ContainsFunc(s.reads, func(c sql.Selector) bool { return c.Computed }) {
-		return nil, false
-	}
-	if table.View != nil || table.Masked() { // a view's rows lie on all nodes, and a block is shown to all roles
-		return nil, false
-	}
-	if !fault.ColumnCache.Allowed() {
-		return nil, false
-	}
+// cacheable reports whether a scan may use blocks. A view's rows lie on all nodes, and a block is shown to all roles.
+func (s *scan) cacheable() bool {
+	table := s.node.Table
+	return s.BlockBytes > 0 && table.Options.ColumnBlocks() && table.View == nil && !table.Masked() &&
+		!slices.ContainsFunc(s.reads, func(c sql.Selector) bool { return c.Computed }) && fault.ColumnCache.Allowed()
+}
+
+// block returns a task's rows, and counts those that were not cached. It returns nil if the coordinator has to read them.
+func (s *scan) block(ctx context.Context, t *task, read *rowOrigins) (b *block, kept bool) {
 	var unread error // by this replica: another may have them
 	defer eval.Catch(&unread)
-	eval.Check(s.Readable(view.Ring.Epoch(), &storage.ReadSpec{Storage: table.Storage, Range: t.Range}))
+	table := s.node.Table
+	eval.Check(s.Readable(s.Cluster.View().Ring.Epoch(), &storage.ReadSpec{Storage: table.Storage, Range: t.Range}))
 	key := colcache.Key{Table: table.Storage, Epoch: table.Epoch, Tokens: t.Range, After: string(t.After)}
-	needed := union(s.selectors(), nil)
 	var fresh *block
+	var earlier []string
+	why := notYetCached
+	try := func(b block) {
+		if earlier = b.selectors; !s.refresh(ctx, &b, s.terms.Seconds, read) {
+			why = mostlyChanged
+		} else if s.prepare(ctx, &b) {
+			fresh = &b
+		}
+	}
 	old := s.blocks.Get(key)
 	if old != nil {
-		fresh, kept = s.refresh(ctx, t, key, *old, needed)
-		needed = union(needed, old.selectors)
+		try(*old)
 	}
 	if fresh == nil {
-		stored := s.disk.Find(key)
-		if stored != nil && (old == nil || old.stored != stored) {
-			fresh, kept = s.refresh(ctx, t, key, block{State: stored.State, stored: stored}, needed)
-		}
-		if fresh == nil {
-			fresh = s.build(ctx, t, key, needed)
+		if stored := s.disk.Find(key); stored != nil && (old == nil || old.stored != stored) {
+			try(*newBlock(key, table, stored.State, stored.Selectors(), stored))
 		}
 	}
-	if fresh.stored != nil {
+	if kept = fresh != nil; !kept {
+		fresh = s.build(ctx, key, union(s.selectors(), nil), earlier)
+		*read = rowOrigins{}
+		read[why] = int64(fresh.Rows)
+		s.stats.Built.Add(read[why])
+	}
+	if fresh.unused = 0; fresh.stored != nil {
 		fresh.stored.Touch()
 	}
-	s.keepBlock(key, fresh)
+	if now := s.blocks.Get(key); !kept || now == old || now == nil || now.stable == fresh.stable { // A merge is not undone.
+		s.keepBlock(key, fresh)
+	}
 	return fresh, kept && fault.ColumnCache.Take()
 }
 
-// changedIn is Changed for the tokens of which a block may have rows.
-func (r *Runner) changedIn(key colcache.Key, b *colcache.State) (tokens []vnodes.Token, now uint64, known bool) {
-	in := key.Tokens
-	if low, cut := exec.TokenOf([]byte(key.After)); cut && low > in.Start {
-		in.Start = low - 1
-	}
-	if high, cut := exec.TokenOf(b.Next); cut && high > in.Start {
-		in.End = high
-	}
-	return r.Changed(key.Table, b.Version, in)
-}
-
-// refresh brings a block up to date, and gives it the needed columns unless the scan wants none of its rows. It returns
-// nil if the block has to be built again. kept is false if all its rows were read from the table, for a column that
-// was not cached.
-func (s *scan) refresh(ctx context.Context, t *task, key colcache.Key, b block, needed []string) (_ *block, kept bool) {
-	changed, version, known := s.changedIn(key, &b.State)
-	if !known || len(changed) > 0 && !b.worthPatching(t, changed) {
-		s.noteOutdated(b.stored)
-		return nil, false
-	}
-	if now := s.terms.Seconds; now < b.From || now >= b.Until {
-		return nil, false
-	}
-	if b.Version = version; len(changed) > 0 {
-		needed = append(slices.Clip(needed), s.node.TokenID())
-	} else if s.rulesOut(ctx, &b) {
-		return &b, true
-	}
-	if !s.load(&b, needed) {
-		return nil, false
-	}
-	switch missing := b.lacks(needed); {
-	case len(missing) > 0 && (len(changed) > 0 || !s.extend(ctx, t, &b, missing)):
-		return nil, false
-	case len(missing) > 0:
-		return &b, false
-	case len(changed) > 0 && !s.patch(ctx, &b, changed):
-		return nil, false
-	}
-	return &b, true
+// prepare makes a scan's columns current, unless it wants none of the block's rows. It fails if one is not cached.
+func (s *scan) prepare(ctx context.Context, b *block) bool {
+	return s.rulesOut(ctx, b) || s.load(ctx, b, s.selectors())
 }
 
 // rulesOut loads the columns of a scan's conditions, one condition at a time, and reports whether no row of a block meets
@@ -216,141 +243,56 @@ func (s *scan) rulesOut(ctx context.Context, b *block) bool {
 		if i > 0 && len(b.lacks(read)) > 0 && noRowMeets(where[:i]) {
 			return true
 		}
-		if e.Volatile() || !s.load(b, read) || len(b.lacks(read)) > 0 {
+		if e.Volatile() || !s.load(ctx, b, read) {
 			return false
 		}
 	}
 	return len(b.lacks(s.selectors())) > 0 && noRowMeets(where)
 }
 
-// load adds those of the needed columns to a block that its files have. It fails if one is needed and there are no files.
-func (s *scan) load(b *block, needed []string) bool {
-	wanted := b.lacks(needed)
-	if len(wanted) == 0 {
+// load makes some columns of a block current. It fails if one is neither in memory nor in the block's file.
+func (r *Runner) load(ctx context.Context, b *block, selectors []string) bool {
+	if selectors = b.lacks(selectors); len(selectors) == 0 {
 		return true
 	}
-	if b.stored == nil || b.stored.Removed() {
-		return false
+	loaded := b.loaded()
+	if absent := union(loaded, selectors)[len(loaded):]; len(absent) > 0 {
+		encoded := r.readFile(b, absent)
+		if encoded == nil {
+			return false
+		}
+		for i, selector := range absent {
+			values, err := eval.OpenPacked(selectorType(b.table, selector), b.unchanged.Rows, encoded[i])
+			if err != nil {
+				r.disk.Damaged(b.stored, err)
+				return false
+			}
+			b.add(selector, values)
+		}
 	}
-	if wanted = slices.DeleteFunc(wanted, func(c string) bool { return !b.stored.Has(c) }); len(wanted) == 0 {
+	b.catchUp(paceOf(ctx), selectors)
+	return true
+}
+
+// loadKeys is load for the block's keys.
+func (r *Runner) loadKeys(b *block) bool {
+	if b.keys != nil {
 		return true
 	}
-	encoded := s.disk.Read(b.stored, wanted)
+	encoded := r.readFile(b, []string{colcache.KeysSelector})
 	if encoded == nil {
 		return false
 	}
-	for i, c := range s.planOf(wanted, sql.ByToken).Columns {
-		column, err := eval.OpenPacked(s.node.TypeOf(c), b.Rows, encoded[i])
-		if err != nil {
-			s.disk.Damaged(b.stored, s.disk.Dir, err)
-			return false
-		}
-		b.add(wanted[i], column)
+	var err error
+	if b.keys, err = colcache.OpenKeys(encoded[0], b.unchanged.Rows); err != nil {
+		r.disk.Damaged(b.stored, err)
 	}
-	return true
+	return err == nil
 }
 
-// worthPatching reports whether reading some partitions again is possible, and cheaper than building the block again.
-// A file is not patched, so its changed partitions are read at every load. Those reads add up.
-func (b *block) worthPatching(t *task, changed []vnodes.Token) bool {
-	low, cutBelow := exec.TokenOf(t.After)
-	high, cutAbove := exec.TokenOf(b.Next)
-	most := 1 + b.Rows/rowsPerSeek
-	if len(changed) > most || cutBelow && changed[0] == low || cutAbove && changed[len(changed)-1] == high {
-		return false
+func (r *Runner) readFile(b *block, selectors []string) [][]byte {
+	if b.stored == nil || b.stored.Removed() {
+		return nil
 	}
-	return b.stored == nil || b.stored.AddRereads(len(changed)) <= 4*int64(most)
-}
-
-// patch reads the partitions of some tokens anew; false: the whole block has to be.
-func (s *scan) patch(ctx context.Context, b *block, changed []vnodes.Token) bool {
-	old := &eval.Batch{N: b.Rows}
-	for _, c := range b.columns {
-		old.Cols = append(old.Cols, c.Unpack())
-	}
-	p, tokens := s.planOf(b.selectors, sql.ByToken), old.Cols[slices.Index(b.selectors, s.node.TokenID())].I
-	ctx = s.forBlock(ctx, b)
-	var parts []*eval.Batch
-	at, rows, bytes := 0, b.Rows, 0
-	for _, c := range changed {
-		partition, more := s.read(ctx, s.own, p, bounds(vnodes.Range{Start: c - 1, End: c}), nil)
-		from, _ := slices.BinarySearch(tokens, int64(c))
-		parts = append(parts, old.Slice(at, from), partition)
-		for at = from; at < b.Rows && tokens[at] == int64(c); {
-			at++
-		}
-		rows, bytes = rows+partition.N-(at-from), bytes+partition.Bytes()
-		if more != nil || rows > 2*pageRows || bytes > maxPatchedBytes {
-			return false
-		}
-	}
-	page := eval.Splice(append(parts, old.Slice(at, b.Rows)))
-	if page.Bytes() > colcodec.MaxTextBytes {
-		return false
-	}
-	b.pack(page)
-	b.stored = nil
-	return true
-}
-
-// forBlock returns the context of reads that fill a block.
-func (s *scan) forBlock(ctx context.Context, b *block) context.Context {
-	return context.WithValue(ctx, ownRead{}, ownRead{s.Cluster.View(), b})
-}
-
-// ownReplica is a cluster whose reads ask nobody else. Their context has an ownRead.
-type ownReplica struct {
-	exec.Cluster
-	r *Runner
-}
-
-// ownRead is a read for a block.
-type ownRead struct {
-	view *view.View
-	of   *block
-}
-
-// Read implements exec.Cluster.
-func (o ownReplica) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
-	read := ctx.Value(ownRead{}).(ownRead)
-	m := &message.ReadMessage{Fence: message.Fence{Ring: read.view.Ring.Epoch()}, Spec: r.Spec, Room: r.Room}
-	if deadline, limited := ctx.Deadline(); limited {
-		m.Spec.TimeLimit = coordinator.PageTime(time.Until(deadline))
-	}
-	o.r.ReadOwn(ctx, m, func(reply *message.ReadReply, err error) {
-		if err != nil {
-			done(nil, err)
-			return
-		}
-		done(reply.Page, read.of.heedExpiry(reply.Page, r.Spec.Now))
-	})
-}
-
-// heedExpiry narrows a block's time to that in which a page reads as it does now.
-func (b *block) heedExpiry(page []byte, now int64) error {
-	var reader row.PageReader
-	var plain row.Shape
-	for reader.Reset(page); ; {
-		event, err := reader.Next()
-		cells := reader.Row
-		switch event {
-		case row.PageEnd:
-			return err
-		case row.PagePartition:
-			cells = reader.Header.Static
-		}
-		if len(cells) == 0 || plain.Of(cells) || plain.Learn(cells) {
-			continue
-		}
-		index := cells.Index()
-		for i := range index.Len() {
-			switch c := index.At(i); {
-			case c.Kind != row.Live || c.Expiry == row.NoExpiry:
-			case c.Expiry > now:
-				b.Until = min(b.Until, c.Expiry)
-			default:
-				b.From = max(b.From, c.Expiry)
-			}
-		}
-	}
+	return r.disk.Read(b.stored, selectors)
 }

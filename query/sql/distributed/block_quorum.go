@@ -67,6 +67,9 @@ func (c *Comparisons) explain() []string {
 type Stats struct {
 	Comparisons
 	SummedBytes atomic.Int64 // of rows that were read to compute sums
+	Reread      atomic.Int64 // changed or expired rows that were read to bring blocks up to date
+	Built       atomic.Int64 // rows that were read to build blocks
+	Merges      atomic.Int64
 }
 
 // Stats returns the node's counters.
@@ -156,37 +159,6 @@ func (q *quorum) split() (needed, spare []*vnodes.Node) {
 		}
 	}
 	return needed, spare
-}
-
-// cachedPage returns a task's page from the columnar cache, at the query's consistency level. If it returns false,
-// the coordinator has to read the page.
-func (s *scan) cachedPage(ctx context.Context, t *task) (p page, ok bool) {
-	q := s.quorumOf(t)
-	if q == nil || s.private {
-		return page{}, false
-	}
-	b, kept := s.block(ctx, t)
-	if b == nil {
-		return page{}, false
-	}
-	p.outcome = outcome{next: b.Next, read: b.Rows, cached: kept}
-	p.rows = func(sieves []eval.Sieve) operators.Node { return b.rowsFor(s, sieves) }
-	differing, ok := s.confirmBlock(ctx, q, t, b)
-	if snapshot := s.snapshotOf(s.node); ok && snapshot != nil { // last, so that it covers all that was compared
-		var newer []vnodes.Range
-		newer, ok = s.changedSincePin(snapshot, s.node.Table.Storage, tokensOf(t, b))
-		differing = append(differing, newer...)
-	}
-	if !ok || len(differing) == 0 {
-		return p, ok
-	}
-	merged := s.merged(ctx, t, b, differing)
-	if merged == nil {
-		return page{}, false
-	}
-	p = s.pageOf(merged, b.Next)
-	p.cached = kept
-	return p, true
 }
 
 // confirmBlock is compare where the consistency level needs other replicas. It counts the outcome.
@@ -322,52 +294,4 @@ func (r *Runner) sendSums(ctx context.Context, to *vnodes.Node, body []byte, tok
 	}
 	r.Transport.Send(&rpc.Call{To: r.Cluster.Peer(to), Verb: rpc.VerbSQL, Body: body, Timeout: sumsTimeout,
 		Tag: sched.From(ctx).Tag(), Done: done})
-}
-
-// merged returns the scan's columns of a block, with the rows of some ranges replaced by what an ordinary read returns.
-// It returns nil if a range has a partition that continues in another block, or too many rows.
-func (s *scan) merged(ctx context.Context, t *task, b *block, differing []vnodes.Range) *eval.Batch {
-	low, cutBelow := exec.TokenOf(t.After)
-	high, cutAbove := exec.TokenOf(b.Next)
-	if slices.ContainsFunc(differing, func(r vnodes.Range) bool {
-		return cutBelow && r.Start < low || cutAbove && r.End >= high
-	}) {
-		return nil
-	}
-	withToken := *b
-	if all := append(s.selectors(), s.node.TokenID()); !s.load(&withToken, all) || len(withToken.lacks(all)) > 0 {
-		return nil
-	}
-	tokens, own := withToken.vectors(s)
-	upTo := func(token vnodes.Token) int { // how many rows have this token or a lower one
-		n, _ := slices.BinarySearchFunc(tokens, token, func(a int64, b vnodes.Token) int {
-			return cmp.Or(cmp.Compare(vnodes.Token(a), b), -1)
-		})
-		return n
-	}
-	slices.SortFunc(differing, func(a, b vnodes.Range) int { return cmp.Compare(a.Start, b.Start) })
-	var parts []*eval.Batch
-	at, rows := 0, 0
-	for len(differing) > 0 {
-		r := differing[0]
-		for ; len(differing) > 0 && upTo(differing[0].Start)-upTo(r.End) < rowsPerRead; differing = differing[1:] {
-			r.End = max(r.End, differing[0].End)
-		}
-		read, more := s.read(ctx, s.scans, s.cql, bounds(r), nil)
-		if rows += read.N; more != nil || rows > pageRows {
-			return nil
-		}
-		read.Cols = read.Cols[:len(s.reads)] // CQL returns a column even if the scan needs none
-		parts, at = append(parts, own.Slice(at, upTo(r.Start)), read), upTo(r.End)
-	}
-	return eval.Splice(append(parts, own.Slice(at, own.N)))
-}
-
-// vectors returns the tokens of a block's rows, and the columns that a scan reads, in the scan's order.
-func (b *block) vectors(s *scan) (tokens []int64, rows *eval.Batch) {
-	rows = &eval.Batch{N: b.Rows}
-	for _, c := range s.reads {
-		rows.Cols = append(rows.Cols, b.column(c.ID).Unpack())
-	}
-	return b.column(s.node.TokenID()).Unpack().I, rows
 }

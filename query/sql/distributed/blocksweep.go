@@ -10,7 +10,7 @@ import (
 const (
 	diskLook   = time.Second    // between two looks at the free space and the schema
 	sweepEvery = time.Minute    // and at every schema change
-	patchedFor = 24 * time.Hour // after which a file that may hold overwritten or deleted rows is no longer kept
+	patchedFor = 24 * time.Hour // after which a file that may hold overwritten, deleted or expired rows is no longer kept
 )
 
 // tendBlockFiles keeps the files of the columnar cache within their limits, until the runner closes.
@@ -33,15 +33,15 @@ func (r *Runner) tendBlockFiles() {
 func (r *Runner) sweepBlockFiles() {
 	blocks := r.disk.All()
 	catalog, now := r.Cluster.View().Catalog, r.Now().Unix() // no older than any of the blocks
+	longAgo := now - int64(patchedFor/time.Second)
 	for _, b := range blocks {
 		table, exists := catalog.TableByStorage(b.Key.Table)
-		if !exists || table.Epoch != b.Key.Epoch || b.Until <= now {
+		if !exists || table.Epoch != b.Key.Epoch || b.Until <= longAgo {
 			r.disk.Remove(b)
 			continue
 		}
-		changed, _, known := r.changedIn(b.Key, &b.State)
-		if !known || len(changed) > 0 && now-b.Written >= int64(patchedFor/time.Second) {
-			r.noteOutdated(b)
+		changed, _, known := r.Changed(b.Key.Table, b.Version, b.Key.Interval(b.Next))
+		if !known || len(changed) > 0 && b.Written <= longAgo {
 			r.disk.Remove(b)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -55,11 +56,11 @@ func startTended(t *testing.T) *tended {
 	c.changed.Store(-1)
 	c.cut.Store(-1)
 	o := Options{Cluster: fixedCluster{view: &view.View{Catalog: catalog}}, Now: time.Now, Logger: slog.New(slog.DiscardHandler)}
-	o.Changed = func(_ row.StorageID, _ uint64, in vnodes.Range) (tokens []vnodes.Token, _ uint64, known bool) {
-		if int64(in.Start) == c.changed.Load() {
-			tokens = append(tokens, in.End)
+	o.Changed = func(_ row.StorageID, _ uint64, in rowkey.Interval) (list []rowkey.Interval, _ uint64, known bool) {
+		if int64(in.From.Token()) == c.changed.Load() {
+			list = append(list, in)
 		}
-		return tokens, 1, int64(in.Start) != c.cut.Load()
+		return list, 1, int64(in.From.Token()) != c.cut.Load()
 	}
 	o.Disk = colcache.DiskOptions{FS: disk.Memory(), Dir: "columns", Bytes: 1 << 20}
 	o.Disk.Spare = func() (uint64, bool) { return c.spare.Load(), true }
@@ -100,8 +101,8 @@ func TestFilesWithDeletedRowsDoNotLinger(t *testing.T) {
 		c.changed.Store(1)
 		c.cut.Store(2)
 		c.expect(t, 2*sweepEvery, "013")
-		c.expect(t, time.Hour, "01")
-		c.expect(t, patchedFor, "0")
+		c.expect(t, patchedFor, "03")
+		c.expect(t, time.Hour, "0")
 	})
 }
 

@@ -31,6 +31,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -59,7 +60,7 @@ type Options struct {
 
 	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
 	ReadOwn func(context.Context, *message.ReadMessage, func(*message.ReadReply, error))
-	Changed func(table row.StorageID, since uint64, in vnodes.Range) (tokens []vnodes.Token, now uint64, known bool)
+	Changed func(table row.StorageID, since uint64, in rowkey.Interval) (list []rowkey.Interval, now uint64, known bool)
 	// PinnedVersion returns the version for Changed at which this replica has pinned a snapshot, or 0.
 	PinnedVersion func(message.SnapshotID, row.StorageID) uint64
 	// Written lets a sole node read without a snapshot. It may be nil.
@@ -89,7 +90,8 @@ type Runner struct {
 	guests  sched.RoleLimiter // a place for each request of another node
 	blocks  colcache.Memory[block]
 	disk    *colcache.Disk
-	habits  sync.Map // *tableHabits by tableKey
+	habits  sync.Map      // *tableHabits by tableKey
+	scanned chan struct{} // wakes followChanges; capacity 1
 	hosted  hosted
 	leases  leases
 	stats   Stats
@@ -126,6 +128,10 @@ func New(x *exec.Executor, o Options) *Runner {
 	r.blocks.Limit, r.disk = o.BlockBytes, colcache.NewDisk(o.Disk, o.Logger)
 	o.Disk.Metrics.GaugeFunc("nodedb_sql_columnar_cache_memory_bytes", "Memory used by the columnar cache.",
 		func() float64 { return float64(r.blocks.Bytes()) })
+	r.blocks.Shrink, r.scanned = (*block).shrunk, make(chan struct{}, 1)
+	if o.BlockBytes > 0 {
+		r.running.Go(r.followChanges)
+	}
 	if o.Disk.Bytes > 0 {
 		r.running.Go(r.tendBlockFiles)
 	}

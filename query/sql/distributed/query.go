@@ -87,6 +87,7 @@ type query struct {
 	pages, remote, repeated, rows, cached atomic.Int64
 	sent, received                        atomic.Int64 // bytes of rows
 	rolled                                atomic.Int64 // points that were aggregated from stored rollups
+	origins                               originCounts
 	compared                              Comparisons
 }
 
@@ -179,6 +180,7 @@ func (q *query) run(ctx context.Context, give func(columns ...*eval.Vector)) {
 				"%d from the columnar cache, %d retried",
 				q.terms.Level, q.rows.Load(), q.pages.Load(), q.remote.Load(), q.cached.Load(), q.repeated.Load()),
 				fmt.Sprintf("Network: %d bytes of rows sent, %d received", q.sent.Load(), q.received.Load()))
+			lines = append(lines, q.origins.load().explain()...)
 			lines = append(lines, q.compared.explain()...)
 			if n := q.rolled.Load(); n > 0 {
 				lines = append(lines, fmt.Sprintf("Rollups: %d of the rows were not decoded", n))

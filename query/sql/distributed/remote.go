@@ -76,6 +76,7 @@ type answer struct {
 	Beside [][]byte
 	Lacks  bool // the join's small inputs: nothing was done
 
+	Origins  []int64  // the task's rowOrigins
 	Compared [3]int64 // the task's Comparisons
 	Rolled   int64    // points that it aggregated from stored rollups
 
@@ -166,6 +167,7 @@ func (s *scan) there(ctx context.Context, n *vnodes.Node, t *task) (outcome, err
 		return outcome{}, err
 	}
 	s.warnings.add(a.Warnings)
+	s.origins.add(a.Origins)
 	s.compared.add(a.Compared)
 	s.rolled.Add(a.Rolled)
 	if s.received.Add(int64(len(a.Rows))); t.Join != nil && (!a.Joined || len(a.Beside) != len(t.Join.Beside)) {
@@ -267,6 +269,7 @@ func (q *query) answer(ctx context.Context, req *request) *answer {
 	}
 	o, columns := s.here(ctx, t), t.gives().List()
 	a := &answer{Next: o.next, Read: o.read, Cached: o.cached, Joined: o.joined, Beside: o.beside, Kept: o.kept}
+	a.Origins = q.origins.load()[:]
 	a.Warnings, a.Compared, a.Rolled = q.takeWarnings(), q.compared.counts(), q.rolled.Load()
 	for _, b := range o.batches {
 		eval.Check(budget.From(ctx).Charge(3 * int64(b.Bytes()))) // as vectors, as frames, and in the message

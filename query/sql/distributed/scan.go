@@ -477,8 +477,12 @@ func (s *scan) page(ctx context.Context, t *task) page {
 	cached := false
 	if s.node.Table.Series != nil {
 		p, cached = s.seriesPage(ctx, t)
-	} else if s.node.Past == nil { // the cache has only the present
-		p, cached = s.cachedPage(ctx, t)
+	} else if t.key == nil {
+		var why rowOrigin
+		if p, why = s.cachedPage(ctx, t); why != fromCache {
+			defer func() { s.origins[why].Add(int64(p.read)) }()
+		}
+		cached = why == fromCache
 	}
 	if !cached && len(t.moreKeys) > 0 {
 		p = s.pageOfKeys(ctx, t)

@@ -18,7 +18,6 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -319,13 +318,4 @@ func (q *query) releaseSnapshot() {
 		q.taken.Release()
 		q.Pins.Store(q.neededPin.Load())
 	}
-}
-
-// changedSincePin returns the ranges in which this replica may differ from a snapshot, and whether that is known.
-func (s *scan) changedSincePin(at *coordinator.SnapshotRead, table row.StorageID, in vnodes.Range) (list []vnodes.Range, known bool) {
-	tokens, _, known := s.Changed(table, s.PinnedVersion(at.ID, table), in)
-	for _, token := range tokens {
-		list = append(list, vnodes.Range{Start: token - 1, End: token})
-	}
-	return list, known
 }
