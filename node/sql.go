@@ -49,7 +49,7 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: blockBytes, Disk: files, ReadOwn: n.replica.Read, Changed: n.engine.Changed,
 		PinnedVersion: n.replica.Acceptor.PinnedVersion, Waiting: n.cluster.locks.Stats.Waiting.Load,
 		Readable: n.replica.Readable, Version: n.engine.Version, ShuffleRows: c.SQLShuffleRows,
-		Stored: n.cluster.stored.Load, Written: n.replica.Acceptor,
+		Stored: n.cluster.stored.Load, Written: n.replica.Acceptor, Store: n.engine,
 		OpenSeries: func(ctx context.Context, spec *storage.SeriesSpec) (storage.SeriesReader, error) {
 			return n.engine.OpenSeries(ctx, spec)
 		},

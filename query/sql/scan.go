@@ -46,7 +46,7 @@ type Scan struct {
 type Selector struct {
 	*eval.Expr
 	CQL      cql.Expr
-	ID       string // equal for equal CQL. The columnar cache stores the IDs of columns, and TokenID, on disk
+	ID       string // equal for equal CQL. The columnar cache stores the IDs of columns on disk
 	Computed bool   // it is more than a column, and may depend on the time
 	Tag      string // the name in tags['name'] of a series table, whose value is in the partition key; else ""
 }
@@ -143,8 +143,8 @@ func (r Restriction) AppendKey(key []byte) []byte {
 	return key
 }
 
-// Plan plans a read of the selectors with some IDs, or fails. They may also be any columns of the table, which other
-// statements have put into a cached block. Without IDs, it reads a column of the key.
+// Plan plans a read of the selectors with some IDs, or fails. They may also be any columns of the table.
+// Without IDs, it reads a column of the key.
 func (s *Scan) Plan(ids []string, r Restriction, in *plan.Schema, keyspace string) *plan.Plan {
 	st := s.Past.reading(&cql.Select{Table: build.NameOf(s.Table), Where: r.Where, OrderBy: r.Order, AllowFiltering: r.Filters})
 	if r.ByToken {
@@ -157,7 +157,7 @@ func (s *Scan) Plan(ids []string, r Restriction, in *plan.Schema, keyspace strin
 	for _, id := range ids {
 		e, ok := known[id]
 		if !ok {
-			e = s.unselected(id)
+			e = build.Column(SelectedColumn(s.Table, id).Name)
 		}
 		st.Selectors = append(st.Selectors, cql.Selector{Expr: e})
 	}
@@ -173,17 +173,11 @@ func (s *Scan) Plan(ids []string, r Restriction, in *plan.Schema, keyspace strin
 	return p
 }
 
-// unselected returns the token or the column that has an ID, or fails.
-func (s *Scan) unselected(id string) cql.Expr {
-	if id == s.TokenID() {
-		return build.Token(s.Table)
+// SelectedColumn returns the column whose selector has an ID, or fails.
+func SelectedColumn(t *schema.Table, id string) *schema.Column {
+	c, ok := t.Column(strings.ReplaceAll(strings.TrimSuffix(strings.TrimPrefix(id, `"`), `"`), `""`, `"`))
+	if !ok {
+		eval.Failf("table %s.%s has no column %s", t.Keyspace, t.Name, id)
 	}
-	i := slices.IndexFunc(s.Table.Columns, func(c *schema.Column) bool { return quote(c.Name) == id })
-	if i < 0 {
-		eval.Failf("table %s has no column %s", s.Title(), id)
-	}
-	return build.Column(s.Table.Columns[i].Name)
+	return c
 }
-
-// TokenID is the ID of the selector of a row's token.
-func (s *Scan) TokenID() string { return "token(" + QuoteColumns(s.Table.PartitionKey) + ")" }

@@ -279,7 +279,7 @@ func (w *walk) readRange(spec *storage.ReadSpec) error {
 // specify says what is read of each partition. empty: nothing of any.
 func (w *walk) specify(spec *storage.ReadSpec) (empty bool, err error) {
 	t := w.sel.Table
-	w.dropped = int(t.NextColumn)-1 != len(t.Statics)+len(t.Regulars) || t.Hidden() != nil
+	w.dropped = hasDropped(t)
 	w.wantKey, w.wantRows = w.sel.UsesKey, w.sel.UsesClustering
 	w.o.straight = w.everyRow() && !w.sel.Distinct && w.o.perLimit < 0
 	w.r.env.Row.Table, w.r.env.Row.Now = t, w.r.env.Now
@@ -747,28 +747,6 @@ func prefixOf(t *schema.Table, key []byte, n int) ([]byte, error) {
 		}
 	}
 	return key[:len(key)-len(rest)], nil
-}
-
-// live reports whether a row exists now. Cells of dropped columns don't count.
-func (w *walk) live(x *row.Index, v row.View) bool {
-	if len(v) == 0 {
-		return false
-	}
-	if !w.dropped || w.sel.Table.View != nil { // cells that a view doesn't select keep its rows live
-		return x.LiveAt(w.r.env.Now)
-	}
-	return firstLive(w.sel.Table, x, w.r.env.Now) >= 0
-}
-
-// firstLive returns the index of the first cell that makes a row live, or -1.
-func firstLive(t *schema.Table, x *row.Index, now int64) int {
-	for i := range x.Len() {
-		cell := x.At(i)
-		if _, known := t.ColumnByID(cell.Column); (known || cell.Column == row.Marker) && cell.LiveAt(now) {
-			return i
-		}
-	}
-	return -1
 }
 
 // sort puts the rows of several partitions in order, and applies LIMIT.

@@ -58,6 +58,8 @@ type Options struct {
 	// Garbage is called ten times a second while queries scan tables.
 	Garbage func(besideRequests bool)
 
+	// Store has this node's replica.
+	Store *storage.Engine
 	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
 	ReadOwn func(context.Context, *message.ReadMessage, func(*message.ReadReply, error))
 	Changed func(table row.StorageID, since uint64, in rowkey.Interval) (list []rowkey.Interval, now uint64, known bool)
@@ -85,7 +87,6 @@ type Runner struct {
 
 	exec    *exec.Executor // as clients have it
 	scans   *exec.Executor // without the guardrails of clients' pages
-	own     *exec.Executor // and on this node's replica alone
 	workers *workerSlots
 	guests  sched.RoleLimiter // a place for each request of another node
 	blocks  colcache.Memory[block]
@@ -121,7 +122,6 @@ func New(x *exec.Executor, o Options) *Runner {
 	none := &guardrails.Settings{}
 	o.Jobs = o.Jobs.Child() // only Close ends queries
 	r := &Runner{Options: o, exec: x, scans: x.WithGuardrails(none), workers: newWorkers(runtime.GOMAXPROCS(0), &o)}
-	r.own = x.With(ownReplica{x.Cluster(), r}, none)
 	r.stamps = newStamps()
 	r.life, r.end = context.WithCancelCause(o.Jobs.Context())
 	r.mu.cursors, r.mu.plans = map[cursorID]*cursor{}, map[uint64]*guestPlan{}

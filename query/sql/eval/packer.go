@@ -1,7 +1,6 @@
 package eval
 
 import (
-	"encoding/binary"
 	"slices"
 	"sync"
 	"unsafe"
@@ -13,8 +12,10 @@ import (
 // Packer collects rows of CQL values column by column, and encodes each column as Encode does its vector. Its memory
 // has no pointer for each value, and is used again after Release.
 type Packer struct {
-	Rows int
+	Rows  int
+	Bytes int // of all values, as Decode reads them
 
+	room    int // rows that the lists of the columns have
 	columns []packerColumn
 	texts   []string // scratch of Encode
 }
@@ -41,7 +42,7 @@ var packers = sync.Pool{New: func() any { return new(Packer) }}
 // NewPacker returns a Packer without rows, for columns of some types.
 func NewPacker(of []*types.Type) *Packer {
 	p := packers.Get().(*Packer)
-	p.Rows, p.columns = 0, lengthened(p.columns, len(of))
+	p.Rows, p.Bytes, p.room, p.columns = 0, 0, 0, lengthened(p.columns, len(of))
 	for i, t := range of {
 		c := &p.columns[i]
 		c.of, c.class, c.mayBeEmpty = t, ClassOf(t), t.IsText() || t.Kind == types.Blob
@@ -83,34 +84,34 @@ func (p *Packer) WidestText() (bytes int) {
 	return bytes
 }
 
-// Add appends n rows, in the form that Decode reads. Nothing of rows is kept.
-func (p *Packer) Add(rows []byte, n int) {
-	from, columns := p.Rows, p.columns
-	p.Rows += n
-	for i := range columns {
-		columns[i].lengthen(p.Rows)
-	}
-	for r := from; r < from+n; r++ {
+// Add appends a row, in which nil is NULL. Nothing of it is kept.
+func (p *Packer) Add(values [][]byte) {
+	r, columns, bytes := p.Rows, p.columns[:len(values)], 4*len(values)
+	if r == p.room {
+		p.room = max(2*r, 1)
 		for i := range columns {
-			c, size := &columns[i], int(int32(binary.BigEndian.Uint32(rows)))
-			value := rows[4 : 4+max(size, 0)]
-			rows = rows[4+len(value):]
-			null := size < 0 || size == 0 && !c.mayBeEmpty
-			switch c.nulls[r] = null; {
-			case c.class == Strings:
-				c.text = append(c.text, value...)
-				c.ints[r] = int64(len(c.text))
-			case null:
-				c.zero(r)
-			case c.class == Ints:
-				c.ints[r] = decodeInt(c.of.Kind, value)
-			case c.class == Floats:
-				c.floats[r] = decodeFloat(c.of.Kind, value)
-			default:
-				c.setDecimal(r, decodeExact(c.of.Kind, value))
-			}
+			columns[i].lengthen(p.room)
 		}
 	}
+	for i, value := range values {
+		c := &columns[i]
+		bytes += len(value)
+		null := len(value) == 0 && (value == nil || !c.mayBeEmpty)
+		switch c.nulls[r] = null; {
+		case c.class == Strings:
+			c.text = append(c.text, value...)
+			c.ints[r] = int64(len(c.text))
+		case null:
+			c.zero(r)
+		case c.class == Ints:
+			c.ints[r] = decodeInt(c.of.Kind, value)
+		case c.class == Floats:
+			c.floats[r] = decodeFloat(c.of.Kind, value)
+		default:
+			c.setDecimal(r, decodeExact(c.of.Kind, value))
+		}
+	}
+	p.Rows, p.Bytes = r+1, p.Bytes+bytes
 }
 
 func (c *packerColumn) lengthen(rows int) {
@@ -150,6 +151,7 @@ func (c *packerColumn) setDecimal(r int, d Decimal) {
 func (p *Packer) Encode(column int, compression colcodec.Compression) []byte {
 	c := &p.columns[column]
 	c.lengthen(p.Rows)
+	p.room = p.Rows
 	v := &Vector{Type: c.of, Class: c.class, Null: c.nulls}
 	switch {
 	case c.class == Ints:

@@ -56,12 +56,13 @@ func TestPackerEncodesAsVectorsDo(t *testing.T) {
 		r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 		of := all[:1+r.IntN(len(all))]
 		p, rows := NewPacker(of), []byte(nil)
-		for range r.IntN(4) {
-			n, from := r.IntN(300), len(rows)
-			for i := range n * len(of) {
-				rows = types.AppendElement(rows, drawValue(r, of[i%len(of)], round%2 == 0))
+		for range r.IntN(4) * r.IntN(300) {
+			values := make([][]byte, len(of))
+			for i := range values {
+				values[i] = drawValue(r, of[i], round%2 == 0)
+				rows = types.AppendElement(rows, values[i])
 			}
-			p.Add(rows[from:], n)
+			p.Add(values)
 		}
 		for c, v := range Decode(rows, p.Rows, of) {
 			if !bytes.Equal(p.Encode(c, colcodec.None), Encode(v, colcodec.None)) {
