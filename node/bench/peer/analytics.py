@@ -16,10 +16,12 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from statistics import geometric_mean, median
 
+import analytics_live as live
 import clickbench
 import duckdb
 import duckdb_extension_tpch
@@ -136,6 +138,56 @@ class Benchmark:
                 for rate in self.args.rates:
                     self._beside_requests(cluster, c, data, workload, rate)
 
+    def live(self) -> None:
+        """TPC-H beside random changes of its tables: on one node, and at a tenth of the scale on three."""
+        args, columns = self.args, {}
+        for nodes in args.nodes:
+            scale = args.scale if nodes == 1 else args.scale / 10
+            loaded, title = self._tpch(scale), f"scale factor {scale:g}, {nodes} node{'s' * (nodes > 1)}"
+            with self._copy(loaded, nodes) as cluster, self._copy_duck(loaded) as data:
+                check(cluster, data)
+                load = live.Load(data.db, args.write_rate, args.write_seconds)
+                columns[title] = load.queries(cluster, list(data.queries.values()), args.rounds, partial(self._profile, cluster))
+                check(cluster, data)
+            self._report(f"CPU seconds of TPC-H beside writes, {title}", columns[title][live.NET], "1.5x" if nodes == 1 else "2x")
+        live.print_table("TPC-H", columns)
+
+    def writes(self) -> None:
+        """The CPU time of those changes at a tenth of the scale, on a node that ran TPC-H and on one that didn't."""
+        data = self._tpch(self.args.scale / 10)
+        with self._copy(data) as scanned, self._copy(data, second=True) as unscanned:
+            check(scanned, data)
+            ours, base = live.Load(data.db, self.args.write_rate, self.args.write_seconds).writes(scanned, unscanned)
+        figure = (f"{ours.cpu_per_write / base.cpu_per_write:.2f}x unscanned ({ours.cpu_per_write * 1e6:.0f} against "
+                  f"{base.cpu_per_write * 1e6:.0f} µs); the background job adds {ours.merging / ours.writes * 1e6:.0f} µs")
+        self._report("CPU time of a write to a scanned table", figure, "1.1x")
+
+    def rereads(self) -> None:
+        """The rows that are read again after changes to a narrow table. These counts need no idle machine."""
+        columns = {}
+        for rows in self.args.narrow:
+            loaded = self._narrow(rows)
+            with self._copy(loaded) as cluster, self._copy_duck(loaded) as data:
+                columns[f"{rows:,} rows"] = live.count_rereads(cluster, data.db, partial(check, cluster, data))
+        live.print_table("rows read / iterator steps, for each distinct row changed", columns)
+
+    def pair(self) -> None:
+        """The first scan and quiet TPC-H, in turns with the binary of --base."""
+        if not self.args.base:
+            progress("skipping pair, which requires --base")
+            return
+        data = self._tpch(self.args.scale)
+        queries, first = list(data.queries.values()), []
+        for left in reversed(range(self.args.rounds)):
+            with self._copy(data) as ours, self._copy(data, binary=self.args.base, second=True) as base:
+                first.append(live.in_turns(ours, base, queries[:1], left))
+                if not left:
+                    check(ours, data)
+                    check(base, data)
+                    quiet = [live.in_turns(ours, base, queries, turn) for turn in range(live.QUIET_ROUNDS)]
+                    self._report("a quiet round of TPC-H", live.describe_pairs(quiet), "1x")
+        self._report("the first scan", live.describe_pairs(first), "")
+
     def clickbench(self) -> None:
         """ClickBench's queries on generated rows, on one node."""
         rows = self.args.hits
@@ -159,8 +211,11 @@ class Benchmark:
     def _chosen(self, queries: dict[str, str]) -> dict[str, str]:
         return {name: queries[name] for name in self.args.queries or queries}
 
+    def _duck_file(self, name: str) -> Path:
+        return (self.args.generated or self.folder) / f"{name}.duckdb"
+
     def _duck(self, name: str, generate: Callable[[Duck], object]) -> Duck:
-        db = open_duck((self.args.generated or self.folder) / f"{name}.duckdb")
+        db = open_duck(self._duck_file(name))
         db.load_extension(glob.glob(duckdb_extension_tpch.__path__[0] + "/extensions/*/tpch.duckdb_extension")[0])
         if not db.sql("SHOW TABLES").fetchall():
             progress(f"generating {name}")
@@ -173,15 +228,47 @@ class Benchmark:
         queries = {f"Q{n}": sql.strip("; \n") for n, sql in db.sql("FROM tpch_queries()").fetchall()}
         return Data(f"tpch-{scale:g}", db, TPCH_KEYS, self._chosen(queries))
 
+    def _narrow(self, rows: int) -> Data:
+        db = self._duck(f"narrow-{rows}", lambda db: db.execute(live.NARROW_ROWS.format(rows)))
+        return Data(f"narrow-{rows}", db, {"narrow": "p, c"}, {"groups": live.NARROW_QUERY})
+
     @contextlib.contextmanager
     def _cluster(self, data: Data, nodes: int = 1, environment: dict[str, str] | None = None) -> Iterator[Cluster]:
         """Runs nodes that each have all of the data. They are loaded once, and restarted before they are measured."""
-        args, folder = self.args, self.folder / f"{data.name}-on-{nodes}"
+        args, folder = self.args, self._loaded(data, nodes)
+        with Cluster(args.binary, folder, args.net, nodes, args.flags.split(), environment or {}) as cluster:
+            yield cluster
+
+    @contextlib.contextmanager
+    def _copy(self, data: Data, nodes: int = 1, binary: str = "", second: bool = False) -> Iterator[Cluster]:
+        """Runs a copy of the loaded nodes, without their columnar cache. A second copy's addresses begin at 11."""
+        def link_or_copy(source: str, target: str) -> None:
+            if source.endswith(".sst"):  # SSTables never change.
+                os.link(source, target)
+            else:
+                shutil.copy2(source, target)
+
+        args, loaded = self.args, self._loaded(data, nodes)
+        with tempfile.TemporaryDirectory(dir=self.folder) as folder:
+            cluster = Cluster(binary or args.binary, Path(folder), args.net + "1" * second, nodes, args.flags.split())
+            for source, host in zip(sorted(filter(Path.is_dir, loaded.iterdir())), cluster.hosts, strict=True):
+                shutil.copytree(source, Path(folder, host), ignore=shutil.ignore_patterns("columns"), copy_function=link_or_copy)
+            with cluster:
+                yield cluster
+
+    @contextlib.contextmanager
+    def _copy_duck(self, data: Data) -> Iterator[Data]:
+        with (tempfile.TemporaryDirectory(dir=self.folder) as folder,
+              open_duck(shutil.copy(self._duck_file(data.name), folder)) as db):
+            yield replace(data, db=db)
+
+    def _loaded(self, data: Data, nodes: int) -> Path:
+        """Returns the folder of stopped nodes that have the data. Loading it takes the first addresses."""
+        folder = self.folder / f"{data.name}-on-{nodes}"
         if not (folder / "loaded").exists():
             with self._load(data, nodes):
                 pass
-        with Cluster(args.binary, folder, args.net, nodes, args.flags.split(), environment or {}) as cluster:
-            yield cluster
+        return folder
 
     @contextlib.contextmanager
     def _load(self, data: Data, nodes: int) -> Iterator[Cluster]:
@@ -199,14 +286,16 @@ class Benchmark:
     def _rounds(self, cluster: Cluster, data: Data, *systems: Postgres | Duck) -> list[Times]:
         """Each system's median times. The systems take turns, so that noise affects them alike."""
         progress(f"timing {len(data.queries)} queries")
+        before = sum(cluster.cpu_seconds())
         with self._profile(cluster):
             rounds = [{name: [timed(c, sql) for c in systems] for name, sql in data.queries.items()}
                       for _ in range(self.args.rounds)]
+        progress(f"the nodes used {(sum(cluster.cpu_seconds()) - before) / self.args.rounds:.2f} s of CPU a round")
         return [{name: median(r[name][i] for r in rounds) for name in data.queries} for i in range(len(systems))]
 
     @contextlib.contextmanager
     def _profile(self, cluster: Cluster) -> Iterator[None]:
-        before, perf = sum(cluster.cpu_seconds()), None
+        perf = None
         if self.args.profile:
             pids = ",".join(str(p.pid) for p in cluster.processes)
             perf = subprocess.Popen(["perf", "record", "-q", "-g", "-e", "cpu-clock", "-o", self.args.profile, "-p", pids])
@@ -216,7 +305,6 @@ class Benchmark:
             if perf:
                 perf.terminate()
                 perf.wait()
-        progress(f"the nodes used {(sum(cluster.cpu_seconds()) - before) / self.args.rounds:.2f} s of CPU a round")
 
     def _beside_duckdb(self, case: str, title: str, target: str, data: Data, cluster: Cluster) -> None:
         check(cluster, data)
@@ -293,6 +381,10 @@ def all_transactional(c: Postgres, tables: list[str]) -> bool:
         c.execute("ROLLBACK")
 
 
+def integers(text: str) -> list[int]:
+    return [int(n) for n in text.split(",")]
+
+
 def main() -> None:
     parts = {name: part for name, part in vars(Benchmark).items() if not name.startswith("_")}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter,
@@ -303,9 +395,13 @@ def main() -> None:
     parser.add_argument("--hits", type=int, default=10_000_000, help="ClickBench's number of rows")
     parser.add_argument("--queries", type=lambda s: s.split(","), help="only these, such as Q5,Q9")
     parser.add_argument("--rounds", type=int, default=3, help="runs of each query; the median counts")
-    parser.add_argument("--rates", type=lambda s: [int(n) for n in s.split(",")], default=[200, 5000],
-                        help="requests a second, for busy")
+    parser.add_argument("--rates", type=integers, default=[200, 5000], help="requests a second, for busy")
     parser.add_argument("--workloads", type=lambda s: s.split(","), default=["read", "insert"], help="of nodedb bench, for busy")
+    parser.add_argument("--write-rate", type=int, default=2000, help="changes a second, for live and writes")
+    parser.add_argument("--write-seconds", type=float, default=60, help="before each round of live, and in all for writes")
+    parser.add_argument("--nodes", type=integers, default=[1, 3], help="sizes of the cluster, for live")
+    parser.add_argument("--narrow", type=integers, default=[1_000_000, 10_000_000], help="numbers of rows, for rereads")
+    parser.add_argument("--base", type=os.path.realpath, help="another binary, for pair; it must open the loaded data")
     parser.add_argument("--keep", type=Path, help="a folder that keeps the loaded data for the next run")
     parser.add_argument("--generated", type=Path, help="a folder that keeps only DuckDB's data for the next run")
     parser.add_argument("--json", type=Path, help="a file for the times of all queries")

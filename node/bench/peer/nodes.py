@@ -6,6 +6,8 @@ import os
 import subprocess
 import sys
 import time
+import urllib.request
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -20,6 +22,8 @@ import psycopg
 Row = Sequence[Any]
 Duck = duckdb.DuckDBPyConnection
 Postgres = psycopg.Connection[tuple[Any, ...]]
+
+DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def run(*command: object) -> str:
@@ -123,6 +127,17 @@ class Cluster:
     def cpu_seconds(self) -> list[float]:
         """The CPU time of each node so far. Linux only."""
         return [cpu_seconds(p.pid) for p in self.processes]
+
+    def metrics(self) -> defaultdict[str, float]:
+        """The sums of the nodes' metrics, by their names and labels without the prefix nodedb_."""
+        sums = defaultdict[str, float](float)
+        for host in self.hosts:
+            with DIRECT.open(f"http://{host}:8181/metrics", timeout=60) as page:
+                for line in page.read().decode().splitlines():
+                    if line.startswith("nodedb_"):
+                        name, _, value = line.removeprefix("nodedb_").rpartition(" ")
+                        sums[name] += float(value)
+        return sums
 
     def peak_mib(self) -> int:
         """The highest resident memory of the first node so far. Linux only."""
