@@ -2,6 +2,7 @@ package colcodec
 
 import (
 	"encoding/binary"
+	"math"
 	"math/bits"
 	"slices"
 )
@@ -30,6 +31,26 @@ func widthOf(largest uint64) uint {
 
 func packedBytes(n int, width uint) int { return (n*int(width) + 7) / 8 }
 
+// divisor divides its multiples by a multiplication (Granlund and Montgomery, 1994).
+type divisor struct {
+	inverse uint64 // of its odd factor, modulo 2^64
+	twos    int
+	limit   uint64 // the largest quotient
+}
+
+func divisorOf(n uint64) divisor {
+	twos := bits.TrailingZeros64(n)
+	odd := n >> twos
+	inverse := odd
+	for inverse*odd != 1 { // Each step doubles the number of correct bits.
+		inverse *= 2 - odd*inverse
+	}
+	return divisor{inverse, twos, math.MaxUint64 / n}
+}
+
+// quotient is above the limit unless n is a multiple.
+func (d divisor) quotient(n uint64) uint64 { return bits.RotateLeft64(n*d.inverse, -d.twos) }
+
 // frameOf chooses the base, step and width for some values.
 func frameOf(values []int64) packed {
 	if len(values) == 0 {
@@ -39,13 +60,16 @@ func frameOf(values []int64) packed {
 	for _, v := range values {
 		least, most = min(least, v), max(most, v)
 	}
-	step := uint64(most - least)
+	step := max(uint64(most-least), 1)
+	by := divisorOf(step)
 	for i := 0; i < len(values) && step > 1; i++ { // the greatest common divisor
-		for rest := uint64(values[i]-least) % step; rest != 0; {
-			step, rest = rest, step%rest
+		if rest := uint64(values[i] - least); by.quotient(rest) > by.limit {
+			for rest != 0 {
+				step, rest = rest, step%rest
+			}
+			by = divisorOf(step)
 		}
 	}
-	step = max(step, 1)
 	largest := uint64(most-least) / step
 	return packed{base: least, step: step, largest: largest, width: widthOf(largest)}
 }
@@ -62,27 +86,28 @@ func (p packed) appendCodes(dst []byte, values []int64) []byte {
 	}
 	end := len(dst) + packedBytes(len(values), p.width)
 	dst = slices.Grow(dst, end-len(dst)+padding)
-	word, used := uint64(0), uint(0)
+	writeCodes(dst[len(dst):end+padding], values, p.base, divisorOf(p.step), p.width)
+	return dst[:end]
+}
+
+func writeCodes(dst []byte, values []int64, base int64, step divisor, width uint) {
+	word, used, at := uint64(0), uint(0), 0
 	for _, v := range values {
-		code := uint64(v - p.base)
-		if p.step > 1 {
-			code /= p.step
-		}
-		word |= code << used
-		if used += p.width; used >= 64 {
-			dst = binary.LittleEndian.AppendUint64(dst, word)
-			used -= 64
-			word = code >> (p.width - used)
+		code := step.quotient(uint64(v - base))
+		word |= code << (used % 64)
+		if used += width; used >= 64 {
+			binary.LittleEndian.PutUint64(dst[at:at+8], word)
+			at, used = at+8, used-64
+			word = code >> 1 >> ((width - used - 1) % 64)
 		}
 	}
-	return binary.LittleEndian.AppendUint64(dst, word)[:end]
+	binary.LittleEndian.PutUint64(dst[at:], word)
 }
 
 func appendPacked(dst []byte, values []int64) []byte { return frameOf(values).append(dst, values) }
 
-// pack packs values in memory of their own.
-func pack(values []int64) packed {
-	p := frameOf(values)
+// holding packs the values that the frame was chosen for in memory of their own.
+func (p packed) holding(values []int64) packed {
 	p.codes = append(p.appendCodes(nil, values), make([]byte, padding)...)
 	return p
 }

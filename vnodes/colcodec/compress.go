@@ -2,6 +2,7 @@ package colcodec
 
 import (
 	"encoding/binary"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/s2"
@@ -45,13 +46,16 @@ func (c Compression) append(dst, raw []byte) []byte {
 	switch {
 	case len(raw) < minCompressed:
 	case c == S2:
-		stored = s2.Encode(nil, raw)
+		room := byteLists.take(s2.MaxEncodedLen(len(raw)))
+		defer byteLists.release(room)
+		stored = s2.Encode(*room, raw)
 	case c == Zstd:
 		stored = zstdEncoder().EncodeAll(raw, nil)
 	}
 	if len(stored) >= len(raw)-len(raw)/8 {
 		c, stored = None, raw
 	}
+	dst = slices.Grow(dst, 1+binary.MaxVarintLen32+len(stored)+padding)
 	dst = append(binary.AppendUvarint(append(dst, byte(c)), uint64(len(stored))), stored...)
 	return append(dst, make([]byte, max(0, len(raw)/maxExpansion-len(stored)))...)
 }

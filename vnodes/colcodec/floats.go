@@ -18,11 +18,14 @@ func (w *Writer) Floats(values []float64) {
 	if w.scaledFloats(values) {
 		return
 	}
-	raw := make([]byte, 8*len(values))
+	room := byteLists.take(8 * len(values))
+	defer byteLists.release(room)
+	raw := *room
 	for i, v := range values {
-		if !w.isNull(i) {
-			binary.LittleEndian.PutUint64(raw[8*i:], math.Float64bits(v))
+		if w.isNull(i) {
+			v = 0
 		}
+		binary.LittleEndian.PutUint64(raw[8*i:], math.Float64bits(v))
 	}
 	w.out = w.compression.append(append(w.out, floatsRaw), raw)
 }
@@ -36,11 +39,11 @@ const (
 // scale returns the integer for a value, and whether dividing it by unit gives the same bits again.
 func scale(v, unit float64) (int64, bool) {
 	rounded := math.RoundToEven(v * unit)
-	if math.IsNaN(rounded) || math.Abs(rounded) >= 1<<51 {
-		return 0, false
+	if math.Abs(rounded) < 1<<51 { // A NaN is not.
+		n := int64(rounded)
+		return n, math.Float64bits(float64(n)/unit) == math.Float64bits(v)
 	}
-	n := int64(rounded)
-	return n, math.Float64bits(float64(n)/unit) == math.Float64bits(v)
+	return 0, false
 }
 
 // exponentOf returns the least exponent that fits the most values of a sample.
@@ -62,7 +65,10 @@ func (w *Writer) exponentOf(values []float64) (best int) {
 
 func (w *Writer) scaledFloats(values []float64) (written bool) {
 	exponent := w.exponentOf(values)
-	unit, scaled, missing := math.Pow10(exponent), make([]int64, len(values)), make([]bool, len(values))
+	room, gaps := intLists.take(len(values)), boolLists.take(len(values))
+	defer intLists.release(room)
+	defer boolLists.release(gaps)
+	unit, scaled, missing := math.Pow10(exponent), *room, *gaps
 	var rows, exceptions []int64
 	for i, v := range values {
 		n, exact := scale(v, unit)
@@ -75,7 +81,9 @@ func (w *Writer) scaledFloats(values []float64) (written bool) {
 			return false
 		}
 	}
-	fillGaps(scaled, missing)
+	if w.nulls != nil || rows != nil {
+		fillGaps(scaled, missing)
+	}
 	w.out = appendInts(append(w.out, floatsScaled, byte(exponent)), scaled)
 	w.out = appendPacked(appendPacked(binary.AppendUvarint(w.out, uint64(len(rows))), rows), exceptions)
 	return true

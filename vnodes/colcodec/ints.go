@@ -15,7 +15,10 @@ import (
 func (w *Writer) Ints(values []int64) {
 	w.checkRows(len(values))
 	if w.nulls != nil {
-		values = slices.Clone(values)
+		filled := intLists.take(len(values))
+		defer intLists.release(filled)
+		copy(*filled, values)
+		values = *filled
 		fillGaps(values, w.nulls)
 	}
 	w.out = appendInts(w.out, values)
@@ -37,9 +40,11 @@ func fillGaps(values []int64, missing []bool) {
 
 func appendInts(dst []byte, values []int64) []byte {
 	frame := frameOf(values)
-	const sample = 64
-	if frame.width > 0 && 2*frameOf(differences(values[:min(sample, len(values))])).width <= frame.width {
-		deltas := differences(values)
+	var sample [63]int64
+	if frame.width > 0 && 2*frameOf(differences(sample[:], values)).width <= frame.width {
+		room := intLists.take(len(values))
+		defer intLists.release(room)
+		deltas := differences(*room, values)
 		if narrow := frameOf(deltas); 2*narrow.width <= frame.width {
 			return narrow.append(binary.AppendVarint(append(dst, intsDeltas), values[0]), deltas)
 		}
@@ -47,8 +52,9 @@ func appendInts(dst []byte, values []int64) []byte {
 	return frame.append(append(dst, intsPacked), values)
 }
 
-func differences(values []int64) []int64 {
-	deltas := make([]int64, len(values)-1)
+// differences returns as many of the first differences as there is room for.
+func differences(room, values []int64) []int64 {
+	deltas := room[:min(len(room), len(values)-1)]
 	for i := range deltas {
 		deltas[i] = values[i+1] - values[i]
 	}
@@ -59,10 +65,18 @@ func differences(values []int64) []int64 {
 type Ints struct {
 	values packed
 	nulls  []bool
+
+	least, most int64 // After a splice, the frame may be wider than these.
 }
 
 // Ints opens the next section.
-func (r *Reader) Ints() *Ints { return &Ints{r.ints(), r.Nulls} }
+func (r *Reader) Ints() *Ints {
+	p := r.ints()
+	if r.Nulls != nil && !slices.Contains(r.Nulls, false) {
+		return &Ints{p, r.Nulls, math.MaxInt64, math.MinInt64}
+	}
+	return &Ints{p, r.Nulls, p.base, p.base + int64(p.largest*p.step)}
+}
 
 func (r *Reader) ints() packed {
 	encoding := r.byte()
@@ -72,11 +86,21 @@ func (r *Reader) ints() packed {
 	if !r.require(encoding == intsDeltas && r.Rows > 0) {
 		return packed{}
 	}
-	values := append([]int64{r.varint()}, r.unpacked(r.Rows-1)...)
-	for i := 1; i < len(values); i++ {
-		values[i] += values[i-1]
+	sum := r.varint()
+	deltas := r.packed(r.Rows - 1)
+	if r.damaged {
+		return packed{}
 	}
-	return pack(values)
+	room := intLists.take(r.Rows)
+	defer intLists.release(room)
+	values := *room
+	values[0] = 0
+	read(&deltas, values[1:], 0)
+	for i, delta := range values {
+		sum += delta
+		values[i] = sum
+	}
+	return frameOf(values).holding(values)
 }
 
 // Pick sets dst[i] to the value of rows[i]. The rows ascend.
@@ -86,12 +110,7 @@ func (c *Ints) Pick(dst []int64, rows []int32) {
 }
 
 // Bounds returns the least and the greatest value. If there are only NULLs, the least is above the greatest.
-func (c *Ints) Bounds() (least, most int64) {
-	if c.nulls != nil && !slices.Contains(c.nulls, false) {
-		return math.MaxInt64, math.MinInt64
-	}
-	return c.values.base, c.values.base + int64(c.values.largest*c.values.step)
-}
+func (c *Ints) Bounds() (least, most int64) { return c.least, c.most }
 
 // Between keeps, in place, the rows whose values are from low to high and not NULL. It decodes no value.
 func (c *Ints) Between(rows []int32, low, high int64) []int32 {
@@ -106,7 +125,7 @@ func (c *Ints) Between(rows []int32, low, high int64) []int32 {
 	if first > last || first > p.largest {
 		return rows[:0]
 	}
-	if first > 0 || last < p.largest {
+	if low > c.least || high < c.most {
 		codes, width, mask, span, n := p.codes, p.width, p.mask(), last-first, 0
 		for _, r := range rows {
 			rows[n] = r

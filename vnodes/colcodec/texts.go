@@ -24,10 +24,14 @@ func (w *Writer) Texts(values []string) { w.TextsWithin(values, MaxDictionary) }
 // TextsWithin is Texts with a dictionary only if there are at most so many distinct texts.
 func (w *Writer) TextsWithin(values []string, distinct int) {
 	w.checkRows(len(values))
-	if entries, codes := w.dictionaryOf(values, min(distinct, MaxDictionary)); entries != nil {
+	codes, room := intLists.take(len(values)), textLists.take(1+max(0, min(distinct, MaxDictionary, len(values))))
+	defer intLists.release(codes)
+	defer textLists.release(room)
+	defer clear(*room)
+	if entries := w.dictionaryOf(values, *room, *codes); entries != nil {
 		w.out = binary.AppendUvarint(append(w.out, textsDictionary), uint64(len(entries)))
 		w.list(entries, nil)
-		w.out = appendPacked(w.out, codes)
+		w.out = appendPacked(w.out, *codes)
 		return
 	}
 	w.out = append(w.out, textsPlain)
@@ -37,32 +41,46 @@ func (w *Writer) TextsWithin(values []string, distinct int) {
 // textSeed keeps users from choosing texts that collide. The bytes of a chunk don't depend on it.
 var textSeed = maphash.MakeSeed()
 
-// dictionaryOf returns nil if there are more than so many distinct texts.
-func (w *Writer) dictionaryOf(values []string, most int) (entries []string, codes []int64) {
-	slots := make([]uint16, 2<<bits.Len(uint(min(most, len(values))))) // the codes, with linear probing; 0 is free
+// slotsFor returns an empty hash table for the codes of so many texts. It uses linear probing, and 0 is free.
+func slotsFor(texts int) []uint16 { return make([]uint16, 2<<bits.Len(uint(texts))) }
+
+// dictionaryOf sets each row's code. It returns nil if there is no room for all entries.
+func (w *Writer) dictionaryOf(values, room []string, codes []int64) (entries []string) {
+	slots := slotsFor(len(room) - 1)
 	mask := uint64(len(slots) - 1)
-	entries, codes = []string{""}, make([]int64, len(values))
+	entries = append(room[:0], "")
+	var ofByte [256]uint16 // the codes of texts of one byte, which need no hash
 	for i, s := range values {
 		if w.isNull(i) {
+			codes[i] = 0
 			continue
 		}
-		at := maphash.String(textSeed, s) & mask
-		for slots[at] != 0 && entries[slots[at]] != s {
-			at = (at + 1) & mask
-		}
-		if slots[at] == 0 {
-			if len(entries) > most {
-				return nil, nil
+		var slot *uint16
+		if len(s) == 1 {
+			slot = &ofByte[s[0]]
+		} else {
+			at := maphash.String(textSeed, s) & mask
+			for slots[at] != 0 && entries[slots[at]] != s {
+				at = (at + 1) & mask
 			}
-			slots[at], entries = uint16(len(entries)), append(entries, s)
+			slot = &slots[at]
 		}
-		codes[i] = int64(slots[at])
+		if *slot == 0 {
+			if len(entries) == len(room) {
+				return nil
+			}
+			*slot, entries = uint16(len(entries)), append(entries, s)
+		}
+		codes[i] = int64(*slot)
 	}
-	return entries, codes
+	return entries
 }
 
 func (w *Writer) list(texts []string, nulls []bool) {
-	lengths, total := make([]int64, len(texts)), 0
+	room := intLists.take(len(texts))
+	defer intLists.release(room)
+	lengths, total := *room, 0
+	clear(lengths)
 	for i, s := range texts {
 		if nulls == nil || !nulls[i] {
 			lengths[i] = int64(len(s))
@@ -72,7 +90,9 @@ func (w *Writer) list(texts []string, nulls []bool) {
 	if total > MaxTextBytes {
 		panic(fmt.Sprintf("colcodec: %d bytes of text in one section", total))
 	}
-	all := make([]byte, 0, total)
+	joined := byteLists.take(total)
+	defer byteLists.release(joined)
+	all := (*joined)[:0]
 	for i, s := range texts {
 		all = append(all, s[:lengths[i]]...)
 	}
@@ -86,6 +106,10 @@ type Texts struct {
 	Offsets []uint32
 
 	codes *packed // nil: there is no dictionary
+
+	// Only a spliced dictionary has these.
+	slots []uint16 // finds the entries by their texts
+	added int      // the bytes of All that splices have added
 }
 
 // Texts opens the next section.
@@ -163,7 +187,7 @@ func (c *Texts) Pick(dst []string, rows []int32) {
 
 // Bytes is the memory that the section holds, without the NULLs.
 func (c *Texts) Bytes() int {
-	n := len(c.All) + 4*len(c.Offsets)
+	n := len(c.All) + 4*len(c.Offsets) + 2*len(c.slots)
 	if c.codes != nil {
 		n += len(c.codes.codes)
 	}
