@@ -52,7 +52,11 @@ func (x *Run) byDictionary(e *Expr, b *Batch) *Vector {
 	}
 	texts := &Batch{N: len(v.dictionary.S)}
 	texts.Put(e.Args[0].Index, v.dictionary)
-	return x.compute(e, texts).Pick(v.codes)
+	var verdicts *Vector
+	if Fails(func() { verdicts = x.compute(e, texts) }) { // An invalid pattern is an error only if a row has a text.
+		return nil
+	}
+	return verdicts.Pick(v.codes)
 }
 
 // minCodedRows is the size of a batch from which byCodes looks for repeated texts.

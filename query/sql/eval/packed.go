@@ -21,7 +21,7 @@ type Packed struct {
 	scales     *colcodec.Ints
 	floats     *colcodec.Floats
 	texts      *colcodec.Texts
-	dictionary *Vector
+	dictionary *Vector   // It may have entries that no row has.
 	large      []Decimal // all values, if the digits of some don't fit 64 bits
 
 	least, most int64 // of ints, without NULLs: the zone map
@@ -115,15 +115,17 @@ func OpenPacked(t *types.Type, rows int, encoded []byte) (*Packed, error) {
 	return p, nil
 }
 
-// openDictionary returns the memory that it takes.
+// openDictionary returns the memory that the dictionary takes. It keeps one that a splice has not extended.
 func (p *Packed) openDictionary() int {
 	if !p.texts.HasDictionary() {
 		return 0
 	}
 	n := len(p.texts.Offsets) - 1
-	p.dictionary = NewVector(p.of, n)
-	p.dictionary.Null[0] = true
-	p.texts.Entries(p.dictionary.S, UpTo(n))
+	if p.dictionary == nil || len(p.dictionary.S) < n {
+		p.dictionary = NewVector(p.of, n)
+		p.dictionary.Null[0] = true
+		p.texts.Entries(p.dictionary.S, UpTo(n))
+	}
 	return 17 * n
 }
 
@@ -141,6 +143,9 @@ func (p *Packed) decodeLarge() error {
 	}
 	return nil
 }
+
+// Type returns the type of the values.
+func (p *Packed) Type() *types.Type { return p.of }
 
 // Unpack gives the vector.
 func (p *Packed) Unpack() *Vector { return p.Pick(UpTo(p.rows)) }
