@@ -182,7 +182,12 @@ func TestUnusedDictionaryEntriesAreHarmless(t *testing.T) {
 	}
 	escape := Constant(v.Type, []byte("!"))
 	invalid := Overloads("like")[0].Call(Column(0, "", v.Type), escape, escape)
-	fails := func(p *Packed) bool { return Fails(func() { passingRows(t, allRowsOf(p), []*Expr{invalid}) }) }
+	fails := func(p *Packed) bool {
+		return Fails(func() {
+			passingRows(t, allRowsOf(p), []*Expr{invalid})
+			(&Run{Ctx: t.Context()}).Passing([]*Expr{invalid}, &Batch{N: p.rows, Cols: []*Vector{p.Unpack()}})
+		})
+	}
 	if with, without := fails(p), fails(p.Splice(parts, v.Slice(0, 1))); !with || without {
 		t.Errorf("an invalid pattern fails with a text: %v, and after it has gone: %v", with, without)
 	}
