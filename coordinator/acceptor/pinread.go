@@ -45,7 +45,7 @@ func (a *Acceptor) KeptCommits(id message.SnapshotID) (commits []row.Mutation, k
 	return commits, true
 }
 
-// PinnedVersion returns the version of a table's written tokens that is not newer than a snapshot's rows, or 0.
+// PinnedVersion returns the version of a table's changed rows that is not newer than a snapshot's rows, or 0.
 func (a *Acceptor) PinnedVersion(id message.SnapshotID, table row.StorageID) uint64 {
 	rows, _, done, err := a.pins.use(id)
 	if err != nil {

@@ -285,8 +285,8 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	if w.memory {
 		w.tables.applyMemory(ms)
 	}
-	w.tables.noteChanges(ms)
-	w.heads.noteChanges()
+	e.seals.noteChanges(w.tables, ms)
+	w.heads.noteChanges(&e.seals)
 	e.afterVisible(w)
 	if w.batch != nil {
 		e.syncer.syncing <- pendingSync{w, done} // w, done, and leave are the sync waiter's now

@@ -49,6 +49,8 @@ type engineCore struct {
 	suspects suspects
 	dead     deadTables
 
+	snapshots openSnapshots
+
 	counts counters
 	order  sync.RWMutex // shared from before a write is visible until it is in syncer.syncing
 

@@ -160,9 +160,8 @@ type Engine struct {
 // engineState is what the engine changes under Engine.mu.
 type engineState struct {
 	sync.Mutex
-	snapshots map[*Snapshot]struct{}
-	headers   map[row.StorageID]bool         // which tables have a header entry in the engine's own space
-	rowSizes  map[row.StorageID]*sizeBuckets // of the tables that had large rows when the engine opened
+	headers  map[row.StorageID]bool         // which tables have a header entry in the engine's own space
+	rowSizes map[row.StorageID]*sizeBuckets // of the tables that had large rows when the engine opened
 }
 
 // Open opens or creates the store and locks the directory.
@@ -180,7 +179,7 @@ func Open(o Options) (*Engine, error) {
 	e.memTable, e.shares = o.memTable, o.shares
 	e.rows, e.headers.limit = newRowCache(o.RowBytes), min(maxHeaderCacheBytes, o.shares.HeaderCache)
 	e.tables.Store(&tableSet{})
-	e.mu.snapshots = make(map[*Snapshot]struct{})
+	e.snapshots.taken = map[*Snapshot]time.Time{}
 	e.doubt.wake = make(chan struct{}, 1)
 	e.pace.look = make(chan struct{}, 1)
 	e.suspects = suspects{heal: o.Heal, added: make(chan struct{}, 1), files: map[uint64]bool{}}
@@ -213,6 +212,7 @@ func Open(o Options) (*Engine, error) {
 	e.rows.show(o.Metrics)
 	e.showPebble(o.Metrics)
 	e.vectors.show(o.Metrics)
+	e.seals.merger.show(o.Metrics)
 	e.series.show(o.Metrics)
 	e.Tablespaces.show(o.Metrics)
 	e.startJobs(&o)
@@ -336,10 +336,10 @@ func (e *Engine) Close() error {
 	e.jobs.Stop()
 	e.jobs.Wait()
 	e.seals.seal(e.seals.unsealed())
-	e.mu.Lock()
-	open := e.mu.snapshots
-	e.mu.snapshots = nil
-	e.mu.Unlock()
+	e.snapshots.Lock()
+	open := e.snapshots.taken
+	e.snapshots.taken = nil
+	e.snapshots.Unlock()
 	errs := []error{e.Indexes.close()}
 	for s := range open {
 		errs = append(errs, s.snap.Close())

@@ -94,10 +94,10 @@ func TestIngestKeepsIndexesAndCacheRight(t *testing.T) {
 
 func TestIngestOutdatesCopiesOfRows(t *testing.T) {
 	file, e := oneFile(t)
-	_, version, _ := e.Changed(testTable, 0, everything)
+	_, version, _ := e.Changed(testTable, 0, allRowKeys)
 	in := e.NewIngest(testTable, everything, 0)
 	check(t, errors.Join(in.Add(file), in.Commit()))
-	if tokens, _, known := e.Changed(testTable, version, everything); known && len(tokens) == 0 {
+	if list, _, known := e.Changed(testTable, version, allRowKeys); known && len(list) == 0 {
 		t.Error("nothing is said to have changed")
 	}
 }

@@ -48,8 +48,8 @@ func TestNearest(t *testing.T) {
 	put(1, 9, 2)
 	want("an update", 1, "c")
 	table := e.tables.Load().kinds.get(testTable)
-	noted := table.written.Swap(nil)
+	noted := table.changed.Swap(nil)
 	put(2, 9, 2)
-	table.written.Store(noted)
+	table.changed.Store(noted)
 	want("a write that is visible and not noted yet", 1, "bcd")
 }

@@ -24,7 +24,7 @@ type Pin struct {
 type pinnedTable struct {
 	purge   *row.Purge
 	ready   []row.StorageID // indexes
-	version uint64          // of the written tokens; 0: the table had none
+	version uint64          // of the changed rows; 0: the table had none
 }
 
 // pinSource is what a Pin reads a table from.
@@ -57,10 +57,8 @@ func (e *Engine) NewPin(ids []row.StorageID) *Pin {
 		if ids != nil { // a scan follows, which may use the columnar cache
 			e.seals.noteWrites(t)
 		}
-		if c := t.written.Load(); c != nil {
-			c.Lock()
-			pinned.version = c.version()
-			c.Unlock()
+		if c := t.changed.Load(); c != nil {
+			pinned.version = c.snapshot().version()
 		}
 		p.tables[id] = pinned
 		return true
@@ -72,12 +70,14 @@ func (e *Engine) NewPin(ids []row.StorageID) *Pin {
 		set.kinds.all(note)
 	}
 	p.headerClock = e.headers.clock.Load()
-	p.Snapshot = e.NewSnapshot() // last: all that was noted is older
-	p.loss = loss
+	p.Snapshot = &Snapshot{e: e, loss: loss}
+	// This comes last, so that all that was noted is older. A pin has no series tables, and needs none of their heads.
+	p.take(func() *pinned { return &pinned{Snapshot: e.db.NewSnapshot()} })
 	return p
 }
 
-// Read is Engine.Read at the pin, without materialized views and vector searches.
+// Read is Engine.Read at the pin, without materialized views and vector searches. Once it has returned, Engine.Changed
+// reports the writes that it saw. With ReadSpec.Unsynced, that holds only after Await.
 func (p *Pin) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
 	t, ok := p.tables[spec.Storage]
 	if !ok || p.snap == nil {

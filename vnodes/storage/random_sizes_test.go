@@ -10,5 +10,6 @@ func TestWithRandomSizes(t *testing.T) {
 	t.Setenv("RAPID_CHECKS", "25")
 	sizetest.Rerun(t, 1, "TestEngineAgainstTwin", "TestSeriesTableEqualsOrdinaryTable", "TestIndexAgainstTwin",
 		"TestIndexOfWholeRows", "TestIngestIsAMerge", "TestFreeingChangesNoRead", "TestSweepLeavesWhatIsShown",
-		"TestLargeRowsAreTheMergeOfTheirWrites", "TestReadsByTagsEqualFilteredReads", "TestTheSweeperRemovesNoLiveEntry")
+		"TestLargeRowsAreTheMergeOfTheirWrites", "TestReadsByTagsEqualFilteredReads", "TestTheSweeperRemovesNoLiveEntry",
+		"TestChangedRowsAgainstModel")
 }

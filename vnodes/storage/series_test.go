@@ -452,11 +452,11 @@ func TestRetentionFreesTheFilesOfOldWindows(t *testing.T) {
 	}
 	check(t, e.CompactTable(ctx, seriesTable))
 	before := e.FileBytes()
-	_, version, _ := e.Changed(seriesTable, 0, everything)
+	_, version, _ := e.Changed(seriesTable, 0, allRowKeys)
 	d.Cutoff = 3 * d.Window
 	check(t, e.DefineSeries(map[row.StorageID]series.Definition{seriesTable: d}))
-	if _, _, known := e.Changed(seriesTable, version, everything); known || countPoints(t, e) != 50 {
-		t.Errorf("%d points are shown; copies of the table stay valid: %v", countPoints(t, e), known)
+	if list := changedSince(t, e, seriesTable, version); len(list) != 1 || list[0] != allRowKeys || countPoints(t, e) != 50 {
+		t.Errorf("%d points are shown; changed: %q", countPoints(t, e), list)
 	}
 	check(t, e.series.dropWindows(ctx, e.series.all()[seriesTable]))
 	check(t, e.dropper.freeSpan(ctx, appendArea(nil, seriesTable, firstWindow), appendArea(nil, seriesTable, 3)))

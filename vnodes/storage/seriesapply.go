@@ -216,8 +216,8 @@ func (st *seriesTables) addToHead(s *seriesStore, b *series.Batch) (rows int) {
 	return rows
 }
 
-// noteChanges is tableSet.noteChanges for batches.
-func (h *headWrites) noteChanges() {
+// noteChanges is seals.noteChanges for batches.
+func (h *headWrites) noteChanges(s *seals) {
 	for i := range h.list {
 		t, b := h.list[i].t, &h.list[i].given
 		each := func(f func(vnodes.Token)) {
@@ -226,10 +226,10 @@ func (h *headWrites) noteChanges() {
 			}
 		}
 		each(t.version.raise)
-		if c := t.written.Load(); c != nil && b.Sections != nil {
-			c.Lock()
-			each(c.add)
-			c.Unlock()
+		if b.Sections != nil {
+			s.note(t, func(c *changedRows) {
+				each(func(token vnodes.Token) { c.addTokens(vnodes.Range{Start: token - 1, End: token}) })
+			})
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -207,17 +208,17 @@ func (h *history) apply(ms ...row.Mutation) {
 			both, batches = append(both, m), append(batches, w.Batch)
 		}
 	}
-	_, version, _ := h.e.Changed(seriesTable, 0, everything)
+	_, version, _ := h.e.Changed(seriesTable, 0, allRowKeys)
 	before := must(h.e.Version(seriesTable, tokenRangeOf(string(ms[0].Key))))
 	if h.IntN(2) == 0 {
 		apply(h.t, h.e, both...)
 	} else {
 		check(h.t, applySeries(h.e, batches...))
 	}
-	tokens, _, known := h.e.Changed(seriesTable, version, everything)
-	logged := known && slices.Contains(tokens, ms[0].Token) || !known && sizes.Current() != "" // a short log overflows
+	list := changedSince(h.t, h.e, seriesTable, version)
+	logged := coversKeys(list, rowkey.PartitionOf(ms[0].Token, ms[0].Key).Whole())
 	if !logged || must(h.e.Version(seriesTable, tokenRangeOf(string(ms[0].Key)))) == before {
-		h.t.Fatalf("the log of written tokens (%v, %v) or the version misses a write to %d", tokens, known, ms[0].Token)
+		h.t.Fatalf("the changed rows (%q) or the version miss a write to %d", list, ms[0].Token)
 	}
 }
 

@@ -3,7 +3,7 @@ package storage
 import (
 	"context"
 	"maps"
-	"slices"
+	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
 
@@ -22,7 +23,7 @@ const (
 )
 
 // sketches are copies in memory, rounded (package sketch), of the columns of vectors that are searched. Writes don't keep them: a search reads again the partitions that
-// have changed (written_tokens.go).
+// have changed (changed_rows.go).
 type sketches struct {
 	sync.Mutex
 	most    int64 // bytes
@@ -116,8 +117,9 @@ func (s *sketches) bytes() (total int64) {
 // refresh makes a sector show all writes that were acknowledged before. REQUIRES: its turn.
 func (f *search) refresh(ctx context.Context, i int) (err error) {
 	s, width := &f.column.sectors[i], sketch.Width(f.column.bytes)
-	tokens, now, known := f.owner.rows.Changed(f.column.table, s.version, sectorRange(i))
-	if known && len(tokens) == 0 {
+	list, now, known := f.owner.rows.Changed(f.column.table, s.version, rowkey.OfTokens(sectorRange(i)))
+	spans := tokenRangesOf(list)
+	if known && len(spans) == 0 {
 		s.version = now
 		return nil
 	}
@@ -126,7 +128,9 @@ func (f *search) refresh(ctx context.Context, i int) (err error) {
 		err = f.fill(ctx, s, sectorRange(i))
 	}
 	for at := len(s.rows) - 1; at >= 0; at-- {
-		if _, changed := slices.BinarySearch(tokens, s.rows[at].token); changed {
+		token := s.rows[at].token
+		next := sort.Search(len(spans), func(j int) bool { return spans[j].End >= token })
+		if next < len(spans) && spans[next].Start < token {
 			last := len(s.rows) - 1
 			f.column.count(s, &s.rows[at], -1)
 			s.rows[at] = s.rows[last]
@@ -134,13 +138,25 @@ func (f *search) refresh(ctx context.Context, i int) (err error) {
 			s.rows, s.codes = s.rows[:last], s.codes[:last*width]
 		}
 	}
-	for ; len(tokens) > 0 && err == nil; tokens = tokens[1:] {
-		err = f.fill(ctx, s, vnodes.Range{Start: tokens[0] - 1, End: tokens[0]})
+	for ; len(spans) > 0 && err == nil; spans = spans[1:] {
+		err = f.fill(ctx, s, spans[0])
 	}
 	if s.version = now; err != nil {
 		f.column.empty(s)
 	}
 	return err
+}
+
+// tokenRangesOf returns the tokens of a list of intervals, as ascending and disjoint ranges.
+func tokenRangesOf(list []rowkey.Interval) (spans []vnodes.Range) {
+	for _, in := range list {
+		if r, n := in.Tokens(), len(spans); n > 0 && r.Start <= spans[n-1].End {
+			spans[n-1].End = r.End
+		} else {
+			spans = append(spans, r)
+		}
+	}
+	return spans
 }
 
 func (c *sketchedColumn) empty(s *sector) {

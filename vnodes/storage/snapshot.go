@@ -1,6 +1,37 @@
 package storage
 
-import "context"
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// briefSnapshot is the age up to which a snapshot is likely to be closed soon, as those of the columnar cache are.
+const briefSnapshot = time.Second
+
+// openSnapshots are the snapshots that have to be closed. Unlike Engine.mu, the lock is never held during I/O.
+type openSnapshots struct {
+	sync.Mutex
+	taken map[*Snapshot]time.Time
+}
+
+// outwait reports whether all snapshots up to some time are closed. It waits for those that may be brief.
+func (o *openSnapshots) outwait(ctx context.Context, upTo time.Time) bool {
+	for ; ctx.Err() == nil; time.Sleep(briefSnapshot / 100) {
+		open, lasting := false, false
+		o.Lock()
+		for _, at := range o.taken {
+			if !at.After(upTo) {
+				open, lasting = true, lasting || time.Since(at) >= briefSnapshot
+			}
+		}
+		o.Unlock()
+		if !open || lasting {
+			return !open
+		}
+	}
+	return false
+}
 
 // Snapshot pins a consistent state to stream from. Close it: it keeps old versions and files alive.
 type Snapshot struct {
@@ -13,22 +44,28 @@ type Snapshot struct {
 // whose reads fail.
 func (e *Engine) NewSnapshot() *Snapshot {
 	s := &Snapshot{e: e, loss: e.Integrity.Loss()}
+	s.take(e.series.pin)
+	return s
+}
+
+// take calls pin until that has all visible writes (published.go).
+func (s *Snapshot) take(pin func() *pinned) {
+	e := s.e
 	if e.enter() != nil {
-		return s
+		return
 	}
 	defer e.leave()
 	for {
 		before := e.doubt.glance(&e.doubt.all)
-		s.snap = e.series.pin()
+		s.snap = pin()
 		if before.sawAll(&e.doubt) || e.awaitPublished(context.Background()) != nil {
 			break // of an engine that has failed nothing can be read
 		}
 		_ = s.snap.Close()
 	}
-	e.mu.Lock()
-	e.mu.snapshots[s] = struct{}{}
-	e.mu.Unlock()
-	return s
+	e.snapshots.Lock()
+	e.snapshots.taken[s] = time.Now()
+	e.snapshots.Unlock()
 }
 
 // Read is Engine.Read at the snapshot.
@@ -42,10 +79,10 @@ func (s *Snapshot) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte
 
 // Close lets the snapshot go. Closing it twice, or after the engine, does nothing. No Read may be under way.
 func (s *Snapshot) Close() error {
-	s.e.mu.Lock()
-	_, open := s.e.mu.snapshots[s]
-	delete(s.e.mu.snapshots, s)
-	s.e.mu.Unlock()
+	s.e.snapshots.Lock()
+	_, open := s.e.snapshots.taken[s]
+	delete(s.e.snapshots.taken, s)
+	s.e.snapshots.Unlock()
 	if !open {
 		return nil
 	}

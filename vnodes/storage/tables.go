@@ -48,11 +48,11 @@ type table struct {
 	memory *memTable    // nil: on disk
 	series *seriesStore // nil: an ordinary table
 
-	indexes atomic.Pointer[[]*index]      // nil: it has none
-	tags    atomic.Pointer[[]*index]      // the indexes of a series table. They have no entries: reads skip whole series by them
-	written atomic.Pointer[writtenTokens] // nil: nobody has asked for them
-	purge   atomic.Pointer[row.Purge]     // what reads leave out; nil: nothing
-	run     atomic.Pointer[run]           // that a sweep looks at; nil: none
+	indexes atomic.Pointer[[]*index]    // nil: it has none
+	tags    atomic.Pointer[[]*index]    // the indexes of a series table. They have no entries: reads skip whole series by them
+	changed atomic.Pointer[changedRows] // nil: nobody has asked for them
+	purge   atomic.Pointer[row.Purge]   // what reads leave out; nil: nothing
+	run     atomic.Pointer[run]         // that a sweep looks at; nil: none
 	zones   zoneMap
 	rowSize rowSize
 	large   largeWrites
@@ -221,7 +221,7 @@ func (e *Engine) newTable(id row.StorageID, kind TableKind) *table {
 	t.headers.Store(t.memory != nil || e.mu.headers[id])
 	t.headersLogged.Store(e.mu.headers[id])
 	t.rowSize.buckets.Store(e.mu.rowSizes[id])
-	t.written.Store(e.seals.logOf(id))
+	t.changed.Store(e.seals.logOf(id))
 	e.Statistics.restore(t)
 	return t
 }
@@ -326,11 +326,10 @@ func (d *dropper) deleteAbsent() (dropped []row.StorageID, err error) {
 
 // freeSpan compacts the files that deleted keys share with others, if they take much of them, once their own are gone.
 func (d *dropper) freeSpan(ctx context.Context, lower, upper []byte) error {
+	deleted := time.Now() // Later snapshots keep none of the keys.
 	worth := func() bool {
 		size, err := d.db.EstimateDiskUsage(lower, upper)
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		return err == nil && int64(size) >= worthCompacting && len(d.mu.snapshots) == 0 && !d.space.full.Load()
+		return err == nil && int64(size) >= worthCompacting && d.snapshots.outwait(ctx, deleted) && !d.space.full.Load()
 	}
 	if !worth() {
 		return nil

@@ -10,12 +10,12 @@ import (
 	"sort"
 	"sync/atomic"
 
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
 )
 
@@ -33,7 +33,7 @@ type vectorTables interface {
 	pageReader
 	Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error)
 	read(ctx context.Context, from source, spec *ReadSpec, buf []byte) ([]byte, error)
-	Changed(id row.StorageID, since uint64, in vnodes.Range) (tokens []vnodes.Token, now uint64, known bool)
+	Changed(id row.StorageID, since uint64, in rowkey.Interval) (list []rowkey.Interval, now uint64, known bool)
 	awaitWriters()
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -14,13 +15,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// A seal is a table's writtenTokens, saved in the store. It lets copies of rows outlive the process without any cost for
+// A seal is a table's changedRows, saved in the store. It lets copies of rows outlive the process without any cost for
 // each write. A table is sealed when it has had no write for a while, and when the engine closes.
 //
 // Invariants:
@@ -30,19 +30,27 @@ import (
 //     a new number at each start, and such a process records the number in sealKeeperFile. An older release and a scrub
 //     don't, and a checkpoint lacks the file.
 //
-// The engine's entry "seal/" + storage id holds big-endian u64s:
+// The engine's entry "seal/" + storage id holds the following. Each release deletes the seals of other versions.
 //
-//	| version = 1 | first position | eras | cuts | each era: at, version | each cut: at, start, end | tokens … |
+//	| version u64 BE = 2 | end | eras | each era: at, version | the coarse run | the exact run |     numbers are uvarints
+//	run  | entries | each changeEntry: at, fromBytes, length of its keys, keys |
 const (
 	sealPrefix     = "seal/"
-	sealVersion    = 1
+	sealVersion    = 2
 	sealKeeperFile = "nodedb-seals"
 
-	// A table is sealed after sealAfter without a write, plus sealAfterToken for each entry of its log. That bounds the
-	// syncs, and the bytes (8 KB a second), that seals add for a table that is written now and then.
-	sealAfter      = 10 * time.Second
-	sealAfterToken = time.Millisecond
-	sealLook       = 5 * time.Second
+	// A table is sealed after sealAfter without a write, plus sealAfterByte for each byte of its seal. That bounds the
+	// syncs, and the bytes (250 KB a second), that seals add for a table that is written now and then.
+	sealAfter     = 10 * time.Second
+	sealAfterByte = 4 * time.Microsecond
+	sealLook      = 5 * time.Second
+
+	// A seal is coarsened to maxSealBytes, or to a quarter of a memtable if that is less.
+	maxSealBytes = 16 << 20
+
+	// See lockOrder.
+	sealLockTries = 10
+	sealLockPause = 10 * time.Millisecond
 )
 
 // seals are the sealed tables. The lock is taken after Engine.order and Engine.mu, and is held while a seal is broken.
@@ -51,10 +59,12 @@ type seals struct {
 	count atomic.Int32 // of logs
 	look  chan struct{}
 
+	merger changeMerger
+
 	recording chan struct{} // capacity 1; guards recorded
 
 	sync.Mutex
-	logs     map[row.StorageID]*writtenTokens
+	logs     map[row.StorageID]*changedRows
 	off      bool   // this process seals nothing
 	keeper   string // what sealKeeperFile has to say
 	recorded bool   // it does
@@ -62,22 +72,28 @@ type seals struct {
 
 func (s *seals) init(core *engineCore) {
 	s.engineCore, s.look, s.recording = core, make(chan struct{}, 1), make(chan struct{}, 1)
+	s.merger.init(s)
 }
 
-func (s *seals) start() { s.jobs.Start(s.sealer()) }
+func (s *seals) start() {
+	s.jobs.Start(s.sealer())
+	s.jobs.Go(s.merger.run)
+}
+
+func (s *seals) maxBytes() int { return int(min(maxSealBytes, s.memTable/4)) }
 
 func (s *seals) wake() {
 	background.Signal(s.look)
 }
 
 // logOf returns a table's sealed log, or nil.
-func (s *seals) logOf(id row.StorageID) *writtenTokens {
+func (s *seals) logOf(id row.StorageID) *changedRows {
 	s.Lock()
 	defer s.Unlock()
 	return s.logs[id]
 }
 
-func (s *seals) add(id row.StorageID, c *writtenTokens) {
+func (s *seals) add(id row.StorageID, c *changedRows) {
 	s.logs[id] = c
 	s.count.Add(1)
 	c.sealed.Store(true)
@@ -93,7 +109,7 @@ func (s *seals) unseal(tables *tableSet, ms []row.Mutation) error {
 		return nil
 	}
 	for i := range ms {
-		if c := tables.kinds.get(ms[i].Storage).written.Load(); c != nil && c.sealed.Load() {
+		if c := tables.kinds.get(ms[i].Storage).changed.Load(); c != nil && c.sealed.Load() {
 			s.Lock()
 			s.breakSeal(ms[i].Storage)
 			s.Unlock()
@@ -130,31 +146,77 @@ func (s *seals) breakDropped() {
 	}
 }
 
-// unsealed returns the tables on disk that have written tokens and no seal.
+// dropLog stops noting a table's writes, and reports whether it could. A sealed log stays, because writers find the seal
+// by it.
+func (s *seals) dropLog(t *table) bool {
+	if !s.TryLock() { // The merger must not wait for a sync.
+		return false
+	}
+	defer s.Unlock()
+	return s.logs[t.id] == nil && t.changed.Swap(nil) != nil
+}
+
+// unsealed returns the tables on disk that have changed rows and no seal.
 func (s *seals) unsealed() (tables []*table) {
 	if s.off || s.failed.Load() != nil {
 		return nil
 	}
 	for _, t := range s.tables.Load().kinds.all {
-		if c := t.written.Load(); c != nil && !c.sealed.Load() && t.memory == nil {
+		if c := t.changed.Load(); c != nil && !c.sealed.Load() && t.memory == nil {
 			tables = append(tables, t)
 		}
 	}
 	return tables
 }
 
-// seal saves the written tokens of unsealed tables. If it cannot, the copies of their rows are rebuilt after a restart.
+// lockOrder locks Engine.order. It queues for the lock only while writes make progress: behind a write that waits for
+// the disk, that would stop the clock of a simulation.
+func (s *seals) lockOrder() {
+	for tries, seen := 0, s.counts.writes.Load(); !s.order.TryLock(); tries++ {
+		now := s.counts.writes.Load()
+		if tries >= sealLockTries && now != seen {
+			s.order.Lock()
+			return
+		}
+		seen = now
+		time.Sleep(sealLockPause)
+	}
+}
+
+// sealDraft is an encoded log. It can be stored if the table has not changed since.
+type sealDraft struct {
+	table *table
+	log   *changedRows
+	end   uint64
+	value []byte
+}
+
+// seal saves the changed rows of unsealed tables. If it cannot, the copies of their rows are rebuilt after a restart.
 func (s *seals) seal(tables []*table) {
 	if len(tables) == 0 || s.space.full.Load() || !s.recordKeeper() {
 		return
 	}
-	b := s.db.NewBatch()
-	s.order.Lock()
-	s.Lock()
+	s.store(s.draft(tables))
+}
+
+func (s *seals) draft(tables []*table) (drafts []sealDraft) {
 	for _, t := range tables {
-		if c := t.written.Load(); len(t.beingReplaced()) == 0 {
-			_ = b.Set(sealKey(t.id), c.encode(), nil) // batches that are not indexed take anything
-			s.add(t.id, c)
+		if c := t.changed.Load(); c != nil && len(t.beingReplaced()) == 0 {
+			now := c.snapshot()
+			drafts = append(drafts, sealDraft{t, c, now.end, now.encode(s.maxBytes())})
+		}
+	}
+	return drafts
+}
+
+func (s *seals) store(drafts []sealDraft) {
+	b := s.db.NewBatch()
+	s.lockOrder()
+	s.Lock()
+	for _, d := range drafts {
+		if t := d.table; len(t.beingReplaced()) == 0 && t.changed.Load() == d.log && d.log.snapshot().end == d.end {
+			_ = b.Set(sealKey(t.id), d.value, nil) // batches that are not indexed take anything
+			s.add(t.id, d.log)
 		}
 	}
 	var err error
@@ -184,10 +246,13 @@ func (s *seals) sealer() background.Job {
 		before := seen
 		seen = map[*table]sighting{}
 		for _, t := range s.unsealed() {
-			c := t.written.Load()
-			c.Lock()
-			now, wait := sighting{c.end(), time.Now()}, sealAfter+time.Duration(len(c.tokens))*sealAfterToken
-			c.Unlock()
+			c := t.changed.Load()
+			if c == nil {
+				continue
+			}
+			state := c.snapshot()
+			now := sighting{state.end, time.Now()}
+			wait := sealAfter + time.Duration(min(state.bytes(), s.maxBytes()))*sealAfterByte
 			if last, ok := before[t]; ok && last.end == now.end {
 				now = last
 			}
@@ -244,7 +309,7 @@ func (s *seals) recordKeeper() bool {
 
 // load reads the seals when the store opens, or deletes them if they were not kept.
 func (s *seals) load(o *Options, kept bool) (err error) {
-	s.logs, s.off = map[row.StorageID]*writtenTokens{}, o.scrubbing || o.Still
+	s.logs, s.off = map[row.StorageID]*changedRows{}, o.scrubbing || o.Still
 	if s.off {
 		return nil
 	}
@@ -271,49 +336,58 @@ func (s *seals) load(o *Options, kept bool) (err error) {
 	return errors.Join(err, void.Close())
 }
 
-func (c *writtenTokens) encode() (b []byte) {
-	c.Lock()
-	defer c.Unlock()
-	put := func(words ...uint64) {
-		for _, w := range words {
-			b = binary.BigEndian.AppendUint64(b, w)
+// encode returns a seal, which it coarsens to about some bytes at most.
+func (s changeState) encode(most int) []byte {
+	b := binary.BigEndian.AppendUint64(nil, sealVersion)
+	put := func(numbers ...uint64) {
+		for _, n := range numbers {
+			b = binary.AppendUvarint(b, n)
 		}
 	}
-	put(sealVersion, c.first, uint64(len(c.eras)), uint64(len(c.cuts)))
-	for _, e := range c.eras {
+	put(s.end, uint64(len(s.eras)))
+	for _, e := range s.eras {
 		put(e.at, e.version)
 	}
-	for _, k := range c.cuts {
-		put(k.at, uint64(k.tokens.Start), uint64(k.tokens.End))
-	}
-	for _, token := range c.tokens {
-		put(uint64(token))
+	for _, r := range s.shrunk(most) {
+		b = slices.Grow(b, r.bytes())
+		put(uint64(len(r.entries)))
+		for i, e := range r.entries {
+			put(e.at, uint64(e.fromBytes), uint64(len(r.keysOf(i))))
+			b = append(b, r.keysOf(i)...)
+		}
 	}
 	return b
 }
 
 // decodeSeal returns nil for another version. Pebble's checksums cover the bytes.
-func decodeSeal(b []byte) *writtenTokens {
-	next := func() (w uint64) {
-		w, b = binary.BigEndian.Uint64(b), b[8:]
-		return w
-	}
-	if len(b) < 4*8 || len(b)%8 != 0 || next() != sealVersion {
+func decodeSeal(b []byte) *changedRows {
+	if len(b) < 8 || binary.BigEndian.Uint64(b) != sealVersion {
 		return nil
 	}
-	c := &writtenTokens{first: next(), borrowed: true}
-	eras, cuts := next(), next()
-	if eras == 0 || eras > maxEras || cuts > maxCuts || 2*eras+3*cuts > uint64(len(b)/8) {
-		return nil
+	b, ok := b[8:], true
+	next := func() uint64 {
+		number, n := binary.Uvarint(b)
+		b, ok = b[max(n, 0):], ok && n > 0
+		return number
 	}
-	for range eras {
+	c := &changedRows{changeState: changeState{end: next()}, borrowed: true}
+	for n := next(); n > 0 && ok; n-- {
 		c.eras = append(c.eras, era{next(), next()})
 	}
-	for range cuts {
-		c.cuts = append(c.cuts, cut{next(), vnodes.Range{Start: vnodes.Token(next()), End: vnodes.Token(next())}})
+	for range 2 {
+		var l changeList
+		for n := next(); n > 0; n-- {
+			at, fromBytes, size := next(), next(), next()
+			if fromBytes >= size || size > uint64(len(b)) {
+				return nil
+			}
+			l.begin(at, int(fromBytes))
+			l.keys, b = append(l.keys, b[:size]...), b[size:]
+		}
+		c.runs = append(c.runs, newChangeRun(l))
 	}
-	for len(b) > 0 {
-		c.tokens = append(c.tokens, vnodes.Token(next()))
+	if !ok || len(b) > 0 || len(c.eras) == 0 {
+		return nil
 	}
 	return c
 }

@@ -11,15 +11,16 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/rowkey"
 )
 
 func versionNow(e *Engine) uint64 {
-	_, now, _ := e.Changed(testTable, 0, everything)
+	_, now, _ := e.Changed(testTable, 0, allRowKeys)
 	return now
 }
 
 func isKnown(e *Engine, version uint64) bool {
-	_, _, known := e.Changed(testTable, version, everything)
+	_, _, known := e.Changed(testTable, version, allRowKeys)
 	return known
 }
 
@@ -35,23 +36,23 @@ func afterPowerLoss(t *testing.T, fs *disk.MemFS) *Engine {
 func TestChangesOutliveCleanStops(t *testing.T) {
 	fs := disk.Crashable()
 	var versions []uint64
-	var written []vnodes.Token
+	var written []rowkey.Interval
 	for i := range 4 {
 		e := openTest(t, fs)
-		_, memory, _ := e.Changed(memoryTable, 0, everything)
+		_, memory, _ := e.Changed(memoryTable, 0, allRowKeys)
 		if m := insert(testTable, fmt.Sprint(i), "c", 1, "v"); i != 1 { // one process only reads
-			versions, written = append(versions, versionNow(e)), append(written, m.Token)
+			versions, written = append(versions, versionNow(e)), append(written, firstRowOf(m))
 			apply(t, e, m)
 		}
 		check(t, e.Close())
 		e = openTest(t, fs)
 		for j, version := range versions {
-			want := slices.Compact(slices.Sorted(slices.Values(written[j:])))
-			if tokens, _, known := e.Changed(testTable, version, everything); !known || !slices.Equal(tokens, want) {
-				t.Errorf("start %d, version %d: %v, %v; want %v", i, j, tokens, known, want)
+			want := rowkey.Union(slices.Clone(written[j:]))
+			if list, _, known := e.Changed(testTable, version, allRowKeys); !known || !slices.Equal(list, want) {
+				t.Errorf("start %d, version %d: %v, %v; want %v", i, j, list, known, want)
 			}
 		}
-		if _, _, known := e.Changed(memoryTable, memory, everything); known {
+		if _, _, known := e.Changed(memoryTable, memory, allRowKeys); known {
 			t.Error("a memory table's version outlives its rows")
 		}
 		check(t, e.Close())
@@ -123,16 +124,15 @@ func TestSealsAreVoidAfterAProcessThatIgnoresThem(t *testing.T) {
 	}
 }
 
-func TestADeletedRangeLeavesOtherRangesKnown(t *testing.T) {
+func TestADeletedRangeLeavesOtherRangesUnchanged(t *testing.T) {
 	fs := disk.Crashable()
 	e := openTest(t, fs)
 	version := versionNow(e)
 	check(t, errors.Join(e.DeleteRange(testTable, vnodes.Range{Start: 10, End: 20}), e.Close()))
 	e = afterPowerLoss(t, fs)
-	for r, want := range map[vnodes.Range]bool{{Start: 0, End: 10}: true, {Start: 20, End: 0}: true, {Start: 0, End: 11}: false, {Start: 19, End: 0}: false} {
-		if tokens, _, known := e.Changed(testTable, version, r); known != want || len(tokens) > 0 {
-			t.Errorf("%v: %v, %v", r, tokens, known)
-		}
+	want := []rowkey.Interval{rowkey.OfTokens(vnodes.Range{Start: 10, End: 20})}
+	if list := changedSince(t, e, testTable, version); !slices.Equal(list, want) {
+		t.Errorf("changed: %q", list)
 	}
 }
 
@@ -149,10 +149,52 @@ func TestASealGoesWithItsTable(t *testing.T) {
 	}
 }
 
+func TestAWriteVoidsTheDraftOfASeal(t *testing.T) {
+	fs := disk.Crashable()
+	e := openTest(t, fs)
+	defer func() { check(t, e.Close()) }()
+	version := versionNow(e)
+	apply(t, e, insert(testTable, "a", "c", 1, "v"))
+	e.seals.recordKeeper()
+	drafts := e.seals.draft(e.seals.unsealed())
+	apply(t, e, insert(testTable, "b", "c", 1, "v"))
+	if e.seals.store(drafts); isKnown(afterPowerLoss(t, fs), version) {
+		t.Error("the seal lacks a write")
+	}
+}
+
+func TestSealingBehindAStalledWriteLetsTimePass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := openTest(t, disk.Crashable())
+		defer func() { check(t, e.Close()) }()
+		e.order.RLock()
+		versionNow(e)
+		time.Sleep(time.Second) // virtual time
+		e.order.RUnlock()
+		time.Sleep(time.Second)
+		if e.seals.logOf(testTable) == nil {
+			t.Error("the table has no seal")
+		}
+	})
+}
+
 func TestGoldenSeal(t *testing.T) {
-	c := &writtenTokens{first: 7, tokens: []vnodes.Token{-1, 20}, eras: []era{{0, 1 << 62}}, cuts: []cut{{8, vnodes.Range{Start: 10, End: 20}}}}
-	golden(t, "seal.txt", fmt.Sprintf("%x\n%x\n", sealKey(testTable), c.encode()))
-	if again := decodeSeal(c.encode()); !slices.Equal(again.encode(), c.encode()) {
-		t.Errorf("decoded as %x", again.encode())
+	c := newChangedRows()
+	c.eras, c.end = []era{{0, 1 << 62}}, 7
+	c.addTokens(vnodes.Range{Start: 10, End: 20})
+	c.end++
+	c.addMutation(&row.Mutation{Token: -1, Key: []byte("p"), Rows: []row.Entry{{Clustering: []byte("c")}}}, false)
+	seal := c.encode(maxSealBytes)
+	golden(t, "seal.txt", fmt.Sprintf("%x\n%x\n", sealKey(testTable), seal))
+	if again := decodeSeal(seal).encode(maxSealBytes); !slices.Equal(again, seal) {
+		t.Errorf("decoded as %x", again)
+	}
+	for n := range seal {
+		if decodeSeal(seal[:n]) != nil {
+			t.Errorf("the first %d bytes count as a seal", n)
+		}
+	}
+	if seal[7] = 1; decodeSeal(seal) != nil {
+		t.Error("a seal of version 1 counts")
 	}
 }
