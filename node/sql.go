@@ -46,7 +46,7 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 	return &distributed.Options{
 		Self: n.cluster.self, DC: c.Datacenter, Release: n.Release, Cluster: n.cluster, Transport: n.transport, Logger: n.logger, Now: n.Host.Wall,
 		Pool:    &eval.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create, CrossPairs: sqlCrossPairs},
-		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: blockBytes, Disk: files, ReadOwn: n.replica.Read, Changed: n.engine.Changed,
+		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: blockBytes, Disk: files, Changed: n.engine.Changed,
 		PinnedVersion: n.replica.Acceptor.PinnedVersion, Waiting: n.cluster.locks.Stats.Waiting.Load,
 		Readable: n.replica.Readable, Version: n.engine.Version, ShuffleRows: c.SQLShuffleRows,
 		Stored: n.cluster.stored.Load, Written: n.replica.Acceptor, Store: n.engine,

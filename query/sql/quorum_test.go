@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/vnodes"
@@ -65,15 +64,11 @@ func (c *client) stored(table string, k int) (all []row.Mutation) {
 	to, _ := view.Catalog.Table(c.session.Keyspace, "t")
 	key := types.AppendInt32(nil, int32(k))
 	spec := storage.ReadSpec{Storage: from.Storage, Token: vnodes.PartitionToken(key), Key: key, ByteLimit: 1 << 24}
-	done := make(chan error)
-	m := &message.ReadMessage{Fence: message.Fence{Ring: view.Ring.Epoch()}, Spec: spec}
-	go r.ReadOwn(c.t.Context(), m, func(reply *message.ReadReply, err error) {
-		if err == nil {
-			all, _, err = row.PageMutations(to.Storage, reply.Page)
-		}
-		done <- err
-	})
-	if err := <-done; err != nil {
+	page, err := r.Store.Read(c.t.Context(), &spec, nil)
+	if err == nil {
+		all, _, err = row.PageMutations(to.Storage, page)
+	}
+	if err != nil {
 		c.t.Fatal(err)
 	}
 	return all
@@ -211,6 +206,28 @@ func TestQuorumCostsWhatHasChanged(t *testing.T) {
 	}
 }
 
+func TestQuorumHashesLittleOfALongPartition(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	nodes := replicas(start(t, 3, 3))
+	c := nodes[0]
+	c.params.Level = consistency.All
+	c.fill(20000, 1)
+	const text = "EXPLAIN ANALYZE SELECT sum(v) FROM t x"
+	c.must(text)
+	cold := nodes.count(summed)
+	for _, statement := range []string{
+		"INSERT INTO t (k, c, v) VALUES (0, 20001, 1)",
+		"DELETE FROM t WHERE k = 0 AND c > 16380 AND c < 16390",
+	} {
+		before := nodes.count(summed)
+		c.must("%s", statement)
+		plan := c.must(text)
+		if n := nodes.count(summed) - before; n == 0 || n > cold/50 || !strings.Contains(plan, " 0 differed, 0 unconfirmed") {
+			t.Errorf("%s: %d of %d bytes were hashed again:\n%s", statement, n, cold, plan)
+		}
+	}
+}
+
 // silencer keeps the requests for sums from some nodes.
 type silencer struct {
 	rpc.Transport
@@ -256,14 +273,16 @@ func TestQuorumWithReplicasThatSendNoSums(t *testing.T) {
 		call.Body = packed(request)
 		return false
 	})
-	try("replicas with a newer ring", false, func(call *rpc.Call) bool {
-		request := membersOf(t, call.Body)
-		sums := membersOf(t, request["Sums"])
-		sums["Ring"] = packed(0)
-		request["Sums"] = packed(sums)
-		call.Body = packed(request)
-		return false
-	})
+	for member, value := range map[string]int{"Ring": 0, "Format": 1} {
+		try("replicas with a newer "+member, false, func(call *rpc.Call) bool {
+			request := membersOf(t, call.Body)
+			sums := membersOf(t, request["Sums"])
+			sums[member] = packed(value)
+			request["Sums"] = packed(sums)
+			call.Body = packed(request)
+			return false
+		})
+	}
 }
 
 func TestQuorumReadsItsWrites(t *testing.T) {

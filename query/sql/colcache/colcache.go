@@ -4,6 +4,7 @@
 package colcache
 
 import (
+	"encoding/binary"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -12,8 +13,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/rowkey"
 )
 
-// SumsPrefix begins the Key.After of a block that holds sums of row hashes instead of rows. No page state begins so.
-const SumsPrefix = "sums"
+// SumsFormat is the version of the sums of row hashes, in files and between nodes.
+const SumsFormat = 2
+
+// sumsPrefix begins the Key.After of a block that holds sums instead of rows. No page state begins so.
+const sumsPrefix = "sums" + string(rune(SumsFormat))
 
 // Key identifies a block.
 type Key struct {
@@ -23,10 +27,23 @@ type Key struct {
 	After  string // the page state at which the block begins
 }
 
-func (k Key) isSums() bool { return strings.HasPrefix(k.After, SumsPrefix) }
+// SumsKey returns the key of an interval's sums. Its After is:
+//
+//	| sumsPrefix | length of From u32 LE | From | To |
+func SumsKey(table row.StorageID, epoch uint64, in rowkey.Interval) Key {
+	head := binary.LittleEndian.AppendUint32([]byte(sumsPrefix), uint32(len(in.From)))
+	return Key{table, epoch, in.Tokens(), string(head) + string(in.From) + string(in.To)}
+}
 
-// Interval returns the keys of a block that ends at a page state.
+// IsSums reports whether the key is a result of SumsKey.
+func (k Key) IsSums() bool { return strings.HasPrefix(k.After, sumsPrefix) }
+
+// Interval returns the keys of a block that ends at a page state, or those of sums.
 func (k Key) Interval(next []byte) rowkey.Interval {
+	if rest, isSums := strings.CutPrefix(k.After, sumsPrefix); isSums {
+		length, keys := binary.LittleEndian.Uint32([]byte(rest[:4])), rowkey.Key(rest[4:])
+		return rowkey.Interval{From: keys[:length], To: keys[length:]}
+	}
 	in := rowkey.OfTokens(k.Tokens)
 	if at, _ := exec.PositionOf([]byte(k.After)); at != nil {
 		in.From = max(in.From, rowkey.At(at))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/rowkey"
 )
 
 func testKey(i int) Key {
@@ -99,18 +100,22 @@ func TestFilesMakeWayOnlyWhenUnused(t *testing.T) {
 	})
 }
 
-func TestSumsReplaceThoseOfAnEarlierPurge(t *testing.T) {
+func TestSumsReplaceOnlyThoseOfTheSameInterval(t *testing.T) {
 	d := NewDisk(DiskOptions{
 		FS: disk.Memory(), Dir: "columns", Bytes: 1 << 20, Spare: func() (uint64, bool) { return 0, false },
 	}, slog.New(slog.DiscardHandler))
 	d.Load()
-	rows, sums := testKey(1), testKey(1)
-	d.Store(Header{Key: rows}, nil)
-	for horizon := range uint64(3) {
-		sums.After = fmt.Sprint(SumsPrefix, horizon)
+	rows, p := testKey(1), rowkey.PartitionOf(2, []byte("long"))
+	for _, from := range []byte{2, 1, 0, 1} {
+		in := rowkey.Interval{From: p.Row([]byte{from}), To: p.Whole().To}
+		sums := SumsKey(rows.Table, rows.Epoch, in)
+		if got := sums.Interval(nil); got != in || sums.Tokens != rows.Tokens {
+			t.Errorf("the sums of %q have the interval %q in %v", in, got, sums.Tokens)
+		}
 		d.Store(Header{Key: sums}, nil)
+		d.Store(Header{Key: rows}, nil)
 	}
-	if names, _ := d.FS.List("columns"); len(names) != 2 || d.Find(rows) == nil || d.Find(sums) == nil {
-		t.Errorf("the files are %v, want those of the rows and of the last sums", names)
+	if names, _ := d.FS.List("columns"); len(names) != 4 {
+		t.Errorf("the files are %v, want those of the rows and of three intervals", names)
 	}
 }

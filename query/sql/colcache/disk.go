@@ -331,12 +331,9 @@ func (d *Disk) add(b *Block) {
 }
 
 // covers reports whether another block of the range begins inside this one, so that no scan reaches it any more.
-// Sums cover those of another purge horizon.
+// Sums may overlap, because each replica that asks for them has its own blocks.
 func (b *Block) covers(other *Block) bool {
-	if b.Key.isSums() || other.Key.isSums() {
-		return b.Key.isSums() == other.Key.isSums()
-	}
-	return b.in.From < other.in.From && other.in.From < b.in.To
+	return !b.Key.IsSums() && !other.Key.IsSums() && b.in.From < other.in.From && other.in.From < b.in.To
 }
 
 // forget returns the files to delete. REQUIRES: mu is held.

@@ -3,6 +3,7 @@ package distributed
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -14,13 +15,12 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/eval"
-	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
-	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -33,8 +33,7 @@ const (
 	avoidFor     = 10 * time.Second       // a replica that was late or failed is asked last for so long
 )
 
-// rowsPerRead is how many rows are read in the time of one more request to the replicas.
-var rowsPerRead = sizes.Vary("distributed.rowsPerRead", 256, 1)
+var errSums = errors.New("the sums of row hashes are malformed")
 
 // Comparisons counts the blocks whose sums were compared with other replicas, by outcome.
 type Comparisons struct {
@@ -162,11 +161,11 @@ func (q *quorum) split() (needed, spare []*vnodes.Node) {
 }
 
 // confirmBlock is compare where the consistency level needs other replicas. It counts the outcome.
-func (s *scan) confirmBlock(ctx context.Context, q *quorum, t *task, b *block) (differing []vnodes.Range, confirmed bool) {
-	if q.tracker.Met() {
+func (s *scan) confirmBlock(ctx context.Context, q *quorum, b *block) (differing []rowkey.Interval, confirmed bool) {
+	if q.tracker.Met() || b.in.Empty() {
 		return nil, true
 	}
-	differing, confirmed = s.compare(ctx, q, t, b)
+	differing, confirmed = s.compare(ctx, q, b)
 	eval.Check(context.Cause(ctx))
 	switch {
 	case !confirmed:
@@ -183,41 +182,26 @@ func (s *scan) confirmBlock(ctx context.Context, q *quorum, t *task, b *block) (
 	return differing, confirmed
 }
 
-// tokensOf returns the tokens of which a block may have rows.
-func tokensOf(t *task, b *block) vnodes.Range {
-	in := t.Range
-	if low, cut := exec.TokenOf(t.After); cut && low > in.Start {
-		in.Start = low - 1
-	}
-	if high, cut := exec.TokenOf(b.Next); cut {
-		in.End = high
-	}
-	return in
-}
-
-// compare returns the ranges, in any order, in which a block is not known to be what a quorum of replicas stores.
-func (s *scan) compare(ctx context.Context, q *quorum, t *task, b *block) (differing []vnodes.Range, confirmed bool) {
+// compare returns the intervals in which a block is not known to be what a quorum of replicas stores.
+func (s *scan) compare(ctx context.Context, q *quorum, b *block) (differing []rowkey.Interval, confirmed bool) {
 	var failed error // the ordinary read then reports what is wrong, if that lasts
 	defer eval.Catch(&failed)
 	table, ring := s.node.Table, q.view.Ring.Epoch()
 	req := &sumsRequest{
-		Format: sumsFormat, Storage: table.Storage, Tokens: tokensOf(t, b), Run: s.terms.Millis,
+		Format: colcache.SumsFormat, Storage: table.Storage, From: *b.in.From.Position(), To: *b.in.To.Position(),
 		Ring: ring, Needs: max(ring, table.Epoch, q.view.Horizons.Of(table.Storage).Needs()),
 	}
-	own := s.sumsOf(ctx, req)
-	// The block and the sums were read at different times. They describe the same rows, except for these tokens.
-	changed, _, known := s.Changed(table.Storage, b.Version, req.Tokens)
+	own := s.sumsOf(ctx, req, b.in)
+	// The block and the sums were read at different times. They describe the same rows, except for these intervals.
+	changed, _, known := s.Changed(table.Storage, b.Version, b.in)
 	if !known {
 		return nil, false
 	}
-	req.Total = own.total()
+	req.Sum = own.total()
 	if confirmed = q.enough(s.stamps.agreeing(s.terms.ID, q.others, req)); !confirmed {
 		idle(ctx, func() { differing, confirmed = s.ask(ctx, q, req, own) })
 	}
-	for _, token := range changed {
-		differing = append(differing, vnodes.Range{Start: token - 1, End: token})
-	}
-	return differing, confirmed
+	return rowkey.Union(append(differing, changed...)), confirmed
 }
 
 // sumsReply is a replica's answer to a sumsRequest.
@@ -228,24 +212,24 @@ type sumsReply struct {
 }
 
 // ask compares this node's sums with those of other replicas, until enough for the consistency level have answered.
-func (s *scan) ask(ctx context.Context, q *quorum, req *sumsRequest, own sums) (differing []vnodes.Range, met bool) {
+func (s *scan) ask(ctx context.Context, q *quorum, req *sumsRequest, own sums) (differing []rowkey.Interval, met bool) {
 	body := eval.Must(msgpack.Marshal(&request{Sums: req}))
-	met = s.poll(ctx, q, body, &req.Tokens, func(reply *sumsReply) {
+	met = s.poll(ctx, q, body, true, func(reply *sumsReply) {
 		if s.stamps.note(s.terms.ID, reply.from, req, &reply.answer); !reply.answer.Same {
-			differing = append(differing, own.differences(reply.answer.Sums, req.Tokens.Start)...)
+			differing = append(differing, own.differences(rowkey.At(&req.From), reply.answer.Sums)...)
 		}
 	})
 	return differing, met
 }
 
-// poll sends a request to other replicas, and reports whether enough for the consistency level have answered. If tokens
-// is not nil, an answer that differs has to have their sums.
-func (s *scan) poll(ctx context.Context, q *quorum, body []byte, tokens *vnodes.Range, take func(*sumsReply)) (met bool) {
+// poll sends a request to other replicas, and reports whether enough for the consistency level have answered. With
+// leaves, an answer that differs has to have their hashes.
+func (s *scan) poll(ctx context.Context, q *quorum, body []byte, leaves bool, take func(*sumsReply)) (met bool) {
 	replies, waiting := make(chan *sumsReply, len(q.others)), 0
 	send := func(to []*vnodes.Node) {
 		for _, n := range to {
 			waiting++
-			s.sendSums(ctx, n, body, tokens, replies)
+			s.sendSums(ctx, n, body, leaves, replies)
 		}
 	}
 	needed, spare := q.split()
@@ -276,14 +260,14 @@ func (s *scan) poll(ctx context.Context, q *quorum, body []byte, tokens *vnodes.
 	return q.tracker.Met()
 }
 
-func (r *Runner) sendSums(ctx context.Context, to *vnodes.Node, body []byte, tokens *vnodes.Range, replies chan<- *sumsReply) {
+func (r *Runner) sendSums(ctx context.Context, to *vnodes.Node, body []byte, leaves bool, replies chan<- *sumsReply) {
 	done := func(body []byte, err error) {
 		reply := &sumsReply{from: to, err: err}
 		if reply.err == nil {
 			reply.err = msgpack.Unmarshal(body, &reply.answer)
 		}
-		if reply.err == nil && !reply.answer.Same && tokens != nil {
-			reply.err = sums(reply.answer.Sums).check(*tokens)
+		if reply.err == nil && !reply.answer.Same && leaves && !validHashes(reply.answer.Sums) {
+			reply.err = errSums
 		}
 		if reply.err == nil {
 			r.avoided.Delete(to.ID)

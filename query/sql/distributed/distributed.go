@@ -60,8 +60,7 @@ type Options struct {
 
 	// Store has this node's replica.
 	Store *storage.Engine
-	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
-	ReadOwn func(context.Context, *message.ReadMessage, func(*message.ReadReply, error))
+	// Changed tells what was written to it (storage.Engine.Changed).
 	Changed func(table row.StorageID, since uint64, in rowkey.Interval) (list []rowkey.Interval, now uint64, known bool)
 	// PinnedVersion returns the version for Changed at which this replica has pinned a snapshot, or 0.
 	PinnedVersion func(message.SnapshotID, row.StorageID) uint64

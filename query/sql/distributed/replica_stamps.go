@@ -4,10 +4,10 @@ import (
 	"math/rand/v2"
 	"sync"
 
-	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -38,13 +38,13 @@ type replicaTable struct {
 
 type agreementKey struct {
 	replicaTable
-	tokens vnodes.Range
+	in rowkey.Interval
 }
 
 // agreement is the total of an interval that a replica had, with its stamp from before it computed that.
 type agreement struct {
 	stamp stamp
-	sum   merkle.Sum
+	sum   uint64
 }
 
 type sightingKey struct {
@@ -91,18 +91,19 @@ func (s *stamps) note(query uint64, from *vnodes.Node, req *sumsRequest, a *answ
 	}
 	of := replicaTable{from.ID, req.Storage}
 	if s.sightings[sighting(query, of, req)] = a.Stamp; a.Same {
-		s.agreements[agreementKey{of, req.Tokens}] = agreement{a.Stamp, req.Total.Sum}
+		s.agreements[agreementKey{of, req.interval()}] = agreement{a.Stamp, req.Sum}
 	}
 }
 
 // agreeing returns those of some replicas that are known to have had a request's total during a query.
 func (s *stamps) agreeing(query uint64, nodes []*vnodes.Node, req *sumsRequest) (list []*vnodes.Node) {
+	in := req.interval()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, n := range nodes {
 		of := replicaTable{n.ID, req.Storage}
-		a, ok := s.agreements[agreementKey{of, req.Tokens}]
-		if ok && a.stamp == s.sightings[sighting(query, of, req)] && req.Total.equal(total{Sum: a.sum}) {
+		a, ok := s.agreements[agreementKey{of, in}]
+		if ok && a.stamp == s.sightings[sighting(query, of, req)] && req.Sum == a.sum {
 			list = append(list, n)
 		}
 	}

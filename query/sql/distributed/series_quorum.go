@@ -169,7 +169,7 @@ func (r *pointsRead) reconcile(q *quorum, t *task) bool {
 	var others [][]seriesSums
 	confirmed := false
 	idle(r.ctx, func() {
-		confirmed = r.poll(r.ctx, q, eval.Must(msgpack.Marshal(req)), nil, func(reply *sumsReply) {
+		confirmed = r.poll(r.ctx, q, eval.Must(msgpack.Marshal(req)), false, func(reply *sumsReply) {
 			if !reply.answer.Same {
 				others = append(others, reply.answer.Series)
 			}
