@@ -40,8 +40,9 @@ func (r *Runner) sweepBlockFiles() {
 			r.disk.Remove(b)
 			continue
 		}
-		changed, _, known := r.Changed(b.Key.Table, b.Version, b.Key.Interval(b.Next))
-		if !known || len(changed) > 0 && b.Written <= longAgo {
+		in := b.Key.Interval(b.Next)
+		changed, _, known := r.Changed(b.Key.Table, b.Version, in)
+		if !known || len(changed) > 0 && (changed[0] == in || b.Written <= longAgo) {
 			r.disk.Remove(b)
 		}
 	}

@@ -24,6 +24,9 @@ func testKey(i int) colcache.Key {
 	return colcache.Key{Table: 1, Tokens: vnodes.Range{Start: vnodes.Token(i), End: vnodes.Token(i + 1)}}
 }
 
+// unknownBlock has a version that the store doesn't know.
+const unknownBlock = 4
+
 // tended is a runner with nothing but the files of one table.
 type tended struct {
 	*Runner
@@ -58,9 +61,12 @@ func startTended(t *testing.T) *tended {
 	o := Options{Cluster: fixedCluster{view: &view.View{Catalog: catalog}}, Now: time.Now, Logger: slog.New(slog.DiscardHandler)}
 	o.Changed = func(_ row.StorageID, _ uint64, in rowkey.Interval) (list []rowkey.Interval, _ uint64, known bool) {
 		if int64(in.From.Token()) == c.changed.Load() {
+			list = append(list, rowkey.PartitionOf(in.To.Token(), []byte("k")).Whole())
+		}
+		if int64(in.From.Token()) == c.cut.Load() {
 			list = append(list, in)
 		}
-		return list, 1, int64(in.From.Token()) != c.cut.Load()
+		return list, 1, in.From.Token() != unknownBlock
 	}
 	o.Disk = colcache.DiskOptions{FS: disk.Memory(), Dir: "columns", Bytes: 1 << 20}
 	o.Disk.Spare = func() (uint64, bool) { return c.spare.Load(), true }
@@ -98,6 +104,7 @@ func TestFilesWithDeletedRowsDoNotLinger(t *testing.T) {
 			c.store(i, math.MaxInt64)
 		}
 		c.store(3, time.Now().Add(time.Hour).Unix())
+		c.store(unknownBlock, math.MaxInt64)
 		c.changed.Store(1)
 		c.cut.Store(2)
 		c.expect(t, 2*sweepEvery, "013")
