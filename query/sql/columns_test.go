@@ -2,6 +2,7 @@ package sql_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -9,10 +10,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -97,8 +100,8 @@ func TestColumnsOnDiskOutliveTheProcess(t *testing.T) {
 		t.Error("the first query must store all short columns")
 	}
 	first := c.columnFiles()
-	if c.compare("b") == 0 || slices.ContainsFunc(first, func(f string) bool { return !slices.Contains(c.columnFiles(), f) }) {
-		t.Error("a blob column must be stored beside the files of the others")
+	if c.compare("b") == 0 || len(c.columnFiles()) != len(first) {
+		t.Error("files with the blob column must replace the others")
 	}
 	c.both("UPDATE @ SET v = 100, s = 'new' WHERE k = 5 AND c = 21")
 	c.restart(nil)
@@ -207,22 +210,62 @@ func TestColumnFilesStayWithinTheirLimitAndGoWithTheirRows(t *testing.T) {
 	}
 }
 
-// Where cells expire all the time, each query builds the blocks again.
-func TestBlocksThatExpireSoonGetNoFiles(t *testing.T) {
+func TestABlockOutlivesItsExpiredCells(t *testing.T) {
 	c := startWithColumns(t, 0)
 	c.params.HasNow, c.params.NowSeconds = true, c.Host.Wall().Unix()
-	c.both("INSERT INTO @ (k, c, v) SELECT 1, n, n FROM generate_series(1, 300) n")
+	c.both("INSERT INTO @ (k, c, v) SELECT 1, n, n FROM generate_series(1, 5000) n")
 	for i := range 3 {
-		c.both(fmt.Sprintf("UPDATE @ USING TTL %d SET v = -1 WHERE k = 1 AND c = %d", 100+10*i, i+1))
+		c.both(fmt.Sprintf("UPDATE @ USING TTL %d SET v = -1 WHERE k = 1 AND c = %d", 1000+10*i, i+1))
 	}
-	c.params.NowSeconds += 95
-	for range 3 {
-		if written := c.compare("v"); written > 0 {
-			t.Errorf("%v bytes were written for a block that lasts 10 seconds", written)
+	if c.params.NowSeconds += 995; c.compare("v") == 0 {
+		t.Error("the block must be stored although its cells expire soon")
+	}
+	c.restart(nil)
+	for _, seconds := range []int64{10, 10, -20, 30, -10} {
+		c.params.NowSeconds += seconds
+		c.compare("v")
+	}
+	// Each step passes one expiry for every 10 seconds.
+	if built, reread := c.cacheMetric("built_rows_total"), c.cacheMetric("reread_rows_total"); built > 0 || reread > 8 {
+		t.Errorf("%v rows were read for new blocks, and %v for 8 expiries", built, reread)
+	}
+}
+
+// Each batch keeps the sum of its partition at 0. The write before it makes a scan read only one of its rows again.
+func TestAScanSeesNoPartOfABatch(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes), func(t *testing.T) { scanBesideBatches(t, nodes) })
+	}
+}
+
+func scanBesideBatches(t *testing.T, nodes int) {
+	c := start(t, nodes, nodes)[0]
+	c.params.Level = consistency.Quorum
+	c.must("CREATE TABLE t (k int, c int, v int, w int, PRIMARY KEY (k, c))")
+	c.must("INSERT INTO t (k, c, v) SELECT n / 200, n %% 200, 0 FROM generate_series(0, 399) n")
+	var writers sync.WaitGroup
+	var done atomic.Bool
+	for k := range 2 {
+		writers.Go(func() {
+			for n := 1; !done.Load(); n++ {
+				set := func(column string, value, row int) string {
+					return fmt.Sprintf("UPDATE t SET %s = %d WHERE k = %d AND c = %d;", column, value, k, row+n%20)
+				}
+				_, single := c.rest(set("w", n, 0), nil)
+				_, batch := c.rest("BEGIN UNLOGGED BATCH "+set("v", n, 0)+set("v", -n, 100)+" APPLY BATCH", nil)
+				if err := errors.Join(single, batch); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	for i := 0; i < testscale.Count(300, 300, 30000)/nodes && !t.Failed(); i++ {
+		if rows, err := c.rest("SELECT sum(v) FROM t x GROUP BY k + 0", nil); lines(rows) != "0\n0" {
+			t.Errorf("on %d nodes, the partitions have the sums %v: %v", nodes, rows, err)
 		}
-		c.params.NowSeconds += 10
 	}
-	if c.compare("v") == 0 {
-		t.Error("the block must be stored once nothing expires")
-	}
+	done.Store(true)
+	writers.Wait()
 }
