@@ -26,7 +26,7 @@ import clickbench
 import duckdb
 import duckdb_extension_tpch
 import psycopg
-from nodes import Cluster, Duck, Postgres, difference, open_duck, run
+from nodes import Cluster, Duck, Postgres, difference, open_duck, progress, run
 
 Times = dict[str, float]  # milliseconds, by query
 
@@ -169,7 +169,7 @@ class Benchmark:
             loaded = self._narrow(rows)
             with self._copy(loaded) as cluster, self._copy_duck(loaded) as data:
                 columns[f"{rows:,} rows"] = live.count_rereads(cluster, data.db, partial(check, cluster, data))
-        live.print_table("rows read / iterator steps, for each distinct row changed", columns)
+        live.print_table("rows read / storage's entries / its iterator steps, for each distinct row changed", columns)
 
     def pair(self) -> None:
         """The first scan and quiet TPC-H, in turns with the binary of --base."""
@@ -346,10 +346,6 @@ class Benchmark:
     def _report(self, title: str, figure: str, target: str) -> None:
         progress(f"{title}: {figure}")
         self.summary.append(f"| {title} | {figure} | {target} |")
-
-
-def progress(message: str) -> None:
-    print(time.strftime("%H:%M:%S"), message, file=sys.stderr)
 
 
 def timed(c: Postgres | Duck, sql: str) -> float:

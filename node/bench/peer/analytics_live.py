@@ -7,7 +7,7 @@ from dataclasses import astuple, dataclass
 from statistics import mean, median
 
 from analytics_writes import Changes, Cql, Table, Writer, encode
-from nodes import Cluster, Duck, Postgres
+from nodes import Cluster, Duck, Postgres, progress
 
 TPCH_TABLES = [Table("lineitem", ["l_orderkey", "l_linenumber"], "l_quantity"), Table("orders", ["o_orderkey"], "o_totalprice")]
 NARROW = Table("narrow", ["p", "c"], "g")
@@ -29,7 +29,8 @@ class Usage:
     writes: float
     merging: float
     rows: float
-    steps: float
+    entries: float
+    steps: float  # A seek is not a step.
 
     def __sub__(self, earlier: "Usage") -> "Usage":
         return Usage(*(a - b for a, b in zip(astuple(self), astuple(earlier), strict=True)))
@@ -44,7 +45,7 @@ def usage(cluster: Cluster, writer: Writer | None = None) -> Usage:
     return Usage(time.monotonic(), sum(cluster.cpu_seconds()), writer.done if writer else 0,
                  metrics['scheduler_cpu_seconds_total{class="maintenance",owner="columnar_cache_merge"}'],
                  metrics["sql_columnar_cache_reread_rows_total"] + metrics["sql_columnar_cache_built_rows_total"],
-                 metrics["storage_iterator_steps_total"])
+                 metrics["storage_entries_total"], metrics["storage_iterator_steps_total"])
 
 
 def run_on_nodes(cluster: Cluster, c: Postgres, queries: Iterable[str], writer: Writer | None = None) -> Usage:
@@ -102,18 +103,21 @@ class Load:
     def queries(self, cluster: Cluster, queries: list[str], rounds: int,
                 profile: Callable[[], AbstractContextManager[None]]) -> Figures:
         """Runs rounds of queries without writes, and then beside them. Both systems end with the same rows."""
+        progress("timing quiet rounds")
         writer = self._writer(cluster)
         waits, lives, duck = [], [], []
         with cluster.connect("bench") as c:
             quiet = [run_on_nodes(cluster, c, queries) for _ in range(QUIET_ROUNDS)]
             quiet_duck = median(run_on_duckdb(self.db, queries) for _ in range(QUIET_ROUNDS))
             for _ in range(rounds):
+                progress(f"writing for {self.seconds:g} s; a quiet round took {quiet[-1].cpu:.2f} s of CPU")
                 with writer.running():
                     before = usage(cluster, writer)
                     time.sleep(self.seconds)
                     waits.append(usage(cluster, writer) - before)
                     with profile():
                         lives.append(run_on_nodes(cluster, c, queries, writer))
+                progress(f"the live round took {lives[-1].seconds:.1f} s, and {lives[-1].cpu:.2f} s of CPU with the writes")
                 for table in writer.tables:
                     table.replay(table.take())
                 duck.append(run_on_duckdb(self.db, queries))
@@ -151,7 +155,7 @@ def count_rereads(cluster: Cluster, db: Duck, check: Callable[[], None]) -> Figu
     def per_row(before: Usage, distinct: int) -> str:
         check()
         used = usage(cluster) - before
-        return f"{used.rows / distinct:,.2f} / {used.steps / distinct:,.2f}"
+        return " / ".join(f"{count / distinct:,.2f}" for count in (used.rows, used.entries, used.steps))
 
     changes = Changes(db, NARROW)
     figures = {"the first scan (all rows)": per_row(usage(cluster), len(changes.keys))}

@@ -32,6 +32,10 @@ def run(*command: object) -> str:
     return done.stdout
 
 
+def progress(message: str) -> None:
+    print(time.strftime("%H:%M:%S"), message, file=sys.stderr)
+
+
 def until(check: Callable[[], object], what: str, seconds: float = 120) -> None:
     end = time.time() + seconds
     while time.time() < end:
