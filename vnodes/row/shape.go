@@ -61,3 +61,18 @@ func (s *Shape) Plain(v View, i int) []byte {
 	}
 	return bodies[from:to:to]
 }
+
+// PlainAll sets dst[places[i]] to the value of cell cells[i] of a row that has the shape, or to nil for the cell -1.
+func (s *Shape) PlainAll(dst [][]byte, places []int, v View, cells []int) {
+	ends, bodies, narrow := v[s.ends:s.bodies], v[s.bodies:], s.head[1]&widthMask == 0
+	for i, cell := range cells[:len(places)] {
+		switch {
+		case narrow && cell > 0:
+			dst[places[i]] = bodies[ends[cell-1]:ends[cell]]
+		case cell < 0:
+			dst[places[i]] = nil
+		default:
+			dst[places[i]] = s.Plain(v, cell)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable/block"
 
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
@@ -40,6 +41,8 @@ type pebbleCursor struct {
 	fence []byte
 
 	versions *versionWatch // nil: backward moves pass every version of a row
+
+	buffers *block.BufferPool // nil: the iterator's blocks go to the block cache
 }
 
 func (c *pebbleCursor) seekPrefixGE(key []byte) bool {
@@ -92,6 +95,10 @@ func (c *pebbleCursor) close() error {
 	c.blob, c.err = nil, nil
 	if closed := c.it.Close(); err == nil {
 		err = closed
+	}
+	if c.buffers != nil {
+		c.buffers.Release()
+		c.buffers = nil
 	}
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
 const (
@@ -243,6 +244,10 @@ func (r *reader) mayUseHeaderCache() bool {
 // newIterator opens the reader's iterator. If the cache has the header that the iterator sees, it sets r.cached, and
 // the iterator has only the rows. A pin can use a header that has not changed since.
 func (r *reader) newIterator(from source) (it *pebble.Iterator, err error) {
+	if r.spec.Once && r.spec.Key == nil {
+		it, r.disk.buffers, err = direct.NewUncachedIter(from.NewIter, &r.bounds)
+		return it, err
+	}
 	var entry *headerEntry
 	pin, pinned := from.(*pinSource)
 	if r.mayUseHeaderCache() && (pinned || from == r.core.db) {

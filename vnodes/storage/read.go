@@ -85,6 +85,8 @@ type ReadSpec struct {
 
 	// Remains accepts a range that lacks damaged rows, once all of its readable rows are salvaged. It travels as its own verb.
 	Remains bool
+	// Once says that the rows of a range won't be read again soon, so the block cache need not keep them. It doesn't travel.
+	Once bool
 	// Unsynced, if set, takes over the wait for a sync from a read of a range. It doesn't travel.
 	Unsynced *Unsynced
 

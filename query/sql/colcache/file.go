@@ -6,6 +6,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+	"sync"
 	"unique"
 
 	"github.com/nodedb/nodedb/query/sql"
@@ -121,11 +122,14 @@ func writeBlockFile(fs disk.FS, name string, header []byte, columns []Column) er
 	if err != nil {
 		return err
 	}
-	parts := [][]byte{header}
+	all := fileBuffers.Get().(*bytes.Buffer)
+	defer fileBuffers.Put(all)
+	all.Reset()
+	all.Write(header)
 	for _, c := range columns {
-		parts = append(parts, c.Data)
+		all.Write(c.Data)
 	}
-	_, err = f.Write(bytes.Join(parts, nil))
+	_, err = f.Write(all.Bytes())
 	startWriteback(f.Fd())
 	return errors.Join(err, f.Close())
 }
@@ -170,3 +174,5 @@ func (e extent) read(f io.ReaderAt) ([]byte, error) {
 	}
 	return b, nil
 }
+
+var fileBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}

@@ -39,13 +39,19 @@ type KeysWriter struct {
 	expiries              []int64 // up to the last row that has one; 0 stands for Never
 }
 
+// Reset drops the rows, and keeps their memory. What Bytes has returned stays valid.
+func (w *KeysWriter) Reset() { *w = KeysWriter{entries: w.entries[:0], groups: w.groups[:0]} }
+
 // Add appends a row, whose key is above all others.
 func (w *KeysWriter) Add(key []byte, until int64) {
 	if w.rows%keysInGroup == 0 {
 		w.groups, w.last = binary.LittleEndian.AppendUint32(w.groups, uint32(len(w.entries))), w.last[:0]
 	}
-	shared := 0
-	for most := min(len(key), len(w.last)); shared < most && key[shared] == w.last[shared]; {
+	shared, most := 0, min(len(key), len(w.last))
+	for shared+8 <= most && [8]byte(key[shared:]) == [8]byte(w.last[shared:]) {
+		shared += 8
+	}
+	for shared < most && key[shared] == w.last[shared] {
 		shared++
 	}
 	w.entries = binary.AppendUvarint(binary.AppendUvarint(w.entries, uint64(shared)), uint64(len(key)-shared))

@@ -66,7 +66,7 @@ func (s *scan) build(ctx context.Context, key colcache.Key, needed, earlier []st
 		maxBytes *= pagesInBlock
 	}
 	f := s.newFiller(ctx, key, selectors, maxBytes)
-	defer f.values.Release()
+	defer f.release()
 	_, f.Version, _ = s.Changed(key.Table, 0, f.rest)
 	f.fill(ctx)
 

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -51,7 +52,7 @@ type blockStart struct {
 type blockFiller struct {
 	block  // only its State and its expired rows
 	values *eval.Packer
-	keys   colcache.KeysWriter
+	keys   *colcache.KeysWriter
 
 	scan     *scan
 	key      colcache.Key
@@ -68,13 +69,16 @@ type blockFiller struct {
 	partitionFrom, longestPartition int // in rows
 }
 
+var keysWriters = sync.Pool{New: func() any { return new(colcache.KeysWriter) }}
+
 func (s *scan) newFiller(ctx context.Context, key colcache.Key, selectors []string, maxBytes int) *blockFiller {
 	of := make([]*types.Type, len(selectors))
 	for i, selector := range selectors {
 		of[i] = selectorType(s.node.Table, selector)
 	}
 	f := &blockFiller{
-		values: eval.NewPacker(of), scan: s, key: key, rest: key.Interval(nil), maxBytes: maxBytes,
+		values: eval.NewPacker(of), keys: keysWriters.Get().(*colcache.KeysWriter),
+		scan: s, key: key, rest: key.Interval(nil), maxBytes: maxBytes,
 		decoder: newRowDecoder(ctx, s.node.Table, selectors, s.terms.Seconds), hurried: s.Jobs.Scheduler().Hurried(),
 	}
 	f.From, f.Until = math.MinInt64, colcache.Never
@@ -88,9 +92,16 @@ func (s *scan) newFiller(ctx context.Context, key colcache.Key, selectors []stri
 	return f
 }
 
+func (f *blockFiller) release() {
+	f.values.Release()
+	f.keys.Reset()
+	keysWriters.Put(f.keys)
+}
+
 // fill reads the block's rows at one pin. On a slow disk, they end in time for the task's deadline.
 func (f *blockFiller) fill(ctx context.Context) {
-	d, spec := f.decoder, storage.ReadSpec{Storage: f.key.Table, Now: f.scan.terms.Seconds}
+	d, unsynced := f.decoder, new(storage.Unsynced) // The pages share one wait for the writes in doubt.
+	spec := storage.ReadSpec{Storage: f.key.Table, Now: f.scan.terms.Seconds, Once: true, Unsynced: unsynced}
 	if !restrict(&spec, f.rest) {
 		return
 	}
@@ -106,6 +117,7 @@ func (f *blockFiller) fill(ctx context.Context) {
 	pages.walk(ctx, spec, func(page []byte) *row.Position {
 		before := f.Rows
 		stop := d.decode(page, f.take)
+		f.values.Flush()
 		f.noteExpired(d.expired, spec.Now)
 		if d.expired = d.expired[:0]; stop == nil {
 			return nil
@@ -122,6 +134,7 @@ func (f *blockFiller) fill(ctx context.Context) {
 		}
 		return stop
 	})
+	d.pace.Wait(func() { eval.Check(unsynced.Await(ctx)) })
 }
 
 // take adds the decoder's row, or ends the block before it.

@@ -19,7 +19,7 @@ import (
 type pageSource func(ctx context.Context, spec storage.ReadSpec, buf []byte) ([]byte, error)
 
 // pinnedPages reads this node's replica as it is now, on the caller's goroutine. Memory tables and series have no pins,
-// so each read sees their present rows.
+// so each read sees their present rows. A page may lack the range tombstones that it does not overlap.
 func (r *Runner) pinnedPages(table *schema.Table) (pages pageSource, release func()) {
 	ring, read, release := r.Cluster.View().Ring.Epoch(), r.Store.Read, func() {}
 	if !table.Options.Memory && table.Series == nil {
@@ -34,6 +34,7 @@ func (r *Runner) pinnedPages(table *schema.Table) (pages pageSource, release fun
 		if deadline, limited := ctx.Deadline(); limited && !spec.OneRow() {
 			spec.TimeLimit = coordinator.PageTime(time.Until(deadline))
 		}
+		spec.Clip = len(table.Clustering) > 0 && table.Series == nil
 		return read(ctx, &spec, buf)
 	}, release
 }
@@ -78,24 +79,6 @@ func paceInSlot(ctx context.Context) *pace {
 		return t.pace
 	}
 	return new(pace)
-}
-
-// eachPage yields the pages of an interval, or fails. spec has the storage id, the time and any limits. A page is valid
-// until yield returns. Each page repeats the header of the partition in which it begins. The last may also have the
-// header and the row at in.To, which are outside the interval.
-func eachPage(ctx context.Context, pages pageSource, spec storage.ReadSpec, in rowkey.Interval, yield func(page []byte) bool) {
-	if !restrict(&spec, in) {
-		return
-	}
-	pages.walk(ctx, spec, func(page []byte) *row.Position {
-		if !yield(page) {
-			return nil
-		}
-		var reader row.PageReader
-		for reader.Reset(page); eval.Must(reader.Next()) != row.PageEnd; {
-		}
-		return reader.Stop()
-	})
 }
 
 // restrict makes spec a read of an interval: by key if that lies in one partition. It reports false if nothing can be

@@ -33,7 +33,7 @@ func selectorType(table *schema.Table, selector string) *types.Type {
 type rowDecoder struct {
 	// The row that is being yielded.
 	key    []byte   // a rowkey.Key
-	values [][]byte // nil is NULL
+	values [][]byte // nil is NULL; the bytes are valid as long as the page
 	until  int64    // the next expiry among its cells and the static ones
 	sawRow bool     // Its partition has a live row before it.
 
@@ -50,7 +50,7 @@ type rowDecoder struct {
 	row     plan.Row
 	reader  row.PageReader
 	layouts []rowLayout
-	arena   []byte
+	arena   []byte // of the page's clustering values
 	pace    *pace
 }
 
@@ -88,6 +88,7 @@ func (d *rowDecoder) begin(from rowkey.Key, sawRow bool) {
 // returned false.
 func (d *rowDecoder) decode(page []byte, yield func() bool) *row.Position {
 	d.reader.Reset(page)
+	d.arena = d.arena[:0]
 	for entries := 1; ; entries++ {
 		if entries%entriesPerCheckpoint == 0 {
 			d.pace.Checkpoint()
@@ -122,8 +123,7 @@ func (d *rowDecoder) decode(page []byte, yield func() bool) *row.Position {
 }
 
 func (d *rowDecoder) isInside(token vnodes.Token, key []byte) bool {
-	d.arena = rowkey.AppendPartition(d.arena[:0], token, key)
-	return string(d.arena) == string(d.key[:d.partition])
+	return string(rowkey.AppendPartition(make([]byte, 0, 64), token, key)) == string(d.key[:d.partition])
 }
 
 // enter begins a partition, or goes on with the one in which the last page ended.
@@ -174,13 +174,7 @@ func (d *rowDecoder) takeRow() bool {
 	r, cells := &d.row, d.row.Table.Hidden().Visible(d.reader.Row)
 	d.key, d.until = rowkey.AppendRow(d.key[:d.partition], d.reader.Clustering), d.staticUntil
 	if l := d.layoutOf(cells); l != nil {
-		for i, cell := range l.cells {
-			var value []byte
-			if cell >= 0 {
-				value = l.shape.Plain(cells, cell)
-			}
-			d.values[d.regular[i]] = value
-		}
+		l.shape.PlainAll(d.values, d.regular, cells, l.cells)
 	} else {
 		if r.Cells.Reset(cells); cells.HasExpiry() {
 			d.until = min(d.until, d.noteExpiries(&r.Cells))
@@ -193,7 +187,7 @@ func (d *rowDecoder) takeRow() bool {
 	}
 	if len(d.clustering) > 0 {
 		var err error
-		r.Clustering, d.arena, err = r.Table.SplitClusteringInto(r.Clustering, d.arena[:0], d.reader.Clustering)
+		r.Clustering, d.arena, err = r.Table.SplitClusteringInto(r.Clustering, d.arena, d.reader.Clustering)
 		eval.Check(err)
 		r.Table.Respell(r.Clustering, cells)
 		d.setValues(d.clustering)

@@ -1,10 +1,12 @@
 package eval
 
 import (
+	"encoding/binary"
 	"slices"
 	"sync"
 	"unsafe"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -15,7 +17,9 @@ type Packer struct {
 	Rows  int
 	Bytes int // of all values, as Decode reads them
 
-	room    int // rows that the lists of the columns have
+	queue       [][]byte // the values of the rows since the last Flush
+	queuedBytes int
+
 	columns []packerColumn
 	texts   []string // scratch of Encode
 }
@@ -37,12 +41,15 @@ type packerColumn struct {
 // maxPooledPacker bounds the bytes of a Packer that is used again.
 const maxPooledPacker = 32 << 20
 
+// maxQueuedBytes of rows are decoded together, one column after the other. They fit the processor's first cache.
+var maxQueuedBytes = sizes.Vary("eval.maxQueuedBytes", 8<<10, 1)
+
 var packers = sync.Pool{New: func() any { return new(Packer) }}
 
 // NewPacker returns a Packer without rows, for columns of some types.
 func NewPacker(of []*types.Type) *Packer {
 	p := packers.Get().(*Packer)
-	p.Rows, p.Bytes, p.room, p.columns = 0, 0, 0, lengthened(p.columns, len(of))
+	p.Rows, p.Bytes, p.columns = 0, 0, lengthened(p.columns, len(of))
 	for i, t := range of {
 		c := &p.columns[i]
 		c.of, c.class, c.mayBeEmpty = t, ClassOf(t), t.IsText() || t.Kind == types.Blob
@@ -53,6 +60,8 @@ func NewPacker(of []*types.Type) *Packer {
 
 // Release ends the use of the Packer. What Encode has returned stays valid.
 func (p *Packer) Release() {
+	clear(p.queue[:cap(p.queue)])
+	p.queue, p.queuedBytes = p.queue[:0], 0
 	bytes := 0
 	for _, c := range p.columns[:cap(p.columns)] {
 		bytes += cap(c.nulls) + 8*(cap(c.ints)+cap(c.scales)+cap(c.floats)) + cap(c.text)
@@ -73,7 +82,7 @@ func lengthened[T any](list []T, n int) []T {
 // Type returns the type of a column.
 func (p *Packer) Type(column int) *types.Type { return p.columns[column].of }
 
-// TextBytes returns the size of a column's texts.
+// TextBytes returns the size of a column's texts, up to the last Flush.
 func (p *Packer) TextBytes(column int) int { return len(p.columns[column].text) }
 
 // WidestText returns the largest TextBytes of any column.
@@ -84,34 +93,102 @@ func (p *Packer) WidestText() (bytes int) {
 	return bytes
 }
 
-// Add appends a row, in which nil is NULL. Nothing of it is kept.
+// Add appends a row, in which nil is NULL. The bytes of its values must not change until Flush.
 func (p *Packer) Add(values [][]byte) {
-	r, columns, bytes := p.Rows, p.columns[:len(values)], 4*len(values)
-	if r == p.room {
-		p.room = max(2*r, 1)
-		for i := range columns {
-			columns[i].lengthen(p.room)
-		}
+	bytes := 4 * len(values)
+	for i := range values {
+		bytes += len(values[i])
 	}
-	for i, value := range values {
-		c := &columns[i]
-		bytes += len(value)
-		null := len(value) == 0 && (value == nil || !c.mayBeEmpty)
-		switch c.nulls[r] = null; {
-		case c.class == Strings:
-			c.text = append(c.text, value...)
-			c.ints[r] = int64(len(c.text))
-		case null:
-			c.zero(r)
-		case c.class == Ints:
-			c.ints[r] = decodeInt(c.of.Kind, value)
-		case c.class == Floats:
-			c.floats[r] = decodeFloat(c.of.Kind, value)
+	p.queue = append(p.queue, values...)
+	if p.Rows, p.Bytes, p.queuedBytes = p.Rows+1, p.Bytes+bytes, p.queuedBytes+bytes; p.queuedBytes >= maxQueuedBytes {
+		p.Flush()
+	}
+}
+
+// Flush copies the values of the rows that were added.
+func (p *Packer) Flush() {
+	if len(p.queue) == 0 {
+		return
+	}
+	width := len(p.columns)
+	from := p.Rows - len(p.queue)/width
+	for i := range p.columns {
+		c := &p.columns[i]
+		c.lengthen(p.Rows)
+		clear(c.nulls[from:])
+		switch values := p.queue[i:]; c.class {
+		case Strings:
+			c.setTexts(from, values, width)
+		case Ints:
+			c.setInts(from, values, width)
+		case Floats:
+			c.setFloats(from, values, width)
 		default:
-			c.setDecimal(r, decodeExact(c.of.Kind, value))
+			c.setDecimals(from, values, width)
 		}
 	}
-	p.Rows, p.Bytes = r+1, p.Bytes+bytes
+	p.queue, p.queuedBytes = p.queue[:0], 0
+}
+
+// setTexts sets the rows from one on to values[0], values[stride] and so on, as the next three methods do.
+func (c *packerColumn) setTexts(from int, values [][]byte, stride int) {
+	text, ends := c.text, c.ints[from:]
+	for i := range ends {
+		switch value := values[i*stride]; len(value) {
+		case 0:
+			c.nulls[from+i] = value == nil || !c.mayBeEmpty
+		case 1:
+			text = append(text, value[0])
+		default:
+			text = lengthened(text, len(text)+len(value))
+			copy(text[len(text)-len(value):], value)
+		}
+		ends[i] = int64(len(text))
+	}
+	c.text = text
+}
+
+func (c *packerColumn) setInts(from int, values [][]byte, stride int) {
+	kind, ints := c.of.Kind, c.ints[from:]
+	for i := range ints {
+		switch value := values[i*stride]; {
+		case len(value) == 0:
+			c.nulls[from+i], ints[i] = true, 0
+		case kind == types.Int && len(value) == 4:
+			ints[i] = int64(int32(binary.BigEndian.Uint32(value)))
+		case kind == types.Bigint && len(value) == 8:
+			ints[i] = int64(binary.BigEndian.Uint64(value))
+		default:
+			ints[i] = decodeInt(kind, value)
+		}
+	}
+}
+
+func (c *packerColumn) setFloats(from int, values [][]byte, stride int) {
+	floats := c.floats[from:]
+	for i := range floats {
+		if value := values[i*stride]; len(value) == 0 {
+			c.nulls[from+i], floats[i] = true, 0
+		} else {
+			floats[i] = decodeFloat(c.of.Kind, value)
+		}
+	}
+}
+
+func (c *packerColumn) setDecimals(from int, values [][]byte, stride int) {
+	kind, digits, scales := c.of.Kind, c.ints[from:], c.scales[from:]
+	for i := range digits {
+		switch value := values[i*stride]; {
+		case len(value) == 0:
+			c.nulls[from+i], digits[i], scales[i] = true, 0, 0
+		case kind == types.Decimal && len(value) > 4 && len(value) <= 8: // The digits are the end of the last four bytes.
+			unused := 8 * (8 - len(value)) & 31
+			digits[i] = int64(int32(binary.BigEndian.Uint32(value[len(value)-4:])) << unused >> unused)
+			scales[i] = int64(int32(binary.BigEndian.Uint32(value)))
+		default:
+			c.setDecimal(from+i, decodeExact(kind, value))
+		}
+	}
 }
 
 func (c *packerColumn) lengthen(rows int) {
@@ -122,17 +199,6 @@ func (c *packerColumn) lengthen(rows int) {
 	}
 	if c.ints = lengthened(c.ints, rows); c.class == Decimals {
 		c.scales = lengthened(c.scales, rows)
-	}
-}
-
-func (c *packerColumn) zero(r int) {
-	switch c.class {
-	case Floats:
-		c.floats[r] = 0
-	case Decimals:
-		c.setDecimal(r, Decimal{})
-	default:
-		c.ints[r] = 0
 	}
 }
 
@@ -150,8 +216,8 @@ func (c *packerColumn) setDecimal(r int, d Decimal) {
 // Encode returns the bytes of a column, which OpenPacked reads.
 func (p *Packer) Encode(column int, compression colcodec.Compression) []byte {
 	c := &p.columns[column]
+	p.Flush()
 	c.lengthen(p.Rows)
-	p.room = p.Rows
 	v := &Vector{Type: c.of, Class: c.class, Null: c.nulls}
 	switch {
 	case c.class == Ints:
