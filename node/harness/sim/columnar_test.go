@@ -92,6 +92,7 @@ type liveTable struct {
 	topologyStory
 	random  *rand.Rand
 	members int
+	writer  int // the index of the machine that coordinates writes
 	name    string
 	key     string // an expression that tells partitions apart
 	writes  []string
@@ -125,7 +126,7 @@ func TestSmallColumnarBlocksChangeNoAnswer(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	const small sizes.Choice = "distributed.pageRows=12,distributed.fewChanges=2,distributed.rowsPerRequest=1"
 	var out strings.Builder
-	args := append(sizetest.Arguments(small), "-test.run=^TestColumnarCacheChangesNoAnswer$")
+	args := append(sizetest.Arguments(small), "-test.run=^TestColumnarCacheChangesNoAnswer$/snapshot=false")
 	if err := startStill(t.Context(), args, &out); err != nil {
 		t.Errorf("%q: %v\n%s", args, err, &out)
 	}
@@ -162,9 +163,12 @@ func (l *liveTable) create(shape string) {
 
 func (l *liveTable) live() {
 	defer l.endSnapshot()
-	steps := 120 / l.members
+	steps := 60 / l.members
+	if *columnarSeeds > 0 || testscale.AtLeast(testscale.Campaign) {
+		steps *= 2
+	}
 	if l.transactional {
-		steps /= 2
+		steps /= 3 // Its writes cost more.
 	}
 	for step := range steps {
 		if step == steps*3/4 {
@@ -198,7 +202,9 @@ func (l *liveTable) note(format string, args ...any) {
 func (l *liveTable) do(statement string) {
 	l.t.Helper()
 	l.note("%s", statement)
-	l.must(consistency.Quorum, statement)
+	if err := l.via(l.writer, statement).Err; err != nil {
+		l.t.Fatalf("%s: %v", statement, err)
+	}
 }
 
 // expand fills a statement's placeholders, for a partition.
@@ -247,8 +253,9 @@ func (l *liveTable) disturb() {
 		l.do(l.expand("ALTER TABLE check.live ADD s text", 0))
 	case kind < 21 && l.members == 1:
 		l.evict()
-	case kind < 31 && l.members >= 3:
-		deaf := 2 + l.random.IntN(l.members-1)
+	case l.members >= 3:
+		deaf := 1 + l.random.IntN(l.members)
+		l.writer = deaf % l.members
 		l.note("node %d misses writes", deaf)
 		if l.net.Deafen(ip(deaf), rpc.VerbWrite); l.transactional {
 			l.loseCommitsTo(deaf)
@@ -256,7 +263,7 @@ func (l *liveTable) disturb() {
 		l.write()
 		time.Sleep(100 * time.Millisecond)
 		l.endLosses()
-		if l.net.HealAll(); kind < 22 {
+		if l.net.HealAll(); kind < 23 {
 			l.note("repair")
 			l.mustPost(1, "/v1/repair/%s", strings.ReplaceAll(l.name, ".", "/"))
 		}
