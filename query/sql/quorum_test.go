@@ -212,6 +212,13 @@ func TestQuorumHashesLittleOfALongPartition(t *testing.T) {
 	c := nodes[0]
 	c.params.Level = consistency.All
 	c.fill(20000, 1)
+	for from := 0; from < 3000; from += 200 { // A leaf is read without the partition's other range tombstones.
+		var batch strings.Builder
+		for i := from; i < from+200; i += 2 {
+			fmt.Fprintf(&batch, "DELETE FROM t WHERE k = 0 AND c >= %d AND c < %d;", i, i+1)
+		}
+		c.must("BEGIN UNLOGGED BATCH %s APPLY BATCH", batch.String())
+	}
 	const text = "EXPLAIN ANALYZE SELECT sum(v) FROM t x"
 	c.must(text)
 	cold := nodes.count(summed)
@@ -225,6 +232,17 @@ func TestQuorumHashesLittleOfALongPartition(t *testing.T) {
 		if n := nodes.count(summed) - before; n == 0 || n > cold/50 || !strings.Contains(plan, " 0 differed, 0 unconfirmed") {
 			t.Errorf("%s: %d of %d bytes were hashed again:\n%s", statement, n, cold, plan)
 		}
+	}
+}
+
+func TestQuorumScanOfAMemoryTableBlamesNoReplica(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	c := start(t, 3, 3)[0]
+	c.params.Level = consistency.Quorum
+	c.must("CREATE TABLE m (k int PRIMARY KEY) WITH memory = true")
+	c.must("INSERT INTO m (k) VALUES (1)")
+	if plan := c.must("EXPLAIN ANALYZE SELECT sum(k) FROM m x"); !strings.Contains(plan, "1 in scans that cannot use the cache") {
+		t.Error(plan)
 	}
 }
 

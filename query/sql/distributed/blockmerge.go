@@ -75,7 +75,11 @@ func (r *Runner) follow(ctx context.Context, key colcache.Key, old *block) (err 
 	eval.Check(r.Readable(view.Ring.Epoch(), &storage.ReadSpec{Storage: key.Table, Range: key.Tokens}))
 	b := *old
 	if r.refresh(ctx, &b, max(r.Now().Unix(), b.lastExpiry()), new(rowOrigins)) {
-		if b.unused += b.reread - old.reread; r.worthMerging(&b) && r.merge(ctx, b) {
+		changes := b.reread - old.reread
+		if b.unused += changes; changes > 0 {
+			b.hot = max(0, changes-max(b.changed()-old.changed(), old.Rows-b.Rows))
+		}
+		if r.worthMerging(old) && r.merge(ctx, b) { // A merge comes one run late, because it hides which rows are hot.
 			return nil
 		}
 		b.catchUp(slot.pace, b.lagging())
@@ -87,13 +91,13 @@ func (r *Runner) follow(ctx context.Context, key colcache.Key, old *block) (err 
 	return nil
 }
 
-// due reports whether a block has work for the background job.
+// due reports whether a block has work for the background job. Rows that keep changing are left to the next query.
 func (r *Runner) due(b *block) bool {
 	list, _, known := r.Changed(b.key.Table, b.Version, b.in)
 	if b.keys == nil && len(b.columns) == 0 { // Each refresh of an evicted block reads its keys.
-		return known && (len(list) >= fewChanges || b.Until < r.Now().Unix()-int64(fewChanges) || r.worthMerging(b))
+		return known && (len(list) >= fewChanges+2*b.hot || b.Until < r.Now().Unix()-int64(fewChanges) || r.worthMerging(b))
 	}
-	return known && (len(list) > 0 || b.Until <= r.Now().Unix() || r.worthMerging(b) || b.lagging() != nil)
+	return known && (len(list) > 2*b.hot || b.Until <= r.Now().Unix() || r.worthMerging(b) || b.lagging() != nil)
 }
 
 // lagging returns the selectors of the loaded columns that lack many changes.
@@ -106,8 +110,13 @@ func (b *block) lagging() (list []string) {
 	return list
 }
 
+// changed counts the fresh rows and the stable ones that have gone. An updated row is one of each.
+func (b *block) changed() int { return b.delta.Fresh + b.gone() }
+
+func (b *block) gone() int { return b.unchanged.Rows - (b.Rows - b.delta.Fresh) }
+
 func (r *Runner) worthMerging(b *block) bool {
-	changed := max(b.delta.Fresh, b.unchanged.Rows-(b.Rows-b.delta.Fresh))
+	changed := max(b.delta.Fresh, b.gone())
 	return changed >= max(fewChanges, b.Rows/mergeOneIn) || changed > 0 && (b.delta.Bytes() > maxDeltaBytes/4 ||
 		b.stored != nil && r.Now().Sub(time.Unix(b.stored.Written, 0)) > mergeAfter)
 }
@@ -133,7 +142,7 @@ func (r *Runner) merge(ctx context.Context, b block) bool {
 	// The last share comes first, so that a scan finds each that it is led to.
 	for _, share := range slices.Backward(b.divide()) {
 		merged := r.encodeShare(paceOf(ctx), &b, share, selectors, inMemory)
-		if merged.unused = b.unused; share.Key == b.key {
+		if merged.unused, merged.hot = b.unused, b.hot; share.Key == b.key {
 			r.blocks.Replace(b.key, r.blocks.Get(b.key), merged, merged.bytes())
 		} else {
 			r.keepBlock(share.Key, merged)
@@ -149,9 +158,21 @@ type blockShare struct {
 	keys  colcache.KeysWriter
 }
 
+// textBytes is the size of the loaded texts in a task's answer, where they have no dictionary.
+func (b *block) textBytes() (bytes int) {
+	for _, c := range b.columns {
+		if eval.ClassOf(c.Type()) == eval.Strings {
+			for _, text := range c.Unpack().S {
+				bytes += len(text)
+			}
+		}
+	}
+	return bytes
+}
+
 // divide returns equal shares of a block, which are not much larger than a new block. REQUIRES: all is loaded.
 func (b *block) divide() []*blockShare {
-	count := max(1, (b.Rows+pageRows/2)/pageRows, int(b.bytes()/(2*exec.MaxPage)))
+	count := max(1, (b.Rows+pageRows/2)/pageRows, max(int(b.bytes()), b.textBytes())/(2*exec.MaxPage))
 	rows := (b.Rows + count - 1) / count
 	begin := func(key colcache.Key, first int) *blockShare {
 		state := colcache.State{Next: b.Next, Version: b.Version, From: b.lastExpiry(), Until: colcache.Never}

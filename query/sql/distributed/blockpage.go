@@ -22,6 +22,9 @@ func (s *scan) cachedPage(ctx context.Context, t *task) (page, rowOrigin) {
 		return page{}, notCacheable
 	}
 	q := s.quorumOf(t)
+	if q == nil && (t.replaces != nil || s.node.Table.Options.Memory || s.terms.Level.IsSerial()) {
+		return page{}, notCacheable
+	}
 	if q == nil {
 		return page{}, notConfirmed
 	}

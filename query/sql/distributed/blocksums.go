@@ -21,6 +21,9 @@ const (
 	sumsSelector = "sums"
 	// storeSumsEvery bounds how often the sums of rows that keep changing are written.
 	storeSumsEvery = time.Minute
+	// expiryStep is the step, in seconds, of the time at which sums are computed, so that replicas nearly always use the
+	// same. That time is a step behind the clock, and thus before the start of most running queries.
+	expiryStep = 10
 )
 
 // sumsRequest asks a replica whether it stores the same as the sender in an interval of row keys.
@@ -83,7 +86,7 @@ func (r *Runner) cachedSums(key colcache.Key) block {
 	}
 	if stored := r.disk.Find(key); stored != nil {
 		if columns := r.disk.Read(stored, []string{sumsSelector}); columns != nil {
-			return block{State: colcache.State{Next: columns[0], Version: stored.Version}}
+			return block{State: colcache.State{Next: columns[0], Version: stored.Version, Until: stored.Until}}
 		}
 	}
 	return block{}
@@ -111,11 +114,12 @@ func (r *Runner) refreshSums(ctx context.Context, ring uint64, key colcache.Key,
 	if !known || purged && table.Series != nil { // Points take the horizon's timestamp.
 		old = nil
 	}
-	outdated := old == nil || purged || len(changed) > 0
+	now := (r.Now().Unix()/expiryStep - 1) * expiryStep
+	outdated := old == nil || purged || len(changed) > 0 || b.Until <= now
 	if b.Version = version; outdated {
-		m := summer{in: in, horizons: h, now: r.Now().Unix()}
+		m := summer{in: in, horizons: h, now: now}
 		b.Next = r.sumReplica(ctx, table, &m, old, changed)
-		b.unused += m.hashed
+		b.unused, b.Until = b.unused+m.hashed, sums(b.Next).expiry()
 	}
 	if eval.Check(r.Readable(ring, &spec)); outdated {
 		stored := r.disk.Find(key)
@@ -160,7 +164,7 @@ func (r *Runner) sumReplica(ctx context.Context, table *schema.Table, m *summer,
 func (r *Runner) storeSums(key colcache.Key, b *block) {
 	table, exists := r.Cluster.View().Catalog.TableByStorage(key.Table)
 	if exists && !table.Options.Memory && sums(b.Next).items() >= uint64(r.disk.MinRows) {
-		state := colcache.State{Version: b.Version, Until: colcache.Never}
+		state := colcache.State{Version: b.Version, Until: b.Until}
 		h := colcache.Header{Key: key, State: state, Written: r.Now().Unix()}
 		r.disk.Store(h, []colcache.Column{{Selector: sumsSelector, Data: b.Next}})
 	}

@@ -35,10 +35,11 @@ type summer struct {
 	in       rowkey.Interval
 	purge    row.Purge // It says when cells are due, and its horizon is unused.
 	horizons horizons
-	now      int64 // in seconds
+	now      int64 // Cells that have expired at this second are hashed without their values.
 
 	out    sums
-	hashed int // the leaves that were read
+	hashed int    // the leaves that were read
+	freed  []byte // scratch
 
 	// The open leaf begins at from, and has been read up to at.
 	open     leaf
@@ -58,8 +59,8 @@ func (l *leaf) add(o leaf) {
 	l.hash, l.items, l.due, l.expiry = l.hash+o.hash, l.items+o.items, min(l.due, o.due), min(l.expiry, o.expiry)
 }
 
-// refresh returns the sums after some intervals have changed. It reads only their leaves, and those that a new purge
-// horizon changes. Without old sums it reads everything.
+// refresh returns the sums after some intervals have changed. It reads only their leaves, and those that an expiry or
+// a new purge horizon changes. Without old sums it reads everything.
 func (m *summer) refresh(old sums, changed []rowkey.Interval) sums {
 	purged := old != nil && old.horizonEpoch() != m.horizons.epoch
 	if old == nil || purged && m.horizons.lowest < old.horizon() { // A lower horizon may show tombstones again.
@@ -72,7 +73,7 @@ func (m *summer) refresh(old sums, changed []rowkey.Interval) sums {
 			changed = changed[1:]
 		}
 		stale := l.hash == noSum || len(changed) > 0 && string(changed[0].From) < string(l.end) ||
-			purged && (l.due <= m.horizons.highest || l.expiry <= m.now)
+			l.expiry <= m.now || purged && l.due <= m.horizons.highest
 		if reading && !stale { // The leaf stays only if the one before it still ends at its start.
 			m.readTo(rowkey.Key(start))
 			reading = string(m.from) != string(start)
@@ -143,14 +144,17 @@ func (m *summer) enterPartition(r *row.PageReader) {
 	if r.Token != m.token || !bytes.Equal(r.Key, m.key) {
 		m.endPartition()
 	}
-	m.token, m.key, m.shared, m.ranges = r.Token, append(m.key[:0], r.Key...), emptyLeaf, nil
-	if len(r.Header.Ranges) > 0 { // They outlive the page.
-		m.ranges = eval.Must(row.DecodeHeader(bytes.Clone(r.HeaderBytes))).Ranges
+	m.token, m.key, m.shared = r.Token, append(m.key[:0], r.Key...), emptyLeaf
+	if len(r.Header.Ranges) > 0 { // They outlive the page, because the next may have only those that it overlaps.
+		more := eval.Must(row.DecodeHeader(bytes.Clone(r.HeaderBytes))).Ranges
+		earlier := sort.Search(len(m.ranges), func(i int) bool { return bytes.Compare(m.ranges[i].Start, more[0].Start) >= 0 })
+		m.ranges = append(m.ranges[:earlier], more...)
 	}
 	m.hasher.Partition(r.Token, r.Key)
-	if h := (row.Header{Deletion: r.Header.Deletion, Static: r.Header.Static}); !h.IsEmpty() {
+	static, expiry := m.free(r.Header.Static)
+	if h := (row.Header{Deletion: r.Header.Deletion, Static: static}); !h.IsEmpty() {
 		due, _ := m.purge.HeaderDue(&h)
-		m.shared = leaf{hash: m.hasher.Header(h.Append(nil)), items: 1, due: due, expiry: firstExpiry(h.Static)}
+		m.shared = leaf{hash: m.hasher.Header(h.Append(nil)), items: 1, due: due, expiry: expiry}
 	}
 }
 
@@ -165,16 +169,21 @@ func (m *summer) endPartition() {
 	m.shared, m.ranges = emptyLeaf, nil
 }
 
-func firstExpiry(v row.View) int64 {
-	if !v.HasExpiry() {
-		return row.Never
+// free returns a row without its expired values, which each replica frees at its own time, and its next expiry. The row
+// is valid until the next call.
+func (m *summer) free(v row.View) (row.View, int64) {
+	expired := v.ExpiredAt(m.now)
+	if expired.Cells > 0 {
+		m.freed = row.Free(m.freed[:0], v, m.now)
+		v = m.freed
 	}
-	return v.ExpiredAt(0).Next
+	return v, expired.Next
 }
 
 func (m *summer) addRow(clustering []byte, v row.View) {
+	v, expiry := m.free(v)
 	due, _ := m.purge.Due(v)
-	m.open.add(leaf{hash: m.hasher.Row(clustering, v), items: 1, due: due, expiry: firstExpiry(v)})
+	m.open.add(leaf{hash: m.hasher.Row(clustering, v), items: 1, due: due, expiry: expiry})
 	if !m.endsLeaf(clustering, len(v)) {
 		return
 	}

@@ -35,7 +35,7 @@ type leaf struct {
 	end         []byte // a rowkey.Key
 	hash, items uint64
 	due         int64 // the lowest purge horizon that changes it
-	expiry      int64 // the first second at which a sweep may free one of its values
+	expiry      int64 // the first second at which one of its hashed values expires
 }
 
 // horizons describe the purge horizons of an interval.
@@ -90,6 +90,17 @@ func (s sums) leaves(from rowkey.Key) iter.Seq2[[]byte, leaf] {
 			start, rest = end, rest[at+len(end):]
 		}
 	}
+}
+
+// expiry returns the first among the leaves.
+func (s sums) expiry() int64 {
+	first := int64(row.Never)
+	for _, l := range s.leaves("") {
+		if l.hash != noSum {
+			first = min(first, l.expiry)
+		}
+	}
+	return first
 }
 
 // hashes returns the hashes of the leaves, which is all that another replica needs to find the differences.

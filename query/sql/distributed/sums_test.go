@@ -54,6 +54,9 @@ func (f *fakeReplica) page(in rowkey.Interval) []byte {
 			continue
 		}
 		header := (&row.Purge{Horizon: f.horizons.lowest}).Header(new(eval.Must(row.DecodeHeader(f.headers[k]))))
+		header.Ranges = slices.DeleteFunc(header.Ranges, func(r row.RangeDeletion) bool {
+			return r.End != nil && p.Row(r.End) <= in.From
+		})
 		w.Partition(p.Static().Token(), p.Key(), header.Append(nil))
 		for _, c := range slices.Sorted(maps.Keys(rows)) {
 			if key := p.Row([]byte(c)); key >= in.From {
@@ -158,6 +161,34 @@ func TestSumsFindWhatDiffers(t *testing.T) {
 				f.checkFresh(t)
 			}
 		}
+	}
+}
+
+// Reads and repair take such replicas for equal, so nothing would end a difference of their sums.
+func TestSumsAgreeWhetherExpiredValuesAreFreedOrNot(t *testing.T) {
+	cell := row.Cell{Column: 1, Kind: row.Live, Timestamp: 1, Expiry: 100, TTL: 5, Value: []byte("brief")}
+	var builder row.Builder
+	builder.Reset()
+	builder.Add(cell)
+	full := builder.Append(nil)
+	freed := row.Free(nil, full, cell.Expiry)
+	sum := func(old sums, cells []byte, now int64) sums {
+		m := summer{in: fakeTokens, now: now, walk: func(_ rowkey.Interval, take func([]byte) *row.Position) {
+			var w row.PageWriter
+			w.Reset(nil)
+			w.Partition(0, []byte{0}, (&row.Header{Deletion: row.NoDeletion, Static: cells}).Append(nil))
+			w.Row([]byte{1}, cells)
+			take(w.Finish(nil))
+		}}
+		return m.refresh(old, nil)
+	}
+	setLeaves(t, 1<<20, 1<<20)
+	live := sum(nil, full, 99)
+	if live.expiry() != 100 || live.total() == sum(nil, freed, 99).total() {
+		t.Error("a value must count until it expires")
+	}
+	if expired := sum(live, full, 100); expired.expiry() != row.Never || !bytes.Equal(expired, sum(nil, freed, 100)) {
+		t.Error("an expired value must count as freed")
 	}
 }
 
