@@ -37,8 +37,8 @@ func TestColumnsOfAllKindsEqualTheTable(t *testing.T) {
 			"DELETE FROM @ WHERE k = 0 AND c = 4",
 		}},
 		{"k text, j int, v text, PRIMARY KEY ((k, j))", "", []string{
-			"INSERT INTO @ (k, j, v) VALUES ('a', #, '#')", "INSERT INTO @ (k, j) VALUES ('', 0)",
-			"DELETE FROM @ WHERE k = 'a' AND j = 7",
+			"INSERT INTO @ (k, j, v) VALUES ('#', #, '#')", "INSERT INTO @ (k, j) VALUES ('', 0)",
+			"DELETE FROM @ WHERE k = '7' AND j = 7",
 		}},
 	} {
 		c.must("CREATE TABLE t (%s) WITH column_blocks = true %s", kind.columns, kind.options)
