@@ -123,8 +123,10 @@ class Load:
                 duck.append(run_on_duckdb(self.db, queries))
         cpu, seconds = median(u.cpu for u in quiet), median(u.seconds for u in quiet)
         net = mean(live.cpu - live.writes * wait.cpu_per_write for wait, live in zip(waits, lives, strict=True))
+        own = mean(live.cpu - live.writes * wait.cpu / wait.writes for wait, live in zip(waits, lives, strict=True))
         return {
             "quiet round, CPU s": f"{cpu:.2f}",
+            "live round less the writes and the job, CPU s": beside(own, cpu),
             NET: beside(net, cpu),
             "live round with the writes, CPU s": beside(mean(u.cpu for u in lives), cpu),
             "live round, wall s": beside(mean(u.seconds for u in lives), seconds),

@@ -64,7 +64,10 @@ func TestColumnarScanPaysForChangedRows(t *testing.T) {
 				s.wantRereads("the first scan", rows, 0, func() {})
 				s.wantRereads("no write", 0, 0, func() {})
 				s.wantRereads("hot rows", 20, 20, func() {
-					s.upsert(strings.ReplaceAll(key, "n", "(1 + n % 20 * 401)"), 1, 1, 2000)
+					for range 10 {
+						s.upsert(strings.ReplaceAll(key, "n", "(1 + n % 20 * 401)"), 1, 1, 200)
+						time.Sleep(aMerge)
+					}
 				})
 				s.wantRereads("appends", 5, 25, func() { s.upsert(key, 1, rows+1, rows+5) })
 				s.wantRereads("TTLs", 60, 85, func() {
@@ -112,9 +115,11 @@ func TestColumnarBlocksSplitAndKeepTheirBounds(t *testing.T) {
 
 func TestColumnarJobFollowsOnlyScannedTables(t *testing.T) {
 	tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
+		written := 0
 		wantFollowed := func(when string, want int) {
 			before := s.metric(1, rereadRows) + s.metric(1, builtRows)
-			s.upsert("0, n", 1, 1, 10)
+			s.upsert("0, n", 1, written+1, written+10)
+			written += 10
 			time.Sleep(aMerge)
 			if got := s.metric(1, rereadRows) + s.metric(1, builtRows) - before; got != want {
 				s.t.Errorf("%s, the job read %d rows, want %d", when, got, want)
@@ -123,7 +128,7 @@ func TestColumnarJobFollowsOnlyScannedTables(t *testing.T) {
 		s.upsert("0, n", 0, 1, 5000)
 		wantFollowed("before any scan", 0)
 		for range 2 {
-			s.play("SQL: SELECT sum(v) FROM check.t x => 10")
+			s.play(fmt.Sprint("SQL: SELECT sum(v) FROM check.t x => ", written))
 			wantFollowed("after a scan", 10)
 			s.wantOrigins(consistency.One, "check.t", "5000 rows")
 			time.Sleep(10 * time.Minute)

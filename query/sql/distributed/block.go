@@ -39,6 +39,7 @@ type block struct {
 
 	reread int // changes that were applied to the stable rows
 	unused int // those that the background job has applied since the last query
+	hot    int // about how many of the job's last changes were to rows that had changed before
 }
 
 // stable describes the rows that a block had when it was built or merged. Immutable.
