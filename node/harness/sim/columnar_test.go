@@ -152,11 +152,14 @@ func (l *liveTable) create(shape string) {
 			l.append(p, longPartitionOf)
 		}
 	}
-	for i := range l.members {
+	for i := range l.machines {
 		l.settings[i+1] = func(c *config.Config) {
+			c.Purge = "off" // Once a sweep has freed an expired value, a query at an earlier time may or may not see it.
 			c.MaxHintsSizePerHost, c.SQLBlockCacheSize = 1, 1<<20
 			c.SQLBlockDiskSize = pick[config.Size](l.random, 0, 512<<10, 1<<30, 1<<30, 1<<30)
 		}
+	}
+	for i := range l.members {
 		l.restart(i + 1)
 	}
 }
