@@ -140,15 +140,21 @@ func horizonsOf(spans row.Spans[row.Horizon], tokens vnodes.Range) horizons {
 	return all
 }
 
-// sumReplica runs a summer on this node's replica. All of its reads share one wait for the writes in doubt.
+// sumReplica runs a summer on this node's replica. All of its reads share one wait for the writes in doubt, and one
+// task of the scheduler: beside requests, each leaf would otherwise queue for a slice of its own.
 func (r *Runner) sumReplica(ctx context.Context, table *schema.Table, m *summer, old sums, changed []rowkey.Interval) sums {
 	pages, release := r.pinnedPages(table)
 	defer release()
+	outer := paceInSlot(ctx)
+	outer.Pause()
+	defer outer.Resume()
+	ctx, task, end := sched.Join(context.WithValue(ctx, workerSlotKey{}, nil))
+	defer end()
 	var unsynced storage.Unsynced
 	m.purge.Dropped, m.purge.Hidden = table.Purgeable()
 	m.walk = func(in rowkey.Interval, take func([]byte) *row.Position) {
 		spec := storage.ReadSpec{Storage: table.Storage, ByteLimit: sumsPageBytes, Unsynced: &unsynced}
-		if restrict(&spec, in) {
+		if task.Checkpoint(); restrict(&spec, in) {
 			pages.walk(ctx, spec, func(page []byte) *row.Position {
 				r.stats.SummedBytes.Add(int64(len(page)))
 				return take(page)
@@ -156,7 +162,7 @@ func (r *Runner) sumReplica(ctx context.Context, table *schema.Table, m *summer,
 		}
 	}
 	s := m.refresh(old, changed)
-	paceInSlot(ctx).Wait(func() { eval.Check(unsynced.Await(ctx)) })
+	task.Wait(func() { eval.Check(unsynced.Await(ctx)) })
 	return s
 }
 

@@ -65,7 +65,11 @@ func (pages pageSource) walk(ctx context.Context, spec storage.ReadSpec, take fu
 	for more := true; more; more = spec.After != nil {
 		pace.Checkpoint()
 		eval.Check(ctx.Err())
-		pace.Wait(func() { *buf = eval.Must(pages(ctx, spec, *buf)) }) // The read has a task of its own.
+		if read := func() { *buf = eval.Must(pages(ctx, spec, *buf)) }; spec.OneRow() {
+			read()
+		} else { // A longer read has a task of its own.
+			pace.Wait(read)
+		}
 		spec.After = take(*buf).Clone()
 	}
 	if cap(*buf) <= maxPooledPage {
