@@ -120,6 +120,7 @@ func (r rowReader) nextReads(reads []intervalRead, list []rowkey.Interval, n int
 // readAhead reads the first pages of some reads at once. A read that was shed is repeated in its turn.
 func (r rowReader) readAhead(ctx context.Context, overlap *workers.Overlap, reads []intervalRead) {
 	overlap.Go(len(reads), func(i int) int {
+		eval.GrowStack()
 		page, err := r.pages(ctx, reads[i].spec, nil)
 		if err == nil {
 			reads[i].first = page

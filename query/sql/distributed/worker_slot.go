@@ -135,9 +135,13 @@ func idle(ctx context.Context, f func()) {
 }
 
 // pace is the eval.Pace of one goroutine.
-type pace struct{ sched.Task }
+type pace struct {
+	sched.Task
+	steps stepSizer
+	began time.Time // of the step; zero if it isn't timed
+}
 
-func newPace(ctx context.Context) *pace { return &pace{sched.Begin(ctx)} }
+func newPace(ctx context.Context) *pace { return &pace{Task: sched.Begin(ctx)} }
 
 // paceOf returns the pace of the task that ctx belongs to, or else a new one.
 func paceOf(ctx context.Context) *pace {
@@ -148,4 +152,46 @@ func paceOf(ctx context.Context) *pace {
 }
 
 // Rest implements eval.Pace.
-func (p *pace) Rest() { p.Checkpoint() }
+func (p *pace) Rest() {
+	if !p.Long() || !p.Hurried() {
+		p.began = time.Time{}
+		p.Checkpoint()
+		return
+	}
+	if !p.began.IsZero() {
+		p.steps.note(time.Since(p.began))
+	}
+	p.Checkpoint()
+	p.began = time.Now()
+}
+
+// Wait implements eval.Pace.
+func (p *pace) Wait(f func()) {
+	p.Task.Wait(f)
+	p.began = time.Time{}
+}
+
+// Stretch implements eval.Pace.
+func (p *pace) Stretch() int { return 1 + p.steps.extra }
+
+const (
+	// stepTime is the time between two checkpoints beside requests: half of the shortest slice.
+	stepTime = 50 * time.Microsecond
+	// stepsInSample cover the operators of a page at least once.
+	stepsInSample = 8
+	maxStretch    = 8
+)
+
+// stepSizer gives cheap work longer steps. A step has a fixed cost, and 256 cached rows take only microseconds.
+type stepSizer struct {
+	extra   int // the stretch, less one
+	steps   int
+	longest time.Duration
+}
+
+func (s *stepSizer) note(took time.Duration) {
+	if s.steps, s.longest = s.steps+1, max(s.longest, took); s.steps == stepsInSample || took > 2*stepTime {
+		fitting := int(time.Duration(1+s.extra) * stepTime / max(1, s.longest))
+		*s = stepSizer{extra: min(max(fitting, 1), maxStretch) - 1}
+	}
+}

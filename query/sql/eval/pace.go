@@ -13,6 +13,8 @@ type Pace interface {
 	Rest()
 	// Hurried reports whether others wait, so that steps should be short.
 	Hurried() bool
+	// Stretch returns how many times ShortRows make a short step of the work at hand.
+	Stretch() int
 	// Wait calls f, which isn't work.
 	Wait(f func())
 	// End says that the work is done. Afterwards nothing waits.
@@ -25,7 +27,7 @@ const (
 	ShortValues = 1024 // that are only moved
 )
 
-// hurriedRows is the size of a step while other requests wait.
+// hurriedRows is the size of the smallest step while other requests wait.
 var hurriedRows = sizes.Vary("eval.hurriedRows", ShortRows, 1)
 
 // Rest lets other requests run, if the run has a Pace.
@@ -47,7 +49,7 @@ func (x *Run) hurried() bool { return x.Pace != nil && x.Pace.Hurried() }
 // StepRows is how many rows to work on at a time.
 func (x *Run) StepRows() int {
 	if x.hurried() {
-		return min(hurriedRows, BatchRows)
+		return min(hurriedRows*x.Pace.Stretch(), BatchRows)
 	}
 	return BatchRows
 }
@@ -89,7 +91,7 @@ func moved[T any](x *Run, list []T, more int) []T {
 // Deliver passes an operator's batch to its consumer, in short steps if others wait, and reports whether more rows are
 // wanted. It skips an empty batch. What was charged for the batch is released afterwards.
 func (x *Run) Deliver(b *Batch, yield func(*Batch) bool) bool {
-	if x.Checkpoint(); b.N > hurriedRows && x.hurried() {
+	if x.Checkpoint(); b.N > hurriedRows && x.hurried() && b.N > x.StepRows() {
 		return x.handOn(b, func(b *Batch) bool { return x.DeliverInSteps(b, yield) })
 	}
 	return x.handOn(b, func(b *Batch) bool { return b.N == 0 || yield(b) })

@@ -12,6 +12,7 @@ import (
 type hurry struct{ rests int }
 
 func (h *hurry) Rest()         { h.rests++ }
+func (h *hurry) Stretch() int  { return 1 }
 func (h *hurry) Hurried() bool { return true }
 func (h *hurry) Wait(f func()) { f() }
 
