@@ -41,7 +41,7 @@ func (s *scan) cachedPage(ctx context.Context, t *task) (page, rowOrigin) {
 	if at := s.snapshotOf(s.node); at != nil { // last, so that it covers all that was compared
 		newer, _, known := s.Changed(b.key.Table, s.PinnedVersion(at.ID, b.key.Table), b.in)
 		if !known {
-			return page{}, afterSnapshot
+			return page{}, notYetCached // when the snapshot was taken
 		}
 		if differing = rowkey.Union(append(differing, newer...)); len(newer) > 0 {
 			why = afterSnapshot
