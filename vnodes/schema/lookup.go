@@ -30,8 +30,8 @@ func readReplicated(_, value string) (string, error) {
 // Everywhere reports a lookup table: all nodes that hold data hold all of it.
 func (o *TableOptions) Everywhere() bool { return o.Extra[optionReplicated] != "" }
 
-// ColumnBlocks reports whether SQL may keep copies of the table's columns. The copies are kept up to date token by
-// token, and one token of an ordered table may have any number of partitions.
+// ColumnBlocks reports whether SQL may keep copies of the table's columns. Where replicas differ, whole tokens may be
+// read again, and one token of an ordered table may have any number of partitions.
 func (o *TableOptions) ColumnBlocks() bool {
 	return o.Extra[optionBlocks] == "" && o.Extra[OptionOrdered] == ""
 }
