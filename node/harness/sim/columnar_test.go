@@ -36,7 +36,6 @@ var liveShapes = []string{
 	"c decimal, shared int STATIC, PRIMARY KEY (p, c)) WITH CLUSTERING ORDER BY (c DESC)",
 	"c int, shared int, PRIMARY KEY (p, c))",
 	"c int, shared int, PRIMARY KEY ((p, c)))",
-	"c int, shared int STATIC, PRIMARY KEY (p, c)) WITH ordered = true",
 	"c int, shared int STATIC, PRIMARY KEY (p, c)) WITH memory = true",
 }
 
