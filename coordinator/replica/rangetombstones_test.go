@@ -34,6 +34,10 @@ func withMailbox(t *testing.T, version byte, test func(b *mailbox)) {
 				b.check(e.Close())
 			}
 		}()
+		// These tests count what reads examine. An index's sweeper would add its own reads, and shape the header cache.
+		for _, e := range b.engines {
+			b.check(e.SetTables(map[row.StorageID]storage.TableKind{testStorage: storage.OnDisk}, 2))
+		}
 		test(b)
 	})
 }
