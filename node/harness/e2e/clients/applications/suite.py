@@ -78,6 +78,10 @@ def admin_in_browser(chromium: str, site: pathlib.Path) -> None:
             server.terminate()
 
 
+def django_under_traffic() -> None:
+    sh(sys.executable, HERE / "live.py", os.environ["PGHOST"])
+
+
 def kill_a_node() -> None:
     do("kill 3")
 
@@ -152,7 +156,7 @@ def typeorm() -> None:
     sh("node", HERE / "typeorm.js")
 
 
-CHECKS = django, kill_a_node, alembic, knex, start_it_again, sequelize, typeorm, jupyterhub, flyway, dbt
+CHECKS = django, django_under_traffic, kill_a_node, alembic, knex, start_it_again, sequelize, typeorm, jupyterhub, flyway, dbt
 try:
     run([check for check in CHECKS if check.__name__ in sys.argv[3:] or not sys.argv[3:]])
 finally:
