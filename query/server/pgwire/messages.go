@@ -3,6 +3,7 @@ package pgwire
 import (
 	"cmp"
 	"context"
+	"errors"
 	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -186,6 +187,22 @@ func (c *conn) simple(ctx context.Context, src source) error {
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
+	// The client has seen no columns yet, so a schema change that the statement has waited for may change them.
+	for range maxReplans {
+		if err := c.planAndRun(ctx, src); err != errReplan {
+			return err
+		}
+	}
+	return errResultType
+}
+
+// maxReplans bounds the attempts of a simple query. Each further one requires another schema change.
+const maxReplans = 4
+
+// errReplan says that a statement's columns have changed before it has run or sent anything.
+var errReplan = errors.New("the statement must be planned again")
+
+func (c *conn) planAndRun(ctx context.Context, src source) error {
 	st, err := c.prepare(ctx, src, nil)
 	if err != nil {
 		return err
@@ -195,7 +212,12 @@ func (c *conn) simple(ctx context.Context, src source) error {
 		bind.ResultFormatCodes = c.portals.byName[cmd.Name].formats // those of a BINARY cursor
 	}
 	p, err := c.bind(ctx, st, bind)
-	if err != nil {
+	if err == nil && st.plan != nil && p.columns != nil {
+		err = src.locate(c.start(ctx, p))
+	}
+	if st.plan != nil && errors.Is(err, errResultType) {
+		return errReplan
+	} else if err != nil {
 		return err
 	}
 	if p.columns != nil {
