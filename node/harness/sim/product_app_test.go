@@ -53,6 +53,7 @@ type productApp struct {
 	loads      []*load
 	alters     []*alteration
 	migrations []*migration
+	backfills  []*backfill
 	authors    []*author
 }
 
@@ -295,6 +296,7 @@ func (r *productRun) checkApp(via int) {
 	r.checkFolders(via)
 	r.checkLoads(via)
 	r.checkMigrations(via)
+	r.checkBackfills(via)
 	r.checkAuthors(via)
 }
 
@@ -351,7 +353,7 @@ func (q *request) String() string {
 // make its check pass for nothing.
 var clientRequests = []string{
 	"a transfer", "an audit", "a lock", "an item", "a deletion", "a claim", "a load", "an alteration", "a migration",
-	"a book", "a cascade", "a file", "a pruning",
+	"a book", "a cascade", "a file", "a pruning", "a backfill",
 }
 
 // countRequest counts a request once. An unknown outcome counts as skipped.

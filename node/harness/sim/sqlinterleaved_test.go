@@ -43,6 +43,9 @@ func TestInterleavedSchemaChanges(t *testing.T) {
 	var running sync.WaitGroup
 	processors := make(chan struct{}, runtime.NumCPU())
 	for i := range cmp.Or(*interleavings, testscale.Count[uint64](3, 10, 5000)) {
+		if *onlyOnline && !isOnline(*seed+i) {
+			continue
+		}
 		processors <- struct{}{}
 		running.Go(func() {
 			t.Run(fmt.Sprint(*seed+i), func(t *testing.T) { checkInterleaving(t, *seed+i) })
@@ -58,21 +61,24 @@ func checkInterleaving(t *testing.T, seed uint64) {
 	run := func(c sizes.Choice) error {
 		return runAlone("TestInterleavedSchemaChanges", c, &history, "-seed", fmt.Sprint(seed))
 	}
-	if err := run(sizesOf(seed)); err != nil {
+	choice := interleavedSizes(seed)
+	if err := run(choice); err != nil {
 		t.Fatalf("%v\nRepeat it with -run TestInterleavedSchemaChanges -interleavings 1 -seed %d\n%s", err, seed,
-			sizetest.Explain(sizesOf(seed), func(c sizes.Choice) bool { return run(c) != nil }))
+			sizetest.Explain(choice, func(c sizes.Choice) bool { return run(c) != nil }))
 	}
-	if first := history; *twice > 0 && seed%*twice == 0 && (run(sizesOf(seed)) != nil || history != first) {
+	if first := history; *twice > 0 && seed%*twice == 0 && (run(choice) != nil || history != first) {
 		t.Error("a second run has another history; compare the files of -story")
 	}
 }
 
-// interleaving is one seed. Clients delete only the rows up to sharedRows, so any other row proves its INSERT.
+// interleaving is one seed. Clients delete only rows with keys below 100, so any other row proves its INSERT.
 type interleaving struct {
 	story
 	statements [][2]string   // a few, so that they meet often
 	pace       time.Duration // the longest pause before a statement
 	losesLocks bool
+	tables     []string // Each statement has one of them.
+	changes    []string // The first client runs these online schema changes.
 
 	mu           sync.Mutex
 	log          []string
@@ -118,17 +124,23 @@ func (r *interleaving) run(seed uint64) {
 		r.statements = append(r.statements, interleavedDML[random.IntN(len(interleavedDML))],
 			interleavedDDL[random.IntN(len(interleavedDDL))])
 	}
+	if r.tables = []string{"a", "b"}; isOnline(seed) {
+		r.prepareOnline(random)
+	}
 	r.note("pauses up to %v, losing locks: %t", r.pace, r.losesLocks)
 	var clients sync.WaitGroup
 	for i := range r.machines {
 		c := &interleavedClient{interleaving: r, Rand: rand.New(rand.NewPCG(seed, uint64(i))), machine: i, id: 1000 * (i + 1)}
+		if i == 0 {
+			c.script = r.changes
+		}
 		clients.Go(func() {
 			for range 4 {
 				c.transact()
 			}
 		})
 	}
-	if random.IntN(3) == 0 {
+	if random.IntN(3) == 0 || isOnline(seed) && random.IntN(3) == 0 {
 		time.Sleep(time.Duration(random.Int64N(int64(200*time.Millisecond + 8*r.pace))))
 		victim := random.IntN(len(r.machines))
 		r.note("%d is killed", victim)
@@ -195,6 +207,7 @@ type interleavedClient struct {
 	life    *life    // of the machine, when the transaction began
 	id      int      // of its last statement; no other client has the same
 	drawn   []string // by its transaction, since the last ROLLBACK TO
+	script  []string // These statements come first, each as a transaction of its own.
 }
 
 // findFirstRow begins the queries that count the row which is never deleted.
@@ -236,8 +249,13 @@ var (
 )
 
 func (c *interleavedClient) statement() (text, probe string) {
+	if len(c.script) > 0 {
+		text, c.script = c.script[0], c.script[1:]
+		return text, ""
+	}
 	c.id++
-	pair, fill := c.statements[c.IntN(len(c.statements))], strings.NewReplacer("@", []string{"a", "b"}[c.IntN(2)], "#", fmt.Sprint(c.id))
+	pair := c.statements[c.IntN(len(c.statements))]
+	fill := strings.NewReplacer("@", c.tables[c.IntN(len(c.tables))], "#", fmt.Sprint(c.id))
 	for text = fill.Replace(pair[0]); strings.Contains(text, "?"); {
 		text = strings.Replace(text, "?", fmt.Sprint(1+c.IntN(sharedRows)), 1)
 	}
@@ -266,6 +284,9 @@ func (c *interleavedClient) send(session *sqlSession, text string) error {
 		c.t.Errorf("%s hangs", text)
 	}
 	c.note("%d: %s => %s %v (%v)", c.machine, text, got, err, time.Since(begun).Round(time.Millisecond))
+	if err != nil && sqlstate.Of(err) == sqlstate.SyntaxError {
+		c.t.Errorf("%s: %v", text, err)
+	}
 	if err == nil && strings.HasPrefix(text, "SELECT count") && !strings.HasPrefix(got, "1") {
 		c.t.Errorf("%s gives %s", text, got)
 	}
@@ -283,7 +304,7 @@ func (c *interleavedClient) transact() {
 		time.Sleep(time.Second)
 	}
 	level := []string{"read committed", "read committed", settings.RepeatableRead, settings.Serializable}[c.IntN(4)]
-	session, t, alone := c.begin(c.machine, level), &interleavedTransaction{}, c.IntN(4) == 0
+	session, t, alone := c.begin(c.machine, level), &interleavedTransaction{}, c.IntN(4) == 0 || len(c.script) > 0
 	defer session.close()
 	c.mu.Lock()
 	c.transactions = append(c.transactions, t)
@@ -397,23 +418,26 @@ func (r *interleaving) checkTable(name string) {
 		if e, labels := c.Enum(), catalog.Keyspaces["pg"].Enums["e"]; e != nil && !slices.Equal(e.Labels, labels) {
 			r.t.Errorf("column %s.%s has the labels %v, and its enum %v", name, c.Name, e.Labels, labels)
 		}
+		if c.Name == "d" {
+			r.checkDefault(count)
+		}
 		if c.NotNull() {
 			r.expect(count+c.Name+" IS NULL", "0")
 		}
 	}
 	r.expect(count+"e <> ALL (enum_range(e))", "0")
-	if t.HasConstraint("positive") {
+	if check := t.Constraints.RowCheck("positive"); check != nil && !check.NotValid {
 		r.expect(count+"v + 0 <= 0", "0")
 	}
-	if t.HasConstraint("link") {
+	if key := t.Constraints.ForeignKey("link"); key != nil && !key.NotValid {
 		r.expect(count+"parent NOT IN (SELECT k FROM pg.a)", "0")
 		for _, parent := range values("nullif(parent, k)") {
 			r.expect("DELETE FROM pg.a WHERE k = "+parent, sqlstate.ForeignKeyViolation)
 		}
 	}
 	if _, x := catalog.Keyspaces["pg"].Index(name + "_u"); x != nil {
+		r.expect("SELECT count(u + 0) - count(DISTINCT u + 0) FROM pg."+name, "0")
 		for _, u := range values("u") {
-			r.expect(count+"u + 0 = "+u, "1")
 			r.expect(count+"u = "+u, "1")
 			r.expect("INSERT INTO pg."+name+" (k, v, u) VALUES (-1, 1, "+u+")", sqlstate.UniqueViolation)
 		}
