@@ -107,6 +107,7 @@ func measureTransactions(m *metrics.Registry, s *txn.Stats, a *acceptor.Acceptor
 		{"nodedb_transactions_failed_total", "Transactions that failed with nothing written.", &s.Failed},
 		{"nodedb_transactions_unknown_total", "Transactions that timed out before their outcome was known.", &s.Unknown},
 		{"nodedb_transactions_snapshots_total", "Snapshots that this node has taken for SQL statements and transactions.", &s.Snapshots},
+		{"nodedb_transactions_reserved_waits_total", "Writes that waited because a large SQL transaction was committing their rows.", &s.Reserved},
 		{"nodedb_transactions_retries_total", "Times that this node ran a transaction again.", &s.Retries},
 		{"nodedb_transactions_conflicts_total",
 			"Times that a transaction lost a round, or waited for its turn, at a partition.", &s.Conflicts},

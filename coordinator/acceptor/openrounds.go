@@ -3,6 +3,8 @@ package acceptor
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/message"
@@ -15,8 +17,37 @@ import (
 
 // OpenWrites is OpenRounds for every proposal that writes something. more says that there may be further ones.
 func (a *Acceptor) OpenWrites(id row.StorageID, owned func(vnodes.Token, []byte) bool) (open []storage.ReadSpec, more bool, err error) {
+	if a.watchesAllWrites(id) {
+		return a.open.partitionsOf(id, owned), false, nil
+	}
 	open, err = a.OpenRounds(id, row.Horizon{Closed: row.Never - 1}, owned)
 	return open, len(open) >= PagePartitions, err
+}
+
+// watchesAllWrites reports whether each open write of a table is among the open votes, as snapshots require too. Then
+// the table's stored Paxos state need not be scanned.
+func (a *Acceptor) watchesAllWrites(id row.StorageID) bool {
+	t, exists := a.Cluster.View().Catalog.TableByStorage(id)
+	a.pins.mu.Lock()
+	defer a.pins.mu.Unlock()
+	return exists && !t.MayGetPlainWrites() && a.pins.ready && !slices.Contains(a.pins.damaged, id)
+}
+
+// partitionsOf returns the owned partitions of a table that have an open vote.
+func (o *openVotes) partitionsOf(id row.StorageID, owned func(vnodes.Token, []byte) bool) (open []storage.ReadSpec) {
+	o.mu.Lock()
+	names := slices.Collect(maps.Keys(o.byName))
+	o.mu.Unlock()
+	slices.Sort(names)
+	prefix := storage.TableEntry(id, "")
+	for _, name := range names {
+		if place, ok := strings.CutPrefix(name, prefix); ok {
+			if token, key := placeOf(place + acceptedEntry); owned(token, key) {
+				open = append(open, storage.ReadSpec{Storage: id, Token: token, Key: key, RowLimit: 1})
+			}
+		}
+	}
+	return open
 }
 
 // OpenRounds returns up to PagePartitions owned partitions with an accepted proposal that may yet be committed, and

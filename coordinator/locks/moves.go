@@ -182,6 +182,22 @@ type rowCopy struct {
 	claim claimRequest
 }
 
+// keeperState is what can give a row further keepers. While it stays the same, a renewal does not visit each row.
+type keeperState struct {
+	view    *view.View
+	leftOut []*vnodes.Node
+}
+
+func (s *Service) keeperState() keeperState {
+	state := keeperState{view: s.Cluster.View()}
+	for _, n := range state.view.Ring.Nodes() {
+		if !s.usable(n) || s.Cluster.Unhealthy(n.ID) {
+			state.leftOut = append(state.leftOut, n)
+		}
+	}
+	return state
+}
+
 // appendCopies adds claims for the keepers that lack this owner's rows. The caller must send them.
 func (o *Owner) appendCopies(copies []rowCopy) []rowCopy {
 	if !o.s.locksMove() || o.s.Cluster.Unhealthy(o.s.Self) || len(o.s.Cluster.View().Ring.Nodes()) == 1 {
@@ -189,10 +205,14 @@ func (o *Owner) appendCopies(copies []rowCopy) []rowCopy {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	state := o.s.keeperState()
+	same := state.view == o.copiedFor.view && slices.Equal(state.leftOut, o.copiedFor.leftOut)
+	o.copiedFor = state
 	for _, g := range o.grants {
-		if len(g.names) == 0 || !isRow(g.names[0]) {
+		if len(g.names) == 0 || !isRow(g.names[0]) || same && g.copied {
 			continue
 		}
+		g.copied = true
 		row := func(i int) Lock { return rowNamed(g.tables[i], g.names[i]) }
 		for _, gap := range o.s.gapsOf(g, len(g.names), g.everywhere, row) {
 			p := &part{id: o.s.newID(), host: gap.host, names: gap.names}

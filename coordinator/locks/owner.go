@@ -28,12 +28,15 @@ type Owner struct {
 	spreading []*grant         // those of them that spread
 	held      map[heldLock]int // by how many grants that end with the transaction
 	last      int64            // the number of the last grant
+	marked    int64            // the last savepoint
 	since     int64            // of the last request
 	waits     map[ID]*wait     // by claim
 
 	advisory int // how many of the grants are of advisory locks
 
 	registered bool // with the service
+
+	copiedFor keeperState // see grant.copied
 }
 
 type heldLock struct {
@@ -63,6 +66,7 @@ type grant struct {
 
 	// If it has rows, and names is not empty:
 	everywhere bool
+	copied     bool            // all keepers under Owner.copiedFor have been sent its rows
 	tables     []*schema.Table // of each name
 	oneTable   [1]*schema.Table
 
@@ -153,6 +157,14 @@ func (o *Owner) Acquire(ctx context.Context, r Request) (skipped []int, err erro
 		o.s.Stats.Timeouts.Add(1)
 	}
 	return skipped, err
+}
+
+// AwaitWriters waits for the transactions that are writing a table now. Later writers neither wait nor are waited for.
+// It requires feature.OnlineBuilds.
+func (o *Owner) AwaitWriters(ctx context.Context, t *schema.Table, timeout time.Duration) error {
+	defer o.ReleaseAfter(o.Mark())
+	_, err := o.Acquire(ctx, Request{Locks: []Lock{Table(t)}, Mode: SoleWriter, Policy: outwait, Timeout: timeout})
+	return err
 }
 
 func (r *Request) sort(places []int) {
@@ -451,6 +463,7 @@ const countedWait = 10 * time.Millisecond
 func (o *Owner) Mark() int64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.marked = o.last
 	return o.last
 }
 
@@ -617,7 +630,7 @@ func (o *Owner) upkeep() (parts []*part) {
 		g.parts = slices.DeleteFunc(g.parts, func(p *part) bool {
 			forgotten := p.forgotten.Load() && len(g.names) > 0
 			if forgotten {
-				gone = append(gone, p)
+				gone, g.copied = append(gone, p), false
 			} else if p.host.ID != o.s.Self && p.confirmed.Load() != 0 { // a claim that waits is sent again
 				parts = append(parts, p)
 			}

@@ -40,7 +40,8 @@ type ConditionalRequest struct {
 	// what to write; nil: nothing, and the request ends as a read. It is called again when the round was lost.
 	Decide func(page []byte, stamp int64) (*row.Mutation, error)
 
-	reads bool // Decide reads the partition by itself
+	reads      bool // Decide reads the partition by itself
+	endsRounds bool // Decide neither reads nor writes
 
 	// Alone keeps the request out of shared rounds, so that the rows of other requests cannot fill its page.
 	Alone bool
@@ -122,6 +123,10 @@ func (*ringMoved) Error() string { return "the token ring has changed" }
 
 // Conditional runs a request. Those for one partition that come meanwhile share the next rounds (group.go).
 func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) error {
+	return c.pastReservations(ctx, reservedPatience, func() error { return c.conditional(ctx, r) })
+}
+
+func (c *Coordinator) conditional(ctx context.Context, r *ConditionalRequest) error {
 	sched.From(ctx).AwaitsSync() // votes carry no class, so their coordinator counts them
 	if err := c.Clock.Trusted(); err != nil {
 		return &coordinator.ClockSkew{Why: err}
@@ -379,6 +384,7 @@ func (p *proposer) writeEntries(m *row.Mutation, before []byte) (end func(), err
 type promises []*message.PrepareReply
 
 func (p *proposer) prepare(ballot paxos.Ballot) (promises, error) {
+	p.probeMembers()
 	m := &message.PrepareMessage{Ballot: ballot, Whole: p.whole, Read: message.ReadMessage{Fence: p.fence(), Spec: specOf(p.group)}}
 	if p.proposed {
 		m.Lost = p.mine

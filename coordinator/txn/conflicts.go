@@ -23,6 +23,7 @@ type Stats struct {
 	Unknown   atomic.Int64 // timed out with votes open
 	Retries   atomic.Int64
 	Conflicts atomic.Int64 // rounds lost, and turns waited for, by partition
+	Reserved  atomic.Int64 // LWTs and transactions that met the rows of a large transaction's COMMIT
 	// RecoveredCommits and RecoveredAborts count recoveries by their result.
 	RecoveredCommits, RecoveredAborts atomic.Int64
 

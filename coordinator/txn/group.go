@@ -32,6 +32,10 @@ type member struct {
 	err   error // of its own Decide, or else of the group that another member has led
 
 	ownTimeout time.Duration // of coordinator.WithTimeout; equal within a group, which has one deadline
+
+	// Of the round under way (reserved.go).
+	probe    probe
+	reserved error
 }
 
 // groupStart ends the wait of an LWT or a transaction. It carries the group that the request is to lead, with itself
@@ -148,12 +152,18 @@ func decide(view *view.View, group []*member, page []byte, stamp int64) (*row.Mu
 	var all []*row.Mutation
 	size := 0
 	for i, m := range group {
+		if m.err = m.reserved; m.err != nil {
+			continue
+		}
 		var mutation *row.Mutation
 		mutation, m.err = m.r.Decide(page, stamp+2*int64(i)) // a collection that is set covers what lies one microsecond before
 		if m.err != nil || mutation == nil {
 			continue
 		}
 		if m.err = m.r.check(view, mutation); m.err != nil {
+			continue
+		}
+		if m.err = m.probe.checkWrite(m.r.Table, mutation, &m.r.Spec); m.err != nil {
 			continue
 		}
 		if size += mutation.Size(); size > maxGroupBytes && len(all) > 0 {

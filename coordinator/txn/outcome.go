@@ -53,6 +53,7 @@ func (p *proposer) nothing(origin paxos.Ballot, stamp int64) []byte {
 // endRounds sees to it that what a partition's replicas hold is all that its rounds so far come to.
 func (c *Coordinator) endRounds(ctx context.Context, r *ConditionalRequest) error {
 	r.Level, r.Decide = consistency.Quorum, func([]byte, int64) (*row.Mutation, error) { return nil, nil }
+	r.endsRounds = true
 	return c.Conditional(ctx, r)
 }
 

@@ -60,6 +60,9 @@ type Request struct {
 	Stale func(context.Context) error
 	// Large allows message.MaxLargeParticipants. It requires protocol version 16.
 	Large bool
+	// Draft, if set, says that the caller is committing this draft. The transaction passes the rows that the draft has
+	// reserved, and does not wait for those of another draft, which might be waiting too.
+	Draft string
 	// Span is the number of timestamps above Transaction.Stamp that the writes may use.
 	Span  int64
 	Trace [16]byte
@@ -84,6 +87,16 @@ type Transaction struct {
 // the writes take effect. After any other error nothing was written.
 // REQUIRES: the cluster version covers rpc.VerbMarkers.
 func (c *Coordinator) Transact(ctx context.Context, r *Request) error {
+	patience := reservedPatience
+	if r.Draft != "" {
+		patience = 0
+	} else if r.Large {
+		patience = SQLPatience
+	}
+	return c.pastReservations(ctx, patience, func() error { return c.transact(ctx, r) })
+}
+
+func (c *Coordinator) transact(ctx context.Context, r *Request) error {
 	sched.From(ctx).AwaitsSync()
 	if err := c.Clock.Trusted(); err != nil && !r.ReadOnly {
 		return &coordinator.ClockSkew{Why: err}

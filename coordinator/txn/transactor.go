@@ -200,6 +200,9 @@ func pagesOf(reads []*sliceRead) [][]byte {
 // fetch gets the pages that this attempt lacks, and charges for all of them.
 func (t *transactor) fetch() error {
 	t.allow(0) // Evaluate may have added participants
+	if err := t.probeReads(); err != nil {
+		return err
+	}
 	get := t.prepare
 	if t.view == nil {
 		get = t.readAtSerial
@@ -376,6 +379,9 @@ func (t *transactor) attempt() (*message.Vote, error) {
 		return nil, t.validate()
 	}
 	if err := checkPlanned(view, writes); err != nil {
+		return nil, err
+	}
+	if err := t.probeWrites(writes); err != nil {
 		return nil, err
 	}
 	if !t.hasRoom(writes) {
@@ -748,7 +754,7 @@ func (t *transactor) count(err error) {
 		stats.ReadOnly.Add(1)
 	case OutcomeUnknown(err):
 		stats.Unknown.Add(1)
-	default:
+	case reservedBy(err) == "":
 		stats.Failed.Add(1)
 	}
 	for _, p := range t.parts {

@@ -19,9 +19,14 @@ type SchemaChanged struct {
 	Keyspace, Table string
 	Change          string // a clause, such as "column n got a default"
 	Locked          bool   // the change is a lock, so the same write may succeed later
+	ReservedBy      string // the lock is only of the rows that this draft is committing
 }
 
 func (e *SchemaChanged) Error() string {
+	if e.ReservedBy != "" {
+		return fmt.Sprintf("a large transaction is committing the same rows of table %s.%s: run the statement again",
+			e.Keyspace, e.Table)
+	}
 	if e.Locked {
 		return fmt.Sprintf("table %s.%s is locked by a transaction that changes its schema: run the statement again", e.Keyspace, e.Table)
 	}
@@ -109,7 +114,7 @@ func (r *columnRules) allow(m *row.Mutation) bool {
 // allowCells checks the column's cell in a row. required says that the row must have one.
 func (r *columnRules) allowCells(cells row.View, required bool) bool {
 	from, to := cells.Span(r.column.ID)
-	if from == to {
+	if from == to || r.column.Missing != nil && len(cells.At(from).Path) > 0 { // no statement writes a row.UnsetCell
 		return !required
 	}
 	var value []byte

@@ -343,7 +343,7 @@ func statementOf(s *Session, planned *plan.Plan, p *exec.Params) transaction.Sta
 	case body.Compound:
 		st.Compound = true
 	case body.Write != nil:
-		st.Intent = body.Write.Intent()
+		st.Intent, st.MayFailLate = body.Write.Intent(), body.Write.MayFailLate
 	}
 	if t := s.Transaction; t != nil {
 		level := s.Settings.Value(settings.Isolation)
@@ -476,7 +476,7 @@ func (t *Transaction) runBuffered(ctx context.Context, e Engine, s step, p *exec
 		defer t.buffer.Unmark(before)
 	} else if s.mayRestart() {
 		before = t.openBuffer(e).Mark()
-		t.buffer.Unmark(before) // a large transaction does not restart, and so needs no layer for it
+		t.buffer.Unmark(before) // a restart is too rare to be worth a layer
 	}
 	view, err := t.view(ctx, e, s.about)
 	if err != nil {
@@ -489,7 +489,7 @@ func (t *Transaction) runBuffered(ctx context.Context, e Engine, s step, p *exec
 		if !transaction.IsConflict(err) {
 			break
 		}
-		if s.mayRestart() && !t.buffer.Large() && !t.buffer.Unbuffered() && t.draft == nil {
+		if s.mayRestart() && !t.buffer.Unbuffered() && (t.draft == nil || t.draft.HasOnlyRows()) && t.buffer.Forgot(before) == nil {
 			t.buffer.RollBackTo(before)
 		} else if !view.(*transaction.Overlay).MissedMovedRow() {
 			break
@@ -586,15 +586,25 @@ func (t *Transaction) commitAlone(ctx context.Context, e Engine, level consisten
 	return err
 }
 
+// tablesUnchanged ignores the new epochs that the commit of a large transaction gives to tables.
 func tablesUnchanged(e Engine, p *plan.Plan) bool {
-	return (&plan.Plan{Tables: p.Tables}).Valid(e.Executor().Schema())
+	names := e.Executor().Schema()
+	others := slices.DeleteFunc(slices.Clone(p.Tables), func(t *schema.Table) bool {
+		now, exists := names.Catalog.Table(t.Keyspace, t.Name)
+		return exists && now.Epoch != t.Epoch && now.SameButForEpoch(t) &&
+			len(names.Catalog.LinksTo(now)) == len(cmp.Or(p.Catalog, names.Catalog).LinksTo(t))
+	})
+	return (&plan.Plan{Tables: others}).Valid(names)
 }
 
 // persist calls try. After a conflict it runs the transaction's steps on a new buffer, and calls try again.
 func (t *Transaction) persist(ctx context.Context, e Engine, try func() error) error {
 	err := try()
 	for attempt, begun := 0, time.Now(); transaction.IsConflict(err); attempt++ {
-		if t.final || t.Block || t.buffer.Unbuffered() || t.buffer.Large() || time.Since(begun) > MaxRetryTime {
+		if t.final || t.Block || t.buffer.Unbuffered() || time.Since(begun) > MaxRetryTime {
+			break
+		}
+		if t.buffer.Large() && (!t.draft.HasOnlyRows() || t.draft.DiscardRows(ctx) != nil) {
 			break
 		}
 		select {

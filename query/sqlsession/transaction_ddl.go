@@ -87,7 +87,7 @@ func isAboutPlain(p *plan.Plan, catalog *schema.Catalog) bool {
 func (t *Transaction) define(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
 	var res *exec.Result
 	var err error
-	if !t.Block && t.Alone && t.buffer == nil {
+	if t.isOneStatement() {
 		if res, err = t.runOutside(ctx, e, s, planned, p); errors.Is(err, ddl.ErrNeedsDraft) && t.owner != nil {
 			for _, table := range namedBy(planned, e.Catalog()) { // nothing has run, and it locks and plans anew
 				t.owner.Release(locks.Table(table), locks.AccessShare)
@@ -454,8 +454,9 @@ func (t *Transaction) commitDraft(ctx context.Context, e Engine, level consisten
 		}
 	}
 	if visible == nil || !t.draft.Pending() || t.buffer.Large() {
+		staged := visible == nil && !t.buffer.Large() // A large transaction that runs again may be small then.
 		if err := t.commitRows(ctx, e, level); err != nil {
-			return "", rowsOnly(err, visible == nil || t.buffer.Large())
+			return "", rowsOnly(err, staged || t.buffer.Large())
 		}
 		return t.draft.Commit(ctx)
 	}

@@ -119,7 +119,9 @@ type Buffer struct {
 	unbuffered bool // a statement has written past the buffer
 
 	marks []int64         // of the savepoints and cursors that are in use, ascending
-	large []*schema.Table // those that it has locked, because it is large
+	large []*schema.Table // those that it writes, if it is large
+
+	sharing sharing
 }
 
 // Host is the session that runs a transaction.
@@ -197,6 +199,7 @@ func New(x *exec.Executor, memory *budget.Pool, host Host) *Buffer {
 		x: x, memory: memory.Open(), gate: newGate(), Schema: Schema{x: x},
 		tables: map[row.StorageID]*table{},
 	}
+	b.sharing.b, b.sharing.pool = b, memory
 	b.validator = validator{cluster: x.Cluster(), seed: maphash.MakeSeed(), began: x.Cluster().Seconds(), snapshot: &b.snapshot}
 	return b
 }
@@ -209,6 +212,7 @@ func (b *Buffer) Again(memory *budget.Pool, single bool) *Buffer {
 	next.Schema.fresh = b.Schema.fresh
 	next.spilled = single && b.failedSpill != nil
 	next.outgrown, next.retried = next.spilled, true
+	next.sharing.ended = b.sharing.ended || b.sharing.overtaken
 	return next
 }
 
@@ -579,9 +583,10 @@ func (b *Buffer) checkSchema() error {
 	for id, t := range b.tables {
 		now, exists := b.Schema.current(id)
 		switch {
+		case !exists && t.IsClaims() && !b.serial: // see forgetDroppedClaims
 		case !exists && (t.pending() || b.validates || b.keyShared || b.serial && len(b.log) > 0):
 			return conflict("table %s was dropped or truncated", t.title())
-		case exists && t.pending() && t.target && (!writtenAlike(t.Table, now) || b.Schema.hasNewChild(t)),
+		case exists && t.pending() && t.target && (!b.Schema.writtenAlike(t.Table, now) || b.Schema.hasNewChild(t)),
 			exists && len(t.layers) > 0 && !b.Schema.isCopying(now) && view.CheckPlanned(t.Table, now, nil) != nil:
 			return conflict("table %s was altered", t.title())
 		}

@@ -143,7 +143,7 @@ func (b *Buffer) guards(writes []coordinator.Write) (list []txn.Read) {
 // applied or none. After any other error of transactional tables, none is. A large transaction only passes its layers to
 // its draft, whose commit decides.
 func (b *Buffer) Commit(ctx context.Context, level consistency.Level) error {
-	if b.Large() {
+	if b.forgetDroppedClaims(); b.Large() {
 		if err := b.handOver(ctx); err != nil {
 			return exec.WireError(err)
 		}
@@ -174,6 +174,9 @@ func (b *Buffer) Commit(ctx context.Context, level consistency.Level) error {
 		return nil
 	}
 	e := *exec.WireError(err)
+	if IsConflict(&e) && !b.Large() && b.forgetDroppedClaims() {
+		return b.Commit(ctx, level)
+	}
 	if IsConflict(&e) && o != nil && b.Locks != nil {
 		for _, w := range o.writes {
 			b.Locks.Service().NoteConflict(w.Mutation.Storage)
@@ -206,6 +209,10 @@ func (o *outcome) stamped(stamp int64) ([]coordinator.Write, error) {
 func (b *Buffer) commitRound(ctx context.Context, o *outcome, level consistency.Level) error {
 	// Scans are repeated inside a round, which keeps the writers at their guards out.
 	r := &txn.Request{Level: level, ReadOnly: len(o.writes)+len(o.scans) == 0, Large: b.upgraded}
+	r.Draft = b.Schema.draft.Load().Reserver()
+	// The children of one parent don't wait for each other's locks, but all write the partition of its references.
+	sharesRow := func(k check) bool { return k.reads[0].need == shared }
+	r.Shareable = !b.serial && len(o.scans)+len(o.guards) == 0 && b.Schema.draft.Load() == nil && slices.ContainsFunc(o.checks, sharesRow)
 	if level.IsSerial() || o.guards != nil && level != consistency.All && level != consistency.EachQuorum {
 		r.Level = consistency.Quorum // that of rescan
 	}
@@ -299,7 +306,7 @@ var errNeedsOwnRound = errors.New("the commit cannot share a round")
 func (b *Buffer) commitPartition(ctx context.Context, k *check, m *row.Mutation, level consistency.Level) error {
 	r := &txn.ConditionalRequest{Serial: consistency.Serial, Level: level, Table: k.Table, Spec: k.spec(), Plain: true}
 	r.Decide = func(page []byte, stamp int64) (*row.Mutation, error) {
-		c, err := b.validator.contentsOf(page, nil, b.validator.began, k.Table.NextColumn)
+		c, err := b.validator.contentsOf(k.Table.Storage, page, nil, b.validator.began, k.Table.NextColumn)
 		switch {
 		case err != nil:
 		case c.stop != nil && !r.Alone: // a reread would miss the writes of the round's earlier members

@@ -31,6 +31,10 @@ func (b *Buffer) FollowSchema(change func() (altered []*schema.Table, err error)
 		if t == nil {
 			continue
 		}
+		unbuilt := func(x *schema.Index) bool { return x.Unique.Stage != schema.UniqueReady }
+		if t.pending() && slices.ContainsFunc(addedUnique(t.Table, now), unbuilt) { // the buffered rows have no claims in it
+			return conflict("table %s was altered", t.title())
+		}
 		t.Table = now
 		for i := range b.log {
 			if b.log[i].partition.table == t {
@@ -59,7 +63,8 @@ func (b *Buffer) ValidateDropped(ctx context.Context, before *schema.Catalog) er
 	}
 	scans := slices.DeleteFunc(slices.Clone(b.scans), func(s scan) bool { return dropped[s.spec.Storage] == nil })
 	b.mu.Unlock()
-	if len(o.checks)+len(o.early)+len(scans) == 0 {
+	logging := slices.DeleteFunc(b.sharing.logging(), func(t *table) bool { return dropped[t.Storage] == nil })
+	if len(o.checks)+len(o.early)+len(scans)+len(logging) == 0 {
 		return nil
 	}
 	for _, t := range dropped {
@@ -68,6 +73,9 @@ func (b *Buffer) ValidateDropped(ctx context.Context, before *schema.Catalog) er
 		}
 	}
 	err := b.validator.validate(ctx, consistency.Quorum, slices.Concat(o.checks, o.early), scans)
+	for i := 0; i < len(logging) && err == nil; i++ {
+		err = b.sharing.validate(ctx, logging[i])
+	}
 	if err != nil {
 		return exec.WireError(err)
 	}
@@ -93,6 +101,24 @@ func (b *Buffer) ForgetDroppedSince(before *schema.Catalog) {
 	})
 }
 
+// forgetDroppedClaims forgets the claims of the unique indexes that other sessions have dropped, and reports whether
+// there were any. A SERIALIZABLE transaction may have looked rows up by them, so for that they stay a conflict.
+func (b *Buffer) forgetDroppedClaims() (found bool) {
+	dropped := func(id row.StorageID) bool {
+		_, exists := b.Schema.current(id)
+		return !exists && b.tables[id].IsClaims() && !b.serial
+	}
+	b.mu.Lock()
+	for id := range b.tables {
+		found = found || dropped(id)
+	}
+	b.mu.Unlock()
+	if found {
+		b.forget(dropped)
+	}
+	return found
+}
+
 // forget discards the writes and reads of some tables. It calls goes with mu held.
 func (b *Buffer) forget(goes func(row.StorageID) bool) {
 	b.mu.Lock()
@@ -111,7 +137,8 @@ func (b *Buffer) forget(goes func(row.StorageID) bool) {
 }
 
 // forgetSaved forgets the writes to dropped tables that only ROLLBACK TO could need, before a spill.
-func (b *Buffer) forgetSaved() {
+func (v *Overlay) forgetSaved() {
+	b := v.b
 	b.mu.Lock()
 	if b.forgotten == nil {
 		b.forgotten = map[row.StorageID]int64{}

@@ -20,8 +20,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// A transaction that outgrows one round is large. It locks the tables that it writes, so that it needs no row locks and
-// nothing to validate there. It empties its buffer into layers, which are hidden tables of its draft.
+// A transaction that outgrows one round is large. It empties its buffer into layers, which are hidden tables of its
+// draft. sharing.go decides whether it also locks its tables, and then needs no row locks and nothing to validate there.
 
 var (
 	// A large transaction empties its buffer at so many bytes or rows.
@@ -39,8 +39,10 @@ const maxLayers = 16
 type layered struct {
 	layers  []*layer
 	written rowFilter // of the layers
+	logged  readLog   // while it is shared
+	owned   bool      // sharing.shares has found that it is not
 
-	// The survey of the table's stored rows spares a load the read of each new row.
+	// The survey of an owned table's stored rows spares a load the read of each new row.
 	stored              rowFilter
 	next                *row.Position
 	credit              int // rows that it may read
@@ -79,8 +81,8 @@ func (v *Overlay) mayGrow() bool {
 	return v.b.upgraded && v.b.Draft != nil && transactional && !v.Direct() && !v.s.KeepsSize
 }
 
-// unlocked returns those of some tables that the transaction has not locked for being large. REQUIRES: mu is held.
-func (b *Buffer) unlocked(tables []*schema.Table) (list []*schema.Table) {
+// unlisted returns those of some tables that a large transaction neither shares nor owns. REQUIRES: mu is held.
+func (b *Buffer) unlisted(tables []*schema.Table) (list []*schema.Table) {
 	for _, t := range tables {
 		same := func(other *schema.Table) bool { return other.Storage == t.Storage }
 		if !slices.ContainsFunc(b.large, same) && !slices.ContainsFunc(list, same) {
@@ -94,7 +96,7 @@ func (b *Buffer) unlocked(tables []*schema.Table) (list []*schema.Table) {
 func (b *Buffer) needsGrowth(tables []*schema.Table) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.large != nil && (b.isFull() || b.unlocked(tables) != nil)
+	return b.large != nil && (b.isFull() || b.unlisted(tables) != nil || b.sharing.isDue())
 }
 
 // isFull REQUIRES: mu is held.
@@ -102,8 +104,11 @@ func (b *Buffer) isFull() bool {
 	return b.bytes >= flushBytes || len(b.log) >= flushRows || b.rows >= flushRows
 }
 
-// grow makes the transaction large unless it is, locks the statement's tables, and empties a full buffer.
-func (v *Overlay) grow(ctx context.Context) error {
+// grow makes the transaction large unless it is, enlists the statement's tables, and empties a full buffer.
+func (v *Overlay) grow(ctx context.Context) error { return v.growFor(ctx, 0) }
+
+// growFor is grow before a known number of rows.
+func (v *Overlay) growFor(ctx context.Context, rows int) error {
 	b := v.b
 	b.gate.Lock()
 	defer b.gate.Unlock()
@@ -114,15 +119,13 @@ func (v *Overlay) grow(ctx context.Context) error {
 			tables = append(tables, t.Table)
 		}
 	}
-	tables, full := b.unlocked(tables), b.isFull()
+	tables, full := b.unlisted(tables), b.isFull()
 	b.mu.Unlock()
-	if tables != nil {
-		if err := v.lockTables(tables); err != nil {
-			return err
-		}
+	if err := v.enlist(tables, rows); err != nil || !full {
+		return err
 	}
-	if !full {
-		return nil
+	if len(b.sharing.shared) > 0 {
+		b.Locks.MergeRows(v.waits)
 	}
 	return b.flush(ctx)
 }
@@ -163,6 +166,9 @@ func (v *Overlay) lockTables(tables []*schema.Table) error {
 	if err := b.validator.validate(v.waits, consistency.Quorum, checks, nil); err != nil {
 		return err
 	}
+	if err := b.sharing.own(v.waits, tables); err != nil {
+		return err
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, k := range checks {
@@ -171,7 +177,6 @@ func (v *Overlay) lockTables(tables []*schema.Table) error {
 			p.pinnedBy, p.locks = 0, nil
 		}
 	}
-	b.large = append(b.large, tables...)
 	b.recount()
 	return nil
 }
@@ -216,6 +221,7 @@ func (b *Buffer) runs() (list []*run) {
 // flush moves the buffered writes into layers. After a failure the transaction can only roll back, because the layers may
 // have a part of them. REQUIRES: the gate is held exclusively, or no statement runs.
 func (b *Buffer) flush(ctx context.Context) error {
+	b.forgetDroppedClaims()
 	b.mu.Lock()
 	err := cmp.Or(b.failedFlush, b.checkSchema())
 	for _, t := range slices.Collect(maps.Values(b.tables)) {
@@ -325,23 +331,30 @@ func (b *Buffer) flushRun(ctx context.Context, r *run) error {
 	grown := 0
 	for i := range writes {
 		grown += t.written.add(&writes[i].Mutation)
+		if t.target && b.sharing.shares(t) {
+			b.sharing.rows += max(1, len(writes[i].Mutation.Rows))
+		}
 	}
 	return b.Charge(grown)
 }
 
-// dropLayers discards the layers after a savepoint. REQUIRES: mu is held.
+// dropLayers discards the layers and the logged reads after a savepoint. REQUIRES: mu is held.
 func (b *Buffer) dropLayers(mark int64) {
 	for _, t := range b.tables {
 		t.layers = slices.DeleteFunc(slices.Clone(t.layers), func(l *layer) bool { return l.first > mark })
+		b.sharing.forgetAfter(t, mark)
 	}
 }
 
-// handOver empties the buffer, and gives the layers to the draft.
+// handOver empties the buffer, validates the reads of shared tables, and gives the layers to the draft.
 func (b *Buffer) handOver(ctx context.Context) error {
 	if err := b.ahead.awaitClock(ctx, b.x.Cluster()); err != nil {
 		return err
 	}
 	if err := b.flush(ctx); err != nil {
+		return err
+	}
+	if err := b.sharing.reserve(ctx); err != nil {
 		return err
 	}
 	b.mu.Lock()
@@ -413,6 +426,12 @@ func (b *Buffer) isAbsent(ctx context.Context, r *txn.Read) (bool, error) {
 		return false, nil
 	}
 	t := b.tableOf(r.Table)
+	if b.sharing.shares(t) { // A survey would miss the rows that others insert after it.
+		return false, nil
+	}
+	if l := b.Schema.catalog().Link(t.Storage); l != nil && l.Building { // Entries arrive despite any lock.
+		return false, nil
+	}
 	t.credit += surveyPace
 	for !t.surveyed && !t.surveying && t.credit > -surveyRows {
 		if err := b.survey(ctx, t); err != nil {

@@ -23,7 +23,7 @@ import (
 
 const (
 	// MaxLockedRows is how many rows a statement locks one by one. Beyond them it locks their table.
-	MaxLockedRows = 65536
+	MaxLockedRows = 1 << 17
 	// A locked row is validated only while the transaction has fewer than maxFencedPartitions, which leaves room for its
 	// writes. maxLockBytes bounds what the tombstones write.
 	maxFencedPartitions = roundPartitionLimit / 4
@@ -166,6 +166,9 @@ func (v *Overlay) Lock(ctx context.Context, r *exec.LockRequest) (skipped []int,
 	if r.Writing {
 		ctx, mode = v.waits, v.writeMode(t)
 	}
+	if r.Writing && v.b.Large() { // Its logged reads account for the locks, and bound them.
+		return v.acquire(ctx, t, locks.Request{Locks: locksOf(t, r.Rows), Mode: mode, Policy: r.Policy})
+	}
 	if v.locked.Add(int64(len(r.Rows))) > MaxLockedRows && r.Policy == locks.Wait && v.b.Locks != nil {
 		whole := locks.Request{Locks: []locks.Lock{locks.Table(t)}, Mode: locks.Exclusive, Timeout: v.s.LockTimeout}
 		_, err := v.b.Locks.Acquire(ctx, whole)
@@ -221,7 +224,13 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 	if !l.fences(r) {
 		how = forgotten
 	}
-	page, err := l.stored(ctx, r, how)
+	page, err := l.fetch(ctx, r, how)
+	if err == nil {
+		page, err = l.pastReservation(ctx, r, page)
+	}
+	if err == nil && how != forgotten { // A round validates it, also in a large transaction.
+		err = l.b.noteRead(r, page, how)
+	}
 	if isOverflow(err) {
 		how, err = forgotten, nil
 	}

@@ -58,7 +58,7 @@ var maxNearbyReads = sizes.Vary("transaction.maxNearbyReads", 64, 1)
 func (v *Overlay) findNearby(ctx context.Context, r *coordinator.ReadRequest) ([]byte, error) {
 	b := v.b
 	b.mu.Lock()
-	full := b.pinned >= maxNearbyReads
+	full := b.pinned >= maxNearbyReads || b.large != nil
 	b.mu.Unlock()
 	first := v.s.Alone && v.finder.reads.Load() == 0 // see order
 	if full || first || r.Spec.Key == nil || !isOneRow(r) || b.retried || v.Direct() || v.strict() {
@@ -108,7 +108,7 @@ func (v *Overlay) mayGoDirect() bool {
 
 // levelOfRows returns the consistency level at which writes read the rows that they depend on.
 func (v *Overlay) levelOfRows(t *schema.Table) consistency.Level {
-	if v.b.Schema.isPrivate(t) {
+	if v.b.Schema.isPrivate(t) || !v.s.Locks && v.b.Large() {
 		return consistency.Quorum
 	}
 	if v.locksEverywhere(t) && spansDatacenters(v.Catalog(), t) { // the lock's last holder may have committed elsewhere
@@ -151,7 +151,7 @@ func (b *Buffer) isUnordered() bool {
 // would otherwise remove the rows that others insert until then.
 func (v *Overlay) readDeleted(ctx context.Context, w *coordinator.Write) error {
 	m := &w.Mutation
-	if m.Header == nil || v.s.Alone || !w.Table.Transactional() || v.b.Large() {
+	if m.Header == nil || v.s.Alone || !w.Table.Transactional() || v.b.sharing.owns(w.Table) {
 		return nil
 	}
 	header, err := row.DecodeHeader(m.Header)

@@ -31,6 +31,7 @@ type Statement struct {
 	Locks        bool // it has FOR UPDATE or FOR SHARE
 	Linked       bool // one of Writes has a foreign key or a deferrable index, or is referred to by a foreign key
 	Compound     bool // it has writes inside WITH
+	MayFailLate  bool // it can fail after its last write
 	LosesUpdates bool // it has PostgreSQL's READ COMMITTED: see settings.AllowLostUpdates
 	KeepsSize    bool // it must not make the transaction large
 	LockTimeout  time.Duration
@@ -322,10 +323,10 @@ func (v *Overlay) remember(r *coordinator.ReadRequest, page []byte, how need) (e
 		err = v.b.noteScan(r.Table, &r.Spec, page)
 	case how == overwritten:
 		if err = v.b.checkShown(r, page, v.s.Overwrites); err == nil {
-			err = v.b.noteRead(r, page, how)
+			err = v.noteRead(r, page, how)
 		}
 	default:
-		err = v.b.noteRead(r, page, how)
+		err = v.noteRead(r, page, how)
 	}
 	if how == strict && r.Snapshot != nil && isOverflow(err) {
 		return v.b.compareWhole(r.Table)

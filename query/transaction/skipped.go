@@ -5,7 +5,6 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/locks"
-	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -15,8 +14,8 @@ import (
 type skipping struct {
 	mark int64 // of the locks before the statement
 
-	mu    sync.Mutex
-	reads []txn.Read // from which writes were decided
+	mu   sync.Mutex
+	kept []locks.Lock // of the rows from which writes were decided
 }
 
 // pendingRead is a page that is remembered only if a write is decided from it.
@@ -45,14 +44,21 @@ func (v *Overlay) TryRow(t *schema.Table, token vnodes.Token, key, clustering []
 	return true
 }
 
-// storedRows is Overlay.stored for a decision. The reads of foreign keys are remembered in any case.
-func (d *decision) storedRows(r *coordinator.ReadRequest, how need) ([]byte, error) {
-	if postponed := d.skipping != nil && how == changed || d.tentative && how >= changed; !postponed {
-		return d.stored(d.ctx, r, how)
+// storedRows is Overlay.stored for a decision. The reads of foreign keys are remembered in any case. It reads
+// the page if that is nil.
+func (d *decision) storedRows(r *coordinator.ReadRequest, how need, page []byte) (_ []byte, err error) {
+	if page == nil {
+		if page, err = d.fetch(d.ctx, r, how); err != nil {
+			return nil, err
+		}
 	}
-	page, err := d.fetch(d.ctx, r, how)
-	if err != nil {
-		return nil, err
+	if how != forgotten {
+		if page, err = d.pastReservation(d.ctx, r, page); err != nil {
+			return nil, err
+		}
+	}
+	if postponed := d.skipping != nil && how == changed || d.tentative && how >= changed; !postponed {
+		return page, d.remember(r, page, how)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -62,13 +68,15 @@ func (d *decision) storedRows(r *coordinator.ReadRequest, how need) ([]byte, err
 
 // keep remembers the reads of a decision that has writes.
 func (d *decision) keep() error {
-	if d.b.Large() {
+	if d.skipping != nil && d.pending == nil && d.b.sharing.owns(d.s.Target) {
 		return nil
 	}
 	if d.skipping != nil {
 		d.skipping.mu.Lock()
 		defer d.skipping.mu.Unlock()
-		d.skipping.reads = append(d.skipping.reads, d.reads...)
+		for i := range d.reads {
+			d.skipping.kept = appendLocks(d.skipping.kept, &d.reads[i])
+		}
 	}
 	for _, p := range d.pending {
 		if err := d.remember(p.ReadRequest, p.page, p.how); err != nil {
@@ -80,12 +88,8 @@ func (d *decision) keep() error {
 
 // UnlockSkipped ends a statement: it releases the rows that ON CONFLICT DO NOTHING has left as they are.
 func (v *Overlay) UnlockSkipped() {
-	if v.skipping == nil || v.b.Large() {
+	if v.skipping == nil || v.b.sharing.owns(v.s.Target) {
 		return
 	}
-	var kept []locks.Lock
-	for i := range v.skipping.reads {
-		kept = appendLocks(kept, &v.skipping.reads[i])
-	}
-	v.b.Locks.ReleaseRows(v.waits, v.skipping.mark, locks.NoKeyUpdate, kept)
+	v.b.Locks.ReleaseRows(v.waits, v.skipping.mark, locks.NoKeyUpdate, v.skipping.kept)
 }

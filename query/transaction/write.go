@@ -18,7 +18,7 @@ import (
 )
 
 // Expect implements exec.Buffered. A single row is atomic without a buffer, and shares rounds with other clients. A
-// statement that is known to be large locks its table before it locks any row.
+// statement that is known to exceed MaxSharedRows locks its table before it locks any row.
 func (v *Overlay) Expect(rows int) error {
 	if rows == 1 {
 		v.expectOne()
@@ -26,11 +26,11 @@ func (v *Overlay) Expect(rows int) error {
 	if rows <= MaxRoundPartitions || rows <= MaxRoundRows && len(v.s.Target.Clustering) > 0 || !v.mayGrow() {
 		return nil
 	}
-	return v.grow(v.waits)
+	return v.growFor(v.waits, rows)
 }
 
 func (v *Overlay) expectOne() {
-	if v.s.Alone && !v.s.Serializable && !v.s.Locks && !v.s.Linked && !v.s.Compound && v.mayGoDirect() {
+	if v.s.Alone && !v.s.Serializable && !v.s.Locks && !v.s.Linked && !v.s.Compound && !v.s.MayFailLate && v.mayGoDirect() {
 		v.b.setUnordered(false)
 		v.direct.Store(true)
 	}
@@ -118,7 +118,7 @@ func (d *decision) read(reads ...txn.Read) (pages [][]byte, err error) {
 		}
 	}
 	if len(unread) == 1 {
-		pages[unread[0]], err = d.current(&reads[unread[0]])
+		pages[unread[0]], err = d.current(&reads[unread[0]], nil)
 	} else {
 		err = d.currentOfAll(slices.Clone(reads), slices.Clone(unread), pages) // so that one read stays on the stack
 	}
@@ -132,12 +132,35 @@ func (d *decision) read(reads ...txn.Read) (pages [][]byte, err error) {
 	return pages, err
 }
 
-// currentOfAll fills some places of pages in parallel.
+// currentOfAll fills some places of pages. What the bulk read leaves to be read, it reads in parallel.
 func (d *decision) currentOfAll(reads []txn.Read, places []int, pages [][]byte) error {
-	return inParallel(places, func(i *int) (err error) {
-		pages[*i], err = d.current(&reads[*i])
+	requests := make([]coordinator.ReadRequest, len(places))
+	for n, i := range places {
+		requests[n] = coordinator.ReadRequest{Level: d.levelOf(&reads[i]), Table: reads[i].Table, Spec: reads[i].Spec, Waits: true}
+	}
+	complete := func(i *int) (err error) {
+		pages[*i], err = d.current(&reads[*i], pages[*i])
 		return err
-	})
+	}
+	var waiting []int
+	for n, stored := range d.b.validator.fetchMany(d.ctx, requests) {
+		i := &places[n]
+		layers, _ := d.b.layersFor(&reads[*i].Spec, math.MaxInt64) // current returns the error
+		if pages[*i] = stored; stored == nil || layers != nil || d.s.Repeatable {
+			waiting = append(waiting, *i)
+		} else if err := complete(i); err != nil {
+			return err
+		}
+	}
+	return inParallel(waiting, complete)
+}
+
+func (d *decision) levelOf(read *txn.Read) consistency.Level {
+	level := d.levelOfRows(read.Table)
+	if read.Use == txn.UnlockedSerial && !d.b.Schema.isPrivate(read.Table) {
+		return consistency.Serial
+	}
+	return level
 }
 
 // isAbsent is the buffer's, for the tables that a large transaction has to itself.
@@ -162,10 +185,11 @@ func (v *Overlay) Peek(ctx context.Context, read txn.Read) ([]byte, error) {
 	return coordinator.ReadAndWait(ctx, v.Cluster.Read, r)
 }
 
-func (d *decision) current(read *txn.Read) ([]byte, error) {
+// current returns the page of a read. fetched is all of its stored rows, or nil if they have yet to be read.
+func (d *decision) current(read *txn.Read, fetched []byte) ([]byte, error) {
 	t, spec, how := read.Table, read.Spec, changed
 	switch {
-	case d.b.Large(), read.Use >= txn.Unlocked: // nobody else can write the tables of a large transaction
+	case read.Use >= txn.Unlocked, d.b.sharing.owns(t):
 		how = forgotten
 	case read.Use == txn.ForShare:
 		how = shared
@@ -176,13 +200,11 @@ func (d *decision) current(read *txn.Read) ([]byte, error) {
 	if spec.RowLimit > 0 && isTarget && d.b.PendingIn(t) { // the first stored rows may be deleted
 		spec.RowLimit = 0
 	}
-	level := d.levelOfRows(t)
-	if read.Use == txn.UnlockedSerial && !d.b.Schema.isPrivate(t) {
-		level = consistency.Serial
-	}
+	level := d.levelOf(read)
 	return whole(spec, func(spec storage.ReadSpec) ([]byte, error) {
 		r := &coordinator.ReadRequest{Level: level, Table: t, Spec: spec, Waits: true}
-		page, err := d.storedRows(r, how)
+		page, err := d.storedRows(r, how, fetched)
+		fetched = nil // The transaction's own writes may end the page early.
 		if err == nil {
 			err = d.keepIfAhead(&spec, page)
 		}
@@ -225,7 +247,10 @@ func (v *Overlay) decide(ctx context.Context, reads []txn.Read, evaluate func(*t
 		err = d.keep()
 	}
 	for i := 0; i < len(writes) && err == nil; i++ {
-		err = v.readDeleted(ctx, &writes[i])
+		// A batch has read the only row of each partition that it deletes.
+		if t := writes[i].Table; len(reads) < 2 || len(t.Clustering) > 0 || t.Storage != reads[0].Table.Storage {
+			err = v.readDeleted(ctx, &writes[i])
+		}
 	}
 	if err == nil {
 		err = v.b.add(writes, v.mayGrow())

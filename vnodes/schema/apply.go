@@ -48,7 +48,8 @@ func checkName(what, name string, most int) error {
 // itself and a zero Target, and so does a change that changes nothing. It is deterministic: the same on every node. Errors wrap the sentinels and read well to a
 // person.
 func (c *Catalog) Apply(ch *Change, epoch uint64) (*Catalog, Target, error) {
-	if t, ok := c.Table(ch.Keyspace, ch.Name); ok && ch.Op == TruncateTable && c.LockOf(t.Storage) != "" {
+	if t, ok := c.Table(ch.Keyspace, ch.Name); ok && ch.Op == TruncateTable &&
+		(c.LockOf(t.Storage) != "" || c.ReservationOf(t.Storage).Draft != "") {
 		return nil, Target{}, invalid("Table '%s.%s' is locked by a transaction: try again", t.Keyspace, t.Name)
 	}
 	next, target, err := c.applyUnsealed(ch, epoch)

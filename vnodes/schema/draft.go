@@ -33,6 +33,9 @@ type Draft struct {
 	Unlogged []row.StorageID
 	// Unapplied is the layers of a committed draft, until all their rows are in their tables.
 	Unapplied []Layer `msgpack:",omitempty"`
+	// Reserved is the layers whose rows no other transaction may write or rely on. One without From reserves no row, and
+	// only keeps other drafts and schema changes away from its table.
+	Reserved []Layer `msgpack:",omitempty"`
 }
 
 // DraftStage says how far a draft has come. Only append to this list: it is stored.
@@ -71,7 +74,7 @@ func (b EncodedChange) keyspace() string {
 // DraftStep says what a change of the Op ChangeDraft does. Only append to this list: it is stored.
 type DraftStep uint8
 
-// The steps of a draft. From PublishTables on, they are among the changes that a draft commits.
+// The steps of a draft. From PublishTables to ExpectTable, they are among the changes that a draft commits.
 const (
 	// BeginDraft creates a keyspace of the draft, with the change's name, replication and SQLChange.Schema, and
 	// applies Changes, which create its user types.
@@ -95,7 +98,8 @@ const (
 	// PublishTables moves the tables of Staging to the change's keyspace. If the change has an ID, they replace the
 	// tables that they are copies of.
 	PublishTables
-	// RenameIndex renames the index or materialized view Index.Name of the change's table to To.
+	// RenameIndex renames the index or materialized view Index.Name of the change's table to To. With Values, which
+	// requires feature.OnlineBuilds, a unique index becomes a constraint.
 	RenameIndex
 	// PublishKeyspace makes the change's keyspace, which BeginDraft has created, an ordinary one.
 	PublishKeyspace
@@ -104,6 +108,8 @@ const (
 	ExpectEnum
 	// ExpectTable changes nothing. It fails unless the change's table has Epoch, if that is not 0.
 	ExpectTable
+	// ReserveRows replaces Draft.Reserved with Layers. It requires feature.ReservedRows.
+	ReserveRows
 )
 
 // DraftChange is the part of a change of the Op ChangeDraft. The field names are stored.
@@ -319,6 +325,8 @@ func (e *edit) changeDraft() error {
 		return e.stageEmptyCopy(step)
 	case LockTables:
 		return e.lockTables(home, step.Tables)
+	case ReserveRows:
+		return e.reserveRows(home, step.Layers)
 	case AddUndo, KeepDraft, PrepareDraft:
 		if home == nil {
 			return errDraftAborted
@@ -336,7 +344,7 @@ func (e *edit) changeDraft() error {
 	case PublishKeyspace:
 		return e.publishKeyspace(step)
 	case RenameIndex:
-		return e.renameIndex(step.To)
+		return e.renameIndex(step.To, step.Values)
 	case ExpectEnum:
 		return e.expectEnum(step.Values)
 	case ExpectTable:
@@ -422,7 +430,7 @@ func (e *edit) commitDraft(d *Draft, step *DraftChange) error {
 	home, unlogged := *before.Keyspaces[d.ID], e.next.unlogged(before, d.ID)
 	if e.endDraft(d); len(unlogged)+len(step.Layers) > 0 {
 		home.Tables, home.Draft = TableSet{}, &Draft{ID: d.ID, Owner: d.Owner, Unlogged: unlogged, Unapplied: step.Layers}
-		e.keepLayers(e.from, home.Draft)
+		e.keepLayers(e.from, d, home.Draft)
 		e.next.Keyspaces[d.ID] = &home
 	}
 	return nil

@@ -20,7 +20,7 @@ func (c *Catalog) Public() *Catalog {
 }
 
 func (c *Catalog) hideDrafts() {
-	c.public, c.locks, c.publishing = nil, nil, nil
+	c.public, c.locks, c.publishing, c.reserved = nil, nil, nil, nil
 	drafts := c.allDrafts()
 	if drafts == nil {
 		return
@@ -33,6 +33,7 @@ func (c *Catalog) hideDrafts() {
 			}
 		}
 	}
+	c.noteReservations(drafts)
 	e := newEdit(c, nil, c.Epoch)
 	e.hide(drafts)
 	public := *c

@@ -74,35 +74,29 @@ func (c *Catalog) checkLayers(layers []Layer) error {
 	return nil
 }
 
-// keepLayers brings back the keyspaces of a committed draft's layers, and keeps their tables locked. The tables get a new
-// epoch, so that a replica knows of the commit before it takes a row.
-func (e *edit) keepLayers(before *Catalog, d *Draft) {
-	owner := func(t *Table, id row.StorageID) bool {
-		return t.Storage == id || slices.Contains(t.ConstraintStorages(), id)
-	}
+// keepLayers brings back the keyspaces of a committed draft's layers, and keeps their rows reserved or else their tables
+// locked. The tables get a new epoch, so that a replica knows of the commit before it takes a row.
+func (e *edit) keepLayers(before *Catalog, open, d *Draft) {
 	for _, l := range d.Unapplied {
 		d.Locked = append(d.Locked, l.To)
 		if from, ok := before.TableByStorage(l.From); ok {
 			e.next.Keyspaces[from.Keyspace] = before.Keyspaces[from.Keyspace]
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(e.next.Keyspaces)) {
-		k := e.next.Keyspaces[name]
-		for t := range k.Tables.All() {
-			if slices.ContainsFunc(d.Unapplied, func(l Layer) bool { return owner(t, l.To) }) {
-				d.Locked = append(d.Locked, t.Storage)
-				e.own(e.next.Keyspaces[name]).put(t.at(e.next.Epoch))
-			}
-		}
-	}
+	d.Reserved = open.Reserved
+	d.Locked = slices.DeleteFunc(append(d.Locked, e.renewOwners(d.Unapplied)...), func(id row.StorageID) bool {
+		return open.reserves(id) && !slices.Contains(open.Locked, id)
+	})
 }
 
-// checkPublishing refuses a change of a table while rows are published into it. A new index would miss some of them.
+// checkPublishing refuses a change of a table while rows are reserved in it or published into it. A new index would miss
+// some of them.
 func (c *Catalog) checkPublishing(before *Catalog) error {
-	for _, id := range slices.Sorted(maps.Keys(before.publishing)) {
+	for _, id := range append(slices.Sorted(maps.Keys(before.publishing)), slices.Sorted(maps.Keys(before.reserved))...) {
 		was, existed := before.TableByStorage(id)
 		now, exists := c.TableByStorage(id)
-		if existed && exists && c.publishing[id] && now.Epoch != was.Epoch {
+		committing := before.publishing[id] && c.publishing[id] || c.staysReserved(before, id)
+		if existed && exists && committing && now.Epoch != was.Epoch {
 			return &Error{Kind: ErrCommitting, Msg: fmt.Sprintf("A large transaction is committing to table '%s.%s': try again", now.Keyspace, now.Name)}
 		}
 	}

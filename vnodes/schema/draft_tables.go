@@ -144,7 +144,7 @@ func (k *Keyspace) checkNamesFree(t *Table) error {
 	return nil
 }
 
-func (e *edit) renameIndex(to string) error {
+func (e *edit) renameIndex(to string, constraint bool) error {
 	k, t, err := e.table()
 	if t == nil {
 		return err
@@ -153,7 +153,10 @@ func (e *edit) renameIndex(to string) error {
 	if i := slices.IndexFunc(t.Indexes, func(x *Index) bool { return x.Name == from }); i >= 0 {
 		renamed := *t.Indexes[i]
 		renamed.Name = to
-		if _, same := k.Index(to); same != nil {
+		if constraint {
+			renamed.Options = map[string]string{OptionConstraint: "true"}
+		}
+		if _, same := k.Index(to); same != nil && (!constraint || to != from) {
 			return indexExists(to)
 		}
 		n = t.withIndexes(e.next.Epoch, slices.Replace(slices.Clone(t.Indexes), i, i+1, &renamed))
@@ -183,7 +186,7 @@ func (e *edit) lockTables(d *Draft, tables []row.StorageID) error {
 	}
 	named := func(id row.StorageID) bool { return slices.Contains(tables, id) }
 	for _, other := range e.next.Keyspaces {
-		if other.Draft != nil && slices.ContainsFunc(other.Draft.Locked, named) {
+		if o := other.Draft; o != nil && (slices.ContainsFunc(o.Locked, named) || slices.ContainsFunc(tables, o.reserves)) {
 			return invalid("A table of keyspace '%s' is locked by another transaction", k.Name)
 		}
 	}

@@ -123,6 +123,8 @@ type Column struct {
 	Declaration
 	// HiddenUpTo is set if the column was dropped USING TIMESTAMP and added again: cells up to it don't count.
 	HiddenUpTo *int64
+	// Missing, if not nil, is the value of the rows that are older than the column (missing.go).
+	Missing *Missing
 }
 
 // Table is one version of a table. Immutable.
@@ -174,6 +176,7 @@ type Table struct {
 	// ReadBack is how many seconds into the past the table is read, if it is the copy in a history. It is not stored.
 	ReadBack int64
 
+	isClaims        bool
 	servesWholeRows bool // it is the copy in the history of a table with whole_rows
 
 	// Of a view, which is in no keyspace's Tables (View.Of); else nil.
@@ -185,6 +188,7 @@ type Table struct {
 
 	declared  []*Column // nil if it is Columns
 	hidden    row.Hidden
+	missing   []*Column
 	spellings bool
 }
 
@@ -253,6 +257,7 @@ func (t *Table) Index() *Table {
 	}
 	t.indexSeries()
 	t.hidden = HiddenOf(t.Columns)
+	t.missing = withMissing(t.Regulars)
 	t.spellings = slices.ContainsFunc(t.Clustering, func(c *Column) bool { return hasSpellings(c.Type) })
 	for _, c := range t.Columns {
 		if typed := c.declaredType(); typed != c.Type { // only in a new column, which no other table shares
@@ -311,7 +316,8 @@ type Catalog struct {
 	locks  map[row.StorageID]string // see LockOf
 
 	publishing map[row.StorageID]bool // see Publishing
-	summary    *summary               // until the catalog is sealed, that of the one that it came from; nil: none
+	reserved   map[row.StorageID]Reservation
+	summary    *summary // until the catalog is sealed, that of the one that it came from; nil: none
 
 	// The rest is set by seal.
 	sealed    bool

@@ -327,6 +327,9 @@ func (k *Keeper) page(ctx context.Context, t *schema.Table, w *task) (done bool,
 	if holder := k.Cluster.Catalog().LockOf(t.Storage); holder != "" && holder != t.Holder {
 		return false, errors.New("a transaction has locked the table")
 	}
+	if k.Cluster.Catalog().ReservationOf(t.Storage).Draft != "" {
+		return false, errors.New("a large transaction is committing to the table")
+	}
 	switch {
 	case w.suspended != 0:
 		return k.rebuild(ctx, t, w)

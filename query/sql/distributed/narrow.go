@@ -111,7 +111,10 @@ func (q *query) requireSnapshotOf(t *schema.Table, reads [][][]byte) {
 // index's entries, which are on all nodes.
 func (q *query) claimsFor(node *sql.Scan, keys *sql.Keys) *schema.Table {
 	w, t := q.whole, node.Table
-	if keys.Claims == nil || w == nil || w.repeatable || q.private || !q.isSpread(t) {
+	if keys.Claims == nil || w == nil || w.repeatable || q.private {
+		return nil
+	}
+	if !q.isSpread(t) && !w.Catalog().Publishing(t.Storage) { // The entries require a snapshot, which would wait.
 		return nil
 	}
 	now, exists := w.Catalog().TableByStorage(t.Storage)

@@ -61,6 +61,8 @@ type wholeReads struct {
 type unpinnedRead struct {
 	request coordinator.ReadRequest
 	page    []byte
+	// clearOf is the draft that had reserved rows of the table before the read, if the read meets none of them.
+	clearOf string
 }
 
 // Read implements exec.Cluster.
@@ -107,12 +109,20 @@ func (w *wholeReads) readUnpinned(ctx context.Context, asked *coordinator.ReadRe
 		w.clusterOf(r.Table).Read(ctx, &r, done)
 		return
 	}
+	catalog := w.Catalog()
+	clearOf := catalog.ReservationOf(r.Table.Storage).Draft
+	if clearOf != "" && txn.CheckReserved(ctx, catalog, w.Cluster.Read, r.Table, &r.Spec) != nil {
+		if clearOf = ""; catalog.Publishing(r.Table.Storage) {
+			done(nil, w.giveUp())
+			return
+		}
+	}
 	r.Room, r.Spec.Count, r.Spec.Columns, r.Spec.Also = nil, false, nil, nil // so that two reads of the same rows are equal
 	w.clusterOf(r.Table).Read(ctx, &r, func(page []byte, err error) {
 		w.quiet.check()
 		w.mu.Lock()
 		if err == nil {
-			w.reads = append(w.reads, unpinnedRead{r.Clone(), bytes.Clone(page)})
+			w.reads = append(w.reads, unpinnedRead{r.Clone(), bytes.Clone(page), clearOf})
 		}
 		if len(w.reads) > maxUnpinnedReads {
 			err = w.giveUp()
@@ -167,11 +177,23 @@ func (w *wholeReads) repeat(ctx context.Context, first *unpinnedRead) error {
 	w.clusterOf(r.Table).Read(ctx, &r, func(page []byte, err error) {
 		same <- err == nil && bytes.Equal(row.Comparable(page), row.Comparable(first.page))
 	})
-	now, exists := w.Catalog().TableByStorage(r.Table.Storage)
-	if !<-same || !exists || now.Epoch != r.Table.Epoch || w.isLockedByOther(r.Table) { // a large transaction has no round
+	if !<-same || w.mayMeetLayers(first) {
 		return w.giveUp()
 	}
 	return nil
+}
+
+// mayMeetLayers reports whether a large transaction, which has no round, may be writing the rows of a read or have done so.
+func (w *wholeReads) mayMeetLayers(read *unpinnedRead) bool {
+	catalog, t := w.Catalog(), read.request.Table
+	now, exists := catalog.TableByStorage(t.Storage)
+	if !exists || w.isLockedByOther(t) {
+		return true
+	}
+	if draft := catalog.ReservationOf(t.Storage).Draft; draft != "" {
+		return draft != read.clearOf
+	}
+	return now.Epoch != t.Epoch
 }
 
 func (w *wholeReads) isLockedByOther(t *schema.Table) bool {
@@ -204,15 +226,16 @@ func (q *query) readWhole(ctx context.Context, pins pinning) error {
 	q.whole = &wholeReads{Cluster: node, inner: q.scans.Cluster(), repeatable: repeatable, soleNode: q.alone()}
 	q.scans = q.scans.Around(q.whole)
 	publishing := func(t *schema.Table) bool { return node.Catalog().Publishing(t.Storage) }
+	locked := func(t *schema.Table) bool { return publishing(t) && q.whole.isLockedByOther(t) }
 	// Starting again would repeat a function's effects, or the scan of another table.
 	locksInJoin := q.Locks && len(q.Scans) > 1
 	pinned := pins.tables || q.isBehind(q.terms.Level)
-	if !pinned && !others && !q.Effects && !locksInJoin && !slices.ContainsFunc(tables, publishing) {
+	if !pinned && !others && !q.Effects && !locksInJoin && !slices.ContainsFunc(tables, locked) {
 		if pins.partitions == nil {
 			q.quiet = q.watchTables(tables)
 			q.whole.quiet = q.quiet
 		}
-		if q.quiet != nil || !q.Pins.Load() {
+		if q.quiet != nil || !q.Pins.Load() || slices.ContainsFunc(tables, publishing) { // A snapshot would wait.
 			return q.pinPartitions(ctx, pins.partitions)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -18,7 +19,7 @@ import (
 )
 
 // maxLockedFirst is up to how many rows a statement that reads them locks before it writes any. With more, it has its table.
-const maxLockedFirst = 32768
+const maxLockedFirst = 1 << 17
 
 // writing is the part of a query that writes.
 type writing struct {
@@ -69,9 +70,11 @@ func (q *query) Write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval
 		}
 		return
 	}
-	count := q.checkRows(x, w, input)
+	fills := w.Key == nil && !q.Compound && q.writer.TryFill(w.Table, q.params.Filling)
+	count := q.checkRows(x, w, input, fills)
+	activity.ProgressOf(x.Ctx).Phase("writing rows", int64(count))
 	q.confirmReads(x.Ctx)
-	if q.buffer != nil && (count > 1 || !w.Sweep && len(w.Arbiters) == 0) {
+	if q.buffer != nil && !fills && (count > 1 || !w.Sweep && len(w.Arbiters) == 0) {
 		x.Pace.Wait(func() { eval.Check(q.buffer.Expect(count)) })
 	}
 	if q.buffer != nil && w.Key != nil && count > 1 && count <= maxLockedFirst {
@@ -158,8 +161,9 @@ func unplaced(err error) error {
 	return &e
 }
 
-// checkRows counts and evaluates all rows, and fails if one of them would be refused.
-func (q *query) checkRows(x *eval.Run, w *sql.Write, input eval.Rows) (count int) {
+// checkRows counts and evaluates all rows, and fails if one of them would be refused. With onlyKeys, the writer
+// finds the other errors.
+func (q *query) checkRows(x *eval.Run, w *sql.Write, input eval.Rows, onlyKeys bool) (count int) {
 	if w.Repeated != nil {
 		for range operators.RowsOf(x, w.Repeated, nil) {
 			eval.FailAs("21000", "ON CONFLICT DO UPDATE cannot affect a row a second time: the statement has two rows with one key")
@@ -183,7 +187,9 @@ func (q *query) checkRows(x *eval.Run, w *sql.Write, input eval.Rows) (count int
 				} else if w.Kind == "DELETE" && w.Statics != nil && row[len(w.Table.PartitionKey)] == nil {
 					continue // static values without a row
 				}
-				eval.Check(unplaced(q.writer.Check(exec.Bound{Plan: s.Plan, Values: row, Unset: unset})))
+				if !onlyKeys {
+					eval.Check(unplaced(q.writer.Check(exec.Bound{Plan: s.Plan, Values: row, Unset: unset})))
+				}
 			}
 		})
 	}

@@ -44,6 +44,7 @@ type Draft struct {
 
 	layerKeyspaces map[string]string // by the stored keyspace that each is replicated like
 	layers         []schema.Layer    // see CommitLayers
+	reserved       bool              // the cluster may know of a reservation
 
 	holdsValues bool // see HoldsValues
 	kept        bool // Keep has changed what a rollback does
@@ -67,7 +68,7 @@ type pending struct {
 	copied []*schema.Table // the stored tables that a copy replaces, as they were when it was made
 	undo   int             // the length of Draft.undo at a savepoint
 
-	validated []*schema.Link // see validatedBy
+	validated []*validation // see validatedBy
 }
 
 // indexDrop is a pending DROP INDEX.
@@ -237,8 +238,8 @@ func (s *statement) postpone() error {
 	switch ch.Op {
 	case schema.AlterTable, schema.DropTable:
 		ch.ID = s.table.ID
-		if l := s.validatedBy(ch); l != nil {
-			p.validated = append(slices.Clip(p.validated), l)
+		if v := s.validatedBy(ch); v != nil {
+			p.validated = append(slices.Clip(p.validated), v)
 		}
 		copies := ch.More.SQL != nil && ch.More.SQL.ReadOnly != nil && *ch.More.SQL.ReadOnly
 		if stored := s.stored(s.table); copies && stored != nil && !s.Stages(stored) {

@@ -3,6 +3,7 @@ package draft
 import (
 	"context"
 	"errors"
+	"reflect"
 	"slices"
 	"time"
 
@@ -24,8 +25,8 @@ const (
 
 // LockFor locks the tables that a change drops, truncates or alters, as PostgreSQL does.
 func (d *Draft) LockFor(ctx context.Context, ch *schema.Change) error {
-	if l := d.validatedBy(ch); l != nil {
-		return d.await(ctx, l.Child, ToValidate)
+	if v := d.validatedBy(ch); v != nil {
+		return d.await(ctx, v.table, ToValidate)
 	}
 	k := d.Catalog().Keyspaces[ch.Keyspace]
 	switch {
@@ -44,21 +45,43 @@ func (d *Draft) LockFor(ctx context.Context, ch *schema.Change) error {
 	return nil
 }
 
-// validatedBy returns the stored foreign key that a change only marks as valid, in a table that the draft has not locked.
-// Otherwise it returns nil. Writers obey such a key already, so they can go on.
-func (d *Draft) validatedBy(ch *schema.Change) *schema.Link {
+// validation is a CHECK or a foreign key of a stored table that the transaction has validated.
+type validation struct {
+	table *schema.Table
+	name  string
+}
+
+// holdsFor reports whether the name still means the same constraint in a later version of the table.
+func (v *validation) holdsFor(now *schema.Table) bool {
+	if was := v.table.Constraints.ForeignKey(v.name); was != nil {
+		is := now.Constraints.ForeignKey(v.name)
+		return is != nil && is.References == was.References
+	}
+	is := now.Constraints.RowCheck(v.name)
+	return is != nil && reflect.DeepEqual(is.Condition, v.table.Constraints.RowCheck(v.name).Condition)
+}
+
+// validatedBy returns the stored constraint that a change only marks as valid, in a table that the draft has not locked.
+// Otherwise it returns nil. Writers obey such a constraint already, so they can go on.
+func (d *Draft) validatedBy(ch *schema.Change) *validation {
 	if !ch.More.Replace || ch.More.SQL == nil || ch.More.SQL.Constraint == nil || !d.keeper.x.Has(feature.Expectations) {
 		return nil
 	}
-	key := ch.More.SQL.Constraint.ForeignKey
-	if key == nil || key.NotValid {
+	t, exists := d.Catalog().Table(ch.Keyspace, ch.Name)
+	if !exists || d.holds(t) || d.Stages(t) {
 		return nil
 	}
-	l := d.keeper.cluster.Catalog().Link(key.References)
-	if l == nil || !l.NotValid || l.Deferrable != key.Deferrable || l.Deferred != key.Deferred || d.holds(l.Child) || d.Stages(l.Child) {
-		return nil
+	switch t, check, key := d.stored(t), ch.More.SQL.Constraint.Check, ch.More.SQL.Constraint.ForeignKey; {
+	case t == nil:
+	case check != nil && !check.NotValid && t.Constraints.RowCheck(check.Name) != nil && d.keeper.x.Has(feature.OnlineBuilds):
+		return &validation{t, check.Name}
+	case key != nil && !key.NotValid:
+		was := t.Constraints.ForeignKey(key.Name)
+		if was != nil && was.References == key.References && was.NotValid && was.Deferrable == key.Deferrable && was.Deferred == key.Deferred {
+			return &validation{t, key.Name}
+		}
 	}
-	return l
+	return nil
 }
 
 // Lock refuses other clients' writes to some tables until the draft ends. Except with ToDrop, the transaction's later
@@ -98,7 +121,7 @@ func (d *Draft) lock(ctx context.Context, purpose Purpose, find func() []*schema
 			return d.fence(ctx, tables)
 		case len(open) == 0:
 			return nil
-		case !d.keeper.Locked(d, open):
+		case !d.keeper.Locked(d, open) && !d.keeper.reserved(open):
 			switch err := d.take(ctx, open); {
 			case err == nil:
 				continue

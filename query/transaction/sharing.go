@@ -1,0 +1,284 @@
+package transaction
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// A large transaction either owns a table that it writes, by a lock in the catalog, or shares it with other writers. In
+// a shared table it locks rows and logs its reads, and COMMIT validates them while the layers reserve their rows.
+// DESIGN.md has the protocol.
+
+// MaxSharedRows is how many rows a large transaction writes before it locks its tables. Only tests change it.
+var MaxSharedRows = MaxLockedRows
+
+// minSharedBytes is how much memory the logged reads may take however short of memory the node is.
+const minSharedBytes = 16 << 20
+
+// sharing is the part of a Buffer that decides which tables it shares. The Buffer's mutex guards it.
+type sharing struct {
+	b    *Buffer
+	pool *budget.Pool
+
+	shared, owned []*schema.Table // together they are Buffer.large
+	rows          int             // that it has flushed for shared tables
+	bytes         int             // of their logged reads
+	postponed     int             // it does not try again to lock the shared tables before rows exceeds this
+	ended         bool            // it locks all tables from now on
+	overtaken     bool            // another writer has got past its row locks, so its next attempt locks the tables
+}
+
+// shares reports whether a large transaction has to validate its reads of a table, which may be a hidden one.
+// REQUIRES: mu is held.
+func (s *sharing) shares(t *table) bool {
+	if len(s.shared) == 0 || t.owned {
+		return false
+	}
+	t.owned = slices.ContainsFunc(s.owned, func(owner *schema.Table) bool {
+		now, exists := s.b.Schema.current(owner.Storage)
+		return owner.Storage == t.Storage || exists && slices.Contains(now.ConstraintStorages(), t.Storage)
+	})
+	return !t.owned
+}
+
+// owns reports whether the transaction is large, and nobody else can write a table that it writes.
+func (s *sharing) owns(t *schema.Table) bool {
+	s.b.mu.Lock()
+	defer s.b.mu.Unlock()
+	return s.b.large != nil && !s.shares(s.b.tableOf(t))
+}
+
+// outgrown reports whether sharing would cost too much, with some rows that are about to be written.
+// REQUIRES: mu is held.
+func (s *sharing) outgrown(coming int) bool {
+	short := int64(s.bytes) > s.b.memory.Limit()/2 || s.bytes > minSharedBytes && s.pool.Crowded()
+	return s.rows >= s.postponed && (short || s.rows+coming > MaxSharedRows)
+}
+
+// isDue reports whether the transaction should lock a table that it shares. REQUIRES: mu is held.
+func (s *sharing) isDue() bool {
+	return len(s.shared) > 0 && (s.outgrown(0) || slices.ContainsFunc(s.shared, s.b.Schema.isPrivate))
+}
+
+// enlist shares or locks the tables that a large transaction begins to write, and locks the shared ones if that is due.
+// A SERIALIZABLE transaction shares none, because any other writer would change what it has scanned.
+// REQUIRES: the gate is held exclusively.
+func (v *Overlay) enlist(tables []*schema.Table, coming int) error {
+	b, s := v.b, &v.b.sharing
+	if tables != nil {
+		b.Draft()
+	}
+	mustOwn := func(t *schema.Table) bool {
+		return s.ended || b.serial || b.Locks == nil || !b.x.Has(feature.ReservedRows) || t.MayGetPlainWrites() ||
+			b.Schema.isPrivate(t)
+	}
+	b.mu.Lock()
+	outgrown := s.outgrown(coming)
+	var required, optional []*schema.Table
+	for _, t := range slices.Concat(s.shared, tables) {
+		if mustOwn(t) {
+			required = append(required, t)
+		} else {
+			optional = append(optional, t)
+		}
+	}
+	err := s.share(b.unlisted(optional))
+	b.mu.Unlock()
+	if err == nil && required != nil {
+		err = v.lockTables(required)
+	}
+	if err != nil || optional == nil || !outgrown {
+		return err
+	}
+	err = v.lockTables(optional)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if s.ended = err == nil; sqlstate.Of(err) == sqlstate.DeadlockDetected { // a writer waits for one of its rows
+		s.postponed, err = 2*s.rows+MaxSharedRows, nil
+	}
+	return err
+}
+
+// share begins to share some tables. The pinned reads move to the logs, except for those of rows that a query has locked,
+// which a round still validates and marks. REQUIRES: mu is held.
+func (s *sharing) share(tables []*schema.Table) error {
+	if tables == nil {
+		return nil
+	}
+	b, bytes := s.b, 0
+	s.shared, b.large = append(s.shared, tables...), append(b.large, tables...)
+	for _, t := range b.tables {
+		if !t.Transactional() || !s.shares(t) {
+			continue
+		}
+		for p := range t.partitions.all {
+			if p.pinnedBy != 0 && len(p.locks) == 0 {
+				bytes += t.logged.takePinned(p)
+			}
+		}
+		slices.SortStableFunc(t.logged, func(p, q loggedRead) int { return cmp.Compare(p.number, q.number) })
+	}
+	b.recount()
+	return s.charge(bytes)
+}
+
+// own records that the transaction has locked some tables, and validates their logged reads for the last time.
+func (s *sharing) own(ctx context.Context, tables []*schema.Table) error {
+	b := s.b
+	for _, t := range s.logging() {
+		if b.Schema.isPrivate(t.Table) {
+			if err := s.validate(ctx, t); err != nil {
+				return err
+			}
+		}
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s.owned, b.large = append(s.owned, tables...), append(b.large, b.unlisted(tables)...)
+	s.shared = slices.DeleteFunc(s.shared, func(t *schema.Table) bool {
+		return slices.ContainsFunc(tables, func(locked *schema.Table) bool { return locked.Storage == t.Storage })
+	})
+	for _, t := range b.tables {
+		if !s.shares(t) && b.Schema.isPrivate(t.Table) {
+			s.forgetAfter(t, 0)
+		}
+	}
+	return nil
+}
+
+// logging returns the tables that have logged reads, or are shared and have layers.
+func (s *sharing) logging() (tables []*table) {
+	s.b.mu.Lock()
+	defer s.b.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(s.b.tables)) {
+		if t := s.b.tables[id]; len(t.logged) > 0 || len(t.layers) > 0 && s.shares(t) {
+			tables = append(tables, t)
+		}
+	}
+	return tables
+}
+
+// charge REQUIRES: mu is held.
+func (s *sharing) charge(bytes int) error {
+	s.bytes += bytes
+	return s.b.Charge(bytes)
+}
+
+// forgetAfter forgets the reads of a table after a savepoint. REQUIRES: mu is held.
+func (s *sharing) forgetAfter(t *table, mark int64) {
+	bytes := 0
+	for i := firstAfter(t.logged, mark); i < len(t.logged); i++ {
+		bytes += t.logged[i].cost()
+	}
+	s.b.memory.Release(int64(bytes))
+	if t.logged, s.bytes = cutAfter(t.logged, mark), s.bytes-bytes; len(t.logged) == 0 {
+		t.logged = nil
+	}
+}
+
+// noteRead remembers a page of one partition, in the log if a large transaction decides a write from it.
+func (v *Overlay) noteRead(r *coordinator.ReadRequest, page []byte, how need) error {
+	if how >= shared && v.b.Large() {
+		return v.b.sharing.logRead(r, page, how)
+	}
+	return v.b.noteRead(r, page, how)
+}
+
+// logRead is Buffer.noteRead for a page from which a large transaction decides its writes.
+func (s *sharing) logRead(asked *coordinator.ReadRequest, page []byte, how need) error {
+	b, spec := s.b, &asked.Spec
+	c, err := b.validator.partitionContents(spec, page, asked.Table.NextColumn)
+	if err != nil || c.stop != nil && !c.stop.Done && c.stop.Clustering == nil {
+		return err
+	}
+	r := loggedRead{
+		treeKey: treeKey{spec.Token, slices.Clone(spec.Key)}, window: windowOf(spec, spec.Key, c.stop).clone(),
+		bytes: len(page), unknown: asked.Table.NextColumn, depends: shareLocks,
+	}
+	if r.digest = c.ofWindow(r.window); how == shared {
+		r.depends = updateLocks
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	t := b.tableOf(asked.Table)
+	if p := t.partitions.get(r.treeKey); p != nil && how != overwritten {
+		if earlier := p.read(r.window); earlier != nil { // The write has seen the newest values: see checkShown.
+			earlier.columns = nil
+		}
+	}
+	r.number = b.last + 1
+	t.logged = append(t.logged, r)
+	return s.charge(r.cost())
+}
+
+// validate fails if a logged read of a table no longer holds. REQUIRES: no statement writes.
+func (s *sharing) validate(ctx context.Context, t *table) error {
+	if _, exists := s.b.x.Cluster().Catalog().TableByStorage(t.Storage); !exists {
+		return conflict("table %s was dropped or truncated", t.title())
+	}
+	err := s.b.validator.validateLog(ctx, t.Table, t.logged)
+	if IsConflict(err) {
+		s.overtaken = true
+		s.b.Locks.Service().NoteConflict(t.Storage)
+	}
+	return err
+}
+
+var rowsReserved, rowsValidated = fault.New("transaction/rows-reserved"), fault.New("transaction/rows-validated")
+
+// reserve reserves the rows that the transaction has written to shared tables, and then validates its reads of them.
+// REQUIRES: the buffer is empty.
+func (s *sharing) reserve(ctx context.Context) error {
+	list := s.logging()
+	if list == nil {
+		return nil
+	}
+	var tables []*schema.Table
+	var layers []schema.Layer
+	for _, t := range list {
+		tables = append(tables, t.Table)
+		for _, l := range t.layers {
+			layers = append(layers, schema.Layer{From: l.Storage, To: t.Storage})
+		}
+	}
+	if err := s.b.Schema.draft.Load().Reserve(ctx, tables, layers); err != nil {
+		return err
+	}
+	if err := cmp.Or(rowsReserved.Hit(), s.b.CheckSchema()); err != nil {
+		return err
+	}
+	for _, t := range list {
+		if err := s.validate(ctx, t); err != nil {
+			return err
+		}
+	}
+	return rowsValidated.Hit()
+}
+
+// pastReservation returns a page that a write is decided from. If another transaction is committing those rows although
+// this one has locked them, it waits and reads them again. A decision could otherwise rest on a half of that transaction,
+// such as the new marker of a deleted parent and the parent's old row.
+func (v *Overlay) pastReservation(ctx context.Context, r *coordinator.ReadRequest, page []byte) (_ []byte, err error) {
+	for err == nil && r.Spec.Key != nil && v.Catalog().AnyReservation() {
+		met := txn.CheckReserved(ctx, v.Catalog(), v.Cluster.Read, r.Table, &r.Spec)
+		if met == nil {
+			break
+		}
+		if !txn.AwaitReserved(v.waits, v.Catalog, met, time.Now().Add(cmp.Or(v.s.LockTimeout, txn.SQLPatience))) {
+			return nil, cmp.Or(context.Cause(v.waits), met)
+		}
+		page, err = v.b.validator.fetch(ctx, r)
+	}
+	return page, err
+}
