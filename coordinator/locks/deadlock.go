@@ -22,14 +22,8 @@ var errYield = errors.New("the request holds up a session that it waits for")
 
 // edges collects who waits for whom from all nodes that answer.
 func (s *Service) edges() (all []Edge) {
-	answers := []<-chan answer{s.ask(s.self, &request{Edges: true})}
-	for _, n := range s.Cluster.View().Ring.Nodes() {
-		if n.ID != s.Self && s.usable(n) {
-			answers = append(answers, s.ask(n, &request{Edges: true}))
-		}
-	}
-	for _, answered := range answers {
-		all = append(all, (<-answered).Edges...)
+	for _, a := range s.askAll(&request{Edges: true}) {
+		all = append(all, a.Edges...)
 	}
 	return slices.DeleteFunc(all, func(e Edge) bool { return e.Mode >= modes })
 }

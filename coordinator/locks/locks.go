@@ -86,6 +86,8 @@ type request struct {
 	Edges   bool          `msgpack:",omitempty"`
 	// Copies are row locks that their owners hold already. They require feature.MovingLocks, as For does.
 	Copies []claimRequest `msgpack:",omitempty"`
+	// Statuses asks for the host's locks. Older releases take it for an empty renewal.
+	Statuses bool `msgpack:",omitempty"`
 	// For names the host to which the receiver relays the request.
 	For *vnodes.HostID `msgpack:",omitempty"`
 }
@@ -97,6 +99,8 @@ type answer struct {
 	Edges   []Edge `msgpack:",omitempty"`
 	// Queues comes with Edges, from protocol version 17 on.
 	Queues []queuedAt `msgpack:",omitempty"`
+	// Statuses answers the request of that name.
+	Statuses []Status `msgpack:",omitempty"`
 	// JustStarted says that the host has run for less than a lease. Older releases neither send nor read it.
 	JustStarted bool `msgpack:",omitempty"`
 	// Unsettled says that the host has just started or is about to stop, so its grant alone does not lock a row.
@@ -131,6 +135,8 @@ func (s *Service) serve(r *request, reply func(answer)) {
 		s.table.acquire(r.Claim, time.Now(), func(a claimAnswer) {
 			reply(answer{Claim: a, JustStarted: time.Since(s.started) < Lease, Unsettled: s.unsettled()})
 		})
+	case r.Statuses:
+		reply(answer{Statuses: s.table.statuses()})
 	case r.Edges:
 		reply(answer{Edges: s.table.edges(), Queues: s.queues()})
 	default:

@@ -121,6 +121,20 @@ func (s *Service) ask(to *vnodes.Node, r *request) <-chan answer {
 	return answered
 }
 
+// askAll returns the answers of all nodes that can be asked.
+func (s *Service) askAll(r *request) (all []answer) {
+	answers := []<-chan answer{s.ask(s.self, r)}
+	for _, n := range s.Cluster.View().Ring.Nodes() {
+		if n.ID != s.Self && s.usable(n) {
+			answers = append(answers, s.ask(n, r))
+		}
+	}
+	for _, answered := range answers {
+		all = append(all, <-answered)
+	}
+	return all
+}
+
 // usable reports whether a node can be asked. Older releases host no locks.
 func (s *Service) usable(n *vnodes.Node) bool {
 	if n.ID == s.Self {
