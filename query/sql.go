@@ -2,7 +2,6 @@ package query
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/dialect"
@@ -130,13 +129,11 @@ func (e *Engine) keepViews(ctx context.Context, change *schema.Change, p *Params
 	if err != nil {
 		return nil, err
 	}
-	for _, pin := range pins {
+	for _, pin := range pins.Changes {
 		rewrite := &plan.Plan{Body: &plan.Change{Change: pin}, Kind: "CREATE VIEW"}
 		if _, err := e.exec.Run(ctx, rewrite, &Params{Level: p.Level, Timestamp: p.Timestamp}); err != nil {
 			return nil, err
 		}
-		warnings = append(warnings, fmt.Sprintf("The query of view %s.%s was rewritten with qualified names, "+
-			"so that it reads the same columns as before", pin.Keyspace, pin.Name))
 	}
-	return append(warnings, sql.FieldRenameWarnings(change, s)...), nil
+	return append(pins.Warnings, sql.FieldRenameWarnings(change, s)...), nil
 }

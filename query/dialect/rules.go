@@ -44,6 +44,7 @@ const (
 	LastingSequences
 	CopiedTypes
 	Privileges
+	FixedViews
 
 	FirstOfTables = SQLDefinitionsFirst
 )
@@ -51,7 +52,7 @@ const (
 // Since07 has the rules that changed what a correct program of release 0.6.0 does. They don't hold in a database with
 // the setting compatibility = 0.6, or before the upgrade from that release is finished.
 const Since07 Rules = 1<<NoUpserts | 1<<SQLComments | 1<<SQLTimestamps | 1<<PostgresInput | 1<<TruncatedNames |
-	1<<ExactTypes | 1<<LastingSequences | 1<<CopiedTypes | 1<<Privileges
+	1<<ExactTypes | 1<<LastingSequences | 1<<CopiedTypes | 1<<Privileges | 1<<FixedViews
 
 // Row says where a rule holds, and what it means to users.
 type Row struct {
@@ -149,4 +150,6 @@ var Table = [...]Row{
 		"its columns accept any value of the underlying type"},
 	Privileges: {everyone, Database, "new objects have owners, and `GRANT` gives only PostgreSQL's privileges",
 		"creators and grantees get CQL's permissions, such as `MODIFY`"},
+	FixedViews: {everyone, Database, "a view keeps the columns of `*` and the instants of its literals, and follows " +
+		"the renaming of a column", "`*` gains new columns, a literal is in the reader's time zone, and the renaming is refused"},
 }

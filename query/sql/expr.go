@@ -40,7 +40,7 @@ func (k *block) expr(e *syntax.Expr) *eval.Expr {
 		return k.number(e.Text)
 	case syntax.String, syntax.Null:
 		x := constant(text, e.Text)
-		if x.Value.Null[0], k.loose[x] = e.Kind == syntax.Null, true; k.literals != nil {
+		if x.Value.Null[0], k.loose[x] = e.Kind == syntax.Null, true; k.literals != nil && len(k.within) == 0 {
 			at, end := syntax.StringIn(k.source, e)
 			k.literals[x] = &Literal{At: at, End: end}
 		}
@@ -49,7 +49,9 @@ func (k *block) expr(e *syntax.Expr) *eval.Expr {
 	case syntax.Marker:
 		return k.markers[e.Index]
 	case syntax.Cast:
-		return declared(k.cast(e, k.exprs(e.Args)))
+		x := declared(k.cast(e, k.exprs(e.Args)))
+		k.noteElements(e.Args[0], x.Type)
+		return x
 	case syntax.Subquery:
 		return k.subquery(e)
 	}

@@ -3,7 +3,6 @@ package sql
 import (
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -14,13 +13,16 @@ import (
 )
 
 func (b *binder) from(f *syntax.From, s *scope) relation {
+	if f != nil && (f.Join == "" || f.Alias != "") {
+		defer b.nameScans(f, len(b.Scans))
+	}
 	switch {
 	case f == nil:
 		return relation{node: &operators.One{}}
 	case f.Join != "" && f.Alias != "":
 		r := b.join(f, s)
 		r.fields = slices.DeleteFunc(r.fields, func(f field) bool { return f.hidden })
-		return r.named(f)
+		return b.aliased(r, f)
 	case f.Join != "":
 		return b.join(f, s)
 	}
@@ -31,9 +33,9 @@ func (b *binder) from(f *syntax.From, s *scope) relation {
 		whole.Sample = nil
 		return b.sample(b.from(&whole, s), f, s)
 	case f.Lateral:
-		return b.query(f.Query, s.inner(s.before)).named(f)
+		return b.aliased(b.query(f.Query, s.inner(s.before)), f)
 	case f.Query != nil:
-		return b.query(f.Query, s).named(f)
+		return b.aliased(b.query(f.Query, s), f)
 	case f.Calls != nil:
 		return b.expand(relation{node: &operators.One{}}, f, s.inner(s.before))
 	}
@@ -41,7 +43,7 @@ func (b *binder) from(f *syntax.From, s *scope) relation {
 	for _, d := range slices.Backward(s.with) {
 		if f.Keyspace == "" && d.Alias == f.Name {
 			b.checkDefinition(f, d)
-			return b.read(d).named(f)
+			return b.aliased(b.read(d), f)
 		}
 	}
 	if r, ok := b.view(f); ok {
@@ -88,6 +90,7 @@ func (b *binder) table(f *syntax.From) relation {
 		scan.Selectors, r.fields = append(scan.Selectors, columnSelector(e, c.Name)), append(r.fields, field{Expr: e, name: c.Name, scan: scan})
 		r.fields[i].generated = i >= len(all.Columns)
 	}
+	b.noteSource(f, r)
 	if r = b.withArrays(r, scan.Table); b.past == nil { // indexes have only the present
 		scan.sorted = b.sortedIndexes(scan, r.fields)
 	}
@@ -120,13 +123,15 @@ func (b *binder) join(f *syntax.From, s *scope) relation {
 	case "inner":
 		k.node = &operators.Join{Inputs: []operators.Node{left.node, right.node}, On: on}
 		if isLateral {
-			k.node = filter(b.lateral(left.node, right.node, false), on...)
+			k.node = filter(b.lateral(left.node, right.node, false, true), on...)
 		}
 		k.where(f.On)
 		return relation{k.node, fields}
 	case "semi", "anti":
 		k.where(f.On)
-		a := b.apply(&operators.Apply{Input: left.node, Sub: filter(k.node, on...), Test: operators.Exists, As: b.column("matched", boolean)})
+		a := b.decorrelate(&operators.Apply{
+			Input: left.node, Sub: filter(k.node, on...), Test: operators.Exists, As: b.column("matched", boolean),
+		})
 		if f.Join == "anti" {
 			return relation{filter(a, eval.Not(a.As)), left.fields}
 		}
@@ -136,7 +141,7 @@ func (b *binder) join(f *syntax.From, s *scope) relation {
 		on = k.conjuncts(k.as(f.On, boolean))
 	}
 	if f.Join != "full" && dependsOn(k.node, left.node) {
-		j := b.lateral(left.node, filter(k.node, on...), true).(*operators.Lateral)
+		j := b.lateral(left.node, filter(k.node, on...), true, isLateral).(*operators.Lateral)
 		markNullable(fields, &j.Sub, operators.Outputs(j).Without(operators.Outputs(j.Input)))
 		return relation{j, fields}
 	}
@@ -183,7 +188,7 @@ func (b *binder) using(f *syntax.From, left, right []field) (fields []field, on 
 		}
 	}
 	if f.Natural {
-		b.noteUse(&syntax.Expr{At: f.At}, strings.Join(slices.Sorted(slices.Values(names)), ", "), "")
+		b.noteNatural(f, names)
 	}
 	for _, name := range names {
 		l, r := lookup(left, name), lookup(right, name)

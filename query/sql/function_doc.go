@@ -348,6 +348,7 @@ var functionDocs = []struct {
 		{"acldefault(kind, owner) → text[]\naclexplode(acl) → rows", "An owner's access control list; the privileges in such a list."},
 		{eachOf("pg_table_size pg_relation_size pg_total_relation_size", "(table) → bigint") + "\npg_database_size(database) → bigint",
 			"Estimated bytes on this node, without indexes."},
+		{"pg_blocking_pids(pid) → int[]", "The sessions for whose locks a session waits."},
 		{"pg_size_pretty(bytes) → text", "A size with a unit, such as `12 MB`."},
 		{"pg_encoding_to_char(number) → text\npg_char_to_encoding(name) → int", "Converts between an encoding's number and name."},
 		{"pg_client_encoding() → text\ngetdatabaseencoding() → text", "`UTF8`."},

@@ -32,7 +32,7 @@ func (b *binder) query(q *syntax.Query, s *scope) (r relation) {
 	sel, first := q.Select, len(b.Scans)
 	switch {
 	case sel != nil:
-		r = b.from(sel.From, s)
+		r = b.from(lockLimitedLaterals(sel.From, q.Locks), s)
 	case q.Values != nil:
 		r = b.values(q.Values, s)
 	case q.Op == "":
@@ -47,7 +47,7 @@ func (b *binder) query(q *syntax.Query, s *scope) (r relation) {
 	if q.Limit != nil && len(scans) == 1 && plan.SharesTokens(scans[0].Table) && sel.Where != nil && sel.Where.Has(isTokenCall) {
 		b.Cautions.Caution(plan.TokenPagingWarning(scans[0].Table))
 	}
-	return lock(b.selection(q, sel, r, s), q.Locks, r, scans)
+	return b.lock(b.selection(q, sel, r, s), q.Locks, scans)
 }
 
 func isTokenCall(e *syntax.Expr) bool { return e.Kind == syntax.Call && e.Text == "token" }
@@ -76,12 +76,12 @@ func (b *binder) rereadable(f *syntax.From, s *scope, several bool) *definition 
 // share binds a query that is computed once for all its readers, unless it depends on outer columns.
 func (b *binder) share(f *syntax.From, several bool, bind func() relation) *definition {
 	d, r := &definition{From: f, past: b.past}, bind()
-	if several && free(r.node).Empty() {
+	if several && free(r.node).Empty() || (isVolatile(r.node) || hasEffects(r.node)) && isIndependent(r.node) {
 		r.node = &operators.Shared{Name: f.Alias, Input: r.node, Columns: eval.ColumnsOf(r.exprs()...)}
 	} else {
 		d.again = bind
 	}
-	d.relation = r.named(f)
+	d.relation = b.aliased(r, f)
 	return d
 }
 
@@ -96,8 +96,10 @@ func (b *binder) recursion(f *syntax.From, s *scope) relation {
 	if !self.read {
 		return b.combine(f.Query, first, next)
 	}
+	b.prepareReruns(next.node)
 	next = b.report(next)
 	sameWidth(first, next)
+	b.noteNumbered(first.fields)
 	for i, c := range first.fields {
 		if t := b.common(c.Expr, next.fields[i].Expr); eval.ClassOf(t) != eval.ClassOf(c.Type) {
 			eval.FailAs(sqlstate.DatatypeMismatch,
@@ -187,7 +189,11 @@ func distinct(n operators.Node, columns ...*eval.Expr) *operators.Group {
 
 // combine is a set operation. INTERSECT and EXCEPT count how often each side has a row, and give it as often as follows from that.
 func (b *binder) combine(q *syntax.Query, left, right relation) relation {
-	b.at = q.Right.At
+	if b.at = q.Right.At; q.Op == "union" && q.All {
+		b.noteNumbered(slices.Concat(left.fields, right.fields))
+	} else {
+		b.noteRow(slices.Concat(left.fields, right.fields))
+	}
 	if sameWidth(left, right); q.Op == "union" {
 		r := b.union(left, right)
 		if !q.All {

@@ -66,6 +66,9 @@ func (b *binder) wholeRow(fields []field) *eval.Expr {
 	if fields = withoutGenerated(fields); len(fields) == 1 && fields[0].plain {
 		return fields[0].Expr
 	}
+	if fields[0].scan == nil { // as in PostgreSQL, the whole row of a table gains its new columns
+		b.noteRow(fields)
+	}
 	var names []string
 	for _, f := range fields {
 		names = append(names, f.name)
@@ -96,7 +99,9 @@ func (k *block) rowFields(e *syntax.Expr) (list []*eval.Expr) {
 	}
 	for _, a := range e.Args {
 		if a.Kind == syntax.Star {
-			list = append(list, relation{fields: k.star(a)}.exprs()...)
+			all := k.star(a)
+			k.noteRow(all)
+			list = append(list, relation{fields: all}.exprs()...)
 		} else {
 			list = append(list, k.expr(a))
 		}
@@ -157,6 +162,13 @@ func (b *binder) compareRows(op string, left, right []*eval.Expr) *eval.Expr {
 	default:
 		if last >= maxOrderedFields {
 			eval.FailAs("54011", "%s can compare rows of at most %d fields", op, maxOrderedFields)
+		}
+		if both := slices.Concat(left, right); volatile(both...) { // the condition uses them more than once
+			i := slices.IndexFunc(both, (*eval.Expr).Volatile)
+			value := both[i]
+			both[i] = b.columnFor("value", value.Type, value)
+			both[i].Collation = collationOf(value)
+			return eval.Let(both[i], value, b.compareRows(op, both[:len(left)], both[len(left):]))
 		}
 		// (a, b) > (x, y) is a >= x AND (a > x OR b > y), whose first part can narrow a scan.
 		rest := b.function(op, left[last], right[last])

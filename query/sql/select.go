@@ -87,6 +87,7 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 	lift.list(per)
 	r := b.project(relation{k.node, items})
 	list := r.node.(*operators.Project)
+	sortedBy := eval.KeysOf(order)
 	for i, o := range order {
 		if at := slices.IndexFunc(items, func(f field) bool { return f.Equal(o.By) }); at >= 0 {
 			order[i].By = r.fields[at].Expr
@@ -98,31 +99,24 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 		}
 	}
 	if sel.Distinct {
+		b.noteRow(items)
 		r.node = distinct(r.node, r.exprs()...)
 	}
-	keys := eval.ColumnsOf(eval.KeysOf(order)...)
+	computed, columns := slices.Concat(sortedBy, list.Exprs), slices.Concat(eval.KeysOf(order), r.exprs())
+	for i, e := range per {
+		if at := slices.IndexFunc(computed, e.WrittenAs); at >= 0 && e.Volatile() {
+			per[i] = columns[at]
+		}
+	}
+	keys := eval.ColumnsOf(slices.Concat(sortedBy, eval.KeysOf(order), per)...)
 	r.node = b.ordered(r.node, q, order, per, s)
-	if order != nil && per == nil && !sel.Distinct {
-		r.node = postponeEffects(list, r.node, keys)
+	if sorted := &r.node; order != nil && !sel.Distinct {
+		if limit, ok := r.node.(*operators.Limit); ok && limit.Per == nil { // the rows that OFFSET skips have effects too
+			sorted = &limit.Input
+		}
+		postponeEffects(list, sorted, keys)
 	}
 	return r
-}
-
-// postponeEffects moves the side effects of a select list above its sorted and limited rows, except for the sort keys.
-func postponeEffects(list *operators.Project, sorted operators.Node, keys eval.Set) operators.Node {
-	all, late := *list, &operators.Project{Input: sorted}
-	list.Exprs, list.As = nil, nil
-	for i, e := range all.Exprs {
-		to := list
-		if eval.AnyEffects(e) && !keys.Has(all.As[i]) {
-			to = late
-		}
-		to.Exprs, to.As = append(to.Exprs, e), append(to.As, all.As[i])
-	}
-	if late.Exprs == nil {
-		return sorted
-	}
-	return late
 }
 
 // ordered adds ORDER BY, DISTINCT ON (per), OFFSET and LIMIT.
@@ -159,11 +153,11 @@ func (k *block) limit(e *syntax.Expr) *eval.Expr {
 	if e == nil {
 		return nil
 	}
-	n := k.as(e, bigint)
-	if n.Volatile() {
-		eval.FailAs("0A000", "LIMIT and OFFSET cannot call a function such as random()")
+	n := k.expr(e)
+	if k.at = e.At; !k.fits(n, bigint) && !eval.IsNumber(n.Type) {
+		eval.FailAs(sqlstate.DatatypeMismatch, "%s is of type %s, but %s is required", n, n.Type, bigint)
 	}
-	return n
+	return k.convert(n, bigint)
 }
 
 // computed gives an expression a column, so that it is evaluated once for a row.
@@ -197,9 +191,9 @@ func (k *block) where(e *syntax.Expr) {
 		holds := k.rowSubquery(e, true)
 		k.node = filter(k.node, holds)
 	default:
-		holds := k.as(e, boolean)
+		holds := k.as(k.anyAsIn(e), boolean)
 		// As a join, IN takes part in the order of joins, and finds rows by key.
-		if a, ok := k.node.(*operators.Apply); ok && a.As == holds && a.Test == "=" && a.Domain == nil {
+		if a, ok := k.node.(*operators.Apply); ok && a.As == holds && a.Test == "=" && a.Domain == nil && !a.Left.Volatile() {
 			sub, value := k.computed(a.Sub, a.Value)
 			k.node, holds = &operators.Join{Inputs: []operators.Node{a.Input, distinct(sub, value)}}, eval.Compare("=", a.Left, value)
 		}
@@ -236,7 +230,7 @@ func (k *block) key(e *syntax.Expr, items []field) *eval.Expr {
 		if err != nil || n < 1 || n > len(items) {
 			eval.FailAs(sqlstate.InvalidColumnReference, "position %s is not in the select list", e.Text)
 		}
-		if k.notesNames() {
+		if k.noteNumbered(items); k.notesNames() {
 			k.viewNames.uses[e.At] = nameUse{origin: items[n-1].name}
 		}
 		return k.settle(items[n-1].Expr)

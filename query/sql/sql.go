@@ -125,7 +125,7 @@ type binder struct {
 	viewNames *viewBinding            // nil unless PinViews examines a view
 	tables    *tableUses              // nil unless a view's text is to be rewritten
 	labels    *labelFinder            // nil unless a label of an enum is to be renamed
-	literals  map[*eval.Expr]*Literal // the strings of a formula
+	literals  map[*eval.Expr]*Literal // the strings of a formula or of a new view
 	inSchema  bool                    // the text is an expression of a table's schema
 	timed     bool                    // it has asked for the time
 }
@@ -198,9 +198,11 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 	}
 	if b.Compound {
 		r.node = b.sequenceWrites(r)
+	} else if w := b.Write; w != nil && w.Returns { // the commit follows the first page, so no later one may fail
+		r.node, w.MayFailLate = b.materialized(r), !w.returnsStoredValues(r.node)
 	}
 	b.ReadsLate = b.AllWrites != nil && readsLate(r.node)
-	b.Root, b.Columns = b.place(b.push(r.node, nil), map[*operators.Shared]bool{}), r.exprs()
+	b.Root, b.Columns = b.place(b.noteLateConditions(b.push(r.node, nil)), map[*operators.Shared]bool{}), r.exprs()
 	b.OneRow = b.oneRow()
 	if b.Write != nil && !b.Compound {
 		b.Write.One = oneWriteOf(b.Statement)

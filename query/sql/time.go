@@ -166,6 +166,9 @@ func (b *binder) timeLiteral(e *eval.Expr, t *types.Type) *eval.Expr {
 		if inUTC := constant(t, s); !eval.IsArrayText(t, s) { // this also reports a bad element now
 			return inUTC
 		}
+		if l := b.literals[e]; l != nil && !b.inSchema {
+			l.Type = t
+		}
 		return eval.Cast(constant(eval.Texts, s), t)
 	}
 	v := b.inputOf().Parse(t, s)

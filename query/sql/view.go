@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -43,7 +44,9 @@ func (b *binder) changeView(st *syntax.Statement) {
 	b.plan.Kind, b.plan.Needs = "CREATE VIEW", append(b.plan.Needs, plan.Need{May: schema.MayCreate, On: schema.TablesResource(keyspace)})
 	if own := b.schema.Settings.OwnDatabase(); own != "" && b.schema.Catalog.DatabaseOf(keyspace) == own ||
 		dbname.IsTemporary(keyspace) {
-		st = b.withSchemas(st, keyspace)
+		if st = b.withSchemas(st, keyspace); b.has(dialect.FixedViews) {
+			st = b.withOffsets(st)
+		}
 	}
 	// A view that another role has created since is not replaced, because needsToReplace has not seen its owner.
 	isNew := b.schema.Catalog.HasPrivileges(keyspace) && b.schema.Catalog.SQLView(keyspace, v.Name) == ""
@@ -98,6 +101,7 @@ func (b *binder) view(f *syntax.From) (relation, bool) {
 	if b.at = f.At; err != nil {
 		eval.Failf("in view %s.%s: %w", keyspace, f.Name, err)
 	}
+	b.noteSource(f, r)
 	readAsOwner(b.plan, first, schema.TableResource(keyspace, f.Name))
 	b.plan.Qualified = b.plan.Qualified && f.Keyspace != ""
 	return r, true

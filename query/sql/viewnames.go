@@ -17,46 +17,77 @@ import (
 // Before such a change, each view is bound under the old schema and the new one. A name that would change its meaning
 // is pinned: the view is rewritten, for example from owner to t.owner. If that is not possible, the change is refused.
 
-// PinViews returns the changes that keep the views' meanings from one schema to the next, and the next schema with
-// them. They also keep the meanings under the first schema, so they can be applied before the change. A view that
-// reads something which the next schema lacks fails there.
-func PinViews(before, after *plan.Schema) (pinned *plan.Schema, changes []schema.Change, err error) {
+// Pins keep the views' meanings from one schema to the next.
+type Pins struct {
+	Changes  []schema.Change // they also keep the meanings under the first schema, so they can be applied before the change
+	Schema   *plan.Schema    // the next schema with the changes
+	Warnings []string
+
+	unpinned []viewName // the fixed views whose columns change all the same
+}
+
+// PinViews compares two schemas. A view that reads something which the next schema lacks fails there.
+func PinViews(before, after *plan.Schema) (Pins, error) {
 	from, to := *before, *after
-	for done := -1; done < len(changes); { // a view that is pinned may make the views that read it work again
-		done = len(changes)
-		for _, v := range viewsInBoth(from.Catalog, to.Catalog) {
-			definition, err := v.pin(&from, &to)
-			if err != nil {
-				return nil, nil, err
+	pins, views := Pins{Schema: &to}, innerFirst(before, viewsInBoth(before.Catalog, after.Catalog))
+	for done := -1; done < len(pins.Changes); { // a view that is pinned may make the views that read it work again
+		done, pins.unpinned = len(pins.Changes), nil
+		for _, v := range views {
+			if err := pins.add(v, &from); err != nil {
+				return Pins{}, err
 			}
-			if definition == from.Catalog.SQLView(v.keyspace, v.name) {
-				continue
-			}
-			ch := schema.Change{Op: schema.CreateSQLView, Keyspace: v.keyspace, Name: v.name, More: schema.More{Replace: true}}
-			ch.Options = map[string]string{schema.DefinitionOption: definition}
-			for _, s := range []*plan.Schema{&from, &to} {
-				if s.Catalog, _, err = s.Catalog.Apply(&ch, s.Catalog.Epoch+1); err != nil {
-					return nil, nil, v.errRebinds()
-				}
-			}
-			changes = append(changes, ch)
 		}
 	}
-	return &to, changes, nil
+	return pins, nil
+}
+
+// add pins a view in both schemas, if it requires that.
+func (p *Pins) add(v viewName, before *plan.Schema) (err error) {
+	definition, fixed := "", v.isFixed(before.Catalog)
+	if fixed {
+		if definition = v.pinColumns(before, p.Schema); definition == "" {
+			p.unpinned = append(p.unpinned, v)
+		}
+	}
+	if definition == "" {
+		definition, err = v.pin(before, p.Schema)
+	} else if failed := cmp.Or(before.Memory.Check(), p.Schema.Memory.Check()); failed != nil {
+		err = plan.MemoryError(failed)
+	}
+	if err != nil || definition == before.Catalog.SQLView(v.keyspace, v.name) {
+		return err
+	}
+	ch := ReplaceView(v.keyspace, v.name, definition)
+	for _, s := range []*plan.Schema{before, p.Schema} {
+		if s.Catalog, _, err = s.Catalog.Apply(&ch, s.Catalog.Epoch+1); err != nil {
+			return v.errRebinds()
+		}
+	}
+	if p.Changes = append(p.Changes, ch); !fixed {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("The query of view %s.%s was rewritten with qualified names, "+
+			"so that it reads the same columns as before", v.keyspace, v.name))
+	}
+	return nil
 }
 
 // PinViewsBefore is PinViews for a change that is about to be applied.
-func PinViewsBefore(ch *schema.Change, s *plan.Schema) ([]schema.Change, error) {
+func PinViewsBefore(ch *schema.Change, s *plan.Schema) (Pins, error) {
 	altersColumns := ch.Op == schema.AlterTable && len(ch.Columns)+len(ch.Dropped)+len(ch.Renamed) > 0
 	if !altersColumns && (ch.Op != schema.CreateSQLView || !ch.More.Replace) {
-		return nil, nil
+		return Pins{}, nil
 	}
 	after := *s
 	if after.Catalog, _, _ = s.Catalog.Apply(ch, s.Catalog.Epoch+1); after.Catalog == nil {
-		return nil, nil // the metadata log reports what is wrong with the change
+		return Pins{}, nil // the metadata log reports what is wrong with the change
 	}
-	_, changes, err := PinViews(s, &after)
-	return changes, err
+	pins, err := PinViews(s, &after)
+	if len(ch.Columns) > 0 {
+		for _, v := range pins.unpinned {
+			pins.Warnings = append(pins.Warnings, fmt.Sprintf("View %s.%s could not be rewritten to ignore the new column, "+
+				"so it may fail or return other results: name its columns with CREATE OR REPLACE VIEW", v.keyspace, v.name))
+		}
+	}
+	return pins, err
 }
 
 type viewName struct{ keyspace, name string }
@@ -100,7 +131,7 @@ func (v viewName) pin(before, after *plan.Schema) (string, error) {
 		silent = silent || round == 0 && is.works
 		next := was.pinned(changed)
 		if next == definition && is.works {
-			next = was.pinned(was.stars)
+			next = was.pinned(slices.Collect(maps.Values(was.stars)))
 		}
 		if next == definition && silent && !is.works {
 			return definition, nil // it reads a column that is dropped
@@ -121,18 +152,27 @@ type viewBinding struct {
 	source  string
 	start   int // of the definition
 	works   bool
-	columns int             // of all tables that the view reads
-	uses    map[int]nameUse // by position; the view's own column list has negative ones
-	stars   []nameUse
+	columns int               // of all tables that the view reads
+	uses    map[int]nameUse   // by position; the view's own column list has negative ones
 	titles  map[[2]int]string // of the items of select lists that are named by their text
+	bare    map[int]bool      // the items of select lists that are only a name
+
+	stars, naturals, sources map[int]nameUse // by position
+
+	views          []string // the definitions of all that were bound
+	result         string   // the view's own columns
+	rows, numbered []string // see noteRow and noteNumbered
 }
+
+func (v *viewBinding) definition() string { return v.source[v.start:] }
 
 // nameUse is a part of a view whose meaning depends on the schema.
 type nameUse struct {
 	at, end int
 	means   string
-	origin  string // the column that an alias stands for
-	pinned  string // a text for this part that has no other meaning; "": there is none
+	origin  string  // the column that an alias stands for
+	pinned  string  // a text for this part that has no other meaning; "": there is none
+	fields  []field // the columns of a name or a *
 }
 
 func (v viewName) bind(s *plan.Schema, definition string) *viewBinding {
@@ -140,8 +180,10 @@ func (v viewName) bind(s *plan.Schema, definition string) *viewBinding {
 	b := newBinder("", s, v.keyspace)
 	names := &viewBinding{source: viewSource(v.name, definition), uses: map[int]nameUse{}, titles: map[[2]int]string{}}
 	names.start, b.viewNames = len(names.source)-len(definition), names
-	_, err := b.stored(&schema.Keyspace{Name: v.keyspace, SQLViews: map[string]string{v.name: definition}}, v.name)
-	names.works = err == nil
+	names.stars, names.naturals, names.sources = map[int]nameUse{}, map[int]nameUse{}, map[int]nameUse{}
+	names.bare = map[int]bool{}
+	r, err := b.stored(&schema.Keyspace{Name: v.keyspace, SQLViews: map[string]string{v.name: definition}}, v.name)
+	names.works, names.result, names.views = err == nil, columnList(r.fields), b.Views
 	for _, scan := range b.Scans {
 		names.columns += len(scan.Table.Columns)
 	}
@@ -167,16 +209,21 @@ func (v *viewBinding) pinned(uses []nameUse) string {
 			edits = append(edits, nameUse{at: item[1], end: item[1], pinned: " AS " + quote(title) + " "})
 		}
 	}
-	slices.SortFunc(edits, func(a, b nameUse) int { return a.at - b.at })
+	return strings.TrimSpace(edited(v.source, edits)[v.start:])
+}
+
+// edited replaces some parts of a text with their pins.
+func edited(source string, edits []nameUse) string {
+	slices.SortFunc(edits, func(a, b nameUse) int { return cmp.Or(a.at-b.at, a.end-b.end) })
 	var out strings.Builder
-	done := v.start
+	done := 0
 	for _, e := range edits {
-		if e.at >= done { // a part may have been bound twice
-			out.WriteString(v.source[done:e.at] + e.pinned)
+		if e.at >= done { // a part may be inside another
+			out.WriteString(source[done:e.at] + e.pinned)
 			done = e.end
 		}
 	}
-	return strings.TrimSpace(out.String() + v.source[done:])
+	return out.String() + source[done:]
 }
 
 // notesNames reports whether the binder is in the text of the view that is being examined.
@@ -204,6 +251,9 @@ func (k *block) find(e *syntax.Expr) (*field, []string) {
 		depth++
 	}
 	use := nameUse{at: e.At, end: e.End, means: fmt.Sprint(depth, quote(f.table, f.name)), origin: f.Name}
+	if len(members) == 0 {
+		use.fields = []field{*f}
+	}
 	if len(path) == 1 && f.table != "" {
 		written := k.textOf(e)
 		name := strings.TrimLeft(written, "( \t\r\n")
@@ -216,16 +266,13 @@ func (k *block) find(e *syntax.Expr) (*field, []string) {
 // noteItem records an item of a select list with its result columns.
 func (b *binder) noteItem(item syntax.Item, fields []field) {
 	switch {
-	case !b.notesNames() || item.Alias != "" || item.Kind == syntax.Name || item.At < b.viewNames.start:
+	case !b.notesNames() || item.Alias != "" || item.At < b.viewNames.start:
+	case item.Kind == syntax.Name:
+		b.viewNames.bare[item.At] = true
 	case item.Kind != syntax.Star:
 		b.viewNames.titles[[2]int{item.At, item.End}] = fields[0].name
-	case item.Args == nil && !slices.ContainsFunc(fields, func(f field) bool { return f.table == "" }):
-		var names []string
-		for _, f := range fields {
-			names = append(names, quote(f.table, f.name))
-		}
-		star := nameUse{at: item.At, end: max(item.End, item.At+1), pinned: strings.Join(names, ", ")}
-		b.viewNames.stars = append(b.viewNames.stars, star)
+	case item.Args == nil:
+		b.noteStar(item.Expr, fields)
 	}
 }
 

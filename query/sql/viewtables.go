@@ -78,7 +78,10 @@ func FollowRename(s *plan.Schema, keyspace, from, to string) []schema.Change {
 		if use.keyspace != keyspace || use.Name != from {
 			return ""
 		}
-		return quote(use.Database, use.Keyspace, to) + map[bool]string{true: " AS " + quote(from)}[use.Alias == ""]
+		if use.Alias != "" || use.AfterTable {
+			return quote(use.Database, use.Keyspace, to)
+		}
+		return quote(use.Database, use.Keyspace, to) + " AS " + quote(from)
 	}
 	return rewriteViews(s, func(b *binder) func(string) string {
 		b.tables = &tableUses{depth: 1}

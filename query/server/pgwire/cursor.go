@@ -4,12 +4,14 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -63,9 +65,17 @@ func (c *conn) declare(ctx context.Context, p *portal) error {
 	return err
 }
 
-// readAhead starts the query of a cursor WITH HOLD, so that its snapshot precedes the writes of later transactions.
+// readAhead starts the query of a cursor, so that its snapshot precedes the writes of later transactions.
 func (c *conn) readAhead(ctx context.Context, cursor *portal) error {
-	if !cursor.hold || !slices.ContainsFunc(cursor.plan.Tables, (*schema.Table).Transactional) {
+	body, isSQL := cursor.plan.Body.(*sql.Statement)
+	switch buffer := cursor.params.Buffer; {
+	case !slices.ContainsFunc(cursor.plan.Tables, (*schema.Table).Transactional):
+		return nil
+	case cursor.hold:
+	case buffer != nil && buffer.Repeatable(): // the transaction's snapshot serves the cursor whenever it starts
+		_, err := buffer.Snapshot(ctx)
+		return err
+	case isSQL && (body.Locks || body.Effects || body.Draws): // only FETCH may lock or change anything
 		return nil
 	}
 	if err := c.start(ctx, cursor); err != nil {
@@ -73,6 +83,10 @@ func (c *conn) readAhead(ctx context.Context, cursor *portal) error {
 	}
 	cursor.params.PageSize = 1
 	res, err := c.state.Run(ctx, cursor.plan, &cursor.params)
+	if err != nil && !cursor.hold && isAboutRows(sqlstate.Of(err)) { // as in PostgreSQL, FETCH reports it
+		cursor.aheadErr = err
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -86,8 +100,16 @@ func (c *conn) readAhead(ctx context.Context, cursor *portal) error {
 	return nil
 }
 
+// isAboutRows reports a cardinality violation or a data exception.
+func isAboutRows(state string) bool {
+	return strings.HasPrefix(state, "21") || strings.HasPrefix(state, "22")
+}
+
 // nextPage returns the page that was read ahead, or runs the query for another.
 func (c *conn) nextPage(ctx context.Context, p *portal) (*query.Result, error) {
+	if p.aheadErr != nil {
+		return nil, p.aheadErr
+	}
 	if res := p.ahead; res != nil {
 		p.ahead = nil
 		return res, c.server.Engine.AllowPlan(c.state.Session(), p.plan)

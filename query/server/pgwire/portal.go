@@ -27,7 +27,8 @@ type portal struct {
 
 	sees sqlsession.Savepoint // keeps the transaction's later writes from a query that has more pages
 
-	ahead *query.Result // the first page of a cursor WITH HOLD, until it is fetched
+	ahead    *query.Result // the first page of a cursor, until it is fetched
+	aheadErr error         // in place of ahead
 
 	copyData []byte // of COPY FROM in a Session
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -71,6 +72,8 @@ func (s *script) alterRelation(keyspace, name string) error {
 func (s *script) act(t *schema.Table, a *syntax.Action) error {
 	switch a.Verb {
 	case syntax.AddColumn:
+		s.adding = a.Column
+		defer func() { s.adding = "" }()
 		return s.addColumn(t, a)
 	case syntax.AddPrimaryKey, syntax.AddUnique, syntax.AddConstraint:
 		return s.addKeyAndConstraints(t, &a.Table)
@@ -170,7 +173,8 @@ func (ch columnChange) alter(a *syntax.Action) error {
 
 const invalidDefinition = "42P16"
 
-// addColumn adds the column, gives it its default, fills the existing rows, and only then requires a value.
+// addColumn adds the column with a missing value if it can. Otherwise it gives the column its default, fills the existing
+// rows, and only then requires a value.
 func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 	worksOnRows := a.Table.Columns[0].Default != nil || a.Table.Columns[0].NotNull
 	if c, ok := t.Column(a.Column); ok && a.If {
@@ -197,6 +201,12 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 	definitions, rowChecks, err := columnDefiner{s, s.keyspaceOf(t)}.definitions(&syntax.TableDefinition{Checks: a.Table.Checks}, columns)
 	if err != nil {
 		return err
+	}
+	rest.Checks = rowChecks
+	if added, err := s.addWithMissing(t, a, definitions, term); err != nil {
+		return err
+	} else if added {
+		return s.addKeyAndConstraints(s.current(t), &rest)
 	}
 	before := s.engine.Timestamp()
 	if err := s.addCQL(&cql.AlterTable{Table: build.NameOf(t), Add: definitions}); err != nil {
@@ -225,7 +235,6 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 			return err
 		}
 	}
-	rest.Checks = rowChecks
 	if err := s.addKeyAndConstraints(s.current(t), &rest); err != nil || !notNull {
 		return err
 	}
@@ -248,8 +257,12 @@ func (ch columnChange) setNotNull() error {
 	if err := cmp.Or(forbidden, s.requireDraftFor(t)); err != nil {
 		return err
 	}
+	if s.engine.Draft() != nil && excludesNull(t, c) {
+		return s.add(ch.touching(schema.ColumnEdit{NotNull: new(true)}))
+	}
 	var nulls int64
 	scan := func(level consistency.Level) (err error) {
+		activity.ProgressOf(s.ctx).Phase(validating, 0)
 		query := fmt.Sprintf("SELECT count(*) FROM (SELECT 1 FROM %s WHERE %s IS NULL LIMIT 1) AS q", nameOf(t), quote(c.Name))
 		nulls, err = s.rows.count(query, level)
 		return err
@@ -260,7 +273,9 @@ func (ch columnChange) setNotNull() error {
 		}
 		return err
 	}
-	s.addWork(func() error { return check(scan(consistency.Quorum)) })
+	if s.engine.Draft() == nil { // a draft has locked the table anyway
+		s.addWork(func() error { return check(scan(consistency.Quorum)) })
+	}
 	if err := s.add(ch.touching(schema.ColumnEdit{NotNull: new(true)})); err != nil {
 		return err
 	}
@@ -281,7 +296,7 @@ func (ch columnChange) rename(to string) error {
 		change.SQL().RenameAny = true
 	}
 	before := s.schema
-	if err := s.add(alterPlan(t, change)); err != nil {
+	if err := ch.addRenaming(alterPlan(t, change), to); err != nil {
 		return err
 	}
 	for _, q := range s.ownedSequences(t, []*schema.Column{c}) {

@@ -105,7 +105,7 @@ func dropViewPlan(keyspace, name string) *plan.Plan {
 
 // brokenViews returns the views that worked under an earlier schema, and now fail or lack a column that they had.
 func brokenViews(before, now *plan.Schema) (broken [][2]string, err error) {
-	after, _, err := sql.PinViews(before, now) // as the engine will when it runs the change
+	pins, err := sql.PinViews(before, now) // as the engine will when it runs the change
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func brokenViews(before, now *plan.Schema) (broken [][2]string, err error) {
 		for _, view := range slices.Sorted(maps.Keys(keyspaces[keyspace].SQLViews)) {
 			mark := now.Memory.Used()
 			had, worked := sql.ViewColumns(before, keyspace, view)
-			has, works := sql.ViewColumns(after, keyspace, view)
+			has, works := sql.ViewColumns(pins.Schema, keyspace, view)
 			if err := now.Memory.Check(); err != nil {
 				return nil, plan.MemoryError(err)
 			}

@@ -47,6 +47,7 @@ type script struct {
 	guard undoGuard
 
 	created string // the resource of the table that the steps so far create, or ""
+	adding  string // the column whose ADD COLUMN is being translated, or ""
 
 	locks scriptLocks
 	rows  querier
@@ -94,7 +95,6 @@ func (s *script) requireDraft() error {
 // requireDraftFor is requireDraft for a script that changes a table in several steps, which a crash would leave half
 // done. Plain tables go without a draft, and so do options, which may have to take effect at once.
 func (s *script) requireDraftFor(t *schema.Table) error {
-	setsOptions := func(a syntax.Action) bool { return a.Verb == syntax.SetOptions || a.Verb == syntax.SetTablespace }
 	if !s.canRebuild(t) || dbname.IsTemporary(t.Keyspace) || slices.ContainsFunc(s.Actions, setsOptions) {
 		return nil
 	}
@@ -190,6 +190,9 @@ func (s *script) add(p *plan.Plan) error {
 			return s.placed(err)
 		}
 		s.addLocks(&planned.Change, next)
+		if next, err = s.withPinnedViews(&planned.Change, next); err != nil {
+			return err
+		}
 		after := *s.schema
 		after.Catalog = next
 		s.schema = &after

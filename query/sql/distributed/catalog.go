@@ -2,7 +2,9 @@ package distributed
 
 import (
 	"context"
+	"time"
 
+	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/sql"
@@ -56,9 +58,33 @@ func (q *query) TableBytes(t *schema.Table) int64 {
 	return partitions * mean
 }
 
+// LockService implements pgcatalog.Host.
+func (r *Runner) LockService() *locks.Service { return r.exec.Cluster().Locks() }
+
 // Activity implements pgcatalog.Host.
 func (q *query) Activity() (list []pgcatalog.Activity) {
+	long := map[int32]bool{} // by PID
+	if q.Statements != nil {
+		for _, s := range q.Statements.Running() {
+			p, _ := s.Plan.(*plan.Plan)
+			if p == nil {
+				continue
+			}
+			pid := p.Settings.Clone().PID
+			if body, isSQL := p.Body.(*sql.Statement); pid == 0 && isSQL && body.Copy == nil { // the loop below lists it
+				continue
+			}
+			long[pid] = pid != 0
+			list = append(list, pgcatalog.Activity{
+				Role: s.Role, Text: p.Text, Session: p.Settings, Kind: p.Kind, Tables: p.Tables, Progress: s.Progress,
+				Start: time.Now().Add(-time.Duration(s.Seconds * float64(time.Second))),
+			})
+		}
+	}
 	for c, waits := range q.underWay {
+		if long[c.plan.Settings.Clone().PID] { // it is that statement, or one of its steps
+			continue
+		}
 		list = append(list, pgcatalog.Activity{
 			Role: c.terms.Identity, Text: c.plan.Text, Session: c.plan.Settings, Start: c.begun, Waits: waits,
 		})

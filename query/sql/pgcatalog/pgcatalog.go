@@ -13,6 +13,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/locks"
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -63,6 +65,7 @@ type Host interface {
 	// TableBytes estimates the size of this node's replica of a table.
 	TableBytes(t *schema.Table) int64
 	Activity() []Activity
+	LockService() *locks.Service
 	// SequencePosition is that of exec.Executor.
 	SequencePosition(ctx context.Context, t *schema.Table, c *schema.Column) (last int64, called bool, err error)
 }
@@ -73,6 +76,11 @@ type Activity struct {
 	Session    *settings.Session // nil if it is not from a PostgreSQL connection
 	Start      time.Time
 	Waits      bool // for its client
+
+	// Only a statement that may take long has these.
+	Kind     string
+	Tables   []*schema.Table
+	Progress *activity.Step
 }
 
 // reader is a catalog while a query runs.

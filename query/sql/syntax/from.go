@@ -46,7 +46,8 @@ func (p *parser) isAsOf() bool {
 
 func (p *parser) join(left *From) *From {
 	defer p.back(p.deeper())
-	at, natural := p.token.at, p.accept("natural")
+	at := p.token.at
+	natural := p.accept("natural")
 	asOf := !natural && p.accept("asof")
 	kind := p.oneOf(joinKinds...)
 	if p.evident = p.evident || asOf; asOf && kind != "" && kind != "inner" && kind != "left" {
@@ -59,6 +60,7 @@ func (p *parser) join(left *From) *From {
 	case kind == "cross" && natural:
 		p.failf("a CROSS JOIN can't be NATURAL")
 	case natural:
+		f.End = p.last
 		return f
 	case kind == "cross":
 		f.Join = "inner"

@@ -165,6 +165,7 @@ func (p *parser) term() *Query {
 		p.next()
 		p.evident = true
 		q.Select = &Select{Items: []Item{{Expr: &Expr{Kind: Star, At: q.At}}}, From: p.tableName()}
+		q.Select.From.AfterTable = true
 	default:
 		q.Select = p.selection()
 	}

@@ -72,7 +72,7 @@ type Item struct {
 
 // From is a table, a Query, Calls, or a Join.
 type From struct {
-	At, End        int // End is that of the name
+	At, End        int // End is that of the name, or of a NATURAL join
 	Database       string
 	Keyspace, Name string // Keyspace is a schema as the session calls it
 	Query          *Query
@@ -82,6 +82,7 @@ type From struct {
 	Ordinality     bool        // those rows are numbered
 	Sample, Seed   *Expr       // TABLESAMPLE's percentage, and REPEATABLE
 	Time           *SystemTime // FOR SYSTEM_TIME
+	AfterTable     bool        // it follows the keyword TABLE, and so can have no alias
 	Alias          string
 	Columns        []string
 	Types          []*Expr // of a column definition list: a cast of NULL for each of Columns

@@ -186,7 +186,9 @@ func (p *parser) typedLiteral() *Expr {
 	if p.token.kind != text && p.token.kind != number {
 		p.expected("a string")
 	}
+	at := p.token.at
 	value := p.literal(p.next())
+	value.At = at
 	if t.Name != "interval" {
 		return t.cast(value)
 	}

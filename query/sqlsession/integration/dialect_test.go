@@ -74,6 +74,8 @@ var probes = map[dialect.Rule]probe{
 		"SELECT nextval('#_v_seq')::text", "^1$", "^(42P01|error)"},
 	dialect.CopiedTypes: {"CREATE TABLE #f (k int PRIMARY KEY, v varchar(1)); CREATE TABLE # AS SELECT v FROM #f", "",
 		"INSERT INTO # (v) VALUES ('ab')", "^22001", "^INSERT"},
+	dialect.FixedViews: {oneRow + "; CREATE VIEW #v AS SELECT * FROM #; ALTER TABLE # ADD w int", "",
+		"SELECT count(w)::text FROM #v", "^(42703|error)", "^0$"},
 	dialect.Privileges: {plainTable + "; CREATE ROLE #r; GRANT INSERT, UPDATE, DELETE ON # TO #r", "",
 		"SELECT permissions::text FROM system_auth.role_permissions p WHERE role = '#r'", "INSERT", "MODIFY"},
 }

@@ -19,7 +19,7 @@ func TestDatabaseAsPostgreSQL(t *testing.T) {
 		open(t)
 		server = "port=15432 host=" + address
 	}
-	for _, name := range []string{"database", "foreignkeys", "effects", "ddl", "labels"} {
+	for _, name := range []string{"database", "foreignkeys", "effects", "ddl", "labels", "views"} {
 		c := eval.Must(pgconn.Connect(t.Context(), server+" dbname=postgres user=postgres sslmode=disable"))
 		for _, statement := range []string{"DROP DATABASE IF EXISTS app WITH (FORCE)", "CREATE DATABASE app"} {
 			eval.Must(c.Exec(t.Context(), statement).ReadAll())
