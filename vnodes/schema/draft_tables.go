@@ -219,7 +219,9 @@ func (t *Table) HeldBy(draft string) *Table {
 
 // ReadsLike reports whether a query that was planned for an older version of the table may go on under this one.
 func (t *Table) ReadsLike(older *Table) bool {
-	kept := func(x *Index) bool { return slices.Contains(t.Indexes, x) }
+	kept := func(was *Index) bool { // Each stage of a build replaces the Index, but keeps its entries.
+		return slices.ContainsFunc(t.Indexes, func(x *Index) bool { return x.Storage == was.Storage })
+	}
 	changed := func(was *Column) bool {
 		c, ok := t.Column(was.Name)
 		return !ok || c.ID != was.ID || c.Kind != was.Kind || c.Position != was.Position || !c.Type.Equal(was.Type) ||

@@ -129,3 +129,11 @@ func TestDraftCommitsOnlyWithTheEnumThatItExpects(t *testing.T) {
 		}
 	}
 }
+
+func TestAQueryOutlivesAStageOfAnIndexBuild(t *testing.T) {
+	with := func(x Index) *Table { return &Table{Indexes: Indexes{&x}} }
+	building := with(Index{Storage: 1, Building: true})
+	if !with(Index{Storage: 1}).ReadsLike(building) || with(Index{Storage: 2}).ReadsLike(building) {
+		t.Error("a query must go on exactly if the index has kept its entries")
+	}
+}
