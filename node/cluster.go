@@ -144,6 +144,11 @@ func (c *cluster) Read(ctx context.Context, r *coordinator.ReadRequest, done fun
 	c.coordinator.Read(ctx, r, done)
 }
 
+// ReadPartitions reads many partitions at once.
+func (c *cluster) ReadPartitions(ctx context.Context, reads []coordinator.ReadRequest) [][]byte {
+	return c.coordinator.ReadPartitions(ctx, reads)
+}
+
 // Conditional runs what depends on what a partition holds.
 func (c *cluster) Conditional(ctx context.Context, r *txn.ConditionalRequest) error {
 	return c.txn.Conditional(ctx, r)
@@ -170,7 +175,14 @@ func (c *cluster) changeSchema(ctx context.Context, ch *schema.Change) (target s
 	if ch, err = c.beforeUniqueIndex(ch); err != nil {
 		return schema.Target{}, "", err
 	}
-	st, target, err := c.proposeWhileHealthy(ctx, ch)
+	var unique *transactional.IndexWaiter
+	if ch.Op == schema.CreateIndex && ch.More.Txn != nil {
+		unique = c.transactional.Load().NewIndexWaiter(ctx, ch)
+		defer unique.Close()
+	}
+	proposing, stop := withGraceForIndex(ctx, ch)
+	defer stop()
+	st, target, err := c.proposeWhileHealthy(proposing, ch)
 	if err != nil {
 		return schema.Target{}, "", unavailableVoters(err)
 	}
@@ -186,6 +198,9 @@ func (c *cluster) changeSchema(ctx context.Context, ch *schema.Change) (target s
 	}
 	warning = strings.TrimSpace(warning + " " + unpublished)
 	waiting, err := c.awaitTransactional(ctx, ch, st.Catalog)
+	if unique != nil {
+		err = unique.Await(ctx, st.Catalog)
+	}
 	waiting = strings.TrimSpace(waiting + " " + c.awaitChangeLog(ctx, ch, st.Catalog))
 	waiting = strings.TrimSpace(waiting + " " + c.awaitRecovery(ctx, ch))
 	waiting = strings.TrimSpace(waiting + " " + c.tablespaceWarning(ch, st))

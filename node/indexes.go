@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/vnodes"
@@ -24,7 +26,7 @@ func indexesOf(t *schema.Table) (list []storage.Index) {
 			continue
 		}
 		kept := storage.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Static: c.Kind == schema.Static, Term: x.TermEncoder(t)}
-		if c.Kind != schema.Regular || c.Type.IsMultiCell() || x.Cuts() {
+		if c.Kind != schema.Regular || c.Type.IsMultiCell() || x.Cuts() || c.Missing != nil {
 			kept.Values = func(key, clustering []byte, v row.View, now int64) [][]byte {
 				return x.Values(t, key, clustering, v, now)
 			}
@@ -127,4 +129,18 @@ func (c *cluster) awaitGlobalIndex(ctx context.Context, ch *schema.Change, t *sc
 		}
 	}
 	return warning, nil
+}
+
+// withGraceForIndex returns the context of a change's proposal. That of CREATE INDEX outlasts its statement for a
+// moment, because a cancelled statement has to learn whether there is an index to drop.
+func withGraceForIndex(ctx context.Context, ch *schema.Change) (_ context.Context, stop func()) {
+	if ch.Op != schema.CreateIndex || constraints.BeforeBuildOf(ctx) == nil || ctx.Err() != nil {
+		return ctx, func() {}
+	}
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	unwatch := context.AfterFunc(ctx, func() { time.AfterFunc(agreementTimeout, cancel) })
+	return longer, func() {
+		unwatch()
+		cancel()
+	}
 }

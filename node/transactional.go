@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -14,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/maintenance/transactional"
-	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/sql"
@@ -172,23 +170,6 @@ func (c *cluster) awaitTransactional(ctx context.Context, ch *schema.Change, aft
 		}
 	case ch.Op == schema.CreateIndex && ch.Index.Using == schema.ClassGlobal:
 		return c.awaitGlobalIndex(ctx, ch, t)
-	case ch.Op == schema.CreateIndex && ch.More.Txn != nil:
-		def := ch.More.Txn.Unique[0]
-		for _, x := range t.Indexes.Unique() {
-			if x.Name == def.Name || def.Name == "" && slices.Equal(x.Unique.Columns, def.Columns) {
-				err = cmp.Or(err, indexOutcome(x, keeper.AwaitIndex(ctx, t, x)))
-			}
-		}
 	}
-	return "", err
-}
-
-func indexOutcome(x *schema.Index, err error) error {
-	switch {
-	case err == nil, errors.As(err, new(*constraints.DuplicateError)):
-		return err
-	case errors.Is(err, transactional.ErrDropped):
-		return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("Could not create unique index %s: %v", x.Name, err)}
-	}
-	return fmt.Errorf("unique index %s is still being built, and will be dropped if the table has duplicates: %w", x.Name, err)
+	return "", nil
 }

@@ -33,6 +33,8 @@ const (
 	Wait Policy = iota
 	NoWait
 	SkipLocked
+	// outwait waits only for the claims that the host had before, and holds up no claim. See Owner.AwaitWriters.
+	outwait
 )
 
 // claimRequest asks a host for some locks, in their order. Sending it again asks how far it has come.
@@ -58,6 +60,7 @@ type claim struct {
 	claimRequest
 	next    int // the names before it are held or refused
 	refused []int
+	arrival uint64 // see table.arrivals
 	renewed time.Time
 	reply   func(claimAnswer) // nil: nobody waits for an answer
 }
@@ -65,6 +68,9 @@ type claim struct {
 func (c *claim) waiting() bool { return c.next < len(c.Names) }
 
 func (c *claim) conflicts(other *claim) bool {
+	if other.Policy == outwait || c.Policy == outwait && other.arrival > c.arrival {
+		return false
+	}
 	return c.Owner.ID != other.Owner.ID && c.Mode.conflicts(other.Mode)
 }
 
@@ -84,6 +90,8 @@ type table struct {
 	queues map[string]*queue
 	claims map[ID]*claim
 	ready  []func() // answers that unlock sends
+
+	arrivals uint64 // numbers the claims
 }
 
 func newTable() *table { return &table{queues: map[string]*queue{}, claims: map[ID]*claim{}} }
@@ -128,7 +136,8 @@ func (t *table) try(r *claimRequest) claimAnswer {
 func (t *table) claimOf(r *claimRequest) *claim {
 	c := t.claims[r.ID]
 	if c == nil {
-		c = &claim{claimRequest: *r}
+		t.arrivals++
+		c = &claim{claimRequest: *r, arrival: t.arrivals}
 		t.claims[r.ID] = c
 		t.advance(c)
 	}
@@ -185,7 +194,7 @@ func (t *table) advance(c *claim) {
 		switch {
 		case !q.blocks(c, place):
 			q.holders = append(q.holders, c)
-		case c.Policy == Wait:
+		case c.Policy == Wait, c.Policy == outwait:
 			q.waiters = slices.Insert(q.waiters, place, c)
 			return
 		default:

@@ -27,6 +27,10 @@ type RunningQuery struct {
 	Role      string  `json:"role"`
 	Client    string  `json:"client"`
 	Seconds   float64 `json:"seconds"`
+	Progress  *Step   `json:"progress,omitempty" doc:"of a build, validation, rewrite or load"`
+
+	// Plan is the statement's plan, for the views of pg_catalog. It may be nil.
+	Plan any `json:"-"`
 }
 
 // SlowStatement sums up slow runs that differ in their values alone.
@@ -53,8 +57,9 @@ type Board struct {
 
 type query struct {
 	RunningQuery
-	begun  time.Time
-	cancel context.CancelCauseFunc
+	begun    time.Time
+	cancel   context.CancelCauseFunc
+	progress *Progress
 }
 
 type slowRun struct {
@@ -98,7 +103,7 @@ func (b *Board) Slow() []SlowStatement {
 	return all
 }
 
-// Begin lists a query until end is called, and gives the context to run it in.
+// Begin lists a query until end is called, and gives the context to run it in. The list shows ProgressOf(ctx).
 func (b *Board) Begin(ctx context.Context, q RunningQuery) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	b.mu.Lock()
@@ -108,7 +113,7 @@ func (b *Board) Begin(ctx context.Context, q RunningQuery) (_ context.Context, e
 	}
 	b.mu.lastID++
 	id := b.mu.lastID
-	b.mu.running[id] = query{q, time.Now(), cancel}
+	b.mu.running[id] = query{q, time.Now(), cancel, ProgressOf(ctx)}
 	return ctx, func() {
 		cancel(nil)
 		b.mu.Lock()
@@ -123,6 +128,9 @@ func (b *Board) Running() []RunningQuery {
 	b.mu.Lock()
 	for id, q := range b.mu.running {
 		q.ID, q.Seconds = id, time.Since(q.begun).Seconds()
+		if step := q.progress.Step(); step != (Step{}) {
+			q.Progress = &step
+		}
 		all = append(all, q.RunningQuery)
 	}
 	b.mu.Unlock()

@@ -2,24 +2,30 @@ package constraints
 
 import (
 	"bytes"
-	"errors"
+	"cmp"
+	"context"
 	"slices"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// This file scans tables. It builds unique indexes and foreign keys for existing rows, and sweeps the claims that no row
-// needs any more. Outside SQL transactions, node/maintenance/transactional decides when, and on which node.
+// This file scans tables, for the builds of unique indexes and foreign keys, and to sweep the claims that no row needs
+// any more. Outside SQL transactions, node/maintenance/transactional decides when, and on which node.
 
 var (
 	scanRows      = sizes.Vary("constraints.scanRows", 512, 3)     // of a page
+	bulkRows      = sizes.Vary("constraints.bulkRows", 8192, 3)    // of a page of a build or a validation
 	adoptedAtOnce = sizes.Vary("constraints.adoptedAtOnce", 16, 1) // rows in one transaction of a build
 	buildRounds   = sizes.Vary("constraints.buildRounds", 4, 1)    // transactions that a build has under way
 )
@@ -35,6 +41,14 @@ func (c Checker) scanPage(t *schema.Table, span vnodes.Range, after *row.Positio
 	if err != nil {
 		return nil, err
 	}
+	return eachRow(t, page, func(ref rowRef, v row.View) error {
+		each(ref, v)
+		return nil
+	})
+}
+
+// eachRow visits the rows of a page, and returns where the next page begins.
+func eachRow(t *schema.Table, page []byte, each func(rowRef, row.View) error) (*row.Position, error) {
 	var reader row.PageReader
 	reader.Reset(page)
 	for {
@@ -45,34 +59,98 @@ func (c Checker) scanPage(t *schema.Table, span vnodes.Range, after *row.Positio
 			return reader.Stop(), nil
 		case event == row.PageRow:
 			p := plan.Partition{Token: reader.Token, Key: bytes.Clone(reader.Key)}
-			each(rowRef{t, p, append([]byte{}, reader.Clustering...)}, reader.Row)
+			if err := each(rowRef{t, p, append([]byte{}, reader.Clustering...)}, reader.Row); err != nil {
+				return nil, err
+			}
 		}
 	}
 }
 
-// ClaimRows claims the values of one page of a table's rows for a unique index that is being built. It returns where
-// the next page begins, or nil after the last. Two rows with one value give a *DuplicateError.
+// rowCost estimates the CPU time that bulkPage spends on a row.
+const rowCost = 2 * time.Microsecond
+
+// bulkPage is scanPage for a phase of long work on a whole table. It runs in the scheduler's slices, reports its
+// progress, and ends if the statement is cancelled.
+func (c Checker) bulkPage(
+	phase string, t *schema.Table, after *row.Position, each func(rowRef, row.View) error,
+) (*row.Position, error) {
+	ctx := c.Context()
+	if err := context.Cause(ctx); err != nil {
+		return nil, err
+	}
+	progress := activity.ProgressOf(ctx)
+	if after == nil {
+		progress.Phase(phase, 0)
+	}
+	page, err := c.ReadAtQuorum(txn.Read{Table: t, Spec: c.bulkSpec(t, after)})
+	if err != nil {
+		return nil, err
+	}
+	var work sched.Estimate
+	rows := 0
+	next, err := eachRow(t, page, func(ref rowRef, v row.View) error {
+		rows++
+		work.Add(ctx, rowCost)
+		return each(ref, v)
+	})
+	if progress.Add(rows); next != nil && t.Ordered == nil {
+		progress.Reached(float64(uint64(next.Token-vnodes.MinToken)) / (1 << 64))
+	}
+	return next, cmp.Or(err, pageScanned.Hit())
+}
+
+var pageScanned = fault.New("constraints/page-scanned")
+
+func (c Checker) bulkSpec(t *schema.Table, after *row.Position) storage.ReadSpec {
+	return storage.ReadSpec{Storage: t.Storage, Range: wholeRing, After: after, Now: c.Cluster.Seconds(), RowLimit: bulkRows}
+}
+
+// writeBulk writes to a hidden table at once, without rounds. With pastLock, a draft's lock does not keep it out.
+func (c Checker) writeBulk(id row.StorageID, writes []coordinator.Write, pastLock bool) error {
+	catalog := c.Store().Catalog()
+	t, exists := catalog.TableByStorage(id)
+	if !exists {
+		return txn.ErrTableGone
+	}
+	if holder := catalog.LockOf(id); holder != "" && pastLock {
+		t = t.HeldBy(holder)
+	}
+	for i := range writes {
+		writes[i].Table = t
+	}
+	return coordinator.WriteBulk(sched.AsBulk(c.Context()), c.Store().Write, writes)
+}
+
+// ClaimRows claims the values of one page of a table's rows in transactions. It returns where the next page begins, or
+// nil after the last. Two rows with one value give a *DuplicateError.
 func (c Checker) ClaimRows(t *schema.Table, index *schema.Index, after *row.Position) (*row.Position, error) {
 	now := c.Cluster.Seconds() - sweepMargin
+	var rows []rowRef
+	next, err := c.scanPage(t, wholeRing, after, func(ref rowRef, v row.View) {
+		if k, err := c.claimIn(index, ref, v, now); k.key != nil || err != nil { // the round reports an error
+			rows = append(rows, ref)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return next, c.adopt(index, rows)
+}
+
+// adopt claims the values that some rows have now, as their writers would.
+func (c Checker) adopt(index *schema.Index, all []rowRef) error {
 	atOnce := adoptedAtOnce
 	if c.buffers() {
 		atOnce = scanRows
 	}
 	var jobs [][]rowRef // no partition is in two of them, so they don't conflict
-	everything := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
-	next, err := c.scanPage(t, everything, after, func(ref rowRef, v row.View) {
-		if k, err := c.claimIn(index, ref, v, now); k.key == nil && err == nil { // the round reports an error
-			return
-		}
+	for _, ref := range all {
 		if n := len(jobs); n == 0 || len(jobs[n-1]) >= atOnce && jobs[n-1][len(jobs[n-1])-1].id() != ref.id() {
 			jobs = append(jobs, nil)
 		}
 		jobs[len(jobs)-1] = append(jobs[len(jobs)-1], ref)
-	})
-	if err != nil {
-		return nil, err
 	}
-	_, err = txn.InParallel(len(jobs), buildRounds, func(i int) error {
+	_, err := txn.InParallel(len(jobs), buildRounds, func(i int) error {
 		for rows := range slices.Chunk(jobs[i], atOnce) {
 			var reads []txn.Read
 			var work Work
@@ -86,18 +164,7 @@ func (c Checker) ClaimRows(t *schema.Table, index *schema.Index, after *row.Posi
 		}
 		return nil
 	})
-	return next, err
-}
-
-// BuildClaims is ClaimRows for all pages, in a SQL transaction. Errors are *wire.Error.
-func (c Checker) BuildClaims(t *schema.Table, index *schema.Index) (err error) {
-	for after, more := (*row.Position)(nil), true; more && err == nil; more = after != nil {
-		after, err = c.ClaimRows(t, index, after)
-	}
-	if duplicate, ok := errors.AsType[*DuplicateError](err); ok {
-		return c.BuildFailed(duplicate)
-	}
-	return c.ClientError(err)
+	return err
 }
 
 // BuildFailed returns the client's error for a unique index that cannot be built.
@@ -169,80 +236,4 @@ func (c Checker) sweepClaim(index *schema.Index, stored, holder rowRef, expiring
 		return []coordinator.Write{stored.write(b.Append(nil))}, nil
 	})
 	return swept && err == nil, err
-}
-
-// adoption lists rows that are older than a foreign key.
-type adoption struct {
-	link   *schema.Link
-	rows   []rowRef
-	verify bool // the rows must have their parents
-	built  bool // the rows have their entries, so nothing is locked or written
-}
-
-// adoptReferences writes the entries of older rows.
-func (e *enforcer) adoptReferences(a *adoption) error {
-	var entries []entry
-	for _, ref := range a.rows {
-		v, err := e.after(ref)
-		if err != nil {
-			return err
-		}
-		link := *a.link
-		link.ForeignKey = new(*link.ForeignKey)
-		link.Full = link.Full && a.verify
-		more, err := e.entriesOf(&link, &change{Move: Move{from: ref, to: ref}, after: v})
-		if entries = append(entries, more...); err != nil {
-			return err
-		}
-	}
-	findOrphans := e.writeEntries
-	if a.built {
-		findOrphans = e.orphansAmong
-	}
-	orphans, err := findOrphans(entries)
-	if err == nil && a.verify && orphans != nil {
-		return e.violated(owe(orphans[0], inserted))
-	}
-	return err
-}
-
-// orphansAmong returns the values of entries that seem to have no parent.
-func (e *enforcer) orphansAmong(entries []entry) ([]reference, error) {
-	values := make([]reference, len(entries))
-	for i := range entries {
-		values[i] = entries[i].reference
-	}
-	return e.reading(txn.Unlocked).withoutParent(values)
-}
-
-// BuildReferences writes the entries of a new foreign key for the rows of its table, in a SQL transaction that has locked
-// both tables. With verify, it fails at a row that has no parent. Errors are *wire.Error.
-func (c Checker) BuildReferences(l *schema.Link, verify bool) error {
-	return c.adoptAll(adoption{link: l, verify: verify})
-}
-
-// CheckReferences looks for the parents of a table's rows during concurrent writes, which cannot add an orphan. It may
-// also fail at a row that is being deleted with its parent.
-func (c Checker) CheckReferences(l *schema.Link) error {
-	return c.adoptAll(adoption{link: l, verify: true, built: true})
-}
-
-func (c Checker) adoptAll(a adoption) (err error) {
-	l := a.link
-	everything := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
-	for after, more := (*row.Position)(nil), true; more && err == nil; more = after != nil {
-		var reads []txn.Read
-		work := Work{refer: new(a)}
-		after, err = c.scanPage(l.Child, everything, after, func(ref rowRef, _ row.View) {
-			read := ref.read(c.Cluster.Seconds(), txn.ForWrite)
-			if a.built {
-				read.Use = txn.Unlocked
-			}
-			reads, work.refer.rows = append(reads, read), append(work.refer.rows, ref)
-		})
-		if err == nil {
-			err = c.Commit(reads, work, nil)
-		}
-	}
-	return c.ClientError(err)
 }

@@ -5,6 +5,8 @@
 package constraints
 
 import (
+	"context"
+	"slices"
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -23,8 +25,17 @@ type Cluster interface {
 	AdmitPast(t *schema.Table, token vnodes.Token, oldest int64, wait bool) error
 }
 
+// Store is the cluster outside any transaction. Its catalog includes what drafts have staged.
+type Store interface {
+	Catalog() *schema.Catalog
+	Read(ctx context.Context, r *coordinator.ReadRequest, done func(page []byte, err error))
+	Write(ctx context.Context, r *coordinator.WriteRequest, done func(error))
+}
+
 // Statement is the request whose writes are checked. It supplies the context and the consistency level.
 type Statement interface {
+	Context() context.Context
+	Store() Store
 	// Catalog and Schema include the uncommitted schema changes of the statement's transaction.
 	Catalog() *schema.Catalog
 	Schema() *plan.Schema
@@ -87,6 +98,8 @@ type Decide func(pages [][]byte, stamp int64) ([]coordinator.Write, error)
 type Work struct {
 	// NoActions makes a write fail where a foreign key would delete or change other rows.
 	NoActions bool
+	// InOrder says that the writes stand for one transaction each. See ErrOrderMatters.
+	InOrder bool
 
 	// At most one of these is set, and then the transaction has no writes of its own.
 	adopt   []claim      // of rows that are older than their unique index
@@ -124,7 +137,11 @@ func (c Checker) Transact(round *txn.Request, work *Work, decide Decide) error {
 		writes, work.owed, err = c.enforce(tx, work, reads, writes, hasWaves)
 		return writes, err
 	}
+	before := c.Catalog()
 	err := c.RunRound(round)
+	if err != nil && c.buffers() && slices.ContainsFunc(reads, func(r txn.Read) bool { return c.lostIndex(before, r.Table) }) {
+		return txn.ErrTableGone // as a round says, so that the write is tried again
+	}
 	if err == nil && work.deleted+work.updated > 0 {
 		c.Node.Counts.Deleted.Add(work.deleted)
 		c.Node.Counts.Updated.Add(work.updated)
@@ -133,6 +150,11 @@ func (c Checker) Transact(round *txn.Request, work *Work, decide Decide) error {
 		return c.Transaction.Owe(work.owed)
 	}
 	return err
+}
+
+// lostIndex reports whether a unique index of a table has been dropped since an earlier catalog.
+func (c Checker) lostIndex(before *schema.Catalog, t *schema.Table) bool {
+	return len(c.Catalog().Current(t).Indexes.Unique()) < len(before.Current(t).Indexes.Unique())
 }
 
 // Counts are what constraints have done since the node started, for its metrics.

@@ -69,6 +69,15 @@ func NeedsTransaction(catalog *schema.Catalog, t *schema.Table) bool {
 		slices.ContainsFunc(t.Indexes, func(index *schema.Index) bool { return index.Unique != nil })
 }
 
+// AcceptsAnyRows reports whether new rows of a table need no check but that of their keys, and no further writes.
+func AcceptsAnyRows(catalog *schema.Catalog, t *schema.Table) bool {
+	t = catalog.Current(t)
+	isRegular := func(c *schema.Column) bool { return c.Kind == schema.Regular }
+	return !isConstrained(catalog, t) && !slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool {
+		return x.Unique != nil || x.Sorted && (x.IsComputed() || slices.ContainsFunc(x.SortedBy(t), isRegular))
+	})
+}
+
 // PartitionsPerRow returns how many further partitions the write of one row may bring into a transaction, apart from
 // those of the actions of foreign keys.
 func PartitionsPerRow(catalog *schema.Catalog, t *schema.Table) int {
@@ -92,6 +101,7 @@ func (c Checker) enforce(
 	}
 	e.wave = work.span / 2 // the transaction's own writes use those timestamps
 	e.learn(reads, tx.Pages)
+	e.writes = make([]coordinator.Write, 0, 3*len(writes)) // Most rows have a claim or a reference.
 	err := e.begin(writes)
 	if !c.buffers() && err == nil {
 		err = e.finish()
@@ -114,7 +124,7 @@ func (e *enforcer) begin(writes []coordinator.Write) error {
 		e.record(claims...)
 		return err
 	case work.refer != nil:
-		return e.adoptReferences(work.refer)
+		return e.requireParents(work.refer)
 	case work.settles != nil:
 		return e.discharge(work.settles)
 	case e.Move() != nil:
@@ -156,8 +166,9 @@ func (e *enforcer) finish() error {
 
 // record makes some writes a part of the transaction.
 func (e *enforcer) record(writes ...coordinator.Write) {
-	e.writes = append(e.writes, writes...)
-	for _, w := range writes {
+	for i := range writes {
+		e.writes = append(e.writes, writes[i])
+		w := &e.writes[len(e.writes)-1]
 		id := txn.PartitionID{Storage: w.Mutation.Storage, Key: string(w.Mutation.Key)}
 		e.written[id] = append(e.written[id], &w.Mutation)
 	}
@@ -210,6 +221,9 @@ func (e *enforcer) changesOf(writes []coordinator.Write, moves []Move) (changes 
 	seen := map[rowID]bool{}
 	add := func(m Move) {
 		if !seen[m.from.rowID()] {
+			if changes == nil {
+				changes, refs = make([]change, 0, len(writes)), make([]rowRef, 0, 2*len(writes))
+			}
 			seen[m.from.rowID()], changes, refs = true, append(changes, change{Move: m}), append(refs, m.from, m.to)
 		}
 	}
@@ -262,10 +276,10 @@ func (e *enforcer) deletedBy(t *schema.Table, m *row.Mutation) (keys [][]byte, e
 	}
 	found, _, err := row.PageMutations(t.Storage, pages[0])
 	p := e.partition(txn.PartitionID{Storage: t.Storage, Key: string(m.Key)})
-	p.pages, p.after = append(p.pages, pages[0]), nil
+	p.pages = append(p.pages, pages[0])
 	for i := range found {
 		for _, entry := range found[i].Rows {
-			keys, p.rows[string(entry.Clustering)] = append(keys, entry.Clustering), true
+			keys, p.row(entry.Clustering).fetched = append(keys, entry.Clustering), true
 		}
 	}
 	return keys, err
@@ -305,8 +319,9 @@ func (e *enforcer) move(c *change) ([]coordinator.Write, error) {
 	if c.spelling != nil {
 		copied.Add(row.SpellingCell(c.spelling, e.stamp()))
 	}
+	arrived := c.to.write(c.to.table.Missing().Unset(copied.Append(nil)))
 	// A generated value may depend on the key. Its copy would have the timestamp of its replacement, and could win.
-	return []coordinator.Write{c.from.write(gone.Append(nil)), withoutGenerated(c.to.table, c.to.write(copied.Append(nil)))}, nil
+	return []coordinator.Write{c.from.write(gone.Append(nil)), withoutGenerated(c.to.table, arrived)}, nil
 }
 
 // cellOf returns a value of a row's column, which lives as long as the row does.

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -117,6 +118,12 @@ func (f reference) key() []byte {
 	return schema.HashValues(f.values, f.typeOf)[:16]
 }
 
+// equals reports whether two references of one foreign key have the same key.
+func (f reference) equals(other reference) bool {
+	return slices.EqualFunc(f.values, other.values, bytes.Equal) ||
+		f.values != nil && other.values != nil && bytes.Equal(f.key(), other.key())
+}
+
 // marker names the first row of the value's partition.
 func (e *enforcer) marker(f reference) rowRef {
 	references, ok := e.catalog.TableByStorage(f.link.References)
@@ -199,7 +206,7 @@ func (e *enforcer) entriesOf(l *schema.Link, c *change) (entries []entry, err er
 	if err == nil && is.values == nil && l.Full {
 		err = e.checkFull(l, c.to, c.after)
 	}
-	stays := c.from.is(c.to) && bytes.Equal(was.key(), is.key())
+	stays := c.from.is(c.to) && was.equals(is.reference)
 	if was.removed = true; was.values != nil && !stays {
 		entries = append(entries, was)
 	}
@@ -214,15 +221,14 @@ func (e *enforcer) writeEntries(entries []entry) (orphans []reference, err error
 	if len(entries) == 0 {
 		return nil, nil
 	}
-	rows, reads := make([]rowRef, len(entries)), make([]txn.Read, len(entries))
+	groups := e.byValue(entries)
+	reads := make([]txn.Read, len(groups))
 	var added []reference
-	for i := range entries {
-		if !entries[i].removed {
-			added = append(added, entries[i].reference)
+	for i, g := range groups {
+		if g.adds {
+			added = append(added, g.entries[0].reference)
 		}
-		rows[i] = e.rowOf(&entries[i])
-		p := txn.Partition{Table: rows[i].table, Token: rows[i].partition.Token, Key: rows[i].partition.Key}
-		reads[i] = p.ReadRows(0, markerKey, rows[i].clustering)
+		reads[i] = g.ReadRows(0, append(g.keys, markerKey)...)
 		reads[i].Use = txn.ForShare
 	}
 	if err := e.lockParents(added); err != nil {
@@ -233,19 +239,47 @@ func (e *enforcer) writeEntries(entries []entry) (orphans []reference, err error
 		return nil, err
 	}
 	var sought []search
-	seen := map[txn.PartitionID]bool{}
-	for i, n := range entries {
-		var b row.Builder
-		if n.removed {
-			b.Delete(e.stamp())
-		} else {
-			n.child.pointTo(&b, e.stamp(), n.lifetime)
+	var b row.Builder
+	for i, g := range groups {
+		for j, n := range g.entries {
+			if b.Reset(); n.removed {
+				b.Delete(e.stamp())
+			} else {
+				n.child.pointTo(&b, e.stamp(), n.lifetime)
+			}
+			e.record(rowRef{g.Table, plan.Partition{Token: g.Token, Key: g.Key}, g.keys[j]}.write(b.Append(nil)))
 		}
-		if e.record(rows[i].write(b.Append(nil))); !n.removed && !seen[rows[i].id()] {
-			seen[rows[i].id()], sought = true, append(sought, search{reference: n.reference, page: pages[i]})
+		if g.adds {
+			sought = append(sought, search{reference: g.entries[0].reference, page: pages[i]})
 		}
 	}
 	return e.withoutParent(sought)
+}
+
+// entryGroup is entries of one value, which share a read and the search for their parent.
+type entryGroup struct {
+	txn.Partition
+	entries []*entry
+	keys    [][]byte // their clustering keys
+	adds    bool     // not all are removed
+}
+
+// groupEntries bounds an entryGroup.
+var groupEntries = sizes.Vary("constraints.groupEntries", 256, 1)
+
+func (e *enforcer) byValue(entries []entry) (groups []*entryGroup) {
+	open := map[txn.PartitionID]*entryGroup{}
+	for i := range entries {
+		n := &entries[i]
+		ref := e.rowOf(n)
+		g := open[ref.id()]
+		if g == nil || len(g.entries) == groupEntries {
+			g = &entryGroup{Partition: txn.Partition{Table: ref.table, Token: ref.partition.Token, Key: ref.partition.Key}}
+			open[ref.id()], groups = g, append(groups, g)
+		}
+		g.entries, g.keys, g.adds = append(g.entries, n), append(g.keys, ref.clustering), g.adds || !n.removed
+	}
+	return groups
 }
 
 // offeredBy returns the value that a parent has at a time. Children may refer to one that it has for ever.
@@ -264,7 +298,7 @@ func (e *enforcer) lostBy(l *schema.Link, c *change) (*Obligation, error) {
 	is := referenceTo(r, l)
 	o := owe(was, deleted)
 	switch lasting, _ := offeredBy(l, c.to, c.after, row.Never); {
-	case err != nil, bytes.Equal(lasting.key(), was.key()):
+	case err != nil, lasting.equals(was):
 		return nil, err
 	case r == nil:
 		o.action = l.OnDelete
@@ -286,6 +320,9 @@ func (e *enforcer) lostBy(l *schema.Link, c *change) (*Obligation, error) {
 
 // writeMarkers marks the values that parents have lost. Those that may have children become obligations.
 func (e *enforcer) writeMarkers(gone []Obligation) error {
+	if err := e.completeReferences(gone); err != nil {
+		return err
+	}
 	lists, err := e.childrenOf(gone, 2, txn.ForWrite) // the first may be the marker
 	for i := 0; i < len(gone) && err == nil; i++ {
 		var b row.Builder

@@ -2,6 +2,7 @@ package constraints
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"strings"
 
@@ -134,14 +135,14 @@ func (c *rowReader) withValues(wanted []claim, onDuplicate func(*claim) error) (
 	if err := c.fetch(refs); err != nil {
 		return nil, err
 	}
-	taken := map[txn.PartitionID]rowRef{}
+	taken, claims := make(map[txn.PartitionID]rowRef, len(wanted)), make([]claim, 0, len(wanted))
 	for _, w := range wanted {
 		k, err := c.claimOf(w.row, w.index)
 		id := txn.PartitionID{Storage: k.index.Unique.Claims, Key: string(k.key)}
 		switch {
 		case err != nil:
 			return nil, err
-		case k.key == nil, taken[id].table != nil && taken[id].is(k.row):
+		case k.key == nil, c.leavesToBuild(&k), taken[id].table != nil && taken[id].is(k.row):
 		case taken[id].table != nil:
 			if err := onDuplicate(new(k)); err != nil {
 				return nil, err
@@ -152,6 +153,12 @@ func (c *rowReader) withValues(wanted []claim, onDuplicate func(*claim) error) (
 	}
 	return claims, nil
 }
+
+// ErrOrderMatters says that one of the writes with Work.InOrder may take a unique value that another gives up. Whether
+// that is a duplicate depends on their order, so they have to be checked one by one.
+var ErrOrderMatters = errors.New("the rows have to be written one at a time")
+
+func (c Checker) inOrder() bool { return c.round != nil && c.round.InOrder }
 
 // settle returns the writes that record the wanted claims. A row whose values another row has goes without its claim,
 // unless onDuplicate fails.
@@ -174,6 +181,9 @@ func (c *rowReader) settle(wanted []claim, onDuplicate func(*claim) error) (writ
 		if err != nil {
 			return nil, err
 		}
+		if isShared(view) && c.inOrder() {
+			return nil, ErrOrderMatters
+		}
 		if isShared(view) {
 			taken, err := c.takeShared(&claims[i], view, onDuplicate)
 			if err != nil {
@@ -183,10 +193,10 @@ func (c *rowReader) settle(wanted []claim, onDuplicate func(*claim) error) (writ
 			continue
 		}
 		holder, held := holderIn(k.row.table, view)
-		if held && holder.is(k.row) {
+		if held && holder.is(k.row) && k.index.Unique.Stage == schema.UniqueReady { // a build may overwrite its own claims
 			continue
 		}
-		if held {
+		if held && !holder.is(k.row) {
 			holders, contested = append(holders, holder), append(contested, k)
 			continue
 		}
@@ -196,6 +206,9 @@ func (c *rowReader) settle(wanted []claim, onDuplicate func(*claim) error) (writ
 		return nil, err
 	}
 	for i, k := range contested {
+		if c.inOrder() && c.written[holders[i].id()] != nil {
+			return nil, ErrOrderMatters
+		}
 		theirs, err := c.claimOf(holders[i], k.index)
 		if err != nil {
 			return nil, err

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/nodedb/nodedb/coordinator/locks"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sequence"
@@ -31,6 +32,9 @@ func (s *Session) RunDDL(ctx context.Context, e Engine, m *budget.Meter, body *d
 	if owner == nil {
 		owner = newOwner(e, 0)
 		defer owner.Close()
+	}
+	if e.Draft() == nil && (s.Locks != nil || body.Concurrently) {
+		ctx = constraints.WithBeforeBuild(ctx, locker{e, s, owner}.beforeBuild(ctx, body))
 	}
 	return body.Run(ctx, ddlEngine{e, s, m, owner, body.StepsAsClient()}, p)
 }
@@ -125,22 +129,38 @@ func (d ddlEngine) Lock(ctx context.Context, t *schema.Table) error {
 	return nil
 }
 
-func (d ddlEngine) BuildReferences(ctx context.Context, p *exec.Params, l *schema.Link, verify bool) error {
-	l = d.engine.Catalog().Link(l.References) // its tables may have been locked since
-	view, err := d.session.defining.viewOfStep(ctx, d.engine, d.session, l.Child, p)
-	if err != nil {
-		return err
-	}
+// checker returns what works on a table's rows as the transaction sees them.
+func (d ddlEngine) checker(ctx context.Context, p *exec.Params, t *schema.Table) (constraints.Checker, error) {
+	view, err := d.session.defining.viewOfStep(ctx, d.engine, d.session, t, p)
 	p.Identity = d.session.Identity
-	return d.engine.Executor().Within(view).Constraints(ctx, p).BuildReferences(l, verify)
+	return d.engine.Executor().Within(view).Constraints(ctx, p), err
+}
+
+func (d ddlEngine) BuildReferences(ctx context.Context, p *exec.Params, l *schema.Link) (left bool, _ error) {
+	c, err := d.checker(ctx, p, l.Child)
+	if err != nil {
+		return false, err
+	}
+	// Whoever completes the references later reads only committed rows.
+	if t := d.session.defining; l.NotValid && d.Has(feature.OnlineBuilds) && !t.buffer.PendingIn(l.Child) && !t.draft.Stages(l.Child) {
+		if small, err := c.IsSmall(l.Child); err != nil || !small {
+			return err == nil, err
+		}
+	}
+	return false, c.BuildReferences(l)
 }
 
 func (d ddlEngine) CheckReferences(ctx context.Context, p *exec.Params, l *schema.Link) error {
-	view, err := d.session.defining.viewOfStep(ctx, d.engine, d.session, l.Child, p)
+	c, err := d.checker(ctx, p, l.Child)
 	if err != nil {
 		return err
 	}
-	return d.engine.Executor().Within(view).Constraints(ctx, p).CheckReferences(l)
+	return c.CheckReferences(l, func() error {
+		if err := d.Lock(ctx, l.Parent); err != nil { // a writer locks a parent before its children
+			return err
+		}
+		return d.Lock(ctx, l.Child)
+	})
 }
 
 func (d ddlEngine) DropAtCommit(t *schema.Table) {

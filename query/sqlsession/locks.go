@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/locks"
+	"github.com/nodedb/nodedb/query/activity"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -17,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/transaction"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -162,7 +165,9 @@ var exclusiveKinds = map[string]schema.Permissions{
 func (l locker) awaitWriters(ctx context.Context, p *plan.Plan) error {
 	may, exclusive := exclusiveKinds[p.Kind]
 	mode := locks.Sole
-	if _, unique := readsRows(p); unique && p.Kind == "CREATE INDEX" {
+	body, isSQL := p.Body.(*ddl.Statement)
+	concurrent := isSQL && l.isConcurrent(body) && l.session.Transaction.isOneStatement()
+	if _, unique := readsRows(p); unique && p.Kind == "CREATE INDEX" && !concurrent {
 		may, exclusive, mode = schema.MayAlter, true, locks.SoleWriter
 	} else if p.Kind == "CREATE INDEX" { // it takes turns with schema changes, but not with writers
 		may, exclusive, mode = schema.MayAlter, true, locks.RowShare
@@ -172,11 +177,11 @@ func (l locker) awaitWriters(ctx context.Context, p *plan.Plan) error {
 		if !exclusive || !t.Transactional() || !l.permits(needs) {
 			continue
 		}
-		if body, ok := p.Body.(*ddl.Statement); ok && body.OnlyValidates(t) { // its draft takes a weaker lock
+		if isSQL && body.OnlyValidates() { // its draft takes a weaker lock
 			continue
 		}
 		tx := l.session.Transaction
-		online := may == schema.MayAlter && tx != nil && !tx.Block && tx.Alone && tx.buffer == nil
+		online := may == schema.MayAlter && tx.isOneStatement()
 		if online { // an earlier attempt of lockCurrentTables may have taken this lock
 			l.owner.Release(locks.Table(t), locks.AccessShare)
 		}
@@ -187,10 +192,37 @@ func (l locker) awaitWriters(ctx context.Context, p *plan.Plan) error {
 			if err := l.lockTable(ctx, t, locks.AccessShare, locks.Wait); err != nil {
 				return err
 			}
-			l.owner.Release(locks.Table(t), mode)
+			if concurrent || !isSQL || !body.OnlyAddsUnique() { // otherwise beforeBuild does
+				l.owner.Release(locks.Table(t), mode)
+			}
 		}
 	}
 	return nil
+}
+
+// isOneStatement reports whether the running statement is all of the transaction. t may be nil.
+func (t *Transaction) isOneStatement() bool {
+	return t != nil && !t.Block && t.Alone && t.buffer == nil
+}
+
+func (l locker) isConcurrent(body *ddl.Statement) bool {
+	return body.Concurrently && l.engine.Executor().Has(feature.OnlineBuilds)
+}
+
+// beforeBuild returns the step after which no open transaction has written a table without knowing its new unique index.
+// CONCURRENTLY waits for those. Other statements have kept them out so far, and now let them in.
+func (l locker) beforeBuild(ctx context.Context, body *ddl.Statement) constraints.BeforeBuild {
+	return func(t *schema.Table) error {
+		if l.isConcurrent(body) {
+			activity.ProgressOf(ctx).Phase("waiting for writers before build", 0)
+			return transaction.LockError(l.owner.AwaitWriters(ctx, t, lockTimeout(l.session)), `relation "`+t.Name+`"`)
+		}
+		if l.session.beside.isOneStatement() {
+			l.owner.Release(locks.Table(t), locks.Sole)
+			l.owner.Release(locks.Table(t), locks.SoleWriter)
+		}
+		return nil
+	}
 }
 
 // lockView locks a view that is being defined, and keeps all that it uses from being altered or dropped.

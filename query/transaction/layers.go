@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -14,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -31,6 +33,9 @@ var (
 	surveyRows = sizes.Vary("transaction.surveyRows", 4096, 2)
 	surveyPace = sizes.Vary("transaction.surveyPace", 8, 1)
 )
+
+// flushCost is the estimated CPU time of preparing a partition or a row for its layer.
+const flushCost = time.Microsecond
 
 // maxLayers is how many layers a table gets for savepoints and cursors. Each costs a schema change and a read.
 const maxLayers = 16
@@ -309,7 +314,9 @@ func (b *Buffer) flushRun(ctx context.Context, r *run) error {
 	}
 	into.stamp = max(into.stamp+2, b.x.Cluster().Timestamp())
 	writes := make([]coordinator.Write, len(r.partitions))
+	var work sched.Estimate
 	for i, p := range r.partitions {
+		work.Add(ctx, time.Duration(1+p.rows.len())*flushCost)
 		m, err := p.merged(r.last, allRows)
 		if err == nil {
 			m, err = exec.Restamp(&m, into.stamp)

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/transaction/draft"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -94,7 +95,7 @@ func (s *Schema) checkSharedSince(before *schema.Catalog, written []*schema.Tabl
 		case s.draft.Load() == nil || was == now || was == nil:
 		case now == nil:
 			return conflict("table %s.%s was dropped or truncated", t.Keyspace, t.Name)
-		case !sameConstraints(was, now) || view.CheckPlanned(was, now, nil) != nil:
+		case !s.sameConstraints(was, now) || view.CheckPlanned(was, now, nil) != nil:
 			return conflict("table %s.%s was altered", t.Keyspace, t.Name)
 		}
 	}
@@ -117,26 +118,36 @@ func (s *Schema) hasNewChild(t *table) bool {
 }
 
 // writtenAlike reports whether two versions of a table commit their writes the same way, with the same constraints.
-func writtenAlike(planned, now *schema.Table) bool {
-	return planned.Epoch == now.Epoch || planned.Transactional() == now.Transactional() && sameConstraints(planned, now)
+func (s *Schema) writtenAlike(planned, now *schema.Table) bool {
+	return planned.Epoch == now.Epoch || planned.Transactional() == now.Transactional() && s.sameConstraints(planned, now)
 }
 
 // sameConstraints compares what view.CheckPlanned does not: unique indexes, the table's constraints, and enums.
-func sameConstraints(planned, now *schema.Table) bool {
-	sameClaims := func(a, b *schema.Index) bool {
-		return a.Unique.Claims == b.Unique.Claims && a.Unique.Stage == b.Unique.Stage
+// A unique index may have been dropped. A new one does not count until its build begins, which will find the rows.
+func (s *Schema) sameConstraints(planned, now *schema.Table) bool {
+	missed := func(x *schema.Index) bool {
+		return x.Unique.Stage != schema.UniqueDraining || !s.x.Has(feature.OnlineBuilds)
 	}
-	return slices.EqualFunc(planned.Indexes.Unique(), now.Indexes.Unique(), sameClaims) &&
+	return !slices.ContainsFunc(addedUnique(planned, now), missed) &&
 		reflect.DeepEqual(enforced(planned), enforced(now)) && schema.KeepsLabels(planned, now)
 }
 
-// enforced returns a table's constraints as writers see them, who obey a foreign key whether or not it is validated.
+// addedUnique returns the unique indexes that an earlier version of a table lacks.
+func addedUnique(earlier, now *schema.Table) []*schema.Index {
+	known := earlier.ConstraintStorages()
+	return slices.DeleteFunc(now.Indexes.Unique(), func(x *schema.Index) bool { return slices.Contains(known, x.Unique.Claims) })
+}
+
+// enforced returns a table's constraints as writers see them, who obey a constraint whether or not it is validated.
 func enforced(t *schema.Table) schema.Constraints {
 	c := t.Constraints
-	c.ForeignKeys = nil
+	c.Checks, c.ForeignKeys = nil, nil
+	for _, k := range t.Constraints.Checks {
+		c.Checks = append(c.Checks, &schema.RowCheck{Name: k.Name, Condition: k.Condition})
+	}
 	for _, f := range t.Constraints.ForeignKeys {
 		key := *f
-		key.NotValid = false
+		key.NotValid, key.Building = false, false
 		c.ForeignKeys = append(c.ForeignKeys, &key)
 	}
 	return c

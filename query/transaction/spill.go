@@ -39,7 +39,7 @@ func (v *Overlay) spill(ctx context.Context) error {
 	if b.failedSpill != nil || v.Direct() {
 		return b.failedSpill
 	}
-	b.forgetSaved()
+	v.forgetSaved()
 	if b.failedSpill = b.Commit(ctx, v.s.Level); b.failedSpill != nil {
 		return b.failedSpill
 	}

@@ -122,6 +122,7 @@ func (e *edit) addConstraint(t tableBuilder, change *ConstraintChange) error {
 	case e.ch.More.Replace:
 		own.ForeignKeys = changed(own.ForeignKeys, t.Constraints.ForeignKey(key.Name), func(f *ForeignKey) {
 			f.NotValid, f.Deferrable, f.Deferred = key.NotValid, key.Deferrable, key.Deferred
+			f.Building = f.Building || key.Building
 		})
 	case max(len(own.Checks), len(own.ForeignKeys)) >= MaxConstraints:
 		return invalid("Table '%s.%s' has %d constraints of one kind, which is the limit", t.Keyspace, t.Name, MaxConstraints)

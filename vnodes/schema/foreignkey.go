@@ -38,11 +38,22 @@ type ForeignKey struct {
 	Full                 bool // MATCH FULL
 	Deferrable, Deferred bool
 	NotValid             bool // older rows may lack their parent
+
+	// Building says that older rows may lack their entries in References. It requires feature.OnlineBuilds.
+	Building bool `msgpack:",omitempty"`
 }
 
 // ForeignKey returns the foreign key with a name, or nil.
 func (c *Constraints) ForeignKey(name string) *ForeignKey {
 	if i := slices.IndexFunc(c.ForeignKeys, func(f *ForeignKey) bool { return f.Name == name }); i >= 0 {
+		return c.ForeignKeys[i]
+	}
+	return nil
+}
+
+// BuildingKey returns the first foreign key whose references are being built, or nil.
+func (c *Constraints) BuildingKey() *ForeignKey {
+	if i := slices.IndexFunc(c.ForeignKeys, func(f *ForeignKey) bool { return f.Building }); i >= 0 {
 		return c.ForeignKeys[i]
 	}
 	return nil
@@ -70,7 +81,7 @@ func (t *Table) ConstraintStorages() (ids []row.StorageID) {
 func (e *edit) withNewReferences(f *ForeignKey) *ForeignKey {
 	fresh := *f
 	e.next.Highest++
-	fresh.References = e.next.Highest
+	fresh.References, fresh.Building = e.next.Highest, false
 	return &fresh
 }
 

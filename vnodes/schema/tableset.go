@@ -55,6 +55,7 @@ func (t *Table) marks() Mark {
 	set(WithSeries, t.Series != nil)
 	set(WithTablespace, hasTablespaceOption(t.Options.Extra))
 	set(InTransition, t.MigratingSince != 0 || t.Provisional || t.Log != nil && t.Log.Starting)
+	set(InTransition, t.Constraints.BuildingKey() != nil)
 	set(mayOwnCompanion, t.CompanionName() != "")
 	set(withChunkLayout, BucketChunks.Fits(t))
 	set(linkedToOwner, t.PartOf != [16]byte{})

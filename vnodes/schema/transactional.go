@@ -21,7 +21,9 @@ const (
 type TxnChange struct {
 	// Unique are the indexes of a CreateTable, or the one of a CreateIndex.
 	Unique []UniqueDef
-	// Builder is the node that builds the index of a CreateIndex, for as long as it is up.
+	// Builder is the node that builds the index of a CreateIndex, for as long as it is up. With Advance it is the
+	// node that reports, from feature.OnlineBuilds on. UniqueScanning makes that node the builder, and only the builder
+	// can report UniqueReady.
 	Builder [16]byte
 	// Ready makes the index of a CreateIndex ready at once. Its transaction writes the claims. From version 16 on.
 	Ready bool `msgpack:",omitempty"`
@@ -30,7 +32,7 @@ type TxnChange struct {
 
 	// Migrated is the Table.MigratingSince of a migration that has finished.
 	Migrated uint64
-	// Advance moves a unique index to a later stage, or ends the build of a global index.
+	// Advance moves a unique index to a later stage, or ends the build of a global index or a foreign key.
 	Advance *UniqueProgress
 	// Provisional sets Table.Provisional. Confirmed clears it, if that is the table's epoch. From version 12 on.
 	Provisional bool   `msgpack:",omitempty"`
@@ -91,7 +93,7 @@ func (e *edit) alterTransactional(k *Keyspace, t tableBuilder) error {
 	}
 	t.Provisional = change.Provisional || t.Provisional && change.Confirmed != k.Tables.Get(t.Name).Epoch
 	if change.Advance != nil {
-		t.advance(change.Advance)
+		t.advance(change.Advance, change.Builder)
 	}
 	return t.checkTransactional()
 }

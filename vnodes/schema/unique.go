@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
@@ -48,7 +49,7 @@ type UniqueDef struct {
 }
 
 // UniqueProgress reports the next stage of the unique index that has these claims. For a global index, Claims is its
-// Storage, and Stage is UniqueReady or UniqueFailed.
+// Storage, and Stage is UniqueReady or UniqueFailed. For a foreign key, Claims is its References.
 type UniqueProgress struct {
 	Claims row.StorageID
 	Stage  UniqueStage
@@ -76,8 +77,13 @@ func (all Indexes) Unique() (list []*Index) {
 // ClaimsTable returns the hidden table that maps each value of a unique index to the row that claimed it last. It is
 // replicated, repaired and purged like t, but no statement can name it, and backups leave it out.
 func (x *Index) ClaimsTable(t *Table) *Table {
-	return t.rowPointers(x.Name+"$claims", x.Unique.Claims).Index()
+	claims := t.rowPointers(x.Name+"$claims", x.Unique.Claims)
+	claims.isClaims = true
+	return claims.Index()
 }
+
+// IsClaims reports whether the table is the ClaimsTable of an index.
+func (t *Table) IsClaims() bool { return t.isClaims }
 
 // rowPointers returns a hidden table whose rows name rows of t. The caller calls Index.
 func (t *Table) rowPointers(name string, id row.StorageID) *Table {
@@ -282,7 +288,10 @@ func (t *Table) checkUniqueColumns(names []string, shape *Shape) error {
 }
 
 // advance takes a report of a build's progress.
-func (t tableBuilder) advance(p *UniqueProgress) {
+func (t tableBuilder) advance(p *UniqueProgress, from [16]byte) {
+	if f := t.Constraints.BuildingKey(); f != nil && f.References == p.Claims {
+		t.Constraints.ForeignKeys = changed(t.Constraints.ForeignKeys, f, func(f *ForeignKey) { f.Building = false })
+	}
 	i := slices.IndexFunc(t.Indexes, func(x *Index) bool { return x.Unique != nil && x.Unique.Claims == p.Claims })
 	if i < 0 || t.Indexes[i].Unique.Stage == UniqueReady || p.Stage == UniqueDraining {
 		return
@@ -293,8 +302,11 @@ func (t tableBuilder) advance(p *UniqueProgress) {
 		return
 	}
 	t.Indexes[i] = t.Indexes[i].withUnique(func(u *Unique) {
-		if u.Stage = p.Stage; u.Stage == UniqueReady {
-			u.Builder = [16]byte{}
+		switch from = cmp.Or(from, u.Builder); {
+		case p.Stage != UniqueReady:
+			u.Stage, u.Builder = p.Stage, from
+		case from == u.Builder:
+			u.Stage, u.Builder = UniqueReady, [16]byte{}
 		}
 	})
 }

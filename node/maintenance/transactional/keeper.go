@@ -13,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/index"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -82,7 +81,8 @@ type Options struct {
 //
 //	migration     barrier: drain, deliver, repair; then Table.MigratingSince is cleared
 //	change log    the same barrier; then ChangeLog.Starting is cleared
-//	unique index  barrier: drain, finish rounds; then UniqueScanning; claims for all rows; then UniqueReady
+//	unique index  UniqueScanning; barrier: drain, finish rounds; claims for all rows; barrier; their check; UniqueReady
+//	foreign key   fence; entries for all rows; then ForeignKey.Building is cleared
 //	global index  barrier: drain, deliver; entries for all rows; then Index.Building is cleared
 //
 // A barrier (barrier.go) asks every member, because any of them may hold the only trace of an older write. absent.go and
@@ -100,8 +100,7 @@ type Keeper struct {
 		sync.Mutex
 		changed  chan struct{} // closed and replaced by Wake
 		driving  map[row.StorageID]bool
-		failures map[row.StorageID]*constraints.DuplicateError // by the claims of the index that failed
-		noRoom   map[row.StorageID]error                       // likewise, while a statement waits for it
+		waiters  []*IndexWaiter
 		repairs  map[row.StorageID]*repair
 		heard    map[row.StorageID]passes // see succession.go
 		barriers []time.Time              // when those began that this node is running
@@ -114,16 +113,11 @@ const (
 	maxPause = time.Second
 )
 
-// maxFailures bounds the failed builds that are remembered for their statements.
-const maxFailures = 64
-
 // New sets the verb's handler; Run starts the work.
 func New(o Options) *Keeper {
 	k := &Keeper{Options: o, started: time.Now(), asked: make(chan asked, maxAsked), stopped: make(chan struct{})}
 	k.mu.changed, k.mu.driving = make(chan struct{}), map[row.StorageID]bool{}
 	k.mu.repairs, k.mu.heard = map[row.StorageID]*repair{}, map[row.StorageID]passes{}
-	k.mu.failures = map[row.StorageID]*constraints.DuplicateError{}
-	k.mu.noRoom = map[row.StorageID]error{}
 	swept := o.Metrics.Counter("nodedb_unique_claims_swept_total", "Claims of unique indexes that were removed because no row needs them.")
 	k.swept = swept.Add
 	o.Transport.Handle(rpc.VerbBarrier, k.handle)
@@ -193,7 +187,8 @@ func building(t *schema.Table) *schema.Index {
 func startingLog(t *schema.Table) bool { return t.Log != nil && t.Log.Starting }
 
 func pending(t *schema.Table) bool {
-	return t.MigratingSince != 0 || startingLog(t) || building(t) != nil || buildingGlobal(t) != nil
+	return t.MigratingSince != 0 || startingLog(t) || building(t) != nil || buildingGlobal(t) != nil ||
+		t.Constraints.BuildingKey() != nil
 }
 
 // members are the nodes that may hold or coordinate writes.
@@ -242,9 +237,11 @@ func (k *Keeper) setDriving(id row.StorageID, driving bool) bool {
 
 // scan is how far this node has come with the rows of one index.
 type scan struct {
-	claims  row.StorageID // or the entries of a global index
+	claims  row.StorageID // or the entries of a global index or a foreign key
 	after   *row.Position
 	entries *index.EntryScan
+	unique  *constraints.ClaimBuild
+	ended   bool // only the report is left
 }
 
 // drive does a table's pending work for as long as that is this node's task.
@@ -276,7 +273,7 @@ func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
 				message = "the check of indexes that were built without some nodes is waiting"
 			} else if t.MigratingSince == 0 && startingLog(t) {
 				message = "the start of a change log is waiting"
-			} else if t.MigratingSince == 0 && building(t) == nil {
+			} else if t.MigratingSince == 0 && building(t) == nil && buildingGlobal(t) != nil {
 				message = "the build of a global index is waiting"
 			}
 			k.Logger.Info(message, "keyspace", t.Keyspace, "table", t.Name, "why", err)
@@ -308,63 +305,13 @@ func (k *Keeper) step(ctx context.Context, t *schema.Table, progress *scan, repe
 		}
 		return k.propose(ctx, t, schema.More{Log: &schema.LogChange{Started: t.Log.Storage}})
 	}
-	x := building(t)
-	if x == nil {
-		return k.buildGlobal(ctx, t, buildingGlobal(t), progress)
+	if x := building(t); x != nil {
+		return k.buildUnique(ctx, t, x, progress)
 	}
-	advance := func(stage schema.UniqueStage) error {
-		return k.report(ctx, t, schema.TxnChange{Advance: &schema.UniqueProgress{Claims: x.Unique.Claims, Stage: stage}})
+	if x := buildingGlobal(t); x != nil {
+		return k.buildGlobal(ctx, t, x, progress)
 	}
-	if x.Unique.Stage == schema.UniqueDraining {
-		if err := k.barrier(ctx, t, awaitedMembers, k.down(t, awaitedMembers), stepDrain, stepRounds); err != nil {
-			return err
-		}
-		return advance(schema.UniqueScanning)
-	}
-	if progress.claims != x.Unique.Claims {
-		*progress = scan{claims: x.Unique.Claims}
-	}
-	next, err := k.Executor.Constraints(ctx, nil).ClaimRows(t, x, progress.after)
-	if duplicate, ok := errors.AsType[*constraints.DuplicateError](err); ok {
-		k.noteFailure(x, duplicate)
-		return advance(schema.UniqueFailed)
-	}
-	if err != nil {
-		k.noteNoRoom(x, err)
-		return err
-	}
-	if next == nil {
-		return advance(schema.UniqueReady)
-	}
-	progress.after = next
-	return nil
-}
-
-func (k *Keeper) noteFailure(x *schema.Index, duplicate *constraints.DuplicateError) {
-	t := duplicate.Table
-	k.Logger.Warn("dropping a unique index, because the table has duplicates", "keyspace", t.Keyspace, "table", t.Name, "index", x.Name)
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if len(k.mu.failures) >= maxFailures {
-		clear(k.mu.failures)
-	}
-	k.mu.failures[x.Unique.Claims] = duplicate
-}
-
-// noteNoRoom ends the wait of an index's statement if a full disk has caused an error. The build goes on.
-func (k *Keeper) noteNoRoom(x *schema.Index, err error) {
-	if failure, ok := errors.AsType[*coordinator.Failure](err); !ok || !failure.DiskFull {
-		return
-	}
-	k.mu.Lock()
-	_, awaited := k.mu.noRoom[x.Unique.Claims]
-	if awaited {
-		k.mu.noRoom[x.Unique.Claims] = err
-	}
-	k.mu.Unlock()
-	if awaited {
-		k.Wake()
-	}
+	return k.buildReferences(ctx, t, t.Constraints.BuildingKey(), progress)
 }
 
 // report records progress in the catalog, and returns when this node's view has it.
@@ -406,43 +353,4 @@ func (k *Keeper) AwaitMigration(ctx context.Context, t *schema.Table) error {
 		now, ok := c.TableByStorage(t.Storage)
 		return !ok || now.MigratingSince != t.MigratingSince
 	})
-}
-
-// ErrDropped says that a unique index was dropped before it was ready.
-var ErrDropped = errors.New("it was dropped while it was being built, by a statement or because another node found a duplicate")
-
-// AwaitIndex returns nil once a unique index is ready. If the build fails, it returns an *constraints.DuplicateError or
-// ErrDropped. It does not wait for disk space. REQUIRES: this node's view has x, or a later version.
-func (k *Keeper) AwaitIndex(ctx context.Context, t *schema.Table, x *schema.Index) error {
-	var now *schema.Index
-	var noRoom error
-	err := k.await(ctx, func(c *schema.Catalog) bool {
-		now = nil
-		if ks, ok := c.Keyspace(t.Keyspace); ok {
-			if on, found := ks.Index(x.Name); found != nil && found.Unique != nil && on.ID == t.ID {
-				now = found
-			}
-		}
-		if now == nil || now.Unique.Stage == schema.UniqueReady {
-			return true
-		}
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		noRoom, k.mu.noRoom[x.Unique.Claims] = k.mu.noRoom[x.Unique.Claims], nil
-		return noRoom != nil
-	})
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	duplicate := k.mu.failures[x.Unique.Claims]
-	delete(k.mu.failures, x.Unique.Claims)
-	delete(k.mu.noRoom, x.Unique.Claims)
-	switch {
-	case noRoom != nil:
-		return noRoom
-	case err != nil || now != nil:
-		return err
-	case duplicate != nil:
-		return duplicate
-	}
-	return ErrDropped
 }

@@ -92,6 +92,9 @@ func (k *Keeper) sweep(ctx context.Context, _ *background.Run, progress *sweepPr
 		return !ok || t.MigratingSince < r.since && t.Epoch > r.since && !startingLog(t)
 	})
 	for _, t := range catalog.Stored() {
+		if catalog.LockOf(t.Storage) != "" || catalog.Publishing(t.Storage) || catalog.Keyspaces[t.Keyspace].Draft != nil {
+			continue // a transaction builds claims before it commits their rows
+		}
 		for _, x := range t.Indexes.Unique() {
 			if err := k.sweepIndex(ctx, t, x, progress); err != nil && ctx.Err() == nil {
 				k.Logger.Debug("the sweep of a unique index ended early", "keyspace", t.Keyspace, "index", x.Name, "why", err)

@@ -38,6 +38,8 @@ type checked struct{ r *request }
 
 func (c checked) Catalog() *schema.Catalog { return c.r.x.Catalog() }
 func (c checked) Schema() *plan.Schema     { return c.r.x.Schema() }
+func (c checked) Context() context.Context { return c.r.ctx }
+func (c checked) Store() constraints.Store { return c.r.x.node }
 func (c checked) Move() *constraints.Move  { return c.r.move }
 
 func (c checked) MayRead(t *schema.Table) bool {
@@ -71,6 +73,7 @@ func (w *RowWriter) Holder(insert Bound, indexes []*schema.Index) (key [][]byte,
 	if w.builder.stamp = 0; err != nil || len(writes) == 0 || len(writes[0].Mutation.Rows) == 0 {
 		return nil, err
 	}
+	constraints.UnsetInFreshRows(w.x.Catalog(), writes)
 	return w.x.Constraints(context.WithoutCancel(w.ctx), &w.params).Holder(&writes[0], indexes)
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/cql/systables"
@@ -17,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/feature"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -177,20 +179,31 @@ func (r *request) askForSorted(ch *schema.Change) {
 	}
 }
 
-// CREATE INDEX waits up to buildPatience for this node's entries of a sorted index, so that the next query can use them.
-const buildPatience, buildPoll = 8 * time.Second, time.Millisecond
+// CREATE INDEX waits for this node's entries of a sorted index, so that the next query can use them. Until then queries
+// scan, so it gives up after buildPatience, before a driver would, or after lockedPatience if writers are waiting. A SQL
+// session's statement outside a transaction waits to the end.
+const buildPatience, lockedPatience, buildPoll = 8 * time.Second, 500 * time.Millisecond, time.Millisecond
 
 func (r *request) awaitSorted(before *schema.Catalog, ch *schema.Change) {
-	t, exists := r.x.Catalog().Table(ch.Keyspace, ch.Name)
-	if !exists || ch.Op != schema.CreateIndex {
+	if ch.Op != schema.CreateIndex {
 		return
 	}
-	building := func(x *schema.Index) bool {
-		return x.Sorted && x.Storage > before.Highest && !r.x.cluster.Built(x.Storage) && !r.x.builtAfterCommit(t, x)
-	}
-	for begun := time.Now(); slices.ContainsFunc(t.Indexes, building) && time.Since(begun) < buildPatience; {
-		if clock.Sleep(r.ctx, buildPoll+time.Since(begun)/16) != nil {
+	progress, patient := activity.ProgressOf(r.ctx), constraints.BeforeBuildOf(r.ctx) != nil
+	progress.Phase("building index", 0)
+	for begun := time.Now(); ; {
+		t, exists := r.x.Catalog().Table(ch.Keyspace, ch.Name)
+		waited := time.Since(begun)
+		if !exists || t.Holder != "" && waited >= lockedPatience || !patient && waited >= buildPatience {
 			return
+		}
+		building := slices.IndexFunc(t.Indexes, func(x *schema.Index) bool {
+			return x.Sorted && x.Storage > before.Highest && !r.x.cluster.Built(x.Storage) && !r.x.builtAfterCommit(t, x)
+		})
+		if building < 0 || clock.Sleep(r.ctx, buildPoll+min(waited, buildPatience)/16) != nil {
+			return
+		}
+		if node, ok := r.x.node.(interface{ BuiltShare(row.StorageID) float64 }); ok {
+			progress.Reached(node.BuiltShare(t.Indexes[building].Storage))
 		}
 	}
 }
@@ -198,9 +211,6 @@ func (r *request) awaitSorted(before *schema.Catalog, ch *schema.Change) {
 // builtAfterCommit reports whether replicas cannot compile an index yet, as when it names a label that only the
 // transaction knows.
 func (x *Executor) builtAfterCommit(t *schema.Table, index *schema.Index) bool {
-	if x.draft == nil {
-		return false
-	}
 	stored, exists := x.cluster.Catalog().TableByStorage(t.Storage)
 	return exists && slices.ContainsFunc(stored.Indexes, func(staged *schema.Index) bool {
 		return staged.Storage == index.Storage && plan.NewSorted(stored, staged, x.compileFormula) == nil

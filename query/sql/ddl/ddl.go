@@ -76,9 +76,10 @@ type Engine interface {
 type Draft interface {
 	// Lock keeps other clients from writing to a table until the transaction ends.
 	Lock(ctx context.Context, t *schema.Table) error
-	// BuildReferences is that of exec.Executor, on the transaction's rows.
-	BuildReferences(ctx context.Context, params *exec.Params, l *schema.Link, verify bool) error
-	// CheckReferences is likewise that of exec.Executor.
+	// BuildReferences is that of constraints.Checker, on the transaction's rows. It may leave those of a key that is
+	// NOT VALID to the background, and the caller must then set ForeignKey.Building.
+	BuildReferences(ctx context.Context, params *exec.Params, l *schema.Link) (left bool, err error)
+	// CheckReferences is likewise that of constraints.Checker.
 	CheckReferences(ctx context.Context, params *exec.Params, l *schema.Link) error
 	// DropAtCommit has a table dropped when the transaction commits.
 	DropAtCommit(t *schema.Table)

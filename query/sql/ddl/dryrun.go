@@ -57,6 +57,6 @@ func (*dryEngine) DropAtCommit(*schema.Table)                {}
 
 func (*dryEngine) CheckReferences(context.Context, *exec.Params, *schema.Link) error { return nil }
 
-func (*dryEngine) BuildReferences(context.Context, *exec.Params, *schema.Link, bool) error {
-	return nil
+func (*dryEngine) BuildReferences(context.Context, *exec.Params, *schema.Link) (bool, error) {
+	return false, nil
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
@@ -81,10 +82,43 @@ func (x expressions) withFixedLiterals(text string, literals []sql.Literal) (sch
 	return storedExpression(t, text, e), nil
 }
 
+// validating is the phase of a statement that checks the existing rows with a query.
+const validating = "validating rows"
+
+// isUnfilled returns a test for the column that is being added, if it is null in all rows.
+func (s *script) isUnfilled(t *schema.Table) func(*schema.Column) bool {
+	return func(c *schema.Column) bool {
+		return c.Name == s.adding && c.Default == "" && t.Constraints.GenerationOf(c) == nil
+	}
+}
+
+// excludesNull reports whether a valid CHECK says that a column IS NOT NULL, alone or as a term of AND.
+func excludesNull(t *schema.Table, c *schema.Column) bool {
+	return slices.ContainsFunc(t.Constraints.Checks, func(k *schema.RowCheck) bool {
+		e, bad := syntax.ParseExpr(k.Condition.SQL(t))
+		return !k.NotValid && bad == nil && saysNotNull(e, c.Name)
+	})
+}
+
+func saysNotNull(e *syntax.Expr, column string) bool {
+	calls := func(e *syntax.Expr, name string) bool {
+		return e.Kind == syntax.Call && e.Text == name && len(e.Args) > 0
+	}
+	if calls(e, "NOT") && calls(e.Args[0], "IS NULL") {
+		tested := e.Args[0].Args[0]
+		return tested.Kind == syntax.Name && slices.Equal(tested.Path, []string{column})
+	}
+	return calls(e, "AND") && slices.ContainsFunc(e.Args, func(term *syntax.Expr) bool { return saysNotNull(term, column) })
+}
+
 // verifyCheck adds the step that fails if a row violates a constraint.
 func (x expressions) verifyCheck(check *schema.RowCheck) error {
 	s, t := x.script, x.table
-	return x.verify(fmt.Sprintf("SELECT 1 FROM %s WHERE NOT (%s) LIMIT 1", nameOf(t), check.Condition.SQL(t)), func() error {
+	rows, columns := nameOf(t), slices.Compact(t.ColumnsAt(check.Condition.Columns))
+	if len(columns) == 1 && s.isUnfilled(t)(columns[0]) { // one row stands for all
+		rows = fmt.Sprintf("(SELECT %s FROM %s LIMIT 1) AS q", quote(columns[0].Name), rows)
+	}
+	return x.verify(fmt.Sprintf("SELECT 1 FROM %s WHERE NOT (%s) LIMIT 1", rows, check.Condition.SQL(t)), func() error {
 		return s.errorf(sqlstate.CheckViolation, `check constraint "%s" of relation "%s" is violated by some row`, check.Name, t.Name)
 	})
 }
@@ -94,6 +128,7 @@ func (x expressions) verify(query string, found func() error) error {
 	s, t := x.script, x.table
 	s.addWork(func() error {
 		defer s.schema.Memory.ReleaseTo(s.schema.Memory.Used())
+		activity.ProgressOf(s.ctx).Phase(validating, 0)
 		p, err := planIn(sql.ForFormulas(s.engine.Schema()).Inside(t.Keyspace), t.Keyspace, query)
 		if err != nil {
 			return err

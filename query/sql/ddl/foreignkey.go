@@ -113,6 +113,7 @@ func (s *script) dropLink(l *schema.Link) error {
 }
 
 func (s *script) relink(l *schema.Link) error {
+	s.adding = "" // the key may be another table's
 	if err := s.link(*l.ForeignKey, l.Child, build.Names(l.From), l.Parent, build.Names(l.To)); err != nil {
 		return err
 	}

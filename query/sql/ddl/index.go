@@ -2,6 +2,7 @@ package ddl
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"strconv"
@@ -219,7 +220,12 @@ func (n newIndex) addShaped() error {
 			return err
 		}
 	}
-	return s.add(indexPlan(t, index))
+	if err := s.add(indexPlan(t, index)); err != nil || x.Unique || s.Kind != "CREATE INDEX" {
+		return err
+	}
+	s.undoneBy(dropIndexPlan(t, index))
+	s.addWork(func() error { return context.Cause(s.ctx) }) // a cancelled build leaves no index
+	return nil
 }
 
 // indexPlan is the plan that gives a table an index like x.
@@ -252,18 +258,24 @@ func needsIndex(l *schema.Link, x *schema.Index) bool {
 }
 
 func (s *script) renameIndex(t *schema.Table, from, to string) error {
-	if isTaken(s.keyspaceOf(t), to) {
+	return s.nameIndex(t, from, to, false)
+}
+
+// nameIndex renames an index, or makes it the constraint with a name.
+func (s *script) nameIndex(t *schema.Table, from, to string, constraint bool) error {
+	if isTaken(s.keyspaceOf(t), to) && (!constraint || to != from) {
 		return s.errorf(sqlstate.DuplicateTable, relationExists, t.Keyspace, to)
 	}
 	if !schema.IsPlainName(to) && !dialect.QuotedNames.On(t) || len(to) > schema.MaxTableName {
 		return s.errorf("42602", "the name of an index may have only letters, digits and underscores")
 	}
 	change := schema.Change{Op: schema.ChangeDraft, Keyspace: t.Keyspace, Name: t.Name, Index: schema.IndexDef{Name: from}}
-	change.More.Draft = &schema.DraftChange{Step: schema.RenameIndex, To: to}
+	change.More.Draft = &schema.DraftChange{Step: schema.RenameIndex, To: to, Values: constraint}
 	return s.addAll(changePlan(change, schema.MayAlter, schema.TableResource(t.Keyspace, t.Name)))
 }
 
-// adoptIndex is ADD CONSTRAINT … USING INDEX. It replaces the index, and so reads the rows again.
+// adoptIndex is ADD CONSTRAINT … USING INDEX. For a primary key or a deferrable constraint it replaces the index, and
+// so reads the rows again.
 func (s *script) adoptIndex(t *schema.Table, a *syntax.Action) error {
 	on, x := s.keyspaceOf(t).Index(a.To)
 	isExpression := func(term schema.Term) bool { return !term.Value.IsColumn() }
@@ -286,8 +298,20 @@ func (s *script) adoptIndex(t *schema.Table, a *syntax.Action) error {
 	if err := s.mayConstrain(t, "USING INDEX"); err != nil {
 		return err
 	}
+	if def.Unique != nil && !def.Unique[0].Deferrable && suitsConstraint(t, x) && s.engine.Has(feature.OnlineBuilds) {
+		if err := s.engine.Draft().Lock(s.ctx, t); err != nil {
+			return err
+		}
+		return s.nameIndex(t, x.Name, cmp.Or(def.Unique[0].Name, x.Name), true)
+	}
 	if err := (dropper{script: s}).dropIndex(t.Keyspace, x.Name); err != nil {
 		return err
 	}
 	return s.addKeyAndConstraints(s.current(t), &def)
+}
+
+// suitsConstraint reports whether a unique index over columns is what a UNIQUE constraint would have built.
+func suitsConstraint(t *schema.Table, x *schema.Index) bool {
+	special := func(term schema.Term) bool { return term.Desc || term.NullsFirst || term.Class != "" }
+	return x.Unique.Stage == schema.UniqueReady && !t.IsKeyIndex(x) && !slices.ContainsFunc(x.KeyTerms(t), special)
 }

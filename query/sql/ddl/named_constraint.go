@@ -99,7 +99,7 @@ func (n namedConstraint) validate() error {
 		return cmp.Or(s.addAll(flagsPlan(t, schema.ConstraintChange{Check: &schema.RowCheck{Name: name}})), (expressions{s, t}).verifyCheck(check))
 	case key != nil && key.NotValid:
 		valid := *key
-		valid.NotValid = false
+		valid.NotValid, valid.Building = false, false
 		if err := s.addAll(flagsPlan(t, schema.ConstraintChange{ForeignKey: &valid})); err != nil {
 			return err
 		}
@@ -110,39 +110,44 @@ func (n namedConstraint) validate() error {
 	return nil
 }
 
-// validateReferences checks a foreign key beside other writers. It locks the tables only to make sure of a violation.
-func (n namedConstraint) validateReferences() error {
-	s, t := n.script, n.table
-	if err := s.need(t, schema.MaySelect); err != nil {
-		return err
+// link runs the steps so far, and returns the foreign key for work on its rows.
+func (n namedConstraint) link() (*schema.Link, error) {
+	s := n.script
+	if err := s.need(n.table, schema.MaySelect); err != nil {
+		return nil, err
 	}
 	if err := s.flush(); err != nil {
-		return err
+		return nil, err
 	}
-	l, draft := s.schema.Catalog.Link(s.current(t).Constraints.ForeignKey(n.name).References), s.engine.Draft()
-	if err := draft.CheckReferences(s.ctx, s.rows.paramsAt(consistency.Quorum), l); sqlstate.Of(err) != sqlstate.ForeignKeyViolation {
-		return err
-	}
-	if err := draft.Lock(s.ctx, t); err != nil {
-		return err
-	}
-	return n.buildReferences()
+	return s.schema.Catalog.Link(s.current(n.table).Constraints.ForeignKey(n.name).References), nil
 }
 
-// buildReferences enters a table's rows into one of its foreign keys, and checks them unless that is NOT VALID.
+// validateReferences checks a foreign key beside other writers.
+func (n namedConstraint) validateReferences() error {
+	l, err := n.link()
+	if err != nil {
+		return err
+	}
+	return n.script.engine.Draft().CheckReferences(n.script.ctx, n.script.rows.paramsAt(consistency.Quorum), l)
+}
+
+// buildReferences enters a table's rows into a new foreign key, and checks them unless that is NOT VALID.
 func (n namedConstraint) buildReferences() error {
-	s, t := n.script, n.table
-	if err := s.need(t, schema.MaySelect); err != nil {
+	s := n.script
+	l, err := n.link()
+	if err != nil || slices.ContainsFunc(l.From, s.isUnfilled(l.Child)) && (!l.Full || len(l.From) == 1) {
 		return err
 	}
-	if err := s.flush(); err != nil {
+	if !l.NotValid {
+		if err := n.validateReferences(); err != nil {
+			return err
+		}
+	}
+	key := *l.ForeignKey
+	if key.Building, err = s.engine.Draft().BuildReferences(s.ctx, s.rows.paramsAt(consistency.Quorum), l); !key.Building {
 		return err
 	}
-	l, draft := s.schema.Catalog.Link(s.current(t).Constraints.ForeignKey(n.name).References), s.engine.Draft()
-	if err := draft.Lock(s.ctx, l.Parent); err != nil {
-		return err
-	}
-	return draft.BuildReferences(s.ctx, s.rows.paramsAt(consistency.Quorum), l, !l.NotValid)
+	return s.addImplied(flagsPlan(l.Child, schema.ConstraintChange{ForeignKey: &key}))
 }
 
 func (n namedConstraint) setTiming(timing *syntax.ForeignKey) error {
@@ -150,6 +155,6 @@ func (n namedConstraint) setTiming(timing *syntax.ForeignKey) error {
 		return n.script.missing(false, sqlstate.UndefinedObject, "foreign key "+n.name+" of table "+n.table.Name)
 	}
 	key := *n.table.Constraints.ForeignKey(n.name)
-	key.Deferrable, key.Deferred = timing.Deferrable, timing.Deferred
+	key.Deferrable, key.Deferred, key.Building = timing.Deferrable, timing.Deferred, false
 	return n.script.addAll(flagsPlan(n.table, schema.ConstraintChange{ForeignKey: &key}))
 }

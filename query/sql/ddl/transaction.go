@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // This file tells a transaction what a statement will do.
@@ -30,11 +29,15 @@ func (st *Statement) ReadsRows() bool {
 	})
 }
 
-// OnlyValidates reports whether an ALTER TABLE does nothing but validate foreign keys of a table.
-func (st *Statement) OnlyValidates(t *schema.Table) bool {
-	return len(st.Actions) > 0 && !slices.ContainsFunc(st.Actions, func(a syntax.Action) bool {
-		return a.Verb != syntax.ValidateConstraint || t.Constraints.ForeignKey(a.To) == nil || !t.Constraints.ForeignKey(a.To).NotValid
-	})
+// OnlyValidates reports whether an ALTER TABLE does nothing but validate constraints.
+func (st *Statement) OnlyValidates() bool {
+	other := func(a syntax.Action) bool { return a.Verb != syntax.ValidateConstraint }
+	return len(st.Actions) > 0 && !slices.ContainsFunc(st.Actions, other)
+}
+
+// OnlyAddsUnique reports whether the statement does nothing but build one unique index.
+func (st *Statement) OnlyAddsUnique() bool {
+	return st.Kind == "CREATE INDEX" && st.Index.Unique || len(st.Actions) == 1 && st.Actions[0].Verb == syntax.AddUnique
 }
 
 // Discards reports whether an ALTER TABLE drops, renames or restarts something, or may shorten a retention.

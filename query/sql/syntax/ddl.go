@@ -21,6 +21,8 @@ type DDL struct {
 	Temporary bool
 	// RestartIdentity says that TRUNCATE has serial and identity columns begin anew.
 	RestartIdentity bool
+	// Concurrently says that CREATE INDEX holds up no writer.
+	Concurrently bool
 
 	Table    *TableDefinition // CREATE TABLE
 	Actions  []Action         // ALTER TABLE, INDEX, VIEW, SEQUENCE and TYPE

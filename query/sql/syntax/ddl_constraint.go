@@ -142,7 +142,7 @@ func (p *parser) timingOf() (t Timing) {
 }
 
 func (p *parser) createIndex(d *DDL) {
-	p.acceptBeforeName("concurrently")
+	d.Concurrently = p.acceptBeforeName("concurrently")
 	x := &IndexDefinition{}
 	if d.If, d.Index = p.accept("if", "not", "exists"), x; !p.is("on") {
 		x.Name = p.name()

@@ -8,5 +8,6 @@ import (
 
 func TestWithRandomSizes(t *testing.T) {
 	sizetest.Rerun(t, 2, "TestATransactionSeesWhatCommitsWouldHaveLeft", "TestEachKindOfIndexFindsBufferedWrites",
-		"TestLargeDeleteWithATimestamp")
+		"TestABatchActsLikeItsRowsOneByOne", "TestABuildBesideWriters",
+		"TestLargeDeleteWithATimestamp", "TestLookupsFindWhatScansFind")
 }

@@ -60,13 +60,13 @@ func (d *Draft) begin(ctx context.Context, k *schema.Keyspace) error {
 // decided returns a step that carries the pending changes.
 func (d *Draft) decided(step schema.DraftStep) (*schema.Change, error) {
 	ch, changes := d.step(step, d.id, ""), d.pending.all()
-	for _, was := range d.pending.validated { // its name must not have passed to a key that nobody has checked
-		now := d.keeper.cluster.Catalog().Link(was.References)
-		if now == nil || now.Name != was.Name {
-			return nil, conflict(fmt.Errorf("constraint %s was dropped or renamed", was.Name))
+	for _, was := range d.pending.validated { // its name must not have passed to a constraint that nobody has checked
+		now := d.stored(was.table)
+		if now == nil || !was.holdsFor(now) {
+			return nil, conflict(fmt.Errorf("constraint %s was dropped or renamed", was.name))
 		}
-		expect := d.step(schema.ExpectTable, now.Child.Keyspace, now.Child.Name)
-		expect.More.Draft.Epoch = now.Child.Epoch
+		expect := d.step(schema.ExpectTable, now.Keyspace, now.Name)
+		expect.More.Draft.Epoch = now.Epoch
 		changes = slices.Insert(changes, 0, expect)
 	}
 	for _, was := range d.pending.copied { // the catalog's lock does not keep out an ALTER TABLE, which the copy would undo

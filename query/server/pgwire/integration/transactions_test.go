@@ -55,6 +55,8 @@ func TestTransactionsAsPostgreSQL(t *testing.T) {
 
 func TestConflictsAndLimits(t *testing.T) { replay(t, "testdata/conflicts.txt", openSchema(t)) }
 
+func TestOnlineChanges(t *testing.T) { replay(t, "testdata/online.txt", openSchema(t)) }
+
 func TestMigrations(t *testing.T) { replay(t, "testdata/migrations.txt", openSchema(t)) }
 
 func TestHermitage(t *testing.T) {
