@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/resources"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query/cql/systables"
@@ -47,6 +48,7 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 		Self: n.cluster.self, DC: c.Datacenter, Release: n.Release, Cluster: n.cluster, Transport: n.transport, Logger: n.logger, Now: n.Host.Wall,
 		Pool:    &eval.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create, CrossPairs: sqlCrossPairs},
 		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: blockBytes, Disk: files, Changed: n.engine.Changed,
+		ExemptsLongWork: c.SQLRequestTimeout == config.Default().SQLRequestTimeout, Statements: &n.activity,
 		PinnedVersion: n.replica.Acceptor.PinnedVersion, Waiting: n.cluster.locks.Stats.Waiting.Load,
 		Readable: n.replica.Readable, Version: n.engine.Version, ShuffleRows: c.SQLShuffleRows,
 		Stored: n.cluster.stored.Load, Written: n.replica.Acceptor, Store: n.engine,

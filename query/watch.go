@@ -9,19 +9,39 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// runWatched times a statement that isn't brief, and lists it meanwhile if it is a query. Conditions and changes of the schema can't be called off.
+// mayTakeLong reports whether a statement builds, validates, rewrites or writes any number of rows.
+func mayTakeLong(p *plan.Plan) bool {
+	switch body := p.Body.(type) {
+	case *sql.Statement:
+		return body.Into != nil || body.Copy != nil && body.Copy.Insert != nil || body.Compound || body.Write != nil && body.Write.One == nil
+	case *ddl.Statement:
+		return p.Kind == "CREATE INDEX" || body.ReadsRows() || body.RunsQuery() || body.Discards()
+	case *plan.Change:
+		return body.Op == schema.CreateIndex && body.More.Txn != nil
+	}
+	return false
+}
+
+// runWatched times a statement that isn't brief, and lists it meanwhile if it is a query or may take long.
 func (e *Engine) runWatched(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
 	if e.activity == nil || exec.Brief(planned) {
 		return e.runAllowed(ctx, s, planned, p)
 	}
-	switch planned.Body.(type) {
-	case *plan.Select, *sql.Statement:
+	_, isSelect := planned.Body.(*plan.Select)
+	_, isSQL := planned.Body.(*sql.Statement)
+	if long := mayTakeLong(planned); isSelect || isSQL || long {
+		listed := activity.RunningQuery{Statement: planned.Text, Keyspace: keyspaceIn(planned), Role: s.Identity, Client: s.Client}
+		if long {
+			ctx, listed.Plan = activity.WithProgress(ctx, new(activity.Progress)), planned
+		}
 		var end func()
-		ctx, end = e.activity.Begin(ctx, activity.RunningQuery{Statement: planned.Text, Keyspace: keyspaceIn(planned), Role: s.Identity, Client: s.Client})
+		ctx, end = e.activity.Begin(ctx, listed)
 		defer end()
 	}
 	begun := time.Now()

@@ -38,7 +38,7 @@ func ShellCommand() *cli.Command {
 				Usage: "`LANGUAGE` of statements: auto (CQL, and SQL for the queries that CQL lacks) or sql (PostgreSQL's, with transactions)",
 			},
 			&cli.DurationFlag{Name: "connect-timeout", Value: 5 * time.Second, Usage: "how long to wait for the connection"},
-			&cli.DurationFlag{Name: "request-timeout", Value: 30 * time.Second, Usage: "how long to wait for each page of a result"},
+			&cli.DurationFlag{Name: "request-timeout", Value: 30 * time.Second, Usage: "how long to wait for each page of a result; if it is given, also for schema changes and writes"},
 		},
 		Action: runShell,
 	}, 0, anyNode)
@@ -62,7 +62,8 @@ func runShell(c *cli.Context) error {
 	o := shell.Options{
 		Port: os.Getenv("CQLSH_PORT"), Keyspace: c.String("k"), Scripts: scriptsOf(c), Format: c.String("format"),
 		User: me.User, Password: me.Password, TLS: me.TLS, ConnectTimeout: c.Duration("connect-timeout"), RequestTimeout: c.Duration("request-timeout"),
-		Stdin: os.Stdin, Stdout: stdout, Stderr: os.Stderr, StdinTerminal: terminal(os.Stdin), StdoutTerminal: terminal(stdout),
+		AwaitsLongWork: !c.IsSet("request-timeout"),
+		Stdin:          os.Stdin, Stdout: stdout, Stderr: os.Stderr, StdinTerminal: terminal(os.Stdin), StdoutTerminal: terminal(stdout),
 		StderrTerminal: terminal(os.Stderr), NoColor: os.Getenv("NO_COLOR") != "", Version: version(), Language: c.String("language"),
 		Database: databaseOf(c),
 	}

@@ -207,7 +207,7 @@ type Config struct {
 	SQLBlockCacheSize Size     `key:"sql_columnar_cache_size" alias:"sql_block_cache_size" default:"0" help:"size of the columnar cache for SQL scans; 0 means 1/16 of memory; any other value below 1MiB disables it"`
 	SQLBlockDiskSize  Size     `key:"sql_columnar_cache_disk_size" default:"16GiB" help:"disk space for the columnar cache, which then survives restarts; 0 keeps the cache in memory only"`
 	SQLShuffleRows    int      `key:"sql_shuffle_rows" default:"1000000" help:"number of input rows from which a join, GROUP BY, DISTINCT or window is shuffled over all nodes of the datacenter; 0 disables shuffles"`
-	SQLRequestTimeout Duration `key:"sql_request_timeout" default:"10m" help:"how long a SQL query may run to produce one page of its result"`
+	SQLRequestTimeout Duration `key:"sql_request_timeout" default:"10m" help:"how long a SQL query may run to produce one page of its result; the default does not limit schema changes and writes of many rows"`
 
 	SlowQueryTimeout Duration `key:"slow_query_log_timeout" live:"yes" default:"500ms" topic:"Logging and tracing" help:"duration from which a statement is recorded in the slow query log"`
 

@@ -106,7 +106,7 @@ interface HistoryAnswer {
 }
 
 interface Statement { statement: string; keyspace?: string; seconds: number }
-interface QueriesAnswer { queries: (Statement & {id: number; role?: string; client: string})[] }
+interface QueriesAnswer { queries: (Statement & {id: number; role?: string; client: string; progress?: {phase?: string; rows_done: number; percent?: number}})[] }
 interface JobsAnswer {
   jobs: {
     name: string; state: string; done: number; total: number; unit?: string; runs: number; failures: number;

@@ -20,8 +20,9 @@ const text = ({statement}) => html('code', {}, statement);
 /** @param {QueriesAnswer} answer */
 function running({queries}) {
   if (!queries.length) return note('No query is running. Writes and single-partition reads are not listed.');
-  return table('Running queries', ['Query', 'Statement', 'Running for', 'Keyspace', 'Role', 'Client'], queries.map(q => [
-    html('button', {'data-query': q.id}, `Cancel ${q.id}`), text(q), time(q.seconds), q.keyspace || '–', q.role || '–', q.client]));
+  return table('Running queries', ['Query', 'Statement', 'Running for', 'Keyspace', 'Role', 'Client', 'Progress'], queries.map(q => [
+    html('button', {'data-query': q.id}, `Cancel ${q.id}`), text(q), time(q.seconds), q.keyspace || '–', q.role || '–', q.client,
+    [q.progress?.phase, q.progress?.rows_done && `${q.progress.rows_done} rows`, q.progress?.percent && `${q.progress.percent}%`].filter(Boolean).join(', ') || '–']));
 }
 
 /** @param {LocksAnswer} answer */

@@ -47,6 +47,7 @@ type Options struct {
 	TLS            *tls.Config
 	ConnectTimeout time.Duration // default 5 s
 	RequestTimeout time.Duration // of one page of a statement; default 30 s
+	AwaitsLongWork bool          // RequestTimeout does not limit schema changes and writes
 
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer

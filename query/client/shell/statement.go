@@ -74,6 +74,15 @@ func reads(text string) bool {
 	return slices.Contains([]string{"SELECT", "WITH", "EXPLAIN", "VALUES", "TABLE", "("}, first) && !syntax.IsWrite(text)
 }
 
+// mayTakeLong reports whether a statement may build, rewrite or write a whole table.
+func mayTakeLong(text string) bool {
+	first := strings.ToUpper(cql.NewSplitter(text).Word())
+	if first == "INSERT" {
+		return strings.Contains(strings.ToUpper(text), "SELECT")
+	}
+	return slices.Contains([]string{"ALTER", "CREATE", "DO", "COMMIT", "END"}, first) || syntax.IsWrite(text)
+}
+
 // firstPage sends one of the user's statements in the user's language.
 func (s *shell) firstPage(ctx context.Context, text string, p *wire.Params) (*wire.Result, error) {
 	connect := s.connected
@@ -119,7 +128,8 @@ func (s *shell) request(ctx context.Context, text string, p *wire.Params) (*wire
 			res, err = s.send(ctx, s.conn, text, p)
 		}
 	}
-	if (ctx.Err() != nil || errors.Is(err, errNoAnswer)) && reads(text) { // the protocol has no other way to end a long query
+	// The protocol has no other way to end a long statement.
+	if (ctx.Err() != nil || errors.Is(err, errNoAnswer)) && reads(text) || err != nil && ctx.Err() != nil && mayTakeLong(text) {
 		s.hungUp = true
 		_ = s.conn.Close()
 	}
@@ -127,9 +137,12 @@ func (s *shell) request(ctx context.Context, text string, p *wire.Params) (*wire
 }
 
 func (s *shell) send(ctx context.Context, conn session, text string, p *wire.Params) (*wire.Result, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, s.o.RequestTimeout,
-		fmt.Errorf("%w within %v: use --request-timeout to wait longer", errNoAnswer, s.o.RequestTimeout))
-	defer cancel()
+	if !s.o.AwaitsLongWork || !mayTakeLong(text) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, s.o.RequestTimeout,
+			fmt.Errorf("%w within %v: use --request-timeout to wait longer", errNoAnswer, s.o.RequestTimeout))
+		defer cancel()
+	}
 	begun := time.Now()
 	defer func() { s.elapsed += time.Since(begun) }()
 	ask := conn.Query

@@ -16,6 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/cql/systables"
@@ -79,7 +80,7 @@ type cursor struct {
 	unwatch func()        // ends the wait for its client; or nil
 }
 
-func (r *Runner) open(q *query, flow *sched.Flow) (*cursor, error) {
+func (r *Runner) open(q *query, flow *sched.Flow, progress *activity.Progress) (*cursor, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.life.Err() != nil {
@@ -99,6 +100,9 @@ func (r *Runner) open(q *query, flow *sched.Flow) (*cursor, error) {
 	c := &cursor{query: q, turn: make(chan struct{}, 1), memory: r.Pool.Memory.Open(), worker: r.takeCoroutine()}
 	_, _ = rand.Read(c.id[:]) // it never fails
 	c.ctx, c.cancel = context.WithCancelCause(budget.With(flow.Attach(r.life), c.memory))
+	if progress != nil {
+		c.ctx = activity.WithProgress(c.ctx, progress)
+	}
 	c.client.Pool, c.client.Holds, c.client.HangUp = r.Pool.Memory, c.memory.Held, func() { c.cancel(errGone) }
 	c.worker.job = func() { c.failure = r.guard(c.serve) }
 	r.mu.cursors[c.id] = c
@@ -233,7 +237,9 @@ func (r *Runner) withTimeout(ctx context.Context) (context.Context, context.Canc
 
 // ask gives a page. Who stops waiting for it ends the query. The page before is given again to a client that has lost it.
 func (c *cursor) ask(ctx context.Context, page uint32, rows int) (*exec.Result, error) {
-	defer time.AfterFunc(c.Timeout, func() { c.cancel(timedOut(c.Timeout)) }).Stop()
+	if !c.ExemptsLongWork || activity.ProgressOf(ctx) == nil {
+		defer time.AfterFunc(c.Timeout, func() { c.cancel(timedOut(c.Timeout)) }).Stop()
+	}
 	defer context.AfterFunc(ctx, func() { c.cancel(context.Cause(ctx)) })()
 	if err := context.Cause(ctx); err != nil {
 		c.cancel(err)

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -50,6 +51,11 @@ type Options struct {
 	BlockBytes int64         // memory of column blocks; 0: none are kept
 	Moves      JoinPolicy
 	Disk       colcache.DiskOptions
+
+	// ExemptsLongWork lifts Timeout for the statements that report their progress, and for their steps.
+	ExemptsLongWork bool
+	// Statements lists what runs on this node. It may be nil.
+	Statements *activity.Board
 
 	ShuffleRows int // an operator that has so many rows left to read is shuffled; 0: none is
 
@@ -156,7 +162,7 @@ func (r *Runner) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (re
 	} else if res, err = r.readRow(ctx, p, params); res == nil && err == nil {
 		pins := pinning{tables: p.Body.(*sql.Statement).ReadsLate} // a second attempt would repeat a write
 		res, err = r.begin(ctx, p, params, &pins)
-		for try := 0; try < 2 && errors.Is(err, errNeedsSnapshot); try++ { // of some partitions, and then of the tables
+		for try := 0; try < maxAvoided+2 && errors.Is(err, errNeedsSnapshot); try++ { // see nextPinning
 			res, err = r.begin(ctx, p, params, &pins)
 		}
 	}
@@ -187,7 +193,8 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 		}
 	}
 	q.params = exec.Params{
-		Level: params.Level, Serial: params.Serial, Timestamp: params.Timestamp, Identity: params.Identity, Effects: params.Effects,
+		Filling: params.Filling,
+		Level:   params.Level, Serial: params.Serial, Timestamp: params.Timestamp, Identity: params.Identity, Effects: params.Effects,
 	}
 	q.within(params.Buffer, params.Draft)
 	q.backend = settings.BackendOf(ctx)
@@ -211,7 +218,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 	if err := q.readWhole(ctx, *pins); err != nil {
 		return nil, err
 	}
-	c, err := r.open(q, sched.From(ctx))
+	c, err := r.open(q, sched.From(ctx), activity.ProgressOf(ctx))
 	if err != nil {
 		q.releaseSnapshot()
 		return nil, err
@@ -221,7 +228,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 		if q.quiet != nil {
 			q.Cautious.Store(cautiousRuns)
 		}
-		*pins = q.nextPinning()
+		*pins = q.nextPinning(*pins)
 		return nil, errNeedsSnapshot
 	}
 	return res, err

@@ -17,6 +17,7 @@ func init() {
 	}
 	scenes["docs/concepts/choosing-a-protocol.md"] = scene{empty: true}
 	scenes["docs/developing/postgresql-clients.md"] = scene{empty: true}
+	scenes["docs/developing/large-table-migrations.md"] = scene{empty: true}
 	scenes["docs/developing/s3.md"] = scene{empty: true}
 	scenes["docs/developing/dynamodb.md"] = scene{empty: true}
 	scenes["docs/reference/sql-writes.md"] = scene{empty: true}
