@@ -55,6 +55,7 @@ func (k *block) fold(name string, e *syntax.Expr) *eval.Call {
 	if e.Filter != nil {
 		c.Filter = k.as(e.Filter, boolean)
 	}
+	k.evaluateArgumentsOnce(c)
 	ranks := strings.HasPrefix(name, "percentile") || name == "mode"
 	switch k.at = e.At; {
 	case ranks && e.Within && len(c.Order) == 1:

@@ -17,13 +17,30 @@ func free(n operators.Node) eval.Set {
 	return own.Or(inner)
 }
 
-// apply makes a correlated subquery one that runs once for all outer values.
+// apply decides how often a subquery is evaluated, and decorrelates it.
 func (b *binder) apply(a *operators.Apply) *operators.Apply {
+	if a.Test == operators.Exists && (hasEffects(a.Sub) || isVolatile(a.Sub)) {
+		a.Sub = firstRowOnly(a.Sub)
+	}
+	switch {
+	case free(a.Sub).Empty():
+		a.Sub = b.computedOnce(a.Sub, eval.ColumnsOf(a.Value))
+	case hasEffects(a.Sub):
+		a.Runs = operators.InTurn
+	case isVolatile(a.Sub):
+		a.Runs = operators.PerRow
+	}
+	return b.decorrelate(a)
+}
+
+// decorrelate makes a correlated subquery one that runs once for all outer values.
+func (b *binder) decorrelate(a *operators.Apply) *operators.Apply {
 	outer := free(a.Sub)
 	if a.Number = eval.Integer(0); !outer.Empty() {
 		a.Outer, a.Number = b.columnsOf(outer), b.column("outer row", bigint)
 		a.Domain = &operators.Given{Name: "Outer values", Columns: outer.Or(eval.ColumnsOf(a.Number))}
 		a.Sub = b.forEach(a, a.Sub)
+		b.prepareReruns(a.Sub)
 	}
 	return a
 }
@@ -32,6 +49,7 @@ func (b *binder) apply(a *operators.Apply) *operators.Apply {
 // sinks until nothing below it depends on it.
 func (b *binder) forEach(a *operators.Apply, n operators.Node) operators.Node {
 	if free(n).Empty() {
+		repeatVolatile(a, n)
 		return &operators.Join{Inputs: []operators.Node{n, a.Domain}}
 	}
 	switch n := n.(type) {
@@ -58,6 +76,8 @@ func (b *binder) forEach(a *operators.Apply, n operators.Node) operators.Node {
 		return b.inOrderForEach(a, n)
 	case *operators.Recursion:
 		return b.recursionForEach(a, n)
+	case *operators.Apply:
+		shareWithinRow(a, n)
 	case *operators.Window:
 		n.Partition = append(n.Partition, a.Number)
 	case *operators.Union:
@@ -67,6 +87,22 @@ func (b *binder) forEach(a *operators.Apply, n operators.Node) operators.Node {
 		*in = b.forEach(a, *in)
 	}
 	return n
+}
+
+// repeatVolatile keeps the outer rows from sharing a volatile part of a subquery that does not depend on them.
+func repeatVolatile(a *operators.Apply, part operators.Node) {
+	if a.Runs == operators.PerRow && isVolatile(part) {
+		a.Runs = operators.InTurn
+	}
+}
+
+// shareWithinRow has a nested subquery that reads no column of its own input evaluated once for each row of the domain.
+func shareWithinRow(a, nested *operators.Apply) {
+	if a.Runs != operators.PerValue && nested.Runs != operators.PerValue &&
+		eval.ColumnsOf(nested.Outer...).And(operators.Outputs(nested.Input)).Empty() {
+		a.Runs = max(a.Runs, nested.Runs)
+		nested.Runs, nested.Outer = operators.PerValue, append(nested.Outer, a.Number)
+	}
 }
 
 // fullJoinForEach gives each side a domain of its own. A row of the result has the values of either.
@@ -92,7 +128,16 @@ func (b *binder) fullJoinForEach(a *operators.Apply, n *operators.OuterJoin) ope
 func (b *binder) inOrderForEach(a *operators.Apply, n operators.Node) operators.Node {
 	switch n := n.(type) {
 	case *operators.Limit:
-		n.Per, n.Input = append(n.Per, a.Number), b.inOrderForEach(a, n.Input)
+		if a.Runs != operators.InTurn { // with one outer row, the limit can stop its input
+			n.Per = append(n.Per, a.Number)
+		}
+		n.Input = b.inOrderForEach(a, n.Input)
+	case *operators.Project, *Lock:
+		if a.Runs != operators.InTurn {
+			return b.forEach(a, n)
+		}
+		input := n.Shape().Inputs[0]
+		*input = b.inOrderForEach(a, *input)
 	case *operators.Sort:
 		n.Input = b.forEach(a, n.Input)
 	default:
@@ -129,6 +174,7 @@ func carries(n operators.Node, last *operators.Given) bool {
 // bothSides gives the domain to the left side of a join, and a copy to the right where that needs one; then the copies have to be equal.
 func (b *binder) bothSides(a *operators.Apply, left, right *operators.Node) (on []*eval.Expr) {
 	if *left = b.forEach(a, *left); free(*right).Empty() {
+		repeatVolatile(a, *right)
 		return nil
 	}
 	number := b.column(a.Number.Name, bigint)

@@ -111,6 +111,9 @@ func (s *Scan) lacksKey(list []*eval.Expr) bool {
 func leadingInput(n operators.Node, order []eval.Order) operators.Node {
 	inputs := n.Shape().Inputs
 	if j, ok := n.(*Join); ok {
+		if isVolatile(j) { // its other inputs run again for each band
+			return nil
+		}
 		n = j.Of
 	}
 	switch n := n.(type) {
@@ -162,7 +165,7 @@ func (n *InOrder) Walks(x *eval.Run) (walks []Walk) {
 	if n == nil || !fault.KeyLookup.Allowed() || n.top.Wanted(x) >= math.MaxInt32 {
 		return nil
 	}
-	s := n.Scan
+	s := n.Scan.withLateConditions(x)
 	byKey, fixed := s.byKey(x)
 	if byKey != nil && (byKey.First > 0 && len(s.Where) == len(byKey.Where) || fixed == len(s.Table.Key())) {
 		return nil

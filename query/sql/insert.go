@@ -253,7 +253,7 @@ func (b *writeBinder) conflict() {
 	fields := unscanned(b.target.fields)
 	for _, f := range b.withGenerated(b.target.fields) { // a name without a table means the existing row
 		value := collatedLike(substitute(f.Expr, from, to), f.Expr)
-		fields = append(fields, field{Expr: value, table: "excluded", name: f.name, hidden: true})
+		fields = append(fields, field{Expr: value, table: "excluded", name: f.name, hidden: true, generated: f.generated})
 	}
 	proposed := operators.Node(b.w.Input)
 	if b.w.Unique && len(b.st.Values) != 1 {
@@ -267,9 +267,7 @@ func (b *writeBinder) conflict() {
 	if b.st.Where != nil {
 		b.w.Where = append(b.w.Where, k.as(b.st.Where, boolean))
 	}
-	if b.input = k.node; !usedIn(b.input).And(eval.ColumnsOf(b.w.Current...)).Empty() {
-		eval.FailAs("0A000", "a subquery in ON CONFLICT DO UPDATE cannot refer to the existing row")
-	}
+	b.divideSubqueries(k.node)
 	if len(b.st.Values) != 1 {
 		count := &eval.Call{Name: "count", Args: []*eval.Expr{eval.Integer(1)}, As: b.column("count", bigint)}
 		groups := distinct(proposed, target...)
@@ -279,4 +277,33 @@ func (b *writeBinder) conflict() {
 			b.w.Repeated = filter(b.w.Repeated, b.function("NOT", b.function("IS NULL", value)))
 		}
 	}
+}
+
+// divideSubqueries adds the subqueries of DO UPDATE to the input, except for those that have to wait for the existing row.
+// top is the last of them.
+func (b *writeBinder) divideSubqueries(top operators.Node) {
+	var steps []operators.Node
+	for n := top; n != b.input; n = *n.Shape().Inputs[0] {
+		steps = append(steps, n)
+	}
+	row, unknown := &operators.Given{Name: "Existing row"}, eval.ColumnsOf(b.w.Current...)
+	late := operators.Node(row)
+	for _, n := range slices.Backward(steps) {
+		shape := n.Shape()
+		if shape.Uses().And(unknown).Empty() {
+			*shape.Inputs[0], b.input = b.input, n
+			continue
+		}
+		*shape.Inputs[0], late, unknown = late, n, unknown.Or(shape.Makes)
+		b.w.Existing, b.w.Subqueries = row, late
+	}
+	row.Columns = operators.Outputs(b.input).Or(eval.ColumnsOf(b.w.Current...))
+	visitUpwards(late, map[operators.Node]bool{}, func(n operators.Node) {
+		switch n.(type) {
+		case *Scan, *Write:
+			eval.Fail(sqlstate.WithHint(sqlstate.Errorf(sqlstate.FeatureNotSupported,
+				"a subquery in ON CONFLICT DO UPDATE cannot both read a table and refer to the existing row"),
+				"Refer to the columns of the conflict target as excluded.column."))
+		}
+	})
 }

@@ -10,16 +10,22 @@ func dependsOn(side, other operators.Node) bool {
 	return !free(side).And(operators.Outputs(other)).Empty()
 }
 
-// lateral joins each row of left with the rows that right has for it.
-func (b *binder) lateral(left, right operators.Node, outer bool) operators.Node {
+// lateral joins each row of left with the rows that right has for it. explicit is false if only the condition of
+// the join depends on left. The volatile functions of right then don't run for each row.
+func (b *binder) lateral(left, right operators.Node, outer, explicit bool) operators.Node {
 	if start := rowSource(&right); start != nil && !outer {
 		*start = left
 		return right
 	}
-	a := b.apply(&operators.Apply{Sub: right})
+	a := &operators.Apply{Sub: right}
+	if explicit {
+		b.apply(a)
+	} else {
+		b.decorrelate(a)
+	}
 	return &operators.Lateral{
 		Input: left, Sub: a.Sub, Left: outer, Outer: a.Outer, Domain: a.Domain, Number: a.Number,
-		InputNumber: b.column(a.Number.Name, bigint), Column: b.columnAt,
+		InputNumber: b.column(a.Number.Name, bigint), Column: b.columnAt, Runs: a.Runs,
 	}
 }
 

@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -16,6 +17,8 @@ var LockSlack = sizes.Vary("sql.LockSlack", 256, 1)
 // Locker is the Source of a run whose transaction can lock rows.
 type Locker interface {
 	Lock(x *eval.Run, l *Lock, need eval.Set, yield func(*eval.Batch) bool)
+	// Passed returns the results of CheckedRow for the candidates that a running Lock has found.
+	Passed(l *Lock) map[string]bool
 }
 
 // Lock is the operator of FOR UPDATE and FOR SHARE. It locks the rows of one scan in its input, and returns the input as
@@ -30,6 +33,10 @@ type Lock struct {
 	// Order is that of the input if the rows of the scan alone don't decide it, as in a join. The rows that are read again
 	// then have to be sorted again.
 	Order []eval.Order
+	// Checked has the columns that identify a row to each volatile condition of the input.
+	Checked [][]*eval.Expr
+	// Exact says that finding a candidate has side effects, so that none may be sought in advance.
+	Exact bool
 }
 
 // Shape implements operators.Node.
@@ -75,34 +82,85 @@ func (l *Lock) Candidates() operators.Node {
 	return l.Input
 }
 
-// lock adds a query's locking clauses to its result. from is the relation of its FROM, which reads scans.
-func lock(result relation, clauses []syntax.Lock, from relation, scans []*Scan) relation {
+// lock adds a query's locking clauses to its result. scans are those of its FROM.
+func (b *binder) lock(result relation, clauses []syntax.Lock, scans []*Scan) relation {
+	var locks []*Lock
+	var locked []operators.Node
 	for _, clause := range clauses {
 		for _, scan := range scans {
-			if key := scan.primaryKey(); key != nil && scan.Past == nil && clauseNames(clause, from, scan) {
-				(&Lock{Scan: scan, Key: key, Mode: clause.Mode, Policy: clause.Policy}).insert(&result.node)
+			l := &Lock{Scan: scan, Key: scan.primaryKey(), Mode: clause.Mode, Policy: clause.Policy}
+			if l.Key != nil && scan.Past == nil && clauseNames(clause, scan.item) && l.insert(&result.node) {
+				locks, locked = append(locks, l), append(locked, scan)
 			}
 		}
+	}
+	for _, l := range locks {
+		b.prepareLock(l, locked)
 	}
 	return result
 }
 
-// clauseNames reports whether a locking clause applies to a scan. A name of a subquery or view in OF stands for the
-// tables of all subqueries and views.
-func clauseNames(clause syntax.Lock, from relation, scan *Scan) bool {
-	if !slices.ContainsFunc(from.fields, func(f field) bool { return f.scan == scan }) {
-		scan = nil
+// nameScans notes that an item of FROM reads the scans from a number on.
+func (b *binder) nameScans(f *syntax.From, first int) {
+	for _, scan := range b.Scans[first:] {
+		scan.item = cmp.Or(f.Alias, f.Name)
 	}
-	return clause.Of == nil || slices.ContainsFunc(from.fields, func(f field) bool {
-		return f.scan == scan && slices.ContainsFunc(clause.Of, func(of *syntax.From) bool { return of.Name == f.table })
-	})
+}
+
+// clauseNames reports whether a locking clause applies to an item of FROM.
+func clauseNames(clause syntax.Lock, item string) bool {
+	return clause.Of == nil || slices.ContainsFunc(clause.Of, func(of *syntax.From) bool { return of.Name == item })
+}
+
+// lockLimitedLaterals returns FROM with the locking clauses in its LATERAL subqueries that have LIMIT or OFFSET. Their
+// rows have to be locked below the limit, for one outer row at a time.
+func lockLimitedLaterals(f *syntax.From, clauses []syntax.Lock) *syntax.From {
+	if f == nil || clauses == nil {
+		return f
+	}
+	own := *f
+	switch {
+	case f.Join != "":
+		own.Left, own.Right = lockLimitedLaterals(f.Left, clauses), lockLimitedLaterals(f.Right, clauses)
+	case f.Lateral && f.Query != nil && (f.Query.Limit != nil || f.Query.Offset != nil):
+		own.Query = new(*f.Query)
+		for _, clause := range clauses {
+			if clauseNames(clause, f.Alias) {
+				clause.Of = nil
+				own.Query.Locks = append(slices.Clip(own.Query.Locks), clause)
+			}
+		}
+	default:
+		return f
+	}
+	return &own
+}
+
+// limitLocks tells the locks of a subquery about the limit of the query that reads it.
+func limitLocks(limit *operators.Limit) {
+	for n := limit.Input; limit.Per == nil; n = *n.Shape().Inputs[0] {
+		if l, ok := n.(*Lock); ok {
+			l.Limit = cmp.Or(l.Limit, limit)
+		} else if !followsLock(n) {
+			return
+		}
+	}
+}
+
+// followsLock reports whether an operator only adds columns, and had better do so to rows that are locked.
+func followsLock(n operators.Node) bool {
+	if a, ok := n.(*operators.Apply); ok {
+		return a.Runs != operators.PerValue
+	}
+	_, projects := n.(*operators.Project)
+	return projects
 }
 
 // insert puts the operator above the sorted rows of its query. That is below LIMIT, so that rows which are skipped or
 // have changed don't count. It is also below all that computes a row from other rows, since it reads a few at a time.
 func (l *Lock) insert(at *operators.Node) (done bool) {
 	n := *at
-	if _, projects := n.(*operators.Project); !projects && eval.ColumnsOf(l.Key...).In(operators.Outputs(n)) && l.isRowByRow(n) {
+	if !followsLock(n) && eval.ColumnsOf(l.Key...).In(operators.Outputs(n)) && l.isRowByRow(n) {
 		l.Input, *at = n, l
 		if sort, ok := l.Candidates().(*operators.Sort); ok && !isOrderedByScan(sort) {
 			l.Order = sort.Order
@@ -116,7 +174,7 @@ func (l *Lock) insert(at *operators.Node) (done bool) {
 		if l.Limit = nil; n.Per == nil {
 			l.Limit = n
 		}
-	case *operators.Project, *Lock:
+	case *operators.Project, *operators.Apply, *Lock:
 	default:
 		l.Limit = nil
 	}
@@ -133,7 +191,9 @@ func (l *Lock) isRowByRow(n operators.Node) bool {
 		return n == l.Scan
 	case *operators.OuterJoin:
 		return !n.Full && l.isRowByRow(n.Left)
-	case *operators.Project, *operators.Filter, *operators.Sort, *operators.Join, *operators.Apply, *operators.Lateral, *Lock:
+	case *operators.Lateral:
+		return l.isRowByRow(n.Input) || !n.Left && l.isRowByRow(n.Sub)
+	case *operators.Project, *operators.Filter, *operators.Sort, *operators.Join, *operators.Apply, *Lock:
 	default:
 		return false
 	}

@@ -94,6 +94,7 @@ func (b *binder) place(n operators.Node, seen map[*operators.Shared]bool) operat
 		return b.inTwoSteps(n)
 	case *operators.Limit:
 		noteDistinctOn(n)
+		limitLocks(n)
 		if n.Count != nil && n.Per == nil && n.IsFixed() {
 			inIndexOrder(&n.Input, n, End{})
 		}

@@ -149,7 +149,9 @@ func (b *binder) push(n operators.Node, where []*eval.Expr) operators.Node {
 		return b.pushAsOf(n, where)
 	case *operators.Shared:
 		readers := b.readers[n]
-		if delete(b.readers, n); readers == 1 {
+		if delete(b.readers, n); readers == 1 && hasEffects(n.Input) {
+			return filter(b.push(n.Input, nil), where...)
+		} else if readers == 1 {
 			return b.push(n.Input, where)
 		} else if readers > 1 {
 			n.Input = b.push(n.Input, nil)

@@ -1,7 +1,6 @@
 package sql
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,9 +28,11 @@ type Scan struct {
 	Where     []*eval.Expr
 	Reduction
 
+	item         string                  // the outermost item of FROM so far that reads it
 	schema       string                  // of Table, as the session calls it
 	sought       map[string]*eval.Vector // values of columns that a join has found
 	chosen       *Keys                   // the reads for sought, or nil
+	late         []lateCondition
 	sorted       []*sortedIndex
 	inOrder      *InOrder    // above it, or nil
 	lacksExpired string      // why the rollups of expired points cannot stand for them, if the query needs them
@@ -93,14 +94,8 @@ func (s *Scan) Explain(x *eval.Run, need eval.Set) string {
 	line := "Scan " + s.Title() + " (" + strings.Join(names, ", ") + ")" + s.Past.explain()
 	if walks := s.inOrder.Walks(x); walks != nil {
 		line += " in the order of " + walks[0].Index.Name
-	} else if k := s.Keys(x); k != nil && k.Global {
-		line += " by global index " + k.Index
-	} else if k != nil && k.First > 0 {
-		line += " in key order"
-	} else if k != nil && k.Range {
-		line += " by key range"
-	} else if k != nil {
-		line += " by " + cmp.Or(k.Index, "key")
+	} else if k := s.Keys(x); k != nil {
+		line += " " + k.explain()
 	} else if s.KeyFilter(x) != nil {
 		line += " by tags"
 	}
@@ -108,7 +103,7 @@ func (s *Scan) Explain(x *eval.Run, need eval.Set) string {
 	if s.Where != nil {
 		line += " where " + eval.List(s.Where)
 	}
-	return line + s.explain(x, need)
+	return line + s.explainLate() + s.explain(x, need)
 }
 
 // Reads gives what is read of the table.

@@ -121,6 +121,10 @@ func (b *binder) expand(left relation, f *syntax.From, s *scope) relation {
 		made.fields = append(made.fields, field{Expr: n.Ordinal, name: n.Ordinal.Name})
 	}
 	b.at, n.Input = f.At, k.node
+	if _, first := k.node.(*operators.One); !first && n.Shape().Uses().Empty() && volatile(n.Shape().Exprs...) {
+		n.Input = &operators.One{} // a call that does not depend on the rows is made once
+		made.node = &operators.Join{Inputs: []operators.Node{k.node, made.node}}
+	}
 	return relation{made.node, slices.Concat(left.fields, made.named(f).fields)}
 }
 

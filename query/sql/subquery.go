@@ -106,14 +106,22 @@ func hasSteps(e *syntax.Expr) bool {
 	return e.Kind == syntax.Subquery || isSetFunction(e) || slices.ContainsFunc(e.Args, hasSteps)
 }
 
-func hasScalar(e *syntax.Expr) bool {
-	return e.Kind == syntax.Subquery && e.Text == operators.Single || slices.ContainsFunc(e.Args, hasScalar)
+// needsGuard reports whether a subquery may fail or have side effects, and so must not run once AND or OR is decided.
+func needsGuard(e *syntax.Expr) bool {
+	if e.Kind == syntax.Subquery && (e.Text == operators.Single || e.Query.Locks != nil) {
+		return true
+	}
+	if e.Kind == syntax.Subquery && e.Query.Select != nil && e.Query.Select.Where != nil &&
+		e.Query.Select.Where.Has(func(e *syntax.Expr) bool { return e.Kind == syntax.Call && eval.HasEffects(e.Text) }) {
+		return true
+	}
+	return slices.ContainsFunc(e.Args, needsGuard)
 }
 
 // conditional binds CASE, coalesce, AND and OR if they have subqueries, and returns nil otherwise. In the ON of an outer
 // join, AND and OR guard nothing: that would make a subquery of one side depend on the other.
 func (k *block) conditional(e *syntax.Expr) *eval.Expr {
-	isLogic := (e.Text == "AND" || e.Text == "OR") && !k.inOuterJoin && hasScalar(e)
+	isLogic := (e.Text == "AND" || e.Text == "OR") && !k.inOuterJoin && needsGuard(e)
 	if !isLogic && (e.Text != "CASE" && e.Text != "CASE OF" && e.Text != "coalesce" || !hasSteps(e)) {
 		return nil
 	}
@@ -124,18 +132,23 @@ func (k *block) conditional(e *syntax.Expr) *eval.Expr {
 		open = append(open, around.holds)
 	}
 	var args []*eval.Expr
-	bind := func(conditions ...*eval.Expr) *eval.Expr {
+	bind := func(conditions ...*eval.Expr) {
 		if k.guard = (&guard{clause: k.clause}); len(conditions) > 0 && hasSteps(e.Args[len(args)]) {
 			k.guard.holds = k.function("AND", conditions...)
 		}
 		args = append(args, k.expr(e.Args[len(args)]))
+	}
+	bindTest := func() *eval.Expr {
+		if bind(open...); slices.ContainsFunc(e.Args[len(args):], hasSteps) {
+			args[len(args)-1] = k.evaluatedOnce(args[len(args)-1], open)
+		}
 		return args[len(args)-1]
 	}
 	if e.Text == "CASE OF" {
-		bind(open...)
+		bindTest()
 	}
 	for len(args) < len(e.Args)-1 {
-		x := bind(open...)
+		x := bindTest()
 		switch e.Text {
 		case "coalesce":
 			open = append(open, eval.IsNull(x))

@@ -74,8 +74,12 @@ func (b *writeBinder) conditions(k *block) {
 		f, ok := k.node.(*operators.Filter)
 		for i := 0; ok && i < len(f.Where); i++ {
 			b.check()
-			if c := f.Where[i]; !c.Volatile() && !eval.ColumnsOf(c).And(mutable).Empty() && !slices.Contains(b.w.Where, c) {
-				b.w.Where = append(b.w.Where, c)
+			c, list := f.Where[i], &b.w.Where
+			if c.Volatile() {
+				list = &b.w.Recheck
+			}
+			if !eval.ColumnsOf(c).And(mutable).Empty() && !slices.Contains(*list, c) {
+				*list = append(*list, c)
 			}
 		}
 	}

@@ -50,6 +50,11 @@ type Write struct {
 	// Change is written to a row that exists and meets Where. nil: such a row is left as it is.
 	Change *RowStatement
 	Where  []*eval.Expr
+	// Recheck has the volatile conditions that the input has met. They are evaluated again if their columns have changed.
+	Recheck []*eval.Expr
+	// Subqueries, if not nil, adds columns for Where and Change to the row that Existing gives it. It reads no table.
+	Subqueries operators.Node
+	Existing   *operators.Given
 	// Current are the columns that hold the row, in the order of Table.Columns. Where and Change see the values that the
 	// transaction reads there, and those of the input in all other columns.
 	Current []*eval.Expr
@@ -74,6 +79,9 @@ type Write struct {
 	Uses eval.Set
 	// One is nil unless the statement has one row, and needs no operators.
 	One *OneWrite
+
+	// MayFailLate says that RETURNING can fail, so that even a single row must not be committed when it is written.
+	MayFailLate bool
 
 	Returns bool // the statement has RETURNING
 	InSteps bool // RETURNING sees the side effects of Change, so each row is returned before the next is written
@@ -127,7 +135,7 @@ func (w *Write) Intent() plan.Intent {
 
 // isBlindUpdate reports whether it sets columns of existing rows without looking at any of their values.
 func (w *Write) isBlindUpdate() bool {
-	if w.Kind != "UPDATE" || w.Change == nil || len(w.Where)+len(w.Pinned)+len(w.NewKey) > 0 {
+	if w.Kind != "UPDATE" || w.Change == nil || len(w.Where)+len(w.Recheck)+len(w.Pinned)+len(w.NewKey) > 0 {
 		return false
 	}
 	for i, c := range w.Table.Columns {
@@ -140,7 +148,10 @@ func (w *Write) isBlindUpdate() bool {
 
 // uses returns the columns that the operator's own expressions read.
 func (w *Write) uses() eval.Set {
-	used := eval.ColumnsOf(slices.Concat(w.Where, w.Same, w.NewKey)...).Or(eval.ColumnsOf(w.Counts))
+	used := eval.ColumnsOf(slices.Concat(w.Where, w.Recheck, w.Same, w.NewKey)...).Or(eval.ColumnsOf(w.Counts))
+	if w.Subqueries != nil {
+		used = used.Or(usedIn(w.Subqueries))
+	}
 	for _, s := range []*RowStatement{w.Blind, w.Key, w.Change} {
 		if s != nil {
 			used = used.Or(eval.ColumnsOf(s.Values...))
@@ -299,6 +310,21 @@ func (b *writeBinder) returning() (r relation, reads eval.Set) {
 	// All rows are written before the first is returned, so a client that stops fetching leaves nothing half done.
 	r.node = b.materialized(r)
 	return r, reads
+}
+
+// returnsStoredValues reports whether a tree only passes on constants and values of the write, each at most once. So its
+// result is no larger than a row may be.
+func (w *Write) returnsStoredValues(root operators.Node) bool {
+	list, below := projectionOf(root)
+	var read eval.Set
+	for _, c := range list {
+		e := c.value.Relabelled()
+		if e.Op != eval.OpValue && (e.Op != eval.OpColumn || read.Has(e.Index)) {
+			return false
+		}
+		read = read.Or(e.Columns())
+	}
+	return below == w
 }
 
 // requireUnmask keeps a role that sees masks from reading masked columns of the table: the transaction reads clear

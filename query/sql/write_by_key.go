@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -46,14 +47,21 @@ func (b *writeBinder) byKey() bool {
 	}
 	s := &RowStatement{}
 	k := b.newBlock(relation{node: &operators.One{}}, b.with)
+	exact := dialect.StrictWrites.On(b.t) && !b.t.IsCounter()
 	for _, v := range values {
 		if v.column.Kind >= schema.Static {
 			s.Values = append(s.Values, k.assigned(v.Expr, v.column))
-		} else if x := k.expr(v.Expr); b.comparesAsStored(x, v.Expr, v.column) && !b.mayMissKey(x, v) && b.namesSameRows(x, v) {
-			s.Values = append(s.Values, b.keyValue(x, v.op, v.column))
-		} else {
+		} else if x := k.expr(v.Expr); !b.comparesAsStored(x, v.Expr, v.column) || b.mayMissKey(x, v) || !b.namesSameRows(x, v) {
 			return false
+		} else if exact {
+			s.Values = append(s.Values, b.keyOrNull(x, v, &where[v.relation]))
+		} else {
+			s.Values = append(s.Values, b.keyValue(x, v.op, v.column))
 		}
+	}
+	if exact { // keyOrNull may have changed operators
+		planned = must(build.Plan(build.Delete(build.NameOf(b.t), where), &names, b.plan.Session))
+		k.node = b.skipNulls(k.node, values, s.Values)
 	}
 	s.Plan = b.requires(planned)
 	b.input, b.w.Blind = k.node, s
@@ -83,8 +91,9 @@ func hasSeveralForms(c *schema.Column) bool {
 // keyedValue is an expression without columns, and the column that it is assigned to or compared with.
 type keyedValue struct {
 	*syntax.Expr
-	column *schema.Column
-	op     string // of a comparison
+	column   *schema.Column
+	op       string // of a comparison
+	relation int    // its place in WHERE
 }
 
 // keyValue converts what a key column is compared with. A bound that is finer than the column is rounded to one that
@@ -104,6 +113,71 @@ func (b *writeBinder) keyValue(x *eval.Expr, op string, c *schema.Column) *eval.
 		return ceiling
 	}
 	return floor
+}
+
+// keyOrNull is keyValue, but is NULL for a value that CQL would refuse and that no row meets. An integer bound of a wider
+// type is brought into the column's range, for which its relation becomes inclusive.
+func (b *writeBinder) keyOrNull(x *eval.Expr, v keyedValue, relation *cql.Relation) *eval.Expr {
+	t := ColumnType(v.column)
+	if !b.loose[x] && eval.Widens(x.Type, bigint) && eval.Widens(t, bigint) && !eval.Widens(x.Type, t) {
+		if isRange(v.op) {
+			relation.Op = cqlOperators[v.op[:1]+"="]
+		}
+		most := integerBound(eval.Constant(t, nil)) - 1
+		return b.convert(eval.Custom("bound", bigint, x, func(_ *eval.Run, value []byte) []byte {
+			return inclusiveBound(value, v.op, -most-1, most)
+		}), t)
+	}
+	x = b.keyValue(x, v.op, v.column)
+	if isRange(v.op) {
+		return x
+	}
+	neverEmpty := v.column.Kind == schema.PartitionKey && len(b.t.PartitionKey) == 1 && !b.t.AllowsEmptyKey()
+	return eval.Custom("key", t, x, func(_ *eval.Run, value []byte) []byte {
+		if len(value) == 0 && neverEmpty || len(value) > row.MaxKeyBytes {
+			return nil
+		}
+		return value
+	})
+}
+
+// inclusiveBound returns the bigint in [least, most] that is nearest to an integer and compares so with it, or nil.
+func inclusiveBound(value []byte, op string, least, most int64) []byte {
+	if len(value) == 0 {
+		return nil
+	}
+	n := min(max(types.Integer(value), least-1), most+1)
+	switch op {
+	case "<":
+		n--
+	case "<=":
+		n = min(n, most)
+	case ">":
+		n++
+	case ">=":
+		n = max(n, least)
+	}
+	if n < least || n > most {
+		return nil
+	}
+	return types.AppendInt64(nil, n)
+}
+
+// skipNulls returns the single row of a write's input, unless all values of a relation are NULL. It replaces the NULLs of
+// an IN list by another of the list's values.
+func (b *writeBinder) skipNulls(input operators.Node, written []keyedValue, values []*eval.Expr) operators.Node {
+	for from, to := 0, 0; from < len(values); from = to {
+		for to < len(values) && written[to].relation == written[from].relation {
+			to++
+		}
+		var some *eval.Expr
+		input, some = b.computed(input, eval.Form(eval.OpCoalesce, values[from].Type, slices.Clone(values[from:to])...))
+		input = filter(input, eval.Not(eval.IsNull(some)))
+		for i := from; i < to; i++ {
+			values[i] = eval.Form(eval.OpCoalesce, some.Type, values[i], some)
+		}
+	}
+	return input
 }
 
 // mayMissKey reports an equality with a time that may be finer than the key, and then matches no row. In the tables of
@@ -135,12 +209,13 @@ func (b *writeBinder) namesSameRows(x *eval.Expr, v keyedValue) bool {
 	case isRange(v.op) && isFloat: // see floatBound; a real is compared with other numbers as a double
 		return t.Kind == types.Double || b.loose[x] || x.Type.Kind == types.Float || b.t.IsCounter()
 	case isRange(v.op):
-		return eval.HasStoredOrder(t) && !v.column.IsEnum() && v.column.Collation() == ""
+		return eval.HasStoredOrder(t) && !v.column.IsEnum() && v.column.Collation() == "" && !hasRank(x)
 	case b.t.IsCounter(), !dialect.StrictWrites.On(b.t) && x.Op == eval.OpParam:
 		return true
 	case isFloat:
 		n, err := strconv.ParseFloat(b.textOf(v.Expr), 64)
-		return err == nil && n != 0
+		rounded := t.Kind == types.Float && float64(float32(n)) != n && dialect.StrictWrites.On(b.t)
+		return err == nil && n != 0 && !rounded
 	}
 	return !hasKind(t, types.Float, types.Double) && (v.column.Kind == schema.Clustering || !hasKind(t, types.Decimal))
 }
@@ -189,7 +264,7 @@ func comparesOtherwise(st *syntax.Write, t *schema.Table) bool {
 
 // comparesAsStored reports whether converting a value to a key column's type keeps the meaning of a comparison.
 func (b *writeBinder) comparesAsStored(x *eval.Expr, e *syntax.Expr, c *schema.Column) bool {
-	if c.Type.HasMicros() {
+	if c.Type.HasMicros() || len(c.Type.Elems) > 0 && dialect.StrictWrites.On(b.t) && !b.t.IsCounter() {
 		return !x.Volatile() && e.Kind != syntax.Null && b.fits(x, ColumnType(c))
 	}
 	integer := func(t *types.Type) bool { return eval.IsNumber(t) && eval.ClassOf(t) == eval.Ints }
@@ -249,7 +324,7 @@ func (b *writeBinder) keyConditions(values *[]keyedValue) (where []cql.Relation)
 			if !b.isConstant(a) {
 				return nil
 			}
-			*values = append(*values, keyedValue{a, c, e.Text})
+			*values = append(*values, keyedValue{a, c, e.Text, len(where)})
 		}
 		if e.Text == "IN" {
 			where = append(where, build.In(c.Name, slices.Repeat([]cql.Expr{build.Param}, len(e.Args)-1)...))

@@ -70,6 +70,9 @@ type Transaction struct {
 	// Without BEGIN, steps run again after a conflict. The client cannot notice that, if each returns the same result.
 	steps []step
 	final bool // the steps cannot run again
+
+	// overtaken says that the last statement has failed beside a schema change, and has left nothing in the buffer.
+	overtaken bool
 }
 
 // step is a statement that has run, with the digest of its result.
@@ -377,7 +380,7 @@ func (t *Transaction) needsBuffer(planned *plan.Plan, st *transaction.Statement)
 
 // run runs the first page of a statement in the transaction.
 func (t *Transaction) run(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
-	t.lockTimeout = lockTimeout(s)
+	t.lockTimeout, t.overtaken = lockTimeout(s), false
 	if _, nothing := planned.Body.(*plan.Nothing); nothing {
 		return e.RunBody(ctx, s, planned, p)
 	}
@@ -474,7 +477,7 @@ func (t *Transaction) runBuffered(ctx context.Context, e Engine, s step, p *exec
 	if body, isSQL := s.plan.Body.(*sql.Statement); isSQL && body.ReadsLate { // its writes must not join a layer that it reads
 		before = t.openBuffer(e).Mark()
 		defer t.buffer.Unmark(before)
-	} else if s.mayRestart() {
+	} else if s.mayRestart() || s.mayBeUndone() {
 		before = t.openBuffer(e).Mark()
 		t.buffer.Unmark(before) // a restart is too rare to be worth a layer
 	}
@@ -486,12 +489,14 @@ func (t *Transaction) runBuffered(ctx context.Context, e Engine, s step, p *exec
 	p.Buffer = view
 	res, err := e.RunBody(ctx, s.session, s.plan, p)
 	for range maxRestarts {
+		if !s.about.Repeated && isOvertaken(e, s.plan, err) && (s.about.Writes == nil || s.mayBeUndone() && t.undoStatement(before)) {
+			t.overtaken = true
+			return nil, err
+		}
 		if !transaction.IsConflict(err) {
 			break
 		}
-		if s.mayRestart() && !t.buffer.Unbuffered() && (t.draft == nil || t.draft.HasOnlyRows()) && t.buffer.Forgot(before) == nil {
-			t.buffer.RollBackTo(before)
-		} else if !view.(*transaction.Overlay).MissedMovedRow() {
+		if undone := s.mayRestart() && t.undoStatement(before); !undone && !view.(*transaction.Overlay).MissedMovedRow() {
 			break
 		}
 		if view, err = t.view(ctx, e, s.about); err != nil {
@@ -566,6 +571,9 @@ func (s *Session) runAlone(ctx context.Context, e Engine, planned *plan.Plan, p 
 		return err
 	})
 	if err != nil {
+		if s.Transaction != nil {
+			s.Transaction.overtaken = !t.buffer.Unbuffered() && !t.Spilled() && isOvertaken(e, planned, err)
+		}
 		return nil, err
 	}
 	return res, nil
@@ -601,7 +609,7 @@ func tablesUnchanged(e Engine, p *plan.Plan) bool {
 func (t *Transaction) persist(ctx context.Context, e Engine, try func() error) error {
 	err := try()
 	for attempt, begun := 0, time.Now(); transaction.IsConflict(err); attempt++ {
-		if t.final || t.Block || t.buffer.Unbuffered() || time.Since(begun) > MaxRetryTime {
+		if t.final || t.overtaken || t.Block || t.buffer.Unbuffered() || time.Since(begun) > MaxRetryTime {
 			break
 		}
 		if t.buffer.Large() && (!t.draft.HasOnlyRows() || t.draft.DiscardRows(ctx) != nil) {

@@ -61,23 +61,6 @@ func (c *conn) dispatch(ctx context.Context, p *portal, most int64) error {
 
 var errCannotRun = errorf(sqlstate.NotInPrerequisiteState, "the portal cannot be run again")
 
-// errRetyped ends a portal whose values were decoded for former types. The next Bind decodes them for the new types.
-var errRetyped = errorf("40001", "could not serialize access: a schema change has changed the type of a bind "+
-	"parameter after its value was bound. Run the transaction again")
-
-// start checks that a portal's plan may run now.
-func (c *conn) start(ctx context.Context, p *portal) error {
-	renewed, err := c.state.Start(ctx, p.plan)
-	if err == nil && renewed != p.plan && len(p.params.Values) > 0 && !plan.BindsAlike(p.plan.Markers, renewed.Markers) {
-		return errRetyped
-	}
-	if err == nil {
-		err = p.adopt(renewed)
-	}
-	p.started = err == nil
-	return err
-}
-
 // runWithoutRows runs a write or a schema change, and returns its command tag.
 func (c *conn) runWithoutRows(ctx context.Context, p *portal) (string, error) {
 	if err := c.start(ctx, p); err != nil {
@@ -87,7 +70,7 @@ func (c *conn) runWithoutRows(ctx context.Context, p *portal) (string, error) {
 		return c.copy(ctx, p)
 	}
 	p.params.PageSize = eval.BatchRows
-	res, err := c.state.Run(ctx, p.plan, &p.params)
+	res, err := c.run(ctx, p)
 	if err != nil {
 		return "", err
 	}

@@ -2,6 +2,7 @@ package pgwire
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -27,7 +28,7 @@ var typeSizes = map[uint32]int16{
 
 // describe sends the columns of a portal.
 func (c *conn) describe(p *portal) {
-	if p.columns == nil {
+	if c.unseen = nil; p.columns == nil {
 		c.Send(&pgproto3.NoData{})
 		return
 	}
@@ -138,4 +139,15 @@ func (c *conn) sendRows(p *portal, res *query.Result) error {
 		c.Send(row)
 	}
 	return nil
+}
+
+// writesBeforeEncoding reports whether a write returns computed values that encodeIn may refuse, such as a ragged array.
+func writesBeforeEncoding(p *plan.Plan) bool {
+	body, isSQL := p.Body.(*sql.Statement)
+	return isSQL && (body.Compound || body.Write != nil && body.Write.MayFailLate) &&
+		slices.ContainsFunc(p.Columns, func(c plan.ColumnSpec) bool { return mayNotEncode(c.Type) })
+}
+
+func mayNotEncode(t *types.Type) bool {
+	return t.IsArray() && t.Elems[0].IsArray() || oidOf(t) == pgtype.OIDOID || slices.ContainsFunc(t.Elems, mayNotEncode)
 }

@@ -47,7 +47,9 @@ func (q *query) Lock(x *eval.Run, l *sql.Lock, need eval.Set, yield func(*eval.B
 	wanted, memory := l.Wanted(x), eval.Account{Run: x}
 	defer memory.Free()
 	r := &locking{query: q, x: x, l: l, need: need, yield: yield, given: map[string]int{}}
-	for most := wanted + sql.LockSlack; ; most *= 8 {
+	defer q.passed.Delete(l)
+	for most := r.widened(0, wanted); ; most = r.widened(most, wanted) {
+		memory.Free()
 		rows, more := q.findCandidates(x, l, most, &memory)
 		if !r.walk(rows, wanted) || !more {
 			return
@@ -67,13 +69,31 @@ type locking struct {
 	given map[string]int // how many rows each key that was tried has given
 }
 
+// widened returns how many candidates to look for, after so many were too few.
+func (r *locking) widened(most, wanted int) int {
+	if !r.l.Exact {
+		return max(8*most, wanted+sql.LockSlack)
+	}
+	for _, rows := range r.given {
+		wanted -= rows
+	}
+	return most + max(1, wanted)
+}
+
+// Passed implements sql.Locker.
+func (q *query) Passed(l *sql.Lock) map[string]bool {
+	stored, _ := q.passed.Load(l)
+	rows, _ := stored.(map[string]bool)
+	return rows
+}
+
 // walk locks and gives candidates in their order, no more at a time than may be wanted. It reports whether more are.
 // In a join one key may stand for several rows. It gives them all at once, but each counts only in its place.
 func (r *locking) walk(rows []candidate, wanted int) (open bool) {
 	for passed, counted := map[string]int{}, 0; len(rows) > 0; {
 		n := min(len(rows), max(1, wanted-counted), lockedAtOnce)
-		if r.l.Limit != nil && !r.l.Limit.IsFixed() {
-			n = min(n, max(1, counted))
+		if r.l.Limit != nil && !r.l.Limit.IsFixed() && r.l.Order == nil { // any row may be the last
+			n = 1
 		}
 		var fresh []candidate
 		for _, c := range rows[:n] {
@@ -120,7 +140,16 @@ func (q *query) mayLock(x *eval.Run, l *sql.Lock, need eval.Set) bool {
 
 // findCandidates returns the keys of the first rows of the input, in their order, and whether it may have more rows.
 func (q *query) findCandidates(x *eval.Run, l *sql.Lock, most int, memory *eval.Account) (list []candidate, more bool) {
-	for b := range operators.RowsOf(x, l.Candidates(), eval.ColumnsOf(l.Key...)) {
+	var passed map[string]bool
+	for b := range operators.RowsOf(x, l.Candidates(), eval.ColumnsOf(append(slices.Concat(l.Checked...), l.Key...)...)) {
+		for condition, columns := range l.Checked {
+			values := columnsOf(b, columns)
+			for i := range b.N {
+				row := sql.CheckedRow(condition, values, i)
+				put(&passed, row, true)
+				memory.Grow(candidateBytes/2 + len(row))
+			}
+		}
 		for _, c := range keysOf(l.Scan.Table, columnsOf(b, l.Key)) {
 			list = append(list, c)
 			memory.Grow(candidateBytes + 4*(len(c.Key)+len(c.Clustering)))
@@ -128,6 +157,9 @@ func (q *query) findCandidates(x *eval.Run, l *sql.Lock, most int, memory *eval.
 		if len(list) >= most {
 			break
 		}
+	}
+	if passed != nil {
+		q.passed.Store(l, passed)
 	}
 	q.confirmReads(x.Ctx)
 	return list, len(list) >= most

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -64,14 +65,18 @@ type query struct {
 
 	// What its goroutines compute once.
 	lookups sync.Map // see eval.Run
+	passed  sync.Map // see Passed
 	shared  struct {
 		sync.Mutex
 		header *request
 		keys   map[*sql.Scan]*sql.Keys
 		costs  map[string]float64 // what IndexCost has answered
+		sizes  map[*schema.Table]float64
+		late   map[int][]*eval.Expr // by the scan's number
 	}
 
-	sqlValues bool // see exec.Params.SQLValues
+	explaining bool // the run is over or left out, so no subquery may begin
+	sqlValues  bool // see exec.Params.SQLValues
 	writing
 
 	// Of the goroutine that drives it:
@@ -173,6 +178,7 @@ func (q *query) run(ctx context.Context, give func(columns ...*eval.Vector)) {
 		rows()
 	}
 	if q.Explain {
+		q.explaining = true
 		lines := operators.Explain(x, q.Root, need)
 		if q.Analyze {
 			lines = append(lines, q.explainShuffles()...)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -29,6 +30,10 @@ var maxTransactions = sizes.Vary[uint64]("distributed.maxTransactions", maxLanes
 // change runs a transaction for each row, and returns the needed columns of those that it wrote, in their order. Rows
 // with one key are written one after the other.
 func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set) *eval.Batch {
+	if q.canBatch(w, rows) {
+		return q.changeInBatches(x, w, rows, need)
+	}
+	defer activity.ProgressOf(x.Ctx).Add(rows.N)
 	lanes, serial := q.lanesOf(w, rows)
 	results := make([][][]byte, rows.N) // the needed values of sql.Write.Current; nil: the row was not written
 	keys := make([][2][][]byte, rows.N) // before and after
@@ -246,6 +251,9 @@ func (c *rowChange) Decide(current *plan.Row, exists bool) (b exec.Bound, err er
 		eval.FailAs("21000", "ON CONFLICT DO UPDATE cannot affect a row a second time: another part of the statement has written it")
 	}
 	row := c.rowOf(current)
+	if exists && c.Subqueries != nil {
+		row = c.Existing.Through(c.x, row, c.Subqueries, c.Uses)[0]
+	}
 	if exists && !c.stillMatches(row) {
 		return b, nil
 	}
@@ -299,9 +307,18 @@ func (c *rowChange) stillMatches(row *eval.Batch) bool {
 	if !c.meetsWhere(row) {
 		return false
 	}
+	changed := func(column *eval.Expr) bool {
+		then, now := c.input.Cols[column.Index], row.Cols[column.Index]
+		return !c.onlyStatics() && (then.Null[0] != now.Null[0] || !bytes.Equal(then.Value(0), now.Value(0)))
+	}
+	for i, condition := range c.Recheck {
+		outdates := func(column *eval.Expr) bool { return condition.Columns().Has(column.Index) && changed(column) }
+		if slices.ContainsFunc(c.Current, outdates) && len(c.x.Passing(c.Recheck[i:i+1], row)) == 0 {
+			return false
+		}
+	}
 	for _, i := range c.Pinned {
-		then, now := c.input.Cols[c.Current[i].Index], row.Cols[c.Current[i].Index]
-		if !c.onlyStatics() && (then.Null[0] != now.Null[0] || !bytes.Equal(then.Value(0), now.Value(0))) {
+		if changed(c.Current[i]) {
 			eval.Fail(errChanged(c.Table.Columns[i]))
 		}
 	}

@@ -25,6 +25,9 @@ type Seeker interface {
 // MaxSeeks is the most rows of one input of a join whose partners are looked up by key.
 var MaxSeeks = sizes.Vary("operators.MaxSeeks", 512, 2)
 
+// MaxBatchSeeks takes the place of MaxSeeks where a Seeker knows that its table is many times as large.
+const MaxBatchSeeks = 1 << 17
+
 // side is an input of a join that is being read.
 type side struct {
 	*buffer
@@ -67,6 +70,8 @@ func seeks(x *eval.Run, n Node) bool {
 		return n.Seeks(x)
 	case *Given, *One:
 		return true
+	case *Shared: // following the queries of WITH, which have many readers, could take exponential time
+		return n.Name == "" && seeks(x, n.Input)
 	}
 	return slices.ContainsFunc(n.Shape().Inputs, func(in *Node) bool { return seeks(x, *in) })
 }
@@ -101,13 +106,29 @@ func (s *side) addSifted(b *eval.Batch) {
 	}
 }
 
-// expected estimates how many rows it has in the end.
-func (s *side) expected() int {
+// source returns the operator that the side's rows come from.
+func (s *side) source() Node {
 	n := s.node
 	for passedOn(n) != nil {
 		n = passedOn(n)
 	}
-	seeker, ok := n.(Seeker)
+	return n
+}
+
+// headStart returns how many rows of a side that takes no scan are read before any other side begins.
+func (s *side) headStart() int {
+	switch s.source().(type) {
+	case *Group, *Limit, *Expand: // No other side could make these cheaper.
+		if !s.onDisk {
+			return MaxBatchSeeks
+		}
+	}
+	return MaxSeeks
+}
+
+// expected estimates how many rows it has in the end.
+func (s *side) expected() int {
+	seeker, ok := s.source().(Seeker)
 	if !ok || s.ended || s.seen == 0 {
 		return s.n
 	}
@@ -154,7 +175,7 @@ func offer(sides []*side, take func([]Input) bool) bool {
 func raceSides(x *eval.Run, sides []*side, on []*eval.Expr, need eval.Set, streams Node, take func([]Input) bool) *side {
 	open := slices.DeleteFunc(slices.Clone(sides), func(s *side) bool { return s.ended })
 	size := func(s *side) int {
-		if s.seeks && s.n <= MaxSeeks && s.node != streams { // if it ends, the others may not have to begin a scan
+		if s.seeks && s.n <= s.headStart() && s.node != streams { // if it ends, the others may not have to begin a scan
 			return -1
 		}
 		return s.expected() + unlimited*int(eval.Truth(s.node == streams))
@@ -213,7 +234,11 @@ func narrowSides(x *eval.Run, sides []*side, from *side, on []*eval.Expr, need e
 
 // sought returns an operator that reads by key the partners of another side's rows, or nil.
 func (s *side) sought(m matching, from *side) Node {
-	if s.ended || from.onDisk || from.n > MaxSeeks {
+	if s.ended || from.onDisk || from.n > MaxBatchSeeks {
+		return nil
+	}
+	computed := func(e *eval.Expr) bool { return e.Relabelled().Op != eval.OpColumn }
+	if from.n > MaxSeeks && slices.ContainsFunc(m.probe[:m.strict], computed) { // They would be computed all at once.
 		return nil
 	}
 	return seek(s.Run, s.node, m.build[:m.strict], s.Run.EvalAll(m.probe[:m.strict], &from.memory))
@@ -225,7 +250,7 @@ func seek(x *eval.Run, n Node, columns []*eval.Expr, values []*eval.Vector) Node
 	case Seeker:
 		return n.Seek(x, columns, values)
 	case *Filter:
-		if input := seek(x, n.Input, columns, values); input != nil {
+		if input := seek(x, n.Input, columns, values); input != nil && !eval.AnyEffects(n.Where...) {
 			return &Filter{Input: input, Where: n.Where}
 		}
 	case *Project:
@@ -235,7 +260,7 @@ func seek(x *eval.Run, n Node, columns []*eval.Expr, values []*eval.Vector) Node
 				columns[i] = n.Exprs[at]
 			}
 		}
-		if input := seek(x, n.Input, columns, values); input != nil {
+		if input := seek(x, n.Input, columns, values); input != nil && !eval.AnyEffects(n.Exprs...) {
 			return &Project{Input: input, Exprs: n.Exprs, As: n.As, Hides: n.Hides}
 		}
 	}

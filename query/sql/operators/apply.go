@@ -11,6 +11,48 @@ const (
 	Single = "value"
 )
 
+// Runs says which outer rows share the work of a correlated subquery.
+type Runs uint8
+
+// The values of Runs.
+const (
+	PerValue Runs = iota // rows with equal outer values share one result
+	PerRow               // each row has its own result, and all are computed together
+	InTurn               // the subquery runs for one row, which is passed on before the next is read
+)
+
+// outerRows numbers the rows of a domain.
+type outerRows struct {
+	runs         Runs
+	values       index
+	added, found int32 // rows, unless runs is PerValue
+}
+
+// add returns a number for each row, and the rows whose numbers are new.
+func (o *outerRows) add(outer []*eval.Expr, b *eval.Batch, a *eval.Account) (numbers, fresh []int32) {
+	if o.runs == PerValue {
+		return o.values.add(eval.ByForm(a.Run.EvalAll(outer, b)), b.N, a)
+	}
+	return nextNumbers(&o.added, b.N), eval.UpTo(b.N)
+}
+
+// find returns the numbers again. REQUIRES: the rows come in the order in which they were added.
+func (o *outerRows) find(x *eval.Run, outer []*eval.Expr, b *eval.Batch) []int32 {
+	if o.runs == PerValue {
+		return o.values.find(eval.ByForm(x.EvalAll(outer, b)), b.N)
+	}
+	return nextNumbers(&o.found, b.N)
+}
+
+func nextNumbers(counter *int32, n int) []int32 {
+	numbers := make([]int32, n)
+	for i := range numbers {
+		numbers[i] = *counter
+		*counter++
+	}
+	return numbers
+}
+
 // Apply adds a column that a subquery decides.
 //
 // A correlated subquery doesn't run for each row. The distinct values of the outer columns are numbered and given to it
@@ -27,6 +69,7 @@ type Apply struct {
 	Outer  []*eval.Expr // the columns of Input that Sub looks at
 	Domain *Given       // their distinct values, and Number; nil without any
 	Number *eval.Expr
+	Runs   Runs
 }
 
 // Shape implements Node.
@@ -55,18 +98,21 @@ func (p *Apply) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 		})
 		return
 	}
-	var keys index
+	if p.Runs == InTurn {
+		input = InSteps(x, input)
+	}
+	keys := outerRows{runs: p.Runs}
 	held, domain := newBuffer(x), newBuffer(x)
 	defer func() { held.drop(); domain.drop() }()
 	flush := func() bool {
 		keptBy(x)[p.Domain] = domain
 		var all *answers
 		if domain.n > 0 {
-			all = p.ask(x, keys.len(), &a)
+			all = p.ask(x, domain.n, &a)
 		}
 		domain.drop()
 		answer := func(asked *eval.Batch) *eval.Vector {
-			return p.answer(x, all, asked, keys.find(eval.ByForm(x.EvalAll(p.Outer, asked)), asked.N))
+			return p.answer(x, all, asked, keys.find(x, p.Outer, asked))
 		}
 		for b := range held.rows {
 			if !yield(p.answered(x, b, need, answer)) {
@@ -75,22 +121,22 @@ func (p *Apply) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 		}
 		a.Free()
 		held.drop()
-		keys, held, domain = index{}, newBuffer(x), newBuffer(x)
+		keys, held, domain = outerRows{runs: p.Runs}, newBuffer(x), newBuffer(x)
 		return true
 	}
 	for b := range input {
 		if held.add(b); p.When != nil {
-			if b = b.Pick(x.Passing([]*eval.Expr{p.When}, b)); b.N == 0 {
+			if b = b.Pick(x.Passing([]*eval.Expr{p.When}, b)); b.N == 0 && p.Runs != InTurn {
 				continue
 			}
 		}
-		if numbers, fresh := keys.add(eval.ByForm(x.EvalAll(p.Outer, b)), b.N, &a); len(fresh) > 0 {
+		if numbers, fresh := keys.add(p.Outer, b, &a); len(fresh) > 0 {
 			a.Grow(answerBytes * len(fresh))
 			values := b.Only(p.Domain.Columns).Pick(fresh)
 			values.Put(p.Number.Index, vectorOf(numbers).Pick(fresh))
 			domain.add(values)
 		}
-		if a.Tight() && !flush() {
+		if (p.Runs == InTurn || a.Tight()) && !flush() {
 			return
 		}
 	}

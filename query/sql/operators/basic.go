@@ -38,6 +38,12 @@ type Project struct {
 	Exprs []*eval.Expr
 	As    []int
 	Hides eval.Set
+	// OnDemand skips the side effects of columns that nobody reads, too.
+	OnDemand bool
+}
+
+func (p *Project) evaluates(i int, need eval.Set) bool {
+	return need.Has(p.As[i]) || !p.OnDemand && eval.AnyEffects(p.Exprs[i])
 }
 
 // Shape implements Node.
@@ -57,7 +63,7 @@ func (p *Project) Explain(*eval.Run, eval.Set) string {
 func (p *Project) below(need eval.Set) eval.Set {
 	out := need
 	for i, e := range p.Exprs {
-		if need.Has(p.As[i]) {
+		if p.evaluates(i, need) {
 			out = out.Or(e.Columns())
 		}
 	}
@@ -70,7 +76,7 @@ func (p *Project) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool)
 		out := b.Only(need)
 		x.ReserveSlots(len(p.Exprs), b.N)
 		for i, e := range p.Exprs {
-			if need.Has(p.As[i]) {
+			if p.evaluates(i, need) {
 				out.Put(p.As[i], x.Eval(e, b))
 			}
 		}
@@ -139,6 +145,15 @@ func (g *Given) Shape() Shape { return Shape{Name: g.Name, Makes: g.Columns} }
 // Rows implements Node.
 func (g *Given) Rows(x *eval.Run, _ eval.Set, yield func(*eval.Batch) bool) {
 	keptBy(x)[g].rows(yield)
+}
+
+// Through is Collect for a tree that reads some rows from g.
+func (g *Given) Through(x *eval.Run, rows *eval.Batch, tree Node, need eval.Set) []*eval.Batch {
+	held := newBuffer(x)
+	defer held.drop()
+	held.add(rows)
+	keptBy(x)[g] = held
+	return Collect(x, tree, need)
 }
 
 // MaxRounds bounds the rounds of a recursion.

@@ -15,6 +15,7 @@ type Lateral struct {
 	Number      *eval.Expr   // in the rows of Sub
 	InputNumber *eval.Expr   // in the rows of Input
 	Column      func(int) *eval.Expr
+	Runs        Runs
 }
 
 // Shape implements Node.
@@ -39,20 +40,20 @@ func (l *Lateral) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool)
 	if l.Left {
 		join = &OuterJoin{Left: held, Right: sub, On: on, Column: l.Column}
 	}
-	var keys index
+	keys := outerRows{runs: l.Runs}
 	a, rows, domain := eval.Account{Run: x}, newBuffer(x), newBuffer(x)
 	reset := func() {
 		a.Free()
 		rows.drop()
 		domain.drop()
 		delete(keptBy(x), held)
-		keys, rows, domain = index{}, newBuffer(x), newBuffer(x)
+		keys, rows, domain = outerRows{runs: l.Runs}, newBuffer(x), newBuffer(x)
 	}
 	defer reset()
 	flush := func() bool {
 		defer reset()
 		a.Free()
-		keys, keptBy(x)[held], keptBy(x)[l.Domain] = index{}, rows, domain
+		keys, keptBy(x)[held], keptBy(x)[l.Domain] = outerRows{}, rows, domain
 		for b := range RowsOf(x, join, need) {
 			if !yield(b) {
 				return false
@@ -60,8 +61,12 @@ func (l *Lateral) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool)
 		}
 		return true
 	}
-	for b := range RowsOf(x, l.Input, below(x, l, need)) {
-		numbers, fresh := keys.add(eval.ByForm(x.EvalAll(l.Outer, b)), b.N, &a)
+	input := RowsOf(x, l.Input, below(x, l, need))
+	if l.Runs == InTurn {
+		input = InSteps(x, input)
+	}
+	for b := range input {
+		numbers, fresh := keys.add(l.Outer, b, &a)
 		numbered := b.Only(held.Columns)
 		numbered.Put(l.InputNumber.Index, vectorOf(numbers))
 		if rows.add(numbered); len(fresh) > 0 {
@@ -70,7 +75,7 @@ func (l *Lateral) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool)
 			values.Put(l.Number.Index, vectorOf(numbers).Pick(fresh))
 			domain.add(values)
 		}
-		if a.Tight() && !flush() {
+		if (l.Runs == InTurn || a.Tight()) && !flush() {
 			return
 		}
 	}

@@ -28,7 +28,12 @@ func (l *Limit) Shape() Shape {
 }
 
 // IsFixed reports whether the rows to give are known by their positions before any is read.
-func (l *Limit) IsFixed() bool { return l.Ties == nil && eval.ColumnsOf(l.Count, l.Offset).Empty() }
+func (l *Limit) IsFixed() bool { return l.Ties == nil && !l.varies() }
+
+// varies reports whether the bounds have to be evaluated with the first row.
+func (l *Limit) varies() bool {
+	return l.Count != nil && !l.Count.Fixed() || l.Offset != nil && !l.Offset.Fixed()
+}
 
 // unlimited is more rows than there are; twice as many are an int still.
 const unlimited = math.MaxInt / 4
@@ -77,7 +82,7 @@ const quotaBytes = 40
 // Rows implements Node.
 func (l *Limit) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	var fixed quota
-	varies := !eval.ColumnsOf(l.Count, l.Offset).Empty()
+	varies := l.varies()
 	if !varies {
 		if fixed.from, fixed.to = l.bounds(x); fixed.from == fixed.to {
 			return

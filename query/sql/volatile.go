@@ -1,0 +1,161 @@
+package sql
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/operators"
+)
+
+// This file decides how often volatile functions and row locks act. DESIGN.md has the rules.
+
+// anyStep reports whether a test holds for an operator that runs whenever a tree does. A materialized query does not.
+func anyStep(n operators.Node, test func(operators.Node) bool) bool {
+	if _, shared := n.(*operators.Shared); shared || n == nil {
+		return false
+	}
+	s := n.Shape()
+	return test(n) || anyStep(s.Aside, test) ||
+		slices.ContainsFunc(s.Inputs, func(in *operators.Node) bool { return anyStep(*in, test) })
+}
+
+// exprsOf returns the expressions that an operator itself evaluates.
+func exprsOf(n operators.Node) []*eval.Expr {
+	list := slices.Clone(n.Shape().Exprs)
+	var calls []*eval.Call
+	switch n := n.(type) {
+	case *operators.Group:
+		calls = n.Calls
+	case *operators.Window:
+		calls = []*eval.Call{n.Call}
+	}
+	for _, c := range calls {
+		list = append(append(append(list, c.Filter), c.Args...), eval.KeysOf(c.Order)...)
+	}
+	return slices.DeleteFunc(list, func(e *eval.Expr) bool { return e == nil })
+}
+
+// isVolatile reports whether a tree calls a volatile function.
+func isVolatile(tree operators.Node) bool {
+	return anyStep(tree, func(n operators.Node) bool { return volatile(exprsOf(n)...) })
+}
+
+// hasEffects reports whether a tree locks rows, or calls a function with side effects.
+func hasEffects(tree operators.Node) bool {
+	return anyStep(tree, func(n operators.Node) bool {
+		_, locks := n.(*Lock)
+		return locks || eval.AnyEffects(exprsOf(n)...)
+	})
+}
+
+// isIndependent reports whether a tree reads neither columns of an outer query nor the rows of an outer recursion.
+func isIndependent(tree operators.Node) bool {
+	var own []*operators.Given
+	return free(tree).Empty() && !anyStep(tree, func(n operators.Node) bool {
+		switch n := n.(type) {
+		case *operators.Apply:
+			own = append(own, n.Domain)
+		case *operators.Lateral:
+			own = append(own, n.Domain)
+		case *operators.Recursion:
+			own = append(own, n.Last)
+		case *operators.Given:
+			return !slices.Contains(own, n)
+		}
+		return false
+	})
+}
+
+// computedOnce materializes some columns of a tree if it is volatile and independent.
+func (b *binder) computedOnce(n operators.Node, columns eval.Set) operators.Node {
+	if !isVolatile(n) || !isIndependent(n) {
+		return n
+	}
+	return b.materialized(relation{node: &operators.Shared{Input: n, Columns: columns}})
+}
+
+// prepareReruns materializes the volatile WITH queries of a tree that may run several times.
+func (b *binder) prepareReruns(tree operators.Node) {
+	visitUpwards(tree, map[operators.Node]bool{}, func(n operators.Node) {
+		if shared, ok := n.(*operators.Shared); ok && isVolatile(shared.Input) {
+			b.materialized(relation{node: shared})
+		}
+	})
+}
+
+// firstRowOnly has the query of an EXISTS act on no more than one row, and skip its select list.
+func firstRowOnly(n operators.Node) operators.Node {
+	if list, ok := n.(*operators.Project); ok {
+		n = list.Input
+	}
+	return &operators.Limit{Input: n, Count: eval.Integer(1)}
+}
+
+// postponeEffects moves the side effects of a select list, and its subqueries if one has any, to the sorted rows. So a
+// LIMIT stops them. keys has the columns that are required before.
+func postponeEffects(list *operators.Project, sorted *operators.Node, keys eval.Set) {
+	for i, e := range list.Exprs {
+		if keys.Has(list.As[i]) {
+			keys = keys.Or(e.Columns())
+		}
+	}
+	var subqueries []*operators.Apply
+	for a, ok := list.Input.(*operators.Apply); ok && !keys.Has(a.As.Index); a, ok = a.Input.(*operators.Apply) {
+		subqueries = append(subqueries, a)
+	}
+	var answers eval.Set
+	if slices.ContainsFunc(subqueries, func(a *operators.Apply) bool { return a.Runs == operators.InTurn }) {
+		last := subqueries[len(subqueries)-1]
+		list.Input, last.Input, *sorted = last.Input, *sorted, subqueries[0]
+		for _, a := range subqueries {
+			answers = answers.Or(a.As.Columns())
+		}
+	}
+	all, late := *list, &operators.Project{Input: *sorted}
+	list.Exprs, list.As = nil, nil
+	for i, e := range all.Exprs {
+		to := list
+		if eval.AnyEffects(e) && !keys.Has(all.As[i]) || !e.Columns().And(answers).Empty() {
+			to = late
+		}
+		to.Exprs, to.As = append(to.Exprs, e), append(to.As, all.As[i])
+	}
+	if late.Exprs != nil {
+		*sorted = late
+	}
+}
+
+// evaluateArgumentsOnce keeps the parts of an aggregate, such as the sum and the count of avg, or the order and the value of a
+// percentile, from seeing different results of a volatile function.
+func (k *block) evaluateArgumentsOnce(c *eval.Call) {
+	var counted []*eval.Expr
+	if c.Filter != nil {
+		c.Filter = k.evaluatedOnce(c.Filter, nil)
+		counted = []*eval.Expr{c.Filter}
+	}
+	written := slices.Clone(c.Args)
+	for i, e := range written {
+		c.Args[i] = k.evaluatedOnce(e, counted)
+	}
+	for i, o := range c.Order {
+		if at := slices.IndexFunc(written, o.By.WrittenAs); at >= 0 && o.By.Volatile() {
+			c.Order[i].By = c.Args[at]
+		} else {
+			c.Order[i].By = k.evaluatedOnce(o.By, counted)
+		}
+	}
+}
+
+// evaluatedOnce gives a volatile expression a column, so that all its uses see one value. The expression is evaluated only in
+// the rows that meet some conditions.
+func (k *block) evaluatedOnce(e *eval.Expr, conditions []*eval.Expr) *eval.Expr {
+	if !e.Volatile() || k.inOuterJoin || k.hasGroupBy && k.clause != overRows { // there it may yet become a key of the groups
+		return e
+	}
+	column := k.columnFor(e.String(), e.Type, e)
+	if len(conditions) > 0 {
+		e = eval.Form(eval.OpCase, e.Type, k.function("AND", conditions...), e, eval.Constant(e.Type, nil))
+	}
+	k.add(&operators.Project{Exprs: []*eval.Expr{e}, As: []int{column.Index}})
+	return column
+}
