@@ -20,11 +20,11 @@ import (
 // fallBack plans a statement as SQL if CQL has refused it for lack of a feature of SQL. It returns any other refusal
 // unchanged, including that a SELECT requires ALLOW FILTERING.
 func fallBack(refusal error, text string, s *plan.Schema, keyspace string) (*plan.Plan, error) {
-	if syntax.ValuesBytes(text) > 0 { // too long for a query, and not worth the memory of its tree
+	if syntax.ValuesBytes(text) > 0 && syntax.IsWrite(text) { // not worth the memory of its tree
 		return nil, refusal
 	}
-	parsed, bad := syntax.Parse(text)
-	if bad == nil && parsed.NeedsSQLSession() {
+	parsed, bad, err := parse(s.Memory, text)
+	if err != nil || bad == nil && parsed.NeedsSQLSession() {
 		return nil, refusal
 	}
 	mark := s.Memory.Used()

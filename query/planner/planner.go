@@ -105,7 +105,9 @@ func (st *Statement) sqlThenCQL() (*plan.Plan, error) {
 	if syntax.IsWrite(st.Text) || st.beginsWith("copy") {
 		return st.planWrite()
 	}
-	switch parsed, bad := syntax.Parse(st.Text); {
+	switch parsed, bad, err := parse(st.Memory, st.Text); {
+	case err != nil:
+		return nil, err
 	case bad == nil:
 		return st.bind(parsed)
 	case bad.Evident:
@@ -133,11 +135,24 @@ func (st *Statement) asCQL(text string) (*plan.Plan, error) {
 }
 
 func (st *Statement) asSQL() (*plan.Plan, error) {
-	parsed, bad := syntax.Parse(st.Text)
+	parsed, bad, err := parse(st.Memory, st.Text)
+	if err != nil {
+		return nil, err
+	}
 	if bad != nil {
 		return nil, wire.From(wire.CodeSyntax, bad)
 	}
 	return st.bind(parsed)
+}
+
+// parse is syntax.Parse within a request's memory. It returns an error if the tree might not fit.
+func parse(m *budget.Meter, text string) (*syntax.Statement, *syntax.Error, error) {
+	defer m.ReleaseTo(m.Used()) // The binder charges for the tree that it keeps.
+	if err := m.Charge(syntax.ValuesBytes(text)); err != nil {
+		return nil, nil, plan.MemoryError(err)
+	}
+	parsed, bad := syntax.Parse(text)
+	return parsed, bad, nil
 }
 
 func (st *Statement) bind(parsed *syntax.Statement) (*plan.Plan, error) {

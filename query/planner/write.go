@@ -20,11 +20,10 @@ import (
 func (st *Statement) planWrite() (*plan.Plan, error) {
 	m, preferSQL := st.Memory, st.has(dialect.SQLWrites)
 	mark := m.Used()
-	if err := m.Charge(syntax.ValuesBytes(st.Text)); err != nil {
-		return nil, plan.MemoryError(err)
+	parsed, bad, err := parse(m, st.Text)
+	if err != nil {
+		return nil, err
 	}
-	parsed, bad := syntax.Parse(st.Text)
-	m.ReleaseTo(mark) // the binder charges for the tree that it keeps
 	var p *plan.Plan
 	var refusal error
 	if bad != nil || !preferSQL || mayBeCQL(parsed.Write) {

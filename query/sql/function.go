@@ -133,7 +133,7 @@ func (b *binder) ofOneType(op string, args []*eval.Expr) *eval.Expr {
 		return eval.Extreme(op, args...)
 	case "IN":
 		if !slices.ContainsFunc(args[1:], func(e *eval.Expr) bool { return !e.Fixed() }) {
-			return eval.Form(eval.OpIn, boolean, args...)
+			return eval.Form(eval.OpIn, boolean, withoutWidening(args)...)
 		}
 		for i := 1; i < len(args); i++ {
 			args[i] = eval.Compare("=", args[0], args[i])
@@ -141,6 +141,22 @@ func (b *binder) ofOneType(op string, args []*eval.Expr) *eval.Expr {
 		return eval.Form(eval.OpOr, boolean, args[1:]...)
 	}
 	return eval.Compare(op, args[0], args[1])
+}
+
+// withoutWidening converts the integer literals of a long list at once, since their casts would count as terms.
+func withoutWidening(list []*eval.Expr) []*eval.Expr {
+	if len(list) < eval.MaxTerms/8 {
+		return list
+	}
+	for i, e := range list {
+		if e.Op != eval.OpCast || !eval.IsNumber(e.Type) || eval.IsTime(e.Type) {
+			continue
+		}
+		if from := e.Args[0]; from.Op == eval.OpValue && !from.Value.Null[0] && isWhole(from.Type) && eval.Widens(from.Type, e.Type) {
+			list[i] = constant(e.Type, from.Value.Text(0))
+		}
+	}
+	return list
 }
 
 func (b *binder) cases(op string, args []*eval.Expr) *eval.Expr {

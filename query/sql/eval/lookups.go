@@ -11,7 +11,7 @@ import (
 // The hash tables that runs share have so many entries. Only the first run is charged for one.
 var (
 	minSharedEntries = sizes.Vary("eval.minSharedEntries", 16, 1)
-	maxSharedEntries = sizes.Vary("eval.maxSharedEntries", 1<<16, 4)
+	maxSharedEntries = sizes.Vary("eval.maxSharedEntries", 1<<17, 4)
 )
 
 // lookupTable returns the hash table of an expression's constants. It is built once for a run, or once for all runs

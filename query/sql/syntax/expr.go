@@ -76,6 +76,25 @@ func (p *parser) subscript(of *Expr) *Expr {
 	return e
 }
 
+// element reads an item of IN (…) or ARRAY[…]. A constant and its comma count towards MaxValuesTokens.
+func (p *parser) element() *Expr {
+	before := p.tokens - 1
+	e := p.expr()
+	value := e
+	if len(e.Args) == 1 && (e.Kind == Cast || e.Kind == Call && e.Text == "-") {
+		value = e.Args[0]
+	}
+	if k := value.Kind; k != Number && k != String && k != Null && k != Marker {
+		return e
+	}
+	if p.inserted, p.tokens = p.inserted+p.tokens-before, before; p.inserted > MaxValuesTokens {
+		p.evident = true
+		p.failf("the lists of a statement may have at most %d tokens; pass an array as a bind parameter, as in = ANY ($1)",
+			MaxValuesTokens)
+	}
+	return e
+}
+
 // array reads the brackets of ARRAY[…].
 func (p *parser) array() *Expr {
 	defer p.back(p.deeper())
@@ -83,7 +102,7 @@ func (p *parser) array() *Expr {
 	if p.expect("["); p.is("[") {
 		e.Args = list(p, p.array)
 	} else if !p.is("]") {
-		e.Args = list(p, p.expr)
+		e.Args = list(p, p.element)
 	}
 	p.expect("]")
 	e.End = p.last

@@ -270,7 +270,7 @@ func (p *parser) membership(e *Expr) *Expr {
 	case op == "in" && p.token.kind == marker:
 		e = p.call(e.At, "CONTAINS", p.operand(), e)
 	case op == "in":
-		e = p.call(e.At, "IN", append([]*Expr{e}, enclosed(p, p.expr)...)...)
+		e = p.call(e.At, "IN", append([]*Expr{e}, enclosed(p, p.element)...)...)
 	case op == "between":
 		e = p.between(e)
 	case p.accept("key"):

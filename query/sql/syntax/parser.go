@@ -60,7 +60,7 @@ type parser struct {
 	locks    bool
 	inExists bool     // the next SELECT is that of EXISTS
 	atTop    bool     // the next WITH is that of the whole statement, and may write
-	inserted int      // the tokens in the VALUES of all INSERTs
+	inserted int      // the tokens that count towards MaxValuesTokens
 	mayBeCQL bool     // the statement may be a faulty one of CQL, whatever words it has
 	stops    []string // words that are no aliases without AS in this statement
 

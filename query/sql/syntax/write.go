@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// MaxValuesTokens bounds the tokens in the VALUES of an INSERT, which do not count towards MaxTokens.
+// MaxValuesTokens bounds the tokens in the VALUES of an INSERT and in lists of constants. They do not count towards MaxTokens.
 const MaxValuesTokens = 500_000
 
 // tokenBytes is the memory of the tree for one token, at most.
@@ -13,7 +13,7 @@ const tokenBytes = 192
 
 // ValuesBytes returns the memory that Parse may allocate for a statement beyond what MaxTokens bounds.
 func ValuesBytes(source string) int {
-	if len(source) <= MaxTokens || !IsWrite(source) {
+	if len(source) <= MaxTokens {
 		return 0
 	}
 	n := 0
