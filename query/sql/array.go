@@ -196,6 +196,16 @@ func (k *block) subscript(e *syntax.Expr) *eval.Expr {
 	return k.selector(e)
 }
 
+// anyAsIn returns the condition column = ANY (ARRAY(query)) as column IN (query), which becomes a join. It returns any
+// other condition unchanged.
+func (k *block) anyAsIn(e *syntax.Expr) *syntax.Expr {
+	if e.Text != "ANY" || e.Operator != "=" || k.inOuterJoin || e.Args[0].Kind != syntax.Name ||
+		e.Args[1].Kind != syntax.Subquery || e.Args[1].Text != "array" {
+		return e
+	}
+	return &syntax.Expr{Kind: syntax.Subquery, At: e.At, End: e.End, Text: "=", Args: e.Args[:1], Query: e.Args[1].Query}
+}
+
 // quantified binds `value op ANY (array)` and ALL.
 func (k *block) quantified(e *syntax.Expr) *eval.Expr {
 	value, array, all := k.expr(e.Args[0]), k.expr(e.Args[1]), e.Text == "ALL"

@@ -22,6 +22,10 @@ type Cluster interface {
 	// IndexCost estimates the entries of a local index that some leads have. It is +Inf if a scan is cheaper. A query always
 	// gets the same answer.
 	IndexCost(t *schema.Table, leads []storage.Lead) float64
+	// ScanCost estimates how many rows can be read by an index in the time that a scan of a table takes.
+	ScanCost(t *schema.Table) float64
+	// LateConditions returns the result of RunSubqueries, which it calls at most once for each scan of the statement.
+	LateConditions(x *eval.Run, s *Scan) []*eval.Expr
 	// InOrder gives the rows of that operator.
 	InOrder(x *eval.Run, n *InOrder, need eval.Set, yield func(*eval.Batch) bool)
 	// KeysOf returns the result of ChooseKeys, which it calls once for each scan of the statement.

@@ -17,8 +17,8 @@ import (
 // entriesPerRead is how many entries of a local index take as long as one more read of it.
 const entriesPerRead = 32
 
-// byIndex returns the reads by a global index, or by the local index that finds the fewest rows. It returns nil if there
-// is none, or if a scan is cheaper. It leaves out the local indexes that use only conditions on some columns.
+// byIndex returns the reads by a global index, or by the local index or union that finds the fewest rows. It returns nil if
+// there is none, or if a scan is cheaper. It leaves out the local indexes that use only conditions on some columns.
 func (s *Scan) byIndex(x *eval.Run, except eval.Set) (best *Keys) {
 	if s.Past != nil { // indexes have only the present
 		return nil
@@ -42,14 +42,11 @@ func (s *Scan) byIndex(x *eval.Run, except eval.Set) (best *Keys) {
 		if a.uses.In(except) || slices.ContainsFunc(accesses[:i], within) {
 			continue
 		}
-		k, leads := a.keys(), []storage.Lead(nil)
-		for _, terms := range k.Terms {
-			leads = append(leads, terms.Lead())
-		}
+		k := a.keys()
 		if a.findsOne() {
 			k.ClaimsIn, k.Claims = a.Unique.Claims, s.claimKeys(x, a.Index)
 		}
-		consider(k, leads, a.findsOne())
+		consider(k, k.leads(), a.findsOne())
 	}
 	for _, index := range s.Table.Indexes {
 		c, _ := s.Table.Column(index.Column)
@@ -64,16 +61,27 @@ func (s *Scan) byIndex(x *eval.Run, except eval.Set) (best *Keys) {
 			consider(k, leads, false)
 		}
 	}
-	return best
+	return s.byBranches(x, best, except)
 }
 
 // keys returns the reads of all its spans.
-func (a *access) keys() *Keys {
-	k := &Keys{Index: a.Name, Terms: make([]plan.Terms, len(a.spans))}
-	for i, span := range a.spans {
-		k.Terms[i] = plan.Terms{Index: a.Sorted, Span: span}
+func (a *access) keys() *Keys { return &Keys{Index: a.Name, Terms: termsOf(a.Sorted, a.spans)} }
+
+func termsOf(index *plan.Sorted, spans []plan.Span) []plan.Terms {
+	list := make([]plan.Terms, len(spans))
+	for i, span := range spans {
+		list[i] = plan.Terms{Index: index, Span: span}
 	}
-	return k
+	return list
+}
+
+// leads returns those of Terms.
+func (k *Keys) leads() []storage.Lead {
+	list := make([]storage.Lead, len(k.Terms))
+	for i := range k.Terms {
+		list[i] = k.Terms[i].Lead()
+	}
+	return list
 }
 
 // findsOne reports whether each span has at most one row.

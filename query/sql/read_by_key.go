@@ -35,6 +35,10 @@ type Keys struct {
 	First  int        // if not 0, the rows come in the order of Best, which needs only so many of them
 
 	WholeKeys bool // each read names one row
+	Derived   bool // the statement does not list the keys, so the guardrail for such lists does not apply
+
+	// Union, if not nil, takes the place of all other fields. Several of its members may find the same row.
+	Union []*Keys
 
 	// Terms are reads of a sorted index, in the place of the others. Few, if not 0, is how many rows of each may be enough.
 	Terms []plan.Terms
@@ -76,6 +80,9 @@ func (s *Scan) Seek(x *eval.Run, columns []*eval.Expr, values []*eval.Vector) op
 	if p, keys := cluster.Progress(s), len(values[0].Null); p.Cached && keys > fewSeeks && p.Left < float64(keys*cachedRowsPerSeek) {
 		return nil
 	}
+	if keys := len(values[0].Null); keys > operators.MaxSeeks && (!slices.ContainsFunc(columns, s.isSearchable) || !s.isBatch(x, keys)) {
+		return nil
+	}
 	narrow := *s
 	narrow.sought = map[string]*eval.Vector{}
 	maps.Copy(narrow.sought, s.sought)
@@ -100,6 +107,12 @@ func (s *Scan) Seek(x *eval.Run, columns []*eval.Expr, values []*eval.Vector) op
 		narrow.chosen = k
 	}
 	return &narrow
+}
+
+// isBatch reports whether a long list of keys is so small a part of the table that they are looked up all the same.
+func (s *Scan) isBatch(x *eval.Run, keys int) bool {
+	cluster, ok := x.Source.(Cluster)
+	return ok && s.sorted != nil && keys <= operators.MaxBatchSeeks && float64(keys) <= cluster.ScanCost(s.Table)
 }
 
 // Expected implements operators.Seeker.
@@ -138,6 +151,15 @@ func (s *Scan) Keys(x *eval.Run) *Keys {
 
 // ChooseKeys is Keys without regard to bands, and to earlier choices of the run.
 func (s *Scan) ChooseKeys(x *eval.Run) *Keys {
+	k := s.withLateConditions(x).chooseKeys(x)
+	if k != nil && s.late != nil {
+		listed, _ := s.byKey(x)
+		k.Derived = listed == nil
+	}
+	return k
+}
+
+func (s *Scan) chooseKeys(x *eval.Run) *Keys {
 	k, fixed := s.byKey(x)
 	if k == nil {
 		if k = s.byIndex(x, nil); k == nil {
@@ -149,6 +171,11 @@ func (s *Scan) ChooseKeys(x *eval.Run) *Keys {
 		for _, a := range s.accesses(x) {
 			if s.isWithinPartitions(a) && a.narrowness() > 2*fixed+min(1, len(k.Where)-fixed) {
 				return a.keys()
+			}
+		}
+		if k.First == 0 && dialect.SortedIndexes.On(s.Table) {
+			if u := s.byBranches(x, nil, nil); u != nil && !slices.ContainsFunc(u.Union, (*Keys).hasUnknownSize) {
+				return u
 			}
 		}
 	}

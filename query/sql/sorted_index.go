@@ -159,7 +159,7 @@ func (s *Scan) accessBy(x *eval.Run, index *sortedIndex, where []*eval.Expr) *ac
 		if !ok && i == 0 {
 			return index.whole
 		}
-		if !ok || len(spans)*len(prefixes) > maxPartitions {
+		if n := len(spans) * len(prefixes); !ok || n > maxPartitions && (min(len(spans), len(prefixes)) > 1 || !s.isBatch(x, n)) {
 			break
 		}
 		null := []byte{p.Null()}

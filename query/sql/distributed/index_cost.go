@@ -65,6 +65,25 @@ func (q *query) KeysOf(x *eval.Run, s *sql.Scan) *sql.Keys {
 	return remember(q, &q.shared.keys, s, func() *sql.Keys { return s.ChooseKeys(x) })
 }
 
+// ScanCost implements sql.Cluster.
+func (q *query) ScanCost(t *schema.Table) float64 {
+	node, ok := q.Runner.exec.Cluster().(indexed)
+	if !ok || !q.exec.Guardrails().AllowFiltering {
+		return math.Inf(1)
+	}
+	return remember(q, &q.shared.sizes, t, func() float64 { return rowsOf(node, t) }) / rowsPerEntry
+}
+
+// LateConditions implements sql.Cluster.
+func (q *query) LateConditions(x *eval.Run, s *sql.Scan) []*eval.Expr {
+	return remember(q, &q.shared.late, s.Number, func() []*eval.Expr {
+		if q.explaining {
+			return nil
+		}
+		return s.RunSubqueries(x)
+	})
+}
+
 // remember returns the first value that was computed for a key of one of the maps in q.shared.
 func remember[K comparable, V any](q *query, m *map[K]V, key K, compute func() V) V {
 	q.shared.Lock()
@@ -105,14 +124,14 @@ func (q *query) probe(t *schema.Table, sample []storage.Lead, all int) float64 {
 	entries := count(few)
 	if all > fewWalks && q.exec.Guardrails().AllowFiltering && !isSorted(t, sample[0]) {
 		// Each value is looked for in each range of the ring that has other owners, which a scan reads once.
-		if ranges := q.rangesOf(t); ranges > 1 && float64((all-fewWalks)*ranges*entriesPerRange) > rowsOf(node, t)/rowsPerEntry {
+		if ranges := q.rangesOf(t); ranges > 1 && float64((all-fewWalks)*ranges*entriesPerRange) > q.ScanCost(t) {
 			return math.Inf(1)
 		}
 	}
 	if entries <= few || !q.exec.Guardrails().AllowFiltering {
 		return entries
 	}
-	most := rowsOf(node, t) / rowsPerEntry
+	most := q.ScanCost(t)
 	if entries >= math.MaxInt64 && most > few {
 		entries = count(most)
 	}

@@ -138,7 +138,11 @@ func (w *walking) fails(walk sql.Walk) bool {
 func (w *walking) affords(walk *sql.Walk, more int) bool {
 	rows := float64(w.rows.Load() - w.before + int64(more))
 	if rows > float64(fewEntries) && w.most == 0 {
-		w.most = 1 + rowsOf(w.Runner.exec.Cluster().(indexed), walk.Index.Table)/rowsPerEntry/walkShare
+		scan := w.ScanCost(walk.Index.Table)
+		w.most = 1 + scan/walkShare
+		if wanted := float64(walk.Wanted); wanted <= scan { // The wanted rows are no waste, nor is the rest of their last band.
+			w.most += wanted + min(wanted, float64(bandEntries))
+		}
 	}
 	return rows <= walk.Rival && rows <= max(float64(fewEntries), w.most) && !w.memory.Tight()
 }

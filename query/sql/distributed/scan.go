@@ -23,6 +23,9 @@ import (
 const (
 	sliceBits   = 5    // the ring is cut into 2^sliceBits slices, the same for all tables and queries
 	smallTables = 1024 // that are remembered
+
+	// maxSentText bounds a statement whose tasks travel. Planning a longer one for each task costs more than sending the rows.
+	maxSentText = 128 << 10
 )
 
 var (
@@ -169,6 +172,12 @@ func (r *reading) left() float64 { return float64(r.rows) * (1 - r.share) / max(
 
 // Scan implements sql.Source.
 func (q *query) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eval.Batch) bool) {
+	if q.locked[node.Number] == nil && !node.Table.Virtual {
+		if keys := node.Keys(x); keys != nil && keys.Union != nil && fault.KeyLookup.Take() {
+			operators.RowsOf(x, q.union(node, keys.Union), need)(yield)
+			return
+		}
+	}
 	todo, where := q.tasks(x, node)
 	progress := &reading{need: need}
 	if where.ByToken {
@@ -334,26 +343,7 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 	}
 	q.warnings.add(node.CheckExpired(x))
 	if keys := node.Keys(x); keys != nil && fault.KeyLookup.Take() {
-		if claims := q.claimsFor(node, keys); claims != nil {
-			if q.whole.snapshot == nil {
-				return q.claimTasks(x, node.Table, claims, keys.Claims)
-			}
-		} else if q.quiet.covers(keys) {
-			q.Pins.Store(true) // for a run that has no watch
-		} else if keys.Index != "" || keys.Range {
-			q.pinNextToo()
-		} else if len(keys.Values) > maxUnpinnedReads {
-			q.requireSnapshotOf(node.Table, keys.Values)
-		}
-		if keys.Terms != nil {
-			return q.termTasks(keys), sql.Restriction{}
-		}
-		if !node.Sought() {
-			warnings, err := q.exec.GuardPartitions(node.Table.Name, len(keys.Values))
-			eval.Check(err)
-			q.warnings.add(warnings)
-		}
-		return q.keyTasks(node, keys), keys.Restriction
+		return q.lookupTasks(x, node, keys)
 	}
 	if q.pinNextToo(); !q.exec.Guardrails().AllowFiltering {
 		eval.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
@@ -373,6 +363,30 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 		list, at = append(list, task{Range: vnodes.Range{Start: at, End: end}, nearby: nearby}), end
 	}
 	return list, sql.ByToken
+}
+
+// lookupTasks is tasks for reads by key or index.
+func (q *query) lookupTasks(x *eval.Run, node *sql.Scan, keys *sql.Keys) ([]task, sql.Restriction) {
+	if claims := q.claimsFor(node, keys); claims != nil {
+		if q.whole.snapshot == nil {
+			return q.claimTasks(x, node.Table, claims, keys.Claims)
+		}
+	} else if q.quiet.covers(keys) {
+		q.Pins.Store(true) // for a run that has no watch
+	} else if keys.Index != "" || keys.Range {
+		q.pinNextToo()
+	} else if len(keys.Values) > maxUnpinnedReads {
+		q.requireSnapshotOf(node.Table, keys.Values)
+	}
+	if keys.Terms != nil {
+		return q.termTasks(keys), sql.Restriction{}
+	}
+	if !node.Sought() && !keys.Derived {
+		warnings, err := q.exec.GuardPartitions(node.Table.Name, len(keys.Values))
+		eval.Check(err)
+		q.warnings.add(warnings)
+	}
+	return q.keyTasks(node, keys), keys.Restriction
 }
 
 // anywhere runs a task on an owner of its range, or the next; at last here, by the coordinator, whose error is the query's.
@@ -401,7 +415,7 @@ func (s *scan) anywhere(ctx context.Context, t *task) outcome {
 
 // owners gives those in this data centre. Each slice has its favourite, whoever asks: the work is spread, and column blocks are kept once.
 func (s *scan) owners(t *task) []*vnodes.Node {
-	if t.key != nil || t.replaces != nil || s.private || s.node.Table.Options.Everywhere() {
+	if t.key != nil || t.replaces != nil || s.private || s.node.Table.Options.Everywhere() || len(s.plan.Text) > maxSentText {
 		return nil
 	}
 	place, _ := placement(s.Cluster.View(), s.node)

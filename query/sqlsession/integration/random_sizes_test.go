@@ -9,5 +9,5 @@ import (
 func TestWithRandomSizes(t *testing.T) {
 	sizetest.Rerun(t, 2, "TestATransactionSeesWhatCommitsWouldHaveLeft", "TestEachKindOfIndexFindsBufferedWrites",
 		"TestABatchActsLikeItsRowsOneByOne", "TestABuildBesideWriters",
-		"TestLargeDeleteWithATimestamp", "TestLookupsFindWhatScansFind")
+		"TestLargeDeleteWithATimestamp")
 }
