@@ -53,7 +53,7 @@ func (v viewName) pinColumns(before, after *plan.Schema) string {
 				return pinned.definition() // it now names the dropped column that it depends on
 			}
 		}
-		was = v.firstThatWorks(before, was, joins, was.changedIn(is), stars, differing(was.sources, is.sources))
+		was = v.firstThatWorks(before, was, joins, was.changedIn(is), stars, was.widenedIn(is))
 	}
 	return ""
 }
@@ -84,6 +84,14 @@ func differing(was, is map[int]nameUse) (changed []nameUse) {
 		}
 	}
 	return changed
+}
+
+// widenedIn returns the tables and views that have other columns in a later binding, and have lost none.
+func (v *viewBinding) widenedIn(later *viewBinding) []nameUse {
+	return slices.DeleteFunc(differing(v.sources, later.sources), func(source nameUse) bool {
+		isLost := func(f field) bool { return !strings.Contains(later.sources[source.at].means, quote(f.name)) }
+		return slices.ContainsFunc(source.fields, isLost)
+	})
 }
 
 // columnList writes fields as a select list.
@@ -152,7 +160,7 @@ func (b *binder) noteSource(f *syntax.From, r relation) {
 		return
 	}
 	list := columnList(r.named(&syntax.From{}).fields)
-	use := nameUse{at: f.At, end: f.End, means: list}
+	use := nameUse{at: f.At, end: f.End, means: list, fields: withoutGenerated(r.fields)}
 	if head := "(SELECT " + list + " FROM "; !strings.HasSuffix(b.source[:f.At], head) {
 		if use.pinned = head + b.source[f.At:f.End] + ")"; f.Alias == "" {
 			use.pinned += " AS " + quote(f.Name)

@@ -13,6 +13,7 @@ func init() {
 	excuse("it requires GROUP BY; the handwritten cases compare it", "grouping")
 	excuse("the result describes the server", "version", "pg_backend_pid", "pg_postmaster_start_time")
 	excuse("it is called for its effect", "pg_advisory_unlock_all", "pg_cancel_backend", "pg_sleep")
+	excuse("it requires several sessions; pgwire's transcripts compare it", "pg_blocking_pids")
 	for _, suffix := range []string{"", "_shared"} {
 		excuse("it requires several sessions; pgwire's transcripts compare it", "pg_advisory_lock"+suffix, "pg_advisory_unlock"+suffix,
 			"pg_advisory_xact_lock"+suffix, "pg_try_advisory_lock"+suffix, "pg_try_advisory_xact_lock"+suffix)
