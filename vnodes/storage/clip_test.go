@@ -163,6 +163,22 @@ func TestClippedPagesDependOnlyOnData(t *testing.T) {
 	}
 }
 
+// Each deletion replaces the one before, so the header stays small, and its old versions lie before the first row.
+func TestHeaderWithManyOldVersionsIsCached(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	const deletions = 600
+	apply(t, e, insert(testTable, "p", uint32Key(2*deletions), 1, "v"))
+	for i := 1; i <= deletions; i++ {
+		apply(t, e, rangeDeletes("p", int64(i), keysBetween(0, i)))
+	}
+	spec := partition(testTable, "p")
+	spec.Clip = true
+	if must(e.Read(t.Context(), &spec, nil)); e.headers.bytes.Load() == 0 {
+		t.Error("the header is not cached")
+	}
+}
+
 // Each write deletes the only live row and inserts the next. A header from another moment would show none or two.
 func TestCachedHeaderAndRowsAreFromOneMoment(t *testing.T) {
 	e := openTest(t, disk.Crashable())

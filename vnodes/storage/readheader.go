@@ -81,8 +81,12 @@ func (r *reader) beginPartition() error {
 		if err := r.decodeHeader(); err != nil {
 			return err
 		}
+		size := len(r.headerBytes)
 		if r.useHeader(); !r.spec.Reverse {
 			r.ok = r.cur.next()
+		}
+		if (r.cur == &r.disk || r.cur == &r.one) && r.mayUseHeaderCache() && r.headerIsCostly(size) {
+			r.core.headers.admit(r.prefix)
 		}
 	}
 	if r.match != nil && !r.takesWhole() {
@@ -105,17 +109,15 @@ func (r *reader) decodeHeader() error {
 		return fmt.Errorf("header of partition %x: %w", r.partitionKey, err)
 	}
 	r.cost.add(len(r.header.Ranges), len(value))
-	if (r.cur == &r.disk || r.cur == &r.one) && r.mayUseHeaderCache() && r.headerIsCostly() {
-		r.core.headers.admit(r.prefix)
-	}
 	return nil
 }
 
 // headerIsCostly reports whether the header that was just decoded is worth caching. That includes a small header whose
-// deletion has replaced many others, because Pebble merges all of them until a compaction.
-func (r *reader) headerIsCostly() bool {
+// deletion has replaced many others, because until a compaction Pebble merges all of them, or steps over them on the way
+// to the first row.
+func (r *reader) headerIsCostly(size int) bool {
 	return len(r.header.Ranges) >= minCachedRanges || r.cur == &r.disk && deletes(&r.header) &&
-		int(r.disk.it.Stats().InternalStats.ValueBytes) > minCachedOperandBytes+2*hotWrites*len(r.headerBytes)
+		int(r.disk.it.Stats().InternalStats.ValueBytes) > minCachedOperandBytes+2*hotWrites*size
 }
 
 // useHeader derives the reader's state from r.header, and encodes what the page shows of it. r.header keeps its purged
