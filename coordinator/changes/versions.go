@@ -211,12 +211,13 @@ func (r *replay) look(at int64, change row.ChangeID) {
 	var b row.Builder
 	var live row.View
 	r.expiry = math.MaxInt64
-	if r.addLive(&b, r.cells, at) {
+	missing := r.page.table.Missing()
+	if r.addLive(&b, missing.Fill(r.cells), at) {
 		r.addLive(&b, r.statics, at)
 		if spelling := r.cells.Spelling(); spelling != nil {
 			b.Add(row.SpellingCell(spelling, 0))
 		}
-		live = b.Append(nil)
+		live = missing.Unset(b.Append(nil)) // its tombstones were left out
 	}
 	if bytes.Equal(live, r.live) {
 		return

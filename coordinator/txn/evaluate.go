@@ -44,7 +44,7 @@ func (p Partition) ReadRows(now int64, keys ...[]byte) Read {
 type Contents struct {
 	Header row.Header
 	Static row.View
-	Rows   map[string]row.View // by clustering key
+	Rows   map[string]row.View // by clustering key, with their missing values
 }
 
 // Add decodes a page, and retains its memory. It returns the position at which the page stopped early, or nil.
@@ -61,7 +61,7 @@ func (c *Contents) Add(t *schema.Table, page []byte) (stop *row.Position, err er
 		case row.PagePartition:
 			c.Header, c.Static = reader.Header, unreadable.Visible(reader.Header.Static)
 		case row.PageRow:
-			c.Rows[string(reader.Clustering)] = unreadable.Visible(reader.Row)
+			c.Rows[string(reader.Clustering)] = t.Missing().Fill(unreadable.Visible(reader.Row))
 		case row.PageEnd:
 			return reader.Stop(), nil
 		}
@@ -104,21 +104,22 @@ func MergeWrites(writes []coordinator.Write) ([]coordinator.Write, error) {
 		return writes, nil
 	}
 	first := make(map[PartitionID]int, len(writes))
-	out := writes[:0:0]
-	groups := make([][]*row.Mutation, 0, len(writes))
+	out := make([]coordinator.Write, 0, len(writes))
+	groups := make([][]*row.Mutation, len(writes)) // nil for a partition with one mutation
 	for i := range writes {
 		m := &writes[i].Mutation
 		id := PartitionID{Storage: m.Storage, Key: string(m.Key)}
-		at, ok := first[id]
-		if !ok {
-			at = len(out)
-			first[id] = at
-			out, groups = append(out, writes[i]), append(groups, nil)
+		switch at, ok := first[id]; {
+		case !ok:
+			first[id], out = len(out), append(out, writes[i])
+		case groups[at] == nil:
+			groups[at] = []*row.Mutation{&out[at].Mutation, m}
+		default:
+			groups[at] = append(groups[at], m)
 		}
-		groups[at] = append(groups[at], m)
 	}
 	for i, g := range groups {
-		if len(g) == 1 {
+		if g == nil {
 			continue
 		}
 		m, err := row.MergeMutations(g)

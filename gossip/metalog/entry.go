@@ -153,6 +153,8 @@ func (e *Entry) Version() byte {
 	switch {
 	case e.Kind == EntryUpgrade, e.Kind == EntryFound && e.Upgrade > 0:
 		return max(e.Upgrade, firstClusterVersion)
+	case len(e.Change) > 0 && e.Change[0] > 13:
+		return 18
 	case e.Kind > EntryDatacenter, len(e.Absences) > 0, len(e.Change) > 0 && e.Change[0] > 12: // all that version 16 lacks
 		return 17
 	case e.Kind == EntryDatacenter:

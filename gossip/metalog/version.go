@@ -204,7 +204,7 @@ func (g *VersionGate) checkEntry(ctx context.Context, st, next *State, e *Entry)
 // versionInUse is the entry version that a member already needs to follow the schema. One more entry of that version
 // can't harm a member of unknown release, and an operator must be able to revoke a role while such a member is down.
 func versionInUse(c *schema.Catalog) byte {
-	byCatalogVersion := [...]byte{2: 3, 4: 5, 5: 7, 6: 8, 7: 9, 8: 11, 9: 12, 10: 13, 11: 14, 12: 15, 13: 16, 14: 17}
+	byCatalogVersion := [...]byte{2: 3, 4: 5, 5: 7, 6: 8, 7: 9, 8: 11, 9: 12, 10: 13, 11: 14, 12: 15, 13: 16, 14: 17, 15: 18}
 	return byCatalogVersion[min(int(c.Append(nil)[0]), len(byCatalogVersion)-1)]
 }
 

@@ -50,7 +50,7 @@ func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 		return wellDone, err
 	}
 	room := restoreBuffers.Get().(*[]byte)
-	ms, err := restoredRows(r.Context(), t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), room)
+	ms, err := restoredRows(r.Context(), t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), room, false)
 	if err != nil {
 		return wellDone, wire.Errorf(wire.CodeInvalid, "%v", err)
 	}
@@ -107,7 +107,8 @@ func restoreFailure(t *schema.Table, err error) error {
 	return wire.Errorf(wire.CodeOverloaded, "a restore must write to all replicas that are up, and to a majority: %v", err)
 }
 
-func restoredRows(ctx context.Context, t *schema.Table, from io.Reader, room *[]byte) ([]row.Mutation, error) {
+// restoredRows reads the body of a request, which has rows or their outlines.
+func restoredRows(ctx context.Context, t *schema.Table, from io.Reader, room *[]byte, outlines bool) ([]row.Mutation, error) {
 	body := bytes.NewBuffer((*room)[:0])
 	if _, err := body.ReadFrom(from); err != nil {
 		return nil, err
@@ -129,12 +130,15 @@ func restoredRows(ctx context.Context, t *schema.Table, from io.Reader, room *[]
 	}
 	task.Checkpoint()
 	ms, _, err := row.PageMutations(t.Storage, page)
+	filler := layout.Filler(t, ids)
 	for i := range ms {
 		task.Checkpoint()
 		m := &ms[i]
 		m.Token = t.Token(m.Key)
 		layout.DropHidden(m)
-		ids.Apply(m)
+		if ids.Apply(m); !outlines {
+			filler.Apply(m)
+		}
 	}
 	return slices.DeleteFunc(ms, writesNothing), err
 }

@@ -77,7 +77,7 @@ func (a *API) hiddenRows(r *http.Request) (answer api.HiddenRows, err error) {
 	if err != nil {
 		return answer, err
 	}
-	ms, err := restoredRows(r.Context(), t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), new([]byte))
+	ms, err := restoredRows(r.Context(), t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), new([]byte), true)
 	if err != nil {
 		return answer, wire.Errorf(wire.CodeInvalid, "%v", err)
 	}

@@ -163,7 +163,7 @@ func fitColumns(from, to *schema.Table) (columns []*schema.Column, err error) {
 			}
 		}
 		renumbered := *other
-		renumbered.ID, renumbered.HiddenUpTo = c.ID, c.HiddenUpTo
+		renumbered.ID, renumbered.HiddenUpTo, renumbered.Missing = c.ID, c.HiddenUpTo, c.Missing
 		columns = append(columns, &renumbered)
 	}
 	return columns, nil

@@ -445,6 +445,9 @@ func (k *keyspacePlanner) createTable(from *schema.Table, withMasks bool) error 
 		if !withMasks {
 			c.Mask = nil
 		}
+		if from.LogsWritesOnly() && !k.unlogged { // the new log has to have the values, so the rows get them
+			c.Missing = nil
+		}
 	}
 	return k.add(&k.before, t.CreateInOrder())
 }

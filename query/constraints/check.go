@@ -26,6 +26,9 @@ func CheckWrite(w *plan.Write, m *row.Mutation, static row.View, now int64) (err
 	}
 	for _, e := range m.Rows {
 		r.Cells.Reset(e.Fragment)
+		if w.Marker {
+			r.Cells.Reset(w.Table.Missing().Unset(e.Fragment))
+		}
 		if r.Clustering, err = w.Table.SplitClustering(nil, e.Clustering); err != nil {
 			return err
 		}

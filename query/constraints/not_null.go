@@ -23,8 +23,12 @@ type NotNull struct {
 	KeepTTL bool
 }
 
-// Check checks a mutation against a page that has the rows that it changes. It may adjust the TTLs in m.
+// Check checks a mutation against a page that has the rows that it changes. It may adjust the TTLs in m, and add the
+// cells of UnsetInNewRows.
 func (n NotNull) Check(page []byte, m *row.Mutation) (adjusted bool, _ error) {
+	if err := unsetInPartition(n.Table, [][]byte{page}, m, n.Now); err != nil {
+		return false, err
+	}
 	required := plan.RequiredColumns(n.Catalog.Current(n.Table))
 	if len(required) == 0 {
 		return false, nil

@@ -33,6 +33,7 @@ func CompileFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Col
 // Formula is a bound expression of a table's schema. Immutable.
 type Formula struct {
 	Immutable bool          // its value depends on nothing but its row
+	Volatile  bool          // its value may change within one statement
 	Needs     []plan.Need   // of whoever declares it
 	Objects   []plan.Object // that it names
 	Literals  []Literal     // whose values depend on the session that declares it, in their order
@@ -92,11 +93,11 @@ func bindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column
 		eval.FailAs(sqlstate.DatatypeMismatch, "%s is of type %s, but %s is required", text, eval.TypeName(f.value.Type),
 			eval.TypeName(ColumnType(as)))
 	}
-	if f.Immutable = !f.value.Volatile(); as != nil {
+	if f.Volatile = f.value.Volatile(); as != nil {
 		labels.noteValues(declaredOf(t, as).Enum, f.value)
 		f.value = b.toColumn(f.value, as)
 	}
-	f.Immutable, f.Needs = f.Immutable && !b.timed && !b.Personal && !dependsOnZone(f.value), b.plan.Needs
+	f.Immutable, f.Needs = !f.Volatile && !b.timed && !b.Personal && !dependsOnZone(f.value), b.plan.Needs
 	f.Objects = b.plan.Objects
 	for _, l := range b.literals {
 		if l.Relative || l.Type != nil && isInstant(l.Type) && s.Settings.Zone() != time.UTC ||

@@ -60,7 +60,10 @@ type rowDigest struct {
 
 // contentsOf reads a page as it is at a second, without the columns from unknown on. The header of a
 // partition that an earlier page has begun counts only in rowStatics.
-func (val *validator) contentsOf(page []byte, begun *row.Position, now int64, unknown row.ColumnID) (c contents, err error) {
+func (val *validator) contentsOf(
+	table row.StorageID, page []byte, begun *row.Position, now int64, unknown row.ColumnID,
+) (c contents, err error) {
+	missing := val.missingValues(table)
 	h := hasher{seed: val.seed, now: now, unknown: unknown, recent: (val.began - recentSeconds) * 1e6}
 	var statics digest // of the current partition
 	var r row.PageReader
@@ -73,7 +76,7 @@ func (val *validator) contentsOf(page []byte, begun *row.Position, now int64, un
 			c.stop = r.Stop().Clone()
 			return c, nil
 		case event == row.PageRow:
-			d := h.row(r.Key, r.Clustering, r.Row)
+			d := h.row(r.Key, r.Clustering, missing.Fill(r.Row))
 			if d != (digest{}) {
 				c.rows = append(c.rows, rowDigest{r.Clustering, d})
 			}
@@ -94,6 +97,14 @@ func (val *validator) contentsOf(page []byte, begun *row.Position, now int64, un
 			c.deletions += h.tombstone(maphash.Bytes(val.seed, r.Key), row.Marker, latest)
 		}
 	}
+}
+
+// missingValues returns those of a table. Without them, a digest would not change when one is set to NULL.
+func (val *validator) missingValues(table row.StorageID) (none schema.MissingValues) {
+	if t, ok := val.cluster.Catalog().TableByStorage(table); ok {
+		return t.Missing()
+	}
+	return none
 }
 
 // hasher makes the digests of one page.
@@ -203,7 +214,7 @@ type columnDigests map[row.ColumnID]uint64
 const columnBytes = 32
 
 // columnsOf returns the digests of a window in a page of one partition.
-func (val *validator) columnsOf(page []byte, w window) (columnDigests, error) {
+func (val *validator) columnsOf(t *schema.Table, page []byte, w window) (columnDigests, error) {
 	sums, now := columnDigests{}, val.cluster.Seconds()
 	hash := func(part []byte) uint64 { return maphash.Bytes(val.seed, part) }
 	add := func(name uint64, v row.View) {
@@ -222,7 +233,7 @@ func (val *validator) columnsOf(page []byte, w window) (columnDigests, error) {
 		case event == row.PageRow:
 			if w.contains(r.Clustering) && len(r.Row) > 0 && r.Row.LiveAt(now) {
 				sums[row.Marker] += hash(r.Clustering) | 1
-				add(hash(r.Clustering), r.Row)
+				add(hash(r.Clustering), val.missingValues(t.Storage).Fill(r.Row))
 			}
 		case len(r.Header.Static) > 0:
 			add(0, r.Header.Static)

@@ -91,7 +91,7 @@ func (v *Overlay) readKeyShared(ctx context.Context, r *coordinator.ReadRequest,
 		return nil, err
 	}
 	read := &keyRead{window: windowOf(&r.Spec, r.Spec.Key, nil).clone(), bytes: len(page), only: append(constraints.KeyColumns(t), row.Marker)}
-	if read.columns, err = b.validator.columnsOf(page, read.window); err != nil {
+	if read.columns, err = b.validator.columnsOf(t, page, read.window); err != nil {
 		return nil, err
 	}
 	old := *r

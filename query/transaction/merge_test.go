@@ -29,6 +29,8 @@ type clockOnly struct{ exec.Cluster }
 
 func (clockOnly) ProtocolVersion() byte { return 0 }
 
+func (clockOnly) Catalog() *schema.Catalog { return schema.Empty() }
+
 func (clockOnly) Seconds() int64 { return second }
 
 func newBuffer() *Buffer {
@@ -178,7 +180,7 @@ func TestDigestsTellTheKindsOfChangeApart(t *testing.T) {
 	b := newBuffer()
 	defer b.Close()
 	digestOf := func(rows ...[]byte) digest {
-		c, err := b.validator.contentsOf(pageOf(rows...), nil, second, 5)
+		c, err := b.validator.contentsOf(0, pageOf(rows...), nil, second, 5)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -97,7 +97,7 @@ func (b *Buffer) noteRead(asked *coordinator.ReadRequest, page []byte, how need)
 	key, found := w.key(), c.ofWindow(w)
 	var columns columnDigests
 	if how == shown {
-		if columns, err = b.validator.columnsOf(page, w); err != nil {
+		if columns, err = b.validator.columnsOf(t, page, w); err != nil {
 			return err
 		}
 	}
@@ -198,7 +198,7 @@ func (b *Buffer) pinRead(p *partition, r *keyRead, how need) error {
 
 // noteScan remembers a page of a token range.
 func (b *Buffer) noteScan(t *schema.Table, spec *storage.ReadSpec, page []byte) error {
-	c, err := b.validator.contentsOf(page, spec.After, b.validator.secondOf(spec), t.NextColumn)
+	c, err := b.validator.contentsOf(t.Storage, page, spec.After, b.validator.secondOf(spec), t.NextColumn)
 	if err != nil {
 		return err
 	}

@@ -122,7 +122,8 @@ func (v *Overlay) CheckColumn(t *schema.Table, name string) error {
 	if had(s.taken.View.Catalog) || !had(v.b.x.Cluster().Catalog()) {
 		return nil
 	}
-	if old, ok := then.Column(name); ok && old.ID != c.ID || c.Default != "" || c.NotNull() || t.Constraints.GenerationOf(c) != nil {
+	filled := c.Missing == nil && (c.Default != "" || c.NotNull()) || t.Constraints.GenerationOf(c) != nil
+	if old, ok := then.Column(name); ok && old.ID != c.ID || filled {
 		return conflict("column %s was added to table %s.%s", name, t.Keyspace, t.Name)
 	}
 	return nil

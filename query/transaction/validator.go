@@ -34,7 +34,7 @@ func (val *validator) secondOf(spec *storage.ReadSpec) int64 {
 
 // partitionContents returns the contents of a page of one partition, in ascending order.
 func (val *validator) partitionContents(spec *storage.ReadSpec, page []byte, unknown row.ColumnID) (contents, error) {
-	c, err := val.contentsOf(page, nil, val.secondOf(spec), unknown)
+	c, err := val.contentsOf(spec.Storage, page, nil, val.secondOf(spec), unknown)
 	if spec.Reverse {
 		slices.Reverse(c.rows)
 	}
@@ -43,7 +43,7 @@ func (val *validator) partitionContents(spec *storage.ReadSpec, page []byte, unk
 
 // checkColumns fails unless a page has what a read has found in some columns.
 func (val *validator) checkColumns(t *schema.Table, r *keyRead, page []byte, columns []row.ColumnID) error {
-	now, err := val.columnsOf(page, r.window)
+	now, err := val.columnsOf(t, page, r.window)
 	if err == nil && slices.ContainsFunc(columns, func(c row.ColumnID) bool { return now[c] != r.columns[c] }) {
 		return conflict("a row of table %s.%s that was read has changed", t.Keyspace, t.Name)
 	}
@@ -142,7 +142,7 @@ func (val *validator) digestOf(ctx context.Context, s *scan, at *coordinator.Sna
 		if err != nil {
 			return 0, err
 		}
-		c, err := val.contentsOf(merged.Page, spec.After, spec.Now, s.table.NextColumn)
+		c, err := val.contentsOf(spec.Storage, merged.Page, spec.After, spec.Now, s.table.NextColumn)
 		if err != nil {
 			return 0, err
 		}
@@ -181,7 +181,7 @@ func (val *validator) holds(k *check, page []byte) error {
 		}
 		c, known := byColumns[r.unknown]
 		if !known {
-			read, err := val.contentsOf(page, nil, second, r.unknown)
+			read, err := val.contentsOf(k.Table.Storage, page, nil, second, r.unknown)
 			if err != nil {
 				return err
 			}

@@ -12,6 +12,8 @@ type Purge struct {
 	Horizon int64      // Horizon.Agreed
 	Dropped []ColumnID // ascending
 	Hidden  Hidden     // of the columns that lose only their older cells
+	// KeepsNulls are the columns with a missing value. Their dead cells go only with the rest of the row.
+	KeepsNulls []ColumnID
 	// Loose orders the paths of the columns that may have outdated elements (Index.Outdated).
 	Loose map[ColumnID]func(a, b []byte) int
 	// FreeUpTo is the time, in unix seconds, up to which a sweep also frees expired values (Free); 0: it frees none. Each

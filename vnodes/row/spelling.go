@@ -30,9 +30,12 @@ func (v View) Spelling() (spelling []byte) {
 	return spelling
 }
 
-// dueIn is due for a cell of the row x, which may be a spelling.
+// dueIn is due for a cell of the row x, which may be a spelling or a NULL that has to stay.
 func (p *Purge) dueIn(x *Index, c *Cell) int64 {
 	due := p.due(c)
+	if due != Never && p.saysNull(x, c) {
+		return p.lastDue(x)
+	}
 	if !c.isSpelling() {
 		return due
 	}

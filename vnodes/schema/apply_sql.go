@@ -62,6 +62,7 @@ var plainSequence = regexp.MustCompile(`^\w+\(-?\d*, '\w+'(, 'by default')?\)$`)
 type ColumnDeclaration struct {
 	Column      string
 	Declaration Declaration
+	Missing     *Missing `msgpack:",omitempty"` // from version 14 on
 }
 
 // ColumnEdit changes a column's declaration. What is nil stays.
@@ -72,6 +73,8 @@ type ColumnEdit struct {
 	Comment *string
 	NotNull *bool
 	SQLType *string `msgpack:",omitempty"` // from version 12 on
+	// DropMissing says that all rows store their values, so the column needs no missing value. From version 14 on.
+	DropMissing bool `msgpack:",omitempty"`
 }
 
 // SQL returns the change's SQLChange for writing, and adds one if there is none.
@@ -95,7 +98,7 @@ func (e *edit) declare(c *Column, order int) error {
 	c.Order = order
 	for _, d := range e.ch.sql().Columns {
 		if d.Column == c.Name {
-			c.Declaration = d.Declaration
+			c.Declaration, c.Missing = d.Declaration, d.Missing
 		}
 	}
 	return c.checkDeclaration()
@@ -161,6 +164,9 @@ func (e *edit) alterDeclared(_ *Keyspace, t tableBuilder) error {
 func (edit *ColumnEdit) apply(c *Column) error {
 	if edit.Default != nil {
 		c.Default = *edit.Default
+	}
+	if edit.DropMissing {
+		c.Missing = nil
 	}
 	if edit.SQLType != nil {
 		c.SQLType = *edit.SQLType

@@ -57,7 +57,7 @@ func (e *edit) createTable() (Target, error) {
 	t.Storage = e.next.Highest
 	t.giveIDs()
 	t.Index()
-	if err := e.createdTransactional(k, t); err != nil {
+	if err := cmp.Or(t.checkMissing(), e.createdTransactional(k, t)); err != nil {
 		return Target{}, err
 	}
 	t.createOrdered()
@@ -238,7 +238,7 @@ func (e *edit) alterTable() (Target, error) {
 		}
 		t.Index()
 	}
-	if err := cmp.Or(t.checkTraits(), t.checkSeries(), t.checkTablespace(), t.checkOrdered()); err != nil {
+	if err := cmp.Or(t.checkTraits(), t.checkSeries(), t.checkTablespace(), t.checkOrdered(), t.checkMissing()); err != nil {
 		return Target{}, err
 	}
 	if err := e.alterCompanion(k, old, t.Table); err != nil {

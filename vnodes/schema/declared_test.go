@@ -27,7 +27,7 @@ func TestDeclarationsAreStored(t *testing.T) {
 	for _, ch := range []Change{
 		withSQL(simple("ks"), SQLChange{Schema: true}),
 		withSQL(table(reg("z", "text"), pk("k", "uuid"), reg("b", "int")), SQLChange{Columns: []ColumnDeclaration{
-			{"z", Declaration{SQLType: "character varying(3)", Comment: "it's"}}, {"k", Declaration{Default: "uuid()", Hidden: true}},
+			{Column: "z", Declaration: Declaration{SQLType: "character varying(3)", Comment: "it's"}}, {Column: "k", Declaration: Declaration{Default: "uuid()", Hidden: true}},
 		}}),
 		add, {Op: CreateIndex, Keyspace: "ks", Name: "t", Index: IndexDef{Column: "b"}}, rename,
 		alterT(SQLChange{Edits: []ColumnEdit{{Column: "a", Type: "int", Default: new("7"), NotNull: new(true)}}}),

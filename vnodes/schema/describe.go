@@ -93,15 +93,16 @@ func (t *Table) Create(internals bool) string {
 }
 
 // CreateInOrder is Create with the columns in their declared order. Create lists those of a plain CQL table as
-// Cassandra does.
+// Cassandra does. It also has the missing values, which a table needs only to take the stored rows of this one.
 func (t *Table) CreateInOrder() string {
-	return (&tableText{Table: t}).statement(false, t.hasDeclared())
+	return (&tableText{Table: t, withMissing: true}).statement(false, t.hasDeclared())
 }
 
 // tableText writes the statement that creates a table or a view.
 type tableText struct {
 	*Table
-	b strings.Builder
+	b           strings.Builder
+	withMissing bool
 }
 
 func (t *tableText) statement(internals, inOrder bool) string {
@@ -177,7 +178,7 @@ func (t *tableText) columns(dropped []string, inOrder bool) {
 		columns = t.Declared()
 	}
 	for _, c := range columns {
-		if definition := c.definition(single && c.Kind == PartitionKey); !slices.Contains(dropped, definition) {
+		if definition := t.definition(c, single && c.Kind == PartitionKey); !slices.Contains(dropped, definition) {
 			list = append(list, definition)
 		}
 	}
@@ -191,13 +192,16 @@ func (t *tableText) columns(dropped []string, inOrder bool) {
 }
 
 // definition is the column as CREATE TABLE and ALTER TABLE … ADD declare it.
-func (c *Column) definition(primaryKey bool) string {
+func (t *tableText) definition(c *Column, primaryKey bool) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s", types.QuoteName(c.Name), c.Type)
 	if c.Kind == Static {
 		b.WriteString(" static")
 	}
 	c.createDeclaration(&b)
+	if t.withMissing {
+		b.WriteString(c.Missing.clause())
+	}
 	c.createMask(&b)
 	if primaryKey {
 		b.WriteString(" PRIMARY KEY")
@@ -269,8 +273,8 @@ func (t *tableText) withDropped() string {
 		}
 		fmt.Fprintf(&alter, "\nALTER TABLE %s DROP %s USING TIMESTAMP %d;", name, types.QuoteName(d.Name), d.Timestamp)
 		if exists {
-			last = append(last, c.definition(false))
-			fmt.Fprintf(&alter, "\nALTER TABLE %s ADD %s;", name, c.definition(false))
+			last = append(last, t.definition(c, false))
+			fmt.Fprintf(&alter, "\nALTER TABLE %s ADD %s;", name, t.definition(c, false))
 			continue
 		}
 		definition := types.QuoteName(d.Name) + " " + d.Type

@@ -74,11 +74,16 @@ type tableMore struct {
 	Shapes      []storedShape `msgpack:",omitempty"` // likewise
 	Sorted      []string      `msgpack:",omitempty"` // likewise: names of indexes
 	KeyOrder    row.StorageID `msgpack:",omitempty"` // likewise
+
+	Missing []storedMissing `msgpack:",omitempty"` // from version 15 on
 }
 
 func (t *Table) more() (m tableMore, some bool) {
 	m = tableMore{Compact: t.Compact, Views: append([]*View(nil), t.Views...), Dropped: t.Dropped, Log: t.Log, LogDeleted: t.LogDeleted}
 	for _, c := range t.Columns {
+		if c.Missing != nil {
+			m.Missing = append(m.Missing, storedMissing{c.Name, *c.Missing})
+		}
 		if !c.none() {
 			m.Rules = append(m.Rules, ColumnRules{Column: c.Name, Rules: c.Rules})
 		}
@@ -105,7 +110,7 @@ func (t *Table) more() (m tableMore, some bool) {
 		return m, true
 	}
 	return m, m.Log != nil || m.LogDeleted || m.MigratingSince != 0 || len(m.Unique)+len(m.Building) > 0 || m.Compact ||
-		len(m.Rules)+len(m.Views)+len(m.Dropped) > 0
+		len(m.Rules)+len(m.Views)+len(m.Dropped)+len(m.Missing) > 0
 }
 
 func (m *tableMore) hasVersion13() bool {
@@ -135,6 +140,7 @@ func (r *reader) tableMore(t *Table) {
 	r.packed("views and rules", &m)
 	t.Compact, t.Views = m.Compact, m.Views
 	t.setDropped(m.Dropped)
+	r.missingValues(t, m.Missing)
 	t.MigratingSince, t.LogDeleted, t.Provisional = m.MigratingSince, m.LogDeleted, m.Provisional
 	if m.PartOf != nil {
 		t.PartOf, t.CameWithOwner = *m.PartOf, m.CameWithOwner

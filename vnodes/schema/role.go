@@ -347,7 +347,7 @@ func (r *reader) roles(version byte) *Roles {
 		}
 	}
 	var levels map[string]ServiceLevel
-	if version >= serviceLevelsLayout {
+	if version == serviceLevelsLayout || version > serviceLevelsLayout && len(r.b) > 0 {
 		levels = r.serviceLevels(byName)
 	}
 	return newRoles(byName, levels, nil, nil)

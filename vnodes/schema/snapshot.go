@@ -21,7 +21,8 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 14, laid out as 13, where service levels follow the roles (Roles.appendLevels).
+// The first byte is the version: 15, laid out as 14, where a column has a missing value. It may have no service levels.
+// 14, laid out as 13, where service levels follow the roles (Roles.appendLevels).
 // 13 where there is a draft, a CHECK has a name, a log has a Loss, or a table has a PartOf
 // or is Provisional, or a bucket has rules, or a role has a list of access keys, or there is what feature.Constraints names:
 // then a keyspace ends with | 0 |, | 1 | Draft | or | 2 | keyspaceMore |.
@@ -36,7 +37,7 @@ import (
 //
 // Lists are a count and their members by name, columns in the order of SELECT *. The Digest is not written: it is a
 // hash of the same content without the roles, which are nothing that drivers have to read again.
-const catalogVersion = 14
+const catalogVersion = 15
 
 // Append writes the whole catalog (versioned, canonical); DecodeCatalog reads it. For the metadata log's snapshots.
 func (c *Catalog) Append(dst []byte) []byte {
@@ -50,7 +51,7 @@ func (c *Catalog) Append(dst []byte) []byte {
 // storedVersion is the first byte that Append writes.
 func (c *Catalog) storedVersion() byte {
 	if len(c.Roles.allLevels()) > 0 {
-		return serviceLevelsLayout
+		return max(c.version(), serviceLevelsLayout)
 	}
 	if len(c.Roles.all()) > 0 {
 		return max(c.version(), 4)
@@ -111,6 +112,8 @@ func (k *Keyspace) version() byte {
 func (t *Table) version() byte {
 	more, hasMore := t.more()
 	switch options := t.Options.Extra; {
+	case more.Missing != nil:
+		return missingValuesLayout
 	case more.hasVersion13(), t.Options.IsSequence(), hasAnyOption(bucketOptions, options):
 		return 13
 	case t.PartOf != [16]byte{}, t.Provisional, t.Log.hasEvents(), slices.ContainsFunc(t.Columns, (*Column).hasCheckName):

@@ -22,6 +22,9 @@ func (r *storedRow) value(c *Column) (v []byte) {
 	switch {
 	case c.Kind >= Static:
 		cell, ok := r.cells.Find(c.ID)
+		if !ok {
+			cell, ok = r.t.Missing().Cell(&r.cells, c)
+		}
 		if !ok || !cell.LiveAt(r.now) {
 			return nil
 		}

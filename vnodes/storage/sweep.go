@@ -46,7 +46,7 @@ var EmptyCensus = Census{Due: row.Never, Newest: row.NoDeletion, NewestDue: row.
 
 func samePurge(a, b *row.Purge) bool {
 	return a.Horizon == b.Horizon && slices.Equal(a.Split, b.Split) &&
-		slices.Equal(a.Dropped, b.Dropped) && len(a.Loose) == len(b.Loose)
+		slices.Equal(a.Dropped, b.Dropped) && len(a.Loose) == len(b.Loose) && slices.Equal(a.KeepsNulls, b.KeepsNulls)
 }
 
 // Hide has reads of a table leave out what is purged, whether a sweep has passed or not: replicas answer alike.
@@ -124,8 +124,8 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 	if s.loss = e.Integrity.Loss(); s.loss.concerns(id) {
 		return Census{}, ErrLost
 	}
-	s.dead = row.Purge{Horizon: now, Dropped: p.Dropped, Hidden: p.Hidden}
-	s.due = row.Purge{Horizon: limit, Dropped: p.Dropped, Hidden: p.Hidden}
+	s.dead = row.Purge{Horizon: now, Dropped: p.Dropped, Hidden: p.Hidden, KeepsNulls: p.KeepsNulls}
+	s.due = row.Purge{Horizon: limit, Dropped: p.Dropped, Hidden: p.Hidden, KeepsNulls: p.KeepsNulls}
 	if e.space.full.Load() {
 		defer e.compactor.guard()() // the sweep's deletions make Pebble compact
 	}

@@ -15,6 +15,8 @@ type Layout struct {
 	Key     []string                `json:"key"`
 	Columns map[string]row.ColumnID `json:"columns"`          // by name, kind and type
 	Hidden  row.Hidden              `json:"hidden,omitempty"` // cells that are not to be restored
+	// Missing has the values of the rows that have no cell of a column.
+	Missing map[row.ColumnID]*schema.Missing `json:"missing,omitempty"`
 }
 
 // LayoutOf gives a table's.
@@ -31,6 +33,7 @@ func LayoutOf(t *schema.Table) Layout {
 			l.Columns[text] = c.ID
 		}
 	}
+	l.Missing = missingOf(t.Columns)
 	if t.Ordered != nil { // its keys have other bytes
 		l.Key = append(l.Key, fmt.Sprintf("ordered (%d shards)", t.Ordered.Shards))
 	}

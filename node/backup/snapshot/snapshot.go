@@ -59,14 +59,14 @@ type Snapshot struct {
 }
 
 // sameContentAs has the cluster versions that add nothing to the schema, the ring or the rows of a snapshot, each with
-// the last version that did.
+// the last version that did. Version 18 adds only missing values, so it counts if the schema has none.
 var sameContentAs = map[byte]byte{18: 17}
 
 // encodeState records the version that a reader of the snapshot needs, in place of the cluster's. Commands refuse a
 // state of a later version than their own.
 func encodeState(st *metalog.State) []byte {
 	recorded := *st
-	if earlier, ok := sameContentAs[st.Version]; ok {
+	if earlier, ok := sameContentAs[st.Version]; ok && !st.Catalog.HasMissingValues() {
 		recorded.Version = earlier
 	}
 	return recorded.Append(nil)

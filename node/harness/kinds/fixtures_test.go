@@ -41,6 +41,7 @@ var fixtures = []fixture{
 	{name: "serial", protocol: serial{}, keyspace: sqlSchema},
 	{name: "unique", protocol: serial{constraint: "UNIQUE"}, keyspace: sqlSchema,
 		alsoRefuses: []schema.Feature{schema.FeatureMerge}}, // because merged rows could violate the index
+	{name: "defaulted", protocol: defaulted{}, keyspace: sqlSchema},
 	{name: "series", protocol: series{}, text: "tag"},
 	{name: "events", protocol: events{}, appendOnly: true},
 	{name: "bucket", protocol: bucket{}, keyspace: bucketKeyspace, value: "content_type", managed: true},

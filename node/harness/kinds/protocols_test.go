@@ -124,6 +124,28 @@ func (serial) read(c *client, tb *table) ([]string, error) {
 	return c.sqlRows(tb.format("SELECT id, n, {value} FROM {table}"))
 }
 
+// defaulted is a table with a missing value. One row has that value. The others were set to NULL, or are newer than
+// the column and leave it out.
+type defaulted struct{ serial }
+
+const addDefaulted = "ALTER TABLE {table} ADD d text DEFAULT '+default'; ALTER TABLE {table} ALTER d DROP DEFAULT"
+
+func (d defaulted) create(c *client, tb *table) error {
+	return errors.Join(d.serial.create(c, tb), c.sql(tb.named(addDefaulted)))
+}
+
+func (defaulted) age(c *client, tb *table) ([]string, error) {
+	return []string{"-1|-1|old+default", "-2|-2|nulled"}, errors.Join(
+		c.sql(tb.named("ALTER TABLE {table} DROP d")),
+		c.sql(tb.named("INSERT INTO {table} (id, n, v) VALUES (-1, -1, 'old'), (-2, -2, 'nulled')")),
+		c.sql(tb.named(addDefaulted)),
+		c.sql(tb.named("UPDATE {table} SET d = NULL WHERE n <> -1")))
+}
+
+func (defaulted) read(c *client, tb *table) ([]string, error) {
+	return c.sqlRows(tb.named("SELECT id, n, {value} || coalesce(d, '') FROM {table}"))
+}
+
 // events is a log table, which has no key.
 type events struct{}
 

@@ -149,6 +149,9 @@ func (e *encoder) mutation(m *row.Mutation) {
 			return
 		}
 		cells := row.View(entry.Fragment)
+		if e.snapshot {
+			cells = e.table.Missing().Fill(cells)
+		}
 		if e.table.HasSpellings() {
 			e.table.Respell(r.Clustering, cells)
 		}
@@ -320,10 +323,11 @@ func (e *encoder) writes(scope string, x *row.Index, cells row.View, deleted int
 	}
 }
 
-// dropped reports whether a cell was dropped with its column.
+// dropped reports whether a cell was dropped with its column, or is a row.UnsetCell, which no client has written.
 func (e *encoder) dropped(cell row.Cell) bool {
 	c, known := e.table.ColumnByID(cell.Column)
-	return cell.Column != row.Marker && (!known || c.HiddenUpTo != nil && cell.Timestamp <= *c.HiddenUpTo)
+	return cell.Column != row.Marker && (!known || c.HiddenUpTo != nil && cell.Timestamp <= *c.HiddenUpTo ||
+		len(cell.Path) > 0 && !c.Type.IsMultiCell())
 }
 
 // runs calls f with the cells of each column.

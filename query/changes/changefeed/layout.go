@@ -19,8 +19,8 @@ import (
 //	| keys u32 | next u32 | columns u32 | resent u4 |
 type layout struct {
 	keys uint32 // a checksum of the names and types in an event's key
-	// columns is a checksum of the columns whose ids are below next, so adding a column doesn't change it. It is 0 if the
-	// rows have to be sent again.
+	// columns is a checksum of the columns whose ids are below next, so adding a column changes it only if the column
+	// has a missing value. It is 0 if the rows have to be sent again.
 	next, columns uint32
 	resent        bool // that is under way
 }
@@ -39,7 +39,7 @@ func appendType(dst []byte, t *types.Type) []byte {
 func sumOfColumns(t *schema.Table, masks map[string]*plan.Expr, next row.ColumnID) uint32 {
 	var text []byte
 	for _, c := range t.Columns {
-		if c.ID >= next {
+		if c.ID >= next && c.Missing == nil {
 			continue
 		}
 		if text = appendType(fmt.Appendf(text, ",%d %q", c.ID, c.Name), c.Type); c.HiddenUpTo != nil {

@@ -150,7 +150,11 @@ func sharesIndex(t *schema.Table, id row.ColumnID) bool {
 // decide works out what to write at a timestamp. Values that have expired by now do not come back.
 func (u *undoneRow) decide(access *Access, stamp, now int64) error {
 	t := access.Table
-	before, after, current := cellsOf(t, u.before, now), cellsOf(t, u.after, now), cellsOf(t, u.current, now)
+	fill := t.Missing().Fill
+	if u.clustering == nil { // the row of static columns
+		fill = schema.MissingValues{}.Fill
+	}
+	before, after, current := cellsOf(t, fill(u.before), now), cellsOf(t, fill(u.after), now), cellsOf(t, fill(u.current), now)
 	u.fragment, u.action, u.reason = nil, ActionSkip, ""
 	u.changed, u.skipped = map[row.ColumnID]bool{}, map[row.ColumnID]bool{}
 	var b row.Builder
@@ -197,7 +201,9 @@ func (u *undoneRow) decide(access *Access, stamp, now int64) error {
 	default:
 		u.action = ActionUpdate
 	}
-	u.fragment = b.Append(nil)
+	if u.fragment = b.Append(nil); u.action == ActionRestore && u.clustering != nil {
+		u.fragment = t.Missing().Unset(u.fragment)
+	}
 	return u.check(access, now)
 }
 

@@ -80,7 +80,7 @@ func (r *request) commit(t *Txn) error {
 	if !t.readOnly && !r.x.buffers() {
 		r.awaitUnlocked(reads)
 	}
-	decide := t.deciding(prebuilt)
+	decide := t.deciding(r.x, reads, prebuilt)
 	err = errNeedsTransaction
 	if len(reads) == 1 && (t.byKey || len(t.Reads) == 0) {
 		if err = r.commitAlone(&reads[0], decide); err != nil && r.x.allExist(reads) {
@@ -100,7 +100,7 @@ func (r *request) commit(t *Txn) error {
 }
 
 // deciding returns a function that decides all writes of the transaction. prebuilt are its merged Writes.
-func (t *Txn) deciding(prebuilt []coordinator.Write) constraints.Decide {
+func (t *Txn) deciding(x *Executor, reads []txn.Read, prebuilt []coordinator.Write) constraints.Decide {
 	return func(pages [][]byte, stamp int64) (writes []coordinator.Write, err error) {
 		defer budget.Recover(&err, "evaluating a transaction")
 		if t.Decide != nil {
@@ -114,7 +114,10 @@ func (t *Txn) deciding(prebuilt []coordinator.Write) constraints.Decide {
 			}
 			writes = append(writes, w)
 		}
-		return txn.MergeWrites(writes)
+		if writes, err = txn.MergeWrites(writes); err != nil {
+			return nil, err
+		}
+		return writes, constraints.UnsetInNewRows(x.Catalog(), writes, reads, pages, x.cluster.Seconds())
 	}
 }
 
@@ -275,6 +278,9 @@ func Restamp(m *row.Mutation, stamp int64) (row.Mutation, error) {
 }
 
 func restampRow(b *row.Builder, v row.View, stamp int64) []byte {
+	if stamped := v.WithTimestamp(stamp); stamped != nil {
+		return stamped
+	}
 	b.Reset()
 	cells := v.Index()
 	if cells.Deletion() != row.NoDeletion {

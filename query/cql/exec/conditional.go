@@ -227,7 +227,7 @@ func (c *conditional) spec() storage.ReadSpec {
 func (c *conditional) namedRows(withRules bool) (rows []storage.Slice) {
 	for i := range c.items {
 		g := &c.items[i]
-		ruled := withRules && (g.strict || g.notNull && plan.RequiredColumns(c.table) != nil)
+		ruled := withRules && (g.strict || g.notNull && plan.RequiredColumns(c.table) != nil || c.table.Missing().Any())
 		switch {
 		case g.row != nil:
 			rows = append(rows, g.rows[0])

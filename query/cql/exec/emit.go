@@ -30,7 +30,7 @@ type layout struct {
 type source struct {
 	token bool // it is the partition's token, and no column
 	kind  schema.ColumnKind
-	at    int // the column's place in the key; the number of its cell, -1: the rows have none, it is null
+	at    int // the column's place in the key; the number of its cell, -1: the rows have none
 }
 
 // layouts are those that a result has learnt.
@@ -95,6 +95,8 @@ func (o *output) appendLaid(l *layout, v row.View) {
 		case s.kind == schema.Regular:
 			if s.at >= 0 {
 				value = l.shape.Plain(v, s.at)
+			} else {
+				value = o.sel.Exprs[i].Column.MissingValue()
 			}
 		case s.kind == schema.PartitionKey:
 			value = o.env.Row.KeyValues[s.at]

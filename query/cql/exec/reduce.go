@@ -146,6 +146,11 @@ func (r *reducer) project(x *row.Index, live int) row.View {
 			r.cells.Add(row.Cell{Column: x.Column(i), Timestamp: x.At(i).Timestamp})
 		}
 	}
+	for _, c := range r.table.Missing().Columns { // their timestamps and TTLs are those of a cell that may be left out
+		if cell, ok := r.table.Missing().Cell(x, c); ok && x == &r.env.Row.Cells && slices.Contains(r.Columns, c.ID) {
+			r.cells.Add(cell)
+		}
+	}
 	r.fragment = r.cells.Append(r.fragment[:0])
 	return r.fragment
 }

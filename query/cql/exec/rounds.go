@@ -484,6 +484,7 @@ func (w *RowWriter) buffer(r *request, writes []coordinator.Write) error {
 	if !w.FreshKeys || constraints.NeedsTransaction(w.x.Catalog(), writes[0].Table) {
 		return r.commit(&Txn{Writes: writes})
 	}
+	constraints.UnsetInFreshRows(w.x.Catalog(), writes)
 	return transactionError(r.send(&coordinator.WriteRequest{Level: w.params.Level, Writes: writes}), splitAdvice)
 }
 

@@ -153,7 +153,8 @@ func (g *rowGuard) finish(writes []coordinator.Write) ([]coordinator.Write, erro
 // deletesPartsOfRows reports a DELETE of unnamed rows whose timestamp may spare some of their values.
 func (s *step) deletesPartsOfRows() bool {
 	unnamed := s.w.Remove == plan.RemoveRange || s.w.Remove == plan.RemovePartition && len(s.w.Table.Clustering) > 0
-	return unnamed && s.own != NoTimestamp && s.notNull && !s.checked && plan.RequiredColumns(s.w.Table) != nil
+	return unnamed && s.own != NoTimestamp && s.notNull && !s.checked &&
+		(plan.RequiredColumns(s.w.Table) != nil || s.w.Table.Missing().Any())
 }
 
 // commitLargeDeletions commits steps that delete more rows than a round can read. It checks those rows beforehand, page
@@ -171,7 +172,12 @@ func (r *request) commitLargeDeletions(steps []step, bulk bool) error {
 			read := r.readRows(s.w.Table, s.partition)
 			read.Spec.Slices, read.Spec.RowLimit = s.deleted, checkedRows
 			err = r.eachPage(read, consistency.Quorum, func(page []byte, _ *txn.Contents) (bool, error) {
-				_, err := notNull.Check(page, &writes[0].Mutation)
+				m := writes[0].Mutation
+				_, err := notNull.Check(page, &m)
+				if err == nil && len(m.Rows) > len(writes[0].Mutation.Rows) {
+					err = invalid("This DELETE with a timestamp removes parts of rows, and covers too many rows for one " +
+						"transaction: delete smaller ranges")
+				}
 				return true, err
 			})
 		}

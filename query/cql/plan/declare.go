@@ -2,8 +2,10 @@ package plan
 
 import (
 	"cmp"
+	"encoding/hex"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -127,6 +129,20 @@ func (c *compiler) declare(ch *Change, d *cql.ColumnDef) error {
 		}
 	}
 	ch.declare(col.Name, col.Declaration)
+	return ch.declareMissing(d)
+}
+
+func (c *Change) declareMissing(d *cql.ColumnDef) error {
+	if d.Missing == nil {
+		return nil
+	}
+	digits, isBlob := strings.CutPrefix(d.Missing.String(), "0x")
+	value, badValue := hex.DecodeString(digits)
+	since, badTime := strconv.ParseInt(d.Since.String(), 10, 64)
+	if !isBlob || badValue != nil || badTime != nil || c.Op != schema.CreateTable {
+		return at(d.Missing, "MISSING requires a blob and a write timestamp, and is only for CREATE TABLE")
+	}
+	c.SQL().SetMissing(d.Name.Name, &schema.Missing{Value: notNil(value), Since: since})
 	return nil
 }
 

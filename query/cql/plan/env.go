@@ -112,6 +112,9 @@ func (r *Row) cells(x *row.Index, c *schema.Column) []byte {
 		return r.collection(c, elementKeys{})
 	}
 	cell, ok := x.Find(c.ID)
+	if !ok && c.Missing != nil {
+		cell, ok = r.Table.Missing().Cell(x, c)
+	}
 	if !ok || !cell.LiveAt(r.Now) {
 		return nil
 	}
@@ -171,6 +174,9 @@ func (r *Row) cell(c *schema.Column) (row.Cell, bool) {
 		x = &r.Static
 	}
 	cell, ok := x.Find(c.ID)
+	if !ok && c.Missing != nil {
+		cell, ok = r.Table.Missing().Cell(x, c)
+	}
 	return cell, ok && cell.LiveAt(r.Now)
 }
 

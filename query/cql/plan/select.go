@@ -588,7 +588,7 @@ func (s *Select) onlyRegulars() (columns []row.ColumnID) {
 		return nil
 	}
 	for _, x := range s.Exprs {
-		if x.Op != OpColumn || x.Column.Kind != schema.Regular {
+		if x.Op != OpColumn || x.Column.Kind != schema.Regular || x.Column.Missing != nil {
 			return nil
 		}
 		columns = append(columns, x.Column.ID)

@@ -13,6 +13,8 @@ type Declaration struct {
 	Hidden  bool
 	Default Expr // nil without
 	Comment string
+	// Missing and Since are those of a last clause, MISSING blob AT timestamp, which a restore uses. They are nil without.
+	Missing, Since Expr
 }
 
 func (p *parser) declaration() (d Declaration) {
@@ -26,6 +28,13 @@ func (p *parser) declaration() (d Declaration) {
 	}
 	if p.acceptWord("COMMENT") {
 		d.Comment = p.stringConstant()
+	}
+	if p.acceptWord("MISSING") {
+		d.Missing = p.value()
+		if !p.acceptWord("AT") {
+			p.failWant("AT")
+		}
+		d.Since = p.value()
 	}
 	return d
 }
@@ -53,4 +62,6 @@ func (w *printer) declaration(d *Declaration) {
 	w.when(d.Hidden, " HIDDEN")
 	w.optional(" DEFAULT ", d.Default)
 	w.when(d.Comment != "", " COMMENT "+types.QuoteString(d.Comment))
+	w.optional(" MISSING ", d.Missing)
+	w.optional(" AT ", d.Since)
 }

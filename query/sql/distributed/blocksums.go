@@ -152,6 +152,7 @@ func (r *Runner) sumReplica(ctx context.Context, table *schema.Table, m *summer,
 	defer end()
 	var unsynced storage.Unsynced
 	m.purge.Dropped, m.purge.Hidden = table.Purgeable()
+	m.purge.KeepsNulls = table.Missing().IDs()
 	m.walk = func(in rowkey.Interval, take func([]byte) *row.Position) {
 		spec := storage.ReadSpec{Storage: table.Storage, ByteLimit: sumsPageBytes, Unsynced: &unsynced}
 		if task.Checkpoint(); restrict(&spec, in) {

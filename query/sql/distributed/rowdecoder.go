@@ -56,8 +56,9 @@ type rowDecoder struct {
 
 // rowLayout says where the live rows of one shape have their values.
 type rowLayout struct {
-	shape row.Shape
-	cells []int // for each of rowDecoder.regular; -1 is NULL
+	shape   row.Shape
+	cells   []int // for each of rowDecoder.regular; -1 is NULL
+	missing []int // the places in rowDecoder.columns that have their missing values instead
 }
 
 func newRowDecoder(ctx context.Context, table *schema.Table, selectors []string, now int64) *rowDecoder {
@@ -175,6 +176,9 @@ func (d *rowDecoder) takeRow() bool {
 	d.key, d.until = rowkey.AppendRow(d.key[:d.partition], d.reader.Clustering), d.staticUntil
 	if l := d.layoutOf(cells); l != nil {
 		l.shape.PlainAll(d.values, d.regular, cells, l.cells)
+		for _, i := range l.missing {
+			d.values[i] = d.columns[i].MissingValue()
+		}
 	} else {
 		if r.Cells.Reset(cells); cells.HasExpiry() {
 			d.until = min(d.until, d.noteExpiries(&r.Cells))
@@ -210,6 +214,9 @@ func (d *rowDecoder) learnLayout(cells row.View) {
 	if len(d.layouts) < maxLayouts && l.shape.Learn(cells) {
 		for _, i := range d.regular {
 			l.cells = append(l.cells, l.shape.Place(d.columns[i].ID))
+			if c := d.columns[i]; c.Missing != nil && l.shape.Place(c.ID) < 0 {
+				l.missing = append(l.missing, i)
+			}
 		}
 		d.layouts = append(d.layouts, l)
 	}
