@@ -27,7 +27,11 @@ var maxNarrowReads = sizes.Vary("distributed.maxNarrowReads", 64, 2)
 type pinning struct {
 	tables     bool
 	partitions []txn.TablePartition
+	avoided    int // how many attempts have failed, and were still not followed by a snapshot
 }
+
+// maxAvoided bounds pinning.avoided.
+const maxAvoided = 8
 
 // narrowSnapshot is a snapshot of some partitions. An attempt that has one runs like an attempt without a snapshot,
 // except that its reads of these partitions require no confirmation, and any other read fails it.
@@ -51,10 +55,14 @@ func (w *wholeReads) want(t *schema.Table, key []byte) {
 }
 
 // nextPinning returns what to pin after an attempt has given up.
-func (q *query) nextPinning() pinning {
+func (q *query) nextPinning(last pinning) pinning {
 	w := q.whole
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	mayWait := func(p txn.TablePartition) bool { return w.hasReservedRows(p.Table) }
+	if w.narrow == nil && last.avoided < maxAvoided && slices.ContainsFunc(w.wanted, mayWait) {
+		return pinning{avoided: last.avoided + 1}
+	}
 	if w.narrow != nil || w.repeatable || w.wanted == nil || !q.isSpread(w.wanted[0].Table) {
 		return pinning{tables: true}
 	}
@@ -114,11 +122,12 @@ func (q *query) claimsFor(node *sql.Scan, keys *sql.Keys) *schema.Table {
 	if keys.Claims == nil || w == nil || w.repeatable || q.private {
 		return nil
 	}
-	if !q.isSpread(t) && !w.Catalog().Publishing(t.Storage) { // The entries require a snapshot, which would wait.
+	if !q.isSpread(t) && !w.hasReservedRows(t) { // The entries require a snapshot.
 		return nil
 	}
 	now, exists := w.Catalog().TableByStorage(t.Storage)
-	if !exists || now.Epoch != t.Epoch || now.Provisional || !coordinator.CanSnapshot(t) || w.isLockedByOther(t) ||
+	unaltered := exists && (now.Epoch == t.Epoch || w.hasReservedRows(t) && now.SameButForEpoch(t))
+	if !unaltered || now.Provisional || !coordinator.CanSnapshot(t) || w.isLockedByOther(t) ||
 		slices.ContainsFunc(q.Scans, func(s *sql.Scan) bool { return s.Number != node.Number && s.Table.Storage == t.Storage }) {
 		return nil
 	}

@@ -58,7 +58,7 @@ func (q *query) watchTables(tables []*schema.Table) *quietWatch {
 	ids := make([]row.StorageID, len(tables))
 	for i, t := range tables {
 		now, exists := v.Catalog.TableByStorage(t.Storage)
-		if !exists || now.Epoch != t.Epoch || v.Catalog.LockOf(t.Storage) != "" || v.Catalog.Publishing(t.Storage) {
+		if !exists || now.Epoch != t.Epoch || v.Catalog.LockOf(t.Storage) != "" || q.whole.hasReservedRows(t) {
 			return nil
 		}
 		ids[i] = t.Storage

@@ -196,6 +196,12 @@ func (w *wholeReads) mayMeetLayers(read *unpinnedRead) bool {
 	return now.Epoch != t.Epoch
 }
 
+// hasReservedRows reports whether a large transaction is committing some rows of a table. Statements then avoid a
+// snapshot, which may have to wait for all of those rows.
+func (w *wholeReads) hasReservedRows(t *schema.Table) bool {
+	return w.Catalog().ReservationOf(t.Storage).Draft != ""
+}
+
 func (w *wholeReads) isLockedByOther(t *schema.Table) bool {
 	holder := w.Catalog().LockOf(t.Storage)
 	return holder != "" && holder != t.Holder
@@ -225,8 +231,7 @@ func (q *query) readWhole(ctx context.Context, pins pinning) error {
 	}
 	q.whole = &wholeReads{Cluster: node, inner: q.scans.Cluster(), repeatable: repeatable, soleNode: q.alone()}
 	q.scans = q.scans.Around(q.whole)
-	publishing := func(t *schema.Table) bool { return node.Catalog().Publishing(t.Storage) }
-	locked := func(t *schema.Table) bool { return publishing(t) && q.whole.isLockedByOther(t) }
+	locked := func(t *schema.Table) bool { return node.Catalog().Publishing(t.Storage) && q.whole.isLockedByOther(t) }
 	// Starting again would repeat a function's effects, or the scan of another table.
 	locksInJoin := q.Locks && len(q.Scans) > 1
 	pinned := pins.tables || q.isBehind(q.terms.Level)
@@ -235,7 +240,7 @@ func (q *query) readWhole(ctx context.Context, pins pinning) error {
 			q.quiet = q.watchTables(tables)
 			q.whole.quiet = q.quiet
 		}
-		if q.quiet != nil || !q.Pins.Load() || slices.ContainsFunc(tables, publishing) { // A snapshot would wait.
+		if q.quiet != nil || !q.Pins.Load() || slices.ContainsFunc(tables, q.whole.hasReservedRows) {
 			return q.pinPartitions(ctx, pins.partitions)
 		}
 	}
