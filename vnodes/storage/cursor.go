@@ -43,6 +43,8 @@ type pebbleCursor struct {
 	versions *versionWatch // nil: backward moves pass every version of a row
 
 	buffers *block.BufferPool // nil: the iterator's blocks go to the block cache
+
+	borrowed bool // the iterator outlives the cursor
 }
 
 func (c *pebbleCursor) seekPrefixGE(key []byte) bool {
@@ -93,6 +95,9 @@ func (c *pebbleCursor) close() error {
 	c.ended()
 	err := c.err
 	c.blob, c.err = nil, nil
+	if c.borrowed {
+		return err
+	}
 	if closed := c.it.Close(); err == nil {
 		err = closed
 	}

@@ -165,6 +165,8 @@ func (x *index) appendEntry(dst, value, prefix, clustering []byte) []byte {
 // addEntries adds the entries of what is in the batch.
 func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 	var key []byte
+	var all *[]*index  // of the last mutation's table
+	var blind []*index // those of them without ReadsRows
 	w.vectors = vectorWrites{}
 	for i := range ms {
 		m := &ms[i]
@@ -173,17 +175,19 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 			continue
 		}
 		w.indexed = true
-		if readsRows := func(x *index) bool { return x.ReadsRows }; slices.ContainsFunc(*indexes, readsRows) {
-			indexes = new(slices.DeleteFunc(slices.Clone(*indexes), readsRows))
+		if readsRows := func(x *index) bool { return x.ReadsRows }; indexes != all {
+			if all, blind = indexes, *indexes; slices.ContainsFunc(blind, readsRows) {
+				blind = slices.DeleteFunc(slices.Clone(blind), readsRows)
+			}
 		}
 		w.prefix = appendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
 		if len(m.Header) > 0 {
 			header, _ := row.DecodeHeader(m.Header) // one that can't be read has no cells to be found by
-			key = addEntries(w.batch, *indexes, true, key, w.prefix, m.Key, nil, header.Static)
+			key = addEntries(w.batch, blind, true, key, w.prefix, m.Key, nil, header.Static)
 		}
 		for j := range m.Rows {
-			key = addEntries(w.batch, *indexes, false, key, w.prefix, m.Key, m.Rows[j].Clustering, m.Rows[j].Fragment)
-			w.addVectors(*indexes, &m.Rows[j])
+			key = addEntries(w.batch, blind, false, key, w.prefix, m.Key, m.Rows[j].Clustering, m.Rows[j].Fragment)
+			w.addVectors(blind, &m.Rows[j])
 		}
 	}
 }

@@ -90,6 +90,8 @@ func (f *changeFollower) run() error {
 	if len(rows) == 0 && len(f.headers) == 0 {
 		return nil
 	}
+	f.old.shared = f.sweep.openAscending(f.old.from, f.old.t, len(rows)+len(f.headers))
+	defer f.old.shared.close()
 	if err := f.readOldRows(rows); err != nil {
 		return err
 	}
@@ -232,8 +234,11 @@ func (f *changeFollower) readOldPartition(origin string) error {
 }
 
 func (f *changeFollower) readOldPage(spec *ReadSpec) (stop *row.Position, err error) {
-	old := &f.old
-	if old.page, _, err = f.sweep.rows.readWhole(old.ctx, old.from, old.t, spec, old.page); err != nil {
+	old, from := &f.old, f.old.from
+	if spec.Slices == nil {
+		from = old.shared.or(from, old.t, Slice{})
+	}
+	if old.page, _, err = f.sweep.rows.readWhole(old.ctx, from, old.t, spec, old.page); err != nil {
 		return nil, err
 	}
 	f.sweep.task.Disk(len(old.page))

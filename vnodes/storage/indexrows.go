@@ -85,7 +85,8 @@ func (si *Indexes) readRows(w *write, ms []row.Mutation) (err error) {
 	defer budget.Recover(&err, "indexing a write")
 	var list []*row.Mutation
 	for i := range ms {
-		if m := &ms[i]; w.tables.readingRows(m.Storage) != nil {
+		m := &ms[i]
+		if known := list != nil && list[len(list)-1].Storage == m.Storage; known || w.tables.readingRows(m.Storage) != nil {
 			list = append(list, m)
 			w.turn.partitions = append(w.turn.partitions, rowHash(partitionHash(m.Storage, m.Token), m.Key, nil))
 		}
@@ -95,10 +96,11 @@ func (si *Indexes) readRows(w *write, ms []row.Mutation) (err error) {
 	}
 	si.turns.await(&w.turn)
 	compare := func(a, b *row.Mutation) int {
-		return cmp.Or(cmp.Compare(a.Storage, b.Storage), bytes.Compare(a.Key, b.Key))
+		return cmp.Or(cmp.Compare(a.Storage, b.Storage), cmp.Compare(a.Token, b.Token), bytes.Compare(a.Key, b.Key))
 	}
 	slices.SortFunc(list, compare)
-	r := rowIndexer{owner: si, w: w}
+	r := rowIndexer{owner: si, w: w, shared: si.openAscending(si.db, w.tables.kinds.get(list[0].Storage), len(list))}
+	defer r.shared.close()
 	for same := 0; len(list) > 0 && err == nil; list = list[same:] {
 		for same = 1; same < len(list) && compare(list[0], list[same]) == 0; {
 			same++
@@ -117,6 +119,7 @@ func (si *Indexes) readRows(w *write, ms []row.Mutation) (err error) {
 type rowIndexer struct {
 	owner   *Indexes
 	w       *write
+	shared  *ascending // may be nil
 	m       *row.Mutation
 	indexes []*index
 	header  row.Header // of m
@@ -129,7 +132,10 @@ func (r *rowIndexer) addPartition() (err error) {
 	if r.header, err = row.DecodeHeader(m.Header); err != nil {
 		return err
 	}
-	r.indexes, r.w.prefix = r.w.tables.readingRows(m.Storage), appendPrefix(r.w.prefix[:0], m.Storage, m.Token, m.Key)
+	if r.indexes == nil || r.indexes[0].Table != m.Storage {
+		r.indexes = r.w.tables.readingRows(m.Storage)
+	}
+	r.w.prefix = appendPrefix(r.w.prefix[:0], m.Storage, m.Token, m.Key)
 	for _, written := range m.Rows {
 		if !slices.ContainsFunc(r.indexes, func(x *index) bool { return x.Decides == nil || !x.Decides(written.Fragment) }) {
 			r.add(written.Clustering, nil, written.Fragment, row.NoDeletion)
@@ -162,8 +168,9 @@ func (r *rowIndexer) addPartition() (err error) {
 // each reads the stored rows of a slice, and returns the header of their partition. Both are valid until the next call.
 func (r *rowIndexer) each(rows Slice, take func(clustering []byte, v row.View)) (header row.Header, err error) {
 	spec := ReadSpec{Storage: r.m.Storage, Token: r.m.Token, Key: r.m.Key, Slices: []Slice{rows}, Clip: true}
+	t := r.w.tables.kinds.get(spec.Storage)
 	for header = row.EmptyHeader; ; {
-		r.page, _, err = r.owner.rows.readWhole(context.Background(), r.owner.db, r.w.tables.kinds.get(spec.Storage), &spec, r.page)
+		r.page, _, err = r.owner.rows.readWhole(context.Background(), r.shared.or(r.owner.db, t, rows), t, &spec, r.page)
 		if err != nil {
 			return header, err
 		}

@@ -188,11 +188,15 @@ func (s *indexSweep) eachRow(x *index, r *rowReader, entries []entry, read func(
 // or it takes the entry off the watch, or it is applied after the removal. So no live entry is removed.
 func (s *indexSweep) findStale(x *index, t *table, entries []entry, remove bool) (int, error) {
 	entries = slices.DeleteFunc(slices.Clone(entries), func(one entry) bool { return x.Vector != nil && isModelKey(one.key) })
-	slices.SortFunc(entries, func(a, b entry) int { return bytes.Compare(a.key, b.key) })
+	byKey := func(a, b entry) int { return bytes.Compare(a.key, b.key) }
+	slices.SortFunc(entries, byKey)
 	entries = slices.CompactFunc(entries, func(a, b entry) bool { return bytes.Equal(a.key, b.key) })
 	watch, end := s.watch(entries)
 	defer end()
 	found, r := matcher{walks: true}, &rowReader{ctx: s.ctx, from: s.db, core: s.engineCore, t: t}
+	if r.shared = s.openAscending(s.db, t, len(entries)); r.shared != nil {
+		slices.SortFunc(entries, func(a, b entry) int { return bytes.Compare(x.origin(a), x.origin(b)) })
+	}
 	err := s.eachRow(x, r, entries, func(one entry) error {
 		for slot := doubtSlot(t.id, r.at.Token); ; {
 			before := s.doubt.glance(&s.doubt.slots[slot].word)
@@ -208,6 +212,8 @@ func (s *indexSweep) findStale(x *index, t *table, entries []entry, remove bool)
 			}
 		}
 	})
+	r.shared.close()
+	slices.SortFunc(found.stale, byKey)
 	if err != nil || !remove || len(found.stale) == 0 || entryLooked.Hit() != nil {
 		return len(found.stale), err
 	}

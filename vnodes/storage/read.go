@@ -469,7 +469,10 @@ func (r *reader) partitionBounds() {
 
 // open makes the cursor. One row mostly needs no iterator, which costs as much as the search does.
 func (r *reader) open(from source, t *table) error {
-	switch {
+	switch shared, _ := from.(*ascending); {
+	case shared != nil:
+		shared.lend(r)
+		return nil
 	case t.memory != nil || t.series != nil || r.inBlobs || !r.spec.OneRow() || !fault.PointGet.Take():
 	case !t.headers.Load():
 		r.one, r.cur = getCursor{from: from}, &r.one

@@ -249,6 +249,7 @@ func (v *viewReader) take(key, origin []byte) error {
 type rowReader struct {
 	ctx    context.Context
 	from   source
+	shared *ascending  // reads from; may be nil
 	core   *engineCore // for the header cache; may be nil
 	t      *table
 	now    int64 // ReadSpec.Now
@@ -274,7 +275,7 @@ func (r *rowReader) read(statics bool) (v row.View, err error) {
 	one := readers.Get().(*reader)
 	defer one.release()
 	spec.Clip, one.core = true, r.core
-	if r.page, err = one.read(r.ctx, r.from, r.t, &spec, r.page); err != nil {
+	if r.page, err = one.read(r.ctx, r.shared.or(r.from, r.t, spec.Slices[0]), r.t, &spec, r.page); err != nil {
 		return nil, err
 	}
 	if statics {

@@ -1,0 +1,61 @@
+package storage
+
+import (
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
+)
+
+// minAscendingReads is the number of reads from which they share an iterator.
+var minAscendingReads = sizes.Vary("storage.minAscendingReads", 32, 2)
+
+// ascending is a source for many forward reads of single partitions of one table, in the order in which they are
+// stored. They share an iterator, whose seeks go on from the blocks that it has open. So all see the state at its opening.
+type ascending struct {
+	source
+	it    *pebble.Iterator
+	table *table
+}
+
+// openAscending returns nil if so many reads are better made one by one.
+func (e *engineCore) openAscending(from source, t *table, reads int) *ascending {
+	if reads < minAscendingReads || !fault.PointGet.Allowed() {
+		return nil
+	}
+	lower, upper := tableSpan(t.id)
+	before := e.doubt.glance(&e.doubt.all)
+	it, err := from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, UseL6Filters: true})
+	if err != nil {
+		return nil
+	}
+	a := &ascending{from, it, t}
+	if !before.sawAll(&e.doubt) { // A flush may hide rows from the iterator.
+		a.close()
+		return nil
+	}
+	return a
+}
+
+// or returns the source for a read of one slice. A part of a wide partition keeps the usual source, which has the header
+// cache. a may be nil.
+func (a *ascending) or(usual source, t *table, rows Slice) source {
+	if a == nil || a.table != t || len(rows.Start) > 0 || rows.End != nil && !rows.point() {
+		return usual
+	}
+	return a
+}
+
+// lend makes the iterator a reader's cursor.
+func (a *ascending) lend(r *reader) {
+	a.it.ResetStats()
+	r.disk.it, r.disk.keeps, r.disk.borrowed = a.it, true, true
+	r.cur = &r.disk
+}
+
+// close accepts nil.
+func (a *ascending) close() {
+	if a != nil {
+		_ = a.it.Close() // Each read has returned its own error.
+	}
+}
