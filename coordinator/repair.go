@@ -19,7 +19,7 @@ func (op *readOp) resolve() {
 		op.handOver("A lightweight transaction may have run between the responses: reading within a Paxos round", op.readInRound)
 		return
 	}
-	if op.round != nil && op.spec.Among != nil { // the view bounds how many of its parts read their rows again at once
+	if op.round != nil && (op.spec.Among != nil || op.spec.Key != nil) { // the caller bounds how many are read again at once
 		op.fail(errNotInRound)
 		return
 	}

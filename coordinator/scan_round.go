@@ -160,12 +160,16 @@ func (r *scanRound) messageOf(reads []*replicaRead) *message.ReadMessage {
 	op, width := reads[0].op, 0.0
 	m := &message.ReadMessage{Fence: op.fence(), Spec: op.spec, Snapshot: op.snapshotID(), Until: op.until}
 	for _, read := range reads {
+		if s := &read.op.spec; s.Key != nil && s.Among == nil {
+			m.Ranges = append(m.Ranges, message.RangeRead{Digest: read.digest, Key: s.Key, Token: s.Token, Slices: s.Slices})
+			continue
+		}
 		own, all := read.op.spec.Range, m.Spec.Range
 		m.Ranges = append(m.Ranges, message.RangeRead{Range: own, Digest: read.digest, Among: read.op.spec.Among})
 		m.Spec.Range = vnodes.Range{Start: min(all.Start, own.Start), End: max(all.End, own.End)}
 		width += read.op.r.run.width
 	}
-	if m.Spec.Among != nil { // a digest depends on the limits, which the view has divided among its parts
+	if m.Spec.Among != nil || m.Spec.Key != nil { // a digest depends on the limits, which each part has for itself
 		return m
 	}
 	m.Spec.ReadLimit = 0 // a run that stops early is read in vain

@@ -442,7 +442,7 @@ func DecodeRead(body []byte) (*ReadMessage, error) {
 }
 
 func decodeUnboundedRead(body []byte) (*ReadMessage, error) {
-	if len(body) > 0 && body[0] == scanReadVersion {
+	if len(body) > 0 && (body[0] == scanReadVersion || body[0] == keysReadVersion) {
 		return decodeScanRead(body)
 	}
 	return decodeOneRead(body)

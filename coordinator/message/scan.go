@@ -2,9 +2,11 @@ package message
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // scanReadVersion begins a read of several ranges, or one whose pages the replica may reduce:
@@ -13,15 +15,51 @@ import (
 //	reply    a ReadReply; with ranges, its page is [version, [ReadReply, …]], for the first so many of them
 const scanReadVersion = 4
 
+// keysReadVersion takes its place in a read of several partitions, which requires feature.BundledKeys. Each range is
+// then followed by: token, key, [start, end, …].
+const keysReadVersion = 6
+
+// PatienceForKeys returns how long so many partitions may take that are read one after the other. Beyond it the reads
+// probably wait for the disk, so the rest is left to single reads, which run in parallel.
+func PatienceForKeys(read int) time.Duration {
+	return 10*time.Millisecond + time.Duration(read)*100*time.Microsecond
+}
+
 // RangeRead is one of the ranges of a ReadMessage.
 type RangeRead struct {
 	Range  vnodes.Range
 	Digest bool
 	Among  []vnodes.Range // as in storage.ReadSpec, for a part of a materialized view
+
+	// Key, unless it is nil, names a partition instead. All ranges of a message have one, or none has.
+	Key    []byte
+	Token  vnodes.Token
+	Slices []storage.Slice
+}
+
+func (r *RangeRead) encodePartition(e *encoder) {
+	e.int(int64(r.Token))
+	e.bytes(r.Key)
+	e.array(len(r.Slices))
+	for _, s := range r.Slices {
+		e.bytes(s.Start)
+		e.bytes(s.End)
+	}
+}
+
+func (r *RangeRead) decodePartition(d *decoder) {
+	r.Token, r.Key = vnodes.Token(d.int()), d.bytes()
+	for n := d.array(); n > 0 && d.err == nil; n-- {
+		r.Slices = append(r.Slices, storage.Slice{Start: d.bytes(), End: d.bytes()})
+	}
 }
 
 func (m *ReadMessage) encodeScan(e *encoder) {
-	e.uint(scanReadVersion)
+	version := uint64(scanReadVersion)
+	if len(m.Ranges) > 0 && m.Ranges[0].Key != nil {
+		version = keysReadVersion
+	}
+	e.uint(version)
 	e.bytes(m.Reduction)
 	e.bool(m.Compared)
 	e.array(len(m.Ranges))
@@ -31,6 +69,9 @@ func (m *ReadMessage) encodeScan(e *encoder) {
 		e.array(len(r.Among))
 		for _, among := range r.Among {
 			e.tokenRange(among)
+		}
+		if version == keysReadVersion {
+			r.encodePartition(e)
 		}
 	}
 	plain := *m
@@ -47,6 +88,9 @@ func decodeScanRead(body []byte) (*ReadMessage, error) {
 		r := RangeRead{Range: d.tokenRange(), Digest: d.bool()}
 		for left := d.array(); left > 0 && d.err == nil; left-- {
 			r.Among = append(r.Among, d.tokenRange())
+		}
+		if body[0] == keysReadVersion {
+			r.decodePartition(d)
 		}
 		ranges = append(ranges, r)
 	}

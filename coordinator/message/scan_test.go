@@ -40,3 +40,20 @@ func TestBytesOfAReadOfRanges(t *testing.T) {
 		t.Errorf("the bytes have changed (%v):\n%s", err, got)
 	}
 }
+
+func TestBytesOfAReadOfPartitions(t *testing.T) {
+	m := &ReadMessage{Spec: storage.ReadSpec{Storage: 7, Key: []byte("a")}}
+	m.Ranges = []RangeRead{
+		{Key: []byte("a"), Token: -1, Slices: []storage.Slice{{Start: []byte{}, End: []byte{0}}, {Start: []byte("c")}}},
+		{Key: []byte("b"), Token: 2, Digest: true},
+	}
+	var request []byte
+	m.Encode(func(body []byte) { request = bytes.Clone(body) })
+	if got, err := DecodeRead(request); err != nil || !reflect.DeepEqual(got, m) {
+		t.Errorf("the request is read as %+v (%v)", got, err)
+	}
+	want, err := os.ReadFile("testdata/partitions.golden")
+	if got := fmt.Sprintf("request %x\n", request); err != nil || got != string(want) {
+		t.Errorf("the bytes have changed (%v):\n%s", err, got)
+	}
+}

@@ -20,7 +20,7 @@ const (
 )
 
 var (
-	// maxViewPartsBytes bounds the pages of one request for several parts of a materialized view.
+	// maxViewPartsBytes bounds the pages of one request for several partitions, or parts of a materialized view.
 	maxViewPartsBytes = sizes.Vary("replica.maxViewPartsBytes", 4<<20, 128)
 
 	// Smaller pages of a partition and of a range are not worth reducing.
@@ -32,7 +32,7 @@ var (
 
 // readRanges answers a read of several ranges, which share its byte limit. It answers only whole ranges, so a digest
 // doesn't depend on the other ranges of the request. The reply ends before the first range that doesn't fit.
-// The parts of a materialized view have the limits each for itself, so their pages may stop early.
+// Partitions and the parts of a materialized view have the limits each for itself, so their pages may stop early.
 func (r *Replica) readRanges(ctx context.Context, m *message.ReadMessage, buf []byte) (*message.ReadReply, error) {
 	one, begun, size := *m, time.Now(), 0
 	patience := min(cmp.Or(m.Spec.TimeLimit, maxRangesTime), maxRangesTime)
@@ -41,15 +41,19 @@ func (r *Replica) readRanges(ctx context.Context, m *message.ReadMessage, buf []
 	for _, part := range m.Ranges {
 		work.Add(ctx, rangeCost)
 		one.Spec.Range, one.Spec.Among, one.Digest = part.Range, part.Among, part.Digest
+		if part.Key != nil {
+			one.Spec.Token, one.Spec.Key, one.Spec.Slices = part.Token, part.Key, part.Slices
+			patience = message.PatienceForKeys(len(replies))
+		}
 		page, err := r.readPage(ctx, &one, nil)
 		if err != nil && replies == nil {
 			return nil, err
 		}
 		size += len(page)
 		fits := size <= maxViewPartsBytes
-		if part.Among == nil {
+		if part.Among == nil && part.Key == nil {
 			one.Spec.ByteLimit -= len(page)
-			fits = one.Spec.ByteLimit > 0 && isWhole(page)
+			fits = one.Spec.ByteLimit > 0 && row.IsWhole(page)
 		}
 		if err != nil || !fits { // the coordinator reads this range alone, and then gets its error
 			break
@@ -60,16 +64,6 @@ func (r *Replica) readRanges(ctx context.Context, m *message.ReadMessage, buf []
 	}
 	m.Trace.Addf("Read %d of %d token ranges", len(replies), len(m.Ranges))
 	return &message.ReadReply{Page: message.AppendRangeReplies(buf, replies)}, nil
-}
-
-// isWhole reports whether a page has everything that was asked for.
-func isWhole(page []byte) bool {
-	var r row.PageReader
-	for r.Reset(page); ; {
-		if event, err := r.Next(); event == row.PageEnd {
-			return err == nil && r.Stop() == nil
-		}
-	}
 }
 
 // replyWith returns a page, its digest, or its reduction. A digest is always that of the whole page.

@@ -50,3 +50,20 @@ func AppendPlain(dst []byte, timestamp int64, columns []ColumnID, ends []int, va
 	}
 	return append(dst, values...)
 }
+
+// WithTimestamp returns a copy of a row whose cells have another timestamp. It returns nil unless they are all values or
+// their tombstones, with one timestamp, and the row has no deletion.
+func (v View) WithTimestamp(timestamp int64) View {
+	var x Index
+	if !x.read(v) || x.n == 0 || x.deletion != NoDeletion {
+		return nil
+	}
+	for _, attr := range x.attrs {
+		if attr&attrTime != 0 || Kind(attr&attrKind) > Tombstone {
+			return nil
+		}
+	}
+	out := append(View(nil), v...)
+	le.PutUint64(out[2+uvarintLen(uint64(x.n)):], uint64(timestamp))
+	return out
+}

@@ -67,3 +67,13 @@ func FirstRow(page []byte) (View, error) {
 		}
 	}
 }
+
+// IsWhole reports whether a page has everything that was asked for.
+func IsWhole(page []byte) bool {
+	var r PageReader
+	for r.Reset(page); ; {
+		if event, err := r.Next(); err != nil || event == PageEnd {
+			return err == nil && r.Stop() == nil
+		}
+	}
+}
