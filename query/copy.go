@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -29,6 +30,7 @@ func (e *Engine) copyIn(ctx context.Context, s *Session, planned *plan.Plan, p *
 		}
 	})
 	w.Ordered, w.Unique = true, sql.RefusesDuplicates(c.Table)
+	activity.ProgressOf(ctx).Phase("writing rows", 0)
 	var err error
 	for n := 1; err == nil; n++ {
 		var values [][]byte

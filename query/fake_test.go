@@ -256,3 +256,7 @@ func testEngine(t testing.TB) (*Engine, *oneNode) {
 }
 
 func testParams() *Params { return &Params{Level: consistency.One, Timestamp: NoTimestamp} }
+
+func (*oneNode) ReadPartitions(_ context.Context, reads []coordinator.ReadRequest) [][]byte {
+	return make([][]byte, len(reads))
+}

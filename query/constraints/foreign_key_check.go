@@ -124,7 +124,7 @@ func (c *rowReader) withoutParent(values []reference) (missing []reference, err 
 				has, err = offeredBy(values[i].link, rows[i], v, row.Never)
 			}
 		}
-		if !bytes.Equal(has.key(), values[i].key()) {
+		if !has.equals(values[i]) {
 			missing = append(missing, values[i])
 		}
 	}

@@ -3,6 +3,7 @@ package constraints
 import (
 	"bytes"
 	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/txn"
@@ -99,7 +100,9 @@ type rowReader struct {
 
 func (c Checker) newRowReader(tx *txn.Transaction) *rowReader {
 	return &rowReader{Checker: c, tx: tx, now: c.Cluster.Seconds(),
-		partitions: map[txn.PartitionID]*knownPartition{}, written: map[txn.PartitionID][]*row.Mutation{}}
+		partitions: make(map[txn.PartitionID]*knownPartition, 2*len(tx.Pages)),
+		written:    make(map[txn.PartitionID][]*row.Mutation, 2*len(tx.Pages)),
+	}
 }
 
 // reading returns a rowReader that sees the same writes, and reads its rows anew for another use.
@@ -112,19 +115,81 @@ func (c *rowReader) reading(use txn.Use) *rowReader {
 // stamp returns the timestamp of the wave's writes. It may rise with each read.
 func (c *rowReader) stamp() int64 { return c.tx.Stamp + 2*c.wave }
 
-// knownPartition is what a transaction has read of a partition.
+// knownPartition is what a transaction has read and written of a partition.
 type knownPartition struct {
-	rows   map[string]bool // the clustering keys that pages cover
-	pages  [][]byte
-	after  *txn.Contents // nil until it is computed
-	writes int           // the number of writes that after includes
+	pages [][]byte
+
+	// These are the merge of the first mergedPages pages and mergedWrites writes.
+	header                    row.Header
+	only                      knownRow // that with the empty clustering key
+	rows                      map[string]*knownRow
+	mergedPages, mergedWrites int
+}
+
+type knownRow struct {
+	cells   row.View // without regard to the header
+	fetched bool
 }
 
 func (c *rowReader) partition(id txn.PartitionID) *knownPartition {
-	if c.partitions[id] == nil {
-		c.partitions[id] = &knownPartition{rows: map[string]bool{}}
+	p := c.partitions[id]
+	if p == nil {
+		p = &knownPartition{header: row.EmptyHeader}
+		c.partitions[txn.PartitionID{Storage: id.Storage, Key: strings.Clone(id.Key)}] = p // so that id stays on the stack
 	}
-	return c.partitions[id]
+	return p
+}
+
+func (p *knownPartition) row(clustering []byte) *knownRow {
+	if len(clustering) == 0 {
+		return &p.only
+	}
+	r := p.rows[string(clustering)]
+	if r == nil {
+		if r = new(knownRow); p.rows == nil {
+			p.rows = map[string]*knownRow{}
+		}
+		p.rows[string(clustering)] = r
+	}
+	return r
+}
+
+// catchUp merges the pages and writes that have come since its last call.
+func (p *knownPartition) catchUp(written []*row.Mutation) error {
+	for ; p.mergedPages < len(p.pages); p.mergedPages++ {
+		found, _, err := row.PageMutations(0, p.pages[p.mergedPages])
+		for i := 0; i < len(found) && err == nil; i++ {
+			err = p.merge(&found[i])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for ; p.mergedWrites < len(written); p.mergedWrites++ {
+		if err := p.merge(written[p.mergedWrites]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *knownPartition) merge(m *row.Mutation) (err error) {
+	if header := m.Header; len(header) > 0 {
+		if !p.header.IsEmpty() {
+			header, err = row.MergeHeaders(nil, p.header.Append(nil), header)
+		}
+		if err == nil {
+			p.header, err = row.DecodeHeader(header)
+		}
+	}
+	for i := 0; i < len(m.Rows) && err == nil; i++ {
+		if r := p.row(m.Rows[i].Clustering); len(r.cells) == 0 {
+			r.cells = m.Rows[i].Fragment
+		} else {
+			r.cells, err = row.Merge(nil, r.cells, m.Rows[i].Fragment)
+		}
+	}
+	return err
 }
 
 // learn keeps the pages of reads that name single rows.
@@ -138,9 +203,9 @@ func (c *rowReader) learn(reads []txn.Read, pages [][]byte) {
 			continue
 		}
 		p := c.partition(txn.PartitionID{Storage: spec.Storage, Key: string(spec.Key)})
-		p.pages, p.after = append(p.pages, pages[i]), nil
+		p.pages = append(p.pages, pages[i])
 		for _, s := range spec.Slices {
-			p.rows[string(s.Start)] = true
+			p.row(s.Start).fetched = true
 		}
 	}
 }
@@ -148,9 +213,11 @@ func (c *rowReader) learn(reads []txn.Read, pages [][]byte) {
 // fetch reads the rows that the transaction has not read yet.
 func (c *rowReader) fetch(refs []rowRef) error {
 	var reads []txn.Read
-	for _, ref := range refs {
-		if p := c.partition(ref.id()); !p.rows[string(ref.clustering)] {
-			p.rows[string(ref.clustering)] = true
+	for i, ref := range refs {
+		if r := c.partition(ref.id()).row(ref.clustering); !r.fetched {
+			if r.fetched = true; reads == nil {
+				reads = make([]txn.Read, 0, len(refs)-i)
+			}
 			// The read has no limit and so needs no time. The same read in a later evaluation is then free.
 			reads = append(reads, ref.read(0, c.use))
 		}
@@ -168,14 +235,14 @@ func (c *rowReader) fetch(refs []rowRef) error {
 // after returns a fetched row as the transaction leaves it.
 func (c *rowReader) after(ref rowRef) (row.View, error) {
 	p := c.partition(ref.id())
-	if written := c.written[ref.id()]; p.after == nil || p.writes != len(written) {
-		state, err := txn.ContentsOf(ref.table, p.pages, written...)
-		if err != nil {
-			return nil, err
-		}
-		p.after, p.writes = &state, len(written)
+	if err := p.catchUp(c.written[ref.id()]); err != nil {
+		return nil, err
 	}
-	return p.after.Rows[string(ref.clustering)], nil
+	cells := p.row(ref.clustering).cells
+	if deletion := p.header.Covering(ref.clustering); deletion != row.NoDeletion && len(cells) > 0 {
+		cells = row.Shadow(nil, cells, deletion)
+	}
+	return ref.table.Missing().Fill(ref.table.Unreadable().Visible(cells)), nil
 }
 
 // rowAfter returns a fetched row as the transaction leaves it so far, or nil.

@@ -83,7 +83,7 @@ func (e *enforcer) restated(c *change, after row.View, column *schema.Column) (r
 	// A write with USING TIMESTAMP must not shadow those that follow it, so the cell keeps its own.
 	cell, stored := after.Find(column.ID)
 	if !stored {
-		deletion := max(after.Deletion(), e.partition(c.to.id()).after.Header.Covering(c.to.clustering))
+		deletion := max(after.Deletion(), e.partition(c.to.id()).header.Covering(c.to.clustering))
 		cell = row.Cell{Column: column.ID, Kind: row.Tombstone, Timestamp: deletion}
 	} else if was, ok := c.before.Find(column.ID); !ok || was.Timestamp != cell.Timestamp {
 		return cell, false // the change writes it

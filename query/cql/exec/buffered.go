@@ -42,6 +42,10 @@ type Buffered interface {
 	BeginWrite(plan.Intent)
 	// Expect announces how many rows the statement will write at most.
 	Expect(rows int) error
+	// MayFill reports whether a table that the statement has created can take its rows through Fill.
+	MayFill(t *schema.Table) bool
+	// Fill stores rows of such a table at once, without locks or reads. It overwrites the elements of writes.
+	Fill(ctx context.Context, writes []coordinator.Write) error
 	// Repeatable reports whether the transaction has one snapshot for all its statements. Reads then see it.
 	Repeatable() bool
 	// Serializable reports whether its isolation level is SERIALIZABLE.
@@ -101,6 +105,25 @@ func (x *Executor) buffersAll() bool {
 func WireError(err error) *wire.Error {
 	e, _ := errors.AsType[*wire.Error](ClientError(transactionError(err, splitAdvice)))
 	return e
+}
+
+// Filling says whether an INSERT is the step of a schema change that fills the table which it has created.
+type Filling uint8
+
+const (
+	// NotFilling is any other statement.
+	NotFilling Filling = iota
+	// FillsTable still has to look for duplicate keys.
+	FillsTable
+	// FillsAndCounts need not, because the schema change counts the table's rows afterwards.
+	FillsAndCounts
+)
+
+// TryFill has Write store its rows in a table at once if it can, and reports that.
+func (w *RowWriter) TryFill(t *schema.Table, how Filling) bool {
+	b, ok := w.x.cluster.(Buffered)
+	w.fills = ok && (how == FillsAndCounts || how == FillsTable && w.FreshKeys) && b.MayFill(t)
+	return w.fills
 }
 
 // insertNew writes rows that must not exist, in a round for each partition. It counts them.

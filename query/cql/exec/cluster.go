@@ -22,6 +22,8 @@ type Cluster interface {
 	Catalog() *schema.Catalog
 	Write(ctx context.Context, r *coordinator.WriteRequest, done func(error))
 	Read(ctx context.Context, r *coordinator.ReadRequest, done func(page []byte, err error))
+	// ReadPartitions is coordinator.Coordinator's. It returns stored rows, also in a transaction.
+	ReadPartitions(ctx context.Context, reads []coordinator.ReadRequest) [][]byte
 	// ChangeSchema has a change decided; it returns when it is applied here and live nodes have had a moment to apply
 	// it. A zero Target: nothing to do. The warning is for the client, "" without: it names the nodes that have not
 	// applied the change yet.

@@ -67,6 +67,7 @@ type Params struct {
 	NowSeconds int64
 	Trace      bool
 	TraceID    [16]byte // of a traced request; zero: a random one
+	Filling    Filling
 	// Drawn says that the engine has decided whether to trace it unasked, and Sampled how: a request that Start declines must not have two chances.
 	Drawn, Sampled bool
 	Attempt        *Attempt // nil: the request is made once

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/turnqueue"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
@@ -67,6 +68,9 @@ type RowWriter struct {
 	builder request // of the mutations of Check and Write
 
 	uncancelled context.Context // of the requests that are sent
+
+	fills     bool // see TryFill
+	nextBatch int  // how many rows ChangeFirst takes; 0: it has not run
 
 	pending []coordinator.Write
 	rows    int // in pending
@@ -170,7 +174,7 @@ func (w *RowWriter) err() error {
 
 // flush starts a request for the pending rows.
 func (w *RowWriter) flush() error {
-	if w.slots == nil && w.x.buffers() { // a buffer orders writes as they arrive
+	if w.slots == nil && w.x.buffers() && !w.fills { // a buffer orders writes as they arrive
 		w.slots = make(chan struct{}, 1)
 	} else if w.slots == nil {
 		w.slots = make(chan struct{}, maxRequests)
@@ -217,7 +221,8 @@ func (w *RowWriter) takePending() (rowRequest, error) {
 	if err := w.checkPlanned(next.writes); err != nil {
 		return next, err
 	}
-	if w.x.Catalog().Current(next.writes[0].Table).Transactional() { // rounds give the timestamps, so the later row has to come later
+	// Rounds give the timestamps, so the later row has to come later.
+	if !w.fills && w.x.Catalog().Current(next.writes[0].Table).Transactional() {
 		w.sending.Wait()
 	}
 	return next, w.err()
@@ -231,6 +236,7 @@ func (w *RowWriter) deliver(next rowRequest) {
 		w.failure.CompareAndSwap(nil, new(w.rowsError(err)))
 		return
 	}
+	activity.ProgressOf(w.ctx).Add(int(next.rows))
 	r.release()
 }
 
@@ -261,6 +267,11 @@ func (w *RowWriter) send(r *request, next rowRequest) (err error) {
 	r.openMemory()
 	if err := r.retained.Charge(mutationCopies * next.bytes); err != nil {
 		return plan.MemoryError(err)
+	}
+	if w.fills && len(writes) > 0 {
+		err = w.x.cluster.(Buffered).Fill(r.ctx, writes)
+		w.count(rows, err)
+		return err
 	}
 	if w.Unique && len(writes) > 0 {
 		return w.insertNew(r, writes)

@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/dialect"
@@ -246,6 +248,9 @@ func (r *rebuild) copyRows() error {
 		return err
 	}
 	for _, column := range slices.Concat(r.key...) {
+		if c, _ := from.Column(column); c != nil && c.Kind == schema.PartitionKey {
+			continue
+		}
 		query := fmt.Sprintf("SELECT count(*) FROM %s WHERE %s IS NULL", nameOf(from), quote(column))
 		if nulls, err := s.rows.count(query, level); err != nil {
 			return err
@@ -259,13 +264,18 @@ func (r *rebuild) copyRows() error {
 	}
 	insert := fmt.Sprintf("INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE SELECT %s FROM %s", nameOf(copied),
 		sql.QuoteColumns(r.columns), strings.Join(values, ", "), nameOf(from))
-	written, err := s.rows.count(insert, level)
+	written, err := s.rows.fill(insert, level, exec.FillsAndCounts)
 	if err != nil {
 		return err
 	}
 	distinct, err := s.rows.count("SELECT count(*) FROM "+nameOf(copied), level)
 	if err != nil {
 		return err
+	}
+	if distinct != written && sql.RefusesDuplicates(copied) {
+		named := *copied
+		named.Name = from.Name
+		return constraints.DuplicateKey(&named)
 	}
 	if distinct != written {
 		return s.errorf(sqlstate.UniqueViolation, "could not add the primary key: %d rows of table %s have the key of another row",

@@ -49,7 +49,7 @@ func (q *querier) paramsAt(level consistency.Level) *exec.Params {
 	}
 	return &exec.Params{
 		Level: level, PageSize: pageRows, Timestamp: exec.NoTimestamp, Effects: q.params.Effects, Operation: q.params.Operation,
-		Began: q.params.Began,
+		Began: q.params.Began, Filling: q.params.Filling,
 	}
 }
 
@@ -112,6 +112,14 @@ func (q *querier) count(text string, level consistency.Level) (n int64, err erro
 		return nil
 	})
 	return n, err
+}
+
+// fill runs the INSERT of the first rows of a table that the script has created, and counts them.
+func (q *querier) fill(insert string, level consistency.Level, how exec.Filling) (int64, error) {
+	defer func(usual *exec.Params) { q.params = usual }(q.params)
+	q.params = new(*q.params)
+	q.params.Filling = how
+	return q.count(insert, level)
 }
 
 // addFence adds the step that separates a schema change from the work on rows that depends on it. After it, each write

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/dialect"
@@ -226,7 +227,7 @@ func (st *Statement) StepsAsClient() bool { return st.into != nil }
 // addQueryRows adds the step that fills the table of a CREATE TABLE … AS.
 func (s *script) addQueryRows(target, query string, countInTag bool) {
 	s.addWork(func() error {
-		rows, err := s.rows.count("INSERT INTO "+target+" SELECT * FROM ("+query+")", s.params.Level)
+		rows, err := s.rows.fill("INSERT INTO "+target+" SELECT * FROM ("+query+")", s.params.Level, exec.FillsTable)
 		s.result.Warnings = append(s.result.Warnings, s.rows.warnings...)
 		if countInTag {
 			s.result.Tag = fmt.Sprintf("SELECT %d", rows)

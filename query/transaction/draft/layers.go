@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
@@ -12,11 +11,12 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -29,13 +29,10 @@ var (
 	// copiedRows is the size of a page that is copied, and copiers how many pages are written at a time.
 	copiedRows = sizes.Vary("draft.copiedRows", 2048, 2)
 	copiers    = sizes.Vary("draft.copiers", 3, 1)
-	// A request has at most requestPartitions partitions, and little more than requestBytes.
-	requestPartitions = sizes.Vary("draft.requestPartitions", 512, 1)
-	requestBytes      = sizes.Vary("draft.requestBytes", 1<<20, 64)
 )
 
-// writeAttempts is how often a request is sent that a replica was too busy for. The pauses add up to four seconds.
-const writeAttempts = 9
+// copyCost is the estimated CPU time of storing a copied row.
+const copyCost = 4 * time.Microsecond
 
 // NewLayer creates a table that is replicated like t, and keeps its rows in the same order. Storage treats keys and cells
 // as bytes, so the layer needs none of t's columns.
@@ -87,11 +84,24 @@ func asConflict(err error) error {
 
 // WriteLayer writes to a layer.
 func (d *Draft) WriteLayer(ctx context.Context, writes []coordinator.Write) error {
-	err := d.keeper.write(ctx, writes)
+	err := coordinator.WriteBulk(ctx, d.keeper.cluster.Write, writes)
 	if err != nil && d.keeper.cluster.Catalog().Draft(d.id) == nil {
 		return errRolledBack
 	}
 	return err
+}
+
+// WriteStaged writes rows of one staged table. It overwrites the elements of writes.
+func (d *Draft) WriteStaged(ctx context.Context, writes []coordinator.Write) error {
+	stored := d.stored(writes[0].Table)
+	if stored == nil {
+		return errRolledBack
+	}
+	held := stored.HeldBy(d.id)
+	for i := range writes {
+		writes[i].Table = held
+	}
+	return d.WriteLayer(ctx, writes)
 }
 
 // MergeLayer writes the rows of a layer into another with a timestamp, and drops the layer.
@@ -121,41 +131,13 @@ func (d *Draft) CheckNoLayersLeft() error {
 		"please report this bug").WithState(sqlstate.InternalError)
 }
 
-// write sends plain writes at QUORUM. They have their timestamps, so a request can be repeated.
-func (k *Keeper) write(ctx context.Context, writes []coordinator.Write) error {
-	var group errgroup.Group
-	group.SetLimit(copiers)
-	for len(writes) > 0 {
-		n, bytes := 0, 0
-		for ; n < min(len(writes), requestPartitions) && bytes < requestBytes; n++ {
-			bytes += writes[n].Mutation.Size()
-		}
-		some := writes[:n]
-		writes = writes[n:]
-		group.Go(func() error { return k.send(ctx, some) })
-	}
-	return group.Wait()
-}
-
-func (k *Keeper) send(ctx context.Context, writes []coordinator.Write) error {
-	for attempt := 1; ; attempt++ {
-		r := &coordinator.WriteRequest{Level: consistency.Quorum, Kind: coordinator.WriteUnloggedBatch, Writes: slices.Clone(writes)}
-		err := coordinator.WriteAndWait(ctx, k.cluster.Write, r)
-		if busy := errors.As(err, new(*coordinator.Overloaded)) || errors.As(err, new(*coordinator.Timeout)); !busy || attempt == writeAttempts {
-			return err
-		}
-		if err := clock.Sleep(ctx, 8*time.Millisecond<<attempt); err != nil {
-			return err
-		}
-	}
-}
-
 // copyRows writes all rows of one table into another, which the draft may have locked. With a stamp of 0 they keep their
 // timestamps. It stops without an error if a table is gone.
 func (k *Keeper) copyRows(ctx context.Context, draft string, l schema.Layer) error {
 	group, failed := errgroup.WithContext(ctx)
 	group.SetLimit(copiers)
 	spec := storage.ReadSpec{Storage: l.From, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, RowLimit: copiedRows}
+	var work sched.Estimate
 	for more := true; more && failed.Err() == nil; more = spec.After != nil {
 		from, exists := k.cluster.Catalog().TableByStorage(l.From)
 		to, kept := k.cluster.Catalog().TableByStorage(l.To)
@@ -174,6 +156,14 @@ func (k *Keeper) copyRows(ctx context.Context, draft string, l schema.Layer) err
 		if err := <-done; err != nil {
 			return errors.Join(err, group.Wait())
 		}
+		rows := 0
+		for i := range mutations {
+			rows += max(1, len(mutations[i].Rows))
+		}
+		work.Add(ctx, time.Duration(rows)*copyCost)
+		if l.Epoch != 0 { // It is being published.
+			activity.ProgressOf(ctx).Add(rows)
+		}
 		group.Go(func() error { return k.writeStamped(ctx, to.HeldBy(draft), mutations, l.Stamp) })
 	}
 	return errors.Join(group.Wait(), ctx.Err())
@@ -191,11 +181,14 @@ func (k *Keeper) writeStamped(ctx context.Context, t *schema.Table, mutations []
 			writes = append(writes, coordinator.Write{Table: t, Mutation: m})
 		}
 	}
-	return k.write(ctx, writes)
+	return coordinator.WriteBulk(ctx, k.cluster.Write, writes)
 }
 
 // publish completes a committed draft. Writing a table's rows again changes none, and adds each to its change log.
 func (k *Keeper) publish(ctx context.Context, d *schema.Draft) error {
+	if len(d.Unapplied) > 0 {
+		activity.ProgressOf(ctx).Phase("publishing rows", 0)
+	}
 	var layers []schema.Layer
 	for _, id := range d.Unlogged {
 		layers = append(layers, schema.Layer{From: id, To: id})
