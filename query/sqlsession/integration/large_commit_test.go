@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/transaction"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // shrinkRounds makes transactions of more than four partitions large. The test must not be parallel.
@@ -40,4 +41,24 @@ func TestALargeTransactionDoesNotSpill(t *testing.T) {
 	c.want("CREATE TABLE ks.u PRIMARY KEY (k) AS SELECT k FROM s.t", "55006")
 	c.must("ROLLBACK TO loaded; COMMIT")
 	c.want("SELECT count(*)::text FROM s.t", "10")
+}
+
+// A snapshot would wait for the publication, which here waits for the statements.
+func TestOtherRowsAreFoundByUniqueValueDuringALargeCommit(t *testing.T) {
+	shrinkRounds(t)
+	e := startShop(t).Nodes[0].Engine()
+	c, other := connect(t, e, "shop"), connect(t, e, "shop")
+	c.must(`CREATE TABLE codes (id int PRIMARY KEY, code int UNIQUE, note text); INSERT INTO codes VALUES (0, 0);
+		BEGIN; INSERT INTO codes SELECT i, i FROM generate_series(1, 10) AS i`)
+	disable, err := fault.Enable("draft/rows-committed", func() error {
+		other.must("UPDATE codes SET note = 'found' WHERE code = 0")
+		other.want("SELECT note FROM codes WHERE code = 0", "found")
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer disable()
+	c.must("COMMIT")
+	c.want("SELECT count(note)::text FROM codes", "1")
 }
