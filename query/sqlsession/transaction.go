@@ -477,7 +477,7 @@ func (t *Transaction) runBuffered(ctx context.Context, e Engine, s step, p *exec
 	if body, isSQL := s.plan.Body.(*sql.Statement); isSQL && body.ReadsLate { // its writes must not join a layer that it reads
 		before = t.openBuffer(e).Mark()
 		defer t.buffer.Unmark(before)
-	} else if s.mayRestart() || s.mayBeUndone() {
+	} else if s.mayRestart() || s.writesAndReadsOthers() {
 		before = t.openBuffer(e).Mark()
 		t.buffer.Unmark(before) // a restart is too rare to be worth a layer
 	}
@@ -489,7 +489,7 @@ func (t *Transaction) runBuffered(ctx context.Context, e Engine, s step, p *exec
 	p.Buffer = view
 	res, err := e.RunBody(ctx, s.session, s.plan, p)
 	for range maxRestarts {
-		if !s.about.Repeated && isOvertaken(e, s.plan, err) && (s.about.Writes == nil || s.mayBeUndone() && t.undoStatement(before)) {
+		if !s.about.Repeated && isOvertaken(e, s.plan, err) && t.undoOvertaken(&s, view.(*transaction.Overlay), before) {
 			t.overtaken = true
 			return nil, err
 		}

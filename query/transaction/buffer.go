@@ -138,12 +138,23 @@ type table struct {
 	indexes    map[row.StorageID]*ownIndex
 	writes     int            // in Buffer.log
 	target     bool           // a statement may write its rows: it is not the hidden table of a constraint
+	shown      bool           // see Overlay.HasShown
 	referredBy []*schema.Link // that others had added when it was first written
 	layered                   // of a large transaction
 }
 
 // pending reports whether writes to the table wait for COMMIT.
 func (t *table) pending() bool { return t.writes > 0 || len(t.layers) > 0 }
+
+// isPinned is false for a table that only plain queries have read.
+func (t *table) isPinned() bool {
+	for p := range t.partitions.all {
+		if p.pinnedBy != 0 || len(p.locks) > 0 {
+			return true
+		}
+	}
+	return t.target
+}
 
 type partition struct {
 	table *table
@@ -584,7 +595,7 @@ func (b *Buffer) checkSchema() error {
 		now, exists := b.Schema.current(id)
 		switch {
 		case !exists && t.IsClaims() && !b.serial: // see forgetDroppedClaims
-		case !exists && (t.pending() || b.validates || b.keyShared || b.serial && len(b.log) > 0):
+		case !exists && (t.pending() || (b.validates || b.keyShared) && (b.serial || t.isPinned()) || b.serial && len(b.log) > 0):
 			return conflict("table %s was dropped or truncated", t.title())
 		case exists && t.pending() && t.target && (!b.Schema.writtenAlike(t.Table, now) || b.Schema.hasNewChild(t)),
 			exists && len(t.layers) > 0 && !b.Schema.isCopying(now) && view.CheckPlanned(t.Table, now, nil) != nil:

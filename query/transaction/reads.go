@@ -110,6 +110,7 @@ func (b *Buffer) noteRead(asked *coordinator.ReadRequest, page []byte, how need)
 	if err != nil {
 		return err
 	}
+	p.table.shown = p.table.shown || how == shown
 	r := p.reads.get(treeKey{key: key})
 	switch {
 	case r == nil && !how.pins() && p.reads.len() >= maxOptionalReads:
@@ -140,6 +141,14 @@ func (b *Buffer) noteRead(asked *coordinator.ReadRequest, page []byte, how need)
 		b.keep(r, asked, page)
 	}
 	return err
+}
+
+// HasShown reports whether the transaction remembers a query's read of a table, to prevent a lost update.
+func (v *Overlay) HasShown(t *schema.Table) bool {
+	b := v.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.tables[t.Storage] != nil && b.tables[t.Storage].shown
 }
 
 // checkShown fails if the client was shown other values than a page has in some columns.

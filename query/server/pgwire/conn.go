@@ -46,6 +46,11 @@ type conn struct {
 	statements map[string]*statement
 	portals    portals
 
+	// unseen is the newest statement, until the client gets a description, a result or ReadyForQuery.
+	unseen *statement
+	// undescribed is nil, or the portal whose description precedes the next response.
+	undescribed *portal
+
 	// Send encodes a message at once, so these are used again.
 	readiness  pgproto3.ReadyForQuery
 	completion pgproto3.CommandComplete
@@ -117,6 +122,7 @@ func (c *conn) Send(m pgproto3.BackendMessage) {
 		c.reply.take(m)
 		return
 	}
+	c.sendDescription()
 	c.Backend.Send(m)
 	c.unsent += messageBytes
 	switch m := m.(type) {
@@ -142,6 +148,7 @@ func (c *conn) flush() error {
 
 // ready sends ReadyForQuery.
 func (c *conn) ready() error {
+	c.unseen = nil
 	c.report()
 	c.readiness.TxStatus = c.status()
 	c.Send(&c.readiness)

@@ -118,7 +118,7 @@ func (c *conn) nextPage(ctx context.Context, p *portal) (*query.Result, error) {
 	if p.params.PageState != nil && !c.state.InBlock() && sqlsession.WrittenBy(p.plan) != nil {
 		ctx = context.WithoutCancel(ctx)
 	}
-	return c.state.Run(ctx, p.plan, &p.params)
+	return c.run(ctx, p)
 }
 
 // cursorOf returns the cursor that FETCH or MOVE names.

@@ -3,7 +3,6 @@ package pgwire
 import (
 	"cmp"
 	"context"
-	"errors"
 	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -16,6 +15,9 @@ import (
 
 // answer answers one message of the simple or the extended query protocol.
 func (c *conn) answer(ctx context.Context, m pgproto3.FrontendMessage) error {
+	if _, executes := m.(*pgproto3.Execute); !executes {
+		c.sendDescription()
+	}
 	if m, ok := m.(*pgproto3.Query); ok {
 		if err := c.script(ctx, m.String); err != nil {
 			return err
@@ -36,6 +38,7 @@ func (c *conn) answer(ctx context.Context, m pgproto3.FrontendMessage) error {
 	case *pgproto3.Describe:
 		return c.handleDescribe(m)
 	case *pgproto3.Execute:
+		defer c.sendDescription()
 		p, err := c.portals.find("portal", m.Portal)
 		if err != nil {
 			return err
@@ -71,6 +74,9 @@ func (c *conn) handleParse(ctx context.Context, m *pgproto3.Parse) error {
 		return errorf(sqlstate.SyntaxError, "cannot insert multiple commands into a prepared statement")
 	}
 	st, err := c.prepare(ctx, sourceOf(m.Query, piece), m.ParameterOIDs)
+	if err == nil {
+		st, err = c.awaitSchemaChanges(ctx, st)
+	}
 	if err != nil {
 		return err
 	}
@@ -110,7 +116,7 @@ func (c *conn) handleDescribe(m *pgproto3.Describe) error {
 		if err != nil {
 			return err
 		}
-		c.describe(p)
+		c.undescribed = p
 	default:
 		return errorf(sqlstate.ProtocolViolation, "invalid Describe message subtype %d", m.ObjectType)
 	}
@@ -187,22 +193,6 @@ func (c *conn) simple(ctx context.Context, src source) error {
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
-	// The client has seen no columns yet, so a schema change that the statement has waited for may change them.
-	for range maxReplans {
-		if err := c.planAndRun(ctx, src); err != errReplan {
-			return err
-		}
-	}
-	return errResultType
-}
-
-// maxReplans bounds the attempts of a simple query. Each further one requires another schema change.
-const maxReplans = 4
-
-// errReplan says that a statement's columns have changed before it has run or sent anything.
-var errReplan = errors.New("the statement must be planned again")
-
-func (c *conn) planAndRun(ctx context.Context, src source) error {
 	st, err := c.prepare(ctx, src, nil)
 	if err != nil {
 		return err
@@ -212,16 +202,12 @@ func (c *conn) planAndRun(ctx context.Context, src source) error {
 		bind.ResultFormatCodes = c.portals.byName[cmd.Name].formats // those of a BINARY cursor
 	}
 	p, err := c.bind(ctx, st, bind)
-	if err == nil && st.plan != nil && p.columns != nil {
-		err = src.locate(c.start(ctx, p))
-	}
-	if st.plan != nil && errors.Is(err, errResultType) {
-		return errReplan
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	if p.columns != nil {
-		c.describe(p)
+		c.undescribed = p
+		defer func() { c.undescribed = nil }() // an error needs no description
 	}
 	if err = c.execute(ctx, p, 0); st.command != nil {
 		return unplaced(err) // a position would be one in the text of a cursor or a prepared statement

@@ -1,6 +1,7 @@
 package pgwire
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -17,7 +18,8 @@ import (
 // portal is a statement with its values, and how far its rows are sent.
 type portal struct {
 	*statement
-	own      statement // the copy that bind makes
+	own      statement  // the copy that bind makes
+	origin   *statement // what own is a copy of
 	params   query.Params
 	formats  []int16
 	number   int64 // in the order in which the connection has opened its portals
@@ -74,6 +76,12 @@ func (c *conn) bind(ctx context.Context, st *statement, m *pgproto3.Bind) (*port
 	if err := checkFormats(m.ParameterFormatCodes, len(m.Parameters), "parameters"); err != nil {
 		return nil, err
 	}
+	planned := cmp.Or(st.query, st)
+	if planned.plan != nil {
+		if err := c.refresh(ctx, planned); err != nil {
+			return nil, err
+		}
+	}
 	if c.borrowColumns(st); st.columns != nil {
 		if err := checkFormats(m.ResultFormatCodes, len(st.columns), "columns"); err != nil {
 			return nil, err
@@ -82,17 +90,8 @@ func (c *conn) bind(ctx context.Context, st *statement, m *pgproto3.Bind) (*port
 	if st.command != nil && st.command.Verb == "EXECUTE" {
 		return c.bindExecute(ctx, st, m)
 	}
-	planned := st
-	if st.query != nil {
-		planned = st.query
-	}
-	if planned.plan != nil {
-		if err := c.refresh(ctx, planned); err != nil {
-			return nil, err
-		}
-	}
 	p := c.portals.blank()
-	p.own, p.statement = *st, &p.own
+	p.own, p.statement, p.origin = *st, &p.own, st
 	p.formats, p.retained = append(p.formats, m.ResultFormatCodes...), st.cost()
 	if st.query != nil {
 		p.query = new(*st.query)

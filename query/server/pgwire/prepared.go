@@ -29,6 +29,9 @@ func (c *conn) prepareNamed(ctx context.Context, st *statement) error {
 		}
 	}
 	inner, err := c.prepare(ctx, st.source.inner(cmd.Query), oids)
+	if err == nil {
+		inner, err = c.awaitSchemaChanges(ctx, inner)
+	}
 	if err != nil {
 		return err
 	}

@@ -145,6 +145,9 @@ func (c *conn) prepareStatement(ctx context.Context, in Statement) (*statement, 
 // bindStatement binds a statement to the unnamed portal.
 func (c *conn) bindStatement(ctx context.Context, in Statement) (*portal, error) {
 	st, err := c.prepareStatement(ctx, in)
+	if err == nil {
+		st, err = c.awaitSchemaChanges(ctx, st)
+	}
 	if err != nil {
 		return nil, err
 	}

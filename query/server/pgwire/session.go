@@ -288,7 +288,7 @@ func (s *Session) runPlan(ctx context.Context, p *portal, most int) (more bool, 
 		}
 	}
 	p.params.PageSize = most
-	res, err := c.state.Run(ctx, p.plan, &p.params)
+	res, err := c.run(ctx, p)
 	if err != nil {
 		return false, err
 	}

@@ -51,6 +51,7 @@ func (c *conn) prepare(ctx context.Context, src source, oids []uint32) (*stateme
 		return nil, src.locate(err)
 	}
 	st.bytes = len(src.text) + 8*len(st.oids)
+	c.unseen = st
 	return st, nil
 }
 
@@ -115,18 +116,25 @@ func (c *conn) plan(ctx context.Context, st *statement) (err error) {
 	if st.plan, err = c.state.Plan(ctx, st.language, text, hints); err != nil {
 		return interrupted(ctx, err)
 	}
-	switch st.plan.Body.(type) {
-	case plan.SQL:
-		st.columns = sqlColumns(st.plan)
-	case *plan.Select, *plan.Describe, *plan.Transaction:
-		st.columns = sql.ShownColumns(st.plan, st.plan.Columns)
-	case *plan.Access:
-		if st.columns = st.plan.Columns; st.columns == nil && syntax.Words(text, 1)[0] == "list" && c.reply == nil {
-			return errorf(sqlstate.FeatureNotSupported,
-				"LIST is available only over the CQL protocol; query the tables in system_auth instead")
-		}
+	st.columns = columnsOf(st.plan)
+	if _, access := st.plan.Body.(*plan.Access); access && st.columns == nil && syntax.Words(text, 1)[0] == "list" && c.reply == nil {
+		return errorf(sqlstate.FeatureNotSupported,
+			"LIST is available only over the CQL protocol; query the tables in system_auth instead")
 	}
 	return st.numberMarkers()
+}
+
+// columnsOf returns the columns that the client gets, or nil for a statement without rows.
+func columnsOf(p *plan.Plan) []query.ColumnSpec {
+	switch p.Body.(type) {
+	case plan.SQL:
+		return sqlColumns(p)
+	case *plan.Select, *plan.Describe, *plan.Transaction:
+		return sql.ShownColumns(p, p.Columns)
+	case *plan.Access:
+		return p.Columns
+	}
+	return nil
 }
 
 // numberMarkers finds the parameter of each of the plan's markers, and the types that the client has left open.
@@ -195,7 +203,7 @@ func (c *conn) refresh(ctx context.Context, st *statement) error {
 		if err != nil {
 			return err
 		}
-		return st.adopt(renewed)
+		return st.adopt(renewed, st == c.unseen)
 	}
 	fresh := statement{source: st.source, given: st.given, oids: slices.Clone(st.oids), language: st.language}
 	if err := c.plan(ctx, &fresh); err != nil {
@@ -208,12 +216,22 @@ func (c *conn) refresh(ctx context.Context, st *statement) error {
 	return nil
 }
 
-// adopt gives a statement its renewed plan, unless the client would get other columns or parameters.
-func (st *statement) adopt(p *plan.Plan) error {
+// adopt gives a statement its renewed plan, unless the client would get other parameters, or other columns than it
+// may have seen.
+func (st *statement) adopt(p *plan.Plan, unseen bool) error {
+	if p == st.plan {
+		return nil
+	}
 	// A write may be planned as CQL one time and as SQL the next, and the two order their bind parameters differently.
 	sameName := func(a, b query.ColumnSpec) bool { return a.Name == b.Name }
-	if p != st.plan && (!sameColumns(p.Columns, st.plan.Columns) || !slices.EqualFunc(p.Markers, st.plan.Markers, sameName)) {
+	switch {
+	case !slices.EqualFunc(p.Markers, st.plan.Markers, sameName):
 		return errResultType
+	case sameColumns(p.Columns, st.plan.Columns):
+	case !unseen:
+		return errResultType
+	case st.columns != nil:
+		st.columns = columnsOf(p)
 	}
 	st.plan = p
 	return nil

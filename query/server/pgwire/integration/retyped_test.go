@@ -8,6 +8,10 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
+func TestRequestsAcrossASchemaChange(t *testing.T) {
+	replay(t, "testdata/overtaken.txt", openSchema(t))
+}
+
 func TestTypeChangesBetweenBindAndExecute(t *testing.T) {
 	other := open(t)
 	says(t, other, "CREATE TABLE r (k int PRIMARY KEY, n int)", "CREATE TABLE")
@@ -25,7 +29,9 @@ func TestTypeChangesBetweenBindAndExecute(t *testing.T) {
 	f.Send(&pgproto3.Sync{})
 	eval.Check(f.Flush())
 	got := eval.Must(f.Receive())
-	if e, ok := got.(*pgproto3.ErrorResponse); !ok || e.Code != "40001" {
-		t.Errorf("got %+v, want the error 40001", got)
+	if _, ok := got.(*pgproto3.CommandComplete); !ok {
+		t.Errorf("got %+v, want CommandComplete", got)
 	}
+	eval.Must(f.Receive()) // ReadyForQuery
+	play(t, other, "SELECT n FROM r", "7")
 }

@@ -75,7 +75,7 @@ func replay(t *testing.T, file, server string, opened ...func(c *pgconn.PgConn, 
 
 // recorded reports whether a transcript has PostgreSQL's responses.
 func recorded(file string) bool {
-	return !slices.Contains([]string{"conflicts.txt", "locks.txt", "migrations.txt", "nodedb.txt"}, filepath.Base(file))
+	return !slices.Contains([]string{"conflicts.txt", "locks.txt", "migrations.txt", "nodedb.txt", "overtaken.txt"}, filepath.Base(file))
 }
 
 // TestAsPostgreSQL compares sessions with those of a real PostgreSQL, message by message.
