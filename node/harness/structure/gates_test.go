@@ -21,7 +21,7 @@ var mayCompareVersions = []string{
 	"gossip/metalog/apply.go", "gossip/metalog/version.go", "gossip/metalog/hold.go", "gossip/rpc/gate.go",
 	// These compare the version of a codec.
 	"gossip/metalog/entry.go", "gossip/metalog/state.go", "node/backup/digest.go", "query/wire",
-	"vnodes/disk/tablespace/attach.go", "vnodes/schema/change.go",
+	"vnodes/disk/tablespace/attach.go", "vnodes/schema/change.go", "vnodes/schema/missing.go",
 }
 
 func TestGatesAreFeatures(t *testing.T) {
