@@ -113,8 +113,17 @@ func publicTable(c *schema.Catalog, id row.StorageID) (t *schema.Table) {
 // hasNewChild reports whether another session has added a foreign key that refers to a written table.
 func (s *Schema) hasNewChild(t *table) bool {
 	return slices.ContainsFunc(s.x.Catalog().LinksTo(t.Table), func(l *schema.Link) bool {
-		return !slices.ContainsFunc(t.referredBy, func(known *schema.Link) bool { return known.References == l.References })
+		return !slices.ContainsFunc(t.referredBy, func(known *schema.Link) bool {
+			return known.References == l.References || s.followsRewrite(known, l)
+		})
 	})
+}
+
+// followsRewrite reports whether a foreign key is what a rewrite of its child has made of another. A transaction that has
+// taken a value from the parent has written the former references, and fails because they are gone.
+func (s *Schema) followsRewrite(was, is *schema.Link) bool {
+	_, stays := s.current(was.Child.Storage)
+	return !stays && was.Name == is.Name && slices.Equal(was.ParentColumns, is.ParentColumns)
 }
 
 // writtenAlike reports whether two versions of a table commit their writes the same way, with the same constraints.

@@ -68,6 +68,7 @@ func (s *script) link(key schema.ForeignKey, child *schema.Table, from []string,
 	if len(from) != len(to) {
 		return s.errorf(invalidForeignKey, "number of referencing and referenced columns for foreign key disagree")
 	}
+	isNew := key.References == 0
 	key.Parent, key.Columns, key.ParentColumns, key.References = parent.ID, nil, nil, 0
 	for i := range from {
 		c, err := s.column(child, from[i], false)
@@ -88,8 +89,11 @@ func (s *script) link(key schema.ForeignKey, child *schema.Table, from []string,
 		}
 		return s.errorf(invalidForeignKey, `there is no unique constraint matching given keys for referenced table "%s"`, parent.Name)
 	}
-	if err := s.engine.Draft().Lock(s.ctx, parent); err != nil {
-		return err
+	// A key that is only added again needs no lock: that of its former references keeps the parent from losing values.
+	if isNew {
+		if err := s.engine.Draft().Lock(s.ctx, parent); err != nil {
+			return err
+		}
 	}
 	return s.add(constraintPlan(child, schema.ConstraintChange{ForeignKey: &key}))
 }

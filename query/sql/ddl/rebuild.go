@@ -308,8 +308,8 @@ func (r *rebuild) unlink() (links []*schema.Link, err error) {
 	}
 	t = s.current(t)
 	all := slices.Concat(s.schema.Catalog.LinksOf(t), s.schema.Catalog.LinksTo(t))
-	for _, l := range all { // a writer locks a parent before its children, and another order would deadlock
-		if err := s.engine.Draft().Lock(s.ctx, l.Parent); err != nil {
+	if len(all) > 0 { // a writer locks a parent before its children, and another order would deadlock
+		if err := s.engine.Draft().Lock(s.ctx, t); err != nil {
 			return nil, err
 		}
 	}
