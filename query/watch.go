@@ -29,7 +29,14 @@ func mayTakeLong(p *plan.Plan) bool {
 }
 
 // runWatched times a statement that isn't brief, and lists it meanwhile if it is a query or may take long.
-func (e *Engine) runWatched(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+func (e *Engine) runWatched(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (res *Result, err error) {
+	if body, isSQL := planned.Body.(*sql.Statement); isSQL && body.AllWrites != nil {
+		defer func() {
+			if res != nil {
+				res.Committed = s.Transaction == nil || !s.Transaction.HasBuffer()
+			}
+		}()
+	}
 	if e.activity == nil || exec.Brief(planned) {
 		return e.runAllowed(ctx, s, planned, p)
 	}
@@ -45,7 +52,7 @@ func (e *Engine) runWatched(ctx context.Context, s *Session, planned *plan.Plan,
 		defer end()
 	}
 	begun := time.Now()
-	res, err := e.runAllowed(ctx, s, planned, p)
+	res, err = e.runAllowed(ctx, s, planned, p)
 	e.activity.Took(keyspaceIn(planned), planned.Text, time.Since(begun))
 	if ctx.Err() == nil {
 		return res, err

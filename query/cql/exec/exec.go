@@ -141,6 +141,7 @@ type Result struct {
 	SQL         bool // the SQL engine produced the result
 	SetLanguage bool // the statement changed the session's language
 	Text        bool // Rows has each value in PostgreSQL's text format
+	Committed   bool // it is the result of a SQL write that no rollback can undo
 
 	Tag     string   // PostgreSQL's command tag, where the plan's Kind is not it
 	Remarks []string // those of Warnings that PostgreSQL sends as a NOTICE: what IF EXISTS skipped and CASCADE dropped

@@ -363,5 +363,17 @@ func (w *RowWriter) Report(err *wire.Error) *wire.Error {
 	return &e
 }
 
+// Undelivered returns the error for a failure to encode or send the result. After a commit, that error says so, and has
+// a code that no driver retries. err may be nil.
+func (r *Result) Undelivered(err error) error {
+	if err == nil || !r.Committed {
+		return err
+	}
+	return &wire.Error{
+		Code: wire.CodeInvalid, State: sqlstate.ProgramLimitExceeded, Detail: dberr.Detail{RowsWritten: true},
+		Message: "the statement was committed and must not be repeated, but its result cannot be returned: " + err.Error(),
+	}
+}
+
 // rowCost is the estimated CPU time of building, sending and storing one row of a bulk write.
 const rowCost = 2 * time.Microsecond

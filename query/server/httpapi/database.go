@@ -147,6 +147,8 @@ func (d *databaseRequest) page(ctx context.Context, params *query.Params) (res *
 	if slices.Contains([]string{"SET", "PREPARE", "DECLARE CURSOR"}, res.Tag) {
 		warnings = append(warnings, res.Tag+" lasts only for its request: send it together with the statements that need it")
 	}
+	verb, _, _ := strings.Cut(res.Tag, " ") // The transaction has ended with the request.
+	res.Committed = res.Committed || verb == "INSERT" || verb == "UPDATE" || verb == "DELETE"
 	res.Warnings = append(res.Warnings, warnings...)
 	return res, nil
 }
@@ -159,11 +161,11 @@ func (s *Server) answerResults(w http.ResponseWriter, r *http.Request, d *databa
 		mark := m.Used()
 		result, err := appendAnswer(r.Context(), m, nil, res)
 		if err != nil {
-			return err
+			return res.Undelivered(err)
 		}
 		m.ReleaseTo(mark)
 		body = append(append(body, bytes.TrimSpace(result)...), ',')
-		return plan.MemoryError(m.Charge(2 * len(result)))
+		return res.Undelivered(plan.MemoryError(m.Charge(2 * len(result))))
 	})
 	var rest []byte
 	if err == nil {

@@ -126,13 +126,13 @@ func (s *Server) answerResult(w http.ResponseWriter, r *http.Request, res *query
 	}
 	w.Header().Set(engineHeader, query.EngineOf(res))
 	m := meterOf(r)
-	if p := charge(m, len(res.Rows)); p != nil {
-		refuse(w, p)
+	if err := m.Charge(len(res.Rows)); err != nil {
+		refuse(w, problemOf(res.Undelivered(plan.MemoryError(err))))
 		return
 	}
 	body, err := appendAnswer(r.Context(), m, make([]byte, 0, 256+2*min(len(res.Rows), 1<<20)), res)
 	if err != nil {
-		refuse(w, problemOf(err))
+		refuse(w, problemOf(res.Undelivered(err)))
 		return
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(s.opts.WriteTimeout)) // a test's recorder has none
@@ -168,7 +168,7 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 			return
 		}
 		if buf, err = s.streamPage(r.Context(), m, w, control, buf, res); err != nil {
-			s.lastLine(w, control, buf, problemOf(err))
+			s.lastLine(w, control, buf, problemOf(res.Undelivered(err)))
 			return
 		}
 		if len(res.PageState) == 0 {

@@ -16,7 +16,7 @@ func (c *conn) chargeAnswer(res *query.Result) error {
 		return nil
 	}
 	if err := c.unsent.Charge(int64(len(res.Rows))); err != nil {
-		return wire.Errorf(wire.CodeOverloaded, "cannot buffer the result until the client reads it: %v", err)
+		return res.Undelivered(wire.Errorf(wire.CodeOverloaded, "cannot buffer the result until the client reads it: %v", err))
 	}
 	return nil
 }

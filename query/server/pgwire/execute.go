@@ -106,7 +106,7 @@ func (c *conn) advance(ctx context.Context, p *portal, most int64, to *portal) (
 			continue
 		}
 		if err := c.sendRows(to, res); err != nil {
-			return n, err
+			return n, res.Undelivered(err)
 		}
 		if n < most && !p.drained {
 			if err := c.flush(); err != nil {

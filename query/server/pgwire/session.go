@@ -333,6 +333,7 @@ func (r *reply) take(m pgproto3.BackendMessage) {
 
 func (r *reply) addRows(res *query.Result) {
 	r.Rows, r.RowCount, r.SQL = append(r.Rows, res.Rows...), r.RowCount+res.RowCount, res.SQL
+	r.Committed = res.Committed
 }
 
 // useCQLTypes gives the reply types that the CQL protocol can describe.
@@ -358,7 +359,7 @@ func (c *conn) useText() error {
 		return nil
 	}
 	if err := c.charge(2 * len(r.Rows)); err != nil {
-		return err
+		return r.Undelivered(err)
 	}
 	columns, err := vectors(&r.Result)
 	if err != nil {
@@ -368,7 +369,7 @@ func (c *conn) useText() error {
 	style := c.textStyle()
 	for i := range r.RowCount {
 		if err := c.charge(2 * rowBytes(columns, i)); err != nil {
-			return err
+			return r.Undelivered(err)
 		}
 		for _, v := range columns {
 			text, err := encodeIn(v, i, pgproto3.TextFormat, style)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/sql/eval"
 )
 
@@ -69,4 +70,20 @@ func TestCallsAndLocksAreCountedAsInPostgreSQL(t *testing.T) {
 
 func TestWritesChangeTheRowsThatPostgreSQLChanges(t *testing.T) {
 	replay(t, "testdata/written_rows.txt", freshDatabase(t, "written"))
+}
+
+func TestResultThatIsTooLargeReportsItsCommit(t *testing.T) {
+	cfg := config.Default()
+	cfg.RequestMemoryLimit = 16 << 20
+	start(t, cfg)
+	c := eval.Must(connect(t, ""))
+	says(t, c, "CREATE SCHEMA s; CREATE TABLE s.t (k int PRIMARY KEY)", "CREATE TABLE")
+	for _, begin := range []string{"BEGIN; ", ""} {
+		_, err := c.Exec(t.Context(), begin+"INSERT INTO s.t VALUES (1) RETURNING repeat('x', 4000000)")
+		says(t, c, "ROLLBACK", "ROLLBACK")
+		rows := eval.Must(c.Exec(t.Context(), "SELECT k FROM s.t")).RowsAffected()
+		if err == nil || strings.Contains(err.Error(), "was committed") != (rows == 1) {
+			t.Errorf("%sINSERT left %d rows, and reported %v", begin, rows, err)
+		}
+	}
 }
