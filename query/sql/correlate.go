@@ -19,7 +19,7 @@ func free(n operators.Node) eval.Set {
 
 // apply decides how often a subquery is evaluated, and decorrelates it.
 func (b *binder) apply(a *operators.Apply) *operators.Apply {
-	if a.Test == operators.Exists && (hasEffects(a.Sub) || isVolatile(a.Sub)) {
+	if a.Test == operators.Exists && (hasEffects(a.Sub) || variesByRow(a.Sub)) {
 		a.Sub = firstRowOnly(a.Sub)
 	}
 	switch {
@@ -27,7 +27,7 @@ func (b *binder) apply(a *operators.Apply) *operators.Apply {
 		a.Sub = b.computedOnce(a.Sub, eval.ColumnsOf(a.Value))
 	case hasEffects(a.Sub):
 		a.Runs = operators.InTurn
-	case isVolatile(a.Sub):
+	case variesByRow(a.Sub):
 		a.Runs = operators.PerRow
 	}
 	return b.decorrelate(a)
@@ -39,6 +39,10 @@ func (b *binder) decorrelate(a *operators.Apply) *operators.Apply {
 	if a.Number = eval.Integer(0); !outer.Empty() {
 		a.Outer, a.Number = b.columnsOf(outer), b.column("outer row", bigint)
 		a.Domain = &operators.Given{Name: "Outer values", Columns: outer.Or(eval.ColumnsOf(a.Number))}
+		for _, with := range b.perRowIn(a.Sub) {
+			a.Runs = operators.InTurn
+			with.Input, with.Outer, with.Per = b.forEach(a, with.Input), nil, a.Domain
+		}
 		a.Sub = b.forEach(a, a.Sub)
 		b.prepareReruns(a.Sub)
 	}
@@ -65,6 +69,8 @@ func (b *binder) forEach(a *operators.Apply, n operators.Node) operators.Node {
 	case *operators.AsOfJoin:
 		n.Equal = append(n.Equal, b.bothSides(a, &n.Left, &n.Right)...)
 		return n
+	case *operators.Shared: // It belongs to a subquery further out, which has one row at a time.
+		return &operators.Join{Inputs: []operators.Node{n, a.Domain}}
 	case *operators.GapFill:
 		eval.FailAs("0A000", "%s cannot be part of a query that references columns of an outer query", gapfillName)
 	case *operators.Group:
@@ -91,7 +97,7 @@ func (b *binder) forEach(a *operators.Apply, n operators.Node) operators.Node {
 
 // repeatVolatile keeps the outer rows from sharing a volatile part of a subquery that does not depend on them.
 func repeatVolatile(a *operators.Apply, part operators.Node) {
-	if a.Runs == operators.PerRow && isVolatile(part) {
+	if a.Runs == operators.PerRow && variesByRow(part) {
 		a.Runs = operators.InTurn
 	}
 }

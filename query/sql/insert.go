@@ -263,6 +263,7 @@ func (b *writeBinder) conflict() {
 		}
 	}
 	k := b.newBlock(relation{b.input, fields}, b.with)
+	k.defersErrors = true
 	b.assign(k, keys)
 	if b.st.Where != nil {
 		b.w.Where = append(b.w.Where, k.as(b.st.Where, boolean))
@@ -280,7 +281,7 @@ func (b *writeBinder) conflict() {
 }
 
 // divideSubqueries adds the subqueries of DO UPDATE to the input, except for those that have to wait for the existing row.
-// top is the last of them.
+// Those with side effects also wait if they can. top is the last of them.
 func (b *writeBinder) divideSubqueries(top operators.Node) {
 	var steps []operators.Node
 	for n := top; n != b.input; n = *n.Shape().Inputs[0] {
@@ -288,9 +289,12 @@ func (b *writeBinder) divideSubqueries(top operators.Node) {
 	}
 	row, unknown := &operators.Given{Name: "Existing row"}, eval.ColumnsOf(b.w.Current...)
 	late := operators.Node(row)
+	cannotWait := func(n operators.Node) bool { return !b.canWait(n.Shape().Aside) }
+	acts := func(n operators.Node) bool { return reachesEffects(n.Shape().Aside) }
+	allWait := slices.ContainsFunc(steps, acts) && !slices.ContainsFunc(steps, cannotWait)
 	for _, n := range slices.Backward(steps) {
 		shape := n.Shape()
-		if shape.Uses().And(unknown).Empty() {
+		if !allWait && shape.Uses().And(unknown).Empty() {
 			*shape.Inputs[0], b.input = b.input, n
 			continue
 		}
@@ -298,12 +302,25 @@ func (b *writeBinder) divideSubqueries(top operators.Node) {
 		b.w.Existing, b.w.Subqueries = row, late
 	}
 	row.Columns = operators.Outputs(b.input).Or(eval.ColumnsOf(b.w.Current...))
-	visitUpwards(late, map[operators.Node]bool{}, func(n operators.Node) {
-		switch n.(type) {
+	if !b.canWait(late) {
+		eval.Fail(sqlstate.WithHint(sqlstate.Errorf(sqlstate.FeatureNotSupported,
+			"a subquery in ON CONFLICT DO UPDATE cannot both read a table and refer to the existing row, "+
+				"nor can such a subquery read a volatile query that several rows share"),
+			"Refer to the columns of the conflict target as excluded.column."))
+	}
+}
+
+// canWait reports whether a tree can run while a row is decided. It then has no tables, and shares no results with the
+// rest of the statement.
+func (b *writeBinder) canWait(tree operators.Node) bool {
+	can := true
+	visitUpwards(tree, map[operators.Node]bool{}, func(n operators.Node) {
+		switch n := n.(type) {
 		case *Scan, *Write:
-			eval.Fail(sqlstate.WithHint(sqlstate.Errorf(sqlstate.FeatureNotSupported,
-				"a subquery in ON CONFLICT DO UPDATE cannot both read a table and refer to the existing row"),
-				"Refer to the columns of the conflict target as excluded.column."))
+			can = false
+		case *operators.Shared:
+			can = can && (n.Per != nil || n.Name == "" && len(b.st.Values) == 1 || !isVolatile(n.Input))
 		}
 	})
+	return can
 }

@@ -13,7 +13,7 @@ func dependsOn(side, other operators.Node) bool {
 // lateral joins each row of left with the rows that right has for it. explicit is false if only the condition of
 // the join depends on left. The volatile functions of right then don't run for each row.
 func (b *binder) lateral(left, right operators.Node, outer, explicit bool) operators.Node {
-	if start := rowSource(&right); start != nil && !outer {
+	if start := rowSource(&right); start != nil && !outer && b.perRowIn(right) == nil {
 		*start = left
 		return right
 	}

@@ -47,7 +47,9 @@ func (b *binder) query(q *syntax.Query, s *scope) (r relation) {
 	if q.Limit != nil && len(scans) == 1 && plan.SharesTokens(scans[0].Table) && sel.Where != nil && sel.Where.Has(isTokenCall) {
 		b.Cautions.Caution(plan.TokenPagingWarning(scans[0].Table))
 	}
-	return b.lock(b.selection(q, sel, r, s), q.Locks, scans)
+	r = b.lock(b.selection(q, sel, r, s), q.Locks, scans)
+	b.closeDefinitions(s.with[len(s.with)-len(q.With):], &r.node)
+	return r
 }
 
 func isTokenCall(e *syntax.Expr) bool { return e.Kind == syntax.Call && e.Text == "token" }
@@ -57,7 +59,7 @@ func (b *binder) define(f *syntax.From, recursive bool, s *scope) *definition {
 	if f.Write != nil {
 		return b.defineWrite(f, s)
 	}
-	return b.share(f, true, func() relation {
+	d := b.share(f, true, func() relation {
 		defer func(before *syntax.From) { b.defines = before }(b.defines)
 		b.defines = f
 		if q := f.Query; recursive && q.Op == "union" && q.With == nil && q.Order == nil && q.Limit == nil && q.Offset == nil {
@@ -65,6 +67,11 @@ func (b *binder) define(f *syntax.From, recursive bool, s *scope) *definition {
 		}
 		return b.query(f.Query, s)
 	})
+	if d.again != nil && isVolatile(d.node) {
+		shared := &operators.Shared{Name: f.Alias, Input: d.node, Columns: eval.ColumnsOf(d.exprs()...), Outer: free(d.node)}
+		d.node, d.again = shared, nil
+	}
+	return d
 }
 
 // rereadable binds a subquery for one reader or for several.

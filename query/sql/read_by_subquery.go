@@ -40,7 +40,7 @@ func (c lateCondition) sink(n operators.Node) {
 	switch n := n.(type) {
 	case *operators.Apply:
 		if c.Columns().Has(n.As.Index) {
-			if !hasOneResult(n) {
+			if !hasOneResult(n) || n.When != nil && reachesEffects(n.Sub) {
 				return
 			}
 			if n.Test == "=" {
@@ -157,22 +157,29 @@ func (s *Scan) RunSubqueries(x *eval.Run) (where []*eval.Expr) {
 	return where
 }
 
-// isAboutValues reports whether an error is a cardinality violation or a data exception.
+// isAboutValues reports whether an error is a cardinality violation, a data exception, or a value that names nothing.
 func isAboutValues(err error) bool {
 	state := sqlstate.Of(err)
-	return strings.HasPrefix(state, "21") || strings.HasPrefix(state, "22")
+	return strings.HasPrefix(state, "21") || strings.HasPrefix(state, "22") || strings.HasPrefix(state, "42")
 }
 
 // resolve returns nil if a subquery has too many rows.
 func (c lateCondition) resolve(x *eval.Run) (_ *eval.Expr, err error) {
 	defer eval.Catch(&err)
 	results, known := &eval.Batch{N: 1}, c.results()
-	for _, a := range c.subqueries {
-		v := resultOf(x, a)
+	var values eval.Set // the results so far that are not lists
+	for _, a := range slices.Backward(c.subqueries) {
+		v, single := eval.Nulls(a.As.Type, 1), a.Test == operators.Single
+		skipped := single && a.When != nil && a.When.Columns().In(values) && len(x.Passing([]*eval.Expr{a.When}, results)) == 0
+		if !skipped {
+			v = resultOf(x, a)
+		}
 		if v == nil {
 			return nil, nil
 		}
-		results.Put(a.As.Index, v)
+		if results.Put(a.As.Index, v); single {
+			values = values.Or(a.As.Columns())
+		}
 	}
 	var fold func(*eval.Expr) *eval.Expr
 	fold = func(e *eval.Expr) *eval.Expr {

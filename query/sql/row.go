@@ -210,6 +210,12 @@ func (k *block) rowSubquery(e *syntax.Expr, onlyTrue bool) *eval.Expr {
 		}
 	}
 	query := k.rereadable(&syntax.From{Query: e.Query}, k.scope, !onlyTrue)
+	if !onlyTrue && query.again != nil && isVolatile(query.node) { // Each of the tests below would run it again.
+		r := k.read(query)
+		k.at = e.At
+		sub, holds := k.computed(r.node, k.compareRows(e.Text, left, r.exprs()))
+		return k.ask(&operators.Apply{Sub: sub, Test: "=", Left: constant(boolean, "true"), Value: holds}, boolean)
+	}
 	exists := func(where func(right []*eval.Expr) *eval.Expr) *eval.Expr {
 		r := k.read(query)
 		k.at = e.At

@@ -27,6 +27,7 @@ type block struct {
 	guard        *guard // nil outside of conditional expressions
 	inOuterJoin  bool   // the block is its ON
 	unguarded    bool   // its subqueries run for all rows, as those of a FULL JOIN must
+	defersErrors bool   // a subquery fails only when its answer is used
 	hasGroupBy   bool
 	groupings    []groupingCall
 	groupedParts map[string]*eval.Expr // see bindGroupedParts

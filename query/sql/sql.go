@@ -115,6 +115,7 @@ type binder struct {
 	markers []*eval.Expr
 	loose   map[*eval.Expr]bool // texts, NULLs and markers, which take the type that their place asks for
 	readers map[*operators.Shared]int
+	perRow  []*operators.Shared // see closeDefinitions
 	parts   int
 	defines *syntax.From  // the innermost definition of WITH that is being bound
 	written *schema.Table // by the write that is being bound

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"strings"
 
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -78,8 +80,29 @@ func (k *block) ask(a *operators.Apply, t *types.Type) *eval.Expr {
 	if g := k.guard; g != nil && g.clause == k.clause && g.holds != nil && !g.holds.Volatile() && !k.unguarded {
 		a.When = g.holds
 	}
-	k.add(k.apply(a))
+	if k.add(k.apply(a)); k.defersErrors {
+		return k.deferErrors(a)
+	}
 	return a.As
+}
+
+// deferErrors returns the answer of a subquery as an expression that fails in the subquery's place.
+func (k *block) deferErrors(a *operators.Apply) *eval.Expr {
+	failure := k.column("error", text)
+	a.Deferral = &operators.Deferral{As: failure, Encode: func(err error) []byte {
+		if !isAboutValues(err) {
+			eval.Fail(err)
+		}
+		return []byte(sqlstate.Of(err) + " " + err.Error())
+	}}
+	raise := eval.RowFunction("raise", a.As.Type, 1, func(_ *eval.Run, args []*eval.Vector, i int) any {
+		state, message, _ := strings.Cut(args[0].S[i], " ")
+		eval.FailAs(state, "%s", message)
+		return nil
+	}, failure)
+	answer := eval.Form(eval.OpCase, a.As.Type, eval.IsNull(failure), a.As, raise)
+	answer.Reported, answer.Declared = a.As.Reported, a.As.Declared
+	return answer
 }
 
 // add puts a step on top of the rows, or of the groups, whichever the clause is about.

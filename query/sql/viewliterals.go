@@ -20,7 +20,7 @@ func (b *binder) withOffsets(st *syntax.Statement) *syntax.Statement {
 	}
 	edits := map[int]nameUse{} // a literal may have been bound twice
 	for e, l := range trial.literals {
-		if l.Type == nil || !isInstant(l.Type) {
+		if l.Type == nil || !isInstant(l.Type) || e.Value.Null[0] {
 			continue
 		}
 		if fixed := b.withOffset(e.Value.S[0], l.Type); fixed != e.Value.S[0] {

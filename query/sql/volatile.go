@@ -9,10 +9,11 @@ import (
 
 // This file decides how often volatile functions and row locks act. DESIGN.md has the rules.
 
-// anyStep reports whether a test holds for an operator that runs whenever a tree does. A materialized query does not.
+// anyStep reports whether a test holds for an operator that runs whenever a tree does. The input of a materialized
+// query does not.
 func anyStep(n operators.Node, test func(operators.Node) bool) bool {
 	if _, shared := n.(*operators.Shared); shared || n == nil {
-		return false
+		return shared && test(n)
 	}
 	s := n.Shape()
 	return test(n) || anyStep(s.Aside, test) ||
@@ -37,7 +38,63 @@ func exprsOf(n operators.Node) []*eval.Expr {
 
 // isVolatile reports whether a tree calls a volatile function.
 func isVolatile(tree operators.Node) bool {
-	return anyStep(tree, func(n operators.Node) bool { return volatile(exprsOf(n)...) })
+	return anyStep(tree, func(n operators.Node) bool { return isCorrelatedWith(n) || volatile(exprsOf(n)...) })
+}
+
+func isCorrelatedWith(n operators.Node) bool {
+	shared, ok := n.(*operators.Shared)
+	return ok && (shared.Per != nil || !shared.Outer.Empty())
+}
+
+// variesByRow is isVolatile, except that outer rows may share a condition's reading of the clock.
+func variesByRow(tree operators.Node) bool {
+	return anyStep(tree, func(n operators.Node) bool {
+		if f, ok := n.(*operators.Filter); ok {
+			return !onlyClockVaries(f.Where)
+		}
+		return isCorrelatedWith(n) || volatile(exprsOf(n)...)
+	})
+}
+
+func onlyClockVaries(list []*eval.Expr) bool {
+	return !slices.ContainsFunc(list, func(e *eval.Expr) bool {
+		return e.Volatile() && e.Op != eval.OpClock && (!volatile(e.Args...) || !onlyClockVaries(e.Args))
+	})
+}
+
+// closeDefinitions ends the scope of some WITH queries. One that is correlated and volatile becomes part of the tree if
+// only the tree itself reads it, and only once. Otherwise it waits in perRow for the subquery around it.
+func (b *binder) closeDefinitions(list []*definition, tree *operators.Node) {
+	for _, d := range slices.Backward(list) {
+		shared, ok := d.node.(*operators.Shared)
+		if !ok || shared.Outer.Empty() {
+			continue
+		}
+		var inline func(at *operators.Node) bool
+		inline = func(at *operators.Node) bool {
+			if *at != d.node {
+				return slices.ContainsFunc((*at).Shape().Inputs, inline)
+			}
+			*at = shared.Input
+			return true
+		}
+		if b.readers[shared] != 1 || !inline(tree) {
+			b.perRow = append(b.perRow, b.materialized(d.relation))
+		}
+	}
+}
+
+// perRowIn returns the members of perRow that a tree reads and that are still correlated, each after those that it reads.
+func (b *binder) perRowIn(tree operators.Node) (list []*operators.Shared) {
+	if b.perRow == nil {
+		return nil
+	}
+	visitUpwards(tree, map[operators.Node]bool{}, func(n operators.Node) {
+		if shared, ok := n.(*operators.Shared); ok && shared.Per == nil && slices.Contains(b.perRow, shared) {
+			list = append(list, shared)
+		}
+	})
+	return list
 }
 
 // hasEffects reports whether a tree locks rows, or calls a function with side effects.
@@ -46,6 +103,16 @@ func hasEffects(tree operators.Node) bool {
 		_, locks := n.(*Lock)
 		return locks || eval.AnyEffects(exprsOf(n)...)
 	})
+}
+
+// reachesEffects is hasEffects with the materialized queries that a tree reads.
+func reachesEffects(tree operators.Node) bool {
+	found := hasEffects(tree)
+	visitUpwards(tree, map[operators.Node]bool{}, func(n operators.Node) {
+		shared, ok := n.(*operators.Shared)
+		found = found || ok && hasEffects(shared.Input)
+	})
+	return found
 }
 
 // isIndependent reports whether a tree reads neither columns of an outer query nor the rows of an outer recursion.

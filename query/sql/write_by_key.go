@@ -119,6 +119,9 @@ func (b *writeBinder) keyValue(x *eval.Expr, op string, c *schema.Column) *eval.
 // type is brought into the column's range, for which its relation becomes inclusive.
 func (b *writeBinder) keyOrNull(x *eval.Expr, v keyedValue, relation *cql.Relation) *eval.Expr {
 	t := ColumnType(v.column)
+	if of := declaredOf(b.t, v.column).Enum; of != nil && t.IsText() && b.isLiteral(x) {
+		rankIn(of, x.Value.S[0])
+	}
 	if !b.loose[x] && eval.Widens(x.Type, bigint) && eval.Widens(t, bigint) && !eval.Widens(x.Type, t) {
 		if isRange(v.op) {
 			relation.Op = cqlOperators[v.op[:1]+"="]

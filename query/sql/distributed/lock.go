@@ -81,9 +81,9 @@ func (r *locking) widened(most, wanted int) int {
 }
 
 // Passed implements sql.Locker.
-func (q *query) Passed(l *sql.Lock) map[string]bool {
+func (q *query) Passed(l *sql.Lock) map[string][]byte {
 	stored, _ := q.passed.Load(l)
-	rows, _ := stored.(map[string]bool)
+	rows, _ := stored.(map[string][]byte)
 	return rows
 }
 
@@ -140,14 +140,25 @@ func (q *query) mayLock(x *eval.Run, l *sql.Lock, need eval.Set) bool {
 
 // findCandidates returns the keys of the first rows of the input, in their order, and whether it may have more rows.
 func (q *query) findCandidates(x *eval.Run, l *sql.Lock, most int, memory *eval.Account) (list []candidate, more bool) {
-	var passed map[string]bool
-	for b := range operators.RowsOf(x, l.Candidates(), eval.ColumnsOf(append(slices.Concat(l.Checked...), l.Key...)...)) {
-		for condition, columns := range l.Checked {
-			values := columnsOf(b, columns)
+	var passed map[string][]byte
+	var ambiguous []string // Equal rows of a join have different results, which they must not come to share.
+	need := eval.ColumnsOf(l.Key...)
+	for _, check := range l.Checked {
+		need = need.Or(eval.ColumnsOf(check.Row...)).Or(eval.ColumnsOf(check.Result))
+	}
+	for b := range operators.RowsOf(x, l.Candidates(), need) {
+		for number, check := range l.Checked {
+			values := columnsOf(b, check.Row)
 			for i := range b.N {
-				row := sql.CheckedRow(condition, values, i)
-				put(&passed, row, true)
-				memory.Grow(candidateBytes/2 + len(row))
+				row, result := sql.CheckedRow(number, values, i), []byte(nil)
+				if check.Result != nil {
+					result = valuesAt([]*eval.Vector{b.Cols[check.Result.Index]}, i)[0]
+				}
+				if other, ok := passed[row]; ok && !slices.Equal(other, result) {
+					ambiguous = append(ambiguous, row)
+				}
+				put(&passed, row, result)
+				memory.Grow(candidateBytes/2 + len(row) + len(result))
 			}
 		}
 		for _, c := range keysOf(l.Scan.Table, columnsOf(b, l.Key)) {
@@ -157,6 +168,9 @@ func (q *query) findCandidates(x *eval.Run, l *sql.Lock, most int, memory *eval.
 		if len(list) >= most {
 			break
 		}
+	}
+	for _, row := range ambiguous {
+		delete(passed, row)
 	}
 	if passed != nil {
 		q.passed.Store(l, passed)

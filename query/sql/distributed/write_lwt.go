@@ -30,8 +30,8 @@ var maxTransactions = sizes.Vary[uint64]("distributed.maxTransactions", maxLanes
 // change runs a transaction for each row, and returns the needed columns of those that it wrote, in their order. Rows
 // with one key are written one after the other.
 func (q *query) change(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set) *eval.Batch {
-	if q.canBatch(w, rows) {
-		return q.changeInBatches(x, w, rows, need)
+	if batch := (batchedChange{q, w, rows}); batch.possible() {
+		return batch.run(x, need)
 	}
 	defer activity.ProgressOf(x.Ctx).Add(rows.N)
 	lanes, serial := q.lanesOf(w, rows)
@@ -251,6 +251,11 @@ func (c *rowChange) Decide(current *plan.Row, exists bool) (b exec.Bound, err er
 		eval.FailAs("21000", "ON CONFLICT DO UPDATE cannot affect a row a second time: another part of the statement has written it")
 	}
 	row := c.rowOf(current)
+	if c.effects != nil && (c.Subqueries != nil || eval.AnyEffects(c.Where...) || eval.AnyEffects(c.Recheck...) ||
+		s != nil && eval.AnyEffects(s.Values...) || eval.AnyEffects(c.NewKey...)) {
+		c.effects <- struct{}{}
+		defer func() { <-c.effects }()
+	}
 	if exists && c.Subqueries != nil {
 		row = c.Existing.Through(c.x, row, c.Subqueries, c.Uses)[0]
 	}
@@ -258,10 +263,6 @@ func (c *rowChange) Decide(current *plan.Row, exists bool) (b exec.Bound, err er
 		return b, nil
 	}
 	b.Plan = s.Plan
-	if c.effects != nil && (eval.AnyEffects(s.Values...) || eval.AnyEffects(c.NewKey...)) {
-		c.effects <- struct{}{}
-		defer func() { <-c.effects }()
-	}
 	if exists && c.NewKey != nil {
 		b.NewKey = c.newKey(row, current)
 	}

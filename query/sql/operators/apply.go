@@ -70,13 +70,19 @@ type Apply struct {
 	Domain *Given       // their distinct values, and Number; nil without any
 	Number *eval.Expr
 	Runs   Runs
+
+	Deferral *Deferral // nil: an error of the subquery ends the run
 }
 
 // Shape implements Node.
 func (p *Apply) Shape() Shape {
+	makes := p.As.Columns()
+	if p.Deferral != nil {
+		makes = makes.Or(p.Deferral.As.Columns())
+	}
 	return Shape{Name: "Subquery (" + p.Test + ")", Inputs: []*Node{&p.Input}, Aside: p.Sub,
 		Exprs: append([]*eval.Expr{p.Left}, p.Outer...),
-		Reads: eval.ColumnsOf(p.When), Makes: p.As.Columns()}
+		Reads: eval.ColumnsOf(p.When), Makes: makes}
 }
 
 func (p *Apply) wanted() eval.Set { return eval.ColumnsOf(p.Value, p.Number) }
@@ -86,6 +92,10 @@ func (p *Apply) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	a := eval.Account{Run: x}
 	defer a.Free()
 	input := RowsOf(x, p.Input, below(x, p, need))
+	if p.Deferral != nil {
+		p.deferring(x, input, need, yield)
+		return
+	}
 	if p.Domain == nil {
 		var all *answers
 		input(func(b *eval.Batch) bool {

@@ -118,15 +118,29 @@ type Shared struct {
 	Name    string
 	Input   Node
 	Columns eval.Set
+
+	// A correlated WITH query is the exception. It reads Outer until it is decorrelated. Then it reads the single row
+	// of Per, and is computed again for each such row.
+	Outer eval.Set
+	Per   *Given
 }
+
+// computedFor is the key of the row of Shared.Per for which the kept rows hold.
+type computedFor struct{ *Shared }
 
 // Shape implements Node.
 func (s *Shared) Shape() Shape {
-	return Shape{Name: "Materialize " + s.Name, Aside: s.Input, Makes: s.Columns}
+	return Shape{Name: "Materialize " + s.Name, Aside: s.Input, Reads: s.Outer, Makes: s.Columns}
 }
 
 // Rows implements Node.
 func (s *Shared) Rows(x *eval.Run, _ eval.Set, yield func(*eval.Batch) bool) {
+	if kept := keptBy(x); s.Per != nil && kept[computedFor{s}] != kept[s.Per] {
+		if kept[s] != nil {
+			kept[s].drop()
+		}
+		kept[s], kept[computedFor{s}] = nil, kept[s.Per]
+	}
 	if keptBy(x)[s] == nil {
 		keptBy(x)[s] = collect(x, rebatched(x, RowsOf(x, s.Input, s.Columns)))
 	}
