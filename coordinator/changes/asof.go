@@ -58,9 +58,34 @@ func historyAt(t *schema.Table, at, now int64) (schema.History, error) {
 
 // ReadAsOf is coordinator.Coordinator.Read for a table whose AsOf is set. It reads at QUORUM, whatever the request says.
 func (s *Service) ReadAsOf(ctx context.Context, r *coordinator.ReadRequest, done func(page []byte, err error)) {
+	// The caller applies only the missing values that the table still has.
+	now := r.Table.Missing()
+	if then := now.At(r.Table.AsOf); len(then.Columns) > len(now.Columns) && r.Table.VersionsFrom == 0 {
+		done = filling(then, done)
+	}
 	read := &startedRead{pastRead: pastRead{s: s}, ctx: ctx, request: *r, begun: time.Now(), done: done}
 	if !read.start() {
 		read.handOver()
+	}
+}
+
+// filling returns a function that gives the rows of a page their missing values, and passes it to done.
+func filling(missing schema.MissingValues, done func([]byte, error)) func([]byte, error) {
+	return func(page []byte, err error) {
+		if err != nil {
+			done(nil, err)
+			return
+		}
+		partitions, stop, err := row.PageMutations(0, page)
+		var w row.PageWriter
+		w.Reset(nil)
+		for _, p := range partitions {
+			w.Partition(p.Token, p.Key, p.Header)
+			for _, e := range p.Rows {
+				w.Row(e.Clustering, missing.Fill(e.Fragment))
+			}
+		}
+		done(w.Finish(stop), err)
 	}
 }
 

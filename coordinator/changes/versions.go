@@ -212,7 +212,7 @@ func (r *replay) look(at int64, change row.ChangeID) {
 	var live row.View
 	r.expiry = math.MaxInt64
 	missing := r.page.table.Missing()
-	if r.addLive(&b, missing.Fill(r.cells), at) {
+	if r.addLive(&b, missing.At(at).Fill(r.cells), at) {
 		r.addLive(&b, r.statics, at)
 		if spelling := r.cells.Spelling(); spelling != nil {
 			b.Add(row.SpellingCell(spelling, 0))

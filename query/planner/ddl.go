@@ -44,9 +44,6 @@ func (st *Statement) planDDL(asCQL func() (*plan.Plan, error)) (*plan.Plan, erro
 		return asSQL()
 	}
 	p, err := asCQL()
-	if err == nil && bad == nil && parsed.Refusal == nil && ddl.StoresMissing(p, s.Catalog) {
-		return asSQL()
-	}
 	if err == nil && inSchema && speaksSQL {
 		ddl.NoteCQLMeaning(p, s.Catalog)
 	}

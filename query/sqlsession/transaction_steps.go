@@ -59,6 +59,9 @@ func errRowsUnseen(p *plan.Plan) error {
 func (t *Transaction) changeCatalog(
 	ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params,
 ) (*exec.Result, error) {
+	if err := t.storeMissing(ctx, e, s, planned, p); err != nil {
+		return nil, err
+	}
 	before := e.Catalog()
 	var res *exec.Result
 	var altered []*schema.Table
@@ -75,6 +78,30 @@ func (t *Transaction) changeCatalog(
 		}
 	}
 	return res, err
+}
+
+// storeMissing writes the missing values that a change ends to the transaction's own rows, which the executor does not
+// see. The stored rows come first, so that they stay out of the buffer.
+func (t *Transaction) storeMissing(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) error {
+	ch, ok := planned.Body.(*plan.Change)
+	if !ok {
+		return nil
+	}
+	table, ok := e.Catalog().Table(ch.Keyspace, ch.Name)
+	if !ok || !table.Missing().Any() || !table.Missing().EndedBy(&ch.Change) || !t.buffer.PendingIn(table) {
+		return nil
+	}
+	x := e.Executor()
+	if stored, ok := x.Cluster().Catalog().TableByStorage(table.Storage); ok {
+		if err := x.Constraints(ctx, nil).StoreMissing(t.draft.Holding(stored), x.Cluster().AdmitPast); err != nil {
+			return err
+		}
+	}
+	view, err := t.viewOfStep(ctx, e, s, table, p)
+	if err != nil {
+		return err
+	}
+	return x.Within(view).Constraints(ctx, p).StoreMissing(table, view.AdmitPast)
 }
 
 // buildClaims fills a new unique index from the rows that the transaction sees.

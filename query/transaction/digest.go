@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -63,7 +64,7 @@ type rowDigest struct {
 func (val *validator) contentsOf(
 	table row.StorageID, page []byte, begun *row.Position, now int64, unknown row.ColumnID,
 ) (c contents, err error) {
-	missing := val.missingValues(table)
+	missing, references := val.missingValues(table), val.cluster.Catalog().Link(table) != nil
 	h := hasher{seed: val.seed, now: now, unknown: unknown, recent: (val.began - recentSeconds) * 1e6}
 	var statics digest // of the current partition
 	var r row.PageReader
@@ -75,8 +76,9 @@ func (val *validator) contentsOf(
 		case event == row.PageEnd:
 			c.stop = r.Stop().Clone()
 			return c, nil
+		case event == row.PageRow && references && constraints.IsBuiltEntry(r.Row):
 		case event == row.PageRow:
-			d := h.row(r.Key, r.Clustering, missing.Fill(r.Row))
+			d := h.row(r.Key, r.Clustering, asIfStored(missing, r.Row))
 			if d != (digest{}) {
 				c.rows = append(c.rows, rowDigest{r.Clustering, d})
 			}
@@ -105,6 +107,22 @@ func (val *validator) missingValues(table row.StorageID) (none schema.MissingVal
 		return t.Missing()
 	}
 	return none
+}
+
+// asIfStored returns a row with the cells that constraints.Checker.StoreMissing would give it, so that writing those
+// changes no digest.
+func asIfStored(missing schema.MissingValues, v row.View) row.View {
+	if !missing.Any() {
+		return v
+	}
+	x, cells := v.Index(), make([]row.Cell, 0, 4)
+	for _, c := range missing.Columns {
+		if cell, ok := missing.Cell(&x, c); ok {
+			cell.Timestamp = max(cell.Timestamp, c.Missing.Since)
+			cells = append(cells, cell)
+		}
+	}
+	return v.With(cells...)
 }
 
 // hasher makes the digests of one page.

@@ -34,6 +34,8 @@ type SQLChange struct {
 	Expects []EncodedChange `msgpack:",omitempty"`
 	// Touch gives an altered table a new epoch even if nothing else changes. From version 13 on.
 	Touch bool `msgpack:",omitempty"`
+
+	Stored *StoredValues `msgpack:",omitempty"` // from version 14 on
 }
 
 func (s *SQLChange) hasVersion12() bool {
@@ -73,8 +75,6 @@ type ColumnEdit struct {
 	Comment *string
 	NotNull *bool
 	SQLType *string `msgpack:",omitempty"` // from version 12 on
-	// DropMissing says that all rows store their values, so the column needs no missing value. From version 14 on.
-	DropMissing bool `msgpack:",omitempty"`
 }
 
 // SQL returns the change's SQLChange for writing, and adds one if there is none.
@@ -164,9 +164,6 @@ func (e *edit) alterDeclared(_ *Keyspace, t tableBuilder) error {
 func (edit *ColumnEdit) apply(c *Column) error {
 	if edit.Default != nil {
 		c.Default = *edit.Default
-	}
-	if edit.DropMissing {
-		c.Missing = nil
 	}
 	if edit.SQLType != nil {
 		c.SQLType = *edit.SQLType

@@ -231,6 +231,7 @@ func (e *edit) alterTable() (Target, error) {
 	}
 	t := tableBuilder{old.rebuilt(e.next.Epoch, func(*Column) {})}
 	t.Options.Extra = maps.Clone(t.Options.Extra)
+	t.endMissing(e.ch.sql().Stored)
 	steps := []func(*Keyspace, tableBuilder) error{e.alterCompact, e.alterRules, e.add, e.drop, e.rename, e.alterOptions, e.alterDeclared, e.expire}
 	for _, step := range append(steps, e.alterGlobal, e.alterTransactional, e.alterLog, e.alterItems, e.alterConstraints) {
 		if err := step(k, t); err != nil {

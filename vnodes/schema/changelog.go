@@ -42,6 +42,8 @@ type ChangeLog struct {
 	FormerNames []FormerName `msgpack:",omitempty"`
 	// KeyNames are set if events have whole rows: the names of the key columns when that began. From catalog version 13 on.
 	KeyNames []string `msgpack:",omitempty"`
+	// FormerMissing are the missing values that only the table's past still needs. From catalog version 15 on.
+	FormerMissing []FormerMissing `msgpack:",omitempty"`
 }
 
 // FormerName is a name under which consumers read a table before it was renamed. The field names are stored.
@@ -139,6 +141,7 @@ func (l *ChangeLog) tables(t *Table) []*Table {
 		grace := min(int64(t.Options.GCGraceSeconds)+2*l.Keep+logGCGrace, math.MaxInt32)
 		delayed.Options, delayed.servesWholeRows = TableOptions{GCGraceSeconds: int32(grace)}, l.WholeRows()
 		delayed.ReadBack = l.Keep
+		delayed.missing = t.Missing().At(0).Columns // A purge of the copy has to keep their NULLs.
 		list = append(list, t.sequenceTable(fmt.Sprint("$history", h.Changes), h.Changes), &delayed)
 	}
 	return list

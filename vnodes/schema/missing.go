@@ -164,8 +164,8 @@ func withMissing(columns []*Column) (list []*Column) {
 func (t tableBuilder) checkMissing() error {
 	for _, c := range withMissing(slices.Concat(t.PartitionKey, t.Clustering, t.Statics, t.Regulars)) {
 		if !t.Transactional() {
-			return invalid("Table '%s.%s' must be transactional while its rows don't store the default of column %s. To store it, "+
-				"run ALTER TABLE … SET (transactional_mode = 'off') in SQL, outside a transaction", t.Keyspace, t.Name, c.Name)
+			return invalid("Table '%s.%s' must be transactional while its rows don't store the default of column %s. "+
+				"If that column was just added, try again", t.Keyspace, t.Name, c.Name)
 		}
 		if !t.Missing().Allows(c, c.Missing.Value) {
 			return about(c.Name, invalid("Column %s cannot have this MISSING value", c.Name))
@@ -185,7 +185,7 @@ func (s *SQLChange) SetMissing(column string, m *Missing) {
 
 func (s *SQLChange) changesMissing() bool {
 	return s != nil && (slices.ContainsFunc(s.Columns, func(d ColumnDeclaration) bool { return d.Missing != nil }) ||
-		slices.ContainsFunc(s.Edits, func(e ColumnEdit) bool { return e.DropMissing }))
+		s.Stored != nil)
 }
 
 // storedMissing is a missing value in a catalog's bytes.

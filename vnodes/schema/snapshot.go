@@ -112,7 +112,7 @@ func (k *Keyspace) version() byte {
 func (t *Table) version() byte {
 	more, hasMore := t.more()
 	switch options := t.Options.Extra; {
-	case more.Missing != nil:
+	case more.Missing != nil, t.Log != nil && t.Log.FormerMissing != nil:
 		return missingValuesLayout
 	case more.hasVersion13(), t.Options.IsSequence(), hasAnyOption(bucketOptions, options):
 		return 13

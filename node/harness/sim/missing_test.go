@@ -67,3 +67,26 @@ func TestMissingValueInChangesAndHistory(t *testing.T) {
 		}
 	})
 }
+
+func TestHistoryKeepsAMissingValueThatHasEnded(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	tell(t, 1, 1<<20, func(s story) {
+		s.play(tableWithOldRows + "\nALTER TABLE app.t WITH " + wholeRows)
+		c := &consumer{s: s, table: "app.t", position: "snapshot"}
+		c.wantRowCopy(1, true)
+		s.play("SQL: ALTER TABLE app.t ADD d int DEFAULT 7")
+		c.wantRowCopy(1, false)
+		nulled := s.mistake("app.t", "UPDATE app.t SET d = null WHERE c = 1")
+		before := moment()
+		deleted := s.mistake("app.t", "DELETE FROM app.t WHERE c = 2")
+		s.play("ALTER TABLE app.t WITH transactional_mode = 'off'\nUPDATE app.t SET v = 0 WHERE c = 10")
+		c.wantRowCopy(1, false)
+		s.play("SELECT d FROM app.t AS OF SYSTEM TIME " + before + " WHERE c IN (1, 2, 3) => 7, 7, null")
+		s.play("SQL: SELECT sum(d) FROM app.t FOR SYSTEM_TIME AS OF " + before + " => 56")
+		s.play("SELECT d FROM app.t AS OF SYSTEM TIME " + moment() + " WHERE c IN (3, 10) => 7, null")
+		s.play("SQL: SELECT c, d FROM app.t FOR SYSTEM_TIME ALL WHERE c IN (1, 10) => 10|null, 1|7, 1|null")
+		s.undo("app.t", nulled)
+		s.undo("app.t", deleted)
+		s.play("SELECT d FROM app.t WHERE c IN (1, 2) => 7, 7")
+	})
+}

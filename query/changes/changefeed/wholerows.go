@@ -182,7 +182,7 @@ func liveCells(v row.View, now int64) row.View {
 // with an earlier layout may have it, and so gets its deletion.
 func (e *encoder) wholeRow(r *changes.RowImages) {
 	now, hidden := e.change.Time/1e6, e.unreadable
-	missing := e.table.Missing()
+	missing := e.table.Missing().At(e.change.Time)
 	was, is := liveCells(missing.Fill(r.Before.Cells), now), liveCells(missing.Fill(r.After.Cells), now)
 	if !e.earlierLayout {
 		was, is = hidden.Visible(was), hidden.Visible(is)
@@ -248,7 +248,7 @@ func (e *encoder) image(member string, r *changes.RowImages, image *changes.Imag
 		}
 		e.table.Respell(current.Clustering, image.Cells)
 	}
-	current.Cells.Reset(e.table.Missing().Fill(hidden.Visible(image.Cells)))
+	current.Cells.Reset(e.table.Missing().At(e.change.Time).Fill(hidden.Visible(image.Cells)))
 	current.Static.Reset(hidden.Visible(image.Statics))
 	e.buf = append(e.buf, '{')
 	for _, c := range e.table.Columns {

@@ -23,6 +23,7 @@ type undoneRow struct {
 	without       row.View // the merge of the steps that are not selected
 	current       row.View // the merge of all steps
 	before, after row.View // those two, right after the last selected step
+	first, last   int64    // the times of the first and the last selected step
 	touched       bool     // a step was selected
 	truncated     bool     // the table was truncated after that
 	refilled      bool     // a selected step was a TRUNCATE
@@ -63,6 +64,9 @@ func (u *undoneRow) take(step *changes.Step, s *selection) (err error) {
 	switch deletes := err == nil && (step.Truncates || fragment.Deletion() != row.NoDeletion); {
 	case err != nil:
 	case s.hasStep(step, deletes) && (s.trace == nil || s.trace(u, step, previous, deletes)):
+		if u.last = step.Time; !u.touched {
+			u.first = step.Time
+		}
 		u.before, u.after, u.touched, u.truncated = u.without, u.current, true, false
 		u.refilled = u.refilled || step.Truncates
 	case step.Truncates:
@@ -150,11 +154,13 @@ func sharesIndex(t *schema.Table, id row.ColumnID) bool {
 // decide works out what to write at a timestamp. Values that have expired by now do not come back.
 func (u *undoneRow) decide(access *Access, stamp, now int64) error {
 	t := access.Table
-	fill := t.Missing().Fill
-	if u.clustering == nil { // the row of static columns
-		fill = schema.MissingValues{}.Fill
+	cellsAt := func(v row.View, time int64) cells {
+		if u.clustering != nil { // The row of static columns has no missing values.
+			v = t.Missing().At(time).Fill(v)
+		}
+		return cellsOf(t, v, now)
 	}
-	before, after, current := cellsOf(t, fill(u.before), now), cellsOf(t, fill(u.after), now), cellsOf(t, fill(u.current), now)
+	before, after, current := cellsAt(u.before, u.first), cellsAt(u.after, u.last), cellsAt(u.current, stamp)
 	u.fragment, u.action, u.reason = nil, ActionSkip, ""
 	u.changed, u.skipped = map[row.ColumnID]bool{}, map[row.ColumnID]bool{}
 	var b row.Builder

@@ -65,7 +65,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	if err := checkSequenceOption(before, &ch); err != nil {
 		return nil, err
 	}
-	target, warning, err := r.x.changeSchema(r.ctx, &ch)
+	target, warning, err := r.storeAndChange(&ch)
 	if duplicate, ok := errors.AsType[*constraints.DuplicateError](err); ok {
 		return nil, r.constraints().BuildFailed(duplicate)
 	}

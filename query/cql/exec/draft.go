@@ -15,6 +15,10 @@ type Draft interface {
 	sequence.Draft
 	// ChangeSchema is like Cluster.ChangeSchema.
 	ChangeSchema(ctx context.Context, ch *schema.Change) (target schema.Target, warning string, err error)
+	// LockFor takes the locks that ChangeSchema would take.
+	LockFor(ctx context.Context, ch *schema.Change) error
+	// Holding returns a version of a table with which writes pass the draft's lock.
+	Holding(t *schema.Table) *schema.Table
 }
 
 // Drafting returns an executor like x that reads and changes the schema of a draft, or x itself for nil.

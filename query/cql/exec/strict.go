@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -160,36 +161,64 @@ func (s *step) deletesPartsOfRows() bool {
 // commitLargeDeletions commits steps that delete more rows than a round can read. It checks those rows beforehand, page
 // by page, and so cannot see a concurrent UPDATE.
 func (r *request) commitLargeDeletions(steps []step, bulk bool) error {
+	var stripping []*step
 	for i := range steps {
 		s := &steps[i]
 		if !s.deletesPartsOfRows() {
 			continue
 		}
-		r.beginEvaluation(s.own)
-		writes, err := r.build(nil, s, s.own, &txn.Contents{})
-		if err == nil && len(writes) > 0 {
-			notNull := constraints.NotNull{Catalog: r.x.Catalog(), Table: s.w.Table, Now: r.env.Now}
-			read := r.readRows(s.w.Table, s.partition)
-			read.Spec.Slices, read.Spec.RowLimit = s.deleted, checkedRows
-			err = r.eachPage(read, consistency.Quorum, func(page []byte, _ *txn.Contents) (bool, error) {
-				m := writes[0].Mutation
-				_, err := notNull.Check(page, &m)
-				if err == nil && len(m.Rows) > len(writes[0].Mutation.Rows) {
-					err = invalid("This DELETE with a timestamp removes parts of rows, and covers too many rows for one " +
-						"transaction: delete smaller ranges")
-				}
-				return true, err
-			})
-		}
-		if err != nil {
+		strips := false
+		if err := r.checkDeletion(s, func(coordinator.Write) error { strips = true; return nil }); err != nil {
 			return err
 		}
-		s.checked = true
+		if s.checked = true; strips {
+			stripping = append(stripping, s)
+		}
+	}
+	for _, s := range stripping { // Nothing is written until all rows have passed.
+		if err := r.checkDeletion(s, r.commitInParts); err != nil {
+			return err
+		}
 	}
 	err := r.commitSteps(steps, bulk)
 	r.caution("This DELETE with a timestamp covers too many rows to check them atomically. " +
 		"A row that was updated while it ran may have lost the values of its NOT NULL columns")
 	return err
+}
+
+// checkDeletion checks the rows that a step leaves. For each page, it calls unset with the write that keeps a column's
+// missing value from the rows that lose their own, if there are any.
+func (r *request) checkDeletion(s *step, unset func(coordinator.Write) error) error {
+	r.beginEvaluation(s.own)
+	writes, err := r.build(nil, s, s.own, &txn.Contents{})
+	if err != nil || len(writes) == 0 {
+		return err
+	}
+	notNull := constraints.NotNull{Catalog: r.x.Catalog(), Table: s.w.Table, Now: r.env.Now}
+	read := r.readRows(s.w.Table, s.partition)
+	read.Spec.Slices, read.Spec.RowLimit = s.deleted, checkedRows
+	return r.eachPage(read, consistency.Quorum, func(page []byte, _ *txn.Contents) (bool, error) {
+		w := writes[0]
+		if _, err := notNull.Check(page, &w.Mutation); err != nil || len(w.Mutation.Rows) == len(writes[0].Mutation.Rows) {
+			return true, err
+		}
+		w.Mutation.Header = nil
+		return true, unset(w)
+	})
+}
+
+// commitInParts commits the rows of a write in as many rounds as their size requires.
+func (r *request) commitInParts(w coordinator.Write) error {
+	rows, err := w.Mutation.Rows, r.commit(&Txn{Writes: []coordinator.Write{w}})
+	if len(rows) < 2 || sqlstate.Of(err) != sqlstate.ProgramLimitExceeded {
+		return err
+	}
+	for w.Mutation.Rows = range slices.Chunk(rows, (len(rows)+1)/2) {
+		if err := r.commitInParts(w); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkedRows bounds the rows in a page of commitLargeDeletions.

@@ -2,12 +2,10 @@ package ddl
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -111,39 +109,6 @@ func (d columnDefault) inSession(e *syntax.Expr) (value []byte, err error) {
 		return nil
 	})
 	return value, err
-}
-
-// StoresMissing reports whether a plan makes a table with missing values plain, which only a script can do.
-func StoresMissing(p *plan.Plan, catalog *schema.Catalog) bool {
-	ch, ok := p.Body.(*plan.Change)
-	if !ok || ch.Op != schema.AlterTable || !strings.EqualFold(ch.Options[schema.OptionTransactionalMode], schema.ModeOff) {
-		return false
-	}
-	t, ok := catalog.Table(ch.Keyspace, ch.Name)
-	return ok && t.Missing().Any()
-}
-
-// storeMissing adds the steps that write a table's missing values to its rows. Other writers may go on, because no write
-// gives a row a missing value.
-func (s *script) storeMissing(t *schema.Table) error {
-	needs := []schema.Permissions{schema.MaySelect, schema.MayModify}
-	var set []string
-	var change schema.SQLChange
-	for _, c := range t.Missing().Columns {
-		if c.Mask != nil {
-			needs = append(needs, schema.MayUnmask)
-		}
-		set = append(set, quote(c.Name)+" = "+quote(c.Name))
-		change.Edits = append(change.Edits, schema.ColumnEdit{Column: c.Name, Type: c.Type.String(), DropMissing: true})
-	}
-	if err := s.need(t, needs...); err != nil {
-		return err
-	}
-	s.addWork(func() error {
-		_, err := s.rows.count(fmt.Sprintf("UPDATE %s SET %s", nameOf(t), strings.Join(set, ", ")), consistency.Quorum)
-		return err
-	})
-	return s.add(sqlPlan(t, change))
 }
 
 func setsOptions(a syntax.Action) bool {

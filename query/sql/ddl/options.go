@@ -75,11 +75,6 @@ func (s *script) setOptions(t *schema.Table, with cql.With) error {
 	if len(p.Body.(*plan.Change).Options) == 0 { // they are all ignored
 		return nil
 	}
-	if StoresMissing(p, s.schema.Catalog) {
-		if err := s.storeMissing(t); err != nil {
-			return err
-		}
-	}
 	return s.add(p)
 }
 

@@ -207,6 +207,9 @@ func applied(catalog *schema.Catalog, planned *plan.Change) (*schema.Catalog, er
 	if planned.AssignID {
 		binary.BigEndian.PutUint64(change.ID[8:], catalog.Epoch+1) // unlike any UUID that a node gives
 	}
+	if t, ok := catalog.Table(change.Keyspace, change.Name); ok && t.Missing().EndedBy(&change) {
+		change = change.WithStored(t, 0) // as running the plan does
+	}
 	next, _, err := catalog.Apply(&change, catalog.Epoch+1)
 	return next, err
 }

@@ -160,9 +160,12 @@ func TestLargeDeleteWithATimestamp(t *testing.T) {
 			types.AppendInt32(nil, i), make([]byte, 1<<20))
 	}
 	c.cql("UPDATE t USING TIMESTAMP 7 SET n = 1 WHERE k = 1 AND c = 19", "ok")
+	c.script("ALTER TABLE t ADD d int DEFAULT 7")
+	c.cql("UPDATE t USING TIMESTAMP 5 SET d = 1 WHERE k = 1 AND c = 0", "ok")
+	c.cql("UPDATE t USING TIMESTAMP 7 SET v = 0x01 WHERE k = 1 AND c = 0", "ok")
 	c.cql("DELETE FROM t USING TIMESTAMP 6 WHERE k = 1", notNull)
 	c.cql("DELETE FROM t USING TIMESTAMP 6 WHERE k = 1 AND c < 19", "ok .*too many rows.*")
-	c.cql("SELECT count(*) FROM t WHERE k = 1", "1")
+	c.want("SELECT string_agg(c || '=' || coalesce(d::text, ''), ' ' ORDER BY c) FROM t", "0= 19=7")
 }
 
 func TestCQLStoresOneZeroInADatabase(t *testing.T) {
