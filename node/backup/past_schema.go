@@ -27,10 +27,13 @@ func tableWithID(c *schema.Catalog, id [16]byte) *schema.Table {
 	return nil
 }
 
-// withDroppedColumns returns a copy of a table with the columns that it had at the time, and has lost since.
+// withDroppedColumns returns a copy of a table with the columns and missing values that it has lost since the time.
 func (p *pastState) withDroppedColumns(seen *schema.Table, schemas []schemaAt) *schema.Table {
 	t := *seen
 	t.Statics, t.Regulars, t.Dropped = slices.Clone(t.Statics), slices.Clone(t.Regulars), slices.Clone(t.Dropped)
+	for _, then := range seen.Missing().At(p.at).Columns {
+		t.Regulars[slices.IndexFunc(t.Regulars, func(c *schema.Column) bool { return c.ID == then.ID })] = then
+	}
 	for i := len(schemas) - 1; i > 0; i-- {
 		if schemas[i].catalog == schemas[i-1].catalog {
 			continue

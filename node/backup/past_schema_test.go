@@ -44,6 +44,29 @@ func TestRestoreBetweenSchemaChanges(t *testing.T) {
 	}
 }
 
+func TestReplayIntoATableWithoutTheMissingValue(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	t.Parallel()
+	c, d := startCluster(t), Destination{destination.Folder(t.TempDir())}
+	c.exec("CREATE SCHEMA ks", "CREATE TABLE ks.t (k int PRIMARY KEY, v int)", "INSERT INTO ks.t (k) VALUES (1)",
+		"INSERT INTO ks.t (k) VALUES (2)", "ALTER TABLE ks.t ADD COLUMN d int DEFAULT 7", "ALTER TABLE ks.t"+withLog,
+		"UPDATE ks.t USING TIMESTAMP 5 SET d = 1 WHERE k = 2")
+	_, err := d.Take(t.Context(), c.remote(), TakeOptions{})
+	must(t, err)
+	c.exec("UPDATE ks.t USING TTL 1000 SET v = 1 WHERE k IN (1, 2, 3)")
+	at, want := nowText(), c.values("ks.t")
+	for _, mode := range []string{"full", "off"} {
+		c.exec("ALTER TABLE ks.t WITH transactional_mode = '" + mode + "'")
+		c.archive(d)
+		_, err = c.restoreTo(d, at, "past_"+mode)
+		must(t, err)
+		if got := c.values("past_" + mode + ".t"); !slices.Equal(got, want) {
+			t.Errorf("before %s, the values are %q, want %q", mode, got, want)
+		}
+		at = nowText()
+	}
+}
+
 func TestRenamedTableIsNotTakenForAnother(t *testing.T) {
 	old := &schema.Table{Keyspace: "ks", Name: "t", ID: [16]byte{1}}
 	copied := &schema.Table{Keyspace: "ks", Name: "t_new", ID: [16]byte{2}}

@@ -445,7 +445,8 @@ func (k *keyspacePlanner) createTable(from *schema.Table, withMasks bool) error 
 		if !withMasks {
 			c.Mask = nil
 		}
-		if from.LogsWritesOnly() && !k.unlogged { // the new log has to have the values, so the rows get them
+		// The rows get the values if the new log has to have them, or if the table became plain after the restored time.
+		if from.LogsWritesOnly() && !k.unlogged || !from.Missing().Allows(c, c.MissingValue()) {
 			c.Missing = nil
 		}
 	}
@@ -464,6 +465,7 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 		return err
 	}
 	to.setLayout(columns, from.Ordered)
+	to.needsWholeRows = lacksMissing(live, columns)
 	k.noteExpiry(from, live)
 	for _, d := range from.Dropped {
 		if _, added := from.ColumnByID(d.ID); d.ID != 0 && !added {

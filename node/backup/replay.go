@@ -72,6 +72,8 @@ func (r *restoring) replayTable(ctx context.Context, t *schema.Table, writers *e
 		post := func() error { return to.post(ctx, r.node, "", slices.Concat(to.layout, page), nil) }
 		switch {
 		case err != nil || len(waiting) == 0:
+		case to.needsWholeRows:
+			err = r.whole.add(t, page)
 		case t.Has(schema.TraitItems): // a stream must get an item's versions in order
 			err = post()
 		default:

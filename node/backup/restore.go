@@ -55,6 +55,8 @@ type restoring struct {
 	counts  map[*schema.Table]RowCounts // nil if the rows could not be counted
 	missing []string                    // see Summary
 	gaveUp  bool                        // see giveUp
+
+	whole wholeRows // open during fill
 }
 
 func (r *restoring) run(ctx context.Context, asked request) error {
@@ -117,12 +119,19 @@ func (r *restoring) run(ctx context.Context, asked request) error {
 }
 
 // fill writes the backup's rows, and the changes up to the time.
-func (r *restoring) fill(ctx context.Context, counter *rowCounter) error {
+func (r *restoring) fill(ctx context.Context, counter *rowCounter) (err error) {
+	if r.whole, err = r.openWholeRows(); err != nil {
+		return err
+	}
+	defer r.whole.close()
 	r.splitAhead(ctx)
-	err := r.writeAll(ctx, counter)
+	err = r.writeAll(ctx, counter)
 	r.missing = append(r.missing, r.atRisk...)
 	if err == nil && r.past != nil {
 		err = r.replay(ctx)
+	}
+	if err == nil {
+		err = r.sendWholeRows(ctx)
 	}
 	if err != nil && !isFinal(err) && !lacksRoute(err) { // not a refusal that a DROP or RENAME may have caused
 		return err
@@ -302,6 +311,9 @@ func (r *restoring) writeAll(ctx context.Context, counter *rowCounter) error {
 				return err
 			}
 		}
+		if r.targets[t].needsWholeRows {
+			return r.whole.add(t, page)
+		}
 		body := append(append((<-bodies)[:0], r.targets[t].layout...), page...)
 		writers.Go(func() error {
 			err := r.targets[t].post(ctx, r.node, "", body, nil)
@@ -324,6 +336,7 @@ type target struct {
 	incomplete     bool   // it is made by this restore, in this run or in one that was cut off
 	mayHide        bool   // it had rows or tombstones before this run
 	layout         []byte // the line that each page is sent behind
+	needsWholeRows bool   // see whole_rows.go
 
 	id          [16]byte      // see identity.go
 	definition  *schema.Table // that an incomplete table has at the end

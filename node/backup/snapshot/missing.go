@@ -38,8 +38,8 @@ func (l Layout) Filler(t *schema.Table, ids Renumbering) Filler {
 	return f
 }
 
-// Apply changes a sound mutation that has been renumbered. A fragment may be only a part of its row: a replica has
-// missed a write, or a change is replayed. So a value gets a timestamp below those of the column's own writes.
+// Apply changes a sound mutation that has been renumbered. If the backup's missing values are to be written, its rows
+// must be whole: the merge of all replicas and replayed changes.
 func (f Filler) Apply(m *row.Mutation) {
 	if len(f.columns) == 0 {
 		return
@@ -54,18 +54,14 @@ func (f Filler) Apply(m *row.Mutation) {
 		}
 		var cells []row.Cell
 		for id, missing := range f.columns {
-			if _, written := x.Find(id); written {
-				continue
-			}
-			if missing == nil {
+			switch {
+			case x.Has(id):
+			case missing == nil:
 				cells = append(cells, row.UnsetCell(id, last.Timestamp))
-				continue
+			default:
+				cells = append(cells, row.Cell{Column: id, Kind: row.Live, Timestamp: max(missing.Since, last.Timestamp),
+					Value: missing.Value, Expiry: last.Expiry, TTL: last.TTL})
 			}
-			cell := row.Cell{Column: id, Kind: row.Tombstone, Timestamp: max(min(missing.Since, last.Timestamp), deletion+1)}
-			if !x.Has(id) {
-				cell.Kind, cell.Value, cell.Expiry, cell.TTL = row.Live, missing.Value, last.Expiry, last.TTL
-			}
-			cells = append(cells, cell)
 		}
 		m.Rows[i].Fragment = row.View(e.Fragment).With(cells...)
 	}

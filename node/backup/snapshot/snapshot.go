@@ -66,6 +66,7 @@ var sameContentAs = map[byte]byte{18: 17}
 // state of a later version than their own.
 func encodeState(st *metalog.State) []byte {
 	recorded := *st
+	recorded.Catalog = ForCommands(st.Catalog)
 	if earlier, ok := sameContentAs[st.Version]; ok && !st.Catalog.HasMissingValues() {
 		recorded.Version = earlier
 	}

@@ -1,0 +1,26 @@
+package snapshot
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+func TestStateOmitsWhatOlderCommandsCannotDecode(t *testing.T) {
+	state := func(building bool, reserved ...schema.Layer) *metalog.State {
+		table := &schema.Table{Keyspace: "ks", Name: "t"}
+		table.Constraints.ForeignKeys = []*schema.ForeignKey{{Name: "f", Building: building}}
+		k := &schema.Keyspace{Name: "ks", Draft: &schema.Draft{Reserved: reserved}, Tables: schema.NewTableSet(table.Index())}
+		return &metalog.State{Catalog: &schema.Catalog{Keyspaces: map[string]*schema.Keyspace{"ks": k}}}
+	}
+	busy := state(true, schema.Layer{To: 1})
+	before := busy.Append(nil)
+	if got, want := encodeState(busy), state(false).Append(nil); !bytes.Equal(got, want) {
+		t.Errorf("the state is %q, want %q", got, want)
+	}
+	if !bytes.Equal(busy.Append(nil), before) {
+		t.Error("the node's own state has changed")
+	}
+}
