@@ -7,15 +7,9 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/txn"
-	"github.com/nodedb/nodedb/query/constraints"
-	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/exec"
-	"github.com/nodedb/nodedb/query/sql"
-	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
-	"github.com/nodedb/nodedb/vnodes/base/workers"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // This file keeps a statement that reads a few rows from involving all nodes.
@@ -26,6 +20,7 @@ var maxNarrowReads = sizes.Vary("distributed.maxNarrowReads", 64, 2)
 // pinning says what an attempt of a statement takes a snapshot of at once. The zero value says nothing.
 type pinning struct {
 	tables     bool
+	published  bool // that snapshot waits until large transactions are published
 	partitions []txn.TablePartition
 	avoided    int // how many attempts have failed, and were still not followed by a snapshot
 }
@@ -59,11 +54,14 @@ func (q *query) nextPinning(last pinning) pinning {
 	w := q.whole
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.snapshot != nil { // see preferPublished
+		return pinning{tables: true, published: true}
+	}
 	mayWait := func(p txn.TablePartition) bool { return w.hasReservedRows(p.Table) }
 	if w.narrow == nil && last.avoided < maxAvoided && slices.ContainsFunc(w.wanted, mayWait) {
 		return pinning{avoided: last.avoided + 1}
 	}
-	if w.narrow != nil || w.repeatable || w.wanted == nil || !q.isSpread(w.wanted[0].Table) {
+	if w.narrow != nil || w.repeatable || w.wanted == nil || slices.ContainsFunc(w.wanted, mayWait) || !q.isSpread(w.wanted[0].Table) {
 		return pinning{tables: true}
 	}
 	return pinning{partitions: w.wanted}
@@ -113,85 +111,6 @@ func (q *query) requireSnapshotOf(t *schema.Table, reads [][][]byte) {
 		}
 	}
 	q.requireSnapshot()
-}
-
-// claimsFor returns the table of claims in which a scan may look its rows up, or nil. The alternative is the unique
-// index's entries, which are on all nodes.
-func (q *query) claimsFor(node *sql.Scan, keys *sql.Keys) *schema.Table {
-	w, t := q.whole, node.Table
-	if keys.Claims == nil || w == nil || w.repeatable || q.private {
-		return nil
-	}
-	if !q.isSpread(t) && !w.hasReservedRows(t) { // The entries require a snapshot.
-		return nil
-	}
-	now, exists := w.Catalog().TableByStorage(t.Storage)
-	unaltered := exists && (now.Epoch == t.Epoch || w.hasReservedRows(t) && now.SameButForEpoch(t))
-	if !unaltered || now.Provisional || !coordinator.CanSnapshot(t) || w.isLockedByOther(t) ||
-		slices.ContainsFunc(q.Scans, func(s *sql.Scan) bool { return s.Number != node.Number && s.Table.Storage == t.Storage }) {
-		return nil
-	}
-	if claims, ok := w.Catalog().TableByStorage(keys.ClaimsIn); ok && coordinator.CanSnapshot(claims) {
-		return claims
-	}
-	return nil
-}
-
-// claimTasks returns the reads of the rows that some claims name. The scan's conditions drop a row that has lost its
-// value since. The reads bypass the statement's transaction, which has not written the table: it would remember them
-// as reads by key, and so have more conflicts than with an index.
-func (q *query) claimTasks(x *eval.Run, t, claims *schema.Table, keys [][]byte) (list []task, where sql.Restriction) {
-	w := q.whole
-	w.mu.Lock()
-	w.direct = append(w.direct, t.Storage, claims.Storage)
-	w.mu.Unlock()
-	var overlap workers.Overlap
-	var wave []claimPage
-	for i, key := range keys {
-		var read claimPage
-		x.Pace.Wait(func() {
-			if n := overlap.Next(len(keys) - i); n > 0 {
-				wave = q.readClaims(x.Ctx, &overlap, claims, keys[i:i+n])
-			}
-			if len(wave) > 0 {
-				read, wave = wave[0], wave[1:]
-			} else {
-				read = q.readClaim(x.Ctx, claims, key)
-			}
-		})
-		page, err := read.page, read.err
-		if eval.Check(context.Cause(x.Ctx)); err != nil {
-			q.requireSnapshot()
-		}
-		for _, holder := range eval.Must(constraints.ClaimedKeys(t, page)) {
-			listed := func(other task) bool { return slices.EqualFunc(other.key, holder, bytes.Equal) }
-			if !slices.ContainsFunc(list, listed) {
-				list = append(list, task{key: holder})
-			}
-		}
-	}
-	return list, sql.Restriction{Where: build.Equal(build.Names(t.Key())...)}
-}
-
-type claimPage struct {
-	page []byte
-	err  error
-}
-
-func (q *query) readClaim(ctx context.Context, claims *schema.Table, key []byte) claimPage {
-	spec := storage.ReadSpec{Storage: claims.Storage, Token: claims.Token(key), Key: key, Now: q.terms.Seconds}
-	r := &coordinator.ReadRequest{Level: q.terms.Level, Table: claims, Spec: spec}
-	page, err := coordinator.ReadAndWait(ctx, q.whole.Read, r)
-	return claimPage{page, err}
-}
-
-func (q *query) readClaims(ctx context.Context, overlap *workers.Overlap, claims *schema.Table, keys [][]byte) []claimPage {
-	wave := make([]claimPage, len(keys))
-	overlap.Go(len(keys), func(k int) int {
-		wave[k] = q.readClaim(ctx, claims, keys[k])
-		return len(wave[k].page)
-	})
-	return wave
 }
 
 // clusterOf returns where a table is read by key.

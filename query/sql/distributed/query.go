@@ -157,7 +157,7 @@ func (q *query) run(ctx context.Context, give func(columns ...*eval.Vector)) {
 	x, need := q.newRun(ctx), eval.ColumnsOf(q.Columns...)
 	defer x.Close()
 	defer x.Pace.End()
-	x.Alone = q.alone() && !q.Cluster.View().Catalog.AnyReservation() // Beside reserved rows, claimsFor applies too.
+	x.Alone = q.alone() && !q.Cluster.View().Catalog.AnyReservation() // Beside reserved rows, claimLookup applies too.
 	x.MaxCores, x.NewPace = q.workers.cores, func() eval.Pace { return newPace(sched.AsBulk(ctx)) }
 	rows := func() {
 		for b := range operators.RowsOf(x, q.Root, need) {

@@ -345,6 +345,7 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 	if keys := node.Keys(x); keys != nil && fault.KeyLookup.Take() {
 		return q.lookupTasks(x, node, keys)
 	}
+	q.preferPublished(node.Table)
 	if q.pinNextToo(); !q.exec.Guardrails().AllowFiltering {
 		eval.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
 			"restrict the partition key", node.Table.Name)
@@ -367,9 +368,9 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 
 // lookupTasks is tasks for reads by key or index.
 func (q *query) lookupTasks(x *eval.Run, node *sql.Scan, keys *sql.Keys) ([]task, sql.Restriction) {
-	if claims := q.claimsFor(node, keys); claims != nil {
+	if claims := newClaimLookup(q, node, keys); claims != nil {
 		if q.whole.snapshot == nil {
-			return q.claimTasks(x, node.Table, claims, keys.Claims)
+			return claims.tasks(x, keys.Claims)
 		}
 	} else if q.quiet.covers(keys) {
 		q.Pins.Store(true) // for a run that has no watch

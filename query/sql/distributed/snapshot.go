@@ -51,9 +51,12 @@ type wholeReads struct {
 	narrow *narrowSnapshot // or nil; only without snapshot
 	quiet  *quietWatch     // likewise
 
+	irrevocable atomic.Bool // it has a snapshot, and cannot start again
+	releaseRows func()      // of snapshot.Unpublished, or nil
+
 	mu        sync.Mutex
 	wanted    []txn.TablePartition // a snapshot of these would probably do for the next attempt
-	direct    []row.StorageID      // tables that are read past the statement's transaction: see claimTasks
+	direct    []row.StorageID      // tables that are read past the statement's transaction: see claimLookup
 	reads     []unpinnedRead
 	confirmed int // of reads
 }
@@ -61,7 +64,7 @@ type wholeReads struct {
 type unpinnedRead struct {
 	request coordinator.ReadRequest
 	page    []byte
-	// clearOf is the draft that had reserved rows of the table before the read, if the read meets none of them.
+	// clearOf is the draft that had reserved rows of the table before the read. The read meets none of them.
 	clearOf string
 }
 
@@ -92,6 +95,13 @@ func (w *wholeReads) giveUp() error {
 	return errNeedsSnapshot
 }
 
+// goOn says that the statement is about to return, lock or write rows. w may be nil.
+func (w *wholeReads) goOn() {
+	if w != nil {
+		w.irrevocable.Store(true)
+	}
+}
+
 // readWatched checks the watch before the operators get a page, so that a part of a transaction cannot make them fail.
 func (w *wholeReads) readWatched(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
 	w.inner.Read(ctx, r, func(page []byte, err error) {
@@ -112,10 +122,8 @@ func (w *wholeReads) readUnpinned(ctx context.Context, asked *coordinator.ReadRe
 	catalog := w.Catalog()
 	clearOf := catalog.ReservationOf(r.Table.Storage).Draft
 	if clearOf != "" && txn.CheckReserved(ctx, catalog, w.Cluster.Read, r.Table, &r.Spec) != nil {
-		if clearOf = ""; catalog.Publishing(r.Table.Storage) {
-			done(nil, w.giveUp())
-			return
-		}
+		done(nil, w.giveUp()) // Their publication may begin during the read.
+		return
 	}
 	r.Room, r.Spec.Count, r.Spec.Columns, r.Spec.Also = nil, false, nil, nil // so that two reads of the same rows are equal
 	w.clusterOf(r.Table).Read(ctx, &r, func(page []byte, err error) {
@@ -197,7 +205,7 @@ func (w *wholeReads) mayMeetLayers(read *unpinnedRead) bool {
 }
 
 // hasReservedRows reports whether a large transaction is committing some rows of a table. Statements then avoid a
-// snapshot, which may have to wait for all of those rows.
+// snapshot, which may have to load all of those rows.
 func (w *wholeReads) hasReservedRows(t *schema.Table) bool {
 	return w.Catalog().ReservationOf(t.Storage).Draft != ""
 }
@@ -251,16 +259,18 @@ func (q *query) readWhole(ctx context.Context, pins pinning) error {
 			taken = nil
 		}
 	}
-	if taken == nil && err == nil {
-		limited, cancel := q.withTimeout(ctx) // it waits for a large transaction that is committing
+	if taken != nil {
+		q.taken, q.whole.snapshot = taken, &coordinator.SnapshotRead{Snapshot: &taken.Snapshot, Fallback: q.fallback()}
+	} else if err == nil {
+		limited, cancel := q.withTimeout(ctx) // it may wait for a large transaction that is committing
 		defer cancel()
-		taken, err = node.TakeSnapshot(limited, txn.SnapshotRequest{Tables: tables})
+		err = q.takeSnapshot(limited, tables, pins.published || repeatable || others)
 	}
 	if err != nil {
 		return exec.WireError(err)
 	}
-	q.taken, q.whole.repeatable = taken, repeatable
-	q.whole.snapshot = &coordinator.SnapshotRead{Snapshot: &taken.Snapshot, Fallback: q.fallback()}
+	taken = q.taken
+	q.whole.irrevocable.Store(q.Effects || q.ReadsLate || locksInJoin)
 	q.terms.Snapshot = &snapshotTerms{taken.Snapshot, q.whole.snapshot.Fallback}
 	// The transaction decides about a table that is newer than its snapshot.
 	q.private = q.private || slices.ContainsFunc(tables, func(t *schema.Table) bool { return !taken.Covers(t) })
@@ -327,6 +337,7 @@ func (q *query) pinNextToo() {
 func (q *query) confirmReads(ctx context.Context) {
 	if q.whole != nil {
 		eval.Check(q.whole.confirm(ctx))
+		q.whole.goOn()
 	}
 	if q.whole != nil && q.whole.snapshot == nil {
 		eval.Check(q.checkRewritten())
@@ -343,7 +354,9 @@ func (q *query) takeWarnings() []string {
 
 func (q *query) releaseSnapshot() {
 	if q.taken != nil {
-		q.taken.Release()
+		if q.taken.Release(); q.whole.releaseRows != nil {
+			q.whole.releaseRows()
+		}
 		q.Pins.Store(q.neededPin.Load())
 	}
 }

@@ -7,13 +7,21 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
-// canBatch reports whether some rows are known to differ and to keep their keys, and are enough to change together.
-func (q *query) canBatch(w *sql.Write, rows pickedRows) bool {
-	return w.Kind != "INSERT" && w.NewKey == nil && q.writer.CanBatch(w.Table, rows.N)
+// batchedChange changes the rows of an UPDATE or DELETE many at a time.
+type batchedChange struct {
+	query *query
+	write *sql.Write
+	rows  pickedRows
 }
 
-// changeInBatches is change for such rows.
-func (q *query) changeInBatches(x *eval.Run, w *sql.Write, rows pickedRows, need eval.Set) *eval.Batch {
+// possible reports whether the rows are known to differ and to keep their keys, and are enough to change together.
+func (b batchedChange) possible() bool {
+	return b.write.Kind != "INSERT" && b.write.NewKey == nil && b.query.writer.CanBatch(b.write.Table, b.rows.N)
+}
+
+// run is query.change for such rows.
+func (b batchedChange) run(x *eval.Run, need eval.Set) *eval.Batch {
+	q, w, rows := b.query, b.write, b.rows
 	own := q.newRun(x.Ctx)
 	own.Pace = nil // The writer paces the batches.
 	defer own.Close()
