@@ -27,12 +27,14 @@ type Index struct {
 	// Values gives what a row is found by at a time, where that is not the one cell of Column.
 	Values func(key, clustering []byte, v row.View, now int64) [][]byte
 	// OnlyValue, unless it is nil, is Values for an index with at most one value at any time but row.Ever. It builds the
-	// value in room, and returns nil for none.
+	// value in room, and returns nil for none. It also holds at row.Ever for a row in which nothing expires.
 	OnlyValue func(room, key, clustering []byte, v row.View, now int64) []byte
 	// ReadsRows says that Values needs the whole row, and not only what a write has of it (indexrows.go).
 	ReadsRows bool
 	// Decides, unless it is nil, reports a write that leaves its row with the write's own term, or one that has its entry already.
 	Decides func(fragment row.View) bool
+	// Touches, unless it is nil, reports whether a fragment has a cell of a column that Values depends on.
+	Touches func(fragment row.View) bool
 	// Place makes it a view: where a row stands in it at a time; false: nowhere.
 	Place func(key, clustering []byte, v row.View, now int64) (row.Position, bool)
 	// Vector makes it a vector index (vectorindex.go), which has neither Term nor Values.
@@ -145,6 +147,14 @@ func (x *index) entries(key, prefix, partition, clustering []byte, v row.View, f
 			n := len(key)
 			key = append(append(key, prefix[storageBytes:]...), clustering...)
 			f(key[:n], key[n:])
+		}
+		return key
+	}
+	if x.OnlyValue != nil && len(v) > 0 && !v.HasExpiry() {
+		if value := x.OnlyValue(key, partition, clustering, v, ever); value != nil {
+			key = append(key[:0], value...)
+			key = x.appendEntry(key, key, prefix, clustering)
+			f(key[len(value):], nil)
 		}
 		return key
 	}

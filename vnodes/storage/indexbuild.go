@@ -24,7 +24,7 @@ import (
 //
 //	set    writers add entries from now on: ChangeTables has shown them the index. Those that had encoded before look again (admitAgain)
 //	wait   until writes in flight are visible, by taking order once
-//	walk   page after page of the table; the entries of its rows and the place where it ends are one batch, so a crash goes on there
+//	walk   page after page of the table; the entries of a run of pages are written in their order, and then the place where it ends, so a crash goes on there
 //	ready  is the last batch's
 //
 // Entries are only added, so nobody has to be kept out meanwhile. Unsynced batches do: the log keeps their order, and a crash that takes entries takes the place behind them.
@@ -41,14 +41,20 @@ const (
 const buildRetry = time.Second
 
 var (
-	// buildBytes and buildRows bound a page of a build. Its entries are applied without a checkpoint,
-	// so beside requests a page has hurriedBuildRows.
+	// buildBytes and buildRows bound a page of a build, and a batch of its entries. Neither has a checkpoint,
+	// so beside requests they have hurriedBuildRows.
 	buildBytes       = sizes.Vary("storage.buildBytes", 64<<10, 64)
 	buildRows        = sizes.Vary("storage.buildRows", 512, 1)
 	hurriedBuildRows = sizes.Vary("storage.hurriedBuildRows", 96, 1)
+	// A run ends at buildRunRows rows, or at buildRunBytes of entries. A memtable takes sorted entries much faster.
+	buildRunRows  = sizes.Vary("storage.buildRunRows", 1<<16, 1)
+	buildRunBytes = sizes.Vary("storage.buildRunBytes", 4<<20, 64)
 )
 
-// buildPage is hit before a page's entries are written; an error has the build wait and read the page again.
+// buildRunGrowth bounds a run by a multiple of the rows before it, so a build that often fails still makes progress.
+const buildRunGrowth = 16
+
+// buildPage is hit before a page is read; an error has the build wait and read its run again.
 var buildPage = fault.New("storage/build-page")
 
 // indexName is the name of an index's entry.
@@ -129,6 +135,9 @@ type build struct {
 	rows  int
 	buf   []byte
 	key   []byte
+
+	unwritten pebble.Batch // the entries of the present run; it is never applied
+	savedRows int          // those of rows that came before this run
 }
 
 // page adds the entries of the next page of rows. done: the index is ready.
@@ -153,28 +162,70 @@ func (b *build) page() (done bool, err error) {
 	if err = b.read(t); err != nil {
 		return false, err
 	}
-	batch := si.db.NewBatch()
-	stop, err := b.add(batch)
+	stop, err := b.add(&b.unwritten)
 	if err != nil {
-		return false, errors.Join(err, batch.Close())
-	}
-	entry := indexEntry(stop)
-	_ = batch.Set(appendSystemKey(nil, spaceEngine, indexName(b.x.ID)), entry, nil) // fails only for indexed batches
-	si.space.wrote(batch.Len())
-	b.task.Wait(func() { si.pace.await(batch.Len()) })
-	b.task.Checkpoint()
-	if err = errors.Join(si.applyBuilt(b.x, batch), batch.Close()); err != nil {
 		return false, err
 	}
-	return b.reached(entry)
+	state := indexEntry(stop)
+	if stop == nil || b.unwritten.Len() >= buildRunBytes || b.rows-b.savedRows >= min(buildRunRows, buildRunGrowth*b.savedRows) {
+		if err := b.writeRun(state); err != nil {
+			return false, err
+		}
+	}
+	return b.reached(state)
+}
+
+// writeRun writes the entries of the present run, and then the state of the build.
+func (b *build) writeRun(state []byte) error {
+	si := b.owner
+	entries := append(b.sortedRun(), entry{appendSystemKey(nil, spaceEngine, indexName(b.x.ID)), state})
+	for len(entries) > 0 {
+		if err := cmp.Or(b.ctx.Err(), si.space.admit()); err != nil {
+			return err
+		}
+		batch := si.db.NewBatch()
+		for n := b.stepRows(); n > 0 && len(entries) > 0 && batch.Len() < buildBytes; n, entries = n-1, entries[1:] {
+			_ = batch.Set(entries[0].key, entries[0].value, nil) // fails only for indexed batches
+		}
+		si.space.wrote(batch.Len())
+		b.task.Wait(func() { si.pace.await(batch.Len()) })
+		b.task.Checkpoint()
+		if err := errors.Join(si.applyBuilt(b.x, batch), batch.Close()); err != nil {
+			return err
+		}
+	}
+	b.unwritten, b.savedRows = pebble.Batch{}, b.rows
+	return nil
+}
+
+func (b *build) sortedRun() []entry {
+	var steps sched.Steps
+	defer steps.End()
+	entries := make([]entry, 0, b.unwritten.Count()+1)
+	for r := b.unwritten.Reader(); len(r) > 0; {
+		_ = steps.Add(b.ctx, 1)         // The caller notices the end of ctx.
+		_, key, value, _, _ := r.Next() // This process has encoded the batch.
+		entries = append(entries, entry{key, value})
+	}
+	slices.SortFunc(entries, func(p, q entry) int {
+		_ = steps.Add(b.ctx, 1)
+		return bytes.Compare(p.key, q.key)
+	})
+	return entries
+}
+
+// stepRows passes a checkpoint, and returns how many rows or entries may come before the next one.
+func (b *build) stepRows() int {
+	if b.task.Checkpoint(); b.task.Hurried() {
+		return hurriedBuildRows
+	}
+	return buildRows
 }
 
 // read reads the next page of rows.
 func (b *build) read(t *table) (err error) {
-	spec := ReadSpec{Storage: t.id, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: b.after, ByteLimit: buildBytes, WorkLimit: buildRows}
-	if b.task.Checkpoint(); b.task.Hurried() {
-		spec.WorkLimit = hurriedBuildRows
-	}
+	spec := ReadSpec{Storage: t.id, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: b.after, ByteLimit: buildBytes}
+	spec.WorkLimit = b.stepRows()
 	b.buf, _, err = b.owner.rows.readWhole(b.ctx, b.owner.db, t, &spec, b.buf)
 	b.task.Disk(len(b.buf))
 	return err

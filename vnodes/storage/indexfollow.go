@@ -145,7 +145,8 @@ func (f *changeFollower) changedRows(insertsToo bool) (rows []entry) {
 			hash := xxhash.Sum64(one.key)
 			f.kinds[hash] = max(f.kinds[hash], rowUpdated)
 		case kind == entryWritten && len(f.kinds) > len(rows):
-			if _, origin := f.originOf(kind, one); origin != nil && f.kinds[xxhash.Sum64(origin)] == rowUpdated {
+			i, origin := f.originOf(kind, one)
+			if origin != nil && !f.indexes[i].hasFixedTerms() && f.kinds[xxhash.Sum64(origin)] == rowUpdated {
 				changed(origin)
 			}
 		}

@@ -22,6 +22,10 @@ import (
 
 // rowReadingIndex is plainIndex, kept as a sorted index is.
 var rowReadingIndex = Index{ID: 22, Table: testTable, Term: plainIndex.Term, ReadsRows: true,
+	Touches: func(fragment row.View) bool {
+		_, has := fragment.Find(plainIndex.Column)
+		return has
+	},
 	Values: func(_, _ []byte, v row.View, now int64) [][]byte {
 		return (&index{Index: plainIndex}).values(nil, nil, nil, v, now)
 	}}
@@ -226,7 +230,11 @@ func TestTheSweeperFollowsStatics(t *testing.T) {
 }
 
 func TestInsertsAndOtherColumnsCostTheSweeperLittle(t *testing.T) {
-	withIndexedStore(t, sweptIndexes[:2], func(t *testing.T, s *indexedStore) {
+	ofKey := Index{
+		ID: rowReadingIndex.ID + 1, Table: testTable, Term: plainIndex.Term, Touches: func(row.View) bool { return false },
+		Values: func(key, _ []byte, _ row.View, _ int64) [][]byte { return [][]byte{key} },
+	}
+	withIndexedStore(t, []Index{plainIndex, plainView, rowReadingIndex, ofKey}, func(t *testing.T, s *indexedStore) {
 		s.write(0, 5000, insertOfStatus(1, "a"))
 		if rows := s.after(followAfter); rows > 100 {
 			t.Errorf("%d rows were read for 5000 inserts", rows)

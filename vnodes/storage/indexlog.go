@@ -57,6 +57,9 @@ const (
 type changeRecords []byte
 
 func (r changeRecords) with(kind changeKind, key, restOfKey, value []byte) changeRecords {
+	if cap(r)-len(r) <= len(key)+len(restOfKey)+len(value)+2*binary.MaxVarintLen32 {
+		r = slices.Grow(r, len(r)) // append would copy a long list five times over.
+	}
 	r = binary.AppendUvarint(append(r, byte(kind)), uint64(len(key)+len(restOfKey)))
 	r = append(append(r, key...), restOfKey...)
 	return append(binary.AppendUvarint(r, uint64(len(value))), value...)
@@ -86,10 +89,10 @@ func kindOfChange(indexes []*index, fragment row.View) changeKind {
 		return rowChanged
 	}
 	for _, x := range indexes {
-		if from, to := cells.Span(x.Column); from < to || x.ReadsRows {
+		if from, to := cells.Span(x.Column); from < to || x.ReadsRows && (x.Touches == nil || x.Touches(fragment)) {
 			return rowChanged
 		}
-		if x.Place != nil {
+		if x.Place != nil || x.ReadsRows { // The row may lose its last live cell.
 			for i := range fragment.Len() {
 				if cells.At(i).Kind != row.Live {
 					return rowChanged
@@ -165,6 +168,9 @@ func (si *Indexes) addBacklog(changes int) {
 		si.jobs.Scheduler().SetUrgency(sweeperJob, urgency)
 	}
 }
+
+// hasFixedTerms reports whether the terms depend only on the rows' keys. Every update writes such an entry again.
+func (x *index) hasFixedTerms() bool { return x.Touches != nil && !x.ReadsRows }
 
 func isStaticIndex(x *index) bool { return x.Static }
 

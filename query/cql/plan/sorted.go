@@ -239,7 +239,7 @@ func (s *Sorted) Stored() storage.Index {
 	same := func(dst, term []byte) []byte { return append(dst, term...) }
 	return storage.Index{
 		ID: s.Storage, Table: s.Table.Storage, Term: same, Values: s.termsAt, ReadsRows: len(s.regulars) > 0, Decides: s.decides,
-		OnlyValue: s.termAt,
+		OnlyValue: s.termAt, Touches: func(fragment row.View) bool { return s.columnsIn(fragment) > 0 },
 	}
 }
 
