@@ -458,6 +458,9 @@ func (op *writeOp) writeOwn(self int, f *message.Fence) {
 // ownMessage gives the own replica's message; its mutations go into room.
 func (op *writeOp) ownMessage(n *nodeWrite, f *message.Fence, room []row.Mutation) message.WriteMessage {
 	m := message.WriteMessage{Fence: *f, Decoded: room, Trace: op.span.On("replica"), Tag: op.tag()}
+	if len(op.r.Points) == 0 {
+		m.Decoded = slices.Grow(room, len(n.targets))
+	}
 	for _, t := range n.targets {
 		if points := op.targets[t].points; points != nil {
 			m.Points = append(m.Points, *points)

@@ -19,6 +19,9 @@ import (
 // copyRowsPerCheck is how many rows COPY FROM writes between two checks of its permissions.
 const copyRowsPerCheck = 1024
 
+// copyRowsPerNotice is how many rows it writes between two notices to the garbage collector.
+const copyRowsPerNotice = 4096
+
 // copyIn runs COPY FROM. It writes the rows of p.Rows as they come, so an error leaves the rows before it written.
 func (e *Engine) copyIn(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
 	c, res := sql.CopyOf(planned), &Result{Kind: ResultVoid}
@@ -39,6 +42,9 @@ func (e *Engine) copyIn(ctx context.Context, s *Session, planned *plan.Plan, p *
 		}
 		if err == nil && n%copyRowsPerCheck == 1 {
 			err = e.allow(s, planned)
+		}
+		if n%copyRowsPerNotice == 0 && p.Buffer != nil && c.Table.Transactional() {
+			e.sql.ExpectGarbage() // Each collection has to follow the transaction's row locks and reads.
 		}
 		if err == nil {
 			err = w.Write(exec.Bound{Plan: c.Insert, Values: values})

@@ -2,8 +2,6 @@ package activity
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"sync"
 )
 
@@ -57,21 +55,6 @@ func (p *Progress) Step() (now Step) {
 		now.Percent = int(100 * now.RowsDone / now.RowsTotal)
 	}
 	return now
-}
-
-// String describes the step for a list. s may be nil.
-func (s *Step) String() string {
-	if s == nil {
-		return ""
-	}
-	text := s.Phase
-	if s.RowsDone > 0 {
-		text += fmt.Sprintf(", %d rows", s.RowsDone)
-	}
-	if s.Percent > 0 {
-		text += fmt.Sprintf(", %d%%", s.Percent)
-	}
-	return strings.TrimPrefix(text, ", ")
 }
 
 func (p *Progress) update(change func(*Step)) {

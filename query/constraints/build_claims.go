@@ -47,6 +47,8 @@ type ClaimBuild struct {
 	unsent []coordinator.Write // they are in the checksums, so they are sent until they succeed
 	sums   map[uint32]uint64   // by bucket; none is 0
 
+	pageClaims int // of the last page of the first pass
+
 	bucket  uint32   // that the second pass has come to
 	foreign []uint64 // the fingerprints of other writers' claims in that bucket
 }
@@ -135,8 +137,7 @@ func (b *ClaimBuild) eachClaim(
 }
 
 func (b *ClaimBuild) collect(c Checker, t *schema.Table, x *schema.Index) (*row.Position, error) {
-	var writes []coordinator.Write
-	var summands []summand
+	writes, summands := make([]coordinator.Write, 0, b.pageClaims), make([]summand, 0, b.pageClaims)
 	var cells row.Builder
 	next, err := b.eachClaim(c, "building index: scanning table", t, x, func(stored, holder rowRef) {
 		cells.Reset()
@@ -150,12 +151,14 @@ func (b *ClaimBuild) collect(c Checker, t *schema.Table, x *schema.Index) (*row.
 	for _, s := range summands {
 		b.add(s.bucket, s.fingerprint)
 	}
-	b.unsent = writes
+	if b.pageClaims = len(writes); len(writes) > 0 {
+		b.unsent = writes
+	}
 	return next, nil
 }
 
 func (b *ClaimBuild) verify(c Checker, t *schema.Table, x *schema.Index) (*row.Position, error) {
-	var summands []summand
+	summands := make([]summand, 0, b.pageClaims)
 	claims := c.stored(&claim{row: rowRef{table: t}, index: x}).table
 	next, err := c.bulkPage("index validation: scanning index", claims, b.after, func(stored rowRef, v row.View) error {
 		partition, _ := v.Find(schema.ClaimPartition)

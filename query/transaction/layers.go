@@ -45,6 +45,7 @@ type layered struct {
 	layers  []*layer
 	written rowFilter // of the layers
 	logged  readLog   // while it is shared
+	ranges  bool      // the transaction has deleted a range of rows, which no row lock keeps others out of
 	owned   bool      // sharing.shares has found that it is not
 
 	// The survey of an owned table's stored rows spares a load the read of each new row.
@@ -248,19 +249,30 @@ func (b *Buffer) flush(ctx context.Context) error {
 		b.failedFlush = rolledBack(err)
 		return b.failedFlush
 	}
+	for _, t := range b.tables {
+		b.memory.Release(t.dropFlushed())
+	}
 	for _, w := range b.log {
 		p := w.partition
-		p.headers, p.rows, p.table.writes = nil, tree[ownRow]{}, 0
+		p.headers, p.rows, p.run, p.table.writes = nil, tree[ownRow]{}, nil, 0
 		b.dropIndexes(p.table)
 		b.memory.Release(cost(&w.mutation))
-		if p.reads.len() == 0 && p.table.partitions.get(p.treeKey) == p {
-			p.table.partitions.remove(p.treeKey)
-			b.memory.Release(int64(entryBytes + 2*len(p.key)))
-		}
 	}
 	b.log, b.bytes, b.rows = b.log[:0], 0, 0
 	b.recount()
 	return nil
+}
+
+// dropFlushed forgets the partitions of the present flush that have no reads, and returns their memory.
+func (t *table) dropFlushed() (bytes int64) {
+	keys := make([]treeKey, 0, t.writes)
+	for p := range t.partitions.all {
+		if p.run != nil && p.reads.len() == 0 {
+			keys, bytes = append(keys, p.treeKey), bytes+int64(entryBytes+2*len(p.key))
+		}
+	}
+	t.partitions.removeAll(keys)
+	return bytes
 }
 
 // checkFlushed fails unless the layers reach up to every buffered write. REQUIRES: mu is held.

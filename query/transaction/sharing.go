@@ -71,6 +71,28 @@ func (s *sharing) isDue() bool {
 	return len(s.shared) > 0 && (s.outgrown(0) || slices.ContainsFunc(s.shared, s.b.Schema.isPrivate))
 }
 
+// isExposed reports whether the transaction should lock a table because its reads are likely to change despite its row
+// locks, which would fail COMMIT. REQUIRES: mu is held.
+func (s *sharing) isExposed(t *schema.Table) bool {
+	return s.rows >= s.postponed &&
+		(s.b.tableOf(t).ranges || len(t.Statics) > 0 || t.Options.DefaultTTL > 0 || s.b.Schema.draft.Load().WasOvertaken(t))
+}
+
+// noteRange comes before the deletion of a range of rows. It has a large transaction lock the table first.
+func (v *Overlay) noteRange(t *schema.Table) error {
+	b := v.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	known := b.tableOf(t)
+	if !known.target || len(t.Clustering) == 0 {
+		return nil
+	}
+	if known.ranges = true; b.large != nil && b.sharing.isExposed(t) && v.mayGrow() {
+		return overflow("delete a range of rows in a table that it has locked")
+	}
+	return nil
+}
+
 // enlist shares or locks the tables that a large transaction begins to write, and locks the shared ones if that is due.
 // A SERIALIZABLE transaction shares none, because any other writer would change what it has scanned.
 // REQUIRES: the gate is held exclusively.
@@ -85,12 +107,12 @@ func (v *Overlay) enlist(tables []*schema.Table, coming int) error {
 	}
 	b.mu.Lock()
 	outgrown := s.outgrown(coming)
-	var required, optional []*schema.Table
+	var required, optional, wanted []*schema.Table
 	for _, t := range slices.Concat(s.shared, tables) {
 		if mustOwn(t) {
 			required = append(required, t)
-		} else {
-			optional = append(optional, t)
+		} else if optional = append(optional, t); outgrown || s.isExposed(t) {
+			wanted = append(wanted, t)
 		}
 	}
 	err := s.share(b.unlisted(optional))
@@ -98,13 +120,13 @@ func (v *Overlay) enlist(tables []*schema.Table, coming int) error {
 	if err == nil && required != nil {
 		err = v.lockTables(required)
 	}
-	if err != nil || optional == nil || !outgrown {
+	if err != nil || wanted == nil {
 		return err
 	}
-	err = v.lockTables(optional)
+	err = v.lockTables(wanted)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s.ended = err == nil; sqlstate.Of(err) == sqlstate.DeadlockDetected { // a writer waits for one of its rows
+	if s.ended = outgrown && err == nil; sqlstate.Of(err) == sqlstate.DeadlockDetected { // a writer waits for one of its rows
 		s.postponed, err = 2*s.rows+MaxSharedRows, nil
 	}
 	return err
@@ -218,6 +240,9 @@ func (s *sharing) logRead(asked *coordinator.ReadRequest, page []byte, how need)
 		}
 	}
 	r.number = b.last + 1
+	if len(t.logged) == cap(t.logged) { // append would copy a long log five times over.
+		t.logged = slices.Grow(t.logged, len(t.logged))
+	}
 	t.logged = append(t.logged, r)
 	return s.charge(r.cost())
 }
@@ -231,6 +256,7 @@ func (s *sharing) validate(ctx context.Context, t *table) error {
 	if IsConflict(err) {
 		s.overtaken = true
 		s.b.Locks.Service().NoteConflict(t.Storage)
+		s.b.Schema.draft.Load().NoteOvertaken(t.Storage)
 	}
 	return err
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/colcache"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/transaction"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
@@ -61,7 +62,7 @@ type Options struct {
 
 	// Jobs lists the upkeep of the columnar cache, and has the scheduler. It may be nil.
 	Jobs *background.Runner
-	// Garbage is called ten times a second while queries scan tables.
+	// Garbage is called ten times a second while queries scan tables, and by ExpectGarbage.
 	Garbage func(besideRequests bool)
 
 	// Store has this node's replica.
@@ -89,6 +90,8 @@ type Options struct {
 type Runner struct {
 	Options
 	ShuffleStats ShuffleStats
+
+	unpublished transaction.Unpublished
 
 	exec    *exec.Executor // as clients have it
 	scans   *exec.Executor // without the guardrails of clients' pages
@@ -162,7 +165,7 @@ func (r *Runner) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (re
 	} else if res, err = r.readRow(ctx, p, params); res == nil && err == nil {
 		pins := pinning{tables: p.Body.(*sql.Statement).ReadsLate} // a second attempt would repeat a write
 		res, err = r.begin(ctx, p, params, &pins)
-		for try := 0; try < maxAvoided+2 && errors.Is(err, errNeedsSnapshot); try++ { // see nextPinning
+		for try := 0; try < maxAvoided+3 && errors.Is(err, errNeedsSnapshot); try++ { // see nextPinning
 			res, err = r.begin(ctx, p, params, &pins)
 		}
 	}

@@ -22,7 +22,8 @@ var shortQueryRows = sizes.Vary[int64]("distributed.shortQueryRows", 4096, 4)
 // workerSlots bounds the tasks that scan on this node, since each holds a page in memory. A role has one for each core.
 type workerSlots struct {
 	cores   int
-	garbage func()
+	garbage func(besideRequests bool)
+	hurried func() bool
 
 	mu struct {
 		sync.Mutex
@@ -33,7 +34,7 @@ type workerSlots struct {
 }
 
 func newWorkers(cores int, o *Options) *workerSlots {
-	w := &workerSlots{cores: cores, garbage: func() { o.Garbage(o.Jobs.Scheduler().Hurried()) }}
+	w := &workerSlots{cores: cores, garbage: o.Garbage, hurried: func() bool { return o.Jobs.Scheduler().Hurried() }}
 	w.mu.slots = sched.Slots[*workerSlot]{Limit: cores, PerOwner: true}
 	return w
 }
@@ -73,7 +74,7 @@ func (t *workerSlot) take(ctx context.Context) {
 	scanning := w.countTask(tag)
 	w.mu.Unlock()
 	if scanning {
-		w.garbage()
+		w.garbage(w.hurried())
 	}
 	select {
 	case <-t.ready:
@@ -82,6 +83,10 @@ func (t *workerSlot) take(ctx context.Context) {
 		eval.Fail(context.Cause(ctx))
 	}
 }
+
+// ExpectGarbage gives a load room for its garbage for some seconds. That is the smaller room of scans even beside
+// requests, because the larger one costs a load in fresh memory what it saves in collections.
+func (r *Runner) ExpectGarbage() { r.workers.garbage(false) }
 
 // countTask reports, at most once in garbageEvery, that queries are scanning. REQUIRES: mu.
 func (w *workerSlots) countTask(tag sched.Tag) (scanning bool) {
