@@ -28,6 +28,10 @@ import (
 // maxParentHashes bounds the memory of a validation. More parents require several passes.
 var maxParentHashes = sizes.Vary("constraints.maxParentHashes", 4<<20, 256)
 
+// IsBuiltEntry reports whether only a build has written a row of a foreign key's references. Such an entry may appear at
+// any time, and says nothing new about its child, so it invalidates no read.
+func IsBuiltEntry(v row.View) bool { return len(v) > 0 && v.MaxTimestamp() == lowestStamp }
+
 // oldEntries collects the entries of some rows.
 type oldEntries struct {
 	*enforcer

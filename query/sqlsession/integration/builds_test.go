@@ -67,6 +67,8 @@ func TestAForeignKeyActsBeforeItsReferencesAreBuilt(t *testing.T) {
 	c.want("UPDATE kinds SET id = -4 WHERE id = 4", "23503")
 	c.must("CREATE INDEX ON items (kind DESC, code); DELETE FROM kinds WHERE id IN (5, 6)")
 	c.want("SELECT count(*)::text FROM items", "591")
+	// The entries of these children arrive after the transaction has removed them.
+	c.must("BEGIN; DELETE FROM items WHERE id = 7; UPDATE items SET kind = 8 WHERE id = 307; DELETE FROM kinds WHERE id = 7; COMMIT")
 	stalled.Store(false)
 	c.want("ALTER TABLE items VALIDATE CONSTRAINT f", "23503")
 	c.must("DELETE FROM items WHERE id = 0; ALTER TABLE items VALIDATE CONSTRAINT f; DELETE FROM kinds WHERE id < 20")
