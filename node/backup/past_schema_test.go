@@ -58,7 +58,7 @@ func TestReplayIntoATableWithoutTheMissingValue(t *testing.T) {
 	for _, mode := range []string{"full", "off"} {
 		c.exec("ALTER TABLE ks.t WITH transactional_mode = '" + mode + "'")
 		c.archive(d)
-		_, err = c.restoreTo(d, at, "past_"+mode)
+		_, err = c.restoreTo(d, at, "past_"+mode, "ks")
 		must(t, err)
 		if got := c.values("past_" + mode + ".t"); !slices.Equal(got, want) {
 			t.Errorf("before %s, the values are %q, want %q", mode, got, want)
