@@ -93,6 +93,8 @@ type ReadRequest struct {
 	Others int64
 	// Snapshot is what the read sees; nil: the present.
 	Snapshot *SnapshotRead
+	// OnlyStored leaves out the snapshot's Unpublished rows.
+	OnlyStored bool
 	// LiveOnly says that the caller needs no tombstones or expired rows, so the page may lack them. A page of a large
 	// partition may then also end by time.
 	LiveOnly bool

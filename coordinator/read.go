@@ -100,6 +100,10 @@ type answered struct {
 
 // Read gives one page; it may be short, or empty with a stop. The page's bytes are the callee's to keep.
 func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page []byte, err error)) {
+	if read := r.merged(); read != nil {
+		go func(ctx context.Context) { done(read(ctx, r)) }(ctx)
+		return
+	}
 	if r.Spec.Key != nil {
 		c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Reads: 1})
 		r.Level = r.serialLevel()

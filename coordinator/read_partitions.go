@@ -70,7 +70,7 @@ func (r *ReadRequest) isPlainPartition() bool {
 	s := &r.Spec
 	return s.Key != nil && s.After == nil && s.Match == nil && s.Nearest == nil && s.Columns == nil && s.Samples == 0 &&
 		s.PartitionRows == 0 && !s.Reverse && !s.NoRows && !s.Count && !r.LiveOnly && r.Reduction == nil &&
-		r.Elements == nil && r.Table.View == nil && r.Table.AsOf == 0 && !r.serialLevel().IsSerial()
+		r.Elements == nil && r.Table.View == nil && r.Table.AsOf == 0 && !r.serialLevel().IsSerial() && r.merged() == nil
 }
 
 // travelsWith reports whether two plain reads differ only in their partitions and slices.

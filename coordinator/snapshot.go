@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -54,6 +55,19 @@ type SnapshotRead struct {
 	*Snapshot
 	Fallback Fallback
 	Missed   atomic.Bool // a read has returned the present
+	// Unpublished has the tables of which the replicas' pins may lack a part of a large transaction.
+	Unpublished map[row.StorageID]MergedRead
+}
+
+// MergedRead returns the page of a read, with the committed rows that the replicas may lack. It may block.
+type MergedRead func(context.Context, *ReadRequest) ([]byte, error)
+
+// merged returns what answers a read in the place of the replicas, or nil.
+func (r *ReadRequest) merged() MergedRead {
+	if r.Snapshot == nil || r.OnlyStored {
+		return nil
+	}
+	return r.Snapshot.Unpublished[r.Spec.Storage]
 }
 
 // Clone returns a copy of a read by key that shares no bytes with it.

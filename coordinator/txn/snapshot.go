@@ -39,6 +39,8 @@ type SnapshotRequest struct {
 	All    bool            // other transactional tables may be read later
 	// Partitions, if not empty, are all that is read of Tables. Only their replicas take part.
 	Partitions []TablePartition
+	// Incomplete says not to wait for reserved rows that are being published. The caller adds them to its reads.
+	Incomplete bool
 	// Pinned, if set, runs once the replicas keep their commits. The snapshot includes all that any of them has by its end.
 	Pinned func(*coordinator.Snapshot) error
 }
@@ -142,7 +144,10 @@ func storagesOf(tables []*schema.Table) (ids []row.StorageID) {
 // publishing reports whether a committed large transaction is only partly in the tables.
 func (s *Snapshot) publishing(r *SnapshotRequest) bool {
 	catalog := s.View.Catalog
-	return r.All && catalog.AnyPublishing() || slices.ContainsFunc(r.Tables, func(t *schema.Table) bool { return catalog.Publishing(t.Storage) })
+	return r.All && catalog.AnyPublishing() || slices.ContainsFunc(r.Tables, func(t *schema.Table) bool {
+		shared := catalog.ReservationOf(t.Storage).Draft != "" && catalog.LockOf(t.Storage) == ""
+		return catalog.Publishing(t.Storage) && (!r.Incomplete || !shared)
+	})
 }
 
 // take runs the steps. With mayMove, a replica's newer metadata is an error; otherwise that replica is left out.

@@ -27,7 +27,9 @@ type sharedSnapshot struct {
 }
 
 // subject is equal for the requests that one snapshot can serve.
-func (r *SnapshotRequest) subject() string { return fmt.Sprint(r.All, storagesOf(r.Tables)) }
+func (r *SnapshotRequest) subject() string {
+	return fmt.Sprint(r.All, r.Incomplete, storagesOf(r.Tables))
+}
 
 // take returns the result of own, or that of another request's own which began after the call.
 func (g *sharing) take(ctx context.Context, subject string, own func() (*Snapshot, error)) (*Snapshot, error) {

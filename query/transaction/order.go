@@ -158,6 +158,9 @@ func (v *Overlay) readDeleted(ctx context.Context, w *coordinator.Write) error {
 	if err != nil || header.Deletion == row.NoDeletion && len(header.Ranges) == 0 {
 		return err
 	}
+	if err := v.noteRange(w.Table); err != nil {
+		return err
+	}
 	r := &coordinator.ReadRequest{Level: v.levelOfRows(w.Table), Table: w.Table}
 	r.Spec = storage.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Now: v.Seconds()}
 	if header.Deletion == row.NoDeletion {

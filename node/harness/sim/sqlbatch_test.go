@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/transaction"
+	"github.com/nodedb/nodedb/query/transaction/draft"
 	faultpoint "github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -142,7 +143,7 @@ func TestWritersWaitForReservedRows(t *testing.T) {
 					checks = append(checks, s.beside(with(other[0]), true, other[1]))
 				}
 				if step == atCommitted {
-					checks = append(checks, s.beside(with(chooseSQL+"SELECT u FROM pg.t WHERE k = $K"), true, with("[$K]")))
+					checks = append(checks, s.beside(with(chooseSQL+"SELECT u FROM pg.t WHERE k = $K"), false, with("[$K]")))
 				}
 			})
 			c.close()
@@ -155,6 +156,8 @@ func TestWritersWaitForReservedRows(t *testing.T) {
 }
 
 func TestBatchFailsIfAWriterGotPastItsLocks(t *testing.T) {
+	defer func(was time.Duration) { draft.OvertakenFor = was }(draft.OvertakenFor)
+	draft.OvertakenFor = 0
 	tellBatches(t, func(s story) {
 		for i, race := range [][2]string{
 			{"INSERT INTO pg.t VALUES (1, 1, 1, 0)", "INSERT INTO pg.t VALUES (1, 2, 1, 0)"},

@@ -188,6 +188,7 @@ func (c *cursor) serve() {
 			if c.wanted > 0 && (page.RowCount == c.wanted || len(page.Rows) >= pageBytes) {
 				if !c.Writes() {
 					c.requireSnapshot()
+					c.whole.goOn()
 				}
 				page.PageState = eval.Must(binary.Append(nil, binary.BigEndian, pageState{stateHead, c.Self, c.id, c.next + 1}))
 				c.last, c.next, page = page, c.next+1, &exec.Result{}

@@ -43,7 +43,7 @@ func TestALargeTransactionDoesNotSpill(t *testing.T) {
 	c.want("SELECT count(*)::text FROM s.t", "10")
 }
 
-// A snapshot would wait for the publication, which here waits for the statements.
+// The publication waits for the statements, so they must not wait for it.
 func TestOtherRowsAreFoundByUniqueValueDuringALargeCommit(t *testing.T) {
 	shrinkRounds(t)
 	e := startShop(t).Nodes[0].Engine()

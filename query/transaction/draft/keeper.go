@@ -39,6 +39,8 @@ type Keeper struct {
 
 	mu   sync.Mutex
 	open map[string]bool // the drafts of this process's transactions, and the temporary keyspaces of its sessions
+
+	overtaken map[row.StorageID]time.Time // see Draft.NoteOvertaken
 }
 
 // NewKeeper returns the keeper of an executor's node.

@@ -3,12 +3,14 @@ package draft
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -69,6 +71,31 @@ func (d *Draft) Reserver() string {
 		return ""
 	}
 	return d.id
+}
+
+// OvertakenFor is how long a node remembers that a writer has got past the row locks of a large transaction.
+// Only tests change it.
+var OvertakenFor = 10 * time.Minute
+
+// NoteOvertaken records that for a table, which may be a hidden one.
+func (d *Draft) NoteOvertaken(id row.StorageID) {
+	k := d.keeper
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.overtaken == nil {
+		k.overtaken = map[row.StorageID]time.Time{}
+	}
+	maps.DeleteFunc(k.overtaken, func(_ row.StorageID, at time.Time) bool { return time.Since(at) > OvertakenFor })
+	k.overtaken[id] = time.Now()
+}
+
+// WasOvertaken reports whether a draft of this node has recently called NoteOvertaken for a table or its constraints.
+func (d *Draft) WasOvertaken(t *schema.Table) bool {
+	k := d.keeper
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	recent := func(id row.StorageID) bool { return time.Since(k.overtaken[id]) < OvertakenFor }
+	return recent(t.Storage) || slices.ContainsFunc(t.ConstraintStorages(), recent)
 }
 
 // HasOnlyRows reports whether the draft is still open, and has neither changed the schema nor locked a table.

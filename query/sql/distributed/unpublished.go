@@ -1,0 +1,49 @@
+package distributed
+
+import (
+	"context"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file lets a statement run while a large transaction's rows are being published. See "Reads during publication" in
+// query/transaction/DESIGN.md.
+
+// maxMergedScan is the size of a table from which a scan on one node takes longer than waiting for publication.
+const maxMergedScan = 500_000
+
+// takeSnapshot gives the query a snapshot of its own. Unless it waits for publication, the query may become private.
+func (q *query) takeSnapshot(ctx context.Context, tables []*schema.Table, waits bool) error {
+	w := q.whole
+	taken, err := w.TakeSnapshot(ctx, txn.SnapshotRequest{Tables: tables, Incomplete: !waits})
+	if err != nil {
+		return err
+	}
+	read := &coordinator.SnapshotRead{Snapshot: &taken.Snapshot, Fallback: q.fallback()}
+	if !waits && taken.View.Catalog.AnyPublishing() {
+		release, err := q.unpublished.Complete(ctx, q.Runner.exec, read, tables)
+		if err != nil { // The layers are gone, or do not fit into memory.
+			release()
+			taken.Release()
+			return q.takeSnapshot(ctx, tables, true)
+		}
+		w.releaseRows, q.private = release, q.private || read.Unpublished != nil
+	}
+	q.taken, w.snapshot = taken, read
+	return nil
+}
+
+// preferPublished ends a query that is about to scan a large table on this node alone because of unpublished rows, if
+// it can still start again. Its next attempt waits for them.
+func (q *query) preferPublished(t *schema.Table) {
+	w := q.whole
+	if w == nil || w.snapshot == nil || w.snapshot.Unpublished == nil || w.irrevocable.Load() {
+		return
+	}
+	if q.ScanCost(t)*rowsPerEntry > maxMergedScan {
+		eval.Fail(w.giveUp())
+	}
+}
