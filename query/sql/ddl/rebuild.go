@@ -300,6 +300,12 @@ func (r *rebuild) copySequences(from *schema.Table) error {
 	return nil
 }
 
+// changes reports whether the copy defines a column of the table anew.
+func (r *rebuild) changes(c *schema.Column) bool {
+	old, _ := r.table.Column(c.Name)
+	return !slices.Contains(r.columns, old)
+}
+
 // unlink drops the foreign keys of a table and those that refer to it, and returns them for relink.
 func (r *rebuild) unlink() (links []*schema.Link, err error) {
 	s, t := r.script, r.table
@@ -308,8 +314,11 @@ func (r *rebuild) unlink() (links []*schema.Link, err error) {
 	}
 	t = s.current(t)
 	all := slices.Concat(s.schema.Catalog.LinksOf(t), s.schema.Catalog.LinksTo(t))
-	if len(all) > 0 { // a writer locks a parent before its children, and another order would deadlock
-		if err := s.engine.Draft().Lock(s.ctx, t); err != nil {
+	for _, l := range all { // a writer locks a parent before its children, and another order would deadlock
+		if l.Parent.ID != t.ID && !slices.ContainsFunc(l.From, r.changes) { // PostgreSQL leaves such a parent unlocked too.
+			continue
+		}
+		if err := s.engine.Draft().Lock(s.ctx, l.Parent); err != nil {
 			return nil, err
 		}
 	}
