@@ -17,8 +17,6 @@ var LockSlack = sizes.Vary("sql.LockSlack", 256, 1)
 // Locker is the Source of a run whose transaction can lock rows.
 type Locker interface {
 	Lock(x *eval.Run, l *Lock, need eval.Set, yield func(*eval.Batch) bool)
-	// Passed returns the results of the checks for the candidates that a running Lock has found, by CheckedRow.
-	Passed(l *Lock) map[string][]byte
 }
 
 // Lock is the operator of FOR UPDATE and FOR SHARE. It locks the rows of one scan in its input, and returns the input as
@@ -33,10 +31,8 @@ type Lock struct {
 	// Order is that of the input if the rows of the scan alone don't decide it, as in a join. The rows that are read again
 	// then have to be sorted again.
 	Order []eval.Order
-	// Checked has the volatile conditions, sort keys and subqueries of the input.
-	Checked []Check
-	// Exact says that finding a candidate has side effects, so that none may be sought in advance.
-	Exact bool
+	// Volatile says that the input may run again only for rows that have changed.
+	Volatile bool
 }
 
 // Shape implements operators.Node.

@@ -47,8 +47,11 @@ func (q *query) Lock(x *eval.Run, l *sql.Lock, need eval.Set, yield func(*eval.B
 	wanted, memory := l.Wanted(x), eval.Account{Run: x}
 	defer memory.Free()
 	r := &locking{query: q, x: x, l: l, need: need, yield: yield, given: map[string]int{}}
-	defer q.passed.Delete(l)
-	for most := r.widened(0, wanted); ; most = r.widened(most, wanted) {
+	if l.Volatile {
+		r.lockVolatile()
+		return
+	}
+	for most := wanted + sql.LockSlack; ; most *= 8 {
 		memory.Free()
 		rows, more := q.findCandidates(x, l, most, &memory)
 		if !r.walk(rows, wanted) || !more {
@@ -69,32 +72,19 @@ type locking struct {
 	given map[string]int // how many rows each key that was tried has given
 }
 
-// widened returns how many candidates to look for, after so many were too few.
-func (r *locking) widened(most, wanted int) int {
-	if !r.l.Exact {
-		return max(8*most, wanted+sql.LockSlack)
+// atOnce returns how many rows to lock next, while so many are missing.
+func (r *locking) atOnce(missing int) int {
+	if r.l.Limit != nil && !r.l.Limit.IsFixed() && r.l.Order == nil { // any row may be the last
+		return 1
 	}
-	for _, rows := range r.given {
-		wanted -= rows
-	}
-	return most + max(1, wanted)
-}
-
-// Passed implements sql.Locker.
-func (q *query) Passed(l *sql.Lock) map[string][]byte {
-	stored, _ := q.passed.Load(l)
-	rows, _ := stored.(map[string][]byte)
-	return rows
+	return min(max(1, missing), lockedAtOnce)
 }
 
 // walk locks and gives candidates in their order, no more at a time than may be wanted. It reports whether more are.
 // In a join one key may stand for several rows. It gives them all at once, but each counts only in its place.
 func (r *locking) walk(rows []candidate, wanted int) (open bool) {
 	for passed, counted := map[string]int{}, 0; len(rows) > 0; {
-		n := min(len(rows), max(1, wanted-counted), lockedAtOnce)
-		if r.l.Limit != nil && !r.l.Limit.IsFixed() && r.l.Order == nil { // any row may be the last
-			n = 1
-		}
+		n := min(len(rows), r.atOnce(wanted-counted))
 		var fresh []candidate
 		for _, c := range rows[:n] {
 			if _, tried := r.given[c.name()]; !tried {
@@ -140,27 +130,7 @@ func (q *query) mayLock(x *eval.Run, l *sql.Lock, need eval.Set) bool {
 
 // findCandidates returns the keys of the first rows of the input, in their order, and whether it may have more rows.
 func (q *query) findCandidates(x *eval.Run, l *sql.Lock, most int, memory *eval.Account) (list []candidate, more bool) {
-	var passed map[string][]byte
-	var ambiguous []string // Equal rows of a join have different results, which they must not come to share.
-	need := eval.ColumnsOf(l.Key...)
-	for _, check := range l.Checked {
-		need = need.Or(eval.ColumnsOf(check.Row...)).Or(eval.ColumnsOf(check.Result))
-	}
-	for b := range operators.RowsOf(x, l.Candidates(), need) {
-		for number, check := range l.Checked {
-			values := columnsOf(b, check.Row)
-			for i := range b.N {
-				row, result := sql.CheckedRow(number, values, i), []byte(nil)
-				if check.Result != nil {
-					result = valuesAt([]*eval.Vector{b.Cols[check.Result.Index]}, i)[0]
-				}
-				if other, ok := passed[row]; ok && !slices.Equal(other, result) {
-					ambiguous = append(ambiguous, row)
-				}
-				put(&passed, row, result)
-				memory.Grow(candidateBytes/2 + len(row) + len(result))
-			}
-		}
+	for b := range operators.RowsOf(x, l.Candidates(), eval.ColumnsOf(l.Key...)) {
 		for _, c := range keysOf(l.Scan.Table, columnsOf(b, l.Key)) {
 			list = append(list, c)
 			memory.Grow(candidateBytes + 4*(len(c.Key)+len(c.Clustering)))
@@ -168,12 +138,6 @@ func (q *query) findCandidates(x *eval.Run, l *sql.Lock, most int, memory *eval.
 		if len(list) >= most {
 			break
 		}
-	}
-	for _, row := range ambiguous {
-		delete(passed, row)
-	}
-	if passed != nil {
-		q.passed.Store(l, passed)
 	}
 	q.confirmReads(x.Ctx)
 	return list, len(list) >= most
@@ -239,16 +203,21 @@ func (r *locking) give(rows []candidate) (open bool) {
 	if rows = slices.DeleteFunc(rows, keyless); len(rows) == 0 {
 		return true
 	}
+	defer r.restrictScan(rows)()
+	return r.giveRows(false)
+}
+
+// restrictScan has the scan read only the newest versions of some locked rows.
+func (r *locking) restrictScan(rows []candidate) (restore func()) {
 	number := r.l.Scan.Number
 	outer := r.locked[number]
-	defer func() { put(&r.locked, number, outer) }()
 	sought := lockPolicies[r.l.Policy] != locks.SkipLocked && !r.l.Scan.NamesOneRow(r.x)
 	at := r.snapshotOf(r.l.Scan)
 	if outer != nil { // another clause has locked the rows, and may require their newest versions
 		at = nil
 	}
 	put(&r.locked, number, &lockedScan{rows, r.scans.Around(r.buffer.Locked(lockModes[r.l.Mode], sought, at))})
-	return r.giveRows(false)
+	return func() { put(&r.locked, number, outer) }
 }
 
 // giveRows yields those rows of the input that have a key of the locked table, or those that have none.

@@ -65,7 +65,6 @@ type query struct {
 
 	// What its goroutines compute once.
 	lookups sync.Map // see eval.Run
-	passed  sync.Map // see Passed
 	shared  struct {
 		sync.Mutex
 		header *request

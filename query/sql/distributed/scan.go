@@ -89,8 +89,8 @@ type scan struct {
 
 func (q *query) newScan(node *sql.Scan, need eval.Set, where sql.Restriction) *scan {
 	s := &scan{query: q, scans: q.scans, node: node, reads: node.Reads(need)}
-	if locked := q.locked[node.Number]; locked != nil {
-		s.scans = locked.scans
+	if !where.ByToken && q.locked[node.Number] != nil { // Tasks by token may run while rows are being locked.
+		s.scans = q.locked[node.Number].scans
 	}
 	if q.buffer != nil && q.buffer.Repeatable() && node.Past == nil {
 		for _, c := range s.reads {

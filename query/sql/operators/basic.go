@@ -38,12 +38,10 @@ type Project struct {
 	Exprs []*eval.Expr
 	As    []int
 	Hides eval.Set
-	// OnDemand skips the side effects of columns that nobody reads, too.
-	OnDemand bool
 }
 
 func (p *Project) evaluates(i int, need eval.Set) bool {
-	return need.Has(p.As[i]) || !p.OnDemand && eval.AnyEffects(p.Exprs[i])
+	return need.Has(p.As[i]) || eval.AnyEffects(p.Exprs[i])
 }
 
 // Shape implements Node.

@@ -21,6 +21,13 @@ var (
 // SievesFor gives those for an operator's rows. More may come while it runs.
 func SievesFor(x *eval.Run, n Node) []eval.Sieve { return stateOf(x).sieves[n] }
 
+// SuspendSieves lets a tree run for other rows in the middle of its own run.
+func SuspendSieves(x *eval.Run) (restore func()) {
+	sieves := stateOf(x).sieves
+	stateOf(x).sieves = nil
+	return func() { stateOf(x).sieves = sieves }
+}
+
 // passedOn returns the input of an operator that decides on each row by itself, or nil.
 func passedOn(n Node) Node {
 	switch n := n.(type) {

@@ -53,6 +53,9 @@ func (l *Lateral) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool)
 	flush := func() bool {
 		defer reset()
 		a.Free()
+		if outer := keptBy(x)[l.Domain]; outer != nil { // FOR UPDATE may recheck a row in the middle of a run.
+			defer func() { keptBy(x)[l.Domain] = outer }()
+		}
 		keys, keptBy(x)[held], keptBy(x)[l.Domain] = outerRows{}, rows, domain
 		for b := range RowsOf(x, join, need) {
 			if !yield(b) {
