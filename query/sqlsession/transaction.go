@@ -54,6 +54,7 @@ type Transaction struct {
 	unknown bool         // the rows may or may not have committed
 	// overwritten has, for each table, a savepoint after its last UPDATE or DELETE.
 	overwritten map[row.StorageID]int64
+	filled      []filledRows
 	// altered has the tables that the transaction has altered without a draft, and has not locked yet.
 	altered []row.StorageID
 	// shortLived has the ids of the temporary tables with ON COMMIT DROP.
@@ -180,7 +181,7 @@ func (t *Transaction) RollBackTo(to Savepoint) error {
 		}
 	}
 	if lost == nil {
-		return nil
+		return t.checkFilled(savepoint)
 	}
 	return wire.Errorf(wire.CodeInvalid, "cannot roll back to the savepoint: the transaction has outgrown its limits, and "+
 		"no longer has the rows of table %s.%s as they were then. ROLLBACK the whole transaction",

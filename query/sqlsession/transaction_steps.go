@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/transaction"
@@ -101,7 +102,34 @@ func (t *Transaction) storeMissing(ctx context.Context, e Engine, s *Session, pl
 	if err != nil {
 		return err
 	}
-	return x.Within(view).Constraints(ctx, p).StoreMissing(table, view.AdmitPast)
+	if err := x.Within(view).Constraints(ctx, p).StoreMissing(table, view.AdmitPast); err != nil {
+		return err
+	}
+	after := t.Hold()
+	after.Release()
+	t.filled = append(t.filled, filledRows{table, after.writes})
+	return nil
+}
+
+// filledRows says that the writes up to a number have stored a table's missing values in the transaction's own rows.
+type filledRows struct {
+	table *schema.Table
+	upTo  int64
+}
+
+// checkFilled fails if the rollback to a savepoint has taken such values from rows that stay, and the table no longer
+// has them either: a change of transactional_mode is not rolled back.
+func (t *Transaction) checkFilled(savepoint int64) error {
+	for _, f := range t.filled {
+		if savepoint >= f.upTo || t.draft == nil || !t.buffer.PendingIn(f.table) {
+			continue
+		}
+		if now, exists := t.draft.Catalog().TableByStorage(f.table.Storage); exists && !now.Missing().Any() {
+			return wire.Errorf(wire.CodeInvalid, "cannot roll back to the savepoint, because table %s.%s is no longer "+
+				"transactional. ROLLBACK the whole transaction", now.Keyspace, now.Name).WithState(sqlstate.ObjectInUse)
+		}
+	}
+	return nil
 }
 
 // buildClaims fills a new unique index from the rows that the transaction sees.
