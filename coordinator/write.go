@@ -28,9 +28,6 @@ import (
 // beforeAnswer is hit between a write's outcome and its answer: with an error the client is told of a timeout, though the write may be done everywhere.
 var beforeAnswer = fault.New("coordinator/before-answer")
 
-// maxAttempts bounds how often a request starts anew because the ring moved under it.
-const maxAttempts = 5
-
 // writeOp is one attempt at a write under one view.
 //
 //	plan       owners of every mutation; Unavailable before anything is sent
@@ -782,21 +779,5 @@ func (op *writeOp) again(n *nodeWrite, epoch uint64) {
 			return
 		}
 		op.c.startWrite(op.ctx, op.r, op.begun, op.until, op, done)
-	})
-}
-
-// errTooManyMoves says that the ring went on faster than a request could follow.
-var errTooManyMoves = errors.New("the token ring changed too many times during the request")
-
-// afterMove waits until a newer epoch is applied here.
-func (c *Coordinator) afterMove(until time.Time, attempt int, from rpc.Peer, epoch uint64, done func(error)) {
-	if attempt >= maxAttempts {
-		done(errTooManyMoves)
-		return
-	}
-	ctx, cancel := context.WithDeadline(context.Background(), until)
-	c.Cluster.Await(ctx, from, epoch, func(err error) {
-		cancel()
-		done(err)
 	})
 }
