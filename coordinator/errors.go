@@ -83,7 +83,7 @@ type Failure struct {
 	Level                      consistency.Level
 	Received, BlockFor, Failed int
 	DataPresent                bool
-	DiskFull                   bool     // a Paxos round has failed for that reason
+	DiskFull                   bool     // a replica had no room for the write
 	Reason                     string   // the first failure's text
 	Nodes                      []string // addresses of all replicas that failed: Failed counts those the level waits for
 }

@@ -672,7 +672,7 @@ func (op *writeOp) outcome() error {
 		return &Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, Received: received, BlockFor: required}
 	}
 	return &Failure{Write: true, Kind: op.r.Kind, Level: op.r.Level, Received: received, BlockFor: required, Failed: failed,
-		Reason: reason.Error(), Nodes: op.brokenOf(worst)}
+		Reason: reason.Error(), Nodes: op.brokenOf(worst), DiskFull: message.IsDiskFull(reason)}
 }
 
 // brokenOf gives the addresses of the nodes that failed to write one target. REQUIRES: op.mu.
