@@ -30,7 +30,8 @@ func fallBack(refusal error, text string, s *plan.Schema, keyspace string) (*pla
 	mark := s.Memory.Used()
 	asCQL, err := cql.ParseLimited(text, cql.Limits{Memory: s.Memory})
 	if e, ok := errors.AsType[*cql.Error](err); ok {
-		if s.Memory.ReleaseTo(mark); collectionType.MatchString(text[min(e.Offset, len(text)):]) {
+		at := min(e.Offset, len(text))
+		if s.Memory.ReleaseTo(mark); collectionType.MatchString(text[at:]) || isFractionalLimit(text, at) {
 			return nil, refusal
 		}
 		if bad == nil {
@@ -122,3 +123,11 @@ func hasOverloadedCall(e *syntax.Expr) bool {
 
 // collectionType matches where CQL refuses CAST(x AS list<int>). That is CQL's spelling, so Cassandra's refusal stands.
 var collectionType = regexp.MustCompile(`(?i)^(list|set|map|frozen|tuple|vector)\s*<\s*\w+\s*[,<>]`)
+
+var fraction, endsInLimit = regexp.MustCompile(`^\d+\.\d+\s*;?\s*$`), regexp.MustCompile(`(?i)\blimit\s+$`)
+
+// isFractionalLimit reports whether CQL has stopped at a final LIMIT such as 1.5. SQL would round it, but Cassandra's
+// refusal stands.
+func isFractionalLimit(text string, at int) bool {
+	return fraction.MatchString(text[at:]) && endsInLimit.MatchString(text[:at])
+}
