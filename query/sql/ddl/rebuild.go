@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/constraints"
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -244,7 +245,9 @@ func (r *rebuild) copyRows() error {
 		level = consistency.Quorum
 	}
 	locked, _ := s.engine.Schema().Catalog.Table(from.Keyspace, from.Name)
-	if err := s.eachLastingRow(s.ctx, from, level, nil, func(_, _ [][]byte) {}); err != nil {
+	progress := activity.ProgressOf(s.ctx)
+	progress.Phase("scanning table", 0)
+	if err := s.eachLastingRow(s.ctx, from, level, nil, func(_, _ [][]byte) { progress.Add(1) }); err != nil {
 		return err
 	}
 	for _, column := range slices.Concat(r.key...) {
