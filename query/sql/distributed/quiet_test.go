@@ -29,6 +29,8 @@ type emptyReads struct {
 	during func()
 }
 
+func (emptyReads) Catalog() *schema.Catalog { return &schema.Catalog{} }
+
 func (e emptyReads) Read(_ context.Context, _ *coordinator.ReadRequest, done func([]byte, error)) {
 	e.during()
 	done(nil, nil)
@@ -48,6 +50,7 @@ func TestAWatchNoticesChangesDuringEachRead(t *testing.T) {
 					change(node)
 				}
 			}}
+			w.Cluster = w.inner
 			var failed error
 			r, done := &coordinator.ReadRequest{Table: &schema.Table{}}, func(_ []byte, err error) { failed = cmp.Or(failed, err) }
 			w.readUnpinned(t.Context(), r, done)
