@@ -29,6 +29,8 @@ var (
 const (
 	// rowsPerLookup is how many rows a scan reads at the cost of one read by key.
 	rowsPerLookup = 8
+	// bytesPerLookup is the same in bytes. On a cold disk a scan waits for each block, while reads by key overlap.
+	bytesPerLookup = 1 << 10
 	// lookupCost is the estimated CPU time of such a read.
 	lookupCost = 10 * time.Microsecond
 )
@@ -107,6 +109,7 @@ func (b *partitionReads) scan(places []int) []int {
 		r := &ReadRequest{Level: first.Level, Table: first.Table, Snapshot: first.Snapshot, Waits: first.Waits}
 		r.Spec = storage.ReadSpec{Storage: first.Spec.Storage, Now: first.Spec.Now, RowLimit: rows, WorkLimit: 4 * rows}
 		r.Spec.Range = vnodes.Range{Start: b.reads[places[0]].Spec.Token - 1, End: last}
+		r.Spec.ByteLimit = min(rows*bytesPerLookup/rowsPerLookup, partitionsBytes)
 		page, err := ReadAndWait(b.ctx, b.c.Read, r)
 		if err != nil {
 			break
@@ -116,7 +119,7 @@ func (b *partitionReads) scan(places []int) []int {
 			break
 		}
 		answered := b.takeScanned(places, found, stop)
-		if places = places[answered:]; answered*rowsPerLookup <= len(found) {
+		if places = places[answered:]; answered*rowsPerLookup <= len(found) || min(answered, len(found))*bytesPerLookup < len(page) {
 			break
 		}
 	}
