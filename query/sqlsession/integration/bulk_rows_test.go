@@ -15,7 +15,7 @@ const createOrders = `CREATE TABLE buyers (id int PRIMARY KEY); INSERT INTO buye
 func TestBulkStatementsDoNotReadEachRowByKey(t *testing.T) {
 	cluster := startShop(t)
 	c := connect(t, cluster.Nodes[0].Engine(), "shop")
-	c.must(createOrders + "400) g; CREATE TABLE copied AS SELECT * FROM orders")
+	c.must(createOrders + "500) g; CREATE TABLE copied AS SELECT * FROM orders")
 	reads := func() int {
 		n, err := strconv.Atoi(strings.Fields(readsOf(t, cluster))[1])
 		if err != nil {
@@ -32,10 +32,10 @@ func TestBulkStatementsDoNotReadEachRowByKey(t *testing.T) {
 	} {
 		before := reads()
 		if c.must(script); reads()-before > 100 {
-			t.Errorf("%s: %d reads by key for 400 rows", script, reads()-before)
+			t.Errorf("%s: %d reads by key for 500 rows", script, reads()-before)
 		}
 	}
-	c.want("SELECT sum(n)::text FROM orders", "80200")
+	c.want("SELECT sum(n)::text FROM orders", "125250")
 }
 
 func TestABatchActsLikeItsRowsOneByOne(t *testing.T) {
