@@ -75,6 +75,8 @@ var who = map[string]string{
 	"query": "logins", "batch": "logins", "load": "grants", "changes": "grants", "schema": "logins", "ring": "logins", "metrics": "logins", "openapi": "logins",
 	"undo": "grants", "undo-changes": "grants",
 	"promWrite": "grants", "promQuery": "grants", "promQueryRange": "grants", "promSeries": "grants", "promLabels": "grants",
+	"promQueryForm": "grants", "promQueryRangeForm": "grants", "promSeriesForm": "grants", "promLabelsForm": "grants",
+	"promFormatForm": "logins", "promExemplarsForm": "logins",
 	"promLabelValues": "grants", "promMetadata": "grants",
 	"promFormat": "logins", "promBuildInfo": "logins", "promRules": "logins", "promAlerts": "logins", "promExemplars": "logins",
 	"promTargets": "logins", "promTargetMetadata": "logins", "promScrapePools": "logins", "promAlertmanagers": "logins",
@@ -83,7 +85,7 @@ var who = map[string]string{
 	"replica": "superusers", "remove": "superusers", "decommission": "superusers", "applyPlan": "superusers", "cancelPlan": "superusers", "recover": "superusers", "repair": "superusers", "scrub": "superusers", "hot": "superusers",
 	"planReplication": "superusers", "applyReplication": "superusers",
 	"tablespaces": "superusers", "planFailover": "logins", "failover": "superusers", "failback": "superusers",
-	"holdUpgrade": "superusers", "finishUpgrade": "superusers",
+	"holdUpgrade": "superusers", "finishUpgrade": "superusers", "rowCounts": "logins",
 }
 
 // TestWhoMayUseHTTP asks every route that the API's own description has, as nobody and as a role without any permission.
@@ -134,6 +136,10 @@ func TestWhoMayUseHTTP(t *testing.T) {
 	for role, reads := range map[string]bool{"ann": false, "bob": true} {
 		if status, body := ask(http.MethodPost, "/v1/batch?inside", role, role); (status == http.StatusOK) != reads {
 			t.Errorf("%s, who may use the database: %t, gets %s", role, reads, body)
+		}
+		_, counts := ask(http.MethodGet, "/v1/rows?table=o.t", role, role)
+		if strings.Contains(string(counts), "counted") != reads {
+			t.Errorf("%s, who may read the table: %t, is told its rows as %s", role, reads, counts)
 		}
 		if _, plan := ask(http.MethodGet, "/v1/ring-plan", role, role); strings.Contains(string(plan), "42424") != reads {
 			t.Errorf("%s, who may read the table: %t, sees its spans as %s", role, reads, plan)

@@ -52,6 +52,7 @@ type NodeSpace struct {
 	LiveBytes    int64      `json:"live_bytes" doc:"uncompressed size"`
 	WaitingRows  int64      `json:"waiting_rows" doc:"rows and partitions with something deleted or expired"`
 	WaitingBytes int64      `json:"waiting_bytes" doc:"uncompressed size"`
+	Entries      int64      `json:"-"` // storage.Census.Rows, for estimates of rows
 }
 
 // Status asks all members.
@@ -82,7 +83,7 @@ func (p *Purger) tableStatus(surveyed *purgeSurvey, t *schema.Table) TableSpace 
 	for i := range reports {
 		r, address := reports[i].byTable[t.Storage], st.Members[i].Address
 		if c := &r.Census; reports[i].Life != 0 {
-			s.Nodes = append(s.Nodes, NodeSpace{address, r.Disk, reports[i].Free, dateOf(cmp.Or(r.Counted, row.NoDeletion)), c.Bytes - c.DeadBytes, c.Waiting, c.DeadBytes})
+			s.Nodes = append(s.Nodes, NodeSpace{address, r.Disk, reports[i].Free, dateOf(cmp.Or(r.Counted, row.NoDeletion)), c.Bytes - c.DeadBytes, c.Waiting, c.DeadBytes, c.Rows})
 			waiting += c.Waiting
 			s.Partial = s.Partial || r.Counted == 0
 		} else {

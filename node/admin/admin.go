@@ -134,7 +134,7 @@ func (a *API) Register() {
 
 // Routes returns all admin routes.
 func (a *API) Routes() []httpapi.Extra {
-	routes := append(append(a.adminRoutes(), a.operatorRoutes()...), a.historyRoute(), a.profileRoute())
+	routes := append(append(a.adminRoutes(), a.operatorRoutes()...), a.historyRoute(), a.profileRoute(), rowsRoute(a))
 	routes = append(routes, a.logRoutes()...)
 	routes = append(routes, failoverRoutes(a.Failover)...)
 	routes = append(routes, upgradeRoutes(a.Log)...)

@@ -43,10 +43,12 @@ func clusterParts() []part {
 			"":                         {text: "version"},
 			"keyspaces":                {text: "name database schema"},
 			"keyspaces.replication":    {text: "class", also: replicationFactor},
-			"keyspaces.tables":         {text: "name id kind partition_key clustering_key declared_order", also: plainOption},
+			"keyspaces.tables":         {text: "name id kind holds part_of partition_key clustering_key declared_order", also: plainOption},
 			"keyspaces.tables.columns": {text: "name type kind clustering_order declared_type"},
 			"keyspaces.types":          {text: "name"},
 			"keyspaces.types.fields":   {text: "name type"},
+
+			"keyspaces.tables.hidden_tables": {text: "name holds"},
 		}),
 		indexes,
 		document("tombstones.json", "/v1/tables", allowList{

@@ -3,6 +3,7 @@ package sim
 import (
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"strings"
 
 	"github.com/nodedb/nodedb/node"
@@ -88,6 +89,7 @@ func (r *productRun) checkStatistics(via int) {
 			}
 		}
 		r.local(via, "SELECT top_type FROM system.top_partitions"+where)
+		r.admin(via, "GET /v1/rows?table=%s", url.QueryEscape(t.Keyspace+"."+t.Name))
 	}
 	var all node.TableStats
 	if err := json.Unmarshal([]byte(r.admin(via, "GET /v1/node/tables")), &all); err != nil {

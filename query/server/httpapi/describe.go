@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -39,7 +40,7 @@ type Schema struct {
 // Keyspace of a Schema.
 type Keyspace struct {
 	Name          string            `json:"name"`
-	Replication   map[string]string `json:"replication" doc:"class, and replication_factor or a factor for each datacenter"`
+	Replication   map[string]string `json:"replication" nullable:"false" doc:"class, and replication_factor or a factor for each datacenter"`
 	DurableWrites bool              `json:"durable_writes"`
 	Automatic     bool              `json:"auto_replication,omitempty" doc:"the factors follow the number of nodes"`
 	Tables        []Table           `json:"tables" nullable:"false" doc:"by name"`
@@ -47,6 +48,9 @@ type Keyspace struct {
 
 	Database string `json:"database,omitempty" doc:"the database of which this keyspace is a schema"`
 	Schema   string `json:"schema,omitempty" doc:"its name in that database"`
+
+	Internal  bool `json:"internal,omitempty" doc:"nodedb keeps its own data in it"`
+	Temporary bool `json:"temporary,omitempty" doc:"it has the temporary tables of a SQL session"`
 }
 
 // Table of a Keyspace.
@@ -68,6 +72,11 @@ type Table struct {
 	Options []string `json:"options,omitempty" doc:"the options that differ from their defaults, each as name = value in CQL"`
 
 	DeclaredOrder []string `json:"declared_order" nullable:"false" doc:"names of the columns in the order of CREATE TABLE, without a hidden key"`
+
+	Sequence bool          `json:"sequence,omitempty" doc:"it stands for a sequence of CREATE SEQUENCE"`
+	Holds    string        `json:"holds,omitempty" doc:"only of an internal table: what it holds, such as rollups"`
+	PartOf   string        `json:"part_of,omitempty" doc:"the table of this keyspace that owns this internal table"`
+	Hidden   []HiddenTable `json:"hidden_tables,omitempty" doc:"the tables of its constraints, global indexes and logs"`
 }
 
 // TableColumn of a Table.
@@ -108,18 +117,22 @@ func (s *Server) schema(w http.ResponseWriter, _ *http.Request) {
 func describe(c *schema.Catalog, cluster byte) Schema {
 	out := Schema{Epoch: c.Epoch, Version: uuid.UUID(c.Version(cluster)).String(), Keyspaces: []Keyspace{}}
 	for _, name := range slices.Sorted(maps.Keys(c.Keyspaces)) {
-		out.Keyspaces = append(out.Keyspaces, describeKeyspace(c.Keyspaces[name]))
+		out.Keyspaces = append(out.Keyspaces, describeKeyspace(c, c.Keyspaces[name]))
 	}
 	return out
 }
 
-func describeKeyspace(ks *schema.Keyspace) Keyspace {
+func describeKeyspace(c *schema.Catalog, ks *schema.Keyspace) Keyspace {
 	out := Keyspace{Name: ks.Name, Replication: map[string]string{"class": ks.Class}, DurableWrites: ks.DurableWrites, Tables: []Table{}, Types: []UserType{}}
 	out.Database, out.Schema = ks.Place.Database, ks.Place.Schema
+	out.Internal, out.Temporary = schema.IsInternalKeyspace(ks.Name), dbname.IsTemporary(ks.Name)
 	maps.Copy(out.Replication, ks.Options)
 	out.Replication["class"], out.Automatic = ks.Class, ks.Automatic()
 	for _, t := range ks.Tables.Sorted() {
-		out.Tables = append(out.Tables, describeTable(t))
+		table := describeTable(t)
+		table.Holds, table.PartOf = purposeOf(ks, t)
+		table.Sequence, table.Hidden = t.Options.IsSequence(), hiddenTablesOf(c, t)
+		out.Tables = append(out.Tables, table)
 	}
 	for _, name := range slices.Sorted(maps.Keys(ks.Types)) {
 		t := UserType{Name: name, Fields: []Field{}}
