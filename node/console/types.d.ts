@@ -3,6 +3,7 @@
 // Elements, as kit.js makes them.
 type Child = Node | string | number;
 type Children = Child | Child[];
+type Drawn = Node | Node[] | Promise<Node | Node[]>;
 type Attributes = Record<string, string | number | boolean | (() => unknown)>;
 
 // The members of the routes' answers that the pages read. openapi.json has all of them.
@@ -47,9 +48,11 @@ interface DoctorAnswer {
 interface TableName { keyspace: string; table: string }
 type SpaceMeasure = 'disk_bytes' | 'live_bytes' | 'waiting_bytes';
 interface NodeSpace extends Record<SpaceMeasure, number> { address: string; counted?: string }
+interface TableSpace extends TableName { nodes?: NodeSpace[]; unreported?: string[]; waits_for?: string }
+interface RowCount { table: string; rows: number; status: string; error?: string }
 interface TablesAnswer {
   now: string;
-  tables: (TableName & {nodes?: NodeSpace[]; unreported?: string[]; waits_for?: string})[];
+  tables: TableSpace[];
   held_by: string[];
 }
 interface TopPartition { key: string; value: number }
@@ -65,7 +68,7 @@ interface TableDefinition {
   name: string;
   columns: {
     name: string; type: string; kind: string; clustering_order: string;
-    sql_type?: string; default?: string; not_null?: boolean; comment?: string;
+    sql_type?: string; declared_type?: string; default?: string; not_null?: boolean; comment?: string;
   }[];
   declared_order: string[];
   comment: string;
@@ -75,8 +78,17 @@ interface TableDefinition {
   options?: string[];
   memory: boolean;
   cdc?: boolean;
+  series?: boolean;
+  sequence?: boolean;
+  holds?: string;
+  part_of?: string;
+  hidden_tables?: {name: string; holds: string}[];
 }
-interface DefinitionsAnswer { keyspaces: {name: string; replication: Record<string, string>; auto_replication?: boolean; tables: TableDefinition[]}[] }
+interface KeyspaceDefinition {
+  name: string; database?: string; schema?: string; internal?: boolean; temporary?: boolean;
+  replication: Record<string, string>; auto_replication?: boolean; tables: TableDefinition[];
+}
+interface DefinitionsAnswer { keyspaces: KeyspaceDefinition[] }
 interface HotAnswer {
   seconds: number;
   reads: number;
@@ -129,8 +141,6 @@ interface SlowAnswer {
 }
 
 interface Column { name: string; type: string; sql_type?: string; declared_type?: string }
-interface SchemaTable { name: string; columns: Column[]; declared_order: string[]; series?: boolean; kind: string; options?: string[] }
-interface SchemaAnswer { keyspaces: {name: string; database?: string; schema?: string; tables: SchemaTable[]}[] }
 
 type Row = Record<string, unknown>;
 interface QueryAnswer { columns: Column[]; rows: Row[]; warnings: string[]; page_state?: string }

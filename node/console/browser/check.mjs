@@ -1,6 +1,6 @@
 // Drives the console of three real nodes in Chromium, under load:
 //
-//   npm install      # also requires chromium and zstd
+//   npm install      # also requires chromium, psql and zstd
 //   node check.mjs NODEDB [FOLDER FOR SCREENSHOTS] [--only query,tables] [--addresses 127.73.201] [--every 10]
 //
 // Each script in `scripts` is a file of this folder whose default export gets the object that is built below.
@@ -11,21 +11,23 @@ import {chromium} from 'playwright-core';
 import axe from 'axe-core';
 import {keepBusy, loadFlights, startCluster} from './cluster.mjs';
 
-const scripts = ['query', 'database', 'series', 'activity', 'tables', 'changes', 'overview', 'nosql', 'datacenters', 'large'];
+const scripts = ['query', 'database', 'series', 'activity', 'tables', 'names', 'changes', 'overview', 'nosql', 'datacenters', 'large'];
 
 const {values: options, positionals: [binary, shots]} = parseArgs({allowPositionals: true, options: {
   only: {type: 'string', default: scripts.join()},
   addresses: {type: 'string', default: '127.73.201'},
   every: {type: 'string', default: '10'}, // 1 loads all of the demo's flights
 }});
-const cluster = await startCluster(binary, options.addresses);
+const [single, ...hosts] = [4, 1, 2, 3].map(i => `${options.addresses}.${i}`);
+const cluster = await startCluster(binary, hosts);
+const startSingle = (...settings) => startCluster(binary, [single], ...settings);
 await loadFlights(cluster, Number(options.every));
 await keepBusy(cluster);
 
 const browser = await chromium.launch({
   executablePath: process.env.CHROMIUM ?? execFileSync('which', ['chromium']).toString().trim(),
   args: ['--disable-gpu', '--disable-quic', '--disable-sync', '--disable-background-networking',
-    '--disable-component-update', '--no-first-run', `--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE ${cluster.hosts[0]}`],
+    '--disable-component-update', '--no-first-run', `--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE ${hosts[0]}, EXCLUDE ${single}`],
 });
 const page = await browser.newPage();
 const errors = []; // a script that provokes an error removes it from this list
@@ -35,13 +37,13 @@ page.on('console', message => message.type() === 'error' && errors.push(message.
 const see = text => page.getByText(text).filter({visible: true}).first().waitFor();
 const open = name => page.getByRole('navigation').first().getByRole('link', {name}).press('Enter');
 
-// inspect checks the page as it is now at phone and desktop size, dark and light, and saves screenshots.
+// inspect checks the page as it is now at phone, laptop and desktop size, dark and light, and saves screenshots.
 async function inspect(name) {
   await page.waitForFunction(() => !document.body.textContent.includes('Loading…'));
   await page.evaluate(`typeof axe === 'object' || (() => {${axe.source}\n})()`);
-  for (const [size, width] of [['phone', 390], ['desktop', 1280]]) {
+  for (const [size, width] of [['phone', 390], ['laptop', 1024], ['desktop', 1280]]) {
     await page.setViewportSize({width, height: 800});
-    for (const colorScheme of ['dark', 'light']) {
+    for (const colorScheme of size === 'laptop' ? ['light'] : ['dark', 'light']) {
       await page.emulateMedia({colorScheme});
       await page.evaluate('new Promise(drawn => requestAnimationFrame(() => requestAnimationFrame(drawn)))');
       const look = `${name}-${size}-${colorScheme}`;
@@ -49,6 +51,9 @@ async function inspect(name) {
       const {violations} = await page.evaluate("axe.run({preload: false, resultTypes: ['violations']})");
       assert.deepEqual(violations.map(v => `${look}: ${v.id}: ${v.nodes[0].html}`), []);
       assert(await page.evaluate('document.documentElement.scrollWidth <= innerWidth'), `${look} is too wide`);
+      const cutOff = await page.locator('.scroll:not(.query-page *)').evaluateAll(all =>
+        all.filter(table => table.scrollWidth > table.clientWidth).map(table => table.ariaLabel));
+      assert(size === 'phone' || !cutOff.length, `${look} cuts off the last column of: ${cutOff}`);
     }
   }
 }
@@ -56,7 +61,7 @@ async function inspect(name) {
 await page.goto(`http://${cluster.hosts[0]}:8181/`);
 for (const name of options.only.split(',')) {
   const {default: script} = await import(`./${name}.mjs`);
-  await script({...cluster, page, errors, see, open, inspect}).catch(async error => {
+  await script({...cluster, startSingle, page, errors, see, open, inspect}).catch(async error => {
     if (shots) await page.screenshot({path: `${shots}/failed.png`, fullPage: true});
     console.error('errors in the page:', errors);
     throw error;

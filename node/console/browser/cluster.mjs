@@ -8,9 +8,8 @@ import {setTimeout as pause} from 'node:timers/promises';
 
 const dataset = name => readFileSync(new URL(`../../../testdata/nycflights13/${name}`, import.meta.url));
 
-// startCluster starts nodes on PREFIX.1 to PREFIX.3. They are killed when this process exits.
-export async function startCluster(binary, prefix) {
-  const hosts = [1, 2, 3].map(i => `${prefix}.${i}`);
+// startCluster starts nodes on some addresses. They are killed when this process exits.
+export async function startCluster(binary, hosts, ...firstSettings) {
   const dir = mkdtempSync(`${tmpdir()}/nodedb-console-`);
   const processes = [];
   process.on('exit', () => {
@@ -44,7 +43,7 @@ export async function startCluster(binary, prefix) {
     assert(!answer.detail, `${cql}: ${answer.detail}`);
     return answer;
   }
-  await Promise.all(hosts.map((_, i) => start(i)));
+  await Promise.all(hosts.map((_, i) => start(i, ...firstSettings)));
   return {hosts, dir, start, kill, post, execute};
 }
 

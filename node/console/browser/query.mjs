@@ -79,7 +79,7 @@ TRUNCATE stock`,
   await run('SELECT avg(change) FROM stock', /SQL engine/);
   assert.match((await column(1))[0], /^29\.66/);
   await page.getByLabel('Language').selectOption('auto');
-  await run('SELECT avg(change) FROM stock', /CQL engine\. 1 warning/);
+  await run('SELECT avg(change) FROM stock', /CQL engine\. 2 warnings/);
   assert.deepEqual(await column(1), ['29']);
   await result.getByText(/^Warning: /).waitFor();
   await run(

@@ -9,13 +9,20 @@ export default async function ({page, errors, execute, see, open, inspect}) {
     await execute(statement);
   }
   await open('Tables');
-  const hidden = page.getByRole('row', {name: 'press.staff_boss_fkey$references'});
-  await hidden.waitFor();
-  assert.equal(await hidden.getByRole('link', {name: 'Browse'}).count(), 0);
+  const staff = page.getByRole('row', {name: 'press.public.staff transactional 0'});
+  await staff.waitFor();
+  assert.equal(await page.getByRole('row', {name: 'press.'}).count(), 1);
+  await open('Activity');
+  const repaired = page.getByRole('group', {name: 'Repair'}).getByRole('link', {name: 'press.'});
+  assert.equal(await repaired.textContent(), 'press.public.staff');
+  await open('Tables');
+  await staff.waitFor();
   await execute('DROP DATABASE press');
-  await hidden.waitFor({state: 'detached'});
-  await page.getByRole('link', {name: 'nyc.bookings'}).waitFor();
-  await page.getByRole('row', {name: 'nyc.bookings plain the defaults'}).waitFor();
+  await staff.waitFor({state: 'detached'});
+  await page.getByRole('row', {name: 'nyc.airlines plain 16 '}).waitFor(); // with three replicas
+  const estimate = await page.getByRole('row', {name: 'nyc.flights'}).getByText('≈').textContent();
+  const {rows: [{count}]} = await execute('SELECT count(*) FROM nyc.flights');
+  assert(Math.abs(estimate.replace(/\D/g, '') / count - 1) < .2, `${count} rows are shown as ${estimate}`);
   await inspect('tables');
 
   await page.getByRole('link', {name: 'nyc.bookings'}).press('Enter');

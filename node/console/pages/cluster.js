@@ -1,6 +1,7 @@
 // The nodes by datacenter and rack, and the page of one node.
 import {html, svg, section, following, live, note, facts, table, bytes, duration, link, nodeLink, partial, fewOf, notableNodes} from './kit.js';
-import {sizeHeads, sizes, tableLink} from './data.js';
+import {byOwner, ownerLink, sizeHeads, sizes, summed} from './data.js';
+import {isSchema, keyspaceName, learnNames, withNames} from './names.js';
 import {graphs} from './graphs.js';
 import {nodeCharts, nodeFigures} from './overview.js';
 
@@ -69,7 +70,7 @@ function datacenters({members, datacenters = [], broken_links: broken = [], faul
   });
   const legend = note(large ? 'Red arcs are the token ranges of nodes that are down.'
     : 'Each arc is a token range, in the color of the node that owns it.');
-  const margin = tolerance ? section('Fault tolerance', html('p', {class: toleranceColor(tolerance)}, tolerance.summary)) : [];
+  const margin = tolerance ? section('Fault tolerance', html('p', {class: toleranceColor(tolerance)}, withNames(tolerance.summary))) : [];
   return html('div', {class: 'split'},
     html('div', {}, margin, large ? nodeList(members, listAll) : [], brokenLinks(broken), sections, distances(datacenters)),
     section('Token ring', ring(members, large), legend));
@@ -149,21 +150,21 @@ const failovers = {
 function outageRow({datacenters, racks, levels = [], writes, schema_changes: schema, failover}) {
   /** @param {boolean} stops */
   const verdict = stops => html('span', {class: stops ? 'fault' : 'up'}, stops ? 'stop' : 'go on');
-  /** @param {string} text */
-  const wrapped = text => html('span', {class: 'wrapped'}, text);
   const [color, outcome] = failovers[failover ?? ''] ?? ['quiet', '–'];
   return [
-    wrapped(datacenters ? `Datacenter ${fewOf(datacenters)}` : `Rack ${fewOf(racks ?? [])}`), wrapped(levels.join(', ') || 'none'),
+    datacenters ? `Datacenter ${fewOf(datacenters)}` : `Rack ${fewOf(racks ?? [])}`, levels.join(', ') || 'none',
     verdict(writes), verdict(schema), html('span', {class: color}, outcome),
   ];
 }
 
 /** @param {DoctorAnswer} answer */
-function exposures({exposures = []}) {
+async function exposures({exposures = []}) {
+  await learnNames(exposures.flatMap(e => e.keyspaces));
   if (!exposures.length) return note('There is nothing to compare: the cluster has one rack, or no keyspace.');
   const heads = ['Loss of any one', 'Levels that stop', 'SQL, DynamoDB, S3 writes', 'Schema changes', 'Failover'];
   return exposures.flatMap(({keyspaces, outages}) => {
-    const title = `${keyspaces.length > 1 ? 'Keyspaces' : 'Keyspace'} ${fewOf(keyspaces)}`;
+    const title = [...Map.groupBy(keyspaces, name => isSchema(name) ? 'Schema' : 'Keyspace')]
+      .map(([noun, some]) => `${noun}${some.length > 1 ? 's' : ''} ${fewOf(some.map(keyspaceName))}`).join('. ');
     return [html('h3', {class: 'group'}, title), table(title, heads, outages.map(outageRow))];
   });
 }
@@ -213,8 +214,9 @@ function status(address, {members}) {
  * @param {string} address
  * @param {TablesAnswer} answer
  */
-function tablesOn(address, {tables}) {
+async function tablesOn(address, {tables}) {
   if (!tables.length) return note('There are no tables yet.');
-  const rows = tables.flatMap(t => (t.nodes ?? []).filter(n => n.address === address).map(n => [tableLink(t), ...sizes([n])]));
+  const rows = [...await byOwner(tables)].flatMap(([name, parts]) =>
+    summed(parts).filter(n => n.address === address).map(n => [ownerLink(name), ...sizes([n])]));
   return rows.length ? table('Table sizes', ['Table', ...sizeHeads], rows) : note('The node does not respond.');
 }

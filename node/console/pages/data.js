@@ -3,12 +3,16 @@ import {
   html, table, live, note, facts, link, nodeLink, partial, bytes, duration, number, progress, quoted, fewOf, notableNodes,
 } from './kit.js';
 import {graphs} from './graphs.js';
+import {learnNames, lookUp, objectName, ownerOf, storedName, tableLink, withNames} from './names.js';
+import {RowCounts} from './row-counts.js';
 import {statements} from './statements.js';
 import {usage} from './usage.js';
 
-export const tables = () => [
-  live('Size, summed over all replicas', 'v1/tables', 5, space), live('Kinds and options', 'v1/schema', 10, kindsOfTables),
-];
+export function tables() {
+  const counts = new RowCounts();
+  return [counts.fill(live('Rows and sizes', 'v1/tables', 5, (/** @type {TablesAnswer} */ answer) => space(answer, counts)))];
+}
+
 export const activity = () => [
   ...statements(), usage(), live('Hot partitions', 'v1/hot', 2, hot), live('Streaming', 'v1/ring', 1, streaming),
   live('Repair', 'v1/repair', 5, repair), live('Background jobs on this node', 'v1/jobs', 2, jobs),
@@ -29,28 +33,61 @@ export function oneTable(parameters) {
     ],
     charts: [rate('reads', 'Reads'), rate('writes', 'Writes')],
   });
+  const counts = new RowCounts();
   return [
+    counts.fill(live('Definition', 'v1/schema', 10, (/** @type {DefinitionsAnswer} */ answer) => definition(name, answer, counts))),
     figures, picker, notice, charts,
-    live('Size by node', 'v1/tables', 5, (/** @type {TablesAnswer} */ answer) => spaceByNode(name, answer)),
-    ...isHidden(name) ? [] :
-      [live('Partitions and tombstones on this node', `v1/node/tables?${new URLSearchParams({table: name})}`, 30, partitions)],
+    live('Size', 'v1/tables', 5, (/** @type {TablesAnswer} */ answer) => spaceByNode(name, answer)),
+    live('Partitions and tombstones on this node', `v1/node/tables?${new URLSearchParams({table: name})}`, 30, partitions),
     live('Spans', 'v1/ring-plan', 10, (/** @type {SpansAnswer} */ answer) => spansOf(name, answer)),
     live('Repair', 'v1/repair', 10, (/** @type {RepairAnswer} */ answer) => repairOf(name, answer)),
-    live('Schema', 'v1/schema', 10, (/** @type {DefinitionsAnswer} */ answer) => definition(name, answer)),
     events,
   ];
 }
 
-/** @param {TableName} t */
-const nameOf = t => `${t.keyspace}.${t.table}`;
-// A hidden table holds an index, a foreign key or a change log. No statement can name it.
-/** @param {string} name */
-const isHidden = name => name.includes('$');
-/** @param {TableName} t */
-export const tableLink = t => link('table', {name: nameOf(t)}, nameOf(t));
-/** @type {(keyspace: string, name: string, text: string, columns?: string) => HTMLElement} */
-const browse = (keyspace, name, text, columns = '*') =>
-  link('query', {cql: `SELECT ${columns} FROM ${quoted(keyspace)}.${quoted(name)} LIMIT 100`}, text);
+// browse leads to the editor, inside the table's database.
+/** @param {{keyspace?: KeyspaceDefinition, table?: TableDefinition}} [stored] */
+function browse({keyspace: k, table: t} = {}) {
+  if (!k || !t) return '–';
+  const keyspace = k.schema ?? k.name;
+  const columns = k.database || t.sequence ? '*' : t.declared_order.map(quoted).join(', ');
+  const cql = `SELECT ${columns} FROM ${quoted(keyspace)}.${quoted(t.name)} LIMIT 100`;
+  return link('query', {database: k.database ?? '', keyspace, cql}, 'Browse');
+}
+
+// byOwner groups what a route reports of stored tables by the users' tables. The rest comes last, under ''.
+/**
+ * @template {TableName} T
+ * @param {T[]} list
+ */
+export async function byOwner(list) {
+  await learnNames(list.map(storedName));
+  /** @param {string} stored */
+  const key = stored => objectName(stored).replaceAll('"', '');
+  return new Map([...Map.groupBy(list, ownerOf)].sort(([a], [b]) => +!a - +!b || key(a).localeCompare(key(b))));
+}
+
+/** @param {string} owner a key of byOwner */
+export const ownerLink = owner => owner ? tableLink(owner) : html('span', {class: 'quiet'}, 'Internal tables');
+
+// summed adds up some tables for each node. A sum is as old as its oldest measurement.
+/**
+ * @param {TableSpace[]} parts
+ * @returns {NodeSpace[]}
+ */
+export function summed(parts) {
+  return [...Map.groupBy(parts.flatMap(t => t.nodes ?? []), n => n.address)].map(([address, all]) => {
+    /** @param {SpaceMeasure} measure */
+    const sum = measure => all.reduce((total, n) => total + n[measure], 0);
+    return {
+      address, counted: all.map(n => n.counted ?? '').sort()[0],
+      disk_bytes: sum('disk_bytes'), live_bytes: sum('live_bytes'), waiting_bytes: sum('waiting_bytes'),
+    };
+  });
+}
+
+/** @param {TableDefinition} t */
+const kindOf = t => t.sequence ? 'sequence' : t.kind;
 /** @type {(now: string, then: string) => string} */
 const ago = (now, then) => `${duration(Math.max(1, Math.round((Date.parse(now) - Date.parse(then)) / 1000)))} ago`;
 /** @type {(what: string, nodes?: string[]) => Node[]} */
@@ -58,7 +95,8 @@ const lacking = (what, nodes) => (nodes && nodes.length > notableNodes ? [fewOf(
   .map(why => html('p', {class: 'warning'}, `${what} ${why}`));
 
 export const sizeHeads = ['SSTables', 'Live data', 'Tombstones and expired rows'];
-const sizeNote = 'Recent writes are in memtables, and not yet in SSTables. ' +
+const sizeNote = 'Sizes include all replicas, and the indexes, logs and other parts of a table. ' +
+  'Recent writes are in memtables, and not yet in SSTables. ' +
   'Live data and tombstones are estimates, before compression.';
 
 // sizes returns the cells under sizeHeads, summed over nodes.
@@ -85,40 +123,60 @@ function measuredAt(now, nodes = []) {
   return oldest ? ago(now, oldest) : '–';
 }
 
-/** @param {TablesAnswer} answer */
-function space({now, tables, held_by}) {
-  if (!tables.length) return note('There are no tables yet. Create one on the Query page.');
-  const rows = tables.map(t => [
-    tableLink(t), ...sizes(t.nodes ?? [], t.unreported), measuredAt(now, t.nodes), t.waits_for || '–',
-    isHidden(t.table) ? '–' : browse(t.keyspace, t.table, 'Browse'),
-  ]);
+/**
+ * @param {TablesAnswer} answer
+ * @param {RowCounts} counts
+ */
+async function space({tables, held_by}, counts) {
+  const owners = [...await byOwner(tables)];
+  const rows = owners.filter(([name]) => name).map(([name, parts]) => {
+    const t = lookUp(name)?.table;
+    return [
+      tableLink(name), t ? kindOf(t) : '–', t?.sequence ? '–' : counts.cell(name),
+      ...sizes(summed(parts), parts[0].unreported), browse(lookUp(name)),
+    ];
+  });
+  if (!rows.length) return note('There are no tables yet. Create one on the Query page.');
+  const rest = tables.filter(t => !ownerOf(t));
+  const purposes = new Set(rest.map(t => lookUp(storedName(t))?.holds ?? 'schema changes in progress'));
+  const restBytes = summed(rest).reduce((sum, n) => sum + n.disk_bytes, 0);
   return [
-    table('Tables', ['Table', ...sizeHeads, 'Measured', 'Tombstone purge waits for', 'Rows'], rows), note(sizeNote),
-    ...lacking('Tombstone purge waits for', held_by),
+    table('Tables', ['Table', 'Kind', 'Rows', ...sizeHeads, 'Query'], rows),
+    note(`≈ marks an estimate. Each row counts once. ${sizeNote}`),
+    ...restBytes ? [note(`Another ${bytes(restBytes)} of SSTables hold ${[...purposes].join('; ')}.`)] : [],
+    ...purgeWaits(tables), ...lacking('Tombstone purge waits for', held_by),
   ];
+}
+
+/** @param {TableSpace[]} tables */
+function purgeWaits(tables) {
+  return [...Map.groupBy(tables.filter(t => t.waits_for && ownerOf(t)), t => t.waits_for)].map(([why, some]) =>
+    note(`Tombstone purge of ${fewOf([...new Set(some.map(ownerOf))].map(objectName))} waits for ${why}.`));
 }
 
 /** @param {TableDefinition} t */
 const optionsOf = t => t.options ? html('code', {}, t.options.join(' AND ')) : 'the defaults';
 
-/** @param {DefinitionsAnswer} answer */
-function kindsOfTables({keyspaces}) {
-  const rows = keyspaces.flatMap(k => k.tables.map(t => [`${k.name}.${t.name}`, t.kind, optionsOf(t)]));
-  if (!rows.length) return note('There are no tables yet.');
-  return [table('Kinds and options', ['Table', 'Kind', 'Options'], rows), note('HELP KINDS in nodedb shell explains each kind.')];
-}
-
 /**
  * @param {string} name
  * @param {TablesAnswer} answer
  */
-function spaceByNode(name, {now, tables}) {
-  const {nodes, unreported} = tables.find(t => nameOf(t) === name) ?? {};
-  if (!nodes) return note('No node reports a size for this table.');
+async function spaceByNode(name, {now, tables}) {
+  const parts = (await byOwner(tables)).get(name) ?? tables.filter(t => storedName(t) === name);
+  if (!parts.length) return note('No node reports a size for this table.');
+  const nodes = summed(parts), {unreported} = parts[0];
   nodes.sort((a, b) => a.address.localeCompare(b.address, 'en', {numeric: true}));
   const rows = nodes.map(n => [nodeLink(n.address), ...sizes([n]), measuredAt(now, [n])]);
   rows.push(['All replicas', ...sizes(nodes, unreported), measuredAt(now, nodes)]);
-  return [table('Size by node', ['Node', ...sizeHeads, 'Measured'], rows), note(sizeNote), ...lacking('No response from', unreported)];
+  parts.sort((a, b) => +(storedName(b) === name) - +(storedName(a) === name));
+  const isBucket = lookUp(name)?.table?.kind.includes('bucket'); // its chunks are too large to browse
+  const byPart = [...Map.groupBy(parts, t => lookUp(storedName(t))?.holds ?? 'rows')]
+    .map(([holds, some]) => [holds, ...sizes(summed(some), unreported), isBucket ? '–' : browse(lookUp(storedName(some[0])))]);
+  return [
+    table('Size by node', ['Node', ...sizeHeads, 'Measured'], rows),
+    ...byPart.length > 1 ? [table('Size by part', ['Part', ...sizeHeads, 'Query'], byPart)] : [],
+    note(sizeNote), ...purgeWaits(parts), ...lacking('No response from', unreported),
+  ];
 }
 
 /** @param {TableStatsAnswer} answer */
@@ -154,11 +212,11 @@ function spansOf(name, {ordered}) {
 /**
  * @param {string} name
  * @param {DefinitionsAnswer} answer
+ * @param {RowCounts} counts
  */
-function definition(name, {keyspaces}) {
+function definition(name, {keyspaces}, counts) {
   const keyspace = keyspaces.find(k => name.startsWith(`${k.name}.`));
   const t = keyspace?.tables.find(t => `${keyspace.name}.${t.name}` === name);
-  if (keyspace && isHidden(name)) return note('This hidden table holds an index, a foreign key or a change log of another table.');
   if (!keyspace || !t) return note('This table does not exist.');
   const factors = Object.entries(keyspace.replication).filter(([key]) => key !== 'class')
     .map(([dc, factor]) => dc === 'replication_factor' ? factor : `${factor} in ${dc}`);
@@ -166,26 +224,29 @@ function definition(name, {keyspaces}) {
   const kinds = {partition_key: 'partition key', clustering: 'clustering key', static: 'static', regular: ''};
   const columns = t.declared_order.flatMap(name => t.columns.filter(c => c.name === name)).map(c => [
     c.name,
-    [c.sql_type ?? c.type, c.not_null && 'NOT NULL', c.default && `DEFAULT ${c.default}`].filter(Boolean).join(' '),
+    [c.declared_type ?? c.sql_type ?? c.type, c.not_null && 'NOT NULL', c.default && `DEFAULT ${c.default}`].filter(Boolean).join(' '),
     kinds[c.kind] + (c.clustering_order === 'none' ? '' : `, ${c.clustering_order.toUpperCase()}`),
     c.comment ?? '',
   ]);
+  /** @type {[string, string][]} */
+  const place = keyspace.database ? [['Database', keyspace.database], ['Schema', keyspace.schema ?? '']] : [['Keyspace', keyspace.name]];
   return [
     html('p', {}, t.comment),
     facts([
-      ['Kind', t.kind], ['Options', optionsOf(t)],
+      ...place, ['Rows', t.sequence ? '–' : counts.cell(name)], ['Kind', kindOf(t)],
       ['Replication factor', factors.join(', ') + (keyspace.auto_replication ? ' (automatic)' : '')],
       ['Default TTL', t.default_time_to_live ? duration(t.default_time_to_live) : 'none'],
       ['gc_grace_seconds', duration(t.gc_grace_seconds)], ['Stored', t.memory ? 'in memory only' : 'on disk'],
-      ['Rows', browse(keyspace.name, t.name, 'Browse', t.declared_order.map(quoted).join(', '))],
-      ['Change log', t.cdc ? link('changes', {name}, 'Follow its changes') : 'none'],
+      ['Query', browse({keyspace, table: t})],
+      ['Change log', t.cdc ? link('changes', {name}, 'Follow its changes') : 'none'], ['Options', optionsOf(t)],
     ]),
     table('Columns', ['Column', 'Type', 'Kind', 'Comment'], columns),
   ];
 }
 
 /** @param {HotAnswer} answer */
-function hot({seconds, reads, writes, partitions, unheard, transactions}) {
+async function hot({seconds, reads, writes, partitions, unheard, transactions}) {
+  await learnNames([...partitions ?? [], ...transactions?.conflicts ?? []].map(p => p.table));
   /** @param {number} n */
   const rate = n => number(n / seconds);
   const all = [note(`${rate(reads)} reads and ${rate(writes)} writes per second.`), ...lacking('Not counted:', unheard)];
@@ -194,12 +255,12 @@ function hot({seconds, reads, writes, partitions, unheard, transactions}) {
     all.push(note(`Transactions per second: ${rate(committed)} committed, ${rate(failed)} failed, ${rate(retries)} retried.`));
     if (conflicts.length) {
       all.push(table('Conflicting partitions', ['Table', 'Partition', 'Conflicts/s'],
-        conflicts.map(p => [p.table, p.partition, rate(p.conflicts)])));
+        conflicts.map(p => [tableLink(p.table), p.partition, rate(p.conflicts)])));
     }
   }
   if (!partitions?.length) return all;
   return [...all, table('Hot partitions', ['Table', 'Partition', 'Reads/s', 'Writes/s', 'Replicas'], partitions.map(p =>
-    [link('table', {name: p.table}, p.table), p.partition, rate(p.reads), rate(p.writes), p.replicas.join(', ')]))];
+    [tableLink(p.table), p.partition, rate(p.reads), rate(p.writes), p.replicas.join(', ')]))];
 }
 
 /** @param {RingAnswer} answer */
@@ -219,7 +280,7 @@ function jobs(answer) {
   return table('Background jobs', ['Job', 'State', 'Progress', 'Runs', 'Failures', 'Last run', 'Last error'], answer.jobs.map(j => [
     j.name, j.state === 'failing' ? html('strong', {}, j.state) : j.state,
     j.unit ? [...progress(j.name, j.done, j.total), ` ${j.unit}`] : '–', number(j.runs), number(j.failures), when(j.last_run),
-    j.last_error ? `${when(j.last_error_at)}: ${j.last_error}` : '–',
+    j.last_error ? `${when(j.last_error_at)}: ${withNames(j.last_error)}` : '–',
   ]));
 }
 
@@ -233,9 +294,9 @@ const repairHeads = ['Ranges repaired', 'Last repaired in full', 'Rows that diff
 function repairCells(now, ranges) {
   const repaired = ranges.flatMap(r => r.agreed_at || []).sort();
   return [
-    progress(`Ranges of ${nameOf(ranges[0])} repaired`, repaired.length, ranges.length),
+    progress(`Ranges of ${objectName(storedName(ranges[0]))} repaired`, repaired.length, ranges.length),
     repaired.length === ranges.length ? ago(now, repaired[0]) : 'not yet',
-    number(ranges.reduce((sum, r) => sum + r.total_rows_differed, 0)), ranges.find(r => r.problem)?.problem ?? 'none',
+    number(ranges.reduce((sum, r) => sum + r.total_rows_differed, 0)), withNames(ranges.find(r => r.problem)?.problem ?? 'none'),
   ];
 }
 
@@ -246,8 +307,8 @@ function repairNotes({anti_entropy_target, unheard}) {
 }
 
 /** @param {RepairAnswer} answer */
-function repair(answer) {
-  const rows = [...Map.groupBy(answer.ranges ?? [], nameOf).values()].map(all => [tableLink(all[0]), ...repairCells(answer.now, all)]);
+async function repair(answer) {
+  const rows = [...await byOwner(answer.ranges ?? [])].map(([name, all]) => [ownerLink(name), ...repairCells(answer.now, all)]);
   return [...repairNotes(answer), ...rows.length ? [table('Repair', ['Table', ...repairHeads], rows)] : []];
 }
 
@@ -255,8 +316,9 @@ function repair(answer) {
  * @param {string} name
  * @param {RepairAnswer} answer
  */
-function repairOf(name, answer) {
-  const ranges = (answer.ranges ?? []).filter(r => nameOf(r) === name);
+async function repairOf(name, answer) {
+  const all = answer.ranges ?? [];
+  const ranges = (await byOwner(all)).get(name) ?? all.filter(r => storedName(r) === name);
   if (!ranges.length) return note('This table has no ranges to repair.');
   return [facts(repairCells(answer.now, ranges).map((cell, i) => [repairHeads[i], cell])), ...repairNotes(answer)];
 }

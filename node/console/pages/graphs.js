@@ -1,5 +1,6 @@
 // Figures, charts and events from /v1/history, under one time range picker.
 import {ask, html, note, partial, patch, problem, repeat, section, duration} from './kit.js';
+import {isInternal, isSchema, learnNames, lookUp, objectName} from './names.js';
 import {timeChart} from './timechart.js';
 
 /**
@@ -58,7 +59,7 @@ export function graphs(parameters, {filter, figures, firstFigure, charts}) {
     const query = new URLSearchParams({...filter, last: `${range.last}s`});
     if (range.to) query.set('to', new Date(1000 * range.to).toISOString());
     /** @type {HistoryAnswer | Error} */
-    const answer = await ask(`v1/history?${query}`).catch(error => error);
+    const answer = await ask(`v1/history?${query}`).then(withUsersEvents).catch(error => error);
     if (request !== newestRequest) return;
     if (answer instanceof Error) return patch(notice, [problem(answer)]);
     shown = {to: answer.to, step: answer.step_seconds};
@@ -159,9 +160,20 @@ const looks = {
   leave: {text: 'left the cluster', color: 'warn', style: 'warning'},
 };
 
+// withUsersEvents leaves out the schema changes of internal tables.
+/** @param {HistoryAnswer} history */
+async function withUsersEvents(history) {
+  await learnNames(history.events.filter(e => e.kind === 'schema').map(e => e.subject));
+  return {...history, events: history.events.filter(e => e.kind !== 'schema' || !isInternal(e.subject))};
+}
+
 /** @param {HistoryEvent} event */
 function describe({kind, subject, detail, seen_by}) {
-  if (kind === 'schema') return `Schema change: ${detail?.replace(' ', () => ` ${subject} `)}`;
+  if (kind === 'schema') {
+    const [object, change] = (detail ?? '').split(' ');
+    const noun = isSchema(subject) ? 'schema' : lookUp(subject)?.table?.sequence ? 'sequence' : object;
+    return `Schema change: ${noun} ${objectName(subject)} ${change}`;
+  }
   if (kind === 'datacenter') return `Datacenter ${subject} is ${detail === 'standby' ? 'on standby' : detail}`;
   const witnesses = kind === 'down' ? `, as seen by ${seen_by} ${seen_by === 1 ? 'node' : 'nodes'}` : '';
   return `Node ${subject} ${looks[kind]?.text ?? kind}${witnesses}`;

@@ -26,6 +26,16 @@ export const problem = error => html('p', {class: 'fault', role: 'alert'}, error
 /** @type {(label: string, value: number, max: number) => Child[]} */
 export const progress = (label, value, max) => [html('progress', {value, max, 'aria-label': label}), `${value} of ${max}`];
 
+// A longer text may wrap anywhere, so that no name pushes the last column out of sight.
+const unbrokenCharacters = 16;
+
+/** @param {Children} content */
+function tableCell(content) {
+  const cell = html('td', {}, content);
+  if ((cell.textContent ?? '').length > unbrokenCharacters) cell.className = 'long';
+  return cell;
+}
+
 /**
  * @param {string} label
  * @param {string[]} heads
@@ -34,7 +44,7 @@ export const progress = (label, value, max) => [html('progress', {value, max, 'a
 export function table(label, heads, rows) {
   return html('div', {class: 'scroll', tabindex: 0, role: 'group', 'aria-label': label}, html('table', {},
     html('thead', {}, html('tr', {}, heads.map(head => html('th', {}, head)))),
-    html('tbody', {}, rows.map(row => html('tr', {}, row.map(cell => html('td', {}, cell)))))));
+    html('tbody', {}, rows.map(row => html('tr', {}, row.map(tableCell))))));
 }
 
 /** @param {number} n */
@@ -132,13 +142,13 @@ export const section = (title, ...children) => html('section', {}, html('h2', {}
  * @template T
  * @param {string} path
  * @param {number | (() => number)} seconds
- * @param {(answer: T) => Node | Node[]} draw
+ * @param {(answer: T) => Drawn} draw
  */
 export function following(path, seconds, draw) {
   const body = html('div', {}, note('Loading…'));
   repeat(body, () => typeof seconds === 'number' ? seconds : seconds(), async () => {
     try {
-      patch(body, [draw(await ask(path))].flat());
+      patch(body, [await draw(await ask(path))].flat());
     } catch (error) {
       const forbidden = error instanceof Error && 'status' in error && error.status === 403;
       patch(body, [forbidden ? note('Only superusers can see this.') : problem(error)]);
@@ -149,5 +159,5 @@ export function following(path, seconds, draw) {
 }
 
 // live is a section that shows a route's current response.
-/** @type {<T>(title: string, path: string, seconds: number, draw: (answer: T) => Node | Node[]) => HTMLElement} */
+/** @type {<T>(title: string, path: string, seconds: number, draw: (answer: T) => Drawn) => HTMLElement} */
 export const live = (title, path, seconds, draw) => section(title, following(path, seconds, draw));

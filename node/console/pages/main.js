@@ -4,6 +4,7 @@ import {overview} from './overview.js';
 import {nodes, node} from './cluster.js';
 import {tables, oneTable, activity} from './data.js';
 import {changes} from './changes.js';
+import {learnNames, lookUp, objectName} from './names.js';
 import {query} from './query.js';
 
 // A page about one node or table is under a link of the navigation, and takes its title from a parameter.
@@ -20,14 +21,22 @@ const pages = new Map(Object.entries({
 }));
 
 /** @param {Event} [navigation] */
-function show(navigation) {
-  const [name, ...rest] = location.hash.split('?');
+async function show(navigation) {
+  const {hash} = location;
+  const [name, ...rest] = hash.split('?');
   const address = new URLSearchParams(rest.join('?'));
   const page = pages.get(name) ?? {draw: overview};
+  const table = page.titledBy === 'name' && address.get('name');
+  if (table && !lookUp(table)) {
+    await learnNames([table]).catch(() => {}); // the pages report a node that doesn't answer
+    if (location.hash !== hash) return;
+  }
+  const known = lookUp(table || '');
+  if (known?.owner && !known.table) return location.replace(`${name}?${new URLSearchParams({name: known.owner})}`);
   const links = [...document.querySelectorAll('a')].filter(link => link.closest('header nav'));
   const current = links.find(link => link.hash === (page.under ?? name)) ?? links[0];
   for (const link of links) link.ariaCurrent = link === current ? 'page' : null;
-  const title = page.titledBy && address.get(page.titledBy) || current.text;
+  const title = table ? objectName(table) : page.titledBy && address.get(page.titledBy) || current.text;
   const heading = html('h1', {tabindex: -1}, title);
   document.title = `${title} · nodedb`;
   document.querySelector('main')?.replaceChildren(heading, ...page.draw(address));

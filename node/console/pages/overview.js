@@ -1,6 +1,7 @@
 // The overview, and the figures and charts that it shares with the page of a node.
 import {html, live, patch, bytes, duration, number, fewOf, notableNodes} from './kit.js';
 import {graphs} from './graphs.js';
+import {learnNames, withNames} from './names.js';
 
 /** @typedef {import('./graphs.js').Chart} Chart */
 /** @typedef {import('./graphs.js').Figure} Figure */
@@ -60,7 +61,10 @@ export function overview(parameters) {
   return [
     faults,
     ...graphs(parameters, {filter: {}, figures: nodeFigures, firstFigure: nodesUp, charts: nodeCharts.toSpliced(3, 0, balance)}),
-    live('Health checks', 'v1/doctor', 3, (/** @type {DoctorAnswer} */ answer) => {
+    live('Health checks', 'v1/doctor', 3, async (/** @type {DoctorAnswer} */ answer) => {
+      await learnNames();
+      // A fix keeps its stored names, which its commands require.
+      for (const f of answer.findings) [f.subject, f.problem] = [f.subject, f.problem].map(withNames);
       patch(faults, faultBanner(answer));
       return findings(answer);
     }),

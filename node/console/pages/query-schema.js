@@ -39,18 +39,20 @@ async function fetchViews(database) {
 
 /**
  * Groups the schema by database. The database '' has the keyspaces that belong to none.
- * @param {SchemaAnswer['keyspaces']} keyspaces
+ * @param {KeyspaceDefinition[]} keyspaces
  * @param {Relation[]} views
  */
 function catalogsOf(keyspaces, views) {
   /** @type {Map<string, Catalog>} */
   const catalogs = new Map();
-  for (const {name: stored, database = '', schema: keyspace = stored, tables} of keyspaces) {
-    if (stored.startsWith('pg_temp_')) continue;
+  for (const {name: stored, database = '', schema: keyspace = stored, tables, internal, temporary} of keyspaces) {
+    if (internal || temporary) continue;
     const catalog = catalogs.get(database) ?? {keyspaces: [], relations: []};
     catalogs.set(database, catalog);
     catalog.keyspaces.push(keyspace);
-    for (const {name, columns: all, series, declared_order: declared, kind, options} of tables) {
+    for (const {name, columns: all, series, declared_order: declared, kind: traits, options, holds, sequence} of tables) {
+      if (holds) continue;
+      const kind = sequence ? 'sequence' : traits;
       const columns = database ? declared.flatMap(name => all.filter(column => column.name === name)) : all;
       catalog.relations.push({database, keyspace, name, columns, view: false, series, declared, kind, options});
     }
@@ -113,7 +115,7 @@ export class SchemaTree {
         return [];
       });
     try {
-      /** @type {SchemaAnswer} */
+      /** @type {DefinitionsAnswer} */
       const {keyspaces} = await ask('v1/schema');
       const chosen = keyspaces.find(({database}) => database === this.#host.database())?.database;
       const views = this.sqlEnabled ? await Promise.all((chosen ? ['', chosen] : ['']).map(viewsOf)) : [];
@@ -183,7 +185,7 @@ export class SchemaTree {
     const extras = [
       ...(relation.view ? [html('small', {}, 'view')] : []),
       ...(relation.kind && relation.kind !== (relation.database ? 'transactional' : 'plain')
-        ? [html('small', {title: relation.options?.join('\n') ?? ''}, relation.kind)]
+        ? [html('small', {title: [relation.kind, ...(relation.options ?? [])].join('\n')}, relation.kind)]
         : []),
       ...(this.sqlEnabled && timeOf(relation) ? [this.#chartButton(relation)] : []),
       html(

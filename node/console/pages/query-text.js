@@ -1,7 +1,7 @@
 // Reads a script: its tokens, its statements, and the tables that a statement names. The rules for strings, comments
 // and batches are those of query/cql/syntax, or inside a database those of PostgreSQL.
 import {quoted} from './kit.js';
-import {reserved} from './query-words.js';
+import {reserved, reservedInSQL} from './query-words.js';
 
 /** @type {(comment: RegExp, string: RegExp) => RegExp} */
 const tokenPattern = (comment, string) =>
@@ -76,7 +76,8 @@ export const nameOf = token =>
  * Writes a name as a statement requires it.
  * @param {string} name
  */
-export const written = name => (/^[a-z][a-z0-9_]*$/.test(name) && !reserved.has(name) ? name : quoted(name));
+export const written = name =>
+  /^[a-z][a-z0-9_]*$/.test(name) && !reserved.has(name) && !reservedInSQL.has(name) ? name : quoted(name);
 
 /**
  * Splits a script at the semicolons that are outside strings, comments, batches and transactions.

@@ -13,6 +13,16 @@ export const reserved = new Set(
   token true truncate union unlogged update use using view when where window with`),
 );
 
+// PostgreSQL also reserves these words. Without quotes, a column named user would mean the current role.
+export const reservedInSQL = new Set(
+  list(`
+  analyse analyze any array asymmetric authorization binary both check collate collation column concurrently constraint
+  current_catalog current_date current_role current_schema current_time current_timestamp current_user default
+  deferrable do foreign freeze ilike initially isnull lateral leading localtime localtimestamp notnull only outer
+  overlaps placing references returning session_user similar some symmetric tablesample trailing unique user variadic
+  verbose`),
+);
+
 export const keywords = [
   ...reserved,
   ...list(`

@@ -14,7 +14,7 @@ import {stylesheet} from './stylesheet.js';
 
 stylesheet('query.css');
 
-const firstStatement = 'SELECT keyspace_name, table_name FROM system_schema.tables';
+const firstStatement = 'SELECT cluster_name, data_center, rack FROM system.local';
 const previewRows = 100;
 const languages = [
   ['sql', 'SQL'],
@@ -25,6 +25,8 @@ const levels = ['LOCAL_QUORUM', 'QUORUM', 'LOCAL_ONE', 'ONE', 'ALL'];
 class QueryPage {
   /** @type {Partial<QuerySettings>} */
   #chosen = recall('sessionStorage', 'settings', {});
+  /** @type {URLSearchParams | undefined} A link must not move a running script to another database. */
+  #waitingLink;
   #database = picker([], '', database => this.#enter(database));
   #keyspace = picker([], '', keyspace => this.#choose({keyspace}));
   #keyspaceField = labelled('Keyspace', this.#keyspace);
@@ -196,6 +198,19 @@ class QueryPage {
     this.schema.refresh();
   }
 
+  /**
+   * Shows the statement of a link, in the database and the keyspace or schema that the link names.
+   * @param {URLSearchParams} address
+   */
+  follow(address) {
+    const [database, keyspace] = [address.get('database'), address.get('keyspace')];
+    this.#waitingLink = database !== null && !this.#cancel.disabled ? address : undefined;
+    if (this.#waitingLink) return;
+    if (database !== null) this.#choose({database, keyspace: keyspace ?? (database && 'public')});
+    this.editor.replace(address.get('cql') ?? '');
+    this.schema.refresh();
+  }
+
   /** Enters a cluster's only database, unless the user has chosen otherwise or there are keyspaces. */
   #followSchema() {
     const databases = [...this.schema.catalogs.keys()];
@@ -227,6 +242,7 @@ class QueryPage {
     this.element.classList.toggle('busy', busy);
     // A disabled button would lose the focus.
     for (const button of [...this.#runButtons, ...this.#planButtons]) button.ariaDisabled = String(busy);
+    if (!busy && this.#waitingLink) this.follow(this.#waitingLink);
   }
 
   /**
@@ -307,11 +323,11 @@ let page;
  */
 export function query(address) {
   page ??= new QueryPage();
-  page.schema.refresh();
-  const linked = address.get('cql');
-  if (linked !== null) {
-    page.editor.replace(linked);
+  if (address.has('cql')) {
+    page.follow(address);
     history.replaceState(null, '', '#query'); // so that a reload keeps later edits
+  } else {
+    page.schema.refresh();
   }
   return [page.element];
 }

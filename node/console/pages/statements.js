@@ -1,5 +1,6 @@
 // The running queries and slow statements that this node coordinates, and the sessions that wait for locks.
 import {html, table, live, note, ask} from './kit.js';
+import {keyspaceName, learnNames, withNames} from './names.js';
 
 export function statements() {
   const section = live('Running queries on this node', 'v1/queries', 1, running);
@@ -18,24 +19,27 @@ const time = seconds => seconds < 1 ? `${Math.round(1000 * seconds)} ms` : `${se
 const text = ({statement}) => html('code', {}, statement);
 
 /** @param {QueriesAnswer} answer */
-function running({queries}) {
+async function running({queries}) {
+  await learnNames();
   if (!queries.length) return note('No query is running. Writes and single-partition reads are not listed.');
-  return table('Running queries', ['Query', 'Statement', 'Running for', 'Keyspace', 'Role', 'Client', 'Progress'], queries.map(q => [
-    html('button', {'data-query': q.id}, `Cancel ${q.id}`), text(q), time(q.seconds), q.keyspace || '–', q.role || '–', q.client,
+  return table('Running queries', ['Query', 'Statement', 'Running for', 'Keyspace or schema', 'Role', 'Client', 'Progress'], queries.map(q => [
+    html('button', {'data-query': q.id}, `Cancel ${q.id}`), text(q), time(q.seconds), keyspaceName(q.keyspace || '–'), q.role || '–', q.client,
     [q.progress?.phase, q.progress?.rows_done && `${q.progress.rows_done} rows`, q.progress?.percent && `${q.progress.percent}%`].filter(Boolean).join(', ') || '–']));
 }
 
 /** @param {LocksAnswer} answer */
-function waits({waits}) {
+async function waits({waits}) {
+  await learnNames();
   if (!waits.length) return note('No SQL session waits for a lock.');
   return table('Waits for locks', ['Session', 'Blocked by', 'Lock', 'Mode', 'Waiting for'], waits.map(w => [
     `${w.pid} on ${w.node}`, `${w.blocking_pid} on ${w.blocking_node}${w.blocker_waits ? ', which is ahead in the queue' : ''}`,
-    w.lock, w.mode, time(w.seconds)]));
+    withNames(w.lock), w.mode, time(w.seconds)]));
 }
 
 /** @param {SlowAnswer} answer */
-function slow({statements, slow_query_log_timeout}) {
+async function slow({statements, slow_query_log_timeout}) {
+  await learnNames();
   if (!statements.length) return note(`No statement took ${slow_query_log_timeout} or longer.`);
-  return [note(`A summary of the last 1,000 executions that took ${slow_query_log_timeout} or longer.`), table('Slow statements', ['Statement', 'Keyspace', 'Count', 'Mean', 'Longest', 'Last run'],
-    statements.map(s => [text(s), s.keyspace || '–', s.times, time(s.seconds / s.times), time(s.most_seconds), new Date(s.last).toLocaleString()]))];
+  return [note(`A summary of the last 1,000 executions that took ${slow_query_log_timeout} or longer.`), table('Slow statements', ['Statement', 'Keyspace or schema', 'Count', 'Mean', 'Longest', 'Last run'],
+    statements.map(s => [text(s), keyspaceName(s.keyspace || '–'), s.times, time(s.seconds / s.times), time(s.most_seconds), new Date(s.last).toLocaleString()]))];
 }
