@@ -11,16 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
-)
-
-// A page has as many rows as fill pageBytes, going by the page before it.
-var (
-	pageBytes = sizes.Vary("cells.pageBytes", 1<<20, 128)
-	firstPage = sizes.Vary[int32]("cells.firstPage", 200, 1)
-	leastPage = sizes.Vary("cells.leastPage", 5, 1)
-	mostPage  = sizes.Vary("cells.mostPage", 5000, 2)
 )
 
 // Reader reads rows of one table from one cluster.
@@ -33,6 +24,8 @@ type Reader struct {
 	typed  bool                                                    // fields has the typed JSON of json columns: see withItemTypes
 	Paged  func(ctx context.Context, rows int, took time.Duration) // if set, told of each page; it may wait
 	Adjust func(*Row)                                              // if set, it may change each row that is read
+
+	AgainAt func() uint16 // if set, it returns the consistency level of Again, or 0 for the session's
 
 	bindings wire.Bindings
 	markers  bool // fields ends with MarkerSelectors
@@ -83,82 +76,15 @@ func (t *Table) token() string {
 	return "token(" + strings.Join(names, ", ") + ")"
 }
 
-// Rows are those of a range of tokens, in their order.
-type Rows struct {
-	r     *Reader
-	st    session.Statement
-	p     wire.Params
-	ended bool
-	key   [][]byte // of the partition that the last row was in
-	ready []Row
-}
+// fetchPage is Session.Page or Session.TryPage.
+type fetchPage func(context.Context, *session.Statement, wire.Params) (*wire.Result, error)
 
-// Range reads the rows with tokens after one, up to another.
-func (r *Reader) Range(after, to int64) *Rows {
-	token := r.t.token()
-	return &Rows{r: r, p: wire.Params{PageSize: firstPage}, st: session.Statement{
-		CQL:    "SELECT " + r.fields + " FROM " + r.t.String() + " WHERE " + token + " > ? AND " + token + " <= ?",
-		Values: [][]byte{types.AppendInt64(nil, after), types.AppendInt64(nil, to)},
-	}}
-}
-
-// Partition reads the rows of the partition that a row lies in.
-func (r *Reader) Partition(like *Row) *Rows {
-	return &Rows{r: r, p: wire.Params{PageSize: firstPage}, st: session.Statement{CQL: "SELECT " + r.fields + " FROM " + r.t.String() + r.t.where(false), Values: like.Key}}
-}
-
-// Next gives the next row; nil: there is none.
-func (rows *Rows) Next(ctx context.Context) (*Row, error) {
-	for len(rows.ready) == 0 {
-		if rows.ended {
-			return nil, nil
-		}
-		if err := rows.page(ctx); err != nil {
-			return nil, err
-		}
-	}
-	next := &rows.ready[0]
-	rows.ready = rows.ready[1:]
-	return next, nil
-}
-
-func (rows *Rows) page(ctx context.Context) error {
-	began := time.Now()
-	res, read, err := rows.r.ask(ctx, &rows.st, rows.p)
-	if err != nil {
-		return err
-	}
-	took, size, count := time.Since(began), 0, 0
-	rows.ready = nil
-	for res.Next() {
-		values := res.Row()
-		for _, v := range values {
-			size += len(v)
-		}
-		count++
-		if rows.ready, err = rows.r.decode(rows.ready, values, read, &rows.key); err != nil {
-			return err
-		}
-	}
-	if err := res.Err(); err != nil {
-		return err
-	}
-	rows.p.PageState, rows.ended = res.PageState, res.PageState == nil
-	if count > 0 {
-		rows.p.PageSize = int32(min(max(pageBytes/(size/count+1), leastPage), mostPage))
-	}
-	if rows.r.Paged != nil {
-		rows.r.Paged(ctx, count, took)
-	}
-	return nil
-}
-
-func (r *Reader) ask(ctx context.Context, st *session.Statement, p wire.Params) (*wire.Result, int64, error) {
+func (r *Reader) ask(ctx context.Context, fetch fetchPage, st *session.Statement, p wire.Params) (*wire.Result, int64, error) {
 	now := time.Now().Unix()
 	if r.s.TellsNow() {
 		p.HasNow, p.NowInSeconds = true, int32(now)
 	}
-	res, err := r.s.Page(ctx, st, p)
+	res, err := fetch(ctx, st, p)
 	if err == nil && !r.bindings.Agree(res.Payload[wire.PayloadBindings]) {
 		return nil, now, fmt.Errorf("the columns of %s changed while its rows were read: run the command again", r.t)
 	}
@@ -230,7 +156,11 @@ func (r *Reader) Again(ctx context.Context, like *Row) (*Row, error) {
 	} else {
 		st.Values = append(st.Values, like.Clustering...)
 	}
-	res, read, err := r.ask(ctx, &st, wire.Params{})
+	var p wire.Params
+	if r.AgainAt != nil {
+		p.Consistency = r.AgainAt()
+	}
+	res, read, err := r.ask(ctx, r.s.Page, &st, p)
 	if err != nil {
 		return nil, err
 	}

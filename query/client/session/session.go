@@ -249,7 +249,7 @@ func (s *Session) do(ctx context.Context, once bool, request func(*node, *wire.C
 			if last = err; isCode(err, wire.CodeUnprepared) {
 				n.forget()
 			}
-			if !Passing(err) {
+			if !Passing(err) || tooManyTombstones(err) {
 				return nil, err
 			}
 			if once && !untouched(err) {

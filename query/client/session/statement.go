@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -63,16 +64,18 @@ func (s *Session) PrepareOnAll(ctx context.Context, cql string) error {
 	return nil
 }
 
-// Page reads one page. p has what the statement's values don't say; the session's consistency is used.
+// Page reads one page. p has what the statement's values don't say; without a consistency level, the session's is used.
 func (s *Session) Page(ctx context.Context, st *Statement, p wire.Params) (*wire.Result, error) {
-	p.Consistency, p.Values, p.Unset = s.o.Consistency, st.Values, st.Unset
-	return s.do(ctx, false, func(n *node, c *wire.Client) (*wire.Result, error) {
-		known, err := s.prepareOn(ctx, n, c, st.CQL)
-		if err != nil {
-			return nil, err
-		}
-		return c.Execute(ctx, known, &p)
-	})
+	return s.do(ctx, false, func(n *node, c *wire.Client) (*wire.Result, error) { return s.pageOn(ctx, n, c, st, p) })
+}
+
+func (s *Session) pageOn(ctx context.Context, n *node, c *wire.Client, st *Statement, p wire.Params) (*wire.Result, error) {
+	p.Consistency, p.Values, p.Unset = cmp.Or(p.Consistency, s.o.Consistency), st.Values, st.Unset
+	known, err := s.prepareOn(ctx, n, c, st.CQL)
+	if err != nil {
+		return nil, err
+	}
+	return c.Execute(ctx, known, &p)
 }
 
 // Rows reads all rows of a small answer.
@@ -155,4 +158,13 @@ func (s *Session) Write(ctx context.Context, w *Write) error {
 		return c.Batch(ctx, &b)
 	})
 	return err
+}
+
+// ForgetPrepared makes the session prepare each statement again, and accept new types of its bind parameters. It is for
+// a caller that has read the schema again. No request may run meanwhile.
+func (s *Session) ForgetPrepared() {
+	s.firstPrepared.Clear()
+	for _, n := range s.nodes {
+		n.forget()
+	}
 }
