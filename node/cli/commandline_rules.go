@@ -36,6 +36,7 @@ var flagRules = map[string]flagRule{
 	"load --null":              {anyText: true},
 	"unload --query":           {anyText: true},
 	"shell -e":                 {repeat: keepAll, anyText: true},
+	"shell --set":              {repeat: keepAll},
 	"shell -f":                 {repeat: keepAll},
 
 	"--only":             {repeat: joinValues},
@@ -72,7 +73,8 @@ func emptyIsHarmful(c *cli.Context, command, flag string) bool {
 	case "restore":
 		return c.Bool("merge") && slices.Contains([]string{"as", "to", "id", "database"}, flag)
 	case "import":
-		return (c.Bool("finish") || c.Bool("ignore-local-writes")) && (flag == "only" || flag == "database")
+		return slices.ContainsFunc([]string{"finish", "ignore-local-writes", "dual-writes", "correct"}, c.Bool) &&
+			(flag == "only" || flag == "database")
 	case "clearsnapshot":
 		return flag == "older-than"
 	case "decommission", "drain":
@@ -82,6 +84,10 @@ func emptyIsHarmful(c *cli.Context, command, flag string) bool {
 	}
 	return false
 }
+
+// acceptShortHost are the commands that read -h HOST as psql, nodetool status and pg_isready do. The others name --host
+// and stop, so that a user who inserts -h into "decommission HOST" to get the help never removes a node.
+var acceptShortHost = []string{"shell", "status", "health"}
 
 // toleratesSurplus matches the commands that earlier releases ran with too many arguments. They warn; all others refuse.
 var toleratesSurplus = regexp.MustCompile(`^(version|generate \w+|ring (plan|apply|cancel)|backup list|cert ca|bench null)$`)
@@ -106,10 +112,14 @@ var modes = []mode{
 	{"load", "on line protocol, which uses --http-port", loadsLines, "port"},
 	{"load", "except on line protocol; use --port", func(c *cli.Context) bool { return !loadsLines(c) }, "http-port"},
 	modeWith("unload", "query", "parallel"),
-	modeWith("import", "verify", "replication counters ignore-local-writes"),
+	modeWith("import", "verify", "replication counters"),
+	{"import", "with --verify", func(c *cli.Context) bool { return c.Bool("verify") && !c.Bool("correct") },
+		"ignore-local-writes"},
 	modeWith("import", "finish", "replication counters ignore-local-writes future-timestamps rate parallel"),
+	modeWithout("import", "check", "http-port"),
 	{"import", "on a directory", func(c *cli.Context) bool { return isFolder(c.Args().First()) },
-		"source-user source-password source-tls source-ca rate parallel ignore-local-writes"},
+		"source-user source-password source-tls source-ca source-cert source-key source-consistency " +
+			"rate parallel ignore-local-writes"},
 	modeWith("backup", "log-only", "trust-destination"),
 	modeOffline("backup list"),
 	modeOffline("backup verify"),

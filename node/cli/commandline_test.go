@@ -18,7 +18,7 @@ var singleValued = map[string]string{
 	"shell":   "k language",
 	"load":    "table names header last-line short-rows quote decimal sheet keyspace precision delimiter encoding escape",
 	"unload":  "table tokens",
-	"import":  "snapshot future-timestamps replication source-user source-ca",
+	"import":  "snapshot future-timestamps replication source-user source-ca source-cert source-key source-consistency",
 	"backup":  "snapshot unless-since id to",
 	"restore": "id to as from-cluster",
 	"changes": "to from encoding until name position-file sink-username sink-secret-file sasl sink-tls-ca sink-tls-cert " +
@@ -168,6 +168,13 @@ func TestCommandLines(t *testing.T) {
 		{"changes --database d digest", "database", "d []", ""},
 		{"restore d --merge --as=", "", "", "--as has an empty value; give"},
 		{"--host h status", "host", "h []", ""},
+		{"-h h status k.t", "host", "h [k.t]", ""},
+		{"shell -h10.0.0.1 -e x", "host", "10.0.0.1 []", ""},
+		{"shell -p -h x", "password", "-h [x]", ""},
+		{"decommission -h h", "", "", "write --host h"},
+		{"ring -h h show", "", "", "write --host h"},
+		{"start -h h", "", "", "write --listen h"},
+		{"-h a", "", "", "nodedb shell -h a"},
 		{"cert ca d", "dir", "certs [d]", `ignoring the unexpected argument "d"`},
 		{"recover --host h --yes false", "yes", "false []", ""},
 		{"setguardrailsconfig g --json false", "json", "true [g false]", "is read as an argument"},
@@ -188,6 +195,22 @@ func TestCommandLines(t *testing.T) {
 		})
 		if got != c.want || !strings.Contains(said, c.says) || c.says == "" && said != "" {
 			t.Errorf("%s: got %q and %q, want %q and %q", c.line, got, said, c.want, c.says)
+		}
+	}
+}
+
+func TestShortHostWorksOrIsExplained(t *testing.T) {
+	for _, l := range everyCommand() {
+		if l.nodetool {
+			continue
+		}
+		if err := l.read([]string{"-h", "a"}); err != nil {
+			t.Fatal(err)
+		}
+		err := l.resolveShortHost()
+		works := err == nil && slices.Equal(l.normalForm(), []string{"--host=a"})
+		if works != slices.Contains(acceptShortHost, l.command()) || !works && err == nil {
+			t.Errorf("%s -h a: got %q and error %v", l.command(), l.normalForm(), err)
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/textfile"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 const importDescription = `Copies keyspaces, types, tables and indexes, then the rows, in parallel. SOURCE is a node of the
@@ -34,14 +35,21 @@ key gets the time of its oldest value; a row without values gets a timestamp jus
 imported. Counters are set to the source's values. Later runs leave counters alone unless you pass
 --counters, because applications may have updated them in the target.
 
+Use --dual-writes while the application writes to both clusters, as through the ZDM proxy. The source
+is then the authority: after the copy, all rows are compared, and those that differ are corrected.
+--verify compares values and TTLs, also under traffic. It reads a differing row again for the time of
+--write-delay before it reports the row, or corrects it with --correct.
+
 The source can also be a directory with the snapshots of one or more nodes, as nodetool snapshot
 writes them (Cassandra 3 to 5, any compression). Rows are merged by write time, and tombstones and
 TTLs are kept. Every SSTable in the directory is read, or reported in an error.
 
 A row that the target rejects, for example for a timestamp in nanoseconds, is reported and skipped,
-and the exit status is 2. With --verify, the exit status is 3 if any row differs.
+and the exit status is 2. With --verify or --dual-writes, the exit status is 3 if any row differs,
+and 4 if some rows changed too often to be compared.
 
 Examples:
+  nodedb import 10.1.0.5 10.0.0.1 --check --roles
   nodedb import 10.1.0.5 10.0.0.1 --only shop,nyc.flights --follow
   nodedb import 10.1.0.5 10.0.0.1 --only shop,nyc.flights --verify
   nodedb import /backup/monday 10.0.0.1`
@@ -53,12 +61,18 @@ func ImportCommand() *cli.Command {
 		Usage:       "copy keyspaces from Cassandra, ScyllaDB, nodedb or Cassandra snapshots",
 		ArgsUsage:   "SOURCE|DIR [HOST]",
 		Description: importDescription,
-		Flags: []cli.Flag{
+		Flags: append([]cli.Flag{
 			databaseFlag(),
 			&cli.StringFlag{Name: "only",
 				Usage: "comma-separated `NAMES` to import, each KEYSPACE or KEYSPACE.TABLE (default: all)"},
+			&cli.BoolFlag{Name: "schema-only", Usage: "create the keyspaces, types, tables, indexes and views, and copy no rows"},
 			&cli.BoolFlag{Name: "follow", Usage: "keep importing changes until stopped"},
 			&cli.BoolFlag{Name: "verify", Usage: "compare all rows and report the differences, without writing"},
+			&cli.BoolFlag{Name: "correct", Usage: "with --verify, give the rows that differ the source's values"},
+			&cli.BoolFlag{Name: "dual-writes",
+				Usage: "copy while the application writes to both clusters, then compare and correct all rows"},
+			&cli.DurationFlag{Name: "write-delay", Value: migrate.DefaultWriteDelay,
+				Usage: "longest `TIME` that a write takes to reach both clusters; only a difference that lasts so long counts"},
 			&cli.BoolFlag{Name: "finish", Usage: "copy nothing, and refuse later imports into these tables; run it at the switch"},
 			&cli.BoolFlag{Name: "counters", Usage: "set counters to the source's values even if an earlier run imported them"},
 			&cli.BoolFlag{Name: "ignore-local-writes",
@@ -85,7 +99,7 @@ func ImportCommand() *cli.Command {
 			&cli.IntFlag{Name: "port", Value: 9042,
 				Usage: "CQL `PORT` of HOST; for the source, use SOURCE:PORT", EnvVars: []string{"NODEDB_NATIVE_TRANSPORT_PORT", "CQLSH_PORT"}},
 			&cli.BoolFlag{Name: "json", Usage: "print the summary as JSON on standard output"},
-		},
+		}, importSourceFlags()...),
 		Action: func(c *cli.Context) error {
 			ctx, cancel := interruptible()
 			defer cancel()
@@ -104,17 +118,20 @@ func runImport(ctx context.Context, c *cli.Context) error {
 			return err
 		}
 	}
-	live := isatty.IsTerminal(os.Stderr.Fd())
-	o.Progress = importProgress(os.Stderr, live)
-	o.Rejected = func(r migrate.Rejection) { fmt.Fprintln(os.Stderr, clearLine(live)+r.String()) }
+	live := isatty.IsTerminal(stderr.Fd())
+	o.Progress = importProgress(stderr, live)
+	o.Rejected = func(r migrate.Rejection) {
+		eraseProgress()
+		stderr.Println(r.String())
+	}
 	told := 0
 	o.Passed = func(s migrate.Summary) {
 		if o.Follow {
+			eraseProgress()
 			for ; told < len(s.Notes); told++ {
-				fmt.Fprintln(os.Stderr, clearLine(live)+s.Notes[told])
+				stderr.Println(s.Notes[told])
 			}
-			fmt.Fprintf(os.Stderr, "%scaught up with %s: so far %d rows read, %d written, %d deleted%s\n",
-				clearLine(live), s.InStep.Format(time.DateTime+" UTC"), s.Rows, s.Written, s.Deleted, rejectedRows(&s))
+			stderr.Println(passLine(&s))
 		}
 	}
 	run := migrate.Run
@@ -133,8 +150,11 @@ func runImport(ctx context.Context, c *cli.Context) error {
 	} else if o.Snapshot != "" {
 		return usage("--snapshot requires a directory as the source, but %s is not a directory", folder)
 	}
+	if c.Bool("check") {
+		return runImportCheck(ctx, c, o)
+	}
 	summary, err := run(ctx, o)
-	fmt.Fprint(os.Stderr, clearLine(live))
+	eraseProgress()
 	if errors.Is(err, migrate.ErrOptions) {
 		return usage("%v", err)
 	}
@@ -144,25 +164,19 @@ func runImport(ctx context.Context, c *cli.Context) error {
 		}
 	}
 	for _, note := range summary.Notes[told:] {
-		fmt.Fprintln(os.Stderr, note)
+		stderr.Println(note)
 	}
-	for _, d := range summary.Examples {
-		fmt.Fprintln(os.Stderr, d)
+	if summary.Roles != nil {
+		stderr.Println(rolesSummary(summary.Roles))
 	}
+	printDifferences(&summary)
 	if err == nil || summary.Rows > 0 {
-		fmt.Fprintln(os.Stderr, importSummary(&summary, &o))
+		stderr.Println(importSummary(&summary, &o) + comparedRows(&summary, &o, err))
 	}
-	switch {
-	case err != nil && ctx.Err() != nil:
+	if err != nil && ctx.Err() != nil {
 		return cli.Exit("import interrupted; run the same command to resume", 1)
-	case err != nil:
-		return err
-	case summary.Different > 0:
-		return cli.Exit("", exitDiffers)
-	case summary.Rejected > 0:
-		return cli.Exit("", exitRejects)
 	}
-	return nil
+	return importStatus(&summary, err)
 }
 
 // isFolder tells a snapshot's folder from a host.
@@ -171,7 +185,19 @@ func isFolder(name string) bool {
 	return err == nil && info.IsDir()
 }
 
+// passLine reports a pass of --follow. Scripts wait for the words "caught up", so no other line may have them.
+func passLine(s *migrate.Summary) string {
+	counts := fmt.Sprintf("so far %d rows read, %d written, %d deleted%s", s.Rows, s.Written, s.Deleted, rejectedRows(s))
+	if len(s.Behind) > 0 {
+		return fmt.Sprintf("still behind: %s; %s", strings.Join(s.Behind, "; "), counts)
+	}
+	return fmt.Sprintf("caught up with %s: %s", s.InStep.Format(time.DateTime+" UTC"), counts)
+}
+
 func importSummary(s *migrate.Summary, o *migrate.Options) string {
+	if o.SchemaOnly {
+		return fmt.Sprintf("%d tables exist in the target; no rows were copied", s.Tables)
+	}
 	if o.Finish {
 		return fmt.Sprintf("%d tables accept no further import", s.Tables)
 	}
@@ -195,13 +221,6 @@ func rejectedRows(s *migrate.Summary) string {
 	return fmt.Sprintf("; %d rows were rejected and not imported", s.Rejected)
 }
 
-func clearLine(live bool) string {
-	if live {
-		return "\r\x1b[K"
-	}
-	return ""
-}
-
 // importProgressInterval is how often progress is told where no terminal shows it.
 const importProgressInterval = 10 * time.Second
 
@@ -210,7 +229,8 @@ func importProgress(w io.Writer, live bool) func(migrate.Progress) {
 	return func(p migrate.Progress) {
 		switch {
 		case live:
-			_, _ = fmt.Fprint(w, clearLine(true), p)
+			tty.Control(w, tty.EraseLine)
+			_, _ = fmt.Fprint(w, p)
 		case time.Since(told) > importProgressInterval:
 			told = time.Now()
 			_, _ = fmt.Fprintln(w, p)
@@ -240,8 +260,14 @@ func importOptions(c *cli.Context) (migrate.Options, error) {
 	if o.Future != migrate.ReportFuture && o.Future != migrate.ClampFuture && o.Future != migrate.KeepFuture {
 		return o, usage("--future-timestamps: expected report, clamp or keep, got %q", o.Future)
 	}
+	if o.SchemaOnly = c.Bool("schema-only"); o.SchemaOnly && (o.Finish || o.Verify || o.Follow || c.Bool("dual-writes")) {
+		return o, usage("--schema-only cannot be combined with --finish, --verify, --follow or --dual-writes")
+	}
 	if o.Finish && (o.Verify || o.Follow) {
 		return o, usage("--finish cannot be combined with --verify or --follow")
+	}
+	if err := setComparisonOptions(c, &o); err != nil {
+		return o, err
 	}
 	if c.String("only") != "" {
 		o.Only = strings.Split(c.String("only"), ",")
@@ -259,5 +285,6 @@ func importOptions(c *cli.Context) (migrate.Options, error) {
 			return o, usage("--source-ca: %s contains no PEM certificate", file)
 		}
 	}
-	return o, nil
+	err := readSourceFlags(c, &o)
+	return o, err
 }

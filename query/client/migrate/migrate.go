@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/query/client/cells"
@@ -56,6 +57,8 @@ type Options struct {
 	Verify      bool     // write nothing, compare everything
 	Follow      bool     // go on until ctx ends
 	Finish      bool     // copy nothing, and make later imports into the tables fail with ErrFinished
+	SchemaOnly  bool     // create the schema, and copy no rows
+	Roles       bool     // also copy the roles, with their password hashes, memberships and grants
 	Progress    func(Progress)
 	Passed      func(Summary) // called after each pass
 
@@ -63,6 +66,13 @@ type Options struct {
 	// is treated as imported, and so is deleted if the source doesn't have it. With Follow, what is written after the
 	// first pass is protected as usual.
 	IgnoreLocalWrites bool
+
+	// DualWrites says that the application writes to both clusters, and that the source is the authority. The copy is
+	// then followed by a comparison that corrects.
+	DualWrites bool
+	Correct    bool          // with Verify: give the rows that differ the source's values
+	WriteDelay time.Duration // the longest time that a write takes to reach both clusters; corrections require it
+	Announce   func(string)  // called before a copy, with the tables that need care
 
 	Future   FuturePolicy    // for timestamps that the cluster refuses as too far ahead
 	Snapshot string          // of a folder, read only the snapshot with this tag
@@ -80,11 +90,23 @@ type Summary struct {
 	Seconds   float64        `json:"seconds"`
 	Resumed   bool           `json:"resumed"` // it went on where one before it was stopped
 	Passes    int            `json:"passes"`
-	InStep    time.Time      `json:"in_step,omitzero"`   // what the source had got by then is here
+	InStep    time.Time      `json:"in_step,omitzero"`   // what the source had got by then is here, apart from Behind
 	Different int64          `json:"different"`          // rows, of a verification
 	Examples  []Difference   `json:"examples,omitempty"` // some of them
 	ByTable   map[string]int `json:"different_by_table,omitempty"`
 	Notes     []string       `json:"notes,omitempty"` // what was left out, or isn't exact
+
+	Compared      int64        `json:"compared"`                     // rows compared after a copy
+	Corrected     int64        `json:"corrected"`                    // rows that a comparison wrote to
+	OtherTimes    int64        `json:"other_times"`                  // equal rows whose timestamps or expiry times are not identical
+	Undecided     int64        `json:"undecided"`                    // rows that changed too often to be compared
+	UndecidedRows []Difference `json:"undecided_examples,omitempty"` // some of them
+
+	Behind     []string `json:"behind,omitempty"`     // why the last pass has not caught up with the source
+	Unverified []string `json:"unverified,omitempty"` // with Finish: the tables that no comparison has found equal
+
+	Care  []Care       `json:"care,omitempty"` // with Options.Announce
+	Roles *RoleSummary `json:"roles,omitempty"`
 
 	Rejected   int64       `json:"rejected"`             // rows that the cluster refused in the last pass
 	Rejections []Rejection `json:"rejections,omitempty"` // some of them
@@ -101,6 +123,10 @@ type migration struct {
 	keyspaces []*keyspace
 	pace      pace
 	left      map[string]bool // counter tables that this run leaves alone
+
+	metDual atomic.Bool // this pass has met dual writes without Options.DualWrites
+
+	wholeDatabase bool // selectDatabase has filled Options.Only
 
 	marksFiles bool // an import of a folder records markFiles; nodetool refresh doesn't
 
@@ -155,10 +181,13 @@ func (m *migration) open(ctx context.Context) (err error) {
 	if m.o.Parallel <= 0 {
 		m.o.Parallel = DefaultParallel
 	}
+	if err := m.o.checkDualWrites(); err != nil {
+		return err
+	}
 	if m.o.Verify && m.o.Follow {
 		return fmt.Errorf("%w: --verify cannot be combined with --follow", ErrOptions)
 	}
-	m.o.From.Consistency, m.o.To.Consistency = localQuorum, localQuorum
+	m.o.From.Consistency, m.o.To.Consistency = cmp.Or(m.o.From.Consistency, localQuorum), localQuorum
 	m.o.To.Connect.FutureTimestamps = m.o.Future == KeepFuture
 	for _, c := range []*wire.ClientOptions{&m.o.From.Connect, &m.o.To.Connect} {
 		if c.ConnectTimeout == 0 {
@@ -176,8 +205,8 @@ func (m *migration) open(ctx context.Context) (err error) {
 	return nil
 }
 
-// all does everything once, and with Follow again and again.
-func (m *migration) all(ctx context.Context) error {
+// identify refuses a source that cannot be imported, and names the import.
+func (m *migration) identify(ctx context.Context) error {
 	rows, err := m.from.Rows(ctx, "SELECT partitioner, cluster_name FROM system.local")
 	if err != nil || len(rows) == 0 {
 		return fmt.Errorf("%w: system.local: %w", ErrSource, err)
@@ -189,6 +218,14 @@ func (m *migration) all(ctx context.Context) error {
 		return err
 	}
 	m.name = string(rows[0][1]) + "/" + cmp.Or(strings.Join(m.o.Only, ","), m.o.Database)
+	return nil
+}
+
+// all does everything once, and with Follow again and again.
+func (m *migration) all(ctx context.Context) error {
+	if err := m.identify(ctx); err != nil {
+		return err
+	}
 	if err := m.selected(ctx); err != nil {
 		return err
 	}
@@ -202,30 +239,18 @@ func (m *migration) all(ctx context.Context) error {
 		if err := m.makeSchema(ctx); err != nil {
 			return err
 		}
+		if err := m.importRoles(ctx); err != nil {
+			return err
+		}
 		if err := m.makeState(ctx); err != nil {
 			return fmt.Errorf("creating the tables that record the import's progress: %w", err)
 		}
 	}
-	for {
-		began := time.Now()
-		if err := m.pass(ctx); err != nil {
-			return err
-		}
-		m.passes++
-		m.summary.Passes, m.summary.InStep = m.passes, began.UTC().Truncate(time.Second)
-		if m.o.Passed != nil {
-			m.count()
-			m.o.Passed(m.summary)
-		}
-		if !m.o.Follow {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(restBetween):
-		}
+	if m.o.SchemaOnly {
+		m.summary.Tables = len(m.selectedNames())
+		return nil
 	}
+	return m.repeat(ctx)
 }
 
 // differ refuses to bring a cluster to itself.
@@ -246,10 +271,10 @@ func (m *migration) differ(ctx context.Context) error {
 	return nil
 }
 
-// pass reads all tables once.
-func (m *migration) pass(ctx context.Context) error {
+// pass reads all tables once. Their schema was read after the time began.
+func (m *migration) pass(ctx context.Context, began time.Time) error {
 	if !m.o.Verify {
-		if err := m.beginRun(ctx); err != nil {
+		if err := m.beginRun(ctx, began); err != nil {
 			return err
 		}
 	}
@@ -275,8 +300,7 @@ func (m *migration) pass(ctx context.Context) error {
 	}
 	m.count()
 	written := m.summary.Written
-	m.meter.begin(todo)
-	if err := m.parallel(ctx, todo); err != nil || m.o.Verify {
+	if err := m.copyAndCompare(ctx, tables, todo); err != nil || m.o.Verify {
 		return err
 	}
 	m.count()
@@ -295,7 +319,7 @@ func (m *migration) pass(ctx context.Context) error {
 
 // leaves reports whether a table of counters stays as it is: an earlier run has brought them, and nobody can tell what was counted here since from what wasn't there yet.
 func (m *migration) leaves(t *source) bool {
-	if !t.Counter || !t.before || m.o.Counters || m.o.Verify || m.passes > 0 {
+	if !t.Counter || !t.before || m.o.Counters || m.o.DualWrites || m.o.Verify || m.passes > 0 {
 		return m.left[t.String()]
 	}
 	m.left[t.String()] = true
@@ -333,7 +357,7 @@ func (m *migration) table(ctx context.Context, t *cells.Table) (*source, error) 
 		one.writer.Adopt(r)
 	}
 	one.weight = m.weigh(ctx, t)
-	return one, nil
+	return one, m.adaptReader(ctx, one)
 }
 
 // parallel works on several parts at once. The first error ends all.

@@ -1,0 +1,186 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// Care names the tables that a copy of cells and timestamps may not get right, for one reason.
+type Care struct {
+	Reason string   `json:"reason"`
+	Tables []string `json:"tables"`
+	Advice string   `json:"advice"`
+}
+
+// String is the line for people.
+func (c Care) String() string {
+	return fmt.Sprintf("needs care (%s): %s: %s", c.Reason, strings.Join(c.Tables, ", "), c.Advice)
+}
+
+const (
+	paxosSample  = 5000 // rows of system.paxos
+	correctLater = " With dual writes, run --verify --correct before you switch the reads"
+)
+
+// tableTraits is what the source reveals about a table's use.
+type tableTraits struct {
+	*cells.Table
+	lwt, masked, untimedElements, hiddenMarkers bool
+}
+
+var careRules = []struct {
+	reason  string
+	applies func(tableTraits) bool
+	advice  string
+}{
+	{"counters", func(t tableTraits) bool { return t.Counter },
+		"an increment has no timestamp, and a retry may count twice in one cluster. A counter that never pauses " +
+			"cannot be compared." + correctLater},
+	{"lists", func(t tableTraits) bool { return t.HasLists() },
+		"appends and changes by index depend on the elements that a cluster already has." + correctLater},
+	{"lwt", func(t tableTraits) bool { return t.lwt || t.Transactional },
+		"each cluster decides a lightweight transaction by itself, so it may apply in only one." + correctLater},
+	{"collections", func(t tableTraits) bool { return t.untimedElements },
+		"the source does not report the write time and TTL of elements, so both are guessed. A snapshot has them"},
+	{"key_only", func(t tableTraits) bool { return t.hiddenMarkers && len(t.Columns) == len(t.Key(true)) },
+		"the source does not report the TTL of rows without values, so they get the table's default_time_to_live, " +
+			"if any. A snapshot has their own"},
+	{"masks", func(t tableTraits) bool { return t.masked },
+		"--source-user requires the permission UNMASK, or the masked values are copied"},
+}
+
+// announceCare says which tables need care, before the first row is copied.
+func (m *migration) announceCare(ctx context.Context) error {
+	if m.o.Announce == nil || m.passes > 0 {
+		return nil
+	}
+	err := m.findCare(ctx)
+	for _, care := range m.summary.Care {
+		m.o.Announce(care.String())
+	}
+	if m.o.DualWrites {
+		m.o.Announce(invisibleWrites)
+	}
+	return err
+}
+
+// findCare sets Summary.Care.
+func (m *migration) findCare(ctx context.Context) error {
+	m.summary.Care = nil
+	var all []tableTraits
+	paxos := m.tablesWithPaxos(ctx)
+	for _, k := range m.keyspaces {
+		masks, err := m.from.Rows(ctx, "SELECT table_name FROM system_schema.column_masks WHERE keyspace_name = ?",
+			[]byte(k.name))
+		if err != nil && session.Passing(err) {
+			return fmt.Errorf("%w: %w", ErrSource, err)
+		}
+		for _, t := range k.tables {
+			reader, err := cells.NewReader(ctx, m.from, t)
+			var markers []string
+			if err == nil {
+				markers, err = cells.MarkerSelectors(ctx, m.from, t)
+			}
+			if err != nil {
+				return fmt.Errorf("%w: %s: %w", ErrSource, t, err)
+			}
+			all = append(all, tableTraits{
+				Table: t, lwt: paxos[string(t.ID)], untimedElements: reader.Guesses, hiddenMarkers: markers == nil,
+				masked: slices.ContainsFunc(masks, func(r [][]byte) bool { return string(r[0]) == t.Name }),
+			})
+		}
+	}
+	for _, rule := range careRules {
+		care := Care{Reason: rule.reason, Advice: rule.advice}
+		for _, t := range all {
+			if rule.applies(t) {
+				care.Tables = append(care.Tables, t.String())
+			}
+		}
+		if care.Tables != nil {
+			m.summary.Care = append(m.summary.Care, care)
+		}
+	}
+	return nil
+}
+
+// tablesWithPaxos returns the ids of the tables in a sample of one node's recent lightweight transactions. It is only
+// a hint: a source may lack system.paxos, or not show it to this role.
+func (m *migration) tablesWithPaxos(ctx context.Context) map[string]bool {
+	ids := map[string]bool{}
+	res, err := m.from.TryPage(ctx, &session.Statement{CQL: "SELECT cf_id FROM system.paxos"},
+		wire.Params{PageSize: paxosSample, Consistency: uint16(consistency.One)})
+	for err == nil && res.Next() {
+		ids[string(res.Row()[0])] = true
+	}
+	return ids
+}
+
+// adaptReader makes up for what the source's scans may not show. It wraps t.want.Adjust.
+func (m *migration) adaptReader(ctx context.Context, t *source) error {
+	rows, err := m.from.Rows(ctx, "SELECT default_time_to_live FROM system_schema.tables "+
+		"WHERE keyspace_name = ? AND table_name = ?", []byte(t.Keyspace), []byte(t.Name))
+	if err != nil {
+		return fmt.Errorf("%w: %s: %w", ErrSource, t, err)
+	}
+	var ttl int64
+	if len(rows) > 0 && len(rows[0][0]) == 4 {
+		ttl = int64(types.Int32(rows[0][0]))
+	}
+	t.want.Adjust = m.withKeyTTL(t.Table, ttl, t.want.Adjust)
+	m.recheckAtQuorum(t)
+	return nil
+}
+
+// withKeyTTL extends adjust: a row without values, whose TTL the source hides, expires after the table's default TTL.
+// Each copy renews that TTL, because the source's row may have been written again. Dual writes renew it themselves. For
+// them and for a verification, the marker stays unknown, and so is not compared.
+func (m *migration) withKeyTTL(t *cells.Table, ttl int64, adjust func(*cells.Row)) func(*cells.Row) {
+	outcome := "never expire here"
+	if ttl > 0 {
+		outcome = fmt.Sprintf("expire %d s after they are last copied (default_time_to_live)", ttl)
+	}
+	var noted sync.Once
+	return func(r *cells.Row) {
+		onlyStatics := len(r.Key)+len(r.Clustering) < len(t.Key(true))
+		hidden := !r.Marker.Known && len(r.Cells) == 0 && !r.Statics && !onlyStatics && !t.Counter
+		if adjust(r); !hidden {
+			return
+		}
+		if ttl > 0 {
+			renew := !m.o.Verify && !m.o.DualWrites
+			r.Marker = cells.Marker{Known: renew, There: renew, Untimed: true, End: r.Read + ttl}
+		}
+		noted.Do(func() {
+			m.note("%s: the source does not report the TTL of rows that have only a primary key, so they %s. If the "+
+				"application writes them with USING TTL, import a snapshot instead", t, outcome)
+		})
+	}
+}
+
+// recheckAtQuorum keeps a stale replica from causing a deletion, whose tombstone would hide the value from all later
+// imports. Every deletion follows a read by key. A first import deletes nothing, and so works without a quorum.
+func (m *migration) recheckAtQuorum(t *source) {
+	level := consistency.Level(m.o.From.Consistency)
+	weak := []consistency.Level{consistency.One, consistency.LocalOne, consistency.Two, consistency.Three}
+	if !slices.Contains(weak, level) {
+		return
+	}
+	m.note("at the consistency level %s, a scan misses the writes that its replicas have missed: repair the source "+
+		"first, or verify at LOCAL_QUORUM", level)
+	t.want.AgainAt = func() uint16 {
+		if t.before || t.watermark > 0 || m.o.Verify || m.o.IgnoreLocalWrites || m.o.DualWrites {
+			return localQuorum
+		}
+		return 0
+	}
+}
