@@ -67,6 +67,8 @@ type Prepared struct {
 	PartitionKey []uint16     // marker indexes that make up the routing key, when all are markers
 	Columns      []ColumnSpec // of the result; nil when there are no rows
 	ResultID     [16]byte     // v5 result_metadata_id
+
+	untyped *plan.Plan // see ifUntyped
 }
 
 // BatchKind as numbered in the binary protocol.
@@ -100,6 +102,7 @@ type shared struct {
 	missed   missed
 	secured  bool   // permissions count
 	readOnly string // see Options.ReadOnly
+	version  string // see Options.Release
 	audit    Auditor
 	activity *activity.Board
 	traces   *trace.Recorder
@@ -122,6 +125,7 @@ type Options struct {
 	MaxPrepared     int    // statements kept, the least recently used go first; default 10,000
 	MaxPreparedCost int64  // bytes of memory that those are taken to cost together (costOf), by the same rule; default 256 MiB
 	ReleaseVersion  string // system.local release_version, what drivers see (e.g. 5.0.0; must parse as a Cassandra version)
+	Release         string // nodedb's own version
 	Exec            exec.Options
 	Audit           Auditor              // nil: nobody hears
 	Activity        *activity.Board      // nil: nobody watches
@@ -149,7 +153,7 @@ func NewEngine(c exec.Cluster, o Options) *Engine {
 	o.Exec.ReadCDC = cdcReader(c)
 	e := &Engine{exec: exec.New(c, o.Exec), shared: &shared{prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit, activity: o.Activity, traces: o.Traces}}
 	e.readOnly, e.drafts, e.base = o.ReadOnly, draft.NewKeeper(e.exec), e
-	e.scheduler = o.Scheduler
+	e.scheduler, e.version = o.Scheduler, o.Release
 	if o.SQL != nil {
 		e.sql = distributed.New(e.exec, *o.SQL)
 	}
@@ -297,7 +301,8 @@ func (e *Engine) Prepare(ctx context.Context, s *Session, cql, keyspace string) 
 }
 
 func describePrepared(id [16]byte, p *plan.Plan) *Prepared {
-	return &Prepared{ID: id, Markers: p.Markers, PartitionKey: p.PartitionKey, Columns: p.Columns, ResultID: resultID(p.Columns)}
+	return &Prepared{ID: id, Markers: p.Markers, PartitionKey: p.PartitionKey, Columns: p.Columns, ResultID: resultID(p.Columns),
+		untyped: ifUntyped(p)}
 }
 
 // resultID is a hash of a result's metadata: it changes when the columns do.

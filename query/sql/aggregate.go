@@ -78,6 +78,9 @@ func (k *block) fold(name string, e *syntax.Expr) *eval.Call {
 	name = foldFor(k.ofFractions(name, c.Args), c.Args)
 	c.Name = name
 	given := slices.Clone(c.Args)
+	for _, argument := range given {
+		k.noteUntyped(argument)
+	}
 	k.widened(name, c.Args)
 	var signatures [][]*types.Type
 	for _, o := range eval.FoldOf(name).Overloads {
@@ -217,6 +220,7 @@ func (k *block) positional(name string, e *syntax.Expr) *eval.Call {
 		t, declared = k.common(args[0], args[2]), args[0].Declared
 		k.overload(name, [][]*types.Type{{t, bigint, t}}, args)
 	case "first_value", "last_value", "nth_value":
+		k.noteUntyped(args[0])
 		k.overload(name, [][]*types.Type{{nil}, {nil, bigint}}, args)
 		t, declared = args[0].Type, args[0].Declared
 	}

@@ -52,6 +52,7 @@ func nestedTypeNamed(name string) *types.Type {
 // asArray converts a list, set or vector to an array. An untyped literal is an array of texts.
 func (b *binder) asArray(e *eval.Expr) *eval.Expr {
 	if b.loose[e] {
+		b.noteUntyped(e)
 		return b.convert(e, eval.Texts)
 	}
 	return b.convert(e, types.NewArray(elementType(e)))

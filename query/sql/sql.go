@@ -55,7 +55,11 @@ type Statement struct {
 	Views            []string // the definitions of those that it reads
 	Functions        []string // the definitions of the user-defined aggregates that it calls
 	JSONMarkers      []int    // the markers that become JSON values, and are texts only because nothing gives them a type
-	Personal         bool     // it depends on more of its session than settings.Session.Shared
+
+	Untyped      map[int]bool // all markers that are texts, or arrays of texts, only for that reason
+	storedAsText int          // how many values of other types are assigned to text columns
+
+	Personal bool // it depends on more of its session than settings.Session.Shared
 
 	// What its runs on a node share: the plans of its reads, and whether the last has needed a snapshot.
 	Reads sync.Map
@@ -210,6 +214,9 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 	}
 	b.findShuffles(b.Root, nil, false, map[operators.Node]bool{})
 	for i, m := range b.markers {
+		if b.noteUntyped(m); !m.Type.Equal(text) && !m.Type.Equal(eval.Texts) {
+			delete(b.Untyped, i)
+		}
 		b.plan.Markers = append(b.plan.Markers, b.spec(cmp.Or(st.Markers[i], "p"+strconv.Itoa(i+1)), m.Type))
 		b.plan.Places = append(b.plan.Places, plan.MarkerPlace{About: "marker " + strconv.Itoa(i+1)})
 	}

@@ -58,6 +58,7 @@ func (b *binder) isNull(e *eval.Expr) bool {
 // settle is for a place that asks for no type: a marker without one stays a text.
 func (b *binder) settle(e *eval.Expr) *eval.Expr {
 	if e.Op == eval.OpParam {
+		b.noteUntyped(e)
 		delete(b.loose, e)
 	}
 	return e
@@ -73,7 +74,8 @@ func (b *binder) convert(e *eval.Expr, t *types.Type) *eval.Expr {
 		return eval.Constant(t, nil)
 	case b.loose[e] && e.Op == eval.OpParam:
 		e.Type = t
-		return b.settle(e)
+		delete(b.loose, e)
+		return e
 	case b.loose[e] && holdsTimes(t):
 		return b.timeLiteral(e, t)
 	case b.loose[e]:
@@ -101,6 +103,7 @@ func (b *binder) fits(e *eval.Expr, t *types.Type) bool {
 // common is the type that all can stand for.
 func (b *binder) common(list ...*eval.Expr) (t *types.Type) {
 	b.labels.noteAlike(list, nil)
+	b.noteUntyped(list...)
 	for _, e := range list {
 		switch {
 		case b.loose[e]:

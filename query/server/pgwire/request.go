@@ -166,14 +166,10 @@ func (c *conn) bindStatement(ctx context.Context, in Statement) (*portal, error)
 	return c.bind(ctx, st, &pgproto3.Bind{Parameters: values})
 }
 
-// keepJSONTypes plans a statement again if a function such as jsonb_build_object would turn a parameter into a string
-// that the request has as another JSON value. It overwrites the types of the parameters.
+// keepJSONTypes plans a statement again if it leaves the type of a parameter open, and so would turn a JSON value of
+// the request into a text. It overwrites the types of the parameters.
 func (c *conn) keepJSONTypes(ctx context.Context, st *statement, in Statement, parameters []query.ColumnSpec) (*statement, error) {
-	if st.plan == nil {
-		return st, nil
-	}
-	body, isSQL := st.plan.Body.(*sql.Statement)
-	if !isSQL || body.JSONMarkers == nil {
+	if st.plan == nil || !sql.HasUntyped(st.plan) {
 		return st, nil
 	}
 	for i := range parameters {
@@ -183,19 +179,24 @@ func (c *conn) keepJSONTypes(ctx context.Context, st *statement, in Statement, p
 	if err != nil {
 		return nil, err
 	}
-	oids := make([]uint32, len(parameters))
-	for _, marker := range body.JSONMarkers {
-		switch at := st.places[marker]; {
-		case len(documents[at]) == 0 || documents[at][0] == '"':
-		case documents[at][0] == '{' || documents[at][0] == '[':
-			oids[at] = pgtype.JSONBOID
-		case documents[at][0] == 't' || documents[at][0] == 'f':
-			oids[at] = pgtype.BoolOID
-		default:
-			oids[at] = pgtype.NumericOID
-		}
+	values := make([][]byte, len(st.places))
+	for marker, at := range st.places {
+		values[marker] = documents[at]
 	}
-	return c.prepare(ctx, st.source, oids)
+	typed := st
+	_, err = sql.PlanForJSON(st.plan, values, func(hints []*types.Type) (_ *plan.Plan, err error) {
+		oids := make([]uint32, len(parameters))
+		for marker, t := range hints {
+			if t != nil {
+				oids[st.places[marker]] = oidOf(t)
+			}
+		}
+		if typed, err = c.prepare(ctx, st.source, oids); err != nil {
+			return nil, err
+		}
+		return typed.plan, nil
+	})
+	return typed, err
 }
 
 // Check plans statements without running them. It returns what a second attempt at them would do, and the first reason
