@@ -79,7 +79,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 			return cmp.Or(n.cluster.health.Contact.Established(n.log.Addresses.Stranded()), n.cannotServe())
 		},
 		Copies: n.cluster.nodesOf, Stamp: n.cluster.Timestamp,
-		Names: n.webNames(), Console: console.Serve, Requests: n.metrics.Requests(),
+		Names: n.webNames(), Origins: n.Config.Origins(), Console: console.Serve, Requests: n.metrics.Requests(),
 		Extra: slices.Concat(n.admin.Routes(), []httpapi.Extra{httpapi.TokenRoute(n.security.Passwords.Token, n.security.Issued)},
 			keys.Routes(), []httpapi.Extra{s3.CheckRoute(n.doors.objects)}),
 		Connections: n.doors.connections,

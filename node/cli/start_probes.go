@@ -77,7 +77,7 @@ func (p *probeServer) open(ctx context.Context) {
 		l = &certs.Listener{Listener: l, Plain: true, Config: &tls.Config{Certificates: []tls.Certificate{certificate}}}
 	}
 	server := &http.Server{
-		Handler: httpapi.Starting(), ReadTimeout: healthTimeout, WriteTimeout: healthTimeout,
+		Handler: httpapi.Starting(p.settings.Origins()), ReadTimeout: healthTimeout, WriteTimeout: healthTimeout,
 		ConnState: connlimit.New(maxProbeConnections).Track, ErrorLog: slog.NewLogLogger(p.logger.Handler(), slog.LevelDebug),
 	}
 	server.SetKeepAlivesEnabled(false)

@@ -84,6 +84,8 @@ type Config struct {
 	// HTTPNames keep web pages out whose own name is pointed at this node's address: a browser would let them read the answers. On a loopback address no other name is
 	// answered; elsewhere any is until some are given here.
 	HTTPNames []string `key:"http_allowed_hosts" alias:"http_names" default:"" help:"host names accepted in the Host header of HTTP requests, besides IP addresses and localhost; if empty, a node on a loopback address accepts no other name, and other nodes accept any"`
+	// HTTPOrigins are as the user wrote them. Origins returns them as browsers do.
+	HTTPOrigins []string `key:"http_allowed_origins" default:"" help:"origins of the web applications that may call the HTTP API from a browser (CORS), such as https://app.example.com; none by default"`
 
 	// AutoFailover: see docs/operating/datacenters.md.
 	AutoFailover bool `key:"auto_failover" live:"yes" default:"false" topic:"Cluster" help:"put a datacenter on standby when it has been unreachable for 10 s, if a majority of the metadata voters is reachable and no acknowledged write can be lost; set it on all nodes"`
@@ -446,7 +448,7 @@ func (c *Config) Validate() error {
 	if err := cmp.Or(c.validateAddresses(), c.validateTLS(), c.validateOTLP(), c.validateBackup()); err != nil {
 		return err
 	}
-	return c.validatePorts()
+	return cmp.Or(c.validatePorts(), c.validateOrigins())
 }
 
 func (c *Config) validateTLS() error {

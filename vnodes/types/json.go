@@ -15,6 +15,7 @@ type jsonStyle uint8
 const (
 	cassandraJSON jsonStyle = iota // as Cassandra writes it, to the byte
 	clientJSON                     // decimals, NaN and infinities as strings, numbers as short as they go
+	quotedJSON                     // as clientJSON, and integers of 64 bits or more as strings too
 )
 
 // AppendJSON appends a value as JSON, as SELECT JSON writes it: decimals and varints exact numbers, floats as Java prints them, NaN and infinities null,
@@ -26,6 +27,17 @@ func (t *Type) AppendJSON(dst, value []byte) []byte { return t.appendJSON(dst, v
 // is not text is "".
 func (t *Type) AppendClientJSON(dst, value []byte) []byte {
 	return t.appendJSON(dst, value, clientJSON)
+}
+
+// AppendQuotedJSON is AppendClientJSON for readers that round integers beyond 2^53, as JavaScript does. Every bigint,
+// counter, varint and timestamp is a string, however small or deeply nested. JSON documents stay as they are.
+func (t *Type) AppendQuotedJSON(dst, value []byte) []byte {
+	return t.appendJSON(dst, value, quotedJSON)
+}
+
+// quotes reports whether the style writes the numbers of a kind as strings.
+func (s jsonStyle) quotes(k Kind) bool {
+	return k == Decimal && s != cassandraJSON || s == quotedJSON && (k == Bigint || k == Counter || k == Varint)
 }
 
 func (t *Type) appendJSON(dst, value []byte, style jsonStyle) []byte {
@@ -55,9 +67,9 @@ func (t *Type) appendJSON(dst, value []byte, style jsonStyle) []byte {
 	case Boolean:
 		return appendBool(dst, value, literal)
 	case Timestamp:
-		return appendJSONTimestamp(dst, value)
+		return appendJSONTimestamp(dst, value, style)
 	case Int, Bigint, Counter, Smallint, Tinyint, Varint, Decimal:
-		if !(t.Kind == Decimal && style == clientJSON) && t.Validate(value) == nil {
+		if !style.quotes(t.Kind) && t.Validate(value) == nil {
 			return t.appendScalar(dst, value, literal)
 		}
 	case Float, Double:
@@ -79,10 +91,10 @@ func (t *Type) float(b []byte) float64 {
 	return Float64(b)
 }
 
-func appendJSONTimestamp(dst, b []byte) []byte {
+func appendJSONTimestamp(dst, b []byte, style jsonStyle) []byte {
 	at := len(dst)
 	dst, date := appendTimestamp(append(dst, '"'), Int64(b), 3, "Z")
-	if date {
+	if date || style == quotedJSON {
 		return append(dst, '"')
 	}
 	return append(dst[:at], dst[at+1:]...)

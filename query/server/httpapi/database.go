@@ -30,18 +30,19 @@ type databaseRequest struct {
 	client     *query.Session
 	statements []pgwire.Statement
 	params     *query.Params
+	format     rowFormat
 	several    bool // the response has the member "results"
 }
 
 // queryInDatabase answers POST /v1/query inside a database.
 func (s *Server) queryInDatabase(w http.ResponseWriter, r *http.Request, q *QueryRequest) {
-	stream, _ := accepts(r)
-	d := &databaseRequest{client: session(r, q.Keyspace)}
+	d := &databaseRequest{client: session(r, q.Keyspace), format: q.format(r)}
 	var p *Problem
-	if d.params, p = s.params(q, stream); p == nil {
+	if d.params, p = s.params(q, d.format.streams()); p == nil {
 		p = d.add(meterOf(r), q.CQL, q.Params)
 	}
-	if d.several = len(d.statements) > 1; p == nil && d.several && (stream || given(q.Params)) {
+	d.several = len(d.statements) > 1
+	if p == nil && d.several && (acceptableTo(r).json() != jsonType || given(q.Params)) {
 		p = invalidf("several statements in \"cql\" cannot have params or a streamed response: use /v1/batch")
 	}
 	if p != nil {
@@ -55,6 +56,7 @@ func (s *Server) queryInDatabase(w http.ResponseWriter, r *http.Request, q *Quer
 func (s *Server) batchInDatabase(w http.ResponseWriter, r *http.Request, q *BatchRequest) {
 	level, serial, p := s.levels(q.Consistency, q.Serial)
 	d := &databaseRequest{client: session(r, q.Keyspace), params: &query.Params{Level: level, Serial: serial}, several: true}
+	d.format = q.format()
 	switch {
 	case q.Type != "" || q.Timestamp != nil:
 		p = invalidf("a batch inside a database is a transaction, and accepts neither type nor timestamp")
@@ -124,13 +126,13 @@ func (s *Server) enter(w http.ResponseWriter, r *http.Request, body any, databas
 			return
 		}
 		res, err := d.page(r.Context(), d.params)
-		switch stream, _ := accepts(r); {
+		switch {
 		case err != nil:
 			refuse(w, problemOf(err))
-		case stream:
-			s.stream(w, r, d.page, d.params, res)
+		case d.format.streams():
+			s.stream(w, r, d.format, d.page, d.params, res)
 		default:
-			s.answerResult(w, r, res)
+			s.answerResult(w, r, d.format, res)
 		}
 	})
 }
@@ -159,7 +161,7 @@ func (s *Server) answerResults(w http.ResponseWriter, r *http.Request, d *databa
 	m, body := meterOf(r), []byte(`{"results":[`)
 	warnings, err := d.session.RunRequest(r.Context(), d.client, d.statements, d.params, func(res *query.Result) error {
 		mark := m.Used()
-		result, err := appendAnswer(r.Context(), m, nil, res)
+		result, err := appendAnswer(r.Context(), m, d.format, nil, res)
 		if err != nil {
 			return res.Undelivered(err)
 		}
@@ -169,7 +171,7 @@ func (s *Server) answerResults(w http.ResponseWriter, r *http.Request, d *databa
 	})
 	var rest []byte
 	if err == nil {
-		rest, err = appendAnswer(r.Context(), m, nil, &query.Result{Warnings: warnings, SQL: true})
+		rest, err = appendAnswer(r.Context(), m, d.format, nil, &query.Result{Warnings: warnings, SQL: true})
 	}
 	if err != nil {
 		refuse(w, problemOf(err))

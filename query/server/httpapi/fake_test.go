@@ -120,4 +120,8 @@ func appendValue(dst, v []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(dst, uint32(len(v))), v...)
 }
 
+func (*fake) TypeByJSON(context.Context, *query.Session, *query.Prepared, [][]byte) (*query.Typed, error) {
+	panic("the statements of a fake have types")
+}
+
 func (*fake) Abandon([]byte) {}

@@ -80,6 +80,9 @@ func formBoundary(r *http.Request) (boundary string, isForm bool) {
 	return parameters["boundary"], kind == multipartType
 }
 
+// fileField is the field of a form that has the file even without a file name, as when FormData is given a string.
+const fileField = "file"
+
 // noFile is the size of the file in a form that has none.
 const noFile = -1
 
@@ -92,7 +95,7 @@ func readMultipart(form *multipart.Reader, file io.Writer) (fields []argument, s
 		case err == io.EOF: //nolint:errorlint // a form that is cut short has an error that wraps io.EOF
 			return fields, size, nil
 		case err != nil:
-		case file == nil || part.FileName() == "":
+		case file == nil || part.FileName() == "" && part.FormName() != fileField:
 			var value []byte
 			value, err = io.ReadAll(io.LimitReader(part, int64(room)))
 			fields = append(fields, argument{name: part.FormName(), value: string(value)})
@@ -100,7 +103,9 @@ func readMultipart(form *multipart.Reader, file io.Writer) (fields []argument, s
 		case size != noFile:
 			err = fmt.Errorf("it has a second file, %.80q; send one file with each request", part.FileName())
 		default:
-			size, err = io.Copy(file, part)
+			if size, err = io.Copy(file, part); size == 0 && part.FileName() == "" { // the user has chosen no file
+				size, room = noFile, room-len(fileField)
+			}
 		}
 		if err != nil {
 			return nil, noFile, err

@@ -40,6 +40,7 @@ type Engine interface {
 	Query(ctx context.Context, s *query.Session, cql string, p *query.Params) (*query.Result, error)
 	RunBuilt(ctx context.Context, s *query.Session, st cql.Statement, p *query.Params) (*query.Result, error)
 	Prepare(ctx context.Context, s *query.Session, cql, keyspace string) (*query.Prepared, error)
+	TypeByJSON(ctx context.Context, s *query.Session, prepared *query.Prepared, values [][]byte) (*query.Typed, error)
 	Execute(ctx context.Context, s *query.Session, id [16]byte, p *query.Params) (*query.Result, error)
 	Batch(ctx context.Context, s *query.Session, kind query.BatchKind, sts []query.BatchStatement, p *query.Params) (*query.Result, error)
 	Again(ctx context.Context, language query.Language, cql, keyspace string) (exec.Again, error)
@@ -75,6 +76,8 @@ type Options struct {
 	Console http.HandlerFunc
 	// Names are those that requests may call the server by, beside IP addresses and localhost; nil: any.
 	Names []string
+	// Origins are those whose web pages may call the server, spelled as in the header Origin.
+	Origins []string
 	// Authenticate checks a login from an address and gives the role; nil: nobody is asked. Superuser, required with it, says who may use the routes of administrators.
 	Authenticate func(ctx context.Context, from, user, password string) (*query.Login, error)
 	Superuser    func(role string) bool
@@ -230,15 +233,10 @@ func (s *Server) describe(w http.ResponseWriter, _ *http.Request) {
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
 	for _, r := range s.routes() {
-		if h := s.declared(&r.Route, r.handler); r.Method == http.MethodGet && r.Line == nil {
-			mux.Handle(r.Path, get(h))
-		} else {
-			mux.Handle(r.Path, only(h, r.Method))
-		}
+		mux.Handle(r.Path, only(s.checked(&r.Route, r.handler), r.methods()...))
 	}
-	if s.opts.Ingest != nil {
-		s.handleInflux(mux)
-		s.handlePrometheus(mux)
+	for _, r := range s.foreignRoutes() {
+		mux.Handle(r.Path, only(r.handler, r.methods()...))
 	}
 	if s.opts.Console != nil {
 		mux.Handle("/{$}", get(s.opts.Console))
@@ -246,7 +244,7 @@ func (s *Server) Handler() http.Handler {
 	}
 	for i := range s.opts.Extra {
 		x := &s.opts.Extra[i]
-		handler := s.declared(&x.Route, x.Handler)
+		handler := s.checked(&x.Route, x.Handler)
 		h := s.ownPages(handler) // which lets every GET pass
 		if !x.Everybody {
 			h = s.administrators(handler)
@@ -266,7 +264,8 @@ func (s *Server) Handler() http.Handler {
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, problemf(http.StatusNotFound, wire.CodeProtocol, "no such route: %s; /openapi.json lists the routes", r.URL.Path))
 	})
-	return s.measured(s.recovered(s.accounted(s.named(s.authenticated(s.scheduled(keyChecked(mux)))))))
+	admitted := s.named(s.authenticated(s.scheduled(keyChecked(mux))))
+	return withCORS(s.opts.Origins, s.measured(s.recovered(s.accounted(admitted))))
 }
 
 // Health is what /livez and /readyz answer.
@@ -300,25 +299,6 @@ func only(h http.HandlerFunc, methods ...string) http.Handler {
 		w.Header().Set("Allow", methods[0])
 		refuse(w, problemf(http.StatusMethodNotAllowed, wire.CodeProtocol, "%s does not support the method %s; use %s", r.URL.Path, r.Method, methods[0]))
 	})
-}
-
-// ownPages refuses what a web page of another site sends: browsers send a POST across sites without asking, if it has no body or one of curl's default
-// content type.
-func (s *Server) ownPages(h http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if err := s.checkOrigin(r); err != nil {
-			Refuse(w, err)
-			return
-		}
-		h(w, r)
-	}
-}
-
-func (s *Server) checkOrigin(r *http.Request) error {
-	if err := s.origins.Check(r); err != nil {
-		return wire.Errorf(wire.CodeUnauthorized, "cross-origin requests are refused: %v", err)
-	}
-	return nil
 }
 
 // limited sheds queries beyond MaxConcurrent. Those of slow clients don't count.

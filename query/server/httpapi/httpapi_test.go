@@ -261,7 +261,7 @@ func TestBadRequests(t *testing.T) {
 	problem(t, do(s, "POST", "/v1/query", big), 413, wire.CodeInvalid)
 	problem(t, do(s, "POST", "/v1/query", "{}", "Content-Type", "text/csv"), 415, wire.CodeProtocol)
 	problem(t, do(s, "POST", "/v1/query", "{}", "Content-Encoding", "gzip"), 415, wire.CodeProtocol)
-	problem(t, do(s, "POST", "/v1/query", "{}", "Accept", "text/csv"), 406, wire.CodeProtocol)
+	problem(t, do(s, "POST", "/v1/query", "{}", "Accept", "text/html"), 406, wire.CodeProtocol)
 	problem(t, do(s, "POST", "/v1/query", "{}", "Sec-Fetch-Site", "cross-site"), 403, wire.CodeUnauthorized)
 	problem(t, do(s, "GET", "/nothing/here", ""), 404, wire.CodeProtocol)
 	if w := do(s, "GET", "/v1/query", ""); w.Header().Get("Allow") != "POST" {

@@ -171,12 +171,12 @@ func mayReplay(r *http.Request, statements checkedStatements, row *kept) *Proble
 
 // checkKey refuses a request that can't have a key.
 func (s *Server) checkKey(r *http.Request, key string) *Problem {
-	switch stream, _ := accepts(r); {
+	switch {
 	case s.opts.Copies == nil:
 		return invalidf("this server does not support the %s header", keyHeader)
 	case len(key) > maxKey:
 		return invalidf("%s: at most %d bytes, got %d", keyHeader, maxKey, len(key))
-	case stream:
+	case negotiate(r) != jsonType:
 		return invalidf("the %s header is not supported with a streamed response", keyHeader)
 	}
 	return nil

@@ -31,6 +31,9 @@ type QueryRequest struct {
 	PageSize    int             `json:"page_size,omitempty" minimum:"1" maximum:"10000" doc:"maximum rows per page; 5000 by default"`
 	Unpaged     bool            `json:"unpaged,omitempty" doc:"return all rows in one response, as ORDER BY with IN on the partition key requires"`
 	PageState   *string         `json:"page_state,omitempty" doc:"page_state of the previous response, to get the next page"`
+
+	BigintsAsStrings bool `json:"bigints_as_strings,omitempty" doc:"return bigint, counter and varint values as strings, which JavaScript does not round"`
+	EscapeFormulas   bool `json:"escape_formulas,omitempty" doc:"in CSV, put an apostrophe before text that a spreadsheet would run as a formula"`
 }
 
 // BatchRequest is the body of POST /v1/batch.
@@ -42,6 +45,8 @@ type BatchRequest struct {
 	Keyspace    string           `json:"keyspace,omitempty" doc:"default keyspace for table names; with database, the default schema"`
 	Database    string           `json:"database,omitempty" doc:"run any SQL statements in this database, as one transaction"`
 	Timestamp   *int64           `json:"timestamp,omitempty" doc:"write timestamp in µs since 1970; the server's clock by default"`
+
+	BigintsAsStrings bool `json:"bigints_as_strings,omitempty" doc:"return bigint, counter and varint values as strings, which JavaScript does not round"`
 }
 
 // BatchStatement is one statement of a batch.
@@ -104,31 +109,15 @@ func checkHeaders(r *http.Request) *Problem {
 			return problemf(http.StatusUnsupportedMediaType, wire.CodeProtocol, "Content-Type %q is not supported; use %s", ct, jsonType)
 		}
 	}
-	if _, ok := accepts(r); !ok {
-		return problemf(http.StatusNotAcceptable, wire.CodeProtocol, "Accept %q is not supported; use %s or %s", r.Header.Get("Accept"), jsonType, ndjsonType)
+	if negotiate(r) == "" {
+		advice := "use " + jsonType + ", " + ndjsonType + " or " + csvType
+		if why := whyNoCSV(r); why != "" {
+			advice = "use " + jsonType + " (" + why + ")"
+		}
+		return problemf(http.StatusNotAcceptable, wire.CodeProtocol, "Accept %q is not supported; %s",
+			r.Header.Get("Accept"), advice)
 	}
 	return nil
-}
-
-// accepts tells whether the client wants a stream of rows, and whether it takes anything that there is.
-func accepts(r *http.Request) (stream, ok bool) {
-	all := r.Header.Values("Accept")
-	if len(all) == 0 {
-		return false, true
-	}
-	for _, part := range strings.Split(strings.Join(all, ","), ",") {
-		kind, params, err := mime.ParseMediaType(strings.TrimSpace(part))
-		if err != nil || strings.Trim(params["q"], "0.") == "" && params["q"] != "" {
-			continue
-		}
-		switch kind {
-		case ndjsonType, "application/ndjson", "application/jsonl":
-			return true, true
-		case "*/*", "application/*", jsonType:
-			ok = true
-		}
-	}
-	return false, ok
 }
 
 // decode reads JSON strictly: unknown and repeated members, a second value and bytes that are not UTF-8 are errors with their place.

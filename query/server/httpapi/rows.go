@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"strconv"
 
 	"github.com/nodedb/nodedb/query"
@@ -40,6 +41,8 @@ var errRows = errors.New("httpapi: the engine returned truncated rows")
 
 // rowWriter appends rows as JSON objects.
 type rowWriter struct {
+	format  rowFormat
+	specs   []query.ColumnSpec
 	columns []Column
 	names   [][]byte // each `"name":`, with the brace or comma before it
 	types   []*types.Type
@@ -58,10 +61,10 @@ func (w *rowWriter) reserve(size int) error {
 	return plan.MemoryError(w.memory.Charge(2 * more))
 }
 
-func newRowWriter(m *budget.Meter, r *query.Result) *rowWriter {
+func newRowWriter(m *budget.Meter, format rowFormat, r *query.Result) *rowWriter {
 	specs := r.Columns
 	w := &rowWriter{columns: make([]Column, len(specs)), names: make([][]byte, len(specs)), types: make([]*types.Type, len(specs))}
-	w.memory = m
+	w.memory, w.format, w.specs = m, format, specs
 	seen, repeats := map[string]bool{}, map[string]int{}
 	for i := range specs {
 		name := specs[i].Name
@@ -88,37 +91,76 @@ func newRowWriter(m *budget.Meter, r *query.Result) *rowWriter {
 // append appends one row and gives what follows it in rows.
 func (w *rowWriter) append(dst, rows []byte) (out, rest []byte, err error) {
 	for i, name := range w.names {
-		if len(rows) < 4 {
-			return dst, nil, errRows
-		}
-		n := int32(binary.BigEndian.Uint32(rows))
-		rows = rows[4:]
 		var value []byte
-		if n >= 0 {
-			if int64(n) > int64(len(rows)) {
-				return dst, nil, errRows
-			}
-			value, rows = rows[:n:n], rows[n:]
-		}
-		size := len(dst) + len(name)
-		if len(value) > smallValue || len(w.types[i].Elems) > 0 {
-			size += w.types[i].TextBytes(value)
-		}
-		if err := w.reserve(size); err != nil {
+		if value, rows, err = cutValue(rows); err != nil {
 			return dst, nil, err
 		}
-		if dst = append(dst, name...); w.texts != nil {
-			dst = pgtext.AppendJSON(dst, w.texts[i], value)
-		} else {
-			dst = w.types[i].AppendClientJSON(dst, value)
+		if err := w.reserve(len(dst) + len(name) + largeTextBytes(w.types[i], value)); err != nil {
+			return dst, nil, err
+		}
+		if dst, err = w.appendValue(append(dst, name...), i, value); err != nil {
+			return dst, nil, err
 		}
 	}
 	return append(dst, '}'), rows, nil
 }
 
+// appendLine is append for NDJSON.
+func (w *rowWriter) appendLine(dst, rows []byte) (out, rest []byte, err error) {
+	out, rest, err = w.append(dst, rows)
+	return append(out, '\n'), rest, err
+}
+
+// appendValue appends a value of column i.
+func (w *rowWriter) appendValue(dst []byte, i int, value []byte) ([]byte, error) {
+	switch t, quote := w.specs[i].Type, w.format.quoteBigints; {
+	case w.texts == nil && quote:
+		return t.AppendQuotedJSON(dst, value), nil
+	case w.texts == nil:
+		return t.AppendClientJSON(dst, value), nil
+	case !quote || value == nil:
+	case w.texts[i] == "int8":
+		return pgtext.AppendJSON(dst, "numeric", value), nil
+	case w.texts[i] == "_int8":
+		return pgtext.AppendJSON(dst, "_numeric", value), nil
+	case pgtext.IsJSON(w.texts[i]) && hasBigints(t): // a CQL type that PostgreSQL lacks, such as a map
+		defer w.memory.ReleaseTo(w.memory.Used())
+		stored, err := valueFromJSON(w.memory, t, value)
+		return t.AppendQuotedJSON(dst, stored), err
+	}
+	return pgtext.AppendJSON(dst, w.texts[i], value), nil
+}
+
+func hasBigints(t *types.Type) bool {
+	return t.Kind == types.Bigint || t.Kind == types.Varint || slices.ContainsFunc(t.Elems, hasBigints)
+}
+
+// cutValue returns the first value of some rows, or nil for null.
+func cutValue(rows []byte) (value, rest []byte, err error) {
+	if len(rows) < 4 {
+		return nil, nil, errRows
+	}
+	switch n, rows := int32(binary.BigEndian.Uint32(rows)), rows[4:]; {
+	case n < 0:
+		return nil, rows, nil
+	case int64(n) > int64(len(rows)):
+		return nil, nil, errRows
+	default:
+		return rows[:n:n], rows[n:], nil
+	}
+}
+
+// largeTextBytes estimates the text of a value that must be charged before it is written, and is 0 for others.
+func largeTextBytes(t *types.Type, value []byte) int {
+	if len(value) > smallValue || len(t.Elems) > 0 {
+		return t.TextBytes(value)
+	}
+	return 0
+}
+
 // appendAnswer appends a whole result.
-func appendAnswer(ctx context.Context, m *budget.Meter, dst []byte, r *query.Result) ([]byte, error) {
-	w := newRowWriter(m, r)
+func appendAnswer(ctx context.Context, m *budget.Meter, format rowFormat, dst []byte, r *query.Result) ([]byte, error) {
+	w := newRowWriter(m, format, r)
 	columns, err := marshal(w.columns)
 	if err != nil {
 		return nil, err

@@ -54,8 +54,8 @@ func (s *Server) query(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) runQuery(w http.ResponseWriter, r *http.Request, asker *query.Session, q *QueryRequest, a try) {
-	stream, _ := accepts(r)
-	params, p := s.params(q, stream)
+	format := q.format(r)
+	params, p := s.params(q, format.streams())
 	if p != nil {
 		refuse(w, p)
 		return
@@ -71,16 +71,16 @@ func (s *Server) runQuery(w http.ResponseWriter, r *http.Request, asker *query.S
 	switch {
 	case err != nil:
 		refuse(w, problemOf(err))
-	case stream:
-		s.stream(w, r, run, params, res)
+	case format.streams():
+		s.stream(w, r, format, run, params, res)
 	default:
-		s.answerResult(w, r, res)
+		s.answerResult(w, r, format, res)
 	}
 }
 
 // runner gives a function that runs the statement, page after page. A statement with values is prepared, so that they
 // are read as their markers' types.
-func (s *Server) runner(r *http.Request, session *query.Session, q *QueryRequest, params *query.Params) (func(context.Context, *query.Params) (*query.Result, error), *Problem) {
+func (s *Server) runner(r *http.Request, session *query.Session, q *QueryRequest, params *query.Params) (pageRunner, *Problem) {
 	if !given(q.Params) {
 		return func(ctx context.Context, p *query.Params) (*query.Result, error) {
 			return s.opts.Engine.Query(ctx, session, q.CQL, p)
@@ -90,7 +90,14 @@ func (s *Server) runner(r *http.Request, session *query.Session, q *QueryRequest
 	if err != nil {
 		return nil, problemOf(err)
 	}
-	var p *Problem
+	typed, p := s.typeByJSON(r, session, prepared, q.Params)
+	if p != nil {
+		return nil, p
+	}
+	if typed != nil {
+		params.Values, p = binder{meterOf(r), valueFromJSON}.bind(typed.Markers, q.Params)
+		return typed.Run, p
+	}
 	if params.Values, p = (binder{meterOf(r), valueFromJSON}).bind(prepared.Markers, q.Params); p != nil {
 		return nil, p
 	}
@@ -117,7 +124,7 @@ func unprepared(err error) bool {
 }
 
 // answerResult answers one page as a JSON object.
-func (s *Server) answerResult(w http.ResponseWriter, r *http.Request, res *query.Result) {
+func (s *Server) answerResult(w http.ResponseWriter, r *http.Request, format rowFormat, res *query.Result) {
 	if res.Kind == query.ResultSetKeyspace {
 		res.Warnings = append(res.Warnings, `USE has no lasting effect over HTTP; send "keyspace" with each request`)
 	}
@@ -130,7 +137,7 @@ func (s *Server) answerResult(w http.ResponseWriter, r *http.Request, res *query
 		refuse(w, problemOf(res.Undelivered(plan.MemoryError(err))))
 		return
 	}
-	body, err := appendAnswer(r.Context(), m, make([]byte, 0, 256+2*min(len(res.Rows), 1<<20)), res)
+	body, err := appendAnswer(r.Context(), m, format, make([]byte, 0, 256+2*min(len(res.Rows), 1<<20)), res)
 	if err != nil {
 		refuse(w, problemOf(res.Undelivered(err)))
 		return
@@ -139,17 +146,39 @@ func (s *Server) answerResult(w http.ResponseWriter, r *http.Request, res *query
 	answer(w, http.StatusOK, jsonType, body)
 }
 
-// stream answers all pages, a row a line; memory holds one page. After the first byte an error can only be a last line.
-func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context.Context, *query.Params) (*query.Result, error), params *query.Params,
-	res *query.Result) {
+// pageRunner runs a statement, or returns its next page.
+type pageRunner func(context.Context, *query.Params) (*query.Result, error)
+
+// stream answers all pages as NDJSON or CSV; memory holds one page. After the first byte an error has no status.
+func (s *Server) stream(
+	w http.ResponseWriter, r *http.Request, format rowFormat, run pageRunner, params *query.Params, res *query.Result,
+) {
 	h := w.Header()
-	h.Set("Content-Type", ndjsonType)
+	if h.Set("Content-Type", ndjsonType); format.mediaType == csvType {
+		h.Set("Content-Type", csvType+"; charset=utf-8; header=present")
+	}
 	h.Set(engineHeader, query.EngineOf(res))
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
-	control := http.NewResponseController(w)
+	switch p := s.streamPages(w, r, format, run, params, res); {
+	case p == nil:
+	case format.mediaType == csvType:
+		s.abortCSV(w, p)
+	default:
+		s.lastLine(w, http.NewResponseController(w), nil, p)
+	}
+}
+
+// streamPages sends a page and all that follow it. What it has sent ends with a whole row, also if it fails.
+func (s *Server) streamPages(
+	w http.ResponseWriter, r *http.Request, format rowFormat, run pageRunner, params *query.Params, res *query.Result,
+) *Problem {
 	buf := make([]byte, 0, flushSize+flushSize/4)
 	m := meterOf(r)
+	first, isCSV := newRowWriter(m, format, res), format.mediaType == csvType
+	if isCSV {
+		buf = newCSVRows(first).appendHeader(buf)
+	}
 	var rest []byte // nobody else has this paging state, so a query that is left unfinished would only wait
 	defer func() { s.opts.Engine.Abandon(rest) }()
 	var warned []string
@@ -158,35 +187,31 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 		for _, warning := range res.Warnings {
 			if len(warned) < plan.MaxCautions && !slices.Contains(warned, warning) {
 				warned = append(warned, warning)
-				h.Add(field, fmt.Sprintf("%.500s", strings.Join(strings.FieldsFunc(warning, unicode.IsControl), " ")))
+				w.Header().Add(field, fmt.Sprintf("%.500s", strings.Join(strings.FieldsFunc(warning, unicode.IsControl), " ")))
 			}
 		}
 		var err error
 		rest = res.PageState
-		if !bindings.Agree(bindingsOf(res)) {
-			s.lastLine(w, control, buf, invalidf("the table's columns changed while its rows were read: run the query again"))
-			return
+		rw := newRowWriter(m, format, res)
+		if !bindings.Agree(bindingsOf(res)) || isCSV && !slices.Equal(rw.columns, first.columns) {
+			return invalidf("the table's columns changed while its rows were read: run the query again")
 		}
-		if buf, err = s.streamPage(r.Context(), m, w, control, buf, res); err != nil {
-			s.lastLine(w, control, buf, problemOf(res.Undelivered(err)))
-			return
+		if buf, err = s.streamPage(r.Context(), w, rw, buf, res); err != nil {
+			return problemOf(res.Undelivered(err))
 		}
 		if len(res.PageState) == 0 {
-			return
+			return nil
 		}
 		select {
 		case <-r.Context().Done(): // a client that has closed only its sending side still reads
-			s.lastLine(w, control, buf, problemOf(r.Context().Err()))
-			return
+			return problemOf(r.Context().Err())
 		case <-s.closing:
-			s.lastLine(w, control, buf, problemf(http.StatusServiceUnavailable, wire.CodeBootstrapping, "the node is shutting down"))
-			return
+			return problemf(http.StatusServiceUnavailable, wire.CodeBootstrapping, "the node is shutting down")
 		default:
 		}
 		params.PageState = res.PageState
 		if res, err = run(r.Context(), params); err != nil {
-			s.lastLine(w, control, buf, problemOf(err))
-			return
+			return problemOf(err)
 		}
 	}
 }
@@ -204,23 +229,27 @@ func bindingsOf(res *query.Result) []byte {
 
 // streamPage writes a page's rows and sends them.
 func (s *Server) streamPage(
-	ctx context.Context, m *budget.Meter, w http.ResponseWriter, control *http.ResponseController, buf []byte, res *query.Result,
+	ctx context.Context, w http.ResponseWriter, rw *rowWriter, buf []byte, res *query.Result,
 ) ([]byte, error) {
+	m, control := rw.memory, http.NewResponseController(w)
 	defer m.Reset()
 	if err := m.Charge(len(res.Rows)); err != nil {
 		return buf[:0], plan.MemoryError(err)
 	}
-	rw := newRowWriter(m, res)
+	appendLine := rw.appendLine
+	if rw.format.mediaType == csvType {
+		appendLine = newCSVRows(rw).appendLine
+	}
 	rows := res.Rows
 	var err error
 	var work sched.Estimate
 	cost := sched.FormatCost(res.RowCount, len(res.Rows))
 	for range res.RowCount {
 		work.Add(ctx, cost)
-		if buf, rows, err = rw.append(buf, rows); err != nil {
+		if buf, rows, err = appendLine(buf, rows); err != nil {
 			return buf[:0], err
 		}
-		if buf = append(buf, '\n'); len(buf) >= flushSize {
+		if len(buf) >= flushSize {
 			if err := s.send(w, control, buf); err != nil {
 				return buf[:0], err
 			}
@@ -250,7 +279,7 @@ func (s *Server) lastLine(w http.ResponseWriter, control *http.ResponseControlle
 
 // StreamError is the last line of a stream that failed.
 type StreamError struct {
-	Error *Problem `json:"error"`
+	Error *Problem `json:"error" nullable:"false"`
 }
 
 // batch answers POST /v1/batch.
@@ -274,7 +303,7 @@ func (s *Server) batch(w http.ResponseWriter, r *http.Request) {
 			refuse(w, p)
 			return
 		}
-		s.answerResult(w, r, res)
+		s.answerResult(w, r, q.format(), res)
 	})
 }
 

@@ -25,3 +25,15 @@ func TestUploadReadsAllOfABrowsersFile(t *testing.T) {
 		}
 	}
 }
+
+func TestUploadOfAFormFieldWithoutAFileName(t *testing.T) {
+	s := realServer(t)
+	run(t, s, `{"cql":"CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"}`)
+	run(t, s, `{"cql":"CREATE TABLE ks.t (k int PRIMARY KEY, v text)"}`)
+	for file, want := range map[string]string{"k,v\n1," + strings.Repeat("x", maxHeader): `"rows":1`, "": "no file"} {
+		form := "--B\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\n" + file + "\r\n--B--\r\n"
+		if w := do(s, "POST", "/v1/load/ks/t", form, "Content-Type", formType); !strings.Contains(w.Body.String(), want) {
+			t.Errorf("got %s, want %s", w.Body, want)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -33,6 +34,26 @@ type binder struct {
 
 func valueFromJSON(m *budget.Meter, t *types.Type, item json.RawMessage) ([]byte, error) {
 	return (&plan.Env{Scratch: m}).FromJSON(t, item)
+}
+
+// typeByJSON gives the bind parameters whose type a statement leaves open the types of their values. It returns nil if
+// the statement can run as it was prepared.
+func (s *Server) typeByJSON(
+	r *http.Request, client *query.Session, prepared *query.Prepared, params json.RawMessage,
+) (*query.Typed, *Problem) {
+	if !prepared.HasUntyped() {
+		return nil, nil
+	}
+	unconverted := func(_ *budget.Meter, _ *types.Type, item json.RawMessage) ([]byte, error) { return item, nil }
+	values, p := binder{meterOf(r), unconverted}.bind(prepared.Markers, params)
+	if p != nil {
+		return nil, p
+	}
+	typed, err := s.opts.Engine.TypeByJSON(r.Context(), client, prepared, values)
+	if err != nil {
+		return nil, problemOf(err)
+	}
+	return typed, nil
 }
 
 // bind turns params into values of the markers' types.
