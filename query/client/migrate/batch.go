@@ -34,6 +34,7 @@ type rowWrite struct {
 	row      *cells.Row // names the row in a report
 	change   cells.Change
 	rejected bool
+	once     bool // it appends to a list. If its outcome is unknown, it is left to the comparison after the copy
 }
 
 // size estimates the bytes that the statements take in memory, which is more than in a request.
@@ -82,8 +83,9 @@ func (m *migration) writeBatch(ctx context.Context, t *source, batch []*rowWrite
 	all := session.Write{Now: batch[0].change.Now}
 	for _, w := range batch {
 		all.Statements = append(all.Statements, w.change.Statements...)
+		all.Once = all.Once || w.once
 	}
-	if err := m.to.Write(ctx, &all); !refused(err) {
+	if err := m.send(ctx, &all); !refused(err) {
 		return err
 	}
 	for _, w := range batch {
@@ -101,10 +103,18 @@ func (m *migration) writeRow(ctx context.Context, w *rowWrite) error {
 		for ; n < min(len(rest), batchRows) && size+rest[n].Size() <= batchBytes; n++ {
 			size += rest[n].Size()
 		}
-		if err := m.to.Write(ctx, &session.Write{Statements: rest[:n], Now: w.change.Now}); err != nil {
+		if err := m.send(ctx, &session.Write{Statements: rest[:n], Now: w.change.Now, Once: w.once}); err != nil {
 			return err
 		}
 		rest = rest[n:]
+	}
+	return nil
+}
+
+// send ignores an unknown outcome, which only a write with rowWrite.once can have.
+func (m *migration) send(ctx context.Context, w *session.Write) error {
+	if err := m.to.Write(ctx, w); !errors.Is(err, session.ErrUnknown) {
+		return err
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ func (c *checker) record(err error) error {
 
 func (c *checker) run(ctx context.Context) error {
 	m := c.m
-	if err := c.record(m.refuseFinished(ctx, m.selectedNames())); err != nil {
+	if err := c.record(m.state().refuseFinished(ctx, m.selectedNames())); err != nil {
 		return err
 	}
 	for _, k := range m.keyspaces {

@@ -90,12 +90,12 @@ func (m *migration) sourceUnchanged(ctx context.Context, p *part) (bool, error) 
 }
 
 // saveDigest ends a pass over a part.
-func (m *migration) saveDigest(ctx context.Context, p *part) error {
+func (s stateStore) saveDigest(ctx context.Context, p *part) error {
 	switch {
 	case !p.table.digests || p.digest.unchanged:
 		return nil
 	case p.digest.partial:
-		return m.setMark(ctx, p.table, p.digestName(), 0)
+		return s.setMark(ctx, p.table, p.digestName(), 0)
 	}
-	return m.setMark(ctx, p.table, p.digestName(), p.digest.value())
+	return s.setMark(ctx, p.table, p.digestName(), p.digest.value())
 }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -45,8 +47,8 @@ type marks struct {
 	values map[string]int64
 }
 
-func (m *migration) loadMarks(ctx context.Context, t *source) error {
-	rows, err := m.to.Rows(ctx, "SELECT name, value FROM "+stateKeyspace+".marks WHERE target = ?", t.target)
+func (s stateStore) loadMarks(ctx context.Context, t *source) error {
+	rows, err := s.to.Rows(ctx, "SELECT name, value FROM "+stateKeyspace+".marks WHERE target = ?", t.target)
 	t.marks.values = map[string]int64{markCap: noCap}
 	for _, r := range rows {
 		t.marks.values[string(r[0])] = types.Int64(r[1])
@@ -61,18 +63,32 @@ func (t *source) mark(name string) int64 {
 }
 
 // setMark stores a mark unless it already has the value. Only one goroutine at a time may set the same mark.
-func (m *migration) setMark(ctx context.Context, t *source, name string, value int64) error {
+func (s stateStore) setMark(ctx context.Context, t *source, name string, value int64) error {
 	if t.mark(name) == value {
 		return nil
 	}
+	return s.setMarks(ctx, t, map[string]int64{name: value})
+}
+
+// setMarks stores several marks of a table atomically.
+func (s stateStore) setMarks(ctx context.Context, t *source, values map[string]int64) error {
 	const insert = "INSERT INTO " + stateKeyspace + ".marks (target, name, value) VALUES (?, ?, ?)"
-	if err := m.write(ctx, insert, t.target, []byte(name), types.AppendInt64(nil, value)); err != nil {
+	var all session.Write
+	for name, value := range values {
+		row := [][]byte{t.target, []byte(name), types.AppendInt64(nil, value)}
+		all.Statements = append(all.Statements, session.Statement{CQL: insert, Values: row})
+	}
+	if err := s.to.Write(ctx, &all); err != nil {
 		return fmt.Errorf("saving the import's progress: %w", err)
 	}
+	t.remember(values)
+	return nil
+}
+
+func (t *source) remember(values map[string]int64) {
 	t.marks.mu.Lock()
 	defer t.marks.mu.Unlock()
-	t.marks.values[name] = value
-	return nil
+	maps.Copy(t.marks.values, values)
 }
 
 // ignoresLocalWrites reports whether this pass overrides local writes. Only the first does, because an import that
@@ -111,12 +127,12 @@ func (m *migration) noticeLocal(ctx context.Context, t *source, both pair, known
 // capAt caps the table's watermarks at a timestamp, or where they were when the pass began if that is lower. The first
 // pass has nothing to compare with, and sets no cap.
 func (m *migration) capAt(ctx context.Context, t *source, timestamp int64) error {
-	if !t.before || m.o.Verify || m.ignoresLocalWrites() {
+	if !t.before || m.ignoresLocalWrites() {
 		return nil
 	}
 	t.capping.lock()
 	defer t.capping.unlock()
-	return m.setMark(ctx, t, markCap, min(timestamp, t.watermark, t.mark(markCap)))
+	return m.state().setMark(ctx, t, markCap, min(timestamp, t.watermark, t.mark(markCap)))
 }
 
 // confirm reads back a row that a repeated import has inserted or deleted. If a local write or deletion has won, the
@@ -139,13 +155,13 @@ func (m *migration) confirm(ctx context.Context, t *source, both pair) error {
 
 // endTable records that a pass over a table has ended, and reports a cap.
 func (m *migration) endTable(ctx context.Context, t *source) error {
-	if t.mark(markCap) != noCap {
+	if t.mark(markCap) != noCap && !m.o.DualWrites {
 		m.note("%s: this cluster has writes that did not come from the import. To protect them, the import no longer "+
 			"deletes values or changes lists that are newer than the first of them. Tests, a recreated source table and source "+
 			"timestamps in the future also cause this. If no application uses this cluster yet, run with --ignore-local-writes. "+
 			"If one does, stop importing, and run with --finish", t)
 	}
-	return m.setMark(ctx, t, markImported, 1)
+	return m.state().setMark(ctx, t, markImported, 1)
 }
 
 // markFilesOf records the newest timestamp of a snapshot, so that an import from the running source starts above it.
@@ -167,8 +183,8 @@ func (m *migration) saveFilesMark(ctx context.Context, t *source) error {
 		return fmt.Errorf("creating the keyspace %s: %w", stateKeyspace, err)
 	}
 	t.target = t.ID
-	if err := m.loadMarks(ctx, t); err != nil {
+	if err := m.state().loadMarks(ctx, t); err != nil {
 		return err
 	}
-	return m.setMark(ctx, t, markFiles, max(t.watermark, t.mark(markFiles)))
+	return m.state().setMark(ctx, t, markFiles, max(t.watermark, t.mark(markFiles)))
 }

@@ -233,7 +233,7 @@ func (m *migration) all(ctx context.Context) error {
 		return m.finish(ctx, m.selectedNames())
 	}
 	if !m.o.Verify {
-		if err := m.refuseFinished(ctx, m.selectedNames()); err != nil {
+		if err := m.state().refuseFinished(ctx, m.selectedNames()); err != nil {
 			return err
 		}
 		if err := m.makeSchema(ctx); err != nil {

@@ -67,13 +67,11 @@ func (j *join) next(ctx context.Context) (p pair, err error) {
 	return p, err
 }
 
-// bring makes a part here what it is in the source, or tells where it differs.
+// bring makes a part here what it is in the source.
 func (m *migration) bring(ctx context.Context, p *part) error {
 	t := p.table
-	known, saved := p.newest, time.Now() // what is newer than known was brought by nobody
-	if !m.o.Verify {
-		known = min(known, t.mark(markCap))
-	}
+	watermark, began := p.newest, time.Now()
+	known, saved := min(watermark, t.mark(markCap)), began // what is newer than known was brought by nobody
 	first, _ := bounds(p.number)
 	p.digest.partial = p.after != first
 	j := join{t: t.Table, left: t.want.Range(p.after, p.to), right: t.have.Range(p.after, p.to)}
@@ -86,6 +84,7 @@ func (m *migration) bring(ctx context.Context, p *part) error {
 		}
 		row := both.row()
 		if row != nil {
+			m.noticeDual(t, both, watermark)
 			same, err := m.see(ctx, p, both, known)
 			if err != nil {
 				return err
@@ -101,22 +100,30 @@ func (m *migration) bring(ctx context.Context, p *part) error {
 				}
 			}
 		}
-		switch {
-		case m.o.Verify:
-			err = m.compare(ctx, p, chunk)
-		case len(chunk) > 0 || row != nil:
-			if err = m.save(ctx, p); err == nil {
-				err = m.apply(ctx, p, chunk, known)
+		if len(chunk) > 0 || row != nil {
+			if err := m.writeChunk(ctx, p, chunk, known, began); err != nil {
+				return err
 			}
-		}
-		if err != nil {
-			return err
 		}
 		if chunk, size, saved = chunk[:0], 0, time.Now(); row == nil {
 			return m.through(ctx, p)
 		}
 		p.after = row.Token - 1 // its partition may have more rows
 	}
+}
+
+// writeChunk saves the progress of a part whose scan began at a moment, and writes the rows that differ.
+func (m *migration) writeChunk(ctx context.Context, p *part, chunk []pair, known int64, began time.Time) error {
+	if err := m.state().stopIfFinished(ctx, p.table); err != nil {
+		return err
+	}
+	if err := m.save(ctx, p); err != nil {
+		return err
+	}
+	if m.o.DualWrites {
+		return m.mergeChunk(ctx, p, chunk, began)
+	}
+	return m.apply(ctx, p, chunk, known)
 }
 
 // see accounts for a row of the join, and reports whether it is the same on both sides.
@@ -130,8 +137,8 @@ func (m *migration) see(ctx context.Context, p *part, both pair, known int64) (s
 			p.digest.sum += hashOf(both.want)
 		}
 	}
-	if same {
-		return true, nil
+	if same || m.o.DualWrites {
+		return same, nil
 	}
 	return false, m.noticeLocal(ctx, t, both, known)
 }
@@ -140,10 +147,10 @@ func (m *migration) see(ctx context.Context, p *part, both pair, known int64) (s
 func (m *migration) through(ctx context.Context, p *part) error {
 	p.ended, p.after = true, p.to
 	m.meter.end(p)
-	if m.o.Verify {
-		return nil
+	if m.o.DualWrites {
+		return m.save(ctx, p)
 	}
-	if err := m.saveDigest(ctx, p); err != nil || p.newest == 0 {
+	if err := m.state().saveDigest(ctx, p); err != nil || p.newest == 0 {
 		return err
 	}
 	return m.save(ctx, p)

@@ -18,6 +18,9 @@ type Progress struct {
 	Left    time.Duration // at this pace; 0: nobody knows
 	Table   string        // one that is being read
 	Through bool          // the pass has ended
+
+	Comparing bool // the rows are being compared after a copy
+	Suspects  int  // rows that are being read again
 }
 
 // String is the line for people.
@@ -25,6 +28,12 @@ func (p Progress) String() string {
 	text := fmt.Sprintf("%3.0f%%  %d rows, %.0f/s", 100*p.Share, p.Rows, p.PerSec)
 	if p.Left > 0 {
 		text += fmt.Sprintf(", %s left", p.Left.Round(time.Second))
+	}
+	if p.Comparing {
+		text += ", comparing"
+	}
+	if p.Suspects > 0 {
+		text += fmt.Sprintf(", reading %d rows again", p.Suspects)
 	}
 	return text + "  " + p.Table
 }
@@ -45,6 +54,10 @@ type meter struct {
 	under                         map[*part]float64 // shares of parts that are being read
 	report                        func(Progress)
 	kept                          int64
+
+	afterCopy bool  // the rows are being read a second time, by a comparison
+	reread    int64 // so many of rows
+	suspects  int
 }
 
 func (m *meter) begin(todo []*part) {
@@ -60,7 +73,23 @@ func (m *meter) begin(todo []*part) {
 			p.from = p.after
 		}
 	}
-	m.first = m.done
+	m.first, m.afterCopy, m.suspects = m.done, false, 0
+}
+
+// compare says that the parts that were just begun are those of a comparison.
+func (m *meter) compare(afterCopy bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.afterCopy = afterCopy
+}
+
+// watching reports the progress of a comparison, also while no scan advances.
+func (m *meter) watching(suspects int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.suspects = suspects; time.Since(m.told) > reportEvery {
+		m.tell("")
+	}
 }
 
 // share is which part of the tokens after one, up to another, lies before at.
@@ -72,7 +101,9 @@ func share(from, at, to int64) float64 {
 func (m *meter) row(p *part, token int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.rows++
+	if m.rows++; m.afterCopy {
+		m.reread++
+	}
 	from, _ := bounds(p.number)
 	m.under[p] = p.table.weight * (share(from, token, p.to) - share(from, p.from, p.to))
 	if m.rows%64 == 0 && time.Since(m.told) > reportEvery {
@@ -109,6 +140,7 @@ func (m *meter) tell(table string) {
 	}
 	now := time.Now()
 	p := Progress{Share: done / m.total, Rows: m.rows, PerSec: float64(m.rows-m.toldRows) / now.Sub(m.told).Seconds(), Table: table}
+	p.Comparing, p.Suspects = m.afterCopy, m.suspects
 	if done > m.first {
 		p.Left = time.Duration(float64(now.Sub(m.began)) * (m.total - done) / (done - m.first))
 	}
@@ -154,7 +186,8 @@ func (m *migration) count() {
 	defer m.meter.mu.Unlock()
 	s := &m.summary
 	s.Rows, s.Written, s.Deleted, s.Newer = m.meter.rows, m.meter.written, m.meter.deleted, m.meter.newer
-	s.Kept = m.meter.kept
+	s.Kept, s.Compared = m.meter.kept, m.meter.reread
+	s.Rows -= s.Compared
 }
 
 // weigh gives a table's size by the source's estimate, in bytes.

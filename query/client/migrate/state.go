@@ -15,7 +15,7 @@ import (
 //
 //	runs   source                → the run that began last, and when it ended
 //	parts  source table, table   → of each part of the tokens: the run that read it last, how far it came, and the newest write time that it brought
-//	marks  table, name           → see local.go and digest.go
+//	marks  table, name           → see local.go, digest.go, dual.go, ledger.go and verified.go
 //
 // A table that is dropped and made again has another id, and so begins anew.
 const (
@@ -24,6 +24,11 @@ const (
 	// parts is how many each table is cut into. What is read again after a kill is less: each part keeps how far it came.
 	parts = 32
 )
+
+// stateStore reads and writes what imports have recorded about the target's tables. It knows nothing of the current run.
+type stateStore struct{ to *session.Session }
+
+func (m *migration) state() stateStore { return stateStore{m.to} }
 
 // part is a range of tokens of a table, and how far it is.
 type part struct {
@@ -85,7 +90,7 @@ func (m *migration) makeState(ctx context.Context) error {
 }
 
 // beginRun goes on with the run that was killed, or begins one.
-func (m *migration) beginRun(ctx context.Context) error {
+func (m *migration) beginRun(ctx context.Context, began time.Time) error {
 	rows, err := m.to.Rows(ctx, "SELECT run, ended FROM "+stateKeyspace+".runs WHERE source = ?", []byte(m.name))
 	if err != nil {
 		return err
@@ -94,21 +99,26 @@ func (m *migration) beginRun(ctx context.Context) error {
 		m.run, m.summary.Resumed = types.Int64(rows[0][0]), true
 		return nil
 	}
-	m.run = time.Now().UnixMicro()
+	m.run = began.UnixMicro()
 	return m.saveRun(ctx, false)
 }
 
 func (m *migration) saveRun(ctx context.Context, ended bool) error {
-	return m.write(ctx, "INSERT INTO "+stateKeyspace+".runs (source, run, ended) VALUES (?, ?, ?)", []byte(m.name), types.AppendInt64(nil, m.run), types.AppendBool(nil, ended))
+	return m.state().write(ctx, "INSERT INTO "+stateKeyspace+".runs (source, run, ended) VALUES (?, ?, ?)", []byte(m.name), types.AppendInt64(nil, m.run), types.AppendBool(nil, ended))
 }
 
-// partsOf gives a table's parts as they are in this run.
-func (m *migration) partsOf(ctx context.Context, t *source) ([]*part, error) {
+func newParts(t *source) []*part {
 	all := make([]*part, parts)
 	for i := range all {
 		after, to := bounds(int32(i))
 		all[i] = &part{table: t, number: int32(i), after: after, to: to, mu: newRequestLock()}
 	}
+	return all
+}
+
+// partsOf gives a table's parts as they are in this run.
+func (m *migration) partsOf(ctx context.Context, t *source) ([]*part, error) {
+	all := newParts(t)
 	if m.o.Verify {
 		return all, nil
 	}
@@ -130,7 +140,7 @@ func (m *migration) partsOf(ctx context.Context, t *source) ([]*part, error) {
 			t.before = true
 		}
 	}
-	if err := m.loadMarks(ctx, t); err != nil {
+	if err := m.state().loadMarks(ctx, t); err != nil {
 		return nil, err
 	}
 	if err := t.checkUnfinished(); err != nil { // it ends a Follow that was left running
@@ -144,8 +154,11 @@ func (m *migration) partsOf(ctx context.Context, t *source) ([]*part, error) {
 		}
 		t.watermark = max(t.watermark, p.newest)
 	}
+	if err := m.beginCopy(ctx, t, all); err != nil {
+		return nil, err
+	}
 	if m.ignoresLocalWrites() {
-		return all, m.setMark(ctx, t, markCap, noCap)
+		return all, m.state().setMark(ctx, t, markCap, noCap)
 	}
 	return all, nil
 }
@@ -157,10 +170,10 @@ func (m *migration) save(ctx context.Context, p *part) error {
 		after, _ = bounds(p.number)
 		ended = false
 	}
-	return m.write(ctx, "INSERT INTO "+stateKeyspace+".parts (source, target, part, run, after, newest, ended) VALUES (?, ?, ?, ?, ?, ?, ?)", p.table.ID, p.table.target,
+	return m.state().write(ctx, "INSERT INTO "+stateKeyspace+".parts (source, target, part, run, after, newest, ended) VALUES (?, ?, ?, ?, ?, ?, ?)", p.table.ID, p.table.target,
 		types.AppendInt32(nil, p.number), types.AppendInt64(nil, m.run), types.AppendInt64(nil, after), types.AppendInt64(nil, p.newest), types.AppendBool(nil, ended))
 }
 
-func (m *migration) write(ctx context.Context, cql string, values ...[]byte) error {
-	return m.to.Write(ctx, &session.Write{Statements: []session.Statement{{CQL: cql, Values: values}}})
+func (s stateStore) write(ctx context.Context, cql string, values ...[]byte) error {
+	return s.to.Write(ctx, &session.Write{Statements: []session.Statement{{CQL: cql, Values: values}}})
 }

@@ -19,33 +19,16 @@ type Difference struct {
 // String is the line for people.
 func (d Difference) String() string { return fmt.Sprintf("%s: %s: %s", d.Table, d.Row, d.Columns) }
 
-// compare counts the rows of a chunk that differ still when both sides are asked once more: the source may have been written to between the first two reads.
-func (m *migration) compare(ctx context.Context, p *part, chunk []pair) error {
-	t := p.table
-	var all []func(context.Context) error
-	for _, both := range chunk {
-		all = append(all, func(ctx context.Context) error {
-			now, err := again(ctx, t, both.row())
-			if err != nil || t.writer.Same(now.want, now.have) {
-				return err
-			}
-			m.differs(t, now, both.row())
-			return nil
-		})
-	}
-	return inParallel(ctx, writers, all)
-}
-
 // differs counts a row that differs.
-func (m *migration) differs(t *source, both pair, row *cells.Row) {
+func (m *migration) differs(d Difference) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.summary.ByTable == nil {
 		m.summary.ByTable = map[string]int{}
 	}
-	m.summary.ByTable[t.String()]++
+	m.summary.ByTable[d.Table]++
 	if m.summary.Different++; len(m.summary.Examples) < mostExamples {
-		m.summary.Examples = append(m.summary.Examples, Difference{t.String(), t.RowName(row), t.writer.Differences(both.want, both.have)})
+		m.summary.Examples = append(m.summary.Examples, d)
 	}
 }
 
@@ -77,12 +60,16 @@ func (m *migration) verifyFiles(ctx context.Context, t *source, files *merger) e
 	if t.Ordered != "" {
 		return fmt.Errorf("%s is an ordered table, so it cannot be compared with SSTables, whose rows are in the order of a hash", t.Table)
 	}
+	began := time.Now()
 	j := join{t: t.Table, left: liveRows{m, files}, right: t.have.Range(math.MinInt64, math.MaxInt64)}
 	for {
 		both, err := j.next(ctx)
 		row := both.row()
-		if row == nil || err != nil {
+		if err != nil {
 			return err
+		}
+		if row == nil {
+			return m.setFilesVerified(ctx, t, began)
 		}
 		if t.writer.Same(both.want, both.have) {
 			continue
@@ -96,7 +83,7 @@ func (m *migration) verifyFiles(ctx context.Context, t *source, files *merger) e
 			now = both.have.Read
 		}
 		if both.want = unexpired(both.want, now); !t.writer.Same(both.want, both.have) {
-			m.differs(t, both, row)
+			m.differs(Difference{t.String(), t.RowName(row), t.writer.Differences(both.want, both.have)})
 		}
 	}
 }
