@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,7 +22,7 @@ type commandLine struct {
 	path      []string // the names of the command and its subcommands
 	cmd       *cli.Command
 	flags     []givenFlag // in the user's order
-	unknown   []string    // --help, and the flags that the library will refuse
+	unknown   []string    // --help, -h=HOST, and the flags that the library will refuse
 	arguments []string
 	warnings  []string
 	warned    *sync.Map // Its keys are the warnings of the running command.
@@ -51,7 +50,8 @@ func (l *commandLine) run(app *cli.App, words []string) error {
 	if l.cmd.SkipFlagParsing || slices.Equal(words, []string{"-h"}) { // alone, -h is --help in nodetool too
 		return app.Run(slices.Concat([]string{app.Name}, l.path, words))
 	}
-	if err := cmp.Or(l.read(words), l.checkArguments()); err != nil {
+	err := cmp.Or(l.read(words), l.resolveShortHost())
+	if err := cmp.Or(l.explainShellHabits(err), l.checkArguments()); err != nil {
 		return usage("%v; see %s --help", err, strings.TrimSpace(app.Name+" "+l.command()))
 	}
 	if l.nodetool && len(l.path) == 0 { // without a verb, only the help or a suggestion is left to print
@@ -78,7 +78,7 @@ func (l *commandLine) warn(format string, args ...any) {
 	}
 }
 
-func printWarning(text string) { fmt.Fprintln(os.Stderr, "nodedb: warning:", text) }
+func printWarning(text string) { stderr.Println("nodedb: warning:", text) }
 
 // findCommand descends to the subcommand that words name, and returns the other words. A word names a subcommand if
 // only whole flags precede it. Those flags are passed on to the subcommand.
@@ -139,6 +139,13 @@ func (l *commandLine) read(words []string) error {
 			l.arguments, i = append(l.arguments, words[i+1:]...), len(words)
 		case len(word) < 2 || word[0] != '-' || l.nodetool && strings.Trim(word[1:], "0123456789.") == "":
 			l.arguments = append(l.arguments, word)
+		case word == "-h" && !l.nodetool:
+			word = "--help"
+			if i+1 < len(words) && !strings.HasPrefix(words[i+1], "-") {
+				i++
+				word = "-h=" + words[i]
+			}
+			l.unknown = append(l.unknown, word)
 		case f == nil:
 			l.unknown = append(l.unknown, word)
 		case hasValue:
@@ -171,6 +178,38 @@ func (l *commandLine) read(words []string) error {
 		}
 		f.value, l.arguments = strings.ToLower(word), slices.Delete(l.arguments, at.argument, at.argument+1)
 	}
+	return nil
+}
+
+// shortHost matches -h with a host, also in MySQL's spelling without a space.
+var shortHost = regexp.MustCompile(`^-h(?:=(.*)|(\d.*|localhost.*))$`)
+
+// resolveShortHost reads -h HOST as --host HOST, or explains what to write instead.
+func (l *commandLine) resolveShortHost() error {
+	var others []string
+	for _, word := range l.unknown {
+		m := shortHost.FindStringSubmatch(word)
+		if m == nil || l.nodetool {
+			others = append(others, word)
+			continue
+		}
+		switch host := m[1] + m[2]; {
+		case slices.Contains(l.unknown, "--help"):
+		case slices.Contains(acceptShortHost, l.command()):
+			l.flags = append(l.flags, givenFlag{l.lookup("--host"), host})
+		case l.lookup("--host") != nil:
+			return fmt.Errorf("-h is short for --help here; to select a node, write --host %s", host)
+		case l.lookup("--listen") != nil:
+			return fmt.Errorf("-h is short for --help here; to listen on an address, write --listen %s", host)
+		case len(l.path) == 0:
+			return fmt.Errorf("a command is missing, as in \"nodedb shell -h %s\"", host)
+		case len(subcommandsOf(l.cmd)) > 0:
+			return fmt.Errorf("-h is short for --help here, and %s requires a command", l.command())
+		default:
+			return fmt.Errorf("-h is short for --help here, and %s has no --host", l.command())
+		}
+	}
+	l.unknown = others
 	return nil
 }
 

@@ -30,6 +30,9 @@ func ShellCommand() *cli.Command {
 			databaseFlag(),
 			&cli.StringFlag{Name: "e", Aliases: []string{"execute"}, Usage: "run `STATEMENTS` and exit"},
 			&cli.StringFlag{Name: "f", Aliases: []string{"file"}, Usage: "run the statements in `FILE` and exit; - is standard input"},
+			&cli.BoolFlag{Name: "stop-on-error", Usage: "end a script at its first error, as \\set ON_ERROR_STOP does"},
+			&cli.StringFlag{Name: "set", Aliases: []string{"v", "variable"},
+				Usage: "set a variable, given as `NAME=VALUE`, which statements use as :'NAME'; can be repeated"},
 			&cli.StringFlag{Name: "k", Aliases: []string{"keyspace"}, Usage: "use `KEYSPACE`"},
 			&cli.StringFlag{Name: "format", Usage: "output `FORMAT`: " + strings.Join(shell.Formats, ", "), Value: "table"},
 			&cli.BoolFlag{Name: "json", Usage: "the same as --format json"},
@@ -63,9 +66,16 @@ func runShell(c *cli.Context) error {
 		Port: os.Getenv("CQLSH_PORT"), Keyspace: c.String("k"), Scripts: scriptsOf(c), Format: c.String("format"),
 		User: me.User, Password: me.Password, TLS: me.TLS, ConnectTimeout: c.Duration("connect-timeout"), RequestTimeout: c.Duration("request-timeout"),
 		AwaitsLongWork: !c.IsSet("request-timeout"),
-		Stdin:          os.Stdin, Stdout: stdout, Stderr: os.Stderr, StdinTerminal: terminal(os.Stdin), StdoutTerminal: terminal(stdout),
-		StderrTerminal: terminal(os.Stderr), NoColor: os.Getenv("NO_COLOR") != "", Version: version(), Language: c.String("language"),
-		Database: databaseOf(c),
+		Stdin:          os.Stdin, Stdout: stdout, Stderr: stderr, StdinTerminal: terminal(os.Stdin), StdoutTerminal: terminal(stdout),
+		StderrTerminal: terminal(stderr), NoColor: os.Getenv("NO_COLOR") != "", Version: version(), Language: c.String("language"),
+		Database: databaseOf(c), StopOnError: c.Bool("stop-on-error"), Variables: map[string]string{},
+	}
+	for _, f := range occurrences(c, "set") {
+		name, value, ok := strings.Cut(f.value, "=")
+		if !ok {
+			return usageWithHelp(c, "--set requires NAME=VALUE")
+		}
+		o.Variables[name] = value
 	}
 	if c.Bool("json") {
 		if c.IsSet("format") && o.Format != "json" {

@@ -27,10 +27,15 @@ func (s *shell) backslashes() []backslash {
 	list := func(kinds ...string) func(context.Context, string) error {
 		return func(ctx context.Context, keyspace string) error { return s.listRelations(ctx, keyspace, kinds...) }
 	}
+	help := s.redirect.bypass(s.helpCommand)
 	all := []backslash{
-		{`\?`, "", "list these commands", func(context.Context, string) error { s.helpBackslashes(); return nil }},
+		{`\?`, "", "list these commands", func(ctx context.Context, _ string) error { return help(ctx, `HELP \`) }},
+		{`\h`, "[TOPIC]", "explain a statement, as HELP does", func(ctx context.Context, topic string) error {
+			return help(ctx, "HELP "+topic)
+		}},
 		{`\q`, "", "quit", func(context.Context, string) error { s.quit = true; return nil }},
 		{`\c`, "[DATABASE]", "enter a database; nodedb has the keyspaces", s.connectCommand},
+		{`\conninfo`, "", "show the node, the database and the role", s.connectionInfo},
 		{`\d`, "[NAME]", "list tables with their kinds, or describe one", func(ctx context.Context, name string) error {
 			if name == "" {
 				return s.listRelations(ctx, "", kindTable, kindView, kindMaterialized)
@@ -42,27 +47,38 @@ func (s *shell) backslashes() []backslash {
 		{`\df`, "", "list user-defined functions", describe("FUNCTIONS")},
 		{`\du`, "", "list roles", func(ctx context.Context, _ string) error { return s.statement(ctx, "LIST ROLES") }},
 		{`\l`, "", "list keyspaces", describe("KEYSPACES")},
+		{`\dn`, "", "the same", describe("KEYSPACES")},
 		{`\x`, "[on|off|auto]", "show rows vertically; auto: if they are too wide", s.expandShortcut},
 		{`\format`, "[NAME]", "show or change the output format", s.formatCommand},
 		{`\timing`, "[on|off]", "show how long each statement takes", s.timingCommand},
 		{`\language`, "[auto|sql]", "with sql: PostgreSQL's statements and transactions", s.languageCommand},
 	}
 	if s.database == "" {
-		return all
+		return append(all, s.input.backslashes()...)
 	}
 	own := s.databaseBackslashes()
-	return append(slices.DeleteFunc(all, func(b backslash) bool {
+	return slices.Concat(slices.DeleteFunc(all, func(b backslash) bool {
 		return b.name == `\df` || slices.ContainsFunc(own, func(o backslash) bool { return o.name == b.name })
-	}), own...)
+	}), own, s.input.backslashes())
 }
 
 // backslashAliases are psql's other names of commands.
-var backslashAliases = map[string]string{`\connect`: `\c`, `\d+`: `\d`, `\dt+`: `\dt`, `\list`: `\l`}
+var backslashAliases = map[string]string{
+	`\connect`: `\c`, `\list`: `\l`, `\quit`: `\q`, `\help`: `\h`, `\dg`: `\du`, `\dm`: `\dv`, `\G`: `\gx`,
+	`\d+`: `\d`, `\dt+`: `\dt`, `\dv+`: `\dv`, `\di+`: `\di`, `\ds+`: `\ds`, `\dn+`: `\dn`, `\du+`: `\du`, `\l+`: `\l`,
+	`\include`: `\i`, `\include_relative`: `\ir`, `\out`: `\o`, `\edit`: `\e`,
+}
+
+// errUsage stands for the usage line of the backslash command that returns it.
+var errUsage = errors.New("usage")
 
 // backslashCommand runs a built-in command, or one that the caller of Run added.
 func (s *shell) backslashCommand(ctx context.Context, line string) error {
 	words := strings.Fields(line)
 	name := cmp.Or(backslashAliases[words[0]], words[0])
+	if words[0] == `\G` && !s.input.buffer.unsent { // MySQL's users don't expect a second run
+		return errors.New(`\G ends a statement in place of the semicolon: \gx runs the last statement again`)
+	}
 	for _, b := range s.backslashes() {
 		if b.name != name {
 			continue
@@ -70,11 +86,18 @@ func (s *shell) backslashCommand(ctx context.Context, line string) error {
 		if b.args == "" && len(words) > 1 {
 			return fmt.Errorf("%s accepts no argument", b.name)
 		}
-		return b.run(ctx, strings.TrimSpace(strings.TrimPrefix(line, words[0])))
+		err := b.run(ctx, strings.TrimSpace(strings.TrimPrefix(line, words[0])))
+		if err != nil && name == `\o` && !s.interactive {
+			s.quit = true // the rest of the script may drop what the file was to save
+		}
+		if errors.Is(err, errUsage) {
+			return fmt.Errorf("usage: %s %s; write an argument that has spaces in single quotes", b.name, b.args)
+		}
+		return err
 	}
 	i := slices.IndexFunc(s.o.Commands, func(c Command) bool { return c.Name == words[0] })
 	if i < 0 {
-		return fmt.Errorf(`unknown command %s: \? lists the commands`, printable(words[0]))
+		return unknownCommand(line)
 	}
 	c := s.o.Commands[i]
 	_ = s.out.Flush() // output keeps its error
@@ -171,6 +194,7 @@ func (s *shell) relations(ctx context.Context, kind string) ([]item, error) {
 }
 
 // listRelations shows the relations of a keyspace: the named one, else the current one, else all but the system's.
+// The name * also selects all of those.
 func (s *shell) listRelations(ctx context.Context, keyspace string, kinds ...string) error {
 	if err := s.connected(ctx); err != nil {
 		return err
@@ -178,7 +202,9 @@ func (s *shell) listRelations(ctx context.Context, keyspace string, kinds ...str
 	if !strings.HasPrefix(keyspace, `"`) {
 		keyspace = strings.ToLower(keyspace)
 	}
-	keyspace = cmp.Or(unquoted(keyspace), s.keyspace)
+	if keyspace = cmp.Or(unquoted(strings.TrimSuffix(keyspace, ".*")), s.keyspace); keyspace == "*" {
+		keyspace = ""
+	}
 	var rows [][]string
 	for _, kind := range kinds {
 		items, err := s.relations(ctx, kind)
@@ -215,7 +241,7 @@ func (s *shell) listRelations(ctx context.Context, keyspace string, kinds ...str
 
 // shortenLastColumn makes an interactive shell's table fit the terminal.
 func (s *shell) shortenLastColumn(heads []string, rows [][]string) {
-	if !s.interactive || cmp.Or(s.format(), "table") != "table" {
+	if !s.redirect.onScreen() || cmp.Or(s.format(), "table") != "table" {
 		return
 	}
 	const border = len(" | ")

@@ -2,13 +2,14 @@ package shell
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // command is a command of the shell: it ends with its line, and needs no semicolon.
@@ -29,9 +30,9 @@ func (s *shell) command(word string) (command, bool) {
 	var run func(ctx context.Context, line string) error
 	switch strings.ToUpper(word) {
 	case "HELP", "?":
-		run = s.helpCommand
+		run = s.redirect.bypass(s.helpCommand)
 	case "DESCRIBE", "DESC":
-		run = s.describe
+		run = s.input.orSynonym(s.describe)
 	case "CONSISTENCY":
 		run = s.consistency
 	case "SERIAL":
@@ -43,20 +44,23 @@ func (s *shell) command(word string) (command, bool) {
 	case "EXPAND":
 		run = s.expandCommand
 	case "SOURCE":
-		run = s.sourceCommand
+		run = s.input.sourceCommand
 	case "COPY":
 		if s.database != "" { // it is a statement: see scriptStatement
 			return command{}, false
 		}
 		run = s.copyCommand
 	case "SHOW":
-		run = s.showCommand
+		run = s.input.orSynonym(s.showCommand)
 	case "CLEAR", "CLS":
-		run = s.clear
+		run = s.redirect.bypass(s.clear)
 	case "EXIT", "QUIT":
 		run = func(context.Context, string) error { s.quit = true; return nil }
 	default:
-		return command{}, false
+		if !isForeignCommand(word) {
+			return command{}, false
+		}
+		run = func(_ context.Context, line string) error { return unknownCommand(line) }
 	}
 	return command{run}, true
 }
@@ -87,14 +91,15 @@ func (s *shell) complete(text string) bool {
 func commandAfterUnfinished(text string) (before, command string, ok bool) {
 	i := strings.LastIndexByte(text, '\n') + 1
 	before, command = text[:i], strings.TrimSpace(text[i:])
-	if !strings.HasPrefix(command, `\`) {
+	if !strings.HasPrefix(command, `\`) || beginsBufferCommand(command) {
 		return "", "", false
 	}
 	for sp := newSplitter(before); ; {
 		switch word := sp.Word(); {
 		case word == "":
 			return "", "", false
-		case strings.HasPrefix(word, `\`) || word == "?" || slices.Contains(commandNames, strings.ToUpper(word)):
+		case strings.HasPrefix(word, `\`) || word == "?" || isForeignCommand(word),
+			slices.Contains(commandNames, strings.ToUpper(word)):
 			sp.Line()
 		default:
 			if p, open := sp.Statement(); open != "" {
@@ -189,31 +194,6 @@ func (s *shell) toggle(line, what string, value *bool) error {
 	return s.say("%s is off.", what)
 }
 
-// maxSources bounds files that run files.
-const maxSources = 16
-
-func (s *shell) sourceCommand(ctx context.Context, line string) error {
-	file, rest, err := quotedFile(strings.TrimSpace(line[len("SOURCE"):]))
-	if err != nil || rest != "" {
-		return fmt.Errorf("usage: SOURCE 'file'")
-	}
-	path, err := filepath.Abs(file)
-	if err != nil {
-		return err
-	}
-	if slices.Contains(s.source, path) || len(s.source) == maxSources {
-		return fmt.Errorf("cannot run %s: files SOURCE each other, or are nested more than %d deep", file, maxSources)
-	}
-	script, err := readScript(file)
-	if err != nil {
-		return err
-	}
-	s.source = append(s.source, path)
-	defer func() { s.source = s.source[:len(s.source)-1] }()
-	s.batch(ctx, file, script)
-	return nil
-}
-
 // quotedFile reads a file's name, in single quotes or plain, off the front of a text.
 func quotedFile(text string) (file, rest string, err error) {
 	if text == "" {
@@ -236,10 +216,12 @@ func quotedFile(text string) (file, rest string, err error) {
 	return "", "", fmt.Errorf("the file name has no closing quote")
 }
 
+var errCannotShow = errors.New("cannot show")
+
 func (s *shell) showCommand(ctx context.Context, line string) error {
 	args := arguments(line, 1)
 	if len(args) == 0 {
-		return fmt.Errorf("usage: SHOW VERSION, SHOW HOST or SHOW SESSION trace-id")
+		return fmt.Errorf("usage: SHOW TABLES, SHOW VERSION and others that HELP SHOW lists")
 	}
 	switch {
 	case args[0] == "VERSION" && len(args) == 1:
@@ -261,8 +243,8 @@ func (s *shell) showCommand(ctx context.Context, line string) error {
 	case s.language == languageSQL:
 		return s.statement(ctx, line)
 	}
-	return fmt.Errorf("cannot show %s: use SHOW VERSION, SHOW HOST or SHOW SESSION trace-id. "+
-		`For SQL's settings, first run \language sql`, strings.Join(args, " "))
+	return fmt.Errorf("%w %s: HELP SHOW lists the choices. "+
+		`For SQL's settings, first run \language sql`, errCannotShow, strings.Join(args, " "))
 }
 
 func (s *shell) clusterName() string {
@@ -274,7 +256,7 @@ func (s *shell) clusterName() string {
 
 func (s *shell) clear(context.Context, string) error {
 	if s.o.StdoutTerminal {
-		s.out.WriteString("\x1b[H\x1b[2J\x1b[3J")
+		tty.Control(s.out, "\x1b[H\x1b[2J\x1b[3J")
 	}
 	return nil
 }

@@ -3,6 +3,9 @@ package shell
 import (
 	"cmp"
 	"context"
+	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -36,6 +39,7 @@ type suggester struct {
 	keyspace   func() string   // returns the user's current keyspace
 	beginnings func() []string // returns the words that begin a statement or a command
 	names      *catalog        // nil: not read, or out of date
+	variables  variables
 
 	columnsOfDatabase func(context.Context) ([][][]byte, error) // nil outside a database
 }
@@ -56,7 +60,7 @@ func (s *suggester) catalogNow(ctx context.Context) *catalog {
 		c.views = c.tables
 		return c
 	}
-	_, keyspaces, err := s.rows(ctx, "SELECT keyspace_name FROM system_schema.keyspaces")
+	_, keyspaces, err := s.rows(ctx, keyspacesQuery)
 	if err != nil {
 		return c
 	}
@@ -127,6 +131,9 @@ func (s *suggester) roleNames() (names []string) {
 // completion returns the candidates for the word that ends a text, and the part of the word that is typed already.
 // after is the input behind the cursor, which may name the tables.
 func (s *suggester) completion(c *catalog, text, after string) (candidates []string, typed string) {
+	if candidates, typed, ok := s.completeLocally(text); ok {
+		return candidates, typed
+	}
 	at := len(text)
 	for at > 0 && (isWordByte(text[at-1]) || text[at-1] == '.' || text[at-1] == '"' || text[at-1] == '\\') {
 		at--
@@ -147,6 +154,39 @@ func (s *suggester) completion(c *catalog, text, after string) (candidates []str
 		}
 	}
 	return unique(candidates), typed
+}
+
+var (
+	fileBeingTyped      = regexp.MustCompile(`(?:^|[\n;])\s*(?:\\(?:i|ir|o|e)|(?i:source)) +'?([^\s';]*)$`)
+	variableBeingTyped  = regexp.MustCompile(`\\(?:un)?set +(\w*)$`)
+	referenceBeingTyped = regexp.MustCompile(`[\s(,=]:(['"]?)(\w*)$`)
+)
+
+// completeLocally completes the names of files and variables, whose case matters. ok is false for other words.
+func (s *suggester) completeLocally(text string) (candidates []string, typed string, ok bool) {
+	if m := fileBeingTyped.FindStringSubmatch(text); m != nil {
+		typed = m[1]
+		dir, _ := filepath.Split(typed)
+		entries, _ := os.ReadDir(cmp.Or(expandHome(dir), ".")) // what cannot be read is not completed
+		for _, e := range entries {
+			if e.IsDir() {
+				candidates = append(candidates, dir+e.Name()+"/")
+			} else {
+				candidates = append(candidates, dir+e.Name())
+			}
+		}
+	} else if m := variableBeingTyped.FindStringSubmatch(text); m != nil {
+		candidates, typed = unique(append(s.variables.names(), onErrorStop)), m[1]
+	} else if m := referenceBeingTyped.FindStringSubmatch(text); m != nil {
+		typed = m[2]
+		for _, name := range s.variables.names() {
+			candidates = append(candidates, name+m[1])
+		}
+	} else {
+		return nil, "", false
+	}
+	unfit := func(c string) bool { return !strings.HasPrefix(c, typed) || printable(c) != c }
+	return slices.DeleteFunc(candidates, unfit), typed, true
 }
 
 // wordsOf splits a text into keywords, commands and names with their qualifiers.
@@ -181,6 +221,12 @@ func (s *suggester) possible(c *catalog, words []string, text, typed string) []s
 		return names
 	}
 	first, last := words[0], words[len(words)-1]
+	switch strings.Join(words, " ") {
+	case "SHOW TABLES FROM":
+		return c.keyspaces()
+	case `\SET ` + onErrorStop:
+		return []string{"on", "off"}
+	}
 	switch last {
 	case "USE", "KEYSPACE":
 		return append(c.keyspaces(), "IF")
@@ -206,7 +252,7 @@ func (s *suggester) possible(c *catalog, words []string, text, typed string) []s
 		}
 	case "CONSISTENCY":
 		return levels()
-	case "HELP":
+	case "HELP", `\H`:
 		return topicNames()
 	}
 	if list, ok := behind[last]; ok && (len(words) == 1 || last == "INDEX") {
@@ -277,8 +323,11 @@ var behind = map[string][]string{
 	"TRACING":  {"ON", "OFF"},
 	"EXPAND":   {"ON", "OFF", "AUTO"},
 	"SERIAL":   {"CONSISTENCY"},
-	"SHOW":     {"HOST", "SESSION", "VERSION"},
-	"EXPLAIN":  {"ANALYZE", "SELECT", "WITH"},
+	"SHOW": {
+		"COLUMNS FROM", "CREATE TABLE", "DATABASES", "FUNCTIONS", "GRANTS", "HOST", "INDEXES FROM", "KEYSPACES",
+		"PROCESSLIST", "ROLES", "SCHEMAS", "SESSION", "TABLES", "TYPES", "VARIABLES", "VERSION", "VIEWS",
+	},
+	"EXPLAIN": {"ANALYZE", "SELECT", "WITH"},
 	"CREATE": {
 		"AGGREGATE", "CUSTOM INDEX", "FUNCTION", "INDEX", "KEYSPACE", "MATERIALIZED VIEW", "OR REPLACE", "ROLE", "TABLE", "TYPE", "VIEW",
 	},

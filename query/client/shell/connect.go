@@ -36,6 +36,7 @@ type server struct {
 	release  string
 	cql      string
 	protocol string
+	isNodedb bool
 }
 
 // dialWire connects with the lean client.
@@ -104,8 +105,10 @@ func (s *shell) connect(ctx context.Context) error {
 // learn asks what the server is, and for its peers.
 func (s *shell) learn(ctx context.Context) {
 	s.server = server{protocol: "v4"}
-	row, err := s.firstRow(ctx, "SELECT cluster_name, release_version, cql_version FROM system.local WHERE key = 'local'")
-	if err == nil && len(row) == 3 {
+	const query = "SELECT cluster_name, release_version, cql_version FROM system.local WHERE key = 'local'"
+	if res, err := s.conn.Query(ctx, query, s.params()); err == nil && res.Next() && len(res.Row()) == 3 {
+		row := res.Row()
+		_, s.server.isNodedb = res.Payload[wire.PayloadEngine]
 		s.server.cluster, s.server.release, s.server.cql = string(row[0]), string(row[1]), string(row[2])
 	}
 	s.learnPeers(ctx)
@@ -162,18 +165,6 @@ func (s *shell) connected(ctx context.Context) error {
 func lost(err error) bool {
 	var answered *wire.Error
 	return err != nil && !errors.As(err, &answered) && !errors.Is(err, wire.ErrTimeout) && !errors.Is(err, wire.ErrBusy)
-}
-
-// firstRow gives the first row of a result.
-func (s *shell) firstRow(ctx context.Context, statement string) ([][]byte, error) {
-	res, err := s.conn.Query(ctx, statement, s.params())
-	if err != nil {
-		return nil, err
-	}
-	if !res.Next() {
-		return nil, res.Err()
-	}
-	return res.Row(), nil
 }
 
 // rows gives all rows of a statement of the shell's own, which are few.

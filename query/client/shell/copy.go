@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/outfile"
 	files "github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -398,8 +398,8 @@ func (s *shell) copyFrom(ctx context.Context, c *copyPlan) error {
 	if c.file == "" {
 		o.Input, o.Name = s.o.Stdin, "stdin"
 	}
-	if f, ok := s.o.Stderr.(*os.File); ok && s.o.StderrTerminal {
-		o.Progress = f
+	if s.o.StderrTerminal {
+		o.Progress = s.o.Stderr
 	}
 	if err := s.applyColumnOptions(ctx, c, &o); err != nil {
 		return err
@@ -447,12 +447,13 @@ func (p *progress) show(rows int64) {
 		return
 	}
 	p.last, p.shown = now, true
-	fmt.Fprintf(p.w, "\r%d rows %s, %.0f rows/s ", rows, p.what, float64(rows)/max(now.Sub(p.begun).Seconds(), 1e-3))
+	tty.Control(p.w, tty.EraseLine)
+	_, _ = fmt.Fprintf(p.w, "%d rows %s, %.0f rows/s ", rows, p.what, float64(rows)/max(now.Sub(p.begun).Seconds(), 1e-3))
 }
 
 func (p *progress) end() {
 	if p.shown {
-		fmt.Fprint(p.w, "\r\x1b[K")
+		tty.Control(p.w, tty.EraseLine)
 	}
 }
 

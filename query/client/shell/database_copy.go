@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -20,10 +19,14 @@ const maxCopyBytes = 15 << 20
 
 // scriptStatement runs a statement that a splitter has just cut off. Rows may follow a COPY, as in pg_dump's scripts.
 func (s *shell) scriptStatement(ctx context.Context, sp *splitter, text string) error {
-	if s.database == "" || !slices.Contains(syntax.Words(text, 1), "copy") {
-		return s.statement(ctx, text)
+	switch first := syntax.Words(text, 3); {
+	case s.database == "" || len(first) == 0:
+	case first[0] == "copy":
+		return s.copyInDatabase(ctx, text, sp)
+	case first[0] == "use" && len(first) == 2:
+		return s.useInDatabase(ctx, text, first[1])
 	}
-	return s.copyInDatabase(ctx, text, sp)
+	return s.statement(ctx, text)
 }
 
 // copyInDatabase runs PostgreSQL's COPY in the user's session, with a file on this machine. script may be nil.

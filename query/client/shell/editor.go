@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/mattn/go-runewidth"
 	"github.com/reeflective/readline"
 	"github.com/reeflective/readline/inputrc"
 	"golang.org/x/term"
+
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // editor is the line editor on the process's terminal.
@@ -61,6 +64,7 @@ func newEditor(s *shell) *editor {
 		h.file = ""
 	}
 	e.rl.History.Add("nodedb", h)
+	s.input.buffer.remember = func(text string) { _, _ = h.Write(text) } // readline ignores this error too
 	return e
 }
 
@@ -71,6 +75,8 @@ func (e *editor) completions(line []rune, cursor int) readline.Completions {
 	// readline matches against all that stands behind the last blank: (na in SELECT max(na.
 	before := text[strings.LastIndexAny(text, " \t\n")+1:]
 	before = before[:max(0, len(before)-len(typed))]
+	// readline draws a candidate by itself, and an escaped name would be another name.
+	candidates = slices.DeleteFunc(slices.Clone(candidates), func(c string) bool { return tty.Escape(c) != c })
 	values := make([]readline.Completion, len(candidates))
 	for i, c := range candidates {
 		values[i] = readline.Completion{Value: before + c, Display: c}
@@ -80,7 +86,7 @@ func (e *editor) completions(line []rune, cursor int) readline.Completions {
 
 // Input reads statements or a command.
 func (e *editor) Input(prompt, continuation string) (string, error) {
-	e.first, e.more = prompt, continuation
+	e.first, e.more = tty.Escape(prompt), continuation
 	e.takeKeys()
 	e.rl.Line().Set()
 	e.beginLine()

@@ -1,7 +1,6 @@
 package shell
 
 import (
-	"bufio"
 	"fmt"
 	"io"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/pgtext"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -28,12 +28,12 @@ type formatter interface {
 
 // output is where results go.
 type output struct {
-	*bufio.Writer
+	*tty.Buffer
 	colour bool
 }
 
 func newOutput(w io.Writer, colour bool) *output {
-	return &output{Writer: bufio.NewWriterSize(w, outputBytes), colour: colour}
+	return &output{Buffer: tty.NewBuffer(w, outputBytes), colour: colour}
 }
 
 // outputBytes is the buffer in front of Stdout.

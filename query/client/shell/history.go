@@ -86,7 +86,7 @@ func (h *history) rewrite() error {
 	return os.Rename(h.file+".new", h.file)
 }
 
-var secret = regexp.MustCompile(`(?i)\bpassword\b`)
+var secret = regexp.MustCompile(`(?i)\bpassword\b|^login\s|\\set\s+\w*(pass|pw|secret)`)
 
 // Write keeps an input, unless it is empty, the last one again, or has a password in it.
 func (h *history) Write(input string) (int, error) {

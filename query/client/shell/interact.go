@@ -1,12 +1,12 @@
 package shell
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"strings"
 
 	"github.com/mattn/go-runewidth"
@@ -63,7 +63,7 @@ func (s *shell) interact(ctx context.Context) int {
 			s.complain("cannot read from the terminal: %v", err)
 			return ExitFailed
 		default:
-			s.typed(ctx, text)
+			s.input.typed(ctx, text)
 		}
 	}
 	return ExitDone
@@ -74,7 +74,12 @@ func (s *shell) greeting() {
 		s.note("%s", s.o.Banner)
 		return
 	}
-	s.note("Connected to %s at %s (Cassandra %s, CQL %s).", s.clusterName(), s.conn.Addr(), s.server.release, s.server.cql)
+	product := "nodedb"
+	if !s.server.isNodedb {
+		product = fmt.Sprintf("Cassandra %s, CQL %s", s.server.release, s.server.cql)
+	}
+	s.note("nodedb shell %s", cmp.Or(s.o.Version, "devel"))
+	s.note("Connected to %s at %s (%s).", s.clusterName(), s.conn.Addr(), product)
 	s.note(`Type HELP for statements, \? for commands, \q to quit. Tab completes.`)
 }
 
@@ -93,43 +98,6 @@ func (s *shell) prompt() string {
 		prompt += " (sql" + transactionPrompts[s.sql.transaction] + ")"
 	}
 	return prompt + "> "
-}
-
-// typed runs what was typed. The first that fails ends it.
-func (s *shell) typed(ctx context.Context, text string) {
-	if before, command, ok := commandAfterUnfinished(text); ok {
-		s.note("The unfinished statement was not run: it has no semicolon. Press Up to edit it.")
-		text = before + command
-	}
-	sp := newSplitter(text)
-	for !s.quit && ctx.Err() == nil {
-		word := sp.Word()
-		if word == "" {
-			return
-		}
-		p, err := s.one(ctx, sp, word)
-		s.out.Flush()
-		if err != nil {
-			s.complain("%s", explainTyped(p, err))
-			return
-		}
-	}
-}
-
-// one runs the next statement or command; Ctrl-C cancels it.
-func (s *shell) one(ctx context.Context, sp *splitter, word string) (cql.Piece, error) {
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
-	defer stop()
-	if cmd, ok := s.command(word); ok {
-		p := sp.Line()
-		err := cmd.run(ctx, p.Text)
-		if err != nil && (strings.EqualFold(word, "COPY") || strings.EqualFold(word, "SOURCE")) { // only these write
-			s.failTransaction()
-		}
-		return p, err
-	}
-	p, _ := sp.Statement()
-	return p, s.scriptStatement(ctx, sp, p.Text)
 }
 
 // explainTyped is explain without the statement, which stands right above; only a place in it is marked.

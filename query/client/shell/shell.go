@@ -9,6 +9,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	files "github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/textfile"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // Exit codes of Run.
@@ -43,6 +45,9 @@ type Options struct {
 
 	Language string // auto (default) or sql: see \language
 
+	Variables   map[string]string // as if set by \set
+	StopOnError bool              // short for the variable ON_ERROR_STOP
+
 	User, Password string
 	TLS            *tls.Config
 	ConnectTimeout time.Duration // default 5 s
@@ -52,7 +57,7 @@ type Options struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	// What is a terminal. Without a terminal on both Stdin and Stdout statements are read from Stdin in batch mode, unless a script is given. The line
-	// editor works on the process's own terminal: with StdinTerminal and StdoutTerminal Stdin and Stdout must be os.Stdin and os.Stdout.
+	// editor works on the process's own terminal: with StdinTerminal and StdoutTerminal Stdin and Stdout must be os.Stdin and tty.Stdout.
 	StdinTerminal, StdoutTerminal, StderrTerminal bool
 	NoColor                                       bool // as with the variable NO_COLOR set: no colour on a terminal either
 
@@ -141,9 +146,11 @@ type shell struct {
 	elapsed         time.Duration // spent waiting for the server during the current statement
 	describes       describer
 
-	source []string // files being read by SOURCE, the innermost last
-	failed bool     // a statement failed
-	quit   bool     // EXIT was said
+	input    interpreter
+	redirect redirection
+
+	failed bool // a statement failed
+	quit   bool // EXIT was said
 
 	stdinHasRows bool // the running script is from -e, and no other has used up Stdin
 }
@@ -168,6 +175,13 @@ func newShell(o Options) *shell {
 	}
 	s.dial, s.size = s.dialWire, terminalSize
 	s.words = suggester{rows: s.rows, keyspace: func() string { return s.keyspace }, beginnings: s.beginnings}
+	s.redirect = redirection{shell: s, stdout: s.out}
+	s.input = interpreter{shell: s, variables: variables{}, buffer: queryBuffer{shell: s}}
+	maps.Copy(s.input.variables, o.Variables)
+	if o.StopOnError {
+		s.input.variables[onErrorStop] = "on"
+	}
+	s.words.variables = s.input.variables
 	return s
 }
 
@@ -197,13 +211,24 @@ func checkOptions(o Options) error {
 			return fmt.Errorf("command %q must begin with a backslash and have a Run", c.Name)
 		}
 	}
+	for name, value := range o.Variables {
+		if err := checkVariable(name, value); err != nil {
+			return err
+		}
+	}
 	if err := checkLanguage(cmp.Or(o.Language, languageAuto)); err != nil {
 		return err
 	}
 	return checkFormat(o.Format)
 }
 
-func (s *shell) run(ctx context.Context) int {
+func (s *shell) run(ctx context.Context) (exitCode int) {
+	defer func() {
+		if err := s.redirect.close(); err != nil {
+			s.complain("%v", err)
+			exitCode = ExitFailed
+		}
+	}()
 	defer s.out.Flush()
 	texts, names := make([]string, len(s.o.Scripts)), make([]string, len(s.o.Scripts))
 	for i, from := range s.o.Scripts {
@@ -233,7 +258,10 @@ func (s *shell) run(ctx context.Context) int {
 			continue
 		}
 		s.stdinHasRows = from.File == "" && !slices.Contains(s.o.Scripts, Script{File: "-"})
-		s.batch(ctx, names[i], texts[i])
+		if err := s.input.batch(ctx, names[i], texts[i]); err != nil {
+			s.complain("%v", err)
+			s.quit = true
+		}
 	}
 	s.leaveTransaction()
 	if s.failed {
@@ -299,7 +327,8 @@ func (s *shell) complain(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if s.interactive {
 		if s.errColour {
-			text = colourNull + text + colourReset
+			tty.Control(s.o.Stderr, colourNull)
+			defer tty.Control(s.o.Stderr, colourReset)
 		}
 		fmt.Fprintln(s.o.Stderr, text)
 		return

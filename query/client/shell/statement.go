@@ -1,7 +1,6 @@
 package shell
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,6 +53,7 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	case wire.KindSetKeyspace:
 		if s.database == "" { // takeReport has the name of a schema
 			s.keyspace, s.keyspaceIsNew = res.Keyspace, s.language == languageSQL
+			s.noteIfDatabase(ctx, res.Keyspace)
 		}
 	case wire.KindSchemaChange:
 		s.words.names = nil
@@ -193,7 +193,7 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 		if page.PageState == nil || page.Err() != nil {
 			continue
 		}
-		if s.interactive && s.paging && shown >= s.pageSize {
+		if s.redirect.onScreen() && s.paging && shown >= s.pageSize {
 			f.endPage()
 			if fit != nil && (fit.stopped || !fit.more()) || fit == nil && !s.read.More(morePrompt) {
 				return s.out.Flush()
@@ -243,44 +243,6 @@ func (s *shell) format() string {
 		return "vertical"
 	}
 	return s.o.Format
-}
-
-// batch runs a script; what fails is told, with its place, and the rest goes on, as cqlsh has it.
-func (s *shell) batch(ctx context.Context, name, script string) {
-	sp := newSplitter(strings.TrimPrefix(script, "\ufeff"))
-	for !s.quit && ctx.Err() == nil {
-		word := sp.Word()
-		if word == "" {
-			return
-		}
-		var p cql.Piece
-		var err error
-		if cmd, ok := s.command(word); ok {
-			if p = sp.Line(); copyFromStdin.MatchString(p.Text) && sp.skipRows() {
-				err = errRowsInScript
-			} else {
-				err = cmd.run(ctx, p.Text)
-			}
-		} else {
-			var open string
-			if p, open = sp.Statement(); open != "" && open != "statement" {
-				err = fmt.Errorf("unterminated %s at the end of the input", open)
-			} else {
-				err = s.scriptStatement(ctx, sp, p.Text)
-			}
-		}
-		if unwritten := s.out.Flush(); unwritten != nil { // The next statement may drop what this one was to save.
-			err, s.quit = cmp.Or(err, unwritten), true
-		}
-		if err != nil {
-			s.failed = true
-			s.complain("%s", explain(name, p, err))
-			s.failTransaction()
-		}
-	}
-	if ctx.Err() != nil {
-		s.failed = true
-	}
 }
 
 // place names a line of a file, or of what was given by -e or standard input.
@@ -335,7 +297,7 @@ var placeInMessage = regexp.MustCompile(`^line (\d+):(\d+) `)
 // errorPlace reads the place in the statement that an error names: the line from 1, the column from 0.
 func errorPlace(err error) (line, column int, ok bool) {
 	var e *wire.Error
-	if !errors.As(err, &e) {
+	if !errors.As(err, &e) || errors.As(err, new(indirectError)) {
 		return 0, 0, false
 	}
 	m := placeInMessage.FindStringSubmatch(e.Message)

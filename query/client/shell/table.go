@@ -10,6 +10,7 @@ import (
 	"github.com/mattn/go-runewidth"
 
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -23,9 +24,11 @@ const (
 )
 
 // paint writes text in a colour, if there are colours.
-func (o *output) paint(colour, text string) {
+func (o *output) paint(colour tty.Sequence, text string) {
 	if o.colour {
-		o.WriteString(colour + text + colourReset)
+		tty.Control(o, colour)
+		_, _ = o.WriteString(text) // output keeps its error
+		tty.Control(o, colourReset)
 	} else {
 		o.WriteString(text)
 	}
@@ -35,7 +38,7 @@ func (o *output) paint(colour, text string) {
 type cell struct {
 	text   string
 	width  int // columns of a terminal
-	colour string
+	colour tty.Sequence
 }
 
 // newCell is a value as tables show it: on one line, control characters escaped.

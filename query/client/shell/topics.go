@@ -4,20 +4,22 @@ package shell
 // TestHelpExamplesRun.
 
 var schemaTopics = []topic{
-	{"CREATE KEYSPACE", "create a namespace and set its replication factor",
-		`CREATE KEYSPACE [IF NOT EXISTS] name WITH replication = {'class': …}
-  [AND durable_writes = true];`,
-		`CREATE KEYSPACE shop WITH replication =
-  {'class': 'NetworkTopologyStrategy', 'replication_factor': 3};`,
-		"The replication factor is the number of replicas of each row in each datacenter. To set it for each " +
-			"datacenter, write {'class': 'NetworkTopologyStrategy', 'dc1': 3, 'dc2': 2}."},
+	{"CREATE KEYSPACE", "create a namespace for tables",
+		`CREATE KEYSPACE [IF NOT EXISTS] name [WITH replication = {'class': …}];`,
+		`CREATE KEYSPACE shop;`,
+		"The keyspace has auto_replication: each row is stored on up to three nodes of each datacenter, and the " +
+			"replication factor rises as nodes join. For fixed factors, write WITH replication = " +
+			"{'class': 'NetworkTopologyStrategy', 'dc1': 3, 'dc2': 2}. For tables that behave as in PostgreSQL, " +
+			"use CREATE DATABASE."},
 	{"ALTER KEYSPACE", "change the replication factor",
-		`ALTER KEYSPACE [IF EXISTS] name WITH replication = {…};`,
-		`ALTER KEYSPACE shop WITH replication =
-  {'class': 'NetworkTopologyStrategy', 'replication_factor': 1};`, ""},
+		`ALTER KEYSPACE [IF EXISTS] name WITH auto_replication = true;
+ALTER KEYSPACE [IF EXISTS] name WITH replication = {…};`,
+		`ALTER KEYSPACE shop WITH auto_replication = true;`,
+		"A factor that you state in replication stays fixed when nodes join."},
 	{"DROP KEYSPACE", "delete a keyspace with all its tables and rows",
 		`DROP KEYSPACE [IF EXISTS] name;`, `DROP KEYSPACE IF EXISTS shop;`, ""},
-	{"USE", "set the keyspace for table names that have none", `USE name;`, `USE shop;`, ""},
+	{"USE", "set the keyspace for table names that have none", `USE name;`, `USE shop;`,
+		"Inside a database, USE selects a schema, or else enters another database."},
 	{"CREATE TABLE", "create a table",
 		`CREATE TABLE [IF NOT EXISTS] [keyspace.]name (
   column type [STATIC] [PRIMARY KEY], …
@@ -338,7 +340,19 @@ DESCRIBE CLUSTER`, `DESCRIBE TABLE orders`,
 	{"EXPAND", "show rows vertically, one column on each line", `EXPAND [ON | OFF | AUTO]`, `EXPAND ON`,
 		`AUTO, the default on a terminal, expands only tables that are too wide for it. \x is a short form.`},
 	{"SOURCE", "run the statements in a file", `SOURCE 'file'`, `SOURCE 'schema.cql'`,
-		"A statement that fails is reported with its line number, and the rest of the file still runs."},
+		"A statement that fails is reported with its line number, and the rest of the file still runs. " +
+			`After \set ON_ERROR_STOP on, the first error ends the file, and the files that run it. \i is a short form.`},
+	{"VARIABLES", "use a value in several statements",
+		`\set name value
+\unset name
+SELECT … AS name \gset
+:'name'     the value as a string
+:"name"     the value as a quoted name
+:name       the value as it is, such as a number`,
+		`\set who 'O''Brien'
+INSERT INTO customers (id, name) VALUES (7, :'who');`,
+		"Only variables that are set are replaced, and not in strings or comments. In a map, write {'key': :'name'}.\n" +
+			`\set ON_ERROR_STOP on makes a script end at its first error.`},
 	{"COPY", "export a table to CSV, or import a file",
 		`COPY table [(column, …)] TO 'file' | STDOUT [WITH option = value AND …]
 COPY table [(column, …)] FROM 'file' | STDIN [WITH option = value AND …]`,
@@ -349,7 +363,14 @@ COPY table [(column, …)] FROM 'file' | STDIN [WITH option = value AND …]`,
 			"ENCODING, ESCAPE, DATES, DECIMAL, DECIMALSEP.\n\n" +
 			"COPY FROM reads the same formats as nodedb load, and detects the options that you omit. It saves rejected " +
 			"rows to a file, with the reasons. cqlsh's tuning options, such as CHUNKSIZE, are accepted and have no effect."},
-	{"SHOW", "show the server's version or address, or a trace", `SHOW VERSION
+	{"SHOW", "list tables and other objects, or show the version or a trace", `SHOW TABLES [FROM name] | ALL TABLES | VIEWS
+SHOW DATABASES | KEYSPACES | SCHEMAS
+SHOW COLUMNS FROM table | INDEXES FROM table
+SHOW CREATE TABLE table | FUNCTIONS | TYPES     outside a database
+SHOW ROLES | GRANTS [FOR role]
+SHOW PROCESSLIST         the SQL queries that this node runs
+SHOW VARIABLES           the node's settings; in a database, the session's
+SHOW VERSION
 SHOW HOST
 SHOW SESSION trace-id
 SHOW setting | ALL       with \language sql`, `SHOW VERSION`, ""},

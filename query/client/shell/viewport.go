@@ -18,7 +18,7 @@ type viewport struct {
 
 // newViewport returns nil unless results are fitted to the terminal.
 func (s *shell) newViewport() *viewport {
-	if !s.interactive || s.expand != expandAuto {
+	if !s.redirect.onScreen() || s.expand != expandAuto {
 		return nil
 	}
 	width, height := s.size()
