@@ -64,6 +64,7 @@ func (e *Engine) OpenChanges(ctx context.Context, s *Session, keyspace, table st
 	}
 	var planned *plan.Plan
 	var catalog *schema.Catalog
+	r.Release = e.version
 	return changefeed.Open(ctx, e.exec, cluster.Changes(), t, r, func(t *schema.Table) (_ *schema.Table, masks map[string]*plan.Expr, err error) {
 		if now := e.exec.Catalog(); now != catalog {
 			m := e.meter(ctx)

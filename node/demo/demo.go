@@ -134,8 +134,7 @@ func (d *demo) createSchema(ctx context.Context) error {
 		return err
 	}
 	defer c.Close()
-	statements := []string{fmt.Sprintf("CREATE KEYSPACE IF NOT EXISTS %s WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': %d}",
-		Keyspace, min(3, d.Nodes))}
+	statements := []string{"CREATE KEYSPACE IF NOT EXISTS " + Keyspace}
 	for _, s := range datasets {
 		statements = append(statements, strings.Replace(s.ddl, "CREATE TABLE", "CREATE TABLE IF NOT EXISTS", 1))
 	}

@@ -3,6 +3,8 @@ package sim
 import (
 	"maps"
 	"strings"
+
+	"github.com/nodedb/nodedb/node/harness/sim/model"
 )
 
 func hasAutomaticReplication(keyspace string) bool {
@@ -31,6 +33,18 @@ func (r *productRun) checkAutomatic() {
 		}
 	}
 	r.adoptKeyspaces()
+}
+
+// createWithoutOptions checks the factors of a keyspace that states none, and drops it. No move may be running.
+func (r *productRun) createWithoutOptions() {
+	if r.ddl(model.Either, "CREATE KEYSPACE IF NOT EXISTS bare") != stepRan {
+		return
+	}
+	got := r.replications(r.usable()[0])["bare"]
+	if want := r.ring.Automatic(got); len(got) == 0 || !maps.Equal(got, want) {
+		r.failf("wrong schema", "a keyspace without options has %s, want %s", got.CQL(), want.CQL())
+	}
+	r.ddl(model.Accept, "DROP KEYSPACE bare")
 }
 
 // raiseReplication runs nodedb replication --apply, which has to leave the stated factors of the model's keyspaces.

@@ -33,6 +33,9 @@ func (r *productRun) createKeyspace(s productStep) stepOutcome {
 		return stepSkipped
 	}
 	r.finishMoves()
+	if name == "k2" {
+		r.createWithoutOptions()
+	}
 	replication := r.replicationOf(s, func(dc string) bool { return r.ring.Owners(dc) > 0 })
 	outcome := r.ddl(min(r.ring.Holds(replication), model.Either), "CREATE KEYSPACE %s WITH replication = %s", name, replication.CQL())
 	if outcome == stepRan {

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // ConnectSchemas are Kafka Connect's schemas of an event's key, and of the event.
@@ -49,7 +50,18 @@ var sourceSchema = connectSchema{Field: "source", Type: "struct", Name: "nodedb.
 	{Field: "connector", Type: "string"}, {Field: "keyspace", Type: "string"}, {Field: "table", Type: "string"},
 	{Field: "ts_ms", Type: "int64"}, {Field: "ts_us", Type: "int64"},
 	{Field: "txId", Type: "string", Optional: true}, {Field: "snapshot", Type: "boolean"},
+	// These are optional, so that the schema remains compatible with records that lack them.
+	{Field: "version", Type: "string", Optional: true}, {Field: "name", Type: "string", Optional: true},
+	{Field: "db", Type: "string", Optional: true},
 }}
+
+// addConnectorFields adds the fields that the source of every Debezium connector has. db is the keyspace, so that db and
+// table identify a table, as they do for MySQL.
+func (e *encoder) addConnectorFields(release, cluster string) {
+	e.source = types.AppendJSONString(append(e.source, `,"version":`...), []byte(release))
+	e.source = types.AppendJSONString(append(e.source, `,"name":`...), []byte(cluster))
+	e.source = types.AppendJSONString(append(e.source, `,"db":`...), []byte(e.table.Keyspace))
+}
 
 // connectSchemas describes the whole rows of a table. Debezium's sinks recognize an event by the suffix .Envelope.
 // The names omit the table: the schema is part of a record's key, whose bytes have to survive a rename.

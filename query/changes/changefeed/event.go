@@ -53,6 +53,9 @@ type Source struct {
 	Connector     string `json:"connector" enum:"nodedb"`
 	Keyspace      string `json:"keyspace"`
 	Table         string `json:"table"`
+	Version       string `json:"version,omitempty" doc:"with an encoding: nodedb's release"`
+	Name          string `json:"name,omitempty" doc:"with an encoding: the cluster's name"`
+	DB            string `json:"db,omitempty" doc:"with an encoding: the keyspace"`
 	TsMs          int64  `json:"ts_ms"`
 	TsUs          int64  `json:"ts_us"`
 	TxID          string `json:"txId,omitempty" doc:"equal in all events of one statement, batch or transaction"`
@@ -82,6 +85,8 @@ type encoder struct {
 
 	format format
 	codecs []*columnCodec // by column; nil without an Encoding
+	// appendJSON writes the values if there are no codecs.
+	appendJSON func(t *types.Type, dst, value []byte) []byte
 
 	names  map[*schema.Column][]byte // "name":
 	index  map[*schema.Column]int
@@ -111,7 +116,7 @@ func newEncoder(t *schema.Table, masks map[string]*plan.Expr, emit func(Line) er
 	e.source = types.AppendJSONString([]byte(`,"source":{"connector":"nodedb","keyspace":`), []byte(t.Keyspace))
 	e.source = types.AppendJSONString(append(e.source, `,"table":`...), []byte(t.Name))
 	e.env.Row = plan.Row{Table: t, Now: row.Ever}
-	e.format = e
+	e.format, e.appendJSON = e, (*types.Type).AppendClientJSON
 	return e
 }
 
@@ -192,7 +197,7 @@ func (e *encoder) appendValue(dst []byte, c *schema.Column) []byte {
 	if e.codecs != nil {
 		return e.codecs[e.index[c]].append(dst, value)
 	}
-	return shown.AppendClientJSON(dst, value)
+	return e.appendJSON(shown, dst, value)
 }
 
 // encodeKey sets key to the current row's key, as an object without its closing brace.
@@ -418,10 +423,10 @@ func (e *encoder) element(t *types.Type, c *row.Cell) {
 		field := binary.BigEndian.Uint16(c.Path)
 		e.buf, valueType = types.AppendJSONString(e.buf, []byte(t.Fields[field])), t.Elems[field]
 	default:
-		e.buf = t.Elems[0].AppendClientJSON(e.buf, append([]byte{}, c.Path...))
+		e.buf = e.appendJSON(t.Elems[0], e.buf, append([]byte{}, c.Path...))
 	}
 	if pair {
-		e.buf = append(valueType.AppendClientJSON(append(e.buf, ','), append([]byte{}, c.Value...)), ']')
+		e.buf = append(e.appendJSON(valueType, append(e.buf, ','), append([]byte{}, c.Value...)), ']')
 	}
 }
 

@@ -177,3 +177,15 @@ func TestConnectKeySurvivesRenames(t *testing.T) {
 		t.Errorf("the key's schema is %s", got)
 	}
 }
+
+func TestSourceHasTheFieldsOfEveryConnector(t *testing.T) {
+	e := newEncoder(newTable(t), nil, nil)
+	e.addConnectorFields("1.2.3", "east")
+	declared := string(connectSchemas(e.table, Debezium.codecs(e.table, nil)).Value)
+	for name, value := range map[string]string{"version": "1.2.3", "name": "east", "db": e.table.Keyspace} {
+		if !strings.Contains(string(e.source), fmt.Sprintf("%q:%q", name, value)) ||
+			!strings.Contains(declared, fmt.Sprintf(`"field":%q`, name)) {
+			t.Errorf("%s is missing from %s or from its schema", name, e.source)
+		}
+	}
+}

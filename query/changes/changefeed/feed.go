@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Request says what to read.
@@ -38,6 +39,10 @@ type Request struct {
 	Progress bool
 	// Encoding says how values are written.
 	Encoding Encoding
+	// BigintsAsStrings writes the values of columns as Type.AppendQuotedJSON does. It requires the empty Encoding.
+	BigintsAsStrings bool
+	// Release is the version of nodedb, which events with an Encoding name. The engine sets it.
+	Release string
 }
 
 // The kinds of Line.
@@ -112,6 +117,9 @@ type Feed struct {
 	scanned  vnodes.Boundary // the snapshot has been delivered up to here
 	progress bool
 	encoding Encoding
+	quoted   bool // Request.BigintsAsStrings
+	release  string
+	cluster  string // its name
 	// keyMasked says that the consumer has had a mask on the partition key. Its snapshot resumes from the beginning.
 	keyMasked bool
 
@@ -137,6 +145,8 @@ func Open(ctx context.Context, x *exec.Executor, service *changes.Service, t *sc
 	}
 	f := &Feed{x: x, service: service, access: access, table: t, streams: slices.Compact(slices.Sorted(slices.Values(r.Streams)))}
 	f.scanned, f.progress, f.encoding = vnodes.FirstBoundary, r.Progress, r.Encoding
+	f.release, f.cluster = r.Release, x.Cluster().Topology().ClusterName
+	f.quoted = r.BigintsAsStrings
 	if err := r.Encoding.check(t); err != nil {
 		return nil, err
 	}
@@ -330,6 +340,12 @@ func (f *Feed) encoder(t *schema.Table, sink Sink) (*encoder, error) {
 	}
 	f.table = now
 	e := newEncoder(now, masks, sink.Write)
+	if f.quoted {
+		e.appendJSON = (*types.Type).AppendQuotedJSON
+	}
+	if f.encoding != "" {
+		e.addConnectorFields(f.release, f.cluster)
+	}
 	e.codecs, e.suffix, e.earlierLayout = codecs, f.suffix(), f.layout.isStale() || f.layout.resent
 	return e, err
 }

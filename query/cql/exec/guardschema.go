@@ -97,6 +97,10 @@ func (r *request) guardReplication(ch *schema.Change, k *schema.Keyspace) error 
 	if !g.SimpleStrategy && ch.Class != "" && strings.HasSuffix(k.Class, "SimpleStrategy") {
 		return violated("simplestrategy", "SimpleStrategy is not allowed")
 	}
+	if ch.Op == schema.CreateKeyspace && k.Automatic() { // The metadata log will replace the statement's factors.
+		k = new(*k)
+		k.Options = k.AutoOptions(r.x.NodesByDatacenter())
+	}
 	for _, f := range factors(k) {
 		const above, below = "maximum_replication_factor", "minimum_replication_factor"
 		text := func(side, threshold string) func(int) string {
@@ -116,6 +120,7 @@ func (r *request) guardReplication(ch *schema.Change, k *schema.Keyspace) error 
 	}
 	if ch.Class != "" && !k.Automatic() {
 		r.warnOfNodes(k, r.x.cluster.Topology().Nodes)
+		r.warnOfOneReplica(k)
 	}
 	return nil
 }

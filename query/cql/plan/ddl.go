@@ -231,7 +231,7 @@ func (c *compiler) keyspaceOptions(ch *Change, list []cql.Property) error {
 
 // completeReplication gives a new keyspace without a replication factor an automatic one.
 func completeReplication(ch *Change) error {
-	if ch.Op == schema.CreateKeyspace && ch.Replication == nil && ch.More.Factors == schema.FactorsAutomatic {
+	if ch.Op == schema.CreateKeyspace && ch.Replication == nil && ch.More.Factors != schema.FactorsStated {
 		ch.Class, ch.Replication = "NetworkTopologyStrategy", map[string]string{}
 	}
 	if ch.Op == schema.CreateKeyspace && ch.Replication == nil {

@@ -24,6 +24,7 @@ type Function struct {
 	Call      func(env *Env, e *Expr, args [][]byte) ([]byte, error)
 
 	countsMillis bool // its bigint is a time
+	nullElements bool // its collection may hold nulls
 }
 
 // String is its full name.

@@ -149,7 +149,8 @@ func init() {
 			},
 			make: func(args []*types.Type) *Function {
 				t := args[0]
-				return &Function{Result: result(t), Call: func(env *Env, _ *Expr, args [][]byte) ([]byte, error) { return call(env, t, args[0]), nil }}
+				return &Function{Result: result(t), nullElements: true,
+					Call: func(env *Env, _ *Expr, args [][]byte) ([]byte, error) { return call(env, t, args[0]), nil }}
 			},
 		})
 	}

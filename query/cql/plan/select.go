@@ -232,7 +232,7 @@ func (c *compiler) selector(sel cql.Selector) (*Expr, error) {
 	if err != nil {
 		return nil, err
 	}
-	holdNulls(x)
+	c.holdNulls(x)
 	return x, nil
 }
 
@@ -254,12 +254,18 @@ func typed(e cql.Expr) bool {
 	return true
 }
 
-// holdNulls lets a collection that is selected by itself hold the nulls of a row: it isn't stored, and no function looks into it.
-func holdNulls(x *Expr) {
-	if x.Op == OpCollect {
+// holdNulls lets the collections of a selector hold the nulls of a row, since they are not stored. It stops at
+// functions that don't expect a null element.
+func (c *compiler) holdNulls(x *Expr) {
+	switch {
+	case x.Op == OpAggregate:
+		if a := (*c.aggregates)[x.Index]; a.Kind == AggMin || a.Kind == AggMax || a.Kind == AggCount {
+			c.holdNulls(a.Arg)
+		}
+	case x.Op == OpCollect, x.Op == OpCall && x.Func.nullElements:
 		x.HoldsNulls = true
 		for _, a := range x.Args {
-			holdNulls(a)
+			c.holdNulls(a)
 		}
 	}
 }

@@ -8,8 +8,9 @@ func (p *parser) create(at Pos) Statement {
 	case p.accept("KEYSPACE"):
 		st := &CreateKeyspace{Pos: at, IfNotExists: p.ifNotExists()}
 		st.NameAt, st.Name = p.tok.pos, p.name("a keyspace").Name
-		p.expect("WITH")
-		st.Options = p.properties()
+		if p.accept("WITH") {
+			st.Options = p.properties()
+		}
 		return st
 	case p.accept("TABLE"), p.is("COLUMNFAMILY") && p.accept("COLUMNFAMILY"):
 		return p.createTable(at)

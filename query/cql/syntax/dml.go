@@ -360,11 +360,27 @@ func (p *parser) systemTime(st *Select) {
 	}
 }
 
+// orderBy reads the list of ORDER BY. As in Cassandra, a column that is named again keeps its first position, and gets
+// its last direction.
+func (p *parser) orderBy() (list []Ordering) {
+	positions := map[string]int{}
+	p.list(func() {
+		o := p.ordering(true)
+		if i, named := positions[o.Column.Name]; named && o.ANN == nil && list[i].ANN == nil {
+			list[i] = o
+			return
+		}
+		positions[o.Column.Name] = len(list)
+		list = append(list, o)
+	})
+	return list
+}
+
 // selectTail reads what comes behind GROUP BY.
 func (p *parser) selectTail(st *Select) {
 	if p.accept("ORDER") {
 		p.expect("BY")
-		p.list(func() { st.OrderBy = append(st.OrderBy, p.ordering(true)) })
+		st.OrderBy = p.orderBy()
 	}
 	if p.accept("PER") {
 		p.expect("PARTITION", "LIMIT")

@@ -2,7 +2,7 @@ package syntax
 
 import "slices"
 
-// CreateKeyspace is CREATE KEYSPACE [IF NOT EXISTS] name WITH options.
+// CreateKeyspace is CREATE KEYSPACE [IF NOT EXISTS] name [WITH options].
 type CreateKeyspace struct {
 	Pos
 	Name        string

@@ -2,7 +2,6 @@ package ddl
 
 import (
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,7 +17,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // This file has the keyspaces that SQL makes: schemas, databases, and those of temporary tables.
@@ -53,20 +51,18 @@ func (s *script) keyspacePlan(name string, place schema.Place) (*plan.Plan, erro
 	return p, nil
 }
 
-// replication describes that of keyspacePlan.
-func (s *script) replication() string {
-	nodes := s.engine.NodesByDatacenter()
-	replication, advice := "replication = {'class': 'NetworkTopologyStrategy'", ""
-	for _, dc := range slices.Sorted(maps.Keys(nodes)) {
-		replication += fmt.Sprintf(", %s: %d", types.QuoteString(dc), min(nodes[dc], schema.AutoReplicas))
-		if nodes[dc] < schema.AutoReplicas {
-			advice = ". After adding nodes, raise it to 3 with ALTER KEYSPACE"
+// warnOfFixedFactor warns of a new keyspace with few replicas, if the cluster does not have automatic replication yet.
+func (s *script) warnOfFixedFactor(keyspace string) {
+	if s.engine.Has(feature.AutoReplication) {
+		return
+	}
+	for _, nodes := range s.engine.NodesByDatacenter() {
+		if nodes < schema.AutoReplicas {
+			s.notice("keyspace %s has a fixed replication factor, because the upgrade is not finished. "+
+				"Afterwards, run: nodedb replication %[1]s", keyspace)
+			return
 		}
 	}
-	if advice != "" && s.engine.Has(feature.AutoReplication) {
-		advice = ". The factor rises to 3 as nodes join"
-	}
-	return replication + "}" + advice
 }
 
 func (s *script) createSchema(keyspace, _ string) error {
@@ -81,7 +77,7 @@ func (s *script) createSchema(keyspace, _ string) error {
 		return s.errorf("42939", "the schema name %s is reserved: choose another", name)
 	}
 	if database == "" {
-		s.notice("schema %s has %s", name, s.replication())
+		s.warnOfFixedFactor(keyspace)
 	}
 	p, err := s.keyspacePlan(keyspace, schema.Place{Database: database, Schema: name})
 	if err != nil {
@@ -120,7 +116,7 @@ func (s *script) createDatabase(keyspace, _ string) error {
 	if len(name) > syntax.MaxName {
 		return s.errorf("42622", "the name of a database may have at most %d bytes", syntax.MaxName)
 	}
-	s.remark("database %s is the keyspace %s, with %s", name, keyspace, s.replication())
+	s.warnOfFixedFactor(keyspace)
 	p, err := s.keyspacePlan(keyspace, schema.Place{Database: name, Schema: dbname.Public})
 	if err != nil {
 		return err

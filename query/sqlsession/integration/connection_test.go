@@ -103,7 +103,7 @@ func (c *client) want(text, want string) {
 func TestConnectionWithoutAProtocol(t *testing.T) {
 	const items, name = "SELECT string_agg(k, ',' ORDER BY k) FROM items", "SELECT current_setting('application_name')"
 	e := nodetest.Start(t).Nodes[0].Engine()
-	connect(t, e, "").want("CREATE DATABASE shop", "00000 CREATE DATABASE")
+	connect(t, e, "").want("CREATE DATABASE shop", "CREATE DATABASE")
 	connect(t, e, "shop").want("CREATE TABLE items (k text PRIMARY KEY)", "CREATE TABLE")
 
 	t.Run("a savepoint restores rows and settings", func(t *testing.T) {

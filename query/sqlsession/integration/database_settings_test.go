@@ -13,7 +13,7 @@ func TestSettingsOfADatabase(t *testing.T) {
 		show  = "SELECT current_setting('allow_lost_updates') || ' ' || current_setting('timezone')"
 	)
 	e := nodetest.Start(t).Nodes[0].Engine()
-	connect(t, e, "").want("CREATE DATABASE shop", "00000 CREATE DATABASE")
+	connect(t, e, "").want("CREATE DATABASE shop", "CREATE DATABASE")
 	other := connect(t, e, "shop")
 	other.want("CREATE TABLE t (k int PRIMARY KEY, n int)", "CREATE TABLE")
 	other.want("INSERT INTO t VALUES (1, 0)", "INSERT")

@@ -20,7 +20,7 @@ import (
 
 func startShop(t *testing.T) *nodetest.Cluster {
 	cluster := nodetest.Start(t)
-	connect(t, cluster.Nodes[0].Engine(), "").want("CREATE DATABASE shop", "00000 CREATE DATABASE")
+	connect(t, cluster.Nodes[0].Engine(), "").want("CREATE DATABASE shop", "CREATE DATABASE")
 	return cluster
 }
 
