@@ -19,9 +19,10 @@ func keyspaceKind(ctx context.Context, s *session.Session, keyspace string) (cel
 
 // selectDatabase selects all schemas of Options.Database, unless Options.Only names tables.
 func (m *migration) selectDatabase(ctx context.Context, keyspaces [][][]byte) error {
-	if m.o.Database == "" || len(m.o.Only) > 0 {
+	if m.o.Database == "" || len(m.o.Only) > 0 && !m.wholeDatabase {
 		return nil
 	}
+	m.o.Only, m.wholeDatabase = nil, true
 	for _, row := range keyspaces {
 		kind, err := keyspaceKind(ctx, m.from, string(row[0]))
 		if err != nil {

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/wire"
@@ -35,14 +38,17 @@ func (m *migration) finish(ctx context.Context, names []tableName) error {
 	}
 	var tables []*source
 	for _, name := range names {
-		t, err := m.markedTable(ctx, name)
+		t, err := m.state().markedTable(ctx, name)
 		if err != nil {
 			return err
 		}
 		tables = append(tables, t)
 	}
+	if err := m.noteUnverified(ctx, tables); err != nil {
+		return err
+	}
 	for _, t := range tables {
-		if err := m.setMark(ctx, t, markFinished, 1); err != nil {
+		if err := m.state().setMark(ctx, t, markFinished, 1); err != nil {
 			return err
 		}
 		m.summary.Tables++
@@ -50,21 +56,48 @@ func (m *migration) finish(ctx context.Context, names []tableName) error {
 	return nil
 }
 
+// noteUnverified names the tables that their last comparison did not find equal, or that lack a column of the source.
+func (m *migration) noteUnverified(ctx context.Context, tables []*source) error {
+	missing, err := m.missingSchema(ctx)
+	if err != nil {
+		return err
+	}
+	var times []time.Time
+	for _, t := range tables {
+		at, verified := t.verifiedAt()
+		if lacks := missing[t.String()]; lacks != "" {
+			m.note("this cluster lacks %s", lacks)
+		} else if verified {
+			times = append(times, at)
+			continue
+		}
+		m.summary.Unverified = append(m.summary.Unverified, t.String())
+	}
+	if len(times) > 0 {
+		m.note("%d tables were verified, at %s or later", len(times), slices.MinFunc(times, time.Time.Compare).Format(utcLayout))
+	}
+	if len(m.summary.Unverified) > 0 {
+		m.note("warning: these tables were not verified, or differed when they were: %s. Run the command with --verify "+
+			"before the application writes only to this cluster", strings.Join(m.summary.Unverified, ", "))
+	}
+	return nil
+}
+
 // markedTable returns a table of this cluster with its marks.
-func (m *migration) markedTable(ctx context.Context, name tableName) (*source, error) {
-	found, err := cells.Tables(ctx, m.to, name.keyspace, name.table)
+func (s stateStore) markedTable(ctx context.Context, name tableName) (*source, error) {
+	found, err := cells.Tables(ctx, s.to, name.keyspace, name.table)
 	if err != nil {
 		return nil, err
 	}
 	t := &source{Table: found[0], target: found[0].ID}
-	return t, m.loadMarks(ctx, t)
+	return t, s.loadMarks(ctx, t)
 }
 
 // refuseFinished precedes an import's schema changes. The tables and the marks may not exist yet, and the import of a
 // folder requires no permission on the marks.
-func (m *migration) refuseFinished(ctx context.Context, names []tableName) error {
+func (s stateStore) refuseFinished(ctx context.Context, names []tableName) error {
 	for _, name := range names {
-		t, err := m.markedTable(ctx, name)
+		t, err := s.markedTable(ctx, name)
 		if refusal, ok := errors.AsType[*wire.Error](err); ok &&
 			(refusal.Code == wire.CodeInvalid || refusal.Code == wire.CodeUnauthorized) || errors.Is(err, cells.ErrTable) {
 			continue

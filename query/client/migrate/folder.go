@@ -34,7 +34,7 @@ func RunFolder(ctx context.Context, o Options, folder string) (Summary, error) {
 		return m.summary, err
 	}
 	if !o.Verify {
-		err = m.refuseFinished(ctx, names)
+		err = m.state().refuseFinished(ctx, names)
 	}
 	made := map[string]bool{}
 	for _, s := range all {
@@ -48,7 +48,11 @@ func RunFolder(ctx context.Context, o Options, folder string) (Summary, error) {
 			if err == nil && s.view == views && !o.Verify {
 				err = m.makeFromFiles(ctx, s)
 			}
-			if err == nil && !s.view && !views {
+			switch {
+			case err != nil || s.view || views:
+			case o.SchemaOnly:
+				m.summary.Tables++
+			default:
 				err = m.readFiles(ctx, s)
 			}
 		}

@@ -75,6 +75,7 @@ func (m *migration) selected(ctx context.Context) error {
 		return err
 	}
 	slices.SortFunc(rows, func(a, b [][]byte) int { return strings.Compare(string(a[0]), string(b[0])) })
+	m.keyspaces = nil
 	if err := m.selectDatabase(ctx, rows); err != nil {
 		return err
 	}
@@ -93,6 +94,7 @@ func (m *migration) selected(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		tables = slices.DeleteFunc(tables, func(t *cells.Table) bool { return len(t.Columns) == 0 }) // just dropped
 		found[name] = true
 		k := &keyspace{name: name, replication: readMap(r[1])}
 		if k.kind, err = keyspaceKind(ctx, m.from, name); err != nil {
@@ -289,6 +291,12 @@ func (m *migration) makeTypes(ctx context.Context, keyspace string) error {
 			_, err := m.to.Exec(ctx, "CREATE TYPE IF NOT EXISTS "+name+" ("+strings.Join(fields, ", ")+")")
 			return err
 		}
+		for i := range min(len(old.Fields), len(t.Fields)) {
+			if old.Fields[i] != t.Fields[i] {
+				m.note("%s: the field %s is called %s in the source: run ALTER TYPE %[1]s RENAME %[2]s TO %[3]s",
+					name, types.QuoteName(old.Fields[i]), types.QuoteName(t.Fields[i]))
+			}
+		}
 		for i := len(old.Fields); i < len(t.Fields); i++ {
 			if _, err := m.to.Exec(ctx, "ALTER TYPE "+name+" ADD "+types.QuoteName(t.Fields[i])+" "+t.Elems[i].String()); err != nil {
 				return err
@@ -398,6 +406,24 @@ func (m *migration) fit(ctx context.Context, source, there *cells.Table, intoSQL
 		if _, err := m.to.Exec(ctx, "ALTER TABLE "+source.String()+" ADD "+definition); err != nil {
 			return fmt.Errorf("%s: %w", source, err)
 		}
+	}
+	return m.noteDefaultTTL(ctx, source)
+}
+
+// noteDefaultTTL reports a table in which the application's writes would expire at another time than in the source.
+func (m *migration) noteDefaultTTL(ctx context.Context, t *cells.Table) error {
+	const query = "SELECT default_time_to_live FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?"
+	var seconds [2]int32
+	for i, cluster := range []*session.Session{m.from, m.to} {
+		rows, err := cluster.Rows(ctx, query, []byte(t.Keyspace), []byte(t.Name))
+		if err != nil || len(rows) == 0 || len(rows[0][0]) != 4 {
+			return err
+		}
+		seconds[i] = types.Int32(rows[0][0])
+	}
+	if seconds[0] != seconds[1] {
+		m.note("%s: the default TTL is %d here. For the source's, run ALTER TABLE %[1]s WITH default_time_to_live = %[3]d",
+			t, seconds[1], seconds[0])
 	}
 	return nil
 }

@@ -42,6 +42,7 @@ func init() {
 				CREATE TABLE shop.hits (id int PRIMARY KEY, n counter); UPDATE shop.hits SET n = n + 2 WHERE id = 1"`)
 		},
 	}
+	scenes["docs/getting-started/live-migration.md"] = scenes["docs/getting-started/from-cassandra.md"]
 
 	scenes["docs/operating/tablespaces.md"] = scene{empty: true, replace: []string{"/mnt/cold/nodedb", "$PWD/cold", "/var/lib/nodedb", "1"}}
 	scenes["docs/operating/networking.md"] = scene{before: events{"nodedb status": ringOf(2)}}
