@@ -68,7 +68,7 @@ func TestSuspectsAreDecided(t *testing.T) {
 		{"other expiry", value, func(int) pair { return pair{expiring(99), expiring(100 + slack)} }, "fix", delay},
 		{"counter equal by chance", counter, func(i int) pair { return pair{number(5 + min(i, 1)), number(5)} }, "fix", delay + 1},
 		{"counter with pauses", counter, func(i int) pair { return pair{number((i + 1) / 3), number(i / 3)} }, "equal", delay + 3},
-		{"counter behind", counter, func(i int) pair { return pair{number(i/3 + 1), number(i / 3)} }, "fix", delay + 3},
+		{"counter behind", counter, func(i int) pair { return pair{number(i/3 + 1), number(i / 3)} }, "fix", delay + 1},
 		{"counter without pauses", counter, func(i int) pair { return pair{number(i), number(i)} }, "undecided", never},
 		{"increment in flight", counter, func(i int) pair { return pair{number(i + 1), number(i)} }, "undecided", never},
 		{"counter far behind", counter, func(i int) pair { return pair{number(i + 999), number(i)} }, "fix", delay},

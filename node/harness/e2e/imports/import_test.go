@@ -160,7 +160,7 @@ func TestImport(t *testing.T) {
 	}
 	stop()
 	importChanges(t, client, 3, importRows()/3, 1)()
-	if summary, status := importRun(t, nil, append(args, "--verify")...); status != 3 || summary["different"].(float64) == 0 {
+	if summary, status := importRun(t, nil, append(args, "--verify", "--write-delay=0")...); status != 3 || summary["different"].(float64) == 0 {
 		t.Errorf("a verification of what has changed: status %d, %v", status, summary)
 	}
 	importFollow(t, func() { importChanges(t, client, 4, importRows()/3, 1)() }, append(args, "--counters", "--follow")...)
