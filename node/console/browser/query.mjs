@@ -81,7 +81,7 @@ TRUNCATE stock`,
   await page.getByLabel('Language').selectOption('auto');
   await run('SELECT avg(change) FROM stock', /CQL engine\. 2 warnings/);
   assert.deepEqual(await column(1), ['29']);
-  await result.getByText(/^Warning: /).waitFor();
+  await result.getByText(/^Warning: Integer average/).waitFor();
   await run(
     "SELECT flight FROM nyc.flights WHERE origin IN ('JFK', 'EWR') AND day = '2013-07-04' ORDER BY sched_dep_time",
     /rows/,
