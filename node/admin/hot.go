@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"strconv"
 	"sync"
 	"time"
 
@@ -100,11 +99,9 @@ func (a *API) handleHot(in *rpc.Inbound) {
 // hot answers /v1/hot[?for=5s&top=10].
 func (a *API) hot(w http.ResponseWriter, r *http.Request) {
 	long, _ := time.ParseDuration(cmp.Or(r.URL.Query().Get("for"), "1s"))
-	top, _ := strconv.Atoi(cmp.Or(r.URL.Query().Get("top"), "10"))
-	if long <= 0 || long > maxWatch || top < 1 || top > maxHot {
-		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid,
-			`the parameter "for" must be a duration of at most %v, and "top" a number from 1 to %d`, maxWatch, maxHot))
+	if long <= 0 || long > maxWatch {
+		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, `the parameter "for" must be a duration of at most %v`, maxWatch))
 		return
 	}
-	httpapi.Reply(w, a.Hot(r.Context(), long, top))
+	httpapi.Reply(w, a.Hot(r.Context(), long, httpapi.IntegerOf(r, "top", 10)))
 }

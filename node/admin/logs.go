@@ -45,14 +45,15 @@ func (a *API) logRoutes() []httpapi.Extra {
 			tablesParameter,
 			sequencesParameter,
 			httpapi.Text("snapshot", "get this node's heads of the deleted logs in this snapshot")),
-		jsonRoute(http.MethodGet, "/v1/logs/{log}/{stream}", "logBatches", "Get batches of a change log as they are stored",
-			"Used by nodedb backup and nodedb verify.", a.logBatches,
-			httpapi.Text("after", "the head after which the batches start"),
-			httpapi.Text("snapshot", "read a deleted log from this snapshot of the node")),
+		withNumbersInPath(jsonRoute(http.MethodGet, "/v1/logs/{log}/{stream}", "logBatches",
+			"Get batches of a change log as they are stored", "Used by nodedb backup and nodedb verify.", a.logBatches,
+			httpapi.Text("after", "the head after which the batches start").Required(),
+			httpapi.Text("snapshot", "read a deleted log from this snapshot of the node")), "log", "stream"),
 		jsonRoute(http.MethodGet, "/v1/replica/{keyspace}/{table}/ranges", "replicaRanges",
 			"List the token ranges of this node's replica of a table", "Used by nodedb verify.", a.replicaRanges),
 		withRawBody(jsonRoute(http.MethodPost, "/v1/replica/{keyspace}/{table}/rows", "replicaRows",
-			"Read this node's replica of a table as it is stored", "Used by nodedb verify. It writes nothing.", a.replicaRows)),
+			"Read this node's replica of a table as it is stored", "Used by nodedb verify. It writes nothing.", a.replicaRows),
+			httpapi.JSON(api.RowsRequest{})),
 	}
 }
 

@@ -17,13 +17,15 @@ const profileSendTimeout = time.Minute
 func (a *API) profileRoute() httpapi.Extra {
 	return httpapi.Extra{
 		Route: httpapi.Route{
-			Method: http.MethodGet, Path: "/v1/profile/{kind}", ID: "profile", Errors: []int{400, 403, 500, 503},
+			Method: http.MethodGet, Path: "/v1/profile/{kind}", ID: "profile",
 			Summary: "Take a Go profile of this node",
 			Description: "The kind is cpu, heap, allocs, goroutine, mutex or block for go tool pprof, or trace for go tool " +
 				"trace.",
 			Parameters: []httpapi.Parameter{
-				httpapi.Text("seconds", "the duration (at most 120)"),
+				httpapi.Text("seconds", "the duration (at most 120)").Numbers(0, profiler.MaxDuration.Seconds()),
 			},
+			PathParameters: []httpapi.Parameter{httpapi.Text("kind", "").OneOf(profiler.Names()...)},
+			Answers:        httpapi.Binary("the profile"),
 		},
 		Handler: func(w http.ResponseWriter, r *http.Request) {
 			if err := a.sendProfile(w, r); err != nil {

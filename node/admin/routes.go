@@ -24,44 +24,44 @@ func (a *API) adminRoutes() []httpapi.Extra {
 		"is repaired and the last line lists up to 1,000 differences. Disconnecting cancels the repair."
 	return []httpapi.Extra{
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/replica/{keyspace}/{table}", ID: "replica", Summary: "Get a checksum of this node's replica of a table",
-			Answer: api.Checksum{}, Errors: []int{400, 500, 503}}, Handler: a.replicaChecksum},
+			Answer: api.Checksum{}}, Handler: a.replicaChecksum},
 		{Route: httpapi.Route{Method: http.MethodDelete, Path: "/v1/ring/{host_id}", ID: "remove", Summary: "Remove a permanently lost node from the cluster",
-			Answer: ringstatus.Ring{}, Errors: []int{400, 403, 500, 503}}, Handler: a.removeMember},
+			Answer: ringstatus.Ring{}}, Handler: a.removeMember},
 		{Route: httpapi.Route{Method: http.MethodPost, Path: "/v1/ring/{host_id}/decommission", ID: "decommission", Summary: "Decommission a node: stream its data to the others and remove it",
 			Parameters: []httpapi.Parameter{
 				httpapi.Switch("cancel", "cancel the decommission"),
 			},
-			Answer: ringstatus.Ring{}, Errors: []int{400, 403, 500, 503}}, Handler: a.decommission},
+			Answer: ringstatus.Ring{}}, Handler: a.decommission},
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/ring-plan", ID: "ringPlan", Summary: "Show ownership and streaming, now and after the waiting nodes have joined", Answer: api.RingPlan{}}, Handler: a.ringPlan(nil), Everybody: true},
-		{Route: httpapi.Route{Method: http.MethodPost, Path: "/v1/ring-plan/apply", ID: "applyPlan", Summary: "Start streaming to the nodes that wait because of --rebalance manual", Answer: api.RingPlan{}, Errors: []int{400, 403, 500, 503}},
+		{Route: httpapi.Route{Method: http.MethodPost, Path: "/v1/ring-plan/apply", ID: "applyPlan", Summary: "Start streaming to the nodes that wait because of --rebalance manual", Answer: api.RingPlan{}},
 			Handler: a.ringPlan(a.Topology.Apply)},
-		{Route: httpapi.Route{Method: http.MethodPost, Path: "/v1/ring-plan/cancel", ID: "cancelPlan", Summary: "Cancel joins and decommissions", Answer: api.RingPlan{},
-			Errors: []int{400, 403, 500, 503}}, Handler: a.ringPlan(a.Topology.Cancel)},
+		{Route: httpapi.Route{Method: http.MethodPost, Path: "/v1/ring-plan/cancel", ID: "cancelPlan", Summary: "Cancel joins and decommissions", Answer: api.RingPlan{}}, Handler: a.ringPlan(a.Topology.Cancel)},
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/recovery", ID: "planRecovery", Summary: "Show what a recovery without the unreachable nodes would lose",
-			Answer: api.Recovery{}, Errors: []int{400, 500, 503}}, Handler: a.recovery, Everybody: true},
+			Answer: api.Recovery{}}, Handler: a.recovery, Everybody: true},
 		{Route: httpapi.Route{Method: http.MethodPost, Path: "/v1/recovery/run", ID: "recover", Summary: "Recover a cluster that has permanently lost most of its metadata voters",
 			Parameters: []httpapi.Parameter{
-				httpapi.Text("lost", "must be the number of nodes that GET /v1/recovery listed"),
+				httpapi.Text("lost", "must be the number of nodes that GET /v1/recovery listed").
+					Integers(0, httpapi.NoMaximum).Required(),
 			},
-			Answer: api.Recovery{}, Errors: []int{400, 403, 500, 503}}, Handler: a.recovery},
+			Answer: api.Recovery{}}, Handler: a.recovery},
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/tables", ID: "tables", Summary: "Show table sizes, tombstones and expired rows on each node, and what delays their purging",
 			Answer: api.Space{}}, Handler: a.tables, Everybody: true},
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/hot", ID: "hot", Summary: "Show the most read and written partitions",
 			Parameters: []httpapi.Parameter{
 				httpapi.Text("for", "the sampling time (default 1s, at most 20s)"),
-				httpapi.Text("top", "the number of partitions (default 10, at most 100)"),
+				httpapi.Text("top", "the number of partitions (default 10, at most 100)").Integers(1, maxHot),
 			},
-			Answer: api.Hot{}, Errors: []int{400}}, Handler: a.hot},
+			Answer: api.Hot{}}, Handler: a.hot},
 		{Route: httpapi.Route{Method: http.MethodPost, Path: "/v1/scrub", ID: "scrub", Summary: "Verify the checksums of this node's files",
 			Description: "Streams a line of JSON for each file; the last line has ended=true and lists the damage. " +
-				"Disconnecting cancels the scrub.", Line: api.Scrub{}, Errors: []int{403}}, Handler: a.scrub},
+				"Disconnecting cancels the scrub.", Line: api.Scrub{}}, Handler: a.scrub},
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/repair", ID: "repairStatus", Summary: "Show when each token range was last repaired",
 			Answer: api.RepairStatus{}}, Handler: a.repairStatus, Everybody: true},
 		{Route: httpapi.Route{Method: http.MethodPost, Path: "/v1/repair/{keyspace}/{table}", ID: "repair", Summary: "Repair all replicas of a table now",
 			Parameters: []httpapi.Parameter{
 				httpapi.Switch("verify", "only report the differences"),
 			},
-			Description: lines, Line: api.RepairProgress{}, Errors: []int{400, 403}}, Handler: a.repairTable},
+			Description: lines, Line: api.RepairProgress{}}, Handler: a.repairTable},
 	}
 }
 
@@ -70,6 +70,11 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 	keyspaces := httpapi.Repeated("keyspace",
 		"selects keyspaces or databases (default: those whose factor an earlier release has chosen)")
 	replication := replicationRoutes{a.Topology}
+	split := jsonRoute(http.MethodPost, "/v1/spans/{keyspace}/{table}/split", "splitSpans",
+		"Split an ordered table, and spread its spans over the ring",
+		"ALTER TABLE … SPLIT AT VALUES does the same by keys.", a.splitSpans,
+		httpapi.List("at", "where further spans end, separated by commas; or an array in a JSON body"))
+	split.RawBody, split.OptionalBody = httpapi.JSON(api.SplitRequest{}), true
 	return append(a.backupRoutes(),
 		jsonRoute(http.MethodPost, "/v1/flush", "flush", "Flush this node's memtables to SSTables", "", a.flush,
 			tablesParameter),
@@ -83,14 +88,12 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 		forEverybody(jsonRoute(http.MethodGet, "/v1/node/tables", "nodeTables", "Show table statistics of this node", "", a.tableStats,
 			tablesParameter)),
 		jsonRoute(http.MethodPost, "/v1/spans/{keyspace}/{table}/move", "moveSpan", "Move a range of an ordered table's keys", "", a.moveSpan,
-			httpapi.Text("after", "where the range starts: a token, or TOKEN:KEY as /v1/ring-plan lists it"),
-			httpapi.Text("through", "where the range ends"),
-			httpapi.Text("to", "the address of the node that gets the keys, with the nodes after it on the ring")),
-		withRawBody(jsonRoute(http.MethodPost, "/v1/spans/{keyspace}/{table}/split", "splitSpans", "Split an ordered table, and spread its spans over the ring",
-			"ALTER TABLE … SPLIT AT VALUES does the same by keys.", a.splitSpans,
-			httpapi.List("at", "where further spans end, separated by commas; or an array in a JSON body"))),
+			httpapi.Text("after", "where the range starts: a token, or TOKEN:KEY as /v1/ring-plan lists it").Required(),
+			httpapi.Text("through", "where the range ends").Required(),
+			httpapi.Text("to", "the address of the node that gets the keys, with the nodes after it on the ring").Required()),
+		split,
 		forEverybody(jsonRoute(http.MethodGet, "/v1/endpoints/{keyspace}/{table}", "endpoints", "List the replicas of a partition", "", a.endpoints,
-			httpapi.Text("key", "the partition key, with colons between its columns"))),
+			httpapi.Text("key", "the partition key, with colons between its columns").Required())),
 		jsonRoute(http.MethodGet, "/v1/replication", "planReplication",
 			"Show the replication factors, and which keyspaces would become automatic", "", replication.plan,
 			keyspaces),
@@ -100,7 +103,8 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 		jsonRoute(http.MethodGet, "/v1/tablespaces", "tablespaces", "Show the tablespaces of all nodes", "", a.tablespaces),
 		jsonRoute(http.MethodGet, "/v1/doctor", "doctor", "Check the cluster and its machines for problems, and suggest fixes", "", a.diagnose),
 		jsonRoute(http.MethodGet, "/v1/queries", "queries", "List the queries running on this node", "Simple single-partition reads are not listed.", a.runningQueries),
-		jsonRoute(http.MethodPost, "/v1/queries/{id}/cancel", "cancelQuery", "Cancel a query running on this node", "", a.cancelQuery),
+		withNumbersInPath(jsonRoute(http.MethodPost, "/v1/queries/{id}/cancel", "cancelQuery",
+			"Cancel a query running on this node", "", a.cancelQuery), "id"),
 		jsonRoute(http.MethodGet, "/v1/jobs", "jobs", "List this node's background jobs, their progress and their last errors", "", a.jobs),
 		jsonRoute(http.MethodGet, "/v1/usage", "usage", "Show this node's CPU use and waiting by class, role and job",
 			"It measures for one second.", a.usage),
@@ -110,12 +114,13 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 			tablesParameter),
 		jsonRoute(http.MethodGet, "/v1/settings", "settings", "List this node's settings, and which of them can be changed while it runs", "", a.listSettings),
 		jsonRoute(http.MethodPost, "/v1/settings/{name}", "changeSetting", "Change a setting of this node until it restarts", "", a.changeSetting,
-			httpapi.Text("value", "the new value")),
+			httpapi.Text("value", "the new value").Required()),
 	)
 }
 
 // backupRoutes are those of snapshots and restores.
 func (a *API) backupRoutes() []httpapi.Extra {
+	rows := httpapi.Binary("rows in their stored form")
 	return []httpapi.Extra{
 		jsonRoute(http.MethodGet, "/v1/snapshots", "snapshots", "List this node's snapshots", "", a.listSnapshots),
 		jsonRoute(http.MethodPost, "/v1/snapshots/{name}/take", "takeSnapshot", "Take a snapshot on this node", "", a.takeSnapshot,
@@ -126,21 +131,23 @@ func (a *API) backupRoutes() []httpapi.Extra {
 		jsonRoute(http.MethodPost, "/v1/snapshots/{name}/cut", "cutSnapshot", "Complete the transactions in the nodes' snapshots",
 			"Used by nodedb backup.", a.cutSnapshot,
 			tablesParameter,
-			httpapi.Text("step", "begin on one node before the snapshots, end after them, and then add on each node"),
+			httpapi.Text("step", "begin on one node before the snapshots, end after them, and then add on each node").
+				OneOf("begin", "end", "add").Required(),
 			httpapi.Text("node", "for add, from the response to end"),
 			httpapi.Text("number", "likewise")),
 		jsonRoute(http.MethodDelete, "/v1/snapshots/{name}", "clearSnapshot", "Delete a snapshot on this node", "", a.clearSnapshot,
 			httpapi.Switch("backed_up", "reset the backup age, after a backup of all tables"),
 			httpapi.Repeated("damaged", "a file of the store to verify and heal")),
-		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/snapshots/{name}/files/{file}", ID: "snapshotFile", Summary: "Download a file of a snapshot", Errors: []int{400, 403}},
+		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/snapshots/{name}/files/{file}", ID: "snapshotFile", Summary: "Download a file of a snapshot",
+			Answers: httpapi.Binary("the file")},
 			Handler: a.snapshotFile},
 		withRawBody(jsonRoute(http.MethodPost, "/v1/restore/{keyspace}/{table}", "restore", "Write rows of a backup to all replicas", "Used by nodedb restore.", a.restore,
-			tableIDParameter)),
+			tableIDParameter), rows),
 		withRawBody(jsonRoute(http.MethodPost, "/v1/restore/{keyspace}/{table}/hidden", "hiddenRows", "Count restored rows that newer writes or deletes hide",
-			"Used by nodedb restore. It writes nothing.", a.hiddenRows, tableIDParameter)),
+			"Used by nodedb restore. It writes nothing.", a.hiddenRows, tableIDParameter), rows),
 		withRawBody(jsonRoute(http.MethodPost, "/v1/restore/{keyspace}/{table}/state", "restoreState",
 			"Set a restored table's retention cut-off, or advance its sequences", "Used by nodedb restore.", a.restoreState,
-			tableIDParameter)),
+			tableIDParameter), httpapi.JSON(api.TableState{})),
 		jsonRoute(http.MethodGet, "/v1/restore/catalog", "restoreCatalog", "Get the schema in its stored form", "Used by nodedb restore.", a.storedCatalog,
 			tablesParameter,
 			sequencesParameter,
@@ -157,7 +164,7 @@ func jsonRoute[T any](method, path, id, summary, description string, answer func
 	var example T
 	return httpapi.Extra{
 		Route: httpapi.Route{Method: method, Path: path, ID: id, Summary: summary, Description: description,
-			Parameters: parameters, Answer: example, Errors: []int{400, 403, 500, 503}},
+			Parameters: parameters, Answer: example},
 		Handler: func(w http.ResponseWriter, r *http.Request) {
 			if v, err := answer(r); err != nil {
 				refuseOperator(w, err)
@@ -168,8 +175,15 @@ func jsonRoute[T any](method, path, id, summary, description string, answer func
 	}
 }
 
-func withRawBody(x httpapi.Extra) httpapi.Extra {
-	x.RawBody = true
+func withNumbersInPath(x httpapi.Extra, names ...string) httpapi.Extra {
+	for _, name := range names {
+		x.PathParameters = append(x.PathParameters, httpapi.Text(name, "").Integers(0, httpapi.NoMaximum))
+	}
+	return x
+}
+
+func withRawBody(x httpapi.Extra, body httpapi.Media) httpapi.Extra {
+	x.RawBody = body
 	return x
 }
 

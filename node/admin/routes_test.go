@@ -14,6 +14,9 @@ func TestEveryRouteReadsEverySpelling(t *testing.T) {
 		var got string
 		restores := strings.HasPrefix(route.Path, "/v1/restore/{keyspace}")
 		route.Path, route.Handler = "/probe", func(_ http.ResponseWriter, r *http.Request) { got = r.URL.RawQuery }
+		for i, p := range route.Parameters { // without the rules for their values
+			route.Parameters[i] = httpapi.Parameter{Name: p.Name, Kind: p.Kind}
+		}
 		handler := httpapi.New(httpapi.Options{Extra: []httpapi.Extra{route}}).Handler()
 		send := func(query string) (warning string) {
 			w := httptest.NewRecorder()

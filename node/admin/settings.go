@@ -31,10 +31,7 @@ func (a *API) listSettings(*http.Request) (api.Settings, error) {
 // changeSetting answers POST /v1/settings/NAME?value=TEXT.
 func (a *API) changeSetting(r *http.Request) (api.Setting, error) {
 	name, query := r.PathValue("name"), r.URL.Query()
-	switch {
-	case !query.Has("value"):
-		return api.Setting{}, wire.Errorf(wire.CodeInvalid, "missing parameter: pass the new value as ?value=…")
-	case name == "log_level" && a.LogLevel == nil:
+	if name == "log_level" && a.LogLevel == nil {
 		return api.Setting{}, wire.Errorf(wire.CodeInvalid,
 			"log_level cannot be changed: the program that embeds this node controls logging")
 	}

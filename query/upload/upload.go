@@ -26,7 +26,7 @@ var maxRequests = sizes.Vary("upload.maxRequests", 64, 1)
 // Upload is the report of a load. OpenAPI clients know it by this name.
 type Upload struct {
 	load.Summary
-	Rejected []load.Reject `json:"rejected" doc:"the rejected rows, with the reasons"`
+	Rejected []load.Reject `json:"rejected" nullable:"false" doc:"the rejected rows, with the reasons"`
 }
 
 // Loader implements httpapi.Loader. Its parameters are the flags of `nodedb load`.

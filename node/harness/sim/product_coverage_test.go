@@ -36,6 +36,13 @@ var excused = map[string]string{
 	"POST /v1/upgrade/hold":   "all simulated nodes run one release; TestRollingUpgrade holds an upgrade of real ones",
 	"POST /v1/upgrade/finish": "see POST /v1/upgrade/hold",
 
+	"POST /api/v1/query":           "it is the GET with its parameters in a form",
+	"POST /api/v1/query_range":     "it is the GET with its parameters in a form",
+	"POST /api/v1/series":          "it is the GET with its parameters in a form",
+	"POST /api/v1/labels":          "it is the GET with its parameters in a form",
+	"POST /api/v1/format_query":    "it is the GET with its parameters in a form",
+	"POST /api/v1/query_exemplars": "it is the GET with its parameters in a form",
+
 	"GET /livez":                         "it reads no data",
 	"GET /readyz":                        "it reads no data",
 	"GET /ping":                          "it reads no data",

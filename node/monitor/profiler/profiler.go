@@ -53,16 +53,22 @@ var kinds = []Kind{
 
 func newKind(name string, usual time.Duration) Kind { return Kind{name, usual, make(chan struct{}, 1)} }
 
+// Names lists the kinds.
+func Names() (names []string) {
+	for _, k := range kinds {
+		names = append(names, k.Name)
+	}
+	return names
+}
+
 // Lookup returns the kind of a name.
 func Lookup(name string) (Kind, error) {
-	var names []string
 	for _, k := range kinds {
 		if k.Name == name {
 			return k, nil
 		}
-		names = append(names, k.Name)
 	}
-	return Kind{}, fmt.Errorf("%.30q is not a kind of profile; use one of %s", name, strings.Join(names, ", "))
+	return Kind{}, fmt.Errorf("%.30q is not a kind of profile; use one of %s", name, strings.Join(Names(), ", "))
 }
 
 // Take records a profile for the duration d, and passes it to send. A kind that describes a moment reports the change

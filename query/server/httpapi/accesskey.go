@@ -48,16 +48,16 @@ func (a AccessKeys) Routes() []Extra {
 			Description: "The key has the role's permissions, and is valid until it is revoked or the role's password changes. If " +
 				"the nodes have certificates from nodedb cert, it works on all of them; otherwise only on this node.",
 			Parameters: []Parameter{Switch("new", "create a further key")},
-			Answer:     AccessKey{}, Errors: []int{400, 403, 503}},
+			Answer:     AccessKey{}, refusesTokens: true},
 		Everybody: true, Handler: a.issue,
 	}, {
 		Route: Route{Method: http.MethodGet, Path: "/v1/access-keys", ID: "accessKeys", Summary: "List your role's access keys",
-			Answer: AccessKeyList{}, Errors: []int{400, 403}},
+			Answer: AccessKeyList{}},
 		Everybody: true, Handler: func(w http.ResponseWriter, r *http.Request) { a.list(w, identityOf(r)) },
 	}, {
 		Route: Route{Method: http.MethodDelete, Path: "/v1/access-keys/{id}", ID: "revokeAccessKey", Summary: "Revoke an access key",
 			Description: "The key is one of your role, or of a role that you may alter. The response lists that role's other keys.",
-			Answer:      AccessKeyList{}, Errors: []int{400, 403, 503}},
+			Answer:      AccessKeyList{}},
 		Everybody: true, Handler: a.revoke,
 	}}
 }

@@ -25,24 +25,34 @@ const (
 	maxFeeds = 64
 )
 
-// ChangeEvent gives changefeed.Event a name of its own in the OpenAPI document, which has another Event.
-type ChangeEvent changefeed.Event
+var changeLine = union{"ChangeLine", []any{
+	changefeed.Event{}, changefeed.Schema{}, changefeed.Resolved{}, changefeed.Progress{}, StreamError{},
+}}
+
+// tableInPath declares what tableOf reads.
+var tableInPath = []Parameter{Text("table", "KEYSPACE.TABLE, or with the parameter database [SCHEMA.]TABLE")}
 
 var changesRoute = Route{
 	Method: http.MethodGet, Path: "/v1/changes/{table}", ID: "changes", Summary: "Follow the change log of a table, named KEYSPACE.TABLE",
 	Description: "Streams one JSON object per line, or server-sent events with Accept: text/event-stream. Besides the " +
 		"changes there are {\"schema\": …} lines with the columns, and {\"resolved\": time, \"position\": …} lines. " +
 		"A failed stream ends with {\"error\": problem}. A position whose changes are gone gets 410.",
-	Line: ChangeEvent{}, Errors: []int{400, 403, 410, 500, 503, 504},
-	strict: true,
+	Line: changeLine, Errors: []int{410}, strict: true, PathParameters: tableInPath,
+	Answers: Media{eventStreamType: "The data of an event is a ChangeLine, and its id is the position. A change has no " +
+		"event name; the others are named schema, resolved, progress and error."},
+	headers: []Parameter{Text("Last-Event-ID", "the position after which the stream resumes")},
 	Parameters: []Parameter{
 		Text(databaseParameter, databaseDoc),
 		Text("from", "now (the default), earliest, snapshot, a time in RFC 3339, a duration such as -90m, or the position of the "+
 			"last line that was received. The header Last-Event-ID overrides it."),
 		Text("to", "now or a time, at which the stream ends. By default it does not end."),
-		List("stream", "numbers of streams, separated by commas, to divide a log among consumers. By default all."),
+		List("stream", "numbers of streams, separated by commas, to divide a log among consumers. By default all.").
+			Integers(0, NoMaximum),
 		Text("encoding", "for whole rows: debezium writes values as Debezium does, and adds Kafka Connect's schemas to "+
-			"the schema line; flink writes them as Flink's format debezium-json reads them."),
+			"the schema line; flink writes them as Flink's format debezium-json reads them.").
+			OneOf(string(changefeed.Debezium), string(changefeed.Flink)),
+		Switch("bigints_as_strings", "true writes the bigint, counter and varint values of columns as strings, which "+
+			"JavaScript does not round."),
 		Switch("progress", "true adds {\"progress\": …, \"position\": …} lines: one first, and one after each page of a snapshot. "+
 			"Their positions resume a stream that failed before its first change, or within its snapshot."),
 	},
@@ -62,6 +72,9 @@ func feedRequest(r *http.Request) (q changefeed.Request, _ *Problem) {
 	q.From = strings.ReplaceAll(parameters.Get("from"), " ", "+") // the + of a time zone, if it was not escaped
 	q.To = strings.ReplaceAll(parameters.Get("to"), " ", "+")
 	q.Encoding, q.Progress = changefeed.Encoding(parameters.Get("encoding")), IsOn(r, "progress")
+	if q.BigintsAsStrings = IsOn(r, "bigints_as_strings"); q.BigintsAsStrings && q.Encoding != "" {
+		return q, invalidf("bigints_as_strings cannot be used with encoding, which defines the form of all values")
+	}
 	if streams := parameters.Get("stream"); parameters.Has("stream") {
 		for text := range strings.SplitSeq(streams, ",") {
 			n, err := strconv.Atoi(text)

@@ -4,16 +4,16 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
 	"github.com/klauspost/compress/gzip"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -52,54 +52,55 @@ type InfluxHealth struct {
 	Version string `json:"version"`
 }
 
-var influxRoutes = []Route{
-	{Method: http.MethodPost, Path: "/write", ID: "influx-write", Summary: "Write points in InfluxDB's line protocol",
-		Description: "Creates the keyspace, tables and columns if the role may. After a 400, the good lines are written.",
-		Errors:      []int{400, 403, 413, 415, 503}},
-	{Method: http.MethodPost, Path: "/api/v2/write", ID: "influx-write-v2", Summary: "Write points as clients of InfluxDB 2 do",
-		Description: "The same as /write, with bucket instead of db.", Errors: []int{400, 403, 413, 415, 503}},
-	{Method: http.MethodPost, Path: "/query", ID: "influx-query", Summary: "Run InfluxQL's CREATE DATABASE, which Telegraf sends",
-		Answer: map[string]any{}, Errors: []int{400, 403, 503}},
-	{Method: http.MethodGet, Path: "/ping", ID: "influx-ping", Summary: "Readiness probe of InfluxDB's clients", Errors: []int{503}},
-	{Method: http.MethodGet, Path: "/health", ID: "influx-health", Summary: "Health check of InfluxDB's clients", Answer: InfluxHealth{}},
-}
+const influxQueryPath = "/query"
 
-// describeInflux adds the routes to the OpenAPI document.
-func describeInflux(doc *huma.OpenAPI, registry huma.Registry) {
-	parameters := map[string][]string{"/write": {"db", "rp", "keyspace", "precision", "consistency"},
-		"/api/v2/write": {"bucket", "precision", "consistency"}, "/query": {"q"}}
-	for i := range influxRoutes {
-		r := &influxRoutes[i]
-		op := r.operation(registry)
-		for _, name := range parameters[r.Path] {
-			op.Parameters = append(op.Parameters, &huma.Param{Name: name, In: "query", Schema: &huma.Schema{Type: huma.TypeString}})
-		}
-		for _, status := range r.Errors {
-			op.Responses[fmt.Sprint(status)].Content = (&Route{Answer: InfluxError{}}).operation(registry).Responses["200"].Content
-		}
-		if isInfluxWrite(r.Path) {
-			op.RequestBody = &huma.RequestBody{Content: op.Responses["200"].Content}
-		}
-		if r.Answer == nil {
-			delete(op.Responses, "200")
-			op.Responses["204"] = &huma.Response{Description: "Success"}
-		}
-		doc.AddOperation(op)
+// levelParameter declares what levelOfPoints reads.
+var levelParameter = Text("consistency", "the consistency level")
+
+func (s *Server) influxRoutes() []ownRoute {
+	failures := JSON(InfluxError{})
+	write := func(r Route) ownRoute {
+		r.Method, r.Errors, r.failures = http.MethodPost, []int{413, 415}, failures
+		r.RawBody = plainText("line protocol")
+		r.headers = []Parameter{Text("Content-Encoding", "the body's compression").OneOf("gzip", "identity")}
+		units := slices.Sorted(maps.Keys(precisions))[1:] // without the empty one
+		r.Parameters = append(r.Parameters, Text("keyspace", "write to this keyspace, whatever the database"),
+			Text("precision", "the unit of the timestamps (default ns)").OneOf(units...), levelParameter)
+		return ownRoute{r, s.limited(s.writeLines)}
 	}
-}
-
-func (s *Server) handleInflux(mux *http.ServeMux) {
-	mux.Handle("/write", only(s.limited(s.writeLines), http.MethodPost))
-	mux.Handle("/api/v2/write", only(s.limited(s.writeLines), http.MethodPost))
-	mux.Handle("/query", only(s.limited(s.influxQuery), http.MethodPost, http.MethodGet))
-	mux.Handle("/ping", get(s.ping))
-	mux.Handle("/health", get(s.health))
+	statement := []Parameter{Text("q", "the statement")}
+	return []ownRoute{
+		write(Route{
+			Path: "/write", ID: "influx-write", Summary: "Write points in InfluxDB's line protocol",
+			Description: "Creates the keyspace, tables and columns if the role may. After a 400, the good lines are written.",
+			Parameters:  []Parameter{Text("db", "the database"), Text("rp", "the retention policy")},
+		}),
+		write(Route{
+			Path: "/api/v2/write", ID: "influx-write-v2", Summary: "Write points as clients of InfluxDB 2 do",
+			Description: "The same as /write, with bucket instead of db.",
+			Parameters:  []Parameter{Text("bucket", "DATABASE or DATABASE/POLICY")},
+		}),
+		{Route{
+			Method: http.MethodPost, Path: influxQueryPath, ID: "influx-query",
+			Summary:    "Run InfluxQL's CREATE DATABASE, which Telegraf sends",
+			Parameters: statement, RawBody: Media{urlencodedType: formFields{fields: statement}}, OptionalBody: true,
+			Answer: map[string]any{}, failures: failures,
+		}, s.limited(s.influxQuery)},
+		{Route{
+			Method: http.MethodGet, Path: "/ping", ID: "influx-ping", Summary: "Readiness probe of InfluxDB's clients",
+			failures: failures,
+		}, s.ping},
+		{Route{
+			Method: http.MethodGet, Path: "/health", ID: "influx-health", Summary: "Health check of InfluxDB's clients",
+			Answer: InfluxHealth{}, failures: JSON(InfluxHealth{}),
+		}, s.health},
+	}
 }
 
 func isInfluxWrite(path string) bool { return path == "/write" || path == "/api/v2/write" }
 
 // isInflux reports whether a path accepts InfluxDB's ways to log in.
-func isInflux(path string) bool { return isInfluxWrite(path) || path == "/query" }
+func isInflux(path string) bool { return isInfluxWrite(path) || path == influxQueryPath }
 
 // influxCredentials returns a request with the Authorization header that the other routes expect. InfluxDB's clients
 // send "Token USER:PASSWORD", "Token TOKEN", or the parameters u and p.

@@ -175,7 +175,7 @@ func checkSchema(t *testing.T, at string, v any, schemas object) {
 			}
 		case "items", "additionalProperties":
 			checkSchema(t, at+"[]", value, schemas)
-		case "oneOf":
+		case "oneOf", "anyOf":
 			for _, sub := range value.([]any) {
 				checkSchema(t, at+"|", sub, schemas)
 			}

@@ -15,6 +15,9 @@ import (
 type Parameter struct {
 	Name, Doc string
 	Kind      ParameterKind
+
+	rule     valueRule
+	required bool
 }
 
 // ParameterKind says which values a parameter accepts, and what repeating it means.
@@ -29,16 +32,16 @@ const (
 )
 
 // Text declares a parameter with one value.
-func Text(name, doc string) Parameter { return Parameter{name, doc, KindText} }
+func Text(name, doc string) Parameter { return Parameter{Name: name, Doc: doc, Kind: KindText} }
 
 // Switch declares a boolean parameter. IsOn reads it.
-func Switch(name, doc string) Parameter { return Parameter{name, doc, KindSwitch} }
+func Switch(name, doc string) Parameter { return Parameter{Name: name, Doc: doc, Kind: KindSwitch} }
 
 // Repeated declares a parameter that is given once for each value.
-func Repeated(name, doc string) Parameter { return Parameter{name, doc, KindRepeated} }
+func Repeated(name, doc string) Parameter { return Parameter{Name: name, Doc: doc, Kind: KindRepeated} }
 
 // List declares a parameter whose values are separated by commas. Repetitions add up.
-func List(name, doc string) Parameter { return Parameter{name, doc, KindList} }
+func List(name, doc string) Parameter { return Parameter{Name: name, Doc: doc, Kind: KindList} }
 
 // IsOn reports whether a request has turned a Switch on.
 func IsOn(r *http.Request, name string) bool { return r.URL.Query().Get(name) == "true" }
@@ -89,7 +92,7 @@ func (s *Server) declared(route *Route, h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var posted []argument
 		var p *Problem
-		if route.Body == nil && !route.RawBody && r.ContentLength != 0 {
+		if route.Body == nil && route.RawBody == nil && r.ContentLength != 0 {
 			posted, p = s.postedArguments(w, r, route)
 		}
 		if p == nil {

@@ -77,7 +77,7 @@ func (route routeProbe) checkParameter(p Parameter) {
 	if route.strict || route.Method != http.MethodGet {
 		want("N=%", "")
 	}
-	if route.Body == nil && !route.RawBody {
+	if route.Body == nil && route.RawBody == nil {
 		for _, body := range []string{"N=true", `{"N": true}`, `{"N": ["true"]}`, formOf("N", "true")} {
 			want("", body, "true")
 		}

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"mime"
 	"net/http"
 	"net/url"
@@ -11,8 +10,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/server/ingest"
@@ -27,6 +24,7 @@ import (
 const (
 	remoteWritePath = "/api/v1/write"
 	plainType       = "text/plain; charset=utf-8"
+	urlencodedType  = "application/x-www-form-urlencoded"
 	protobufType    = "application/x-protobuf"
 	// maxFormBytes bounds the posted parameters of a query, in which a character may take three bytes.
 	maxFormBytes = 4 * prometheus.MaxQueryBytes
@@ -46,66 +44,82 @@ func isPromQL(path string) bool {
 	return strings.HasPrefix(path, "/api/v1/") && path != remoteWritePath
 }
 
-func (s *Server) handlePrometheus(mux *http.ServeMux) {
-	mux.Handle(remoteWritePath, only(s.limited(s.remoteWrite), http.MethodPost))
-	mux.Handle("/-/healthy", get(func(w http.ResponseWriter, _ *http.Request) {
+// promTarget are the parameters that nodedb adds to Prometheus'. They must be in the URL.
+var promTarget = []Parameter{Text("keyspace", "the keyspace of the samples"), levelParameter}
+
+// promParameter declares one of the parameters that an endpoint names.
+func promParameter(e *prometheus.Endpoint, name string) Parameter {
+	p := Text(name, "")
+	switch name {
+	case "query":
+		p.Doc, p.required = "an expression in PromQL", true
+	case "match[]":
+		p = Repeated(name, "a series selector")
+		p.required = e.ID == "promSeries"
+	case "time", "start", "end":
+		p.Doc, p.required = "RFC 3339 or Unix seconds", slices.Contains(e.Parameters, "step")
+	case "step", "timeout", "lookback_delta":
+		p.Doc, p.required = "a duration or seconds", name == "step"
+	case "limit", "limit_per_metric":
+		p = Text(name, "the most results").Integers(0, NoMaximum)
+	case "metric":
+		p.Doc = "selects a metric"
+	}
+	return p
+}
+
+func (s *Server) prometheusRoutes() []ownRoute {
+	text := plainText("a message")
+	healthy := func(w http.ResponseWriter, _ *http.Request) {
 		answer(w, http.StatusOK, plainType, []byte("nodedb is Healthy.\n"))
-	}))
-	mux.Handle("/-/ready", get(func(w http.ResponseWriter, _ *http.Request) {
-		if err := s.unready(); err != nil {
-			answer(w, http.StatusServiceUnavailable, plainType, []byte("nodedb is not ready: "+err.Error()+"\n"))
-			return
-		}
-		answer(w, http.StatusOK, plainType, []byte("nodedb is Ready.\n"))
-	}))
+	}
+	all := []ownRoute{
+		{Route{
+			Method: http.MethodPost, Path: remoteWritePath, ID: "promWrite",
+			Summary:     "Write samples by Prometheus' remote write 1.0",
+			Description: "Creates the keyspace and tables if the role may. After a 400 for some samples, the others are written.",
+			Parameters:  promTarget, Errors: []int{413, 415}, failures: text,
+			RawBody: Media{protobufType: rawBytes("a prometheus.WriteRequest, compressed by Snappy")},
+			headers: []Parameter{Text("Content-Encoding", "the body's compression").OneOf("snappy")},
+		}, s.limited(s.remoteWrite)},
+		{Route{
+			Method: http.MethodGet, Path: "/-/healthy", ID: "promHealthy", Summary: "Liveness probe of Prometheus' clients",
+			Answers: text, Answer: Health{}, // the latter is that of Starting
+		}, healthy},
+		{Route{
+			Method: http.MethodGet, Path: "/-/ready", ID: "promReady", Summary: "Readiness probe of Prometheus' clients",
+			Answers: text, failures: text,
+		}, s.promReady},
+	}
 	for i := range prometheus.Endpoints {
 		e := &prometheus.Endpoints[i]
-		mux.Handle(e.Path, only(s.limited(func(w http.ResponseWriter, r *http.Request) { s.promQL(w, r, e) }), methodsOf(e)...))
+		route := Route{
+			Method: http.MethodGet, Path: e.Path, ID: e.ID, Summary: e.Summary, Parameters: slices.Clone(promTarget),
+			Answer: PrometheusResponse{}, Errors: []int{422}, failures: JSON(PrometheusResponse{}), alsoPosted: e.Posted,
+		}
+		for _, name := range e.Parameters {
+			route.Parameters = append(route.Parameters, promParameter(e, name))
+		}
+		all = append(all, ownRoute{route, s.limited(func(w http.ResponseWriter, r *http.Request) { s.promQL(w, r, e) })})
 	}
+	return all
 }
 
-func methodsOf(e *prometheus.Endpoint) []string {
-	if e.Posted {
-		return []string{http.MethodGet, http.MethodPost}
-	}
-	return []string{http.MethodGet}
+// asForm returns the POST of a route that is alsoPosted.
+func (r *Route) asForm() *Route {
+	post, fields := *r, r.Parameters[len(promTarget):]
+	post.Method, post.ID, post.Description = http.MethodPost, r.ID+"Form", "Prometheus' parameters are in a form."
+	post.Parameters, post.RawBody = promTarget, Media{urlencodedType: formFields{fields: fields}}
+	post.OptionalBody = !slices.ContainsFunc(fields, func(p Parameter) bool { return p.required })
+	return &post
 }
 
-// describePrometheus adds the routes to the OpenAPI document.
-func describePrometheus(doc *huma.OpenAPI, registry huma.Registry) {
-	text := &huma.Schema{Type: huma.TypeString}
-	describe := func(r Route, parameters []string) *huma.Operation {
-		op := r.operation(registry)
-		for _, name := range slices.Concat(parameters, []string{"keyspace", "consistency"}) {
-			op.Parameters = append(op.Parameters, &huma.Param{Name: name, In: "query", Schema: text})
-		}
-		for _, status := range r.Errors {
-			op.Responses[fmt.Sprint(status)].Content = op.Responses["200"].Content
-		}
-		return op
+func (s *Server) promReady(w http.ResponseWriter, _ *http.Request) {
+	if err := s.unready(); err != nil {
+		answer(w, http.StatusServiceUnavailable, plainType, []byte("nodedb is not ready: "+err.Error()+"\n"))
+		return
 	}
-	write := describe(Route{Method: http.MethodPost, Path: remoteWritePath, ID: "promWrite",
-		Summary:     "Write samples by Prometheus' remote write 1.0",
-		Description: "Creates the keyspace and tables if the role may. After a 400 for some samples, the others are written.",
-		Errors:      []int{400, 403, 413, 415, 503}}, nil)
-	write.RequestBody = &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{protobufType: {Schema: text}}}
-	delete(write.Responses, "200")
-	write.Responses["204"] = &huma.Response{Description: "Success"}
-	doc.AddOperation(write)
-	for _, probe := range []Route{
-		{Method: http.MethodGet, Path: "/-/healthy", ID: "promHealthy", Summary: "Liveness probe of Prometheus' clients"},
-		{Method: http.MethodGet, Path: "/-/ready", ID: "promReady", Summary: "Readiness probe of Prometheus' clients"},
-	} {
-		doc.AddOperation(probe.operation(registry))
-	}
-	for _, e := range prometheus.Endpoints {
-		r := Route{Method: http.MethodGet, Path: e.Path, ID: e.ID, Summary: e.Summary, Answer: PrometheusResponse{},
-			Errors: []int{400, 403, 422, 503}}
-		if e.Posted {
-			r.Description = "Also accepts POST, with the parameters as a form."
-		}
-		doc.AddOperation(describe(r, e.Parameters))
-	}
+	answer(w, http.StatusOK, plainType, []byte("nodedb is Ready.\n"))
 }
 
 func (s *Server) promQL(w http.ResponseWriter, r *http.Request, e *prometheus.Endpoint) {

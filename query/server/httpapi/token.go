@@ -33,7 +33,7 @@ func TokenRoute(issue func(role string, end time.Time) (string, error), audit Is
 		Description: "If the nodes have certificates from nodedb cert, the token works on all of them; otherwise " +
 			"only on this node, until it restarts.",
 		Parameters: []Parameter{Text("for", "the lifetime (default 1h, at most 720h)")},
-		Answer:     Token{}, Errors: []int{400, 403}}
+		Answer:     Token{}, refusesTokens: true}
 	return Extra{Route: route, Everybody: true, Handler: func(w http.ResponseWriter, r *http.Request) {
 		life, _ := time.ParseDuration(cmp.Or(r.URL.Query().Get("for"), "1h"))
 		end := time.Now().Add(life).UTC().Truncate(time.Second)

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"context"
 	"net/http"
-	"strconv"
 	"strings"
 
 	"github.com/nodedb/nodedb/query"
@@ -26,7 +25,8 @@ var (
 		Description: "Streams a line for each row after it is written, lines of progress, and at last a summary. A failed undo " +
 			"ends with {\"error\": problem}, and can be repeated.",
 		Parameters: []Parameter{Text(databaseParameter, databaseDoc)},
-		Body:       undo.UndoRequest{}, Line: undo.UndoLine{}, Errors: []int{400, 403, 500, 503, 504},
+		Body:       undo.UndoRequest{}, PathParameters: tableInPath,
+		Line: union{"UndoReportLine", []any{undo.UndoLine{}, StreamError{}}},
 	}
 	undoListRoute = Route{
 		Method: http.MethodGet, Path: "/v1/undo/{table}/changes", ID: "undo-changes", Summary: "List the last changes that can be undone",
@@ -34,9 +34,9 @@ var (
 			Text(databaseParameter, databaseDoc),
 			Text("from", "a time in RFC 3339, or a duration such as -90m. By default -15m."),
 			Text("to", "likewise. By default now."),
-			Text("limit", "the most deletions, and the most other writes, to list. By default 10."),
+			Text("limit", "the most deletions, and the most other writes, to list. By default 10.").Integers(1, undo.MaxListed),
 		},
-		strict: true, Answer: undo.RecentChanges{}, Errors: []int{400, 403, 500, 503, 504},
+		strict: true, Answer: undo.RecentChanges{}, PathParameters: tableInPath,
 	}
 )
 
@@ -57,13 +57,7 @@ func (s *Server) ofHistory(h func(w http.ResponseWriter, r *http.Request, keyspa
 
 // listChanges answers GET /v1/undo/{table}/changes.
 func (s *Server) listChanges(w http.ResponseWriter, r *http.Request, keyspace, table string) {
-	q, most := r.URL.Query(), undo.DefaultListed
-	if q.Has("limit") {
-		if most, _ = strconv.Atoi(q.Get("limit")); most < 1 || most > undo.MaxListed { // what is no number gives 0
-			refuse(w, invalidf("limit: expected a number from 1 to %d", undo.MaxListed))
-			return
-		}
-	}
+	q, most := r.URL.Query(), IntegerOf(r, "limit", undo.DefaultListed)
 	zoned := strings.NewReplacer(" ", "+").Replace // the + of a time zone, if it was not escaped
 	list, err := s.opts.Undo.ListChanges(r.Context(), session(r, ""), keyspace, table, zoned(q.Get("from")), zoned(q.Get("to")), most)
 	if err != nil {

@@ -12,8 +12,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/formats"
@@ -158,7 +156,7 @@ func uploadRoute(loader Loader) *Route {
 		Description: "The body is a CSV, JSON, .xlsx or Parquet file, optionally compressed, or a multipart form with " +
 			"one such file. Its format is detected. An ambiguous file is rejected before anything is written, and " +
 			"the error names the parameter to set.",
-		Answer: report, Errors: []int{400, 403, 500, 503, 504}, RawBody: true, strict: true,
+		Answer: report, strict: true,
 	}
 	for _, name := range names {
 		declare := Text
@@ -167,17 +165,19 @@ func uploadRoute(loader Loader) *Route {
 		} else if name == "columns" || name == "key" {
 			declare = List
 		}
-		route.Parameters = append(route.Parameters, declare(name, "--"+name+" of nodedb load"))
+		parameter := declare(name, "--"+name+" of nodedb load")
+		parameter.rule = uploadRules[name]
+		route.Parameters = append(route.Parameters, parameter)
 	}
+	route.RawBody = Binary("the file's bytes").with(multipartType, formFields{"file", route.Parameters})
 	return route
 }
 
-// uploadBody describes the body of an upload, which reflection cannot.
-func uploadBody() *huma.RequestBody {
-	file := &huma.Schema{Type: huma.TypeString, Format: "binary"}
-	form := &huma.Schema{Type: huma.TypeObject, Properties: map[string]*huma.Schema{"file": file}}
-	return &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{
-		"application/octet-stream": {Schema: &huma.Schema{Description: "the file's bytes"}},
-		multipartType:              {Schema: form},
-	}}
+// uploadRules has the parameters of an upload that are neither booleans nor free text.
+var uploadRules = map[string]valueRule{
+	"max-rejects": {numeric: true, whole: true, least: 1, most: NoMaximum},
+	"decimal":     {choices: []string{".", ","}},
+	"names":       {choices: []string{"keep", "snake"}},
+	"quote":       {choices: []string{`"`, "'"}},
+	"short-rows":  {choices: []string{"null", "reject"}},
 }

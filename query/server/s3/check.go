@@ -21,7 +21,7 @@ func CheckRoute(store *objectstore.Store) httpapi.Extra {
 		Summary: "Verify that every object of an S3 bucket has all its chunks",
 		Description: "The path names the bucket's main table. Streams the progress as lines of JSON; the last line has " +
 			"ended=true and lists the damaged objects. Disconnecting cancels the check.",
-		Line: objectstore.BucketCheck{}, Errors: []int{400, 403},
+		Line: objectstore.BucketCheck{},
 	}
 	return httpapi.Extra{Route: route, Handler: func(w http.ResponseWriter, r *http.Request) {
 		keyspace, table := r.PathValue("keyspace"), r.PathValue("table")
