@@ -85,7 +85,7 @@ func (c *client) dir(t *testing.T) string {
 		}
 		sum.Write(raw)
 	}
-	dir, err := filepath.Abs(filepath.Join(*clientsDir, c.folder+"-"+hex.EncodeToString(sum.Sum(nil)[:6])))
+	dir, err := filepath.Abs(filepath.Join(*clientsDir, filepath.Base(c.folder)+"-"+hex.EncodeToString(sum.Sum(nil)[:6])))
 	if err != nil {
 		t.Fatal(err)
 	}

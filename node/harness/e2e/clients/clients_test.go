@@ -20,7 +20,7 @@ import (
 )
 
 var (
-	clientsFlag = flag.String("clients", "", "programs with Cassandra's own drivers that drive a cluster: a comma list of gocql, python, cqlsh, node, java, rust, spark, shell, dynamodb-python, dynamodb-node and dynamodb-go for DynamoDB's, postgres for PostgreSQL's, applications for programs that are built on those, s3 for S3's, aws-tools for Chromium, OpenTofu, s5cmd and botocore's model, and influx for InfluxDB's; all: every one. "+
+	clientsFlag = flag.String("clients", "", "programs with Cassandra's own drivers that drive a cluster: a comma list of gocql, python, cqlsh, node, java, rust, spark, shell, dynamodb-python, dynamodb-node and dynamodb-go for DynamoDB's, postgres for PostgreSQL's, applications for programs that are built on those, s3 for S3's, aws-tools for Chromium, OpenTofu, s5cmd and botocore's model, web for the OpenAPI document and the manual's web application, and influx for InfluxDB's; all: every one. "+
 		"smoke: their short form; alone, of those that can be installed here, and the others are skipped, as are spark and applications, of 400 MB")
 	clientsDir = flag.String("clients-dir", filepath.Join(os.TempDir(), "nodedb-clients"), "where drivers are installed and those programs built; kept for the next run")
 )
@@ -165,7 +165,7 @@ func clientAsked(name string) (run, short bool) {
 func TestClients(t *testing.T) {
 	for _, name := range strings.Split(*clientsFlag, ",") {
 		known := slices.ContainsFunc(clients, func(c client) bool { return c.name == name })
-		if !known && !slices.Contains([]string{"", "all", "smoke", "gocql", "shell"}, name) {
+		if !known && !slices.Contains([]string{"", "all", "smoke", "gocql", "shell", "web"}, name) {
 			t.Fatalf("-clients %s: no such client", name)
 		}
 	}
@@ -175,6 +175,7 @@ func TestClients(t *testing.T) {
 		runGocql(t, run && !short)
 		t.Run("manual", runGoExample)
 	})
+	t.Run("web", runWeb)
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
 			run, short := clientAsked(c.name)
@@ -205,23 +206,28 @@ type clientRun struct {
 // runClient starts a cluster and the program, and makes a subtest of each of its checks.
 func runClient(t *testing.T, c *client, short bool) {
 	t.Helper()
-	r := &clientRun{cluster: e2e.NewCluster(t, 3, c.flags), lines: make(chan string)}
-	e2e.Start(t, r.cluster, r.cluster.Nodes...)
+	cluster := e2e.NewCluster(t, 3, c.flags)
+	e2e.Start(t, cluster, cluster.Nodes...)
 	form, timeout := "all", suiteTimeout
 	if short {
 		form, timeout = "smoke", smokeTimeout
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	began := time.Now()
-	cmd := c.command(ctx, t, append(slices.Clone(c.run), r.cluster.Nodes[0].Address, form)...)
+	runProgram(t, cluster, c.name, c.command(ctx, t, append(slices.Clone(c.run), cluster.Nodes[0].Address, form)...))
+}
+
+// runProgram runs a program against a cluster that has started.
+func runProgram(t *testing.T, cluster *localcluster.Cluster, name string, cmd *exec.Cmd) {
+	t.Helper()
+	r, began := &clientRun{cluster: cluster, lines: make(chan string)}, time.Now()
 	ended := r.start(t, cmd)
 	finished := r.follow(t)
 	err := ended()
 	if err != nil || !finished || t.Failed() {
 		t.Errorf("the program ended with %v after %d checks; it wrote:\n%s", err, r.checks, strings.Join(r.log, "\n"))
 	}
-	t.Logf("%s: %d checks in %.1f s", c.name, r.checks, time.Since(began).Seconds())
+	t.Logf("%s: %d checks in %.1f s", name, r.checks, time.Since(began).Seconds())
 }
 
 // start starts the program. What it gives back waits until it ended.
