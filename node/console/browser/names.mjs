@@ -32,6 +32,8 @@ async function prepare({hosts, start, kill, execute}) {
     `CREATE TABLE ${long}.${long} (id int PRIMARY KEY) WITH cdc = true`,
     `CREATE TABLE metrics.cpu (host text, at timestamp, usage double, PRIMARY KEY (host, at))
       WITH series = {'window': '1d', 'keep': '30d', 'rollup': '1h', 'keep_rollup': '730d'}`,
+    `CREATE TABLE metrics.cpu_1h (host text, at timestamp, at_count bigint, at_first timestamp, at_last timestamp,
+      PRIMARY KEY (host, at)) WITH series = {'window': '30d'}`, // a node would wait until points expire
     `INSERT INTO metrics.cpu (host, at, usage)
       SELECT 'web' || n % 2, now() - n * interval '1 second', n FROM generate_series(1, 30000) AS n`,
     "CREATE ROLE boss WITH PASSWORD = 'boss' AND LOGIN = true AND SUPERUSER = true",
