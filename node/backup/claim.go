@@ -8,11 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/node/backup/destination"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // claim is what a running command announces to the others that work on the same destination, as claims/TIME_RANDOM.json.
@@ -58,7 +58,7 @@ func (c *claim) announce(ctx context.Context, s destination.Store) (others []cla
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), destination.CleanupTimeout)
 		defer cancel()
 		if err := s.Remove(ctx, name); err != nil {
-			fmt.Fprintf(os.Stderr, "%s could not be removed, and expires in %v: %v\n", name, longest, err)
+			_, _ = fmt.Fprintf(tty.Stderr, "%s could not be removed, and expires in %v: %v\n", name, longest, err)
 		}
 	}
 	raw, _ := json.Marshal(c) // strings only

@@ -3,13 +3,13 @@ package backup
 import (
 	"context"
 	"fmt"
-	"os"
 	"sync"
 	"time"
 
 	"github.com/dustin/go-humanize"
 
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // sayEvery is how often progress is told.
@@ -55,7 +55,7 @@ func (m *meter) count(n int64) time.Duration {
 		if m.said = now; m.all > 0 {
 			line += " of " + size(m.all)
 		}
-		fmt.Fprintln(os.Stderr, line)
+		_, _ = fmt.Fprintln(tty.Stderr, line)
 	}
 	return m.bucket.Charge(now, int(n), float64(m.rate))
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/client/credentials"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -138,7 +139,7 @@ func (m *mount) start(ctx context.Context, o node.Options, settings map[string]s
 	if o.Config, err = config.Load("", nil, settings); err != nil {
 		return nil, err
 	}
-	o.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
+	o.Logger = slog.New(slog.NewTextHandler(tty.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	o.Release, o.Progress, o.Fatal = m.Release, func(string) {}, func(err error) { m.failed <- err }
 	o.Mounted = true
 	return node.Start(ctx, o)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // progressPeriod is how often the live line changes, on a terminal; elsewhere a line is written every progressLines.
@@ -83,7 +85,8 @@ func (g *progress) line() {
 		fmt.Fprintln(g.r.o.Progress, text)
 		return
 	}
-	fmt.Fprintf(g.r.o.Progress, "\r%-*s", g.width, text)
+	tty.Control(g.r.o.Progress, "\r")
+	_, _ = fmt.Fprintf(g.r.o.Progress, "%-*s", g.width, text)
 	g.width = len(text)
 }
 
@@ -94,6 +97,6 @@ func (g *progress) finish() {
 	close(g.stop)
 	g.owned.Wait()
 	if g.width > 0 {
-		fmt.Fprintf(g.r.o.Progress, "\r%*s\r", g.width, "")
+		tty.Control(g.r.o.Progress, tty.EraseLine)
 	}
 }

@@ -8,7 +8,8 @@
 //  3. Each command's Description ends with "Examples:" and one command on each line. A test parses them.
 //  4. Only main and tests import this package, and no library declares a command or a flag.
 //  5. Each word of a command line is obeyed, refused or reported. See commandLine.
-//  6. Commands print through the variable stdout, so that Run notices a failed write. A test checks this.
+//  6. Commands print through the variables stdout and stderr, so that Run notices a failed write, and no stored text
+//     controls a terminal. A test checks this.
 //
 // In this package, the name cli refers to github.com/urfave/cli. Start reading at Run.
 package cli
@@ -16,7 +17,7 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"os"
+	"log"
 	"slices"
 
 	"github.com/urfave/cli/v2"
@@ -38,6 +39,8 @@ const (
 // the order given.
 func Run(args []string, commands ...*cli.Command) int {
 	cli.HelpPrinter = printHelp
+	log.SetOutput(stderr)                                    // Libraries and slog's default logger write there.
+	defer func() { _, _ = stdout.Flush(), stderr.Flush() }() // Only a terminal has anything left to write.
 	app := newApp(commands)
 	if len(args) > 1 && args[1] == "help" {
 		args = slices.Concat(args[:1], args[2:], []string{"--help"})
@@ -54,7 +57,7 @@ func Run(args []string, commands ...*cli.Command) int {
 	}
 	for _, line := range []string{err.Error(), hint} {
 		if line != "" {
-			fmt.Fprintln(os.Stderr, "nodedb:", line)
+			stderr.Println("nodedb:", line)
 		}
 	}
 	if exit, ok := errors.AsType[cli.ExitCoder](err); ok {
@@ -71,6 +74,7 @@ func newApp(commands []*cli.Command) *cli.App {
 		UsageText:       "nodedb COMMAND [FLAGS] [ARGUMENTS]",
 		Version:         version(),
 		Writer:          stdout,
+		ErrWriter:       stderr,
 		HideHelpCommand: true,
 		ExitErrHandler:  func(*cli.Context, error) {}, // Run prints and exits
 		OnUsageError:    usageError,

@@ -104,7 +104,7 @@ func benchOptions(c *cli.Context, files fs.FS) (bench.Options, error) {
 		o.Pids = nil
 	}
 	if !c.Bool("quiet") {
-		o.Progress, o.Terminal = os.Stderr, isatty.IsTerminal(os.Stderr.Fd())
+		o.Progress, o.Terminal = stderr, isatty.IsTerminal(stderr.Fd())
 	}
 	return o, nil
 }

@@ -236,27 +236,27 @@ func quietFlag() cli.Flag {
 
 // ownNodes runs a subcommand that starts nodes of its own, and prints what it gave, with an error too: what was measured before it took its time. print is nil
 // where that is nothing.
-func ownNodes(c *cli.Context, run func(ctx context.Context, binary string, progress io.Writer) (result any, print func(io.Writer) error, err error)) error {
+func ownNodes(c *cli.Context, run func(ctx context.Context, binary string, progress io.Writer) (result any, report func(io.Writer) error, err error)) error {
 	binary, err := os.Executable()
 	if err != nil {
 		return err
 	}
 	var progress io.Writer
 	if !c.Bool("quiet") {
-		progress = os.Stderr
+		progress = stderr
 	}
 	ctx, cancel := benchInterruptible()
 	defer cancel()
-	result, print, err := run(ctx, binary, progress)
+	result, report, err := run(ctx, binary, progress)
 	switch {
 	case errors.Is(err, bench.ErrOptions):
 		return usage("%v", err)
-	case print == nil:
+	case report == nil:
 		return err
 	case c.Bool("json"):
 		return errors.Join(err, writeJSON(c.App.Writer, result))
 	default:
-		return errors.Join(err, print(c.App.Writer))
+		return errors.Join(err, report(c.App.Writer))
 	}
 }
 

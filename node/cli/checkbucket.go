@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 	"net/http"
-	"os"
 
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
@@ -46,8 +45,9 @@ func checkBucket(c *cli.Context) (objectstore.BucketCheck, error) {
 	}
 	defer func() { _ = body.Close() }()
 	show := func(text string) {
-		if terminal(os.Stderr) {
-			fmt.Fprint(os.Stderr, "\r\x1b[K", text)
+		if terminal(stderr) {
+			eraseProgress()
+			stderr.Print(text)
 		}
 	}
 	defer show("")

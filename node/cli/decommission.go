@@ -3,7 +3,6 @@ package cli
 import (
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 
 	"github.com/urfave/cli/v2"
@@ -89,8 +88,8 @@ func changeRing(c *cli.Context, method, host, member, rest string) error {
 	}
 	ctx, cancel := interruptible()
 	defer cancel()
-	stalls := api.StallReporter{Out: os.Stderr, Terminal: terminal(os.Stderr)}
-	if err := api.FollowMove(ctx, &s, member, os.Stderr, terminal(os.Stderr), func(host string, s *api.Status) error {
+	stalls := api.StallReporter{Out: stderr, Terminal: terminal(stderr)}
+	if err := api.FollowMove(ctx, &s, member, stderr, terminal(stderr), func(host string, s *api.Status) error {
 		if err := callNode(c, http.MethodGet, host, "/v1/ring", s); err != nil {
 			return err
 		}

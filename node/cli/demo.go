@@ -41,7 +41,7 @@ func DemoCommand(flights fs.FS) *cli.Command {
 			defer cancel()
 			return demo.Run(ctx, demo.Options{
 				Binary: binary, Files: flights, Nodes: c.Int("nodes"), Dir: c.String("data"), Batch: c.Bool("batch"),
-				Datacenters: c.Int("datacenters"), Stdin: os.Stdin, Stdout: stdout, Stderr: os.Stderr,
+				Datacenters: c.Int("datacenters"), Stdin: os.Stdin, Stdout: stdout, Stderr: stderr,
 			})
 		},
 	}

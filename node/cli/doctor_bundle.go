@@ -1,9 +1,7 @@
 package cli
 
 import (
-	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -41,8 +39,8 @@ func saveBundle(c *cli.Context, n remote.Node) error {
 		at := c.Context.Value(namedNode{}).(func(string) remote.Node)
 		n = at(c.Args().First())
 	}
-	if terminal(os.Stderr) {
-		fmt.Fprintln(os.Stderr, "Collecting from all nodes…")
+	if terminal(stderr) {
+		stderr.Println("Collecting from all nodes…")
 	}
 	var manifest bundle.Manifest
 	file, err := writeOutput(c, "bundle", "zip", func(out io.Writer) (err error) {

@@ -57,7 +57,7 @@ func failOver(c *cli.Context) error {
 	if !plan.Guaranteed && !c.Bool("accept-loss") {
 		return cli.Exit("nothing was changed; start more nodes, or pass --accept-loss to fail over anyway", exitFailed)
 	}
-	if !c.Bool("yes") && !confirmed(os.Stdin, os.Stderr) {
+	if !c.Bool("yes") && !confirmed(os.Stdin, stderr) {
 		return cli.Exit("nothing was changed; pass --yes to fail over without confirmation", exitFailed)
 	}
 	query["expect"] = plan.Names()
@@ -141,7 +141,7 @@ func explainOlderRelease(c *cli.Context, err error) error {
 // progressWriter returns standard output, unless that is for JSON.
 func progressWriter(c *cli.Context) io.Writer {
 	if c.Bool("json") {
-		return os.Stderr
+		return stderr
 	}
 	return stdout
 }
@@ -150,7 +150,7 @@ func progressWriter(c *cli.Context) io.Writer {
 func followDatacenters(c *cli.Context, s *api.Status, names []string, settled func(api.DatacenterStatus) bool) error {
 	ctx, cancel := interruptible()
 	defer cancel()
-	host, stalls := c.Args().First(), api.StallReporter{Out: os.Stderr}
+	host, stalls := c.Args().First(), api.StallReporter{Out: stderr}
 	return api.FollowDatacenters(ctx, s, names, progressWriter(c), func(now *api.Status) error {
 		if err := callNode(c, http.MethodGet, host, "/v1/ring", now); err != nil {
 			return err

@@ -29,6 +29,7 @@ type helpPage struct {
 	name, summary, synopsis string
 	paragraphs, examples    []string
 	commands, flags         []helpSection
+	footer                  string
 }
 
 type helpSection struct {
@@ -167,7 +168,21 @@ func printHelp(w io.Writer, _ string, subject any) {
 	case *cli.Command:
 		p = pageOf(s.HelpName, s)
 	}
-	_, _ = io.WriteString(w, p.text()) // a HelpPrinter can't report an error
+	_, _ = io.WriteString(w, p.brief().text()) // a HelpPrinter can't report an error
+}
+
+// brief returns the page that --help prints. If a command has common flags, it leaves the others to --help-all.
+func (p helpPage) brief() helpPage {
+	if len(p.flags) == 0 || p.flags[0].title != commonFlagsTitle {
+		return p
+	}
+	others := 0
+	for _, s := range p.flags[1:] {
+		others += len(s.entries)
+	}
+	p.flags = p.flags[:1]
+	p.footer = fmt.Sprintf("\nRun \"%s --%s\" for the other %d flags, grouped by topic.\n", p.name, helpAllFlag, others)
+	return p
 }
 
 // text formats the page for a terminal.
@@ -193,7 +208,7 @@ func (p helpPage) text() string {
 	if len(p.commands) > 0 {
 		fmt.Fprintf(&b, "\nRun \"%s COMMAND --help\" for the details of a command.\n", p.name)
 	}
-	return b.String()
+	return b.String() + p.footer
 }
 
 // isPreformatted reports whether a paragraph has indented lines, whose layout is kept.

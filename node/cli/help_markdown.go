@@ -50,7 +50,7 @@ func (p helpPage) markdown(b *strings.Builder, level string) {
 			writeFlagTable(b, s.entries)
 		case commonFlagsTitle:
 			writeFlagTable(b, s.entries)
-			b.WriteString("\nEvery other [setting](settings.md) is a flag too.\n")
+			b.WriteString("\nEvery other [setting](settings.md) is a flag too. `--help-all` lists them.\n")
 			return
 		default:
 			b.WriteString("\n" + s.title + ":\n")

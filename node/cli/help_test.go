@@ -99,6 +99,21 @@ func TestStartHelpListsCommonFlagsFirst(t *testing.T) {
 	}
 }
 
+func TestStartHelpFitsTwoScreens(t *testing.T) {
+	for _, line := range []string{"start --help", "start -h", "help start"} {
+		got, status := runCaptured(t, line)
+		if status != 0 || strings.Count(got, "\n") > 48 || !strings.Contains(got, "nodedb start --help-all") {
+			t.Errorf("%s: got status %d and\n%s", line, status, got)
+		}
+	}
+	all, status := runCaptured(t, "start --help-all")
+	for _, f := range StartCommand().VisibleFlags() {
+		if name := dashed(f.Names()[0]); status != 0 || !strings.Contains(all, "\n  "+name) {
+			t.Errorf("--help-all ends with status %d, and should list %s", status, name)
+		}
+	}
+}
+
 func TestOlderFlagsKeepWorking(t *testing.T) {
 	for line, flag := range map[string]string{
 		"scrub --mend": "repair", "scrub --lose": "accept-data-loss", "backup d --plain": "no-encryption",
@@ -172,6 +187,9 @@ func TestWaysToGetHelp(t *testing.T) {
 		"": "Move data:", "--help": "Move data:", "help": "Move data:", "help backup list": "nodedb backup list: ",
 		"ring": "nodedb ring: ", "hot 127.0.0.2 --help": "nodedb hot: ", "nodetool": "nodedb nodetool: ",
 		"nodetool flush --help": "nodedb nodetool flush: ", "nodetool help flush": "nodedb nodetool flush: ",
+		"-h": "Move data:", "shell -h": "nodedb shell: ", "shell -h --json": "nodedb shell: ", "shell a -h": "nodedb shell: ",
+		"-h status k.t": "nodedb status: ", "backup -h list": "nodedb backup list: ", "hot -h a --help": "nodedb hot: ",
+		"-h nodetool": "nodedb nodetool: ",
 	} {
 		if got, status := runCaptured(t, line); status != 0 || !strings.Contains(got, want) {
 			t.Errorf("%q: got status %d and %q, want %q", line, status, got, want)

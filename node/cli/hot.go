@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/host/doctor"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // keyWidth is how much of a key people are shown.
@@ -51,7 +52,7 @@ Examples:
 
 func printHot(h *api.Hot, anew bool) {
 	if anew && isatty.IsTerminal(stdout.Fd()) {
-		stdout.Print("\x1b[H\x1b[J")
+		tty.Control(stdout, tty.ClearScreen)
 	}
 	rate := func(n int64) int64 { return int64(float64(n)/h.Seconds + 0.5) }
 	stdout.Printf("%d reads and %d writes per second, over %g s\n", rate(h.Reads), rate(h.Writes), h.Seconds)

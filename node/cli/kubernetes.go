@@ -43,7 +43,7 @@ func decommissionPod(c *cli.Context) error {
 	if err := callNode(c, http.MethodPost, "", "/v1/ring/"+self+"/decommission", &s); err != nil {
 		return err
 	}
-	return api.FollowMove(c.Context, &s, self, os.Stderr, false, func(_ string, s *api.Status) error {
+	return api.FollowMove(c.Context, &s, self, stderr, false, func(_ string, s *api.Status) error {
 		return callNode(c, http.MethodGet, "", "/v1/ring", s)
 	})
 }

@@ -135,12 +135,12 @@ func reportLoad(c *cli.Context, summary load.Summary, err error) error {
 		}
 	}
 	for _, note := range summary.Notes {
-		fmt.Fprintln(os.Stderr, note)
+		stderr.Println(note)
 	}
 	if summary.Preview != nil && !c.Bool("json") {
 		stdout.Print(summary.Preview)
 	} else if summary.Preview == nil {
-		fmt.Fprintln(os.Stderr, summary)
+		stderr.Println(summary)
 	}
 	if err != nil || summary.Preview != nil {
 		return err
@@ -168,7 +168,7 @@ func looksLikeFile(arg string) bool {
 }
 
 func loadOptions(c *cli.Context) (load.Options, error) {
-	o := load.Options{MaxRejects: load.DefaultMaxRejects, Progress: os.Stderr}
+	o := load.Options{MaxRejects: load.DefaultMaxRejects, Progress: stderr}
 	for _, name := range load.OptionNames {
 		if c.IsSet(name) {
 			if err := o.Set(name, fmt.Sprint(c.Value(name))); err != nil {
@@ -176,7 +176,7 @@ func loadOptions(c *cli.Context) (load.Options, error) {
 			}
 		}
 	}
-	if isatty.IsTerminal(os.Stdin.Fd()) && isatty.IsTerminal(os.Stderr.Fd()) {
+	if isatty.IsTerminal(os.Stdin.Fd()) && isatty.IsTerminal(stderr.Fd()) {
 		o.AskKey = func(candidates []string) ([]string, error) { return askKey(os.Stdin, candidates) }
 	}
 	return o, nil
@@ -184,11 +184,11 @@ func loadOptions(c *cli.Context) (load.Options, error) {
 
 // askKey asks a person for the key of a new table.
 func askKey(in io.Reader, candidates []string) ([]string, error) {
-	fmt.Fprintln(os.Stderr, "Which columns form the primary key? Separate them with commas, or press Enter to number the rows.")
+	stderr.Println("Which columns form the primary key? Separate them with commas, or press Enter to number the rows.")
 	if len(candidates) > 0 {
-		fmt.Fprintln(os.Stderr, "Unique in this file:", strings.Join(candidates, ", "))
+		stderr.Println("Unique in this file:", strings.Join(candidates, ", "))
 	}
-	fmt.Fprint(os.Stderr, "key: ")
+	stderr.Print("key: ")
 	line, err := bufio.NewReader(in).ReadString('\n')
 	if err != nil && err != io.EOF {
 		return nil, err

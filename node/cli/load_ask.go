@@ -23,7 +23,7 @@ func loadAsking(ctx context.Context, o load.Options, files []string) (load.Summa
 		if !canAsk || !errors.As(err, &doubt) {
 			return summary, err
 		}
-		choice, ok := askChoice(os.Stdin, os.Stderr, doubt)
+		choice, ok := askChoice(os.Stdin, stderr, doubt)
 		if !ok || ctx.Err() != nil {
 			return summary, err
 		}

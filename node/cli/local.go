@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"net/http"
 	"net/netip"
@@ -33,7 +32,7 @@ func localSettings() *config.Config {
 	}
 	settings, err := config.Load(file, os.Environ(), nil)
 	if settings == nil { // otherwise only validation failed, and the node may have had flags for that
-		fmt.Fprintf(os.Stderr, "nodedb: cannot read the local node's settings, so the default address is used: %v\n", err)
+		stderr.Printf("nodedb: cannot read the local node's settings, so the default address is used: %v\n", err)
 		return config.Default()
 	}
 	return settings
@@ -52,7 +51,7 @@ func localNode() *config.Config {
 		found.CA = filepath.Join(settings.Data, "tls", certs.AuthorityCert)
 	}
 	if err := openTLS(&found); err != nil {
-		fmt.Fprintf(os.Stderr, "nodedb: the local node requires TLS, but its certificates cannot be read; trying without TLS: %v\n", err)
+		stderr.Printf("nodedb: the local node requires TLS, but its certificates cannot be read; trying without TLS: %v\n", err)
 		return settings
 	}
 	useLogin(found)

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 const loginFlagsTitle = "Login and TLS"
@@ -86,7 +87,7 @@ func withTLSAdvice(err error, me credentials.Me) error {
 }
 
 func findLogin(c *cli.Context) (me credentials.Me, err error) {
-	me.Account, err = credentials.Find(credentials.Options{User: c.String("username"), Password: c.String("password"), PasswordGiven: c.IsSet("password"), Ask: credentials.AskOn(os.Stdin, os.Stderr)})
+	me.Account, err = credentials.Find(credentials.Options{User: c.String("username"), Password: c.String("password"), PasswordGiven: c.IsSet("password"), Ask: credentials.AskOn(os.Stdin, tty.Stderr)})
 	if err != nil {
 		return me, err
 	}

@@ -17,7 +17,7 @@ var (
 	fencedBlock = regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)\n *```")
 	inlineCode  = regexp.MustCompile("`([^`]+)`")
 	// ofOtherPrograms matches the configurations of Prometheus and Grafana.
-	ofOtherPrograms = regexp.MustCompile("(?m)^ *(scrape_configs|remote_write|datasources):")
+	ofOtherPrograms = regexp.MustCompile("(?m)^ *(scrape_configs|remote_write|datasources|origin_contact_points):")
 )
 
 // manualPages returns the text of the handwritten pages by their path in the repository.

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -119,7 +118,7 @@ func needlessVerb(name, why string) *cli.Command {
 		var out io.Writer = stdout
 		if slices.ContainsFunc(c.Args().Slice(), func(arg string) bool { return arg == "-F" || strings.HasPrefix(arg, "--format") }) {
 			stdout.Println("{}") // in JSON and YAML alike
-			out = os.Stderr
+			out = stderr
 		}
 		_, err := fmt.Fprintf(out, "%s does nothing in nodedb: %s.\n", name, why)
 		return err
@@ -178,7 +177,8 @@ Examples:
   nodedb nodetool -h 127.0.0.2 status
   nodedb flush --host 127.0.0.2`,
 		Commands: verbs(p),
-		Action:   chooseCommand,
+		Writer:   stdout, ErrWriter: stderr,
+		Action: chooseCommand,
 	}
 	for _, verb := range tool.Commands {
 		verb.Flags = append(verb.Flags, jmxPortOption())

@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -149,7 +148,7 @@ func rebuild(c *cli.Context, n remote.Node) error {
 			return repairTables(c, n, strings.Fields(c.String("keyspace")), false)
 		}
 		if !told {
-			fmt.Fprintln(os.Stderr, "Waiting for a change of replication to stream its data; nodedb status shows the progress.")
+			stderr.Println("Waiting for a change of replication to stream its data; nodedb status shows the progress.")
 		}
 		if clock.Sleep(c.Context, rebuildPoll) != nil {
 			return c.Err()

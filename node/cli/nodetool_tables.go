@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -47,7 +46,7 @@ func post(path string) func(*cli.Context, remote.Node) error {
 func garbageCollect(c *cli.Context, n remote.Node) error {
 	err := post("/v1/compact")(c, n)
 	if refusal, ok := errors.AsType[*remote.Refusal](err); ok && refusal.Status == http.StatusForbidden {
-		fmt.Fprintf(os.Stderr, "Nothing was compacted: %v\nDeleted data is purged automatically; see nodedb tombstones.\n", err)
+		stderr.Printf("Nothing was compacted: %v\nDeleted data is purged automatically; see nodedb tombstones.\n", err)
 		return nil
 	}
 	return err
@@ -145,7 +144,7 @@ func repairTables(c *cli.Context, n remote.Node, names []string, partly bool) er
 		if err != nil {
 			return err
 		}
-		p, err := api.FollowRepair(lines, os.Stderr, false)
+		p, err := api.FollowRepair(lines, stderr, false)
 		if err = errors.Join(err, lines.Close()); err != nil {
 			return err
 		}
@@ -154,7 +153,7 @@ func repairTables(c *cli.Context, n remote.Node, names []string, partly bool) er
 			if !partly {
 				return problem
 			}
-			fmt.Fprintln(os.Stderr, problem)
+			stderr.Println(problem)
 		}
 		if err := printResult(c, p, func() {
 			stdout.Printf("%s: %s.%s, %d rows differed\n", done, t.Keyspace, t.Table, p.Rows)

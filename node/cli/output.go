@@ -5,34 +5,37 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"sync/atomic"
 
 	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/query/client/outfile"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // stdout is the standard output of all commands. Run fails if a write to it has failed.
-var stdout = new(checkedOutput)
+var stdout = &checkedOutput{Writer: tty.Stdout}
 
-// checkedOutput writes to os.Stdout, and remembers the first error.
-type checkedOutput struct{ failure atomic.Pointer[error] }
+// stderr is the standard error of all commands. A failed write to it doesn't fail a command.
+var stderr = &checkedOutput{Writer: tty.Stderr}
+
+// checkedOutput remembers the first error of its Writer.
+type checkedOutput struct {
+	*tty.Writer
+	failure atomic.Pointer[error]
+}
 
 func (o *checkedOutput) Write(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
-	n, err := os.Stdout.Write(p)
+	n, err := o.Writer.Write(p)
 	if err != nil {
 		o.failure.CompareAndSwap(nil, &err)
 	}
 	return n, err
 }
-
-// Fd lets callers find out whether the output is a terminal.
-func (o *checkedOutput) Fd() uintptr { return os.Stdout.Fd() }
 
 func (o *checkedOutput) Print(args ...any)                 { _, _ = fmt.Fprint(o, args...) }
 func (o *checkedOutput) Println(args ...any)               { _, _ = fmt.Fprintln(o, args...) }
@@ -47,7 +50,7 @@ func toFile(ctx context.Context, name string, write func(io.Writer) error) error
 }
 
 // isStdout reports whether toFile would write to standard output.
-func isStdout(name string) bool { return name == "-" || outfile.Is(name, os.Stdout) }
+func isStdout(name string) bool { return name == "-" || outfile.Is(name, tty.Stdout) }
 
 func jsonFlag() cli.Flag { return &cli.BoolFlag{Name: "json", Usage: "print the result as JSON"} }
 
@@ -66,6 +69,13 @@ func writeJSON(out io.Writer, v any) error {
 	enc := json.NewEncoder(out)
 	enc.SetIndent("", "  ")
 	return enc.Encode(v)
+}
+
+// eraseProgress clears the progress line, if standard error is a terminal.
+func eraseProgress() {
+	if terminal(stderr) {
+		tty.Control(stderr, tty.EraseLine)
+	}
 }
 
 // terminal reports whether a file is one that a person sits at.

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 
@@ -41,8 +42,8 @@ Examples:
 				return err
 			}
 			if !c.Bool("yes") {
-				api.PrintRecovery(os.Stderr, &plan)
-				if !confirmed(os.Stdin, os.Stderr) {
+				api.PrintRecovery(stderr, &plan)
+				if !confirmed(os.Stdin, stderr) {
 					return cli.Exit("nothing was changed; pass --yes to recover without confirmation", exitFailed)
 				}
 			}
@@ -55,7 +56,7 @@ Examples:
 }
 
 // confirmed asks a person on a terminal.
-func confirmed(in, out *os.File) bool {
+func confirmed(in *os.File, out io.Writer) bool {
 	if !terminal(in) {
 		return false
 	}

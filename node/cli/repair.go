@@ -1,10 +1,8 @@
 package cli
 
 import (
-	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -90,13 +88,13 @@ func repairTable(c *cli.Context, host, path string) error {
 		return err
 	}
 	defer func() { _ = body.Close() }()
-	p, err := api.FollowRepair(body, os.Stderr, terminal(os.Stderr))
+	p, err := api.FollowRepair(body, stderr, terminal(stderr))
 	if err != nil {
 		return err
 	}
 	err = printResult(c, p, func() { api.PrintRepair(stdout, p, verify) })
 	for _, problem := range p.Problems {
-		fmt.Fprintln(os.Stderr, "nodedb: not compared:", problem)
+		stderr.Println("nodedb: not compared:", problem)
 	}
 	switch {
 	case err != nil:

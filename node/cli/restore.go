@@ -74,11 +74,11 @@ func restore(c *cli.Context, n remote.Node) error {
 		FromCluster: c.String("from-cluster"),
 		Command:     repeatedCommand(c, n),
 		Confirm: func(warning string) bool {
-			if c.Bool("yes") || !terminal(os.Stdin) || !terminal(os.Stderr) {
+			if c.Bool("yes") || !terminal(os.Stdin) || !terminal(stderr) {
 				return true
 			}
-			fmt.Fprintln(os.Stderr, warning)
-			return confirmed(os.Stdin, os.Stderr)
+			stderr.Println(warning)
+			return confirmed(os.Stdin, stderr)
 		},
 	})
 	if err != nil {

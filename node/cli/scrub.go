@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 
@@ -86,7 +85,7 @@ func scrub(c *cli.Context) (s api.Scrub, _ error) {
 			if err := tablespace.Forget(disk.Real(), c.String("data"), name); err != nil {
 				return s, err
 			}
-			fmt.Fprintf(os.Stderr, "Tablespace %s is given up, and its files now count as damaged.\n", name)
+			stderr.Printf("Tablespace %s is given up, and its files now count as damaged.\n", name)
 		}
 		settings := &config.Config{
 			Data:              c.String("data"),
@@ -127,12 +126,12 @@ func scrub(c *cli.Context) (s api.Scrub, _ error) {
 // scrubProgress draws a bar on a terminal; without files it takes it away.
 func scrubProgress(s api.Scrub) {
 	const width = 30
-	if !isatty.IsTerminal(os.Stderr.Fd()) {
+	if !isatty.IsTerminal(stderr.Fd()) {
 		return
 	}
-	fmt.Fprint(os.Stderr, "\r\x1b[K")
+	eraseProgress()
 	if s.Files > 0 {
-		fmt.Fprintf(os.Stderr, "[%-*s] %d of %d files", width, strings.Repeat("#", width*s.Done/s.Files), s.Done, s.Files)
+		stderr.Printf("[%-*s] %d of %d files", width, strings.Repeat("#", width*s.Done/s.Files), s.Done, s.Files)
 	}
 }
 

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"fmt"
-	"os"
 	"strings"
 	"time"
 
@@ -26,7 +24,7 @@ func recheckData(c *cli.Context) (*doctor.Recheck, error) {
 		return nil, err
 	}
 	defer time.AfterFunc(quietRecheck, func() {
-		fmt.Fprintln(os.Stderr, "Salvaging rows, rebuilding indexes and checking constraints. "+
+		stderr.Println("Salvaging rows, rebuilding indexes and checking constraints. " +
 			"If this is interrupted, the node does it when it starts.")
 	}).Stop()
 	r, err := node.RecheckData(c.Context, fs, c.String("data"))

@@ -28,9 +28,12 @@ import (
 // switches are the settings whose flags take no value.
 var switches = []string{"secure", "allow_insecure"}
 
-const commonFlagsTitle = "Common flags"
+const (
+	commonFlagsTitle = "Common flags"
+	helpAllFlag      = "help-all"
+)
 
-// commonSettings come first in the help, in this order.
+// commonSettings are the settings that --help lists, in this order.
 var commonSettings = []string{
 	"data", "listen", "advertise", "join", "cluster_name", "datacenter", "rack", "secure",
 	"native_transport_port", "http_port", "postgres_port",
@@ -86,7 +89,7 @@ func startFlags() []cli.Flag {
 			}
 		}
 	}
-	return flags
+	return append(flags, &cli.BoolFlag{Name: helpAllFlag, Hidden: true}) // The help's last line names it.
 }
 
 func settingFlag(k config.Key, category string) cli.Flag {
@@ -106,6 +109,10 @@ func settingFlag(k config.Key, category string) cli.Flag {
 }
 
 func start(c *cli.Context) error {
+	if c.Bool(helpAllFlag) {
+		stdout.Print(pageOf(c.Command.HelpName, c.Command).text())
+		return nil
+	}
 	given := map[string]string{}
 	for _, k := range config.Keys() {
 		if c.IsSet(k.Flag()) {
@@ -132,7 +139,7 @@ func start(c *cli.Context) error {
 func runNode(cfg *config.Config, fs disk.FS, printPorts bool) error {
 	logger, level := newLogger(cfg)
 	for _, name := range config.Unknown(os.Environ()) {
-		logger.Warn("ignoring an environment variable that is not a setting; see nodedb start --help", "variable", name)
+		logger.Warn("ignoring an environment variable that is not a setting; see nodedb start --help-all", "variable", name)
 	}
 	signal.Ignore(syscall.SIGPIPE) // who read the log has gone: no reason to end
 	ctx, cancel := interruptible()
@@ -248,7 +255,7 @@ func newLogger(cfg *config.Config) (*slog.Logger, *slog.LevelVar) {
 	_ = level.UnmarshalText([]byte(cfg.LogLevel)) // validated
 	o := &slog.HandlerOptions{Level: level}
 	if cfg.LogFormat == "json" {
-		return slog.New(slog.NewJSONHandler(os.Stderr, o)), level
+		return slog.New(slog.NewJSONHandler(stderr, o)), level
 	}
-	return slog.New(slog.NewTextHandler(os.Stderr, o)), level
+	return slog.New(slog.NewTextHandler(stderr, o)), level
 }

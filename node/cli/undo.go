@@ -68,13 +68,13 @@ func undoAction(c *cli.Context) error {
 		return usageWithHelp(c, "name a CHANGE, or a time with --from")
 	}
 	if strings.Contains(strings.Join(request.Changes, " "), "+") {
-		fmt.Fprint(os.Stderr, burstWarning)
+		stderr.Print(burstWarning)
 	}
 	request.DryRun = c.Bool("dry-run")
 	if !request.DryRun && !c.Bool("yes") {
 		preview, out := request, c.App.Writer
 		if preview.DryRun = true; c.Bool("json") {
-			out = os.Stderr
+			out = stderr
 		}
 		s, err := runUndo(c, &preview, out, false)
 		switch {
@@ -82,7 +82,7 @@ func undoAction(c *cli.Context) error {
 			return err
 		case s.Restored+s.Updated+s.Deleted == 0 && !c.Bool("json"):
 			return undoStatus(s)
-		case !confirmed(os.Stdin, os.Stderr):
+		case !confirmed(os.Stdin, stderr):
 			return cli.Exit("nothing was changed; pass --yes to undo without confirmation", exitFailed)
 		case request.From != "": // the period that was shown
 			request.From, request.To = s.From.Format(time.RFC3339Nano), s.To.Format(time.RFC3339Nano)
@@ -160,10 +160,10 @@ type undoReport struct {
 // showProgress rewrites a line on the terminal. nil takes it away.
 func (r *undoReport) showProgress(s *undo.UndoSummary) {
 	if r.inProgress {
-		fmt.Fprint(os.Stderr, "\r\x1b[K")
+		eraseProgress()
 	}
-	if r.inProgress = s != nil && terminal(os.Stderr); r.inProgress {
-		fmt.Fprintf(os.Stderr, "%d rows so far", s.Restored+s.Updated+s.Deleted+s.Skipped)
+	if r.inProgress = s != nil && terminal(stderr); r.inProgress {
+		stderr.Printf("%d rows so far", s.Restored+s.Updated+s.Deleted+s.Skipped)
 	}
 }
 

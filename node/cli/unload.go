@@ -8,13 +8,11 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
-	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/query/client/load"
@@ -90,7 +88,7 @@ func runUnload(ctx context.Context, c *cli.Context) error {
 	if o.Format, compression = formats.Named(args[0]); c.String("format") != "" {
 		o.Format = formats.Format(c.String("format"))
 	}
-	o.Progress = unloadProgress(os.Stderr)
+	o.Progress = unloadProgress()
 	var summary unload.Summary
 	err = toFile(ctx, args[0], func(out io.Writer) error {
 		packed, err := compressed(out, compression)
@@ -109,16 +107,16 @@ func runUnload(ctx context.Context, c *cli.Context) error {
 		return err
 	}
 	if summary.Note != "" {
-		fmt.Fprintln(os.Stderr, summary.Note)
+		stderr.Println(summary.Note)
 	}
 	if c.Bool("json") {
 		var out io.Writer = stdout
 		if isStdout(args[0]) {
-			out = os.Stderr
+			out = stderr
 		}
 		return json.NewEncoder(out).Encode(summary)
 	}
-	_, err = fmt.Fprintf(os.Stderr, "%d rows, %.1f s, %.0f rows/s\n", summary.Rows, summary.Seconds, float64(summary.Rows)/max(summary.Seconds, 1e-3))
+	_, err = fmt.Fprintf(stderr, "%d rows, %.1f s, %.0f rows/s\n", summary.Rows, summary.Seconds, float64(summary.Rows)/max(summary.Seconds, 1e-3))
 	return err
 }
 
@@ -149,15 +147,16 @@ func compressed(w io.Writer, compression string) (io.WriteCloser, error) {
 }
 
 // unloadProgress shows a line on a terminal.
-func unloadProgress(f *os.File) func(int64) {
-	if !isatty.IsTerminal(f.Fd()) {
+func unloadProgress() func(int64) {
+	if !terminal(stderr) {
 		return nil
 	}
 	told := time.Now()
 	return func(rows int64) {
 		if time.Since(told) > time.Second {
 			told = time.Now()
-			_, _ = fmt.Fprintf(f, "\r%d rows ", rows)
+			eraseProgress()
+			stderr.Printf("%d rows ", rows)
 		}
 	}
 }

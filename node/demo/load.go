@@ -59,9 +59,7 @@ func (d *demo) loadFile(ctx context.Context, s dataset) (load.Summary, error) {
 	if s.table == "flights" {
 		o.Derive = DeriveDay
 	}
-	if f, ok := d.Stderr.(*os.File); ok {
-		o.Progress = f
-	}
+	o.Progress = d.Stderr
 	return load.Run(ctx, o)
 }
 

@@ -8,6 +8,8 @@ import (
 	"io"
 	"slices"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // followEvery is how often a command looks how far a move is, and followPatience how long nobody may answer.
@@ -15,9 +17,6 @@ const (
 	followEvery    = 500 * time.Millisecond
 	followPatience = 30 * time.Second
 )
-
-// eraseLine clears the progress line of a terminal.
-const eraseLine = "\r\x1b[K"
 
 // FollowMove polls the status through ask until a member, named by its address or host id, has left the cluster or is
 // no longer leaving. s is the newest status. On a terminal one line shows the progress; otherwise a line is printed for
@@ -34,7 +33,7 @@ func FollowMove(ctx context.Context, s *Status, member string, w io.Writer, term
 	for {
 		if len(s.Losses) > 0 && !slices.Equal(s.Losses, told) {
 			if told = s.Losses; terminal {
-				_, _ = fmt.Fprint(w, eraseLine)
+				tty.Control(w, tty.EraseLine)
 			}
 			printLosses(w, told)
 		}
@@ -58,7 +57,7 @@ func FollowMove(ctx context.Context, s *Status, member string, w io.Writer, term
 			member, bar(copied, ranges), copied, ranges); ranges > 0 && line != said {
 			said = line
 			if terminal {
-				line = eraseLine + line
+				tty.Control(w, tty.EraseLine)
 			} else {
 				line += "\n"
 			}

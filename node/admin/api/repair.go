@@ -11,6 +11,8 @@ import (
 
 	"github.com/cheggaaa/pb/v3"
 	"github.com/jedib0t/go-pretty/v6/table"
+
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // RepairStatus is what `nodedb repair status --json` and /v1/repair print.
@@ -211,6 +213,9 @@ func FollowRepair(lines io.Reader, out io.Writer, bar bool) (*RepairProgress, er
 	var p RepairProgress
 	var shown *pb.ProgressBar
 	if bar {
+		if terminal := tty.Raw(out); terminal != nil {
+			out = terminal
+		}
 		shown = pb.New(0).SetWriter(out).SetTemplateString(`{{counters . }} ranges {{bar . }} {{percent . }} {{string . "found"}}`)
 		shown.Start()
 		defer shown.Finish()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/host/doctor"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // stallAfter is how long a move may make no progress before a command says what it is waiting for.
@@ -54,7 +55,7 @@ func (r *StallReporter) tell(subject, problem string) {
 	}
 	r.told[problem] = true
 	if r.Terminal {
-		_, _ = fmt.Fprint(r.Out, eraseLine)
+		tty.Control(r.Out, tty.EraseLine)
 	}
 	_, _ = fmt.Fprintln(r.Out, subject, problem)
 }

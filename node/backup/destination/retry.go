@@ -8,12 +8,13 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // Limits of requests to S3.
@@ -72,7 +73,7 @@ func (b *backoff) wait(ctx context.Context, via *stallGuard, err error) error {
 	}
 	pause := min(firstBackoff<<min(b.failures-1, 16), maxBackoff)
 	if pause == maxBackoff {
-		fmt.Fprintln(os.Stderr, "S3 keeps failing; retrying:", err)
+		_, _ = fmt.Fprintln(tty.Stderr, "S3 keeps failing; retrying:", err)
 	}
 	select {
 	case <-ctx.Done():

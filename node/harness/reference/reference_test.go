@@ -107,6 +107,7 @@ A command that uses another status says so in its section.
 | A flag in place of a value, as in ´--data --secure´ | An error. Write such a value as ´--data=--secure´. |
 | An empty value | A warning, or an error if the default could destroy data or stop the wrong node. |
 | ´--json false´ | The same as ´--json=false´. |
+| ´-h HOST´ | The same as ´--host HOST´ for ´shell´, ´status´, ´health´ and ´nodetool´, and otherwise an error. Alone, ´-h´ prints the help. |
 | A flag before a subcommand | It applies to the subcommand. |
 | A flag or an argument that has no effect | A warning or an error. |
 `)

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/nodedb/nodedb/vnodes/base/textfile"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // Account is a name and its password, and where the person's nodes are, and what makes a TLS connection, if a file says so.
@@ -60,7 +61,7 @@ func Find(o Options) (Account, error) {
 }
 
 // AskOn asks on a terminal, which shows nothing of what is typed.
-func AskOn(in, out *os.File) func(prompt string) (string, error) {
+func AskOn(in *os.File, out *tty.Writer) func(prompt string) (string, error) {
 	if !term.IsTerminal(int(in.Fd())) || !term.IsTerminal(int(out.Fd())) {
 		return nil
 	}

@@ -111,7 +111,7 @@ type Options struct {
 	Connect     wire.ClientOptions
 	Dial        func(ctx context.Context, addr string, o wire.ClientOptions) (Conn, error) // default wire.Dial
 	lent        bool                                                                       // Dial was given: the connections are somebody else's
-	Progress    *os.File                                                                   // gets a progress bar, if it is a terminal
+	Progress    io.Writer                                                                  // gets a progress bar, if it is a tty.Writer on a terminal
 	Now         func() time.Time                                                           // default time.Now; for write timestamps
 
 	account *budget.Account // of the request; nil: no limit

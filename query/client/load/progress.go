@@ -6,7 +6,8 @@ import (
 	"time"
 
 	"github.com/cheggaaa/pb/v3"
-	"github.com/mattn/go-isatty"
+
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // bar shows a load on a terminal; nil shows nothing.
@@ -20,8 +21,8 @@ const barPeriod = 200 * time.Millisecond
 
 // startBar shows the bytes of the input, where their number is known, with the rows acknowledged.
 func startBar(l *loader) *bar {
-	f := l.o.Progress
-	if f == nil || !isatty.IsTerminal(f.Fd()) {
+	f := tty.Raw(l.o.Progress)
+	if f == nil {
 		return nil
 	}
 	template := `{{string . "table"}} {{counters . }} {{string . "rows"}}`
@@ -29,7 +30,7 @@ func startBar(l *loader) *bar {
 		template = `{{string . "table"}} {{bar . }} {{percent . }} {{string . "rows"}} {{rtime . "%s left"}}`
 	}
 	b := &bar{bar: pb.New64(l.in.Size).SetTemplateString(template).SetWriter(f).SetRefreshRate(barPeriod).Set(pb.Bytes, true), stop: make(chan struct{})}
-	b.bar.Set("table", l.keyspace+"."+l.table).Set("rows", "")
+	b.bar.Set("table", tty.Escape(l.keyspace+"."+l.table)).Set("rows", "")
 	b.bar.Start()
 	b.owned.Go(func() {
 		tick := time.NewTicker(barPeriod)

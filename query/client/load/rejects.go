@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // rejects writes the rows that are not loaded, as they were, and beside them why: FILE.rejects begins with the input's header, so that it can be loaded
@@ -85,7 +86,7 @@ func (r *rejects) open() (err error) {
 	if r.mu.rows, err = os.Create(r.path); err != nil {
 		return err
 	}
-	r.mu.buffer = bufio.NewWriter(r.mu.rows)
+	r.mu.buffer = bufio.NewWriter(tty.NewWriter(r.mu.rows))
 	if r.header != "" {
 		if _, err := r.mu.buffer.WriteString(r.header + "\n"); err != nil {
 			return err

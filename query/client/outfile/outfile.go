@@ -15,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // maxLinks bounds a chain of symbolic links.
@@ -27,9 +29,9 @@ func Write(ctx context.Context, name string, write func(io.Writer) error) error 
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	for _, standard := range []*os.File{os.Stdout, os.Stderr} {
+	for _, standard := range []*tty.Writer{tty.Stdout, tty.Stderr} {
 		if Is(name, standard) { // Opening it again would truncate a file that the shell appends to.
-			return write(standard)
+			return cmp.Or(write(standard), standard.Flush())
 		}
 	}
 	if old != nil && !old.Mode().IsRegular() {
@@ -45,8 +47,8 @@ func Write(ctx context.Context, name string, write func(io.Writer) error) error 
 	return replace(path, old, write)
 }
 
-// Is reports whether a path leads to an open file, as /dev/stdout does to os.Stdout.
-func Is(name string, file *os.File) bool {
+// Is reports whether a path leads to an open file, as /dev/stdout does to tty.Stdout.
+func Is(name string, file *tty.Writer) bool {
 	named, err := os.Stat(name)
 	if err != nil {
 		return false
@@ -95,7 +97,8 @@ func stream(ctx context.Context, name string, write func(io.Writer) error) error
 		return err
 	}
 	defer context.AfterFunc(ctx, func() { _ = file.SetWriteDeadline(time.Now()) })() // Only pipes have deadlines.
-	if err := errors.Join(write(file), file.Close()); err != nil {
+	out := tty.NewWriter(file)
+	if err := errors.Join(write(out), out.Flush(), file.Close()); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	return nil

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/mattn/go-runewidth"
@@ -75,8 +74,6 @@ func (e *editor) completions(line []rune, cursor int) readline.Completions {
 	// readline matches against all that stands behind the last blank: (na in SELECT max(na.
 	before := text[strings.LastIndexAny(text, " \t\n")+1:]
 	before = before[:max(0, len(before)-len(typed))]
-	// readline draws a candidate by itself, and an escaped name would be another name.
-	candidates = slices.DeleteFunc(slices.Clone(candidates), func(c string) bool { return tty.Escape(c) != c })
 	values := make([]readline.Completion, len(candidates))
 	for i, c := range candidates {
 		values[i] = readline.Completion{Value: before + c, Display: c}

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // Categories are what events are sorted by: Cassandra's, and ADMIN for requests that only superusers may make over HTTP.
@@ -53,6 +54,7 @@ type Log struct {
 	mu struct {
 		sync.Mutex
 		file *os.File
+		out  *tty.Writer // It writes to file, which may be /dev/stdout.
 		told time.Time
 	}
 }
@@ -73,7 +75,7 @@ func Open(o Options) (*Log, error) {
 		return nil, fmt.Errorf("audit_log: %w", err)
 	}
 	l := &Log{o: o}
-	l.mu.file = f
+	l.mu.file, l.mu.out = f, tty.NewWriter(f)
 	return l, nil
 }
 
@@ -220,7 +222,7 @@ func (l *Log) add(e *Event, err error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _, err = l.mu.file.Write(append(line, '\n')); err != nil && time.Since(l.mu.told) > tellEvery {
+	if _, err = l.mu.out.Write(append(line, '\n')); err != nil && time.Since(l.mu.told) > tellEvery {
 		l.mu.told = time.Now()
 		l.o.Logger.Error("cannot write the audit log; requests continue to run but are not audited", "file", l.o.File, "why", err)
 	}
