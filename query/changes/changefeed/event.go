@@ -99,6 +99,7 @@ type encoder struct {
 
 	// Of the mutation that is being encoded.
 	change   changes.Change
+	emptied  row.StorageID // set during the events of a TRUNCATE: the storage that it ended
 	snapshot bool
 	part     uint32
 	skip     uint32 // events up to this part were delivered before
@@ -430,6 +431,19 @@ func (e *encoder) element(t *types.Type, c *row.Cell) {
 	}
 }
 
+// txID returns the id of the current event's statement. A TRUNCATE has the id under which the history has it, because
+// the change that reveals it differs between streams, and may be another statement.
+func (e *encoder) txID() row.ChangeID {
+	if e.emptied != 0 {
+		for _, h := range e.table.Log.History {
+			if h.Base == e.emptied && h.Until != 0 {
+				return row.ChangeID{Time: h.Until}
+			}
+		}
+	}
+	return e.change.ID
+}
+
 // finish ends the event in buf, and passes it on unless the consumer has had it.
 func (e *encoder) finish() {
 	c, part := &e.change, e.part
@@ -440,8 +454,9 @@ func (e *encoder) finish() {
 	e.number(`,"ts_ms":`, c.Time/1000)
 	e.number(`,"ts_us":`, c.Time)
 	if !e.snapshot {
-		e.buf = strconv.AppendInt(append(e.buf, `,"txId":"`...), c.ID.Time, 10)
-		e.buf = append(strconv.AppendUint(append(e.buf, '-'), uint64(c.ID.Node), 16), '"')
+		id := e.txID()
+		e.buf = strconv.AppendInt(append(e.buf, `,"txId":"`...), id.Time, 10)
+		e.buf = append(strconv.AppendUint(append(e.buf, '-'), uint64(id.Node), 16), '"')
 	}
 	e.buf = strconv.AppendBool(append(e.buf, `,"snapshot":`...), e.snapshot)
 	if !e.snapshot && c.Late() {

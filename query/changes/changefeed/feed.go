@@ -377,7 +377,9 @@ func (f *Feed) sendPage(ctx context.Context, page *changes.Page, sink Sink) erro
 			e.skip = f.from.Part + 1
 		}
 		if event.Truncates {
+			e.emptied = event.Former
 			e.truncation()
+			e.emptied = 0
 		}
 		if _, err := m.Decode(event.Mutation); !e.fail(err) {
 			e.part = 1

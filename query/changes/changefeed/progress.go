@@ -93,6 +93,13 @@ func (f *Feed) position(at changes.Cursor) []byte {
 	return append(at.AppendText(nil, changes.IdentityOf(f.table)), f.suffix()...)
 }
 
+// CursorOf reads the position of an event of a table, and reports whether the event had a whole row.
+func CursorOf(t *schema.Table, position string) (_ changes.Cursor, wholeRows bool, _ error) {
+	text, _, wholeRows := cutLayout(position)
+	cursor, err := changes.ParseCursor(text, changes.IdentityOf(t))
+	return cursor, wholeRows, err
+}
+
 // SameLog reports whether two positions, each of the log or within a snapshot, are of one change log.
 func SameLog(a, b string) bool {
 	logOf := func(position string) (changes.Identity, error) {

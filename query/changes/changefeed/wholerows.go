@@ -80,7 +80,9 @@ func (f *Feed) sendRowChanges(ctx context.Context, e *encoder, events []changes.
 				e.skip = f.from.Part + 1
 			}
 			if event.Truncates {
+				e.emptied = event.Former
 				e.fail(f.service.Truncated(ctx, f.table.Log, f.streams, event, visit))
+				e.emptied = 0
 			}
 			if e.err == nil {
 				e.fail(f.follower.Apply(ctx, &event.Change, visit))

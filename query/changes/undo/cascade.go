@@ -197,7 +197,7 @@ func (all *cascades) leftOut(ctx context.Context) (list []LeftOut, _ error) {
 func (all *cascades) search(ctx context.Context, c *cascade) error {
 	return all.root.Read(c.link.Child, func(t *Table) error {
 		request := &UndoRequest{From: timeText(c.since), DryRun: true}
-		r, err := t.begin(request, func(*UndoLine) error { return all.root.showProgress() })
+		r, err := t.begin(ctx, request, func(*UndoLine) error { return all.root.showProgress() })
 		if err != nil {
 			return err
 		}

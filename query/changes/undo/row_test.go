@@ -135,7 +135,7 @@ func TestANameSelectsItsChangeOrBurst(t *testing.T) {
 		{"100-a+5d", 103, 0xa, false, false},
 		{"100-a+5w", 103, 0xa, false, true},
 	} {
-		s, err := parseSelection(newTable(t), &UndoRequest{Changes: []string{c.name}}, 1000)
+		s, err := parseSelection(newTable(t), &UndoRequest{Changes: []string{c.name}}, 1000, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -86,7 +86,8 @@ func parsePeriod(fromText, toText string, now int64) (from, to int64, err error)
 	return from, to, err
 }
 
-func parseSelection(t *schema.Table, r *UndoRequest, now int64) (_ *selection, err error) {
+func parseSelection(t *schema.Table, r *UndoRequest, now int64,
+	changeAt func(position string) (row.ChangeID, error)) (_ *selection, err error) {
 	s := &selection{from: now, to: now, deletions: r.Deletions, clustered: len(t.Clustering) > 0, sql: dialect.StrictWrites.On(t)}
 	s.alone = map[row.ChangeID]bool{}
 	if (len(r.Changes) == 0) == (r.From == "") || r.From == "" && r.To != "" {
@@ -102,7 +103,7 @@ func parseSelection(t *schema.Table, r *UndoRequest, now int64) (_ *selection, e
 	for _, text := range r.Changes {
 		n := parseName(text)
 		if n == nil {
-			id, err := parsePosition(t, text)
+			id, err := changeAt(text)
 			if err != nil {
 				return nil, err
 			}
@@ -129,25 +130,6 @@ func parseName(text string) *name {
 		n.last, n.kind = at+long, parts[4][0]
 	}
 	return n
-}
-
-// parsePosition returns the change that an event's position belongs to.
-func parsePosition(t *schema.Table, text string) (row.ChangeID, error) {
-	cursor, err := changes.ParseCursor(text, changes.IdentityOf(t))
-	switch {
-	case errors.Is(err, changes.ErrNoPosition):
-		return row.ChangeID{}, invalid("%.100q is neither the name of a change, such as 1769853600000000-5e0f3a71, nor a position", text)
-	case err != nil:
-		return row.ChangeID{}, invalid("Cannot undo %s: %v", text, err)
-	case cursor.Part != 0 && cursor.Part != changes.WholeTruncation:
-		return row.ChangeID{Time: cursor.ID.Time, Node: cursor.ID.Node}, nil
-	}
-	for _, id := range slices.Backward(truncations(t)) { // the event of a TRUNCATE has the position of the change after it
-		if id.Time <= cursor.Time {
-			return id, nil
-		}
-	}
-	return row.ChangeID{}, invalid("The TRUNCATE at this position is not in the history of %s.%s", t.Keyspace, t.Name)
 }
 
 // truncations returns the ids that a walk gives to the truncations in a table's history.
@@ -204,9 +186,15 @@ func (s *selection) note(c *changes.Change, m *row.Mutation) error {
 
 func (s *selection) checkFound(t *schema.Table) error {
 	for _, n := range s.names {
-		if !n.found {
-			return invalid("The history of %s.%s has no change %s", t.Keyspace, t.Name, n.text)
+		if n.found {
+			continue
 		}
+		advice := ""
+		if ids := truncationsUpTo(t, n.first.Time); len(ids) > 0 { // up to 0.8.0, a TRUNCATE had its marker's id as txId
+			last := ids[len(ids)-1]
+			advice = ". If you mean the TRUNCATE at " + timeText(last.Time) + ", name it as " + changes.NameOf(last)
+		}
+		return invalid("The history of %s.%s has no change %s%s", t.Keyspace, t.Name, n.text, advice)
 	}
 	return nil
 }
@@ -257,7 +245,7 @@ func (r *run) targets(ctx context.Context) ([]storage.ReadSpec, error) {
 		if c == nil {
 			return r.showProgress()
 		}
-		if !s.has(c.Position, 0) {
+		if isMarker(m) || !s.has(c.Position, 0) {
 			return nil
 		}
 		if hasBurst { // all its changes have to be seen, however many they are

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -109,7 +110,7 @@ type run struct {
 
 // Undo reverses changes, and reports each row after it is written.
 func (t *Table) Undo(ctx context.Context, request *UndoRequest, emit func(*UndoLine) error) error {
-	r, err := t.begin(request, emit)
+	r, err := t.begin(ctx, request, emit)
 	if err != nil {
 		return err
 	}
@@ -127,7 +128,7 @@ func (t *Table) Undo(ctx context.Context, request *UndoRequest, emit func(*UndoL
 }
 
 // begin checks a request.
-func (t *Table) begin(request *UndoRequest, emit func(*UndoLine) error) (_ *run, err error) {
+func (t *Table) begin(ctx context.Context, request *UndoRequest, emit func(*UndoLine) error) (_ *run, err error) {
 	r := &run{Table: t, stamp: t.Executor.Cluster().Timestamp(), emit: emit, told: time.Now()}
 	if r.access, err = t.Allow(); err != nil {
 		return nil, err
@@ -141,7 +142,8 @@ func (t *Table) begin(request *UndoRequest, emit func(*UndoLine) error) (_ *run,
 		return nil, invalid("Table %s.%s keeps no history, so its changes cannot be undone: restore the rows from a backup. %s",
 			r.access.Table.Keyspace, r.access.Table.Name, r.access.Table.HistoryAdvice())
 	}
-	if r.selected, err = parseSelection(r.access.Table, request, r.stamp); err != nil {
+	changeAt := func(position string) (row.ChangeID, error) { return r.changeAt(ctx, position) }
+	if r.selected, err = parseSelection(r.access.Table, request, r.stamp, changeAt); err != nil {
 		return nil, exec.ClientError(err)
 	}
 	r.selected.trace = r.trace
