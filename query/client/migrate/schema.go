@@ -223,7 +223,9 @@ func (m *migration) replication(ctx context.Context, k *keyspace) (text, note st
 		}
 	}
 	made := map[string]string{"class": "NetworkTopologyStrategy"}
+	largest := 0
 	for dc, count := range nodes {
+		largest = max(largest, count)
 		copies, ok := named[dc]
 		if !ok {
 			copies = most // SimpleStrategy, or a datacenter of another name
@@ -239,6 +241,9 @@ func (m *migration) replication(ctx context.Context, k *keyspace) (text, note st
 		}
 	}
 	switch {
+	case note == "" && most == 1 && len(nodes) == 1 && largest > 1:
+		return literal(made), "the replication factor is 1, as in the source, so a row is unavailable while its node is " +
+			"down. For more replicas, run: ALTER KEYSPACE " + types.QuoteName(k.name) + " WITH auto_replication = true", nil
 	case note == "":
 		return literal(made), "", nil
 	case usual:
