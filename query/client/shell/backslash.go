@@ -66,7 +66,7 @@ func (s *shell) backslashes() []backslash {
 var backslashAliases = map[string]string{
 	`\connect`: `\c`, `\list`: `\l`, `\quit`: `\q`, `\help`: `\h`, `\dg`: `\du`, `\dm`: `\dv`, `\G`: `\gx`,
 	`\d+`: `\d`, `\dt+`: `\dt`, `\dv+`: `\dv`, `\di+`: `\di`, `\ds+`: `\ds`, `\dn+`: `\dn`, `\du+`: `\du`, `\l+`: `\l`,
-	`\include`: `\i`, `\include_relative`: `\ir`, `\out`: `\o`, `\edit`: `\e`,
+	`\include`: `\i`, `\include_relative`: `\ir`, `\out`: `\o`, `\edit`: `\e`, `\df+`: `\df`,
 }
 
 // errUsage stands for the usage line of the backslash command that returns it.
@@ -76,6 +76,12 @@ var errUsage = errors.New("usage")
 func (s *shell) backslashCommand(ctx context.Context, line string) error {
 	words := strings.Fields(line)
 	name := cmp.Or(backslashAliases[words[0]], words[0])
+	if s.input.restrictKey != "" || name == `\restrict` || name == `\unrestrict` {
+		return s.input.restrict(words)
+	}
+	if name == `\g` && len(words) > 1 {
+		return errors.New(`\g accepts no argument: for a file, run \o FILE, then \g, then \o`)
+	}
 	if words[0] == `\G` && !s.input.buffer.unsent { // MySQL's users don't expect a second run
 		return errors.New(`\G ends a statement in place of the semicolon: \gx runs the last statement again`)
 	}

@@ -40,38 +40,6 @@ func (s *shell) connectionInfo(ctx context.Context, _ string) error {
 		s.clusterName(), s.conn.Addr(), cmp.Or(s.o.User, "anonymous"))
 }
 
-// noteIfDatabase follows a USE among the keyspaces, which MySQL's users expect to enter a database.
-func (s *shell) noteIfDatabase(ctx context.Context, keyspace string) {
-	if s.interactive && s.server.isNodedb && keyspace != dbname.Default &&
-		slices.Contains(s.words.databaseNames(ctx), keyspace) {
-		s.explainToUser(fmt.Sprintf(`Note: %s is a database, but USE has selected it as a keyspace. \c %[1]s enters it, `+
-			`so that statements behave as in PostgreSQL.`, keyspace))
-	}
-}
-
-const usableQuery = `SELECT EXISTS (SELECT 1 FROM pg_catalog.pg_namespace WHERE nspname = %[1]s),
-	EXISTS (SELECT 1 FROM pg_catalog.pg_database WHERE datname = %[1]s)`
-
-// useInDatabase is USE inside a database. It selects a schema, or else enters a database.
-func (s *shell) useInDatabase(ctx context.Context, statement, name string) error {
-	res, err := s.askSession(ctx, fmt.Sprintf(usableQuery, types.QuoteString(name)), s.params())
-	if err != nil {
-		return err
-	}
-	found := res.Next()
-	switch owner, _ := dbname.Split(name); {
-	case found && string(res.Row()[0]) == "t":
-		return s.statement(ctx, "SET search_path = "+types.QuoteString(name))
-	case owner == s.database || dbname.IsShared(name): // the name of a schema's keyspace
-		return s.statement(ctx, statement)
-	case found && string(res.Row()[1]) == "t":
-		return s.connectCommand(ctx, quote(name))
-	}
-	s.quit = !s.interactive // the rest is meant for other tables
-	return fmt.Errorf(`%q is neither a schema of database %q nor a database: \dn and \l list them. `+
-		`For a keyspace, first run \c nodedb`, name, s.database)
-}
-
 // enter replaces the SQL session by one in a database, with an optional schema as its search path. The default database
 // has the keyspaces. After an error, the shell is where it was.
 func (s *shell) enter(ctx context.Context, database, schema string) error {
@@ -93,6 +61,7 @@ func (s *shell) enter(ctx context.Context, database, schema string) error {
 		s.language, s.keyspace = languageSQL, s.sql.keyspace
 	}
 	oldSQL.close()
+	s.leftByUse = false
 	s.keyspaceIsNew, s.words.names, s.words.columnsOfDatabase = true, nil, nil
 	if s.database != "" {
 		s.words.columnsOfDatabase = s.columnsOfDatabase

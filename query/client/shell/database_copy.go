@@ -1,6 +1,7 @@
 package shell
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/textfile"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // maxCopyBytes bounds the data of COPY FROM inside a database. It travels in one request, which a node accepts up to
@@ -20,11 +22,11 @@ const maxCopyBytes = 15 << 20
 // scriptStatement runs a statement that a splitter has just cut off. Rows may follow a COPY, as in pg_dump's scripts.
 func (s *shell) scriptStatement(ctx context.Context, sp *splitter, text string) error {
 	switch first := syntax.Words(text, 3); {
-	case s.database == "" || len(first) == 0:
-	case first[0] == "copy":
+	case len(first) == 0:
+	case first[0] == "copy" && s.database != "":
 		return s.copyInDatabase(ctx, text, sp)
 	case first[0] == "use" && len(first) == 2:
-		return s.useInDatabase(ctx, text, first[1])
+		return s.use(ctx, sp, text, first[1])
 	}
 	return s.statement(ctx, text)
 }
@@ -85,6 +87,8 @@ func (s *shell) copyData(file string, script *splitter) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(s.o.Stdin, maxCopyBytes+1))
 }
 
+var binaryCopySignature = []byte("PGCOPY\n\xff")
+
 // runCopy sends a COPY, and writes the data that it returns.
 func (s *shell) runCopy(ctx context.Context, text string, values [][]byte, out io.Writer) error {
 	p := &wire.Params{Consistency: uint16(s.level), Values: values}
@@ -94,6 +98,9 @@ func (s *shell) runCopy(ctx context.Context, text string, values [][]byte, out i
 	}
 	for page, err := range s.pager(ctx).Pages(nil, s.pagesFrom(ctx, text, p, res)) {
 		for err == nil && page.Next() {
+			if bytes.HasPrefix(page.Row()[0], binaryCopySignature) && tty.CheckBinary(out) != nil {
+				return tty.ErrBinary
+			}
 			_, err = out.Write(page.Row()[0])
 		}
 		if err != nil {

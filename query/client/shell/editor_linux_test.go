@@ -388,7 +388,7 @@ func TestBottom(t *testing.T) {
 	}
 	want := []string{
 		"nodedb> HELP USE", "USE: set the keyspace for table names that have none", "    USE name;", "Example:", "    USE shop;",
-		"Inside a database, USE selects a schema, or else enters another database.",
+		"Inside a database, USE selects a schema, another database or a keyspace.",
 		"nodedb> SELECT", "│     1,", "    ... 2;", "nodedb> SELECT 1;", "    ... SELECT 2;", "nodedb> SELECT 3;",
 	}
 	want = append(slices.Repeat(want, times), "nodedb> EXIT")

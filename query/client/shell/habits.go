@@ -25,6 +25,8 @@ const (
 	runningQuery   = "SELECT * FROM system_views.sql_queries"
 )
 
+var showTablesFrom = phrase(`show (?:full )?tables (?:from|in) NAME`)
+
 // synonyms have a command for the keyspaces and one for a database. "" means that the phrase is no synonym there.
 var synonyms = []struct {
 	phrase              *regexp.Regexp
@@ -32,7 +34,9 @@ var synonyms = []struct {
 }{
 	{phrase(`show (?:full )?tables`), `\dt`, `\dt`},
 	{phrase(`show all tables`), `\dt *`, `\dt`},
-	{phrase(`show (?:full )?tables (?:from|in) NAME`), `\dt $1`, `\dt $1.*`},
+	{showTablesFrom, `\dt $1`, ""},
+	{phrase(`show table status`), `\dt`, `\dt`},
+	{phrase(`show table NAME`), `\d $1`, `\d $1`},
 	{phrase(`show views`), `\dv`, `\dv`},
 	{phrase(`show databases`), databasesQuery, `\l`},
 	{phrase(`show (?:keyspaces|schemas)`), keyspacesQuery, `\dn`},
@@ -75,6 +79,7 @@ var foreignCommands = byEachName(map[string]string{
 	`.databases`:                   `use SHOW DATABASES`,
 	`.schema .indexes .indices`:    `use \d NAME`,
 	`\di \ds`:                      `it requires a database; for a keyspace's table, use \d NAME`,
+	`\dS \dtS`:                     `outside a database, use DESCRIBE TABLES or \dt system`,
 	`\sv`:                          `use SELECT pg_get_viewdef('NAME');`,
 	`\df \sf`:                      `outside a database, use DESCRIBE FUNCTIONS or DESCRIBE FUNCTION NAME`,
 	`\dT`:                          `use DESCRIBE TYPES, or in a database SELECT typname FROM pg_type`,
@@ -133,6 +138,9 @@ func unknownCommand(line string) error {
 	if name[0] != '\\' {
 		advice, ok = foreignCommands[strings.ToLower(name)]
 	}
+	if strings.HasPrefix(line, `\pset pager`) {
+		advice = foreignCommands["pager"]
+	}
 	if !ok {
 		advice = `\? lists the commands`
 	}
@@ -159,6 +167,18 @@ var statementHints = []struct {
 	{phrase(`(replace|insert (ignore|or)) .*|insert .* on duplicate key .*`), `use INSERT … ON CONFLICT`},
 	{phrase(`from \w.*`), `begin with SELECT * FROM`},
 	{phrase(`summarize .*`), `use SELECT count(*), min(COLUMN), max(COLUMN) FROM TABLE;`},
+	{phrase(`.*\\ gexec\b.*`), foreignCommands[`\gexec`]},
+	{phrase(`.*\\.*`), `end the statement with a semicolon before a backslash command; Ctrl-C discards the input`},
+	{phrase(`show (full )?(columns|fields) .*|explain NAME`), `use \d NAME`},
+	{phrase(`desc(ribe)? columnfamilies`), `use DESCRIBE TABLES`},
+	{phrase(`show replicas.*`), `run nodedb getendpoints KEYSPACE TABLE KEY`},
+	{phrase(`create table .*int(eger)? unsigned\b.*`), `integers are signed: use bigint or numeric`},
+	{phrase(`create or replace table .*`), `use DROP TABLE IF EXISTS, and then CREATE TABLE`},
+	{phrase(`rename table .*`), `in a database, use ALTER TABLE NAME RENAME TO NEW_NAME`},
+	{phrase(`select .*(\* exclude|(group|order) by all)\b.*`), `list the columns by name`},
+	{phrase(`.*from range \(.*`), `use generate_series(FIRST, LAST)`},
+	{phrase(`export database .*`), foreignCommands[".dump"]},
+	{phrase(`copy .* format parquet\b.*`), `nodedb load and nodedb unload read and write Parquet`},
 	{phrase(`attach .*`), `use CREATE DATABASE NAME; and \c NAME`},
 	{phrase(`load data .*|(.*\* )?from ''.*|.*from read_(csv|json|parquet).*`),
 		importAdvice},

@@ -17,11 +17,12 @@ import (
 // interpreter runs scripts and typed input in a shell. It has the state of the input: the variables, the files that are
 // being read, and the last statement.
 type interpreter struct {
-	shell     *shell
-	variables variables
-	buffer    queryBuffer
-	file      string   // the name of the running script, or ""
-	included  []string // the absolute paths of the files that SOURCE and \i are reading, the innermost last
+	shell       *shell
+	variables   variables
+	buffer      queryBuffer
+	file        string   // the name of the running script, or ""
+	included    []string // the absolute paths of the files that SOURCE and \i are reading, the innermost last
+	restrictKey string   // see restrict
 }
 
 var (
@@ -32,7 +33,7 @@ var (
 // batch runs a script. It reports each error with its place, and continues, as cqlsh does. With ON_ERROR_STOP it returns
 // errStopped after the first error.
 func (in *interpreter) batch(ctx context.Context, name, script string) error {
-	defer func(outer string) { in.file = outer }(in.file)
+	defer func(file, key string) { in.file, in.restrictKey = file, key }(in.file, in.restrictKey)
 	in.file = name
 	s, sp := in.shell, newSplitter(strings.TrimPrefix(script, "\ufeff"))
 	for !s.quit && ctx.Err() == nil {
@@ -129,11 +130,32 @@ func (in *interpreter) execute(ctx context.Context, script *splitter, text strin
 // orSynonym makes a command accept its synonyms.
 func (in *interpreter) orSynonym(run func(context.Context, string) error) func(context.Context, string) error {
 	return func(ctx context.Context, line string) error {
+		if m := showTablesFrom.FindStringSubmatch(line); m != nil && in.shell.database != "" {
+			return in.showTablesFrom(ctx, m[1])
+		}
 		if meant := synonymOf(line, in.shell.database != ""); meant != "" {
 			return in.executeIndirectly(ctx, meant)
 		}
 		return run(ctx, line)
 	}
+}
+
+// showTablesFrom is SHOW TABLES FROM inside a database, which MySQL's users also give the name of that database.
+func (in *interpreter) showTablesFrom(ctx context.Context, written string) error {
+	name := unquoted(written)
+	if name == written {
+		name = strings.ToLower(name)
+	}
+	switch isSchema, _, err := in.shell.findNamespace(ctx, name); {
+	case err != nil:
+		return err
+	case isSchema:
+		return in.executeIndirectly(ctx, `\dt `+written+".*")
+	case name == in.shell.database:
+		return in.executeIndirectly(ctx, `\dt`)
+	}
+	return fmt.Errorf("database %q has no schema %q: for a keyspace or another database, run USE %s; SHOW TABLES",
+		in.shell.database, name, written)
 }
 
 // indirectError is the error of a statement that a command has run. A place that it names is not in the command's text.
@@ -168,6 +190,22 @@ func (in *interpreter) backslashes() []backslash {
 		})},
 		{`\echo`, "[TEXT]", "print a line on standard output", with(0, anyNumber, in.echo)},
 	}
+}
+
+// restrict runs \restrict KEY and \unrestrict KEY, and refuses all other backslash commands between them. pg_dump
+// writes them around a dump, so that no stored text can run as a command.
+func (in *interpreter) restrict(words []string) error {
+	switch {
+	case len(words) == 2 && words[0] == `\unrestrict` && words[1] == in.restrictKey:
+		in.restrictKey = ""
+	case in.restrictKey != "":
+		return errors.New(`backslash commands are restricted until \unrestrict with the key of \restrict`)
+	case len(words) == 2 && words[0] == `\restrict`:
+		in.restrictKey = words[1]
+	default:
+		return errors.New(`usage: \restrict KEY, and later \unrestrict KEY`)
+	}
+	return nil
 }
 
 const anyNumber = -1

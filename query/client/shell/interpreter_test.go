@@ -63,6 +63,11 @@ func TestScriptCommands(t *testing.T) {
 		{"\\echo it's\nA", "A", "", "not closed"},
 		{"A -- \\g\n\\g\nB;\n\\g", "A B B", "", ""},
 		{`A;\G`, "A", "", "in place of the semicolon"},
+		{`\set a 1 \set b '2 \\' \echo :a \echo :b \\ A`, "A", "1\n2 \\\n", ""},
+		{`ONE \gset \echo :k`, "ONE", "1\n", ""},
+		{`\set ON_ERROR_STOP t; BAD; A`, "BAD", "", "stopped"},
+		{"\\restrict k\nA;\n\\unrestrict k\n\\echo a", "A", "a\n", ""},
+		{"\\restrict k\n\\unrestrict j\n\\echo a", "", "", "restricted"},
 		{`\g`, "", "", "no statement"},
 		{`\set q '\\g'; :q;`, "", "", "cannot run itself"},
 		{`A \watch 0 c=3`, "A A A", "", ""},
@@ -111,6 +116,20 @@ func TestOutputFileGetsOnlyResultsWithoutPauses(t *testing.T) {
 	}
 }
 
+func TestOutputToTheFileOfStdoutDoesNotTruncateIt(t *testing.T) {
+	inFolder(t, map[string]string{"log": "old\n"})
+	log, err := os.OpenFile("log", os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func(old *os.File) { os.Stdout, _ = old, log.Close() }(os.Stdout)
+	os.Stdout = log
+	_, stdout, _ := run(t, scriptFake(t), Options{Execute: `\o log; ONE`, Format: "csv"})
+	if got, err := os.ReadFile("log"); string(got) != "old\n" || stdout != "k,v\r\n1,\r\n" {
+		t.Errorf("stdout has %q, and the file %q: %v", stdout, got, err)
+	}
+}
+
 func TestWatchRunsUntilItIsCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, f := newShell(Options{}), scriptFake(t)
@@ -147,6 +166,7 @@ func TestSubstitution(t *testing.T) {
 		`{:'n': :n, 'a': f(:n)} LIMIT :n`:    `{'-1': -1, 'a': f(-1)} LIMIT -1`,
 		`[:n, CASE WHEN :n THEN a[1: :n]]`:   `[-1, CASE WHEN -1 THEN a[1: -1]]`,
 		`1-:n, E:'n', :'n'::int, t_:int`:     `1- -1, E '-1', '-1'::int, t_x`,
+		`(v = 'a' :int)`:                     `(v = 'a' x)`,
 		`:unset, :'unset', :N, :nn, : 'n'`:   "",
 		`1::int, f(a:=n), a[1:n], a[i :n]`:   "",
 		`{'a':'s', 1 :'s', b:n, "c":"s"}`:    "",

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/client/outfile"
 	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
@@ -14,7 +15,7 @@ import (
 type redirection struct {
 	shell  *shell
 	stdout *output
-	file   *os.File // nil: results go to stdout
+	file   *os.File // nil: results go to stdout or stderr
 }
 
 // command is \o [FILE].
@@ -30,6 +31,13 @@ func (r *redirection) open(name string) (err error) {
 	if strings.HasPrefix(name, "|") {
 		return errors.New(`\o writes only to files: for a pipe, run nodedb shell -e STATEMENTS | COMMAND`)
 	}
+	switch { // Opening one of these again would truncate a file that it is redirected to.
+	case outfile.Is(name, tty.Stdout):
+		return nil
+	case outfile.Is(name, tty.Stderr):
+		r.shell.out = newOutput(r.shell.o.Stderr, false)
+		return nil
+	}
 	if r.file, err = os.Create(name); err == nil {
 		r.shell.out = newOutput(tty.NewWriter(r.file), false)
 	}
@@ -37,10 +45,13 @@ func (r *redirection) open(name string) (err error) {
 }
 
 func (r *redirection) close() error {
-	if r.file == nil {
+	if r.shell.out == r.stdout {
 		return nil
 	}
-	err := cmp.Or(r.shell.out.Flush(), r.file.Close())
+	err := r.shell.out.Flush()
+	if r.file != nil {
+		err = cmp.Or(err, r.file.Close())
+	}
 	r.shell.out, r.file = r.stdout, nil
 	return err
 }
@@ -55,4 +66,4 @@ func (r *redirection) bypass(run func(context.Context, string) error) func(conte
 }
 
 // onScreen reports whether a user reads the results as they come.
-func (r *redirection) onScreen() bool { return r.shell.interactive && r.file == nil }
+func (r *redirection) onScreen() bool { return r.shell.interactive && r.shell.out == r.stdout }

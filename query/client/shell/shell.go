@@ -149,6 +149,8 @@ type shell struct {
 	input    interpreter
 	redirect redirection
 
+	leftByUse bool // USE has left a database for a keyspace, so USE also enters databases again
+
 	failed bool // a statement failed
 	quit   bool // EXIT was said
 

@@ -38,6 +38,9 @@ func (s *splitter) moveTo(offset int) {
 // Word returns the first word of the next statement or command, as written. It returns "" at the end.
 func (s *splitter) Word() string {
 	s.moveTo(syntax.StatementStart(s.script, s.at.Offset))
+	for strings.HasPrefix(s.script[s.at.Offset:], `\\`) { // psql's separator between a command and a statement
+		s.moveTo(syntax.StatementStart(s.script, s.at.Offset+2))
+	}
 	rest := s.script[s.at.Offset:]
 	return cmp.Or(cql.NewSplitter(rest).Word(), rest)
 }
@@ -72,14 +75,15 @@ func hasPlainArguments(word string) bool {
 	return slices.Contains(plainCommands, cmp.Or(backslashAliases[word], word)) || isForeignCommand(word)
 }
 
-var quotesOrEnd = regexp.MustCompile(quotedArgument + `|;|\s--(?:\s|$)`)
+var quotesOrEnd = regexp.MustCompile(quotedArgument + `|;|\s--(?:\s|$)|\s\\`)
 
 // plainLine returns such a command, which a text begins with. It ends at a semicolon or a comment, unless its argument
-// is free text, which must not run as statements.
+// is free text, which must not run as statements. As in psql, it also ends at the next backslash command.
 func plainLine(word, text string) string {
 	line, _, _ := strings.Cut(text, "\n")
 	for _, m := range quotesOrEnd.FindAllStringIndex(line, -1) {
-		if first := line[m[0]]; first != '\'' && first != '"' && word != `\echo` && word != `\!` {
+		isQuoted, isCommand := line[m[0]] == '\'' || line[m[0]] == '"', line[m[1]-1] == '\\'
+		if !isQuoted && word != `\!` && (word != `\echo` || isCommand) {
 			return strings.TrimSpace(line[:m[0]])
 		}
 	}

@@ -7,7 +7,8 @@ var schemaTopics = []topic{
 	{"CREATE KEYSPACE", "create a namespace for tables",
 		`CREATE KEYSPACE [IF NOT EXISTS] name [WITH replication = {'class': …}];`,
 		`CREATE KEYSPACE shop;`,
-		"The keyspace has auto_replication: each row is stored on up to three nodes of each datacenter, and the " +
+		"This is short for CREATE KEYSPACE shop WITH auto_replication = true;\n" +
+			"Each row is stored on up to three nodes of each datacenter, and the " +
 			"replication factor rises as nodes join. For fixed factors, write WITH replication = " +
 			"{'class': 'NetworkTopologyStrategy', 'dc1': 3, 'dc2': 2}. For tables that behave as in PostgreSQL, " +
 			"use CREATE DATABASE."},
@@ -19,7 +20,10 @@ ALTER KEYSPACE [IF EXISTS] name WITH replication = {…};`,
 	{"DROP KEYSPACE", "delete a keyspace with all its tables and rows",
 		`DROP KEYSPACE [IF EXISTS] name;`, `DROP KEYSPACE IF EXISTS shop;`, ""},
 	{"USE", "set the keyspace for table names that have none", `USE name;`, `USE shop;`,
-		"Inside a database, USE selects a schema, or else enters another database."},
+		"Inside a database, USE selects a schema, another database or a keyspace."},
+	{"CREATE DATABASE", "create a database, whose tables behave as in PostgreSQL",
+		`CREATE DATABASE name;`, `CREATE DATABASE crm;`,
+		`\c crm enters the database, and \c nodedb returns to the keyspaces. Its replication is automatic.`},
 	{"CREATE TABLE", "create a table",
 		`CREATE TABLE [IF NOT EXISTS] [keyspace.]name (
   column type [STATIC] [PRIMARY KEY], …

@@ -30,6 +30,7 @@ var (
 	reference    = regexp.MustCompile(`^` + referencePattern + `$`)
 	switchValues = map[string]bool{
 		"": true, "on": true, "true": true, "yes": true, "1": true, "off": false, "false": false, "no": false, "0": false,
+		"t": true, "y": true, "f": false, "n": false,
 	}
 )
 
@@ -137,7 +138,7 @@ func references(statement string) iter.Seq2[int, string] {
 			case token == ")" || token == "]" || token == "}":
 				brackets = brackets[:max(1, len(brackets)-1)]
 			case token[0] != ':':
-			case strings.HasSuffix(previous, "'") && len(brackets) > 1: // as in json_object('a':'b')
+			case strings.HasSuffix(statement[:at], "'") && len(brackets) > 1: // as in json_object('a':'b')
 			case brackets[len(brackets)-1] != "(" && endsOperand(previous):
 			case token == ":":
 				colon = at

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"unicode"
 	"unicode/utf8"
 )
@@ -39,6 +40,11 @@ func appendEscaped(dst, text []byte, more bool) (escaped, rest []byte) {
 	return dst, nil
 }
 
+var hasEscaped atomic.Bool
+
+// HasEscaped reports whether this process has replaced a character in its output to a terminal.
+func HasEscaped() bool { return hasEscaped.Load() }
+
 // escaper applies Escape to a stream. The result doesn't depend on how the stream is divided into writes.
 type escaper struct {
 	to io.Writer
@@ -56,6 +62,9 @@ func (e *escaper) Write(p []byte) (int, error) {
 	}
 	escaped, rest := appendEscaped(make([]byte, 0, len(text)), text, true)
 	e.held = string(rest)
+	if len(escaped)+len(rest) != len(text) {
+		hasEscaped.Store(true)
+	}
 	if _, err := e.to.Write(escaped); err != nil {
 		return 0, err
 	}

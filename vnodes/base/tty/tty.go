@@ -9,6 +9,7 @@ package tty
 import (
 	"bufio"
 	"cmp"
+	"errors"
 	"io"
 	"os"
 	"sync"
@@ -78,6 +79,20 @@ func isTerminal(file *os.File) (is bool) {
 func escaperOf(w io.Writer) *escaper {
 	if own, ok := w.(interface{ currentEscaper() *escaper }); ok {
 		return own.currentEscaper()
+	}
+	return nil
+}
+
+// ErrBinary is the result of CheckBinary for a terminal.
+var ErrBinary = errors.New("a terminal would corrupt this binary format: " + Advice)
+
+// Advice says how to get output without escapes.
+const Advice = "write to a file or a pipe, and run ssh or docker without -t"
+
+// CheckBinary returns ErrBinary if w leads to a terminal.
+func CheckBinary(w io.Writer) error {
+	if escaperOf(w) != nil {
+		return ErrBinary
 	}
 	return nil
 }
