@@ -25,6 +25,7 @@ type commandLine struct {
 	unknown   []string    // --help, -h=HOST, and the flags that the library will refuse
 	arguments []string
 	warnings  []string
+	afterHelp string    // a warning that follows the help
 	warned    *sync.Map // Its keys are the warnings of the running command.
 }
 
@@ -53,6 +54,9 @@ func (l *commandLine) run(app *cli.App, words []string) error {
 	err := cmp.Or(l.read(words), l.resolveShortHost())
 	if err := cmp.Or(l.explainShellHabits(err), l.checkArguments()); err != nil {
 		return usage("%v; see %s --help", err, strings.TrimSpace(app.Name+" "+l.command()))
+	}
+	if l.afterHelp != "" {
+		defer printWarning(l.afterHelp)
 	}
 	if l.nodetool && len(l.path) == 0 { // without a verb, only the help or a suggestion is left to print
 		if len(l.flags) > 0 && len(l.arguments)+len(l.unknown) == 0 { // as after -h $UNSET drain
@@ -194,23 +198,35 @@ func (l *commandLine) resolveShortHost() error {
 			continue
 		}
 		switch host := m[1] + m[2]; {
-		case slices.Contains(l.unknown, "--help"):
+		case slices.Contains(l.unknown, "--help"), host == "true", host == "help":
+			others = append(others, "--help")
 		case slices.Contains(acceptShortHost, l.command()):
 			l.flags = append(l.flags, givenFlag{l.lookup("--host"), host})
-		case l.lookup("--host") != nil:
-			return fmt.Errorf("-h is short for --help here; to select a node, write --host %s", host)
-		case l.lookup("--listen") != nil:
-			return fmt.Errorf("-h is short for --help here; to listen on an address, write --listen %s", host)
-		case len(l.path) == 0:
-			return fmt.Errorf("a command is missing, as in \"nodedb shell -h %s\"", host)
-		case len(subcommandsOf(l.cmd)) > 0:
-			return fmt.Errorf("-h is short for --help here, and %s requires a command", l.command())
-		default:
-			return fmt.Errorf("-h is short for --help here, and %s has no --host", l.command())
+		case plainAddress.MatchString(host):
+			return errors.New(l.shortHostAdvice(host))
+		default: // The word may be an argument, as in load -h FILE.
+			others, l.afterHelp = append(others, "--help"), l.shortHostAdvice("HOST")
 		}
 	}
 	l.unknown = others
 	return nil
+}
+
+// plainAddress matches the words that can only be the address of a node.
+var plainAddress = regexp.MustCompile(`^(localhost|\d+(\.\d+){3}|[^/]*:\d+)$`)
+
+func (l *commandLine) shortHostAdvice(host string) string {
+	switch {
+	case l.lookup("--host") != nil:
+		return "-h is short for --help here; to select a node, write --host " + host
+	case l.lookup("--listen") != nil:
+		return "-h is short for --help here; to listen on an address, write --listen " + host
+	case len(l.path) == 0:
+		return fmt.Sprintf("a command is missing, as in \"nodedb shell -h %s\"", host)
+	case len(subcommandsOf(l.cmd)) > 0:
+		return fmt.Sprintf("-h is short for --help here, and %s requires a command", l.command())
+	}
+	return fmt.Sprintf("-h is short for --help here, and %s has no --host", l.command())
 }
 
 // longFlag matches what is meant as a flag even if it is mistyped, and the -- that ends the flags.

@@ -171,10 +171,10 @@ func TestCommandLines(t *testing.T) {
 		{"-h h status k.t", "host", "h [k.t]", ""},
 		{"shell -h10.0.0.1 -e x", "host", "10.0.0.1 []", ""},
 		{"shell -p -h x", "password", "-h [x]", ""},
-		{"decommission -h h", "", "", "write --host h"},
-		{"ring -h h show", "", "", "write --host h"},
-		{"start -h h", "", "", "write --listen h"},
-		{"-h a", "", "", "nodedb shell -h a"},
+		{"decommission -h h:1", "", "", "write --host h:1"},
+		{"ring -h h:1 show", "", "", "write --host h"},
+		{"start -h ::1", "", "", "write --listen ::1"},
+		{"-h localhost", "", "", "nodedb shell -h localhost"},
 		{"cert ca d", "dir", "certs [d]", `ignoring the unexpected argument "d"`},
 		{"recover --host h --yes false", "yes", "false []", ""},
 		{"setguardrailsconfig g --json false", "json", "true [g false]", "is read as an argument"},
@@ -209,7 +209,8 @@ func TestShortHostWorksOrIsExplained(t *testing.T) {
 		}
 		err := l.resolveShortHost()
 		works := err == nil && slices.Equal(l.normalForm(), []string{"--host=a"})
-		if works != slices.Contains(acceptShortHost, l.command()) || !works && err == nil {
+		helps := err == nil && l.afterHelp != "" && slices.Contains(l.normalForm(), "--help")
+		if works != slices.Contains(acceptShortHost, l.command()) || works == helps {
 			t.Errorf("%s -h a: got %q and error %v", l.command(), l.normalForm(), err)
 		}
 	}

@@ -71,6 +71,13 @@ func writeJSON(out io.Writer, v any) error {
 	return enc.Encode(v)
 }
 
+// warnOfEscapes warns a user who may be saving a terminal's output. In JSON, the escapes change no value.
+func warnOfEscapes(format string) {
+	if tty.HasEscaped() && format != "json" && format != "ndjson" && format != "dynamodb" {
+		printWarning("control characters were escaped for the terminal; for the exact text, " + tty.Advice)
+	}
+}
+
 // eraseProgress clears the progress line, if standard error is a terminal.
 func eraseProgress() {
 	if terminal(stderr) {

@@ -109,6 +109,9 @@ func runShell(c *cli.Context) error {
 	if c.IsSet("e") && len(o.Scripts) == 0 {
 		return nil
 	}
+	if len(o.Scripts) > 0 || !o.StdinTerminal {
+		defer warnOfEscapes(o.Format)
+	}
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM) // Ctrl-C is the shell's own
 	defer cancel()
 	if code := shell.Run(ctx, o); code != 0 {

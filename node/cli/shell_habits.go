@@ -45,7 +45,7 @@ func shellFlagAdvice(name string) string {
 // explainShellHabits names nodedb shell's spelling for each word that is meant for another shell. Without such words it
 // returns err, the result of read. It repeats no value, because a value may be a password.
 func (l *commandLine) explainShellHabits(err error) error {
-	asksForHelp := func(word string) bool { return word == "-h" || strings.TrimLeft(word, "-") == "help" }
+	asksForHelp := func(word string) bool { return word == "--h" || strings.TrimLeft(word, "-") == "help" }
 	if l.command() != "shell" || slices.ContainsFunc(l.unknown, asksForHelp) {
 		return err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/client/unload"
 	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
 // UnloadCommand is `nodedb unload`.
@@ -91,6 +92,12 @@ func runUnload(ctx context.Context, c *cli.Context) error {
 	o.Progress = unloadProgress()
 	var summary unload.Summary
 	err = toFile(ctx, args[0], func(out io.Writer) error {
+		if err := tty.CheckBinary(out); err != nil {
+			if compression != "" || o.Format == formats.Parquet || o.Format == formats.Workbook {
+				return err
+			}
+			defer warnOfEscapes(string(o.Format))
+		}
 		packed, err := compressed(out, compression)
 		if err != nil {
 			return err

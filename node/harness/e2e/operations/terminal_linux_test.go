@@ -92,9 +92,11 @@ func TestStoredTextCannotControlATerminal(t *testing.T) {
 		"json":     {[]string{"shell", "-e", query, "--json"}, "MARK"},
 		"describe": {[]string{"shell", "-e", "DESCRIBE TABLE k.t"}, "MARK"},
 		"error":    {[]string{"shell", "-e", "SELECT CAST(k AS int) FROM k.t", "--language", "sql"}, "MARK"},
-		"copy":     {[]string{"shell", "-e", "COPY k.t TO '/dev/stdout'"}, "MARK"},
-		"unload":   {[]string{"unload", "-", "--table", "k.t"}, "MARK"},
+		"copy":     {[]string{"shell", "-e", "COPY k.t TO '/dev/stdout'"}, "were escaped"},
+		"unload":   {[]string{"unload", "-", "--table", "k.t"}, "were escaped"},
 		"device":   {[]string{"unload", "/dev/tty", "--table", "k.t"}, "MARK"},
+		"parquet":  {[]string{"unload", "-", "--table", "k.t", "--format", "parquet"}, "would corrupt"},
+		"binary":   {[]string{"shell", "-e", `CREATE DATABASE d; \c d; COPY (SELECT 1) TO STDOUT BINARY`}, "would corrupt"},
 		"rejects":  {[]string{"load", rows, "--table", "k.t", "--max-rejects", "1"}, "MARK"},
 	} {
 		t.Run(name, func(t *testing.T) {
