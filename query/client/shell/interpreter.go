@@ -228,7 +228,11 @@ func (in *interpreter) withArguments(
 
 func (in *interpreter) set(_ context.Context, args []string) error {
 	if len(args) > 0 {
-		return in.variables.set(args[0], strings.Join(args[1:], ""))
+		err := in.variables.set(args[0], strings.Join(args[1:], ""))
+		if err != nil && args[0] == "AUTOCOMMIT" {
+			in.shell.quit = !in.shell.interactive // the script may count on a ROLLBACK
+		}
+		return err
 	}
 	var rows [][]string
 	for _, name := range in.variables.names() {

@@ -55,7 +55,7 @@ func TestScriptCommands(t *testing.T) {
 		{`\set ON_ERROR_STOP off; BAD; A`, "BAD A", "", "BAD"},
 		{`\set ON_ERROR_STOP maybe`, "", "", "use on or off"},
 		{`\set on_error_stop on`, "", "", "upper case"},
-		{`\set AUTOCOMMIT off`, "", "", "BEGIN"},
+		{"\\set AUTOCOMMIT off\nA;", "", "", "BEGIN"},
 		{"\\set now `date`", "", "", "backquotes"},
 		{"\\if false\nA;\n\\endif", "", "", "branches"},
 		{`\i d/in ner`, "", "", `usage: \i FILE`},
