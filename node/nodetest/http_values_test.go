@@ -79,6 +79,14 @@ func (c webClient) testParameters() {
 			{"(SELECT max(n) FROM (VALUES ($1), ($2)) t (n))", "[9, 10]", "10"},
 			{"jsonb_build_array($1, $2, $3)", `[5, false, "5"]`, `[5,false,"5"]`},
 			{"(SELECT max(n) FROM unnest($1) n)", "[[9, null, 10]]", "10"},
+			{"(SELECT max(n) FROM unnest($1) n)", "[[1, 2.5]]", "2.5"},
+			{"(SELECT max(n) FROM unnest($1) n)", "[[1, 2.5, 9007199254740993]]", `"9007199254740993"`},
+			{"greatest($1, $2)", "[1, 2.5]", "2.5"}, {"greatest($1, $2)", "[0.5, 9007199254740993]", `"9007199254740993"`},
+			{"(SELECT n::decimal FROM (VALUES ($1)) t (n))", "[1234567890123456.5]", `"1234567890123456.5"`},
+			{"(SELECT n::decimal FROM unnest($1) n)", "[[0.12345678901234568]]", `"0.12345678901234568"`},
+			{"(SELECT n || 'a' FROM (VALUES ($1)) t (n))", "[1.0]", `"1.0a"`},
+			{"'[5, 6]'::jsonb -> $1", "[1]", "6"}, {"'[5, 6]'::jsonb ->> $1", "[-2]", `"5"`},
+			{`'{"1": 6}'::jsonb -> $1`, "[1]", "6"}, {"'[5, 6]'::jsonb -> $1", `["1"]`, "null"},
 			{"jsonb_agg($1)", "[5]", "[5]"}, {"jsonb_object_agg('a', $1)", "[5]", `{"a":5}`},
 		} {
 			c.contains(c.query("*/*", "SELECT "+x[0]+" AS x", scope+`, "params": `+x[1]), `[{"x":`+x[2]+`}]`)
@@ -89,12 +97,19 @@ func (c webClient) testParameters() {
 		{"SELECT $1::text AS v", "[1.50]", `"1.50"`}, {"SELECT concat($1, $2) AS v", "[true, 1.50]", `"true1.50"`},
 		{"SELECT $2 AS v WHERE $1 IS NULL OR lower('1') = $1", "[1, 2]", "2"},
 		{"SELECT $1 AS v WHERE lower($1) = '1'", "[1]", `"1"`},
+		{"SELECT n::timestamp AS v FROM (VALUES ($1)) t (n)", "[20200101]", `"2020-01-01T00:00:00"`},
+		{"SELECT n::json AS v FROM (VALUES ($1)) t (n)", `[{"b": 1, "a": 2}]`, `{"b":1,"a":2}`},
+		{`SELECT '{"1": 6}'::jsonb -> n AS v FROM unnest($1) n`, "[[1]]", "6"},
+		{"SELECT n::text AS v FROM unnest($1) n", "[[1e-7]]", `"1e-7"`},
+		{"SELECT array_to_string($1, ',') AS v", "[[1.5, 2.0]]", `"1.5,2.0"`},
 		{"SELECT coalesce($1, $2) AS v", `[5, "none"]`, `"5"`},
 		{"INSERT INTO ks.notes (k, c, v) VALUES (2, 1, $1), (2, 2, $2) RETURNING v", "[1.50, 2]", `"1.50"`},
 		{"INSERT INTO ks.notes (k, c, v) SELECT 2, 3, $1 RETURNING v", "[1.50]", `"1.50"`},
 	} {
 		c.contains(c.query("*/*", x[0], `"database": "nodedb", "params": `+x[1]), `{"v":`+x[2]+`}`)
 	}
+	const fraction = `"database": "nodedb", "params": [2.5]`
+	c.contains(c.query("*/*", "INSERT INTO ks.notes (k, c) SELECT 2, $1", fraction), `"status":400`)
 }
 
 func (c webClient) testBigints() {

@@ -128,6 +128,7 @@ func (b *binder) arrayFunction(name string, args []*eval.Expr) *eval.Expr {
 		return x
 	}
 	if name == "array_to_string" {
+		b.conversions.note(args[0].Type, eval.Texts)
 		args[0] = b.withNames(args[0])
 	}
 	overloads := eval.ArrayFunctions[name]

@@ -82,9 +82,7 @@ func Assignable(from, to *types.Type) bool {
 
 // toColumn converts a value to what a column stores.
 func (b *binder) toColumn(e *eval.Expr, c *schema.Column) *eval.Expr {
-	if c.Type.IsText() && !e.Type.IsText() {
-		b.storedAsText++
-	}
+	b.conversions.noteAssignment(e.Type, c.Type)
 	if b.loose[e] && e.Op == eval.OpParam && c.Type.IsStoredArray() && b.has(dialect.PostgresInput) {
 		e = b.convert(e, types.NewArray(ColumnType(c).Elems[0])) // a list would be described to the client as json
 	}

@@ -93,6 +93,13 @@ func (k *block) name(e *syntax.Expr) *eval.Expr {
 }
 
 func (k *block) cast(e *syntax.Expr, args []*eval.Expr) *eval.Expr {
+	from := args[0].Type
+	x := k.castByName(e, args)
+	k.conversions.note(from, x.Type)
+	return x
+}
+
+func (k *block) castByName(e *syntax.Expr, args []*eval.Expr) *eval.Expr {
 	k.at = e.At
 	if x := k.enumCast(e, args[0]); x != nil {
 		return x

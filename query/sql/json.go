@@ -142,6 +142,12 @@ func (b *binder) jsonOperator(name string, args []*eval.Expr) *eval.Expr {
 	if !b.loose[args[0]] && args[0].Type.Equal(text) {
 		eval.FailAs(sqlstate.UndefinedFunction, "operator %s does not accept text; cast %s to jsonb", name, args[0])
 	}
+	if x := b.stepByParameter(name, args); x != nil {
+		return x
+	}
+	if len(args) == 2 && eval.IsNumber(args[1].Type) {
+		b.conversions.altering++ // as a text it would be a key
+	}
 	var signatures [][]*types.Type
 	for _, f := range eval.JSONOperators[name] {
 		signatures = append(signatures, f.Args)

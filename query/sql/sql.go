@@ -56,8 +56,9 @@ type Statement struct {
 	Functions        []string // the definitions of the user-defined aggregates that it calls
 	JSONMarkers      []int    // the markers that become JSON values, and are texts only because nothing gives them a type
 
-	Untyped      map[int]bool // all markers that are texts, or arrays of texts, only for that reason
-	storedAsText int          // how many values of other types are assigned to text columns
+	Untyped     map[int]bool // all markers that are texts, or arrays of texts, only for that reason
+	pathSteps   []int        // the markers without a type that follow -> or ->>
+	conversions conversions
 
 	Personal bool // it depends on more of its session than settings.Session.Shared
 

@@ -66,6 +66,7 @@ func (b *binder) settle(e *eval.Expr) *eval.Expr {
 
 // convert is CAST.
 func (b *binder) convert(e *eval.Expr, t *types.Type) *eval.Expr {
+	b.conversions.note(e.Type, t)
 	if x := b.convertByName(e, t); x != nil {
 		return x
 	}

@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -34,62 +35,160 @@ func (b *binder) noteUntyped(list ...*eval.Expr) {
 	}
 }
 
+// stepByParameter binds -> or ->> with a bind parameter that is declared as a decimal, and otherwise returns nil. Like
+// a step of a path, the number is an index in an array and a key in an object.
+func (b *binder) stepByParameter(name string, args []*eval.Expr) *eval.Expr {
+	if name != "->" && name != "->>" || args[1].Op != eval.OpParam {
+		return nil
+	}
+	switch step := args[1]; {
+	case b.loose[step] || b.Untyped[step.Index]:
+		b.pathSteps = append(b.pathSteps, step.Index)
+	case step.Index < len(b.Hints) && b.Hints[step.Index] != nil && step.Type.Kind == types.Decimal:
+		return b.function("#"+name[1:], args[0], b.function("ARRAY", b.convert(step, text)))
+	}
+	return nil
+}
+
+// conversions counts places of a plan that change the type of a value. If a plan with typed parameters has more of them
+// than the plan with texts, then a parameter reaches such a place, for example through VALUES.
+type conversions struct {
+	altering         int // the result may differ from that of converting the value's text
+	toDouble, toText int // of exact numbers
+}
+
+func (c *conversions) note(from, to *types.Type) {
+	switch {
+	case eval.IsSequence(from) && eval.IsSequence(to):
+		c.note(from.Elems[0], to.Elems[0])
+	case from.Kind == to.Kind:
+	case from.Kind == types.Double, from.Kind == types.JSON: // a decimal gets 15 digits; keys are sorted
+		c.altering++
+	case !eval.IsNumber(from):
+	case to.Kind == types.Double:
+		c.toDouble++
+	case to.IsText():
+		c.toText++
+	case !eval.IsNumber(to): // 20200101 is a date as a text, and milliseconds as a number
+		c.altering++
+	}
+}
+
+// noteAssignment counts a value that a column would not store as it was written.
+func (c *conversions) noteAssignment(from, column *types.Type) {
+	if column.IsText() && !from.IsText() || from.Kind == types.Decimal && eval.Widens(column, types.VarintType) {
+		c.altering++
+	}
+}
+
 // HasUntyped reports whether a plan leaves the type of a bind parameter open.
 func HasUntyped(p *plan.Plan) bool {
 	s, ok := p.Body.(*Statement)
-	return ok && len(s.Untyped)+len(s.JSONMarkers) > 0
+	return ok && len(s.Untyped)+len(s.JSONMarkers)+len(s.pathSteps) > 0
 }
 
 // PlanForJSON plans a statement again for the JSON values of its bind parameters. It returns the last result of replan,
-// or nil if the old plan is right. If the statement uses such a value as a text after all, only JSONMarkers get types.
+// or nil if the old plan is right. Fractions are doubles, or decimals if doubles would lose digits. If the statement
+// uses such a value as a text after all, only JSONMarkers get types.
 // REQUIRES: HasUntyped(old).
-func PlanForJSON(old *plan.Plan, values [][]byte, replan func(hints []*types.Type) (*plan.Plan, error)) (*plan.Plan, error) {
+func PlanForJSON(
+	old *plan.Plan, values [][]byte, replan func(hints []*types.Type) (*plan.Plan, error),
+) (*plan.Plan, error) {
 	s := old.Body.(*Statement)
-	all, documents := make([]*types.Type, len(values)), make([]*types.Type, len(values))
-	for i := range s.Untyped {
-		if all[i] = typeOfJSON(values[i]); old.Markers[i].Type.IsArray() {
-			all[i] = typeOfJSONArray(values[i])
+	for _, fractions := range []*types.Type{double, decimal} {
+		typer := jsonTyper{fractions: fractions}
+		hints := typer.hints(old, values)
+		if !slices.ContainsFunc(hints, func(t *types.Type) bool { return t != nil && t != text }) {
+			return nil, nil
+		}
+		p, err := replan(hints)
+		if err == nil && typer.keepsValues(s, p, hints) {
+			return p, nil
+		}
+		if refusal, ok := errors.AsType[*wire.Error](err); err != nil && (!ok || refusal.Code != wire.CodeInvalid) {
+			return nil, err // a lack of memory, say, must not change the result
+		}
+		if !typer.hasDouble {
+			break
 		}
 	}
+	documents := make([]*types.Type, len(values))
 	for _, i := range s.JSONMarkers {
-		if all[i] = typeOfJSON(values[i]); all[i] == bigint || all[i] == double {
-			all[i] = decimal
+		if t := typeInDocument(values[i]); t != text {
+			documents[i] = t
 		}
-		if all[i] != text {
-			documents[i] = all[i]
-		}
-	}
-	if !slices.ContainsFunc(all, func(t *types.Type) bool { return t != nil && t != text }) {
-		return nil, nil
-	}
-	p, err := replan(all)
-	if err == nil && s.keepsTexts(p, all) {
-		return p, nil
-	}
-	if refusal, ok := errors.AsType[*wire.Error](err); err != nil && (!ok || refusal.Code != wire.CodeInvalid) {
-		return nil, err // a lack of memory, say, must not change the result
 	}
 	return replan(documents)
 }
 
-// keepsTexts reports whether strings are still texts in a new plan, and text columns get values as they were written.
-func (s *Statement) keepsTexts(p *plan.Plan, hints []*types.Type) bool {
+// keepsValues reports whether strings are still texts in a new plan, and no conversion alters a parameter.
+func (j *jsonTyper) keepsValues(old *Statement, p *plan.Plan, hints []*types.Type) bool {
 	typed, ok := p.Body.(*Statement)
 	for i, t := range hints {
 		ok = ok && (t != text || p.Markers[i].Type.Equal(text))
 	}
-	return ok && typed.storedAsText <= s.storedAsText
+	if !ok {
+		return false
+	}
+	before, after := old.conversions, typed.conversions
+	rounds := j.hasDouble && j.exceedsDouble && after.toDouble > before.toDouble
+	respells := j.hasExponent && after.toText > before.toText
+	return after.altering <= before.altering && !rounds && !respells
 }
 
-// typeOfJSONArray returns the type of an array of numbers or of booleans, and otherwise nil.
-func typeOfJSONArray(value []byte) *types.Type {
+// jsonTyper chooses the types of one request's values.
+type jsonTyper struct {
+	fractions     *types.Type // of those that a double can hold
+	hasDouble     bool
+	hasExponent   bool
+	exceedsDouble bool // a double may not hold one of the numbers
+}
+
+func (j *jsonTyper) hints(old *plan.Plan, values [][]byte) []*types.Type {
+	s, hints := old.Body.(*Statement), make([]*types.Type, len(values))
+	for i := range s.Untyped {
+		if hints[i] = j.typeOf(values[i]); old.Markers[i].Type.IsArray() {
+			hints[i] = j.typeOfArray(values[i])
+		}
+	}
+	for _, i := range s.JSONMarkers {
+		hints[i] = typeInDocument(values[i])
+	}
+	for _, i := range s.pathSteps {
+		if typeOfJSON(values[i]) == bigint {
+			hints[i] = decimal
+		}
+	}
+	return hints
+}
+
+func (j *jsonTyper) typeOf(value []byte) *types.Type {
+	t := typeOfJSON(value)
+	if t == double {
+		t, j.hasDouble = j.fractions, j.fractions == double
+	}
+	j.hasExponent = j.hasExponent || (t == double || t == decimal) && bytes.ContainsAny(value, "eE")
+	j.exceedsDouble = j.exceedsDouble || exceedsDouble(t, value)
+	return t
+}
+
+func exceedsDouble(t *types.Type, value []byte) bool {
+	const safeDigits = 15
+	return t == decimal || t == bigint && len(value) > safeDigits
+}
+
+// typeOfArray returns the type of an array of numbers or of booleans, and otherwise nil.
+func (j *jsonTyper) typeOfArray(value []byte) *types.Type {
 	var items []json.RawMessage
 	if json.Unmarshal(value, &items) != nil {
 		return nil
 	}
 	var element *types.Type
+	long := false
 	for _, item := range items {
-		switch t := typeOfJSON(item); {
+		t := j.typeOf(item)
+		long = long || exceedsDouble(t, item)
+		switch {
 		case t == nil || t == element:
 		case t == text || t == eval.JSONB:
 			return nil
@@ -97,14 +196,24 @@ func typeOfJSONArray(value []byte) *types.Type {
 			element = t
 		case t == types.BooleanType || element == types.BooleanType:
 			return nil
-		default:
+		case long:
 			element = decimal
+		default:
+			element = j.fractions
 		}
 	}
 	if element == nil {
 		return nil
 	}
 	return types.NewArray(element)
+}
+
+// typeInDocument is typeOfJSON for a value that becomes part of a JSON document.
+func typeInDocument(value []byte) *types.Type {
+	if t := typeOfJSON(value); t != bigint && t != double {
+		return t
+	}
+	return decimal
 }
 
 // typeOfJSON returns a type that keeps all digits of a JSON value, or nil for null.
