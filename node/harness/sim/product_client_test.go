@@ -184,8 +184,18 @@ func (r *productRun) request(via int, route string, body any, key string) httpAn
 // dialer connects to a node's port.
 type dialer = func(ctx context.Context, network, addr string) (net.Conn, error)
 
+// withHeader is the body of a request that has further header fields.
+type withHeader struct {
+	body   any
+	header http.Header
+}
+
 func (w *world) request(dial dialer, via int, route string, body any, key string) httpAnswer {
 	method, path, _ := strings.Cut(route, " ")
+	header := http.Header{}
+	if wrapped, ok := body.(withHeader); ok {
+		body, header = wrapped.body, wrapped.header.Clone()
+	}
 	text, isText := body.(string)
 	kind := "text/csv"
 	sent := text
@@ -199,6 +209,7 @@ func (w *world) request(dial dialer, via int, route string, body any, key string
 	if err != nil {
 		panic(err)
 	}
+	request.Header = header
 	request.Header.Set("Content-Type", kind)
 	if key != "" {
 		request.Header.Set("Idempotency-Key", key)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
@@ -32,5 +33,26 @@ func (r *productRun) lineProtocol(s productStep) stepOutcome {
 	if body, want := r.insistOnHTTP(r.coordinator(s), "POST /v1/query", query), `{"a":210,"b":21,"c":220.5}`; !strings.Contains(body, want) {
 		r.failf("wrong rows", "the points of line protocol gave %s, which lacks %s", body, want)
 	}
+	r.readAsWebPage(r.coordinator(s))
 	return r.ddl(model.Accept, "DROP KEYSPACE telegraf")
+}
+
+// webOrigin is in the http_allowed_origins of every node.
+const webOrigin = "https://app.example.com"
+
+// readAsWebPage streams the points of lineProtocol to another origin, with parameters that only JSON gives a type.
+func (r *productRun) readAsWebPage(via int) {
+	query := map[string]any{
+		"cql":    "SELECT a FROM telegraf.cpu WHERE a > 18 AND $1 < $2 ORDER BY a",
+		"params": []int{9, 10}, "consistency": "QUORUM", "page_size": 1, "bigints_as_strings": true,
+	}
+	for _, format := range []struct{ accept, want string }{
+		{"text/csv", "a\r\n19\r\n20\r\n"},
+		{"application/x-ndjson", `{"a":"19"}` + "\n" + `{"a":"20"}` + "\n"},
+	} {
+		request := withHeader{query, http.Header{"Accept": {format.accept}, "Origin": {webOrigin}}}
+		if got := r.insistOnHTTP(via, "POST /v1/query", request); got != format.want {
+			r.failf("wrong rows", "the points as %s are %q, want %q", format.accept, got, format.want)
+		}
+	}
 }

@@ -65,6 +65,7 @@ func (r *productRun) configure(m *machine, c *config.Config) {
 	c.DynamoDBPort = dynamoDBPort
 	c.PurgeInterval = config.Duration(2 * time.Second)
 	c.S3Port, c.PostgresPort = s3Port, postgresPort
+	c.HTTPOrigins = []string{webOrigin}
 	c.AntiEntropyTarget, c.AntiEntropyGrace = config.Duration(never), config.Duration(never)
 	if m.i == sourceNode {
 		c.ClusterName = "source"
