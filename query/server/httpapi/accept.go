@@ -77,8 +77,11 @@ func (a acceptable) json() string {
 // prefersCSV compares CSV with JSON. JSON wins a tie, unless the client has named only CSV.
 func (a acceptable) prefersCSV() bool {
 	csv, csvWildcards := a.quality(csvType)
+	if csvWildcards > 0 && a.json() != "" { // a client that has never named CSV expects JSON
+		return false
+	}
 	json, jsonWildcards := a.quality(jsonType)
-	return csv > a[ndjsonType] && (csv > json || csv == json && csvWildcards == 0 && jsonWildcards > 0)
+	return csv > a[ndjsonType] && (csv > json || csv == json && jsonWildcards > 0)
 }
 
 // negotiate returns the media type of the response, or "" if the client accepts none that the request can have.

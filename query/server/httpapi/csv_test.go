@@ -19,7 +19,8 @@ func TestAcceptChoosesTheFormat(t *testing.T) {
 	for want, headers := range map[string][]string{
 		csvType: {"text/csv", "TEXT/CSV; charset=utf-8", "text/*", "text/csv, */*", "application/json;q=0.9, text/csv",
 			"application/x-ndjson;q=0.1, text/csv;q=0.2"},
-		jsonType:    {"*/*", "text/csv, application/json", "text/csv;q=0.5, */*", "text/*, */*", "text/html, */*;q=0.8"},
+		jsonType: {"*/*", "text/csv, application/json", "text/csv;q=0.5, */*", "text/*, */*", "text/html, */*;q=0.8",
+			"text/*, */*;q=0.5"},
 		ndjsonType:  {"text/csv, application/jsonl", "application/json, application/x-ndjson;q=0.1"},
 		problemType: {"text/csv;q=0", "text/*, text/csv;q=0"},
 	} {
