@@ -5,7 +5,7 @@ import {execFileSync, spawn} from 'node:child_process';
 import {helpers} from './query.mjs';
 
 const long = 'quarterly_revenue_by_region_and_product_category';
-const internal = /todo__|nodedb_sequences|nodedb_http|\$(claims|references|log|history|copy)|__chunks|cpu_1h|_[0-9a-f]{12}\b/;
+const internal = /todo__|nodedb_sequences|nodedb_http|\$(claims|references|log|history|copy)|__chunks|_[0-9a-f]{12}\b/;
 const todo = `CREATE SCHEMA crm; CREATE SCHEMA "Sales Team";
   CREATE TABLE crm.users (id serial PRIMARY KEY, email text UNIQUE, "user" varchar(20));
   CREATE TABLE tasks (id bigserial PRIMARY KEY, who int REFERENCES crm.users, title text) WITH (history = '1d');
@@ -79,6 +79,7 @@ export default async function (context) {
   await check('query');
   await browse('metrics.cpu', '');
   await see(/^100 rows/);
+  await page.getByRole('button', {name: 'Show rows of metrics.cpu_1h'}).waitFor();
   await browse('todo.public.tickets', 'todo');
   await see(/^1 row/);
   for (const [name, part] of [['s3.photos', 'chunks of large objects'], ['todo.crm.users', 'unique index users_email_key'],

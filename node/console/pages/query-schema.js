@@ -51,8 +51,8 @@ function catalogsOf(keyspaces, views) {
     catalogs.set(database, catalog);
     catalog.keyspaces.push(keyspace);
     for (const {name, columns: all, series, declared_order: declared, kind: traits, options, holds, sequence} of tables) {
-      if (holds) continue;
-      const kind = sequence ? 'sequence' : traits;
+      if (holds && holds !== 'rollups') continue; // statements name a table of rollups
+      const kind = holds ?? (sequence ? 'sequence' : traits);
       const columns = database ? declared.flatMap(name => all.filter(column => column.name === name)) : all;
       catalog.relations.push({database, keyspace, name, columns, view: false, series, declared, kind, options});
     }
