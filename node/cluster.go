@@ -26,6 +26,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/maintenance/transactional"
 	"github.com/nodedb/nodedb/node/monitor/peers"
+	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/server/native"
@@ -70,6 +71,7 @@ type cluster struct {
 	sql           atomic.Pointer[distributed.Runner]   // nil until then, and without SQL
 	transactional atomic.Pointer[transactional.Keeper] // nil until it is wired
 	changes       atomic.Pointer[changes.Service]      // likewise
+	prepared      atomic.Pointer[query.PreparedPeers]  // likewise
 	waits         sync.WaitGroup                       // goroutines of Await
 
 	applying  sync.Mutex     // one state at a time is published

@@ -104,6 +104,7 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 	}
 	limitMemory(&o, n.memory, n.shares.PreparedCache, n.metrics)
 	engine := query.NewEngine(n.cluster, o)
+	sharing := n.sharePrepared(life, engine)
 	measureConstraints(n.metrics, engine.ConstraintCounts())
 	if engine.SQL() != nil {
 		engine.Memory().Reclaim = engine.SQL().Reclaim
@@ -124,7 +125,7 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 		return errors.Join(busy("http_port", err), cql.Close())
 	}
 	ask, askWeb := n.security.Authenticators()
-	n.doors.native = native.New(native.Options{Authenticate: ask, Certified: n.security.CertifiedLogin, Engine: engine, Log: n.logger, Stats: n.metrics, MaxConnections: n.Config.MaxConnections,
+	n.doors.native = native.New(native.Options{Authenticate: ask, Certified: n.security.CertifiedLogin, Engine: sharing, Log: n.logger, Stats: n.metrics, MaxConnections: n.Config.MaxConnections,
 		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: int(n.shares.ClientQueue), MaxWorkers: n.shares.Statements, QueueTimeout: time.Duration(n.Config.QueueTimeout),
 		Traces: n.cluster.traces, Cork: &n.cork, Memory: engine.Memory(), OpenSQLSession: n.sqlSessions(),
 		Scheduler: engine.Scheduler(), CannotServe: n.cannotServe})

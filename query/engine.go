@@ -110,6 +110,7 @@ type shared struct {
 	sql      *distributed.Runner // nil: CQL alone
 
 	scheduler *sched.Scheduler
+	peers     *PreparedPeers // nil: no other node is asked for a statement
 	drafts    *draft.Keeper
 	base      *Engine // the engine without a draft
 }
@@ -341,8 +342,8 @@ func (e *Engine) Start(ctx context.Context, s *Session, id [16]byte, p *Params, 
 	return e.allow(s, planned) == nil && e.exec.Start(e.WithLevelTimeout(ctx, s), planned, p, done)
 }
 
-// Execute runs a prepared statement; an unknown id gives an UNPREPARED error. A statement whose table changed is
-// planned anew.
+// Execute runs a prepared statement; an id that the peers don't know either gives an UNPREPARED error. A statement
+// whose table changed is planned anew.
 func (e *Engine) Execute(ctx context.Context, s *Session, id [16]byte, p *Params) (*Result, error) {
 	planned, err := e.lookupFor(s, id)
 	if err != nil {
@@ -369,6 +370,12 @@ func dropRepeatedWarnings(res *Result, p *Params, plans ...*plan.Plan) {
 // the new types of bind parameters. A driver that then repeats the old id gets an error, or it would never stop.
 func (e *Engine) lookupFor(s *Session, id [16]byte) (*plan.Plan, error) {
 	p, err := e.lookup(id)
+	if err != nil && e.peers != nil && s.Login.Check() == nil {
+		if err := e.peers.adopt(keyOf(id)); err != nil {
+			return nil, err
+		}
+		p, err = e.lookup(id)
+	}
 	answered, ok := errors.AsType[*wire.Error](err)
 	if retyped := answered == wire.ErrRetyped; retyped || ok && answered.Code == wire.CodeUnprepared {
 		if insists := e.missed.add(s.Client, id, retyped); retyped && !insists {
@@ -381,7 +388,7 @@ func (e *Engine) lookupFor(s *Session, id [16]byte) (*plan.Plan, error) {
 // lookup finds a prepared statement's plan. It returns wire.ErrRetyped if the id is for other types of values.
 func (e *Engine) lookup(id [16]byte) (*plan.Plan, error) {
 	st, ok := e.prepared.get(keyOf(id))
-	if !ok {
+	if !ok || st.textOnly {
 		err := wire.Errorf(wire.CodeUnprepared, "Prepared query with ID %x not found (either the query was not prepared on this host, "+
 			"the host has been restarted, or you have prepared too many queries and it has been evicted)", id)
 		err.ID = id
@@ -483,6 +490,10 @@ func (e *Engine) batchItems(
 		}
 		var err error
 		if sts[i].ID != nil {
+			if sts[0].ID == nil && !e.prepared.hasPlan(keyOf(*sts[i].ID)) { // no slice is held while peers are asked
+				task.End()
+				*task = sched.Task{}
+			}
 			items[i].Plan, err = e.lookupFor(s, *sts[i].ID)
 		} else {
 			task.Checkpoint()

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,10 @@ type statement struct {
 
 	plainID        [16]byte
 	plainSignature signature // the first that this node saw, which clients with plainID are taken to have
+
+	write    bool        // it is CQL's INSERT, UPDATE, DELETE or BATCH, so peers may have its text
+	textOnly bool        // a peer has sent it, and it has no plan
+	shared   atomic.Bool // a peer is known to have had it
 }
 
 // A prepared statement is taken to cost this much memory, in bytes: its entry, plan and metadata; and a literal of two characters (`1,` in a list) is a node of
@@ -36,6 +41,10 @@ const denseBytes = 1 << 20
 func newStatement(text, keyspace string, p *plan.Plan) *statement {
 	s := &statement{text: text, keyspace: keyspace, bytes: max(costOf(len(text)), int64(p.Cost))}
 	s.plan.Store(sign(p))
+	switch p.Body.(type) {
+	case *plan.Write, *plan.Batch:
+		s.write = true
+	}
 	return s
 }
 
@@ -69,11 +78,29 @@ func (c *cache) get(id statementKey) (*statement, bool) {
 	return s, ok
 }
 
-// put keeps a statement. REQUIRES: it costs at most maxBytes.
+func (c *cache) hasPlan(id statementKey) bool {
+	s, ok := c.get(id)
+	return ok && !s.textOnly
+}
+
+func (c *cache) all() []*statement {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return slices.Collect(maps.Values(c.mu.statements))
+}
+
+// put keeps a statement. One without a plan replaces no other. REQUIRES: it costs at most maxBytes.
 func (c *cache) put(id statementKey, s *statement) {
 	s.used.Store(c.tick.Add(1))
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if old, ok := c.mu.statements[id]; ok && s.textOnly {
+		old.used.Store(s.used.Load())
+		old.shared.Store(old.write)
+		return
+	} else if ok && old.shared.Load() {
+		s.shared.Store(s.write)
+	}
 	c.drop(id)
 	for len(c.mu.statements) >= c.max || c.mu.bytes+s.bytes > c.maxBytes {
 		c.evict()
