@@ -35,7 +35,6 @@ import (
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/node/monitor/timeline"
 	"github.com/nodedb/nodedb/node/security"
-	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/query/sql/distributed"
@@ -286,7 +285,7 @@ func (n *Node) serveTransport() error {
 	n.transport.Handle(rpc.VerbLocks, c.locks.Handle)
 	n.transport.Handle(rpc.VerbSQL, c.handleSQL)
 	n.transport.Handle(rpc.VerbTrace, c.handleTrace)
-	n.transport.Handle(query.VerbPrepared, func(in *rpc.Inbound) { c.prepared.Load().Handle(in) })
+	n.transport.Handle(rpc.VerbPrepared, func(in *rpc.Inbound) { c.prepared.Load().Handle(in) })
 	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })
 	err := n.topology.Attach(topology.Parts{
 		Log: n.log, Coordinator: n.coordinator, Replica: n.replica, Repairer: n.repairer, Hints: n.hints, Batches: n.batches,

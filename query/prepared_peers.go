@@ -15,9 +15,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// VerbPrepared stores and fetches the texts of prepared writes.
-const VerbPrepared = rpc.VerbDoubts + 1
-
 const (
 	preparedHomes = 3                 // the peers that are given a statement
 	preparedAsked = 2 * preparedHomes // the peers that are asked for it, since others may have been down then
@@ -125,7 +122,7 @@ func (p *PreparedPeers) ask(ctx context.Context, peers []rpc.Peer, r preparedReq
 	body, _ := msgpack.Marshal(&r) // it has nothing that can't be encoded
 	replies := make(chan []byte, len(peers))
 	for _, to := range peers {
-		p.o.Send(&rpc.Call{To: to, Verb: VerbPrepared, Body: body, Timeout: timeout, Done: func(reply []byte, err error) {
+		p.o.Send(&rpc.Call{To: to, Verb: rpc.VerbPrepared, Body: body, Timeout: timeout, Done: func(reply []byte, err error) {
 			if err != nil {
 				reply = nil
 			}

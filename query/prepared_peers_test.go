@@ -1,7 +1,6 @@
 package query
 
 import (
-	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -161,10 +160,4 @@ func TestSharedWritesWithSilentPeers(t *testing.T) {
 		takes(fetchTimeout, clients.Wait)
 		g.expectCalls(2)
 	})
-}
-
-func TestSharedWritesHaveTheirOwnVerb(t *testing.T) {
-	if name := VerbPrepared.String(); name != fmt.Sprint("verb ", int(VerbPrepared)) {
-		t.Fatalf("package rpc has given the number of VerbPrepared to %q", name)
-	}
 }

@@ -110,6 +110,8 @@ const (
 	VerbAnnounce
 	// VerbDoubts asks a damaged replica about the rows whose deletion may have been in a damaged block.
 	VerbDoubts
+	// VerbPrepared stores and fetches the texts of prepared writes.
+	VerbPrepared
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

@@ -15,7 +15,7 @@ var verbNames = [...]string{
 	VerbSpans: "spans", VerbLease: "lease", VerbRevoke: "revoke", VerbOpenWrites: "open-writes",
 	VerbShareRound: "share-round", VerbEvaluate: "evaluate",
 	VerbForward: "forward", VerbPayload: "payload", VerbLocks: "locks", VerbSnapshot: "snapshot",
-	VerbReadRemains: "read-remains", VerbAnnounce: "announce", VerbDoubts: "doubts",
+	VerbReadRemains: "read-remains", VerbAnnounce: "announce", VerbDoubts: "doubts", VerbPrepared: "prepared",
 }
 
 // String is the verb's name in logs and errors.
