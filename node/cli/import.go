@@ -37,8 +37,8 @@ imported. Counters are set to the source's values. Later runs leave counters alo
 
 Use --dual-writes while the application writes to both clusters, as through the ZDM proxy. The source
 is then the authority: after the copy, all rows are compared, and those that differ are corrected.
---verify compares values and TTLs, also under traffic. It reads a differing row again for the time of
---write-delay before it reports the row, or corrects it with --correct.
+--verify reads a differing row again for the time of --write-delay before it reports the row, or
+corrects it with --correct. With dual writes, it accepts other write times, and can resume.
 
 The source can also be a directory with the snapshots of one or more nodes, as nodetool snapshot
 writes them (Cassandra 3 to 5, any compression). Rows are merged by write time, and tombstones and

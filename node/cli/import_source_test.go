@@ -162,9 +162,9 @@ func TestImportOfKeysAtConsistencyOne(t *testing.T) {
 		return nil
 	}) + " " + target.Hosts()[0] + " --source-consistency "
 	wantImport(t, args+"any", exitUsage, "LOCAL_QUORUM")
-	wantImport(t, args+"one", 0, "needs care (key_only): ks.t", "expire 9000 s after")
+	wantImport(t, args+"one", 0, "needs care (key_only): ks.t", "may never expire here")
 	ttl, err := firstValue(t, target, "", "SELECT row_ttl(k) FROM ks.t")
-	if ttl == nil || types.Int32(ttl) < 8000 || quorums.Load() != 0 {
+	if err != nil || ttl != nil || quorums.Load() != 0 {
 		t.Errorf("TTL %v (%v), after %d reads at a quorum", ttl, err, quorums.Load())
 	}
 	source.Exec("DELETE FROM ks.t WHERE k = 2")
@@ -194,7 +194,7 @@ func TestImportOfRolesWithAClientCertificate(t *testing.T) {
 	wantImport(t, args, exitFailed, "the source")
 	args += fmt.Sprintf(" --source-cert %s/me.pem --source-key %[1]s/me.key", keys)
 	wantImport(t, args, 0, "roles: 2 new, 2 skipped, 2 grants", "default password", "membership in boss", "SCRAM")
-	target.Exec("REVOKE readers FROM app") // as if the import had been killed before this grant
+	target.Exec("REVOKE readers FROM app; TRUNCATE nodedb_import.marks") // as if the import had been killed before this grant
 	wantImport(t, args, 0, "roles: 0 new, 2 skipped, 1 grants")
 	if _, err := firstValue(t, target, "app", `SELECT * FROM ks."T"`); err != nil {
 		t.Error(err)

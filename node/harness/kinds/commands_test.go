@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -196,7 +197,8 @@ func checkMounted(t *testing.T, r *round, tb *table) {
 func importTables(r *round, tables []*table) error {
 	only := "--only=" + strings.Join(withNames(tables), ",")
 	from, to := r.source.Nodes[0].CQL(), r.target.Nodes[0].CQL()
-	return run([]string{"import", only, from, to}, []string{"import", "--verify", only, from, to})
+	dual := fmt.Sprint("--dual-writes=", testscale.AtLeast(testscale.Campaign)) // Each tier tests one way to copy.
+	return run([]string{"import", dual, only, from, to}, []string{"import", "--verify", only, from, to})
 }
 
 // notImported are the traits that an import leaves to the user. None of them holds current data.

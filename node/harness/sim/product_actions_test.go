@@ -204,6 +204,7 @@ var productActions = []*productAction{
 	{"source-write", groupImport, 4, "to=src.o|src.f p=0|1|2|3|4|5 c=0|0|1|2 what=insert|insert|keys|delete", "import purge",
 		(*productRun).sourceWrite},
 	{"import", groupImport, 4, argNode + argGrace, "source-write app-write", (*productRun).importStep},
+	{"dual-import", groupImport, 2, argNode + argGrace, "source-write app-write", (*productRun).dualImportStep},
 	{"app-write", groupImport, 3, "to=src.o|src.f p=0|1|2|3|4|5 c=0|0|1|2 what=insert|insert|keys|delete", "import app-write",
 		(*productRun).appWrite},
 

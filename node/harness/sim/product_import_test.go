@@ -24,6 +24,7 @@ type productImport struct {
 	source   *model.Keyspace // nil: the source has not been started
 	behind   bool            // the source has changed since the last import
 	switched bool
+	dual     bool // imports use --dual-writes, and a write to the source stands for one that failed in this cluster
 }
 
 func (r *productRun) onSource(s history.Statement) {
@@ -101,6 +102,13 @@ func (r *productRun) importStep(s productStep) stepOutcome {
 	return outcome
 }
 
+func (r *productRun) dualImportStep(s productStep) stepOutcome {
+	if r.db[sourceKeyspace] == nil {
+		r.imported.dual = true
+	}
+	return r.importStep(s)
+}
+
 // localIsQuorum reports whether LOCAL_QUORUM, which imports and uploads use, works through every node and means QUORUM.
 func (r *productRun) localIsQuorum(replication model.Replication) bool {
 	dc := r.ring[r.members()[0]].DC
@@ -135,8 +143,12 @@ func (r *productRun) runImport(via int) stepOutcome {
 		To:   session.Options{Hosts: []string{ip(via)}, Connect: connect},
 		Only: []string{sourceKeyspace}, Replication: replication.CQL(), Parallel: 2,
 	}
+	if r.imported.dual {
+		o.DualWrites, o.WriteDelay = true, time.Second
+	}
 	if r.imported.switched {
 		r.finishImport(ctx, via, o)
+		o.Verify = o.DualWrites // Only --finish protects all of the application's writes from corrections.
 	}
 	summary, err := migrate.Run(ctx, o)
 	r.w.history.say("import: %+v %v", summary, err)

@@ -25,6 +25,8 @@ type Reader struct {
 	Paged  func(ctx context.Context, rows int, took time.Duration) // if set, told of each page; it may wait
 	Adjust func(*Row)                                              // if set, it may change each row that is read
 
+	Complete func(context.Context, []Row) error // if set, it follows Adjust, and may send requests of its own
+
 	AgainAt func() uint16 // if set, it returns the consistency level of Again, or 0 for the session's
 
 	bindings wire.Bindings
@@ -168,6 +170,11 @@ func (r *Reader) Again(ctx context.Context, like *Row) (*Row, error) {
 	for res.Next() {
 		var none [][]byte
 		if rows, err = r.decode(rows, res.Row(), read, &none); err != nil {
+			return nil, err
+		}
+	}
+	if r.Complete != nil && !like.Statics {
+		if err := r.Complete(ctx, rows); err != nil {
 			return nil, err
 		}
 	}

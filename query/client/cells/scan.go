@@ -196,6 +196,9 @@ func (rows *Rows) accept(ctx context.Context, res *wire.Result, read int64, took
 	if rows.r.Paged != nil {
 		rows.r.Paged(ctx, count, took)
 	}
+	if rows.r.Complete != nil {
+		return rows.r.Complete(ctx, rows.ready)
+	}
 	return nil
 }
 

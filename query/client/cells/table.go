@@ -1,5 +1,6 @@
 // Package cells reads and writes rows as they are stored: each value, each element of a collection, with its write time and the end of its time to live. It
-// does so over CQL, of Cassandra's and of ScyllaDB's nodes too. It may import query/client/session, query/formats/attribute, query/wire and vnodes. Start reading at Row.
+// does so over CQL, of Cassandra's and of ScyllaDB's nodes too. It may import coordinator/consistency,
+// query/client/session, query/formats/attribute, query/wire and vnodes. Start reading at Row.
 package cells
 
 import (

@@ -52,6 +52,7 @@ func (t *Table) guessed(r *Row, column int) bool {
 // Tolerance says how two clusters that receive the same writes may differ in what they store.
 type Tolerance struct {
 	Now     time.Time
+	Exact   bool  // the target has only copies, so the timestamps must be the same
 	Expiry  int64 // seconds between the expiry times of one write
 	Skew    int64 // µs between the timestamps of one write, usually
 	Settled int64 // all writes up to this timestamp had reached both clusters before the rows were read
@@ -64,10 +65,13 @@ func (o *Tolerance) sameEnd(a, b int64) bool {
 	return (a == 0) == (b == 0) && max(a-b, b-a) <= o.Expiry
 }
 
-// equal compares two cells by value and expiry. A timestamp matters only if it would hide later writes in the target.
+// equal compares two cells by value and expiry. Without Exact, a timestamp matters only if it hides later writes.
 func (o *Tolerance) equal(want, have *Cell, guessed bool) bool {
 	if !bytes.Equal(want.Value, have.Value) {
 		return false
+	}
+	if o.Exact {
+		return (guessed || want.Time == have.Time) && o.sameEnd(want.End, have.End)
 	}
 	future := have.Time > want.Time && have.Time/1e6 > o.Now.Unix()+o.Expiry
 	return guessed || !future && o.sameEnd(want.End, have.End)

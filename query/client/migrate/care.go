@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/client/cells"
@@ -52,8 +51,8 @@ var careRules = []struct {
 	{"collections", func(t tableTraits) bool { return t.untimedElements },
 		"the source does not report the write time and TTL of elements, so both are guessed. A snapshot has them"},
 	{"key_only", func(t tableTraits) bool { return t.hiddenMarkers && len(t.Columns) == len(t.Key(true)) },
-		"the source does not report the TTL of rows without values, so they get the table's default_time_to_live, " +
-			"if any. A snapshot has their own"},
+		"the source does not report the TTL of rows without values, so they may expire later here, or never. " +
+			"A snapshot has their TTL"},
 	{"masks", func(t tableTraits) bool { return t.masked },
 		"--source-user requires the permission UNMASK, or the masked values are copied"},
 }
@@ -125,7 +124,7 @@ func (m *migration) tablesWithPaxos(ctx context.Context) map[string]bool {
 	return ids
 }
 
-// adaptReader makes up for what the source's scans may not show. It wraps t.want.Adjust.
+// adaptReader makes up for what the source's scans may not show.
 func (m *migration) adaptReader(ctx context.Context, t *source) error {
 	rows, err := m.from.Rows(ctx, "SELECT default_time_to_live FROM system_schema.tables "+
 		"WHERE keyspace_name = ? AND table_name = ?", []byte(t.Keyspace), []byte(t.Name))
@@ -136,35 +135,48 @@ func (m *migration) adaptReader(ctx context.Context, t *source) error {
 	if len(rows) > 0 && len(rows[0][0]) == 4 {
 		ttl = int64(types.Int32(rows[0][0]))
 	}
-	t.want.Adjust = m.withKeyTTL(t.Table, ttl, t.want.Adjust)
+	t.want.Complete = func(ctx context.Context, rows []cells.Row) error { return m.setKeyTTLs(ctx, t, ttl, rows) }
 	m.recheckAtQuorum(t)
 	return nil
 }
 
-// withKeyTTL extends adjust: a row without values, whose TTL the source hides, expires after the table's default TTL.
-// Each copy renews that TTL, because the source's row may have been written again. Dual writes renew it themselves. For
-// them and for a verification, the marker stays unknown, and so is not compared.
-func (m *migration) withKeyTTL(t *cells.Table, ttl int64, adjust func(*cells.Row)) func(*cells.Row) {
-	outcome := "never expire here"
-	if ttl > 0 {
-		outcome = fmt.Sprintf("expire %d s after they are last copied (default_time_to_live)", ttl)
-	}
-	var noted sync.Once
-	return func(r *cells.Row) {
-		onlyStatics := len(r.Key)+len(r.Clustering) < len(t.Key(true))
-		hidden := !r.Marker.Known && len(r.Cells) == 0 && !r.Statics && !onlyStatics && !t.Counter
-		if adjust(r); !hidden {
-			return
+// setKeyTTLs gives the rows whose TTL the source hides the table's default TTL, or a longer one if they outlive that.
+func (m *migration) setKeyTTLs(ctx context.Context, t *source, ttl int64, rows []cells.Row) error {
+	const hidden = "%s: the source does not report the TTL of rows that have only a primary key, so they %s. " +
+		"An import of a snapshot keeps their exact TTL"
+	var tasks []func(context.Context) error
+	for i := range rows {
+		r := &rows[i]
+		if !t.HidesExpiry(r) {
+			continue
 		}
-		if ttl > 0 {
-			renew := !m.o.Verify && !m.o.DualWrites
-			r.Marker = cells.Marker{Known: renew, There: renew, Untimed: true, End: r.Read + ttl}
+		if ttl == 0 {
+			m.note(hidden, t, "never expire here")
+			break
 		}
-		noted.Do(func() {
-			m.note("%s: the source does not report the TTL of rows that have only a primary key, so they %s. If the "+
-				"application writes them with USING TTL, import a snapshot instead", t, outcome)
+		tasks = append(tasks, func(ctx context.Context) error {
+			end, known, err := t.want.KeyExpiry(ctx, r, ttl)
+			if err != nil && !refusedWith(err, wire.CodeInvalid) { // A guardrail may forbid the read.
+				return err
+			}
+			if err != nil || !known {
+				m.note(hidden, t, "may never expire here, despite default_time_to_live")
+				return nil
+			}
+			r.Marker = m.o.keyMarker(end)
+			m.note(hidden, t, fmt.Sprintf("expire about %d s after they are last copied (default_time_to_live), unless "+
+				"they live longer in the source", ttl))
+			return nil
 		})
 	}
+	return inParallel(ctx, writers, tasks)
+}
+
+// keyMarker returns the marker of a row that has expired by a second, or that never expires if that is 0. The second is
+// only a bound, so it is not compared. A plain copy renews it, because the source's row may have been written again.
+func (o *Options) keyMarker(end int64) cells.Marker {
+	known := end == 0 || !o.Verify && !o.DualWrites
+	return cells.Marker{Known: known, There: known, Untimed: true, End: end}
 }
 
 // recheckAtQuorum keeps a stale replica from causing a deletion, whose tombstone would hide the value from all later

@@ -7,13 +7,14 @@ import (
 )
 
 func TestOnlyAPlainCopyRenewsAGuessedTTL(t *testing.T) {
-	table := &cells.Table{}
+	w := cells.NewWriter(&cells.Table{})
 	copied := &cells.Row{Marker: cells.Marker{Known: true, There: true, Time: 1, End: 1100}}
 	for o, renews := range map[*Options]bool{{}: true, {Verify: true}: false, {DualWrites: true}: false} {
-		m, w, later := &migration{o: o}, cells.NewWriter(table), &cells.Row{Read: 1050}
-		m.withKeyTTL(table, 100, w.Adopt)(later)
-		if later.Marker.End != 1150 || w.Same(later, copied) == renews {
-			t.Errorf("verify %t, dual writes %t: %+v", o.Verify, o.DualWrites, later.Marker)
+		if later := o.keyMarker(1150); later.End != 1150 || w.Same(&cells.Row{Marker: later}, copied) == renews {
+			t.Errorf("verify %t, dual writes %t: %+v", o.Verify, o.DualWrites, later)
+		}
+		if w.Same(&cells.Row{Marker: o.keyMarker(0)}, copied) {
+			t.Errorf("verify %t, dual writes %t: a row that expires only here is equal", o.Verify, o.DualWrites)
 		}
 	}
 }

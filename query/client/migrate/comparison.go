@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -97,10 +98,18 @@ func (c *comparison) readClock(ctx context.Context) error {
 	return nil
 }
 
-// tolerance is for rows that were read after a moment.
-func (c *comparison) tolerance(read time.Time) cells.Tolerance {
+// tolerance is for rows of a table that were read after a moment.
+func (c *comparison) tolerance(t *source, read time.Time) cells.Tolerance {
+	o := c.dualTolerance(read)
+	if c.m.o.Verify && !c.m.o.hasOwnTimestamps(t) {
+		o.Exact, o.Expiry = true, t.writer.Slack
+	}
+	return o
+}
+
+func (c *comparison) dualTolerance(read time.Time) cells.Tolerance {
 	return cells.Tolerance{
-		Now: time.Now(), Expiry: max(slack, int64(c.delay/time.Second)) + 1,
+		Now: time.Now(), Expiry: c.expirySlack(),
 		Skew: (c.delay / pausesPerDelay).Microseconds(), Settled: read.Add(-c.delay - c.ahead).UnixMicro(),
 	}
 }
@@ -171,9 +180,15 @@ func (c *comparison) scan(ctx context.Context, p *part) error {
 			c.m.meter.row(p, row.Token)
 			c.guard.saw(t, both.want)
 		}
+		if err := c.checkExpiry(ctx, t, both); err != nil {
+			return err
+		}
 		equal := c.looksEqual(t, both, began)
 		c.ledger.scanned(p, row.Token, !equal || rereads)
 		switch {
+		case !equal && c.onlyCounts(t):
+			c.ledger.decided(p, row.Token, false)
+			c.m.differs(Difference{Table: t.String()})
 		case !equal:
 			key := row.KeyCopy()
 			return c.spawn(ctx, t, weightOf(both), func() error { return c.watch(ctx, p, key) })
@@ -194,12 +209,42 @@ func (c *comparison) scan(ctx context.Context, p *part) error {
 	return err
 }
 
+// checkExpiry finds a row without values whose TTL only the source has renewed.
+func (c *comparison) checkExpiry(ctx context.Context, t *source, both pair) error {
+	err := t.want.ExposeEarlyExpiry(ctx, both.want, both.have, c.expirySlack())
+	if refusedWith(err, wire.CodeInvalid) {
+		c.m.note("%s: the TTLs of rows that have only a primary key were not compared: %v", t, err)
+		return nil
+	}
+	return err
+}
+
+// expirySlack is by how many seconds the expiry times of a dual write may differ.
+func (c *comparison) expirySlack() int64 { return max(slack, int64(c.delay/time.Second)) + 1 }
+
+// maxConfirmed is how many differences of a table are confirmed by further reads. It exceeds mostExamples.
+const maxConfirmed = 1000
+
+// onlyCounts reports whether a table's result is beyond doubt. Reading all its other rows again would take a hundred
+// times as long as the scan.
+func (c *comparison) onlyCounts(t *source) bool {
+	c.m.mu.Lock()
+	confirmed := c.m.summary.ByTable[t.String()]
+	c.m.mu.Unlock()
+	if c.corrects || confirmed < maxConfirmed {
+		return false
+	}
+	c.m.note("%s: over %d rows differ. Further rows were read only once, so the count may include writes in flight",
+		t, maxConfirmed)
+	return true
+}
+
 func (c *comparison) looksEqual(t *source, both pair, read time.Time) bool {
 	if t.writer.Same(both.want, both.have) {
 		return true
 	}
-	tolerance := c.tolerance(read)
-	if len(t.Unequal(both.want, both.have, &tolerance)) > 0 {
+	tolerance := c.tolerance(t, read)
+	if tolerance.Exact || len(t.Unequal(both.want, both.have, &tolerance)) > 0 {
 		return false
 	}
 	c.m.mu.Lock()
@@ -292,6 +337,11 @@ func (c *comparison) watch(ctx context.Context, p *part, key *cells.Row) error {
 	}
 	if err == nil && result == isDifferent {
 		c.m.differs(w.difference())
+		dual := c.dualTolerance(w.last.began)
+		if w.last.tolerance.Exact && len(w.t.Unequal(w.last.want, w.last.have, &dual)) == 0 {
+			c.m.note("%s: some rows differ only in their times. If the application writes to both clusters, add "+
+				"--dual-writes, which accepts that", w.t)
+		}
 	}
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()

@@ -34,6 +34,14 @@ const (
 
 func (o *Options) corrects() bool { return o.Correct || o.DualWrites && !o.Verify }
 
+// hasDualWrites reports whether the operator has said, now or at the last copy, that both clusters get a table's writes.
+func (o *Options) hasDualWrites(t *source) bool { return o.DualWrites || t.mark(markDual) != 0 }
+
+// hasOwnTimestamps reports whether dual writes or corrections may have given a table other timestamps than the source's.
+func (o *Options) hasOwnTimestamps(t *source) bool {
+	return o.hasDualWrites(t) || o.Correct || t.mark(markConverged) != 0
+}
+
 func (o *Options) checkDualWrites() error {
 	switch {
 	case o.Correct && !o.Verify:
@@ -55,7 +63,12 @@ func (m *migration) beginCopy(ctx context.Context, t *source, all []*part) error
 		return cmp.Or(m.state().forgetComparison(ctx, t), m.state().setMark(ctx, t, markDual, 0))
 	}
 	for _, p := range all {
-		p.ended = p.ended || t.mark(markConverged) != 0 || t.mark(t.comparing("began")) != 0 && t.mark(markDual) != 0
+		p.ended = p.ended || t.mark(markConverged) != 0
+	}
+	if slices.ContainsFunc(all, func(p *part) bool { return !p.ended }) { // The copy may change rows that were equal.
+		if err := m.state().forgetComparison(ctx, t); err != nil {
+			return err
+		}
 	}
 	return m.state().setMark(ctx, t, markDual, 1)
 }
@@ -126,8 +139,9 @@ func (m *migration) noticeDual(t *source, both pair, watermark int64) {
 	if both.want == nil || both.have == nil || m.o.DualWrites || m.metDual.Load() {
 		return
 	}
-	if t.Counter && !t.before && !m.summary.Resumed {
-		m.metDual.Store(true)
+	if t.Counter && !t.before && !m.summary.Resumed { // This is no evidence: a snapshot may have brought them.
+		m.note("%s: this cluster already had counters, which get the source's values. If the application writes to "+
+			"both clusters, that can miscount: import again with --dual-writes", t)
 	}
 	if both.have.Newest() <= watermark {
 		return

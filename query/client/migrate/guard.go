@@ -171,7 +171,7 @@ func (g *switchGuard) aheadIn(t *source, both pair) int64 {
 		return 0
 	}
 	var fixes []cells.Fix
-	tolerance := g.c.tolerance(time.Now())
+	tolerance := g.c.tolerance(t, time.Now())
 	for u := range t.Unequal(both.want, both.have, &tolerance) {
 		fixes = append(fixes, cells.Fix{Unit: u})
 	}

@@ -19,7 +19,8 @@ import (
 //	began   when the comparison began, in µs since 1970
 //	0 … 31  how many tokens at the beginning of the part have only equal rows
 //
-// A resumed comparison therefore meets every row again that differed or had no verdict.
+// A resumed comparison therefore meets every row again that differed or had no verdict. Only dual writes keep the other
+// rows equal meanwhile, so a table without them has no progress.
 const markComparing = "comparing "
 
 // resumeWithin is the age up to which an interrupted comparison is resumed. Older results say too little about today.
@@ -80,8 +81,17 @@ func (l *ledger) openTable(ctx context.Context, t *source) error {
 			return err
 		}
 	}
+	if m.o.Verify && m.o.Announce != nil && t.mark(markDual) != 0 && t.mark(markImported)+t.mark(markConverged) == 0 {
+		m.o.Announce(fmt.Sprintf("%s: its import has not ended, and --verify is slow for missing rows. Resume the import "+
+			"with --dual-writes first", t))
+	}
 	began := t.mark(t.comparing("began"))
-	if time.Since(time.UnixMicro(began)) > resumeWithin || t.mark(t.comparing("columns")) != columnsHash(t) {
+	if m.o.Correct && began == 0 && t.mark(markDual) != 0 && t.mark(markImported) == 0 && t.mark(markConverged) == 0 {
+		return fmt.Errorf("%s: its import has not ended, and --correct would copy the remaining rows one by one. "+
+			"Resume the import with --dual-writes, without --verify", t)
+	}
+	outdated := time.Since(time.UnixMicro(began)) > resumeWithin || t.mark(t.comparing("columns")) != columnsHash(t)
+	if outdated || !m.o.hasDualWrites(t) {
 		return l.tolerate(m.state().forgetComparison(ctx, t))
 	}
 	// A role that cannot end the comparison must not resume it, or it would skip the same rows each time.
@@ -125,7 +135,7 @@ func (l *ledger) tolerate(err error) error {
 
 func (l *ledger) mayHaveDualWrites(t *source) bool {
 	o := l.m.o
-	return l.unread || !o.Verify || o.Correct || o.DualWrites || t.mark(markDual) != 0 || t.mark(markConverged) != 0
+	return l.unread || !o.Verify || o.hasOwnTimestamps(t)
 }
 
 // forgetComparison deletes the progress of a table's comparison.
@@ -197,7 +207,11 @@ func (l *ledger) save(ctx context.Context) error {
 	for p := range l.entries {
 		t := p.table
 		count, clean := l.equalTokens(p)
-		if l.unsaved || count == t.mark(t.comparing(p.number)) && (clean || t.mark(markVerified) == 0) {
+		resumable := l.m.o.hasDualWrites(t)
+		if !resumable && !clean && !l.unsaved && t.mark(markVerified) != 0 {
+			changed[t] = map[string]int64{markVerified: 0}
+		}
+		if l.unsaved || !resumable || count == t.mark(t.comparing(p.number)) && (clean || t.mark(markVerified) == 0) {
 			continue
 		}
 		if changed[t] == nil {
@@ -236,7 +250,7 @@ func (l *ledger) close(ctx context.Context) error {
 		if err == nil {
 			err = l.m.state().setVerified(ctx, t, began, !unequal[t])
 		}
-		if err == nil && !unequal[t] && l.mayHaveDualWrites(t) {
+		if err == nil && !unequal[t] && (l.m.o.corrects() || t.mark(markDual) != 0 || t.mark(markConverged) != 0) {
 			err = l.m.state().setMark(ctx, t, markConverged, began)
 		}
 		if err != nil {

@@ -1,6 +1,6 @@
 // Package migrate brings the keyspaces of another cluster (Cassandra, ScyllaDB, nodedb) into this one, over CQL: schema, then rows, each cell with its write time and
 // the end of its time to live. Or out of a snapshot's files. It may import query/client/cells, query/client/session, query/client/sstable, query/cql/syntax,
-// query/wire, vnodes and its packages. Start reading at Run.
+// query/wire, coordinator/consistency, vnodes and its packages. Start reading at Run.
 package migrate
 
 import (
@@ -239,11 +239,11 @@ func (m *migration) all(ctx context.Context) error {
 		if err := m.makeSchema(ctx); err != nil {
 			return err
 		}
-		if err := m.importRoles(ctx); err != nil {
-			return err
-		}
 		if err := m.makeState(ctx); err != nil {
 			return fmt.Errorf("creating the tables that record the import's progress: %w", err)
+		}
+		if err := m.importRoles(ctx); err != nil {
+			return err
 		}
 	}
 	if m.o.SchemaOnly {

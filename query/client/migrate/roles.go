@@ -126,6 +126,7 @@ type rolePlan struct {
 	note     func(string, ...any)
 	imported map[string]*role
 	grants   []string
+	earlier  roleHistory
 }
 
 // planRoles writes nothing.
@@ -139,13 +140,17 @@ func (m *migration) planRoles(ctx context.Context) (*rolePlan, error) {
 	if err != nil {
 		return nil, fmt.Errorf("import: the target: %s: %w", reading, err)
 	}
-	p := newRolePlan(m.o, m.note, source, target)
+	earlier, err := m.state().loadRoleHistory(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("import: the target: reading which roles were imported before: %w", err)
+	}
+	p := newRolePlan(m.o, m.note, source, target, earlier)
 	m.summary.Roles = &p.RoleSummary
 	return p, nil
 }
 
-func newRolePlan(o *Options, note func(string, ...any), source, target map[string]*role) *rolePlan {
-	p := &rolePlan{o: o, note: note, imported: map[string]*role{}}
+func newRolePlan(o *Options, note func(string, ...any), source, target map[string]*role, earlier roleHistory) *rolePlan {
+	p := &rolePlan{o: o, note: note, imported: map[string]*role{}, earlier: earlier}
 	p.Created, p.Skipped = []string{}, []string{}
 	for _, name := range slices.Sorted(maps.Keys(source)) {
 		if !p.admit(name, source[name], target[name]) {
@@ -180,6 +185,10 @@ func (p *rolePlan) admit(name string, r, here *role) bool {
 	case name == defaultSuperuser && bcrypt.CompareHashAndPassword([]byte(r.hash), []byte(defaultSuperuser)) == nil:
 		p.note("role %s: skipped, because it has the default password. If it is needed, create it with another", name)
 		return false
+	case here == nil && p.earlier.roles[name]:
+		p.note("role %s: skipped, because it was dropped here after its import. To import it again, first run: %s",
+			name, forgetRole(name))
+		return false
 	case here != nil && !here.partOf(r):
 		p.note("role %s: skipped, because it exists here with another password, other options, or further grants or "+
 			"members. It is unchanged. To replace it, DROP ROLE it here and import again", name)
@@ -210,12 +219,20 @@ func (p *rolePlan) admit(name string, r, here *role) bool {
 // grantsOf returns the statements that give a role what it lacks here.
 func (p *rolePlan) grantsOf(name string, here *role) (grants []string) {
 	r, to := p.imported[name], " TO "+types.QuoteString(name)
+	add := func(resource, grant string) bool {
+		if p.earlier.covers(name, resource) {
+			p.note("role %s: skipped a grant that may have been revoked here. If it is needed, run: %s", name, grant)
+			return false
+		}
+		grants = append(grants, grant)
+		return true
+	}
 	for _, group := range without(r.memberOf, here.memberOf) {
 		if p.imported[group] == nil {
 			p.note("role %s: skipped its membership in %s, which is not imported", name, group)
 			continue
 		}
-		grants = append(grants, "GRANT "+types.QuoteString(group)+to)
+		add("roles", "GRANT "+types.QuoteString(group)+to)
 	}
 	for _, resource := range slices.Sorted(maps.Keys(r.granted)) {
 		lacking := without(r.granted[resource], here.granted[resource])
@@ -230,8 +247,7 @@ func (p *rolePlan) grantsOf(name string, here *role) (grants []string) {
 		if lacking = without(lacking, skipped); len(lacking) == 0 {
 			continue
 		}
-		grants = append(grants, "GRANT "+strings.Join(lacking, ", ")+" ON "+on+to)
-		if !strings.Contains(resource, "/") {
+		if add(resource, "GRANT "+strings.Join(lacking, ", ")+" ON "+on+to) && !strings.Contains(resource, "/") {
 			p.note("role %s: its grant on %s also covers those that are not imported", name, on)
 		}
 	}
@@ -299,5 +315,5 @@ func (m *migration) importRoles(ctx context.Context) error {
 			return fmt.Errorf("import: %s: %w", grant, err)
 		}
 	}
-	return nil
+	return m.state().saveRoleHistory(ctx, p.imported, m.selectedNames())
 }

@@ -23,7 +23,7 @@ func TestRolesGainNothingInTheMove(t *testing.T) {
 		"wider":  {granted: map[string][]string{"data": read}},
 		"joined": {members: []string{"stranger"}},
 	}
-	p := newRolePlan(&Options{Only: []string{"ks.t"}}, t.Logf, source, target)
+	p := newRolePlan(&Options{Only: []string{"ks.t"}}, t.Logf, source, target, roleHistory{})
 	if !slices.Equal(p.grants, []string{"GRANT SELECT ON TABLE ks.t TO 'app'"}) ||
 		!slices.Equal(p.Skipped, []string{"joined", "wider"}) {
 		t.Errorf("grants %q, skipped %q", p.grants, p.Skipped)

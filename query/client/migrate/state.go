@@ -15,7 +15,7 @@ import (
 //
 //	runs   source                → the run that began last, and when it ended
 //	parts  source table, table   → of each part of the tokens: the run that read it last, how far it came, and the newest write time that it brought
-//	marks  table, name           → see local.go, digest.go, dual.go, ledger.go and verified.go
+//	marks  table, name           → see local.go, digest.go, dual.go, ledger.go, rolehistory.go and verified.go
 //
 // A table that is dropped and made again has another id, and so begins anew.
 const (

@@ -117,13 +117,13 @@ func (w *watcher) read(ctx context.Context) error {
 		s.have, first = w.t.have.Again(ctx, w.key)
 		s.want, second = w.t.want.Again(ctx, w.key)
 	}
-	s.ended, s.tolerance = time.Now(), w.c.tolerance(s.began)
+	s.ended, s.tolerance = time.Now(), w.c.tolerance(w.t, s.began)
 	if w.t.Counter && w.last.want != nil && s.want != nil && !w.t.writer.Same(w.last.want, s.want) {
 		w.c.guard.sawWrite(w.t, w.last.began.UnixMicro())
 	}
 	w.last = s
 	w.c.guard.saw(w.t, s.want)
-	return cmp.Or(first, second)
+	return cmp.Or(first, second, w.c.checkExpiry(ctx, w.t, s.pair))
 }
 
 func (w *watcher) correct(ctx context.Context, fixes []cells.Fix) error {

@@ -187,7 +187,7 @@ func TestDualWritesWithoutTheFlag(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	o := p.options
-	o.Verify, o.WriteDelay = true, time.Hour
+	o.Verify, o.DualWrites, o.WriteDelay = true, true, time.Hour
 	scanned := 0
 	o.Progress = func(progress migrate.Progress) {
 		if progress.Rows == rows && progress.Suspects == 1 {
