@@ -93,7 +93,7 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 			httpapi.Text("to", "the address of the node that gets the keys, with the nodes after it on the ring").Required()),
 		split,
 		forEverybody(jsonRoute(http.MethodGet, "/v1/endpoints/{keyspace}/{table}", "endpoints", "List the replicas of a partition", "", a.endpoints,
-			httpapi.Text("key", "the partition key, with colons between its columns").Required())),
+			httpapi.Text("key", "the partition key, with colons between its columns"))),
 		jsonRoute(http.MethodGet, "/v1/replication", "planReplication",
 			"Show the replication factors, and which keyspaces would become automatic", "", replication.plan,
 			keyspaces),
