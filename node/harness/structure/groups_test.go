@@ -22,7 +22,7 @@ var groups = map[string][]string{
 		"node/consumer", "node/bundle",
 		"node", "node/admin/remote", "node/admin", "node/maintenance", "node/monitor/peers",
 		"node/security", "node/admin/api", "node/backup/snapshot", "node/monitor", "node/host", "node/console",
-		"node/config",
+		"node/config", "node/packaging",
 	},
 }
 
