@@ -28,7 +28,7 @@ type stage string
 const (
 	moving      stage = "moving"       // a part of the store may still be in its old place
 	handingOver stage = "handing_over" // the store may have the only copy of a write
-	handedOver  stage = "handed_over"  // the store stays until its space is needed
+	handedOver  stage = "handed_over"  // the store stays until its space is needed, or the next store is handed over
 	deleted     stage = "deleted"      // a crash may have left some files
 )
 

@@ -30,7 +30,7 @@ import (
 const maxHandoverRetry = 8 * time.Second
 
 // Handover looks after the stores that a node has set aside. It sends their readable rows to the other replicas, and
-// deletes a store when its space is needed (room.go).
+// deletes a store when its space is needed, or a later store has been handed over (room.go).
 //
 // Invariants:
 //  1. The new node does not join before the handover has ended. Until then its old host id is a replica that is down,
@@ -76,6 +76,9 @@ func (h *Handover) step(ctx context.Context, run *background.Run) error {
 	for _, s := range stores {
 		if err := h.handOver(ctx, s); err != nil {
 			return err // ctx has ended
+		}
+		if err := h.Dir.deleteSuperseded(); err != nil {
+			h.Dir.logger.Warn("cannot delete an earlier damaged store", "why", err)
 		}
 	}
 	return nil

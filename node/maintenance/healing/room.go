@@ -47,6 +47,19 @@ func (h *Handover) MakeRoom(ctx context.Context, replaced vnodes.HostID) error {
 	return h.Dir.removeDeleted()
 }
 
+// deleteSuperseded deletes the stores that were handed over completely, except the newest of them. A node sets a store
+// aside only as a full member whose fellow replicas are whole, so no replacement depends on an earlier store.
+func (d *Directory) deleteSuperseded() error {
+	stores := slices.DeleteFunc(d.presentAt(handedOver), func(s asideStore) bool { return s.Incomplete != "" })
+	for _, s := range stores[:max(0, len(stores)-1)] {
+		d.logger.Info("deleting an earlier damaged store; the other replicas have its readable rows", "store", d.pathOf(s))
+		if err := d.advance(s, deleted); err != nil {
+			return err
+		}
+	}
+	return d.removeDeleted()
+}
+
 // nextToDelete chooses the oldest store that was handed over completely. Only a node that can't become a replica otherwise
 // gives up another store.
 func nextToDelete(stores []asideStore, joins bool) (asideStore, bool) {
