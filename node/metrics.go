@@ -1,8 +1,10 @@
 package node
 
 import (
+	"sync"
 	"sync/atomic"
 
+	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 )
 
@@ -96,6 +98,8 @@ func (n *Node) measureClockAndVersions() {
 		return oneIf(n.log.Gate.UpgradeHeld())
 	})
 	n.metrics.GaugeFunc("nodedb_metadata_epoch", "Number of the newest metadata log entry that this node has applied.", func() float64 { return float64(n.cluster.View().Epoch) })
+	n.metrics.GaugeFunc("nodedb_metadata_bytes", "Size of the cluster metadata: members, schema, roles and the state of purging.",
+		metadataSize(func() *metalog.State { return n.log.State() }))
 }
 
 func oneIf(yes bool) float64 {
@@ -127,4 +131,19 @@ func (n *Node) measureHealth() {
 		spare, _ := n.engine.Spare()
 		return float64(spare)
 	})
+}
+
+// metadataSize returns a function that measures the encoded metadata, at most once in each epoch.
+func metadataSize(state func() *metalog.State) func() float64 {
+	var mu sync.Mutex
+	var epoch uint64
+	var size int
+	return func() float64 {
+		mu.Lock()
+		defer mu.Unlock()
+		if st := state(); st != nil && st.Epoch != epoch {
+			epoch, size = st.Epoch, len(st.Append(nil))
+		}
+		return float64(size)
+	}
 }
