@@ -36,9 +36,12 @@ Examples:
   nodedb bench --list
   nodedb bench 127.0.0.1 --only insert,read,a --seconds 10
   nodedb bench 127.0.0.1 127.0.0.2 127.0.0.3 --only insert --rate 20000`,
-		Flags:       workloadFlags(),
-		Action:      func(c *cli.Context) error { return runBench(c, files) },
-		Subcommands: []*cli.Command{benchCompareCommand(files), benchLimitsCommand(files), benchGrowthCommand(), benchVolumeCommand(), benchNullCommand()},
+		Flags:  workloadFlags(),
+		Action: func(c *cli.Context) error { return runBench(c, files) },
+		Subcommands: []*cli.Command{
+			benchCompareCommand(files), benchLimitsCommand(files), benchGrowthCommand(), benchVolumeCommand(),
+			benchSoakCommand(), benchNullCommand(),
+		},
 	}
 }
 

@@ -27,7 +27,7 @@ var scenes = map[string]scene{}
 // elsewhere are the commands that need a container engine or a compiler, or are tests and measurements themselves.
 // TestNetworks, TestClients and node/packaging/check run the former, node/demo plays the demo, and node/backup mounts a backup.
 var elsewhere = regexp.MustCompile(`^(docker |kubectl |nodedb start --ephemeral|nodedb demo|nodedb backup mount|` +
-	`(NODEDB_TEST_SCALE=\d+ )?go |pip |npm |mvn |sudo |\.ci/|node/|nodedb bench (limits|growth|volume|compare))`)
+	`(NODEDB_TEST_SCALE=\d+ )?go |pip |npm |mvn |sudo |\.ci/|node/|nodedb bench (limits|growth|volume|compare|soak))`)
 
 var (
 	useKeyspace = regexp.MustCompile(`(?m)^USE (\w+);`)

@@ -1,0 +1,352 @@
+package soak
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/node/consumer"
+	"github.com/nodedb/nodedb/node/localcluster"
+)
+
+// checkEvery is how often each table is read in full. A row is checked several times in each of its stages.
+const checkEvery = lifetime / 9
+
+// run is the state of one soak test.
+type run struct {
+	Options
+	*output
+	faults    *faults
+	workloads []*workload
+	backupDir string
+	backedUp  []stepRange // of each workload, in the last backup
+
+	traffic                           traffic
+	cycles, checks, backups, healings atomic.Int64
+}
+
+func (r *run) execute(ctx context.Context) error {
+	defer r.faults.stop()
+	if err := r.start(ctx); err != nil {
+		return err
+	}
+	if err := r.load(ctx); err != nil {
+		return err
+	}
+	r.say("checking all tables through each node")
+	for _, n := range r.faults.running {
+		if err := r.verifyAll(ctx, n, nil); err != nil {
+			return fmt.Errorf("through node %d: %w", n.Index, err)
+		}
+	}
+	r.faults.stop()
+	r.say("restoring the last backup into a new cluster")
+	if err := r.restore(ctx); err != nil {
+		return fmt.Errorf("the last backup: %w", err)
+	}
+	return nil
+}
+
+func (r *run) client(nodes ...*localcluster.Node) *client {
+	c := &client{level: consistency.Quorum, traffic: &r.traffic, note: r.note}
+	for _, n := range nodes {
+		c.links = append(c.links, &link{cqlAddress: n.CQL(), sqlAddress: n.Endpoint("postgres_port")})
+	}
+	return c
+}
+
+// start starts three nodes, and creates the tables.
+func (r *run) start(ctx context.Context) error {
+	nodes := r.faults.cluster.Nodes[:3]
+	for _, n := range nodes {
+		if err := r.faults.launch(n); err != nil {
+			return err
+		}
+	}
+	if err := r.faults.await(ctx, r.faults.healthy); err != nil {
+		return err
+	}
+	c := r.client(nodes[0])
+	defer c.close()
+	if r.Duration >= JudgedDuration {
+		r.say("filling the metadata log")
+		if err := fillMetadataLog(ctx, c); err != nil {
+			return err
+		}
+	}
+	return createAll(ctx, c, r.workloads)
+}
+
+// fillMetadataLog makes as many entries as a node keeps. The workloads would take ten minutes for that, and the filling
+// would then count as growth.
+func fillMetadataLog(ctx context.Context, c *client) error {
+	const keptEntries = 1000
+	statements := []string{createKeyspace, "DROP KEYSPACE IF EXISTS " + keyspace}
+	for i := range keptEntries {
+		if _, _, err := c.run(ctx, false, statements[i%2]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func createAll(ctx context.Context, c *client, workloads []*workload) error {
+	for _, statement := range []string{createKeyspace, "CREATE DATABASE IF NOT EXISTS " + database} {
+		if _, _, err := c.run(ctx, false, statement); err != nil {
+			return err
+		}
+	}
+	for _, w := range workloads {
+		if err := w.create(ctx, c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// repeat calls step once in each period, until it fails or stop is closed.
+func repeat(ctx context.Context, stop <-chan struct{}, period time.Duration, step func() error) error {
+	for tick := time.Tick(period); ; {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-stop:
+			return nil
+		case <-tick:
+			if err := step(); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// load runs the workloads during all cycles of faults and the last backup, or until the first failure.
+func (r *run) load(ctx context.Context) error {
+	group, ctx := errgroup.WithContext(ctx)
+	faultsDone, backupsDone := make(chan struct{}), make(chan struct{})
+	work := func(w *workload, period time.Duration, step func(*client) error) {
+		group.Go(func() error {
+			c := r.client(r.faults.cluster.Nodes...)
+			defer c.close()
+			if err := repeat(ctx, backupsDone, period, func() error { return step(c) }); err != nil {
+				return fmt.Errorf("workload %s: %w", w.name, err)
+			}
+			return nil
+		})
+	}
+	for _, w := range r.workloads {
+		work(w, time.Second/time.Duration(r.Rate), func(c *client) error { return w.step(ctx, c) })
+		work(w, checkEvery, func(c *client) error {
+			defer r.checks.Add(1)
+			return w.verify(ctx, c, nil)
+		})
+	}
+	group.Go(func() error { return r.consume(ctx, backupsDone) })
+	group.Go(func() error { return r.sample(ctx, faultsDone) })
+	group.Go(func() error {
+		defer close(backupsDone)
+		return r.backUpDaily(ctx, faultsDone)
+	})
+	group.Go(func() error {
+		err := r.injectFaults(ctx)
+		if err == nil {
+			close(faultsDone)
+		}
+		return err
+	})
+	return group.Wait()
+}
+
+// injectFaults spreads the faults evenly over each cycle. A slow recovery makes its cycle longer, and skips no fault.
+func (r *run) injectFaults(ctx context.Context) error {
+	cycles, cycle := cyclesOf(r.Duration), r.faults.cycle()
+	length := r.Duration / time.Duration(cycles)
+	slot := length / time.Duration(len(cycle)+1) // the last slot has no fault, so that purging catches up
+	for done := range cycles {
+		began := time.Now()
+		for i, f := range cycle {
+			due := began.Add(time.Duration(i)*slot + time.Duration(r.faults.random.Int64N(int64(slot/4))))
+			if err := clock.Sleep(ctx, time.Until(due)); err != nil {
+				return err
+			}
+			r.say("cycle %d of %d: %s node %d (so far %d requests, %d checks, %d backups)", done+1, cycles,
+				f.name, f.node.Index, r.traffic.answered.Load(), r.checks.Load(), r.backups.Load())
+			if err := r.inject(ctx, f); err != nil {
+				return fmt.Errorf("%s node %d: %w", f.name, f.node.Index, err)
+			}
+		}
+		if err := clock.Sleep(ctx, max(slot, time.Until(began.Add(length)))); err != nil {
+			return err
+		}
+		r.cycles.Add(1)
+	}
+	return r.faults.await(ctx, r.faults.healthy)
+}
+
+func (r *run) inject(ctx context.Context, f fault) error {
+	if err := r.faults.await(ctx, r.faults.healthy); err != nil {
+		return err
+	}
+	if err := f.inject(ctx, f.node); err != nil {
+		return err
+	}
+	if err := r.faults.await(ctx, r.faults.healthy); err != nil {
+		return err
+	}
+	if f.name == "damage" {
+		r.healings.Add(1)
+	}
+	r.note("the cluster has recovered")
+	return nil
+}
+
+// consume follows the change log, and returns once it has the changes that were made until stop was closed.
+func (r *run) consume(ctx context.Context, stop <-chan struct{}) error {
+	w := r.workloads[slices.IndexFunc(r.workloads, func(w *workload) bool { return w.name == changesTable })]
+	sink := newFeed(w.model)
+	nodes := r.faults.cluster.Nodes
+	caughtUp := errors.New("the consumer has caught up")
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error {
+		_, err := consumer.Run(ctx, consumer.Options{
+			Nodes:    consumer.NewNodes(adminOf(nodes[1]), adminOf(nodes[0])), // it begins on a node that is killed
+			Keyspace: keyspace, Table: changesTable, From: "earliest", Sink: sink, Say: r.note,
+		})
+		return err
+	})
+	group.Go(func() error {
+		overdue := func() error { return sink.check(w.steps.before(time.Now().Add(-patience))) }
+		if err := repeat(ctx, stop, pollEvery, overdue); err != nil {
+			return err
+		}
+		return repeat(ctx, nil, pollEvery, func() error {
+			if sink.check(w.steps.count()) == nil {
+				return caughtUp
+			}
+			return overdue()
+		})
+	})
+	if err := group.Wait(); !errors.Is(err, caughtUp) {
+		return fmt.Errorf("the change log: %w", err)
+	}
+	return nil
+}
+
+func (r *run) sample(ctx context.Context, stop <-chan struct{}) error {
+	s := sampler{nodes: r.faults.cluster.Nodes, backups: r.backupDir, last: map[string]float64{}}
+	return repeat(ctx, stop, sampleEvery, func() error {
+		seconds := time.Since(r.began).Seconds()
+		now, err := s.take(ctx, map[string]float64{
+			"seconds": seconds, "requests": float64(r.traffic.answered.Load()), "checks": float64(r.checks.Load()),
+			"backups": float64(r.backups.Load()), "healings": float64(r.healings.Load()),
+		})
+		if err != nil {
+			r.note("a sample was skipped: %v", err)
+			return nil
+		}
+		if now.Values[panics] > 0 {
+			return errors.New("a request has panicked; the log of its node has the stack trace")
+		}
+		now.Seconds, now.Quarter = seconds, min(quarters, 1+quarters*int(r.cycles.Load())/cyclesOf(r.Duration))
+		return r.record(now)
+	})
+}
+
+// backUpDaily takes backups under load. A fault may fail one of them, but not the last, which follows all faults.
+func (r *run) backUpDaily(ctx context.Context, faultsDone <-chan struct{}) error {
+	err := repeat(ctx, faultsDone, day, func() error {
+		if err := r.backUp(ctx); err != nil {
+			r.note("%v", err)
+		}
+		r.expireSnapshots(ctx)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	r.say("taking the last backup")
+	return r.backUp(ctx)
+}
+
+// expireSnapshots shortens a period that has no setting. A node that stops during a backup keeps that backup's snapshot
+// for three real days. Only node 2 stops and comes back with its data, so a leak of snapshots still shows on node 1.
+func (r *run) expireSnapshots(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	n := adminOf(r.faults.cluster.Nodes[1])
+	list, _ := remote.Get[api.Snapshots](ctx, n, "/v1/snapshots") // the node may be down
+	for i := range list.Snapshots {
+		s := &list.Snapshots[i]
+		if s.Expires.IsZero() || time.Since(s.Taken) < s.Expires.Sub(s.Taken)/(24*time.Hour/day) {
+			continue
+		}
+		r.note("expiring the snapshot %s of node 2", s.Name)
+		if err := n.Call(ctx, http.MethodDelete, "/v1/snapshots/"+s.Name, nil, nil); err != nil {
+			r.note("%v", err)
+		}
+	}
+}
+
+func (r *run) backUp(ctx context.Context) error {
+	steps := make([]stepRange, len(r.workloads))
+	for i, w := range r.workloads {
+		steps[i].least = w.steps.count()
+	}
+	host := httpOf(r.faults.cluster.Nodes[0])
+	if err := r.faults.command(ctx, "backup", "--keep", "7", "--exclude-down", "--host", host, r.backupDir); err != nil {
+		return err
+	}
+	for i, w := range r.workloads {
+		steps[i].most = w.steps.count() + 1
+	}
+	r.backedUp = steps
+	r.backups.Add(1)
+	return nil
+}
+
+// restore restores the last backup into a new cluster of one node, and checks all tables there.
+func (r *run) restore(ctx context.Context) error {
+	options := r.faults.cluster.Options
+	options.Dir = filepath.Join(options.Dir, "restored")
+	target := &faults{cluster: localcluster.New(options, 1)}
+	defer target.stop()
+	n := target.cluster.Nodes[0]
+	if err := target.launch(n); err != nil {
+		return err
+	}
+	if err := target.await(ctx, target.healthy); err != nil {
+		return err
+	}
+	if err := r.faults.command(ctx, "restore", "--host", httpOf(n), r.backupDir); err != nil {
+		return err
+	}
+	return r.verifyAll(ctx, n, r.backedUp)
+}
+
+// verifyAll checks every table through one node. CQL reads all replicas.
+func (r *run) verifyAll(ctx context.Context, n *localcluster.Node, backedUp []stepRange) error {
+	c := r.client(n)
+	defer c.close()
+	c.level = consistency.All
+	for i, w := range r.workloads {
+		var backup *stepRange
+		if backedUp != nil {
+			backup = &backedUp[i]
+		}
+		if err := w.verify(ctx, c, backup); err != nil {
+			return fmt.Errorf("workload %s: %w", w.name, err)
+		}
+	}
+	return nil
+}
