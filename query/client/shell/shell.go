@@ -192,7 +192,7 @@ func newShell(o Options) *shell {
 func Run(ctx context.Context, o Options) (exitCode int) {
 	if err := checkOptions(o); err != nil {
 		if o.Stderr != nil {
-			fmt.Fprintf(o.Stderr, "nodedb shell: %v\n", err)
+			_, _ = fmt.Fprintf(o.Stderr, "nodedb shell: %v\n", err)
 		}
 		return ExitUsage
 	}
@@ -231,7 +231,7 @@ func (s *shell) run(ctx context.Context) (exitCode int) {
 			exitCode = ExitFailed
 		}
 	}()
-	defer s.out.Flush()
+	defer func() { _ = s.out.Flush() }()
 	texts, names := make([]string, len(s.o.Scripts)), make([]string, len(s.o.Scripts))
 	for i, from := range s.o.Scripts {
 		var err error
@@ -244,7 +244,7 @@ func (s *shell) run(ctx context.Context) (exitCode int) {
 		s.complain("%v%s", err, credentials.Advice(err, s.o.TLS != nil))
 		return ExitNoConnection
 	}
-	defer func() { s.conn.Close() }()
+	defer func() { _ = s.conn.Close() }()
 	defer s.sql.close()
 	if err := s.begin(ctx); err != nil {
 		s.complain("%v", err)
@@ -319,23 +319,23 @@ func readScript(file string) (string, error) {
 
 // note says something that is no data.
 func (s *shell) note(format string, args ...any) {
-	s.out.Flush()
-	fmt.Fprintf(s.o.Stderr, format+"\n", args...)
+	_ = s.out.Flush()
+	_, _ = fmt.Fprintf(s.o.Stderr, format+"\n", args...)
 }
 
 // complain says what went wrong.
 func (s *shell) complain(format string, args ...any) {
-	s.out.Flush()
+	_ = s.out.Flush()
 	text := fmt.Sprintf(format, args...)
 	if s.interactive {
 		if s.errColour {
 			tty.Control(s.o.Stderr, colourNull)
 			defer tty.Control(s.o.Stderr, colourReset)
 		}
-		fmt.Fprintln(s.o.Stderr, text)
+		_, _ = fmt.Fprintln(s.o.Stderr, text)
 		return
 	}
-	fmt.Fprintln(s.o.Stderr, "nodedb shell: "+text)
+	_, _ = fmt.Fprintln(s.o.Stderr, "nodedb shell: "+text)
 }
 
 // params are those of a statement now.
