@@ -64,6 +64,10 @@ func (m *migration) announceCare(ctx context.Context) error {
 	}
 	err := m.findCare(ctx)
 	for _, care := range m.summary.Care {
+		if m.o.Follow && !m.o.DualWrites { // Scripts stop such an import at its first line, which follows a whole pass.
+			m.note("%s", care)
+			continue
+		}
 		m.o.Announce(care.String())
 	}
 	if m.o.DualWrites {
