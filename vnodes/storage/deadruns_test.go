@@ -184,6 +184,7 @@ func headOfASortedIndex(t *testing.T) {
 		sweepWholeIndex(t, q.e, x.ID)
 		var before uint64
 		for range 2 {
+			synctest.Wait() // The index's jobs share the counter.
 			before = q.e.counts.steps.Load()
 			first, _, _ := q.e.Indexes.Stride(lead, backward, 1)
 			if n := q.e.Indexes.Entries(lead, 10); n != 1 || string(first) != uint32Key(q.number(dead)) {
