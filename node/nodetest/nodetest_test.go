@@ -18,7 +18,7 @@ import (
 func TestOrders(t *testing.T) {
 	t.Parallel()
 	db := nodetest.Start(t)
-	db.Exec(`CREATE KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
+	db.Exec(`CREATE KEYSPACE shop;
 		CREATE TABLE shop.orders (id int PRIMARY KEY, item text);
 		INSERT INTO shop.orders (id, item) VALUES (1, 'tea')`)
 
