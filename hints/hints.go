@@ -62,6 +62,8 @@ type Options struct {
 	Deliver func(to vnodes.HostID, mutations [][]byte, done func(i int, err error))
 	// Alive reports whether the peer may be sent to.
 	Alive func(vnodes.HostID) bool
+	// Removed reports whether the peer has permanently left the cluster. nil: no peer has.
+	Removed func(vnodes.HostID) bool
 	// Pacer has the throttle for each peer (0: 32 MiB/s). nil: the default.
 	Pacer *background.Pacer
 	// BatchBytes bounds what goes in one Deliver, but for a single hint; 0: 32 KiB.
@@ -402,6 +404,7 @@ func (s *Store) Run(ctx context.Context) {
 			s.expire()
 			s.shrink()
 			s.tellLost()
+			s.forgetRemoved()
 		}
 		for _, p := range s.ready() {
 			if s.o.Alive(p.id) && s.begin(p) {

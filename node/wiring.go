@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -192,6 +193,10 @@ func (n *Node) openCluster() (err error) {
 		Room: n.engine.Room, RoundTrip: n.transport.RoundTrip,
 		Shrink: func(hint []byte) ([]byte, time.Duration) { return n.purger.Load().ShrinkHint(hint) },
 		Lost:   n.lostHints, // Run tells, when there is a repairer
+		Removed: func(id vnodes.HostID) bool {
+			st := n.log.State()
+			return st != nil && slices.Contains(st.Removed, id)
+		},
 	})
 	if err != nil {
 		return err
