@@ -127,6 +127,8 @@ func (s *sample) addFiles(n *localcluster.Node) {
 	eachFile(dataOf(n), func(path string, size float64) {
 		folder, _, _ := strings.Cut(path, "/")
 		switch {
+		case folder == "snapshots" && isLinkIntoStore(dataOf(n), path):
+			return
 		case strings.HasPrefix(path, newest):
 			s.Values["set_aside_bytes"] += size
 		case strings.HasSuffix(path, ".log"):
@@ -141,6 +143,13 @@ func (s *sample) addFiles(n *localcluster.Node) {
 		}
 		s.Folders[fmt.Sprintf("node%d/%s", n.Index, folder)] += size
 	})
+}
+
+// isLinkIntoStore reports whether a file of a snapshot takes no space, because the store still has the same file.
+func isLinkIntoStore(data, path string) bool {
+	link, errLink := os.Stat(filepath.Join(data, path))
+	file, errFile := os.Stat(filepath.Join(data, "store", filepath.Base(path)))
+	return errLink == nil && errFile == nil && os.SameFile(link, file)
 }
 
 // eachFile visits the files under root, with their relative paths. It skips those that a node deletes meanwhile.
