@@ -240,8 +240,12 @@ func TestAlterTableBesideWriters(t *testing.T) {
 	nodes := start(t, 3, 3)
 	c, other := nodes[0], nodes[1]
 	res, err := c.page("CREATE SCHEMA s", nil)
-	if err != nil || !strings.Contains(fmt.Sprint(res.Warnings), "'datacenter1': 3}") {
+	if err != nil || len(res.Warnings) > 0 {
 		t.Fatalf("%+v, %v", res, err)
+	}
+	replication := fmt.Sprint(c.must("SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = 's'"))
+	if !strings.Contains(replication, "'datacenter1': '3'") {
+		t.Fatal(replication)
 	}
 	c.runAll("CREATE TABLE s.t (k int PRIMARY KEY)", "CREATE TABLE s.log (k int)")
 	for _, table := range []string{"t", "log"} {
