@@ -79,6 +79,42 @@ func opensRight(t *testing.T, fs vfs.FS, want []string) (refused bool, got []str
 	return false, got
 }
 
+// withShortManifests makes the stores of a test begin a new manifest every few flushes. The test must not be parallel.
+func withShortManifests(t *testing.T) {
+	usual := manifestBytes
+	manifestBytes = 1
+	t.Cleanup(func() { manifestBytes = usual })
+}
+
+// A store that never restarts keeps the same few rows through many flushes and compactions.
+func TestManifestsDoNotGrowWithAge(t *testing.T) {
+	fs := disk.Crashable()
+	e := openTest(t, fs, func(o *Options) { o.CopyManifest = true })
+	key := strings.Repeat("k", 4<<10) // each edit has the first and last keys of its files
+	const flushes = 100
+	for i := range flushes {
+		apply(t, e, insert(testTable, key, "a", int64(i+1), fmt.Sprint(i)))
+		check(t, e.db.Flush())
+		check(t, e.Checkpoint(fmt.Sprint("snapshot", i), []row.StorageID{testTable}))
+	}
+	e.db.TestOnlyWaitForCleaning()
+	names, err := fs.List("data")
+	check(t, err)
+	size := 0
+	for _, name := range names {
+		if _, isManifest := manifestNumber(name); isManifest || isManifestCopy(name) {
+			size += len(readFile(t, fs, "data/"+name))
+		}
+	}
+	if most := 5 * 128 << 10; size > most { // the current manifest and the one before, each with its copy
+		t.Errorf("the manifests have %d bytes after %d flushes, want at most %d", size, flushes, most)
+	}
+	want := values(readAll(t, e, ReadSpec{Storage: testTable, Range: everything, Now: testNow}))
+	if refused, got := opensRight(t, crashed(t, fs, e), want); refused || !slices.Equal(got, want) {
+		t.Errorf("after a crash: refused %v, %d rows", refused, len(got))
+	}
+}
+
 // TestDamagedManifest flips a bit of each byte of a manifest, and cuts it short at each: old values, or none, are never read. (Found by node/harness/e2e's
 // TestRow8Flips: node/harness/sim/BUGS.md.)
 func TestDamagedManifest(t *testing.T) {

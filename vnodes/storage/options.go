@@ -58,6 +58,11 @@ var (
 	l0CompactFrom = sizes.Vary("storage.l0CompactFrom", 4, 1)
 	// maxMemTableBytes bounds a memtable if a test has lowered it.
 	maxMemTableBytes = sizes.Vary[int64]("storage.maxMemTableBytes", memTableBytes, 64<<10)
+
+	// manifestBytes is the size from which Pebble begins a new manifest, once the edits name more files than the store
+	// has. A manifest thus follows the size of the store, and not its age. Pebble's default is 128 MiB, which each start
+	// would read, and each snapshot and backup would copy.
+	manifestBytes = sizes.Vary[int64]("storage.manifestBytes", 128<<10, 1)
 )
 
 func (o Options) withDefaults() Options {
@@ -145,6 +150,7 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 		L0StopWritesThreshold:       l0StopWrites,
 		LBaseMaxBytes:               o.withMemTables(baseLevelBytes) / shrink,
 		MaxOpenFiles:                o.OpenTables,
+		MaxManifestFileSize:         manifestBytes,
 		BytesPerSync:                1 << 20,
 		FlushDelayDeleteRange:       flushDelayDeleteRange,
 		CompactionConcurrencyRange:  func() (int, int) { return e.compactionConcurrency(&o.shares) },

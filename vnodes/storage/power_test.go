@@ -231,6 +231,7 @@ func TestMarkersFollowWhatTheyName(t *testing.T) {
 // TestPowerLoss (FAULTS row 3) crashes inside the n-th change of the disk, n by the seed: log, sstables, manifest, markers, directory; while writers write, the store
 // flushes, compacts, and recovers from the crash before. Each clone must open and hold all that was acknowledged.
 func TestPowerLoss(t *testing.T) {
+	withShortManifests(t)
 	rng := rand.New(rand.NewPCG(*seed, 3))
 	places := map[string]int{}
 	acknowledged := 0
