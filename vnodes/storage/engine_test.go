@@ -155,6 +155,38 @@ func TestDroppedTablesLoseTheirData(t *testing.T) {
 	})
 }
 
+func TestADroppedTableWithoutRowsLosesItsEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := openTest(t, disk.Memory())
+		defer func() { check(t, e.Close()) }()
+		const kept, unknown = 1, 11
+		entries := []func(row.StorageID) []byte{
+			func(id row.StorageID) []byte { return appendSystemKey(nil, spaceSystem, TableEntry(id, "promise")) },
+			func(id row.StorageID) []byte { return appendSystemKey(nil, spaceEngine, headersName(id)) },
+			func(id row.StorageID) []byte { return appendSystemKey(nil, spaceEngine, rowSizeName(id)+"\x14") },
+			zonesKey,
+		}
+		for i, keyOf := range entries {
+			dropped := row.StorageID(2 + i)
+			check(t, e.SetTables(map[row.StorageID]TableKind{kept: OnDisk, dropped: OnDisk}, dropped))
+			for _, id := range []row.StorageID{kept, dropped, unknown} {
+				check(t, e.db.Set(keyOf(id), nil, nil))
+			}
+			check(t, e.SetTables(map[row.StorageID]TableKind{kept: OnDisk}, dropped))
+			synctest.Wait()
+			for _, id := range []row.StorageID{kept, dropped, unknown} {
+				_, closer, err := e.db.Get(keyOf(id))
+				if err == nil {
+					check(t, closer.Close())
+				}
+				if errors.Is(err, pebble.ErrNotFound) != (id == dropped) {
+					t.Errorf("after table %d was dropped, reading %q gives %v", dropped, keyOf(id), err)
+				}
+			}
+		}
+	})
+}
+
 // TestDropWaitsForWriters drops and writes at once: nothing may be left of a table whose last write was admitted
 // before.
 func TestDropWaitsForWriters(t *testing.T) {

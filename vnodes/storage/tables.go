@@ -285,7 +285,7 @@ func (d *dropper) dropAbsent() error {
 	return nil
 }
 
-// deleteAbsent walks over the storage ids that are not in use: one seek for each run of them, and for each that has data.
+// deleteAbsent deletes all that is stored under the storage ids that are not in use.
 func (d *dropper) deleteAbsent() (dropped []row.StorageID, err error) {
 	indexes, err := d.indexes.absent()
 	for _, id := range indexes {
@@ -300,11 +300,33 @@ func (d *dropper) deleteAbsent() (dropped []row.StorageID, err error) {
 		}
 		dropped = append(dropped, id)
 	}
+	for _, prefix := range tableKeyPrefixes {
+		more, err := d.deleteAbsentUnder(prefix)
+		if dropped = append(dropped, more...); err != nil {
+			return dropped, err
+		}
+	}
+	return dropped, nil
+}
+
+// tableKeyPrefixes are what precedes the storage id in the keys of rows, and of the entries that a table can have
+// without a row: Paxos state, and what remains after its last row was purged or has moved away.
+var tableKeyPrefixes = [][]byte{
+	nil,
+	appendSystemKey(nil, spaceSystem, TableEntries),
+	appendSystemKey(nil, spaceEngine, headersPrefix),
+	appendSystemKey(nil, spaceEngine, rowSizePrefix),
+	appendSystemKey(nil, spaceEngine, zonesPrefix),
+}
+
+// deleteAbsentUnder walks over the storage ids that are not in use: one seek for each run of them, and for each that has
+// a key under the prefix.
+func (d *dropper) deleteAbsentUnder(prefix []byte) (dropped []row.StorageID, _ error) {
 	for id := row.StorageID(1); ; id++ {
 		for now := d.tables.Load(); id < maxStorageID && (now.kinds.get(id) != nil || now.indexes[id] != nil); {
 			id++
 		}
-		next, found, err := d.nextStored(id)
+		next, found, err := d.nextStored(prefix, id)
 		if err != nil || !found {
 			return dropped, err
 		}
@@ -340,15 +362,15 @@ func (d *dropper) freeSpan(ctx context.Context, lower, upper []byte) error {
 	return d.db.Compact(ctx, lower, upper, false)
 }
 
-// nextStored gives the first storage id at or above id under which anything is stored.
-func (d *dropper) nextStored(id row.StorageID) (next row.StorageID, found bool, err error) {
-	lower, _ := tableSpan(id)
-	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: lower})
+// nextStored gives the first storage id at or above id that follows the prefix in any key.
+func (d *dropper) nextStored(prefix []byte, id row.StorageID) (next row.StorageID, found bool, err error) {
+	withID := func(id row.StorageID) []byte { return binary.BigEndian.AppendUint32(slices.Clip(prefix), uint32(id)) }
+	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: withID(id), UpperBound: withID(maxStorageID + 1)})
 	if err != nil {
 		return 0, false, err
 	}
-	if it.First() && len(it.Key()) >= storageBytes {
-		next, found = row.StorageID(binary.BigEndian.Uint32(it.Key())), true
+	if it.First() && len(it.Key()) >= len(prefix)+storageBytes {
+		next, found = row.StorageID(binary.BigEndian.Uint32(it.Key()[len(prefix):])), true
 	}
 	return next, found, errors.Join(it.Error(), it.Close())
 }
