@@ -118,8 +118,10 @@ func HiddenOf(columns []*Column) (hidden row.Hidden) {
 // Hidden is HiddenOf the table's columns. Whoever reads cells has to leave these out.
 func (t *Table) Hidden() row.Hidden { return t.hidden }
 
-// Unreadable is Hidden with all cells of the columns that are dropped.
-func (t *Table) Unreadable() row.Hidden {
+// Unreadable is Hidden with all cells of the columns that are dropped. The caller must not change the result.
+func (t *Table) Unreadable() row.Hidden { return t.unreadable }
+
+func (t *Table) findUnreadable() row.Hidden {
 	if int(t.NextColumn)-1 == len(t.Statics)+len(t.Regulars) {
 		return t.hidden
 	}

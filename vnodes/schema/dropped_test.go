@@ -2,7 +2,10 @@ package schema
 
 import (
 	"bytes"
+	"maps"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 func TestDroppedColumnsAreStored(t *testing.T) {
@@ -29,6 +32,7 @@ func TestDroppedColumnsAreStored(t *testing.T) {
 	drop := func(d *Drop) Change {
 		return Change{Op: AlterTable, Name: "t", Dropped: []string{"v"}, More: More{Drop: d}}
 	}
+	var unreadable row.Hidden
 	for i, step := range []struct {
 		change    Change
 		refused   bool
@@ -51,6 +55,12 @@ func TestDroppedColumnsAreStored(t *testing.T) {
 		if table, ok := c.Table("k", "t"); ok {
 			if purgeable, _ := table.Purgeable(); len(purgeable) != step.purgeable || len(table.Hidden()) != step.hidden {
 				t.Errorf("step %d: %v are purgeable, %v hidden", i, purgeable, table.Hidden())
+			}
+			if got, want := table.Unreadable(), table.findUnreadable(); !maps.Equal(got, want) {
+				t.Errorf("step %d: %v are unreadable, want %v", i, got, want)
+			}
+			if n := testing.AllocsPerRun(1, func() { unreadable = table.Unreadable() }); n > 0 { // it is called for each row
+				t.Errorf("step %d: %v allocations to list %v", i, n, unreadable)
 			}
 		}
 	}

@@ -186,10 +186,11 @@ type Table struct {
 	byName map[string]*Column // nil until index
 	byID   []*Column          // nil where there is none
 
-	declared  []*Column // nil if it is Columns
-	hidden    row.Hidden
-	missing   []*Column
-	spellings bool
+	declared   []*Column // nil if it is Columns
+	hidden     row.Hidden
+	unreadable row.Hidden
+	missing    []*Column
+	spellings  bool
 }
 
 // TableOptions are the WITH options we keep; Extra holds known Cassandra options that have no effect here and aren't the
@@ -272,6 +273,7 @@ func (t *Table) Index() *Table {
 		}
 		t.byID[c.ID] = c
 	}
+	t.unreadable = t.findUnreadable()
 	return t
 }
 
