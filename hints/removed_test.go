@@ -31,3 +31,20 @@ func TestARemovedPeerLeavesNoFileOnceItsHintsAreDelivered(t *testing.T) {
 		}
 	})
 }
+
+func TestTheLossesOfARemovedPeerAreForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := testOptions(disk.Crashable(), newPeers())
+		o.Removed = func(id vnodes.HostID) bool { return id == host(1) }
+		s := open(t, o)
+		defer closeStore(t, s)
+		s.mu.Lock()
+		s.lose(host(1), 1)
+		s.lose(host(2), 1)
+		s.mu.Unlock()
+		run(s, 5*ReplayInterval)
+		if lost := s.Lost(); len(lost) != 1 || lost[host(2)] != 1 {
+			t.Errorf("the losses are %v, want only that of the member", lost)
+		}
+	})
+}

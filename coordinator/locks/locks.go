@@ -178,7 +178,16 @@ func (s *Service) hostsAmong(members []*vnodes.Node, l Lock, mode Mode) (hosts [
 const sharedFor = time.Minute
 
 // NoteConflict says that a transaction has failed on a table although it had its locks.
-func (s *Service) NoteConflict(table row.StorageID) { s.shared.Store(table, time.Now()) }
+func (s *Service) NoteConflict(table row.StorageID) {
+	if _, known := s.shared.Swap(table, time.Now()); known {
+		return
+	}
+	for other, since := range s.shared.Range { // or dropped tables would stay
+		if time.Since(since.(time.Time)) >= sharedFor {
+			s.shared.CompareAndDelete(other, since)
+		}
+	}
+}
 
 // hostOfRow returns the first usable replica of a row: in this datacenter, or else of all. An unhealthy replica comes
 // last. It may return nil.

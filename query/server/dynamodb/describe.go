@@ -161,6 +161,12 @@ func (s *Service) isBuilt(of *source) bool {
 			return false
 		}
 	}
+	catalog := s.exec.Catalog()
+	for id := range s.built.Range {
+		if _, exists := catalog.TableByStorage(id.(row.StorageID)); !exists {
+			s.built.Delete(id)
+		}
+	}
 	s.built.Store(of.stored.Storage, true)
 	return true
 }
