@@ -54,8 +54,11 @@ type Log struct {
 	mu struct {
 		sync.Mutex
 		file *os.File
+		info os.FileInfo // of file
 		out  *tty.Writer // It writes to file, which may be /dev/stdout.
 		told time.Time
+
+		closed bool
 	}
 }
 
@@ -70,19 +73,44 @@ func Open(o Options) (*Log, error) {
 				"valid categories are %s", c, strings.Join(Categories, ", "))
 		}
 	}
-	f, err := os.OpenFile(o.File, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
+	l := &Log{o: o}
+	if err := l.open(); err != nil {
 		return nil, fmt.Errorf("audit_log: %w", err)
 	}
-	l := &Log{o: o}
-	l.mu.file, l.mu.out = f, tty.NewWriter(f)
 	return l, nil
+}
+
+func (l *Log) open() error {
+	f, err := os.OpenFile(l.o.File, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return errors.Join(err, f.Close())
+	}
+	l.mu.file, l.mu.info, l.mu.out = f, info, tty.NewWriter(f)
+	return nil
+}
+
+// followRotation opens the path again if the file was renamed or deleted, as logrotate does. If that fails, the old
+// file stays in use. REQUIRES: l.mu is held.
+func (l *Log) followRotation() error {
+	if now, err := os.Stat(l.o.File); l.mu.closed || err == nil && os.SameFile(now, l.mu.info) {
+		return nil
+	}
+	old := l.mu.file
+	if err := l.open(); err != nil {
+		return err
+	}
+	return old.Close()
 }
 
 // Close closes the file.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.mu.closed = true
 	return l.mu.file.Close()
 }
 
@@ -222,8 +250,18 @@ func (l *Log) add(e *Event, err error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _, err = l.mu.out.Write(append(line, '\n')); err != nil && time.Since(l.mu.told) > tellEvery {
+	rotation := l.followRotation()
+	if _, err = l.mu.out.Write(append(line, '\n')); err != nil {
+		l.tell("cannot write the audit log; requests continue to run but are not audited", err)
+	} else if rotation != nil {
+		l.tell("cannot open the audit log again after it was renamed or deleted; events go to the old file", rotation)
+	}
+}
+
+// tell logs a failure, at most once in tellEvery. REQUIRES: l.mu is held.
+func (l *Log) tell(message string, why error) {
+	if time.Since(l.mu.told) > tellEvery {
 		l.mu.told = time.Now()
-		l.o.Logger.Error("cannot write the audit log; requests continue to run but are not audited", "file", l.o.File, "why", err)
+		l.o.Logger.Error(message, "file", l.o.File, "why", why)
 	}
 }
