@@ -245,7 +245,7 @@ func (n *Node) start(ctx context.Context) (_ *Node, err error) {
 	for _, run := range []func(context.Context){
 		n.hints.Run, n.topology.Run, n.topology.WatchDatacenters, n.topology.WatchAbsences,
 		n.topology.Rebuilder.Refill, n.topology.Rebuilder.Rebuild, n.handover.Run,
-		n.skew.Run, n.repairer.Run, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run, n.balancer.Run,
+		n.skew.Run, n.repairer.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run, n.balancer.Run,
 		n.watchVotes, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
 		n.keepLogArchive, n.failover.Run, n.cluster.locks.Run,
 		n.purger.Load().RecordAnnouncements, n.deadlines.Run, n.splits.run,
@@ -265,8 +265,8 @@ func (n *Node) start(ctx context.Context) (_ *Node, err error) {
 	if err := n.serveClients(ctx, life); err != nil {
 		return nil, err
 	}
-	n.goWriters(life, n.retention.Load().Run, func(ctx context.Context) { n.collectObjects(ctx) }) // they run statements
-	n.goWriters(life, n.rechecker.Run)
+	n.goWriters(life, n.retention.Load().Run, n.rechecker.Run, func(ctx context.Context) { n.collectObjects(ctx) }) // they run statements
+	n.jobs.Go(func() { n.snapshots.Run(life) }) // only now can a backup renew its leases
 	n.jobs.Go(func() { n.doors.engine.Drafts().Run(life, n.cluster.self, n.cluster.healthy, n.logger) })
 	if n.security.RequiresLogin() {
 		n.jobs.Go(func() { n.security.EnsureAdministrator(life) })

@@ -69,6 +69,7 @@ var who = map[string]string{
 	"jobs": "superusers", "profile": "superusers", "usage": "superusers", "moveSpan": "superusers", "splitSpans": "superusers",
 	"node": "logins", "nodeTables": "logins", "endpoints": "logins", "doctor": "superusers", "flush": "superusers", "compact": "superusers", "drain": "superusers",
 	"snapshots": "superusers", "takeSnapshot": "superusers", "cutSnapshot": "superusers", "lockWaits": "superusers",
+	"renewSnapshot": "superusers",
 	"clearSnapshot": "superusers", "snapshotFile": "superusers", "restore": "superusers",
 	"restoreCatalog": "superusers", "restoreState": "superusers", "hiddenRows": "superusers", "checkBucket": "superusers",
 	"logHeads": "superusers", "logBatches": "superusers", "replicaRanges": "superusers", "replicaRows": "superusers",

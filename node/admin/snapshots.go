@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/nodedb/nodedb/node/admin/api"
@@ -19,14 +20,32 @@ func (a *API) listSnapshots(*http.Request) (api.Snapshots, error) {
 
 func (a *API) takeSnapshot(r *http.Request) (*snapshot.Snapshot, error) {
 	q := r.URL.Query()
-	ttl, err := time.ParseDuration(cmp.Or(q.Get("ttl"), "0"))
-	if err != nil || ttl < 0 {
-		return nil, wire.Errorf(wire.CodeInvalid, "ttl: expected a duration such as 24h, got %q", q.Get("ttl"))
+	ttl, err := optionalDuration(q, "ttl")
+	if err != nil {
+		return nil, err
+	}
+	lease, err := optionalDuration(q, "lease")
+	if err != nil {
+		return nil, err
 	}
 	return a.Snapshots.TakeRequested(r.Context(), snapshot.Request{
-		Name: r.PathValue("name"), TTL: ttl, Tables: q["table"],
+		Name: r.PathValue("name"), TTL: ttl, Lease: lease, Tables: q["table"],
 		Records: httpapi.IsOn(r, "bucket_records"), AllowLost: httpapi.IsOn(r, "allow_lost"),
 	})
+}
+
+// optionalDuration returns 0 for a parameter that is not given.
+func optionalDuration(q url.Values, name string) (time.Duration, error) {
+	d, err := time.ParseDuration(cmp.Or(q.Get(name), "0"))
+	if err != nil || d < 0 {
+		return 0, wire.Errorf(wire.CodeInvalid, "%s: expected a duration such as 24h, got %q", name, q.Get(name))
+	}
+	return d, nil
+}
+
+func (a *API) renewSnapshot(r *http.Request) (httpapi.Health, error) {
+	a.Snapshots.Shelf.Renew(r.PathValue("name"))
+	return wellDone, nil
 }
 
 func (a *API) clearSnapshot(r *http.Request) (httpapi.Health, error) {

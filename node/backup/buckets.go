@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -33,7 +32,8 @@ func (t *taking) snapshotRecords(ctx context.Context, hosts []string, tables []*
 	if t.buckets = slices.ContainsFunc(tables, isBucket); !t.buckets {
 		return nil, nil
 	}
-	query := url.Values{"ttl": {longest.String()}, "table": t.tables, "bucket_records": {"true"}, "allow_lost": {"true"}}
+	query := t.snapshotQuery()
+	query.Set("bucket_records", "true")
 	return t.fromAll(ctx, hosts, func(ctx context.Context, n remote.Node, s *snapshot.Snapshot) error {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// longest is how long a backup may take: then nodes delete its snapshots, should the command have died.
+	// longest is how long a backup may take. Its claim and its snapshots expire then.
 	longest = 72 * time.Hour
 	// patience is how long a node may be silent.
 	patience = 2 * time.Minute
@@ -86,6 +86,7 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 			all := len(t.tables) == 0 && !m.Moved && len(t.uncovered) == 0 && len(m.Unsound) == 0
 			t.clearSnapshots(context.WithoutCancel(ctx), hosts, err == nil && all)
 		}()
+		defer t.keepSnapshots(ctx, hosts)()
 		if records, err = t.beginSnapshots(ctx, hosts); err == nil {
 			cut, err = t.beginCut(ctx, hosts[0])
 		}
@@ -261,8 +262,12 @@ func (t *taking) path() string { return "/v1/snapshots/" + url.PathEscape(t.snap
 func (t *taking) takeSnapshot(ctx context.Context, n remote.Node, s *snapshot.Snapshot) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	query := url.Values{"ttl": {longest.String()}, "table": t.tables, "allow_lost": {"true"}}
-	return n.Call(ctx, http.MethodPost, t.path()+"/take?"+query.Encode(), nil, s)
+	return n.Call(ctx, http.MethodPost, t.path()+"/take?"+t.snapshotQuery().Encode(), nil, s)
+}
+
+// snapshotQuery has the parameters of the backup's snapshots. Older releases ignore the lease.
+func (t *taking) snapshotQuery() url.Values {
+	return url.Values{"ttl": {longest.String()}, "lease": {lease.String()}, "table": t.tables, "allow_lost": {"true"}}
 }
 
 func (t *taking) findSnapshot(ctx context.Context, n remote.Node, s *snapshot.Snapshot) error {

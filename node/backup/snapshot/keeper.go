@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"time"
 
@@ -60,6 +61,7 @@ type Keeper struct {
 type Request struct {
 	Name   string
 	TTL    time.Duration // 0: the snapshot never expires
+	Lease  time.Duration // if it is set, the snapshot expires early unless Shelf.Renew is called this often
 	Tables []string
 	// Records selects only the main tables of the S3 buckets among the named tables, without their chunks.
 	Records bool
@@ -100,7 +102,7 @@ func (k *Keeper) TakeRequested(ctx context.Context, r Request) (*Snapshot, error
 			return nil, wire.Errorf(wire.CodeBootstrapping, "this node's rows of %s.%s are incomplete until the other replicas have refilled them", t.Keyspace, t.Name)
 		}
 	}
-	s, err := k.shelve(st, &Snapshot{Name: r.Name}, r.TTL, tables, flushed)
+	s, err := k.shelve(st, &Snapshot{Name: r.Name, Lease: int(math.Ceil(r.Lease.Seconds()))}, r.TTL, tables, flushed)
 	if err == nil && len(s.Lost) > 0 && !r.AllowLost {
 		refusal := wire.Errorf(wire.CodeBootstrapping, "this node healed damage while the snapshot was taken; try again")
 		return nil, errors.Join(refusal, k.Shelf.Clear(r.Name))
@@ -224,7 +226,7 @@ func (k *Keeper) BeforeCleanup(ctx context.Context, st *metalog.State, all []*sc
 	return nil
 }
 
-// Run deletes snapshots whose time to live has passed, until ctx ends.
+// Run deletes snapshots whose time to live or lease has passed, until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
 	step := func(context.Context, *background.Run) error {
 		err := k.Shelf.Expire(time.UnixMicro(k.Clock.Time()))

@@ -49,6 +49,7 @@ type Snapshot struct {
 	Address   string     `json:"address"`
 	Taken     time.Time  `json:"taken"`
 	Expires   time.Time  `json:"expires,omitzero" required:"false"`
+	Lease     int        `json:"lease_seconds,omitempty" doc:"the snapshot expires early unless it is renewed this often"`
 	Tables    []string   `json:"tables" doc:"KEYSPACE.TABLE"`
 	Encrypted bool       `json:"encrypted" doc:"the snapshot is encrypted on the node's disk; its files are served decrypted"`
 	Moved     bool       `json:"moved,omitempty" doc:"the snapshot keeps ranges that moved to other nodes; a backup of it has only those"`
@@ -111,6 +112,7 @@ type Shelf struct {
 	Store *storage.Engine
 
 	changing sync.Mutex
+	leases   leases
 }
 
 // Take links what is flushed of some tables, and completes s. REQUIRES: st stays the node's state meanwhile.
@@ -141,6 +143,7 @@ func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table, flu
 	if err != nil {
 		return errors.Join(err, h.remove(s.Name))
 	}
+	h.leases.renew(s.Name)
 	return h.unmark(s.Name)
 }
 
@@ -268,10 +271,11 @@ func (h *Shelf) remove(name string) error {
 	if err := h.FS.RemoveAll(h.FS.PathJoin(h.Dir, name)); err != nil {
 		return err
 	}
+	h.leases.forget(name)
 	return h.unmark(name)
 }
 
-// Expire deletes the snapshots whose time is up, and what a crash left of one.
+// Expire deletes the snapshots whose time is up or whose lease has ended, and what a crash left of a snapshot.
 func (h *Shelf) Expire(now time.Time) error {
 	h.changing.Lock()
 	defer h.changing.Unlock()
@@ -279,7 +283,7 @@ func (h *Shelf) Expire(now time.Time) error {
 	for _, name := range names {
 		if s, bad := h.read(name); errors.Is(bad, ErrInvalid) {
 			err = errors.Join(err, h.removeUnfinished(name))
-		} else if bad == nil && !s.Expires.IsZero() && s.Expires.Before(now) {
+		} else if bad == nil && (!s.Expires.IsZero() && s.Expires.Before(now) || h.leases.ended(&s)) {
 			err = errors.Join(err, h.remove(name))
 		}
 	}

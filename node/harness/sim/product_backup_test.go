@@ -179,6 +179,7 @@ func (r *productRun) snapshot(productStep) stepOutcome {
 			r.admin(i, "DELETE /v1/snapshots/%s", old.id)
 		}
 		r.admin(i, "POST /v1/snapshots/%s/take", name)
+		r.admin(i, "POST /v1/snapshots/%s/renew", name) // this must not give it a lease
 		if list := r.admin(i, "GET /v1/snapshots"); !strings.Contains(list, `"`+name+`"`) {
 			r.failf("backup", "node %d does not list the snapshot %s: %s", i, name, list)
 		}

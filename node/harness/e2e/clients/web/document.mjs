@@ -161,6 +161,7 @@ await run([
     const {files} = await call('takeSnapshot', {table: ['api.t', 'api.o']});
     await call('snapshotFile', {file: files[0].name});
     await call('snapshots');
+    await call('renewSnapshot');
     await call('cutSnapshot', {step: 'begin', table: ['api.t']});
     await call('clearSnapshot');
     const {logs: [log]} = await call('logHeads', {table: ['api.t'], sequences: true});
