@@ -42,6 +42,7 @@ type Options struct {
 	Dir    string            // one folder a node is made in it
 	Prefix string            // first three numbers of the addresses: "127.0.0" gives 127.0.0.1, .2, …
 	Flags  map[string]string // more flags of start, without dashes, for every node
+	Env    []string          // NAME=VALUE, added to the environment that the nodes inherit
 	Ports  map[string]int    // by setting name; the defaults where absent
 	// OneAddress runs all nodes on Prefix.1, each with ports of its own. New sets it, with the prefix 127.0.0, on a
 	// machine whose only loopback address is 127.0.0.1.
@@ -186,6 +187,7 @@ func (m *Node) Launch() error {
 	defer log.Close()
 	cmd := exec.Command(m.cluster.Binary, m.arguments()...)
 	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Env = append(os.Environ(), m.cluster.Env...)
 	cmd.SysProcAttr = childAttributes()
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("node %d: %w", m.Index, err)

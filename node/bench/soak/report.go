@@ -40,6 +40,7 @@ var activities = []struct{ name, counter string }{
 	{"repair sessions", "nodedb_anti_entropy_agreed_total"},
 	{"purged bytes", "nodedb_purge_freed_bytes_total"},
 	{"purged Paxos states", "nodedb_coordinator_rounds_forgotten_total"},
+	{"reads of blob files", "nodedb_storage_blob_reads_total"},
 	{"scrubbed bytes", "nodedb_scrub_bytes_total"},
 	{"streamed bytes", "nodedb_stream_received_bytes_total"},
 	{"backups", "backups"},

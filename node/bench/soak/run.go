@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -14,8 +13,6 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/clock"
-	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/consumer"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
@@ -269,7 +266,6 @@ func (r *run) backUpDaily(ctx context.Context, faultsDone <-chan struct{}) error
 		if err := r.backUp(ctx); err != nil {
 			r.note("%v", err)
 		}
-		r.expireSnapshots(ctx)
 		return nil
 	})
 	if err != nil {
@@ -277,25 +273,6 @@ func (r *run) backUpDaily(ctx context.Context, faultsDone <-chan struct{}) error
 	}
 	r.say("taking the last backup")
 	return r.backUp(ctx)
-}
-
-// expireSnapshots shortens a period that has no setting. A node that stops during a backup keeps that backup's snapshot
-// for three real days. Only node 2 stops and comes back with its data, so a leak of snapshots still shows on node 1.
-func (r *run) expireSnapshots(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
-	defer cancel()
-	n := adminOf(r.faults.cluster.Nodes[1])
-	list, _ := remote.Get[api.Snapshots](ctx, n, "/v1/snapshots") // the node may be down
-	for i := range list.Snapshots {
-		s := &list.Snapshots[i]
-		if s.Expires.IsZero() || time.Since(s.Taken) < s.Expires.Sub(s.Taken)/(24*time.Hour/day) {
-			continue
-		}
-		r.note("expiring the snapshot %s of node 2", s.Name)
-		if err := n.Call(ctx, http.MethodDelete, "/v1/snapshots/"+s.Name, nil, nil); err != nil {
-			r.note("%v", err)
-		}
-	}
 }
 
 func (r *run) backUp(ctx context.Context) error {

@@ -70,6 +70,9 @@ var settings = map[string]string{
 	"sql-columnar-cache-size":  "4MiB",
 }
 
+// environment puts the rows of large_rows into blob files, which a node otherwise uses only for much larger tables.
+var environment = []string{fmt.Sprint("TEST_NODEDB_BLOB_BYTES=", largeValue/2)}
+
 // ports differ from the defaults, so that the test can run beside a node or PostgreSQL.
 var ports = map[string]int{
 	"native_transport_port": 29042, "storage_port": 27000, "gossip_port": 27001, "http_port": 28181,
@@ -91,8 +94,9 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	cluster := localcluster.New(
-		localcluster.Options{Binary: o.Binary, Dir: dir, Prefix: o.Prefix, Flags: settings, Ports: ports}, 3)
+	cluster := localcluster.New(localcluster.Options{
+		Binary: o.Binary, Dir: dir, Prefix: o.Prefix, Flags: settings, Env: environment, Ports: ports,
+	}, 3)
 	cluster.Plan()
 	if err := cluster.CheckFree(); err != nil {
 		return nil, errors.Join(err, os.Remove(dir))
