@@ -14,7 +14,7 @@ import (
 // damageUnderLoad flips a bit in the victim's largest SSTable, and watches the node heal.
 func (d *demo) damageUnderLoad(ctx context.Context, w *localcluster.Workload) error {
 	n := d.cluster.Nodes[victim-1]
-	ctx, cancel := context.WithTimeout(ctx, healedIn)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	_, unknownBefore := w.Counts()
 	w.Nodes = d.cluster.Nodes

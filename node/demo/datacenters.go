@@ -28,7 +28,7 @@ const datacentersToTry = `There are two datacenters, east and west. Type CONSIST
 
 // planNodes plans the nodes that bootstrap the cluster, one datacenter after the other.
 func (d *demo) planNodes() {
-	options := localcluster.Options{Binary: d.Binary, Dir: d.Dir, Prefix: d.Prefix, Flags: settings}
+	options := localcluster.Options{Binary: d.Binary, Dir: d.Dir, Prefix: d.Prefix, Flags: settings, StartTimeout: patience}
 	d.cluster = localcluster.New(options, d.Nodes*d.Datacenters)
 	if d.Datacenters == 1 {
 		return
@@ -70,7 +70,7 @@ func (d *demo) survivor(ctx context.Context) (*localcluster.Node, error) {
 
 // failoverCommand runs `nodedb failover`, as an operator would.
 func (d *demo) failoverCommand(ctx context.Context, out io.Writer, flags []string) error {
-	ctx, cancel := context.WithTimeout(ctx, drainedIn)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	n, err := d.survivor(ctx)
 	if err != nil {
@@ -106,7 +106,7 @@ func (d *demo) failoverSteps(w *localcluster.Workload) []step {
 
 // failOverUnderLoad kills a datacenter while the other one is written to at QUORUM. Writes resume after the failover.
 func (d *demo) failOverUnderLoad(ctx context.Context, w *localcluster.Workload, lost string) error {
-	ctx, cancel := context.WithTimeout(ctx, drainedIn)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	c, err := w.Nodes[0].Dial(ctx)
 	if err != nil {
@@ -146,7 +146,7 @@ func (d *demo) bringBack(ctx context.Context, name string) error {
 	if err := d.drained(ctx); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, drainedIn)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	return d.cluster.AwaitActive(ctx)
 }

@@ -18,8 +18,13 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// maxNodes bounds --nodes: addresses end at 127.0.0.99.
-const maxNodes = 99
+const (
+	// maxNodes bounds --nodes: addresses end at 127.0.0.99.
+	maxNodes = 99
+	// patience ends a wait that hangs. It is no target for speed: beside a compiler on two cores, healing and the
+	// replacement of a node take minutes.
+	patience = 10 * time.Minute
+)
 
 // Options of Run.
 type Options struct {

@@ -13,8 +13,6 @@ import (
 const (
 	// lostHints is how many writes the hints must have given up on before the node comes back.
 	lostHints = 20_000
-	// healedIn bounds how long the replicas may take to agree again.
-	healedIn = 2 * time.Minute
 	// lookEvery is how often the repair is looked at.
 	lookEvery = 500 * time.Millisecond
 )
@@ -65,7 +63,7 @@ func (d *demo) healed(ctx context.Context) error {
 	if err := d.drained(ctx); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, healedIn)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()

@@ -260,8 +260,6 @@ func (d *demo) replaceCommand(ctx context.Context, out io.Writer, args []string)
 
 // replace starts a new node in the place of one that is gone.
 func (d *demo) replace(ctx context.Context, old *localcluster.Node) (*localcluster.Node, error) {
-	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
-	defer cancel()
 	n := d.cluster.Plan()
 	n.Flags = map[string]string{"replace": old.Address}
 	if name := old.Flags[datacenterFlag]; name != "" {

@@ -13,8 +13,6 @@ import (
 const (
 	// storyWrites is how many writes have to be acknowledged before, and after, a node is killed.
 	storyWrites = 20000
-	// drainedIn bounds how long hints may take to be delivered.
-	drainedIn = 2 * time.Minute
 	// victim is the node that is killed, counted from 1.
 	victim = 2
 )
@@ -197,7 +195,7 @@ func hintsOf(s api.Status) (n int64) {
 
 // drained returns once every node is up and no hints wait anywhere.
 func (d *demo) drained(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, drainedIn)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	begun := time.Now()
 	for _, n := range d.cluster.Nodes {

@@ -28,7 +28,7 @@ type bank struct{ acked, unknown atomic.Int64 }
 
 // killDuringTransfers kills a node in the middle of its transactions. Each must have happened as a whole, or not at all.
 func (d *demo) killDuringTransfers(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, drainedIn)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if err := d.openAccounts(ctx); err != nil {
 		return err

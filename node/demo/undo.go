@@ -36,7 +36,7 @@ func (d *demo) askFirst(ctx context.Context, cql string) ([]string, error) {
 
 // keepHistory returns once the history of the flights has begun.
 func (d *demo) keepHistory(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, drainedIn)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if _, err := d.askFirst(ctx, "ALTER TABLE "+flightsTable+" WITH history = '1d'"); err != nil {
 		return err

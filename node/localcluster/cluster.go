@@ -3,6 +3,7 @@
 package localcluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -49,6 +50,8 @@ type Options struct {
 	OneAddress bool
 	// Connect is how nodes are connected to, over CQL and HTTP: the role and its password, and TLS.
 	Connect wire.ClientOptions
+	// StartTimeout replaces the constant of that name, unless it is 0.
+	StartTimeout time.Duration
 }
 
 // Cluster is some nodes of one cluster. Not safe for concurrent use, but for Nodes' own methods.
@@ -291,7 +294,8 @@ func (m *Node) URL(path string) string {
 
 // AwaitReady polls /readyz until the node answers, ends, or takes too long.
 func (m *Node) AwaitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
+	limit := cmp.Or(m.cluster.StartTimeout, StartTimeout)
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	tick := time.NewTicker(pollEvery)
 	defer tick.Stop()
@@ -303,7 +307,7 @@ func (m *Node) AwaitReady(ctx context.Context) error {
 		case <-m.exited:
 			return fmt.Errorf("node %d ended while it started: %s", m.Index, m.tail())
 		case <-ctx.Done():
-			return fmt.Errorf("node %d did not answer in %s: %s", m.Index, StartTimeout, m.tail())
+			return fmt.Errorf("node %d did not answer in %s: %s", m.Index, limit, m.tail())
 		case <-tick.C:
 		}
 	}
