@@ -94,9 +94,12 @@ func (l *Log) open() error {
 }
 
 // followRotation opens the path again if the file was renamed or deleted, as logrotate does. If that fails, the old
-// file stays in use. REQUIRES: l.mu is held.
+// file stays in use. Only regular files are rotated: opening a named pipe would wait for a reader. REQUIRES: l.mu is held.
 func (l *Log) followRotation() error {
-	if now, err := os.Stat(l.o.File); l.mu.closed || err == nil && os.SameFile(now, l.mu.info) {
+	if l.mu.closed || !l.mu.info.Mode().IsRegular() {
+		return nil
+	}
+	if now, err := os.Stat(l.o.File); err == nil && (os.SameFile(now, l.mu.info) || !now.Mode().IsRegular()) {
 		return nil
 	}
 	old := l.mu.file
