@@ -138,7 +138,7 @@ func (n *Node) openTopology() error {
 	n.skew.Attach(n.clock, n.peers)
 	n.snapshots = &snapshot.Keeper{
 		Self: c.self, Store: n.engine, Clock: n.clock, Cluster: c, Logger: n.logger,
-		Shelf: &snapshot.Shelf{FS: n.FS, Dir: filepath.Join(n.Config.Data, "snapshots"), Store: n.engine},
+		Shelf: &snapshot.Shelf{FS: n.FS, Dir: filepath.Join(n.Config.Data, "snapshots"), Store: n.engine, Logger: n.logger},
 	}
 	create, err := distributed.SpillTo(n.FS, n.FS.PathJoin(n.Config.Data, "incoming"), n.engine.Room)
 	if err != nil {

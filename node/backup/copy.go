@@ -90,6 +90,13 @@ func (c *partCopy) copyFiles(ctx context.Context) error {
 		o := &p.Files[i]
 		err := c.copyFile(ctx, o)
 		if errors.Is(err, errUnreadable) && ctx.Err() == nil {
+			if c.snapshotIsGone(ctx) {
+				if !c.last {
+					return fmt.Errorf("%s: %w", p.Address, errSnapshotGone)
+				}
+				c.unusable = errSnapshotGone
+				return nil
+			}
 			if unreadable++; unreadable == maxUnreadable {
 				c.unusable = err
 				return nil

@@ -2,9 +2,16 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
 )
 
 const (
@@ -15,25 +22,27 @@ const (
 	renewEvery = 15 * time.Second
 )
 
-// keepSnapshots renews the leases of the backup's snapshots until stop is called. It ignores errors: older releases have
-// no leases, and the copying reports a snapshot that is gone.
+var errSnapshotGone = errors.New("the node no longer has the snapshot, which expires if the command is paused or " +
+	"cannot reach the node for five minutes")
+
+// keepSnapshots renews the leases of the backup's snapshots until stop is called. It ignores errors: older releases
+// have no leases, and the copying notices a snapshot that is gone.
 func (t *taking) keepSnapshots(ctx context.Context, hosts []string) (stop func()) {
+	paths := []string{t.path()}
+	if t.buckets {
+		paths = append(paths, t.path()+recordsSuffix)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	var all sync.WaitGroup
 	for _, host := range hosts {
-		n, paths := t.members[host], []string{t.path(), t.path() + recordsSuffix}
+		n := t.members[host]
 		all.Go(func() {
-			for tick := time.Tick(renewEvery); ; {
-				select {
-				case <-ctx.Done():
-					return
-				case <-tick:
-				}
+			for clock.Sleep(ctx, renewEvery) == nil {
+				call, end := context.WithTimeout(ctx, renewEvery)
 				for _, path := range paths {
-					call, end := context.WithTimeout(ctx, renewEvery)
 					_ = n.Call(call, http.MethodPost, path+"/renew", nil, nil)
-					end()
 				}
+				end()
 			}
 		})
 	}
@@ -41,4 +50,14 @@ func (t *taking) keepSnapshots(ctx context.Context, hosts []string) (stop func()
 		cancel()
 		all.Wait()
 	}
+}
+
+// snapshotIsGone reports whether the part's node answers, and doesn't list the part's snapshot.
+func (c *partCopy) snapshotIsGone(ctx context.Context) bool {
+	name := c.snapshot
+	if len(c.part.Records) > 0 {
+		name += recordsSuffix
+	}
+	has, err := remote.Get[api.Snapshots](ctx, c.members[c.part.HostID], "/v1/snapshots")
+	return err == nil && !slices.ContainsFunc(has.Snapshots, func(s snapshot.Snapshot) bool { return s.Name == name })
 }

@@ -34,11 +34,11 @@ func isRingChange(err error) bool {
 }
 
 // run takes the backup. It begins again if the ring changes while the nodes take their snapshots, or if
-// a datacenter on standby may have made it fail, or without a node that cannot take its snapshot.
+// a datacenter on standby may have made it fail, or if a snapshot has expired, or without a node that cannot take its snapshot.
 func (t *taking) run(ctx context.Context) (m *manifest, err error) {
 	given := t.snapshot
 	for i := 0; i < snapshotAttempts; i++ {
-		t.snapshot, t.last = given, i == snapshotAttempts-1
+		t.snapshot, t.last = given, given != "" || i == snapshotAttempts-1
 		m, err = t.attempt(ctx)
 		if err != nil && ctx.Err() == nil && t.excludeAllStandby(ctx, err) {
 			continue
@@ -46,7 +46,8 @@ func (t *taking) run(ctx context.Context) (m *manifest, err error) {
 		if err == nil || ctx.Err() != nil {
 			break
 		}
-		passing := isRingChange(err) || errors.Is(err, errUncut) || errors.Is(err, errRestoreEnded)
+		passing := isRingChange(err) || errors.Is(err, errUncut) || errors.Is(err, errRestoreEnded) ||
+			errors.Is(err, errSnapshotGone)
 		if f, ok := errors.AsType[*nodeFailure](err); ok && !passing && t.leftOut[f.address] == "" && t.mayLeaveOut(f) {
 			t.leaveOut(f.address, f)
 			i-- // the number of nodes bounds these attempts

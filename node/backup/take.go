@@ -86,7 +86,6 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 			all := len(t.tables) == 0 && !m.Moved && len(t.uncovered) == 0 && len(m.Unsound) == 0
 			t.clearSnapshots(context.WithoutCancel(ctx), hosts, err == nil && all)
 		}()
-		defer t.keepSnapshots(ctx, hosts)()
 		if records, err = t.beginSnapshots(ctx, hosts); err == nil {
 			cut, err = t.beginCut(ctx, hosts[0])
 		}
@@ -94,6 +93,7 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 			return nil, err
 		}
 	}
+	defer t.keepSnapshots(ctx, hosts)()
 	snapshots, err := t.wholeFromAll(ctx, &cut, hosts, get)
 	if err != nil {
 		return nil, err

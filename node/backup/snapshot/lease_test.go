@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"errors"
+	"log/slog"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -22,7 +23,7 @@ func TestASnapshotWithALeaseLastsWhileItIsRenewed(t *testing.T) {
 		}
 		defer func() { _ = store.Close() }()
 		flushed, err := store.FlushForCheckpoint(t.Context())
-		h := &Shelf{FS: fs, Dir: "/snapshots", Store: store}
+		h := &Shelf{FS: fs, Dir: "/snapshots", Store: store, Logger: slog.New(slog.DiscardHandler)}
 		for name, lease := range map[string]int{"abandoned": 10, "always": 0, "first": 10, "second": 10} {
 			err = errors.Join(err, h.Take(&Snapshot{Name: name, Lease: lease}, &metalog.State{Catalog: schema.Empty()}, nil, flushed))
 		}
@@ -48,7 +49,7 @@ func TestASnapshotWithALeaseLastsWhileItIsRenewed(t *testing.T) {
 			t.Errorf("renewals are kept for %v", h.leases.renewed)
 		}
 
-		h = &Shelf{FS: fs, Dir: "/snapshots", Store: store}
+		h = &Shelf{FS: fs, Dir: "/snapshots", Store: store, Logger: slog.New(slog.DiscardHandler)}
 		h.Renew("second")
 		expect("after a restart", "always", "second")
 	})

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"log/slog"
 	"regexp"
 	"slices"
 	"sync"
@@ -107,9 +108,10 @@ func (s *Snapshot) Bytes() (sum int64) {
 
 // Shelf is the folder of a node's snapshots. Safe for concurrent use.
 type Shelf struct {
-	FS    disk.FS
-	Dir   string
-	Store *storage.Engine
+	FS     disk.FS
+	Dir    string
+	Store  *storage.Engine
+	Logger *slog.Logger
 
 	changing sync.Mutex
 	leases   leases
@@ -283,7 +285,10 @@ func (h *Shelf) Expire(now time.Time) error {
 	for _, name := range names {
 		if s, bad := h.read(name); errors.Is(bad, ErrInvalid) {
 			err = errors.Join(err, h.removeUnfinished(name))
-		} else if bad == nil && (!s.Expires.IsZero() && s.Expires.Before(now) || h.leases.ended(&s)) {
+		} else if bad == nil && !s.Expires.IsZero() && s.Expires.Before(now) {
+			err = errors.Join(err, h.remove(name))
+		} else if bad == nil && h.leases.ended(&s) {
+			h.Logger.Info("deleting a snapshot whose lease was not renewed; its backup was interrupted", "name", name)
 			err = errors.Join(err, h.remove(name))
 		}
 	}

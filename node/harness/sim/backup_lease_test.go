@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -33,8 +34,8 @@ func TestASlowBackupKeepsItsSnapshots(t *testing.T) {
 		s.must(consistency.All, fmt.Sprintf("INSERT INTO check.large (k, v) VALUES (1, 0x%x)", noise))
 		began := time.Now()
 		out := s.mustOperate("backup", "--throttle", "4KiB", destination)
-		if took := time.Since(began); took < 10*time.Minute {
-			t.Fatalf("the backup took %s, and so needed no renewal", took)
+		if took := time.Since(began); took < 10*time.Minute || took > 15*time.Minute {
+			t.Fatalf("the backup took %s: it needed no renewal, or it began again", took)
 		}
 		if strings.Contains(out, "left out") {
 			t.Errorf("the backup reports %s", out)
@@ -62,6 +63,32 @@ func TestANodeDeletesTheSnapshotOfABackupThatHasEnded(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		if left := s.backupSnapshots(m); len(left) > 0 {
 			t.Errorf("the node still has %v", left)
+		}
+	})
+}
+
+func TestABackupBeginsAgainIfASnapshotIsGone(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	destination := t.TempDir()
+	tell(t, 3, 1<<20, func(s story) {
+		s.play("INSERT INTO check.t (p, c, v) VALUES (1, 1, 1)")
+		var expiry sync.WaitGroup
+		expiry.Go(func() {
+			time.Sleep(2 * time.Second)
+			m := s.machines[2]
+			names := s.backupSnapshots(m)
+			if len(names) != 1 {
+				t.Errorf("the node has the snapshots %v", names)
+				return
+			}
+			if err := m.alive().fs.RemoveAll("/data/snapshots/" + names[0]); err != nil {
+				t.Error(err)
+			}
+		})
+		out, err := s.operate("backup", "--throttle", "4KiB", destination)
+		expiry.Wait()
+		if err != nil || strings.Contains(out, "left out") || strings.Contains(out, "damaged") {
+			t.Errorf("the backup reports %s; the error is %v", out, err)
 		}
 	})
 }
