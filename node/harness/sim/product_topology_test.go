@@ -325,6 +325,14 @@ func (r *productRun) weight(s productStep) stepOutcome {
 	r.nodes.all[i].tokens = tokens
 	r.reboot(i)
 	if tokens > 0 || r.verdictWithout(i) == model.Accept {
+		if tokens == 0 { // the next step could make the change invalid before the node has proposed it
+			r.await("move", moveLimit, func() string {
+				if st := r.metadata(i); st == nil || memberOf(st, i).Weight != 0 {
+					return fmt.Sprintf("node %d has not begun to give up its tokens", i)
+				}
+				return ""
+			})
+		}
 		r.ring[i] = model.Node{DC: r.ring[i].DC, Tokens: tokens}
 		r.begun()
 		return stepRan
