@@ -266,7 +266,7 @@ func (n *Node) start(ctx context.Context) (_ *Node, err error) {
 		return nil, err
 	}
 	n.goWriters(life, n.retention.Load().Run, n.rechecker.Run, func(ctx context.Context) { n.collectObjects(ctx) }) // they run statements
-	n.jobs.Go(func() { n.snapshots.Run(life) }) // only now can a backup renew its leases
+	n.jobs.Go(func() { n.snapshots.Run(life) })                                                                     // only now can a backup renew its leases
 	n.jobs.Go(func() { n.doors.engine.Drafts().Run(life, n.cluster.self, n.cluster.healthy, n.logger) })
 	if n.security.RequiresLogin() {
 		n.jobs.Go(func() { n.security.EnsureAdministrator(life) })
