@@ -204,6 +204,10 @@ func TestPackets(t *testing.T) {
 	if got, ok := soft.Open(soft.Seal(word, "old"), "old"); !ok || string(got) != "word" {
 		t.Error("older nodes aren't heard")
 	}
+	soft.Open(word, "strict") // That node has restarted without encryption.
+	if got := soft.Seal(word, "strict"); string(got) != "word" {
+		t.Error("a node that no longer encrypts still gets sealed packets")
+	}
 	for _, bad := range [][]byte{stranger.Seal(word, "strict"), packet[:5], append(packet[:len(packet)-1:len(packet)-1], packet[len(packet)-1]^1), {}} {
 		if _, ok := strict.Open(bad, "stranger"); ok {
 			t.Errorf("%x passes", bad)

@@ -22,7 +22,7 @@ type Peering struct {
 	Required bool
 	Logger   *slog.Logger
 
-	sealed   sync.Map // addresses, whose packets have come sealed
+	sealed   sync.Map // addresses whose last packet was sealed
 	misnamed sync.Map // hosts and serial numbers that reportOtherName has told of
 	told     sometimes
 }
@@ -143,6 +143,7 @@ func (p *Peering) Seal(b []byte, to string) []byte {
 // Open gives what a packet says; false: it is nobody's who may speak here.
 func (p *Peering) Open(b []byte, from string) ([]byte, bool) {
 	if len(b) == 0 || b[0] != sealedPacket {
+		p.sealed.Delete(from) // That node may have restarted without encryption.
 		return b, !p.Required
 	}
 	for _, s := range p.Keeper.current().seals {
