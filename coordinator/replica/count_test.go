@@ -273,3 +273,18 @@ func TestWindow(t *testing.T) {
 		}
 	}
 }
+
+func TestRestartsOfOtherNodesLetNoDuplicateThrough(t *testing.T) {
+	var c counts
+	const steady = 0
+	for process := uint64(1); process <= maxSenders+10; process++ {
+		c.first(steady, process)
+		c.first(process, 1)
+		if c.first(steady, process) || c.first(process, 1) {
+			t.Fatalf("a duplicate counts after the start of process %d", process)
+		}
+	}
+	if len(c.senders) != maxSenders {
+		t.Errorf("%d senders are remembered", len(c.senders))
+	}
+}

@@ -22,14 +22,15 @@ import (
 type counts struct {
 	lanes turnqueue.Lanes[*counted] // by storage and partition key
 
-	mu      sync.Mutex
-	senders map[uint64]*window // by incarnation
+	mu       sync.Mutex
+	senders  map[uint64]*window // by incarnation
+	messages uint64             // received so far
 }
 
 const (
 	// maxCountWaiting is how many requests may wait for the next round: more are refused as overload.
 	maxCountWaiting = 8192
-	// maxSenders is how many processes' messages are told apart; beyond it the memory begins anew.
+	// maxSenders is how many processes' messages are told apart; beyond it, the longest silent one is forgotten.
 	maxSenders = 4096
 )
 

@@ -3,6 +3,7 @@ package replica
 // window remembers which of a sender's last messages came.
 type window struct {
 	newest uint64
+	used   uint64                  // counts.messages at the sender's last message
 	came   [windowSize / 64]uint64 // a bit for each number up to newest
 }
 
@@ -31,11 +32,27 @@ func (c *counts) first(sender, number uint64) bool {
 	defer c.mu.Unlock()
 	w := c.senders[sender]
 	if w == nil {
-		if len(c.senders) >= maxSenders || c.senders == nil {
+		if c.senders == nil {
 			c.senders = map[uint64]*window{}
+		}
+		if len(c.senders) >= maxSenders {
+			delete(c.senders, c.longestSilent())
 		}
 		w = &window{}
 		c.senders[sender] = w
 	}
+	c.messages++
+	w.used = c.messages
 	return w.first(number)
+}
+
+// longestSilent returns the sender whose last message is the oldest. REQUIRES: c.mu is held.
+func (c *counts) longestSilent() (sender uint64) {
+	oldest := c.messages
+	for s, w := range c.senders {
+		if w.used <= oldest {
+			sender, oldest = s, w.used
+		}
+	}
+	return sender
 }
