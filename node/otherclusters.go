@@ -45,7 +45,7 @@ type origin struct {
 	// Time and Address are those of the bootstrap. They are zero if a release before 0.8.0 made it.
 	Time    time.Time `json:"time,omitzero"`
 	Address string    `json:"address,omitempty"`
-	// Join is the join list with which the node last served, and JoinSince is when it got that list.
+	// Join is the join list with which the node last served, and JoinSince is when it got that list, or zero if unknown.
 	Join      []string  `json:"join,omitempty"`
 	JoinSince time.Time `json:"join_since,omitzero"`
 	// ClaimedBy is a node of the cluster whose member this node was before it lost its disk, and Member is that member.
@@ -106,6 +106,11 @@ func (g *splitGuard) checkStart(ctx context.Context, restarted bool) error {
 	if err != nil {
 		return fmt.Errorf("read %s: %w", keyOrigin, err)
 	}
+	if raw == nil && alwaysAlone(st) { // Release 0.7.0 recorded no join list, so the node may have had this one for years.
+		if err := g.save(origin{Join: c.Join}); err != nil {
+			return err
+		}
+	}
 	o := g.origin
 	if o.ClaimedBy != "" && !c.ReuseAddress {
 		if n.mayStartOver(ctx) {
@@ -115,7 +120,7 @@ func (g *splitGuard) checkStart(ctx context.Context, restarted bool) error {
 	}
 	checked := alwaysAlone(st) || len(st.Members) == 1 && c.Replace != "" // a member ignores replace
 	changed := checked && !slices.Equal(o.Join, c.Join)
-	g.asked = changed && raw != nil || c.Replace != "" // release 0.7.0 has recorded no list
+	g.asked = changed || c.Replace != ""
 	if checked {
 		if err := g.checkSeedsAtStart(ctx); err != nil {
 			return err

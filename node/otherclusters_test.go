@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // machine is an address and a disk, on which a test starts and stops nodes.
@@ -147,6 +148,23 @@ func TestNewNodesInAnOldJoinListStopNothing(t *testing.T) {
 	used.stop()
 	newMachine(t, 53).start(seed.start()).runs("", "CREATE DATABASE app")
 	used.start(seed).lines.await(t, "the two share no data")
+}
+
+func TestAnUpgradeStopsNoNodeWithAnOldJoinList(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	t.Parallel()
+	seed, used := newMachine(t, 61).start(), newMachine(t, 62).start().addData()
+	second := newMachine(t, 63).start(seed)
+	second.runs("", "CREATE DATABASE app")
+	if err := used.engine.PutSystem(storage.Pair{Key: keyOrigin}); err != nil { // as release 0.7.0 leaves a store
+		t.Fatal(err)
+	}
+	for range 2 {
+		used.start(seed).lines.await(t, "the two share no data")
+	}
+	if err := used.try(seed, second); !errors.Is(err, ErrOtherCluster) {
+		t.Errorf("a start with a new join list: %v", err)
+	}
 }
 
 func TestANodeWithDataDoesNotJoin(t *testing.T) {
