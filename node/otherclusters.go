@@ -182,6 +182,8 @@ func (g *splitGuard) judgeSeeds(ctx context.Context, foreign []string) error {
 		switch st := g.n.log.State(); {
 		case !alwaysAlone(st):
 			return nil
+		case !g.asked && g.n.log.Gate.UpgradeHeld(): // As a member of that cluster, the node might not be able to go back.
+			return nil
 		case !hasUserData(st.Catalog):
 			return errStartOver
 		case g.isEstablished():

@@ -64,3 +64,15 @@ func TestUpgradeOfOneNode(t *testing.T) {
 		u.must(u.Nodes[0].Start(e2e.Deadline(t, time.Minute)))
 	})
 }
+
+// The earlier release ignored a single node's join list. If the node joined that cluster now, it could not go back.
+func TestUpgradeOfOneNodeWithAForeignSeed(t *testing.T) {
+	t.Setenv("NODEDB_HOLD_UPGRADE", "true")
+	u, other := startUpgrade(t, 1), e2e.NewCluster(t, 1, nil)
+	e2e.Start(t, other, other.Nodes...)
+	n := u.Nodes[0]
+	n.Flags = map[string]string{"join": other.Nodes[0].Endpoint("storage_port")}
+	u.restart(n, e2e.Binary())
+	e2e.Operate(t, 0, "held at protocol version "+e2e.Itoa(u.from), "status", e2e.HostFlag(n))
+	u.restart(n, *upgradeFrom)
+}
