@@ -64,7 +64,7 @@ func (c *client) run(ctx context.Context, sql bool, statement string) (rows []st
 			case !errors.Is(err, errNoConnection):
 				failure, repeated = err, true
 				c.traffic.failed.Add(1)
-				c.note("%s failed %.70q: %v", l.cqlAddress, statement, err)
+				c.note("%s failed %.70q: %v", l.address(sql), statement, err)
 				l.close() // this also ends a failed transaction
 			case !repeated:
 				failure = err
@@ -81,6 +81,13 @@ func (c *client) close() {
 	for _, l := range c.links {
 		l.close()
 	}
+}
+
+func (l *link) address(sql bool) string {
+	if sql {
+		return l.sqlAddress
+	}
+	return l.cqlAddress
 }
 
 func (l *link) attempt(ctx context.Context, sql bool, level consistency.Level, statement string) ([]string, error) {
