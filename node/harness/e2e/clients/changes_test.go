@@ -80,6 +80,12 @@ func (c *tableCopy) updates() int {
 	return len(c.values)
 }
 
+func (c *tableCopy) hasFromLog(value int) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.values[value] > 0
+}
+
 // live returns the rows as SELECT p, c, v shows them.
 func (c *tableCopy) live() (rows []string) {
 	c.mu.Lock()
@@ -239,6 +245,8 @@ func TestConsumerBuildsAnExactCopy(t *testing.T) {
 	}
 	acked := stop()
 	e2e.Exec(t, e2e.Dial(t, c.Nodes[0]), "UPDATE k.t SET v = -2 WHERE p = 0 AND c = 0")
+	// A consumer that was killed before it saved a position repeats the snapshot, which has the last rows before the log does.
+	consumer.await(t, func() string { return e2e.Not(copied.hasFromLog(-2), "the last update") })
 	consumer.await(t, func() string {
 		return localcluster.Difference(copied.live(), e2e.Ask(t, c.Nodes[0], consistency.All, "SELECT p, c, v FROM k.t"), false)
 	})
