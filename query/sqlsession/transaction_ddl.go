@@ -123,7 +123,7 @@ func (t *Transaction) defineInDraft(
 	}
 	buffer := t.openBuffer(t.Engine(e))
 	e = t.Engine(e)
-	before, run := e.Catalog(), t.runOutside
+	before, stored, run := e.Catalog(), e.Executor().Cluster().Catalog(), t.runOutside
 	if inRounds && t.draft != nil {
 		run = t.runSteps
 	}
@@ -161,11 +161,25 @@ func (t *Transaction) defineInDraft(
 		t.warned = true
 		res.Warnings = append(res.Warnings, planned.Kind+" has taken effect at once: ROLLBACK does not undo it")
 	}
+	if t.Block && !atOnce {
+		res.Warnings = append(res.Warnings, modeWarnings(stored, altered)...)
+	}
 	if t.Block && !outgrown && t.Outgrown() {
 		res.Warnings = append(res.Warnings, "the transaction's rows were written at once, so that "+planned.Kind+
 			" sees them: ROLLBACK does not remove them")
 	}
 	return res, nil
+}
+
+// modeWarnings names the tables that other clients see, and that have become or ceased to be transactional. All writers
+// must know that, so a draft cannot hold it back.
+func modeWarnings(stored *schema.Catalog, altered []*schema.Table) (warnings []string) {
+	for _, now := range altered {
+		if was, ok := stored.Public().TableByStorage(now.Storage); ok && was.Transactional() != now.Transactional() {
+			warnings = append(warnings, "the transactional_mode of table "+now.Name+" has changed at once: ROLLBACK does not undo that")
+		}
+	}
+	return warnings
 }
 
 func (t *Transaction) beginDraft(e Engine) {
