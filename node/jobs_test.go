@@ -25,7 +25,7 @@ func TestJobsAreListed(t *testing.T) {
 		damaged_store_handover blob_collapse blob_filters blob_rewrite blob_selection
 		deadline_check disk_probe expiry_check global_index_cleanup global_index_sweep health_check hint_delivery
 		index_build index_cleanup index_sweep memory_table_refill other_clusters paxos_purge recompression repair s3_garbage_collection
-		schema_change_recovery series_compaction series_retention snapshot_expiry span_balancing table_drop
+		schema_change_recovery series_compaction series_retention snapshot_expiry span_balancing table_drop table_drop_compaction
 		recheck table_seal table_transition tombstone_purge tombstone_purge_rounds topology transaction_recovery
 		unique_index_sweep vector_index_build healing rebuild scheduled_scrub scrub_for_replacement`)
 	for tick, began := time.Tick(time.Millisecond), time.Now(); len(missing) > 0; <-tick {

@@ -191,7 +191,7 @@ func Open(o Options) (*Engine, error) {
 	e.ramp = memTableRamp{part: part{engineCore: core}, rotated: make(chan struct{}, 1)}
 	e.dropper = dropper{
 		part: part{engineCore: core}, mu: &e.mu, seals: &e.seals, indexes: &e.Indexes, series: &e.series,
-		drop: make(chan struct{}, 1),
+		drop: make(chan struct{}, 1), flushed: make(chan struct{}, 1),
 	}
 	e.Indexes.init(core, e, &e.vectors, e.Sync)
 	e.vectors.init(core, e, e.Indexes.sweepSoon)
@@ -240,6 +240,7 @@ func (e *Engine) startJobs(o *Options) {
 	if !o.Still && !o.scrubbing {
 		e.series.start()
 		e.blobs.start(e.direct)
+		jobs.Start(background.Job{Name: "table_drop_compaction", Wake: e.dropper.flushed, Step: e.dropper.compactDropped})
 	}
 	e.pace.changed() // an earlier process may have left a deep L0
 	if o.Sync == SyncPeriodic {

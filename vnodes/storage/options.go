@@ -222,6 +222,7 @@ func (e *Engine) eventListener() *pebble.EventListener {
 			e.flushing.running.Store(false)
 			e.wroteFiles()
 			background.Signal(e.blobs.selection.look)
+			background.Signal(e.dropper.flushed)
 		},
 		CompactionBegin: e.blobs.begin,
 		CompactionEnd: func(pebble.CompactionInfo) {

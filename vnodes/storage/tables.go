@@ -252,6 +252,7 @@ type dropper struct {
 	indexes *Indexes
 	series  *seriesTables
 	drop    chan struct{} // asks for a look, capacity 1
+	flushed chan struct{} // wakes compactDropped, capacity 1
 
 	unfinished atomic.Bool // the last look failed, or is still running
 }

@@ -1,0 +1,101 @@
+package storage
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// The tests drop tables between these two.
+const lowNeighbour, highNeighbour = row.StorageID(20), row.StorageID(100)
+
+// storeOnLastLevel creates the tables of some rows, and compacts the rows together. They are in the order of their keys.
+func storeOnLastLevel(t *testing.T, e *Engine, kind TableKind, rows ...row.Mutation) {
+	t.Helper()
+	change := TableChange{Tables: map[row.StorageID]TableKind{}, Highest: highNeighbour}
+	for _, m := range rows {
+		change.Tables[m.Storage] = kind
+	}
+	check(t, e.ChangeTables(change))
+	apply(t, e, rows...)
+	lower, _ := tableSpan(rows[0].Storage)
+	_, upper := tableSpan(rows[len(rows)-1].Storage)
+	check(t, e.db.Compact(t.Context(), lower, upper, false))
+}
+
+// separateSystemEntries stores a table with its own codec. The files and compactions of the system entries, which each
+// drop writes, end there.
+func separateSystemEntries(t *testing.T, e *Engine) {
+	t.Helper()
+	storeOnLastLevel(t, e, Snappy, insert(1, "k", "c", 1, "v"))
+}
+
+// dropAndWait drops a table, and waits until the deletion is flushed.
+func dropAndWait(t *testing.T, e *Engine, id row.StorageID) {
+	t.Helper()
+	check(t, e.ChangeTables(TableChange{Dropped: []row.StorageID{id}, Highest: highNeighbour}))
+	<-time.After(2 * flushDelayDeleteRange)
+	synctest.Wait()
+}
+
+// filesBetweenNeighbours counts the SSTables that begin with a table between the neighbours.
+func filesBetweenNeighbours(e *Engine) int {
+	return len(slices.DeleteFunc(slices.Concat(must(e.db.SSTables())...), func(f pebble.SSTableInfo) bool {
+		id := tableOfBound(f.Smallest.UserKey)
+		return id <= lowNeighbour || id >= highNeighbour
+	}))
+}
+
+func TestSmallDroppedTablesLeaveNoFiles(t *testing.T) {
+	for name, pinned := range map[string]bool{"alone": false, "beside a snapshot": true} {
+		t.Run(name, func(t *testing.T) {
+			withVirtualTime(t, func(t *testing.T, e *Engine) {
+				separateSystemEntries(t, e)
+				for id := lowNeighbour + 1; id <= lowNeighbour+10; id++ {
+					storeOnLastLevel(t, e, OnDisk, insert(id, "k", "c", 1, "v"))
+					release := func() error { return nil }
+					if pinned {
+						release = e.NewPin(nil).Close
+					}
+					dropAndWait(t, e, id)
+					check(t, release())
+				}
+				synctest.Wait()
+				if n := filesBetweenNeighbours(e); n != 0 {
+					t.Errorf("10 dropped tables have left %d files", n)
+				}
+			})
+		})
+	}
+}
+
+func TestFilesOfDroppedTablesGatherBesideALargeFile(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T, e *Engine) {
+		separateSystemEntries(t, e)
+		large := make([]byte, 5*baseFileBytes/2) // worth three files
+		_, _ = rand.NewChaCha8([32]byte{}).Read(large)
+		block := string(large[:2*blockBytes]) // keeps the large row out of the estimated size of the dropped tables
+		storeOnLastLevel(t, e, OnDisk, insert(lowNeighbour, "k", "c", 1, "v"),
+			insert(30, "k", "c", 1, "v"), insert(40, "k", "c", 1, "v"), insert(50, "k", "c", 1, "v"),
+			insert(highNeighbour, "k", "a", 1, block), insert(highNeighbour, "k", "b", 1, block),
+			insert(highNeighbour, "k", "c", 1, string(large)))
+
+		var left []int
+		for _, id := range []row.StorageID{30, 40, 50} {
+			dropAndWait(t, e, id)
+			left = append(left, filesBetweenNeighbours(e))
+		}
+		if !slices.Equal(left, []int{1, 2, 0}) {
+			t.Errorf("files after each drop: %v", left)
+		}
+		if n := stored(t, e, lowNeighbour) + stored(t, e, highNeighbour); n != 4 {
+			t.Errorf("the neighbours have %d of their 4 rows", n)
+		}
+	})
+}
