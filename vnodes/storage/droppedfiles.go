@@ -9,37 +9,38 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/direct"
 )
 
-// droppedSpan is a run of storage ids that are all dropped, with the SSTables above the last level that lie inside it.
+// idFile is an SSTable, with the storage ids of its first and last key.
+type idFile struct {
+	first, last row.StorageID
+	level       int
+	bytes       int64 // with its rows in blob files, which a compaction may copy
+}
+
+// droppedSpan is a range of storage ids that is compacted at once.
 type droppedSpan struct {
 	first, last row.StorageID
-	files       int64
+	files       int64 // how many of its SSTables above the last level hold nothing but dropped tables
 }
 
 // compactDropped removes the SSTables that hold nothing but dropped tables and their range deletions. Pebble leaves
 // small ones in L0, because no later write overlaps them. It runs after each flush.
 //
-// Each such file pays for rewriting baseFileBytes. So beside a large file they gather until they are worth its rewrite.
+// Each such file pays for rewriting baseFileBytes. So above a large file they gather until they are worth its rewrite.
 func (d *dropper) compactDropped(ctx context.Context, _ *background.Run) error {
 	levels, err := d.db.SSTables()
 	if err != nil {
 		return err
 	}
-	for _, span := range d.tables.Load().droppedSpans(slices.Concat(levels[:lastLevel]...)) {
-		lower, _ := tableSpan(span.first)
-		_, upper := tableSpan(span.last)
-		overlapping, err := d.db.SSTables(pebble.WithKeyRangeFilter(lower, upper))
-		if err != nil || d.space.full.Load() {
-			return err
-		}
-		var rewritten int64
-		for _, f := range slices.Concat(overlapping...) {
-			rewritten += int64(f.Size)
-		}
-		if rewritten > span.files*baseFileBytes {
+	files := idFilesOf(levels)
+	for _, span := range d.tables.Load().droppedSpans(files) {
+		if span.bytesOf(files) > span.files*baseFileBytes || d.space.full.Load() {
 			continue
 		}
+		lower, _ := tableSpan(span.first)
+		_, upper := tableSpan(span.last)
 		if err := d.db.Compact(ctx, lower, upper, false); err != nil {
 			return d.unlessEnding(err)
 		}
@@ -47,29 +48,57 @@ func (d *dropper) compactDropped(ctx context.Context, _ *background.Run) error {
 	return nil
 }
 
-// droppedSpans finds the files of dropped tables, and joins those that no live table separates.
-func (s *tableSet) droppedSpans(files []pebble.SSTableInfo) (joined []droppedSpan) {
-	var spans []droppedSpan
-	for i := range files {
-		first, end := tableOfBound(files[i].Smallest.UserKey), files[i].Largest.UserKey
-		last := tableOfBound(end)
-		if len(end) <= storageBytes { // the exclusive end of a range deletion
-			last--
-		}
-		if first <= last && s.allDropped(first, last) {
-			spans = append(spans, droppedSpan{first, last, 1})
-		}
-	}
-	slices.SortFunc(spans, func(a, b droppedSpan) int { return cmp.Compare(a.first, b.first) })
-	for _, span := range spans {
-		if n := len(joined) - 1; n >= 0 && s.allDropped(joined[n].last+1, span.first-1) {
-			joined[n].last = max(joined[n].last, span.last)
-			joined[n].files++
-		} else {
-			joined = append(joined, span)
+// idFilesOf returns the files of all levels, ordered by their first storage id.
+func idFilesOf(levels [][]pebble.SSTableInfo) (files []idFile) {
+	for level, infos := range levels {
+		for i := range infos {
+			info := &infos[i]
+			f := idFile{tableOfBound(info.Smallest.UserKey), tableOfBound(info.Largest.UserKey), level, int64(info.Size)}
+			if len(info.Largest.UserKey) <= storageBytes && f.last > f.first { // the exclusive end of a range deletion
+				f.last--
+			}
+			for _, r := range direct.References(&info.TableInfo) {
+				f.bytes += int64(r.Bytes)
+			}
+			files = append(files, f)
 		}
 	}
-	return joined
+	slices.SortFunc(files, func(a, b idFile) int { return cmp.Compare(a.first, b.first) })
+	return files
+}
+
+// bytesOf adds up the files that overlap the span.
+func (s droppedSpan) bytesOf(files []idFile) (bytes int64) {
+	for _, f := range files {
+		if f.first <= s.last && f.last >= s.first {
+			bytes += f.bytes
+		}
+	}
+	return bytes
+}
+
+// droppedSpans finds the files of dropped tables, and joins those that overlap the same file below L0.
+func (s *tableSet) droppedSpans(files []idFile) (spans []droppedSpan) {
+	var reach row.StorageID  // the highest id of the files below L0 so far
+	var shared row.StorageID // the same, of those that begin before the newest span ends
+	for _, f := range files {
+		n := len(spans) - 1
+		if f.level < lastLevel && s.allDropped(f.first, f.last) {
+			if n >= 0 && f.first <= max(shared, spans[n].last) {
+				spans[n].last = max(spans[n].last, f.last)
+				spans[n].files++
+			} else {
+				spans, n = append(spans, droppedSpan{f.first, f.last, 1}), n+1
+			}
+		}
+		if f.level > 0 {
+			reach = max(reach, f.last)
+		}
+		if n >= 0 && f.first <= spans[n].last {
+			shared = reach
+		}
+	}
+	return spans
 }
 
 // allDropped reports whether each storage id from first to last was given out, and is no longer in use.

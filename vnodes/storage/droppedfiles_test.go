@@ -75,14 +75,16 @@ func TestSmallDroppedTablesLeaveNoFiles(t *testing.T) {
 	}
 }
 
-func TestFilesOfDroppedTablesGatherBesideALargeFile(t *testing.T) {
+func TestFilesOfDroppedTablesGatherAboveALargeFile(t *testing.T) {
+	const survivor = row.StorageID(45)
 	withVirtualTime(t, func(t *testing.T, e *Engine) {
 		separateSystemEntries(t, e)
 		large := make([]byte, 5*baseFileBytes/2) // worth three files
 		_, _ = rand.NewChaCha8([32]byte{}).Read(large)
 		block := string(large[:2*blockBytes]) // keeps the large row out of the estimated size of the dropped tables
 		storeOnLastLevel(t, e, OnDisk, insert(lowNeighbour, "k", "c", 1, "v"),
-			insert(30, "k", "c", 1, "v"), insert(40, "k", "c", 1, "v"), insert(50, "k", "c", 1, "v"),
+			insert(30, "k", "c", 1, "v"), insert(40, "k", "c", 1, "v"), insert(survivor, "k", "c", 1, "v"),
+			insert(50, "k", "c", 1, "v"),
 			insert(highNeighbour, "k", "a", 1, block), insert(highNeighbour, "k", "b", 1, block),
 			insert(highNeighbour, "k", "c", 1, string(large)))
 
@@ -94,8 +96,8 @@ func TestFilesOfDroppedTablesGatherBesideALargeFile(t *testing.T) {
 		if !slices.Equal(left, []int{1, 2, 0}) {
 			t.Errorf("files after each drop: %v", left)
 		}
-		if n := stored(t, e, lowNeighbour) + stored(t, e, highNeighbour); n != 4 {
-			t.Errorf("the neighbours have %d of their 4 rows", n)
+		if n := stored(t, e, lowNeighbour) + stored(t, e, survivor) + stored(t, e, highNeighbour); n != 5 {
+			t.Errorf("the other tables have %d of their 5 rows", n)
 		}
 	})
 }
