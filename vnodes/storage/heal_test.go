@@ -216,7 +216,8 @@ func TestDamageIsCutOutBesideDamageThatStays(t *testing.T) {
 func TestPebbleDoesNotSearchALargeBlockForItsFlippedBit(t *testing.T) {
 	needsDirect(t)
 	fs, value := disk.Crashable(), make([]byte, 2*largeBlock)
-	e := openTest(t, fs, healing, uncompacted)
+	// The search for dropped tables would put the block into the cache, if it ran between the flush and the damage.
+	e := openTest(t, fs, healing, uncompacted, func(o *Options) { o.Still = true })
 	must(rand.NewChaCha8([32]byte{}).Read(value))
 	name := TableEntry(testTable, "accepted")
 	check(t, errors.Join(e.PutSystem(Pair{Key: name, Value: value}), e.Flush(t.Context())))
