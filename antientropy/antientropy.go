@@ -18,12 +18,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // System is the store's system key space.
 type System interface {
-	PutSystem(pairs ...storage.Pair) error
+	PutSystem(pairs ...storeapi.Pair) error
 	ScanSystem(prefix string, f func(key string, value []byte) bool) error
 }
 
@@ -44,7 +44,7 @@ type Options struct {
 	// Apply writes mutations on this node's own replica as the request path does; done: durably.
 	Apply func(needs, ring uint64, mutations [][]byte, done func(error))
 	// AuditEntries is storage.Indexes.Audit.
-	AuditEntries func(ctx context.Context, index row.StorageID, mend bool, report func(storage.Audited)) error
+	AuditEntries func(ctx context.Context, index row.StorageID, mend bool, report func(storeapi.Audited)) error
 	// Pending reports whether a memory table's rows are not back yet after a restart.
 	Pending func(row.StorageID) bool
 	// Pacer has the throttle of all comparisons together; nil: there is none.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Audit has each node hold its entries of a view or an index against its own rows, and fix them, or only say what is wrong (verify). Entries never travel, so
@@ -27,7 +27,7 @@ func (r *Repairer) Audit(ctx context.Context, id [16]byte, index row.StorageID, 
 
 // audit is this node's part of it.
 func (r *Repairer) audit(ctx context.Context, j *job, index row.StorageID, verify bool) {
-	err := r.AuditEntries(ctx, index, !verify, func(a storage.Audited) {
+	err := r.AuditEntries(ctx, index, !verify, func(a storeapi.Audited) {
 		if j.idle() {
 			j.cancel()
 		}
@@ -45,7 +45,7 @@ func (r *Repairer) audit(ctx context.Context, j *job, index row.StorageID, verif
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if errors.Is(err, storage.ErrBuilding) {
+	if errors.Is(err, storeapi.ErrBuilding) {
 		j.mu.progress.problem(name + " is still being built: try again later")
 	} else if err != nil {
 		j.mu.progress.problem(fmt.Sprintf("the entries of %s: %v", name, err))

@@ -50,7 +50,7 @@ type Progress struct {
 	Problems         []string // ranges or replicas that could not be compared
 	Ended            bool
 
-	Entries, Missing, Stale uint64 // of an audit, as in storage.Audited
+	Entries, Missing, Stale uint64 // of an audit, as in storeapi.Audited
 }
 
 // join adds another node's.

@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const testTable row.StorageID = 1
@@ -174,7 +175,7 @@ func (m *testNode) start() {
 }
 
 // Read is the store's, counted.
-func (m *testNode) Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error) {
+func (m *testNode) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	m.read.Add(1)
 	if f := m.onRead.Load(); f != nil {
 		defer (*f)()
@@ -253,7 +254,7 @@ func (m *testNode) write(ms ...row.Mutation) {
 }
 
 func (m *testNode) content() string {
-	page, err := m.engine.Read(context.Background(), &storage.ReadSpec{Storage: testTable, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken},
+	page, err := m.engine.Read(context.Background(), &storeapi.ReadSpec{Storage: testTable, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken},
 		ByteLimit: 1 << 30, WorkLimit: 1 << 30}, nil)
 	if err != nil {
 		m.c.t.Fatal(err)
@@ -291,6 +292,6 @@ func throttled(bytesPerSecond int64) *background.Pacer {
 
 func (*testNode) IsSeries(row.StorageID) bool { return false }
 
-func (*testNode) ReadPieces(context.Context, *storage.ReadSpec, storage.PieceVisitor) (int, *row.Position, error) {
+func (*testNode) ReadPieces(context.Context, *storeapi.ReadSpec, storeapi.PieceVisitor) (int, *row.Position, error) {
 	return 0, nil, errors.ErrUnsupported
 }

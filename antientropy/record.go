@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Record is what is known of one range of one table.
@@ -177,7 +177,7 @@ func (r *Repairer) store() {
 				r.mu.dirty[k] = true
 			}
 			r.mu.Unlock()
-			if !errors.Is(err, storage.ErrClosed) {
+			if !errors.Is(err, storeapi.ErrClosed) {
 				r.Logger.Warn("cannot store repair records yet", "why", err)
 			}
 			return
@@ -186,10 +186,10 @@ func (r *Repairer) store() {
 }
 
 // takeDirty gives the entries of records as they are now.
-func (r *Repairer) takeDirty(keys []taskKey) []storage.Pair {
+func (r *Repairer) takeDirty(keys []taskKey) []storeapi.Pair {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	pairs := make([]storage.Pair, len(keys))
+	pairs := make([]storeapi.Pair, len(keys))
 	for i, k := range keys {
 		pairs[i].Key = k.name()
 		if t := r.mu.tasks[k]; t != nil {

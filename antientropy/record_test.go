@@ -9,7 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // smallSystem takes so many entries at once, as the store takes so many bytes, and none while it fails.
@@ -19,12 +19,12 @@ type smallSystem struct {
 	held map[string][]byte
 }
 
-func (s *smallSystem) PutSystem(pairs ...storage.Pair) error {
+func (s *smallSystem) PutSystem(pairs ...storeapi.Pair) error {
 	if s.fail != nil {
 		return s.fail
 	}
 	if len(pairs) > s.most {
-		return fmt.Errorf("%w: %d entries", storage.ErrTooLarge, len(pairs))
+		return fmt.Errorf("%w: %d entries", storeapi.ErrTooLarge, len(pairs))
 	}
 	for _, p := range pairs {
 		if s.held[p.Key] = p.Value; p.Value == nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden in testdata/antientropy")
@@ -358,7 +358,7 @@ func FuzzRun(f *testing.F) {
 		Await:   func(_ context.Context, _ rpc.Peer, _ uint64, done func(error)) { done(context.DeadlineExceeded) },
 		Version: func(row.StorageID, vnodes.Range) (uint64, error) { return 0, nil },
 		System:  noRecords{}, Now: time.Now,
-		AuditEntries: func(context.Context, row.StorageID, bool, func(storage.Audited)) error { return storage.ErrDropped },
+		AuditEntries: func(context.Context, row.StorageID, bool, func(storeapi.Audited)) error { return storeapi.ErrDropped },
 	})
 	if err != nil {
 		f.Fatal(err)
@@ -414,7 +414,7 @@ func answerOnce(t *testing.T, r *Repairer, body []byte) {
 // noRecords is a system key space that forgets.
 type noRecords struct{}
 
-func (noRecords) PutSystem(...storage.Pair) error                    { return nil }
+func (noRecords) PutSystem(...storeapi.Pair) error                   { return nil }
 func (noRecords) ScanSystem(string, func(string, []byte) bool) error { return nil }
 
 // TestSuspicionsDontPutOff: an owner for which hints are lost all the time is compared, not for ever put off; and not all the time either.

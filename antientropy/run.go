@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // retry is how soon a range is tried again whose owners are up but could not be compared: a tenth of the target, at most this.
@@ -174,7 +174,7 @@ var errMoved = errors.New("the range moved, or its table was dropped or truncate
 // over reports whether a session ended because its table or range is no more: nothing to tell.
 func over(err error) bool {
 	var re *rpc.RemoteError
-	return errors.Is(err, errMoved) || errors.Is(err, storage.ErrDropped) || errors.Is(err, storage.ErrClosed) ||
+	return errors.Is(err, errMoved) || errors.Is(err, storeapi.ErrDropped) || errors.Is(err, storeapi.ErrClosed) ||
 		errors.As(err, &re) && (re.Code == rpc.CodeDropped || re.Code == rpc.CodeNotOwner)
 }
 

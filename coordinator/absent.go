@@ -7,14 +7,14 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // CheckOwed refuses a request for all replicas while an absent former replica owes rows of its partitions. That node
 // may have the only copy of a write at ONE. If it is cut off, it also still answers reads at ONE.
 // The request does without the excused nodes: see WithoutReplicas.
 func CheckOwed(
-	v *view.View, level consistency.Level, replicas *vnodes.Replicas, spec *storage.ReadSpec, excused ...vnodes.HostID,
+	v *view.View, level consistency.Level, replicas *vnodes.Replicas, spec *storeapi.ReadSpec, excused ...vnodes.HostID,
 ) error {
 	count := len(replicas.Old)
 	if level != consistency.All && level != consistency.AllExisting && (level != consistency.Three || count > 3) {
@@ -37,5 +37,5 @@ func CheckOwedToken(
 	if len(v.Absences) == 0 {
 		return nil
 	}
-	return CheckOwed(v, level, replicas, &storage.ReadSpec{Storage: table, Range: row.OnlyToken(token)}, excused...)
+	return CheckOwed(v, level, replicas, &storeapi.ReadSpec{Storage: table, Range: row.OnlyToken(token)}, excused...)
 }

@@ -26,7 +26,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Write is a mutation and the table it goes to.
@@ -77,7 +77,7 @@ type WriteRequest struct {
 type ReadRequest struct {
 	Level consistency.Level
 	Table *schema.Table
-	Spec  storage.ReadSpec // Count is heeded where one answer is enough for the level; else the page has rows
+	Spec  storeapi.ReadSpec // Count is heeded where one answer is enough for the level; else the page has rows
 	Trace [16]byte
 	// Statement is what Options.Took is told; "": nothing.
 	Statement string
@@ -122,7 +122,7 @@ type Local interface {
 	Write(m *message.WriteMessage, done func(error))
 	Read(ctx context.Context, m *message.ReadMessage, done func(*message.ReadReply, error))
 	// ReadNow gives the page that a Read under a ring would, appended to buf[:0], where that takes no waiting; false: ask Read.
-	ReadNow(class sched.Class, ring uint64, spec *storage.ReadSpec, buf []byte) (page []byte, ok bool)
+	ReadNow(class sched.Class, ring uint64, spec *storeapi.ReadSpec, buf []byte) (page []byte, ok bool)
 	// ReadHere is Read on the caller's goroutine. It reports false if the read fails or has to queue.
 	ReadHere(ctx context.Context, m *message.ReadMessage) (page []byte, ok bool)
 	// Count gives what increments came to on this replica, once that is durable.

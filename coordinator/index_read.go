@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A read by an index (ReadSpec.Match) is answered by each replica with the rows that have the value there. What the others say of such a row may be newer, or older, so
@@ -76,7 +76,7 @@ func (op *readOp) readOpen(agreed []byte, open []readrepair.Open, whole bool, do
 	s := &settling{op: op, agreed: agreed, done: done}
 	s.mu.left, s.mu.pages = len(open), make([][]byte, len(open))
 	for i := range open {
-		r := &ReadRequest{Level: op.r.Level, Table: op.r.Table, Trace: op.r.Trace, Snapshot: op.r.Snapshot, Spec: storage.ReadSpec{
+		r := &ReadRequest{Level: op.r.Level, Table: op.r.Table, Trace: op.r.Trace, Snapshot: op.r.Snapshot, Spec: storeapi.ReadSpec{
 			Storage: op.spec.Storage, Token: open[i].Token, Key: open[i].Key, Slices: RowSlices(open[i].Rows), Reverse: op.spec.Reverse, Now: op.spec.Now}}
 		if op.spec.Reverse { // the open rows are in the order of the page, but slices always ascend
 			slices.Reverse(r.Spec.Slices)
@@ -92,11 +92,11 @@ func (op *readOp) readOpen(agreed []byte, open []readrepair.Open, whole bool, do
 }
 
 // RowSlices gives the slices of single rows.
-func RowSlices(clusterings [][]byte) []storage.Slice {
-	points := make([]storage.Slice, len(clusterings))
+func RowSlices(clusterings [][]byte) []storeapi.Slice {
+	points := make([]storeapi.Slice, len(clusterings))
 	for i, c := range clusterings {
 		end := append(append(make([]byte, 0, len(c)+1), c...), 0)
-		points[i] = storage.Slice{Start: end[:len(c):len(c)], End: end}
+		points[i] = storeapi.Slice{Start: end[:len(c):len(c)], End: end}
 	}
 	return points
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // When replicas have omitted different dead entries, a read requests the last firstMargin of them, and marginGrowth
@@ -17,11 +17,11 @@ var (
 )
 
 // omitDead lets the replicas omit dead entries and elements of collections, if the caller doesn't need them.
-func (r *ReadRequest) omitDead(v *view.View, spec *storage.ReadSpec) {
+func (r *ReadRequest) omitDead(v *view.View, spec *storeapi.ReadSpec) {
 	spec.Clip, spec.Elements = r.clips(v), r.wantedElements(v)
 	understood := feature.OmitDead.In(v.Version)
 	if r.LiveOnly && understood && r.Table.Series == nil && spec.CanOmit() && fault.OmitDead.Take() {
-		spec.OmitDead = storage.AllDead
+		spec.OmitDead = storeapi.AllDead
 	}
 }
 
@@ -32,7 +32,7 @@ func (r *ReadRequest) clips(v *view.View) bool {
 		r.Spec.CanClip() && fault.ClippedHeaders.Take()
 }
 
-// wantedElements returns storage.ReadSpec.Elements for a plain read of one partition, and nil for any other.
+// wantedElements returns storeapi.ReadSpec.Elements for a plain read of one partition, and nil for any other.
 func (r *ReadRequest) wantedElements(v *view.View) []row.Elements {
 	if r.Elements == nil || r.Spec.Key == nil || r.Spec.Match != nil || r.Spec.Nearest != nil || r.Snapshot != nil ||
 		r.Level.IsSerial() || r.settled || r.inRound || !feature.ElementReads.In(v.Version) {

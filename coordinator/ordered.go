@@ -9,14 +9,14 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file has what ordered tables need of a coordinator: descending scans, and a sample of the load.
 
 // spanRange is firstRun for an ordered table, in either direction. If more is asked for than these replicas have, it
 // also returns the position from which the read goes on.
-func spanRange(place *vnodes.Placement, spec storage.ReadSpec) (_ storage.ReadSpec, replicas *vnodes.Replicas, rest *row.Position) {
+func spanRange(place *vnodes.Placement, spec storeapi.ReadSpec) (_ storeapi.ReadSpec, replicas *vnodes.Replicas, rest *row.Position) {
 	lower, upper := unread(place, &spec)
 	if at := spec.After; at != nil && (len(at.Key) == 0 || !spec.Descending() && at.Done && lower.Key == string(at.Key)) {
 		spec.After = nil // the range says as much, and a vector search that has a position reads all rows
@@ -46,7 +46,7 @@ func spanRange(place *vnodes.Placement, spec storage.ReadSpec) (_ storage.ReadSp
 var noPartitions = vnodes.Range{End: 1, After: "-", Through: "-"}
 
 // unread narrows the range of a read to the spans that its keys and its position leave.
-func unread(place *vnodes.Placement, spec *storage.ReadSpec) (lower, upper vnodes.Boundary) {
+func unread(place *vnodes.Placement, spec *storeapi.ReadSpec) (lower, upper vnodes.Boundary) {
 	lower, upper = spec.Range.Lower(), spec.Range.Upper()
 	if w := spec.Within; w != nil && w.Low != nil {
 		lower = vnodes.Later(lower, place.SpanOf(w.Low.Token, w.Low.Key).Lower())

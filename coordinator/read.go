@@ -22,7 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // readOp is one attempt at one page from one set of owners, under one view.
@@ -36,7 +36,7 @@ type readOp struct {
 	c        *Coordinator
 	ctx      context.Context
 	r        *ReadRequest
-	spec     storage.ReadSpec
+	spec     storeapi.ReadSpec
 	view     *view.View
 	owners   *vnodes.Replicas
 	rest     *row.Position // where a scan goes on with other replicas; nil: nowhere
@@ -65,14 +65,14 @@ type readOp struct {
 		page        []byte // the first data answer
 		unreduced   int    // its message.ReadReply.Unreduced
 		havePage    bool
-		pagesComing int               // data requests under way
-		digest      [16]byte          // of page
-		digests     [][16]byte        // answered
-		pages       []answered        // resolving: data of each replica
-		full        *storage.ReadSpec // resolving: what the replicas are asked for
-		margin      int               // resolving: names the round (omitted.go)
-		merged      []byte            // repairing: the answer to give
-		spread      bool              // repairing: the owners that were not waited for are asked, too
+		pagesComing int                // data requests under way
+		digest      [16]byte           // of page
+		digests     [][16]byte         // answered
+		pages       []answered         // resolving: data of each replica
+		full        *storeapi.ReadSpec // resolving: what the replicas are asked for
+		margin      int                // resolving: names the round (omitted.go)
+		merged      []byte             // repairing: the answer to give
+		spread      bool               // repairing: the owners that were not waited for are asked, too
 		reason      error
 		broken      []string // addresses of the replicas that failed
 		timedOut    bool
@@ -315,7 +315,7 @@ func (op *readOp) ask() {
 	op.r.omitDead(op.view, &op.spec)
 	enough := op.enough()
 	if !op.single {
-		op.spec.Count, op.spec.Columns, op.spec.Also = false, nil, nil // what differs between replicas is seen in rows only
+		op.spec.Count, op.spec.Local.Columns, op.spec.Local.Also = false, nil, nil // what differs between replicas is seen in rows only
 	}
 	op.mu.Lock()
 	op.mu.next = enough
@@ -413,12 +413,12 @@ func (op *readOp) send(n *vnodes.Node, digest bool) {
 }
 
 // request reads from one replica, local or remote, and keeps its latency. The reply is the caller's to keep.
-func (op *readOp) request(n *vnodes.Node, spec *storage.ReadSpec, digest bool, done func(*message.ReadReply, error)) {
+func (op *readOp) request(n *vnodes.Node, spec *storeapi.ReadSpec, digest bool, done func(*message.ReadReply, error)) {
 	r := &replicaRead{op: op, node: n, digest: digest, done: done}
 	r.start(spec)
 }
 
-func (r *replicaRead) start(spec *storage.ReadSpec) {
+func (r *replicaRead) start(spec *storeapi.ReadSpec) {
 	if r.node.ID == r.op.c.Self {
 		r.own(spec)
 		return
@@ -439,7 +439,7 @@ type replicaRead struct {
 }
 
 // remote sends the read to another node.
-func (r *replicaRead) remote(spec *storage.ReadSpec) {
+func (r *replicaRead) remote(spec *storeapi.ReadSpec) {
 	op := r.op
 	r.begun = time.Now()
 	if op.span != nil {
@@ -488,7 +488,7 @@ func (r *replicaRead) answered(body []byte, err error) {
 }
 
 // own reads from this node's own replica: at once where it can.
-func (r *replicaRead) own(spec *storage.ReadSpec) {
+func (r *replicaRead) own(spec *storeapi.ReadSpec) {
 	op := r.op
 	if op.span == nil && !op.serial() && op.r.Snapshot == nil {
 		if page, ok := op.c.Local.ReadNow(sched.From(op.ctx).Tag().Class, op.view.Ring.Epoch(), spec, nil); ok {

@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // ownMessages has the messages of readHere. The replica keeps none beyond the call.
@@ -59,7 +59,7 @@ func (c *Coordinator) readHere(ctx context.Context, r *ReadRequest) (page []byte
 
 // isOnlyReplica reports whether this node alone stores all that a read covers, and meets its consistency level. It
 // adjusts the spec of a range as firstRun does.
-func (c *Coordinator) isOnlyReplica(v *view.View, r *ReadRequest, level consistency.Level, spec *storage.ReadSpec) bool {
+func (c *Coordinator) isOnlyReplica(v *view.View, r *ReadRequest, level consistency.Level, spec *storeapi.ReadSpec) bool {
 	place, rep, ok := v.PlacementOf(r.Table)
 	if !ok {
 		return false

@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 var (
@@ -70,7 +70,7 @@ func (c *Coordinator) ReadPartitions(ctx context.Context, reads []ReadRequest) [
 // isPlainPartition reports whether a read is of stored rows of one partition, and has no options but slices and a limit.
 func (r *ReadRequest) isPlainPartition() bool {
 	s := &r.Spec
-	return s.Key != nil && s.After == nil && s.Match == nil && s.Nearest == nil && s.Columns == nil && s.Samples == 0 &&
+	return s.Key != nil && s.After == nil && s.Match == nil && s.Nearest == nil && s.Local.Columns == nil && s.Samples == 0 &&
 		s.PartitionRows == 0 && !s.Reverse && !s.NoRows && !s.Count && !r.LiveOnly && r.Reduction == nil &&
 		r.Elements == nil && r.Table.View == nil && r.Table.AsOf == 0 && !r.serialLevel().IsSerial() && r.merged() == nil
 }
@@ -107,7 +107,7 @@ func (b *partitionReads) scan(places []int) []int {
 	last := b.reads[places[len(places)-1]].Spec.Token
 	for rows := firstNeighbours; len(places) >= firstNeighbours && b.goesOn(); rows = rowsPerLookup * len(places) {
 		r := &ReadRequest{Level: first.Level, Table: first.Table, Snapshot: first.Snapshot, Waits: first.Waits}
-		r.Spec = storage.ReadSpec{Storage: first.Spec.Storage, Now: first.Spec.Now, RowLimit: rows, WorkLimit: 4 * rows}
+		r.Spec = storeapi.ReadSpec{Storage: first.Spec.Storage, Now: first.Spec.Now, RowLimit: rows, WorkLimit: 4 * rows}
 		r.Spec.Range = vnodes.Range{Start: b.reads[places[0]].Spec.Token - 1, End: last}
 		r.Spec.ByteLimit = min(rows*bytesPerLookup/rowsPerLookup, partitionsBytes)
 		page, err := ReadAndWait(b.ctx, b.c.Read, r)
@@ -133,7 +133,7 @@ func (b *partitionReads) takeScanned(places []int, found []row.Mutation, stop *r
 		if stop != nil && spec.Token >= stop.Token {
 			return n
 		}
-		at := storage.Bound{Token: spec.Token, Key: spec.Key}
+		at := storeapi.Bound{Token: spec.Token, Key: spec.Key}
 		for len(found) > 0 && at.Compare(found[0].Token, found[0].Key) > 0 {
 			found = found[1:]
 		}

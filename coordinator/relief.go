@@ -80,8 +80,8 @@ func (h *hotPartitions) mayWait(ctx context.Context, inFlight int32, begun time.
 // Shareable reports whether a read of one partition is described completely by its message to the replicas.
 func (r *ReadRequest) Shareable() bool {
 	s := &r.Spec
-	searches := s.Match != nil || s.Also != nil || s.Nearest != nil || s.Keys != nil || s.Among != nil || s.Samples != 0
-	return !searches && s.Until == nil && r.Trace == [16]byte{} && !r.settled && r.Extra == 0
+	searches := s.Match != nil || s.Local.Also != nil || s.Nearest != nil || s.Keys != nil || s.Among != nil || s.Samples != 0
+	return !searches && s.Local.Until == nil && r.Trace == [16]byte{} && !r.settled && r.Extra == 0
 }
 
 // maxCombinedWrite is the size of the largest write that is combined with others. A group then has at most 4 MiB.

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -108,8 +108,8 @@ func (c *Coordinator) readOnce(ctx context.Context, r *ReadRequest, until time.T
 
 // firstRun narrows a range read to the run in which it goes on. rest is where the next run begins, or nil.
 func firstRun(
-	place *vnodes.Placement, spec storage.ReadSpec,
-) (_ storage.ReadSpec, _ *vnodes.Replicas, rest *row.Position) {
+	place *vnodes.Placement, spec storeapi.ReadSpec,
+) (_ storeapi.ReadSpec, _ *vnodes.Replicas, rest *row.Position) {
 	if place.HasSpans() {
 		return spanRange(place, spec)
 	}
@@ -147,7 +147,7 @@ func (s *scan) laterRun(at *row.Position) *scanRun {
 	run := s.runAfter(at)
 	r := &run.request
 	r.Room = nil
-	r.Spec.After, r.Spec.Columns = nil, nil // its range says where it begins, and picked rows can't be cut
+	r.Spec.After, r.Spec.Local.Columns = nil, nil // its range says where it begins, and picked rows can't be cut
 	if r.Spec.Nearest == nil {
 		r.Spec.ByteLimit = s.byteLimit() - s.bytes
 	}

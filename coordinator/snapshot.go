@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Snapshot is a state of transactional tables that has whole transactions only. Package txn takes it, and txn/SNAPSHOTS.md
@@ -119,7 +119,7 @@ var errPinDropped = errors.New("a replica has given the snapshot up during a rea
 // transaction that an earlier replica has given way to, and that other reads of the snapshot lack.
 func (op *readOp) confirmPins(then func()) {
 	nodes, _ := op.answers()
-	probe := storage.ReadSpec{Storage: op.spec.Storage, Key: []byte{0}, Token: vnodes.PartitionToken([]byte{0}), RowLimit: 1}
+	probe := storeapi.ReadSpec{Storage: op.spec.Storage, Key: []byte{0}, Token: vnodes.PartitionToken([]byte{0}), RowLimit: 1}
 	var left atomic.Int64
 	var dropped atomic.Bool
 	left.Store(int64(len(nodes)))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // maxCorrupt bounds the damaged segments that are kept aside for people to look at; the oldest go first.
@@ -114,7 +115,7 @@ func (s *Store) loadPeer(id vnodes.HostID, f *found) error {
 	p := newPeer(id)
 	if f.progress {
 		b, err := s.readFile(s.progressPath(id))
-		if err != nil && !errors.Is(err, disk.ErrCorrupt) {
+		if err != nil && !errors.Is(err, storeapi.ErrCorrupt) {
 			return fmt.Errorf("hints: read %s: %w", s.progressPath(id), err)
 		}
 		p.acked, err = decodeProgress(b)
@@ -149,7 +150,7 @@ func (s *Store) loadPeer(id vnodes.HostID, f *found) error {
 func (s *Store) loadSegment(p *peer, seq uint64, newest bool) (*segment, error) {
 	name := s.segmentPath(p.id, seq)
 	b, err := s.readFile(name)
-	if errors.Is(err, disk.ErrCorrupt) { // its encryption header is damaged, so no byte of it can be read
+	if errors.Is(err, storeapi.ErrCorrupt) { // its encryption header is damaged, so no byte of it can be read
 		return s.setAside(p, seq, nil, scanned{}, 0)
 	}
 	if err != nil {

@@ -38,6 +38,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // agreementTimeout is how long a schema change waits for the live nodes to apply it before it is answered anyway.
@@ -364,7 +365,7 @@ func (c *cluster) Estimate(table row.StorageID, r vnodes.Range) (partitions, mea
 	defer c.estimating.Unlock()
 	t, ok := c.Catalog().TableByStorage(table)
 	partitions, mean, err = c.store.Estimate(table, r, ok && t.Ordered != nil)
-	if errors.Is(err, storage.ErrDropped) {
+	if errors.Is(err, storeapi.ErrDropped) {
 		return 0, 0, nil // between the schema and now
 	}
 	return partitions, mean, err

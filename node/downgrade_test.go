@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // startWith starts a node on a real directory with settings written as NAME=VALUE.
@@ -53,7 +53,7 @@ func TestASecureNodeRefusesToStartOpen(t *testing.T) {
 			t.Fatalf("with %q: %v", step.settings, err)
 		}
 		if step.olderRelease {
-			err = n.engine.PutSystem(storage.Pair{Key: "node/protections"})
+			err = n.engine.PutSystem(storeapi.Pair{Key: "node/protections"})
 		}
 		if !step.refused {
 			if err := errors.Join(err, n.Close(context.Background())); err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // errUnhealthy is what /readyz reports while requests avoid this node.
@@ -88,7 +88,7 @@ func (c *cluster) proposeWhileHealthy(ctx context.Context, ch *schema.Change) (*
 		select {
 		case <-done:
 			return st, target, err
-		case <-time.After(storage.DiskSamplePause):
+		case <-time.After(storeapi.DiskSamplePause):
 		}
 	}
 	return nil, schema.Target{}, fmt.Errorf("%w: %w", metalog.ErrUncertain, errUnhealthy)

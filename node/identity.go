@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Keys in the system key space; packages topology and peers have more. Only append to this list: they are on disk.
@@ -44,16 +45,16 @@ func (s system) ScanSystem(prefix string, f func(key string, value []byte) bool)
 
 // PutSystemMeta stores the metadata log's entries, synced and atomic.
 func (s system) PutSystemMeta(pairs map[string][]byte) error {
-	list := make([]storage.Pair, 0, len(pairs))
+	list := make([]storeapi.Pair, 0, len(pairs))
 	for _, k := range slices.Sorted(maps.Keys(pairs)) { // the same bytes each time, for who repeats a run
-		list = append(list, storage.Pair{Key: k, Value: pairs[k]})
+		list = append(list, storeapi.Pair{Key: k, Value: pairs[k]})
 	}
 	return s.engine.PutSystem(list...)
 }
 
 // PutPeers stores gossip's peer list.
 func (s system) PutPeers(value []byte) error {
-	return s.engine.PutSystem(storage.Pair{Key: keyPeers, Value: value})
+	return s.engine.PutSystem(storeapi.Pair{Key: keyPeers, Value: value})
 }
 
 // hostID reads this node's id, or makes one.
@@ -64,10 +65,10 @@ func (s system) hostID(newID func() [16]byte) (vnodes.HostID, error) {
 	}
 	if raw == nil {
 		id := vnodes.HostID(newID())
-		return id, s.engine.PutSystem(storage.Pair{Key: keyHostID, Value: id[:]})
+		return id, s.engine.PutSystem(storeapi.Pair{Key: keyHostID, Value: id[:]})
 	}
 	if len(raw) != len(vnodes.HostID{}) {
-		return vnodes.HostID{}, fmt.Errorf("stored host id has %d bytes: %w", len(raw), storage.ErrCorrupt)
+		return vnodes.HostID{}, fmt.Errorf("stored host id has %d bytes: %w", len(raw), storeapi.ErrCorrupt)
 	}
 	return vnodes.HostID(raw), nil
 }
@@ -79,11 +80,11 @@ func (s system) ceiling() (int64, error) {
 		return 0, err
 	}
 	if len(raw) != 8 {
-		return 0, fmt.Errorf("stored clock ceiling has %d bytes: %w", len(raw), storage.ErrCorrupt)
+		return 0, fmt.Errorf("stored clock ceiling has %d bytes: %w", len(raw), storeapi.ErrCorrupt)
 	}
 	return int64(binary.BigEndian.Uint64(raw)), nil
 }
 
 func (s system) putCeiling(us int64) error {
-	return s.engine.PutSystem(storage.Pair{Key: keyCeiling, Value: binary.BigEndian.AppendUint64(nil, uint64(us))})
+	return s.engine.PutSystem(storeapi.Pair{Key: keyCeiling, Value: binary.BigEndian.AppendUint64(nil, uint64(us))})
 }

@@ -13,19 +13,20 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // indexesOf gives the indexes and views of a table as storage keeps them.
-func indexesOf(t *schema.Table) (list []storage.Index) {
+func indexesOf(t *schema.Table) (list []storeapi.Index) {
 	for _, x := range t.Indexes {
 		c, _ := t.Column(x.Column)
 		if options := plan.VectorOptions(t, x); options != nil {
-			list = append(list, storage.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Vector: options})
+			list = append(list, storeapi.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Vector: options})
 		}
 		if !x.IsKept(t) || x.Sorted {
 			continue
 		}
-		kept := storage.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Static: c.Kind == schema.Static, Term: x.TermEncoder(t)}
+		kept := storeapi.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Static: c.Kind == schema.Static, Term: x.TermEncoder(t)}
 		if c.Kind != schema.Regular || c.Type.IsMultiCell() || x.Cuts() || c.Missing != nil {
 			kept.Values = func(key, clustering []byte, v row.View, now int64) [][]byte {
 				return x.Values(t, key, clustering, v, now)
@@ -42,7 +43,7 @@ func indexesOf(t *schema.Table) (list []storage.Index) {
 		}
 	}
 	for _, v := range t.Views {
-		list = append(list, storage.Index{ID: v.Storage, Table: t.Storage, Place: v.Of(t).Place})
+		list = append(list, storeapi.Index{ID: v.Storage, Table: t.Storage, Place: v.Of(t).Place})
 	}
 	return list
 }
@@ -81,15 +82,15 @@ func kindOf(t *schema.Table) storage.TableKind {
 func (c *cluster) Built(view row.StorageID) bool { return c.store.Indexes.Built(view) }
 
 // Narrowest takes this node's entries for a sample of the ring's.
-func (c *cluster) Narrowest(leads []storage.Lead) int { return c.store.Indexes.Narrowest(leads) }
+func (c *cluster) Narrowest(leads []storeapi.Lead) int { return c.store.Indexes.Narrowest(leads) }
 
 // Entries is that of this node's storage.
-func (c *cluster) Entries(lead storage.Lead, most float64) float64 {
+func (c *cluster) Entries(lead storeapi.Lead, most float64) float64 {
 	return c.store.Indexes.Entries(lead, most)
 }
 
 // Stride is that of this node's storage.
-func (c *cluster) Stride(lead storage.Lead, reverse bool, skip int) (first, next []byte, ok bool) {
+func (c *cluster) Stride(lead storeapi.Lead, reverse bool, skip int) (first, next []byte, ok bool) {
 	return c.store.Indexes.Stride(lead, reverse, skip)
 }
 

@@ -12,13 +12,13 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // watched is a cluster that notes the reads of one statement.
 type watched struct {
 	*cluster
-	reads []storage.ReadSpec
+	reads []storeapi.ReadSpec
 }
 
 func (w *watched) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {

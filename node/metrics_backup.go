@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const keyBackupsEnabled = "node/backups_enabled"
@@ -58,7 +59,7 @@ func (b *lastBackup) load() error {
 func (b *lastBackup) set(at time.Time) error {
 	b.unix.Store(at.Unix())
 	value := binary.BigEndian.AppendUint64([]byte{lastBackupVersion}, uint64(at.Unix()))
-	return b.store.PutSystem(storage.Pair{Key: b.key, Value: value})
+	return b.store.PutSystem(storeapi.Pair{Key: b.key, Value: value})
 }
 
 func (b *backupTimes) register(r *metrics.Registry, scheduled bool) {

@@ -6,7 +6,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // maxMeasuredTables bounds the series of the per-table metrics, of which a table has nine. The first tables by keyspace
@@ -18,7 +18,7 @@ type tableMetrics struct {
 	catalog func() *schema.Catalog
 	used    func() map[row.StorageID]*coordinator.TableTimes
 	size    func(row.StorageID, vnodes.Range) (uint64, error)
-	stats   func(row.StorageID) storage.TableStatistics
+	stats   func(row.StorageID) storeapi.TableStatistics
 }
 
 func (m tableMetrics) tables() (shown []*schema.Table, omitted int) {
@@ -68,7 +68,7 @@ func (m tableMetrics) register(r *metrics.Registry) {
 }
 
 func (m tableMetrics) registerStatistics(r *metrics.Registry, labels []string) {
-	each := func(value func(*storage.TableStatistics) int64) func(metrics.Emit) {
+	each := func(value func(*storeapi.TableStatistics) int64) func(metrics.Emit) {
 		return func(emit metrics.Emit) {
 			tables, _ := m.tables()
 			for _, t := range tables {
@@ -77,15 +77,15 @@ func (m tableMetrics) registerStatistics(r *metrics.Registry, labels []string) {
 		}
 	}
 	r.GaugeVecFunc("nodedb_table_live_bytes", "Estimated uncompressed size of a table's live data on this node.",
-		labels, each(func(s *storage.TableStatistics) int64 { return s.LiveBytes }))
+		labels, each(func(s *storeapi.TableStatistics) int64 { return s.LiveBytes }))
 	r.GaugeVecFunc("nodedb_table_dead_bytes",
 		"Estimated uncompressed size of a table's tombstones, and deleted or expired values, on this node.",
-		labels, each(func(s *storage.TableStatistics) int64 { return s.DeadBytes }))
+		labels, each(func(s *storeapi.TableStatistics) int64 { return s.DeadBytes }))
 	r.GaugeVecFunc("nodedb_table_max_partition_bytes", "Uncompressed size of a table's largest partition on this node.",
-		labels, each((*storage.TableStatistics).MaxPartitionBytes))
+		labels, each((*storeapi.TableStatistics).MaxPartitionBytes))
 	r.CounterVecFunc("nodedb_table_local_reads_total", "Pages of a table that this replica read, without row cache hits.",
-		labels, each(func(s *storage.TableStatistics) int64 { return s.Tombstones.Reads }))
+		labels, each(func(s *storeapi.TableStatistics) int64 { return s.Tombstones.Reads }))
 	r.CounterVecFunc("nodedb_table_tombstones_scanned_total",
 		"Tombstones and expired rows examined by a table's local reads.",
-		labels, each(func(s *storage.TableStatistics) int64 { return s.Tombstones.Total }))
+		labels, each(func(s *storeapi.TableStatistics) int64 { return s.Tombstones.Total }))
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file keeps two clusters from passing for one. Only a node that has always been alone ever gives way, and it
@@ -90,7 +90,7 @@ func (g *splitGuard) save(o origin) error {
 		return err
 	}
 	g.origin = o
-	return g.n.engine.PutSystem(storage.Pair{Key: keyOrigin, Value: raw})
+	return g.n.engine.PutSystem(storeapi.Pair{Key: keyOrigin, Value: raw})
 }
 
 // checkStart returns errStartOver, or the reason why the node must not serve. REQUIRES: the transport has the cluster id.

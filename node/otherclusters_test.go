@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // machine is an address and a disk, on which a test starts and stops nodes.
@@ -156,7 +156,7 @@ func TestAnUpgradeStopsNoNodeWithAnOldJoinList(t *testing.T) {
 	seed, used := newMachine(t, 61).start(), newMachine(t, 62).start().addData()
 	second := newMachine(t, 63).start(seed)
 	second.runs("", "CREATE DATABASE app")
-	if err := used.engine.PutSystem(storage.Pair{Key: keyOrigin}); err != nil { // as release 0.7.0 leaves a store
+	if err := used.engine.PutSystem(storeapi.Pair{Key: keyOrigin}); err != nil { // as release 0.7.0 leaves a store
 		t.Fatal(err)
 	}
 	for range 2 {

@@ -17,7 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // openPurge wires the purging of tombstones. life names this process.
@@ -138,7 +138,7 @@ func (p purging) OnDisk(table row.StorageID) (taken, free uint64) {
 	return p.TableDiskBytes(table), p.store.FreeBytes()
 }
 
-func (p purging) Sweep(ctx context.Context, table row.StorageID, what row.Purge, limit int64) (storage.Census, error) {
+func (p purging) Sweep(ctx context.Context, table row.StorageID, what row.Purge, limit int64) (storeapi.Census, error) {
 	return p.store.Sweep(ctx, table, what, p.clock.Time(), limit, p.sweepPace(table))
 }
 

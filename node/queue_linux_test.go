@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // replicatedQueue is a partition on three nodes, whose replicas are written directly.
@@ -170,9 +170,9 @@ func (q *replicatedQueue) testDifferencesFarFromTheHead() {
 		}
 		q.wantHead(2000, consistency.All)
 		key := []byte(q.name)
-		spec := storage.ReadSpec{Storage: q.table.Storage, Token: q.table.Token(key), Key: key}
+		spec := storeapi.ReadSpec{Storage: q.table.Storage, Token: q.table.Token(key), Key: key}
 		request := &coordinator.ReadRequest{Level: consistency.One, Table: q.table, Spec: spec, LiveOnly: true}
-		spec.OmitDead = storage.AllDead
+		spec.OmitDead = storeapi.AllDead
 		for i, n := range q.nodes {
 			page, err := n.engine.Read(q.t.Context(), &spec, nil)
 			if q.check(err); row.OmittedOf(page).Count != 2000 {

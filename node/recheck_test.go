@@ -27,6 +27,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -297,7 +298,7 @@ func TestRecheckAdvancesSequences(t *testing.T) {
 	l.run("CREATE SEQUENCE s.down INCREMENT -2", "CREATE TABLE s.t (id serial PRIMARY KEY, n int DEFAULT nextval('s.down'), v int)",
 		"INSERT INTO s.t (v) VALUES (0)")
 	n, home := l.nodes[0], l.table(plan.SequencesTable).Storage
-	page, err := n.engine.Read(t.Context(), &storage.ReadSpec{Storage: home, Range: allTokens}, nil)
+	page, err := n.engine.Read(t.Context(), &storeapi.ReadSpec{Storage: home, Range: allTokens}, nil)
 	l.must(err)
 	older, _, err := row.PageMutations(home, page)
 	l.must(err)
@@ -305,8 +306,8 @@ func TestRecheckAdvancesSequences(t *testing.T) {
 	resume := l.pause("recheck/page")
 	l.empty(home, l.table("down").Storage)
 	l.apply(n, older...)
-	position := &storage.ReadSpec{Storage: home, Token: older[0].Token, Key: older[0].Key}
-	if _, err := n.engine.Read(t.Context(), position, nil); !errors.Is(err, storage.ErrLost) {
+	position := &storeapi.ReadSpec{Storage: home, Token: older[0].Token, Key: older[0].Key}
+	if _, err := n.engine.Read(t.Context(), position, nil); !errors.Is(err, storeapi.ErrLost) {
 		t.Error("the older position can be read:", err)
 	}
 	l.stop()
@@ -367,7 +368,7 @@ func TestRecheckOfAnIndexNeedsNoOperator(t *testing.T) {
 		t.Error("claims count as the only copy")
 	}
 	l.must(n.engine.DeleteRange(lost.Storage, allTokens))
-	unaccepted := storage.Pair{Key: fmt.Sprintf("lost/%d/%d/%d", lost.Storage, lost.First, lost.Last), Value: []byte{2}}
+	unaccepted := storeapi.Pair{Key: fmt.Sprintf("lost/%d/%d/%d", lost.Storage, lost.First, lost.Last), Value: []byte{2}}
 	l.must(n.engine.PutSystem(unaccepted))
 	l.stop()
 	l.start()

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Two replicas accepted a value, the third committed it and lost the row. It goes on saying that it has committed it: so it has to get it back.
@@ -60,7 +61,7 @@ func TestACommitOutlivesTheLossOfItsRow(t *testing.T) {
 			must(n.topology.Rebuilder.Regain(t.Context(), storage.Span{Storage: table.Storage, First: vnodes.MinToken, Last: vnodes.MaxToken}))
 		}
 		for key, want := range map[string]bool{"committed": true, "open": false} {
-			page, err := n.engine.Read(t.Context(), &storage.ReadSpec{Storage: table.Storage, Token: vnodes.PartitionToken([]byte(key)), Key: []byte(key), Now: 1}, nil)
+			page, err := n.engine.Read(t.Context(), &storeapi.ReadSpec{Storage: table.Storage, Token: vnodes.PartitionToken([]byte(key)), Key: []byte(key), Now: 1}, nil)
 			must(err)
 			if latest, err := row.LatestOf(page); err != nil || (latest == now) != want {
 				t.Errorf("%s: the %s value is written: %t, %v", name, key, latest == now, err)

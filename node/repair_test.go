@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // asker gives what runs statements on a node at ALL, and counts the rows of the last.
@@ -41,7 +42,7 @@ func TestRepairMendsTheEntriesOfAnotherNode(t *testing.T) {
 		"CREATE MATERIALIZED VIEW k.w AS SELECT * FROM k.t WHERE p IS NOT NULL AND c IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, p, c)", "SELECT * FROM k.w")
 	catalog := nodes[2].cluster.Catalog()
 	table, _ := catalog.Table("k", "t")
-	keep := func(indexes []storage.Index) {
+	keep := func(indexes []storeapi.Index) {
 		if err := nodes[2].engine.SetTables(map[row.StorageID]storage.TableKind{table.Storage: storage.OnDisk}, catalog.Highest, indexes...); err != nil {
 			t.Fatal(err)
 		}

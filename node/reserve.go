@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // reservePolicy tells the store, which knows no schema, which writes may use the reserve of a full disk.
@@ -26,11 +27,11 @@ type reservePolicy struct {
 }
 
 // classOf is storage.Options.ClassOf.
-func (p *reservePolicy) classOf(m *row.Mutation) storage.WriteClass {
+func (p *reservePolicy) classOf(m *row.Mutation) storeapi.WriteClass {
 	v := p.view()
 	for _, d := range v.Catalog.Drafts() {
 		if publishes(v.Catalog, d, m.Storage) && !p.hasRefused(d.ID) {
-			return storage.Decided
+			return storeapi.Decided
 		}
 	}
 	return v.ClassOf(m)
@@ -83,7 +84,7 @@ func (p *reservePolicy) admitStaging(c *schema.Catalog, ms []row.Mutation) error
 	}
 	if !storage.ReserveOf(p.engine).FitsDecided(staged) {
 		return fmt.Errorf("%w: no room to commit %d MiB of large transactions; free some space, or change fewer rows at a time",
-			storage.ErrDiskFull, staged>>20)
+			storeapi.ErrDiskFull, staged>>20)
 	}
 	return p.admit(ms)
 }
@@ -93,7 +94,7 @@ func (p *reservePolicy) admit(ms []row.Mutation) error {
 	if p.engine.Room() == nil {
 		return nil
 	}
-	class := storage.Deleting
+	class := storeapi.Deleting
 	for i := range ms {
 		class = min(class, p.classOf(&ms[i]))
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A tombstone that only one replica has hides the restored row everywhere after the next repair.
@@ -38,7 +38,7 @@ func TestOneReplicaIsEnoughToHideARestoredRow(t *testing.T) {
 		}
 		ask("INSERT INTO k." + name + " (p) VALUES (1) USING TIMESTAMP 1")
 		key := []byte{0, 0, 0, 1}
-		spec := storage.ReadSpec{Storage: table.Storage, Key: key, Token: vnodes.PartitionToken(key)}
+		spec := storeapi.ReadSpec{Storage: table.Storage, Key: key, Token: vnodes.PartitionToken(key)}
 		var restored []byte
 		read := make(chan error, 1)
 		n.coordinator.Read(t.Context(), &coordinator.ReadRequest{Level: consistency.All, Table: table, Spec: spec}, func(page []byte, err error) {

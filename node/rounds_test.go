@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // joined is closed when the node that logs to it has joined.
@@ -48,7 +48,7 @@ func TestAJoinerTakesRoundsOver(t *testing.T) {
 		key := binary.BigEndian.AppendUint32(nil, i)
 		tokens = append(tokens, vnodes.PartitionToken(key))
 		err := n.txn.Conditional(t.Context(), &txn.ConditionalRequest{
-			Serial: consistency.Serial, Level: consistency.Quorum, Table: table, Spec: storage.ReadSpec{Storage: table.Storage, Token: tokens[i], Key: key, Now: 1},
+			Serial: consistency.Serial, Level: consistency.Quorum, Table: table, Spec: storeapi.ReadSpec{Storage: table.Storage, Token: tokens[i], Key: key, Now: 1},
 			Decide: func(_ []byte, stamp int64) (*row.Mutation, error) {
 				var b row.Builder
 				b.Add(row.Cell{Column: row.Marker, Timestamp: stamp})
@@ -69,7 +69,7 @@ func TestAJoinerTakesRoundsOver(t *testing.T) {
 			owned++
 		}
 	}
-	err := second.engine.ScanSystem(storage.TableEntry(table.Storage, ""), func(name string, _ []byte) bool {
+	err := second.engine.ScanSystem(storeapi.TableEntry(table.Storage, ""), func(name string, _ []byte) bool {
 		known[name[:len(name)-1]] = true
 		return true
 	})

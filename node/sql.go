@@ -20,7 +20,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // sqlCrossPairs ends a cross join of two large tables after some ten seconds of one core.
@@ -52,7 +52,7 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 		PinnedVersion: n.replica.Acceptor.PinnedVersion, Waiting: n.cluster.locks.Stats.Waiting.Load,
 		Readable: n.replica.Readable, Version: n.engine.Version, ShuffleRows: c.SQLShuffleRows,
 		Stored: n.cluster.stored.Load, Written: n.replica.Acceptor, Store: n.engine,
-		OpenSeries: func(ctx context.Context, spec *storage.SeriesSpec) (storage.SeriesReader, error) {
+		OpenSeries: func(ctx context.Context, spec *storeapi.SeriesSpec) (storeapi.SeriesReader, error) {
 			return n.engine.OpenSeries(ctx, spec)
 		},
 		Jobs:    n.jobs,

@@ -4,11 +4,11 @@ import (
 	"github.com/nodedb/nodedb/node/host/doctor"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // TableStatistics returns the sizes and tombstones of a table on this node.
-func (c *cluster) TableStatistics(table row.StorageID) storage.TableStatistics {
+func (c *cluster) TableStatistics(table row.StorageID) storeapi.TableStatistics {
 	return c.store.Statistics.Of(table, c.clock.Time())
 }
 

@@ -20,7 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -60,7 +60,7 @@ func (b barriers) FinishRounds(ctx context.Context, t *schema.Table, promised bo
 			return err
 		}
 	}
-	finish := func(open []storage.ReadSpec, err error) error {
+	finish := func(open []storeapi.ReadSpec, err error) error {
 		for i := 0; i < len(open) && err == nil; i++ {
 			_, err = coordinator.ReadAndWait(ctx, b.Read, &coordinator.ReadRequest{Level: consistency.Serial, Table: t, Spec: open[i]})
 		}

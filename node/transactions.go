@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Transact runs a transaction over several partitions. Older releases would take its votes for corrupt proposals.
@@ -71,7 +71,7 @@ func (n *Node) watchVotes(ctx context.Context) {
 			continue
 		}
 		if err := n.replica.Acceptor.FindVotes(ctx, t.Storage); err != nil && ctx.Err() == nil {
-			if errors.Is(err, storage.ErrCorrupt) {
+			if errors.Is(err, storeapi.ErrCorrupt) {
 				damaged = append(damaged, t.Storage)
 			}
 			n.logger.Warn("cannot look for unfinished transactions; each is finished when its partition is next used",

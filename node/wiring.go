@@ -43,6 +43,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func (n *Node) openSecurity() (err error) {
@@ -250,7 +251,7 @@ func (n *Node) extendCoordinator() {
 	n.skew.CopiedReads = &n.hot.Stats().CopiedReads
 	n.txn = txn.New(core, n.replica.Acceptor, n.index)
 	n.txn.DiskStalled = func() bool { return n.cluster.health.Stalled(n.cluster.self) }
-	n.txn.CommitRoom = func() error { return storage.ReserveOf(n.engine).Admit(0, storage.Decided) }
+	n.txn.CommitRoom = func() error { return storage.ReserveOf(n.engine).Admit(0, storeapi.Decided) }
 	core.Serial, core.Indexes, core.Relief = n.txn, n.index, n.hot
 	n.replica.Revoke = n.hot.Revoke
 	n.cluster.coordinator, n.cluster.txn = core, n.txn

@@ -12,7 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -96,7 +96,7 @@ func TestReadAhead(t *testing.T) {
 // countingNode notes which reads asked for counts.
 type countingNode struct {
 	*oneNode
-	specs []storage.ReadSpec
+	specs []storeapi.ReadSpec
 }
 
 func (n *countingNode) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
@@ -125,7 +125,7 @@ func TestCounts(t *testing.T) {
 			t.Errorf("%s: %v", cql, err)
 			continue
 		}
-		if counts := slices.ContainsFunc(n.specs, func(s storage.ReadSpec) bool { return s.Count }); counts != want {
+		if counts := slices.ContainsFunc(n.specs, func(s storeapi.ReadSpec) bool { return s.Count }); counts != want {
 			t.Errorf("%s: counts %v", cql, counts)
 		}
 	}
@@ -149,7 +149,7 @@ func TestPicks(t *testing.T) {
 			t.Errorf("%s: %v", cql, err)
 			continue
 		}
-		if picks := slices.ContainsFunc(n.specs, func(s storage.ReadSpec) bool { return len(s.Columns) > 0 }); picks != want {
+		if picks := slices.ContainsFunc(n.specs, func(s storeapi.ReadSpec) bool { return len(s.Local.Columns) > 0 }); picks != want {
 			t.Errorf("%s: picks %v", cql, picks)
 		}
 	}

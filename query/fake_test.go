@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // oneNode is an exec.Cluster of one replica: the real storage engine on memory files, schema applied directly, a clock
@@ -214,7 +215,7 @@ func (n *oneNode) Seconds() int64   { return n.seconds.Load() }
 
 func (*oneNode) ProtocolVersion() byte { return 0 }
 
-func (*oneNode) Narrowest([]storage.Lead) int { return 0 }
+func (*oneNode) Narrowest([]storeapi.Lead) int { return 0 }
 
 func (*oneNode) SameOwners(*schema.Table, vnodes.Token) vnodes.Token { return vnodes.MaxToken }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // TableQuery is a query of one table in a language that the engine doesn't plan: PromQL.
@@ -73,6 +73,6 @@ func (r *TableReader) Watch(ctx context.Context, text string, run func(context.C
 }
 
 // Pages reads what spec asks for in the whole table: see exec.Executor.ReadPages.
-func (r *TableReader) Pages(ctx context.Context, spec storage.ReadSpec, visit func(page []byte) (*row.Position, error)) error {
+func (r *TableReader) Pages(ctx context.Context, spec storeapi.ReadSpec, visit func(page []byte) (*row.Position, error)) error {
 	return r.engine.exec.ReadPages(ctx, r.query.Level, r.Table, spec, visit)
 }

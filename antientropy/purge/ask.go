@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // askTimeout bounds a question: more than the requests take that its answer waits for.
@@ -93,7 +93,7 @@ func (r *report) marksOf(id row.StorageID) marksReport {
 
 type tableReport struct {
 	Table   row.StorageID
-	Census  storage.Census
+	Census  storeapi.Census
 	Disk    uint64 // bytes
 	Counted int64  // when; 0: not yet
 	Swept   uint64 // the Horizon.Epoch of that sweep

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const year = 365 * 24 * time.Hour
@@ -20,7 +20,7 @@ func TestClockJumpCarriesNoHorizonIntoTheFuture(t *testing.T) {
 		expiry := time.Now().Add(year / 2).UnixMicro()
 		c.after(t, 250, 0, func() {
 			for _, m := range c.members {
-				m.census = storage.Census{Due: expiry, Newest: row.NoDeletion}
+				m.census = storeapi.Census{Due: expiry, Newest: row.NoDeletion}
 			}
 		})
 		c.after(t, 20, 0, func() { ahead.Store(year.Microseconds()) })

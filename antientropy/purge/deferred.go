@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -31,7 +31,7 @@ type deferredTables struct {
 	stored  atomic.Pointer[[]row.StorageID] // ascending
 }
 
-func (d *deferredTables) load(s storage.System) error {
+func (d *deferredTables) load(s storeapi.System) error {
 	d.storing = make(chan struct{}, 1)
 	var list []row.StorageID
 	err := load(s, deferredKey, &list)
@@ -42,7 +42,7 @@ func (d *deferredTables) load(s storage.System) error {
 func (d *deferredTables) list() []row.StorageID { return *d.stored.Load() }
 
 // add records tables durably, and forgets those that were dropped.
-func (d *deferredTables) add(s storage.System, st *metalog.State, tables []row.StorageID) error {
+func (d *deferredTables) add(s storeapi.System, st *metalog.State, tables []row.StorageID) error {
 	d.storing <- struct{}{}
 	defer func() { <-d.storing }()
 	set := map[row.StorageID]bool{}
@@ -55,7 +55,7 @@ func (d *deferredTables) add(s storage.System, st *metalog.State, tables []row.S
 	if slices.Equal(list, d.list()) {
 		return nil
 	}
-	if err := s.PutSystem(storage.Pair{Key: deferredKey, Value: encode(ledgerVersion, list)}); err != nil {
+	if err := s.PutSystem(storeapi.Pair{Key: deferredKey, Value: encode(ledgerVersion, list)}); err != nil {
 		return err
 	}
 	d.stored.Store(&list)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -37,7 +37,7 @@ func (p *Purger) SweepNow(ctx context.Context, id row.StorageID) error {
 	if s, ok := st.Catalog.TableByStorage(id); ok {
 		err = p.sweep(ctx, st, s, t)
 	}
-	if errors.Is(err, storage.ErrDropped) {
+	if errors.Is(err, storeapi.ErrDropped) {
 		return nil
 	}
 	return err

@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // ErrOutdated says that a data directory is a copy from before a purge: it may hold rows whose deletions are gone everywhere else.
@@ -148,7 +148,7 @@ func decode(version byte, b []byte, into ...any) error {
 }
 
 // load decodes a system entry, if there is one.
-func load(s storage.System, key string, into ...any) error {
+func load(s storeapi.System, key string, into ...any) error {
 	raw, err := s.GetSystem(key)
 	if err != nil || raw == nil {
 		return err
@@ -157,7 +157,7 @@ func load(s storage.System, key string, into ...any) error {
 }
 
 // loadLedger also returns the steady time at which the ledger was stored; 0: unknown.
-func loadLedger(s storage.System) (ledger, int64, error) {
+func loadLedger(s storeapi.System) (ledger, int64, error) {
 	var list []account
 	var marked []row.Spans[bool]
 	var more rounds
@@ -201,7 +201,7 @@ func (p *Purger) store() error {
 			more.Witnessed = append(more.Witnessed, witnessedRound{id, a.Round})
 		}
 	}
-	pairs := []storage.Pair{
+	pairs := []storeapi.Pair{
 		{Key: ledgerKey, Value: encode(ledgerVersion, list, marked)},
 		{Key: roundsKey, Value: encode(ledgerVersion, &more)},
 	}
@@ -231,7 +231,7 @@ func (p *Purger) watch(st *metalog.State) {
 		}
 		h := st.Horizons.Of(t.Storage)
 		if p.mu.tables[t.Storage] == nil {
-			p.mu.tables[t.Storage] = &table{census: storage.EmptyCensus, changed: h.Changed, closedAt: now, countAt: now + p.Interval.Microseconds()/2}
+			p.mu.tables[t.Storage] = &table{census: storeapi.EmptyCensus, changed: h.Changed, closedAt: now, countAt: now + p.Interval.Microseconds()/2}
 		}
 		p.mu.ledger[t.Storage].setBack(now)
 		p.followHorizons(st, t, now)
@@ -283,7 +283,7 @@ func (a *account) witnessed(last metalog.Agreement) bool {
 }
 
 // Outdated gives ErrOutdated where a state has an agreement that this member took part in, and its directory doesn't know of it.
-func Outdated(s storage.System, self vnodes.HostID, st *metalog.State) error {
+func Outdated(s storeapi.System, self vnodes.HostID, st *metalog.State) error {
 	m, member := st.Member(self)
 	if !member {
 		return nil
@@ -302,6 +302,6 @@ func Outdated(s storage.System, self vnodes.HostID, st *metalog.State) error {
 }
 
 // AcceptOutdated notes durably that the operator wants this directory although it missed agreements of a state. Outdated no longer objects to those.
-func AcceptOutdated(s storage.System, st *metalog.State) error {
-	return s.PutSystem(storage.Pair{Key: acceptedKey, Value: encode(ledgerVersion, st.Epoch)})
+func AcceptOutdated(s storeapi.System, st *metalog.State) error {
+	return s.PutSystem(storeapi.Pair{Key: acceptedKey, Value: encode(ledgerVersion, st.Epoch)})
 }

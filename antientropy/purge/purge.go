@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Log is the metadata log.
@@ -56,7 +56,7 @@ type Node interface {
 	// OnDisk is what a table's files take, and what is free beside them.
 	OnDisk(row.StorageID) (taken, free uint64)
 	// Sweep is storage's, throttled.
-	Sweep(ctx context.Context, table row.StorageID, p row.Purge, limit int64) (storage.Census, error)
+	Sweep(ctx context.Context, table row.StorageID, p row.Purge, limit int64) (storeapi.Census, error)
 }
 
 // Options of New.
@@ -65,7 +65,7 @@ type Options struct {
 	Life      uint64 // names this process
 	Node      Node
 	Log       Log
-	System    storage.System
+	System    storeapi.System
 	Transport rpc.Transport
 	Now       func() int64 // µs
 	// ClockConfirmed reports whether a majority of the members agrees with Now. If it is nil, no expired value is freed early.
@@ -188,12 +188,12 @@ func (p *Purger) grace(t *schema.Table) int64 {
 const restPerRow = 300
 
 // rest is the least time between two rounds of a table, µs. What is dead doesn't count: the more of it, the less it should wait.
-func rest(c *storage.Census) int64 { return (c.Rows - c.Waiting) * restPerRow }
+func rest(c *storeapi.Census) int64 { return (c.Rows - c.Waiting) * restPerRow }
 
 func (p *Purger) measure() {
 	p.freed = p.Metrics.Counter("nodedb_purge_freed_bytes_total", "Uncompressed bytes of tombstones and expired data purged on this node.").Add
 	p.reopened = p.Metrics.Counter("nodedb_purge_reopenings_total", "Times that purging of a table was reset to accept a write with an old timestamp.").Inc
-	sum := func(of func(*storage.Census) int64) func() float64 {
+	sum := func(of func(*storeapi.Census) int64) func() float64 {
 		return func() (total float64) {
 			p.mu.Lock()
 			defer p.mu.Unlock()
@@ -203,6 +203,6 @@ func (p *Purger) measure() {
 			return total
 		}
 	}
-	p.Metrics.GaugeFunc("nodedb_purge_waiting_rows", "Rows on this node with tombstones or expired data, as of the last count.", sum(func(c *storage.Census) int64 { return c.Waiting }))
-	p.Metrics.GaugeFunc("nodedb_purge_waiting_bytes", "Uncompressed bytes of tombstones and expired data on this node, as of the last count.", sum(func(c *storage.Census) int64 { return c.DeadBytes }))
+	p.Metrics.GaugeFunc("nodedb_purge_waiting_rows", "Rows on this node with tombstones or expired data, as of the last count.", sum(func(c *storeapi.Census) int64 { return c.Waiting }))
+	p.Metrics.GaugeFunc("nodedb_purge_waiting_bytes", "Uncompressed bytes of tombstones and expired data on this node, as of the last count.", sum(func(c *storeapi.Census) int64 { return c.DeadBytes }))
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // cluster is two purgers with one log, over one table that always has something to purge. Whole nodes are node/harness/sim's.
@@ -39,7 +39,7 @@ type member struct {
 	untidy               bool
 	compared             int
 	swept                int64
-	census               storage.Census
+	census               storeapi.Census
 	counted              int
 	expired              atomic.Bool
 }
@@ -71,7 +71,7 @@ func (m *member) Handle(_ rpc.Verb, h rpc.Handler) { m.handler = h }
 func (m *member) Send(c *rpc.Call) {
 	m.members[c.To.ID[0]-1].handler(&rpc.Inbound{Body: c.Body, Deadline: time.Now().Add(c.Timeout), Reply: c.Done})
 }
-func (m *member) PutSystem(pairs ...storage.Pair) error {
+func (m *member) PutSystem(pairs ...storeapi.Pair) error {
 	next := map[string][]byte{} // a copy of the directory keeps the former one
 	maps.Copy(next, m.ledger)
 	for _, p := range pairs {
@@ -111,8 +111,8 @@ func (m *member) Agree(
 	}
 	return spans, nil
 }
-func (m *member) Sweep(_ context.Context, _ row.StorageID, p row.Purge, _ int64) (storage.Census, error) {
-	return locked(m.cluster, func() storage.Census { m.swept, m.counted = p.Horizon, m.counted+1; return m.census }), nil
+func (m *member) Sweep(_ context.Context, _ row.StorageID, p row.Purge, _ int64) (storeapi.Census, error) {
+	return locked(m.cluster, func() storeapi.Census { m.swept, m.counted = p.Horizon, m.counted+1; return m.census }), nil
 }
 
 func start(t *testing.T) *cluster {

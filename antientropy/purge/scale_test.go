@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // largeCluster is a leader's plans and the real metadata, with members that do their parts at once.
@@ -79,7 +79,7 @@ func (c *largeCluster) lead(down func(member int) bool) {
 	p.mu.clock, p.mu.tables = newSteadyClock(0, p.Now()), map[row.StorageID]*table{}
 	up := report{More: moreReport{HintWindow: 1, CleanedUp: true}, byTable: map[row.StorageID]tableReport{}}
 	for _, t := range tablesOf(c.state) {
-		census := storage.Census{Due: deletedAt, Newest: deletedAt, NewestDue: deletedAt}
+		census := storeapi.Census{Due: deletedAt, Newest: deletedAt, NewestDue: deletedAt}
 		up.byTable[t.Storage] = tableReport{Census: census, Limit: 2 * deletedAt, Watched: true, Swept: 1 << 60}
 		p.mu.tables[t.Storage] = &table{}
 	}

@@ -52,7 +52,7 @@ type NodeSpace struct {
 	LiveBytes    int64      `json:"live_bytes" doc:"uncompressed size"`
 	WaitingRows  int64      `json:"waiting_rows" doc:"rows and partitions with something deleted or expired"`
 	WaitingBytes int64      `json:"waiting_bytes" doc:"uncompressed size"`
-	Entries      int64      `json:"-"` // storage.Census.Rows, for estimates of rows
+	Entries      int64      `json:"-"` // storeapi.Census.Rows, for estimates of rows
 }
 
 // Status asks all members.

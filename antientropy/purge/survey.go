@@ -121,7 +121,7 @@ type step struct {
 // tally combines the members' reports of one table. Times are µs.
 type tally struct {
 	limit, markedLimit     int64 // for the tokens without and with marks
-	due, newest, newestDue int64 // as in storage.Census
+	due, newest, newestDue int64 // as in storeapi.Census
 	pause                  int64 // between two rounds
 	watched, swept         bool
 	failing                bool // some member's last work on the table has failed

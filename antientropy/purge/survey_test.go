@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // threeMembers returns a log with one table, of which member i has the only replica of token 10 × i.
@@ -42,7 +42,7 @@ func (c *cluster) mustPropose(t *testing.T, e metalog.Entry) {
 
 // lastIsDown returns reports with a tombstone at 500 and a limit of 1000.
 func lastIsDown() []report {
-	census := storage.Census{Due: 500, Newest: 500, NewestDue: 500}
+	census := storeapi.Census{Due: 500, Newest: 500, NewestDue: 500}
 	up := report{More: moreReport{HintWindow: 1}}
 	up.byTable = map[row.StorageID]tableReport{1: {Census: census, Limit: 1000, Watched: true}}
 	return []report{up, up, {err: errors.New("down")}}

@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Job is the name under which a node's own part of purging is listed and scheduled.
@@ -91,7 +91,7 @@ func (g *goal) current(st *metalog.State) bool {
 
 // table is what this process knows of one. Purger.mu guards it.
 type table struct {
-	census           storage.Census
+	census           storeapi.Census
 	counted, countAt int64  // when it was, by the node's clock, and is next, by the steady one; µs
 	swept            uint64 // the Horizon.Epoch of the last sweep
 	changed          uint64 // the newest Horizon.Changed seen
@@ -294,7 +294,7 @@ func (p *Purger) sweep(ctx context.Context, st *metalog.State, s *schema.Table, 
 	purge.FreeUpTo = p.freeUpTo(st, s, steady)
 	census, err := p.Node.Sweep(ctx, s.Storage, purge, limit)
 	p.freed(float64(census.Freed))
-	if errors.Is(err, storage.ErrReopened) {
+	if errors.Is(err, storeapi.ErrReopened) {
 		return nil // the next look counts it under the new horizon
 	}
 	if err != nil {

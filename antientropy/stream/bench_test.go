@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // benchRows is how many rows BenchmarkCompare compares, each a partition.
@@ -21,7 +21,7 @@ type pages struct {
 	next int
 }
 
-func (p *pages) Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error) {
+func (p *pages) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	if p.from != nil {
 		page, err := p.from.Read(ctx, spec, buf)
 		p.all = append(p.all, slices.Clone(page))
@@ -71,6 +71,6 @@ func BenchmarkCompare(b *testing.B) {
 
 func (*pages) IsSeries(row.StorageID) bool { return false }
 
-func (*pages) ReadPieces(context.Context, *storage.ReadSpec, storage.PieceVisitor) (int, *row.Position, error) {
+func (*pages) ReadPieces(context.Context, *storeapi.ReadSpec, storeapi.PieceVisitor) (int, *row.Position, error) {
 	return 0, nil, errors.ErrUnsupported
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A whole range moves as SSTables (vnodes/storage), which its target asks for one by one by VerbStream. The source keeps nothing between two requests.
@@ -138,11 +138,11 @@ func tailSum(request, tail []byte) uint32 {
 func (f *File) decode(request, b []byte) (err error) {
 	tail := len(b) - fileTailBytes
 	if tail < 0 {
-		return fmt.Errorf("%w: an answer of %d bytes", storage.ErrBadFile, len(b))
+		return fmt.Errorf("%w: an answer of %d bytes", storeapi.ErrBadFile, len(b))
 	}
 	n := int64(binary.BigEndian.Uint32(b[tail+8:]))
 	if n > int64(tail) || tailSum(request, b[n:tail+12]) != binary.BigEndian.Uint32(b[tail+12:]) {
-		return fmt.Errorf("%w: the answer's checksum is wrong", storage.ErrBadFile)
+		return fmt.Errorf("%w: the answer's checksum is wrong", storeapi.ErrBadFile)
 	}
 	f.Bytes, f.Pause = append(f.Bytes[:0], b[:n]...), time.Duration(binary.BigEndian.Uint64(b[tail:]))
 	f.Stop, err = optionalPosition(b[n:tail])
@@ -183,7 +183,7 @@ func (f *File) ask(t rpc.Transport, from rpc.Peer, request []byte, timeout time.
 
 // FileSource answers requests for files.
 type FileSource struct {
-	Export func(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error)
+	Export func(ctx context.Context, spec *storeapi.ReadSpec, dst []byte) ([]byte, *row.Position, error)
 	Await  func(ctx context.Context, from rpc.Peer, epoch uint64, done func(error))
 	Ring   func() uint64     // the epoch of the ring that is applied here
 	Pacer  *background.Pacer // its throttle of streaming holds for all targets together
@@ -239,7 +239,7 @@ func (g *FileSource) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 		r.Bytes = int(min(int64(r.Bytes), rate)) // no burst of more than a second
 	}
 	// The read has no Now, so that a wrong clock strips no value from the rows that move.
-	file, stop, err := g.Export(ctx, &storage.ReadSpec{Storage: r.Table, Range: r.Range, After: r.After, ByteLimit: r.Bytes, WorkLimit: r.Bytes}, buf)
+	file, stop, err := g.Export(ctx, &storeapi.ReadSpec{Storage: r.Table, Range: r.Range, After: r.After, ByteLimit: r.Bytes, WorkLimit: r.Bytes}, buf)
 	if err != nil {
 		return nil, err
 	}

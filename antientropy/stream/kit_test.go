@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const testTable row.StorageID = 1
@@ -154,7 +155,7 @@ func (r *replica) write(ms ...row.Mutation) {
 
 // content is all that a replica holds, as a page's bytes.
 func (r *replica) content() string {
-	page, err := r.engine.Read(context.Background(), &storage.ReadSpec{Storage: testTable, Range: everything, ByteLimit: 1 << 30, WorkLimit: 1 << 30}, nil)
+	page, err := r.engine.Read(context.Background(), &storeapi.ReadSpec{Storage: testTable, Range: everything, ByteLimit: 1 << 30, WorkLimit: 1 << 30}, nil)
 	if err != nil {
 		r.kit.t.Fatal(err)
 	}

@@ -13,13 +13,13 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Store is what this node itself holds.
 type Store interface {
 	seriesStore
-	Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error)
+	Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error)
 }
 
 var (
@@ -58,13 +58,13 @@ type scanner struct {
 	buf   []byte
 
 	// unsynced must be awaited before anything that was read is sent, or counts as repaired.
-	unsynced storage.Unsynced
+	unsynced storeapi.Unsynced
 }
 
 // scan visits an interval's items in order. It gives where it stopped for want of left or time; nil: everything was visited, or visit said false.
 func (s *scanner) scan(ctx context.Context, iv *merkle.Interval, visit func(*item) bool) (*merkle.Bound, error) {
 	h := newHasher(s.store, s.table)
-	return s.pages(ctx, iv, func(ctx context.Context, spec *storage.ReadSpec) (int, *row.Position, error) {
+	return s.pages(ctx, iv, func(ctx context.Context, spec *storeapi.ReadSpec) (int, *row.Position, error) {
 		page, err := s.store.Read(ctx, spec, s.buf[:0])
 		if err != nil {
 			return 0, nil, err
@@ -81,12 +81,12 @@ func (s *scanner) scan(ctx context.Context, iv *merkle.Interval, visit func(*ite
 }
 
 // pageReader returns the bytes of a page, and where the next begins; nil: the scan is over.
-type pageReader func(context.Context, *storage.ReadSpec) (int, *row.Position, error)
+type pageReader func(context.Context, *storeapi.ReadSpec) (int, *row.Position, error)
 
 // pages reads an interval page by page, as one task.
 func (s *scanner) pages(ctx context.Context, iv *merkle.Interval, read pageReader) (*merkle.Bound, error) {
-	spec := storage.ReadSpec{Storage: s.table, Range: vnodes.Range{Start: iv.Lower.Token, End: iv.Upper.Token}, Now: s.now, ByteLimit: pageBytes,
-		After: iv.Lower.Position(), Until: iv.Upper.Position(), NoRows: s.heads, Unsynced: &s.unsynced}
+	spec := storeapi.ReadSpec{Storage: s.table, Range: vnodes.Range{Start: iv.Lower.Token, End: iv.Upper.Token}, Now: s.now, ByteLimit: pageBytes,
+		After: iv.Lower.Position(), NoRows: s.heads, Local: storeapi.LocalOptions{Until: iv.Upper.Position(), Unsynced: &s.unsynced}}
 	if spec.After != nil {
 		spec.Range.Start-- // the partition itself may go on
 	}

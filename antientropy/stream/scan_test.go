@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // The last row of an interval fills both the page and the step, in a table without clustering columns.
@@ -38,7 +38,7 @@ func TestPagesGrowUnlessTheThrottleIsLow(t *testing.T) {
 		for rate, want := range map[int64]int{0: max(maxPageBytes, pageBytes), 1000: pageBytes} {
 			s, iv := scanner{left: -1, pace: paceAt(rate)}, merkle.OfRange(everything, 1)
 			var limits []int
-			_, err := s.pages(t.Context(), &iv, func(_ context.Context, spec *storage.ReadSpec) (int, *row.Position, error) {
+			_, err := s.pages(t.Context(), &iv, func(_ context.Context, spec *storeapi.ReadSpec) (int, *row.Position, error) {
 				if limits = append(limits, spec.ByteLimit); len(limits) == 20 {
 					return 0, nil, nil
 				}

@@ -7,7 +7,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // seriesStore is what a Store has for series tables. The rows of such a table have series.Hasher's hashes, whose sums
@@ -15,7 +15,7 @@ import (
 // chunks are cut.
 type seriesStore interface {
 	IsSeries(row.StorageID) bool
-	ReadPieces(context.Context, *storage.ReadSpec, storage.PieceVisitor) (int, *row.Position, error)
+	ReadPieces(context.Context, *storeapi.ReadSpec, storeapi.PieceVisitor) (int, *row.Position, error)
 }
 
 // hasher gives the hashes of one partition's items.
@@ -65,7 +65,7 @@ func (s *scanner) sum(ctx context.Context, iv *merkle.Interval, takes takesChunk
 		})
 	}
 	summer := &chunkSummer{hasher: h, takes: takes, visit: visit}
-	return s.pages(ctx, iv, func(ctx context.Context, spec *storage.ReadSpec) (int, *row.Position, error) {
+	return s.pages(ctx, iv, func(ctx context.Context, spec *storeapi.ReadSpec) (int, *row.Position, error) {
 		return s.store.ReadPieces(ctx, spec, summer)
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -113,12 +114,12 @@ type countingStore struct {
 	scans *int
 }
 
-func (s countingStore) Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error) {
+func (s countingStore) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	*s.scans++
 	return s.Engine.Read(ctx, spec, buf)
 }
 
-func (s countingStore) ReadPieces(ctx context.Context, spec *storage.ReadSpec, v storage.PieceVisitor) (int, *row.Position, error) {
+func (s countingStore) ReadPieces(ctx context.Context, spec *storeapi.ReadSpec, v storeapi.PieceVisitor) (int, *row.Position, error) {
 	*s.scans++
 	return s.Engine.ReadPieces(ctx, spec, v)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // View is the ring and schema at one metadata epoch.
@@ -249,7 +249,7 @@ func (s *Server) enqueue(in *rpc.Inbound, r *Request, ivs []merkle.Interval) {
 // asRemote gives storage's failures their code.
 func asRemote(err error) error {
 	switch {
-	case errors.Is(err, storage.ErrDropped):
+	case errors.Is(err, storeapi.ErrDropped):
 		return &rpc.RemoteError{Code: rpc.CodeDropped, Message: err.Error()}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return &rpc.RemoteError{Code: rpc.CodeExpired, Message: err.Error()}

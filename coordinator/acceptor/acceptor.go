@@ -17,7 +17,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Store is the part of the node's storage that has the Paxos state.
@@ -25,9 +25,9 @@ type Store interface {
 	outbox.Store
 	GetSystem(key string) ([]byte, error)
 	ScanSystemFrom(prefix, after string, f func(key string, value []byte) bool) error
-	ApplyWith(ms []row.Mutation, pairs []storage.Pair, done func(error))
-	StartPutSystem(pairs []storage.Pair, done func(error))
-	PutSystemUnsynced(pairs []storage.Pair) error
+	ApplyWith(ms []row.Mutation, pairs []storeapi.Pair, done func(error))
+	StartPutSystem(pairs []storeapi.Pair, done func(error))
+	PutSystemUnsynced(pairs []storeapi.Pair) error
 }
 
 // Replica is what an acceptor shares with the plain reads and writes of its node. All fields are required.
@@ -47,10 +47,10 @@ type Replica struct {
 	TrimCommit func(*view.View, []row.Mutation) []row.Mutation
 	// Read reads rows on the caller's goroutine. LargestRow returns the size of the largest row that it may meet, or 0.
 	Read       func(ctx context.Context, m *message.ReadMessage, buf []byte) (page []byte, err error)
-	LargestRow func(*storage.ReadSpec) int
+	LargestRow func(*storeapi.ReadSpec) int
 	// Enqueue hands a job to the replica's readers, or refuses it. reads is nil if the job reads no rows.
 	// EnqueueQuietly does so without making background work yield.
-	Enqueue        func(reads *storage.ReadSpec, job func()) error
+	Enqueue        func(reads *storeapi.ReadSpec, job func()) error
 	EnqueueQuietly func(job func()) error
 	// Served makes background work yield to a step that runs without a reader.
 	Served func()
@@ -66,7 +66,7 @@ type Options struct {
 	// commits of transactions.
 	SyncedWrites bool
 	// NewPin is storage.Engine.NewPin.
-	NewPin func(tables []row.StorageID) *storage.Pin
+	NewPin func(tables []row.StorageID) storeapi.Pin
 	// Incomplete reports whether the replica lacks rows of any table that it should have.
 	Incomplete func() bool
 	// Reserve is nil if the disk is never full.

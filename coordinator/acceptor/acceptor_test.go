@@ -5,7 +5,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // The tests of whole rounds need coordinators and a network, and use the cluster of ../replica/cluster_test.go.
@@ -19,12 +19,12 @@ func (emptyCluster) View() *view.View { return view.New(1, vnodes.NewRing(1, nil
 
 // newAcceptor returns an acceptor that runs each job on a goroutine of its own.
 func newAcceptor(store Store) *Acceptor {
-	enqueue := func(_ *storage.ReadSpec, job func()) error {
+	enqueue := func(_ *storeapi.ReadSpec, job func()) error {
 		go job()
 		return nil
 	}
 	return New(Replica{Store: store, Cluster: emptyCluster{}, Enqueue: enqueue}, Options{
-		NewPin:     func([]row.StorageID) *storage.Pin { return nil },
+		NewPin:     func([]row.StorageID) storeapi.Pin { return nil },
 		Incomplete: func() bool { return false },
 	})
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // PageBytes bounds the entries in one page of RoundsOf.
@@ -46,7 +46,7 @@ func (a *Acceptor) RoundsOf(m *message.RoundsMessage) (*message.RoundsReply, err
 	if after == "" {
 		after = tokenName(m.Storage, m.Range.Start+1) + m.Range.After
 	}
-	prefix := storage.TableEntry(m.Storage, "")
+	prefix := storeapi.TableEntry(m.Storage, "")
 	err := a.Store.ScanSystemFrom(prefix, after, func(name string, value []byte) bool {
 		if name[:min(len(name), len(last))] > last {
 			return false
@@ -60,7 +60,7 @@ func (a *Acceptor) RoundsOf(m *message.RoundsMessage) (*message.RoundsReply, err
 			reply.More = true
 			return false
 		}
-		reply.Entries = append(reply.Entries, storage.Pair{Key: name, Value: append([]byte(nil), value...)})
+		reply.Entries = append(reply.Entries, storeapi.Pair{Key: name, Value: append([]byte(nil), value...)})
 		return true
 	})
 	return reply, err
@@ -68,11 +68,11 @@ func (a *Acceptor) RoundsOf(m *message.RoundsMessage) (*message.RoundsReply, err
 
 // PartitionOf returns the partition of an entry that RoundsOf has returned for a table.
 func PartitionOf(id row.StorageID, name string) (vnodes.Token, []byte) {
-	return placeOf(name[len(storage.TableEntry(id, "")):])
+	return placeOf(name[len(storeapi.TableEntry(id, "")):])
 }
 
 // byPartition returns the promised and the accepted entry of each partition.
-func byPartition(entries []storage.Pair) map[string][2][]byte {
+func byPartition(entries []storeapi.Pair) map[string][2][]byte {
 	theirs := map[string][2][]byte{}
 	for _, p := range entries {
 		if isMarker(p.Key) {
@@ -97,7 +97,7 @@ func (a *Acceptor) HasRounds(id row.StorageID, span vnodes.Range) (bool, error) 
 
 // Redo rewrites the proposals that are committed here, but only accepted in another replica's entries. A rebuild from
 // that replica's rows would not restore them.
-func (a *Acceptor) Redo(entries []storage.Pair) error {
+func (a *Acceptor) Redo(entries []storeapi.Pair) error {
 	for name, both := range byPartition(entries) {
 		theirs, err := decodeRound(both[0], both[1])
 		if err == nil && theirs.open() {
@@ -128,7 +128,7 @@ func (a *Acceptor) redo(name string, value []byte) error {
 
 // Adopt merges another replica's Paxos state into the stored one, and returns once that is synced. REQUIRES: the rows
 // were streamed from that replica after the entries were read, so they include its commits.
-func (a *Acceptor) Adopt(entries []storage.Pair) error {
+func (a *Acceptor) Adopt(entries []storeapi.Pair) error {
 	if err := a.adoptMarkers(entries); err != nil { // before the commits that they belong to
 		return err
 	}
@@ -155,8 +155,8 @@ func (a *Acceptor) Adopt(entries []storage.Pair) error {
 	return first
 }
 
-func (a *Acceptor) adoptMarkers(entries []storage.Pair) error {
-	markers := slices.DeleteFunc(slices.Clone(entries), func(p storage.Pair) bool {
+func (a *Acceptor) adoptMarkers(entries []storeapi.Pair) error {
+	markers := slices.DeleteFunc(slices.Clone(entries), func(p storeapi.Pair) bool {
 		return !isMarker(p.Key)
 	})
 	for page := range slices.Chunk(markers, PagePartitions) {
@@ -183,7 +183,7 @@ func (a *Acceptor) adopt(name string, both [2][]byte) error {
 		own.committed, own.stamp = theirs.committed, theirs.stamp
 	}
 	own.recent = mergeRecent(own.recent, theirs.recent)
-	pairs := []storage.Pair{own.promised(name)}
+	pairs := []storeapi.Pair{own.promised(name)}
 	if accepted := theirs.acceptor.Accepted; accepted != nil && (own.acceptor.Accepted == nil || own.acceptor.Accepted.Ballot.Less(accepted.Ballot)) {
 		own.acceptor.Accepted = accepted
 		pairs = append(pairs, own.accepted(name))
@@ -216,14 +216,14 @@ func (a *Acceptor) DropRounds(id row.StorageID, span vnodes.Range, after string)
 	if err != nil || len(page.Entries) == 0 {
 		return "", err
 	}
-	var gone []storage.Pair
+	var gone []storeapi.Pair
 	for _, p := range page.Entries {
 		if next = p.Key; isMarker(p.Key) {
-			gone = append(gone, storage.Pair{Key: p.Key})
+			gone = append(gone, storeapi.Pair{Key: p.Key})
 			continue
 		}
 		name := p.Key[:len(p.Key)-1] // both entries at once, wherever the page ends
-		gone = append(gone, storage.Pair{Key: name + promisedEntry}, storage.Pair{Key: name + acceptedEntry})
+		gone = append(gone, storeapi.Pair{Key: name + promisedEntry}, storeapi.Pair{Key: name + acceptedEntry})
 		a.states.cache.forget(name)
 		a.open.forget(name)
 	}

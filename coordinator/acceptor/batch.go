@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // batch is one step of a round on some partitions, with one write to the store. It takes the partitions' turns in the
@@ -26,16 +26,16 @@ type batch struct {
 	steps []step       // by name
 	done  func(error)
 
-	ctx   context.Context   // of its reads; nil until it is on a goroutine that may run body
-	reads *storage.ReadSpec // the read by which a reader reserves memory; nil if all rows are small
-	held  int               // turns
+	ctx   context.Context    // of its reads; nil until it is on a goroutine that may run body
+	reads *storeapi.ReadSpec // the read by which a reader reserves memory; nil if all rows are small
+	held  int                // turns
 
 	view     *view.View // nil until body runs
 	admitted view.Admitted
 
 	// What it writes.
 	rows   []row.Mutation
-	pairs  []storage.Pair
+	pairs  []storeapi.Pair
 	values []byte // the memory of the pairs' values
 
 	on batchCallbacks
@@ -162,7 +162,7 @@ func (b *batch) gotTurn() {
 
 // put adds an entry to the batch's write. values is b.values with the entry's value appended.
 func (b *batch) put(key string, values []byte) {
-	b.pairs = append(b.pairs, storage.Pair{Key: key, Value: values[len(b.values):]})
+	b.pairs = append(b.pairs, storeapi.Pair{Key: key, Value: values[len(b.values):]})
 	if b.values = values; len(values) > maxPooledBytes { // growing would copy it again and again
 		b.values = nil
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A commit marker is a system entry beside its partition's Paxos state:
@@ -47,7 +47,7 @@ func (a *Acceptor) marker(name string, id paxos.Ballot) (message.MarkerState, er
 
 // DropMarkers deletes commit markers. It doesn't block.
 func (a *Acceptor) DropMarkers(markers []message.Marker, done func(error)) {
-	gone := make([]storage.Pair, len(markers))
+	gone := make([]storeapi.Pair, len(markers))
 	for i, m := range markers {
 		gone[i].Key = markerName(roundName(m.Storage, int64(m.Token), m.Key), m.ID)
 	}
@@ -73,7 +73,7 @@ type OldMarker struct {
 
 // OldMarkers returns a page of a table's old markers, after a name. next starts the following page, and is "" at the end.
 func (a *Acceptor) OldMarkers(id row.StorageID, after string) (old []OldMarker, next string, err error) {
-	since, prefix := a.since(a.RoundsKept), storage.TableEntry(id, "")
+	since, prefix := a.since(a.RoundsKept), storeapi.TableEntry(id, "")
 	err = a.Store.ScanSystemFrom(prefix, after, func(name string, value []byte) bool {
 		if !isMarker(name) {
 			return true

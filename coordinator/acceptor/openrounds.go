@@ -12,11 +12,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // OpenWrites is OpenRounds for every proposal that writes something. more says that there may be further ones.
-func (a *Acceptor) OpenWrites(id row.StorageID, owned func(vnodes.Token, []byte) bool) (open []storage.ReadSpec, more bool, err error) {
+func (a *Acceptor) OpenWrites(id row.StorageID, owned func(vnodes.Token, []byte) bool) (open []storeapi.ReadSpec, more bool, err error) {
 	if a.watchesAllWrites(id) {
 		return a.open.partitionsOf(id, owned), false, nil
 	}
@@ -34,16 +34,16 @@ func (a *Acceptor) watchesAllWrites(id row.StorageID) bool {
 }
 
 // partitionsOf returns the owned partitions of a table that have an open vote.
-func (o *openVotes) partitionsOf(id row.StorageID, owned func(vnodes.Token, []byte) bool) (open []storage.ReadSpec) {
+func (o *openVotes) partitionsOf(id row.StorageID, owned func(vnodes.Token, []byte) bool) (open []storeapi.ReadSpec) {
 	o.mu.Lock()
 	names := slices.Collect(maps.Keys(o.byName))
 	o.mu.Unlock()
 	slices.Sort(names)
-	prefix := storage.TableEntry(id, "")
+	prefix := storeapi.TableEntry(id, "")
 	for _, name := range names {
 		if place, ok := strings.CutPrefix(name, prefix); ok {
 			if token, key := placeOf(place + acceptedEntry); owned(token, key) {
-				open = append(open, storage.ReadSpec{Storage: id, Token: token, Key: key, RowLimit: 1})
+				open = append(open, storeapi.ReadSpec{Storage: id, Token: token, Key: key, RowLimit: 1})
 			}
 		}
 	}
@@ -52,8 +52,8 @@ func (o *openVotes) partitionsOf(id row.StorageID, owned func(vnodes.Token, []by
 
 // OpenRounds returns up to PagePartitions owned partitions with an accepted proposal that may yet be committed, and
 // that a purge horizon has to wait for.
-func (a *Acceptor) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes.Token, []byte) bool) (open []storage.ReadSpec, err error) {
-	prefix := storage.TableEntry(id, "")
+func (a *Acceptor) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes.Token, []byte) bool) (open []storeapi.ReadSpec, err error) {
+	prefix := storeapi.TableEntry(id, "")
 	var bad error
 	err = a.Store.ScanSystemFrom(prefix, "", func(name string, _ []byte) bool {
 		if name[len(name)-1:] != acceptedEntry || !owned(placeOf(name[len(prefix):])) {
@@ -65,7 +65,7 @@ func (a *Acceptor) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes
 		}
 		var m row.Mutation
 		if _, m, bad = message.DecodeProposal(s.acceptor.Accepted.Value); bad == nil && h.Awaits(m.MinTimestamp(), m.Admitted) {
-			open = append(open, storage.ReadSpec{Storage: id, Token: m.Token, Key: m.Key, RowLimit: 1})
+			open = append(open, storeapi.ReadSpec{Storage: id, Token: m.Token, Key: m.Key, RowLimit: 1})
 		}
 		return bad == nil && len(open) < PagePartitions
 	})
@@ -76,10 +76,10 @@ func (a *Acceptor) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes
 // Another replica may have accepted its proposal. from is "" or the next of the previous call; an empty next ends the list.
 func (a *Acceptor) OpenPromises(
 	ctx context.Context, id row.StorageID, from string, owned func(vnodes.Token, []byte) bool,
-) (open []storage.ReadSpec, next string, err error) {
+) (open []storeapi.ReadSpec, next string, err error) {
 	task := sched.Begin(ctx)
 	defer task.End()
-	prefix := storage.TableEntry(id, "")
+	prefix := storeapi.TableEntry(id, "")
 	var bad error
 	err = a.Store.ScanSystemFrom(prefix, from, func(name string, value []byte) bool {
 		task.Checkpoint()
@@ -92,7 +92,7 @@ func (a *Acceptor) OpenPromises(
 			return bad == nil
 		}
 		if token, key := placeOf(name[len(prefix):]); owned(token, key) {
-			open = append(open, storage.ReadSpec{Storage: id, Token: token, Key: key, RowLimit: 1})
+			open = append(open, storeapi.ReadSpec{Storage: id, Token: token, Key: key, RowLimit: 1})
 		}
 		if len(open) == PagePartitions {
 			next = name

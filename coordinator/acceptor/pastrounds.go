@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A partition's Paxos state is purged once it has been idle for RoundsKept and all replicas agree (ForgetRounds in
@@ -54,7 +54,7 @@ func (a *Acceptor) RestingRounds(
 ) (past []message.PastRound, next string, err error) {
 	var steps sched.Steps
 	defer steps.End()
-	since, prefix := a.since(a.RoundsKept), storage.TableEntry(id, "")
+	since, prefix := a.since(a.RoundsKept), storeapi.TableEntry(id, "")
 	var names []string
 	err = a.Store.ScanSystemFrom(prefix, after, func(name string, value []byte) bool {
 		_ = steps.Add(ctx, 1) // the caller checks ctx between pages
@@ -122,7 +122,7 @@ func (a *Acceptor) PastRounds(m *message.PastMessage, done func([]message.RoundS
 				answer(err)
 				return
 			}
-			a.Store.ApplyWith(nil, []storage.Pair{{Key: name + promisedEntry}, {Key: name + acceptedEntry}}, func(err error) {
+			a.Store.ApplyWith(nil, []storeapi.Pair{{Key: name + promisedEntry}, {Key: name + acceptedEntry}}, func(err error) {
 				a.states.cache.forget(name)
 				answer(err)
 			})

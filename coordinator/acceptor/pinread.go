@@ -9,11 +9,11 @@ import (
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // use returns a pin's rows and the commits that belong to them. The caller calls done unless there is an error.
-func (ps *pins) use(id message.SnapshotID) (rows *storage.Pin, kept []keptCommit, done func(), err error) {
+func (ps *pins) use(id message.SnapshotID) (rows storeapi.Pin, kept []keptCommit, done func(), err error) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	p := ps.byID[id]
@@ -71,7 +71,7 @@ func (a *Acceptor) ReadPinned(ctx context.Context, m *message.ReadMessage, buf [
 		return rows.Read(ctx, &spec, buf)
 	}
 	// These leave out rows or cells that the commits may need.
-	spec.NoRows, spec.Count, spec.Columns, spec.PartitionRows, spec.Also = false, false, nil, 0, nil
+	spec.NoRows, spec.Count, spec.Local.Columns, spec.PartitionRows, spec.Local.Also = false, false, nil, 0, nil
 	if slices.ContainsFunc(commits, writesStatics) {
 		spec.Match, spec.Between = nil, nil
 	}
@@ -105,7 +105,7 @@ func writesStatics(c row.Mutation) bool {
 }
 
 // metBy returns what a read meets of some commits, one mutation for each partition.
-func metBy(spec *storage.ReadSpec, kept []keptCommit) (met []row.Mutation, err error) {
+func metBy(spec *storeapi.ReadSpec, kept []keptCommit) (met []row.Mutation, err error) {
 	places := map[string]int{}
 	for i := range kept {
 		part, some := spec.Meets(&kept[i].mutation)
@@ -127,19 +127,19 @@ func metBy(spec *storage.ReadSpec, kept []keptCommit) (met []row.Mutation, err e
 }
 
 // beneath returns a page of the pinned rows that some commits write, in the order of the commits.
-func beneath(ctx context.Context, rows *storage.Pin, of *storage.ReadSpec, commits []row.Mutation) ([]byte, error) {
+func beneath(ctx context.Context, rows storeapi.Pin, of *storeapi.ReadSpec, commits []row.Mutation) ([]byte, error) {
 	pages := make([][]byte, len(commits))
 	for i, c := range commits {
-		spec := storage.ReadSpec{Storage: c.Storage, Token: c.Token, Key: c.Key, Reverse: of.Reverse, Now: of.Now, ByteLimit: limits.Message}
+		spec := storeapi.ReadSpec{Storage: c.Storage, Token: c.Token, Key: c.Key, Reverse: of.Reverse, Now: of.Now, ByteLimit: limits.Message}
 		for _, e := range c.Rows {
-			spec.Slices = append(spec.Slices, storage.Slice{Start: e.Clustering, End: append(slices.Clip(e.Clustering), 0)})
+			spec.Slices = append(spec.Slices, storeapi.Slice{Start: e.Clustering, End: append(slices.Clip(e.Clustering), 0)})
 		}
 		if of.Match != nil && c.Header != nil { // what a backdated deletion leaves of any row may match
 			if spec.Slices, spec.ByteLimit = of.Slices, of.ByteLimit; of.After != nil && bytes.Equal(of.After.Key, c.Key) {
 				spec.After = of.After
 			}
 		} else if c.Rows == nil { // only the header is needed
-			spec.Slices = []storage.Slice{{End: []byte{}}}
+			spec.Slices = []storeapi.Slice{{End: []byte{}}}
 		}
 		var err error
 		if pages[i], err = rows.Read(ctx, &spec, nil); err != nil {

@@ -8,10 +8,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // readBeside reads a table that has some stored mutations, at a snapshot that has one more commit.
-func readBeside(t *testing.T, spec storage.ReadSpec, commit row.Mutation, stored ...row.Mutation) []byte {
+func readBeside(t *testing.T, spec storeapi.ReadSpec, commit row.Mutation, stored ...row.Mutation) []byte {
 	check := func(err error) {
 		if t.Helper(); err != nil {
 			t.Fatal(err)
@@ -20,7 +21,7 @@ func readBeside(t *testing.T, spec storage.ReadSpec, commit row.Mutation, stored
 	e, err := storage.Open(storage.Options{FS: disk.Crashable(), Dir: "data", Fatal: func(err error) { t.Error(err) }})
 	check(err)
 	defer func() { check(e.Close()) }()
-	x := storage.Index{ID: testIndex, Table: testStorage, Column: 1}
+	x := storeapi.Index{ID: testIndex, Table: testStorage, Column: 1}
 	x.Term = func(dst, value []byte) []byte { return append(dst, value...) }
 	check(e.SetTables(map[row.StorageID]storage.TableKind{testStorage: storage.OnDisk}, x.ID, x))
 	done := make(chan error, 1)
@@ -47,7 +48,7 @@ func insertAndDeletion(key string) (insert, deletion row.Mutation) {
 
 func TestAnOmittedTombstoneCoversAKeptCommit(t *testing.T) {
 	insert, deletion := insertAndDeletion("k")
-	page := readBeside(t, storage.ReadSpec{OmitDead: storage.AllDead}, insert, deletion)
+	page := readBeside(t, storeapi.ReadSpec{OmitDead: storeapi.AllDead}, insert, deletion)
 	if first, err := row.FirstRow(page); err != nil || first != nil || row.OmittedOf(page).Count != 1 {
 		t.Errorf("the page has the row %x, and omits %+v: %v", first, row.OmittedOf(page), err)
 	}
@@ -56,7 +57,7 @@ func TestAnOmittedTombstoneCoversAKeptCommit(t *testing.T) {
 func TestAKeptDeletionLeavesTheIndexInUse(t *testing.T) {
 	insert, deletion := insertAndDeletion("k")
 	other, _ := insertAndDeletion("other")
-	spec := storage.ReadSpec{Match: &storage.Match{Index: testIndex, Value: []byte("k")}}
+	spec := storeapi.ReadSpec{Match: &storeapi.Match{Index: testIndex, Value: []byte("k")}}
 	if first, err := row.FirstRow(readBeside(t, spec, deletion, insert, other)); err != nil || first != nil {
 		t.Errorf("the page has a row that is deleted or doesn't match: %q, %v", first, err)
 	}
@@ -67,7 +68,7 @@ func TestAnIndexReadGetsWhatAKeptDeletionLeaves(t *testing.T) {
 	var newer row.Builder
 	newer.Add(row.Cell{Column: 2, Timestamp: 3, Value: []byte("stays")})
 	update := row.Mutation{Storage: testStorage, Key: insert.Key, Rows: []row.Entry{{Fragment: newer.Append(nil)}}}
-	spec := storage.ReadSpec{Match: &storage.Match{Index: testIndex, Value: []byte("the term of NULL")}}
+	spec := storeapi.ReadSpec{Match: &storeapi.Match{Index: testIndex, Value: []byte("the term of NULL")}}
 	first, err := row.FirstRow(readBeside(t, spec, deletion, insert, update))
 	if err != nil || !bytes.Equal(first, update.Rows[0].Fragment) {
 		t.Errorf("the page has the row %q: %v", first, err)

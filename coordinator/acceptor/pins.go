@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file is a replica's part in the snapshots of transactional tables: see ../txn/SNAPSHOTS.md.
@@ -59,7 +59,7 @@ type promise struct {
 type pin struct {
 	tables  []row.StorageID // nil: all
 	ring    uint64
-	rows    *storage.Pin // nil while it is being made
+	rows    storeapi.Pin // nil while it is being made
 	readers int
 	expiry  *time.Timer
 	gone    bool

@@ -5,20 +5,20 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A full disk refuses a write before it is chosen, and not afterwards: see "A full disk" in ../txn/TRANSACTIONS.md.
 
 // Reserve is storage.Reserve.
 type Reserve interface {
-	Admit(id row.StorageID, class storage.WriteClass) error
-	ApplyDecided(ms []row.Mutation, pairs []storage.Pair, done func(error))
+	Admit(id row.StorageID, class storeapi.WriteClass) error
+	ApplyDecided(ms []row.Mutation, pairs []storeapi.Pair, done func(error))
 }
 
 // leastClass returns the lowest class of writes to a table that the disk has room for.
-func (a *Acceptor) leastClass(id row.StorageID) (class storage.WriteClass) {
-	for a.Reserve != nil && class < storage.Decided && a.Reserve.Admit(id, class) != nil {
+func (a *Acceptor) leastClass(id row.StorageID) (class storeapi.WriteClass) {
+	for a.Reserve != nil && class < storeapi.Decided && a.Reserve.Admit(id, class) != nil {
 		class++
 	}
 	return class
@@ -26,7 +26,7 @@ func (a *Acceptor) leastClass(id row.StorageID) (class storage.WriteClass) {
 
 // checkRoom refuses a new proposal that the disk has no room for. One that is proposed again may be chosen already.
 func (b *batch) checkRoom(st *step) error {
-	if id := st.mutation.Storage; st.proposal.Origin == st.Propose.Ballot && b.a.leastClass(id) != storage.Growing {
+	if id := st.mutation.Storage; st.proposal.Origin == st.Propose.Ballot && b.a.leastClass(id) != storeapi.Growing {
 		return message.AsRemote(b.a.Reserve.Admit(id, b.view.ClassOf(&st.mutation)))
 	}
 	return nil

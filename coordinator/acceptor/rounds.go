@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/workers"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file has the three steps of a Paxos round, as the bodies of a batch: prepare, accept and commit.
@@ -304,7 +304,7 @@ func (a *Acceptor) settled(name string, s *round) bool {
 }
 
 // CheckSettled refuses a serial read of a partition on which an earlier round may still take effect.
-func (a *Acceptor) CheckSettled(spec *storage.ReadSpec) error {
+func (a *Acceptor) CheckSettled(spec *storeapi.ReadSpec) error {
 	name := roundName(spec.Storage, int64(spec.Token), spec.Key)
 	s, err := a.states.load(name)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Each partition of a table has its own sequence of Paxos rounds. What the acceptor has promised, accepted and
@@ -44,12 +44,12 @@ func roundName(id row.StorageID, token int64, key []byte) string {
 	return strings.TrimSuffix(promisedKey(id, token, key), promisedEntry)
 }
 
-// promisedKey returns the name of the storage.TableEntry with a partition's ballots.
+// promisedKey returns the name of the storeapi.TableEntry with a partition's ballots.
 func promisedKey(id row.StorageID, token int64, key []byte) string {
 	var place [12]byte
 	binary.BigEndian.PutUint32(place[:], uint32(id))
 	binary.BigEndian.PutUint64(place[4:], uint64(token)^(1<<63))
-	return storage.TableEntries + string(place[:]) + string(key) + promisedEntry
+	return storeapi.TableEntries + string(place[:]) + string(key) + promisedEntry
 }
 
 const (
@@ -93,8 +93,8 @@ func roundBallot(raw []byte) (b paxos.Ballot, rest []byte, err error) {
 }
 
 // promised returns the entry with the promise, which changes with every round.
-func (s *round) promised(name string) storage.Pair {
-	return storage.Pair{Key: name + promisedEntry, Value: s.appendPromised(nil)}
+func (s *round) promised(name string) storeapi.Pair {
+	return storeapi.Pair{Key: name + promisedEntry, Value: s.appendPromised(nil)}
 }
 
 func (s *round) appendPromised(raw []byte) []byte {
@@ -109,8 +109,8 @@ func (s *round) appendPromised(raw []byte) []byte {
 }
 
 // accepted returns the entry with the proposal that was accepted last.
-func (s *round) accepted(name string) storage.Pair {
-	return storage.Pair{Key: name + acceptedEntry, Value: s.appendAccepted(nil)}
+func (s *round) accepted(name string) storeapi.Pair {
+	return storeapi.Pair{Key: name + acceptedEntry, Value: s.appendAccepted(nil)}
 }
 
 func (s *round) appendAccepted(raw []byte) []byte {
@@ -137,7 +137,7 @@ func (s *round) commits(lost paxos.Ballot) []paxos.Ballot {
 
 // tokenName returns the prefix of the names of a token's partitions.
 func tokenName(id row.StorageID, t vnodes.Token) string {
-	return storage.TableEntry(id, string(binary.BigEndian.AppendUint64(nil, uint64(t)^(1<<63))))
+	return storeapi.TableEntry(id, string(binary.BigEndian.AppendUint64(nil, uint64(t)^(1<<63))))
 }
 
 // placeOf reads the token and key in the name of an entry of a partition's rounds.
@@ -156,7 +156,7 @@ func tokenOf(name string) vnodes.Token {
 
 // partitionOf is the inverse of roundName.
 func partitionOf(name string) (id row.StorageID, token vnodes.Token, key string) {
-	rest := name[len(storage.TableEntries):]
+	rest := name[len(storeapi.TableEntries):]
 	id = row.StorageID(rest[0])<<24 | row.StorageID(rest[1])<<16 | row.StorageID(rest[2])<<8 | row.StorageID(rest[3])
 	return id, tokenOf(rest[4:]), rest[12:]
 }
@@ -197,7 +197,7 @@ func (st *stateStore) load(name string) (round, error) {
 }
 
 // save stores the entries of a partition's new state, and syncs them. REQUIRES: the caller has the partition's turn.
-func (st *stateStore) save(name string, s *round, pairs ...storage.Pair) error {
+func (st *stateStore) save(name string, s *round, pairs ...storeapi.Pair) error {
 	err := st.store.PutSystem(pairs...)
 	st.wrote(name, s, err)
 	return err
@@ -226,7 +226,7 @@ func (st *stateStore) Committed(name string) (paxos.Ballot, error) {
 // ScanPromises calls f with the stored ballots of each partition in a token range.
 func (st *stateStore) ScanPromises(id row.StorageID, tokens vnodes.Range,
 	f func(name string, promised, committed paxos.Ballot)) error {
-	end := storage.TableEntry(id+1, "")
+	end := storeapi.TableEntry(id+1, "")
 	if tokens.End != vnodes.MaxToken {
 		end = tokenName(id, tokens.End+1)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/bloom"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // stateFilter is a Bloom filter of the partitions that have Paxos state. Without it, each INSERT … IF NOT EXISTS of a
@@ -18,7 +18,7 @@ import (
 // already exists when the name is added.
 type stateFilter struct {
 	store   Store
-	enqueue func(*storage.ReadSpec, func()) error
+	enqueue func(*storeapi.ReadSpec, func()) error
 
 	mu       sync.Mutex
 	filter   bloom.Filter // nil: anything may be stored
@@ -58,7 +58,7 @@ func (f *stateFilter) mayHave(name string) bool {
 // build counts the names, and fills a filter with room for several times as many.
 func (f *stateFilter) build() {
 	names := 0
-	err := f.store.ScanSystemFrom(storage.TableEntries, "", func(name string, _ []byte) bool {
+	err := f.store.ScanSystemFrom(storeapi.TableEntries, "", func(name string, _ []byte) bool {
 		if strings.HasSuffix(name, promisedEntry) {
 			names++
 		}
@@ -69,7 +69,7 @@ func (f *stateFilter) build() {
 		f.mu.Lock()
 		f.next = make(bloom.Filter, size/4)
 		f.mu.Unlock()
-		err = f.store.ScanSystemFrom(storage.TableEntries, "", func(name string, _ []byte) bool {
+		err = f.store.ScanSystemFrom(storeapi.TableEntries, "", func(name string, _ []byte) bool {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			if !isMarker(name) {

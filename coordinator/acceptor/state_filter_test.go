@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // scannedStore keeps the names of its entries, and calls then at the end of each scan.
@@ -15,7 +15,7 @@ type scannedStore struct {
 	then  func()
 }
 
-func (s *scannedStore) PutSystem(pairs ...storage.Pair) error {
+func (s *scannedStore) PutSystem(pairs ...storeapi.Pair) error {
 	for _, p := range pairs {
 		s.names = append(s.names, p.Key)
 	}
@@ -38,7 +38,7 @@ func TestNoStoredRoundIsFilteredOut(t *testing.T) {
 		store := &scannedStore{}
 		a, written := newAcceptor(store), 1
 		name := func(i int) string { return roundName(testStorage, int64(i), []byte("k")) }
-		entry := func(i int) storage.Pair { return new(round).promised(name(i)) }
+		entry := func(i int) storeapi.Pair { return new(round).promised(name(i)) }
 		write := func() {
 			if err := a.states.save(name(written), &round{}, entry(written)); err != nil {
 				t.Error(err)

@@ -3,12 +3,12 @@ package acceptor
 import (
 	"github.com/nodedb/nodedb/coordinator/turnqueue"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // turns run the steps on each partition's Paxos state one at a time, on the replica's readers.
 type turns struct {
-	enqueue func(*storage.ReadSpec, func()) error
+	enqueue func(*storeapi.ReadSpec, func()) error
 	lanes   turnqueue.Lanes[turn]
 }
 
@@ -16,7 +16,7 @@ type turns struct {
 type turn struct {
 	run    func() // it must call turns.end, possibly later
 	refuse func(error)
-	reads  *storage.ReadSpec // nil: no rows
+	reads  *storeapi.ReadSpec // nil: no rows
 }
 
 // maxTurns bounds the steps that wait for one partition.

@@ -23,7 +23,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -152,7 +152,7 @@ func (a *Acceptor) OpenVotesOf(tables []row.StorageID) (open []paxos.Ballot) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, id := range tables {
-		prefix := storage.TableEntry(id, "")
+		prefix := storeapi.TableEntry(id, "")
 		for name, v := range o.byName {
 			if strings.HasPrefix(name, prefix) {
 				open = append(open, v.vote.ID)
@@ -186,7 +186,7 @@ func (a *Acceptor) FindVotes(ctx context.Context, id row.StorageID) error {
 	var names []string
 	var promised string
 	var committed paxos.Ballot
-	err := a.Store.ScanSystemFrom(storage.TableEntry(id, ""), "", func(name string, value []byte) bool {
+	err := a.Store.ScanSystemFrom(storeapi.TableEntry(id, ""), "", func(name string, value []byte) bool {
 		partition := name[:len(name)-1]
 		if strings.HasSuffix(name, promisedEntry) {
 			if s, err := decodeRound(value, nil); err == nil {

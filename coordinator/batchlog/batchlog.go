@@ -18,14 +18,14 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Store is this node's storage: its system key space.
 type Store interface {
 	GetSystem(key string) ([]byte, error)
 	ScanSystem(prefix string, f func(key string, value []byte) bool) error
-	ApplySystem(pairs []storage.Pair, done func(error))
+	ApplySystem(pairs []storeapi.Pair, done func(error))
 }
 
 // Options of Open.
@@ -144,7 +144,7 @@ func Open(o Options) (*Log, error) {
 func idOf(key string) (id message.BatchID, err error) {
 	raw, err := hex.DecodeString(strings.TrimPrefix(key, keyPrefix))
 	if err != nil || len(raw) != len(id) {
-		return id, fmt.Errorf("%w: %q is not a batch log key", storage.ErrCorrupt, key)
+		return id, fmt.Errorf("%w: %q is not a batch log key", storeapi.ErrCorrupt, key)
 	}
 	return message.BatchID(raw), nil
 }

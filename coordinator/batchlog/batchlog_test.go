@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 var update = flag.Bool("rewrite", false, "rewrite the golden in testdata/batchlog: only when the format gets a new version")
@@ -91,7 +92,7 @@ func (k *kit) ScanSystem(prefix string, f func(string, []byte) bool) error {
 	return nil
 }
 
-func (k *kit) ApplySystem(pairs []storage.Pair, done func(error)) {
+func (k *kit) ApplySystem(pairs []storeapi.Pair, done func(error)) {
 	k.mu.Lock()
 	wait, err := k.wait, k.fail
 	k.mu.Unlock()
@@ -254,7 +255,7 @@ func TestARefusedRepetitionEndsNothing(t *testing.T) {
 		k := newKit(t)
 		defer k.log.Close()
 		k.mustPut("a")
-		k.fail = storage.ErrDiskFull
+		k.fail = storeapi.ErrDiskFull
 		if err := k.put("a"); err == nil {
 			t.Error("kept on a full disk")
 		}
@@ -297,7 +298,7 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("beyond the bound: %v", err)
 		}
 		k.log.Remove([]message.BatchID{batchMessage("a").ID})
-		k.fail = storage.ErrDiskFull
+		k.fail = storeapi.ErrDiskFull
 		if err := k.put("c"); code(err) != rpc.CodeDiskFull {
 			t.Errorf("on a full disk: %v", err)
 		}

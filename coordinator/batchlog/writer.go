@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // write brings entries to the store: what came while the last burst was encoded becomes the next one, and the keys of ended entries go along.
@@ -32,11 +32,11 @@ func (l *Log) gather(first put) []put {
 }
 
 func (l *Log) writeBurst(burst []put) {
-	pairs := make([]storage.Pair, 0, 2*len(burst))
+	pairs := make([]storeapi.Pair, 0, 2*len(burst))
 	l.mu.Lock()
 	for i := range burst {
 		if !burst[i].e.ended { // ended already: it must not be written behind the deletion
-			pairs = append(pairs, storage.Pair{Key: keyOf(burst[i].e.id), Value: burst[i].body})
+			pairs = append(pairs, storeapi.Pair{Key: keyOf(burst[i].e.id), Value: burst[i].body})
 		}
 	}
 	gone := l.takeGone()
@@ -49,11 +49,11 @@ func (l *Log) writeBurst(burst []put) {
 }
 
 // takeGone gives deletions of ended entries, at most maxEnded. REQUIRES: mu.
-func (l *Log) takeGone() []storage.Pair {
+func (l *Log) takeGone() []storeapi.Pair {
 	n := min(len(l.mu.gone), maxEnded)
-	pairs := make([]storage.Pair, n)
+	pairs := make([]storeapi.Pair, n)
 	for i, key := range l.mu.gone[:n] {
-		pairs[i] = storage.Pair{Key: key}
+		pairs[i] = storeapi.Pair{Key: key}
 	}
 	if l.mu.gone = l.mu.gone[n:]; len(l.mu.gone) == 0 {
 		l.mu.gone = nil
@@ -62,7 +62,7 @@ func (l *Log) takeGone() []storage.Pair {
 }
 
 // answer tells the coordinators of a burst how it ended. Deletions that were refused with it (a full disk takes them alone) are due again.
-func (l *Log) answer(burst []put, gone []storage.Pair, err error) {
+func (l *Log) answer(burst []put, gone []storeapi.Pair, err error) {
 	if err != nil {
 		l.stats.refused.Add(float64(len(burst)))
 		l.mu.Lock()
@@ -93,11 +93,11 @@ func (l *Log) answer(burst []put, gone []storage.Pair, err error) {
 func refusal(err error) error {
 	code := rpc.CodeInternal
 	switch {
-	case errors.Is(err, storage.ErrDiskFull):
+	case errors.Is(err, storeapi.ErrDiskFull):
 		code = rpc.CodeDiskFull
-	case errors.Is(err, storage.ErrTooLarge):
+	case errors.Is(err, storeapi.ErrTooLarge):
 		code = rpc.CodeInvalid
-	case errors.Is(err, storage.ErrClosed):
+	case errors.Is(err, storeapi.ErrClosed):
 		code = rpc.CodeNotReady
 	}
 	return &rpc.RemoteError{Code: code, Message: err.Error()}

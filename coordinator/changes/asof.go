@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func invalid(format string, args ...any) error {
@@ -119,7 +119,7 @@ func (s *Service) readAsOf(ctx context.Context, r *coordinator.ReadRequest) (_ [
 	return past.replayInOrder(ctx, page)
 }
 
-func (p *pastRead) versionRequest(spec storage.ReadSpec) coordinator.ReadRequest {
+func (p *pastRead) versionRequest(spec storeapi.ReadSpec) coordinator.ReadRequest {
 	return coordinator.ReadRequest{Level: consistency.Quorum, Table: p.changes, Spec: spec, Trace: p.trace}
 }
 
@@ -160,7 +160,7 @@ type pastRead struct {
 	table            *schema.Table
 	changes, delayed *schema.Table
 	at               int64
-	spec             storage.ReadSpec // without what the two tables cannot do, and a merge cannot keep
+	spec             storeapi.ReadSpec // without what the two tables cannot do, and a merge cannot keep
 	trace            [16]byte
 
 	history   schema.History
@@ -184,13 +184,13 @@ func (p *pastRead) open(r *coordinator.ReadRequest) error {
 		return invalid("Table %s.%s was dropped", r.Table.Keyspace, r.Table.Name)
 	}
 	in := &r.Spec
-	p.spec = storage.ReadSpec{Token: in.Token, Key: in.Key, Range: in.Range, Slices: in.Slices, Reverse: in.Reverse, After: in.After,
+	p.spec = storeapi.ReadSpec{Token: in.Token, Key: in.Key, Range: in.Range, Slices: in.Slices, Reverse: in.Reverse, After: in.After,
 		Now: p.at / 1e6, RowLimit: in.RowLimit, ByteLimit: in.ByteLimit}
 	return nil
 }
 
 // streamsOf returns the first and the last stream that have changes of what a spec reads.
-func streamsOf(log *schema.ChangeLog, spec *storage.ReadSpec) (first, last int) {
+func streamsOf(log *schema.ChangeLog, spec *storeapi.ReadSpec) (first, last int) {
 	if spec.Key == nil {
 		return log.StreamOf(spec.Range.Start + 1), log.StreamOf(spec.Range.End)
 	}
@@ -253,18 +253,18 @@ func (s *Service) stillBehind(ctx context.Context, streams []outbox.Stream, at i
 	return behind, nil
 }
 
-var headerVersions = storage.Slice{Start: appendBlob(nil, []byte{kindHeader}), End: rowPrefix(nil)}
+var headerVersions = storeapi.Slice{Start: appendBlob(nil, []byte{kindHeader}), End: rowPrefix(nil)}
 
 // afterRow is behind all versions of a row.
 func afterRow(clustering []byte) []byte { return append(rowPrefix(clustering), 0xFF) }
 
 // versionSlices returns the slices that have the versions of some slices' rows.
-func versionSlices(rows []storage.Slice) (list []storage.Slice) {
+func versionSlices(rows []storeapi.Slice) (list []storeapi.Slice) {
 	if len(rows) == 0 {
-		rows = []storage.Slice{{}}
+		rows = []storeapi.Slice{{}}
 	}
 	for _, s := range rows {
-		slice := storage.Slice{Start: rowPrefix(s.Start)}
+		slice := storeapi.Slice{Start: rowPrefix(s.Start)}
 		if s.End != nil {
 			slice.End = rowPrefix(s.End)
 		}
@@ -274,14 +274,14 @@ func versionSlices(rows []storage.Slice) (list []storage.Slice) {
 }
 
 // versionSpec translates the read into one of the versions.
-func (p *pastRead) versionSpec() storage.ReadSpec {
+func (p *pastRead) versionSpec() storeapi.ReadSpec {
 	spec := p.spec
 	spec.Storage, spec.Slices, spec.RowLimit = p.changes.Storage, versionSlices(p.spec.Slices), 0
 	if spec.ByteLimit = pageBytes; p.spec.RowLimit > 0 {
 		spec.RowLimit = versionsPerRow * p.spec.RowLimit
 	}
 	if !spec.Reverse {
-		spec.Slices = append([]storage.Slice{headerVersions}, spec.Slices...)
+		spec.Slices = append([]storeapi.Slice{headerVersions}, spec.Slices...)
 	}
 	if after := p.spec.After; after != nil && after.Clustering != nil && !after.Done {
 		spec.After = &row.Position{Token: after.Token, Key: after.Key, Clustering: afterRow(after.Clustering)}
@@ -296,7 +296,7 @@ func (p *pastRead) versionSpec() storage.ReadSpec {
 const versionsPerRow = 16
 
 // walk calls visit with the rows of the pages of versions, and endPage after each page, until that returns false.
-func (p *pastRead) walk(ctx context.Context, spec storage.ReadSpec, visit func(partition *row.Mutation, v version, deleted bool) error,
+func (p *pastRead) walk(ctx context.Context, spec storeapi.ReadSpec, visit func(partition *row.Mutation, v version, deleted bool) error,
 	endPage func(stop *row.Position) bool) error {
 	for {
 		page, err := readPage(ctx, p.s.Coordinator, p.versionRequest(spec))
@@ -324,8 +324,8 @@ func (p *pastRead) walk(ctx context.Context, spec storage.ReadSpec, visit func(p
 
 // header returns what the versions of a partition's header come to.
 func (p *pastRead) header(ctx context.Context, partition *row.Mutation) error {
-	spec := storage.ReadSpec{Storage: p.changes.Storage, Token: partition.Token, Key: partition.Key, Now: p.spec.Now}
-	spec.Slices = []storage.Slice{headerVersions}
+	spec := storeapi.ReadSpec{Storage: p.changes.Storage, Token: partition.Token, Key: partition.Key, Now: p.spec.Now}
+	spec.Slices = []storeapi.Slice{headerVersions}
 	return p.walk(ctx, spec, func(_ *row.Mutation, v version, deleted bool) error {
 		if deleted || v.Time > p.at {
 			return nil

@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Each batch has the SHA-256 of the batch before it, and a stream's head has that of the last. Archives and
@@ -123,7 +123,7 @@ func (s *Service) Stored(ctx context.Context, stream outbox.Stream, after Positi
 // stored reads pages until one has batches, and reports whether there are some and they follow each other.
 func (p *partition) stored(ctx context.Context, level consistency.Level, after Position) (out StoredPage, linked bool, err error) {
 	spec := p.spec()
-	spec.Slices, spec.ByteLimit = []storage.Slice{rowsBetween(kindBatch, after, endOfLog)}, storedPageBytes
+	spec.Slices, spec.ByteLimit = []storeapi.Slice{rowsBetween(kindBatch, after, endOfLog)}, storedPageBytes
 	for {
 		page, err := readPage(ctx, p.c, coordinator.ReadRequest{Level: level, Table: p.hidden, Spec: spec})
 		if err != nil {

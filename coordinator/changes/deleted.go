@@ -6,7 +6,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // DeletedLog is one replica's part of a deleted log, in a snapshot. It may lack batches, and have an earlier head than
@@ -14,14 +14,14 @@ import (
 type DeletedLog struct {
 	Table *schema.Table // as it was before the deletion
 	Store interface {
-		Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error)
+		Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error)
 	}
 }
 
-func (l DeletedLog) spec(stream int, rows storage.Slice) *storage.ReadSpec {
+func (l DeletedLog) spec(stream int, rows storeapi.Slice) *storeapi.ReadSpec {
 	key := l.Table.Log.StreamKey(stream)
-	return &storage.ReadSpec{
-		Storage: l.Table.Log.Storage, Token: vnodes.PartitionToken(key), Key: key, Slices: []storage.Slice{rows}, ByteLimit: storedPageBytes,
+	return &storeapi.ReadSpec{
+		Storage: l.Table.Log.Storage, Token: vnodes.PartitionToken(key), Key: key, Slices: []storeapi.Slice{rows}, ByteLimit: storedPageBytes,
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // entryOverhead is about the memory of a remembered row or slice beside its bytes.
@@ -57,7 +57,7 @@ type partitionID struct {
 
 // knownPartition is what a Follower remembers of a partition.
 type knownPartition struct {
-	known []storage.Slice // the rows that it has, ascending and apart
+	known []storeapi.Slice // the rows that it has, ascending and apart
 	// rows have the deletions that cover them. A known row that is missing has only those.
 	rows    rowTree
 	header  row.Header // only its deletions count
@@ -110,15 +110,15 @@ func (f *Follower) forgetAll() {
 }
 
 // unknown returns the parts of some slices that the partition lacks. REQUIRES: they are ascending and apart.
-func (p *knownPartition) unknown(wanted []storage.Slice) (missing []storage.Slice) {
-	endsAfter := func(s storage.Slice, key []byte) bool { return s.End == nil || bytes.Compare(s.End, key) > 0 }
+func (p *knownPartition) unknown(wanted []storeapi.Slice) (missing []storeapi.Slice) {
+	endsAfter := func(s storeapi.Slice, key []byte) bool { return s.End == nil || bytes.Compare(s.End, key) > 0 }
 	for _, s := range wanted {
 		open := true
 		at := sort.Search(len(p.known), func(i int) bool { return endsAfter(p.known[i], s.Start) })
 		for ; open && at < len(p.known) && endsAfter(s, p.known[at].Start); at++ {
 			has := p.known[at]
 			if bytes.Compare(s.Start, has.Start) < 0 {
-				missing = append(missing, storage.Slice{Start: s.Start, End: has.Start})
+				missing = append(missing, storeapi.Slice{Start: s.Start, End: has.Start})
 			}
 			s.Start, open = has.End, has.End != nil && endsAfter(s, has.End)
 		}
@@ -135,7 +135,7 @@ type fetch struct {
 	id     partitionID
 	first  row.Mutation
 	at     Position
-	wanted []storage.Slice
+	wanted []storeapi.Slice
 	failed bool // the rows did not fit
 }
 
@@ -204,13 +204,13 @@ func (f *Follower) fetch(ctx context.Context, p *fetch) error {
 		return err
 	}
 	if len(w.table.Clustering) == 0 {
-		missing = []storage.Slice{{}}
+		missing = []storeapi.Slice{{}}
 	}
 	hasHeader, begun := p.plain, p.bytes
 	if p.plain = true; hasHeader { // a queue's header has a version for each deletion
 		w.headers.End = rowKey(kindHeader, Position{})
 	}
-	err = w.each(ctx, storage.ReadSpec{Token: p.first.Token, Key: p.first.Key, Slices: missing}, func(r *RowImages) (_ bool, err error) {
+	err = w.each(ctx, storeapi.ReadSpec{Token: p.first.Token, Key: p.first.Key, Slices: missing}, func(r *RowImages) (_ bool, err error) {
 		switch cells := r.Before.Cells; {
 		case r.Clustering == nil && !hasHeader:
 			err = f.takeHeader(p.knownPartition, w, r.Before.Statics)
@@ -225,7 +225,7 @@ func (f *Follower) fetch(ctx context.Context, p *fetch) error {
 	})
 	had := len(p.known)
 	for _, s := range missing { // they alias a page of the log
-		p.known = append(p.known, storage.Slice{Start: bytes.Clone(s.Start), End: bytes.Clone(s.End)})
+		p.known = append(p.known, storeapi.Slice{Start: bytes.Clone(s.Start), End: bytes.Clone(s.End)})
 	}
 	p.known = JoinSlices(p.known)
 	f.grow(p.knownPartition, (len(p.known)-had)*(entryOverhead+2*len(missing[0].End)))
@@ -270,11 +270,11 @@ func (f *Follower) Apply(ctx context.Context, c *Change, visit func(*RowImages) 
 	if err != nil {
 		return err
 	}
-	return w.eachRow(ctx, storage.ReadSpec{Token: m.Token, Key: m.Key, Slices: rows}, visit)
+	return w.eachRow(ctx, storeapi.ReadSpec{Token: m.Token, Key: m.Key, Slices: rows}, visit)
 }
 
 // merge applies a mutation to the remembered rows, and visits them.
-func (f *Follower) merge(p *knownPartition, m *row.Mutation, header *row.Header, reach []storage.Slice, visit func(*RowImages) error) error {
+func (f *Follower) merge(p *knownPartition, m *row.Mutation, header *row.Header, reach []storeapi.Slice, visit func(*RowImages) error) error {
 	touched := slices.Clone(m.Rows)
 	earlier, statics := p.header, p.statics
 	if m.Header != nil {

@@ -5,12 +5,12 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func TestUnknownSlicesAreTheWantedOnesWithoutTheKnown(t *testing.T) {
 	const keys = 12
-	slice := rapid.Custom(func(t *rapid.T) (s storage.Slice) {
+	slice := rapid.Custom(func(t *rapid.T) (s storeapi.Slice) {
 		start := rapid.IntRange(-1, keys-1).Draw(t, "start")
 		if start >= 0 {
 			s.Start = []byte{byte(start)}
@@ -24,7 +24,7 @@ func TestUnknownSlicesAreTheWantedOnesWithoutTheKnown(t *testing.T) {
 		p := &knownPartition{known: JoinSlices(rapid.SliceOfN(slice, 0, 4).Draw(t, "known"))}
 		wanted := JoinSlices(rapid.SliceOfN(slice, 1, 4).Draw(t, "wanted"))
 		missing, lacksAny := p.unknown(wanted), false
-		has := func(list []storage.Slice, key []byte) bool { return len(list) > 0 && inSlices(list, key) }
+		has := func(list []storeapi.Slice, key []byte) bool { return len(list) > 0 && inSlices(list, key) }
 		for i := -1; i <= keys; i++ {
 			key := []byte{byte(i)}[:min(i+1, 1)]
 			lacks := has(wanted, key) && !has(p.known, key)

@@ -21,7 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -290,7 +290,7 @@ func (s *Service) keepHistory(ctx context.Context, t *schema.Table, h schema.His
 func (s *Service) scan(ctx context.Context, t *schema.Table, span vnodes.Range, after **row.Position,
 	visit func([]row.Mutation) error) error {
 	for {
-		spec := storage.ReadSpec{Storage: t.Storage, Range: span, After: *after, Now: s.Clock.Seconds(), ByteLimit: pageBytes}
+		spec := storeapi.ReadSpec{Storage: t.Storage, Range: span, After: *after, Now: s.Clock.Seconds(), ByteLimit: pageBytes}
 		page, err := readPage(ctx, s.Coordinator, coordinator.ReadRequest{Level: consistency.Quorum, Table: t, Spec: spec})
 		if err != nil {
 			return err

@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // An image is a row at a position of the log: the merge of all changes up to there, and of what the table had when its
@@ -95,13 +95,13 @@ func (s *Service) openImages(log, base row.StorageID, at Position) (*imageWalk, 
 
 // each calls visit with the rows that a spec selects, until it returns false. They include rows that exist on neither
 // side of the position. The static row of a partition comes first, with a nil Clustering.
-func (w *imageWalk) each(ctx context.Context, spec storage.ReadSpec, visit func(*RowImages) (more bool, err error)) error {
+func (w *imageWalk) each(ctx context.Context, spec storeapi.ReadSpec, visit func(*RowImages) (more bool, err error)) error {
 	first, last := streamsOf(w.table.Log, &spec)
 	err := Persist(ctx, func() error { return w.s.awaitIndexed(ctx, w.table.Log, first, last, w.until) })
 	if err != nil {
 		return err
 	}
-	parts := [][]storage.Slice{nil}
+	parts := [][]storeapi.Slice{nil}
 	if len(spec.Slices) > 0 {
 		parts = slices.Collect(slices.Chunk(spec.Slices, maxRowSlices))
 	}
@@ -136,7 +136,7 @@ func (w *imageWalk) replay(ctx context.Context, h *RowHistory) (*RowImages, erro
 }
 
 // eachRow is each without the static rows.
-func (w *imageWalk) eachRow(ctx context.Context, spec storage.ReadSpec, visit func(*RowImages) error) error {
+func (w *imageWalk) eachRow(ctx context.Context, spec storeapi.ReadSpec, visit func(*RowImages) error) error {
 	return w.each(ctx, spec, func(r *RowImages) (bool, error) {
 		if r.Clustering == nil {
 			return true, nil
@@ -152,7 +152,7 @@ func (w *imageWalk) eachRowOfStreams(ctx context.Context, streams []int, after v
 		if tokens.Start = max(tokens.Start, after); tokens.Start >= tokens.End || streams != nil && !slices.Contains(streams, i) {
 			continue
 		}
-		if err := w.eachRow(ctx, storage.ReadSpec{Range: tokens}, visit); err != nil {
+		if err := w.eachRow(ctx, storeapi.ReadSpec{Range: tokens}, visit); err != nil {
 			return err
 		}
 	}
@@ -196,7 +196,7 @@ func (s *Service) Truncated(ctx context.Context, log *schema.ChangeLog, streams 
 }
 
 // decodeChange also returns the slices of the rows that a change may touch. The marker of a TRUNCATE has none.
-func decodeChange(c *Change) (m row.Mutation, header row.Header, reach []storage.Slice, err error) {
+func decodeChange(c *Change) (m row.Mutation, header row.Header, reach []storeapi.Slice, err error) {
 	if m, _, err = row.DecodeMutation(c.Mutation); err == nil {
 		header, err = row.DecodeHeader(m.Header)
 	}
@@ -204,10 +204,10 @@ func decodeChange(c *Change) (m row.Mutation, header row.Header, reach []storage
 	case err != nil || len(m.Key) == 0:
 		return m, header, nil, err
 	case header.Deletion != row.NoDeletion || len(header.Static) > 0:
-		return m, header, []storage.Slice{{}}, nil
+		return m, header, []storeapi.Slice{{}}, nil
 	}
 	for _, r := range header.Ranges {
-		s := storage.Slice{Start: r.Start}
+		s := storeapi.Slice{Start: r.Start}
 		if len(r.End) > 0 {
 			s.End = r.End
 		}
@@ -219,6 +219,6 @@ func decodeChange(c *Change) (m row.Mutation, header row.Header, reach []storage
 	return m, header, JoinSlices(reach), nil
 }
 
-func sliceOfRow(clustering []byte) storage.Slice {
-	return storage.Slice{Start: clustering, End: append(bytes.Clone(clustering), 0)}
+func sliceOfRow(clustering []byte) storeapi.Slice {
+	return storeapi.Slice{Start: clustering, End: append(bytes.Clone(clustering), 0)}
 }

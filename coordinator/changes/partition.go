@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A stream is one partition of the log's hidden table. The static column schema.LogHead has its head.
@@ -32,8 +32,8 @@ func rowKey(kind byte, at Position) []byte {
 }
 
 // rowsBetween is the slice of the rows of a kind that are after one position, and not after another.
-func rowsBetween(kind byte, after, through Position) storage.Slice {
-	return storage.Slice{Start: append(rowKey(kind, after), 0), End: append(rowKey(kind, through), 0)}
+func rowsBetween(kind byte, after, through Position) storeapi.Slice {
+	return storeapi.Slice{Start: append(rowKey(kind, after), 0), End: append(rowKey(kind, through), 0)}
 }
 
 func blobCell(column row.ColumnID, value []byte, timestamp int64) []byte {
@@ -80,8 +80,8 @@ func (p *partition) publisher() *vnodes.Node {
 	return p.view.Ring.Leader(replicas, cluster.Alive)
 }
 
-func (p *partition) spec() storage.ReadSpec {
-	return storage.ReadSpec{Storage: p.stream.Log, Token: p.token, Key: p.key, Now: p.c.Clock.Seconds()}
+func (p *partition) spec() storeapi.ReadSpec {
+	return storeapi.ReadSpec{Storage: p.stream.Log, Token: p.token, Key: p.key, Now: p.c.Clock.Seconds()}
 }
 
 // logPage is a page of a stream's partition.
@@ -101,9 +101,9 @@ func readPage(ctx context.Context, c *coordinator.Coordinator, r coordinator.Rea
 var pageBytes = sizes.Vary("changes.pageBytes", 256<<10, 256)
 
 // read returns the first page of a slice.
-func (p *partition) read(ctx context.Context, level consistency.Level, rows storage.Slice, after *row.Position) (*logPage, error) {
+func (p *partition) read(ctx context.Context, level consistency.Level, rows storeapi.Slice, after *row.Position) (*logPage, error) {
 	spec := p.spec()
-	spec.Slices, spec.After, spec.ByteLimit = []storage.Slice{rows}, after, pageBytes
+	spec.Slices, spec.After, spec.ByteLimit = []storeapi.Slice{rows}, after, pageBytes
 	page, err := readPage(ctx, p.c, coordinator.ReadRequest{Level: level, Table: p.hidden, Spec: spec, Extra: p.extra})
 	if err != nil {
 		return nil, err
@@ -165,7 +165,7 @@ var errOvertaken = errors.New("another node has published the stream meanwhile")
 // swap replaces the head in an LWT, if it is still was. It adds b, which may be nil, and deletes what next has trimmed.
 func (p *partition) swap(ctx context.Context, was, next head, b *batch, encoded []byte) error {
 	spec := p.spec()
-	spec.Slices = []storage.Slice{noRows}
+	spec.Slices = []storeapi.Slice{noRows}
 	decide := func(page []byte, stamp int64) (*row.Mutation, error) {
 		found, err := p.decode(page)
 		if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A history keeps tombstones longer than its table. A write with an old timestamp can therefore be visible in the table,
@@ -135,15 +135,15 @@ func (p Purged) Apply(v row.View) (row.View, error) {
 var maxRowSlices = sizes.Vary("changes.maxRowSlices", 256, 2)
 
 // readOfRows returns a read of a partition that has some of its rows, and its static row.
-func readOfRows(partition *row.Mutation, keys [][]byte) *storage.ReadSpec {
-	list := make([]storage.Slice, len(keys))
+func readOfRows(partition *row.Mutation, keys [][]byte) *storeapi.ReadSpec {
+	list := make([]storeapi.Slice, len(keys))
 	for i, key := range keys {
 		list[i] = sliceOfRow(key)
 	}
 	if list = JoinSlices(list); len(list) > maxRowSlices { // the first may be that of the static row
-		list = []storage.Slice{list[0], {Start: list[1].Start, End: list[len(list)-1].End}}
+		list = []storeapi.Slice{list[0], {Start: list[1].Start, End: list[len(list)-1].End}}
 	}
-	return &storage.ReadSpec{Token: partition.Token, Key: partition.Key, Slices: list}
+	return &storeapi.ReadSpec{Token: partition.Token, Key: partition.Key, Slices: list}
 }
 
 // samePlace returns the cell that a row has in the place of another.
@@ -365,7 +365,7 @@ func (b *backfill) findPurged(ctx context.Context, s *Service, t *schema.Table, 
 
 // readStored reads rows of a table. It asks all replicas if it can, because a tombstone that only one of them has not
 // swept will hide the write after the next repair.
-func (s *Service) readStored(ctx context.Context, t *schema.Table, spec storage.ReadSpec) (stored rowSet, _ error) {
+func (s *Service) readStored(ctx context.Context, t *schema.Table, spec storeapi.ReadSpec) (stored rowSet, _ error) {
 	spec.Storage, spec.Now, spec.ByteLimit = t.Storage, s.Clock.Seconds(), pageBytes
 	for level := consistency.All; ; {
 		page, err := readPage(ctx, s.Coordinator, coordinator.ReadRequest{Level: level, Table: t, Spec: spec})
@@ -507,7 +507,7 @@ func (l *agingLimit) firstNeeded(ctx context.Context, partition *row.Mutation) (
 		return 0, err
 	}
 	first = row.Never
-	err = walk.rows(ctx, &storage.ReadSpec{Token: partition.Token, Key: partition.Key}, func(r *RowHistory) (bool, error) {
+	err = walk.rows(ctx, &storeapi.ReadSpec{Token: partition.Token, Key: partition.Key}, func(r *RowHistory) (bool, error) {
 		_, needed, err := r.replayUpTo(ctx, EndOf(l.cutoff))
 		first = min(first, needed)
 		return true, err

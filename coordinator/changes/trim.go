@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // trimsPerRetention is how often a stream is trimmed within its retention.
@@ -62,7 +62,7 @@ func (t *trimmer) search(
 // lastBatch returns the last batch that ends after one position and not after another, or nil.
 func (t *trimmer) lastBatch(ctx context.Context, p partition, after, through Position) (*batch, error) {
 	spec := p.spec()
-	spec.Slices, spec.Reverse, spec.RowLimit = []storage.Slice{rowsBetween(kindBatch, after, through)}, true, 1
+	spec.Slices, spec.Reverse, spec.RowLimit = []storeapi.Slice{rowsBetween(kindBatch, after, through)}, true, 1
 	request := coordinator.ReadRequest{Level: consistency.Quorum, Table: p.hidden, Spec: spec, Extra: t.extra}
 	stored, err := readPage(ctx, p.c, request)
 	if _, slow := errors.AsType[*coordinator.Timeout](err); slow {

@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -29,7 +29,7 @@ func NameOf(id row.ChangeID) string { return fmt.Sprintf("%d-%x", id.Time, id.No
 type versionPage struct {
 	walk   *Walk
 	table  *schema.Table
-	spec   *storage.ReadSpec
+	spec   *storeapi.ReadSpec
 	writer row.PageWriter
 	key    []byte // of the partition that is being written
 	rows   int
@@ -80,13 +80,13 @@ func (p *versionPage) rowOf(key []byte) (_ []byte, ok bool) {
 }
 
 // reads returns what has to be walked: the rest of the partition in which the last page has ended, and what follows it.
-func (p *versionPage) reads() (reads []storage.ReadSpec) {
+func (p *versionPage) reads() (reads []storeapi.ReadSpec) {
 	in := p.spec
-	spec := storage.ReadSpec{Token: in.Token, Key: in.Key, Range: in.Range, After: in.After, Slices: p.rowSlices(nil)}
+	spec := storeapi.ReadSpec{Token: in.Token, Key: in.Key, Range: in.Range, After: in.After, Slices: p.rowSlices(nil)}
 	if after := in.After; after != nil && !after.Done && after.Clustering != nil {
 		first, _ := p.rowOf(after.Clustering)
 		if rest := p.rowSlices(first); rest != nil {
-			reads = append(reads, storage.ReadSpec{Token: after.Token, Key: after.Key, Slices: rest})
+			reads = append(reads, storeapi.ReadSpec{Token: after.Token, Key: after.Key, Slices: rest})
 		}
 		if spec.After = (&row.Position{Token: after.Token, Key: after.Key, Done: true}); in.Key != nil {
 			return reads
@@ -96,10 +96,10 @@ func (p *versionPage) reads() (reads []storage.ReadSpec) {
 }
 
 // rowSlices returns slices of the table that have all wanted versions of the rows from first on.
-func (p *versionPage) rowSlices(first []byte) (list []storage.Slice) {
+func (p *versionPage) rowSlices(first []byte) (list []storeapi.Slice) {
 	wanted := p.spec.Slices
 	if len(wanted) == 0 {
-		wanted = []storage.Slice{{}}
+		wanted = []storeapi.Slice{{}}
 	}
 	for _, s := range wanted {
 		if s.Start, _ = p.rowOf(s.Start); bytes.Compare(s.Start, first) < 0 {
@@ -116,8 +116,8 @@ func (p *versionPage) rowSlices(first []byte) (list []storage.Slice) {
 }
 
 // JoinSlices sorts slices, and joins those that overlap or touch.
-func JoinSlices(list []storage.Slice) (joined []storage.Slice) {
-	slices.SortFunc(list, func(a, b storage.Slice) int { return bytes.Compare(a.Start, b.Start) })
+func JoinSlices(list []storeapi.Slice) (joined []storeapi.Slice) {
+	slices.SortFunc(list, func(a, b storeapi.Slice) int { return bytes.Compare(a.Start, b.Start) })
 	for _, s := range list {
 		switch last := len(joined) - 1; {
 		case last < 0 || joined[last].End != nil && bytes.Compare(joined[last].End, s.Start) < 0:
@@ -140,8 +140,8 @@ func (p *versionPage) wants(partition, key []byte) bool {
 }
 
 // inSlices reports whether the slices of a read select a clustering key.
-func inSlices(list []storage.Slice, key []byte) bool {
-	i, exact := slices.BinarySearchFunc(list, key, func(s storage.Slice, key []byte) int { return bytes.Compare(s.Start, key) })
+func inSlices(list []storeapi.Slice, key []byte) bool {
+	i, exact := slices.BinarySearchFunc(list, key, func(s storeapi.Slice, key []byte) int { return bytes.Compare(s.Start, key) })
 	return len(list) == 0 || exact || i > 0 && (list[i-1].End == nil || bytes.Compare(key, list[i-1].End) < 0)
 }
 

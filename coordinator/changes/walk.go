@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A Walk gives each row of a history with the steps that made it, across truncations. It holds a page of each hidden
@@ -52,7 +52,7 @@ type Walk struct {
 	until   int64
 	trace   [16]byte
 	sources []*source
-	headers storage.Slice // the versions of a partition's header that it reads
+	headers storeapi.Slice // the versions of a partition's header that it reads
 
 	at          place
 	headerBytes int
@@ -105,7 +105,7 @@ type historyEntry struct {
 // cursor reads a hidden table page by page.
 type cursor struct {
 	table   *schema.Table
-	spec    storage.ReadSpec
+	spec    storeapi.ReadSpec
 	entries []historyEntry
 	ended   bool
 }
@@ -161,7 +161,7 @@ func (s *Service) readHidden(ctx context.Context, r coordinator.ReadRequest) ([]
 // Rows calls visit with each row that a spec's key or range and its slices select, until visit returns false. A
 // partition's static row comes first. spec.After must not lie within a partition. The steps are complete up to the
 // walk's end, and may go on beyond it.
-func (w *Walk) Rows(ctx context.Context, spec *storage.ReadSpec, visit func(*RowHistory) (more bool, err error)) error {
+func (w *Walk) Rows(ctx context.Context, spec *storeapi.ReadSpec, visit func(*RowHistory) (more bool, err error)) error {
 	first, last := streamsOf(w.table.Log, spec)
 	if err := w.s.awaitIndexed(ctx, w.table.Log, first, last, w.until); err != nil {
 		return err
@@ -182,12 +182,12 @@ func (s *Service) walkOf(t *schema.Table, h schema.History) (*Walk, error) {
 }
 
 // rows is Rows, without waiting for versions.
-func (w *Walk) rows(ctx context.Context, spec *storage.ReadSpec, visit func(*RowHistory) (more bool, err error)) error {
+func (w *Walk) rows(ctx context.Context, spec *storeapi.ReadSpec, visit func(*RowHistory) (more bool, err error)) error {
 	w.at = place{}
 	for _, src := range w.sources {
-		read := storage.ReadSpec{Token: spec.Token, Key: spec.Key, Range: spec.Range, After: spec.After, ByteLimit: pageBytes}
+		read := storeapi.ReadSpec{Token: spec.Token, Key: spec.Key, Range: spec.Range, After: spec.After, ByteLimit: pageBytes}
 		src.versions, src.copied = cursor{table: src.versions.table, spec: read}, cursor{table: src.copied.table, spec: read}
-		src.versions.spec.Slices = append([]storage.Slice{w.headers}, versionSlices(spec.Slices)...)
+		src.versions.spec.Slices = append([]storeapi.Slice{w.headers}, versionSlices(spec.Slices)...)
 		src.copied.spec.Slices = spec.Slices
 	}
 	for {

@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -103,7 +103,7 @@ func (h *storedHistory) walk(t *testing.T, now time.Time, truncated int64) (line
 	s := &Service{Options: Options{Coordinator: &coordinator.Coordinator{Options: coordinator.Options{Clock: hlc}}}}
 	table := &schema.Table{Log: &schema.ChangeLog{Keep: 1}}
 	w := &Walk{s: s, read: h.read, table: table, from: historyBegins, until: 1000, sources: []*source{src}}
-	err = w.rows(t.Context(), &storage.ReadSpec{}, func(r *RowHistory) (bool, error) {
+	err = w.rows(t.Context(), &storeapi.ReadSpec{}, func(r *RowHistory) (bool, error) {
 		words := []string{string(r.Key) + "/" + cmp.Or(string(r.Clustering), "static")}
 		err := r.Steps(t.Context(), func(s *Step) error {
 			effect := "deleted"

@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -139,7 +139,7 @@ func (c *Coordinator) ReadCopy(r *coordinator.ReadRequest, now time.Time) (page 
 		spec = rowsSpec(s, s.Slices)
 		spec.Now = 0 // only limits depend on the time
 	}
-	spec.Columns = nil // as in a shared read
+	spec.Local.Columns = nil // as in a shared read
 	name, m := "", message.ReadMessage{Spec: spec}
 	m.Encode(func(body []byte) { name = string(body) })
 	if len(name) > maxCopiedSpec {
@@ -161,7 +161,7 @@ func (c *Coordinator) copyable(view *view.View, r *coordinator.ReadRequest) bool
 }
 
 // findCopy returns the valid page of a name, or nil, and begins a fetch if one is due. large: there will be no page.
-func (c *Coordinator) findCopy(view *view.View, r *coordinator.ReadRequest, spec *storage.ReadSpec, name string, now time.Time) (
+func (c *Coordinator) findCopy(view *view.View, r *coordinator.ReadRequest, spec *storeapi.ReadSpec, name string, now time.Time) (
 	page *leasedPage, large bool) {
 	c.copies.mu.Lock()
 	h := c.copyOf(spec, copyName{r.Level, name})
@@ -186,7 +186,7 @@ func (c *Coordinator) findCopy(view *view.View, r *coordinator.ReadRequest, spec
 }
 
 // ownSpec copies a read that has no search. A client's request is reused once it is answered.
-func ownSpec(s *storage.ReadSpec) (own storage.ReadSpec) {
+func ownSpec(s *storeapi.ReadSpec) (own storeapi.ReadSpec) {
 	m := message.ReadMessage{Spec: *s}
 	m.Encode(func(body []byte) {
 		decoded, _ := message.DecodeRead(bytes.Clone(body)) // it was just encoded
@@ -196,7 +196,7 @@ func ownSpec(s *storage.ReadSpec) (own storage.ReadSpec) {
 }
 
 // copyOf returns the state of a name, or nil if there is no room for it. REQUIRES: c.copies.mu.
-func (c *Coordinator) copyOf(spec *storage.ReadSpec, name copyName) *hotCopy {
+func (c *Coordinator) copyOf(spec *storeapi.ReadSpec, name copyName) *hotCopy {
 	s := &c.copies.mu
 	named := s.of[pressure.Partition{Table: spec.Storage, Key: string(spec.Key)}]
 	if h := named[name]; h != nil || s.count >= maxCopies || len(named) >= maxCopiesOfPartition {

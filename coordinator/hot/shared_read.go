@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // readKey names the reads that can share a trip: identical reads, or reads of single rows of one partition.
@@ -25,8 +25,8 @@ type readKey struct {
 }
 
 // rowsSpec is a read of whole rows of the same partition, at the same time.
-func rowsSpec(s *storage.ReadSpec, rows []storage.Slice) storage.ReadSpec {
-	return storage.ReadSpec{Storage: s.Storage, Token: s.Token, Key: s.Key, Now: s.Now, Slices: rows}
+func rowsSpec(s *storeapi.ReadSpec, rows []storeapi.Slice) storeapi.ReadSpec {
+	return storeapi.ReadSpec{Storage: s.Storage, Token: s.Token, Key: s.Key, Now: s.Now, Slices: rows}
 }
 
 // ShareRead puts a read into its queue.
@@ -57,7 +57,7 @@ func (c *Coordinator) readTogether(group []coordinator.WaitingRead, ended func()
 		return
 	}
 	r := &coordinator.ReadRequest{Level: first.Request.Level, Table: first.Request.Table, Spec: first.Request.Spec, Others: int64(len(group) - 1)}
-	r.Spec.Columns = nil // the reads may select different columns, and all of them accept whole rows
+	r.Spec.Local.Columns = nil // the reads may select different columns, and all of them accept whole rows
 	rows := distinctRows(group)
 	r.LiveOnly, r.Elements = first.Request.LiveOnly, first.Request.Elements
 	if len(rows) > 1 {
@@ -119,7 +119,7 @@ func (c *Coordinator) answerRows(group []coordinator.WaitingRead, page []byte) {
 }
 
 // rowPage is the answer to a read of a single row, given its partition's header and the row, which may be nil.
-func rowPage(spec *storage.ReadSpec, header []byte, found row.View) []byte {
+func rowPage(spec *storeapi.ReadSpec, header []byte, found row.View) []byte {
 	var page row.PageWriter
 	page.Reset(nil)
 	page.Partition(spec.Token, spec.Key, header)

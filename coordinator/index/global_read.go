@@ -17,10 +17,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// A read by a global index (storage.Match.Global) returns a page of a token range, as a read by a local index does:
+// A read by a global index (storeapi.Match.Global) returns a page of a token range, as a read by a local index does:
 //
 //	entries  one partition of the hidden table for each value, from where the page begins
 //	rows     those that the entries name, by key, a wave of partitions at a time
@@ -63,7 +63,7 @@ type indexRead struct {
 }
 
 // read waits for one page.
-func (r *indexRead) read(t *schema.Table, level consistency.Level, spec storage.ReadSpec) (page []byte, err error) {
+func (r *indexRead) read(t *schema.Table, level consistency.Level, spec storeapi.ReadSpec) (page []byte, err error) {
 	until := r.until
 	if until.IsZero() {
 		until = coordinator.EndOf(r.ctx, time.Now(), r.c.core.Timeouts().For(r.ctx).Range)
@@ -91,7 +91,7 @@ type entry struct {
 }
 
 // readEntries returns the live entries of one page, and where the page stopped.
-func (r *indexRead) readEntries(level consistency.Level, spec storage.ReadSpec) (list []entry, stop *row.Position, err error) {
+func (r *indexRead) readEntries(level consistency.Level, spec storeapi.ReadSpec) (list []entry, stop *row.Position, err error) {
 	page, err := r.read(r.entries, level, spec)
 	if err != nil {
 		return nil, nil, err
@@ -128,18 +128,18 @@ func byPartition(rows []row.Position) (runs [][]row.Position) {
 }
 
 // specOfRows reads sorted rows of one partition.
-func specOfRows(rows []row.Position) storage.ReadSpec {
+func specOfRows(rows []row.Position) storeapi.ReadSpec {
 	clusterings := make([][]byte, len(rows))
 	for i := range rows {
 		clusterings[i] = rows[i].Clustering
 	}
-	return storage.ReadSpec{Token: rows[0].Token, Key: rows[0].Key, Slices: coordinator.RowSlices(clusterings)}
+	return storeapi.ReadSpec{Token: rows[0].Token, Key: rows[0].Key, Slices: coordinator.RowSlices(clusterings)}
 }
 
 // lookup is one page that is being read by a global index.
 type lookup struct {
 	indexRead
-	spec storage.ReadSpec
+	spec storeapi.ReadSpec
 	keys [][]byte // of the values' entries: sorted, distinct
 	page row.PageWriter
 	kept int // rows in the page
@@ -245,7 +245,7 @@ func (l *lookup) isLate() bool { return time.Until(l.until) < l.c.core.Timeouts(
 func lastRow(run []row.Position) *row.Position { return &run[len(run)-1] }
 
 // bounds returns the entries of the rows that the page may have; false: there are none.
-func (l *lookup) bounds() (s storage.Slice, some bool) {
+func (l *lookup) bounds() (s storeapi.Slice, some bool) {
 	span, after := l.spec.Range, l.spec.After
 	if span.Start == vnodes.MaxToken {
 		return s, false
@@ -283,12 +283,12 @@ type valueRead struct {
 }
 
 // readValues reads the next entries of some values, which share a number of rows.
-func (l *lookup) readValues(values []*valueRead, bounds storage.Slice, wanted int) error {
+func (l *lookup) readValues(values []*valueRead, bounds storeapi.Slice, wanted int) error {
 	each := min(wanted, 2*wanted/len(values)+leastEntries)
 	return inParallel(len(values), func(i int) error {
 		v := values[i]
-		found, end, err := l.readEntries(l.entryLevel(), storage.ReadSpec{Token: vnodes.PartitionToken(v.key), Key: v.key,
-			Slices: []storage.Slice{bounds}, After: v.after, RowLimit: each, ByteLimit: lookupBytes/len(values) + 1})
+		found, end, err := l.readEntries(l.entryLevel(), storeapi.ReadSpec{Token: vnodes.PartitionToken(v.key), Key: v.key,
+			Slices: []storeapi.Slice{bounds}, After: v.after, RowLimit: each, ByteLimit: lookupBytes/len(values) + 1})
 		v.rows, v.after = v.rows[:0], nil
 		for _, e := range found {
 			v.rows = append(v.rows, e.row)
@@ -304,7 +304,7 @@ func (l *lookup) readValues(values []*valueRead, bounds storage.Slice, wanted in
 // follow returns the rows that entries name, in any order. There are no others up to stop.
 //
 // The next page has to read all values again. So while the page is short, it reads on in the values that stopped first.
-func (l *lookup) follow(bounds storage.Slice, wanted int) (rows []row.Position, stop *row.Position, err error) {
+func (l *lookup) follow(bounds storeapi.Slice, wanted int) (rows []row.Position, stop *row.Position, err error) {
 	open := make([]*valueRead, len(l.keys))
 	for i, key := range l.keys {
 		open[i] = &valueRead{key: key}
@@ -354,8 +354,8 @@ func (l *lookup) find() (rows []row.Position, stop *row.Position, err error) {
 }
 
 // inSlices reports whether a read with some slices selects a row.
-func inSlices(list []storage.Slice, clustering []byte) bool {
-	return len(list) == 0 || slices.ContainsFunc(list, func(s storage.Slice) bool {
+func inSlices(list []storeapi.Slice, clustering []byte) bool {
+	return len(list) == 0 || slices.ContainsFunc(list, func(s storeapi.Slice) bool {
 		return bytes.Compare(clustering, s.Start) >= 0 && (s.End == nil || bytes.Compare(clustering, s.End) < 0)
 	})
 }

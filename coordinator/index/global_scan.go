@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // expiryMargin is how long a value has to be expired for its row to need no entry, in seconds. Other clocks may be
@@ -46,15 +46,15 @@ func (c *Coordinator) ScanEntries(t *schema.Table, x *schema.Index, span vnodes.
 }
 
 // page prepares the reads of one page.
-func (s *EntryScan) page(ctx context.Context, margin int64) storage.ReadSpec {
+func (s *EntryScan) page(ctx context.Context, margin int64) storeapi.ReadSpec {
 	s.r.ctx, s.r.now = ctx, s.r.c.Clock.Seconds()-margin
-	return storage.ReadSpec{Range: s.span, After: s.After, RowLimit: entryScanRows}
+	return storeapi.ReadSpec{Range: s.span, After: s.After, RowLimit: entryScanRows}
 }
 
 func (s *EntryScan) advance(stop *row.Position) { s.After, s.Done = stop, stop == nil }
 
 // required returns the entries that the rows of one page require, and where the page stopped.
-func (r *indexRead) required(level consistency.Level, spec storage.ReadSpec) (list []entry, stop *row.Position, err error) {
+func (r *indexRead) required(level consistency.Level, spec storeapi.ReadSpec) (list []entry, stop *row.Position, err error) {
 	page, err := r.read(r.table, level, spec)
 	if err != nil {
 		return nil, nil, err
@@ -93,7 +93,7 @@ func (r *indexRead) mayBeRequired(level consistency.Level, e *entry) (bool, erro
 
 // isStored reports whether an entry exists.
 func (r *indexRead) isStored(level consistency.Level, e *entry) (bool, error) {
-	list, _, err := r.readEntries(level, storage.ReadSpec{Token: vnodes.PartitionToken(e.key), Key: e.key,
+	list, _, err := r.readEntries(level, storeapi.ReadSpec{Token: vnodes.PartitionToken(e.key), Key: e.key,
 		Slices: coordinator.RowSlices([][]byte{appendEntry(nil, &e.row)})})
 	return len(list) > 0, err
 }

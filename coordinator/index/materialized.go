@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A materialized view's entries lie with the rows of its table. So a page of it is read from all over the ring:
@@ -114,7 +114,7 @@ func (v *viewRead) cut(wanted int) (requests []coordinator.ReadRequest, err erro
 		parts = byOwners(place)
 	}
 	for _, among := range parts {
-		requests = append(requests, coordinator.ReadRequest{Level: v.r.Level, Table: v.r.Table, Trace: v.r.Trace, Ring: view.Ring.Epoch(), Spec: storage.ReadSpec{
+		requests = append(requests, coordinator.ReadRequest{Level: v.r.Level, Table: v.r.Table, Trace: v.r.Trace, Ring: view.Ring.Epoch(), Spec: storeapi.ReadSpec{
 			Storage: s.Storage, Token: s.Token, Key: s.Key, Range: s.Range, Slices: s.Slices, Reverse: s.Reverse, After: s.After, Now: s.Now, Among: among, Base: v.r.Table.Base.Storage,
 			RowLimit: min(wanted, 2*wanted/len(parts)+2), ByteLimit: viewBytes/len(parts) + 1,
 		}})
@@ -212,13 +212,13 @@ func (v *viewRead) settle(pages [][]byte) (_ []byte, failed error) {
 
 // reread gives a row the cells that its table has for it, or none if these have another place.
 func (v *viewRead) reread(r *viewRow) error {
-	cell, _ := r.cells.Find(storage.OriginColumn)
+	cell, _ := r.cells.Find(storeapi.OriginColumn)
 	origin, _, err := row.DecodePosition(cell.Value)
 	if err != nil {
 		return err
 	}
 	t, now := v.r.Table, v.r.Spec.Now
-	page, err := v.c.readPage(v.ctx, v.until, coordinator.ReadRequest{Level: v.r.Level, Table: t.Base, Trace: v.r.Trace, Spec: storage.ReadSpec{
+	page, err := v.c.readPage(v.ctx, v.until, coordinator.ReadRequest{Level: v.r.Level, Table: t.Base, Trace: v.r.Trace, Spec: storeapi.ReadSpec{
 		Storage: t.Base.Storage, Token: origin.Token, Key: origin.Key, Slices: coordinator.RowSlices([][]byte{origin.Clustering}), Now: now}})
 	if err != nil {
 		return err

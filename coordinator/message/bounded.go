@@ -6,7 +6,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// boundedReadVersion begins a read with storage.ReadSpec.ReadLimit, TimeLimit or Elements:
+// boundedReadVersion begins a read with storeapi.ReadSpec.ReadLimit, TimeLimit or Elements:
 //
 //	[5, ReadLimit, TimeLimit in nanoseconds, [column, start, end, …]], followed by the ReadMessage without these
 const boundedReadVersion = 5

@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func TestElementsPrecedeTheOrdinaryRead(t *testing.T) {
-	m := &ReadMessage{Spec: storage.ReadSpec{Storage: 7, Key: []byte("k"), Clip: true}, Reduction: []byte("r")}
+	m := &ReadMessage{Spec: storeapi.ReadSpec{Storage: 7, Key: []byte("k"), Clip: true}, Reduction: []byte("r")}
 	var want []byte
 	m.Encode(func(body []byte) { want = append([]byte{5, 0, 0, 0x91, 2, 0xc4, 1, 'a', 0xc4, 1, 'b'}, body...) })
 	m.Spec.Elements = []row.Elements{{Column: 2, Start: []byte("a"), End: []byte("b")}}

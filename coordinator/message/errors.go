@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Moved reports whether a replica refused because the ring (or schema) went on, and the epoch to catch up with.
@@ -89,19 +89,19 @@ func AsRemote(err error) error {
 	switch {
 	case errors.As(err, &re):
 		return re
-	case errors.Is(err, storage.ErrLost):
+	case errors.Is(err, storeapi.ErrLost):
 		return ErrLost
-	case errors.Is(err, storage.ErrDamaged):
+	case errors.Is(err, storeapi.ErrDamaged):
 		return &rpc.RemoteError{Code: rpc.CodeDamaged, Message: err.Error()}
-	case errors.Is(err, storage.ErrDropped):
+	case errors.Is(err, storeapi.ErrDropped):
 		return &rpc.RemoteError{Code: rpc.CodeDropped, Message: err.Error()}
-	case errors.Is(err, storage.ErrDiskFull):
+	case errors.Is(err, storeapi.ErrDiskFull):
 		return &rpc.RemoteError{Code: rpc.CodeDiskFull, Message: err.Error()}
-	case errors.Is(err, storage.ErrLeased):
+	case errors.Is(err, storeapi.ErrLeased):
 		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: err.Error()}
-	case errors.Is(err, storage.ErrFull):
+	case errors.Is(err, storeapi.ErrFull):
 		return &rpc.RemoteError{Code: rpc.CodeFull, Message: err.Error()}
-	case errors.Is(err, storage.ErrTooLarge):
+	case errors.Is(err, storeapi.ErrTooLarge):
 		return &rpc.RemoteError{Code: rpc.CodeInvalid, Message: err.Error()}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return &rpc.RemoteError{Code: rpc.CodeExpired, Message: err.Error()}

@@ -21,7 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
 
@@ -59,7 +59,7 @@ type WriteMessage struct {
 type ReadMessage struct {
 	Fence
 	Digest bool
-	Spec   storage.ReadSpec
+	Spec   storeapi.ReadSpec
 	// Serial says that the read has to see every conditional statement that was decided: who has one that may be refuses.
 	Serial bool
 	// Snapshot, unless it is zero, is what the read sees instead of the present.
@@ -475,7 +475,7 @@ func decodePlainRead(body []byte) (*ReadMessage, error) {
 	s.Range = d.tokenRange()
 	n := d.array()
 	for i := 0; i < n && d.err == nil; i++ {
-		s.Slices = append(s.Slices, storage.Slice{Start: d.bytes(), End: d.bytes()})
+		s.Slices = append(s.Slices, storeapi.Slice{Start: d.bytes(), End: d.bytes()})
 	}
 	s.NoRows, s.Reverse = d.bool(), d.bool()
 	if after := d.bytes(); d.err == nil && len(after) > 0 {
@@ -492,7 +492,7 @@ func decodePlainRead(body []byte) (*ReadMessage, error) {
 		m.Serial = d.bool()
 	}
 	if d.err == nil && d.r.Len() > 0 {
-		s.Match = &storage.Match{Index: row.StorageID(d.uint()), Value: d.bytes()}
+		s.Match = &storeapi.Match{Index: row.StorageID(d.uint()), Value: d.bytes()}
 	}
 	var parts []byte
 	if d.err == nil && d.r.Len() > 0 {
@@ -502,12 +502,12 @@ func decodePlainRead(body []byte) (*ReadMessage, error) {
 		}
 	}
 	if d.err == nil && d.r.Len() > 0 {
-		s.Match, s.Between = &storage.Match{Index: row.StorageID(d.uint())}, &storage.Between{Low: d.bytes(), High: d.bytes()}
+		s.Match, s.Between = &storeapi.Match{Index: row.StorageID(d.uint())}, &storeapi.Between{Low: d.bytes(), High: d.bytes()}
 		s.Between.Parts = unpackParts(parts)
 	}
 	if d.err == nil && d.r.Len() > 0 {
 		s.Match, s.Between = nil, nil
-		s.Nearest = &storage.Nearest{Column: row.ColumnID(d.uint()), Measure: sketch.Measure(d.uint()), Vector: d.bytes(), Rows: int(d.uint())}
+		s.Nearest = &storeapi.Nearest{Column: row.ColumnID(d.uint()), Measure: sketch.Measure(d.uint()), Vector: d.bytes(), Rows: int(d.uint())}
 		s.Nearest.Approximate = d.err == nil && d.r.Len() > 0 && d.bool()
 	}
 	if d.err == nil && d.r.Len() > 0 {

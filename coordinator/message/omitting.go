@@ -1,6 +1,6 @@
 package message
 
-// omittingReadVersion begins a read with storage.ReadSpec.OmitDead, which is 0 for a read with only Clip:
+// omittingReadVersion begins a read with storeapi.ReadSpec.OmitDead, which is 0 for a read with only Clip:
 //
 //	[3, OmitDead, the ReadMessage without it]
 const omittingReadVersion = 3

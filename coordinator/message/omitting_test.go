@@ -5,11 +5,11 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func TestOmittingReadWrapsTheOrdinaryOne(t *testing.T) {
-	m := &ReadMessage{Spec: storage.ReadSpec{Storage: 7, Key: []byte("k"), RowLimit: 1}}
+	m := &ReadMessage{Spec: storeapi.ReadSpec{Storage: 7, Key: []byte("k"), RowLimit: 1}}
 	var want []byte
 	m.Encode(func(body []byte) { want = append([]byte{3, 100, 0xc4, byte(len(body))}, body...) })
 	m.Spec.OmitDead = 100

@@ -5,7 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // tokenRange writes a range. Only that of an ordered table has keys, which then come first.
@@ -29,10 +29,10 @@ func (d *decoder) tokenRange() (r vnodes.Range) {
 }
 
 // within ends a read of an ordered table, behind empty fields of the other searches.
-func (e *encoder) within(w *storage.Within) {
+func (e *encoder) within(w *storeapi.Within) {
 	e.keys(nil)
 	e.bool(w.Descending)
-	for _, b := range []*storage.Bound{w.Low, w.High} {
+	for _, b := range []*storeapi.Bound{w.Low, w.High} {
 		if e.bool(b != nil); b != nil {
 			e.int(int64(b.Token))
 			e.bytes(b.Key)
@@ -41,7 +41,7 @@ func (e *encoder) within(w *storage.Within) {
 }
 
 // afterKeys reads what may follow a read's keys: bounds, which begin with a boolean, or the column of samples.
-func (d *decoder) afterKeys(s *storage.ReadSpec) {
+func (d *decoder) afterKeys(s *storeapi.ReadSpec) {
 	if code, _ := d.dec.PeekCode(); code == msgpcode.True || code == msgpcode.False {
 		s.Keys, s.Within = nil, d.within()
 	} else {
@@ -49,12 +49,12 @@ func (d *decoder) afterKeys(s *storage.ReadSpec) {
 	}
 }
 
-func (d *decoder) within() *storage.Within {
-	bound := func() *storage.Bound {
+func (d *decoder) within() *storeapi.Within {
+	bound := func() *storeapi.Bound {
 		if !d.bool() {
 			return nil
 		}
-		return &storage.Bound{Token: vnodes.Token(d.int()), Key: d.bytes()}
+		return &storeapi.Bound{Token: vnodes.Token(d.int()), Key: d.bytes()}
 	}
-	return &storage.Within{Descending: d.bool(), Low: bound(), High: bound()}
+	return &storeapi.Within{Descending: d.bool(), Low: bound(), High: bound()}
 }

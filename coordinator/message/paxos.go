@@ -6,7 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Proposal is the value of a partition's Paxos round: a mutation, and what tells it from others.
@@ -55,7 +55,7 @@ type PrepareMessage struct {
 	Lost  paxos.Ballot // a proposal of which the sender doesn't know what became; zero: none
 	// Asks is the transaction whose marker recovery asks for; zero: none.
 	Asks paxos.Ballot
-	More []storage.ReadSpec // further reads of the partition
+	More []storeapi.ReadSpec // further reads of the partition
 }
 
 // RecentCommits is how many committed proposals a replica tells of by name: who lost a round learns from them what
@@ -79,7 +79,7 @@ type PrepareReply struct {
 	Epoch     uint64   // the replica's metadata epoch, if a marker was asked for
 	More      [][]byte // the pages of PrepareMessage.More
 	// LeastClass is the lowest class of writes that the replica's disk has room for. Releases before 0.8.0 ignore it.
-	LeastClass storage.WriteClass
+	LeastClass storeapi.WriteClass
 }
 
 // Epochs returns the fence of the message.
@@ -183,7 +183,7 @@ func EncodePrepareReply(r *PrepareReply, use func(body []byte)) {
 		e.bytes(r.Value)
 		e.bytes(r.Page)
 		e.bool(r.Unsettled)
-		if r.Epoch == 0 && len(r.More) == 0 && r.LeastClass == storage.Growing {
+		if r.Epoch == 0 && len(r.More) == 0 && r.LeastClass == storeapi.Growing {
 			return
 		}
 		e.uint(uint64(r.Marker))
@@ -192,7 +192,7 @@ func EncodePrepareReply(r *PrepareReply, use func(body []byte)) {
 		for _, page := range r.More {
 			e.bytes(page)
 		}
-		if r.LeastClass != storage.Growing {
+		if r.LeastClass != storeapi.Growing {
 			e.uint(uint64(r.LeastClass))
 		}
 	}, use)
@@ -217,7 +217,7 @@ func DecodePrepareReply(body []byte) (*PrepareReply, error) {
 		}
 	}
 	if d.err == nil && d.r.Len() > 0 {
-		r.LeastClass = storage.WriteClass(d.uint())
+		r.LeastClass = storeapi.WriteClass(d.uint())
 	}
 	return r, d.err
 }

@@ -4,7 +4,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // RoundsMessage is VerbRounds' body: [version, needs, ring, clock, storage, start, end, after]. It asks for what a
@@ -19,7 +19,7 @@ type RoundsMessage struct {
 // RoundsReply answers it: [version, more?, [name, value, …]].
 type RoundsReply struct {
 	More    bool
-	Entries []storage.Pair
+	Entries []storeapi.Pair
 }
 
 // Encode passes the message's bytes to use.
@@ -64,7 +64,7 @@ func DecodeRoundsReply(body []byte) (*RoundsReply, error) {
 	defer d.release()
 	r := &RoundsReply{More: d.bool()}
 	for n := d.array(); n > 0 && d.err == nil; n -= 2 {
-		r.Entries = append(r.Entries, storage.Pair{Key: string(d.bytes()), Value: d.bytes()})
+		r.Entries = append(r.Entries, storeapi.Pair{Key: string(d.bytes()), Value: d.bytes()})
 	}
 	return r, d.err
 }

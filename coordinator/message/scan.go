@@ -6,7 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // scanReadVersion begins a read of several ranges, or one whose pages the replica may reduce:
@@ -29,12 +29,12 @@ func PatienceForKeys(read int) time.Duration {
 type RangeRead struct {
 	Range  vnodes.Range
 	Digest bool
-	Among  []vnodes.Range // as in storage.ReadSpec, for a part of a materialized view
+	Among  []vnodes.Range // as in storeapi.ReadSpec, for a part of a materialized view
 
 	// Key, unless it is nil, names a partition instead. All ranges of a message have one, or none has.
 	Key    []byte
 	Token  vnodes.Token
-	Slices []storage.Slice
+	Slices []storeapi.Slice
 }
 
 func (r *RangeRead) encodePartition(e *encoder) {
@@ -50,7 +50,7 @@ func (r *RangeRead) encodePartition(e *encoder) {
 func (r *RangeRead) decodePartition(d *decoder) {
 	r.Token, r.Key = vnodes.Token(d.int()), d.bytes()
 	for n := d.array(); n > 0 && d.err == nil; n-- {
-		r.Slices = append(r.Slices, storage.Slice{Start: d.bytes(), End: d.bytes()})
+		r.Slices = append(r.Slices, storeapi.Slice{Start: d.bytes(), End: d.bytes()})
 	}
 }
 

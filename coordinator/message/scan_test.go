@@ -8,11 +8,11 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func TestBytesOfAReadOfRanges(t *testing.T) {
-	m := &ReadMessage{Spec: storage.ReadSpec{Storage: 7, OmitDead: 9}, Reduction: []byte("r"), Compared: true}
+	m := &ReadMessage{Spec: storeapi.ReadSpec{Storage: 7, OmitDead: 9}, Reduction: []byte("r"), Compared: true}
 	m.Ranges = []RangeRead{
 		{Range: vnodes.Range{Start: 1, End: 2}, Among: []vnodes.Range{{Start: 5, End: 6}}},
 		{Range: vnodes.Range{Start: 3, End: 4, After: "a"}, Digest: true},
@@ -42,9 +42,9 @@ func TestBytesOfAReadOfRanges(t *testing.T) {
 }
 
 func TestBytesOfAReadOfPartitions(t *testing.T) {
-	m := &ReadMessage{Spec: storage.ReadSpec{Storage: 7, Key: []byte("a")}}
+	m := &ReadMessage{Spec: storeapi.ReadSpec{Storage: 7, Key: []byte("a")}}
 	m.Ranges = []RangeRead{
-		{Key: []byte("a"), Token: -1, Slices: []storage.Slice{{Start: []byte{}, End: []byte{0}}, {Start: []byte("c")}}},
+		{Key: []byte("a"), Token: -1, Slices: []storeapi.Slice{{Start: []byte{}, End: []byte{0}}, {Start: []byte("c")}}},
 		{Key: []byte("b"), Token: 2, Digest: true},
 	}
 	var request []byte

@@ -2,7 +2,7 @@ package message
 
 import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // ShareMessage is VerbShareRound's body: [version, id, schema epoch, clock, serial, level, plain?, a ReadMessage's
@@ -13,7 +13,7 @@ type ShareMessage struct {
 	Clock         int64
 	Serial, Level consistency.Level
 	Plain         bool
-	Spec          storage.ReadSpec
+	Spec          storeapi.ReadSpec
 }
 
 // ShareOutcome is how a shared LWT ended. Only append to this list: it is on the wire.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Step is one partition's message in a step of a round, and a replica's answer to it.
@@ -32,7 +32,7 @@ func (s *Step) Size() int {
 	return size
 }
 
-func readSize(spec *storage.ReadSpec) int {
+func readSize(spec *storeapi.ReadSpec) int {
 	size := envelopeBytes + len(spec.Key)
 	for _, slice := range spec.Slices {
 		size += 4 + len(slice.Start) + len(slice.End)

@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // The outbox has the logged mutations that this replica has applied, until they are in their table's change log
@@ -52,7 +52,7 @@ var noEntry = row.ChangeID{Time: math.MaxInt64}
 
 // Store is the part of the node's storage that has the entries.
 type Store interface {
-	PutSystem(pairs ...storage.Pair) error
+	PutSystem(pairs ...storeapi.Pair) error
 	ScanSystemRange(start, end string, f func(key string, value []byte) bool) error
 	Sync() error
 }
@@ -139,7 +139,7 @@ func (o *Outbox) Bytes() (size int64) {
 }
 
 // AppendEntries appends the entries for those mutations that are logged.
-func AppendEntries(pairs []storage.Pair, view *view.View, ms []row.Mutation) []storage.Pair {
+func AppendEntries(pairs []storeapi.Pair, view *view.View, ms []row.Mutation) []storeapi.Pair {
 	for i := range ms {
 		m := &ms[i]
 		if m.ID.IsZero() || !message.WritesSomething(m) {
@@ -147,7 +147,7 @@ func AppendEntries(pairs []storage.Pair, view *view.View, ms []row.Mutation) []s
 		}
 		if log := view.LogOf(m.Storage); log != nil {
 			s := Stream{log.Storage, log.StreamOf(m.Token)}
-			pairs = append(pairs, storage.Pair{Key: s.key(m.ID), Value: m.Append(make([]byte, 0, m.Size()))})
+			pairs = append(pairs, storeapi.Pair{Key: s.key(m.ID), Value: m.Append(make([]byte, 0, m.Size()))})
 		}
 	}
 	return pairs
@@ -159,7 +159,7 @@ var errOutboxFull = &rpc.RemoteError{Code: rpc.CodeDiskFull,
 		"start the nodes that are down, or set cdc = false"}
 
 // Admit refuses entries for a log that is too far behind.
-func (o *Outbox) Admit(entries []storage.Pair) (err error) {
+func (o *Outbox) Admit(entries []storeapi.Pair) (err error) {
 	for i := 0; i < len(entries) && err == nil; i++ {
 		if s, _ := parseOutboxKey(entries[i].Key); o.full(s) {
 			err = errOutboxFull
@@ -170,7 +170,7 @@ func (o *Outbox) Admit(entries []storage.Pair) (err error) {
 
 // Wrote notes the outbox's entries among the system entries of a write. It must be called before the write is
 // acknowledged, also after an error.
-func (o *Outbox) Wrote(pairs []storage.Pair) {
+func (o *Outbox) Wrote(pairs []storeapi.Pair) {
 	locked := false
 	for _, p := range pairs {
 		if len(p.Key) < len(outboxPrefix) || p.Key[:len(outboxPrefix)] != outboxPrefix {
@@ -301,7 +301,7 @@ func (o *Outbox) Sync() error { return o.store.Sync() }
 
 // Delete deletes entries that are in the log. size is their bytes together.
 func (o *Outbox) Delete(s Stream, ids []row.ChangeID, size int64) error {
-	pairs := make([]storage.Pair, len(ids))
+	pairs := make([]storeapi.Pair, len(ids))
 	for i, id := range ids {
 		pairs[i].Key = s.key(id)
 	}
@@ -317,9 +317,9 @@ func (o *Outbox) Delete(s Stream, ids []row.ChangeID, size int64) error {
 
 // Adopt stores entries of another replica, whose range is moving here.
 func (o *Outbox) Adopt(s Stream, mutations [][]byte) error {
-	pairs := make([]storage.Pair, len(mutations))
+	pairs := make([]storeapi.Pair, len(mutations))
 	for i, m := range mutations {
-		pairs[i] = storage.Pair{Key: s.key(row.MutationID(m)), Value: m}
+		pairs[i] = storeapi.Pair{Key: s.key(row.MutationID(m)), Value: m}
 	}
 	defer o.Wrote(pairs)
 	return o.store.PutSystem(pairs...)
@@ -351,9 +351,9 @@ func (o *Outbox) DropStale(view *view.View) error {
 
 func (o *Outbox) deleteBetween(start, end string) error {
 	for start < end {
-		var pairs []storage.Pair
+		var pairs []storeapi.Pair
 		err := o.store.ScanSystemRange(start, end, func(key string, _ []byte) bool {
-			pairs = append(pairs, storage.Pair{Key: key})
+			pairs = append(pairs, storeapi.Pair{Key: key})
 			return len(pairs) < dropPage
 		})
 		if err != nil || len(pairs) == 0 {

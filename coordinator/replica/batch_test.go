@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // memSystem is a naive system key space.
@@ -33,7 +33,7 @@ func (s *memSystem) GetSystem(key string) ([]byte, error) {
 
 func (s *memSystem) ScanSystem(string, func(string, []byte) bool) error { return nil }
 
-func (s *memSystem) ApplySystem(pairs []storage.Pair, done func(error)) {
+func (s *memSystem) ApplySystem(pairs []storeapi.Pair, done func(error)) {
 	s.mu.Lock()
 	for _, p := range pairs {
 		if s.fail == nil {
@@ -85,7 +85,7 @@ func (c *testCluster) everywhere(t *testing.T) (held []string) {
 	for _, m := range c.nodes {
 		var rows []string
 		for _, k := range batchKeys {
-			page, err := m.store.Read(context.Background(), &storage.ReadSpec{Storage: testStorage, Key: []byte(k), Token: vnodes.PartitionToken([]byte(k)), Now: 1}, nil)
+			page, err := m.store.Read(context.Background(), &storeapi.ReadSpec{Storage: testStorage, Key: []byte(k), Token: vnodes.PartitionToken([]byte(k)), Now: 1}, nil)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // crawlingStore needs all the time that a page has for a few entries.
@@ -22,7 +22,7 @@ type crawlingStore struct {
 	entries int
 }
 
-func (s crawlingStore) Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error) {
+func (s crawlingStore) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	if spec.TimeLimit == 0 || spec.ReadLimit == 0 {
 		return nil, errors.New("the page is not bounded")
 	}
@@ -33,7 +33,7 @@ func (s crawlingStore) Read(ctx context.Context, spec *storage.ReadSpec, buf []b
 }
 
 // liveRows reads all pages as a SELECT does.
-func (b *scanBed) liveRows(level consistency.Level, spec storage.ReadSpec) (all []string) {
+func (b *scanBed) liveRows(level consistency.Level, spec storeapi.ReadSpec) (all []string) {
 	spec.Storage, spec.Now = testStorage, 1
 	for more := true; more; more = spec.After != nil {
 		r := &coordinator.ReadRequest{Level: level, Table: b.table, Spec: spec, LiveOnly: true}
@@ -68,11 +68,11 @@ func TestReplicasThatStopAtDifferentPlaces(t *testing.T) {
 		}
 		key := []byte("k")
 		token := vnodes.PartitionToken(key)
-		want := b.liveRows(consistency.All, storage.ReadSpec{Range: allTokens})
+		want := b.liveRows(consistency.All, storeapi.ReadSpec{Range: allTokens})
 		for i, n := range b.nodes {
 			n.replica.Store = crawlingStore{n.replica.Store, 90 - 20*i}
 		}
-		for _, spec := range []storage.ReadSpec{
+		for _, spec := range []storeapi.ReadSpec{
 			{Range: allTokens}, {Token: token, Key: key}, {Token: token, Key: key, Reverse: true},
 		} {
 			for _, level := range []consistency.Level{consistency.One, consistency.Quorum, consistency.All} {
@@ -89,7 +89,7 @@ func TestReplicasThatStopAtDifferentPlaces(t *testing.T) {
 			t.Errorf("%d read repairs of equal replicas", repairs)
 		}
 		b.store(deletion("k", 120, 5), 0)
-		if got := b.liveRows(consistency.All, storage.ReadSpec{Range: allTokens}); len(got) != 39 {
+		if got := b.liveRows(consistency.All, storeapi.ReadSpec{Range: allTokens}); len(got) != 39 {
 			t.Errorf("%d rows after a deletion that one replica has missed, want 39", len(got))
 		}
 	})

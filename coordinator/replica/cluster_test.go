@@ -30,7 +30,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // testCluster is some coordinators and replicas over a network in memory whose links can be cut. It runs in a synctest bubble: time is virtual.
@@ -397,11 +397,11 @@ func (m *testNode) write(level consistency.Level, mut row.Mutation) error {
 
 // read gives the live rows of a partition as "clustering=value".
 func (m *testNode) read(level consistency.Level, k string) ([]string, error) {
-	rows, _, err := m.page(level, storage.ReadSpec{Storage: testStorage, Key: []byte(k), Token: vnodes.PartitionToken([]byte(k)), Now: 1})
+	rows, _, err := m.page(level, storeapi.ReadSpec{Storage: testStorage, Key: []byte(k), Token: vnodes.PartitionToken([]byte(k)), Now: 1})
 	return rows, err
 }
 
-func (m *testNode) page(level consistency.Level, spec storage.ReadSpec) ([]string, *row.Position, error) {
+func (m *testNode) page(level consistency.Level, spec storeapi.ReadSpec) ([]string, *row.Position, error) {
 	type answer struct {
 		page []byte
 		err  error
@@ -471,7 +471,7 @@ func (s *memStore) Apply(ms []row.Mutation, done func(error)) {
 }
 
 // ApplyWith and what follows make it a store of rounds.
-func (s *memStore) ApplyWith(ms []row.Mutation, pairs []storage.Pair, done func(error)) {
+func (s *memStore) ApplyWith(ms []row.Mutation, pairs []storeapi.Pair, done func(error)) {
 	s.Apply(ms, func(err error) {
 		if err == nil {
 			err = s.PutSystem(pairs...)
@@ -480,13 +480,13 @@ func (s *memStore) ApplyWith(ms []row.Mutation, pairs []storage.Pair, done func(
 	})
 }
 
-func (s *memStore) StartPutSystem(pairs []storage.Pair, done func(error)) {
+func (s *memStore) StartPutSystem(pairs []storeapi.Pair, done func(error)) {
 	done(s.PutSystem(pairs...))
 }
 
-func (s *memStore) PutSystemUnsynced(pairs []storage.Pair) error { return s.PutSystem(pairs...) }
+func (s *memStore) PutSystemUnsynced(pairs []storeapi.Pair) error { return s.PutSystem(pairs...) }
 
-func (s *memStore) PutSystem(pairs ...storage.Pair) error {
+func (s *memStore) PutSystem(pairs ...storeapi.Pair) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.fail != nil {
@@ -552,7 +552,7 @@ func (s *memStore) apply(m *row.Mutation) error {
 	return nil
 }
 
-func (s *memStore) ReadCached(spec *storage.ReadSpec, buf []byte) ([]byte, bool) {
+func (s *memStore) ReadCached(spec *storeapi.ReadSpec, buf []byte) ([]byte, bool) {
 	if !s.atHand {
 		return nil, false
 	}
@@ -563,7 +563,7 @@ func (s *memStore) ReadCached(spec *storage.ReadSpec, buf []byte) ([]byte, bool)
 	return page, err == nil
 }
 
-func (s *memStore) Read(_ context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error) {
+func (s *memStore) Read(_ context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.fail != nil {
@@ -595,7 +595,7 @@ func (s *memStore) Read(_ context.Context, spec *storage.ReadSpec, buf []byte) (
 	return w.Finish(nil), nil
 }
 
-func inSpec(spec *storage.ReadSpec, p *memPartition) bool {
+func inSpec(spec *storeapi.ReadSpec, p *memPartition) bool {
 	if spec.Key != nil {
 		return bytes.Equal(spec.Key, p.key)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // increment adds to the counter of row (k, clustering).
@@ -39,7 +39,7 @@ func (m *testNode) count(level consistency.Level, muts ...row.Mutation) error {
 // counted gives a counter as the node's own store has it.
 func (m *testNode) counted(k string, clustering byte) int64 {
 	m.c.t.Helper()
-	page, err := m.store.Read(context.Background(), &storage.ReadSpec{Storage: testStorage, Key: []byte(k), Token: vnodes.PartitionToken([]byte(k))}, nil)
+	page, err := m.store.Read(context.Background(), &storeapi.ReadSpec{Storage: testStorage, Key: []byte(k), Token: vnodes.PartitionToken([]byte(k))}, nil)
 	if err != nil {
 		m.c.t.Fatal(err)
 	}

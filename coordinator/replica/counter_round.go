@@ -6,7 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/workers"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // counter is one round of one partition: what its rows hold, and what the round adds.
@@ -109,8 +109,8 @@ func (c *counter) loadWave(overlap *workers.Overlap, in *row.Mutation, rows []ro
 // read reads one row, or the statics, which come with any row, also one that isn't there. What ReadCached leaves out are writes that are not acknowledged yet: none of
 // them is this lane's.
 func (c *counter) read(in *row.Mutation, clustering []byte, static bool) (*held, error) {
-	spec := storage.ReadSpec{Storage: in.Storage, Token: in.Token, Key: in.Key, Now: c.r.Clock.Seconds(),
-		Slices: []storage.Slice{{Start: append([]byte{}, clustering...), End: append(slices.Clone(clustering), 0)}}}
+	spec := storeapi.ReadSpec{Storage: in.Storage, Token: in.Token, Key: in.Key, Now: c.r.Clock.Seconds(),
+		Slices: []storeapi.Slice{{Start: append([]byte{}, clustering...), End: append(slices.Clone(clustering), 0)}}}
 	page, ok := c.r.Store.ReadCached(&spec, nil)
 	if !ok {
 		var err error

@@ -17,7 +17,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const farApart = 150 * time.Millisecond
@@ -48,7 +48,7 @@ func (c *testCluster) trips(f func() error) int {
 // addToRow is addOne as a statement has it: it names its row, and so can share a round.
 func (m *testNode) addToRow(level consistency.Level) (wrote int, err error) {
 	spec := specOfKey("k")
-	spec.Slices = []storage.Slice{{Start: []byte{0x40, 1}, End: []byte{0x40, 1, 0}}}
+	spec.Slices = []storeapi.Slice{{Start: []byte{0x40, 1}, End: []byte{0x40, 1, 0}}}
 	err = m.txn.Conditional(context.Background(), &txn.ConditionalRequest{
 		Serial: consistency.Serial, Level: level, Table: m.c.table, Spec: spec,
 		Decide: func(page []byte, stamp int64) (*row.Mutation, error) {

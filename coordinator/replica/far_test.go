@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc/forward"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // wideLink is node 0's transport, when all other nodes are in another datacenter.
@@ -77,7 +77,7 @@ func TestWritesCrossTheLinkOnce(t *testing.T) {
 			key := []byte("k")
 			return m.txn.Conditional(context.Background(), &txn.ConditionalRequest{
 				Serial: consistency.Serial, Level: consistency.All, Table: m.c.table,
-				Spec:   storage.ReadSpec{Storage: testStorage, Token: vnodes.PartitionToken(key), Key: key, Now: 1},
+				Spec:   storeapi.ReadSpec{Storage: testStorage, Token: vnodes.PartitionToken(key), Key: key, Now: 1},
 				Decide: func(_ []byte, stamp int64) (*row.Mutation, error) { return new(mutation("k", 1, value, stamp)), nil },
 			})
 		},

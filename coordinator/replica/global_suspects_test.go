@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // globalBed is a node of a cluster whose table has a global index on v.
@@ -62,8 +63,8 @@ func (b globalBed) put(k, value string) {
 }
 
 func (b globalBed) lookUp(value string) (rows int) {
-	spec := storage.ReadSpec{Storage: testStorage, Range: b.ring, Now: 1}
-	spec.Match = &storage.Match{Index: b.x.Storage, Global: [][]byte{[]byte(value)}}
+	spec := storeapi.ReadSpec{Storage: testStorage, Range: b.ring, Now: 1}
+	spec.Match = &storeapi.Match{Index: b.x.Storage, Global: [][]byte{[]byte(value)}}
 	for more := true; more; more = spec.After != nil {
 		request := &coordinator.ReadRequest{Level: consistency.All, Table: b.c.table, Spec: spec}
 		page, err := coordinator.ReadAndWait(b.c.t.Context(), b.coordinator.Read, request)

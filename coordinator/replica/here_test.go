@@ -9,12 +9,12 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // readWaiting is read for a caller that lends its goroutine.
 func (m *testNode) readWaiting(level consistency.Level, k string) ([]string, error) {
-	spec := storage.ReadSpec{Storage: testStorage, Key: []byte(k), Token: vnodes.PartitionToken([]byte(k)), Now: 1}
+	spec := storeapi.ReadSpec{Storage: testStorage, Key: []byte(k), Token: vnodes.PartitionToken([]byte(k)), Now: 1}
 	r := &coordinator.ReadRequest{Level: level, Table: m.c.table, Spec: spec, Waits: true}
 	page, err := coordinator.ReadAndWait(m.c.t.Context(), m.coordinator.Read, r)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A write that is combined with one to a full row must not fail with it.
@@ -19,7 +19,7 @@ func TestARefusedWriteFailsAloneInItsGroup(t *testing.T) {
 		for _, m := range c.nodes {
 			m.replica.Grow = func(ms []row.Mutation) error {
 				if slices.ContainsFunc(ms[0].Rows, func(e row.Entry) bool { return e.Clustering[1] == full }) {
-					return storage.ErrFull
+					return storeapi.ErrFull
 				}
 				return nil
 			}

@@ -15,9 +15,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-var valueIndex = storage.Index{ID: 2, Table: testStorage, Column: 1, Term: func(dst, value []byte) []byte { return append(dst, value...) }}
+var valueIndex = storeapi.Index{ID: 2, Table: testStorage, Column: 1, Term: func(dst, value []byte) []byte { return append(dst, value...) }}
 
 // keepOnDisk gives the nodes real stores, with an index on the values. It returns these.
 func (c *testCluster) keepOnDisk() (engines []*storage.Engine) {
@@ -72,8 +73,8 @@ func TestAnIndexOverReplicas(t *testing.T) {
 					}
 				}
 				value := fmt.Sprint(rng.IntN(4))
-				want := withValue(t, func(spec storage.ReadSpec) ([]byte, error) { return truth.Read(context.Background(), &spec, nil) }, storage.ReadSpec{}, value)
-				spec := storage.ReadSpec{Match: &storage.Match{Index: valueIndex.ID, Value: []byte(value)}, RowLimit: rng.IntN(5), WorkLimit: rng.IntN(100)}
+				want := withValue(t, func(spec storeapi.ReadSpec) ([]byte, error) { return truth.Read(context.Background(), &spec, nil) }, storeapi.ReadSpec{}, value)
+				spec := storeapi.ReadSpec{Match: &storeapi.Match{Index: valueIndex.ID, Value: []byte(value)}, RowLimit: rng.IntN(5), WorkLimit: rng.IntN(100)}
 				got := withValue(t, c.nodes[rng.IntN(3)].scan, spec, value)
 				if !slices.Equal(got, want) {
 					t.Fatalf("seed %d, value %s: found %q, want %q", seed, value, got, want)
@@ -99,7 +100,7 @@ func randomWrite(rng *rand.Rand) row.Mutation {
 }
 
 // scan reads a page at a quorum.
-func (m *testNode) scan(spec storage.ReadSpec) ([]byte, error) {
+func (m *testNode) scan(spec storeapi.ReadSpec) ([]byte, error) {
 	type answer struct {
 		page []byte
 		err  error
@@ -112,7 +113,7 @@ func (m *testNode) scan(spec storage.ReadSpec) ([]byte, error) {
 }
 
 // withValue goes through all pages, and gives the rows that have the value.
-func withValue(t *testing.T, read func(storage.ReadSpec) ([]byte, error), spec storage.ReadSpec, value string) (rows []string) {
+func withValue(t *testing.T, read func(storeapi.ReadSpec) ([]byte, error), spec storeapi.ReadSpec, value string) (rows []string) {
 	t.Helper()
 	spec.Storage, spec.Range, spec.Now = testStorage, vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, 1
 	for range 10_000 {
@@ -159,9 +160,9 @@ func TestAReversedIndexReadKeepsItsOrderWhereReplicasDiffer(t *testing.T) {
 				}
 			}
 		}
-		plain := storage.ReadSpec{Token: m.Token, Key: m.Key, Reverse: true}
+		plain := storeapi.ReadSpec{Token: m.Token, Key: m.Key, Reverse: true}
 		indexed := plain
-		indexed.Match = &storage.Match{Index: valueIndex.ID, Value: []byte("1")}
+		indexed.Match = &storeapi.Match{Index: valueIndex.ID, Value: []byte("1")}
 		got := withValue(t, c.nodes[0].scan, indexed, "1")
 		if want := withValue(t, c.nodes[0].scan, plain, "1"); len(got) != 3 || !slices.Equal(got, want) {
 			t.Errorf("found %q, want %q", got, want)

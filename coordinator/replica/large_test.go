@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A row grows beyond what one mutation may have, by writes that may each be made. A replica that missed one of them is repaired by a read, in parts.
@@ -77,7 +77,7 @@ func TestAFullRowIsRefused(t *testing.T) {
 			for i, n := range c.nodes {
 				n.replica.Grow = anyGrowth
 				if slices.Contains(nodes, i) {
-					n.replica.Grow = func([]row.Mutation) error { return fmt.Errorf("%w: the row takes 7 bytes", storage.ErrFull) }
+					n.replica.Grow = func([]row.Mutation) error { return fmt.Errorf("%w: the row takes 7 bytes", storeapi.ErrFull) }
 				}
 			}
 		}

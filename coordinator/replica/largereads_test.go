@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // largeRows is a store in which each read of the partition "large" takes a second.
@@ -23,7 +23,7 @@ type largeRows struct {
 	running, reads atomic.Int32
 }
 
-func (s *largeRows) Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error) {
+func (s *largeRows) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	if string(spec.Key) == "large" {
 		s.reads.Add(1)
 		s.running.Add(1)
@@ -33,14 +33,14 @@ func (s *largeRows) Read(ctx context.Context, spec *storage.ReadSpec, buf []byte
 	return s.memStore.Read(ctx, spec, buf)
 }
 
-func (s *largeRows) ReadCached(*storage.ReadSpec, []byte) ([]byte, bool) { return nil, false }
+func (s *largeRows) ReadCached(*storeapi.ReadSpec, []byte) ([]byte, bool) { return nil, false }
 
 // withLargeRows gives a node 16 readers, and memory for two reads of the partition "large".
 func withLargeRows(m *testNode) *largeRows {
 	s := &largeRows{memStore: m.store}
 	o := m.replica.Options
 	o.Readers, o.LargeReadBytes = 16, 2*rowCopies*limits.Mutation
-	o.LargestRow = func(spec *storage.ReadSpec) int {
+	o.LargestRow = func(spec *storeapi.ReadSpec) int {
 		if string(spec.Key) == "large" {
 			return limits.Mutation
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -35,17 +35,17 @@ const (
 	leasesEntry = "leases"
 )
 
-// LeaseStore is the part of the store that keeps writes from leased partitions (storage.Leases).
+// LeaseStore is the part of the store that keeps writes from leased partitions (storeapi.Leases).
 type LeaseStore interface {
-	SetLeases(storage.Leases)
+	SetLeases(storeapi.Leases)
 	Unchanging(row.StorageID, vnodes.Token) bool
-	TryApply(ms []row.Mutation, pairs []storage.Pair, done func(error))
+	TryApply(ms []row.Mutation, pairs []storeapi.Pair, done func(error))
 }
 
 var errNoLease = &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica grants no read lease on the partition now"}
 
 // leases are this replica's promises not to change partitions, of which other nodes keep copies (../hot/DESIGN.md, "Copies
-// under leases"). It implements storage.Leases.
+// under leases"). It implements storeapi.Leases.
 //
 // Invariants:
 //  1. A lease is recorded before its read, and only kept if no write of the partition is in progress.
@@ -108,14 +108,14 @@ func (r *Replica) OutwaitLeases() error {
 		return err
 	}
 	time.Sleep(message.LeaseTerm)
-	return r.Store.PutSystem(storage.Pair{Key: leasesEntry})
+	return r.Store.PutSystem(storeapi.Pair{Key: leasesEntry})
 }
 
 // record reports whether the next process will outwait this one's leases.
 func (s *leases) record() bool {
 	if s.recorded.CompareAndSwap(unrecorded, recording) {
 		state := int32(recorded)
-		if s.r.Store.PutSystem(storage.Pair{Key: leasesEntry, Value: []byte{1}}) != nil {
+		if s.r.Store.PutSystem(storeapi.Pair{Key: leasesEntry, Value: []byte{1}}) != nil {
 			state = unrecorded
 		}
 		s.recorded.Store(state)
@@ -139,7 +139,7 @@ func (s *leases) grant(m *message.ReadMessage) error {
 
 // mayMeetLargeRow reports whether a read's page may be far too large for a copy. A holder asks for rows that no client
 // reads, and has no memory budget for the answer.
-func (s *leases) mayMeetLargeRow(spec *storage.ReadSpec) bool {
+func (s *leases) mayMeetLargeRow(spec *storeapi.ReadSpec) bool {
 	return s.r.LargestRow(spec) > 0
 }
 
@@ -232,7 +232,7 @@ func (s *leases) of(m *row.Mutation) *leasedPartition {
 	return s.mu.partitions[pressure.Partition{Table: m.Storage, Key: string(m.Key)}]
 }
 
-// Permit implements storage.Leases.
+// Permit implements storeapi.Leases.
 func (s *leases) Permit(ms []row.Mutation) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -253,7 +253,7 @@ func (s *leases) Permit(ms []row.Mutation) bool {
 	return true
 }
 
-// Revoke implements storage.Leases.
+// Revoke implements storeapi.Leases.
 func (s *leases) Revoke(ms []row.Mutation) (release func()) {
 	s.mu.Lock()
 	var partitions []*leasedPartition
@@ -265,7 +265,7 @@ func (s *leases) Revoke(ms []row.Mutation) (release func()) {
 	return s.revoke(partitions)
 }
 
-// RevokeTable implements storage.Leases.
+// RevokeTable implements storeapi.Leases.
 func (s *leases) RevokeTable(id row.StorageID) (release func()) {
 	s.mu.Lock()
 	var partitions []*leasedPartition

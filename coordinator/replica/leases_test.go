@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // leasingStore stands for the store's side of leases.
@@ -20,7 +20,7 @@ type leasingStore struct {
 	consulted chan bool
 }
 
-func (s *leasingStore) SetLeases(l storage.Leases) { s.consulted <- l != nil }
+func (s *leasingStore) SetLeases(l storeapi.Leases) { s.consulted <- l != nil }
 
 func (s *leasingStore) Unchanging(row.StorageID, vnodes.Token) bool { return !s.writing }
 
@@ -31,7 +31,7 @@ func leasingNode(t *testing.T) (m *testNode, store *leasingStore, ask func() err
 	return m, store, func() error {
 		return m.replica.leases.grant(&message.ReadMessage{
 			Fence: message.Fence{Ring: 3}, Holder: &rpc.Peer{ID: nodeID(1)},
-			Spec: storage.ReadSpec{Storage: testStorage, Key: []byte("k")},
+			Spec: storeapi.ReadSpec{Storage: testStorage, Key: []byte("k")},
 		})
 	}
 }

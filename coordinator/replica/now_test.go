@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // atHand lets all stores answer from memory.
@@ -23,7 +23,7 @@ func (m *testNode) readNow(level consistency.Level, k string, trace [16]byte) (r
 	m.c.t.Helper()
 	key := []byte(k)
 	page, ok := m.coordinator.ReadNow(&coordinator.ReadRequest{Level: level, Table: m.c.table, Trace: trace,
-		Spec: storage.ReadSpec{Storage: testStorage, Key: key, Token: vnodes.PartitionToken(key), Now: 1}}, nil)
+		Spec: storeapi.ReadSpec{Storage: testStorage, Key: key, Token: vnodes.PartitionToken(key), Now: 1}}, nil)
 	if !ok {
 		return nil, false
 	}
@@ -81,7 +81,7 @@ func TestReadNowUnderANewerRing(t *testing.T) {
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 		c.atHand()
 		ring := c.nodes[0].View().Ring.Epoch()
-		spec := &storage.ReadSpec{Storage: testStorage, Key: []byte("k"), Token: vnodes.PartitionToken([]byte("k")), Now: 1}
+		spec := &storeapi.ReadSpec{Storage: testStorage, Key: []byte("k"), Token: vnodes.PartitionToken([]byte("k")), Now: 1}
 		if _, ok := c.nodes[0].replica.ReadNow(sched.Short, ring, spec, nil); !ok {
 			t.Error("not given under the ring that is")
 		}
@@ -98,7 +98,7 @@ func TestOnlyShortReadsFromMemoryHurryTheScheduler(t *testing.T) {
 			c.atHand()
 			m, s := c.nodes[0], sched.New(sched.Options{})
 			m.replica.Scheduler = s
-			spec := storage.ReadSpec{Storage: testStorage, Key: []byte("k"), Token: vnodes.PartitionToken([]byte("k")), Now: 1}
+			spec := storeapi.ReadSpec{Storage: testStorage, Key: []byte("k"), Token: vnodes.PartitionToken([]byte("k")), Now: 1}
 			for _, class := range []sched.Class{sched.Bulk, sched.Maintenance, sched.Short} {
 				r, done := &coordinator.ReadRequest{Level: consistency.All, Table: c.table, Spec: spec}, make(chan error, 1)
 				m.coordinator.Read(s.With(t.Context(), sched.Tag{Class: class}), r, func(_ []byte, err error) { done <- err })

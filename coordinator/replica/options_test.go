@@ -2,7 +2,7 @@ package replica
 
 import (
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func anyGrowth([]row.Mutation) error { return nil }
@@ -10,9 +10,9 @@ func anyGrowth([]row.Mutation) error { return nil }
 // healthy completes the options of a replica that has all its rows, and no large ones.
 func healthy(o Options) Options {
 	o.Pending = func(row.StorageID) bool { return false }
-	o.Lost = func(*storage.ReadSpec) bool { return false }
+	o.Lost = func(*storeapi.ReadSpec) bool { return false }
 	o.Grow = anyGrowth
-	o.LargestRow = func(*storage.ReadSpec) int { return 0 }
+	o.LargestRow = func(*storeapi.ReadSpec) int { return 0 }
 	o.Paxos.SyncedWrites = true
 	return o
 }

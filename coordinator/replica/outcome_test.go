@@ -18,14 +18,14 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // lookAt runs a conditional write whose conditions don't hold, and gives what it read.
 func (m *testNode) lookAt(k string) (n int, err error) {
 	err = m.txn.Conditional(context.Background(), &txn.ConditionalRequest{
 		Serial: consistency.Serial, Level: consistency.Quorum, Table: m.c.table,
-		Spec: storage.ReadSpec{Storage: testStorage, Token: vnodes.PartitionToken([]byte(k)), Key: []byte(k), Now: 1},
+		Spec: storeapi.ReadSpec{Storage: testStorage, Token: vnodes.PartitionToken([]byte(k)), Key: []byte(k), Now: 1},
 		Decide: func(page []byte, _ int64) (*row.Mutation, error) {
 			n, err = valueOf(m.c.t, page)
 			return nil, err
@@ -150,7 +150,7 @@ func TestTheNextRoundSpreadsTheLastCommit(t *testing.T) {
 		c.kill(2)
 		err := c.nodes[0].txn.Conditional(context.Background(), &txn.ConditionalRequest{
 			Serial: consistency.Serial, Level: consistency.Quorum, Table: c.table,
-			Spec: storage.ReadSpec{Storage: testStorage, Token: vnodes.PartitionToken([]byte("k")), Key: []byte("k"), Now: 1},
+			Spec: storeapi.ReadSpec{Storage: testStorage, Token: vnodes.PartitionToken([]byte("k")), Key: []byte("k"), Now: 1},
 			Decide: func(_ []byte, stamp int64) (*row.Mutation, error) {
 				next := mutation("k", 2, "next", stamp)
 				return &next, nil

@@ -18,10 +18,10 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-var ledgerSpec = storage.ReadSpec{Storage: testStorage, Token: vnodes.PartitionToken([]byte("k")), Key: []byte("k"), Now: 1}
+var ledgerSpec = storeapi.ReadSpec{Storage: testStorage, Token: vnodes.PartitionToken([]byte("k")), Key: []byte("k"), Now: 1}
 
 // ahead has something happen ahead of the first few messages of a verb that a node gets.
 func (m *testNode) ahead(verb rpc.Verb, times int, happen func()) {
@@ -188,8 +188,8 @@ func TestDropRounds(t *testing.T) {
 	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
 		m, at, token := c.nodes[0], microsIn(0), ledgerSpec.Token
 		c.decided(at, 0, []int{0}, []int{0})
-		name := storage.TableEntry(testStorage, string(binary.BigEndian.AppendUint64(nil, uint64(token)^1<<63))+"a")
-		if err := m.store.PutSystem(storage.Pair{Key: name + acceptedEntry, Value: make([]byte, acceptor.PageBytes)}); err != nil {
+		name := storeapi.TableEntry(testStorage, string(binary.BigEndian.AppendUint64(nil, uint64(token)^1<<63))+"a")
+		if err := m.store.PutSystem(storeapi.Pair{Key: name + acceptedEntry, Value: make([]byte, acceptor.PageBytes)}); err != nil {
 			t.Fatal(err)
 		}
 		for _, span := range []vnodes.Range{{Start: vnodes.MinToken, End: token - 1}, {Start: token, End: vnodes.MaxToken}, {Start: token - 1, End: token}} {

@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // forget has a node look at all that it keeps of rounds, and gives how many were forgotten.
@@ -40,7 +40,7 @@ const promisedEntry, acceptedEntry, markerEntry = "\x00", "\x01", "\x02"
 
 // kept gives how many partitions' rounds a node keeps.
 func (m *testNode) kept() (n int) {
-	_ = m.store.ScanSystemFrom(storage.TableEntry(testStorage, ""), "", func(name string, _ []byte) bool {
+	_ = m.store.ScanSystemFrom(storeapi.TableEntry(testStorage, ""), "", func(name string, _ []byte) bool {
 		if strings.HasSuffix(name, promisedEntry) {
 			n++
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A replica that was restarted has lost a memory table's rows: it takes writes and answers no read, not even its own coordinator's, until they are
@@ -25,7 +25,7 @@ func TestAPendingReplicaAnswersNoReads(t *testing.T) {
 		c.revive()
 		pending := true
 		c.nodes[1].replica.Pending = func(id row.StorageID) bool { return pending && id == testStorage }
-		spec := storage.ReadSpec{Storage: testStorage, Key: []byte("k"), Token: vnodes.PartitionToken([]byte("k")), Now: 1}
+		spec := storeapi.ReadSpec{Storage: testStorage, Key: []byte("k"), Token: vnodes.PartitionToken([]byte("k")), Now: 1}
 		_, err := c.nodes[1].replica.read(context.Background(), &message.ReadMessage{Spec: spec, Fence: message.Fence{Ring: 3}}, nil)
 		if re := (*rpc.RemoteError)(nil); !errors.As(err, &re) || re.Code != rpc.CodeNotReady {
 			t.Errorf("a pending replica answered a read with %v", err)

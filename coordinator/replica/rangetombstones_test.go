@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // mailbox is one partition on two replicas with real stores, so a quorum is both of them.
@@ -63,8 +64,8 @@ func deletedMail(from, to int, timestamp int64) row.Mutation {
 	return m
 }
 
-func oneMail(n int) storage.ReadSpec {
-	return storage.ReadSpec{Slices: coordinator.RowSlices([][]byte{mailKey(n)})}
+func oneMail(n int) storeapi.ReadSpec {
+	return storeapi.ReadSpec{Slices: coordinator.RowSlices([][]byte{mailKey(n)})}
 }
 
 func (b *mailbox) store(engines []*storage.Engine, ms ...row.Mutation) {
@@ -76,7 +77,7 @@ func (b *mailbox) store(engines []*storage.Engine, ms ...row.Mutation) {
 }
 
 // want reads the partition as a SELECT does, and checks the keys of its rows.
-func (b *mailbox) want(level consistency.Level, spec storage.ReadSpec, want ...int) {
+func (b *mailbox) want(level consistency.Level, spec storeapi.ReadSpec, want ...int) {
 	b.t.Helper()
 	spec.Storage, spec.Token, spec.Key, spec.Now = testStorage, mail(0).Token, mail(0).Key, 1
 	if level == consistency.One { // so that the same replica always answers
@@ -142,8 +143,8 @@ func (b *mailbox) costs(n int) map[string]float64 {
 	for _, e := range b.engines {
 		b.check(e.Flush(b.t.Context()))
 	}
-	slice := []storage.Slice{{Start: mailKey(live - gap - n/2), End: mailKey(live + gap + n/2)}}
-	specs := []storage.ReadSpec{oneMail(live), {Slices: slice}, {RowLimit: 1}, {RowLimit: 1, Reverse: true}}
+	slice := []storeapi.Slice{{Start: mailKey(live - gap - n/2), End: mailKey(live + gap + n/2)}}
+	specs := []storeapi.ReadSpec{oneMail(live), {Slices: slice}, {RowLimit: 1}, {RowLimit: 1, Reverse: true}}
 	costs := map[string]float64{}
 	for replicas, arrivals := range []string{"no deletions", "deletions on one replica", "deletions on both"} {
 		for i, kind := range []string{"point", "slice", "head", "reverse head"} {
@@ -212,7 +213,7 @@ func (b *mailbox) headCost(n int, reverse, cumulative bool) float64 {
 			before, _ = b.examined()
 		}
 		if i >= n {
-			b.want(consistency.Quorum, storage.ReadSpec{RowLimit: 1, Reverse: reverse}, key(i+1))
+			b.want(consistency.Quorum, storeapi.ReadSpec{RowLimit: 1, Reverse: reverse}, key(i+1))
 		}
 	}
 	after, _ := b.examined()
@@ -243,9 +244,9 @@ func TestReadRepairOfOmittedRangeTombstones(t *testing.T) {
 		b.store(b.engines[1:], deletedMail(2003, 2008, 2))
 		b.want(consistency.Quorum, oneMail(2005))
 		b.store(b.engines[1:], deletedMail(13, 18, 2))
-		b.want(consistency.Quorum, storage.ReadSpec{RowLimit: 1}, 5000)
+		b.want(consistency.Quorum, storeapi.ReadSpec{RowLimit: 1}, 5000)
 		b.store(b.engines[:1], mail(15), mail(2007))
-		b.want(consistency.One, storage.ReadSpec{}, 5000)
+		b.want(consistency.One, storeapi.ReadSpec{}, 5000)
 	})
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/base/feature"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func TestManyPartitionsCostARequestForEachNode(t *testing.T) {
@@ -23,7 +23,7 @@ func TestManyPartitionsCostARequestForEachNode(t *testing.T) {
 			} else if k != absent {
 				b.store(m, -1)
 			}
-			spec := storage.ReadSpec{Storage: testStorage, Token: m.Token, Key: m.Key, Now: 1}
+			spec := storeapi.ReadSpec{Storage: testStorage, Token: m.Token, Key: m.Key, Now: 1}
 			reads = append(reads, coordinator.ReadRequest{Level: consistency.All, Table: b.table, Spec: spec})
 		}
 		c := b.nodes[0].coordinator

@@ -8,7 +8,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/workers"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // readJob is a read that waits for a reader: a remote one, or one of this node's own coordinator; or a turn of a partition's rounds.
@@ -21,7 +21,7 @@ type readJob struct {
 
 	tag   sched.Tag
 	slot  *sched.Slot[readJob] // while it runs, of the queue that it came from
-	spec  *storage.ReadSpec    // what it reads; nil: no rows
+	spec  *storeapi.ReadSpec   // what it reads; nil: no rows
 	large bool                 // it has waited in the queue of large reads
 	bytes int64                // its part of readers.mu.held
 }
@@ -40,7 +40,7 @@ type readJob struct {
 type readers struct {
 	run        func(*readJob)
 	mostQueue  int // jobs of a class that wait in both queues
-	largestRow func(*storage.ReadSpec) int
+	largestRow func(*storeapi.ReadSpec) int
 	mostBytes  int64
 	workers    *workers.Set
 

@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // writeAll writes several mutations as an unlogged batch, and waits until nothing is under way any more.
@@ -130,7 +130,7 @@ func TestABatchWrittenAgainPassesARefusal(t *testing.T) {
 		for _, m := range []row.Mutation{mutation("k", 1, "a", 10), inU, mutation("l", 1, "a", 10)} {
 			entry = m.Append(entry)
 		}
-		c.nodes[1].store.fail = storage.ErrTooLarge
+		c.nodes[1].store.fail = storeapi.ErrTooLarge
 		done := make(chan error, 1)
 		c.nodes[0].coordinator.Redeliver(entry, func(err error) { done <- err })
 		if err := <-done; err != nil {

@@ -27,15 +27,15 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Store is this node's storage.
 type Store interface {
 	Apply(ms []row.Mutation, done func(error))
 	ApplySeries(batches []series.Batch, done func(error))
-	Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error)
-	ReadCached(spec *storage.ReadSpec, buf []byte) (page []byte, ok bool)
+	Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error)
+	ReadCached(spec *storeapi.ReadSpec, buf []byte) (page []byte, ok bool)
 	acceptor.Store
 }
 
@@ -51,7 +51,7 @@ type Options struct {
 	Pending func(row.StorageID) bool
 	// Lost reports whether a read asks for damaged rows that are not rebuilt yet. Store refuses such reads by itself, and
 	// Readable does for caches.
-	Lost func(*storage.ReadSpec) bool
+	Lost func(*storeapi.ReadSpec) bool
 	// QueuedBytes bounds the mutations that wait for the store; default, and at most, 128 MiB.
 	QueuedBytes int
 	// Grow says why mutations may not add to their rows, which are as large as they may become. It is asked for what clients write.
@@ -66,7 +66,7 @@ type Options struct {
 	ShortReaders int
 	// LargestRow returns the size of the largest row that a read may meet, or 0 if all rows are small.
 	// Reads of large rows run in LargeReadBytes of memory together, and wait for it in the queue.
-	LargestRow     func(*storage.ReadSpec) int
+	LargestRow     func(*storeapi.ReadSpec) int
 	LargeReadBytes int64
 	// Cork holds wake-ups back while a burst of requests or answers is under way; nil: nothing does.
 	Cork *wake.Cork
@@ -112,7 +112,7 @@ func New(o Options) *Replica {
 		Self: o.Self, Store: o.Store, Cluster: o.Cluster, Clock: o.Clock, Admission: o.Admission,
 		Admit: r.admit, CheckOwner: r.owns, CheckWrite: r.takes, Read: r.readForRound, LargestRow: o.LargestRow,
 		TrimCommit:     func(v *view.View, ms []row.Mutation) []row.Mutation { return above(v, ms, commitFloor) },
-		Enqueue:        func(reads *storage.ReadSpec, job func()) error { return r.push(readJob{spec: reads, turn: job}) },
+		Enqueue:        func(reads *storeapi.ReadSpec, job func()) error { return r.push(readJob{spec: reads, turn: job}) },
 		EnqueueQuietly: func(job func()) error { return r.readers.push(readJob{tag: votes, turn: job}) },
 		Served:         o.Scheduler.Served,
 		MaxAdopting:    min(o.Readers, o.Queue),
@@ -424,7 +424,7 @@ func (r *Replica) ReadHere(ctx context.Context, m *message.ReadMessage) (page []
 }
 
 // ReadNow answers a read under a ring from memory, on the caller's goroutine. False: it isn't there, or something is wrong that Read says.
-func (r *Replica) ReadNow(class sched.Class, ring uint64, spec *storage.ReadSpec, buf []byte) (page []byte, ok bool) {
+func (r *Replica) ReadNow(class sched.Class, ring uint64, spec *storeapi.ReadSpec, buf []byte) (page []byte, ok bool) {
 	if r.answersReads(ring, spec) != nil {
 		return nil, false
 	}
@@ -491,7 +491,7 @@ func withRemoteError(page []byte, err error) ([]byte, error) {
 }
 
 // answersReads checks that a read was sent under a ring as new as this node's, and that what it asks for is here.
-func (r *Replica) answersReads(ring uint64, spec *storage.ReadSpec) error {
+func (r *Replica) answersReads(ring uint64, spec *storeapi.ReadSpec) error {
 	if r.Pending(spec.Storage) {
 		return &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica was restarted and is still reloading the " +
 			"memory table's rows"}
@@ -508,7 +508,7 @@ func (r *Replica) answersReads(ring uint64, spec *storage.ReadSpec) error {
 
 // Readable returns the error with which a read under a ring would be refused now. A cache of this replica's rows calls
 // it before it answers in the replica's place.
-func (r *Replica) Readable(ring uint64, spec *storage.ReadSpec) error {
+func (r *Replica) Readable(ring uint64, spec *storeapi.ReadSpec) error {
 	if r.Lost(spec) {
 		return message.ErrLost
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func bubble(t *testing.T, n, factor int, f func(t *testing.T, c *testCluster)) {
@@ -102,7 +102,7 @@ func TestTimeoutSaysHowManyAnswered(t *testing.T) {
 func TestAReplicaThatFailsIsAFailure(t *testing.T) {
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 		for _, m := range c.nodes[1:] {
-			m.store.fail = storage.ErrDiskFull
+			m.store.fail = storeapi.ErrDiskFull
 		}
 		err := c.nodes[0].write(consistency.Quorum, mutation("k", 1, "a", 10))
 		var f *coordinator.Failure
@@ -215,7 +215,7 @@ func TestALimitAPartitionDoesNotBringRowsBack(t *testing.T) {
 		c.revive()
 		c.kill(2)
 		key := []byte("k")
-		rows, _, err := c.nodes[0].page(consistency.Quorum, storage.ReadSpec{
+		rows, _, err := c.nodes[0].page(consistency.Quorum, storeapi.ReadSpec{
 			Storage: testStorage, Key: key, Token: vnodes.PartitionToken(key), Now: 1, PartitionRows: 1,
 		})
 		if err != nil || len(rows) != 0 {
@@ -265,7 +265,7 @@ func TestAReplicaWithANewerRingSendsTheCoordinatorThere(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, m := range c.nodes[:3] {
-				page, err := m.store.Read(t.Context(), &storage.ReadSpec{Key: []byte(k)}, nil)
+				page, err := m.store.Read(t.Context(), &storeapi.ReadSpec{Key: []byte(k)}, nil)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -302,7 +302,7 @@ func TestARangeIsReadOverAllOwnersOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		spec := storage.ReadSpec{Storage: testStorage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, Now: 1, RowLimit: 7}
+		spec := storeapi.ReadSpec{Storage: testStorage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, Now: 1, RowLimit: 7}
 		pages := 0
 		for {
 			rows, stop, err := c.nodes[0].page(consistency.Quorum, spec)

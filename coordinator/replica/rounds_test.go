@@ -18,7 +18,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // addOne sets row 1 of a partition to one more than it has, and gives what it wrote.
@@ -26,7 +26,7 @@ func (m *testNode) addOne(ctx context.Context, k string) (wrote int, err error) 
 	token := vnodes.PartitionToken([]byte(k))
 	err = m.txn.Conditional(ctx, &txn.ConditionalRequest{
 		Serial: consistency.Serial, Level: consistency.Quorum, Table: m.c.table,
-		Spec: storage.ReadSpec{Storage: testStorage, Token: token, Key: []byte(k), Now: 1},
+		Spec: storeapi.ReadSpec{Storage: testStorage, Token: token, Key: []byte(k), Now: 1},
 		Decide: func(page []byte, stamp int64) (*row.Mutation, error) {
 			now, err := valueOf(m.c.t, page)
 			if err != nil {

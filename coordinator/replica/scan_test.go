@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 var allTokens = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
@@ -33,7 +34,7 @@ type measuredStore struct {
 	bytes *atomic.Int64
 }
 
-func (s measuredStore) Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error) {
+func (s measuredStore) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	page, err := s.Store.Read(ctx, spec, buf)
 	s.bytes.Add(int64(len(page)))
 	return page, err
@@ -86,7 +87,7 @@ func (b *scanBed) store(m row.Mutation, missed int) {
 }
 
 // scan reads the whole table, and returns its rows and the number of requests between nodes.
-func (b *scanBed) scan(level consistency.Level, spec storage.ReadSpec) (all []string, requests int, err error) {
+func (b *scanBed) scan(level consistency.Level, spec storeapi.ReadSpec) (all []string, requests int, err error) {
 	clear(b.mu.sent)
 	b.read.Store(0)
 	spec.Storage, spec.Now, spec.Range = testStorage, 1, allTokens
@@ -105,7 +106,7 @@ func (b *scanBed) scan(level consistency.Level, spec storage.ReadSpec) (all []st
 }
 
 // scanByRuns is scan with a page for each run.
-func (b *scanBed) scanByRuns(level consistency.Level, spec storage.ReadSpec) ([]string, int, error) {
+func (b *scanBed) scanByRuns(level consistency.Level, spec storeapi.ReadSpec) ([]string, int, error) {
 	fault.ScanRounds.Switch(false)
 	defer fault.ScanRounds.Reset()
 	return b.scan(level, spec)
@@ -117,7 +118,7 @@ func TestASmallScanCostsARequestForEachNode(t *testing.T) {
 			for k := range 20 {
 				b.store(mutation(fmt.Sprint(k), 0, "v", 1), -1)
 			}
-			spec := storage.ReadSpec{RowLimit: 5001}
+			spec := storeapi.ReadSpec{RowLimit: 5001}
 			want, before, _ := b.scanByRuns(consistency.One, spec)
 			check := func(what string, level consistency.Level, most int) {
 				got, requests, err := b.scan(level, spec)
@@ -147,7 +148,7 @@ func TestALargeScanReadsNoMoreInRounds(t *testing.T) {
 		for k := range 2000 {
 			b.store(mutation(fmt.Sprint(k), 0, strings.Repeat("v", 500), 1), -1)
 		}
-		for _, spec := range []storage.ReadSpec{
+		for _, spec := range []storeapi.ReadSpec{
 			{RowLimit: 10}, {RowLimit: 200}, {ByteLimit: 4 << 10}, {ByteLimit: 128 << 10},
 		} {
 			want, most, _ := b.scanByRuns(consistency.All, spec)
@@ -175,9 +176,9 @@ func TestScansOfReplicasThatDiffer(t *testing.T) {
 				b.store(m, rng.IntN(6))
 				truth.Apply([]row.Mutation{m}, func(error) {})
 			}
-			page, _ := truth.Read(t.Context(), &storage.ReadSpec{Range: allTokens}, nil)
+			page, _ := truth.Read(t.Context(), &storeapi.ReadSpec{Range: allTokens}, nil)
 			want, _, _ := rowsOf(t, page)
-			spec := storage.ReadSpec{RowLimit: []int{0, 1, 7, 50}[rng.IntN(4)]}
+			spec := storeapi.ReadSpec{RowLimit: []int{0, 1, 7, 50}[rng.IntN(4)]}
 			spec.ByteLimit = []int{0, 30 << 10}[rng.IntN(2)]
 			levels := []consistency.Level{consistency.Quorum}
 			if step%4 == 0 { // ALL has repaired each replica
@@ -205,8 +206,8 @@ func TestScansSendOlderReleasesWhatTheyKnow(t *testing.T) {
 		}
 		b.store(mutation("k", 0, "v", 1), -1)
 		r := &coordinator.ReadRequest{Level: consistency.Quorum, Table: b.table, Reduction: []byte{1}}
-		r.Spec = storage.ReadSpec{Storage: testStorage, Range: allTokens}
-		r.Spec.Match = &storage.Match{Index: valueIndex.ID, Value: []byte("v")}
+		r.Spec = storeapi.ReadSpec{Storage: testStorage, Range: allTokens}
+		r.Spec.Match = &storeapi.Match{Index: valueIndex.ID, Value: []byte("v")}
 		page, err := coordinator.ReadAndWait(t.Context(), b.nodes[0].coordinator.Read, r)
 		if rows, stop, _ := rowsOf(t, page); err != nil || len(rows) != 1 || stop != nil {
 			t.Errorf("%v up to %v (%v), want the only row", rows, stop, err)

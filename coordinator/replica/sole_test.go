@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // batchStore counts the synced writes of rounds, and lets a test refuse or delay their commits.
@@ -31,12 +32,12 @@ func (m *testNode) watchBatches() *batchStore {
 	return s
 }
 
-func (s *batchStore) StartPutSystem(pairs []storage.Pair, done func(error)) {
+func (s *batchStore) StartPutSystem(pairs []storeapi.Pair, done func(error)) {
 	s.synced.Add(1)
 	s.memStore.StartPutSystem(pairs, done)
 }
 
-func (s *batchStore) ApplyWith(ms []row.Mutation, pairs []storage.Pair, done func(error)) {
+func (s *batchStore) ApplyWith(ms []row.Mutation, pairs []storeapi.Pair, done func(error)) {
 	if err := s.refuse(ms); err != nil {
 		done(err)
 		return
@@ -131,7 +132,7 @@ func TestWhichPromisesASoleReplicaSyncs(t *testing.T) {
 	} {
 		bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
 			store, promised := c.nodes[0].watchBatches(), make(chan bool, 1)
-			read := message.ReadMessage{Fence: message.Fence{Ring: 3}, Spec: storage.ReadSpec{Storage: testStorage, Key: []byte("k")}}
+			read := message.ReadMessage{Fence: message.Fence{Ring: 3}, Spec: storeapi.ReadSpec{Storage: testStorage, Key: []byte("k")}}
 			m := &message.PrepareMessage{Ballot: ballotAgo(tc.ago), Read: read}
 			m.Ballot.Node = nodeID(tc.proposer)
 			c.nodes[0].runPrepare(m, func(r *message.PrepareReply, err error) { promised <- err == nil && r.OK })
@@ -146,7 +147,7 @@ func TestASoleReplicaStoresOnlyBallots(t *testing.T) {
 	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
 		m := c.nodes[0]
 		c.must(m.transact(c.transfer("a", "b")))
-		c.must(m.store.ScanSystemFrom(storage.TableEntries, "", func(name string, _ []byte) bool {
+		c.must(m.store.ScanSystemFrom(storeapi.TableEntries, "", func(name string, _ []byte) bool {
 			if !strings.HasSuffix(name, "\x00") {
 				t.Errorf("it stores %q", name)
 			}
@@ -204,7 +205,7 @@ func TestASoleReplicaWhoseStoreRefuses(t *testing.T) {
 	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
 		m := c.nodes[0]
 		store := m.watchBatches()
-		for _, why := range []error{storage.ErrDiskFull, storage.ErrFailStop} {
+		for _, why := range []error{storeapi.ErrDiskFull, storage.ErrFailStop} {
 			store.refuse = func([]row.Mutation) error { return why }
 			err := m.transact(c.transfer("a", "b"))
 			if err == nil || txn.OutcomeUnknown(err) != errors.Is(why, storage.ErrFailStop) {
@@ -213,7 +214,7 @@ func TestASoleReplicaWhoseStoreRefuses(t *testing.T) {
 		}
 		store.refuse = func(ms []row.Mutation) error {
 			if len(ms) > 1 {
-				return storage.ErrTooLarge
+				return storeapi.ErrTooLarge
 			}
 			return nil
 		}
@@ -231,7 +232,7 @@ func TestASlowBatchOfASoleReplicaIsOpen(t *testing.T) {
 		}
 		a.AllowPins()
 		a.Incomplete = func() bool { return false }
-		a.NewPin = func([]row.StorageID) *storage.Pin { return nil }
+		a.NewPin = func([]row.StorageID) storeapi.Pin { return nil }
 		var at int64
 		var sealed atomic.Bool
 		for _, step := range []message.SnapshotStep{message.StepPin, message.StepAsk, message.StepCut} {

@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 type slowReads struct {
@@ -23,7 +23,7 @@ type slowReads struct {
 	gate chan struct{}
 }
 
-func (s *slowReads) Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error) {
+func (s *slowReads) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	<-s.gate
 	return s.memStore.Read(ctx, spec, buf)
 }

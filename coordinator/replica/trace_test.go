@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // traceOf runs a request with a trace and gives its steps: "address activity".
@@ -39,7 +39,7 @@ func (m *testNode) tracedWrite(level consistency.Level, mut row.Mutation) ([]str
 }
 
 func (m *testNode) tracedRead(level consistency.Level, k string) ([]string, error) {
-	spec := storage.ReadSpec{Storage: testStorage, Key: []byte(k), Token: vnodes.PartitionToken([]byte(k)), Now: 1}
+	spec := storeapi.ReadSpec{Storage: testStorage, Key: []byte(k), Token: vnodes.PartitionToken([]byte(k)), Now: 1}
 	return m.traceOf(func(id trace.ID, done func(error)) {
 		m.coordinator.Read(context.Background(), &coordinator.ReadRequest{Level: level, Table: m.c.table, Spec: spec, Trace: id},
 			func(_ []byte, err error) { done(err) })
@@ -84,7 +84,7 @@ func TestTrace(t *testing.T) {
 			"10.0.0.3 Read 0 row(s)", "Digest mismatch", "Sending READ of DATA to /10.0.0.3", "Sending REPAIR of 1 mutation(s) to /10.0.0.3",
 			"10.0.0.3 WRITE message received", "10.0.0.3 Applied 1 mutation(s)", "REPAIR answered by /10.0.0.3", "The read is complete")
 
-		c.nodes[2].store.fail = storage.ErrDiskFull
+		c.nodes[2].store.fail = storeapi.ErrDiskFull
 		if steps, err = c.nodes[0].tracedWrite(consistency.All, mutation("k", 2, "b", 11)); err == nil {
 			t.Error("ALL with a replica that fails")
 		}

@@ -21,11 +21,11 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-func specOfKey(k string) storage.ReadSpec {
-	return storage.ReadSpec{Storage: testStorage, Token: vnodes.PartitionToken([]byte(k)), Key: []byte(k), Now: 1}
+func specOfKey(k string) storeapi.ReadSpec {
+	return storeapi.ReadSpec{Storage: testStorage, Token: vnodes.PartitionToken([]byte(k)), Key: []byte(k), Now: 1}
 }
 
 func (c *testCluster) reads(keys ...string) (list []txn.Read) {
@@ -103,7 +103,7 @@ func (c *testCluster) markers() (n int) {
 	time.Sleep(time.Second)
 	c.settle()
 	for _, m := range c.nodes {
-		c.must(m.store.ScanSystemFrom(storage.TableEntries, "", func(name string, _ []byte) bool {
+		c.must(m.store.ScanSystemFrom(storeapi.TableEntries, "", func(name string, _ []byte) bool {
 			if strings.HasSuffix(name, markerEntry) {
 				n++
 			}

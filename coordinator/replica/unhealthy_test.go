@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func TestUnhealthyReplicaIsReadLast(t *testing.T) {
@@ -56,7 +56,7 @@ func TestUnhealthyReplicaIsAwaitedOrExcluded(t *testing.T) {
 			}
 			c.kill(1)
 			read := make(chan error, 1)
-			spec := storage.ReadSpec{Storage: table.Storage, Token: written.Token, Key: written.Key}
+			spec := storeapi.ReadSpec{Storage: table.Storage, Token: written.Token, Key: written.Key}
 			m.coordinator.Read(ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: table, Spec: spec},
 				func(_ []byte, err error) { read <- err })
 			err = <-read

@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -60,7 +60,7 @@ var (
 type writer struct {
 	store           applier
 	leasing         LeaseStore                // nil: no partition is leased
-	wrote           func([]storage.Pair)      // hears of entries of the outbox before their write is answered
+	wrote           func([]storeapi.Pair)     // hears of entries of the outbox before their write is answered
 	mostBytes       int                       // in queue
 	assistants      int                       // that may run at once
 	handOff         int                       // messages that are worth another core
@@ -92,8 +92,8 @@ type writer struct {
 // queued is a message that waits for the store.
 type queued struct {
 	ms       []row.Mutation
-	points   []series.Batch // instead of ms
-	outbox   []storage.Pair // the entries of those in ms that are logged
+	points   []series.Batch  // instead of ms
+	outbox   []storeapi.Pair // the entries of those in ms that are logged
 	size     int
 	admitted view.Admitted         // ends with it
 	m        *message.WriteMessage // for its trace
@@ -110,12 +110,12 @@ func (q *queued) end(err error) {
 // applier is the part of a Store that writes.
 type applier interface {
 	Apply(ms []row.Mutation, done func(error))
-	ApplyWith(ms []row.Mutation, pairs []storage.Pair, done func(error))
+	ApplyWith(ms []row.Mutation, pairs []storeapi.Pair, done func(error))
 	ApplySeries(batches []series.Batch, done func(error))
 }
 
 // apply writes mutations or points, of which one is empty.
-func (w *writer) apply(ms []row.Mutation, points []series.Batch, outbox []storage.Pair, done func(error)) {
+func (w *writer) apply(ms []row.Mutation, points []series.Batch, outbox []storeapi.Pair, done func(error)) {
 	if len(outbox) > 0 {
 		w.store.ApplyWith(ms, outbox, func(err error) {
 			w.wrote(outbox)
@@ -373,7 +373,7 @@ func (w *writer) write(b *batch) {
 		return
 	}
 	var points []series.Batch
-	var outbox []storage.Pair
+	var outbox []storeapi.Pair
 	for i := range b.messages {
 		b.all = append(b.all, b.messages[i].ms...)
 		points = append(points, b.messages[i].points...)
@@ -386,7 +386,7 @@ func (w *writer) write(b *batch) {
 		w.leasing.TryApply(b.all, nil, b.done)
 	default:
 		w.leasing.TryApply(b.all, outbox, func(err error) {
-			if !errors.Is(err, storage.ErrLeased) {
+			if !errors.Is(err, storeapi.ErrLeased) {
 				w.wrote(outbox)
 			}
 			b.done(err)

@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // pickyStore refuses every batch with the key "bad" in it, and holds the first batch until gate is closed.
@@ -28,22 +28,22 @@ func (s *pickyStore) Apply(ms []row.Mutation, done func(error)) {
 	}
 	for i := range ms {
 		if string(ms[i].Key) == "bad" {
-			done(storage.ErrTooLarge)
+			done(storeapi.ErrTooLarge)
 			return
 		}
 	}
 	done(nil)
 }
 
-func (s *pickyStore) ApplyWith([]row.Mutation, []storage.Pair, func(error)) {
+func (s *pickyStore) ApplyWith([]row.Mutation, []storeapi.Pair, func(error)) {
 	panic("this test writes to no logged table")
 }
 
-func (s *pickyStore) Read(context.Context, *storage.ReadSpec, []byte) ([]byte, error) {
+func (s *pickyStore) Read(context.Context, *storeapi.ReadSpec, []byte) ([]byte, error) {
 	return nil, nil
 }
 
-func (s *pickyStore) ReadCached(*storage.ReadSpec, []byte) ([]byte, bool) { return nil, false }
+func (s *pickyStore) ReadCached(*storeapi.ReadSpec, []byte) ([]byte, bool) { return nil, false }
 
 // Messages that wait for the store are written as one batch; the one that the store refuses doesn't take the others with it.
 func TestARefusedMessageTakesNoOtherWithIt(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // ConditionalRequest writes to one partition what depends on what it holds (IF …).
@@ -30,7 +30,7 @@ type ConditionalRequest struct {
 	Serial consistency.Level // SERIAL or LOCAL_SERIAL: of the rounds
 	Level  consistency.Level // of the commit: who reads at a level that overlaps with it sees the write
 	Table  *schema.Table
-	Spec   storage.ReadSpec // what Decide looks at, of the partition that Token and Key name
+	Spec   storeapi.ReadSpec // what Decide looks at, of the partition that Token and Key name
 	Trace  [16]byte
 	// Extra is added to the timeout, for the transfer of a large proposal.
 	Extra time.Duration

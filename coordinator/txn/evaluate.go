@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file helps the callers of Transact to name rows, to decode the pages that they get, and to combine their writes.
@@ -24,17 +24,17 @@ type PartitionID struct {
 }
 
 // OnlyRow is the slice of the one row that a partition without clustering columns has.
-var OnlyRow = []storage.Slice{{Start: []byte{}, End: []byte{0}}}
+var OnlyRow = []storeapi.Slice{{Start: []byte{}, End: []byte{0}}}
 
 // ReadRows returns the read of a partition's header and the rows with some clustering keys.
 func (p Partition) ReadRows(now int64, keys ...[]byte) Read {
-	spec := storage.ReadSpec{Storage: p.Table.Storage, Token: p.Token, Key: p.Key, Now: now, Slices: OnlyRow}
+	spec := storeapi.ReadSpec{Storage: p.Table.Storage, Token: p.Token, Key: p.Key, Now: now, Slices: OnlyRow}
 	if len(keys) > 0 {
 		keys = slices.CompactFunc(slices.SortedFunc(slices.Values(keys), bytes.Compare), bytes.Equal)
-		spec.Slices = make([]storage.Slice, len(keys))
+		spec.Slices = make([]storeapi.Slice, len(keys))
 		for i, key := range keys {
 			end := append(slices.Clone(key), 0)
-			spec.Slices[i] = storage.Slice{Start: end[:len(key):len(key)], End: end}
+			spec.Slices[i] = storeapi.Slice{Start: end[:len(key):len(key)], End: end}
 		}
 	}
 	return Read{Table: p.Table, Spec: spec}

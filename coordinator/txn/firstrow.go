@@ -8,7 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // ErrNeedsFirstRow is what Decide returns if its page StopsBeforeFirstRow, and its answer depends on that row. Decide
@@ -20,7 +20,7 @@ var searchRows = sizes.Vary("txn.searchRows", 1024, 1)
 
 // StopsBeforeFirstRow reports whether a read is for a partition's first live row, and its page ends before one.
 // Replicas take a row for live that has only unreadable cells, of dropped columns, and so stop there too.
-func StopsBeforeFirstRow(spec *storage.ReadSpec, unreadable row.Hidden, page []byte) bool {
+func StopsBeforeFirstRow(spec *storeapi.ReadSpec, unreadable row.Hidden, page []byte) bool {
 	if spec.RowLimit != 1 || len(spec.Slices) > 0 || spec.NoRows {
 		return false
 	}
@@ -96,7 +96,7 @@ type rowSearch struct {
 }
 
 // applyTo makes a read that of the next page.
-func (s *rowSearch) applyTo(spec *storage.ReadSpec) {
+func (s *rowSearch) applyTo(spec *storeapi.ReadSpec) {
 	spec.After, spec.RowLimit = s.after, s.rows
 	if s.restarted {
 		spec.ByteLimit, spec.WorkLimit = restartFactor*maxReadBytes, restartFactor*maxReadWork

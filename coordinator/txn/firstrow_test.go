@@ -6,12 +6,12 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func TestARestartedRowSearchReadsOneLargerPage(t *testing.T) {
 	p := &proposer{r: &ConditionalRequest{}, search: &rowSearch{after: &row.Position{Clustering: []byte("a")}}}
-	var spec storage.ReadSpec
+	var spec storeapi.ReadSpec
 	list := promises{{Page: spec.PageOf(nil, nil)}}
 	if _, err := p.pageOf(list, paxos.Ballot{Time: 1}); !errors.Is(err, errContended) {
 		t.Fatalf("a commit between two pages gave %v, want a lost round", err)

@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // groups let conditional requests for one partition share rounds: while one round is under way, the next ones gather,
@@ -120,7 +120,7 @@ func (r *ConditionalRequest) shares(o *ConditionalRequest) bool {
 const maxReadBytes, maxReadWork = 1 << 20, 100_000
 
 // specOf is what all members look at. The page of a shared round may stop before a member's rows.
-func specOf(group []*member) storage.ReadSpec {
+func specOf(group []*member) storeapi.ReadSpec {
 	spec := group[0].r.Spec
 	if len(group) == 1 {
 		spec.ByteLimit, spec.WorkLimit = cmp.Or(spec.ByteLimit, maxReadBytes), cmp.Or(spec.WorkLimit, maxReadWork)
@@ -131,7 +131,7 @@ func specOf(group []*member) storage.ReadSpec {
 		spec.Slices = append(spec.Slices, m.r.Spec.Slices...)
 		spec.Now = max(spec.Now, m.r.Spec.Now)
 	}
-	slices.SortFunc(spec.Slices, func(a, b storage.Slice) int { return bytes.Compare(a.Start, b.Start) })
+	slices.SortFunc(spec.Slices, func(a, b storeapi.Slice) int { return bytes.Compare(a.Start, b.Start) })
 	disjoint := spec.Slices[:1]
 	for _, s := range spec.Slices[1:] {
 		switch last := &disjoint[len(disjoint)-1]; {

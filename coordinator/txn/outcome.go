@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A conditional write whose outcome nobody was told may have been accepted by one replica alone. Who asks the others
@@ -61,7 +61,7 @@ func (c *Coordinator) endRounds(ctx context.Context, r *ConditionalRequest) erro
 // replicas that are reachable.
 func (c *Coordinator) EndRounds(ctx context.Context, t *schema.Table, token vnodes.Token, key []byte) error {
 	return c.endRounds(ctx, &ConditionalRequest{Serial: consistency.Serial, Table: t, reads: true,
-		Spec: storage.ReadSpec{Storage: t.Storage, Token: token, Key: key, NoRows: true, Now: c.Clock.Seconds()}})
+		Spec: storeapi.ReadSpec{Storage: t.Storage, Token: token, Key: key, NoRows: true, Now: c.Clock.Seconds()}})
 }
 
 // BeforeRead ends the rounds on the partition of a SERIAL read. It implements coordinator.SerialReader.
@@ -82,5 +82,5 @@ func (c *Coordinator) InRound(ctx context.Context, r *coordinator.ReadRequest, r
 // roundOf returns a request for a round on a read's partition, which looks at no row.
 func roundOf(r *coordinator.ReadRequest) *ConditionalRequest {
 	return &ConditionalRequest{Serial: r.Level, Level: consistency.Quorum, Table: r.Table, Trace: r.Trace,
-		Spec: storage.ReadSpec{Storage: r.Spec.Storage, Token: r.Spec.Token, Key: r.Spec.Key, NoRows: true, Now: r.Spec.Now}}
+		Spec: storeapi.ReadSpec{Storage: r.Spec.Storage, Token: r.Spec.Token, Key: r.Spec.Key, NoRows: true, Now: r.Spec.Now}}
 }

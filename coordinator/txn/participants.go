@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // participant is one partition of a transaction, or of its recovery. Its proposer runs the steps of the rounds.
@@ -54,8 +54,8 @@ func (c *Coordinator) newParticipant(base *proposer, at Partition, trace [16]byt
 	p := spareParticipants.Get().(*participant)
 	p.proposer = *base
 	p.request = ConditionalRequest{Serial: consistency.Serial, Level: consistency.Quorum, Table: at.Table, Trace: trace,
-		Spec: storage.ReadSpec{Storage: at.Table.Storage, Token: at.Token, Key: at.Key, Slices: noRows}}
-	p.request.Spec.Now = storage.EvenIfSuspended // nothing is decided by this page, and a rebuild waits for recoveries
+		Spec: storeapi.ReadSpec{Storage: at.Table.Storage, Token: at.Token, Key: at.Key, Slices: noRows}}
+	p.request.Spec.Now = storeapi.EvenIfSuspended // nothing is decided by this page, and a rebuild waits for recoveries
 	p.c, p.r, p.name = c, &p.request, message.PartitionName(at.Table.Storage, at.Key)
 	p.distance = c.distanceOf(p.r)
 	return p
@@ -67,7 +67,7 @@ func (p *participant) address() message.Participant {
 }
 
 // noRows selects at most the one row of a table without clustering columns. A partition's header is always read.
-var noRows = []storage.Slice{{End: []byte{0}}}
+var noRows = []storeapi.Slice{{End: []byte{0}}}
 
 // enter starts a round under a view.
 func (p *participant) enter(view *view.View) error {
@@ -172,9 +172,9 @@ func (p *participant) takePages(list promises) (err error) {
 // sliceRead is one Read.
 type sliceRead struct {
 	of   *participant
-	spec storage.ReadSpec // its limits grow while the page is short
-	rows int              // the RowLimit that was asked for
-	page []byte           // nil until this attempt has read it
+	spec storeapi.ReadSpec // its limits grow while the page is short
+	rows int               // the RowLimit that was asked for
+	page []byte            // nil until this attempt has read it
 }
 
 // firstWorkLimit is storage's default for ReadSpec.WorkLimit.

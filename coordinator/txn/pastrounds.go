@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // ForgetRounds ends what a replica keeps of a table's past rounds, where every owner agrees: all have what was
@@ -66,7 +66,7 @@ func (c *Coordinator) allAlive(owners *vnodes.Replicas) bool {
 // finishRound plays a round that writes nothing itself.
 func (c *Coordinator) finishRound(ctx context.Context, t *schema.Table, r *message.PastRound) error {
 	return c.endRounds(ctx, &ConditionalRequest{Serial: consistency.Serial, Table: t,
-		Spec: storage.ReadSpec{Storage: t.Storage, Token: r.Token, Key: r.Key, RowLimit: 1, Now: c.Clock.Seconds()}})
+		Spec: storeapi.ReadSpec{Storage: t.Storage, Token: r.Token, Key: r.Key, RowLimit: 1, Now: c.Clock.Seconds()}})
 }
 
 // forget asks all owners, and then has them forget what all of them agree on.

@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file keeps rounds away from the rows that a large SQL transaction is committing (schema.Reservation). A round
@@ -36,7 +36,7 @@ type ReadFunc = func(ctx context.Context, r *coordinator.ReadRequest, done func(
 
 // CheckReserved returns a *view.SchemaChanged if a read of one partition may meet reserved rows. A layer that cannot be
 // read counts as having all rows.
-func CheckReserved(ctx context.Context, c *schema.Catalog, read ReadFunc, t *schema.Table, s *storage.ReadSpec) error {
+func CheckReserved(ctx context.Context, c *schema.Catalog, read ReadFunc, t *schema.Table, s *storeapi.ReadSpec) error {
 	reservation := c.ReservationOf(t.Storage)
 	for _, id := range reservation.Layers {
 		if layer, exists := c.TableByStorage(id); !exists || mayHaveRows(ctx, read, layer, s) {
@@ -46,8 +46,8 @@ func CheckReserved(ctx context.Context, c *schema.Catalog, read ReadFunc, t *sch
 	return nil
 }
 
-func mayHaveRows(ctx context.Context, read ReadFunc, layer *schema.Table, s *storage.ReadSpec) bool {
-	r := &coordinator.ReadRequest{Level: consistency.Quorum, Table: layer, Spec: storage.ReadSpec{
+func mayHaveRows(ctx context.Context, read ReadFunc, layer *schema.Table, s *storeapi.ReadSpec) bool {
+	r := &coordinator.ReadRequest{Level: consistency.Quorum, Table: layer, Spec: storeapi.ReadSpec{
 		Storage: layer.Storage, Token: s.Token, Key: s.Key, Slices: s.Slices, Now: s.Now, RowLimit: 1, ByteLimit: probeBytes,
 	}}
 	page, err := coordinator.ReadAndWait(ctx, read, r)
@@ -108,7 +108,7 @@ func (p probe) applies(t *schema.Table) bool {
 	return r.Layers != nil && r.Draft != p.own
 }
 
-func (p probe) checkRead(t *schema.Table, s *storage.ReadSpec) error {
+func (p probe) checkRead(t *schema.Table, s *storeapi.ReadSpec) error {
 	if !p.applies(t) {
 		return nil
 	}
@@ -119,12 +119,12 @@ func (p probe) checkRead(t *schema.Table, s *storage.ReadSpec) error {
 }
 
 // checkWrite skips a mutation whose rows are all in a read that has been checked. That read may be nil.
-func (p probe) checkWrite(t *schema.Table, m *row.Mutation, checked *storage.ReadSpec) error {
+func (p probe) checkWrite(t *schema.Table, m *row.Mutation, checked *storeapi.ReadSpec) error {
 	if !p.applies(t) {
 		return nil
 	}
 	if len(m.Header) > 0 || len(m.Rows) > MaxReads {
-		return p.checkRead(t, &storage.ReadSpec{Token: m.Token, Key: m.Key})
+		return p.checkRead(t, &storeapi.ReadSpec{Token: m.Token, Key: m.Key})
 	}
 	var keys [][]byte
 	for _, e := range m.Rows {

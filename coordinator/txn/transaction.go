@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // MaxReads is the most reads that one transaction may have. Package message has its other limits.
@@ -21,7 +21,7 @@ const MaxReads = limits.Items
 // Read is a read of one partition. Spec has no index, token range, Count or Columns.
 type Read struct {
 	Table *schema.Table
-	Spec  storage.ReadSpec
+	Spec  storeapi.ReadSpec
 	Use   Use
 }
 

@@ -19,7 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // transactor runs a transaction as one Paxos round on all its partitions, under one ballot, which is its id.
@@ -140,7 +140,7 @@ func (t *transactor) addRead(read *Read, count int) (*sliceRead, error) {
 		r = new(sliceRead)
 	}
 	r.of, r.rows = p, lowestLimit(s.RowLimit, s.PartitionRows)
-	r.spec = storage.ReadSpec{Storage: p.r.Spec.Storage, Token: s.Token, Key: p.r.Spec.Key, Slices: s.Slices, NoRows: s.NoRows,
+	r.spec = storeapi.ReadSpec{Storage: p.r.Spec.Storage, Token: s.Token, Key: p.r.Spec.Key, Slices: s.Slices, NoRows: s.NoRows,
 		Reverse: s.Reverse, After: s.After, Now: s.Now, RowLimit: r.rows, ByteLimit: message.MaxTransactionBytes / max(count, 16)}
 	p.reads, t.reads = append(p.reads, r), append(t.reads, r)
 	t.slices += len(s.Slices)
@@ -151,8 +151,8 @@ func (t *transactor) addRead(read *Read, count int) (*sliceRead, error) {
 func lowestLimit(a, b int) int { return cmp.Or(min(a, b), max(a, b)) }
 
 // specName is equal for reads that ask for the same rows.
-func specName(id row.StorageID, s *storage.ReadSpec, rows int) (name string) {
-	m := message.ReadMessage{Spec: storage.ReadSpec{Storage: id, Key: s.Key, Slices: s.Slices, NoRows: s.NoRows, Reverse: s.Reverse,
+func specName(id row.StorageID, s *storeapi.ReadSpec, rows int) (name string) {
+	m := message.ReadMessage{Spec: storeapi.ReadSpec{Storage: id, Key: s.Key, Slices: s.Slices, NoRows: s.NoRows, Reverse: s.Reverse,
 		After: s.After, RowLimit: rows}}
 	m.Encode(func(body []byte) { name = string(body) })
 	return name
@@ -179,7 +179,7 @@ func (t *transactor) readMore(reads []Read) ([][]byte, error) {
 		}
 		r.spec.Slices = slices.Clone(s.Slices)
 		for j, slice := range s.Slices {
-			r.spec.Slices[j] = storage.Slice{Start: slices.Clone(slice.Start), End: slices.Clone(slice.End)}
+			r.spec.Slices[j] = storeapi.Slice{Start: slices.Clone(slice.Start), End: slices.Clone(slice.End)}
 		}
 		wanted[i], t.bySpec[name] = r, r
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // maxTxnGroupParts bounds the partitions of a group.
@@ -285,7 +285,7 @@ func (v *txnGroup) overlay(reads []Read, pages [][]byte) (err error) {
 		}
 		within := *m
 		within.Rows = slices.DeleteFunc(slices.Clone(m.Rows), func(e row.Entry) bool {
-			return len(spec.Slices) > 0 && !slices.ContainsFunc(spec.Slices, func(s storage.Slice) bool {
+			return len(spec.Slices) > 0 && !slices.ContainsFunc(spec.Slices, func(s storeapi.Slice) bool {
 				return bytes.Compare(s.Start, e.Clustering) <= 0 && (s.End == nil || bytes.Compare(e.Clustering, s.End) < 0)
 			})
 		})

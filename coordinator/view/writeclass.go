@@ -5,19 +5,19 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // ClassOf says how much of a full disk's reserve a new write may use. Beside tombstones, the few values that DELETE,
 // TRUNCATE and DROP have to write count as deleting.
-func (v *View) ClassOf(m *row.Mutation) storage.WriteClass {
+func (v *View) ClassOf(m *row.Mutation) storeapi.WriteClass {
 	if len(m.Header)+len(m.Rows) == 0 { // it only ends a Paxos round
-		return storage.Decided
+		return storeapi.Decided
 	}
-	if storage.ClassOf(m) == storage.Deleting || v.servesDeletion(m) {
-		return storage.Deleting
+	if storeapi.ClassOf(m) == storeapi.Deleting || v.servesDeletion(m) {
+		return storeapi.Deleting
 	}
-	return storage.Growing
+	return storeapi.Growing
 }
 
 func (v *View) servesDeletion(m *row.Mutation) bool {
@@ -40,7 +40,7 @@ func (v *View) servesDeletion(m *row.Mutation) bool {
 		}
 		return slices.ContainsFunc(v.Catalog.LinksOf(t), func(l *schema.Link) bool { return detaches(l, &cells) })
 	})
-	return storage.ClassOf(&others) == storage.Deleting
+	return storeapi.ClassOf(&others) == storeapi.Deleting
 }
 
 // detaches reports whether cells are those that ON DELETE SET NULL or SET DEFAULT writes to a child.

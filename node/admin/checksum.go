@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // checksumPage is how many bytes a checksum reads at a time.
@@ -41,12 +41,12 @@ func (a *API) Checksum(ctx context.Context, keyspace, name string) (api.Checksum
 	if !ok {
 		return api.Checksum{}, fmt.Errorf("%s.%s: %w", keyspace, name, schema.ErrNoTable)
 	}
-	return a.checksum(ctx, storage.ReadSpec{Storage: t.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken},
+	return a.checksum(ctx, storeapi.ReadSpec{Storage: t.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken},
 		Now: a.Clock.Seconds(), ByteLimit: checksumPage})
 }
 
 // checksum reads what the spec says, page by page.
-func (a *API) checksum(ctx context.Context, spec storage.ReadSpec) (sum api.Checksum, err error) {
+func (a *API) checksum(ctx context.Context, spec storeapi.ReadSpec) (sum api.Checksum, err error) {
 	ctx, task, end := sched.Join(ctx)
 	defer end()
 	var chain, buf, last []byte
@@ -116,7 +116,7 @@ func (a *API) RangeChecksums(ctx context.Context, keyspace, name string, now int
 	var sums []api.RangeChecksum
 	for _, rr := range place.Ranges() {
 		if rr.Replicas.Contains(a.Self) {
-			sum, err := a.checksum(ctx, storage.ReadSpec{Storage: t.Storage, Range: rr.Range, Now: now, ByteLimit: checksumPage})
+			sum, err := a.checksum(ctx, storeapi.ReadSpec{Storage: t.Storage, Range: rr.Range, Now: now, ByteLimit: checksumPage})
 			if err != nil {
 				return nil, err
 			}

@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Bounds of a sample of a table. Tokens are hashes, so the first partitions are as good as any.
@@ -70,7 +70,7 @@ type partitionSample struct {
 
 // samplePartitions counts the partition in which the pages run out as far as it was read: it may be the largest.
 func (a *API) samplePartitions(ctx context.Context, table row.StorageID) (s partitionSample, err error) {
-	spec := storage.ReadSpec{Storage: table, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, Now: a.Clock.Seconds()}
+	spec := storeapi.ReadSpec{Storage: table, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, Now: a.Clock.Seconds()}
 	var page []byte
 	for range samplePages {
 		if page, err = a.Store.Read(ctx, &spec, page); err != nil {

@@ -25,7 +25,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -196,7 +196,7 @@ func (a *API) replicaRows(r *http.Request) (answer api.ReplicaRows, err error) {
 // maxRowsRequest bounds an api.RowsRequest, which has a key.
 const maxRowsRequest = 1 << 20
 
-func (a *API) checkOwned(r *http.Request, spec *storage.ReadSpec) error {
+func (a *API) checkOwned(r *http.Request, spec *storeapi.ReadSpec) error {
 	t, ranges, err := a.ownRanges(r)
 	switch {
 	case err != nil:

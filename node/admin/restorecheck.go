@@ -18,7 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // What a restore asks a node besides writing: the schema to plan against, and afterwards how many of its rows are hidden.
@@ -95,7 +95,7 @@ func (a *API) hiddenRows(r *http.Request) (answer api.HiddenRows, err error) {
 // isEmpty reports whether a read of all replicas finds neither a row nor a tombstone. A read that fails proves nothing.
 func (a *API) isEmpty(ctx context.Context, t *schema.Table) bool {
 	all := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
-	spec := storage.ReadSpec{Storage: t.Storage, Range: all, Now: a.Clock.Seconds(), ByteLimit: 1}
+	spec := storeapi.ReadSpec{Storage: t.Storage, Range: all, Now: a.Clock.Seconds(), ByteLimit: 1}
 	for {
 		ms, stop, err := a.readPartitions(ctx, t, spec)
 		if err != nil || len(ms) > 0 {
@@ -129,7 +129,7 @@ var leastRows = sizes.Vary("admin.leastRows", 16, 1)
 // countHidden scans the table alongside outlines that are in its order. Each read starts at the next outline, and is about
 // twice as long as the last was useful, so the work grows with the outlines and not with the table.
 func (a *API) countHidden(ctx context.Context, t *schema.Table, outlines []row.Keyed) (hidden int64, err error) {
-	spec := storage.ReadSpec{Storage: t.Storage, Now: a.Clock.Seconds(), RowLimit: leastRows}
+	spec := storeapi.ReadSpec{Storage: t.Storage, Now: a.Clock.Seconds(), RowLimit: leastRows}
 	for len(outlines) > 0 {
 		if spec.After == nil {
 			spec.After = outlines[0].Start()
@@ -171,7 +171,7 @@ func seekRow(rows []row.Keyed, at row.PrimaryKey) (row.View, []row.Keyed) {
 
 // readPartitions reads one page, with its tombstones, from all live replicas. A quorum could miss a tombstone that hides a
 // restored row after the next repair: one written at ONE, or one that only some replicas have purged.
-func (a *API) readPartitions(ctx context.Context, t *schema.Table, spec storage.ReadSpec) ([]row.Mutation, *row.Position, error) {
+func (a *API) readPartitions(ctx context.Context, t *schema.Table, spec storeapi.ReadSpec) ([]row.Mutation, *row.Position, error) {
 	request := coordinator.ReadRequest{Level: consistency.All, Table: t, Spec: spec}
 	page, err := coordinator.ReadAndWait(a.withoutDown(ctx, t), a.Coordinator.Read, &request)
 	if err != nil {

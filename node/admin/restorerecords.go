@@ -8,7 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // rowsPerRead bounds the restored rows that one read names.
@@ -41,9 +41,9 @@ func (a *API) readStored(ctx context.Context, t *schema.Table, m *row.Mutation, 
 		rows = []row.Entry{{}} // the read of any row returns the header
 	}
 	for restored := range slices.Chunk(rows, rowsPerRead) {
-		spec := storage.ReadSpec{Storage: t.Storage, Token: m.Token, Key: m.Key, Now: a.Clock.Seconds()}
+		spec := storeapi.ReadSpec{Storage: t.Storage, Token: m.Token, Key: m.Key, Now: a.Clock.Seconds()}
 		for _, e := range restored {
-			spec.Slices = append(spec.Slices, storage.Slice{Start: e.Clustering, End: append(slices.Clone(e.Clustering), 0)})
+			spec.Slices = append(spec.Slices, storeapi.Slice{Start: e.Clustering, End: append(slices.Clone(e.Clustering), 0)})
 		}
 		for more := true; more; more = spec.After != nil {
 			partitions, stop, err := a.readPartitions(ctx, t, spec)

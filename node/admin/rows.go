@@ -19,7 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -117,7 +117,7 @@ func (c rowCounter) sample(ctx context.Context, t *schema.Table) (s rowSample, _
 	}
 	for range sampledPages {
 		page, err := coordinator.ReadAndWait(ctx, read, &coordinator.ReadRequest{
-			Level: consistency.One, Table: t, Spec: storage.ReadSpec{
+			Level: consistency.One, Table: t, Spec: storeapi.ReadSpec{
 				Storage: t.Storage, Range: wholeRing, After: s.stop, Count: true, Now: now,
 				RowLimit: sampledRows - int(s.rows),
 			},
@@ -207,7 +207,7 @@ func (c rowCounter) samplePoints(ctx context.Context, t *schema.Table) (points, 
 	ctx, task, end := sched.Join(ctx)
 	defer end()
 	scan, err := c.node.Store.OpenSeries(ctx,
-		&storage.SeriesSpec{Storage: t.Storage, Range: wholeRing, MinTime: math.MinInt64, MaxTime: math.MaxInt64})
+		&storeapi.SeriesSpec{Storage: t.Storage, Range: wholeRing, MinTime: math.MinInt64, MaxTime: math.MaxInt64})
 	if err != nil {
 		return 0, 0, err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // KeyHostID is the system entry of a node's host id.
@@ -98,7 +99,7 @@ func (s *stoppedScrub) onlyRows() (err error) {
 func (s *stoppedScrub) withRescue() error {
 	err := storage.TryRescue(s.ctx, s.store, filepath.Join(s.Data, TrialFolder), s.examine)
 	switch {
-	case errors.Is(err, storage.ErrCorrupt):
+	case errors.Is(err, storeapi.ErrCorrupt):
 		s.found.Advice = "This cannot be repaired: " + healing.StartOver(s.FS, s.Data)
 		return fmt.Errorf("%w\n%s", trialError{err}, s.found.Advice)
 	case err != nil:
@@ -140,7 +141,7 @@ func (s *stoppedScrub) examine(e *storage.Engine, r storage.Rescued) error {
 	}
 	so, err := e.Integrity.Scrub(s.ctx, func(so *storage.Scrubbed, _ int) error {
 		if n := len(so.Damage); s.FailFast && n > 0 && so.Damage[n-1].System {
-			return fmt.Errorf("%w: %s: %w", storage.ErrCorrupt, so.Damage[n-1].File, so.Damage[n-1].Why)
+			return fmt.Errorf("%w: %s: %w", storeapi.ErrCorrupt, so.Damage[n-1].File, so.Damage[n-1].Why)
 		}
 		if s.Progress != nil {
 			s.Progress(api.Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes})
@@ -191,7 +192,7 @@ func (s *stoppedScrub) readMetadata(e *storage.Engine, r storage.Rescued) error 
 		}
 		return err
 	}
-	lost := fmt.Errorf("%w: the schema or the host id in %s is damaged, and has no sound copy", storage.ErrCorrupt, s.Data)
+	lost := fmt.Errorf("%w: the schema or the host id in %s is damaged, and has no sound copy", storeapi.ErrCorrupt, s.Data)
 	if err != nil || s.state == nil || id == nil {
 		return errors.Join(lost, err)
 	}
@@ -212,7 +213,7 @@ func (s *stoppedScrub) account(e *storage.Engine, f storage.RescuedFile, noCopy 
 	var spans []storage.Span
 	var paxos, logged []string
 	for _, t := range s.state.Catalog.Stored() {
-		lost, votes := e.Integrity.LostSpans(f, t.Storage), f.LostEntries(storage.TableEntry(t.Storage, ""))
+		lost, votes := e.Integrity.LostSpans(f, t.Storage), f.LostEntries(storeapi.TableEntry(t.Storage, ""))
 		if votes {
 			paxos = append(paxos, t.Keyspace+"."+t.Name)
 		}
@@ -292,5 +293,5 @@ func (s *stoppedScrub) skipLostColumns(e *storage.Engine, r storage.Rescued) err
 	if err != nil {
 		return err
 	}
-	return e.PutSystem(storage.Pair{Key: key, Value: value})
+	return e.PutSystem(storeapi.Pair{Key: key, Value: value})
 }

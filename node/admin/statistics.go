@@ -4,7 +4,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // statisticsOf returns the part of a table's statistics that the store keeps in memory, as a role may see it.
@@ -27,7 +27,7 @@ func (a *API) statisticsOf(t *schema.Table, role string) api.TableStat {
 	return stat
 }
 
-func withKeys(t *schema.Table, ranked []storage.RankedPartition) []api.TopPartition {
+func withKeys(t *schema.Table, ranked []storeapi.RankedPartition) []api.TopPartition {
 	top := make([]api.TopPartition, len(ranked))
 	for i, p := range ranked {
 		top[i] = api.TopPartition{Key: systables.KeyText(t, p), Value: p.Value}

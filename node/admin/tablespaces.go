@@ -5,7 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/host/doctor"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // tablespaces answers /v1/tablespaces.
@@ -30,7 +30,7 @@ func (a *API) tablespaces(*http.Request) (api.Tablespaces, error) {
 	return all, nil
 }
 
-func tablespaceState(u *storage.TablespaceUsage) string {
+func tablespaceState(u *storeapi.TablespaceUsage) string {
 	switch {
 	case u.Full:
 		return "full"

@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A write with an old timestamp is visible in a table that has purged the tombstone above it. The archive has no purges,
@@ -168,8 +168,8 @@ func deletionOver(cells row.View, written *row.Cell) int64 {
 
 // rowWithDeletions reads a row. A deletion of its range or partition is a tombstone of the row.
 func (e *expectedRows) rowWithDeletions(ctx context.Context, table row.StorageID, k *row.PrimaryKey) (row.View, error) {
-	only := storage.Slice{Start: k.Clustering, End: append(slices.Clone(k.Clustering), 0)}
-	page, err := e.engine.Read(ctx, &storage.ReadSpec{Storage: table, Token: k.Token, Key: k.Key, Slices: []storage.Slice{only}}, nil)
+	only := storeapi.Slice{Start: k.Clustering, End: append(slices.Clone(k.Clustering), 0)}
+	page, err := e.engine.Read(ctx, &storeapi.ReadSpec{Storage: table, Token: k.Token, Key: k.Key, Slices: []storeapi.Slice{only}}, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // The tables of expectedRows.
@@ -74,7 +75,7 @@ func (e *expectedRows) flush() error {
 // pages returns the source of one of the store's tables.
 func (e *expectedRows) pages(table row.StorageID) pageSource {
 	return func(ctx context.Context, span vnodes.Range, after *row.Position, oneRow bool) ([]byte, error) {
-		spec := storage.ReadSpec{Storage: table, Range: span, After: after, ByteLimit: pageBytes}
+		spec := storeapi.ReadSpec{Storage: table, Range: span, After: after, ByteLimit: pageBytes}
 		if oneRow {
 			spec.ByteLimit = 1
 		}

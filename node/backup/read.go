@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // So many bytes are read, and written, at a time.
@@ -172,7 +173,7 @@ func (m *manifest) partsWith(like *part, replicas []*vnodes.Node) (parts []*part
 }
 
 func (r *reading) scan(ctx context.Context, e *storage.Engine, from source) error {
-	spec := storage.ReadSpec{Storage: from.table.Storage, Range: from.span, Now: time.Now().Unix(), ByteLimit: pageBytes}
+	spec := storeapi.ReadSpec{Storage: from.table.Storage, Range: from.span, Now: time.Now().Unix(), ByteLimit: pageBytes}
 	if r.files[from.table] {
 		spec.ByteLimit = fileBytes
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A node records which protections it runs with, and refuses to start without one of them unless allow_insecure is
@@ -34,7 +34,7 @@ var protections = []protection{
 
 // CheckRecord refuses settings that turn off a protection of the last start. known is false if the directory has no
 // record: it is new, or from an older release. It must be called before the node accepts any connection.
-func (g *Guard) CheckRecord(store storage.System) (known bool, err error) {
+func (g *Guard) CheckRecord(store storeapi.System) (known bool, err error) {
 	record, err := store.GetSystem(keyProtections)
 	if err != nil {
 		return false, err
@@ -81,7 +81,7 @@ func (g *Guard) refuse(why string) error {
 }
 
 // Record stores the protections that this start has, once the checks have passed.
-func (g *Guard) Record(store storage.System) error {
+func (g *Guard) Record(store storeapi.System) error {
 	on, values := []string{}, g.Config.Values()
 	for _, p := range protections {
 		if values[p.setting] == p.on {
@@ -95,5 +95,5 @@ func (g *Guard) Record(store storage.System) error {
 	if old, err := store.GetSystem(keyProtections); err != nil || string(old) == record {
 		return err
 	}
-	return store.PutSystem(storage.Pair{Key: keyProtections, Value: []byte(record)})
+	return store.PutSystem(storeapi.Pair{Key: keyProtections, Value: []byte(record)})
 }

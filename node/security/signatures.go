@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/query/server/sigv4"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // keyNodeSecret is where the store's system key space holds the node's own secret.
@@ -13,14 +13,14 @@ const keyNodeSecret = "security/node_secret"
 
 // LoadNodeSecret reads the secret that access keys are derived from where the cluster has none, or creates it. It is
 // stored so that keys outlive a restart. It must be called before clients are served.
-func (g *Guard) LoadNodeSecret(store storage.System) error {
+func (g *Guard) LoadNodeSecret(store storeapi.System) error {
 	if !g.RequiresLogin() {
 		return nil
 	}
 	secret, err := store.GetSystem(keyNodeSecret)
 	if err == nil && secret == nil {
 		secret = []byte(rand.Text())
-		err = store.PutSystem(storage.Pair{Key: keyNodeSecret, Value: secret})
+		err = store.PutSystem(storeapi.Pair{Key: keyNodeSecret, Value: secret})
 	}
 	if err != nil {
 		return fmt.Errorf("load the node's secret for access keys: %w", err)

@@ -17,7 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file scans tables, for the builds of unique indexes and foreign keys, and to sweep the claims that no row needs
@@ -36,7 +36,7 @@ const sweepMargin = 3600
 // scanPage reads one page of a range at QUORUM, and calls each for its rows. It returns where the next page
 // begins, or nil after the last page.
 func (c Checker) scanPage(t *schema.Table, span vnodes.Range, after *row.Position, each func(rowRef, row.View)) (*row.Position, error) {
-	spec := storage.ReadSpec{Storage: t.Storage, Range: span, After: after, Now: c.Cluster.Seconds(), RowLimit: scanRows}
+	spec := storeapi.ReadSpec{Storage: t.Storage, Range: span, After: after, Now: c.Cluster.Seconds(), RowLimit: scanRows}
 	page, err := c.ReadAtQuorum(txn.Read{Table: t, Spec: spec})
 	if err != nil {
 		return nil, err
@@ -101,8 +101,8 @@ func (c Checker) bulkPage(
 
 var pageScanned = fault.New("constraints/page-scanned")
 
-func (c Checker) bulkSpec(t *schema.Table, after *row.Position) storage.ReadSpec {
-	return storage.ReadSpec{Storage: t.Storage, Range: wholeRing, After: after, Now: c.Cluster.Seconds(), RowLimit: bulkRows}
+func (c Checker) bulkSpec(t *schema.Table, after *row.Position) storeapi.ReadSpec {
+	return storeapi.ReadSpec{Storage: t.Storage, Range: wholeRing, After: after, Now: c.Cluster.Seconds(), RowLimit: bulkRows}
 }
 
 // writeBulk writes to a hidden table at once, without rounds. With pastLock, a draft's lock does not keep it out.

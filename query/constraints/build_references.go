@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file has the two things that a foreign key does for the rows that are older than itself. It writes their entries,
@@ -106,7 +106,7 @@ func (e *enforcer) completeReferences(gone []Obligation) error {
 		}
 	}
 	for _, entries := range scans {
-		if err := entries.writeStored(storage.Lead{}); err != nil {
+		if err := entries.writeStored(storeapi.Lead{}); err != nil {
 			return err
 		}
 	}
@@ -114,7 +114,7 @@ func (e *enforcer) completeReferences(gone []Obligation) error {
 }
 
 // leadToChildren returns how an index finds the children of a value, or the zero value.
-func leadToChildren(f reference) storage.Lead {
+func leadToChildren(f reference) storeapi.Lead {
 	for _, x := range f.link.Child.SortedIndexes() {
 		if x.IsComputed() {
 			continue
@@ -128,11 +128,11 @@ func leadToChildren(f reference) storage.Lead {
 			return (&plan.Terms{Index: sorted, Span: first.Between(value, value, false, false).Stored()}).Lead()
 		}
 	}
-	return storage.Lead{}
+	return storeapi.Lead{}
 }
 
 // writeStored writes the entries of the committed rows that a lead finds.
-func (o *oldEntries) writeStored(lead storage.Lead) error {
+func (o *oldEntries) writeStored(lead storeapi.Lead) error {
 	ctx, t := o.Context(), o.link.Child
 	for after, more := (*row.Position)(nil), true; more; more = after != nil {
 		r := &coordinator.ReadRequest{Level: consistency.Quorum, Table: t, Spec: o.bulkSpec(t, after)}

@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -266,9 +266,9 @@ func (e *enforcer) deletedBy(t *schema.Table, m *row.Mutation) (keys [][]byte, e
 	case len(t.Clustering) == 0:
 		return [][]byte{{}}, nil
 	}
-	spec := storage.ReadSpec{Storage: t.Storage, Token: m.Token, Key: m.Key}
+	spec := storeapi.ReadSpec{Storage: t.Storage, Token: m.Token, Key: m.Key}
 	for i := 0; header.Deletion == row.NoDeletion && i < len(header.Ranges); i++ {
-		spec.Slices = append(spec.Slices, storage.Slice{Start: header.Ranges[i].Start, End: header.Ranges[i].End})
+		spec.Slices = append(spec.Slices, storeapi.Slice{Start: header.Ranges[i].Start, End: header.Ranges[i].End})
 	}
 	pages, err := e.tx.Read(txn.Read{Table: t, Spec: spec})
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -353,9 +353,9 @@ func (e *enforcer) childrenOf(list []Obligation, rows int, use txn.Use) ([]child
 	reads := make([]txn.Read, len(list))
 	for i := range list {
 		marker := e.marker(list[i].in(e.catalog))
-		reads[i] = txn.Read{Table: marker.table, Use: use, Spec: storage.ReadSpec{
+		reads[i] = txn.Read{Table: marker.table, Use: use, Spec: storeapi.ReadSpec{
 			Storage: marker.table.Storage, Token: marker.partition.Token, Key: marker.partition.Key, Now: e.now, RowLimit: rows,
-			Slices: []storage.Slice{{Start: list[i].from}},
+			Slices: []storeapi.Slice{{Start: list[i].from}},
 		}}
 	}
 	pages, err := e.tx.Read(reads...)

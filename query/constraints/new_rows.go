@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A column's missing value is for the rows that are older than the column (vnodes/schema/missing.go). This file keeps it
@@ -65,8 +65,8 @@ func wholeReads(reads []txn.Read) map[txn.PartitionID][]int {
 	return places
 }
 
-func readsRow(spec *storage.ReadSpec, clustering []byte) bool {
-	i, starts := slices.BinarySearchFunc(spec.Slices, clustering, func(s storage.Slice, key []byte) int {
+func readsRow(spec *storeapi.ReadSpec, clustering []byte) bool {
+	i, starts := slices.BinarySearchFunc(spec.Slices, clustering, func(s storeapi.Slice, key []byte) int {
 		return bytes.Compare(s.Start, key)
 	})
 	return len(spec.Slices) == 0 || starts ||

@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file names rows, and reads them as a transaction leaves them.
@@ -194,7 +194,7 @@ func (p *knownPartition) merge(m *row.Mutation) (err error) {
 
 // learn keeps the pages of reads that name single rows.
 func (c *rowReader) learn(reads []txn.Read, pages [][]byte) {
-	isRange := func(s storage.Slice) bool {
+	isRange := func(s storeapi.Slice) bool {
 		return len(s.End) != len(s.Start)+1 || !bytes.HasPrefix(s.End, s.Start) || s.End[len(s.Start)] != 0
 	}
 	for i := range reads {

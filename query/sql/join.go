@@ -7,7 +7,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Cluster is a Source that has whole tables, on nodes that can take a join.
@@ -21,7 +21,7 @@ type Cluster interface {
 	Progress(s *Scan) Progress
 	// IndexCost estimates the entries of a local index that some leads have. It is +Inf if a scan is cheaper. A query always
 	// gets the same answer.
-	IndexCost(t *schema.Table, leads []storage.Lead) float64
+	IndexCost(t *schema.Table, leads []storeapi.Lead) float64
 	// ScanCost estimates how many rows can be read by an index in the time that a scan of a table takes.
 	ScanCost(t *schema.Table) float64
 	// LateConditions returns the result of RunSubqueries, which it calls at most once for each scan of the statement.

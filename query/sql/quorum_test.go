@@ -20,7 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -63,7 +63,7 @@ func (c *client) stored(table string, k int) (all []row.Mutation) {
 	from, _ := view.Catalog.Table(c.session.Keyspace, table)
 	to, _ := view.Catalog.Table(c.session.Keyspace, "t")
 	key := types.AppendInt32(nil, int32(k))
-	spec := storage.ReadSpec{Storage: from.Storage, Token: vnodes.PartitionToken(key), Key: key, ByteLimit: 1 << 24}
+	spec := storeapi.ReadSpec{Storage: from.Storage, Token: vnodes.PartitionToken(key), Key: key, ByteLimit: 1 << 24}
 	page, err := r.Store.Read(c.t.Context(), &spec, nil)
 	if err == nil {
 		all, _, err = row.PageMutations(to.Storage, page)

@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -27,7 +27,7 @@ func (s *Scan) byIndex(x *eval.Run, except eval.Set) (best *Keys) {
 		return k
 	}
 	cluster, _ := x.Source.(Cluster)
-	consider := func(k *Keys, leads []storage.Lead, unique bool) {
+	consider := func(k *Keys, leads []storeapi.Lead, unique bool) {
 		if k.cost = 1 + float64(entriesPerRead*len(leads)); cluster != nil && !unique && (best == nil || k.cost < best.cost) {
 			k.cost += cluster.IndexCost(s.Table, leads)
 		}
@@ -76,8 +76,8 @@ func termsOf(index *plan.Sorted, spans []plan.Span) []plan.Terms {
 }
 
 // leads returns those of Terms.
-func (k *Keys) leads() []storage.Lead {
-	list := make([]storage.Lead, len(k.Terms))
+func (k *Keys) leads() []storeapi.Lead {
+	list := make([]storeapi.Lead, len(k.Terms))
 	for i := range k.Terms {
 		list[i] = k.Terms[i].Lead()
 	}
@@ -136,13 +136,13 @@ func (s *Scan) isAnalysed(c *schema.Column) bool {
 func isEmpty(value []byte) bool { return len(value) == 0 }
 
 // byValues returns a read for each value that a column may have, or nil.
-func (s *Scan) byValues(x *eval.Run, index *schema.Index, c *schema.Column) (_ *Keys, leads []storage.Lead) {
+func (s *Scan) byValues(x *eval.Run, index *schema.Index, c *schema.Column) (_ *Keys, leads []storeapi.Lead) {
 	values, ok := s.valuesOf(x, c, "=")
 	if !ok || len(values) > operators.MaxSeeks || slices.ContainsFunc(values, isEmpty) {
 		return nil, nil
 	}
 	for _, v := range values {
-		leads = append(leads, storage.Lead{Match: &storage.Match{Index: index.Storage, Value: v}})
+		leads = append(leads, storeapi.Lead{Match: &storeapi.Match{Index: index.Storage, Value: v}})
 	}
 	return &Keys{Restriction: Restriction{Where: build.Equal(c.Name)}, Values: slices.Collect(slices.Chunk(values, 1)),
 		Index: index.Name}, leads
@@ -152,7 +152,7 @@ func (s *Scan) byValues(x *eval.Run, index *schema.Index, c *schema.Column) (_ *
 var rangeKinds = []types.Kind{types.Tinyint, types.Smallint, types.Int, types.Bigint, types.Timestamp, types.Date, types.Time}
 
 // byBounds returns the read of a range of a column's values, or nil. It includes its bounds.
-func (s *Scan) byBounds(x *eval.Run, index *schema.Index, c *schema.Column) (*Keys, []storage.Lead) {
+func (s *Scan) byBounds(x *eval.Run, index *schema.Index, c *schema.Column) (*Keys, []storeapi.Lead) {
 	if s.sought[c.Name] != nil || !slices.Contains(rangeKinds, c.Type.Kind) {
 		return nil, nil
 	}
@@ -166,11 +166,11 @@ func (s *Scan) byBounds(x *eval.Run, index *schema.Index, c *schema.Column) (*Ke
 		}
 		return nil
 	}
-	between := &storage.Between{Low: bound(">", cql.GreaterEq), High: bound("<", cql.LessEq)}
+	between := &storeapi.Between{Low: bound(">", cql.GreaterEq), High: bound("<", cql.LessEq)}
 	if k.Where == nil {
 		return nil, nil
 	}
-	return k, []storage.Lead{{Match: &storage.Match{Index: index.Storage}, Between: between}}
+	return k, []storeapi.Lead{{Match: &storeapi.Match{Index: index.Storage}, Between: between}}
 }
 
 // byGlobalIndex returns a read for each value of the global index that has the fewest to look up, or nil.

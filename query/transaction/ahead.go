@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A Paxos round stamps its writes above what it reads. A large transaction and a logged batch have no round, and take
@@ -27,13 +27,13 @@ const maxClockWait = 2 * clock.DefaultMaxSkew
 
 // pageAhead is a stored page of one partition, with a timestamp that this node's clock had not passed.
 type pageAhead struct {
-	spec  storage.ReadSpec
+	spec  storeapi.ReadSpec
 	page  []byte
 	above int64 // the lowest timestamp of a write that replaces all of it
 }
 
 // keepIfAhead remembers a stored page that a write with the present timestamp might not replace.
-func (d *decision) keepIfAhead(spec *storage.ReadSpec, page []byte) error {
+func (d *decision) keepIfAhead(spec *storeapi.ReadSpec, page []byte) error {
 	latest, err := row.LatestOf(page)
 	if above := latest + 2; err == nil && above > d.now { // deletions get one less
 		d.mu.Lock()

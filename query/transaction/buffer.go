@@ -32,7 +32,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A write beyond MaxRoundPartitions or MaxRoundRows makes a transaction large: see layers.go. A statement that cannot make
@@ -403,7 +403,7 @@ func (b *Buffer) recount() {
 	}
 }
 
-func treeKeyOf(spec *storage.ReadSpec) treeKey { return treeKey{spec.Token, spec.Key} }
+func treeKeyOf(spec *storeapi.ReadSpec) treeKey { return treeKey{spec.Token, spec.Key} }
 
 // find returns nil for a partition that the transaction has not touched. REQUIRES: mu is held.
 func (b *Buffer) find(id row.StorageID, at treeKey) *partition {

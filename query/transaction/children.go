@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A child whose lock is lost or not taken gets past FOR UPDATE of its parent. This file keeps the parent's deletion from
@@ -131,7 +131,7 @@ func (v *Overlay) observe(ctx context.Context, f *family) error {
 		return nil
 	}
 	key := []byte(f.key)
-	spec := storage.ReadSpec{
+	spec := storeapi.ReadSpec{
 		Storage: t.Storage, Token: vnodes.PartitionToken(key), Key: key, Now: v.Seconds(), RowLimit: maxObservedChildren,
 	}
 	page, err := v.b.validator.fetch(ctx, &coordinator.ReadRequest{Level: consistency.Serial, Table: t, Spec: spec})
@@ -148,7 +148,7 @@ func (v *Overlay) observe(ctx context.Context, f *family) error {
 }
 
 // checkChildren fails if a page has the entry of a child that FOR UPDATE of its parent has not kept out.
-func (fs *families) checkChildren(spec *storage.ReadSpec, page []byte) error {
+func (fs *families) checkChildren(spec *storeapi.ReadSpec, page []byte) error {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	f := fs.watched[familyKey{spec.Storage, string(spec.Key)}]

@@ -20,7 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // parallelReads is how many reads validate at a time.
@@ -121,7 +121,7 @@ func (b *Buffer) guards(writes []coordinator.Write) (list []txn.Read) {
 	joined := map[row.StorageID]bool{}
 	join := func(t *table, number int) {
 		key := txn.GuardKey(number)
-		spec := storage.ReadSpec{Storage: t.Storage, Token: vnodes.PartitionToken(key), Key: key, Slices: union(nil)}
+		spec := storeapi.ReadSpec{Storage: t.Storage, Token: vnodes.PartitionToken(key), Key: key, Slices: union(nil)}
 		list, joined[t.Storage] = append(list, txn.Read{Table: t.Table, Spec: spec}), true
 	}
 	for _, s := range b.scans {

@@ -8,7 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // digest stands for the state of some rows. It has one hash for each aspect. That of several rows is the sum of theirs.
@@ -187,7 +187,7 @@ func (h *hasher) tombstone(name uint64, column row.ColumnID, timestamp int64) ui
 // of a write and the other half of the write that undoes it would look like no change.
 // An index returns dead rows only when replicas differ, so they do not count there.
 // The sum over a scan's pages must not depend on where they stop.
-func (c *contents) ofScan(t *schema.Table, match *storage.Match) uint64 {
+func (c *contents) ofScan(t *schema.Table, match *storeapi.Match) uint64 {
 	sum, byIndex := c.statics, match != nil
 	if byIndex && !findsPartitions(t, match) { // a header comes only with a matching row, which may be on any page
 		sum = c.rowStatics
@@ -204,7 +204,7 @@ func (c *contents) ofScan(t *schema.Table, match *storage.Match) uint64 {
 }
 
 // findsPartitions reports whether a match is of a static column, so that a partition without rows may be a result.
-func findsPartitions(t *schema.Table, match *storage.Match) bool {
+func findsPartitions(t *schema.Table, match *storeapi.Match) bool {
 	return slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool {
 		c, ok := t.Column(x.Column)
 		return ok && x.Storage == match.Index && c.Kind == schema.Static

@@ -7,7 +7,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/bloom"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // minFilterShift is the binary logarithm of the words in the first part of a rowFilter.
@@ -61,7 +61,7 @@ func (f *rowFilter) has(hash uint64) bool {
 }
 
 // mayMeet is false only if a read finds nothing of what was added.
-func (f *rowFilter) mayMeet(spec *storage.ReadSpec) bool {
+func (f *rowFilter) mayMeet(spec *storeapi.ReadSpec) bool {
 	if len(f.parts) == 0 {
 		return false
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // entryTree is a B-tree. As an interface, it is not compiled again by every importer.
@@ -153,7 +153,7 @@ func (x *ownIndex) termsOf(r *ownRow, number int64) (terms [][]byte, known bool)
 		if read == nil || read.pinnedBy > number { // a rollback may unlock the row, and keep the write
 			return nil, false
 		}
-		page, err := overlay(&storage.ReadSpec{Storage: m.Storage}, [][]byte{read.kept.page}, []row.Mutation{m}, nil, 0)
+		page, err := overlay(&storeapi.ReadSpec{Storage: m.Storage}, [][]byte{read.kept.page}, []row.Mutation{m}, nil, 0)
 		if cells, badRow = row.FirstRow(page); cmp.Or(err, badRow) != nil {
 			return nil, false
 		}
@@ -167,28 +167,28 @@ func (x *ownIndex) termsOf(r *ownRow, number int64) (terms [][]byte, known bool)
 
 func (x *ownIndex) term(value []byte) []byte {
 	term := x.encode(nil, value)
-	return term[:min(len(term), storage.MaxTermBytes)]
+	return term[:min(len(term), storeapi.MaxTermBytes)]
 }
 
 // rangesOf returns the values that a lead asks for.
-func rangesOf(lead storage.Lead) (list []storage.Between) {
+func rangesOf(lead storeapi.Lead) (list []storeapi.Between) {
 	values := lead.Match.Global
 	switch {
 	case lead.Between != nil && lead.Between.Parts != nil:
 		return lead.Between.Parts
 	case lead.Between != nil:
-		return []storage.Between{*lead.Between}
+		return []storeapi.Between{*lead.Between}
 	case values == nil:
 		values = [][]byte{lead.Match.Value}
 	}
 	for _, value := range values {
-		list = append(list, storage.Between{Low: value, High: value})
+		list = append(list, storeapi.Between{Low: value, High: value})
 	}
 	return list
 }
 
 // walk visits the entries of a range of values.
-func (x *ownIndex) walk(in storage.Between, reverse bool, yield func(indexEntry) bool) {
+func (x *ownIndex) walk(in storeapi.Between, reverse bool, yield func(indexEntry) bool) {
 	var from, to indexEntry
 	if in.Low != nil {
 		from.term = x.term(in.Low)
@@ -196,7 +196,7 @@ func (x *ownIndex) walk(in storage.Between, reverse bool, yield func(indexEntry)
 	if in.High != nil {
 		to.term = successor(x.term(in.High))
 	} else {
-		to.term = bytes.Repeat([]byte{0xFF}, storage.MaxTermBytes+1)
+		to.term = bytes.Repeat([]byte{0xFF}, storeapi.MaxTermBytes+1)
 	}
 	if reverse {
 		x.entries.DescendRange(to, from, yield)
@@ -212,14 +212,14 @@ func (x *ownIndex) holds(e indexEntry, number int64) bool {
 }
 
 // find returns the rows that the writes up to a number may bring into a page.
-func (x *ownIndex) find(spec *storage.ReadSpec, stop *row.Position, number int64) map[*ownRow]bool {
+func (x *ownIndex) find(spec *storeapi.ReadSpec, stop *row.Position, number int64) map[*ownRow]bool {
 	found := map[*ownRow]bool{}
 	inPage := func(r *ownRow) bool {
 		p := r.partition
 		return len(r.writes) > 0 && spec.Reaches(p.token, p.key) && !p.isPast(spec, stop) &&
 			p.windowOf(spec, stop).contains(r.clustering)
 	}
-	for _, in := range rangesOf(storage.Lead{Match: spec.Match, Between: spec.Between}) {
+	for _, in := range rangesOf(storeapi.Lead{Match: spec.Match, Between: spec.Between}) {
 		x.walk(in, false, func(e indexEntry) bool {
 			if inPage(e.row) && x.holds(e, number) {
 				found[e.row] = true
@@ -294,7 +294,7 @@ func mutationsOf(rows []*ownRow, number int64) (list []row.Mutation, err error) 
 }
 
 // Stride implements exec.Buffered.
-func (v *Overlay) Stride(t *schema.Table, lead storage.Lead, reverse bool, skip int) (first, next []byte) {
+func (v *Overlay) Stride(t *schema.Table, lead storeapi.Lead, reverse bool, skip int) (first, next []byte) {
 	v.b.mu.Lock()
 	defer v.b.mu.Unlock()
 	x := v.b.indexOf(t, lead.Match.Index)

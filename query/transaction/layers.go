@@ -19,7 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A transaction that outgrows one round is large. It empties its buffer into layers, which are hidden tables of its
@@ -399,7 +399,7 @@ var errLayersGone = wire.Errorf(wire.CodeInvalid, "the cursor cannot go on, beca
 	"rows to keep them apart: declare it again").WithState(sqlstate.NotInPrerequisiteState)
 
 // layersFor returns the layers with the writes up to a number that a read may meet.
-func (b *Buffer) layersFor(spec *storage.ReadSpec, number int64) (list []*layer, err error) {
+func (b *Buffer) layersFor(spec *storeapi.ReadSpec, number int64) (list []*layer, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	t := b.tables[spec.Storage]
@@ -469,7 +469,7 @@ func (b *Buffer) isAbsent(ctx context.Context, r *txn.Read) (bool, error) {
 func (b *Buffer) survey(ctx context.Context, t *table) error {
 	all := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 	r := &coordinator.ReadRequest{Level: consistency.Quorum, Table: t.Table}
-	r.Spec = storage.ReadSpec{Storage: t.Storage, Range: all, After: t.next, RowLimit: surveyRows, Now: b.x.Cluster().Seconds()}
+	r.Spec = storeapi.ReadSpec{Storage: t.Storage, Range: all, After: t.next, RowLimit: surveyRows, Now: b.x.Cluster().Seconds()}
 	t.surveying = true
 	b.mu.Unlock()
 	page, err := b.validator.fetch(ctx, r)

@@ -9,14 +9,14 @@ import (
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file lays the buffered writes over a page. They are merged with it as the answer of one more replica would be.
 
 // overlay merges stored pages with own writes, which it stamps above them and not before now. The rows of own ascend.
 // stop is where own ends, or nil. It overwrites the elements of own.
-func overlay(spec *storage.ReadSpec, stored [][]byte, own []row.Mutation, stop *row.Position, now int64) ([]byte, error) {
+func overlay(spec *storeapi.ReadSpec, stored [][]byte, own []row.Mutation, stop *row.Position, now int64) ([]byte, error) {
 	stamp := now
 	for _, page := range stored {
 		latest, err := row.LatestOf(page)
@@ -46,7 +46,7 @@ func stopOf(page []byte) (*row.Position, error) {
 }
 
 // window is the rows of a partition that a read covers: ascending, disjoint slices. An empty one has no row.
-type window []storage.Slice
+type window []storeapi.Slice
 
 var allRows = window{{Start: []byte{}}}
 
@@ -55,7 +55,7 @@ func successor(key []byte) []byte { return append(slices.Clip(key), 0) }
 
 // windowOf returns what a read covers of a partition, up to where its page has stopped. stop may be nil. The
 // result shares memory with both.
-func windowOf(spec *storage.ReadSpec, key []byte, stop *row.Position) window {
+func windowOf(spec *storeapi.ReadSpec, key []byte, stop *row.Position) window {
 	inside := func(at *row.Position) bool {
 		return at != nil && !at.Done && at.Clustering != nil && bytes.Equal(at.Key, key)
 	}
@@ -99,7 +99,7 @@ func windowOf(spec *storage.ReadSpec, key []byte, stop *row.Position) window {
 	return w
 }
 
-func isEmpty(s storage.Slice) bool { return s.End != nil && bytes.Compare(s.Start, s.End) >= 0 }
+func isEmpty(s storeapi.Slice) bool { return s.End != nil && bytes.Compare(s.Start, s.End) >= 0 }
 
 // isOnlyRow reports whether a window is txn.OnlyRow, which needs no memory of its own.
 func (w window) isOnlyRow() bool {
@@ -113,7 +113,7 @@ func (w window) clone() (own window) {
 		return txn.OnlyRow
 	}
 	for _, s := range w {
-		own = append(own, storage.Slice{Start: append([]byte{}, s.Start...), End: bytes.Clone(s.End)})
+		own = append(own, storeapi.Slice{Start: append([]byte{}, s.Start...), End: bytes.Clone(s.End)})
 	}
 	return own
 }
@@ -141,17 +141,17 @@ func (w window) point() ([]byte, bool) {
 }
 
 func (w window) contains(key []byte) bool {
-	i, found := slices.BinarySearchFunc(w, key, func(s storage.Slice, key []byte) int { return bytes.Compare(s.Start, key) })
+	i, found := slices.BinarySearchFunc(w, key, func(s storeapi.Slice, key []byte) int { return bytes.Compare(s.Start, key) })
 	return found || i > 0 && (w[i-1].End == nil || bytes.Compare(key, w[i-1].End) < 0)
 }
 
 // union returns the slices of a read that covers some windows. It is never empty, which would mean all rows.
-func union(all window) (merged []storage.Slice) {
+func union(all window) (merged []storeapi.Slice) {
 	if len(all) == 1 {
 		return all
 	}
 	all = slices.Clone(all)
-	slices.SortFunc(all, func(a, b storage.Slice) int { return bytes.Compare(a.Start, b.Start) })
+	slices.SortFunc(all, func(a, b storeapi.Slice) int { return bytes.Compare(a.Start, b.Start) })
 	for _, s := range all {
 		if len(merged) == 0 {
 			merged = append(merged, s)
@@ -166,7 +166,7 @@ func union(all window) (merged []storage.Slice) {
 		}
 	}
 	if merged == nil {
-		return []storage.Slice{{Start: []byte{}, End: []byte{0}}}
+		return []storeapi.Slice{{Start: []byte{}, End: []byte{0}}}
 	}
 	return merged
 }

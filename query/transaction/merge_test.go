@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -76,7 +76,7 @@ func rowWrite(clustering byte, fragment []byte) coordinator.Write {
 
 // seen returns the live rows of a stored page, as the transaction sees them.
 func seen(t rapid.TB, b *Buffer, stored []byte) map[byte]string {
-	spec := &storage.ReadSpec{Storage: plainTable.Storage, Token: 1, Key: []byte("k")}
+	spec := &storeapi.ReadSpec{Storage: plainTable.Storage, Token: 1, Key: []byte("k")}
 	own, _, err := b.own(spec, nil, b.last)
 	if err != nil {
 		t.Fatal(err)
@@ -158,7 +158,7 @@ func TestPagesDivideAWindow(t *testing.T) {
 		bounds := rapid.SliceOfNDistinct(rapid.ByteRange(0, 9), 4, 4, rapid.ID).Draw(t, "bounds")
 		slices.Sort(bounds)
 		asked := window{{Start: bounds[:1], End: bounds[1:2]}, {Start: bounds[2:3], End: bounds[3:]}}
-		spec := storage.ReadSpec{Key: key, Slices: asked, Reverse: rapid.Bool().Draw(t, "reverse")}
+		spec := storeapi.ReadSpec{Key: key, Slices: asked, Reverse: rapid.Bool().Draw(t, "reverse")}
 		stop := &row.Position{Key: key, Clustering: []byte{rapid.ByteRange(0, 9).Draw(t, "stop")}, Inclusive: rapid.Bool().Draw(t, "inclusive")}
 		first := windowOf(&spec, key, stop)
 		spec.After = stop
@@ -240,15 +240,15 @@ func TestPagesOfARangeHaveEachOwnRowOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		b, small := newBuffer(), rapid.ByteRange(0, 5)
 		defer b.Close()
-		bound := func() *storage.Bound {
+		bound := func() *storeapi.Bound {
 			key := small.Draw(t, "key")
-			return &storage.Bound{Token: vnodes.Token(key / 2), Key: []byte{key}}
+			return &storeapi.Bound{Token: vnodes.Token(key / 2), Key: []byte{key}}
 		}
-		spec := storage.ReadSpec{
+		spec := storeapi.ReadSpec{
 			Storage: plainTable.Storage, Now: second, RowLimit: rapid.IntRange(0, 3).Draw(t, "limit"),
 			Range: vnodes.Range{Start: bound().Token - 2, End: bound().Token + 1}, Reverse: rapid.Bool().Draw(t, "reverse"),
 			Slices: window{{Start: []byte{0}, End: []byte{2}}, {Start: []byte{3}}},
-			Within: &storage.Within{Descending: rapid.Bool().Draw(t, "descending")},
+			Within: &storeapi.Within{Descending: rapid.Bool().Draw(t, "descending")},
 		}
 		if rapid.Bool().Draw(t, "bounded") {
 			spec.Within.Low, spec.Within.High = bound(), bound()

@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A write to a transactional table is ordered by its round. But a statement first has to find its rows, and no round
@@ -162,10 +162,10 @@ func (v *Overlay) readDeleted(ctx context.Context, w *coordinator.Write) error {
 		return err
 	}
 	r := &coordinator.ReadRequest{Level: v.levelOfRows(w.Table), Table: w.Table}
-	r.Spec = storage.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Now: v.Seconds()}
+	r.Spec = storeapi.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Now: v.Seconds()}
 	if header.Deletion == row.NoDeletion {
 		for _, deleted := range header.Ranges {
-			r.Spec.Slices = append(r.Spec.Slices, storage.Slice{Start: deleted.Start, End: deleted.End})
+			r.Spec.Slices = append(r.Spec.Slices, storeapi.Slice{Start: deleted.Start, End: deleted.End})
 		}
 	}
 	for {

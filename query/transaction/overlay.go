@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Statement is what a transaction has to know of a statement before it runs.
@@ -259,7 +259,7 @@ func (v *Overlay) needOf(r *coordinator.ReadRequest) need {
 // widen removes from a read what lets a replica leave out rows or cells that the transaction's writes may need.
 func (v *Overlay) widen(r *coordinator.ReadRequest) {
 	r.Room = nil
-	r.Spec.NoRows, r.Spec.Count, r.Spec.Columns, r.Spec.PartitionRows, r.Spec.Also = false, false, nil, 0, nil
+	r.Spec.NoRows, r.Spec.Count, r.Spec.Local.Columns, r.Spec.PartitionRows, r.Spec.Local.Also = false, false, nil, 0, nil
 	if r.Spec.Key != nil || v.b.hasLayers(r.Table) { // layers have no indexes
 		r.Spec.Match, r.Spec.Between = nil, nil
 	}
@@ -381,13 +381,13 @@ func (v *Overlay) withMatching(ctx context.Context, r *coordinator.ReadRequest, 
 func (v *Overlay) beneath(ctx context.Context, r *coordinator.ReadRequest, m *row.Mutation, how need) ([]byte, error) {
 	var rows window
 	for _, e := range m.Rows {
-		rows = append(rows, storage.Slice{Start: e.Clustering, End: successor(e.Clustering)})
+		rows = append(rows, storeapi.Slice{Start: e.Clustering, End: successor(e.Clustering)})
 	}
 	if m.Header != nil && len(r.Table.Statics) > 0 || len(rows) > limits.Items {
 		rows = windowOf(&r.Spec, m.Key, nil)
 	}
-	spec := storage.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Slices: union(rows), Reverse: r.Spec.Reverse, Now: r.Spec.Now}
-	return whole(spec, func(spec storage.ReadSpec) ([]byte, error) {
+	spec := storeapi.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Slices: union(rows), Reverse: r.Spec.Reverse, Now: r.Spec.Now}
+	return whole(spec, func(spec storeapi.ReadSpec) ([]byte, error) {
 		return v.stored(ctx, &coordinator.ReadRequest{Level: r.Level, Table: r.Table, Spec: spec, Snapshot: r.Snapshot, Waits: true}, how)
 	})
 }

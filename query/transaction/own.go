@@ -8,7 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file finds the buffered writes that a read by key or by range meets. index.go does so for a read by an index.
@@ -164,7 +164,7 @@ func shadowed(cells row.View, deletion int64) row.View {
 
 // own returns the writes up to a number that a read meets before the stop of its stored page, in the order of their
 // partitions. If it ends earlier, at the read's RowLimit, it also returns where.
-func (b *Buffer) own(spec *storage.ReadSpec, stop *row.Position, number int64) (list []row.Mutation, _ *row.Position, err error) {
+func (b *Buffer) own(spec *storeapi.ReadSpec, stop *row.Position, number int64) (list []row.Mutation, _ *row.Position, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	t := b.tables[spec.Storage]
@@ -191,7 +191,7 @@ func (b *Buffer) own(spec *storage.ReadSpec, stop *row.Position, number int64) (
 }
 
 // windowOf returns what a page covers of a partition that it reaches.
-func (p *partition) windowOf(spec *storage.ReadSpec, stop *row.Position) window {
+func (p *partition) windowOf(spec *storeapi.ReadSpec, stop *row.Position) window {
 	if stop != nil && !bytes.Equal(stop.Key, p.key) {
 		stop = nil
 	}
@@ -199,7 +199,7 @@ func (p *partition) windowOf(spec *storage.ReadSpec, stop *row.Position) window 
 }
 
 // isPast reports whether all of a partition comes after a position, which may be nil.
-func (p *partition) isPast(spec *storage.ReadSpec, stop *row.Position) bool {
+func (p *partition) isPast(spec *storeapi.ReadSpec, stop *row.Position) bool {
 	if stop == nil || p.token == stop.Token && len(stop.Key) == 0 {
 		return false
 	}
@@ -207,7 +207,7 @@ func (p *partition) isPast(spec *storage.ReadSpec, stop *row.Position) bool {
 }
 
 // eachPartition visits the written partitions that a page reaches, in its order.
-func (t *table) eachPartition(spec *storage.ReadSpec, stop *row.Position, yield func(*partition) bool) {
+func (t *table) eachPartition(spec *storeapi.ReadSpec, stop *row.Position, yield func(*partition) bool) {
 	visit := func(p *partition) bool { return !p.isWritten() || !spec.Reaches(p.token, p.key) || yield(p) }
 	if spec.Key != nil {
 		if p := t.partitions.get(treeKey{spec.Token, spec.Key}); p != nil {
@@ -231,7 +231,7 @@ func (t *table) eachPartition(spec *storage.ReadSpec, stop *row.Position, yield 
 }
 
 // boundsOf returns two places that have all partitions of a range between them. high may be nil.
-func boundsOf(spec *storage.ReadSpec) (low, high *treeKey) {
+func boundsOf(spec *storeapi.ReadSpec) (low, high *treeKey) {
 	low = &treeKey{token: spec.Range.Start}
 	if spec.Range.End != vnodes.MaxToken {
 		high = &treeKey{token: spec.Range.End + 1}

@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file remembers what a transaction has read. validator.go tells whether it still holds.
@@ -49,7 +49,7 @@ type keyRead struct {
 // scan is one page of a read of a token range.
 type scan struct {
 	table  *schema.Table
-	spec   storage.ReadSpec
+	spec   storeapi.ReadSpec
 	stop   *row.Position
 	digest uint64
 	rows   int
@@ -206,7 +206,7 @@ func (b *Buffer) pinRead(p *partition, r *keyRead, how need) error {
 }
 
 // noteScan remembers a page of a token range.
-func (b *Buffer) noteScan(t *schema.Table, spec *storage.ReadSpec, page []byte) error {
+func (b *Buffer) noteScan(t *schema.Table, spec *storeapi.ReadSpec, page []byte) error {
 	c, err := b.validator.contentsOf(t.Storage, page, spec.After, b.validator.secondOf(spec), t.NextColumn)
 	if err != nil {
 		return err
@@ -214,7 +214,7 @@ func (b *Buffer) noteScan(t *schema.Table, spec *storage.ReadSpec, page []byte) 
 	s := scan{table: t, spec: *spec, stop: c.stop, digest: c.ofScan(t, spec.Match), rows: c.live, bytes: len(page)}
 	s.spec.After, s.spec.RowLimit = spec.After.Clone(), 0
 	if len(spec.Slices) > 0 {
-		s.spec.Slices = windowOf(&storage.ReadSpec{Slices: spec.Slices}, nil, nil).clone()
+		s.spec.Slices = windowOf(&storeapi.ReadSpec{Slices: spec.Slices}, nil, nil).clone()
 	}
 	if c.stop != nil && spec.Descending() {
 		s.spec.Range.Start = max(spec.Range.Start, c.stop.Token-1)

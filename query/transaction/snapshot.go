@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // snapshot is what all statements read under REPEATABLE READ and SERIALIZABLE.
@@ -144,8 +144,8 @@ func (v *Overlay) checkUnchanged(ctx context.Context, r *coordinator.ReadRequest
 	}
 	rows := windowOf(&r.Spec, r.Spec.Key, now.stop)
 	old.Snapshot = &coordinator.SnapshotRead{Snapshot: old.Snapshot.Snapshot} // without a fallback
-	spec := storage.ReadSpec{Storage: r.Spec.Storage, Token: r.Spec.Token, Key: r.Spec.Key, Slices: union(rows), Now: r.Spec.Now}
-	page, err = whole(spec, func(spec storage.ReadSpec) ([]byte, error) {
+	spec := storeapi.ReadSpec{Storage: r.Spec.Storage, Token: r.Spec.Token, Key: r.Spec.Key, Slices: union(rows), Now: r.Spec.Now}
+	page, err = whole(spec, func(spec storeapi.ReadSpec) ([]byte, error) {
 		old.Spec = spec
 		return v.b.validator.fetch(ctx, old)
 	})
@@ -165,7 +165,7 @@ func (b *Buffer) compareWhole(t *schema.Table) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.scans = slices.DeleteFunc(b.scans, func(s scan) bool { return s.spec.Storage == t.Storage })
-	all := storage.ReadSpec{Storage: t.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}
+	all := storeapi.ReadSpec{Storage: t.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}
 	b.scans = append(b.scans, scan{table: t, spec: all, whole: true})
 	b.tableOf(t)
 	b.recount()

@@ -18,7 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A snapshot that is taken during publication has some of a large transaction's rows. This file loads all of them into
@@ -145,7 +145,7 @@ func (u *unpublishedRows) appendLayer(ctx context.Context, all []row.Mutation, l
 	if !exists {
 		return nil, errPublished
 	}
-	spec := storage.ReadSpec{Storage: l.From, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, Now: cluster.Seconds()}
+	spec := storeapi.ReadSpec{Storage: l.From, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, Now: cluster.Seconds()}
 	for more := true; more; more = spec.After != nil {
 		page, err := coordinator.ReadAndWait(ctx, cluster.Read, &coordinator.ReadRequest{Level: consistency.Quorum, Table: from, Spec: spec})
 		if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A page gets at most mergedRows unpublished rows that it may lack, and little more than mergedBytes of them.
@@ -31,7 +31,7 @@ func (u *unpublishedRows) read(ctx context.Context, asked *coordinator.ReadReque
 	r := *asked
 	spec := &r.Spec
 	r.OnlyStored, r.Room, r.LiveOnly, r.Reduction, r.Elements = true, nil, false, nil, nil
-	spec.NoRows, spec.Count, spec.Columns, spec.PartitionRows, spec.Also = false, false, nil, 0, nil
+	spec.NoRows, spec.Count, spec.Local.Columns, spec.PartitionRows, spec.Local.Also = false, false, nil, 0, nil
 	var index *unpublishedIndex
 	if spec.Match != nil {
 		if index, err = u.indexFor(ctx, &r); err != nil {
@@ -60,7 +60,7 @@ func (u *unpublishedRows) read(ctx context.Context, asked *coordinator.ReadReque
 }
 
 // nextRows returns the first rows that a read meets in some ascending partitions, and where they stop if there are more.
-func nextRows(spec *storage.ReadSpec, all []row.Mutation) (list []row.Mutation, stop *row.Position) {
+func nextRows(spec *storeapi.ReadSpec, all []row.Mutation) (list []row.Mutation, stop *row.Position) {
 	low, high, each := spec.Range.Start, spec.Range.End, slices.All[[]row.Mutation]
 	switch {
 	case spec.Key != nil:
@@ -123,10 +123,10 @@ func rowsIn(rows []row.Entry, w window) (met []row.Entry) {
 }
 
 // windowOfRows returns the slices that have only some rows.
-func windowOfRows(rows []row.Entry) []storage.Slice {
+func windowOfRows(rows []row.Entry) []storeapi.Slice {
 	w := make(window, len(rows))
 	for i, e := range rows {
-		w[i] = storage.Slice{Start: append([]byte{}, e.Clustering...), End: successor(e.Clustering)}
+		w[i] = storeapi.Slice{Start: append([]byte{}, e.Clustering...), End: successor(e.Clustering)}
 	}
 	return union(w)
 }
@@ -150,13 +150,13 @@ func (u *unpublishedRows) addStored(ctx context.Context, of *coordinator.ReadReq
 	val, reads := &validator{cluster: u.x.Cluster()}, make([]coordinator.ReadRequest, len(writes))
 	for i, m := range writes {
 		reads[i] = coordinator.ReadRequest{Level: consistency.Quorum, Table: of.Table, Snapshot: of.Snapshot, OnlyStored: true}
-		reads[i].Spec = storage.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Slices: windowOfRows(m.Rows), Now: of.Spec.Now}
+		reads[i].Spec = storeapi.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Slices: windowOfRows(m.Rows), Now: of.Spec.Now}
 	}
 	pages := val.fetchMany(ctx, reads)
 	complete := func(i *int) (err error) {
 		page, r := pages[*i], reads[*i]
 		if page == nil {
-			page, err = whole(r.Spec, func(spec storage.ReadSpec) ([]byte, error) {
+			page, err = whole(r.Spec, func(spec storeapi.ReadSpec) ([]byte, error) {
 				next := r
 				next.Spec = spec
 				return val.fetch(ctx, &next)
@@ -280,11 +280,11 @@ func (u *unpublishedRows) fillIndex(ctx context.Context, r *coordinator.ReadRequ
 }
 
 // find returns the ascending places of the rows that may match a read.
-func (x *unpublishedIndex) find(spec *storage.ReadSpec) (places []rowPlace) {
+func (x *unpublishedIndex) find(spec *storeapi.ReadSpec) (places []rowPlace) {
 	first := func(term []byte) int {
 		return sort.Search(len(x.entries), func(i int) bool { return bytes.Compare(x.entries[i].term, term) >= 0 })
 	}
-	for _, in := range rangesOf(storage.Lead{Match: spec.Match, Between: spec.Between}) {
+	for _, in := range rangesOf(storeapi.Lead{Match: spec.Match, Between: spec.Between}) {
 		from, to := 0, len(x.entries)
 		if in.Low != nil {
 			from = first(x.terms.term(in.Low))

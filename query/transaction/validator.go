@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // validator reads pages from the cluster and digests them, to tell whether a transaction's reads still hold. It knows
@@ -25,7 +25,7 @@ type validator struct {
 }
 
 // secondOf returns the second at which a read's statement judges what has expired.
-func (val *validator) secondOf(spec *storage.ReadSpec) int64 {
+func (val *validator) secondOf(spec *storeapi.ReadSpec) int64 {
 	if spec.Now == 0 {
 		return val.cluster.Seconds()
 	}
@@ -33,7 +33,7 @@ func (val *validator) secondOf(spec *storage.ReadSpec) int64 {
 }
 
 // partitionContents returns the contents of a page of one partition, in ascending order.
-func (val *validator) partitionContents(spec *storage.ReadSpec, page []byte, unknown row.ColumnID) (contents, error) {
+func (val *validator) partitionContents(spec *storeapi.ReadSpec, page []byte, unknown row.ColumnID) (contents, error) {
 	c, err := val.contentsOf(spec.Storage, page, nil, val.secondOf(spec), unknown)
 	if spec.Reverse {
 		slices.Reverse(c.rows)
@@ -56,7 +56,7 @@ func (val *validator) fetch(ctx context.Context, r *coordinator.ReadRequest) ([]
 }
 
 // whole calls read for each page of one partition, and joins the pages.
-func whole(spec storage.ReadSpec, read func(storage.ReadSpec) ([]byte, error)) ([]byte, error) {
+func whole(spec storeapi.ReadSpec, read func(storeapi.ReadSpec) ([]byte, error)) ([]byte, error) {
 	var w row.PageWriter
 	for first, begun := true, false; ; first = false {
 		page, err := read(spec)
@@ -161,12 +161,12 @@ type check struct {
 }
 
 // spec returns the read that covers all of the check's.
-func (k *check) spec() storage.ReadSpec {
+func (k *check) spec() storeapi.ReadSpec {
 	rows := slices.Clip(k.reads[0].window)
 	for _, r := range k.reads[1:] {
 		rows = append(rows, r.window...)
 	}
-	return storage.ReadSpec{Storage: k.Table.Storage, Token: k.token, Key: k.key, Slices: union(rows), Now: k.now}
+	return storeapi.ReadSpec{Storage: k.Table.Storage, Token: k.token, Key: k.key, Slices: union(rows), Now: k.now}
 }
 
 // holds fails unless a page of the check's spec has what was read. A cell that has expired since is a change.
@@ -199,7 +199,7 @@ func (val *validator) holds(k *check, page []byte) error {
 
 // reread is holds for a page that it reads by itself.
 func (val *validator) reread(ctx context.Context, k *check, level consistency.Level) error {
-	page, err := whole(k.spec(), func(spec storage.ReadSpec) ([]byte, error) {
+	page, err := whole(k.spec(), func(spec storeapi.ReadSpec) ([]byte, error) {
 		return val.fetch(ctx, &coordinator.ReadRequest{Level: level, Table: k.Table, Spec: spec})
 	})
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // indexedPartition is a cluster with one partition of the rows 0 to 3, of which the odd ones match an index.
@@ -50,7 +50,7 @@ func TestIndexScanIsValidatedWhereverItsPagesStop(t *testing.T) {
 	for first := 1; first <= 4; first++ {
 		b := newBuffer()
 		t.Cleanup(b.Close)
-		spec := storage.ReadSpec{Storage: table.Storage, Match: &storage.Match{}}
+		spec := storeapi.ReadSpec{Storage: table.Storage, Match: &storeapi.Match{}}
 		for more := true; more; more = spec.After != nil {
 			page, stop := indexedPartition{static: "old", workLimit: first}.page(spec.After)
 			if err := b.noteScan(&table, &spec, page); err != nil {

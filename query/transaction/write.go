@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Expect implements exec.Buffered. A single row is atomic without a buffer, and shares rounds with other clients. A
@@ -171,7 +171,7 @@ func (d *decision) isAbsent(r *txn.Read) (bool, error) {
 	return d.b.isAbsent(d.ctx, r)
 }
 
-var emptyPage = new(storage.ReadSpec).PageOf(nil, nil)
+var emptyPage = new(storeapi.ReadSpec).PageOf(nil, nil)
 
 // Peek implements exec.Buffered.
 func (v *Overlay) Peek(ctx context.Context, read txn.Read) ([]byte, error) {
@@ -201,7 +201,7 @@ func (d *decision) current(read *txn.Read, fetched []byte) ([]byte, error) {
 		spec.RowLimit = 0
 	}
 	level := d.levelOf(read)
-	return whole(spec, func(spec storage.ReadSpec) ([]byte, error) {
+	return whole(spec, func(spec storeapi.ReadSpec) ([]byte, error) {
 		r := &coordinator.ReadRequest{Level: level, Table: t, Spec: spec, Waits: true}
 		page, err := d.storedRows(r, how, fetched)
 		fetched = nil // The transaction's own writes may end the page early.
@@ -301,7 +301,7 @@ func (v *Overlay) transactAtSnapshot(ctx context.Context, r *txn.Request) (err e
 	tx.Read = func(reads ...txn.Read) (pages [][]byte, err error) {
 		pages = make([][]byte, len(reads))
 		for i := 0; i < len(reads) && err == nil; i++ {
-			pages[i], err = whole(reads[i].Spec, func(spec storage.ReadSpec) ([]byte, error) {
+			pages[i], err = whole(reads[i].Spec, func(spec storeapi.ReadSpec) ([]byte, error) {
 				return v.read(ctx, &coordinator.ReadRequest{Level: v.s.Level, Table: reads[i].Table, Spec: spec})
 			})
 		}

@@ -15,10 +15,6 @@ type FS = vfs.FS
 // Real is the operating system's file system.
 func Real() FS { return vfs.Default }
 
-// ErrCorrupt is in every error about a damaged or incomplete data directory. Package storage exports it under the same
-// name. A wrong encryption key and a disk that is not mounted are not damage.
-var ErrCorrupt = errors.New("storage: corrupt data")
-
 // Memory returns an empty file system that lives in the process's memory.
 func Memory() FS { return vfs.NewMem() }
 

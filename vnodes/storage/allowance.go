@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // clockSteps is the number of steps between two looks at the clock. A step is a unit of work, or stepBytes read.
@@ -20,8 +21,8 @@ type allowance struct {
 
 // spent reports whether a page that has done so much work must end, by WorkLimit, ReadLimit or TimeLimit. Once it is
 // true, it stays true.
-func (a *allowance) spent(s *ReadSpec, work int) bool {
-	if a.late || work >= s.mostWork() || s.ReadLimit > 0 && a.bytes >= s.ReadLimit {
+func (a *allowance) spent(s *storeapi.ReadSpec, work int) bool {
+	if a.late || work >= mostWork(s) || s.ReadLimit > 0 && a.bytes >= s.ReadLimit {
 		return true
 	}
 	steps := work + a.passed + a.bytes/stepBytes
@@ -37,9 +38,9 @@ func (a *allowance) spent(s *ReadSpec, work int) bool {
 	return a.late
 }
 
-func (s *ReadSpec) mostWork() int {
+func mostWork(s *storeapi.ReadSpec) int {
 	if s.WorkLimit <= 0 {
-		return defaultWorkLimit
+		return storeapi.DefaultWorkLimit
 	}
 	return s.WorkLimit
 }
@@ -59,5 +60,5 @@ func (r *reader) limitReachedInside() bool {
 	if r.allowance.bytes-r.bytesBefore >= r.byteLimit || r.match != nil && r.match.walks {
 		return r.limitReached()
 	}
-	return r.isFull() || r.work >= r.spec.mostWork()
+	return r.isFull() || r.work >= mostWork(r.spec)
 }

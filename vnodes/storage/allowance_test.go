@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func TestPagesEndByTimeAndBytesRead(t *testing.T) {
@@ -14,7 +15,7 @@ func TestPagesEndByTimeAndBytesRead(t *testing.T) {
 		q.partitions = partitions
 		q.write("deleted", 0, 500, 1)
 		q.write("live", 500, 501, 1)
-		for _, limit := range []ReadSpec{{ReadLimit: 100}, {TimeLimit: time.Nanosecond}} {
+		for _, limit := range []storeapi.ReadSpec{{ReadLimit: 100}, {TimeLimit: time.Nanosecond}} {
 			spec := q.head(0)
 			spec.OmitDead, spec.ByteLimit, spec.WorkLimit = 0, 1<<20, 1<<20
 			want := readAll(t, q.e, spec)
@@ -29,7 +30,7 @@ func TestPagesEndByTimeAndBytesRead(t *testing.T) {
 			if spec.Count, spec.ByteLimit = true, 1000; !stops() {
 				t.Errorf("%+v: a count has read all rows at once", spec)
 			}
-			spec.Slices = []Slice{{Start: []byte{0xFF}}}
+			spec.Slices = []storeapi.Slice{{Start: []byte{0xFF}}}
 			if partitions && spec.TimeLimit > 0 && !stops() {
 				t.Error("a scan has passed all partitions without a row in its slice at once")
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Fault points. beforeCommit is hit between a write's admission and its commit: an error refuses the write. beforeAck is hit between a write's sync and its
@@ -68,7 +69,7 @@ type write struct {
 	system  bool     // system entries are among it
 	patient bool     // it waits for read leases to end (leases.go)
 
-	least WriteClass // see apply
+	least storeapi.WriteClass // see apply
 
 	chunks      bool                 // some mutation is for a table of chunks
 	overwritten []row.StorageID      // those of such tables in which it meets an existing row
@@ -101,13 +102,13 @@ func (e *Engine) Apply(ms []row.Mutation, done func(error)) {
 }
 
 // ApplyWith is Apply that writes system entries with the mutations: all are there, or nothing is.
-func (e *Engine) ApplyWith(ms []row.Mutation, pairs []Pair, done func(error)) {
-	e.apply(Growing, ms, nil, pairs, true, done)
+func (e *Engine) ApplyWith(ms []row.Mutation, pairs []storeapi.Pair, done func(error)) {
+	e.apply(storeapi.Growing, ms, nil, pairs, true, done)
 }
 
 // apply is ApplyWith that also takes batches of series tables. Their headers are among the mutations.
 // The write has at least the class least.
-func (e *Engine) apply(least WriteClass, ms []row.Mutation, points []series.Batch, pairs []Pair, patient bool,
+func (e *Engine) apply(least storeapi.WriteClass, ms []row.Mutation, points []series.Batch, pairs []storeapi.Pair, patient bool,
 	done func(error)) {
 	if err := e.enter(); err != nil {
 		done(err)
@@ -117,7 +118,7 @@ func (e *Engine) apply(least WriteClass, ms []row.Mutation, points []series.Batc
 	w.patient, w.least = patient, least
 	err := e.prepare(w, ms, points...)
 	if err == nil && len(pairs) > 0 {
-		err = e.encodeSystem(w, pairs, Decided) // the entries are admitted with their mutations
+		err = e.encodeSystem(w, pairs, storeapi.Decided) // the entries are admitted with their mutations
 	}
 	if err != nil {
 		e.counts.refused.Add(1)
@@ -169,7 +170,7 @@ func (e *Engine) prepare(w *write, ms []row.Mutation, points ...series.Batch) (f
 			}
 		}
 		if err := ms[i].CheckSize(); err != nil {
-			return fmt.Errorf("%w: %w", ErrTooLarge, err)
+			return fmt.Errorf("%w: %w", storeapi.ErrTooLarge, err)
 		}
 		if err := e.Statistics.beforeWrite(t, &ms[i]); err != nil {
 			return err
@@ -182,7 +183,7 @@ func (e *Engine) prepare(w *write, ms []row.Mutation, points ...series.Batch) (f
 			return err
 		}
 		if w.size()+memory > maxApplyBytes {
-			return fmt.Errorf("%w: batch of more than %d bytes; send smaller ones", ErrTooLarge, maxApplyBytes)
+			return fmt.Errorf("%w: batch of more than %d bytes; send smaller ones", storeapi.ErrTooLarge, maxApplyBytes)
 		}
 	}
 	if w.indexed {

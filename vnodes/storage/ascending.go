@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // minAscendingReads is the number of reads from which they share an iterator.
@@ -39,8 +40,8 @@ func (e *engineCore) openAscending(from source, t *table, reads int) *ascending 
 
 // or returns the source for a read of one slice. A part of a wide partition keeps the usual source, which has the header
 // cache. a may be nil.
-func (a *ascending) or(usual source, t *table, rows Slice) source {
-	if a == nil || a.table != t || len(rows.Start) > 0 || rows.End != nil && !rows.point() {
+func (a *ascending) or(usual source, t *table, rows storeapi.Slice) source {
+	if a == nil || a.table != t || len(rows.Start) > 0 || rows.End != nil && !rows.IsPoint() {
 		return usual
 	}
 	return a

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // overwriteJob stores versions of a row as its collapses do, and returns the row's key.
@@ -67,7 +68,7 @@ func TestReversedReadsOfOverwrittenRows(t *testing.T) {
 }
 
 // rowsOnly returns the rows of all pages, without the partitions' headers.
-func (q *jobQueue) rowsOnly(spec ReadSpec) (rows []row.Entry) {
+func (q *jobQueue) rowsOnly(spec storeapi.ReadSpec) (rows []row.Entry) {
 	for more := true; more; more = spec.After != nil {
 		partitions, stop, err := row.PageMutations(spec.Storage, q.read(spec))
 		check(q.t, err)

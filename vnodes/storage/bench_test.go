@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // sides runs a benchmark on raw Pebble and on the engine, in a fresh directory each.
@@ -87,7 +88,7 @@ func BenchmarkReadPoint(b *testing.B) {
 func BenchmarkScan(b *testing.B) {
 	sides(b, SyncPeriodic, func(b *testing.B, l *limitBench) {
 		check(b, l.fill())
-		buf := make([]byte, 0, 2*defaultByteLimit)
+		buf := make([]byte, 0, 2*storeapi.DefaultByteLimit)
 		b.ResetTimer()
 		for n := 0; n < b.N; {
 			rows, err := l.scan(context.Background(), buf)
@@ -132,7 +133,7 @@ func BenchmarkReadDeep(b *testing.B) {
 			b.ResetTimer()
 			for i := range b.N {
 				n := i * 7919 % 100_000
-				spec := ReadSpec{Storage: limitTable, Token: 1, Key: []byte("k"), Now: 1, Slices: []Slice{{Start: wideRow(n), End: wideRow(n + 1)}}}
+				spec := storeapi.ReadSpec{Storage: limitTable, Token: 1, Key: []byte("k"), Now: 1, Slices: []storeapi.Slice{{Start: wideRow(n), End: wideRow(n + 1)}}}
 				page, err := l.e.Read(context.Background(), &spec, buf)
 				if err != nil || len(page) < limitValue {
 					b.Fatalf("%q, %v", page, err)
@@ -151,10 +152,10 @@ func BenchmarkScanWide(b *testing.B) {
 			l, err := openLimits(disk.Real(), b.TempDir(), SyncPeriodic, false)
 			check(b, err)
 			fillWide(b, l)
-			buf := make([]byte, 0, 2*defaultByteLimit)
+			buf := make([]byte, 0, 2*storeapi.DefaultByteLimit)
 			b.ReportAllocs()
 			b.ResetTimer()
-			spec := ReadSpec{Storage: limitTable, Token: 1, Key: []byte("k"), Now: 1, Reverse: reverse}
+			spec := storeapi.ReadSpec{Storage: limitTable, Token: 1, Key: []byte("k"), Now: 1, Reverse: reverse}
 			var r row.PageReader
 			for n := 0; n < b.N; {
 				before := l.e.counts.entries.Load()

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const blobSuffix = ".blob"
@@ -45,7 +46,7 @@ func (bs *blobs) read(f *direct.Fetcher, v pebble.LazyValue) ([]byte, error) {
 // blobError reports a blob file that an error shows to be damaged or missing.
 func (bs *blobs) blobError(path string, err error) error {
 	if !isCorruption(err) && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, io.EOF) &&
-		!errors.Is(err, direct.ErrWrongBlob) && !errors.Is(err, syscall.EIO) && !errors.Is(err, ErrCorrupt) {
+		!errors.Is(err, direct.ErrWrongBlob) && !errors.Is(err, syscall.EIO) && !errors.Is(err, storeapi.ErrCorrupt) {
 		return err
 	}
 	return bs.metDamage(path, err)

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // openSeparated opens a store whose test table has its large rows in blob files.
@@ -254,10 +255,10 @@ func TestBlobFileHealsAfterAMergeMetItsDamage(t *testing.T) {
 			defer func() { check(t, e.Close()) }()
 			e.Integrity.offline = false
 			damage()
-			if _, err := e.Read(t.Context(), &allBlobRows, nil); !errors.Is(err, ErrDamaged) {
+			if _, err := e.Read(t.Context(), &allBlobRows, nil); !errors.Is(err, storeapi.ErrDamaged) {
 				t.Fatalf("damage %d, a read: %v", kind, err)
 			}
-			if err := e.db.Compact(t.Context(), []byte{0}, []byte{1}, false); !errors.Is(err, ErrDamaged) {
+			if err := e.db.Compact(t.Context(), []byte{0}, []byte{1}, false); !errors.Is(err, storeapi.ErrDamaged) {
 				t.Fatalf("damage %d, a compaction: %v", kind, err)
 			}
 			cutOutSuspects(t, e)

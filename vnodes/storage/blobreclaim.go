@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -74,7 +75,7 @@ func (bs *blobs) reclaim(ctx context.Context, t *table, tolerated float64) error
 		_, err := bs.relocate(ctx, t.id, nil)
 		if err == nil {
 			t.separated.Store(true)
-		} else if !errors.Is(err, ErrDiskFull) || !bs.compactsInReserve(t.id) {
+		} else if !errors.Is(err, storeapi.ErrDiskFull) || !bs.compactsInReserve(t.id) {
 			return err
 		}
 	}
@@ -107,7 +108,7 @@ func (bs *blobs) emptySparse(ctx context.Context, id row.StorageID, tolerated fl
 func (bs *blobs) relocateSome(ctx context.Context, id row.StorageID, sparse map[uint64]int64, room int64) (moved bool, err error) {
 	some := takeBlobs(sparse, room)
 	if len(some) == 0 && len(sparse) > 0 {
-		return false, fmt.Errorf("%w: no room to rewrite %d blob files; free some space", ErrDiskFull, len(sparse))
+		return false, fmt.Errorf("%w: no room to rewrite %d blob files; free some space", storeapi.ErrDiskFull, len(sparse))
 	}
 	return bs.relocate(ctx, id, some)
 }

@@ -19,13 +19,14 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const blobRowBytes = 10_000
 
 var (
 	withBlobs   = map[row.StorageID]TableKind{testTable: InBlobFiles, otherTable: OnDisk}
-	allBlobRows = ReadSpec{Storage: testTable, Range: everything}
+	allBlobRows = storeapi.ReadSpec{Storage: testTable, Range: everything}
 )
 
 func openBlobs(t *testing.T, fs disk.FS, change ...func(*Options)) *Engine {
@@ -100,7 +101,7 @@ func TestBlobRowsAreWrittenOnceAndBypassTheCache(t *testing.T) {
 	}
 	for i := range 201 {
 		m := blobRow(i)
-		got := readAll(t, e, ReadSpec{Storage: testTable, Token: m.Token, Key: m.Key, Slices: []Slice{{End: []byte{0}}}})
+		got := readAll(t, e, storeapi.ReadSpec{Storage: testTable, Token: m.Token, Key: m.Key, Slices: []storeapi.Slice{{End: []byte{0}}}})
 		if got[1].row != string(m.Rows[0].Fragment) {
 			t.Fatalf("row %d differs", i)
 		}
@@ -306,10 +307,10 @@ func TestDamagedBlobFileStopsTheEngine(t *testing.T) {
 				_ = e.db.Compact(ctx, []byte{0}, []byte{1}, false)
 			}
 			_, err := e.Read(t.Context(), &allBlobRows, nil)
-			if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), fmt.Sprintf("%06d", number)) {
+			if !errors.Is(err, storeapi.ErrCorrupt) || !strings.Contains(err.Error(), fmt.Sprintf("%06d", number)) {
 				t.Errorf("damage %d, %s: %v", kind, meets, err)
 			}
-			if err := e.Close(); !errors.Is(err, ErrCorrupt) || f.count.Load() != 1 {
+			if err := e.Close(); !errors.Is(err, storeapi.ErrCorrupt) || f.count.Load() != 1 {
 				t.Errorf("damage %d, %s: %d calls of Fatal: %v", kind, meets, f.count.Load(), err)
 			}
 		}
@@ -322,7 +323,7 @@ func TestStoreThatLacksABlobFileIsRefused(t *testing.T) {
 	writeBlobs(t, e, 20)
 	number := allBlobs(must(e.files()))[0]
 	check(t, errors.Join(e.Close(), fs.Remove(e.blobPath(number))))
-	if _, err := Open(Options{FS: fs, Dir: "data"}); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), blobName(number)) {
+	if _, err := Open(Options{FS: fs, Dir: "data"}); !errors.Is(err, storeapi.ErrCorrupt) || !strings.Contains(err.Error(), blobName(number)) {
 		t.Error(err)
 	}
 }
@@ -339,7 +340,7 @@ func TestNoCompactionStartsBesideAMissingBlobFile(t *testing.T) {
 		check(t, e.db.Flush())
 	}
 	check(t, errors.Join(e.Close(), fs.Remove(e.blobPath(number))))
-	if _, err := Open(Options{FS: fs, Dir: "data", Heal: true}); !errors.Is(err, ErrCorrupt) {
+	if _, err := Open(Options{FS: fs, Dir: "data", Heal: true}); !errors.Is(err, storeapi.ErrCorrupt) {
 		t.Error(err)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const eagerTestBytes = 64
@@ -68,7 +69,7 @@ func ingestMutations(t *testing.T, e *Engine, ms ...row.Mutation) {
 
 func wantTwin(t *testing.T, e *Engine, model twin) {
 	t.Helper()
-	spec := ReadSpec{Storage: testTable, Range: everything, Now: testNow}
+	spec := storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow}
 	want, _ := parsePage(t, model.read(withLargePages(spec)))
 	if got := readAll(t, e, spec); !slices.Equal(got, want) {
 		t.Fatalf("the table differs from the merge of its writes:\n got %q\nwant %q", got, want)

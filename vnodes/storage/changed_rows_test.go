@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 var allRowKeys = rowkey.OfTokens(allTokens)
@@ -215,7 +216,7 @@ func TestALogThatNobodyAsksForIsDropped(t *testing.T) {
 // The write is held between becoming visible and being noted.
 func TestAPinnedReadWaitsUntilItsWritesAreNoted(t *testing.T) {
 	for _, mode := range []SyncMode{SyncBatch, SyncPeriodic} {
-		for _, spec := range []ReadSpec{partition(testTable, "a"), {Storage: testTable, Range: allTokens}} {
+		for _, spec := range []storeapi.ReadSpec{partition(testTable, "a"), {Storage: testTable, Range: allTokens}} {
 			e := openTest(t, disk.Crashable(), func(o *Options) { o.Sync = mode })
 			version, written, seen := versionNow(e), make(chan error, 1), make(chan int, 1)
 			memory := e.tables.Load().kinds.get(memoryTable).memory
@@ -224,7 +225,7 @@ func TestAPinnedReadWaitsUntilItsWritesAreNoted(t *testing.T) {
 				written <- applyErr(e, insert(testTable, "a", "c", 1, "v"), insert(memoryTable, "a", "c", 1, "v"))
 			}()
 			for peek := spec; ; runtime.Gosched() {
-				if peek.Unsynced = new(Unsynced); len(readAll(t, e, peek)) > 0 {
+				if peek.Local.Unsynced = new(storeapi.Unsynced); len(readAll(t, e, peek)) > 0 {
 					break
 				}
 			}

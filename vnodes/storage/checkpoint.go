@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Flush returns once all that was written before is in SSTables.
@@ -93,7 +94,7 @@ func (e *Engine) checkpoint(dir string, parts []Span) error {
 	// Pebble copies a manifest that was truncated between two records without an error.
 	if copied, err := e.fs.Stat(e.fs.PathJoin(dir, name)); err == nil && copied.Size() < synced {
 		e.Integrity.Suspect(name)
-		return fmt.Errorf("%w: %s has %d bytes, yet %d were synced", ErrCorrupt, name, copied.Size(), synced)
+		return fmt.Errorf("%w: %s has %d bytes, yet %d were synced", storeapi.ErrCorrupt, name, copied.Size(), synced)
 	}
 	format := formatVersion
 	if slices.ContainsFunc(parts, func(s Span) bool { return e.series.has(s.Storage) }) {

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file checks copies of checkpoints, such as those in a backup, and salvages the sound rows of a damaged copy.
@@ -85,7 +86,7 @@ func CheckMetadata(files map[string][]byte) error {
 		// Pebble would take a bad record for the manifest's end, and open an earlier state of the store.
 		if _, ok := manifestNumber(name); ok {
 			if end, _ := scanManifest(content); end < int64(len(content)) {
-				return fmt.Errorf("%w: %s has no valid record at byte %d", ErrCorrupt, name, end)
+				return fmt.Errorf("%w: %s has no valid record at byte %d", storeapi.ErrCorrupt, name, end)
 			}
 		}
 		f, err := fs.Create(name, vfs.WriteCategoryUnspecified)
@@ -102,12 +103,12 @@ func CheckMetadata(files map[string][]byte) error {
 	}
 	db, err := pebble.Open("", inspectionOptions(fs))
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+		return fmt.Errorf("%w: %w", storeapi.ErrCorrupt, err)
 	}
 	levels, err := db.SSTables() // fails if an SSTable is missing
 	for _, number := range allBlobs(slices.Concat(levels...)) {
 		if _, ok := files[blobName(number)]; !ok {
-			err = fmt.Errorf("%w: %s is missing", ErrCorrupt, blobName(number))
+			err = fmt.Errorf("%w: %s is missing", storeapi.ErrCorrupt, blobName(number))
 		}
 	}
 	return errors.Join(err, db.Close())

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func TestCopyWithADamagedBlobFile(t *testing.T) {
@@ -71,7 +72,7 @@ func TestCheckpointKnowsWhatItLacks(t *testing.T) {
 			})
 		}
 	}
-	if err := e.Checkpoint("copy", tables); !errors.Is(err, ErrCorrupt) {
+	if err := e.Checkpoint("copy", tables); !errors.Is(err, storeapi.ErrCorrupt) {
 		t.Errorf("a checkpoint of a truncated manifest: %v", err)
 	}
 }

@@ -8,34 +8,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
-
-// CanClip reports whether Clip applies to a read. Replicas compare the whole headers of a search.
-func (s *ReadSpec) CanClip() bool {
-	return s.Match == nil && s.Nearest == nil && s.Among == nil && s.Keys == nil && s.Until == nil
-}
-
-// clips reports whether a read's pages have only the range tombstones over the rows that they cover.
-func (s *ReadSpec) clips() bool { return (s.Clip || s.OmitDead > 0) && s.CanClip() }
-
-// endsAfter reports whether an interval's exclusive end is beyond a key. A nil end is unbounded.
-func endsAfter(end, key []byte) bool { return end == nil || bytes.Compare(end, key) > 0 }
-
-func (s Slice) isEmpty() bool { return !endsAfter(s.End, s.Start) }
-
-func (s Slice) contains(o Slice) bool {
-	return bytes.Compare(s.Start, o.Start) <= 0 && (s.End == nil || !endsAfter(o.End, s.End))
-}
-
-func (s Slice) intersect(o Slice) Slice {
-	if bytes.Compare(o.Start, s.Start) > 0 {
-		s.Start = o.Start
-	}
-	if o.End != nil && endsAfter(s.End, o.End) {
-		s.End = o.End
-	}
-	return s
-}
 
 // hashRange is the hash of a range tombstone within its partition. Replicas compare sums of it, so it never changes.
 func hashRange(r row.RangeDeletion) uint64 {
@@ -72,14 +46,14 @@ func (c *clipper) takeAll(t *rangeTotals) bool {
 }
 
 // takeList takes those of some ascending tombstones that overlap a span.
-func (c *clipper) takeList(ranges []row.RangeDeletion, span Slice) {
-	ranges = ranges[sort.Search(len(ranges), func(i int) bool { return endsAfter(ranges[i].End, span.Start) }):]
-	ranges = ranges[:sort.Search(len(ranges), func(i int) bool { return !endsAfter(span.End, ranges[i].Start) })]
+func (c *clipper) takeList(ranges []row.RangeDeletion, span storeapi.Slice) {
+	ranges = ranges[sort.Search(len(ranges), func(i int) bool { return storeapi.EndsAfter(ranges[i].End, span.Start) }):]
+	ranges = ranges[:sort.Search(len(ranges), func(i int) bool { return !storeapi.EndsAfter(span.End, ranges[i].Start) })]
 	for i, r := range ranges {
 		if c.reverse {
 			r = ranges[len(ranges)-1-i]
 		}
-		cut := span.intersect(Slice{r.Start, r.End})
+		cut := span.Intersect(storeapi.Slice{r.Start, r.End})
 		totals := totalsOf(row.RangeDeletion{Start: cut.Start, End: cut.End, Timestamp: r.Timestamp})
 		if n := len(c.kept); !c.takeAll(&totals) && (n == 0 || !bytes.Equal(c.kept[n-1].Start, r.Start)) {
 			c.kept = append(c.kept, r)
@@ -88,16 +62,16 @@ func (c *clipper) takeList(ranges []row.RangeDeletion, span Slice) {
 }
 
 // takeTree is takeList for a cached header.
-func (c *clipper) takeTree(tree *rangeTree, span Slice, cost *headerCost) {
+func (c *clipper) takeTree(tree *rangeTree, span storeapi.Slice, cost *headerCost) {
 	w := rangeWalk{over: span, inner: span, reverse: c.reverse, skip: c.takeAll}
 	w.visit = func(l *rangeLeaf) { c.takeList(l.decode(cost), span) }
-	w.descend(tree, Slice{})
+	w.descend(tree, storeapi.Slice{})
 }
 
 // spanRead returns the clustering keys that the page covers of the current partition, without regard to slices. It is
 // called after the partition's last row, on which the cursor stays if a limit was reached.
-func (r *reader) spanRead() Slice {
-	span := Slice{r.from, r.to}
+func (r *reader) spanRead() storeapi.Slice {
+	span := storeapi.Slice{r.from, r.to}
 	if r.stopped || r.partitionLimit > 0 && r.partitionRows >= r.partitionLimit {
 		if last := r.cur.key()[len(r.prefix)+1:]; r.spec.Reverse {
 			span.Start = last
@@ -110,21 +84,21 @@ func (r *reader) spanRead() Slice {
 
 // addRanges gives a clipped page the range tombstones of the partition whose rows it has just read.
 func (r *reader) addRanges() error {
-	if !r.shadowing || r.cached == nil && len(r.header.Ranges) == 0 || !r.spec.clips() || r.spec.NoRows && r.staticLive {
+	if !r.shadowing || r.cached == nil && len(r.header.Ranges) == 0 || !r.spec.Clips() || r.spec.NoRows && r.staticLive {
 		return nil
 	}
 	c := clipper{floor: max(r.header.Deletion, r.purgeOrNone().Horizon), room: r.dead.room(), reverse: r.spec.Reverse}
 	c.omitted.oldest = row.Never
 	read, asked := r.spanRead(), r.spec.Slices
 	if len(asked) == 0 {
-		asked = []Slice{{}}
+		asked = []storeapi.Slice{{}}
 	}
 	for i, s := range asked {
 		if c.reverse {
 			s = asked[len(asked)-1-i]
 		}
-		switch s = s.intersect(read); {
-		case s.isEmpty():
+		switch s = s.Intersect(read); {
+		case s.IsEmpty():
 		case r.cached != nil:
 			c.takeTree(r.cached.ranges, s, &r.cost)
 		default:
@@ -154,16 +128,16 @@ const (
 	clippedReads
 )
 
-func (s *ReadSpec) kind() readKinds {
-	if s.clips() {
+func readKindOf(s *storeapi.ReadSpec) readKinds {
+	if s.Clips() {
 		return clippedReads
 	}
 	return unclippedReads
 }
 
 // kindsServed returns the kinds of read that are known to return the page that spec returned.
-func kindsServed(spec *ReadSpec, page []byte) readKinds {
-	if spec.clips() {
+func kindsServed(spec *storeapi.ReadSpec, page []byte) readKinds {
+	if spec.Clips() {
 		return clippedReads
 	}
 	var r row.PageReader

@@ -12,15 +12,18 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // clipKeys is the number of clustering keys in the random tests.
 const clipKeys = 600
 
-func keysBetween(from, to int) Slice { return Slice{[]byte(uint32Key(from)), []byte(uint32Key(to))} }
+func keysBetween(from, to int) storeapi.Slice {
+	return storeapi.Slice{[]byte(uint32Key(from)), []byte(uint32Key(to))}
+}
 
 // rangeDeletes deletes some slices of a partition.
-func rangeDeletes(key string, timestamp int64, spans ...Slice) row.Mutation {
+func rangeDeletes(key string, timestamp int64, spans ...storeapi.Slice) row.Mutation {
 	h := row.EmptyHeader
 	for _, s := range spans {
 		h.Ranges = append(h.Ranges, row.RangeDeletion{Start: s.Start, End: s.End, Timestamp: timestamp})
@@ -29,7 +32,7 @@ func rangeDeletes(key string, timestamp int64, spans ...Slice) row.Mutation {
 }
 
 // evenKeys returns a slice for each of the first n even keys.
-func evenKeys(n int) (spans []Slice) {
+func evenKeys(n int) (spans []storeapi.Slice) {
 	for i := range n {
 		spans = append(spans, keysBetween(2*i, 2*i+1))
 	}
@@ -37,7 +40,7 @@ func evenKeys(n int) (spans []Slice) {
 }
 
 // someIntervals returns ascending, disjoint intervals. They may touch, and may be unbounded at either end.
-func someIntervals(rng *rand.Rand, width int) (out []Slice) {
+func someIntervals(rng *rand.Rand, width int) (out []storeapi.Slice) {
 	for at := rng.IntN(2) * rng.IntN(width); at < clipKeys; at += rng.IntN(2) * rng.IntN(width) {
 		end := at + 1 + rng.IntN(width)
 		s := keysBetween(at, end)
@@ -53,13 +56,13 @@ func someIntervals(rng *rand.Rand, width int) (out []Slice) {
 }
 
 // clippedByKeys returns what Clip must make of an unclipped page of one partition. It tries every key.
-func clippedByKeys(t *testing.T, spec *ReadSpec, page []byte) []byte {
+func clippedByKeys(t *testing.T, spec *storeapi.ReadSpec, page []byte) []byte {
 	ms, stop, err := row.PageMutations(testTable, page)
 	if check(t, err); len(ms) == 0 {
 		return page
 	}
 	m, h := &ms[0], must(row.DecodeHeader(ms[0].Header))
-	beyond := ReadSpec{After: stop, Reverse: spec.Reverse}
+	beyond := storeapi.ReadSpec{After: stop, Reverse: spec.Reverse}
 	if n := len(m.Rows); spec.PartitionRows > 0 && n == spec.PartitionRows {
 		beyond.After = &row.Position{Key: m.Key, Clustering: m.Rows[n-1].Clustering}
 	}
@@ -69,10 +72,10 @@ func clippedByKeys(t *testing.T, spec *ReadSpec, page []byte) []byte {
 		if i >= 0 {
 			key = []byte(uint32Key(i/2) + "\x01"[:i%2]) // also a key between two rows
 		}
-		for len(rest) > 0 && !endsAfter(rest[0].End, key) {
+		for len(rest) > 0 && !storeapi.EndsAfter(rest[0].End, key) {
 			rest = rest[1:]
 		}
-		covered := spec.selects(m.Key, key) && (beyond.After == nil || !beyond.selects(m.Key, key))
+		covered := spec.Selects(m.Key, key) && (beyond.After == nil || !beyond.Selects(m.Key, key))
 		if covered && len(rest) > 0 && bytes.Compare(rest[0].Start, key) <= 0 {
 			kept, rest = append(kept, rest[0]), rest[1:]
 		}
@@ -109,7 +112,7 @@ func changeRanges(t *testing.T, e *Engine, rng *rand.Rand, now int64) {
 	}
 }
 
-func someClippedRead(rng *rand.Rand) ReadSpec {
+func someClippedRead(rng *rand.Rand) storeapi.ReadSpec {
 	spec := oneRowOf(testTable, "p", uint32Key(100*rng.IntN(3)))
 	if rng.IntN(3) == 0 {
 		return spec
@@ -131,7 +134,7 @@ func TestClippedPagesDependOnlyOnData(t *testing.T) {
 	defer func() { check(t, e.Close()) }()
 	rng, cached, steps := rand.New(rand.NewPCG(2, 2)), 0, testscale.Count(1500, 1500, 50_000)
 	for step := range steps {
-		pin := e.NewPin(nil)
+		atPin := e.NewPin(nil).(*pin)
 		changeRanges(t, e, rng, int64(step))
 		snapshot := e.NewSnapshot()
 		for range 3 {
@@ -145,11 +148,11 @@ func TestClippedPagesDependOnlyOnData(t *testing.T) {
 			same("unclipped", must(e.Read(t.Context(), &spec, nil)), whole)
 			spec.Clip = true
 			same("clipped", must(e.Read(t.Context(), &spec, nil)), clippedByKeys(t, &spec, whole))
-			spec.OmitDead = []int{1 + rng.IntN(150), AllDead}[rng.IntN(2)]
+			spec.OmitDead = []int{1 + rng.IntN(150), storeapi.AllDead}[rng.IntN(2)]
 			same("omitting", must(e.Read(t.Context(), &spec, nil)), must(snapshot.Read(t.Context(), &spec, nil)))
-			same("pinned", must(pin.Read(t.Context(), &spec, nil)), must(pin.Snapshot.Read(t.Context(), &spec, nil)))
+			same("pinned", must(atPin.Read(t.Context(), &spec, nil)), must(atPin.Snapshot.Read(t.Context(), &spec, nil)))
 		}
-		check(t, errors.Join(pin.Close(), snapshot.Close()))
+		check(t, errors.Join(atPin.Close(), snapshot.Close()))
 		if step >= steps/2 { // before that, only sweeps remove tombstones
 			e.Hide(testTable, row.Purge{Horizon: int64(step)})
 			e.doubt.endEntries([]uint16{doubtSlot(testTable, tokenOf([]byte("p")))}) // the row cache ignores Hide
@@ -191,7 +194,7 @@ func TestCachedHeaderAndRowsAreFromOneMoment(t *testing.T) {
 	for range 3 {
 		running.Go(func() {
 			spec := partition(testTable, "p")
-			for spec.OmitDead = AllDead; ; {
+			for spec.OmitDead = storeapi.AllDead; ; {
 				ms, _, err := row.PageMutations(testTable, must(e.Read(t.Context(), &spec, nil)))
 				if err != nil || len(ms) != 1 || len(ms[0].Rows) != 1 {
 					t.Errorf("read %v, %v; want one row", ms, err)

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // writeProse writes the same 5 MB of words to each of some tables: more than one file takes.
@@ -67,7 +68,7 @@ func TestAlteredCompressionRewritesTheFiles(t *testing.T) {
 		lower, _ := tableSpan(testTable)
 		_, upper := tableSpan(9)
 		check(t, e.db.Compact(t.Context(), lower, upper, false))
-		spec := ReadSpec{Storage: testTable, Range: everything}
+		spec := storeapi.ReadSpec{Storage: testTable, Range: everything}
 		rows, sizes := readAll(t, e, spec), map[TableKind]uint64{}
 		for _, kind := range []TableKind{Uncompressed, Zstd, Snappy, Uncompressed, OnDisk} {
 			check(t, e.SetTables(map[row.StorageID]TableKind{testTable: kind, 9: OnDisk}, 10))

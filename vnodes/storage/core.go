@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // engineCore is what the engine shares with its parts: Pebble, the tables, the locks that order writes, admission, and
@@ -87,7 +88,7 @@ func (e *engineCore) applyBuilt(x *index, batch *pebble.Batch) error {
 	stripe.RLock()
 	defer stripe.RUnlock()
 	if x.gone.Load() {
-		return ErrDropped
+		return storeapi.ErrDropped
 	}
 	defer e.dead.beginBatch(batch).end()
 	e.doubt.all.Add(1)
@@ -106,5 +107,5 @@ type part struct{ *engineCore }
 
 // pageReader is the engine's read path, as indexes use it.
 type pageReader interface {
-	readWhole(ctx context.Context, from source, t *table, spec *ReadSpec, buf []byte) ([]byte, *matcher, error)
+	readWhole(ctx context.Context, from source, t *table, spec *storeapi.ReadSpec, buf []byte) ([]byte, *matcher, error)
 }

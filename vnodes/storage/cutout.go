@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // cutStep is hit between the steps of a cut. An error ends the cut there.
@@ -37,7 +38,7 @@ func (in *Integrity) CutOutDamage(ctx context.Context, damage []Damage) error {
 	var spans []Span
 	for _, d := range damage {
 		if d.System {
-			return fmt.Errorf("%w: %s held this node's identity or votes, which no other node can restore", ErrCorrupt, d.File)
+			return fmt.Errorf("%w: %s held this node's identity or votes, which no other node can restore", storeapi.ErrCorrupt, d.File)
 		}
 		spans = append(spans, d.Spans...)
 	}

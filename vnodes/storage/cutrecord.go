@@ -11,6 +11,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A cut removes much more than the damaged block: the same tokens in all other files, and in the memtable. This node may
@@ -41,7 +42,7 @@ func (in *Integrity) saveCut(c *cutRecord) error {
 	if err != nil {
 		return err
 	}
-	return in.store.PutSystem(Pair{Key: cutPrefix + c.name, Value: value})
+	return in.store.PutSystem(storeapi.Pair{Key: cutPrefix + c.name, Value: value})
 }
 
 func (in *Integrity) cuts() (cuts []*cutRecord, err error) {
@@ -151,5 +152,5 @@ func (in *Integrity) forgetCut(c *cutRecord) error {
 	if err := in.fs.RemoveAll(in.checkpointOf(c)); err != nil {
 		return err
 	}
-	return in.store.PutSystem(Pair{Key: cutPrefix + c.name})
+	return in.store.PutSystem(storeapi.Pair{Key: cutPrefix + c.name})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Span is the tokens First to Last, both included, of a table or an index.
@@ -60,7 +61,7 @@ func (s Span) Within(r vnodes.Range) (common []vnodes.Range) {
 }
 
 // Meets reports whether a read asks for anything of a span.
-func (s Span) Meets(spec *ReadSpec) bool {
+func (s Span) Meets(spec *storeapi.ReadSpec) bool {
 	if spec.Among != nil {
 		return spec.Base == s.Storage && slices.ContainsFunc(spec.Among, func(r vnodes.Range) bool { return len(s.Within(r)) > 0 })
 	}

@@ -2,20 +2,12 @@ package storage
 
 import (
 	"bytes"
-	"math"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
-
-// AllDead is the ReadSpec.OmitDead that omits all dead entries.
-const AllDead = math.MaxInt
-
-// CanOmit reports whether OmitDead applies to a read. Searches return no dead rows anyway.
-func (s *ReadSpec) CanOmit() bool {
-	return s.CanClip() && !s.OneRow()
-}
 
 // omitter is the part of a reader that leaves dead entries out of the page (TOMBSTONES.md).
 type omitter struct {
@@ -153,7 +145,7 @@ func (r *reader) readSkipping() error {
 				return err
 			}
 		}
-		wanted = []Slice{{}}
+		wanted = []storeapi.Slice{{}}
 	}
 	for i, s := range wanted {
 		if r.spec.Reverse {
@@ -162,10 +154,10 @@ func (r *reader) readSkipping() error {
 		if bytes.Compare(r.from, s.Start) > 0 {
 			s.Start = r.from
 		}
-		if r.to != nil && endsAfter(s.End, r.to) {
+		if r.to != nil && storeapi.EndsAfter(s.End, r.to) {
 			s.End = r.to
 		}
-		if !endsAfter(s.End, s.Start) {
+		if !storeapi.EndsAfter(s.End, s.Start) {
 			continue
 		}
 		if done, err := r.sliceSkipping(s); done || err != nil {
@@ -175,7 +167,7 @@ func (r *reader) readSkipping() error {
 	return nil
 }
 
-func (r *reader) sliceSkipping(s Slice) (done bool, err error) {
+func (r *reader) sliceSkipping(s storeapi.Slice) (done bool, err error) {
 	rows := &r.dead.rows
 	r.seek = append(append(append(r.seek[:0], r.prefix...), markerRow), s.Start...)
 	n := len(r.seek)
@@ -198,7 +190,7 @@ func (r *reader) sliceSkipping(s Slice) (done bool, err error) {
 		if key[len(r.prefix)] != markerRow {
 			return true, unknownMarker(key)
 		}
-		if done, err = r.row(key[len(r.prefix)+1:]); done || err != nil || s.point() {
+		if done, err = r.row(key[len(r.prefix)+1:]); done || err != nil || s.IsPoint() {
 			return done, err
 		}
 		rows.pass(key)

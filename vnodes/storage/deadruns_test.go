@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // jobQueue has numbered rows: in one partition, or each in its own as in an ordered table.
@@ -82,12 +83,12 @@ func (q *jobQueue) write(kind string, from, to int, ts int64) {
 	}
 }
 
-func (q *jobQueue) head(rows int) ReadSpec {
+func (q *jobQueue) head(rows int) storeapi.ReadSpec {
 	spec := partition(testTable, "q")
 	if spec.Reverse = q.backward; q.partitions {
-		spec = ReadSpec{Storage: testTable, Range: everything, Within: &Within{Descending: q.backward}, Now: testNow}
+		spec = storeapi.ReadSpec{Storage: testTable, Range: everything, Within: &storeapi.Within{Descending: q.backward}, Now: testNow}
 	}
-	spec.OmitDead, spec.RowLimit = AllDead, rows
+	spec.OmitDead, spec.RowLimit = storeapi.AllDead, rows
 	return spec
 }
 
@@ -106,7 +107,9 @@ func (q *jobQueue) wantFirst(i int, page []byte) {
 	}
 }
 
-func (q *jobQueue) read(spec ReadSpec) []byte { return must(q.e.Read(q.t.Context(), &spec, nil)) }
+func (q *jobQueue) read(spec storeapi.ReadSpec) []byte {
+	return must(q.e.Read(q.t.Context(), &spec, nil))
+}
 
 // costs returns Pebble's steps for point reads, slices and the head, while a queue with some dead rows is consumed.
 func (q *jobQueue) costs(kind string, dead int) (steps [3]uint64) {
@@ -128,8 +131,8 @@ func (q *jobQueue) costs(kind string, dead int) (steps [3]uint64) {
 	for i := dead; i < dead+rounds; i++ {
 		m := q.job("live", i, 1)
 		at := m.Rows[0].Clustering
-		point := ReadSpec{Storage: testTable, Token: m.Token, Key: m.Key, Slices: []Slice{{at, slices.Concat(at, []byte{0})}}}
-		for j, spec := range []ReadSpec{point, q.head(10), q.head(1)} {
+		point := storeapi.ReadSpec{Storage: testTable, Token: m.Token, Key: m.Key, Slices: []storeapi.Slice{{at, slices.Concat(at, []byte{0})}}}
+		for j, spec := range []storeapi.ReadSpec{point, q.head(10), q.head(1)} {
 			before := q.e.counts.steps.Load()
 			q.wantFirst(i, q.read(spec))
 			steps[j] += q.e.counts.steps.Load() - before
@@ -169,9 +172,9 @@ func TestReadsCostTheSameAfterManyDeletions(t *testing.T) {
 func TestTheHeadOfASortedIndexStaysCheap(t *testing.T) { synctest.Test(t, headOfASortedIndex) }
 
 func headOfASortedIndex(t *testing.T) {
-	x := Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, value []byte) []byte { return append(dst, value...) }}
-	lead := Lead{&Match{Index: x.ID}, &Between{}}
-	spec := ReadSpec{Storage: testTable, Range: everything, Match: lead.Match, Between: lead.Between, Now: testNow}
+	x := storeapi.Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, value []byte) []byte { return append(dst, value...) }}
+	lead := storeapi.Lead{&storeapi.Match{Index: x.ID}, &storeapi.Between{}}
+	spec := storeapi.ReadSpec{Storage: testTable, Range: everything, Match: lead.Match, Between: lead.Between, Now: testNow}
 	cost := func(dead int, backward bool) uint64 {
 		q := newJobQueue(t)
 		q.partitions, q.backward = true, backward
@@ -207,11 +210,11 @@ func headOfASortedIndex(t *testing.T) {
 }
 
 func TestAScanReportsTheStaleEntriesThatCausedIt(t *testing.T) {
-	defer must(fault.Enable("storage/entry-looked", func() error { return ErrDiskFull }))() // the entries stay
+	defer must(fault.Enable("storage/entry-looked", func() error { return storeapi.ErrDiskFull }))() // the entries stay
 	q := newJobQueue(t)
-	check(t, setIndexes(q.e, Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, v []byte) []byte { return append(dst, v...) }}))
+	check(t, setIndexes(q.e, storeapi.Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, v []byte) []byte { return append(dst, v...) }}))
 	q.write("live", 0, maxRangeEntries, 1)
-	spec := ReadSpec{Storage: testTable, Range: everything, Match: &Match{Index: 20}, Between: &Between{}, WorkLimit: 100}
+	spec := storeapi.ReadSpec{Storage: testTable, Range: everything, Match: &storeapi.Match{Index: 20}, Between: &storeapi.Between{}, WorkLimit: 100}
 	for _, want := range []int{0, 100} {
 		_, found, err := q.e.readWhole(t.Context(), q.e.db, q.e.tables.Load().kinds.get(testTable), &spec, nil)
 		if check(t, err); found.walks || len(found.stale) != want {
@@ -234,7 +237,7 @@ func TestAScanWaitsForTheSyncOfAnOmittedDeletion(t *testing.T) {
 }
 
 func TestDeadRunsHideNoLiveRow(t *testing.T) {
-	at := func(q *jobQueue, p *Pin) []byte { return must(p.Read(q.t.Context(), new(q.head(1)), nil)) }
+	at := func(q *jobQueue, p storeapi.Pin) []byte { return must(p.Read(q.t.Context(), new(q.head(1)), nil)) }
 	for name, test := range map[string]func(*jobQueue) (page []byte){
 		"a write into a run": func(q *jobQueue) []byte {
 			q.warm()
@@ -320,17 +323,17 @@ func randomJob(r *rand.Rand, ts int64) row.Mutation {
 	return q.job(kind, r.IntN(randomJobs), ts)
 }
 
-func randomOmittingRead(r *rand.Rand) ReadSpec {
+func randomOmittingRead(r *rand.Rand) storeapi.ReadSpec {
 	q := jobQueue{partitions: r.IntN(2) == 0, backward: r.IntN(2) == 0}
 	spec, sometimes := q.head(r.IntN(4)), func() bool { return r.IntN(5) == 0 }
 	spec.Reverse, spec.Count, spec.NoRows = r.IntN(2) == 0, sometimes(), sometimes() && r.IntN(4) == 0
 	key := func(i int) []byte { return []byte(uint32Key(i)) }
 	a, b := r.IntN(randomJobs/2), randomJobs/2+r.IntN(randomJobs/2)
 	if sometimes() {
-		spec.Slices = []Slice{{key(a / 2), key(a + 1)}, {key(b), nil}}
+		spec.Slices = []storeapi.Slice{{key(a / 2), key(a + 1)}, {key(b), nil}}
 	}
 	if q.partitions && sometimes() {
-		spec.Within.Low, spec.Within.High = &Bound{vnodes.Token(a / 2), key(a)}, &Bound{vnodes.Token(b / 2), key(b)}
+		spec.Within.Low, spec.Within.High = &storeapi.Bound{vnodes.Token(a / 2), key(a)}, &storeapi.Bound{vnodes.Token(b / 2), key(b)}
 	}
 	if sometimes() {
 		spec.After = &row.Position{Token: tokenOf([]byte("q")), Key: []byte("q"), Clustering: key(b), Inclusive: sometimes()}
@@ -345,9 +348,9 @@ func randomOmittingRead(r *rand.Rand) ReadSpec {
 }
 
 // compareAt compares a page with what a pin returns without runs, and its live rows with a page that omits nothing.
-func compareAt(t *testing.T, p *Pin, spec ReadSpec, got []byte) {
+func compareAt(t *testing.T, p storeapi.Pin, spec storeapi.ReadSpec, got []byte) {
 	t.Helper()
-	slow := *p
+	slow := *p.(*pin)
 	slow.dead = nil
 	if want := must(slow.Read(t.Context(), &spec, nil)); !bytes.Equal(row.Comparable(got), row.Comparable(want)) {
 		t.Fatalf("%+v: %d bytes and %+v, want %d and %+v", spec, len(got), row.OmittedOf(got), len(want), row.OmittedOf(want))
@@ -367,7 +370,7 @@ func TestDeadRunsChangeNoPage(t *testing.T) {
 	for seed := range testscale.Count[uint64](1, 3, 300) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			q, r := newJobQueue(t), rand.New(rand.NewPCG(seed, 0))
-			pins, purge := []*Pin{q.e.NewPin(nil)}, row.Purge{}
+			pins, purge := []storeapi.Pin{q.e.NewPin(nil)}, row.Purge{}
 			for ts := int64(1); ts < 60; ts++ {
 				switch q.partitions = ts%2 == 0; {
 				case ts <= 2:

@@ -23,6 +23,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // needsDirect skips a test of direct itself, or of a cost that it saves, under NODEDB_TEST_UNKNOWN_PEBBLE=1.
@@ -58,11 +59,11 @@ func numberedKey(n int) []byte {
 	return append(append(appendPrefix(nil, m.Storage, m.Token, m.Key), markerRow), m.Rows[0].Clustering...)
 }
 
-func numberedSpec(n int) *ReadSpec {
+func numberedSpec(n int) *storeapi.ReadSpec {
 	m := numberedRow(n, 0, "")
 	at := m.Rows[0].Clustering
-	return &ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Now: testNow,
-		Slices: []Slice{{Start: at, End: append(bytes.Clone(at), 0)}}}
+	return &storeapi.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Now: testNow,
+		Slices: []storeapi.Slice{{Start: at, End: append(bytes.Clone(at), 0)}}}
 }
 
 func noisyText(r *rand.Rand) string {
@@ -392,10 +393,10 @@ func TestDirectReadsReportCorruption(t *testing.T) {
 		t.Error("no read was direct")
 	}
 	fs.rotten.Store(true)
-	if _, err := e.Read(context.Background(), numberedSpec(1001), nil); !errors.Is(err, ErrCorrupt) || fatal.count.Load() != 1 {
+	if _, err := e.Read(context.Background(), numberedSpec(1001), nil); !errors.Is(err, storeapi.ErrCorrupt) || fatal.count.Load() != 1 {
 		t.Errorf("got %v and %d fatal errors, want corruption", err, fatal.count.Load())
 	}
-	if err := e.Close(); !errors.Is(err, ErrCorrupt) {
+	if err := e.Close(); !errors.Is(err, storeapi.ErrCorrupt) {
 		t.Errorf("closing: got %v, want corruption", err)
 	}
 }

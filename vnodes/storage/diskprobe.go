@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -40,7 +41,7 @@ func (e *Engine) ProbeDisk(ctx context.Context, fs disk.FS, dir string) {
 func (p *diskProbe) step(_ context.Context, run *background.Run) error {
 	began := time.Now()
 	err := p.probe()
-	if time.Since(began) > DiskSamplePause { // a pause would look like a fast disk
+	if time.Since(began) > storeapi.DiskSamplePause { // a pause would look like a fast disk
 		run.After(0)
 	}
 	if err != nil || p.size >= maxProbeBytes {

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A row is doubtful if a damaged block may have had an entry of it, or of its partition's header. That entry may have
@@ -85,7 +86,7 @@ func (in *Integrity) holes() (holes []hole, _ error) {
 		return nil, err
 	}
 	if !loss.salvaged || len(loss.cutSince()) > 0 {
-		return nil, ErrLost
+		return nil, storeapi.ErrLost
 	}
 	unknown := slices.Clone(loss.Spans)
 	for _, c := range cuts {
@@ -155,12 +156,12 @@ func (in *Integrity) withhold(ms []row.Mutation) error {
 		parts = ms[i].Split(parts)
 	}
 	for done := make(chan error, 1); len(parts) > 0; {
-		pairs := make([]Pair, row.Together(parts))
+		pairs := make([]storeapi.Pair, row.Together(parts))
 		for i := range pairs {
 			m := &parts[i]
 			value := m.Append(nil)
 			hash := sha256.Sum224(value)
-			pairs[i] = Pair{withheldPrefix + string(append(appendPrefix(nil, m.Storage, m.Token, m.Key), hash[:]...)), value}
+			pairs[i] = storeapi.Pair{withheldPrefix + string(append(appendPrefix(nil, m.Storage, m.Token, m.Key), hash[:]...)), value}
 		}
 		in.store.ApplySystem(pairs, func(err error) { done <- err })
 		if err := <-done; err != nil {
@@ -183,7 +184,7 @@ func (in *Integrity) Withheld(id row.StorageID, r vnodes.Range, from string) (ms
 	start, end := withheldBounds(id, r)
 	size := 0
 	scan := in.store.ScanSystemRange(min(max(start, from), end), end, func(name string, value []byte) bool {
-		if size += len(value); size > defaultByteLimit && len(ms) > 0 {
+		if size += len(value); size > storeapi.DefaultByteLimit && len(ms) > 0 {
 			next = name
 			return false
 		}

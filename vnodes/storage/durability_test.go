@@ -25,6 +25,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // TestCrashesLoseNothingAcknowledged takes crash clones while writers write, and looks for every write that was
@@ -77,7 +78,7 @@ func checkPromised(t *testing.T, fs disk.FS, promised []string) {
 	e := openTest(t, fs)
 	defer func() { check(t, e.Close()) }()
 	there := make(map[string]bool)
-	for _, v := range values(readAll(t, e, ReadSpec{Storage: testTable, Range: everything, Now: testNow})) {
+	for _, v := range values(readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow})) {
 		there[v] = true
 	}
 	for _, want := range promised {
@@ -100,7 +101,7 @@ func TestHeaderFlagSurvivesWithTheHeader(t *testing.T) {
 	e = openTest(t, clone)
 	defer func() { check(t, e.Close()) }()
 	spec := partition(testTable, "k")
-	spec.Slices = []Slice{{Start: []byte("m"), End: []byte("n")}} // deep inside: goes by the flag
+	spec.Slices = []storeapi.Slice{{Start: []byte("m"), End: []byte("n")}} // deep inside: goes by the flag
 	if got := values(readAll(t, e, spec)); len(got) != 0 {
 		t.Errorf("the partition's deletion was overlooked: %q", got)
 	}
@@ -113,7 +114,7 @@ func TestAcknowledgedIsVisible(t *testing.T) {
 			c := fmt.Sprintf("c%03d", i)
 			apply(t, e, insert(testTable, "k", c, 1, "v"))
 			spec := partition(testTable, "k")
-			spec.Slices = []Slice{{Start: []byte(c), End: []byte(c + "\xff")}}
+			spec.Slices = []storeapi.Slice{{Start: []byte(c), End: []byte(c + "\xff")}}
 			if got := values(readAll(t, e, spec)); len(got) != 1 {
 				t.Fatalf("mode %d: acknowledged, not visible: %s", mode, c)
 			}
@@ -162,7 +163,7 @@ func TestPeriodicKillLosesNothing(t *testing.T) {
 func TestPeriodicSystemEntriesAreSynced(t *testing.T) {
 	fs := disk.Crashable()
 	e := openTest(t, fs, func(o *Options) { o.Sync, o.SyncPeriod = SyncPeriodic, time.Hour })
-	check(t, e.PutSystem(Pair{"vote", []byte("a")}))
+	check(t, e.PutSystem(storeapi.Pair{"vote", []byte("a")}))
 	after := openTest(t, fs.CrashClone(vfs.CrashCloneCfg{}))
 	if got, err := after.GetSystem("vote"); err != nil || string(got) != "a" {
 		t.Errorf("after a power loss the vote is %q, %v", got, err)
@@ -226,7 +227,7 @@ func TestFailedSyncStops(t *testing.T) {
 			if err := applyErr(e, insert(testTable, "k", "c", 1, "v")); !errors.Is(err, ErrFailStop) {
 				t.Errorf("a later write gave %v", err)
 			}
-			if err := e.PutSystem(Pair{Key: "x", Value: []byte("y")}); !errors.Is(err, ErrFailStop) {
+			if err := e.PutSystem(storeapi.Pair{Key: "x", Value: []byte("y")}); !errors.Is(err, ErrFailStop) {
 				t.Errorf("PutSystem gave %v", err)
 			}
 			spec := partition(testTable, "k")
@@ -270,16 +271,16 @@ func TestDiskFull(t *testing.T) {
 		fs.free.Store(defaultDiskFloor - 1)
 		time.Sleep(2 * spacePeriod)
 		err := applyErr(e, insert(testTable, "k", "b", 1, "v"))
-		if !errors.Is(err, ErrDiskFull) || !strings.Contains(err.Error(), "255 MiB") {
+		if !errors.Is(err, storeapi.ErrDiskFull) || !strings.Contains(err.Error(), "255 MiB") {
 			t.Errorf("full disk: Apply gave %v", err)
 		}
 		if got := values(readAll(t, e, partition(testTable, "k"))); len(got) != 1 {
 			t.Errorf("full disk: read %q", got)
 		}
-		check(t, e.PutSystem(Pair{Key: "x", Value: []byte("y")}))
+		check(t, e.PutSystem(storeapi.Pair{Key: "x", Value: []byte("y")}))
 		fs.free.Store(defaultDiskFloor + 1) // not yet a quarter above
 		time.Sleep(2 * spacePeriod)
-		if err := applyErr(e, insert(testTable, "k", "b", 1, "v")); !errors.Is(err, ErrDiskFull) {
+		if err := applyErr(e, insert(testTable, "k", "b", 1, "v")); !errors.Is(err, storeapi.ErrDiskFull) {
 			t.Errorf("hardly any space: Apply gave %v", err)
 		}
 		fs.free.Store(1 << 30)
@@ -302,7 +303,7 @@ func TestNoSpaceInTheLogWaits(t *testing.T) {
 		first := make(chan error, 1)
 		e.Apply([]row.Mutation{insert(testTable, "k", "b", 1, "v")}, func(err error) { first <- err })
 		time.Sleep(2 * spacePeriod)
-		if err := applyErr(e, insert(testTable, "k", "c", 1, "v")); !errors.Is(err, ErrDiskFull) {
+		if err := applyErr(e, insert(testTable, "k", "c", 1, "v")); !errors.Is(err, storeapi.ErrDiskFull) {
 			t.Errorf("no space in the log: the next Apply gave %v", err)
 		}
 		disable()
@@ -325,7 +326,7 @@ func TestCorruptionStopsOrIsHarmless(t *testing.T) {
 		apply(t, e, insert(testTable, fmt.Sprintf("k%02d", i%20), fmt.Sprintf("c%03d", i), 1, strings.Repeat("v", i%50)))
 	}
 	check(t, e.db.Flush())
-	want := values(readAll(t, e, ReadSpec{Storage: testTable, Range: everything, Now: testNow}))
+	want := values(readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow}))
 	check(t, e.Close())
 	tables, err := filepath.Glob(filepath.Join(dir, "*.sst"))
 	check(t, err)
@@ -355,7 +356,7 @@ func readFlipped(t *testing.T, dir, name string, at int, want []string) int {
 	var fatal fatals
 	e, err := Open(Options{Dir: dir, Fatal: fatal.call, CacheBytes: 8 << 20})
 	if err != nil {
-		if !errors.Is(err, ErrCorrupt) {
+		if !errors.Is(err, storeapi.ErrCorrupt) {
 			t.Errorf("%s, byte %d: Open gave %v", name, at, err)
 		}
 		return 1
@@ -363,10 +364,10 @@ func readFlipped(t *testing.T, dir, name string, at int, want []string) int {
 	defer func() { _ = e.Close() }() // a stopped engine says so again
 	var page []byte
 	if err = e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk}, 10); err == nil { // Pebble's own background reads may be first to see it
-		page, err = e.Read(context.Background(), &ReadSpec{Storage: testTable, Range: everything, Now: testNow}, nil)
+		page, err = e.Read(context.Background(), &storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow}, nil)
 	}
 	if err != nil {
-		if !errors.Is(err, ErrCorrupt) || fatal.count.Load() != 1 || !strings.Contains((*fatal.first.Load()).Error(), name) {
+		if !errors.Is(err, storeapi.ErrCorrupt) || fatal.count.Load() != 1 || !strings.Contains((*fatal.first.Load()).Error(), name) {
 			t.Errorf("%s, byte %d: read gave %v; %d calls of Fatal", name, at, err, fatal.count.Load())
 		}
 		return 1
@@ -399,10 +400,10 @@ func TestBytesThatAreNoRowStop(t *testing.T) {
 			check(t, write(b))
 			check(t, b.Commit(pebble.NoSync))
 			spec := partition(testTable, "k")
-			if _, err := e.Read(context.Background(), &spec, nil); !errors.Is(err, ErrCorrupt) || fatal.count.Load() != 1 {
+			if _, err := e.Read(context.Background(), &spec, nil); !errors.Is(err, storeapi.ErrCorrupt) || fatal.count.Load() != 1 {
 				t.Errorf("Read gave %v, %d calls of Fatal", err, fatal.count.Load())
 			}
-			if err := e.Close(); !errors.Is(err, ErrCorrupt) {
+			if err := e.Close(); !errors.Is(err, storeapi.ErrCorrupt) {
 				t.Errorf("Close gave %v", err)
 			}
 		})
@@ -438,7 +439,7 @@ func TestFlippedLogStops(t *testing.T) {
 	}
 	apply(t, e, batch...)
 	apply(t, e, insert(testTable, "other", "a", 1, "v"))
-	check(t, e.PutSystem(Pair{Key: "a", Value: []byte("b")}))
+	check(t, e.PutSystem(storeapi.Pair{Key: "a", Value: []byte("b")}))
 	names, err := fs.List("data")
 	check(t, err)
 	name := ""
@@ -477,7 +478,7 @@ func TestFlippedLogStops(t *testing.T) {
 func rowsAfterFlip(t *testing.T, fs disk.FS) (n int, stopped bool) {
 	e, err := Open(Options{FS: fs, Dir: "data", CacheBytes: 8 << 20, Fatal: func(error) {}})
 	if err != nil {
-		if !errors.Is(err, ErrCorrupt) {
+		if !errors.Is(err, storeapi.ErrCorrupt) {
 			t.Errorf("Open gave %v", err)
 		}
 		return 0, true

@@ -20,17 +20,13 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// Sentinel errors; operations wrap them with what they did.
+// Sentinel errors; operations wrap them with what they did. Package storeapi has those that reach a coordinator.
 var (
-	ErrClosed   = errors.New("storage: closed")
-	ErrCorrupt  = disk.ErrCorrupt
-	ErrDiskFull = errors.New("storage: disk full, writes are refused until space is free")
 	ErrLocked   = errors.New("storage: data directory is in use by another process")
 	ErrTooNew   = errors.New("storage: data directory was written by a newer nodedb")
-	ErrDropped  = errors.New("storage: table was dropped or truncated")
-	ErrTooLarge = errors.New("storage: mutation is larger than the limit")
 	ErrFailStop = errors.New("storage: stopped after a failed write or sync")
 )
 
@@ -82,7 +78,7 @@ type Options struct {
 	// Room is called when a disk that was too full for writes has room again; nil: nobody is told.
 	Room func()
 	// ClassOf classifies a write to a full disk; nil: the function ClassOf.
-	ClassOf func(*row.Mutation) WriteClass
+	ClassOf func(*row.Mutation) storeapi.WriteClass
 
 	// Jobs is the node's runner, which lists the engine's jobs; nil: they are listed nowhere.
 	Jobs *background.Runner
@@ -321,7 +317,7 @@ func lockError(dir string, err error) error {
 // openError says what is wrong with the directory.
 func openError(o *Options, err error) error {
 	if pebble.IsCorruptionError(err) || errors.Is(err, pebble.ErrDBNotPristine) || lacksSSTable(o) {
-		return fmt.Errorf("%w: open %s: %w", ErrCorrupt, o.Dir, err)
+		return fmt.Errorf("%w: open %s: %w", storeapi.ErrCorrupt, o.Dir, err)
 	}
 	return fmt.Errorf("storage: open %s: %w", o.Dir, err)
 }
@@ -329,7 +325,7 @@ func openError(o *Options, err error) error {
 // Close syncs and closes. Outstanding Apply calls complete first.
 func (e *Engine) Close() error {
 	if e.closing.Swap(true) {
-		return ErrClosed
+		return storeapi.ErrClosed
 	}
 	e.leave()
 	<-e.drained
@@ -400,10 +396,10 @@ func (e *engineCore) enter() error {
 		return *f
 	}
 	if e.closing.Load() {
-		return ErrClosed
+		return storeapi.ErrClosed
 	}
 	if !e.hold() {
-		return ErrClosed
+		return storeapi.ErrClosed
 	}
 	return nil
 }
@@ -448,7 +444,7 @@ func (e *engineCore) readError(op string, err error) error {
 	if !isCorruption(err) {
 		return fmt.Errorf("storage: %s: %w", op, err)
 	}
-	err = fmt.Errorf("%w: %s: %s: %w", ErrCorrupt, op, corruptPath(err, e.dir), err)
+	err = fmt.Errorf("%w: %s: %s: %w", storeapi.ErrCorrupt, op, corruptPath(err, e.dir), err)
 	e.fail(err)
 	return err
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func TestWriteReadReopen(t *testing.T) {
@@ -37,11 +38,11 @@ func TestWriteReadReopen(t *testing.T) {
 		}
 	}
 	check(t, e.Close())
-	if err := applyErr(e, insert(testTable, "k", "a", 1, "1")); !errors.Is(err, ErrClosed) {
+	if err := applyErr(e, insert(testTable, "k", "a", 1, "1")); !errors.Is(err, storeapi.ErrClosed) {
 		t.Errorf("Apply after Close gave %v", err)
 	}
 	spec := partition(testTable, "k")
-	if _, err := e.Read(context.Background(), &spec, nil); !errors.Is(err, ErrClosed) {
+	if _, err := e.Read(context.Background(), &spec, nil); !errors.Is(err, storeapi.ErrClosed) {
 		t.Errorf("Read after Close gave %v", err)
 	}
 	e = openTest(t, fs)
@@ -63,7 +64,7 @@ func TestLockAndFormat(t *testing.T) {
 	check(t, e.Close())
 	check(t, os.Remove(filepath.Join(dir, witnessFile))) // or a damaged format file is written again
 	path := filepath.Join(dir, formatFile)
-	for text, want := range map[string]error{"nodedb storage 6\n": ErrTooNew, "nodedb storage x": ErrCorrupt, "": ErrCorrupt, "storage": ErrCorrupt} {
+	for text, want := range map[string]error{"nodedb storage 6\n": ErrTooNew, "nodedb storage x": storeapi.ErrCorrupt, "": storeapi.ErrCorrupt, "storage": storeapi.ErrCorrupt} {
 		check(t, os.WriteFile(path, []byte(text), 0o644))
 		if _, err := Open(Options{Dir: dir}); !errors.Is(err, want) || !strings.Contains(err.Error(), path) {
 			t.Errorf("format file %q: Open gave %v, want %v", text, err, want)
@@ -72,7 +73,7 @@ func TestLockAndFormat(t *testing.T) {
 	check(t, os.WriteFile(path, []byte("nodedb storage 1\n"), 0o644))
 	e = openTest(t, nil, func(o *Options) { o.Dir = dir })
 	check(t, e.Close())
-	if err := e.Close(); !errors.Is(err, ErrClosed) {
+	if err := e.Close(); !errors.Is(err, storeapi.ErrClosed) {
 		t.Errorf("a second Close gave %v", err)
 	}
 }
@@ -81,11 +82,11 @@ func TestTablesThatDontExist(t *testing.T) {
 	e := openTest(t, disk.Crashable())
 	defer func() { check(t, e.Close()) }()
 	for _, id := range []row.StorageID{0, 3, 11} {
-		if err := applyErr(e, insert(testTable, "k", "a", 1, "v"), insert(id, "k", "a", 1, "v")); !errors.Is(err, ErrDropped) {
+		if err := applyErr(e, insert(testTable, "k", "a", 1, "v"), insert(id, "k", "a", 1, "v")); !errors.Is(err, storeapi.ErrDropped) {
 			t.Errorf("a write to storage id %d gave %v", id, err)
 		}
 		spec := partition(id, "k")
-		if _, err := e.Read(context.Background(), &spec, nil); !errors.Is(err, ErrDropped) {
+		if _, err := e.Read(context.Background(), &spec, nil); !errors.Is(err, storeapi.ErrDropped) {
 			t.Errorf("a read of storage id %d gave %v", id, err)
 		}
 	}
@@ -134,7 +135,7 @@ func TestDroppedTablesLoseTheirData(t *testing.T) {
 			}
 			check(t, v.Close())
 		}
-		if err := applyErr(e, insert(3, "k", "a", 5, "v")); !errors.Is(err, ErrDropped) {
+		if err := applyErr(e, insert(3, "k", "a", 5, "v")); !errors.Is(err, storeapi.ErrDropped) {
 			t.Errorf("a write to a dropped table gave %v", err)
 		}
 		check(t, e.Close())
@@ -161,7 +162,9 @@ func TestADroppedTableWithoutRowsLosesItsEntries(t *testing.T) {
 		defer func() { check(t, e.Close()) }()
 		const kept, unknown = 1, 11
 		entries := []func(row.StorageID) []byte{
-			func(id row.StorageID) []byte { return appendSystemKey(nil, spaceSystem, TableEntry(id, "promise")) },
+			func(id row.StorageID) []byte {
+				return appendSystemKey(nil, spaceSystem, storeapi.TableEntry(id, "promise"))
+			},
 			func(id row.StorageID) []byte { return appendSystemKey(nil, spaceEngine, headersName(id)) },
 			func(id row.StorageID) []byte { return appendSystemKey(nil, spaceEngine, rowSizeName(id)+"\x14") },
 			zonesKey,
@@ -200,7 +203,7 @@ func TestDropWaitsForWriters(t *testing.T) {
 			wg.Go(func() {
 				for i := range 100 {
 					err := applyErr(e, insert(id, "k", fmt.Sprint("c", w, i), 1, "v"))
-					if errors.Is(err, ErrDropped) {
+					if errors.Is(err, storeapi.ErrDropped) {
 						return
 					}
 					check(t, err)
@@ -220,10 +223,10 @@ func TestTooLarge(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	e := openTest(t, disk.Crashable())
 	defer func() { check(t, e.Close()) }()
-	if err := applyErr(e, insert(testTable, strings.Repeat("k", row.MaxKeyBytes+1), "a", 1, "v")); !errors.Is(err, ErrTooLarge) {
+	if err := applyErr(e, insert(testTable, strings.Repeat("k", row.MaxKeyBytes+1), "a", 1, "v")); !errors.Is(err, storeapi.ErrTooLarge) {
 		t.Errorf("a key over the limit gave %v", err)
 	}
-	if err := applyErr(e, insert(testTable, "k", "a", 1, strings.Repeat("v", row.MaxMutationBytes))); !errors.Is(err, ErrTooLarge) {
+	if err := applyErr(e, insert(testTable, "k", "a", 1, strings.Repeat("v", row.MaxMutationBytes))); !errors.Is(err, storeapi.ErrTooLarge) {
 		t.Errorf("a mutation over the limit gave %v", err)
 	}
 	m := insert(testTable, "k", "a", 1, strings.Repeat("v", row.MaxMutationBytes/2))
@@ -231,16 +234,16 @@ func TestTooLarge(t *testing.T) {
 	for i := range batch {
 		batch[i] = m
 	}
-	if err := applyErr(e, batch...); !errors.Is(err, ErrTooLarge) {
+	if err := applyErr(e, batch...); !errors.Is(err, storeapi.ErrTooLarge) {
 		t.Errorf("a batch over the limit gave %v", err)
 	}
-	if err := e.PutSystem(Pair{Key: "k", Value: make([]byte, maxSystemBytes)}); !errors.Is(err, ErrTooLarge) {
+	if err := e.PutSystem(storeapi.Pair{Key: "k", Value: make([]byte, maxSystemBytes)}); !errors.Is(err, storeapi.ErrTooLarge) {
 		t.Errorf("a system entry over the limit gave %v", err)
 	}
 	if got := readAll(t, e, partition(testTable, "k")); len(got) != 0 {
 		t.Errorf("refused writes left %d rows", len(got))
 	}
-	if err := e.PutSystem(Pair{Key: "k", Value: make([]byte, limits.Schema+limits.Schema/8)}); err != nil { // larger than half a memtable
+	if err := e.PutSystem(storeapi.Pair{Key: "k", Value: make([]byte, limits.Schema+limits.Schema/8)}); err != nil { // larger than half a memtable
 		t.Errorf("the snapshot of a schema beyond its limit gave %v", err)
 	}
 	if got, err := e.GetSystem("k"); err != nil || len(got) != limits.Schema+limits.Schema/8 {
@@ -253,8 +256,8 @@ func TestSystemEntries(t *testing.T) {
 	fs := disk.Crashable()
 	for _, mode := range []SyncMode{SyncBatch, SyncPeriodic} {
 		e := openTest(t, fs, func(o *Options) { o.Sync = mode })
-		check(t, e.PutSystem(Pair{"log/1", []byte("one")}, Pair{"log/2", []byte("two")}, Pair{"log", []byte{}}, Pair{"other", []byte("x")}))
-		check(t, e.PutSystem(Pair{"log/1", nil}, Pair{"log/3", []byte("three")}))
+		check(t, e.PutSystem(storeapi.Pair{"log/1", []byte("one")}, storeapi.Pair{"log/2", []byte("two")}, storeapi.Pair{"log", []byte{}}, storeapi.Pair{"other", []byte("x")}))
+		check(t, e.PutSystem(storeapi.Pair{"log/1", nil}, storeapi.Pair{"log/3", []byte("three")}))
 		clone := fs.CrashClone(vfs.CrashCloneCfg{})
 		check(t, e.Close())
 		e = openTest(t, clone)
@@ -292,11 +295,11 @@ func TestSnapshotsStandStill(t *testing.T) {
 	check(t, s.Close())
 	open := e.NewSnapshot()
 	check(t, e.Close())
-	if _, err := open.Read(context.Background(), &spec, nil); !errors.Is(err, ErrClosed) {
+	if _, err := open.Read(context.Background(), &spec, nil); !errors.Is(err, storeapi.ErrClosed) {
 		t.Errorf("a snapshot's read after Close gave %v", err)
 	}
 	check(t, open.Close())
-	if _, err := e.NewSnapshot().Read(context.Background(), &spec, nil); !errors.Is(err, ErrClosed) {
+	if _, err := e.NewSnapshot().Read(context.Background(), &spec, nil); !errors.Is(err, storeapi.ErrClosed) {
 		t.Errorf("a snapshot of a closed engine reads: %v", err)
 	}
 }
@@ -332,7 +335,7 @@ func TestDistinctGoesOnBehindAStaticRow(t *testing.T) {
 	for _, key := range []string{"a", "b", "c"} {
 		apply(t, e, headerMutation(testTable, key, h))
 	}
-	got := readAll(t, e, ReadSpec{Storage: testTable, Range: everything, Now: testNow, NoRows: true})
+	got := readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow, NoRows: true})
 	if len(got) != 3 {
 		t.Errorf("got %d partitions, want 3", len(got))
 	}
@@ -394,7 +397,7 @@ func TestReadAllocatesNothingARow(t *testing.T) {
 	check(t, e.db.Flush())
 	buf := make([]byte, 0, 1<<20)
 	allocs := func(limit int) float64 {
-		spec := ReadSpec{Storage: testTable, Range: everything, Now: testNow, RowLimit: limit}
+		spec := storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow, RowLimit: limit}
 		return testing.AllocsPerRun(20, func() {
 			if _, err := e.Read(context.Background(), &spec, buf); err != nil {
 				t.Fatal(err)

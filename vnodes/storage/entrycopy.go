@@ -16,6 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // The system entries without which no row can be served, such as the schema, have a copy outside of Pebble. The file has
@@ -85,7 +86,7 @@ func (c *entryCopy) path() string { return c.core.fs.PathJoin(c.core.dir, entryC
 // scan visits the batches up to the first damaged one. It returns the copied keys, and whether the copy is complete.
 func (c *entryCopy) scan(visit func(batch []byte) error) (ranges []pebble.KeyRange, complete bool, _ error) {
 	f, err := c.core.fs.Open(c.path())
-	if errors.Is(err, os.ErrNotExist) || errors.Is(err, ErrCorrupt) {
+	if errors.Is(err, os.ErrNotExist) || errors.Is(err, storeapi.ErrCorrupt) {
 		return nil, false, nil
 	} else if err != nil {
 		return nil, false, fmt.Errorf("storage: %w", err)

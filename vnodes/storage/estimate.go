@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // What Estimate looks at of a range: its first partitions, and of each of them the first bytes.
@@ -48,7 +49,7 @@ func (e *Engine) estimate(t *table, r vnodes.Range, ordered bool) (partitions, s
 		cur = newMemCursor(t.memory, lower, upper, false)
 	} else if t.series != nil {
 		c := new(seriesCursor)
-		if err := c.open(context.Background(), e.db, t, &ReadSpec{}, upper); err != nil {
+		if err := c.open(context.Background(), e.db, t, &storeapi.ReadSpec{}, upper); err != nil {
 			return 0, 0, err
 		}
 		cur = c

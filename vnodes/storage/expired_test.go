@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func TestFreeingChangesNoRead(t *testing.T) {
@@ -30,7 +31,9 @@ func TestFreeingChangesNoRead(t *testing.T) {
 			m := row.Mutation{Storage: id, Token: tokenOf([]byte(key)), Key: []byte(key), Rows: []row.Entry{{Fragment: b.Append(nil)}}}
 			failRapid(rt, applyErr(e, m))
 		}
-		read := func(now int64) []readRow { return readAll(t, e, ReadSpec{Storage: id, Range: everything, Now: now}) }
+		read := func(now int64) []readRow {
+			return readAll(t, e, storeapi.ReadSpec{Storage: id, Range: everything, Now: now})
+		}
 		sweep := func(upTo int64) int64 {
 			census, err := e.Sweep(t.Context(), id, row.Purge{Horizon: row.NoDeletion, FreeUpTo: upTo}, testNow*1e6, 0, unpaced)
 			failRapid(rt, err)
@@ -69,7 +72,7 @@ func TestTheRowCacheKeepsNoReadersTime(t *testing.T) {
 	if err := applyErr(e, row.Mutation{Storage: testTable, Token: tokenOf(key), Key: key, Rows: []row.Entry{{Fragment: b.Append(nil)}}}); err != nil {
 		t.Fatal(err)
 	}
-	spec := ReadSpec{Storage: testTable, Token: tokenOf(key), Key: key, Slices: []Slice{{Start: []byte{}, End: []byte{0}}}}
+	spec := storeapi.ReadSpec{Storage: testTable, Token: tokenOf(key), Key: key, Slices: []storeapi.Slice{{Start: []byte{}, End: []byte{0}}}}
 	for _, spec.Now = range []int64{testNow, testNow, testNow - 1, testNow - 1, testNow} {
 		page, err := e.Read(t.Context(), &spec, nil)
 		if shown := bytes.Contains(page, []byte("the value")); err != nil || shown != (spec.Now < testNow) {

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A SSTable is a page of a token range in the form in which another store can take it without writing its rows one by one:
@@ -26,13 +27,10 @@ import (
 //
 // It is written anew, not one of the store's own files: those hold other ranges and tables too, and Sets, which would cover what the target was sent meanwhile.
 
-// ErrBadFile says that an SSTable was damaged on its way, or holds what wasn't asked for. Nothing of it was taken.
-var ErrBadFile = errors.New("storage: invalid SSTable")
-
 var exportPages = sync.Pool{New: func() any { return new([]byte) }}
 
 // Export appends the page of a range that Read gives as an SSTable; nothing, if it is empty. stop is where the next one begins; nil: the range is through.
-func (e *Engine) Export(ctx context.Context, spec *ReadSpec, dst []byte) (file []byte, stop *row.Position, err error) {
+func (e *Engine) Export(ctx context.Context, spec *storeapi.ReadSpec, dst []byte) (file []byte, stop *row.Position, err error) {
 	if e.series.has(spec.Storage) {
 		return e.exportSeries(ctx, *spec, dst)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // damageable is a store after some crashes, with sstables, manifests and a log of its own, and what it answers.
@@ -24,7 +25,7 @@ func damageable(t *testing.T) (*disk.MemFS, []string) {
 	for i := range 150 {
 		apply(t, e, insert(testTable, uint32Key(i%7), fmt.Sprintf("c%03d", i), 9, strings.Repeat("v", i%90)))
 	}
-	want := values(readAll(t, e, ReadSpec{Storage: testTable, Range: everything, Now: testNow}))
+	want := values(readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow}))
 	return crashed(t, fs, e), want
 }
 
@@ -59,7 +60,7 @@ func answer(t *testing.T, fs disk.FS) (rows []string, err error) {
 	if err := e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk}, 10); err != nil {
 		return nil, err
 	}
-	page, err := e.Read(context.Background(), &ReadSpec{Storage: testTable, Range: everything, Now: testNow}, nil)
+	page, err := e.Read(context.Background(), &storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow}, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -10,13 +9,11 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Writes read nothing, so no write knows how large its row is. Whoever reads a key to collapse it, or since a lot was written to it, does; and keys that have reached
 // limits.Row are remembered here. Nothing is added to them until they have become smaller.
-
-// ErrFull says that a row, or what a partition holds beside its rows, may not grow any more.
-var ErrFull = errors.New("storage: size limit reached")
 
 // maxFull bounds the keys that are remembered: some 200 GiB of rows.
 const maxFull = 4096
@@ -100,14 +97,14 @@ func (e *Engine) AdmitGrowth(ms []row.Mutation) error {
 			if size := e.hot.full.admit(xxhash.Sum64(append(key, markerHeader)), row.HeaderAdds(m.Header)); size > 0 {
 				return fmt.Errorf("%w: the partition's static columns and range tombstones have %d bytes and may not grow "+
 					"beyond %d; delete the partition, or the static values that it no longer needs",
-					ErrFull, size, limits.Row)
+					storeapi.ErrFull, size, limits.Row)
 			}
 		}
 		for _, entry := range m.Rows {
 			key = append(append(key[:prefix], markerRow), entry.Clustering...)
 			if size := e.hot.full.admit(xxhash.Sum64(key), row.View(entry.Fragment).Adds()); size > 0 {
 				return fmt.Errorf("%w: the row has %d bytes and may not grow beyond %d; delete some of its values, "+
-					"or spread them over more rows", ErrFull, size, limits.Row)
+					"or spread them over more rows", storeapi.ErrFull, size, limits.Row)
 			}
 		}
 	}

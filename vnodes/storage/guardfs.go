@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Fault points: an error from them is what the disk would have answered.
@@ -422,7 +423,7 @@ func (g *guardFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error)
 	f, err := g.FS.Open(name, options...)
 	if err == nil && len(options) > 0 { // Pebble's reads, and not a scrub's
 		f = g.e.suspectOnError(name, f)
-	} else if len(options) > 0 && isDataFile(name) && errors.Is(err, ErrCorrupt) { // its encryption header
+	} else if len(options) > 0 && isDataFile(name) && errors.Is(err, storeapi.ErrCorrupt) { // its encryption header
 		err = g.e.metDamage(name, err)
 	}
 	digits, isTable := strings.CutSuffix(g.PathBase(name), ".sst")

@@ -238,13 +238,13 @@ func (c *headerCache) update(entry *headerEntry, header *seekableHeader, n int) 
 }
 
 func (r *reader) mayUseHeaderCache() bool {
-	return r.core != nil && r.spec.Key != nil && r.spec.clips() && fault.HeaderCache.Allowed()
+	return r.core != nil && r.spec.Key != nil && r.spec.Clips() && fault.HeaderCache.Allowed()
 }
 
 // newIterator opens the reader's iterator. If the cache has the header that the iterator sees, it sets r.cached, and
 // the iterator has only the rows. A pin can use a header that has not changed since.
 func (r *reader) newIterator(from source) (it *pebble.Iterator, err error) {
-	if r.spec.Once && r.spec.Key == nil {
+	if r.spec.Local.Once && r.spec.Key == nil {
 		it, r.disk.buffers, err = direct.NewUncachedIter(from.NewIter, &r.bounds)
 		return it, err
 	}

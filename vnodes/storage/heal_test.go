@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func healing(o *Options) { o.Heal, o.SalvageDir = true, "snapshots" }
@@ -55,7 +56,7 @@ func regainFrom(t *testing.T, e, replica *Engine) {
 	t.Helper()
 	loss := must(e.Integrity.Salvage(t.Context(), intoStore{e}))
 	for _, s := range loss.Spans {
-		spec := ReadSpec{Storage: s.Storage, Range: s.Range()}
+		spec := storeapi.ReadSpec{Storage: s.Storage, Range: s.Range()}
 		for more := replica != nil; more; more = spec.After != nil {
 			ms, stop, err := row.PageMutations(s.Storage, must(replica.Read(t.Context(), &spec, nil)))
 			check(t, errors.Join(err, e.ApplyParts(ms)))
@@ -78,12 +79,12 @@ func refusedReads(t *testing.T, e, replica *Engine, refusal error) (refused int)
 		case 1:
 			spec.Reverse = true
 		case 2:
-			spec.Slices = []Slice{{[]byte("a"), []byte("d")}, {[]byte("x"), nil}}
+			spec.Slices = []storeapi.Slice{{[]byte("a"), []byte("d")}, {[]byte("x"), nil}}
 		case 3:
-			spec.Slices = []Slice{{[]byte("c"), []byte("c\x00")}}
+			spec.Slices = []storeapi.Slice{{[]byte("c"), []byte("c\x00")}}
 		case 4:
 			after := &row.Position{Token: spec.Token, Key: spec.Key, Done: true}
-			spec = ReadSpec{Storage: testTable, Range: everything, After: after, RowLimit: 30, Slices: []Slice{{[]byte("c"), nil}}}
+			spec = storeapi.ReadSpec{Storage: testTable, Range: everything, After: after, RowLimit: 30, Slices: []storeapi.Slice{{[]byte("c"), nil}}}
 		}
 		got, err := e.Read(t.Context(), &spec, nil)
 		if errors.Is(err, refusal) {
@@ -104,18 +105,18 @@ func TestDamageHealsWhileTheEngineServes(t *testing.T) {
 		e := openTest(t, fs, healing, uncompacted)
 		pin := e.NewPin(nil)
 		check(t, disk.FlipBit(fs, largestFile(e), 0.9*random.Float64()))
-		if refusedReads(t, e, replica, ErrDamaged) == 0 {
+		if refusedReads(t, e, replica, storeapi.ErrDamaged) == 0 {
 			t.Fatalf("seed %d: no read met the damage", seed)
 		}
 		cutOutSuspects(t, e)
-		if n := refusedReads(t, e, replica, ErrLost); n == 0 || n > 200 {
+		if n := refusedReads(t, e, replica, storeapi.ErrLost); n == 0 || n > 200 {
 			t.Fatalf("seed %d: %d of 400 reads are refused", seed, n)
 		}
 		regainFrom(t, e, replica)
-		if n := refusedReads(t, e, replica, ErrLost); n > 0 {
+		if n := refusedReads(t, e, replica, storeapi.ErrLost); n > 0 {
 			t.Fatalf("seed %d: %d reads are still refused", seed, n)
 		}
-		if _, err := pin.Read(t.Context(), &ReadSpec{Storage: testTable, Range: everything}, nil); !errors.Is(err, ErrLost) {
+		if _, err := pin.Read(t.Context(), &storeapi.ReadSpec{Storage: testTable, Range: everything}, nil); !errors.Is(err, storeapi.ErrLost) {
 			t.Errorf("seed %d: a pin from before the cut: %v", seed, err)
 		}
 		check(t, errors.Join(pin.Close(), e.Close()))
@@ -125,7 +126,7 @@ func TestDamageHealsWhileTheEngineServes(t *testing.T) {
 // No replica is asked here, so whatever is there in the end was salvaged.
 func TestACutLosesOnlyTheDamagedBlock(t *testing.T) {
 	testscale.Require(t, testscale.CI)
-	all := ReadSpec{Storage: testTable, Range: everything}
+	all := storeapi.ReadSpec{Storage: testTable, Range: everything}
 	for crashAt := range 4 {
 		fs := disk.Crashable()
 		check(t, layered(t, fs).Close())
@@ -153,7 +154,7 @@ func TestACutLosesOnlyTheDamagedBlock(t *testing.T) {
 		}
 		remains := all
 		remains.Remains = true
-		if _, err := e.Read(t.Context(), &remains, nil); !errors.Is(err, ErrLost) {
+		if _, err := e.Read(t.Context(), &remains, nil); !errors.Is(err, storeapi.ErrLost) {
 			t.Errorf("crash at step %d: the remains before the salvage: %v", crashAt, err)
 		}
 		must(e.Integrity.Salvage(t.Context(), intoStore{e}))
@@ -168,7 +169,7 @@ func TestACutLosesOnlyTheDamagedBlock(t *testing.T) {
 }
 
 func TestRowsBetweenTwoDamagedBlocksAreSalvaged(t *testing.T) {
-	fs, all := disk.Crashable(), ReadSpec{Storage: testTable, Range: everything, ByteLimit: 1 << 30}
+	fs, all := disk.Crashable(), storeapi.ReadSpec{Storage: testTable, Range: everything, ByteLimit: 1 << 30}
 	e := openBlobs(t, fs, healing, uncompacted)
 	const rows, keyBytes = 200, 2000
 	random := rand.NewChaCha8([32]byte{})
@@ -219,8 +220,8 @@ func TestPebbleDoesNotSearchALargeBlockForItsFlippedBit(t *testing.T) {
 	// The search for dropped tables would put the block into the cache, if it ran between the flush and the damage.
 	e := openTest(t, fs, healing, uncompacted, func(o *Options) { o.Still = true })
 	must(rand.NewChaCha8([32]byte{}).Read(value))
-	name := TableEntry(testTable, "accepted")
-	check(t, errors.Join(e.PutSystem(Pair{Key: name, Value: value}), e.Flush(t.Context())))
+	name := storeapi.TableEntry(testTable, "accepted")
+	check(t, errors.Join(e.PutSystem(storeapi.Pair{Key: name, Value: value}), e.Flush(t.Context())))
 	check(t, disk.FlipBit(fs, largestFile(e), 0.5))
 	_, read := e.GetSystem(name)
 	for _, err := range []error{read, scrubbed(t, e)[0].Why} {
@@ -289,7 +290,7 @@ func TestASpanThatIsCutAgainIsNotRegained(t *testing.T) {
 func TestADamagedIndexIsBuiltAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := openTest(t, disk.Crashable(), healing)
-		x := Index{
+		x := storeapi.Index{
 			ID: 10, Table: testTable, Term: func(dst, value []byte) []byte { return append(dst, value...) },
 			Values: func(key, _ []byte, _ row.View, _ int64) [][]byte { return [][]byte{key} },
 		}
@@ -297,8 +298,8 @@ func TestADamagedIndexIsBuiltAgain(t *testing.T) {
 		apply(t, e, insert(testTable, "a", "c", 1, "v"), insert(testTable, "b", "c", 1, "v"))
 		synctest.Wait()
 		check(t, e.Integrity.CutOutDamage(t.Context(), []Damage{{Spans: []Span{wholeTable(x.ID)}}}))
-		byIndex := ReadSpec{Storage: testTable, Range: everything, Match: &Match{Index: x.ID, Value: []byte("a")}}
-		if _, err := e.Read(t.Context(), &byIndex, nil); !errors.Is(err, ErrLost) {
+		byIndex := storeapi.ReadSpec{Storage: testTable, Range: everything, Match: &storeapi.Match{Index: x.ID, Value: []byte("a")}}
+		if _, err := e.Read(t.Context(), &byIndex, nil); !errors.Is(err, storeapi.ErrLost) {
 			t.Errorf("a read by the index without its entries: %v", err)
 		}
 		check(t, e.Integrity.Regained(e.Integrity.Loss(), wholeTable(x.ID)))
@@ -311,7 +312,7 @@ func TestADamagedIndexIsBuiltAgain(t *testing.T) {
 }
 
 func TestDamagedSeriesHealWhileTheEngineServes(t *testing.T) {
-	replica, all := twoWindows(t, disk.Crashable()), ReadSpec{Storage: seriesTable, Range: everything}
+	replica, all := twoWindows(t, disk.Crashable()), storeapi.ReadSpec{Storage: seriesTable, Range: everything}
 	defer func() { check(t, replica.Close()) }()
 	for _, at := range []float64{0.2, 1} { // one window, and the file's footer
 		fs := disk.Crashable()
@@ -324,7 +325,7 @@ func TestDamagedSeriesHealWhileTheEngineServes(t *testing.T) {
 		want := readAll(t, e, all)
 		check(t, disk.FlipBit(fs, largestFile(e), at))
 		check(t, e.Integrity.CutOutDamage(t.Context(), scrubbed(t, e)))
-		if _, err := e.OpenSeries(t.Context(), &SeriesSpec{Storage: seriesTable, Range: everything}); !errors.Is(err, ErrLost) {
+		if _, err := e.OpenSeries(t.Context(), &storeapi.SeriesSpec{Storage: seriesTable, Range: everything}); !errors.Is(err, storeapi.ErrLost) {
 			t.Fatalf("a scan of the lost series: %v", err)
 		}
 		regainFrom(t, e, replica)
@@ -344,8 +345,8 @@ func TestDamagedBlobFilesHealWhileTheEngineServes(t *testing.T) {
 		e := openBlobs(t, fs, healing)
 		writeBlobs(t, e, 20)
 		spoil(t, fs, e.blobPath(allBlobs(must(e.files()))[0]), how)
-		spec := ReadSpec{Storage: blobRow(0).Storage, Range: everything, ByteLimit: 1 << 30}
-		if _, err := e.Read(t.Context(), &spec, nil); !errors.Is(err, ErrDamaged) {
+		spec := storeapi.ReadSpec{Storage: blobRow(0).Storage, Range: everything, ByteLimit: 1 << 30}
+		if _, err := e.Read(t.Context(), &spec, nil); !errors.Is(err, storeapi.ErrDamaged) {
 			t.Fatal(err)
 		}
 		cutOutSuspects(t, e)
@@ -389,10 +390,10 @@ func TestAnUnreadableSectorIsDamage(t *testing.T) {
 	check(t, layered(t, fs).Close())
 	e := openTest(t, fs, healing, uncompacted)
 	fs.name.Store(largestFile(e))
-	refusedReads(t, e, replica, ErrDamaged)
+	refusedReads(t, e, replica, storeapi.ErrDamaged)
 	cutOutSuspects(t, e)
 	regainFrom(t, e, replica)
-	if n := refusedReads(t, e, replica, ErrDamaged); n > 0 {
+	if n := refusedReads(t, e, replica, storeapi.ErrDamaged); n > 0 {
 		t.Errorf("%d reads are still refused", n)
 	}
 	check(t, errors.Join(e.Close(), replica.Close()))

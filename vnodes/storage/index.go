@@ -10,36 +10,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
-
-// Index is a secondary index, or a materialized view (view.go), of a table on disk.
-//
-// An entry is a hint, the row decides. Each cell that is written gets an entry in its mutation's own batch, and no write takes one away (indexsweep.go does): updates, deletes, expiry and late, lower
-// timestamps leave entries too many, never too few. Who reads by them looks at each row (indexread.go). So writes stay blind, and whatever ends in Apply (hints,
-// repairs, streams) carries rows alone.
-type Index struct {
-	ID     row.StorageID // of the same numbers as tables', and never given again
-	Table  row.StorageID
-	Column row.ColumnID
-	Static bool // Column is one of the partition (indexstatic.go)
-	// Term appends what a value is found by. Values that CQL calls equal have one term; others may share it.
-	Term func(dst, value []byte) []byte
-	// Values gives what a row is found by at a time, where that is not the one cell of Column.
-	Values func(key, clustering []byte, v row.View, now int64) [][]byte
-	// OnlyValue, unless it is nil, is Values for an index with at most one value at any time but row.Ever. It builds the
-	// value in room, and returns nil for none. It also holds at row.Ever for a row in which nothing expires.
-	OnlyValue func(room, key, clustering []byte, v row.View, now int64) []byte
-	// ReadsRows says that Values needs the whole row, and not only what a write has of it (indexrows.go).
-	ReadsRows bool
-	// Decides, unless it is nil, reports a write that leaves its row with the write's own term, or one that has its entry already.
-	Decides func(fragment row.View) bool
-	// Touches, unless it is nil, reports whether a fragment has a cell of a column that Values depends on.
-	Touches func(fragment row.View) bool
-	// Place makes it a view: where a row stands in it at a time; false: nowhere.
-	Place func(key, clustering []byte, v row.View, now int64) (row.Position, bool)
-	// Vector makes it a vector index (vectorindex.go), which has neither Term nor Values.
-	Vector *VectorOptions
-}
 
 // The key of an entry. It has no value, and fits the comparer as a row's key does (key.go), with the term in the place of the partition key:
 //
@@ -47,9 +19,6 @@ type Index struct {
 //	'--------- prefix: one term ----------------------'        '------------ the row's key, without table and marker -----------------------'
 //
 // So the entries of a term have the order of the table. No partition has the token that is written as 0.
-
-// MaxTermBytes bounds a term: values that differ only behind it share their entries.
-const MaxTermBytes = 256
 
 // Indexes is the part of the engine that builds, probes and sweeps indexes and views. It has three goroutines:
 // the builder (indexbuild.go), and the sweeper and the cleaner (indexsweep.go).
@@ -87,7 +56,7 @@ func (si *Indexes) start(still bool) {
 
 // index is an Index that the engine keeps.
 type index struct {
-	Index
+	storeapi.Index
 	*indexState
 }
 
@@ -106,8 +75,8 @@ type indexState struct {
 func (x *index) appendTerm(dst, value []byte) []byte {
 	// The term is encoded in dst's spare room, because an array that Term is given would be allocated.
 	const usualOverhead = 32 // of the prefix, and of the term beyond its value
-	dst = slices.Grow(dst, min(len(value), MaxTermBytes)+usualOverhead)
-	var term [MaxTermBytes]byte
+	dst = slices.Grow(dst, min(len(value), storeapi.MaxTermBytes)+usualOverhead)
+	var term [storeapi.MaxTermBytes]byte
 	n := copy(term[:], x.Term(dst[len(dst):], value))
 	return appendPrefix(dst, x.ID, vnodes.MinToken, term[:n])
 }

@@ -13,18 +13,19 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // lengthIndex and valueIndex are indexes of the test table: one whose terms stand for several values, one whose terms are long.
 var (
-	valueIndex = Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, value []byte) []byte {
-		return append(append(dst, value...), bytes.Repeat([]byte{0}, 2*MaxTermBytes)...)
+	valueIndex = storeapi.Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, value []byte) []byte {
+		return append(append(dst, value...), bytes.Repeat([]byte{0}, 2*storeapi.MaxTermBytes)...)
 	}}
-	lengthIndex = Index{ID: 21, Table: testTable, Column: 2, Term: func(dst, value []byte) []byte { return append(dst, byte(len(value))) }}
+	lengthIndex = storeapi.Index{ID: 21, Table: testTable, Column: 2, Term: func(dst, value []byte) []byte { return append(dst, byte(len(value))) }}
 )
 
 // setIndexes gives the test table some indexes, and builds them.
-func setIndexes(e *Engine, indexes ...Index) error {
+func setIndexes(e *Engine, indexes ...storeapi.Index) error {
 	highest := max(lengthIndex.ID, e.tables.Load().highest)
 	for _, x := range indexes {
 		highest = max(highest, x.ID)
@@ -42,7 +43,7 @@ func setIndexes(e *Engine, indexes ...Index) error {
 type found struct{ key, clustering, header, row string }
 
 // findAll reads the pages of a spec to the end.
-func findAll(read func(*ReadSpec) ([]byte, error), spec ReadSpec) (rows []found, err error) {
+func findAll(read func(*storeapi.ReadSpec) ([]byte, error), spec storeapi.ReadSpec) (rows []found, err error) {
 	for range 10_000 {
 		page, err := read(&spec)
 		if err != nil {
@@ -71,12 +72,12 @@ func findAll(read func(*ReadSpec) ([]byte, error), spec ReadSpec) (rows []found,
 // indexTwin is a twin whose table has indexes, now and then.
 type indexTwin struct {
 	twinState
-	indexes []Index
+	indexes []storeapi.Index
 	created row.StorageID
 }
 
 func (s *indexTwin) change(t *rapid.T) {
-	all := []Index{valueIndex, lengthIndex}
+	all := []storeapi.Index{valueIndex, lengthIndex}
 	if rapid.Bool().Draw(t, "new ones") {
 		s.indexes = nil
 		for _, x := range all[:rapid.IntRange(0, 2).Draw(t, "indexes")] {
@@ -106,20 +107,20 @@ func (s *indexTwin) find(t *rapid.T) {
 	value := []byte(rapid.SampledFrom([]string{"", "x", "yy", "zz", "none"}).Draw(t, "value"))
 	whole := spec
 	whole.RowLimit, whole.ByteLimit, whole.WorkLimit = 0, 0, 0
-	all, err := findAll(func(s2 *ReadSpec) ([]byte, error) { return s.disk.read(withLargePages(*s2)), nil }, whole)
+	all, err := findAll(func(s2 *storeapi.ReadSpec) ([]byte, error) { return s.disk.read(withLargePages(*s2)), nil }, whole)
 	failRapid(t, err)
 	want := slices.DeleteFunc(all, func(f found) bool {
 		cell, ok := row.View(f.row).Find(x.Column)
 		return !ok || !cell.LiveAt(testNow) || !bytes.Equal(x.Term(nil, cell.Value), x.Term(nil, value))
 	})
-	spec.Match = &Match{Index: x.ID, Value: value}
-	got, err := findAll(func(spec *ReadSpec) ([]byte, error) { return s.e.Read(context.Background(), spec, nil) }, spec)
+	spec.Match = &storeapi.Match{Index: x.ID, Value: value}
+	got, err := findAll(func(spec *storeapi.ReadSpec) ([]byte, error) { return s.e.Read(context.Background(), spec, nil) }, spec)
 	failRapid(t, err)
 	if !slices.Equal(got, want) {
 		t.Fatalf("by the index of column %d, value %q, spec %+v:\n got %q\nwant %q", x.Column, value, spec, got, want)
 	}
 	snapshot := s.e.NewSnapshot()
-	got, err = findAll(func(spec *ReadSpec) ([]byte, error) { return snapshot.Read(context.Background(), spec, nil) }, spec)
+	got, err = findAll(func(spec *storeapi.ReadSpec) ([]byte, error) { return snapshot.Read(context.Background(), spec, nil) }, spec)
 	failRapid(t, errors.Join(err, snapshot.Close()))
 	if !slices.Equal(got, want) {
 		t.Fatalf("by a scan for column %d, value %q, spec %+v:\n got %q\nwant %q", x.Column, value, spec, got, want)
@@ -136,7 +137,7 @@ func (s *indexTwin) audit(t *rapid.T) {
 
 // missingEntries names the cells of the test table that no index entry leads to.
 func missingEntries(e *Engine) (missing []string, err error) {
-	rows, err := findAll(func(spec *ReadSpec) ([]byte, error) { return e.Read(context.Background(), spec, nil) }, ReadSpec{Storage: testTable, Range: everything, Now: testNow})
+	rows, err := findAll(func(spec *storeapi.ReadSpec) ([]byte, error) { return e.Read(context.Background(), spec, nil) }, storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow})
 	for _, x := range e.tables.Load().indexes {
 		for _, f := range rows {
 			cell, ok := row.View(f.row).Find(x.Column)
@@ -179,7 +180,7 @@ func TestIndexAgainstTwin(t *testing.T) {
 }
 
 // pairIndex finds a row that exists by the values of both its columns.
-var pairIndex = Index{ID: 22, Table: testTable, ReadsRows: true,
+var pairIndex = storeapi.Index{ID: 22, Table: testTable, ReadsRows: true,
 	Term: func(dst, value []byte) []byte { return append(dst, value...) },
 	Values: func(_, _ []byte, v row.View, now int64) [][]byte {
 		if len(v) == 0 || !v.LiveAt(now) {
@@ -200,7 +201,7 @@ func TestIndexOfWholeRows(t *testing.T) {
 		s.write(t)
 		failRapid(t, setIndexes(s.e, pairIndex))
 		t.Repeat(map[string]func(*rapid.T){"write": s.write, "": func(t *rapid.T) {
-			failRapid(t, s.e.Indexes.Audit(context.Background(), pairIndex.ID, false, func(found Audited) {
+			failRapid(t, s.e.Indexes.Audit(context.Background(), pairIndex.ID, false, func(found storeapi.Audited) {
 				if found.Missing != nil {
 					t.Fatalf("rows without their entry: %v", found.Missing)
 				}
@@ -219,8 +220,8 @@ func TestAReadByIndexEndsIfItsTableIsDroppedMeanwhile(t *testing.T) {
 	if err := e.SetTables(nil, lengthIndex.ID); err != nil {
 		t.Fatal(err)
 	}
-	spec := &ReadSpec{Storage: testTable, Range: everything, Match: &Match{Index: lengthIndex.ID}}
-	if _, _, err := e.readWhole(t.Context(), e.db, dropped, spec, nil); !errors.Is(err, ErrDropped) {
+	spec := &storeapi.ReadSpec{Storage: testTable, Range: everything, Match: &storeapi.Match{Index: lengthIndex.ID}}
+	if _, _, err := e.readWhole(t.Context(), e.db, dropped, spec, nil); !errors.Is(err, storeapi.ErrDropped) {
 		t.Errorf("got %v, want ErrDropped", err)
 	}
 }

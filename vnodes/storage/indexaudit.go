@@ -11,20 +11,14 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
-
-// Audited is what one step of an audit found.
-type Audited struct {
-	Entries int            // that rows should have
-	Missing []row.Position // the row of each that isn't there, or leads elsewhere: queries miss it
-	Stale   int            // entries that lead nowhere: they change no answer
-}
 
 // Audit holds an index or a view against its table, beside reads and writes: first each row's entries are looked for, then each entry's row. With fix, missing entries are
 // written and stale ones removed. report hears of each step.
 //
 // Errors: ErrBuilding, ErrDropped, ErrDiskFull, and those of Read.
-func (si *Indexes) Audit(ctx context.Context, id row.StorageID, fix bool, report func(Audited)) error {
+func (si *Indexes) Audit(ctx context.Context, id row.StorageID, fix bool, report func(storeapi.Audited)) error {
 	ctx, task, end := sched.Join(ctx)
 	defer end()
 	a := audit{build: build{owner: si, ctx: ctx, task: task}, id: id, fix: fix}
@@ -51,7 +45,7 @@ type audit struct {
 	fix   bool
 	row   rowReader
 	next  []byte // the entry at which someEntries goes on
-	found Audited
+	found storeapi.Audited
 }
 
 // step runs a part once, by the schema as it is now.
@@ -60,14 +54,14 @@ func (a *audit) step(part func() (bool, error)) (done bool, err error) {
 		return false, err
 	}
 	defer a.owner.leave()
-	tables, dropped := a.owner.tables.Load(), fmt.Errorf("%w: index or view %d", ErrDropped, a.id)
+	tables, dropped := a.owner.tables.Load(), fmt.Errorf("%w: index or view %d", storeapi.ErrDropped, a.id)
 	if a.x = tables.indexes[a.id]; a.x == nil {
 		return false, dropped
 	}
 	if !a.x.ready.Load() {
-		return false, ErrBuilding
+		return false, storeapi.ErrBuilding
 	}
-	a.row.t, a.found = tables.kinds.get(a.x.Table), Audited{}
+	a.row.t, a.found = tables.kinds.get(a.x.Table), storeapi.Audited{}
 	if done, err = part(); a.x.gone.Load() {
 		return false, dropped
 	}

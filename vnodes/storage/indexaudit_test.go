@@ -10,13 +10,14 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // wantAudit audits, and compares the numbers of entries: wanted, missing and stale.
-func wantAudit(t *testing.T, e *Engine, x Index, fix bool, want [3]int) {
+func wantAudit(t *testing.T, e *Engine, x storeapi.Index, fix bool, want [3]int) {
 	t.Helper()
 	var got [3]int
-	check(t, e.Indexes.Audit(t.Context(), x.ID, fix, func(a Audited) { got = [3]int{got[0] + a.Entries, got[1] + len(a.Missing), got[2] + a.Stale} }))
+	check(t, e.Indexes.Audit(t.Context(), x.ID, fix, func(a storeapi.Audited) { got = [3]int{got[0] + a.Entries, got[1] + len(a.Missing), got[2] + a.Stale} }))
 	if got != want {
 		t.Errorf("index %d, fix %t: %v entries are wanted, missing, stale; want %v", x.ID, fix, got, want)
 	}
@@ -27,7 +28,7 @@ func TestAuditFindsAndMends(t *testing.T) { synctest.Test(t, auditFindsAndMends)
 
 func auditFindsAndMends(t *testing.T) {
 	rows := 2 * walkEntries
-	for _, x := range []Index{plainIndex, plainView} {
+	for _, x := range []storeapi.Index{plainIndex, plainView} {
 		e := openTest(t, disk.Crashable())
 		check(t, setIndexes(e, x))
 		ms := []row.Mutation{insert(testTable, "k", "999", 0, "old")}
@@ -42,7 +43,7 @@ func auditFindsAndMends(t *testing.T) {
 		check(t, e.db.Set(m.stale[8].key, []byte("elsewhere"), pebble.NoSync))
 		wantAudit(t, e, x, true, [3]int{rows, 2, 1})
 		wantAudit(t, e, x, false, [3]int{rows, 0, 0})
-		if err := e.Indexes.Audit(t.Context(), x.ID, true, func(Audited) { check(t, setIndexes(e)) }); !errors.Is(err, ErrDropped) {
+		if err := e.Indexes.Audit(t.Context(), x.ID, true, func(storeapi.Audited) { check(t, setIndexes(e)) }); !errors.Is(err, storeapi.ErrDropped) {
 			t.Errorf("dropped meanwhile: %v", err)
 		}
 		check(t, e.Close())

@@ -8,12 +8,13 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // benchIndexes are indexes that find one row of a thousand each.
-func benchIndexes(n int) (list []Index) {
+func benchIndexes(n int) (list []storeapi.Index) {
 	for i := range n {
-		list = append(list, Index{ID: limitTable + 1 + row.StorageID(i), Table: limitTable, Column: limitColumn, Term: func(dst, value []byte) []byte {
+		list = append(list, storeapi.Index{ID: limitTable + 1 + row.StorageID(i), Table: limitTable, Column: limitColumn, Term: func(dst, value []byte) []byte {
 			return binary.BigEndian.AppendUint64(dst, binary.LittleEndian.Uint64(value[8*i:])%1000)
 		}})
 	}
@@ -54,8 +55,8 @@ func BenchmarkFind(b *testing.B) {
 			rows := 0
 			for i := range b.N {
 				binary.LittleEndian.PutUint64(value, uint64(i%1000))
-				found, err := findAll(func(spec *ReadSpec) ([]byte, error) { return l.e.Read(context.Background(), spec, nil) },
-					ReadSpec{Storage: limitTable, Range: everything, Now: 1, Match: &Match{Index: x.ID, Value: value}})
+				found, err := findAll(func(spec *storeapi.ReadSpec) ([]byte, error) { return l.e.Read(context.Background(), spec, nil) },
+					storeapi.ReadSpec{Storage: limitTable, Range: everything, Now: 1, Match: &storeapi.Match{Index: x.ID, Value: value}})
 				check(b, err)
 				rows += len(found)
 			}

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A new index is built from the rows that are there, while they are read and written. Until it is ready, who asks by it is answered by a scan.
@@ -224,7 +225,7 @@ func (b *build) stepRows() int {
 
 // read reads the next page of rows.
 func (b *build) read(t *table) (err error) {
-	spec := ReadSpec{Storage: t.id, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: b.after, ByteLimit: buildBytes}
+	spec := storeapi.ReadSpec{Storage: t.id, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: b.after, ByteLimit: buildBytes}
 	spec.WorkLimit = b.stepRows()
 	b.buf, _, err = b.owner.rows.readWhole(b.ctx, b.owner.db, t, &spec, b.buf)
 	b.task.Disk(len(b.buf))
@@ -263,7 +264,7 @@ func (b *build) built() bool {
 // resume finds out how far an earlier process came. done: to the end.
 func (b *build) resume() (done bool, err error) {
 	if !b.owner.hold() { // or the scan could wait for what nobody does any more
-		return false, ErrClosed
+		return false, storeapi.ErrClosed
 	}
 	defer b.owner.leave()
 	name := indexName(b.x.ID)

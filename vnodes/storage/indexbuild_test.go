@@ -19,9 +19,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-var plainIndex = Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, value []byte) []byte { return append(dst, value...) }}
+var plainIndex = storeapi.Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, value []byte) []byte { return append(dst, value...) }}
 
 // auditIndex fails the test where a cell has no entry, or a query by the index gives other rows than a scan.
 func auditIndex(t *testing.T, where string, e *Engine) {
@@ -33,10 +34,10 @@ func auditIndex(t *testing.T, where string, e *Engine) {
 	snapshot := e.NewSnapshot()
 	defer func() { check(t, snapshot.Close()) }()
 	for value := range 5 {
-		spec := ReadSpec{Storage: testTable, Range: everything, Now: testNow, Match: &Match{Index: plainIndex.ID, Value: []byte(strconv.Itoa(value))}}
-		got, err := findAll(func(spec *ReadSpec) ([]byte, error) { return e.Read(context.Background(), spec, nil) }, spec)
+		spec := storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow, Match: &storeapi.Match{Index: plainIndex.ID, Value: []byte(strconv.Itoa(value))}}
+		got, err := findAll(func(spec *storeapi.ReadSpec) ([]byte, error) { return e.Read(context.Background(), spec, nil) }, spec)
 		check(t, err)
-		want, err := findAll(func(spec *ReadSpec) ([]byte, error) { return snapshot.Read(context.Background(), spec, nil) }, spec)
+		want, err := findAll(func(spec *storeapi.ReadSpec) ([]byte, error) { return snapshot.Read(context.Background(), spec, nil) }, spec)
 		check(t, err)
 		if !slices.Equal(got, want) {
 			t.Errorf("%s: value %d: %d rows by the index, %d by a scan", where, value, len(got), len(want))
@@ -181,7 +182,7 @@ func TestAnIndexIsDropped(t *testing.T) {
 	if n := stored(t, e, again.ID); n != 0 || !x.gone.Load() {
 		t.Errorf("%d entries are left, gone: %v", n, x.gone.Load())
 	}
-	spec := ReadSpec{Storage: testTable, Range: everything, Now: testNow, Match: &Match{Index: again.ID, Value: []byte("4")}}
+	spec := storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow, Match: &storeapi.Match{Index: again.ID, Value: []byte("4")}}
 	if rows := readAll(t, e, spec); len(rows) != 51 {
 		t.Errorf("without its index a read gives %d rows, want all 50 and their header", len(rows))
 	}
@@ -195,7 +196,7 @@ func setTablesOnly(e *Engine) error {
 func TestAnIndexShowsOnlyWhatIsDurable(t *testing.T) {
 	e, _ := heldSync(t)
 	check(t, setIndexes(e, plainIndex))
-	spec := ReadSpec{Storage: testTable, Range: everything, Match: &Match{Index: plainIndex.ID, Value: []byte("none")}}
+	spec := storeapi.ReadSpec{Storage: testTable, Range: everything, Match: &storeapi.Match{Index: plainIndex.ID, Value: []byte("none")}}
 	if _, err := e.Read(brief(t), &spec, nil); err != nil {
 		t.Errorf("nothing was found, and what isn't known to be durable is elsewhere: %v", err)
 	}
@@ -217,7 +218,7 @@ func TestABuiltIndexWaitsForNoOther(t *testing.T) {
 		check(t, err)
 		defer disable()
 		e = openTest(t, fs)
-		set := []Index{plainIndex}
+		set := []storeapi.Index{plainIndex}
 		for i := range row.StorageID(8) {
 			other := plainIndex
 			other.ID += 1 + i

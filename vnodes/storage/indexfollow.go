@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -222,10 +223,10 @@ func (f *changeFollower) readOldPartition(origin string) error {
 		}
 		f.suspect(true, nil, statics)
 	}
-	spec := ReadSpec{Storage: f.old.t.id, Token: f.old.at.Token, Key: f.old.at.Key, Clip: true, ByteLimit: buildBytes}
+	spec := storeapi.ReadSpec{Storage: f.old.t.id, Token: f.old.at.Token, Key: f.old.at.Key, Clip: true, ByteLimit: buildBytes}
 	if header.Deletion == row.NoDeletion {
 		for _, r := range header.Ranges {
-			spec.Slices = append(spec.Slices, Slice{r.Start, r.End})
+			spec.Slices = append(spec.Slices, storeapi.Slice{r.Start, r.End})
 		}
 	}
 	for more := deletes(&header); more && err == nil; more = spec.After != nil {
@@ -234,10 +235,10 @@ func (f *changeFollower) readOldPartition(origin string) error {
 	return err
 }
 
-func (f *changeFollower) readOldPage(spec *ReadSpec) (stop *row.Position, err error) {
+func (f *changeFollower) readOldPage(spec *storeapi.ReadSpec) (stop *row.Position, err error) {
 	old, from := &f.old, f.old.from
 	if spec.Slices == nil {
-		from = old.shared.or(from, old.t, Slice{})
+		from = old.shared.or(from, old.t, storeapi.Slice{})
 	}
 	if old.page, _, err = f.sweep.rows.readWhole(old.ctx, from, old.t, spec, old.page); err != nil {
 		return nil, err

@@ -18,10 +18,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // rowReadingIndex is plainIndex, kept as a sorted index is.
-var rowReadingIndex = Index{ID: 22, Table: testTable, Term: plainIndex.Term, ReadsRows: true,
+var rowReadingIndex = storeapi.Index{ID: 22, Table: testTable, Term: plainIndex.Term, ReadsRows: true,
 	Touches: func(fragment row.View) bool {
 		_, has := fragment.Find(plainIndex.Column)
 		return has
@@ -30,7 +31,7 @@ var rowReadingIndex = Index{ID: 22, Table: testTable, Term: plainIndex.Term, Rea
 		return (&index{Index: plainIndex}).values(nil, nil, nil, v, now)
 	}}
 
-var sweptIndexes = []Index{plainIndex, plainView, rowReadingIndex}
+var sweptIndexes = []storeapi.Index{plainIndex, plainView, rowReadingIndex}
 
 func sweepWholeIndex(t *testing.T, e *Engine, id row.StorageID) {
 	s := indexSweep{Indexes: &e.Indexes, ctx: t.Context(), task: new(sched.Task)}
@@ -48,10 +49,10 @@ type indexedStore struct {
 	t       *testing.T
 	device  disk.Device
 	fs      disk.FS
-	indexes []Index
+	indexes []storeapi.Index
 }
 
-func withIndexedStore(t *testing.T, indexes []Index, test func(*testing.T, *indexedStore)) {
+func withIndexedStore(t *testing.T, indexes []storeapi.Index, test func(*testing.T, *indexedStore)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &indexedStore{t: t, indexes: indexes}
 		s.device.Only = func(name string) bool { return strings.HasSuffix(name, ".sst") }
@@ -134,7 +135,7 @@ func unindexing(key string, stamp int64) []row.Mutation {
 func TestTheSweeperFollowsEachKindOfWrite(t *testing.T) {
 	for way := range unindexing("", 0) {
 		for _, x := range sweptIndexes {
-			withIndexedStore(t, []Index{x}, func(t *testing.T, s *indexedStore) {
+			withIndexedStore(t, []storeapi.Index{x}, func(t *testing.T, s *indexedStore) {
 				s.write(0, 1000, insertOfStatus(1, "a"))
 				s.after(followAfter)
 				s.write(1000, 1050, insertOfStatus(1, "a")) // these change within their epoch
@@ -205,7 +206,7 @@ func TestManyChangesAreFollowedAtOnce(t *testing.T) {
 
 func TestStaleEntriesGoWhileTheirReadGoesOn(t *testing.T) {
 	for _, x := range sweptIndexes[:2] {
-		withIndexedStore(t, []Index{x}, func(t *testing.T, s *indexedStore) {
+		withIndexedStore(t, []storeapi.Index{x}, func(t *testing.T, s *indexedStore) {
 			rows := 10 * staleHandover
 			s.coldRows(rows, rows, time.Millisecond)
 			readAll(t, s.Engine, *withValue(x, "a"))
@@ -219,7 +220,7 @@ func TestStaleEntriesGoWhileTheirReadGoesOn(t *testing.T) {
 func TestTheSweeperFollowsStatics(t *testing.T) {
 	x := plainIndex
 	x.Static = true
-	withIndexedStore(t, []Index{x}, func(t *testing.T, s *indexedStore) {
+	withIndexedStore(t, []storeapi.Index{x}, func(t *testing.T, s *indexedStore) {
 		for stamp, value := range []string{"a", "b"} {
 			cells := updateOfCell("k", row.Cell{Column: 1, Timestamp: int64(stamp), Value: []byte(value)}).Rows[0].Fragment
 			apply(t, s.Engine, headerMutation(testTable, "k", row.Header{Deletion: row.NoDeletion, Static: cells}))
@@ -230,11 +231,11 @@ func TestTheSweeperFollowsStatics(t *testing.T) {
 }
 
 func TestInsertsAndOtherColumnsCostTheSweeperLittle(t *testing.T) {
-	ofKey := Index{
+	ofKey := storeapi.Index{
 		ID: rowReadingIndex.ID + 1, Table: testTable, Term: plainIndex.Term, Touches: func(row.View) bool { return false },
 		Values: func(key, _ []byte, _ row.View, _ int64) [][]byte { return [][]byte{key} },
 	}
-	withIndexedStore(t, []Index{plainIndex, plainView, rowReadingIndex, ofKey}, func(t *testing.T, s *indexedStore) {
+	withIndexedStore(t, []storeapi.Index{plainIndex, plainView, rowReadingIndex, ofKey}, func(t *testing.T, s *indexedStore) {
 		s.write(0, 5000, insertOfStatus(1, "a"))
 		if rows := s.after(followAfter); rows > 100 {
 			t.Errorf("%d rows were read for 5000 inserts", rows)
@@ -333,8 +334,8 @@ func (s *indexedStore) coldRows(rows, changed int, delay time.Duration) {
 func TestAnIndexReadOverlapsItsDiskReads(t *testing.T) {
 	const rows, delay = 200, 5 * time.Millisecond
 	ranged := withValue(plainIndex, "")
-	ranged.Between = &Between{}
-	for i, spec := range []*ReadSpec{withValue(plainIndex, "a"), withValue(plainView, "a"), ranged} {
+	ranged.Between = &storeapi.Between{}
+	for i, spec := range []*storeapi.ReadSpec{withValue(plainIndex, "a"), withValue(plainView, "a"), ranged} {
 		withIndexedStore(t, sweptIndexes[:2], func(t *testing.T, s *indexedStore) {
 			s.coldRows(rows, 0, delay)
 			spec.ByteLimit = 1 << 30
@@ -363,7 +364,7 @@ func TestAnIndexReadOverlapsItsDiskReads(t *testing.T) {
 func TestScatteredRowsOfAnIndexAreReadInWaves(t *testing.T) {
 	const rows, matches, delay = 1500, 150, 5 * time.Millisecond
 	for _, x := range sweptIndexes[:2] {
-		withIndexedStore(t, []Index{x}, func(t *testing.T, s *indexedStore) {
+		withIndexedStore(t, []storeapi.Index{x}, func(t *testing.T, s *indexedStore) {
 			s.coldRows(rows, matches, delay)
 			spec := withValue(x, "b")
 			spec.ByteLimit = 1 << 30
@@ -378,7 +379,7 @@ func TestScatteredRowsOfAnIndexAreReadInWaves(t *testing.T) {
 
 func TestAReadThatTimesOutReportsItsStaleEntries(t *testing.T) {
 	for _, x := range sweptIndexes[:2] {
-		withIndexedStore(t, []Index{x}, func(t *testing.T, s *indexedStore) {
+		withIndexedStore(t, []storeapi.Index{x}, func(t *testing.T, s *indexedStore) {
 			s.coldRows(200, 200, time.Millisecond)
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
 			defer cancel()

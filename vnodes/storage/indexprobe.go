@@ -5,13 +5,8 @@ import (
 	"math"
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
-
-// Lead is one way to a query's rows: what ReadSpec has as Match and Between.
-type Lead struct {
-	Match   *Match
-	Between *Between
-}
 
 var (
 	// probeEntries of a term are counted. They lie in the order of tokens, which are spread evenly: how far they reach says how many there are in all.
@@ -24,7 +19,7 @@ var (
 // Single terms should come first: no range is counted further than the best before it.
 //
 // Rejected: sizes on disk, which don't show memtables, nor less than a block.
-func (si *Indexes) Narrowest(leads []Lead) (best int) {
+func (si *Indexes) Narrowest(leads []storeapi.Lead) (best int) {
 	if si.enter() != nil {
 		return 0
 	}
@@ -42,7 +37,7 @@ func (si *Indexes) Narrowest(leads []Lead) (best int) {
 
 // Entries estimates how many entries a lead has on this node. It is math.MaxFloat64 for a range that has more than most,
 // and for an index that is not ready.
-func (si *Indexes) Entries(lead Lead, most float64) float64 {
+func (si *Indexes) Entries(lead storeapi.Lead, most float64) float64 {
 	if si.enter() != nil {
 		return math.MaxFloat64
 	}
@@ -55,7 +50,7 @@ func (si *Indexes) Entries(lead Lead, most float64) float64 {
 
 // Stride skips some of this node's entries in a range of terms, from its start or its end. It returns the term of the
 // first entry and of the one after those skipped. Each is nil if there is none. ok is false unless the index is ready.
-func (si *Indexes) Stride(lead Lead, reverse bool, skip int) (first, next []byte, ok bool) {
+func (si *Indexes) Stride(lead storeapi.Lead, reverse bool, skip int) (first, next []byte, ok bool) {
 	if si.enter() != nil {
 		return nil, nil, false
 	}
@@ -86,7 +81,7 @@ func (si *Indexes) Stride(lead Lead, reverse bool, skip int) (first, next []byte
 }
 
 // probe estimates a lead's entries, if they are fewer than enough. It counts at most so many of a range.
-func (si *Indexes) probe(x *index, lead Lead, most, enough float64) (n float64) {
+func (si *Indexes) probe(x *index, lead storeapi.Lead, most, enough float64) (n float64) {
 	m := matcher{index: x}
 	if lead.Between != nil {
 		m.between(lead.Between)

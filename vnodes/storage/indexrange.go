@@ -6,20 +6,14 @@ import (
 	"sort"
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
-
-// Between asks for the rows whose indexed column lies from one value to another, both included; nil: there is no such bound. The index's terms have to be in the order of its values.
-type Between struct {
-	Low, High []byte
-	// Parts, unless it is nil, are the only ranges within it that are needed. They ascend, and have both bounds.
-	Parts []Between
-}
 
 // maxRangeEntries bounds the entries that a read sorts into the table's order. Where more rows match, a scan finds a page of them as soon.
 var maxRangeEntries = sizes.Vary("storage.maxRangeEntries", 20_000, 2)
 
 // between makes the matcher one of all terms in a range.
-func (m *matcher) between(b *Between) {
+func (m *matcher) between(b *storeapi.Between) {
 	if b.Low == nil || b.High == nil {
 		m.term, m.end = tableSpan(m.index.ID)
 	}

@@ -10,16 +10,8 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
-
-// Match asks for the rows whose indexed column has a value. It is leave, not an order: there may be more, of values with the same term, and all rows where the index isn't known, or one row is
-// asked for. What a merge of replicas needs is there: a row that has the value once merged has it on some replica before.
-type Match struct {
-	Index row.StorageID
-	Value []byte
-	// Global, in the place of Value, are the values to look up in a global index. The coordinator does that: it doesn't travel.
-	Global [][]byte
-}
 
 // entryWork is what an entry counts towards WorkLimit, beside its row: to find a row by its key takes that much longer than to go on to the next.
 const entryWork = 20
@@ -45,7 +37,7 @@ type matcher struct {
 }
 
 // matcher gives what leaves rows out of a read; nil: nothing does.
-func (t *table) matcher(from source, spec *ReadSpec) *matcher {
+func (t *table) matcher(from source, spec *storeapi.ReadSpec) *matcher {
 	if spec.Match == nil || spec.OneRow() || spec.NoRows || spec.PartitionRows > 0 {
 		return nil
 	}
@@ -71,7 +63,7 @@ func (t *table) matcher(from source, spec *ReadSpec) *matcher {
 		return m
 	}
 	m.between(spec.Between)
-	m.walks = m.walks && spec.Key == nil && spec.Until == nil
+	m.walks = m.walks && spec.Key == nil && spec.Local.Until == nil
 	return m
 }
 
@@ -132,7 +124,7 @@ func (r *reader) readEntries(from source, t *table) error {
 		return err
 	}
 	r.prefix = r.prefix[:0]
-	err = r.match.openSieve(from, t, r.spec.Also)
+	err = r.match.openSieve(from, t, r.spec.Local.Also)
 	ahead := r.prefetcher(from, t)
 	take := func(one entry) (int, bool, error) {
 		return r.takeEntry(t, one.key, one.key[len(r.match.term)+1:], ahead.cold())
@@ -163,7 +155,7 @@ func (r *reader) outsideSlices(place []byte) bool {
 		return false
 	}
 	_, clustering, ok := bytes.Cut(place[tokenBytes:], terminator)
-	return ok && !slices.ContainsFunc(r.spec.Slices, func(s Slice) bool { return s.holds(clustering) })
+	return ok && !slices.ContainsFunc(r.spec.Slices, func(s storeapi.Slice) bool { return s.Holds(clustering) })
 }
 
 // takeEntry reads the row of an entry, and doubts the entry if the row doesn't match.
@@ -227,9 +219,4 @@ func (r *reader) confine() {
 		m.room = appendPrefixEnd(append(append(m.room[:0], r.prefix...), markerHeader), r.prefix)
 		r.disk.it.SetBounds(m.room[:n], m.room[n:])
 	}
-}
-
-// holds reports whether a clustering key is in the slice.
-func (s *Slice) holds(clustering []byte) bool {
-	return bytes.Compare(clustering, s.Start) >= 0 && (s.End == nil || bytes.Compare(clustering, s.End) < 0)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // The term of an index with ReadsRows depends on cells that a write may not have. So the write reads its rows, and adds
@@ -142,7 +143,7 @@ func (r *rowIndexer) addPartition() (err error) {
 			continue
 		}
 		var before row.View
-		only := Slice{written.Clustering, append(slices.Clip(written.Clustering), 0)}
+		only := storeapi.Slice{written.Clustering, append(slices.Clip(written.Clustering), 0)}
 		stored, err := r.each(only, func(_ []byte, v row.View) { before = v })
 		if err == nil {
 			r.merged, err = row.Merge(r.merged[:0], before, written.Fragment)
@@ -158,7 +159,7 @@ func (r *rowIndexer) addPartition() (err error) {
 		deleted = []row.RangeDeletion{{}}
 	}
 	for i := 0; i < len(deleted) && err == nil; i++ {
-		_, err = r.each(Slice{deleted[i].Start, deleted[i].End}, func(clustering []byte, v row.View) {
+		_, err = r.each(storeapi.Slice{deleted[i].Start, deleted[i].End}, func(clustering []byte, v row.View) {
 			r.add(clustering, v, v, row.NoDeletion)
 		})
 	}
@@ -166,8 +167,8 @@ func (r *rowIndexer) addPartition() (err error) {
 }
 
 // each reads the stored rows of a slice, and returns the header of their partition. Both are valid until the next call.
-func (r *rowIndexer) each(rows Slice, take func(clustering []byte, v row.View)) (header row.Header, err error) {
-	spec := ReadSpec{Storage: r.m.Storage, Token: r.m.Token, Key: r.m.Key, Slices: []Slice{rows}, Clip: true}
+func (r *rowIndexer) each(rows storeapi.Slice, take func(clustering []byte, v row.View)) (header row.Header, err error) {
+	spec := storeapi.ReadSpec{Storage: r.m.Storage, Token: r.m.Token, Key: r.m.Key, Slices: []storeapi.Slice{rows}, Clip: true}
 	t := r.w.tables.kinds.get(spec.Storage)
 	for header = row.EmptyHeader; ; {
 		r.page, _, err = r.owner.rows.readWhole(context.Background(), r.shared.or(r.owner.db, t, rows), t, &spec, r.page)
@@ -185,7 +186,7 @@ func (r *rowIndexer) each(rows Slice, take func(clustering []byte, v row.View)) 
 				take(page.Clustering, page.Row)
 			}
 		}
-		if spec.After = page.Stop().Clone(); spec.After == nil || rows.point() {
+		if spec.After = page.Stop().Clone(); spec.After == nil || rows.IsPoint() {
 			return header, nil
 		}
 	}

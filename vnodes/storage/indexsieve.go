@@ -7,9 +7,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// sieve walks the entries of ReadSpec.Also beside those that lead: both are in the table's order. To see that an entry is absent costs a fraction of reading its row.
+// sieve walks the entries of ReadSpec.Local.Also beside those that lead: both are in the table's order. To see that an entry is absent costs a fraction of reading its row.
 type sieve struct {
 	index *index
 	it    *pebble.Iterator
@@ -19,7 +20,7 @@ type sieve struct {
 }
 
 // openSieve gives the matcher one, if the index is built. REQUIRES: the rows' iterator was made before.
-func (m *matcher) openSieve(from source, t *table, also *Match) error {
+func (m *matcher) openSieve(from source, t *table, also *storeapi.Match) error {
 	indexes := t.indexes.Load()
 	if also == nil || indexes == nil {
 		return nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func TestStaticsAreFoundByEntries(t *testing.T) {
@@ -28,9 +29,9 @@ func TestStaticsAreFoundByEntries(t *testing.T) {
 	wantAudit(t, e, x, false, [3]int{buildRows, 0, 0})
 	snapshot := e.NewSnapshot() // is scanned
 	defer func() { check(t, snapshot.Close()) }()
-	for most, read := range map[uint64]func(*ReadSpec) ([]byte, error){
-		10 * entryWork:        func(s *ReadSpec) ([]byte, error) { return e.Read(t.Context(), s, nil) },
-		uint64(3 * buildRows): func(s *ReadSpec) ([]byte, error) { return snapshot.Read(t.Context(), s, nil) },
+	for most, read := range map[uint64]func(*storeapi.ReadSpec) ([]byte, error){
+		10 * entryWork:        func(s *storeapi.ReadSpec) ([]byte, error) { return e.Read(t.Context(), s, nil) },
+		uint64(3 * buildRows): func(s *storeapi.ReadSpec) ([]byte, error) { return snapshot.Read(t.Context(), s, nil) },
 	} {
 		spec, before := withValue(x, "7"), e.counts.entries.Load()
 		spec.RowLimit, spec.WorkLimit = 1, 100

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // The sweeper removes the entries of indexes and views that their rows no longer have. Writes (indexfollow.go), reads
@@ -146,7 +147,7 @@ func (s *indexSweep) step() { _ = s.steps.Add(s.ctx, 1) }
 // ended returns why the sweep has to stop, or nil.
 func (s *indexSweep) ended() error {
 	if s.closing.Load() {
-		return ErrClosed
+		return storeapi.ErrClosed
 	}
 	return s.ctx.Err()
 }
@@ -317,20 +318,20 @@ func (s *indexSweep) passRemoved() (err error) {
 // first widened to the live entries around it.
 func (s *indexSweep) passSpan(id row.StorageID, span removedSpan) error {
 	lower, upper := tableSpan(id)
-	lower, err := s.pass(Slice{lower, span.first}, true, 0)
+	lower, err := s.pass(storeapi.Slice{lower, span.first}, true, 0)
 	if err == nil {
-		upper, err = s.pass(Slice{span.last, upper}, false, 0)
+		upper, err = s.pass(storeapi.Slice{span.last, upper}, false, 0)
 	}
 	for i, backward := range []bool{false, true, false} { // the first pass gives the index dead runs, if they pay
 		if err == nil && (i == 0 || s.dead.all()[id] != nil) {
-			_, err = s.pass(Slice{lower, upper}, backward, span.count)
+			_, err = s.pass(storeapi.Slice{lower, upper}, backward, span.count)
 		}
 	}
 	return err
 }
 
 // pass moves a cursor past at most so many live entries, and returns the key or the bound at which it has stopped.
-func (s *indexSweep) pass(span Slice, backward bool, live int) (stop []byte, err error) {
+func (s *indexSweep) pass(span storeapi.Slice, backward bool, live int) (stop []byte, err error) {
 	it, err := openEntries(s.db, s.viewDead(s.db, tableOf(span.Start)), span.Start, span.End, backward)
 	if err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A walk checks all entries of an index. Only changes that the sweeper has not followed call for a walk. Its state is
@@ -110,7 +111,7 @@ func (si *Indexes) saveWalk(x *index) error {
 	value = binary.BigEndian.AppendUint64(value, uint64(x.walk.since.Unix()))
 	b := si.db.NewBatch()
 	_ = b.Set(walkKey(x.ID), append(value, x.walk.from...), nil) // fails only for indexed batches
-	if err := errors.Join(si.applyBuilt(x, b), b.Close()); !errors.Is(err, ErrDropped) {
+	if err := errors.Join(si.applyBuilt(x, b), b.Close()); !errors.Is(err, storeapi.ErrDropped) {
 		return err
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -121,7 +122,7 @@ func (d *inDoubt) endAll() {
 }
 
 // holds reports whether what was read may be lost: of one partition, or of any where spec is for a range.
-func (d *inDoubt) holds(spec *ReadSpec) bool {
+func (d *inDoubt) holds(spec *storeapi.ReadSpec) bool {
 	if !d.inTable(spec.Storage) {
 		return false
 	}
@@ -133,7 +134,7 @@ var shortPage = sizes.Vary("storage.shortPage", 64<<10, 64)
 
 // spares reports whether a short page of a range has no partition in doubt, although its table has. A write that the
 // read saw has left its partition in the page, if only as a tombstone, unless rows were counted or searched for.
-func (d *inDoubt) spares(spec *ReadSpec, page []byte) bool {
+func (d *inDoubt) spares(spec *storeapi.ReadSpec, page []byte) bool {
 	if spec.Key != nil || spec.Count || spec.Match != nil || len(page) > shortPage || !d.inTable(spec.Storage) {
 		return false
 	}
@@ -184,38 +185,24 @@ func (d *inDoubt) take() (waiting []chan struct{}) {
 
 // durable returns once what a page shows survives a power loss, or in SyncPeriodic the end of the process. Memory tables and a snapshot's older state promise nothing less: their
 // reads wait only for what is in doubt now.
-func (e *engineCore) durable(ctx context.Context, spec *ReadSpec, t *table, found *matcher) error {
+func (e *engineCore) durable(ctx context.Context, spec *storeapi.ReadSpec, t *table, found *matcher) error {
 	if t.memory != nil || !e.doubt.holds(spec) || !found.inDoubt(&e.doubt) {
 		return nil
 	}
-	if spec.Unsynced != nil {
-		spec.Unsynced.core = e
+	if spec.Local.Unsynced != nil {
+		spec.Local.Unsynced.Defer(e)
 		return nil
 	}
 	e.counts.doubts.Add(1)
 	return e.doubt.await(ctx)
 }
 
-// Unsynced lets many reads of one engine share a wait for a sync. Nothing that they returned may leave the node, or
-// count as stored, before Await has succeeded. The zero value is ready. It is not safe for concurrent use.
-type Unsynced struct {
-	core *engineCore // nil: all that was read is durable
-}
-
-// Await returns once all that was read so far is durable.
-func (u *Unsynced) Await(ctx context.Context) error {
-	e := u.core
-	if e == nil {
-		return nil
-	}
+// AwaitDurable implements storeapi.Syncer.
+func (e *engineCore) AwaitDurable(ctx context.Context) error {
 	if err := e.enter(); err != nil {
 		return err
 	}
 	defer e.leave()
 	e.counts.doubts.Add(1)
-	err := e.awaitPublished(ctx)
-	if err == nil {
-		u.core = nil
-	}
-	return err
+	return e.awaitPublished(ctx)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // heldSync is an engine whose row b of partition k is visible and not synced; what the log's sync answers comes from verdict.
@@ -45,7 +46,7 @@ func brief(t *testing.T) context.Context {
 // TestAReadShowsOnlyWhatIsDurable: what a power loss could take back is not shown; reads of other partitions don't wait.
 func TestAReadShowsOnlyWhatIsDurable(t *testing.T) {
 	e, verdict := heldSync(t)
-	specs := map[string]ReadSpec{"partition": partition(testTable, "k"), "range": {Storage: testTable, Range: everything}}
+	specs := map[string]storeapi.ReadSpec{"partition": partition(testTable, "k"), "range": {Storage: testTable, Range: everything}}
 	for name, spec := range specs {
 		if page, err := e.Read(brief(t), &spec, nil); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%s: a read before the sync gave %d bytes, %v", name, len(page), err)
@@ -55,7 +56,7 @@ func TestAReadShowsOnlyWhatIsDurable(t *testing.T) {
 	if _, err := e.Read(brief(t), &other, nil); err != nil {
 		t.Errorf("a partition without writes: %v", err)
 	}
-	around := ReadSpec{Storage: testTable, Range: vnodes.Range{Start: other.Token - 10, End: other.Token + 10}}
+	around := storeapi.ReadSpec{Storage: testTable, Range: vnodes.Range{Start: other.Token - 10, End: other.Token + 10}}
 	if page, err := e.Read(brief(t), &around, nil); err != nil || !bytes.Contains(page, other.Key) {
 		t.Errorf("a range without writes: %q, %v", page, err)
 	}
@@ -76,7 +77,7 @@ func TestNoReadWaitsForAnotherTable(t *testing.T) {
 	busy := []uint16{tableSlot(testTable + 2), doubtSlot(testTable, tokenOf([]byte("k")))} // their partitions collide
 	e.doubt.begin(busy, nil)
 	defer e.doubt.end(busy)
-	for _, spec := range []ReadSpec{
+	for _, spec := range []storeapi.ReadSpec{
 		partition(testTable, "k"),
 		{Storage: testTable, Range: everything},
 		{Storage: testTable, Range: everything, Count: true},
@@ -91,17 +92,17 @@ func TestUnsyncedReadsShareOneWait(t *testing.T) {
 	for result, want := range map[error]error{nil: nil, syscall.EIO: ErrFailStop} {
 		t.Run(fmt.Sprint(result), func(t *testing.T) {
 			e, verdict := heldSync(t)
-			spec := ReadSpec{Storage: testTable, Range: everything, Unsynced: new(Unsynced)}
+			spec := storeapi.ReadSpec{Storage: testTable, Range: everything, Local: storeapi.LocalOptions{Unsynced: new(storeapi.Unsynced)}}
 			for range 3 {
 				must(e.Read(t.Context(), &spec, nil))
 			}
-			if err := spec.Unsynced.Await(brief(t)); !errors.Is(err, context.DeadlineExceeded) {
+			if err := spec.Local.Unsynced.Await(brief(t)); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("before the sync: %v", err)
 			}
 			for range cap(verdict) {
 				verdict <- result
 			}
-			if err := spec.Unsynced.Await(t.Context()); !errors.Is(err, want) {
+			if err := spec.Local.Unsynced.Await(t.Context()); !errors.Is(err, want) {
 				t.Errorf("after the sync: %v, want %v", err, want)
 			}
 		})
@@ -169,7 +170,7 @@ func BenchmarkReadWhileWritten(b *testing.B) {
 				}
 			}()
 			spec := partition(testTable, "k")
-			spec.Slices = []Slice{{Start: []byte("a"), End: []byte("a\x00")}}
+			spec.Slices = []storeapi.Slice{{Start: []byte("a"), End: []byte("a\x00")}}
 			for b.Loop() {
 				if _, err := e.Read(context.Background(), &spec, nil); err != nil {
 					b.Fatal(err)
@@ -190,7 +191,7 @@ func TestTablesThatShareASlot(t *testing.T) {
 	wantWaits := func(want map[row.StorageID]bool) {
 		t.Helper()
 		for id, waits := range want {
-			must(e.Read(t.Context(), &ReadSpec{Storage: id, Range: everything, Count: true}, nil))
+			must(e.Read(t.Context(), &storeapi.ReadSpec{Storage: id, Range: everything, Count: true}, nil))
 			if got := e.counts.doubts.Swap(0) != 0; got != waits {
 				t.Errorf("table %d has waited: %t, want %t", id, got, waits)
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // stagedPrefix begins the names of SSTables that lie in the store's directory and are not part of it yet.
@@ -85,7 +86,7 @@ func (in *Ingest) Add(file []byte) error {
 		return ended
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %s", ErrBadFile, err.Error()) // not wrapped: it is no corruption of this store
+		return fmt.Errorf("%w: %s", storeapi.ErrBadFile, err.Error()) // not wrapped: it is no corruption of this store
 	}
 	if t.series != nil {
 		return e.applySeriesTable(in.ctx, t.id, c.table)
@@ -195,7 +196,7 @@ func (in *Ingest) applyTable(table []byte) error {
 
 // ApplyParts writes the results of row.Mutation.Split, as many at a time as Apply accepts, and waits for them.
 func (e *Engine) ApplyParts(parts []row.Mutation) error {
-	return ReserveOf(e).applyParts(Growing, parts)
+	return ReserveOf(e).applyParts(storeapi.Growing, parts)
 }
 
 // ApplyHealed is ApplyParts for rows that take the place of damaged ones. They may use a part of the reserve.
@@ -203,10 +204,10 @@ func (r Reserve) ApplyHealed(parts []row.Mutation) error {
 	if err := r.e.space.admitFreeing(eighthsToHeal); err != nil {
 		return err
 	}
-	return r.applyParts(Deleting, parts)
+	return r.applyParts(storeapi.Deleting, parts)
 }
 
-func (r Reserve) applyParts(least WriteClass, parts []row.Mutation) error {
+func (r Reserve) applyParts(least storeapi.WriteClass, parts []row.Mutation) error {
 	done := make(chan error, 1)
 	for len(parts) > 0 {
 		n := row.Together(parts)

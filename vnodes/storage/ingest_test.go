@@ -13,11 +13,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // sortedFiles exports the test table.
 func sortedFiles(e *Engine, limit int) (files [][]byte) {
-	for spec := (ReadSpec{Storage: testTable, Range: everything, Now: testNow, ByteLimit: limit}); ; {
+	for spec := (storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow, ByteLimit: limit}); ; {
 		file, stop, err := e.Export(context.Background(), &spec, nil)
 		if files = append(files, must(file, err)); stop == nil {
 			return files
@@ -50,7 +51,7 @@ func TestIngestIsAMerge(t *testing.T) {
 		failRapid(rt, in.Commit())
 		after := openRapid(rt, must(disk.Cut{}.Clone(fs)))
 		defer func() { failRapid(rt, after.Close()) }()
-		specs := []ReadSpec{{Storage: testTable, Range: everything, Now: testNow}}
+		specs := []storeapi.ReadSpec{{Storage: testTable, Range: everything, Now: testNow}}
 		for _, r := range readAll(t, twin, specs[0]) {
 			specs = append(specs, partition(testTable, r.key))
 		}
@@ -84,7 +85,7 @@ func TestIngestKeepsIndexesAndCacheRight(t *testing.T) {
 			}
 			check(t, step())
 		}
-		for _, spec := range []ReadSpec{partition(testTable, "k"), {Storage: testTable, Range: everything, Now: testNow, Match: &Match{Index: valueIndex.ID, Value: []byte("new")}}} {
+		for _, spec := range []storeapi.ReadSpec{partition(testTable, "k"), {Storage: testTable, Range: everything, Now: testNow, Match: &storeapi.Match{Index: valueIndex.ID, Value: []byte("new")}}} {
 			if got := values(readAll(t, e, spec)); !slices.Equal(got, []string{"k/c=new"}) {
 				t.Errorf("indexed at step %d: %v", indexed, got)
 			}
@@ -109,7 +110,7 @@ func TestIngestOfATablesFirstHeader(t *testing.T) {
 	apply(t, giver, headerMutation(testTable, "k", row.Header{Deletion: 5}))
 	in, spec := e.NewIngest(testTable, everything, 0), partition(testTable, "k")
 	check(t, errors.Join(in.Add(sortedFiles(giver, 0)[0]), in.Commit()))
-	spec.Slices = []Slice{{Start: []byte("b")}}
+	spec.Slices = []storeapi.Slice{{Start: []byte("b")}}
 	if got := values(readAll(t, e, spec)); len(got) > 0 {
 		t.Errorf("the deletion doesn't cover %v", got)
 	}
@@ -121,12 +122,12 @@ func TestIngestRefusesBadFiles(t *testing.T) {
 		flipped := bytes.Clone(file)
 		flipped[i] ^= 1
 		for _, bad := range [][]byte{flipped, file[:max(i, 1)]} {
-			if err := e.NewIngest(testTable, everything, 0).Add(bad); !errors.Is(err, ErrBadFile) {
+			if err := e.NewIngest(testTable, everything, 0).Add(bad); !errors.Is(err, storeapi.ErrBadFile) {
 				t.Fatalf("damaged at %d: %v", i, err)
 			}
 		}
 	}
-	if err := e.NewIngest(testTable, tokenRangeOf("l"), 0).Add(file); !errors.Is(err, ErrBadFile) {
+	if err := e.NewIngest(testTable, tokenRangeOf("l"), 0).Add(file); !errors.Is(err, storeapi.ErrBadFile) {
 		t.Errorf("another range's: %v", err)
 	}
 }

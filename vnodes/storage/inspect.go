@@ -12,6 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
+
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // The kinds of Pebble's markers: empty files whose names hold a value.
@@ -49,7 +51,7 @@ func inspect(o *Options, p *pebble.Options) (_ witnessed, err error) {
 	}
 	slices.Sort(in.names)
 	records, err := in.read(witnessFile)
-	if err != nil && !errors.Is(err, ErrCorrupt) {
+	if err != nil && !errors.Is(err, storeapi.ErrCorrupt) {
 		return nil, err
 	}
 	in.values = decodeWitnessFile(records)
@@ -115,7 +117,7 @@ func (in *inspection) begin() (witnessed, error) {
 func (in *inspection) path(name string) string { return in.fs.PathJoin(in.Dir, name) }
 
 func (in *inspection) corrupt(name, format string, args ...any) error {
-	return fmt.Errorf("%w: %s %s", ErrCorrupt, in.path(name), fmt.Sprintf(format, args...))
+	return fmt.Errorf("%w: %s %s", storeapi.ErrCorrupt, in.path(name), fmt.Sprintf(format, args...))
 }
 
 // read returns a file's content. The error is ErrCorrupt if the file is missing, or a sector or its encryption header
@@ -151,7 +153,7 @@ func (in *inspection) checkFormat() error {
 	if err == nil {
 		version, err = checkVersion(in.path(formatFile), text)
 	}
-	if known := int(in.values[s]); version < known && (err == nil || errors.Is(err, ErrCorrupt)) {
+	if known := int(in.values[s]); version < known && (err == nil || errors.Is(err, storeapi.ErrCorrupt)) {
 		version, err = checkVersion(in.path(witnessFile), fmt.Append(nil, formatPrefix, known))
 		in.fixes = append(in.fixes, fix{formatFile, func() error { return writeFormat(in.fs, in.Dir, known) }})
 	}
@@ -175,7 +177,7 @@ func (in *inspection) checkManifest(exact bool) error {
 		in.fixMarker(manifestMarker, name)
 	}
 	synced, err := in.readManifest(name, in.values[current])
-	if why := err; in.rescue != nil && errors.Is(why, ErrCorrupt) {
+	if why := err; in.rescue != nil && errors.Is(why, storeapi.ErrCorrupt) {
 		if synced, err = in.readManifest(manifestCopyName(number), in.values[current]); err != nil {
 			return errors.Join(why, err)
 		}
@@ -225,7 +227,7 @@ func (in *inspection) checkLogs() error {
 		}
 		name := fmt.Sprintf("%06d.log", s.number)
 		synced, err := in.checkLog(name, s)
-		if in.rescue != nil && errors.Is(err, ErrCorrupt) {
+		if in.rescue != nil && errors.Is(err, storeapi.ErrCorrupt) {
 			err = in.rescueLog(name, s, synced, err)
 		}
 		if err != nil {
@@ -294,7 +296,7 @@ func (in *inspection) checkOptions(p *pebble.Options) error {
 	}
 	name := in.fs.PathBase(in.desc.OptionsFilename)
 	text, err := in.read(name)
-	if err != nil && !errors.Is(err, ErrCorrupt) {
+	if err != nil && !errors.Is(err, storeapi.ErrCorrupt) {
 		return err
 	}
 	if err != nil || p.CheckCompatibility(in.Dir, string(text)) != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // afterKill returns what a killed process leaves.
@@ -24,7 +25,7 @@ func afterKill(fs *disk.MemFS) *disk.MemFS { return must(disk.Cut{Keep: 100}.Clo
 
 func wantRefused(t *testing.T, fs disk.FS, file string) {
 	t.Helper()
-	if rows, err := answer(t, fs); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), file) {
+	if rows, err := answer(t, fs); !errors.Is(err, storeapi.ErrCorrupt) || !strings.Contains(err.Error(), file) {
 		t.Fatalf("got %d rows and the error %v, want ErrCorrupt about %s", len(rows), err, file)
 	}
 }

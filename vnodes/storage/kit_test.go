@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -104,7 +105,7 @@ type readRow struct {
 }
 
 // withLargePages keeps random sizes from dividing a small result, because each page repeats its partition's header line.
-func withLargePages(spec ReadSpec) ReadSpec {
+func withLargePages(spec storeapi.ReadSpec) storeapi.ReadSpec {
 	if sizes.Current() != "" {
 		spec.ByteLimit, spec.WorkLimit = cmp.Or(spec.ByteLimit, 1<<20), cmp.Or(spec.WorkLimit, 100_000)
 	}
@@ -112,7 +113,7 @@ func withLargePages(spec ReadSpec) ReadSpec {
 }
 
 // readAll reads pages until the end and gives header lines (clustering "") and rows.
-func readAll(tb testing.TB, e *Engine, spec ReadSpec) (rows []readRow) {
+func readAll(tb testing.TB, e *Engine, spec storeapi.ReadSpec) (rows []readRow) {
 	tb.Helper()
 	spec = withLargePages(spec)
 	for range 100_000 {
@@ -159,8 +160,8 @@ func values(rows []readRow) (out []string) {
 	return out
 }
 
-func partition(id row.StorageID, key string) ReadSpec {
-	return ReadSpec{Storage: id, Token: tokenOf([]byte(key)), Key: []byte(key), Now: testNow}
+func partition(id row.StorageID, key string) storeapi.ReadSpec {
+	return storeapi.ReadSpec{Storage: id, Token: tokenOf([]byte(key)), Key: []byte(key), Now: testNow}
 }
 
 func uint32Key(n int) string { return string(binary.BigEndian.AppendUint32(nil, uint32(n))) }

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // settle returns when nobody is in the engine: no write waits for its sync, and no hot key to be collapsed.
@@ -116,7 +117,7 @@ func testFull(t *testing.T, mutation func(fragment []byte) row.Mutation) {
 		settle(e)
 	}
 	err := admitted(part(parts, 10))
-	if !errors.Is(err, ErrFull) || !strings.Contains(err.Error(), fmt.Sprint(limits.Row)) || !strings.Contains(err.Error(), fmt.Sprint(" ", limits.Row/1000)) {
+	if !errors.Is(err, storeapi.ErrFull) || !strings.Contains(err.Error(), fmt.Sprint(limits.Row)) || !strings.Contains(err.Error(), fmt.Sprint(" ", limits.Row/1000)) {
 		t.Fatalf("a write where 32 MiB are: %v, want an error with the size and the limit", err)
 	}
 	check(t, admitted(insert(testTable, "k", "b", 1, "v")))

@@ -1,42 +1,26 @@
 package storage
 
 import (
-	"errors"
 	"slices"
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
-
-// ErrLeased refuses a write that cannot wait for the read leases on its partitions. Nothing was written.
-var ErrLeased = errors.New("storage: the write has to wait for other nodes to drop their copies of a hot partition")
 
 // maxDeferred bounds the writes that wait for leases, each on a goroutine.
 const maxDeferred = 4096
 
-// Leases are promises to other nodes that partitions will not change (coordinator/hot/DESIGN.md, "Copies under leases").
-//
-// The engine keeps them for every write, ingested file and dropped table. A write counts itself in inDoubt, and then
-// looks for a lease. Whoever grants a lease records it, and then checks Unchanging. One of the two always sees the other.
-type Leases interface {
-	// Permit reports whether none of the mutations' partitions is leased. If so, the mutations are applied.
-	Permit(ms []row.Mutation) bool
-	// Revoke returns when the leases on the mutations' partitions have ended. No new ones are granted until release.
-	Revoke(ms []row.Mutation) (release func())
-	// RevokeTable is Revoke for all partitions of a table.
-	RevokeTable(id row.StorageID) (release func())
-}
-
 // leasing is the part that keeps Leases.
 type leasing struct {
 	part
-	leases   atomic.Pointer[Leases] // nil while there are none
+	leases   atomic.Pointer[storeapi.Leases] // nil while there are none
 	deferred atomic.Int32
 }
 
 // SetLeases makes writes consult l. With nil, a write pays one atomic load.
-func (e *Engine) SetLeases(l Leases) {
+func (e *Engine) SetLeases(l storeapi.Leases) {
 	if l == nil {
 		e.leasing.leases.Store(nil)
 		return
@@ -55,17 +39,17 @@ func (e *Engine) Unchanging(id row.StorageID, token vnodes.Token) bool {
 }
 
 // TryApply is ApplyWith that fails with ErrLeased instead of waiting for leases. It is for a batch of unrelated writes.
-func (e *Engine) TryApply(ms []row.Mutation, pairs []Pair, done func(error)) {
-	e.apply(Growing, ms, nil, pairs, false, done)
+func (e *Engine) TryApply(ms []row.Mutation, pairs []storeapi.Pair, done func(error)) {
+	e.apply(storeapi.Growing, ms, nil, pairs, false, done)
 }
 
 // commitLater commits a prepared write once its leases have ended. The caller and other writes go on meanwhile.
-func (e *Engine) commitLater(leases Leases, w *write, ms []row.Mutation, done func(error)) {
+func (e *Engine) commitLater(leases storeapi.Leases, w *write, ms []row.Mutation, done func(error)) {
 	if waiting := e.leasing.deferred.Add(1); !w.patient || waiting > maxDeferred {
 		e.leasing.deferred.Add(-1)
 		w.drop()
 		e.leave()
-		done(ErrLeased)
+		done(storeapi.ErrLeased)
 		return
 	}
 	go func() { // the write has entered the engine, so Close waits for it

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // oneLease is a lease on the partition k. A revocation reports on revoking, and then waits for end.
@@ -95,10 +96,10 @@ func TestTryApplyRefusesALeasedPartition(t *testing.T) {
 	done := make(chan error, 1)
 	both := []row.Mutation{insert(testTable, "other", "c", 2, "new"), insert(testTable, "k", "c", 2, "new")}
 	e.TryApply(both, nil, func(err error) { done <- err })
-	if err := <-done; !errors.Is(err, ErrLeased) {
+	if err := <-done; !errors.Is(err, storeapi.ErrLeased) {
 		t.Errorf("got %v", err)
 	}
-	if got := values(readAll(t, e, ReadSpec{Storage: testTable, Range: everything, Now: testNow})); !slices.Equal(got, []string{"k/c=old"}) {
+	if got := values(readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow})); !slices.Equal(got, []string{"k/c=old"}) {
 		t.Errorf("the store has %v", got)
 	}
 	if !e.Unchanging(testTable, both[1].Token) || e.Unchanging(memoryTable, both[1].Token) {
@@ -108,7 +109,7 @@ func TestTryApplyRefusesALeasedPartition(t *testing.T) {
 
 // askingLeases has no leases. It checks that none could be granted once a write has looked for them.
 type askingLeases struct {
-	Leases
+	storeapi.Leases
 	t *testing.T
 	e *Engine
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Limit is what one operation costs by raw Pebble and through the engine, with the same bytes, the same options and the
@@ -101,7 +102,7 @@ func (l *limitBench) write(done func(error)) {
 func (l *limitBench) read(ctx context.Context, n int64, buf []byte) ([]byte, error) {
 	token, key := limitKey(n)
 	if !l.raw {
-		return l.e.Read(ctx, &ReadSpec{Storage: limitTable, Token: token, Key: key, Now: 1, RowLimit: 1}, buf)
+		return l.e.Read(ctx, &storeapi.ReadSpec{Storage: limitTable, Token: token, Key: key, Now: 1, RowLimit: 1}, buf)
 	}
 	value, closer, err := l.e.db.Get(append(appendPrefix(nil, limitTable, token, key), markerRow))
 	if err != nil {
@@ -125,7 +126,7 @@ func (l *limitBench) scan(ctx context.Context, buf []byte) (rows int, err error)
 		}
 		return rows, it.Close()
 	}
-	spec := ReadSpec{Storage: limitTable, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, Now: 1}
+	spec := storeapi.ReadSpec{Storage: limitTable, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, Now: 1}
 	var r row.PageReader
 	for {
 		before := l.e.counts.entries.Load()
@@ -283,7 +284,7 @@ func measureReads(ctx context.Context, fs disk.FS, dir string, d time.Duration, 
 		return nil, errors.Join(err, engine.e.Close())
 	}
 	raw := &limitBench{e: engine.e, raw: true, rows: rows}
-	buf := make([]byte, 0, 2*defaultByteLimit)
+	buf := make([]byte, 0, 2*storeapi.DefaultByteLimit)
 	read := func(b *limitBench) func(time.Time) (int64, error) {
 		return func(deadline time.Time) (n int64, err error) { return b.readUntil(ctx, deadline, buf) }
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // TestLogAhead: a log on a disk is followed by zeros. A process that dies leaves them behind; all that was acknowledged is read back, and damage before them is
@@ -36,7 +37,7 @@ func TestLogAhead(t *testing.T) {
 	broken := filepath.Join(dir, "broken")
 	check(t, os.CopyFS(broken, os.DirFS(left)))
 	check(t, os.WriteFile(filepath.Join(broken, log), b, 0o644))
-	if e, err := Open(Options{Dir: broken}); !errors.Is(err, ErrCorrupt) {
+	if e, err := Open(Options{Dir: broken}); !errors.Is(err, storeapi.ErrCorrupt) {
 		t.Errorf("a damaged log was opened: %v, %v", e, err)
 	}
 	e = openTest(t, disk.Real(), func(o *Options) { o.Dir = left })

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // TestLogsTakeTheirRoom: a log takes the room of what was written to it, not that of a memtable; and a clean stop leaves none, nor what Pebble kept to write over.
@@ -37,7 +38,7 @@ func TestLogsTakeTheirRoom(t *testing.T) {
 		t.Errorf("a clean stop leaves %d logs of %d bytes", logs, taken)
 	}
 	e = openTest(t, disk.Real(), func(o *Options) { o.Dir = dir })
-	if got := len(values(readAll(t, e, ReadSpec{Storage: testTable, Range: everything, Now: testNow}))); got != 2000 {
+	if got := len(values(readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow}))); got != 2000 {
 		t.Errorf("%d of 2000 rows are left", got)
 	}
 	check(t, e.Close())

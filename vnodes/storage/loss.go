@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A span that was cut out is a system entry until it is regained:
@@ -27,9 +28,6 @@ const (
 	lossUnaccepted = 2
 	lossAccepted   = 3 // the span is served again even if no replica can supply its rows
 )
-
-// ErrLost refuses a read of a span that was cut out and is not regained yet.
-var ErrLost = errors.New("storage: damaged rows are being rebuilt")
 
 var errCutAgain = errors.New("storage: further damage was cut out during the rebuild")
 
@@ -71,10 +69,10 @@ type Integrity struct {
 // healedStore is what Integrity requires of the engine.
 type healedStore interface {
 	GetSystem(key string) ([]byte, error)
-	PutSystem(pairs ...Pair) error
+	PutSystem(pairs ...storeapi.Pair) error
 	ScanSystem(prefix string, f func(key string, value []byte) bool) error
 	ScanSystemRange(start, end string, f func(key string, value []byte) bool) error
-	ApplySystem(pairs []Pair, done func(error))
+	ApplySystem(pairs []storeapi.Pair, done func(error))
 	Sync() error
 	Flush(ctx context.Context) error
 	checkpoint(dir string, parts []Span) error
@@ -114,9 +112,9 @@ func (l *Loss) concerns(id row.StorageID) bool {
 
 // checkWhole returns ErrLost if a read may have missed rows. since is the Loss from before the read. page is its result,
 // or nil if there is none.
-func (e *engineCore) checkWhole(since *Loss, spec *ReadSpec, page []byte) error {
+func (e *engineCore) checkWhole(since *Loss, spec *storeapi.ReadSpec, page []byte) error {
 	if since.suspends(spec) {
-		return ErrLost
+		return storeapi.ErrLost
 	}
 	if len(since.Spans) == 0 && since.next.Load() == nil {
 		return nil
@@ -128,27 +126,27 @@ func (e *engineCore) checkWhole(since *Loss, spec *ReadSpec, page []byte) error 
 	indexes := e.tables.Load().indexes
 	for _, s := range missing {
 		if x := indexes[s.Storage]; x != nil && x.mayServe(spec) || s.Meets(spec) && s.Meets(covered(spec, page)) {
-			return ErrLost
+			return storeapi.ErrLost
 		}
 	}
 	return nil
 }
 
 // ifWhole returns the result of a read that passes checkWhole.
-func (e *engineCore) ifWhole(since *Loss, spec *ReadSpec, page []byte, err error) ([]byte, error) {
+func (e *engineCore) ifWhole(since *Loss, spec *storeapi.ReadSpec, page []byte, err error) ([]byte, error) {
 	if lost := e.checkWhole(since, spec, page); lost != nil {
 		return nil, lost
 	}
 	return page, err
 }
 
-func (x *index) mayServe(spec *ReadSpec) bool {
+func (x *index) mayServe(spec *storeapi.ReadSpec) bool {
 	return x.ID == spec.Storage || x.Table == spec.Storage && (spec.Match != nil || spec.Nearest != nil)
 }
 
 // covered narrows a scan to the tokens that one of its pages covers. Replicas that are damaged in different places can
 // then each serve the rest of the scan.
-func covered(spec *ReadSpec, page []byte) *ReadSpec {
+func covered(spec *storeapi.ReadSpec, page []byte) *storeapi.ReadSpec {
 	inTokenOrder := spec.Key == nil && spec.Among == nil && spec.Nearest == nil && !spec.Descending()
 	if !inTokenOrder || page == nil || spec.Range.Start >= spec.Range.End {
 		return spec
@@ -161,7 +159,7 @@ func covered(spec *ReadSpec, page []byte) *ReadSpec {
 			return spec
 		}
 	}
-	part := &ReadSpec{Storage: spec.Storage, Range: spec.Range}
+	part := &storeapi.ReadSpec{Storage: spec.Storage, Range: spec.Range}
 	if after := spec.After; after != nil && after.Token > vnodes.MinToken {
 		part.Range.Start = max(part.Range.Start, after.Token-1)
 	}
@@ -215,9 +213,9 @@ func (in *Integrity) recordLoss(spans []Span) error {
 
 // AcceptLoss records that the spans which are lost now may be served again even if no replica can supply their rows.
 func (in *Integrity) AcceptLoss() error {
-	var pairs []Pair
+	var pairs []storeapi.Pair
 	for _, s := range in.Loss().Spans {
-		pairs = append(pairs, Pair{Key: s.name(), Value: []byte{lossAccepted}})
+		pairs = append(pairs, storeapi.Pair{Key: s.name(), Value: []byte{lossAccepted}})
 	}
 	if len(pairs) == 0 {
 		return nil
@@ -246,7 +244,7 @@ func (in *Integrity) Regained(since *Loss, s Span) error {
 	if err := in.store.rebuildIndex(s.Storage); err != nil {
 		return err
 	}
-	if err := in.store.PutSystem(Pair{Key: s.name()}); err != nil {
+	if err := in.store.PutSystem(storeapi.Pair{Key: s.name()}); err != nil {
 		return err
 	}
 	now := in.Loss()
@@ -282,17 +280,4 @@ func (e *Engine) rebuildIndex(id row.StorageID) error {
 	background.Signal(e.Indexes.look)
 	background.Signal(e.vectors.look)
 	return nil
-}
-
-// MeetsDebt reports whether a read touches tokens in which an absent member has a debt of a kind.
-func (s *ReadSpec) MeetsDebt(a *row.Absence, kind row.DebtKind) bool {
-	switch {
-	case a == nil:
-		return false
-	case s.Among != nil:
-		return slices.ContainsFunc(s.Among, func(r vnodes.Range) bool { return a.Meets(kind, s.Base, r) })
-	case s.Key != nil:
-		return a.Meets(kind, s.Storage, row.OnlyToken(s.Token))
-	}
-	return a.Meets(kind, s.Storage, s.Range)
 }

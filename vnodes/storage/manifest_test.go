@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // generations is what a store holds that overwrote its rows three times and crashed each time: an open writes what the log holds to an sstable, and
@@ -26,7 +27,7 @@ func generations(t *testing.T) (fs *disk.MemFS, want []string) {
 		fs = crashed(t, fs, e)
 	}
 	e := openTest(t, fs)
-	want = values(readAll(t, e, ReadSpec{Storage: testTable, Range: everything, Now: testNow}))
+	want = values(readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow}))
 	apply(t, e, insert(testTable, "tail", "a", 1, "")) // a log of its own that is not flushed
 	return crashed(t, fs, e), want
 }
@@ -71,7 +72,7 @@ func opensRight(t *testing.T, fs vfs.FS, want []string) (refused bool, got []str
 	}
 	defer func() { check(t, e.Close()) }()
 	check(t, e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk}, 10))
-	for _, v := range values(readAll(t, e, ReadSpec{Storage: testTable, Range: everything, Now: testNow})) {
+	for _, v := range values(readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow})) {
 		if !strings.HasPrefix(v, "tail") {
 			got = append(got, v)
 		}
@@ -109,7 +110,7 @@ func TestManifestsDoNotGrowWithAge(t *testing.T) {
 	if most := 5 * 128 << 10; size > most { // the current manifest and the one before, each with its copy
 		t.Errorf("the manifests have %d bytes after %d flushes, want at most %d", size, flushes, most)
 	}
-	want := values(readAll(t, e, ReadSpec{Storage: testTable, Range: everything, Now: testNow}))
+	want := values(readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow}))
 	if refused, got := opensRight(t, crashed(t, fs, e), want); refused || !slices.Equal(got, want) {
 		t.Errorf("after a crash: refused %v, %d rows", refused, len(got))
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -21,17 +22,6 @@ const (
 	// moveRate bounds what it copies, in bytes per second.
 	moveRate = 64 << 20
 )
-
-// TablespaceUsage describes one tablespace of a node. Its fields travel by their names: only add.
-type TablespaceUsage struct {
-	Name, Dir   string
-	Bytes       uint64 // of the store's SSTables that are in it
-	Waiting     uint64 // bytes of those that have yet to move to it, or to be split for it
-	Free, Total uint64 // of its disk; 0: unknown
-	Spare       uint64 // bytes until it is full
-	Full        bool
-	Error       string // why files can't move to it
-}
 
 // Tablespaces is the part of the engine that moves files to their tablespaces, and watches the free space there.
 type Tablespaces struct {
@@ -259,13 +249,13 @@ func (m *Tablespaces) watchTablespaces() {
 	}
 }
 
-func (s *spaceGuard) usage(name, dir string) TablespaceUsage {
+func (s *spaceGuard) usage(name, dir string) storeapi.TablespaceUsage {
 	free := s.free.Load()
-	return TablespaceUsage{Name: name, Dir: dir, Free: free, Total: s.total.Load(), Spare: max(free, s.floor) - s.floor, Full: s.full.Load()}
+	return storeapi.TablespaceUsage{Name: name, Dir: dir, Free: free, Total: s.total.Load(), Spare: max(free, s.floor) - s.floor, Full: s.full.Load()}
 }
 
 // Room returns the tablespaces other than the data directory, without Bytes and Waiting. It touches no disk.
-func (m *Tablespaces) Room() (list []TablespaceUsage) {
+func (m *Tablespaces) Room() (list []storeapi.TablespaceUsage) {
 	if p := &m.placement; p.fs != nil {
 		for _, t := range p.fs.Tablespaces() {
 			list = append(list, p.guards[t.Name].usage(t.Name, t.Dir))
@@ -275,8 +265,8 @@ func (m *Tablespaces) Room() (list []TablespaceUsage) {
 }
 
 // Usage returns the node's tablespaces, the data directory first.
-func (m *Tablespaces) Usage() []TablespaceUsage {
-	list := append([]TablespaceUsage{m.space.usage(tablespace.Default, m.fs.PathDir(m.dir))}, m.Room()...)
+func (m *Tablespaces) Usage() []storeapi.TablespaceUsage {
+	list := append([]storeapi.TablespaceUsage{m.space.usage(tablespace.Default, m.fs.PathDir(m.dir))}, m.Room()...)
 	if m.placement.fs == nil {
 		list[0].Bytes = m.fileBytes()
 		return list
@@ -309,7 +299,7 @@ func (m *Tablespaces) Usage() []TablespaceUsage {
 }
 
 func (m *Tablespaces) show(r *metrics.Registry) {
-	gauge := func(name, help string, list func() []TablespaceUsage, value func(TablespaceUsage) uint64) {
+	gauge := func(name, help string, list func() []storeapi.TablespaceUsage, value func(storeapi.TablespaceUsage) uint64) {
 		r.GaugeVecFunc(name, help, []string{"tablespace"}, func(emit metrics.Emit) {
 			for _, u := range list() {
 				emit(float64(value(u)), u.Name)
@@ -317,11 +307,11 @@ func (m *Tablespaces) show(r *metrics.Registry) {
 		})
 	}
 	gauge("nodedb_tablespace_bytes", "Size of the SSTables in a tablespace. The data directory is called default.",
-		m.Usage, func(u TablespaceUsage) uint64 { return u.Bytes })
+		m.Usage, func(u storeapi.TablespaceUsage) uint64 { return u.Bytes })
 	gauge("nodedb_tablespace_waiting_bytes", "Size of the SSTables that have yet to move to a tablespace.",
-		m.Usage, func(u TablespaceUsage) uint64 { return u.Waiting })
+		m.Usage, func(u storeapi.TablespaceUsage) uint64 { return u.Waiting })
 	gauge("nodedb_tablespace_spare_bytes", "Disk space left until the node refuses writes to the tables of a tablespace.",
-		m.Room, func(u TablespaceUsage) uint64 { return u.Spare })
+		m.Room, func(u storeapi.TablespaceUsage) uint64 { return u.Spare })
 	r.CounterFunc("nodedb_tablespace_moved_bytes_total", "Bytes that the node has copied between tablespaces.",
 		func() float64 { return float64(m.moved.Load()) })
 }

@@ -12,19 +12,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
-
-// Nearest is leave to skip the rows of a range of tokens that are surely not among those with the most similar vectors. A page that skips any is the range's only one.
-// Pages of replicas that differ can't be merged: what outranked a row here may be deleted there.
-type Nearest struct {
-	Column  row.ColumnID // a regular one
-	Measure sketch.Measure
-	Vector  []byte
-	Rows    int
-	// Approximate allows an approximate index to answer, which may skip some of the nearest rows too.
-	Approximate bool
-}
 
 // Beyond these, a search gives all rows, page by page.
 const (
@@ -43,7 +33,7 @@ var (
 // search is one attempt at a read by Nearest.
 type search struct {
 	owner  *vectorIndexes
-	spec   *ReadSpec
+	spec   *storeapi.ReadSpec
 	query  *sketch.Query
 	column *sketchedColumn
 	most   int64 // bytes of column
@@ -60,7 +50,7 @@ type candidate struct {
 	most float64
 }
 
-func (vi *vectorIndexes) readNearest(ctx context.Context, spec *ReadSpec, buf []byte) (page []byte, err error) {
+func (vi *vectorIndexes) readNearest(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) (page []byte, err error) {
 	n, begun := spec.Nearest, time.Now()
 	if spec.Key != nil || spec.After != nil || spec.Range.Start >= spec.Range.End || len(n.Vector) < 4 || n.Rows < 1 || n.Rows > maxCandidates {
 		return vi.rows.read(ctx, vi.db, spec, buf)
@@ -167,10 +157,10 @@ func (f *search) readCandidates(ctx context.Context) ([]byte, error) {
 	})
 	var pages [][]byte
 	for rest, room := f.candidates, maxNearestBytes; len(rest) > 0; {
-		spec := ReadSpec{Storage: f.spec.Storage, Token: rest[0].token, Key: []byte(rest[0].key), Now: f.spec.Now, ByteLimit: room}
+		spec := storeapi.ReadSpec{Storage: f.spec.Storage, Token: rest[0].token, Key: []byte(rest[0].key), Now: f.spec.Now, ByteLimit: room}
 		for ; len(rest) > 0 && rest[0].key == string(spec.Key); rest = rest[1:] {
 			end := append([]byte(rest[0].clustering), 0)
-			spec.Slices = append(spec.Slices, Slice{end[:len(end)-1], end})
+			spec.Slices = append(spec.Slices, storeapi.Slice{end[:len(end)-1], end})
 		}
 		spec.WorkLimit = 2 * maxCandidates // never reached: the page must have all candidates
 		page, err := f.owner.rows.Read(ctx, &spec, nil)

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
 
@@ -24,8 +25,8 @@ func TestNearest(t *testing.T) {
 	}
 	want := func(why string, now int64, keys string) {
 		t.Helper()
-		rows, err := findAll(func(s *ReadSpec) ([]byte, error) { return e.Read(t.Context(), s, nil) },
-			ReadSpec{Storage: testTable, Range: everything, Now: now, Nearest: &Nearest{1, sketch.Euclidean, vector(0), 1, false}})
+		rows, err := findAll(func(s *storeapi.ReadSpec) ([]byte, error) { return e.Read(t.Context(), s, nil) },
+			storeapi.ReadSpec{Storage: testTable, Range: everything, Now: now, Nearest: &storeapi.Nearest{1, sketch.Euclidean, vector(0), 1, false}})
 		got := ""
 		for _, r := range rows {
 			got += r.key

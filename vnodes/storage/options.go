@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -201,7 +202,7 @@ func (e *Engine) eventListener() *pebble.EventListener {
 			case e.asDamage(err) != nil: // Pebble tries again, and succeeds once the damage is cut out
 				e.suspects.retryDue.Store(!direct.Enabled())
 			case isCorruption(err):
-				e.fail(fmt.Errorf("%w: background work in %s: %w", ErrCorrupt, corruptPath(err, e.dir), err))
+				e.fail(fmt.Errorf("%w: background work in %s: %w", storeapi.ErrCorrupt, corruptPath(err, e.dir), err))
 			case isNoSpace(err):
 				e.placement.ranOut.Store(time.Now().UnixNano())
 				e.space.ranOut()
@@ -300,7 +301,7 @@ func checkVersion(path string, text []byte) (int, error) {
 	rest, ok := bytes.CutPrefix(text, []byte(formatPrefix))
 	version, err := strconv.Atoi(strings.TrimSpace(string(rest)))
 	if !ok || err != nil || version < 1 {
-		return 0, fmt.Errorf("%w: %s: expected %q and a number, got %q", ErrCorrupt, path, formatPrefix, text)
+		return 0, fmt.Errorf("%w: %s: expected %q and a number, got %q", storeapi.ErrCorrupt, path, formatPrefix, text)
 	}
 	if version > Format {
 		return 0, fmt.Errorf("%w: %s has format %d, but this binary supports formats up to %d; "+

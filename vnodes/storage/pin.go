@@ -1,19 +1,16 @@
 package storage
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
-	"slices"
 
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// Pin is a Snapshot for queries. It also remembers what reads depend on beside the rows: which indexes were complete, and
+// pin is a Snapshot for queries. It also remembers what reads depend on beside the rows: which indexes were complete, and
 // which tombstones were purged.
-type Pin struct {
+type pin struct {
 	*Snapshot
 	tables map[row.StorageID]pinnedTable
 	dead   map[row.StorageID]deadMoment
@@ -27,7 +24,7 @@ type pinnedTable struct {
 	version uint64          // of the changed rows; 0: the table had none
 }
 
-// pinSource is what a Pin reads a table from.
+// pinSource is what a pin reads a table from.
 type pinSource struct {
 	source
 	pinnedTable
@@ -35,12 +32,12 @@ type pinSource struct {
 	headerClock uint64
 }
 
-// ErrPinLost says that a Pin doesn't have the rows of a table.
+// ErrPinLost says that a pin doesn't have the rows of a table.
 var ErrPinLost = errors.New("the snapshot does not have the table's rows")
 
 // NewPin pins some tables on disk, or all for nil. The caller must close it.
-func (e *Engine) NewPin(ids []row.StorageID) *Pin {
-	p, loss := &Pin{tables: map[row.StorageID]pinnedTable{}, dead: e.dead.moments()}, e.Integrity.Loss()
+func (e *Engine) NewPin(ids []row.StorageID) storeapi.Pin {
+	p, loss := &pin{tables: map[row.StorageID]pinnedTable{}, dead: e.dead.moments()}, e.Integrity.Loss()
 	set := e.tables.Load()
 	note := func(id row.StorageID, t *table) bool {
 		if t == nil || t.memory != nil || t.series != nil {
@@ -77,8 +74,8 @@ func (e *Engine) NewPin(ids []row.StorageID) *Pin {
 }
 
 // Read is Engine.Read at the pin, without materialized views and vector searches. Once it has returned, Engine.Changed
-// reports the writes that it saw. With ReadSpec.Unsynced, that holds only after Await.
-func (p *Pin) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
+// reports the writes that it saw. With LocalOptions.Unsynced, that holds only after Await.
+func (p *pin) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	t, ok := p.tables[spec.Storage]
 	if !ok || p.snap == nil {
 		return nil, ErrPinLost
@@ -88,80 +85,4 @@ func (p *Pin) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, err
 }
 
 // Version returns a version for Engine.Changed, which then reports at least what has changed since the pin.
-func (p *Pin) Version(id row.StorageID) uint64 { return p.tables[id].version }
-
-// Meets returns the part of a mutation that a read has yet to reach, with its rows in ascending order.
-func (s *ReadSpec) Meets(m *row.Mutation) (part row.Mutation, some bool) {
-	if m.Storage != s.Storage || !s.Reaches(m.Token, m.Key) {
-		return part, false
-	}
-	part = row.Mutation{Storage: m.Storage, Token: m.Token, Key: m.Key, Header: m.Header}
-	for _, e := range m.Rows {
-		if s.selects(m.Key, e.Clustering) {
-			part.Rows = append(part.Rows, e)
-		}
-	}
-	slices.SortFunc(part.Rows, func(a, b row.Entry) int { return bytes.Compare(a.Clustering, b.Clustering) })
-	return part, part.Header != nil || part.Rows != nil
-}
-
-func (s *ReadSpec) selects(key, clustering []byte) bool {
-	if at := s.After; at != nil && at.Clustering != nil && bytes.Equal(at.Key, key) {
-		order := bytes.Compare(clustering, at.Clustering)
-		if s.Reverse {
-			order = -order
-		}
-		if order < 0 || order == 0 && !at.Inclusive {
-			return false
-		}
-	}
-	return len(s.Slices) == 0 || slices.ContainsFunc(s.Slices, func(in Slice) bool {
-		return bytes.Compare(clustering, in.Start) >= 0 && (in.End == nil || bytes.Compare(clustering, in.End) < 0)
-	})
-}
-
-// Reaches reports whether a read has yet to reach a partition, or a part of it.
-func (s *ReadSpec) Reaches(token vnodes.Token, key []byte) bool {
-	if s.Key != nil && !bytes.Equal(s.Key, key) ||
-		s.Key == nil && (token <= s.Range.Start || token > s.Range.End || !s.Within.Contains(token, key)) {
-		return false
-	}
-	at := s.After
-	switch {
-	case at == nil:
-		return true
-	case at.Done && len(at.Key) == 0:
-		return s.direction()*cmp.Compare(token, at.Token) > 0
-	}
-	order := s.direction() * cmp.Or(cmp.Compare(token, at.Token), bytes.Compare(key, at.Key))
-	return order > 0 || order == 0 && !at.Done
-}
-
-// direction is -1 if a read takes its partitions in descending order, and otherwise 1.
-func (s *ReadSpec) direction() int {
-	if s.Descending() {
-		return -1
-	}
-	return 1
-}
-
-// PageOf returns the page of a read that finds some mutations, one for each partition, whose rows ascend. It sorts the
-// list. stop may be nil.
-func (s *ReadSpec) PageOf(list []row.Mutation, stop *row.Position) []byte {
-	slices.SortFunc(list, func(a, b row.Mutation) int {
-		return s.direction() * cmp.Or(cmp.Compare(a.Token, b.Token), bytes.Compare(a.Key, b.Key))
-	})
-	var w row.PageWriter
-	w.Reset(nil)
-	for i := range list {
-		m := &list[i]
-		w.Partition(m.Token, m.Key, m.Header)
-		for j, e := range m.Rows {
-			if s.Reverse {
-				e = m.Rows[len(m.Rows)-1-j]
-			}
-			w.Row(e.Clustering, e.Fragment)
-		}
-	}
-	return w.Finish(stop)
-}
+func (p *pin) Version(id row.StorageID) uint64 { return p.tables[id].version }

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const otherTable = row.StorageID(9)
@@ -105,7 +106,7 @@ func TestTableMovesThereAndBack(t *testing.T) {
 		e := openPlaced(t, fs)
 		defer func() { check(t, e.Close()) }()
 		withTwoTables(t, e, 300)
-		spec := ReadSpec{Storage: testTable, Range: everything}
+		spec := storeapi.ReadSpec{Storage: testTable, Range: everything}
 		rows := readAll(t, e, spec)
 
 		e.Tablespaces.Place(toCold)
@@ -213,7 +214,7 @@ func TestFullTablespace(t *testing.T) {
 		withTwoTables(t, e, 100)
 		e.Tablespaces.Place(toCold)
 		settleMoves()
-		if err := applyErr(e, insert(testTable, "k", "c", 1, "v")); !errors.Is(err, ErrDiskFull) || !strings.Contains(err.Error(), "/cold") {
+		if err := applyErr(e, insert(testTable, "k", "c", 1, "v")); !errors.Is(err, storeapi.ErrDiskFull) || !strings.Contains(err.Error(), "/cold") {
 			t.Errorf("a write to the full tablespace: %v", err)
 		}
 		apply(t, e, insert(otherTable, "k", "c", 1, "v"))
@@ -267,7 +268,7 @@ func TestCrashAtEachStepOfAMove(t *testing.T) {
 			return nil
 		}))
 		withTwoTables(t, e, 20)
-		spec := ReadSpec{Storage: testTable, Range: everything}
+		spec := storeapi.ReadSpec{Storage: testTable, Range: everything}
 		rows := readAll(t, e, spec)
 		watching.Store(true)
 		for _, placed := range []map[row.StorageID]Placement{toCold, nil, toCold} {
@@ -312,7 +313,7 @@ func TestTablespaceThatLacksFilesIsRefused(t *testing.T) {
 		check(t, must(OpenToScrub(o)).Close())
 		check(t, fs.Rename("/cold/away", "/cold/store/"+name))
 		e = openPlaced(t, fs)
-		if rows := readAll(t, e, ReadSpec{Storage: testTable, Range: everything}); len(values(rows)) != 20 {
+		if rows := readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything}); len(values(rows)) != 20 {
 			t.Errorf("%d rows are left", len(rows))
 		}
 		check(t, e.Close())
@@ -344,7 +345,7 @@ func TestMovesBesideOtherWork(t *testing.T) {
 		const rounds = 40
 		fs := disk.Crashable()
 		e := openPlaced(t, fs)
-		spec := ReadSpec{Storage: testTable, Range: everything}
+		spec := storeapi.ReadSpec{Storage: testTable, Range: everything}
 		for i := range rounds {
 			apply(t, e, insert(testTable, fmt.Sprint(i), "c", 1, "v"))
 			check(t, e.Flush(t.Context()))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // TestPointsAreSought reads single rows by slices that hold one key each, forward and backward, on disk and in memory.
@@ -21,7 +22,7 @@ func TestPointsAreSought(t *testing.T) {
 		for _, reverse := range []bool{false, true} {
 			spec := partition(id, "k")
 			spec.Reverse = reverse
-			spec.Slices = []Slice{{[]byte("a"), []byte("a\x00")}, {[]byte("aa"), []byte("aa\x00")}, {[]byte("b"), []byte("b\x00")}, {[]byte("c"), []byte("c\x00")}}
+			spec.Slices = []storeapi.Slice{{[]byte("a"), []byte("a\x00")}, {[]byte("aa"), []byte("aa\x00")}, {[]byte("b"), []byte("b\x00")}, {[]byte("c"), []byte("c\x00")}}
 			want := []string{"k/a=va", "k/b=vb", "k/c=vc"}
 			if reverse {
 				slices.Reverse(want)
@@ -43,7 +44,7 @@ func TestAPointReadDoesNotWalkAHotRowsVersions(t *testing.T) {
 	}
 	table := e.tables.Load().kinds.get(testTable)
 	table.headers.Store(true) // else one row takes no iterator
-	steps := func(points []Slice) int {
+	steps := func(points []storeapi.Slice) int {
 		spec := partition(testTable, "k")
 		spec.Slices = points
 		r := reader{ctx: t.Context(), spec: &spec}
@@ -57,7 +58,7 @@ func TestAPointReadDoesNotWalkAHotRowsVersions(t *testing.T) {
 		check(t, r.cur.close())
 		return stats.ForwardStepCount[pebble.InternalIterCall]
 	}
-	if n := steps([]Slice{{[]byte{}, []byte{0}}}); n > 4*hotWrites {
+	if n := steps([]storeapi.Slice{{[]byte{}, []byte{0}}}); n > 4*hotWrites {
 		t.Errorf("a point read took %d steps inside the store", n)
 	}
 	if n := steps(nil); n < 900 {
@@ -77,8 +78,8 @@ func TestReadHeadsUntilARow(t *testing.T) {
 	}
 	keys := []string{"a", "b", "c"}
 	slices.SortFunc(keys, func(a, b string) int { return cmp.Compare(tokenOf([]byte(a)), tokenOf([]byte(b))) })
-	got := values(readAll(t, e, ReadSpec{Storage: testTable, Range: everything, NoRows: true, Now: testNow,
-		Until: &row.Position{Token: tokenOf([]byte(keys[1])), Key: []byte(keys[1]), Clustering: []byte("2")}}))
+	got := values(readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything, NoRows: true, Now: testNow,
+		Local: storeapi.LocalOptions{Until: &row.Position{Token: tokenOf([]byte(keys[1])), Key: []byte(keys[1]), Clustering: []byte("2")}}}))
 	if want := []string{keys[0] + "/1=v", keys[1] + "/1=v"}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

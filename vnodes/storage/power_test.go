@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 var seed = flag.Uint64("seed", 1, "seed of TestPowerLoss and TestFlips")
@@ -133,7 +134,7 @@ func (p *powerLoss) round(number int) {
 		for i := range 10 {
 			n := number*10 + i + 1
 			value := []byte(strconv.Itoa(n))
-			check(p.t, e.PutSystem(Pair{Key: "a", Value: value}, Pair{Key: "b", Value: value}))
+			check(p.t, e.PutSystem(storeapi.Pair{Key: "a", Value: value}, storeapi.Pair{Key: "b", Value: value}))
 			p.promise(func(m *promises) { m.system = n })
 		}
 	})
@@ -167,7 +168,7 @@ func (c *crash) verify(t *testing.T) {
 	e := openTest(t, c.fs)
 	defer func() { check(t, e.Close()) }()
 	there := map[string]bool{}
-	for _, v := range values(readAll(t, e, ReadSpec{Storage: testTable, Range: everything, Now: testNow})) {
+	for _, v := range values(readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow})) {
 		there[v] = true
 		key, value, _ := strings.Cut(v, "=")
 		writer, clustering, _ := strings.Cut(key, "/")

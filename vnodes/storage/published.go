@@ -3,6 +3,8 @@ package storage
 import (
 	"context"
 	"sync/atomic"
+
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Pebble (2.1.7) lets go of a memtable when a write is in it, and only then publishes the write, so that readers see it. A flush that comes between the two merges the
@@ -32,7 +34,7 @@ func (d *inDoubt) glance(word *atomic.Uint64) glance {
 }
 
 // wordOf is the word of what a read looks at.
-func (d *inDoubt) wordOf(spec *ReadSpec) *atomic.Uint64 {
+func (d *inDoubt) wordOf(spec *storeapi.ReadSpec) *atomic.Uint64 {
 	if spec.Key == nil {
 		return &d.all
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // TestReadsWaitForAFlushToBePublished: what is being written while a flush holds writes that may not be published is read again once they are. What isn't being
@@ -18,7 +19,7 @@ import (
 func TestReadsWaitForAFlushToBePublished(t *testing.T) {
 	e := openTest(t, disk.Crashable())
 	apply(t, e, insert(testTable, "k", "a", 1, "v"), insert(testTable, "other", "a", 1, "v"))
-	check(t, e.PutSystem(Pair{Key: "x", Value: []byte("y")}))
+	check(t, e.PutSystem(storeapi.Pair{Key: "x", Value: []byte("y")}))
 	reads := map[string]func(){
 		"partition": func() {
 			looked := e.counts.entries.Load()
@@ -27,7 +28,7 @@ func TestReadsWaitForAFlushToBePublished(t *testing.T) {
 				t.Errorf("looked at %d entries: the partition's one wasn't read again", n)
 			}
 		},
-		"range":    func() { readAll(t, e, ReadSpec{Storage: testTable, Range: everything}) },
+		"range":    func() { readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything}) },
 		"snapshot": func() { check(t, e.NewSnapshot().Close()) },
 		"system": func() {
 			_, err := e.GetSystem("x")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // leafOverhead is the memory of a leaf and its node, beside the encoded tombstones.
@@ -27,8 +28,8 @@ type rangeTree struct {
 
 // rangeLeaf is a run of neighbouring tombstones. They stay encoded, so the garbage collector has few pointers to trace.
 type rangeLeaf struct {
-	encoded  []byte // a header with only these tombstones
-	span     Slice  // from the first one's start to the last one's end
+	encoded  []byte         // a header with only these tombstones
+	span     storeapi.Slice // from the first one's start to the last one's end
 	priority uint32
 	rangeTotals
 }
@@ -62,7 +63,7 @@ func newRangeTree(ranges []row.RangeDeletion) *rangeTree {
 	header := row.Header{Deletion: row.NoDeletion, Ranges: ranges}
 	leaf := &rangeLeaf{
 		encoded:  bytes.Clone(header.Append(nil)),
-		span:     Slice{bytes.Clone(ranges[0].Start), bytes.Clone(ranges[len(ranges)-1].End)},
+		span:     storeapi.Slice{bytes.Clone(ranges[0].Start), bytes.Clone(ranges[len(ranges)-1].End)},
 		priority: rand.Uint32(),
 	}
 	leaf.oldest, leaf.newest = row.Never, row.NoDeletion
@@ -146,30 +147,30 @@ func (t *rangeTree) with(r row.RangeDeletion, cost *headerCost) *rangeTree {
 	})
 	var old []row.RangeDeletion
 	w := rangeWalk{
-		inner: Slice{r.Start, r.End},
+		inner: storeapi.Slice{r.Start, r.End},
 		skip:  func(inside *rangeTotals) bool { return inside.newest <= r.Timestamp }, // r replaces them all
 		visit: func(l *rangeLeaf) { old = append(old, l.decode(cost)...) },
 	}
-	w.descend(changed, Slice{})
+	w.descend(changed, storeapi.Slice{})
 	return before.join(newRangeTree(row.MergeRanges(old, []row.RangeDeletion{r}))).join(after)
 }
 
 // rangeWalk visits the leaves that overlap the slice over. Subtrees and leaves that are wholly within inner are first
 // offered to skip, and are not visited if it returns true.
 type rangeWalk struct {
-	over, inner Slice
+	over, inner storeapi.Slice
 	reverse     bool
 	skip        func(*rangeTotals) bool
 	visit       func(*rangeLeaf)
 }
 
 // descend walks a subtree whose tombstones are all within bounds.
-func (w *rangeWalk) descend(t *rangeTree, bounds Slice) {
+func (w *rangeWalk) descend(t *rangeTree, bounds storeapi.Slice) {
 	if t == nil || w.passes(bounds, &t.rangeTotals) {
 		return
 	}
-	first, firstBounds := t.left, Slice{bounds.Start, t.leaf.span.Start}
-	last, lastBounds := t.right, Slice{t.leaf.span.End, bounds.End}
+	first, firstBounds := t.left, storeapi.Slice{bounds.Start, t.leaf.span.Start}
+	last, lastBounds := t.right, storeapi.Slice{t.leaf.span.End, bounds.End}
 	if w.reverse {
 		first, firstBounds, last, lastBounds = last, lastBounds, first, firstBounds
 	}
@@ -181,6 +182,6 @@ func (w *rangeWalk) descend(t *rangeTree, bounds Slice) {
 }
 
 // passes reports whether the walk need not look at some tombstones within bounds.
-func (w *rangeWalk) passes(bounds Slice, totals *rangeTotals) bool {
-	return w.over.intersect(bounds).isEmpty() || w.inner.contains(bounds) && w.skip(totals)
+func (w *rangeWalk) passes(bounds storeapi.Slice, totals *rangeTotals) bool {
+	return w.over.Intersect(bounds).IsEmpty() || w.inner.Contains(bounds) && w.skip(totals)
 }

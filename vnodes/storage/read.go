@@ -18,99 +18,15 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
-	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // stepBytes of a row take about as long to read as a small row does.
 const stepBytes = 1 << 10
 
-var (
-	defaultByteLimit = sizes.Vary("storage.defaultByteLimit", 1<<20, 256)
-	defaultWorkLimit = sizes.Vary("storage.defaultWorkLimit", 100_000, 3)
-	// shortRows is the largest limit of a range read that doesn't count as a scan.
-	shortRows = sizes.Vary("storage.shortRows", 128, 1)
-	// maxPooledReader bounds the scratch bytes a reader keeps for the next read.
-	maxPooledReader = sizes.Vary("storage.maxPooledReader", 1<<20, 64)
-)
-
-// Slice is a half-open interval [Start, End) of encoded clustering keys; a nil End is unbounded.
-type Slice struct{ Start, End []byte }
-
-// point reports whether the slice holds one clustering key only, Start. Behind its row nothing has to be looked at: a
-// step from a hot row to whatever comes next walks over every version of it that lies in memory.
-func (s *Slice) point() bool {
-	n := len(s.Start)
-	return len(s.End) == n+1 && s.End[n] == 0 && bytes.Equal(s.Start, s.End[:n])
-}
-
-// ReadSpec says what to read: one partition (Key set), or the partitions of a token range (Key nil), in token and key
-// order.
-type ReadSpec struct {
-	Storage row.StorageID
-	Token   vnodes.Token // of Key
-	Key     []byte
-	Range   vnodes.Range // when Key is nil: (Start, End] without wrap; Start MinToken and End MaxToken is everything
-	Slices  []Slice      // ascending, disjoint; empty: all rows
-	NoRows  bool         // headers only, plus the first live row where there is no live static (DISTINCT)
-	Count   bool         // the number of live rows of each partition instead of its rows. For who asks one replica: numbers can't be merged
-	// Columns are those that are wanted of plain rows, instead of these rows (row.Picker); nil: rows. It is leave, not an order: rows that are not plain are given
-	// whole, and so is the one that RowLimit ends with, so that who has enough without it knows where the row before it lies. For who asks one replica: values
-	// can't be merged. It doesn't travel.
-	Columns []row.ColumnID
-	// Samples, if not 0, is leave to give only what is live of a series table, and a row that has only this column, of eight bytes, as a sample
-	// (seriessamples.go). Such pages can be compared, but not merged.
-	Samples row.ColumnID
-	Match   *Match   // rows that an index finds; nil: all
-	Between *Between // in the place of Match's value
-	Nearest *Nearest // without Match
-	// Keys lets a read of a range skip the series whose tags fail it. It is not combined with Match, Nearest or Among.
-	Keys *keyfilter.Filter
-	// Also is leave to skip rows that lack a second term. For who asks one replica: of several, one may have each. It doesn't travel.
-	Also    *Match
-	Reverse bool // rows in descending clustering order inside each partition (slices still given ascending)
-	After   *row.Position
-	// Within bounds the partition keys of a range, and may reverse their order; nil: all of them, ascending.
-	Within *Within
-	// Among makes it a read of a view, of which all else speaks: of the rows whose tokens in its table lie in these ranges. They ascend and don't wrap.
-	Among []vnodes.Range
-	Base  row.StorageID // that table
-	// Until ends a range read behind a place where Range would go on: behind a row (its header comes before it), or a partition (Done). It doesn't
-	// travel.
-	Until *row.Position
-
-	// Elements lets large rows lack the other elements of the collections that it names (row.Narrow). Such pages can be
-	// compared, but not merged.
-	Elements []row.Elements
-
-	// Remains accepts a range that lacks damaged rows, once all of its readable rows are salvaged. It travels as its own verb.
-	Remains bool
-	// Once says that the rows of a range won't be read again soon, so the block cache need not keep them. It doesn't travel.
-	Once bool
-	// Unsynced, if set, takes over the wait for a sync from a read of a range. It doesn't travel.
-	Unsynced *Unsynced
-
-	// OmitDead is how many dead rows and headers, from the first on, the page replaces by their hash (row.Omitted).
-	OmitDead int
-	// Clip leaves out the range tombstones that overlap none of the keys that the page covers. OmitDead implies it.
-	Clip bool
-
-	Now           int64 // unix seconds: which cells are live, for the limits
-	RowLimit      int   // stop after so many live rows; 0: none. A partition with a live static and no live rows counts as one
-	PartitionRows int   // PER PARTITION LIMIT; 0: no limit
-	ByteLimit     int   // stop at a page of so many bytes (at least one row is given); 0: 1 MiB
-	WorkLimit     int   // stop after looking at so many entries, dead ones included; 0: 100,000. The page may be empty with a stop
-
-	// ReadLimit stops the page after reading rows of so many bytes, whether they are returned or not; 0: no limit.
-	ReadLimit int
-	// TimeLimit stops the page after about so long; 0: no limit. Equal replicas may then stop at different places.
-	TimeLimit time.Duration
-}
-
-// Scans reports whether a read is expected to be long: it walks many partitions, and no index leads it.
-func (s *ReadSpec) Scans() bool {
-	return s.Key == nil && s.Match == nil && s.Nearest == nil && s.Among == nil && (s.RowLimit == 0 || s.RowLimit > shortRows)
-}
+// maxPooledReader bounds the scratch bytes a reader keeps for the next read.
+var maxPooledReader = sizes.Vary("storage.maxPooledReader", 1<<20, 64)
 
 // Read appends one page of what spec asks for to buf[:0] and returns it (row.PageReader reads it). Fragments are
 // merged, shadowed by their header, canonical. ctx is looked at now and then.
@@ -124,14 +40,14 @@ func (s *ReadSpec) Scans() bool {
 // A page shows only what is durable, as the mode has it, when Read returns.
 //
 // Errors: ErrClosed, ErrFailStop, ErrDropped, ErrLost, ErrDamaged, any other ErrCorrupt (the engine has stopped), ctx.Err().
-func (e *Engine) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
+func (e *Engine) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	since := e.Integrity.Loss()
 	page, err := e.readStored(ctx, spec, buf)
 	return e.ifWhole(since, spec, page, err)
 }
 
 // readStored is Read without regard to lost spans.
-func (e *Engine) readStored(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
+func (e *Engine) readStored(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	if spec.Among != nil {
 		return e.Indexes.readView(ctx, spec, buf)
 	}
@@ -168,7 +84,7 @@ type getter interface {
 	Get(key []byte) (value []byte, closer io.Closer, err error)
 }
 
-func (e *Engine) read(ctx context.Context, from source, spec *ReadSpec, buf []byte) ([]byte, error) {
+func (e *Engine) read(ctx context.Context, from source, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	if err := e.enter(); err != nil {
 		return nil, err
 	}
@@ -201,7 +117,7 @@ func (e *Engine) read(ctx context.Context, from source, spec *ReadSpec, buf []by
 }
 
 // readWhole reads again where a flush may have hidden from the page what was visible (published.go). found is what an index led to; nil: none did.
-func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *ReadSpec, buf []byte) (page []byte, found *matcher, err error) {
+func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *storeapi.ReadSpec, buf []byte) (page []byte, found *matcher, err error) {
 	for {
 		before := e.doubt.glance(e.doubt.wordOf(spec))
 		r := readers.Get().(*reader)
@@ -245,7 +161,7 @@ type reader struct {
 
 	ctx    context.Context
 	steps  sched.Steps
-	spec   *ReadSpec
+	spec   *storeapi.ReadSpec
 	cur    cursor
 	disk   pebbleCursor
 	one    getCursor
@@ -326,7 +242,7 @@ func (r *reader) release() {
 }
 
 // read gives the page. The result of w aliases buf, not the reader.
-func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec, buf []byte) (page []byte, err error) {
+func (r *reader) read(ctx context.Context, from source, t *table, spec *storeapi.ReadSpec, buf []byte) (page []byte, err error) {
 	r.ctx, r.spec, r.purge = ctx, spec, t.purge.Load()
 	if pin, ok := from.(*pinSource); ok {
 		r.purge = pin.purge
@@ -335,8 +251,8 @@ func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec
 	r.size = &t.rowSize
 	r.raising = t.series != nil && r.purge != nil && r.purge.Horizon != row.NoDeletion
 	r.w.Reset(buf)
-	if r.picking = len(spec.Columns) > 0 && !spec.OneRow(); r.picking { // one row is given as the row cache has it
-		r.picker.Reset(spec.Columns)
+	if r.picking = len(spec.Local.Columns) > 0 && !spec.OneRow(); r.picking { // one row is given as the row cache has it
+		r.picker.Reset(spec.Local.Columns)
 	}
 	r.match = t.matcher(from, spec)
 	r.setLimits()
@@ -380,7 +296,7 @@ func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec
 func (r *reader) setLimits() {
 	s := r.spec
 	if r.byteLimit = s.ByteLimit; r.byteLimit <= 0 {
-		r.byteLimit = defaultByteLimit
+		r.byteLimit = storeapi.DefaultByteLimit
 	}
 	if r.partitionLimit = s.PartitionRows; s.NoRows {
 		r.partitionLimit = 1
@@ -400,7 +316,7 @@ func (r *reader) setBounds() (empty bool, err error) {
 		return false, fmt.Errorf("range (%d, %d] wraps around the ring: split it in two", s.Range.Start, s.Range.End)
 	}
 	r.lower, r.upper = appendRangeBounds(r.lower, r.upper, s.Storage, s.Range)
-	r.endUntil(s.Until)
+	r.endUntil(s.Local.Until)
 	if s.Within != nil {
 		r.narrow(s.Within)
 	}
@@ -578,7 +494,7 @@ func unknownMarker(key []byte) error {
 
 // leavePartition goes to the first entry of the next partition.
 func (r *reader) leavePartition() {
-	if u := r.spec.Until; r.spec.Reverse || (u != nil && !u.Done) { // Pebble refuses NextPrefix when a partition is cut by the upper bound
+	if u := r.spec.Local.Until; r.spec.Reverse || (u != nil && !u.Done) { // Pebble refuses NextPrefix when a partition is cut by the upper bound
 		r.ok = r.cur.seekGE(appendPrefixEnd(r.seek[:0], r.prefix))
 		return
 	}
@@ -650,7 +566,7 @@ func (r *reader) readForward() (outside bool, err error) {
 		if done, err := r.row(clustering); done || err != nil {
 			return false, err
 		}
-		if len(slices) > 0 && slices[0].point() {
+		if len(slices) > 0 && slices[0].IsPoint() {
 			if slices = slices[1:]; len(slices) == 0 {
 				return false, nil
 			}
@@ -675,7 +591,7 @@ func (r *reader) seekRow(clustering []byte) bool {
 // readBackward reads rows in descending order, slice by slice from the last.
 func (r *reader) readBackward() error {
 	if len(r.spec.Slices) == 0 {
-		_, err := r.sliceBackward(Slice{})
+		_, err := r.sliceBackward(storeapi.Slice{})
 		return err
 	}
 	for i := len(r.spec.Slices) - 1; i >= 0; i-- {
@@ -687,7 +603,7 @@ func (r *reader) readBackward() error {
 	return nil
 }
 
-func (r *reader) sliceBackward(s Slice) (done bool, err error) {
+func (r *reader) sliceBackward(s storeapi.Slice) (done bool, err error) {
 	end := s.End
 	if r.to != nil && (end == nil || bytes.Compare(r.to, end) < 0) {
 		end = r.to

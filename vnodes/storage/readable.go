@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file reads SSTables that may be damaged, and replaces them by what is readable.
@@ -88,7 +89,7 @@ func (in *Integrity) dropUnreadable(ctx context.Context, d *Damage, needed entry
 		return in.replaceFile(ctx, d.table, needed)
 	}
 	if d.blob == nil {
-		return fmt.Errorf("%w: %s: %w", ErrCorrupt, d.File, d.Why)
+		return fmt.Errorf("%w: %s: %w", storeapi.ErrCorrupt, d.File, d.Why)
 	}
 	values, err := in.blobRemains(d.blob.number)
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // repeatedHeaderRatio bounds what paging through a partition spends on its header, which every unclipped page repeats.
@@ -133,7 +134,7 @@ func (r *reader) useHeader() {
 		r.tombstones++
 	}
 	shown, changed := r.header, r.cached != nil
-	if len(shown.Ranges) > 0 && r.spec.clips() {
+	if len(shown.Ranges) > 0 && r.spec.Clips() {
 		shown.Ranges, changed = nil, true // addRanges follows the rows
 	}
 	if r.purge != nil {
@@ -168,7 +169,7 @@ func (r *reader) wantedOf(v row.View) row.View {
 
 // narrowRow leaves a row whole if the row cache could have it, so that pages don't depend on what is cached.
 func (r *reader) narrowRow(v row.View) row.View {
-	if len(v) <= maxCachedRow || r.core == nil {
+	if len(v) <= storeapi.MaxCachedRow || r.core == nil {
 		return v
 	}
 	r.core.counts.narrowed.Add(1)
@@ -179,8 +180,8 @@ func (r *reader) narrowRow(v row.View) row.View {
 
 // covering returns the newest partition or range tombstone over a row. Of a cached header, r.header has one leaf.
 func (r *reader) covering(clustering []byte) int64 {
-	if r.cached != nil && (r.leaf == nil || !r.leaf.span.holds(clustering)) {
-		if leaf := r.cached.ranges.seek(clustering); leaf != nil && leaf.span.holds(clustering) {
+	if r.cached != nil && (r.leaf == nil || !r.leaf.span.Holds(clustering)) {
+		if leaf := r.cached.ranges.seek(clustering); leaf != nil && leaf.span.Holds(clustering) {
 			r.leaf, r.header.Ranges = leaf, leaf.decode(&r.cost)
 		}
 	}

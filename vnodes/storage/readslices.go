@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/workers"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // sliceOverlap is the state of a read of many slices of one partition, such as an IN of clustering keys.
@@ -16,7 +17,7 @@ type sliceOverlap struct {
 
 // prefetch comes before the seek to the next of the remaining slices. Once seeks wait for the disk, it loads the blocks
 // of several slices into the cache at once. The page itself still comes from one iterator.
-func (r *reader) prefetch(remaining []Slice) {
+func (r *reader) prefetch(remaining []storeapi.Slice) {
 	if len(remaining) < 2 || r.spec.Key == nil || r.cur != &r.disk {
 		return
 	}
@@ -34,7 +35,7 @@ func (r *reader) prefetch(remaining []Slice) {
 }
 
 // loadSlices reads the first row of each slice. It ignores errors, which the page's own iterator meets if they matter.
-func (r *reader) loadSlices(wave []Slice) {
+func (r *reader) loadSlices(wave []storeapi.Slice) {
 	cursors := make([]pebbleCursor, 0, len(wave))
 	for _, s := range wave {
 		bounds := &pebble.IterOptions{LowerBound: r.keyOfRow(s.Start), UpperBound: r.upper}

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A table that may have lost writes permanently is a system entry, until the node has planned its recheck:
@@ -28,9 +29,9 @@ type rechecks struct {
 // RequireRecheck records durably that some tables may have lost writes that no replica has.
 // REQUIRES: Integrity.mu is not held.
 func (in *Integrity) RequireRecheck(tables ...row.StorageID) error {
-	var pairs []Pair
+	var pairs []storeapi.Pair
 	for _, id := range tables {
-		pairs = append(pairs, Pair{Key: fmt.Sprintf(recheckName, id), Value: []byte{1}})
+		pairs = append(pairs, storeapi.Pair{Key: fmt.Sprintf(recheckName, id), Value: []byte{1}})
 	}
 	if len(pairs) == 0 {
 		return nil
@@ -73,11 +74,11 @@ func (in *Integrity) planRechecks() error {
 	if err != nil || len(tables) == 0 || in.rechecks.plan == nil {
 		return err
 	}
-	var planned []Pair
+	var planned []storeapi.Pair
 	lost := map[row.StorageID]bool{}
 	for _, id := range tables {
 		lost[id] = true
-		planned = append(planned, Pair{Key: fmt.Sprintf(recheckName, id)})
+		planned = append(planned, storeapi.Pair{Key: fmt.Sprintf(recheckName, id)})
 	}
 	for id, x := range in.tables.Load().indexes {
 		if !lost[id] && !lost[x.Table] {
@@ -104,10 +105,6 @@ const (
 	AllReads
 )
 
-// EvenIfSuspended is the ReadSpec.Now of a read by key that does not rely on its table being complete. Such a read has
-// no use for the time, and that field reaches the replicas of every release, also inside a Paxos round.
-const EvenIfSuspended = 1
-
 // Suspend replaces the set of suspended tables, which is not stored. Writes go on. A read or a pin that began while
 // a table was suspended never gets its rows. The caller must not change the map afterwards.
 func (in *Integrity) Suspend(tables map[row.StorageID]Suspension) {
@@ -120,7 +117,7 @@ func (in *Integrity) Suspend(tables map[row.StorageID]Suspension) {
 	}
 }
 
-func (l *Loss) suspends(spec *ReadSpec) bool {
+func (l *Loss) suspends(spec *storeapi.ReadSpec) bool {
 	if len(l.suspended) == 0 {
 		return false
 	}
@@ -128,5 +125,5 @@ func (l *Loss) suspends(spec *ReadSpec) bool {
 		kind := l.suspended[spec.Storage]
 		return (kind == AllReads || kind == QueryReads && spec.Now != 0) && !spec.Remains
 	}
-	return l.suspended[spec.Storage] != 0 && spec.Now != EvenIfSuspended
+	return l.suspended[spec.Storage] != 0 && spec.Now != storeapi.EvenIfSuspended
 }

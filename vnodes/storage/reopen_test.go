@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // The small partition goes key by key, the large one by a range deletion.
@@ -25,10 +26,10 @@ func TestReopeningStopsASweep(t *testing.T) {
 		}))
 		_, err := e.Sweep(t.Context(), testTable, p, 2, row.Never, unpaced)
 		disable()
-		if after := stored(t, e, testTable); !errors.Is(err, ErrReopened) || after != before {
+		if after := stored(t, e, testTable); !errors.Is(err, storeapi.ErrReopened) || after != before {
 			t.Errorf("%d rows: %v, and %d of %d keys are left", rows, err, after, before)
 		}
-		if live := liveCells(readAll(t, e, ReadSpec{Storage: testTable, Range: everything}), nil); len(live) > 0 {
+		if live := liveCells(readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything}), nil); len(live) > 0 {
 			t.Errorf("%d rows: deleted cells are shown: %v", rows, live)
 		}
 	}
@@ -46,7 +47,7 @@ func TestEachTokenHasItsOwnHorizon(t *testing.T) {
 		}
 		read := func(p row.Purge, tokens vnodes.Range) []readRow {
 			e.Hide(testTable, p)
-			return readAll(t, e, ReadSpec{Storage: testTable, Range: tokens, Now: testNow})
+			return readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: tokens, Now: testNow})
 		}
 		horizons := rapid.Permutation([]int64{0, 9}).Draw(rt, "horizons")
 		p := row.Purge{Split: row.Spans[int64]{{End: cut, Value: horizons[0]}, {End: vnodes.MaxToken, Value: horizons[1]}}}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // rescueFile has a Rescued as JSON, from before a rescue replaces its first file until it ends. Meanwhile only another
@@ -200,7 +201,7 @@ func (r *rescue) load() error {
 	b, err := readWhole(r.fs, r.path())
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-	case err != nil && !errors.Is(err, ErrCorrupt):
+	case err != nil && !errors.Is(err, storeapi.ErrCorrupt):
 		return err
 	case json.Unmarshal(b, &r.Rescued) != nil || len(r.Files) == 0:
 		r.Files = []RescuedFile{{r.path(), "the record of an interrupted repair is damaged", []lostKeys{anyKeys}}}
@@ -228,7 +229,7 @@ func (r *rescue) note(path string, why error, lost []lostKeys) error {
 	if err := KeepFile(r.fs, path, r.keepIn); err != nil {
 		return err
 	}
-	text := strings.Replace(why.Error(), fmt.Sprintf("%v: %s", ErrCorrupt, path), "it", 1)
+	text := strings.Replace(why.Error(), fmt.Sprintf("%v: %s", storeapi.ErrCorrupt, path), "it", 1)
 	r.Files = append(r.Files, RescuedFile{path, text, lost})
 	return r.save()
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // killedStore has the row "old", a deleted row and 100 votes in SSTables, and the rows "a" to "c" in its WAL.
@@ -25,9 +26,9 @@ type killedStore struct {
 func newKilledStore(t *testing.T) killedStore {
 	fs, random := disk.Crashable(), rand.NewChaCha8([32]byte{})
 	e := openTest(t, fs, uncompacted, func(o *Options) { o.CopyManifest = true })
-	pairs := []Pair{{"schema/1", []byte("first")}, {"schema/gone", []byte("x")}}
+	pairs := []storeapi.Pair{{"schema/1", []byte("first")}, {"schema/gone", []byte("x")}}
 	for i := range 100 {
-		pairs = append(pairs, Pair{TableEntry(testTable, fmt.Sprint(i)), make([]byte, 400)})
+		pairs = append(pairs, storeapi.Pair{storeapi.TableEntry(testTable, fmt.Sprint(i)), make([]byte, 400)})
 		must(random.Read(pairs[len(pairs)-1].Value))
 	}
 	apply(t, e, insert(testTable, "old", "c", 1, "old"), insert(testTable, "deleted", "c", 1, "deleted"),
@@ -36,7 +37,7 @@ func newKilledStore(t *testing.T) killedStore {
 	for _, key := range []string{"a", "b", "c"} {
 		apply(t, e, insert(testTable, key, "c", 1, "row "+key+strings.Repeat(".", logBlockBytes/2)))
 	}
-	check(t, e.PutSystem(Pair{"schema/2", []byte("second")}, Pair{Key: "schema/gone"}))
+	check(t, e.PutSystem(storeapi.Pair{"schema/2", []byte("second")}, storeapi.Pair{Key: "schema/gone"}))
 	manifest, _ := e.fs.witness.manifest()
 	s := killedStore{log: e.log.Load().log.name, manifest: fs.PathJoin(e.dir, manifestName(manifest))}
 	for _, f := range must(e.files()) {
@@ -53,14 +54,14 @@ func (s killedStore) want(t *testing.T, rows string, minVotes int) {
 	t.Helper()
 	e := openTest(t, s.FS)
 	var keys, schema []string
-	for _, r := range readAll(t, e, ReadSpec{Storage: testTable, Range: everything}) {
+	for _, r := range readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything}) {
 		if r.key != "deleted" && r.clustering == "c" {
 			keys = append(keys, r.key)
 		}
 	}
 	slices.Sort(keys)
 	votes := 0
-	check(t, e.ScanSystem(TableEntries, func(string, []byte) bool { votes++; return true }))
+	check(t, e.ScanSystem(storeapi.TableEntries, func(string, []byte) bool { votes++; return true }))
 	check(t, e.ScanSystem("schema/", func(_ string, v []byte) bool { schema = append(schema, string(v)); return true }))
 	if strings.Join(keys, " ") != rows || votes < minVotes || fmt.Sprint(schema) != "[first second]" ||
 		!e.tables.Load().kinds.get(testTable).headers.Load() || len(scrubbed(t, e)) > 0 {
@@ -154,7 +155,7 @@ func TestRescueSurvivesPowerLosses(t *testing.T) {
 	}}))
 	for i := 0; i < len(states); i += max(1, len(states)/testscale.Count(8, 40, 1000)) {
 		s.FS = states[i]
-		if _, err := OpenToScrub(s.Options); !errors.Is(err, ErrCorrupt) {
+		if _, err := OpenToScrub(s.Options); !errors.Is(err, storeapi.ErrCorrupt) {
 			t.Fatalf("step %d: the store opens: %v", i, err)
 		}
 		if r := must(Rescue(t.Context(), s.Options, RescueOptions{})); len(r.Files) != 3 {
@@ -177,7 +178,7 @@ func TestRescueUsesNoIncompleteCopy(t *testing.T) {
 	s.want(t, "a b c old", 75)
 	spoil(t, other.FS, s.manifest, xorMiddle)
 	spoil(t, other.FS, strings.Replace(s.manifest, "MANIFEST-", manifestCopyPrefix, 1), shorten)
-	if _, err := Rescue(t.Context(), other, RescueOptions{}); !errors.Is(err, ErrCorrupt) {
+	if _, err := Rescue(t.Context(), other, RescueOptions{}); !errors.Is(err, storeapi.ErrCorrupt) {
 		t.Errorf("with a truncated copy of the manifest: %v", err)
 	}
 }
@@ -186,7 +187,7 @@ func TestRescueCopyOfEntriesIsBounded(t *testing.T) {
 	e := openTest(t, disk.Crashable())
 	check(t, e.Integrity.CopyEntries("schema/"))
 	for i := range 20 {
-		check(t, e.PutSystem(Pair{fmt.Sprint("schema/", i%3), bytes.Repeat([]byte{byte(i)}, entryCopyBytes/2)}))
+		check(t, e.PutSystem(storeapi.Pair{fmt.Sprint("schema/", i%3), bytes.Repeat([]byte{byte(i)}, entryCopyBytes/2)}))
 	}
 	size := must(e.fs.Stat(e.copied.path())).Size()
 	if int(size) > 5*entryCopyBytes || !must(e.copied.restore()) {
@@ -205,7 +206,7 @@ func TestRescueRestoresALargeEntry(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	e := openTest(t, disk.Crashable())
 	value := bytes.Repeat([]byte{7}, int(e.memTable/2))
-	check(t, errors.Join(e.Integrity.CopyEntries("schema/"), e.PutSystem(Pair{"schema/1", value})))
+	check(t, errors.Join(e.Integrity.CopyEntries("schema/"), e.PutSystem(storeapi.Pair{"schema/1", value})))
 	check(t, e.db.Delete(appendSystemKey(nil, spaceSystem, "schema/1"), nil))
 	if !must(e.copied.restore()) || !bytes.Equal(must(e.GetSystem("schema/1")), value) {
 		t.Error("the entry was not restored")

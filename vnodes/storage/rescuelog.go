@@ -15,6 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file separates the sound records of a WAL from the damaged ones. A record is one batch, in one or more chunks.
@@ -212,7 +214,7 @@ func appendLogRecord(log []byte, number uint32, batch []byte) []byte {
 // readSectors is readWhole with zeros for unreadable sectors. A file that is missing or can't be decrypted is empty.
 func readSectors(fs vfs.FS, path string) ([]byte, error) {
 	f, err := fs.Open(path)
-	if errors.Is(err, os.ErrNotExist) || errors.Is(err, ErrCorrupt) || errors.Is(err, syscall.EIO) {
+	if errors.Is(err, os.ErrNotExist) || errors.Is(err, storeapi.ErrCorrupt) || errors.Is(err, syscall.EIO) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err

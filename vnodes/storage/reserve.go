@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Work that frees space continues on a full disk while so many eighths of the reserve are free. Each stage may use more
@@ -128,7 +129,7 @@ func (c *compactor) compactPieces(ctx context.Context, lower, upper []byte) erro
 		}
 	}
 	if err == nil && abandoned > 0 {
-		return fmt.Errorf("%w: no room under %s to compact all of the table; free some space", ErrDiskFull, c.dir)
+		return fmt.Errorf("%w: no room under %s to compact all of the table; free some space", storeapi.ErrDiskFull, c.dir)
 	}
 	return err
 }
@@ -138,7 +139,7 @@ func (c *compactor) admit() error {
 	resumesAt := c.resumesAt.Load()
 	if c.space.freeNow() < resumesAt {
 		return fmt.Errorf("%w: compaction frees no space under %s, probably because snapshots keep the old files; "+
-			"delete snapshots or free some space", ErrDiskFull, c.dir)
+			"delete snapshots or free some space", storeapi.ErrDiskFull, c.dir)
 	}
 	c.resumesAt.CompareAndSwap(resumesAt, 0)
 	return c.space.admitFreeing(eighthsToCompact)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // tightDisk charges SSTables against its free space.
@@ -104,7 +105,7 @@ func TestCompactionStopsWhileItFreesNothing(t *testing.T) {
 		fs.set(tightFloor-1, true)
 		for range 4 {
 			sweepOnly(t, e)
-			if err := e.CompactTable(t.Context(), testTable); !errors.Is(err, ErrDiskFull) {
+			if err := e.CompactTable(t.Context(), testTable); !errors.Is(err, storeapi.ErrDiskFull) {
 				t.Errorf("got %v, want ErrDiskFull", err)
 			}
 		}
@@ -124,7 +125,7 @@ func TestCompactionStopsWhileItFreesNothing(t *testing.T) {
 func TestCompactionLeavesRoomForTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, fs := halfDeleted(t, 1)
-		if err := e.CompactTable(t.Context(), testTable); !errors.Is(err, ErrDiskFull) {
+		if err := e.CompactTable(t.Context(), testTable); !errors.Is(err, storeapi.ErrDiskFull) {
 			t.Errorf("got %v, want ErrDiskFull", err)
 		}
 		if free, least := fs.add(0); least < tightFloor/4-tableWriteBytes || free < tightFloor*7/8 {
@@ -144,7 +145,7 @@ func TestFullDiskAcceptsDeletesAndSweeps(t *testing.T) {
 		value, deletion := insert(testTable, "k", "a", 1, "v"), headerMutation(testTable, "k", row.Header{Deletion: 2})
 		refused := func(ms ...row.Mutation) {
 			t.Helper()
-			if err := applyErr(e, ms...); !errors.Is(err, ErrDiskFull) {
+			if err := applyErr(e, ms...); !errors.Is(err, storeapi.ErrDiskFull) {
 				t.Errorf("got %v, want ErrDiskFull", err)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -18,10 +19,6 @@ const (
 	segmentBytes = 64 << 10
 	segmentShift = 16 // log2 of segmentBytes
 )
-
-// maxCachedRow bounds an entry, in bytes: larger rows are read at the speed of their bytes anyway.
-// A page that reaches defaultByteLimit has a stop, and must not be cached.
-var maxCachedRow = min(16<<10, defaultByteLimit)
 
 // rowCache keeps the pages of single rows as they were read, so that the rows that are read most cost neither a search nor a merge, and can be given where
 // nobody may wait for a disk (ReadCached).
@@ -117,7 +114,7 @@ func newRowCache(size int64) *rowCache {
 
 // rowLook is a look for one row: where it would be, and its slot's word and era then.
 type rowLook struct {
-	spec *ReadSpec
+	spec *storeapi.ReadSpec
 	hash uint64
 	slot *partitionSlot
 	word uint64
@@ -135,14 +132,8 @@ func (l *rowLook) load() {
 // atRest reports whether nothing of the slot was in doubt.
 func (l *rowLook) atRest() bool { return l.word&doubtMask == 0 }
 
-// OneRow reports whether a read gives one row whole, or nothing: the same bytes whatever its limits and its time are.
-func (s *ReadSpec) OneRow() bool {
-	return s.Key != nil && len(s.Slices) == 1 && s.Slices[0].point() && !s.NoRows && !s.Count && !s.Reverse && s.After == nil && s.Until == nil &&
-		(s.RowLimit != 1 || len(s.Slices[0].Start) == 0) && s.WorkLimit != 1 && s.WorkLimit != 2 && (s.ByteLimit <= 0 || s.ByteLimit > maxCachedRow)
-}
-
 // look begins a look; false: the cache has nothing to do with such a read.
-func (e *Engine) look(spec *ReadSpec) (l rowLook, ok bool) {
+func (e *Engine) look(spec *storeapi.ReadSpec) (l rowLook, ok bool) {
 	if ok = e.locate(spec, &l); ok {
 		l.load()
 	}
@@ -150,7 +141,7 @@ func (e *Engine) look(spec *ReadSpec) (l rowLook, ok bool) {
 }
 
 // locate is look without the reading of the slot.
-func (e *Engine) locate(spec *ReadSpec, l *rowLook) bool {
+func (e *Engine) locate(spec *storeapi.ReadSpec, l *rowLook) bool {
 	if e.rows == nil || !spec.OneRow() {
 		return false
 	}
@@ -166,7 +157,7 @@ func (e *Engine) locate(spec *ReadSpec, l *rowLook) bool {
 //
 // It gives what Read would, but for writes that are not acknowledged yet: Read waits until they are durable, ReadCached leaves them out, as long as no Read has
 // shown them. So who reads in order to write must use Read.
-func (e *Engine) ReadCached(spec *ReadSpec, buf []byte) (page []byte, ok bool) {
+func (e *Engine) ReadCached(spec *storeapi.ReadSpec, buf []byte) (page []byte, ok bool) {
 	var l rowLook
 	since := e.Integrity.Loss()
 	if !e.locate(spec, &l) {
@@ -187,7 +178,7 @@ func (e *Engine) cached(l *rowLook, buf []byte) (page []byte, ok bool) {
 
 // keep puts what a look missed, unless its partition has been written since.
 func (c *rowCache) keep(l *rowLook, page []byte) {
-	if rowHead+len(l.spec.Key)+len(l.spec.Slices[0].Start)+len(page) > maxCachedRow {
+	if rowHead+len(l.spec.Key)+len(l.spec.Slices[0].Start)+len(page) > storeapi.MaxCachedRow {
 		return
 	}
 	serves := kindsServed(l.spec, page)
@@ -212,7 +203,7 @@ func (c *rowCache) get(l *rowLook, buf []byte) (page []byte, ok bool) {
 		l.load()
 	}
 	place, ok := s.places[l.hash]
-	if !ok || s.entry(place).serves()&l.spec.kind() == 0 {
+	if !ok || s.entry(place).serves()&readKindOf(l.spec) == 0 {
 		s.misses++
 		return nil, false
 	}

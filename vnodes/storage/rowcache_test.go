@@ -15,12 +15,13 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // oneRowOf is a read of one row.
-func oneRowOf(id row.StorageID, key, clustering string) ReadSpec {
+func oneRowOf(id row.StorageID, key, clustering string) storeapi.ReadSpec {
 	spec := partition(id, key)
-	spec.Slices = []Slice{{[]byte(clustering), append([]byte(clustering), 0)}}
+	spec.Slices = []storeapi.Slice{{[]byte(clustering), append([]byte(clustering), 0)}}
 	return spec
 }
 
@@ -215,7 +216,7 @@ func TestRowCacheShowsNothingInDoubt(t *testing.T) {
 	if got := newestAtHand(t, e, "other", "a"); got != 1 {
 		t.Errorf("the cache gives the write of time %d before its sync, want that of time 1", got)
 	}
-	if _, err := e.Read(brief(t), &[]ReadSpec{oneRowOf(testTable, "other", "a")}[0], nil); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := e.Read(brief(t), &[]storeapi.ReadSpec{oneRowOf(testTable, "other", "a")}[0], nil); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a read before the sync gave %v", err)
 	}
 	for range cap(verdict) {
@@ -313,7 +314,7 @@ func BenchmarkReadCached(b *testing.B) {
 	e := openTest(b, disk.Crashable())
 	defer func() { check(b, e.Close()) }()
 	const rows = 10_000
-	specs := make([]ReadSpec, rows)
+	specs := make([]storeapi.ReadSpec, rows)
 	for i := range specs {
 		key := fmt.Sprint("key ", i)
 		m := insert(testTable, key, "", 1, strings.Repeat("v", 100))

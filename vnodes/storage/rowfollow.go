@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // The row cache follows writes: what is written to a row that has an entry is merged into the entry, so that rows that are written and read all the time stay in the
@@ -135,7 +136,7 @@ func (s *rowShard) follow(f *follower, r *rowRef, e rowEntry, ticket uint64, seg
 		return false
 	}
 	size := rowHead + len(f.key) + len(f.clustering) + len(f.page)
-	if size > maxCachedRow {
+	if size > storeapi.MaxCachedRow {
 		return false
 	}
 	unread, era, serves := e.unread()+1, e.era(), e.serves()

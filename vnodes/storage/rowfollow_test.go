@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // bothModes runs a test in each mode.
@@ -151,7 +152,7 @@ func heldEnd(t *testing.T, second ...row.Mutation) (e *Engine, release func()) {
 // TestReadsDontRunAheadOfTheRowCache: a read that saw a write in the memtable returns only when the cache has the write, or the row would go back for who reads next.
 func TestReadsDontRunAheadOfTheRowCache(t *testing.T) {
 	e, release := heldEnd(t, insert(testTable, "k", "a", 2, "w"))
-	specs := []ReadSpec{oneRowOf(testTable, "k", "a"), partition(testTable, "k"), {Storage: testTable, Range: everything}}
+	specs := []storeapi.ReadSpec{oneRowOf(testTable, "k", "a"), partition(testTable, "k"), {Storage: testTable, Range: everything}}
 	for i := range specs {
 		if page, err := e.Read(brief(t), &specs[i], nil); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("read %d shows %d, %v, while the cache gives %d", i, newest(t, page), err, newestAtHand(t, e, "k", "a"))

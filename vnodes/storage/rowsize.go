@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Pebble copies a row before a read can see its size. To bound the memory of reads before they begin, each table
@@ -84,7 +85,7 @@ func (s *rowSize) noteRead() {
 // there. It is an estimate: rows that were streamed, or that grew by small writes, are unknown until they are read. For
 // that reason, reads that begin during a table's first read are assumed to meet large rows. The first read is not, or
 // it would wait behind the large reads of other tables.
-func (e *Engine) LargestRow(spec *ReadSpec) int {
+func (e *Engine) LargestRow(spec *storeapi.ReadSpec) int {
 	id, first, last := spec.Storage, spec.Range.Start, spec.Range.End
 	switch {
 	case spec.Among != nil: // a view's rows may lie anywhere in its base table

@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func TestLargestRow(t *testing.T) {
@@ -48,13 +49,13 @@ func TestALargeRowMakesOnlyReadsNearItLarge(t *testing.T) {
 	apply(t, e, cell(0, 1, 3*largeRow/2))
 	const size, away = 2 * largeRow, 1 << (64 - sizeBucketBits)
 	at := tokenOf([]byte("k"))
-	scan := func(start, end vnodes.Token, after *row.Position) ReadSpec {
-		return ReadSpec{Storage: testTable, Range: vnodes.Range{Start: start, End: end}, After: after}
+	scan := func(start, end vnodes.Token, after *row.Position) storeapi.ReadSpec {
+		return storeapi.ReadSpec{Storage: testTable, Range: vnodes.Range{Start: start, End: end}, After: after}
 	}
 	for _, when := range []string{"after the write", "after a restart"} {
 		readAll(t, e, partition(testTable, "other"))
 		for name, c := range map[string]struct {
-			spec ReadSpec
+			spec storeapi.ReadSpec
 			want int
 		}{
 			"its partition":     {partition(testTable, "k"), size},
@@ -64,7 +65,7 @@ func TestALargeRowMakesOnlyReadsNearItLarge(t *testing.T) {
 			"lower tokens":      {scan(vnodes.MinToken, at-away, nil), 0},
 			"higher tokens":     {scan(at+away, vnodes.MaxToken, nil), 0},
 			"a later page":      {scan(vnodes.MinToken, vnodes.MaxToken, &row.Position{Token: at + away}), 0},
-			"a view":            {ReadSpec{Base: testTable, Key: []byte("other"), Among: []vnodes.Range{{}}}, size},
+			"a view":            {storeapi.ReadSpec{Base: testTable, Key: []byte("other"), Among: []vnodes.Range{{}}}, size},
 		} {
 			if got := e.LargestRow(&c.spec); got != c.want {
 				t.Errorf("%s, %s: %d bytes, want %d", when, name, got, c.want)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // dropWait is the longest of the waits for Pebble to drop files, each of which is twice the one before.
@@ -182,7 +183,7 @@ func (s *sweep) deleteRun(r *run) error {
 	unlock := e.hot.lockAll()
 	if s.reopened() {
 		unlock()
-		return ErrReopened
+		return storeapi.ErrReopened
 	}
 	if r.cut(); r.bytes < runBytes {
 		unlock()

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // pastExpiry purges what expiredTable has.
@@ -109,7 +110,7 @@ func once(t *testing.T, f func() error) {
 }
 
 func live(t *testing.T, e *Engine) []string {
-	return liveCells(readAll(t, e, ReadSpec{Storage: testTable, Range: everything}), nil)
+	return liveCells(readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything}), nil)
 }
 
 func TestRunSparesWhatComesMeanwhile(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file moves the readable rows of a cut from its checkpoint (cutrecord.go) back into the store.
@@ -107,7 +108,7 @@ func (s *salvage) run(ctx context.Context) error {
 
 // giveUp records that some spans can't be read from the checkpoint. It returns an error that another attempt may not have.
 func (s *salvage) giveUp(why error, spans ...Span) error {
-	if !errors.Is(why, ErrCorrupt) && !errors.Is(why, ErrNoStore) {
+	if !errors.Is(why, storeapi.ErrCorrupt) && !errors.Is(why, ErrNoStore) {
 		return why
 	}
 	s.unreadable, s.cut.Holes = why, append(s.cut.Holes, hole{Spans: spans})
@@ -168,9 +169,9 @@ func (s *salvage) needs(e *direct.Entry) bool {
 
 // moveRange salvages a range of a span. REQUIRES: the ranges before it are salvaged.
 func (s *salvage) moveRange(ctx context.Context, span Span, r vnodes.Range) error {
-	for spec := (&ReadSpec{Storage: span.Storage, Range: r}); ; {
+	for spec := (&storeapi.ReadSpec{Storage: span.Storage, Range: r}); ; {
 		page, err := s.from.Read(ctx, spec, nil)
-		if errors.Is(err, ErrDamaged) { // since the checkpoint was scrubbed, which the next attempt does again
+		if errors.Is(err, storeapi.ErrDamaged) { // since the checkpoint was scrubbed, which the next attempt does again
 			return err
 		} else if err != nil {
 			return s.giveUp(err, span)
@@ -234,7 +235,7 @@ func (s *salvage) release(ctx context.Context, span Span, next *row.Mutation) (e
 		err = s.from.db.Excise(ctx, cuts[i])
 	}
 	if err == nil && len(s.from.suspects.all()) > 0 { // Pebble has dropped the rest of a file: see sparingCut
-		return s.giveUp(ErrDamaged, s.cut.Lost...)
+		return s.giveUp(storeapi.ErrDamaged, s.cut.Lost...)
 	}
 	return err
 }

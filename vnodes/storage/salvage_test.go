@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // afterPurge salvages into a store whose purge horizon is above all rows.
@@ -44,7 +45,7 @@ func flushedFile(t *testing.T, e *Engine) string {
 }
 
 func remainingRows(t *testing.T, e *Engine, id row.StorageID) int {
-	return len(values(readAll(t, e, ReadSpec{Storage: id, Range: everything, Remains: true})))
+	return len(values(readAll(t, e, storeapi.ReadSpec{Storage: id, Range: everything, Remains: true})))
 }
 
 func flipAt(offsets ...uint64) func([]byte) []byte {
@@ -106,7 +107,7 @@ func TestOnlyDoubtfulRowsAreWithheld(t *testing.T) {
 	const rows, purged = 300, 100
 	fs := disk.Crashable()
 	e := openTest(t, fs, healing, uncompacted)
-	writeRandom(t, e, testTable, 0, rows, 2*defaultByteLimit/purged)
+	writeRandom(t, e, testTable, 0, rows, 2*storeapi.DefaultByteLimit/purged)
 	compactAll(t, e)
 	var deleted []row.Mutation
 	for i := range purged { // as a sweep does
@@ -121,7 +122,7 @@ func TestOnlyDoubtfulRowsAreWithheld(t *testing.T) {
 		e = openTest(t, fs, healing)
 		must(e.Integrity.Salvage(t.Context(), afterPurge{intoStore{e}}))
 	}
-	if _, err := e.Sweep(t.Context(), testTable, row.Purge{Horizon: 100}, 100, 100, nil); !errors.Is(err, ErrLost) {
+	if _, err := e.Sweep(t.Context(), testTable, row.Purge{Horizon: 100}, 100, 100, nil); !errors.Is(err, storeapi.ErrLost) {
 		t.Errorf("a sweep beside withheld rows: %v", err)
 	}
 	withheld, pages := 0, 0
@@ -231,18 +232,18 @@ type untilFull struct {
 func (s *untilFull) Restore(ms []row.Mutation) error {
 	for i := range ms {
 		if s.room -= ms[i].Size(); s.room < 0 {
-			return ErrDiskFull
+			return storeapi.ErrDiskFull
 		}
 	}
 	return s.intoStore.Restore(ms)
 }
 
 func TestSalvageOfSeriesResumesAfterARelease(t *testing.T) {
-	e, all := twoWindows(t, disk.Crashable()), ReadSpec{Storage: seriesTable, Range: everything}
+	e, all := twoWindows(t, disk.Crashable()), storeapi.ReadSpec{Storage: seriesTable, Range: everything}
 	e.Integrity.salvageDir, e.Integrity.releaseBytes = "snapshots", 1
 	want := readAll(t, e, all)
 	check(t, e.Integrity.CutOutDamage(t.Context(), []Damage{{Spans: []Span{wholeTable(seriesTable)}}}))
-	if _, err := e.Integrity.Salvage(t.Context(), &inHalves{intoStore: intoStore{e}}); !errors.Is(err, ErrDiskFull) {
+	if _, err := e.Integrity.Salvage(t.Context(), &inHalves{intoStore: intoStore{e}}); !errors.Is(err, storeapi.ErrDiskFull) {
 		t.Fatal(err)
 	}
 	regainFrom(t, e, nil)
@@ -254,7 +255,7 @@ func TestSalvageOfSeriesResumesAfterARelease(t *testing.T) {
 
 func TestSalvageNeedsNoSystemEntriesOfItsCheckpoint(t *testing.T) {
 	for id, open := range map[row.StorageID]func(*testing.T, disk.FS) *Engine{testTable: layered, seriesTable: twoWindows} {
-		fs, all := disk.Crashable(), ReadSpec{Storage: id, Range: everything}
+		fs, all := disk.Crashable(), storeapi.ReadSpec{Storage: id, Range: everything}
 		e := open(t, fs)
 		e.Integrity.salvageDir = "snapshots"
 		want := readAll(t, e, all)
@@ -284,7 +285,7 @@ func (inHalves) Wanted(Span) []vnodes.Range {
 
 func (s inHalves) Restore(ms []row.Mutation) error {
 	if len(ms) > 0 && ms[0].Token > 0 {
-		return ErrDiskFull
+		return storeapi.ErrDiskFull
 	}
 	return s.intoStore.Restore(ms)
 }
@@ -309,7 +310,7 @@ func TestSalvageFreesItsCheckpointAsItGoes(t *testing.T) {
 	}
 	before := kept()
 	_, err := e.Integrity.Salvage(t.Context(), &untilFull{intoStore{e}, total * 3 / 4})
-	if !errors.Is(err, ErrDiskFull) || kept() > before-int64(releaseBytes) {
+	if !errors.Is(err, storeapi.ErrDiskFull) || kept() > before-int64(releaseBytes) {
 		t.Errorf("%d of %d bytes are kept: %v", kept(), before, err)
 	}
 	crashed := must(disk.Cut{}.Clone(fs))

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // openScheduled returns an engine whose scheduler takes a millisecond to find a free core.
@@ -48,7 +49,7 @@ func TestFlushesAndCompactionsWaitUnlessOverdue(t *testing.T) {
 		}
 		synctest.Wait()
 		for i := range 2 {
-			check(t, e.PutSystem(Pair{Key: "k", Value: []byte{byte(i)}}))
+			check(t, e.PutSystem(storeapi.Pair{Key: "k", Value: []byte{byte(i)}}))
 			check(t, e.db.Flush())
 		}
 		check(t, e.db.Compact(t.Context(), []byte{0}, []byte{0xFF}, false))
@@ -100,7 +101,7 @@ func TestHurryEndsAFlushsWaitForTheDisk(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		repair.Disk(t.Context(), 8<<20)
-		check(t, e.PutSystem(Pair{Key: "k", Value: []byte(strings.Repeat("x", 100))}))
+		check(t, e.PutSystem(storeapi.Pair{Key: "k", Value: []byte(strings.Repeat("x", 100))}))
 		must(e.db.AsyncFlush())
 		time.Sleep(50 * time.Millisecond)
 		if !e.flushing.running.Load() {

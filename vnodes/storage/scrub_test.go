@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func scrubbed(t *testing.T, e *Engine) []Damage {
@@ -33,7 +34,7 @@ func layered(t *testing.T, fs disk.FS) *Engine {
 			}
 		}
 		apply(t, e, ms...)
-		check(t, errors.Join(e.PutSystem(Pair{Key: "vote", Value: []byte{byte(layer)}}), e.db.Flush()))
+		check(t, errors.Join(e.PutSystem(storeapi.Pair{Key: "vote", Value: []byte{byte(layer)}}), e.db.Flush()))
 		if layer == 0 {
 			check(t, e.db.Compact(t.Context(), []byte{0}, []byte{1}, false))
 		}
@@ -57,7 +58,7 @@ func spoil(t *testing.T, fs disk.FS, path string, how func([]byte) []byte) {
 func TestMendLosesWhatItNamesAndNothingElse(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	for seed := range 36 {
-		fs, r, spec := disk.Crashable(), rand.New(rand.NewPCG(uint64(seed), 0)), ReadSpec{Storage: testTable, Range: everything}
+		fs, r, spec := disk.Crashable(), rand.New(rand.NewPCG(uint64(seed), 0)), storeapi.ReadSpec{Storage: testTable, Range: everything}
 		e := layered(t, fs)
 		before := readAll(t, e, spec)
 		files := slices.DeleteFunc(must(e.files()), func(f pebble.SSTableInfo) bool { return tableOf(f.Largest.UserKey) == 0 })
@@ -94,7 +95,7 @@ func TestVotesAreNotCutOut(t *testing.T) {
 	defer func() { check(t, e.Close()) }()
 	files := slices.DeleteFunc(must(e.files()), func(f pebble.SSTableInfo) bool { return tableOf(f.Smallest.UserKey) != 0 })
 	spoil(t, fs, e.pathOf(&files[0]), func(b []byte) []byte { b[3] ^= 1; return b })
-	if damage := scrubbed(t, e); !errors.Is(e.Integrity.CutOutDamage(t.Context(), damage), ErrCorrupt) || len(damage[0].Spans) > 0 {
+	if damage := scrubbed(t, e); !errors.Is(e.Integrity.CutOutDamage(t.Context(), damage), storeapi.ErrCorrupt) || len(damage[0].Spans) > 0 {
 		t.Error(damage)
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -147,7 +148,7 @@ func seriesEntry(d *series.Definition) []byte {
 
 func parseSeriesEntry(b []byte) (*series.Definition, error) {
 	if len(b) != seriesEntryBytes || b[0] != seriesVersion || int64(binary.LittleEndian.Uint64(b[2:])) <= 0 {
-		return nil, fmt.Errorf("%w: %x is not a valid definition of a series table", ErrCorrupt, b)
+		return nil, fmt.Errorf("%w: %x is not a valid definition of a series table", storeapi.ErrCorrupt, b)
 	}
 	d := &series.Definition{Window: int64(binary.LittleEndian.Uint64(b[2:])), Cutoff: int64(binary.LittleEndian.Uint64(b[10:]))}
 	if d.Time, d.Desc = types.Bigint, b[1]&seriesDesc != 0; b[1]&seriesTimeuuid != 0 {

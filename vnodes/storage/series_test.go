@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -49,7 +50,7 @@ func points(from, to int64, keys ...string) series.Batch {
 }
 
 func countPoints(tb testing.TB, e *Engine) int {
-	return len(values(readAll(tb, e, ReadSpec{Storage: seriesTable, Range: everything})))
+	return len(values(readAll(tb, e, storeapi.ReadSpec{Storage: seriesTable, Range: everything})))
 }
 
 func TestSeriesGoldens(t *testing.T) {
@@ -217,7 +218,7 @@ func TestDroppedSeriesTableLeavesNothing(t *testing.T) {
 	check(t, e.CompactTable(context.Background(), seriesTable))
 	check(t, applySeries(e, points(0, 20, "b")))
 	check(t, e.SetTables(nil, 10))
-	if err := applySeries(e, points(0, 1, "a")); !errors.Is(err, ErrDropped) {
+	if err := applySeries(e, points(0, 1, "a")); !errors.Is(err, storeapi.ErrDropped) {
 		t.Errorf("a write to a dropped table: %v", err)
 	}
 	check(t, e.dropper.dropAbsent())
@@ -260,12 +261,12 @@ func TestSweepDropsWriteTimes(t *testing.T) {
 	}
 	purge, before := row.Purge{Horizon: census.NewestDue}, storedBytes(t, e)
 	e.Hide(seriesTable, purge)
-	page := must(e.Read(ctx, &ReadSpec{Storage: seriesTable, Range: everything}, nil))
+	page := must(e.Read(ctx, &storeapi.ReadSpec{Storage: seriesTable, Range: everything}, nil))
 	census = must(e.Sweep(ctx, seriesTable, purge, 5000, 4000, noPace))
 	if after := storedBytes(t, e); after > before/4 || census.Due != row.Never {
 		t.Errorf("%d bytes are left of %d; %+v", after, before, census)
 	}
-	if !bytes.Equal(page, must(e.Read(ctx, &ReadSpec{Storage: seriesTable, Range: everything}, nil))) {
+	if !bytes.Equal(page, must(e.Read(ctx, &storeapi.ReadSpec{Storage: seriesTable, Range: everything}, nil))) {
 		t.Error("the sweep changed what reads show")
 	}
 	check(t, e.Close())
@@ -296,7 +297,7 @@ func TestScanGivesWholeChunks(t *testing.T) {
 	check(t, e.CompactTable(context.Background(), seriesTable))
 	check(t, applySeries(e, points(1500, 1501, "a"), points(5000, 5010, "a")))
 	for reverse, want := range map[bool]string{false: "3 chunks, 1034 rows, first 0", true: "3 chunks, 1034 rows, first 1"} {
-		spec := SeriesSpec{Storage: seriesTable, Range: everything, MaxTime: math.MaxInt64, Reverse: reverse}
+		spec := storeapi.SeriesSpec{Storage: seriesTable, Range: everything, MaxTime: math.MaxInt64, Reverse: reverse}
 		s, chunks, rows, first := must(e.OpenSeries(context.Background(), &spec)), 0, 0, -1
 		for s.NextSeries() {
 			for s.NextPiece() {
@@ -336,11 +337,11 @@ func TestSeriesReadsShowOnlyWhatIsDurable(t *testing.T) {
 	check(t, applySeries(e, points(0, 1, "a")))
 	disable := must(fault.Enable("storage/wal-sync", func() error { <-held; return nil }))
 	e.ApplySeries([]series.Batch{points(1, 2, "a")}, func(error) {})
-	for _, spec := range []ReadSpec{partition(seriesTable, "a"), {Storage: seriesTable, Range: everything}} {
+	for _, spec := range []storeapi.ReadSpec{partition(seriesTable, "a"), {Storage: seriesTable, Range: everything}} {
 		if _, err := e.Read(brief(t), &spec, nil); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a read before the sync: %v", err)
 		}
-		scan := SeriesSpec{Storage: seriesTable, Token: spec.Token, Key: spec.Key, Range: spec.Range}
+		scan := storeapi.SeriesSpec{Storage: seriesTable, Token: spec.Token, Key: spec.Key, Range: spec.Range}
 		if s, err := e.OpenSeries(brief(t), &scan); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a scan before the sync: %v", errors.Join(err, s.Close()))
 		}
@@ -358,7 +359,7 @@ func TestSeriesTableIsStreamed(t *testing.T) {
 	check(t, from.CompactTable(context.Background(), seriesTable))
 	check(t, applySeries(from, points(0, 10, "b", "c")))
 	apply(t, from, headerMutation(seriesTable, "a", row.Header{Deletion: 500}))
-	all := ReadSpec{Storage: seriesTable, Range: everything}
+	all := storeapi.ReadSpec{Storage: seriesTable, Range: everything}
 	file, _, err := from.Export(context.Background(), &all, nil)
 	in := to.NewIngest(seriesTable, everything, 0)
 	check(t, errors.Join(err, in.Add(file), in.Commit()))
@@ -490,7 +491,7 @@ func BenchmarkSeriesIngest(b *testing.B) {
 			b.ReportMetric(float64(CPUTime()-begun)/n, "cpu-ns/value")
 			b.ReportMetric(float64(e.FileBytes())/n, "B/value")
 			begun = CPUTime()
-			readAll(b, e, ReadSpec{Storage: seriesTable, Range: everything, Reverse: true, PartitionRows: 1})
+			readAll(b, e, storeapi.ReadSpec{Storage: seriesTable, Range: everything, Reverse: true, PartitionRows: 1})
 			b.ReportMetric(float64(CPUTime()-begun)/float64(c.series), "last-ns/series")
 			check(b, e.Close())
 		})

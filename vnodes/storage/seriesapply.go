@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // ErrNoTime refuses a row of a series table whose key or time is empty, or invalid. Coordinators refuse such rows first.
@@ -34,7 +35,7 @@ func (e *Engine) ApplySeries(batches []series.Batch, done func(error)) {
 			}
 		}
 	}
-	e.apply(Growing, ms, points, nil, true, done)
+	e.apply(storeapi.Growing, ms, points, nil, true, done)
 }
 
 // headWrites is the rows that one write has for series tables.
@@ -147,7 +148,7 @@ func (st *seriesTables) prepareHeads(w *write, points []series.Batch) error {
 		return nil
 	}
 	if w.size() > maxApplyBytes {
-		return fmt.Errorf("%w: batch of more than %d bytes; send smaller ones", ErrTooLarge, maxApplyBytes)
+		return fmt.Errorf("%w: batch of more than %d bytes; send smaller ones", storeapi.ErrTooLarge, maxApplyBytes)
 	}
 	slices.SortFunc(w.heads.list, func(a, b headWrite) int { return cmp.Compare(a.t.id, b.t.id) })
 	w.stripes.add(uint64(w.heads.list[0].t.id)) // any stripe: a drop takes them all

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // fewSeriesRows is the largest limit for which a read decodes chunks in small steps.
@@ -34,7 +35,7 @@ type seriesCursor struct {
 	room   []byte
 }
 
-func (c *seriesCursor) open(ctx context.Context, from source, t *table, spec *ReadSpec, upper []byte) (err error) {
+func (c *seriesCursor) open(ctx context.Context, from source, t *table, spec *storeapi.ReadSpec, upper []byte) (err error) {
 	var in series.Span
 	if n := len(spec.Slices); n > 0 {
 		in = series.Span{Start: spec.Slices[0].Start, End: spec.Slices[n-1].End}
@@ -43,7 +44,7 @@ func (c *seriesCursor) open(ctx context.Context, from source, t *table, spec *Re
 	c.few = spec.NoRows || len(spec.Slices) > 1 || spec.RowLimit > 0 && spec.RowLimit <= fewSeriesRows ||
 		spec.PartitionRows > 0 && spec.PartitionRows <= fewSeriesRows
 	if c.after, c.until = nil, nil; !spec.Reverse && spec.Match == nil {
-		c.after, c.until = spec.After, spec.Until
+		c.after, c.until = spec.After, spec.Local.Until
 	}
 	c.w, err = walkByTags(ctx, from, t, in, spec.Keys, spec.Range.End)
 	return err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A repair reads thousands of short intervals of a series. Each must decode its own rows, and not the series' first chunk.
@@ -18,7 +19,7 @@ func TestAnIntervalOfASeriesDecodesOnlyItsRows(t *testing.T) {
 	at := func(time int64) *row.Position {
 		return &row.Position{Token: tokenOf(key), Key: key, Clustering: d.AppendTime(nil, time)}
 	}
-	spec := ReadSpec{Storage: seriesTable, Range: everything, After: at(3100), Until: at(3116)}
+	spec := storeapi.ReadSpec{Storage: seriesTable, Range: everything, After: at(3100), Local: storeapi.LocalOptions{Until: at(3116)}}
 	lower, upper := appendRangeBounds(nil, nil, seriesTable, everything)
 	var c seriesCursor
 	check(t, c.open(t.Context(), e.db, must(e.tables.Load().find(seriesTable)), &spec, upper))

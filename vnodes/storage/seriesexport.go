@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // The SSTable of a series table is that of an ordinary table (export.go), except that a chunk which nothing overlaps
@@ -24,8 +25,8 @@ const sortedChunk = 0xFF
 const chunkShare = 8
 
 // exportSeries is Export of a series table.
-func (e *Engine) exportSeries(ctx context.Context, spec ReadSpec, dst []byte) (file []byte, stop *row.Position, err error) {
-	spec.ByteLimit = max(1, cmp.Or(spec.ByteLimit, defaultByteLimit)/chunkShare)
+func (e *Engine) exportSeries(ctx context.Context, spec storeapi.ReadSpec, dst []byte) (file []byte, stop *row.Position, err error) {
+	spec.ByteLimit = max(1, cmp.Or(spec.ByteLimit, storeapi.DefaultByteLimit)/chunkShare)
 	file, err = appendSorted(dst, func(add func(key, value []byte) error) (err error) {
 		_, stop, err = e.ReadPieces(ctx, &spec, &seriesExport{id: spec.Storage, add: add})
 		return err

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -261,7 +262,7 @@ func (l *seriesList) addArea(w *seriesWalk, a area) {
 			if !ok {
 				w.err = unknownMarker(key)
 			} else if w.t.series.closing.Load() {
-				w.err = ErrClosed
+				w.err = storeapi.ErrClosed
 			}
 			found, prefix = append(found, listedSeries{name, noTimes}), append(prefix[:0], key[:splitKey(key)]...)
 			size += listedBytes + len(name.Key)

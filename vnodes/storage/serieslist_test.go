@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // hostKey is the key {'host': n}.
@@ -65,9 +66,9 @@ func compareByTags(t *testing.T, e *Engine, mix *rand.Rand, from int64) {
 		{Op: keyfilter.Matches, Name: "host", Value: fmt.Sprintf("(1|2|3|%d|%d)", mix.IntN(60), mix.IntN(60))},
 		{Op: keyfilter.Equal, Name: "host", Value: fmt.Sprint(mix.IntN(60))},
 	}[mix.IntN(3)]))
-	spec := ReadSpec{Storage: seriesTable, Range: everything, Now: testNow, RowLimit: mix.IntN(5)}
+	spec := storeapi.ReadSpec{Storage: seriesTable, Range: everything, Now: testNow, RowLimit: mix.IntN(5)}
 	if mix.IntN(3) > 0 {
-		spec.Slices = []Slice{{d.AppendTime(nil, from), d.AppendTime(nil, from+d.Window)}}
+		spec.Slices = []storeapi.Slice{{d.AppendTime(nil, from), d.AppendTime(nil, from+d.Window)}}
 	}
 	if mix.IntN(3) == 0 {
 		spec.Range = vnodes.Range{Start: -vnodes.Token(mix.Int64()), End: vnodes.Token(mix.Int64())}
@@ -118,7 +119,7 @@ func TestNoSeriesIsMissedWhileTheListIsMade(t *testing.T) {
 			}
 		})
 		for range 2 {
-			scan := must(e.OpenSeries(context.Background(), &SeriesSpec{
+			scan := must(e.OpenSeries(context.Background(), &storeapi.SeriesSpec{
 				Storage: seriesTable, Range: everything, Keys: keys, MinTime: math.MinInt64, MaxTime: math.MaxInt64,
 			}))
 			found := 0
@@ -185,7 +186,7 @@ func TestChurnCostsSeeksOnlyWhereSeriesHaveRows(t *testing.T) {
 	}
 	check(t, e.CompactTable(context.Background(), seriesTable))
 	for _, keys := range []*keyfilter.Filter{nil, must(keyfilter.New(keyfilter.Term{Op: keyfilter.NotEqual, Name: "host"}))} {
-		scan := must(e.OpenSeries(context.Background(), &SeriesSpec{
+		scan := must(e.OpenSeries(context.Background(), &storeapi.SeriesSpec{
 			Storage: seriesTable, Range: everything, Keys: keys, MinTime: math.MinInt64, MaxTime: math.MaxInt64,
 		}))
 		pieces := 0

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // packCommit is hit before each batch of the packer; an error ends the pack there.
@@ -246,7 +247,7 @@ func (p *packer) closeFulls() (err error) {
 func (p *packer) commit(then func()) error {
 	st := p.owner
 	if st.closing.Load() {
-		return ErrClosed
+		return storeapi.ErrClosed
 	}
 	if err := errors.Join(p.ctx.Err(), packCommit.Hit()); err != nil {
 		return err
@@ -258,7 +259,7 @@ func (p *packer) commit(then func()) error {
 	stripe.RLock()
 	defer stripe.RUnlock()
 	if tables := st.tables.Load(); tables.kinds.get(p.s.id) == nil && p.s.id <= tables.highest {
-		return ErrDropped
+		return storeapi.ErrDropped
 	}
 	p.s.mu.Lock()
 	defer p.s.mu.Unlock()

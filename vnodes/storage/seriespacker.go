@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // When the packer works. It packs a head when that is ripe, or the largest one when all heads together take half of their
@@ -128,9 +129,9 @@ func (st *seriesTables) withTurn(ctx context.Context, s *seriesStore, f func(p *
 	defer p.release()
 	defer budget.Recover(&err, "packing a series table")
 	switch err = f(p); {
-	case err == nil || errors.Is(err, ErrDropped):
+	case err == nil || errors.Is(err, storeapi.ErrDropped):
 		return nil
-	case errors.Is(err, ErrClosed) || errors.Is(err, ErrDiskFull) || errors.Is(err, ctx.Err()):
+	case errors.Is(err, storeapi.ErrClosed) || errors.Is(err, storeapi.ErrDiskFull) || errors.Is(err, ctx.Err()):
 		return err
 	}
 	return st.readError(fmt.Sprintf("pack storage id %d", s.id), err)

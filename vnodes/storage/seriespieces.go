@@ -7,32 +7,20 @@ import (
 	"math"
 	"slices"
 
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
-
-// PieceVisitor receives a page of a series table: what Read gives, except that a chunk may stand for its rows. No
-// argument is valid after the call.
-type PieceVisitor interface {
-	// Series begins a series. resumed says that an earlier page had its header. The series may turn out to be empty.
-	Series(token vnodes.Token, key, header []byte, resumed bool) error
-	// Takes reports whether a chunk of so many rows, none of which is outside two keys, may be given as a chunk.
-	Takes(rows int, first, last []byte) bool
-	// Chunk gives a chunk with its last key. Its write times still have to be raised to floor.
-	Chunk(c *series.Chunk, stored, last []byte, floor int64) error
-	Rows(rows []row.Entry) error
-}
 
 // seriesWork is what a series counts towards a page's bytes, because finding it takes seeks.
 const seriesWork = 256
 
 // ReadPieces visits a page of a series table. Of spec it uses Storage, Range, After, Until and ByteLimit. It returns the
 // bytes that it has read, and where the next page begins; nil: the range is through.
-func (e *Engine) ReadPieces(ctx context.Context, spec *ReadSpec, v PieceVisitor) (read int, stop *row.Position, err error) {
-	s, err := e.OpenSeries(ctx, &SeriesSpec{
+func (e *Engine) ReadPieces(ctx context.Context, spec *storeapi.ReadSpec, v storeapi.PieceVisitor) (read int, stop *row.Position, err error) {
+	s, err := e.OpenSeries(ctx, &storeapi.SeriesSpec{
 		Storage: spec.Storage, Range: spec.Range, After: spec.After, MinTime: math.MinInt64, MaxTime: math.MaxInt64,
-		unsynced: spec.Unsynced,
+		Unsynced: spec.Local.Unsynced,
 	})
 	if err != nil {
 		return 0, nil, err
@@ -49,8 +37,8 @@ func (e *Engine) ReadPieces(ctx context.Context, spec *ReadSpec, v PieceVisitor)
 // piecePage is one call of ReadPieces.
 type piecePage struct {
 	*SeriesScan
-	spec *ReadSpec
-	v    PieceVisitor
+	spec *storeapi.ReadSpec
+	v    storeapi.PieceVisitor
 	read int
 
 	span  series.Span   // of the series' rows that belong to the page
@@ -67,7 +55,7 @@ func (p *piecePage) takes(c *series.Chunk, first, last []byte) bool {
 func behind(clustering []byte) []byte { return append(slices.Clip(clustering), 0) }
 
 func (p *piecePage) walk() (stop *row.Position, err error) {
-	after, until := p.spec.After, p.spec.Until
+	after, until := p.spec.After, p.spec.Local.Until
 	resumed := after != nil && !after.Done
 	for ; resumed && p.Seek(after.Token, after.Key) || !resumed && p.NextSeries(); resumed = false {
 		if p.span = (series.Span{}); resumed {

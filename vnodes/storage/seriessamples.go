@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -21,9 +22,9 @@ import (
 // compared. Where all of a quorum show the same, so would their merge.
 
 // hasSamples reports whether a read with ReadSpec.Samples is of a kind that gets them.
-func (st *seriesTables) hasSamples(spec *ReadSpec) bool {
+func (st *seriesTables) hasSamples(spec *storeapi.ReadSpec) bool {
 	s := st.all()[spec.Storage]
-	if s == nil || spec.Reverse || spec.NoRows || spec.Count || spec.Match != nil || spec.Until != nil || len(spec.Slices) == 0 {
+	if s == nil || spec.Reverse || spec.NoRows || spec.Count || spec.Match != nil || spec.Local.Until != nil || len(spec.Slices) == 0 {
 		return false
 	}
 	d := s.def.Load()
@@ -33,7 +34,7 @@ func (st *seriesTables) hasSamples(spec *ReadSpec) bool {
 // samplePage is one call of readSamples.
 type samplePage struct {
 	*SeriesScan
-	spec  *ReadSpec
+	spec  *storeapi.ReadSpec
 	page  row.PageWriter
 	rows  int // in the page
 	taken int // of the series
@@ -46,8 +47,8 @@ type samplePage struct {
 
 var samplePages = sync.Pool{New: func() any { return new(samplePage) }}
 
-func (e *Engine) readSamples(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
-	scan := SeriesSpec{Storage: spec.Storage, Token: spec.Token, Key: spec.Key, Range: spec.Range, After: spec.After, Keys: spec.Keys}
+func (e *Engine) readSamples(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
+	scan := storeapi.SeriesSpec{Storage: spec.Storage, Token: spec.Token, Key: spec.Key, Range: spec.Range, After: spec.After, Keys: spec.Keys}
 	d := e.series.all()[spec.Storage]
 	if d == nil {
 		return e.read(ctx, e.db, spec, buf) // it was dropped
@@ -118,7 +119,7 @@ func (p *samplePage) walk() (stop *row.Position, err error) {
 
 // pageRoom is how many more samples the page takes.
 func (p *samplePage) pageRoom() int {
-	left := cmp.Or(p.spec.ByteLimit, defaultByteLimit) - p.page.Len() - len(p.run)
+	left := cmp.Or(p.spec.ByteLimit, storeapi.DefaultByteLimit) - p.page.Len() - len(p.run)
 	if p.rows == 0 {
 		left = max(left, 1)
 	}

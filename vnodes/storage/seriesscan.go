@@ -11,53 +11,17 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
-	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
-
-// SeriesSpec says what to scan of a series table: one series (Key set), or those of a token range.
-type SeriesSpec struct {
-	Storage row.StorageID
-	Token   vnodes.Token // of Key
-	Key     []byte
-	Range   vnodes.Range      // when Key is nil: (Start, End] without wrap
-	After   *row.Position     // begin behind this partition; with an empty Key, behind its token
-	Keys    *keyfilter.Filter // only the series of the range that pass; nil: all
-
-	MinTime, MaxTime int64 // in ticks, both included
-	Reverse          bool  // a series' pieces come last first
-
-	unsynced *Unsynced // see ReadSpec
-}
-
-// SeriesReader is a SeriesScan for other layers.
-type SeriesReader interface {
-	NextSeries() bool
-	NextPiece() bool
-	Current() *SeriesPiece
-	Close() error
-}
-
-// SeriesPiece is where a scan stands.
-type SeriesPiece struct {
-	// The series, valid until the next one. It may have no piece.
-	Token  vnodes.Token
-	Key    []byte
-	Header []byte // as a page has it; nil: none
-
-	// Piece is valid until the next call. Its rows ascend, lie within the times, and are as Read gives them. A chunk may
-	// reach beyond the times. No deletion or purge touches it, but its write times still have to be raised to Floor.
-	Piece series.Piece
-	Floor int64
-}
 
 // SeriesScan gives series in order, and each one's rows in pieces that don't overlap. It shows the table as it was when
 // the scan was opened, and only what is durable. For one goroutine. Close it: it keeps the engine open.
 type SeriesScan struct {
-	SeriesPiece
+	storeapi.SeriesPiece
 
 	core   *engineCore
 	ctx    context.Context
-	spec   SeriesSpec
+	spec   storeapi.SeriesSpec
 	w      *seriesWalk
 	kept   series.Span // by retention
 	purge  *row.Purge  // nil: nothing is
@@ -74,17 +38,17 @@ type SeriesScan struct {
 // OpenSeries begins a scan of a series table.
 //
 // Errors: ErrClosed, ErrFailStop, ErrDropped, ErrCorrupt, ctx.Err().
-func (e *Engine) OpenSeries(ctx context.Context, spec *SeriesSpec) (*SeriesScan, error) {
+func (e *Engine) OpenSeries(ctx context.Context, spec *storeapi.SeriesSpec) (*SeriesScan, error) {
 	if err := e.enter(); err != nil {
 		return nil, err
 	}
-	s := &SeriesScan{core: &e.engineCore, ctx: ctx, spec: *spec, SeriesPiece: SeriesPiece{Floor: row.NoDeletion}}
+	s := &SeriesScan{core: &e.engineCore, ctx: ctx, spec: *spec, SeriesPiece: storeapi.SeriesPiece{Floor: row.NoDeletion}}
 	since := e.Integrity.Loss()
 	if err := s.open(); err != nil {
 		e.leave()
 		return nil, err
 	}
-	asRead := ReadSpec{Storage: spec.Storage, Token: spec.Token, Key: spec.Key, Range: spec.Range}
+	asRead := storeapi.ReadSpec{Storage: spec.Storage, Token: spec.Token, Key: spec.Key, Range: spec.Range}
 	if err := e.checkWhole(since, &asRead, nil); err != nil { // a later cut leaves open iterators their rows
 		return nil, errors.Join(err, s.Close())
 	}
@@ -93,7 +57,7 @@ func (e *Engine) OpenSeries(ctx context.Context, spec *SeriesSpec) (*SeriesScan,
 }
 
 func (s *SeriesScan) open() error {
-	e, asRead := s.core, &ReadSpec{Storage: s.spec.Storage, Token: s.spec.Token, Key: s.spec.Key, Unsynced: s.spec.unsynced}
+	e, asRead := s.core, &storeapi.ReadSpec{Storage: s.spec.Storage, Token: s.spec.Token, Key: s.spec.Key, Local: storeapi.LocalOptions{Unsynced: s.spec.Unsynced}}
 	t, err := e.tables.Load().find(s.spec.Storage)
 	if err != nil {
 		return fmt.Errorf("storage: scan: %w", err)
@@ -136,7 +100,7 @@ func (s *SeriesScan) failed(err error) error {
 }
 
 // Current returns the scan's series and piece, which change as the scan advances.
-func (s *SeriesScan) Current() *SeriesPiece { return &s.SeriesPiece }
+func (s *SeriesScan) Current() *storeapi.SeriesPiece { return &s.SeriesPiece }
 
 // Close ends the scan, and returns the error that made NextSeries or NextPiece report false early.
 func (s *SeriesScan) Close() error {

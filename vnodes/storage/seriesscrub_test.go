@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // twoWindows has settled points of many series in two windows.
@@ -41,7 +42,7 @@ func repairSeries(t *testing.T, fs disk.FS, dir string, before []readRow) (left 
 		return slices.ContainsFunc(lost, func(s Span) bool { return s.Meets(new(partition(seriesTable, r.key))) })
 	})
 	must(e.Integrity.Salvage(t.Context(), nil))
-	got := readAll(t, e, ReadSpec{Storage: seriesTable, Range: everything, Remains: true})
+	got := readAll(t, e, storeapi.ReadSpec{Storage: seriesTable, Range: everything, Remains: true})
 	if again := scrubbed(t, e); !slices.Equal(values(got), values(want)) || len(want) == len(before) || len(again) > 0 {
 		t.Fatalf("%d of %d rows, want %d; lost %v; %v", len(got), len(before), len(want), lost, again)
 	}
@@ -55,7 +56,7 @@ func TestADamagedBlockCostsOnlyItsSeries(t *testing.T) {
 	for seed := range uint64(6) {
 		fs, random := disk.Crashable(), rand.New(rand.NewPCG(seed, 0))
 		e := twoWindows(t, fs)
-		before := readAll(t, e, ReadSpec{Storage: seriesTable, Range: everything})
+		before := readAll(t, e, storeapi.ReadSpec{Storage: seriesTable, Range: everything})
 		largest := slices.MaxFunc(must(e.files()), func(a, b pebble.SSTableInfo) int { return int(a.Size) - int(b.Size) })
 		check(t, e.Close())
 		spoil(t, fs, e.pathOf(&largest), func(b []byte) []byte { b[random.IntN(len(b)*8/10)] ^= 4; return b })
@@ -72,7 +73,7 @@ func TestADamagedBlockCostsOnlyItsSeries(t *testing.T) {
 func TestScrubComputesStoredSumsAgain(t *testing.T) {
 	fs := disk.Crashable()
 	e := twoWindows(t, fs)
-	before := readAll(t, e, ReadSpec{Storage: seriesTable, Range: everything})
+	before := readAll(t, e, storeapi.ReadSpec{Storage: seriesTable, Range: everything})
 	var key, chunk []byte
 	eachSeriesEntry(t, e, func(k, v []byte) { key, chunk = bytes.Clone(k), bytes.Clone(v) })
 	sum := func(stored []byte) uint64 {
@@ -100,7 +101,7 @@ func TestSeriesAreStreamedAsChunks(t *testing.T) {
 	from, to := twoWindows(t, disk.Crashable()), openSeriesTest(t, disk.Crashable(), gauges(), 0)
 	check(t, applySeries(from, points(9000, 9860, "7", "new")))
 	apply(t, from, headerMutation(seriesTable, "8", row.Header{Deletion: 500}))
-	all := ReadSpec{Storage: seriesTable, Range: everything}
+	all := storeapi.ReadSpec{Storage: seriesTable, Range: everything}
 	spec, sent, in := all, 0, to.NewIngest(seriesTable, everything, 0)
 	for spec.ByteLimit = 64 << 10; ; {
 		file, stop, err := from.Export(t.Context(), &spec, nil)
@@ -119,12 +120,12 @@ func TestSeriesAreStreamedAsChunks(t *testing.T) {
 
 func TestAnIndexSkipsWholeSeries(t *testing.T) {
 	e := twoWindows(t, disk.Crashable())
-	byKey := Index{
+	byKey := storeapi.Index{
 		ID: 10, Table: seriesTable, Static: true, Term: func(dst, value []byte) []byte { return append(dst, value...) },
 		Values: func(key, _ []byte, _ row.View, _ int64) [][]byte { return [][]byte{key} },
 	}
 	check(t, e.SetTables(map[row.StorageID]TableKind{seriesTable: OnDisk}, 10, byKey))
-	got := readAll(t, e, ReadSpec{Storage: seriesTable, Range: everything, Match: &Match{Index: 10, Value: []byte("42")}})
+	got := readAll(t, e, storeapi.ReadSpec{Storage: seriesTable, Range: everything, Match: &storeapi.Match{Index: 10, Value: []byte("42")}})
 	if want := readAll(t, e, partition(seriesTable, "42")); !slices.Equal(got, want) {
 		t.Errorf("%d rows, want the %d of one series", len(got), len(want))
 	}

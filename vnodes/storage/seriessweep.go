@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A series table is swept in up to three walks. The first counts, and reads only the heads of chunks that have nothing to
@@ -42,7 +43,7 @@ func (s *sweep) sweepSeries(ctx context.Context, pace pacer) (upper []byte, err 
 
 // countSeries takes the census of the rows, and reports whether any has something to lose.
 func (s *sweep) countSeries(ctx context.Context, pace pacer) (dirty bool, err error) {
-	spec := SeriesSpec{Storage: s.t.id, Range: allTokens, MinTime: math.MinInt64, MaxTime: math.MaxInt64}
+	spec := storeapi.SeriesSpec{Storage: s.t.id, Range: allTokens, MinTime: math.MinInt64, MaxTime: math.MaxInt64}
 	var chunk series.Chunk
 	for more := true; more && err == nil; {
 		read := 0
@@ -124,7 +125,7 @@ func (s *sweep) rewriteSeries(ctx context.Context, pace pacer) error {
 			})
 		}
 		if err == nil && s.reopened() {
-			err = ErrReopened
+			err = storeapi.ErrReopened
 		}
 		if err == nil {
 			err = pace(ctx, read)

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -91,7 +92,7 @@ func TestSeriesTableEqualsOrdinaryTable(t *testing.T) {
 			for range length {
 				pickOf(h, steps...)()
 			}
-			h.compare(h.e.Read, ReadSpec{Range: everything})
+			h.compare(h.e.Read, storeapi.ReadSpec{Range: everything})
 			h.checkChunks()
 		})
 	}
@@ -276,9 +277,9 @@ func (h *history) rare() {
 	}
 }
 
-func (h *history) spec() ReadSpec {
+func (h *history) spec() storeapi.ReadSpec {
 	small := func() int { return pickOf(h, 0, 0, 0, 1, 3, 700) }
-	s := ReadSpec{
+	s := storeapi.ReadSpec{
 		Range: everything, Now: testNow, Reverse: h.IntN(2) == 0, NoRows: h.IntN(8) == 0, Count: h.IntN(6) == 0,
 		RowLimit: small(), PartitionRows: small(), WorkLimit: small(), ByteLimit: pickOf(h, 0, 0, 1, 20_000),
 	}
@@ -289,7 +290,7 @@ func (h *history) spec() ReadSpec {
 	case 3:
 		s.Range = pickOf(h, vnodes.Range{Start: vnodes.MinToken, End: tokenOf(key)}, vnodes.Range{Start: tokenOf(key), End: vnodes.MaxToken})
 	case 4:
-		s.Until = &row.Position{Token: tokenOf(key), Key: key, Clustering: h.bound(), Done: h.IntN(2) == 0}
+		s.Local.Until = &row.Position{Token: tokenOf(key), Key: key, Clustering: h.bound(), Done: h.IntN(2) == 0}
 	}
 	if h.IntN(3) == 0 {
 		s.After = &row.Position{Token: tokenOf(key), Key: key, Clustering: h.bound(), Inclusive: h.IntN(2) == 0, Done: h.IntN(4) == 0}
@@ -300,10 +301,10 @@ func (h *history) spec() ReadSpec {
 	}
 	slices.SortFunc(bounds, bytes.Compare)
 	for part := range slices.Chunk(slices.CompactFunc(bounds, bytes.Equal), 2) {
-		s.Slices = append(s.Slices, Slice{part[0], append(part, nil)[1]})
+		s.Slices = append(s.Slices, storeapi.Slice{part[0], append(part, nil)[1]})
 	}
 	if one := h.clustering(h.time()); h.IntN(6) == 0 {
-		s.Slices = []Slice{{one, append(slices.Clip(one), 0)}}
+		s.Slices = []storeapi.Slice{{one, append(slices.Clip(one), 0)}}
 	}
 	return s
 }
@@ -314,23 +315,23 @@ func (h *history) read() {
 	}
 }
 
-type readFunc func(context.Context, *ReadSpec, []byte) ([]byte, error)
+type readFunc func(context.Context, *storeapi.ReadSpec, []byte) ([]byte, error)
 
 // compare reads both tables. Where dead rows may end a page, the tables may end their pages elsewhere: a series table
 // also counts series without rows as work. So only limits that don't depend on pages are kept with those.
-func (h *history) compare(read readFunc, spec ReadSpec) []readRow {
+func (h *history) compare(read readFunc, spec storeapi.ReadSpec) []readRow {
 	if spec.WorkLimit+spec.ByteLimit > 0 {
 		spec.NoRows, spec.PartitionRows = false, 0
 	}
 	plain := spec
 	plain.Storage, spec.Storage, plain.Slices = testTable, seriesTable, nil
-	for _, s := range append(slices.Clip(spec.Slices), Slice{})[:max(1, len(spec.Slices))] {
+	for _, s := range append(slices.Clip(spec.Slices), storeapi.Slice{})[:max(1, len(spec.Slices))] {
 		if kept := h.def.Kept().Within(series.Span(s)); !kept.IsEmpty() {
-			plain.Slices = append(plain.Slices, Slice(kept))
+			plain.Slices = append(plain.Slices, storeapi.Slice(kept))
 		}
 	}
 	if plain.Slices == nil {
-		plain.Slices = []Slice{{[]byte{0xFF}, nil}}
+		plain.Slices = []storeapi.Slice{{[]byte{0xFF}, nil}}
 	}
 	if spec.NoRows || spec.PartitionRows > 0 {
 		spec.ByteLimit, plain.ByteLimit = math.MaxInt32, math.MaxInt32
@@ -343,7 +344,7 @@ func (h *history) compare(read readFunc, spec ReadSpec) []readRow {
 // enoughRows end the comparison of a read with small pages.
 const enoughRows = 40
 
-func (h *history) pages(read readFunc, spec ReadSpec, floor int64) (rows []readRow) {
+func (h *history) pages(read readFunc, spec storeapi.ReadSpec, floor int64) (rows []readRow) {
 	most := math.MaxInt
 	if spec.ByteLimit == 1 || (spec.RowLimit+699)%700 < 3 || (spec.WorkLimit+699)%700 < 3 {
 		most = enoughRows
@@ -380,11 +381,11 @@ func (h *history) same(got, want []readRow, spec any) {
 
 // scan compares OpenSeries with Read.
 func (h *history) scan() {
-	spec := SeriesSpec{
+	spec := storeapi.SeriesSpec{
 		Storage: seriesTable, Range: everything, Reverse: h.IntN(2) == 0,
 		MinTime: pickOf(h, math.MinInt64, h.time()), MaxTime: pickOf(h, math.MaxInt64, h.time()),
 	}
-	read := ReadSpec{Range: everything, Reverse: spec.Reverse, Slices: []Slice{Slice(h.def.SpanOf(spec.MinTime, spec.MaxTime))}}
+	read := storeapi.ReadSpec{Range: everything, Reverse: spec.Reverse, Slices: []storeapi.Slice{storeapi.Slice(h.def.SpanOf(spec.MinTime, spec.MaxTime))}}
 	if key := []byte(pickOf(h, h.keys...)); h.IntN(3) == 0 {
 		spec.Key, spec.Token, read.Key, read.Token = key, tokenOf(key), key, tokenOf(key)
 	} else if h.IntN(3) == 0 {
@@ -422,14 +423,14 @@ func (h *history) scan() {
 // samples compares a read of samples with one of rows. Its pages must not change when the rows are stored otherwise.
 func (h *history) samples() {
 	spec := h.spec()
-	spec = ReadSpec{
+	spec = storeapi.ReadSpec{
 		Storage: seriesTable, Range: everything, Key: spec.Key, Token: spec.Token, Slices: spec.Slices, Now: testNow, Samples: 1,
 		RowLimit: pickOf(h, 0, 300), ByteLimit: pickOf(h, 0, 3000),
 	}
 	if !h.e.series.hasSamples(&spec) {
 		return
 	}
-	read := func(spec ReadSpec) (rows []readRow, pages []byte) {
+	read := func(spec storeapi.ReadSpec) (rows []readRow, pages []byte) {
 		for more := true; more; more = spec.After != nil {
 			var r row.PageReader
 			page := must(h.e.Read(context.Background(), &spec, nil))

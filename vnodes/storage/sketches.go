@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
 
@@ -172,7 +173,7 @@ func (c *sketchedColumn) count(s *sector, r *sketchedRow, sign int) {
 
 // fill adds the vectors of a range.
 func (f *search) fill(ctx context.Context, s *sector, span vnodes.Range) (err error) {
-	for spec := (ReadSpec{Storage: f.column.table, Range: span}); ; {
+	for spec := (storeapi.ReadSpec{Storage: f.column.table, Range: span}); ; {
 		if f.column.size.Load() > f.most {
 			return errCrowded
 		}

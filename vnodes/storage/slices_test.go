@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Each kind of work here takes many slices. Whenever it waits for one, it must hold no lock that a write needs.
@@ -39,7 +40,9 @@ func TestLongWorkWaitsWithoutLocks(t *testing.T) {
 	}
 	for name, work := range map[string]func(context.Context){
 		"sweep": func(ctx context.Context) { must(e.Sweep(ctx, testTable, row.Purge{Horizon: 2}, 2, row.Never, unpaced)) },
-		"audit": func(ctx context.Context) { check(t, e.Indexes.Audit(ctx, plainIndex.ID, true, func(Audited) {})) },
+		"audit": func(ctx context.Context) {
+			check(t, e.Indexes.Audit(ctx, plainIndex.ID, true, func(storeapi.Audited) {}))
+		},
 	} {
 		if waits := waitsOf(work); waits < 2 {
 			t.Errorf("the %s waited %d times", name, waits)
@@ -49,6 +52,6 @@ func TestLongWorkWaitsWithoutLocks(t *testing.T) {
 		t.Error("the scrub never waited")
 	}
 	waitsOf(func(ctx context.Context) {
-		must(e.Read(ctx, &ReadSpec{Storage: memoryTable, Token: ms[1].Token, Key: ms[1].Key}, nil))
+		must(e.Read(ctx, &storeapi.ReadSpec{Storage: memoryTable, Token: ms[1].Token, Key: ms[1].Key}, nil))
 	})
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -16,8 +18,6 @@ const (
 	// slowCalls bounds the calls that are watched at a time. A disk that has more is judged by these.
 	slowCalls = 64
 
-	// DiskSamplePause is the pause between two calls of Engine.SampleDisk.
-	DiskSamplePause = 500 * time.Millisecond
 	// slowSamples is how many samples must find the same call for it to be slow.
 	slowSamples = 2
 	// A disk is stalled once stallSamples of the last windowSamples have found a slow call.
@@ -94,22 +94,13 @@ func (s *slowDisk) end(c *diskCall) (took time.Duration) {
 // now is never 0.
 func (s *slowDisk) now() int64 { return int64(time.Since(s.opened)) + 1 }
 
-// DiskState is the result of a sample.
-type DiskState struct {
-	// Stalled says that the disk hangs or is very slow, or has not been fast again for long enough.
-	Stalled bool
-	// File is the file of the oldest slow call, if there is one, and Waited is that call's age.
-	File   string
-	Waited time.Duration
-}
-
 // SampleDisk judges the disk by the calls in progress. It takes no lock, and neither touches the disk nor logs. One
 // goroutine must call it, with DiskSamplePause between the calls.
-func (e *Engine) SampleDisk() DiskState { return e.slow.sample() }
+func (e *Engine) SampleDisk() storeapi.DiskState { return e.slow.sample() }
 
-func (s *slowDisk) sample() (state DiskState) {
+func (s *slowDisk) sample() (state storeapi.DiskState) {
 	s.yieldToCalls()
-	starved := time.Since(s.sampled) > DiskSamplePause*3/2
+	starved := time.Since(s.sampled) > storeapi.DiskSamplePause*3/2
 	s.sampled = time.Now()
 	oldest := 0
 	for i := range s.calls {

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // delayedFS delays syncs and reads by so many nanoseconds.
@@ -76,7 +77,7 @@ func TestSlowDiskIsTold(t *testing.T) {
 		fs.sync.Store(int64(12 * time.Second))
 		synced := make(chan error)
 		go func() { synced <- f.SyncData() }()
-		sampleUntil(e, true, DiskSamplePause)
+		sampleUntil(e, true, storeapi.DiskSamplePause)
 		if got := e.SampleDisk(); !strings.HasSuffix(got.File, "000001.sst") || got.Waited != 4*time.Second {
 			t.Errorf("during the sync: %+v", got)
 		}
@@ -90,10 +91,10 @@ func TestSlowDiskIsTold(t *testing.T) {
 func TestStallOfAnIdleDisk(t *testing.T) {
 	const starved = time.Second
 	for name, c := range map[string]struct{ sync, read, pause, within time.Duration }{
-		"hung syncs":          {time.Minute, 0, DiskSamplePause, 6 * time.Second},
-		"hung reads":          {0, time.Minute, DiskSamplePause, 6 * time.Second},
-		"very slow syncs":     {1100 * time.Millisecond, 0, DiskSamplePause, 7 * time.Second},
-		"somewhat slow syncs": {400 * time.Millisecond, 0, DiskSamplePause, 0},
+		"hung syncs":          {time.Minute, 0, storeapi.DiskSamplePause, 6 * time.Second},
+		"hung reads":          {0, time.Minute, storeapi.DiskSamplePause, 6 * time.Second},
+		"very slow syncs":     {1100 * time.Millisecond, 0, storeapi.DiskSamplePause, 7 * time.Second},
+		"somewhat slow syncs": {400 * time.Millisecond, 0, storeapi.DiskSamplePause, 0},
 		"starved":             {3 * starved, 0, starved, 0},
 		"starved and hung":    {time.Minute, 0, starved, 10 * time.Second},
 	} {
@@ -119,9 +120,9 @@ func TestStallThatReturnsLastsLonger(t *testing.T) {
 				time.Sleep(relapseWithin)
 			}
 			fs.sync.Store(int64(2 * time.Second))
-			sampleUntil(e, true, DiskSamplePause)
+			sampleUntil(e, true, storeapi.DiskSamplePause)
 			fs.sync.Store(0)
-			if took := sampleUntil(e, false, DiskSamplePause); took < want || took > want+3*time.Second {
+			if took := sampleUntil(e, false, storeapi.DiskSamplePause); took < want || took > want+3*time.Second {
 				t.Errorf("stall %d ended after %v, want %v", i, took, want)
 			}
 		}
@@ -142,7 +143,7 @@ func TestStallOfAnSSTableRead(t *testing.T) {
 			_, err := e.Read(context.Background(), new(partition(testTable, "k")), nil)
 			read <- err
 		}()
-		if took := sampleUntil(e, true, DiskSamplePause); took > 5*time.Second {
+		if took := sampleUntil(e, true, storeapi.DiskSamplePause); took > 5*time.Second {
 			t.Errorf("stalled after %v", took)
 		}
 		fs.read.Store(0)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // briefSnapshot is the age up to which a snapshot is likely to be closed soon, as those of the columnar cache are.
@@ -69,9 +71,9 @@ func (s *Snapshot) take(pin func() *pinned) {
 }
 
 // Read is Engine.Read at the snapshot.
-func (s *Snapshot) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
+func (s *Snapshot) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	if s.snap == nil {
-		return nil, ErrClosed
+		return nil, storeapi.ErrClosed
 	}
 	page, err := s.e.read(ctx, s.snap, spec, buf)
 	return s.e.ifWhole(s.loss, spec, page, err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -28,7 +29,7 @@ type spaceGuard struct {
 
 	borrowed atomic.Bool // a salvage has returned its space, so the next check requires only the floor
 
-	classOf func(*row.Mutation) WriteClass
+	classOf func(*row.Mutation) storeapi.WriteClass
 
 	watched bool   // the file system tells its free space
 	room    func() // is told when there is room again
@@ -47,7 +48,7 @@ func (o *Options) diskFloor() uint64 {
 func (s *spaceGuard) start(e *Engine, o *Options) {
 	s.fs, s.dir, s.room, s.look = o.FS, o.Dir, o.Room, make(chan struct{}, 1)
 	if s.classOf = o.ClassOf; s.classOf == nil {
-		s.classOf = ClassOf
+		s.classOf = storeapi.ClassOf
 	}
 	if _, err := s.fs.GetDiskUsage(s.dir); err != nil {
 		return // a file system in memory
@@ -111,7 +112,7 @@ func (s *spaceGuard) admit() error {
 	}
 	return fmt.Errorf("%w: %d MiB are free under %s, %d MiB are kept in reserve; "+
 		"free some space and writes will resume automatically",
-		ErrDiskFull, s.free.Load()>>20, s.dir, (s.floor+s.floor/4)>>20)
+		storeapi.ErrDiskFull, s.free.Load()>>20, s.dir, (s.floor+s.floor/4)>>20)
 }
 
 // wrote counts bytes on their way to the disk.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Statistics is the part of the engine that saves the tables' zones (zones.go), and reports on dead data.
@@ -15,27 +16,8 @@ type Statistics struct {
 	loaded map[row.StorageID]*savedZones // of the tables that ChangeTables has not named yet; Engine.mu guards it
 }
 
-// TableStatistics describes a table on this node. Sizes are estimates, before compression.
-type TableStatistics struct {
-	LiveBytes int64
-	DeadBytes int64     // of tombstones, and of deleted or expired values that no sweep has freed yet
-	Counted   time.Time // the last sweep of any part of the table; zero: there was none
-
-	// Largest and MostTombstones descend. Each partition is as the last sweep of its zone left it.
-	Largest, MostTombstones []RankedPartition
-	Tombstones              TombstonesPerRead
-}
-
-// MaxPartitionBytes returns the size of the largest partition.
-func (s *TableStatistics) MaxPartitionBytes() int64 {
-	if len(s.Largest) == 0 {
-		return 0
-	}
-	return s.Largest[0].Value
-}
-
 // Of returns a table's statistics at a timestamp, without reading from disk. An unknown table has the zero value.
-func (st *Statistics) Of(id row.StorageID, now int64) (s TableStatistics) {
+func (st *Statistics) Of(id row.StorageID, now int64) (s storeapi.TableStatistics) {
 	t := st.tables.Load().kinds.get(id)
 	if t == nil {
 		return s
@@ -66,16 +48,6 @@ func (st *Statistics) Forget(id row.StorageID) {
 	}
 }
 
-// TombstonesPerRead summarizes the tombstones and expired rows that reads of this replica have examined, by page.
-type TombstonesPerRead struct {
-	Reads, Total int64 // since the engine opened
-
-	// The other fields describe the last five to ten minutes. A percentile is too high by less than a factor of 2.
-	RecentReads   int64
-	P50, P99, Max int64
-	Mean          float64
-}
-
 const (
 	tombstoneWindowSeconds = 300
 	tombstoneBuckets       = 24
@@ -93,8 +65,8 @@ type tombstoneWindow struct {
 }
 
 // observe counts a page. It leaves out the scans of repair, streaming and backups, which request everything.
-func (c *tombstoneCounts) observe(spec *ReadSpec, tombstones int64) {
-	everything := spec.Key == nil && spec.RowLimit == 0 && !spec.Count && spec.Match == nil && !spec.clips()
+func (c *tombstoneCounts) observe(spec *storeapi.ReadSpec, tombstones int64) {
+	everything := spec.Key == nil && spec.RowLimit == 0 && !spec.Count && spec.Match == nil && !spec.Clips()
 	if spec.Now <= 0 || everything {
 		return
 	}
@@ -119,8 +91,8 @@ func (c *tombstoneCounts) observe(spec *ReadSpec, tombstones int64) {
 	}
 }
 
-func (c *tombstoneCounts) summary(now int64) TombstonesPerRead {
-	s := TombstonesPerRead{Reads: c.reads.Load(), Total: c.total.Load()}
+func (c *tombstoneCounts) summary(now int64) storeapi.TombstonesPerRead {
+	s := storeapi.TombstonesPerRead{Reads: c.reads.Load(), Total: c.total.Load()}
 	var reads [tombstoneBuckets]int64
 	var sum int64
 	for i := range c.windows {

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // TestEverythingAtOnce runs writers, readers, snapshots, flushes, range deletions and schema changes together. Each
@@ -62,7 +63,7 @@ func TestEverythingAtOnce(t *testing.T) {
 			_, err := s.Read(context.Background(), &spec, nil)
 			return errors.Join(err, s.Close())
 		},
-		func() error { return e.PutSystem(Pair{Key: "x", Value: []byte("y")}) },
+		func() error { return e.PutSystem(storeapi.Pair{Key: "x", Value: []byte("y")}) },
 	}
 	for _, f := range background {
 		others.Go(func() {

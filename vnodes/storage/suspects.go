@@ -20,11 +20,8 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
-
-// ErrDamaged is the ErrCorrupt of an operation that met a damaged SSTable or blob file, and changed nothing. The engine
-// goes on (Options.Heal).
-var ErrDamaged = fmt.Errorf("%w in one file", ErrCorrupt)
 
 // suspects are the SSTables and blob files that may be damaged. A file stays a suspect until Examine finds it sound, or
 // no longer in use.
@@ -101,9 +98,9 @@ func (e *engineCore) metDamage(path string, cause error) error {
 	}
 	if e.suspects.heal {
 		e.suspects.report(path, true)
-		return fmt.Errorf("%w: %s: %s", ErrDamaged, e.placement.realPath(path), cause.Error())
+		return fmt.Errorf("%w: %s: %s", storeapi.ErrDamaged, e.placement.realPath(path), cause.Error())
 	}
-	err := fmt.Errorf("%w: %s: %s", ErrCorrupt, e.placement.realPath(path), cause.Error())
+	err := fmt.Errorf("%w: %s: %s", storeapi.ErrCorrupt, e.placement.realPath(path), cause.Error())
 	e.fail(err)
 	return err
 }
@@ -114,7 +111,7 @@ const retryPause = 100 * time.Millisecond
 // starvingRetries is how many failed compactions show that a manual one will not get its turn.
 const starvingRetries = 20
 
-var errStarved = fmt.Errorf("%w, on which compactions keep failing", ErrDamaged)
+var errStarved = fmt.Errorf("%w, on which compactions keep failing", storeapi.ErrDamaged)
 
 // untilStarved returns a context that ends with errStarved. Pebble prefers its own compactions to manual ones, and
 // repeats them until their damage is cut out. Calls must not overlap.
@@ -164,7 +161,7 @@ func (s *suspects) awaitsCompaction() bool { return s.onRetry.Load() != nil }
 
 // asDamage returns an error as an ErrDamaged if metDamage was told of its cause, and otherwise nil.
 func (e *engineCore) asDamage(err error) error {
-	if errors.Is(err, ErrDamaged) {
+	if errors.Is(err, storeapi.ErrDamaged) {
 		return err
 	}
 	if info := pebble.ExtractDataCorruptionInfo(err); info != nil && e.suspects.heal {
@@ -176,9 +173,9 @@ func (e *engineCore) asDamage(err error) error {
 // systemError is readError for the system entries at a key. Damage to Paxos state only fails the read, because the
 // other replicas can form a majority. The node can't run without its other entries, so their damage stops the engine.
 func (e *engineCore) systemError(op string, key []byte, err error) error {
-	isPaxos := bytes.HasPrefix(key, appendSystemKey(nil, spaceSystem, TableEntries))
+	isPaxos := bytes.HasPrefix(key, appendSystemKey(nil, spaceSystem, storeapi.TableEntries))
 	if damage := e.asDamage(err); damage != nil && !isPaxos {
-		e.fail(fmt.Errorf("%w: %s: %s", ErrCorrupt, op, damage.Error()))
+		e.fail(fmt.Errorf("%w: %s: %s", storeapi.ErrCorrupt, op, damage.Error()))
 	}
 	return e.readError(op, err)
 }

@@ -15,13 +15,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // sweepLooked is hit between a sweep's look at keys and their rewrite; an error ends the sweep.
 var sweepLooked = fault.New("storage/sweep-looked")
-
-// ErrReopened ends a sweep whose table's horizon was lowered meanwhile: the table may hold new tombstones below the sweep's horizon.
-var ErrReopened = errors.New("the table was reopened for old timestamps during the sweep")
 
 var (
 	// sweepBytes are looked at in one step, and sweepKeys rewritten at most: all writers wait for that, some 100 µs.
@@ -30,19 +28,6 @@ var (
 	// worthCompacting is the least garbage for which a compaction follows a sweep. Less is left to Pebble's own.
 	worthCompacting = sizes.Vary[int64]("storage.worthCompacting", 1<<20, 1<<10)
 )
-
-// Census is what a sweep left of a table, and what it took. Bytes are those of keys and rows, not compressed.
-type Census struct {
-	Rows, Bytes        int64 // rows and headers that stay
-	Waiting, DeadBytes int64 // those of them with something deleted or expired, and what that takes
-	Due                int64 // the lowest horizon at which more is worth purging; row.Never: none
-	Newest             int64 // the highest horizon that anything deleted or expired waits for; row.NoDeletion: none
-	NewestDue          int64 // the highest of those horizons that is within the sweep's limit; row.NoDeletion: none
-	Freed              int64 // bytes
-}
-
-// EmptyCensus is that of a table without rows.
-var EmptyCensus = Census{Due: row.Never, Newest: row.NoDeletion, NewestDue: row.NoDeletion}
 
 func samePurge(a, b *row.Purge) bool {
 	return a.Horizon == b.Horizon && slices.Equal(a.Split, b.Split) &&
@@ -104,25 +89,25 @@ type doomedKey struct {
 // pace is told what each step has read, and may wait. All tombstones that were worth a round are gone afterwards.
 // Other dead data goes where there is much of it, and from one more zone. The census estimates the unread zones.
 // REQUIRES: nothing that a purged deletion covers is on its way here.
-func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, limit int64, pace pacer) (Census, error) {
+func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, limit int64, pace pacer) (storeapi.Census, error) {
 	if err := e.enter(); err != nil {
-		return Census{}, err
+		return storeapi.Census{}, err
 	}
 	defer e.leave()
 	t, err := e.tables.Load().find(id)
 	if err != nil {
-		return Census{}, err
+		return storeapi.Census{}, err
 	}
 	select {
 	case t.zones.turn <- struct{}{}:
 		defer func() { <-t.zones.turn }()
 	case <-ctx.Done():
-		return Census{}, ctx.Err()
+		return storeapi.Census{}, ctx.Err()
 	}
 	limit = min(limit, now)
 	s := sweep{e: e, t: t, purge: p, second: time.UnixMicro(now).Unix(), horizons: hashOfHorizons(&p), swept: map[*zone]bool{}}
 	if s.loss = e.Integrity.Loss(); s.loss.concerns(id) {
-		return Census{}, ErrLost
+		return storeapi.Census{}, storeapi.ErrLost
 	}
 	s.dead = row.Purge{Horizon: now, Dropped: p.Dropped, Hidden: p.Hidden, KeepsNulls: p.KeepsNulls}
 	s.due = row.Purge{Horizon: limit, Dropped: p.Dropped, Hidden: p.Hidden, KeepsNulls: p.KeepsNulls}
@@ -137,7 +122,7 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 	}
 	census := t.zones.census(now, limit)
 	census.Freed = s.freed
-	if err == nil || errors.Is(err, ErrDiskFull) { // a compaction makes room for the next sweep
+	if err == nil || errors.Is(err, storeapi.ErrDiskFull) { // a compaction makes room for the next sweep
 		err = errors.Join(err, e.compactor.afterSweep(ctx, t), e.Statistics.save(t, false))
 	}
 	return census, err
@@ -194,7 +179,7 @@ func (s *sweep) step(ctx context.Context, upper []byte, pace pacer) error {
 
 // failed is what the caller is told of an error of the store; nil of none.
 func (s *sweep) failed(err error) error {
-	if err == nil || errors.Is(err, ErrReopened) {
+	if err == nil || errors.Is(err, storeapi.ErrReopened) {
 		return err
 	}
 	return s.e.readError(fmt.Sprintf("sweep storage id %d", s.t.id), err)
@@ -407,7 +392,7 @@ func (s *sweep) rewrite() error {
 	b := s.e.db.NewBatch()
 	if s.reopened() {
 		unlock()
-		return errors.Join(ErrReopened, b.Close())
+		return errors.Join(storeapi.ErrReopened, b.Close())
 	}
 	err = s.fill(b, values)
 	if err == nil {
@@ -449,7 +434,7 @@ func (s *sweep) rewriteMemory(t *memTable) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if s.reopened() {
-		return ErrReopened
+		return storeapi.ErrReopened
 	}
 	for i := range s.doomed {
 		item, ok := t.tree.Get(memItem{key: s.doomed[i].key})

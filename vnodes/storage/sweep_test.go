@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func unpaced(context.Context, int) error { return nil }
@@ -48,7 +49,7 @@ func TestSweepLeavesWhatIsShown(t *testing.T) {
 			failRapid(rt, applyErr(e, m))
 		}
 		p := row.Purge{Horizon: rapid.SampledFrom([]int64{0, 3, 6, 9, 12, testNow * 1e6}).Draw(rt, "horizon"), Dropped: rapid.SampledFrom([][]row.ColumnID{nil, {2}}).Draw(rt, "dropped")}
-		spec := ReadSpec{Storage: id, Range: everything, Now: testNow}
+		spec := storeapi.ReadSpec{Storage: id, Range: everything, Now: testNow}
 		before := readAll(t, e, spec)
 		e.Hide(id, p)
 		shown := readAll(t, e, spec)
@@ -71,7 +72,7 @@ func TestAnUnchangedTableIsNotCountedAgain(t *testing.T) {
 		defer func() { failRapid(rt, e.Close()) }()
 		id := rapid.SampledFrom([]row.StorageID{testTable, memoryTable}).Draw(rt, "table")
 		p, now, limit := row.Purge{Horizon: row.NoDeletion}, int64(testNow-3)*1e6, int64(0)
-		count := func() (c Census, read bool) {
+		count := func() (c storeapi.Census, read bool) {
 			c, err := e.Sweep(t.Context(), id, p, now, limit, func(context.Context, int) error { read = true; return nil })
 			failRapid(rt, err)
 			return c, read
@@ -116,7 +117,7 @@ func TestSweepThatIsCutOffUncoversNothing(t *testing.T) {
 	e, cut := deletedPartition(t, 300), errors.New("cut off")
 	for steps := 0; stored(t, e, testTable) > 0; steps++ {
 		_, err := e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, row.Never, func(context.Context, int) error { return cut })
-		if live := liveCells(readAll(t, e, ReadSpec{Storage: testTable, Range: everything}), nil); !errors.Is(err, cut) || len(live) > 0 || steps > 10 {
+		if live := liveCells(readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything}), nil); !errors.Is(err, cut) || len(live) > 0 || steps > 10 {
 			t.Fatalf("after %d steps %d cells are back: %v", steps, len(live), err)
 		}
 	}
@@ -126,7 +127,7 @@ func TestSweepKeepsWhatIsWrittenMeanwhile(t *testing.T) {
 	e := deletedPartition(t, 3)
 	defer must(fault.Enable(sweepLooked.Name(), func() error { return applyErr(e, insert(testTable, "k", "1", 3, "new")) }))()
 	must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, row.Never, unpaced))
-	if live := liveCells(readAll(t, e, ReadSpec{Storage: testTable, Range: everything}), nil); len(live) != 2 || stored(t, e, testTable) != 1 {
+	if live := liveCells(readAll(t, e, storeapi.ReadSpec{Storage: testTable, Range: everything}), nil); len(live) != 2 || stored(t, e, testTable) != 1 {
 		t.Errorf("%v of %d keys", live, stored(t, e, testTable))
 	}
 }

@@ -3,31 +3,17 @@ package storage
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/limits"
-	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // maxSystemBytes bounds one PutSystem. Beyond half a memtable it is a flush of its own, which is rare: the snapshot of a large schema.
 const maxSystemBytes = limits.System
-
-// Pair is an entry of the system key space.
-type Pair struct {
-	Key   string
-	Value []byte // nil deletes
-}
-
-// System is the part of an Engine that keeps a node's own records. Prefer such an interface to *Engine in another
-// package's types: Go compiles Pebble's generic types again in each package that can reach Engine's fields.
-type System interface {
-	GetSystem(key string) ([]byte, error)
-	PutSystem(pairs ...Pair) error
-}
 
 // GetSystem reads an entry of the system key space (metadata log, Paxos, identity); nil, nil when absent. The result is
 // the caller's.
@@ -62,7 +48,7 @@ func (e *engineCore) getSystem(key string) ([]byte, error) {
 // PutSystem writes entries atomically and returns when they are synced, whatever the mode. A full disk does not refuse
 // it: it is little, and what it carries (votes, identity) is what gets a node out of trouble. It must not be called
 // from a done of Apply.
-func (e *Engine) PutSystem(pairs ...Pair) error {
+func (e *Engine) PutSystem(pairs ...storeapi.Pair) error {
 	if err := e.enter(); err != nil {
 		return err
 	}
@@ -87,23 +73,23 @@ func (e *Engine) PutSystem(pairs ...Pair) error {
 }
 
 // systemBatch returns a batch of system entries.
-func (e *engineCore) systemBatch(pairs []Pair) (*pebble.Batch, error) {
+func (e *engineCore) systemBatch(pairs []storeapi.Pair) (*pebble.Batch, error) {
 	size := 0
 	for i := range pairs {
 		size += len(pairs[i].Key) + len(pairs[i].Value)
 	}
 	if size > maxSystemBytes {
-		return nil, fmt.Errorf("%w: system entries of %d bytes, at most %d are allowed", ErrTooLarge, size, maxSystemBytes)
+		return nil, fmt.Errorf("%w: system entries of %d bytes, at most %d are allowed", storeapi.ErrTooLarge, size, maxSystemBytes)
 	}
 	b := e.db.NewBatch()
 	for _, p := range pairs {
-		p.addTo(b)
+		addPair(b, p)
 	}
 	return b, nil
 }
 
-// addTo adds the entry to a batch that is not indexed, and therefore takes anything.
-func (p Pair) addTo(b *pebble.Batch) {
+// addPair adds an entry to a batch that is not indexed, and therefore takes anything.
+func addPair(b *pebble.Batch, p storeapi.Pair) {
 	var room [128]byte
 	if key := appendSystemKey(room[:0], spaceSystem, p.Key); p.Value == nil {
 		_ = b.Delete(key, nil)
@@ -116,14 +102,14 @@ func (p Pair) addTo(b *pebble.Batch) {
 // (the batch log). They have the class Deleting, so the caller has to refuse those that add data to a full disk.
 //
 // Errors: as Apply's.
-func (e *Engine) ApplySystem(pairs []Pair, done func(error)) {
+func (e *Engine) ApplySystem(pairs []storeapi.Pair, done func(error)) {
 	if err := e.enter(); err != nil {
 		done(err)
 		return
 	}
 	w := writes.Get().(*write)
 	w.tables = e.tables.Load()
-	if err := e.encodeSystem(w, pairs, Deleting); err != nil {
+	if err := e.encodeSystem(w, pairs, storeapi.Deleting); err != nil {
 		e.counts.refused.Add(1)
 		w.drop()
 		e.leave()
@@ -134,7 +120,7 @@ func (e *Engine) ApplySystem(pairs []Pair, done func(error)) {
 }
 
 // encodeSystem adds system entries to a batch.
-func (e *Engine) encodeSystem(w *write, pairs []Pair, class WriteClass) error {
+func (e *Engine) encodeSystem(w *write, pairs []storeapi.Pair, class storeapi.WriteClass) error {
 	if w.system = true; w.batch == nil {
 		w.batch = e.db.NewBatch()
 	}
@@ -143,10 +129,10 @@ func (e *Engine) encodeSystem(w *write, pairs []Pair, class WriteClass) error {
 		if p.Value != nil && full != nil {
 			return full
 		}
-		p.addTo(w.batch)
+		addPair(w.batch, p)
 	}
 	if w.size() > maxApplyBytes {
-		return fmt.Errorf("%w: system entries of %d bytes, at most %d are allowed", ErrTooLarge, w.size(), maxApplyBytes)
+		return fmt.Errorf("%w: system entries of %d bytes, at most %d are allowed", storeapi.ErrTooLarge, w.size(), maxApplyBytes)
 	}
 	e.space.wrote(w.size())
 	return nil
@@ -220,14 +206,6 @@ func (e *Engine) ScanSystemFrom(prefix, after string, f func(key string, value [
 	defer e.leave()
 	return e.scanSpace(spaceSystem, prefix, after, f)
 }
-
-// TableEntry names a system entry that belongs to a table, and goes with it when the table is dropped or truncated.
-func TableEntry(id row.StorageID, name string) string {
-	return string(binary.BigEndian.AppendUint32([]byte(TableEntries), uint32(id))) + name
-}
-
-// TableEntries is what the name of each TableEntry begins with.
-const TableEntries = "table/"
 
 // Sync returns once all that was written before the call is on disk, whatever the mode.
 func (e *Engine) Sync() error {

@@ -1,11 +1,15 @@
 package storage
 
-import "github.com/cockroachdb/pebble/v2"
+import (
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/storeapi"
+)
 
 // This file has the variants of PutSystem that don't wait for a sync.
 
 // StartPutSystem is PutSystem that calls done as Apply does. The pairs must stay as they are until then.
-func (e *Engine) StartPutSystem(pairs []Pair, done func(error)) {
+func (e *Engine) StartPutSystem(pairs []storeapi.Pair, done func(error)) {
 	if e.mode == SyncPeriodic { // the sync waiter doesn't wait for the disk
 		go func() { done(e.PutSystem(pairs...)) }()
 		return
@@ -31,7 +35,7 @@ func (e *Engine) StartPutSystem(pairs []Pair, done func(error)) {
 }
 
 // PutSystemUnsynced is PutSystem without a sync. A crash may lose the entries, unless a later write was synced.
-func (e *engineCore) PutSystemUnsynced(pairs []Pair) error {
+func (e *engineCore) PutSystemUnsynced(pairs []storeapi.Pair) error {
 	if err := e.enter(); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // flushDelayDeleteRange is how soon the space of a range, or of a small dropped table, is given back.
@@ -96,9 +97,9 @@ func (s *tableSet) find(id row.StorageID) (*table, error) {
 		return t, nil
 	}
 	if id > s.highest {
-		return nil, fmt.Errorf("%w: storage id %d is not known here yet (highest %d)", ErrDropped, id, s.highest)
+		return nil, fmt.Errorf("%w: storage id %d is not known here yet (highest %d)", storeapi.ErrDropped, id, s.highest)
 	}
-	return nil, fmt.Errorf("%w: storage id %d", ErrDropped, id)
+	return nil, fmt.Errorf("%w: storage id %d", storeapi.ErrDropped, id)
 }
 
 // admit checks that all mutations are for tables that exist.
@@ -114,13 +115,13 @@ func (s *tableSet) admit(ms []row.Mutation) error {
 // TableChange is how the tables of an engine change. Those that it doesn't name stay as they are.
 type TableChange struct {
 	Tables  map[row.StorageID]TableKind // new or altered
-	Indexes []Index                     // all that these tables have now
+	Indexes []storeapi.Index            // all that these tables have now
 	Dropped []row.StorageID
 	Highest row.StorageID // the highest id ever given
 }
 
 // SetTables is ChangeTables for a caller that names all tables that exist now.
-func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.StorageID, indexes ...Index) error {
+func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.StorageID, indexes ...storeapi.Index) error {
 	change := TableChange{Tables: tables, Indexes: indexes, Highest: highest}
 	for id := range e.tables.Load().kinds.all {
 		if _, kept := tables[id]; !kept {
@@ -314,7 +315,7 @@ func (d *dropper) deleteAbsent() (dropped []row.StorageID, err error) {
 // without a row: Paxos state, and what remains after its last row was purged or has moved away.
 var tableKeyPrefixes = [][]byte{
 	nil,
-	appendSystemKey(nil, spaceSystem, TableEntries),
+	appendSystemKey(nil, spaceSystem, storeapi.TableEntries),
 	appendSystemKey(nil, spaceEngine, headersPrefix),
 	appendSystemKey(nil, spaceEngine, rowSizePrefix),
 	appendSystemKey(nil, spaceEngine, zonesPrefix),
@@ -386,7 +387,7 @@ func (d *dropper) dropStored(id row.StorageID) error {
 	_ = b.Delete(zonesKey(id), nil)
 	_ = b.Delete(walkKey(id), nil)
 	_ = b.DeleteRange(appendSystemKey(nil, spaceEngine, rowSizeName(id)), appendSystemKey(nil, spaceEngine, rowSizeName(id+1)), nil)
-	_ = b.DeleteRange(appendSystemKey(nil, spaceSystem, TableEntry(id, "")), appendSystemKey(nil, spaceSystem, TableEntry(id+1, "")), nil)
+	_ = b.DeleteRange(appendSystemKey(nil, spaceSystem, storeapi.TableEntry(id, "")), appendSystemKey(nil, spaceSystem, storeapi.TableEntry(id+1, "")), nil)
 	if err := d.rewrite(b); err != nil {
 		return fmt.Errorf("storage: drop the data of storage id %d: %w", id, err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // twin keeps every fragment ever written and knows nothing of keys, seeks or chains.
@@ -53,15 +54,15 @@ func (w twin) keys() []string {
 
 // twinReader reads one page, by looking at everything.
 type twinReader struct {
-	spec       *ReadSpec
+	spec       *storeapi.ReadSpec
 	w          row.PageWriter
 	rows, work int
 	counted    int
 	stop       *row.Position
 }
 
-func (w twin) read(spec ReadSpec) []byte {
-	spec.ByteLimit, spec.WorkLimit = cmp.Or(spec.ByteLimit, defaultByteLimit), cmp.Or(spec.WorkLimit, defaultWorkLimit)
+func (w twin) read(spec storeapi.ReadSpec) []byte {
+	spec.ByteLimit, spec.WorkLimit = cmp.Or(spec.ByteLimit, storeapi.DefaultByteLimit), cmp.Or(spec.WorkLimit, storeapi.DefaultWorkLimit)
 	r := &twinReader{spec: &spec}
 	r.w.Reset(nil)
 	for _, key := range w.keys() {
@@ -70,7 +71,7 @@ func (w twin) read(spec ReadSpec) []byte {
 		case r.stop != nil:
 		case spec.Key != nil && key != string(spec.Key):
 		case spec.Key == nil && !spec.Range.Contains(token):
-		case spec.Key == nil && spec.Until != nil && comparePlaces(token, key, spec.Until) > 0:
+		case spec.Key == nil && spec.Local.Until != nil && comparePlaces(token, key, spec.Local.Until) > 0:
 		case spec.After != nil && comparePlaces(token, key, spec.After) < 0:
 		case spec.After != nil && spec.After.Done && comparePlaces(token, key, spec.After) == 0:
 		default:
@@ -146,7 +147,7 @@ func (r *twinReader) partition(token vnodes.Token, key string, p *twinPartition)
 
 // behindEnd reports whether a row lies behind Until.
 func (r *twinReader) behindEnd(token vnodes.Token, key, c string) bool {
-	u := r.spec.Until
+	u := r.spec.Local.Until
 	return r.spec.Key == nil && u != nil && !u.Done && comparePlaces(token, key, u) == 0 && c > string(u.Clustering)
 }
 
@@ -247,9 +248,9 @@ func drawRow(t *rapid.T) []byte {
 	return b.Append(nil)
 }
 
-func drawSpec(t *rapid.T) ReadSpec {
+func drawSpec(t *rapid.T) storeapi.ReadSpec {
 	small := func(name string) int { return rapid.SampledFrom([]int{0, 0, 1, 2, 5}).Draw(t, name) }
-	s := ReadSpec{
+	s := storeapi.ReadSpec{
 		Range: everything, Now: testNow,
 		NoRows: rapid.IntRange(0, 4).Draw(t, "no rows") == 0, Reverse: rapid.Bool().Draw(t, "reverse"), Count: rapid.IntRange(0, 3).Draw(t, "count") == 0,
 		RowLimit: small("row limit"), PartitionRows: small("partition rows"), WorkLimit: small("work limit"),
@@ -262,14 +263,14 @@ func drawSpec(t *rapid.T) ReadSpec {
 		if r := drawRange(t); r.Start < r.End {
 			s.Range = r
 		}
-		s.Until = drawUntil(t)
+		s.Local.Until = drawUntil(t)
 	}
 	bounds := slices.Sorted(maps.Keys(rapid.MapOfN(rapid.SampledFrom(append(twinClusterings, "", "bb", "z")), rapid.Just(0), 0, 5).Draw(t, "bounds")))
 	for ; len(bounds) > 1; bounds = bounds[2:] {
-		s.Slices = append(s.Slices, Slice{Start: []byte(bounds[0]), End: []byte(bounds[1])})
+		s.Slices = append(s.Slices, storeapi.Slice{Start: []byte(bounds[0]), End: []byte(bounds[1])})
 	}
 	if len(bounds) == 1 && bounds[0] != "" {
-		s.Slices = append(s.Slices, Slice{Start: []byte(bounds[0])})
+		s.Slices = append(s.Slices, storeapi.Slice{Start: []byte(bounds[0])})
 	}
 	return s
 }
@@ -294,7 +295,7 @@ func drawRange(t *rapid.T) vnodes.Range {
 }
 
 // drawAfter draws a position as a caller may bring it from anywhere: another replica's page, say.
-func drawAfter(t *rapid.T, s *ReadSpec) {
+func drawAfter(t *rapid.T, s *storeapi.ReadSpec) {
 	if rapid.IntRange(0, 2).Draw(t, "with position") != 0 {
 		return
 	}
@@ -390,7 +391,7 @@ func (s *twinState) read(t *rapid.T) {
 	s.compare(t, spec, memoryTable, s.memory)
 }
 
-func (s *twinState) compare(t *rapid.T, spec ReadSpec, id row.StorageID, w twin) []byte {
+func (s *twinState) compare(t *rapid.T, spec storeapi.ReadSpec, id row.StorageID, w twin) []byte {
 	spec.Storage = id
 	page, err := s.e.Read(context.Background(), &spec, nil)
 	failRapid(t, err)
@@ -466,8 +467,8 @@ func (s *twinState) deleteRange(t *rapid.T) {
 }
 
 // readPicked checks that pages of which columns are picked give each row's values once, in order, and tell where the last of them lies, whatever the limits.
-func (s *twinState) readPicked(t *rapid.T, spec, whole ReadSpec) {
-	spec.Columns = rapid.SliceOfN(rapid.SampledFrom([]row.ColumnID{0, 1, 2, 3, 300}), 1, 3).Draw(t, "columns")
+func (s *twinState) readPicked(t *rapid.T, spec, whole storeapi.ReadSpec) {
+	spec.Local.Columns = rapid.SliceOfN(rapid.SampledFrom([]row.ColumnID{0, 1, 2, 3, 300}), 1, 3).Draw(t, "columns")
 	var got, want [][3]string // partition, clustering key where it is told, values
 	collect := func(page []byte, into *[][3]string) (rows int, stop *row.Position) {
 		var r row.PageReader
@@ -485,12 +486,12 @@ func (s *twinState) readPicked(t *rapid.T, spec, whole ReadSpec) {
 				if r.Row.LiveAt(testNow) {
 					rows++
 				}
-				*into = append(*into, [3]string{string(r.Key), string(r.Clustering), pickedValues(r.Row, spec.Columns)})
+				*into = append(*into, [3]string{string(r.Key), string(r.Clustering), pickedValues(r.Row, spec.Local.Columns)})
 			case row.PagePicked:
 				rows += r.Count
 				values := r.Values
 				for n := range r.Count {
-					size := valuesSize(values, len(spec.Columns))
+					size := valuesSize(values, len(spec.Local.Columns))
 					*into = append(*into, [3]string{string(r.Key), "?", string(values[:size])})
 					if values = values[size:]; n == r.Count-1 {
 						(*into)[len(*into)-1][1] = string(r.Clustering)

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
 )
 
@@ -85,7 +86,7 @@ func (vi *vectorIndexes) builder() background.Job {
 		for _, id := range slices.Sorted(maps.Keys(indexes)) {
 			if x := indexes[id]; x.Vector != nil {
 				b := vectorBuild{owner: vi, x: x}
-				if err := b.run(ctx); err != nil && !x.gone.Load() && !errors.Is(err, ErrDropped) {
+				if err := b.run(ctx); err != nil && !x.gone.Load() && !errors.Is(err, storeapi.ErrDropped) {
 					failed = err
 				}
 			}
@@ -158,9 +159,9 @@ func (b *vectorBuild) pause(progress float64) error {
 	b.task.Checkpoint()
 	switch {
 	case vi.closing.Load():
-		return ErrClosed
+		return storeapi.ErrClosed
 	case b.x.gone.Load():
-		return ErrDropped
+		return storeapi.ErrDropped
 	}
 	return nil
 }
@@ -231,7 +232,7 @@ func (b *vectorBuild) readPage(after *row.Position, visit func(*row.PageReader, 
 	if err != nil {
 		return nil, err
 	}
-	spec := ReadSpec{
+	spec := storeapi.ReadSpec{
 		Storage: t.id, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: after,
 		ByteLimit: vectorPageBytes, WorkLimit: buildRows,
 	}

@@ -12,16 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
-	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
-
-// VectorOptions make an Index an approximate index of a regular column of float vectors (package ivf).
-type VectorOptions struct {
-	Measure    sketch.Measure
-	Dimensions int
-	ExactRows  int64 // with at most so many vectors on this node, the index stays empty and searches are exact
-	Effort     int   // multiplies the number of lists that a search reads; at least 1
-}
 
 // vectorIndex is what the engine keeps of a vector index. A generation is one model with the entries that it made.
 //

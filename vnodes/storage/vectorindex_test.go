@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
 
@@ -35,7 +36,7 @@ type vectorTable struct {
 	t       *testing.T
 	e       *Engine
 	rng     *rand.Rand
-	options VectorOptions
+	options storeapi.VectorOptions
 	clock   int64
 	now     int64
 	vectors map[int][]byte
@@ -46,7 +47,7 @@ func withVectors(t *testing.T, fs disk.FS, exactRows int64, test func(*vectorTab
 	synctest.Test(t, func(t *testing.T) {
 		v := &vectorTable{
 			t: t, e: openTest(t, fs), rng: rand.New(rand.NewPCG(1, 1)), now: time.Now().Unix(), vectors: map[int][]byte{},
-			options: VectorOptions{Measure: sketch.Euclidean, Dimensions: testDimensions, ExactRows: exactRows, Effort: 1},
+			options: storeapi.VectorOptions{Measure: sketch.Euclidean, Dimensions: testDimensions, ExactRows: exactRows, Effort: 1},
 		}
 		defer func() { check(t, v.e.Close()) }()
 		test(v)
@@ -54,7 +55,7 @@ func withVectors(t *testing.T, fs disk.FS, exactRows int64, test func(*vectorTab
 }
 
 func (v *vectorTable) createIndex() {
-	index := Index{ID: vectorIndexID, Table: testTable, Column: 1, Vector: &v.options}
+	index := storeapi.Index{ID: vectorIndexID, Table: testTable, Column: 1, Vector: &v.options}
 	check(v.t, v.e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk}, vectorIndexID, index))
 }
 
@@ -117,9 +118,9 @@ func (v *vectorTable) delete(from, to int) {
 }
 
 // search returns the numbers of the rows in the page, which must have their current vectors.
-func (v *vectorTable) search(spec ReadSpec, vector []byte, rows int) (found []int) {
+func (v *vectorTable) search(spec storeapi.ReadSpec, vector []byte, rows int) (found []int) {
 	v.t.Helper()
-	spec.Storage, spec.Now, spec.Nearest = testTable, v.now, &Nearest{1, sketch.Euclidean, vector, rows, true}
+	spec.Storage, spec.Now, spec.Nearest = testTable, v.now, &storeapi.Nearest{1, sketch.Euclidean, vector, rows, true}
 	for _, r := range readAll(v.t, v.e, spec) {
 		if r.clustering == "" {
 			continue
@@ -156,7 +157,7 @@ func (v *vectorTable) wantRecall(why string, span vnodes.Range) {
 			distances[n] = squaredDistance(vector, v.vectors[n])
 		}
 		slices.SortFunc(numbers, func(a, b int) int { return cmp.Compare(distances[a], distances[b]) })
-		for _, n := range v.search(ReadSpec{Range: span}, vector, 10) {
+		for _, n := range v.search(storeapi.ReadSpec{Range: span}, vector, 10) {
 			read++
 			if at := slices.Index(numbers, n); at < 0 {
 				v.t.Fatalf("%s: row %d is outside the range", why, n)
@@ -197,7 +198,7 @@ func TestVectorIndexFollowsChanges(t *testing.T) {
 		v.createIndex()
 		v.write(0, 1000)
 		v.settle()
-		if v.search(ReadSpec{Range: everything}, v.random(), 1); v.e.vectors.exact.Load() != 1 || !v.e.Indexes.Built(vectorIndexID) {
+		if v.search(storeapi.ReadSpec{Range: everything}, v.random(), 1); v.e.vectors.exact.Load() != 1 || !v.e.Indexes.Built(vectorIndexID) {
 			v.t.Error("a small table is not searched exactly")
 		}
 		v.write(1000, rows)
@@ -206,11 +207,11 @@ func TestVectorIndexFollowsChanges(t *testing.T) {
 		v.wantRecall("a token range", vnodes.Range{Start: 0, End: vnodes.MaxToken / 10})
 
 		v.write(rows, rows+1)
-		if found := v.search(ReadSpec{Range: everything}, v.vectors[rows], 1); !slices.Contains(found, rows) {
+		if found := v.search(storeapi.ReadSpec{Range: everything}, v.vectors[rows], 1); !slices.Contains(found, rows) {
 			v.t.Errorf("a new row in a cached list: found %d", found)
 		}
-		one := []Slice{{[]byte(uint32Key(7)), []byte(uint32Key(8))}}
-		if found := v.search(ReadSpec{Range: everything, Slices: one}, v.random(), 1); !slices.Equal(found, []int{7}) {
+		one := []storeapi.Slice{{[]byte(uint32Key(7)), []byte(uint32Key(8))}}
+		if found := v.search(storeapi.ReadSpec{Range: everything, Slices: one}, v.random(), 1); !slices.Equal(found, []int{7}) {
 			v.t.Errorf("a slice: found %d", found)
 		}
 
@@ -252,7 +253,7 @@ func TestVectorIndexWithLateWritesAndExpiry(t *testing.T) {
 		v.createIndex()
 		v.settle()
 		wantFirst := func(why string, vector []byte, n int, want bool) {
-			if found := v.search(ReadSpec{Range: everything}, vector, 1); slices.Contains(found, n) != want || len(found) == 0 {
+			if found := v.search(storeapi.ReadSpec{Range: everything}, vector, 1); slices.Contains(found, n) != want || len(found) == 0 {
 				v.t.Errorf("%s: found %d", why, found)
 			}
 		}
@@ -339,7 +340,7 @@ func TestAWriteEncodedBeforeAGeneration(t *testing.T) {
 		check(v.t, err)
 		v.write(10, 11)
 		disable()
-		if found := v.search(ReadSpec{Range: everything}, v.vectors[10], 1); v.state().last != 2 || !slices.Contains(found, 10) {
+		if found := v.search(storeapi.ReadSpec{Range: everything}, v.vectors[10], 1); v.state().last != 2 || !slices.Contains(found, 10) {
 			v.t.Errorf("generation %d found %d", v.state().last, found)
 		}
 	})
@@ -351,7 +352,7 @@ func TestExactSearchWithoutMemoryGetsAnIndex(t *testing.T) {
 		v.createIndex()
 		v.write(0, 500)
 		v.settle()
-		v.search(ReadSpec{Range: everything}, v.random(), 1)
+		v.search(storeapi.ReadSpec{Range: everything}, v.random(), 1)
 		v.settle()
 		v.wantRecall("after a scan", everything)
 	})
@@ -376,7 +377,7 @@ func (v *vectorTable) writeAround(rows int, spread float64) (near func(n int) []
 }
 
 // wantNearest checks that searches find nearly all of the 10 nearest among some rows, and read at most so many each.
-func (v *vectorTable) wantNearest(spec ReadSpec, among []int, query func(int) []byte, mostRead int) {
+func (v *vectorTable) wantNearest(spec storeapi.ReadSpec, among []int, query func(int) []byte, mostRead int) {
 	v.t.Helper()
 	const searches = 21
 	spec.Range = everything
@@ -404,7 +405,7 @@ func TestVectorIndexTellsCloseVectorsApart(t *testing.T) {
 				near := v.writeAround(3000, c.spread)
 				v.createIndex()
 				v.settle()
-				v.wantNearest(ReadSpec{}, slices.Sorted(maps.Keys(v.vectors)), near, c.mostRead)
+				v.wantNearest(storeapi.ReadSpec{}, slices.Sorted(maps.Keys(v.vectors)), near, c.mostRead)
 			})
 		})
 	}
@@ -418,11 +419,11 @@ func TestVectorIndexReadsOnWhereFewEntriesCount(t *testing.T) {
 			withVectors(t, disk.Crashable(), 0, func(v *vectorTable) {
 				v.write(0, wanted)
 				among := slices.Sorted(maps.Keys(v.vectors))
-				spec, cell := ReadSpec{}, row.Cell{Timestamp: 1}
+				spec, cell := storeapi.ReadSpec{}, row.Cell{Timestamp: 1}
 				if why == "expiry" {
 					cell.Expiry, cell.TTL = v.now, 1
 				} else {
-					spec.Slices = []Slice{{End: []byte(uint32Key(wanted))}}
+					spec.Slices = []storeapi.Slice{{End: []byte(uint32Key(wanted))}}
 				}
 				var ms []row.Mutation
 				for n := wanted; n < rows; n++ {

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
 )
 
@@ -31,8 +32,8 @@ var minusInfinity = float32(math.Inf(-1))
 // vectorTables is what vector search needs of the engine beyond its core.
 type vectorTables interface {
 	pageReader
-	Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error)
-	read(ctx context.Context, from source, spec *ReadSpec, buf []byte) ([]byte, error)
+	Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error)
+	read(ctx context.Context, from source, spec *storeapi.ReadSpec, buf []byte) ([]byte, error)
 	Changed(id row.StorageID, since uint64, in rowkey.Interval) (list []rowkey.Interval, now uint64, known bool)
 	awaitWriters()
 }
@@ -101,7 +102,7 @@ func (vi *vectorIndexes) bytes() int64 {
 }
 
 // indexFor returns the index that may answer a read by Nearest, or nil.
-func (vi *vectorIndexes) indexFor(spec *ReadSpec) *index {
+func (vi *vectorIndexes) indexFor(spec *storeapi.ReadSpec) *index {
 	t, n := vi.tables.Load().kinds.get(spec.Storage), spec.Nearest
 	if t == nil || !n.Approximate {
 		return nil
@@ -125,7 +126,7 @@ type indexSearch struct {
 	listReader
 	x      *index
 	probes int
-	spec   *ReadSpec
+	spec   *storeapi.ReadSpec
 	task   sched.Task
 
 	search     *ivf.Search
@@ -151,7 +152,7 @@ type vectorCandidate struct {
 type foundRow struct{ origin, page []byte }
 
 // searchIndex returns errScan if the index can't answer, for example because the table is small.
-func (vi *vectorIndexes) searchIndex(ctx context.Context, x *index, spec *ReadSpec, buf []byte) ([]byte, error) {
+func (vi *vectorIndexes) searchIndex(ctx context.Context, x *index, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	if err := vi.enter(); err != nil {
 		return nil, err
 	}
@@ -300,7 +301,7 @@ func (f *indexSearch) wants(p *postings, i int) bool {
 	}
 	suffix := p.suffix(i)
 	_, clustering, _ := bytes.Cut(suffix[tokenBytes:len(suffix)-hashBytes], terminator)
-	return slices.ContainsFunc(f.spec.Slices, func(s Slice) bool {
+	return slices.ContainsFunc(f.spec.Slices, func(s storeapi.Slice) bool {
 		return bytes.Compare(clustering, s.Start) >= 0 && (s.End == nil || bytes.Compare(clustering, s.End) < 0)
 	})
 }
@@ -340,8 +341,8 @@ func (f *indexSearch) check(ctx context.Context, c *vectorCandidate) error {
 	if n == 0 {
 		return f.owner.readError("read a vector index", unknownMarker(key))
 	}
-	one := []Slice{{key[n : len(key)-1], key[n:]}}
-	spec := &ReadSpec{Storage: f.spec.Storage, Token: token, Key: partition, Slices: one, Now: f.spec.Now}
+	one := []storeapi.Slice{{key[n : len(key)-1], key[n:]}}
+	spec := &storeapi.ReadSpec{Storage: f.spec.Storage, Token: token, Key: partition, Slices: one, Now: f.spec.Now}
 	page, err := f.owner.rows.Read(ctx, spec, nil)
 	if err != nil {
 		return err

@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A view is an index whose entries have the keys that its rows would have as a table's (key.go). The value of an entry is where the row lies:
@@ -23,12 +23,6 @@ import (
 //	| token u64 BE, sign bit flipped | partition key, escaped, 0x00 0x01 | clustering |
 //
 // As with any index, the row decides: it is read, and left out unless the entry is its place now.
-
-// ErrBuilding says that a view is asked before all rows have their entries.
-var ErrBuilding = errors.New("the materialized view is still being built: try again later")
-
-// OriginColumn is that of a cell which each row of a view has in a page: a row.Position, the row's in its table. No table has such a column.
-const OriginColumn row.ColumnID = math.MaxUint16
 
 // For buildPatience after a node has heard of a view, reads wait for its build, and look every buildLook: that of a small table is never seen.
 const (
@@ -41,7 +35,7 @@ func (x *index) appendPlace(dst []byte, at *row.Position) []byte {
 }
 
 // readView is Read of a view. Of the limits it takes RowLimit, ByteLimit and those of an allowance; Reverse is for one partition.
-func (si *Indexes) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
+func (si *Indexes) readView(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	if err := si.enter(); err != nil {
 		return nil, err
 	}
@@ -50,11 +44,11 @@ func (si *Indexes) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]
 		tables := si.tables.Load()
 		x := tables.indexes[spec.Storage]
 		if x == nil || x.Place == nil || x.gone.Load() {
-			return nil, fmt.Errorf("%w: view %d", ErrDropped, spec.Storage)
+			return nil, fmt.Errorf("%w: view %d", storeapi.ErrDropped, spec.Storage)
 		}
 		if !x.ready.Load() {
 			if time.Since(x.since) > buildPatience || ctx.Err() != nil || sleep(si.jobs.Context(), buildLook) != nil {
-				return nil, ErrBuilding
+				return nil, storeapi.ErrBuilding
 			}
 			continue
 		}
@@ -86,7 +80,7 @@ func (si *Indexes) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]
 // viewReader reads one page of a view.
 type viewReader struct {
 	owner  *Indexes
-	spec   *ReadSpec
+	spec   *storeapi.ReadSpec
 	found  *matcher
 	rows   rowReader
 	dead   deadView
@@ -121,18 +115,18 @@ func (v *viewReader) read(db *pebble.DB, buf []byte) (page []byte, err error) {
 }
 
 // spans gives the bounds of the entries that are asked for, in the order of the read.
-func (v *viewReader) spans() (list []Slice) {
+func (v *viewReader) spans() (list []storeapi.Slice) {
 	s := v.spec
 	if s.Key == nil {
 		lower, upper := appendRangeBounds(nil, nil, s.Storage, s.Range)
-		return []Slice{v.rest(Slice{lower, upper})}
+		return []storeapi.Slice{v.rest(storeapi.Slice{lower, upper})}
 	}
 	prefix, wanted := appendPrefix(nil, s.Storage, s.Token, s.Key), s.Slices
 	if len(wanted) == 0 {
-		wanted = []Slice{{}}
+		wanted = []storeapi.Slice{{}}
 	}
 	for _, one := range wanted {
-		span := Slice{slices.Concat(prefix, []byte{markerRow}, one.Start), appendPrefixEnd(nil, prefix)}
+		span := storeapi.Slice{slices.Concat(prefix, []byte{markerRow}, one.Start), appendPrefixEnd(nil, prefix)}
 		if one.End != nil {
 			span.End = slices.Concat(prefix, []byte{markerRow}, one.End)
 		}
@@ -145,7 +139,7 @@ func (v *viewReader) spans() (list []Slice) {
 }
 
 // rest gives what earlier pages have left of a span.
-func (v *viewReader) rest(span Slice) Slice {
+func (v *viewReader) rest(span storeapi.Slice) storeapi.Slice {
 	after, reverse := v.spec.After, v.spec.Reverse
 	if after == nil {
 		return span
@@ -167,7 +161,7 @@ func (v *viewReader) rest(span Slice) Slice {
 }
 
 // walk takes the entries of a span until a limit is reached.
-func (v *viewReader) walk(span Slice) (stop *row.Position, err error) {
+func (v *viewReader) walk(span storeapi.Slice) (stop *row.Position, err error) {
 	it, err := openEntries(v.rows.from, v.dead, span.Start, span.End, v.spec.Reverse)
 	if err != nil {
 		return nil, err
@@ -178,7 +172,7 @@ func (v *viewReader) walk(span Slice) (stop *row.Position, err error) {
 		if err = v.take(one.key, one.value); err == nil {
 			err = v.steps.Add(v.rows.ctx, v.work-before)
 		}
-		full := s.RowLimit > 0 && v.found.found >= s.RowLimit || v.page.Len() >= cmp.Or(s.ByteLimit, defaultByteLimit)
+		full := s.RowLimit > 0 && v.found.found >= s.RowLimit || v.page.Len() >= cmp.Or(s.ByteLimit, storeapi.DefaultByteLimit)
 		if full || v.allowance.spent(s, v.work) {
 			token, key, n := parseKey(nil, one.key)
 			stop = &row.Position{Token: token, Key: key, Clustering: bytes.Clone(one.key[n+1:])}
@@ -210,7 +204,7 @@ func (v *viewReader) wanted(clustering []byte, token vnodes.Token) bool {
 	s := v.spec
 	i, _ := slices.BinarySearchFunc(s.Among, token, func(r vnodes.Range, t vnodes.Token) int { return cmp.Compare(r.End, t) })
 	return i < len(s.Among) && s.Among[i].Start < token &&
-		(s.Key != nil || len(s.Slices) == 0 || slices.ContainsFunc(s.Slices, func(one Slice) bool { return one.holds(clustering) }))
+		(s.Key != nil || len(s.Slices) == 0 || slices.ContainsFunc(s.Slices, func(one storeapi.Slice) bool { return one.Holds(clustering) }))
 }
 
 // take puts the row of an entry into the page, if that is its place.
@@ -238,7 +232,7 @@ func (v *viewReader) take(key, origin []byte) error {
 		v.page.Partition(at.Token, at.Key, nil)
 	}
 	v.origin.Reset()
-	v.origin.Add(row.Cell{Column: OriginColumn, Timestamp: cells.MaxTimestamp(), Value: r.at.Append(nil)})
+	v.origin.Add(row.Cell{Column: storeapi.OriginColumn, Timestamp: cells.MaxTimestamp(), Value: r.at.Append(nil)})
 	v.merged, err = row.Merge(v.merged[:0], cells, v.origin.Append(nil))
 	v.page.Row(at.Clustering, v.merged)
 	v.found.found++
@@ -270,7 +264,7 @@ func (r *rowReader) locate(origin []byte) error {
 
 // read gives that row as its partition's deletions leave it, or the partition's statics, until the next read; nil: there is none.
 func (r *rowReader) read(statics bool) (v row.View, err error) {
-	spec := ReadSpec{Storage: r.t.id, Token: r.at.Token, Key: r.at.Key, Slices: []Slice{{r.at.Clustering, append(r.at.Clustering, 0)}}}
+	spec := storeapi.ReadSpec{Storage: r.t.id, Token: r.at.Token, Key: r.at.Key, Slices: []storeapi.Slice{{r.at.Clustering, append(r.at.Clustering, 0)}}}
 	spec.Now = r.now
 	one := readers.Get().(*reader)
 	defer one.release()

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // onFirstHit runs do when a fault point is hit for the first time.
@@ -237,7 +238,7 @@ func TestWritesOfAnIndexedRowTakeTurns(t *testing.T) {
 		})
 		apply(t, e, largeCell("k", 1, 1))
 		check(t, <-rival)
-		check(t, e.Indexes.Audit(t.Context(), pairIndex.ID, false, func(found Audited) {
+		check(t, e.Indexes.Audit(t.Context(), pairIndex.ID, false, func(found storeapi.Audited) {
 			if found.Missing != nil {
 				t.Errorf("rows without their entry: %v", found.Missing)
 			}

@@ -2,43 +2,16 @@ package storage
 
 import (
 	"bytes"
-	"cmp"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// Bound is the place in front of a partition, which need not exist.
-type Bound struct {
-	Token vnodes.Token
-	Key   []byte
-}
-
-// Compare orders a bound and the place in front of a partition.
-func (b *Bound) Compare(token vnodes.Token, key []byte) int {
-	return cmp.Or(cmp.Compare(b.Token, token), bytes.Compare(b.Key, key))
-}
-
-// Within narrows a read of a token range to the partitions between two bounds. Ordered tables are read so. It is not
-// combined with Match, Nearest, Among, Keys or Until.
-type Within struct {
-	Low, High *Bound // the partition at Low is included, and the one at High is not; nil: no bound
-	// Descending reads the last partition first. ReadSpec.Reverse still decides the order of each partition's rows.
-	Descending bool
-}
-
-// Contains reports whether a partition lies between the bounds. A nil Within contains all.
-func (w *Within) Contains(token vnodes.Token, key []byte) bool {
-	return w == nil || (w.Low == nil || w.Low.Compare(token, key) <= 0) && (w.High == nil || w.High.Compare(token, key) > 0)
-}
-
-// Descending reports whether partitions are read in descending order.
-func (s *ReadSpec) Descending() bool { return s.Within != nil && s.Within.Descending }
-
 // narrow applies Within to the reader's bounds.
-func (r *reader) narrow(w *Within) {
+func (r *reader) narrow(w *storeapi.Within) {
 	if w.Low != nil {
 		r.raiseLower(appendPrefix(r.seek[:0], r.spec.Storage, w.Low.Token, w.Low.Key))
 	}

@@ -2,49 +2,17 @@ package storage
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
-
-// WriteClass says how much of the disk's reserve a write may use. A disk that admits a class admits the higher ones.
-// The numbers are on the wire.
-type WriteClass uint8
-
-const (
-	// Growing writes add data. They use none of the reserve.
-	Growing WriteClass = iota
-	// Deleting writes are tombstones, and the records that a deletion requires.
-	Deleting
-	// Decided writes complete a transaction that has committed, so readers wait for them.
-	Decided
-)
-
-// ClassOf returns the class of a mutation by its cells alone.
-func ClassOf(m *row.Mutation) WriteClass {
-	h, err := row.DecodeHeader(m.Header)
-	if err != nil || hasValues(h.Static) || slices.ContainsFunc(m.Rows, func(e row.Entry) bool { return hasValues(e.Fragment) }) {
-		return Growing
-	}
-	return Deleting
-}
-
-func hasValues(v row.View) bool {
-	x := v.Index()
-	for i := range x.Len() {
-		if kind := x.At(i).Kind; kind != row.Tombstone && kind != row.ComplexTombstone {
-			return true
-		}
-	}
-	return false
-}
 
 // admitClass is admit for a write that may use the reserve.
-func (s *spaceGuard) admitClass(class WriteClass) error {
+func (s *spaceGuard) admitClass(class storeapi.WriteClass) error {
 	switch class {
-	case Deleting:
+	case storeapi.Deleting:
 		return s.admitFreeing(eighthsToDelete)
-	case Decided:
+	case storeapi.Decided:
 		return s.admitFreeing(eighthsForLogs)
 	}
 	return s.admit()
@@ -58,7 +26,7 @@ func ReserveOf(e *Engine) Reserve { return Reserve{e} }
 
 // Admit returns ErrDiskFull if the data directory or a table's tablespace has no room for a class of writes.
 // The id 0 stands for the data directory alone.
-func (r Reserve) Admit(id row.StorageID, class WriteClass) error {
+func (r Reserve) Admit(id row.StorageID, class storeapi.WriteClass) error {
 	if l := r.e.placement.layout.Load(); l != nil && l.guards[id] != nil {
 		return cmp.Or(r.e.space.admitClass(class), l.guards[id].admitClass(class))
 	}
@@ -72,12 +40,12 @@ func (r Reserve) FitsDecided(bytes uint64) bool {
 }
 
 // ApplyDecided is ApplyWith for Decided writes.
-func (r Reserve) ApplyDecided(ms []row.Mutation, pairs []Pair, done func(error)) {
-	r.e.apply(Decided, ms, nil, pairs, true, done)
+func (r Reserve) ApplyDecided(ms []row.Mutation, pairs []storeapi.Pair, done func(error)) {
+	r.e.apply(storeapi.Decided, ms, nil, pairs, true, done)
 }
 
 // admitWrite admits mutations that have at least some class. It reads their cells only if a disk is full.
-func (r Reserve) admitWrite(least WriteClass, ms []row.Mutation, hasPoints bool) error {
+func (r Reserve) admitWrite(least storeapi.WriteClass, ms []row.Mutation, hasPoints bool) error {
 	if hasPoints {
 		if err := r.e.space.admit(); err != nil {
 			return err
@@ -88,13 +56,13 @@ func (r Reserve) admitWrite(least WriteClass, ms []row.Mutation, hasPoints bool)
 		for n < len(ms) && ms[n].Storage == id {
 			n++
 		}
-		if r.Admit(id, Growing) != nil {
-			class := Decided
+		if r.Admit(id, storeapi.Growing) != nil {
+			class := storeapi.Decided
 			for i := range n {
 				class = min(class, r.e.space.classOf(&ms[i]))
 			}
 			if hasPoints { // the mutations are only the headers of their series
-				class = Growing
+				class = storeapi.Growing
 			}
 			if err := r.Admit(id, max(class, least)); err != nil {
 				return err

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // keyTrailerBytes is what Pebble adds to each key in an SSTable.
@@ -27,7 +29,7 @@ func (c *compactor) afterSweep(ctx context.Context, t *table) error {
 		return nil
 	}
 	err := c.compactGarbage(ctx, t)
-	if errors.Is(err, ErrDiskFull) {
+	if errors.Is(err, storeapi.ErrDiskFull) {
 		c.logger.Warn("storage: cannot free the space of deleted rows yet", "storage_id", t.id, "err", err)
 		return nil
 	}
@@ -61,7 +63,7 @@ func (c *compactor) compactGarbage(ctx context.Context, t *table) error {
 	var lacksRoom error
 	for _, g := range c.worthwhile(groups) {
 		switch err := c.compact(ctx, g.lower, g.upper); {
-		case errors.Is(err, ErrDiskFull): // the next group may fit
+		case errors.Is(err, storeapi.ErrDiskFull): // the next group may fit
 			lacksRoom = err
 		case err != nil:
 			return err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 
 // zoneCount is what the last sweep left in a zone. Times are timestamps, except where noted.
 type zoneCount struct {
-	Census `msgpack:",noinline"`
+	storeapi.Census `msgpack:",noinline"`
 
 	At, Limit  int64 // the sweep's now and limit
 	First      int64 // the lowest horizon at which anything goes, even if it is not worth a round
@@ -38,16 +39,10 @@ type zoneCount struct {
 	Largest, MostTombstones  ranking
 }
 
-var emptyZoneCount = zoneCount{Census: EmptyCensus, First: row.Never, Ends: row.Never, NextExpiry: row.Never, Growth: 1}
-
-func (c *Census) add(o Census) {
-	c.Rows, c.Bytes = c.Rows+o.Rows, c.Bytes+o.Bytes
-	c.Waiting, c.DeadBytes = c.Waiting+o.Waiting, c.DeadBytes+o.DeadBytes
-	c.Due, c.Newest, c.NewestDue = min(c.Due, o.Due), max(c.Newest, o.Newest), max(c.NewestDue, o.NewestDue)
-}
+var emptyZoneCount = zoneCount{Census: storeapi.EmptyCensus, First: row.Never, Ends: row.Never, NextExpiry: row.Never, Growth: 1}
 
 func (c *zoneCount) add(o *zoneCount) {
-	c.Census.add(o.Census)
+	c.Census.Add(o.Census)
 	if c.Horizons != o.Horizons {
 		c.Horizons = 0
 	}
@@ -142,22 +137,15 @@ func (h expiryHistogram) upTo(now int64) (sum int64) {
 	return sum
 }
 
-// RankedPartition is a partition with its size in bytes, or with its number of tombstones.
-type RankedPartition struct {
-	Token vnodes.Token
-	Key   []byte // nil: it is longer than maxRankedKey
-	Value int64
-}
-
 // ranking has the partitions with the highest values, descending.
-type ranking []RankedPartition
+type ranking []storeapi.RankedPartition
 
 func (r ranking) admits(value int64) bool {
 	return value > 0 && (len(r) < maxRanked || value > r[maxRanked-1].Value)
 }
 
 // add copies the keys that it keeps.
-func (r *ranking) add(partitions ...RankedPartition) {
+func (r *ranking) add(partitions ...storeapi.RankedPartition) {
 	for _, p := range partitions {
 		if !r.admits(p.Value) {
 			continue
@@ -167,16 +155,16 @@ func (r *ranking) add(partitions ...RankedPartition) {
 		}
 		p.Key = bytes.Clone(p.Key)
 		*r = append((*r)[:min(len(*r), maxRanked-1)], p)
-		slices.SortStableFunc(*r, func(a, b RankedPartition) int { return cmp.Compare(b.Value, a.Value) })
+		slices.SortStableFunc(*r, func(a, b storeapi.RankedPartition) int { return cmp.Compare(b.Value, a.Value) })
 	}
 }
 
 // endPartition counts a partition. before is the census at its beginning. uncounted is the number of tombstones that
 // the census lacks, because it counts a header as one row.
-func (c *zoneCount) endPartition(token vnodes.Token, key []byte, before *Census, uncounted int) {
+func (c *zoneCount) endPartition(token vnodes.Token, key []byte, before *storeapi.Census, uncounted int) {
 	if c.Bytes-c.DeadBytes > before.Bytes-before.DeadBytes {
 		c.LivePartitions++
 	}
-	c.Largest.add(RankedPartition{token, key, c.Bytes - before.Bytes})
-	c.MostTombstones.add(RankedPartition{token, key, c.Waiting - before.Waiting + int64(uncounted)})
+	c.Largest.add(storeapi.RankedPartition{token, key, c.Bytes - before.Bytes})
+	c.MostTombstones.add(storeapi.RankedPartition{token, key, c.Waiting - before.Waiting + int64(uncounted)})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // minZoneBytes is the size of a zone, before compression. A table that would have more than zonesPerTable of them
@@ -100,7 +101,7 @@ func (z *zone) noteRow(columns *row.Purge, v row.View, size int64) {
 	if _, due := columns.Due(v); due != row.Never {
 		c.Due, c.Newest = min(c.Due, due), max(c.Newest, columns.Newest(v))
 		c.Expiring.addRow(v, 0, 0)
-		if !hasValues(v) {
+		if !storeapi.HasValues(v) {
 			c.Deletions, c.DeletedBytes = c.Deletions+1, c.DeletedBytes+z.meanRowBytes()
 			return
 		}
@@ -193,7 +194,7 @@ func (zm *zoneMap) joinSmall() {
 }
 
 // census estimates what a sweep of the zone would count. It is exact unless the zone is outdated or was written to.
-func (z *zone) census(now, limit int64) Census {
+func (z *zone) census(now, limit int64) storeapi.Census {
 	c, since := z.Count.Census, &z.Since
 	c.Rows, c.Bytes, c.Due = c.Rows+z.grown(since.Rows), z.bytes(), min(c.Due, since.Due)
 	if !z.outdated(now, limit) {
@@ -223,12 +224,12 @@ func (z *zone) outdated(now, limit int64) bool {
 }
 
 // census adds up the zones.
-func (zm *zoneMap) census(now, limit int64) Census {
+func (zm *zoneMap) census(now, limit int64) storeapi.Census {
 	zm.mu.Lock()
 	defer zm.mu.Unlock()
-	total := EmptyCensus
+	total := storeapi.EmptyCensus
 	for _, z := range zm.mu.zones {
-		total.add(z.census(now, limit))
+		total.Add(z.census(now, limit))
 	}
 	return total
 }

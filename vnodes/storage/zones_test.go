@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -60,7 +61,7 @@ func partitionTombstone(n int) row.Mutation {
 }
 
 // sweep fails the test if it reads more than so many bytes.
-func (z *zonedTable) sweep(p row.Purge, most int) Census {
+func (z *zonedTable) sweep(p row.Purge, most int) storeapi.Census {
 	z.t.Helper()
 	read := 0
 	census := must(z.Sweep(z.t.Context(), testTable, p, max(1, p.FreeUpTo)*1e6, row.Never,
@@ -236,7 +237,7 @@ func TestExpiryHistogramIsBoundedAndNeverEarly(t *testing.T) {
 func TestBytesOfZones(t *testing.T) {
 	z := zone{From: []byte{0, 0, 0, 1}, Garbage: 30}
 	z.Count = zoneCount{
-		Census{1, 2, 3, 4, 5, 6, 7, 0}, 8, 9, 10, 11, 12, 13, 14, 15, expiryHistogram{{16, 17}}, 18, 1,
+		storeapi.Census{1, 2, 3, 4, 5, 6, 7, 0}, 8, 9, 10, 11, 12, 13, 14, 15, expiryHistogram{{16, 17}}, 18, 1,
 		ranking{{19, []byte("k"), 20}}, nil,
 	}
 	z.Since = zoneChanges{true, false, 21, 22, 23, 24, 25, 26, 27, expiryHistogram{{28, 29}}}
@@ -260,20 +261,20 @@ func TestStatisticsOfPartitionsAndReads(t *testing.T) {
 	z.sweep(noHorizon, oneZone)
 	for n := range 10 {
 		key := []byte(uint32Key(n))
-		readAll(t, z.Engine, ReadSpec{Storage: testTable, Token: vnodes.Token(n), Key: key, Now: testNow})
+		readAll(t, z.Engine, storeapi.ReadSpec{Storage: testTable, Token: vnodes.Token(n), Key: key, Now: testNow})
 	}
-	readAll(t, z.Engine, ReadSpec{Storage: testTable, Range: everything, Now: testNow}) // as repair reads
+	readAll(t, z.Engine, storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow}) // as repair reads
 	s := z.Statistics.Of(testTable, testNow*1e6)
 	if len(s.Largest) != maxRanked || s.Largest[0].Token != 29 || s.Largest[9].Token != 20 ||
 		s.MaxPartitionBytes() < 2945 ||
-		!reflect.DeepEqual(s.MostTombstones, []RankedPartition{{7, []byte(uint32Key(7)), 5}}) {
+		!reflect.DeepEqual(s.MostTombstones, []storeapi.RankedPartition{{7, []byte(uint32Key(7)), 5}}) {
 		t.Errorf("got %+v", s)
 	}
-	if s.Tombstones != (TombstonesPerRead{Reads: 10, Total: 5, RecentReads: 10, P99: 5, Max: 5, Mean: 0.5}) {
+	if s.Tombstones != (storeapi.TombstonesPerRead{Reads: 10, Total: 5, RecentReads: 10, P99: 5, Max: 5, Mean: 0.5}) {
 		t.Errorf("got %+v", s.Tombstones)
 	}
 	later := z.Statistics.Of(testTable, (testNow+600)*1e6).Tombstones
-	if later != (TombstonesPerRead{Reads: 10, Total: 5}) {
+	if later != (storeapi.TombstonesPerRead{Reads: 10, Total: 5}) {
 		t.Errorf("ten minutes later: %+v", later)
 	}
 }
@@ -291,9 +292,9 @@ func TestStatisticsCountRangeAndPartitionTombstones(t *testing.T) {
 	apply(t, z.Engine, ranges, partitionTombstone(20))
 	z.sweep(noHorizon, oneZone)
 	// A scan with a filter has no row limit.
-	must(z.Read(t.Context(), &ReadSpec{Storage: testTable, Range: everything, Now: testNow, OmitDead: AllDead}, nil))
+	must(z.Read(t.Context(), &storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow, OmitDead: storeapi.AllDead}, nil))
 	s := z.Statistics.Of(testTable, testNow*1e6)
-	want := []RankedPartition{{1, []byte(uint32Key(1)), 20}, {2, []byte(uint32Key(2)), 1}}
+	want := []storeapi.RankedPartition{{1, []byte(uint32Key(1)), 20}, {2, []byte(uint32Key(2)), 1}}
 	if !reflect.DeepEqual(s.MostTombstones, want) || s.Tombstones.Max != 21 {
 		t.Errorf("got %+v and %+v", s.MostTombstones, s.Tombstones)
 	}

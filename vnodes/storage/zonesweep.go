@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // sweepReason says why a zone is swept.
@@ -173,7 +174,7 @@ func (s *sweep) sweepZones(ctx context.Context, pace pacer) error {
 }
 
 // rest delays the next sweep for a reason, by the cost of the last one. REQUIRES: turn.
-func (zm *zoneMap) rest(why sweepReason, read *Census) {
+func (zm *zoneMap) rest(why sweepReason, read *storeapi.Census) {
 	rest := time.Duration(read.Rows)*restPerRow + time.Duration(read.Bytes)*restPerByte
 	if zm.wasFull {
 		rest /= restFactor
@@ -187,11 +188,11 @@ func (zm *zoneMap) rest(why sweepReason, read *Census) {
 }
 
 // sweepZone sweeps a zone, and divides it if it has grown. The result's Freed includes what row tombstones replaced.
-func (s *sweep) sweepZone(ctx context.Context, z *zone, pace pacer) (Census, error) {
+func (s *sweep) sweepZone(ctx context.Context, z *zone, pace pacer) (storeapi.Census, error) {
 	zm := &s.t.zones
 	zm.mu.Lock()
 	defer zm.mu.Unlock()
-	before, first, total := *z, zm.find(z.From), EmptyCensus
+	before, first, total := *z, zm.find(z.From), storeapi.EmptyCensus
 	upper, next := zm.end(first), first
 	zm.unsure = zm.unsure || z.Since.Unknown
 	for more := true; more; next++ {
@@ -218,7 +219,7 @@ func (s *sweep) sweepZone(ctx context.Context, z *zone, pace pacer) (Census, err
 		z.Count = s.census
 		z.Count.At, z.Count.Limit, z.Count.Horizons, z.Count.Freed = s.dead.Horizon, s.due.Horizon, s.horizons, 0
 		z.Count.ExpiredBytes = z.Count.Expiring.upTo(s.second)
-		total.add(z.Count.Census)
+		total.Add(z.Count.Census)
 	}
 	total.Freed += before.explain(total.Bytes+total.Freed, zm.mu.zones[first:next])
 	return total, nil
@@ -245,7 +246,7 @@ func (z *zone) explain(found int64, pieces []*zone) (garbage int64) {
 // sweptPartition is the partition under a sweep's cursor.
 type sweptPartition struct {
 	prefix []byte // empty: there is none
-	before Census
+	before storeapi.Census
 	ranges int    // the range tombstones that stay
 	key    []byte // scratch
 }

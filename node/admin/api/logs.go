@@ -6,7 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // LogHeads are the heads of the change logs of some tables.
@@ -91,9 +91,9 @@ type RowsRequest struct {
 }
 
 // Spec returns the read that the request asks for, at a time in Unix seconds.
-func (r *RowsRequest) Spec(now int64) (storage.ReadSpec, error) {
+func (r *RowsRequest) Spec(now int64) (storeapi.ReadSpec, error) {
 	span, err := r.Range.Parse()
-	spec := storage.ReadSpec{Storage: row.StorageID(r.Storage), Range: span, Now: now}
+	spec := storeapi.ReadSpec{Storage: row.StorageID(r.Storage), Range: span, Now: now}
 	if err != nil {
 		return spec, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // changingRing gets a new ring just before it is pinned.
@@ -37,7 +38,7 @@ func TestASnapshotFlushesAgainIfTheRingChanges(t *testing.T) {
 	var flushed uint64
 	ring := changingRing{beforePin: func() {
 		flushed = store.FileBytes()
-		if err := store.PutSystem(storage.Pair{Key: "late", Value: []byte("write")}); err != nil {
+		if err := store.PutSystem(storeapi.Pair{Key: "late", Value: []byte("write")}); err != nil {
 			t.Error(err)
 		}
 	}}

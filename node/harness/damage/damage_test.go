@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const dataDir, coldDir = "/data", "/cold"
@@ -124,7 +125,7 @@ func (s *subject) try(t *testing.T, f File, how string, damage func(disk.FS) (bo
 		case (f.Kind == TablespaceRecord || f.Kind == TablespaceLabel) &&
 			(strings.HasPrefix(how, string(Flip)) || strings.HasPrefix(how, string(Delete))):
 			// A tablespace with another id, or without one, may also be a wrongly mounted disk.
-		case !errors.Is(err, storage.ErrCorrupt) || !strings.Contains(err.Error(), f.Path):
+		case !errors.Is(err, storeapi.ErrCorrupt) || !strings.Contains(err.Error(), f.Path):
 			t.Errorf("want ErrCorrupt with the file's name, got %v", err)
 		}
 	})

@@ -24,7 +24,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 var quiet = slog.New(slog.DiscardHandler)
@@ -136,7 +136,7 @@ func TestEachFileOfANode(t *testing.T) {
 				fs := afterKill(stopped.sound)
 				must(0, errors.Join(fs.RemoveAll(dataDir+"/store"), fs.RemoveAll(coldDir+"/store")))
 				before := stopped.contents(fs)
-				if got := stopped.run(t, fs); !errors.Is(got.start, storage.ErrCorrupt) || !maps.Equal(before, stopped.contents(fs)) {
+				if got := stopped.run(t, fs); !errors.Is(got.start, storeapi.ErrCorrupt) || !maps.Equal(before, stopped.contents(fs)) {
 					t.Errorf("want ErrCorrupt and unchanged files, got %v", got.start)
 				}
 			})

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 var storeTables = map[row.StorageID]storage.TableKind{1: storage.OnDisk, 2: storage.InBlobFiles}
@@ -39,13 +40,13 @@ func put(e *storage.Engine, i int) {
 		e.Apply([]row.Mutation{m}, func(err error) { done <- err })
 		must(0, <-done)
 	}
-	must(0, e.PutSystem(storage.Pair{Key: fmt.Sprint(i), Value: []byte("promised")}))
+	must(0, e.PutSystem(storeapi.Pair{Key: fmt.Sprint(i), Value: []byte("promised")}))
 }
 
 func readStore(t *testing.T, e *storage.Engine, rows int) error {
 	for i := range rows {
 		for id := range storeTables {
-			page, err := e.Read(t.Context(), &storage.ReadSpec{Storage: id, Token: vnodes.Token(i), Key: []byte("k")}, nil)
+			page, err := e.Read(t.Context(), &storeapi.ReadSpec{Storage: id, Token: vnodes.Token(i), Key: []byte("k")}, nil)
 			if err != nil {
 				return err
 			}

@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -362,11 +363,11 @@ func TestTwoNodesWithDamagedPaxosStateKeepServing(t *testing.T) {
 			s.kill(m.i)
 			e, err := storage.OpenToScrub(storage.Options{FS: m.disk.mu.mem, Dir: "/data/store"})
 			s.succeed(err)
-			var pairs []storage.Pair
+			var pairs []storeapi.Pair
 			for n := range entries {
 				value := make([]byte, 1000)
 				_, _ = rand.NewChaCha8(sha512.Sum512_256(fmt.Append(nil, n))).Read(value)
-				pairs = append(pairs, storage.Pair{Key: storage.TableEntry(99, fmt.Sprintf("%20d", n)), Value: value})
+				pairs = append(pairs, storeapi.Pair{Key: storeapi.TableEntry(99, fmt.Sprintf("%20d", n)), Value: value})
 			}
 			s.succeed(errors.Join(e.PutSystem(pairs...), e.Flush(s.t.Context()), e.Close()))
 			s.allOn()

@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // purgeAndBackfill leaves check.b with writes below each kind of purged tombstone, and below tombstones that it has.
@@ -137,7 +137,7 @@ func (s story) versionsOfB() (n int) {
 	catalog := running.MetadataState().Catalog
 	table, _ := catalog.Table("check", "b")
 	versions, _ := catalog.TableByStorage(table.Log.History[0].Changes)
-	all := storage.ReadSpec{Range: vnodes.RangeBetween(vnodes.FirstBoundary, vnodes.LastBoundary)}
+	all := storeapi.ReadSpec{Range: vnodes.RangeBetween(vnodes.FirstBoundary, vnodes.LastBoundary)}
 	count := func(page []byte) (*row.Position, error) {
 		partitions, stop, err := row.PageMutations(versions.Storage, page)
 		for _, m := range partitions {

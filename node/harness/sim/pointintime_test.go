@@ -31,6 +31,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // operate runs a command with --json against machine 1.
@@ -243,7 +244,7 @@ func forged(cells row.View, column row.ColumnID) []byte {
 func (s story) tamper(i int, log bool, change func(*row.Mutation)) {
 	st := s.machines[i-1].alive().running().MetadataState()
 	t, _ := st.Catalog.Table("check", "t")
-	spec := storage.ReadSpec{Storage: t.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}
+	spec := storeapi.ReadSpec{Storage: t.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}
 	if log {
 		spec.Storage = t.Log.Storage
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // uniqueValues is how many values the clients of TestUniqueRaceUnderKills race for.
@@ -216,7 +216,7 @@ func (s story) liveClaims() (live int) {
 	n := s.machines[0].alive().running()
 	table := n.MetadataState().Catalog.Keyspaces["check"].Tables.Get("u")
 	request := &coordinator.ReadRequest{Level: consistency.All, Table: table.Indexes.Unique()[0].ClaimsTable(table)}
-	request.Spec = storage.ReadSpec{Storage: request.Table.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}
+	request.Spec = storeapi.ReadSpec{Storage: request.Table.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}
 	for {
 		pages := make(chan []byte, 1)
 		n.Engine().Executor().Cluster().Read(s.t.Context(), request, func(page []byte, _ error) { pages <- slices.Clone(page) })

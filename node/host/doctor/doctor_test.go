@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 type patient struct {
@@ -37,7 +37,7 @@ func diagnose(befall func(*patient)) Diagnosis {
 		n := vnodes.Node{ID: vnodes.HostID{byte(i + 1)}, State: vnodes.StateNormal, Weight: 1, Tokens: []vnodes.Token{vnodes.Token(i-1) * 6e18}}
 		p.nodes = append(p.nodes, n)
 		p.Members = append(p.Members, Member{RingNode: ringstatus.RingNode{HostID: n.ID.String(), State: "up"}, Voter: true, Vitals: &Vitals{DiskBytes: 100, DiskFree: 50}})
-		p.Members[i].Vitals.Tablespaces = []storage.TablespaceUsage{{Name: "cold"}}
+		p.Members[i].Vitals.Tablespaces = []storeapi.TablespaceUsage{{Name: "cold"}}
 	}
 	p.Member = &p.Members[1]
 	befall(&p)

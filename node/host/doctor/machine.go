@@ -21,7 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/textfile"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Vitals are what a node tells of itself and its machine. Zero: not known. Fields travel by their names: only add.
@@ -48,7 +48,7 @@ type Vitals struct {
 	BuiltViews          []row.StorageID
 	Hot                 []pressure.Hot // partitions whose requests have lately travelled in groups, or used a copy
 	Ends                []pressure.Hot // ordered tables that were written lately (pressure.Ends)
-	Tablespaces         []storage.TablespaceUsage
+	Tablespaces         []storeapi.TablespaceUsage
 	Tables              []TableVitals // only the notable ones
 }
 

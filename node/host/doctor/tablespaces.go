@@ -9,7 +9,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // PlacedTables returns, by tablespace, the names of the tables that are placed in it, in order.
@@ -31,7 +31,7 @@ func PlacedTables(c *schema.Catalog) map[string][]string {
 // LackedTablespaces returns the names of those that have tables and are not on the node, in order.
 func (v *Vitals) LackedTablespaces(placed map[string][]string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(placed)), func(name string) bool {
-		return slices.ContainsFunc(v.Tablespaces, func(u storage.TablespaceUsage) bool { return u.Name == name })
+		return slices.ContainsFunc(v.Tablespaces, func(u storeapi.TablespaceUsage) bool { return u.Name == name })
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A table gets a warning above these limits.
@@ -26,7 +26,7 @@ type TableVitals struct {
 }
 
 // VitalsOf returns what the checks need of a table's statistics.
-func VitalsOf(t *schema.Table, s *storage.TableStatistics) TableVitals {
+func VitalsOf(t *schema.Table, s *storeapi.TableStatistics) TableVitals {
 	v := TableVitals{Table: t.Storage, LiveBytes: s.LiveBytes, DeadBytes: s.DeadBytes}
 	v.TombstonesPerRead = s.Tombstones.P99
 	if t.Series == nil { // a series table is made for large partitions

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file says what an operator can do about damage that a node does not heal by itself.
@@ -79,7 +80,7 @@ func (d *Directory) repairCommand(acceptLoss bool) string {
 // Advise takes the reason for which a node stops or fails to start. If that is damage which requires an operator, it adds
 // what to do.
 func (d *Directory) Advise(why error) error {
-	if !errors.Is(why, storage.ErrCorrupt) && !errors.Is(why, errUnhealable) || errors.Is(why, ErrRestart) {
+	if !errors.Is(why, storeapi.ErrCorrupt) && !errors.Is(why, errUnhealable) || errors.Is(why, ErrRestart) {
 		return why
 	}
 	fs, data := d.record.fs, d.config.Data
@@ -124,7 +125,7 @@ func (h *Healer) fixOf(stays []storage.Damage, why error) string {
 		return "Restore a backup into a new cluster, or stop the node and give up only the damaged writes with: " + h.Dir.repairCommand(true)
 	case errors.Is(why, errNotYet):
 		return "If this lasts, " + h.Dir.waitAdvice()
-	case errors.Is(why, storage.ErrDiskFull):
+	case errors.Is(why, storeapi.ErrDiskFull):
 		return "Free disk space on the node. It then heals by itself."
 	case errors.Is(why, ErrRestart):
 		return "No action is required. The node restarts, and replaces itself."

@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -76,7 +76,7 @@ func (d *Directory) CountIncident() error {
 // Stopping takes the reason for which a node stops or fails to start. If the next start may heal it, the result is an
 // ErrRestart.
 func (d *Directory) Stopping(why error) error {
-	if !errors.Is(why, storage.ErrCorrupt) || errors.Is(why, errUnhealable) || !d.Heals() || len(d.record.get().Peers) == 0 {
+	if !errors.Is(why, storeapi.ErrCorrupt) || errors.Is(why, errUnhealable) || !d.Heals() || len(d.record.get().Peers) == 0 {
 		return why
 	}
 	if err := d.record.update(func(r *record) { r.Damaged = true }); err != nil {

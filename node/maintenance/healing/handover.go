@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // maxHandoverRetry bounds the pause while no replica of a range accepts rows. The pause doubles from minRetry on.
@@ -136,7 +137,7 @@ type transfer struct {
 // skipUnreadable takes an error of the damaged store. It returns those that the machine causes, and that are worth waiting
 // for. Others only make the handover incomplete, because the node must become a replica in any case.
 func (t *transfer) skipUnreadable(err error) error {
-	passing := []error{syscall.ENOSPC, syscall.EMFILE, syscall.ENFILE, os.ErrPermission, storage.ErrDiskFull, storage.ErrLocked}
+	passing := []error{syscall.ENOSPC, syscall.EMFILE, syscall.ENFILE, os.ErrPermission, storeapi.ErrDiskFull, storage.ErrLocked}
 	if err == nil || slices.ContainsFunc(passing, func(kind error) bool { return errors.Is(err, kind) }) {
 		return err
 	}
@@ -202,7 +203,7 @@ func (t *transfer) sendRun(ctx context.Context, id row.StorageID, at vnodes.Boun
 
 // isEmpty reports whether the store is known to have nothing in a range.
 func (t *transfer) isEmpty(ctx context.Context, id row.StorageID, r vnodes.Range) bool {
-	page, err := t.from.Read(ctx, &storage.ReadSpec{Storage: id, Range: r, ByteLimit: 1}, nil)
+	page, err := t.from.Read(ctx, &storeapi.ReadSpec{Storage: id, Range: r, ByteLimit: 1}, nil)
 	if err != nil {
 		return false
 	}

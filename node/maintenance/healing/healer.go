@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -236,7 +237,7 @@ func (h *Healer) faultOf(id vnodes.HostID) string {
 }
 
 func corrupt(d storage.Damage) error {
-	return fmt.Errorf("%w: %s: %w", storage.ErrCorrupt, d.File, d.Why)
+	return fmt.Errorf("%w: %s: %w", storeapi.ErrCorrupt, d.File, d.Why)
 }
 
 // Vitals describes damage and healing for nodedb doctor.

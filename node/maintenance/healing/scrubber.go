@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // keyScrub is the system entry of a scrubProgress.
@@ -120,5 +121,5 @@ func (s *scrubber) load() (p scrubProgress, err error) {
 func (s *scrubber) store(p scrubProgress) error {
 	raw, _ := binary.Append(nil, binary.BigEndian, p) // of fixed size
 	s.ended.Store(p.Ended)
-	return s.Store.PutSystem(storage.Pair{Key: keyScrub, Value: raw})
+	return s.Store.PutSystem(storeapi.Pair{Key: keyScrub, Value: raw})
 }

@@ -19,7 +19,7 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/textfile"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -42,7 +42,7 @@ const (
 //     So a start that failed on a statement continues there once the file is corrected.
 type Scripts struct {
 	Dir    string // "": there are none
-	Store  storage.System
+	Store  storeapi.System
 	Logger *slog.Logger
 }
 
@@ -51,7 +51,7 @@ func (s Scripts) Schedule() error {
 	if s.Dir == "" {
 		return nil
 	}
-	return s.Store.PutSystem(storage.Pair{Key: keyPending, Value: []byte{1}})
+	return s.Store.PutSystem(storeapi.Pair{Key: keyPending, Value: []byte{1}})
 }
 
 // Run runs what is left of the scripts, with a superuser's rights and at QUORUM.
@@ -74,7 +74,7 @@ func (s Scripts) Run(ctx context.Context, engine *query.Engine) error {
 			}
 		}
 	}
-	return s.Store.PutSystem(storage.Pair{Key: keyPending})
+	return s.Store.PutSystem(storeapi.Pair{Key: keyPending})
 }
 
 func (s Scripts) runFile(ctx context.Context, engine *query.Engine, name string) error {
@@ -96,7 +96,7 @@ func (s Scripts) runFile(ctx context.Context, engine *query.Engine, name string)
 		if err := execute(ctx, engine, session, statement.Text); err != nil {
 			return fmt.Errorf("line %d: %w. Correct the statement and start again: the script continues there", statement.Pos.Line, err)
 		}
-		if err := s.Store.PutSystem(storage.Pair{Key: keyDone + name, Value: []byte(strconv.Itoa(max(done, i+1)))}); err != nil {
+		if err := s.Store.PutSystem(storeapi.Pair{Key: keyDone + name, Value: []byte(strconv.Itoa(max(done, i+1)))}); err != nil {
 			return err
 		}
 	}

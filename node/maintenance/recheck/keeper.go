@@ -26,6 +26,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -167,9 +168,9 @@ func (k *Keeper) plan(lost []row.StorageID) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	var pairs []storage.Pair
+	var pairs []storeapi.Pair
 	for _, id := range ids {
-		pairs = append(pairs, storage.Pair{Key: fmt.Sprintf(taskName, id), Value: []byte{1}})
+		pairs = append(pairs, storeapi.Pair{Key: fmt.Sprintf(taskName, id), Value: []byte{1}})
 	}
 	k.changing.Lock()
 	defer k.changing.Unlock()
@@ -218,7 +219,7 @@ func (k *Keeper) finish(w *task) error {
 	if k.taskOf(w.id) != w {
 		return nil
 	}
-	if err := k.Store.PutSystem(storage.Pair{Key: fmt.Sprintf(taskName, w.id)}); err != nil {
+	if err := k.Store.PutSystem(storeapi.Pair{Key: fmt.Sprintf(taskName, w.id)}); err != nil {
 		return err
 	}
 	k.suspend(w)

@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // rebuild takes the next step with a suspended table. t has the rows that it is derived from.
@@ -82,13 +82,13 @@ type pastSuspension struct{ exec.Cluster }
 func (c pastSuspension) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
 	own := *r
 	if own.Spec.Key != nil {
-		own.Spec.Now = storage.EvenIfSuspended
+		own.Spec.Now = storeapi.EvenIfSuspended
 	}
 	c.Cluster.Read(ctx, &own, done)
 }
 
 func (c pastSuspension) Conditional(ctx context.Context, r *txn.ConditionalRequest) error {
-	r.Spec.Now = storage.EvenIfSuspended
+	r.Spec.Now = storeapi.EvenIfSuspended
 	return c.Cluster.Conditional(ctx, r)
 }
 
@@ -107,7 +107,7 @@ func (c pastSuspension) Transact(ctx context.Context, r *txn.Request) error {
 func evenIfSuspended(reads []txn.Read) []txn.Read {
 	reads = slices.Clone(reads)
 	for i := range reads {
-		reads[i].Spec.Now = storage.EvenIfSuspended
+		reads[i].Spec.Now = storeapi.EvenIfSuspended
 	}
 	return reads
 }

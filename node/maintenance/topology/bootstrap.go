@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // beginOwnChange begins the join, or the change of weight or rack, that this node's settings ask for.
@@ -103,7 +103,7 @@ const keyReplaces = "node/replaces"
 
 // SetReplaces records durably which member this node replaces.
 func (tm *Manager) SetReplaces(id vnodes.HostID) error {
-	return tm.Store.PutSystem(storage.Pair{Key: keyReplaces, Value: id[:]})
+	return tm.Store.PutSystem(storeapi.Pair{Key: keyReplaces, Value: id[:]})
 }
 
 // replacedHost returns the member that this node replaces, or the zero id.

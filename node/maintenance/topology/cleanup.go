@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // CleanedUp reports whether this node has deleted all ranges of which it is no replica under a ring.
@@ -115,9 +115,9 @@ func unownedRangesOf(st *metalog.State, self vnodes.HostID) (all []unownedRanges
 // holdsAny reports whether this node stores anything of a table in some ranges.
 func (tm *Manager) holdsAny(ctx context.Context, t *schema.Table, ranges ...vnodes.Range) (bool, error) {
 	for _, r := range ranges {
-		spec := &storage.ReadSpec{Storage: t.Storage, Range: r, Now: tm.Clock.Seconds(), ByteLimit: 1}
+		spec := &storeapi.ReadSpec{Storage: t.Storage, Range: r, Now: tm.Clock.Seconds(), ByteLimit: 1}
 		page, err := tm.Store.Read(ctx, spec, nil)
-		if errors.Is(err, storage.ErrDropped) {
+		if errors.Is(err, storeapi.ErrDropped) {
 			return false, nil
 		}
 		if err != nil {
@@ -183,7 +183,7 @@ func (tm *Manager) dropRange(
 	tm.renewShards(t) // this node's shards of these counters are about to be deleted
 	tm.Logger.Info("cleanup: deleting a range that this node no longer owns", "table", t.Keyspace+"."+t.Name,
 		"range", struct{ Start, End vnodes.Token }{r.Start, r.End})
-	if err := tm.Store.DeleteRange(t.Storage, r); err != nil && !errors.Is(err, storage.ErrDropped) {
+	if err := tm.Store.DeleteRange(t.Storage, r); err != nil && !errors.Is(err, storeapi.ErrDropped) {
 		return false, err
 	}
 	return false, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // checkDiskSpace refuses steps that would stream more to a node than its disk can hold. It asks the nodes whose
@@ -55,7 +56,7 @@ func lacksRoom(store *storage.Engine, self *metalog.Member, refusal error) bool 
 	if tooSmall, ok := errors.AsType[*capacityError](refusal); ok && tooSmall.address == self.Address {
 		return true
 	}
-	isFull := func(t storage.TablespaceUsage) bool { return t.Full }
+	isFull := func(t storeapi.TablespaceUsage) bool { return t.Full }
 	return store.Room() != nil || slices.ContainsFunc(store.Tablespaces.Room(), isFull)
 }
 

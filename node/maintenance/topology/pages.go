@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // streamJob is one range of one table to fetch, either from one source or at a consistency level.
@@ -34,7 +35,7 @@ type streamJob struct {
 // fetch reads one range page by page and applies it here.
 func (tm *Manager) fetch(ctx context.Context, j streamJob) error {
 	// The read has no Now, so that a wrong clock strips no value from the rows that move.
-	request := coordinator.ReadRequest{Level: j.level, Table: j.table, Spec: storage.ReadSpec{
+	request := coordinator.ReadRequest{Level: j.level, Table: j.table, Spec: storeapi.ReadSpec{
 		Storage: j.table.Storage, Range: j.span, ByteLimit: streamPage, Remains: j.remains,
 	}}
 	for failed := 0; ctx.Err() == nil; {
@@ -103,7 +104,7 @@ func splitRows(ms []row.Mutation) []row.Mutation {
 
 // withoutStored removes from another replica's page what the same page of this node has too. A copy from each replica
 // would fill the disk.
-func withoutStored(ctx context.Context, store *storage.Engine, spec storage.ReadSpec, ms []row.Mutation) []row.Mutation {
+func withoutStored(ctx context.Context, store *storage.Engine, spec storeapi.ReadSpec, ms []row.Mutation) []row.Mutation {
 	spec.Remains = true
 	page, err := store.Read(ctx, &spec, nil)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func TestARebuildWritesOnlyWhatTheNodeLacks(t *testing.T) {
@@ -25,7 +26,7 @@ func TestARebuildWritesOnlyWhatTheNodeLacks(t *testing.T) {
 		store.ApplyParts([]row.Mutation{write("same", 1), write("newer", 1), write("deleted", 1)}))
 	deleted := write("deleted", 1)
 	deleted.Header = (&row.Header{Deletion: 2}).Append(nil)
-	all := storage.ReadSpec{Storage: 1, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}
+	all := storeapi.ReadSpec{Storage: 1, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}
 	got := ""
 	for _, m := range withoutStored(t.Context(), store, all, []row.Mutation{write("same", 1), write("newer", 2), deleted, write("new", 1)}) {
 		got += string(m.Key) + " "

@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // withPaxosState calls rows to stream a range, and transfers the source's Paxos state with it. The state is read before
@@ -37,8 +37,8 @@ func (tm *Manager) withPaxosState(ctx context.Context, job *streamJob, rows func
 
 // readPaxosState passes the source's Paxos state of a job's range to visit, in parts that are not empty and that end
 // between partitions.
-func (tm *Manager) readPaxosState(ctx context.Context, job streamJob, visit func([]storage.Pair) error) error {
-	var held []storage.Pair
+func (tm *Manager) readPaxosState(ctx context.Context, job streamJob, visit func([]storeapi.Pair) error) error {
+	var held []storeapi.Pair
 	for after, more := "", !job.noPaxosState; more; {
 		page, err := tm.fetchPaxosPage(ctx, &job, after)
 		if err != nil {
@@ -61,9 +61,9 @@ func (tm *Manager) readPaxosState(ctx context.Context, job streamJob, visit func
 
 // lastPartitionStart returns the index of the first entry of the last partition, which the next page may continue.
 // Outside ordered tables, the entries of the few partitions with one token may be interleaved, and stay together.
-func lastPartitionStart(t *schema.Table, entries []storage.Pair) int {
+func lastPartitionStart(t *schema.Table, entries []storeapi.Pair) int {
 	lastToken, lastKey := acceptor.PartitionOf(t.Storage, entries[len(entries)-1].Key)
-	return slices.IndexFunc(entries, func(entry storage.Pair) bool {
+	return slices.IndexFunc(entries, func(entry storeapi.Pair) bool {
 		token, key := acceptor.PartitionOf(t.Storage, entry.Key)
 		return token == lastToken && (t.Ordered == nil || bytes.Equal(key, lastKey))
 	})
@@ -90,7 +90,7 @@ type TemporaryFile interface {
 // stagedState holds the parts of a range's Paxos state while its rows stream. Only the first part is in memory.
 type stagedState struct {
 	create func() (TemporaryFile, error)
-	first  []storage.Pair
+	first  []storeapi.Pair
 	file   TemporaryFile // has a message.RoundsReply for each further part
 	parts  []stagedPart
 }
@@ -102,7 +102,7 @@ type stagedPart struct {
 
 var errStagedState = errors.New("the temporary file with a range's Paxos state is damaged")
 
-func (s *stagedState) add(entries []storage.Pair) (err error) {
+func (s *stagedState) add(entries []storeapi.Pair) (err error) {
 	if s.first == nil {
 		s.first = entries
 		return nil
@@ -120,7 +120,7 @@ func (s *stagedState) add(entries []storage.Pair) (err error) {
 }
 
 // each passes the parts to visit, in their order.
-func (s *stagedState) each(ctx context.Context, visit func([]storage.Pair) error) error {
+func (s *stagedState) each(ctx context.Context, visit func([]storeapi.Pair) error) error {
 	if err := visit(s.first); err != nil {
 		return err
 	}

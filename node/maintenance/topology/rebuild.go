@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Rebuilder knows which rows this replica has lost, by damage or with its memory (memory.go), and fetches them from the
@@ -49,19 +50,19 @@ type regained struct {
 type rangeFetcher interface {
 	presentReplicas(*vnodes.Replicas) []*vnodes.Node
 	fetch(context.Context, streamJob) error
-	readPaxosState(context.Context, streamJob, func([]storage.Pair) error) error
+	readPaxosState(context.Context, streamJob, func([]storeapi.Pair) error) error
 	renewShards(*schema.Table)
 	CleanedUp(ring uint64) bool
 }
 
 // HasLost reports whether a read covers damaged rows that were cut out and are not rebuilt yet.
-func (rb *Rebuilder) HasLost(spec *storage.ReadSpec) bool {
+func (rb *Rebuilder) HasLost(spec *storeapi.ReadSpec) bool {
 	return slices.ContainsFunc(rb.Store.Integrity.Loss().Spans, func(s storage.Span) bool { return s.Meets(spec) })
 }
 
 // Incomplete reports whether this node lacks rows of a table. Such a table is neither compared nor streamed.
 func (rb *Rebuilder) Incomplete(id row.StorageID) bool {
-	return rb.Unreadable(id) || rb.HasLost(&storage.ReadSpec{Storage: id})
+	return rb.Unreadable(id) || rb.HasLost(&storeapi.ReadSpec{Storage: id})
 }
 
 // Unreadable reports whether none of this node's rows of a table may be read.
@@ -299,7 +300,7 @@ func (rb *Rebuilder) redoCommits(
 			err := errReplicasDown
 			var redoErr error
 			if job := (streamJob{table: t, span: part, from: from, tries: 1}); rb.Cluster.Alive(from.ID) {
-				err = rb.ranges.readPaxosState(ctx, job, func(paxosState []storage.Pair) error {
+				err = rb.ranges.readPaxosState(ctx, job, func(paxosState []storeapi.Pair) error {
 					redoErr = rb.Replica.Acceptor.Redo(paxosState)
 					return redoErr
 				})

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -59,7 +60,7 @@ func (s *sstableStreamer) open() error {
 }
 
 // export returns an SSTable for a target, unless this node's rows of the table are incomplete or outdated.
-func (s *sstableStreamer) export(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error) {
+func (s *sstableStreamer) export(ctx context.Context, spec *storeapi.ReadSpec, dst []byte) ([]byte, *row.Position, error) {
 	if s.unreadable(spec.Storage) {
 		return nil, nil, errors.New("this node's rows of the table are incomplete or outdated")
 	}
@@ -97,14 +98,14 @@ func (s *sstableStreamer) putCheckpoint(key string, b checkpoint) error {
 	if b.after != nil {
 		raw = b.after.Append(raw)
 	}
-	return s.Store.PutSystem(storage.Pair{Key: key, Value: raw})
+	return s.Store.PutSystem(storeapi.Pair{Key: key, Value: raw})
 }
 
 // dropCheckpoints deletes all checkpoints. It is called when no change is under way.
 func (s *sstableStreamer) dropCheckpoints() error {
-	var all []storage.Pair
+	var all []storeapi.Pair
 	err := s.Store.ScanSystem(keyCheckpoints, func(key string, _ []byte) bool {
-		all = append(all, storage.Pair{Key: key})
+		all = append(all, storeapi.Pair{Key: key})
 		return true
 	})
 	if err != nil || len(all) == 0 {
@@ -177,7 +178,7 @@ func (s *sstableStreamer) fetchSSTable(
 		if view := s.Cluster.View(); view.Ring.Epoch() != r.Ring {
 			return errNewRing
 		} else if _, ok := view.Catalog.TableByStorage(r.Table); !ok {
-			return storage.ErrDropped
+			return storeapi.ErrDropped
 		}
 		timeout := time.Duration(s.Cluster.Config().RangeRequestTimeout)
 		err := stream.InWindow(ctx, s.Transport, job.from.ID, func() error {
@@ -185,12 +186,12 @@ func (s *sstableStreamer) fetchSSTable(
 		})
 		if err == nil {
 			s.received.Add(float64(len(f.Bytes)))
-			if err = in.Add(f.Bytes); !errors.Is(err, storage.ErrBadFile) {
+			if err = in.Add(f.Bytes); !errors.Is(err, storeapi.ErrBadFile) {
 				return err
 			}
 		}
 		switch {
-		case errors.Is(err, storage.ErrBadFile):
+		case errors.Is(err, storeapi.ErrBadFile):
 			s.Logger.Warn("discarded a streamed SSTable that was corrupt", "from", job.from.Address, "why", err)
 		case errors.Is(err, rpc.ErrTimeout) && r.Bytes > streamPage:
 			r.Bytes /= 2

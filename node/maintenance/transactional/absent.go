@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file lets work go on without the members that are down. DESIGN.md has the reasons.
@@ -222,7 +222,7 @@ func (k *Keeper) settleWrites(ctx context.Context, t *schema.Table, p *passes) (
 // repairPage is a pageFunc. Its read repairs the replicas that are present.
 func (k *Keeper) repairPage(ctx context.Context, t *schema.Table, c *pass) (last bool, err error) {
 	cluster := k.Executor.Cluster()
-	r := &coordinator.ReadRequest{Level: consistency.AllExisting, Table: t, Spec: storage.ReadSpec{
+	r := &coordinator.ReadRequest{Level: consistency.AllExisting, Table: t, Spec: storeapi.ReadSpec{
 		Storage: t.Storage, Range: wholeRing, After: c.after, RowLimit: repairPageRows, Now: cluster.Seconds(),
 	}}
 	page, err := coordinator.ReadAndWait(ctx, cluster.Read, r)

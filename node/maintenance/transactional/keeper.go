@@ -26,7 +26,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Log is the metadata log.
@@ -55,7 +55,7 @@ type Node interface {
 
 // Store is what a Keeper needs of the storage engine.
 type Store interface {
-	storage.System
+	storeapi.System
 	Version(row.StorageID, vnodes.Range) (uint64, error)
 }
 

@@ -11,13 +11,13 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // sweepProgress lets one job's sweeps skip unchanged indexes, and resume after an error or a restart. It only decides
 // what is read, so losing it costs a sweep. It is stored as JSON in a system entry, which older releases ignore.
 type sweepProgress struct {
-	store     storage.System
+	store     storeapi.System
 	key       string
 	saveEvery time.Duration
 
@@ -37,7 +37,7 @@ type sweptIndex struct {
 // something that may have to go without a further write.
 type sweepPage func(span vnodes.Range, after *row.Position) (next *row.Position, undecided bool, err error)
 
-func loadProgress(store storage.System, job string, saveEvery time.Duration) *sweepProgress {
+func loadProgress(store storeapi.System, job string, saveEvery time.Duration) *sweepProgress {
 	p := &sweepProgress{store: store, key: "sweeps/" + job, saveEvery: saveEvery}
 	var err error
 	if p.saved, err = store.GetSystem(p.key); err != nil || json.Unmarshal(p.saved, &p.indexes) != nil || p.indexes == nil {
@@ -51,7 +51,7 @@ func (p *sweepProgress) save() error {
 	if err != nil || bytes.Equal(value, p.saved) {
 		return err
 	}
-	if err = p.store.PutSystem(storage.Pair{Key: p.key, Value: value}); err == nil {
+	if err = p.store.PutSystem(storeapi.Pair{Key: p.key, Value: value}); err == nil {
 		p.saved = value
 	}
 	return err

@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // fakeStore has one system entry, and the versions of some tables.
@@ -24,7 +24,7 @@ type fakeStore struct {
 
 func (s *fakeStore) GetSystem(string) ([]byte, error) { return s.value, nil }
 
-func (s *fakeStore) PutSystem(pairs ...storage.Pair) error {
+func (s *fakeStore) PutSystem(pairs ...storeapi.Pair) error {
 	s.value = pairs[0].Value
 	return nil
 }

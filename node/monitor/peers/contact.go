@@ -11,12 +11,12 @@ import (
 	"github.com/nodedb/nodedb/gossip"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
 	// lateCheck is the time between two checks from which this machine counts as starved.
-	lateCheck = 2 * storage.DiskSamplePause
+	lateCheck = 2 * storeapi.DiskSamplePause
 	// maxPings bounds the pings of one check.
 	maxPings = 16
 	// pingsPerBreak is how many further links a node of a large cluster tries for each link that breaks.

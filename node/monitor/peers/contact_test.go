@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // memberStates names what a node can observe of a member.
@@ -108,7 +108,7 @@ func TestContactIsJudged(t *testing.T) {
 		{"one of two, isolated", "+s ss", true, cutOffChecks},
 	} {
 		b := newContactBench(c.states)
-		at := b.run(c.states, 40, storage.DiskSamplePause)
+		at := b.run(c.states, 40, storeapi.DiskSamplePause)
 		want := gossip.Contact{Minority: c.failFast, CutOff: c.cutOffAt > 0}
 		if at != c.cutOffAt || b.contact.FailFast() != c.failFast || b.said != want {
 			t.Errorf("%s: cut off at check %d, fails fast %v, announces %+v", c.name, at, b.contact.FailFast(), b.said)
@@ -122,11 +122,11 @@ func TestContactIsJudged(t *testing.T) {
 func TestSurvivorServesWhilePeersDieAndRestart(t *testing.T) {
 	b := newContactBench("+++")
 	for _, states := range []string{"+++", "+rr", "+kk", "+ss", "+gg", "+++", "+kk", "+++"} {
-		if b.run(states, 10, storage.DiskSamplePause) != 0 || b.contact.Established(false) != nil {
+		if b.run(states, 10, storeapi.DiskSamplePause) != 0 || b.contact.Established(false) != nil {
 			t.Fatalf("out of service at %s", states)
 		}
 	}
-	if b.run("+ss", 10, storage.DiskSamplePause) == 0 {
+	if b.run("+ss", 10, storeapi.DiskSamplePause) == 0 {
 		t.Error("the refusals of an earlier fault hide an isolation")
 	}
 }
@@ -136,7 +136,7 @@ func TestLateChecksChangeNoJudgement(t *testing.T) {
 	if b.run("+bb", 40, lateCheck) != 0 || b.contact.FailFast() {
 		t.Error("a starved node blames the network")
 	}
-	if b.run("+bb", 10, storage.DiskSamplePause) == 0 || b.run("+bb", 1, time.Minute) == 0 {
+	if b.run("+bb", 10, storeapi.DiskSamplePause) == 0 || b.run("+bb", 1, time.Minute) == 0 {
 		t.Error("a node that is cut off serves after a pause")
 	}
 }
@@ -145,7 +145,7 @@ func TestContactSendsFewPings(t *testing.T) {
 	for broken, want := range []int{0, pingsPerBreak} {
 		states := strings.Repeat("+", 200) + strings.Repeat("b", broken)
 		b := newContactBench(states)
-		if b.run(states, 40, storage.DiskSamplePause); b.sent != want {
+		if b.run(states, 40, storeapi.DiskSamplePause); b.sent != want {
 			t.Errorf("%d pings with %d broken links, want %d", b.sent, broken, want)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // unhealthyAfter is how long a member's stall must have been the exception. Nodes that stall or recover together notice
@@ -30,7 +30,7 @@ type StallGossip interface {
 type Health struct {
 	Self    vnodes.HostID
 	Cluster Cluster
-	Disk    func() storage.DiskState
+	Disk    func() storeapi.DiskState
 	Logger  *slog.Logger
 	// Contact is checked by Run too.
 	Contact Contact
@@ -72,7 +72,7 @@ func (h *Health) Run(ctx context.Context, gossip StallGossip) {
 		return nil
 	}
 	background.Loop(ctx, background.Job{
-		Name: "health_check", Control: true, Pause: storage.DiskSamplePause, Step: step,
+		Name: "health_check", Control: true, Pause: storeapi.DiskSamplePause, Step: step,
 	})
 }
 
@@ -119,7 +119,7 @@ func (h *Health) update(run *background.Run, gossip StallGossip) {
 	}
 }
 
-func (h *Health) logChanges(ring *vnodes.Ring, before, now map[vnodes.HostID]bool, disk storage.DiskState) {
+func (h *Health) logChanges(ring *vnodes.Ring, before, now map[vnodes.HostID]bool, disk storeapi.DiskState) {
 	if _, wasStalled := before[h.Self]; disk.Stalled && !wasStalled {
 		h.Logger.Warn("storage: the disk is not responding, or is very slow; check the device and the kernel's log",
 			"file", disk.File, "since", disk.Waited.Round(time.Millisecond))

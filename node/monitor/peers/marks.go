@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Keys in the system key space.
@@ -56,15 +56,15 @@ func (l lineage) started(now uint64, random func(n int) int) lineage {
 func (l lineage) advanced() lineage { return lineage{newest: l.newest + 1, gaps: l.gaps} }
 
 // pairs returns the entries that store the lineage.
-func (l lineage) pairs() []storage.Pair {
+func (l lineage) pairs() []storeapi.Pair {
 	gaps := []byte{gapsVersion}
 	for _, g := range l.gaps {
 		gaps = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(gaps, g.After), g.Before)
 	}
-	return []storage.Pair{markPair(keyMark, l.newest), {Key: keyGaps, Value: gaps}}
+	return []storeapi.Pair{markPair(keyMark, l.newest), {Key: keyGaps, Value: gaps}}
 }
 
-func readLineage(store storage.System) (l lineage, err error) {
+func readLineage(store storeapi.System) (l lineage, err error) {
 	if l.newest, err = readMark(store, keyMark); err != nil {
 		return l, err
 	}
@@ -74,13 +74,13 @@ func readLineage(store storage.System) (l lineage, err error) {
 	}
 	l.gaps = make([]gap, (len(raw)-1)/binary.Size(gap{}))
 	if n, err := binary.Decode(raw[1:], binary.BigEndian, l.gaps); err != nil || n != len(raw)-1 || raw[0] != gapsVersion {
-		return l, fmt.Errorf("%s has version %d and %d bytes: %w", keyGaps, raw[0], len(raw), storage.ErrCorrupt)
+		return l, fmt.Errorf("%s has version %d and %d bytes: %w", keyGaps, raw[0], len(raw), storeapi.ErrCorrupt)
 	}
 	return l, nil
 }
 
 // readMark returns 0 if there is no mark.
-func readMark(store storage.System, key string) (uint64, error) {
+func readMark(store storeapi.System, key string) (uint64, error) {
 	raw, err := store.GetSystem(key)
 	if len(raw) != 8 {
 		return 0, err
@@ -88,6 +88,6 @@ func readMark(store storage.System, key string) (uint64, error) {
 	return binary.BigEndian.Uint64(raw), nil
 }
 
-func markPair(key string, mark uint64) storage.Pair {
-	return storage.Pair{Key: key, Value: binary.BigEndian.AppendUint64(nil, mark)}
+func markPair(key string, mark uint64) storeapi.Pair {
+	return storeapi.Pair{Key: key, Value: binary.BigEndian.AppendUint64(nil, mark)}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -37,7 +37,7 @@ var ErrOldCopy = errors.New("the data directory is an old copy")
 type WitnessOptions struct {
 	Self    vnodes.HostID
 	Config  *config.Config
-	Store   storage.System
+	Store   storeapi.System
 	Clock   *clock.HLC
 	Cluster Cluster
 	Logger  *slog.Logger
@@ -169,9 +169,9 @@ func (w *Witness) mark() (first bool, err error) {
 	} else if first {
 		next = last.started(now, w.Random)
 	}
-	var forgiven []storage.Pair
+	var forgiven []storeapi.Pair
 	if w.Config.AcceptOutdatedData {
-		next.gaps, forgiven = nil, []storage.Pair{{Key: keyOldCopy}}
+		next.gaps, forgiven = nil, []storeapi.Pair{{Key: keyOldCopy}}
 	}
 	if err := w.Store.PutSystem(append(next.pairs(), forgiven...)...); err != nil {
 		return first, err
@@ -191,7 +191,7 @@ func (w *Witness) recordObjection() error {
 	if objection == nil {
 		return nil
 	}
-	return errors.Join(objection, w.Store.PutSystem(storage.Pair{Key: keyOldCopy, Value: []byte(objection.Error())}))
+	return errors.Join(objection, w.Store.PutSystem(storeapi.Pair{Key: keyOldCopy, Value: []byte(objection.Error())}))
 }
 
 func (w *Witness) others() []*vnodes.Node { return membersAfter(w.Cluster.View().Ring, w.Self) }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // answerAll is a transport whose calls succeed at once.
@@ -17,7 +17,7 @@ type answerAll struct{ sent []rpc.Verb }
 func (a *answerAll) Send(c *rpc.Call) { a.sent = append(a.sent, c.Verb); c.Done(nil, nil) }
 func (*answerAll) Retry(rpc.Peer)     {}
 
-type emptyStore struct{ storage.System }
+type emptyStore struct{ storeapi.System }
 
 func (emptyStore) GetSystem(string) ([]byte, error) { return nil, nil }
 

@@ -23,7 +23,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -411,7 +411,7 @@ func (f *Feed) sendSnapshot(ctx context.Context, sink Sink) error {
 	if _, err := f.encoder(f.table, sink); err != nil { // masks decide where the scan begins
 		return err
 	}
-	t, rest := f.table, storage.ReadSpec{Range: vnodes.RangeBetween(f.scanned, vnodes.LastBoundary)}
+	t, rest := f.table, storeapi.ReadSpec{Range: vnodes.RangeBetween(f.scanned, vnodes.LastBoundary)}
 	return f.x.ReadPages(ctx, consistency.Quorum, t, rest, func(page []byte) (*row.Position, error) {
 		e, err := f.encoder(f.table, sink)
 		if err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // selection is the changes to undo.
@@ -232,14 +232,14 @@ var errManyTargets = errors.New("too many rows to look them up")
 
 // targets returns the reads that have all rows of the selected changes. The log knows those, unless it is shorter than
 // the history or the table was truncated.
-func (r *run) targets(ctx context.Context) ([]storage.ReadSpec, error) {
+func (r *run) targets(ctx context.Context) ([]storeapi.ReadSpec, error) {
 	t, s := r.access.Table, r.selected
-	wholeTable := []storage.ReadSpec{{Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}}
+	wholeTable := []storeapi.ReadSpec{{Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}}
 	truncated := false
 	for _, id := range truncations(t) {
 		truncated = s.has(changes.Position{Time: id.Time, ID: id}, 0) || truncated
 	}
-	found := targetSet{reads: map[string]*storage.ReadSpec{}}
+	found := targetSet{reads: map[string]*storeapi.ReadSpec{}}
 	hasBurst := s.hasBurst()
 	err := r.eachChange(ctx, t.Log, s.from, s.to, func(c *changes.Change, m *row.Mutation) error {
 		if c == nil {
@@ -275,7 +275,7 @@ func (r *run) targets(ctx context.Context) ([]storage.ReadSpec, error) {
 
 // targetSet collects the rows that changes wrote.
 type targetSet struct {
-	reads map[string]*storage.ReadSpec // by partition key
+	reads map[string]*storeapi.ReadSpec // by partition key
 	bytes int
 }
 
@@ -287,14 +287,14 @@ func (set *targetSet) add(m *row.Mutation, onlyDeletions bool) error {
 	if err != nil || set.full() {
 		return err
 	}
-	var rows []storage.Slice
+	var rows []storeapi.Slice
 	if header.Deletion != row.NoDeletion {
-		rows = append(rows, storage.Slice{})
+		rows = append(rows, storeapi.Slice{})
 	} else if len(header.Static) > 0 && !onlyDeletions {
 		rows = append(rows, oneRow(nil)) // every read has the static row
 	}
 	for _, deleted := range header.Ranges {
-		rows = append(rows, storage.Slice{Start: slices.Clone(deleted.Start), End: slices.Clone(deleted.End)})
+		rows = append(rows, storeapi.Slice{Start: slices.Clone(deleted.Start), End: slices.Clone(deleted.End)})
 	}
 	for _, e := range m.Rows {
 		if !onlyDeletions || row.View(e.Fragment).Deletion() != row.NoDeletion {
@@ -306,7 +306,7 @@ func (set *targetSet) add(m *row.Mutation, onlyDeletions bool) error {
 	}
 	read := set.reads[string(m.Key)]
 	if read == nil {
-		read = &storage.ReadSpec{Token: m.Token, Key: slices.Clone(m.Key)}
+		read = &storeapi.ReadSpec{Token: m.Token, Key: slices.Clone(m.Key)}
 		set.reads[string(m.Key)] = read
 		set.bytes += partitionBytes + 2*len(m.Key)
 	}
@@ -317,19 +317,19 @@ func (set *targetSet) add(m *row.Mutation, onlyDeletions bool) error {
 	return nil
 }
 
-func oneRow(clustering []byte) storage.Slice {
+func oneRow(clustering []byte) storeapi.Slice {
 	end := append(slices.Clone(clustering), 0)
-	return storage.Slice{Start: end[:len(clustering):len(clustering)], End: end}
+	return storeapi.Slice{Start: end[:len(clustering):len(clustering)], End: end}
 }
 
-func (set *targetSet) sorted() (reads []storage.ReadSpec) {
+func (set *targetSet) sorted() (reads []storeapi.ReadSpec) {
 	for _, read := range set.reads {
 		if read.Slices = changes.JoinSlices(read.Slices); len(read.Slices) > maxSlices {
 			read.Slices = nil
 		}
 		reads = append(reads, *read)
 	}
-	slices.SortFunc(reads, func(a, b storage.ReadSpec) int {
+	slices.SortFunc(reads, func(a, b storeapi.ReadSpec) int {
 		return cmp.Or(cmp.Compare(a.Token, b.Token), bytes.Compare(a.Key, b.Key))
 	})
 	return reads

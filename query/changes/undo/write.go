@@ -22,7 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -156,7 +156,7 @@ func (r *run) commit(ctx context.Context, rows []*undoneRow) error {
 	round := &exec.Txn{NoActions: true} // the rows that an action would change are not the undo's
 	known := make([]row.View, len(rows))
 	for i, u := range rows {
-		spec := storage.ReadSpec{Storage: t.Storage, Token: u.token, Key: u.key, Now: now, Slices: []storage.Slice{oneRow(u.clustering)}}
+		spec := storeapi.ReadSpec{Storage: t.Storage, Token: u.token, Key: u.key, Now: now, Slices: []storeapi.Slice{oneRow(u.clustering)}}
 		round.Reads, known[i] = append(round.Reads, txn.Read{Table: t, Spec: spec}), u.current
 	}
 	round.Decide = func(pages [][]byte, stamp int64) ([]coordinator.Write, error) {
@@ -197,7 +197,7 @@ func (r *run) refresh(ctx context.Context, rows []*undoneRow) error {
 
 func (r *run) refreshPartition(ctx context.Context, rows []*undoneRow) error {
 	t, now := r.access.Table, r.Executor.Cluster().Seconds()
-	spec := storage.ReadSpec{Storage: t.Storage, Token: rows[0].token, Key: rows[0].key, Now: now}
+	spec := storeapi.ReadSpec{Storage: t.Storage, Token: rows[0].token, Key: rows[0].key, Now: now}
 	for _, u := range rows {
 		spec.Slices = append(spec.Slices, oneRow(u.clustering))
 	}

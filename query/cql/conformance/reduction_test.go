@@ -23,7 +23,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -237,7 +237,7 @@ func (c *comparison) pagesOfTheRing() {
 				}
 			}
 		}
-		err := x.ReadPages(c.t.Context(), consistency.Quorum, table, storage.ReadSpec{ByteLimit: size}, visit)
+		err := x.ReadPages(c.t.Context(), consistency.Quorum, table, storeapi.ReadSpec{ByteLimit: size}, visit)
 		if err != nil || len(tokens) != 300 || !slices.IsSorted(tokens) || len(slices.Compact(tokens)) != 300 {
 			c.t.Errorf("pages of %d bytes give %d rows (%v), want 300 in order", size, len(tokens), err)
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // maxAhead bounds how many pages of one statement are read at the same time.
@@ -41,7 +41,7 @@ type part struct {
 }
 
 // readAhead has the range of spec read ahead, where that is of use.
-func (w *walk) readAhead(spec *storage.ReadSpec) {
+func (w *walk) readAhead(spec *storeapi.ReadSpec) {
 	if w.sel.Table.Ordered != nil { // its first page says nothing about how many tokens the next ones take
 		return
 	}
@@ -54,13 +54,13 @@ func (w *walk) readAhead(spec *storage.ReadSpec) {
 }
 
 // fetch gives the next page: of the current part, or the first of the next one. spec says where the walk is.
-func (a *ahead) fetch(spec *storage.ReadSpec) ([]byte, error) {
+func (a *ahead) fetch(spec *storeapi.ReadSpec) ([]byte, error) {
 	page, err := a.nextPage(spec)
 	a.large = a.large || len(page) > limits.LargePage
 	return page, err
 }
 
-func (a *ahead) nextPage(spec *storage.ReadSpec) ([]byte, error) {
+func (a *ahead) nextPage(spec *storeapi.ReadSpec) ([]byte, error) {
 	if !a.first {
 		a.first = true
 		return a.w.await(a.w.begin(spec))
@@ -113,7 +113,7 @@ func (a *ahead) behind(at vnodes.Token) vnodes.Token {
 }
 
 // fill begins to read parts, as many as may be read at the same time, beside the current one.
-func (a *ahead) fill(spec *storage.ReadSpec) {
+func (a *ahead) fill(spec *storeapi.ReadSpec) {
 	for len(a.queue) < a.most-1 && a.next < a.end && (!a.large || len(a.queue) == 0) {
 		fault.ReadAhead.Take()
 		s := *spec

@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file has what SQL's transactions and primary keys need of the executor.
@@ -34,7 +34,7 @@ type Buffered interface {
 	// Peek reads a stored page only to have it cached. It takes no lock, and COMMIT does not validate it.
 	Peek(ctx context.Context, read txn.Read) ([]byte, error)
 	// Stride is storage.Indexes.Stride for the entries that the transaction's writes add to an index.
-	Stride(t *schema.Table, lead storage.Lead, reverse bool, skip int) (first, next []byte)
+	Stride(t *schema.Table, lead storeapi.Lead, reverse bool, skip int) (first, next []byte)
 	// TryRow locks the only row that the statement may write, unless that requires a wait. If it succeeds, the statement
 	// need not look for the row first: its next Conditional or Transact leaves no lock or read behind unless it writes.
 	TryRow(t *schema.Table, token vnodes.Token, key, clustering []byte) bool

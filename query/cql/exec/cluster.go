@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Cluster is what a plan runs on: the coordinator, the catalog and the metadata log, wired in node. A method that a check
@@ -55,7 +55,7 @@ type Cluster interface {
 	// Built reports whether CREATE INDEX can stop waiting for this node's entries of an index.
 	Built(index row.StorageID) bool
 	// Narrowest returns the position of the lead whose index finds the fewest rows. Any choice gives the same rows.
-	Narrowest(leads []storage.Lead) int
+	Narrowest(leads []storeapi.Lead) int
 	// SameOwners returns the last token that has the same replicas as the tokens that follow after. Scans are divided
 	// there, and the parts are read concurrently.
 	SameOwners(t *schema.Table, after vnodes.Token) vnodes.Token

@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -22,13 +22,13 @@ type guardedWrite struct {
 	w    *plan.Write
 	env  plan.Env
 	row  []byte // clustering key; nil: it is about the partition's statics, or several rows
-	rows []storage.Slice
+	rows []storeapi.Slice
 	rowRules
 }
 
 // conditional is a write with conditions, or a batch of one partition in which some statements have them: all are done, or none.
 type conditional struct {
-	read storage.ReadSpec // set by play
+	read storeapi.ReadSpec // set by play
 
 	r         *request
 	batch     bool
@@ -215,8 +215,8 @@ func checkCommitLevel(l consistency.Level) error {
 }
 
 // spec says what the conditions, and changes of lists' elements, look at.
-func (c *conditional) spec() storage.ReadSpec {
-	spec := storage.ReadSpec{Storage: c.table.Storage, Token: c.partition.Token, Key: c.partition.Key, Now: c.r.env.Now}
+func (c *conditional) spec() storeapi.ReadSpec {
+	spec := storeapi.ReadSpec{Storage: c.table.Storage, Token: c.partition.Token, Key: c.partition.Key, Now: c.r.env.Now}
 	if spec.Slices = c.namedRows(true); len(spec.Slices) == 0 {
 		spec.RowLimit = 1 // the partition's first row tells a partition without these statics from none
 	}
@@ -224,7 +224,7 @@ func (c *conditional) spec() storage.ReadSpec {
 }
 
 // namedRows returns the rows of spec, in order. Those that only rowRules need are no part of the client's result.
-func (c *conditional) namedRows(withRules bool) (rows []storage.Slice) {
+func (c *conditional) namedRows(withRules bool) (rows []storeapi.Slice) {
 	for i := range c.items {
 		g := &c.items[i]
 		ruled := withRules && (g.strict || g.notNull && plan.RequiredColumns(c.table) != nil || c.table.Missing().Any())
@@ -235,8 +235,8 @@ func (c *conditional) namedRows(withRules bool) (rows []storage.Slice) {
 			rows = append(rows, g.rows...)
 		}
 	}
-	slices.SortFunc(rows, func(a, b storage.Slice) int { return bytes.Compare(a.Start, b.Start) })
-	return slices.CompactFunc(rows, func(a, b storage.Slice) bool { return bytes.Equal(a.Start, b.Start) })
+	slices.SortFunc(rows, func(a, b storeapi.Slice) int { return bytes.Compare(a.Start, b.Start) })
+	return slices.CompactFunc(rows, func(a, b storeapi.Slice) bool { return bytes.Equal(a.Start, b.Start) })
 }
 
 // decide looks whether all conditions hold, and gives what is to be written if they do.
@@ -329,7 +329,7 @@ func (c *conditional) take(page []byte) error {
 	}
 	asked = c.namedRows(false)
 	for key, v := range c.before.Rows {
-		_, found := slices.BinarySearchFunc(asked, []byte(key), func(s storage.Slice, key []byte) int {
+		_, found := slices.BinarySearchFunc(asked, []byte(key), func(s storeapi.Slice, key []byte) int {
 			return bytes.Compare(s.Start, key)
 		})
 		if len(asked) > 0 && !found {

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // ClientError gives an error its CQL code, and returns nil for nil. This is the one place where codes are chosen for
@@ -46,9 +46,9 @@ func ClientError(err error) error {
 		return wire.Errorf(wire.CodeOverloaded, "%v", err)
 	case errors.As(err, new(*view.SchemaChanged)): // nothing was written, and a retry gets a new plan
 		return wire.Errorf(wire.CodeOverloaded, "%v", err).WithState("40001")
-	case errors.Is(err, coordinator.ErrNoKeyspace), errors.Is(err, storage.ErrDropped):
+	case errors.Is(err, coordinator.ErrNoKeyspace), errors.Is(err, storeapi.ErrDropped):
 		return wire.Errorf(wire.CodeInvalid, "%v", err)
-	case errors.Is(err, storage.ErrTooLarge), errors.Is(err, row.ErrTooLarge):
+	case errors.Is(err, storeapi.ErrTooLarge), errors.Is(err, row.ErrTooLarge):
 		return wire.Errorf(wire.CodeInvalid, "%v", err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return wire.Errorf(wire.CodeServer, "The request was cancelled or timed out before it completed: %v", err)

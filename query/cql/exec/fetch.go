@@ -2,11 +2,11 @@ package exec
 
 import (
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // fetch reads the next page.
-func (w *walk) fetch(spec *storage.ReadSpec) ([]byte, error) {
+func (w *walk) fetch(spec *storeapi.ReadSpec) ([]byte, error) {
 	if err := w.r.ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -33,14 +33,14 @@ type reading struct {
 	in   *room // nil: memory of its own
 }
 
-func (w *walk) requestFor(spec *storage.ReadSpec) coordinator.ReadRequest {
+func (w *walk) requestFor(spec *storeapi.ReadSpec) coordinator.ReadRequest {
 	req := coordinator.ReadRequest{Level: w.r.params.Level, Table: w.sel.Table, Spec: *spec, Trace: w.r.trace, Statement: w.r.statement()}
 	req.LiveOnly, req.Reduction, req.Elements = w.liveOnly(), w.reduction, w.elements
 	return req
 }
 
 // begin asks for a page.
-func (w *walk) begin(spec *storage.ReadSpec) (r reading) {
+func (w *walk) begin(spec *storeapi.ReadSpec) (r reading) {
 	req := w.requestFor(spec)
 	req.Waits = w.r.params.Waits && w.ahead == nil && w.shards == nil
 	// SQL's first page by key or index is usually small. A quorum or a transaction would not use its room, which is then lost.

@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // In a database, a client's key -0 stands for 0: see plan.OneFloat. But release 0.6.0 stored such keys as they were
@@ -64,14 +64,14 @@ func (r *request) readsOfExactKeys(w *plan.Where, exact *plan.Env, ofRows bool) 
 		return nil, err
 	}
 	usual := map[string]bool{}
-	var rows []storage.Slice
+	var rows []storeapi.Slice
 	if ofRows {
 		converted, _, failed := w.Slices(&r.env)
 		for _, s := range converted {
 			usual[string(s.Start)] = true
 		}
 		rows, _, err = w.Slices(exact)
-		rows = slices.DeleteFunc(rows, func(s storage.Slice) bool { return usual[string(s.Start)] })
+		rows = slices.DeleteFunc(rows, func(s storeapi.Slice) bool { return usual[string(s.Start)] })
 		if err = cmp.Or(err, failed); err != nil || len(rows) == 0 {
 			return nil, err
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -36,7 +36,7 @@ func (m *mutator) read(p plan.Partition) error {
 		slices = txn.OnlyRow
 	}
 	m.before = txn.Contents{Rows: map[string]row.View{}}
-	spec := storage.ReadSpec{Storage: t.Storage, Token: p.Token, Key: p.Key, Slices: slices, NoRows: empty || len(m.w.Cells) == 0, Now: m.r.env.Now}
+	spec := storeapi.ReadSpec{Storage: t.Storage, Token: p.Token, Key: p.Key, Slices: slices, NoRows: empty || len(m.w.Cells) == 0, Now: m.r.env.Now}
 	for size := 0; ; {
 		if err := m.r.ctx.Err(); err != nil {
 			return err
@@ -56,7 +56,7 @@ func (m *mutator) read(p plan.Partition) error {
 }
 
 // eachRow gives the entries of rows that are not all written alike, because each has lists of its own.
-func (m *mutator) eachRow(slices []storage.Slice) ([]row.Entry, error) {
+func (m *mutator) eachRow(slices []storeapi.Slice) ([]row.Entry, error) {
 	if len(slices) == 0 {
 		slices = txn.OnlyRow
 	}

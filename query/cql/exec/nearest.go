@@ -8,7 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Replicas find the nearest rows without applying filters. A search with filters therefore takes the first of these that
@@ -86,7 +86,7 @@ func (a *nearAttempt) endRun() {
 }
 
 // nearest reads a range of tokens for ORDER BY … ANN OF.
-func (w *walk) nearest(spec *storage.ReadSpec) error {
+func (w *walk) nearest(spec *storeapi.ReadSpec) error {
 	nearest := w.sel.Near.Nearest(w.o.toward, w.o.left)
 	if nearest == nil || w.sel.Table.Options.Memory || w.after != nil || !fault.VectorSketches.Allowed() {
 		return w.readRange(spec)
@@ -108,8 +108,8 @@ func (w *walk) nearest(spec *storage.ReadSpec) error {
 }
 
 // widen is step 2.
-func (w *walk) widen(spec storage.ReadSpec, nearest storage.Nearest) error {
-	spec.Match, spec.Between, spec.Also = nil, nil, nil
+func (w *walk) widen(spec storeapi.ReadSpec, nearest storeapi.Nearest) error {
+	spec.Match, spec.Between, spec.Local.Also = nil, nil, nil
 	limit := w.o.left
 	most := max(mostNearest, maxWidening*limit)
 	for nearest.Rows = firstWidening * limit; ; {
@@ -136,7 +136,7 @@ func (w *walk) widen(spec storage.ReadSpec, nearest storage.Nearest) error {
 
 // attemptNearest is one attempt of step 2. A page may join many runs, each with its own nearest rows. The ring tells
 // them apart, so the attempt is repeated if the ring changes.
-func (w *walk) attemptNearest(spec storage.ReadSpec) (*nearAttempt, error) {
+func (w *walk) attemptNearest(spec storeapi.ReadSpec) (*nearAttempt, error) {
 	cluster, t := w.r.x.cluster, w.sel.Table
 	if w.r.x.direct && t.Ordered == nil { // a snapshot has its own ring, and a span may end inside a token
 		a, ring := &nearAttempt{asked: spec.Nearest.Rows}, cluster.Topology().Ring
@@ -150,7 +150,7 @@ func (w *walk) attemptNearest(spec storage.ReadSpec) (*nearAttempt, error) {
 }
 
 // attempt forgets the rows so far, and reads the range from its beginning.
-func (w *walk) attempt(spec storage.ReadSpec, a *nearAttempt) error {
+func (w *walk) attempt(spec storeapi.ReadSpec, a *nearAttempt) error {
 	w.ahead.drain()
 	w.ahead, w.after, w.inside, w.reads, w.tombstones, w.near = nil, nil, false, 0, 0, a
 	w.o.rows, w.o.keys, w.o.count = w.o.rows[:0], w.o.keys[:0], 0

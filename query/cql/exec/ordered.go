@@ -10,14 +10,14 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file scans an ordered table in key order (vnodes/ORDERED.md). A position names a key and its token, neither of
 // which depends on spans. So a page state stays valid while spans split, merge and move.
 
 // keyRanges walks the ranges of partition keys that a statement asks for.
-func (w *walk) keyRanges(spec *storage.ReadSpec) error {
+func (w *walk) keyRanges(spec *storeapi.ReadSpec) error {
 	ranges, err := w.sel.Where.KeySlices(&w.r.env)
 	if err != nil {
 		return err
@@ -47,15 +47,15 @@ func (w *walk) keyRanges(spec *storage.ReadSpec) error {
 
 // aim makes spec read a range of keys in one shard, from behind a position on. It reports false if the position has
 // passed the range.
-func aim(spec *storage.ReadSpec, table *schema.Ordered, shard int, keys storage.Slice, descending bool, resume *row.Position) bool {
-	within := &storage.Within{Descending: descending}
+func aim(spec *storeapi.ReadSpec, table *schema.Ordered, shard int, keys storeapi.Slice, descending bool, resume *row.Position) bool {
+	within := &storeapi.Within{Descending: descending}
 	first, last := table.TokenIn(shard, keys.Start), table.TokenIn(shard, []byte{0xFF})
 	if len(keys.Start) > 0 {
-		within.Low = &storage.Bound{Token: first, Key: keys.Start}
+		within.Low = &storeapi.Bound{Token: first, Key: keys.Start}
 	}
 	if keys.End != nil {
 		last = table.TokenIn(shard, keys.End)
-		within.High = &storage.Bound{Token: last, Key: keys.End}
+		within.High = &storeapi.Bound{Token: last, Key: keys.End}
 	}
 	spec.Range, spec.Within, spec.After = vnodes.Range{Start: first - 1, End: last}, within, nil
 	if resume == nil {
@@ -106,16 +106,16 @@ type shardMerge struct {
 // shard is the current page of one shard. Its head is the partition at which the reader stands or, behind the last one,
 // the page's stop.
 type shard struct {
-	spec   storage.ReadSpec
+	spec   storeapi.ReadSpec
 	reader row.PageReader
 	event  row.Event
 	stale  bool // the next page has to be read before the head is known
 	reads  int
 }
 
-func newShardMerge(w *walk, spec storage.ReadSpec, keys storage.Slice, resume *row.Position) *shardMerge {
+func newShardMerge(w *walk, spec storeapi.ReadSpec, keys storeapi.Slice, resume *row.Position) *shardMerge {
 	m, table := &shardMerge{w: w}, w.sel.Table.Ordered
-	spec.Count, spec.Columns = false, nil // only whole rows are copied
+	spec.Count, spec.Local.Columns = false, nil // only whole rows are copied
 	spec.ByteLimit = max(mergedBytes/table.Shards, leastShardBytes)
 	for i := range table.Shards {
 		s := &shard{spec: spec, stale: true}
@@ -126,7 +126,7 @@ func newShardMerge(w *walk, spec storage.ReadSpec, keys storage.Slice, resume *r
 }
 
 // page returns the next page. It ends at the first stop that it meets, because that shard's next key is unknown.
-func (m *shardMerge) page(limits *storage.ReadSpec) ([]byte, error) {
+func (m *shardMerge) page(limits *storeapi.ReadSpec) ([]byte, error) {
 	if err := m.refill(limits); err != nil {
 		return nil, err
 	}
@@ -192,7 +192,7 @@ func (s *shard) copyPartition(out *row.PageWriter) (err error) {
 }
 
 // refill reads pages until every shard has a head, and drops the shards that have ended.
-func (m *shardMerge) refill(limits *storage.ReadSpec) error {
+func (m *shardMerge) refill(limits *storeapi.ReadSpec) error {
 	for {
 		m.shards = slices.DeleteFunc(m.shards, func(s *shard) bool { return !s.stale && s.event == row.PageEnd && s.reader.Stop() == nil })
 		var asked []*shard
@@ -217,7 +217,7 @@ func (m *shardMerge) refill(limits *storage.ReadSpec) error {
 }
 
 // begin requests a shard's next page: twice its share of the rows that are wanted, and twice as many each time.
-func (m *shardMerge) begin(s *shard, limits *storage.ReadSpec) *waiter {
+func (m *shardMerge) begin(s *shard, limits *storeapi.ReadSpec) *waiter {
 	if s.reads > 0 {
 		s.spec.After = s.reader.Stop()
 	}

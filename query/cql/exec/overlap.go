@@ -8,7 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/workers"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // firstPage is the result of a partition's first read. The zero value says that the partition has yet to be read.
@@ -65,7 +65,7 @@ func (f *firstPages) take() (first firstPage) {
 func (p firstPage) isRead() bool { return p.page != nil || p.err != nil }
 
 // firstPageOf returns the first page of partitions[i], if that is read together with others.
-func (w *walk) firstPageOf(f *firstPages, spec *storage.ReadSpec, partitions []plan.Partition, i int) firstPage {
+func (w *walk) firstPageOf(f *firstPages, spec *storeapi.ReadSpec, partitions []plan.Partition, i int) firstPage {
 	f.Count(w.pageBytes)
 	w.pageBytes = 0
 	if n := f.Next(w.partitionsNeeded(i, len(partitions)-i)); n > 0 {
@@ -75,7 +75,7 @@ func (w *walk) firstPageOf(f *firstPages, spec *storage.ReadSpec, partitions []p
 			requests[k] = w.requestFor(spec)
 			s := &requests[k].Spec
 			if s.Token, s.Key = p.Token, p.Key; s.RowLimit > 0 {
-				s.Columns = nil // the limit is too high by the rows before it, and picked rows can't be cut
+				s.Local.Columns = nil // the limit is too high by the rows before it, and picked rows can't be cut
 			}
 		}
 		f.read(w.r, requests)

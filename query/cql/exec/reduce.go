@@ -13,11 +13,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // allowReduction lets other nodes reduce the walk's pages, unless a history or an index has to look at their cells.
-func (w *walk) allowReduction(spec *storage.ReadSpec) {
+func (w *walk) allowReduction(spec *storeapi.ReadSpec) {
 	if w.r.x.direct && w.liveOnly() && w.r.params.Terms == nil && !isGlobal(spec) && fault.ReplicaColumns.Allowed() {
 		w.reduction, w.elements = w.sel.Reduction(&w.r.env), w.sel.Elements(&w.r.env)
 	}

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // roomSizes are for pages of up to so many rows; the largest takes a full page, which ends behind the row that takes it over 1 MiB. Of each size at most so
@@ -35,7 +35,7 @@ type room struct {
 }
 
 // take gives a room for a page, or nil.
-func (p *rooms) take(spec *storage.ReadSpec, rowBytes int) *room {
+func (p *rooms) take(spec *storeapi.ReadSpec, rowBytes int) *room {
 	fits := func(size int) bool { return 0 < spec.RowLimit && spec.RowLimit <= roomSizes[size].rows }
 	if rowBytes > maxKeptRows {
 		fits = func(size int) bool { return rowBytes+rowOverhead <= roomSizes[size].bytes }
@@ -61,7 +61,7 @@ func (p *rooms) take(spec *storage.ReadSpec, rowBytes int) *room {
 }
 
 // isPoint reports whether a read is one of a single row.
-func isPoint(spec *storage.ReadSpec) bool {
+func isPoint(spec *storeapi.ReadSpec) bool {
 	return spec.Key != nil && len(spec.Slices) == 1 && len(spec.Slices[0].End) == len(spec.Slices[0].Start)+1 &&
 		bytes.HasPrefix(spec.Slices[0].End, spec.Slices[0].Start)
 }

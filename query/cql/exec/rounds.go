@@ -18,7 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file turns INSERT, UPDATE, DELETE and BATCH on transactional tables into rounds.
@@ -48,9 +48,9 @@ type step struct {
 	own       int64    // USING TIMESTAMP, or NoTimestamp
 
 	rowRules
-	deleted []storage.Slice // of a DELETE of ranges
-	checked bool            // see commitLargeDeletions
-	missing int             // how many of rows a strict UPDATE has left out
+	deleted []storeapi.Slice // of a DELETE of ranges
+	checked bool             // see commitLargeDeletions
+	missing int              // how many of rows a strict UPDATE has left out
 }
 
 func (s *step) id() txn.PartitionID {
@@ -98,7 +98,7 @@ func (r *request) steps(dst []step, w *plan.Write, own int64) ([]step, error) {
 const stepBytes = 1 << 10
 
 // rowsNamed returns the clustering keys of the single rows that a statement writes, or the ranges that it deletes.
-func (r *request) rowsNamed(w *plan.Write) (keys [][]byte, ranges []storage.Slice, err error) {
+func (r *request) rowsNamed(w *plan.Write) (keys [][]byte, ranges []storeapi.Slice, err error) {
 	named, _, err := w.Where.Slices(&r.env)
 	switch {
 	case len(w.Table.Clustering) == 0:

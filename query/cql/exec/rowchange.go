@@ -17,7 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // maxClockWait bounds how long Change waits for this node's clock to pass the timestamp that it wrote.
@@ -123,7 +123,7 @@ type rowChange struct {
 	row       []byte // the clustering key; nil: the row of the static columns alone
 	stamp     int64  // of what the last round proposed; 0: nothing
 
-	read       storage.ReadSpec
+	read       storeapi.ReadSpec
 	txn        Txn
 	evaluation evaluation
 }
@@ -188,7 +188,7 @@ func (c *rowChange) locate() (read txn.Read, err error) {
 		return read, err
 	}
 	read.Table = c.table
-	read.Spec = storage.ReadSpec{Storage: c.table.Storage, Token: c.partition.Token, Key: c.partition.Key, Now: r.env.Now}
+	read.Spec = storeapi.ReadSpec{Storage: c.table.Storage, Token: c.partition.Token, Key: c.partition.Key, Now: r.env.Now}
 	switch {
 	case len(c.table.Clustering) == 0:
 		read.Spec.Slices = txn.OnlyRow

@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -78,7 +78,7 @@ func (r *request) liveRows(w *plan.Write, writes []coordinator.Write, visit func
 		level = consistency.One
 	}
 	requestFor := func(m *row.Mutation) coordinator.ReadRequest {
-		spec := storage.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Slices: slices, Now: r.env.Now}
+		spec := storeapi.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Slices: slices, Now: r.env.Now}
 		return coordinator.ReadRequest{Level: level, Table: w.Table, Spec: spec, Trace: r.trace, LiveOnly: true}
 	}
 	var firsts firstPages

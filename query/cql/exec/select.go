@@ -17,7 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const cannotSortPages = "Cannot page queries with both ORDER BY and a IN restriction on the partition key; " +
@@ -208,7 +208,7 @@ func (w *walk) run() error {
 	if len(partitions) > 1 && w.r.params.Level.IsSerial() {
 		return invalid(oneAtATime)
 	}
-	var spec storage.ReadSpec
+	var spec storeapi.ReadSpec
 	empty, err := w.specify(&spec)
 	if err != nil || empty {
 		return w.end(err)
@@ -243,7 +243,7 @@ func (w *walk) run() error {
 
 // tokens walks a range of tokens.
 func (w *walk) tokens() error {
-	var spec storage.ReadSpec
+	var spec storeapi.ReadSpec
 	empty, err := w.specify(&spec)
 	if err != nil || empty {
 		return w.end(err)
@@ -267,7 +267,7 @@ func (w *walk) tokens() error {
 }
 
 // readRange reads spec's range of tokens to its end, or to that of the client's page.
-func (w *walk) readRange(spec *storage.ReadSpec) error {
+func (w *walk) readRange(spec *storeapi.ReadSpec) error {
 	w.readAhead(spec)
 	stopped, err := w.read(spec)
 	if err != nil || stopped {
@@ -277,7 +277,7 @@ func (w *walk) readRange(spec *storage.ReadSpec) error {
 }
 
 // specify says what is read of each partition. empty: nothing of any.
-func (w *walk) specify(spec *storage.ReadSpec) (empty bool, err error) {
+func (w *walk) specify(spec *storeapi.ReadSpec) (empty bool, err error) {
 	t := w.sel.Table
 	w.dropped = hasDropped(t)
 	w.wantKey, w.wantRows = w.sel.UsesKey, w.sel.UsesClustering
@@ -286,12 +286,12 @@ func (w *walk) specify(spec *storage.ReadSpec) (empty bool, err error) {
 	if err := w.goOnInside(); err != nil {
 		return false, err
 	}
-	*spec = storage.ReadSpec{Storage: t.Storage, Reverse: w.sel.Reverse, Now: w.r.env.Now,
+	*spec = storeapi.ReadSpec{Storage: t.Storage, Reverse: w.sel.Reverse, Now: w.r.env.Now,
 		Count: w.sel.Counts && !w.dropped && fault.CountInPlace.Allowed()}
 	// A replica takes a row for live that has only cells of dropped columns, and would skip the rows after it.
 	spec.NoRows = w.sel.Distinct && !w.dropped && fault.FirstRowOnly.Take()
 	if w.o.straight && fault.ColumnPicking.Allowed() {
-		spec.Columns = w.sel.Regulars
+		spec.Local.Columns = w.sel.Regulars
 	}
 	if err = w.lead(spec); err != nil {
 		return false, err
@@ -331,7 +331,7 @@ func (w *walk) partitions() ([]plan.Partition, error) {
 }
 
 // onePartition is the only partition, and what is read of it. False: there is none or there are several, or the statement is refused.
-func (w *walk) onePartition(spec *storage.ReadSpec) (p plan.Partition, ok bool) {
+func (w *walk) onePartition(spec *storeapi.ReadSpec) (p plan.Partition, ok bool) {
 	if empty, err := w.specify(spec); empty || err != nil {
 		return p, false
 	}
@@ -371,7 +371,7 @@ func (w *walk) remaining(list []plan.Partition) ([]plan.Partition, error) {
 }
 
 // read walks one partition, or a range of tokens, to its end. stopped says that the client's page ends before it.
-func (w *walk) read(spec *storage.ReadSpec) (stopped bool, err error) {
+func (w *walk) read(spec *storeapi.ReadSpec) (stopped bool, err error) {
 	for ended := false; !ended; {
 		w.shape(spec)
 		page, err := w.fetch(spec)
@@ -432,10 +432,10 @@ func (w *walk) spend(page int, stop *row.Position) {
 }
 
 // shape gives a read its limits: replicas stop early only where each live row of theirs is a row of the result.
-func (w *walk) shape(spec *storage.ReadSpec) {
+func (w *walk) shape(spec *storeapi.ReadSpec) {
 	spec.After, spec.RowLimit, spec.PartitionRows = w.after, 0, 0
 	if !fault.ReplicaLimits.Take() {
-		spec.Columns = nil // picked rows can't be cut at the end of the client's page
+		spec.Local.Columns = nil // picked rows can't be cut at the end of the client's page
 		return
 	}
 	if !w.everyRow() {
@@ -455,7 +455,7 @@ func (w *walk) shape(spec *storage.ReadSpec) {
 }
 
 // lead says what replicas may look for by an index.
-func (w *walk) lead(spec *storage.ReadSpec) error {
+func (w *walk) lead(spec *storeapi.ReadSpec) error {
 	if terms := w.r.params.Terms; terms != nil && fault.Index.Allowed() {
 		lead := terms.Lead()
 		spec.Match, spec.Between = lead.Match, lead.Between
@@ -473,13 +473,13 @@ func (w *walk) lead(spec *storage.ReadSpec) error {
 	}
 	best := w.narrowest(leads)
 	spec.Match, spec.Between = best.Match, best.Between
-	if leads = slices.DeleteFunc(leads, func(l storage.Lead) bool { return l == best || l.Between != nil }); len(leads) > 0 && best.Between == nil {
-		spec.Also = w.narrowest(leads).Match
+	if leads = slices.DeleteFunc(leads, func(l storeapi.Lead) bool { return l == best || l.Between != nil }); len(leads) > 0 && best.Between == nil {
+		spec.Local.Also = w.narrowest(leads).Match
 	}
 	return nil
 }
 
-func (w *walk) narrowest(leads []storage.Lead) storage.Lead {
+func (w *walk) narrowest(leads []storeapi.Lead) storeapi.Lead {
 	if len(leads) > 1 {
 		return leads[w.r.x.cluster.Narrowest(leads)]
 	}
@@ -487,7 +487,7 @@ func (w *walk) narrowest(leads []storage.Lead) storage.Lead {
 }
 
 // found limits how many rows replicas look for by an index: as many as are missing, and more each time that filters, or entries that lead nowhere, left too few.
-func (w *walk) found(spec *storage.ReadSpec) (most int) {
+func (w *walk) found(spec *storeapi.ReadSpec) (most int) {
 	if spec.Match == nil || w.sel.Grouped || w.sel.Sort != nil {
 		return 0
 	}

@@ -11,11 +11,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // skipSeries lets replicas skip the series whose tags fail the statement's filters, or those of the query it is part of.
-func (w *walk) skipSeries(spec *storage.ReadSpec) (err error) {
+func (w *walk) skipSeries(spec *storeapi.ReadSpec) (err error) {
 	if w.sel.Table.Series == nil || spec.Match != nil || !fault.TagFilter.Allowed() {
 		return nil
 	}
@@ -32,7 +32,7 @@ func (w *walk) skipSeries(spec *storage.ReadSpec) (err error) {
 // permission. After the first page, several ranges are read at the same time. visit gets the pages in token order. It
 // has to read a page to its end, and return the page's stop. A spec.Range that ends with the ring skips the tokens before it.
 // With spec.Key, it reads that partition alone.
-func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *schema.Table, spec storage.ReadSpec,
+func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *schema.Table, spec storeapi.ReadSpec,
 	visit func(page []byte) (*row.Position, error)) error {
 	if err := x.checkRingLevel(level); err != nil {
 		return err

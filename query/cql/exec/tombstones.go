@@ -3,7 +3,7 @@ package exec
 import (
 	"fmt"
 
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // raisedRowLimits are the lowest row limits of a read, by the number of empty reads before it.
@@ -11,10 +11,10 @@ var raisedRowLimits = [...]int{1, 1, 16, 256, 4096, 16384}
 
 // raiseRowLimit requests more rows after empty reads. A replica that has missed deletions fills its page with rows that
 // the merge drops, so LIMIT 1 would need one read for each of them.
-func (w *walk) raiseRowLimit(spec *storage.ReadSpec) {
+func (w *walk) raiseRowLimit(spec *storeapi.ReadSpec) {
 	least := raisedRowLimits[min(w.emptyReads, len(raisedRowLimits)-1)]
 	if spec.RowLimit > 0 && spec.RowLimit < least {
-		spec.RowLimit, spec.Columns = least, nil // picked rows can't be cut at the end of the client's page
+		spec.RowLimit, spec.Local.Columns = least, nil // picked rows can't be cut at the end of the client's page
 	}
 }
 

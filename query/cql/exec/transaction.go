@@ -7,7 +7,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -92,12 +92,12 @@ func (t *transaction) addReads(sel *plan.Select) error {
 	if err != nil {
 		return err
 	}
-	var spec storage.ReadSpec
+	var spec storeapi.ReadSpec
 	empty, err := w.specify(&spec)
 	w.shape(&spec)
 	for i := 0; i < len(partitions) && !empty; i++ {
 		p := partitions[i]
-		t.reads = append(t.reads, txn.Read{Table: sel.Table, Spec: storage.ReadSpec{
+		t.reads = append(t.reads, txn.Read{Table: sel.Table, Spec: storeapi.ReadSpec{
 			Storage: spec.Storage, Token: p.Token, Key: p.Key, Slices: spec.Slices, Now: spec.Now, RowLimit: rowLimit(sel, &spec),
 		}})
 	}
@@ -106,7 +106,7 @@ func (t *transaction) addReads(sel *plan.Select) error {
 }
 
 // rowLimit is the number of live rows of each partition that is enough for a SELECT; 0: all.
-func rowLimit(sel *plan.Select, spec *storage.ReadSpec) int {
+func rowLimit(sel *plan.Select, spec *storeapi.ReadSpec) int {
 	if sel.OneRow() {
 		return 0
 	}
@@ -120,7 +120,7 @@ func (t *transaction) rows(sel *plan.Select, pages [][]byte) (res Result, err er
 	if err := w.open(t.r, sel); err != nil {
 		return res, err
 	}
-	if _, err := w.specify(new(storage.ReadSpec)); err != nil {
+	if _, err := w.specify(new(storeapi.ReadSpec)); err != nil {
 		return res, err
 	}
 	for _, page := range pages {

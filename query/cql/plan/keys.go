@@ -8,7 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -308,7 +308,7 @@ func after(prefix []byte) []byte {
 
 // Slices gives the clustering slices that are asked for, ascending and disjoint. None, with empty false, is the whole
 // partition.
-func (w *Where) Slices(env *Env) (out []storage.Slice, empty bool, err error) {
+func (w *Where) Slices(env *Env) (out []storeapi.Slice, empty bool, err error) {
 	if len(w.Clustering) == 0 {
 		return nil, false, nil
 	}
@@ -321,7 +321,7 @@ func (w *Where) Slices(env *Env) (out []storage.Slice, empty bool, err error) {
 		if len(w.Clustering) == len(w.Table.Clustering) || w.ShortRows {
 			end = exactly
 		}
-		return []storage.Slice{{Start: point, End: end(point)}}, false, nil
+		return []storeapi.Slice{{Start: point, End: end(point)}}, false, nil
 	}
 	prefixes := [][]byte{point}
 	for i := range rest {
@@ -347,9 +347,9 @@ func (w *Where) Slices(env *Env) (out []storage.Slice, empty bool, err error) {
 	if w.restricted() == len(w.Table.Clustering) || w.ShortRows {
 		end = exactly
 	}
-	out = make([]storage.Slice, len(prefixes))
+	out = make([]storeapi.Slice, len(prefixes))
 	for i, p := range prefixes {
-		out[i] = storage.Slice{Start: p, End: end(p)}
+		out[i] = storeapi.Slice{Start: p, End: end(p)}
 	}
 	return out, len(out) == 0, nil
 }
@@ -463,9 +463,9 @@ func (w *Where) encode(prefix []byte, from int, values [][]byte) ([]byte, error)
 
 // intervals gives the runs of keys with a prefix that a slice's bounds leave. Columns may be ordered differently, so
 // one bound on several columns can leave several runs: (a, b) > (1, 2) is a = 1 and b > 2, or a > 1.
-func (w *Where) intervals(env *Env, r *Restriction, prefix []byte) ([]storage.Slice, error) {
-	list := []storage.Slice{{Start: prefix, End: after(prefix)}}
-	var holes []storage.Slice
+func (w *Where) intervals(env *Env, r *Restriction, prefix []byte) ([]storeapi.Slice, error) {
+	list := []storeapi.Slice{{Start: prefix, End: after(prefix)}}
+	var holes []storeapi.Slice
 	for _, rel := range r.Relations {
 		if rel.gap() {
 			more, err := w.holes(env, rel, r.From, prefix)
@@ -479,7 +479,7 @@ func (w *Where) intervals(env *Env, r *Restriction, prefix []byte) ([]storage.Sl
 		if err != nil {
 			return nil, err
 		}
-		var bound []storage.Slice
+		var bound []storeapi.Slice
 		for i := range values {
 			inclusive := i == len(values)-1 && (rel.Op == cql.GreaterEq || rel.Op == cql.LessEq)
 			s, err := w.beyond(prefix, r.From, values[:i+1], low(rel.Op), inclusive)
@@ -500,7 +500,7 @@ func (w *Where) intervals(env *Env, r *Restriction, prefix []byte) ([]storage.Sl
 }
 
 // holes returns the runs of keys with a prefix that != or NOT IN leaves out.
-func (w *Where) holes(env *Env, rel *Relation, from int, prefix []byte) ([]storage.Slice, error) {
+func (w *Where) holes(env *Env, rel *Relation, from int, prefix []byte) ([]storeapi.Slice, error) {
 	points, err := rel.allPoints(env)
 	if err != nil {
 		return nil, err
@@ -508,7 +508,7 @@ func (w *Where) holes(env *Env, rel *Relation, from int, prefix []byte) ([]stora
 	if len(points) > MaxProduct {
 		return nil, tooMany(rel, len(points))
 	}
-	var holes []storage.Slice
+	var holes []storeapi.Slice
 	for _, values := range points {
 		key, err := w.encode(prefix, from, values)
 		if err == nil {
@@ -517,45 +517,45 @@ func (w *Where) holes(env *Env, rel *Relation, from int, prefix []byte) ([]stora
 		if err != nil {
 			return nil, err
 		}
-		holes = append(holes, storage.Slice{Start: key, End: after(key)})
+		holes = append(holes, storeapi.Slice{Start: key, End: after(key)})
 	}
 	return holes, nil
 }
 
 // around returns the runs of keys with a prefix that lie between the holes.
-func around(holes []storage.Slice, prefix []byte) []storage.Slice {
-	var runs []storage.Slice
+func around(holes []storeapi.Slice, prefix []byte) []storeapi.Slice {
+	var runs []storeapi.Slice
 	start := prefix
 	for _, hole := range join(holes) {
-		runs = append(runs, storage.Slice{Start: start, End: hole.Start})
+		runs = append(runs, storeapi.Slice{Start: start, End: hole.Start})
 		start = hole.End
 	}
-	return join(append(runs, storage.Slice{Start: start, End: after(prefix)}))
+	return join(append(runs, storeapi.Slice{Start: start, End: after(prefix)}))
 }
 
 // beyond gives the keys that share all but the last value and lie beyond it: above for a low bound, below for a high
 // one.
-func (w *Where) beyond(prefix []byte, from int, values [][]byte, above, inclusive bool) (storage.Slice, error) {
+func (w *Where) beyond(prefix []byte, from int, values [][]byte, above, inclusive bool) (storeapi.Slice, error) {
 	n := len(values) - 1
 	shared, err := w.encode(prefix, from, values[:n])
 	if err != nil {
-		return storage.Slice{}, err
+		return storeapi.Slice{}, err
 	}
 	key, err := w.encode(shared, from+n, values[n:])
 	if err != nil {
-		return storage.Slice{}, err
+		return storeapi.Slice{}, err
 	}
 	if above == w.Table.Clustering[from+n].Desc {
 		// Those beyond come first in storage order.
 		if inclusive {
 			key = after(key)
 		}
-		return storage.Slice{Start: shared, End: key}, nil
+		return storeapi.Slice{Start: shared, End: key}, nil
 	}
 	if !inclusive {
 		key = after(key)
 	}
-	return storage.Slice{Start: key, End: after(shared)}, nil
+	return storeapi.Slice{Start: key, End: after(shared)}, nil
 }
 
 // less compares ends, where nil is the last.
@@ -570,8 +570,8 @@ func less(a, b []byte) bool {
 }
 
 // join puts runs in order and merges neighbours that touch; empty ones are left out.
-func join(list []storage.Slice) []storage.Slice {
-	slices.SortFunc(list, func(a, b storage.Slice) int { return bytes.Compare(a.Start, b.Start) })
+func join(list []storeapi.Slice) []storeapi.Slice {
+	slices.SortFunc(list, func(a, b storeapi.Slice) int { return bytes.Compare(a.Start, b.Start) })
 	out := list[:0:0]
 	for _, s := range list {
 		if s.End != nil && bytes.Compare(s.Start, s.End) >= 0 {
@@ -589,10 +589,10 @@ func join(list []storage.Slice) []storage.Slice {
 }
 
 // intersect gives what lies in both lists, which are ascending and disjoint.
-func intersect(a, b []storage.Slice) []storage.Slice {
-	var out []storage.Slice
+func intersect(a, b []storeapi.Slice) []storeapi.Slice {
+	var out []storeapi.Slice
 	for i, j := 0, 0; i < len(a) && j < len(b); {
-		s := storage.Slice{Start: a[i].Start, End: a[i].End}
+		s := storeapi.Slice{Start: a[i].Start, End: a[i].End}
 		if bytes.Compare(s.Start, b[j].Start) < 0 {
 			s.Start = b[j].Start
 		}

@@ -8,16 +8,16 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Leads gives the ways in which replicas can find the rows by an index: single terms first, then ranges. Any one will do: all filters are applied to what it finds, once merged.
-func (w *Where) Leads(env *Env) ([]storage.Lead, error) {
+func (w *Where) Leads(env *Env) ([]storeapi.Lead, error) {
 	if len(w.Table.Indexes) == 0 {
 		return nil, nil
 	}
-	var terms, ranges []storage.Lead
+	var terms, ranges []storeapi.Lead
 	for _, r := range w.unkeyed() {
 		i := slices.IndexFunc(w.Table.Indexes, func(x *schema.Index) bool { return w.leads(x, r) })
 		if i < 0 {
@@ -28,13 +28,13 @@ func (w *Where) Leads(env *Env) ([]storage.Lead, error) {
 			return nil, err
 		}
 		id := w.Table.Indexes[i].Storage
-		same := slices.IndexFunc(ranges, func(l storage.Lead) bool { return l.Match.Index == id })
+		same := slices.IndexFunc(ranges, func(l storeapi.Lead) bool { return l.Match.Index == id })
 		switch one, low, high := r.sought(want[0]); {
 		case one != nil:
-			terms = append(terms, storage.Lead{Match: &storage.Match{Index: id, Value: one}})
+			terms = append(terms, storeapi.Lead{Match: &storeapi.Match{Index: id, Value: one}})
 		case low == nil && high == nil:
 		case same < 0 || r.Op == cql.Like: // each pattern may be met by another word
-			ranges = append(ranges, storage.Lead{Match: &storage.Match{Index: id}, Between: &storage.Between{Low: low, High: high}})
+			ranges = append(ranges, storeapi.Lead{Match: &storeapi.Match{Index: id}, Between: &storeapi.Between{Low: low, High: high}})
 		case low != nil:
 			ranges[same].Between.Low = low
 		default:
@@ -45,12 +45,12 @@ func (w *Where) Leads(env *Env) ([]storage.Lead, error) {
 }
 
 // withSorted replaces the values in the leads of sorted indexes by terms.
-func (w *Where) withSorted(leads []storage.Lead) []storage.Lead {
+func (w *Where) withSorted(leads []storeapi.Lead) []storeapi.Lead {
 	out := leads[:0]
 	for _, l := range leads {
 		x := w.Table.Indexes[slices.IndexFunc(w.Table.Indexes, func(x *schema.Index) bool { return x.Storage == l.Match.Index })]
 		ok := true
-		if bounds := cmp.Or(l.Between, &storage.Between{}); x.Sorted {
+		if bounds := cmp.Or(l.Between, &storeapi.Between{}); x.Sorted {
 			l, ok = sortedLead(w.Table, x, l.Match.Value, bounds.Low, bounds.High)
 		}
 		if ok {
@@ -62,7 +62,7 @@ func (w *Where) withSorted(leads []storage.Lead) []storage.Lead {
 
 // GlobalLead returns the lookup in a global index that finds all rows, or nil. Of several, it is the first with the
 // fewest values. An index that is being built finds nothing, and the partition key is the better way where it is given.
-func (w *Where) GlobalLead(env *Env) (best *storage.Match, err error) {
+func (w *Where) GlobalLead(env *Env) (best *storeapi.Match, err error) {
 	if w.Keys != nil {
 		return nil, nil
 	}
@@ -80,7 +80,7 @@ func (w *Where) GlobalLead(env *Env) (best *storage.Match, err error) {
 			if best != nil && len(best.Global) <= len(points) {
 				continue
 			}
-			best = &storage.Match{Index: x.Storage, Global: make([][]byte, len(points))}
+			best = &storeapi.Match{Index: x.Storage, Global: make([][]byte, len(points))}
 			for i := range points {
 				best.Global[i] = points[i][0]
 			}
@@ -139,5 +139,5 @@ func (r *Relation) sought(v []byte) (one, low, high []byte) {
 	if r.Columns[0].Type.Kind == types.Ascii {
 		last = string(unicode.MaxASCII)
 	}
-	return nil, prefix, slices.Concat(prefix, bytes.Repeat([]byte(last), storage.MaxTermBytes))
+	return nil, prefix, slices.Concat(prefix, bytes.Repeat([]byte(last), storeapi.MaxTermBytes))
 }

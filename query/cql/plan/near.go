@@ -9,7 +9,7 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
@@ -46,13 +46,13 @@ func similarityOf(x *schema.Index) string {
 }
 
 // VectorOptions returns how storage keeps an approximate index for x; nil: it keeps none.
-func VectorOptions(t *schema.Table, x *schema.Index) *storage.VectorOptions {
+func VectorOptions(t *schema.Table, x *schema.Index) *storeapi.VectorOptions {
 	col, ok := t.Column(x.Column)
 	if !ok || !isVector(x, col) || col.Kind != schema.Regular || col.HiddenUpTo != nil || t.Options.Memory ||
 		strings.EqualFold(x.Options[exactRowsOption], allRows) {
 		return nil
 	}
-	o := &storage.VectorOptions{
+	o := &storeapi.VectorOptions{
 		Measure: measures[similarityOf(x)], Dimensions: col.Type.Dim, ExactRows: defaultExactRows, Effort: 1,
 	}
 	if rows, err := strconv.ParseInt(x.Options[exactRowsOption], 10, 64); err == nil {
@@ -159,7 +159,7 @@ func (n *Near) Of(env *Env) ([]float32, error) {
 }
 
 // Nearest lets replicas skip what can't be among so many rows; nil: they can't tell.
-func (n *Near) Nearest(of []float32, rows int) *storage.Nearest {
+func (n *Near) Nearest(of []float32, rows int) *storeapi.Nearest {
 	if n.column.Kind != schema.Regular || n.column.HiddenUpTo != nil { // hidden vectors would outrank visible ones
 		return nil
 	}
@@ -167,7 +167,7 @@ func (n *Near) Nearest(of []float32, rows int) *storage.Nearest {
 	for _, f := range of {
 		vector = types.AppendFloat(vector, f)
 	}
-	return &storage.Nearest{Column: n.column.ID, Measure: n.measure, Vector: vector, Rows: rows}
+	return &storeapi.Nearest{Column: n.column.ID, Measure: n.measure, Vector: vector, Rows: rows}
 }
 
 // Key gives what the row in env is sorted by, the most similar first; nil: it has no vector that can be compared.

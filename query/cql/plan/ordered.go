@@ -8,7 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -148,9 +148,9 @@ func (s *Select) InKeyOrder() bool {
 }
 
 // KeySlices returns the ranges of encoded partition keys that are asked for, ascending and disjoint.
-func (w *Where) KeySlices(env *Env) ([]storage.Slice, error) {
+func (w *Where) KeySlices(env *Env) ([]storeapi.Slice, error) {
 	if w.KeyRange == nil {
-		return []storage.Slice{{}}, nil
+		return []storeapi.Slice{{}}, nil
 	}
 	list, _, err := w.KeyRange.Slices(env)
 	return list, err
@@ -192,7 +192,7 @@ func (s *Select) pagesByToken() bool {
 func (w *Where) ComparesKeys() bool { return slices.ContainsFunc(w.Tokens, w.comparesKeys) }
 
 // TokenBounds returns the bounds that token relations set within the first and last token of Range, or nil.
-func (w *Where) TokenBounds(env *Env) (within *storage.Within, err error) {
+func (w *Where) TokenBounds(env *Env) (within *storeapi.Within, err error) {
 	for _, r := range w.Tokens {
 		if !w.comparesKeys(r) {
 			continue
@@ -207,9 +207,9 @@ func (w *Where) TokenBounds(env *Env) (within *storage.Within, err error) {
 			return nil, dberr.Of(err).Attach(x.Errorf("%v", err))
 		}
 		token := w.Table.Token(key)
-		before, behind := &storage.Bound{Token: token, Key: key}, &storage.Bound{Token: token, Key: exactly(key)}
+		before, behind := &storeapi.Bound{Token: token, Key: key}, &storeapi.Bound{Token: token, Key: exactly(key)}
 		if within == nil {
-			within = &storage.Within{}
+			within = &storeapi.Within{}
 		}
 		switch r.Op {
 		case cql.Greater:

@@ -9,11 +9,11 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// A row's term in a sorted index has a part for each column or expression, and is cut at storage.MaxTermBytes:
+// A row's term in a sorted index has a part for each column or expression, and is cut at storeapi.MaxTermBytes:
 //
 //	NULL      | 01 | if NULLs come first, else | FE |
 //	a value   | its encoding as a clustering key, which begins with a byte between those two |
@@ -146,7 +146,7 @@ func After(term []byte) []byte { return append(slices.Clip(term), 0) }
 // Beyond returns the part of s after one of its terms. It begins with a term that storage does not cut: After of a term of
 // the greatest length would be cut back to that term.
 func (s Span) Beyond(term []byte) Span {
-	if len(term) < storage.MaxTermBytes {
+	if len(term) < storeapi.MaxTermBytes {
 		return Span{After(term), s.To}
 	}
 	for i, b := range slices.Backward(term) {
@@ -159,8 +159,8 @@ func (s Span) Beyond(term []byte) Span {
 
 // Stored returns the span of what the terms of s are cut to.
 func (s Span) Stored() Span {
-	if s.From = s.From[:min(len(s.From), storage.MaxTermBytes)]; len(s.To) > storage.MaxTermBytes {
-		s.To = After(s.To[:storage.MaxTermBytes])
+	if s.From = s.From[:min(len(s.From), storeapi.MaxTermBytes)]; len(s.To) > storeapi.MaxTermBytes {
+		s.To = After(s.To[:storeapi.MaxTermBytes])
 	}
 	return s
 }
@@ -174,27 +174,27 @@ type Terms struct {
 }
 
 // Lead returns how replicas find the rows. REQUIRES: the span is not empty.
-func (t *Terms) Lead() storage.Lead {
+func (t *Terms) Lead() storeapi.Lead {
 	if t.IsOneTerm() {
-		return storage.Lead{Match: &storage.Match{Index: t.Index.Storage, Value: t.From}}
+		return storeapi.Lead{Match: &storeapi.Match{Index: t.Index.Storage, Value: t.From}}
 	}
 	between := t.between()
 	for _, part := range t.Parts {
 		between.Parts = append(between.Parts, part.between())
 	}
-	return storage.Lead{Match: &storage.Match{Index: t.Index.Storage}, Between: &between}
+	return storeapi.Lead{Match: &storeapi.Match{Index: t.Index.Storage}, Between: &between}
 }
 
 // between returns the first and the last term of a span that is not empty.
-func (s Span) between() storage.Between {
+func (s Span) between() storeapi.Between {
 	last := len(s.To) - 1
 	high := s.To[:last]
 	if s.To[last] == AfterParts {
 		high = s.To
 	} else if s.To[last] > 0 {
-		high = slices.Concat(high, []byte{s.To[last] - 1}, bytes.Repeat([]byte{0xFF}, storage.MaxTermBytes-len(s.To)))
+		high = slices.Concat(high, []byte{s.To[last] - 1}, bytes.Repeat([]byte{0xFF}, storeapi.MaxTermBytes-len(s.To)))
 	}
-	return storage.Between{Low: s.From, High: high}
+	return storeapi.Between{Low: s.From, High: high}
 }
 
 func (s Span) has(term []byte) bool {
@@ -235,9 +235,9 @@ func (s *Sorted) columnsIn(v row.View) (n int) {
 }
 
 // Stored returns the index as storage keeps it.
-func (s *Sorted) Stored() storage.Index {
+func (s *Sorted) Stored() storeapi.Index {
 	same := func(dst, term []byte) []byte { return append(dst, term...) }
-	return storage.Index{
+	return storeapi.Index{
 		ID: s.Storage, Table: s.Table.Storage, Term: same, Values: s.termsAt, ReadsRows: len(s.regulars) > 0, Decides: s.decides,
 		OnlyValue: s.termAt, Touches: func(fragment row.View) bool { return s.columnsIn(fragment) > 0 },
 	}
@@ -316,26 +316,26 @@ func (s *Sorted) termOf(room []byte, r *Row) (term []byte, failed error) {
 			failed = err
 		}
 	}
-	return term[:min(len(term), storage.MaxTermBytes)], failed
+	return term[:min(len(term), storeapi.MaxTermBytes)], failed
 }
 
 // sortedLead returns the lead of a CQL relation on the first column of a sorted index, from what Relation.sought returns.
 // Empty values lie with the NULLs, so it has none for what may be one.
-func sortedLead(t *schema.Table, x *schema.Index, one, low, high []byte) (_ storage.Lead, ok bool) {
+func sortedLead(t *schema.Table, x *schema.Index, one, low, high []byte) (_ storeapi.Lead, ok bool) {
 	if one != nil {
 		low, high = one, one
 	}
 	first := x.KeyTerms(t)[0]
 	p := Part{Term: first, Type: t.ColumnAt(first.Value.Columns[0]).Type}
 	if len(low) == 0 || high != nil && len(high) == 0 {
-		return storage.Lead{}, false
+		return storeapi.Lead{}, false
 	}
 	terms := Terms{Index: &Sorted{Index: x}, Span: p.Between(low, high, false, false)}
 	if one != nil && len(x.KeyTerms(t)) == 1 {
 		terms.To = After(terms.From)
 	}
 	if terms.Span = terms.Stored(); terms.IsEmpty() {
-		return storage.Lead{}, false
+		return storeapi.Lead{}, false
 	}
 	return terms.Lead(), true
 }

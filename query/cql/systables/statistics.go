@@ -3,12 +3,12 @@ package systables
 import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // statisticsSource is a Source that fills the tables about this node's sizes and tombstones.
 type statisticsSource interface {
-	TableStatistics(row.StorageID) storage.TableStatistics
+	TableStatistics(row.StorageID) storeapi.TableStatistics
 	TableDiskBytes(row.StorageID) uint64
 }
 
@@ -77,7 +77,7 @@ func tombstoneRows(e *emitter) error {
 func topPartitionRows(e *emitter) error {
 	return e.statistics(func(src statisticsSource, t *schema.Table, f fields) error {
 		s := src.TableStatistics(t.Storage)
-		kinds := map[string][]storage.RankedPartition{"SIZES": s.Largest, "TOMBSTONES": s.MostTombstones}
+		kinds := map[string][]storeapi.RankedPartition{"SIZES": s.Largest, "TOMBSTONES": s.MostTombstones}
 		for kind, ranked := range kinds {
 			if len(ranked) == 0 {
 				continue
@@ -96,7 +96,7 @@ func topPartitionRows(e *emitter) error {
 }
 
 // KeyText returns a partition's key with colons between its columns, or its token if the key is too long to be kept.
-func KeyText(t *schema.Table, p storage.RankedPartition) string {
+func KeyText(t *schema.Table, p storeapi.RankedPartition) string {
 	values, err := t.SplitPartitionKey(nil, p.Key)
 	if err != nil || p.Key == nil {
 		return "token " + tokenText(p.Token)

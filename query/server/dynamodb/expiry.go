@@ -18,7 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -106,7 +106,7 @@ func (c *call) sweep(t *table) (more bool, err error) {
 	}}
 	key := []byte(schema.ExpiryPartition)
 	p := pager{source: index, level: consistency.Quorum, limit: sweepItems}
-	p.spec = storage.ReadSpec{Key: key, Token: vnodes.PartitionToken(key), Slices: []storage.Slice{rows}}
+	p.spec = storeapi.ReadSpec{Key: key, Token: vnodes.PartitionToken(key), Slices: []storeapi.Slice{rows}}
 	var writes []*write
 	var work sched.Estimate
 	err = p.read(c.ctx, c.Service, func(at *row.Position, _ attribute.Value) {

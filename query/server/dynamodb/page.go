@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/dynamodb/expression"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -24,7 +24,7 @@ const (
 // pager reads one page of a source's items.
 type pager struct {
 	*source
-	spec  storage.ReadSpec // a partition or a range of tokens; After is where the page begins
+	spec  storeapi.ReadSpec // a partition or a range of tokens; After is where the page begins
 	level consistency.Level
 	limit int
 	// counted are the attributes that count towards the page's size; nil: all.

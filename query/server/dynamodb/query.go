@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -155,7 +155,7 @@ func (c *call) query(r *queryRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.spec.Token, s.spec.Slices = vnodes.PartitionToken(s.spec.Key), []storage.Slice{rows}
+	s.spec.Token, s.spec.Slices = vnodes.PartitionToken(s.spec.Key), []storeapi.Slice{rows}
 	s.spec.Reverse = r.ScanIndexForward != nil && !*r.ScanIndexForward
 	if err := s.checkQueryStart(rows); err != nil {
 		return nil, err
@@ -187,7 +187,7 @@ func (r *queryRequest) keyCondition(scope *expression.Scope, s *source) (express
 
 // sliceOf returns the rows whose sort key meets a condition. Clustering keys that begin with a value's encoding lie
 // between that encoding and the same followed by 0xFF.
-func (s *source) sliceOf(key expression.KeyCondition) (rows storage.Slice, err error) {
+func (s *source) sliceOf(key expression.KeyCondition) (rows storeapi.Slice, err error) {
 	var value, first, last []byte
 	for _, v := range key.Sort {
 		if value, err = s.keyValue(1, v); err != nil {
@@ -202,7 +202,7 @@ func (s *source) sliceOf(key expression.KeyCondition) (rows storage.Slice, err e
 	}
 	switch behind := append(slices.Clip(last), 0xFF); key.Op {
 	case "=", "BETWEEN":
-		rows = storage.Slice{Start: first, End: behind}
+		rows = storeapi.Slice{Start: first, End: behind}
 	case "<":
 		rows.End = first
 	case "<=":
@@ -230,7 +230,7 @@ func successor(prefix []byte) []byte {
 	return nil
 }
 
-func (s *search) checkQueryStart(rows storage.Slice) error {
+func (s *search) checkQueryStart(rows storeapi.Slice) error {
 	switch after := s.spec.After; {
 	case after == nil:
 	case len(s.columns) == 1:

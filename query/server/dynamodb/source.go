@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types/jsontree"
 )
 
@@ -139,7 +139,7 @@ func (s *source) inTable(p *row.Position, cells row.View) (*row.Position, error)
 	if s.index == nil {
 		return p, nil
 	}
-	if cell, ok := cells.Find(storage.OriginColumn); ok {
+	if cell, ok := cells.Find(storeapi.OriginColumn); ok {
 		origin, _, err := row.DecodePosition(cell.Value)
 		return &origin, err
 	}
@@ -204,10 +204,10 @@ func (t *table) rowID(p *row.Position) rowID {
 }
 
 // specOf returns a read of some rows of one partition, which ascend.
-func (t *table) specOf(now int64, rows ...*row.Position) storage.ReadSpec {
-	spec := storage.ReadSpec{Storage: t.Storage, Token: rows[0].Token, Key: rows[0].Key, Now: now}
+func (t *table) specOf(now int64, rows ...*row.Position) storeapi.ReadSpec {
+	spec := storeapi.ReadSpec{Storage: t.Storage, Token: rows[0].Token, Key: rows[0].Key, Now: now}
 	for _, p := range rows {
-		spec.Slices = append(spec.Slices, storage.Slice{Start: p.Clustering, End: append(slices.Clip(p.Clustering), 0)})
+		spec.Slices = append(spec.Slices, storeapi.Slice{Start: p.Clustering, End: append(slices.Clip(p.Clustering), 0)})
 	}
 	return spec
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -256,8 +256,8 @@ func (c *call) tokensTable() (*schema.Table, error) {
 }
 
 func (t *token) read(now int64) txn.Read {
-	return txn.Read{Table: t.table, Spec: storage.ReadSpec{
-		Storage: t.table.Storage, Token: vnodes.PartitionToken(t.key), Key: t.key, Slices: []storage.Slice{{Start: []byte{}, End: []byte{0}}}, Now: now,
+	return txn.Read{Table: t.table, Spec: storeapi.ReadSpec{
+		Storage: t.table.Storage, Token: vnodes.PartitionToken(t.key), Key: t.key, Slices: []storeapi.Slice{{Start: []byte{}, End: []byte{0}}}, Now: now,
 	}}
 }
 

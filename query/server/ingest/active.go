@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 const (
@@ -154,7 +154,7 @@ func (s *Service) freeDeleted(ctx context.Context, now time.Time) {
 // deletedSeries returns the hashes of a table's series that were deleted whole since a write time.
 func (s *Service) deletedSeries(ctx context.Context, t *schema.Table, since int64) (map[uint64]bool, error) {
 	deleted := map[uint64]bool{}
-	onlyHeaders := storage.ReadSpec{Slices: []storage.Slice{{Start: []byte{0xFF}, End: []byte{0xFF}}}} // so no rows are sought
+	onlyHeaders := storeapi.ReadSpec{Slices: []storeapi.Slice{{Start: []byte{0xFF}, End: []byte{0xFF}}}} // so no rows are sought
 	var page row.PageReader
 	err := s.exec.ReadPages(ctx, consistency.LocalQuorum, t, onlyHeaders, func(b []byte) (*row.Position, error) {
 		for page.Reset(b); ; {

@@ -18,7 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -154,14 +154,14 @@ func millisecondsOf(s *schema.Series, tick int64) int64 {
 	return s.TimeOf(tick).UnixMilli()
 }
 
-func specOf(t *schema.Table, s selection) (spec storage.ReadSpec, err error) {
+func specOf(t *schema.Table, s selection) (spec storeapi.ReadSpec, err error) {
 	if plan.TagsOf(t) == nil || t.Clustering[0].Type.Kind == types.Timeuuid {
 		return spec, wire.Errorf(wire.CodeInvalid, "PromQL cannot read %s.%s: it requires a series table whose partition key "+
 			"is a frozen<map<text, text>>, and whose time is a timestamp or a bigint", t.Keyspace, t.Name)
 	}
 	desc := t.Clustering[0].Desc
 	if s.key != nil {
-		spec = storage.ReadSpec{Key: s.key, Token: vnodes.PartitionToken(s.key), RowLimit: s.most, Reverse: desc}
+		spec = storeapi.ReadSpec{Key: s.key, Token: vnodes.PartitionToken(s.key), RowLimit: s.most, Reverse: desc}
 	} else {
 		spec.PartitionRows = s.most
 		if spec.Keys, err = filterOf(s.matchers); err != nil {
@@ -185,7 +185,7 @@ func specOf(t *schema.Table, s selection) (spec storage.ReadSpec, err error) {
 				return spec, err
 			}
 		}
-		spec.Slices = append(spec.Slices, storage.Slice{Start: bounds[0], End: behindPrefix(bounds[1])})
+		spec.Slices = append(spec.Slices, storeapi.Slice{Start: bounds[0], End: behindPrefix(bounds[1])})
 	}
 	if desc {
 		slices.Reverse(spec.Slices)

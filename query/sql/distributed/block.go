@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // block is a task's page of this node's replica: stable rows as vectors, and a delta with what has changed since. It
@@ -179,7 +179,7 @@ func (s *scan) block(ctx context.Context, t *task, read *rowOrigins) (b *block, 
 	var unread error // by this replica: another may have them
 	defer eval.Catch(&unread)
 	table := s.node.Table
-	eval.Check(s.Readable(s.Cluster.View().Ring.Epoch(), &storage.ReadSpec{Storage: table.Storage, Range: t.Range}))
+	eval.Check(s.Readable(s.Cluster.View().Ring.Epoch(), &storeapi.ReadSpec{Storage: table.Storage, Range: t.Range}))
 	key := colcache.Key{Table: table.Storage, Epoch: table.Epoch, Tokens: t.Range, After: string(t.After)}
 	var fresh *block
 	var earlier []string

@@ -21,7 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file lets a scan use the columnar cache at consistency levels that need several replicas. The argument
@@ -103,7 +103,7 @@ func (s *scan) quorumOf(t *task) *quorum {
 	if err != nil || s.Cluster.Unhealthy(s.Self) {
 		return nil
 	}
-	if coordinator.CheckOwed(view, level, owners, &storage.ReadSpec{Storage: s.node.Table.Storage, Range: t.Range}) != nil {
+	if coordinator.CheckOwed(view, level, owners, &storeapi.ReadSpec{Storage: s.node.Table.Storage, Range: t.Range}) != nil {
 		return nil
 	}
 	q := &quorum{view: view, tracker: tracker}

@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -100,15 +100,15 @@ func (f *blockFiller) release() {
 
 // fill reads the block's rows at one pin. On a slow disk, they end in time for the task's deadline.
 func (f *blockFiller) fill(ctx context.Context) {
-	d, unsynced := f.decoder, new(storage.Unsynced) // The pages share one wait for the writes in doubt.
-	spec := storage.ReadSpec{Storage: f.key.Table, Now: f.scan.terms.Seconds, Once: true, Unsynced: unsynced}
+	d, unsynced := f.decoder, new(storeapi.Unsynced) // The pages share one wait for the writes in doubt.
+	spec := storeapi.ReadSpec{Storage: f.key.Table, Now: f.scan.terms.Seconds, Local: storeapi.LocalOptions{Once: true, Unsynced: unsynced}}
 	if !restrict(&spec, f.rest) {
 		return
 	}
 	pinned, release := f.scan.pinnedPages(f.scan.node.Table)
 	defer release()
 	step, begun := 0, time.Now()
-	var pages pageSource = func(ctx context.Context, spec storage.ReadSpec, buf []byte) ([]byte, error) {
+	var pages pageSource = func(ctx context.Context, spec storeapi.ReadSpec, buf []byte) ([]byte, error) {
 		step = min(readStep, max(rowsOfSize(f.maxSize())-f.Rows, 0)+1) // One more row tells whether a block follows.
 		spec.RowLimit = step
 		return pinned(ctx, spec, buf)

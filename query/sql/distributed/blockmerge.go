@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/colcodec"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file has the background job that refreshes the blocks in memory, and merges their deltas into new stable rows.
@@ -72,7 +72,7 @@ func (r *Runner) follow(ctx context.Context, key colcache.Key, old *block) (err 
 		r.followSums(ctx, key, old)
 		return nil
 	}
-	eval.Check(r.Readable(view.Ring.Epoch(), &storage.ReadSpec{Storage: key.Table, Range: key.Tokens}))
+	eval.Check(r.Readable(view.Ring.Epoch(), &storeapi.ReadSpec{Storage: key.Table, Range: key.Tokens}))
 	b := *old
 	if r.refresh(ctx, &b, max(r.Now().Unix(), b.lastExpiry()), new(rowOrigins)) {
 		changes := b.reread - old.reread

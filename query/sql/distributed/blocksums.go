@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file keeps a replica's sums current. They are cached as blocks without rows: in memory they are the block's
@@ -102,7 +102,7 @@ func (r *Runner) followSums(ctx context.Context, key colcache.Key, old *block) {
 
 // refreshSums returns the present sums, given earlier ones or none. It adds the leaves that it reads to block.unused.
 func (r *Runner) refreshSums(ctx context.Context, ring uint64, key colcache.Key, b block) *block {
-	view, in, spec := r.Cluster.View(), key.Interval(nil), storage.ReadSpec{Storage: key.Table, Range: key.Tokens}
+	view, in, spec := r.Cluster.View(), key.Interval(nil), storeapi.ReadSpec{Storage: key.Table, Range: key.Tokens}
 	table, exists := view.Catalog.TableByStorage(key.Table)
 	if !exists {
 		eval.Failf("the table was dropped")
@@ -150,11 +150,11 @@ func (r *Runner) sumReplica(ctx context.Context, table *schema.Table, m *summer,
 	defer outer.Resume()
 	ctx, task, end := sched.Join(context.WithValue(ctx, workerSlotKey{}, nil))
 	defer end()
-	var unsynced storage.Unsynced
+	var unsynced storeapi.Unsynced
 	m.purge.Dropped, m.purge.Hidden = table.Purgeable()
 	m.purge.KeepsNulls = table.Missing().IDs()
 	m.walk = func(in rowkey.Interval, take func([]byte) *row.Position) {
-		spec := storage.ReadSpec{Storage: table.Storage, ByteLimit: sumsPageBytes, Unsynced: &unsynced}
+		spec := storeapi.ReadSpec{Storage: table.Storage, ByteLimit: sumsPageBytes, Local: storeapi.LocalOptions{Unsynced: &unsynced}}
 		if task.Checkpoint(); restrict(&spec, in) {
 			pages.walk(ctx, spec, func(page []byte) *row.Position {
 				r.stats.SummedBytes.Add(int64(len(page)))

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/workers"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // claimLookup finds the rows of a table by the claims of one of its unique indexes.
@@ -86,7 +86,7 @@ type claimPage struct {
 
 func (l *claimLookup) read(ctx context.Context, key []byte) claimPage {
 	q, claims := l.query, l.claims
-	spec := storage.ReadSpec{Storage: claims.Storage, Token: claims.Token(key), Key: key, Now: q.terms.Seconds}
+	spec := storeapi.ReadSpec{Storage: claims.Storage, Token: claims.Token(key), Key: key, Now: q.terms.Seconds}
 	r := &coordinator.ReadRequest{Level: q.terms.Level, Table: claims, Spec: spec}
 	page, err := coordinator.ReadAndWait(ctx, q.whole.Read, r)
 	return claimPage{page, err}

@@ -35,7 +35,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Options of New.
@@ -66,7 +66,7 @@ type Options struct {
 	Garbage func(besideRequests bool)
 
 	// Store has this node's replica.
-	Store *storage.Engine
+	Store Store
 	// Changed tells what was written to it (storage.Engine.Changed).
 	Changed func(table row.StorageID, since uint64, in rowkey.Interval) (list []rowkey.Interval, now uint64, known bool)
 	// PinnedVersion returns the version for Changed at which this replica has pinned a snapshot, or 0.
@@ -76,14 +76,14 @@ type Options struct {
 	// Waiting returns how many statements wait for a lock. They don't count towards MaxQueries. It may be nil.
 	Waiting func() int64
 	// OpenSeries scans a series table of this node's replica. SeriesPageRows is the size of its pages; 0: the default.
-	OpenSeries     func(context.Context, *storage.SeriesSpec) (storage.SeriesReader, error)
+	OpenSeries     func(context.Context, *storeapi.SeriesSpec) (storeapi.SeriesReader, error)
 	SeriesPageRows int
 	// Stored returns the catalog that the store follows, which may be newer than the view's. It may be nil.
 	Stored func() *schema.Catalog
 	// Version changes with every change to a range of this node's replica (storage.Engine.Version).
 	Version func(row.StorageID, vnodes.Range) (uint64, error)
 	// Readable returns the error with which this node's replica would refuse a read under a ring.
-	Readable func(ring uint64, spec *storage.ReadSpec) error
+	Readable func(ring uint64, spec *storeapi.ReadSpec) error
 }
 
 // Runner runs the statements of package sql. Safe for concurrent use.

@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -29,7 +29,7 @@ var (
 )
 
 // IndexCost implements sql.Cluster. This node's entries are a sample of the ring's.
-func (q *query) IndexCost(t *schema.Table, leads []storage.Lead) float64 {
+func (q *query) IndexCost(t *schema.Table, leads []storeapi.Lead) float64 {
 	probed := leads[:min(len(leads), probedLeads)]
 	key := types.AppendCount(make([]byte, 0, 512), len(leads))
 	for _, l := range probed {
@@ -105,11 +105,11 @@ func remember[K comparable, V any](q *query, m *map[K]V, key K, compute func() V
 // indexed is a Cluster with local indexes.
 type indexed interface {
 	systables.Estimator
-	Entries(lead storage.Lead, most float64) float64
-	Stride(lead storage.Lead, reverse bool, skip int) (first, next []byte, ok bool)
+	Entries(lead storeapi.Lead, most float64) float64
+	Stride(lead storeapi.Lead, reverse bool, skip int) (first, next []byte, ok bool)
 }
 
-func (q *query) probe(t *schema.Table, sample []storage.Lead, all int) float64 {
+func (q *query) probe(t *schema.Table, sample []storeapi.Lead, all int) float64 {
 	node, ok := q.Runner.exec.Cluster().(indexed)
 	if !ok {
 		return 0
@@ -141,7 +141,7 @@ func (q *query) probe(t *schema.Table, sample []storage.Lead, all int) float64 {
 	return entries
 }
 
-func isSorted(t *schema.Table, l storage.Lead) bool {
+func isSorted(t *schema.Table, l storeapi.Lead) bool {
 	return slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Sorted && x.Storage == l.Match.Index })
 }
 

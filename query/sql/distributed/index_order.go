@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A span of a sorted index is read in bands, because a replica sorts a band's entries into the table's order. This node's
@@ -150,7 +150,7 @@ func (w *walking) affords(walk *sql.Walk, more int) bool {
 // read runs the input for a band, and counts its rows. ok is false if that has become too expensive.
 func (w *walking) read(walk *sql.Walk, band plan.Terms, lacking, entries int) (found int, ok bool) {
 	keys := &sql.Keys{Index: band.Index.Name, Terms: []plan.Terms{band}, Few: pageRows}
-	anyRows := walk.Order == nil || walk.AnyTied && band.IsOneTerm() && len(band.From) < storage.MaxTermBytes
+	anyRows := walk.Order == nil || walk.AnyTied && band.IsOneTerm() && len(band.From) < storeapi.MaxTermBytes
 	if anyRows {
 		keys.Few = entries
 	}

@@ -12,11 +12,17 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
+// Store is this node's replica.
+type Store interface {
+	storeapi.Reader
+	NewPin(tables []row.StorageID) storeapi.Pin
+}
+
 // pageSource reads a stored page of one table, and appends it to buf[:0]. Safe for concurrent use.
-type pageSource func(ctx context.Context, spec storage.ReadSpec, buf []byte) ([]byte, error)
+type pageSource func(ctx context.Context, spec storeapi.ReadSpec, buf []byte) ([]byte, error)
 
 // pinnedPages reads this node's replica as it is now, on the caller's goroutine. Memory tables and series have no pins,
 // so each read sees their present rows. A page may lack the range tombstones that it does not overlap.
@@ -26,7 +32,7 @@ func (r *Runner) pinnedPages(table *schema.Table) (pages pageSource, release fun
 		pin := r.Store.NewPin([]row.StorageID{table.Storage})
 		read, release = pin.Read, func() { _ = pin.Close() } // What was read stays valid.
 	}
-	return func(ctx context.Context, spec storage.ReadSpec, buf []byte) (_ []byte, failed error) {
+	return func(ctx context.Context, spec storeapi.ReadSpec, buf []byte) (_ []byte, failed error) {
 		defer budget.Recover(&failed, "reading from a replica")
 		if err := r.Readable(ring, &spec); err != nil {
 			return nil, err
@@ -41,8 +47,8 @@ func (r *Runner) pinnedPages(table *schema.Table) (pages pageSource, release fun
 
 // replicaPages reads at the query's consistency level and snapshot. The pages may lack dead rows, and ignore Until.
 func (s *scan) replicaPages() pageSource {
-	return func(ctx context.Context, spec storage.ReadSpec, buf []byte) (page []byte, err error) {
-		spec.Until = nil // It doesn't travel.
+	return func(ctx context.Context, spec storeapi.ReadSpec, buf []byte) (page []byte, err error) {
+		spec.Local.Until = nil // It doesn't travel.
 		request := &coordinator.ReadRequest{Level: s.terms.Level, Table: s.node.Table, Spec: spec, LiveOnly: true}
 		done := make(chan struct{})
 		s.scans.Cluster().Read(ctx, request, func(shared []byte, failed error) {
@@ -60,7 +66,7 @@ const maxPooledPage = 2 << 20
 var pageBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // walk reads page after page, or fails. take returns where to go on, or nil. A page is valid until take returns.
-func (pages pageSource) walk(ctx context.Context, spec storage.ReadSpec, take func(page []byte) *row.Position) {
+func (pages pageSource) walk(ctx context.Context, spec storeapi.ReadSpec, take func(page []byte) *row.Position) {
 	buf, pace := pageBuffers.Get().(*[]byte), paceInSlot(ctx)
 	for more := true; more; more = spec.After != nil {
 		pace.Checkpoint()
@@ -87,7 +93,7 @@ func paceInSlot(ctx context.Context) *pace {
 
 // restrict makes spec a read of an interval: by key if that lies in one partition. It reports false if nothing can be
 // stored there.
-func restrict(spec *storage.ReadSpec, in rowkey.Interval) bool {
+func restrict(spec *storeapi.ReadSpec, in rowkey.Interval) bool {
 	if in.Empty() {
 		return false
 	}
@@ -95,7 +101,7 @@ func restrict(spec *storage.ReadSpec, in rowkey.Interval) bool {
 	if len(from.Key) > 0 && string(from.Key) == string(to.Key) && (to.Done || len(to.Clustering) > 0) {
 		spec.Token, spec.Key = from.Token, from.Key
 		if len(from.Clustering) > 0 || !to.Done {
-			spec.Slices = []storage.Slice{{Start: from.Clustering, End: to.Clustering}}
+			spec.Slices = []storeapi.Slice{{Start: from.Clustering, End: to.Clustering}}
 		}
 		return !from.Done
 	}
@@ -103,7 +109,7 @@ func restrict(spec *storage.ReadSpec, in rowkey.Interval) bool {
 		spec.After = from
 	}
 	if len(to.Key) > 0 {
-		spec.Until = to
+		spec.Local.Until = to
 	}
 	return spec.Range.Start < spec.Range.End
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // When one of the lists below reaches its limit, it begins anew. That costs a request for each block.
@@ -66,7 +66,7 @@ func newStamps() *stamps {
 func (r *Runner) stampOf(req *sumsRequest) stamp {
 	all := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 	version, err := r.Version(req.Storage, all)
-	if err != nil || r.Readable(req.Ring, &storage.ReadSpec{Storage: req.Storage, Range: all}) != nil {
+	if err != nil || r.Readable(req.Ring, &storeapi.ReadSpec{Storage: req.Storage, Range: all}) != nil {
 		return stamp{}
 	}
 	return stamp{r.stamps.process, version}

@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -32,7 +32,7 @@ type rowReader struct {
 
 // intervalRead is the read of one interval, or of several in one partition.
 type intervalRead struct {
-	spec  storage.ReadSpec
+	spec  storeapi.ReadSpec
 	in    rowkey.Interval // Of several, it is the last.
 	first []byte          // its first page, if that was read ahead
 }
@@ -96,13 +96,13 @@ const maxExpiredInRead = 1 << 16
 // nextReads appends up to n reads for the first intervals of a list, and returns the other intervals.
 func (r rowReader) nextReads(reads []intervalRead, list []rowkey.Interval, n int) ([]intervalRead, []rowkey.Interval) {
 	for len(list) > 0 && len(reads) < n {
-		read := intervalRead{spec: storage.ReadSpec{Storage: r.table.Storage, Now: r.now}, in: list[0]}
+		read := intervalRead{spec: storeapi.ReadSpec{Storage: r.table.Storage, Now: r.now}, in: list[0]}
 		if list = list[1:]; !restrict(&read.spec, read.in) {
 			continue
 		}
 		p, _ := read.in.To.Inside()
 		for ; read.spec.Slices != nil && len(read.spec.Slices) < slicesInRead && len(list) > 0; list = list[1:] {
-			var more storage.ReadSpec
+			var more storeapi.ReadSpec
 			if q, _ := list[0].From.Inside(); q != p || !restrict(&more, list[0]) || more.Slices == nil {
 				break
 			}

@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -96,7 +96,7 @@ func (s *scan) seriesPage(ctx context.Context, t *task) (p page, ok bool) {
 
 // read gathers the page. It fails where the replica would refuse a read under a ring.
 func (r *pointsRead) read(ring uint64) {
-	spec := &storage.ReadSpec{Storage: r.node.Table.Storage, Range: r.tokens}
+	spec := &storeapi.ReadSpec{Storage: r.node.Table.Storage, Range: r.tokens}
 	eval.Check(r.Readable(ring, spec))
 	if r.End == nil || r.after != nil || r.end != nil || r.key != nil || len(r.OfKey) > 0 ||
 		r.First != math.MinInt64 || r.Last != math.MaxInt64 || r.BlockBytes == 0 || !fault.ColumnCache.Allowed() {

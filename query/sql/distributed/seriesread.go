@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -109,7 +109,7 @@ func (r *pointsRead) charge(bytes int) {
 }
 
 // open calls f with a scan of the replica.
-func (r *pointsRead) open(spec storage.SeriesSpec, f func(storage.SeriesReader)) {
+func (r *pointsRead) open(spec storeapi.SeriesSpec, f func(storeapi.SeriesReader)) {
 	spec.Storage = r.node.Table.Storage
 	scan := eval.Must(r.OpenSeries(r.ctx, &spec))
 	var err error
@@ -125,7 +125,7 @@ func (r *pointsRead) gather() {
 	if r.First > r.Last {
 		return
 	}
-	spec := storage.SeriesSpec{Range: r.tokens, Keys: r.keys, MinTime: r.First, MaxTime: r.Last}
+	spec := storeapi.SeriesSpec{Range: r.tokens, Keys: r.keys, MinTime: r.First, MaxTime: r.Last}
 	if r.key != nil {
 		spec.Token, spec.Key = r.tokens.End, r.key
 	}
@@ -142,7 +142,7 @@ func (r *pointsRead) gather() {
 		fault.TagFilter.Take()
 	}
 	spec.Reverse = r.End != nil && r.End.Oldest == r.descending()
-	r.open(spec, func(scan storage.SeriesReader) {
+	r.open(spec, func(scan storeapi.SeriesReader) {
 		for scan.NextSeries() {
 			at := scan.Current()
 			if r.given && r.end != nil && compareSeries(at.Token, at.Key, r.end.Token, r.end.Key) > 0 {
@@ -188,7 +188,7 @@ func (r *pointsRead) wants(key []byte) bool {
 	return len(r.OfKey) == 0 || r.x.MayHold(r.OfKey, r.constantsOf([]*oneSeries{{key: key}}))
 }
 
-func (r *pointsRead) begin(scan storage.SeriesReader) *oneSeries {
+func (r *pointsRead) begin(scan storeapi.SeriesReader) *oneSeries {
 	at := scan.Current()
 	return &oneSeries{token: at.Token, key: bytes.Clone(at.Key), header: bytes.Clone(at.Header), floor: at.Floor}
 }
@@ -220,7 +220,7 @@ func (r *pointsRead) ticksOf(o *oneSeries) (first, last int64) {
 // gatherSeries reads all of one series that belongs to the page.
 func (r *pointsRead) gatherSeries(token vnodes.Token, key []byte) {
 	first, last := r.ticksOf(&oneSeries{token: token, key: key})
-	r.open(storage.SeriesSpec{Token: token, Key: key, MinTime: first, MaxTime: last}, func(scan storage.SeriesReader) {
+	r.open(storeapi.SeriesSpec{Token: token, Key: key, MinTime: first, MaxTime: last}, func(scan storeapi.SeriesReader) {
 		if scan.NextSeries() {
 			r.takeAll(scan, r.begin(scan))
 		}
@@ -228,7 +228,7 @@ func (r *pointsRead) gatherSeries(token vnodes.Token, key []byte) {
 }
 
 // takeAll copies the pieces of a series, in their stored order, until the page ends.
-func (r *pointsRead) takeAll(scan storage.SeriesReader, o *oneSeries) {
+func (r *pointsRead) takeAll(scan storeapi.SeriesReader, o *oneSeries) {
 	defer r.keep(o)
 	first, last := r.ticksOf(o)
 	for at := scan.Current(); scan.NextPiece(); {
@@ -353,7 +353,7 @@ func (r *pointsRead) addRows(o *oneSeries, rows []row.Entry) {
 
 // takeEnd copies the points at one end of a series that SeriesRead.End asks for. It reports false if they are not
 // near the end. What it takes depends on the rows alone, and not on how they are divided into pieces.
-func (r *pointsRead) takeEnd(scan storage.SeriesReader, o *oneSeries) bool {
+func (r *pointsRead) takeEnd(scan storeapi.SeriesReader, o *oneSeries) bool {
 	reverse := r.End.Oldest == r.descending()
 	var taken []row.Entry
 	counted, edge := 0, int64(0)

@@ -125,7 +125,7 @@ func (w *wholeReads) readUnpinned(ctx context.Context, asked *coordinator.ReadRe
 		done(nil, w.giveUp()) // Their publication may begin during the read.
 		return
 	}
-	r.Room, r.Spec.Count, r.Spec.Columns, r.Spec.Also = nil, false, nil, nil // so that two reads of the same rows are equal
+	r.Room, r.Spec.Count, r.Spec.Local.Columns, r.Spec.Local.Also = nil, false, nil, nil // so that two reads of the same rows are equal
 	w.clusterOf(r.Table).Read(ctx, &r, func(page []byte, err error) {
 		w.quiet.check()
 		w.mu.Lock()

@@ -20,7 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file keeps the layers of a large transaction (../layers.go), and copies rows from one table to another.
@@ -136,7 +136,7 @@ func (d *Draft) CheckNoLayersLeft() error {
 func (k *Keeper) copyRows(ctx context.Context, draft string, l schema.Layer) error {
 	group, failed := errgroup.WithContext(ctx)
 	group.SetLimit(copiers)
-	spec := storage.ReadSpec{Storage: l.From, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, RowLimit: copiedRows}
+	spec := storeapi.ReadSpec{Storage: l.From, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, RowLimit: copiedRows}
 	var work sched.Estimate
 	for more := true; more && failed.Err() == nil; more = spec.After != nil {
 		from, exists := k.cluster.Catalog().TableByStorage(l.From)

@@ -14,13 +14,13 @@ import (
 	"hash/crc32"
 	"strings"
 
-	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Errors of opening.
 var (
 	ErrKey    = errors.New("it is encrypted with a key that was not provided")
-	ErrHeader = fmt.Errorf("%w: its encryption header is damaged", disk.ErrCorrupt)
+	ErrHeader = fmt.Errorf("%w: its encryption header is damaged", storeapi.ErrCorrupt)
 )
 
 // leastKey is how many characters a key has at least. It is not stretched: it has to be random, not a password.

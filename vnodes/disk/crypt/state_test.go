@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 func TestADamagedStateIsRestoredAndHidesNoMissingKey(t *testing.T) {
@@ -34,7 +35,7 @@ func TestADamagedHeaderDoesNotStopARotation(t *testing.T) {
 	must(0, replace(must(Open(t.Context(), options(fs, "/d", one))), "/d/store/f", strings.NewReader("rows")))
 	must(0, replace(fs, "/d/store/damaged", strings.NewReader("x"+content(fs, "/d/store/f")[1:])))
 	rotated := must(Open(t.Context(), options(fs, "/d", two, one)))
-	if _, err := rotated.Open("/d/store/damaged"); !errors.Is(err, disk.ErrCorrupt) || content(rotated, "/d/store/f") != "rows" {
+	if _, err := rotated.Open("/d/store/damaged"); !errors.Is(err, storeapi.ErrCorrupt) || content(rotated, "/d/store/f") != "rows" {
 		t.Errorf("opening the damaged file: %v", err)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // The data directory has a record of its tablespaces, and each of them a label that names the record's id. A disk that is
@@ -136,9 +137,9 @@ func readRecord(fs disk.FS, data string) (r record, err error) {
 		return r, nil
 	}
 	if err == nil && (r.Version < recordVersion || r.Version == recordVersion && r.ID == "") {
-		err = fmt.Errorf("%w: %s lacks its version or id", disk.ErrCorrupt, fs.PathJoin(data, recordFile))
+		err = fmt.Errorf("%w: %s lacks its version or id", storeapi.ErrCorrupt, fs.PathJoin(data, recordFile))
 	}
-	if errors.Is(err, disk.ErrCorrupt) {
+	if errors.Is(err, storeapi.ErrCorrupt) {
 		return r, fmt.Errorf(`%w; write {"version":%d,"id":"ID"} into it, with the id from a tablespace's %s`,
 			err, recordVersion, labelFile)
 	}
@@ -155,10 +156,10 @@ func (r *record) checkPresent(fs disk.FS, data string, t Tablespace) error {
 	err := readJSON(fs, t.Dir, labelFile, &l)
 	if errors.Is(err, os.ErrNotExist) {
 		if names, _ := sstablesIn(fs, fs.PathJoin(t.Dir, storeFolder)); len(names) > 0 { // so its disk is mounted
-			err = fmt.Errorf("%w: %s is missing", disk.ErrCorrupt, fs.PathJoin(t.Dir, labelFile))
+			err = fmt.Errorf("%w: %s is missing", storeapi.ErrCorrupt, fs.PathJoin(t.Dir, labelFile))
 		}
 	}
-	if errors.Is(err, disk.ErrCorrupt) {
+	if errors.Is(err, storeapi.ErrCorrupt) {
 		return fmt.Errorf(`%w; if the directory is this node's tablespace, write {"id":%q,"name":%q} into that file`,
 			err, r.ID, t.Name)
 	}
@@ -262,7 +263,7 @@ func readJSON(fs disk.FS, dir, name string, into any) error {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
 	if err := json.NewDecoder(bytes.NewReader(text)).Decode(into); err != nil {
-		return fmt.Errorf("%w: %s is not valid JSON: %w", disk.ErrCorrupt, path, err)
+		return fmt.Errorf("%w: %s is not valid JSON: %w", storeapi.ErrCorrupt, path, err)
 	}
 	return nil
 }

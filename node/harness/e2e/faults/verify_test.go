@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // changeCell gives one cell in a stopped node's files another value, and keeps its timestamp. The storage engine writes
@@ -26,7 +27,7 @@ func changeCell(t *testing.T, data string, table *schema.Table, key []byte, colu
 		t.Fatal(err)
 	}
 	err = e.SetTables(map[row.StorageID]storage.TableKind{table.Storage: storage.OnDisk, table.Log.Storage: storage.OnDisk}, table.Log.Storage)
-	page, errRead := e.Read(t.Context(), &storage.ReadSpec{Storage: table.Storage, Token: vnodes.PartitionToken(key), Key: key}, nil)
+	page, errRead := e.Read(t.Context(), &storeapi.ReadSpec{Storage: table.Storage, Token: vnodes.PartitionToken(key), Key: key}, nil)
 	partitions, _, errPage := row.PageMutations(table.Storage, page)
 	if err := errors.Join(err, errRead, errPage); err != nil || len(partitions) != 1 {
 		t.Fatalf("%d partitions: %v", len(partitions), err)
