@@ -79,8 +79,8 @@ type usedTables struct {
 // TimesOfUsed returns the times of the tables that have been used.
 func (c *Coordinator) TimesOfUsed() map[row.StorageID]*TableTimes {
 	used := c.used.Load().times
-	all := make(map[row.StorageID]*TableTimes, used.Len())
-	for t := range used.Values() {
+	all := make(map[row.StorageID]*TableTimes, trie.Len(used))
+	for t := range trie.Values(used) {
 		all[t.table] = t
 	}
 	return all
@@ -99,7 +99,7 @@ func (c *Coordinator) TimesOf(table row.StorageID) *TableTimes {
 func (c *Coordinator) timesOf(table row.StorageID) *TableTimes {
 	for {
 		old := c.used.Load()
-		if t := old.times.Get(table); t != nil {
+		if t := trie.Get(old.times, table); t != nil {
 			return t
 		}
 		t, next := &TableTimes{table: table}, &usedTables{old.times, c.Cluster.View().Catalog}
@@ -108,10 +108,10 @@ func (c *Coordinator) timesOf(table row.StorageID) *TableTimes {
 		}
 		for was, is := range next.catalog.ChangesSince(old.catalog) {
 			if is == nil {
-				next.times = next.times.Without(was.Storage)
+				next.times = trie.Without(next.times, was.Storage)
 			}
 		}
-		if next.times = next.times.With(table, t, 0); c.used.CompareAndSwap(old, next) {
+		if next.times = trie.With(next.times, table, t, 0); c.used.CompareAndSwap(old, next) {
 			return t
 		}
 	}

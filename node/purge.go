@@ -192,7 +192,7 @@ func (p purging) endRounds(ctx context.Context, t *schema.Table, seal metalog.Ra
 		return coordinator.ErrNoKeyspace
 	}
 	owned := ownedBy(p.self, place)
-	sealed := func(token vnodes.Token, key []byte) bool { return seal.Tokens.At(token) && owned(token, key) }
+	sealed := func(token vnodes.Token, key []byte) bool { return row.ValueAt(seal.Tokens, token) && owned(token, key) }
 	open, err := p.n.replica.Acceptor.OpenRounds(t.Storage, seal.From, sealed)
 	if err != nil || len(open) == 0 {
 		return err

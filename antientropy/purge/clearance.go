@@ -57,7 +57,7 @@ func closeEpoch(h row.Horizon) uint64 { return max(h.Changed, 1) }
 // newestClose returns the closeEpoch of the newest unfinished round, or 0.
 func newestClose(st *metalog.State) (epoch uint64) {
 	for id := range st.Horizons.Tables {
-		for _, h := range st.Horizons.Spans(id).All() {
+		for _, h := range row.EachSpan(st.Horizons.Spans(id)) {
 			if h.InRound() {
 				epoch = max(epoch, closeEpoch(h))
 			}

@@ -44,7 +44,7 @@ func (s *purgeSurvey) holds(t *schema.Table) row.Spans[hold] {
 			marked = row.Union(marked, r.marksOf(t.Storage).Tokens)
 		}
 	}
-	anyMarked := !marked.Is(row.AllTokens, false)
+	anyMarked := !row.AllHave(marked, row.AllTokens, false)
 	if !bySpans(s.st) {
 		return row.OneSpan(hold{reason: s.heldAll, backdated: anyMarked})
 	}

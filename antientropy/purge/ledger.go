@@ -76,7 +76,7 @@ func (a *account) note(now, grace, oldest int64, tokens vnodes.Range) {
 		a.Marks = append(a.Marks, mark{From: now, Oldest: oldest})
 	}
 	m := &a.Marks[len(a.Marks)-1]
-	if !slices.ContainsFunc(a.Marks, func(m mark) bool { return m.Tokens.Is(tokens, true) }) {
+	if !slices.ContainsFunc(a.Marks, func(m mark) bool { return row.AllHave(m.Tokens, tokens, true) }) {
 		m.added++
 	}
 	m.Until, m.Oldest, m.Tokens = now, min(oldest, m.Oldest), row.Union(m.Tokens, row.TokensOf(tokens))
@@ -118,7 +118,7 @@ func (a *account) marked() (tokens row.Spans[bool]) {
 
 // highestLimit is how far the horizon may go at any token.
 func (a *account) highestLimit(now, grace int64) int64 {
-	if limit := a.limit(now, grace); a.marked().Is(row.AllTokens, true) {
+	if limit := a.limit(now, grace); row.AllHave(a.marked(), row.AllTokens, true) {
 		return limit
 	}
 	return now - grace
@@ -259,7 +259,7 @@ func (p *Purger) followHorizons(st *metalog.State, s *schema.Table, now int64) {
 		return
 	}
 	reopened := false
-	for tokens, h := range st.Horizons.Spans(s.Storage).All() {
+	for tokens, h := range row.EachSpan(st.Horizons.Spans(s.Storage)) {
 		switch {
 		case h.Changed <= t.changed:
 		case h.Closed != row.NoDeletion:

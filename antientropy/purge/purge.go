@@ -163,7 +163,7 @@ func Of(st *metalog.State, t *schema.Table) row.Purge {
 	p := row.Purge{Horizon: st.Horizons.Of(t.Storage).Agreed, Loose: t.LooseKeys(), KeepsNulls: t.Missing().IDs()}
 	if horizons, split := st.Horizons.Split[t.Storage]; split {
 		p.Split = row.MapSpans(horizons, func(h row.Horizon) int64 { return h.Agreed })
-		for _, agreed := range p.Split.All() {
+		for _, agreed := range row.EachSpan(p.Split) {
 			p.Horizon = min(p.Horizon, agreed)
 		}
 	}

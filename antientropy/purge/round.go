@@ -204,7 +204,7 @@ func (p *Purger) raises(s *purgeSurvey) (all []metalog.Raise) {
 			steps, added = s.turnsInstead(t, steps), added+splits
 		}
 		seen := map[step]bool{}
-		for _, next := range steps.All() {
+		for _, next := range row.EachSpan(steps) {
 			if next.waitsFor == "" && !seen[next] {
 				seen[next] = true
 				tokens := row.MapSpans(steps, func(other step) bool { return other == next })
@@ -231,7 +231,7 @@ func (s *purgeSurvey) turnsInstead(t *schema.Table, steps row.Spans[step]) row.S
 func widest(steps row.Spans[step], spare int) (_ row.Spans[step], added int) {
 	var rising []int
 	var shares []float64
-	for r, next := range steps.All() {
+	for r, next := range row.EachSpan(steps) {
 		if next.waitsFor == "" && !next.turn {
 			rising = append(rising, len(shares))
 		}

@@ -114,7 +114,7 @@ func describeWaits(steps row.Spans[step], holds row.Spans[hold], problem string)
 		next.waitsFor = cmp.Or(held.replica, held.reason, why)
 		return next
 	})
-	for r, next := range explained.All() {
+	for r, next := range row.EachSpan(explained) {
 		why := next.waitsFor
 		if lowest, seen := purged[why]; !seen || next.from.Agreed < lowest {
 			purged[why] = next.from.Agreed

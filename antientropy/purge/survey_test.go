@@ -85,7 +85,7 @@ func TestWhatAnAbsentMemberHolds(t *testing.T) {
 		c.mustPropose(t, metalog.Entry{Kind: metalog.EntryRaiseSpans, Ring: 1, Raises: []metalog.Raise{closing}})
 		x.change(c.state, &reports[1])
 		steps := newSurvey(c.state, reports).plan(tablesOf(c.state)[0], 8, row.Never)
-		got, own := steps.At(0).waitsFor, steps.At(20).waitsFor
+		got, own := row.ValueAt(steps, 0).waitsFor, row.ValueAt(steps, 20).waitsFor
 		if !strings.Contains(got, x.want) || x.want == "" && got != "" || !strings.HasPrefix(own, "node2") {
 			t.Errorf("%s: %+v", name, steps)
 		}
@@ -129,7 +129,7 @@ func TestWidestStepsGetTheSpareSpans(t *testing.T) {
 	rises, waits := step{to: 1}, step{waitsFor: "a node"}
 	tokens := row.TokensOf(vnodes.Range{Start: 0, End: 1}, vnodes.Range{Start: 5, End: 9})
 	steps, added := widest(row.MapSpans(tokens, func(in bool) step { return map[bool]step{true: rises, false: waits}[in] }), 3)
-	if added != 2 || steps.At(1) == rises || steps.At(9) != rises {
+	if added != 2 || row.ValueAt(steps, 1) == rises || row.ValueAt(steps, 9) != rises {
 		t.Errorf("%d more spans for %+v", added, steps)
 	}
 }

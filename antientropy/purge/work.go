@@ -66,7 +66,7 @@ func (c comparison) serves(later comparison, r vnodes.Range) bool {
 		return false
 	}
 	covered := func(was, is row.Horizon) bool { return was == is || !is.InRound() }
-	return row.Combine(c.sealed, later.sealed, covered).Is(r, true)
+	return row.AllHave(row.Combine(c.sealed, later.sealed, covered), r, true)
 }
 
 // includes reports whether all that a raise would change is part of the goal.
@@ -80,8 +80,8 @@ func (g *goal) includes(raise metalog.Raise) bool {
 func (g *goal) current(st *metalog.State) bool {
 	for _, raise := range g.raises {
 		horizons := st.Horizons.Spans(raise.Table)
-		for r, chosen := range raise.Tokens.All() {
-			if chosen && !horizons.Is(r, raise.From) {
+		for r, chosen := range row.EachSpan(raise.Tokens) {
+			if chosen && !row.AllHave(horizons, r, raise.From) {
 				return false
 			}
 		}
@@ -239,7 +239,7 @@ func (p *Purger) compare(ctx context.Context, st *metalog.State, s *schema.Table
 			continue
 		}
 		owners := slices.DeleteFunc(slices.Clone(r.Replicas.Old), isAbsent)
-		if len(owners) < 2 || owners[0].ID != p.Self || sealed.Is(r.Range, row.Horizon{}) {
+		if len(owners) < 2 || owners[0].ID != p.Self || row.AllHave(sealed, r.Range, row.Horizon{}) {
 			continue
 		}
 		c := comparison{goal: g, sealed: sealed, partial: len(owners) < len(r.Replicas.Old)}
@@ -274,7 +274,7 @@ func (p *Purger) hintTargets(
 			return false
 		}
 		return !onlyReplicas || slices.ContainsFunc(place.Ranges(), func(r vnodes.RangeReplicas) bool {
-			return r.Replicas.Contains(id) && !tokens.Is(r.Range, false)
+			return r.Replicas.Contains(id) && !row.AllHave(tokens, r.Range, false)
 		})
 	}
 }

@@ -114,18 +114,18 @@ func (s *State) forgetDroppedHorizons() {
 // reopenToken applies an EntryReopenToken.
 func reopenToken(s *State, table row.StorageID, token vnodes.Token) *State {
 	spans, lastClose, reopened := s.Horizons.Spans(table), uint64(0), 0
-	for _, h := range spans.All() {
+	for _, h := range row.EachSpan(spans) {
 		if h.Closed != row.NoDeletion {
 			lastClose = max(lastClose, h.Changed)
 		}
 	}
-	for _, h := range spans.All() {
+	for _, h := range row.EachSpan(spans) {
 		if h.Changed > lastClose {
 			reopened++
 		}
 	}
 	ofTable, ofAll := s.SpareSpans(table)
-	if spans.At(token).Closed != row.NoDeletion && (reopened >= MaxReopenedTokens || min(ofTable, ofAll) < 2) {
+	if row.ValueAt(spans, token).Closed != row.NoDeletion && (reopened >= MaxReopenedTokens || min(ofTable, ofAll) < 2) {
 		return reopen(s, table, row.AllTokens)
 	}
 	return reopen(s, table, row.OnlyToken(token))
@@ -138,7 +138,7 @@ func appendSpans[V comparable](dst []byte, spans row.Spans[V], appendValue func(
 	var values, indexes []byte
 	var ends []vnodes.Token
 	indexOf := map[V]int{}
-	for r, v := range spans.All() {
+	for r, v := range row.EachSpan(spans) {
 		if _, seen := indexOf[v]; !seen {
 			index := len(indexOf)
 			indexOf[v], values = index, appendValue(values, v)

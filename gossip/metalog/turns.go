@@ -55,7 +55,7 @@ func (s *State) changeTurns(table row.StorageID, tokens row.Spans[bool], change 
 		}
 		return changed[t]
 	})
-	if spans.Is(row.AllTokens, Turns{}) {
+	if row.AllHave(spans, row.AllTokens, Turns{}) {
 		delete(s.Turns, table)
 	} else {
 		s.Turns[table] = spans

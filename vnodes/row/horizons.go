@@ -26,7 +26,7 @@ func (h *Horizons) Of(id StorageID) Horizon {
 // At returns a table's horizon at a token.
 func (h *Horizons) At(id StorageID, t vnodes.Token) Horizon {
 	if spans, ok := h.Split[id]; ok {
-		return spans.At(t)
+		return ValueAt(spans, t)
 	}
 	return h.Of(id)
 }
@@ -65,7 +65,7 @@ func (h *Horizons) Set(id StorageID, spans Spans[Horizon]) {
 func highest(spans Spans[Horizon]) Horizon {
 	top := NoHorizon
 	top.Fence, top.Purged = NoDeletion, NoDeletion
-	for _, h := range spans.All() {
+	for _, h := range EachSpan(spans) {
 		top = Horizon{
 			Closed: max(top.Closed, h.Closed), Sealed: max(top.Sealed, h.Sealed), Agreed: max(top.Agreed, h.Agreed),
 			Epoch: max(top.Epoch, h.Epoch), Changed: max(top.Changed, h.Changed), Settled: max(top.Settled, h.Settled),

@@ -29,7 +29,7 @@ func (p *Purge) HorizonAt(t vnodes.Token) int64 {
 	if p.Split == nil {
 		return p.Horizon
 	}
-	return p.Split.At(t)
+	return ValueAt(p.Split, t)
 }
 
 // Horizons returns the horizons of all tokens.
@@ -42,7 +42,7 @@ func (p *Purge) Horizons() Spans[int64] {
 
 // Below reports whether p has a lower horizon than other at any token.
 func (p *Purge) Below(other *Purge) bool {
-	return !Combine(p.Horizons(), other.Horizons(), func(a, b int64) bool { return a < b }).Is(AllTokens, false)
+	return !AllHave(Combine(p.Horizons(), other.Horizons(), func(a, b int64) bool { return a < b }), AllTokens, false)
 }
 
 const microsPerSecond = 1_000_000

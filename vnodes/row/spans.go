@@ -12,7 +12,8 @@ import (
 var AllTokens = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 
 // Spans give each token a value. They are immutable. Their ends ascend to MaxToken, and neighbours have different
-// values. Empty spans give every token the zero value. The ranges that their methods accept must not wrap.
+// values. Empty spans give every token the zero value. The ranges that their functions accept must not wrap.
+// Like trie.Map, the type has no methods.
 type Spans[V comparable] []Span[V]
 
 // Span is the value of the tokens after the previous span, up to and including End.
@@ -27,9 +28,9 @@ func OneSpan[V comparable](value V) Spans[V] { return Spans[V]{{vnodes.MaxToken,
 // TokensOf returns the set of the tokens in ranges that ascend by their starts. The ranges may overlap.
 func TokensOf(ranges ...vnodes.Range) (set Spans[bool]) {
 	for _, r := range ranges {
-		set = set.extend(r.Start, false).extend(r.End, true)
+		set = extend(extend(set, r.Start, false), r.End, true)
 	}
-	return set.extend(vnodes.MaxToken, false)
+	return extend(set, vnodes.MaxToken, false)
 }
 
 // OnlyToken returns the range of one token.
@@ -39,7 +40,7 @@ func OnlyToken(t vnodes.Token) vnodes.Range {
 }
 
 // extend gives a value to the tokens up to end that have none yet. It changes s, which must be under construction.
-func (s Spans[V]) extend(end vnodes.Token, value V) Spans[V] {
+func extend[V comparable](s Spans[V], end vnodes.Token, value V) Spans[V] {
 	switch last := len(s) - 1; {
 	case end == vnodes.MinToken, last >= 0 && end <= s[last].End:
 	case last >= 0 && s[last].Value == value:
@@ -50,15 +51,15 @@ func (s Spans[V]) extend(end vnodes.Token, value V) Spans[V] {
 	return s
 }
 
-func (s Spans[V]) orZero() Spans[V] {
+func orZero[V comparable](s Spans[V]) Spans[V] {
 	if len(s) == 0 {
 		return Spans[V]{{End: vnodes.MaxToken}}
 	}
 	return s
 }
 
-// Find returns the span of a token.
-func (s Spans[V]) Find(t vnodes.Token) Span[V] {
+// SpanAt returns the span of a token.
+func SpanAt[V comparable](s Spans[V], t vnodes.Token) Span[V] {
 	i, _ := slices.BinarySearchFunc(s, t, func(span Span[V], t vnodes.Token) int { return cmp.Compare(span.End, t) })
 	if i == len(s) {
 		return Span[V]{End: vnodes.MaxToken}
@@ -66,20 +67,20 @@ func (s Spans[V]) Find(t vnodes.Token) Span[V] {
 	return s[i]
 }
 
-// At returns the value of a token.
-func (s Spans[V]) At(t vnodes.Token) V { return s.Find(t).Value }
+// ValueAt returns the value of a token.
+func ValueAt[V comparable](s Spans[V], t vnodes.Token) V { return SpanAt(s, t).Value }
 
-// Is reports whether all tokens of a range have a value.
-func (s Spans[V]) Is(r vnodes.Range, value V) bool {
-	span := s.Find(r.Start + 1)
+// AllHave reports whether all tokens of a range have a value.
+func AllHave[V comparable](s Spans[V], r vnodes.Range, value V) bool {
+	span := SpanAt(s, r.Start+1)
 	return span.Value == value && r.End <= span.End
 }
 
-// All yields the range and the value of each span.
-func (s Spans[V]) All() iter.Seq2[vnodes.Range, V] {
+// EachSpan yields the range and the value of each span.
+func EachSpan[V comparable](s Spans[V]) iter.Seq2[vnodes.Range, V] {
 	return func(yield func(vnodes.Range, V) bool) {
 		start := vnodes.MinToken
-		for _, span := range s.orZero() {
+		for _, span := range orZero(s) {
 			if !yield(vnodes.Range{Start: start, End: span.End}, span.Value) {
 				return
 			}
@@ -90,9 +91,9 @@ func (s Spans[V]) All() iter.Seq2[vnodes.Range, V] {
 
 // Combine gives each token the result of f for its values in a and b.
 func Combine[A, B, V comparable](a Spans[A], b Spans[B], f func(A, B) V) (result Spans[V]) {
-	for a, b = a.orZero(), b.orZero(); len(a) > 0 && len(b) > 0; {
+	for a, b = orZero(a), orZero(b); len(a) > 0 && len(b) > 0; {
 		end := min(a[0].End, b[0].End)
-		result = result.extend(end, f(a[0].Value, b[0].Value))
+		result = extend(result, end, f(a[0].Value, b[0].Value))
 		if a[0].End == end {
 			a = a[1:]
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/trie"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -50,7 +51,7 @@ func (e *edit) createTable() (Target, error) {
 	if err := cmp.Or(t.checkTraits(), t.checkSeries(), t.checkCreated(), t.checkCompact(), t.checkHidden(), t.checkTablespace()); err != nil {
 		return Target{}, err
 	}
-	if others.ids.Get(t.ID) > 0 {
+	if trie.Get(others.ids, t.ID) > 0 {
 		return Target{}, invalid("A table with the id %x already exists", t.ID)
 	}
 	e.next.Highest++

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/trie"
 )
 
 const keptRollups = `{"keep":"2d","rollup":"1h","keep_rollup":"9d"}`
@@ -121,7 +123,7 @@ func TestUsersTableWithCompanionsName(t *testing.T) {
 			}
 			wantTables(t, current(t, c, renaming("t", "u")), own.Name, "u")
 			wantTables(t, current(t, c, on(DropTable, "t")), own.Name)
-			if was := c.Keyspaces["ks"].Tables.Get(own.Name); current(t, c, on(TruncateTable, "t")).byStorage.Get(was.Storage) == nil {
+			if was := c.Keyspaces["ks"].Tables.Get(own.Name); trie.Get(current(t, c, on(TruncateTable, "t")).byStorage, was.Storage) == nil {
 				t.Errorf("%s: TRUNCATE has emptied the user's table", suffix)
 			}
 		}

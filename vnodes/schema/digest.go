@@ -48,7 +48,7 @@ func (ch keyspaceChange) tables() iter.Seq2[*Table, *Table] {
 	if ch.is != nil {
 		is = ch.is.Tables
 	}
-	return is.byName.ChangesSince(was.byName)
+	return trie.ChangesSince(is.byName, was.byName)
 }
 
 // next returns the summary of other keyspaces. s may be nil.
@@ -122,7 +122,7 @@ func (s *summary) countTable(t *Table, sign int) {
 		s.toggle(b)
 		s.bytes += sign * len(t.append(b[:0], s.layout))
 	}
-	s.tables, s.ids = s.tables+sign, s.ids.With(t.ID, s.ids.Get(t.ID)+sign, 0)
+	s.tables, s.ids = s.tables+sign, trie.With(s.ids, t.ID, trie.Get(s.ids, t.ID)+sign, 0)
 	for _, c := range t.Columns {
 		s.countNested(c.Type, sign)
 	}
@@ -141,9 +141,9 @@ func (s *summary) countTable(t *Table, sign int) {
 	}
 	for _, one := range stored {
 		if sign > 0 {
-			s.byStorage = s.byStorage.With(one.Storage, one, 0)
+			s.byStorage = trie.With(s.byStorage, one.Storage, one, 0)
 		} else {
-			s.byStorage = s.byStorage.Without(one.Storage)
+			s.byStorage = trie.Without(s.byStorage, one.Storage)
 		}
 	}
 }
@@ -227,7 +227,7 @@ func (c *Catalog) ChangesSince(before *Catalog) iter.Seq2[*Table, *Table] {
 	if before == nil {
 		before = &Catalog{}
 	}
-	return c.byStorage.ChangesSince(before.byStorage)
+	return trie.ChangesSince(c.byStorage, before.byStorage)
 }
 
 // ReplacedIn returns the tables that a later catalog has altered, truncated or dropped, by keyspace and name.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/trie"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -173,7 +174,7 @@ func (c *Catalog) Preview(draft string, changes []*Change) (*Catalog, error) {
 // lockedIn returns the tables that a draft has locked, and that k has as c has them.
 func (c *Catalog) lockedIn(k *Keyspace, draft string) (list []*Table) {
 	for id, holder := range c.locks {
-		if t := c.byStorage.Get(id); holder == draft && t != nil && k.Tables.Get(t.Name) == t {
+		if t := trie.Get(c.byStorage, id); holder == draft && t != nil && k.Tables.Get(t.Name) == t {
 			list = append(list, t)
 		}
 	}
@@ -205,7 +206,7 @@ func (c *Catalog) keepEpochs(k *Keyspace, draft string) {
 }
 
 func (c *Catalog) logOf(table [16]byte) *ChangeLog {
-	for t := range c.byStorage.Values() {
+	for t := range trie.Values(c.byStorage) {
 		if t.ID == table {
 			return t.Log
 		}

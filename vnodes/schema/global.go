@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"slices"
 
+	"github.com/nodedb/nodedb/vnodes/base/trie"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -53,18 +54,18 @@ func (x *Index) EntriesTable(t *Table) *Table {
 // hiddenTables returns the tables of t's change log, of the claims and entries of its indexes, and of its references.
 func (c *Catalog) hiddenTables(t *Table) (list []*Table) {
 	for _, id := range t.Log.storages() {
-		list = append(list, c.byStorage.Get(id))
+		list = append(list, trie.Get(c.byStorage, id))
 	}
 	for _, x := range t.Indexes {
 		switch {
 		case x.Unique != nil:
-			list = append(list, c.byStorage.Get(x.Unique.Claims))
+			list = append(list, trie.Get(c.byStorage, x.Unique.Claims))
 		case x.IsGlobal():
-			list = append(list, c.byStorage.Get(x.Storage))
+			list = append(list, trie.Get(c.byStorage, x.Storage))
 		}
 	}
 	for _, f := range t.Constraints.ForeignKeys {
-		list = append(list, c.byStorage.Get(f.References))
+		list = append(list, trie.Get(c.byStorage, f.References))
 	}
 	return list
 }

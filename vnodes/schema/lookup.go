@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/trie"
 )
 
 // Options that are for SQL.
@@ -42,7 +43,7 @@ func (c *Catalog) ReplicationOf(t *Table, ring *vnodes.Ring) vnodes.Replication 
 		return ring.Everywhere()
 	}
 	rep := c.Keyspaces[t.Keyspace].Replication
-	if now := c.byStorage.Get(t.Storage); now != nil && now.Ordered != nil { // the spans of t itself may be older
+	if now := trie.Get(c.byStorage, t.Storage); now != nil && now.Ordered != nil { // the spans of t itself may be older
 		rep.Spans = now.Ordered.Spans
 	}
 	return rep

@@ -358,7 +358,7 @@ func (c *Catalog) Table(keyspace, name string) (*Table, bool) {
 
 // TableByStorage finds the table that a storage id belongs to now.
 func (c *Catalog) TableByStorage(id row.StorageID) (*Table, bool) {
-	t := c.byStorage.Get(id)
+	t := trie.Get(c.byStorage, id)
 	return t, t != nil
 }
 

@@ -77,16 +77,16 @@ func NewTableSet(tables ...*Table) (s TableSet) {
 }
 
 // Get returns the table with a name, or nil.
-func (s TableSet) Get(name string) *Table { return s.byName.Get(name) }
+func (s TableSet) Get(name string) *Table { return trie.Get(s.byName, name) }
 
 // Len returns the number of tables.
-func (s TableSet) Len() int { return s.byName.Len() }
+func (s TableSet) Len() int { return trie.Len(s.byName) }
 
 // All yields the tables in no order.
-func (s TableSet) All() iter.Seq[*Table] { return s.byName.Values() }
+func (s TableSet) All() iter.Seq[*Table] { return trie.Values(s.byName) }
 
 // Having yields the tables with one of some marks, in no order.
-func (s TableSet) Having(marks Mark) iter.Seq[*Table] { return s.byName.Having(uint32(marks)) }
+func (s TableSet) Having(marks Mark) iter.Seq[*Table] { return trie.Having(s.byName, uint32(marks)) }
 
 // Sorted returns the tables by name.
 func (s TableSet) Sorted() []*Table { return sortTables(s.All()) }
@@ -103,13 +103,13 @@ func (s TableSet) Names() []string {
 
 // With returns the set in which t has replaced the table with its name, if any. REQUIRES: t no longer changes.
 func (s TableSet) With(t *Table) TableSet {
-	return TableSet{s.byName.With(t.Name, t, uint32(t.marks()))}
+	return TableSet{trie.With(s.byName, t.Name, t, uint32(t.marks()))}
 }
 
 // Without returns the set without the table that has a name.
-func (s TableSet) Without(name string) TableSet { return TableSet{s.byName.Without(name)} }
+func (s TableSet) Without(name string) TableSet { return TableSet{trie.Without(s.byName, name)} }
 
-func (s TableSet) marks() Mark { return Mark(s.byName.Marks()) }
+func (s TableSet) marks() Mark { return Mark(trie.Marks(s.byName)) }
 
 // version returns the highest Table.version in the set, and at least 1.
 func (s TableSet) version() byte { return byte(bits.Len32(uint32(s.marks()&versionMarks)|2) - 1) }

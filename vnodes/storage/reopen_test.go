@@ -52,7 +52,7 @@ func TestEachTokenHasItsOwnHorizon(t *testing.T) {
 		horizons := rapid.Permutation([]int64{0, 9}).Draw(rt, "horizons")
 		p := row.Purge{Split: row.Spans[int64]{{End: cut, Value: horizons[0]}, {End: vnodes.MaxToken, Value: horizons[1]}}}
 		var want []readRow
-		for tokens, horizon := range p.Split.All() {
+		for tokens, horizon := range row.EachSpan(p.Split) {
 			want = append(want, read(row.Purge{Horizon: horizon}, tokens)...)
 		}
 		shown := read(p, everything)

@@ -94,9 +94,9 @@ func (s *sweep) purges(i int, counted, written int64) bool {
 		if i+1 < len(zones) {
 			last = tokenOfBound(zones[i+1].From)
 		}
-		span := split.Find(first)
+		span := row.SpanAt(split, first)
 		for highest = span.Value; span.End < last; highest = max(highest, span.Value) {
-			span = split.Find(span.End + 1)
+			span = row.SpanAt(split, span.End+1)
 		}
 	}
 	// What a sweep under the same horizons has left is at a token with a lower horizon.

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -148,7 +149,7 @@ func TestSpansAreBalancedWithTwoNodesDown(t *testing.T) {
 			s.wantOn(1, consistency.Quorum, "SELECT count(*) FROM check.o", fmt.Sprint(rows-1))
 		}
 		await("purged", func(st *metalog.State, o *schema.Table) bool {
-			return st.Horizons.Spans(o.Storage).At(s.behind("o", types.AppendInt32(nil, 0)).Token).Agreed >= deleted
+			return row.ValueAt(st.Horizons.Spans(o.Storage), s.behind("o", types.AppendInt32(nil, 0)).Token).Agreed >= deleted
 		})
 		before := len(s.spansOf("o"))
 		s.play("TRUNCATE check.o")

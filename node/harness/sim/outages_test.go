@@ -86,7 +86,7 @@ func (o *outages) purgeAround(name string, machine int) (free int) {
 		free = 0
 		for _, r := range ranges {
 			held := r.Replicas.Moving() || slices.ContainsFunc(r.Replicas.Old, func(n *vnodes.Node) bool { return n.Address == ip(machine) })
-			if h := horizons.At(r.Range.End); held == (h.Agreed >= since) {
+			if h := row.ValueAt(horizons, r.Range.End); held == (h.Agreed >= since) {
 				return fmt.Sprintf("%v of %s, held %t, has %+v; t waits for %s", r.Range, name, held, h, o.status().WaitsFor)
 			}
 			if !held {

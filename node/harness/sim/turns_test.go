@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // maxTurns is enough for two rounds of a table that needs every member at every stage.
@@ -92,7 +93,7 @@ func TestPurgeAfterAJoinWithoutANode(t *testing.T) {
 		horizons, _ := o.horizons("t")
 		for _, r := range former {
 			held := slices.ContainsFunc(r.Replicas.Old, func(n *vnodes.Node) bool { return n.Address == ip(4) })
-			if h := horizons.At(r.Range.End); held == (h.Agreed >= since) {
+			if h := row.ValueAt(horizons, r.Range.End); held == (h.Agreed >= since) {
 				t.Errorf("%v, held %t, has %+v; t waits for %s", r.Range, held, h, o.status().WaitsFor)
 			}
 		}

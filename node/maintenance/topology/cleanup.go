@@ -27,7 +27,7 @@ func (tm *Manager) Tidy(ctx context.Context, st *metalog.State, t *schema.Table,
 	var unowned []vnodes.Range
 	for _, r := range st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Ranges() {
 		switch last := len(unowned) - 1; {
-		case r.Replicas.Contains(tm.Self), tokens.Is(r.Range, false):
+		case r.Replicas.Contains(tm.Self), row.AllHave(tokens, r.Range, false):
 		case last >= 0 && unowned[last].Upper() == r.Range.Lower():
 			unowned[last] = vnodes.RangeBetween(unowned[last].Lower(), r.Range.Upper())
 		default:

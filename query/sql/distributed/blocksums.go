@@ -132,7 +132,7 @@ func (r *Runner) refreshSums(ctx context.Context, ring uint64, key colcache.Key,
 
 func horizonsOf(spans row.Spans[row.Horizon], tokens vnodes.Range) horizons {
 	all := horizons{lowest: row.Never, highest: row.NoDeletion}
-	for span, h := range spans.All() {
+	for span, h := range row.EachSpan(spans) {
 		if all.epoch = max(all.epoch, h.Needs()); span.Start < tokens.End && tokens.Start < span.End {
 			all = horizons{all.epoch, min(all.lowest, h.Agreed), max(all.highest, h.Agreed)}
 		}

@@ -73,9 +73,9 @@ type diskPolicy struct {
 	manyWrites   bool          // in the last window
 	delayed      bool          // requests were, in the last window
 
-	rate  float64                // bytes per second; 0: no limit
-	paid  time.Duration          // when all that was granted is within the rate
-	queue fairQueue[*diskWaiter] // its costs are bytes
+	rate  float64       // bytes per second; 0: no limit
+	paid  time.Duration // when all that was granted is within the rate
+	queue fairQueue     // of *diskWaiter; its costs are bytes
 }
 
 // synced notes a sync that some writes waited for. A sync is weighted by its duration, because the writes that arrive
@@ -141,7 +141,7 @@ func (p *diskPolicy) push(w *diskWaiter) { p.queue.push(&w.path, w, diskCredit) 
 // next removes and returns a waiter whose turn has come, or nil.
 func (p *diskPolicy) next(now time.Duration) *diskWaiter {
 	for p.advance(now); p.queue.len() > 0 && p.paid <= now; {
-		w := p.queue.first()
+		w := p.queue.first().(*diskWaiter)
 		if p.queue.pop(); !w.gone {
 			p.queue.charge(&w.path, time.Duration(w.bytes))
 			p.book(now, w.bytes, w.urgency)

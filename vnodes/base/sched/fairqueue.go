@@ -22,37 +22,37 @@ const clientDepth = 2
 // Invariants:
 //  1. A branch is in its parent's heap exactly while a waiter is below it.
 //  2. A branch that was idle begins at most one credit behind its parent's clock, so idle time is not saved up.
-type fairQueue[T any] struct{ root branch[T] }
+type fairQueue struct{ root branch }
 
-type branch[T any] struct {
+type branch struct {
 	time    float64
 	index   int  // in the parent's heap
 	waiting int  // in all leaves below
 	used    bool // since the last sweep
 
 	clock    float64 // the latest time at which a child was served
-	children map[uint64]*branch[T]
-	ready    branchHeap[T]
-	items    workers.Queue[T] // of a leaf
+	children map[uint64]*branch
+	ready    branchHeap
+	items    workers.Queue[any] // of a leaf
 }
 
-func (b *branch[T]) child(key uint64) *branch[T] {
+func (b *branch) child(key uint64) *branch {
 	c := b.children[key]
 	if c == nil {
 		if b.children == nil {
-			b.children = map[uint64]*branch[T]{}
+			b.children = map[uint64]*branch{}
 		}
-		c = &branch[T]{time: b.clock} // without credit, which a client could renew by reconnecting
+		c = &branch{time: b.clock} // without credit, which a client could renew by reconnecting
 		b.children[key] = c
 	}
 	c.used = true
 	return c
 }
 
-func (q *fairQueue[T]) len() int { return q.root.waiting }
+func (q *fairQueue) len() int { return q.root.waiting }
 
 // push adds a waiter. credit is how much service an owner may make up for after a moment without waiters.
-func (q *fairQueue[T]) push(p *path, item T, credit time.Duration) {
+func (q *fairQueue) push(p *path, item any, credit time.Duration) {
 	b := &q.root
 	b.waiting++
 	for depth, step := range p {
@@ -70,7 +70,7 @@ func (q *fairQueue[T]) push(p *path, item T, credit time.Duration) {
 }
 
 // first returns the waiter that pop would remove. REQUIRES: the queue is not empty.
-func (q *fairQueue[T]) first() T {
+func (q *fairQueue) first() any {
 	b := &q.root
 	for len(b.ready) > 0 {
 		b = b.ready[0]
@@ -79,7 +79,7 @@ func (q *fairQueue[T]) first() T {
 }
 
 // pop removes the first waiter. The caller then charges for it.
-func (q *fairQueue[T]) pop() {
+func (q *fairQueue) pop() {
 	b := &q.root
 	b.waiting--
 	for len(b.ready) > 0 {
@@ -94,7 +94,7 @@ func (q *fairQueue[T]) pop() {
 }
 
 // charge accounts for service. A negative cost is a refund.
-func (q *fairQueue[T]) charge(p *path, cost time.Duration) {
+func (q *fairQueue) charge(p *path, cost time.Duration) {
 	b := &q.root
 	for _, step := range p {
 		c := b.child(step.key)
@@ -106,7 +106,7 @@ func (q *fairQueue[T]) charge(p *path, cost time.Duration) {
 }
 
 // sweep forgets the branches that were idle since the last sweep. It also restarts the clocks, which keeps them precise.
-func (b *branch[T]) sweep() {
+func (b *branch) sweep() {
 	for key, c := range b.children {
 		if !c.used && c.waiting == 0 {
 			delete(b.children, key)
@@ -120,23 +120,23 @@ func (b *branch[T]) sweep() {
 }
 
 // branchHeap implements heap.Interface, with the earliest virtual time first.
-type branchHeap[T any] []*branch[T]
+type branchHeap []*branch
 
-func (h branchHeap[T]) Len() int           { return len(h) }
-func (h branchHeap[T]) Less(i, j int) bool { return h[i].time < h[j].time }
+func (h branchHeap) Len() int           { return len(h) }
+func (h branchHeap) Less(i, j int) bool { return h[i].time < h[j].time }
 
-func (h branchHeap[T]) Swap(i, j int) {
+func (h branchHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
 	h[i].index, h[j].index = i, j
 }
 
-func (h *branchHeap[T]) Push(x any) {
-	b := x.(*branch[T])
+func (h *branchHeap) Push(x any) {
+	b := x.(*branch)
 	b.index = len(*h)
 	*h = append(*h, b)
 }
 
-func (h *branchHeap[T]) Pop() any {
+func (h *branchHeap) Pop() any {
 	last := len(*h) - 1
 	b := (*h)[last]
 	(*h)[last], *h = nil, (*h)[:last]

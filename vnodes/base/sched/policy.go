@@ -82,8 +82,8 @@ type waiter struct {
 // policy decides who runs next, and for how long. It is pure: times and measurements are passed in.
 type policy struct {
 	cores int
-	quota float64 // in cores; 0: none that is below cores
-	queue fairQueue[*waiter]
+	quota float64   // in cores; 0: none that is below cores
+	queue fairQueue // of *waiter
 
 	hurriedUntil   time.Duration // short requests are being served
 	contendedUntil time.Duration // several clients are active
@@ -122,6 +122,9 @@ func (p *policy) worked(now, used time.Duration) {
 	p.excess, p.excessAt = min(max(p.excess+used-drained, 0), 4*p.slice(now)), now
 }
 
+// first returns the waiter whose turn is next. REQUIRES: the queue is not empty.
+func (p *policy) first() *waiter { return p.queue.first().(*waiter) }
+
 // unqueuedSlice returns a slice that a task may have at once, or 0 if the task has to queue. It needs no queue while a
 // core is free for whatever comes, or until the next look for requests is due.
 func (p *policy) unqueuedSlice(now time.Duration, requestsCame bool) time.Duration {
@@ -157,15 +160,15 @@ func (p *policy) push(now time.Duration, w *waiter) {
 // grants more, so that the queue keeps its guaranteed part. REQUIRES: the queue is not empty.
 func (p *policy) round(now, waited time.Duration, chosen []*waiter) []*waiter {
 	delay := max(waited-p.granted, 0)
-	owed := min(time.Duration(float64(min(delay, p.delay))*guaranteed(p.queue.first().tag)), maxSlice)
+	owed := min(time.Duration(float64(min(delay, p.delay))*guaranteed(p.first().tag)), maxSlice)
 	slice := max(p.slice(now), owed)
-	if p.queue.first().tag.Class == Maintenance {
+	if p.first().tag.Class == Maintenance {
 		slice = max(slice, p.lullSlice(now))
 	}
 	budget := max(slice, owed*time.Duration(p.cores))
 	var spent time.Duration
 	for p.queue.len() > 0 {
-		w := p.queue.first()
+		w := p.first()
 		if w.gone {
 			w.cost = 0
 		} else if w.tag.Class != Short {

@@ -227,7 +227,7 @@ func (s *Scheduler) dispatch(polite bool) {
 		chosen := s.mu.round(now, now-began, room[:0])
 		more = s.mu.queue.len() > 0
 		s.mu.dispatching = more
-		polite = more && s.mu.queue.first().tag.Class != Short && s.mu.hurried(now)
+		polite = more && s.mu.first().tag.Class != Short && s.mu.hurried(now)
 		s.mu.Unlock()
 		for _, w := range chosen {
 			if w.tag.Class == Short {

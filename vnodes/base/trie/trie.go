@@ -1,5 +1,8 @@
 // Package trie has an immutable map whose versions share all that they have in common. A change copies a few small
 // nodes, and comparing two versions costs as much as they differ. Start reading at Map.
+//
+// A Map has functions instead of methods. Most packages can reach a Map through the schema, and each of them would
+// compile all methods again (CONTRIBUTING.md, "Build time").
 package trie
 
 import (
@@ -38,7 +41,7 @@ type entry[K, V comparable] struct {
 }
 
 // Len returns the number of keys.
-func (m Map[K, V]) Len() int {
+func Len[K, V comparable](m Map[K, V]) int {
 	if m.root == nil {
 		return 0
 	}
@@ -46,7 +49,7 @@ func (m Map[K, V]) Len() int {
 }
 
 // Marks returns the union of the marks of all entries.
-func (m Map[K, V]) Marks() uint32 {
+func Marks[K, V comparable](m Map[K, V]) uint32 {
 	if m.root == nil {
 		return 0
 	}
@@ -54,7 +57,7 @@ func (m Map[K, V]) Marks() uint32 {
 }
 
 // Get returns the value of a key, or the zero V.
-func (m Map[K, V]) Get(key K) (value V) {
+func Get[K, V comparable](m Map[K, V], key K) (value V) {
 	n := m.root
 	if n != nil && n.children != nil {
 		for hash := maphash.Comparable(seed, key); n != nil && n.children != nil; hash >>= fanoutBits {
@@ -73,24 +76,24 @@ func (m Map[K, V]) Get(key K) (value V) {
 }
 
 // With returns the map in which a key has a value and marks. The zero V removes the key.
-func (m Map[K, V]) With(key K, value V, marks uint32) Map[K, V] {
-	return Map[K, V]{m.root.with(entry[K, V]{key, value, marks}, 0)}
+func With[K, V comparable](m Map[K, V], key K, value V, marks uint32) Map[K, V] {
+	return Map[K, V]{with(m.root, entry[K, V]{key, value, marks}, 0)}
 }
 
 // Without returns the map without a key.
-func (m Map[K, V]) Without(key K) Map[K, V] {
+func Without[K, V comparable](m Map[K, V], key K) Map[K, V] {
 	var none V
-	return m.With(key, none, 0)
+	return With(m, key, none, 0)
 }
 
 func slot[K comparable](key K, depth int) uint64 {
 	return maphash.Comparable(seed, key) >> (depth * fanoutBits) % fanout
 }
 
-func (n *node[K, V]) with(e entry[K, V], depth int) *node[K, V] {
+func with[K, V comparable](n *node[K, V], e entry[K, V], depth int) *node[K, V] {
 	if n != nil && n.children != nil {
 		children, i := *n.children, slot(e.key, depth)
-		children[i] = children[i].with(e, depth+1)
+		children[i] = with(children[i], e, depth+1)
 		return newBranch(&children)
 	}
 	var entries []entry[K, V]
@@ -114,7 +117,7 @@ func newNode[K, V comparable](entries []entry[K, V], depth int) *node[K, V] {
 		var children [fanout]*node[K, V]
 		for _, e := range entries {
 			i := slot(e.key, depth)
-			children[i] = children[i].with(e, depth+1)
+			children[i] = with(children[i], e, depth+1)
 		}
 		return newBranch(&children)
 	}
@@ -140,16 +143,16 @@ func newBranch[K, V comparable](children *[fanout]*node[K, V]) *node[K, V] {
 }
 
 // Values yields all values.
-func (m Map[K, V]) Values() iter.Seq[V] { return m.Having(0) }
+func Values[K, V comparable](m Map[K, V]) iter.Seq[V] { return Having(m, 0) }
 
 // Having yields the values that have one of some marks. With no marks, it yields all.
-func (m Map[K, V]) Having(marks uint32) iter.Seq[V] {
+func Having[K, V comparable](m Map[K, V], marks uint32) iter.Seq[V] {
 	return func(yield func(V) bool) {
-		m.root.walk(marks, func(e *entry[K, V]) bool { return yield(e.value) })
+		walk(m.root, marks, func(e *entry[K, V]) bool { return yield(e.value) })
 	}
 }
 
-func (n *node[K, V]) walk(marks uint32, visit func(*entry[K, V]) bool) bool {
+func walk[K, V comparable](n *node[K, V], marks uint32, visit func(*entry[K, V]) bool) bool {
 	if n == nil || marks != 0 && n.marks&marks == 0 {
 		return true
 	}
@@ -160,7 +163,7 @@ func (n *node[K, V]) walk(marks uint32, visit func(*entry[K, V]) bool) bool {
 	}
 	if n.children != nil {
 		for _, child := range n.children {
-			if !child.walk(marks, visit) {
+			if !walk(child, marks, visit) {
 				return false
 			}
 		}
@@ -169,7 +172,7 @@ func (n *node[K, V]) walk(marks uint32, visit func(*entry[K, V]) bool) bool {
 }
 
 // ChangesSince yields the old and the new value of each key that has another value than in an older map.
-func (m Map[K, V]) ChangesSince(old Map[K, V]) iter.Seq2[V, V] {
+func ChangesSince[K, V comparable](m Map[K, V], old Map[K, V]) iter.Seq2[V, V] {
 	return func(yield func(was, is V) bool) {
 		comparison[K, V]{old, m, yield}.compare(old.root, m.root)
 	}
@@ -195,9 +198,9 @@ func (c comparison[K, V]) compare(old, next *node[K, V]) bool {
 	}
 	var none V
 	changed := func(e *entry[K, V]) bool {
-		is := c.next.Get(e.key)
+		is := Get(c.next, e.key)
 		return is == e.value || c.yield(e.value, is)
 	}
-	added := func(e *entry[K, V]) bool { return c.old.Get(e.key) != none || c.yield(none, e.value) }
-	return old.walk(0, changed) && next.walk(0, added)
+	added := func(e *entry[K, V]) bool { return Get(c.old, e.key) != none || c.yield(none, e.value) }
+	return walk(old, 0, changed) && walk(next, 0, added)
 }

@@ -22,10 +22,10 @@ func TestVersionsEqualPlainMaps(t *testing.T) {
 		for i := range 1 + random.IntN(200) {
 			key, value := random.IntN(600), 1+round*200+i
 			if random.IntN(40) < round { // the map grows, and then empties
-				next.trie = next.trie.Without(key)
+				next.trie = Without(next.trie, key)
 				delete(next.plain, key)
 			} else {
-				next.trie, next.plain[key] = next.trie.With(key, value, uint32(value%2)), value
+				next.trie, next.plain[key] = With(next.trie, key, value, uint32(value%2)), value
 			}
 		}
 		versions = append(versions, next)
@@ -40,24 +40,24 @@ func TestVersionsEqualPlainMaps(t *testing.T) {
 func checkContent(t *testing.T, v version) {
 	t.Helper()
 	for key := range 600 {
-		if got := v.trie.Get(key); got != v.plain[key] {
+		if got := Get(v.trie, key); got != v.plain[key] {
 			t.Fatalf("key %d has %d, want %d", key, got, v.plain[key])
 		}
 	}
 	want := slices.Sorted(maps.Values(v.plain))
-	if got := slices.Sorted(v.trie.Values()); !slices.Equal(got, want) || v.trie.Len() != len(want) {
-		t.Fatalf("%d values %v, want %v", v.trie.Len(), got, want)
+	if got := slices.Sorted(Values(v.trie)); !slices.Equal(got, want) || Len(v.trie) != len(want) {
+		t.Fatalf("%d values %v, want %v", Len(v.trie), got, want)
 	}
 	want = slices.DeleteFunc(want, func(value int) bool { return value%2 == 0 })
-	if got := slices.Sorted(v.trie.Having(1)); !slices.Equal(got, want) || v.trie.Marks() != uint32(min(1, len(want))) {
-		t.Fatalf("marks %d on %v, want %v", v.trie.Marks(), got, want)
+	if got := slices.Sorted(Having(v.trie, 1)); !slices.Equal(got, want) || Marks(v.trie) != uint32(min(1, len(want))) {
+		t.Fatalf("marks %d on %v, want %v", Marks(v.trie), got, want)
 	}
 }
 
 func checkChanges(t *testing.T, old, next version) {
 	t.Helper()
 	got, want := map[[2]int]int{}, map[[2]int]int{}
-	for was, is := range next.trie.ChangesSince(old.trie) {
+	for was, is := range ChangesSince(next.trie, old.trie) {
 		got[[2]int{was, is}]++
 	}
 	for key := range 600 {
