@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
@@ -77,14 +78,7 @@ func shed(err error) bool {
 
 func sleep(ctx context.Context, d time.Duration) error {
 	defer sched.Pause(ctx)()
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return clock.Sleep(ctx, d)
 }
 
 func (r *remote) send(ctx context.Context, verb rpc.Verb, body []byte, timeout time.Duration) ([]byte, error) {

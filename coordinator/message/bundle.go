@@ -7,22 +7,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// EncodeBundle writes VerbBundle's body, which carries several messages of one verb to one node.
+// DecodeBundle reads VerbBundle's body in place. It carries several messages of one verb to one node.
 //
 //	request  [version, verb, [body, …]]
 //	reply    [version, [body, …]], or one error for all
-func EncodeBundle(verb rpc.Verb, count int, body func(i int) []byte, use func(body []byte)) {
-	encode(func(e *encoder) {
-		e.uint(messageVersion)
-		e.uint(uint64(verb))
-		e.array(count)
-		for i := range count {
-			e.bytes(body(i))
-		}
-	}, use)
-}
-
-// DecodeBundle reads VerbBundle's body in place.
 func DecodeBundle(body []byte) (verb rpc.Verb, bodies [][]byte, err error) {
 	d := newDecoder(body)
 	verb = rpc.Verb(d.uint())

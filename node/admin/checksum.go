@@ -66,21 +66,12 @@ func (a *API) checksum(ctx context.Context, spec storeapi.ReadSpec) (sum api.Che
 		if stop == nil {
 			break
 		}
-		buf, spec.After = page, clonePosition(stop)
+		buf, spec.After = page, stop.Clone()
 		last = spec.After.Key
 	}
 	d := readrepair.Digest(chain)
 	sum.Digest = hex.EncodeToString(d[:])
 	return sum, nil
-}
-
-func clonePosition(p *row.Position) *row.Position {
-	c := *p
-	c.Key = append([]byte(nil), p.Key...)
-	if p.Clustering != nil {
-		c.Clustering = append([]byte{}, p.Clustering...)
-	}
-	return &c
 }
 
 // countPage adds a page; last is the partition that the page before it stopped in.

@@ -80,7 +80,7 @@ func (a *API) samplePartitions(ctx context.Context, table row.StorageID) (s part
 		if stop == nil {
 			return s, err
 		}
-		spec.After = clonePosition(stop)
+		spec.After = stop.Clone()
 	}
 	return s, nil
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"iter"
 	"net/http"
 	"slices"
 
@@ -96,15 +97,28 @@ func (a *API) hiddenRows(r *http.Request) (answer api.HiddenRows, err error) {
 func (a *API) isEmpty(ctx context.Context, t *schema.Table) bool {
 	all := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 	spec := storeapi.ReadSpec{Storage: t.Storage, Range: all, Now: a.Clock.Seconds(), ByteLimit: 1}
-	for {
-		ms, stop, err := a.readPartitions(ctx, t, spec)
-		if err != nil || len(ms) > 0 {
-			return false
+	for range a.partitions(ctx, t, spec) {
+		return false
+	}
+	return true
+}
+
+// partitions yields what all replicas have of a read, page after page. An error ends it.
+func (a *API) partitions(ctx context.Context, t *schema.Table, spec storeapi.ReadSpec) iter.Seq2[*row.Mutation, error] {
+	return func(yield func(*row.Mutation, error) bool) {
+		for more := true; more; more = spec.After != nil {
+			page, stop, err := a.readPartitions(ctx, t, spec)
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for i := range page {
+				if !yield(&page[i], nil) {
+					return
+				}
+			}
+			spec.After = stop
 		}
-		if stop == nil {
-			return true
-		}
-		spec.After = stop
 	}
 }
 

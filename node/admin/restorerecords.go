@@ -45,15 +45,13 @@ func (a *API) readStored(ctx context.Context, t *schema.Table, m *row.Mutation, 
 		for _, e := range restored {
 			spec.Slices = append(spec.Slices, storeapi.Slice{Start: e.Clustering, End: append(slices.Clone(e.Clustering), 0)})
 		}
-		for more := true; more; more = spec.After != nil {
-			partitions, stop, err := a.readPartitions(ctx, t, spec)
-			for i := 0; i < len(partitions) && err == nil; i++ {
-				err = visit(&partitions[i])
-			}
+		for stored, err := range a.partitions(ctx, t, spec) {
 			if err != nil {
 				return err
 			}
-			spec.After = stop
+			if err := visit(stored); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

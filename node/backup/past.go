@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/backup/destination"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -157,14 +158,14 @@ func loadTimeline(ctx context.Context, s destination.Store) (_ *timeline, err er
 	return l, nil
 }
 
-// parseTime reads a time in RFC 3339, a duration before now such as -90m, or "latest": the last time at which all
-// named tables were archived.
+// parseTime reads what plan.ParseTime does, or "latest": the last time at which all named tables were archived.
 func (l *timeline) parseTime(text string, names []string) (int64, error) {
-	if ago, err := time.ParseDuration(text); err == nil && ago <= 0 {
-		return time.Now().Add(ago).UnixMicro(), nil
+	now := time.Now().UnixMicro()
+	if at, ok := plan.ParseTime(text, now); ok {
+		return at, nil
 	}
-	if at, err := time.Parse(time.RFC3339Nano, text); err == nil {
-		return at.UnixMicro(), nil
+	if ago, err := time.ParseDuration(text); err == nil && ago <= 0 { // such as 0s, which has no sign
+		return now + ago.Microseconds(), nil
 	}
 	if text != "latest" {
 		return 0, fmt.Errorf("--to: expected a time such as 2026-01-31T10:00:00Z, a duration such as -90m, or latest, got %.80q", text)

@@ -27,11 +27,12 @@ func FloorDiv(a, b int64) int64 {
 	return q
 }
 
-func floorMod(a, b int64) int64 { return a - FloorDiv(a, b)*b }
+// FloorMod returns the remainder of FloorDiv, which is never negative.
+func FloorMod(a, b int64) int64 { return a - FloorDiv(a, b)*b }
 
-// daysOf gives the days since 1970-01-01 of a date (Howard Hinnant, "chrono-compatible low-level date algorithms": years begin in March,
+// DaysOf gives the days since 1970-01-01 of a date (Howard Hinnant, "chrono-compatible low-level date algorithms": years begin in March,
 // eras are of 400 years).
-func daysOf(year int64, month, day int) int64 {
+func DaysOf(year int64, month, day int) int64 {
 	if month <= 2 {
 		year--
 	}
@@ -41,8 +42,8 @@ func daysOf(year int64, month, day int) int64 {
 	return era*146097 + yearOfEra*365 + yearOfEra/4 - yearOfEra/100 + dayOfYear - 719468
 }
 
-// dateOf is the inverse of daysOf.
-func dateOf(days int64) (year int64, month, day int) {
+// DateOfDays is the inverse of DaysOf.
+func DateOfDays(days int64) (year int64, month, day int) {
 	days += 719468
 	era := FloorDiv(days, 146097)
 	dayOfEra := days - era*146097
@@ -72,7 +73,7 @@ func daysInMonth(year int64, month int) int {
 
 // EncodeDate gives a date's value for a day of the calendar; it must lie in -5877641-06-23 to 5881580-07-11.
 func EncodeDate(year int, month time.Month, day int) uint32 {
-	return uint32(daysOf(int64(year), int(month), day) + DateCenter)
+	return uint32(DaysOf(int64(year), int(month), day) + DateCenter)
 }
 
 // DateOfTime gives a date's value for the UTC day of a time.
@@ -89,7 +90,7 @@ func DecodeTimestamp(b []byte) time.Time { return time.UnixMilli(Int64(b)).UTC()
 
 // appendDate appends a day as yyyy-mm-dd, with a sign where the year is negative and as many digits as it takes.
 func appendDate(dst []byte, days int64) []byte {
-	year, month, day := dateOf(days)
+	year, month, day := DateOfDays(days)
 	if year < 0 {
 		dst = append(dst, '-')
 		year = -year
@@ -125,7 +126,7 @@ func appendClock(dst []byte, seconds int64) []byte {
 // appendTimestamp appends a timestamp with a number of fraction digits (3 or 6) and a zone. One outside the years 1 to 9999, which
 // clients cannot read as a date, is appended as its milliseconds, and written is false.
 func appendTimestamp(dst []byte, ms int64, digits int, zone string) (out []byte, written bool) {
-	days, clock := FloorDiv(ms, dayMillis), floorMod(ms, dayMillis)
+	days, clock := FloorDiv(ms, dayMillis), FloorMod(ms, dayMillis)
 	if days < -719162 || days > 2932896 {
 		return strconv.AppendInt(dst, ms, 10), false
 	}
@@ -175,7 +176,7 @@ func parseDay(s string) (days int64, rest string, ok bool) {
 	if !ok || day < 1 || int(day) > daysInMonth(year, int(month)) {
 		return 0, s, false
 	}
-	return daysOf(year, int(month), int(day)), rest, true
+	return DaysOf(year, int(month), int(day)), rest, true
 }
 
 // digits reads from the front a number of least to most digits.

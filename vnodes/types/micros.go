@@ -88,7 +88,7 @@ func AppendMicros(dst []byte, us int64, zone string) []byte {
 		return append(dst, "-infinity"...)
 	}
 	const dayMicros = dayMillis * 1000
-	clock := floorMod(us, dayMicros)
+	clock := FloorMod(us, dayMicros)
 	dst = append(appendDate(dst, FloorDiv(us, dayMicros)), ' ')
 	dst = append(appendClock(dst, clock/1e6), '.')
 	return append(appendPadded(dst, uint64(clock%1e6), 6), zone...)

@@ -211,9 +211,9 @@ func TestParseTimestamp(t *testing.T) {
 // The calendar agrees with package time wherever that reaches.
 func TestCalendar(t *testing.T) {
 	for days := int64(-2_000_000); days < 4_000_000; days += 97 {
-		year, month, day := dateOf(days)
+		year, month, day := DateOfDays(days)
 		want := time.Unix(days*86400, 0).UTC()
-		if int(year) != want.Year() || month != int(want.Month()) || day != want.Day() || daysOf(year, month, day) != days {
+		if int(year) != want.Year() || month != int(want.Month()) || day != want.Day() || DaysOf(year, month, day) != days {
 			t.Fatalf("day %d is %d-%d-%d, want %v", days, year, month, day, want)
 		}
 	}

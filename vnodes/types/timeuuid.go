@@ -34,7 +34,7 @@ func TimeuuidTime(b []byte) time.Time {
 		return time.Time{}
 	}
 	ticks := int64(timeuuidTicks(b)) - gregorian
-	return time.Unix(FloorDiv(ticks, 1e7), floorMod(ticks, 1e7)*100).UTC()
+	return time.Unix(FloorDiv(ticks, 1e7), FloorMod(ticks, 1e7)*100).UTC()
 }
 
 // TimeuuidMicros is the time in a timeuuid, µs since 1970, rounded down.

@@ -180,21 +180,13 @@ func Open(ctx context.Context, x *exec.Executor, service *changes.Service, t *sc
 	return f, nil
 }
 
-// parseTime reads "now", a time in RFC 3339, or a duration before now such as -90m.
+// parseTime returns a time above 0. A duration may reach back further, but a date may not.
 func parseTime(text string, now int64) (int64, error) {
-	if text == "now" {
-		return now, nil
-	}
-	if before, relative := strings.CutPrefix(text, "-"); relative {
-		if ago, ok := plan.ParseAgo(before); ok {
-			return max(now-ago.Microseconds(), 1), nil
-		}
-	}
-	at, err := time.Parse(time.RFC3339Nano, text)
-	if err != nil || at.UnixMicro() <= 0 {
+	at, ok := plan.ParseTime(text, now)
+	if !ok || at <= 0 && !strings.HasPrefix(text, "-") {
 		return 0, invalid("Invalid time %.80q: expected now, a duration such as -90m, or a time such as 2026-01-31T10:00:00Z", text)
 	}
-	return at.UnixMicro(), nil
+	return max(at, 1), nil
 }
 
 func (f *Feed) parseFrom(ctx context.Context, text string, now int64) (err error) {

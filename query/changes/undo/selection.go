@@ -8,8 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
-	"time"
 
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -56,23 +54,15 @@ const (
 // maxNames bounds the changes that an undo names.
 const maxNames = 1000
 
-// parseTime reads "now", a time in RFC 3339, or a duration before now such as -90m.
+// parseTime returns a time that is not in the future.
 func parseTime(text string, now int64) (int64, error) {
-	if text == "now" {
-		return now, nil
-	}
-	if before, relative := strings.CutPrefix(text, "-"); relative {
-		if ago, ok := plan.ParseAgo(before); ok {
-			return now - ago.Microseconds(), nil
-		}
-	}
-	switch at, err := time.Parse(time.RFC3339Nano, text); {
-	case err != nil:
+	switch at, ok := plan.ParseTime(text, now); {
+	case !ok:
 		return 0, invalid("Invalid time %.80q: expected now, a duration such as -90m, or a time such as 2026-01-31T10:00:00Z", text)
-	case at.UnixMicro() > now:
+	case at > now:
 		return 0, invalid("The time %s is in the future", text)
 	default:
-		return at.UnixMicro(), nil
+		return at, nil
 	}
 }
 

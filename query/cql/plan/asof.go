@@ -105,6 +105,20 @@ func ParseAgo(text string) (time.Duration, bool) {
 	return d * unit, err == nil && d >= 0 && d < (1<<63-1)/24
 }
 
+// ParseTime reads a time as commands and routes accept it: "now", a time in RFC 3339, or a duration before now such as
+// -90m or -2d. Both now and the result are in Unix microseconds.
+func ParseTime(text string, now int64) (at int64, ok bool) {
+	if text == "now" {
+		return now, true
+	}
+	if before, relative := strings.CutPrefix(text, "-"); relative {
+		ago, ok := ParseAgo(before)
+		return now - ago.Microseconds(), ok
+	}
+	t, err := time.Parse(time.RFC3339Nano, text)
+	return t.UnixMicro(), err == nil
+}
+
 // Versions reports whether the clause, which may be nil, is FOR SYSTEM_TIME.
 func (a *AsOf) Versions() bool { return a != nil && (a.all || a.from != nil) }
 

@@ -10,6 +10,7 @@ import (
 	"math"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Lengths of time in microseconds.
@@ -58,51 +59,25 @@ type Civil struct {
 	Clock            int64 // microseconds since midnight
 }
 
-func floorDiv(a, b int64) int64 {
-	if a%b < 0 {
-		return a/b - 1
-	}
-	return a / b
-}
-
-func floorMod(a, b int64) int64 { return a - floorDiv(a, b)*b }
-
 func abs(n int64) int64 { return max(n, -n) }
-
-// The calendar repeats after an era of 400 years. Eras and their years begin on 1 March, which puts leap days last.
-const (
-	eraDays     = 146097
-	daysFromEra = 719468 // from 0000-03-01 to 1970-01-01
-)
 
 // CivilOfDate returns midnight of a date.
 func CivilOfDate(date int64) Civil {
-	era := floorDiv(date+daysFromEra, eraDays)
-	inEra := date + daysFromEra - era*eraDays
-	year := (inEra - inEra/1460 + inEra/36524 - inEra/(eraDays-1)) / 365
-	inYear := inEra - (365*year + year/4 - year/100)
-	month := (5*inYear + 2) / 153
-	c := Civil{Year: era*400 + year, Month: month + 3, Day: inYear - (153*month+2)/5 + 1}
-	if c.Month > 12 {
-		c.Year, c.Month = c.Year+1, c.Month-12
-	}
-	return c
+	year, month, day := types.DateOfDays(date)
+	return Civil{Year: year, Month: int64(month), Day: int64(day)}
 }
 
 // CivilOf splits a finite wall-clock timestamp.
 func CivilOf(wall int64) Civil {
-	c := CivilOfDate(floorDiv(wall, Day))
-	c.Clock = floorMod(wall, Day)
+	c := CivilOfDate(types.FloorDiv(wall, Day))
+	c.Clock = types.FloorMod(wall, Day)
 	return c
 }
 
 // Date returns the day. A month or a day beyond its range carries over.
 func (c Civil) Date() int64 {
-	months := c.Year*12 + c.Month - 3
-	year := floorDiv(months, 12)
-	era := floorDiv(year, 400)
-	inEra := year - era*400
-	return era*eraDays + inEra*365 + inEra/4 - inEra/100 + (153*(months-year*12)+2)/5 + c.Day - 1 - daysFromEra
+	months := c.Year*12 + c.Month - 1
+	return types.DaysOf(types.FloorDiv(months, 12), int(types.FloorMod(months, 12))+1, 1) + c.Day - 1
 }
 
 // Wall returns the wall-clock timestamp.
@@ -110,11 +85,11 @@ func (c Civil) Wall() (int64, error) { return join(c.Date(), c.Clock) }
 
 // join makes a timestamp of a date and any number of microseconds after its midnight.
 func join(date, clock int64) (int64, error) {
-	date += floorDiv(clock, Day)
+	date += types.FloorDiv(clock, Day)
 	if date < firstDay || date >= endOfTimestamps {
 		return 0, errTimestampRange
 	}
-	return date*Day + floorMod(clock, Day), nil
+	return date*Day + types.FloorMod(clock, Day), nil
 }
 
 // IsFinite reports whether a timestamp is neither infinity nor -infinity.
@@ -142,11 +117,11 @@ func DateOf(wall int64) int64 {
 	case MinusInfinity:
 		return DateMinusInfinity
 	}
-	return floorDiv(wall, Day)
+	return types.FloorDiv(wall, Day)
 }
 
 // ClockOf returns the time of day of a finite wall-clock timestamp.
-func ClockOf(wall int64) int64 { return floorMod(wall, Day) }
+func ClockOf(wall int64) int64 { return types.FloorMod(wall, Day) }
 
 // AddDays moves a date. Infinite dates stay.
 func AddDays(date, days int64) (int64, error) {
@@ -176,10 +151,10 @@ func (c Civil) exists() bool {
 }
 
 // weekday is 0 for Sunday.
-func weekday(date int64) int64 { return floorMod(date+4, 7) }
+func weekday(date int64) int64 { return types.FloorMod(date+4, 7) }
 
 // isoWeekday is 1 for Monday, and 7 for Sunday.
-func isoWeekday(date int64) int64 { return floorMod(date+3, 7) + 1 }
+func isoWeekday(date int64) int64 { return types.FloorMod(date+3, 7) + 1 }
 
 func newYear(year int64) int64 { return Civil{Year: year, Month: 1, Day: 1}.Date() }
 
@@ -202,7 +177,7 @@ func signedYear(year int64) int64 {
 }
 
 // period numbers the century or the millennium of a year. The first begins with year 1, and the one before it is -1.
-func period(year, years int64) int64 { return signedYear(floorDiv(year-1, years) + 1) }
+func period(year, years int64) int64 { return signedYear(types.FloorDiv(year-1, years) + 1) }
 
 // MakeDate is make_date. A negative year is BC.
 func MakeDate(year, month, day int64) (int64, error) {

@@ -3,6 +3,8 @@ package datetime
 import (
 	"math"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Field is the exact value of a field: Whole + Part/Of. A field without a fraction has Of == 0.
@@ -36,7 +38,7 @@ func Extract(t int64, unit Unit, zone *time.Location) (Field, error) {
 	if zone != nil {
 		offset = offsetAt(t, zone)
 	}
-	date, clock := floorDiv(t+offset, Day), floorMod(t+offset, Day)
+	date, clock := types.FloorDiv(t+offset, Day), types.FloorMod(t+offset, Day)
 	switch {
 	case unit < Days:
 		return clockField(clock, unit), nil
@@ -147,7 +149,7 @@ func dateField(date int64, unit Unit) int64 {
 	case Years:
 		return signedYear(c.Year)
 	case Decades:
-		return floorDiv(c.Year, 10)
+		return types.FloorDiv(c.Year, 10)
 	case dayOfYear:
 		return date - newYear(c.Year) + 1
 	default:

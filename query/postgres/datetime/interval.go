@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Interval is a length of time. Its parts are kept apart because months and days vary in length, and they may differ
@@ -79,7 +80,7 @@ func (v Interval) scaled(f func(int64) float64) (Interval, error) {
 
 // Length returns whole days, a month being 30, and the microseconds from 0 to a day that remain. Intervals compare by it.
 func (v Interval) Length() (days, micros int64) {
-	return v.Months*monthDays + v.Days + floorDiv(v.Micros, Day), floorMod(v.Micros, Day)
+	return v.Months*monthDays + v.Days + types.FloorDiv(v.Micros, Day), types.FloorMod(v.Micros, Day)
 }
 
 // Sign is -1, 0 or 1.
@@ -206,6 +207,6 @@ func Bin(stride Interval, t, origin int64) (int64, error) {
 	case width <= 0:
 		return 0, sqlstate.Errorf(overflow, "stride must be greater than zero")
 	}
-	back := floorMod(since, width)
+	back := types.FloorMod(since, width)
 	return join(t/Day-back/Day, t%Day-back%Day)
 }

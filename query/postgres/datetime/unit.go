@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Unit is a unit of time, or another field that extract knows.
@@ -120,9 +121,9 @@ func Truncate(t int64, unit Unit, zone *time.Location) (int64, error) {
 	}
 	wall := WallOf(t, zone)
 	if unit < Days {
-		return t - floorMod(wall, unitLengths[unit].Micros), nil
+		return t - types.FloorMod(wall, unitLengths[unit].Micros), nil
 	}
-	date := floorDiv(wall, Day)
+	date := types.FloorDiv(wall, Day)
 	switch unit {
 	case Days:
 	case Weeks:
@@ -137,7 +138,7 @@ func Truncate(t int64, unit Unit, zone *time.Location) (int64, error) {
 			first = 12 // they begin with year 1
 		}
 		months := c.Year*12 + c.Month - 1
-		date = Civil{Month: months - floorMod(months-first, length.Months) + 1, Day: 1}.Date()
+		date = Civil{Month: months - types.FloorMod(months-first, length.Months) + 1, Day: 1}.Date()
 	}
 	wall, err := join(date, 0)
 	return InstantOf(wall, zone), err
