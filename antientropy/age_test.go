@@ -3,9 +3,12 @@ package antientropy
 import (
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestAgeGrowsWhileAReplicaIsDown(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	bubble(t, 3, func(t *testing.T, c *cluster) {
 		r := c.nodes[0].repairer
 		c.setDead(2, true)

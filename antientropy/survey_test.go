@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // With many empty tables, an urgent pass across a link takes seconds, and any pass reads each table a few times, not
 // each of its ranges. A row that one replica lacks is still found.
 func TestEmptyTablesAreComparedTogether(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	bubble(t, 3, func(t *testing.T, c *cluster) {
 		const tables = 200
 		c.net.SetDistance(address(0), address(2), 80*time.Millisecond)

@@ -53,6 +53,7 @@ func (c *cluster) loseSilently() {
 }
 
 func TestWhatDidNotChangeIsNotRead(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	settled(t, func(t *testing.T, c *cluster) {
 		c.net.SetFaults(simnet.Faults{MinDelay: time.Millisecond, MaxDelay: 2 * time.Millisecond})
 		pages := c.pass(2 * target)

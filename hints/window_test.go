@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // Small hints fill a distant link, and don't queue up before a slow one.
 func TestReplayFillsADistantLink(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	const roundTrip, size, count = 80 * time.Millisecond, 100, 160_000
 	for perSecond, within := range map[time.Duration]time.Duration{20e6: 2 * time.Second, 1e6: 20 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {

@@ -20,13 +20,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// Endpoints returns the addresses that the node advertises. Where a setting asked for port 0, they have the port that
-// was chosen, and so has Node.Config.
-func (n *Node) Endpoints() address.Endpoints { return n.cluster.book.Own() }
+func (n *instance) Endpoints() address.Endpoints { return n.cluster.book.Own() }
 
 // prepare resolves the addresses, and gets the keys for TLS and the disk. It gives the node a copy of its settings, in
 // which listen is an IP address. The ports of 0 in that copy are replaced as they are bound.
-func (n *Node) prepare(ctx context.Context) (err error) {
+func (n *instance) prepare(ctx context.Context) (err error) {
 	if n.network, err = network.Resolve(ctx, n.Config, n.Host.Lookup, n.Progress); err != nil {
 		return err
 	}
@@ -45,7 +43,7 @@ func (n *Node) prepare(ctx context.Context) (err error) {
 func portOf(a net.Addr) int { return int(vnodes.ParseAddress(a.String()).Port()) }
 
 // bindTransport opens the storage port, and the address book with it.
-func (n *Node) bindTransport(id vnodes.HostID) (Transport, *address.Book, error) {
+func (n *instance) bindTransport(id vnodes.HostID) (Transport, *address.Book, error) {
 	c := n.Config
 	o := rpc.Options{
 		Identity: rpc.Identity{HostID: id, ClusterName: c.ClusterName}, Logger: n.logger, Cork: &n.cork,
@@ -65,12 +63,12 @@ func (n *Node) bindTransport(id vnodes.HostID) (Transport, *address.Book, error)
 }
 
 // seeds resolves the join list.
-func (n *Node) seeds(ctx context.Context) metalog.Seeds {
+func (n *instance) seeds(ctx context.Context) metalog.Seeds {
 	return n.network.Seeds(ctx, n.Endpoints().Peer)
 }
 
 // refuseNeighbor refuses to bootstrap a cluster beside the node that the join list was probably meant to name.
-func (n *Node) refuseNeighbor(ctx context.Context) error {
+func (n *instance) refuseNeighbor(ctx context.Context) error {
 	at, ok := n.network.Neighbor(ctx)
 	if !ok {
 		return nil
@@ -92,7 +90,7 @@ func ping(t rpc.Transport, at string) error {
 }
 
 // startGossip starts failure detection. Then all ports are known, and the node tells the members where it is.
-func (n *Node) startGossip(ctx context.Context) error {
+func (n *instance) startGossip(ctx context.Context) error {
 	c, own := n.Config, vnodes.ParseAddress(n.Endpoints().Gossip)
 	g, err := n.Host.Membership(gossip.Options{
 		Self: n.cluster.self, Address: own.Addr().String(), Port: int(own.Port()),
@@ -134,7 +132,7 @@ func (c *cluster) gossipAddresses() map[vnodes.HostID]string {
 
 // readdressed takes the news that a node advertises other endpoints. NEW_NODE makes drivers read system.peers again.
 // There is no REMOVED_NODE for the former address, because another member may have that by now.
-func (n *Node) readdressed(id vnodes.HostID) {
+func (n *instance) readdressed(id vnodes.HostID) {
 	n.directory.MembersChanged()
 	m, ok := n.cluster.View().Ring.Node(id)
 	if !ok || !n.ready.Load() {

@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 )
 
-func startChanged(t *testing.T, change func(*config.Config)) (*Node, error) {
+func startChanged(t *testing.T, change func(*config.Config)) (*instance, error) {
 	t.Helper()
 	c := config.Default()
 	c.Data = t.TempDir()
@@ -22,7 +22,7 @@ func startChanged(t *testing.T, change func(*config.Config)) (*Node, error) {
 	if err := c.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	n, err := Start(t.Context(), Options{Config: c, Logger: slog.New(slog.DiscardHandler), Fatal: func(err error) { t.Error(err) }})
+	n, err := startInstance(t.Context(), Options{Config: c, Logger: slog.New(slog.DiscardHandler), Fatal: func(err error) { t.Error(err) }})
 	if err == nil {
 		t.Cleanup(func() {
 			if err := n.Close(context.Background()); err != nil {
@@ -39,7 +39,7 @@ func useFreePorts(c *config.Config) {
 
 func TestTwoNodesOnFreePortsOfOneAddress(t *testing.T) {
 	var join []string
-	var last *Node
+	var last *instance
 	for range 2 {
 		n, err := startChanged(t, func(c *config.Config) {
 			useFreePorts(c)

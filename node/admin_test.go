@@ -8,7 +8,7 @@ import (
 )
 
 // callAdmin calls the admin route with an operation id, for a table of keyspace k, and returns the body of its answer.
-func callAdmin(t *testing.T, n *Node, id, table, query string, body []byte) *bytes.Buffer {
+func callAdmin(t *testing.T, n *instance, id, table, query string, body []byte) *bytes.Buffer {
 	t.Helper()
 	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/?"+query, bytes.NewReader(body))
 	r.SetPathValue("keyspace", "k")

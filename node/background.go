@@ -24,7 +24,7 @@ func newRunner(m *metrics.Registry, c *config.Config, s *sched.Scheduler) *backg
 }
 
 // newScheduler returns the scheduler of a node's CPU and disk.
-func newScheduler(n *Node) *sched.Scheduler {
+func newScheduler(n *instance) *sched.Scheduler {
 	o := sched.Options{Yield: n.Host.Yield, Metrics: n.metrics}
 	o.Level = func(role string) sched.Level {
 		if role == "" { // also before the node has a schema
@@ -56,7 +56,7 @@ func (c *cluster) Jobs() []background.Status { return c.jobs.Jobs() }
 
 // forgetRounds periodically finds partitions without a lightweight transaction for paxos_purge_grace_period, and makes
 // their replicas delete the Paxos state.
-func (n *Node) forgetRounds(ctx context.Context) {
+func (n *instance) forgetRounds(ctx context.Context) {
 	every := min(time.Hour, time.Duration(n.Config.PaxosPurgeGracePeriod)/4)
 	every += every * time.Duration(n.cluster.self[len(n.cluster.self)-1]) / 256 // not all nodes at once
 	step := func(ctx context.Context, _ *background.Run) (failed error) {
@@ -74,7 +74,7 @@ func (n *Node) forgetRounds(ctx context.Context) {
 	background.Loop(ctx, background.Job{Name: "paxos_purge", Tick: every, Step: step})
 }
 
-func (n *Node) forgetRoundsOf(ctx context.Context, t *schema.Table) error {
+func (n *instance) forgetRoundsOf(ctx context.Context, t *schema.Table) error {
 	for after, more := "", true; more && ctx.Err() == nil; more = after != "" {
 		past, next, err := n.replica.Acceptor.RestingRounds(ctx, t.Storage, after)
 		if err != nil {
@@ -87,7 +87,7 @@ func (n *Node) forgetRoundsOf(ctx context.Context, t *schema.Table) error {
 }
 
 // exportTraces sends traced requests to a collector, if one is set. REQUIRES: the client ports are not open yet.
-func (n *Node) exportTraces(life context.Context) {
+func (n *instance) exportTraces(life context.Context) {
 	c := n.Config
 	if c.OTLPEndpoint == "" {
 		return

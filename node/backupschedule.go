@@ -30,7 +30,7 @@ type backupSchedule struct {
 	pause   time.Duration // that led to retryAt
 }
 
-func (n *Node) keepBackups(ctx context.Context) {
+func (n *instance) keepBackups(ctx context.Context) {
 	failing := n.metrics.Gauge("nodedb_backup_failed", "1 if the last scheduled backup failed, otherwise 0.")
 	n.backups.register(n.metrics, n.Config.BackupPlace != "")
 	if n.Config.BackupPlace == "" {

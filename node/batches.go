@@ -14,7 +14,7 @@ const (
 )
 
 // openBatchLog opens what this node keeps of others' logged batches.
-func (n *Node) openBatchLog() (err error) {
+func (n *instance) openBatchLog() (err error) {
 	n.batches, err = batchlog.Open(batchlog.Options{
 		Store: n.engine, Clock: n.clock, Admit: n.reserve.admitBatch,
 		Deliver: func(entry []byte, done func(error)) { n.coordinator.Redeliver(entry, done) }, // Run tells, when there is one

@@ -19,7 +19,7 @@ import (
 )
 
 // openChanges wires the publishing of change logs.
-func (n *Node) openChanges() {
+func (n *instance) openChanges() {
 	c := n.cluster
 	c.changes.Store(changes.New(changes.Options{
 		Coordinator: n.coordinator, Rounds: n.txn, Outbox: n.replica.Outbox,

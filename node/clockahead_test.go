@@ -14,14 +14,14 @@ import (
 )
 
 // withClockAhead runs a single node whose wall clock is ahead, while use runs.
-func withClockAhead(t *testing.T, dir string, ahead time.Duration, use func(*Node, *wire.Client)) {
+func withClockAhead(t *testing.T, dir string, ahead time.Duration, use func(*instance, *wire.Client)) {
 	t.Helper()
 	c := config.Default()
 	c.Data = dir
 	placeAt(c, fmt.Sprintf("127.231.%d.1", 1+os.Getpid()%250))
 	o := Options{Config: c, Logger: slog.New(slog.DiscardHandler), Progress: func(string) {}, Fatal: func(err error) { t.Error(err) }}
 	o.Host.Wall = func() time.Time { return time.Now().Add(ahead) }
-	n, err := Start(t.Context(), o)
+	n, err := startInstance(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func wantClockWarnings(t *testing.T, c *wire.Client, clientTimestamp bool, want 
 
 func TestDriversAreWarnedAfterAClockIsCorrected(t *testing.T) {
 	dir := t.TempDir()
-	withClockAhead(t, dir, 8*time.Hour, func(_ *Node, c *wire.Client) {
+	withClockAhead(t, dir, 8*time.Hour, func(_ *instance, c *wire.Client) {
 		for _, cql := range []string{
 			"CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 			"CREATE TABLE k.t (id int PRIMARY KEY, v int)", "INSERT INTO k.t (id, v) VALUES (1, 1)",
@@ -76,14 +76,14 @@ func TestDriversAreWarnedAfterAClockIsCorrected(t *testing.T) {
 			}
 		}
 	})
-	withClockAhead(t, dir, 0, func(n *Node, c *wire.Client) {
+	withClockAhead(t, dir, 0, func(n *instance, c *wire.Client) {
 		wantClockWarnings(t, c, true, 1)
 		wantClockWarnings(t, c, false, 0)
 		if ahead := time.Until(time.UnixMicro(n.vitals().TimestampsAhead)); ahead.Round(time.Hour) != 8*time.Hour {
 			t.Errorf("doctor is told that timestamps are %v ahead", ahead)
 		}
 	})
-	withClockAhead(t, dir, 9*time.Hour, func(n *Node, c *wire.Client) { // the clock has caught up
+	withClockAhead(t, dir, 9*time.Hour, func(n *instance, c *wire.Client) { // the clock has caught up
 		wantClockWarnings(t, c, true, 0)
 		if until := n.vitals().TimestampsAhead; until != 0 {
 			t.Errorf("doctor is told that timestamps are ahead until %d", until)

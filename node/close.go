@@ -9,14 +9,12 @@ import (
 // closeTimeout bounds how long Close waits for requests in flight.
 const closeTimeout = 10 * time.Second
 
-// Close stops the node without a Drain. It finishes running requests and tells the other nodes, and buffered writes are
-// synced. It is also right for a node that started only in part. A second call waits for the first, and returns its error.
-func (n *Node) Close(ctx context.Context) error {
+func (n *instance) Close(ctx context.Context) error {
 	n.closeOnce.Do(func() { n.closeErr = n.close(ctx) })
 	return n.closeErr
 }
 
-func (n *Node) close(ctx context.Context) error {
+func (n *instance) close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
 	defer n.endLifetime()

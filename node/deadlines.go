@@ -3,7 +3,7 @@ package node
 import "github.com/nodedb/nodedb/node/maintenance/deadlines"
 
 // openDeadlines wires the watcher of urgencies. REQUIRES: repair and purging are open.
-func (n *Node) openDeadlines() {
+func (n *instance) openDeadlines() {
 	w := &n.deadlines
 	w.Scheduler, w.Backlog = n.jobs.Scheduler(), n.purger.Load().Backlog
 	w.RepairTarget, w.RepairLag = n.repairer.Target, n.repairer.Lag

@@ -16,7 +16,7 @@ import (
 )
 
 // startWith starts a node on a real directory with settings written as NAME=VALUE.
-func startWith(t *testing.T, address, data string, settings ...string) (*Node, error) {
+func startWith(t *testing.T, address, data string, settings ...string) (*instance, error) {
 	t.Helper()
 	flags := map[string]string{"data": data}
 	for _, setting := range settings {
@@ -28,7 +28,7 @@ func startWith(t *testing.T, address, data string, settings ...string) (*Node, e
 		t.Fatal(err)
 	}
 	placeAt(c, address)
-	return Start(t.Context(), Options{Config: c, Logger: slog.New(slog.DiscardHandler), Progress: func(string) {}, Fatal: func(error) {}})
+	return startInstance(t.Context(), Options{Config: c, Logger: slog.New(slog.DiscardHandler), Progress: func(string) {}, Fatal: func(error) {}})
 }
 
 func TestASecureNodeRefusesToStartOpen(t *testing.T) {

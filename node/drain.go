@@ -15,15 +15,7 @@ import (
 // lastWordsTimeout is how long the requests that have outlasted drain_timeout get to end, before they are cancelled.
 const lastWordsTimeout = time.Second
 
-// Drain is Close for a planned stop. It first moves the clients to other nodes:
-//
-//  1. /readyz fails, and HTTP responses close their connections. If a load balancer has probed the node lately, all
-//     ports go on serving for drain_wait.
-//  2. All ports refuse new clients, and end each connection when its work is done, for at most drain_timeout.
-//
-// The node is a full member meanwhile, because its own requests need its replica. The end of ctx cuts both phases
-// short, and so does a fatal error.
-func (n *Node) Drain(ctx context.Context) error {
+func (n *instance) Drain(ctx context.Context) error {
 	if m, ok := n.log.State().Member(n.cluster.self); !ok || m.State == vnodes.StateRemoving {
 		return n.Close(ctx) // only a member may serve; see departure
 	}
@@ -56,7 +48,7 @@ type portDrains map[string]func(context.Context) error
 // departure moves a node's clients to other nodes. As topology.Clients it leaves the ports open, so that an operator
 // can follow a decommission, or cancel it.
 type departure struct {
-	node    *Node
+	node    *instance
 	mu      sync.Mutex  // keeps Resume from reversing a Drain
 	leaving atomic.Bool // Dismiss has begun
 	gone    atomic.Bool // Dismiss has succeeded

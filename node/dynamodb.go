@@ -10,7 +10,7 @@ import (
 )
 
 // serveDynamoDB opens the port of DynamoDB's API, if one is set. Until life ends, the node deletes expired items even without it.
-func (n *Node) serveDynamoDB(life context.Context) error {
+func (n *instance) serveDynamoDB(life context.Context) error {
 	service := dynamodb.New(dynamodb.Options{
 		Engine: n.doors.engine, Signatures: n.security.Signatures("dynamodb"), AllowsHost: httpapi.HostFilter(n.webNames()),
 		Logger: n.logger, Metrics: n.metrics,

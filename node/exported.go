@@ -76,67 +76,50 @@ var (
 	ErrOldCopy = peers.ErrOldCopy
 )
 
-// Engine answers CQL in process. It is nil until the node listens for clients.
-func (n *Node) Engine() *query.Engine { return n.doors.engine }
+func (n *instance) Engine() *query.Engine { return n.doors.engine }
 
-// Status returns the cluster as this node sees it, with the load and hints of every live member.
-func (n *Node) Status() Status { return n.admin.Status() }
+func (n *instance) Status() Status { return n.admin.Status() }
 
-// Plan says what would move if all waiting nodes joined now.
-func (n *Node) Plan() *RingPlan { return n.topology.Plan() }
+func (n *instance) Plan() *RingPlan { return n.topology.Plan() }
 
-// Apply makes all waiting nodes join. It returns once none waits.
-func (n *Node) Apply(ctx context.Context) error { return n.topology.Apply(ctx) }
+func (n *instance) Apply(ctx context.Context) error { return n.topology.Apply(ctx) }
 
-// Cancel calls off all joins and decommissions.
-func (n *Node) Cancel(ctx context.Context) error { return n.topology.Cancel(ctx) }
+func (n *instance) Cancel(ctx context.Context) error { return n.topology.Cancel(ctx) }
 
-// Decommission makes a member leave the cluster. back calls that off.
-func (n *Node) Decommission(ctx context.Context, id vnodes.HostID, back bool) error {
+func (n *instance) Decommission(ctx context.Context, id vnodes.HostID, back bool) error {
 	return n.topology.Decommission(ctx, id, back)
 }
 
-// Remove gives up a member that is permanently lost.
-func (n *Node) Remove(ctx context.Context, id vnodes.HostID) error {
+func (n *instance) Remove(ctx context.Context, id vnodes.HostID) error {
 	_, err := n.topology.Remove(ctx, id)
 	return err
 }
 
-// Refilling reports whether memory tables of this node wait for their rows.
-func (n *Node) Refilling() bool { return n.topology.Rebuilder.Refilling() }
+func (n *instance) Refilling() bool { return n.topology.Rebuilder.Refilling() }
 
-// Hot returns the partitions that clients request most during a period.
-func (n *Node) Hot(ctx context.Context, long time.Duration, top int) Hot {
+func (n *instance) Hot(ctx context.Context, long time.Duration, top int) Hot {
 	return n.admin.Hot(ctx, long, top)
 }
 
-// Space returns the sizes of all tables on all members.
-func (n *Node) Space(ctx context.Context) Space { return n.admin.Space(ctx) }
+func (n *instance) Space(ctx context.Context) Space { return n.admin.Space(ctx) }
 
-// Agreements returns when each range of this node was last repaired.
-func (n *Node) Agreements() []systables.RangeAgreement { return n.cluster.AntiEntropy() }
+func (n *instance) Agreements() []systables.RangeAgreement { return n.cluster.AntiEntropy() }
 
-// Checksum reads this node's own copy of a whole table.
-func (n *Node) Checksum(ctx context.Context, keyspace, name string) (Checksum, error) {
+func (n *instance) Checksum(ctx context.Context, keyspace, name string) (Checksum, error) {
 	return n.admin.Checksum(ctx, keyspace, name)
 }
 
-// RangeChecksums reads this node's own copy of each of its ranges of a table, as of a time in Unix seconds.
-func (n *Node) RangeChecksums(ctx context.Context, keyspace, name string, now int64) ([]RangeChecksum, error) {
+func (n *instance) RangeChecksums(ctx context.Context, keyspace, name string, now int64) ([]RangeChecksum, error) {
 	return n.admin.RangeChecksums(ctx, keyspace, name, now)
 }
 
-// TakeSnapshot keeps what this node holds of some tables now, for a time or, if ttl is 0, until it is cleared.
-func (n *Node) TakeSnapshot(ctx context.Context, name string, ttl time.Duration, names ...string) (*snapshot.Snapshot, error) {
+func (n *instance) TakeSnapshot(ctx context.Context, name string, ttl time.Duration, names ...string) (*snapshot.Snapshot, error) {
 	return n.snapshots.Take(ctx, name, ttl, names...)
 }
 
-// Metadata returns the newest metadata epoch applied here, and a digest of its state. Equal epochs have equal digests.
-func (n *Node) Metadata() (epoch uint64, digest string) { return n.admin.Metadata() }
+func (n *instance) Metadata() (epoch uint64, digest string) { return n.admin.Metadata() }
 
-// MetadataState returns the newest state of the metadata log that this node has applied. Unlike Status it queries no
-// other node, so a test can poll it. The caller must not change the state.
-func (n *Node) MetadataState() *metalog.State { return n.log.State() }
+func (n *instance) MetadataState() *metalog.State { return n.log.State() }
 
 // TablesNamed returns the tables that names such as KEYSPACE and KEYSPACE.TABLE stand for.
 func TablesNamed(c *schema.Catalog, names []string) (tables []*schema.Table, err error) {
@@ -204,4 +187,6 @@ func FollowMove(ctx context.Context, s *Status, member string, w io.Writer, term
 }
 
 // DescribeMetrics lists the metrics of a node, including labelled ones that have no series yet.
-func DescribeMetrics(n *Node) []metrics.Description { return n.metrics.Descriptions() }
+func DescribeMetrics(n *Node) []metrics.Description {
+	return n.Operations.(*instance).metrics.Descriptions()
+}

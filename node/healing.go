@@ -72,7 +72,7 @@ func healStore(ctx context.Context, o Options, dir *healing.Directory) (err erro
 }
 
 // openHealer wires the healing of a running node.
-func (n *Node) openHealer() *healing.Healer {
+func (n *instance) openHealer() *healing.Healer {
 	return healing.New(healing.Options{
 		Self: n.cluster.self, Dir: n.directory, Store: n.engine, Cluster: n.cluster, Transport: n.transport, State: n.log.State,
 		Metrics: n.metrics, Pace: n.repairer.Pace, Found: n.ownEvent(timeline.DamageFound), Fatal: n.fatal,
@@ -80,7 +80,7 @@ func (n *Node) openHealer() *healing.Healer {
 }
 
 // openHandover wires the handover of the stores that the node has set aside.
-func (n *Node) openHandover() *healing.Handover {
+func (n *instance) openHandover() *healing.Handover {
 	return &healing.Handover{
 		Self: n.cluster.self, Dir: n.directory, Cluster: n.cluster, Transport: n.transport, State: n.log.State,
 		Open: func(ctx context.Context, dir string, st *metalog.State) (*storage.Engine, error) {
@@ -112,6 +112,6 @@ func openRemains(ctx context.Context, fs disk.FS, dir string, st *metalog.State)
 }
 
 // ownEvent returns a function that adds an event about this node to the timeline.
-func (n *Node) ownEvent(kind string) func() {
+func (n *instance) ownEvent(kind string) func() {
 	return func() { n.history.Note(timeline.Event{Kind: kind, Subject: nameIn(n.log.State(), n.cluster.self)}) }
 }

@@ -25,7 +25,7 @@ func (c *cluster) Unhealthy(id vnodes.HostID) bool { return c.health.Unhealthy(i
 func (c *cluster) healthy(id vnodes.HostID) bool { return c.Alive(id) && !c.Unhealthy(id) }
 
 // watchHealth starts the jobs that probe the disk and judge the members. REQUIRES: gossip runs.
-func (n *Node) watchHealth() {
+func (n *instance) watchHealth() {
 	life := n.jobs.Context()
 	gossip, _ := n.gossip.(peers.StallGossip) // a Host's own Membership need not spread stalls
 	if g, ok := n.gossip.(peers.ContactGossip); ok {
@@ -45,7 +45,7 @@ func (n *Node) watchHealth() {
 }
 
 // awaitSnapshots returns the node once its replica takes part in snapshots. The ports answer meanwhile.
-func (n *Node) awaitSnapshots(ctx context.Context) (*Node, error) {
+func (n *instance) awaitSnapshots(ctx context.Context) (*instance, error) {
 	select {
 	case <-n.replica.Acceptor.PinsAllowed():
 		return n, nil
@@ -55,7 +55,7 @@ func (n *Node) awaitSnapshots(ctx context.Context) (*Node, error) {
 }
 
 // snapshotsWork reports whether the node's replica takes part in snapshots.
-func (n *Node) snapshotsWork() bool {
+func (n *instance) snapshotsWork() bool {
 	select {
 	case <-n.replica.Acceptor.PinsAllowed():
 		return true

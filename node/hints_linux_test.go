@@ -24,7 +24,7 @@ import (
 type hintPair struct {
 	t     *testing.T
 	conf  [2]*config.Config
-	nodes [2]*Node
+	nodes [2]*instance
 	table *schema.Table
 }
 
@@ -61,7 +61,7 @@ func (p *hintPair) create(name string) *schema.Change {
 }
 
 func (p *hintPair) start(i int) {
-	n, err := Start(p.t.Context(), Options{
+	n, err := startInstance(p.t.Context(), Options{
 		Config: p.conf[i], Logger: slog.New(slog.DiscardHandler), Progress: func(string) {}, Fatal: func(err error) { p.t.Errorf("a node stopped: %v", err) },
 	})
 	if err != nil {
@@ -158,6 +158,7 @@ func TestDrainHints(t *testing.T) {
 
 // One hint that its replica refuses must not take with it those that travel with it.
 func TestARefusedHintInABatch(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	p := newHintPair(t)
 	dropped, _ := p.nodes[0].cluster.View().Catalog.Table("k", "dropped")
 	var batch [][]byte

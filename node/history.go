@@ -13,7 +13,7 @@ import (
 
 // openHistory loads the history that the console's graphs show. REQUIRES: the store is open, and so locks the data
 // directory.
-func (n *Node) openHistory() *timeline.Recorder {
+func (n *instance) openHistory() *timeline.Recorder {
 	return timeline.Open(timeline.Options{
 		FS: n.FS, Dir: n.FS.PathJoin(n.Config.Data, timeline.Folder), Logger: n.logger, Now: n.Host.Wall,
 		Room: n.engine.Room, Read: n.readMetrics,
@@ -21,7 +21,7 @@ func (n *Node) openHistory() *timeline.Recorder {
 }
 
 // readMetrics reads the gauges and counters that the history keeps.
-func (n *Node) readMetrics() timeline.Point {
+func (n *instance) readMetrics() timeline.Point {
 	s := n.metrics.Requests().Snapshot()
 	requests, failures := map[string]int64{}, map[string]int64{}
 	for op := range metrics.NumOperations {

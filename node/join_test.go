@@ -59,12 +59,12 @@ func TestSchemaNewsOfASnapshot(t *testing.T) {
 }
 
 // startOn runs a node until the test ends.
-func startOn(t *testing.T, address string, log *slog.Logger, join ...string) *Node {
+func startOn(t *testing.T, address string, log *slog.Logger, join ...string) *instance {
 	t.Helper()
 	c := config.Default()
 	c.Data, c.Join = t.TempDir(), join
 	placeAt(c, address)
-	n, err := Start(t.Context(), Options{
+	n, err := startInstance(t.Context(), Options{
 		Config: c, Logger: log, Progress: func(string) {}, Fatal: func(err error) { t.Errorf("the node stopped: %v", err) },
 	})
 	if err != nil {
@@ -79,7 +79,7 @@ func startOn(t *testing.T, address string, log *slog.Logger, join ...string) *No
 }
 
 // startAlone runs a cluster of one, on an address of this test's own, with a keyspace of one copy.
-func startAlone(t *testing.T) *Node {
+func startAlone(t *testing.T) *instance {
 	t.Helper()
 	n := startOn(t, fmt.Sprintf("127.231.%d.1", 1+os.Getpid()%250), slog.New(slog.DiscardHandler))
 	ch := &schema.Change{Op: schema.CreateKeyspace, Keyspace: "k", Class: "SimpleStrategy", Replication: map[string]string{"replication_factor": "1"}}

@@ -38,7 +38,7 @@ type listeners struct {
 }
 
 // reservePorts makes sure, before anything is started, that the clients' ports can be had.
-func (n *Node) reservePorts() error {
+func (n *instance) reservePorts() error {
 	n.doors.early = map[int]net.Listener{}
 	for setting, port := range map[string]*int{
 		"native_transport_port": &n.Config.NativeTransportPort, "http_port": &n.Config.HTTPPort, "gossip_port": &n.Config.GossipPort,
@@ -61,13 +61,13 @@ func (n *Node) reservePorts() error {
 
 // bindEarly makes a port's connections wait until it is served. Once gossip runs, the other nodes tell drivers that this
 // node is up, and gocql tries again only a minute after a refused connection. serveClients meets and reports any error.
-func (n *Node) bindEarly(port int) {
+func (n *instance) bindEarly(port int) {
 	if l, err := n.listen(port); err == nil {
 		n.doors.early[port] = l
 	}
 }
 
-func (n *Node) listen(port int) (net.Listener, error) {
+func (n *instance) listen(port int) (net.Listener, error) {
 	if l, ok := n.doors.early[port]; ok {
 		delete(n.doors.early, port)
 		return l, nil
@@ -76,7 +76,7 @@ func (n *Node) listen(port int) (net.Listener, error) {
 }
 
 // serveClients starts the listeners. ctx bounds the start, and life the work in the background.
-func (n *Node) serveClients(ctx, life context.Context) error {
+func (n *instance) serveClients(ctx, life context.Context) error {
 	n.measure()
 	n.metrics.GaugeFunc("nodedb_draining", "1 while the node sends its clients away before a planned stop.", func() float64 {
 		if n.departure.active() {
@@ -142,7 +142,7 @@ func (n *Node) serveClients(ctx, life context.Context) error {
 }
 
 // serveTLSPort opens the CQL port that takes nothing but TLS, if one is set.
-func (n *Node) serveTLSPort() error {
+func (n *instance) serveTLSPort() error {
 	if n.Config.NativeTransportPortSSL == 0 {
 		return nil
 	}
@@ -157,7 +157,7 @@ func (n *Node) serveTLSPort() error {
 }
 
 // ended takes note of a listener that closed by itself.
-func (n *Node) ended(protocol string, expected, err error) {
+func (n *instance) ended(protocol string, expected, err error) {
 	if err != nil && !errors.Is(err, expected) {
 		n.fatal(fmt.Errorf("the %s listener closed unexpectedly: %w", protocol, err))
 	}

@@ -17,7 +17,7 @@ func TestAListIsReadFromItsReplicas(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	nodes := startThree(t)
 	session := &query.Session{}
-	run := func(n *Node, text string, level consistency.Level) (*query.Result, error) {
+	run := func(n *instance, text string, level consistency.Level) (*query.Result, error) {
 		return n.Engine().Query(t.Context(), session, text, &query.Params{Level: level, Serial: consistency.Serial, Timestamp: exec.NoTimestamp})
 	}
 	for _, text := range []string{

@@ -31,7 +31,7 @@ func (c *cluster) LockWaits() (list []systables.LockWait) {
 }
 
 // handOverLocks lets the sessions of other nodes keep the locks that this node hosts. REQUIRES: the jobs still run.
-func (n *Node) handOverLocks(ctx context.Context) {
+func (n *instance) handOverLocks(ctx context.Context) {
 	if n.cluster != nil && n.cluster.locks != nil {
 		n.cluster.locks.Leave(ctx)
 	}

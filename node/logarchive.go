@@ -9,7 +9,7 @@ import (
 
 // keepLogArchive calls Options.ArchiveLogs every backup_log_interval, while any table has a change log, or a snapshot
 // keeps a deleted one.
-func (n *Node) keepLogArchive(ctx context.Context) {
+func (n *instance) keepLogArchive(ctx context.Context) {
 	failing := n.metrics.Gauge("nodedb_backup_log_failed", "1 if the last scheduled archiving of change logs failed, otherwise 0.")
 	done := n.metrics.Gauge("nodedb_backup_log_done_timestamp_seconds",
 		"Unix time at which the last successful scheduled archiving of change logs began, or 0 if there was none since the node started.")

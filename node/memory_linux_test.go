@@ -17,7 +17,7 @@ import (
 )
 
 // startThree starts three founders in this process, on addresses of their own.
-func startThree(t *testing.T, edits ...func(*config.Config)) (nodes [3]*Node) {
+func startThree(t *testing.T, edits ...func(*config.Config)) (nodes [3]*instance) {
 	t.Helper()
 	prefix := fmt.Sprintf("127.233.%d", 1+os.Getpid()%250)
 	var all sync.WaitGroup
@@ -26,7 +26,7 @@ func startThree(t *testing.T, edits ...func(*config.Config)) (nodes [3]*Node) {
 			edit(c)
 		}
 		all.Go(func() {
-			n, err := Start(t.Context(), Options{
+			n, err := startInstance(t.Context(), Options{
 				Config: c, Logger: slog.New(slog.DiscardHandler), Progress: func(string) {}, Fatal: func(err error) { t.Errorf("a node stopped: %v", err) },
 			})
 			if err != nil {

@@ -13,7 +13,7 @@ import (
 const cassandraRelease = "5.0.0"
 
 // measure registers this node's counters.
-func (n *Node) measure() {
+func (n *instance) measure() {
 	s, leases := n.coordinator.Stats(), n.replica.LeaseStats()
 	rounds, entries, relief := n.txn.Stats(), n.index.Stats(), n.hot.Stats()
 	for _, c := range []struct {
@@ -74,7 +74,7 @@ func (n *Node) measure() {
 	n.measureClockAndVersions()
 }
 
-func (n *Node) measureClockAndVersions() {
+func (n *instance) measureClockAndVersions() {
 	n.metrics.GaugeFunc("nodedb_clock_doubt", "1 while the node ignores a jump of the machine's wall clock, otherwise 0.", func() float64 {
 		return oneIf(n.clock.Doubt() != nil)
 	})
@@ -110,7 +110,7 @@ func oneIf(yes bool) float64 {
 }
 
 // measureHealth registers the metrics that alerts use.
-func (n *Node) measureHealth() {
+func (n *instance) measureHealth() {
 	s := n.coordinator.Stats()
 	n.metrics.CounterFunc("nodedb_coordinator_answered_total", "Writes and single-partition reads that this node finished coordinating.", func() float64 { return float64(s.Answered.Load()) })
 	n.metrics.CounterFunc("nodedb_coordinator_answered_seconds_total", "Total time spent coordinating writes and single-partition reads.", func() float64 { return float64(s.AnsweredUs.Load()) / 1e6 })

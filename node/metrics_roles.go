@@ -10,7 +10,7 @@ import (
 
 // metricsHandler serves /metrics. Every login may read the metrics, but the names of roles require SELECT on
 // system_auth.roles, as in pg_roles. Other logins get the sum of all roles.
-func (n *Node) metricsHandler() http.HandlerFunc {
+func (n *instance) metricsHandler() http.HandlerFunc {
 	named := n.metrics.Handler()
 	summed := n.metrics.RelabeledHandler("owner", func(labels map[string]string) string {
 		if labels["class"] == sched.Maintenance.String() {

@@ -87,14 +87,14 @@ type Options struct {
 	LogLevel *slog.LevelVar
 }
 
-// Node is a running node.
+// instance has the parts of a running node.
 //
 // It is built bottom up, and everything that others can reach is registered before the transport serves:
 //
 //	engine → clock → transport → metadata log → hints, replica, coordinator → (found or join) → gossip → settle → doors
 //
 // It is taken down in the opposite order (Close).
-type Node struct {
+type instance struct {
 	Options
 	logger      *slog.Logger
 	engine      *storage.Engine
@@ -169,10 +169,8 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Start opens the node's data, founds or joins its cluster, and opens the doors. It returns once requests are answered, or with the reason why not;
-// then nothing is left running. ctx bounds the start (waiting for other founders, too), not the node's life.
-// After ErrRestart, it first heals the store.
-func Start(ctx context.Context, o Options) (_ *Node, err error) {
+// startInstance is Start.
+func startInstance(ctx context.Context, o Options) (_ *instance, err error) {
 	o = o.withDefaults()
 	dir := healing.OpenDirectory(o.FS, o.Config, o.Host.Wall, o.Logger)
 	defer func() { err = dir.Advise(err) }()
@@ -192,9 +190,9 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	return newNode(o, dir).start(ctx)
 }
 
-func newNode(o Options, dir *healing.Directory) *Node {
+func newNode(o Options, dir *healing.Directory) *instance {
 	o.Config = dir.Settings()
-	n := &Node{Options: o, logger: o.Logger, metrics: metrics.NewRegistry(), skew: peers.NewClockWatcher(o.Logger), directory: dir}
+	n := &instance{Options: o, logger: o.Logger, metrics: metrics.NewRegistry(), skew: peers.NewClockWatcher(o.Logger), directory: dir}
 	n.lifetime, n.endLifetime = context.WithCancel(context.Background())
 	n.shares = configuredShares(o.Host.Machine, o.Config)
 	n.splits = newSplitGuard(n)
@@ -204,7 +202,7 @@ func newNode(o Options, dir *healing.Directory) *Node {
 }
 
 // start is Start on a store that is not known to be damaged.
-func (n *Node) start(ctx context.Context) (_ *Node, err error) {
+func (n *instance) start(ctx context.Context) (_ *instance, err error) {
 	life := n.jobs.Context()
 	defer func() {
 		if err != nil {
@@ -280,7 +278,7 @@ func (n *Node) start(ctx context.Context) (_ *Node, err error) {
 const catchUpTimeout = 2 * time.Second
 
 // catchUp applies what was decided while the node was down, or a client that asks this node first could see a table that was truncated since.
-func (n *Node) catchUp(ctx context.Context) {
+func (n *instance) catchUp(ctx context.Context) {
 	if !n.offline {
 		n.bindEarly(n.Config.NativeTransportPort)
 	}
@@ -294,7 +292,7 @@ func (n *Node) catchUp(ctx context.Context) {
 
 // goWriters starts background work that writes with timestamps, once the clock has been checked. If the node stops first,
 // each function is still called, with the context that has ended.
-func (n *Node) goWriters(life context.Context, writers ...func(context.Context)) {
+func (n *instance) goWriters(life context.Context, writers ...func(context.Context)) {
 	for _, run := range writers {
 		n.jobs.Go(func() {
 			_ = n.clock.AwaitCheck(life) // run sees it too
@@ -303,7 +301,7 @@ func (n *Node) goWriters(life context.Context, writers ...func(context.Context))
 	}
 }
 
-func (n *Node) fatal(err error) {
+func (n *instance) fatal(err error) {
 	if end := n.endDrain.Load(); end != nil && !errors.Is(err, ErrDrained) {
 		(*end)()
 	}
@@ -316,7 +314,7 @@ func (n *Node) fatal(err error) {
 }
 
 // checkSecurity compares a node that has no record of its protections with the other members, and writes the record.
-func (n *Node) checkSecurity(recorded bool) error {
+func (n *instance) checkSecurity(recorded bool) error {
 	if !recorded && !n.security.RequiresLogin() {
 		var requireLogin []bool
 		for id, report := range n.peers.All(n.log.State()) {
@@ -338,13 +336,13 @@ func (n *Node) checkSecurity(recorded bool) error {
 }
 
 // stopOutdated stops a node whose data directory is too old to be read.
-func (n *Node) stopOutdated(why error) {
+func (n *instance) stopOutdated(why error) {
 	n.outdated.Store(&why)
 	n.fatal(why)
 }
 
 // enter founds or joins a cluster, unless the node belongs to one already.
-func (n *Node) enter(ctx context.Context) error {
+func (n *instance) enter(ctx context.Context) error {
 	restarted := n.log.State() != nil
 	if !restarted {
 		if err := n.refuseNeighbor(ctx); err != nil {
@@ -391,12 +389,12 @@ func isFirstSeed(st *metalog.State, self vnodes.HostID) bool {
 	return first >= 0 && st.Members[first].ID == self
 }
 
-func (n *Node) initScripts() initscripts.Scripts {
+func (n *instance) initScripts() initscripts.Scripts {
 	return initscripts.Scripts{Dir: n.Config.InitScripts, Store: n.engine, Logger: n.logger}
 }
 
 // settled refuses settings that were decided when the node joined and that this release can't change: ignoring them would hide a mistake.
-func (n *Node) settled(st *metalog.State) error {
+func (n *instance) settled(st *metalog.State) error {
 	m, ok := st.Member(n.cluster.self)
 	if !ok {
 		return nil
@@ -410,7 +408,7 @@ func (n *Node) settled(st *metalog.State) error {
 }
 
 // changed takes gossip's news of a node.
-func (n *Node) changed(id vnodes.HostID, address string, up bool) {
+func (n *instance) changed(id vnodes.HostID, address string, up bool) {
 	n.logger.Info("peer status changed", "host_id", id, "address", address, "up", up)
 	m, member := n.log.State().Member(id)
 	if up {
@@ -428,7 +426,7 @@ func (n *Node) changed(id vnodes.HostID, address string, up bool) {
 }
 
 // heard takes gossip's news of an epoch.
-func (n *Node) heard(id vnodes.HostID, epoch uint64) {
+func (n *instance) heard(id vnodes.HostID, epoch uint64) {
 	if m, ok := n.log.State().Member(id); ok {
 		n.log.Heard(n.cluster.Peer(&m.Node), epoch)
 	}

@@ -15,7 +15,7 @@ import (
 
 // newObjectStore returns the store of S3's buckets. Every node has one, to collect garbage and to check buckets, whether
 // its S3 port is open or not.
-func newObjectStore(n *Node, engine *query.Engine) *objectstore.Store {
+func newObjectStore(n *instance, engine *query.Engine) *objectstore.Store {
 	collects := func(t *schema.Table, token vnodes.Token) bool { // a restore may yet bring the chunks of garbage
 		return !t.Options.Restoring() && n.cluster.isFirstLiveReplica(t, token)
 	}
@@ -28,12 +28,12 @@ func newObjectStore(n *Node, engine *query.Engine) *objectstore.Store {
 // purgesPerCollection is the pause between two collections of buckets' garbage, as a multiple of purge_interval.
 const purgesPerCollection = 5
 
-func (n *Node) collectObjects(life context.Context) {
+func (n *instance) collectObjects(life context.Context) {
 	n.doors.objects.Run(life, purgesPerCollection*time.Duration(n.Config.PurgeInterval))
 }
 
 // serveS3 opens the S3 port, if one is set.
-func (n *Node) serveS3() error {
+func (n *instance) serveS3() error {
 	if n.Config.S3Port == 0 {
 		return nil
 	}

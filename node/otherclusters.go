@@ -58,7 +58,7 @@ type origin struct {
 // splitGuard looks for other clusters in the join list, and among the nodes that call. Except for called and problem, its methods
 // run one after the other.
 type splitGuard struct {
-	n       *Node
+	n       *instance
 	callers chan string
 	wake    chan struct{}
 
@@ -71,7 +71,7 @@ type splitGuard struct {
 	reported time.Time
 }
 
-func newSplitGuard(n *Node) *splitGuard {
+func newSplitGuard(n *instance) *splitGuard {
 	return &splitGuard{n: n, callers: make(chan string, maxCallers), wake: make(chan struct{}, 1), pause: minSeedPause}
 }
 

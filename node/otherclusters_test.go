@@ -20,7 +20,7 @@ import (
 
 // machine is an address and a disk, on which a test starts and stops nodes.
 type machine struct {
-	*Node
+	*instance
 	t        *testing.T
 	address  string
 	settings *config.Config
@@ -45,7 +45,7 @@ func (m *machine) try(seeds ...*machine) (err error) {
 		c.Join = append(c.Join, seed.address)
 	}
 	m.lines, m.stopped = make(heardLines, 10_000), make(chan error, 1)
-	m.Node, err = Start(m.t.Context(), Options{
+	m.instance, err = startInstance(m.t.Context(), Options{
 		Config: &c, FS: m.disk, Logger: slog.New(slog.NewTextHandler(m.lines, nil)), Progress: func(string) {},
 		Fatal: func(err error) { m.stopped <- err },
 	})
@@ -61,7 +61,7 @@ func (m *machine) start(seeds ...*machine) *machine {
 }
 
 func (m *machine) stop() {
-	if m.Node != nil {
+	if m.instance != nil {
 		if err := m.Close(context.Background()); err != nil {
 			m.t.Error(err)
 		}
@@ -142,7 +142,7 @@ func TestNewNodesInAnOldJoinListStopNothing(t *testing.T) {
 	seed := newMachine(t, 51)
 	used := newMachine(t, 52).start().addData().start(seed)
 	old := origin{Join: used.Config.Join, JoinSince: time.Now().Add(-establishedAfter)}
-	if err := newSplitGuard(used.Node).save(old); err != nil {
+	if err := newSplitGuard(used.instance).save(old); err != nil {
 		t.Fatal(err)
 	}
 	used.stop()

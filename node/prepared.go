@@ -9,7 +9,7 @@ import (
 )
 
 // sharePrepared lets the engine execute the writes that were prepared on other nodes of its datacenter.
-func (n *Node) sharePrepared(life context.Context, engine *query.Engine) query.SharingEngine {
+func (n *instance) sharePrepared(life context.Context, engine *query.Engine) query.SharingEngine {
 	c := n.cluster
 	sharing := query.NewSharingEngine(query.PeerOptions{
 		Self: c.self, Send: c.transport.Send, Go: c.waits.Go,

@@ -27,7 +27,7 @@ var storeChanged = fault.New("node/store-changed")
 // applied publishes a state of the metadata log: storage first, so that what a view names exists.
 //
 // The log's goroutine may be ahead of the state that Start found when it opened the log: an older state changes nothing.
-func (n *Node) applied(st *metalog.State, target schema.Target) {
+func (n *instance) applied(st *metalog.State, target schema.Target) {
 	n.cluster.applying.Lock()
 	defer n.cluster.applying.Unlock()
 	if n.cluster.View().Epoch > st.Epoch {
@@ -135,7 +135,7 @@ func changeTables(engine *storage.Engine, before, now *schema.Catalog) error {
 
 // followHorizons makes the store hide what a state has purged. If this data directory has missed a purge, it stops the
 // node instead, unless accept_outdated_data is set.
-func (n *Node) followHorizons(last, st *metalog.State) {
+func (n *instance) followHorizons(last, st *metalog.State) {
 	if st.Horizons.Epoch != n.cluster.View().Horizons.Epoch {
 		if err := purge.Outdated(n.engine, n.cluster.self, st); errors.Is(err, purge.ErrOutdated) && n.Config.AcceptOutdatedData {
 			n.logger.Warn("continuing with outdated data, because accept_outdated_data is set", "why", err)
@@ -172,7 +172,7 @@ func (n *Node) followHorizons(last, st *metalog.State) {
 }
 
 // notify tells drivers what changed between two views.
-func (n *Node) notify(before *view.View, st *metalog.State, target schema.Target) {
+func (n *instance) notify(before *view.View, st *metalog.State, target schema.Target) {
 	if !n.ready.Load() {
 		return
 	}
@@ -223,7 +223,7 @@ func schemaNews(before, now *schema.Catalog, target schema.Target) (news []schem
 const movedNode native.TopologyChange = "MOVED_NODE"
 
 // notifyMoved tells drivers about members whose rack or tokens have changed.
-func (n *Node) notifyMoved(before *vnodes.Ring, st *metalog.State) {
+func (n *instance) notifyMoved(before *vnodes.Ring, st *metalog.State) {
 	if !n.ready.Load() || before == st.Ring {
 		return
 	}

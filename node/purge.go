@@ -21,7 +21,7 @@ import (
 )
 
 // openPurge wires the purging of tombstones. life names this process.
-func (n *Node) openPurge(life uint64) error {
+func (n *instance) openPurge(life uint64) error {
 	p, err := purge.New(purge.Options{
 		Self: n.cluster.self, Life: life, Node: purging{n.cluster, n}, Log: n.log, System: n.engine, Transport: n.transport, Now: n.clock.Time,
 		Interval: cmp.Or(time.Duration(n.Config.PurgeInterval), time.Minute), Off: n.Config.Purge == "off", Logger: n.logger, Metrics: n.metrics,
@@ -61,7 +61,7 @@ func (c *cluster) reopen(table row.StorageID, tokens vnodes.Range, done func(err
 }
 
 // announcer is the node as coordinator.Announcer.
-type announcer struct{ n *Node }
+type announcer struct{ n *instance }
 
 func (a announcer) Required() bool { return feature.HorizonSpans.In(a.n.cluster.protocolVersion()) }
 
@@ -84,7 +84,7 @@ func (a announcer) Announce(to *vnodes.Node, tables []row.StorageID, until time.
 // purging is the node as purge.Node.
 type purging struct {
 	*cluster
-	n *Node
+	n *instance
 }
 
 func (p purging) Drain(ctx context.Context, from rpc.Peer, epoch uint64) error {

@@ -20,7 +20,7 @@ import (
 // replicatedQueue is a partition on three nodes, whose replicas are written directly.
 type replicatedQueue struct {
 	t     *testing.T
-	nodes []*Node
+	nodes []*instance
 	table *schema.Table
 	name  string
 	query func(cql string, level consistency.Level) (rows int)
@@ -33,7 +33,7 @@ func (q *replicatedQueue) check(err error) {
 }
 
 // write stores the jobs [from, to) on some nodes.
-func (q *replicatedQueue) write(nodes []*Node, kind string, from, to int) {
+func (q *replicatedQueue) write(nodes []*instance, kind string, from, to int) {
 	var b row.Builder
 	switch kind {
 	case "live":

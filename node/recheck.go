@@ -15,7 +15,7 @@ import (
 )
 
 // openRecheck wires the rebuild of indexes and the check of constraints after a loss of writes.
-func (n *Node) openRecheck() (err error) {
+func (n *instance) openRecheck() (err error) {
 	encrypted := n.Config.EncryptionKeyFile != "" || n.Config.EncryptionKeyCommand != ""
 	n.rechecker, err = recheck.Open(recheck.Options{
 		Store: n.engine, Cluster: n.cluster, Entries: n.index, Logger: n.logger, Metrics: n.metrics,

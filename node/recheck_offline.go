@@ -84,7 +84,7 @@ func canRecheckOffline(st *metalog.State) bool {
 
 // startOffline starts the request path and the jobs that a recheck waits for. The node's settings are unknown, so it
 // opens no port, records no setting, and starts no job that purges or expires data.
-func (n *Node) startOffline(ctx context.Context) (err error) {
+func (n *instance) startOffline(ctx context.Context) (err error) {
 	n.offline = true
 	if n.network, err = network.Resolve(ctx, n.Config, n.Host.Lookup, nil); err != nil {
 		return err
@@ -105,7 +105,7 @@ func (n *Node) startOffline(ctx context.Context) (err error) {
 }
 
 // awaitRecheck waits until the damaged ranges are served again, and all tables are checked.
-func (n *Node) awaitRecheck(ctx context.Context) (doctor.Recheck, error) {
+func (n *instance) awaitRecheck(ctx context.Context) (doctor.Recheck, error) {
 	for working := time.Now(); ; {
 		whole := len(n.engine.Integrity.Loss().Spans) == 0 // a range has its tasks before it is served
 		status := n.rechecker.Status()

@@ -35,7 +35,7 @@ import (
 type lossy struct {
 	t       *testing.T
 	options Options
-	nodes   []*Node
+	nodes   []*instance
 	client  *pgconn.PgConn
 }
 
@@ -65,12 +65,12 @@ func (l *lossy) must(err error) {
 }
 
 func (l *lossy) start() {
-	n, err := Start(l.t.Context(), l.options)
+	n, err := startInstance(l.t.Context(), l.options)
 	l.must(err)
 	l.connect(n)
 }
 
-func (l *lossy) connect(nodes ...*Node) {
+func (l *lossy) connect(nodes ...*instance) {
 	c := nodes[0].Config
 	address := fmt.Sprintf("postgres://any@%s:%d/system?sslmode=disable", c.Listen, c.PostgresPort)
 	client, err := pgconn.Connect(l.t.Context(), address)
@@ -108,7 +108,7 @@ func (l *lossy) table(name string) *schema.Table {
 	return t
 }
 
-func (l *lossy) apply(n *Node, ms ...row.Mutation) {
+func (l *lossy) apply(n *instance, ms ...row.Mutation) {
 	done := make(chan error, 1)
 	n.engine.Apply(ms, func(err error) { done <- err })
 	l.must(<-done)

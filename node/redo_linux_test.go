@@ -44,7 +44,7 @@ func TestACommitOutlivesTheLossOfItsRow(t *testing.T) {
 			p := message.Proposal{Origin: paxos.Ballot{Time: uint64(now)}, Stamp: now, Mutation: m.Append(nil)}
 			return &message.ProposalMessage{Fence: message.Fence{Ring: n.cluster.View().Ring.Epoch()}, Ballot: p.Origin, Value: p.Append(nil)}
 		}
-		for key, at := range map[string][]*Node{"committed": nodes[1:], "open": nodes[:2]} {
+		for key, at := range map[string][]*instance{"committed": nodes[1:], "open": nodes[:2]} {
 			for _, m := range at {
 				steps := []message.Step{{Propose: proposal(key, now)}}
 				m.replica.Acceptor.Run(t.Context(), rpc.VerbPaxosAccept, steps, func(err error) { done <- err })

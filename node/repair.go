@@ -11,7 +11,7 @@ import (
 )
 
 // openRepair wires anti-entropy: it reads the store itself, and writes as the request path does.
-func (n *Node) openRepair(life uint64) (err error) {
+func (n *instance) openRepair(life uint64) (err error) {
 	c := n.cluster
 	n.repairer, err = antientropy.New(antientropy.Options{
 		Self: c.self, Alive: c.Alive, Peer: c.Peer, Await: c.Await, Transport: n.transport, Store: n.engine, System: n.engine, Pending: n.topology.Rebuilder.Incomplete,
@@ -43,14 +43,14 @@ func (n *Node) openRepair(life uint64) (err error) {
 }
 
 // lostHints has a node's ranges compared that missed writes. For this node's own full disk that would be in vain now: roomAgain does it.
-func (n *Node) lostHints(id vnodes.HostID) {
+func (n *instance) lostHints(id vnodes.HostID) {
 	if id != n.cluster.self || n.engine.Room() == nil {
 		n.repairer.LostHints(id)
 	}
 }
 
 // roomAgain has this node's ranges compared: while its disk was full it missed writes, and had no room for hints of them either.
-func (n *Node) roomAgain() {
+func (n *instance) roomAgain() {
 	if n.ready.Load() {
 		n.repairer.LostHints(n.cluster.self)
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // asker gives what runs statements on a node at ALL, and counts the rows of the last.
-func asker(t *testing.T, n *Node) func(...string) int {
+func asker(t *testing.T, n *instance) func(...string) int {
 	c, err := wire.Dial(t.Context(), n.Endpoints().CQL, wire.ClientOptions{})
 	if err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/node/security"
 )
 
-func (n *Node) report() peers.Report {
+func (n *instance) report() peers.Report {
 	usage := n.engine.Usage()
 	r := peers.Report{Load: usage.Total, Hints: map[string]int64{}, Lost: map[string]int64{}, Batches: int64(n.batches.Len()), Pending: n.topology.Rebuilder.PendingTables(),
 		Open: security.IsOpen(n.Config), Login: n.security.RequiresLogin(), Size: topology.MachineSize()}
@@ -38,7 +38,7 @@ func (n *Node) report() peers.Report {
 }
 
 // vitals collects what nodedb doctor checks on this node.
-func (n *Node) vitals() *doctor.Vitals {
+func (n *instance) vitals() *doctor.Vitals {
 	v := doctor.Machine(n.Config, n.FS)
 	v.Schema = n.cluster.Catalog().Version(n.cluster.protocolVersion())
 	v.Release, v.OpenFiles, v.Memory = n.Release, int64(resources.OpenFileLimit()), n.Host.Machine.Memory

@@ -63,7 +63,7 @@ func TestAJoinWaitsForRoom(t *testing.T) {
 	}
 	c.Data, c.Join = "data", []string{first.Endpoints().Peer}
 	placeAt(c, fmt.Sprintf("127.231.%d.11", 1+os.Getpid()%250))
-	n, err := Start(t.Context(), Options{Config: c, FS: fs, Logger: slog.New(slog.NewTextHandler(log, nil)), Progress: func(string) {}, Fatal: func(err error) { t.Error(err) }})
+	n, err := startInstance(t.Context(), Options{Config: c, FS: fs, Logger: slog.New(slog.NewTextHandler(log, nil)), Progress: func(string) {}, Fatal: func(err error) { t.Error(err) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestAJoinWaitsForRoom(t *testing.T) {
 }
 
 // moreCopiesNeedRoom: a node holds some megabytes of one keyspace, and the other has room for one.
-func moreCopiesNeedRoom(t *testing.T, n *Node) {
+func moreCopiesNeedRoom(t *testing.T, n *instance) {
 	run := func(text string) error {
 		_, err := n.Engine().Query(t.Context(), &query.Session{}, text, &query.Params{Level: consistency.One, Timestamp: exec.NoTimestamp})
 		return err

@@ -203,6 +203,7 @@ func (c *s3Client) list(query url.Values) (all []string) {
 }
 
 func TestS3ListingsMatchAModel(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c, _ := openS3(t)
 	keys, random := map[string]bool{}, rand.New(rand.NewPCG(1, 1))
 	for len(keys) < 300 {

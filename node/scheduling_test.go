@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestProtocolsScheduleByRole(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	r := newRights(t, "127.46.72.9")
 	driver := r.ann("SELECT ON system_auth.roles")
 	const long = "SELECT count(*) FROM generate_series(1, 3000000) n WHERE n % 3 = 0"

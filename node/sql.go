@@ -27,7 +27,7 @@ import (
 const sqlCrossPairs = 2_000_000_000
 
 // sqlOptions wires SQL; nil: it is switched off.
-func (n *Node) sqlOptions() (*distributed.Options, error) {
+func (n *instance) sqlOptions() (*distributed.Options, error) {
 	c := n.Config
 	blockBytes, total := n.shares.ColumnarCache, n.shares.SQL
 	files := colcache.DiskOptions{
@@ -78,7 +78,7 @@ func (c *cluster) Queries() []systables.Query {
 }
 
 // servePostgres opens PostgreSQL's listener, if it has a port.
-func (n *Node) servePostgres(ask security.Authenticator) error {
+func (n *instance) servePostgres(ask security.Authenticator) error {
 	c := n.Config
 	if c.PostgresPort == 0 {
 		return nil
@@ -96,7 +96,7 @@ func (n *Node) servePostgres(ask security.Authenticator) error {
 }
 
 // sqlSessions returns what opens the SQL sessions of the CQL port, or nil for a node without SQL.
-func (n *Node) sqlSessions() func(database string, hangUp func()) native.SQLSession {
+func (n *instance) sqlSessions() func(database string, hangUp func()) native.SQLSession {
 	if !n.Config.SQLEnabled {
 		return nil
 	}
@@ -106,7 +106,7 @@ func (n *Node) sqlSessions() func(database string, hangUp func()) native.SQLSess
 }
 
 // webSessions is sqlSessions for the HTTP port, whose sessions are never idle.
-func (n *Node) webSessions() func(database string) *pgwire.Session {
+func (n *instance) webSessions() func(database string) *pgwire.Session {
 	if !n.Config.SQLEnabled {
 		return nil
 	}

@@ -35,7 +35,7 @@ func TestStartWithAPortInUse(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = Start(t.Context(), o)
+		_, err = startInstance(t.Context(), o)
 		if err == nil || !strings.Contains(err.Error(), "set "+port.setting) {
 			t.Fatalf("start with %s in use: %v", port.setting, err)
 		}
@@ -43,7 +43,7 @@ func TestStartWithAPortInUse(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	n, err := Start(t.Context(), o)
+	n, err := startInstance(t.Context(), o)
 	if err != nil {
 		t.Fatalf("start after the failed ones: %v", err)
 	}

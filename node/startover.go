@@ -43,7 +43,7 @@ func hasUserData(c *schema.Catalog) bool {
 }
 
 // mayStartOver reports whether the node has nothing to lose, and other seed nodes to join.
-func (n *Node) mayStartOver(ctx context.Context) bool {
+func (n *instance) mayStartOver(ctx context.Context) bool {
 	if st := n.log.State(); !alwaysAlone(st) || hasUserData(st.Catalog) {
 		return false
 	}
@@ -52,7 +52,7 @@ func (n *Node) mayStartOver(ctx context.Context) bool {
 }
 
 // otherNameError ends the start of a node whose store belongs to a cluster with another name than cluster_name.
-func (n *Node) otherNameError(stored string) error {
+func (n *instance) otherNameError(stored string) error {
 	if n.mayStartOver(n.jobs.Context()) {
 		return errStartOver
 	}
@@ -61,7 +61,7 @@ func (n *Node) otherNameError(stored string) error {
 }
 
 // startOrStartOver is start, and begins again with an empty store after errStartOver.
-func startOrStartOver(ctx context.Context, o Options, dir *healing.Directory) (*Node, error) {
+func startOrStartOver(ctx context.Context, o Options, dir *healing.Directory) (*instance, error) {
 	former := newNode(o, dir)
 	n, err := former.start(ctx)
 	if !errors.Is(err, errStartOver) {

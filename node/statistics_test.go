@@ -19,7 +19,7 @@ func TestStatisticsShowKeysOnlyToReaders(t *testing.T) {
 	c.Data, c.Authenticator, c.Authorizer = "data", "PasswordAuthenticator", "CassandraAuthorizer"
 	placeAt(c, "127.0.74.9")
 	made := make(chan string, 1)
-	n, err := Start(t.Context(), Options{
+	n, err := startInstance(t.Context(), Options{
 		Config: c, FS: disk.Crashable(), Logger: slog.New(slog.DiscardHandler),
 		Administrator: func(name, _ string) { made <- name }, Fatal: func(err error) { t.Error(err) },
 	})

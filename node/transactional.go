@@ -33,7 +33,7 @@ const (
 )
 
 // openTransactional wires the background work of transactional tables.
-func (n *Node) openTransactional() {
+func (n *instance) openTransactional() {
 	c, interval := n.cluster, cmp.Or(time.Duration(n.Config.PurgeInterval), time.Minute)
 	c.transactional.Store(transactional.New(transactional.Options{
 		Self: c.self, Node: barriers{purging{c, n}}, Log: n.log, Transport: n.transport, Logger: n.logger, Metrics: n.metrics,

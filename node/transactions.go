@@ -62,7 +62,7 @@ func (c *cluster) finishTransactions(ctx context.Context, tables []*schema.Table
 var findVotes = fault.New("node/find-votes")
 
 // watchVotes recovers the transactions whose votes stay open on this node, also those from before its start.
-func (n *Node) watchVotes(ctx context.Context) {
+func (n *instance) watchVotes(ctx context.Context) {
 	var damaged []row.StorageID
 	n.jobs.Go(func() { n.replica.Acceptor.WatchVotes(ctx, n.txn.Recover) })
 	_ = findVotes.Hit() // a test can only delay the search

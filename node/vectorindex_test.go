@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-func awaitBuilt(t *testing.T, nodes []*Node, index row.StorageID) {
+func awaitBuilt(t *testing.T, nodes []*instance, index row.StorageID) {
 	look, late := time.Tick(time.Millisecond), time.After(time.Minute)
 	for _, n := range nodes {
 		for !n.engine.Indexes.Built(index) {

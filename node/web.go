@@ -44,7 +44,7 @@ func openSpool(fs disk.FS, data string, room func() error) (formats.Spool, error
 }
 
 // newWeb makes the HTTP door.
-func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator, spool formats.Spool) *httpapi.Server {
+func (n *instance) newWeb(engine *query.Engine, authenticate security.Authenticator, spool formats.Spool) *httpapi.Server {
 	keys := httpapi.AccessKeys{Checker: n.security.Passwords, Engine: engine, Stamp: n.cluster.Timestamp, Audit: n.security.Issued}
 	return httpapi.New(httpapi.Options{
 		Authenticate: authenticate,
@@ -112,7 +112,7 @@ func (c *cluster) nodesOf() map[string]int {
 
 // webNames are the names that the HTTP door answers to; nil: any. On a loopback address only this machine's programs ask, its browsers among them, and none of them needs
 // another name. Elsewhere names are the usual way to a node, and only its operator knows them.
-func (n *Node) webNames() []string {
+func (n *instance) webNames() []string {
 	if addr, err := netip.ParseAddr(n.Config.Listen); len(n.Config.HTTPNames) == 0 && (err != nil || !addr.Unmap().IsLoopback()) {
 		return nil
 	}

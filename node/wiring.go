@@ -46,7 +46,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-func (n *Node) openSecurity() (err error) {
+func (n *instance) openSecurity() (err error) {
 	n.security, err = security.Open(security.Options{
 		Config: n.Config, Logger: n.logger, Now: n.Host.Wall, Administrator: n.Administrator,
 		Roles: func() *schema.Roles { return n.cluster.Catalog().Roles },
@@ -57,7 +57,7 @@ func (n *Node) openSecurity() (err error) {
 	return err
 }
 
-func (n *Node) openStore() error {
+func (n *instance) openStore() error {
 	mode := storage.SyncBatch
 	if n.Config.CommitlogSync == "periodic" {
 		mode = storage.SyncPeriodic
@@ -91,7 +91,7 @@ func (n *Node) openStore() error {
 	return err
 }
 
-func (n *Node) openTransport() error {
+func (n *instance) openTransport() error {
 	id, err := system{n.engine}.hostID(n.Host.NewID)
 	if err != nil {
 		return err
@@ -127,7 +127,7 @@ func (n *Node) openTransport() error {
 }
 
 // openTopology builds the parts that the metadata log calls as soon as it applies a state.
-func (n *Node) openTopology() error {
+func (n *instance) openTopology() error {
 	c := n.cluster
 	n.history = n.openHistory()
 	n.peers = &peers.Client{
@@ -163,7 +163,7 @@ func (n *Node) openTopology() error {
 }
 
 // openCluster loads the metadata log and wires the request path; then the transport serves.
-func (n *Node) openCluster() (err error) {
+func (n *instance) openCluster() (err error) {
 	c := n.cluster
 	n.log, err = metalog.Open(metalog.Options{
 		Self: c.self, Name: c.name, Store: system{n.engine}, Transport: n.transport, Logger: n.logger,
@@ -233,7 +233,7 @@ func (n *Node) openCluster() (err error) {
 	return n.serveTransport()
 }
 
-func (n *Node) newReplica(incarnation uint64) *replica.Replica {
+func (n *instance) newReplica(incarnation uint64) *replica.Replica {
 	c := n.cluster
 	return replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Rebuilder.Unreadable, Lost: n.topology.Rebuilder.HasLost,
 		QueuedBytes: int(n.shares.WriteQueue), Readers: n.shares.Readers,
@@ -245,7 +245,7 @@ func (n *Node) newReplica(incarnation uint64) *replica.Replica {
 }
 
 // extendCoordinator builds the parts of the request path that are not plain reads and writes.
-func (n *Node) extendCoordinator() {
+func (n *instance) extendCoordinator() {
 	core := n.coordinator
 	n.index, n.hot = index.New(core), hot.New(core)
 	n.skew.CopiedReads = &n.hot.Stats().CopiedReads
@@ -260,7 +260,7 @@ func (n *Node) extendCoordinator() {
 
 // serveTransport builds the parts that use the whole request path, and registers the remaining RPC handlers. Then the
 // transport serves.
-func (n *Node) serveTransport() error {
+func (n *instance) serveTransport() error {
 	c := n.cluster
 	if err := n.openRecheck(); err != nil {
 		return err
@@ -306,7 +306,7 @@ func (n *Node) serveTransport() error {
 }
 
 // tune passes the live settings to the parts that use them. Calls must not overlap.
-func (n *Node) tune(c *config.Config) {
+func (n *instance) tune(c *config.Config) {
 	n.cluster.settings.Store(c)
 	n.coordinator.SetTimeouts(coordinator.Timeouts{
 		Write: time.Duration(c.WriteRequestTimeout), Read: time.Duration(c.ReadRequestTimeout), Range: time.Duration(c.RangeRequestTimeout),
@@ -326,7 +326,7 @@ func (n *Node) tune(c *config.Config) {
 
 // openFailover builds the part that begins failovers, and keeps data from crossing between diverged histories.
 // REQUIRES: the metadata log is open, and the transport does not serve yet.
-func (n *Node) openFailover() *failover.Watcher {
+func (n *instance) openFailover() *failover.Watcher {
 	n.witness.Require(n.log.Vouch)
 	n.metrics.GaugeFunc("nodedb_members_diverged", "Nodes whose metadata has diverged from this node's. Above 0 means split brain.",
 		func() float64 { return float64(len(n.log.Diverged())) })
@@ -341,7 +341,7 @@ func (n *Node) openFailover() *failover.Watcher {
 
 // openRetention wires the expiry of series tables. It follows the purger's steady clock, which believes a large jump
 // ahead only after a day, and it waits while the other nodes' clocks disagree with this one.
-func (n *Node) openRetention() {
+func (n *instance) openRetention() {
 	purger := n.purger.Load()
 	rollups := &retention.Summariser{Engine: n.Engine, Log: n.log, Now: n.Host.Wall}
 	n.retention.Store(retention.New(retention.Options{
@@ -355,7 +355,7 @@ func (n *Node) openRetention() {
 const leastSpanSize = 64 << 10
 
 // openSpans wires the balancer of ordered tables.
-func (n *Node) openSpans() {
+func (n *instance) openSpans() {
 	n.balancer = spans.New(spans.Options{
 		Self: n.cluster.self, Cluster: n.cluster, Log: n.log, Transport: n.transport, Logger: n.logger, Metrics: n.metrics,
 		Size: n.engine.Size, Ends: n.engine.Ends,

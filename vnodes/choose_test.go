@@ -204,6 +204,7 @@ func TestEvenOverTheYears(t *testing.T) {
 
 // Those that stay of a large ring have many tokens, and narrow ranges. Who joins them, or is given more weight, still gets its share.
 func TestASharePastInheritedTokens(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	var c cluster
 	for range 40 {
 		c.add("dc", "r", 16)

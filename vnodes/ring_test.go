@@ -149,6 +149,7 @@ func drawReplication(t *rapid.T) Replication {
 
 // Rapid draws small things; these clusters are full, so that racks fill up and DCs interleave.
 func TestCrowdedPlacementAgainstNaive(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		nodes := make([]Node, 4+rng.IntN(10))

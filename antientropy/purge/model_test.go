@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -361,6 +362,7 @@ func scripts() (all [][]cell) {
 }
 
 func TestModelOfReopening(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	total := 0
 	for _, script := range scripts() {
 		for _, raise := range []raiseFunc{row.Horizon.Raise, row.Horizon.Advance} {

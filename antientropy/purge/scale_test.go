@@ -109,6 +109,7 @@ func (c *largeCluster) purged() bool {
 }
 
 func TestLargeClusterThatIsNeverWhole(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	const tables, maxOutages = 300, 20
 	sizes, layouts := []int{100}, []int{3}
 	if testscale.AtLeast(testscale.Full) {

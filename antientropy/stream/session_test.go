@@ -175,6 +175,7 @@ func TestOneRowOfALargePartition(t *testing.T) {
 
 // A replica that lost everything, or has everything alone, is dealt with page by page.
 func TestOneSided(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, full := range []int{0, 1} {
 		bubble(t, 2, func(t *testing.T, k *kit) {
 			value := strings.Repeat("x", 2000)

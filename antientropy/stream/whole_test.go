@@ -4,11 +4,13 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // A static and a row of one write arrive in one mutation, whoever has them: else a read at ONE could see one without the other.
 func TestAWriteToASmallPartitionArrivesWhole(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	write := func(k, c int, ts int64) row.Mutation {
 		var b row.Builder
 		b.Add(row.Cell{Column: 4, Timestamp: ts, Value: []byte("s")})

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func anyClaim(ID) bool { return true }
@@ -100,6 +102,7 @@ func TestVictimsEndEveryDeadlock(t *testing.T) {
 
 // Unless holders wait for each other, yielding alone lets all sessions finish.
 func TestYieldingEndsCyclesThroughQueues(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	total := 0
 	for seed := range uint64(3000) {
 		r, h := rand.New(rand.NewPCG(seed, 0)), newTestHost()

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -222,6 +223,7 @@ func TestLocksSurviveChangesOfTheirHosts(t *testing.T) {
 }
 
 func TestBusyLocksHaveOneHolderThroughChanges(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	inWorlds(t, 4, func(t *testing.T, w *world) {
 		var sessions sync.WaitGroup
 		var ended atomic.Bool

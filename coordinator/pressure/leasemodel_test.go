@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/bits"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // This file models copies under leases (../hot/DESIGN.md, "Copies under leases"), and tries every order of events.
@@ -213,6 +215,7 @@ func TestLeaseModelKeepsCopiesCurrent(t *testing.T) {
 }
 
 func TestLeaseModelCatchesFlaws(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for _, f := range []flaw{applyBeforeRevoking, grantDuringWrite, grantWhileWaiting, keepRevokedFetch, termFromAnswer,
 		restartForgets, silenceEndsLease, keepDiffering, leaseOnOne} {
 		if checkLeases(f).violation == "" {

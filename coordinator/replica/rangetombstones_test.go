@@ -173,6 +173,7 @@ func (b *mailbox) costs(n int) map[string]float64 {
 }
 
 func TestReadsCostTheSameAfterManyRangeDeletions(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	var few, many map[string]float64
 	n := testscale.Count(20, 50, 1000) * 1000
 	withMailbox(t, feature.OmitDead.Since(), func(b *mailbox) { few = b.costs(1000) })
@@ -221,6 +222,7 @@ func (b *mailbox) headCost(n int, reverse, cumulative bool) float64 {
 }
 
 func TestHeadOfAQueueConsumedByRangeDeletions(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for i := range 4 {
 		reverse, cumulative, n := i&1 != 0, i&2 != 0, testscale.Count(10_000, 10_000, 1_000_000)
 		var few, many float64

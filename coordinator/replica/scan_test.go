@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/feature"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -144,6 +145,7 @@ func TestASmallScanCostsARequestForEachNode(t *testing.T) {
 }
 
 func TestALargeScanReadsNoMoreInRounds(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	scanBubble(t, 6, true, func(t *testing.T, b *scanBed) {
 		for k := range 2000 {
 			b.store(mutation(fmt.Sprint(k), 0, strings.Repeat("v", 500), 1), -1)
@@ -164,6 +166,7 @@ func TestALargeScanReadsNoMoreInRounds(t *testing.T) {
 }
 
 func TestScansOfReplicasThatDiffer(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	scanBubble(t, 6, true, func(t *testing.T, b *scanBed) {
 		rng, truth := rand.New(rand.NewPCG(2, 1)), &memStore{}
 		for step := range 40 {

@@ -15,6 +15,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden in testdata/trace")
@@ -187,6 +189,7 @@ func TestMergeMalformed(t *testing.T) {
 
 // TestConcurrent is for the race detector.
 func TestConcurrent(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	r := New(self, time.Now, func(Session) {})
 	var all sync.WaitGroup
 	far := Collect(id(1), "replica", time.Now)

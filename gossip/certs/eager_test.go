@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // connected gives both ends of a connection between nodes.
@@ -43,6 +44,7 @@ func connected(t *testing.T) (ends [2]net.Conn) {
 
 // Bursts are written without waiting until nobody reads; then the rest follows, and each byte comes once.
 func TestBurstsOverTLS(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	want := make([]byte, 48<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(want)
 	for from := range 2 {

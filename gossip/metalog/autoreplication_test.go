@@ -8,12 +8,14 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // After any admitted changes of the members, an automatic keyspace has the right factors on both rings, and no move of
 // its own. The table is created at any moment.
 func TestAutomaticReplicationFollowsTheMembers(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	rapid.Check(t, func(r *rapid.T) {
 		s := modelStart(t)
 		offer := func(e Entry) {

@@ -82,6 +82,7 @@ func (w *world) wantOneCluster(within time.Duration, messages int, start func())
 }
 
 func TestManyStartThroughOneName(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	n := manyNodes()
 	for _, c := range []struct {
 		name     string

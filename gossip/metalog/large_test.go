@@ -9,11 +9,13 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // A schema grows by tables that may each be made, up to its limit. Then a change that adds to it is refused, and says why; others, and a restart, go on.
 func TestTheSchemaHasALimit(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	simulate(t, 1, 1, simnet.Faults{}, func(w *world) {
 		w.maxSchema = 4 * limits.Entry
 		m := w.machines[1]

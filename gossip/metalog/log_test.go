@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestAloneProposes(t *testing.T) {
@@ -70,6 +71,7 @@ type acked struct {
 // All nodes propose at once, over a bad network, while machines crash inside their writes: one sequence everywhere,
 // every acknowledged proposal in it exactly once, others at most once.
 func TestConcurrentProposersAndCrashes(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for seed := range seeds() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, 5, seed, lossy, func(w *world) {

@@ -186,6 +186,7 @@ func explore(acceptors int, ballots []Ballot, limit int, forget bool) *explorer 
 // Every order, loss and duplication of two rounds' messages among up to three acceptors: never two values. A crash keeps
 // what was answered, so it is no step of its own. A voter that forgets promises has to be noticed: else this shows nothing.
 func TestEveryOrderOfTwoRounds(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for _, c := range []struct {
 		name      string
 		acceptors int

@@ -69,6 +69,7 @@ func TestRestoreToTheMomentBeforeADrop(t *testing.T) {
 }
 
 func TestRestoreToTheMomentBeforeAllLogsAreDeleted(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	for name, statements := range map[string][]string{
 		"keyspace":    {"DROP KEYSPACE ks"},

@@ -8,9 +8,11 @@ import (
 
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestBackupOfAnInterruptedRestoreReplacesNothing(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	for _, mistake := range []string{"TRUNCATE ks.t", "DROP TABLE ks.t", "DROP KEYSPACE ks"} {
 		t.Run(mistake, func(t *testing.T) {

@@ -78,6 +78,7 @@ func TestOwnersAndPrivilegesAreRestored(t *testing.T) {
 }
 
 func TestOwnersAndPrivilegesOfTheRestoredTime(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, place := startPostgres(t), t.TempDir()
 	system, d := c.connect("system"), Destination{destination.Folder(place)}

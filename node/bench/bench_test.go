@@ -155,6 +155,7 @@ func someFlights(t *testing.T, n int) fs.FS {
 
 // TestFlights: the file is loaded, and queries over all of it give what the file says, by both drivers, over several pages; a flight that is gone is noticed by each.
 func TestFlights(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	addr := startNode(t, 7)
 	o := Options{Hosts: []string{addr}, Workloads: []string{"load"}, Files: someFlights(t, 12_000), Ops: 2, Seconds: time.Minute}
 	r, err := Run(t.Context(), o)

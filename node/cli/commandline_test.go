@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/query/client/shell"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // singleValued are the text flags of which a command can use only one value. Those under "" are shared by many commands.
@@ -75,6 +76,7 @@ func TestEveryFlagIsClassified(t *testing.T) {
 }
 
 func TestNoValueOfAnyFlagIsLost(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, empty := range everyCommand() {
 		for _, f := range empty.cmd.Flags {
 			for _, alias := range f.Names() {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/executable"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -50,7 +50,7 @@ func small(ctx context.Context, t *testing.T) *demo {
 // missed waits until the others know that the victim is down: who doesn't notice that it was away has no reason to look at it first.
 func (d *demo) missed(ctx context.Context, t *testing.T) {
 	t.Helper()
-	down := func(s node.Status) bool {
+	down := func(s api.Status) bool {
 		up := 0
 		for i := range s.Nodes {
 			if s.Nodes[i].State == "up" {

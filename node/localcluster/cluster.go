@@ -19,8 +19,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/nodedb/nodedb/node/admin"
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
@@ -339,7 +339,7 @@ func (m *Node) answers(ctx context.Context) bool {
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, logTail))
 	_ = resp.Body.Close()
 	// Nodes are also started one at a time, so one that only waits for the others has started.
-	return resp.StatusCode == http.StatusOK || strings.Contains(string(text), admin.ErrNoContact.Error())
+	return resp.StatusCode == http.StatusOK || strings.Contains(string(text), peers.ErrNoContact.Error())
 }
 
 // tail is the end of the node's log.

@@ -113,7 +113,7 @@ func TestTwoDigitYears(t *testing.T) {
 	}
 }
 
-// The values that are accepted are tested in node/harness/values.
+// The values that are accepted are tested in node/integration.
 func TestPostgresTextIsNotGuessed(t *testing.T) {
 	ints := types.NewList(types.IntType, true)
 	for text, of := range map[string]*types.Type{

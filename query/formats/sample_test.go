@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var proseNames = []string{"id", "day", "author", "body"}
@@ -105,6 +107,7 @@ func checkProse(t *testing.T, seed uint64) {
 
 // The rows of a file don't depend on where its sample ends: with the sizes of this process, and with a small sample.
 func TestProseBeyondTheSample(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	defer func(sample, sniff int) { SampleBytes, sniffBytes = sample, sniff }(SampleBytes, sniffBytes)
 	for seed := range uint64(300) {
 		if seed == 3 {

@@ -3,9 +3,12 @@ package schema
 import (
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestRevisionsAreBounded(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := &Catalog{Keyspaces: map[string]*Keyspace{}}
 	apply := func(at int64, ch Change) *Recovery {
 		t.Helper()

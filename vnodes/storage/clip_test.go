@@ -132,7 +132,7 @@ func someClippedRead(rng *rand.Rand) storeapi.ReadSpec {
 func TestClippedPagesDependOnlyOnData(t *testing.T) {
 	e := openTest(t, disk.Crashable())
 	defer func() { check(t, e.Close()) }()
-	rng, cached, steps := rand.New(rand.NewPCG(2, 2)), 0, testscale.Count(1500, 1500, 50_000)
+	rng, cached, steps := rand.New(rand.NewPCG(2, 2)), 0, testscale.Count(400, 1500, 50_000)
 	for step := range steps {
 		atPin := e.NewPin(nil).(*pin)
 		changeRanges(t, e, rng, int64(step))

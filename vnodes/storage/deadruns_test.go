@@ -147,6 +147,7 @@ func (q *jobQueue) costs(kind string, dead int) (steps [3]uint64) {
 func manyDeletions() int { return testscale.Count(5000, 10_000, 1_000_000) }
 
 func TestReadsCostTheSameAfterManyDeletions(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, kind := range []string{"deleted", "expired", "covered", "swept"} {
 		for shape, name := range []string{"rows", "rows backward", "partitions", "partitions backward"} {
 			t.Run(kind+" "+name, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
@@ -58,6 +59,7 @@ func flipAt(offsets ...uint64) func([]byte) []byte {
 }
 
 func TestASharedBlockCostsOnlyItsOwnTables(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const a, between, c = row.StorageID(21), row.StorageID(22), row.StorageID(23)
 	open := func(fs disk.FS) *Engine {
 		e := must(Open(Options{FS: fs, Dir: "data", Heal: true, SalvageDir: "snapshots", scrubbing: true}))
@@ -291,6 +293,7 @@ func (s inHalves) Restore(ms []row.Mutation) error {
 }
 
 func TestSalvageFreesItsCheckpointAsItGoes(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const rows = 300
 	total := 3 * releaseBytes
 	fs := disk.Crashable()

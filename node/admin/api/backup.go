@@ -1,12 +1,8 @@
 package api
 
-import (
-	"github.com/nodedb/nodedb/node/backup/snapshot"
-)
-
 // Snapshots lists the snapshots of one node.
 type Snapshots struct {
-	Snapshots []snapshot.Snapshot `json:"snapshots"`
+	Snapshots []Snapshot `json:"snapshots"`
 }
 
 // StoredCatalog is the cluster's schema, as schema.DecodeCatalog reads it.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes/base/background"
@@ -99,7 +98,7 @@ type Cut struct {
 	Node   string            `json:"node,omitempty" doc:"after step=end: with number, what names the cut"`
 	Number string            `json:"number,omitempty"`
 	Nodes  []string          `json:"nodes,omitempty" doc:"after step=end: the host IDs of the nodes that have taken part"`
-	Files  []snapshot.File   `json:"files,omitempty" doc:"after step=add: all files of the snapshot"`
+	Files  []File            `json:"files,omitempty" doc:"after step=add: all files of the snapshot"`
 
 	Migrated bool `json:"migrated,omitempty" doc:"after step=end: a schema change has committed meanwhile, or is committing"`
 }

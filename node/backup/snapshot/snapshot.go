@@ -17,7 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
-	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -42,23 +42,12 @@ var ErrInvalid = errors.New("snapshot")
 // IsName reports whether a snapshot, or one of its files, can be called so.
 var IsName = regexp.MustCompile(`^\w[\w.-]{0,127}$`).MatchString
 
-// Snapshot describes one.
-type Snapshot struct {
-	Version   int        `json:"version"`
-	Name      string     `json:"name"`
-	HostID    string     `json:"host_id"`
-	Address   string     `json:"address"`
-	Taken     time.Time  `json:"taken"`
-	Expires   time.Time  `json:"expires,omitzero" required:"false"`
-	Lease     int        `json:"lease_seconds,omitempty" doc:"the snapshot expires early unless it is renewed this often"`
-	Tables    []string   `json:"tables" doc:"KEYSPACE.TABLE"`
-	Encrypted bool       `json:"encrypted" doc:"the snapshot is encrypted on the node's disk; its files are served decrypted"`
-	Moved     bool       `json:"moved,omitempty" doc:"the snapshot keeps ranges that moved to other nodes; a backup of it has only those"`
-	Logs      []uint32   `json:"logs,omitempty" doc:"the deleted change logs that the snapshot keeps for the next archive run"`
-	Lost      []LostSpan `json:"lost,omitempty" doc:"the tokens whose rows are incomplete, because the node was healing damage"`
-	Files     []File     `json:"files"`
-	State     []byte     `json:"state,omitempty" doc:"ring and schema, as the metadata log stores them"`
-}
+// These descriptions are both stored beside a snapshot and served by the admin routes.
+type (
+	Snapshot = api.Snapshot
+	File     = api.File
+	LostSpan = api.LostSpan
+)
 
 // sameContentAs has the cluster versions that add nothing to the schema, the ring or the rows of a snapshot, each with
 // the last version that did. Version 18 adds only missing values, so it counts if the schema has none.
@@ -75,35 +64,12 @@ func encodeState(st *metalog.State) []byte {
 	return recorded.Append(nil)
 }
 
-// File is one of a snapshot. Equal Files of one node have the same content.
-type File struct {
-	Name    string `json:"name"`
-	Bytes   int64  `json:"bytes"`
-	Written int64  `json:"written" doc:"ns since 1970"`
-	CRC32   uint32 `json:"crc32,omitempty" doc:"the checksum of a file whose format has none"`
-}
-
-// LostSpan is a storage.Span in JSON.
-type LostSpan struct {
-	Storage row.StorageID `json:"storage"`
-	First   vnodes.Token  `json:"first"`
-	Last    vnodes.Token  `json:"last"`
-}
-
 // SpansOf converts spans.
 func SpansOf(spans []storage.Span) (list []LostSpan) {
 	for _, s := range spans {
 		list = append(list, LostSpan(s))
 	}
 	return list
-}
-
-// Bytes is what the files take; those that the store still has take it only once.
-func (s *Snapshot) Bytes() (sum int64) {
-	for _, f := range s.Files {
-		sum += f.Bytes
-	}
-	return sum
 }
 
 // Shelf is the folder of a node's snapshots. Safe for concurrent use.

@@ -92,7 +92,7 @@ func usedNode(t *testing.T, c *config.Config) (stopped, killed subject) {
 	n = must(startNode(t, fs, c))
 	insertRows(t, n, 10)
 	want := must(execute(t, n, readings...))
-	killed = subject{sound: afterKill(mem), older: older, dirs: []string{dataDir, coldDir}, sample: !testscale.AtLeast(2)}
+	killed = subject{sound: afterKill(mem), older: older, dirs: []string{dataDir, coldDir}, sample: !testscale.AtLeast(testscale.Campaign)}
 	killed.run = func(t *testing.T, fs disk.FS) outcome {
 		n, err := startNode(t, fs, c)
 		if err != nil {
@@ -114,7 +114,7 @@ func usedNode(t *testing.T, c *config.Config) (stopped, killed subject) {
 }
 
 func TestEachFileOfANode(t *testing.T) {
-	testscale.Require(t, 1)
+	testscale.Require(t, testscale.CI)
 	key := filepath.Join(t.TempDir(), "key")
 	must(0, os.WriteFile(key, bytes.Repeat([]byte("k"), 32), 0o600))
 	for name, keyFile := range map[string]string{"plain": "", "encrypted": key} {

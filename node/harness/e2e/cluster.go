@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/executable"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
@@ -180,9 +180,9 @@ func Eventually(t testing.TB, condition func() string) {
 }
 
 // Replica is what one node itself holds of a table.
-func Replica(t testing.TB, n *localcluster.Node, keyspace, table string) node.Checksum {
+func Replica(t testing.TB, n *localcluster.Node, keyspace, table string) api.Checksum {
 	t.Helper()
-	var sum node.Checksum
+	var sum api.Checksum
 	if err := n.GetJSON(Deadline(t, 30*time.Second), "/v1/replica/"+keyspace+"/"+table, &sum); err != nil {
 		t.Fatal(err)
 	}
@@ -278,7 +278,7 @@ func Launch(t *testing.T, nodes ...*localcluster.Node) {
 // AllUp waits until a node sees every node up.
 func AllUp(t testing.TB, ctx context.Context, n *localcluster.Node, count int) {
 	t.Helper()
-	err := n.Await(ctx, func(s node.Status) bool {
+	err := n.Await(ctx, func(s api.Status) bool {
 		up := 0
 		for i := range s.Nodes {
 			if s.Nodes[i].State == "up" {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
@@ -167,7 +167,7 @@ func SendS3(t testing.TB, method, url string, body io.Reader, size int64, into i
 // Drained waits until no node holds hints for another.
 func Drained(t *testing.T, ctx context.Context, c *localcluster.Cluster) {
 	t.Helper()
-	err := c.Nodes[0].Await(ctx, func(s node.Status) bool {
+	err := c.Nodes[0].Await(ctx, func(s api.Status) bool {
 		for i := range s.Nodes {
 			if s.Nodes[i].PendingHints > 0 || s.Nodes[i].State != "up" {
 				return false

@@ -43,6 +43,7 @@ var (
 // TestDamageOnAgedStores damages one or two files of an aged cluster, and follows the product's advice. A write may be
 // lost only if all its copies were in damaged blocks. DESIGN.md has the rules.
 func TestDamageOnAgedStores(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	count := *agedSeeds
 	if count == 0 {
 		count = testscale.Count[uint64](2, 12, 1000)

@@ -31,6 +31,7 @@ const runsPerSeed = 10
 // write with an old timestamp reopens the table in between, and some rows are themselves written into the reopened past. A run counts only
 // if the late thing happened, and each node was seen to sweep behind a horizon above the deletion. Then the table has to be what clients made it.
 func TestLateAfterAPurge(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	counted, total, told := map[string]int{}, 0, 0
 	for s := *seed; total < testscale.Count(2*runsPerSeed, 2*runsPerSeed, 10_000) && !t.Failed(); s++ {
 		synctest.Test(t, func(t *testing.T) {

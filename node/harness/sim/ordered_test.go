@@ -254,6 +254,7 @@ func (s story) checkTokenScans(table string, all []pageRow) {
 
 // Random scans cross many spans whose replicas differ, in small pages through one node after the other.
 func TestOrderedScans(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellTopology(t, "dc1 dc1 dc1 dc1 dc1", 0, "'dc1': 3", func(s topologyStory) {
 		s.start(1, func(c *config.Config) { c.MaxHintsSizePerHost = 1 })
 		const columns = "(site text, n int, c int, v int, s int STATIC, PRIMARY KEY ((site, n), c))"

@@ -224,6 +224,7 @@ var outageFeatures = [][2]string{
 // TestPurgeDuringOutages compares tables with a model after two long faults. After each fault, and after the last purge,
 // the network delivers old writes, hints and batches again.
 func TestPurgeDuringOutages(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	count, advanced := *outageSeeds, map[string]int{}
 	var seeds []uint64
 	if count == 0 {

@@ -32,6 +32,7 @@ var interleavings = flag.Uint64("interleavings", 0, "run so many seeds of TestIn
 // TestInterleavedSchemaChanges has three clients run DDL, DML and savepoints while they lose their locks and a node is
 // killed. Afterwards every transaction is whole or absent, every constraint holds, and every index equals its table.
 func TestInterleavedSchemaChanges(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	if *worker {
 		seedRandom(t, *seed)
 		tell(t, 3, 1<<20, func(s story) {

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -52,6 +53,7 @@ func (o *outages) purgeInTurns(write func(without int), tables ...string) {
 
 // Each of the two machines misses deletes, whose hints expire.
 func TestEveryKindOfTableIsPurgedInTurns(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellOutages(t, 1, 3, time.Second, func(o *outages) {
 		const columns = " (p int, c timestamp, v double, PRIMARY KEY (p, c)) WITH gc_grace_seconds = 0 AND "
 		o.play("CREATE TABLE check.points" + columns + "series = {'keep': '30d'}")

@@ -21,8 +21,15 @@ var (
 // goTestFlags are the flags of go test itself that the pages use.
 var goTestFlags = []string{"v", "p", "run", "timeout", "short", "bench", "benchtime", "benchmem", "count", "tags", "overlay", "fuzz", "fuzztime", "race"}
 
+// searched has the results of submatches, by pattern and folder. Many commands name the same large packages.
+var searched = map[[2]string][]string{}
+
 // submatches returns the first group of each match in the Go files of a folder.
 func submatches(pattern *regexp.Regexp, folder string) (found []string, err error) {
+	key := [2]string{pattern.String(), folder}
+	if found, ok := searched[key]; ok {
+		return slices.Clip(found), nil
+	}
 	files, err := filepath.Glob(filepath.Join(folder, "*.go"))
 	if err != nil || len(files) == 0 {
 		return nil, fmt.Errorf("%s is not a package", folder)
@@ -36,7 +43,8 @@ func submatches(pattern *regexp.Regexp, folder string) (found []string, err erro
 			found = append(found, match[1])
 		}
 	}
-	return found, nil
+	searched[key] = found
+	return slices.Clip(found), nil
 }
 
 // checkGoTest checks that each package in the arguments of go test exists, defines the flags, and has a test that -run

@@ -21,7 +21,7 @@ var groups = map[string][]string{
 		"node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/localcluster", "node/backup",
 		"node/consumer", "node/bundle",
 		"node", "node/admin/remote", "node/admin", "node/maintenance", "node/monitor/peers",
-		"node/security", "node/admin/api", "node/backup/snapshot", "node/monitor", "node/host", "node/console",
+		"node/security", "node/backup/snapshot", "node/admin/api", "node/monitor", "node/host", "node/console",
 		"node/config", "node/packaging",
 	},
 }

@@ -19,7 +19,7 @@ var methodLimits = map[string]struct {
 	limit  int
 	reason string
 }{
-	"node.Node":                   {110, "it starts, wires and stops each part"},
+	"node.instance":               {110, "it starts, wires and stops each part"},
 	"node/admin.API":              {110, "it has a method for each route"},
 	"query/cql/exec.request":      {110, "it runs each kind of CQL statement"},
 	"query/sql/ddl.script":        {125, "it runs each form of DDL"},

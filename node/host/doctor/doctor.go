@@ -14,7 +14,6 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -112,7 +111,7 @@ func Diagnose(c *Cluster) Diagnosis {
 	d.check("voters", 2*lost >= voters, Fault, "The cluster",
 		fmt.Sprintf("cannot reach %d of its %d metadata voters: schema and topology changes are blocked", lost, voters), fix)
 	for _, name := range slices.Sorted(maps.Keys(c.Catalog.Keyspaces)) {
-		if ks := c.Catalog.Keyspaces[name]; name != httpapi.AnswersKeyspace && ks.Tables.Len() > 0 {
+		if ks := c.Catalog.Keyspaces[name]; name != schema.AnswersKeyspace && ks.Tables.Len() > 0 {
 			d.keyspace(c.Ring, ks, gone)
 		}
 	}

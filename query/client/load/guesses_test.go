@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -75,6 +76,7 @@ func withSmallSamples(seeds uint64, run func(*rand.Rand)) {
 // A file has many usual rows and a few rare ones, in any order. It gives the wanted values, or, if none are wanted or
 // the input is a pipe, an error that names the flag.
 func TestShuffledRowsKeepTheirValues(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	text, date, double := types.VarcharType, types.DateType, types.DoubleType
 	for _, c := range []struct {
 		header string
@@ -121,6 +123,7 @@ func TestShuffledRowsKeepTheirValues(t *testing.T) {
 }
 
 func TestProseOfOtherWriters(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	parts := []string{" ", "  so", "\n", "\n\n", `"`, `\"`, `C:\Users\`, `\n`, `\.`, ", ", "a;b|c\t", "'tis", "Zoë",
 		"Total", "Source: x", "* see", "k,v\n1,2\n", "--", strings.Repeat("long ", 300)}
 	withSmallSamples(300, func(random *rand.Rand) {

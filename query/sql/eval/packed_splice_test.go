@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -78,6 +79,7 @@ func splicedVector(old *Vector, parts []colcodec.Part, fresh *Vector) *Vector {
 }
 
 func TestSplicedColumnsAnswerAsPackedOnes(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, kind := range splicedKinds {
 		t.Run(kind.name, func(t *testing.T) {
 			for width := range 65 {

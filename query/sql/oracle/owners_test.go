@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/nodedb/nodedb/coordinator/locks"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // oldDatabase makes a database with the grants that release 0.6.0 stored. Its owner was first cat, and then ann.
@@ -212,6 +213,7 @@ var ownerScripts = map[string]string{
 }
 
 func TestOwnersAndBoundaries(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	n := startSecured(t)
 	n.as["root"], n.as["cql"] = n.outside, connect(t, loginOptions("bob", "secret", "nodedb"))
 	for name, script := range ownerScripts {

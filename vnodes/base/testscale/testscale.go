@@ -54,6 +54,12 @@ func Count[N ~int | ~int64 | ~uint64](quick, ci, full N) N {
 	}
 }
 
+// IsQuick reports whether the slower tests of CI are left out: the scale is 0, and -run has selected no tests.
+func IsQuick() bool {
+	run := flag.Lookup("test.run")
+	return Get() == Quick && (run == nil || run.Value.String() == "")
+}
+
 // Test is the part of testing.TB that skips a test.
 type Test interface {
 	Helper()
@@ -63,9 +69,7 @@ type Test interface {
 // Require skips a test below the given scale. A test that requires only CI also runs if -run has selected it.
 func Require(t Test, scale int) {
 	t.Helper()
-	run := flag.Lookup("test.run")
-	selected := scale == CI && run != nil && run.Value.String() != ""
-	if !selected && !AtLeast(scale) {
+	if scale == CI && IsQuick() || scale != CI && !AtLeast(scale) {
 		t.Skipf("runs with %s=%d or more", Variable, scale)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -217,7 +217,7 @@ func httpRoutes(t *testing.T, c *localcluster.Cluster) {
 	if resp.StatusCode != 200 || !strings.Contains(raw, "\n# TYPE nodedb_") || !strings.Contains(raw, "\ngo_goroutines ") {
 		t.Errorf("metrics: %s\n%.500s", resp.Status, raw)
 	}
-	var ring node.Status
+	var ring api.Status
 	resp, raw = e2e.HTTPDo(t, n, "GET", "/v1/ring", "")
 	if err := json.Unmarshal([]byte(raw), &ring); err != nil || len(ring.Nodes) != 3 || ring.Nodes[0].State != "up" || ring.Nodes[0].Tokens == 0 {
 		t.Errorf("ring: %s %s, %v", resp.Status, raw, err)
@@ -254,7 +254,7 @@ func httpUnavailable(t *testing.T, c *localcluster.Cluster) {
 	}
 }
 
-func downCount(s node.Status) (down int) {
+func downCount(s api.Status) (down int) {
 	for i := range s.Nodes {
 		if s.Nodes[i].State == "down" {
 			down++

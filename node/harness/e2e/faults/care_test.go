@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -109,7 +109,7 @@ func TestHotPartitionIsFoundAndItsDeletionPurged(t *testing.T) {
 		t.Error("the hot partition isn't named")
 	}
 	e2e.Eventually(t, func() string {
-		var s node.Space
+		var s api.Space
 		if err := n.GetJSON(e2e.Deadline(t, e2e.Wait), "/v1/tables", &s); err != nil {
 			return err.Error()
 		}

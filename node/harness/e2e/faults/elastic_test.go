@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/localcluster"
@@ -89,7 +89,7 @@ func TestTwoKilledInOneMove(t *testing.T) {
 	e.phase(t, "a joining node and one of the clients' killed", func() {
 		n := e.c.Plan()
 		e2e.Launch(t, n)
-		e.await(t, e.in[0], func(s *node.Status) bool { return len(s.Nodes) > len(e.in) })
+		e.await(t, e.in[0], func(s *api.Status) bool { return len(s.Nodes) > len(e.in) })
 		e.again(t, n)
 		e.again(t, e.in[1])
 		e.in = append(e.in, n)
@@ -108,7 +108,7 @@ func (e *elastic) leave(t *testing.T, stay int, victims ...*localcluster.Node) {
 	leaving := e.in[stay:]
 	e.in = e.in[:stay]
 	for _, n := range leaving {
-		if err := n.PostJSON(e2e.Deadline(t, time.Minute), "/v1/ring/"+n.Address+"/decommission", &node.Status{}); err != nil {
+		if err := n.PostJSON(e2e.Deadline(t, time.Minute), "/v1/ring/"+n.Address+"/decommission", &api.Status{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -132,8 +132,8 @@ func (e *elastic) leave(t *testing.T, stay int, victims ...*localcluster.Node) {
 
 // awaitOwner returns once ranges move to a new node, or have.
 func (e *elastic) awaitOwner(t *testing.T, n *localcluster.Node) {
-	e.await(t, e.in[0], func(s *node.Status) bool {
-		return slices.ContainsFunc(s.Nodes, func(r node.RingNode) bool { return r.Address == n.Address && r.Tokens > 0 })
+	e.await(t, e.in[0], func(s *api.Status) bool {
+		return slices.ContainsFunc(s.Nodes, func(r api.RingNode) bool { return r.Address == n.Address && r.Tokens > 0 })
 	})
 }
 
@@ -178,8 +178,8 @@ func (e *elastic) phase(t *testing.T, what string, do func()) {
 	probing.Go(func() { measureUntil(ctx, e.probes, 5*time.Millisecond) })
 	do()
 	for _, n := range e.in {
-		e.await(t, n, func(s *node.Status) bool {
-			return len(s.Nodes) == len(e.in) && !slices.ContainsFunc(s.Nodes, func(r node.RingNode) bool { return r.State != "up" || r.Ranges > 0 })
+		e.await(t, n, func(s *api.Status) bool {
+			return len(s.Nodes) == len(e.in) && !slices.ContainsFunc(s.Nodes, func(r api.RingNode) bool { return r.State != "up" || r.Ranges > 0 })
 		})
 	}
 	took := time.Since(begun)
@@ -208,9 +208,9 @@ func (e *elastic) phase(t *testing.T, what string, do func()) {
 	e.said = append(e.said, fmt.Sprintf("%s: %.1f s, %d acks, %d errors, p99 %.0f ms", what, took.Seconds(), acked-ackedBefore, failed, e2e.Millis(percentile(e.probes, 0.99))))
 }
 
-func (e *elastic) await(t *testing.T, n *localcluster.Node, ok func(*node.Status) bool) {
+func (e *elastic) await(t *testing.T, n *localcluster.Node, ok func(*api.Status) bool) {
 	t.Helper()
-	if err := n.Await(e2e.Deadline(t, 3*time.Minute), func(s node.Status) bool { return ok(&s) }); err != nil {
+	if err := n.Await(e2e.Deadline(t, 3*time.Minute), func(s api.Status) bool { return ok(&s) }); err != nil {
 		t.Fatal(err)
 	}
 }

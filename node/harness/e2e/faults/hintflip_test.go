@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -117,7 +117,7 @@ func subset(got, want []string) bool {
 // lostHints is how many hints the nodes say that they lost.
 func lostHints(t *testing.T, n *localcluster.Node) (count int64) {
 	t.Helper()
-	err := n.Await(e2e.Deadline(t, e2e.Wait), func(s node.Status) bool {
+	err := n.Await(e2e.Deadline(t, e2e.Wait), func(s api.Status) bool {
 		count = 0
 		for i := range s.Nodes {
 			count += s.Nodes[i].LostHints

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -166,7 +166,7 @@ func (j *joining) finish(t *testing.T) string {
 	for _, w := range j.loads {
 		w.Stop()
 	}
-	var repairs node.RepairStatus
+	var repairs api.RepairStatus
 	if err := j.c.Nodes[0].GetJSON(e2e.Deadline(t, time.Minute), "/v1/repair", &repairs); err != nil {
 		t.Fatal(err)
 	}

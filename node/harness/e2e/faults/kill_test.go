@@ -29,6 +29,7 @@ func newWorkload(t *testing.T, c *localcluster.Cluster) *localcluster.Workload {
 
 // TestRow1KillOne: kill -9 of one random node, again and again, under writes at QUORUM through all nodes, and under the suite of package history.
 func TestRow1KillOne(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	began, rounds := begins(), count(3, 300)
 	c := e2e.StartCluster(t, 4) // one more than replicas: coordinators that own nothing, too
 	w := newWorkload(t, c)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -79,7 +79,7 @@ func TestThirtyNodes(t *testing.T) {
 
 func decommissionAndAwait(t *testing.T, leaver, via *localcluster.Node) {
 	ctx := e2e.Deadline(t, 3*time.Minute)
-	if err := via.PostJSON(ctx, "/v1/ring/"+leaver.Address+"/decommission", &node.Status{}); err != nil {
+	if err := via.PostJSON(ctx, "/v1/ring/"+leaver.Address+"/decommission", &api.Status{}); err != nil {
 		t.Fatal(err)
 	}
 	select {

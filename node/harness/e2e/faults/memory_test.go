@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -54,7 +54,7 @@ func TestMemoryTableIsRefilled(t *testing.T) {
 			return ""
 		})
 	}
-	err := one.Await(e2e.Deadline(t, e2e.Wait), func(s node.Status) bool { // hints are on disk: those that are left would bring rows back
+	err := one.Await(e2e.Deadline(t, e2e.Wait), func(s api.Status) bool { // hints are on disk: those that are left would bring rows back
 		for i := range s.Nodes {
 			if s.Nodes[i].PendingHints > 0 {
 				return false

@@ -16,7 +16,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/harness/transcript"
 	"github.com/nodedb/nodedb/query/cql/conformance"
@@ -45,7 +45,7 @@ func startPlayer(t *testing.T, s corpus, binary string) *player {
 	p.upgrade = upgrade{Cluster: e2e.NewCluster(t, 1, flags), t: t, ctx: e2e.Deadline(t, 15*time.Minute)}
 	p.Binary = binary
 	e2e.Start(t, p.Cluster, p.Nodes...)
-	p.must(p.Nodes[0].Await(p.ctx, func(s node.Status) bool { p.from = s.ClusterVersion; return p.from > 0 }))
+	p.must(p.Nodes[0].Await(p.ctx, func(s api.Status) bool { p.from = s.ClusterVersion; return p.from > 0 }))
 	if s.settings == "roles.yaml" {
 		roles := []string{superuser}
 		if strings.HasPrefix(s.name, "privileges") {

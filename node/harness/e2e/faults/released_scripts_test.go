@@ -52,7 +52,8 @@ type corpus struct {
 	parse    func(t *testing.T, s script, text string) []script
 }
 
-const sessionFolders = "query/server/pgwire/testdata query/server/pgwire/integration/testdata"
+const sessionFolders = "query/server/pgwire/testdata query/server/pgwire/integration/testdata " +
+	"query/integration/testdata/pgwire"
 
 var corpora = []corpus{
 	{"roles", "", "testdata/conform", "^roles", "roles.yaml", parseCQL},

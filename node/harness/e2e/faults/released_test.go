@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 )
 
@@ -151,7 +151,7 @@ func playLife(t *testing.T, s corpus, scripts []script, life string, omitted map
 	}
 	p.play(scripts, false)
 	p.restart(n, then)
-	p.must(n.Await(p.ctx, func(s node.Status) bool {
+	p.must(n.Await(p.ctx, func(s api.Status) bool {
 		return s.UpgradeHeld == (life == "held") && (s.ClusterVersion > p.from) == (life == "upgraded")
 	}))
 	p.play(scripts, true)

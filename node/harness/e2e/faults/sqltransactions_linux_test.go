@@ -17,7 +17,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -129,7 +129,7 @@ func (s *sqlClients) disturb(turn int) {
 		members := s.c.Nodes
 		guest := s.c.Plan()
 		e2e.Start(t, s.c, guest)
-		if err := guest.PostJSON(e2e.Deadline(t, time.Minute), "/v1/ring/"+guest.Address+"/decommission", &node.Status{}); err != nil {
+		if err := guest.PostJSON(e2e.Deadline(t, time.Minute), "/v1/ring/"+guest.Address+"/decommission", &api.Status{}); err != nil {
 			t.Fatal(err)
 		}
 		select {

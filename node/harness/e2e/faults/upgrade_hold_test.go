@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/feature"
@@ -16,7 +16,7 @@ import (
 func (u *upgrade) wantHeld(version int) {
 	u.t.Helper()
 	for _, n := range u.Nodes {
-		u.must(n.Await(u.ctx, func(s node.Status) bool { return s.UpgradeHeld || s.ClusterVersion != version }))
+		u.must(n.Await(u.ctx, func(s api.Status) bool { return s.UpgradeHeld || s.ClusterVersion != version }))
 		e2e.Operate(u.t, 0, "held at protocol version "+e2e.Itoa(version), "status", e2e.HostFlag(n))
 	}
 	e2e.Operate(u.t, 0, "has an upgrade that is held", "doctor", e2e.HostFlag(u.Nodes[0]))
@@ -40,7 +40,7 @@ func TestUpgradeOfOneNode(t *testing.T) {
 	t.Run("by default", func(t *testing.T) {
 		u := startUpgrade(t, 1)
 		u.restart(u.Nodes[0], e2e.Binary())
-		u.must(u.Nodes[0].Await(u.ctx, func(s node.Status) bool { return s.ClusterVersion == rpc.Version }))
+		u.must(u.Nodes[0].Await(u.ctx, func(s api.Status) bool { return s.ClusterVersion == rpc.Version }))
 		e2e.Operate(t, 1, "no upgrade to hold", "upgrade", "hold", e2e.HostFlag(u.Nodes[0]))
 	})
 	t.Run("held", func(t *testing.T) {

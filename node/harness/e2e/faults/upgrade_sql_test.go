@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
@@ -45,8 +45,8 @@ func TestQueriesDuringUpgrade(t *testing.T) {
 		must(upgraded.Drain())
 		must(upgraded.Start(ctx))
 		for _, n := range c.Nodes {
-			must(n.Await(ctx, func(s node.Status) bool {
-				return !slices.ContainsFunc(s.Nodes, func(r node.RingNode) bool { return r.State != "up" })
+			must(n.Await(ctx, func(s api.Status) bool {
+				return !slices.ContainsFunc(s.Nodes, func(r api.RingNode) bool { return r.State != "up" })
 			}))
 		}
 		for _, n := range c.Nodes {

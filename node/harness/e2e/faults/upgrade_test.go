@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 )
@@ -109,9 +109,9 @@ func (u *upgrade) during(through *localcluster.Node, do func()) {
 	defer w.Stop()
 	u.must(w.AwaitAcked(u.ctx, 500))
 	do()
-	unsettled := func(r node.RingNode) bool { return r.State != "up" || r.PendingHints > 0 }
+	unsettled := func(r api.RingNode) bool { return r.State != "up" || r.PendingHints > 0 }
 	for _, n := range u.Nodes {
-		u.must(n.Await(u.ctx, func(s node.Status) bool {
+		u.must(n.Await(u.ctx, func(s api.Status) bool {
 			return len(s.Nodes) == len(u.Nodes) && !slices.ContainsFunc(s.Nodes, unsettled)
 		}))
 	}
@@ -175,7 +175,7 @@ func TestRollingUpgrade(t *testing.T) {
 		u.during(first, func() { e2e.Operate(t, 0, "is finished", "upgrade", "finish", e2e.HostFlag(joined)) })
 	}
 	for _, n := range u.Nodes {
-		u.must(n.Await(u.ctx, func(s node.Status) bool { return s.ClusterVersion == rpc.Version && !s.UpgradeHeld }))
+		u.must(n.Await(u.ctx, func(s api.Status) bool { return s.ClusterVersion == rpc.Version && !s.UpgradeHeld }))
 	}
 	u.wantRows(joined, u.loads)
 	u.wantRestored(e2e.Binary(), destination, backedUp)

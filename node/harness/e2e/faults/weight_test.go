@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
@@ -41,8 +41,8 @@ func TestAnotherWeight(t *testing.T) {
 			}
 			changed.Flags[step.flag] = step.value
 			e2e.Launch(t, changed)
-			e.await(t, e.in[0], func(s *node.Status) bool {
-				return slices.ContainsFunc(s.Nodes, func(r node.RingNode) bool {
+			e.await(t, e.in[0], func(s *api.Status) bool {
+				return slices.ContainsFunc(s.Nodes, func(r api.RingNode) bool {
 					return r.Address == changed.Address && step.tokens(r.Tokens) && (step.flag != "rack" || r.Rack == step.value)
 				})
 			})

@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
@@ -83,7 +83,7 @@ func BenchmarkBackupUnderLoad(b *testing.B) {
 	e2e.ForBulkRows(b, rows, func(row [][]byte) error { _, err := insert(row...); return err })
 	for _, m := range c.Nodes { // compactions of the load would flatter the ratio
 		e2e.Operate(b, 0, "", "flush", e2e.HostFlag(m))
-		if err := m.Await(b.Context(), func(node.Status) bool { return e2e.AnswerAt[node.Info](b, m, "/v1/node").Compactions == 0 }); err != nil {
+		if err := m.Await(b.Context(), func(api.Status) bool { return e2e.AnswerAt[api.Info](b, m, "/v1/node").Compactions == 0 }); err != nil {
 			b.Fatal(err)
 		}
 	}

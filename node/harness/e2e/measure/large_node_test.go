@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/bench"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
@@ -131,7 +131,7 @@ func (l *largeNode) beside(step string, work func()) {
 
 // amplification waits for the compactions, and reports what has reached the disk since the last start.
 func (l *largeNode) amplification(when string, rowsWritten int) {
-	idle := func(node.Status) bool { return e2e.AnswerAt[node.Info](l.b, l.first, "/v1/node").Compactions == 0 }
+	idle := func(api.Status) bool { return e2e.AnswerAt[api.Info](l.b, l.first, "/v1/node").Compactions == 0 }
 	for range 3 { // one compaction leads to the next
 		e2e.Pass(2 * time.Second)
 		if err := l.first.Await(l.b.Context(), idle); err != nil {
@@ -191,7 +191,7 @@ func (l *largeNode) join() {
 			l.b.Fatalf("the new node did not join; see %s", second.LogFile())
 		}
 	}
-	err := l.first.Await(ctx, func(s node.Status) bool {
+	err := l.first.Await(ctx, func(s api.Status) bool {
 		return len(s.Nodes) == 2 && s.Nodes[0].State == "up" && s.Nodes[1].State == "up"
 	})
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -76,7 +76,7 @@ func fillMemtables(t testing.TB, c *localcluster.Cluster) {
 		return err
 	})
 	for _, n := range c.Nodes {
-		if err := n.Await(t.Context(), func(node.Status) bool { return e2e.AnswerAt[node.Info](t, n, "/v1/node").Compactions == 0 }); err != nil {
+		if err := n.Await(t.Context(), func(api.Status) bool { return e2e.AnswerAt[api.Info](t, n, "/v1/node").Compactions == 0 }); err != nil {
 			t.Fatal(err)
 		}
 	}

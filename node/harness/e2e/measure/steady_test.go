@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -35,7 +35,7 @@ func BenchmarkSteadyQueue(b *testing.B) {
 	c := e2e.NewCluster(b, 3, map[string]string{"purge-interval": (steady() / 60).String()})
 	e2e.Start(b, c, c.Nodes...)
 	seen := queueAndTTL(b, e2e.Dial(b, c.Nodes[0]), func() (held, disk int64) {
-		var s node.Space
+		var s api.Space
 		if err := c.Nodes[0].GetJSON(e2e.Deadline(b, e2e.Wait), "/v1/tables", &s); err != nil {
 			b.Fatal(err)
 		}

@@ -68,6 +68,7 @@ func TestBackupOfThreeRestoredOnOne(t *testing.T) {
 }
 
 func TestBackupIsIncrementalAndChecked(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	n, place := e2e.StartCluster(t, 1).Nodes[0], t.TempDir()
 	e2e.StockShop(t, n, 1)
 	e2e.Operate(t, 1, "no completed backup", "restore", place, e2e.HostFlag(n))

@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/harness/e2e"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // The test runs itself as go test would, and reads the log that tells go test when a cached pass is out of date.
 func TestCachedPassDependsOnTheBinarysSources(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	binary := e2e.Binary()
 	if os.Getenv(e2e.InNamespace) != "" {
 		return

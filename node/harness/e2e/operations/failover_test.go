@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
@@ -40,7 +39,7 @@ func wantKeys(t *testing.T, n *localcluster.Node, level consistency.Level, want 
 	}
 }
 
-func awaitStatus(t *testing.T, n *localcluster.Node, holds func(node.Status) bool) {
+func awaitStatus(t *testing.T, n *localcluster.Node, holds func(api.Status) bool) {
 	t.Helper()
 	if err := n.Await(e2e.Deadline(t, time.Minute), holds); err != nil {
 		t.Fatal(err)
@@ -60,7 +59,7 @@ func TestFailoverAndReturn(t *testing.T) {
 	e2e.Exec(t, e2e.Dial(t, east), "CREATE TABLE ks.u (k int PRIMARY KEY)")
 	insert(t, east, 2)
 	e2e.Start(t, c, west)
-	awaitStatus(t, east, func(s node.Status) bool {
+	awaitStatus(t, east, func(s api.Status) bool {
 		return api.DatacenterOf(&s, "west").Status == "active" && s.Nodes[0].Voter && s.Nodes[1].Voter
 	})
 	wantKeys(t, west, consistency.LocalOne, "1", "2")
@@ -83,7 +82,7 @@ func TestSplitBrain(t *testing.T) {
 	insert(t, west, 3)
 	e2e.Launch(t, east)
 	for _, n := range c.Nodes {
-		awaitStatus(t, n, func(s node.Status) bool { return s.Nodes[0].Diverged || s.Nodes[1].Diverged })
+		awaitStatus(t, n, func(s api.Status) bool { return s.Nodes[0].Diverged || s.Nodes[1].Diverged })
 		e2e.Says(t, 0, "SPLIT BRAIN", "status", e2e.HostFlag(n))
 		e2e.Says(t, 3, "diverged", "doctor", e2e.HostFlag(n))
 		e2e.Says(t, 1, "can't return", "failback", e2e.HostFlag(n))
@@ -99,7 +98,7 @@ func TestSplitBrain(t *testing.T) {
 	e2e.Says(t, 0, "", "backup", backup, e2e.HostFlag(west))
 	e2e.Kill(t, west)
 	e2e.Says(t, 0, "no longer includes west: ks", "recover", e2e.HostFlag(east), "--yes")
-	awaitStatus(t, east, func(s node.Status) bool { return len(s.Nodes) == 1 })
+	awaitStatus(t, east, func(s api.Status) bool { return len(s.Nodes) == 1 })
 	e2e.Says(t, 0, "", "restore", backup, "ks.t", "--merge", e2e.HostFlag(east))
 	wantKeys(t, east, consistency.All, "1", "2", "3", "4")
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -108,7 +108,7 @@ func TestRingPlan(t *testing.T) {
 	if err := late.Start(ctx); err != nil {
 		t.Fatal(err)
 	}
-	var p node.RingPlan
+	var p api.RingPlan
 	if err := c.Nodes[0].GetJSON(ctx, "/v1/ring-plan", &p); err != nil || !slices.Equal(p.Waiting, []string{late.Address}) || len(p.Nodes) != 3 {
 		t.Fatalf("%+v, %v; want one that waits", p, err)
 	}
@@ -143,10 +143,10 @@ func TestReplicationFollowsAlter(t *testing.T) {
 				t.Errorf("%d copies, node %d, while they move: %d rows, %v", copies, n.Index, len(got), err)
 			}
 		}
-		held := func(s node.Status) bool {
+		held := func(s api.Status) bool {
 			all := 0
 			for _, n := range c.Nodes {
-				var sum node.Checksum
+				var sum api.Checksum
 				if err := n.GetJSON(e2e.Deadline(t, time.Minute), "/v1/replica/ks/t", &sum); err != nil {
 					t.Fatal(err)
 				}

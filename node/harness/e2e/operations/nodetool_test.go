@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -75,7 +75,7 @@ func TestTableHistograms(t *testing.T) {
 		e2e.Exec(t, c, fmt.Sprintf("INSERT INTO k.t (p, c, v) VALUES (%d, %d, '%s')", min(i, 3), i, strings.Repeat("x", min(i/3, 1)*500_000)))
 	}
 	execPrepared(t, n, 5, "SELECT v FROM k.t WHERE p = 0 AND c = 0")
-	h := e2e.AnswerAt[node.Histograms](t, n, "/v1/node/histograms?table=k.t").Tables[0]
+	h := e2e.AnswerAt[api.Histograms](t, n, "/v1/node/histograms?table=k.t").Tables[0]
 	if h.Reads.Count != 5 || h.Writes.Count != 9 || h.Writes.Min == 0 || h.Bytes.Count != 4 || h.Bytes.P75 > 100 || h.Bytes.P95/1000 != 3000 || h.Cells.Max != 6*h.Cells.Min || h.Cells.Min != 1 {
 		t.Errorf("got %+v", h)
 	}
@@ -87,7 +87,7 @@ func TestRefresh(t *testing.T) {
 	const snapshot = "../../../../query/client/sstable/testdata/snapshot"
 	n := e2e.StartCluster(t, 1).Nodes[0]
 	e2e.Operate(t, 0, "", "import", snapshot, n.Address)
-	upload := filepath.Join(e2e.AnswerAt[node.Settings](t, n, "/v1/settings").Data, "upload", "files")
+	upload := filepath.Join(e2e.AnswerAt[api.Settings](t, n, "/v1/settings").Data, "upload", "files")
 	for _, table := range []string{"every", "plain", "hits"} {
 		schemas, _ := filepath.Glob(snapshot + "/" + table + "-*/snapshots/*/schema.cql")
 		folder, all := filepath.Join(upload, table), "SELECT * FROM files."+table

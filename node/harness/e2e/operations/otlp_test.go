@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
@@ -68,7 +68,7 @@ func TestTracesReachACollector(t *testing.T) {
 	if err != nil || batch.Body.Close() != nil {
 		t.Fatal(err)
 	}
-	settings := fmt.Sprint(e2e.AnswerAt[node.Settings](t, n, "/v1/settings"))
+	settings := fmt.Sprint(e2e.AnswerAt[api.Settings](t, n, "/v1/settings"))
 	if err := n.Drain(); err != nil { // it sends what is left
 		t.Fatal(err)
 	}

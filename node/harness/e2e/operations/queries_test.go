@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/activity"
@@ -47,7 +47,7 @@ func TestSlowAndRunningQueries(t *testing.T) {
 	} {
 		execPrepared(t, n, 2, cql)
 		e2e.Ask(t, n, consistency.All, cql)
-		all := e2e.AnswerAt[node.SlowStatements](t, n, "/v1/slow").Statements
+		all := e2e.AnswerAt[api.SlowStatements](t, n, "/v1/slow").Statements
 		if !slices.ContainsFunc(all, func(s activity.SlowStatement) bool {
 			return s.Statement == want && s.Times == 3 && s.Keyspace == "shop"
 		}) {
@@ -62,7 +62,7 @@ func TestSlowAndRunningQueries(t *testing.T) {
 	}()
 	var running []activity.RunningQuery
 	e2e.Eventually(t, func() string {
-		running = e2e.AnswerAt[node.RunningQueries](t, n, "/v1/queries").Queries
+		running = e2e.AnswerAt[api.RunningQueries](t, n, "/v1/queries").Queries
 		return e2e.Not(len(running) == 1 && running[0].Statement == endless, "the query is listed")
 	})
 	cancel := func(want int) {

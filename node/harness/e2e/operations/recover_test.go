@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -38,7 +38,7 @@ func TestRecover(t *testing.T) {
 		t.Fatalf("recovery: status %d: %s", status, out)
 	}
 	e2e.Exec(t, client, "CREATE TABLE ks.u (k int PRIMARY KEY)", "ALTER KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
-	if err := c.Nodes[0].Await(ctx, func(s node.Status) bool { return len(s.Nodes) == 1 }); err != nil { // until the ranges of the others have moved
+	if err := c.Nodes[0].Await(ctx, func(s api.Status) bool { return len(s.Nodes) == 1 }); err != nil { // until the ranges of the others have moved
 		t.Fatal(err)
 	}
 	for _, level := range []consistency.Level{consistency.Quorum, consistency.All} {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -54,7 +54,7 @@ func TestRepairCommand(t *testing.T) {
 	if out, errs, status = e2e.RepairRun(t, "r.t", "--now", host, "--json"); status != 0 {
 		t.Fatalf("repair exits %d\n%s%s", status, out, errs)
 	}
-	var p node.RepairProgress
+	var p api.RepairProgress
 	if err := json.Unmarshal([]byte(out), &p); err != nil || p.Pushed+p.Fetched < 7 || p.Done != p.Ranges || p.Ranges < 3 {
 		t.Errorf("repair printed %s (%v)", out, err)
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -41,7 +41,7 @@ func TestScheduledBackupRestoredAsFiles(t *testing.T) {
 	e2e.Exec(t, e2e.Dial(t, b), "CREATE KEYSPACE k"+strings.Replace(e2e.SimpleRF3, "3", "2", 1))
 	e2e.Operate(t, 0, "Restored", "restore", place, e2e.HostFlag(b))
 	var inFiles uint64
-	for _, n := range e2e.AnswerAt[node.Space](t, b, "/v1/tables").Tables[0].Nodes {
+	for _, n := range e2e.AnswerAt[api.Space](t, b, "/v1/tables").Tables[0].Nodes {
 		inFiles += n.DiskBytes
 	}
 	if want := uint64(2 * 3200 * e2e.BulkRowBytes); inFiles < want {

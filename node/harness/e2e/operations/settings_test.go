@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -91,14 +91,14 @@ func TestSettingsTakeEffect(t *testing.T) {
 		t.Error("the log doesn't go by log_level")
 	}
 	e2e.Exec(t, e2e.Dial(t, n), "TRUNCATE shop.n")
-	if all := e2e.AnswerAt[node.Snapshots](t, n, "/v1/snapshots").Snapshots; len(all) != 1 || time.Until(all[0].Expires) > time.Hour {
+	if all := e2e.AnswerAt[api.Snapshots](t, n, "/v1/snapshots").Snapshots; len(all) != 1 || time.Until(all[0].Expires) > time.Hour {
 		t.Errorf("%d snapshots, want one for an hour", len(all))
 	}
 
 	e2e.Kill(t, c.Nodes[1])
 	e2e.Ask(t, n, consistency.One, write)
 	hinted := func() bool {
-		ring := e2e.AnswerAt[node.Status](t, n, "/v1/ring").Nodes
+		ring := e2e.AnswerAt[api.Status](t, n, "/v1/ring").Nodes
 		return ring[0].PendingHints+ring[1].PendingHints > 0
 	}
 	e2e.Eventually(t, func() string { return e2e.Not(hinted(), "a hint waits") })

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
@@ -78,7 +78,7 @@ func TestDataOfAnotherClusterIsRefused(t *testing.T) {
 // TestFoundersFormOneCluster starts machines at the same moment with the same list.
 func TestFoundersFormOneCluster(t *testing.T) {
 	c := e2e.StartCluster(t, 5)
-	var first node.Status
+	var first api.Status
 	for i, n := range c.Nodes {
 		e2e.AllUp(t, e2e.Deadline(t, time.Minute), n, 5)
 		s, err := n.Status(e2e.Deadline(t, time.Minute))
@@ -158,7 +158,7 @@ func TestAJoiningNodeReceivesItsRanges(t *testing.T) {
 	if err != nil || len(rows) != 1 || rows[0] != "300" {
 		t.Errorf("count through the newcomer: %v, %v", rows, err)
 	}
-	var sum node.Checksum
+	var sum api.Checksum
 	if err := added.GetJSON(ctx, "/v1/replica/chaos/still", &sum); err != nil {
 		t.Fatal(err)
 	}

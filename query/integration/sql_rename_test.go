@@ -1,0 +1,68 @@
+package integration
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+func TestStoredTextFollowsARenamedField(t *testing.T) {
+	c := startSQL(t, 1, 1)[0]
+	for _, text := range []string{
+		"CREATE TYPE p (x int, y text)",
+		"CREATE TABLE t (id int, c frozen<p>, d int, l list<frozen<p>> MASKED WITH mask_replace([{x: 7}]), PRIMARY KEY (id, c, d))",
+		"CREATE FUNCTION f(s p, v int) CALLED ON NULL INPUT RETURNS p LANGUAGE javascript AS 'return s'",
+		"CREATE AGGREGATE a(int) SFUNC f STYPE p INITCOND {x: 0, y: 'it''s'}",
+		"CREATE MATERIALIZED VIEW one AS SELECT * FROM t WHERE c IN ({x: 1}, (p){x: 2}) AND d > 0 AND id > 0 PRIMARY KEY (id, c, d)",
+		"CREATE MATERIALIZED VIEW two AS SELECT * FROM t WHERE (c, d) > ({x: 1}, 2) AND id IS NOT NULL PRIMARY KEY (id, c, d)",
+		"CREATE VIEW reads_x AS SELECT c.x AS n FROM t",
+		"CREATE VIEW reads_c AS SELECT c FROM t",
+	} {
+		c.must("%s", text)
+	}
+	rename := func(pairs string, warns bool) {
+		t.Helper()
+		res, err := c.page("ALTER TYPE p RENAME "+pairs, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if (len(res.Warnings) > 0) != warns || warns && (len(res.Warnings) > 1 || !strings.HasPrefix(res.Warnings[0], "View ks.reads_x ")) {
+			t.Errorf("RENAME %s warned %q", pairs, res.Warnings)
+		}
+	}
+	rename("x TO y AND y TO x", true)
+	rename("x TO y AND y TO x", true)
+	rename(`y TO "Y"`, false)
+	rename("x TO z", true)
+	c.refuses("SELECT * FROM reads_x", nil, "in view ks.reads_x")
+	c.must("CREATE OR REPLACE VIEW reads_x AS SELECT c.z AS n FROM t")
+	c.must("ALTER TYPE p ADD x int")
+
+	for text, want := range map[string]string{
+		"SELECT initcond FROM system_schema.aggregates":                        `{z: 0, "Y": 'it''s', x: null}`,
+		"SELECT function_argument_values FROM system_schema.column_masks":      "{z: 7,",
+		"SELECT where_clause FROM system_schema.views WHERE view_name = 'two'": `(c, d) > ({z: 1, "Y": null, x: null}, 2)`,
+	} {
+		if got := c.must("%s", text); !strings.Contains(got, want) {
+			t.Errorf("%s gave %s, want %s in it", text, got, want)
+		}
+	}
+	described, err := c.rest("DESCRIBE KEYSPACE ks", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.must("DROP KEYSPACE ks")
+	for _, row := range described {
+		c.must("%s", row[3])
+	}
+	if again := c.must("DESCRIBE KEYSPACE ks"); again != lines(described) {
+		t.Errorf("DESCRIBE gave\n%s\nand after running that\n%s", lines(described), again)
+	}
+
+	// A node has to be able to read its own catalog, though CREATE MATERIALIZED VIEW would now refuse these keys.
+	c.must("ALTER TYPE p ADD long duration")
+	if _, err := schema.DecodeCatalog(c.Engine().SQL().Cluster.View().Catalog.Append(nil)); err != nil {
+		t.Error(err)
+	}
+}
