@@ -31,7 +31,7 @@ func (ts *turns) take(name string, t turn) {
 		}
 		return append(list, t)
 	}
-	if ts.lanes.Enter(name, wait) {
+	if turnqueue.Enter(&ts.lanes, name, wait) {
 		ts.begin(name, t)
 	} else if full {
 		t.refuse(&rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many lightweight transactions are waiting " +
@@ -41,7 +41,7 @@ func (ts *turns) take(name string, t turn) {
 
 // takeIfFree takes a partition's turn without a reader. After true, the caller must call end.
 func (ts *turns) takeIfFree(name string) bool {
-	return ts.lanes.Enter(name, func(list []turn) []turn { return list })
+	return turnqueue.Enter(&ts.lanes, name, func(list []turn) []turn { return list })
 }
 
 func (ts *turns) begin(name string, t turn) {
@@ -53,7 +53,7 @@ func (ts *turns) begin(name string, t turn) {
 
 // end ends a partition's turn, and begins the next one.
 func (ts *turns) end(name string) {
-	if next, ok := ts.lanes.Pass(name); ok {
+	if next, ok := turnqueue.Pass(&ts.lanes, name); ok {
 		ts.begin(name, next)
 	}
 }

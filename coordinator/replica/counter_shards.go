@@ -109,7 +109,7 @@ func (r *Replica) Count(m *message.CountMessage, done func(*row.Mutation, error)
 		}
 		return append(list, c)
 	}
-	if r.counts.lanes.Enter(key, wait) {
+	if turnqueue.Enter(&r.counts.lanes, key, wait) {
 		(&countLane{r: r, key: key, first: c}).start()
 	} else if full {
 		done(nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many counter updates are waiting " +
@@ -135,7 +135,7 @@ func (l *countLane) start() {
 
 // more reports whether a request waits for another round. Otherwise it frees the lane.
 func (l *countLane) more() (ok bool) {
-	l.first, ok = l.r.counts.lanes.Pass(l.key)
+	l.first, ok = turnqueue.Pass(&l.r.counts.lanes, l.key)
 	return ok
 }
 
@@ -143,7 +143,7 @@ func (l *countLane) more() (ok bool) {
 // of its own, because the others would read their rows without that deletion.
 func (l *countLane) take() []*counted {
 	round, open := []*counted{l.first}, !l.first.alone
-	l.r.counts.lanes.Remove(l.key, func(c *counted) bool {
+	turnqueue.Remove(&l.r.counts.lanes, l.key, func(c *counted) bool {
 		if open = open && !c.alone && len(round) < maxCountRound; open {
 			round = append(round, c)
 		}

@@ -30,7 +30,7 @@ func (l *Queues) Enter(ctx context.Context, name string, age time.Duration) (lea
 		}
 		return slices.Insert(list, at, waiter{turn, since})
 	}
-	if l.lanes.Enter(name, wait) {
+	if Enter(&l.lanes, name, wait) {
 		return leave, false, nil
 	}
 	select {
@@ -41,7 +41,7 @@ func (l *Queues) Enter(ctx context.Context, name string, age time.Duration) (lea
 		}
 		return leave, true, nil
 	case <-ctx.Done():
-		if !l.lanes.Remove(name, func(w waiter) bool { return w.turn == turn }) {
+		if !Remove(&l.lanes, name, func(w waiter) bool { return w.turn == turn }) {
 			leave() // the turn has come meanwhile
 		}
 		return nil, true, ctx.Err()
@@ -50,12 +50,12 @@ func (l *Queues) Enter(ctx context.Context, name string, age time.Duration) (lea
 
 // Waiting reports whether a request waits for its turn.
 func (l *Queues) Waiting(name string) bool {
-	waiting, _ := l.lanes.State(name)
+	waiting, _ := State(&l.lanes, name)
 	return waiting > 0
 }
 
 func (l *Queues) next(name string) {
-	if w, ok := l.lanes.Pass(name); ok {
+	if w, ok := Pass(&l.lanes, name); ok {
 		w.turn <- struct{}{}
 	}
 }

@@ -67,10 +67,10 @@ const maxGroupBytes = 1 << 20
 func (g *groups) join(ctx context.Context, name string, r *ConditionalRequest) (group []*member, err error) {
 	until, _ := ctx.Deadline()
 	m := &member{r: r, until: until, ownTimeout: coordinator.TimeoutOf(ctx), start: make(groupStart[*member], 1)}
-	if g.lanes.Enter(name, func(list []*member) []*member { return append(list, m) }) {
+	if turnqueue.Enter(&g.lanes, name, func(list []*member) []*member { return append(list, m) }) {
 		return []*member{m}, nil
 	}
-	group, err = m.start.await(ctx, func() bool { return g.lanes.Remove(name, func(o *member) bool { return o == m }) })
+	group, err = m.start.await(ctx, func() bool { return turnqueue.Remove(&g.lanes, name, func(o *member) bool { return o == m }) })
 	return group, cmp.Or(err, m.err)
 }
 
@@ -80,14 +80,14 @@ func (g *groups) leave(name string, group []*member, err error) {
 		m.err = cmp.Or(m.err, err)
 		m.start <- nil
 	}
-	if next, ok := g.lanes.Pass(name); ok {
+	if next, ok := turnqueue.Pass(&g.lanes, name); ok {
 		next.start <- g.grow(name, []*member{next})
 	}
 }
 
 // grow adds the waiting requests that can share its rounds to a group that has no proposal in doubt.
 func (g *groups) grow(name string, group []*member) []*member {
-	g.lanes.Remove(name, func(m *member) bool {
+	turnqueue.Remove(&g.lanes, name, func(m *member) bool {
 		joins := len(group) < maxGroup && group[0].r.shares(m.r) && group[0].ownTimeout == m.ownTimeout
 		if joins {
 			group = append(group, m)
@@ -99,7 +99,7 @@ func (g *groups) grow(name string, group []*member) []*member {
 
 // running reports whether a group is under way on a partition.
 func (g *groups) running(name string) bool {
-	_, held := g.lanes.State(name)
+	_, held := turnqueue.State(&g.lanes, name)
 	return held
 }
 

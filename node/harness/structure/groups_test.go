@@ -10,7 +10,7 @@ import (
 // It belongs to the group with the longest matching path; the folder's own name matches only the package itself.
 var groups = map[string][]string{
 	"query": {
-		"query/upload", "query/server", "query/client", "query", "query/sqlsession",
+		"query/integration", "query/upload", "query/server", "query/client", "query", "query/sqlsession",
 		"query/objectstore", "query/changes", "query/planner",
 		"query/sql",
 		"query/transaction", "query/cql/exec", "query/constraints", "query/sequence", "query/cql",
@@ -18,7 +18,7 @@ var groups = map[string][]string{
 		"query/auth", "query/activity", "query/wire", "query/formats", "query/postgres",
 	},
 	"node": {
-		"node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/localcluster", "node/backup",
+		"node/integration", "node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/localcluster", "node/backup",
 		"node/consumer", "node/bundle",
 		"node", "node/admin/remote", "node/admin", "node/maintenance", "node/monitor/peers",
 		"node/security", "node/backup/snapshot", "node/admin/api", "node/monitor", "node/host", "node/console",

@@ -40,7 +40,7 @@ func TestTestsCompileFewPackagesAgain(t *testing.T) {
 		visit(external[tested])
 		maps.DeleteFunc(reaches, func(p string, found bool) bool { return !found || p == tested })
 		if len(reaches) > maxRecompiled {
-			t.Errorf("the external tests of %s make Go compile %v again: move them to %[1]s/integration",
+			t.Errorf("the external tests of %s make Go compile %v again: move them to query/integration or node/integration",
 				tested, slices.Sorted(maps.Keys(reaches)))
 		}
 	}

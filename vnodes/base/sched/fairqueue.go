@@ -33,7 +33,14 @@ type branch struct {
 	clock    float64 // the latest time at which a child was served
 	children map[uint64]*branch
 	ready    branchHeap
-	items    workers.Queue[any] // of a leaf
+	items    waiters // of a leaf
+}
+
+// waiters is a workers.Queue, whose methods every package that can reach a Scheduler would otherwise compile again.
+type waiters interface {
+	Push(any)
+	First() *any
+	Take() (any, bool)
 }
 
 func (b *branch) child(key uint64) *branch {
@@ -65,6 +72,9 @@ func (q *fairQueue) push(p *path, item any, credit time.Duration) {
 			heap.Push(&b.ready, c)
 		}
 		b = c
+	}
+	if b.items == nil {
+		b.items = new(workers.Queue[any])
 	}
 	b.items.Push(item)
 }
