@@ -28,6 +28,7 @@ class Result(NamedTuple):
     test: str
     action: str  # pass, fail or skip
     reason: str  # of a skip
+    seconds: float = 0
 
 
 def show(output: list[str]) -> None:
@@ -60,7 +61,7 @@ def follow(lines: Iterable[str]) -> Iterator[Result]:
                 if action == "fail":
                     show(output)
                 reason = last_message(output) if action == "skip" else ""
-                yield Result(package.removeprefix(MODULE), test, action, reason)
+                yield Result(package.removeprefix(MODULE), test, action, reason, float(event.get("Elapsed", 0)))
             elif action == "fail":
                 for unfinished in running.pop(package).values():  # after a panic or a timeout
                     show(unfinished)
@@ -110,7 +111,7 @@ def guarantees_hold(results: dict[tuple[str, str], Result]) -> bool:
     return hold
 
 
-def report(path: Path) -> bool:
+def read(path: Path) -> dict[tuple[str, str], Result]:
     results: dict[tuple[str, str], Result] = {}
     for line in path.read_text().splitlines():
         result = Result(*json.loads(line))
@@ -118,6 +119,11 @@ def report(path: Path) -> bool:
         # One step of CI may skip a test that another step runs.
         if key not in results or results[key].action == "skip" or result.action == "fail":
             results[key] = result
+    return results
+
+
+def report(path: Path) -> bool:
+    results = read(path)
     print_skipped(results.values())
     return guarantees_hold(results)
 
@@ -126,6 +132,8 @@ if __name__ == "__main__":
     match sys.argv[1:]:
         case ["record", name]:
             record(Path(name))
+        case ["skipped", name]:
+            print_skipped(read(Path(name)).values())
         case ["report", name]:
             sys.exit(0 if report(Path(name)) else 1)
         case _:
