@@ -1,13 +1,15 @@
 """Shortens the output of go test -json, and reports what did not run.
 
 go test -json ./... | python3 .ci/results.py record FILE    prints packages and failures; appends the results to FILE
-python3 .ci/results.py report FILE                          prints the skipped tests; fails if a guarantee is untested
+python3 .ci/results.py skipped FILE                         prints the skipped tests
+python3 .ci/results.py report FILE                          also fails if a guarantee is untested, or nothing runs a test
 """
 
 import json
 import os
 import re
 import shutil
+import subprocess
 import sys
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
@@ -21,6 +23,9 @@ FRAME = re.compile(r"^(=== (RUN|PAUSE|CONT|NAME) .*| *--- SKIP: .*)\n", re.MULTI
 LOG_PREFIX = re.compile(r"^ +\S+\.go:\d+: ", re.MULTILINE)
 # These begin the reasons of e2e.NeedsRight and e2e.Needs.
 NO_RIGHT, NO_PROGRAM = "this machine refuses", "this machine lacks"
+TEST_FUNCTION = re.compile(r"^func ((?:Test|Fuzz)\w*)\(\w+ \*testing\.[TF]\)", re.MULTILINE)
+GO_TEST_COMMAND = re.compile(r"\bgo test [^`#\n]+")
+FLAG = re.compile(r"(?<!\S)-[a-z][\w-]*")
 
 
 class Result(NamedTuple):
@@ -28,7 +33,6 @@ class Result(NamedTuple):
     test: str
     action: str  # pass, fail or skip
     reason: str  # of a skip
-    seconds: float = 0
 
 
 def show(output: list[str]) -> None:
@@ -61,7 +65,7 @@ def follow(lines: Iterable[str]) -> Iterator[Result]:
                 if action == "fail":
                     show(output)
                 reason = last_message(output) if action == "skip" else ""
-                yield Result(package.removeprefix(MODULE), test, action, reason, float(event.get("Elapsed", 0)))
+                yield Result(package.removeprefix(MODULE), test, action, reason)
             elif action == "fail":
                 for unfinished in running.pop(package).values():  # after a panic or a timeout
                     show(unfinished)
@@ -111,6 +115,55 @@ def guarantees_hold(results: dict[tuple[str, str], Result]) -> bool:
     return hold
 
 
+def output_of(*command: str) -> str:
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def declared_tests() -> Iterator[tuple[str, str]]:
+    """Yields the package and name of each test in the source for this platform."""
+    template = "{{.ImportPath}} {{join .TestGoFiles \" \"}} {{join .XTestGoFiles \" \"}}"
+    for line in output_of("go", "list", "-f", template, "./...").splitlines():
+        path, *files = line.split()
+        package = path.removeprefix(MODULE)
+        for file in files:
+            for test in TEST_FUNCTION.findall(Path(package, file).read_text(encoding="utf-8")):
+                yield package, test
+
+
+def documented_commands() -> list[list[str]]:
+    """Returns the words of each go test command in a Markdown page."""
+    pages = output_of("git", "ls-files", "*.md", ":!CHANGELOG.md").splitlines()
+    text = "\n".join(Path(page).read_text(encoding="utf-8") for page in pages).replace("\\|", "|")
+    return [command.replace("'", "").split() for command in GO_TEST_COMMAND.findall(text)]
+
+
+def runs(command: list[str], skipped: Result) -> bool:
+    """Reports whether a command selects a test by name, and passes each flag that the reason of its skip names."""
+    if f"./{skipped.package}" not in command or "-run" not in command[:-1]:
+        return False
+    pattern = command[command.index("-run") + 1].split("/")[0]
+    return bool(re.search(pattern, skipped.test)) and all(flag in command for flag in FLAG.findall(skipped.reason))
+
+
+def every_test_runs(results: dict[tuple[str, str], Result]) -> bool:
+    """Checks each test that this run left out for its scale, for a flag, or silently. Other skips are this machine's."""
+    campaign = output_of(".ci/campaign", "--list").splitlines()
+    commands = documented_commands()
+    all_run = True
+    for package, test in declared_tests():
+        result = results.get((package, test), Result(package, test, "did not run", ""))
+        if "NODEDB_TEST_SCALE" in result.reason:
+            is_run, remedy = f"./{package} {test}" in campaign, "name testscale.Campaign in the test's own body"
+        elif result.action == "did not run" or FLAG.search(result.reason):
+            is_run, remedy = any(runs(command, result) for command in commands), "add its command to CONTRIBUTING.md"
+        else:
+            continue
+        if not is_run:
+            all_run = False
+            print(f"FAIL: nothing runs {package} {test} ({result.reason or result.action}): {remedy}")
+    return all_run
+
+
 def read(path: Path) -> dict[tuple[str, str], Result]:
     results: dict[tuple[str, str], Result] = {}
     for line in path.read_text().splitlines():
@@ -125,7 +178,7 @@ def read(path: Path) -> dict[tuple[str, str], Result]:
 def report(path: Path) -> bool:
     results = read(path)
     print_skipped(results.values())
-    return guarantees_hold(results)
+    return all([guarantees_hold(results), every_test_runs(results)])
 
 
 if __name__ == "__main__":

@@ -42,9 +42,9 @@ type member struct {
 // first, or nil once another member has led its group.
 type groupStart[M any] chan []M
 
-// await returns the error of ctx only if withdraw has taken the request out of its queue. A request that is in a group
+// awaitGroup returns the error of ctx only if withdraw has taken the request out of its queue. A request that is in a group
 // already has to wait for the outcome; the leader's deadline is near its own.
-func (s groupStart[M]) await(ctx context.Context, withdraw func() bool) ([]M, error) {
+func awaitGroup[M any](ctx context.Context, s groupStart[M], withdraw func() bool) ([]M, error) {
 	select {
 	case group := <-s:
 		return group, nil
@@ -70,7 +70,9 @@ func (g *groups) join(ctx context.Context, name string, r *ConditionalRequest) (
 	if turnqueue.Enter(&g.lanes, name, func(list []*member) []*member { return append(list, m) }) {
 		return []*member{m}, nil
 	}
-	group, err = m.start.await(ctx, func() bool { return turnqueue.Remove(&g.lanes, name, func(o *member) bool { return o == m }) })
+	group, err = awaitGroup(ctx, m.start, func() bool {
+		return turnqueue.Remove(&g.lanes, name, func(o *member) bool { return o == m })
+	})
 	return group, cmp.Or(err, m.err)
 }
 

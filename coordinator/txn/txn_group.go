@@ -70,7 +70,7 @@ func (t *transactor) runInGroup() error {
 			}
 		}
 	}
-	members, err := me.start.await(t.ctx, func() bool {
+	members, err := awaitGroup(t.ctx, me.start, func() bool {
 		at := -1
 		gs.change(func() {
 			if at = slices.Index(gs.waiting, me); at >= 0 {

@@ -109,9 +109,7 @@ func exactText(t *types.Type, v []byte) string {
 // sparkOverflow corrects the year 290,000 in int96_from_spark.parquet to the value that the file's notes give.
 var sparkOverflow = strings.NewReplacer("-7188624036226874385000", "9089380393200000000000")
 
-// Every file that pyarrow reads gives equal types and values. For the data folder of apache/parquet-testing:
-//
-//	go test ./query/formats -run Pyarrow -v -parquet-files FOLDER -python PYTHON
+// Every file that pyarrow reads gives equal types and values.
 func TestParquetEqualsPyarrow(t *testing.T) {
 	if *parquetFiles == "" {
 		t.Skip("needs -parquet-files")

@@ -16,10 +16,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
-var (
-	record  = flag.String("record", "", "record PostgreSQL's transcripts in testdata from the PostgreSQL 15 on this `host` (user postgres)")
-	rewrite = flag.Bool("rewrite", false, "write nodedb's responses into the transcripts")
-)
+var record = flag.String("record", "", "record testdata/pgwire from the PostgreSQL 15 on this `host` (user postgres)")
+
+// rewrites reports whether nodedb's responses are written into the transcripts. Package datadriven defines the flag.
+func rewrites() bool { return flag.Lookup("rewrite").Value.String() == "true" }
 
 var exchange = transcript.Exchange
 
@@ -60,15 +60,15 @@ func replay(t *testing.T, file, server string, opened ...func(c *pgconn.PgConn, 
 		switch {
 		case *record != "" && differs:
 			lines[i] = request + " => " + got + " ~> " + own
-		case *rewrite && recorded(file) && got != theirs:
+		case rewrites() && recorded(file) && got != theirs:
 			lines[i] = request + " => " + theirs + " ~> " + got
-		case *record != "" || *rewrite:
+		case *record != "" || rewrites():
 			lines[i] = request + " => " + got
 		case got != cmp.Or(own, theirs):
 			t.Errorf("%s:%d: %s\n got %s\nwant %s", file, i+1, request, got, cmp.Or(own, theirs))
 		}
 	}
-	if *record != "" || *rewrite {
+	if *record != "" || rewrites() {
 		eval.Check(os.WriteFile(file, []byte(strings.Join(lines, "\n")), 0o644))
 	}
 }

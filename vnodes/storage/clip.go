@@ -53,7 +53,7 @@ func (c *clipper) takeList(ranges []row.RangeDeletion, span storeapi.Slice) {
 		if c.reverse {
 			r = ranges[len(ranges)-1-i]
 		}
-		cut := span.Intersect(storeapi.Slice{r.Start, r.End})
+		cut := span.Intersect(storeapi.Slice{Start: r.Start, End: r.End})
 		totals := totalsOf(row.RangeDeletion{Start: cut.Start, End: cut.End, Timestamp: r.Timestamp})
 		if n := len(c.kept); !c.takeAll(&totals) && (n == 0 || !bytes.Equal(c.kept[n-1].Start, r.Start)) {
 			c.kept = append(c.kept, r)
@@ -71,7 +71,7 @@ func (c *clipper) takeTree(tree *rangeTree, span storeapi.Slice, cost *headerCos
 // spanRead returns the clustering keys that the page covers of the current partition, without regard to slices. It is
 // called after the partition's last row, on which the cursor stays if a limit was reached.
 func (r *reader) spanRead() storeapi.Slice {
-	span := storeapi.Slice{r.from, r.to}
+	span := storeapi.Slice{Start: r.from, End: r.to}
 	if r.stopped || r.partitionLimit > 0 && r.partitionRows >= r.partitionLimit {
 		if last := r.cur.key()[len(r.prefix)+1:]; r.spec.Reverse {
 			span.Start = last

@@ -19,7 +19,7 @@ import (
 const clipKeys = 600
 
 func keysBetween(from, to int) storeapi.Slice {
-	return storeapi.Slice{[]byte(uint32Key(from)), []byte(uint32Key(to))}
+	return storeapi.Slice{Start: []byte(uint32Key(from)), End: []byte(uint32Key(to))}
 }
 
 // rangeDeletes deletes some slices of a partition.

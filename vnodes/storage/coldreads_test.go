@@ -79,7 +79,7 @@ func (s *tenfoldStore) reads(rows int) float64 {
 		first := s.random.IntN(s.rows) / rows * rows
 		m, last := s.mutation(first), uint32Key(first%s.rowsEach+rows-1)
 		spec := storeapi.ReadSpec{Storage: testTable, Token: m.Token, Key: m.Key, Now: testNow,
-			Slices: []storeapi.Slice{{m.Rows[0].Clustering, []byte(last + "\x00")}}}
+			Slices: []storeapi.Slice{{Start: m.Rows[0].Clustering, End: []byte(last + "\x00")}}}
 		if page := must(s.Read(s.t.Context(), &spec, nil)); len(page) < rows*s.rowBytes {
 			s.t.Fatalf("row %d: the page has only %d bytes", first, len(page))
 		}
@@ -169,7 +169,7 @@ func TestNarrowedRowIsSmallAndNotCached(t *testing.T) {
 	apply(t, e, m, headerMutation(testTable, "static", row.Header{Deletion: row.NoDeletion, Static: b.Append(nil)}))
 	for _, key := range []string{"k", "static"} {
 		whole := partition(testTable, key)
-		whole.Slices = []storeapi.Slice{{[]byte{}, []byte{0}}}
+		whole.Slices = []storeapi.Slice{{Start: []byte{}, End: []byte{0}}}
 		one := whole
 		one.Elements = []row.Elements{{Column: 1, Start: []byte(uint32Key(7)), End: []byte(uint32Key(8))}}
 		small, large := len(must(e.Read(t.Context(), &one, nil))), len(must(e.Read(t.Context(), &whole, nil)))

@@ -131,7 +131,7 @@ func (q *jobQueue) costs(kind string, dead int) (steps [3]uint64) {
 	for i := dead; i < dead+rounds; i++ {
 		m := q.job("live", i, 1)
 		at := m.Rows[0].Clustering
-		point := storeapi.ReadSpec{Storage: testTable, Token: m.Token, Key: m.Key, Slices: []storeapi.Slice{{at, slices.Concat(at, []byte{0})}}}
+		point := storeapi.ReadSpec{Storage: testTable, Token: m.Token, Key: m.Key, Slices: []storeapi.Slice{{Start: at, End: slices.Concat(at, []byte{0})}}}
 		for j, spec := range []storeapi.ReadSpec{point, q.head(10), q.head(1)} {
 			before := q.e.counts.steps.Load()
 			q.wantFirst(i, q.read(spec))
@@ -174,7 +174,7 @@ func TestTheHeadOfASortedIndexStaysCheap(t *testing.T) { synctest.Test(t, headOf
 
 func headOfASortedIndex(t *testing.T) {
 	x := storeapi.Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, value []byte) []byte { return append(dst, value...) }}
-	lead := storeapi.Lead{&storeapi.Match{Index: x.ID}, &storeapi.Between{}}
+	lead := storeapi.Lead{Match: &storeapi.Match{Index: x.ID}, Between: &storeapi.Between{}}
 	spec := storeapi.ReadSpec{Storage: testTable, Range: everything, Match: lead.Match, Between: lead.Between, Now: testNow}
 	cost := func(dead int, backward bool) uint64 {
 		q := newJobQueue(t)
@@ -331,10 +331,10 @@ func randomOmittingRead(r *rand.Rand) storeapi.ReadSpec {
 	key := func(i int) []byte { return []byte(uint32Key(i)) }
 	a, b := r.IntN(randomJobs/2), randomJobs/2+r.IntN(randomJobs/2)
 	if sometimes() {
-		spec.Slices = []storeapi.Slice{{key(a / 2), key(a + 1)}, {key(b), nil}}
+		spec.Slices = []storeapi.Slice{{Start: key(a / 2), End: key(a + 1)}, {Start: key(b), End: nil}}
 	}
 	if q.partitions && sometimes() {
-		spec.Within.Low, spec.Within.High = &storeapi.Bound{vnodes.Token(a / 2), key(a)}, &storeapi.Bound{vnodes.Token(b / 2), key(b)}
+		spec.Within.Low, spec.Within.High = &storeapi.Bound{Token: vnodes.Token(a / 2), Key: key(a)}, &storeapi.Bound{Token: vnodes.Token(b / 2), Key: key(b)}
 	}
 	if sometimes() {
 		spec.After = &row.Position{Token: tokenOf([]byte("q")), Key: []byte("q"), Clustering: key(b), Inclusive: sometimes()}

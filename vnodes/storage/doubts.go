@@ -161,7 +161,7 @@ func (in *Integrity) withhold(ms []row.Mutation) error {
 			m := &parts[i]
 			value := m.Append(nil)
 			hash := sha256.Sum224(value)
-			pairs[i] = storeapi.Pair{withheldPrefix + string(append(appendPrefix(nil, m.Storage, m.Token, m.Key), hash[:]...)), value}
+			pairs[i] = storeapi.Pair{Key: withheldPrefix + string(append(appendPrefix(nil, m.Storage, m.Token, m.Key), hash[:]...)), Value: value}
 		}
 		in.store.ApplySystem(pairs, func(err error) { done <- err })
 		if err := <-done; err != nil {

@@ -163,7 +163,7 @@ func TestPeriodicKillLosesNothing(t *testing.T) {
 func TestPeriodicSystemEntriesAreSynced(t *testing.T) {
 	fs := disk.Crashable()
 	e := openTest(t, fs, func(o *Options) { o.Sync, o.SyncPeriod = SyncPeriodic, time.Hour })
-	check(t, e.PutSystem(storeapi.Pair{"vote", []byte("a")}))
+	check(t, e.PutSystem(storeapi.Pair{Key: "vote", Value: []byte("a")}))
 	after := openTest(t, fs.CrashClone(vfs.CrashCloneCfg{}))
 	if got, err := after.GetSystem("vote"); err != nil || string(got) != "a" {
 		t.Errorf("after a power loss the vote is %q, %v", got, err)

@@ -256,8 +256,8 @@ func TestSystemEntries(t *testing.T) {
 	fs := disk.Crashable()
 	for _, mode := range []SyncMode{SyncBatch, SyncPeriodic} {
 		e := openTest(t, fs, func(o *Options) { o.Sync = mode })
-		check(t, e.PutSystem(storeapi.Pair{"log/1", []byte("one")}, storeapi.Pair{"log/2", []byte("two")}, storeapi.Pair{"log", []byte{}}, storeapi.Pair{"other", []byte("x")}))
-		check(t, e.PutSystem(storeapi.Pair{"log/1", nil}, storeapi.Pair{"log/3", []byte("three")}))
+		check(t, e.PutSystem(storeapi.Pair{Key: "log/1", Value: []byte("one")}, storeapi.Pair{Key: "log/2", Value: []byte("two")}, storeapi.Pair{Key: "log", Value: []byte{}}, storeapi.Pair{Key: "other", Value: []byte("x")}))
+		check(t, e.PutSystem(storeapi.Pair{Key: "log/1", Value: nil}, storeapi.Pair{Key: "log/3", Value: []byte("three")}))
 		clone := fs.CrashClone(vfs.CrashCloneCfg{})
 		check(t, e.Close())
 		e = openTest(t, clone)

@@ -79,12 +79,12 @@ func refusedReads(t *testing.T, e, replica *Engine, refusal error) (refused int)
 		case 1:
 			spec.Reverse = true
 		case 2:
-			spec.Slices = []storeapi.Slice{{[]byte("a"), []byte("d")}, {[]byte("x"), nil}}
+			spec.Slices = []storeapi.Slice{{Start: []byte("a"), End: []byte("d")}, {Start: []byte("x"), End: nil}}
 		case 3:
-			spec.Slices = []storeapi.Slice{{[]byte("c"), []byte("c\x00")}}
+			spec.Slices = []storeapi.Slice{{Start: []byte("c"), End: []byte("c\x00")}}
 		case 4:
 			after := &row.Position{Token: spec.Token, Key: spec.Key, Done: true}
-			spec = storeapi.ReadSpec{Storage: testTable, Range: everything, After: after, RowLimit: 30, Slices: []storeapi.Slice{{[]byte("c"), nil}}}
+			spec = storeapi.ReadSpec{Storage: testTable, Range: everything, After: after, RowLimit: 30, Slices: []storeapi.Slice{{Start: []byte("c"), End: nil}}}
 		}
 		got, err := e.Read(t.Context(), &spec, nil)
 		if errors.Is(err, refusal) {

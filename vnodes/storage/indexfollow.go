@@ -226,7 +226,7 @@ func (f *changeFollower) readOldPartition(origin string) error {
 	spec := storeapi.ReadSpec{Storage: f.old.t.id, Token: f.old.at.Token, Key: f.old.at.Key, Clip: true, ByteLimit: buildBytes}
 	if header.Deletion == row.NoDeletion {
 		for _, r := range header.Ranges {
-			spec.Slices = append(spec.Slices, storeapi.Slice{r.Start, r.End})
+			spec.Slices = append(spec.Slices, storeapi.Slice{Start: r.Start, End: r.End})
 		}
 	}
 	for more := deletes(&header); more && err == nil; more = spec.After != nil {

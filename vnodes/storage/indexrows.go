@@ -143,7 +143,7 @@ func (r *rowIndexer) addPartition() (err error) {
 			continue
 		}
 		var before row.View
-		only := storeapi.Slice{written.Clustering, append(slices.Clip(written.Clustering), 0)}
+		only := storeapi.Slice{Start: written.Clustering, End: append(slices.Clip(written.Clustering), 0)}
 		stored, err := r.each(only, func(_ []byte, v row.View) { before = v })
 		if err == nil {
 			r.merged, err = row.Merge(r.merged[:0], before, written.Fragment)
@@ -159,7 +159,7 @@ func (r *rowIndexer) addPartition() (err error) {
 		deleted = []row.RangeDeletion{{}}
 	}
 	for i := 0; i < len(deleted) && err == nil; i++ {
-		_, err = r.each(storeapi.Slice{deleted[i].Start, deleted[i].End}, func(clustering []byte, v row.View) {
+		_, err = r.each(storeapi.Slice{Start: deleted[i].Start, End: deleted[i].End}, func(clustering []byte, v row.View) {
 			r.add(clustering, v, v, row.NoDeletion)
 		})
 	}

@@ -318,13 +318,13 @@ func (s *indexSweep) passRemoved() (err error) {
 // first widened to the live entries around it.
 func (s *indexSweep) passSpan(id row.StorageID, span removedSpan) error {
 	lower, upper := tableSpan(id)
-	lower, err := s.pass(storeapi.Slice{lower, span.first}, true, 0)
+	lower, err := s.pass(storeapi.Slice{Start: lower, End: span.first}, true, 0)
 	if err == nil {
-		upper, err = s.pass(storeapi.Slice{span.last, upper}, false, 0)
+		upper, err = s.pass(storeapi.Slice{Start: span.last, End: upper}, false, 0)
 	}
 	for i, backward := range []bool{false, true, false} { // the first pass gives the index dead runs, if they pay
 		if err == nil && (i == 0 || s.dead.all()[id] != nil) {
-			_, err = s.pass(storeapi.Slice{lower, upper}, backward, span.count)
+			_, err = s.pass(storeapi.Slice{Start: lower, End: upper}, backward, span.count)
 		}
 	}
 	return err

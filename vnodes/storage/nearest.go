@@ -160,7 +160,7 @@ func (f *search) readCandidates(ctx context.Context) ([]byte, error) {
 		spec := storeapi.ReadSpec{Storage: f.spec.Storage, Token: rest[0].token, Key: []byte(rest[0].key), Now: f.spec.Now, ByteLimit: room}
 		for ; len(rest) > 0 && rest[0].key == string(spec.Key); rest = rest[1:] {
 			end := append([]byte(rest[0].clustering), 0)
-			spec.Slices = append(spec.Slices, storeapi.Slice{end[:len(end)-1], end})
+			spec.Slices = append(spec.Slices, storeapi.Slice{Start: end[:len(end)-1], End: end})
 		}
 		spec.WorkLimit = 2 * maxCandidates // never reached: the page must have all candidates
 		page, err := f.owner.rows.Read(ctx, &spec, nil)

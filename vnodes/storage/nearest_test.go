@@ -26,7 +26,7 @@ func TestNearest(t *testing.T) {
 	want := func(why string, now int64, keys string) {
 		t.Helper()
 		rows, err := findAll(func(s *storeapi.ReadSpec) ([]byte, error) { return e.Read(t.Context(), s, nil) },
-			storeapi.ReadSpec{Storage: testTable, Range: everything, Now: now, Nearest: &storeapi.Nearest{1, sketch.Euclidean, vector(0), 1, false}})
+			storeapi.ReadSpec{Storage: testTable, Range: everything, Now: now, Nearest: &storeapi.Nearest{Column: 1, Measure: sketch.Euclidean, Vector: vector(0), Rows: 1, Approximate: false}})
 		got := ""
 		for _, r := range rows {
 			got += r.key

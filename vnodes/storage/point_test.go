@@ -22,7 +22,7 @@ func TestPointsAreSought(t *testing.T) {
 		for _, reverse := range []bool{false, true} {
 			spec := partition(id, "k")
 			spec.Reverse = reverse
-			spec.Slices = []storeapi.Slice{{[]byte("a"), []byte("a\x00")}, {[]byte("aa"), []byte("aa\x00")}, {[]byte("b"), []byte("b\x00")}, {[]byte("c"), []byte("c\x00")}}
+			spec.Slices = []storeapi.Slice{{Start: []byte("a"), End: []byte("a\x00")}, {Start: []byte("aa"), End: []byte("aa\x00")}, {Start: []byte("b"), End: []byte("b\x00")}, {Start: []byte("c"), End: []byte("c\x00")}}
 			want := []string{"k/a=va", "k/b=vb", "k/c=vc"}
 			if reverse {
 				slices.Reverse(want)
@@ -58,7 +58,7 @@ func TestAPointReadDoesNotWalkAHotRowsVersions(t *testing.T) {
 		check(t, r.cur.close())
 		return stats.ForwardStepCount[pebble.InternalIterCall]
 	}
-	if n := steps([]storeapi.Slice{{[]byte{}, []byte{0}}}); n > 4*hotWrites {
+	if n := steps([]storeapi.Slice{{Start: []byte{}, End: []byte{0}}}); n > 4*hotWrites {
 		t.Errorf("a point read took %d steps inside the store", n)
 	}
 	if n := steps(nil); n < 900 {

@@ -63,7 +63,7 @@ func newRangeTree(ranges []row.RangeDeletion) *rangeTree {
 	header := row.Header{Deletion: row.NoDeletion, Ranges: ranges}
 	leaf := &rangeLeaf{
 		encoded:  bytes.Clone(header.Append(nil)),
-		span:     storeapi.Slice{bytes.Clone(ranges[0].Start), bytes.Clone(ranges[len(ranges)-1].End)},
+		span:     storeapi.Slice{Start: bytes.Clone(ranges[0].Start), End: bytes.Clone(ranges[len(ranges)-1].End)},
 		priority: rand.Uint32(),
 	}
 	leaf.oldest, leaf.newest = row.Never, row.NoDeletion
@@ -147,7 +147,7 @@ func (t *rangeTree) with(r row.RangeDeletion, cost *headerCost) *rangeTree {
 	})
 	var old []row.RangeDeletion
 	w := rangeWalk{
-		inner: storeapi.Slice{r.Start, r.End},
+		inner: storeapi.Slice{Start: r.Start, End: r.End},
 		skip:  func(inside *rangeTotals) bool { return inside.newest <= r.Timestamp }, // r replaces them all
 		visit: func(l *rangeLeaf) { old = append(old, l.decode(cost)...) },
 	}
@@ -169,8 +169,8 @@ func (w *rangeWalk) descend(t *rangeTree, bounds storeapi.Slice) {
 	if t == nil || w.passes(bounds, &t.rangeTotals) {
 		return
 	}
-	first, firstBounds := t.left, storeapi.Slice{bounds.Start, t.leaf.span.Start}
-	last, lastBounds := t.right, storeapi.Slice{t.leaf.span.End, bounds.End}
+	first, firstBounds := t.left, storeapi.Slice{Start: bounds.Start, End: t.leaf.span.Start}
+	last, lastBounds := t.right, storeapi.Slice{Start: t.leaf.span.End, End: bounds.End}
 	if w.reverse {
 		first, firstBounds, last, lastBounds = last, lastBounds, first, firstBounds
 	}

@@ -26,9 +26,9 @@ type killedStore struct {
 func newKilledStore(t *testing.T) killedStore {
 	fs, random := disk.Crashable(), rand.NewChaCha8([32]byte{})
 	e := openTest(t, fs, uncompacted, func(o *Options) { o.CopyManifest = true })
-	pairs := []storeapi.Pair{{"schema/1", []byte("first")}, {"schema/gone", []byte("x")}}
+	pairs := []storeapi.Pair{{Key: "schema/1", Value: []byte("first")}, {Key: "schema/gone", Value: []byte("x")}}
 	for i := range 100 {
-		pairs = append(pairs, storeapi.Pair{storeapi.TableEntry(testTable, fmt.Sprint(i)), make([]byte, 400)})
+		pairs = append(pairs, storeapi.Pair{Key: storeapi.TableEntry(testTable, fmt.Sprint(i)), Value: make([]byte, 400)})
 		must(random.Read(pairs[len(pairs)-1].Value))
 	}
 	apply(t, e, insert(testTable, "old", "c", 1, "old"), insert(testTable, "deleted", "c", 1, "deleted"),
@@ -37,7 +37,7 @@ func newKilledStore(t *testing.T) killedStore {
 	for _, key := range []string{"a", "b", "c"} {
 		apply(t, e, insert(testTable, key, "c", 1, "row "+key+strings.Repeat(".", logBlockBytes/2)))
 	}
-	check(t, e.PutSystem(storeapi.Pair{"schema/2", []byte("second")}, storeapi.Pair{Key: "schema/gone"}))
+	check(t, e.PutSystem(storeapi.Pair{Key: "schema/2", Value: []byte("second")}, storeapi.Pair{Key: "schema/gone"}))
 	manifest, _ := e.fs.witness.manifest()
 	s := killedStore{log: e.log.Load().log.name, manifest: fs.PathJoin(e.dir, manifestName(manifest))}
 	for _, f := range must(e.files()) {
@@ -187,7 +187,7 @@ func TestRescueCopyOfEntriesIsBounded(t *testing.T) {
 	e := openTest(t, disk.Crashable())
 	check(t, e.Integrity.CopyEntries("schema/"))
 	for i := range 20 {
-		check(t, e.PutSystem(storeapi.Pair{fmt.Sprint("schema/", i%3), bytes.Repeat([]byte{byte(i)}, entryCopyBytes/2)}))
+		check(t, e.PutSystem(storeapi.Pair{Key: fmt.Sprint("schema/", i%3), Value: bytes.Repeat([]byte{byte(i)}, entryCopyBytes/2)}))
 	}
 	size := must(e.fs.Stat(e.copied.path())).Size()
 	if int(size) > 5*entryCopyBytes || !must(e.copied.restore()) {
@@ -206,7 +206,7 @@ func TestRescueRestoresALargeEntry(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	e := openTest(t, disk.Crashable())
 	value := bytes.Repeat([]byte{7}, int(e.memTable/2))
-	check(t, errors.Join(e.Integrity.CopyEntries("schema/"), e.PutSystem(storeapi.Pair{"schema/1", value})))
+	check(t, errors.Join(e.Integrity.CopyEntries("schema/"), e.PutSystem(storeapi.Pair{Key: "schema/1", Value: value})))
 	check(t, e.db.Delete(appendSystemKey(nil, spaceSystem, "schema/1"), nil))
 	if !must(e.copied.restore()) || !bytes.Equal(must(e.GetSystem("schema/1")), value) {
 		t.Error("the entry was not restored")

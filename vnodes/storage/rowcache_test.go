@@ -21,7 +21,7 @@ import (
 // oneRowOf is a read of one row.
 func oneRowOf(id row.StorageID, key, clustering string) storeapi.ReadSpec {
 	spec := partition(id, key)
-	spec.Slices = []storeapi.Slice{{[]byte(clustering), append([]byte(clustering), 0)}}
+	spec.Slices = []storeapi.Slice{{Start: []byte(clustering), End: append([]byte(clustering), 0)}}
 	return spec
 }
 

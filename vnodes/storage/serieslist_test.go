@@ -68,7 +68,7 @@ func compareByTags(t *testing.T, e *Engine, mix *rand.Rand, from int64) {
 	}[mix.IntN(3)]))
 	spec := storeapi.ReadSpec{Storage: seriesTable, Range: everything, Now: testNow, RowLimit: mix.IntN(5)}
 	if mix.IntN(3) > 0 {
-		spec.Slices = []storeapi.Slice{{d.AppendTime(nil, from), d.AppendTime(nil, from+d.Window)}}
+		spec.Slices = []storeapi.Slice{{Start: d.AppendTime(nil, from), End: d.AppendTime(nil, from+d.Window)}}
 	}
 	if mix.IntN(3) == 0 {
 		spec.Range = vnodes.Range{Start: -vnodes.Token(mix.Int64()), End: vnodes.Token(mix.Int64())}

@@ -57,7 +57,8 @@ func (e *Engine) OpenSeries(ctx context.Context, spec *storeapi.SeriesSpec) (*Se
 }
 
 func (s *SeriesScan) open() error {
-	e, asRead := s.core, &storeapi.ReadSpec{Storage: s.spec.Storage, Token: s.spec.Token, Key: s.spec.Key, Local: storeapi.LocalOptions{Unsynced: s.spec.Unsynced}}
+	e, asRead := s.core, &storeapi.ReadSpec{Storage: s.spec.Storage, Token: s.spec.Token, Key: s.spec.Key}
+	asRead.Local.Unsynced = s.spec.Unsynced
 	t, err := e.tables.Load().find(s.spec.Storage)
 	if err != nil {
 		return fmt.Errorf("storage: scan: %w", err)

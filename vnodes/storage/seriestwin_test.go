@@ -301,10 +301,10 @@ func (h *history) spec() storeapi.ReadSpec {
 	}
 	slices.SortFunc(bounds, bytes.Compare)
 	for part := range slices.Chunk(slices.CompactFunc(bounds, bytes.Equal), 2) {
-		s.Slices = append(s.Slices, storeapi.Slice{part[0], append(part, nil)[1]})
+		s.Slices = append(s.Slices, storeapi.Slice{Start: part[0], End: append(part, nil)[1]})
 	}
 	if one := h.clustering(h.time()); h.IntN(6) == 0 {
-		s.Slices = []storeapi.Slice{{one, append(slices.Clip(one), 0)}}
+		s.Slices = []storeapi.Slice{{Start: one, End: append(slices.Clip(one), 0)}}
 	}
 	return s
 }
@@ -331,7 +331,7 @@ func (h *history) compare(read readFunc, spec storeapi.ReadSpec) []readRow {
 		}
 	}
 	if plain.Slices == nil {
-		plain.Slices = []storeapi.Slice{{[]byte{0xFF}, nil}}
+		plain.Slices = []storeapi.Slice{{Start: []byte{0xFF}, End: nil}}
 	}
 	if spec.NoRows || spec.PartitionRows > 0 {
 		spec.ByteLimit, plain.ByteLimit = math.MaxInt32, math.MaxInt32

@@ -120,7 +120,7 @@ func (v *vectorTable) delete(from, to int) {
 // search returns the numbers of the rows in the page, which must have their current vectors.
 func (v *vectorTable) search(spec storeapi.ReadSpec, vector []byte, rows int) (found []int) {
 	v.t.Helper()
-	spec.Storage, spec.Now, spec.Nearest = testTable, v.now, &storeapi.Nearest{1, sketch.Euclidean, vector, rows, true}
+	spec.Storage, spec.Now, spec.Nearest = testTable, v.now, &storeapi.Nearest{Column: 1, Measure: sketch.Euclidean, Vector: vector, Rows: rows, Approximate: true}
 	for _, r := range readAll(v.t, v.e, spec) {
 		if r.clustering == "" {
 			continue
@@ -210,7 +210,7 @@ func TestVectorIndexFollowsChanges(t *testing.T) {
 		if found := v.search(storeapi.ReadSpec{Range: everything}, v.vectors[rows], 1); !slices.Contains(found, rows) {
 			v.t.Errorf("a new row in a cached list: found %d", found)
 		}
-		one := []storeapi.Slice{{[]byte(uint32Key(7)), []byte(uint32Key(8))}}
+		one := []storeapi.Slice{{Start: []byte(uint32Key(7)), End: []byte(uint32Key(8))}}
 		if found := v.search(storeapi.ReadSpec{Range: everything, Slices: one}, v.random(), 1); !slices.Equal(found, []int{7}) {
 			v.t.Errorf("a slice: found %d", found)
 		}

@@ -341,7 +341,7 @@ func (f *indexSearch) check(ctx context.Context, c *vectorCandidate) error {
 	if n == 0 {
 		return f.owner.readError("read a vector index", unknownMarker(key))
 	}
-	one := []storeapi.Slice{{key[n : len(key)-1], key[n:]}}
+	one := []storeapi.Slice{{Start: key[n : len(key)-1], End: key[n:]}}
 	spec := &storeapi.ReadSpec{Storage: f.spec.Storage, Token: token, Key: partition, Slices: one, Now: f.spec.Now}
 	page, err := f.owner.rows.Read(ctx, spec, nil)
 	if err != nil {

@@ -119,14 +119,14 @@ func (v *viewReader) spans() (list []storeapi.Slice) {
 	s := v.spec
 	if s.Key == nil {
 		lower, upper := appendRangeBounds(nil, nil, s.Storage, s.Range)
-		return []storeapi.Slice{v.rest(storeapi.Slice{lower, upper})}
+		return []storeapi.Slice{v.rest(storeapi.Slice{Start: lower, End: upper})}
 	}
 	prefix, wanted := appendPrefix(nil, s.Storage, s.Token, s.Key), s.Slices
 	if len(wanted) == 0 {
 		wanted = []storeapi.Slice{{}}
 	}
 	for _, one := range wanted {
-		span := storeapi.Slice{slices.Concat(prefix, []byte{markerRow}, one.Start), appendPrefixEnd(nil, prefix)}
+		span := storeapi.Slice{Start: slices.Concat(prefix, []byte{markerRow}, one.Start), End: appendPrefixEnd(nil, prefix)}
 		if one.End != nil {
 			span.End = slices.Concat(prefix, []byte{markerRow}, one.End)
 		}
@@ -264,7 +264,7 @@ func (r *rowReader) locate(origin []byte) error {
 
 // read gives that row as its partition's deletions leave it, or the partition's statics, until the next read; nil: there is none.
 func (r *rowReader) read(statics bool) (v row.View, err error) {
-	spec := storeapi.ReadSpec{Storage: r.t.id, Token: r.at.Token, Key: r.at.Key, Slices: []storeapi.Slice{{r.at.Clustering, append(r.at.Clustering, 0)}}}
+	spec := storeapi.ReadSpec{Storage: r.t.id, Token: r.at.Token, Key: r.at.Key, Slices: []storeapi.Slice{{Start: r.at.Clustering, End: append(r.at.Clustering, 0)}}}
 	spec.Now = r.now
 	one := readers.Get().(*reader)
 	defer one.release()

@@ -165,6 +165,6 @@ func (c *zoneCount) endPartition(token vnodes.Token, key []byte, before *storeap
 	if c.Bytes-c.DeadBytes > before.Bytes-before.DeadBytes {
 		c.LivePartitions++
 	}
-	c.Largest.add(storeapi.RankedPartition{token, key, c.Bytes - before.Bytes})
-	c.MostTombstones.add(storeapi.RankedPartition{token, key, c.Waiting - before.Waiting + int64(uncounted)})
+	c.Largest.add(storeapi.RankedPartition{Token: token, Key: key, Value: c.Bytes - before.Bytes})
+	c.MostTombstones.add(storeapi.RankedPartition{Token: token, Key: key, Value: c.Waiting - before.Waiting + int64(uncounted)})
 }

@@ -237,8 +237,8 @@ func TestExpiryHistogramIsBoundedAndNeverEarly(t *testing.T) {
 func TestBytesOfZones(t *testing.T) {
 	z := zone{From: []byte{0, 0, 0, 1}, Garbage: 30}
 	z.Count = zoneCount{
-		storeapi.Census{1, 2, 3, 4, 5, 6, 7, 0}, 8, 9, 10, 11, 12, 13, 14, 15, expiryHistogram{{16, 17}}, 18, 1,
-		ranking{{19, []byte("k"), 20}}, nil,
+		storeapi.Census{Rows: 1, Bytes: 2, Waiting: 3, DeadBytes: 4, Due: 5, Newest: 6, NewestDue: 7, Freed: 0}, 8, 9, 10, 11, 12, 13, 14, 15, expiryHistogram{{16, 17}}, 18, 1,
+		ranking{{Token: 19, Key: []byte("k"), Value: 20}}, nil,
 	}
 	z.Since = zoneChanges{true, false, 21, 22, 23, 24, 25, 26, 27, expiryHistogram{{28, 29}}}
 	saved := &savedZones{[]row.ColumnID{2}, row.Hidden{3: 4}, []*zone{&z}}
@@ -267,7 +267,7 @@ func TestStatisticsOfPartitionsAndReads(t *testing.T) {
 	s := z.Statistics.Of(testTable, testNow*1e6)
 	if len(s.Largest) != maxRanked || s.Largest[0].Token != 29 || s.Largest[9].Token != 20 ||
 		s.MaxPartitionBytes() < 2945 ||
-		!reflect.DeepEqual(s.MostTombstones, []storeapi.RankedPartition{{7, []byte(uint32Key(7)), 5}}) {
+		!reflect.DeepEqual(s.MostTombstones, []storeapi.RankedPartition{{Token: 7, Key: []byte(uint32Key(7)), Value: 5}}) {
 		t.Errorf("got %+v", s)
 	}
 	if s.Tombstones != (storeapi.TombstonesPerRead{Reads: 10, Total: 5, RecentReads: 10, P99: 5, Max: 5, Mean: 0.5}) {
@@ -294,7 +294,7 @@ func TestStatisticsCountRangeAndPartitionTombstones(t *testing.T) {
 	// A scan with a filter has no row limit.
 	must(z.Read(t.Context(), &storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow, OmitDead: storeapi.AllDead}, nil))
 	s := z.Statistics.Of(testTable, testNow*1e6)
-	want := []storeapi.RankedPartition{{1, []byte(uint32Key(1)), 20}, {2, []byte(uint32Key(2)), 1}}
+	want := []storeapi.RankedPartition{{Token: 1, Key: []byte(uint32Key(1)), Value: 20}, {Token: 2, Key: []byte(uint32Key(2)), Value: 1}}
 	if !reflect.DeepEqual(s.MostTombstones, want) || s.Tombstones.Max != 21 {
 		t.Errorf("got %+v and %+v", s.MostTombstones, s.Tombstones)
 	}

@@ -30,10 +30,11 @@ var ErrLeased = errors.New("storage: the write has to wait for other nodes to dr
 var ErrLost = errors.New("storage: damaged rows are being rebuilt")
 
 // ErrDamaged is the ErrCorrupt of an operation that met a damaged SSTable or blob file, and changed nothing. The engine
-// goes on (Options.Heal).
+// goes on (storage.Options.Heal).
 var ErrDamaged = fmt.Errorf("%w in one file", ErrCorrupt)
 
-// ErrReopened ends a sweep whose table's horizon was lowered meanwhile: the table may hold new tombstones below the sweep's horizon.
+// ErrReopened ends a sweep whose table's horizon was lowered meanwhile: the table may hold new tombstones
+// below the sweep's horizon.
 var ErrReopened = errors.New("the table was reopened for old timestamps during the sweep")
 
 // ErrBuilding says that a view is asked before all rows have their entries.

@@ -56,7 +56,7 @@ func (s *TableStatistics) MaxPartitionBytes() int64 {
 // RankedPartition is a partition with its size in bytes, or with its number of tombstones.
 type RankedPartition struct {
 	Token vnodes.Token
-	Key   []byte // nil: it is longer than maxRankedKey
+	Key   []byte // nil: it is too long to keep
 	Value int64
 }
 

@@ -5,16 +5,18 @@ import (
 	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
 
-// Match asks for the rows whose indexed column has a value. It is leave, not an order: there may be more, of values with the same term, and all rows where the index isn't known, or one row is
-// asked for. What a merge of replicas needs is there: a row that has the value once merged has it on some replica before.
+// Match selects the rows whose indexed column has a value. The page may have more rows: those whose values have the same
+// term, and all rows if the replica doesn't know the index or the read is of one row. Pages can still be merged,
+// because a row that has the value after a merge had it on some replica before.
 type Match struct {
 	Index row.StorageID
 	Value []byte
-	// Global, in the place of Value, are the values to look up in a global index. The coordinator does that: it doesn't travel.
+	// Global replaces Value by the values to look up in a global index. The coordinator does that, so it is never sent.
 	Global [][]byte
 }
 
-// Between asks for the rows whose indexed column lies from one value to another, both included; nil: there is no such bound. The index's terms have to be in the order of its values.
+// Between selects the rows whose indexed column is in a range of values, both ends included. A nil end is unbounded.
+// The index's terms must have the order of its values.
 type Between struct {
 	Low, High []byte
 	// Parts, unless it is nil, are the only ranges within it that are needed. They ascend, and have both bounds.
@@ -27,8 +29,9 @@ type Lead struct {
 	Between *Between
 }
 
-// Nearest is leave to skip the rows of a range of tokens that are surely not among those with the most similar vectors. A page that skips any is the range's only one.
-// Pages of replicas that differ can't be merged: what outranked a row here may be deleted there.
+// Nearest permits skipping the rows of a token range that can't be among those with the most similar vectors. A page
+// that skips any row is the range's only page. The pages of replicas that differ can't be merged: a row that outranks
+// another on one replica may be deleted on the next.
 type Nearest struct {
 	Column  row.ColumnID // a regular one
 	Measure sketch.Measure
@@ -38,11 +41,12 @@ type Nearest struct {
 	Approximate bool
 }
 
-// Index is a secondary index, or a materialized view (view.go), of a table on disk.
+// Index is a secondary index, or a materialized view, of a table on disk. The files named below are in package storage.
 //
-// An entry is a hint, the row decides. Each cell that is written gets an entry in its mutation's own batch, and no write takes one away (indexsweep.go does): updates, deletes, expiry and late, lower
-// timestamps leave entries too many, never too few. Who reads by them looks at each row (indexread.go). So writes stay blind, and whatever ends in Apply (hints,
-// repairs, streams) carries rows alone.
+// An entry only says where to look, and a read checks each row (indexread.go). Each cell that is written gets an entry
+// in its mutation's own batch, and only the sweeper removes entries (indexsweep.go). Updates, deletes, expiry and late
+// writes can therefore leave too many entries, but never too few. So writes need no read, and hints, repairs and streams
+// carry only rows.
 type Index struct {
 	ID     row.StorageID // of the same numbers as tables', and never given again
 	Table  row.StorageID
@@ -61,7 +65,7 @@ type Index struct {
 	Decides func(fragment row.View) bool
 	// Touches, unless it is nil, reports whether a fragment has a cell of a column that Values depends on.
 	Touches func(fragment row.View) bool
-	// Place makes it a view: where a row stands in it at a time; false: nowhere.
+	// Place makes it a view (view.go): where a row stands in it at a time; false: nowhere.
 	Place func(key, clustering []byte, v row.View, now int64) (row.Position, bool)
 	// Vector makes it a vector index (vectorindex.go), which has neither Term nor Values.
 	Vector *VectorOptions

@@ -154,7 +154,7 @@ func (h *Shelf) describe(dir string, s *Snapshot, sums map[string]uint32) error 
 		if err != nil {
 			return err
 		}
-		s.Files = append(s.Files, File{name, info.Size(), info.ModTime().UnixNano(), sums[name]})
+		s.Files = append(s.Files, File{Name: name, Bytes: info.Size(), Written: info.ModTime().UnixNano(), CRC32: sums[name]})
 	}
 	path := h.FS.PathJoin(dir, description)
 	f, err := h.FS.Create(path+".tmp", vfs.WriteCategoryUnspecified)

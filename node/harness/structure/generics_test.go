@@ -1,7 +1,6 @@
 package structure
 
 import (
-	"bufio"
 	"bytes"
 	"maps"
 	"os/exec"
@@ -32,9 +31,9 @@ func TestFewPackagesImportTheStore(t *testing.T) {
 // maxRepeats bounds the packages that compile the methods of one generic type.
 const maxRepeats = 20
 
-// genericMethod matches a line of go tool nm with the code of a method of a generic type. It skips the types of Go's
-// own library, such as atomic.Pointer, whose import paths have no dot.
-var genericMethod = regexp.MustCompile(`^\s*\w+ T (\w+\.\w+/[\w./-]+)\.(?:\(\*(\w+)\[|(\w+)\[.*\]\.[A-Za-z]\w*$)`)
+// genericMethod matches a symbol that is a method of a generic type. It skips the types of Go's own library, such as
+// atomic.Pointer, whose import paths have no dot.
+var genericMethod = regexp.MustCompile(`^(\w+\.\w+/[\w./-]+)\.(?:\(\*(\w+)\[|(\w+)\[.*\]\.[A-Za-z]\w*$)`)
 
 // closure ends the name of a function literal.
 var closure = regexp.MustCompile(`\.(func|deferwrap|gowrap)\d+$`)
@@ -44,14 +43,7 @@ var closure = regexp.MustCompile(`\.(func|deferwrap|gowrap)\d+$`)
 func TestGenericTypesAreCompiledInFewPackages(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	load(t) // go test's cache can't see what a subprocess reads
-	const format = `{{if .Module}}{{if .Module.Main}}{{.ImportPath}} {{.Export}}{{end}}{{end}}`
-	compiledIn := map[string][]string{}
-	for line := range strings.Lines(string(goOutput(t, "list", "-export", "-deps", "-f", format, module))) {
-		pkg, archive, _ := strings.Cut(strings.TrimSpace(line), " ")
-		for _, generic := range genericTypesIn(t, archive) {
-			compiledIn[generic] = append(compiledIn[generic], strings.TrimPrefix(pkg, module+"/"))
-		}
-	}
+	compiledIn := genericTypes(t)
 	const pebbleTree = "github.com/cockroachdb/pebble/v2/internal/manifest.btree"
 	if !slices.Contains(compiledIn[pebbleTree], "vnodes/storage") {
 		t.Fatalf("vnodes/storage doesn't seem to compile %s: has the output of go tool nm changed?", pebbleTree)
@@ -69,26 +61,33 @@ func TestGenericTypesAreCompiledInFewPackages(t *testing.T) {
 	}
 }
 
-// genericTypesIn returns the generic types whose methods have code in a package's archive.
-func genericTypesIn(t *testing.T, archive string) []string {
-	found := map[string]bool{}
-	symbols := bufio.NewScanner(bytes.NewReader(goOutput(t, "tool", "nm", "-sort", "none", archive)))
-	symbols.Buffer(nil, 1<<24)
-	for symbols.Scan() {
-		if !bytes.Contains(symbols.Bytes(), []byte(" T ")) { // much faster than the pattern
+// genericTypes returns, for each generic type, the packages of nodedb whose archives have code of its methods.
+func genericTypes(t *testing.T) map[string][]string {
+	const format = `{{if .Module}}{{if .Module.Main}}{{.ImportPath}} {{.Export}}{{end}}{{end}}`
+	packageOf := map[string]string{}
+	for line := range strings.Lines(goOutput(t, "list", "-export", "-deps", "-f", format, module)) {
+		pkg, archive, _ := strings.Cut(strings.TrimSpace(line), " ")
+		packageOf[archive] = strings.TrimPrefix(pkg, module+"/")
+	}
+	compiledIn := map[string][]string{}
+	nm := slices.AppendSeq([]string{"tool", "nm", "-sort", "none"}, maps.Keys(packageOf))
+	for line := range strings.Lines(goOutput(t, nm...)) { // ARCHIVE: ADDRESS T SYMBOL, or ARCHIVE(OBJECT): …
+		where, symbol, isCode := strings.Cut(strings.TrimSpace(line), " T ")
+		if !isCode {
 			continue
 		}
-		if match := genericMethod.FindStringSubmatch(symbols.Text()); match != nil && !closure.Match(symbols.Bytes()) {
-			found[match[1]+"."+match[2]+match[3]] = true
+		if match := genericMethod.FindStringSubmatch(symbol); match != nil && !closure.MatchString(symbol) {
+			archive, _, _ := strings.Cut(where, ":\t")
+			generic, pkg := match[1]+"."+match[2]+match[3], packageOf[strings.TrimSuffix(archive, "(_go_.o)")]
+			if !slices.Contains(compiledIn[generic], pkg) {
+				compiledIn[generic] = append(compiledIn[generic], pkg)
+			}
 		}
 	}
-	if err := symbols.Err(); err != nil {
-		t.Fatal(err)
-	}
-	return slices.Collect(maps.Keys(found))
+	return compiledIn
 }
 
-func goOutput(t *testing.T, args ...string) []byte {
+func goOutput(t *testing.T, args ...string) string {
 	t.Helper()
 	var stderr bytes.Buffer
 	cmd := exec.Command("go", args...)
@@ -97,5 +96,5 @@ func goOutput(t *testing.T, args ...string) []byte {
 	if err != nil {
 		t.Fatalf("go %s: %v\n%s", strings.Join(args, " "), err, &stderr)
 	}
-	return out
+	return string(out)
 }

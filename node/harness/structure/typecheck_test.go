@@ -7,11 +7,11 @@ import (
 	"flag"
 	"go/ast"
 	"go/parser"
-	"go/token"
 	"go/types"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -79,6 +79,17 @@ func listBinary(flags ...string) *exec.Cmd {
 	return cmd
 }
 
+// parsed has the files that parseOnce has read, most of which all platforms share.
+var parsed = map[string]*ast.File{}
+
+func parseOnce(path string) (file *ast.File, err error) {
+	if file = parsed[path]; file == nil {
+		file, err = parser.ParseFile(positions, path, nil, parser.SkipObjectResolution)
+		parsed[path] = file
+	}
+	return file, err
+}
+
 // typeCheck checks the packages that a command lists, and the bodies of functions in those that withBodies selects. It
 // reads files from their replacements, and deletes those entries from the map.
 func typeCheck(t *testing.T, list *exec.Cmd, replace map[string]string, withBodies func(path string) bool) {
@@ -86,7 +97,8 @@ func typeCheck(t *testing.T, list *exec.Cmd, replace map[string]string, withBodi
 	if err != nil {
 		t.Fatal(err)
 	}
-	set, checked := token.NewFileSet(), map[string]*types.Package{}
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // most of what the checker allocates stays in use
+	checked := map[string]*types.Package{}
 	for entries := json.NewDecoder(bytes.NewReader(out)); entries.More(); {
 		p := listedPackage{checked: checked}
 		if err := entries.Decode(&p); err != nil {
@@ -98,7 +110,7 @@ func typeCheck(t *testing.T, list *exec.Cmd, replace map[string]string, withBodi
 		var files []*ast.File
 		for _, name := range p.GoFiles {
 			path := filepath.Join(p.Dir, name)
-			file, err := parser.ParseFile(set, cmp.Or(replace[path], path), nil, parser.SkipObjectResolution)
+			file, err := parseOnce(cmp.Or(replace[path], path))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -106,7 +118,7 @@ func typeCheck(t *testing.T, list *exec.Cmd, replace map[string]string, withBodi
 			files = append(files, file)
 		}
 		config := types.Config{Importer: p, IgnoreFuncBodies: !withBodies(p.ImportPath)}
-		if checked[p.ImportPath], err = config.Check(p.ImportPath, set, files, nil); err != nil {
+		if checked[p.ImportPath], err = config.Check(p.ImportPath, positions, files, nil); err != nil {
 			t.Fatalf("%s: %v", p.ImportPath, err)
 		}
 	}

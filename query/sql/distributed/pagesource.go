@@ -48,7 +48,7 @@ func (r *Runner) pinnedPages(table *schema.Table) (pages pageSource, release fun
 // replicaPages reads at the query's consistency level and snapshot. The pages may lack dead rows, and ignore Until.
 func (s *scan) replicaPages() pageSource {
 	return func(ctx context.Context, spec storeapi.ReadSpec, buf []byte) (page []byte, err error) {
-		spec.Local.Until = nil // It doesn't travel.
+		spec.Local.Until = nil // Other replicas would not get it.
 		request := &coordinator.ReadRequest{Level: s.terms.Level, Table: s.node.Table, Spec: spec, LiveOnly: true}
 		done := make(chan struct{})
 		s.scans.Cluster().Read(ctx, request, func(shared []byte, failed error) {

@@ -62,7 +62,7 @@ func appAsked(name string) bool {
 func appsOnly(t *testing.T) {
 	t.Helper()
 	if *appsFlag == "" {
-		t.Skip("needs sources of applications: see node/harness/e2e/DESIGN.md")
+		t.Skip("needs -apps and the sources of applications: see node/harness/e2e/DESIGN.md")
 	}
 	for _, name := range strings.Split(*appsFlag, ",") {
 		if name != "all" && !slices.ContainsFunc(appSchemas, func(a appSchema) bool { return a.name == name }) {

@@ -19,7 +19,6 @@ import (
 // runSoak runs nodedb bench soak, and checks that it leaves no node and no data behind. With interrupt, the command gets
 // a Ctrl-C at its first fault.
 func runSoak(t *testing.T, duration time.Duration, interrupt bool) (report soak.Report, status int) {
-	testscale.Require(t, testscale.Campaign)
 	data, prefix := t.TempDir(), e2e.NewPrefix()
 	cmd := exec.CommandContext(t.Context(), e2e.Binary(), "bench", "soak", "--json", "--duration", duration.String(),
 		"--rate", "2", "--addresses", prefix, "--data", data, "--output", t.TempDir())
@@ -55,6 +54,7 @@ func runSoak(t *testing.T, duration time.Duration, interrupt bool) (report soak.
 }
 
 func TestSoak(t *testing.T) {
+	testscale.Require(t, testscale.Campaign)
 	report, status := runSoak(t, testscale.Count(soak.MinDuration, soak.MinDuration, 2*time.Hour), false)
 	if status != 0 || !report.Passed || !report.Restored {
 		t.Errorf("status %d: %+v", status, report)
@@ -67,6 +67,7 @@ func TestSoak(t *testing.T) {
 }
 
 func TestSoakCleansUpWhenInterrupted(t *testing.T) {
+	testscale.Require(t, testscale.Campaign)
 	report, status := runSoak(t, soak.MinDuration, true)
 	if status != 1 || report.Passed || report.Error != soak.ErrInterrupted.Error() {
 		t.Errorf("status %d: %+v", status, report)
