@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -57,6 +58,7 @@ func TestReplicasAgreeByThemselves(t *testing.T) {
 
 // While an owner is down the others become equal, no range agrees, and its ranges are the first to be compared when it is back.
 func TestANodeThatComesBackIsLookedAtFirst(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	bubble(t, 3, func(t *testing.T, c *cluster) {
 		time.Sleep(target)
 		c.nodes[2].close()
@@ -112,6 +114,7 @@ func TestSuspectedReplicasComeFirst(t *testing.T) {
 // While hints are sent to a node its ranges are not compared out of turn, whoever drives them, and soon after the last. Hints that never end keep no range from its ordinary
 // turn.
 func TestHintsComeFirst(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	bubble(t, 3, func(t *testing.T, c *cluster) {
 		for returned, m := range c.nodes {
 			time.Sleep(target)
@@ -153,6 +156,7 @@ func compared(c *cluster) (n []uint64) {
 
 // Hints are lost where they were kept: that node drives few of the ranges, but whoever does learns of it.
 func TestWhoDrivesLearnsOfLostHints(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	bubble(t, 3, func(t *testing.T, c *cluster) {
 		for holder, m := range c.nodes {
 			time.Sleep(target)
@@ -200,6 +204,7 @@ func TestCrashAndResume(t *testing.T) {
 
 // A moving range is left to the move; once it has moved, its new owners compare it.
 func TestMovingRangesWait(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	bubble(t, 4, func(t *testing.T, c *cluster) {
 		c.setView(4, members(4, vnodes.StateJoining), 0)
 		token := vnodes.PartitionToken(key(1))
@@ -253,6 +258,7 @@ func TestTruncatedTablesEnd(t *testing.T) {
 
 // A memory table whose rows are not back is not compared, here or there.
 func TestPendingReplicasWait(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for _, at := range []int{0, 1} {
 		bubble(t, 3, func(t *testing.T, c *cluster) {
 			c.nodes[at].pending.Store(true)

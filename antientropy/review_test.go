@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -172,6 +173,7 @@ func TestLostHintsOfADeadNodeWaitForIt(t *testing.T) {
 
 // Ranges whose comparison keeps failing, however long it takes, leave every second turn to the others.
 func TestFailingRangesLeaveTurnsToOthers(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	bubble(t, 3, func(t *testing.T, c *cluster) {
 		m := c.nodes[0]
 		time.Sleep(target)

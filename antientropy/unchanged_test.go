@@ -122,6 +122,7 @@ func TestSilentLossIsFound(t *testing.T) {
 }
 
 func TestAWriteBehindTheReadingIsNotTakenForCompared(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	settled(t, func(t *testing.T, c *cluster) {
 		late := insert(1, 2, 10, "only here")
 		var done atomic.Bool

@@ -243,6 +243,7 @@ func TestFormerMembersAreForgotten(t *testing.T) {
 
 // FAULTS.md row 34's plainer sister: five minutes at 5% lost packets, and nobody is declared dead.
 func TestNoFalseDeathsUnderLoss(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	inBubble(t, 5, func(b *bench) {
 		b.net.SetFaults(simnet.Faults{Drop: 0.05})
 		b.Lock()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -148,6 +149,7 @@ func TestFaultBeforeProgress(t *testing.T) {
 
 // A hint that finds the writer's queue full is refused, and told as lost: its replica has to be compared.
 func TestTheQueueIsBounded(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		fs, p := disk.Crashable(), newPeers()
 		s := open(t, testOptions(fs, p))

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func startChanged(t *testing.T, change func(*config.Config)) (*instance, error) {
@@ -38,6 +39,7 @@ func useFreePorts(c *config.Config) {
 }
 
 func TestTwoNodesOnFreePortsOfOneAddress(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	var join []string
 	var last *instance
 	for range 2 {

@@ -302,6 +302,7 @@ func TestRefusedTablesShareAnAuditEvent(t *testing.T) {
 }
 
 func TestLineProtocolNeedsPermissions(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const address = "127.46.1.1"
 	audit := filepath.Join(t.TempDir(), "audit")
 	password := secured(t, address, "audit_log", audit)

@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/sigv4"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -258,6 +259,7 @@ func TestS3SignedBodies(t *testing.T) {
 
 // The role that creates a table may read it, and a bucket accepts any table of chunks that has the right name.
 func TestS3StrangerCannotSupplyTheChunksOfABucket(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	s := startSecuredS3(t, "127.67.4.1")
 	s.run("CREATE ROLE ann WITH PASSWORD = 'ann' AND LOGIN = true", "GRANT CREATE ON KEYSPACE s3 TO ann")
 	owner := s.signing(s.key("owner"), 0)
@@ -277,6 +279,7 @@ func TestS3StrangerCannotSupplyTheChunksOfABucket(t *testing.T) {
 }
 
 func TestS3ChunksHaveThePermissionsOfTheirBucket(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	s := startSecuredS3(t, "127.67.7.1")
 	s.run("CREATE ROLE ann WITH PASSWORD = 'ann' AND LOGIN = true")
 	s.signing(s.key("owner"), 0).want("200", "PUT /b-1", "")
@@ -319,6 +322,7 @@ func TestS3ChunksHaveThePermissionsOfTheirBucket(t *testing.T) {
 
 // Earlier releases required a bucket's creator to drop both its tables.
 func TestS3CreatorDropsBothTables(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	s := startSecuredS3(t, "127.67.8.1")
 	s.run("CREATE ROLE ann WITH PASSWORD = 'ann' AND LOGIN = true", "GRANT CREATE ON KEYSPACE s3 TO ann")
 	ann, client := s.signing(s.key("ann"), 0), &s3Client{t: t, host: at(s.address, httpPort)}
@@ -334,6 +338,7 @@ func TestS3CreatorDropsBothTables(t *testing.T) {
 
 // The client sends its body after 100 Continue, so the node is in its last read when the permission is revoked.
 func TestS3RevokeDuringTheLastRead(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	s := startSecuredS3(t, "127.67.5.1")
 	owner := s.signing(s.key("owner"), 0)
 	owner.want("200", "PUT /b-1", "")

@@ -236,6 +236,7 @@ func TestS3ListingsMatchAModel(t *testing.T) {
 
 // Each request is refused, and leaves the object as it was.
 func TestS3RefusesBadAndUnsupportedWrites(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c, db := openS3(t)
 	c.want("200", "PUT /b-1/k", "old")
 	otherMD5 := md5.Sum(nil)
@@ -478,6 +479,7 @@ func TestS3ReadIgnoresAMalformedDate(t *testing.T) {
 }
 
 func TestS3SlowDownloadsLeaveMemoryForQueries(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c, db := openS3(t, nodetest.Setting("request_memory", "64MiB"), nodetest.Setting("request_memory_limit", "32MiB"))
 	c.want("200", "PUT /b-1/film", noise(24<<20))
 	c.want("200", "PUT /b-1/small", "small")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // quorumNode returns pages in memory of their own, as a coordinator does when it compares replicas.
@@ -39,6 +40,7 @@ func TestSmallReadsDoNotEachLoseAPageBuffer(t *testing.T) {
 }
 
 func TestPagesOfSchemaColumnsBuildOnlyTheirRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	e, _, s := smallTable(t)
 	var columns strings.Builder
 	for i := range 49 {

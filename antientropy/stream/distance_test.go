@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -72,6 +73,7 @@ func TestEqualReplicasTakeTwoRoundTrips(t *testing.T) {
 
 // The first replica of a distant datacenter relays to the others. If it can't, they get the rows from the driver.
 func TestMissingRowsCrossOnce(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for name, c := range map[string]struct {
 		prepare func(*kit)
 		copies  int64

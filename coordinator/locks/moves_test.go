@@ -209,6 +209,7 @@ func inWorlds(t *testing.T, seeds uint64, test func(*testing.T, *world)) {
 }
 
 func TestLocksSurviveChangesOfTheirHosts(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	inWorlds(t, 4, func(t *testing.T, w *world) {
 		w.crashes = true
 		for step := range 4 {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var thisNode, otherNode = vnodes.HostID{1}, vnodes.HostID{2}
@@ -85,6 +86,7 @@ type tableTest struct {
 }
 
 func TestTableWithRandomRequests(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for seed := range uint64(200) {
 		ok := t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			x := &tableTest{t, newTestHost(), rand.New(rand.NewPCG(seed, 0)), map[ID]time.Time{}}

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -87,6 +88,7 @@ func (c *testCluster) contendFor(long time.Duration, write func(*testNode) (int,
 }
 
 func TestContendedLWTsAcrossDatacentersKeepOneClientsRate(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	const long = 20 * time.Second
 	for _, shape := range [][2]int{{2, 2}, {2, 3}, {2, 5}, {3, 3}} {
 		for _, level := range []consistency.Level{consistency.LocalQuorum, consistency.Quorum} {
@@ -111,6 +113,7 @@ func TestContendedLWTsAcrossDatacentersKeepOneClientsRate(t *testing.T) {
 
 // A request that is lost, repeated or left without its answer on the way to a host or back is applied at most once.
 func TestSharedRoundsApplyEachWriteOnce(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for seed := range uint64(12) {
 		datacenters(t, 2, 3, func(t *testing.T, c *testCluster) {
 			random := rand.New(rand.NewPCG(seed, 2)) // c.mu guards it

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -348,6 +349,7 @@ func TestEachQuorumDigestsOnly(t *testing.T) {
 	})
 }
 func TestRaceSpeculate(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	bubble(t, 5, 5, func(t *testing.T, c *testCluster) {
 		c.mu.Lock()
 		c.mu.wait = func(to int) time.Duration { return 10 * time.Millisecond }

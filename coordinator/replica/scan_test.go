@@ -114,6 +114,7 @@ func (b *scanBed) scanByRuns(level consistency.Level, spec storeapi.ReadSpec) ([
 }
 
 func TestASmallScanCostsARequestForEachNode(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for _, size := range []int{10, 100} {
 		scanBubble(t, size, false, func(t *testing.T, b *scanBed) {
 			for k := range 20 {

@@ -118,6 +118,7 @@ func TestManyJoinThroughOneName(t *testing.T) {
 
 // Addresses that the name no longer resolves to must not count against the majority for ever.
 func TestFormerAddressesAreForgotten(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	simulate(t, 3, 1, lan, func(w *world) {
 		dns := func(_, n, seconds int) []int {
 			if seconds < 2 {
@@ -131,6 +132,7 @@ func TestFormerAddressesAreForgotten(t *testing.T) {
 
 // With the right bootstrap_expect, no partition or crash leads to two clusters, or to none.
 func TestSimFoundingThroughOneName(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	const n = smallSet + 4
 	for seed := *firstSeed; seed < *firstSeed+seeds(); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // echoPeers starts peers that answer VerbPing.
@@ -42,6 +44,7 @@ func TestOnlyAFewIdleLinksArePingedAndKept(t *testing.T) {
 }
 
 func TestClosingIdleConnectionsFailsNoCall(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	a := newTCP(t, Options{Identity: identity(1, 9), Ping: time.Millisecond, Idle: time.Nanosecond})
 	var all sync.WaitGroup
 	for _, peer := range echoPeers(t, MaxWatched+2) {

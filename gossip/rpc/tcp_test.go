@@ -105,6 +105,7 @@ func TestCallAnswers(t *testing.T) {
 
 // Bodies of all sizes come back as they went, many at once, answered out of order and from other goroutines.
 func TestManySizesOutOfOrder(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	a, b := newTCP(t, Options{Identity: identity(1, 9)}), newTCP(t, Options{Identity: identity(2, 9)})
 	var wg sync.WaitGroup
 	b.Handle(VerbWrite, func(in *Inbound) {

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func (c *cluster) wantValues(table string, want ...string) {
@@ -77,6 +78,7 @@ func TestBackupOfAnOldSnapshotDoesNotReplaceANewerTable(t *testing.T) {
 }
 
 func TestRestoreTakesEachTableFromItsNewestBackup(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()
 	c.exec(oneReplica, "CREATE TYPE ks.p (x int)", "CREATE TABLE ks.a (k int PRIMARY KEY, u frozen<p>)",

@@ -65,6 +65,7 @@ func TestSequencesGoOnAboveMergedRows(t *testing.T) {
 }
 
 func TestRestoreKeepsRollups(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	c, place := &cluster{t, nodetest.Start(t).Nodes[0]}, t.TempDir()
 	c.exec(oneReplica, "CREATE TABLE ks.cpu (host text, at timestamp, v int, PRIMARY KEY (host, at)) WITH series = {'rollup': '1h'}")

@@ -316,6 +316,7 @@ func TestOptions(t *testing.T) {
 
 // TestRowsThatIndexesMiss are wrong answers, and of vectors less recall.
 func TestRowsThatIndexesMiss(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	addr := startNode(t, 1)
 	for name, table := range map[string]string{"index-1k": "indexed", "index-range": "indexed", "index-and": "indexed", "vector": "vectors"} {
 		o := Options{Hosts: []string{addr}, Workloads: []string{name}, Ops: 200, Rows: 20, Seconds: time.Minute}

@@ -358,6 +358,7 @@ func TestKafkaRecordsCarryConnectSchemas(t *testing.T) {
 }
 
 func TestAConsumerWarnsOnceOfTTLs(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	s := newScene(t)
 	s.db.Exec("INSERT INTO k.t (p) VALUES (1)")
 	s.want("c1", nil)

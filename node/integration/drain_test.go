@@ -12,9 +12,11 @@ import (
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestOnlyAProbedNodeWaitsForBalancers(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	db := nodetest.Start(t, nodetest.Nodes(2), nodetest.Setting("drain_wait", "1h"))
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}

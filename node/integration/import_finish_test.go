@@ -8,9 +8,11 @@ import (
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/client/migrate"
 	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestNoImportWritesAfterFinish(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	from, to := nodetest.Start(t), nodetest.Start(t, nodetest.Setting("cluster_name", "other"))
 	from.Exec("CREATE KEYSPACE s WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}; " +

@@ -307,6 +307,7 @@ func TestLateEncoding(t *testing.T) {
 
 // A large file is read as a whole where its later rows tell what the first ones mean.
 func TestAgain(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	text := []byte("id,born\n")
 	for i := range 200_000 {
 		text = fmt.Appendf(text, "%d,%02d/01/2001\n", i, 1+i%12)

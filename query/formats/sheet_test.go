@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/formats/xlsx"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // testStyles are general, a date, a time of day, both, and a number with a text that has letters of a date.
@@ -156,6 +157,7 @@ func TestWorkbookKeepsTypes(t *testing.T) {
 }
 
 func TestWorkbookThatExpands(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	long := "<sst><si><t>" + strings.Repeat("x", 1<<19) + "</t></si></sst>"
 	for name, c := range map[string]struct {
 		book rawBook

@@ -14,6 +14,7 @@ import (
 
 	commands "github.com/nodedb/nodedb/node/cli"
 	"github.com/nodedb/nodedb/query/client/credentials"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 const (
@@ -114,6 +115,7 @@ func TestDeletionsWithoutStreamRecordsWarn(t *testing.T) {
 }
 
 func TestAMergeHasRecordsOnlyOfTheItemsThatItChanges(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	s, destination := startDynamoDB(t), filepath.Join(t.TempDir(), "backups")
 	run := func(args ...string) {
 		program := commands.Program{

@@ -16,6 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/server/prometheus"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 var stale = math.Float64frombits(value.StaleNaN)
@@ -38,6 +39,7 @@ func nativeHistogram(seconds int64, low, high int64) prompb.Histogram {
 
 // TestQueriesOfACluster has each series on two of three nodes, so that a selector reads several ranges.
 func TestQueriesOfACluster(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	cluster, c := startPrometheus(t, nodetest.Nodes(3))
 	c.want(c.instant("up", 0), `200 …"result":[]},"warnings":["the table prometheus.samples does not exist`)
@@ -176,6 +178,7 @@ func TestTablesThatUsersMade(t *testing.T) {
 }
 
 func TestBadQueries(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	_, c := startPrometheus(t, nodetest.Setting("request_memory_limit", "16MiB"))
 	c.want(c.write(seriesOf("a x=1", 1), seriesOf("a x=2", 1), seriesOf("long", make([]float64, 3000)...)), "204")

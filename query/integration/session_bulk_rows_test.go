@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 const createOrders = `CREATE TABLE buyers (id int PRIMARY KEY); INSERT INTO buyers VALUES (0), (1), (2);
@@ -13,6 +15,7 @@ const createOrders = `CREATE TABLE buyers (id int PRIMARY KEY); INSERT INTO buye
 	CREATE INDEX ON orders (n); INSERT INTO orders (code, n, buyer) SELECT g, g, g % 3 FROM generate_series(1, `
 
 func TestBulkStatementsDoNotReadEachRowByKey(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	cluster := startShop(t)
 	c := connect(t, cluster.Nodes[0].Engine(), "shop")
 	c.must(createOrders + "500) g; CREATE TABLE copied AS SELECT * FROM orders")

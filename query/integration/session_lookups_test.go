@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // startPeople returns a client of a table with a key, a unique index, an index of two columns, and a column without one.
@@ -34,6 +35,7 @@ func (c *client) readsAtMost(most int, text string) {
 }
 
 func TestLookupsReadFewRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := startPeople(t, 300)
 	noScans := startPeople(t, 10, nodetest.Setting("allow_filtering_enabled", "false"))
 	for _, where := range []string{

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func startShop(t *testing.T) *nodetest.Cluster {
@@ -130,6 +131,7 @@ var (
 )
 
 func TestATransactionSeesWhatCommitsWouldHaveLeft(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	e := startShop(t).Nodes[0].Engine()
 	inside, outside, random := connect(t, e, "shop"), connect(t, e, "shop"), rand.New(rand.NewPCG(1, 2))
 	draw := func(list []string) string {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestCQLWarnsOfInexactIntegers(t *testing.T) {
@@ -49,6 +50,7 @@ func TestSessionsOutsideADatabaseAreWarnedOfCQLsMeanings(t *testing.T) {
 }
 
 func TestCommitWarnsOfADeletedChangeLog(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	e := nodetest.Start(t).Nodes[0].Engine()
 	connect(t, e, "").script("CREATE DATABASE d")
 	for statement, want := range map[string]int{"ALTER TABLE t SET (cdc = false)": 1, "DROP TABLE t": 0, "TRUNCATE t": 0} {

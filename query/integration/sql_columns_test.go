@@ -141,6 +141,7 @@ func TestColumnsOnDiskFollowRandomChanges(t *testing.T) {
 }
 
 func TestADamagedColumnFileIsAMiss(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := startWithColumns(t, 8000)
 	c.compare("v, f, d, s")
 	c.restart(func() {

@@ -199,6 +199,7 @@ func TestOwnersLetGoOfACancelledJoin(t *testing.T) {
 }
 
 func TestOwnersJoinWhatMasksShow(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := shop(t, 2, "authenticator=PasswordAuthenticator", "authorizer=CassandraAuthorizer")[0]
 	for _, text := range []string{"ALTER TABLE copies ALTER name MASKED WITH DEFAULT", "ALTER TABLE t ALTER s MASKED WITH DEFAULT", "ALTER TABLE heads ALTER k MASKED WITH DEFAULT",
 		"CREATE ROLE a", "GRANT SELECT ON KEYSPACE ks TO a", "GRANT SELECT_MASKED ON heads TO a"} {

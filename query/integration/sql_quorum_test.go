@@ -363,6 +363,7 @@ func TestACancelledQueryLeavesNoBlockUnconfirmed(t *testing.T) {
 
 // Two replicas have each missed the update of another column, and the third is down.
 func TestIndexOfSeveralColumnsFindsRowThatNoReplicaHas(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := replicas(startSQL(t, 3, 3))
 	c := nodes[0]
 	c.must("CREATE SCHEMA app")
@@ -417,6 +418,7 @@ func TestManyValuesOfIndexGoAroundRingOnce(t *testing.T) {
 
 // A deleted row is inserted again, and then gets a NULL. One replica misses each of the two writes.
 func TestIndexFindsNullThatFollowsDeletion(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := replicas(startSQL(t, 3, 3))
 	c := nodes[0]
 	c.must("CREATE SCHEMA app")

@@ -29,6 +29,7 @@ func (c *sqlClient) fill(rows, partitions int) {
 func sorted(text string) []string { return slices.Sorted(strings.SplitSeq(text, "\n")) }
 
 func TestPagesOfAnyNodeWhileOneGoes(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	nodes := startSQL(t, 3, 3)
 	a, b := nodes[0], nodes[1]
 	a.params.Level = consistency.All

@@ -118,6 +118,7 @@ func checkWhatIsShuffled(t *testing.T, nodes []*sqlClient, least int) {
 }
 
 func TestHeavyKeyIsDivided(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	c := orders(t, 4800, 1)[0]
 	c.must("CREATE TABLE skewed PRIMARY KEY (id) AS SELECT n AS id, n %% 20 / 19 * n AS x FROM generate_series(1, 16000) n")
 	c.shuffles(1600, "SELECT count(*), sum(skewed.id) FROM b JOIN skewed ON x = y", ", 1 heavy")

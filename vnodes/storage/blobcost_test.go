@@ -207,6 +207,7 @@ func TestBlobFilesAreCompressed(t *testing.T) {
 }
 
 func TestOtherWritesGetNoBlobFiles(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, name := range []string{"held upgrade", "wide partitions", "small rows", "text"} {
 		synctest.Test(t, func(t *testing.T) {
 			m := newScaleModel(t, disk.Memory(), name != "held upgrade")

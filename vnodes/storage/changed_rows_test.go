@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
@@ -86,6 +87,7 @@ func drawChange(r *rand.Rand, c *changedRows) (want []rowkey.Interval) {
 
 // The model keeps every change. The log must equal it for the positions after all that was coarsened, and cover it before.
 func TestChangedRowsAgainstModel(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for seed := range uint64(60) {
 		r, c := rand.New(rand.NewPCG(seed, 0)), newChangedRows()
 		mergeEvery, most := 1<<r.IntN(7), 16<<r.IntN(13)

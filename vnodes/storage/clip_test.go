@@ -184,6 +184,7 @@ func TestHeaderWithManyOldVersionsIsCached(t *testing.T) {
 
 // Each write deletes the only live row and inserts the next. A header from another moment would show none or two.
 func TestCachedHeaderAndRowsAreFromOneMoment(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	e := openTest(t, disk.Crashable())
 	defer func() { check(t, e.Close()) }()
 	apply(t, e, rangeDeletes("p", 1, evenKeys(100)...), insert(testTable, "p", uint32Key(200), 200, "v"))

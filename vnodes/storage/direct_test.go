@@ -166,6 +166,7 @@ func TestDirectReadsEqualPebbles(t *testing.T) {
 
 // TestDirectReadsWithHeadersEqualIterators compares pages with those of a snapshot, which only Pebble reads.
 func TestDirectReadsWithHeadersEqualIterators(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	needsDirect(t)
 	const rows, steps = 2000, 8
 	r := rand.New(rand.NewPCG(1, 1))
@@ -314,6 +315,7 @@ func directReadsLeaveRoomForBlocks(t *testing.T) {
 
 // TestDirectReadsMissNoAcknowledgedWrite reads rows while they move from memtables into files, and between files.
 func TestDirectReadsMissNoAcknowledgedWrite(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const rows, first, written = 2000, 1000, 200
 	e := openTest(t, disk.Crashable(), smallCache)
 	defer func() { check(t, e.Close()) }()

@@ -23,6 +23,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -320,6 +321,7 @@ func TestNoSpaceInTheLogWaits(t *testing.T) {
 // TestCorruptionStopsOrIsHarmless flips bytes all over an sstable: each read gives the right rows, or an error and
 // Fatal with the file's name.
 func TestCorruptionStopsOrIsHarmless(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	dir := t.TempDir()
 	e := openTest(t, nil, func(o *Options) { o.Dir = dir })
 	for i := range 400 {

@@ -412,6 +412,7 @@ func TestReadAllocatesNothingARow(t *testing.T) {
 
 // TestFewMemtablesAtTheStart: reads look into few memtables also before the first large one is full.
 func TestFewMemtablesAtTheStart(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	e := openTest(t, disk.Crashable())
 	defer func() { check(t, e.Close()) }()
 	value := strings.Repeat("v", 64<<10)

@@ -55,6 +55,7 @@ func (f *failing) stopped() bool {
 // TestEveryFailedChange (FAULTS row 5) fails each change of the disk in turn, of a script that writes, flushes, compacts and reopens. A failed sync, and a failed write of a log,
 // a manifest or a marker, stops the engine within a second, and nothing is acknowledged afterwards. Whatever failed, what was acknowledged survives a power loss.
 func TestEveryFailedChange(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	withShortManifests(t)
 	places, stops, slowest := 0, map[string]int{}, time.Duration(0)
 	step := int64(5)

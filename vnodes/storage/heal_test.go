@@ -312,6 +312,7 @@ func TestADamagedIndexIsBuiltAgain(t *testing.T) {
 }
 
 func TestDamagedSeriesHealWhileTheEngineServes(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	replica, all := twoWindows(t, disk.Crashable()), storeapi.ReadSpec{Storage: seriesTable, Range: everything}
 	defer func() { check(t, replica.Close()) }()
 	for _, at := range []float64{0.2, 1} { // one window, and the file's footer

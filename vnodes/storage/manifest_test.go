@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -157,6 +158,7 @@ func flipBit(b []byte, i int) []byte {
 
 // TestDamagedManifestWitness: what is damaged there vouches for nothing, and does no harm.
 func TestDamagedManifestWitness(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	base, want := generations(t)
 	path := named(t, base, witnessFile)
 	sound := readFile(t, base, path)

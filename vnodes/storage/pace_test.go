@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -186,6 +187,7 @@ func TestIdleFlushDue(t *testing.T) {
 
 // TestCompactRested: a table that was just loaded leaves L0 once nobody writes any more. One that has most of its bytes below stays as it is.
 func TestCompactRested(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	synctest.Test(t, func(t *testing.T) {
 		e := openTest(t, roomy{disk.Crashable()})
 		files := func(level int) (n int) {

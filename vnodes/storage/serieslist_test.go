@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -30,6 +31,7 @@ func hostKey(n int) string {
 
 // Series lie in the head, in small chunks and in the full chunks of several windows, before and after the list is made.
 func TestReadsByTagsEqualFilteredReads(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for seed := range uint64(20) {
 		mix, d := rand.New(rand.NewPCG(seed, 1)), gauges()
 		e := openSeriesTest(t, disk.Crashable(), d, 0)

@@ -396,6 +396,7 @@ func (v *vectorTable) wantNearest(spec storeapi.ReadSpec, among []int, query fun
 }
 
 func TestVectorIndexTellsCloseVectorsApart(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for name, c := range map[string]struct {
 		spread   float64
 		mostRead int

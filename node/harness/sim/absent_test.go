@@ -128,6 +128,7 @@ func TestAnAbsentFormerReplicaHandsOverItsRows(t *testing.T) {
 
 // Machine 5 is down while two nodes leave, so that it becomes a replica of everything.
 func TestAnAbsentNewReplicaFetchesItsRanges(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellTopology(t, "east east east east east", 0, "'east': 3", func(s topologyStory) {
 		const rows = 20
 		tables := []string{"plain", "ordered", "inmemory", "lookup", "counters"}
@@ -214,6 +215,7 @@ func TestAMoveWaitsForTheOnlyReplica(t *testing.T) {
 }
 
 func TestAnUnreachableJoiningNodeHoldsNoOtherChange(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellTopology(t, "east east east east east", 2, "'east': 3", func(s topologyStory) {
 		s.fill(consistency.All, 10)
 		for i := 1; i <= 3; i++ {

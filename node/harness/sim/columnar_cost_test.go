@@ -114,6 +114,7 @@ func TestColumnarBlocksSplitAndKeepTheirBounds(t *testing.T) {
 }
 
 func TestColumnarJobFollowsOnlyScannedTables(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
 		written := 0
 		wantFollowed := func(when string, want int) {

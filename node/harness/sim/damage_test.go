@@ -147,6 +147,7 @@ func TestRowsInADamagedBlobFileHeal(t *testing.T) {
 
 // Both replicas of a quorum lose the whole range, and the third has missed the write.
 func TestHealingKeepsWritesThatOnlyDamagedReplicasHave(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1, func(s story) {
 		s.fillCold()
 		s.reconfigure(withoutRepair)

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/config"
 	faultpoint "github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -245,6 +246,7 @@ func TestHungDiskRefusesARestoreBeforeItBegins(t *testing.T) {
 }
 
 func TestHungDisksOfADatacenterCauseAFailover(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellTopology(t, "east east west", 0, "'east': 2, 'west': 1", func(s topologyStory) {
 		for i := 1; i <= 2; i++ {
 			s.start(i, func(c *config.Config) { c.AutoFailover = true })

@@ -193,6 +193,7 @@ func TestAnOldWriteFailsAlone(t *testing.T) {
 
 // A group would get all its clones of a large row at once, outside of any budget.
 func TestLargeRowsAreNotShared(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.play("CREATE TABLE check.l (p int PRIMARY KEY, v int, b text)")
 		s.must(consistency.All, "INSERT INTO check.l (p, v, b) VALUES (0, 1, '"+strings.Repeat("x", limits.LargePage)+"')")
@@ -204,6 +205,7 @@ func TestLargeRowsAreNotShared(t *testing.T) {
 }
 
 func TestHotReportsAscendingKeys(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 1, 1<<20, func(s story) {
 		s.play(`
 			CREATE TABLE check.rising (p int PRIMARY KEY) WITH ordered = true

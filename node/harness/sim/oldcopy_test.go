@@ -67,6 +67,7 @@ func TestACopyFromJustBeforeAStopIsRefused(t *testing.T) {
 
 // An old copy that starts before its peers, once or twice, is in no quorum of data or metadata with a peer that knows better.
 func TestAnOldCopyThatStartsFirstCountsForNoQuorum(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const claim = "INSERT INTO check.t (p, c, v) VALUES (1, 0, 1) IF NOT EXISTS"
 	for starts := 1; starts <= 2; starts++ {
 		tell(t, 3, 1, func(s story) {
@@ -146,6 +147,7 @@ func (s story) refused(m *machine, reason string) {
 
 // Row 9.
 func TestAWipedDirectoryIsRefused(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1, func(s story) {
 		m := s.machines[2]
 		s.kill(3)
@@ -167,6 +169,7 @@ func TestARemovedNodeIsRefused(t *testing.T) {
 
 // After one start with a fast clock, the marks are ahead of time. The copy must still not repeat those of its original.
 func TestAnOldCopyIsRecognizedAfterAFastBoot(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1, func(s story) {
 		s.kill(1)
 		s.kill(3)

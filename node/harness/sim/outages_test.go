@@ -402,6 +402,7 @@ func TestWriteOfACoordinatorThatMissedARound(t *testing.T) {
 }
 
 func TestFullNodeHoldsOnlyWhatItHasMissed(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for _, hintWindow := range []time.Duration{time.Hour, time.Second} { // it refuses hints, or else repairs
 		tellOutages(t, 1, 2, hintWindow, func(o *outages) {
 			o.machines[3].disk.full.Store(true)

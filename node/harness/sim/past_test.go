@@ -92,6 +92,7 @@ func TestSQLReadsThePast(t *testing.T) {
 }
 
 func TestVersionsOfRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.play(`CREATE TABLE check.h (p int, c int, s int STATIC, v int, row_end int, PRIMARY KEY (p, c)) WITH history = '1h'
 			CREATE TABLE check.one (p int PRIMARY KEY, v int) WITH history = '1h'`)

@@ -165,6 +165,7 @@ func (s story) startTransfers(seed uint64) (stop func()) {
 }
 
 func TestRestoredTableHasALogOfItsOwn(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		place, old := t.TempDir(), &consumer{s: s, table: "check.t", position: "earliest"}
 		s.play("ALTER TABLE check.t WITH cdc = {'enabled': true, 'streams': 2} AND history = '1h'")

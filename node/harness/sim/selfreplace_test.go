@@ -60,6 +60,7 @@ func (s story) wantOldStore(kept bool) {
 }
 
 func TestSelfReplacementKeepsOnlyCopies(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	for name, c := range map[string]struct {
 		kind damage.Kind
 		free uint64

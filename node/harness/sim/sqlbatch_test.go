@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/transaction"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	faultpoint "github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -156,6 +157,7 @@ func TestWritersWaitForReservedRows(t *testing.T) {
 }
 
 func TestBatchFailsIfAWriterGotPastItsLocks(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	defer func(was time.Duration) { draft.OvertakenFor = was }(draft.OvertakenFor)
 	draft.OvertakenFor = 0
 	tellBatches(t, func(s story) {
@@ -253,6 +255,7 @@ func TestBatchBeyondItsLimitLocksTheTable(t *testing.T) {
 }
 
 func TestBatchIsAtomicUnderKills(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellBatches(t, func(s story) {
 		for i, step := range commitSteps {
 			k, reached, ended := 100*(i+1), make(chan bool), make(chan bool)

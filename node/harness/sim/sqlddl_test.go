@@ -118,6 +118,7 @@ func TestOwnSchemaChangeHidesNoOther(t *testing.T) {
 }
 
 func TestWaitingSchemaChangeOvertakesNoWriter(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const index = "CREATE UNIQUE INDEX ON @t (k, v)"
 	tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
 		ddlRace{name: "pg", begin: raceInsert, other: raceRetype, end: index, want: "ok ok", check: raceCount + "2"}.run(s.story)
@@ -153,6 +154,7 @@ func TestWaitingSchemaChangeOvertakesNoWriter(t *testing.T) {
 }
 
 func TestSchemaChangesPlanUnderTheirLocks(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const addB, addC = "ALTER TYPE @e ADD VALUE 'b'", "ALTER TYPE @e ADD VALUE 'c'"
 	const insertB = "INSERT INTO @t VALUES (1, 'b') => 1"
 	runDDLRaces(t, []ddlRace{
@@ -212,6 +214,7 @@ func TestSequenceGoesBackOnlyAtCommit(t *testing.T) {
 }
 
 func TestStatementsLockWhatTheyUse(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const (
 		serial     = "CREATE TABLE @t (k serial PRIMARY KEY, v int); CREATE TABLE @drawn (n bigint PRIMARY KEY)"
 		draw       = "INSERT INTO @drawn SELECT nextval('@t_k_seq')"
@@ -256,6 +259,7 @@ func TestRollbackToASavepointUnlocksTheTable(t *testing.T) {
 }
 
 func TestSnapshotsBesideRewrittenRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const later = "SELECT pg_sleep(7); SELECT * FROM @t"
 	races := []ddlRace{
 		{name: "copied", begin: "ALTER TABLE @t ALTER k TYPE bigint", other: later},

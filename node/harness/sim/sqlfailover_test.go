@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -138,6 +139,7 @@ func TestTemporaryTablesGoWithTheirNode(t *testing.T) {
 }
 
 func TestAcceptedLossIsAGapInFeeds(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellTopology(t, "east east west west", 0, "'east': 1, 'west': 2", func(s topologyStory) {
 		s.play(`ALTER TABLE check.t ADD w int
 			ALTER TABLE check.t WITH cdc = true

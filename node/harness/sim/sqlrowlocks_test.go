@@ -9,6 +9,7 @@ import (
 )
 
 func TestLostRowLocksLoseNoRows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const (
 		family = "CREATE TABLE @p (k int PRIMARY KEY, u int UNIQUE, v int); INSERT INTO @p VALUES (1, 1, 1); " +
 			"CREATE TABLE @t (k int PRIMARY KEY, p int REFERENCES @p ON DELETE CASCADE); INSERT INTO @t VALUES (1, 1)"
@@ -61,6 +62,7 @@ func TestChildThatIsCommittingIsSeenOrKept(t *testing.T) {
 }
 
 func TestValidationMarksOnlyTheKeyThatItChecked(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	const (
 		add      = "ALTER TABLE @t ADD CONSTRAINT f FOREIGN KEY (v) REFERENCES @t NOT VALID"
 		setUp    = "CREATE TABLE @t (k int PRIMARY KEY, v int); INSERT INTO @t VALUES (1, 1); " + add

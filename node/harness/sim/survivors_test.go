@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -144,6 +145,7 @@ func TestAnIndexBuiltDuringStandbyGetsLateRows(t *testing.T) {
 
 // West gives a row the value again whose entry east sees as stale.
 func TestNoEntryIsSweptDuringStandby(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellSurvivors(t, func(s standbyStory) {
 		s.eastPlays(`CREATE INDEX by_v ON check.t (v) USING 'global'
 			INSERT INTO check.t (p, c, v) VALUES (1, 0, 7)
@@ -158,6 +160,7 @@ func TestNoEntryIsSweptDuringStandby(t *testing.T) {
 }
 
 func TestSchemaChangesDuringStandby(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellSurvivors(t, func(s standbyStory) {
 		s.play(`
 			CREATE TABLE check.u (k int PRIMARY KEY, v int) WITH transactional_mode = 'mixed_reads'
@@ -219,6 +222,7 @@ func TestAFeedGoesOnDuringStandbyAndGetsLateWrites(t *testing.T) {
 }
 
 func TestBackupAndRestoreDuringStandby(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	destination := t.TempDir()
 	tellSurvivors(t, func(s standbyStory) {
 		s.play("INSERT INTO check.t (p, c, v) VALUES (1, 0, 1)\nCREATE TABLE check.n (k int PRIMARY KEY, n counter)")

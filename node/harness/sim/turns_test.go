@@ -82,6 +82,7 @@ func TestEveryKindOfTableIsPurgedInTurns(t *testing.T) {
 
 // Machine 4 misses deletes and a join. It hands its former ranges over when the others are purged already.
 func TestPurgeAfterAJoinWithoutANode(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tellOutages(t, 1, 3, time.Second, func(o *outages) {
 		o.write(0)
 		_, former := o.horizons("t")

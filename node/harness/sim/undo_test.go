@@ -266,6 +266,7 @@ func TestUndoFillsColumnsThatAreRequiredSince(t *testing.T) {
 }
 
 func TestUndoOfATruncateAdvancesTheSequences(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.play(`
 			SQL: CREATE SCHEMA app
@@ -315,6 +316,7 @@ func TestUndoDoesNotMixRowsOfOneKey(t *testing.T) {
 
 // A batch that moves a row is listed apart from the bursts around it, so they must not undo either half of it.
 func TestUndoOfABurstLeavesOtherChanges(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<20, func(s story) {
 		s.play(`CREATE TABLE check.h (p int, c int, v int, PRIMARY KEY (p, c)) WITH history = '1h' AND cdc = {'enabled': true, 'ttl': 60, 'streams': 2}
 			UPDATE check.h SET v = 1 WHERE p = 1 AND c IN (0, 1, 2, 3, 4, 5, 10, 11)`)

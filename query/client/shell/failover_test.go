@@ -8,9 +8,11 @@ import (
 
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 func TestAScriptOutlastsADrain(t *testing.T) {
+	testscale.Require(t, testscale.CI)
 	db := nodetest.Start(t, nodetest.Nodes(2), nodetest.Setting("drain_timeout", "1m"))
 	s, stdout, stderr := sqlShell(db, Options{Execute: "SET a.b = 'kept'; SELECT pg_try_advisory_lock(1) AS l;\n\\drain\n" +
 		"SELECT 1 AS one; SELECT pg_advisory_unlock(1) AS u; SHOW a.b"})

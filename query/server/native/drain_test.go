@@ -9,10 +9,12 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
 // In a drain a running request ends well. A later one is refused only if its driver will try another node.
 func TestDrainAnswersEachDriverInItsWay(t *testing.T) {
+	testscale.RequireCIOrRace(t)
 	for driver, later := range map[string]wire.Opcode{
 		"Apache Cassandra Java Driver": wire.OpError, "github.com/apache/cassandra-gocql-driver": wire.OpResult,
 	} {
