@@ -97,8 +97,10 @@ func (a *API) hiddenRows(r *http.Request) (answer api.HiddenRows, err error) {
 func (a *API) isEmpty(ctx context.Context, t *schema.Table) bool {
 	all := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 	spec := storeapi.ReadSpec{Storage: t.Storage, Range: all, Now: a.Clock.Seconds(), ByteLimit: 1}
-	for range a.partitions(ctx, t, spec) {
-		return false
+	for found, err := range a.partitions(ctx, t, spec) {
+		if found != nil || err != nil {
+			return false
+		}
 	}
 	return true
 }

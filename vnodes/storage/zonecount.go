@@ -42,7 +42,7 @@ type zoneCount struct {
 var emptyZoneCount = zoneCount{Census: storeapi.EmptyCensus, First: row.Never, Ends: row.Never, NextExpiry: row.Never, Growth: 1}
 
 func (c *zoneCount) add(o *zoneCount) {
-	c.Census.Add(o.Census)
+	c.Add(o.Census)
 	if c.Horizons != o.Horizons {
 		c.Horizons = 0
 	}
