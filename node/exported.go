@@ -187,6 +187,6 @@ func FollowMove(ctx context.Context, s *Status, member string, w io.Writer, term
 }
 
 // DescribeMetrics lists the metrics of a node, including labelled ones that have no series yet.
-func DescribeMetrics(n *Node) []metrics.Description {
-	return n.Operations.(*instance).metrics.Descriptions()
-}
+func DescribeMetrics(n *Node) []metrics.Description { return n.describeMetrics() }
+
+func (n *instance) describeMetrics() []metrics.Description { return n.metrics.Descriptions() }

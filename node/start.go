@@ -10,12 +10,13 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
 // Node is a running node. Its parts are behind an interface, so that a program or test that imports this package
 // doesn't compile Pebble's generic types again (CONTRIBUTING.md, "Build time").
 type Node struct {
-	Options
+	Options // as the node was started, with the defaults filled in
 	Operations
 }
 
@@ -30,7 +31,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	return &Node{Options: n.Options, Operations: n}, nil
 }
 
-// Operations are the methods of a Node.
+// Operations are the methods of a Node. Only this package implements them, so later releases may add more.
 type Operations interface {
 	// Endpoints returns the addresses that the node advertises. Where a setting asked for port 0, they have the port that
 	// was chosen, and so has Node.Config.
@@ -80,4 +81,6 @@ type Operations interface {
 	// MetadataState returns the newest state of the metadata log that this node has applied. Unlike Status it queries no
 	// other node, so a test can poll it. The caller must not change the state.
 	MetadataState() *metalog.State
+
+	describeMetrics() []metrics.Description
 }

@@ -57,6 +57,7 @@ func RerunBy(t *testing.T, start Starter, ciSeeds uint64, tests ...string) {
 	if sizes.Current() != "" {
 		t.Skip("the sizes of this process are chosen already")
 	}
+	name := t.Name()
 	for i := range cmp.Or(*seedCount, testscale.Count(ciSeeds, ciSeeds, fullSeeds)) {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -69,7 +70,7 @@ func RerunBy(t *testing.T, start Starter, ciSeeds uint64, tests ...string) {
 			if match := failedTest.FindStringSubmatch(output); match != nil {
 				failed = match[1:]
 			}
-			t.Errorf("%v\n%s\nRepeat it with -run TestWithRandomSizes -size-seed %d -size-seeds 1", err, output, seed)
+			t.Errorf("%v\n%s\nRepeat it with -run %s -size-seed %d -size-seeds 1", err, output, name, seed)
 			t.Log(Explain(sizes.Seed(seed), func(c sizes.Choice) bool {
 				_, err := run(t, start, c, failed)
 				return err != nil
