@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
@@ -13,11 +14,13 @@ import (
 // This file has what users of cqlsh, psql, MySQL and DuckDB type. A synonym runs as one of this shell's commands. The
 // rest fails with a hint. TestFirstCommands also runs what the hints name.
 
-// phrase compiles a pattern for a whole command, in which a space is any white space, and NAME is a group that matches
-// a name with its qualifier.
-func phrase(pattern string) *regexp.Regexp {
-	pattern = strings.NewReplacer(" ", `\s+`, "NAME", `((?:[\pL\w.$]|"[^"]*")+)`).Replace(pattern)
-	return regexp.MustCompile(`(?is)^(?:` + pattern + `)$`)
+// phrase is a pattern for a whole command, in which a space is any white space, and NAME is a group that matches a name
+// with its qualifier. It is compiled at its first use, or every command of nodedb would start a third more slowly.
+func phrase(pattern string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp {
+		expanded := strings.NewReplacer(" ", `\s+`, "NAME", `((?:[\pL\w.$]|"[^"]*")+)`).Replace(pattern)
+		return regexp.MustCompile(`(?is)^(?:` + expanded + `)$`)
+	})
 }
 
 const (
@@ -29,7 +32,7 @@ var showTablesFrom = phrase(`show (?:full )?tables (?:from|in) NAME`)
 
 // synonyms have a command for the keyspaces and one for a database. "" means that the phrase is no synonym there.
 var synonyms = []struct {
-	phrase              *regexp.Regexp
+	phrase              func() *regexp.Regexp
 	keyspaces, database string
 }{
 	{phrase(`show (?:full )?tables`), `\dt`, `\dt`},
@@ -59,11 +62,11 @@ var synonyms = []struct {
 func synonymOf(line string, inDatabase bool) string {
 	for _, s := range synonyms {
 		switch {
-		case !s.phrase.MatchString(line):
+		case !s.phrase().MatchString(line):
 		case inDatabase:
-			return s.phrase.ReplaceAllString(line, s.database)
+			return s.phrase().ReplaceAllString(line, s.database)
 		default:
-			return s.phrase.ReplaceAllString(line, s.keyspaces)
+			return s.phrase().ReplaceAllString(line, s.keyspaces)
 		}
 	}
 	return ""
@@ -149,7 +152,7 @@ func unknownCommand(line string) error {
 
 // statementHints match the tokens of a statement that has failed, with spaces between them and all strings emptied.
 var statementHints = []struct {
-	phrase *regexp.Regexp
+	phrase func() *regexp.Regexp
 	advice string
 }{
 	{phrase(".*`.*"), `quote a name with double quotes, as in "name"`},
@@ -207,7 +210,7 @@ func hintAfter(statement string, err error) string {
 	}
 	outline := strings.Join(tokens, " ")
 	for _, h := range statementHints {
-		if h.phrase.MatchString(outline) {
+		if h.phrase().MatchString(outline) {
 			return "\nHint: " + h.advice
 		}
 	}

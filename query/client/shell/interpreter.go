@@ -130,7 +130,7 @@ func (in *interpreter) execute(ctx context.Context, script *splitter, text strin
 // orSynonym makes a command accept its synonyms.
 func (in *interpreter) orSynonym(run func(context.Context, string) error) func(context.Context, string) error {
 	return func(ctx context.Context, line string) error {
-		if m := showTablesFrom.FindStringSubmatch(line); m != nil && in.shell.database != "" {
+		if m := showTablesFrom().FindStringSubmatch(line); m != nil && in.shell.database != "" {
 			return in.showTablesFrom(ctx, m[1])
 		}
 		if meant := synonymOf(line, in.shell.database != ""); meant != "" {
