@@ -2,9 +2,7 @@ package formats
 
 import (
 	"bytes"
-	"context"
 	"fmt"
-	"io"
 	"regexp"
 	"strings"
 )
@@ -12,6 +10,7 @@ import (
 // backslashes is the evidence for a file's escape style. It doesn't depend on the order of the rows.
 type backslashes struct {
 	complete bool // no further row can change the style
+	found    bool // scanBytes has met a backslash
 
 	sniffed   bool // the sample's rows are more regular with escapes
 	quotes    bool // a row is valid only if \" is a quote
@@ -19,17 +18,19 @@ type backslashes struct {
 	notCqlsh  bool // a pair of backslashes begins none of cqlsh's escapes, or a field has a real line break
 	odd, even bool // the lengths of runs of backslashes, apart from \"; cqlsh writes only even runs
 
+	withQuote, without int // rows that have \", and other rows that escapes would change
+
 	// The rest describes unquoted fields.
 	times, booleans bool // in the form that cqlsh writes
 	breaks          bool // \\n or \\r, which cqlsh writes for a line break
-	paths           bool // as in C:\temp or \\nas; they are no evidence of escapes
+	paths           bool // as in C:\temp, \\nas or CORP\tom; they are no evidence of escapes
 	nulls           bool // \N between tabs
 	tabs, notTabs   bool // between tabs, a field's backslashes are all escapes of MySQL; or they are not
 }
 
 var (
 	cqlshTime   = regexp.MustCompile(`\d\d:\d\d:\d\d\.\d{3}\+0000$`)
-	windowsPath = regexp.MustCompile(`^([A-Za-z]:|\\)\\\w`)
+	windowsPath = regexp.MustCompile(`^([A-Za-z]:|\\)\\\w|^[A-Z][A-Z0-9-]+\\[a-z][\w.$-]+$`)
 	// onlyEscapes matches the texts in which each backslash begins an escape of MySQL or PostgreSQL.
 	onlyEscapes = regexp.MustCompile(`^(?s:[^\\]|\\[nrtbfv0Z\\])*$`)
 )
@@ -64,6 +65,11 @@ func (b *backslashes) add(r *CSVReader, rec *Record) {
 		return
 	}
 	b.addRuns(rec.Raw, r.delimiter)
+	if strings.Contains(rec.Raw, `\"`) {
+		b.withQuote++
+	} else if strings.Count(rec.Raw, `\`) > strings.Count(rec.Raw, `\N`) {
+		b.without++
+	}
 	if rec.Bad != "" && !b.quotes && strings.Contains(rec.Raw, `\"`) {
 		escaped := *r
 		escaped.record = Record{Raw: rec.Raw}
@@ -110,6 +116,9 @@ func (b *backslashes) style() (Escape, error) {
 	case doubled && b.breaks:
 		return "", fmt.Errorf("%w: it contains %s, which is a line break if cqlsh wrote it: pass --escape cqlsh, or "+
 			"--escape none to read it literally", ErrDoubt, `\\n`)
+	case escaped && b.withQuote == 1 && b.without > 0:
+		return "", fmt.Errorf("%w: a backslash escapes a quote in only one of its rows, and other rows have backslashes "+
+			"too: pass --escape backslash, or --escape none to read them literally", ErrDoubt)
 	case escaped:
 		return EscapeBackslash, nil
 	}
@@ -120,8 +129,8 @@ func (b *backslashes) style() (Escape, error) {
 func (f *File) judgeBackslashes() (err error) {
 	b := f.o.backslashes
 	if !b.complete {
-		if found, err := f.hasBackslash(); !found {
-			return err
+		if !b.found && bytes.IndexByte(f.sample, '\\') < 0 {
+			return nil
 		}
 		b.sniffed, b.complete = f.dialect.Escape == EscapeBackslash, f.whole
 		r := f.sampleReader(f.dialect)
@@ -145,31 +154,7 @@ func (f *File) judgeBackslashes() (err error) {
 	if f.dialect.Escape, err = b.style(); f.dialect.Escape == EscapeCqlsh && !b.sniffed && !b.quotes {
 		f.note("its timestamps look like cqlsh's, so backslashes are read as cqlsh's escapes; --escape none keeps them")
 	} else if f.dialect.Escape == EscapeNone && b.paths && !b.foreign {
-		f.note("its backslashes look like those of paths, and are read literally; --escape reads them as escapes")
+		f.note("its backslashes look like those of paths or accounts, and are read literally; --escape reads them as escapes")
 	}
 	return err
-}
-
-// hasBackslash reports whether the file, or the sample of a pipe, has a backslash. It is much faster than reading rows.
-func (f *File) hasBackslash() (bool, error) {
-	if found := bytes.IndexByte(f.sample, '\\') >= 0; found || f.whole {
-		return found, nil
-	}
-	o := *f.o
-	o.Format = NDJSON // so that the text is only decoded
-	again, done, err := f.reopenWith(o)
-	if again == nil {
-		return false, err
-	}
-	defer done()
-	text, buffer := io.MultiReader(bytes.NewReader(again.sample), again.rest), make([]byte, readBytes)
-	for o.Context.Err() == nil {
-		n, err := text.Read(buffer)
-		// The load meets an error of this reader again, and reports it after the rows that precede it.
-		if found := bytes.IndexByte(buffer[:n], '\\') >= 0; found || err != nil {
-			f.o.backslashes.complete = !found
-			return found, nil
-		}
-	}
-	return false, context.Cause(o.Context)
 }

@@ -2,6 +2,7 @@ package formats
 
 import (
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -77,43 +78,75 @@ func (c Count) at(s string) (t time.Time, ok bool) {
 	return t, t.Year() > 0 && t.Year() < 10000
 }
 
-// span of a column's numbers.
-type span struct {
+// countRange has the numbers by which a unit is recognized.
+type countRange struct {
+	count     Count
 	low, high float64
-	digits    int // of them make days of the calendar
-	n         int
-	some      []Example
+	perSecond float64 // 0 if the unit isn't counted from 1970
 }
 
-func (s *span) add(e Example) {
-	v, _ := strconv.ParseFloat(e.Text, 64)
-	if s.n == 0 || v < s.low {
-		s.low = v
-	}
-	if s.n == 0 || v > s.high {
-		s.high = v
-	}
-	if t, ok := Digits.at(e.Text); ok && likely(t) {
-		s.digits++
-	}
-	s.n++
-	s.some = appendExample(s.some, e)
+// countRanges don't overlap. They end in 2200, and begin in 1930 for spreadsheets and in 1973 for the others.
+var countRanges = []countRange{
+	{Serial, 10959, 109574, 0}, {Seconds, 1e8, 7.258e9, 1}, {Millis, 1e11, 7.258e12, 1e3},
+	{Micros, 1e14, 7.258e15, 1e6}, {Nanos, 1e17, 7.258e18, 1e9},
 }
 
-// count finds what the numbers count, by the greatest: each unit has a range of its own. It is "" where none fits.
-func (s *span) count(day bool) Count {
-	if s.digits == s.n {
-		return Digits
+// lastDay is 9999-12-31 in seconds. Programs write it for "never", and it lies in the range of the next finer unit.
+const lastDay = 253402214400
+
+func (r countRange) contains(v float64) bool {
+	return v >= r.low && v < r.high || r.perSecond > 0 && v >= lastDay*r.perSecond && v <= (lastDay+86400)*r.perSecond
+}
+
+// countOf returns what a number counts, judging by that number alone, or "". day says that the column is a date.
+func countOf(text string, v float64, day bool) Count {
+	if digitLayouts[len(text)] != "" {
+		if t, ok := Digits.at(text); ok && likely(t) {
+			return Digits
+		}
 	}
-	if day && s.low >= cqlStart-25567 && s.high <= cqlStart+84006 {
+	if day && v >= cqlStart-25567 && v <= cqlStart+84006 {
 		return Raw
 	}
-	for _, u := range []struct {
-		count     Count
-		low, high float64 // of the greatest
-	}{{Serial, 10959, 109574}, {Seconds, 1e8, 7.258e9}, {Millis, 1e11, 7.258e12}, {Micros, 1e14, 7.258e15}, {Nanos, 1e17, 7.258e18}} {
-		if s.high >= u.low && s.high < u.high && (u.count != Serial || s.low > 0) {
-			return u.count
+	for _, r := range countRanges {
+		if r.contains(v) {
+			return r.count
+		}
+	}
+	return ""
+}
+
+// isEarly reports whether a number lies before a unit's range, and could still be a date in that unit.
+func (c Count) isEarly(v float64) bool {
+	i := slices.IndexFunc(countRanges, func(r countRange) bool { return r.count == c })
+	return i >= 0 && v < countRanges[i].low && (v > 0 || c != Serial)
+}
+
+// countEvidence is what the dates that are one number say about their unit. Its arrays are in the order of counts.
+type countEvidence struct {
+	all     votes
+	fitting [7]votes
+	against [7]votes
+}
+
+func (c *countEvidence) add(e Example, day bool) {
+	v, _ := strconv.ParseFloat(e.Text, 64)
+	own := countOf(e.Text, v, day)
+	c.all.add(e)
+	for i, count := range counts {
+		if count == own {
+			c.fitting[i].add(e)
+		} else if own != "" || !count.isEarly(v) {
+			c.against[i].add(e)
+		}
+	}
+}
+
+// decide returns the unit of the bulk of the numbers, or "".
+func (c *countEvidence) decide() Count {
+	for i, count := range counts {
+		if isBulk(c.fitting[i].n, c.against[i].n) {
+			return count
 		}
 	}
 	return ""

@@ -27,7 +27,8 @@ func TestSampleEndsAtEveryByte(t *testing.T) {
 	} {
 		raw := []byte(encoded(t, c.enc, c.text))
 		for n := 3; n <= len(raw); n++ {
-			f := &File{o: &Options{Encoding: c.given}}
+			o := Options{Encoding: c.given, Context: t.Context(), backslashes: &backslashes{}, charset: &charset{}}
+			f := &File{input: &Input{}, o: &o}
 			sample, rest, err := f.decode(raw[:n], iotest.OneByteReader(bytes.NewReader(raw[n:])), false)
 			var got strings.Builder
 			if err == nil {

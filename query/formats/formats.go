@@ -51,6 +51,7 @@ type Options struct {
 	Format    Format
 	Delimiter byte
 	Encoding  string   // a name as on web pages: windows-1252
+	Charset   string   // the encoding that the input's sender has labelled it with; Encoding overrides it
 	Escape    Escape   // how quotes and ends of lines inside fields are written
 	Columns   []string // names of the fields, in order
 	Header    Header
@@ -67,7 +68,9 @@ type Options struct {
 	// Context ends the reading, and carries the memory account (budget.From) that it is charged to; nil: neither.
 	Context context.Context
 
-	backslashes *backslashes // shared by all readings of one input
+	// Evidence that all readings of one input share.
+	backslashes *backslashes
+	charset     *charset
 }
 
 // File is an input that was looked at. Its rows are read once; those of its sample as often as one likes.
@@ -116,7 +119,7 @@ var SampleBytes = sizes.Vary("formats.SampleBytes", 1<<20, 4<<10)
 
 // Open looks at an input.
 func Open(in *Input, o Options) (*File, error) {
-	o.backslashes = &backslashes{}
+	o.backslashes, o.charset = &backslashes{}, &charset{}
 	return openFile(in, o, &reserved{})
 }
 

@@ -21,12 +21,12 @@ type Guess struct {
 	values, nulls int
 	might         form // what the values so far can all be
 	numbers       numberGuess
-	truths        [2]string // the column's words for false and true, in lower case
-	nonFinite     bool      // a value of JSON is NaN or infinite, which only a double holds
-	timed         bool      // a date has a time of day
-	shortYear     bool      // a date has a year of two digits
-	dates         *evidence // for the order of day, month and year; nil if no date needs one
-	elements      *Guess    // of JSON's arrays
+	truths        [2]string      // the column's words for false and true, in lower case
+	nonFinite     bool           // a value of JSON is NaN or infinite, which only a double holds
+	timed         bool           // a date has a time of day
+	shortYear     bool           // a date has a year of two digits
+	dates         *orderEvidence // for the order of day, month and year; nil if no date needs one
+	elements      *Guess         // of JSON's arrays
 	seen          hashes
 	given         Given
 
@@ -51,7 +51,7 @@ const anything = aNumber | aBoolean | aDate | aClock | aUUID | anAddress
 
 // NewGuess begins for a column.
 func NewGuess(name string) *Guess {
-	return &Guess{Name: name, Unique: true, might: anything, numbers: newNumberGuess()}
+	return &Guess{Name: name, Unique: true, might: anything}
 }
 
 // Value looks at a value.
@@ -169,9 +169,9 @@ func (g *Guess) isDate(text string) bool {
 	}
 	if m.order == "" {
 		if g.dates == nil {
-			g.dates = &evidence{order: map[Order][]Example{}, dots: true}
+			g.dates = &orderEvidence{}
 		}
-		g.dates.date(Example{Text: text})
+		g.dates.add(&m, Example{Text: text})
 		g.shortYear = g.shortYear || m.short
 	}
 	g.timed = g.timed || m.timed
@@ -181,7 +181,11 @@ func (g *Guess) isDate(text string) bool {
 // lacksOrder reports whether the column has values such as 1/3/24, and neither they nor the user tell their order.
 func (g *Guess) lacksOrder() bool {
 	given := Order(cmp.Or(g.given.Dates[g.Name], g.given.Dates[""]))
-	return g.might&aDate != 0 && g.shortYear && !slices.Contains(orders, given) && g.dates.decideOrder(&Reading{}) != ""
+	if g.might&aDate == 0 || !g.shortYear || slices.Contains(orders, given) {
+		return false
+	}
+	order, doubt := g.dates.decide()
+	return doubt != "" || order != "" && g.dates.against(order).n > 0
 }
 
 // Type is the column's.

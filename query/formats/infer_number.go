@@ -17,7 +17,7 @@ const (
 // numberGuess finds the type of a column whose values look like numbers. Its pairs are for the reading with a decimal
 // point, and with a decimal comma.
 type numberGuess struct {
-	evidence
+	numberEvidence
 	fraction  [2]bool
 	digits    [2]int // of the longest number
 	exact     bool   // a double would change a number: it has cents that end in a zero, or a huge exponent
@@ -26,10 +26,6 @@ type numberGuess struct {
 	amounts   bool   // a number has a fraction, thousands or a currency
 	codes     bool   // a value is a number only among amounts: (1), 5-, 1E-5
 	commaFile bool   // the file's other columns, or else its delimiter, suggest a decimal comma
-}
-
-func newNumberGuess() numberGuess {
-	return numberGuess{evidence: evidence{Column: Column{Type: types.DecimalType}, units: map[string]bool{}}}
 }
 
 // nonFinites are the ways in which programs write what is not a finite number.
@@ -58,8 +54,7 @@ func (n *numberGuess) add(text string) bool {
 	if mantissa != unsigned && !n.addExponent(exponent, separated) {
 		return false
 	}
-	before := n.readable
-	if n.number(Example{Text: text}); n.readable == before {
+	if !n.numberEvidence.add(types.DecimalType, Example{Text: text}) {
 		return false
 	}
 	n.amounts = n.amounts || separated || bare != text
@@ -115,7 +110,7 @@ func (n *numberGuess) hasFractions() bool { return n.fraction != [2]bool{} }
 // columnType gives money and long numbers a decimal, since a double rounds.
 func (n *numberGuess) columnType(given byte) *types.Type {
 	style := 0
-	if given == ',' || given == 0 && len(n.points) == 0 && (len(n.commas) > 0 || n.commaFile && n.fraction[1]) {
+	if given == ',' || given == 0 && (n.commas.n > n.points.n || n.points.n == 0 && n.commaFile && n.fraction[1]) {
 		style = 1
 	}
 	fraction, digits := n.fraction[style], n.digits[style]
@@ -137,16 +132,21 @@ func (n *numberGuess) columnType(given byte) *types.Type {
 }
 
 // shareDecimal tells each column whether the file may have decimal commas. There, 1,250 must not make an integer
-// column, which would read it as 1250 without a question.
-func shareDecimal(columns []*Guess, delimiter byte) {
-	points, commas := false, false
+// column, which would read it as 1250 without a question. Elsewhere, a rare 1,2 among integers may be a list.
+func shareDecimal(columns []*Guess, rows int, delimiter byte) {
+	var all support
 	for _, g := range columns {
 		if g.might&aNumber != 0 {
-			points = points || len(g.numbers.points) > 0
-			commas = commas || len(g.numbers.commas) > 0
+			all.add(&g.numbers.numberEvidence, g.values, rows)
 		}
 	}
+	commaFile := all.point < strong && (all.comma > negligible || delimiter == ';')
 	for _, g := range columns {
-		g.numbers.commaFile = !points && (commas || delimiter == ';')
+		n := &g.numbers
+		n.commaFile = commaFile
+		rare := n.commas.n > 0 && n.commas.n == n.separated() && n.commas.among(g.values) == negligible
+		if rare && !commaFile && g.given.Decimal == 0 {
+			g.might &^= aNumber
+		}
 	}
 }

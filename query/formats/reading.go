@@ -193,13 +193,8 @@ func (r *Reading) date(text string) ([]byte, error) {
 	}
 	order := r.Order
 	if order == "" && m.order == "" {
-		var fits []Order
-		for _, o := range orders {
-			if _, ok := m.in(o); ok {
-				fits = append(fits, o)
-			}
-		}
-		if len(fits) != 1 {
+		fits, same := m.fits()
+		if len(fits) == 0 || !same {
 			return nil, fmt.Errorf("%q is a date with an ambiguous order of day, month and year: "+
 				"pass --dates with one of %s", text, joined(orders))
 		}

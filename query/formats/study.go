@@ -2,6 +2,7 @@ package formats
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -49,47 +50,46 @@ type Example struct {
 
 func (e Example) String() string { return fmt.Sprintf("%s (line %d)", clip(e.Text), e.Line) }
 
-// maxExamples are kept of each kind of evidence.
-const maxExamples = 2
-
-func appendExample(all []Example, e Example) []Example {
-	if len(all) < maxExamples {
-		return append(all, e)
-	}
-	return all
-}
-
 // evidence is what the values of one column say about how they are typed.
 type evidence struct {
 	Column
-	points, commas, either []Example // numbers with a decimal point, with a decimal comma, and those that have both readings
-	order                  map[Order][]Example
-	open                   []Example // dates that are days of the calendar in several orders
-	dots                   bool      // all of the open ones have dots
-	numbers                span      // dates that are one number
-	units                  map[string]bool
-	nulls                  []Example // NA in a column of text
-	texts, codes           bool      // in a column of text: longer ones, and short ones in capitals
-	empty                  bool      // a column of text has ""
-	readable               int       // values that are no text
+	given        string // the column's Order or Count in Given.Dates, or ""
+	numbers      numberEvidence
+	order        orderEvidence
+	counts       countEvidence
+	nulls        votes // NA in a column of text
+	texts, codes bool  // in a column of text: longer ones, and short ones in capitals
+	empty        bool  // a column of text has ""
+	readable     int   // values that are no text
 }
 
 // Study looks at the values of all columns, then decides how each column is read.
 type Study struct {
 	columns []evidence
 	given   Given
-	missing bool    // NA and the like stand where numbers and dates are missing: then they mean that in texts, too
-	first   *Record // the first row, which may be one of units
+	unknown []string // the names in Given.Dates that no column has
+	missing bool     // NA stands where numbers and dates are missing: then it means that in texts, too
+	first   *Record  // the first row, which may be one of units
 	bind    []int
 	rows    int
+	decided bool // no later row is held back as one of units
 	plain   bool // some field is not in quotes
 }
 
 // NewStudy begins.
 func NewStudy(columns []Column, given Given) *Study {
 	s := &Study{given: given, columns: make([]evidence, len(columns))}
+	names := make([]string, len(columns))
 	for i, c := range columns {
-		s.columns[i] = evidence{Column: c, order: map[Order][]Example{}, units: map[string]bool{}, dots: true}
+		s.columns[i], names[i] = evidence{Column: c, given: given.Dates[""]}, c.Name
+	}
+	known := NewNames(names)
+	for _, name := range slices.Sorted(maps.Keys(given.Dates)) {
+		if i, ok := known.Find(name); ok && name != "" {
+			s.columns[i].given = given.Dates[name]
+		} else if name != "" {
+			s.unknown = append(s.unknown, name)
+		}
 	}
 	return s
 }
@@ -100,7 +100,7 @@ func (s *Study) Row(rec *Record, bind []int) {
 		return
 	}
 	s.rows++
-	if s.rows == 1 {
+	if s.rows == 1 && !s.decided {
 		s.first, s.bind = rec.clone(), bind
 		return
 	}
@@ -131,7 +131,7 @@ func (s *Study) Value(column int, e Example, quoted bool) {
 		}
 		if !quoted && textNulls[e.Text] {
 			if e.Text == "NA" { // the others are no codes
-				c.nulls = appendExample(c.nulls, e)
+				c.nulls.add(e)
 			}
 		} else if len(e.Text) > 3 || strings.ToUpper(e.Text) != e.Text {
 			c.texts = true
@@ -140,17 +140,16 @@ func (s *Study) Value(column int, e Example, quoted bool) {
 		}
 		return
 	}
-	if isNumber(c.Type) && c.addsNothing(e.Text) {
-		return
-	}
-	s.missing = s.missing || !quoted && textNulls[e.Text]
-	if e.Text = strings.TrimSpace(e.Text); e.Text == "" || nullWords[e.Text] || s.given.Null != nil && e.Text == *s.given.Null {
+	s.missing = s.missing || !quoted && e.Text == "NA"
+	if e.Text = strings.TrimSpace(e.Text); s.isNull(e.Text) {
 		return
 	}
 	switch {
 	case isNumber(c.Type):
-		c.number(e)
-	case c.Type.Kind == types.Date, c.Type.Kind == types.Timestamp:
+		if c.numbers.add(c.Type, e) {
+			c.readable++
+		}
+	case isDate(c.Type):
 		c.date(e)
 	case c.readable == 0:
 		r := Reading{Type: c.Type}
@@ -160,87 +159,42 @@ func (s *Study) Value(column int, e Example, quoted bool) {
 	}
 }
 
-// addsNothing is a quick test for the usual numbers, which repeat the evidence that the column has.
-func (c *evidence) addsNothing(text string) bool {
-	if c.readable == 0 || !isPlain(text) {
-		return false
+// isNull reports whether a value outside a column of text is no evidence, because it stands for null.
+func (s *Study) isNull(text string) bool {
+	if text == "" || s.given.Null != nil && text == *s.given.Null {
+		return true
 	}
-	point := strings.IndexByte(text, '.')
-	return point < 0 || len(c.points) > 0 && (len(c.either) > 0 || len(text)-point != len(".000"))
+	last := text[len(text)-1]
+	return (last < '0' || last > '9') && nullWords[text]
 }
 
-func (c *evidence) number(e Example) {
-	if isPlain(e.Text) && strings.IndexByte(e.Text, '.') < 0 {
-		c.readable++
-		return
-	}
-	text, unit := cutUnit(e.Text)
-	point, okPoint := numberAs(c.Type, text, '.')
-	comma, okComma := numberAs(c.Type, text, ',')
-	if unit != "" && len(c.units) < maxExamples {
-		c.units[unit] = true
-	}
-	switch {
-	case !okPoint && !okComma:
-		return
-	case !okComma:
-		c.points = appendExample(c.points, e)
-	case !okPoint:
-		c.commas = appendExample(c.commas, e)
-	case point != comma:
-		c.either = appendExample(c.either, e)
-	}
-	c.readable++
-}
+func isDate(t *types.Type) bool { return t.Kind == types.Date || t.Kind == types.Timestamp }
 
 func (c *evidence) date(e Example) {
-	if len(e.Text) >= 10 && e.Text[4] == '-' && e.Text[7] == '-' {
-		c.readable++
-		return
-	}
-	if isCount(e.Text) {
-		c.readable++
-		c.numbers.add(e)
-		return
-	}
-	m, ok := parseMoment(e.Text)
-	if !ok {
-		return
+	switch {
+	case len(e.Text) >= 10 && e.Text[4] == '-' && e.Text[7] == '-':
+	case isCount(e.Text):
+		c.counts.add(e, c.Type.Kind == types.Date)
+	default:
+		m, ok := parseMoment(e.Text)
+		if !ok {
+			return
+		}
+		c.order.add(&m, e)
 	}
 	c.readable++
-	if m.order != "" {
-		return
-	}
-	var fits []Order
-	same := true
-	for _, o := range orders {
-		if day, ok := m.in(o); ok {
-			if len(fits) > 0 {
-				before, _ := m.in(fits[0])
-				same = same && before.Equal(day)
-			}
-			fits = append(fits, o)
-		}
-	}
-	switch {
-	case len(fits) == 1:
-		c.order[fits[0]] = appendExample(c.order[fits[0]], e)
-	case !same:
-		c.open = appendExample(c.open, e)
-		c.dots = c.dots && m.dots
-	}
 }
 
 // Open says whether more rows could change what is decided: only then is a large file read as a whole before its first row is written.
-func (s *Study) Open() bool {
-	decimal := s.decimal()
-	return slices.ContainsFunc(s.columns, func(c evidence) bool {
-		undated := c.readable == 0 && (c.Type.Kind == types.Date || c.Type.Kind == types.Timestamp)
-		if undated || s.nulls(&c) != "" || c.empty && !s.plain {
+func (s *Study) Open(f *File) bool {
+	for i := range s.columns {
+		c := &s.columns[i]
+		undated := isDate(c.Type) && (c.readable == 0 || c.order.n > 0 || c.counts.all.n > 0)
+		if undated || s.nulls(c) != "" || c.empty && !s.plain || s.isDecimalOpen(c, f.dialect.Delimiter) {
 			return true
 		}
-		return len(c.either) > 0 && decimal == 0 || len(c.open) > 0 || len(c.order) > 0 || c.numbers.n > 0
-	})
+	}
+	return false
 }
 
 // units says whether the first row has the units of the columns: where others have values, it has texts without digits, or nothing but dashes.

@@ -126,7 +126,7 @@ func (s *Survey) end(f *File) error {
 	} else {
 		s.Rows--
 	}
-	shareDecimal(s.Columns, f.dialect.Delimiter)
+	shareDecimal(s.Columns, int(s.Rows), f.dialect.Delimiter)
 	return nil
 }
 

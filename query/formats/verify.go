@@ -53,47 +53,39 @@ func (r *Rows) verifyEscape() error {
 	return io.EOF
 }
 
-// Verify compares the readings that Decide returned with all values that the study has seen since. It fails if a value
-// has two readings, and the whole file doesn't prove the one that was used.
+// Verify compares the readings that Decide returned with all values that the study has seen since. It fails if values
+// with two readings were loaded, and the whole input doesn't bear out the reading that was used.
 func (s *Study) Verify(f *File, used []Reading) error {
-	decimal := s.decimal()
 	for i := range s.columns {
-		c, was := &s.columns[i], &used[i]
-		now, doubt := s.reading(&File{sheet: f.sheet, strict: f.strict, dialect: f.dialect}, c, decimal) // no notes
-		switch {
-		case c.empty && was.strict && !now.strict && s.given.Null == nil:
-			doubt = `"" was read as null, but not every field is in quotes: pass --null '' to keep empty strings`
-		case c.Type.IsText():
-		case len(c.either) > 0 && now.Decimal != cmp.Or(was.Decimal, '.'):
-			doubt = cmp.Or(doubt, fmt.Sprintf("pass --decimal %c for %s", now.Decimal, c.either[0]))
-		case len(c.open) > 0 && was.Order != "" && now.Order != was.Order:
-			doubt = cmp.Or(doubt, fmt.Sprintf("pass --dates %s for %s", now.Order, c.open[0]))
-		case was.Count != "" && now.Count != was.Count:
-			doubt = cmp.Or(doubt, fmt.Sprintf("pass --dates %s or --dates %s to choose", was.Count, now.Count))
-		default:
-			continue // Each value had only one reading, or was rejected.
-		}
-		if doubt != "" {
+		c := &s.columns[i]
+		if doubt := s.verify(f, c, &used[i]); doubt != "" {
 			return contradiction(c.Name + ": " + doubt)
 		}
+		s.note(f, c, &used[i])
 	}
 	return nil
 }
 
-// westernReader passes on the bytes of a file that was guessed to be Windows-1252, as long as they are plausible in it.
-type westernReader struct {
-	r    io.Reader
-	text []byte // the last read, after a few bytes of the read before it
+func (s *Study) verify(f *File, c *evidence, was *Reading) string {
+	now, doubt := s.reading(f, c)
+	switch {
+	case c.empty && was.strict && !now.strict && s.given.Null == nil:
+		return `"" was read as null, but not every field is in quotes: pass --null '' to keep empty strings`
+	case c.numbers.either.n > 0 && isDecimalDisproved(was, now.Decimal):
+		return cmp.Or(doubt, fmt.Sprintf("pass --decimal %c for %s", now.Decimal, c.numbers.either.first[0]))
+	case c.order.open.n > 0 && was.Order != "" && now.Order != was.Order:
+		return cmp.Or(doubt, fmt.Sprintf("pass --dates %s for %s", now.Order, c.order.open.first[0]))
+	case was.Count != "" && now.Count != was.Count:
+		return cmp.Or(doubt, fmt.Sprintf("pass --dates %s or --dates %s to choose", was.Count, now.Count))
+	}
+	return ""
 }
 
-func (w *westernReader) Read(p []byte) (int, error) {
-	const overlap = 3
-	n, err := w.r.Read(p[:min(len(p), readBytes)])
-	w.text = append(append(w.text[:0], w.text[max(0, len(w.text)-overlap):]...), p[:n]...)
-	if firstHigh(w.text) >= 0 {
-		if doubt := western(w.text); doubt != nil {
-			return 0, contradiction(doubt.Error() + "; --encoding windows-1252 confirms the reading")
-		}
+// isDecimalDisproved reports whether ambiguous numbers were loaded with a separator that the whole input doesn't have.
+// A mere doubt, where now is 0, doesn't outweigh a sample that has decided.
+func isDecimalDisproved(was *Reading, now byte) bool {
+	if was.Decimal == 0 { // Ambiguous integers were rejected, and other numbers were read with a point.
+		return !isInteger(was.Type) && now != '.'
 	}
-	return n, err
+	return now != 0 && now != was.Decimal
 }

@@ -6,8 +6,10 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"mime"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
@@ -51,10 +53,10 @@ func (Loader) Check(parameters url.Values) (create bool, err error) {
 
 // Load writes the rows of a file into a table, as the session's role. It counts the written rows also after an error.
 func (l Loader) Load(ctx context.Context, s *query.Session, table string, level consistency.Level,
-	parameters url.Values, file io.Reader, spool formats.Spool,
+	parameters url.Values, file io.Reader, contentType string, spool formats.Spool,
 ) (report any, rows int64, err error) {
 	u := Upload{Rejected: []load.Reject{}}
-	o, err := parse(parameters, load.Options{
+	o, err := parse(parameters, labelled(contentType, parameters, load.Options{
 		Table: table, Single: true, Name: "the body", Consistency: uint16(level), InFlight: maxRequests,
 		Input: file, Spool: spool,
 		Rejected: func(r load.Reject) { u.Rejected = append(u.Rejected, r) },
@@ -62,11 +64,24 @@ func (l Loader) Load(ctx context.Context, s *query.Session, table string, level 
 			session := *s // a statement such as USE changes it
 			return &engineConn{ctx: ctx, engine: l.Engine, session: &session, done: make(chan struct{})}, nil
 		},
-	})
+	}))
 	if err == nil {
 		u.Summary, err = load.Run(ctx, o)
 	}
 	return u, u.Rows, err
+}
+
+// labelled applies what a file's media type says about it (RFC 4180). The request's parameters override that.
+func labelled(contentType string, parameters url.Values, o load.Options) load.Options {
+	_, label, _ := mime.ParseMediaType(contentType) // an invalid type says nothing
+	o.Charset = label["charset"]
+	switch header := strings.ToLower(label["header"]); {
+	case header == "absent":
+		o.Header = formats.HeaderNo
+	case header == "present" && parameters.Has("columns"): // without names, a header is expected anyway
+		o.Header = formats.HeaderYes
+	}
+	return o
 }
 
 // parse applies a request's parameters to the options.

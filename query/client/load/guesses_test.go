@@ -85,7 +85,7 @@ func TestShuffledRowsKeepTheirValues(t *testing.T) {
 		want   []string // sorted and distinct
 		flag   string
 	}{
-		{"k,v", []string{"1,a", `1,"b\"c"`, `1,d\ne`}, text, []string{"a", `b"c`, "d\ne"}, "--escape"},
+		{"k,v", []string{"1,a", `1,"b\"c"`, `1,"b\"c"`, `1,d\ne`}, text, []string{"a", `b"c`, "d\ne"}, "--escape"},
 		{"k,v", []string{`1,a\\n`, `1,C:\Users`}, text, []string{`C:\Users`, `a\\n`}, "--escape"},
 		{"k,v", []string{"1,2024-01-01 10:00:00.000+0000", `1,a\\b`}, text,
 			[]string{"2024-01-01 10:00:00.000+0000", `a\\b`}, "no error"},
@@ -98,12 +98,14 @@ func TestShuffledRowsKeepTheirValues(t *testing.T) {
 		{"k,v", []string{"1, a", "1,b"}, text, []string{" a", "b"}, "no error"},
 		{"k, v", []string{"1,a", "1, b"}, text, []string{"a", "b"}, "no error"},
 		{`"k","v"`, []string{`"1",""`, `"1",`}, text, []string{"", "null"}, "--null"},
-		{"k,v", []string{"1,DE", "1,NA"}, text, nil, "--null"},
-		{"k,v", []string{"1,caf\xe9", "1,\xcf\xf0\xe8\xe2\xe5\xf2"}, text, nil, "--encoding"},
+		{"k,v", []string{`1,C:\temp`, `1,"b\"c"`}, text, nil, "--escape"},
+		{"k\tv", []string{"1\ta", "1\tCORP\\tom"}, text, []string{`CORP\tom`, "a"}, "no error"},
+		{"k,v", []string{"1,a", "1,caf\xe9", "1,\xcf\xf0\xe8\xe2\xe5\xf2"}, text, nil, "--encoding"},
+		{"k,v", []string{"1,caf\xe9", "1,S\xfc\xdf\xf6l", "1,Zoë"}, text, []string{"Süßöl", "Zoë", "café"}, "--encoding"},
 		{"k;v", []string{"1;5", "1;1.250"}, double, nil, "--decimal"},
-		{"k,v", []string{"1,1.250", `1,"0,5"`}, double, []string{"0.5", "1250"}, "--decimal"},
+		{"k,v", append([]string{"1,1.250"}, slices.Repeat([]string{`1,"0,5"`}, 99)...), double, []string{"0.5", "1250"}, "--decimal"},
 		{"k,v", []string{"1,", "1,1/2/2024", "1,1/13/2024"}, date, []string{"2024-01-02", "2024-01-13", "null"}, "--dates"},
-		{"", []string{`{"k":1,"v":"1.2.2024"}`, `{"k":1,"v":"1.13.2024"}`}, date,
+		{"", append([]string{`{"k":1,"v":"1.2.2024"}`}, slices.Repeat([]string{`{"k":1,"v":"1.13.2024"}`}, 99)...), date,
 			[]string{"2024-01-02", "2024-01-13"}, "--dates"},
 	} {
 		withSmallSamples(16, func(random *rand.Rand) {

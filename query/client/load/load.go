@@ -67,6 +67,7 @@ type Options struct {
 	Format     formats.Format
 	Delimiter  byte
 	Encoding   string
+	Charset    string // see formats.Options
 	Escape     formats.Escape
 	Sheet      string            // of a workbook
 	Decimal    byte              // '.' or ','

@@ -415,7 +415,7 @@ func (l *loader) prepareStatement(ctx context.Context, conn Conn) (*wire.Prepare
 func (o *Options) file(ctx context.Context, all []column) formats.Options {
 	t := formats.Options{Format: o.Format, Delimiter: o.Delimiter, Encoding: o.Encoding, Escape: o.Escape, Sheet: o.Sheet, Columns: o.Columns, Header: o.Header}
 	t.Context, t.Quote, t.KeepSpaces, t.ShortRows = ctx, o.Quote, o.KeepSpaces, o.ShortRows
-	t.HeaderLine, t.HeaderEnd, t.LastLine = o.HeaderLine, o.HeaderEnd, o.LastLine
+	t.HeaderLine, t.HeaderEnd, t.LastLine, t.Charset = o.HeaderLine, o.HeaderEnd, o.LastLine, o.Charset
 	if o.Format == formats.DynamoDB {
 		t.Format = formats.NDJSON
 	} else if all != nil {

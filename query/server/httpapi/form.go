@@ -83,33 +83,36 @@ func formBoundary(r *http.Request) (boundary string, isForm bool) {
 // fileField is the field of a form that has the file even without a file name, as when FormData is given a string.
 const fileField = "file"
 
-// noFile is the size of the file in a form that has none.
-const noFile = -1
+// filePart describes the file of a form.
+type filePart struct {
+	size        int64
+	contentType string
+}
 
 // readMultipart returns the fields of a form, and copies its only file to a writer. Without one, all parts are fields.
-func readMultipart(form *multipart.Reader, file io.Writer) (fields []argument, size int64, _ error) {
-	size = noFile
+func readMultipart(form *multipart.Reader, file io.Writer) (fields []argument, found *filePart, _ error) {
 	for room := maxHeader; room > 0; {
 		part, err := form.NextPart()
 		switch {
 		case err == io.EOF: //nolint:errorlint // a form that is cut short has an error that wraps io.EOF
-			return fields, size, nil
+			return fields, found, nil
 		case err != nil:
 		case file == nil || part.FileName() == "" && part.FormName() != fileField:
 			var value []byte
 			value, err = io.ReadAll(io.LimitReader(part, int64(room)))
 			fields = append(fields, argument{name: part.FormName(), value: string(value)})
 			room -= len(part.FormName()) + len("=") + len(value)
-		case size != noFile:
+		case found != nil:
 			err = fmt.Errorf("it has a second file, %.80q; send one file with each request", part.FileName())
 		default:
-			if size, err = io.Copy(file, part); size == 0 && part.FileName() == "" { // the user has chosen no file
-				size, room = noFile, room-len(fileField)
+			found = &filePart{contentType: part.Header.Get("Content-Type")}
+			if found.size, err = io.Copy(file, part); found.size == 0 && part.FileName() == "" { // the user has chosen no file
+				found, room = nil, room-len(fileField)
 			}
 		}
 		if err != nil {
-			return nil, noFile, err
+			return nil, nil, err
 		}
 	}
-	return nil, noFile, fmt.Errorf("its fields have more than %d bytes", maxHeader)
+	return nil, nil, fmt.Errorf("its fields have more than %d bytes", maxHeader)
 }

@@ -30,7 +30,7 @@ type Loader interface {
 	Describe() (parameters, switches []string, report any)
 	Check(parameters url.Values) (create bool, err error)
 	Load(ctx context.Context, s *query.Session, table string, level consistency.Level,
-		parameters url.Values, file io.Reader, spool formats.Spool) (report any, rows int64, err error)
+		parameters url.Values, file io.Reader, contentType string, spool formats.Spool) (report any, rows int64, err error)
 }
 
 // upload loads the body, or the file in a multipart form, into a table, as `nodedb load` loads a file.
@@ -46,7 +46,7 @@ func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
 	if boundary, isForm := formBoundary(r); isForm && (boundary != "" || startsLikeForm(body)) {
 		report, p = s.loadForm(w, r, multipart.NewReader(body, boundary))
 	} else {
-		report, p = s.loadFile(r, body)
+		report, p = s.loadFile(r, body, r.Header.Get("Content-Type"))
 	}
 	if r.Header.Get("Origin") != "" {
 		// A dry run or an error leaves the body unread. A browser reads no response until it has sent the whole body, so
@@ -90,12 +90,12 @@ func (s *Server) loadForm(w http.ResponseWriter, r *http.Request, form *multipar
 		return nil, problemOf(err)
 	}
 	defer func() { _ = file.Close() }() // it is temporary
-	fields, size, err := readMultipart(form, file)
+	fields, part, err := readMultipart(form, file)
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // it would cancel a long load
 	switch {
 	case err != nil:
 		return nil, uploadProblem(fmt.Errorf("the form could not be read: %w", err), 0)
-	case size == noFile:
+	case part == nil:
 		return nil, invalidf("the form has no file; send one as curl -F file=@NAME does")
 	}
 	if r, p = uploadRoute(s.opts.Loader).resolve(w, r, fields); p == nil {
@@ -104,12 +104,13 @@ func (s *Server) loadForm(w http.ResponseWriter, r *http.Request, form *multipar
 	if p != nil {
 		return nil, p
 	}
-	return s.loadFile(r, io.NewSectionReader(file, 0, size))
+	return s.loadFile(r, io.NewSectionReader(file, 0, part.size), part.contentType)
 }
 
-func (s *Server) loadFile(r *http.Request, file io.Reader) (any, *Problem) {
+func (s *Server) loadFile(r *http.Request, file io.Reader, contentType string) (any, *Problem) {
 	name := types.QuoteName(r.PathValue("keyspace")) + "." + types.QuoteName(r.PathValue("table"))
-	report, rows, err := s.opts.Loader.Load(r.Context(), session(r, ""), name, s.opts.Consistency, r.URL.Query(), file, s.spool)
+	report, rows, err := s.opts.Loader.Load(r.Context(), session(r, ""), name, s.opts.Consistency, r.URL.Query(),
+		file, contentType, s.spool)
 	if err != nil {
 		return nil, uploadProblem(err, rows)
 	}

@@ -40,3 +40,27 @@ func TestUpload(t *testing.T) {
 		t.Errorf("%s", rows)
 	}
 }
+
+func TestUploadObeysItsMediaType(t *testing.T) {
+	s := realServer(t)
+	run(t, s, `{"cql":"CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"}`)
+	run(t, s, `{"cql":"CREATE TABLE ks.t (k text PRIMARY KEY, v text)"}`)
+	for _, c := range []struct{ parameters, contentType, file, want string }{
+		{"", "text/csv; charset=windows-1250", "k,v\na,\xe8aj\n", "čaj"},
+		{"&encoding=windows-1252", "text/csv; charset=windows-1250", "k,v\na,\xe8aj\n", "èaj"},
+		{"", "text/csv; charset=ISO-8859-1", "k,v\na,m\xb3h\n", "m³h"},
+		{"", "text/plain; charset=ISO-8859-1", "k,v\na,Zoë\n", "Zoë"}, // a library's default label
+		{"", "text/plain; charset=UTF-8", "k,v\na,Zo\xeb\n", "Zoë"},
+		{"", "text/csv; header=absent", "k,v\n", `"'k'","'v'"`},
+		{"&columns=k,v", "text/csv; header=present", "x,y\na,b\n", `"rows":[["'a'"`},
+	} {
+		form := "--B\r\nContent-Disposition: form-data; name=\"file\"\r\nContent-Type: " + c.contentType + "\r\n\r\n" +
+			c.file + "\r\n--B--\r\n"
+		for contentType, body := range map[string]string{c.contentType: c.file, formType: form} {
+			w := do(s, "POST", "/v1/load/ks/t?dry-run=true"+c.parameters, body, "Content-Type", contentType)
+			if !strings.Contains(w.Body.String(), c.want) {
+				t.Errorf("%s in %s: got %s, want %s", c.contentType, contentType, w.Body, c.want)
+			}
+		}
+	}
+}

@@ -1,0 +1,62 @@
+package formats
+
+import (
+	"slices"
+	"strings"
+)
+
+// This file has the two rules by which values are evidence for a format. Both leave a gap, in which the user is asked,
+// between one reading and the next. That is why one more row cannot change how the others are read.
+
+// maxExamples are kept of each kind of evidence.
+const maxExamples = 2
+
+// votes counts the values that are evidence for one thing, and keeps the first ones for messages.
+type votes struct {
+	n     int
+	first []Example
+}
+
+func (v *votes) add(e Example) {
+	v.n++
+	at := len(v.first)
+	if at > 0 && e.Line < v.first[0].Line { // A study sees the first row last.
+		at = 0
+	}
+	if at < maxExamples {
+		v.first = slices.Insert(v.first, at, Example{e.Line, strings.Clone(e.Text)})
+		v.first = v.first[:min(len(v.first), maxExamples)]
+	}
+}
+
+// examples lists the first values with their lines.
+func (v *votes) examples() string {
+	texts := make([]string, len(v.first))
+	for i, e := range v.first {
+		texts[i] = e.String()
+	}
+	return strings.Join(texts, " and ")
+}
+
+// isBulk decides between values that contradict each other: one side has to have over four times as many.
+func isBulk(n, others int) bool { return n > 4*others }
+
+// weight is how much some values say about other values, which fit either reading.
+type weight int
+
+const (
+	negligible weight = iota // under 1%: they are outliers
+	weak                     // they put the usual reading in doubt
+	strong                   // several, and at least 10%: they overrule the usual reading
+)
+
+// among weighs the votes against all values that could have been such votes.
+func (v *votes) among(all int) weight {
+	switch {
+	case v.n == 0 || 100*v.n < all:
+		return negligible
+	case v.n == 1 || 10*v.n < all:
+		return weak
+	}
+	return strong
+}
