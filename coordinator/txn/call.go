@@ -3,6 +3,7 @@ package txn
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -167,6 +168,8 @@ func (p *proposer) granted(from *vnodes.Node, answer *message.Step) bool {
 		}
 		if r.OK {
 			p.call.promises = append(slices.Grow(p.call.promises, p.call.wanted-len(p.call.promises)), r)
+		} else if r.Promised.Node == (vnodes.HostID{}) {
+			p.tooOldAt = time.Now()
 		}
 	}
 	p.note(reply.Promised)

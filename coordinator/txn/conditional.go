@@ -84,6 +84,9 @@ type proposer struct {
 	allowance allowance     // of a participant, only the weight is set
 	distance  time.Duration // of the partition (distance.go)
 
+	tooOldAt time.Time  // when a replica last refused a prepare although it had promised no other round
+	ahead    ballotLead // unused by a participant
+
 	// Of the last proposal, until it is known what became of it.
 	mine     paxos.Ballot
 	proposed bool
@@ -287,7 +290,7 @@ func (p *proposer) round() (done bool, err error) {
 		return false, coordinator.ErrNoKeyspace
 	}
 	p.view, p.owners, p.rep, p.quorum = view, place.Replicas(p.r.Spec.Token, p.r.Spec.Key), rep, nil
-	ballot := paxos.Ballot{Time: max(uint64(p.c.Clock.Tentative()), p.highest.Time+1), Node: p.c.Self}
+	ballot := paxos.Ballot{Time: max(uint64(p.c.Clock.Tentative())+p.ahead.next(p.tooOldAt), p.highest.Time+1), Node: p.c.Self}
 	promises, err := p.prepare(ballot)
 	if err != nil {
 		return false, err
@@ -333,6 +336,9 @@ func (p *proposer) round() (done bool, err error) {
 	}
 	if p.room.limited() && !p.room.require(view.ClassOf(m)) {
 		return false, nil
+	}
+	if err := p.ahead.await(p.ctx, p.c, ballot); err != nil {
+		return false, err
 	}
 	p.c.Clock.Keep()
 	if err := p.c.core.Identify(view, m, int64(ballot.Time)); err != nil {

@@ -256,30 +256,6 @@ func gravity(err error) int {
 	return 3
 }
 
-// nextBallot is above every ballot that the participants' replicas have told of.
-func (c *Coordinator) nextBallot(parts []*participant) paxos.Ballot {
-	now, lowest := uint64(c.Clock.Tentative()), uint64(0)
-	for _, p := range parts {
-		lowest = max(lowest, p.highest.Time+1)
-	}
-	if now >= lowest {
-		return paxos.Ballot{Time: now, Node: c.Self}
-	}
-	// A replica's floor refuses many transactions with the same ballot, and each needs an id of its own.
-	for {
-		last, next := c.pushed.Load(), lowest
-		if last >= lowest && last < lowest+maxPush {
-			next = last + 1
-		}
-		if c.pushed.CompareAndSwap(last, next) {
-			return paxos.Ballot{Time: next, Node: c.Self}
-		}
-	}
-}
-
-// maxPush bounds how far one partition's ballots move those of others ahead, in microseconds.
-const maxPush = 1_000_000
-
 // A guard is a partition without rows that a transaction joins in order to meet others. Its vote is committed after the
 // transaction's other votes. So a round that finds no open vote on a guard knows that all transactions which joined the
 // guard before are visible to reads at their commit's level. SQL's SERIALIZABLE validates scans that way.

@@ -41,6 +41,7 @@ type recovery struct {
 	vote  *message.Vote
 	span  *trace.Span
 	parts []*participant
+	lead  ballotLead
 }
 
 // Recover commits or aborts a transaction of which the local replica has an open vote.
@@ -108,7 +109,7 @@ func (r *recovery) round() (fate, error) {
 		return undecided, nil
 	}
 	r.span.Addf("Recovering a transaction on %d partition(s)", len(r.parts))
-	ballot := r.c.nextBallot(r.parts)
+	ballot := r.c.nextBallot(r.parts, &r.lead)
 	if err := beginRounds(r.parts, ballot); err != nil {
 		return undecided, err
 	}

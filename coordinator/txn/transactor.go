@@ -53,6 +53,7 @@ type transactor struct {
 	slices int                     // of reads
 
 	attempts  int
+	lead      ballotLead
 	conflict  *participant // where the last round was lost
 	grouped   bool         // it has joined a group, which it does only once
 	wrote     bool
@@ -357,7 +358,7 @@ func (t *transactor) noteReplaced(writes []coordinator.Write) {
 func (t *transactor) attempt() (*message.Vote, error) {
 	view, admitted := t.c.Admission.Enter(t.c.Cluster)
 	defer admitted.Leave()
-	t.view, t.ballot = view, t.c.nextBallot(t.parts)
+	t.view, t.ballot = view, t.c.nextBallot(t.parts, &t.lead)
 	t.attempts++
 	for _, p := range t.parts {
 		p.prepared = false
@@ -386,6 +387,9 @@ func (t *transactor) attempt() (*message.Vote, error) {
 	}
 	if !t.hasRoom(writes) {
 		return nil, errAgain
+	}
+	if err := t.lead.await(t.ctx, t.c, t.ballot); err != nil {
+		return nil, err
 	}
 	t.c.Clock.Keep()
 	v, err := t.vote(writes, stamp)

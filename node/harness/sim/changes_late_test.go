@@ -5,11 +5,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/query/changes/changefeed"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -204,6 +206,34 @@ func TestAnLWTOfASlowClockIsNotLate(t *testing.T) {
 		s.net.HealAll()
 		c.mustCatchUp(2)
 		c.wantEvents(1, 0)
+	})
+}
+
+// Each prepare takes longer to arrive than the watermark lags behind the clock.
+func TestSlowRoundsOfALoggedTableCommit(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play("ALTER TABLE check.t WITH transactional_mode = 'full'")
+		c := s.follow()
+		s.reconfigure(func(c *config.Config) { s.succeed(c.Set("write_request_timeout", "30s")) })
+		for _, other := range []int{2, 3} {
+			s.net.SetDistance(ip(1), ip(other), 800*time.Millisecond)
+		}
+		var others sync.WaitGroup
+		var done atomic.Bool
+		others.Go(func() { // They keep the publisher busy, which raises the floor.
+			for ; !done.Load(); time.Sleep(50 * time.Millisecond) {
+				s.via(1, "UPDATE check.t SET v = 1 WHERE p = 9 AND c = 9")
+			}
+		})
+		defer others.Wait()
+		defer done.Store(true)
+		s.must(consistency.Quorum, firstLWT)
+		s.must(consistency.Quorum, "BEGIN TRANSACTION UPDATE check.t SET v = 2 WHERE p = 2 AND c = 1; "+
+			"UPDATE check.t SET v = 3 WHERE p = 3 AND c = 1; COMMIT TRANSACTION")
+		done.Store(true)
+		others.Wait()
+		c.mustCatchUp(2)
+		c.wantEvents(len(c.events), 0)
 	})
 }
 

@@ -1,0 +1,72 @@
+package txn
+
+import (
+	"context"
+	"time"
+
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes/base/throttle"
+)
+
+// A replica refuses the ballots of a logged table that are older than its floor, which follows the clock closely
+// (../outbox/rounds.go). A round whose prepares take longer than that to arrive would be refused in every attempt. So
+// its next ballot leads the clock by the time that the prepares took.
+
+// ballotLead is how far the ballots of one request are ahead of the clock. The zero value has no lead.
+type ballotLead struct {
+	chosenAt time.Time // of the last ballot
+	lead     time.Duration
+}
+
+// next returns the lead of a new ballot, in microseconds. tooOldAt is when a floor last refused one of the request.
+func (l *ballotLead) next(tooOldAt time.Time) uint64 {
+	if !l.chosenAt.IsZero() && tooOldAt.After(l.chosenAt) {
+		l.lead = max(l.lead+l.lead/2, tooOldAt.Sub(l.chosenAt))
+	}
+	l.chosenAt = time.Now()
+	return uint64(l.lead.Microseconds())
+}
+
+// await returns once the clock has reached a ballot that was given a lead. The ballot is the time of the round's change,
+// and a read of the table's history must find that change as soon as it is acknowledged.
+func (l *ballotLead) await(ctx context.Context, c *Coordinator, ballot paxos.Ballot) error {
+	if l.lead == 0 {
+		return nil
+	}
+	ahead := time.Duration(int64(ballot.Time)-c.Clock.Tentative()) * time.Microsecond
+	if ahead > 0 && !throttle.Wait(ctx, min(ahead, l.lead+maxPush*time.Microsecond), nil) {
+		return errContended
+	}
+	return nil
+}
+
+// nextBallot is above every ballot that the participants' replicas have told of. It is a transaction's id, so no other
+// transaction may get it: ballots from the clock are even, and those ahead of it are odd.
+func (c *Coordinator) nextBallot(parts []*participant, lead *ballotLead) paxos.Ballot {
+	now, lowest := uint64(c.Clock.Tentative()), uint64(0)
+	for now%2 != 0 {
+		now = uint64(c.Clock.Tentative())
+	}
+	var tooOldAt time.Time
+	for _, p := range parts {
+		if lowest = max(lowest, p.highest.Time+1); p.tooOldAt.After(tooOldAt) {
+			tooOldAt = p.tooOldAt
+		}
+	}
+	if lowest = max(lowest, now+lead.next(tooOldAt)); lowest == now {
+		return paxos.Ballot{Time: now, Node: c.Self}
+	}
+	// A replica's floor refuses many transactions with the same ballot.
+	for {
+		last, next := c.pushed.Load(), lowest|1
+		if last >= lowest && last < lowest+maxPush {
+			next = last + 2
+		}
+		if c.pushed.CompareAndSwap(last, next) {
+			return paxos.Ballot{Time: next, Node: c.Self}
+		}
+	}
+}
+
+// maxPush bounds how far one partition's ballots move those of others ahead, in microseconds.
+const maxPush = 1_000_000
