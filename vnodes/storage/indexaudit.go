@@ -130,7 +130,7 @@ func (a *audit) lost(one entry) (_ bool, err error) {
 	snapshot := a.owner.db.NewSnapshot()
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
 	a.row.from = snapshot
-	if stale, err := a.x.lacks(&a.row, one.key); stale || err != nil {
+	if stale, err := a.x.lacking(&a.row, []entry{one}); stale != nil || err != nil {
 		return false, err
 	}
 	has, err := hasEntry(snapshot, one)

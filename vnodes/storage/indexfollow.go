@@ -19,10 +19,6 @@ const (
 	followAfter = time.Second
 	// followAtMost bounds the work on one epoch, because its state keeps old memtables and SSTables.
 	followAtMost = 30 * time.Second
-	// Of an epoch's inserts, leastSamples and one in insertsPerSample are looked up. If all of these rows are new, the
-	// others count as new too.
-	leastSamples     = 16
-	insertsPerSample = 128
 )
 
 var errEpochTooLong = errors.New("storage: the sweeper of indexes is behind")
@@ -54,8 +50,16 @@ func (s *indexSweep) followEpoch(epoch *indexEpoch) (failed error) {
 // abandon leaves some changes to a walk.
 func (si *Indexes) abandon(t *table, records changeRecords) {
 	for kind := range records.all {
-		if t.leavesStale(kind) {
-			si.noteMissed(t, 1)
+		si.noteUnfollowed(t, kind)
+	}
+}
+
+// noteUnfollowed leaves one record to a walk. An insert that is probably of a new row brings the walk no nearer, but
+// there has to be one.
+func (si *Indexes) noteUnfollowed(t *table, kind changeKind) {
+	for _, x := range t.indexList() {
+		if t.leavesStale(kind) || kind == rowInserted && x.walk.missed.Load() == 0 {
+			si.noteMissedBy(x, 1)
 		}
 	}
 }
@@ -74,6 +78,8 @@ type changeFollower struct {
 	suspects [][]entry             // for each of indexes
 	oldRows  int64                 // that were found
 	key      []byte                // scratch
+
+	inserted, overwrote bool // the epoch has inserts; one of them is of a row that existed
 }
 
 func (f *changeFollower) run() error {
@@ -83,11 +89,7 @@ func (f *changeFollower) run() error {
 		}
 	}
 	f.kinds, f.headers, f.suspects = map[uint64]changeKind{}, map[string][][]byte{}, make([][]entry, len(f.indexes))
-	overwrites, err := f.insertsOverwrite()
-	if err != nil {
-		return err
-	}
-	rows := f.changedRows(overwrites)
+	rows := f.writtenRows()
 	if len(rows) == 0 && len(f.headers) == 0 {
 		return nil
 	}
@@ -96,6 +98,7 @@ func (f *changeFollower) run() error {
 	if err := f.readOldRows(rows); err != nil {
 		return err
 	}
+	f.noteChanges()
 	for _, origin := range slices.Sorted(maps.Keys(f.headers)) {
 		if err := f.readOldPartition(origin); err != nil {
 			return err
@@ -129,72 +132,69 @@ func (f *changeFollower) hasHeader(origin []byte) bool {
 	return len(f.headers) > 0 && f.old.locate(origin) == nil && f.headers[string(f.old.prefix[storageBytes:])] != nil
 }
 
-// changedRows fills kinds and headers, and returns the rows that matter. Each origin is the value of an entry.
-func (f *changeFollower) changedRows(insertsToo bool) (rows []entry) {
-	changed := func(origin []byte) {
-		if hash := xxhash.Sum64(origin); f.kinds[hash] != rowChanged {
-			f.kinds[hash], rows = rowChanged, append(rows, entry{value: origin})
+// writtenRows fills kinds and headers, and returns the rows whose old state matters. Each origin is the value of an entry.
+// A row stays rowInserted only while that is its only write, and it is not known to have existed.
+func (f *changeFollower) writtenRows() (rows []entry) {
+	matters := func(origin []byte, kind changeKind) {
+		hash := xxhash.Sum64(origin)
+		if before := f.kinds[hash]; before < rowInserted {
+			rows = append(rows, entry{value: origin})
+		} else {
+			f.overwrote = f.overwrote || kind == rowInserted
 		}
+		if f.kinds[hash] != 0 {
+			kind = rowChanged
+		}
+		f.kinds[hash] = kind
 	}
 	for kind, one := range f.records.all {
 		switch f.sweep.step(); {
 		case kind == headerWritten:
 			f.headers[string(one.key)] = append(f.headers[string(one.key)], one.value)
-		case kind == rowChanged, kind == rowInserted && insertsToo:
-			changed(one.key)
+		case kind == rowChanged, kind == rowInserted:
+			f.inserted = f.inserted || kind == rowInserted
+			matters(one.key, kind)
 		case kind == rowUpdated:
-			hash := xxhash.Sum64(one.key)
-			f.kinds[hash] = max(f.kinds[hash], rowUpdated)
+			if hash := xxhash.Sum64(one.key); f.kinds[hash] < rowInserted {
+				f.kinds[hash] = rowUpdated
+			} else {
+				f.kinds[hash] = rowChanged
+			}
 		case kind == entryWritten && len(f.kinds) > len(rows):
 			i, origin := f.originOf(kind, one)
 			if origin != nil && !f.indexes[i].hasFixedTerms() && f.kinds[xxhash.Sum64(origin)] == rowUpdated {
-				changed(origin)
+				matters(origin, rowChanged)
 			}
-		}
-	}
-	for _, x := range f.indexes {
-		if x.Vector != nil { // to compute such an entry costs more than to check it in a walk
-			f.sweep.noteMissedBy(x, int64(len(rows)+len(f.headers)))
 		}
 	}
 	return rows
 }
 
-// insertsOverwrite reports whether a sample of the inserts has a row that existed, or that is inserted again.
-func (f *changeFollower) insertsOverwrite() (overwrites bool, err error) {
-	var sample []entry
-	sampled, seen := map[uint64]bool{}, uint64(0)
-	for kind, one := range f.records.all {
-		if f.sweep.step(); kind != rowInserted {
-			continue
-		}
-		hash := xxhash.Sum64(one.key)
-		if overwrites = sampled[hash]; overwrites {
-			break
-		}
-		if seen++; seen <= leastSamples || (hash+seen)%insertsPerSample == 0 {
-			sampled[hash], sample = true, append(sample, entry{value: one.key})
+// noteChanges records what the old rows have shown.
+func (f *changeFollower) noteChanges() {
+	if f.inserted {
+		f.old.t.insertsOverwrite.Store(f.overwrote)
+	}
+	changes := int64(len(f.headers))
+	for _, kind := range f.kinds {
+		if kind == rowChanged {
+			changes++
 		}
 	}
-	if !overwrites {
-		err = f.readOldRows(sample)
-		overwrites = f.oldRows > 0
-		if f.oldRows == 1 && uint64(len(sample)) < seen { // Overwrites are so rare that other samples will miss theirs.
-			f.sweep.noteMissed(f.old.t, 1)
+	for _, x := range f.indexes {
+		if x.Vector != nil { // to compute such an entry costs more than to check it in a walk
+			f.sweep.noteMissedBy(x, changes)
 		}
 	}
-	if seen > 0 {
-		f.old.t.insertsOverwrite.Store(overwrites)
-	}
-	return overwrites, err
 }
 
 func (f *changeFollower) readOldRows(rows []entry) error {
 	slices.SortFunc(rows, func(a, b entry) int { return bytes.Compare(a.value, b.value) })
-	return f.sweep.eachRow(nil, &f.old, rows, func(entry) error {
+	return f.sweep.eachRow(nil, &f.old, rows, func(one entry) error {
 		v, err := f.old.read(false)
-		if err == nil && len(v) == 0 && f.old.isCovered() {
-			f.oldRows++ // As with a row's own tombstone, an insert that comes late leaves stale entries.
+		// As under a row's own tombstone, an insert that comes late leaves stale entries.
+		if hash := xxhash.Sum64(one.value); err == nil && f.kinds[hash] == rowInserted && (len(v) > 0 || f.old.isCovered()) {
+			f.kinds[hash], f.overwrote = rowChanged, true
 		}
 		f.suspect(false, f.old.at.Clustering, v)
 		return cmp.Or(err, f.settle(maxStaleEntries))

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -166,26 +167,52 @@ func TestTheSweeperFollowsInsertsThatComeAfterTheirDeletion(t *testing.T) {
 	}
 }
 
-func TestRareOverwritesAmongInsertsLeadToAWalk(t *testing.T) {
-	withIndexedStore(t, sweptIndexes[:1], func(t *testing.T, s *indexedStore) {
-		s.write(100, 200, insertOfStatus(1, "a"))
+func TestOneOverwriteAmongManyInsertsIsFollowed(t *testing.T) {
+	withIndexedStore(t, sweptIndexes, func(t *testing.T, s *indexedStore) {
+		s.write(500, 501, insertOfStatus(1, "a"))
 		s.after(followAfter)
-		s.write(0, 101, insertOfStatus(2, "b")) // The sample misses the last row.
+		s.write(0, 1000, insertOfStatus(2, "b"))
 		s.after(followAfter)
-		s.write(199, 300, insertOfStatus(2, "b")) // It has the first row.
-		s.after(followAfter + walkEvery)
-		s.wantEntries("after an hour", 300)
+		s.wantEntries("after an epoch", 1000)
+		s.wantNoWalk()
 	})
 }
 
-func TestOverwritesBehindTheFirstSamplesAreFollowed(t *testing.T) {
+func TestAnOverwriteAmongUnfollowedInsertsLeadsToAWalk(t *testing.T) {
 	withIndexedStore(t, sweptIndexes[:1], func(t *testing.T, s *indexedStore) {
-		const fresh, rows = 2 * leastSamples, 12 * insertsPerSample
-		s.write(fresh, rows, insertOfStatus(1, "a"))
+		s.write(50, 51, insertOfStatus(1, "a"))
 		s.after(followAfter)
-		s.write(0, rows, insertOfStatus(2, "b"))
-		s.after(followAfter)
-		s.wantEntries("after an epoch", rows)
+		s.write(0, 100, insertOfStatus(2, "b"))
+		s.reopen()
+		s.after(walkEvery + time.Second)
+		s.wantEntries("after an hour", 100)
+	})
+}
+
+func TestTheSweeperComputesTheTermsOfARowOnceForAllItsEntries(t *testing.T) {
+	var computed atomic.Int64
+	words := plainIndex
+	words.Values = func(_, _ []byte, v row.View, _ int64) (list [][]byte) {
+		if cell, ok := v.Find(words.Column); ok {
+			list = bytes.Fields(cell.Value)
+		}
+		computed.Add(int64(len(list)))
+		return list
+	}
+	withIndexedStore(t, []storeapi.Index{words}, func(t *testing.T, s *indexedStore) {
+		const count = 1000
+		text := ""
+		for i := range count {
+			text += " w" + strconv.Itoa(i)
+		}
+		for stamp := range int64(2) {
+			computed.Store(0)
+			s.write(0, 1, insertOfStatus(1+stamp, text+" edit"+strconv.FormatInt(stamp, 10)))
+			s.after(followAfter)
+		}
+		if s.wantEntries("after an edit", count+1); computed.Load() > 5*count {
+			t.Errorf("an edit of %d words has computed %d terms", count, computed.Load())
+		}
 	})
 }
 
@@ -230,14 +257,14 @@ func TestTheSweeperFollowsStatics(t *testing.T) {
 	})
 }
 
-func TestInsertsAndOtherColumnsCostTheSweeperLittle(t *testing.T) {
+func TestAnInsertCostsTheSweeperOneLookupAndAnotherColumnNone(t *testing.T) {
 	ofKey := storeapi.Index{
 		ID: rowReadingIndex.ID + 1, Table: testTable, Term: plainIndex.Term, Touches: func(row.View) bool { return false },
 		Values: func(key, _ []byte, _ row.View, _ int64) [][]byte { return [][]byte{key} },
 	}
 	withIndexedStore(t, []storeapi.Index{plainIndex, plainView, rowReadingIndex, ofKey}, func(t *testing.T, s *indexedStore) {
 		s.write(0, 5000, insertOfStatus(1, "a"))
-		if rows := s.after(followAfter); rows > 100 {
+		if rows := s.after(followAfter); rows > 5000 {
 			t.Errorf("%d rows were read for 5000 inserts", rows)
 		}
 		s.write(0, 100, func(key string) row.Mutation { return updateOfCell(key, row.Cell{Column: 2, Timestamp: 2}) })

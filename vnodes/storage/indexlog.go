@@ -122,13 +122,13 @@ func (si *Indexes) noteWrite(w *write, ms []row.Mutation) {
 			if epoch.changes++; epoch.changes == epochChanges {
 				background.Signal(si.doubted)
 			}
-			if si.addBacklog(1); full {
-				si.noteMissed(table, 1)
-			}
+			si.addBacklog(1)
 		}
 		if !full {
 			epoch.records[id] = epoch.records[id].with(kind, key, restOfKey, value)
 			epoch.bytes += len(key) + len(restOfKey) + len(value)
+		} else if kind != entryWritten {
+			si.noteUnfollowed(table, kind)
 		}
 	}
 	for i := range ms {

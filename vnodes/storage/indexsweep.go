@@ -189,32 +189,28 @@ func (s *indexSweep) eachRow(x *index, r *rowReader, entries []entry, read func(
 // or it takes the entry off the watch, or it is applied after the removal. So no live entry is removed.
 func (s *indexSweep) findStale(x *index, t *table, entries []entry, remove bool) (int, error) {
 	entries = slices.DeleteFunc(slices.Clone(entries), func(one entry) bool { return x.Vector != nil && isModelKey(one.key) })
-	byKey := func(a, b entry) int { return bytes.Compare(a.key, b.key) }
-	slices.SortFunc(entries, byKey)
-	entries = slices.CompactFunc(entries, func(a, b entry) bool { return bytes.Equal(a.key, b.key) })
+	slices.SortFunc(entries, func(a, b entry) int {
+		return cmp.Or(bytes.Compare(x.origin(a), x.origin(b)), compareKeys(a, b))
+	})
+	entries = slices.CompactFunc(entries, func(a, b entry) bool { return compareKeys(a, b) == 0 })
 	watch, end := s.watch(entries)
 	defer end()
+	// A row may have thousands of entries, so it is read once for all of them.
+	sameRow := func(a, b entry) bool { return bytes.Equal(x.origin(a), x.origin(b)) }
+	rows := slices.CompactFunc(slices.Clone(entries), sameRow)
 	found, r := matcher{walks: true}, &rowReader{ctx: s.ctx, from: s.db, core: s.engineCore, t: t}
-	if r.shared = s.openAscending(s.db, t, len(entries)); r.shared != nil {
-		slices.SortFunc(entries, func(a, b entry) int { return bytes.Compare(x.origin(a), x.origin(b)) })
-	}
-	err := s.eachRow(x, r, entries, func(one entry) error {
-		for slot := doubtSlot(t.id, r.at.Token); ; {
-			before := s.doubt.glance(&s.doubt.slots[slot].word)
-			if stale, err := x.lacks(r, one.key); !stale || err != nil {
-				return err
-			}
-			if before.sawAll(&s.doubt) {
-				found.stale, found.slots = append(found.stale, one), append(found.slots, slot)
-				return nil
-			}
-			if err := s.awaitSync(); err != nil {
-				return err
-			}
+	r.shared = s.openAscending(s.db, t, len(rows))
+	err := s.eachRow(x, r, rows, func(first entry) error {
+		n := 1
+		for n < len(entries) && sameRow(entries[n], first) {
+			n++
 		}
+		own := entries[:n]
+		entries = entries[n:]
+		return s.checkRow(x, r, own, &found)
 	})
 	r.shared.close()
-	slices.SortFunc(found.stale, byKey)
+	slices.SortFunc(found.stale, compareKeys)
 	if err != nil || !remove || len(found.stale) == 0 || entryLooked.Hit() != nil {
 		return len(found.stale), err
 	}
@@ -228,6 +224,26 @@ func (s *indexSweep) findStale(x *index, t *table, entries []entry, remove bool)
 	}
 	s.noteRemoved(x, found.stale)
 	return len(found.stale), err
+}
+
+func compareKeys(a, b entry) int { return bytes.Compare(a.key, b.key) }
+
+// checkRow adds those of some entries to found that the row which r has located lacks.
+func (s *indexSweep) checkRow(x *index, r *rowReader, entries []entry, found *matcher) error {
+	for slot := doubtSlot(r.t.id, r.at.Token); ; {
+		before := s.doubt.glance(&s.doubt.slots[slot].word)
+		stale, err := x.lacking(r, entries)
+		if len(stale) == 0 || err != nil {
+			return err
+		}
+		if before.sawAll(&s.doubt) {
+			found.stale, found.slots = append(found.stale, stale...), append(found.slots, slot)
+			return nil
+		}
+		if err := s.awaitSync(); err != nil {
+			return err
+		}
+	}
 }
 
 func (s *indexSweep) awaitSync() (err error) {
@@ -246,15 +262,26 @@ func (x *index) origin(one entry) []byte {
 	return one.key[splitKey(one.key)+1:]
 }
 
-// lacks reports whether the row that r has located has no such entry.
-func (x *index) lacks(r *rowReader, key []byte) (bool, error) {
+// lacking returns those of some entries that the row which r has located lacks. The entries ascend.
+func (x *index) lacking(r *rowReader, entries []entry) (lacking []entry, _ error) {
 	v, err := r.read(x.Static)
-	if x.Vector != nil {
-		return err == nil && !x.hasVectorOf(v, key), err
+	if err != nil {
+		return nil, err
 	}
-	has := err != nil
-	x.entries(nil, r.prefix, r.at.Key, r.at.Clustering, v, func(own, _ []byte) { has = has || bytes.Equal(own, key) })
-	return !has, err
+	has := make([]bool, len(entries))
+	if x.Vector == nil {
+		x.entries(nil, r.prefix, r.at.Key, r.at.Clustering, v, func(own, _ []byte) {
+			if i, found := slices.BinarySearchFunc(entries, entry{key: own}, compareKeys); found {
+				has[i] = true
+			}
+		})
+	}
+	for i, one := range entries {
+		if !has[i] && (x.Vector == nil || !x.hasVectorOf(v, one.key)) {
+			lacking = append(lacking, one)
+		}
+	}
+	return lacking, nil
 }
 
 // removeUnwritten deletes those of some entries that are still on their watch.
