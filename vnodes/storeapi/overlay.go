@@ -63,8 +63,8 @@ func (s *ReadSpec) direction() int {
 	return 1
 }
 
-// PageOf returns the page of a read that finds some mutations, one for each partition, whose rows ascend. It sorts the
-// list. stop may be nil.
+// PageOf returns the page of a read that finds some mutations, one for each partition. It sorts the list, but changes
+// no mutation. stop may be nil.
 func (s *ReadSpec) PageOf(list []row.Mutation, stop *row.Position) []byte {
 	slices.SortFunc(list, func(a, b row.Mutation) int {
 		return s.direction() * cmp.Or(cmp.Compare(a.Token, b.Token), bytes.Compare(a.Key, b.Key))
@@ -74,12 +74,19 @@ func (s *ReadSpec) PageOf(list []row.Mutation, stop *row.Position) []byte {
 	for i := range list {
 		m := &list[i]
 		w.Partition(m.Token, m.Key, m.Header)
-		for j, e := range m.Rows {
+		rows := m.Rows
+		if !slices.IsSortedFunc(rows, compareRows) {
+			rows = slices.Clone(rows)
+			slices.SortFunc(rows, compareRows)
+		}
+		for j, e := range rows {
 			if s.Reverse {
-				e = m.Rows[len(m.Rows)-1-j]
+				e = rows[len(rows)-1-j]
 			}
 			w.Row(e.Clustering, e.Fragment)
 		}
 	}
 	return w.Finish(stop)
 }
+
+func compareRows(a, b row.Entry) int { return bytes.Compare(a.Clustering, b.Clustering) }
