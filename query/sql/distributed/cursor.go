@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -180,20 +181,23 @@ func (c *cursor) serve() {
 	eval.Check(context.Cause(c.ctx))
 	c.chargeStatement()
 	rows := budget.NewMeter(c.ctx, nil) // twice the largest page: it is copied when it grows
+	c.makeRoom = func() int {
+		if c.wanted > 0 && (page.RowCount == c.wanted || len(page.Rows) >= pageBytes) {
+			c.endPage(page)
+			page = &exec.Result{}
+		}
+		if c.wanted == 0 {
+			return math.MaxInt
+		}
+		return c.wanted - page.RowCount
+	}
 	c.run(c.ctx, func(columns ...*eval.Vector) {
 		if page.Rows == nil {
 			page.Rows = make([]byte, 0, min(usualValue*len(columns)*len(columns[0].Null), firstPageBytes))
 		}
-		for i := range columns[0].Null {
-			if c.wanted > 0 && (page.RowCount == c.wanted || len(page.Rows) >= pageBytes) {
-				if !c.Writes() {
-					c.requireSnapshot()
-					c.whole.goOn()
-				}
-				page.PageState = eval.Must(binary.Append(nil, binary.BigEndian, pageState{stateHead, c.Self, c.id, c.next + 1}))
-				c.last, c.next, page = page, c.next+1, &exec.Result{}
-				c.worker.pause()
-				eval.Check(context.Cause(c.ctx))
+		for i, room := 0, 0; i < len(columns[0].Null); i, room = i+1, room-1 {
+			if room == 0 || len(page.Rows) >= pageBytes {
+				room = c.makeRoom()
 			}
 			for _, v := range columns {
 				if page.Rows = v.AppendElement(page.Rows, i); len(page.Rows) > exec.MaxResult {
@@ -208,6 +212,18 @@ func (c *cursor) serve() {
 		c.confirmReads(c.ctx)
 	}
 	c.last, c.next = page, c.next+1
+}
+
+// endPage hands a full page to the client, and returns when the client asks for the next one.
+func (c *cursor) endPage(page *exec.Result) {
+	if !c.Writes() {
+		c.requireSnapshot()
+		c.whole.goOn()
+	}
+	page.PageState = eval.Must(binary.Append(nil, binary.BigEndian, pageState{stateHead, c.Self, c.id, c.next + 1}))
+	c.last, c.next = page, c.next+1
+	c.worker.pause()
+	eval.Check(context.Cause(c.ctx))
 }
 
 // page returns a page, unless the role's rights have changed since the query began. That ends the query: the rows that

@@ -74,10 +74,25 @@ type locking struct {
 
 // atOnce returns how many rows to lock next, while so many are missing.
 func (r *locking) atOnce(missing int) int {
+	if r.feedsPages() { // A cursor locks no row before its client asks for it.
+		r.x.Pace.Wait(func() { missing = min(missing, r.makeRoom()) })
+	}
 	if r.l.Limit != nil && !r.l.Limit.IsFixed() && r.l.Order == nil { // any row may be the last
 		return 1
 	}
 	return min(max(1, missing), lockedAtOnce)
+}
+
+// feedsPages reports whether each locked row goes straight to the client's pages.
+func (r *locking) feedsPages() bool {
+	for n := r.Root; r.makeRoom != nil && r.l.Order == nil && r.AllWrites == nil; n = *n.Shape().Inputs[0] {
+		switch n.(type) {
+		case *operators.Project, *operators.Limit, *operators.Filter, *operators.Apply:
+		default:
+			return n == r.l
+		}
+	}
+	return false
 }
 
 // walk locks and gives candidates in their order, no more at a time than may be wanted. It reports whether more are.

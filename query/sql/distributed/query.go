@@ -56,6 +56,10 @@ type query struct {
 	neededPin atomic.Bool   // it has scanned, or read by an index
 	unbounded bool          // see eval.Run
 
+	// makeRoom returns how many more rows the client's page takes. If it is full, it waits until the client asks for the
+	// next one. It is nil unless a cursor runs the query.
+	makeRoom func() int
+
 	plan     *plan.Plan
 	terms    terms
 	rights   exec.Rights      // zero on a node that runs a task for another
