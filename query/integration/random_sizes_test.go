@@ -24,12 +24,14 @@ func TestWithRandomSizes(t *testing.T) {
 	})
 	t.Run("pgwire", func(t *testing.T) {
 		sizetest.Rerun(t, 2, "TestAsPostgreSQL", "TestDatabaseAsPostgreSQL", "TestWritesInsideWith",
-			"TestCopyRoundTrips", "TestValuesComeBack", "TestArraysAndJSONComeBack", "TestOwnWrites")
+			"TestCopyRoundTrips", "TestValuesComeBack", "TestArraysAndJSONComeBack", "TestOwnWrites",
+			"TestACursorLocksOnlyTheRowsThatItHasReturned")
 	})
 	t.Run("session", func(t *testing.T) {
 		sizetest.Rerun(t, 2, "TestATransactionSeesWhatCommitsWouldHaveLeft", "TestEachKindOfIndexFindsBufferedWrites",
 			"TestABatchActsLikeItsRowsOneByOne", "TestABuildBesideWriters",
-			"TestLargeDeleteWithATimestamp")
+			"TestLargeDeleteWithATimestamp", "TestNoLimitLosesAnUpdate",
+			"TestManyRowsAreLoadedAndSaved", "TestRowsInAnyOrderAreWrittenAfterAWait")
 	})
 	t.Run("dynamodb", func(t *testing.T) {
 		sizetest.Rerun(t, 1, "TestTranscripts", "TestQueriesAndScansMatchAModel",

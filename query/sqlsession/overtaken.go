@@ -58,8 +58,8 @@ func isOvertaken(e Engine, p *plan.Plan, err error) bool {
 // writesAndReadsOthers reports whether a write may read tables that it has not locked.
 func (s *step) writesAndReadsOthers() bool { return s.about.Writes != nil && len(s.plan.Tables) > 1 }
 
-// undoOvertaken removes an overtaken statement from the buffer, if that is possible. A rollback forgets what the client
-// has read of the written rows, so the next attempt of an UPDATE or DELETE could lose an update.
+// undoOvertaken removes an overtaken statement from the buffer, if that is possible. The statement may have made the
+// transaction forget what the client has read of its rows, so the next attempt of an UPDATE or DELETE could lose an update.
 func (t *Transaction) undoOvertaken(s *step, v *transaction.Overlay, before int64) bool {
 	guarded := !s.about.LosesUpdates && overwrites(s.plan) && slices.ContainsFunc(s.about.Writes, v.HasShown)
 	return s.about.Writes == nil || s.writesAndReadsOthers() && !guarded && t.undoStatement(before)

@@ -79,6 +79,7 @@ type Buffer struct {
 	obligations obligations
 	families    families
 	ahead       writesAhead
+	shown       shownReads
 
 	// gate is held shared by each write, and exclusively by those that look beyond their row, and to empty the buffer.
 	gate        gate
@@ -100,7 +101,6 @@ type Buffer struct {
 	rows       int     // likewise
 	targets    int     // pinned partitions of the statements' tables
 	pinned     int     // partitions that are written or have a pinned read
-	optional   int     // other partitions that were read
 	keyBytes   int     // of the pinned partitions
 	readBytes  int     // of pinned reads and scans
 	lockBytes  int     // of row locks
@@ -138,7 +138,6 @@ type table struct {
 	indexes    map[row.StorageID]*ownIndex
 	writes     int            // in Buffer.log
 	target     bool           // a statement may write its rows: it is not the hidden table of a constraint
-	shown      bool           // see Overlay.HasShown
 	referredBy []*schema.Link // that others had added when it was first written
 	layered                   // of a large transaction
 }
@@ -230,6 +229,7 @@ func (b *Buffer) Again(memory *budget.Pool, single bool) *Buffer {
 // Close ends the transaction. A cursor that outlives it still sees its writes.
 func (b *Buffer) Close() {
 	b.snapshot.release()
+	b.shown.end(true)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.closed = true
@@ -331,7 +331,7 @@ func (b *Buffer) RollBackTo(mark int64) {
 			p.reads.remove(treeKey{key: r.key})
 			b.readBytes -= r.bytes
 		} else {
-			p.pinnedBy, b.optional = 0, b.optional+1
+			p.pinnedBy = 0
 			b.countPinned(p, -1)
 		}
 	}
@@ -381,14 +381,12 @@ func (b *Buffer) uncount(w *write) {
 
 // recount REQUIRES: mu is held.
 func (b *Buffer) recount() {
-	b.pinned, b.targets, b.optional, b.keyBytes, b.readBytes, b.scanned = 0, 0, 0, 0, 0, 0
+	b.pinned, b.targets, b.keyBytes, b.readBytes, b.scanned = 0, 0, 0, 0, 0
 	b.pins = nil
 	for p := range b.partitions {
 		if p.pinnedBy != 0 {
 			b.countPinned(p, 1)
 			b.pins = append(b.pins, pin{p.pinnedBy, p, nil})
-		} else {
-			b.optional++
 		}
 		for r := range p.reads.all {
 			if r.pinnedBy != 0 {
@@ -431,7 +429,6 @@ func (b *Buffer) touch(t *schema.Table, at treeKey) (*partition, error) {
 	}
 	p := &partition{table: b.tableOf(t), treeKey: treeKey{at.token, slices.Clone(at.key)}}
 	p.table.partitions.put(p.treeKey, p)
-	b.optional++
 	return p, nil
 }
 
@@ -452,7 +449,7 @@ func (b *Buffer) pin(p *partition) error {
 	case inRound && !b.fitsRound(b.bytes, b.pinned+1, b.keyBytes+len(p.key)):
 		return tooManyBytes()
 	}
-	p.pinnedBy, b.optional = b.last+1, b.optional-1
+	p.pinnedBy = b.last + 1
 	b.countPinned(p, 1)
 	b.pins = append(withRoom(b.pins, 4), pin{p.pinnedBy, p, nil})
 	return nil

@@ -16,6 +16,9 @@ import (
 
 // This file has the locks that keep only the keys of a row: FOR KEY SHARE, and that of a child on its parent.
 
+// maxKeySharedRows is how many rows of one partition COMMIT validates for FOR KEY SHARE.
+const maxKeySharedRows = 1024
+
 // parentLock is a lock that waits for the check of a deferred foreign key.
 type parentLock struct {
 	overlay *Overlay
@@ -145,7 +148,7 @@ func (b *Buffer) pinKeys(r *coordinator.ReadRequest, read *keyRead) error {
 	}
 	read.key = append([]byte("keys of "), read.window.key()...)
 	p, err := b.touch(r.Table, treeKeyOf(&r.Spec))
-	if err != nil || p.reads.get(treeKey{key: read.key}) != nil || p.reads.len() >= maxOptionalReads {
+	if err != nil || p.reads.get(treeKey{key: read.key}) != nil || p.reads.len() >= maxKeySharedRows {
 		return err
 	}
 	if err := b.Charge(entryBytes + 2*len(read.key) + columnBytes*len(read.columns)); err != nil {

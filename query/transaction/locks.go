@@ -228,6 +228,9 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 	if err == nil {
 		page, err = l.pastReservation(ctx, r, page)
 	}
+	if err == nil {
+		err = l.b.noteNewest(r)
+	}
 	if err == nil && how != forgotten { // A round validates it, also in a large transaction.
 		err = l.b.noteRead(r, page, how)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
@@ -57,6 +58,8 @@ type Overlay struct {
 	keysOnly atomic.Bool  // see exec.LockRequest
 	moved    atomic.Bool  // see MissedMovedRow
 	locked   atomic.Int64 // rows that Lock was asked for
+
+	ownSnapshot atomic.Pointer[txn.Snapshot] // the last one that the statement has taken of whole tables
 
 	// waits ends the waits for locks. The executor's requests cannot be cancelled, because they may have written.
 	waits context.Context
@@ -233,6 +236,13 @@ func (v *Overlay) read(ctx context.Context, asked *coordinator.ReadRequest) ([]b
 	if v.strict() && !r.Level.IsSerial() {
 		r.Level = consistency.Quorum
 	}
+	if how == shown {
+		if covered, err := v.prepareShown(ctx, r); err != nil {
+			return nil, err
+		} else if covered {
+			how = forgotten
+		}
+	}
 	page, err := v.find(ctx, r, how)
 	if err != nil {
 		return nil, err
@@ -321,10 +331,8 @@ func (v *Overlay) remember(r *coordinator.ReadRequest, page []byte, how need) (e
 	case how == strict && v.b.Schema.isOwn(r.Table) && v.b.Schema.isPrivate(r.Table): // nobody else has ever seen the table
 	case r.Spec.Key == nil:
 		err = v.b.noteScan(r.Table, &r.Spec, page)
-	case how == overwritten:
-		if err = v.b.checkShown(r, page, v.s.Overwrites); err == nil {
-			err = v.noteRead(r, page, how)
-		}
+	case how == shown:
+		err = v.b.noteShown(r, page)
 	default:
 		err = v.noteRead(r, page, how)
 	}

@@ -5,17 +5,12 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/query/cql/exec"
-	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file remembers what a transaction has read. validator.go tells whether it still holds.
-
-// maxOptionalReads bounds the partitions, and the reads of each, that are remembered although no write depends on them.
-const maxOptionalReads = 1024
 
 // maxStrictPartitions is how many partitions a transaction may have pinned before further reads under SERIALIZABLE are
 // validated by comparing their whole table.
@@ -42,8 +37,9 @@ type keyRead struct {
 	need     need  // the highest so far
 	early    bool  // it is too large for the round of COMMIT, and is validated just before
 
-	columns columnDigests  // what the client has seen, or nil
-	only    []row.ColumnID // if not nil, COMMIT compares these of columns instead of digest
+	// Only under FOR KEY SHARE: COMMIT compares these of columns instead of digest.
+	only    []row.ColumnID
+	columns columnDigests
 }
 
 // scan is one page of a read of a token range.
@@ -67,7 +63,8 @@ type need uint8
 const (
 	// forgotten is a read that nothing depends on.
 	forgotten need = iota
-	// shown is a query's read by key at READ COMMITTED. It matters only if the transaction then overwrites the row blindly.
+	// shown is a query's read by key at READ COMMITTED. It matters only if the transaction then overwrites the row blindly:
+	// see shown.go.
 	shown
 	// sought is a read by which a write finds its row. It is pinned, so it must be validated, as are those below. The
 	// read of the locked row replaces it.
@@ -86,7 +83,7 @@ const (
 
 func (n need) pins() bool { return n >= sought }
 
-// noteRead remembers a page of one partition.
+// noteRead pins a page of one partition.
 func (b *Buffer) noteRead(asked *coordinator.ReadRequest, page []byte, how need) error {
 	t, spec := asked.Table, &asked.Spec
 	c, err := b.validator.partitionContents(spec, page, t.NextColumn)
@@ -95,33 +92,24 @@ func (b *Buffer) noteRead(asked *coordinator.ReadRequest, page []byte, how need)
 	}
 	w := windowOf(spec, spec.Key, c.stop)
 	key, found := w.key(), c.ofWindow(w)
-	var columns columnDigests
-	if how == shown {
-		if columns, err = b.validator.columnsOf(t, page, w); err != nil {
-			return err
-		}
-	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.closed || !how.pins() && b.optional >= maxOptionalReads && b.find(t.Storage, treeKeyOf(spec)) == nil {
+	if b.closed {
 		return nil
 	}
 	p, err := b.touch(t, treeKeyOf(spec))
 	if err != nil {
 		return err
 	}
-	p.table.shown = p.table.shown || how == shown
 	r := p.reads.get(treeKey{key: key})
 	switch {
-	case r == nil && !how.pins() && p.reads.len() >= maxOptionalReads:
-		return nil
 	case r == nil:
-		if err := b.Charge(entryBytes + 2*len(key) + columnBytes*len(columns)); err != nil {
+		if err := b.Charge(entryBytes + 2*len(key)); err != nil {
 			return err
 		}
 		r = &keyRead{key: key, window: w.clone(), bytes: len(page) + omittedBytes*row.OmittedOf(page).Count}
 		p.reads.put(treeKey{key: key}, r)
-	case r.need >= strict && how <= strict, r.need == shown && how == sought:
+	case r.need >= strict && how <= strict:
 		return b.pinRead(p, r, how)
 	case r.need >= strict:
 		then, err := b.validator.partitionContents(spec, page, r.unknown)
@@ -133,9 +121,6 @@ func (b *Buffer) noteRead(asked *coordinator.ReadRequest, page []byte, how need)
 		}
 	}
 	b.reads++
-	if how != overwritten || r.unknown != t.NextColumn { // otherwise the next statement may overwrite other columns
-		r.columns = columns
-	}
 	r.digest, r.unknown, r.number = found, t.NextColumn, b.reads
 	if err = b.pinRead(p, r, how); err == nil && (how == changed || how == overwritten) && c.stop == nil {
 		b.keep(r, asked, page)
@@ -143,44 +128,9 @@ func (b *Buffer) noteRead(asked *coordinator.ReadRequest, page []byte, how need)
 	return err
 }
 
-// HasShown reports whether the transaction remembers a query's read of a table, to prevent a lost update.
-func (v *Overlay) HasShown(t *schema.Table) bool {
-	b := v.b
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.tables[t.Storage] != nil && b.tables[t.Storage].shown
-}
-
-// checkShown fails if the client was shown other values than a page has in some columns.
-func (b *Buffer) checkShown(r *coordinator.ReadRequest, page []byte, columns []row.ColumnID) error {
-	var read keyRead
-	b.mu.Lock()
-	if p := b.find(r.Table.Storage, treeKeyOf(&r.Spec)); p != nil {
-		if shown := p.read(windowOf(&r.Spec, r.Spec.Key, nil)); shown != nil {
-			read = *shown
-		}
-	}
-	b.mu.Unlock()
-	if read.columns == nil {
-		return nil
-	}
-	known := slices.DeleteFunc(slices.Clone(columns), func(c row.ColumnID) bool { return c >= read.unknown })
-	err := b.validator.checkColumns(r.Table, &read, page, append(known, row.Marker))
-	if !IsConflict(err) {
-		return err
-	}
-	scope := ""
-	if database := b.Schema.catalog().DatabaseOf(r.Table.Keyspace); database != "" {
-		scope = "ALTER DATABASE " + schema.QuoteSQL(database) + " "
-	}
-	advised := *exec.WireError(err)
-	advised.Message += ". To let the last write win, as PostgreSQL does: " + scope + "SET " + settings.AllowLostUpdates + " = on"
-	return &advised
-}
-
-// pinRead makes a read one that COMMIT must validate, if its need says so. REQUIRES: mu is held.
+// pinRead makes a read one that COMMIT must validate. REQUIRES: mu is held.
 func (b *Buffer) pinRead(p *partition, r *keyRead, how need) error {
-	if r.pinnedBy == 0 && how.pins() {
+	if r.pinnedBy == 0 {
 		if how == deleted && b.readBytes+r.bytes > maxDeletedBytes {
 			if b.upgraded && b.Draft != nil {
 				return overflow("validate at most %d bytes of deleted rows", maxDeletedBytes)

@@ -234,11 +234,6 @@ func (s *sharing) logRead(asked *coordinator.ReadRequest, page []byte, how need)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	t := b.tableOf(asked.Table)
-	if p := t.partitions.get(r.treeKey); p != nil && how != overwritten {
-		if earlier := p.read(r.window); earlier != nil { // The write has seen the newest values: see checkShown.
-			earlier.columns = nil
-		}
-	}
 	r.number = b.last + 1
 	if len(t.logged) == cap(t.logged) { // append would copy a long log five times over.
 		t.logged = slices.Grow(t.logged, len(t.logged))

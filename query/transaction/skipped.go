@@ -58,12 +58,22 @@ func (d *decision) storedRows(r *coordinator.ReadRequest, how need, page []byte)
 		}
 	}
 	if postponed := d.skipping != nil && how == changed || d.tentative && how >= changed; !postponed {
-		return page, d.remember(r, page, how)
+		return page, d.rememberRows(r, page, how)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.pending = append(d.pending, pendingRead{r, page, how})
 	return page, nil
+}
+
+// rememberRows is Overlay.remember for a decision.
+func (d *decision) rememberRows(r *coordinator.ReadRequest, page []byte, how need) error {
+	if how >= changed {
+		if err := d.noteWritten(r, page); err != nil {
+			return err
+		}
+	}
+	return d.remember(r, page, how)
 }
 
 // keep remembers the reads of a decision that has writes.
@@ -79,7 +89,7 @@ func (d *decision) keep() error {
 		}
 	}
 	for _, p := range d.pending {
-		if err := d.remember(p.ReadRequest, p.page, p.how); err != nil {
+		if err := d.rememberRows(p.ReadRequest, p.page, p.how); err != nil {
 			return err
 		}
 	}

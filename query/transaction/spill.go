@@ -43,6 +43,7 @@ func (v *Overlay) spill(ctx context.Context) error {
 	if b.failedSpill = b.Commit(ctx, v.s.Level); b.failedSpill != nil {
 		return b.failedSpill
 	}
+	b.shown.end(false)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, t := range b.tables {

@@ -188,8 +188,9 @@ func (v *Overlay) Peek(ctx context.Context, read txn.Read) ([]byte, error) {
 // current returns the page of a read. fetched is all of its stored rows, or nil if they have yet to be read.
 func (d *decision) current(read *txn.Read, fetched []byte) ([]byte, error) {
 	t, spec, how := read.Table, read.Spec, changed
+	owned := d.b.sharing.owns(t)
 	switch {
-	case read.Use >= txn.Unlocked, d.b.sharing.owns(t):
+	case read.Use >= txn.Unlocked, owned:
 		how = forgotten
 	case read.Use == txn.ForShare:
 		how = shared
@@ -204,7 +205,10 @@ func (d *decision) current(read *txn.Read, fetched []byte) ([]byte, error) {
 	return whole(spec, func(spec storeapi.ReadSpec) ([]byte, error) {
 		r := &coordinator.ReadRequest{Level: level, Table: t, Spec: spec, Waits: true}
 		page, err := d.storedRows(r, how, fetched)
-		fetched = nil // The transaction's own writes may end the page early.
+		fetched = nil                                        // The transaction's own writes may end the page early.
+		if err == nil && owned && read.Use == txn.ForWrite { // The row may have changed before the table was locked.
+			err = d.noteWritten(r, page)
+		}
 		if err == nil {
 			err = d.keepIfAhead(&spec, page)
 		}

@@ -1,0 +1,126 @@
+package integration
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/query/transaction"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
+)
+
+// setFor changes a limit until the test ends. The test must not be parallel.
+func setFor(t *testing.T, limit *int, value int) {
+	before := *limit
+	*limit = value
+	t.Cleanup(func() { *limit = before })
+}
+
+// A transaction loads a row, another client changes it, and the transaction saves it. Whatever else the transaction has
+// done, and on whichever side of a limit, that fails exactly if it would overwrite the other client's change.
+func TestNoLimitLosesAnUpdate(t *testing.T) {
+	many := testscale.Count(1100, 6000, 6000) // beyond the 1,024 reads of a round
+	load := "SELECT a FROM t WHERE p = 0 AND c = 0"
+	insert := fmt.Sprintf("INSERT INTO t SELECT g, 0, 0, 0 FROM generate_series(100, %d) g", 100+many)
+	lookUp := fmt.Sprintf("SELECT (SELECT a FROM t WHERE p = 1 AND c = g) FROM generate_series(1, %d) g", many)
+	inList := "SELECT a FROM t WHERE c = 0 AND p IN (0"
+	for p := range many {
+		inList += fmt.Sprint(", ", 100+p)
+	}
+	e := startShop(t).Nodes[0].Engine()
+	for _, limit := range []struct {
+		name  string
+		limit *int
+		value int
+	}{
+		{"no limit", new(int), 0}, {"large", &transaction.MaxRoundPartitions, 4},
+		{"owned", &transaction.MaxSharedRows, 0}, {"few reads", &transaction.MaxShownBytes, 2000},
+	} {
+		for _, c := range []struct{ name, before, after string }{
+			{"alone", load, "SELECT 1"},
+			{"after inserts", insert + ";" + load, "SELECT 1"},
+			{"before inserts", load, insert},
+			{"after lookups", lookUp + ";" + load, "SELECT 1"},
+			{"before lookups", load, lookUp},
+			{"in a long list", inList + ")", "SELECT 1"},
+			{"before a rollback", load + "; SAVEPOINT s; UPDATE t SET a = 5 WHERE p = 0 AND c = 0; ROLLBACK TO s", "SELECT 1"},
+		} {
+			t.Run(limit.name+"/"+c.name, func(t *testing.T) {
+				if limit.name == "owned" {
+					if c.name == "after inserts" {
+						return // The other client would wait.
+					}
+					shrinkRounds(t)
+				}
+				setFor(t, limit.limit, limit.value)
+				job, other := connect(t, e, "shop"), connect(t, e, "shop")
+				other.must(`DROP TABLE IF EXISTS t; CREATE TABLE t (p int, c int, a int, b int, PRIMARY KEY (p, c));
+					INSERT INTO t VALUES (0, 0, 0, 0)`)
+				job.must("BEGIN;" + c.before)
+				other.must("UPDATE t SET a = 100 WHERE p = 0 AND c = 0")
+				job.must(c.after + "; SAVEPOINT saving; UPDATE t SET b = 1 WHERE p = 0 AND c = 0")
+				job.want("UPDATE t SET a = 1 WHERE p = 0 AND c = 0", "40001")
+				job.must("ROLLBACK TO saving; SELECT a FROM t WHERE p = 0 AND c = 0 FOR UPDATE")
+				job.must("UPDATE t SET a = 101 WHERE p = 0 AND c = 0; COMMIT")
+				other.want("SELECT a::text FROM t WHERE p = 0 AND c = 0", "101")
+			})
+		}
+	}
+}
+
+// The coarser check beyond the limit refuses no transaction that has its table to itself.
+func TestManyRowsAreLoadedAndSaved(t *testing.T) {
+	setFor(t, &transaction.MaxShownBytes, 2000)
+	c := connect(t, startShop(t).Nodes[0].Engine(), "shop")
+	c.must("CREATE TABLE t (k int PRIMARY KEY, a int); INSERT INTO t SELECT g, 0 FROM generate_series(1, 30) g; BEGIN")
+	for _, step := range []string{"SELECT a FROM t WHERE k = %d", "UPDATE t SET a = 1 WHERE k = %d", "UPDATE t SET a = 2 WHERE k = %d"} {
+		for k := range 31 {
+			c.must(fmt.Sprintf(step, k))
+		}
+	}
+	c.want("COMMIT", "COMMIT")
+	c.want("SELECT sum(a)::text FROM t", "60")
+}
+
+// The transaction that a write has waited for leaves timestamps that are newer than the write's beginning.
+func TestRowsInAnyOrderAreWrittenAfterAWait(t *testing.T) {
+	e := startShop(t).Nodes[0].Engine()
+	first, second, watcher := connect(t, e, "shop"), connect(t, e, "shop"), connect(t, e, "shop")
+	first.must(`CREATE TABLE tags (post int, tag int, PRIMARY KEY (post, tag)); INSERT INTO tags VALUES (1, 2);
+		CREATE TABLE posts (id int PRIMARY KEY); INSERT INTO posts VALUES (1);
+		CREATE TABLE comments (id int PRIMARY KEY, post int REFERENCES posts)`)
+	for _, c := range [][3]string{
+		{"DELETE FROM tags WHERE post = 1 AND tag = 2", "INSERT INTO tags VALUES (1, 9), (1, 2)", "INSERT"},
+		{"DELETE FROM posts WHERE id = 1", "INSERT INTO comments SELECT g, 1 FROM generate_series(1, 10) g", "23503"},
+	} {
+		first.must("BEGIN;" + c[0])
+		var committer sync.WaitGroup
+		committer.Go(func() {
+			for tick := time.Tick(time.Millisecond); watcher.must("SELECT count(*)::text FROM system_views.lock_waits") == "0"; {
+				<-tick
+			}
+			first.must("COMMIT")
+		})
+		second.want(c[1], c[2])
+		committer.Wait()
+	}
+}
+
+func TestACursorLocksOnlyTheRowsThatItHasReturned(t *testing.T) {
+	c := open(t)
+	other := another(t, c)
+	play(t, c, "CREATE SCHEMA s; CREATE TABLE s.jobs (id int PRIMARY KEY); INSERT INTO s.jobs SELECT generate_series(1, 9)", "")
+	const free = "SELECT count(*) FROM (SELECT id FROM s.jobs FOR UPDATE SKIP LOCKED) AS free"
+	for _, query := range []string{
+		"SELECT id FROM s.jobs FOR UPDATE", "SELECT id + 1 FROM s.jobs ORDER BY id LIMIT 8 FOR SHARE",
+		"SELECT id FROM s.jobs WHERE random() < 2 ORDER BY id DESC FOR UPDATE SKIP LOCKED",
+	} {
+		play(t, c, "BEGIN; DECLARE next CURSOR FOR "+query, "")
+		for _, step := range [][3]string{{"1", "1", "8"}, {"3", "3", "5"}, {"0", "1", "5"}, {"4", "4", "1"}} {
+			play(t, c, "MOVE "+step[0]+" FROM next", "MOVE "+step[1])
+			play(t, other, free, step[2])
+		}
+		play(t, c, "ROLLBACK", "")
+	}
+}

@@ -1,0 +1,236 @@
+package transaction
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+	"sync"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
+)
+
+// This file prevents lost updates at READ COMMITTED. It remembers the rows that queries have read by key, and fails a
+// write that would overwrite a value which has changed since. These reads are apart from those that COMMIT validates, so
+// no savepoint, flush or table lock ends them.
+
+// MaxShownBytes bounds the memory of those reads. Beyond it the transaction takes a snapshot, and compares the rows that
+// it overwrites with that. Only tests change it.
+var MaxShownBytes = 16 << 20
+
+// shownRow is what the client has seen of a row.
+type shownRow struct {
+	columns columnDigests // nil: the transaction has locked the row, and seen it as it is now
+	unknown row.ColumnID  // see hasher.unknown
+}
+
+// shownTable has the rows of one table, by shownKey.
+type shownTable struct {
+	rows    map[string]shownRow
+	since   *txn.Snapshot // from before all reads that are not in rows; nil: there are none
+	sinceAt int64         // a timestamp from after it was taken
+}
+
+// shownReads is safe for concurrent use. Its mutex may be held while a snapshot is taken.
+type shownReads struct {
+	mu     sync.Mutex
+	tables map[row.StorageID]*shownTable
+	bytes  int
+	limit  int // the bytes at which a table takes its snapshot; 0: MaxShownBytes
+	ended  bool
+}
+
+func shownKey(spec *storeapi.ReadSpec, w window) string {
+	return string(slices.Concat(binary.AppendUvarint(nil, uint64(len(spec.Key))), spec.Key, w.key()))
+}
+
+// table REQUIRES: mu is held.
+func (s *shownReads) table(id row.StorageID) *shownTable {
+	if s.tables == nil {
+		s.tables = map[row.StorageID]*shownTable{}
+	}
+	if s.tables[id] == nil {
+		s.tables[id] = &shownTable{rows: map[string]shownRow{}}
+	}
+	return s.tables[id]
+}
+
+// end forgets all reads. After a final end, it remembers no more.
+func (s *shownReads) end(final bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.tables {
+		if t.since != nil {
+			t.since.Release()
+		}
+	}
+	s.tables, s.bytes, s.ended = nil, 0, s.ended || final
+}
+
+// TakeSnapshot implements exec.Cluster.
+func (v *Overlay) TakeSnapshot(ctx context.Context, r txn.SnapshotRequest) (*txn.Snapshot, error) {
+	taken, err := v.Cluster.TakeSnapshot(ctx, r)
+	if len(r.Partitions) == 0 {
+		v.ownSnapshot.Store(taken)
+	}
+	return taken, err
+}
+
+// prepareShown comes before a query's read by key. It reports whether the table's snapshot stands for that read, which
+// then need not be remembered.
+func (v *Overlay) prepareShown(ctx context.Context, r *coordinator.ReadRequest) (covered bool, err error) {
+	s := &v.b.shown
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	known := s.table(r.Table.Storage)
+	if known.since == nil && s.bytes >= max(s.limit, MaxShownBytes) && !s.ended && v.b.upgraded {
+		if known.since, err = v.snapshotBefore(ctx, r); known.since == nil {
+			s.limit = s.bytes + s.bytes/8
+		}
+		known.sinceAt = v.Timestamp()
+	}
+	if known.since == nil {
+		return false, err
+	}
+	_, replaces := known.rows[shownKey(&r.Spec, windowOf(&r.Spec, r.Spec.Key, nil))]
+	later := r.Snapshot == nil || r.Snapshot.Snapshot == &known.since.Snapshot || v.begun > known.sinceAt
+	return later && !replaces, nil
+}
+
+// snapshotBefore returns a snapshot that is no newer than what a read will find, or nil. The caller must release it.
+func (v *Overlay) snapshotBefore(ctx context.Context, r *coordinator.ReadRequest) (taken *txn.Snapshot, err error) {
+	if r.Snapshot == nil {
+		taken, err = v.Cluster.TakeSnapshot(ctx, txn.SnapshotRequest{Tables: []*schema.Table{r.Table}})
+	} else if own := v.ownSnapshot.Load(); own != nil && r.Snapshot.Snapshot == &own.Snapshot && own.Retain() {
+		taken = own
+	}
+	if taken != nil && !taken.Covers(r.Table) {
+		taken.Release()
+		return nil, nil
+	}
+	return taken, err
+}
+
+// noteShown remembers a page that a query has read.
+func (b *Buffer) noteShown(r *coordinator.ReadRequest, page []byte) error {
+	stop, err := stopOf(page)
+	if err != nil {
+		return err
+	}
+	w := windowOf(&r.Spec, r.Spec.Key, stop)
+	columns, err := b.validator.columnsOf(r.Table, page, w)
+	if err != nil {
+		return err
+	}
+	b.shown.mu.Lock()
+	defer b.shown.mu.Unlock()
+	return b.putShown(r.Table.Storage, shownKey(&r.Spec, w), shownRow{columns, r.Table.NextColumn})
+}
+
+// putShown REQUIRES: shown.mu is held.
+func (b *Buffer) putShown(id row.StorageID, key string, now shownRow) error {
+	s := &b.shown
+	if s.ended {
+		return nil
+	}
+	rows, more := s.table(id).rows, entryBytes+len(key)+columnBytes*len(now.columns)
+	if old, had := rows[key]; had {
+		more = columnBytes * (len(now.columns) - len(old.columns))
+	}
+	if rows[key], s.bytes = now, s.bytes+more; more < 0 {
+		b.memory.Release(int64(-more))
+		return nil
+	}
+	return b.Charge(more)
+}
+
+// noteNewest records that the transaction has read some rows under their locks. No older read of them counts any more.
+func (b *Buffer) noteNewest(r *coordinator.ReadRequest) error {
+	b.shown.mu.Lock()
+	defer b.shown.mu.Unlock()
+	known := b.shown.tables[r.Table.Storage]
+	if known == nil {
+		return nil
+	}
+	key := shownKey(&r.Spec, windowOf(&r.Spec, r.Spec.Key, nil))
+	if _, had := known.rows[key]; !had && known.since == nil {
+		return nil
+	}
+	return b.putShown(r.Table.Storage, key, shownRow{})
+}
+
+// noteWritten comes before a write that was decided from a page of its own rows.
+func (d *decision) noteWritten(r *coordinator.ReadRequest, page []byte) error {
+	switch b := d.b; {
+	case b.Schema.isOwn(r.Table) && b.Schema.isPrivate(r.Table): // nobody else has ever seen the table
+		return nil
+	case d.s.Overwrites == nil:
+		return b.noteNewest(r)
+	default:
+		return b.checkShown(d.ctx, r, page, d.s.Overwrites)
+	}
+}
+
+// HasShown reports whether a query of the transaction has read a table by key.
+func (v *Overlay) HasShown(t *schema.Table) bool {
+	s := &v.b.shown
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.tables[t.Storage] != nil
+}
+
+// shownOf returns what the client may have seen of a read's rows. Its columns are nil if it has seen nothing.
+func (b *Buffer) shownOf(ctx context.Context, r *coordinator.ReadRequest, w window) (seen shownRow, err error) {
+	var since *txn.Snapshot
+	b.shown.mu.Lock()
+	if known := b.shown.tables[r.Table.Storage]; known != nil {
+		var had bool
+		if seen, had = known.rows[shownKey(&r.Spec, w)]; !had {
+			since = known.since
+		}
+	}
+	b.shown.mu.Unlock()
+	if since == nil {
+		return seen, nil
+	}
+	old := &coordinator.ReadRequest{Level: consistency.Quorum, Table: r.Table}
+	old.Snapshot = &coordinator.SnapshotRead{Snapshot: &since.Snapshot}
+	page, err := whole(r.Spec, func(spec storeapi.ReadSpec) ([]byte, error) {
+		old.Spec = spec
+		return b.validator.fetch(ctx, old)
+	})
+	if err != nil {
+		return seen, err
+	}
+	then, _ := since.View.Catalog.TableByStorage(r.Table.Storage)
+	seen.unknown = then.NextColumn
+	seen.columns, err = b.validator.columnsOf(r.Table, page, w)
+	return seen, err
+}
+
+// checkShown fails if the client was shown other values than a page has in some columns.
+func (b *Buffer) checkShown(ctx context.Context, r *coordinator.ReadRequest, page []byte, columns []row.ColumnID) error {
+	w := windowOf(&r.Spec, r.Spec.Key, nil)
+	seen, err := b.shownOf(ctx, r, w)
+	if err != nil || seen.columns == nil {
+		return err
+	}
+	known := slices.DeleteFunc(slices.Clone(columns), func(c row.ColumnID) bool { return c >= seen.unknown })
+	err = b.validator.checkColumns(r.Table, &keyRead{window: w, columns: seen.columns}, page, append(known, row.Marker))
+	if !IsConflict(err) {
+		return err
+	}
+	scope := ""
+	if database := b.Schema.catalog().DatabaseOf(r.Table.Keyspace); database != "" {
+		scope = "ALTER DATABASE " + schema.QuoteSQL(database) + " "
+	}
+	advised := *exec.WireError(err)
+	advised.Message += ". To let the last write win, as PostgreSQL does: " + scope + "SET " + settings.AllowLostUpdates + " = on"
+	return &advised
+}
