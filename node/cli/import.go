@@ -24,7 +24,8 @@ import (
 
 const importDescription = `Copies keyspaces, types, tables and indexes, then the rows, in parallel. SOURCE is a node of the
 source cluster. HOST is a node of the target cluster (default: the node on this machine). Values
-keep their write time and TTL. So do collection elements, if the source is Cassandra 5 or nodedb.
+keep their write time and TTL. The import names the columns for which the source reports neither,
+such as collections before Cassandra 5. --hidden-ttl decides when their values expire.
 
 An interrupted import resumes when you run the same command again. After a complete import, another
 run copies what has changed and deletes rows that the source no longer has. Writes and deletes that

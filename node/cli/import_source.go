@@ -26,6 +26,10 @@ func importSourceFlags() []cli.Flag {
 			Usage: "HTTP `PORT` of HOST, from which --check reads the free disk space"},
 		&cli.BoolFlag{Name: "roles",
 			Usage: "also copy roles with their password hashes, memberships and grants; no role is overwritten"},
+		&cli.StringFlag{Name: "hidden-ttl",
+			Usage: "`POLICY` for columns whose TTL the source does not report, such as collections before Cassandra 5: " +
+				"keep (they never expire) or row (they expire with the row's newest other value, or else after the " +
+				"default TTL). The default is keep, but a table with a default TTL and only such columns requires a choice"},
 		&cli.StringFlag{Name: "source-consistency", Value: consistency.LocalQuorum.String(),
 			Usage: "consistency `LEVEL` at which the source is scanned"},
 		&cli.StringFlag{Name: "source-cert", Usage: "`FILE` with a client certificate for the source; implies --source-tls"},
@@ -45,6 +49,10 @@ func readSourceFlags(c *cli.Context, o *migrate.Options) error {
 		return usage("--check cannot be combined with --verify, --follow or --finish")
 	case o.Roles && (o.Verify || o.Finish):
 		return usage("--roles cannot be combined with --verify or --finish; --check --roles compares the roles")
+	}
+	o.HiddenTTL = migrate.HiddenTTLPolicy(c.String("hidden-ttl"))
+	if !slices.Contains([]migrate.HiddenTTLPolicy{"", migrate.KeepHidden, migrate.RowHidden}, o.HiddenTTL) {
+		return usage("--hidden-ttl: expected keep or row, got %q", o.HiddenTTL)
 	}
 	level, err := consistency.ParseLevel(c.String("source-consistency"))
 	if err != nil || !slices.Contains(sourceLevels, level) {

@@ -50,6 +50,17 @@ func relayFrames(from, to net.Conn, edit func(h wire.Header, body []byte) []byte
 
 // asCassandra serves a node with protocol 4 and without row markers. refuse may fail any prepared statement.
 func asCassandra(t *testing.T, db *nodetest.Cluster, refuse func(*wire.Params) *wire.Error) string {
+	return relayAsCassandra(t, db, func(h wire.Header, body []byte) *wire.Error {
+		var request wire.Execute
+		if h.Op == wire.OpExecute && request.Decode(body, h.Version) == nil {
+			return refuse(&request.Params)
+		}
+		return nil
+	})
+}
+
+// relayAsCassandra is asCassandra for all requests. inspect may refuse a request, or change its body in place.
+func relayAsCassandra(t *testing.T, db *nodetest.Cluster, inspect func(wire.Header, []byte) *wire.Error) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -65,14 +76,13 @@ func asCassandra(t *testing.T, db *nodetest.Cluster, refuse func(*wire.Params) *
 		running.Go(func() { relayFrames(server, client, func(_ wire.Header, body []byte) []byte { return body }) })
 		relayFrames(client, server, func(h wire.Header, body []byte) []byte {
 			var refusal *wire.Error
-			var request wire.Execute
 			switch {
 			case h.Version > wire.V4:
 				refusal = wire.Errorf(wire.CodeProtocol, "unsupported protocol version")
 			case bytes.Contains(body, []byte("row_writetime")):
 				refusal = wire.Errorf(wire.CodeInvalid, "unknown function")
-			case h.Op == wire.OpExecute && request.Decode(body, h.Version) == nil:
-				refusal = refuse(&request.Params)
+			default:
+				refusal = inspect(h, body)
 			}
 			if refusal == nil {
 				return body

@@ -20,7 +20,7 @@ func (w *Writer) Differences(want, have *Row) (all []string) {
 	}
 	for i := len(w.t.Key(true)); i < len(w.t.Columns); i++ {
 		a, b := want.of(i), have.of(i)
-		if !w.Same(&Row{Cells: a, Guessed: want.Guessed}, &Row{Cells: b}) {
+		if !w.Same(&Row{Cells: a}, &Row{Cells: b}) {
 			all = append(all, fmt.Sprintf("%s: source %s, here %s", w.t.Columns[i].Name, w.text(a), w.text(b)))
 		}
 	}
@@ -62,7 +62,7 @@ func (w *Writer) text(cells []Cell) string {
 		default:
 			text = value(t.Elems[0], c.Value)
 		}
-		if !w.t.Counter {
+		if !w.t.Counter && !c.Guessed {
 			text += " of " + time.UnixMicro(c.Time).UTC().Format("2006-01-02T15:04:05.000000Z")
 		}
 		if c.End != 0 {

@@ -3,7 +3,6 @@ package cells
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,8 +15,6 @@ import (
 
 // Reader reads rows of one table from one cluster.
 type Reader struct {
-	Guesses bool // the server tells no write time and TTL of elements, as Cassandra before 5: they get those of the row's newest other cell
-
 	s      *session.Session
 	t      *Table
 	fields string
@@ -30,23 +27,27 @@ type Reader struct {
 	AgainAt func() uint16 // if set, it returns the consistency level of Again, or 0 for the session's
 
 	bindings wire.Bindings
-	markers  bool // fields ends with MarkerSelectors
+	markers  bool  // fields ends with MarkerSelectors
+	hidden   []int // columns: see Hides
 }
 
 // NewReader makes one. The table may be another cluster's, if it has the same columns here.
 func NewReader(ctx context.Context, s *session.Session, t *Table) (*Reader, error) {
 	r := &Reader{s: s, t: t, typed: slices.ContainsFunc(t.Columns, func(c Column) bool { return c.JSON })}
+	var timed []int
+	for i := len(t.Key(true)); i < len(t.Columns) && !t.Counter; i++ {
+		timed = append(timed, i)
+	}
+	if err := r.findHidden(ctx, timed); err != nil {
+		return nil, err
+	}
 	for {
 		r.fields = r.selectors()
 		_, err := s.Prepare(ctx, "SELECT "+r.fields+" FROM "+t.String())
-		switch e, ok := errors.AsType[*wire.Error](err); {
-		case !ok || e.Code != wire.CodeInvalid && e.Code != wire.CodeSyntax || r.Guesses:
+		if !refused(err) || !r.typed {
 			return r, err
-		case r.typed: // a release from before item tables, or a column that is text in this cluster
-			r.typed = false
-		default:
-			r.Guesses = true
 		}
+		r.typed = false // a release from before item tables, or a column that is text in this cluster
 	}
 }
 
@@ -58,10 +59,11 @@ func (r *Reader) selectors() string {
 		all = append(all, types.QuoteName(c.Name))
 	}
 	all = append(all, t.token())
-	for _, c := range t.Columns[len(t.Key(true)):] {
+	for i := len(t.Key(true)); i < len(t.Columns); i++ {
+		c := &t.Columns[i]
 		name := types.QuoteName(c.Name)
-		if all = append(all, name); !t.Counter && (!r.Guesses || !c.many()) {
-			all = append(all, "writetime("+name+")", "ttl("+name+")")
+		if all = append(all, name); !t.Counter && !r.Hides(i) {
+			all = append(all, timeSelectors(c)...)
 		}
 		if r.typed && c.JSON {
 			all = append(all, "to_dynamodb_json("+name+")")
@@ -107,29 +109,26 @@ func (r *Reader) decode(out []Row, values [][]byte, read int64, partition *[][]b
 		if c.Kind == Static {
 			into = &statics
 		}
-		switch {
-		case t.Counter || r.Guesses && c.many():
-			into.Add(t, i, values[at], nil, nil)
-			at++
-		default:
-			var few [2][4]int64
-			value, times, ttls := values[at], values[at+1], values[at+2]
-			if at += 3; r.typed && c.JSON {
-				var err error
-				if value, err = withItemTypes(value, values[at]); err != nil {
-					return nil, fmt.Errorf("%s: column %s: %w", t, c.Name, err)
-				}
-				at++
+		var value, times, ttls []byte
+		if value, at = values[at], at+1; !t.Counter && !r.Hides(i) {
+			times, ttls, at = values[at], values[at+1], at+2
+		}
+		if r.typed && c.JSON {
+			var err error
+			if value, err = withItemTypes(value, values[at]); err != nil {
+				return nil, fmt.Errorf("%s: column %s: %w", t, c.Name, err)
 			}
-			into.Add(t, i, value, Times(few[0][:0], c.many(), times), endsOf(few[1][:0], c.many(), ttls, read))
+			at++
+		}
+		var few [2][4]int64
+		first := len(into.Cells)
+		into.Add(t, i, value, Times(few[0][:0], c.many(), times), endsOf(few[1][:0], c.many(), ttls, read))
+		for n := first; n < len(into.Cells); n++ {
+			into.Cells[n].Guessed = times == nil && !t.Counter
 		}
 	}
 	if r.markers {
 		row.Marker = markerOf(values[at], values[at+1], read)
-	}
-	if r.Guesses {
-		row.guess(t)
-		statics.guess(t)
 	}
 	if t.clustering > 0 && values[t.partition] != nil { // else the partition has nothing but statics
 		row.Clustering = append([][]byte(nil), values[t.partition:keys]...)
@@ -152,11 +151,14 @@ func (r *Reader) decode(out []Row, values [][]byte, read int64, partition *[][]b
 
 // Again reads a row once more, by its key; nil: it isn't there.
 func (r *Reader) Again(ctx context.Context, like *Row) (*Row, error) {
-	st := session.Statement{CQL: "SELECT " + r.fields + " FROM " + r.t.String() + r.t.where(!like.Statics), Values: append([][]byte(nil), like.Key...)}
-	if like.Statics {
+	st := session.Statement{Values: slices.Clone(like.Key)}
+	if !like.Statics {
+		st.Values = append(st.Values, like.ClusteringPrefix()...)
+	}
+	st.CQL = "SELECT " + r.fields + " FROM " + r.t.String() + whereEqual(r.t.Columns[:len(st.Values)])
+	short := len(st.Values) < len(r.t.Key(true))
+	if like.Statics || short {
 		st.CQL += " LIMIT 1"
-	} else {
-		st.Values = append(st.Values, like.Clustering...)
 	}
 	var p wire.Params
 	if r.AgainAt != nil {
@@ -179,7 +181,7 @@ func (r *Reader) Again(ctx context.Context, like *Row) (*Row, error) {
 		}
 	}
 	for i := range rows {
-		if rows[i].Statics == like.Statics {
+		if rows[i].Statics == like.Statics && (like.Statics || !short || r.t.Compare(&rows[i], like) == 0) {
 			return &rows[i], res.Err()
 		}
 	}
@@ -187,9 +189,11 @@ func (r *Reader) Again(ctx context.Context, like *Row) (*Row, error) {
 }
 
 // where names a row, or a partition.
-func (t *Table) where(row bool) string {
+func (t *Table) where(row bool) string { return whereEqual(t.Key(row)) }
+
+func whereEqual(columns []Column) string {
 	var all []string
-	for _, c := range t.Key(row) {
+	for _, c := range columns {
 		all = append(all, types.QuoteName(c.Name)+" = ?")
 	}
 	return " WHERE " + strings.Join(all, " AND ")

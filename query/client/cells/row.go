@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -17,7 +18,6 @@ type Row struct {
 	Cells      []Cell // by column; elements as their collection shows them
 	Read       int64  // when, in seconds since 1970
 	Marker     Marker // from a file, or after Reader.ReadMarkers
-	Guessed    bool   // the server didn't reveal the timestamps of its collection elements
 	Partial    bool   // it says nothing about the columns for which it has no cells
 }
 
@@ -35,6 +35,8 @@ type Cell struct {
 	Value  []byte
 	Time   int64 // when it was written, µs since 1970; of counters 0
 	End    int64 // when its time to live ends, seconds since 1970; 0: never
+
+	Guessed bool // the server has revealed neither Time nor End: see Row.Guess
 }
 
 // Compare orders rows as they lie in a table. Of two partitions with one hash the order is one of ours.
@@ -55,6 +57,9 @@ func (t *Table) Compare(a, b *Row) int {
 		return cmp.Compare(rank(a), rank(b))
 	}
 	for i, value := range a.Clustering {
+		if value == nil || b.Clustering[i] == nil { // A prefix comes first, also in descending order.
+			return cmp.Compare(len(a.ClusteringPrefix()), len(b.ClusteringPrefix()))
+		}
 		column := &t.Columns[t.partition+i]
 		c := column.Type.Compare(value, b.Clustering[i])
 		if column.Desc {
@@ -65,6 +70,14 @@ func (t *Table) Compare(a, b *Row) int {
 		}
 	}
 	return 0
+}
+
+// ClusteringPrefix returns the clustering values before the first null. Only COMPACT STORAGE allows null there.
+func (r *Row) ClusteringPrefix() [][]byte {
+	if i := slices.IndexFunc(r.Clustering, func(value []byte) bool { return value == nil }); i >= 0 {
+		return r.Clustering[:i]
+	}
+	return r.Clustering
 }
 
 func rank(r *Row) int {
@@ -187,24 +200,4 @@ func endsOf(dst []int64, many bool, value []byte, read int64) []int64 {
 		dst = append(dst, end)
 	}
 	return dst
-}
-
-// guess gives elements whose server doesn't tell their times those of the row's newest other cell, if it has one. See Writer.stamped.
-func (r *Row) guess(t *Table) {
-	var newest *Cell
-	for i := range r.Cells {
-		if c := &r.Cells[i]; !t.Columns[c.Column].many() && (newest == nil || c.Time > newest.Time) {
-			newest = c
-		}
-	}
-	for i := range r.Cells {
-		c := &r.Cells[i]
-		if !t.Columns[c.Column].many() {
-			continue
-		}
-		r.Guessed = true
-		if newest != nil {
-			c.Time, c.End = newest.Time, newest.End
-		}
-	}
 }

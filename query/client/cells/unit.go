@@ -30,7 +30,7 @@ func (t *Table) Units(r *Row) map[Unit][]Cell {
 	}
 	all := make(map[Unit][]Cell, len(r.Cells)+1)
 	for _, c := range r.Cells {
-		if t.guessed(r, c.Column) {
+		if c.Guessed {
 			c.Time = 0 // A guess changes whenever another column does.
 		}
 		u := Unit{c.Column, string(c.Path)}
@@ -43,10 +43,6 @@ func (t *Table) Units(r *Row) map[Unit][]Cell {
 		}
 	}
 	return all
-}
-
-func (t *Table) guessed(r *Row, column int) bool {
-	return r != nil && r.Guessed && t.Columns[column].many()
 }
 
 // Tolerance says how two clusters that receive the same writes may differ in what they store.
@@ -66,15 +62,18 @@ func (o *Tolerance) sameEnd(a, b int64) bool {
 }
 
 // equal compares two cells by value and expiry. Without Exact, a timestamp matters only if it hides later writes.
-func (o *Tolerance) equal(want, have *Cell, guessed bool) bool {
+func (o *Tolerance) equal(want, have *Cell) bool {
 	if !bytes.Equal(want.Value, have.Value) {
 		return false
 	}
+	if want.Guessed { // A write to both clusters has a TTL that only the target shows.
+		return !o.Exact || (want.End == 0) == (have.End == 0)
+	}
 	if o.Exact {
-		return (guessed || want.Time == have.Time) && o.sameEnd(want.End, have.End)
+		return want.Time == have.Time && o.sameEnd(want.End, have.End)
 	}
 	future := have.Time > want.Time && have.Time/1e6 > o.Now.Unix()+o.Expiry
-	return guessed || !future && o.sameEnd(want.End, have.End)
+	return !future && o.sameEnd(want.End, have.End)
 }
 
 // Unequal returns the units in which two rows have different values or expiry times. Either row may be nil.
@@ -84,7 +83,7 @@ func (t *Table) Unequal(want, have *Row, o *Tolerance) map[Unit]bool {
 	for _, units := range []map[Unit][]Cell{a, b} {
 		for u := range units {
 			if u == Existence && !o.equalLifetimes(want, have) ||
-				u != Existence && !o.equalCells(a[u], b[u], t.guessed(want, u.Column), t.IsList(u)) {
+				u != Existence && !o.equalCells(a[u], b[u], t.IsList(u)) {
 				unequal[u] = true
 			}
 		}
@@ -103,14 +102,14 @@ func (o *Tolerance) equalLifetimes(want, have *Row) bool {
 	return lenient.sameLifetime(want, have)
 }
 
-func (o *Tolerance) equalCells(want, have []Cell, guessed, list bool) bool {
+func (o *Tolerance) equalCells(want, have []Cell, list bool) bool {
 	if !list && len(want) == 1 && len(have) == 1 {
-		return o.equal(&want[0], &have[0], guessed)
+		return o.equal(&want[0], &have[0])
 	}
 	for len(want) > 0 || len(have) > 0 {
 		both := len(want) > 0 && len(have) > 0
 		switch {
-		case both && o.equal(&want[0], &have[0], guessed) && (guessed || o.sameAppend(&want[0], &have[0])):
+		case both && o.equal(&want[0], &have[0]) && (want[0].Guessed || o.sameAppend(&want[0], &have[0])):
 			want, have = want[1:], have[1:]
 		case len(want) > 0 && o.expires(want[0].End):
 			want = want[1:]

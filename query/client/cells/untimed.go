@@ -7,8 +7,8 @@ import (
 )
 
 // Untimed reports whether the row holds something whose write timestamp the source did not reveal: the row has no
-// value besides its primary key, or it has collection elements from a server that hides their timestamps.
-func (r *Row) Untimed() bool { return r.Guessed || r.keyOnly() }
+// value besides its primary key, or it has cells that are Guessed.
+func (r *Row) Untimed() bool { return anyGuessed(r.Cells) || r.keyOnly() }
 
 func (r *Row) keyOnly() bool {
 	return len(r.Cells) == 0 && !r.Statics && (!r.Marker.Known || r.Marker.Untimed)
@@ -32,24 +32,25 @@ func (w *Writer) stamped(want, have *Row, known int64) *Row {
 	if have == nil {
 		have = &Row{}
 	}
-	out.Cells, out.Guessed = slices.Clone(want.Cells), false
+	out.Cells = slices.Clone(want.Cells)
 	for i := range w.t.Columns {
-		if w.t.Columns[i].many() {
-			w.stampElements(out.of(i), have.of(i), stamp, w.t.Columns[i].Type.Kind == types.List)
+		if column := out.of(i); anyGuessed(column) {
+			w.stampCells(column, have.of(i), stamp, w.t.IsList(Unit{Column: i}))
 		}
 	}
 	return &out
 }
 
-// stampElements gives the elements that the target already has the timestamps that they have there, so that they are
-// not written again. The other elements get at least stamp. Of a list, only a common prefix counts as already there.
-func (w *Writer) stampElements(want, have []Cell, stamp int64, list bool) {
+// stampCells gives a column's cells that the target already has the timestamps that they have there, so that they are
+// not written again. The other cells get at least stamp. Of a list, only a common prefix counts as already there.
+func (w *Writer) stampCells(want, have []Cell, stamp int64, list bool) {
 	byPath := map[string]*Cell{}
 	for i := range have {
 		byPath[string(have[i].Path)] = &have[i]
 	}
 	prefix := true
 	for i := range want {
+		want[i].Guessed = false
 		old := byPath[string(want[i].Path)]
 		if list {
 			old = nil

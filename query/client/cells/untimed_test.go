@@ -15,8 +15,9 @@ func TestUntimedDataIsNotStampedNow(t *testing.T) {
 	if got := w.stamped(&Row{Read: read}, nil, known).Marker.Time; got != known+1 {
 		t.Errorf("a row without values is stamped %d", got)
 	}
-	want := &Row{Read: read, Cells: []Cell{{Column: 1, Value: []byte{1}}, {Column: 1, Value: []byte{2}}}}
-	want.guess(table)
+	want := &Row{Read: read, Cells: []Cell{
+		{Column: 1, Value: []byte{1}, Guessed: true}, {Column: 1, Value: []byte{2}, Guessed: true},
+	}}
 	have := &Row{Cells: []Cell{{Column: 1, Value: []byte{1}, Time: 7}}}
 	got := w.stamped(want, have, known)
 	if got.Cells[0].Time != 7 || got.Cells[1].Time != known+1 {

@@ -124,7 +124,7 @@ func (w *Writer) Same(a, b *Row) bool {
 		return a == b
 	}
 	return w.sameLifetime(a, b) && slices.EqualFunc(a.Cells, b.Cells, func(x, y Cell) bool {
-		if a.Guessed && w.t.Columns[x.Column].many() {
+		if x.Guessed {
 			return w.sameButTime(x, &y)
 		}
 		return w.same(&x, &y)

@@ -135,6 +135,9 @@ func (m *migration) reject(t *source, w *rowWrite, err error) error {
 	}
 	w.rejected = true
 	r := Rejection{Table: t.String(), Row: t.RowName(w.row), Reason: err.Error() + m.futureHint(err)}
+	if len(w.row.ClusteringPrefix()) < len(w.row.Clustering) {
+		r.Reason += ". A row with a partial clustering key requires COMPACT STORAGE, which the import does not set"
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.summary.Rejected++; len(m.summary.Rejections) < mostExamples {

@@ -10,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Care names the tables that a copy of cells and timestamps may not get right, for one reason.
@@ -33,7 +32,7 @@ const (
 // tableTraits is what the source reveals about a table's use.
 type tableTraits struct {
 	*cells.Table
-	lwt, masked, untimedElements, hiddenMarkers bool
+	lwt, masked, hiddenTimes, hiddenMarkers bool
 }
 
 var careRules = []struct {
@@ -48,8 +47,9 @@ var careRules = []struct {
 		"appends and changes by index depend on the elements that a cluster already has." + correctLater},
 	{"lwt", func(t tableTraits) bool { return t.lwt || t.Transactional },
 		"each cluster decides a lightweight transaction by itself, so it may apply in only one." + correctLater},
-	{"collections", func(t tableTraits) bool { return t.untimedElements },
-		"the source does not report the write time and TTL of elements, so both are guessed. A snapshot has them"},
+	{"collections", func(t tableTraits) bool { return t.hiddenTimes },
+		"the source does not report the write time and TTL of some columns, so --hidden-ttl decides when they " +
+			"expire. A snapshot has both"},
 	{"key_only", func(t tableTraits) bool { return t.hiddenMarkers && len(t.Columns) == len(t.Key(true)) },
 		"the source does not report the TTL of rows without values, so they may expire later here, or never. " +
 			"A snapshot has their TTL"},
@@ -97,7 +97,7 @@ func (m *migration) findCare(ctx context.Context) error {
 				return fmt.Errorf("%w: %s: %w", ErrSource, t, err)
 			}
 			all = append(all, tableTraits{
-				Table: t, lwt: paxos[string(t.ID)], untimedElements: reader.Guesses, hiddenMarkers: markers == nil,
+				Table: t, lwt: paxos[string(t.ID)], hiddenTimes: reader.HidesAny(), hiddenMarkers: markers == nil,
 				masked: slices.ContainsFunc(masks, func(r [][]byte) bool { return string(r[0]) == t.Name }),
 			})
 		}
@@ -130,16 +130,22 @@ func (m *migration) tablesWithPaxos(ctx context.Context) map[string]bool {
 
 // adaptReader makes up for what the source's scans may not show.
 func (m *migration) adaptReader(ctx context.Context, t *source) error {
-	rows, err := m.from.Rows(ctx, "SELECT default_time_to_live FROM system_schema.tables "+
-		"WHERE keyspace_name = ? AND table_name = ?", []byte(t.Keyspace), []byte(t.Name))
+	hidden, err := m.hiddenColumnsOf(ctx, t.Table, t.want)
+	if err == nil {
+		err = hidden.refusal() // of a table that is new to Options.Follow
+	}
 	if err != nil {
-		return fmt.Errorf("%w: %s: %w", ErrSource, t, err)
+		return err
 	}
-	var ttl int64
-	if len(rows) > 0 && len(rows[0][0]) == 4 {
-		ttl = int64(types.Int32(rows[0][0]))
+	hidden.report(hidden.names)
+	t.want.Adjust = func(r *cells.Row) {
+		m.clampRow(t.Table, r)
+		hidden.guess(r)
+		t.writer.Adopt(r)
 	}
-	t.want.Complete = func(ctx context.Context, rows []cells.Row) error { return m.setKeyTTLs(ctx, t, ttl, rows) }
+	t.want.Complete = func(ctx context.Context, rows []cells.Row) error {
+		return m.setKeyTTLs(ctx, t, hidden.defaultTTL, rows)
+	}
 	m.recheckAtQuorum(t)
 	return nil
 }

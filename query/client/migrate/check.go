@@ -23,6 +23,7 @@ type Report struct {
 	Problems    []string     `json:"problems"`     // what would stop the import
 	Notes       []string     `json:"notes"`        // what it would leave out or change
 	Care        []Care       `json:"care"`
+	Hidden      []string     `json:"hidden_columns,omitempty"` // as in Summary
 	Roles       *RoleSummary `json:"roles,omitempty"`
 }
 
@@ -63,6 +64,7 @@ func Check(ctx context.Context, o Options, scratch session.Options) (*Report, er
 	}
 	m.note(invisibleWrites)
 	c.Notes, c.Care, c.Roles = m.summary.Notes, append([]Care{}, m.summary.Care...), m.summary.Roles
+	c.Hidden = m.summary.Hidden
 	return &c.Report, nil
 }
 
@@ -94,10 +96,17 @@ func (c *checker) run(ctx context.Context) error {
 			return err
 		}
 	}
+	refusals, err := m.reviewHidden(ctx)
+	if err := c.record(err); err != nil {
+		return err
+	}
+	for _, refusal := range refusals {
+		c.Problems = append(c.Problems, refusal.Error())
+	}
 	if err := c.record(m.findCare(ctx)); err != nil || !m.o.Roles {
 		return err
 	}
-	_, err := m.planRoles(ctx)
+	_, err = m.planRoles(ctx)
 	return c.record(err)
 }
 

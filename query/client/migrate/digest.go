@@ -57,6 +57,9 @@ func (m *migration) changedLocally(ctx context.Context, p *part, both pair, c *c
 	if !t.Counter && (both.want == nil || both.have == nil) { // a deleted row's tombstone hides its list elements
 		return false, nil
 	}
+	if !t.Counter && cells.SameValues(both.want.Cells, both.have.Cells) && both.want.Untimed() {
+		return false, nil // Only a guessed expiry changes, and no element comes back.
+	}
 	unchanged, err := m.sourceUnchanged(ctx, p)
 	if unchanged {
 		m.meter.keepUntouched()

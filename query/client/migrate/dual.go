@@ -100,12 +100,12 @@ func (m *migration) mergeChunk(ctx context.Context, p *part, chunk []pair, scann
 }
 
 // withSettledLists leaves out the lists that the target may have received elements of since it was read, and all lists
-// of a table that was imported before. Collections with guessed timestamps count as lists. It returns nil if nothing
+// of a table that was imported before. Columns with guessed timestamps count as lists. It returns nil if nothing
 // else remains.
 func withSettledLists(t *source, want *cells.Row, settled int64) *cells.Row {
 	var skipped []int
 	for _, c := range want.Cells {
-		fragile := t.IsList(cells.Unit{Column: c.Column}) || want.Guessed && t.Columns[c.Column].Type.IsMultiCell()
+		fragile := t.IsList(cells.Unit{Column: c.Column}) || c.Guessed
 		if fragile && (t.before || c.Time > settled) && !slices.Contains(skipped, c.Column) {
 			skipped = append(skipped, c.Column)
 		}

@@ -20,6 +20,15 @@ var localOptions = map[string]string{
 	schema.OptionTablespace: schema.DefaultTablespace, "tablespace_after": "off",
 }
 
+const compactNote = "%s: skipped COMPACT STORAGE, so a row that an INSERT writes stays when all its values are deleted"
+
+// hasCompactFlags reports whether system_schema.tables.flags is that of a table with COMPACT STORAGE. Cassandra 3 cannot
+// describe a table, and nodedb does not set these flags.
+func hasCompactFlags(value []byte) bool {
+	flags := readSet(value)
+	return !slices.Contains(flags, "compound") || slices.Contains(flags, "dense") || slices.Contains(flags, "super")
+}
+
 // ownOptions returns, as CQL, the options that the source describes and that Cassandra lacks. Those of Cassandra are
 // the columns of system_schema.tables. A server that cannot describe a table has no others.
 func (m *migration) ownOptions(ctx context.Context, t *cells.Table) (list []string, err error) {
@@ -39,7 +48,7 @@ func (m *migration) ownOptions(ctx context.Context, t *cells.Table) (list []stri
 		return nil, nil
 	}
 	if described.CompactStorage {
-		m.note("%s: skipped COMPACT STORAGE, so a row that an INSERT writes stays when all its values are deleted", t)
+		m.note(compactNote, t)
 	}
 	shared, err := m.to.Prepare(ctx, "SELECT * FROM system_schema.tables")
 	if err != nil {

@@ -74,6 +74,8 @@ type Options struct {
 	WriteDelay time.Duration // the longest time that a write takes to reach both clusters; corrections require it
 	Announce   func(string)  // called before a copy, with the tables that need care
 
+	HiddenTTL HiddenTTLPolicy // for columns whose TTL the source does not report
+
 	Future   FuturePolicy    // for timestamps that the cluster refuses as too far ahead
 	Snapshot string          // of a folder, read only the snapshot with this tag
 	Rejected func(Rejection) // called for each row that the cluster refuses, one call at a time
@@ -104,6 +106,8 @@ type Summary struct {
 
 	Behind     []string `json:"behind,omitempty"`     // why the last pass has not caught up with the source
 	Unverified []string `json:"unverified,omitempty"` // with Finish: the tables that no comparison has found equal
+
+	Hidden []string `json:"hidden_columns,omitempty"` // whose write times and TTLs the source does not report
 
 	Care  []Care       `json:"care,omitempty"` // with Options.Announce
 	Roles *RoleSummary `json:"roles,omitempty"`
@@ -236,6 +240,9 @@ func (m *migration) all(ctx context.Context) error {
 		if err := m.state().refuseFinished(ctx, m.selectedNames()); err != nil {
 			return err
 		}
+		if refusals, err := m.reviewHidden(ctx); err != nil || refusals != nil {
+			return cmp.Or(err, errors.Join(refusals...))
+		}
 		if err := m.makeSchema(ctx); err != nil {
 			return err
 		}
@@ -344,18 +351,10 @@ func (m *migration) table(ctx context.Context, t *cells.Table) (*source, error) 
 	if err != nil {
 		return nil, fmt.Errorf("%s, here: %w", t, err)
 	}
-	if one.want.Guesses {
-		m.note("%s: the source does not report the write time and TTL of collection elements (Cassandra before 5.0): "+
-			"they get those of the row's newest other column, or a timestamp just above the last one imported", t)
-	}
 	if !m.from.TellsNow() || !m.to.TellsNow() {
 		one.writer.Slack = slack
 	}
 	one.want.Paged = m.pace.page
-	one.want.Adjust = func(r *cells.Row) {
-		m.clampRow(t, r)
-		one.writer.Adopt(r)
-	}
 	one.weight = m.weigh(ctx, t)
 	return one, m.adaptReader(ctx, one)
 }

@@ -343,10 +343,13 @@ func (m *migration) makeTable(ctx context.Context, t *cells.Table, intoSQL bool)
 	if !isLog {
 		columns = append(columns, "PRIMARY KEY "+key)
 	}
-	rows, err := m.from.Rows(ctx, "SELECT comment, default_time_to_live, gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?",
-		[]byte(t.Keyspace), []byte(t.Name))
+	rows, err := m.from.Rows(ctx, "SELECT comment, default_time_to_live, gc_grace_seconds, flags FROM "+
+		"system_schema.tables WHERE keyspace_name = ? AND table_name = ?", []byte(t.Keyspace), []byte(t.Name))
 	if err != nil || len(rows) == 0 {
 		return fmt.Errorf("%s: reading its options: %w", t, err)
+	}
+	if hasCompactFlags(rows[0][3]) {
+		m.note(compactNote, t)
 	}
 	with := []string{"comment = " + types.QuoteString(string(rows[0][0]))}
 	for i, name := range []string{"default_time_to_live", "gc_grace_seconds"} {

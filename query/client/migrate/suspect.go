@@ -244,7 +244,7 @@ func (r *suspect) judgeList(k *track, newPause bool, s *sample) bool {
 	k.differs = k.differs || r.steady(k, s) || k.repeated.lasted(r.delay, s) && k.repeated.count >= leastEvidence
 	stuck := k.haveStill.lasted(r.delay, s) && k.wantChanges >= leastEvidence
 	aligned := cells.SameValues(newestElement(k.want), newestElement(k.have))
-	if s.want != nil && s.want.Guessed { // The source does not show which element is the newest.
+	if len(k.want) > 0 && k.want[0].Guessed { // The source does not show which element is the newest.
 		aligned = aligned || r.steady(k, s)
 	}
 	return k.differs && !k.wantStill.lasted(r.delay, s) && (stuck || aligned)

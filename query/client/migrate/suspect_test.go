@@ -45,7 +45,7 @@ func TestSuspectsAreDecided(t *testing.T) {
 	}
 	guessed := func(r *cells.Row, step int) *cells.Row {
 		for i := range r.Cells {
-			r.Guessed, r.Cells[i].Time, r.Cells[i].End = true, int64(step), suspectEpoch.Unix()+9000
+			r.Cells[i].Guessed, r.Cells[i].Time, r.Cells[i].End = true, int64(step), suspectEpoch.Unix()+9000
 		}
 		return r
 	}
