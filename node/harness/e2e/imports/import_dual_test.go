@@ -160,8 +160,12 @@ func TestDualWritesAreCorrected(t *testing.T) {
 
 	p.command(1, "Add --dual-writes")
 
+	deleted := "DELETE FROM shop.t WHERE k = 0"
+	if *importSource != "" { // That row has only a list. A source that hides its timestamps cannot reveal the switch.
+		deleted = "DELETE FROM shop.t WHERE k = 6"
+	}
 	for _, cql := range []string{
-		"UPDATE shop.hits SET n = n + 1 WHERE k = 15", "DELETE FROM shop.t WHERE k = 0", "UPDATE shop.t SET v = 8 WHERE k = 7 AND c = 0",
+		"UPDATE shop.hits SET n = n + 1 WHERE k = 15", deleted, "UPDATE shop.t SET v = 8 WHERE k = 7 AND c = 0",
 	} {
 		p.exec(p.target, cql)
 		switched := p.rows(p.target, "t", "hits")

@@ -140,7 +140,11 @@ func startReleaseImport(t *testing.T) *releaseImport {
 	if _, port, err := net.SplitHostPort(e2e.HTTPHost(target)); err == nil {
 		r.args = append(r.args, "--http-port", port)
 	}
-	r.exec("DROP KEYSPACE IF EXISTS releases", "DROP ROLE IF EXISTS release_app", "DROP ROLE IF EXISTS release_readers",
+	e2e.Eventually(t, func() string { // After a restart, it accepts logins before it can manage roles.
+		_, err := r.from.Exec(t.Context(), "DROP ROLE IF EXISTS release_app")
+		return e2e.Not(err == nil, fmt.Sprint("the role manager: ", err))
+	})
+	r.exec("DROP KEYSPACE IF EXISTS releases", "DROP ROLE IF EXISTS release_readers",
 		"CREATE KEYSPACE releases WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TYPE releases.place (street text, zip int)")
 	return r
