@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// MaxRowBytes bounds one row of text.
+// MaxRowBytes bounds one row of text, unless Options.RowBytes does.
 const MaxRowBytes = 16 << 20
 
 // Record is one row of the input.
@@ -231,7 +231,7 @@ func closingQuote(s string, quote byte) (at int, doubled bool) {
 	return -1, doubled
 }
 
-// lineReader cuts the input into rows, each within MaxRowBytes.
+// lineReader cuts the input into rows, each within a limit.
 type lineReader struct {
 	r           io.Reader
 	end         byte // of a row: LF or CR
@@ -246,6 +246,7 @@ type lineReader struct {
 	quote, delimiter byte  // of CSV
 	nested           bool  // rows end where JSON's brackets say, not with their lines
 	skipped          int64 // bytes of rows that were too long
+	rowBytes         int   // see Options.RowBytes
 
 	ctx  context.Context // ends the reading and is charged for it; nil for a sample, which is small
 	held *reserved
@@ -265,9 +266,9 @@ func (r *lineReader) next(find func([]byte) (at int, open bool)) (raw []byte, li
 		b := r.buf[r.start:r.stop]
 		at, open := find(b)
 		switch {
-		case at > MaxRowBytes || at < 0 && len(b) > MaxRowBytes:
+		case at > r.limit() || at < 0 && len(b) > r.limit():
 			line = r.line + 1
-			return nil, line, tooLong, r.skipLong(find)
+			return nil, line, r.tooLong(), r.skipLong(find)
 		case at >= 0:
 			raw, line = r.take(at, at+1)
 			return raw, line, "", nil
@@ -314,7 +315,7 @@ func (r *lineReader) fill() error {
 		r.start = 0
 	}
 	if r.stop == len(r.buf) {
-		size := max(firstBuffer, min(2*len(r.buf), MaxRowBytes+firstBuffer))
+		size := max(firstBuffer, min(2*len(r.buf), r.limit()+firstBuffer))
 		if r.ctx != nil {
 			if err := r.reserve(&r.held.buffer, rowCopies*int64(size)); err != nil {
 				return err

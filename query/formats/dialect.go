@@ -24,7 +24,7 @@ var sniffBytes = SampleBytes / 8
 
 // openText finds out what the sample tells about a file of CSV.
 func (f *File) openText() error {
-	if err := f.growSample(); err != nil {
+	if err := f.growSample(MaxRowBytes, hasTwoRows); err != nil {
 		return err
 	}
 	firstLine := max(0, bytes.IndexAny(f.sample, "\r\n"))
@@ -45,11 +45,11 @@ func (f *File) openText() error {
 	return f.findHeader()
 }
 
-// growSample doubles a sample that ends inside one of its first two rows, which are needed to find the header. The
-// short sample of a pipe that has paused stays as it is.
-func (f *File) growSample() error {
-	for !f.whole && len(f.sample) >= SampleBytes/4 && len(f.sample) < MaxRowBytes && !hasTwoRows(f.sample) {
-		size := min(2*len(f.sample), MaxRowBytes)
+// growSample doubles the sample until it has the rows that name the fields, or reaches a limit. The short sample of a
+// pipe that has paused stays as it is.
+func (f *File) growSample(limit int, suffices func(sample []byte) bool) error {
+	for !f.whole && len(f.sample) >= SampleBytes/4 && len(f.sample) < limit && !suffices(f.sample) {
+		size := min(2*len(f.sample), limit)
 		need := max(f.held.sample, rowCopies*int64(size))
 		if err := budget.From(f.o.Context).Charge(need - f.held.sample); err != nil {
 			return fmt.Errorf("reading its first rows: %w", err)

@@ -65,6 +65,11 @@ type Options struct {
 	LastLine   int64 // of the table, or ToTheEnd; 0: it is looked for
 	ShortRows  *bool // whether fields that a row lacks at its end are null; nil: if many rows lack some
 
+	// FitColumns, if set, returns the names to use instead of Columns, given the widest of the first rows of CSV.
+	FitColumns func(fields []string) []string
+	// RowBytes bounds one row of text. The default is MaxRowBytes.
+	RowBytes int
+
 	// Context ends the reading, and carries the memory account (budget.From) that it is charged to; nil: neither.
 	Context context.Context
 

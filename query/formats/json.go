@@ -2,6 +2,7 @@ package formats
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -45,7 +46,7 @@ func (f *File) Objects() (*Objects, error) {
 	return o, nil
 }
 
-// SampleObjects reads the sample's objects.
+// SampleObjects reads the sample's objects. The sample grows until it has a whole object, whose members name the fields.
 func (f *File) SampleObjects() (*Objects, error) {
 	o := &Objects{end: endOfLine}
 	trimmed := bytes.TrimLeft(maskNonFinite(f.sample), " \t\r\n")
@@ -67,7 +68,14 @@ func (f *File) SampleObjects() (*Objects, error) {
 	default:
 		at, nested = 0, false
 	}
-	o.lines = lineReader{r: bytes.NewReader(f.sample[at:]), begun: true, end: '\n', nested: nested}
+	hasObject := func(sample []byte) bool {
+		end, _ := o.end(bytes.TrimLeft(sample[at:], " \t\r\n"))
+		return end >= 0
+	}
+	if err := f.growSample(cmp.Or(f.o.RowBytes, MaxRowBytes), hasObject); err != nil {
+		return nil, err
+	}
+	o.lines = lineReader{r: bytes.NewReader(f.sample[at:]), begun: true, end: '\n', nested: nested, rowBytes: f.o.RowBytes}
 	o.lines.line = f.lines + int64(bytes.Count(f.sample[:at], []byte{'\n'}))
 	return o, nil
 }
@@ -150,7 +158,7 @@ func (o *Objects) Next() (raw []byte, line int64, bad string, err error) {
 		if err != nil {
 			return nil, 0, "", err
 		}
-		if bad == tooLong {
+		if raw == nil && bad != "" { // it is too long
 			return nil, line, bad, nil
 		}
 		o.ended = o.list && o.lines.start > 0 && o.lines.buf[o.lines.start-1] == ']'

@@ -2,6 +2,7 @@ package formats
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -10,7 +11,7 @@ import (
 const (
 	// MaxFields bounds the fields of one row of CSV.
 	MaxFields = 1 << 16
-	// MaxSkippedBytes bounds the bytes of all rows over MaxRowBytes that one reading passes over before it gives up.
+	// MaxSkippedBytes bounds the bytes of all rows over the limit that one reading passes over before it gives up.
 	MaxSkippedBytes = 128 << 20
 	// rowCopies of a row exist while it is read: the buffer, its text, its fields, and their values.
 	rowCopies = 4
@@ -18,9 +19,13 @@ const (
 
 const tooManyFields = "the row has more than 65,536 fields"
 
-const tooLong = "the row is longer than 16 MiB, and is not copied to the rejects"
+func (r *lineReader) limit() int { return cmp.Or(r.rowBytes, MaxRowBytes) }
 
-// skipLong consumes a row that is longer than MaxRowBytes, to its very end: its tail must not pass for a row. That end
+func (r *lineReader) tooLong() string {
+	return fmt.Sprintf("the row is longer than %d MiB, and is not copied to the rejects", r.limit()>>20)
+}
+
+// skipLong consumes a row that is longer than the limit, to its very end: its tail must not pass for a row. That end
 // is known only for a row of one line. One of several lines can't be told from a quote that is never closed, and ends
 // the reading.
 func (r *lineReader) skipLong(find func([]byte) (at int, open bool)) error {
@@ -40,7 +45,7 @@ func (r *lineReader) skipLong(find func([]byte) (at int, open bool)) error {
 		for keep > 0 && (b[keep] <= ' ' || bytes.IndexByte([]byte{'"', '\'', '\\', r.delimiter}, b[keep]) >= 0) {
 			keep--
 		}
-		if r.skipped += int64(keep); r.skipped > MaxSkippedBytes || len(b)-keep >= MaxRowBytes {
+		if r.skipped += int64(keep); r.skipped > MaxSkippedBytes || len(b)-keep >= r.limit() {
 			return r.endless("and its end was not found")
 		}
 		if _, open := find(b[:keep+1]); open {
@@ -63,7 +68,7 @@ func (r *lineReader) skipTo(n int) error {
 }
 
 func (r *lineReader) endless(more string) error {
-	return fmt.Errorf("the row in line %d is longer than 16 MiB, %s: correct or remove it", r.line+1, more)
+	return fmt.Errorf("the row in line %d is longer than %d MiB, %s: correct or remove it", r.line+1, r.limit()>>20, more)
 }
 
 // reserve charges the request for the memory that reading needs from now on, if that is more than before.

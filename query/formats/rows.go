@@ -37,7 +37,7 @@ const maxTotalBytes = 64 << 10
 // Rows reads everything, once.
 func (f *File) Rows() *Rows {
 	csv := f.reader(io.MultiReader(bytes.NewReader(f.sample), f.rest), f.dialect)
-	csv.lines.ctx, csv.lines.held = f.o.Context, f.held
+	csv.lines.ctx, csv.lines.held, csv.lines.rowBytes = f.o.Context, f.held, f.o.RowBytes
 	csv.keepEmpty = f.nullRows && len(f.Names) == 1
 	rows := &Rows{csv: csv, file: f, skip: f.skip}
 	if f.openEnded != nil {

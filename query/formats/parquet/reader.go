@@ -14,8 +14,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// MaxRowBytes bounds a row after decoding, counting the names of its nested fields.
-const MaxRowBytes = 16 << 20
+// MaxRowBytes bounds a row after decoding, counting the names of its nested fields. A stored row has up to 32 MiB.
+const MaxRowBytes = 64 << 20
 
 // rowCopies is how often a row is charged: the caller converts it, and keeps it as text for the rejects file.
 const rowCopies = 4
