@@ -16,9 +16,11 @@ import (
 // which it cannot if the file has hard links, or other extended attributes such as an access control list.
 func inherit(part *os.File, path string, old fs.FileInfo) bool {
 	stat := old.Sys().(*syscall.Stat_t)
-	return stat.Nlink <= 1 && maps.Equal(attributes(path), attributes(part.Name())) &&
+	return hardLinks(old) <= 1 && maps.Equal(attributes(path), attributes(part.Name())) &&
 		part.Chown(int(stat.Uid), int(stat.Gid)) == nil && part.Chmod(old.Mode()) == nil
 }
+
+func hardLinks(file fs.FileInfo) int { return int(file.Sys().(*syscall.Stat_t).Nlink) }
 
 // attributes returns the extended attributes of a file that can be read.
 func attributes(path string) map[string]string {

@@ -54,6 +54,29 @@ func TestLinksAndModesStay(t *testing.T) {
 	}
 }
 
+func TestUnlinkedWriteLeavesTheOtherName(t *testing.T) {
+	for kind, link := range map[string]func(string, string) error{"symbolic": os.Symlink, "hard": os.Link} {
+		t.Run(kind, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			must(t, os.WriteFile("real", []byte("yesterday"), 0o600), link("real", "link"))
+			if err := WriteUnlinked(t.Context(), "link", writing("half", io.EOF)); !errors.Is(err, io.EOF) {
+				t.Error(err)
+			}
+			if expect(t, "link", "yesterday"); HasHardLinks("link") != (kind == "hard") {
+				t.Errorf("HasHardLinks returns %t", HasHardLinks("link"))
+			}
+			must(t, WriteUnlinked(t.Context(), "link", writing("today", nil)))
+			expect(t, "link", "today")
+			expect(t, "real", "yesterday")
+			info, err := os.Stat("link")
+			must(t, err)
+			if files, _ := filepath.Glob("*"); info.Mode() != 0o600 || len(files) != 2 {
+				t.Errorf("mode %v, files %v", info.Mode(), files)
+			}
+		})
+	}
+}
+
 func TestDanglingLink(t *testing.T) {
 	t.Chdir(t.TempDir())
 	must(t, os.MkdirAll("a/b", 0o700), os.Symlink("a/b", "dir"), os.Symlink("../real", "a/b/link"))
