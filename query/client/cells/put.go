@@ -3,6 +3,7 @@ package cells
 import (
 	"bytes"
 	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -12,6 +13,9 @@ import (
 func (w *Writer) put(c *Change, want *Row, cells []Cell) {
 	var order []stamp
 	groups := map[stamp][]*Cell{}
+	if (&Row{Cells: cells}).Size()+cellOverhead*len(cells) > statementBytes {
+		c.Fragile = true // so each statement is sent in a request of its own
+	}
 	add := func(cell *Cell) {
 		s := cell.stamp()
 		if s.end != 0 && s.end <= c.Now {
@@ -37,7 +41,8 @@ func (w *Writer) put(c *Change, want *Row, cells []Cell) {
 			return // all has ended
 		}
 		if ok {
-			groups[s] = w.putRow(c, want, s, groups[s])
+			n := fitting(groups[s])
+			groups[s] = append(w.putRow(c, want, s, groups[s][:n]), groups[s][n:]...)
 		}
 	}
 	for _, s := range order {
@@ -54,6 +59,30 @@ func (w *Writer) put(c *Change, want *Row, cells []Cell) {
 		}
 		lists = lists[n:]
 	}
+}
+
+// A statement has cells of about statementBytes, or one larger cell. A node accepts 16 MiB in a request, and a row may
+// have twice as much.
+const statementBytes, cellOverhead = 8 << 20, 64
+
+// fitting returns how many of the first cells go into one statement.
+func fitting(cells []*Cell) int {
+	size := 0
+	for i, cell := range cells {
+		if size += len(cell.Path) + len(cell.Value) + cellOverhead; size > statementBytes && i > 0 {
+			return i
+		}
+	}
+	return len(cells)
+}
+
+// nullClustering counts the last clustering columns that are null. With COMPACT STORAGE, a row's key may be a prefix of
+// the primary key, and a statement then leaves those columns out.
+func (r *Row) nullClustering() (n int) {
+	for !r.Statics && n < len(r.Clustering) && r.Clustering[len(r.Clustering)-1-n] == nil {
+		n++
+	}
+	return n
 }
 
 // marker is what says that a row is there though all its columns may be null. If its time is not known, it gets that of the row's oldest cell without end, or if all have
@@ -92,8 +121,25 @@ func (w *Writer) putRow(c *Change, want *Row, s stamp, cells []*Cell) (rest []*C
 	}
 	w.bindRequired(&st, want, s)
 	s.bind(st.Values[n+len(w.simple):], c.Now)
+	if null := want.nullClustering(); null > 0 {
+		st.CQL = w.insertWithKeys(n - null)
+		st.Values, st.Unset = slices.Delete(st.Values, n-null, n), slices.Delete(st.Unset, n-null, n)
+	}
 	c.Statements = append(c.Statements, st)
 	return rest
+}
+
+// insertWithKeys returns the INSERT of a row with its simple columns, and the first columns of the primary key.
+func (w *Writer) insertWithKeys(keys int) string {
+	var names []string
+	for _, c := range w.t.Columns[:keys] {
+		names = append(names, types.QuoteName(c.Name))
+	}
+	for _, i := range w.simple {
+		names = append(names, types.QuoteName(w.t.Columns[i].Name))
+	}
+	return "INSERT INTO " + w.t.String() + " (" + strings.Join(names, ", ") + ") VALUES (?" +
+		strings.Repeat(", ?", len(names)-1) + ") USING TIMESTAMP ? AND TTL ?"
 }
 
 func (s stamp) bind(values [][]byte, now int64) {
@@ -106,21 +152,28 @@ func (s stamp) bind(values [][]byte, now int64) {
 
 // update writes cells of one stamp.
 func (w *Writer) update(c *Change, want *Row, s stamp, cells []*Cell) {
-	if len(cells) == 0 {
-		return
+	for len(cells) > 0 {
+		n := fitting(cells)
+		c.Statements, cells = append(c.Statements, w.updateOf(want, s, cells[:n], c.Now)), cells[n:]
 	}
+}
+
+func (w *Writer) updateOf(want *Row, s stamp, cells []*Cell, now int64) session.Statement {
 	which := 0
 	if want.Statics {
 		which = 1
 	}
 	places := w.places[which]
 	values, unset := make([][]byte, len(places)+2), make([]bool, len(places)+2, len(places)+2+len(w.t.Key(true)))
-	s.bind(values, c.Now)
+	s.bind(values, now)
 	for i, p := range places {
 		values[2+i], unset[2+i] = w.gathered(p, cells)
 	}
-	values = want.keys(values)
-	c.Statements = append(c.Statements, session.Statement{CQL: w.updates[which], Values: values, Unset: unset[:len(values)]})
+	cql, values := w.updates[which], want.keys(values)
+	for _, column := range slices.Backward(w.t.Key(true)[len(w.t.Key(true))-want.nullClustering():]) {
+		cql, values = strings.TrimSuffix(cql, " AND "+types.QuoteName(column.Name)+" = ?"), values[:len(values)-1]
+	}
+	return session.Statement{CQL: cql, Values: values, Unset: unset[:len(values)]}
 }
 
 // gathered is what cells say of a place: one value, or a collection of elements.
@@ -184,7 +237,7 @@ func (w *Writer) count(c *Change, want, have *Row) {
 	adds := false
 	for _, p := range w.places[which] {
 		a, b := want.of(p.column), have.of(p.column)
-		if len(a) == 0 && len(b) > 0 {
+		if len(a) == 0 && len(b) > 0 && !want.Partial {
 			c.add(w.deletion(at, &b[0], ""), nil, nil, at)
 		}
 		var by int64

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"hash/maphash"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/nodedb/nodedb/query/client/cells"
@@ -15,8 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// apart writes the rows that one INSERT can't: those whose values have write times and ends of their own, as `nodedb unload --times` writes them, and partitions that have
-// nothing but static columns.
+// apart writes the rows that the load's INSERT can't. DESIGN.md lists them.
 type apart struct {
 	l      *loader
 	times  bool // the file has them: all rows go this way
@@ -41,9 +39,23 @@ var rowTimeName, rowEndName = cells.TimeName(cells.RowItself), cells.EndName(cel
 
 var laneRows = sizes.Vary("load.laneRows", 16, 1) // that wait in one lane
 
-// tellsTimes reports whether a file has columns that say when others were written.
-func tellsTimes(f *formats.File) bool {
-	return slices.ContainsFunc(f.FieldNames(), func(name string) bool { return strings.HasPrefix(name, "writetime(") })
+// maxWriteBytes is what the values of one request may take. A node's limit is 16 MiB, with the statement.
+const maxWriteBytes = 16<<20 - 64<<10
+
+// takesAll reports whether no row is written by the load's INSERT.
+func (a *apart) takesAll() bool { return a.times || a.table.Counter }
+
+// mustSplit reports whether a row is too large for one request, and can be written in several.
+func (l *loader) mustSplit(w *row) bool {
+	if w.size <= maxWriteBytes || l.o.lent || l.stmt.conditional {
+		return false
+	}
+	for i, t := range l.stmt.types {
+		if len(w.values[i]) > maxWriteBytes && !t.IsMultiCell() {
+			return false
+		}
+	}
+	return true
 }
 
 // tellsOnlyRowTimes reports whether all fields are columns, apart from the row's own times. An export of a table with
@@ -58,12 +70,15 @@ func tellsOnlyRowTimes(f *formats.File, all []column) bool {
 
 // openIfApart gets ready for what one INSERT can't write, if there may be such rows. It gives the columns that the file may have.
 func (l *loader) openIfApart(ctx context.Context, f *formats.File, all []column) ([]column, error) {
-	times := tellsTimes(f)
+	times := namesTimes(f.FieldNames())
 	if times && l.o.lent && tellsOnlyRowTimes(f, all) {
 		f.Notes = append(f.Notes, "the rows' write times and TTLs are ignored: the nodedb load command keeps them")
 		times, l.o.SkipUnknown = false, true
 	}
-	if !times && (l.o.lent || !slices.ContainsFunc(all, func(c column) bool { return c.kind == "static" })) {
+	allowsShortKey := func(c column) bool { return c.kind == "static" || c.kind == optionalClustering }
+	if l.counters {
+		f.Notes, times = append(f.Notes, countersNote), false
+	} else if !times && (l.o.lent || !slices.ContainsFunc(all, allowsShortKey)) {
 		return all, nil
 	}
 	var err error
@@ -73,9 +88,13 @@ func (l *loader) openIfApart(ctx context.Context, f *formats.File, all []column)
 	return all, err
 }
 
-// keyStatement is an INSERT of a key alone, for the connections that rows with times don't use.
-func (l *loader) keyStatement(all []column) string {
-	return newStatement(l.keyspace, l.table, slices.DeleteFunc(slices.Clone(all), func(c column) bool { return !c.isKey() }), 0, false).cql
+// idleStatement is what the load's own connections prepare if all rows are written apart. It is never executed.
+func (l *loader) idleStatement(all []column) string {
+	if l.counters { // they have no INSERT
+		return "SELECT " + quote(all[0].name) + " FROM " + l.apart.table.String()
+	}
+	columns := slices.DeleteFunc(slices.Clone(all), func(c column) bool { return c.kind == "times" })
+	return newStatement(l.keyspace, l.table, columns, 0, false).cql
 }
 
 // openApart learns the table's types. Uploads through a node's own listener have no session.
@@ -141,7 +160,9 @@ func (a *apart) typesOf(columns []column) []*types.Type {
 	}
 	all := make([]*types.Type, len(columns))
 	for i, c := range columns {
-		all[i] = known[c.name]
+		if all[i] = known[c.name]; all[i].Kind == types.Counter {
+			all[i] = types.BigintType
+		}
 	}
 	return all
 }
@@ -188,6 +209,9 @@ func (a *apart) settle(ctx context.Context, w *row) {
 // write writes a row. One with a list is compared with what is there, or its elements would be there twice after a second load.
 func (a *apart) write(ctx context.Context, r *cells.Row) error {
 	a.l.sender.requests.Add(1)
+	if a.table.Counter {
+		return a.setCounters(ctx, r)
+	}
 	c := a.writer.Change(r, nil, 0)
 	if c.Fragile {
 		_, err := a.writer.Bring(ctx, a.s, a.reader, r, r.Newest(), func(context.Context) (*cells.Row, error) { return r, nil })
@@ -203,8 +227,12 @@ func (a *apart) write(ctx context.Context, r *cells.Row) error {
 func (a *apart) rowsOf(w *row) (all []*cells.Row) {
 	keys, whole := len(a.table.Key(false)), len(a.table.Key(true))
 	stamp := types.Int64(w.values[len(w.values)-1])
-	statics := &cells.Row{Statics: true, Read: stamp / 1e6}
-	r := &cells.Row{Read: stamp / 1e6}
+	statics := &cells.Row{Statics: true, Read: stamp / 1e6, Partial: !a.times}
+	r := &cells.Row{Read: stamp / 1e6, Partial: !a.times}
+	var end int64
+	if ttl := int64(a.l.o.TTL); ttl > 0 && !a.times {
+		end = r.Read + ttl
+	}
 	for i := range a.table.Columns {
 		c, marker := &a.table.Columns[i], a.value[i]
 		if marker < 0 || w.unset[marker] {
@@ -221,13 +249,14 @@ func (a *apart) rowsOf(w *row) (all []*cells.Row) {
 			if c.Kind == cells.Static {
 				into = statics
 			}
-			into.Add(a.table, i, value, a.numbers(w, a.time[i], c, value, stamp), a.numbers(w, a.end[i], c, value, 0))
+			into.Add(a.table, i, value, a.numbers(w, a.time[i], c, value, stamp), a.numbers(w, a.end[i], c, value, end))
 		}
 	}
 	if statics.Key = r.Key; len(statics.Cells) > 0 {
 		all = append(all, statics)
 	}
-	if len(r.Clustering) == whole-keys {
+	if len(r.Clustering) > 0 || keys == whole {
+		r.Clustering = append(r.Clustering, make([][]byte, whole-keys-len(r.Clustering))...) // nulls follow a prefix
 		a.mark(r, w)
 		all = append(all, r)
 	}

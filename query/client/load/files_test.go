@@ -333,7 +333,9 @@ func TestCqlshNullFields(t *testing.T) {
 // Nothing of a row over the limit is written.
 func TestLongRows(t *testing.T) {
 	testscale.Require(t, testscale.CI)
-	long := strings.Repeat("H", formats.MaxRowBytes+1<<20)
+	defer func(size int) { rowTextBytes = size }(rowTextBytes)
+	rowTextBytes = formats.MaxRowBytes
+	long := strings.Repeat("H", rowTextBytes+1<<20)
 	for name, c := range map[string]struct {
 		row   string
 		stops bool
@@ -374,6 +376,8 @@ func repeated(t *testing.T, compress func(io.Writer) io.WriteCloser, begin, text
 
 func TestExpandingUploadsAreRefused(t *testing.T) {
 	testscale.Require(t, testscale.CI)
+	defer func(size int) { rowTextBytes = size }(rowTextBytes)
+	rowTextBytes = formats.MaxRowBytes
 	gz := func(w io.Writer) io.WriteCloser { return gzip.NewWriter(w) }
 	zst := func(w io.Writer) io.WriteCloser {
 		z, _ := zstd.NewWriter(w) // fails only for wrong options

@@ -66,7 +66,7 @@ func (k *keySet) hash(w *row, stmt *statement) (sum uint64) {
 		}
 		b := append(k.scratch[:0], c.kind[0], byte(c.position))
 		k.scratch = append(b, w.values[i]...)
-		if c.kind == "clustering" { // compared by value: the decimals 1.5 and 1.50 are one key
+		if c.isClustering() { // compared by value: the decimals 1.5 and 1.50 are one key
 			if key, err := stmt.types[i].AppendKey(k.scratch[:2], w.values[i], false); err == nil {
 				k.scratch = key
 			}

@@ -51,6 +51,10 @@ var (
 	windowBytes   = sizes.Vary("load.windowBytes", 4<<20, 128)
 )
 
+// rowTextBytes bounds a row's text, except in an upload. A stored row has up to 32 MiB, and JSON takes up to six
+// characters for a byte.
+var rowTextBytes = 256 << 20
+
 // Options of Run. Table and one of File and Input must be given.
 type Options struct {
 	Hosts    []string // HOST or HOST:PORT to begin with; default 127.0.0.1
@@ -80,6 +84,8 @@ type Options struct {
 	HeaderEnd  int64
 	LastLine   int64
 	ShortRows  *bool
+	// LastColumns is the last of several lists that were joined into Columns. It is used alone if it names every field.
+	LastColumns []string
 	// Unknown names in the header are skipped; else they are an error before anything is written. NDJSON: unknown members are skipped; else
 	// the row is rejected.
 	SkipUnknown bool

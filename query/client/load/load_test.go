@@ -233,10 +233,14 @@ func TestCannotBegin(t *testing.T) {
 	}
 }
 
-func TestCountersAreNotLoaded(t *testing.T) {
+func TestUploadsRefuseCounters(t *testing.T) {
 	s := newServer(t, "page partition_key text", "hits regular counter")
-	_, err := Run(t.Context(), options(t, s, "page,hits\na,1\n"))
-	if !errors.Is(err, ErrTable) || !strings.Contains(err.Error(), "hits is a counter") {
+	o := options(t, s, "page,hits\na,1\n")
+	o.Dial = func(ctx context.Context, addr string, c wire.ClientOptions) (Conn, error) {
+		return wire.Dial(ctx, addr, c)
+	}
+	_, err := Run(t.Context(), o)
+	if !errors.Is(err, ErrTable) || !strings.Contains(err.Error(), "only with the nodedb load command") {
 		t.Error(err)
 	}
 }

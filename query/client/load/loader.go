@@ -51,6 +51,8 @@ type loader struct {
 	log      *logKey // nil unless the loader draws the key of a log table
 	drawsKey bool    // the key is hidden: see hiddenkey.go
 
+	counters bool // the table has counters: see counters.go
+
 	refersToItself bool // by a foreign key: see postpone.go
 
 	defaults map[string]string // by column, as CQL
@@ -213,7 +215,15 @@ func (l *loader) take(ctx context.Context, w *row, bad *reject) error {
 
 // write gives a complete row its timestamp, and puts it into its group. key is the hash of its primary key.
 func (l *loader) write(ctx context.Context, w *row, key uint64) {
-	apart := l.apart != nil && (l.apart.times || w.onlyStatics(l.stmt.columns))
+	if l.apart == nil && l.mustSplit(w) {
+		var err error
+		if l.apart, err = l.openApart(ctx, false); err != nil {
+			l.sender.rejectAll([]*row{w}, err)
+			return
+		}
+		l.apart.begin(ctx, l.stmt.columns)
+	}
+	apart := l.apart != nil && (l.apart.takesAll() || w.lacksClustering(l.stmt.columns) || l.mustSplit(w))
 	l.nulls.apply(w, l.stmt.columns, apart)
 	if !l.series || !l.sharesStamp(w, key) {
 		l.stamp = max(l.stamp+1, l.o.Now().UnixMicro())
@@ -251,7 +261,7 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 	if err := l.checkDatabase(ctx, conn); err != nil {
 		return nil, "", err
 	}
-	all, err = tableColumns(ctx, conn, l.keyspace, l.table)
+	all, err = l.tableColumns(ctx, conn)
 	switch {
 	case l.o.Create:
 		if err = mustBeNew(err); err != nil {
@@ -259,6 +269,9 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 		}
 		return nil, "", err
 	case err != nil:
+		return nil, "", err
+	}
+	if err = l.checkCounters(); err != nil {
 		return nil, "", err
 	}
 	if err = l.fitUniqueIndexes(ctx, conn); err != nil {
@@ -273,7 +286,9 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 	if l.series = l.series && l.o.BatchRows > 1; l.series {
 		l.o.InFlight = min(l.o.InFlight, seriesInFlight)
 	}
-	hiddenKey, err = l.declaredColumns(ctx, conn, all)
+	if hiddenKey, err = l.declaredColumns(ctx, conn, all); err == nil && hiddenKey == "" {
+		err = l.allowKeyPrefixes(ctx, conn, all)
+	}
 	return all, hiddenKey, err
 }
 
@@ -309,11 +324,14 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 	if err != nil {
 		return nil, nil, err
 	}
-	file, err := formats.Open(l.in, l.o.file(ctx, all))
+	options := l.o.file(ctx, all)
+	options.FitColumns = l.fitColumns
+	file, err := formats.Open(l.in, options)
 	if err != nil {
 		return nil, nil, explain(err)
 	}
 	if !l.o.Create {
+		l.pickRowTimes(file)
 		if all, err = l.openIfApart(ctx, file, all); err != nil {
 			return nil, nil, err
 		}
@@ -334,8 +352,8 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 		return nil, nil, fmt.Errorf("%s into %s.%s: %w", l.in.Name, l.keyspace, l.table, err)
 	}
 	l.stmt = newStatement(l.keyspace, l.table, made.storedColumns(columns), l.o.TTL, false)
-	if l.apart != nil && l.apart.times {
-		l.stmt = &statement{columns: columns, types: l.apart.typesOf(columns), cql: l.keyStatement(all)}
+	if l.apart != nil && l.apart.takesAll() {
+		l.stmt = &statement{columns: columns, types: l.apart.typesOf(columns), cql: l.idleStatement(all)}
 		p, err = conn.Prepare(ctx, l.stmt.cql)
 		if err != nil {
 			return nil, nil, err
@@ -416,6 +434,9 @@ func (o *Options) file(ctx context.Context, all []column) formats.Options {
 	t := formats.Options{Format: o.Format, Delimiter: o.Delimiter, Encoding: o.Encoding, Escape: o.Escape, Sheet: o.Sheet, Columns: o.Columns, Header: o.Header}
 	t.Context, t.Quote, t.KeepSpaces, t.ShortRows = ctx, o.Quote, o.KeepSpaces, o.ShortRows
 	t.HeaderLine, t.HeaderEnd, t.LastLine, t.Charset = o.HeaderLine, o.HeaderEnd, o.LastLine, o.Charset
+	if !o.lent {
+		t.RowBytes = rowTextBytes
+	}
 	if o.Format == formats.DynamoDB {
 		t.Format = formats.NDJSON
 	} else if all != nil {

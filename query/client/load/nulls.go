@@ -62,7 +62,7 @@ func (n *nulls) report() []string {
 	}
 	advice := "--write-nulls clears those values"
 	if !n.writable {
-		advice = "--write-nulls does not apply to rows with write times, or with only static columns"
+		advice = "--write-nulls does not apply to counters, to rows over 16 MiB, or to rows with write times or a partial key"
 	}
 	return []string{fmt.Sprintf("%s not written (first: %s), so rows that existed keep their old values there; %s",
 		formats.Counted(n.unwritten, "null"), n.first, advice)}

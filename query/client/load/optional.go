@@ -18,7 +18,7 @@ type optionalColumn struct {
 func (c optionalColumn) isIn(w *row) bool { return !w.unset[c.marker] || w.null[c.marker] }
 
 func (l *loader) findOptional() {
-	if l.file.Format != formats.NDJSON || l.apart != nil && l.apart.times {
+	if l.file.Format != formats.NDJSON || l.apart != nil && l.apart.takesAll() {
 		return
 	}
 	for marker, c := range l.stmt.columns {

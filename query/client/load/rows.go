@@ -119,11 +119,30 @@ func (w *row) missingKey(columns []column) (string, bool) {
 		return "", false
 	}
 	for i, c := range columns {
-		if c.isKey() && w.unset[i] {
+		if c.isKey() && w.unset[i] && (c.kind != optionalClustering || w.hasClusteringAfter(columns, c)) {
 			return c.name, true
 		}
 	}
 	return "", false
+}
+
+func (w *row) hasClusteringAfter(columns []column, earlier column) bool {
+	for i, c := range columns {
+		if c.isClustering() && c.position > earlier.position && !w.unset[i] {
+			return true
+		}
+	}
+	return false
+}
+
+// lacksClustering reports whether a valid row has only static columns, or only a prefix of the primary key.
+func (w *row) lacksClustering(columns []column) bool {
+	for i, c := range columns {
+		if c.isClustering() && w.unset[i] {
+			return true
+		}
+	}
+	return false
 }
 
 func (w *row) reject(column, value, reason string) *reject {

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sort"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -15,14 +17,20 @@ import (
 // column of the table.
 type column struct {
 	name     string
-	kind     string // partition_key, clustering, static, regular
+	kind     string // partition_key, clustering, static, regular; or times or optionalClustering
 	position int32
 }
 
-func (c column) isKey() bool { return c.kind == "partition_key" || c.kind == "clustering" }
+// optionalClustering is the kind of a clustering column that a row may lack: see allowKeyPrefixes.
+const optionalClustering = "clustering, optional"
+
+func (c column) isClustering() bool { return c.kind == "clustering" || c.kind == optionalClustering }
+
+func (c column) isKey() bool { return c.kind == "partition_key" || c.isClustering() }
 
 // tableColumns asks for a table's columns: partition key, clustering, then the others by name, as SELECT * has them.
-func tableColumns(ctx context.Context, conn Conn, keyspace, table string) ([]column, error) {
+func (l *loader) tableColumns(ctx context.Context, conn Conn) ([]column, error) {
+	keyspace, table := l.keyspace, l.table
 	res, err := conn.Query(ctx, "SELECT column_name, kind, position, type FROM system_schema.columns WHERE keyspace_name = ? AND table_name = ?",
 		&wire.Params{Consistency: 1, Values: [][]byte{[]byte(keyspace), []byte(table)}})
 	if err != nil {
@@ -31,11 +39,7 @@ func tableColumns(ctx context.Context, conn Conn, keyspace, table string) ([]col
 	var columns []column
 	for res.Next() {
 		if row := res.Row(); len(row) == 4 {
-			if string(row[3]) == "counter" {
-				return nil, fmt.Errorf("%w %s.%s: %s is a counter. A load retries writes whose outcome is unknown, "+
-					"so an increment could count twice: load into a table with a bigint column instead",
-					ErrTable, keyspace, table, row[0])
-			}
+			l.counters = l.counters || string(row[3]) == "counter"
 			columns = append(columns, column{string(row[0]), string(row[1]), types.Int32(row[2])})
 		}
 	}
@@ -61,6 +65,30 @@ func tableColumns(ctx context.Context, conn Conn, keyspace, table string) ([]col
 		return a.name < b.name
 	})
 	return columns, nil
+}
+
+// allowKeyPrefixes marks the clustering columns after the first as optional, if a row's key may be a prefix of the
+// primary key. Only COMPACT STORAGE allows that, and nodedb's schema tables don't show it, so the server is asked to
+// prepare such an INSERT. Uploads can't write such a row.
+func (l *loader) allowKeyPrefixes(ctx context.Context, conn Conn, all []column) error {
+	isLater := func(c column) bool { return c.kind == "clustering" && c.position > 0 }
+	short := slices.DeleteFunc(slices.Clone(all), isLater)
+	values := slices.DeleteFunc(slices.Clone(all), column.isKey)
+	hasDefault := func(c column) bool { return isLater(c) && l.defaults[c.name] != "" }
+	if l.o.lent || len(short) == len(all) || len(values) > 1 || slices.ContainsFunc(all, hasDefault) {
+		return nil
+	}
+	switch _, err := conn.Prepare(ctx, newStatement(l.keyspace, l.table, short, 0, false).cql); {
+	case err != nil && session.Passing(err):
+		return fmt.Errorf("%w %s.%s: %w", ErrTable, l.keyspace, l.table, err)
+	case err == nil:
+		for i := range all {
+			if isLater(all[i]) {
+				all[i].kind = optionalClustering
+			}
+		}
+	}
+	return nil
 }
 
 // statement is the INSERT of a load and what its markers are.

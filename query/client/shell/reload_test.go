@@ -1,0 +1,181 @@
+package shell
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/query/client/load"
+	"github.com/nodedb/nodedb/query/client/unload"
+	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/vnodes/base/testscale"
+)
+
+// reloader unloads tables of one node, and loads the files.
+type reloader struct {
+	*nodetest.Cluster
+	t *testing.T
+}
+
+func startReloader(t *testing.T) reloader {
+	db := nodetest.Start(t)
+	db.Exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}; CREATE DATABASE app")
+	return reloader{db, t}
+}
+
+func (r reloader) unload(table string, o unload.Options) []byte {
+	r.t.Helper()
+	var file bytes.Buffer
+	o.To.Hosts = r.Hosts()
+	o.Keyspace, o.Table, _ = strings.Cut(table, ".")
+	if _, err := unload.Run(r.t.Context(), o, &file); err != nil {
+		r.t.Fatalf("unload of %s as %s: %v", table, o.Format, err)
+	}
+	return file.Bytes()
+}
+
+func (r reloader) load(table string, file []byte, format formats.Format, o load.Options) {
+	r.t.Helper()
+	o.Hosts, o.Table, o.Input, o.Name = r.Hosts(), table, bytes.NewReader(file), "rows."+string(format)
+	o.Rejected = func(j load.Reject) { r.t.Errorf("%s as %s rejects a row: %.300s", table, format, fmt.Sprint(j)) }
+	if _, err := load.Run(r.t.Context(), o); err != nil {
+		r.t.Errorf("load of %s as %s: %v", table, format, err)
+	}
+}
+
+// rows returns a table's rows in JSON, sorted.
+func (r reloader) rows(table string, times bool) []string {
+	file := r.unload(table, unload.Options{Format: formats.NDJSON, Times: times, NoRowTimes: true})
+	return slices.Sorted(strings.Lines(string(file)))
+}
+
+// reloadedTable is a kind of table. Its statements have %[1]s for its name.
+type reloadedTable struct{ name, definition, writes string }
+
+// reload copies a table through a file of each format, with and without write times. It loads each file twice if the
+// table has counters, which must not be added up.
+func (r reloader) reload(c reloadedTable, through ...formats.Format) {
+	counters := strings.Contains(c.definition, "counter")
+	r.Exec(fmt.Sprintf("CREATE TABLE %s "+c.definition+"; "+c.writes, c.name))
+	for _, times := range []bool{false, true} {
+		if times && counters {
+			continue
+		}
+		want := r.rows(c.name, times)
+		for _, format := range through {
+			copied := fmt.Sprintf("%s_%s_%t", c.name, format, times)
+			r.Exec("CREATE TABLE " + copied + " " + c.definition)
+			file := r.unload(c.name, unload.Options{Format: format, Times: times})
+			if r.load(copied, file, format, load.Options{}); counters {
+				r.load(copied, file, format, load.Options{})
+			}
+			if got := r.rows(copied, times); len(want) == 0 || !slices.Equal(got, want) {
+				r.t.Errorf("%s has %.200q, want %.200q", copied, got, want)
+			}
+		}
+	}
+}
+
+func TestLoadReadsEveryKindOfTable(t *testing.T) {
+	r := startReloader(t)
+	through := []formats.Format{formats.CSV, formats.NDJSON}
+	if testscale.AtLeast(testscale.CI) {
+		through = append(through, formats.TSV, formats.Parquet, formats.Workbook)
+	}
+	for _, c := range []reloadedTable{
+		{"ks.flat", "(k int PRIMARY KEY, v text, w int) WITH COMPACT STORAGE",
+			"INSERT INTO %[1]s (k, v) VALUES (1, 'x') USING TTL 9999; INSERT INTO %[1]s (k, w) VALUES (2, 2)"},
+		{"ks.dense", "(k int, a int, b text, c int, v text, PRIMARY KEY (k, a, b, c)) WITH COMPACT STORAGE",
+			"INSERT INTO %[1]s (k, a, b, c, v) VALUES (1, 1, 'b', 1, 'whole'); INSERT INTO %[1]s (k, a, v) VALUES (1, 1, 'one'); " +
+				"INSERT INTO %[1]s (k, a, b, v) VALUES (1, 1, 'b', 'two') USING TTL 9999"},
+		{"ks.densekeys", "(k int, a int, b int, PRIMARY KEY (k, a, b)) WITH COMPACT STORAGE",
+			"INSERT INTO %[1]s (k, a, b) VALUES (1, 1, 1); INSERT INTO %[1]s (k, a) VALUES (1, 2)"},
+		{"ks.statics", "(k int, c int, s list<int> static, v set<int>, PRIMARY KEY (k, c))",
+			"INSERT INTO %[1]s (k, s) VALUES (1, [2, 1]); INSERT INTO %[1]s (k, c, s, v) VALUES (2, 1, [3], {4}); " +
+				"INSERT INTO %[1]s (k, c) VALUES (2, 2)"},
+		{"ks.counters", "(k int, c int, s counter static, n counter, m counter, PRIMARY KEY (k, c))",
+			"UPDATE %[1]s SET s = s + 7 WHERE k = 1; UPDATE %[1]s SET s = s + 1, n = n - 5 WHERE k = 2 AND c = 1; " +
+				"UPDATE %[1]s SET n = n + 0, m = m + 9007199254740993 WHERE k = 2 AND c = 2"},
+		{"app.serial", "(id serial PRIMARY KEY, v text NOT NULL, d int DEFAULT 5, at timestamptz, doc jsonb)",
+			`INSERT INTO %[1]s (id, v, at, doc) VALUES (7, 'a', '2024-01-02 03:04:05.678901+00', '{"a": [1]}')`},
+		{"app.uniq", "(id int PRIMARY KEY, v text UNIQUE, n int CHECK (n > 0))", "INSERT INTO %[1]s (id, v, n) VALUES (1, 'a', 1)"},
+		{"app.keyless", "(n int, v text)", "INSERT INTO %[1]s (n) VALUES (1); INSERT INTO %[1]s (n) VALUES (1)"},
+		{"ks.series", "(k int, at timestamp, v double, PRIMARY KEY (k, at)) WITH series = {}",
+			"INSERT INTO %[1]s (k, at, v) VALUES (1, currenttimestamp(), 1.5)"},
+		{"ks.log", "(n int, v text) WITH series = {}", "INSERT INTO %[1]s (n, v) VALUES (1, 'a')"},
+	} {
+		r.reload(c, through...)
+	}
+}
+
+func TestLoadReadsRowsBeyondTheSample(t *testing.T) {
+	r := startReloader(t)
+	text := strings.Repeat("x", formats.SampleBytes+1000)
+	writes := "INSERT INTO %[1]s (id, v) VALUES (7, '" + text + "'); INSERT INTO %[1]s (id, v) VALUES (9, '" + text + "')"
+	r.reload(reloadedTable{"app.long", "(id serial PRIMARY KEY, v text)", writes}, formats.CSV, formats.NDJSON, formats.Parquet)
+}
+
+// The row takes more than one request, and its text is twice as long again.
+func TestLoadReadsRowsBeyondOneRequest(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	r := startReloader(t)
+	value := "0x" + strings.Repeat("ab", 6<<20)
+	writes := strings.ReplaceAll("UPDATE %[1]s SET a = ? WHERE k = 1; UPDATE %[1]s SET b = ? WHERE k = 1; "+
+		"UPDATE %[1]s SET l = [?] WHERE k = 1", "?", value)
+	through := []formats.Format{formats.CSV, formats.NDJSON, formats.Parquet}[:testscale.Count(1, 1, 3)]
+	r.reload(reloadedTable{"ks.huge", "(k int PRIMARY KEY, a blob, b blob, l list<blob>)", writes}, through...)
+}
+
+func TestLoadSetsCounters(t *testing.T) {
+	r := startReloader(t)
+	r.Exec("CREATE TABLE ks.t (k int PRIMARY KEY, m counter, n counter); UPDATE ks.t SET m = m + 3, n = n + 5 WHERE k = 1")
+	r.load("ks.t", []byte("k,m,n\n1,,9\n1,,2\n"), formats.CSV, load.Options{})
+	if got := r.rows("ks.t", false); !slices.Equal(got, []string{`{"k":1,"m":3,"n":2}` + "\n"}) {
+		t.Errorf("got %q", got)
+	}
+}
+
+// The lists are those of scripts for 0.7.0, whose exports lacked the last two columns and whose last --columns won.
+func TestColumnsFitTheFile(t *testing.T) {
+	r := startReloader(t)
+	r.Exec("CREATE TABLE ks.t (k int PRIMARY KEY, v text); CREATE TABLE ks.r (k int PRIMARY KEY, v text); " +
+		"INSERT INTO ks.t (k, v) VALUES (1, 'a') USING TIMESTAMP 77")
+	export := func(format formats.Format) []byte {
+		return r.unload("ks.t", unload.Options{Format: format, Times: true})
+	}
+	const timed = "k,v,writetime(v),expires(v)"
+	old := r.unload("ks.t", unload.Options{Format: formats.CSV, Times: true, NoRowTimes: true})
+	if string(old) != timed+"\r\n1,a,77,\r\n" {
+		t.Errorf("without the row's own times, the file is %q", old)
+	}
+	for _, c := range []struct {
+		format                formats.Format
+		file                  []byte
+		header, columns, last string
+	}{
+		{formats.CSV, export(formats.CSV), "1", timed, ""},
+		{formats.CSV, export(formats.CSV), "1", "k,v,-,-", ""},
+		{formats.CSV, []byte("1,a,77,,77,0\n"), "none", timed, ""},
+		{formats.NDJSON, export(formats.NDJSON), "none", timed, ""},
+		{formats.Parquet, export(formats.Parquet), "none", timed, ""},
+		{formats.CSV, []byte("1,a\n"), "none", "v,k", "k,v"},
+		{formats.CSV, []byte("1,a\n"), "none", "x,y,k,v", "k,v"},
+		{formats.CSV, []byte("1,a\n"), "none", "k,v", "v"},
+	} {
+		r.Exec("TRUNCATE ks.r")
+		o := load.Options{Columns: strings.Split(c.columns, ",")}
+		if c.last != "" {
+			o.LastColumns = strings.Split(c.last, ",")
+		}
+		if err := o.Set("header", c.header); err != nil {
+			t.Fatal(err)
+		}
+		r.load("ks.r", c.file, c.format, o)
+		if got, want := r.rows("ks.r", c.columns == timed), r.rows("ks.t", c.columns == timed); !slices.Equal(got, want) {
+			t.Errorf("%s with %s, last %s: got %q, want %q", c.format, c.columns, c.last, got, want)
+		}
+	}
+}
