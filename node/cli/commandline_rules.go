@@ -76,7 +76,7 @@ func emptyIsHarmful(c *cli.Context, command, flag string) bool {
 		return slices.ContainsFunc([]string{"finish", "ignore-local-writes", "dual-writes", "correct"}, c.Bool) &&
 			(flag == "only" || flag == "database")
 	case "clearsnapshot":
-		return flag == "older-than"
+		return flag == "older-than" && c.Bool("all")
 	case "decommission", "drain":
 		return flag == "host"
 	case "failback":
@@ -112,6 +112,7 @@ var modes = []mode{
 	{"load", "on line protocol, which uses --http-port", loadsLines, "port"},
 	{"load", "except on line protocol; use --port", func(c *cli.Context) bool { return !loadsLines(c) }, "http-port"},
 	modeWith("unload", "query", "parallel"),
+	modeWithout("unload", "timestamps", "no-row-timestamps"),
 	modeWith("import", "verify", "replication counters"),
 	{"import", "with --verify", func(c *cli.Context) bool { return c.Bool("verify") && !c.Bool("correct") },
 		"ignore-local-writes"},

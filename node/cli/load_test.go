@@ -2,7 +2,9 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"os"
+	"strings"
 	"testing"
 )
 
@@ -14,6 +16,23 @@ func TestADirectoryDoesNotHideTheHost(t *testing.T) {
 	for last, want := range map[string]string{"db1": "db1", "127.0.0.2": "127.0.0.2", "db2": "db2", "more": "", "./db1": ""} {
 		if _, host := filesAndHost([]string{"a.csv", last}); host != want {
 			t.Errorf("load a.csv %s: the host is %q, want %q", last, host, want)
+		}
+	}
+}
+
+func TestRepeatedListsOfLoad(t *testing.T) {
+	const flags = "nodedb load f --key a --key b --columns a --columns b --dates a=dmy --dates b=mdy"
+	for line, want := range map[string]string{
+		flags:                       "[a b] [a b] [b] map[a:dmy b:mdy]",
+		flags + " --last-flag-wins": "[b] [b] [] map[b:mdy]",
+	} {
+		c, err := parse(t, strings.Fields(line)...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		o, err := loadOptions(c)
+		if got := fmt.Sprint(o.Key, o.Columns, o.LastColumns, o.Dates); err != nil || got != want {
+			t.Errorf("%s: got %s and %v, want %s", line, got, err, want)
 		}
 	}
 }
