@@ -123,7 +123,7 @@ func (d Destination) List(ctx context.Context) ([]Summary, error) {
 
 // ReadOptions say which backup and which of its tables are read.
 type ReadOptions struct {
-	ID       string   // "": the newest backup of each table
+	ID       string   // "": the newest backup of each table; "last": the backup that was written last
 	Tables   []string // KEYSPACE or KEYSPACE.TABLE; nil: all
 	Scratch  string   // a folder with room for one node's files; "": the temporary folder
 	Throttle int64    // bytes a second; 0: no limit

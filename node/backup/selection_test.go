@@ -169,6 +169,8 @@ func TestBackupOfAnOldSnapshotDoesNotReplaceNewerRows(t *testing.T) {
 	c.wantBackups(place, newer, old)
 	c.checkNoted(c.mustCommand("restore", "--as", "copy", place), "pass --id "+old, true)
 	c.wantRows("copy.t", 1)
+	c.mustCommand("restore", "--as", "before", "--id", "last", place)
+	c.wantRows("before.t", 0)
 }
 
 func TestKeepDoesNotCountABackupThatLostItsFiles(t *testing.T) {

@@ -36,7 +36,8 @@ func keyFileFlag() cli.Flag {
 }
 
 func backupIDFlag() cli.Flag {
-	return &cli.StringFlag{Name: "id", Usage: "use the backup with this `ID` (default: the newest of each table)"}
+	return &cli.StringFlag{Name: "id", Usage: "use the backup with this `ID`, or with last the backup that was written last " +
+		"(default: the newest rows of each table)"}
 }
 
 func toTimeFlag() cli.Flag {
