@@ -9,11 +9,13 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 )
@@ -40,6 +42,27 @@ func needRelease(t *testing.T) {
 	}
 }
 
+// releasedVersion returns the number of the last release, such as 0.7.0, and its protocol version.
+func releasedVersion(t *testing.T) (number string, protocol int) {
+	out, err := exec.CommandContext(t.Context(), *upgradeFrom, "version").Output()
+	m := regexp.MustCompile(`(?s)nodedb (\S+).*metadata (\d+)`).FindStringSubmatch(string(out))
+	if err != nil || m == nil {
+		t.Fatalf("the last release does not print its version: %v\n%s", err, out)
+	}
+	protocol, _ = strconv.Atoi(m[2]) // it has only digits
+	return m[1], protocol
+}
+
+// needLife skips the lives that wait for an upgrade to be finished or held, if the protocol version has not changed.
+func needLife(t *testing.T, life string) {
+	if *upgradeFrom == "" {
+		t.Skip("needs -upgrade-from")
+	}
+	if _, protocol := releasedVersion(t); life != "fresh" && protocol == rpc.Version {
+		t.Skip("the last release has this release's protocol version")
+	}
+}
+
 // judgeDifferences returns a complaint for each difference of a group without a correction, and for each correction
 // without a difference. The differences are descriptions by name. A group is CORPUS/LIFE.
 func judgeDifferences(corrections, group, played string, differences map[string]string) (complaints []string) {
@@ -49,7 +72,8 @@ func judgeDifferences(corrections, group, played string, differences map[string]
 		name, ours := strings.CutPrefix(strings.Replace(name, "/*/", "/"+filepath.Base(group)+"/", 1), group+"/")
 		parts := strings.Split(line+"/", "/")
 		known := (parts[1] == "*" || slices.Contains(lives, parts[1])) &&
-			(parts[0] == "manual" || slices.ContainsFunc(allCorpora(), func(c corpus) bool { return c.name == parts[0] }))
+			(parts[0] == "manual" || parts[0] == "commands" ||
+				slices.ContainsFunc(allCorpora(), func(c corpus) bool { return c.name == parts[0] }))
 		switch {
 		case line == "" || line[0] == '#':
 		case strings.TrimSpace(reason) == "":
@@ -79,7 +103,8 @@ func TestCorrectionsMatchDifferences(t *testing.T) {
 
 // wantCorrections judges the differences of a group. played matches the names of those that could have been found.
 func wantCorrections(t *testing.T, group, played string, differences map[string]string) {
-	const file = "testdata/corrections.txt"
+	number, _ := releasedVersion(t)
+	file := "testdata/corrections-" + number + ".txt"
 	if complaints := judgeDifferences(readText(t, file), group, played, differences); len(complaints) > 0 {
 		t.Errorf("Keep the last release's answers, or say in %s why they were wrong:\n%s", file, strings.Join(complaints, "\n"))
 	}
@@ -122,6 +147,7 @@ func (s corpus) compare(t *testing.T) {
 	}
 	for _, life := range s.lives() {
 		t.Run(life, func(t *testing.T) {
+			needLife(t, life)
 			s.parallel(t)
 			p := playLife(t, s, scripts, life, omitted)
 			differences := compareAnswers(scripts, released, p)
@@ -230,6 +256,7 @@ func TestReleasedManual(t *testing.T) {
 			pages = "."
 		}
 		t.Run(life, func(t *testing.T) {
+			needLife(t, life)
 			t.Parallel()
 			binary := wrapper
 			if life == "fresh" {

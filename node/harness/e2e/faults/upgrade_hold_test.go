@@ -45,6 +45,7 @@ func TestUpgradeOfOneNode(t *testing.T) {
 	})
 	t.Run("held", func(t *testing.T) {
 		t.Setenv("NODEDB_HOLD_UPGRADE", "true")
+		needLife(t, "held")
 		u := startUpgrade(t, 1)
 		u.restart(u.Nodes[0], e2e.Binary())
 		u.wantHeld(u.from)
@@ -68,6 +69,7 @@ func TestUpgradeOfOneNode(t *testing.T) {
 // The earlier release ignored a single node's join list. If the node joined that cluster now, it could not go back.
 func TestUpgradeOfOneNodeWithAForeignSeed(t *testing.T) {
 	t.Setenv("NODEDB_HOLD_UPGRADE", "true")
+	needLife(t, "held")
 	u, other := startUpgrade(t, 1), e2e.NewCluster(t, 1, nil)
 	e2e.Start(t, other, other.Nodes...)
 	n := u.Nodes[0]
