@@ -7,7 +7,7 @@ import (
 	"github.com/nodedb/nodedb/query/formats"
 )
 
-// This file fits Options.Columns to a file, so that a list of names that was written for 0.7.0 still loads it.
+// This file fits Options.Columns to a file, so that the lists of scripts for 0.7.0 still load it.
 
 // fitColumns returns the names for the fields of a row of CSV. The last of several lists is used alone if it names every
 // field. A list may leave out the row's own write time and expiry, which 0.8.0 added to the end of an export.
