@@ -21,7 +21,6 @@ type refusal struct {
 var refusals = []refusal{
 	{trait: TraitCounters, features: []Feature{TraitTransactional, TraitChangeLog, FeatureGlobalIndex, FeatureView}},
 	{trait: TraitCounters, features: []Feature{FeatureLocalIndex}, message: "Secondary indexes on counter tables aren't supported"},
-	{trait: TraitCounters, features: []Feature{FeatureUnloadAndLoad}, advice: ": use nodedb import or a backup"},
 
 	{trait: TraitMemory, features: []Feature{TraitTransactional, TraitChangeLog, FeatureGlobalIndex, FeatureView}},
 	{trait: TraitMemory, features: []Feature{FeatureSnapshot, FeatureBackup, FeatureMerge, FeatureMount}},
