@@ -19,13 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/load"
 )
 
-// LoadCommand is `nodedb load`.
-func LoadCommand() *cli.Command {
-	return &cli.Command{
-		Name:      "load",
-		Usage:     "load CSV, JSON, Excel, Parquet or line protocol files into a table",
-		ArgsUsage: "FILE …|- [HOST]",
-		Description: `Reads CSV with any delimiter, TSV, JSON (one object per line, or an array), .xlsx and Parquet,
+const loadDescription = `Reads CSV with any delimiter, TSV, JSON (one object per line, or an array), .xlsx and Parquet,
 optionally compressed as .gz, .zst or .zip. Use - for standard input. The format, the header line,
 and the style of numbers and dates are detected. If the file is ambiguous, the command asks, or
 stops and names the flag to set, before it writes anything.
@@ -40,7 +34,15 @@ Examples:
   nodedb load flights.csv.zst --table nyc.flights --null NA 127.0.0.2
   nodedb load people.csv --table shop.people --create --key id --dry-run
   nodedb load orders.csv --database shop --table orders --create --key id
-  nodedb load metrics.lp.gz --keyspace telegraf --precision s`,
+  nodedb load metrics.lp.gz --keyspace telegraf --precision s`
+
+// LoadCommand is `nodedb load`.
+func LoadCommand() *cli.Command {
+	return &cli.Command{
+		Name:        "load",
+		Usage:       "load CSV, JSON, Excel, Parquet or line protocol files into a table",
+		ArgsUsage:   "FILE …|- [HOST]",
+		Description: loadDescription,
 		Flags: []cli.Flag{
 			databaseFlag(),
 			hostFlag(anyNode),

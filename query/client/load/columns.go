@@ -1,6 +1,7 @@
 package load
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -8,6 +9,17 @@ import (
 )
 
 // This file fits Options.Columns to a file, so that the lists of scripts for 0.7.0 still load it.
+
+// openFile inspects the input, and fits Options.Columns to it.
+func (l *loader) openFile(ctx context.Context, all []column) (*formats.File, error) {
+	options := l.o.file(ctx, all)
+	options.FitColumns = l.fitColumns
+	file, err := formats.Open(l.in, options)
+	if err == nil && !l.o.Create {
+		l.pickRowTimes(file)
+	}
+	return file, err
+}
 
 // fitColumns returns the names for the fields of a row of CSV. The last of several lists is used alone if it names every
 // field. A list may leave out the row's own write time and expiry, which 0.8.0 added to the end of an export.

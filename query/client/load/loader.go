@@ -324,14 +324,11 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 	if err != nil {
 		return nil, nil, err
 	}
-	options := l.o.file(ctx, all)
-	options.FitColumns = l.fitColumns
-	file, err := formats.Open(l.in, options)
+	file, err := l.openFile(ctx, all)
 	if err != nil {
 		return nil, nil, explain(err)
 	}
 	if !l.o.Create {
-		l.pickRowTimes(file)
 		if all, err = l.openIfApart(ctx, file, all); err != nil {
 			return nil, nil, err
 		}

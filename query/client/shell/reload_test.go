@@ -89,7 +89,8 @@ func TestLoadReadsEveryKindOfTable(t *testing.T) {
 		{"ks.flat", "(k int PRIMARY KEY, v text, w int) WITH COMPACT STORAGE",
 			"INSERT INTO %[1]s (k, v) VALUES (1, 'x') USING TTL 9999; INSERT INTO %[1]s (k, w) VALUES (2, 2)"},
 		{"ks.dense", "(k int, a int, b text, c int, v text, PRIMARY KEY (k, a, b, c)) WITH COMPACT STORAGE",
-			"INSERT INTO %[1]s (k, a, b, c, v) VALUES (1, 1, 'b', 1, 'whole'); INSERT INTO %[1]s (k, a, v) VALUES (1, 1, 'one'); " +
+			"INSERT INTO %[1]s (k, a, b, c, v) VALUES (1, 1, 'b', 1, 'whole'); " +
+				"INSERT INTO %[1]s (k, a, v) VALUES (1, 1, 'one'); " +
 				"INSERT INTO %[1]s (k, a, b, v) VALUES (1, 1, 'b', 'two') USING TTL 9999"},
 		{"ks.densekeys", "(k int, a int, b int, PRIMARY KEY (k, a, b)) WITH COMPACT STORAGE",
 			"INSERT INTO %[1]s (k, a, b) VALUES (1, 1, 1); INSERT INTO %[1]s (k, a) VALUES (1, 2)"},
@@ -101,7 +102,8 @@ func TestLoadReadsEveryKindOfTable(t *testing.T) {
 				"UPDATE %[1]s SET n = n + 0, m = m + 9007199254740993 WHERE k = 2 AND c = 2"},
 		{"app.serial", "(id serial PRIMARY KEY, v text NOT NULL, d int DEFAULT 5, at timestamptz, doc jsonb)",
 			`INSERT INTO %[1]s (id, v, at, doc) VALUES (7, 'a', '2024-01-02 03:04:05.678901+00', '{"a": [1]}')`},
-		{"app.uniq", "(id int PRIMARY KEY, v text UNIQUE, n int CHECK (n > 0))", "INSERT INTO %[1]s (id, v, n) VALUES (1, 'a', 1)"},
+		{"app.uniq", "(id int PRIMARY KEY, v text UNIQUE, n int CHECK (n > 0))",
+			"INSERT INTO %[1]s (id, v, n) VALUES (1, 'a', 1)"},
 		{"app.keyless", "(n int, v text)", "INSERT INTO %[1]s (n) VALUES (1); INSERT INTO %[1]s (n) VALUES (1)"},
 		{"ks.series", "(k int, at timestamp, v double, PRIMARY KEY (k, at)) WITH series = {}",
 			"INSERT INTO %[1]s (k, at, v) VALUES (1, currenttimestamp(), 1.5)"},

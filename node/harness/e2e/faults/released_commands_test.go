@@ -100,7 +100,8 @@ func (w *workplace) run(form func(*workplace)) bool {
 
 // outcome describes the last program's results. A release may add members to its JSON, so only missing ones count.
 func (w *workplace) outcome(released *workplace) string {
-	lacking := slices.DeleteFunc(slices.Clone(released.members), func(name string) bool { return slices.Contains(w.members, name) })
+	isPrinted := func(name string) bool { return slices.Contains(w.members, name) }
+	lacking := slices.DeleteFunc(slices.Clone(released.members), isPrinted)
 	return strings.Join(slices.Concat(w.results, lacking), "\n")
 }
 
@@ -205,7 +206,8 @@ func (w *workplace) collectSnapshots() {
 		e2e.HTTPDo(w.t, w.node, "DELETE", "/v1/snapshots/"+s.Name, "")
 		tables := slices.DeleteFunc(s.Tables, func(name string) bool { return !strings.HasPrefix(name, "ks.") })
 		name := strings.TrimLeft(s.Name, "0123456789") // the default name is a time
-		found = append(found, fmt.Sprintf("snapshot %s of %s, expires: %t", name, slices.Sorted(slices.Values(tables)), !s.Expires.IsZero()))
+		slices.Sort(tables)
+		found = append(found, fmt.Sprintf("snapshot %s of %s, expires: %t", name, tables, !s.Expires.IsZero()))
 	}
 	w.results = append(w.results, slices.Sorted(slices.Values(found))...)
 }

@@ -23,7 +23,8 @@ var oddColumns = []struct {
 	{"names", "text", []string{"Ada", "Grace"},
 		[]string{"NA", `\N`, "", `C:\temp`, `a\tb`, `ends\`, "  indented", `5" nail`, "'quoted'", "Total", "# note", "é"}},
 	{"western", "text", []string{"T\xfcr", "caf\xe9"}, []string{"m\xb2K", "\x80 5", "\xc6r\xf8"}}, // Windows-1252
-	{"seconds", "timestamp", []string{"1700000000", "1700000060"}, []string{"0", "253402300799", "1700000000000", "2024-01-31"}},
+	{"seconds", "timestamp", []string{"1700000000", "1700000060"},
+		[]string{"0", "253402300799", "1700000000000", "2024-01-31"}},
 	{"dates", "date", []string{"31/01/2024", "01/02/2024"}, []string{"1/2/24", "2024-01-31"}},
 	{"numbers", "double", []string{"1.459", "2.5"}, []string{"1e3", "NaN", "-", "(12)"}},
 }
@@ -86,7 +87,8 @@ func valuePrograms(*testing.T) (programs []program) {
 
 // longRowPrograms load files in which the first or the last row is longer than a MiB.
 func longRowPrograms(*testing.T) (programs []program) {
-	for format, layout := range map[string][2]string{"csv": {"id,v\n", "%d,%s\n"}, "json": {"", `{"id": %d, "v": "%s"}` + "\n"}} {
+	layouts := map[string][2]string{"csv": {"id,v\n", "%d,%s\n"}, "json": {"", `{"id": %d, "v": "%s"}` + "\n"}}
+	for format, layout := range layouts {
 		for _, key := range []string{"int", "serial", "created"} {
 			for position, long := range map[string]int{"first": 0, "last": 2} {
 				file := layout[0]
@@ -147,7 +149,8 @@ func exportPrograms(t *testing.T) (programs []program) {
 
 // linkPrograms unload to a name that exists.
 func linkPrograms(*testing.T) (programs []program) {
-	for kind, link := range map[string]func(old, name string) error{"file": os.Rename, "hard": os.Link, "symbolic": os.Symlink} {
+	links := map[string]func(old, name string) error{"file": os.Rename, "hard": os.Link, "symbolic": os.Symlink}
+	for kind, link := range links {
 		programs = append(programs, newProgram(func(w *workplace) {
 			w.stock()
 			w.must(os.WriteFile(w.path("old.csv"), []byte("yesterday\n"), 0o600))
@@ -194,7 +197,8 @@ func headerPrograms(*testing.T) (programs []program) {
 		"Accept": {"application/json", "application/x-ndjson", "text/csv", "text/html", "application/xml;q=0.9",
 			"text/*", "application/*", "*/*", "*/*;q=0.1"},
 		"Accept-Encoding": {"identity", "br", "*"},
-		"Content-Type":    {"application/json", "application/json; charset=utf-8", "text/plain", "application/x-www-form-urlencoded"},
+		"Content-Type": {"application/json", "application/json; charset=utf-8", "text/plain",
+			"application/x-www-form-urlencoded"},
 	} {
 		for i, value := range values {
 			lists := []string{value}
@@ -205,9 +209,11 @@ func headerPrograms(*testing.T) (programs []program) {
 			}
 			for _, list := range lists {
 				programs = append(programs, newProgram(func(w *workplace) {
-					response, body := e2e.HTTPDo(w.t, w.node, "POST", "/v1/query", `{"cql": "SELECT key FROM system.local"}`, header, list)
+					const query = `{"cql": "SELECT key FROM system.local"}`
+					response, body := e2e.HTTPDo(w.t, w.node, "POST", "/v1/query", query, header, list)
 					mediaType, _, _ := mime.ParseMediaType(response.Header.Get("Content-Type")) // none is recorded as ""
-					if w.record("%d %s %s", response.StatusCode, mediaType, response.Header.Get("Content-Encoding")); response.StatusCode != 200 {
+					w.record("%d %s %s", response.StatusCode, mediaType, response.Header.Get("Content-Encoding"))
+					if response.StatusCode != 200 {
 						w.complaint = "\n  " + body
 					}
 				}, header, strings.ReplaceAll(list, " ", "")))

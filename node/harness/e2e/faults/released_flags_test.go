@@ -15,7 +15,8 @@ type releasedFlag struct{ name, placeholder string }
 var flagInHelp = regexp.MustCompile(`(?m)^  --([a-z-]+)(?:, --?[\w.-]+)*(?: ([A-Z]\S*))?(?:  |$)`)
 
 // connectionFlags are not varied, so that no command reaches anything but the test's node.
-var connectionFlags = strings.Fields("host port http-port exclude-node username password password-file tls-ca tls-cert tls-key")
+var connectionFlags = strings.Fields("host port http-port exclude-node " +
+	"username password password-file tls-ca tls-cert tls-key")
 
 func releasedFlags(t *testing.T, command string) (flags []releasedFlag) {
 	help, err := exec.CommandContext(t.Context(), *upgradeFrom, append(strings.Fields(command), "--help")...).Output()
@@ -33,13 +34,15 @@ func releasedFlags(t *testing.T, command string) (flags []releasedFlag) {
 // flagValues has two values for a flag, by its name or its placeholder. The second fits the invocations' tables and
 // files. Any other flag gets the values a and b.
 var flagValues = map[string]string{
-	"N": "2 1", "LINE": "2 1", "SIZE": "1GiB 0", "DIR": "missing .", "TIME": "2h 1h", "COLUMNS": "v id", "NAMES": "v,p,id id,p,v",
-	"KEYSPACE.TABLE": "ks.u ks.t", "TABLE": "u t", "TABLES": "ks.u ks.t", "SELECT": "SELECT*FROM/**/ks.u SELECT*FROM/**/ks.t",
-	"FIRST:LAST": "-5:5 0:9000000000000000000", "FORMAT": "tsv csv", "POLICY": "reject null", "CHARACTER": "; ,",
-	"SEPARATOR": ", .", "UNIT": "ms s", "dates": "mdy dmy", "quote": `' "`, "names": "keep snake", "escape": "backslash none",
-	"encoding": "utf-16 utf-8", "last-line": "3 2", "keyspace": "other ks", "as": "ks.a ks.b", "to": "-1h latest",
-	"unless-since": "2001-01-01T00:00:00Z 2002-01-01T00:00:00Z", "older-than-timestamp": "2001-01-01T00:00:00Z 2099-01-01T00:00:00Z",
-	"key-file": "in.missing in.key",
+	"N": "2 1", "LINE": "2 1", "SIZE": "1GiB 0", "DIR": "missing .", "TIME": "2h 1h", "UNIT": "ms s",
+	"COLUMNS": "v id", "NAMES": "v,p,id id,p,v", "KEYSPACE.TABLE": "ks.u ks.t", "TABLE": "u t", "TABLES": "ks.u ks.t",
+	"SELECT": "SELECT*FROM/**/ks.u SELECT*FROM/**/ks.t", "FIRST:LAST": "-5:5 0:9000000000000000000",
+	"FORMAT": "tsv csv", "POLICY": "reject null", "CHARACTER": "; ,", "SEPARATOR": ", .",
+
+	"dates": "mdy dmy", "quote": `' "`, "names": "keep snake", "escape": "backslash none", "encoding": "utf-16 utf-8",
+	"last-line": "3 2", "keyspace": "other ks", "as": "ks.a ks.b", "to": "-1h latest", "key-file": "in.missing in.key",
+	"unless-since":         "2001-01-01T00:00:00Z 2002-01-01T00:00:00Z",
+	"older-than-timestamp": "2001-01-01T00:00:00Z 2099-01-01T00:00:00Z",
 }
 
 // invocation is a typical use of a command. It appends some flags to the command's own.
