@@ -11,6 +11,8 @@ import (
 type backslashes struct {
 	complete bool // no further row can change the style
 	found    bool // scanBytes has met a backslash
+	early    bool // the sample has one
+	rows     int
 
 	sniffed   bool // the sample's rows are more regular with escapes
 	quotes    bool // a row is valid only if \" is a quote
@@ -21,16 +23,17 @@ type backslashes struct {
 	withQuote, without int // rows that have \", and other rows that escapes would change
 
 	// The rest describes unquoted fields.
-	times, booleans bool // in the form that cqlsh writes
-	breaks          bool // \\n or \\r, which cqlsh writes for a line break
-	paths           bool // as in C:\temp, \\nas or CORP\tom; they are no evidence of escapes
-	nulls           bool // \N between tabs
-	tabs, notTabs   bool // between tabs, a field's backslashes are all escapes of MySQL; or they are not
+	times, booleans bool  // in the form that cqlsh writes
+	breaks          bool  // \\n or \\r, which cqlsh writes for a line break
+	paths           bool  // as in C:\temp or \\nas; they are no evidence of escapes
+	nulls           bool  // \N between tabs
+	tabs            votes // fields between tabs whose backslashes are all escapes of MySQL
+	notTabs         bool  // such a field has another backslash
 }
 
 var (
 	cqlshTime   = regexp.MustCompile(`\d\d:\d\d:\d\d\.\d{3}\+0000$`)
-	windowsPath = regexp.MustCompile(`^([A-Za-z]:|\\)\\\w|^[A-Z][A-Z0-9-]+\\[a-z][\w.$-]+$`)
+	windowsPath = regexp.MustCompile(`^([A-Za-z]:|\\)\\\w`)
 	// onlyEscapes matches the texts in which each backslash begins an escape of MySQL or PostgreSQL.
 	onlyEscapes = regexp.MustCompile(`^(?s:[^\\]|\\[nrtbfv0Z\\])*$`)
 )
@@ -43,6 +46,7 @@ func isCqlshTime(s []byte) bool {
 // add looks at the record that a reader has just returned.
 func (b *backslashes) add(r *CSVReader, rec *Record) {
 	some := strings.IndexByte(rec.Raw, '\\') >= 0
+	b.rows++
 	for i, s := range rec.Fields {
 		if rec.Quoted[i] {
 			b.notCqlsh = b.notCqlsh || !some && strings.IndexByte(s, '\n') >= 0
@@ -58,7 +62,9 @@ func (b *backslashes) add(r *CSVReader, rec *Record) {
 		b.paths = b.paths || path
 		b.breaks = b.breaks || !path && (strings.Contains(s, `\\n`) || strings.Contains(s, `\\r`))
 		if r.delimiter == '\t' && !b.notTabs {
-			b.tabs, b.notTabs = b.tabs || !path, !onlyEscapes.MatchString(s)
+			if b.notTabs = !onlyEscapes.MatchString(s); !path {
+				b.tabs.add(Example{rec.Line, s})
+			}
 		}
 	}
 	if !some {
@@ -97,6 +103,26 @@ func (b *backslashes) addRuns(text string, delimiter byte) {
 	}
 }
 
+// mayBeMySQL reports whether the backslashes could be those of the tab-separated output of MySQL or PostgreSQL.
+func (b *backslashes) mayBeMySQL() bool {
+	return (b.tabs.n > 0 || b.paths && b.nulls) && !b.notTabs && !b.foreign && !b.times
+}
+
+// areOutliers reports whether such backslashes, as in CORP\tom, are too rare and too late to stop a load.
+func (b *backslashes) areOutliers() bool {
+	return !b.early && !b.nulls && b.tabs.among(b.rows) == negligible
+}
+
+// noteLiteralBackslashes reports those that could also have been read as escapes.
+func (f *File) noteLiteralBackslashes() {
+	if b := f.o.backslashes; b.mayBeMySQL() {
+		f.note("the backslash in %s is read literally; --escape backslash reads it as an escape of MySQL or PostgreSQL",
+			b.tabs.first[0])
+	} else if b.paths && !b.foreign {
+		f.note("its backslashes look like those of paths, and are read literally; --escape reads them as escapes")
+	}
+}
+
 // style returns the escape style that the evidence proves.
 func (b *backslashes) style() (Escape, error) {
 	escaped := b.sniffed || b.quotes && !b.foreign
@@ -105,7 +131,7 @@ func (b *backslashes) style() (Escape, error) {
 	case escaped && b.foreign:
 		return "", fmt.Errorf("%w: some of its backslashes escape quotes, and others are no escapes: "+
 			"pass --escape backslash, or --escape none to read them literally", ErrDoubt)
-	case (b.tabs || b.paths && b.nulls) && !b.notTabs && !b.foreign && !b.times && !escaped:
+	case b.mayBeMySQL() && !escaped && !b.areOutliers():
 		return "", fmt.Errorf("%w: its backslashes may be escapes, as in the tab-separated output of MySQL and "+
 			"PostgreSQL: pass --escape backslash, or --escape none to read them literally", ErrDoubt)
 	case doubled && (b.times || escaped && b.booleans):
@@ -129,7 +155,7 @@ func (b *backslashes) style() (Escape, error) {
 func (f *File) judgeBackslashes() (err error) {
 	b := f.o.backslashes
 	if !b.complete {
-		if !b.found && bytes.IndexByte(f.sample, '\\') < 0 {
+		if b.early = bytes.IndexByte(f.sample, '\\') >= 0; !b.found && !b.early {
 			return nil
 		}
 		b.sniffed, b.complete = f.dialect.Escape == EscapeBackslash, f.whole
@@ -153,8 +179,8 @@ func (f *File) judgeBackslashes() (err error) {
 	}
 	if f.dialect.Escape, err = b.style(); f.dialect.Escape == EscapeCqlsh && !b.sniffed && !b.quotes {
 		f.note("its timestamps look like cqlsh's, so backslashes are read as cqlsh's escapes; --escape none keeps them")
-	} else if f.dialect.Escape == EscapeNone && b.paths && !b.foreign {
-		f.note("its backslashes look like those of paths or accounts, and are read literally; --escape reads them as escapes")
+	} else if f.dialect.Escape == EscapeNone {
+		f.noteLiteralBackslashes()
 	}
 	return err
 }

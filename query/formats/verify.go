@@ -50,6 +50,9 @@ func (r *Rows) verifyEscape() error {
 	if style != r.csv.escape {
 		return contradiction(fmt.Sprintf("pass --escape %s, or --escape %s to confirm the reading", style, r.csv.escape))
 	}
+	if style == EscapeNone {
+		r.file.noteLiteralBackslashes()
+	}
 	return io.EOF
 }
 

@@ -89,7 +89,7 @@ func TestShuffledRowsKeepTheirValues(t *testing.T) {
 		{"k,v", []string{`1,a\\n`, `1,C:\Users`}, text, []string{`C:\Users`, `a\\n`}, "--escape"},
 		{"k,v", []string{"1,2024-01-01 10:00:00.000+0000", `1,a\\b`}, text,
 			[]string{"2024-01-01 10:00:00.000+0000", `a\\b`}, "no error"},
-		{"k\tv", []string{"1\ta", "1\tb\\nc"}, text, nil, "--escape"},
+		{"k\tv", []string{"1\ta", "1\tb\\nc", "1\t\\N"}, text, nil, "--escape"},
 		{"k,v", []string{`1,"b\"c"`, `1,C:\Users`}, text, nil, "--escape"},
 		{"k\tv", []string{"1\ta", "1\tC:\\temp"}, text, []string{`C:\temp`, "a"}, "no error"},
 		{"k,v", []string{"1,a", `1,\\nas`}, text, []string{`\\nas`, "a"}, "no error"},
@@ -99,7 +99,6 @@ func TestShuffledRowsKeepTheirValues(t *testing.T) {
 		{"k, v", []string{"1,a", "1, b"}, text, []string{"a", "b"}, "no error"},
 		{`"k","v"`, []string{`"1",""`, `"1",`}, text, []string{"", "null"}, "--null"},
 		{"k,v", []string{`1,C:\temp`, `1,"b\"c"`}, text, nil, "--escape"},
-		{"k\tv", []string{"1\ta", "1\tCORP\\tom"}, text, []string{`CORP\tom`, "a"}, "no error"},
 		{"k,v", []string{"1,a", "1,caf\xe9", "1,\xcf\xf0\xe8\xe2\xe5\xf2"}, text, nil, "--encoding"},
 		{"k,v", []string{"1,caf\xe9", "1,S\xfc\xdf\xf6l", "1,Zoë"}, text, []string{"Süßöl", "Zoë", "café"}, "--encoding"},
 		{"k;v", []string{"1;5", "1;1.250"}, double, nil, "--decimal"},
@@ -179,7 +178,7 @@ func TestBeyondTheSample(t *testing.T) {
 
 func TestLateDoubtComesBeforeTheFirstRow(t *testing.T) {
 	withSmallSamples(1, func(*rand.Rand) {
-		got, err := readValues(t, "k\tv\n"+strings.Repeat("1\ta\n", 100_000)+"2\tb\\nc\n", types.VarcharType, false)
+		got, err := readValues(t, "k\tv\n"+strings.Repeat("1\ta\n", 100_000)+"2\tb\\nc\n3\t\\N\n", types.VarcharType, false)
 		if len(got) > 0 || !errors.Is(err, formats.ErrDoubt) {
 			t.Errorf("%d rows, %v", len(got), err)
 		}

@@ -245,12 +245,19 @@ func TestMixedEvidenceAsks(t *testing.T) {
 	}
 }
 
-func TestLateNAIsNullWithANote(t *testing.T) {
+// Either value would be a question in the sample.
+func TestALateOutlierIsReadWithANote(t *testing.T) {
 	withSmallSamples(1, func(*rand.Rand) {
-		rows := append(slices.Repeat([][2]string{{"CA", "1"}}, 400), [2]string{"NA", "1"})
-		l := loadText(t, &Options{}, strings.Join(csvOf(",", rows), ""), false, types.VarcharType, types.IntType)
-		if l.err != nil || len(l.rows) != len(rows) || !strings.Contains(l.notes, `"NA" is read as null in 1 field, first in line 402`) {
-			t.Errorf("%d rows, %v; notes: %s", len(l.rows), l.err, l.notes)
+		for odd, note := range map[string]string{
+			"NA": `"NA" is read as null in 1 field, first in line 402`, `CORP\tom`: `CORP\tom (line 402) is read literally`,
+		} {
+			rows := append(slices.Repeat([][2]string{{"CA", "1"}}, 400), [2]string{odd, "1"})
+			for _, pipe := range []bool{false, true} {
+				l := loadText(t, &Options{}, strings.Join(csvOf("\t", rows), ""), pipe, types.VarcharType, types.IntType)
+				if l.err != nil || len(l.rows) != len(rows) || !strings.Contains(l.notes, note) {
+					t.Errorf("%s, pipe %t: %d rows, %v; notes: %s", odd, pipe, len(l.rows), l.err, l.notes)
+				}
+			}
 		}
 	})
 }
