@@ -117,3 +117,18 @@ func TestVerifyAndFinishNameWhatIsMissing(t *testing.T) {
 	m.run(migrate.Options{SchemaOnly: true, Only: []string{"s.d"}})
 	m.wantText(m.run(migrate.Options{Finish: true}).Unverified, "[s.a s.b s.d]")
 }
+
+// Deleting the row by its key would also delete the rows whose keys begin with it.
+func TestImportDeletesOnlyTheRowWithAPartialKey(t *testing.T) {
+	const table = "CREATE TABLE s.t (k int, a int, b int, v int, PRIMARY KEY (k, a, b)) WITH COMPACT STORAGE;"
+	m := startFollowedMove(t, table+"INSERT INTO s.t (k, a, v) VALUES (1, 1, 1); INSERT INTO s.t (k, a, b, v) VALUES (1, 1, 1, 2)")
+	m.to.Exec("CREATE KEYSPACE s; " + table)
+	m.run(migrate.Options{})
+	m.from.Exec("UPDATE s.t SET v = null WHERE k = 1 AND a = 1")
+	if summary := m.run(migrate.Options{}); summary.Rejected > 0 {
+		t.Errorf("rejected: %v", summary.Rejections)
+	}
+	if got := m.run(migrate.Options{Verify: true}); got.Different > 0 || got.Rows != 1 {
+		t.Errorf("after the second import: %+v", got)
+	}
+}

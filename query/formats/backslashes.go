@@ -110,7 +110,7 @@ func (b *backslashes) mayBeMySQL() bool {
 
 // areOutliers reports whether such backslashes, as in CORP\tom, are too rare and too late to stop a load.
 func (b *backslashes) areOutliers() bool {
-	return !b.early && !b.nulls && b.tabs.among(b.rows) == negligible
+	return !b.early && !b.nulls && b.tabs.isRare(b.rows)
 }
 
 // noteLiteralBackslashes reports those that could also have been read as escapes.

@@ -12,7 +12,6 @@ import (
 // the user has to name. Each line with bytes beyond ASCII is one vote.
 type charset struct {
 	complete bool // it has seen the whole input
-	labelled bool // the input's label says Windows-1252
 	lines    int64
 
 	unicode int   // lines that are valid UTF-8
@@ -26,7 +25,7 @@ func (c *charset) add(piece []byte) {
 	case utf8.Valid(piece):
 		c.unicode++
 	default:
-		if at := firstForeign(piece); at < 0 || c.labelled {
+		if at := firstForeign(piece); at < 0 {
 			c.western++
 		} else {
 			c.other.add(Example{c.lines + 1, string(excerpt(piece, at))})
@@ -44,7 +43,7 @@ func (c *charset) isUnicode() bool {
 // isForeign reports whether the text is in another code page. A few such lines suffice, because most words of Polish or
 // Czech make sense as Windows-1252 too.
 func (c *charset) isForeign() bool {
-	return !c.isUnicode() && c.other.among(c.western+c.other.n) > negligible
+	return !c.isUnicode() && !c.other.isRare(c.western+c.other.n)
 }
 
 func (c *charset) doubt() error {
@@ -186,20 +185,17 @@ func (d *lineDecoder) appendPiece(dst, piece []byte) []byte {
 	if !ok || c.other.n > 0 && firstForeign(piece) >= 0 && (c.isForeign() || hasOtherScript(piece)) {
 		return append(dst, piece...)
 	}
-	if !d.guessed && !c.labelled {
+	if !d.guessed {
 		d.f.note("the text is read as Windows-1252 (Western European); pass --encoding to override this")
 	}
 	d.guessed = true
 	return text
 }
 
-// isWesternByChance reports whether a line that is valid UTF-8 is Windows-1252 like the rest, as Gruß“ can be. Western
-// text in UTF-8 is never taken for that: its accents and signs begin with Â, Ã and â.
+// isWesternByChance reports whether a line that is valid UTF-8 is Windows-1252 like the rest, as Gruß“ can be. It is
+// not, if as UTF-8 it has only Latin letters and common signs.
 func (c *charset) isWesternByChance(piece []byte) bool {
-	for _, b := range piece {
-		if b == 0xC2 || b == 0xC3 || b == 0xE2 {
-			return false
-		}
-	}
-	return c.western > c.unicode && firstForeign(piece) < 0
+	const lastLatin, firstAdditional, lastSign = 0x24F, 0x1E00, 0x2BFF
+	unusual := func(r rune) bool { return r > lastLatin && r < firstAdditional || r > lastSign }
+	return c.western > c.unicode && bytes.ContainsFunc(piece, unusual) && firstForeign(piece) < 0
 }

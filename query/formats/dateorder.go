@@ -56,9 +56,9 @@ func (o *orderEvidence) decide() (order Order, doubt string) {
 	ranked := slices.Clone(orders)
 	slices.SortStableFunc(ranked, func(a, b Order) int { return o.against(a).n - o.against(b).n })
 	best, next := ranked[0], ranked[1]
-	dotted, notDayFirst := o.dotted.among(o.open.n) > negligible, o.against(DMY).among(o.n)
+	dotted, notDayFirst := !o.dotted.isRare(o.open.n), o.against(DMY).among(o.n)
 	switch {
-	case dotted && notDayFirst == negligible && o.other.among(o.open.n) == negligible:
+	case dotted && notDayFirst == negligible && o.other.isRare(o.open.n):
 		return DMY, ""
 	case isBulk(o.against(next).n, o.against(best).n) && (!dotted || best == DMY || notDayFirst == strong):
 		return best, ""

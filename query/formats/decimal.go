@@ -79,7 +79,7 @@ func (s *support) add(n *numberEvidence, numbers, rows int) {
 	s.point, s.comma = max(s.point, weigh(&n.points)), max(s.comma, weigh(&n.commas))
 }
 
-// supportBeside returns what all columns but one say. That one may be nil.
+// supportBeside returns what all columns but one say.
 func (s *Study) supportBeside(c *evidence) (others support) {
 	for i := range s.columns {
 		if other := &s.columns[i]; other != c {
@@ -111,9 +111,10 @@ func (n *numberEvidence) separated() int { return n.points.n + n.commas.n + n.ei
 func (n *numberEvidence) sharedDecimal(others support, delimiter byte) byte {
 	point, comma := n.points.among(n.separated()), n.commas.among(n.separated())
 	// Programs write decimal points. They choose semicolons where the comma is the decimal separator.
-	usual := delimiter != ';' && n.either.n > 0 && n.grouped.among(n.either.n) == negligible
-	forPoint := usual || point > negligible || others.point == strong || others.point == weak && delimiter != ';'
-	forComma := others.comma == strong || comma > negligible && delimiter == ';'
+	usual := delimiter != ';' && n.either.n > 0 && n.grouped.isRare(n.either.n)
+	forPoint := usual || point > negligible || others.point >= several || others.point == single && delimiter != ';'
+	forComma := others.comma == strong || !usual && max(comma, others.comma) >= several ||
+		comma == single && delimiter == ';'
 	switch {
 	case forPoint && max(comma, others.comma) == negligible:
 		return '.'
@@ -168,13 +169,8 @@ func (s *Study) noteDecimal(f *File, c *evidence, decimal byte) {
 }
 
 // isDecimalOpen reports whether rows beyond the sample could change or settle how a column's numbers are read.
-func (s *Study) isDecimalOpen(c *evidence, delimiter byte) bool {
-	if s.given.Decimal != 0 || !isNumber(c.Type) {
-		return false
-	}
-	if _, doubt := s.decimal(c, delimiter); doubt != "" {
-		return true
-	}
-	all := s.supportBeside(nil)
-	return max(all.point, all.comma) < strong && (c.numbers.either.n > 0 || !isInteger(c.Type))
+func (s *Study) isDecimalOpen(c *evidence) bool {
+	n := &c.numbers
+	proved := n.ownDecimal() != 0 && max(n.points.n, n.commas.n) > 1
+	return s.given.Decimal == 0 && isNumber(c.Type) && !proved && (n.separated() > 0 || !isInteger(c.Type))
 }

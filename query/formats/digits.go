@@ -91,11 +91,15 @@ var countRanges = []countRange{
 	{Micros, 1e14, 7.258e15, 1e6}, {Nanos, 1e17, 7.258e18, 1e9},
 }
 
-// lastDay is 9999-12-31 in seconds. Programs write it for "never", and it lies in the range of the next finer unit.
-const lastDay = 253402214400
+// Programs write the first and the last day of their calendar for "always" and "never". These are in seconds.
+const firstDay, lastDay, daySeconds = -62135596800, 253402214400, 86400
 
 func (r countRange) contains(v float64) bool {
-	return v >= r.low && v < r.high || r.perSecond > 0 && v >= lastDay*r.perSecond && v <= (lastDay+86400)*r.perSecond
+	if r.perSecond == 0 {
+		return v >= r.low && v < r.high
+	}
+	seconds := v / r.perSecond
+	return math.Abs(v) >= r.low && math.Abs(v) < r.high || seconds == firstDay || seconds >= lastDay && seconds <= lastDay+daySeconds
 }
 
 // countOf returns what a number counts, judging by that number alone, or "". day says that the column is a date.
@@ -116,10 +120,17 @@ func countOf(text string, v float64, day bool) Count {
 	return ""
 }
 
-// isEarly reports whether a number lies before a unit's range, and could still be a date in that unit.
-func (c Count) isEarly(v float64) bool {
+// isEarly reports whether a number that is too small for a unit's range is likely a date in that unit all the same. own
+// is what it would count otherwise. Then it has to be a midnight, as a date of birth is.
+func (c Count) isEarly(v float64, own Count) bool {
 	i := slices.IndexFunc(countRanges, func(r countRange) bool { return r.count == c })
-	return i >= 0 && v < countRanges[i].low && (v > 0 || c != Serial)
+	if i < 0 || math.Abs(v) >= countRanges[i].low {
+		return false
+	}
+	if c == Serial {
+		return v > 0
+	}
+	return own == "" || math.Mod(v, daySeconds*countRanges[i].perSecond) == 0
 }
 
 // countEvidence is what the dates that are one number say about their unit. Its arrays are in the order of counts.
@@ -127,6 +138,7 @@ type countEvidence struct {
 	all     votes
 	fitting [7]votes
 	against [7]votes
+	excused [7]int // early dates that would otherwise count for another unit
 }
 
 func (c *countEvidence) add(e Example, day bool) {
@@ -136,8 +148,10 @@ func (c *countEvidence) add(e Example, day bool) {
 	for i, count := range counts {
 		if count == own {
 			c.fitting[i].add(e)
-		} else if own != "" || !count.isEarly(v) {
+		} else if !count.isEarly(v, own) {
 			c.against[i].add(e)
+		} else if own != "" {
+			c.excused[i]++
 		}
 	}
 }
@@ -145,7 +159,7 @@ func (c *countEvidence) add(e Example, day bool) {
 // decide returns the unit of the bulk of the numbers, or "".
 func (c *countEvidence) decide() Count {
 	for i, count := range counts {
-		if isBulk(c.fitting[i].n, c.against[i].n) {
+		if n := c.fitting[i].n; isBulk(n, c.against[i].n) && n > c.excused[i] {
 			return count
 		}
 	}

@@ -75,14 +75,10 @@ func (f *File) encodingOf(raw []byte) (enc encoding.Encoding, mark int, err erro
 }
 
 // labelledEncoding returns the encoding of Options.Charset, or nil. HTTP libraries label any text as ASCII, UTF-8 or
-// ISO-8859-1, so those labels leave it to each line whether it is UTF-8.
+// ISO-8859-1, so those labels say nothing.
 func (f *File) labelledEncoding() encoding.Encoding {
 	enc, err := htmlindex.Get(f.o.Charset)
-	switch {
-	case err != nil, enc == utf.UTF8, strings.Contains(strings.ToLower(f.o.Charset), "ascii"):
-		return nil
-	case enc == charmap.Windows1252:
-		f.o.charset.labelled = true
+	if err != nil || enc == utf.UTF8 || enc == charmap.Windows1252 && !strings.Contains(f.o.Charset, "1252") {
 		return nil
 	}
 	return enc

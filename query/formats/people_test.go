@@ -343,7 +343,7 @@ func TestAgain(t *testing.T) {
 		study.Row(rec, []int{0, 1})
 	}
 	readings, err := study.Decide(f)
-	if err != nil || !study.Open(f) || readings[1].Order != DMY {
+	if err != nil || !study.Open() || readings[1].Order != DMY {
 		t.Errorf("%+v, %v", readings, err)
 	}
 }

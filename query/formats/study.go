@@ -186,11 +186,11 @@ func (c *evidence) date(e Example) {
 }
 
 // Open says whether more rows could change what is decided: only then is a large file read as a whole before its first row is written.
-func (s *Study) Open(f *File) bool {
+func (s *Study) Open() bool {
 	for i := range s.columns {
 		c := &s.columns[i]
 		undated := isDate(c.Type) && (c.readable == 0 || c.order.n > 0 || c.counts.all.n > 0)
-		if undated || s.nulls(c) != "" || c.empty && !s.plain || s.isDecimalOpen(c, f.dialect.Delimiter) {
+		if undated || s.nulls(c) != "" || c.empty && !s.plain || s.isDecimalOpen(c) {
 			return true
 		}
 	}

@@ -84,11 +84,10 @@ func (s *Study) verify(f *File, c *evidence, was *Reading) string {
 	return ""
 }
 
-// isDecimalDisproved reports whether ambiguous numbers were loaded with a separator that the whole input doesn't have.
-// A mere doubt, where now is 0, doesn't outweigh a sample that has decided.
+// isDecimalDisproved reports whether ambiguous numbers were loaded with a separator that the whole input doesn't prove.
 func isDecimalDisproved(was *Reading, now byte) bool {
 	if was.Decimal == 0 { // Ambiguous integers were rejected, and other numbers were read with a point.
 		return !isInteger(was.Type) && now != '.'
 	}
-	return now != 0 && now != was.Decimal
+	return now != was.Decimal
 }

@@ -41,22 +41,28 @@ func (v *votes) examples() string {
 // isBulk decides between values that contradict each other: one side has to have over four times as many.
 func isBulk(n, others int) bool { return n > 4*others }
 
+// isRare reports whether the votes are under 1% of some values.
+func (v *votes) isRare(all int) bool { return v.n == 0 || 100*v.n < all }
+
 // weight is how much some values say about other values, which fit either reading.
 type weight int
 
 const (
-	negligible weight = iota // under 1%: they are outliers
-	weak                     // they put the usual reading in doubt
-	strong                   // several, and at least 10%: they overrule the usual reading
+	negligible weight = iota // none, or one in over a hundred: an outlier
+	single                   // one among fewer: it puts the usual reading in doubt
+	several                  // they also decide where there is no usual reading
+	strong                   // over 2%: they overrule the usual reading
 )
 
 // among weighs the votes against all values that could have been such votes.
 func (v *votes) among(all int) weight {
 	switch {
-	case v.n == 0 || 100*v.n < all:
+	case v.n <= 1 && v.isRare(all):
 		return negligible
-	case v.n == 1 || 10*v.n < all:
-		return weak
+	case v.n == 1:
+		return single
+	case 50*v.n <= all:
+		return several
 	}
 	return strong
 }

@@ -41,6 +41,9 @@ func (w *Writer) put(c *Change, want *Row, cells []Cell) {
 			return // all has ended
 		}
 		if ok {
+			if fitting(groups[s]) < len(groups[s]) { // A constraint is to refuse the row before any of it is written.
+				slices.SortStableFunc(groups[s], func(a, b *Cell) int { return len(a.Value) - len(b.Value) })
+			}
 			n := fitting(groups[s])
 			groups[s] = append(w.putRow(c, want, s, groups[s][:n]), groups[s][n:]...)
 		}
@@ -76,15 +79,6 @@ func fitting(cells []*Cell) int {
 	return len(cells)
 }
 
-// nullClustering counts the last clustering columns that are null. With COMPACT STORAGE, a row's key may be a prefix of
-// the primary key, and a statement then leaves those columns out.
-func (r *Row) nullClustering() (n int) {
-	for !r.Statics && n < len(r.Clustering) && r.Clustering[len(r.Clustering)-1-n] == nil {
-		n++
-	}
-	return n
-}
-
 // marker is what says that a row is there though all its columns may be null. If its time is not known, it gets that of the row's oldest cell without end, or if all have
 // one, of the oldest cell that ends last. false: all have ended.
 func (w *Writer) marker(want *Row, now int64) (best stamp, ok bool) {
@@ -106,7 +100,8 @@ func (w *Writer) marker(want *Row, now int64) (best stamp, ok bool) {
 // putRow writes the marker with those cells that can go with it, and gives the others.
 func (w *Writer) putRow(c *Change, want *Row, s stamp, cells []*Cell) (rest []*Cell) {
 	n := len(w.t.Key(true))
-	st := session.Statement{CQL: w.insert, Values: want.keys(make([][]byte, 0, n+len(w.simple)+2)), Unset: make([]bool, n+len(w.simple)+2)}
+	st := session.Statement{CQL: w.insert, Unset: make([]bool, n+len(w.simple)+2)}
+	st.Values = append(append(make([][]byte, 0, len(st.Unset)), want.Key...), want.Clustering...)
 	st.Values = st.Values[:cap(st.Values)]
 	for i := range w.simple {
 		st.Unset[n+i] = true
@@ -121,7 +116,7 @@ func (w *Writer) putRow(c *Change, want *Row, s stamp, cells []*Cell) (rest []*C
 	}
 	w.bindRequired(&st, want, s)
 	s.bind(st.Values[n+len(w.simple):], c.Now)
-	if null := want.nullClustering(); null > 0 {
+	if null := len(want.Clustering) - len(want.ClusteringPrefix()); null > 0 {
 		st.CQL = w.insertWithKeys(n - null)
 		st.Values, st.Unset = slices.Delete(st.Values, n-null, n), slices.Delete(st.Unset, n-null, n)
 	}
@@ -169,11 +164,8 @@ func (w *Writer) updateOf(want *Row, s stamp, cells []*Cell, now int64) session.
 	for i, p := range places {
 		values[2+i], unset[2+i] = w.gathered(p, cells)
 	}
-	cql, values := w.updates[which], want.keys(values)
-	for _, column := range slices.Backward(w.t.Key(true)[len(w.t.Key(true))-want.nullClustering():]) {
-		cql, values = strings.TrimSuffix(cql, " AND "+types.QuoteName(column.Name)+" = ?"), values[:len(values)-1]
-	}
-	return session.Statement{CQL: cql, Values: values, Unset: unset[:len(values)]}
+	values = want.keys(values)
+	return session.Statement{CQL: w.updates[which] + w.t.whereOf(want), Values: values, Unset: unset[:len(values)]}
 }
 
 // gathered is what cells say of a place: one value, or a collection of elements.
@@ -218,8 +210,8 @@ func (w *Writer) count(c *Change, want, have *Row) {
 		return
 	}
 	c.Fragile = true
-	if want == nil && !have.Statics {
-		c.Statements = append(c.Statements, session.Statement{CQL: "DELETE FROM " + w.t.String() + w.t.where(true), Values: have.keys(nil)})
+	if want == nil && !have.isOnlyCells() {
+		w.deleteWhole(c, have, "", nil)
 		return
 	}
 	at := want
@@ -233,7 +225,7 @@ func (w *Writer) count(c *Change, want, have *Row) {
 	if at.Statics {
 		which = 1
 	}
-	st := session.Statement{CQL: w.updates[which]}
+	st := session.Statement{CQL: w.updates[which] + w.t.whereOf(at)}
 	adds := false
 	for _, p := range w.places[which] {
 		a, b := want.of(p.column), have.of(p.column)

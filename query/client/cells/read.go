@@ -181,7 +181,7 @@ func (r *Reader) Again(ctx context.Context, like *Row) (*Row, error) {
 		}
 	}
 	for i := range rows {
-		if rows[i].Statics == like.Statics && (like.Statics || !short || r.t.Compare(&rows[i], like) == 0) {
+		if rows[i].Statics == like.Statics && (like.Statics || !short || len(rows[i].ClusteringPrefix()) == len(like.ClusteringPrefix())) {
 			return &rows[i], res.Err()
 		}
 	}
@@ -190,6 +190,9 @@ func (r *Reader) Again(ctx context.Context, like *Row) (*Row, error) {
 
 // where names a row, or a partition.
 func (t *Table) where(row bool) string { return whereEqual(t.Key(row)) }
+
+// whereOf names a row or its statics. With COMPACT STORAGE, a row's key may be a prefix of the primary key.
+func (t *Table) whereOf(at *Row) string { return whereEqual(t.Columns[:len(at.keys(nil))]) }
 
 func whereEqual(columns []Column) string {
 	var all []string

@@ -73,6 +73,16 @@ func (t *Table) Key(whole bool) []Column {
 	return t.Columns[:t.partition]
 }
 
+// DefaultTTL reads the table's default_time_to_live.
+func (t *Table) DefaultTTL(ctx context.Context, s *session.Session) (int64, error) {
+	rows, err := s.Rows(ctx, "SELECT default_time_to_live FROM system_schema.tables "+
+		"WHERE keyspace_name = ? AND table_name = ?", []byte(t.Keyspace), []byte(t.Name))
+	if err != nil || len(rows) == 0 || len(rows[0][0]) != 4 {
+		return 0, err
+	}
+	return int64(types.Int32(rows[0][0])), nil
+}
+
 // UserTypes reads a keyspace's user types, by name.
 func UserTypes(ctx context.Context, s *session.Session, keyspace string) (map[string]*types.Type, error) {
 	rows, err := s.Rows(ctx, "SELECT type_name, field_names, field_types FROM system_schema.types WHERE keyspace_name = ?", []byte(keyspace))

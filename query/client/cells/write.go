@@ -17,8 +17,8 @@ type Writer struct {
 	Slack int64 // seconds by which two ends of a time to live may differ and be the same
 
 	t       *Table
-	insert  string // a row with its marker, and its simple columns
-	updates [2]string
+	insert  string     // a row with its marker, and its simple columns
+	updates [2]string  // without their WHERE
 	places  [2][]place // what the markers of an UPDATE stand for: of rows, and of statics
 	simple  []int      // the columns of insert that are no key
 }
@@ -79,8 +79,8 @@ func NewWriter(t *Table) *Writer {
 	if t.Counter {
 		using = ""
 	}
-	for i, rows := range []bool{true, false} {
-		w.updates[i] = "UPDATE " + t.String() + using + " SET " + strings.Join(sets[i], ", ") + t.where(rows)
+	for i := range sets {
+		w.updates[i] = "UPDATE " + t.String() + using + " SET " + strings.Join(sets[i], ", ")
 	}
 	return w
 }
@@ -201,9 +201,16 @@ func (w *Writer) list(c *Change, at *Row, want, have []Cell, known int64) []Cell
 
 // Delete adds what takes away a whole partition (at.Clustering is nil), or a row, as of a time.
 func (w *Writer) Delete(c *Change, at *Row, time int64) {
-	whole := *at
-	whole.Statics = len(at.Clustering) == 0 // names the partition alone
-	c.add("DELETE FROM "+w.t.String()+" USING TIMESTAMP ?"+w.t.where(!whole.Statics), nil, types.AppendInt64(nil, time), &whole)
+	w.deleteWhole(c, at, " USING TIMESTAMP ?", [][]byte{types.AppendInt64(nil, time)})
+}
+
+// deleteWhole names all clustering columns of a row, and so is refused if some are null. With only their prefix, it
+// would also delete all longer keys.
+func (w *Writer) deleteWhole(c *Change, at *Row, using string, values [][]byte) {
+	values = append(values, at.Key...)
+	cql := "DELETE FROM " + w.t.String() + using + w.t.where(len(at.Clustering) > 0)
+	c.Statements = append(c.Statements, session.Statement{CQL: cql, Values: append(values, at.Clustering...)})
+	c.Fragile = true
 }
 
 // DeleteCell adds what takes away one cell as of when it was written, or, without a path, all of its column: what comes later stays.
@@ -234,8 +241,10 @@ func (w *Writer) deletion(at *Row, old *Cell, part string) string {
 	using := " USING TIMESTAMP ?"
 	if w.t.Counter {
 		using = ""
+	} else if at.hasPartialKey() { // A DELETE requires the whole key.
+		return "UPDATE " + w.t.String() + using + " SET " + name + " = null" + w.t.whereOf(at)
 	}
-	return "DELETE " + name + " FROM " + w.t.String() + using + w.t.where(!at.Statics)
+	return "DELETE " + name + " FROM " + w.t.String() + using + w.t.whereOf(at)
 }
 
 // add appends a statement that takes something away.
@@ -254,14 +263,21 @@ func (c *Change) add(cql string, element, time []byte, at *Row) {
 func (r *Row) keys(after [][]byte) [][]byte {
 	after = append(after, r.Key...)
 	if !r.Statics {
-		after = append(after, r.Clustering...)
+		after = append(after, r.ClusteringPrefix()...)
 	}
 	return after
 }
 
+// isOnlyCells reports whether a row has to be deleted cell by cell: it is statics, or its key is a prefix.
+func (r *Row) isOnlyCells() bool {
+	return r.Statics || len(r.Cells) > 0 && r.hasPartialKey()
+}
+
+func (r *Row) hasPartialKey() bool { return len(r.ClusteringPrefix()) < len(r.Clustering) }
+
 // remove takes a row away, or statics, as far as they were written before known.
 func (w *Writer) remove(c *Change, have *Row, known int64) {
-	if have.Statics {
+	if have.isOnlyCells() {
 		for i := len(have.Cells) - 1; i >= 0; i-- {
 			old := &have.Cells[i]
 			if old.Time > known {
@@ -293,6 +309,6 @@ func (w *Writer) remove(c *Change, have *Row, known int64) {
 		return
 	}
 	if newest != math.MinInt64 {
-		c.add("DELETE FROM "+w.t.String()+" USING TIMESTAMP ?"+w.t.where(true), nil, types.AppendInt64(nil, newest), have)
+		w.Delete(c, have, newest)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -22,6 +23,7 @@ type apart struct {
 	table  *cells.Table
 	writer *cells.Writer
 	reader *cells.Reader
+	ttl    int64 // of values without an end of their own
 	value  []int // of each column of the table: the marker of its value, or -1
 	time   []int // of its write times
 	end    []int // of its ends
@@ -116,6 +118,9 @@ func (l *loader) openApart(ctx context.Context, times bool) (*apart, error) {
 		a.writer = cells.NewWriter(a.table)
 		a.reader, err = cells.NewReader(ctx, a.s, a.table)
 	}
+	if a.ttl = int64(l.o.TTL); err == nil && a.ttl == 0 {
+		a.ttl, err = a.table.DefaultTTL(ctx, a.s)
+	}
 	if err != nil {
 		a.s.Close()
 		return nil, err
@@ -190,7 +195,11 @@ func (a *apart) close() {
 
 func (a *apart) settle(ctx context.Context, w *row) {
 	defer a.l.sender.failOnPanic(nil)
-	err := context.Cause(ctx)
+	err, split := context.Cause(ctx), w.size > maxWriteBytes
+	if err == nil && split && !a.times {
+		err = a.checkSplit(w)
+	}
+	begun := err == nil
 	for _, r := range a.rowsOf(w) {
 		if err == nil {
 			err = a.write(ctx, r)
@@ -200,20 +209,38 @@ func (a *apart) settle(ctx context.Context, w *row) {
 		a.l.sender.rows.Add(1)
 		return
 	}
+	if split && begun {
+		err = fmt.Errorf("%w. The row takes several requests, so a part of it may have been written", err)
+	}
 	a.l.sender.rejectAll([]*row{w}, err)
 	if session.Passing(err) && ctx.Err() == nil {
 		a.l.sender.fail(fmt.Errorf("%w: row %d (line %d): %w", ErrStopped, w.number, w.line, err))
 	}
 }
 
-// write writes a row. One with a list is compared with what is there, or its elements would be there twice after a second load.
+// checkSplit refuses a row that several requests would not write as one INSERT does.
+func (a *apart) checkSplit(w *row) error {
+	const smallBytes = 1 << 20 // such values are in the first request
+	for i, c := range a.table.Columns {
+		switch marker := a.value[i]; {
+		case c.Declared.Default != "" && (marker < 0 || w.unset[marker] && !w.null[marker]):
+			return wire.Errorf(wire.CodeInvalid, "a row of over 16 MiB gets no defaults: add the column %s to the file", c.Name)
+		case c.Declared.Checks != "" && marker >= 0 && len(w.values[marker]) > smallBytes:
+			return wire.Errorf(wire.CodeInvalid, "a row of over 16 MiB cannot have a check on its large column %s", c.Name)
+		}
+	}
+	return nil
+}
+
+// write writes a row. Its collections are compared with the stored ones, which they replace.
 func (a *apart) write(ctx context.Context, r *cells.Row) error {
 	a.l.sender.requests.Add(1)
 	if a.table.Counter {
 		return a.setCounters(ctx, r)
 	}
 	c := a.writer.Change(r, nil, 0)
-	if c.Fragile {
+	isElement := func(c cells.Cell) bool { return c.Path != nil }
+	if c.Fragile || !a.times && slices.ContainsFunc(r.Cells, isElement) {
 		_, err := a.writer.Bring(ctx, a.s, a.reader, r, r.Newest(), func(context.Context) (*cells.Row, error) { return r, nil })
 		return err
 	}
@@ -230,8 +257,8 @@ func (a *apart) rowsOf(w *row) (all []*cells.Row) {
 	statics := &cells.Row{Statics: true, Read: stamp / 1e6, Partial: !a.times}
 	r := &cells.Row{Read: stamp / 1e6, Partial: !a.times}
 	var end int64
-	if ttl := int64(a.l.o.TTL); ttl > 0 && !a.times {
-		end = r.Read + ttl
+	if a.ttl > 0 && !a.times {
+		end = r.Read + a.ttl
 	}
 	for i := range a.table.Columns {
 		c, marker := &a.table.Columns[i], a.value[i]
@@ -257,7 +284,9 @@ func (a *apart) rowsOf(w *row) (all []*cells.Row) {
 	}
 	if len(r.Clustering) > 0 || keys == whole {
 		r.Clustering = append(r.Clustering, make([][]byte, whole-keys-len(r.Clustering))...) // nulls follow a prefix
-		a.mark(r, w)
+		if a.mark(r, w); len(r.Cells) == 0 && end != 0 {
+			r.Marker = cells.Marker{Known: true, There: true, Time: stamp, End: end}
+		}
 		all = append(all, r)
 	}
 	return all

@@ -70,7 +70,7 @@ func (s *jsonSource) use(t []*types.Type) error {
 	if err := s.study(objects, t); err != nil {
 		return err
 	}
-	if s.evidence.Open(s.file) && !s.file.Whole() {
+	if s.evidence.Open() && !s.file.Whole() {
 		all, done, err := s.file.ObjectsAhead()
 		if err != nil {
 			return err

@@ -97,7 +97,7 @@ var valueKinds = []struct {
 	{types.DoubleType, []string{"1.459", "1,250", "2.5", "1,2", "7", "1.250,75", "1,250.75", "", "NA", "x"}},
 	{types.IntType, []string{"1.000", "2,000", "7", "12.0", "1,234,567", "1.234.567", ""}},
 	{types.TimestampType, []string{"1700000000", "253402300799", "1700000000000", "1700000000000000", "45322", "20240131",
-		"202401312359", "0", "-1", "9999999999", "2024-01-31", ""}},
+		"202401312359", "0", "-1", "-315619200000", "2678400000", "9999999999", "2024-01-31", ""}},
 	{types.DateType, []string{"1/2/2024", "13/1/2024", "1/13/2024", "1.2.2024", "13.1.2024", "1.13.2024", "5/5/2024",
 		"1/2/24", "25/12/24", "12/25/24", "31/12/91", "2024-01-31", ""}},
 	{types.VarcharType, []string{"word", "T\xfcr", "Tür", "W/m\xb2K", "S\xfc\xdf\xf6l", "\xcf\xf0\xe8\xe2\xe5\xf2", "Привет",
@@ -187,6 +187,7 @@ func TestOutliers(t *testing.T) {
 		{of: double, usual: "5 kg", odd: "5 lb", want: "5", wantOdd: rejected},
 		{of: text, usual: "T\xfcr", odd: "0,24 W/m\xb2K", want: "Tür", wantOdd: "0,24 W/m²K"},
 		{of: text, usual: "T\xfcr", odd: "S\xfc\xdf\xf6l", want: "Tür", wantOdd: "Süßöl", note: "--encoding windows-1252"},
+		{of: text, usual: "T\xfcr", odd: "Şule Čech", want: "Tür", wantOdd: "Şule Čech"},
 		{of: text, usual: "T\xfcr", odd: "Zoë", want: "Tür", wantOdd: "Zoë"},
 		{of: text, usual: "T\xfcr", odd: "\x84Gru\xdf\x93", want: "Tür", wantOdd: "„Gruß“"},
 		{of: text, usual: "T\xfcr", odd: "Gru\xdf\x93", want: "Tür", wantOdd: "Gruß“"},
@@ -241,6 +242,51 @@ func TestMixedEvidenceAsks(t *testing.T) {
 		l = loadText(t, o, file, false, c.of, types.DoubleType)
 		if l.err != nil || !strings.Contains(fmt.Sprint(l.rows["0"]), c.want) {
 			t.Errorf("%q with --%s %s: %v, %v", c.rows, c.option, c.answer, l.rows, l.err)
+		}
+	}
+}
+
+// Values that agree, with none against them, decide even if they are few. If they contradict the usual reading, they ask.
+func TestFewAgreeingValues(t *testing.T) {
+	double, stamp := types.DoubleType, types.TimestampType
+	for _, c := range []struct {
+		delimiter string
+		many, few [2]string
+		of        *types.Type
+		want      string // of the many; "" is a question
+	}{
+		{";", [2]string{"1,459", "5"}, [2]string{"2,000", "12,5"}, double, "1.459"},
+		{";", [2]string{"1.459", "5"}, [2]string{"2.000", "12,5"}, double, "1459"},
+		{",", [2]string{"1,459", ""}, [2]string{"12.5", ""}, double, "1459"},
+		{"\t", [2]string{"1.459", "5"}, [2]string{"2.000", "12,5"}, double, ""},
+		{",", [2]string{"1.459", ""}, [2]string{"1.234.567", ""}, double, ""},
+		{",", [2]string{"01.02.2024", ""}, [2]string{"12.25.2024", ""}, stamp, ""},
+		{",", [2]string{"-62135596800", ""}, [2]string{"1700000000", ""}, stamp, "0001-01-01"},
+		{",", [2]string{"-31561920000", ""}, [2]string{"3600000000", ""}, stamp, ""},
+	} {
+		withSmallSamples(1, func(*rand.Rand) {
+			rows := append(slices.Repeat([][2]string{c.many}, 300), c.few, c.few)
+			for _, pipe := range []bool{false, true} {
+				l := loadText(t, &Options{}, strings.Join(csvOf(c.delimiter, rows), ""), pipe, c.of, double)
+				if l.err != nil && (pipe || c.want == "" && len(l.rows) == 0) {
+					continue
+				}
+				if c.want == "" || l.err != nil || !strings.HasPrefix(l.rows["0"][0], c.want) {
+					t.Errorf("%q and %q, pipe %t: got %q, %v", c.many, c.few, pipe, l.rows["0"], l.err)
+				}
+			}
+		})
+	}
+}
+
+func TestMidnightsNear1970AreNoOtherUnit(t *testing.T) {
+	for want, values := range map[string][]string{
+		"1970-02-01": {"2678400000", "-315619200000", "157766400000"}, "1970-01-02": {"86400", "1700000000", "1600000000"},
+	} {
+		rows := [][2]string{{values[0]}, {values[1]}, {values[2]}}
+		l := loadText(t, &Options{}, strings.Join(csvOf(",", rows), ""), false, types.TimestampType, types.IntType)
+		if l.err != nil || !strings.HasPrefix(l.rows["0"][0], want) {
+			t.Errorf("%s: got %q, %v", values, l.rows["0"], l.err)
 		}
 	}
 }

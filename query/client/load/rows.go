@@ -185,7 +185,7 @@ func (s *csvSource) use(t []*types.Type) error {
 	if !s.file.Whole() {
 		s.evidence = study
 	}
-	if err == nil && study.Open(s.file) && !s.file.Whole() {
+	if err == nil && study.Open() && !s.file.Whole() {
 		rows, done, again := s.file.Again()
 		if err = again; rows != nil {
 			study, s.evidence = formats.NewStudy(s.layout.studied(t), s.o.given()), nil

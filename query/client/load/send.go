@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -299,7 +300,11 @@ func backoffAfter(attempts int) time.Duration {
 
 func (s *sender) rejectAll(rows []*row, why error) {
 	for _, w := range rows {
-		if err := s.rejects.add(w.reject("", "", why.Error())); err != nil {
+		reason := why.Error()
+		if lines := strings.Count(w.raw, "\n"); lines > 0 && errors.Is(why, wire.ErrTooLarge) {
+			reason += fmt.Sprintf("; the row has %d lines, so check for a stray quote", lines+1)
+		}
+		if err := s.rejects.add(w.reject("", "", reason)); err != nil {
 			s.fail(err)
 		}
 	}

@@ -69,16 +69,26 @@ func (l *loader) tableColumns(ctx context.Context, conn Conn) ([]column, error) 
 
 // allowKeyPrefixes marks the clustering columns after the first as optional, if a row's key may be a prefix of the
 // primary key. Only COMPACT STORAGE allows that, and nodedb's schema tables don't show it, so the server is asked to
-// prepare such an INSERT. Uploads can't write such a row.
+// prepare such a write. Uploads can't write such a row.
 func (l *loader) allowKeyPrefixes(ctx context.Context, conn Conn, all []column) error {
 	isLater := func(c column) bool { return c.kind == "clustering" && c.position > 0 }
 	short := slices.DeleteFunc(slices.Clone(all), isLater)
 	values := slices.DeleteFunc(slices.Clone(all), column.isKey)
+	isStatic := len(values) == 1 && values[0].kind == "static"
 	hasDefault := func(c column) bool { return isLater(c) && l.defaults[c.name] != "" }
-	if l.o.lent || len(short) == len(all) || len(values) > 1 || slices.ContainsFunc(all, hasDefault) {
+	if l.o.lent || len(short) == len(all) || len(values) > 1 || isStatic || slices.ContainsFunc(all, hasDefault) {
 		return nil
 	}
-	switch _, err := conn.Prepare(ctx, newStatement(l.keyspace, l.table, short, 0, false).cql); {
+	probe := newStatement(l.keyspace, l.table, short, 0, false).cql
+	if l.counters {
+		var keys []string
+		for _, c := range slices.DeleteFunc(short, func(c column) bool { return !c.isKey() }) {
+			keys = append(keys, quote(c.name)+" = ?")
+		}
+		probe = fmt.Sprintf("UPDATE %s.%s SET %[3]s = %[3]s + 1 WHERE %s", quote(l.keyspace), quote(l.table),
+			quote(values[0].name), strings.Join(keys, " AND "))
+	}
+	switch _, err := conn.Prepare(ctx, probe); {
 	case err != nil && session.Passing(err):
 		return fmt.Errorf("%w %s.%s: %w", ErrTable, l.keyspace, l.table, err)
 	case err == nil:

@@ -136,7 +136,8 @@ func (m *migration) reject(t *source, w *rowWrite, err error) error {
 	w.rejected = true
 	r := Rejection{Table: t.String(), Row: t.RowName(w.row), Reason: err.Error() + m.futureHint(err)}
 	if len(w.row.ClusteringPrefix()) < len(w.row.Clustering) {
-		r.Reason += ". A row with a partial clustering key requires COMPACT STORAGE, which the import does not set"
+		r.Reason += ". The row omits clustering columns: the table requires COMPACT STORAGE, " +
+			"and the import cannot delete such a row if it has no value or a counter"
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -36,15 +36,11 @@ type hiddenColumns struct {
 }
 
 func (m *migration) hiddenColumnsOf(ctx context.Context, t *cells.Table, r *cells.Reader) (*hiddenColumns, error) {
-	rows, err := m.from.Rows(ctx, "SELECT default_time_to_live FROM system_schema.tables "+
-		"WHERE keyspace_name = ? AND table_name = ?", []byte(t.Keyspace), []byte(t.Name))
+	ttl, err := t.DefaultTTL(ctx, m.from)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrSource, t, err)
 	}
-	h := &hiddenColumns{m: m, table: t, reader: r}
-	if len(rows) > 0 && len(rows[0][0]) == 4 {
-		h.defaultTTL = int64(types.Int32(rows[0][0]))
-	}
+	h := &hiddenColumns{m: m, table: t, reader: r, defaultTTL: ttl}
 	for i, c := range t.Columns {
 		if r.Hides(i) {
 			h.names = append(h.names, c.Name)

@@ -20,7 +20,8 @@ var localOptions = map[string]string{
 	schema.OptionTablespace: schema.DefaultTablespace, "tablespace_after": "off",
 }
 
-const compactNote = "%s: skipped COMPACT STORAGE, so a row that an INSERT writes stays when all its values are deleted"
+const compactNote = "%s: skipped COMPACT STORAGE, so a row that an INSERT writes stays when all its values are deleted" +
+	", and rows that omit clustering columns are rejected. To keep both, first create the table with that option"
 
 // hasCompactFlags reports whether system_schema.tables.flags is that of a table with COMPACT STORAGE. Cassandra 3 cannot
 // describe a table, and nodedb does not set these flags.

@@ -3,6 +3,7 @@ package shell
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -100,6 +101,8 @@ func TestLoadReadsEveryKindOfTable(t *testing.T) {
 		{"ks.counters", "(k int, c int, s counter static, n counter, m counter, PRIMARY KEY (k, c))",
 			"UPDATE %[1]s SET s = s + 7 WHERE k = 1; UPDATE %[1]s SET s = s + 1, n = n - 5 WHERE k = 2 AND c = 1; " +
 				"UPDATE %[1]s SET n = n + 0, m = m + 9007199254740993 WHERE k = 2 AND c = 2"},
+		{"ks.densecounters", "(k int, a int, b int, n counter, PRIMARY KEY (k, a, b)) WITH COMPACT STORAGE",
+			"UPDATE %[1]s SET n = n + 7 WHERE k = 1 AND a = 1; UPDATE %[1]s SET n = n + 2 WHERE k = 1 AND a = 1 AND b = 1"},
 		{"app.serial", "(id serial PRIMARY KEY, v text NOT NULL, d int DEFAULT 5, at timestamptz, doc jsonb)",
 			`INSERT INTO %[1]s (id, v, at, doc) VALUES (7, 'a', '2024-01-02 03:04:05.678901+00', '{"a": [1]}')`},
 		{"app.uniq", "(id int PRIMARY KEY, v text UNIQUE, n int CHECK (n > 0))",
@@ -129,6 +132,36 @@ func TestLoadReadsRowsBeyondOneRequest(t *testing.T) {
 		"UPDATE %[1]s SET l = [?] WHERE k = 1", "?", value)
 	through := []formats.Format{formats.CSV, formats.NDJSON, formats.Parquet}[:testscale.Count(1, 1, 3)]
 	r.reload(reloadedTable{"ks.huge", "(k int PRIMARY KEY, a blob, b blob, l list<blob>)", writes}, through...)
+}
+
+// These rows are not written by the load's INSERT, but have to act like one.
+func TestRowsWithAPartialKeyExpireAndReplace(t *testing.T) {
+	r := startReloader(t)
+	r.Exec(`CREATE TABLE ks.c (k int, a int, b int, v text, PRIMARY KEY (k, a, b)) WITH COMPACT STORAGE AND default_time_to_live = 999;
+		CREATE TABLE ks.s (k int, c int, s set<int> static, PRIMARY KEY (k, c)) WITH default_time_to_live = 999;
+		INSERT INTO ks.s (k, s) VALUES (1, {9})`)
+	r.load("ks.c", []byte("k,a,b,v\n1,1,,x\n"), formats.CSV, load.Options{})
+	r.load("ks.s", []byte("k,c,s\n1,,{1}\n"), formats.CSV, load.Options{})
+	for table, want := range map[string]string{"ks.c": `"expires\(v\)":\d{10}`, "ks.s": `"s":\[1\],.*"expires\(s\)":\[\d{10}\]`} {
+		if got := r.rows(table, true); len(got) != 1 || !regexp.MustCompile(want).MatchString(got[0]) {
+			t.Errorf("%s has %q, want %s", table, got, want)
+		}
+	}
+}
+
+func TestARejectedRowBeyondOneRequestLeavesNothing(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	r := startReloader(t)
+	r.Exec("CREATE TABLE app.t (k int PRIMARY KEY, a text, b text, n int CHECK (n > 0), z int DEFAULT 7)")
+	values := strings.Repeat(strings.Repeat("x", 9<<20)+",", 2)
+	for file, want := range map[string]string{"k,a,b,n\n1," + values + "1\n": "default", "k,a,b,n,z\n1," + values + "-1,7\n": "check"} {
+		var reason string
+		o := load.Options{Hosts: r.Hosts(), Table: "app.t", Input: strings.NewReader(file), Name: "rows.csv"}
+		o.Rejected = func(j load.Reject) { reason = j.Reason }
+		if _, err := load.Run(t.Context(), o); err != nil || !strings.Contains(reason, want) || len(r.rows("app.t", false)) > 0 {
+			t.Errorf("got %v and the reason %.200q, want %s and no row", err, reason, want)
+		}
+	}
 }
 
 func TestLoadSetsCounters(t *testing.T) {

@@ -48,7 +48,8 @@ func TestUploadObeysItsMediaType(t *testing.T) {
 	for _, c := range []struct{ parameters, contentType, file, want string }{
 		{"", "text/csv; charset=windows-1250", "k,v\na,\xe8aj\n", "čaj"},
 		{"&encoding=windows-1252", "text/csv; charset=windows-1250", "k,v\na,\xe8aj\n", "èaj"},
-		{"", "text/csv; charset=ISO-8859-1", "k,v\na,m\xb3h\n", "m³h"},
+		{"", "text/csv; charset=windows-1252", "k,v\na,m\xb3h\n", "m³h"},
+		{"", "text/csv; charset=ISO-8859-1", "k,v\na,\xcc\xee\xf1\xea\xe2\xe0\n", "windows-1251"},
 		{"", "text/plain; charset=ISO-8859-1", "k,v\na,Zoë\n", "Zoë"}, // a library's default label
 		{"", "text/plain; charset=UTF-8", "k,v\na,Zo\xeb\n", "Zoë"},
 		{"", "text/csv; header=absent", "k,v\n", `"'k'","'v'"`},
