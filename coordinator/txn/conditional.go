@@ -290,7 +290,7 @@ func (p *proposer) round() (done bool, err error) {
 		return false, coordinator.ErrNoKeyspace
 	}
 	p.view, p.owners, p.rep, p.quorum = view, place.Replicas(p.r.Spec.Token, p.r.Spec.Key), rep, nil
-	ballot := paxos.Ballot{Time: max(uint64(p.c.Clock.Tentative())+p.ahead.next(p.tooOldAt), p.highest.Time+1), Node: p.c.Self}
+	ballot := p.nextBallot()
 	promises, err := p.prepare(ballot)
 	if err != nil {
 		return false, err
@@ -337,6 +337,12 @@ func (p *proposer) round() (done bool, err error) {
 	if p.room.limited() && !p.room.require(view.ClassOf(m)) {
 		return false, nil
 	}
+	return p.write(ballot, m, page, stamp)
+}
+
+// write proposes the mutation that the group has decided on a page.
+func (p *proposer) write(ballot paxos.Ballot, m *row.Mutation, page []byte, stamp int64) (done bool, _ error) {
+	view := p.view
 	if err := p.ahead.await(p.ctx, p.c, ballot); err != nil {
 		return false, err
 	}

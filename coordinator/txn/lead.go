@@ -5,12 +5,16 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
 )
 
 // A replica refuses the ballots of a logged table that are older than its floor, which follows the clock closely
 // (../outbox/rounds.go). A round whose prepares take longer than that to arrive would be refused in every attempt. So
 // its next ballot leads the clock by the time that the prepares took.
+
+// ballotChosen is hit before the prepares of each attempt of a transaction.
+var ballotChosen = fault.New("txn/ballot-chosen")
 
 // ballotLead is how far the ballots of one request are ahead of the clock. The zero value has no lead.
 type ballotLead struct {
@@ -38,6 +42,12 @@ func (l *ballotLead) await(ctx context.Context, c *Coordinator, ballot paxos.Bal
 		return errContended
 	}
 	return nil
+}
+
+// nextBallot is above every ballot that the partition's replicas have told of.
+func (p *proposer) nextBallot() paxos.Ballot {
+	now := uint64(p.c.Clock.Tentative())
+	return paxos.Ballot{Time: max(now+p.ahead.next(p.tooOldAt), p.highest.Time+1), Node: p.c.Self}
 }
 
 // nextBallot is above every ballot that the participants' replicas have told of. It is a transaction's id, so no other

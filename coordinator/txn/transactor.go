@@ -359,6 +359,9 @@ func (t *transactor) attempt() (*message.Vote, error) {
 	view, admitted := t.c.Admission.Enter(t.c.Cluster)
 	defer admitted.Leave()
 	t.view, t.ballot = view, t.c.nextBallot(t.parts, &t.lead)
+	if err := ballotChosen.Hit(); err != nil {
+		return nil, err
+	}
 	t.attempts++
 	for _, p := range t.parts {
 		p.prepared = false

@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -23,11 +24,12 @@ func TestNoLimitLosesAnUpdate(t *testing.T) {
 	many := testscale.Count(1100, 6000, 6000) // beyond the 1,024 reads of a round
 	load := "SELECT a FROM t WHERE p = 0 AND c = 0"
 	insert := fmt.Sprintf("INSERT INTO t SELECT g, 0, 0, 0 FROM generate_series(100, %d) g", 100+many)
-	lookUp := fmt.Sprintf("SELECT (SELECT a FROM t WHERE p = 1 AND c = g) FROM generate_series(1, %d) g", many)
-	inList := "SELECT a FROM t WHERE c = 0 AND p IN (0"
+	var others []string
 	for p := range many {
-		inList += fmt.Sprint(", ", 100+p)
+		others = append(others, fmt.Sprint(100+p))
 	}
+	inList := "SELECT a FROM t WHERE c = 0 AND p IN (" + strings.Join(others, ", ")
+	lookUp := inList + ")"
 	e := startShop(t).Nodes[0].Engine()
 	for _, limit := range []struct {
 		name  string
@@ -43,7 +45,7 @@ func TestNoLimitLosesAnUpdate(t *testing.T) {
 			{"before inserts", load, insert},
 			{"after lookups", lookUp + ";" + load, "SELECT 1"},
 			{"before lookups", load, lookUp},
-			{"in a long list", inList + ")", "SELECT 1"},
+			{"in a long list", inList + ", 0)", "SELECT 1"},
 			{"before a rollback", load + "; SAVEPOINT s; UPDATE t SET a = 5 WHERE p = 0 AND c = 0; ROLLBACK TO s", "SELECT 1"},
 		} {
 			t.Run(limit.name+"/"+c.name, func(t *testing.T) {

@@ -209,7 +209,7 @@ func New(x *exec.Executor, memory *budget.Pool, host Host) *Buffer {
 		x: x, memory: memory.Open(), gate: newGate(), Schema: Schema{x: x},
 		tables: map[row.StorageID]*table{},
 	}
-	b.sharing.b, b.sharing.pool = b, memory
+	b.sharing.b, b.sharing.pool, b.shown.b = b, memory, b
 	b.validator = validator{cluster: x.Cluster(), seed: maphash.MakeSeed(), began: x.Cluster().Seconds(), snapshot: &b.snapshot}
 	return b
 }

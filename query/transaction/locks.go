@@ -229,7 +229,7 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 		page, err = l.pastReservation(ctx, r, page)
 	}
 	if err == nil {
-		err = l.b.noteNewest(r)
+		err = l.b.shown.noteNewest(r)
 	}
 	if err == nil && how != forgotten { // A round validates it, also in a large transaction.
 		err = l.b.noteRead(r, page, how)

@@ -332,7 +332,7 @@ func (v *Overlay) remember(r *coordinator.ReadRequest, page []byte, how need) (e
 	case r.Spec.Key == nil:
 		err = v.b.noteScan(r.Table, &r.Spec, page)
 	case how == shown:
-		err = v.b.noteShown(r, page)
+		err = v.b.shown.note(r, page)
 	default:
 		err = v.noteRead(r, page, how)
 	}

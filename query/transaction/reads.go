@@ -75,7 +75,7 @@ const (
 	shared
 	// changed is the read of the rows that a write is decided from, or under FOR UPDATE.
 	changed
-	// overwritten is changed for a write that doesn't look at the row. See checkShown.
+	// overwritten is changed for a write that doesn't look at the row. See shownReads.check.
 	overwritten
 	// deleted is changed for a range of rows, which may be of any size.
 	deleted

@@ -39,6 +39,8 @@ type shownTable struct {
 
 // shownReads is safe for concurrent use. Its mutex may be held while a snapshot is taken.
 type shownReads struct {
+	b *Buffer
+
 	mu     sync.Mutex
 	tables map[row.StorageID]*shownTable
 	bytes  int
@@ -117,25 +119,24 @@ func (v *Overlay) snapshotBefore(ctx context.Context, r *coordinator.ReadRequest
 	return taken, err
 }
 
-// noteShown remembers a page that a query has read.
-func (b *Buffer) noteShown(r *coordinator.ReadRequest, page []byte) error {
+// note remembers a page that a query has read.
+func (s *shownReads) note(r *coordinator.ReadRequest, page []byte) error {
 	stop, err := stopOf(page)
 	if err != nil {
 		return err
 	}
 	w := windowOf(&r.Spec, r.Spec.Key, stop)
-	columns, err := b.validator.columnsOf(r.Table, page, w)
+	columns, err := s.b.validator.columnsOf(r.Table, page, w)
 	if err != nil {
 		return err
 	}
-	b.shown.mu.Lock()
-	defer b.shown.mu.Unlock()
-	return b.putShown(r.Table.Storage, shownKey(&r.Spec, w), shownRow{columns, r.Table.NextColumn})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.put(r.Table.Storage, shownKey(&r.Spec, w), shownRow{columns, r.Table.NextColumn})
 }
 
-// putShown REQUIRES: shown.mu is held.
-func (b *Buffer) putShown(id row.StorageID, key string, now shownRow) error {
-	s := &b.shown
+// put REQUIRES: mu is held.
+func (s *shownReads) put(id row.StorageID, key string, now shownRow) error {
 	if s.ended {
 		return nil
 	}
@@ -144,17 +145,17 @@ func (b *Buffer) putShown(id row.StorageID, key string, now shownRow) error {
 		more = columnBytes * (len(now.columns) - len(old.columns))
 	}
 	if rows[key], s.bytes = now, s.bytes+more; more < 0 {
-		b.memory.Release(int64(-more))
+		s.b.memory.Release(int64(-more))
 		return nil
 	}
-	return b.Charge(more)
+	return s.b.Charge(more)
 }
 
 // noteNewest records that the transaction has read some rows under their locks. No older read of them counts any more.
-func (b *Buffer) noteNewest(r *coordinator.ReadRequest) error {
-	b.shown.mu.Lock()
-	defer b.shown.mu.Unlock()
-	known := b.shown.tables[r.Table.Storage]
+func (s *shownReads) noteNewest(r *coordinator.ReadRequest) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	known := s.tables[r.Table.Storage]
 	if known == nil {
 		return nil
 	}
@@ -162,7 +163,7 @@ func (b *Buffer) noteNewest(r *coordinator.ReadRequest) error {
 	if _, had := known.rows[key]; !had && known.since == nil {
 		return nil
 	}
-	return b.putShown(r.Table.Storage, key, shownRow{})
+	return s.put(r.Table.Storage, key, shownRow{})
 }
 
 // noteWritten comes before a write that was decided from a page of its own rows.
@@ -171,9 +172,9 @@ func (d *decision) noteWritten(r *coordinator.ReadRequest, page []byte) error {
 	case b.Schema.isOwn(r.Table) && b.Schema.isPrivate(r.Table): // nobody else has ever seen the table
 		return nil
 	case d.s.Overwrites == nil:
-		return b.noteNewest(r)
+		return b.shown.noteNewest(r)
 	default:
-		return b.checkShown(d.ctx, r, page, d.s.Overwrites)
+		return b.shown.check(d.ctx, r, page, d.s.Overwrites)
 	}
 }
 
@@ -185,17 +186,17 @@ func (v *Overlay) HasShown(t *schema.Table) bool {
 	return s.tables[t.Storage] != nil
 }
 
-// shownOf returns what the client may have seen of a read's rows. Its columns are nil if it has seen nothing.
-func (b *Buffer) shownOf(ctx context.Context, r *coordinator.ReadRequest, w window) (seen shownRow, err error) {
+// seen returns what the client may have seen of a read's rows. Its columns are nil if it has seen nothing.
+func (s *shownReads) seen(ctx context.Context, r *coordinator.ReadRequest, w window) (seen shownRow, err error) {
 	var since *txn.Snapshot
-	b.shown.mu.Lock()
-	if known := b.shown.tables[r.Table.Storage]; known != nil {
+	s.mu.Lock()
+	if known := s.tables[r.Table.Storage]; known != nil {
 		var had bool
 		if seen, had = known.rows[shownKey(&r.Spec, w)]; !had {
 			since = known.since
 		}
 	}
-	b.shown.mu.Unlock()
+	s.mu.Unlock()
 	if since == nil {
 		return seen, nil
 	}
@@ -203,31 +204,31 @@ func (b *Buffer) shownOf(ctx context.Context, r *coordinator.ReadRequest, w wind
 	old.Snapshot = &coordinator.SnapshotRead{Snapshot: &since.Snapshot}
 	page, err := whole(r.Spec, func(spec storeapi.ReadSpec) ([]byte, error) {
 		old.Spec = spec
-		return b.validator.fetch(ctx, old)
+		return s.b.validator.fetch(ctx, old)
 	})
 	if err != nil {
 		return seen, err
 	}
 	then, _ := since.View.Catalog.TableByStorage(r.Table.Storage)
 	seen.unknown = then.NextColumn
-	seen.columns, err = b.validator.columnsOf(r.Table, page, w)
+	seen.columns, err = s.b.validator.columnsOf(r.Table, page, w)
 	return seen, err
 }
 
-// checkShown fails if the client was shown other values than a page has in some columns.
-func (b *Buffer) checkShown(ctx context.Context, r *coordinator.ReadRequest, page []byte, columns []row.ColumnID) error {
+// check fails if the client was shown other values than a page has in some columns.
+func (s *shownReads) check(ctx context.Context, r *coordinator.ReadRequest, page []byte, columns []row.ColumnID) error {
 	w := windowOf(&r.Spec, r.Spec.Key, nil)
-	seen, err := b.shownOf(ctx, r, w)
+	seen, err := s.seen(ctx, r, w)
 	if err != nil || seen.columns == nil {
 		return err
 	}
 	known := slices.DeleteFunc(slices.Clone(columns), func(c row.ColumnID) bool { return c >= seen.unknown })
-	err = b.validator.checkColumns(r.Table, &keyRead{window: w, columns: seen.columns}, page, append(known, row.Marker))
+	err = s.b.validator.checkColumns(r.Table, &keyRead{window: w, columns: seen.columns}, page, append(known, row.Marker))
 	if !IsConflict(err) {
 		return err
 	}
 	scope := ""
-	if database := b.Schema.catalog().DatabaseOf(r.Table.Keyspace); database != "" {
+	if database := s.b.Schema.catalog().DatabaseOf(r.Table.Keyspace); database != "" {
 		scope = "ALTER DATABASE " + schema.QuoteSQL(database) + " "
 	}
 	advised := *exec.WireError(err)

@@ -5,15 +5,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/query/changes/changefeed"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -209,31 +208,27 @@ func TestAnLWTOfASlowClockIsNotLate(t *testing.T) {
 	})
 }
 
-// Each prepare takes longer to arrive than the watermark lags behind the clock.
-func TestSlowRoundsOfALoggedTableCommit(t *testing.T) {
+// Each prepare of a transaction takes longer to arrive than the watermark lags behind the clock.
+func TestASlowTransactionOfALoggedTableCommits(t *testing.T) {
 	tell(t, 3, 1<<20, func(s story) {
-		s.play("ALTER TABLE check.t WITH transactional_mode = 'full'")
-		c := s.follow()
-		s.reconfigure(func(c *config.Config) { s.succeed(c.Set("write_request_timeout", "30s")) })
-		for _, other := range []int{2, 3} {
-			s.net.SetDistance(ip(1), ip(other), 800*time.Millisecond)
-		}
-		var others sync.WaitGroup
-		var done atomic.Bool
-		others.Go(func() { // They keep the publisher busy, which raises the floor.
-			for ; !done.Load(); time.Sleep(50 * time.Millisecond) {
-				s.via(1, "UPDATE check.t SET v = 1 WHERE p = 9 AND c = 9")
+		s.play("ALTER TABLE check.t WITH transactional_mode = 'mixed_reads'")
+		c, attempts := s.follow(), 0
+		disable, err := fault.Enable("txn/ballot-chosen", func() error {
+			attempts++
+			for range 8 { // These keep the publisher busy, which raises the floor.
+				s.via(1, "UPDATE check.t SET v = 1 WHERE p = 9 AND c = 9 IF v != 2")
+				time.Sleep(100 * time.Millisecond)
 			}
+			return nil
 		})
-		defer others.Wait()
-		defer done.Store(true)
-		s.must(consistency.Quorum, firstLWT)
+		s.succeed(err)
+		defer disable()
 		s.must(consistency.Quorum, "BEGIN TRANSACTION UPDATE check.t SET v = 2 WHERE p = 2 AND c = 1; "+
 			"UPDATE check.t SET v = 3 WHERE p = 3 AND c = 1; COMMIT TRANSACTION")
-		done.Store(true)
-		others.Wait()
-		c.mustCatchUp(2)
-		c.wantEvents(len(c.events), 0)
+		if c.mustCatchUp(2); attempts != 2 {
+			t.Errorf("%d attempts, want one that is refused and one that commits", attempts)
+		}
+		c.wantEvents(8*attempts+2, 0)
 	})
 }
 
