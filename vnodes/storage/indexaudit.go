@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -45,6 +46,7 @@ type audit struct {
 	fix   bool
 	row   rowReader
 	next  []byte // the entry at which someEntries goes on
+	merge termMerge
 	found storeapi.Audited
 }
 
@@ -79,15 +81,8 @@ func (a *audit) someRows() (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	for r := wanted.Reader(); len(r) > 0; a.found.Entries++ {
-		a.task.Checkpoint()
-		_, key, value, _, err := r.Next()
-		if err == nil {
-			err = a.lookFor(entry{key, value}, missing)
-		}
-		if err != nil {
-			return false, err
-		}
+	if err := a.lookFor(wanted, missing); err != nil {
+		return false, err
 	}
 	if done, a.after, err = parseIndexEntry(indexEntry(stop)); err != nil || !a.fix || missing.Empty() { // a copy: stop lies in the page
 		return done, err
@@ -99,17 +94,41 @@ func (a *audit) someRows() (done bool, err error) {
 	return done, a.owner.applyBuilt(a.x, missing)
 }
 
-// lookFor adds an entry to missing if it is.
-func (a *audit) lookFor(one entry, missing *pebble.Batch) error {
-	if has, err := hasEntry(a.owner.db, one); has || err != nil {
+// lookFor adds those of the wanted entries to missing that the index lacks. The entries of a row are adjacent.
+func (a *audit) lookFor(wanted, missing *pebble.Batch) error {
+	var absent []entry // of one row
+	for r := wanted.Reader(); len(r) > 0; a.found.Entries++ {
+		a.task.Checkpoint()
+		_, key, value, _, _ := r.Next() // This process has encoded the batch.
+		one := entry{key, value}
+		if len(absent) > 0 && !bytes.Equal(a.x.origin(absent[0]), a.x.origin(one)) {
+			if err := a.confirm(absent, missing); err != nil {
+				return err
+			}
+			absent = nil
+		}
+		if has, err := hasEntry(a.owner.db, one); err != nil {
+			return err
+		} else if !has {
+			absent = append(absent, one)
+		}
+	}
+	return a.confirm(absent, missing)
+}
+
+// confirm adds those of a row's absent entries to missing that are really lost.
+func (a *audit) confirm(absent []entry, missing *pebble.Batch) (err error) {
+	if len(absent) == 0 {
+		return nil
+	}
+	if err := a.row.locate(a.x.origin(absent[0])); err != nil {
 		return err
 	}
-	if err := a.row.locate(a.x.origin(one)); err != nil {
-		return err
-	}
+	slices.SortFunc(absent, compareKeys)
+	absent = slices.CompactFunc(absent, func(a, b entry) bool { return compareKeys(a, b) == 0 })
 	for {
 		before := a.owner.doubt.glance(&a.owner.doubt.all)
-		if lost, err := a.lost(one); !lost || err != nil {
+		if absent, err = a.lost(absent); len(absent) == 0 || err != nil {
 			return err
 		}
 		if before.sawAll(&a.owner.doubt) {
@@ -121,20 +140,34 @@ func (a *audit) lookFor(one entry, missing *pebble.Batch) error {
 	}
 	at := a.row.at
 	at.Key, at.Clustering = bytes.Clone(at.Key), append([]byte(nil), at.Clustering...)
-	a.found.Missing = append(a.found.Missing, at)
-	return missing.Set(one.key, one.value, nil)
+	for _, one := range absent {
+		a.found.Missing = append(a.found.Missing, at)
+		_ = missing.Set(one.key, one.value, nil) // fails only for indexed batches
+	}
+	return nil
 }
 
-// lost looks again, at a snapshot: the row may have changed since its page was read, and the entry have been swept.
-func (a *audit) lost(one entry) (_ bool, err error) {
+// lost looks again for some ascending entries, at a snapshot: the row may have changed since its page was read, and
+// the entries have been swept.
+func (a *audit) lost(entries []entry) (lost []entry, err error) {
 	snapshot := a.owner.db.NewSnapshot()
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
 	a.row.from = snapshot
-	if stale, err := a.x.lacking(&a.row, []entry{one}); stale != nil || err != nil {
-		return false, err
+	stale, err := a.x.lacking(&a.row, entries)
+	if err != nil {
+		return nil, err
 	}
-	has, err := hasEntry(snapshot, one)
-	return !has, err
+	for _, one := range entries {
+		if _, isStale := slices.BinarySearchFunc(stale, one, compareKeys); isStale {
+			continue
+		}
+		if has, err := hasEntry(snapshot, one); err != nil {
+			return nil, err
+		} else if !has {
+			lost = append(lost, one)
+		}
+	}
+	return lost, nil
 }
 
 func hasEntry(from getter, one entry) (bool, error) {
@@ -150,11 +183,12 @@ func hasEntry(from getter, one entry) (bool, error) {
 
 // someEntries looks for the rows of the next entries.
 func (a *audit) someEntries() (done bool, err error) {
-	var m *matcher
-	if m, a.next, err = a.owner.entriesFrom(a.x, a.next); err != nil {
+	s := indexSweep{Indexes: a.owner, ctx: a.ctx, task: a.task}
+	var entries []entry
+	if entries, a.next, err = s.nextEntries(a.x, a.next, &a.merge); err != nil {
 		return false, err
 	}
-	s := indexSweep{Indexes: a.owner, ctx: a.ctx, task: a.task}
-	a.found.Stale, err = s.findStale(a.x, a.row.t, m.stale, a.fix && a.owner.space.admit() == nil)
-	return len(m.stale) < walkEntries, err
+	a.found.Stale, err = s.findStale(a.x, a.row.t, entries, a.fix && a.owner.space.admit() == nil)
+	_, end := tableSpan(a.id)
+	return bytes.Equal(a.next, end), err
 }

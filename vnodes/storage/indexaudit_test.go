@@ -37,10 +37,11 @@ func auditFindsAndMends(t *testing.T) {
 		}
 		apply(t, e, ms...)
 		wantAudit(t, e, x, false, [3]int{rows, 0, 1})
-		m, _, err := e.Indexes.entriesFrom(e.tables.Load().indexes[x.ID], nil)
-		check(t, errors.Join(err, e.db.Delete(m.stale[7].key, pebble.NoSync)))
+		s := indexSweep{Indexes: &e.Indexes}
+		entries, _, err := s.nextEntries(e.tables.Load().indexes[x.ID], nil, nil)
+		check(t, errors.Join(err, e.db.Delete(entries[7].key, pebble.NoSync)))
 		wantAudit(t, e, x, false, [3]int{rows, 1, 1})
-		check(t, e.db.Set(m.stale[8].key, []byte("elsewhere"), pebble.NoSync))
+		check(t, e.db.Set(entries[8].key, []byte("elsewhere"), pebble.NoSync))
 		wantAudit(t, e, x, true, [3]int{rows, 2, 1})
 		wantAudit(t, e, x, false, [3]int{rows, 0, 0})
 		if err := e.Indexes.Audit(t.Context(), x.ID, true, func(storeapi.Audited) { check(t, setIndexes(e)) }); !errors.Is(err, storeapi.ErrDropped) {

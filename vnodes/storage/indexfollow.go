@@ -104,16 +104,19 @@ func (f *changeFollower) run() error {
 			return err
 		}
 	}
+	var lastRow []byte
 	for kind, one := range f.records.all {
 		f.sweep.step()
 		i, origin := f.originOf(kind, one)
 		if origin == nil || f.kinds[xxhash.Sum64(origin)] != rowChanged && !f.hasHeader(origin) {
 			continue
 		}
-		f.suspects[i] = append(f.suspects[i], one)
-		if err := f.settle(maxStaleEntries); err != nil {
-			return err
+		if !bytes.Equal(origin, lastRow) { // within a row, each part would read the whole row again
+			if err := f.settle(maxStaleEntries); err != nil {
+				return err
+			}
 		}
+		f.suspects[i], lastRow = append(f.suspects[i], one), origin
 	}
 	return f.settle(1)
 }

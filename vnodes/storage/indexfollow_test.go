@@ -36,11 +36,12 @@ var sweptIndexes = []storeapi.Index{plainIndex, plainView, rowReadingIndex}
 
 func sweepWholeIndex(t *testing.T, e *Engine, id row.StorageID) {
 	s := indexSweep{Indexes: &e.Indexes, ctx: t.Context(), task: new(sched.Task)}
-	for from, more := []byte(nil), true; more; {
-		m, next, err := s.entriesFrom(e.tables.Load().indexes[id], from)
+	var merge termMerge
+	for from, end := tableSpan(id); !bytes.Equal(from, end); {
+		entries, next, err := s.nextEntries(e.tables.Load().indexes[id], from, &merge)
 		check(t, err)
-		check(t, s.removeStale(id, m.stale))
-		from, more = next, len(m.stale) == walkEntries
+		check(t, s.removeStale(id, entries))
+		from = next
 	}
 }
 
@@ -191,20 +192,10 @@ func TestAnOverwriteAmongUnfollowedInsertsLeadsToAWalk(t *testing.T) {
 
 func TestTheSweeperComputesTheTermsOfARowOnceForAllItsEntries(t *testing.T) {
 	var computed atomic.Int64
-	words := plainIndex
-	words.Values = func(_, _ []byte, v row.View, _ int64) (list [][]byte) {
-		if cell, ok := v.Find(words.Column); ok {
-			list = bytes.Fields(cell.Value)
-		}
-		computed.Add(int64(len(list)))
-		return list
-	}
+	words := wordIndex(plainIndex.ID, &computed)
 	withIndexedStore(t, []storeapi.Index{words}, func(t *testing.T, s *indexedStore) {
-		const count = 1000
-		text := ""
-		for i := range count {
-			text += " w" + strconv.Itoa(i)
-		}
+		const count = 5 * maxStaleEntries
+		text := textOf("w", count)
 		for stamp := range int64(2) {
 			computed.Store(0)
 			s.write(0, 1, insertOfStatus(1+stamp, text+" edit"+strconv.FormatInt(stamp, 10)))

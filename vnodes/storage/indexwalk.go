@@ -47,6 +47,7 @@ type indexWalk struct {
 	missed    atomic.Int64 // changes that were not followed, since the last walk began
 	since     time.Time    // when the sweeper noticed the first of them; zero: it has not
 	from      []byte       // where the walk goes on; nil: there is no walk
+	merge     termMerge    // of the terms at from; a restart repeats it
 	loaded    bool
 	following bool // the table was written to, so a crash may lose an epoch
 }
@@ -153,12 +154,28 @@ func walkDelay(entries, missed int64) time.Duration {
 	return min(ratio*ratio*time.Second, max(walkEvery, time.Duration(entries)*walkPerEntry), walkAtLatest)
 }
 
-// walkSome takes one step of each walk that is due. It returns the pause until its next call.
+// walkSome takes one step of each walk that is due. It returns the pause until its next call. Indexes take turns
+// with their merges, which bounds the memory.
 func (s *indexSweep) walkSome() (pause time.Duration, failed error) {
 	pause = walkEvery
 	indexes := s.tables.Load().indexes
+	var merging *index
+	for _, x := range indexes {
+		if len(x.walk.merge.heads) > 0 {
+			merging = x
+		}
+	}
 	for _, id := range slices.Sorted(maps.Keys(indexes)) {
-		wait, err := s.walkIfDue(indexes[id])
+		x := indexes[id]
+		if x.hasManyTerms() && merging != nil && merging != x {
+			continue
+		}
+		wait, err := s.walkIfDue(x)
+		if len(x.walk.merge.heads) > 0 {
+			merging = x
+		} else if merging == x {
+			merging, wait = nil, 0 // an index that was skipped may be due
+		}
 		if err != nil {
 			wait, failed = time.Minute, err
 		}
@@ -189,35 +206,16 @@ func (s *indexSweep) walkIfDue(x *index) (pause time.Duration, err error) {
 		w.missed.Store(0)
 		w.since, w.from = time.Time{}, lower
 	}
-	m, next, err := s.entriesFrom(x, w.from)
-	if err != nil {
-		return 0, err
+	entries, next, err := s.nextEntries(x, w.from, &w.merge)
+	if err == nil {
+		err = s.removeStale(x.ID, entries)
 	}
-	if err = s.removeStale(x.ID, m.stale); err != nil {
+	if err != nil {
+		w.merge = termMerge{}
 		return 0, err
 	}
 	if w.from = next; bytes.Equal(next, upper) {
 		w.from = nil
 	}
 	return 0, s.saveWalk(x)
-}
-
-// entriesFrom doubts up to walkEntries of an index from a key on, and gives where to go on.
-func (si *Indexes) entriesFrom(x *index, from []byte) (m *matcher, next []byte, err error) {
-	lower, upper := tableSpan(x.ID)
-	if bytes.Compare(from, lower) > 0 {
-		lower = from
-	}
-	it, err := si.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
-	if err != nil {
-		return nil, nil, err
-	}
-	m = &matcher{index: x}
-	for ok := it.First(); ok && len(m.stale) < walkEntries; ok = it.Next() {
-		m.doubt(it.Key(), it.Value())
-	}
-	if it.Valid() {
-		upper = bytes.Clone(it.Key())
-	}
-	return m, upper, errors.Join(it.Error(), it.Close())
 }
