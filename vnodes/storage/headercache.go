@@ -248,6 +248,10 @@ func (r *reader) newIterator(from source) (it *pebble.Iterator, err error) {
 		it, r.disk.buffers, err = direct.NewUncachedIter(from.NewIter, &r.bounds)
 		return it, err
 	}
+	if r.cached != nil { // a rowReader has kept it
+		r.lower[len(r.prefix)] = markerRow
+		return from.NewIter(&r.bounds)
+	}
 	var entry *headerEntry
 	pin, pinned := from.(*pinSource)
 	if r.mayUseHeaderCache() && (pinned || from == r.core.db) {

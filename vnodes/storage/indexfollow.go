@@ -32,7 +32,7 @@ func (s *indexSweep) followEpoch(epoch *indexEpoch) (failed error) {
 			continue
 		}
 		f := changeFollower{sweep: s, indexes: t.indexList(), records: epoch.records[id], until: until}
-		f.old = rowReader{ctx: s.ctx, from: epoch.before, core: s.engineCore, t: t}
+		f.old = rowReader{ctx: s.ctx, from: epoch.before, core: s.engineCore, t: t, frozen: true}
 		if err := f.run(); err != nil {
 			s.abandon(t, f.records)
 			s.noteMissed(t, f.oldRows) // a deleted range may have as many rows again

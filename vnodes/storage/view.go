@@ -97,10 +97,12 @@ type viewReader struct {
 
 // read sees entries and rows of one moment, or a row that moves meanwhile would be at neither place.
 func (v *viewReader) read(db *pebble.DB, buf []byte) (page []byte, err error) {
-	snapshot := db.NewSnapshot()
+	pin := &pinSource{pinnedTable: pinnedTable{purge: v.rows.t.purge.Load()}, headerClock: v.owner.headers.clock.Load()}
+	snapshot := db.NewSnapshot() // after the pin's fields, as in NewPin
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
 	defer v.steps.End()
-	v.rows.from, v.rows.now = snapshot, v.spec.Now
+	pin.source = snapshot // only a pin can use the header cache
+	v.rows.from, v.rows.frozen, v.rows.now = pin, true, v.spec.Now
 	v.ahead = prefetcher{from: snapshot, t: v.rows.t, limit: v.spec.RowLimit}
 	v.page.Reset(buf)
 	for _, s := range v.spans() {
@@ -250,6 +252,12 @@ type rowReader struct {
 	at     row.Position
 	prefix []byte // of its partition
 	page   []byte
+
+	// The header cache can't serve a past state of a header. So the reader of such a state keeps the last large header,
+	// which it would otherwise decode for each row.
+	frozen    bool            // from never changes
+	headerKey []byte          // of that header
+	header    *seekableHeader // nil: the next read of its partition loads it
 }
 
 // locate takes where the next row lies: its key without table and marker.
@@ -269,13 +277,38 @@ func (r *rowReader) read(statics bool) (v row.View, err error) {
 	one := readers.Get().(*reader)
 	defer one.release()
 	spec.Clip, one.core = true, r.core
-	if r.page, err = one.read(r.ctx, r.shared.or(r.from, r.t, spec.Slices[0]), r.t, &spec, r.page); err != nil {
+	from := r.from
+	if one.cached, err = r.keptHeader(); err != nil {
 		return nil, err
+	} else if one.cached == nil {
+		from = r.shared.or(from, r.t, spec.Slices[0])
+	}
+	if r.page, err = one.read(r.ctx, from, r.t, &spec, r.page); err != nil {
+		return nil, err
+	}
+	if r.frozen && one.cached == nil && len(one.header.Ranges) >= minCachedRanges && one.mayUseHeaderCache() {
+		r.headerKey, r.header = append(append(r.headerKey[:0], r.prefix...), markerHeader), nil
 	}
 	if statics {
 		return firstStatics(r.page)
 	}
 	return row.FirstRow(r.page)
+}
+
+// keptHeader returns the header of the located row's partition if the reader keeps it, or else nil.
+func (r *rowReader) keptHeader() (_ *seekableHeader, err error) {
+	if len(r.headerKey) == 0 || !bytes.Equal(r.headerKey[:len(r.headerKey)-1], r.prefix) {
+		return nil, nil
+	}
+	if r.header == nil {
+		var it *pebble.Iterator
+		if it, err = r.from.NewIter(&pebble.IterOptions{UpperBound: append(slices.Clip(r.headerKey), 0)}); err != nil {
+			return nil, err
+		}
+		r.header, err = loadHeader(it, r.headerKey, &headerCost{})
+		err = errors.Join(err, it.Close())
+	}
+	return r.header, err
 }
 
 // Built reports whether all rows have their entries in an index or a view.
