@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/query/changes/changefeed"
-	"github.com/nodedb/nodedb/vnodes/base/fault"
+	faultpoint "github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -213,7 +213,7 @@ func TestASlowTransactionOfALoggedTableCommits(t *testing.T) {
 	tell(t, 3, 1<<20, func(s story) {
 		s.play("ALTER TABLE check.t WITH transactional_mode = 'mixed_reads'")
 		c, attempts := s.follow(), 0
-		disable, err := fault.Enable("txn/ballot-chosen", func() error {
+		disable, err := faultpoint.Enable("txn/ballot-chosen", func() error {
 			attempts++
 			for range 8 { // These keep the publisher busy, which raises the floor.
 				s.via(1, "UPDATE check.t SET v = 1 WHERE p = 9 AND c = 9 IF v != 2")
