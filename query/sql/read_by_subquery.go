@@ -181,13 +181,19 @@ func (c lateCondition) resolve(x *eval.Run) (_ *eval.Expr, err error) {
 			values = values.Or(a.As.Columns())
 		}
 	}
+	constant := func(e *eval.Expr) *eval.Expr {
+		if e.Op != eval.OpColumn || !known.Has(e.Index) {
+			return nil
+		}
+		return &eval.Expr{Op: eval.OpValue, Type: e.Type, Value: results.Cols[e.Index]}
+	}
 	var fold func(*eval.Expr) *eval.Expr
 	fold = func(e *eval.Expr) *eval.Expr {
 		switch {
 		case e.Columns().And(known).Empty():
 			return e
-		case e.Columns().In(known):
-			return &eval.Expr{Op: eval.OpValue, Type: e.Type, Value: x.Eval(e, results)}
+		case e.Columns().In(known): // OpInArray can't read its array from a column.
+			return &eval.Expr{Op: eval.OpValue, Type: e.Type, Value: x.Scalar(e.Replace(constant))}
 		case e.Op == opAnyOf && e.Args[1].Columns().In(known):
 			return eval.Form(eval.OpInArray, boolean, e.Args[0], fold(e.Args[1]))
 		}

@@ -29,3 +29,21 @@ func TestQueriesChooseTheNarrowestIndex(t *testing.T) {
 		}
 	}
 }
+
+// A scan that looks for its keys evaluates the branches of an OR that have none of its columns.
+func TestAConstantInASubqueryBesideAnIndexedCondition(t *testing.T) {
+	startNode(t)
+	s := nodedbSession(t, "")
+	s.must("CREATE SCHEMA s", "CREATE TABLE s.t (id int PRIMARY KEY, a int)", "CREATE INDEX ON s.t (a)",
+		"INSERT INTO s.t VALUES (1, 10), (2, 20)")
+	for branch, want := range map[string]string{
+		"20 IN (SELECT a FROM s.t)":                         "1; 2",
+		"30 IN (SELECT a FROM s.t)":                         "1",
+		"30 NOT IN (VALUES (10), (NULL))":                   "1",
+		"(SELECT max(id) FROM s.t) IN (SELECT id FROM s.t)": "1; 2",
+		"(1 IN (SELECT id FROM s.t)) IN (SELECT false)":     "1",
+	} {
+		s.wantRows("SELECT id FROM s.t WHERE a = 10 OR "+branch, want)
+		s.wantRows("SELECT id FROM s.t WHERE id = 1 OR "+branch, want)
+	}
+}
