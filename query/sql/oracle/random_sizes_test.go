@@ -8,5 +8,5 @@ import (
 
 func TestWithRandomSizes(t *testing.T) {
 	sizetest.Rerun(t, 1, "TestCases", "TestRecordedCalls", "TestCatalog", "TestCollations", "TestStoredValues",
-		"TestQueriesOfStoredValues", "TestSortedIndexesChangeNoAnswer")
+		"TestQueriesOfStoredValues", "TestAccessPathsChangeNoAnswer")
 }
