@@ -213,9 +213,12 @@ func (e *systemEngine) system(cql string) (*query.Result, error) {
 	if !ok {
 		_, from, ok = strings.Cut(cql, " from ")
 	}
+	if !ok {
+		return nil, wire.Errorf(wire.CodeSyntax, "line 1: the fake engine doesn't know: %s", cql)
+	}
 	keyspace, name, _ := strings.Cut(strings.Fields(from)[0], ".")
 	k := systables.Keyspaces()[keyspace]
-	if !ok || k == nil || k.Tables.Get(name) == nil {
+	if k == nil || k.Tables.Get(name) == nil {
 		return nil, wire.Errorf(wire.CodeInvalid, "table %s does not exist", from)
 	}
 	table := k.Tables.Get(name)
