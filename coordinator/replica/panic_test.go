@@ -9,6 +9,7 @@ import (
 )
 
 func TestAPanicFailsOnlyItsRead(t *testing.T) {
+	budget.TolerateBugs(t)
 	before := budget.Panics()
 	var got error
 	withoutStore := &Replica{}

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
@@ -45,6 +46,7 @@ var statesByReason = map[dberr.Reason]string{
 
 // StateOf returns the SQLSTATE of an error.
 func StateOf(err error) string {
+	budget.FailTestOnBug(err)
 	if state := sqlstate.Of(err); state != "" {
 		return state
 	}

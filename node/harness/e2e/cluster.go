@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -55,6 +56,9 @@ func NewCluster(t testing.TB, n int, flags map[string]string) *localcluster.Clus
 	return NewClusterAt(t, NewPrefix(), n, flags)
 }
 
+// recoveredPanic matches the lines that a node logs beside budget.CountPanic.
+var recoveredPanic = regexp.MustCompile(`(request failed with a panic|request panicked|panic in an HTTP request).*`)
+
 // NewClusterAt is NewCluster on addresses that begin with prefix.
 func NewClusterAt(t testing.TB, prefix string, n int, flags map[string]string) *localcluster.Cluster {
 	t.Helper()
@@ -66,6 +70,8 @@ func NewClusterAt(t testing.TB, prefix string, n int, flags map[string]string) *
 			log, _ := os.ReadFile(m.LogFile()) // a node that never started has none
 			if _, report, found := strings.Cut(string(log), "WARNING: DATA RACE"); found {
 				t.Errorf("node %d reports a data race:%.20000s", m.Index, report)
+			} else if line := recoveredPanic.Find(log); line != nil {
+				t.Errorf("node %d recovered from a panic: %.20000s", m.Index, line)
 			} else if t.Failed() && len(log) > 0 {
 				t.Logf("log of node %d:\n%s", m.Index, log[max(0, len(log)-4000):])
 			}

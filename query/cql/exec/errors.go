@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -21,6 +22,7 @@ func ClientError(err error) error {
 	if err == nil {
 		return nil
 	}
+	budget.FailTestOnBug(err)
 	var (
 		we          *wire.Error
 		unavailable *coordinator.Unavailable

@@ -330,7 +330,7 @@ func (s *Server) recovered(h http.Handler) http.Handler {
 			if p == http.ErrAbortHandler {
 				panic(p)
 			}
-			budget.CountPanic()
+			budget.CountPanic(p)
 			s.opts.Logger.Error("panic in an HTTP request", "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
 			if w.begun {
 				panic(http.ErrAbortHandler) // the client must see that the answer is cut short

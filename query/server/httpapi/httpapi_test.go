@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/upload"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -468,6 +469,7 @@ func TestHealth(t *testing.T) {
 }
 
 func TestPanicIsAProblem(t *testing.T) {
+	budget.TolerateBugs(t)
 	f := &fake{run: map[string]func(*query.Session, *query.Params) (*query.Result, error){
 		"S": func(*query.Session, *query.Params) (*query.Result, error) { panic("a bug") },
 	}}

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -156,6 +157,7 @@ func TestResultMetadata(t *testing.T) {
 
 // TestErrors: what an engine gives as an error is what the client gets, and a panic is one too.
 func TestErrors(t *testing.T) {
+	budget.TolerateBugs(t)
 	_, addr := start(t, Options{Engine: &fakeEngine{
 		query: func(_ context.Context, _ *query.Session, cql string, _ *query.Params) (*query.Result, error) {
 			switch cql {

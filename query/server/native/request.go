@@ -130,7 +130,7 @@ func (r *request) handle() (err error) {
 }
 
 func (r *request) panicked(p any) {
-	budget.CountPanic()
+	budget.CountPanic(p)
 	r.conn.server.o.Log.Error("a CQL request panicked", "op", r.header.Op.String(), "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 }
 
@@ -212,7 +212,7 @@ func (r *request) end(res *query.Result, err error) {
 	if err == nil {
 		err = r.answer(res, &r.id)
 	} else if p := (*query.Panicked)(nil); errors.As(err, &p) {
-		budget.CountPanic()
+		budget.CountPanic(p.Value)
 		c.server.o.Log.Error("a CQL request panicked", "op", r.header.Op.String(), "panic", fmt.Sprint(p.Value), "stack", string(p.Stack))
 	}
 	if err != nil {

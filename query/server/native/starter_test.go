@@ -9,10 +9,12 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
 // TestStarter: what an engine starts is answered by its end; what it declines, and everything but EXECUTE, goes to the workers.
 func TestStarter(t *testing.T) {
+	budget.TolerateBugs(t)
 	var executed, queried atomic.Int32
 	e := newStartingEngine(t)
 	e.decline = func(id [16]byte) bool {

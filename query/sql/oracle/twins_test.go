@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -31,6 +32,7 @@ var accessPaths = []*fault.Shortcut{fault.KeyLookup, fault.IndexOrder, fault.One
 // Random statements have the same results, errors and effects in tables that have the same rows, but other keys and
 // indexes. They run alone, inside transactions, and while another client holds their rows.
 func TestAccessPathsChangeNoAnswer(t *testing.T) {
+	budget.TolerateBugs(t) // It reports them with their seed and statement.
 	startNode(t)
 	nodedbSession(t, "").must("CREATE DATABASE twins")
 	for _, path := range accessPaths {

@@ -55,6 +55,7 @@ func TestConcurrentUseLeavesThePoolEmpty(t *testing.T) {
 }
 
 func TestRecover(t *testing.T) {
+	TolerateBugs(t)
 	before := Panics()
 	err := func() (err error) {
 		defer Recover(&err, "testing")

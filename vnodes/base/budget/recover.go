@@ -17,7 +17,10 @@ var panics atomic.Int64
 func Panics() int64 { return panics.Load() }
 
 // CountPanic counts a panic that the caller logs and reports itself.
-func CountPanic() { panics.Add(1) }
+func CountPanic(p any) {
+	panics.Add(1)
+	failTest(p)
+}
 
 // Recover turns a panic into *err. Defer it directly, on every goroutine that works on a client's data:
 //
@@ -34,7 +37,7 @@ func Panicked(log *slog.Logger, p any, doing string) error {
 	if log == nil {
 		log = slog.Default()
 	}
-	CountPanic()
+	CountPanic(p)
 	log.Error("a request failed with a panic", "while", doing, "panic", p, "stack", string(debug.Stack()))
 	return fmt.Errorf("%w while %s: %v", ErrPanic, doing, p)
 }
