@@ -9,6 +9,7 @@ import (
 )
 
 func TestAPanicWhileEncodingRefusesTheWrite(t *testing.T) {
+	budget.TolerateBugs(t)
 	var broken *Engine
 	if err := broken.prepare(new(write), []row.Mutation{{}}); !errors.Is(err, budget.ErrPanic) {
 		t.Errorf("got %v", err)

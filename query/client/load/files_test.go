@@ -418,6 +418,7 @@ type panickingConn struct{ Conn }
 func (panickingConn) Send(wire.Request, func(wire.Response, error)) error { panic("in the connection") }
 
 func TestPanicFailsOnlyTheLoad(t *testing.T) {
+	budget.TolerateBugs(t)
 	for name, change := range map[string]func(*Options, *server){
 		"sampling": func(o *Options, _ *server) { o.Input = io.MultiReader(o.Input, panickingReader{}) },
 		"reading":  func(o *Options, _ *server) { o.Now = func() time.Time { panic("in a row") } },

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"regexp"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,20 +16,13 @@ import (
 // bugText matches messages, because an error from another node has lost its type.
 var bugText = regexp.MustCompile(`(^|: )internal error(:| while )|row: corrupt bytes`)
 
-// unchecked lists the packages whose tests inject panics without calling TolerateBugs.
-var unchecked = []string{"query/client/load", "vnodes/storage"}
-
 // isOwnTest is false in production, and in users' tests that start a node with nodetest.
 var isOwnTest = sync.OnceValue(func() bool {
 	if !testing.Testing() {
 		return false
 	}
 	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return false
-	}
-	folder, own := strings.CutPrefix(info.Path, "github.com/nodedb/nodedb/")
-	return own && !slices.Contains(unchecked, strings.TrimSuffix(folder, ".test"))
+	return ok && strings.HasPrefix(info.Path, "github.com/nodedb/nodedb/")
 })
 
 var tolerantTests atomic.Int64
