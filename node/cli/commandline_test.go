@@ -16,10 +16,11 @@ import (
 var singleValued = map[string]string{
 	"": "host port username password-file tls-ca tls-cert tls-key database format config data output listen " +
 		"key-file temp-dir throttle start-token end-token",
-	"shell":   "k language",
-	"load":    "table names header last-line short-rows quote decimal sheet keyspace precision delimiter encoding escape",
-	"unload":  "table tokens",
-	"import":  "snapshot future-timestamps replication source-user source-ca source-cert source-key source-consistency",
+	"shell":  "k language",
+	"load":   "table names header last-line short-rows quote decimal sheet keyspace precision delimiter encoding escape",
+	"unload": "table tokens",
+	"import": "snapshot future-timestamps replication source-user source-ca source-cert source-key source-consistency " +
+		"hidden-ttl",
 	"backup":  "snapshot unless-since id to",
 	"restore": "id to as from-cluster",
 	"changes": "to from encoding until name position-file sink-username sink-secret-file sasl sink-tls-ca sink-tls-cert " +

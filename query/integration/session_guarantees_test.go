@@ -25,7 +25,7 @@ func TestNoLimitLosesAnUpdate(t *testing.T) {
 	load := "SELECT a FROM t WHERE p = 0 AND c = 0"
 	insert := fmt.Sprintf("INSERT INTO t SELECT g, 0, 0, 0 FROM generate_series(100, %d) g", 100+many)
 	var others []string
-	for p := range many {
+	for p := range min(many, 4000) { // A list of over 4,096 keys is read by a scan, which the guarantee doesn't cover.
 		others = append(others, fmt.Sprint(100+p))
 	}
 	inList := "SELECT a FROM t WHERE c = 0 AND p IN (" + strings.Join(others, ", ")
