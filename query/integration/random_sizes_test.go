@@ -31,7 +31,8 @@ func TestWithRandomSizes(t *testing.T) {
 		sizetest.Rerun(t, 2, "TestATransactionSeesWhatCommitsWouldHaveLeft", "TestEachKindOfIndexFindsBufferedWrites",
 			"TestABatchActsLikeItsRowsOneByOne", "TestABuildBesideWriters",
 			"TestLargeDeleteWithATimestamp", "TestNoLimitLosesAnUpdate",
-			"TestManyRowsAreLoadedAndSaved", "TestRowsInAnyOrderAreWrittenAfterAWait")
+			"TestManyRowsAreLoadedAndSaved", "TestRowsInAnyOrderAreWrittenAfterAWait",
+			"TestARowThatWasNotLoadedIsSaved", "TestNoLimitHidesTheChangeOfALockedRow")
 	})
 	t.Run("dynamodb", func(t *testing.T) {
 		sizetest.Rerun(t, 1, "TestTranscripts", "TestQueriesAndScansMatchAModel",

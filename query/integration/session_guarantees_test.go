@@ -25,11 +25,11 @@ func TestNoLimitLosesAnUpdate(t *testing.T) {
 	load := "SELECT a FROM t WHERE p = 0 AND c = 0"
 	insert := fmt.Sprintf("INSERT INTO t SELECT g, 0, 0, 0 FROM generate_series(100, %d) g", 100+many)
 	var others []string
-	for p := range min(many, 4000) { // A list of over 4,096 keys is read by a scan, which the guarantee doesn't cover.
+	for p := range 4200 { // beyond the 4,096 keys that are read one by one
 		others = append(others, fmt.Sprint(100+p))
 	}
-	inList := "SELECT a FROM t WHERE c = 0 AND p IN (" + strings.Join(others, ", ")
-	lookUp := inList + ")"
+	some, all := strings.Join(others[:min(many, 4000)], ", "), strings.Join(others, ", ")
+	lookUp := "SELECT a FROM t WHERE c = 0 AND p IN (" + some + ")"
 	e := startShop(t).Nodes[0].Engine()
 	for _, limit := range []struct {
 		name  string
@@ -45,7 +45,13 @@ func TestNoLimitLosesAnUpdate(t *testing.T) {
 			{"before inserts", load, insert},
 			{"after lookups", lookUp + ";" + load, "SELECT 1"},
 			{"before lookups", load, lookUp},
-			{"in a long list", inList + ", 0)", "SELECT 1"},
+			{"in a long list", "SELECT a FROM t WHERE c = 0 AND p IN (" + some + ", 0)", "SELECT 1"},
+			{"in a list that is scanned for", "SELECT a FROM t WHERE c = 0 AND p IN (" + all + ", 0)", "SELECT 1"},
+			{"in a list of a partition's rows", "SELECT a FROM t WHERE p = 0 AND c IN (-1, 0, 1) ORDER BY c DESC", "SELECT 1"},
+			{"in a long list of a partition's rows", "SELECT a FROM t WHERE p = 0 AND c IN (" + all + ", 0)", "SELECT 1"},
+			{"in a list of pairs", "SELECT a FROM t WHERE (p, c) IN ((0, 0), (1, 1))", "SELECT 1"},
+			{"in a long list of pairs", "SELECT a FROM t WHERE (p, c) IN ((" + strings.Join(others[:300], ", 1), (") + ", 1), (0, 0))", "SELECT 1"},
+			{"before its neighbours", load, "SELECT a FROM t WHERE p = 0 AND c IN (1, 2)"},
 			{"before a rollback", load + "; SAVEPOINT s; UPDATE t SET a = 5 WHERE p = 0 AND c = 0; ROLLBACK TO s", "SELECT 1"},
 		} {
 			t.Run(limit.name+"/"+c.name, func(t *testing.T) {
@@ -68,6 +74,60 @@ func TestNoLimitLosesAnUpdate(t *testing.T) {
 				other.want("SELECT a::text FROM t WHERE p = 0 AND c = 0", "101")
 			})
 		}
+	}
+}
+
+// A list of a partition's rows reads and guards only those rows.
+func TestARowThatWasNotLoadedIsSaved(t *testing.T) {
+	e := startShop(t).Nodes[0].Engine()
+	job, other := connect(t, e, "shop"), connect(t, e, "shop")
+	other.must(`CREATE TABLE t (p int, c int, a int, PRIMARY KEY (p, c)); INSERT INTO t SELECT 0, generate_series(1, 3), 0`)
+	job.readsAtMost(2, "SELECT a FROM t WHERE p = 0 AND c IN (1, 3)")
+	job.must("BEGIN; SELECT a FROM t WHERE p = 0 AND c IN (1, 3)")
+	other.must("UPDATE t SET a = 1 WHERE p = 0 AND c IN (2, 3)")
+	job.must("UPDATE t SET a = 2 WHERE p = 0 AND c IN (1, 2)")
+	job.want("UPDATE t SET a = 2 WHERE p = 0 AND c = 3", "40001")
+}
+
+// CQL takes no locks. If it deletes a locked row, the holder's COMMIT fails, however many rows the holder has locked.
+func TestNoLimitHidesTheChangeOfALockedRow(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	const rows = 1100 // beyond the 1,024 partitions, or rows of a partition, that the round of COMMIT validates
+	e := startTwoClients(t).engine
+	for _, c := range []struct {
+		name, key, mode      string
+		lockedRows, logBytes int
+	}{
+		{"partitions", "g, 0", "UPDATE", transaction.MaxLockedRows, transaction.MaxLockLogBytes},
+		{"shared partitions", "g, 0", "SHARE", transaction.MaxLockedRows, transaction.MaxLockLogBytes},
+		{"keys of partitions", "g, 0", "KEY SHARE", transaction.MaxLockedRows, transaction.MaxLockLogBytes},
+		{"keys of one partition", "0, g", "KEY SHARE", transaction.MaxLockedRows, transaction.MaxLockLogBytes},
+		{"table lock", "g, 0", "UPDATE", 10, transaction.MaxLockLogBytes},
+		{"table lock without memory", "g, 0", "UPDATE", 10, 1000},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			setFor(t, &transaction.MaxLockedRows, c.lockedRows)
+			setFor(t, &transaction.MaxLockLogBytes, c.logBytes)
+			job := twoClients{client: connect(t, e, "d"), engine: e}
+			job.must("DROP TABLE IF EXISTS t; CREATE TABLE t (p int, c int, a int, PRIMARY KEY (p, c))")
+			job.must(fmt.Sprintf("INSERT INTO t SELECT %s, 0 FROM generate_series(1, %d) g", c.key, rows))
+			lock := "SELECT a FROM t ORDER BY p + c FOR " + c.mode
+			isRow := func(number int) string {
+				p, c, _ := strings.Cut(strings.Replace(c.key, "g", fmt.Sprint(number), 1), ", ")
+				return " WHERE p = " + p + " AND c = " + c
+			}
+
+			job.must("BEGIN;" + lock + "; UPDATE t SET a = 1" + isRow(rows))
+			job.want("COMMIT", "COMMIT")
+
+			job.must("BEGIN; SAVEPOINT s;" + lock + "; ROLLBACK TO s")
+			job.cql("DELETE FROM t"+isRow(rows), "ok")
+			job.want("COMMIT", "COMMIT")
+
+			job.must("BEGIN;" + lock)
+			job.cql("DELETE FROM t"+isRow(rows-1), "ok")
+			job.want("COMMIT", "40001")
+		})
 	}
 }
 

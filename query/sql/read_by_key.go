@@ -35,6 +35,7 @@ type Keys struct {
 	First  int        // if not 0, the rows come in the order of Best, which needs only so many of them
 
 	WholeKeys bool // each read names one row
+	ListsRows bool // each read names one row, or has a list of rows
 	Derived   bool // the statement does not list the keys, so the guardrail for such lists does not apply
 
 	// Union, if not nil, takes the place of all other fields. Several of its members may find the same row.
@@ -167,7 +168,7 @@ func (s *Scan) chooseKeys(x *eval.Run) *Keys {
 		}
 		return k
 	}
-	if fixed < len(s.Table.Key()) {
+	if !k.ListsRows {
 		for _, a := range s.accesses(x) {
 			if s.isWithinPartitions(a) && a.narrowness() > 2*fixed+min(1, len(k.Where)-fixed) {
 				return a.keys()
@@ -215,17 +216,57 @@ func (s *Scan) byKey(x *eval.Run) (k *Keys, fixed int) {
 		}
 		k.Values = slices.DeleteFunc(k.Values, empty)
 	}
+	restricted, rows := fixed, len(k.Values)
 	for _, c := range s.Table.Clustering {
-		if !s.addRelation(x, k, c, "=", len(k.Values)) {
-			if s.addRange(x, k, c); dialect.SortedIndexes.On(s.Table) {
-				s.addOrder(x, k, fixed)
+		values, ok := s.valuesOf(x, c, "=")
+		if ok && len(values) <= 1 {
+			k.add(slices.Collect(slices.Chunk(values, 1)), build.Compare(c.Name, cql.Eq))
+			if fixed == restricted {
+				fixed++
+			}
+		} else if rows *= len(values); ok && rows <= maxPartitions && s.Table.Series == nil {
+			k.add([][][]byte{{listOf(values)}}, build.Compare(c.Name, cql.In)) // one read, so it sees the partition at one moment
+		} else {
+			if fixed == restricted {
+				s.addRange(x, k, c)
 			}
 			break
 		}
-		fixed++
+		restricted++
 	}
-	k.WholeKeys = fixed == len(s.Table.Key())
+	k.WholeKeys, k.ListsRows = fixed == len(s.Table.Key()), restricted == len(s.Table.Key())
+	if !k.WholeKeys && dialect.SortedIndexes.On(s.Table) {
+		s.addOrder(x, k, fixed)
+	}
 	return k, fixed
+}
+
+// listOf returns the value of the bind parameter in "IN ?".
+func listOf(values [][]byte) []byte {
+	list := types.AppendCount(nil, len(values))
+	for _, v := range values {
+		list = types.AppendElement(list, v)
+	}
+	return list
+}
+
+// ListsKeys reports whether the conditions list the values of each column of the primary key, however long the lists are.
+func (s *Scan) ListsKeys() bool {
+	return !slices.ContainsFunc(s.Table.Key(), func(c *schema.Column) bool {
+		return !slices.ContainsFunc(s.Where, func(e *eval.Expr) bool { return s.lists(e, c) })
+	})
+}
+
+// lists reports whether a condition allows only listed values of a column.
+func (s *Scan) lists(e *eval.Expr, c *schema.Column) bool {
+	switch e.Op {
+	case eval.OpAnd:
+		return slices.ContainsFunc(e.Args, func(a *eval.Expr) bool { return s.lists(a, c) })
+	case eval.OpOr:
+		return !slices.ContainsFunc(e.Args, func(a *eval.Expr) bool { return !s.lists(a, c) })
+	}
+	values, _ := s.comparedWith(e, c, "=")
+	return values != nil
 }
 
 // addRelation adds a relation on a column to the reads, unless the scan has none or there would be more than most reads.
@@ -278,24 +319,35 @@ var cqlOperators = map[string]cql.Operator{"=": cql.Eq, "<": cql.Less, "<=": cql
 
 var mirrored = map[string]string{"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
+// comparedWith returns what a condition compares a column with, or nil. isArray says that its elements are meant.
+func (s *Scan) comparedWith(e *eval.Expr, c *schema.Column, op string) (values []*eval.Expr, isArray bool) {
+	switch {
+	case op != "=" && c.Type.Kind == types.Timeuuid && len(e.Args) > 0 && e.Args[0].Type.Kind == types.UUID:
+		// The two have different orders.
+	case op != "=" && len(e.Args) > 0 && e.Args[0].Type.Equal(eval.TimeOrderedUUID):
+	case (e.Op == op || e.Op == eval.OpIn && op == "=") && s.isColumn(e.Args[0], c) && e.Args[1].Fixed():
+		return e.Args[1:], false
+	case e.Op == "CONTAINS" && op == "=" && e.Args[0].Fixed() && s.isColumn(e.Args[1], c): // IN ?
+		return e.Args[:1], true
+	case e.Op == eval.OpInArray && op == "=" && s.isColumn(e.Args[0], c):
+		return e.Args[1:2], true
+	case e.Op == mirrored[op] && s.isColumn(e.Args[1], c) && e.Args[0].Fixed():
+		return e.Args[:1], false
+	}
+	return nil, false
+}
+
 // valuesOf gives the values with one of which a column has to compare so.
 func (s *Scan) valuesOf(x *eval.Run, c *schema.Column, op string) ([][]byte, bool) {
 	for _, e := range s.Where {
 		var list []*eval.Vector
-		switch {
-		case op != "=" && c.Type.Kind == types.Timeuuid && len(e.Args) > 0 && e.Args[0].Type.Kind == types.UUID:
-			// The two have different orders.
-		case op != "=" && len(e.Args) > 0 && e.Args[0].Type.Equal(eval.TimeOrderedUUID):
-		case (e.Op == op || e.Op == eval.OpIn && op == "=") && s.isColumn(e.Args[0], c) && e.Args[1].Fixed():
-			for _, a := range e.Args[1:] {
-				list = append(list, x.Scalar(a))
+		compared, isArray := s.comparedWith(e, c, op)
+		for _, a := range compared {
+			v := x.Scalar(a)
+			if isArray {
+				v = eval.Elements(v)
 			}
-		case e.Op == "CONTAINS" && op == "=" && e.Args[0].Fixed() && s.isColumn(e.Args[1], c): // IN ?
-			list = append(list, eval.Elements(x.Scalar(e.Args[0])))
-		case e.Op == eval.OpInArray && op == "=" && s.isColumn(e.Args[0], c):
-			list = append(list, eval.Elements(x.Scalar(e.Args[1])))
-		case e.Op == mirrored[op] && s.isColumn(e.Args[1], c) && e.Args[0].Fixed():
-			list = append(list, x.Scalar(e.Args[0]))
+			list = append(list, v)
 		}
 		if values, err := keyValues(x, ColumnType(c), list...); list != nil && err == nil {
 			return values, true

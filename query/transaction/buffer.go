@@ -80,6 +80,7 @@ type Buffer struct {
 	families    families
 	ahead       writesAhead
 	shown       shownReads
+	lockLog     lockLog
 
 	// gate is held shared by each write, and exclusively by those that look beyond their row, and to empty the buffer.
 	gate        gate
@@ -209,7 +210,7 @@ func New(x *exec.Executor, memory *budget.Pool, host Host) *Buffer {
 		x: x, memory: memory.Open(), gate: newGate(), Schema: Schema{x: x},
 		tables: map[row.StorageID]*table{},
 	}
-	b.sharing.b, b.sharing.pool, b.shown.b = b, memory, b
+	b.sharing.b, b.sharing.pool, b.shown.b, b.lockLog.b = b, memory, b, b
 	b.validator = validator{cluster: x.Cluster(), seed: maphash.MakeSeed(), began: x.Cluster().Seconds(), snapshot: &b.snapshot}
 	return b
 }
@@ -323,6 +324,7 @@ func (b *Buffer) RollBackTo(mark int64) {
 	b.obligations.rollBackTo(mark)
 	b.families.rollBackTo(mark)
 	b.unlockAfter(mark)
+	b.lockLog.rollBackTo(mark)
 	if b.serial {
 		return
 	}

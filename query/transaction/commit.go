@@ -143,6 +143,9 @@ func (b *Buffer) guards(writes []coordinator.Write) (list []txn.Read) {
 // applied or none. After any other error of transactional tables, none is. A large transaction only passes its layers to
 // its draft, whose commit decides.
 func (b *Buffer) Commit(ctx context.Context, level consistency.Level) error {
+	if err := b.lockLog.validate(ctx); err != nil {
+		return exec.WireError(err)
+	}
 	if b.forgetDroppedClaims(); b.Large() {
 		if err := b.handOver(ctx); err != nil {
 			return exec.WireError(err)

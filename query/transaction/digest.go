@@ -3,7 +3,9 @@ package transaction
 import (
 	"bytes"
 	"hash/maphash"
+	"maps"
 	"slices"
+	"sort"
 
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -233,9 +235,18 @@ const columnBytes = 32
 
 // columnsOf returns the digests of a window in a page of one partition.
 func (val *validator) columnsOf(t *schema.Table, page []byte, w window) (columnDigests, error) {
-	sums, now := columnDigests{}, val.cluster.Seconds()
+	each, err := val.columnsOfEach(t, page, []window{w})
+	return each[0], err
+}
+
+// columnsOfEach is columnsOf for several windows. REQUIRES: they are ascending and disjoint, and only a single one is empty.
+func (val *validator) columnsOfEach(t *schema.Table, page []byte, windows []window) ([]columnDigests, error) {
+	each, now := make([]columnDigests, len(windows)), val.cluster.Seconds()
+	for i := range each {
+		each[i] = columnDigests{}
+	}
 	hash := func(part []byte) uint64 { return maphash.Bytes(val.seed, part) }
-	add := func(name uint64, v row.View) {
+	add := func(sums columnDigests, name uint64, v row.View) {
 		cells := v.Index()
 		for i := range cells.Len() {
 			if c := cells.At(i); c.Column != row.Marker && c.LiveAt(now) {
@@ -247,14 +258,19 @@ func (val *validator) columnsOf(t *schema.Table, page []byte, w window) (columnD
 	for r.Reset(page); ; {
 		switch event, err := r.Next(); {
 		case err != nil, event == row.PageEnd:
-			return sums, err
+			return each, err
 		case event == row.PageRow:
-			if w.contains(r.Clustering) && len(r.Row) > 0 && r.Row.LiveAt(now) {
-				sums[row.Marker] += hash(r.Clustering) | 1
-				add(hash(r.Clustering), val.missingValues(t.Storage).Fill(r.Row))
+			i := sort.Search(len(windows)-1, func(i int) bool { return bytes.Compare(r.Clustering, windows[i+1][0].Start) < 0 })
+			if windows[i].contains(r.Clustering) && len(r.Row) > 0 && r.Row.LiveAt(now) {
+				each[i][row.Marker] += hash(r.Clustering) | 1
+				add(each[i], hash(r.Clustering), val.missingValues(t.Storage).Fill(r.Row))
 			}
 		case len(r.Header.Static) > 0:
-			add(0, r.Header.Static)
+			statics := columnDigests{}
+			add(statics, 0, r.Header.Static)
+			for _, sums := range each {
+				maps.Copy(sums, statics)
+			}
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 // This file has the locks that keep only the keys of a row: FOR KEY SHARE, and that of a child on its parent.
 
-// maxKeySharedRows is how many rows of one partition COMMIT validates for FOR KEY SHARE.
+// maxKeySharedRows is how many rows of one partition the round of COMMIT validates for FOR KEY SHARE.
 const maxKeySharedRows = 1024
 
 // parentLock is a lock that waits for the check of a deferred foreign key.
@@ -107,10 +107,8 @@ func (v *Overlay) readKeyShared(ctx context.Context, r *coordinator.ReadRequest,
 			page, err = then, failed
 		}
 	}
-	if err == nil && read.columns[row.Marker] != 0 && v.fences(r) {
-		if err = b.pinKeys(r, read); isOverflow(err) {
-			err = nil
-		}
+	if err == nil && read.columns[row.Marker] != 0 && v.validatesLocked(t) {
+		err = v.rememberKeys(r, read)
 	}
 	if err != nil {
 		return nil, err
@@ -139,7 +137,19 @@ func (b *Buffer) olderVersion(ctx context.Context, r *coordinator.ReadRequest, r
 	return page, b.validator.checkColumns(t, read, page, read.only)
 }
 
-// pinKeys has COMMIT validate a read under FOR KEY SHARE. It stays apart from other reads of the row, which may be newer.
+// rememberKeys has COMMIT validate a read under FOR KEY SHARE.
+func (v *Overlay) rememberKeys(r *coordinator.ReadRequest, read *keyRead) error {
+	if v.roundHasRoom(r) {
+		if err := v.b.pinKeys(r, read); !isOverflow(err) {
+			return err
+		}
+	}
+	at := treeKey{r.Spec.Token, slices.Clone(r.Spec.Key)}
+	v.b.lockLog.add(r.Table, loggedRead{treeKey: at, window: read.window, bytes: read.bytes, keys: read})
+	return nil
+}
+
+// pinKeys adds such a read to the round. It stays apart from other reads of the row, which may be newer.
 func (b *Buffer) pinKeys(r *coordinator.ReadRequest, read *keyRead) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -148,8 +158,11 @@ func (b *Buffer) pinKeys(r *coordinator.ReadRequest, read *keyRead) error {
 	}
 	read.key = append([]byte("keys of "), read.window.key()...)
 	p, err := b.touch(r.Table, treeKeyOf(&r.Spec))
-	if err != nil || p.reads.get(treeKey{key: read.key}) != nil || p.reads.len() >= maxKeySharedRows {
+	if err != nil || p.reads.get(treeKey{key: read.key}) != nil {
 		return err
+	}
+	if p.reads.len() >= maxKeySharedRows {
+		return overflow("validate at most %d rows of a partition under FOR KEY SHARE", maxKeySharedRows)
 	}
 	if err := b.Charge(entryBytes + 2*len(read.key) + columnBytes*len(read.columns)); err != nil {
 		return err

@@ -21,11 +21,12 @@ import (
 // can lose it. So COMMIT validates the row, and writes a tombstone of a reserved column into it, which fails the commit of
 // another holder. No query sees such a tombstone.
 
+// MaxLockedRows is how many rows a statement locks one by one. Beyond them it locks their table. Only tests change it.
+var MaxLockedRows = 1 << 17
+
 const (
-	// MaxLockedRows is how many rows a statement locks one by one. Beyond them it locks their table.
-	MaxLockedRows = 1 << 17
-	// A locked row is validated only while the transaction has fewer than maxFencedPartitions, which leaves room for its
-	// writes. maxLockBytes bounds what the tombstones write.
+	// The round of COMMIT validates a locked row only while the transaction has fewer than maxFencedPartitions, which
+	// leaves room for its writes. maxLockBytes bounds what the tombstones write. Further rows go to the lockLog.
 	maxFencedPartitions = roundPartitionLimit / 4
 	maxLockBytes        = 1 << 20
 	// lockBytes is what a tombstone writes beside its clustering key.
@@ -169,10 +170,12 @@ func (v *Overlay) Lock(ctx context.Context, r *exec.LockRequest) (skipped []int,
 	if r.Writing && v.b.Large() { // Its logged reads account for the locks, and bound them.
 		return v.acquire(ctx, t, locks.Request{Locks: locksOf(t, r.Rows), Mode: mode, Policy: r.Policy})
 	}
-	if v.locked.Add(int64(len(r.Rows))) > MaxLockedRows && r.Policy == locks.Wait && v.b.Locks != nil {
+	if v.locked.Add(int64(len(r.Rows))) > int64(MaxLockedRows) && r.Policy == locks.Wait && v.b.Locks != nil {
 		whole := locks.Request{Locks: []locks.Lock{locks.Table(t)}, Mode: locks.Exclusive, Timeout: v.s.LockTimeout}
-		_, err := v.b.Locks.Acquire(ctx, whole)
-		return nil, LockError(err, `relation "`+t.Name+`"`)
+		if _, err := v.b.Locks.Acquire(ctx, whole); err != nil || r.Writing || !v.validatesLocked(t) {
+			return nil, LockError(err, `relation "`+t.Name+`"`)
+		}
+		return nil, v.b.lockLog.expect(ctx, t, len(r.Rows))
 	}
 	if err := v.b.Charge(entryBytes * len(r.Rows)); err != nil {
 		return nil, err
@@ -221,21 +224,26 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 	if l.mode == locks.Share {
 		how = shared
 	}
-	if !l.fences(r) {
-		how = forgotten
+	inRound := l.validatesLocked(r.Table) && l.roundHasRoom(r)
+	fetchAs := how
+	if !inRound {
+		fetchAs = forgotten
 	}
-	page, err := l.fetch(ctx, r, how)
+	page, err := l.fetch(ctx, r, fetchAs)
 	if err == nil {
 		page, err = l.pastReservation(ctx, r, page)
 	}
 	if err == nil {
 		err = l.b.shown.noteNewest(r)
 	}
-	if err == nil && how != forgotten { // A round validates it, also in a large transaction.
+	if err == nil && inRound { // also in a large transaction
 		err = l.b.noteRead(r, page, how)
 	}
 	if isOverflow(err) {
-		how, err = forgotten, nil
+		inRound, err = false, nil
+	}
+	if err == nil && !inRound && l.validatesLocked(r.Table) {
+		err = l.b.lockLog.addPage(r, page, how)
 	}
 	if err == nil {
 		err = l.checkUnchanged(ctx, r, page)
@@ -243,7 +251,7 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 	if err == nil && l.mode == locks.Update {
 		err = l.watchChildren(r.Table, page)
 	}
-	if err == nil && how != forgotten {
+	if err == nil && inRound {
 		err = l.b.addLocks(r, page, l.mode)
 	}
 	if err != nil {
@@ -252,12 +260,15 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 	return l.withOwn(ctx, r, page, l.snapshot, forgotten)
 }
 
-// fences reports whether COMMIT is to validate a locked row.
-func (v *Overlay) fences(r *coordinator.ReadRequest) bool {
+// validatesLocked reports whether COMMIT has to validate the rows that the statement locks in a table. Nobody else can
+// commit to a table that is read-only or private.
+func (v *Overlay) validatesLocked(t *schema.Table) bool {
+	return (!v.s.Alone || v.s.Writes != nil) && !t.ReadOnly && !v.b.Schema.isPrivate(t)
+}
+
+// roundHasRoom reports whether the round of COMMIT can validate a further locked row.
+func (v *Overlay) roundHasRoom(r *coordinator.ReadRequest) bool {
 	b, t := v.b, r.Table
-	if v.s.Alone && v.s.Writes == nil || t.ReadOnly || b.Schema.isPrivate(t) { // nobody can commit to such a table
-		return false
-	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	p := b.find(t.Storage, treeKeyOf(&r.Spec))

@@ -7,7 +7,6 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
@@ -58,8 +57,6 @@ type Overlay struct {
 	keysOnly atomic.Bool  // see exec.LockRequest
 	moved    atomic.Bool  // see MissedMovedRow
 	locked   atomic.Int64 // rows that Lock was asked for
-
-	ownSnapshot atomic.Pointer[txn.Snapshot] // the last one that the statement has taken of whole tables
 
 	// waits ends the waits for locks. The executor's requests cannot be cancelled, because they may have written.
 	waits context.Context
@@ -259,8 +256,7 @@ func (v *Overlay) needOf(r *coordinator.ReadRequest) need {
 	case r.IfSettled: // it repeats an earlier one
 	case v.strict():
 		return strict
-	case v.s.LosesUpdates:
-	case v.s.Writes == nil && !v.s.Repeatable && r.Spec.Key != nil && r.Table.Transactional() && !v.keysOnly.Load():
+	case r.Spec.Key != nil && v.GuardsLoads(r.Table) && !v.keysOnly.Load():
 		return shown
 	}
 	return forgotten

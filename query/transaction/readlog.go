@@ -36,6 +36,24 @@ type loggedRead struct {
 	bytes   int   // of its page
 	unknown row.ColumnID
 	depends aspect
+	keys    *keyRead // under FOR KEY SHARE it takes the place of the digest; otherwise nil
+}
+
+// loggedReadOf returns a read of a partition without its number. hasRows is false if the page stops before any row.
+func (val *validator) loggedReadOf(asked *coordinator.ReadRequest, page []byte, how need) (r loggedRead, hasRows bool, err error) {
+	spec := &asked.Spec
+	c, err := val.partitionContents(spec, page, asked.Table.NextColumn)
+	if err != nil || c.stop != nil && !c.stop.Done && c.stop.Clustering == nil {
+		return r, false, err
+	}
+	r = loggedRead{
+		treeKey: treeKey{spec.Token, slices.Clone(spec.Key)}, window: windowOf(spec, spec.Key, c.stop).clone(),
+		bytes: len(page), unknown: asked.Table.NextColumn, depends: shareLocks,
+	}
+	if r.digest = c.ofWindow(r.window); how == shared {
+		r.depends = updateLocks
+	}
+	return r, true, nil
 }
 
 func (r loggedRead) at() int64 { return r.number }
@@ -61,7 +79,7 @@ func (l *readLog) takePinned(p *partition) (bytes int) {
 		case r.only != nil:
 			pinnedBy = p.pinnedBy
 		default:
-			logged := loggedRead{p.treeKey, r.window, r.digest, r.pinnedBy, r.bytes, r.unknown, r.depends}
+			logged := loggedRead{p.treeKey, r.window, r.digest, r.pinnedBy, r.bytes, r.unknown, r.depends, nil}
 			*l, bytes = append(*l, logged), bytes+logged.cost()
 			p.reads.remove(treeKey{key: r.key})
 		}
@@ -102,7 +120,11 @@ func checksOf(t *schema.Table, sorted []*loggedRead, now int64) (checks []check,
 			checks, count = append(checks, check{Table: t, treeKey: r.treeKey, now: now}), len(r.window)
 		}
 		k := &checks[len(checks)-1]
-		k.reads = append(k.reads, keyRead{window: r.window, digest: r.digest, unknown: r.unknown, depends: r.depends})
+		if r.keys != nil {
+			k.reads = append(k.reads, *r.keys)
+		} else {
+			k.reads = append(k.reads, keyRead{window: r.window, digest: r.digest, unknown: r.unknown, depends: r.depends})
+		}
 		bytes += r.bytes
 	}
 	return checks, taken

@@ -219,17 +219,10 @@ func (v *Overlay) noteRead(r *coordinator.ReadRequest, page []byte, how need) er
 
 // logRead is Buffer.noteRead for a page from which a large transaction decides its writes.
 func (s *sharing) logRead(asked *coordinator.ReadRequest, page []byte, how need) error {
-	b, spec := s.b, &asked.Spec
-	c, err := b.validator.partitionContents(spec, page, asked.Table.NextColumn)
-	if err != nil || c.stop != nil && !c.stop.Done && c.stop.Clustering == nil {
+	b := s.b
+	r, hasRows, err := b.validator.loggedReadOf(asked, page, how)
+	if !hasRows {
 		return err
-	}
-	r := loggedRead{
-		treeKey: treeKey{spec.Token, slices.Clone(spec.Key)}, window: windowOf(spec, spec.Key, c.stop).clone(),
-		bytes: len(page), unknown: asked.Table.NextColumn, depends: shareLocks,
-	}
-	if r.digest = c.ofWindow(r.window); how == shared {
-		r.depends = updateLocks
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

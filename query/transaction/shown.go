@@ -52,6 +52,15 @@ func shownKey(spec *storeapi.ReadSpec, w window) string {
 	return string(slices.Concat(binary.AppendUvarint(nil, uint64(len(spec.Key))), spec.Key, w.key()))
 }
 
+// rowsOf returns the windows by which a read is remembered: one for each clustering key that it lists.
+func rowsOf(spec *storeapi.ReadSpec, stop *row.Position) []window {
+	w := windowOf(spec, spec.Key, stop)
+	if len(w) == 0 {
+		return []window{w}
+	}
+	return slices.Collect(slices.Chunk(w, 1))
+}
+
 // table REQUIRES: mu is held.
 func (s *shownReads) table(id row.StorageID) *shownTable {
 	if s.tables == nil {
@@ -75,15 +84,6 @@ func (s *shownReads) end(final bool) {
 	s.tables, s.bytes, s.ended = nil, 0, s.ended || final
 }
 
-// TakeSnapshot implements exec.Cluster.
-func (v *Overlay) TakeSnapshot(ctx context.Context, r txn.SnapshotRequest) (*txn.Snapshot, error) {
-	taken, err := v.Cluster.TakeSnapshot(ctx, r)
-	if len(r.Partitions) == 0 {
-		v.ownSnapshot.Store(taken)
-	}
-	return taken, err
-}
-
 // prepareShown comes before a query's read by key. It reports whether the table's snapshot stands for that read, which
 // then need not be remembered.
 func (v *Overlay) prepareShown(ctx context.Context, r *coordinator.ReadRequest) (covered bool, err error) {
@@ -92,31 +92,49 @@ func (v *Overlay) prepareShown(ctx context.Context, r *coordinator.ReadRequest) 
 	defer s.mu.Unlock()
 	known := s.table(r.Table.Storage)
 	if known.since == nil && s.bytes >= max(s.limit, MaxShownBytes) && !s.ended && v.b.upgraded {
-		if known.since, err = v.snapshotBefore(ctx, r); known.since == nil {
+		if err = v.keepSnapshot(ctx, known, r.Table, nil); known.since == nil {
 			s.limit = s.bytes + s.bytes/8
 		}
-		known.sinceAt = v.Timestamp()
 	}
 	if known.since == nil {
 		return false, err
 	}
-	_, replaces := known.rows[shownKey(&r.Spec, windowOf(&r.Spec, r.Spec.Key, nil))]
-	later := r.Snapshot == nil || r.Snapshot.Snapshot == &known.since.Snapshot || v.begun > known.sinceAt
+	replaces := slices.ContainsFunc(rowsOf(&r.Spec, nil), func(w window) bool {
+		_, had := known.rows[shownKey(&r.Spec, w)]
+		return had
+	})
+	later := r.Snapshot == nil || v.begun > known.sinceAt
 	return later && !replaces, nil
 }
 
-// snapshotBefore returns a snapshot that is no newer than what a read will find, or nil. The caller must release it.
-func (v *Overlay) snapshotBefore(ctx context.Context, r *coordinator.ReadRequest) (taken *txn.Snapshot, err error) {
-	if r.Snapshot == nil {
-		taken, err = v.Cluster.TakeSnapshot(ctx, txn.SnapshotRequest{Tables: []*schema.Table{r.Table}})
-	} else if own := v.ownSnapshot.Load(); own != nil && r.Snapshot.Snapshot == &own.Snapshot && own.Retain() {
-		taken = own
+// GuardsLoads implements exec.Buffered.
+func (v *Overlay) GuardsLoads(t *schema.Table) bool {
+	s := &v.s
+	return s.Writes == nil && !s.Repeatable && !s.LosesUpdates && !v.strict() && t.Transactional()
+}
+
+// LoadsByScan implements exec.Buffered.
+func (v *Overlay) LoadsByScan(ctx context.Context, t *schema.Table, at *txn.Snapshot) error {
+	s := &v.b.shown
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ended || !v.b.upgraded || v.s.Alone || s.table(t.Storage).since != nil {
+		return nil
 	}
-	if taken != nil && !taken.Covers(r.Table) {
+	return v.keepSnapshot(ctx, s.table(t.Storage), t, at)
+}
+
+// keepSnapshot gives a table a statement's snapshot, or for nil a new one. REQUIRES: shown.mu is held.
+func (v *Overlay) keepSnapshot(ctx context.Context, known *shownTable, t *schema.Table, taken *txn.Snapshot) (err error) {
+	if taken == nil || !taken.Retain() {
+		taken, err = v.Cluster.TakeSnapshot(ctx, txn.SnapshotRequest{Tables: []*schema.Table{t}})
+	}
+	if taken != nil && !taken.Covers(t) {
 		taken.Release()
-		return nil, nil
+		return nil
 	}
-	return taken, err
+	known.since, known.sinceAt = taken, v.Timestamp()
+	return err
 }
 
 // note remembers a page that a query has read.
@@ -125,14 +143,14 @@ func (s *shownReads) note(r *coordinator.ReadRequest, page []byte) error {
 	if err != nil {
 		return err
 	}
-	w := windowOf(&r.Spec, r.Spec.Key, stop)
-	columns, err := s.b.validator.columnsOf(r.Table, page, w)
-	if err != nil {
-		return err
-	}
+	rows := rowsOf(&r.Spec, stop)
+	columns, err := s.b.validator.columnsOfEach(r.Table, page, rows)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.put(r.Table.Storage, shownKey(&r.Spec, w), shownRow{columns, r.Table.NextColumn})
+	for i := 0; i < len(rows) && err == nil; i++ {
+		err = s.put(r.Table.Storage, shownKey(&r.Spec, rows[i]), shownRow{columns[i], r.Table.NextColumn})
+	}
+	return err
 }
 
 // put REQUIRES: mu is held.
@@ -159,11 +177,16 @@ func (s *shownReads) noteNewest(r *coordinator.ReadRequest) error {
 	if known == nil {
 		return nil
 	}
-	key := shownKey(&r.Spec, windowOf(&r.Spec, r.Spec.Key, nil))
-	if _, had := known.rows[key]; !had && known.since == nil {
-		return nil
+	for _, w := range rowsOf(&r.Spec, nil) {
+		key := shownKey(&r.Spec, w)
+		if _, had := known.rows[key]; !had && known.since == nil {
+			continue
+		}
+		if err := s.put(r.Table.Storage, key, shownRow{}); err != nil {
+			return err
+		}
 	}
-	return s.put(r.Table.Storage, key, shownRow{})
+	return nil
 }
 
 // noteWritten comes before a write that was decided from a page of its own rows.
@@ -202,7 +225,9 @@ func (s *shownReads) seen(ctx context.Context, r *coordinator.ReadRequest, w win
 	}
 	old := &coordinator.ReadRequest{Level: consistency.Quorum, Table: r.Table}
 	old.Snapshot = &coordinator.SnapshotRead{Snapshot: &since.Snapshot}
-	page, err := whole(r.Spec, func(spec storeapi.ReadSpec) ([]byte, error) {
+	only := r.Spec
+	only.Slices, only.After = union(w), nil
+	page, err := whole(only, func(spec storeapi.ReadSpec) ([]byte, error) {
 		old.Spec = spec
 		return s.b.validator.fetch(ctx, old)
 	})
@@ -217,21 +242,37 @@ func (s *shownReads) seen(ctx context.Context, r *coordinator.ReadRequest, w win
 
 // check fails if the client was shown other values than a page has in some columns.
 func (s *shownReads) check(ctx context.Context, r *coordinator.ReadRequest, page []byte, columns []row.ColumnID) error {
-	w := windowOf(&r.Spec, r.Spec.Key, nil)
-	seen, err := s.seen(ctx, r, w)
-	if err != nil || seen.columns == nil {
+	var rows []window
+	var before []shownRow
+	for _, w := range rowsOf(&r.Spec, nil) {
+		if seen, err := s.seen(ctx, r, w); err != nil {
+			return err
+		} else if seen.columns != nil {
+			rows, before = append(rows, w), append(before, seen)
+		}
+	}
+	if rows == nil {
+		return nil
+	}
+	now, err := s.b.validator.columnsOfEach(r.Table, page, rows)
+	if err != nil {
 		return err
 	}
-	known := slices.DeleteFunc(slices.Clone(columns), func(c row.ColumnID) bool { return c >= seen.unknown })
-	err = s.b.validator.checkColumns(r.Table, &keyRead{window: w, columns: seen.columns}, page, append(known, row.Marker))
-	if !IsConflict(err) {
-		return err
+	for i, seen := range before {
+		differs := func(c row.ColumnID) bool { return c < seen.unknown && now[i][c] != seen.columns[c] }
+		if now[i][row.Marker] != seen.columns[row.Marker] || slices.ContainsFunc(columns, differs) {
+			return s.lostUpdate(r.Table)
+		}
 	}
+	return nil
+}
+
+func (s *shownReads) lostUpdate(t *schema.Table) error {
 	scope := ""
-	if database := s.b.Schema.catalog().DatabaseOf(r.Table.Keyspace); database != "" {
+	if database := s.b.Schema.catalog().DatabaseOf(t.Keyspace); database != "" {
 		scope = "ALTER DATABASE " + schema.QuoteSQL(database) + " "
 	}
-	advised := *exec.WireError(err)
+	advised := *exec.WireError(conflict("a row of table %s.%s that was read has changed", t.Keyspace, t.Name))
 	advised.Message += ". To let the last write win, as PostgreSQL does: " + scope + "SET " + settings.AllowLostUpdates + " = on"
 	return &advised
 }

@@ -343,10 +343,14 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 	}
 	q.warnings.add(node.CheckExpired(x))
 	if keys := node.Keys(x); keys != nil && fault.KeyLookup.Take() {
+		if !keys.ListsRows {
+			q.guardLoad(x, node)
+		}
 		return q.lookupTasks(x, node, keys)
 	}
 	q.preferPublished(node.Table)
-	if q.pinNextToo(); !q.exec.Guardrails().AllowFiltering {
+	q.pinNextToo()
+	if q.guardLoad(x, node); !q.exec.Guardrails().AllowFiltering {
 		eval.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
 			"restrict the partition key", node.Table.Name)
 	}
