@@ -3,7 +3,6 @@ package exec
 import (
 	"context"
 	"crypto/rand"
-	"encoding/binary"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -533,12 +532,6 @@ func (r *request) timestamp() int64 {
 		r.stamp = r.x.cluster.Timestamp()
 	}
 	return r.stamp
-}
-
-// unique is 8 bytes that no other call gave, in order: they keep list elements that came at one time apart.
-func unique(index int, salt [16]byte) []byte {
-	b := binary.BigEndian.AppendUint16(nil, uint16(index))
-	return append(b, salt[:6]...)
 }
 
 // Brief reports whether a plan is as a rule one request to the coordinator: a plain write, or a page of one partition. The coordinator times those anyway, and is told

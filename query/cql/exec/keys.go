@@ -67,18 +67,15 @@ func (m *mutator) staticFragment() ([]byte, error) {
 	return m.fragment(m.w.Statics, false)
 }
 
-// maxRepeatedElements is how many elements a statement can put in order (listPath).
-const maxRepeatedElements = 1 << 16
-
 // repeated returns a list that holds the elements of v once more for each of m.repeats.
 func (m *mutator) repeated(v []byte) ([]byte, error) {
 	if m.repeats == 0 || len(v) == 0 {
 		return v, nil
 	}
 	times, head := m.repeats+1, len(types.AppendCount(nil, 0))
-	if times*types.Count(v) > maxRepeatedElements || times*len(v) > MaxMutation {
+	if times*len(v) > MaxMutation {
 		return nil, invalid("The static list would be written once for each of %d rows, "+
-			"which exceeds %d elements or %d bytes: write it in a separate statement", times, maxRepeatedElements, MaxMutation)
+			"which exceeds %d bytes: write it in a separate statement", times, MaxMutation)
 	}
 	return slices.Concat(types.AppendCount(nil, times*types.Count(v)), bytes.Repeat(v[head:], times)), nil
 }

@@ -530,6 +530,8 @@ func (m *mutator) elements(col *schema.Column, v []byte, prepend bool) (err erro
 //
 //	| ±arrival, sign bit inverted, 8 | number in the statement, 2 | salt, 6 |
 //
+// A number that two bytes cannot hold stops at their limit, and goes on in the first three bytes of the salt.
+//
 // Arrival is a tick of the cluster's clock of the statement's own, never its timestamp: two appends of one timestamp, as all of a batch have it, would
 // interleave, and one with an older timestamp would not stand at the end.
 func (m *mutator) listPath(prepend bool, left int) []byte {
@@ -549,7 +551,15 @@ func (m *mutator) listPath(prepend bool, left int) []byte {
 	}
 	m.index++
 	path := binary.BigEndian.AppendUint64(nil, uint64(at)^(1<<63))
-	return append(path, unique(number, m.salt)...)
+	path = append(binary.BigEndian.AppendUint16(path, uint16(min(max(number, 0), math.MaxUint16))), m.salt[:6]...)
+	beyond := number - math.MaxUint16
+	if prepend {
+		beyond = 1<<24 - 1 + number
+	}
+	if prepend && number <= 0 || !prepend && beyond >= 0 {
+		copy(path[10:], []byte{byte(beyond >> 16), byte(beyond >> 8), byte(beyond)})
+	}
+	return path
 }
 
 // maxKeptTimestamp is the year 2116 in nanoseconds. It leaves room for conditional writes, which are stamped above what
