@@ -2,10 +2,12 @@ package integration
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 const keepsRollups = " WITH series = {'keep': '30d', 'rollup': '1h', 'keep_rollup': '365d'}"
@@ -82,6 +84,17 @@ func TestMaskedColumnsHaveMaskedRollups(t *testing.T) {
 	c.as("ann").refuses(sum, nil, "their rollups cannot answer")
 	c.must("DELETE v_count, v_sum FROM t_1h WHERE k = 1 AND at = %d", day.UnixMilli()) // as an earlier release left the step
 	c.refuses(sum, nil, "nothing of the masked column v")
+}
+
+func TestAMaskedColumnKeepsItsRollupsAtTheLimit(t *testing.T) {
+	c := startSQL(t, 1, 1)[0]
+	var columns strings.Builder
+	for i := range schema.MaxRolledUp - 1 {
+		fmt.Fprintf(&columns, "c%d int, ", i)
+	}
+	c.must("CREATE TABLE t (k int, at timestamp, v int MASKED WITH DEFAULT, " + columns.String() + "PRIMARY KEY (k, at))" + keepsRollups)
+	c.refuses("ALTER TABLE t ADD extra int", nil, "the masked column v would lose its rollups")
+	c.runAll("ALTER TABLE t ADD note text", "ALTER TABLE t DROP c0", "ALTER TABLE t ADD extra int")
 }
 
 func TestRollupsThatWereCopiedIntoANewTableAreRead(t *testing.T) {

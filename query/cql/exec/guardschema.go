@@ -184,7 +184,26 @@ func (r *request) guardTable(ch *schema.Change, t *schema.Table) error {
 			}
 		}
 	}
+	if err := r.guardRollups(t); err != nil {
+		return err
+	}
 	return r.guardOptions(ch, t)
+}
+
+// guardRollups refuses a change after which the points of a column would expire without the rollups that it has now.
+func (r *request) guardRollups(t *schema.Table) error {
+	old, exists := r.x.Catalog().Table(t.Keyspace, t.Name)
+	if !exists || t.Series == nil || t.Series.KeepRollup == 0 || old.Series == nil || old.Series.KeepRollup == 0 {
+		return nil
+	}
+	kept := t.RolledUp()
+	for _, before := range old.RolledUp() {
+		if c, stays := t.Column(before.Name); stays && c.Mask != nil && !slices.Contains(kept, c) {
+			return invalid("Table %s would have more than %d columns of numbers, so the masked column %s would lose its rollups. "+
+				"Drop a column of numbers first", t.Name, schema.MaxRolledUp, c.Name)
+		}
+	}
+	return nil
 }
 
 // guardOptions holds what a table's options mean to the guardrails.
