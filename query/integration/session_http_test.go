@@ -110,4 +110,7 @@ func (s httpShop) repeats() {
 		s.query("UPDATE t SET name = name || '!'; SELECT min(name) FROM t", "", `"y!"`, "Idempotency-Key", "once")
 	}
 	s.query("SELECT max(name) FROM t", "", `"y!"`)
+	const large = "UPDATE t SET name = name WHERE id = (SELECT min(id) FROM t) RETURNING repeat('x', 9000000) AS a, repeat('y', 9000000) AS b"
+	s.query(large, "", "xxx", "Idempotency-Key", "large")
+	s.query(large, "", "succeeded, and is not run again", "Idempotency-Key", "large")
 }

@@ -237,7 +237,9 @@ func (s *Server) attempt(w http.ResponseWriter, r *http.Request, key string, row
 	var err error
 	switch {
 	case told.status == http.StatusOK:
-		err = s.keep(ctx, key, row, told)
+		if err = s.keep(ctx, key, row, told); err != nil && told.body.Len() > exec.MaxMutation/2 {
+			err = s.keep(ctx, key, row, tooLargeToKeep())
+		}
 	case mine && !wrote && nothingDone(told.body.Bytes()):
 		release := build.Delete(answersTable, build.Equal("key"))
 		release.If = append(build.Equal("id"), build.Is("status", build.Null))
@@ -278,6 +280,14 @@ func unfinished(failed *recorder) *recorder {
 	out := &recorder{header: http.Header{}}
 	refuse(out, problemf(http.StatusConflict, wire.CodeServer, "the first request with this %s failed and may be partly applied, "+
 		"so it is not run again. Check the data, then use a new key. Its error was: %s", keyHeader, first.Detail))
+	return out
+}
+
+// tooLargeToKeep is the answer to every repeat of a request that succeeded with a response that one write cannot store.
+func tooLargeToKeep() *recorder {
+	out := &recorder{header: http.Header{}}
+	refuse(out, problemf(http.StatusConflict, wire.CodeServer, "the first request with this %s succeeded, and is not run again. "+
+		"Its response was too large to keep: read the rows with a SELECT", keyHeader))
 	return out
 }
 
