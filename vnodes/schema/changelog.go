@@ -185,11 +185,19 @@ func (e *edit) alterLog(_ *Keyspace, t tableBuilder) error {
 // RenamesTable reports whether the change gives a table another name.
 func (c *Change) RenamesTable() bool { return c.sql().RenameTo != "" }
 
-// NameLeft returns the time until which another table with a change log had the name of t, or 0.
+// NameLeft returns the time until which another table with a change log had the name of t, or 0. A table that has
+// forgotten its oldest names may have had any name then. REQUIRES: t has a change log.
 func (k *Keyspace) NameLeft(t *Table) (until int64) {
+	named := t.Log.Began
+	if n := len(t.Log.FormerNames); n > 0 {
+		named = t.Log.FormerNames[n-1].Until
+	}
 	for other := range k.Tables.Having(WithLog) {
 		if other.ID == t.ID {
 			continue
+		}
+		if len(other.Log.FormerNames) == maxFormerNames && named > other.Log.Began {
+			until = max(until, min(named, other.Log.FormerNames[0].Until))
 		}
 		for _, former := range other.Log.FormerNames {
 			if former.Name == t.Name {

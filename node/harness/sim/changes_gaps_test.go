@@ -172,6 +172,12 @@ func TestANameThatAnotherTableHasTakenIsAnError(t *testing.T) {
 		request := undo.UndoRequest{From: begun.Add(time.Millisecond).Format(time.RFC3339Nano), TableID: hex.EncodeToString(table.ID[:])}
 		s.wantUndoError("check.a", request, "the name of another table now")
 		s.wantUndo("check.old", request, "delete {p:1} {}")
+		for range 4 { // The table forgets that its name was a.
+			s.play(`SQL: ALTER TABLE "check".old RENAME TO older
+				SQL: ALTER TABLE "check".older RENAME TO old`)
+		}
+		s.play("SELECT p FROM check.a_scylla_cdc_log WHERE " + cdcWindow(begun, time.Now()) + " !! was the name of another table")
+		s.play("SELECT p FROM check.a_scylla_cdc_log WHERE " + cdcWindow(renamed, time.Now()) + " => 3")
 	})
 }
 
