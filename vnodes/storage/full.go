@@ -15,10 +15,7 @@ import (
 // Writes read nothing, so no write knows how large its row is. Whoever reads a key to collapse it, or since a lot was written to it, does; and keys that have reached
 // limits.Row are remembered here. Nothing is added to them until they have become smaller.
 
-// maxFull bounds the keys that are remembered: some 200 GiB of rows.
-const maxFull = 4096
-
-// fullKeys are keys that may not grow, by their hash.
+// fullKeys are keys that may not grow, by their hash. They need no bound, because each stands for a full row on disk.
 type fullKeys struct {
 	n  atomic.Int32 // in keys; most stores have none
 	mu struct {
@@ -40,9 +37,9 @@ func (f *fullKeys) learn(hash uint64, size int) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if _, known := f.mu.keys[hash]; size < limits.Row {
+	if size < limits.Row {
 		delete(f.mu.keys, hash)
-	} else if known || len(f.mu.keys) < maxFull {
+	} else {
 		if f.mu.keys == nil {
 			f.mu.keys = map[uint64]grownKey{}
 		}

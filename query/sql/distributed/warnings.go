@@ -3,9 +3,12 @@ package distributed
 import (
 	"slices"
 	"sync"
+
+	"github.com/nodedb/nodedb/query/cql/exec"
 )
 
-// maxWarnings bounds the warnings of one query. An INSERT may cause one for each row.
+// maxWarnings bounds the warnings of one query. An INSERT may cause one for each row. The warning that a query has
+// no snapshot is never left out.
 const maxWarnings = 16
 
 // warnings collects the distinct guardrail warnings of a query. Safe for concurrent use.
@@ -22,7 +25,7 @@ func (w *warnings) add(list []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, text := range list {
-		if len(w.all) < maxWarnings && !slices.Contains(w.all, text) {
+		if (len(w.all) < maxWarnings || text == exec.NoSnapshot) && !slices.Contains(w.all, text) {
 			w.all = append(w.all, text)
 		}
 	}
