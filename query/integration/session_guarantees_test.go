@@ -7,8 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/transaction"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // setFor changes a limit until the test ends. The test must not be parallel.
@@ -128,6 +130,54 @@ func TestNoLimitHidesTheChangeOfALockedRow(t *testing.T) {
 			job.cql("DELETE FROM t"+isRow(rows-1), "ok")
 			job.want("COMMIT", "40001")
 		})
+	}
+}
+
+func TestRepeatableReadDeletesNoRangeThatHasChanged(t *testing.T) {
+	e := startShop(t).Nodes[0].Engine()
+	for _, first := range []string{"SELECT 1", "INSERT INTO t SELECT generate_series(10, 20), 0, 0"} { // small, and owning the table
+		shrinkRounds(t)
+		setFor(t, &transaction.MaxSharedRows, 0)
+		job, other := connect(t, e, "shop"), connect(t, e, "shop")
+		other.must(`DROP TABLE IF EXISTS t; CREATE TABLE t (p int, c int, a int, PRIMARY KEY (p, c));
+			INSERT INTO t VALUES (1, 1, 0), (1, 2, 0), (2, 1, 0)`)
+		job.must("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM t")
+		other.must("UPDATE t SET a = 1 WHERE p = 1 AND c = 2")
+		job.must(first + "; DELETE FROM t WHERE p = 2; DELETE FROM t WHERE p = 1 AND c < 2")
+		job.want("DELETE FROM t WHERE p = 1", "40001")
+		job.must("ROLLBACK")
+	}
+}
+
+// A list's elements are numbered in two bytes, over all lists of a row and all statements of a round.
+func TestLongListsKeepTheirElementsInOrder(t *testing.T) {
+	const n = 1<<16 + 100
+	c := startTwoClients(t)
+	list := func(from int) []byte {
+		value := types.AppendCount(nil, n)
+		for i := range n {
+			value = types.AppendElement(value, types.AppendInt32(nil, int32(from+i)))
+		}
+		return value
+	}
+	c.cql("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", ".*")
+	c.cql("CREATE TABLE ks.t (k int PRIMARY KEY, l list<int>, m list<int>)", "ok")
+	c.cql("INSERT INTO ks.t (k, l, m) VALUES (1, ?, ?)", "ok", list(n), list(0))
+	c.cql("UPDATE ks.t SET l = ? + l WHERE k = 1", "ok", list(0))
+	c.cql("UPDATE ks.t SET m = m + ? WHERE k = 1", "ok", list(n))
+	numbers := make([]string, 2*n)
+	for i := range numbers {
+		numbers[i] = fmt.Sprint(i)
+	}
+	for _, column := range []string{"l", "m"} {
+		params := &query.Params{Level: c.Level(), Timestamp: query.NoTimestamp}
+		res, err := c.engine.Query(t.Context(), &query.Session{}, "SELECT "+column+" FROM ks.t WHERE k = 1", params)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := string(res.Columns[0].Type.AppendText(nil, res.Rows[4:])); got != "["+strings.Join(numbers, ", ")+"]" {
+			t.Errorf("%s has %d elements, want %d in order: %.60s", column, types.Count(res.Rows[4:]), 2*n, got)
+		}
 	}
 }
 

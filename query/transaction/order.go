@@ -148,18 +148,26 @@ func (b *Buffer) isUnordered() bool {
 }
 
 // readDeleted pins the rows that a write deletes without naming them. The deletion gets the timestamp of COMMIT, and
-// would otherwise remove the rows that others insert until then.
+// would otherwise remove the rows that others insert until then. Under REPEATABLE READ it fails if the rows have changed
+// since the snapshot.
 func (v *Overlay) readDeleted(ctx context.Context, w *coordinator.Write) error {
 	m := &w.Mutation
-	if m.Header == nil || v.s.Alone || !w.Table.Transactional() || v.b.sharing.owns(w.Table) {
+	if m.Header == nil || v.s.Alone || !w.Table.Transactional() {
+		return nil
+	}
+	owned := v.b.sharing.owns(w.Table)
+	if owned && (!v.s.Repeatable || v.b.Schema.isOwn(w.Table)) {
 		return nil
 	}
 	header, err := row.DecodeHeader(m.Header)
 	if err != nil || header.Deletion == row.NoDeletion && len(header.Ranges) == 0 {
 		return err
 	}
-	if err := v.noteRange(w.Table); err != nil {
-		return err
+	how := forgotten
+	if !owned {
+		if how, err = deleted, v.noteRange(w.Table); err != nil {
+			return err
+		}
 	}
 	r := &coordinator.ReadRequest{Level: v.levelOfRows(w.Table), Table: w.Table}
 	r.Spec = storeapi.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Now: v.Seconds()}
@@ -169,7 +177,10 @@ func (v *Overlay) readDeleted(ctx context.Context, w *coordinator.Write) error {
 		}
 	}
 	for {
-		page, err := v.stored(ctx, r, deleted)
+		page, err := v.stored(ctx, r, how)
+		if err == nil {
+			err = v.checkUnchanged(ctx, r, page)
+		}
 		if err != nil {
 			return err
 		}
