@@ -39,6 +39,14 @@ func (s *round) open() bool {
 	return s.acceptor.Accepted != nil && s.committed.Less(s.acceptor.Accepted.Ballot)
 }
 
+// dropSuperseded forgets the value of a proposal below the committed ballot. A proposer needs only the newest committed
+// value and later ones. A sole replica commits without accepting, so no later proposal may ever replace that one.
+func (s *round) dropSuperseded() {
+	if old := s.acceptor.Accepted; old != nil && old.Value != nil && old.Ballot.Less(s.committed) {
+		s.acceptor.Accepted = &paxos.Accepted{Ballot: old.Ballot}
+	}
+}
+
 // roundName returns the name of a partition's entries, without their last byte.
 func roundName(id row.StorageID, token int64, key []byte) string {
 	return strings.TrimSuffix(promisedKey(id, token, key), promisedEntry)
@@ -193,6 +201,7 @@ func (st *stateStore) load(name string) (round, error) {
 	if err == nil && len(s.recent) < message.RecentCommits {
 		s.recent = append(s.recent, paxos.Ballot{})
 	}
+	s.dropSuperseded()
 	return s, err
 }
 
@@ -206,6 +215,7 @@ func (st *stateStore) save(name string, s *round, pairs ...storeapi.Pair) error 
 // wrote must follow every write of a partition's state, also a failed one.
 func (st *stateStore) wrote(name string, s *round, err error) {
 	st.filter.add(name)
+	s.dropSuperseded() // a large value would keep the state out of the cache
 	st.cache.wrote(name, s, err)
 }
 
