@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // indexesOf gives the indexes and views of a table as storage keeps them.
@@ -32,6 +33,7 @@ func indexesOf(t *schema.Table) (list []storeapi.Index) {
 				return x.Values(t, key, clustering, v, now)
 			}
 		}
+		kept.ByPath = c.Type.IsMultiCell() && (c.Type.Kind == types.Set || x.Target == schema.IndexKeys)
 		if t.Series != nil && c.Kind == schema.PartitionKey {
 			kept.Static, kept.Values = true, keyValue(t, c)
 		}

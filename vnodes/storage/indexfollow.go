@@ -74,6 +74,7 @@ type changeFollower struct {
 	old     rowReader // of the state before the epoch
 
 	kinds    map[uint64]changeKind // by the hash of a row's origin
+	spared   map[uint64]indexMask  // likewise: the indexes that no write of the row has affected
 	headers  map[string][][]byte   // by the partition's origin
 	suspects [][]entry             // for each of indexes
 	oldRows  int64                 // that were found
@@ -138,12 +139,17 @@ func (f *changeFollower) hasHeader(origin []byte) bool {
 // writtenRows fills kinds and headers, and returns the rows whose old state matters. Each origin is the value of an entry.
 // A row stays rowInserted only while that is its only write, and it is not known to have existed.
 func (f *changeFollower) writtenRows() (rows []entry) {
-	matters := func(origin []byte, kind changeKind) {
+	f.spared = map[uint64]indexMask{}
+	matters := func(origin []byte, kind changeKind, affected indexMask) {
 		hash := xxhash.Sum64(origin)
 		if before := f.kinds[hash]; before < rowInserted {
 			rows = append(rows, entry{value: origin})
+			if affected != allIndexes {
+				f.spared[hash] = ^affected
+			}
 		} else {
 			f.overwrote = f.overwrote || kind == rowInserted
+			f.spared[hash] &^= affected
 		}
 		if f.kinds[hash] != 0 {
 			kind = rowChanged
@@ -156,7 +162,7 @@ func (f *changeFollower) writtenRows() (rows []entry) {
 			f.headers[string(one.key)] = append(f.headers[string(one.key)], one.value)
 		case kind == rowChanged, kind == rowInserted:
 			f.inserted = f.inserted || kind == rowInserted
-			matters(one.key, kind)
+			matters(one.key, kind, decodeIndexMask(one.value))
 		case kind == rowUpdated:
 			if hash := xxhash.Sum64(one.key); f.kinds[hash] < rowInserted {
 				f.kinds[hash] = rowUpdated
@@ -165,8 +171,9 @@ func (f *changeFollower) writtenRows() (rows []entry) {
 			}
 		case kind == entryWritten && len(f.kinds) > len(rows):
 			i, origin := f.originOf(kind, one)
-			if origin != nil && !f.indexes[i].hasFixedTerms() && f.kinds[xxhash.Sum64(origin)] == rowUpdated {
-				matters(origin, rowChanged)
+			if origin != nil && !f.indexes[i].hasFixedTerms() && !f.indexes[i].ByPath &&
+				f.kinds[xxhash.Sum64(origin)] == rowUpdated {
+				matters(origin, rowChanged, allIndexes)
 			}
 		}
 	}
@@ -195,11 +202,12 @@ func (f *changeFollower) readOldRows(rows []entry) error {
 	slices.SortFunc(rows, func(a, b entry) int { return bytes.Compare(a.value, b.value) })
 	return f.sweep.eachRow(nil, &f.old, rows, func(one entry) error {
 		v, err := f.old.read(false)
+		hash := xxhash.Sum64(one.value)
 		// As under a row's own tombstone, an insert that comes late leaves stale entries.
-		if hash := xxhash.Sum64(one.value); err == nil && f.kinds[hash] == rowInserted && (len(v) > 0 || f.old.isCovered()) {
+		if err == nil && f.kinds[hash] == rowInserted && (len(v) > 0 || f.old.isCovered()) {
 			f.kinds[hash], f.overwrote = rowChanged, true
 		}
-		f.suspect(false, f.old.at.Clustering, v)
+		f.suspect(false, f.old.at.Clustering, v, f.spared[hash])
 		return cmp.Or(err, f.settle(maxStaleEntries))
 	})
 }
@@ -224,7 +232,7 @@ func (f *changeFollower) readOldPartition(origin string) error {
 		if err != nil {
 			return err
 		}
-		f.suspect(true, nil, statics)
+		f.suspect(true, nil, statics, 0)
 	}
 	spec := storeapi.ReadSpec{Storage: f.old.t.id, Token: f.old.at.Token, Key: f.old.at.Key, Clip: true, ByteLimit: buildBytes}
 	if header.Deletion == row.NoDeletion {
@@ -256,19 +264,19 @@ func (f *changeFollower) readOldPage(spec *storeapi.ReadSpec) (stop *row.Positio
 		case event == row.PageEnd:
 			return page.Stop().Clone(), f.settle(maxStaleEntries)
 		case event == row.PageRow:
-			f.suspect(false, page.Clustering, page.Row)
+			f.suspect(false, page.Clustering, page.Row, 0)
 		}
 	}
 }
 
 // suspect nominates the entries of an old row, or of old statics, of the partition that f.old has located.
-func (f *changeFollower) suspect(static bool, clustering []byte, v row.View) {
+func (f *changeFollower) suspect(static bool, clustering []byte, v row.View, spared indexMask) {
 	if len(v) == 0 {
 		return
 	}
 	f.oldRows++
 	for i, x := range f.indexes {
-		if x.Vector == nil && x.Static == static {
+		if x.Vector == nil && x.Static == static && spared&x.bit() == 0 {
 			f.key = x.entries(f.key, f.old.prefix, f.old.at.Key, clustering, v, func(key, value []byte) {
 				f.suspects[i] = append(f.suspects[i], entry{bytes.Clone(key), bytes.Clone(value)})
 			})

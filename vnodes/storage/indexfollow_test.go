@@ -190,6 +190,15 @@ func TestAnOverwriteAmongUnfollowedInsertsLeadsToAWalk(t *testing.T) {
 	})
 }
 
+// docs/developing/indexes.md states these times.
+func TestAMissedChangeWaitsForAWalkAtMostAnHourOrADay(t *testing.T) {
+	for entries, most := range map[int64]time.Duration{0: time.Hour, 300_000: time.Hour, 1 << 36: 24 * time.Hour} {
+		if delay := walkDelay(entries, 1); delay > most {
+			t.Errorf("an index of %d entries waits %v", entries, delay)
+		}
+	}
+}
+
 func TestTheSweeperComputesTheTermsOfARowOnceForAllItsEntries(t *testing.T) {
 	var computed atomic.Int64
 	words := wordIndex(plainIndex.ID, &computed)

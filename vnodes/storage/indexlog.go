@@ -28,6 +28,8 @@ type indexLog struct {
 	epoch   *indexEpoch // nil: nothing was written since the sweeper took the last epoch
 	watches []*entryWatch
 	backlog int // the changes of this epoch, and of the one that is being followed
+	// deleted has the newest timestamp of the writes that may have deleted an entry's cell, by a hash of the partition.
+	deleted [1024]int64
 }
 
 // indexEpoch is the writes of up to about a second, and the state that they have changed.
@@ -40,7 +42,8 @@ type indexEpoch struct {
 	changes int // that have probably left stale entries
 }
 
-// changeKind says what a record is. The key of a row's record is the row's origin (index.origin).
+// changeKind says what a record is. A row's record has the row's origin (index.origin) as its key, and the affected
+// indexes as its value.
 type changeKind byte
 
 const (
@@ -79,28 +82,64 @@ func (r changeRecords) all(yield func(changeKind, entry) bool) {
 	}
 }
 
-// kindOfChange classifies the fragment of a row.
-func kindOfChange(indexes []*index, fragment row.View) changeKind {
-	cells := fragment.Index()
-	if marker, ok := cells.Find(row.Marker); ok && marker.Kind == row.Live {
-		return rowInserted
+// indexMask is a set of indexes. Several may share a bit, which only adds work.
+type indexMask uint64
+
+func (x *index) bit() indexMask { return 1 << (x.ID % 64) }
+
+// encode returns the value of a row's record. The empty value stands for all indexes.
+func (m indexMask) encode(room []byte, indexes []*index) []byte {
+	if !slices.ContainsFunc(indexes, func(x *index) bool { return m&x.bit() == 0 }) {
+		return nil
 	}
-	if fragment.Deletion() != row.NoDeletion {
-		return rowChanged
+	return binary.BigEndian.AppendUint64(room, uint64(m))
+}
+
+func decodeIndexMask(value []byte) indexMask {
+	if len(value) == 0 {
+		return allIndexes
 	}
+	return indexMask(binary.BigEndian.Uint64(value))
+}
+
+const allIndexes = ^indexMask(0)
+
+// kindOfChange classifies the fragment of a row, and returns the indexes in which the row may lose entries. No stored
+// deletion is expected above the timestamp deleted.
+func kindOfChange(indexes []*index, fragment row.View, deleted int64) (_ changeKind, affected indexMask) {
+	cells, changes := fragment.Index(), false
 	for _, x := range indexes {
-		if from, to := cells.Span(x.Column); from < to || x.ReadsRows && (x.Touches == nil || x.Touches(fragment)) {
-			return rowChanged
+		if cells.Deletion() != row.NoDeletion || x.isChangedBy(fragment, &cells, deleted) {
+			changes, affected = true, affected|x.bit()
+		} else if x.Column == row.Marker && !x.ReadsRows { // Any cell may matter to a view, or to an index of the key.
+			affected |= x.bit()
 		}
-		if x.Place != nil || x.ReadsRows { // The row may lose its last live cell.
-			for i := range fragment.Len() {
-				if cells.At(i).Kind != row.Live {
-					return rowChanged
-				}
+	}
+	if !changes {
+		return rowUpdated, allIndexes
+	}
+	if marker, ok := cells.Find(row.Marker); ok && marker.Kind == row.Live {
+		return rowInserted, affected
+	}
+	return rowChanged, affected
+}
+
+// isChangedBy reports whether the cells of a fragment probably leave a stale entry, if their row exists.
+func (x *index) isChangedBy(fragment row.View, cells *row.Index, deleted int64) bool {
+	for i, to := cells.Span(x.Column); i < to; i++ {
+		// A new element replaces no other. Its own entry is stale only if its deletion has arrived before it.
+		if c := cells.At(i); !x.ByPath || c.Kind != row.Live || c.Timestamp <= deleted {
+			return true
+		}
+	}
+	if x.Place != nil || x.ReadsRows { // The row may lose its last live cell.
+		for i := range cells.Len() {
+			if cells.At(i).Kind != row.Live {
+				return true
 			}
 		}
 	}
-	return rowUpdated
+	return x.ReadsRows && (x.Touches == nil || x.Touches(fragment))
 }
 
 // noteWrite reports a write to the sweeper. REQUIRES: order is held shared from now until the batch is visible.
@@ -108,6 +147,7 @@ func (si *Indexes) noteWrite(w *write, ms []row.Mutation) {
 	if !w.indexed {
 		return
 	}
+	late := time.Now().Add(-followAfter).UnixMicro() // indexLog.deleted knows nothing from before the start
 	si.changes.Lock()
 	defer si.changes.Unlock()
 	if si.changes.epoch == nil {
@@ -139,14 +179,20 @@ func (si *Indexes) noteWrite(w *write, ms []row.Mutation) {
 			continue
 		}
 		w.prefix = appendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
+		deleted := &si.changes.deleted[int(doubtSlot(m.Storage, m.Token))%len(si.changes.deleted)]
 		if len(m.Header) > 0 {
 			header, _ := row.DecodeHeader(m.Header) // a read reports a header that can't be decoded
+			*deleted = max(*deleted, newestDeletion(&header))
 			if header.Static = nil; deletes(&header) || slices.ContainsFunc(*indexes, isStaticIndex) {
 				add(m.Storage, headerWritten, w.prefix[storageBytes:], nil, header.Append(nil))
 			}
 		}
 		for _, r := range m.Rows {
-			add(m.Storage, kindOfChange(*indexes, r.Fragment), w.prefix[storageBytes:], r.Clustering, nil)
+			kind, affected := kindOfChange(*indexes, r.Fragment, max(*deleted, late))
+			if kind != rowUpdated {
+				*deleted = max(*deleted, row.View(r.Fragment).MaxTimestamp())
+			}
+			add(m.Storage, kind, w.prefix[storageBytes:], r.Clustering, affected.encode(make([]byte, 0, 8), *indexes))
 		}
 	}
 	for r := w.batch.Reader(); len(r) > 0; {
@@ -158,6 +204,14 @@ func (si *Indexes) noteWrite(w *write, ms []row.Mutation) {
 			add(x.Table, entryWritten, key, nil, value)
 		}
 	}
+}
+
+func newestDeletion(h *row.Header) int64 {
+	newest := h.Deletion
+	for _, r := range h.Ranges {
+		newest = max(newest, r.Timestamp)
+	}
+	return newest
 }
 
 // addBacklog makes the sweeper's share follow its backlog. REQUIRES: changes is locked.

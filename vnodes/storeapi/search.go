@@ -59,6 +59,8 @@ type Index struct {
 	// OnlyValue, unless it is nil, is Values for an index with at most one value at any time but row.Ever. It builds the
 	// value in room, and returns nil for none. It also holds at row.Ever for a row in which nothing expires.
 	OnlyValue func(room, key, clustering []byte, v row.View, now int64) []byte
+	// ByPath says that Values are the paths of Column's live cells: the elements of a set, or the keys of a map.
+	ByPath bool
 	// ReadsRows says that Values needs the whole row, and not only what a write has of it (indexrows.go).
 	ReadsRows bool
 	// Decides, unless it is nil, reports a write that leaves its row with the write's own term, or one that has its entry already.
