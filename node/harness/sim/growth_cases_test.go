@@ -23,6 +23,8 @@ type dataShape struct {
 	cases []costCase
 }
 
+// costCase is a script and the growth of its cost. A linear case has a comment with the reason, unless its statements,
+// their results or the rows that they ask for grow with the size.
 type costCase struct {
 	growth growth
 	script string
@@ -49,6 +51,7 @@ var dataShapes = []dataShape{
 		{constantCost, "UPDATE t SET s = s - {$R} WHERE k = 1"},
 		{constantCost, "UPDATE t SET m[$R] = 0 WHERE k = 2"},
 		{constantCost, "UPDATE t SET l = l + [$R] WHERE k = 3"},
+		// These five read the row, which is one value in Pebble.
 		{linearCost, "UPDATE t SET l[$R] = 0 WHERE k = 3"},
 		{linearCost, "UPDATE t SET l = l - [«-1#…,»] WHERE k = 3"},
 		{linearCost, "UPDATE t SET v = 0 WHERE k = 1 IF EXISTS"},
@@ -57,17 +60,19 @@ var dataShapes = []dataShape{
 		{linearCost, "SELECT * FROM t"},
 		{linearCost, "UPDATE t SET s = {«$R#…,»} WHERE k = 1"},
 		{linearCost, "UPDATE t SET s = s - {«$R#…,»} WHERE k = 1"},
-		{linearCost, strings.Repeat("UPDATE t SET m[0] = $R WHERE k = 2;", 100) + flushNode}, // they are collapsed
+		// The many fragments of a hot row are collapsed, which writes the whole row.
+		{linearCost, strings.Repeat("UPDATE t SET m[0] = $R WHERE k = 2;", 100) + flushNode},
 	}},
 	{"indexed elements", 500, testscale.Quick, collections + `; CREATE INDEX members ON t (s); CREATE INDEX ON t (m);
 		CREATE INDEX ON t (l);` + elements, []costCase{
 		{constantCost, "UPDATE t SET v = $R WHERE k = 1"},
-		{linearCost, "INSERT INTO t (k, v) VALUES (1, $R)"}, // the sweeper checks all entries of a changed row
-		{linearCost, "UPDATE t SET s = s + {-$R} WHERE k = 1"},
+		{constantCost, "INSERT INTO t (k, v) VALUES (1, $R)"},
+		{constantCost, "UPDATE t SET s = s + {-$R} WHERE k = 1"},
+		// These three may remove or replace a value, and the sweeper removes its entry only if no element of the row has it.
 		{linearCost, "UPDATE t SET s = s - {$R} WHERE k = 1"},
 		{linearCost, "UPDATE t SET m[$R] = 0 WHERE k = 2"},
 		{linearCost, "UPDATE t SET l = l + [$R] WHERE k = 3"},
-		{linearCost, "SELECT k FROM t WHERE s CONTAINS 7"},
+		{linearCost, "SELECT k FROM t WHERE s CONTAINS 7"}, // An entry counts only if its row has the value.
 		{linearCost, "UPDATE t SET s = {«$R#…,»} WHERE k = 1"},
 		{linearCost, "DROP INDEX members; CREATE INDEX members ON t (s)"},
 		{linearCost, "POST /v1/repair/ks/members"},
@@ -81,6 +86,7 @@ var dataShapes = []dataShape{
 	}},
 	{"elements of an array", 500, testscale.CI, `SQL: CREATE TABLE t (k int PRIMARY KEY, v int, a int[], j jsonb);
 		SQL: INSERT INTO t VALUES (1, 0, ARRAY[«#…,»], '{«"#":#…,»}')`, []costCase{
+		// An UPDATE reads the row, and an array or a document is one cell.
 		{linearCost, "SQL: UPDATE t SET v = $R WHERE k = 1"},
 		{linearCost, "SQL: UPDATE t SET a = a || $R WHERE k = 1"},
 		{linearCost, `SQL: UPDATE t SET j = j || '{"x": $R}' WHERE k = 1`},
@@ -92,7 +98,7 @@ var dataShapes = []dataShape{
 		INSERT INTO t (k, body) VALUES (1, '«w#… »'); INSERT INTO t (k, body) VALUES (2, '«w#… »')`, []costCase{
 		{constantCost, "UPDATE t SET v = $R WHERE k = 1"},
 		{linearCost, "UPDATE t SET body = '«w#… » edit$R' WHERE k = 1"},
-		{linearCost, "SELECT k FROM t WHERE body LIKE 'w7'"},
+		{linearCost, "SELECT k FROM t WHERE body LIKE 'w7'"}, // An entry counts only if its row has the word.
 		{linearCost, "SELECT k FROM t WHERE body LIKE 'w%'"},
 		{linearCost, "UPDATE t SET body = '«r$Rw#… »' WHERE k = 1"},
 		{linearCost, "DROP INDEX words;" + wordIndex},
@@ -105,7 +111,8 @@ var dataShapes = []dataShape{
 	}},
 	{"columns", 50, testscale.Quick, `CREATE TABLE t (k int PRIMARY KEY, «c# int…,»); CREATE INDEX ON t (c1);
 		INSERT INTO t (k, «c#…,») VALUES (1, «#…,»)`, []costCase{
-		{linearCost, "UPDATE t SET c0 = $R WHERE k = 1"}, // a plan has some bytes for each column
+		// Planning numbers and checks all columns, which a prepared statement does only once.
+		{linearCost, "UPDATE t SET c0 = $R WHERE k = 1"},
 		{linearCost, "UPDATE t SET c1 = $R WHERE k = 1"},
 		{linearCost, "INSERT INTO t (k, c0) VALUES (1$R, 0)"},
 		{linearCost, "SELECT c7 FROM t WHERE k = 1"},
@@ -113,10 +120,11 @@ var dataShapes = []dataShape{
 		{linearCost, "SELECT * FROM t WHERE k = 1"},
 		{linearCost, "SELECT JSON * FROM t WHERE k = 1"},
 		{linearCost, "INSERT INTO t (k, «c#…,») VALUES (1, «$R…,»)"},
-		{linearCost, "ALTER TABLE t ADD added$R int"},
+		{linearCost, "ALTER TABLE t ADD added$R int"}, // A new version of a table lists all its columns.
 	}},
 	{"columns in SQL", 50, testscale.CI, `SQL: CREATE TABLE t (k int PRIMARY KEY, «c# int…,»);
 		SQL: CREATE INDEX ON t (c1, c2); SQL: INSERT INTO t VALUES (1, «#…,»)`, []costCase{
+		// The binder puts all columns of a table in scope, and a write reads the whole row.
 		{linearCost, "SQL: UPDATE t SET c1 = c1 + $R WHERE k = 1"},
 		{linearCost, "SQL: UPDATE t SET «c# = c# + $R…,» WHERE k = 1"},
 		{linearCost, "SQL: INSERT INTO t VALUES (1$R, «#…,»)"},
@@ -147,14 +155,18 @@ var dataShapes = []dataShape{
 		{constantCost, "SELECT * FROM t WHERE k = 1 AND c = 7"},
 		{constantCost, "SELECT * FROM t WHERE k = 1 AND c > 5 AND c < 30"},
 		{constantCost, "SELECT * FROM t WHERE k = 1 LIMIT 1"},
-		{linearCost, "SELECT * FROM t WHERE v = 7"}, // these pages have all tombstones, as has that of an LWT
+		// These two pages have the whole header, because replicas compare the whole headers of a search.
+		{linearCost, "SELECT * FROM t WHERE v = 7"},
 		{linearCost, "SELECT * FROM t WHERE w = 7"},
 		{constantCost, "SELECT * FROM by_v WHERE v = 7"},
 		{constantCost, "INSERT INTO t (k, c, v) VALUES (1, 8, $R)"},
+		// A Paxos round reads the whole header, because its timestamp has to exceed all tombstones.
 		{linearCost, "UPDATE t SET v = 0 WHERE k = 1 AND c = 8 IF EXISTS"},
-		{linearCost, "DELETE FROM t WHERE k = 1 AND c > -$R5 AND c < -$R0"}, // the sweeper reads the old tombstones
+		// The sweeper reads the header from before the deletion, which is one value and no longer cached.
+		{linearCost, "DELETE FROM t WHERE k = 1 AND c > -$R5 AND c < -$R0"},
 		{linearCost, "DELETE FROM t WHERE k = 1 AND c < -$R00; UPDATE t SET v = $R WHERE k = 1 AND c IN («#9…,»)"},
 		{linearCost, "UPDATE t SET v = -$R WHERE k = 1 AND c IN («#9…,»)"},
+		// The two cases above have written N rows.
 		{linearCost, "SELECT * FROM t WHERE k = 1"},
 		{linearCost, "SELECT * FROM t WHERE v = -3"},
 		{linearCost, "SELECT * FROM by_v WHERE v = -3"},
@@ -190,14 +202,15 @@ var dataShapes = []dataShape{
 		{linearCost, "SQL: SELECT sum(v) FROM t"},
 		{linearCost, "SQL: UPDATE t SET v = v + 1"},
 	}},
-	{"rows of a transaction", 500, testscale.CI, `SQL: CREATE TABLE t (k int, c int, u int UNIQUE, PRIMARY KEY (k, c));
-		SQL: INSERT INTO t SELECT 1, g, g FROM generate_series(1, $N) g`, []costCase{
-		{linearCost, "SQL: INSERT INTO t VALUES (1, -$R, -$R)"}, // Paxos loads the partition's last accepted proposal
+	{"rows of a transaction", 500, testscale.CI, `SQL: CREATE TABLE t (k int, c int, u int UNIQUE, v int,
+		PRIMARY KEY (k, c)); SQL: INSERT INTO t SELECT 1, g, g, 0 FROM generate_series(1, $N) g`, []costCase{
+		{constantCost, "SQL: SELECT * FROM t WHERE k = 1 AND c = 7"},
+		{constantCost, "SQL: UPDATE t SET v = $R WHERE k = 1 AND c = 7"},
 	}},
 	{"indexes", 5, testscale.Quick, `CREATE TABLE t (k int PRIMARY KEY, v int, «c# int…,»); «CREATE INDEX ON t (c#)…;»;
 		INSERT INTO t (k, «c#…,») VALUES (1, «#…,»)`, []costCase{
 		{constantCost, "UPDATE t SET v = $R WHERE k = 1"},
-		{linearCost, "UPDATE t SET c0 = $R WHERE k = 1"},
+		{constantCost, "UPDATE t SET c0 = $R WHERE k = 1"},
 		{constantCost, "SELECT v FROM t WHERE k = 1"},
 		{constantCost, "SELECT v FROM t WHERE c1 = 1"},
 		{linearCost, "INSERT INTO t (k, «c#…,») VALUES (1, «$R…,»)"},
@@ -205,6 +218,7 @@ var dataShapes = []dataShape{
 	}},
 	{"indexes in SQL", 5, testscale.CI, `SQL: CREATE TABLE t (k int PRIMARY KEY, v int, w int, «c# int…,»);
 		«SQL: CREATE INDEX ON t (c#, w)…;»; SQL: INSERT INTO t VALUES (1, 0, 0, «#…,»)`, []costCase{
+		// The planner considers each index, and each index has a column of its own.
 		{linearCost, "SQL: UPDATE t SET v = $R WHERE k = 1"},
 		{linearCost, "SQL: UPDATE t SET w = $R WHERE k = 1"},
 		{linearCost, "SQL: SELECT v FROM t WHERE c1 = 1"},
