@@ -175,9 +175,11 @@ func keyspaceOf(s *Session, override string) string {
 	return s.Keyspace
 }
 
-// Again says what a second attempt at a statement would do.
+// Again says what a second attempt at a statement would do, which has come over HTTP.
 func (e *Engine) Again(ctx context.Context, language Language, text, keyspace string) (exec.Again, error) {
-	planned, err := e.planAlone(ctx, nil, language, text, keyspace)
+	st := e.statement(e.meter(ctx), nil, clientOf(&Session{Direct: true, Language: language}), text, keyspace)
+	defer st.Memory.Reset()
+	planned, err := st.Plan()
 	if err != nil {
 		return 0, err
 	}
@@ -285,12 +287,13 @@ func (e *Engine) Prepare(ctx context.Context, s *Session, cql, keyspace string) 
 	m := e.meter(ctx)
 	defer m.Reset()
 	keyspace = keyspaceOf(s, keyspace)
-	planned, err := e.planFor(m, s, cql, keyspace)
+	given := e.statement(m, s.Settings, clientOf(s), cql, keyspace)
+	planned, err := planIfLoggedIn(s, &given)
 	if err != nil {
 		return nil, err
 	}
-	st := newStatement(cql, keyspace, planned)
-	st.language = preparedLanguage(s, planned)
+	st := newStatement(given.Text, keyspace, planned)
+	st.language = preparedLanguage(given.Client.Language, planned)
 	if st.bytes > e.prepared.maxBytes {
 		return nil, wire.Errorf(wire.CodeInvalid, "A prepared statement of %d bytes would use %d bytes of memory, "+
 			"the limit is %d (prepared_statements_cache_size); "+

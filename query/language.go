@@ -25,6 +25,14 @@ func EngineOf(r *Result) string {
 	return "cql"
 }
 
+// clientOf returns the client of a session that has no SQL connection.
+func clientOf(s *Session) dialect.Client {
+	if s.Direct {
+		return dialect.Client{Interface: dialect.Direct, Language: s.Language}
+	}
+	return dialect.Client{Language: s.Language}
+}
+
 // setLanguage changes the session. The warning is for drivers, which send each statement on any connection of a pool.
 func setLanguage(s *Session, language Language) *Result {
 	s.Language = language
@@ -36,10 +44,10 @@ func setLanguage(s *Session, language Language) *Result {
 
 // preparedLanguage is the language in which a prepared statement is planned again after a schema change. What CQL
 // answers means the same in both languages, so sessions of both share it.
-func preparedLanguage(s *Session, p *plan.Plan) Language {
+func preparedLanguage(plannedIn Language, p *plan.Plan) Language {
 	switch p.Body.(type) {
 	case *sql.Statement, plan.Definition:
-		return s.Language
+		return plannedIn
 	}
 	return LanguageAuto
 }

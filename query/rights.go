@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/auth"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/query/planner"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -117,10 +117,14 @@ func (e *Engine) AllowLoad(s *Session, keyspace, table string, create bool) erro
 
 // planFor plans a statement, unless the session's login has ended: plans and their errors reveal the schema.
 func (e *Engine) planFor(m *budget.Meter, s *Session, text, keyspace string) (*plan.Plan, error) {
+	st := e.statement(m, s.Settings, clientOf(s), text, keyspace)
+	return planIfLoggedIn(s, &st)
+}
+
+func planIfLoggedIn(s *Session, st *planner.Statement) (*plan.Plan, error) {
 	if err := s.Login.Check(); err != nil {
 		return nil, err
 	}
-	st := e.statement(m, s.Settings, dialect.Client{Language: s.Language}, text, keyspace)
 	return st.Plan()
 }
 

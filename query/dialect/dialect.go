@@ -38,7 +38,8 @@ type Interface uint8
 
 // The interfaces.
 const (
-	Driver   Interface = iota // a CQL driver or HTTP, whose requests each stand alone
+	Driver   Interface = iota // a CQL driver, whose requests each stand alone
+	Direct                    // HTTP, or the shell outside a SQL session: their requests stand alone too
 	Shell                     // a SQL session on the CQL port
 	Postgres                  // a SQL session on the PostgreSQL port, or any client that has named a database
 )

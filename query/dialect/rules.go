@@ -6,6 +6,7 @@ type Rule uint8
 // The rules of statements depend on the client, and on the database that its session has entered. A plan carries them.
 const (
 	SQLFirst Rule = iota
+	SQLFallback
 	SQLDefinitions
 	SQLWrites
 	PostgresTypes
@@ -62,9 +63,10 @@ type Row struct {
 }
 
 var (
-	everyone     = append([]Client{{Driver, Auto}}, speaksSQL...)
+	everyone     = append([]Client{{Driver, Auto}, {Direct, Auto}}, speaksSQL...)
+	fallsBack    = append([]Client{{Direct, Auto}, {Shell, Auto}}, choseSQL...)
 	speaksSQL    = append([]Client{{Shell, Auto}, {Postgres, Auto}}, choseSQL...)
-	choseSQL     = append([]Client{{Driver, SQL}}, sqlSessions...)
+	choseSQL     = append([]Client{{Driver, SQL}, {Direct, SQL}}, sqlSessions...)
 	sqlSessions  = []Client{{Shell, SQL}, {Postgres, SQL}}
 	allSessions  = append([]Client{{Shell, Auto}, {Postgres, Auto}}, sqlSessions...)
 	postgresPort = []Client{{Postgres, Auto}, {Postgres, SQL}}
@@ -78,8 +80,10 @@ var (
 var Table = [...]Row{
 	SQLFirst: {choseSQL, Keyspace, "SQL answers a `SELECT`, and writes may have PostgreSQL's syntax",
 		"CQL answers what it can"},
-	SQLDefinitions: {speaksSQL, Keyspace, "DDL that CQL refuses is read as PostgreSQL's, in any keyspace",
-		"only in schemas and databases"},
+	SQLFallback: {fallsBack, Keyspace, "SQL runs the writes and DDL that only it can read, and a query that lacks " +
+		"`ALLOW FILTERING`. With `auto`, an `UPDATE` or `DELETE` requires a complete primary key", "CQL's refusal stands"},
+	SQLDefinitions: {speaksSQL, Keyspace, "any DDL that CQL refuses is read as PostgreSQL's, in any keyspace",
+		"only in schemas and databases, or by the rule above"},
 	SQLWrites: {sqlSessions, Keyspace, "a write that is valid in both languages runs as SQL, and reports its row count",
 		"it runs as CQL"},
 	PostgresTypes: {postgresPort, Keyspace, "computed values have PostgreSQL's types: `1 + 1` is an `integer`",

@@ -20,6 +20,7 @@ type client struct {
 	t       *testing.T
 	notices []string      // their SQLSTATEs
 	driver  *query.Engine // if not nil, statements go to it as those of a CQL driver do
+	direct  bool          // or as those of HTTP do
 }
 
 func connect(t *testing.T, e *query.Engine, database string) *client {
@@ -32,7 +33,7 @@ func connectAs(t *testing.T, e *query.Engine, database string, as dialect.Client
 	if as.Interface == dialect.Postgres {
 		pid = 1 + int32(as.Language)
 	}
-	if as.Interface == dialect.Driver {
+	if c.direct = as.Interface == dialect.Direct; c.direct || as.Interface == dialect.Driver {
 		c.driver = e
 	}
 	t.Cleanup(memory.Close)
@@ -50,7 +51,7 @@ func (c *client) run(text string) (string, error) {
 	ctx := c.t.Context()
 	params := &query.Params{Level: c.Level(), Timestamp: query.NoTimestamp}
 	if c.driver != nil {
-		s := &query.Session{Keyspace: c.Keyspace(), Language: c.Session().Language, Settings: c.Settings()}
+		s := &query.Session{Keyspace: c.Keyspace(), Language: c.Session().Language, Settings: c.Settings(), Direct: c.direct}
 		res, err := c.driver.Query(ctx, s, text, params)
 		return outcome(text, res), err
 	}

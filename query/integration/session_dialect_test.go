@@ -26,6 +26,7 @@ const (
 
 var probes = map[dialect.Rule]probe{
 	dialect.SQLFirst:       {oneRow, "SELECT v, count(*) FROM #", "", "^42803", "^SELECT"},
+	dialect.SQLFallback:    {plainTable, "INSERT INTO # (k) VALUES (1), (2)", "", "^INSERT", "^error"},
 	dialect.SQLDefinitions: {"", "CREATE TABLE $ks.# (k integer, v varchar(3), CONSTRAINT p PRIMARY KEY (k))", "", "^CREATE", "^error"},
 	dialect.SQLWrites:      {plainTable, "INSERT INTO # (k, v) VALUES (1, 2147483647 + 1)", "", "^22003", "^INSERT"},
 	dialect.PostgresTypes:  {"", "SELECT 2147483647 + 1", "", "^22003", "^SELECT"},
@@ -116,8 +117,11 @@ func TestEveryDialectRule(t *testing.T) {
 				got := strings.Join(append(c.script(own(p.act)), owner.script(own(p.check))...), "; ")
 				rules := dialect.For(from, dialect.Namespace(n))
 				want := rules.Has(dialect.Rule(rule))
-				if dialect.Rule(rule) == dialect.MovableKeys { // only SQL can write that
-					want = want && rules.Has(dialect.SQLFirst)
+				switch dialect.Rule(rule) {
+				case dialect.MovableKeys: // only SQL can write that
+					want = want && rules.Has(dialect.SQLFallback)
+				case dialect.SQLDefinitions: // CQL's grammar lacks its probe
+					want = want || rules.Has(dialect.SQLFallback)
 				}
 				if regexp.MustCompile(p.with).MatchString(got) != want || !want && !regexp.MustCompile(p.without).MatchString(got) {
 					t.Errorf("client %v in %s: %.30q should be %v; got %.200q after %v", from, namespace, row.With, want, got, prepared)

@@ -53,26 +53,36 @@ func (st *Statement) adviseSQL(err error) error {
 	}
 	advised, text := *refusal, st.Text
 	if command, _ := syntax.ParseCommand(text); command != nil {
-		advised.Message += " (this is SQL that requires a session: run it in nodedb shell after SET language = 'sql', " +
-			"or on the PostgreSQL port)"
+		advised.Message += " (this is SQL that requires a session: run it in nodedb shell"
+		if !command.ControlsTransaction() {
+			advised.Message += " after SET language = 'sql'"
+		}
+		advised.Message += ", or on the PostgreSQL port)"
 		return &advised
 	}
-	if st.has(dialect.SQLFirst) || !syntax.IsWrite(text) && (!syntax.IsDDL(text) || namesCQLType.MatchString(text)) {
+	if st.has(dialect.SQLFallback) || !syntax.IsWrite(text) && (!syntax.IsDDL(text) || namesCQLType.MatchString(text)) {
 		return err
 	}
 	defer st.Memory.ReleaseTo(st.Memory.Used())
 	// To parse is not enough: a string that lacks its quotes is a column to SQL's parser.
-	asSQL := *st
-	asSQL.Client = dialect.Client{Language: dialect.SQL}
-	if _, refused := asSQL.Plan(); refused != nil {
+	if _, refused := st.withLanguageSQL().Plan(); refused != nil {
 		return err
 	}
 	if lacksWhere(text) {
-		advised.Message += " (without WHERE it would change every row, which only SQL allows: SET language = 'sql')"
+		advised.Message += everyRowAdvice
 		return &advised
 	}
-	advised.Message += ` (this is SQL: first run SET language = 'sql', or send "language": "sql" over HTTP)`
+	advised.Message += " (this is SQL: first run SET language = 'sql', or use nodedb shell)"
 	return &advised
+}
+
+const everyRowAdvice = " (without WHERE it would change every row, which only SQL allows: SET language = 'sql')"
+
+// withLanguageSQL returns the statement as a driver with the language sql would send it.
+func (st *Statement) withLanguageSQL() *Statement {
+	asSQL := *st
+	asSQL.Client = dialect.Client{Language: dialect.SQL}
+	return &asSQL
 }
 
 // lacksWhere reports whether a statement is an UPDATE or DELETE of all rows. Its author has more likely forgotten the

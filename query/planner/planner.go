@@ -30,8 +30,9 @@ type Statement struct {
 }
 
 // Plan plans the statement, and gives the plan the client's rules. A SQL session's parameters $1, $2 are named p1, p2.
+// It may change Text and Client.Language, to those for which a driver would get the same plan.
 func (st *Statement) Plan() (*plan.Plan, error) {
-	if st.Client.Interface == dialect.Driver {
+	if st.Client.Interface == dialect.Driver || st.Client.Interface == dialect.Direct {
 		return st.planForDriver()
 	}
 	st.truncateNames()
@@ -79,9 +80,15 @@ func (st *Statement) planForDriver() (*plan.Plan, error) {
 		if words := syntax.Words(st.Text, maxSetWords); len(words) > 1 && words[0] == "set" && words[1] == "language" {
 			return st.planSetLanguage(words[2:])
 		}
-		if !st.SQLDisabled && st.Memory.Err() == nil {
-			return nil, st.adviseSQL(err)
-		}
+	}
+	switch fallsBack := st.has(dialect.SQLFallback) && !st.has(dialect.SQLFirst); {
+	case st.SQLDisabled, st.Memory.Err() != nil:
+	case err != nil && fallsBack:
+		return st.planRefused(err)
+	case err != nil:
+		return nil, st.adviseSQL(err)
+	case fallsBack && hasUnknownType(p, st.Catalog) && !mayChangeNothing(p, st.Catalog):
+		return st.planUnknownType(p)
 	}
 	return p, err
 }

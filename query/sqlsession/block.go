@@ -2,6 +2,7 @@ package sqlsession
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // MaxSavepoints is how many savepoints a transaction may have at a time.
@@ -142,7 +144,11 @@ func (c *Connection) outgrownNote() string {
 }
 
 // Fail aborts the transaction after any error. It returns the error for the client, which names the writes that remain.
+// A block outlasts a refusal that asks for confirmation, because its statement has not run and may be sent again.
 func (c *Connection) Fail(err error) error {
+	if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.ConfirmSQL && c.block.explicit {
+		return err
+	}
 	if c.data.Outgrown() {
 		err = fmt.Errorf("%w; %s", err, c.outgrownNote())
 	}

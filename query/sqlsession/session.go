@@ -62,6 +62,7 @@ type Session struct {
 	Client   string      // remote address
 
 	Language dialect.Language // which engine answers a SELECT
+	Direct   bool             // a client without a Connection is dialect.Direct, and no driver
 
 	Settings    *settings.Session // of a Connection; nil: the defaults
 	Transaction *Transaction      // likewise; nil: each statement stands alone

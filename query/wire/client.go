@@ -42,6 +42,7 @@ type ClientOptions struct {
 
 	FutureTimestamps bool // send OptionFutureTimestamps
 	ReportEngine     bool // send OptionReportEngine
+	Direct           bool // send OptionDirect
 	SQLSession       bool // send OptionSQLSession
 
 	Database string // with SQLSession: the value of OptionDatabase

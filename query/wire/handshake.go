@@ -20,6 +20,9 @@ func (c *Client) handshake() error {
 	if c.o.ReportEngine {
 		options[OptionReportEngine] = "true"
 	}
+	if c.o.Direct {
+		options[OptionDirect] = "true"
+	}
 	if c.o.Database != "" {
 		options[OptionDatabase] = c.o.Database
 	}

@@ -28,6 +28,22 @@ const (
 	ColumnIDBytes    = 8
 )
 
+// OptionDirect is nodedb's own option of Startup, for a client that is no driver: the shell. With the value "true", a
+// statement that CQL refuses may run as SQL, as over HTTP, and responses may have a custom payload with the keys below.
+const (
+	OptionDirect = "NODEDB_DIRECT"
+	// PayloadConfirmSQL comes with the refusal of a write that, as SQL, would change rows that no complete key names.
+	PayloadConfirmSQL = "nodedb-confirm-sql"
+	// PayloadRowsWritten comes with the error of a statement that has written some rows, or may have.
+	PayloadRowsWritten = "nodedb-rows-written"
+	// PayloadTimes comes with rows that have a database's timestamps, which CQL returns as microseconds in a bigint. It
+	// has a byte for each column: 0, or the kind of timestamp that the column has, alone or in a list.
+	PayloadTimes = "nodedb-column-times"
+
+	TimeWithZone    = 'z'
+	TimeWithoutZone = 'w'
+)
+
 // OptionSQLSession is nodedb's own option of Startup, for a client that has one connection and sends one QUERY at a time.
 // With the value "true", the connection has transactions, settings and cursors, as one to the PostgreSQL port has. Each
 // result then has a custom payload with the keys below. An error has none, so the client follows it with an empty QUERY.

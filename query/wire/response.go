@@ -38,7 +38,7 @@ func (r *Response) Err() error {
 	if r.Op != OpError {
 		return nil
 	}
-	_, body, err := r.message()
+	x, body, err := r.message()
 	if err != nil {
 		return err
 	}
@@ -46,6 +46,8 @@ func (r *Response) Err() error {
 	if err != nil {
 		return err
 	}
+	_, e.ConfirmSQL = x.Payload[PayloadConfirmSQL]
+	_, e.RowsWritten = x.Payload[PayloadRowsWritten]
 	return e
 }
 
@@ -206,4 +208,15 @@ func (r *Response) Supported() (map[string][]string, error) {
 	d := NewDecoder(body)
 	m := d.StringMultimap()
 	return m, wrapDecode(OpSupported, d.Err())
+}
+
+// Payload returns the custom payload of an error for a client with OptionDirect, or nil.
+func (e *Error) Payload() map[string][]byte {
+	switch {
+	case e.ConfirmSQL:
+		return map[string][]byte{PayloadConfirmSQL: []byte("true")}
+	case e.RowsWritten:
+		return map[string][]byte{PayloadRowsWritten: []byte("true")}
+	}
+	return nil
 }

@@ -41,7 +41,8 @@ type Error struct {
 	Message string
 
 	State, Hint  string // for the PostgreSQL port: the SQLSTATE, if it is more exact than Code, and advice
-	dberr.Detail        // not sent
+	dberr.Detail        // not sent, except in PayloadRowsWritten
+	ConfirmSQL   bool   // see PayloadConfirmSQL
 
 	Consistency        uint16 // Unavailable, timeouts, failures
 	Required, Alive    int32  // Unavailable

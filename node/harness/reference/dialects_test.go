@@ -17,7 +17,7 @@ func dialectsPage() string {
 	p := newPage(dialectsIntro)
 	p.table("## Statements", "These rules go by the database that the session has entered, whichever tables a statement names. "+
 		"The shell and HTTP count as PostgreSQL clients once they name a database. "+
-		"Otherwise the shell counts as a driver until it has the language `sql`.", "rule", "clients", "where", "otherwise")
+		"Otherwise the shell counts as HTTP, except in a transaction or with the language `sql`.", "rule", "clients", "where", "otherwise")
 	for i, r := range dialect.Table[:dialect.FirstOfTables] {
 		p.row(r.With, clientsOf(r), whereHolds(dialect.Rule(i)), r.Without)
 	}
@@ -38,7 +38,9 @@ func whereHolds(rule dialect.Rule) string {
 }
 
 func clientsOf(r dialect.Row) string {
-	interfaces := []string{dialect.Driver: "CQL drivers and HTTP", dialect.Shell: "the shell", dialect.Postgres: "PostgreSQL clients"}
+	interfaces := []string{
+		dialect.Driver: "CQL drivers", dialect.Direct: "HTTP", dialect.Shell: "the shell", dialect.Postgres: "PostgreSQL clients",
+	}
 	if len(r.Clients) == 2*len(interfaces) {
 		return "all"
 	}

@@ -3,6 +3,7 @@ package native
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"sync"
 
 	"github.com/nodedb/nodedb/coordinator/trace"
@@ -11,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // maxResultBytes of rows in one answer: what a frame can carry, less what stands around them.
@@ -64,6 +66,9 @@ func (r *request) answerWith(res *query.Result, id *[16]byte, payload map[string
 		if res.Bindings != nil {
 			payload[wire.PayloadBindings] = res.Bindings
 		}
+		if c.direct && slices.ContainsFunc(res.Columns, func(c query.ColumnSpec) bool { return c.Type.HasMicros() }) {
+			payload[wire.PayloadTimes] = columnTimes(res.Columns)
+		}
 	}
 	var meta *wire.Metadata
 	var o wire.RowsOptions
@@ -98,6 +103,23 @@ func columnIDs(columns []query.ColumnSpec) (ids []byte) {
 		ids = binary.BigEndian.AppendUint64(ids, c.ID)
 	}
 	return ids
+}
+
+// columnTimes returns the value of wire.PayloadTimes.
+func columnTimes(columns []query.ColumnSpec) []byte {
+	kinds := make([]byte, len(columns))
+	for i, c := range columns {
+		t := c.Type
+		if t.Kind == types.List {
+			t = t.Elems[0]
+		}
+		if t.IsWallMicros() {
+			kinds[i] = wire.TimeWithoutZone
+		} else if t.IsMicros() {
+			kinds[i] = wire.TimeWithZone
+		}
+	}
+	return kinds
 }
 
 // rowsHeadBytes is more than what a ROWS result has beside its rows, its page state and its metadata.

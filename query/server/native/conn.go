@@ -49,6 +49,7 @@ type conn struct {
 	started bool // STARTUP has been answered
 	ready   bool // and authenticated
 	reports bool // STARTUP had wire.OptionReportEngine
+	direct  bool // STARTUP had wire.OptionDirect
 	python  bool // STARTUP named pythonDriver
 	gocql   bool // STARTUP named goDriver
 	future  bool // STARTUP had wire.OptionFutureTimestamps
@@ -374,12 +375,16 @@ func (c *conn) refuseTraced(h wire.Header, e *wire.Error, id trace.ID) {
 	c.server.stats.errors.Add(1)
 	c.server.requests.Failed(metrics.CQL, query.ErrorKindOf(e.Code))
 	out := wire.Header{Version: h.Version, Response: true, Stream: h.Stream, Op: wire.OpError}
-	if id == (trace.ID{}) {
-		_ = c.writer.End(e.Append(c.writer.Begin(out), h.Version))
-		return
+	var before []byte
+	if id != (trace.ID{}) {
+		out.Flags |= wire.FlagTracing
+		before = id[:]
 	}
-	out.Flags |= wire.FlagTracing
-	_ = c.writer.End(e.Append(append(c.writer.Begin(out), id[:]...), h.Version))
+	if payload := e.Payload(); payload != nil && c.direct {
+		out.Flags |= wire.FlagCustomPayload
+		before = wire.AppendBytesMap(before, payload)
+	}
+	_ = c.writer.End(e.Append(append(c.writer.Begin(out), before...), h.Version))
 }
 
 // after gives what follows the first separator; s itself when there is none.

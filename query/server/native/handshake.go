@@ -69,6 +69,7 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 		return errHangUp
 	}
 	c.reports = m.Options[wire.OptionReportEngine] == "true" && h.Version >= wire.V4
+	c.direct = m.Options[wire.OptionDirect] == "true" && h.Version >= wire.V4
 	if open := c.server.o.OpenSQLSession; open != nil && m.Options[wire.OptionSQLSession] == "true" && h.Version >= wire.V4 {
 		c.sql = open(m.Options[wire.OptionDatabase], c.stopReading)
 	}

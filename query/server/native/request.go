@@ -104,6 +104,7 @@ func (r *request) run() {
 		return
 	}
 	r.session = *c.session.Load()
+	r.session.Direct = c.direct
 	if err := r.handle(); err != nil {
 		r.fail(err)
 	}

@@ -199,7 +199,8 @@ func (s *script) prepareTemporary(keyspace string) error {
 	_, exists := s.schema.Catalog.Keyspace(keyspace)
 	switch isOwn := session != nil && session.Temporary == keyspace && keyspace != ""; {
 	case s.Temporary && !isOwn:
-		return s.errorf(sqlstate.FeatureNotSupported, "a temporary table requires a session: use the PostgreSQL port, or nodedb shell")
+		return s.errorf(sqlstate.FeatureNotSupported, "a temporary table requires a session: use the PostgreSQL port, "+
+			"or nodedb shell with the language sql")
 	case s.Temporary && s.Names[0].Keyspace != "" && s.Names[0].Keyspace != dbname.Temporary,
 		s.Table != nil && s.Table.DropOnCommit && !isOwn:
 		return s.errorf(invalidDefinition, "a temporary table cannot be in a schema, and only a temporary table can have ON COMMIT")

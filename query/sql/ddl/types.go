@@ -40,6 +40,10 @@ var substitutes = map[string]string{
 	"bit": "bytea", "varbit": "bytea", "cidr": "text", "macaddr": "text", "hstore": "jsonb",
 }
 
+var geometric = map[string]bool{
+	"point": true, "line": true, "lseg": true, "box": true, "path": true, "polygon": true, "circle": true,
+}
+
 // columnDefiner makes the new columns of a table. The table's keyspace decides what types and constraints mean.
 type columnDefiner struct {
 	script   *script
@@ -95,7 +99,11 @@ func (cd columnDefiner) typed(column string, t syntax.TypeName) (*schema.Column,
 		if strings.Contains(name, "<") {
 			return nil, s.placed(err)
 		}
-		return nil, s.errorf(sqlstate.UndefinedObject, "type %s does not exist", t.Name)
+		advice := ""
+		if geometric[name] {
+			advice = ": there are no geometric types, so use text, or a double precision column for each coordinate"
+		}
+		return nil, s.errorf(sqlstate.UndefinedObject, "type %s does not exist%s", t.Name, advice)
 	}
 	c.Type = c.Type.DeclaredAs(c.SQLType)
 	if c.SQLType == "" && t.Modifiers != nil && name != "float" {

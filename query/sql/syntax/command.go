@@ -27,6 +27,15 @@ type Command struct {
 	Constraints []*From // of SET CONSTRAINTS; nil: all
 }
 
+// ControlsTransaction reports whether the command begins or ends a transaction or a savepoint.
+func (c *Command) ControlsTransaction() bool {
+	switch c.Verb {
+	case "BEGIN", "START TRANSACTION", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE":
+		return true
+	}
+	return false
+}
+
 // AllRows is the Count of FETCH ALL.
 const AllRows = math.MaxInt64
 

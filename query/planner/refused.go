@@ -1,0 +1,195 @@
+package planner
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/ddl"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
+	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file applies dialect.SQLFallback to the language auto. It sees only statements that would otherwise fail, and
+// plans them as the language sql does. CQL's refusal stands where the statement is more likely CQL with a mistake.
+
+// planRefused plans a statement that CQL has refused.
+func (st *Statement) planRefused(refusal error) (p *plan.Plan, err error) {
+	cause, ok := errors.AsType[*wire.Error](refusal)
+	if !ok || cause.Code != wire.CodeSyntax && cause.Code != wire.CodeInvalid {
+		return nil, refusal
+	}
+	if cause.Code == wire.CodeSyntax {
+		if p, ok := st.planWithKeyspaceNames(); ok {
+			return p, nil
+		}
+	}
+	switch {
+	case syntax.IsWrite(st.Text):
+		p, err = st.planRefusedWrite(cause)
+	case syntax.IsDDL(st.Text):
+		p, err = st.planRefusedDDL(cause)
+	case st.beginsWith("select"):
+		p, err = st.planFilter(cause)
+	default:
+		err = st.adviseSQL(refusal)
+	}
+	if err == nil {
+		st.Client.Language = dialect.SQL
+	}
+	return p, err
+}
+
+// planWithKeyspaceNames plans a statement whose only departure from CQL is a name such as shop.public.orders.
+func (st *Statement) planWithKeyspaceNames() (*plan.Plan, bool) {
+	if len(st.Text) > limits.Statement {
+		return nil, false
+	}
+	text := syntax.RewriteReferences(st.Text, func(r syntax.Reference) []string {
+		if r.Kind != syntax.OtherReference || len(r.Path) != 3 ||
+			r.Path[0] != dbname.Default && !st.Catalog.HasDatabase(r.Path[0]) {
+			return nil
+		}
+		return []string{dbname.Keyspace(r.Path[0], r.Path[1]), r.Path[2]}
+	})
+	if text == st.Text {
+		return nil, false
+	}
+	asDriver := *st
+	asDriver.Text, asDriver.Client = text, dialect.Client{}
+	p, err := asDriver.Plan()
+	if err == nil {
+		st.Text = text
+	}
+	return p, err == nil
+}
+
+// valueMistakes are CQL's refusals of constants. SQL would convert some of those, such as 1.5 to an integer.
+var valueMistakes = []dberr.Reason{
+	dberr.ValueCount, dberr.NullValue, dberr.OutOfRange, dberr.InvalidDatetime, dberr.InvalidText, dberr.TypeMismatch,
+}
+
+func (st *Statement) planRefusedWrite(refusal *wire.Error) (*plan.Plan, error) {
+	parsed, _, err := parse(st.Memory, st.Text)
+	if err != nil {
+		return nil, err
+	}
+	p, err := st.withLanguageSQL().Plan()
+	isCQL := refusal.Code != wire.CodeSyntax // by its grammar
+	switch {
+	case st.Memory.Err() != nil:
+		return nil, plan.MemoryError(st.Memory.Err())
+	case err != nil && (isCQL || parsed != nil && mayLackQuotes(parsed.Write, err)):
+		return nil, refusal
+	case err != nil:
+		return nil, err
+	case parsed == nil:
+		return nil, refusal
+	case !namesItsRows(parsed, p):
+		return nil, askToConfirm(refusal, st.Text)
+	case isCQL && (slices.Contains(valueMistakes, refusal.Reason) || insertsConstants(parsed.Write)):
+		return nil, refusal
+	}
+	return p, nil
+}
+
+// mayLackQuotes reports whether SQL has found no column for a name in an INSERT that has the shape of CQL's.
+func mayLackQuotes(w *syntax.Write, err error) bool {
+	return mayBeCQL(w) && w.Table.Columns != nil && sqlstate.Of(err) == sqlstate.UndefinedColumn
+}
+
+// insertsConstants reports whether a write is an INSERT that leaves nothing for SQL to compute.
+func insertsConstants(w *syntax.Write) bool {
+	isComputed := func(e *syntax.Expr) bool { return e.Kind == syntax.Name || e.Kind == syntax.Call && !isConstant(e) }
+	return w != nil && len(w.Values) == 1 && !slices.ContainsFunc(w.Values[0], isComputed)
+}
+
+// askToConfirm returns CQL's refusal of an UPDATE or DELETE that lacks a key, and marks it for clients that can ask.
+func askToConfirm(refusal *wire.Error, text string) error {
+	marked := *refusal
+	if marked.ConfirmSQL = true; lacksWhere(text) {
+		marked.Message += everyRowAdvice
+	} else {
+		marked.Message += " (without a complete primary key it may change any row, which only SQL allows: " +
+			"SET language = 'sql')"
+	}
+	return &marked
+}
+
+// planRefusedDDL reads DDL as SQL if CQL's grammar lacks it. CQL also parses some of SQL's tables and then refuses them,
+// such as one without a primary key. With CQL's options, such a table is a mistake.
+func (st *Statement) planRefusedDDL(refusal *wire.Error) (*plan.Plan, error) {
+	if refusal.Code == wire.CodeSyntax {
+		return st.withLanguageSQL().Plan()
+	}
+	parsed, bad := syntax.ParseDDL(st.Text)
+	if bad != nil || parsed.Kind != "CREATE TABLE" && parsed.Kind != "ALTER TABLE" ||
+		ddl.SpellingOf(parsed, false) == ddl.CQLOptions || !st.hasKeyspaceOf(parsed.Names) {
+		return nil, refusal
+	}
+	return st.withLanguageSQL().Plan()
+}
+
+func (st *Statement) hasKeyspaceOf(names []*syntax.From) bool {
+	keyspace := st.Keyspace
+	if len(names) > 0 && names[0].Keyspace != "" {
+		keyspace = names[0].Keyspace
+	}
+	_, exists := st.Catalog.Keyspace(keyspace)
+	return exists
+}
+
+// mayChangeNothing reports whether CQL's plan of a table could succeed in spite of an unknown type, by IF NOT EXISTS.
+func mayChangeNothing(p *plan.Plan, catalog *schema.Catalog) bool {
+	change := p.Body.(*plan.Change)
+	t, exists := catalog.Table(change.Keyspace, change.Name)
+	if !exists || change.Op == schema.CreateTable {
+		return exists || change.Op == schema.AlterTable
+	}
+	return !slices.ContainsFunc(change.Columns, func(d schema.ColumnDef) bool {
+		_, has := t.Column(d.Name)
+		return !has
+	})
+}
+
+// planUnknownType replaces CQL's plan of a column with a type such as integer, which would fail when it runs.
+func (st *Statement) planUnknownType(asCQL *plan.Plan) (*plan.Plan, error) {
+	p, err := st.withLanguageSQL().Plan()
+	if err != nil {
+		return asCQL, nil
+	}
+	st.Client.Language = dialect.SQL
+	return p, nil
+}
+
+// planFilter plans a query as SQL if all that it lacks in CQL is ALLOW FILTERING.
+func (st *Statement) planFilter(refusal *wire.Error) (*plan.Plan, error) {
+	mark := st.Memory.Used()
+	parsed, err := cql.ParseLimited(st.Text, cql.Limits{Memory: st.Memory})
+	if err != nil {
+		return nil, refusal
+	}
+	sel, ok := parsed.Statement.(*cql.Select)
+	if !ok || sel.AllowFiltering {
+		return nil, refusal
+	}
+	sel.AllowFiltering = true
+	if _, err := plan.Prepare(parsed, st.names(), st.Keyspace); err != nil {
+		return nil, refusal
+	}
+	st.Memory.ReleaseTo(mark)
+	p, err := st.PlanAsSQL()
+	if err != nil {
+		return nil, refusal
+	}
+	p.Warnings = append(p.Warnings, plan.Warning{Kind: plan.WarnAlways, Text: "SQL has answered this query, which may " +
+		"read the whole table. From a CQL driver, it requires an index or ALLOW FILTERING"})
+	return p, nil
+}
