@@ -82,5 +82,12 @@ func mayBorrowLogin(r *http.Request) bool {
 		return false
 	}
 	kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
-	return err != nil || kind == "text/plain" || kind == multipartType || kind == "application/x-www-form-urlencoded"
+	return err != nil || kind == textType || kind == multipartType || kind == urlencodedType
+}
+
+// mayBeBrowser is true also for browsers that are too old to say where a form comes from, and so pass checkOrigin.
+func mayBeBrowser(r *http.Request) bool {
+	agent := r.UserAgent()
+	return r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != "" || r.Referer() != "" ||
+		strings.HasPrefix(agent, "Mozilla/") || strings.HasPrefix(agent, "Opera/")
 }

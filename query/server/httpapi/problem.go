@@ -26,6 +26,8 @@ type Problem struct {
 
 	SQLState string `json:"sqlstate,omitempty" doc:"inside a database: the error code of PostgreSQL, such as 23505"`
 
+	ConfirmSQL bool `json:"confirm_sql,omitempty" doc:"with the language sql, the statement would run, and change rows that no complete primary key names"`
+
 	Line   int `json:"line,omitempty" doc:"line of the request body at which the JSON is invalid, from 1"`
 	Column int `json:"column,omitempty" doc:"byte position in that line, from 1"`
 
@@ -98,7 +100,7 @@ func problemOf(err error) *Problem {
 		status = http.StatusInternalServerError
 	}
 	p := newProblem(status, e.Code, e.Message)
-	p.SQLState = sqlstate.Of(err)
+	p.SQLState, p.ConfirmSQL = sqlstate.Of(err), e.ConfirmSQL
 	if e.Reason == dberr.RingChanged {
 		p.Reason = dberr.RingChangedName
 	}

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -59,7 +60,8 @@ type BatchStatement struct {
 func (s *Server) read(w http.ResponseWriter, r *http.Request, v any) *Problem {
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Now().Add(s.opts.BodyTimeout)) // a test's recorder has none
-	if p := checkHeaders(r); p != nil {
+	asked, acceptsText := v.(*QueryRequest)
+	if p := checkHeaders(r, acceptsText); p != nil {
 		return p
 	}
 	if r.ContentLength > s.opts.MaxBody {
@@ -81,14 +83,16 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request, v any) *Problem {
 	// Only now: before it answers an error, net/http reads what is left of the body, and that must end too.
 	_ = control.SetReadDeadline(time.Time{})
 	defer m.ReleaseTo(len(body))
-	if p := charge(m, itemBytes*countOutsideStrings(body, ",")); p != nil {
-		return p
+	var p *Problem
+	if acceptsText && isStatement(r, body) {
+		asked.CQL, p = readStatement(r, body)
+	} else if p = charge(m, itemBytes*countOutsideStrings(body, ",")); p == nil {
+		p = cmp.Or(checkContentType(r, false), decode(body, v))
 	}
-	if p := decode(body, v); p != nil || r.URL.RawQuery == "" {
-		return p
+	if p == nil && r.URL.RawQuery != "" {
+		setMembers(w, v, r.URL.Query())
 	}
-	setMembers(w, v, r.URL.Query())
-	return nil
+	return p
 }
 
 func (s *Server) tooLarge() *Problem {
@@ -97,17 +101,28 @@ func (s *Server) tooLarge() *Problem {
 		s.opts.MaxBody)
 }
 
-// checkHeaders refuses bodies that say they are no JSON, and clients that take none. A form is what curl says its -d is.
-func checkHeaders(r *http.Request) *Problem {
+// checkContentType refuses a body that says it is no JSON, nor with acceptsText a statement. curl calls its -d a form.
+func checkContentType(r *http.Request, acceptsText bool) *Problem {
+	ct := r.Header.Get("Content-Type")
+	kind, _, err := mime.ParseMediaType(ct)
+	if ct == "" || err == nil && (isJSONType(kind) || kind == urlencodedType || acceptsText && (kind == textType || kind == sqlType)) {
+		return nil
+	}
+	return problemf(http.StatusUnsupportedMediaType, wire.CodeProtocol, "Content-Type %q is not supported; use %s", ct, jsonType)
+}
+
+func isJSONType(kind string) bool {
+	return kind == jsonType || kind == "text/json" || strings.HasSuffix(kind, "+json")
+}
+
+// checkHeaders refuses bodies that cannot be read, and clients that accept no format of the answer.
+func checkHeaders(r *http.Request, acceptsText bool) *Problem {
 	if e := r.Header.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "identity") {
 		return problemf(http.StatusUnsupportedMediaType, wire.CodeProtocol, "Content-Encoding %q is not supported; "+
 			"send the body uncompressed", e)
 	}
-	if ct := r.Header.Get("Content-Type"); ct != "" {
-		kind, _, err := mime.ParseMediaType(ct)
-		if err != nil || kind != jsonType && kind != "text/json" && kind != "application/x-www-form-urlencoded" && !strings.HasSuffix(kind, "+json") {
-			return problemf(http.StatusUnsupportedMediaType, wire.CodeProtocol, "Content-Type %q is not supported; use %s", ct, jsonType)
-		}
+	if p := checkContentType(r, acceptsText); p != nil {
+		return p
 	}
 	if negotiate(r) == "" {
 		advice := "use " + jsonType + ", " + ndjsonType + " or " + csvType

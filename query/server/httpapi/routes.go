@@ -87,7 +87,8 @@ var (
 			"values beyond 2^53 with a parser that preserves them, or set bigints_as_strings. " +
 			"Decimals, map keys, NaN and infinities are " +
 			"strings. A decimal or varint parameter can be a number or a string. " +
-			"With Accept: text/csv, it streams all rows as CSV, and a failure breaks off the transfer.",
+			"With Accept: text/csv, it streams all rows as CSV, and a failure breaks off the transfer. " +
+			"Outside browsers, the body may also be the statement alone, with the other members in the URL.",
 		Body: QueryRequest{}, Answer: QueryAnswer{}, Errors: statementErrors, keyed: true,
 		Line: union{"QueryLine", []any{map[string]any{}, StreamError{}}}, answerHeaders: []string{engineHeader},
 		Answers: Media{"text/csv": "a line with the names of the columns, and then all rows"},

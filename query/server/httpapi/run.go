@@ -40,6 +40,7 @@ func (s *Server) query(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	asker := session(r, q.Keyspace)
+	asker.Direct = true
 	var err error
 	if asker.Language, err = dialect.ParseLanguage(cmp.Or(q.Language, "auto")); err != nil {
 		refuse(w, problemOf(err))

@@ -1,0 +1,45 @@
+package httpapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"mime"
+	"net/http"
+	"regexp"
+
+	"github.com/nodedb/nodedb/query/wire"
+)
+
+// This file reads a body that is a statement without JSON around it, as in curl -d 'SELECT …'.
+
+const (
+	textType = "text/plain"
+	sqlType  = "application/sql"
+)
+
+// statementStart matches a keyword, a parenthesis or a comment.
+var statementStart = regexp.MustCompile(`^\x{feff}?\s*([A-Za-z(]|--|/[*/])`)
+
+// isStatement reports whether a request's body is a statement, and not JSON or an attempt at JSON.
+func isStatement(r *http.Request, body []byte) bool {
+	return !isJSONType(contentType(r)) && statementStart.Match(body) && !json.Valid(body)
+}
+
+// readStatement returns such a statement. Any web page can have a browser post text, so a browser must label it with
+// sqlType, which requires a preflight request.
+func readStatement(r *http.Request, body []byte) (string, *Problem) {
+	if contentType(r) != sqlType && mayBeBrowser(r) {
+		return "", problemf(http.StatusUnsupportedMediaType, wire.CodeProtocol,
+			`a browser must send a statement as JSON, such as {"cql": "SELECT …"}, or with the Content-Type %s`, sqlType)
+	}
+	if at := invalidUTF8(body); at >= 0 {
+		return "", badJSON(body, at, "the body is not UTF-8")
+	}
+	return string(bytes.TrimPrefix(body, []byte("\ufeff"))), nil
+}
+
+// contentType returns the media type of a request's body, or "".
+func contentType(r *http.Request) string {
+	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // checkContentType has refused an invalid one
+	return kind
+}
