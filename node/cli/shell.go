@@ -38,7 +38,7 @@ func ShellCommand() *cli.Command {
 			&cli.BoolFlag{Name: "json", Usage: "the same as --format json"},
 			&cli.StringFlag{
 				Name: "language", Value: "auto",
-				Usage: "`LANGUAGE` of statements: auto (CQL, and SQL for the queries that CQL lacks) or sql (PostgreSQL's, with transactions)",
+				Usage: "`LANGUAGE` of statements: auto (CQL, and SQL for what CQL lacks) or sql (PostgreSQL's)",
 			},
 			&cli.DurationFlag{Name: "connect-timeout", Value: 5 * time.Second, Usage: "how long to wait for the connection"},
 			&cli.DurationFlag{Name: "request-timeout", Value: 30 * time.Second, Usage: "how long to wait for each page of a result; if it is given, also for schema changes and writes"},

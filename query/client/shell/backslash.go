@@ -51,7 +51,7 @@ func (s *shell) backslashes() []backslash {
 		{`\x`, "[on|off|auto]", "show rows vertically; auto: if they are too wide", s.expandShortcut},
 		{`\format`, "[NAME]", "show or change the output format", s.formatCommand},
 		{`\timing`, "[on|off]", "show how long each statement takes", s.timingCommand},
-		{`\language`, "[auto|sql]", "with sql: PostgreSQL's statements and transactions", s.languageCommand},
+		{`\language`, "[auto|sql]", "with sql: all statements have PostgreSQL's meaning", s.languageCommand},
 	}
 	if s.database == "" {
 		return append(all, s.input.backslashes()...)
@@ -208,7 +208,7 @@ func (s *shell) listRelations(ctx context.Context, keyspace string, kinds ...str
 	if !strings.HasPrefix(keyspace, `"`) {
 		keyspace = strings.ToLower(keyspace)
 	}
-	if keyspace = cmp.Or(unquoted(strings.TrimSuffix(keyspace, ".*")), s.keyspace); keyspace == "*" {
+	if keyspace = cmp.Or(unquoted(withKeyspaces(strings.TrimSuffix(keyspace, ".*"), 2)), s.keyspace); keyspace == "*" {
 		keyspace = ""
 	}
 	var rows [][]string
@@ -239,8 +239,14 @@ func (s *shell) listRelations(ctx context.Context, keyspace string, kinds ...str
 				k := known[item{r[0], r[1]}]
 				rows[i] = append(r, k.name, k.options)
 			}
-			s.shortenLastColumn(heads, rows)
 		}
+	}
+	schemaName := s.schemaNames(ctx)
+	for _, r := range rows {
+		r[0] = cmp.Or(schemaName(r[0]), r[0])
+	}
+	if heads[len(heads)-1] == "options" {
+		s.shortenLastColumn(heads, rows)
 	}
 	return s.showTexts(heads, rows)
 }

@@ -125,7 +125,7 @@ func (s *shell) consistency(_ context.Context, line string) error {
 	args := arguments(line, 1)
 	switch len(args) {
 	case 0:
-		return s.say("Current consistency level is %s.", s.level)
+		return s.say("Current consistency level is %s.", s.userLevel())
 	case 1:
 		level, err := consistency.ParseLevel(args[0])
 		if err != nil {

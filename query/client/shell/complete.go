@@ -348,7 +348,7 @@ sum( token( ttl( unnest( upper( uuid() writetime(`)
 // beginnings are the words that begin a statement or command.
 func (s *shell) beginnings() []string {
 	words := strings.Fields("ALTER BEGIN CREATE DELETE DROP EXPLAIN GRANT INSERT LIST REVOKE SELECT TRUNCATE UPDATE USE WITH")
-	if s.language == languageSQL {
+	if s.language == languageSQL || s.sql.transaction != noTransaction {
 		words = append(words, "COMMIT", "ROLLBACK", "SAVEPOINT", "SET")
 	}
 	words = append(words, commandNames...)

@@ -43,7 +43,7 @@ type server struct {
 func (s *shell) dialWire(ctx context.Context, addr string, sqlSession bool) (_ session, err error) {
 	o := wire.ClientOptions{
 		User: s.o.User, Password: s.o.Password, TLS: s.o.TLS, ConnectTimeout: s.o.ConnectTimeout, Driver: "nodedb shell",
-		ReportEngine: true, SQLSession: sqlSession,
+		ReportEngine: true, Direct: true, SQLSession: sqlSession,
 	}
 	var c *wire.Client
 	if sqlSession && s.database != "" {

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/outfile"
 	files "github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/base/tty"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -64,7 +65,9 @@ func (s *shell) copyCommand(ctx context.Context, line string) error {
 	if err := s.connected(ctx); err != nil {
 		return err
 	}
-	if plan.from {
+	before := s.level
+	defer func() { s.level = before }()
+	if s.level = s.levelOfCopy(ctx, plan.table); plan.from {
 		return s.copyFrom(ctx, plan)
 	}
 	return s.copyTo(ctx, plan)
@@ -76,7 +79,9 @@ func (s *shell) copyPlan(line string) (*copyPlan, error) {
 	c := &copyPlan{options: copyOptions{pageSize: batchPage, maxRows: -1}}
 	keyspace, table := s.keyspace, w.name()
 	if w.symbol(".") {
-		keyspace, table = table, w.name()
+		if keyspace, table = table, w.name(); w.symbol(".") {
+			keyspace, table = dbname.Keyspace(keyspace, table), w.name()
+		}
 	}
 	if w.err != nil || table == "" {
 		return nil, errors.New(copyUsage)

@@ -106,6 +106,9 @@ func (s *shell) databaseBackslashes() []backslash {
 	}
 	list := func(kinds string) func(context.Context, string) error {
 		return func(ctx context.Context, pattern string) error {
+			if rest, ok := strings.CutPrefix(pattern, quote(s.database)+"."); ok && strings.Contains(rest, ".") {
+				pattern = rest
+			}
 			schema, name, qualified := strings.Cut(cmp.Or(pattern, "*"), ".")
 			if !qualified {
 				schema, name = "*", schema

@@ -11,8 +11,10 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/base/textfile"
 	"github.com/nodedb/nodedb/vnodes/base/tty"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // maxCopyBytes bounds the data of COPY FROM inside a database. It travels in one request, which a node accepts up to
@@ -21,12 +23,18 @@ const maxCopyBytes = 15 << 20
 
 // scriptStatement runs a statement that a splitter has just cut off. Rows may follow a COPY, as in pg_dump's scripts.
 func (s *shell) scriptStatement(ctx context.Context, sp *splitter, text string) error {
-	switch first := syntax.Words(text, 3); {
+	switch first := syntax.Words(text, 5); {
 	case len(first) == 0:
 	case first[0] == "copy" && s.database != "":
 		return s.copyInDatabase(ctx, text, sp)
 	case first[0] == "use" && len(first) == 2:
 		return s.use(ctx, sp, text, first[1])
+	case first[0] == "use" && len(first) == 4 && first[2] == ".":
+		name := dbname.Keyspace(first[1], first[3])
+		if first[1] == s.database {
+			return s.statement(ctx, "SET search_path = "+types.QuoteString(first[3]))
+		}
+		return s.use(ctx, sp, "USE "+quote(name), name)
 	}
 	return s.statement(ctx, text)
 }

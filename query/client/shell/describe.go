@@ -23,6 +23,12 @@ const (
 
 // describe shows what DESCRIBE is asked for: by the server where that can, else computed here from system_schema.
 func (s *shell) describe(ctx context.Context, line string) error {
+	return s.printSchema(ctx, line, false)
+}
+
+// printSchema is describe. With brief, it leaves out the options of tables that have their default values.
+func (s *shell) printSchema(ctx context.Context, line string, brief bool) error {
+	line = withKeyspaces(line, 3)
 	parsed, err := cql.Parse(line)
 	if err != nil {
 		return fmt.Errorf("%w; see HELP DESCRIBE", err)
@@ -37,7 +43,7 @@ func (s *shell) describe(ctx context.Context, line string) error {
 		s.describes = s.probeDescribe(ctx)
 	}
 	d := parsed.Statement.(*cql.Describe)
-	printer := schemaPrinter{out: s.out, rows: s.rows, keyspace: s.keyspace}
+	printer := schemaPrinter{out: s.out, rows: s.rows, keyspace: s.keyspace, brief: brief}
 	if s.describes == describerServer {
 		err = printer.describeByServer(ctx, d, line)
 	} else {
@@ -70,6 +76,7 @@ type schemaPrinter struct {
 	out      *output
 	rows     rowsFunc
 	keyspace string // of names without a keyspace
+	brief    bool   // see printSchema
 }
 
 // describeByServer shows the server's answer: rows of keyspace_name, type, name and perhaps create_statement.
@@ -93,7 +100,11 @@ func (s schemaPrinter) describeByServer(ctx context.Context, d *cql.Describe, li
 		return nil
 	}
 	for _, r := range rows {
-		fmt.Fprintf(s.out, "\n%s\n", text(columns, r, "create_statement"))
+		statement := text(columns, r, "create_statement")
+		if s.brief {
+			statement = withoutDefaults(statement)
+		}
+		fmt.Fprintf(s.out, "\n%s\n", statement)
 	}
 	return nil
 }

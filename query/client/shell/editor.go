@@ -26,6 +26,8 @@ type editor struct {
 	question string
 	quit     bool   // that was answered by q
 	ahead    []rune // that was answered by these keys, which are no answer
+	asking   bool   // the line that is being read is the answer of Confirm
+	unread   string // that line was no answer, and is the next input
 	below    int    // rows that there are below the prompt's, or more
 	row      int    // below the prompt's, where the cursor stood at the last look, or less
 }
@@ -55,14 +57,14 @@ func newEditor(s *shell) *editor {
 	e.pager = e.newPager()
 	e.rl.Prompt.Primary(func() string { e.reserve(); return e.first })
 	e.rl.Prompt.Secondary(func() string { return e.more })
-	e.rl.AcceptMultiline = func(line []rune) bool { return s.complete(string(line)) }
+	e.rl.AcceptMultiline = func(line []rune) bool { return e.asking && isAnswer(string(line)) || s.complete(string(line)) }
 	e.rl.Completer = e.completions
 	h, err := openHistory(s.o.HistoryFile)
 	if err != nil {
 		s.note("Cannot save the command history: %v", err)
 		h.file = ""
 	}
-	e.rl.History.Add("nodedb", h)
+	e.rl.History.Add("nodedb", withoutAnswers{h, e})
 	s.input.buffer.remember = func(text string) { _, _ = h.Write(text) } // readline ignores this error too
 	return e
 }
@@ -83,6 +85,10 @@ func (e *editor) completions(line []rune, cursor int) readline.Completions {
 
 // Input reads statements or a command.
 func (e *editor) Input(prompt, continuation string) (string, error) {
+	if unread := e.unread; unread != "" && !e.asking {
+		e.unread = ""
+		return unread, nil
+	}
 	e.first, e.more = tty.Escape(prompt), continuation
 	e.takeKeys()
 	e.rl.Line().Set()
@@ -96,6 +102,41 @@ func (e *editor) Input(prompt, continuation string) (string, error) {
 		return "", io.EOF
 	}
 	return text, err
+}
+
+// Confirm reads a line. A statement that was typed ahead or pasted is no answer, and runs next: it may be a BEGIN.
+func (e *editor) Confirm(prompt string) bool {
+	if e.unread != "" {
+		return false
+	}
+	e.asking = true
+	defer func() { e.asking = false }()
+	answer, err := e.Input(prompt, "")
+	answer = strings.TrimSpace(answer)
+	switch word := strings.ToLower(strings.TrimSuffix(answer, ";")); {
+	case err != nil, word == "n", word == "no":
+	case word == "y", word == "yes":
+		return true
+	case e.shell.complete(answer):
+		e.unread = answer
+	}
+	return false
+}
+
+// isAnswer reports whether a line at a question is whole. Anything else is read on, as the start of a statement.
+func isAnswer(line string) bool { return len(strings.Fields(line)) <= 1 && !beginsTransaction(line) }
+
+// withoutAnswers keeps the answers of Confirm out of a history.
+type withoutAnswers struct {
+	*history
+	editor *editor
+}
+
+func (h withoutAnswers) Write(input string) (int, error) {
+	if h.editor.asking {
+		return h.Len(), nil
+	}
+	return h.history.Write(input)
 }
 
 // beginLine clears the line, since the terminal may have echoed what was typed while a statement ran, and it is shown again behind the prompt. It makes

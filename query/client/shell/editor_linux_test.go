@@ -38,6 +38,7 @@ func TestEditorChild(t *testing.T) {
 		many = append(many, []any{"1"})
 	}
 	f.pages("SELECT many", one, many, many, many)
+	f.fails("DELETE all", &wire.Error{Code: wire.CodeSyntax, Message: "no WHERE", ConfirmSQL: true})
 	s := newShell(Options{Stdout: os.Stdout, Stderr: os.Stderr, StdinTerminal: true, StdoutTerminal: true, NoColor: true, HistoryFile: t.TempDir() + "/h"})
 	s.timing = false // the tests compare screens
 	s.dial = func(context.Context, string, bool) (session, error) { return teller{f, asked, answer}, nil }
@@ -266,6 +267,26 @@ func TestTypedAtMore(t *testing.T) {
 			y.until("---MORE---", c.keys)
 			y.rest()
 			y.expect(c.want)
+		})
+	}
+}
+
+// TestAnswersToAQuestion: only yes confirms, and a statement in place of the answer runs next.
+func TestAnswersToAQuestion(t *testing.T) {
+	for keys, want := range map[string][]string{
+		"Yes\r":           {"DELETE all", "SET language = 'sql'", "DELETE all"},
+		"\r":              {"DELETE all"},
+		"nope\r":          {"DELETE all"},
+		"SELECT 2;\r":     {"DELETE all", "SELECT 2"},
+		"SELECT 2,\r3;\r": {"DELETE all", "SELECT 2,\n3"},
+	} {
+		t.Run(strings.TrimSpace(keys), func(t *testing.T) {
+			t.Parallel()
+			y := newTerminal(t)
+			y.until("nodedb> ", "DELETE all;\r")
+			y.until("[y/N]", keys+"EXIT\r")
+			y.rest()
+			y.expect(want)
 		})
 	}
 }

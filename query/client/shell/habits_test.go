@@ -18,6 +18,8 @@ type inputFunc func() (string, error)
 func (f inputFunc) Input(string, string) (string, error) { return f() }
 func (inputFunc) More(string) bool                       { return true }
 
+func (inputFunc) Confirm(string) bool { return false }
+
 func TestFirstCommands(t *testing.T) {
 	db := nodetest.Start(t)
 	inFolder(t, map[string]string{"pets.sql": "SELECT * FROM pets;"})

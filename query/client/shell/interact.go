@@ -20,6 +20,8 @@ type lineReader interface {
 	Input(prompt, continuation string) (string, error)
 	// More asks whether to go on with a long result.
 	More(prompt string) bool
+	// Confirm asks a question whose default answer is no.
+	Confirm(prompt string) bool
 }
 
 var errInterrupted = errors.New("interrupted")
@@ -96,6 +98,8 @@ func (s *shell) prompt() string {
 	}
 	if s.language == languageSQL {
 		prompt += " (sql" + transactionPrompts[s.sql.transaction] + ")"
+	} else if s.sql.transaction != noTransaction {
+		prompt += " (" + strings.TrimPrefix(transactionPrompts[s.sql.transaction], ", ") + ")"
 	}
 	return prompt + "> "
 }

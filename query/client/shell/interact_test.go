@@ -37,6 +37,8 @@ func (y *typist) More(string) bool {
 	return ok
 }
 
+func (y *typist) Confirm(prompt string) bool { return y.More(prompt) }
+
 func next(list *[]any) (string, error) {
 	if len(*list) == 0 {
 		return "", io.EOF

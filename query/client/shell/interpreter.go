@@ -87,9 +87,29 @@ func (in *interpreter) typed(ctx context.Context, text string) {
 			s.failTransaction()
 		}
 		s.complain("%s", explainTyped(p, err)+hintAfter(p.Text, err))
+		if s.sql.transaction == noTransaction && in.endsInTransaction(sp) {
+			s.sql.transaction = abandonedTransaction
+			s.complain("The BEGIN after that error was not run. Statements are skipped until ROLLBACK.")
+		}
 		return
 	}
 }
+
+// endsInTransaction reports whether the rest of an input begins a transaction, and does not end it.
+func (in *interpreter) endsInTransaction(sp *splitter) (open bool) {
+	for word := sp.Word(); word != ""; word = sp.Word() {
+		if _, isCommand := in.shell.command(word); isCommand {
+			sp.Line()
+			continue
+		}
+		p, _ := sp.Statement()
+		open = beginsTransaction(p.Text) || open && (transactionEnd(p.Text) == "" || chains(p.Text))
+	}
+	return open
+}
+
+// isTyped reports whether the running statement comes from a person, who can answer a question, and not from a file.
+func (in *interpreter) isTyped() bool { return in.shell.interactive && len(in.included) == 0 }
 
 // next cuts off the statement or command that begins with word, and runs it. The piece has the values of its variables.
 func (in *interpreter) next(ctx context.Context, sp *splitter, word string) (p cql.Piece, err error) {

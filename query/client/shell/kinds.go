@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -34,9 +35,10 @@ func (s *shell) tableKinds(ctx context.Context, keyspace string) (map[item]table
 }
 
 // describeWithKind is \d NAME: DESCRIBE, and for a table a comment with its kind and the options that were chosen.
+// On the screen, the statement has only those options.
 func (s *shell) describeWithKind(ctx context.Context, name string) error {
-	line := "DESCRIBE " + name
-	if err := s.describe(ctx, line); err != nil {
+	line, brief := "DESCRIBE "+withKeyspaces(name, 3), s.redirect.onScreen()
+	if err := s.printSchema(ctx, line, brief); err != nil {
 		return err
 	}
 	parsed, err := cql.Parse(line)
@@ -49,10 +51,44 @@ func (s *shell) describeWithKind(ctx context.Context, name string) error {
 		return nil
 	}
 	kinds, err := s.tableKinds(ctx, table.keyspace)
-	if kind, ok := kinds[table]; ok {
+	switch kind, ok := kinds[table]; {
+	case !ok:
+	case brief:
+		if schema := s.schemaNames(ctx)(table.keyspace); schema != "" {
+			_, _ = fmt.Fprintf(s.out, "-- Name: %s\n", printable(schema+"."+quote(table.name)))
+		}
+		_, _ = fmt.Fprintf(s.out, "-- Kind: %s\n\n", printable(kind.name))
+	default:
 		_, _ = fmt.Fprintf(s.out, "-- Kind: %s\n-- Options: %s\n\n", printable(kind.name), printable(cmp.Or(kind.options, "the defaults")))
 	}
 	return err
+}
+
+const beforeOption = "\n    AND "
+
+// cutOptions splits the statement that DESCRIBE prints for a table or a materialized view.
+func cutOptions(statement string) (head string, options []string) {
+	options = strings.Split(strings.TrimSuffix(statement, ";"), beforeOption)
+	i := strings.LastIndex(options[0], " WITH ")
+	if i < 0 || len(options) == 1 {
+		return statement, nil
+	}
+	head, options[0] = options[0][:i], options[0][i+len(" WITH "):]
+	return head, options
+}
+
+// withoutDefaults removes the options that have their default values from such a statement.
+func withoutDefaults(statement string) string {
+	head, options := cutOptions(statement)
+	if options == nil {
+		return statement
+	}
+	plain := schema.Table{Options: schema.TableOptions{GCGraceSeconds: schema.DefaultGCGrace}}
+	_, defaults := cutOptions(plain.Create(false))
+	if options = slices.DeleteFunc(options, func(o string) bool { return slices.Contains(defaults, o) }); len(options) == 0 {
+		return strings.TrimSpace(head) + ";"
+	}
+	return head + " WITH " + strings.Join(options, beforeOption) + ";"
 }
 
 // kindsHelp is the body of HELP KINDS.

@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// The choice of engine. With the language sql, the user's statements have a connection of their own: see sqlSession.
+// The choice of engine. With the language sql, the user's statements have a connection of their own: see needsSession.
 
 const (
 	languageAuto = "auto"
@@ -54,12 +54,12 @@ func (s *shell) chooseLanguage(ctx context.Context, name string) error {
 	case name == s.language:
 	case s.database != "":
 		return errors.New(`the language of a database is sql: \c nodedb returns to the keyspaces`)
+	case s.sql.transaction != noTransaction:
+		return errors.New("cannot change the language in a transaction: first run COMMIT or ROLLBACK")
 	case name == languageSQL:
 		if err := s.openSQL(ctx); err != nil {
 			return err
 		}
-	case s.sql.transaction != noTransaction:
-		return errors.New("cannot change the language in a transaction: first run COMMIT or ROLLBACK")
 	}
 	s.language = name
 	return nil

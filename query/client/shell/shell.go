@@ -126,7 +126,7 @@ type shell struct {
 	size        func() (width, height int) // of the terminal
 
 	hosts  []string
-	conn   session // of the language auto, and of the shell's own queries
+	conn   session // of the language auto outside transactions, and of the shell's own queries
 	sql    sqlSession
 	server server
 	words  suggester
@@ -149,6 +149,7 @@ type shell struct {
 	input    interpreter
 	redirect redirection
 
+	confirmed bool // the running statement goes to SQL, because the user has answered yes
 	leftByUse bool // USE has left a database for a keyspace, so USE also enters databases again
 
 	failed bool // a statement failed
@@ -338,7 +339,7 @@ func (s *shell) complain(format string, args ...any) {
 	_, _ = fmt.Fprintln(s.o.Stderr, "nodedb shell: "+text)
 }
 
-// params are those of a statement now.
+// params are those of the shell's own queries. The user's statements have userParams.
 func (s *shell) params() *wire.Params {
 	p := &wire.Params{Consistency: uint16(s.level), PageSize: int32(s.pageSize)}
 	if s.serialGiven {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	cqlsession "github.com/nodedb/nodedb/query/client/session"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -25,20 +26,27 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	if name, ok := languageSetBy(text); ok {
 		return s.languageCommand(ctx, name)
 	}
-	if s.language == languageSQL && !s.levelGiven && beginsTransaction(text) {
-		s.useQuorum()
+	if !s.interactive && !s.levelGiven && beginsTransaction(text) && s.needsSession(text) {
+		s.level, s.levelGiven = consistency.LocalQuorum, true // or a query may miss what the script has committed
 	}
 	s.elapsed = 0
-	p := s.params()
+	p, inSession := s.userParams(), s.needsSession(text)
 	res, err := s.firstPage(ctx, text, p)
 	if lost(err) && ctx.Err() == nil && !errors.Is(err, errNoAnswer) && reads(text) && s.sql.transaction == noTransaction && !s.quit {
 		// The node may have gone a moment ago, unnoticed. To ask again changes nothing.
 		res, err = s.firstPage(ctx, text, p)
 	}
-	if err != nil {
-		if !s.interactive && s.sql.transaction == noTransaction && beginsTransaction(text) {
-			s.sql.transaction = abandonedTransaction
+	switch refusal, _ := errors.AsType[*wire.Error](err); {
+	case err == nil:
+	case refusal != nil && refusal.ConfirmSQL && s.input.isTyped() && !s.confirmed:
+		return s.runIfConfirmed(ctx, text)
+	case s.sql.transaction == noTransaction && beginsTransaction(text):
+		s.sql.transaction = abandonedTransaction
+		if s.interactive {
+			return fmt.Errorf("%w. Statements are skipped until ROLLBACK", err)
 		}
+		return err
+	default:
 		return err
 	}
 	trace := res.TraceID
@@ -52,7 +60,7 @@ func (s *shell) statement(ctx context.Context, text string) error {
 		err = s.show(ctx, text, p, res)
 	case wire.KindSetKeyspace:
 		if s.database == "" { // takeReport has the name of a schema
-			s.keyspace, s.keyspaceIsNew = res.Keyspace, s.language == languageSQL
+			s.keyspace, s.keyspaceIsNew = res.Keyspace, inSession
 			s.noteIfDatabase(ctx, res.Keyspace)
 		}
 	case wire.KindSchemaChange:
@@ -66,6 +74,17 @@ func (s *shell) statement(ctx context.Context, text string) error {
 		return nil
 	}
 	return s.showTrace(ctx, trace)
+}
+
+// runIfConfirmed asks about an UPDATE or DELETE that lacks a key, and then runs it as SQL.
+func (s *shell) runIfConfirmed(ctx context.Context, text string) error {
+	s.note("This statement has no complete primary key, so it may change every row of its table.")
+	if !s.read.Confirm("Run it? [y/N] ") {
+		return errors.New("the statement was not run")
+	}
+	s.confirmed = true
+	defer func() { s.confirmed = false }()
+	return s.statement(ctx, text)
 }
 
 // reads says whether a statement only reads.
@@ -85,8 +104,8 @@ func mayTakeLong(text string) bool {
 
 // firstPage sends one of the user's statements in the user's language.
 func (s *shell) firstPage(ctx context.Context, text string, p *wire.Params) (*wire.Result, error) {
-	connect := s.connected
-	if s.language == languageSQL {
+	connect, inSession := s.connected, s.needsSession(text)
+	if inSession {
 		connect = s.openSQL
 	}
 	for moves := 0; !s.quit; moves++ {
@@ -94,7 +113,10 @@ func (s *shell) firstPage(ctx context.Context, text string, p *wire.Params) (*wi
 		var res *wire.Result
 		err := connect(ctx)
 		if err == nil {
-			if res, err = s.page(ctx, text, p); s.language != languageSQL {
+			err = s.applyLanguage(ctx, p)
+		}
+		if err == nil {
+			if res, err = s.page(ctx, text, p); !inSession {
 				return res, err // request has tried the other nodes
 			}
 		}
@@ -109,13 +131,20 @@ func (s *shell) firstPage(ctx context.Context, text string, p *wire.Params) (*wi
 
 var errNoAnswer = errors.New("no answer")
 
-// page sends one of the user's statements on the connection of the user's language, and awaits one page.
-func (s *shell) page(ctx context.Context, text string, p *wire.Params) (*wire.Result, error) {
-	if s.language != languageSQL {
-		return s.request(ctx, text, p)
+// page sends one of the user's statements on the connection that it needs, and awaits one page.
+func (s *shell) page(ctx context.Context, text string, p *wire.Params) (res *wire.Result, err error) {
+	inSession, alone := s.needsSession(text), s.sql.transaction == noTransaction
+	if inSession {
+		res, err = s.send(ctx, s.sql.conn, text, p)
+		err = s.followSQL(ctx, text, p, res, err)
+	} else {
+		res, err = s.request(ctx, text, p)
 	}
-	res, err := s.send(ctx, s.sql.conn, text, p)
-	return res, s.followSQL(ctx, text, res, err)
+	canRepeat := !inSession || alone && s.sql.conn != nil && p.PageState == nil // an error ends a session's result
+	if canRepeat && s.lowerLevel(p, err) {
+		return s.page(ctx, text, p)
+	}
+	return res, err
 }
 
 // request sends a statement in the language auto, and awaits one page. It moves to another node if its own stops.
@@ -170,6 +199,9 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 	fit := s.newViewport()
 	if t, ok := f.(*table); ok {
 		t.screen = fit
+	}
+	if kinds := res.Payload[wire.PayloadTimes]; len(kinds) == len(res.Columns) && s.redirect.onScreen() {
+		f = &withTimes{formatter: f, kinds: kinds}
 	}
 	pager := s.pager(ctx)
 	pager.Named = slices.Contains([]string{"json", "ndjson", "vertical"}, s.format())

@@ -156,7 +156,7 @@ SELECT [DISTINCT] expression [AS alias], … FROM table [alias] [JOIN …]
   [ORDER BY expression [DESC], …] [LIMIT n] [OFFSET n];`,
 		`SELECT item, sum(price) AS revenue FROM orders
 GROUP BY item ORDER BY revenue DESC LIMIT 5;`,
-		"By default, SQL answers only the queries that CQL cannot answer. See HELP LANGUAGE."},
+		"By default, SQL answers only what CQL cannot answer. See HELP LANGUAGE."},
 	{"LANGUAGE", "choose between CQL and PostgreSQL's SQL",
 		`\language auto     CQL answers what it can, and SQL the rest (the default)
 \language sql      queries, writes and schema changes are PostgreSQL's`,
@@ -164,20 +164,19 @@ GROUP BY item ORDER BY revenue DESC LIMIT 5;`,
 SELECT avg(id) FROM customers;
 SET language = 'auto';`,
 		"The engines differ. In CQL the average of integers is an integer, and a sum wraps around when it " +
-			"overflows. In SQL the average is a double, and a query needs no ALLOW FILTERING.\n" +
+			"overflows. In SQL the average is a double, and UPDATE and DELETE accept any WHERE clause. " +
+			"With auto, the shell asks before it runs one that has no complete primary key.\n" +
 			"CQL always answers SELECT JSON, PER PARTITION LIMIT and ANN OF. The line below a result names the engine."},
-	{"BEGIN", "a SQL transaction; requires \\language sql",
+	{"BEGIN", "a SQL transaction",
 		`BEGIN [ISOLATION LEVEL {REPEATABLE READ | SERIALIZABLE}];
 SAVEPOINT name;  ROLLBACK TO name;  RELEASE name;
 COMMIT;  ROLLBACK;`,
-		`SET language = 'sql';
-CREATE SCHEMA bank;
+		`CREATE SCHEMA bank;
 CREATE TABLE bank.accounts (id int PRIMARY KEY, balance int);
 BEGIN;
 INSERT INTO bank.accounts VALUES (1, 100), (2, 0);
 UPDATE bank.accounts SET balance = balance - 30 WHERE id = 1 RETURNING *;
-COMMIT;
-SET language = 'auto';`,
+COMMIT;`,
 		"The prompt shows an open or failed transaction. After an error, only ROLLBACK runs. After SQLSTATE 40001, " +
 			"run the whole transaction again.\nFor CQL's transactions of one statement, see HELP TRANSACTION."},
 	{"JOIN", "combine the rows of several tables",
@@ -263,8 +262,8 @@ token(key) > value            a token range
 column CONTAINS value, column CONTAINS KEY value, column LIKE 'x%'`,
 		`SELECT * FROM weather
 WHERE city = 'York' AND day IN ('2024-05-01', '2024-05-02') AND hour >= 6;`,
-		"A condition on any other column requires an index or ALLOW FILTERING. ALLOW FILTERING reads every row that " +
-			"the key conditions select, which may be the whole table."},
+		"From a driver, a condition on any other column requires an index or ALLOW FILTERING. The shell only warns. " +
+			"Such a query reads every row that the key conditions select, which may be the whole table."},
 	{"TYPES", "column types, with example values",
 		`text ascii                     'it''s', $$it's$$
 int bigint smallint tinyint    42
@@ -333,9 +332,9 @@ DESCRIBE CLUSTER`, `DESCRIBE TABLE orders`,
 	{"CONSISTENCY", "set the consistency level",
 		`CONSISTENCY [ANY | ONE | TWO | THREE | QUORUM | ALL | LOCAL_ONE |
   LOCAL_QUORUM | EACH_QUORUM | SERIAL | LOCAL_SERIAL]`, `CONSISTENCY QUORUM`,
-		"The consistency level is how many replicas must answer. The default is ONE, and LOCAL_QUORUM in a database " +
-			"or from the first BEGIN. Without an argument, the command " +
-			"shows the current level."},
+		"The consistency level is how many replicas must answer. On a terminal, the default is LOCAL_QUORUM, and " +
+			"ONE with a warning if too few replicas are up. In a script it is ONE, but LOCAL_QUORUM in a database " +
+			"or from the first BEGIN. Without an argument, the command shows the current level."},
 	{"SERIAL CONSISTENCY", "set the level of lightweight transactions",
 		`SERIAL CONSISTENCY [SERIAL | LOCAL_SERIAL]`, `SERIAL CONSISTENCY LOCAL_SERIAL`, ""},
 	{"PAGING", "pause after each page of a result", `PAGING [ON | OFF | rows]`, `PAGING 50`,

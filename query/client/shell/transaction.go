@@ -12,8 +12,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// sqlSession is the connection that runs the user's statements in the language sql, and what the server has reported of
-// it (wire.OptionSQLSession). The shell's own queries use the other connection: they need CQL's meaning, and must not be
+// sqlSession is the connection that runs the user's transactions, and all statements in the language sql, and what the
+// server has reported of it (wire.OptionSQLSession).
+// The shell's own queries use the other connection: they need CQL's meaning, and must not be
 // part of the user's transaction.
 type sqlSession struct {
 	conn        session // nil: it is not open
@@ -32,8 +33,8 @@ const (
 	noTransaction transactionState = iota
 	openTransaction
 	failedTransaction
-	// abandonedTransaction is one that the user is in, but the server is not: its connection was lost, or a script's BEGIN
-	// or command has failed. The shell sends nothing until the user ends it, because a statement would commit by itself.
+	// abandonedTransaction is one that the user is in, but the server is not: its connection was lost, or BEGIN or a
+	// command has failed. The shell sends nothing until the user ends it, because a statement would commit by itself.
 	abandonedTransaction
 )
 
@@ -60,6 +61,31 @@ type sqlError struct {
 }
 
 func (e sqlError) Unwrap() error { return e.error }
+
+// needsSession reports whether one of the user's statements goes to the SQL session.
+func (s *shell) needsSession(text string) bool {
+	if s.language == languageSQL || s.confirmed || s.sql.transaction != noTransaction {
+		return true
+	}
+	command, _ := syntax.ParseCommand(text)
+	return command != nil && command.ControlsTransaction()
+}
+
+// applyLanguage precedes each statement, so that it means the same inside a transaction as outside. The session's own
+// language is sql, and statements such as COMMIT AND CHAIN, ROLLBACK TO and RESET ALL return to that.
+func (s *shell) applyLanguage(ctx context.Context, p *wire.Params) error {
+	if s.language == languageSQL || s.sql.transaction != openTransaction {
+		return nil
+	}
+	set := "SET LOCAL language = 'auto'"
+	if s.confirmed {
+		set = "SET LOCAL language = 'sql'"
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.o.RequestTimeout)
+	defer cancel()
+	res, err := s.sql.conn.Query(ctx, set, p)
+	return s.followSQL(ctx, set, p, res, err)
+}
 
 // openSQL makes sure that the SQL session is open, and has the user's keyspace.
 func (s *shell) openSQL(ctx context.Context) error {
@@ -112,27 +138,27 @@ func (s *shell) connectSQL(ctx context.Context) error {
 	}
 	_ = conn.Close() // it is of no use
 	if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Code == wire.CodeSyntax {
-		return fmt.Errorf("the server at %s does not support the language sql: it is Cassandra or an older nodedb. "+
+		return fmt.Errorf("the server at %s does not support the language sql, or BEGIN: it is Cassandra or an older nodedb. "+
 			"Use the language auto; on nodedb, a SELECT in parentheses runs as SQL", conn.Addr())
 	}
 	return err
 }
 
 // followSQL takes note of how a request of the SQL session has ended, and returns its error.
-func (s *shell) followSQL(ctx context.Context, text string, res *wire.Result, err error) error {
-	_, refused := errors.AsType[*wire.Error](err)
+func (s *shell) followSQL(ctx context.Context, text string, p *wire.Params, res *wire.Result, err error) error {
+	refusal, refused := errors.AsType[*wire.Error](err)
 	switch {
 	case err == nil:
-		s.takeReport(res)
+		s.takeReport(res, p)
 		return nil
-	case refused && !s.sql.reports:
+	case refused && (!s.sql.reports || refusal.ConfirmSQL): // the latter leaves a transaction open
 		return err
 	case refused:
 		ctx, cancel := context.WithTimeout(ctx, s.o.RequestTimeout)
 		defer cancel()
 		report, failed := s.sql.conn.Query(ctx, "", s.params())
 		if failed == nil && len(report.Payload[wire.PayloadSQLState]) > 0 {
-			s.takeReport(report)
+			s.takeReport(report, p)
 			return sqlError{err, printable(string(report.Payload[wire.PayloadSQLState]))}
 		}
 		if failed == nil && s.sql.transaction == noTransaction && len(report.Payload[wire.PayloadTransaction]) == 0 {
@@ -157,8 +183,8 @@ func (s *shell) followSQL(ctx context.Context, text string, res *wire.Result, er
 	return err
 }
 
-// takeReport follows what the server says of the session.
-func (s *shell) takeReport(res *wire.Result) {
+// takeReport follows what the server says of the session, after a request with some parameters.
+func (s *shell) takeReport(res *wire.Result, sent *wire.Params) {
 	if res.Kind == wire.KindSetKeyspace {
 		s.sql.keyspace = res.Keyspace
 	}
@@ -173,7 +199,8 @@ func (s *shell) takeReport(res *wire.Result) {
 	if s.sql.keyspace = string(res.Payload[wire.PayloadKeyspace]); s.sql.keyspace != s.keyspace {
 		s.keyspace, s.keyspaceIsNew = s.sql.keyspace, true
 	}
-	if level, err := consistency.ParseLevel(string(res.Payload[wire.PayloadConsistency])); err == nil && level != s.level {
+	level, err := consistency.ParseLevel(string(res.Payload[wire.PayloadConsistency]))
+	if err == nil && uint16(level) != sent.Consistency {
 		s.level, s.levelGiven = level, true
 	}
 	tag := string(res.Payload[wire.PayloadTag])
@@ -241,14 +268,6 @@ func (s *shell) leaveTransaction() {
 	if s.sql.transaction != noTransaction {
 		s.failed = true
 		s.complain("the transaction is rolled back, because the shell has ended before COMMIT")
-	}
-}
-
-// useQuorum replaces the default consistency level, at which a query may miss what the user has just committed.
-func (s *shell) useQuorum() {
-	s.level, s.levelGiven = consistency.LocalQuorum, true
-	if s.interactive && s.database == "" {
-		s.note("Consistency level set to %s, so that queries see what was committed.", s.level)
 	}
 }
 

@@ -52,10 +52,10 @@ func TestSQLScripts(t *testing.T) {
 		{script: "CREATE TEMP TABLE t (k int);\n\\cut\nINSERT INTO t VALUES (1)", stderr: "the script ends here", exit: ExitFailed},
 		{script: "BEGIN; INSERT INTO t VALUES (1); INSERT INTO t VALUES (2, '" + strings.Repeat("x", 17<<20) + "'); COMMIT",
 			stderr: "nothing was committed", exit: ExitFailed},
-		{script: "\\language auto\nBEGIN; INSERT INTO t (k) VALUES (1); COMMIT", stderr: "SET language = 'sql'", exit: ExitFailed},
+		{script: "\\language auto\nBEGIN; INSERT INTO t (k) VALUES (1); COMMIT", keys: "1"},
 		{script: "\\language auto\nBEGIN BTACH INSERT INTO t (k) VALUES (1); INSERT INTO t (k) VALUES (2); APPLY BATCH; " +
 			"INSERT INTO t (k) VALUES (3)", stderr: "not run", keys: "3", exit: ExitFailed},
-		{script: "\\language auto\nINSERT INTO t (k) VALUES (1), (2)", stderr: "first run SET language = 'sql'", exit: ExitFailed},
+		{script: "\\language auto\nINSERT INTO t (k) VALUES (1), (2)", stdout: "rows 2", keys: "1 2"},
 		{script: "\\language auto\nINSERT INTO t (k, v) VALUES (1, tea)", stderr: `at "tea" (syntax error`, exit: ExitFailed},
 		{script: "BEGIN;\n\\language auto\nINSERT INTO t VALUES (1); ROLLBACK", stderr: "cannot change the language", exit: ExitFailed},
 		{script: "BEGIN; COPY t FROM STDIN; ROLLBACK", stderr: "COPY cannot be part of a transaction", exit: ExitFailed},
