@@ -36,8 +36,13 @@ func (st *Statement) planRefused(refusal error) (p *plan.Plan, err error) {
 		p, err = st.planRefusedWrite(cause)
 	case syntax.IsDDL(st.Text):
 		p, err = st.planRefusedDDL(cause)
+	case cause.Code == wire.CodeSyntax && len(st.Text) <= limits.Statement && syntax.SelectInto(st.Text) != "":
+		st.Text = syntax.SelectInto(st.Text)
+		p, err = st.withLanguageSQL().Plan()
 	case st.beginsWith("select"):
 		p, err = st.planFilter(cause)
+	case st.beginsWith("explain"): // of a write, which it does not run
+		p, err = st.PlanAsSQL()
 	default:
 		err = st.adviseSQL(refusal)
 	}
@@ -77,9 +82,12 @@ var valueMistakes = []dberr.Reason{
 }
 
 func (st *Statement) planRefusedWrite(refusal *wire.Error) (*plan.Plan, error) {
-	parsed, _, err := parse(st.Memory, st.Text)
+	parsed, bad, err := parse(st.Memory, st.Text)
 	if err != nil {
 		return nil, err
+	}
+	if bad != nil && !st.sqlReadsOn(bad) {
+		return nil, refusal
 	}
 	p, err := st.withLanguageSQL().Plan()
 	isCQL := refusal.Code != wire.CodeSyntax // by its grammar
@@ -98,6 +106,15 @@ func (st *Statement) planRefusedWrite(refusal *wire.Error) (*plan.Plan, error) {
 		return nil, refusal
 	}
 	return p, nil
+}
+
+// sqlReadsOn reports whether SQL's parser has got further than CQL's by over one token. It takes a misspelt keyword for
+// an alias, and then fails at the next.
+func (st *Statement) sqlReadsOn(bad *syntax.Error) bool {
+	defer st.Memory.ReleaseTo(st.Memory.Used())
+	_, err := cql.ParseLimited(st.Text, cql.Limits{Memory: st.Memory})
+	stopped, ok := errors.AsType[*cql.Error](err)
+	return ok && stopped.Offset < bad.At && len(syntax.Words(st.Text[stopped.Offset:min(bad.At, len(st.Text))], 2)) == 2
 }
 
 // mayLackQuotes reports whether SQL has found no column for a name in an INSERT that has the shape of CQL's.
