@@ -61,7 +61,6 @@ func TestHTTPRunsSQLThatCQLRefuses(t *testing.T) {
 			t.Errorf("%s: %s", c[0], got)
 		}
 	}
-
 	for _, change := range []string{"ALTER TABLE t ADD z int", "ALTER TABLE shop.o ADD z int"} { // they are planned again
 		s.post("/v1/query", `{"cql": "INSERT INTO ks.t VALUES (?, 1), (?, 1) RETURNING c", "params": [7, 8]}`, `[{"c":1},{"c":1}]`)
 		s.post("/v1/query", `{"cql": "UPDATE shop.public.o USING TTL 900 SET v = ? WHERE k = 1", "params": [2]}`, ran)
@@ -72,7 +71,6 @@ func TestHTTPRunsSQLThatCQLRefuses(t *testing.T) {
 	}
 	s.post("/v1/query", `{"cql": "DELETE FROM ks.t WHERE v = ?", "params": ["a"]}`, confirm)
 	s.post("/v1/query", `{"cql": "DELETE FROM ks.t", "language": "sql"}`, ran)
-
 	for _, text := range []string{"INSERT INTO ks.t VALUES (1, 1)", "CREATE TABLE ks.d (a int)", "SELECT n FROM ks.t WHERE v = 'b'"} {
 		if _, err := db.Nodes[0].Engine().Prepare(t.Context(), &query.Session{}, text, ""); err == nil {
 			t.Errorf("a driver may run %s", text)

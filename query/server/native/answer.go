@@ -56,19 +56,7 @@ func (r *request) answerWith(res *query.Result, id *[16]byte, payload map[string
 		c.session.Store(&s)
 	}
 	if c.reports && res.Kind == query.ResultRows {
-		if payload == nil {
-			payload = map[string][]byte{}
-		}
-		payload[wire.PayloadEngine] = []byte(query.EngineOf(res))
-		if ids := columnIDs(res.Columns); ids != nil {
-			payload[wire.PayloadColumnIDs] = ids
-		}
-		if res.Bindings != nil {
-			payload[wire.PayloadBindings] = res.Bindings
-		}
-		if c.direct && slices.ContainsFunc(res.Columns, func(c query.ColumnSpec) bool { return c.Type.HasMicros() }) {
-			payload[wire.PayloadTimes] = columnTimes(res.Columns)
-		}
+		payload = withReport(payload, res, c.direct)
 	}
 	var meta *wire.Metadata
 	var o wire.RowsOptions
@@ -103,6 +91,24 @@ func columnIDs(columns []query.ColumnSpec) (ids []byte) {
 		ids = binary.BigEndian.AppendUint64(ids, c.ID)
 	}
 	return ids
+}
+
+// withReport adds what wire.OptionReportEngine and wire.OptionDirect say of rows to a payload, which may be nil.
+func withReport(payload map[string][]byte, res *query.Result, direct bool) map[string][]byte {
+	if payload == nil {
+		payload = map[string][]byte{}
+	}
+	payload[wire.PayloadEngine] = []byte(query.EngineOf(res))
+	if ids := columnIDs(res.Columns); ids != nil {
+		payload[wire.PayloadColumnIDs] = ids
+	}
+	if res.Bindings != nil {
+		payload[wire.PayloadBindings] = res.Bindings
+	}
+	if direct && slices.ContainsFunc(res.Columns, func(c query.ColumnSpec) bool { return c.Type.HasMicros() }) {
+		payload[wire.PayloadTimes] = columnTimes(res.Columns)
+	}
+	return payload
 }
 
 // columnTimes returns the value of wire.PayloadTimes.
