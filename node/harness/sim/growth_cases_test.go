@@ -199,6 +199,7 @@ var dataShapes = []dataShape{
 		{constantCost, "SQL: SELECT * FROM t WHERE v = 7"},
 		{constantCost, "SQL: SELECT * FROM t ORDER BY v DESC LIMIT 5"},
 		{constantCost, "SQL: SELECT max(c) FROM t WHERE k = 1"},
+		{constantCost, "SQL: SELECT u FROM t WHERE k = 1 AND c IN (3, 7)"},
 		{linearCost, "SQL: SELECT sum(v) FROM t"},
 		{linearCost, "SQL: UPDATE t SET v = v + 1"},
 	}},
