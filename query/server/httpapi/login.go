@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"net/url"
+	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/query"
@@ -47,13 +49,38 @@ func isOpen(path string) bool {
 	return path == "/livez" || path == "/readyz" || path == "/ping" || path == "/health" || path == "/-/healthy" || path == "/-/ready"
 }
 
+// The console's scripts send consoleHeader, and get the percent-encoded name of their role in roleHeader. See "The
+// console's login" in DESIGN.md.
+const (
+	consoleHeader = "Nodedb-Console"
+	roleHeader    = "Nodedb-Role"
+)
+
+func fromConsole(r *http.Request) bool { return r.Header.Get(consoleHeader) != "" }
+
+// loadsConsole reports whether a browser requests the console's files, which it needs to show the login page. They are
+// the same on every node and hold no data, so it does not matter that any client can claim to be a browser.
+func loadsConsole(r *http.Request) bool {
+	isFile := r.URL.Path == "/" || strings.HasPrefix(r.URL.Path, "/console/")
+	return isFile && r.Method == http.MethodGet && r.ContentLength == 0 && strings.HasPrefix(r.UserAgent(), "Mozilla/")
+}
+
+// challenge returns the WWW-Authenticate header. For Basic, a browser would show its own dialog over the console, and
+// would keep the password beyond a logout.
+func challenge(r *http.Request) string {
+	if fromConsole(r) {
+		return `Bearer realm="nodedb"`
+	}
+	return `Basic realm="nodedb", charset="UTF-8"`
+}
+
 // authenticated asks for a name and a password, as Basic authentication has them.
 func (s *Server) authenticated(h http.Handler) http.Handler {
 	if s.opts.Authenticate == nil {
 		return h
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if isOpen(r.URL.Path) {
+		if isOpen(r.URL.Path) || loadsConsole(r) {
 			h.ServeHTTP(w, r)
 			return
 		}
@@ -64,10 +91,13 @@ func (s *Server) authenticated(h http.Handler) http.Handler {
 		login, err := s.login(r)
 		if err != nil {
 			if p := problemOf(err); p.Status == http.StatusUnauthorized {
-				w.Header().Set("WWW-Authenticate", `Basic realm="nodedb", charset="UTF-8"`)
+				w.Header().Set("WWW-Authenticate", challenge(r))
 			}
 			refuse(w, problemOf(err))
 			return
+		}
+		if fromConsole(r) {
+			w.Header().Set(roleHeader, url.PathEscape(login.Role))
 		}
 		h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), identityKey{}, login)))
 	})
