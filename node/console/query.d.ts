@@ -4,7 +4,11 @@
 type Values = unknown[];
 
 /** A statement and its position in the editor. */
-interface Piece { text: string; from: number; to: number }
+interface Piece {
+  text: string; from: number; to: number;
+  /** It is a selection that begins inside a transaction. */
+  inTransaction?: boolean;
+}
 
 interface Token extends Piece { kind: 'comment' | 'string' | 'quoted' | 'word' | 'symbol' }
 

@@ -7,6 +7,8 @@ type Drawn = Node | Node[] | Promise<Node | Node[]>;
 type Attributes = Record<string, string | number | boolean | (() => unknown)>;
 
 // The members of the routes' answers that the pages read. openapi.json has all of them.
+interface Problem { status: number; detail: string; confirm_sql?: boolean }
+
 interface SpansAnswer {
   ordered?: {table: string; spans: {after: string; from: string; replicas: string[]; moving_to?: string[]}[]}[];
 }
@@ -34,14 +36,15 @@ interface RingNode {
 interface Member extends RingNode { owns: number; positions?: number[] }
 interface Datacenter { name: string; status: string; links?: {to: string; round_trip_seconds?: number; lag_seconds: number}[] }
 interface BrokenLink { from: string; to: string }
-interface Tolerance { nodes: number; summary: string }
+interface Tolerance { nodes: number; down: number; summary: string }
 interface NodeAnswer {
   cluster: string; members: Member[]; datacenters?: Datacenter[]; broken_links?: BrokenLink[]; fault_tolerance?: Tolerance;
 }
 interface Outage { datacenters?: string[]; racks?: string[]; levels?: string[]; writes: boolean; schema_changes: boolean; failover?: string }
+interface Finding { check: string; severity: string; subject: string; problem: string; fix: string }
 interface DoctorAnswer {
   checks: unknown[];
-  findings: {check: string; severity: string; subject: string; problem: string; fix: string}[];
+  findings: Finding[];
   exposures?: {keyspaces: string[]; outages: Outage[]}[];
 }
 
@@ -100,7 +103,7 @@ interface HotAnswer {
   };
   partitions?: {table: string; partition: string; reads: number; writes: number; replicas: string[]}[];
 }
-interface RingAnswer { cluster: string; self?: string; nodes: RingNode[] }
+interface RingAnswer { cluster: string; self?: string; nodes: RingNode[]; fault_tolerance?: Tolerance }
 interface RepairRange extends TableName { agreed_at?: string; total_rows_differed: number; problem?: string }
 interface RepairAnswer { now: string; anti_entropy_target: string; ranges?: RepairRange[]; unheard?: string[] }
 
@@ -151,7 +154,7 @@ interface ChangeLine {
   elements?: Record<string, {cleared: boolean; put: unknown[]; removed: unknown[]}>;
   range?: {start: Row | null; start_inclusive: boolean; end: Row | null; end_inclusive: boolean};
   position?: string;
-  error?: {status: number; detail: string};
+  error?: Problem;
 }
 
 // JSON source text access, which TypeScript's own declarations lack.

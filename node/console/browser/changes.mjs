@@ -30,7 +30,8 @@ export default async function ({page, errors, start, kill, execute, see, open, i
   assert.equal(await page.locator('tbody tr').count(), 200);
 
   await kill(0);
-  await see('does not respond');
+  await see('This node does not respond.');
+  assert.equal(await page.locator('.fault:visible').count(), 1);
   await start(0);
   await execute('TRUNCATE nyc.seats');
   await page.getByRole('cell', {name: 'TRUNCATE'}).waitFor();

@@ -11,7 +11,10 @@ import {chromium} from 'playwright-core';
 import axe from 'axe-core';
 import {keepBusy, loadFlights, startCluster} from './cluster.mjs';
 
-const scripts = ['query', 'database', 'series', 'activity', 'tables', 'names', 'changes', 'overview', 'nosql', 'datacenters', 'large'];
+const scripts = [
+  'query', 'database', 'guards', 'stored', 'series', 'activity', 'tables', 'names', 'login', 'changes', 'overview', 'nosql',
+  'datacenters', 'large',
+];
 
 const {values: options, positionals: [binary, shots]} = parseArgs({allowPositionals: true, options: {
   only: {type: 'string', default: scripts.join()},
@@ -29,7 +32,7 @@ const browser = await chromium.launch({
   args: ['--disable-gpu', '--disable-quic', '--disable-sync', '--disable-background-networking',
     '--disable-component-update', '--no-first-run', `--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE ${hosts[0]}, EXCLUDE ${single}`],
 });
-const page = await browser.newPage();
+const page = await (await browser.newContext()).newPage();
 const errors = []; // a script that provokes an error removes it from this list
 page.on('pageerror', error => errors.push(error.message));
 page.on('console', message => message.type() === 'error' && errors.push(message.text()));
@@ -37,13 +40,13 @@ page.on('console', message => message.type() === 'error' && errors.push(message.
 const see = text => page.getByText(text).filter({visible: true}).first().waitFor();
 const open = name => page.getByRole('navigation').first().getByRole('link', {name}).press('Enter');
 
-// inspect checks the page as it is now at phone, laptop and desktop size, dark and light, and saves screenshots.
+// inspect checks the page as it is now at several sizes, dark and light, and saves screenshots.
 async function inspect(name) {
   await page.waitForFunction(() => !document.body.textContent.includes('Loading…'));
   await page.evaluate(`typeof axe === 'object' || (() => {${axe.source}\n})()`);
-  for (const [size, width] of [['phone', 390], ['laptop', 1024], ['desktop', 1280]]) {
+  for (const [size, width] of [['phone', 390], ['laptop', 1024], ['wide', 1920], ['desktop', 1280]]) {
     await page.setViewportSize({width, height: 800});
-    for (const colorScheme of size === 'laptop' ? ['light'] : ['dark', 'light']) {
+    for (const colorScheme of size === 'phone' || size === 'desktop' ? ['dark', 'light'] : ['light']) {
       await page.emulateMedia({colorScheme});
       await page.evaluate('new Promise(drawn => requestAnimationFrame(() => requestAnimationFrame(drawn)))');
       const look = `${name}-${size}-${colorScheme}`;
@@ -54,6 +57,10 @@ async function inspect(name) {
       const cutOff = await page.locator('.scroll:not(.query-page *)').evaluateAll(all =>
         all.filter(table => table.scrollWidth > table.clientWidth).map(table => table.ariaLabel));
       assert(size === 'phone' || !cutOff.length, `${look} cuts off the last column of: ${cutOff}`);
+      const empty = await page.locator('section:visible').evaluateAll(all =>
+        all.filter(card => card.innerText.trim() === card.querySelector('h2')?.innerText && !card.querySelector('nodedb-plot'))
+          .map(card => card.innerText));
+      assert.deepEqual(empty, [], `${look} has empty cards`);
     }
   }
 }

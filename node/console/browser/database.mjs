@@ -10,6 +10,7 @@ export default async function (context) {
     await page.getByLabel('Primary key').fill('id');
     await page.getByLabel('Primary key').press('Tab');
     await see('Nothing is written yet');
+    await see(`creates the table store.public.${name}.`);
     await inspect(`database-load-${name}`);
     await button('Load').click();
     await button('Show rows').click();
@@ -36,4 +37,16 @@ export default async function (context) {
   await tree.getByText('timestamptz').waitFor();
   await inspect('database');
   await picker.selectOption('');
+
+  // CQL and the change log report these timestamps as numbers.
+  const placed = '2024-01-02T03:04:05.123456+00:00';
+  await page.getByLabel('Language').selectOption('auto');
+  await run('SELECT placed, max(placed) AS latest, min(placed), count(*) AS n FROM store.orders WHERE id = 1', /CQL engine/);
+  assert.deepEqual((await Promise.all([1, 2, 3, 4].map(column))).flat(), [placed, placed, placed, '1']);
+  await page.getByLabel('Language').selectOption('sql');
+  await run('ALTER TABLE store.orders WITH cdc = true', /^Done/);
+  await page.evaluate("location.hash = 'changes?name=store.public.orders'");
+  await see('Following');
+  await context.execute('UPDATE store.orders SET placed = -1 WHERE id = 2');
+  await see('placed = "1969-12-31T23:59:59.999999+00:00"');
 }

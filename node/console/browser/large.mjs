@@ -30,6 +30,6 @@ export default async function ({page, see, open, inspect}) {
   await see('List only the nodes');
   assert.equal(await rows.count(), 100);
   await page.evaluate("location.hash = '#cluster'");
-  await see('99 more findings');
+  await see('has 99 more findings');
   await page.unrouteAll({behavior: 'wait'});
 }

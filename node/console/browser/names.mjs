@@ -2,6 +2,7 @@
 // script has its own node, which requires logins.
 import assert from 'node:assert/strict';
 import {execFileSync, spawn} from 'node:child_process';
+import {logIn} from './login.mjs';
 import {helpers} from './query.mjs';
 
 const long = 'quarterly_revenue_by_region_and_product_category';
@@ -53,11 +54,6 @@ export default async function (context) {
     await inspect(`names-${name}`);
     assert.doesNotMatch(await page.locator('main').innerText(), internal);
   }
-  async function logIn(host, role) {
-    await page.goto('about:blank');
-    await page.setExtraHTTPHeaders(role ? {Authorization: `Basic ${btoa(`${role}:${role}`)}`} : {});
-    await page.goto(`http://${host}:8181/#tables`);
-  }
   async function browse(name, database) {
     await open('Tables');
     await row(name).getByRole('link', {name: 'Browse'}).click();
@@ -68,7 +64,8 @@ export default async function (context) {
   const own = await context.startSingle('--s3-port=9000');
   const connect = await prepare(own);
 
-  await logIn(own.hosts[0], 'boss');
+  await page.goto(`http://${own.hosts[0]}:8181/#tables`);
+  await logIn(context, 'boss', 'boss');
   const prices = 'todo."Sales Team"."Q1.Price$List"';
   for (const [table, text] of [['todo.crm.users', '2'], [prices, '1'], ['todo.public.tasks', '0'],
     ['metrics.cpu', '≈ 30,000'], ['todo.public.tickets', 'sequence']]) await hasCell(table, text);
@@ -77,6 +74,8 @@ export default async function (context) {
   await browse(prices, 'todo');
   assert.deepEqual(await column(1), ['cheap']);
   await check('query');
+  await button('Explain').click();
+  await page.locator('.plan').getByText(prices).waitFor();
   await browse('metrics.cpu', '');
   await see(/^100 rows/);
   await page.getByRole('button', {name: 'Show rows of metrics.cpu_1h'}).waitFor();
@@ -87,6 +86,7 @@ export default async function (context) {
     await open('Tables');
     await page.getByRole('link', {name}).click();
     await page.getByRole('heading', {name}).waitFor();
+    assert(page.url().endsWith(`name=${name}`));
     await page.getByRole('cell', {name: part, exact: true}).waitFor();
   }
   await check('table');
@@ -107,12 +107,17 @@ export default async function (context) {
   await check('node');
   assert.deepEqual(errors, []);
 
-  await logIn(own.hosts[0], 'ann');
+  await open('Tables');
+  await button('Log out').click();
+  await logIn(context, 'ann', 'ann');
   await hasCell('todo.crm.users', '2');
   await hasCell(prices, 'no access');
   await check('few-rights');
   await browse('todo.crm.users', 'todo');
   assert.deepEqual((await column(2)).sort(), ['ann@example.com', 'bob@example.com']);
-  await logIn(hosts[0]);
+  await open('Activity');
+  await see('only superusers can see');
+  await page.goto(`http://${hosts[0]}:8181/`);
+  for (const error of errors.splice(0)) assert.match(error, /status of 403/);
   await own.kill(0);
 }

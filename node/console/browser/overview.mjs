@@ -23,6 +23,12 @@ export default async function ({page, hosts, kill, start, post, see, open, inspe
   const figure = title => page.locator('.figures div', {hasText: title});
   const choose = name => page.getByRole('button', {name, exact: true}).press('Enter');
   const victim = hosts[2];
+  const banner = page.locator('.banner');
+  async function hasOneBanner(name) {
+    await banner.getByText(`Node ${victim} is down. Reads and writes at QUORUM continue.`).waitFor();
+    await inspect(`${name}-down`);
+    assert.equal(await banner.count(), 1);
+  }
 
   await open('Overview');
   await choose('2 min');
@@ -33,7 +39,7 @@ export default async function ({page, hosts, kill, start, post, see, open, inspe
   await see('table nyc.gates created');
   await post('SELECT * FROM nyc.nothing');
   await legend('Errors', 'invalid');
-  assert.equal(await page.locator('.tag').count(), 0);
+  assert.equal(await page.locator('.banner').count(), 0);
   await inspect('overview');
   assert(await loneValueIsDrawn(page), 'a value between two gaps is invisible');
 
@@ -44,23 +50,29 @@ export default async function ({page, hosts, kill, start, post, see, open, inspe
   await page.locator('.rack', {hasText: 'rack3'}).locator('strong.down').waitFor();
   const noticed = Date.now() - killed;
   assert(noticed < 5000, `a killed node was red after ${noticed} ms`);
-  await inspect('nodes');
+  await hasOneBanner('nodes');
   await open('Tables');
-  await page.getByRole('cell', {name: /^≥ .*2 of 3 nodes$/}).first().waitFor();
+  await see(`The sizes leave out ${victim}.`);
+  await hasOneBanner('tables');
+  assert.equal(await page.locator('main :is(.warning, .fault, .down):visible').count(), 0);
 
   await open('Overview');
-  await see(`No response from ${victim}.`);
   await see(`Node ${victim} went down, as seen by 2 nodes`);
-  await figure('Requests per second').getByText('partial').waitFor();
+  await page.locator('.finding').getByText(`${victim} is down`).click();
   await see(`nodedb remove ${victim}`);
-  await inspect('overview-down');
+  await hasOneBanner('overview');
+  assert(await banner.getByText('Start the node').isHidden());
+  await banner.locator('summary').click();
+  await page.waitForResponse('**/v1/ring');
+  await page.waitForResponse('**/v1/ring'); // the details stay open when the banner is refreshed
+  assert(await banner.getByText('Start the node').isVisible());
 
   const restarted = Date.now();
   await start(2);
   await see(`Node ${victim} restarted`);
   await see(`Node ${victim} is up again`);
-  await figure('Requests per second').getByText('partial').waitFor({state: 'detached'});
-  await see('Shaded periods are partial');
+  await banner.waitFor({state: 'detached'});
+  await see('Shaded periods lack');
   const lines = await drawn('Requests by node');
   const during = (from, to) => lines[victim].filter((_, i) => from < 1000 * lines.Time[i] && 1000 * lines.Time[i] < to);
   assert(during(killed - 6000, killed).some(rate => rate > 0), 'the samples from before the kill are lost');

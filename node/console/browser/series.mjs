@@ -10,7 +10,7 @@ export default async function series(context) {
     SELECT 'g' || n % 2, timestamp '2013-01-01' + n * interval '1 hour', n % 24, n / 24 FROM generate_series(0, 4799) AS n`);
   await open('Query');
   await button('Refresh the schema').click();
-  await button('Chart nyc.Rain over time').click();
+  await button('Chart nyc."Rain" over time').click();
   const {label, data} = await chart();
   assert.equal(label, 'line chart of g0, g1 by At, 200 points');
   assert.deepEqual(data[1].slice(0, 3), [0, 1, 2]);

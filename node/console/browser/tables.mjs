@@ -1,7 +1,7 @@
 // The list of tables, and the page of a table whose schema has markup in it.
 import assert from 'node:assert/strict';
 
-export default async function ({page, errors, execute, see, open, inspect}) {
+export default async function ({page, execute, see, open, inspect}) {
   const markup = '<img src=x onerror=alert(1)>';
   await execute(`ALTER TABLE nyc.bookings ADD "${markup}" text`);
   await execute(`ALTER TABLE nyc.bookings WITH comment = '<b>Seats</b> that were sold'`);
@@ -29,14 +29,27 @@ export default async function ({page, errors, execute, see, open, inspect}) {
   await page.locator('.figures div', {hasText: 'Writes per second'}).getByText(/^[1-9]/).waitFor();
   await page.getByRole('cell', {name: markup}).waitFor();
   for (const text of ['<b>Seats</b>', 'table nyc.bookings updated', 'All replicas', 'Last repaired in full']) await see(text);
-  await see('Tombstones per read');
   assert.equal(await page.getByText('table nyc.flights created').count(), 0);
   await inspect('table');
+  await open('Tables');
+  await page.getByRole('link', {name: 'nyc.flights'}).press('Enter');
+  await see('Tombstones per read');
+
+  // A size includes the memtables, if the node reports them.
+  for (const [extra, shown] of [[{disk_bytes_with_memtables: 2048}, '6.0 KiB'], [{disk_bytes_with_memtables: undefined}, '3.0 KiB']]) {
+    await page.route('**/v1/tables', async route => {
+      const json = await (await route.fetch()).json();
+      for (const node of json.tables.flatMap(t => t.nodes)) Object.assign(node, {disk_bytes: 1024}, extra);
+      await route.fulfill({json});
+    });
+    await open('Tables');
+    await page.getByRole('row', {name: `nyc.airlines plain 16 ${shown}`}).waitFor();
+    await page.unroute('**/v1/tables');
+  }
 
   await page.goto(`${page.url().split('#')[0]}#table?${new URLSearchParams({name: markup})}`);
   await page.getByRole('heading', {name: markup}).waitFor();
   await page.getByRole('alert').getByText('does not exist').first().waitFor();
   assert.equal(await page.locator('main img').count(), 0);
   await open('Tables');
-  for (const error of errors.splice(0)) assert.match(error, /status of 400/);
 }

@@ -1,6 +1,9 @@
 // The changes of a table, as they happen.
-import {html, link, note, number, problem, section, table} from './kit.js';
+import {accepted, Refusal, send} from './http.js';
+import {html, link, note, number, outdated, problem, section, table} from './kit.js';
+import {objectName} from './names.js';
 import {exact} from './query-values.js';
+import {asTime, timeTypeOf} from './times.js';
 
 const shownChanges = 200;
 const shownCharacters = 500;
@@ -41,8 +44,19 @@ function rowOf(change) {
   return html('tr', {}, cells.map(cell => html('td', {}, cell)));
 }
 
-/** @param {{status: number, detail: string}} refusal */
-const failure = ({status, detail}) => Object.assign(new Error(detail), {permanent: status < 500});
+/**
+ * Turns the stored timestamps of a database's table into times.
+ * @param {string} name the table's stored name
+ * @param {ChangeLine} change
+ */
+function showTimes(name, {key, after, range}) {
+  for (const row of [key, after, range?.start, range?.end].map(row => row ?? {})) {
+    for (const column of Object.keys(row)) {
+      const type = timeTypeOf(name, column);
+      if (type) row[column] = asTime(row[column], type);
+    }
+  }
+}
 
 /**
  * Yields the whole lines of a stream, as many at a time as have arrived.
@@ -50,8 +64,8 @@ const failure = ({status, detail}) => Object.assign(new Error(detail), {permanen
  * @param {AbortSignal} signal
  */
 async function* linesOf(path, signal) {
-  const answer = await fetch(location.origin + location.pathname + path, {signal});
-  if (!answer.ok || !answer.body) throw failure(await answer.json());
+  const answer = await send(path, {signal}).then(accepted);
+  if (!answer.body) return;
   const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
   for (let rest = ''; ;) {
     const {value, done} = await reader.read();
@@ -97,8 +111,10 @@ class Follower {
         await this.#read(signal);
       } catch (error) {
         if (signal.aborted) return;
-        this.#notice.replaceChildren(problem(error instanceof TypeError ? 'This node does not respond. Trying again.' : error));
-        if (error instanceof Error && 'permanent' in error && error.permanent) {
+        const message = error instanceof TypeError ? 'The connection broke off. Trying again.' : error;
+        const permanent = error instanceof Refusal && error.problem.status < 500;
+        this.#notice.replaceChildren(permanent ? problem(message) : outdated(message));
+        if (permanent) {
           this.#position = 'now';
           this.stop();
         }
@@ -116,9 +132,10 @@ class Follower {
       for (const text of lines) {
         /** @type {ChangeLine} */
         const line = JSON.parse(text, exact);
-        if (line.error) throw failure(line.error);
+        if (line.error) throw new Refusal(line.error);
         this.#position = line.position ?? this.#position;
         if (!line.op) continue;
+        showTimes(this.#name, line);
         this.#count++;
         if (this.#fresh.push(line) === 1) requestAnimationFrame(() => this.#draw());
         if (this.#fresh.length > shownChanges) this.#fresh.shift();
@@ -131,6 +148,7 @@ class Follower {
     const body = this.#list.querySelector('tbody');
     if (rows) body?.prepend(...this.#fresh.splice(0).reverse().map(rowOf));
     while (body && body.rows.length > shownChanges) body.lastChild?.remove();
+    this.#list.hidden = !body?.rows.length;
     const state = !this.#running ? 'Paused' : this.#position === 'now' ? 'Connecting' : 'Following';
     const shown = this.#count > shownChanges ? `; the newest ${shownChanges} are shown` : '';
     this.#status.textContent = `${state}. Changes since this page was opened: ${number(this.#count)}${shown}.`;
@@ -139,15 +157,17 @@ class Follower {
   }
 }
 
-/** @param {URLSearchParams} parameters */
-export function changes(parameters) {
-  const name = parameters.get('name') ?? '';
+/**
+ * @param {URLSearchParams} _
+ * @param {string} name the table's stored name
+ */
+export function changes(_, name) {
   const follower = new Follower(name);
   addEventListener('hashchange', () => follower.stop(), {once: true});
   follower.start();
   return [
     follower.element,
     note('A change has the columns that were written, not the whole row. After a pause, the page continues where it stopped.'),
-    html('p', {}, link('table', {name}, 'Back to the table')),
+    html('p', {}, link('table', {name: objectName(name)}, 'Back to the table')),
   ];
 }

@@ -1,5 +1,7 @@
 // The nodes by datacenter and rack, and the page of one node.
-import {html, svg, section, following, live, note, facts, table, bytes, duration, link, nodeLink, partial, fewOf, notableNodes} from './kit.js';
+import {
+  html, svg, section, following, live, note, facts, table, compactTable, bytes, sizeOf, duration, link, nodeLink, fewOf, notableNodes,
+} from './kit.js';
 import {byOwner, ownerLink, sizeHeads, sizes, summed} from './data.js';
 import {isSchema, keyspaceName, learnNames, withNames} from './names.js';
 import {graphs} from './graphs.js';
@@ -26,7 +28,7 @@ export function node(parameters) {
   if (!address) return nodes(parameters);
   return [
     live('Status', 'v1/node', 2, (/** @type {NodeAnswer} */ answer) => status(address, answer)),
-    ...graphs(parameters, {filter: {node: address}, figures: nodeFigures, charts: nodeCharts}),
+    ...graphs(parameters, {filter: {node: address}, figures: nodeFigures('Data'), charts: nodeCharts}),
     live('Tables on this node', 'v1/tables', 10, (/** @type {TablesAnswer} */ answer) => tablesOn(address, answer)),
   ];
 }
@@ -41,10 +43,17 @@ const state = m => m.disk_stalled
   : html('strong', {class: `state ${m.state}`}, m.state);
 /** @param {Member} m */
 const ownership = m => `${(100 * m.owns).toFixed(1)}%`;
-/** @type {(m: Member, size: number) => string} */
-const reported = (m, size) => m.unreported ? 'unknown' : bytes(size);
 /** @param {Member} m */
-const commitLog = m => m.has_load_parts || m.unreported ? reported(m, m.commit_log_bytes) : 'counted as data';
+const dataOf = m => sizeOf(m, 'data_bytes');
+/** @param {Member} m */
+const reportedData = m => m.unreported ? '–' : bytes(dataOf(m));
+
+// load lists what a node stores, as far as it has reported that, and the hints that other nodes keep for it.
+/** @type {(m: Member) => [string, Children][]} */
+const load = m => [
+  ['Data', reportedData(m)], ['Commit log', m.has_load_parts && !m.unreported ? bytes(m.commit_log_bytes) : '–'],
+  ['Pending hints', html('span', {title: 'Writes that the node has missed, and that other nodes keep for it'}, m.pending_hints.toLocaleString('en'))],
+];
 
 // Red is kept for nodes that are gone.
 /** @type {(m: Member, i: number) => Attributes} */
@@ -61,23 +70,19 @@ function datacenters({members, datacenters = [], broken_links: broken = [], faul
     const racks = [...Map.groupBy(all, m => m.rack)].map(([rack, some]) =>
       html('div', {class: 'rack'}, html('h3', {}, `Rack: ${rack}`),
         large ? rackSummary(some) : some.map(m => card(m, members.indexOf(m)))));
-    const size = bytes(all.reduce((sum, m) => sum + m.data_bytes, 0));
+    const size = bytes(all.reduce((sum, m) => sum + dataOf(m), 0));
     const summary = note(`${all.filter(m => !gone(m)).length} of ${all.length} nodes up, ${size} of data`);
-    if (all.some(m => m.unreported)) summary.append(partial());
     const status = datacenters.find(d => d.name === dc)?.status ?? 'active';
     if (datacenters.length > 1) summary.prepend(html('strong', {class: `state ${status}`}, status), ' ');
     return section(`Datacenter: ${dc}`, summary, statusNotes[status] ? note(statusNotes[status]) : [], html('div', {class: 'racks'}, racks));
   });
   const legend = note(large ? 'Red arcs are the token ranges of nodes that are down.'
     : 'Each arc is a token range, in the color of the node that owns it.');
-  const margin = tolerance ? section('Fault tolerance', html('p', {class: toleranceColor(tolerance)}, withNames(tolerance.summary))) : [];
+  const margin = tolerance ? section('Fault tolerance', html('p', {}, withNames(tolerance.summary))) : [];
   return html('div', {class: 'split'},
     html('div', {}, margin, large ? nodeList(members, listAll) : [], brokenLinks(broken), sections, distances(datacenters)),
     section('Token ring', ring(members, large), legend));
 }
-
-/** @param {Tolerance} tolerance */
-const toleranceColor = ({nodes}) => ['fault', 'warning'][nodes + 1] ?? 'up';
 
 // urgency is above 0 for a node that needs attention, as in nodedb status.
 /** @param {Member} m */
@@ -90,7 +95,7 @@ function nodeList(members, listAll) {
   const sorted = members.toSorted((a, b) => urgency(b) - urgency(a));
   const notable = sorted.filter(urgency);
   const rows = (listAll ? sorted : notable.slice(0, notableNodes)).map(m => [
-    nodeLink(m.address), state(m), `${m.dc}, ${m.rack}`, ownership(m), reported(m, m.data_bytes),
+    nodeLink(m.address), state(m), `${m.dc}, ${m.rack}`, ownership(m), reportedData(m),
     m.pending_hints.toLocaleString('en'),
   ]);
   const other = listAll ? link('nodes', {}, 'List only the nodes that need attention')
@@ -103,7 +108,7 @@ function nodeList(members, listAll) {
 // rackSummary has a rack's totals, and a tile for each node.
 /** @param {Member[]} members */
 function rackSummary(members) {
-  const sizes = members.map(m => m.data_bytes);
+  const sizes = members.map(dataOf);
   const tiles = members.map(m => {
     const [look, sign] = gone(m) ? ['down', '×'] : urgency(m) ? ['warning', '!'] : ['up', ''];
     const title = `${m.address}: ${state(m).textContent}`;
@@ -111,16 +116,16 @@ function rackSummary(members) {
   });
   return html('div', {class: 'node'}, facts([
     ['Nodes up', `${members.filter(m => !gone(m)).length} of ${members.length}`],
-    ['Data', [bytes(sizes.reduce((sum, size) => sum + size)), members.some(m => m.unreported) ? partial() : '']],
+    ['Data', bytes(sizes.reduce((sum, size) => sum + size))],
     ['Largest node', bytes(Math.max(...sizes))],
   ]), html('div', {class: 'tiles'}, tiles));
 }
 
 /** @type {Record<string, string>} */
 const statusNotes = {
-  withdrawing: 'A failover has begun. The other datacenters are merging their replicas.',
-  standby: 'Its replicas count for no quorum. It serves local consistency levels, and catches up when it returns.',
-  returning: 'Its replicas are catching up, so local reads may be stale.',
+  withdrawing: 'A failover is taking this datacenter out of quorums. The other datacenters first synchronize their replicas.',
+  standby: 'After a failover, quorums leave out this datacenter. It still serves local consistency levels, and catches up when it returns.',
+  returning: 'This datacenter is catching up after a failover, so its local reads may be stale.',
 };
 
 /** @param {Datacenter[]} datacenters */
@@ -142,30 +147,32 @@ function brokenLinks(links) {
 
 /** @type {Record<string, [string, string]>} */
 const failovers = {
-  not_needed: ['up', 'not needed'], lossless: ['up', 'without loss'], may_lose: ['warning', 'may lose writes'],
-  impossible: ['fault', 'cannot help'],
+  not_needed: ['', 'not needed'], lossless: ['', 'loses no writes'], may_lose: ['warning', 'may lose writes'],
+  impossible: ['warning', 'cannot restore service'],
 };
+
+/** @type {(noun: string, names: string[]) => string} */
+const anyOf = (noun, names) => names.length > 1 ? `one of the ${noun}s ${fewOf(names)}` : `${noun} ${names[0]}`;
 
 /** @param {Outage} o */
 function outageRow({datacenters, racks, levels = [], writes, schema_changes: schema, failover}) {
   /** @param {boolean} stops */
-  const verdict = stops => html('span', {class: stops ? 'fault' : 'up'}, stops ? 'stop' : 'go on');
-  const [color, outcome] = failovers[failover ?? ''] ?? ['quiet', '–'];
+  const verdict = stops => html('span', {class: stops ? 'warning' : ''}, stops ? 'fail' : 'continue');
+  const [color, outcome] = failovers[failover ?? ''] ?? [];
   return [
-    datacenters ? `Datacenter ${fewOf(datacenters)}` : `Rack ${fewOf(racks ?? [])}`, levels.join(', ') || 'none',
-    verdict(writes), verdict(schema), html('span', {class: color}, outcome),
+    datacenters ? anyOf('datacenter', datacenters) : anyOf('rack', racks ?? []), levels.join(', ') || 'none',
+    verdict(writes), verdict(schema), color === undefined ? '–' : html('span', {class: color}, outcome ?? ''),
   ];
 }
 
 /** @param {DoctorAnswer} answer */
 async function exposures({exposures = []}) {
   await learnNames(exposures.flatMap(e => e.keyspaces));
-  if (!exposures.length) return note('There is nothing to compare: the cluster has one rack, or no keyspace.');
-  const heads = ['Loss of any one', 'Levels that stop', 'SQL, DynamoDB, S3 writes', 'Schema changes', 'Failover'];
+  const heads = ['What is lost', 'Consistency levels that fail', 'SQL, DynamoDB and S3 writes', 'Schema changes', 'Failover'];
   return exposures.flatMap(({keyspaces, outages}) => {
-    const title = [...Map.groupBy(keyspaces, name => isSchema(name) ? 'Schema' : 'Keyspace')]
-      .map(([noun, some]) => `${noun}${some.length > 1 ? 's' : ''} ${fewOf(some.map(keyspaceName))}`).join('. ');
-    return [html('h3', {class: 'group'}, title), table(title, heads, outages.map(outageRow))];
+    const title = [...Map.groupBy(keyspaces, name => isSchema(name) ? 'schema' : 'keyspace')]
+      .map(([noun, some]) => `${noun}${some.length > 1 ? 's' : ''} ${fewOf(some.map(keyspaceName))}`).join(', and for ');
+    return [html('h3', {class: 'group'}, `For ${title}`), compactTable(title, heads, outages.map(outageRow))];
   });
 }
 
@@ -173,10 +180,7 @@ async function exposures({exposures = []}) {
 const card = (m, i) => html('div', {class: gone(m) ? 'node gone' : 'node'},
   html('p', {}, svg('svg', {class: 'swatch', viewBox: '-1 -1 2 2', 'aria-hidden': true}, svg('circle', {r: 1, ...paint(m, i)})),
     nodeLink(m.address), state(m)),
-  facts([
-    ['Ownership', ownership(m)], ['Data', reported(m, m.data_bytes)], ['Commit log', commitLog(m)],
-    ['Pending hints', m.pending_hints.toLocaleString('en')],
-  ]));
+  facts([['Ownership', ownership(m)], ...load(m)]));
 
 /** @type {(members: Member[], large: boolean) => SVGElement} */
 function ring(members, large) {
@@ -204,8 +208,7 @@ function status(address, {members}) {
   if (!m) return note('This node is not a member of the cluster.');
   return facts([
     ['State', state(m)], ['Datacenter', m.dc], ['Rack', m.rack], ['Ownership', `${ownership(m)}, ${m.tokens} tokens`],
-    ['Data', reported(m, m.data_bytes)], ['Commit log', commitLog(m)],
-    ['Pending hints', m.pending_hints.toLocaleString('en')], ['CQL address', m.cql_address ?? 'unknown'],
+    ...load(m), ['CQL address', m.cql_address ?? 'unknown'],
     ['HTTP address', m.http_address ?? 'unknown'], ['Host ID', m.host_id],
   ]);
 }
@@ -215,8 +218,7 @@ function status(address, {members}) {
  * @param {TablesAnswer} answer
  */
 async function tablesOn(address, {tables}) {
-  if (!tables.length) return note('There are no tables yet.');
   const rows = [...await byOwner(tables)].flatMap(([name, parts]) =>
     summed(parts).filter(n => n.address === address).map(n => [ownerLink(name), ...sizes([n])]));
-  return rows.length ? table('Table sizes', ['Table', ...sizeHeads], rows) : note('The node does not respond.');
+  return rows.length ? compactTable('Table sizes', ['Table', ...sizeHeads], rows) : [];
 }

@@ -1,5 +1,6 @@
 // Figures, charts and events from /v1/history, under one time range picker.
-import {ask, html, note, partial, patch, problem, repeat, section, duration} from './kit.js';
+import {ask} from './http.js';
+import {clock, fewOf, html, note, outdated, patch, repeat, section, duration} from './kit.js';
 import {isInternal, isSchema, learnNames, lookUp, objectName} from './names.js';
 import {timeChart} from './timechart.js';
 
@@ -32,8 +33,8 @@ let preferred = 600; // the preset that was chosen last, on any page
 export function graphs(parameters, {filter, figures, firstFigure, charts}) {
   const page = location.hash.split('?')[0] || '#cluster';
   const summary = html('dl', {class: 'figures'});
-  const notice = html('div', {class: 'notice', role: 'status'}, note('Loading…'));
-  const events = html('div', {});
+  const notice = html('div', {class: 'notice'}, html('p', {class: 'loading'}, 'Loading…'));
+  const events = html('div', {class: 'following'});
   let range = rangeOf(parameters);
   let shown = {to: Date.now() / 1000, step: 2};
   let newestRequest = 0;
@@ -59,22 +60,29 @@ export function graphs(parameters, {filter, figures, firstFigure, charts}) {
     const query = new URLSearchParams({...filter, last: `${range.last}s`});
     if (range.to) query.set('to', new Date(1000 * range.to).toISOString());
     /** @type {HistoryAnswer | Error} */
-    const answer = await ask(`v1/history?${query}`).then(withUsersEvents).catch(error => error);
+    const answer = await ask(`v1/history?${query}`).then(withUsersEvents).then(withMemtables).catch(error => error);
     if (request !== newestRequest) return;
-    if (answer instanceof Error) return patch(notice, [problem(answer)]);
+    if (answer instanceof Error) return patch(notice, [outdated(answer)]);
     shown = {to: answer.to, step: answer.step_seconds};
-    patch(summary, [firstFigure?.(answer) ?? [], figures.map(f => figure(f, answer))].flat());
-    patch(notice, caveats(answer));
-    patch(events, [eventList(answer)]);
+    const known = figures.some(f => typeof answer.series[f.series]?.at(-1) === 'number');
+    patch(summary, [firstFigure?.(answer) ?? [], known ? figures.map(f => figure(f, answer)) : []].flat());
+    patch(events, eventList(answer));
     picker.caption.textContent = `${range.to ? `Until ${clock(1000 * answer.to)}` : 'Live'}, ` +
       `in steps of ${duration(answer.step_seconds)}. Drag across a graph to zoom.`;
-    charts.forEach((chart, i) => plots[i].update(chartData(chart, answer, range)));
+    charts.forEach((chart, i) => {
+      const data = chartData(chart, answer, range);
+      cards[i].hidden = !data.series.some(line => line.values.some(value => value !== null));
+      plots[i].update(data);
+    });
+    const empty = cards.every(card => card.hidden);
+    patch(notice, empty ? [note('There are no measurements for this time range.')] : []);
+    patch(picker.key, empty ? [] : caveats(answer));
   }
 
   picker.mark(range);
   repeat(notice, () => Math.min(shown.step, 10), refresh);
   const cards = charts.map(({title, unit}, i) =>
-    html('section', {}, html('h2', {}, `${title} `, html('span', {class: 'quiet'}, unit)), plots[i].element));
+    html('section', {hidden: ''}, html('h2', {}, `${title} `, html('span', {class: 'quiet'}, unit)), plots[i].element));
   return [summary, picker.element, notice, html('div', {class: 'charts'}, cards), section('Events', events)];
 }
 
@@ -105,38 +113,41 @@ function rangePicker(choose, current) {
     html('button', {onclick: () => shift(1)}, 'Later'),
     html('button', {onclick: () => choose({last: current().last})}, 'Now'),
   ];
-  const caption = note('');
+  const caption = note(''), key = note('');
   const element = html('div', {class: 'ranges'},
     html('div', {class: 'buttons', role: 'group', 'aria-label': 'Time range'}, lengths),
-    html('div', {class: 'buttons', role: 'group', 'aria-label': 'Move the time range'}, moves), caption);
+    html('div', {class: 'buttons', role: 'group', 'aria-label': 'Move the time range'}, moves), caption, key);
   /** @param {Range} range */
   function mark(range) {
     lengths.forEach((button, i) => button.ariaPressed = String(presets[i] === range.last));
     moves[2].ariaPressed = String(!range.to);
   }
-  return {element, caption, mark};
+  return {element, caption, key, mark};
 }
 
 // figure shows a series' value in the last step.
 /** @type {(figure: Figure, history: HistoryAnswer) => Node} */
 function figure({title, series, format}, history) {
   const value = history.series[series]?.at(-1) ?? null;
-  const shown = value === null ? '–' : [html('span', {}, format(value)), history.partial.at(-1) ? partial() : ''];
-  return html('div', {}, html('dt', {}, title), html('dd', {}, shown));
+  return html('div', {}, html('dt', {}, title), html('dd', {}, value === null ? '–' : format(value)));
 }
 
-// caveats says what the graphs lack.
+// caveats says what the graphs lack. The banner names the nodes that don't respond.
 /** @param {HistoryAnswer} history */
 function caveats({nodes, partial}) {
-  const reasons = {no_answer: 'No response from', too_old: 'No history, because of an older release, on'};
-  const missing = Object.entries(reasons).flatMap(([status, reason]) => {
-    const addresses = nodes.filter(node => node.status === status).map(node => node.address);
-    const more = addresses.length > 5 ? ` and ${addresses.length - 5} more` : '';
-    return addresses.length ? `${reason} ${addresses.slice(0, 5).join(', ')}${more}.` : [];
-  });
   if (!partial.includes(true)) return [];
-  const shading = nodes.length > 1 ? 'Shaded periods are partial: some samples are missing from the sums.' : 'Shaded periods lack samples.';
-  return [html('p', {}, html('strong', {}, missing.join(' ')), ` ${shading}`)];
+  const old = nodes.filter(node => node.status === 'too_old').map(node => node.address);
+  return [html('span', {}, html('span', {class: 'shade'}),
+    nodes.length > 1 ? 'Shaded periods lack the measurements of some nodes.' : 'Shaded periods lack measurements.',
+    old.length ? ` An older release, which keeps no history, runs on ${fewOf(old)}.` : '')];
+}
+
+// withMemtables is sizeOf for the series of the data's size.
+/** @param {HistoryAnswer} history */
+function withMemtables(history) {
+  const {series} = history;
+  series.data_bytes &&= series.data_bytes.map((size, i) => series.data_bytes_with_memtables?.[i] ?? size);
+  return history;
 }
 
 /** @type {(chart: Chart, history: HistoryAnswer, range: Range) => import('./timechart.js').TimeChartData} */
@@ -179,17 +190,9 @@ function describe({kind, subject, detail, seen_by}) {
   return `Node ${subject} ${looks[kind]?.text ?? kind}${witnesses}`;
 }
 
-// clock shows a time of day, with the weekday unless it is today.
-/** @param {string | number} time */
-function clock(time) {
-  const date = new Date(time);
-  const today = date.toDateString() === new Date().toDateString();
-  return date.toLocaleTimeString('en', {hourCycle: 'h23', weekday: today ? undefined : 'short'});
-}
-
 /** @param {HistoryAnswer} history */
 function eventList({events}) {
-  if (!events.length) return note('There were no events in this time range.');
-  return html('ul', {class: 'events', tabindex: 0, 'aria-label': 'Events, the newest first'}, events.toReversed().map(e =>
-    html('li', {class: looks[e.kind]?.style ?? 'quiet'}, html('time', {datetime: e.time}, clock(e.time)), html('span', {}, describe(e)))));
+  if (!events.length) return [];
+  return [html('ul', {class: 'events', tabindex: 0, 'aria-label': 'Events, the newest first'}, events.toReversed().map(e =>
+    html('li', {class: looks[e.kind]?.style ?? 'quiet'}, html('time', {datetime: e.time}, clock(e.time)), html('span', {}, describe(e)))))];
 }

@@ -1,4 +1,6 @@
 // What all pages are made of. Text only ever becomes text nodes: nothing here parses HTML.
+import {ask, hasStatus} from './http.js';
+import {marked} from './text.js';
 
 /**
  * @template {Element} E
@@ -11,7 +13,9 @@ function fill(element, attributes, children) {
     if (typeof value === 'function') Object.assign(element, {[name]: value});
     else element.setAttribute(name, String(value));
   }
-  element.append(...children.flat().map(child => child instanceof Node ? child : String(child)));
+  for (const child of children.flat()) {
+    for (const part of child instanceof Node ? [child] : marked(String(child))) element.append(part);
+  }
   return element;
 }
 
@@ -29,6 +33,9 @@ export const progress = (label, value, max) => [html('progress', {value, max, 'a
 // A longer text may wrap anywhere, so that no name pushes the last column out of sight.
 const unbrokenCharacters = 16;
 
+// A column of quantities is aligned to the right.
+const quantity = /^(≥ )?[\d,.]+(%| (B|[KMGT]iB|[µm]?s|min|h|d))?$/;
+
 /** @param {Children} content */
 function tableCell(content) {
   const cell = html('td', {}, content);
@@ -42,10 +49,32 @@ function tableCell(content) {
  * @param {Children[][]} rows
  */
 export function table(label, heads, rows) {
-  return html('div', {class: 'scroll', tabindex: 0, role: 'group', 'aria-label': label}, html('table', {},
+  const element = html('div', {class: 'scroll', tabindex: 0, role: 'group', 'aria-label': label}, html('table', {},
     html('thead', {}, html('tr', {}, heads.map(head => html('th', {}, head)))),
     html('tbody', {}, rows.map(row => html('tr', {}, row.map(tableCell))))));
+  const [head, ...body] = [...element.querySelectorAll('tr')].map(row => [...row.cells]);
+  head.forEach((cell, i) => {
+    const column = body.map(row => row[i]).filter(cell => cell && cell.textContent !== '–');
+    if (!i || !column.length || !column.every(cell => cell.querySelector('[data-rows]') || quantity.test(cell.textContent ?? ''))) return;
+    for (const each of [cell, ...body.map(row => row[i])]) each?.classList.add('number');
+  });
+  return element;
 }
+
+// compactTable leaves out the columns in which every cell is empty or a dash.
+/** @type {typeof table} */
+export function compactTable(label, heads, rows) {
+  const used = heads.map((_, i) => rows.some(row => row[i] !== '' && row[i] !== '–'));
+  return table(label, heads.filter((_, i) => used[i]), rows.map(row => row.filter((_, i) => used[i])));
+}
+
+// disclosure shows its content on demand.
+/** @type {(summary: string, ...children: Children[]) => HTMLElement} */
+export const disclosure = (summary, ...children) => html('details', {class: 'more'}, html('summary', {}, summary), ...children);
+
+// sizeOf returns a size of stored data with the writes that are still in memtables, which older nodes don't report.
+/** @type {<M extends string>(sizes: Record<NoInfer<M>, number>, member: M) => number} */
+export const sizeOf = (sizes, member) => Reflect.get(sizes, `${member}_with_memtables`) ?? sizes[member];
 
 /** @param {number} n */
 export function bytes(n) {
@@ -68,9 +97,6 @@ export const notableNodes = 10;
 /** @param {string[]} names */
 export const fewOf = names => names.slice(0, 10).join(', ') + (names.length > 10 ? ` and ${names.length - 10} more` : '');
 
-// partial marks a sum that lacks a part.
-export const partial = (text = 'partial') => html('span', {class: 'tag'}, text);
-
 const threeDigits = new Intl.NumberFormat('en', {maximumSignificantDigits: 3});
 /** @param {number} n */
 export const number = n => n < 1000 ? threeDigits.format(n) : Math.round(n).toLocaleString('en');
@@ -83,27 +109,18 @@ export function duration(seconds) {
   return `${size > 1 ? +(seconds / size).toFixed(1) : number(seconds / size)} ${unit}`;
 }
 
+// clock shows a time of day, with the date unless it is today.
+/** @param {string | number} time */
+export function clock(time) {
+  const date = new Date(time);
+  const today = date.toDateString() === new Date().toDateString();
+  return date.toLocaleTimeString('en', {hourCycle: 'h23', ...today ? {} : {month: 'short', day: 'numeric'}});
+}
+
 /** @param {string} name */
 export const quoted = name => `"${name.replaceAll('"', '""')}"`;
 
-// ask gives a route's answer, or throws its problem.
-/**
- * @template T
- * @param {string} path
- * @param {{signal?: AbortSignal, body?: object, reviver?: Reviver}} [options]
- * @returns {Promise<T>}
- */
-export async function ask(path, {signal = AbortSignal.timeout(15000), body, reviver} = {}) {
-  const post = body && {method: 'POST', headers: {'Content-Type': 'application/json'}, body: JSON.stringify(body)};
-  const answer = await fetch(location.origin + location.pathname + path, {signal, ...post}).catch(error => {
-    throw error.name === 'AbortError' ? error : new Error('This node does not respond. Open the console of another node.');
-  });
-  const value = JSON.parse(await answer.text(), reviver);
-  if (!answer.ok) throw Object.assign(new Error(value.detail), {status: answer.status});
-  return value;
-}
-
-// patch changes only what differs, so that focus, selection and scrolling stay. It doesn't carry handlers over.
+// patch changes only what differs, so that focus, selection, scrolling and open details stay. It doesn't carry handlers over.
 /**
  * @param {Node} parent
  * @param {Node[]} wanted
@@ -111,6 +128,7 @@ export async function ask(path, {signal = AbortSignal.timeout(15000), body, revi
 export function patch(parent, wanted) {
   wanted.forEach((next, i) => {
     const now = parent.childNodes[i];
+    if (now instanceof HTMLDetailsElement && next instanceof HTMLDetailsElement) next.open = now.open;
     if (!now) parent.appendChild(next);
     else if (now.cloneNode().isEqualNode(next.cloneNode())) patch(now, [...next.childNodes]);
     else now.replaceWith(next);
@@ -137,7 +155,15 @@ export function repeat(element, seconds, work) {
 /** @type {(title: string, ...children: Children[]) => HTMLElement} */
 export const section = (title, ...children) => html('section', {}, html('h2', {}, title), ...children);
 
-// following is an element that shows a route's current response.
+// sideBySide puts cards in a row, as far as the page is wide enough.
+/** @param {Node[]} cards */
+export const sideBySide = (...cards) => html('div', {class: 'cards'}, cards);
+
+// outdated reports a refresh that failed. style.css hides it while a banner says that the node does not respond.
+/** @param {unknown} error */
+export const outdated = error => html('div', {class: 'outdated'}, problem(error));
+
+// following is an element that shows a route's current response. style.css hides its section while it is empty.
 /**
  * @template T
  * @param {string} path
@@ -145,19 +171,22 @@ export const section = (title, ...children) => html('section', {}, html('h2', {}
  * @param {(answer: T) => Drawn} draw
  */
 export function following(path, seconds, draw) {
-  const body = html('div', {}, note('Loading…'));
+  const body = html('div', {class: 'following'}, html('p', {class: 'loading'}, 'Loading…'));
   repeat(body, () => typeof seconds === 'number' ? seconds : seconds(), async () => {
     try {
-      patch(body, [await draw(await ask(path))].flat());
+      const answer = await ask(path);
+      if (body.isConnected) patch(body, [await draw(answer)].flat());
     } catch (error) {
-      const forbidden = error instanceof Error && 'status' in error && error.status === 403;
-      patch(body, [forbidden ? note('Only superusers can see this.') : problem(error)]);
-      if (forbidden) seconds = 3600;
+      body.querySelector('.loading')?.remove();
+      const shown = [...body.children].filter(child => !child.matches('.outdated'));
+      body.classList.toggle('forbidden', hasStatus(error, 403));
+      if (hasStatus(error, 403)) seconds = 3600;
+      patch(body, hasStatus(error, 403) ? [] : [...shown.map(child => child.cloneNode(true)), outdated(error)]);
     }
   });
   return body;
 }
 
-// live is a section that shows a route's current response.
+// live is a section that shows a route's current response, and is absent while there is nothing to show.
 /** @type {<T>(title: string, path: string, seconds: number, draw: (answer: T) => Drawn) => HTMLElement} */
 export const live = (title, path, seconds, draw) => section(title, following(path, seconds, draw));

@@ -1,6 +1,7 @@
 // Users' names for the keyspaces and tables that routes report by their stored names. Only /v1/schema decides which
 // tables are internal, and who owns them.
-import {ask, link, quoted} from './kit.js';
+import {ask} from './http.js';
+import {link, quoted} from './kit.js';
 
 /**
  * @typedef {object} StoredTable
@@ -21,7 +22,7 @@ const freshMilliseconds = 10000;
 let fetchedAt = -Infinity;
 
 /** @param {KeyspaceDefinition} keyspace */
-function learn(keyspace) {
+export function learn(keyspace) {
   keyspaces.set(keyspace.name, keyspace);
   const byName = new Map(keyspace.tables.map(t => [t.name, t]));
   const shared = keyspace.internal ? 'records of requests and imports' : keyspace.temporary ? 'temporary tables' : undefined;
@@ -59,15 +60,15 @@ export const lookUp = stored => tables.get(stored);
 /** @param {TableName} t */
 export const ownerOf = t => tables.get(storedName(t))?.owner ?? '';
 
-// path joins names with dots, and quotes those that would be misread.
+// dottedName joins names with dots, and quotes those that would be misread.
 /** @param {(string | undefined)[]} names */
-const path = (...names) => names.flatMap(name => !name ? [] : /^[a-z_][a-z0-9_]*$/.test(name) ? name : quoted(name)).join('.');
+export const dottedName = (...names) => names.flatMap(name => !name ? [] : /^[a-z_][a-z0-9_]*$/.test(name) ? name : quoted(name)).join('.');
 
 // keyspaceName is KEYSPACE, or DATABASE.SCHEMA.
 /** @param {string} stored */
 export function keyspaceName(stored) {
   const k = keyspaces.get(stored);
-  return k ? path(k.database, k.temporary ? 'pg_temp' : k.schema ?? k.name) : stored;
+  return k ? dottedName(k.database, k.temporary ? 'pg_temp' : k.schema ?? k.name) : stored;
 }
 
 // objectName is the user's name of a stored KEYSPACE or KEYSPACE.NAME. An internal table is named after its owner.
@@ -76,8 +77,12 @@ export function objectName(stored) {
   const [keyspace, ...rest] = stored.split('.');
   const {owner, holds} = tables.get(stored) ?? {};
   if (holds) return `${owner ? objectName(owner) : keyspaceName(keyspace)} (${holds})`;
-  return keyspaces.has(keyspace) && rest.length ? `${keyspaceName(keyspace)}.${path(rest.join('.'))}` : keyspaceName(stored);
+  return keyspaces.has(keyspace) && rest.length ? `${keyspaceName(keyspace)}.${dottedName(rest.join('.'))}` : keyspaceName(stored);
 }
+
+// resolve returns the stored name of a table that is named in either way.
+/** @param {string} name */
+export const resolve = name => tables.has(name) ? name : [...tables.keys()].find(stored => objectName(stored) === name);
 
 /** @param {string} stored a keyspace */
 export const isSchema = stored => Boolean(keyspaces.get(stored)?.database);
@@ -94,12 +99,12 @@ export function withNames(text) {
   const schemas = [...keyspaces.values()].filter(k => k.database && k.database !== k.name).map(k => k.name);
   const found = [...tables.keys(), ...schemas].filter(name => text.includes(name)).sort((a, b) => b.length - a.length);
   const any = found.map(name => name.replace(/[^\w\s]/g, '\\$&')).join('|');
-  return any ? text.replace(new RegExp(`(?<![\\w./])(${any})(?![\\w$])`, 'g'), objectName) : text;
+  return any ? text.replace(new RegExp(`(?<![\\w./])(${any})(?![\\w$]|\\.[\\w"])`, 'g'), objectName) : text;
 }
 
 // tableLink leads to the page of a table, or of its owner.
 /** @param {string} stored */
 export function tableLink(stored) {
   const name = tables.get(stored)?.owner;
-  return name ? link('table', {name}, objectName(stored)) : objectName(stored);
+  return name ? link('table', {name: objectName(name)}, objectName(stored)) : objectName(stored);
 }

@@ -1,5 +1,6 @@
 // The overview, and the figures and charts that it shares with the page of a node.
-import {html, live, patch, bytes, duration, number, fewOf, notableNodes} from './kit.js';
+import {html, live, note, sideBySide, bytes, duration, number, fewOf, notableNodes} from './kit.js';
+import {reportFaults} from './banners.js';
 import {graphs} from './graphs.js';
 import {learnNames, withNames} from './names.js';
 
@@ -39,36 +40,33 @@ export const nodeCharts = [
   {title: 'CPU', unit: '100% is one core', format: percent, lines: byNode('cpu_cores'), unsummed: hasNodeLines},
   {title: 'Memory', unit: 'resident', format: roundBytes, binary: true, lines: byNode('memory_bytes'), unsummed: hasNodeLines},
   {title: 'Disk', unit: 'in use', format: roundBytes, binary: true,
-    lines: named({data_bytes: 'data (SSTables)', commit_log_bytes: 'commit log'})},
-  {title: 'Compaction debt', unit: 'still to compact', format: roundBytes, binary: true,
+    lines: named({data_bytes: 'data', commit_log_bytes: 'commit log'})},
+  {title: 'Compaction debt', unit: 'data that waits for compaction', format: roundBytes, binary: true,
     lines: byNode('compaction_debt_bytes'), unsummed: hasNodeLines},
 ];
 
-/** @type {Figure[]} */
-export const nodeFigures = [
+/** @type {(dataTitle: string) => Figure[]} */
+export const nodeFigures = dataTitle => [
   {title: 'Requests per second', series: 'requests', format: number},
   {title: 'Latency, p50', series: 'p50_seconds', format: duration},
   {title: 'Latency, p99', series: 'p99_seconds', format: duration},
   {title: 'Errors per second', series: 'errors', format: number},
-  {title: 'Data in SSTables', series: 'data_bytes', format: bytes},
+  {title: dataTitle, series: 'data_bytes', format: bytes},
 ];
 
 /** @param {URLSearchParams} parameters */
 export function overview(parameters) {
   /** @type {Chart} */
   const balance = {title: 'Requests by node', unit: 'per second', format: number, lines: byNode('requests'), unsummed: hasNodeLines};
-  const faults = html('div', {class: 'notice'});
-  return [
-    faults,
-    ...graphs(parameters, {filter: {}, figures: nodeFigures, firstFigure: nodesUp, charts: nodeCharts.toSpliced(3, 0, balance)}),
-    live('Health checks', 'v1/doctor', 3, async (/** @type {DoctorAnswer} */ answer) => {
-      await learnNames();
-      // A fix keeps its stored names, which its commands require.
-      for (const f of answer.findings) [f.subject, f.problem] = [f.subject, f.problem].map(withNames);
-      patch(faults, faultBanner(answer));
-      return findings(answer);
-    }),
-  ];
+  const [figures, picker, notice, charts, events] = graphs(parameters, {
+    filter: {}, figures: nodeFigures('Data, all replicas'), firstFigure: nodesUp, charts: nodeCharts.toSpliced(3, 0, balance),
+  });
+  const health = live('Health checks', 'v1/doctor', 3, async (/** @type {DoctorAnswer} */ answer) => {
+    await learnNames();
+    if (health.isConnected) reportFaults(answer.findings);
+    return findings(answer);
+  });
+  return [figures, picker, notice, charts, sideBySide(health, events)];
 }
 
 /** @param {HistoryAnswer} history */
@@ -78,22 +76,15 @@ function nodesUp({nodes}) {
   return html('div', {}, html('dt', {}, 'Nodes responding'), html('dd', {}, count));
 }
 
-// faultBanner repeats the first fault at the top of the page.
-/** @param {DoctorAnswer} answer */
-function faultBanner({findings}) {
-  const [first, ...others] = findings.filter(f => f.severity === 'fault');
-  const more = others.length ? `See Health checks below for ${others.length} more.` : 'See Health checks below.';
-  return first ? [html('p', {class: 'fault'}, html('strong', {}, `${first.subject} ${first.problem}.`), ` ${more}`)] : [];
-}
-
+// findings has a line for each finding, which opens to show the fix. A fix keeps its stored names for its commands.
 /** @param {DoctorAnswer} answer */
 function findings({checks, findings}) {
   if (!findings.length) return html('p', {class: 'up'}, `All ${checks.length} checks pass.`);
   const groups = [...Map.groupBy(findings, f => `${f.severity} ${f.check}`).values()]
     .flatMap(alike => alike.length > notableNodes ? [alike] : alike.map(f => [f]));
-  return groups.map(([f, ...others]) => html('div', {class: `finding ${f.severity}`},
-    html('p', {}, html('strong', {}, f.severity), html('span', {}, ` ${f.subject} ${f.problem}.`)),
-    html('p', {class: 'quiet'}, f.fix),
-    others.length ? html('p', {class: 'quiet'}, `${others.length} more findings of this check, which nodedb doctor --all lists: `,
-      fewOf(others.map(other => other.subject))) : []));
+  return groups.map(([f, ...others]) => html('details', {class: 'finding'},
+    html('summary', {}, html('strong', {class: f.severity}, f.severity), withNames(` ${f.subject} ${f.problem}.`),
+      others.length ? ` This check has ${others.length} more findings.` : ''),
+    html('p', {}, f.fix),
+    others.length ? note(`Also: ${fewOf(others.map(other => withNames(other.subject)))}. nodedb doctor --all lists them all.`) : []));
 }

@@ -57,9 +57,7 @@ function smallestStep(xs) {
  * @returns {{axis: uPlot.Axis, leftPadding: () => number}} the padding makes room for the first name
  */
 function categoryAxis(plot, categories) {
-  const names = categories
-    .map(name => name.replace(/\s+/g, ' '))
-    .map(name => (name.length > maxLabelCharacters ? `${name.slice(0, maxLabelCharacters - 1)}…` : name));
+  const names = categories.map(name => (name.length > maxLabelCharacters ? `${name.slice(0, maxLabelCharacters - 1)}…` : name));
   const widest = characterPixels * Math.max(0, ...names.map(name => name.length));
   const slanted = () => (widest + 8) * names.length > plot.clientWidth - 60;
   const overhang = () => 0.65 * characterPixels * (names[0]?.length ?? 0) - 36 - plot.clientWidth / names.length / 2;

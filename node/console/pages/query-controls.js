@@ -1,5 +1,6 @@
 // Small controls that several parts of the query page share.
 import {html} from './kit.js';
+import {escaped} from './text.js';
 
 /** @type {(text: string, control: HTMLElement) => HTMLElement} */
 export const labelled = (text, control) => html('label', {}, html('span', {class: 'quiet'}, text), control);
@@ -13,7 +14,7 @@ export function picker(options, value, onChange) {
   const select = html(
     'select',
     {},
-    options.map(([value, text]) => new Option(text, value)),
+    options.map(([value, text]) => new Option(escaped(text), value)),
   );
   select.value = value;
   select.onchange = () => onChange(select.value);

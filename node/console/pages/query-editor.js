@@ -28,6 +28,7 @@ const theme = cm.EditorView.theme({
   '.cm-content': {padding: '8px 0', caretColor: 'var(--text)'},
   '.cm-line': {padding: '0 10px'},
   '.cm-gutters': {color: 'var(--quiet)', background: 'var(--page)', border: 'none'},
+  '.cm-specialChar': {color: 'var(--bad)'},
   '.cm-placeholder': {color: 'var(--quiet)'},
   '.current-statement': {boxShadow: 'inset 3px 0 var(--accent)'},
   '.cm-tooltip': {background: 'var(--card)', border: '1px solid var(--line)', boxShadow: '0 4px 12px #0003'},
@@ -45,11 +46,15 @@ const theme = cm.EditorView.theme({
  */
 function chosen(state) {
   const {from, to, empty} = state.selection.main;
-  if (!empty)
-    return split(state.sliceDoc(from, to)).map(piece => ({...piece, from: from + piece.from, to: from + piece.to}));
   const script = state.doc.toString();
-  const piece = pieceAt(script, split(script), from);
-  return piece ? [piece] : [];
+  const pieces = split(script);
+  if (empty) return [pieceAt(script, pieces, from) ?? []].flat();
+  const transactions = pieces.filter(({block}) => block && block.kind !== 'batch');
+  return split(state.sliceDoc(from, to)).map(piece => {
+    const start = from + piece.from;
+    const inTransaction = transactions.some(whole => whole.from < start && start < whole.to);
+    return {...piece, from: start, to: from + piece.to, inTransaction};
+  });
 }
 
 // A bar beside the statement at the cursor shows what Run will run.
@@ -110,6 +115,7 @@ export function createEditor({text, complete, keys, onChange}) {
       ]),
       cm.autocompletion({override: [complete], icons: false, maxRenderedOptions: 10}),
       cm.lineNumbers(),
+      cm.highlightSpecialChars({addSpecialChars: /\p{Bidi_Control}/u}),
       cm.history(),
       cm.bracketMatching(),
       cm.closeBrackets(),

@@ -1,6 +1,7 @@
 // The result grid. Only the rows in sight are elements. The selected cell's whole value appears below the grid.
 import {html} from './kit.js';
 import {isNumeric, textOf} from './query-values.js';
+import {copyAsStored, escaped, verbatim} from './text.js';
 
 const rowPixels = 28; // as in query.css
 const drawnRows = 60;
@@ -8,6 +9,8 @@ const rowsAbove = 10;
 const sampledRows = 500;
 const maxColumnCharacters = 48;
 const maxCellCharacters = 300;
+// Each mark is an element, so beyond this length the white space of a value is left unmarked.
+const maxMarkedCharacters = 20_000;
 
 /** @type {Record<string, [number, number] | undefined>} rows and columns to move by */
 const moves = {
@@ -54,7 +57,7 @@ export class Grid {
         html(
           'button',
           {onclick: sort, title: `Sort by ${column.name}`},
-          html('b', {}, column.name),
+          html('b', {}, verbatim(column.name)),
           html('small', {}, column.sql_type ?? column.type),
         ),
       );
@@ -72,6 +75,7 @@ export class Grid {
       event.preventDefault();
       this.#select(this.#selected.row + move[0], this.#selected.column + move[1]);
     };
+    this.#detail.oncopy = copyAsStored;
     this.element = html('div', {}, this.#scroller, this.#detail);
   }
 
@@ -93,7 +97,7 @@ export class Grid {
       ...columns.map(({name, type, sql_type: shown = type}, i) =>
         Math.min(
           maxColumnCharacters,
-          Math.max(name.length + 2, shown.length, ...sample.map(row => textOf(row[i]).length)),
+          Math.max(name.length + 2, shown.length, ...sample.map(row => escaped(textOf(row[i]).slice(0, maxColumnCharacters)).length)),
         ),
       ),
     ].map(width => width + 3);
@@ -131,9 +135,7 @@ export class Grid {
       html(
         'td',
         {class: isNumeric(this.#rows.columns[column]) ? 'number' : '', onclick: () => this.#select(row, column)},
-        value === null
-          ? html('i', {class: 'quiet'}, 'null')
-          : textOf(value).slice(0, maxCellCharacters).replace(/\r?\n/g, '↵'),
+        value === null ? html('i', {class: 'quiet'}, 'null') : verbatim(textOf(value).slice(0, maxCellCharacters)),
       ),
     );
     return html('tr', {'aria-rowindex': row + 2}, html('td', {class: 'number quiet'}, row + 1), cells, html('td'));
@@ -163,7 +165,9 @@ export class Grid {
       this.#draw();
     }
     this.#mark()?.scrollIntoView({block: 'nearest', inline: 'nearest'});
-    this.#detail.textContent = textOf(this.#shown[row][column]);
+    const text = textOf(this.#shown[row][column]);
+    const rest = text.slice(maxMarkedCharacters);
+    this.#detail.replaceChildren(html('span', {}, verbatim(text.slice(0, maxMarkedCharacters)), rest));
     this.#detail.hidden = false;
   }
 }

@@ -26,7 +26,7 @@ const options = {
   'short-rows': {label: 'Short rows', hint: 'null or reject', value: /null|reject/},
   'skip-unknown': {label: 'Skip unknown columns', hint: 'true or false', value: /(?:)/},
   'write-nulls': {label: 'Nulls clear existing values', hint: 'true or false', value: /(?:)/},
-  'max-rejects': {label: 'Most rejected rows', hint: '100'},
+  'max-rejects': {label: 'Limit of rejected rows', hint: '100'},
 };
 
 /** @param {() => void} onChange */

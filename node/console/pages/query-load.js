@@ -1,9 +1,12 @@
 // The dialog that loads a file through /v1/load. A dry run shows what would be stored; nothing is written until the user
 // presses Load, and Load sends exactly the options of the preview.
+import {loginHeaders, urlOf} from './http.js';
 import {bytes, html, note, problem, table} from './kit.js';
+import {dottedName} from './names.js';
 import {labelled} from './query-controls.js';
 import {loadOptions} from './query-load-options.js';
 import {counted} from './query-values.js';
+import {verbatim} from './text.js';
 
 const maxNameCharacters = 48;
 const maxShownRejects = 100;
@@ -19,7 +22,8 @@ const maxShownRejects = 100;
 const upload = (path, file, signal, progress) =>
   new Promise((resolve, reject) => {
     const request = new XMLHttpRequest();
-    request.open('POST', location.origin + location.pathname + path);
+    request.open('POST', urlOf(path));
+    for (const [name, value] of Object.entries(loginHeaders())) request.setRequestHeader(name, value);
     request.setRequestHeader('Content-Type', 'application/octet-stream');
     request.responseType = 'json';
     request.upload.onprogress = ({loaded, total}) =>
@@ -60,7 +64,7 @@ function tableName(fileName) {
 
 /** @param {NonNullable<LoadAnswer['preview']>} preview */
 function previewOf({file, columns, rows = [], rejects = [], keyspace, table: definition}) {
-  const grid = table('Preview', columns, rows ?? []);
+  const grid = table('Preview', columns, (rows ?? []).map(row => row.map(verbatim)));
   grid.querySelectorAll('th').forEach((head, i) => {
     const [, name = columns[i], type = ''] = columns[i].match(/^([^]*?) ([^ <]+(?:<.*>)?)$/) ?? [];
     head.replaceChildren(html('b', {}, name), html('small', {}, type));
@@ -83,8 +87,11 @@ function previewOf({file, columns, rows = [], rejects = [], keyspace, table: def
   ];
 }
 
-/** @param {LoadAnswer} answer */
-function reportOf({table: name, rows, rejects, overwritten, rounded, seconds, rejected}) {
+/**
+ * @param {string} name of the table
+ * @param {LoadAnswer} answer
+ */
+function reportOf(name, {rows, rejects, overwritten, rounded, seconds, rejected}) {
   const remarks = [
     overwritten && `${counted(overwritten, 'row')} replaced an earlier row with the same primary key.`,
     rounded && `Rounded: ${counted(rounded, 'value')}.`,
@@ -93,7 +100,7 @@ function reportOf({table: name, rows, rejects, overwritten, rounded, seconds, re
   ];
   const reasons = rejected
     .slice(0, maxShownRejects)
-    .map(({line, column, reason, raw}) => [line, column ? `${column}: ${reason}` : reason, raw]);
+    .map(({line, column, reason, raw}) => [line, column ? `${column}: ${reason}` : reason, verbatim(raw)]);
   return [
     html(
       'p',
@@ -177,6 +184,7 @@ export class LoadDialog {
     return {
       keyspace,
       name,
+      fullName: dottedName(this.#host.database, keyspace, name),
       exists: this.#host.catalog.relations.some(other => other.keyspace === keyspace && other.name === name),
     };
   }
@@ -217,7 +225,7 @@ export class LoadDialog {
   async #check() {
     this.#request.abort();
     const {signal} = (this.#request = new AbortController());
-    const {keyspace, name, exists} = this.#target();
+    const {keyspace, name, fullName, exists} = this.#target();
     this.#start.disabled = true;
     this.#key.disabled = exists;
     this.#key.placeholder = exists ? "the table's key" : 'row numbers';
@@ -225,8 +233,8 @@ export class LoadDialog {
     try {
       const {preview, notes = []} = await this.#send(true);
       const effect = exists
-        ? `The rows go into the existing table ${keyspace}.${name}, and replace rows with the same primary key.`
-        : `Load creates the table ${keyspace}.${name}${preview?.keyspace ? ' and its keyspace' : ''}.`;
+        ? `The rows go into the existing table ${fullName}, and replace rows with the same primary key.`
+        : `Load creates the table ${fullName}${preview?.keyspace ? ' and its keyspace' : ''}.`;
       this.#output.replaceChildren(
         html('p', {role: 'status', class: exists ? 'warning' : ''}, `${effect} Nothing is written yet.`),
         ...(preview ? previewOf(preview) : []),
@@ -247,7 +255,7 @@ export class LoadDialog {
     this.#close.focus();
     try {
       const answer = await this.#send(false);
-      this.#output.replaceChildren(...reportOf(answer));
+      this.#output.replaceChildren(...reportOf(this.#target().fullName, answer));
       this.#start.replaceWith(
         html(
           'button',

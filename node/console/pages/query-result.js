@@ -1,5 +1,6 @@
 // The result of one statement: its views, its warnings, and the buttons that load the rest or export all of it.
 import {html, problem} from './kit.js';
+import {withNames} from './names.js';
 import {chartView} from './query-chart.js';
 import {switcher} from './query-controls.js';
 import {csv, download, json} from './query-export.js';
@@ -35,13 +36,15 @@ function viewsOf(rows, onSort) {
   const Table = () => new Grid(rows, onSort);
   const verb = wordOf(codeTokens(rows.cql)[0]);
   const definition = rows.columns.findIndex(({name}) => name === 'create_statement');
-  if (verb === 'explain') return {Plan: () => ({element: planView(lines(0))}), Text: () => plain(lines(0).join('\n'))};
+  // Text in quotes is a value, and no table's name.
+  const plan = () => lines(0).map(line => line.replace(/'[^']*'|[^']+/g, part => (part[0] === "'" ? part : withNames(part))));
+  if (verb === 'explain') return {Plan: () => ({element: planView(plan())}), Text: () => plain(plan().join('\n'))};
   if (verb.startsWith('desc') && definition >= 0) return {Text: () => plain(lines(definition).join('\n\n')), Table};
   return rows.loaded.length > 1 && rows.columns.some(isNumeric) ? {Table, Chart: () => chartView(rows)} : {Table};
 }
 
 /** @param {Rows} rows */
-const warningsOf = rows => [...rows.warnings].map(text => html('p', {class: 'warning'}, `Warning: ${text}`));
+const warningsOf = rows => [...rows.warnings].map(text => html('p', {class: 'warning'}, `Warning: ${withNames(text)}`));
 
 /**
  * @param {Rows} rows

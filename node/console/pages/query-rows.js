@@ -1,6 +1,7 @@
 // The rows of one statement, fetched page by page.
-import {ask} from './kit.js';
+import {ask, hasStatus} from './http.js';
 import {exact, sorted} from './query-values.js';
+import {asTime, timeTypesOf} from './times.js';
 
 const pageRows = 5000;
 /** The page keeps at most this many rows of a result. Browsers cannot scroll a much taller table. */
@@ -43,18 +44,23 @@ export class Rows {
     const paging = {page_size: pageRows, page_state: this.#pageState};
     const response = await post(paging).catch(error => {
       // CQL refuses to page ORDER BY with IN on the partition key. The message is Cassandra's.
-      if (error.status === 400 && error.message.startsWith('Cannot page queries')) return post({unpaged: true});
+      if (hasStatus(error, 400) && error.message.startsWith('Cannot page queries')) return post({unpaged: true});
       throw error;
     });
     const results = [response, ...(response.results ?? [])]; // a transaction shows the rows of its last query
     const answer = results.findLast(result => result.columns.length) ?? response;
     this.tags = results.flatMap(result => result.tag ?? []).join(', ');
-    if (answer.columns.length) this.columns = answer.columns;
+    const times = answer.engine === 'cql' ? timeTypesOf(this.cql, this.settings.keyspace, answer.columns) : [];
+    if (answer.columns.length) {
+      this.columns = answer.columns.map((column, i) =>
+        times[i] ? {...column, type: column.type.replace('bigint', 'timestamp'), sql_type: times[i]} : column,
+      );
+    }
     for (const warning of results.flatMap(result => result.warnings)) this.warnings.add(warning);
     this.engine = answer.engine;
     this.#pageState = answer.page_state ?? undefined;
     this.complete = !answer.page_state;
-    return answer.rows.map(row => this.columns.map(({name}) => row[name]));
+    return answer.rows.map(row => this.columns.map(({name}, i) => (times[i] ? asTime(row[name], times[i]) : row[name])));
   }
 
   /**

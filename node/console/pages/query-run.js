@@ -1,8 +1,11 @@
 // Runs statements one after another, and shows the outcome of each. The first error stops a script.
-import {html, problem} from './kit.js';
+import {Refusal} from './http.js';
+import {html, note, problem} from './kit.js';
+import {allRowsQuestion, changesAllRows, confirmed, sqlQuestion} from './query-confirm.js';
 import {resultView} from './query-result.js';
 import {Rows} from './query-rows.js';
 import {codeTokens, nameOf, wordOf} from './query-text.js';
+import {settingsFor, TransactionGuard} from './query-transactions.js';
 import {counted} from './query-values.js';
 
 const shownCharacters = 200;
@@ -41,6 +44,9 @@ function settingOf(tokens) {
   return {language: /sql/i.test(tokens[tokens.length - 1].text) ? 'sql' : 'auto'};
 }
 
+/** @type {Outcome} */
+const declined = {failed: true, summary: () => 'Not run.', draw: () => note('The statement has changed nothing.')};
+
 export class Runner {
   #status = html(
     'p',
@@ -52,6 +58,7 @@ export class Runner {
   element = html('section', {class: 'results', 'aria-label': 'Result'}, this.#list, this.#status, this.#output);
   /** @type {AbortController | undefined} */
   #running;
+  #guard = new TransactionGuard();
   #host;
 
   /** @param {Host} host */
@@ -108,10 +115,29 @@ export class Runner {
    * @returns {Promise<Outcome>}
    */
   async #execute(piece, prefix, signal) {
+    const held = this.#guard.check(piece, prefix);
+    if (held) {
+      const {failed, message} = held;
+      return {failed, summary: () => (failed ? 'Not run.' : 'Done.'), draw: () => (failed ? problem(message) : note(message))};
+    }
+    const settings = settingsFor(piece.text, this.#host.settings());
+    const sweeping = settings.language === 'sql' && prefix !== 'EXPLAIN ' && changesAllRows(piece.text);
+    if (sweeping && !(await confirmed(this.element, piece.text, allRowsQuestion))) return declined;
+    return this.#send(piece, prefix, settings, signal);
+  }
+
+  /**
+   * @param {Piece} piece
+   * @param {string} prefix
+   * @param {QuerySettings} settings
+   * @param {AbortSignal} signal
+   * @returns {Promise<Outcome>}
+   */
+  async #send(piece, prefix, settings, signal) {
     const tokens = codeTokens(piece.text);
-    const change = this.#host.settings().database ? undefined : settingOf(tokens);
+    const change = settings.database ? undefined : settingOf(tokens);
     if (wordOf(tokens[0]) === 'explain') prefix = '';
-    const rows = new Rows(prefix + piece.text, this.#host.settings()),
+    const rows = new Rows(prefix + piece.text, settings),
       begun = performance.now();
     try {
       await rows.load(signal);
@@ -122,6 +148,10 @@ export class Runner {
           summary: () => 'Cancelled. A write may still have been applied.',
           draw: () => html('div'),
         };
+      if (error instanceof Refusal && error.problem.confirm_sql && settings.language !== 'sql') {
+        if (!(await confirmed(this.element, rows.cql, sqlQuestion))) return {...declined, draw: () => problem(error)};
+        return this.#send(piece, prefix, {...settings, language: 'sql'}, signal);
+      }
       const onclick = () => this.#host.moveTo(piece.from + Math.max(0, errorOffset(rows.cql, error) - prefix.length));
       const draw = () => html('div', {}, problem(error), html('button', {onclick}, 'Show in the editor'));
       return {failed: true, summary: () => 'Failed.', draw};

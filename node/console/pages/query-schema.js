@@ -1,5 +1,7 @@
 // The schema: fetched for completion, and shown as a tree of databases, schemas or keyspaces, tables and columns.
-import {ask, html, note, problem} from './kit.js';
+import {ask} from './http.js';
+import {html, note, outdated, problem} from './kit.js';
+import {dottedName, learn} from './names.js';
 import {written} from './query-text.js';
 import {timeOf} from './query-trend.js';
 
@@ -117,6 +119,7 @@ export class SchemaTree {
     try {
       /** @type {DefinitionsAnswer} */
       const {keyspaces} = await ask('v1/schema');
+      keyspaces.forEach(learn);
       const chosen = keyspaces.find(({database}) => database === this.#host.database())?.database;
       const views = this.sqlEnabled ? await Promise.all((chosen ? ['', chosen] : ['']).map(viewsOf)) : [];
       const catalogs = catalogsOf(keyspaces, views.flat());
@@ -126,7 +129,7 @@ export class SchemaTree {
       this.#host.onChange();
     } catch (error) {
       this.#draw();
-      problems.push(problem(error));
+      problems.push(outdated(error));
     }
     this.#problems.replaceChildren(...problems);
   }
@@ -156,13 +159,13 @@ export class SchemaTree {
       const relations = catalog.relations.filter(
         relation =>
           relation.keyspace === keyspace &&
-          (matches(`${keyspace}.${relation.name}`) || relation.columns.some(({name}) => matches(name))),
+          (matches(`${database}.${keyspace}.${relation.name}`) || relation.columns.some(({name}) => matches(name))),
       );
       if (!relations.length && !matches(keyspace)) return [];
       return [
         this.#branch(`${database}/${keyspace}`, keyspace, true, database ? [html('small', {}, 'schema')] : [], () =>
           relations.map(relation => {
-            const byColumn = !matches(`${keyspace}.${relation.name}`);
+            const byColumn = !matches(`${database}.${keyspace}.${relation.name}`);
             return this.#relation(
               relation,
               relation.columns.filter(({name}) => !byColumn || matches(name)),
@@ -180,7 +183,7 @@ export class SchemaTree {
    * @param {boolean} open
    */
   #relation(relation, columns, open) {
-    const path = [relation.database, relation.keyspace, relation.name].filter(Boolean).join('.'),
+    const path = dottedName(relation.database, relation.keyspace, relation.name),
       label = `Show rows of ${path}`;
     const extras = [
       ...(relation.view ? [html('small', {}, 'view')] : []),
@@ -218,7 +221,7 @@ export class SchemaTree {
 
   /** @param {Relation} table */
   #chartButton(table) {
-    const label = `Chart ${table.keyspace}.${table.name} over time`;
+    const label = `Chart ${dottedName(table.database, table.keyspace, table.name)} over time`;
     const onclick = () => {
       this.#problems.replaceChildren();
       this.#host.chart(table).catch(error => this.#problems.replaceChildren(problem(error)));

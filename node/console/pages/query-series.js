@@ -1,5 +1,6 @@
 // Turns rows into the series of a chart, and chooses a chart that suits a result.
 import {counted, isNumeric, isTime, numberOf, textOf} from './query-values.js';
+import {escaped} from './text.js';
 
 const maxSeries = 10;
 const maxCategories = 200;
@@ -63,7 +64,7 @@ function place(column, x, rows, notes) {
       notes.push(`Left out: ${counted(rows.length - points.length, 'row')} without a value in ${column.name}.`);
     return {points: points.sort((a, b) => a.x - b.x)};
   }
-  const groups = [...Map.groupBy(rows, row => textOf(row[x]))];
+  const groups = [...Map.groupBy(rows, row => escaped(textOf(row[x])))];
   if (groups.length > maxCategories)
     notes.push(`The chart shows the first ${maxCategories} of ${counted(groups.length, 'value')} of ${column.name}.`);
   const kept = groups.slice(0, maxCategories);
@@ -95,7 +96,7 @@ export function buildSeries(columns, rows, {kind, x, y, group}) {
       const cells = members
         .map(({row, slot}) => ({slot, value: numberOf(row[i], columns[i])}))
         .filter(cell => Number.isFinite(cell.value));
-      const label = group < 0 ? columns[i].name : y.length > 1 ? `${name}: ${columns[i].name}` : name || '(empty)';
+      const label = escaped(group < 0 ? columns[i].name : y.length > 1 ? `${name}: ${columns[i].name}` : name || '(empty)');
       return {label, cells, size: cells.reduce((sum, cell) => sum + Math.abs(cell.value), 0)};
     }),
   );

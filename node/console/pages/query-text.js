@@ -79,55 +79,57 @@ export const nameOf = token =>
 export const written = name =>
   /^[a-z][a-z0-9_]*$/.test(name) && !reserved.has(name) && !reservedInSQL.has(name) ? name : quoted(name);
 
+/** @param {string} text */
+const wordsOf = text => codeTokens(text).map(wordOf).filter(Boolean).join(' ');
+
+/** The first and the last statement of each kind of block, as wordsOf writes them. The first kind that matches applies. */
+const blocks = /** @type {const} */ ([
+  {kind: 'batch', first: /^begin (\w+ )?batch\b/, last: /\bapply batch$/},
+  {kind: 'cql', first: /^begin transaction (let|select|if|insert|update|delete)\b/, last: /\bcommit transaction$/},
+  {kind: 'sql', first: /^(begin|start)\b/, last: /^(commit|end|rollback|abort)\b(?!.* (to|and chain)\b)/},
+]);
+
+/**
+ * Reports whether a statement ends a SQL transaction.
+ * @param {string} text
+ */
+export const endsTransaction = text => blocks[2].last.test(wordsOf(text));
+
 /**
  * Splits a script at the semicolons that are outside strings, comments, batches and transactions.
  * @param {string} script
- * @returns {Piece[]}
+ * @returns {(Piece & {block?: {kind: string, complete: boolean}})[]}
  */
 export function split(script) {
-  /** @type {{from: number, to: number}[]} */
-  const ranges = [];
-  let open = false,
-    batch = false,
-    previous = '';
+  /** @type {Token[][]} */
+  const statements = [[]];
   for (const token of codeTokens(script)) {
-    const word = wordOf(token);
-    if (token.text === ';' && !batch) {
-      open = false;
-    } else if (open) {
-      ranges[ranges.length - 1].to = token.to;
-      batch &&= previous !== 'apply' || word !== 'batch';
-    } else {
-      ranges.push({from: token.from, to: token.to});
-      open = true;
-      batch = word === 'begin' && !inDatabase;
-    }
-    previous = word;
+    if (token.text === ';') statements.push([]);
+    else statements[statements.length - 1].push(token);
   }
-  return (inDatabase ? joinTransactions(script, ranges) : ranges).map(range => ({
-    ...range,
-    text: script.slice(range.from, range.to),
-  }));
+  /** @type {{from: number, to: number, block?: {kind: string, complete: boolean}}[]} */
+  const ranges = [];
+  /** @type {(typeof blocks)[number] | undefined} */
+  let open;
+  for (const tokens of statements.filter(tokens => tokens.length)) {
+    const words = tokens.map(wordOf).filter(Boolean).join(' ');
+    if (!open) {
+      open = blocks.find(({first}) => first.test(words));
+      ranges.push({from: tokens[0].from, to: 0});
+    }
+    const range = ranges[ranges.length - 1];
+    range.to = tokens[tokens.length - 1].to;
+    range.block = open && {kind: open.kind, complete: open.last.test(words)};
+    if (range.block?.complete) open = undefined;
+  }
+  return ranges.map(range => ({...range, text: script.slice(range.from, range.to)}));
 }
 
 /**
- * Joins the statements from BEGIN to COMMIT or ROLLBACK, because a transaction must be one request.
- * @param {string} script
- * @param {{from: number, to: number}[]} ranges
+ * Describes the batch or transaction that a text begins with.
+ * @param {string} text
  */
-function joinTransactions(script, ranges) {
-  /** @type {typeof ranges} */
-  const joined = [];
-  let open = false;
-  for (const range of ranges) {
-    if (open) joined[joined.length - 1].to = range.to;
-    else joined.push(range);
-    const words = codeTokens(script.slice(range.from, range.to)).map(wordOf).join(' ');
-    if (/^(begin|start)\b/.test(words)) open = true;
-    else if (/^(commit|end|rollback|abort|apply)\b(?!.* (to|and chain)\b)/.test(words)) open = false;
-  }
-  return joined;
-}
+export const blockOf = text => split(text)[0]?.block;
 
 /**
  * Returns the statement at a position. Between two statements that is the earlier one, unless the position is on the

@@ -1,5 +1,5 @@
 // Writes the query that charts a series table over its whole time.
-import {ask} from './kit.js';
+import {ask} from './http.js';
 import {written} from './query-text.js';
 import {isNumeric, numberOf} from './query-values.js';
 

@@ -11,6 +11,7 @@ import {SchemaTree} from './query-schema.js';
 import {readAsInDatabase, written} from './query-text.js';
 import {trendQuery} from './query-trend.js';
 import {stylesheet} from './stylesheet.js';
+import {escaped} from './text.js';
 
 stylesheet('query.css');
 
@@ -222,12 +223,12 @@ class QueryPage {
     const {database, keyspace, language} = this.#settings();
     readAsInDatabase(Boolean(database));
     const databases = new Set(['', ...this.schema.catalogs.keys(), database]);
-    this.#database.replaceChildren(...[...databases].map(name => new Option(name || 'None', name)));
+    this.#database.replaceChildren(...[...databases].map(name => new Option(escaped(name) || 'None', name)));
     this.#database.value = database;
     this.#keyspaceField.children[0].textContent = database ? 'Schema' : 'Keyspace';
     if (keyspace) this.#chosen.keyspace = keyspace; // a second keyspace must not undo the default
     const names = new Set([database && 'public', ...this.schema.catalog.keyspaces, keyspace]);
-    this.#keyspace.replaceChildren(...[...names].map(name => new Option(name || 'None', name)));
+    this.#keyspace.replaceChildren(...[...names].map(name => new Option(escaped(name) || 'None', name)));
     this.#keyspace.value = keyspace;
     this.#language.value = language;
     this.#noSQL.hidden = this.schema.sqlEnabled;

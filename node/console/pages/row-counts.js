@@ -1,5 +1,6 @@
 // The numbers of rows. Each costs a short scan, so only those on the screen are fetched, and not often.
-import {ask, html, patch, repeat} from './kit.js';
+import {ask} from './http.js';
+import {html, patch, repeat} from './kit.js';
 
 const tablesPerRequest = 8;
 const freshMilliseconds = 30000;
@@ -13,7 +14,7 @@ function described(count) {
   case 'estimated': return html('span', {title: 'An estimate'}, `≈\u00a0${twoDigits.format(count.rows)}`);
   case 'at_least': return html('span', {title: 'There is no estimate yet'}, `≥\u00a0${count.rows.toLocaleString('en')}`);
   case 'denied': return html('span', {class: 'quiet', title: 'This role lacks SELECT on the table'}, 'no access');
-  default: return html('span', {class: 'warning', title: count?.error ?? ''}, 'unknown');
+  default: return html('span', {class: 'quiet', title: count?.error ?? ''}, 'unknown');
   }
 }
 

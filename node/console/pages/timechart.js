@@ -43,7 +43,7 @@ export function timeChart({label, format, height = 180, sync, binary, onZoom}) {
     /** @param {number} time */
     const x = time => Math.round(Math.min(Math.max(chart.valToPos(time, 'x', true), bbox.left), bbox.left + bbox.width));
     ctx.save();
-    Object.assign(ctx, {fillStyle: plot.color('warn'), globalAlpha: .12});
+    Object.assign(ctx, {fillStyle: plot.color('quiet'), globalAlpha: .12});
     shown.times.forEach((time, i) => {
       const left = x(shown.times[i - 1] ?? time);
       if (shown.partial?.[i]) ctx.fillRect(left, bbox.top, x(time) - left, bbox.height);
