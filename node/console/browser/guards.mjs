@@ -84,6 +84,8 @@ export default async function (context) {
   await transactions({...steps, rows: () => rows('vault.t')}, 't');
   await database.selectOption('');
   await transactions(steps, 'guarded.t');
+  await steps.run('BEGIN TRANSACTION DELETE FROM vault.t WHERE id = 2; COMMIT TRANSACTION; SELECT * FROM vault.t',
+    /^0 rows/, 'Control+Shift+Enter'); // CQL's transaction ends at its COMMIT
   await questions(steps);
   for (const statement of ['DROP KEYSPACE guarded', 'DROP DATABASE vault']) await execute(statement);
 }

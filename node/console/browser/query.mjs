@@ -292,6 +292,7 @@ async function memory({page, editor, button, script, type, run, execute, see, op
   await button('History').click();
   await button('SELECT avg(change) FROM stock').click();
   assert.match(await script(), /avg\(change\) FROM stock;$/);
+  await button('Schema').click();
 
   await open('Tables');
   await page.evaluate(`location.hash = 'query?${new URLSearchParams({cql: 'TRUNCATE shop.stock'})}'`);

@@ -1,6 +1,7 @@
 // The nodes by datacenter and rack, and the page of one node.
 import {
-  html, svg, section, following, live, note, facts, table, compactTable, bytes, sizeOf, duration, link, nodeLink, fewOf, notableNodes,
+  html, svg, section, following, live, sideBySide, note, facts, table, compactTable, bytes, sizeOf, duration, link, nodeLink,
+  fewOf, notableNodes,
 } from './kit.js';
 import {byOwner, ownerLink, sizeHeads, sizes, summed} from './data.js';
 import {isSchema, keyspaceName, learnNames, withNames} from './names.js';
@@ -26,10 +27,12 @@ export function nodes(parameters) {
 export function node(parameters) {
   const address = parameters.get('address') ?? '';
   if (!address) return nodes(parameters);
+  const [figures, picker, notice, charts, events] =
+    graphs(parameters, {filter: {node: address}, figures: nodeFigures('Data'), charts: nodeCharts});
   return [
     live('Status', 'v1/node', 2, (/** @type {NodeAnswer} */ answer) => status(address, answer)),
-    ...graphs(parameters, {filter: {node: address}, figures: nodeFigures('Data'), charts: nodeCharts}),
-    live('Tables on this node', 'v1/tables', 10, (/** @type {TablesAnswer} */ answer) => tablesOn(address, answer)),
+    figures, picker, notice, charts,
+    sideBySide(live('Tables on this node', 'v1/tables', 10, (/** @type {TablesAnswer} */ answer) => tablesOn(address, answer)), events),
   ];
 }
 

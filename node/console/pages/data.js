@@ -183,8 +183,8 @@ async function spaceByNode(name, {now, tables}) {
   const byPart = [...Map.groupBy(parts, t => lookUp(storedName(t))?.holds ?? 'rows')]
     .map(([holds, some]) => [holds, ...sizes(summed(some)), isBucket ? '–' : browse(lookUp(storedName(some[0])))]);
   return [
-    compactTable('Size by node', ['Node', ...sizeHeads, 'Measured'], rows),
-    ...byPart.length > 1 ? [compactTable('Size by part', ['Part', ...sizeHeads, 'Query'], byPart)] : [],
+    sideBySide(compactTable('Size by node', ['Node', ...sizeHeads, 'Measured'], rows),
+      ...byPart.length > 1 ? [compactTable('Size by part', ['Part', ...sizeHeads, 'Query'], byPart)] : []),
     disclosure('About these numbers', sizeNotes(), purgeWaits(parts)), ...notCounted('sizes', unreported),
   ];
 }
@@ -298,7 +298,7 @@ function jobs(answer) {
   /** @type {(label: string, some: JobsAnswer['jobs']) => HTMLElement} */
   const list = (label, some) => compactTable(label, ['Job', 'State', 'Progress', 'Runs', 'Failures', 'Last run', 'Last error'],
     some.map(j => [
-      j.name, j.state === 'failing' ? html('strong', {class: 'warning'}, j.state) : j.state,
+      html('span', {class: 'unbroken'}, j.name), j.state === 'failing' ? html('strong', {}, j.state) : j.state,
       j.unit ? [...progress(j.name, j.done, j.total), ` ${j.unit}`] : '–', number(j.runs), number(j.failures), when(j.last_run),
       j.last_error ? `${when(j.last_error_at)}: ${withNames(j.last_error)}` : '–',
     ]));

@@ -138,7 +138,7 @@ function caveats({nodes, partial}) {
   if (!partial.includes(true)) return [];
   const old = nodes.filter(node => node.status === 'too_old').map(node => node.address);
   return [html('span', {}, html('span', {class: 'shade'}),
-    nodes.length > 1 ? 'Shaded periods lack the measurements of some nodes.' : 'Shaded periods lack measurements.',
+    nodes.length > 1 ? 'Shaded periods lack some nodes.' : 'Shaded periods lack measurements.',
     old.length ? ` An older release, which keeps no history, runs on ${fewOf(old)}.` : '')];
 }
 

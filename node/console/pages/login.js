@@ -38,7 +38,7 @@ function showLoginPage() {
   const password = html('input', {name: 'password', type: 'password', autocomplete: 'current-password', required: ''});
   const button = html('button', {class: 'first'}, 'Log in');
   const message = html('div', {}, last?.token ? note('Your login has ended. Log in again to continue.') : []);
-  const form = html('form', {class: 'login'}, html('h1', {}, 'Log in'), note(`Use a role of the cluster at ${location.host}.`),
+  const form = html('form', {class: 'login'}, html('h1', {}, 'Log in'), note(`to the cluster at ${location.host}`),
     html('label', {}, 'Role', role), html('label', {}, 'Password', password), message, button);
   form.onsubmit = async event => {
     event.preventDefault();

@@ -39,7 +39,7 @@ export const nodeCharts = [
   {title: 'Errors', unit: 'per second', format: number, lines: withParts('errors')},
   {title: 'CPU', unit: '100% is one core', format: percent, lines: byNode('cpu_cores'), unsummed: hasNodeLines},
   {title: 'Memory', unit: 'resident', format: roundBytes, binary: true, lines: byNode('memory_bytes'), unsummed: hasNodeLines},
-  {title: 'Disk', unit: 'in use', format: roundBytes, binary: true,
+  {title: 'Storage', unit: 'without snapshots and hints', format: roundBytes, binary: true,
     lines: named({data_bytes: 'data', commit_log_bytes: 'commit log'})},
   {title: 'Compaction debt', unit: 'data that waits for compaction', format: roundBytes, binary: true,
     lines: byNode('compaction_debt_bytes'), unsummed: hasNodeLines},

@@ -21,7 +21,9 @@ export const allRowsQuestion = {
 
 export const sqlQuestion = {
   title: 'Run this statement as SQL?',
-  reason: 'It is not valid CQL, so nothing was changed. As SQL, it changes or deletes every row that it matches, which may be the whole table.',
+  reason:
+    'CQL refused it, because it does not name rows by their complete primary key. ' +
+    'As SQL, it changes or deletes every row that it matches, which may be the whole table.',
   agree: 'Run it as SQL',
 };
 

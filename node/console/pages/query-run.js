@@ -122,8 +122,20 @@ export class Runner {
     }
     const settings = settingsFor(piece.text, this.#host.settings());
     const sweeping = settings.language === 'sql' && prefix !== 'EXPLAIN ' && changesAllRows(piece.text);
-    if (sweeping && !(await confirmed(this.element, piece.text, allRowsQuestion))) return declined;
+    if (sweeping && !(await this.#ask(piece.text, allRowsQuestion))) return declined;
     return this.#send(piece, prefix, settings, signal);
+  }
+
+  /**
+   * @param {string} statement
+   * @param {typeof sqlQuestion} question
+   */
+  async #ask(statement, question) {
+    const status = this.#status.textContent;
+    this.#status.textContent = 'Waiting for your answer…';
+    const agreed = await confirmed(this.element, statement, question);
+    this.#status.textContent = status;
+    return agreed;
   }
 
   /**
@@ -149,7 +161,7 @@ export class Runner {
           draw: () => html('div'),
         };
       if (error instanceof Refusal && error.problem.confirm_sql && settings.language !== 'sql') {
-        if (!(await confirmed(this.element, rows.cql, sqlQuestion))) return {...declined, draw: () => problem(error)};
+        if (!(await this.#ask(rows.cql, sqlQuestion))) return {...declined, draw: () => problem(error)};
         return this.#send(piece, prefix, {...settings, language: 'sql'}, signal);
       }
       const onclick = () => this.#host.moveTo(piece.from + Math.max(0, errorOffset(rows.cql, error) - prefix.length));
