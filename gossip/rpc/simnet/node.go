@@ -225,13 +225,34 @@ func (n *Network) transmit(m message, h uint64, arrive func()) {
 				return
 			}
 			n.observe(m, fate, h)
-			arrive()
+			n.receive(m, h, arrive)
 		}
 	}
-	leaves := n.awake(m.from)
+	leaves := n.awake(m.from).Add(n.workOn(m, m.from))
 	n.schedule(leaves.Add(n.latency(m, mix(h, 4))), h, deliver(Delivered))
 	if share(mix(h, 5)) < n.mu.faults.Duplicate {
 		n.schedule(leaves.Add(n.latency(m, mix(h, 6))), mix(h, 7), deliver(Duplicated))
+	}
+}
+
+// workOn returns the time that one end of a message spends on it. REQUIRES: mu.
+func (n *Network) workOn(m message, end string) time.Duration {
+	if n.mu.work == nil {
+		return 0
+	}
+	return n.mu.work(hostOf(end), m.flight.call.Verb, len(m.body))
+}
+
+// receive runs arrive once the receiver has done its work on a message.
+func (n *Network) receive(m message, h uint64, arrive func()) {
+	n.mu.Lock()
+	wait := n.workOn(m, m.to)
+	if wait > 0 {
+		n.schedule(time.Now().Add(wait), h, arrive)
+	}
+	n.mu.Unlock()
+	if wait <= 0 {
+		arrive()
 	}
 }
 

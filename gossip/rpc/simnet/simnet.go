@@ -85,6 +85,7 @@ type Network struct {
 		closed bool
 
 		distances map[[2]string]time.Duration // one way, by hosts: from, to
+		work      Work
 	}
 }
 
@@ -171,6 +172,17 @@ func (n *Network) Slow(addr string, extra time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mu.slow[hostOf(addr)] = extra
+}
+
+// Work returns how long a host takes, from now, to send or to receive a request or a response of some size. It must not
+// call the Network.
+type Work func(host string, verb rpc.Verb, size int) time.Duration
+
+// SetWork makes requests and responses take time at both of their ends.
+func (n *Network) SetWork(w Work) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.mu.work = w
 }
 
 // SetDistance adds a fixed time to each round trip between two hosts, half of it each way, as between datacenters. It

@@ -50,6 +50,7 @@ func (c *client) Run(ctx context.Context, s *history.Statement) history.Result {
 
 func (c *client) run(ctx context.Context, s *history.Statement) history.Result {
 	c.m.awake()
+	c.m.slow.await(statementCost)
 	l := c.m.alive()
 	if l == nil || l.running() == nil || l.running().Engine() == nil {
 		return history.Result{Outcome: history.Refused, Err: errRefused}
@@ -71,6 +72,7 @@ func (c *client) run(ctx context.Context, s *history.Statement) history.Result {
 	case <-ctx.Done():
 	}
 	c.m.awake()
+	c.m.slow.await(messageCost)
 	if l.deadBy() != nil {
 		return history.Result{Outcome: history.Unknown, Err: errBroken}
 	}

@@ -84,6 +84,9 @@ func (d *simDisk) disarm(p *diskPlan) {
 // hit counts an operation of an incarnation.
 func (d *simDisk) hit(l *life, op, name string) error {
 	d.awaitHang(name)
+	if op == "sync" {
+		d.m.slow.useDisk(syncCost)
+	}
 	d.mu.Lock()
 	p := d.mu.plan
 	if p == nil || !vital(name) || l.deadBy() != nil || p.only != nil && !p.only(op, name) {
@@ -160,6 +163,14 @@ func (f *lifeFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.F
 func (f *lifeFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
 	file, err := f.FS.OpenReadWrite(name, c, o...)
 	return f.wrap(file, name, err)
+}
+
+func (f *lifeFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+	file, err := f.FS.Open(name, o...)
+	if err != nil || f.d.m.slow == nil {
+		return file, err
+	}
+	return slowReads{file, f.d.m.slow}, nil
 }
 
 func (f *lifeFS) OpenDir(name string) (vfs.File, error) {

@@ -32,6 +32,7 @@ type machine struct {
 	skew     atomic.Int64 // ns that its wall clock is ahead
 	damaged  atomic.Bool  // a test has damaged its files, so its node may restart itself
 	replaces *machine     // whose place it takes
+	slow     *slowMachine // nil: computing and the disk take no time
 
 	mu struct {
 		sync.Mutex

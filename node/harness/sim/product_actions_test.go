@@ -75,11 +75,11 @@ const meetClients = " down down outage power-loss restart join decommission"
 
 // clusterAction is the first step of every script. With hints=none and repair=never, what a replica has missed stays
 // missing, so neither can hide a lost copy. distance is the round trip between east and west, in milliseconds.
-// sizes is a sizes.Choice.
+// sizes is a sizes.Choice. slow is the factor by which CPUs and disks are slowed, or 0 if they take no time.
 var clusterAction = productAction{
 	name: "cluster", run: (*productRun).startCluster,
 	args: "seed=0 east=1|1|2|2|3|3 west=0|0|0|1|2|2 hints=long|long|short|none|none repair=never|never|never|soon " +
-		"page=0|3 prepare=no|yes encrypt=no|no|no|no|yes cold=no|yes distance=0|0|20|80|150 sizes=",
+		"page=0|3 prepare=no|yes encrypt=no|no|no|no|yes cold=no|yes distance=0|0|20|80|150 sizes= slow=0",
 }
 
 var productActions = []*productAction{
@@ -244,12 +244,15 @@ func countedNames() (names []string) {
 	for _, a := range productActions {
 		names = append(names, a.name)
 	}
-	return append(names, clientRequests...)
+	return append(append(names, writeAloneAction.name), clientRequests...)
 }
 
 func actionNamed(name string) *productAction {
-	if name == clusterAction.name {
+	switch name {
+	case clusterAction.name:
 		return &clusterAction
+	case writeAloneAction.name:
+		return &writeAloneAction
 	}
 	for _, a := range productActions {
 		if a.name == name {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -85,7 +84,7 @@ func searchBugs(bugs []string) (code int) {
 func (c *productCampaign) run() {
 	c.begun, c.reported, c.next = time.Now(), time.Now(), max(c.next, *seed)
 	var workers sync.WaitGroup
-	for range runtime.NumCPU() {
+	for range *productJobs {
 		workers.Go(func() {
 			for seed, more := c.take(); more; seed, more = c.take() {
 				c.add(runProductSeed(seed))
@@ -118,8 +117,8 @@ func (c *productCampaign) add(r *productResult) {
 		c.failed = append(c.failed, r)
 	}
 	if r.Failure != "" && !c.quiet {
-		fmt.Printf("FAILED seed %d, saved as %s: %s\n  repeat and shrink: go test ./node/harness/sim -v -timeout 0 -product 1 -seed %[1]d\n",
-			r.Seed, saveScript(r, fmt.Sprint(r.Seed)), r.Failure)
+		fmt.Printf("FAILED seed %d, saved as %s: %s\n  repeat and shrink: go test ./node/harness/sim -v -timeout 0 -product 1 -seed %[1]d -slow %[4]d\n",
+			r.Seed, saveScript(r, fmt.Sprint(r.Seed)), r.Failure, *slowdown)
 	}
 	if !c.quiet && time.Since(c.reported) > progressEvery {
 		c.reported = time.Now()
@@ -196,7 +195,7 @@ func shrinkFailure(failed *productResult) *productResult {
 		}
 		return found
 	}
-	script = shrinkScript(script, runtime.NumCPU(), firstFailing)
+	script = shrinkScript(script, *productJobs, firstFailing)
 	sizetest.Narrow(script.sizes(), func(c sizes.Choice) bool {
 		return firstFailing([]productScript{script.withSizes(c)}) == 0
 	})

@@ -67,6 +67,10 @@ func (r *productRun) configure(m *machine, c *config.Config) {
 	c.S3Port, c.PostgresPort = s3Port, postgresPort
 	c.HTTPOrigins = []string{webOrigin}
 	c.AntiEntropyTarget, c.AntiEntropyGrace = config.Duration(never), config.Duration(never)
+	if factor := config.Duration(r.setup.number("slow") / usualSlowdown); factor > 1 { // as an operator would
+		c.WriteRequestTimeout, c.ReadRequestTimeout = factor*c.WriteRequestTimeout, factor*c.ReadRequestTimeout
+		c.RangeRequestTimeout *= factor
+	}
 	if m.i == sourceNode {
 		c.ClusterName = "source"
 	}
@@ -111,6 +115,7 @@ func (r *productRun) newNode(i int, dc string, tokens int) *productNode {
 	if old := r.nodes.all[i]; old != nil {
 		m.mu.born = old.mu.born // ids derive from the address and the incarnation
 	}
+	r.slowDown(m)
 	n := &productNode{machine: m, dc: dc, rack: "r1", tokens: tokens, client: &client{m: m, prepares: r.setup.is("prepare")}}
 	n.client.mu.ids = map[string][16]byte{}
 	r.nodes.all[i] = n

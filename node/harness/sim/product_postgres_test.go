@@ -137,7 +137,9 @@ func (c *pgConn) exchange(message pgproto3.FrontendMessage) pgAnswer {
 }
 
 func (c *pgConn) query(text string) pgAnswer {
+	c.life.m.slow.await(statementCost)
 	answer := c.exchange(&pgproto3.Query{String: text})
+	c.life.m.slow.await(messageCost)
 	c.life.m.w.history.say("SQL via %d: %s: %s %.200q %v", c.life.m.i, text, answer.tag, answer.rows, answer.err)
 	return answer
 }

@@ -149,8 +149,16 @@ type scriptGenerator struct {
 	script  productScript
 }
 
-// drawScript returns the script of a seed. One in sixteen is wide: it is long and draws from all actions.
+// drawScript returns the script of a seed.
 func drawScript(seed uint64) productScript {
+	if factor := slowdownOf(seed); factor > 0 {
+		return drawSteps(seed).slowed(seed, factor)
+	}
+	return drawSteps(seed)
+}
+
+// drawSteps returns a seed's script at full speed. One in sixteen is wide: it is long and draws from all actions.
+func drawSteps(seed uint64) productScript {
 	wide := seed%16 == 0
 	g := &scriptGenerator{random: rand.New(rand.NewPCG(seed, hash(seed, "script"))), pinned: map[string]string{}}
 	g.last = map[string]string{}
@@ -259,6 +267,9 @@ func (g *scriptGenerator) add(a *productAction) {
 	}
 	step := defaultStep(a)
 	for _, arg := range parseArgs(a.args) {
+		if arg.name == "slow" { // see slowed
+			continue
+		}
 		value := g.pinned[fmt.Sprint(arg)]
 		if value == "" || g.random.IntN(5) == 0 {
 			value = pick(g.random, arg.choices...)

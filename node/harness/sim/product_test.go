@@ -5,6 +5,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -15,6 +16,8 @@ var (
 	scriptFile   = flag.String("script", "", "TestWholeProduct replays the script in this file; with -product 1 it is shrunk")
 	productBugs  = flag.String("bugs", "", "with -product and the overlay of injected bugs: search a failing seed for each of these injected bugs, joined by commas")
 	withActions  = flag.String("with", "", "with -product: only the seeds whose script has these actions in this order, joined by commas")
+	slowdown     = flag.Int("slow", 0, "slow the CPUs and disks of all seeds of TestWholeProduct by this factor, such as 10")
+	productJobs  = flag.Int("jobs", runtime.NumCPU(), "with -product: how many scripts run at a time")
 	shrinkLimit  = flag.Int("shrink", 3, "with -product: how many failures are shrunk")
 )
 
