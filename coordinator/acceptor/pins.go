@@ -105,6 +105,14 @@ func (ps *pins) promised(name string, id row.StorageID, ballot paxos.Ballot, end
 	return floor
 }
 
+// sincePromise returns how long ago a ballot was promised, or 0 if it wasn't. REQUIRES: mu is held.
+func (ps *pins) sincePromise(name string, ballot paxos.Ballot) time.Duration {
+	if p, ok := ps.promises[name]; ok && p.ballot == ballot {
+		return time.Since(p.given)
+	}
+	return 0
+}
+
 // settle forgets a promise that a ballot has used or overtaken. REQUIRES: mu is held.
 func (ps *pins) settle(name string, ballot paxos.Ballot) {
 	if p, ok := ps.promises[name]; ok && !ballot.Less(p.ballot) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/outbox"
@@ -184,6 +185,7 @@ func (b *batch) consider(st *step) (err error) {
 		st.Accepted = message.AcceptReply{Promised: before}
 		return nil
 	}
+	a.Outbox.Accepted(b.view, st.name, m, &st.mutation, st.proposal.Vote)
 	st.changed = true
 	b.put(st.name+acceptedEntry, s.appendAccepted(b.values))
 	if promised != before {
@@ -195,18 +197,20 @@ func (b *batch) consider(st *step) (err error) {
 // watch shows a proposal to the pins and the open votes. It returns false if either refuses the proposal.
 func (b *batch) watch(st *step) bool {
 	a, m, v := b.a, st.Propose, st.proposal.Vote
+	var pace time.Duration
 	if transactional(b.view, st.mutation.Storage) {
 		a.pins.mu.Lock()
 		defer a.pins.mu.Unlock()
+		pace = a.pins.sincePromise(st.name, m.Ballot)
 		if !a.pins.accepts(st.name, m.Ballot, &st.proposal, &st.mutation) {
 			return false
 		}
 	}
 	if v == nil {
-		a.open.watchIfLone(b.view, st.name, st.mutation.Storage, &st.state)
+		a.open.watchIfLone(b.view, st.name, st.mutation.Storage, &st.state, pace)
 		return true
 	}
-	return a.open.watch(st.name, v, st.proposal.Stamp, len(m.Value), v.ID == m.Ballot)
+	return a.open.watch(st.name, v, st.proposal.Stamp, len(m.Value), pace, v.ID == m.Ballot)
 }
 
 // noteEnded takes the commit which says that a round has ended without a proposal.

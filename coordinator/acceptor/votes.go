@@ -30,7 +30,8 @@ const (
 	// A replica recovers a vote that has been open for VoteAge, plus up to voteSpread so that not all do it at once.
 	VoteAge    = time.Second
 	voteSpread = 400 * time.Millisecond
-	// voteTrips adds so many round trips to the farthest datacenter, for the vote's commit or its coordinator's recovery.
+	// voteTrips adds so many round trips, for the vote's commit or its coordinator's recovery. A round trip is that to the
+	// farthest datacenter, or the vote's pace if that is longer.
 	voteTrips = 6
 	// votePoll is how often it looks at its open votes, while there are any.
 	votePoll = 50 * time.Millisecond
@@ -61,8 +62,10 @@ type openVote struct {
 	vote   *message.Vote
 	weight int
 	due    time.Time
-	stamp  int64 // the proposal's
-	taken  bool  // the recovery under way includes this partition
+	pace   time.Duration // of its round: the time from this replica's promise to its accept, or 0 if that is unknown
+	stamp  int64         // the proposal's
+	doomed bool          // one of its tables is about to be dropped or truncated
+	taken  bool          // the recovery under way includes this partition
 }
 
 func (o *openVotes) init(self vnodes.HostID, cluster view.Cluster) {
@@ -80,7 +83,7 @@ func (o *openVotes) deadline(id paxos.Ballot, weight int) time.Time {
 }
 
 // watch starts watching the vote in a proposal of some size. It refuses a first proposal that names a closed table.
-func (o *openVotes) watch(name string, v *message.Vote, stamp int64, size int, first bool) bool {
+func (o *openVotes) watch(name string, v *message.Vote, stamp int64, size int, pace time.Duration, first bool) bool {
 	if !v.Lone {
 		v, _ = message.DecodeVote(v.Append(make([]byte, 0, v.Size()))) // a copy that doesn't keep the mutation in memory
 	}
@@ -94,7 +97,7 @@ func (o *openVotes) watch(name string, v *message.Vote, stamp int64, size int, f
 		}
 	}
 	weight := v.Weight(size)
-	o.byName[name] = openVote{vote: v, weight: weight, due: o.deadline(v.ID, weight), stamp: stamp}
+	o.byName[name] = openVote{vote: v, weight: weight, due: o.deadline(v.ID, weight), pace: pace, stamp: stamp}
 	if o.count.Swap(int64(len(o.byName))) == 0 {
 		background.Signal(o.wake)
 	}
@@ -118,10 +121,10 @@ func (o *openVotes) watchIfVote(name string, s *round) {
 		switch p, m, err := message.DecodeProposal(s.acceptor.Accepted.Value); {
 		case err != nil:
 		case p.Vote != nil:
-			o.watch(name, p.Vote, p.Stamp, len(s.acceptor.Accepted.Value), false)
+			o.watch(name, p.Vote, p.Stamp, len(s.acceptor.Accepted.Value), 0, false)
 			return
 		default:
-			o.watchIfLone(o.cluster.View(), name, m.Storage, s)
+			o.watchIfLone(o.cluster.View(), name, m.Storage, s, 0)
 			return
 		}
 	}
@@ -133,13 +136,13 @@ func (o *openVotes) watchIfVote(name string, s *round) {
 func RecoversWrites(t *schema.Table) bool { return t.Transactional() || t.Has(schema.TraitBucket) }
 
 // watchIfLone watches a proposal without a vote, if RecoversWrites is true of its table. REQUIRES: its turn.
-func (o *openVotes) watchIfLone(view *view.View, name string, id row.StorageID, s *round) {
+func (o *openVotes) watchIfLone(view *view.View, name string, id row.StorageID, s *round, pace time.Duration) {
 	if t, ok := view.Catalog.TableByStorage(id); ok && s.open() && RecoversWrites(t) {
 		value := s.acceptor.Accepted.Value
 		if p, m, err := message.DecodeProposal(value); err == nil && message.WritesSomething(&m) {
 			at := message.Participant{Storage: id, Token: m.Token, Key: slices.Clone(m.Key)}
 			v := &message.Vote{ID: p.Origin, Epoch: view.Epoch, Participants: []message.Participant{at}, Lone: true}
-			o.watch(name, v, p.Stamp, len(value), false)
+			o.watch(name, v, p.Stamp, len(value), pace, false)
 			return
 		}
 	}
@@ -243,17 +246,27 @@ func (a *Acceptor) WatchVotes(ctx context.Context, finish func(_ context.Context
 	background.Loop(ctx, background.Job{Name: "transaction_recovery", Control: true, AtStart: true, Step: step})
 }
 
-// due returns the transactions to recover now, oldest first, and notes that their recovery runs.
+// due returns the transactions to recover now, oldest first, and notes that their recovery runs. A transaction is left
+// alone until all its votes are late, because the votes of a large one arrive over a long time.
 func (o *openVotes) due() (list []openVote) {
-	now := time.Now().Add(-voteTrips * o.distance())
+	now, distance := time.Now(), o.distance()
+	isLate := func(v openVote) bool { return !v.due.Add(voteTrips * max(distance, v.pace)).After(now) }
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var late []openVote
 	for _, v := range o.byName {
-		if !v.due.After(now) {
+		if isLate(v) {
 			late = append(late, v)
 		}
 	}
+	if late == nil {
+		return nil
+	}
+	active := map[paxos.Ballot]bool{}
+	for _, v := range o.byName {
+		active[v.vote.ID] = active[v.vote.ID] || !isLate(v)
+	}
+	late = slices.DeleteFunc(late, func(v openVote) bool { return active[v.vote.ID] && !v.doomed })
 	slices.SortFunc(late, func(a, b openVote) int { return a.due.Compare(b.due) })
 	for _, v := range late {
 		if !o.recovering[v.vote.ID] && len(o.recovering) < maxRecoveries {
@@ -311,9 +324,12 @@ func (o *openVotes) stamps(of func(row.StorageID) bool) (lowest, highest int64) 
 
 // distance returns the round-trip time to the farthest datacenter.
 func (o *openVotes) distance() time.Duration {
+	if o.network == nil {
+		return 0
+	}
 	ring := o.cluster.View().Ring
 	self, ok := ring.Node(o.self)
-	if !ok || o.network == nil {
+	if !ok {
 		return 0
 	}
 	return (&latency.Links{Self: o.self, DC: self.DC, Network: o.network}).Farthest(ring, ring.Nodes())
@@ -348,7 +364,7 @@ func (a *Acceptor) FinishVotes(tables []row.StorageID) (open bool) {
 	doomed := func(p message.Participant) bool { return slices.Contains(tables, p.Storage) }
 	for name, v := range o.byName {
 		if !v.vote.Lone && slices.ContainsFunc(v.vote.Participants, doomed) {
-			v.due = due
+			v.due, v.pace, v.doomed = due, 0, true
 			o.byName[name], open = v, true
 		}
 	}

@@ -31,8 +31,19 @@ type loggedRound struct {
 	oldest int64        // no such ballot has a lower time
 	newest paxos.Ballot // the highest of them
 	ended  paxos.Ballot // the highest that has ended without a proposal
-	since  time.Time    // when oldest last rose
+	since  time.Time    // from when it counts as idle: when oldest last rose, or later (spareActive)
+
+	activity activity // of newest
 }
+
+// activity is what a replica has seen of a ballot's round.
+type activity struct {
+	first, last time.Time // of its promises and accepts
+	weight      int
+}
+
+// activeSpans is how many times the span of its activity so far a round may need to end.
+const activeSpans = 6
 
 // Promised notes a promise that is about to be given. It returns the floor if the ballot is not above it, else 0.
 func (o *Outbox) Promised(view *view.View, name string, m *message.PrepareMessage) (floor int64) {
@@ -62,8 +73,25 @@ func (s *outboxStream) noteRound(name string, oldest int64, newest paxos.Ballot)
 		s.rounds[name] = round
 	}
 	if round.oldest = min(round.oldest, oldest); round.newest.Less(newest) {
-		round.newest = newest
+		round.newest, round.activity = newest, activity{first: time.Now(), last: time.Now()}
 	}
+}
+
+// Accepted notes that a round has made progress. v is nil for an LWT.
+func (o *Outbox) Accepted(view *view.View, name string, p *message.ProposalMessage, m *row.Mutation, v *message.Vote) {
+	log := view.LogOf(m.Storage)
+	if log == nil {
+		return
+	}
+	weight := message.Weigh(1, len(p.Value))
+	if v != nil {
+		weight = v.Weight(len(p.Value))
+	}
+	o.with(Stream{log.Storage, log.StreamOf(m.Token)}, func(part *outboxStream) {
+		if round := part.rounds[name]; round != nil && round.newest == p.Ballot {
+			round.activity.last, round.activity.weight = time.Now(), weight
+		}
+	})
 }
 
 // Ended notes a round that has ended without a proposal. Only memory knows that, and may forget it.
@@ -184,8 +212,14 @@ func (o *Outbox) StreamRounds(t *schema.Table, s Stream, patience time.Duration)
 	o.with(s, func(part *outboxStream) {
 		some = len(part.rounds) > 0
 		var names []string
+		isIdle := func(round *loggedRound) bool { return time.Since(round.since) > patience }
+		spared := false
 		for name, round := range part.rounds {
-			if time.Since(round.since) > patience {
+			if isIdle(round) && !spared {
+				o.spareActive(patience / 2)
+				spared = true
+			}
+			if isIdle(round) {
 				names = append(names, name)
 			}
 		}
@@ -198,4 +232,33 @@ func (o *Outbox) StreamRounds(t *schema.Table, s Stream, patience time.Duration)
 		}
 	})
 	return stuck, some
+}
+
+// spareActive gives all rounds more time, by what the replica has seen of their ballots on any partition. A large
+// transaction on slow nodes would otherwise be ended in each attempt. REQUIRES: mu is held.
+func (o *Outbox) spareActive(perWeight time.Duration) {
+	ballots := map[paxos.Ballot]activity{}
+	for _, part := range o.streams {
+		for _, round := range part.rounds {
+			own := round.activity
+			all, known := ballots[round.newest]
+			if !known || own.first.Before(all.first) {
+				all.first = own.first
+			}
+			if own.last.After(all.last) {
+				all.last = own.last
+			}
+			all.weight = max(all.weight, own.weight)
+			ballots[round.newest] = all
+		}
+	}
+	for _, part := range o.streams {
+		for _, round := range part.rounds {
+			a := ballots[round.newest]
+			until := a.last.Add(activeSpans*a.last.Sub(a.first) + time.Duration(a.weight)*perWeight)
+			if until.After(round.since) {
+				round.since = until
+			}
+		}
+	}
 }

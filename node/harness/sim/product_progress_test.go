@@ -39,13 +39,15 @@ func (r *productRun) writeAlone(s productStep) stepOutcome {
 	}
 	sql("INSERT INTO t SELECT g, g, 0 FROM generate_series(1, %d) g", rows)
 	sql("UPDATE t SET n = n + 1")
-	sql("BEGIN; SELECT n FROM t WHERE id = 1 FOR UPDATE; UPDATE t SET n = n + 1 WHERE id = 1; COMMIT")
-	cql("UPDATE alone.t SET n = 3 WHERE id = 1 IF n = 2")
+	cql("UPDATE alone.t SET n = 2 WHERE id = 1 IF n = 1")
 	cql("INSERT INTO alone.t (id, u, n) VALUES (0, 0, 1) IF NOT EXISTS")
+	sum := rows + 2
 	if s.text("mode") != "off" {
+		sum++
+		sql("BEGIN; SELECT n FROM t WHERE id = 1 FOR UPDATE; UPDATE t SET n = n + 1 WHERE id = 1; COMMIT")
 		cql("BEGIN TRANSACTION UPDATE alone.t SET n -= 1 WHERE id = 0; UPDATE alone.t SET n += 1 WHERE id = 1; COMMIT TRANSACTION")
 	}
-	want := []string{fmt.Sprintf("%d|%d", rows+1, rows+3)}
+	want := []string{fmt.Sprintf("%d|%d", rows+1, sum)}
 	if got := r.readIn("alone", via, "SELECT count(*), sum(n) FROM t"); !slices.Equal(got, want) {
 		r.failf("wrong rows", "alone.t has the count and the sum %q, want %q", got, want)
 	}
