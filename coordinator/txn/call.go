@@ -28,10 +28,15 @@ type call struct {
 	sent    int            // of to
 
 	waiting  bool
-	refused  bool // a replica has promised a higher ballot
+	refused  bool // by a replica
+	rival    bool // a replica has refused it for another reason than the age of its ballot
 	promises promises
 	err      error
 }
+
+// tooOld reports whether the call has failed only because its ballot was below the floors of replicas (lead.go). That is
+// no conflict.
+func (c *call) tooOld() bool { return errors.Is(c.err, errContended) && !c.rival }
 
 // startPrepare starts a call for the promises of a quorum.
 func (p *proposer) startPrepare(m *message.PrepareMessage) {
@@ -161,17 +166,20 @@ func (p *proposer) granted(from *vnodes.Node, answer *message.Step) bool {
 		return true
 	}
 	reply := answer.Accepted
+	tooOld := false
 	if r := answer.Promise; r != nil {
+		tooOld = !r.OK && r.Promised.Node == (vnodes.HostID{})
 		reply = message.AcceptReply{OK: r.OK, Promised: r.Promised, Marker: r.Marker}
-		if r.Unsettled || !r.OK {
+		if r.Unsettled || !r.OK && !tooOld {
 			p.noteRival()
 		}
 		if r.OK {
 			p.call.promises = append(slices.Grow(p.call.promises, p.call.wanted-len(p.call.promises)), r)
-		} else if r.Promised.Node == (vnodes.HostID{}) {
+		} else if tooOld {
 			p.tooOldAt = time.Now()
 		}
 	}
+	p.call.rival = p.call.rival || !reply.OK && !tooOld
 	p.note(reply.Promised)
 	p.marker = max(p.marker, reply.Marker)
 	if reply.OK && p.promised(from) == 0 {

@@ -239,6 +239,10 @@ func (p *proposer) run() error {
 			if err := p.follow(moved); err != nil || p.proposed && slices.ContainsFunc(p.group, p.missedFence) {
 				return p.timeout(0, 0)
 			}
+		case errors.Is(err, errContended) && p.call.tooOld(): // the next ballot is above the floor
+			if p.ctx.Err() != nil {
+				return p.timeout(0, 0)
+			}
 		case errors.Is(err, errContended):
 			p.c.stats.Contended.Add(1)
 			p.c.busy.note(p.name)

@@ -19,7 +19,8 @@ import (
 const (
 	// A node with open writes is queried again after a pause that doubles from minOpenPoll to maxOpenPoll.
 	minOpenPoll, maxOpenPoll = 500 * time.Microsecond, 50 * time.Millisecond
-	// openCallTimeout bounds one query, so that the wait ends soon after a silent node is found dead.
+	// openCallTimeout bounds one query, so that the wait ends soon after a silent node is found dead. It doubles
+	// after each query that has timed out.
 	openCallTimeout = time.Second
 )
 
@@ -85,8 +86,12 @@ func (c *Coordinator) AwaitOverlap(ctx context.Context, table row.StorageID) err
 
 func (c *Coordinator) awaitOpenWritesOn(ctx context.Context, n *vnodes.Node, tables []row.StorageID) error {
 	var awaited map[paxos.Ballot]bool // nil until the node has answered
+	timeout := openCallTimeout + c.Links.Distance(n)
 	for pause := minOpenPoll; c.Reachable(n.ID); pause = min(2*pause, maxOpenPoll) {
-		if open, err := c.openWrites(n, tables); err == nil {
+		if open, err := c.openWrites(n, tables, timeout); message.IsTimeout(err) {
+			deadline, _ := ctx.Deadline()
+			timeout = min(2*timeout, max(time.Until(deadline), time.Millisecond))
+		} else if err == nil {
 			if awaited == nil {
 				awaited = make(map[paxos.Ballot]bool, len(open))
 				for _, id := range open {
@@ -105,7 +110,8 @@ func (c *Coordinator) awaitOpenWritesOn(ctx context.Context, n *vnodes.Node, tab
 }
 
 // openWrites sends VerbOpenWrites: [version, [storage, …]]. The answer is the ids of the writes, 24 bytes each.
-func (c *Coordinator) openWrites(n *vnodes.Node, tables []row.StorageID) (open []paxos.Ballot, err error) {
+func (c *Coordinator) openWrites(n *vnodes.Node, tables []row.StorageID, timeout time.Duration) (
+	open []paxos.Ballot, err error) {
 	if n.ID == c.Self {
 		return c.Local.OpenVotesOf(tables), nil
 	}
@@ -120,8 +126,7 @@ func (c *Coordinator) openWrites(n *vnodes.Node, tables []row.StorageID) (open [
 	}
 	message.EncodeTables(tables, func(body []byte) {
 		c.Transport.Send(&rpc.Call{
-			To: c.Cluster.Peer(n), Verb: rpc.VerbOpenWrites, Body: body, Done: done,
-			Timeout: openCallTimeout + c.Links.Distance(n),
+			To: c.Cluster.Peer(n), Verb: rpc.VerbOpenWrites, Body: body, Done: done, Timeout: timeout,
 		})
 	})
 	<-answered

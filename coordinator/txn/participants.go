@@ -100,7 +100,9 @@ func beginRounds(parts []*participant, ballot paxos.Ballot) error {
 }
 
 // noteLoss records whether the last call has lost to another round.
-func (p *participant) noteLoss() { p.lost = p.lost || errors.Is(p.call.err, errContended) }
+func (p *participant) noteLoss() {
+	p.lost = p.lost || errors.Is(p.call.err, errContended) && !p.call.tooOld()
+}
 
 func (p *participant) prepareOf(ballot paxos.Ballot) *message.PrepareMessage {
 	m := &message.PrepareMessage{Ballot: ballot, Whole: p.whole, Read: message.ReadMessage{Fence: p.fence(), Spec: p.r.Spec}, Asks: p.asks}

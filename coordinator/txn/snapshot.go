@@ -25,8 +25,8 @@ const (
 	MaxSnapshotAge = 24 * time.Hour
 	// renewPinsEvery is well below acceptor.PinLease.
 	renewPinsEvery = 2 * time.Second
-	// stragglerPatience is how long a step waits for nodes that no quorum needs, and pinTimeout how long for the others.
-	// The distance to other datacenters adds to both.
+	// stragglerPatience is how long a step waits for nodes that no quorum needs, and pinTimeout how long for the others,
+	// unless the write timeout is longer. The distance to other datacenters adds to both.
 	stragglerPatience = 250 * time.Millisecond
 	pinTimeout        = 2 * time.Second
 	// publishPoll is the pause between two looks at a large transaction whose rows are being published.
@@ -160,7 +160,8 @@ func (s *Snapshot) take(ctx context.Context, r *SnapshotRequest, mayMove bool) e
 		s.Nodes, s.asked = nil, nil
 		return nil
 	}
-	if _, err := s.step(ctx, r, m, pinTimeout); err != nil && (mayMove || ctx.Err() != nil) {
+	timeout := max(pinTimeout, s.c.core.Timeouts().Write)
+	if _, err := s.step(ctx, r, m, timeout); err != nil && (mayMove || ctx.Err() != nil) {
 		return err
 	}
 	if s.givenUp(r) {
@@ -173,7 +174,7 @@ func (s *Snapshot) take(ctx context.Context, r *SnapshotRequest, mayMove bool) e
 			return err
 		}
 	}
-	at, err := s.step(ctx, r, s.message(message.StepAsk), pinTimeout)
+	at, err := s.step(ctx, r, s.message(message.StepAsk), timeout)
 	if err != nil {
 		return err
 	}
