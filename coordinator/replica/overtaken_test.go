@@ -42,13 +42,13 @@ func (m *testNode) ahead(verb rpc.Verb, times int, happen func()) {
 func (m *testNode) promises(at uint64) bool {
 	granted := make(chan bool, 1)
 	read := message.ReadMessage{Fence: message.Fence{Ring: m.View().Ring.Epoch()}, Spec: ledgerSpec}
-	m.runPrepare(&message.PrepareMessage{Ballot: paxos.Ballot{Time: at}, Read: read}, func(r *message.PrepareReply, err error) { granted <- err == nil && r.OK })
+	m.runPrepare(&message.PrepareMessage{Ballot: paxos.Ballot{Time: at, Node: nodeID(9)}, Read: read}, func(r *message.PrepareReply, err error) { granted <- err == nil && r.OK })
 	return <-granted
 }
 
 // decided has some replicas accept a row of the ledger, and some commit it.
 func (c *testCluster) decided(at uint64, place byte, accept, commit []int) {
-	ballot, next := paxos.Ballot{Time: at}, mutation("k", place, "other", int64(at))
+	ballot, next := paxos.Ballot{Time: at, Node: nodeID(9)}, mutation("k", place, "other", int64(at))
 	p := &message.Proposal{Origin: ballot, Stamp: int64(at), Mutation: next.Append(nil)}
 	m := &message.ProposalMessage{Fence: message.Fence{Ring: c.nodes[0].View().Ring.Epoch()}, Ballot: ballot, Value: p.Append(nil)}
 	c.send(m, accept, commit)
