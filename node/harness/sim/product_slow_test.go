@@ -44,6 +44,10 @@ func slowdownOf(seed uint64) int {
 func (s productScript) slowed(seed uint64, factor int) productScript {
 	g := &scriptGenerator{random: rand.New(rand.NewPCG(seed, hash(seed, "slow"))), last: map[string]string{}}
 	g.add(&writeAloneAction)
+	// With small sizes each row may take its own round trips to the other datacenter, for longer than a client waits.
+	if step := g.script[0]; s.sizes() != "" && s[0].number("distance") > 0 {
+		step.args["rows"] = strconv.Itoa(min(step.number("rows"), 200))
+	}
 	s = slices.Insert(slices.Clone(s), 1+g.random.IntN(len(s)), g.script...)
 	s[0] = s[0].with("slow", strconv.Itoa(factor))
 	return s
