@@ -286,6 +286,7 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	if w.memory {
 		w.tables.applyMemory(ms)
 	}
+	w.tables.noteWritten(ms)
 	e.seals.noteChanges(w.tables, ms)
 	w.heads.noteChanges(&e.seals)
 	e.afterVisible(w)

@@ -213,13 +213,20 @@ func (e *Engine) eventListener() *pebble.EventListener {
 				time.Sleep(retryPause)
 			}
 		},
-		WALCreated: func(pebble.WALCreateInfo) { e.ramp.logCreated() },
+		WALCreated: func(pebble.WALCreateInfo) {
+			e.ramp.logCreated()
+			e.noteUnflushed((*unflushed).memTableBegins)
+		},
 		FlushBegin: func(pebble.FlushInfo) {
 			e.doubt.flushBegins()
 			e.flushing.begin()
+			e.noteUnflushed((*unflushed).flushBegins)
 			e.blobs.begin(pebble.CompactionInfo{})
 		},
-		FlushEnd: func(pebble.FlushInfo) {
+		FlushEnd: func(info pebble.FlushInfo) {
+			if info.Err == nil {
+				e.noteUnflushed((*unflushed).flushSucceeded)
+			}
 			e.flushing.running.Store(false)
 			e.wroteFiles()
 			background.Signal(e.blobs.selection.look)

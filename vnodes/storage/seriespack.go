@@ -263,8 +263,12 @@ func (p *packer) commit(then func()) error {
 	}
 	p.s.mu.Lock()
 	defer p.s.mu.Unlock()
+	size := p.batch.Len()
 	if err := st.verdict(st.db.Apply(p.batch, pebble.NoSync)); err != nil {
 		return err
+	}
+	if t := st.tables.Load().kinds.get(p.s.id); t != nil {
+		t.unflushed.written.Add(uint64(size))
 	}
 	if p.batch.Reset(); then != nil {
 		then()

@@ -58,6 +58,8 @@ type table struct {
 	rowSize rowSize
 	large   largeWrites
 
+	unflushed unflushed
+
 	replacing atomic.Pointer[[]vnodes.Range] // see beginReplacing; changed under the lock of Engine.seals
 	dropping  atomic.Bool                    // see revokeDropped
 
@@ -463,7 +465,7 @@ func (e *Engine) DeleteRange(id row.StorageID, r vnodes.Range) error {
 }
 
 // Size estimates the bytes on disk (or in memory) of a table's token range. What has not been flushed yet is not
-// counted.
+// counted: see UnflushedBytes.
 func (e *Engine) Size(id row.StorageID, r vnodes.Range) (uint64, error) {
 	if err := e.enter(); err != nil {
 		return 0, err

@@ -2,12 +2,14 @@ package storage
 
 import "github.com/cockroachdb/pebble/v2"
 
-// Usage divides the store's disk space by purpose. Only Data follows the amount of data. Pebble keeps commit log files
-// for reuse, so their size depends on how much a node has written since it started, and differs between equal replicas.
+// Usage divides the store's disk space by purpose. Only Data and Unflushed follow the amount of data. Pebble keeps commit
+// log files for reuse, so their size depends on how much a node has written since it started, and differs between equal
+// replicas.
 type Usage struct {
 	Total     uint64 // also counts SSTables that await deletion, and the output of running compactions
 	Data      uint64 // live SSTables and blob files
 	CommitLog uint64
+	Unflushed uint64 // the sum of Engine.UnflushedBytes; on disk, only the commit log has them
 }
 
 func usageOf(m *pebble.Metrics) Usage {
@@ -27,5 +29,9 @@ func (e *Engine) Usage() Usage {
 		return Usage{}
 	}
 	defer e.leave()
-	return usageOf(e.db.Metrics())
+	u := usageOf(e.db.Metrics())
+	for _, t := range e.tables.Load().kinds.all {
+		u.Unflushed += t.unflushedBytes()
+	}
+	return u
 }

@@ -1,0 +1,25 @@
+package storage
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+)
+
+func TestUnflushedBytesMoveToTheSizeAtAFlush(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	const value = 1000
+	for round := range 2 {
+		apply(t, e, insert(testTable, "k", uint32Key(round), 1, strings.Repeat("v", value)), insert(memoryTable, "k", "", 1, "v"))
+		if got := e.UnflushedBytes(testTable); got < value || got > 2*value || e.Usage().Unflushed != got {
+			t.Errorf("round %d: the table has %d unflushed bytes, and the store %d", round, got, e.Usage().Unflushed)
+		}
+		check(t, e.Flush(t.Context()))
+		if left, size := e.Usage().Unflushed, must(e.Size(testTable, vnodes.Range{})); left != 0 || size == 0 {
+			t.Errorf("round %d: after a flush, %d bytes are unflushed, and %d are in files", round, left, size)
+		}
+	}
+}
