@@ -50,7 +50,7 @@ func checkName(what, name string, most int) error {
 func (c *Catalog) Apply(ch *Change, epoch uint64) (*Catalog, Target, error) {
 	if t, ok := c.Table(ch.Keyspace, ch.Name); ok && ch.Op == TruncateTable &&
 		(c.LockOf(t.Storage) != "" || c.ReservationOf(t.Storage).Draft != "") {
-		return nil, Target{}, invalid("Table '%s.%s' is locked by a transaction: try again", t.Keyspace, t.Name)
+		return nil, Target{}, invalid("Table '%s' is locked by a transaction: try again", t.FullName())
 	}
 	next, target, err := c.applyUnsealed(ch, epoch)
 	if err != nil || next == c {

@@ -62,7 +62,7 @@ func (e *edit) createIndex() (Target, error) {
 		return Target{}, about(x.Column, &Error{Kind: ErrExists, Msg: "Index " + x.Name + " is a duplicate of existing index " + same.Name})
 	}
 	if len(t.Indexes) >= MaxIndexes {
-		return Target{}, invalid("Table '%s.%s' has %d indexes already, which is the limit", k.Name, t.Name, MaxIndexes)
+		return Target{}, invalid("Table '%s' has %d indexes already, which is the limit", t.FullName(), MaxIndexes)
 	}
 	e.next.Highest++
 	x.Storage, x.Sorted = e.next.Highest, e.ch.More.Sorted && x.CanSort(t)
@@ -78,7 +78,7 @@ func (x *Index) settle(t *Table) error {
 	c, ok := t.Column(x.Column)
 	if !ok {
 		return about(x.Column, dberr.With(dberr.UndefinedColumn,
-			invalid("Undefined column name %s in table %s.%s; it has %s", x.Column, t.Keyspace, t.Name, t.columnNames())))
+			invalid("Undefined column name %s in table %s; it has %s", x.Column, t.FullName(), t.columnNames())))
 	}
 	if err := t.checkSeriesIndex(c); err != nil {
 		return err
@@ -158,7 +158,7 @@ func (e *edit) dropIndex() (Target, error) {
 		if e.ch.IfExists {
 			return Target{}, nil
 		}
-		return Target{}, dberr.With(dberr.UndefinedObject, missing("Index '%s.%s' doesn't exist", e.ch.Keyspace, e.ch.Name))
+		return Target{}, dberr.With(dberr.UndefinedObject, missing("Index '%s' doesn't exist", e.next.NameOf(e.ch.Keyspace, e.ch.Name)))
 	}
 	rest := slices.DeleteFunc(slices.Clone(t.Indexes), func(o *Index) bool { return o == x })
 	e.own(k).put(t.withIndexes(e.next.Epoch, rest))

@@ -160,7 +160,7 @@ func (t tableBuilder) checkLogKey() error {
 	same := func(a, b *Column) bool { return a.Name == b.Name && a.Declaration == b.Declaration && a.none() }
 	partition, clustering := logKey()
 	if !slices.EqualFunc(t.PartitionKey, partition, same) || !slices.EqualFunc(t.Clustering, clustering, same) {
-		return invalid("The hidden key of log table %s.%s cannot be declared or altered", t.Keyspace, t.Name)
+		return invalid("The hidden key of log table %s cannot be declared or altered", t.FullName())
 	}
 	return nil
 }
@@ -170,6 +170,6 @@ func (t *Table) checkSeriesIndex(c *Column) error {
 	if t.Series == nil || c.Kind == Static || c.Kind == PartitionKey {
 		return nil
 	}
-	return about(c.Name, invalid("Cannot index column %s of series table %s.%s: only partition key and static columns "+
-		"can be indexed. SQL filters on the other columns without an index", c.Name, t.Keyspace, t.Name))
+	return about(c.Name, invalid("Cannot index column %s of series table %s: only partition key and static columns "+
+		"can be indexed. SQL filters on the other columns without an index", c.Name, t.FullName()))
 }

@@ -216,10 +216,10 @@ func (e *edit) renameTable(k *Keyspace, t *Table) (Target, error) {
 	switch old := k.Tables.Get(name); {
 	case change.Replaces != nil:
 		if old == nil || old.ID != *change.Replaces || !old.ReadOnly || len(old.Views)+len(old.Indexes) > 0 {
-			return Target{}, invalid("Table '%s.%s' was altered concurrently: try again", k.Name, name)
+			return Target{}, invalid("Table '%s' was altered concurrently: try again", k.NameOf(name))
 		}
 	case old != nil || k.View(name) != nil || k.SQLViews[name] != "":
-		return Target{}, &Error{Kind: ErrExists, Msg: "A table or view named " + k.Name + "." + name + " already exists", Keyspace: k.Name, Table: name}
+		return Target{}, &Error{Kind: ErrExists, Msg: "A table or view named " + k.NameOf(name).String() + " already exists", Keyspace: k.Name, Table: name}
 	}
 	k = e.own(k)
 	k.remove(t.Name)

@@ -38,7 +38,7 @@ func (e *edit) createTable() (Target, error) {
 		Keyspace: k.Name, Name: name, ID: e.ch.ID, Epoch: e.next.Epoch,
 		Options: TableOptions{GCGraceSeconds: DefaultGCGrace}, Compact: e.ch.More.Compact,
 	}}
-	t.SQL = k.SQL
+	t.SQL, t.place = k.SQL, k.Place
 	if err := t.Options.create(e.ch.Options, &t.ID); err != nil {
 		return Target{}, err
 	}
@@ -219,7 +219,7 @@ func (e *edit) table() (*Keyspace, *Table, error) {
 	if e.ch.IfExists || e.isDoneWithBucket(e.next.Keyspaces[e.ch.Keyspace]) {
 		return nil, nil, nil
 	}
-	return nil, nil, dberr.With(dberr.UndefinedTable, missing("Table '%s.%s' doesn't exist", e.ch.Keyspace, e.ch.Name))
+	return nil, nil, dberr.With(dberr.UndefinedTable, missing("Table '%s' doesn't exist", e.next.NameOf(e.ch.Keyspace, e.ch.Name)))
 }
 
 func (e *edit) alterTable() (Target, error) {
@@ -318,7 +318,7 @@ func (e *edit) drop(_ *Keyspace, t tableBuilder) error {
 				continue
 			}
 			return about(name, dberr.With(dberr.UndefinedColumn,
-				invalid("Column %s was not found in table '%s.%s'; it has %s", name, t.Keyspace, t.Name, t.columnNames())))
+				invalid("Column %s was not found in table '%s'; it has %s", name, t.FullName(), t.columnNames())))
 		}
 		if c.Kind == PartitionKey || c.Kind == Clustering {
 			return about(name, invalid("Cannot drop PRIMARY KEY column %s", name))
@@ -345,7 +345,7 @@ func (e *edit) rename(_ *Keyspace, t tableBuilder) error {
 				continue
 			}
 			return about(p[0], dberr.With(dberr.UndefinedColumn,
-				invalid("Undefined column name %s in table %s.%s; it has %s", p[0], t.Keyspace, t.Name, t.columnNames())))
+				invalid("Undefined column name %s in table %s; it has %s", p[0], t.FullName(), t.columnNames())))
 		}
 		if e.ch.sql().RenameAny {
 			if err := t.prepareRename(c, p[1]); err != nil {
@@ -355,7 +355,7 @@ func (e *edit) rename(_ *Keyspace, t tableBuilder) error {
 			return about(p[0], invalid("Cannot rename non PRIMARY KEY column %s", p[0]))
 		}
 		if _, ok := t.Column(p[1]); ok {
-			return about(p[0], invalid("Cannot rename column %s to %s in table '%s.%s'; another column with that name already exists", p[0], p[1], t.Keyspace, t.Name))
+			return about(p[0], invalid("Cannot rename column %s to %s in table '%s'; another column with that name already exists", p[0], p[1], t.FullName()))
 		}
 		if indexes := t.indexesOn(p[0]); indexes != "" {
 			return about(p[0], invalid("Can't rename column %s because it has dependent secondary indexes (%s)", p[0], indexes))
@@ -386,8 +386,8 @@ func (e *edit) alterOptions(_ *Keyspace, t tableBuilder) error {
 			"create a new table and fill it with INSERT INTO … SELECT"))
 	}
 	if t.Options.Memory != memory {
-		return about("WITH memory", badOption("Cannot alter the memory option of table '%s.%s': "+
-			"create a new table", t.Keyspace, t.Name))
+		return about("WITH memory", badOption("Cannot alter the memory option of table '%s': "+
+			"create a new table", t.FullName()))
 	}
 	return t.checkColumns()
 }

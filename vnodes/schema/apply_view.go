@@ -31,7 +31,7 @@ func (e *edit) createView() (Target, error) {
 	case base.Supports(FeatureView) != nil:
 		return Target{}, base.Supports(FeatureView)
 	case len(base.Views) >= MaxViews:
-		return Target{}, invalid("Table '%s.%s' has %d materialized views already, which is the limit", k.Name, base.Name, MaxViews)
+		return Target{}, invalid("Table '%s' has %d materialized views already, which is the limit", base.FullName(), MaxViews)
 	}
 	if err := cmp.Or(checkName("View", v.Name, MaxTableName), v.check(base)); err != nil {
 		return Target{}, err
@@ -109,7 +109,7 @@ func (v *View) check(base *Table) error {
 	for _, name := range slices.Concat(v.Columns, restricted) {
 		if base.byName[name] == nil {
 			return about(name, dberr.With(dberr.UndefinedColumn,
-				invalid("Undefined column name %s in table %s.%s", name, base.Keyspace, base.Name)))
+				invalid("Undefined column name %s in table %s", name, base.FullName())))
 		}
 	}
 	if err := v.checkKey(base); err != nil {
@@ -188,7 +188,7 @@ func (e *edit) changeView() (Target, error) {
 		return Target{}, nil
 	case t == nil:
 		return Target{}, dberr.With(dberr.UndefinedTable,
-			missing("Materialized view '%s.%s' doesn't exist", e.ch.Keyspace, e.ch.Name))
+			missing("Materialized view '%s' doesn't exist", e.next.NameOf(e.ch.Keyspace, e.ch.Name)))
 	case e.ch.Op == DropView:
 		e.putView(k, t.Base, nil)
 		return e.target("DROPPED", "TABLE"), nil

@@ -112,6 +112,7 @@ func (t *Table) sequenceTable(suffix string, id row.StorageID) *Table {
 		return &Column{Name: name, Kind: kind, ID: id, Position: position, Type: types.BlobType}
 	}
 	hidden := &Table{
+		place:    t.place,
 		Keyspace: t.Keyspace, Name: t.Name + suffix, ID: t.hiddenID(id), Storage: id, Epoch: t.Epoch,
 		PartitionKey: []*Column{blob("key", PartitionKey, 0, 0)},
 		Clustering:   []*Column{blob("part", Clustering, 0, 0), blob("position", Clustering, 0, 1)},

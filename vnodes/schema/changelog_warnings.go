@@ -11,8 +11,8 @@ func (c *Catalog) ConsumerWarning(ch *Change, next *Catalog) string {
 	case ch.Op == TruncateTable && t.HasItemStream():
 		return t.UnrecordedDeletion()
 	case t.expiresUnlogged() && (!existed || !was.expiresUnlogged()):
-		return fmt.Sprintf("The rows of %s.%s expire by default_time_to_live, and an expiry has no event in the change "+
-			"log. A consumer that keeps a copy must delete values at the expires_at of their events.", t.Keyspace, t.Name)
+		return fmt.Sprintf("The rows of %s expire by default_time_to_live, and an expiry has no event in the change "+
+			"log. A consumer that keeps a copy must delete values at the expires_at of their events.", t.FullName())
 	}
 	return ""
 }

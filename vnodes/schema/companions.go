@@ -127,9 +127,9 @@ func (k *Keyspace) MovedWithBucket(name, to string) bool {
 // holds says what a table's companion holds.
 func (t *Table) holds() string {
 	if t.Series != nil {
-		return "the rollups of " + t.Keyspace + "." + t.Name
+		return "the rollups of " + t.FullName()
 	}
-	return "the chunks of the S3 bucket " + t.Keyspace + "." + t.Name
+	return "the chunks of the S3 bucket " + t.FullName()
 }
 
 // CompanionWarning says how a change that led from c to next has come between an owner and its companion, or returns "".

@@ -50,9 +50,9 @@ func (c *Catalog) checkFormerRollups(t *Table, ch *Change) error {
 	if !ok || former.PartOf != t.ID || former.Storage > t.Storage {
 		return nil
 	}
-	return about("WITH series", invalid("Table %s.%s may have rollups of points that TRUNCATE has removed from %s, and "+
-		"'keep_rollup' would bring them back. Truncate or drop %[2]s first. To use its rows anyway, rename it, and "+
-		"rename it back", t.Keyspace, former.Name, t.Name))
+	return about("WITH series", invalid("Table %s may have rollups of points that TRUNCATE has removed from %s, and "+
+		"'keep_rollup' would bring them back. Truncate or drop %[3]s first. To use its rows anyway, rename it, and "+
+		"rename it back", former.FullName(), t.Name, former.Name))
 }
 
 // takenNames returns the names that the change takes from columns.
@@ -88,8 +88,8 @@ func (layout Layout) checkKept(bucket, altered *Table, ch *Change) error {
 func (layout Layout) checkDeletable(chunks *Table, ch *Change) error {
 	for _, d := range layout {
 		if d.Kind == Regular && ch.requiresValue(d.Name) {
-			return invalid("Column %s of %s.%s cannot be NOT NULL, because an S3 bucket sets it to null when it deletes an object",
-				d.Name, chunks.Keyspace, chunks.Name)
+			return invalid("Column %s of %s cannot be NOT NULL, because an S3 bucket sets it to null when it deletes an object",
+				d.Name, chunks.FullName())
 		}
 	}
 	return nil
@@ -112,8 +112,8 @@ func (p RollupPair) checkKept(ch *Change) error {
 		source, want := p.summaryNamed(name)
 		c, exists := p.Rollups.Column(name)
 		if exists && source != nil && (source.Kind != Regular || c.Type.Kind == want.Kind) {
-			return about(name, invalid("Cannot drop or rename column %s of %s.%s, which holds %s: alter that table instead",
-				name, p.Source.Keyspace, p.Rollups.Name, p.Source.holds()))
+			return about(name, invalid("Cannot drop or rename column %s of %s, which holds %s: alter that table instead",
+				name, p.Source.place.nameOf(p.Source.Keyspace, p.Rollups.Name), p.Source.holds()))
 		}
 	}
 	return nil
@@ -166,8 +166,8 @@ func (p RollupPair) checkMasks(ch *Change) error {
 			continue
 		}
 		if mask := r.Rules.Mask; mask == nil || r.Column == source.Name+RollupCount && mask.Function != "mask_null" {
-			return about(r.Column, invalid("Column %s of %s.%s has its mask from column %s of %[2]s.%[5]s: alter that column instead",
-				r.Column, p.Source.Keyspace, p.Rollups.Name, source.Name, p.Source.Name))
+			return about(r.Column, invalid("Column %s of %s has its mask from column %s of %s: alter that column instead",
+				r.Column, p.Source.place.nameOf(p.Source.Keyspace, p.Rollups.Name), source.Name, p.Source.FullName()))
 		}
 	}
 	return nil
@@ -188,8 +188,8 @@ func (c *Catalog) checkRenameOfRollups(ch *Change, role string) error {
 	if me != nil && (me.May(MayAlter, points) || me.May(MayUnmask, TableResource(t.Keyspace, t.Name))) {
 		return nil
 	}
-	return fmt.Errorf("table %s has the masks of %s.%s, and role %s has no ALTER or UNMASK permission on %s",
-		t.Name, t.Keyspace, owner.Name, role, points)
+	return fmt.Errorf("table %s has the masks of %s, and role %s has no ALTER or UNMASK permission on %s",
+		t.Name, owner.FullName(), role, points)
 }
 
 // inheritMasks masks the summaries of masked columns in the table that the change names, and in its rollup tables. It

@@ -157,10 +157,10 @@ func (c *Catalog) CheckCompanionAccess(ch *Change, role string) error {
 		}
 		if t.Series != nil {
 			if err := separate.checkNewRollups(t, companion, role); err != nil {
-				return fmt.Errorf("table %s would hold the rollups of %s.%s, but %w", companion.Name, t.Keyspace, t.Name, err)
+				return fmt.Errorf("table %s would hold the rollups of %s, but %w", companion.Name, t.FullName(), err)
 			}
 		} else if err := separate.checkControl(companion, role); err != nil {
-			return fmt.Errorf("table %s would hold the chunks of %s.%s, but %w", companion.Name, t.Keyspace, t.Name, err)
+			return fmt.Errorf("table %s would hold the chunks of %s, but %w", companion.Name, t.FullName(), err)
 		}
 	}
 	return nil

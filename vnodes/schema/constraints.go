@@ -125,7 +125,7 @@ func (e *edit) addConstraint(t tableBuilder, change *ConstraintChange) error {
 			f.Building = f.Building || key.Building
 		})
 	case max(len(own.Checks), len(own.ForeignKeys)) >= MaxConstraints:
-		return invalid("Table '%s.%s' has %d constraints of one kind, which is the limit", t.Keyspace, t.Name, MaxConstraints)
+		return invalid("Table '%s' has %d constraints of one kind, which is the limit", t.FullName(), MaxConstraints)
 	case check != nil && t.HasConstraint(check.Name):
 		return t.constraintExists(check.Name)
 	case check != nil:
@@ -146,8 +146,8 @@ func (t tableBuilder) constraintExists(name string) error {
 func (t *Table) checkConstraints() error {
 	own := &t.Constraints
 	if own.Enforced() && !t.Transactional() {
-		return about("WITH "+OptionTransactionalMode, invalid("Table '%s.%s' must be transactional to have foreign keys, "+
-			"generated columns or general CHECK constraints", t.Keyspace, t.Name))
+		return about("WITH "+OptionTransactionalMode, invalid("Table '%s' must be transactional to have foreign keys, "+
+			"generated columns or general CHECK constraints", t.FullName()))
 	}
 	depends := func(what string) error {
 		return dberr.With(dberr.DependentObjects, invalid("Cannot drop a column of table %s, because %s depends on it", t.Name, what))

@@ -240,7 +240,7 @@ func (e *edit) checkExpected() error {
 }
 
 func alteredMeanwhile(t *Table) error {
-	return invalid("Table '%s.%s' was altered concurrently", t.Keyspace, t.Name)
+	return invalid("Table '%s' was altered concurrently", t.FullName())
 }
 
 // DecodeChanges decodes the changes of a draft.

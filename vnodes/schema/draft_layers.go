@@ -97,7 +97,7 @@ func (c *Catalog) checkPublishing(before *Catalog) error {
 		now, exists := c.TableByStorage(id)
 		committing := before.publishing[id] && c.publishing[id] || c.staysReserved(before, id)
 		if existed && exists && committing && now.Epoch != was.Epoch {
-			return &Error{Kind: ErrCommitting, Msg: fmt.Sprintf("A large transaction is committing to table '%s.%s': try again", now.Keyspace, now.Name)}
+			return &Error{Kind: ErrCommitting, Msg: fmt.Sprintf("A large transaction is committing to table '%s': try again", now.FullName())}
 		}
 	}
 	return nil

@@ -62,7 +62,7 @@ func (t *Table) movedTo(k *Keyspace, epoch uint64) (n *Table, err error) {
 			}
 		}
 	})
-	n.Keyspace, n.SQL = k.Name, k.SQL
+	n.Keyspace, n.SQL, n.place = k.Name, k.SQL, k.Place
 	return n, err
 }
 
@@ -90,7 +90,7 @@ func (e *edit) publishTables(step *DraftChange) error {
 			return err
 		}
 		if old := k.Tables.Get(name); replaces && old == nil {
-			return missing("Table '%s.%s' was dropped or renamed concurrently", k.Name, name)
+			return missing("Table '%s' was dropped or renamed concurrently", k.NameOf(name))
 		} else if replaces {
 			e.continueTable(t, old)
 			k.remove(name)
@@ -133,7 +133,7 @@ func (k *Keyspace) checkNamesFree(t *Table) error {
 	}
 	for _, name := range names {
 		if k.Tables.Get(name) != nil || k.View(name) != nil || k.SQLViews[name] != "" {
-			return &Error{Kind: ErrExists, Msg: "A table or view named " + k.Name + "." + name + " already exists", Keyspace: k.Name, Table: name}
+			return &Error{Kind: ErrExists, Msg: "A table or view named " + k.NameOf(name).String() + " already exists", Keyspace: k.Name, Table: name}
 		}
 	}
 	for _, x := range t.Indexes {

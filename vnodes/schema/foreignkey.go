@@ -124,7 +124,7 @@ func (c *Catalog) findLinks() *links {
 			l := &Link{ForeignKey: f, Child: t, Parent: byID[f.Parent], From: t.ColumnsAt(f.Columns)}
 			if why := l.resolve(); why != "" {
 				all.broken[f.References] = dberr.With(dberr.DependentObjects,
-					invalid("constraint %s of table %s.%s requires %s", f.Name, t.Keyspace, t.Name, why))
+					invalid("constraint %s of table %s requires %s", f.Name, t.FullName(), why))
 				continue
 			}
 			all.byReferences[f.References] = l

@@ -37,7 +37,7 @@ func (all Indexes) Global() (list []*Index) {
 // rows. It is replicated, repaired and purged like t, but no statement can name it, and backups leave it out.
 func (x *Index) EntriesTable(t *Table) *Table {
 	entries := &Table{
-		Keyspace: t.Keyspace, Name: x.Name + "$entries", Storage: x.Storage, Epoch: t.Epoch,
+		Keyspace: t.Keyspace, Name: x.Name + "$entries", Storage: x.Storage, Epoch: t.Epoch, place: t.place,
 		ID:           t.hiddenID(x.Storage),
 		PartitionKey: []*Column{{Name: "value", Kind: PartitionKey, Type: types.BlobType}},
 		Clustering: []*Column{

@@ -229,8 +229,8 @@ func (e *edit) alterItems(k *Keyspace, t tableBuilder) error {
 		}
 	}
 	if t.Options.HasItems() && !t.fitsItems(&layout) {
-		return about("WITH dynamodb", invalid("Table '%s.%s' has the option dynamodb. So it must be a plain table with the columns of "+
-			"that key in ascending order and the column item json, without other columns, checks or a default TTL", t.Keyspace, t.Name))
+		return about("WITH dynamodb", invalid("Table '%s' has the option dynamodb. So it must be a plain table with the columns of "+
+			"that key in ascending order and the column item json, without other columns, checks or a default TTL", t.FullName()))
 	}
 	if layout.TTL != "" {
 		layout.Indexes = append(layout.Indexes, layout.Expiry())

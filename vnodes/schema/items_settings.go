@@ -57,6 +57,6 @@ func (c *Catalog) CheckProtection(ch *Change) error {
 
 // UnrecordedDeletion is the warning for a statement that deletes items without records in their stream.
 func (t *Table) UnrecordedDeletion() string {
-	return fmt.Sprintf("The DynamoDB stream of %s.%s gets no records of this deletion, so its consumers keep the items. "+
-		"For a record of each item, use DELETE … RETURNING %s", t.Keyspace, t.Name, t.PartitionKey[0].Name)
+	return fmt.Sprintf("The DynamoDB stream of %s gets no records of this deletion, so its consumers keep the items. "+
+		"For a record of each item, use DELETE … RETURNING %s", t.FullName(), t.PartitionKey[0].Name)
 }

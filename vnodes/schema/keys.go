@@ -20,7 +20,7 @@ const MaxKey = 65535
 // length (2 bytes), bytes, 0x00. Nulls and components over 65535 bytes are errors. For one empty value, see empty_key.go.
 func (t *Table) AppendPartitionKey(dst []byte, values [][]byte) ([]byte, error) {
 	if len(values) != len(t.PartitionKey) {
-		return nil, invalid("Partition key of %s.%s has %d columns, got %d values", t.Keyspace, t.Name, len(t.PartitionKey), len(values))
+		return nil, invalid("Partition key of %s has %d columns, got %d values", t.FullName(), len(t.PartitionKey), len(values))
 	}
 	if t.Ordered != nil {
 		return t.appendOrderedKey(dst, values)
@@ -91,13 +91,13 @@ func (t *Table) SplitPartitionKey(dst [][]byte, key []byte) ([][]byte, error) {
 }
 
 func (t *Table) badKey(key []byte) error {
-	return invalid("Partition key 0x%x does not have the %d components of %s.%s", key, len(t.PartitionKey), t.Keyspace, t.Name)
+	return invalid("Partition key 0x%x does not have the %d components of %s", key, len(t.PartitionKey), t.FullName())
 }
 
 // AppendClustering encodes a prefix (or all) of the clustering values, order-preserving.
 func (t *Table) AppendClustering(dst []byte, values [][]byte) ([]byte, error) {
 	if len(values) > len(t.Clustering) {
-		return nil, invalid("%s.%s has %d clustering columns, got %d values", t.Keyspace, t.Name, len(t.Clustering), len(values))
+		return nil, invalid("%s has %d clustering columns, got %d values", t.FullName(), len(t.Clustering), len(values))
 	}
 	sum := 0
 	for i, v := range values {
@@ -133,12 +133,12 @@ func (t *Table) SplitClusteringInto(dst [][]byte, arena, key []byte) (values [][
 			continue
 		}
 		if v, arena, key, err = c.Type.DecodeKeyInto(arena, key, c.Desc); err != nil {
-			return nil, arena, invalid("Clustering key of %s.%s, column %s: %v", t.Keyspace, t.Name, c.Name, err)
+			return nil, arena, invalid("Clustering key of %s, column %s: %v", t.FullName(), c.Name, err)
 		}
 		dst = append(dst, v)
 	}
 	if len(key) > 0 {
-		return nil, arena, invalid("Clustering key of %s.%s has %d bytes too many", t.Keyspace, t.Name, len(key))
+		return nil, arena, invalid("Clustering key of %s has %d bytes too many", t.FullName(), len(key))
 	}
 	return dst, arena, nil
 }

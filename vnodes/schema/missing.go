@@ -164,8 +164,8 @@ func withMissing(columns []*Column) (list []*Column) {
 func (t tableBuilder) checkMissing() error {
 	for _, c := range withMissing(slices.Concat(t.PartitionKey, t.Clustering, t.Statics, t.Regulars)) {
 		if !t.Transactional() {
-			return invalid("Table '%s.%s' must be transactional while its rows don't store the default of column %s. "+
-				"If that column was just added, try again", t.Keyspace, t.Name, c.Name)
+			return invalid("Table '%s' must be transactional while its rows don't store the default of column %s. "+
+				"If that column was just added, try again", t.FullName(), c.Name)
 		}
 		if !t.Missing().Allows(c, c.Missing.Value) {
 			return about(c.Name, invalid("Column %s cannot have this MISSING value", c.Name))

@@ -1,11 +1,14 @@
 package schema
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 )
 
 // ErrNoTable says that a table does not exist.
@@ -20,7 +23,7 @@ func (c *Catalog) TablesNamed(names []string) (tables []*Table, err error) {
 		named[name] = true
 		keyspace, table, one := strings.Cut(name, ".")
 		if ks, ok := c.Keyspace(keyspace); !ok || one && ks.Tables.Get(table) == nil {
-			return nil, fmt.Errorf("%w or keyspace: %s", ErrNoTable, name)
+			return nil, fmt.Errorf("%w or keyspace: %s", ErrNoTable, c.FullName(name))
 		}
 	}
 	for _, keyspace := range slices.Sorted(maps.Keys(c.Keyspaces)) {
@@ -32,4 +35,87 @@ func (c *Catalog) TablesNamed(names []string) (tables []*Table, err error) {
 		}
 	}
 	return tables, nil
+}
+
+// nameOf returns the name of a table in a keyspace that has this place. A place that is not the keyspace's own, as in a
+// copy of a table that is to be restored elsewhere, is ignored.
+func (p Place) nameOf(keyspace, table string) dbname.Table {
+	name := dbname.Table{Database: p.Database, Schema: p.Schema, Name: table}
+	if p.Database == "" || name.Keyspace() != keyspace || dbname.IsTemporary(keyspace) {
+		return dbname.Table{Schema: keyspace, Name: table}
+	}
+	return name
+}
+
+// FullName returns the table's name for people, which every command and route accepts.
+func (t *Table) FullName() string { return t.place.nameOf(t.Keyspace, t.Name).String() }
+
+// QuotedName is FullName for a statement, where keywords require quotes too. The name of a database's table means the
+// same in every session.
+func (t *Table) QuotedName() string { return t.place.nameOf(t.Keyspace, t.Name).Format(QuoteSQL) }
+
+// NameOf returns the name of a table of the keyspace. The table need not exist.
+func (k *Keyspace) NameOf(table string) dbname.Table { return k.Place.nameOf(k.Name, table) }
+
+// NameOf is Keyspace.NameOf for a keyspace that need not exist.
+func (c *Catalog) NameOf(keyspace, table string) dbname.Table {
+	if k := c.Keyspaces[keyspace]; k != nil {
+		return k.NameOf(table)
+	}
+	return dbname.Table{Schema: keyspace, Name: table}
+}
+
+// FullName turns a stored name, KEYSPACE.TABLE, into the name for people. It returns any other name unchanged.
+func (c *Catalog) FullName(stored string) string {
+	keyspace, table, _ := strings.Cut(stored, ".")
+	switch database, schema := dbname.Split(keyspace); {
+	case table == "":
+	case c.Keyspaces[keyspace] != nil:
+		return c.NameOf(keyspace, table).String()
+	case schema != dbname.Public: // as from a name whose schema was mistyped
+		return dbname.Table{Database: database, Schema: schema, Name: table}.String()
+	}
+	return stored
+}
+
+// StoredName is the opposite of FullName. It returns any other name unchanged, including the stored name of a table
+// that has dots or quotes in its own name.
+func (c *Catalog) StoredName(name string) string {
+	keyspace, table, _ := strings.Cut(name, ".")
+	if _, exists := c.Table(keyspace, table); exists || !strings.Contains(table, ".") && !strings.Contains(name, `"`) {
+		return name
+	}
+	if parsed, err := dbname.ParseTable("", name); err == nil && c.Keyspaces[parsed.Keyspace()] != nil &&
+		(parsed.Database == "" || parsed.Database == c.DatabaseOf(parsed.Keyspace())) {
+		return parsed.Stored()
+	}
+	return name
+}
+
+// FullNames has the names for people of the tables in a response, by their stored names. It leaves out the names that
+// are the same in both forms.
+type FullNames map[string]string
+
+// Add adds tables by their stored names.
+func (n *FullNames) Add(c *Catalog, stored ...string) {
+	for _, name := range stored {
+		if full := c.FullName(name); full != name {
+			if *n == nil {
+				*n = FullNames{}
+			}
+			(*n)[name] = full
+		}
+	}
+}
+
+// Of returns the name for people.
+func (n FullNames) Of(stored string) string { return cmp.Or(n[stored], stored) }
+
+// Join returns the names of several tables for people, with a separator between them.
+func (n FullNames) Join(stored []string, separator string) string {
+	names := make([]string, len(stored))
+	for i, name := range stored {
+		names[i] = n.Of(name)
+	}
+	return strings.Join(names, separator)
 }

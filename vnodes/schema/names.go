@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // A keyspace of SQL accepts any name for its tables, indexes, SQL views and enums. The name of the keyspace itself is
@@ -59,11 +57,10 @@ func TableOfResource(resource string) (keyspace, table string) {
 	return keyspace, unescapeInResource(name)
 }
 
-// ShellArgument writes "keyspace.table" for a command that a user may paste into a shell.
-func ShellArgument(qualified string) string {
-	keyspace, table, _ := strings.Cut(qualified, ".")
-	if !notInNames.MatchString(table) {
-		return qualified
+// ShellArgument quotes a table's name for a command that a user may paste into a shell.
+func ShellArgument(name string) string {
+	if !notInNames.MatchString(strings.ReplaceAll(name, ".", "")) {
+		return name
 	}
-	return "'" + strings.ReplaceAll(types.QuoteName(keyspace)+"."+types.QuoteName(table), "'", `'\''`) + "'"
+	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 }

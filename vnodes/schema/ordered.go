@@ -253,7 +253,7 @@ func (c *Catalog) MoveSpans(ch *Change, epoch uint64) (*Catalog, error) {
 	change := ch.More.Spans
 	t, ok := c.Table(ch.Keyspace, ch.Name)
 	if !ok || t.ID != change.Table || t.Ordered == nil {
-		return nil, missing("Ordered table '%s.%s' doesn't exist", ch.Keyspace, ch.Name)
+		return nil, missing("Ordered table '%s' doesn't exist", c.NameOf(ch.Keyspace, ch.Name))
 	}
 	spans := t.Ordered.Spans
 	for _, m := range change.Moves {
@@ -279,7 +279,7 @@ func (c *Catalog) MoveSpans(ch *Change, epoch uint64) (*Catalog, error) {
 		spans = spans.Cancelled()
 	}
 	if len(spans) > 2*MaxSpans || len(spans.Settled()) > MaxSpans {
-		return nil, invalid("Table '%s.%s' would have more than %d spans, which is the limit", t.Keyspace, t.Name, MaxSpans)
+		return nil, invalid("Table '%s' would have more than %d spans, which is the limit", t.FullName(), MaxSpans)
 	}
 	return c.withSpans(map[*Table]vnodes.Spans{t: spans}, epoch), nil
 }

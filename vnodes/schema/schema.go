@@ -176,6 +176,7 @@ type Table struct {
 	// ReadBack is how many seconds into the past the table is read, if it is the copy in a history. It is not stored.
 	ReadBack int64
 
+	place           Place // its keyspace's
 	isClaims        bool
 	servesWholeRows bool // it is the copy in the history of a table with whole_rows
 

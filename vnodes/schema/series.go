@@ -73,16 +73,16 @@ func (t *Table) CheckPoint(tick int64, now time.Time) error {
 	first, last := s.PointRange(now)
 	switch {
 	case tick > last:
-		return invalid("Cannot write a point at %s to series table %s.%s: it is more than %d days in the future. "+
-			"Check the sender's clock and the unit of its times", s.show(tick), t.Keyspace, t.Name, MaxAhead/day)
+		return invalid("Cannot write a point at %s to series table %s: it is more than %d days in the future. "+
+			"Check the sender's clock and the unit of its times", s.show(tick), t.FullName(), MaxAhead/day)
 	case tick >= first:
 		return nil
 	case tick < s.Cutoff():
-		return invalid("Cannot write a point at %s to series table %s.%s: its points before %s have expired, "+
-			"and a longer 'keep' does not reopen that time", s.show(tick), t.Keyspace, t.Name, s.show(s.Cutoff()))
+		return invalid("Cannot write a point at %s to series table %s: its points before %s have expired, "+
+			"and a longer 'keep' does not reopen that time", s.show(tick), t.FullName(), s.show(s.Cutoff()))
 	}
-	return invalid("Cannot write a point at %s to series table %s.%s: it is older than the table's 'keep' of %s",
-		s.show(tick), t.Keyspace, t.Name, formatSpan(s.Keep))
+	return invalid("Cannot write a point at %s to series table %s: it is older than the table's 'keep' of %s",
+		s.show(tick), t.FullName(), formatSpan(s.Keep))
 }
 
 func (s *Series) show(tick int64) string { return s.TimeOf(tick).Format(time.RFC3339Nano) }

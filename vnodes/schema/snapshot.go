@@ -293,6 +293,9 @@ func (r *reader) keyspace(version byte) *Keyspace {
 	}
 	if version >= 13 {
 		r.keyspaceMore(k)
+		for t := range k.Tables.All() {
+			t.place = k.Place
+		}
 	}
 	return k
 }
@@ -310,7 +313,7 @@ func (r *reader) putTable(k *Keyspace, version byte) {
 		r.declared(t)
 	}
 	if r.err == nil {
-		t.SQL = k.SQL
+		t.SQL, t.place = k.SQL, k.Place
 		k.put(t)
 	}
 }

@@ -63,7 +63,7 @@ func (e *edit) dropSQLView() (Target, error) {
 	case e.ch.IfExists:
 		return Target{}, nil
 	}
-	return Target{}, dberr.With(dberr.UndefinedTable, missing("View %s.%s doesn't exist", e.ch.Keyspace, e.ch.Name))
+	return Target{}, dberr.With(dberr.UndefinedTable, missing("View %s doesn't exist", e.next.NameOf(e.ch.Keyspace, e.ch.Name)))
 }
 
 // ownSQLViews gives the copy that this edit may change.
@@ -79,8 +79,8 @@ func (e *edit) notOfSQLView() error {
 	switch e.ch.Op {
 	case CreateTable, AlterTable, DropTable, TruncateTable, CreateIndex, CreateView, AlterView, DropView:
 		if e.next.SQLView(e.ch.Keyspace, e.ch.Name) != "" {
-			return dberr.With(dberr.IsView, invalid("%s.%s is a view: use CREATE OR REPLACE VIEW to change it, "+
-				"or DROP VIEW to drop it", e.ch.Keyspace, e.ch.Name))
+			return dberr.With(dberr.IsView, invalid("%s is a view: use CREATE OR REPLACE VIEW to change it, "+
+				"or DROP VIEW to drop it", e.next.NameOf(e.ch.Keyspace, e.ch.Name)))
 		}
 	}
 	return nil

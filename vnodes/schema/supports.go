@@ -60,6 +60,15 @@ var traitOptions = map[Feature]string{
 // still lack a trait that the feature requires, and that ALTER TABLE can give it.
 func (t *Table) Supports(f Feature) error { return supports(t.Has, f) }
 
+// Advice is the end of a message about a table that lacks this trait. It has the statement that sets the trait's options,
+// after a purpose such as "To begin one". If the table's kind rules the trait out, it says that instead.
+func (f Feature) Advice(t *Table, purpose, options string) string {
+	if err := t.Supports(f); err != nil {
+		return err.Error()
+	}
+	return fmt.Sprintf("%s, run ALTER TABLE %s WITH %s", purpose, t.QuotedName(), options)
+}
+
 // Supports is Table.Supports for a table that has only this trait, and those that it requires.
 func (f Feature) Supports(other Feature) error {
 	return supports(func(trait Feature) bool { return slices.Contains(f.withRequired(), trait) }, other)

@@ -76,8 +76,8 @@ func (o *TableOptions) SerialReads() bool {
 // checkTransactional is what has to hold after CREATE TABLE and after ALTER TABLE.
 func (t tableBuilder) checkTransactional() error {
 	if list := t.Indexes.Unique(); len(list) > 0 && !t.Transactional() {
-		return about("WITH "+OptionTransactionalMode, invalid("Table '%s.%s' must stay transactional while it has the unique index %s",
-			t.Keyspace, t.Name, list[0].Name))
+		return about("WITH "+OptionTransactionalMode, invalid("Table '%s' must stay transactional while it has the unique index %s",
+			t.FullName(), list[0].Name))
 	}
 	return nil
 }

@@ -91,7 +91,7 @@ func (t *Table) rowPointers(name string, id row.StorageID) *Table {
 		return &Column{Name: name, ID: id, Kind: Regular, Position: -1, Type: types.BlobType}
 	}
 	return &Table{
-		Keyspace: t.Keyspace, Name: name, Storage: id, Epoch: t.Epoch, Holder: t.Holder,
+		Keyspace: t.Keyspace, Name: name, Storage: id, Epoch: t.Epoch, Holder: t.Holder, place: t.place,
 		ID:           t.hiddenID(id),
 		PartitionKey: []*Column{{Name: "value", Kind: PartitionKey, Type: types.BlobType}},
 		Regulars:     []*Column{blob("partition", ClaimPartition), blob("clustering", ClaimClustering)},
@@ -164,8 +164,8 @@ func (e *edit) createUnique(k *Keyspace, t *Table, def UniqueDef) (Target, error
 		if err := t.Supports(FeatureUniqueIndex); err != nil {
 			return Target{}, err
 		}
-		return Target{}, invalid("A unique index requires a transactional table: run ALTER TABLE %s.%s WITH %s = '%s' first",
-			types.QuoteName(t.Keyspace), types.QuoteName(t.Name), OptionTransactionalMode, ModeMixedReads)
+		return Target{}, invalid("A unique index requires a transactional table: run ALTER TABLE %s WITH %s = '%s' first",
+			t.QuotedName(), OptionTransactionalMode, ModeMixedReads)
 	}
 	same := func(x *Index) bool { return slices.Equal(x.Unique.Columns, def.Columns) }
 	if e.ch.IfExists && def.Name == "" && slices.ContainsFunc(t.Indexes.Unique(), same) {
@@ -208,10 +208,10 @@ func (e *edit) newUnique(k *Keyspace, t *Table, def UniqueDef) (*Index, error) {
 		return nil, err
 	}
 	if shape != nil && shape.Primary && t.HiddenKey() == nil {
-		return nil, invalid("Table '%s.%s' has a primary key already", k.Name, t.Name)
+		return nil, invalid("Table '%s' has a primary key already", t.FullName())
 	}
 	if len(t.Indexes) >= MaxIndexes {
-		return nil, invalid("Table '%s.%s' has %d indexes already, which is the limit", k.Name, t.Name, MaxIndexes)
+		return nil, invalid("Table '%s' has %d indexes already, which is the limit", t.FullName(), MaxIndexes)
 	}
 	name, err := k.uniqueName(t, def)
 	if err != nil {
@@ -272,7 +272,7 @@ func (t *Table) checkUniqueColumns(names []string, shape *Shape) error {
 		switch {
 		case !ok:
 			return about(name, dberr.With(dberr.UndefinedColumn,
-				invalid("Undefined column name %s in table %s.%s; it has %s", name, t.Keyspace, t.Name, t.columnNames())))
+				invalid("Undefined column name %s in table %s; it has %s", name, t.FullName(), t.columnNames())))
 		case slices.Contains(names[:i], name):
 			return about(name, invalid("Column %s appears twice in the unique index", name))
 		case c.Kind == Static:

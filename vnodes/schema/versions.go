@@ -1,7 +1,6 @@
 package schema
 
 import (
-	"fmt"
 	"math"
 	"slices"
 
@@ -28,7 +27,7 @@ func (t *Table) VersionColumns() row.ColumnID { return t.NextColumn - versionCol
 // more clustering column, and static columns are regular ones. No catalog has such a table.
 func (t *Table) Versions() (*Table, error) {
 	if t.Compact && len(t.Clustering) > 1 || t.NextColumn > math.MaxUint16-versionColumns {
-		return nil, invalid("The versions of %s.%s cannot be listed: it has COMPACT STORAGE, or has had too many columns", t.Keyspace, t.Name)
+		return nil, invalid("The versions of %s cannot be listed: it has COMPACT STORAGE, or has had too many columns", t.FullName())
 	}
 	v := *t
 	v.VersionsFrom, v.Indexes, v.Views, v.Statics, v.Regulars = AllVersions, nil, nil, nil, slices.Clone(t.Regulars)
@@ -62,11 +61,8 @@ func (t *Table) unusedName(name string) string {
 
 // HistoryAdvice is the end of a message about a table that keeps no history.
 func (t *Table) HistoryAdvice() string {
-	switch err := t.Supports(TraitHistory); {
-	case err != nil && t.Supports(FeatureRestoreToTime) == nil:
+	if t.Supports(TraitHistory) != nil && t.Supports(FeatureRestoreToTime) == nil {
 		return "Ordered tables cannot keep one; with cdc = true and backups, they can be restored to a time"
-	case err != nil:
-		return err.Error()
 	}
-	return fmt.Sprintf("To keep one from now on, run ALTER TABLE %s.%s WITH history = '7d'", t.Keyspace, t.Name)
+	return TraitHistory.Advice(t, "To keep one from now on", "history = '7d'")
 }

@@ -87,6 +87,7 @@ func (v *View) selects(column string) bool {
 // Of gives the view as a table that can be read. Its regular columns are those of base, with their ids.
 func (v *View) Of(base *Table) *Table {
 	t := &Table{Keyspace: base.Keyspace, Name: v.Name, ID: v.ID, Storage: v.Storage, Epoch: base.Epoch, Base: base, View: v, SQL: base.SQL}
+	t.place = base.place
 	t.Options, _ = v.options() // checked when they were set
 	if v.OfItems() {
 		t.Name = base.Name + v.Name
