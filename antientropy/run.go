@@ -138,7 +138,7 @@ func (r *Repairer) keep(t *task, out *stream.Outcome, begun time.Time, down, gon
 	}
 }
 
-func (t *task) name() string { return t.table.Keyspace + "." + t.table.Name }
+func (t *task) name() string { return t.table.FullName() }
 
 // pause is how soon a range is compared again that failed, or was suspected meanwhile.
 func (r *Repairer) pause() time.Duration { return min(retry, r.Target/10) }

@@ -66,7 +66,7 @@ type closedError struct {
 }
 
 func (e *closedError) Error() string {
-	return fmt.Sprintf("%s.%s has purged its tombstones past the write's timestamp %d", e.table.Keyspace, e.table.Name, e.oldest)
+	return fmt.Sprintf("%s has purged its tombstones past the write's timestamp %d", e.table.FullName(), e.oldest)
 }
 
 // refusal is what the client hears when the table could not be reopened. Drivers retry an Overloaded error.
@@ -98,9 +98,9 @@ func admitTimestamp(view *view.View, t *schema.Table, tokens vnodes.Range, oldes
 // belowHorizon refuses a write to a series table, which is never reopened: its replicas have dropped the write
 // timestamps by which the write would win or lose.
 func belowHorizon(t *schema.Table, oldest int64, h row.Horizon) error {
-	return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("Cannot write with the timestamp %d to series table %s.%s, "+
+	return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("Cannot write with the timestamp %d to series table %s, "+
 		"which has dropped its write timestamps up to %d (%s). Write without USING TIMESTAMP, or to a new table",
-		oldest, t.Keyspace, t.Name, h.Closed, time.UnixMicro(h.Closed).UTC().Format(time.RFC3339))}
+		oldest, t.FullName(), h.Closed, time.UnixMicro(h.Closed).UTC().Format(time.RFC3339))}
 }
 
 // admitTarget checks a target against its table's horizon, and marks it if it goes into a reopened past.

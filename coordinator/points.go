@@ -72,7 +72,7 @@ func (op *writeOp) planPoints() error {
 			return fmt.Errorf("keyspace %q: %w", p.Table.Keyspace, ErrNoKeyspace)
 		}
 		if len(p.Batch.Sections) == 0 {
-			return fmt.Errorf("an empty batch of points for %s.%s", p.Table.Keyspace, p.Table.Name)
+			return fmt.Errorf("an empty batch of points for %s", p.Table.FullName())
 		}
 		parts = append(parts, splitByReplicas(&p.Batch, place, replication)...)
 		for r := p.Batch.Read(); len(op.view.Absences) > 0 && r.Next(); {

@@ -66,7 +66,7 @@ func (n *instance) forgetRounds(ctx context.Context) {
 			if err := n.forgetRoundsOf(ctx, t); err != nil && ctx.Err() == nil {
 				n.logger.Warn("cannot read the Paxos state of lightweight transactions",
 					"keyspace", t.Keyspace, "table", t.Name, "why", err)
-				failed = fmt.Errorf("%s.%s: %w", t.Keyspace, t.Name, err)
+				failed = fmt.Errorf("%s: %w", t.FullName(), err)
 			}
 		}
 		return failed

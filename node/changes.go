@@ -158,7 +158,7 @@ func (c *cluster) awaitChangeLog(ctx context.Context, ch *schema.Change, after *
 	if sets, _ := ch.LogOptions(); !sets || !ok || ch.Op != schema.CreateTable && ch.Op != schema.AlterTable {
 		return ""
 	}
-	name := t.Keyspace + "." + t.Name
+	name := t.QuotedName()
 	switch refused := t.Supports(schema.TraitChangeLog); {
 	case t.Log == nil && !setsCDC(ch):
 		return ""

@@ -53,6 +53,7 @@ func (n *instance) readMetrics() timeline.Point {
 		Latency: timeline.LatencyOf(new(s.Total())), Reads: timeline.CountsOf(reads), Writes: timeline.CountsOf(writes),
 		CPUMicros: int64(cpuSeconds * 1e6), Memory: int64(resident),
 		Data: int64(usage.Data), CommitLog: int64(usage.CommitLog), Debt: int64(debt),
+		WithMemtables: int64(usage.Data + usage.Unflushed),
 	}
 }
 

@@ -134,8 +134,8 @@ func (p purging) Agree(
 	return p.repairer.Agree(ctx, table, spans, absent...)
 }
 
-func (p purging) OnDisk(table row.StorageID) (taken, free uint64) {
-	return p.TableDiskBytes(table), p.store.FreeBytes()
+func (p purging) OnDisk(table row.StorageID) (taken, unflushed, free uint64) {
+	return p.TableDiskBytes(table), p.store.UnflushedBytes(table), p.store.FreeBytes()
 }
 
 func (p purging) Sweep(ctx context.Context, table row.StorageID, what row.Purge, limit int64) (storeapi.Census, error) {

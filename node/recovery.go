@@ -50,7 +50,7 @@ func (c *cluster) awaitRecovery(ctx context.Context, ch *schema.Change) string {
 	}
 	for _, t := range tables() {
 		if err := t.Supports(schema.FeatureRestoreToTime); err != nil {
-			warnings = append(warnings, fmt.Sprintf("%v, such as %s.%s.", err, t.Keyspace, t.Name))
+			warnings = append(warnings, fmt.Sprintf("%v, such as %s.", err, t.FullName()))
 			break
 		}
 	}

@@ -17,7 +17,7 @@ func (n *instance) report() peers.Report {
 	r.SilentDatacenters = n.failover.Silent()
 	r.Wall, r.Stamp = n.clock.Report()
 	r.UnprovenClock, r.DistrustedClock = !n.clock.Proven(), n.clock.Trusted() != nil
-	r.Parts = &peers.LoadParts{Data: usage.Data, CommitLog: usage.CommitLog}
+	r.Parts = &peers.LoadParts{Data: usage.Data, CommitLog: usage.CommitLog, Unflushed: usage.Unflushed}
 	if spare, known := n.engine.Spare(); known {
 		r.Disk = &peers.Disk{Data: n.engine.FileBytes(), Spare: spare}
 	}

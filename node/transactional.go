@@ -140,8 +140,8 @@ func (c *cluster) checkUniqueBuild(next *schema.Catalog, ch *schema.Change) erro
 	case err == nil:
 		return nil
 	case errors.As(err, new(*vnodes.StandbyError)):
-		return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("A unique index requires table %s.%s to become "+
-			"transactional first, but %v", t.Keyspace, t.Name, err)}
+		return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("A unique index requires table %s to become "+
+			"transactional first, but %v", t.FullName(), err)}
 	}
 	return &schema.Error{Kind: schema.ErrInvalid, Msg: "The unique index cannot be built now, because " + err.Error()}
 }
@@ -165,8 +165,8 @@ func (c *cluster) awaitTransactional(ctx context.Context, ch *schema.Change, aft
 		wait, cancel := context.WithTimeout(ctx, migrationWait)
 		defer cancel()
 		if blocked := keeper.Blocked(t); blocked != nil || keeper.AwaitMigration(wait, t) != nil {
-			return fmt.Sprintf("BEGIN TRANSACTION, SERIALIZABLE and FOR UPDATE can use %s.%s once every node has been up, hints are "+
-				"delivered and the table is repaired. That goes on in the background.%s", t.Keyspace, t.Name, waitsFor(blocked)), nil
+			return fmt.Sprintf("BEGIN TRANSACTION, SERIALIZABLE and FOR UPDATE can use %s once every node has been up, hints are "+
+				"delivered and the table is repaired. That goes on in the background.%s", t.FullName(), waitsFor(blocked)), nil
 		}
 	case ch.Op == schema.CreateIndex && ch.Index.Using == schema.ClassGlobal:
 		return c.awaitGlobalIndex(ctx, ch, t)

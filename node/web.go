@@ -81,7 +81,7 @@ func (n *instance) newWeb(engine *query.Engine, authenticate security.Authentica
 		Copies: n.cluster.nodesOf, Stamp: n.cluster.Timestamp,
 		Names: n.webNames(), Origins: n.Config.Origins(), Console: console.Serve, Requests: n.metrics.Requests(),
 		Extra: slices.Concat(n.admin.Routes(), []httpapi.Extra{httpapi.TokenRoute(n.security.Passwords.Token, n.security.Issued)},
-			keys.Routes(), []httpapi.Extra{s3.CheckRoute(n.doors.objects)}),
+			keys.Routes(), []httpapi.Extra{admin.WithStoredNames(n.cluster.Catalog, s3.CheckRoute(n.doors.objects))}),
 		Connections: n.doors.connections,
 	})
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // logged is a Cluster whose tables can have change logs.
@@ -60,7 +59,7 @@ func (e *Engine) OpenChanges(ctx context.Context, s *Session, keyspace, table st
 	cluster, ok := e.exec.Cluster().(logged)
 	if !exists || !ok {
 		return nil, dberr.With(dberr.UndefinedTable,
-			wire.Errorf(wire.CodeInvalid, "Table %s.%s does not exist", types.QuoteName(keyspace), types.QuoteName(table)))
+			wire.Errorf(wire.CodeInvalid, "Table %s does not exist", e.Catalog().NameOf(keyspace, table)))
 	}
 	var planned *plan.Plan
 	var catalog *schema.Catalog

@@ -55,8 +55,8 @@ func (e *Engine) explainFailedRead(p *plan.Plan, err error) error {
 	}
 	for _, t := range p.Tables {
 		if _, exists := e.exec.Catalog().TableByStorage(t.Storage); !exists && t.Transactional() {
-			return wire.Errorf(wire.CodeInvalid, "could not serialize access: table %s.%s was dropped, truncated or rewritten "+
-				"while it was read. Run the transaction again", t.Keyspace, t.Name).WithState("40001")
+			return wire.Errorf(wire.CodeInvalid, "could not serialize access: table %s was dropped, truncated or rewritten "+
+				"while it was read. Run the transaction again", t.FullName()).WithState("40001")
 		}
 	}
 	return err

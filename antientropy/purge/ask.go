@@ -62,6 +62,9 @@ type report struct {
 	Free   uint64 // bytes of its disk
 	Tables []tableReport
 	More   moreReport `msgpack:"-"`
+	// Unflushed has the tables' bytes in memtables, if sizes were asked for. It follows More as a third value, which
+	// earlier releases ignore.
+	Unflushed map[row.StorageID]uint64 `msgpack:"-"`
 
 	byTable map[row.StorageID]tableReport
 	err     error // why there is none
@@ -126,7 +129,7 @@ func (p *Purger) ask(ctx context.Context, st *metalog.State, q question) ([]repo
 					err = errors.New("the node runs an older release")
 				}
 				if r.err = err; err == nil {
-					r.err = decode(messageVersion, body, r, &r.More)
+					r.err = decode(messageVersion, body, r, &r.More, &r.Unflushed)
 				}
 			}})
 		}
@@ -167,7 +170,7 @@ func (p *Purger) serve(ctx context.Context) {
 			until, cancel := context.WithDeadline(ctx, in.Deadline)
 			r := p.answer(until, in.From, &q)
 			cancel()
-			in.Reply(encode(messageVersion, &r, &r.More), r.err)
+			in.Reply(encode(messageVersion, &r, &r.More, r.Unflushed), r.err)
 		}
 	}
 }
@@ -185,8 +188,12 @@ func (p *Purger) answer(ctx context.Context, from rpc.Peer, q *question) report 
 		}
 	}
 	r.More.HintWindow, r.More.Deferred = p.Node.HintWindow(), p.deferred.list()
-	for i := 0; q.Sizes && i < len(r.Tables); i++ {
-		r.Tables[i].Disk, r.Free = p.Node.OnDisk(r.Tables[i].Table)
+	if q.Sizes {
+		r.Unflushed = map[row.StorageID]uint64{}
+		for i := range r.Tables {
+			t := &r.Tables[i]
+			t.Disk, r.Unflushed[t.Table], r.Free = p.Node.OnDisk(t.Table)
+		}
 	}
 	if q.Witness {
 		r.err = p.store()

@@ -295,7 +295,7 @@ func Outdated(s storeapi.System, self vnodes.HostID, st *metalog.State) error {
 	}
 	for _, t := range tablesOf(st) {
 		if last := st.LastAgreement(t.Storage, self); max(m.Joined, accepted) < last.Epoch && !l[t.Storage].witnessed(last) {
-			return fmt.Errorf("%w (table %s.%s), and would bring deleted rows back", ErrOutdated, t.Keyspace, t.Name)
+			return fmt.Errorf("%w (table %s), and would bring deleted rows back", ErrOutdated, t.FullName())
 		}
 	}
 	return nil

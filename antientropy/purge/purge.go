@@ -53,8 +53,8 @@ type Node interface {
 	Agree(ctx context.Context, table row.StorageID, spans []vnodes.Range, absent ...vnodes.HostID) ([]vnodes.Range, error)
 	// Full reports whether the disk refuses writes. It doesn't block.
 	Full() bool
-	// OnDisk is what a table's files take, and what is free beside them.
-	OnDisk(row.StorageID) (taken, free uint64)
+	// OnDisk is what a table's files take, what its writes in memtables take, and what is free on the disk.
+	OnDisk(row.StorageID) (taken, unflushed, free uint64)
 	// Sweep is storage's, throttled.
 	Sweep(ctx context.Context, table row.StorageID, p row.Purge, limit int64) (storeapi.Census, error)
 }

@@ -212,4 +212,4 @@ func TestBytesOfTheLedger(t *testing.T) {
 	}
 }
 
-func (*member) OnDisk(row.StorageID) (taken, free uint64) { return 0, 0 }
+func (*member) OnDisk(row.StorageID) (taken, unflushed, free uint64) { return 0, 0, 0 }

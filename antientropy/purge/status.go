@@ -18,6 +18,8 @@ type Space struct {
 	Now    time.Time    `json:"now"`
 	HeldBy []string     `json:"held_by" doc:"what delays purging of the ranges that it affects, such as nodes that are down or range streaming"`
 	Tables []TableSpace `json:"tables"`
+
+	FullNames schema.FullNames `json:"full_names,omitempty" doc:"the tables' names for people, where they differ from KEYSPACE.TABLE"`
 }
 
 // TableSpace is one table's.
@@ -53,7 +55,12 @@ type NodeSpace struct {
 	WaitingRows  int64      `json:"waiting_rows" doc:"rows and partitions with something deleted or expired"`
 	WaitingBytes int64      `json:"waiting_bytes" doc:"uncompressed size"`
 	Entries      int64      `json:"-"` // storeapi.Census.Rows, for estimates of rows
+
+	WithMemtables uint64 `json:"disk_bytes_with_memtables" doc:"disk_bytes plus the uncompressed writes that are not flushed yet; the size to show to people"`
 }
+
+// Size returns the size to show to people. An earlier release reports only DiskBytes.
+func (n *NodeSpace) Size() uint64 { return max(n.DiskBytes, n.WithMemtables) }
 
 // Status asks all members.
 func (p *Purger) Status(ctx context.Context) Space {
@@ -71,6 +78,7 @@ func (p *Purger) Status(ctx context.Context) Space {
 	surveyed := newSurvey(st, reports)
 	for _, t := range tablesOf(st) {
 		s.Tables = append(s.Tables, p.tableStatus(surveyed, t))
+		s.FullNames.Add(st.Catalog, t.Keyspace+"."+t.Name)
 	}
 	return s
 }
@@ -83,7 +91,11 @@ func (p *Purger) tableStatus(surveyed *purgeSurvey, t *schema.Table) TableSpace 
 	for i := range reports {
 		r, address := reports[i].byTable[t.Storage], st.Members[i].Address
 		if c := &r.Census; reports[i].Life != 0 {
-			s.Nodes = append(s.Nodes, NodeSpace{address, r.Disk, reports[i].Free, dateOf(cmp.Or(r.Counted, row.NoDeletion)), c.Bytes - c.DeadBytes, c.Waiting, c.DeadBytes, c.Rows})
+			s.Nodes = append(s.Nodes, NodeSpace{
+				Address: address, DiskBytes: r.Disk, WithMemtables: r.Disk + reports[i].Unflushed[t.Storage],
+				FreeBytes: reports[i].Free, Counted: dateOf(cmp.Or(r.Counted, row.NoDeletion)),
+				LiveBytes: c.Bytes - c.DeadBytes, WaitingRows: c.Waiting, WaitingBytes: c.DeadBytes, Entries: c.Rows,
+			})
 			waiting += c.Waiting
 			s.Partial = s.Partial || r.Counted == 0
 		} else {

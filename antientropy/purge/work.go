@@ -159,7 +159,7 @@ func (p *Purger) work(ctx context.Context) {
 				defer p.mu.Unlock()
 				if t.busy, t.problem = false, ""; err != nil {
 					t.problem = err.Error()
-					return fmt.Errorf("%s.%s: %w", s.Keyspace, s.Name, err)
+					return fmt.Errorf("%s: %w", s.FullName(), err)
 				}
 				return nil
 			})

@@ -23,14 +23,12 @@ func invalid(format string, args ...any) error {
 
 func timeText(us int64) string { return time.UnixMicro(us).UTC().Format(time.RFC3339Nano) }
 
-func nameOf(t *schema.Table) string { return t.Keyspace + "." + t.Name }
-
 func checkHistory(t *schema.Table) error {
 	switch {
 	case !t.Has(schema.TraitHistory):
-		return invalid("Table %s keeps no history. %s", nameOf(t), t.HistoryAdvice())
+		return invalid("Table %s keeps no history. %s", t.FullName(), t.HistoryAdvice())
 	case t.Log.Filling() != nil:
-		return invalid("The history of %s has not begun yet: its rows are being copied, which requires all nodes to be up", nameOf(t))
+		return invalid("The history of %s has not begun yet: its rows are being copied, which requires all nodes to be up", t.FullName())
 	}
 	return nil
 }
@@ -45,7 +43,7 @@ func historyAt(t *schema.Table, at, now int64) (schema.History, error) {
 		return schema.History{}, err
 	}
 	if at > now {
-		return schema.History{}, invalid("Cannot read %s as of %s, which is in the future", nameOf(t), timeText(at))
+		return schema.History{}, invalid("Cannot read %s as of %s, which is in the future", t.FullName(), timeText(at))
 	}
 	earliest := earliestOf(t.Log, now)
 	for _, h := range t.Log.History {
@@ -53,7 +51,7 @@ func historyAt(t *schema.Table, at, now int64) (schema.History, error) {
 			return h, nil
 		}
 	}
-	return schema.History{}, invalid("Cannot read %s as of %s: its history begins at %s", nameOf(t), timeText(at), timeText(earliest))
+	return schema.History{}, invalid("Cannot read %s as of %s: its history begins at %s", t.FullName(), timeText(at), timeText(earliest))
 }
 
 // ReadAsOf is coordinator.Coordinator.Read for a table whose AsOf is set. It reads at QUORUM, whatever the request says.
@@ -181,7 +179,7 @@ func (p *pastRead) open(r *coordinator.ReadRequest) error {
 	p.history = h
 	p.changes, _ = catalog.TableByStorage(h.Changes)
 	if p.delayed, _ = catalog.TableByStorage(h.Copy); p.delayed == nil {
-		return invalid("Table %s.%s was dropped", r.Table.Keyspace, r.Table.Name)
+		return invalid("Table %s was dropped", r.Table.FullName())
 	}
 	in := &r.Spec
 	p.spec = storeapi.ReadSpec{Token: in.Token, Key: in.Key, Range: in.Range, Slices: in.Slices, Reverse: in.Reverse, After: in.After,

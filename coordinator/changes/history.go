@@ -242,7 +242,7 @@ func (s *Service) keepHistories(ctx context.Context) {
 				if err == nil || ctx.Err() != nil {
 					continue
 				}
-				if failed = fmt.Errorf("%s.%s: %w", t.Keyspace, t.Name, err); err.Error() != u.failed {
+				if failed = fmt.Errorf("%s: %w", t.FullName(), err); err.Error() != u.failed {
 					u.failed = err.Error()
 					s.Logger.Info("the upkeep of a table's history is waiting", "keyspace", t.Keyspace, "table", t.Name, "why", err)
 				}

@@ -145,7 +145,7 @@ func (s *Service) OpenWalk(t *schema.Table, from, until int64) (*Walk, error) {
 		src := &source{History: h, since: max(earliest, h.Since)}
 		src.versions.table, _ = catalog.TableByStorage(h.Changes)
 		if src.copied.table, _ = catalog.TableByStorage(h.Copy); src.copied.table == nil {
-			return nil, invalid("Table %s.%s was dropped", t.Keyspace, t.Name)
+			return nil, invalid("Table %s was dropped", t.FullName())
 		}
 		if h.Until == 0 || h.Until >= from {
 			w.sources = append(w.sources, src)
@@ -174,7 +174,7 @@ func (s *Service) walkOf(t *schema.Table, h schema.History) (*Walk, error) {
 	catalog, src := s.Cluster.View().Catalog, &source{}
 	src.versions.table, _ = catalog.TableByStorage(h.Changes)
 	if src.copied.table, _ = catalog.TableByStorage(h.Copy); src.copied.table == nil {
-		return nil, invalid("The history of %s was deleted", nameOf(t))
+		return nil, invalid("The history of %s was deleted", t.FullName())
 	}
 	return &Walk{
 		s: s, read: s.readHidden, table: t, from: row.Never, until: s.Clock.Stamp(), sources: []*source{src}, headers: headerVersions,
@@ -258,7 +258,7 @@ func (w *Walk) load(ctx context.Context, c *cursor, versions bool) error {
 		return err
 	}
 	if now := w.s.Clock.Tentative(); w.from < now-w.table.Log.Keep*1e6-agingMargin.Microseconds()/2 {
-		return invalid("The time %s has left the history of %s.%s while it was read", timeText(w.from), w.table.Keyspace, w.table.Name)
+		return invalid("The time %s has left the history of %s while it was read", timeText(w.from), w.table.FullName())
 	}
 	partitions, stop, err := row.PageMutations(c.table.Storage, page)
 	if err != nil {
@@ -341,8 +341,8 @@ func (w *Walk) enter(ctx context.Context, partition *place) error {
 		err := w.each(ctx, src, row.MergeHeaders, func(e historyEntry) error {
 			const overhead = 128
 			if w.headerBytes += len(e.fragment) + len(e.purged) + overhead; w.headerBytes > maxHeaderBytes {
-				return invalid("The history of a partition of %s.%s has more than %d MiB of range deletions and static values; "+
-					"read it with AS OF SYSTEM TIME", w.table.Keyspace, w.table.Name, maxHeaderBytes>>20)
+				return invalid("The history of a partition of %s has more than %d MiB of range deletions and static values; "+
+					"read it with AS OF SYSTEM TIME", w.table.FullName(), maxHeaderBytes>>20)
 			}
 			header, err := row.DecodeHeader(slices.Clone(e.fragment))
 			if err != nil {

@@ -61,7 +61,7 @@ func appendEntryToken(dst []byte, token vnodes.Token) []byte {
 func rowOfEntry(entries *schema.Table, entry []byte) (row.Position, error) {
 	values, err := entries.SplitClustering(nil, entry)
 	if err != nil || len(values[0]) != 8 || values[2] == nil {
-		return row.Position{}, fmt.Errorf("invalid entry 0x%x in %s.%s", entry, entries.Keyspace, entries.Name)
+		return row.Position{}, fmt.Errorf("invalid entry 0x%x in %s", entry, entries.FullName())
 	}
 	return row.Position{Token: vnodes.Token(binary.BigEndian.Uint64(values[0])), Key: values[1], Clustering: values[2]}, nil
 }

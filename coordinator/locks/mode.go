@@ -167,13 +167,13 @@ func describe(name string, catalog *schema.Catalog) string {
 		return name[len(objectPrefix):]
 	case len(name) > 13 && name[0] == kindRow:
 		if t, ok := catalog.TableByStorage(row.StorageID(binary.BigEndian.Uint32([]byte(name[1:5])))); ok {
-			return fmt.Sprintf("row of %s.%s with token %d", t.Keyspace, t.Name, int64(binary.BigEndian.Uint64([]byte(name[5:13]))))
+			return fmt.Sprintf("row of %s with token %d", t.FullName(), int64(binary.BigEndian.Uint64([]byte(name[5:13]))))
 		}
 	default:
 		for _, k := range catalog.Keyspaces {
 			for t := range k.Tables.All() {
 				if Table(t).name == name {
-					return "table " + t.Keyspace + "." + t.Name
+					return "table " + t.FullName()
 				}
 			}
 		}

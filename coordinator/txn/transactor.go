@@ -746,8 +746,8 @@ func (t *transactor) noteConflict(p *participant) {
 	t.c.stats.Conflicts.Add(1)
 	t.c.conflicts.note(p.r.Spec.Storage, p.r.Spec.Key)
 	if t.span != nil {
-		t.span.Addf("Conflict with another transaction on the partition of %s.%s with token %d",
-			p.r.Table.Keyspace, p.r.Table.Name, p.r.Spec.Token)
+		t.span.Addf("Conflict with another transaction on the partition of %s with token %d",
+			p.r.Table.FullName(), p.r.Spec.Token)
 	}
 }
 

@@ -139,6 +139,7 @@ func (a *API) Routes() []httpapi.Extra {
 	routes = append(routes, failoverRoutes(a.Failover)...)
 	routes = append(routes, upgradeRoutes(a.Log)...)
 	for i := range routes {
+		routes[i] = WithStoredNames(func() *schema.Catalog { return a.Cluster.Catalog() }, routes[i])
 		if job, ok := routeJobs[routes[i].ID]; ok {
 			routes[i].Handler = a.asJob(job, routes[i].Handler)
 		}

@@ -39,7 +39,7 @@ func (a *API) replicaChecksum(w http.ResponseWriter, r *http.Request) {
 func (a *API) Checksum(ctx context.Context, keyspace, name string) (api.Checksum, error) {
 	t, ok := a.Cluster.Catalog().Table(keyspace, name)
 	if !ok {
-		return api.Checksum{}, fmt.Errorf("%s.%s: %w", keyspace, name, schema.ErrNoTable)
+		return api.Checksum{}, fmt.Errorf("%s: %w", a.Cluster.Catalog().NameOf(keyspace, name), schema.ErrNoTable)
 	}
 	return a.checksum(ctx, storeapi.ReadSpec{Storage: t.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken},
 		Now: a.Clock.Seconds(), ByteLimit: checksumPage})
@@ -101,7 +101,7 @@ func (a *API) RangeChecksums(ctx context.Context, keyspace, name string, now int
 	view := a.Cluster.View()
 	t, ok := view.Catalog.Table(keyspace, name)
 	if !ok {
-		return nil, fmt.Errorf("%s.%s: %w", keyspace, name, schema.ErrNoTable)
+		return nil, fmt.Errorf("%s: %w", a.Cluster.Catalog().NameOf(keyspace, name), schema.ErrNoTable)
 	}
 	place, _, _ := view.PlacementOf(t)
 	var sums []api.RangeChecksum

@@ -27,7 +27,7 @@ func (a *API) historyRoute() httpapi.Extra {
 		httpapi.Text("last", "the length of the period (default 15m, at most 24h)"),
 		httpapi.Text("to", "the end of the period, in RFC 3339 (default: now)"),
 		httpapi.Text("node", "an address or host ID (default: the sum of all nodes)"),
-		httpapi.Text("table", "a KEYSPACE.TABLE, for its reads and writes")))
+		httpapi.Text("table", "a KEYSPACE.TABLE or DATABASE.SCHEMA.TABLE, for its reads and writes")))
 }
 
 func (a *API) history(r *http.Request) (timeline.History, error) {
@@ -101,7 +101,8 @@ func (a *API) historyQuery(parameters url.Values) (q timeline.Query, _ error) {
 	if q.Table = parameters.Get("table"); q.Table != "" {
 		keyspace, table, _ := strings.Cut(q.Table, ".")
 		if _, ok := a.Cluster.Catalog().Table(keyspace, table); !ok {
-			return q, wire.Errorf(wire.CodeInvalid, "table %q does not exist; name it as KEYSPACE.TABLE", q.Table)
+			return q, wire.Errorf(wire.CodeInvalid, "table %q does not exist; name it as KEYSPACE.TABLE or "+
+				"DATABASE.SCHEMA.TABLE", a.Cluster.Catalog().FullName(q.Table))
 		}
 	}
 	return q, nil

@@ -62,6 +62,11 @@ func (a *API) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
 			p.Replicas = append(p.Replicas, m.Address)
 		}
 		hot.Partitions = append(hot.Partitions, p)
+		hot.FullNames.Add(view.Catalog, p.Table)
+	}
+	hot.FullNames.Add(view.Catalog, hot.Ascending...)
+	for _, c := range hot.Transactions.Conflicts {
+		hot.FullNames.Add(view.Catalog, c.Table)
 	}
 	return hot
 }

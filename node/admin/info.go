@@ -18,7 +18,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
-	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 func (a *API) info(r *http.Request) (api.Info, error) {
@@ -98,6 +97,8 @@ func (a *API) tableStats(r *http.Request) (all api.TableStats, err error) {
 		if s.Bytes, err = a.Store.Size(t.Storage, vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}); err != nil {
 			return all, err
 		}
+		s.WithMemtables = s.Bytes + a.Store.UnflushedBytes(t.Storage)
+		all.FullNames.Add(view.Catalog, t.Keyspace+"."+t.Name)
 		s.MeanBytes = total / max(s.Partitions, 1)
 		all.Tables = append(all.Tables, s)
 	}
@@ -108,11 +109,11 @@ func (a *API) endpoints(r *http.Request) (e api.Endpoints, err error) {
 	view := a.Cluster.View()
 	t, ok := view.Catalog.Table(r.PathValue("keyspace"), r.PathValue("table"))
 	if !ok {
-		return e, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable)
+		return e, errNoTable(view.Catalog, r)
 	}
 	if role := httpapi.RoleOf(r); t.Ordered != nil && !mayReadKeys(view.Catalog, role, t) { // a binary search would find keys
-		return e, wire.Errorf(wire.CodeUnauthorized, "%s.%s is an ordered table, so its replicas reveal its keys: "+
-			"role %s needs SELECT on it, and UNMASK if it has masks", t.Keyspace, t.Name, role)
+		return e, wire.Errorf(wire.CodeUnauthorized, "%s is an ordered table, so its replicas reveal its keys: "+
+			"role %s needs SELECT on it, and UNMASK if it has masks", t.FullName(), role)
 	}
 	texts := strings.SplitN(r.URL.Query().Get("key"), ":", len(t.PartitionKey))
 	if len(texts) != len(t.PartitionKey) {

@@ -113,8 +113,8 @@ func (a *API) logHead(ctx context.Context, t *schema.Table, at int64) api.LogHea
 	answer := api.LogHead{Storage: uint32(t.Log.Storage), Heads: []string{}}
 	heads, err := a.Changes().Heads(ctx, t.Log, at)
 	if err != nil {
-		answer.Error = fmt.Sprintf("the change log of %s.%s does not advance, which requires a quorum for each of its ranges: %v",
-			t.Keyspace, t.Name, err)
+		answer.Error = fmt.Sprintf("the change log of %s does not advance, which requires a quorum for each of its ranges: %v",
+			t.FullName(), err)
 		return answer
 	}
 	for _, h := range heads {
@@ -152,10 +152,10 @@ func (a *API) ownRanges(r *http.Request) (t *schema.Table, ranges []vnodes.Range
 	view := a.Cluster.View()
 	t, ok := view.Catalog.Table(r.PathValue("keyspace"), r.PathValue("table"))
 	if !ok {
-		return nil, nil, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable)
+		return nil, nil, errNoTable(view.Catalog, r)
 	}
 	if a.Snapshots.Incomplete(t.Storage) {
-		return nil, nil, wire.Errorf(wire.CodeBootstrapping, "this node's rows of %s.%s are being rebuilt", t.Keyspace, t.Name)
+		return nil, nil, wire.Errorf(wire.CodeBootstrapping, "this node's rows of %s are being rebuilt", t.FullName())
 	}
 	place, _, _ := view.PlacementOf(t)
 	for _, rr := range place.Ranges() {
@@ -202,9 +202,9 @@ func (a *API) checkOwned(r *http.Request, spec *storeapi.ReadSpec) error {
 	case err != nil:
 		return err
 	case t.Storage != spec.Storage:
-		return wire.Errorf(wire.CodeInvalid, "%s.%s was truncated meanwhile", t.Keyspace, t.Name)
+		return wire.Errorf(wire.CodeInvalid, "%s was truncated meanwhile", t.FullName())
 	case !slices.ContainsFunc(ranges, func(own vnodes.Range) bool { return own.Covers(spec.Range) }):
-		return wire.Errorf(wire.CodeInvalid, "a range of %s.%s has moved to another node meanwhile", t.Keyspace, t.Name)
+		return wire.Errorf(wire.CodeInvalid, "a range of %s has moved to another node meanwhile", t.FullName())
 	}
 	return nil
 }

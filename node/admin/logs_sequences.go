@@ -33,7 +33,7 @@ func positionsOf(ctx context.Context, sequences *sequence.Sequences, tables []*s
 			list = append(list, p)
 			all.Go(func() (err error) {
 				if p.Next, err = sequences.FirstUnreserved(ctx, t, c); err != nil {
-					p.Error = fmt.Sprintf("the position of a sequence of %s.%s cannot be read: %v", t.Keyspace, t.Name, err)
+					p.Error = fmt.Sprintf("the position of a sequence of %s cannot be read: %v", t.FullName(), err)
 				}
 				return nil
 			})

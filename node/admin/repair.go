@@ -31,6 +31,7 @@ func (a *API) repairStatus(w http.ResponseWriter, r *http.Request) {
 	for _, rec := range records {
 		if t, ok := catalog.TableByStorage(rec.Table); ok {
 			status.Ranges = append(status.Ranges, repairRange(t, &rec))
+			status.FullNames.Add(catalog, t.Keyspace+"."+t.Name)
 		}
 	}
 	httpapi.Reply(w, status)
@@ -63,7 +64,7 @@ func (a *API) repairTable(w http.ResponseWriter, r *http.Request) {
 	t, entries, ok := repaired(a.Cluster.Catalog(), r.PathValue("keyspace"), r.PathValue("table"))
 	verify := httpapi.IsOn(r, "verify")
 	if !ok {
-		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "%s.%s: %v", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable))
+		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "%v", errNoTable(a.Cluster.Catalog(), r)))
 		return
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")

@@ -33,10 +33,10 @@ var restoredWrite = sizes.Vary("admin.restoredWrite", 256<<10, 64)
 func restoredTable(catalog *schema.Catalog, r *http.Request) (*schema.Table, error) {
 	t, ok := catalog.Table(r.PathValue("keyspace"), r.PathValue("table"))
 	if !ok {
-		return nil, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable)
+		return nil, errNoTable(catalog, r)
 	}
 	if id := r.URL.Query().Get("table_id"); id != "" && id != hex.EncodeToString(t.ID[:]) {
-		return nil, wire.Errorf(wire.CodeInvalid, "%s.%s is the name of another table now, after a RENAME or DROP", t.Keyspace, t.Name)
+		return nil, wire.Errorf(wire.CodeInvalid, "%s is the name of another table now, after a RENAME or DROP", t.FullName())
 	}
 	return t, nil
 }
@@ -55,8 +55,8 @@ func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 		return wellDone, wire.Errorf(wire.CodeInvalid, "%v", err)
 	}
 	if !feature.FreedCells.In(a.Log.ClusterVersion()) && slices.ContainsFunc(ms, func(m row.Mutation) bool { return m.HasFreed() }) {
-		return wellDone, wire.Errorf(wire.CodeInvalid, "the backup of %s.%s has a format that earlier releases cannot read: "+
-			"upgrade all nodes and run nodedb upgrade finish, then restore again", t.Keyspace, t.Name)
+		return wellDone, wire.Errorf(wire.CodeInvalid, "the backup of %s has a format that earlier releases cannot read: "+
+			"upgrade all nodes and run nodedb upgrade finish, then restore again", t.FullName())
 	}
 	for i := 0; i < len(ms) && t.Has(schema.TraitBucket) && (t.Options.Merging() || !t.Options.Restoring()); i++ {
 		if err := a.reconcileRecords(r.Context(), t, &ms[i]); err != nil {
@@ -97,12 +97,12 @@ func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 // timestamps at or below its purge horizon.
 func restoreFailure(t *schema.Table, err error) error {
 	if t.Series != nil && errors.Is(err, schema.ErrInvalid) {
-		return wire.Errorf(wire.CodeInvalid, "cannot merge the backup into series table %s.%s, which has dropped write timestamps "+
-			"as old as the backup's: restore under another name with --as, or truncate the table first", t.Keyspace, t.Name)
+		return wire.Errorf(wire.CodeInvalid, "cannot merge the backup into series table %s, which has dropped write timestamps "+
+			"as old as the backup's: restore under another name with --as, or truncate the table first", t.FullName())
 	}
 	if t.Log != nil && errors.Is(err, row.ErrTooLarge) {
-		return wire.Errorf(wire.CodeInvalid, "cannot merge the backup into %s.%s (%v): restore under another name with --as",
-			t.Keyspace, t.Name, err)
+		return wire.Errorf(wire.CodeInvalid, "cannot merge the backup into %s (%v): restore under another name with --as",
+			t.FullName(), err)
 	}
 	return wire.Errorf(wire.CodeOverloaded, "a restore must write to all replicas that are up, and to a majority: %v", err)
 }

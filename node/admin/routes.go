@@ -14,7 +14,7 @@ import (
 
 var (
 	tableIDParameter   = httpapi.Text("table_id", "the request fails if the table has another ID")
-	tablesParameter    = httpapi.Repeated("table", "selects tables, as KEYSPACE[.TABLE] (default: all)")
+	tablesParameter    = httpapi.Repeated("table", "selects tables, as KEYSPACE[.TABLE] or DATABASE[.SCHEMA.TABLE] (default: all)")
 	sequencesParameter = httpapi.Switch("sequences", "add the positions of the tables' sequences")
 )
 

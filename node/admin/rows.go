@@ -42,7 +42,7 @@ func rowsRoute(a *API) httpapi.Extra {
 		func(r *http.Request) (api.RowCounts, error) {
 			space := sync.OnceValue(func() api.Space { return a.Space(r.Context()) })
 			return rowCounter{a, httpapi.RoleOf(r), space}.countAll(sched.AsBulk(r.Context()), r.URL.Query()["table"])
-		}, httpapi.Repeated("table", "a KEYSPACE.TABLE; from 1 to 50 of them").Required()))
+		}, httpapi.Repeated("table", "a KEYSPACE.TABLE or DATABASE.SCHEMA.TABLE; from 1 to 50 of them").Required()))
 }
 
 // rowCounter serves one request for row counts. Its work for a table does not grow with the table.
@@ -67,6 +67,7 @@ func (c rowCounter) countAll(ctx context.Context, names []string) (all api.RowCo
 			one = api.RowCount{Table: name, Status: api.RowsFailed, Error: err.Error()}
 		}
 		all.Tables = append(all.Tables, one)
+		all.FullNames.Add(c.node.Cluster.Catalog(), name)
 	}
 	return all, nil
 }

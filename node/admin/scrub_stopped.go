@@ -215,10 +215,10 @@ func (s *stoppedScrub) account(e *storage.Engine, f storage.RescuedFile, noCopy 
 	for _, t := range s.state.Catalog.Stored() {
 		lost, votes := e.Integrity.LostSpans(f, t.Storage), f.LostEntries(storeapi.TableEntry(t.Storage, ""))
 		if votes {
-			paxos = append(paxos, t.Keyspace+"."+t.Name)
+			paxos = append(paxos, t.FullName())
 		}
 		if t.Log != nil && len(lost) > 0 {
-			logged = append(logged, t.Keyspace+"."+t.Name)
+			logged = append(logged, t.FullName())
 		}
 		if !t.Options.Memory && (votes || len(lost) > 0) {
 			spans, s.recheck = append(spans, lost...), append(s.recheck, t.Storage)

@@ -111,13 +111,12 @@ func (a *API) proposeSpans(r *http.Request, change schema.SpanChange) error {
 	if err := a.Log.CatchUp(ctx); err != nil {
 		return err
 	}
-	name := r.PathValue("keyspace") + "." + r.PathValue("table")
 	t, ok := a.Log.State().Catalog.Table(r.PathValue("keyspace"), r.PathValue("table"))
 	if !ok {
-		return fmt.Errorf("%s: %w", name, schema.ErrNoTable)
+		return errNoTable(a.Log.State().Catalog, r)
 	}
 	if t.Ordered == nil {
-		return wire.Errorf(wire.CodeInvalid, "%s is not an ordered table, so it has no spans", name)
+		return wire.Errorf(wire.CodeInvalid, "%s is not an ordered table, so it has no spans", t.FullName())
 	}
 	_, _, err := a.Log.Propose(ctx, metalog.SpanEntry(t, change))
 	if errors.Is(err, schema.ErrInvalid) {

@@ -11,7 +11,11 @@ import (
 // tablespaces answers /v1/tablespaces.
 func (a *API) tablespaces(*http.Request) (api.Tablespaces, error) {
 	all := api.Tablespaces{Tablespaces: []api.Tablespace{}, Unheard: []string{}}
-	placed := doctor.PlacedTables(a.Log.State().Catalog)
+	catalog := a.Log.State().Catalog
+	placed := doctor.PlacedTables(catalog)
+	for _, tables := range placed {
+		all.FullNames.Add(catalog, tables...)
+	}
 	for _, m := range a.examine(a.Status()) {
 		if m.Vitals == nil {
 			all.Unheard = append(all.Unheard, m.Address)

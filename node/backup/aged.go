@@ -62,7 +62,7 @@ func (r *restoring) warnOfPurges(ctx context.Context) error {
 	}
 	var names []string
 	for _, from := range tables {
-		if name := r.targets[from].String(); live.Purged[name] > r.timeOf(from).UnixMicro() {
+		if name := r.targets[from].stored(); live.Purged[name] > r.timeOf(from).UnixMicro() {
 			names = append(names, name)
 		}
 	}

@@ -216,12 +216,12 @@ func (a *archive) read(ctx context.Context, t *schema.Table, from, to int64, m *
 		if broken == nil || broken.kind == logExpired {
 			return nil
 		}
-		return fmt.Errorf("the archived change log of %s is damaged: %w", nameOf(t), broken)
+		return fmt.Errorf("the archived change log of %s is damaged: %w", t.FullName(), broken)
 	}
 	add := func(stream int, stored []byte) error {
 		b, err := changes.DecodeBlock(stored)
 		if err != nil || stream >= len(chains) {
-			return fmt.Errorf("the archived change log of %s has a batch that cannot be read", nameOf(t))
+			return fmt.Errorf("the archived change log of %s has a batch that cannot be read", t.FullName())
 		}
 		if c := &chains[stream]; b.End.Last.Compare(c.end.Last) > 0 { // or an overlapping run had it
 			_, broken := c.add(b.End.Last, stored, from)

@@ -95,7 +95,7 @@ func (d Destination) ArchiveLogs(ctx context.Context, n remote.Node, o TakeOptio
 		summary.Tables = append(summary.Tables, nameOf(l.table))
 		switch from, usable := base.replayFrom(l.table); {
 		case !usable:
-			summary.Notes = append(summary.Notes, fmt.Sprintf("%s can be restored to a time only after its next backup.", nameOf(l.table)))
+			summary.Notes = append(summary.Notes, fmt.Sprintf("%s can be restored to a time only after its next backup.", l.table.FullName()))
 		case s.Since > from:
 			a.failures = append(a.failures, gapError(l.table, s.Since))
 		}
@@ -130,10 +130,10 @@ func (a *archiving) checkKey(logs *liveLogs) error {
 func gapError(t *schema.Table, since int64) error {
 	if since == t.Log.LostUpTo() {
 		return fmt.Errorf("the archive of %s has a gap: changes up to %s were lost with their replicas. Take a backup now",
-			nameOf(t), timeText(since))
+			t.FullName(), timeText(since))
 	}
 	return fmt.Errorf("the archive of %s has a gap: changes up to %s left the log's retention of %v before they were archived. "+
-		"Take a backup now, and archive more often or raise the ttl of cdc", nameOf(t), timeText(since), time.Duration(t.Log.TTL)*time.Second)
+		"Take a backup now, and archive more often or raise the ttl of cdc", t.FullName(), timeText(since), time.Duration(t.Log.TTL)*time.Second)
 }
 
 // newestBases returns for each log the newest backup that has its table, or else the newest of all, or nil.
@@ -249,7 +249,7 @@ func (a *archiving) add(ctx context.Context, live *liveLogs) error {
 			return context.Cause(ctx)
 		}
 		if err != nil {
-			a.failures = append(a.failures, fmt.Errorf("the change log of %s was not archived: %w", nameOf(l.table), err))
+			a.failures = append(a.failures, fmt.Errorf("the change log of %s was not archived: %w", l.table.FullName(), err))
 			continue
 		}
 		a.run.Segments = append(a.run.Segments, s)
@@ -274,7 +274,7 @@ func (a *archiving) continueLog(ctx context.Context, l liveLog, previous *run) (
 	s.From = max(s.From, a.begun.Time)
 	s.Since = s.From
 	a.failures = append(a.failures, fmt.Errorf("the change log of %s does not continue its archive: %w. The archive starts again, "+
-		"so the times between %s and this backup cannot be restored", nameOf(l.table), broken, timeText(previous.Time)))
+		"so the times between %s and this backup cannot be restored", l.table.FullName(), broken, timeText(previous.Time)))
 	return s, nil
 }
 
@@ -383,13 +383,13 @@ func (t *taking) finishLogs(ctx context.Context, a *archiving, snapshots []snaps
 	for _, l := range a.begun.logs {
 		if l.table.Log.Starting {
 			t.notes = append(t.notes, fmt.Sprintf("%s cannot be restored to a time from this backup, "+
-				"because its change log is still starting.", nameOf(l.table)))
+				"because its change log is still starting.", l.table.FullName()))
 			continue
 		}
 		span.Logs = append(span.Logs, logID(l.table))
 		if s := a.run.segment(logID(l.table)); s != nil && s.From > 0 && s.From == s.Since && s.From != span.Begun {
 			t.notes = append(t.notes, fmt.Sprintf("Changes of %s up to %s left the log's retention before they were archived. "+
-				"To be able to restore to any time, run nodedb backup --log-only more often.", nameOf(l.table), timeText(s.From)))
+				"To be able to restore to any time, run nodedb backup --log-only more often.", l.table.FullName(), timeText(s.From)))
 		}
 	}
 	return span

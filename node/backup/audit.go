@@ -65,6 +65,8 @@ type Audit struct {
 	Findings  []Finding    `json:"findings"`
 	Unchecked []string     `json:"unchecked"` // what should have been checked and could not be
 	Notes     []string     `json:"notes,omitempty"`
+
+	FullNames schema.FullNames `json:"full_names,omitempty"`
 }
 
 // TableAudit says how much of a table was checked.
@@ -145,14 +147,17 @@ func (r *Audit) choose(o AuditOptions, live *liveLogs) (chosen []LogDigest, err 
 	}
 	for _, name := range o.Tables {
 		if !matched[name] {
-			return nil, fmt.Errorf("the digest has no change log of %s", name)
+			return nil, fmt.Errorf("the digest has no change log of %s", live.catalog.FullName(name))
 		}
 	}
 	var others []string
 	for _, t := range allTables(live.catalog) {
+		if len(o.Tables) == 0 || wanted(nameOf(t)) {
+			r.FullNames.Add(live.catalog, nameOf(t))
+		}
 		has := slices.ContainsFunc(chosen, func(d LogDigest) bool { return d.Log == logID(t) })
 		if !has && (wanted(nameOf(t)) || len(o.Tables) == 0) {
-			others = append(others, nameOf(t))
+			others = append(others, t.FullName())
 		}
 	}
 	if len(others) > 0 {
@@ -190,7 +195,7 @@ func (a *auditing) found(f Finding) error {
 }
 
 func (a *auditing) unchecked(format string, args ...any) {
-	a.report.Unchecked = append(a.report.Unchecked, nameOf(a.table)+": "+fmt.Sprintf(format, args...)+".")
+	a.report.Unchecked = append(a.report.Unchecked, a.table.FullName()+": "+fmt.Sprintf(format, args...)+".")
 }
 
 func (a *auditing) run(ctx context.Context) (err error) {

@@ -60,7 +60,7 @@ func (a *auditing) replayLog(ctx context.Context) error {
 	if err := a.replayArchive(ctx); err != nil {
 		return err
 	}
-	a.meter.begin(nameOf(a.table)+", change log", 0)
+	a.meter.begin(a.table.FullName()+", change log", 0)
 	if err := a.catchUp(ctx, nil); err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (a *auditing) replayArchive(ctx context.Context) error {
 		}
 	}
 	if to == 0 {
-		a.report.Notes = append(a.report.Notes, fmt.Sprintf("The archive has no backup of %s with its change log.", nameOf(a.table)))
+		a.report.Notes = append(a.report.Notes, fmt.Sprintf("The archive has no backup of %s with its change log.", a.table.FullName()))
 		return nil
 	}
 	if base != nil {
@@ -128,7 +128,7 @@ func (a *auditing) replayArchive(ctx context.Context) error {
 			return err
 		}
 	}
-	a.meter.begin(nameOf(a.table)+", archived log", 0)
+	a.meter.begin(a.table.FullName()+", archived log", 0)
 	chains, err := a.past.read(ctx, a.table, from, to, a.meter, func(stream int, b *changes.Block) error {
 		s := &a.streams[stream]
 		return errors.Join(a.meet(s, b.Follows, "the archive"), a.meet(s, b.End, "the archive"), a.replayBlock(b, from, nil))

@@ -108,7 +108,7 @@ func (r *replicaAudit) run(ctx context.Context) error {
 	if err != nil || len(owned.Ranges) == 0 {
 		return err
 	}
-	r.meter.begin(nameOf(r.table)+", rows on "+r.replica.Host, 0)
+	r.meter.begin(r.table.FullName()+", rows on "+r.replica.Host, 0)
 	for _, bounds := range owned.Ranges {
 		span, err := bounds.Parse()
 		if err != nil {

@@ -85,7 +85,7 @@ func whyNotBuckets(tables []*schema.Table, unlogged []string) (reasons []string)
 	for _, t := range tables {
 		if chunks := t.Keyspace + "." + t.CompanionName(); t.Has(schema.TraitBucket) && slices.Contains(unlogged, chunks) {
 			reasons = append(reasons, fmt.Sprintf("%s is an S3 bucket, whose data is in %s. Restoring it to a time "+
-				"requires a change log on both tables.", nameOf(t), chunks))
+				"requires a change log on both tables.", t.FullName(), chunks))
 		}
 	}
 	return reasons

@@ -52,7 +52,7 @@ func (m *manifest) coverageOf(t *schema.Table) (c coverage) {
 		}
 		if len(lost) > 0 {
 			c.notes = append(c.notes, fmt.Sprintf("The copy of %s from %s lacks %s because of damage. "+
-				"Only other replicas can supply those rows.", nameOf(t), p.Address, english.Plural(len(lost), "token range", "")))
+				"Only other replicas can supply those rows.", t.FullName(), p.Address, english.Plural(len(lost), "token range", "")))
 		}
 	}
 	if len(starts) == 1 && len(m.Without) == 0 {
@@ -66,10 +66,10 @@ func (m *manifest) coverageOf(t *schema.Table) (c coverage) {
 	}
 	if c.noLocalQuorum != "" && !c.noQuorum {
 		c.notes = append(c.notes, fmt.Sprintf("%s may lack writes that were acknowledged at LOCAL_QUORUM in %s.",
-			nameOf(t), c.noLocalQuorum))
+			t.FullName(), c.noLocalQuorum))
 	}
 	if c.uncut && !c.noQuorum && !t.MayGetPlainWrites() {
-		c.notes = append(c.notes, nameOf(t)+" may have parts of transactions that committed while the backup began.")
+		c.notes = append(c.notes, t.FullName()+" may have parts of transactions that committed while the backup began.")
 	}
 	return c
 }
@@ -127,7 +127,7 @@ func (r *reading) judge(m *manifest) error {
 			lost = append(lost, nameOf(t))
 		} else if c.noQuorum {
 			r.atRisk = append(r.atRisk, fmt.Sprintf("writes to %s that only damaged or absent replicas had, "+
-				"which may include writes acknowledged at QUORUM", nameOf(t)))
+				"which may include writes acknowledged at QUORUM", t.FullName()))
 		}
 	}
 	if len(lost) > 0 {

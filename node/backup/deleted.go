@@ -109,7 +109,7 @@ func (a *archiving) addKept(ctx context.Context, own keptLogs) error {
 	}
 	for _, l := range logs.logs {
 		if end.run.segment(logID(l.table)) != nil {
-			a.notes = append(a.notes, fmt.Sprintf("The change log of %s was deleted, and is archived up to %s.", nameOf(l.table), timeText(logs.Time)))
+			a.notes = append(a.notes, fmt.Sprintf("The change log of %s was deleted, and is archived up to %s.", l.table.FullName(), timeText(logs.Time)))
 		}
 	}
 	a.bytes += end.bytes

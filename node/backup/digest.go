@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // digestVersion is that of the digests that this release writes.
@@ -47,9 +49,15 @@ func TakeDigest(ctx context.Context, n remote.Node, names []string) (*Digest, er
 		named := func(l liveLog) bool {
 			return isNamed(l.table, name) || principalOf(live.catalog, l.table.Keyspace) == name
 		}
-		if !slices.ContainsFunc(live.logs, named) {
-			return nil, fmt.Errorf("%s has no change log. To begin one, run ALTER TABLE … WITH cdc = true", name)
+		if slices.ContainsFunc(live.logs, named) {
+			continue
 		}
+		keyspace, table, _ := strings.Cut(name, ".")
+		if t, ok := live.catalog.Table(keyspace, table); ok {
+			return nil, fmt.Errorf("%s has no change log. %s", t.FullName(),
+				schema.TraitChangeLog.Advice(t, "To begin one", "cdc = true"))
+		}
+		return nil, fmt.Errorf("%s has no change log. To begin one, run ALTER TABLE … WITH cdc = true", name)
 	}
 	if len(live.logs) == 0 {
 		return nil, errors.New("no table has a change log. To begin one, run ALTER TABLE … WITH cdc = true")

@@ -139,19 +139,19 @@ func fieldsOf(t *types.Type) string {
 // backup; or why the rows don't fit. The user types are known to fit (fitType).
 func fitColumns(from, to *schema.Table) (columns []*schema.Column, err error) {
 	if !sameKey(from, to) {
-		return nil, fmt.Errorf("the primary key of %s.%s is %s, but in the backup it is %s",
-			to.Keyspace, to.Name, keyOf(to), keyOf(from))
+		return nil, fmt.Errorf("the primary key of %s is %s, but in the backup it is %s",
+			to.FullName(), keyOf(to), keyOf(from))
 	}
 	if err := checkOrdering(from, to); err != nil {
 		return nil, err
 	}
 	if c := exchangedColumn(from, to); c != nil && isSameTable(from, to) && from.Storage != to.Storage {
-		return nil, fmt.Errorf("column %s of %s.%s has exchanged its name with another column since the backup", c.Name, to.Keyspace, to.Name)
+		return nil, fmt.Errorf("column %s of %s has exchanged its name with another column since the backup", c.Name, to.FullName())
 	}
 	for _, c := range from.Columns {
 		other := counterpart(c, from, to)
 		if other == nil || !holdsValuesOf(other.Type, c.Type) {
-			return nil, fmt.Errorf("%s.%s lacks the backup's column %s", to.Keyspace, to.Name, definition(c))
+			return nil, fmt.Errorf("%s lacks the backup's column %s", to.FullName(), definition(c))
 		}
 		// The bytes of a partition key decide its token, and they have an entry for each field, even a null one.
 		if c.Kind == schema.PartitionKey {

@@ -39,8 +39,8 @@ func (r *restoring) checkIdentities(ctx context.Context) error {
 		switch t := tableWithID(catalog, to.id); {
 		case t == nil:
 			return fmt.Errorf("%s was dropped during the restore", to)
-		case nameOf(t) != to.String():
-			return fmt.Errorf("%s was renamed to %s during the restore: give it its name back", to, nameOf(t))
+		case nameOf(t) != to.stored():
+			return fmt.Errorf("%s was renamed to %s during the restore: give it its name back", to, t.FullName())
 		case !to.incomplete && !t.Options.Merging():
 			end := to.setComment(to.comment)
 			r.after = slices.DeleteFunc(r.after, func(statement string) bool { return statement == end })

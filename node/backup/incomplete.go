@@ -106,7 +106,7 @@ func (p *restorePlan) lacking() []string {
 				"was taken during an unfinished restore. To add its rows before --keep prunes it, run this, which also "+
 				"exits with 3: nodedb restore DESTINATION %s --id %[3]s --merge --as %[5]s",
 				to, p.asked.idOf(from), newer.backup.ID,
-				schema.ShellArgument(nameOf(newer.table)), schema.ShellArgument(to.String())))
+				schema.ShellArgument(newer.table.FullName()), schema.ShellArgument(to.String())))
 		}
 	}
 	return missing

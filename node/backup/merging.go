@@ -39,7 +39,7 @@ func (k *keyspacePlanner) planMerge(from, live *schema.Table) error {
 		}
 	}
 	if create != "" {
-		k.addOrLeaveOut(&k.after, "The key index of "+nameOf(live), create)
+		k.addOrLeaveOut(&k.after, "The key index of "+live.FullName(), create)
 	}
 	return nil
 }

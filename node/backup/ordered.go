@@ -93,8 +93,8 @@ func checkOrdering(from, to *schema.Table) error {
 	if was == is {
 		return nil
 	}
-	return fmt.Errorf("%s.%s has ordered = %s, but in the backup it has ordered = %s: restore into a new table with --as, "+
-		"and copy its rows with INSERT INTO … SELECT", to.Keyspace, to.Name, is, was)
+	return fmt.Errorf("%s has ordered = %s, but in the backup it has ordered = %s: restore into a new table with --as, "+
+		"and copy its rows with INSERT INTO … SELECT", to.FullName(), is, was)
 }
 
 // splitAhead gives each new ordered table the spans that it had, so that its rows are spread as they arrive.

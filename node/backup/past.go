@@ -297,9 +297,9 @@ func (l *timeline) whyNot(at int64, tables []*schema.Table, fromBase map[*schema
 		if p, ok := l.period(base, t); t.Log == nil && strings.HasPrefix(l.possible(nameOf(t)), "no time") {
 			unlogged = append(unlogged, nameOf(t))
 		} else if t.Log == nil {
-			reasons = append(reasons, fmt.Sprintf("%s had no change log then; for that name, %s.", nameOf(t), l.possible(nameOf(t))))
+			reasons = append(reasons, fmt.Sprintf("%s had no change log then; for that name, %s.", t.FullName(), l.possible(nameOf(t))))
 		} else if !ok || !p.has(at) {
-			reasons = append(reasons, fmt.Sprintf("%s: %s.", nameOf(t), l.possible(nameOf(t))))
+			reasons = append(reasons, fmt.Sprintf("%s: %s.", t.FullName(), l.possible(nameOf(t))))
 		}
 	}
 	if len(reasons) > 0 && at > l.schemas[len(l.schemas)-1].time {
@@ -435,7 +435,7 @@ func (r *restoring) pastRequest(l *timeline, names []string, left []*schema.Tabl
 	var nowhere []string
 	for _, t := range left {
 		if inAnyOf(l.backups)(t) {
-			asked.absent = append(asked.absent, fmt.Sprintf("table %s, which is not in backup %s: name it in another restore", nameOf(t), r.ID))
+			asked.absent = append(asked.absent, fmt.Sprintf("table %s, which is not in backup %s: name it in another restore", t.FullName(), r.ID))
 		} else {
 			nowhere = append(nowhere, nameOf(t))
 		}
@@ -472,7 +472,7 @@ func (r *restoring) preparePast(ctx context.Context, l *timeline, tables []*sche
 		if p.noteSequences(seen); fromBase[seen] {
 			r.tables, r.skipped[seen] = append(r.tables, seen), !r.held[seen.ID]
 			if !seen.Options.IsSequence() {
-				p.note("%s had no change log, and is restored as backup %s has it.", nameOf(seen), r.ID)
+				p.note("%s had no change log, and is restored as backup %s has it.", seen.FullName(), r.ID)
 			}
 			continue
 		}

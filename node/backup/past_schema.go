@@ -80,7 +80,7 @@ func (p *pastState) besideSuccessor(t *schema.Table, c *schema.Column, next *sch
 		renamed.Name += "_dropped"
 	}
 	p.note("Column %s of %s was dropped, and another column was renamed to it, before or after the time. "+
-		"The dropped column is restored as %s.", c.Name, nameOf(t), renamed.Name)
+		"The dropped column is restored as %s.", c.Name, t.FullName(), renamed.Name)
 	return &renamed
 }
 
@@ -109,12 +109,12 @@ func renameInDoubt(tables []*schema.Table, names []string, before, after schemaA
 		if was == nil || was.Name == t.Name {
 			continue
 		}
-		renamed := fmt.Sprintf("%s was renamed to %s between %s and %s", nameOf(was), nameOf(t), timeText(before.time), timeText(after.time))
+		renamed := fmt.Sprintf("%s was renamed to %s between %s and %s", was.FullName(), t.FullName(), timeText(before.time), timeText(after.time))
 		if _, taken := before.catalog.Table(t.Keyspace, t.Name); taken {
 			return renamed + ", and another table had that name before. Choose one of these two times."
 		}
 		if slices.Contains(names, nameOf(was)) {
-			return renamed + ". Name it " + nameOf(t) + ", or choose the first of these times."
+			return renamed + ". Name it " + t.FullName() + ", or choose the first of these times."
 		}
 	}
 	return ""
@@ -124,19 +124,19 @@ func renameInDoubt(tables []*schema.Table, names []string, before, after schemaA
 func (p *pastState) noteChanges(seen *schema.Table, before, after schemaAt) {
 	between := fmt.Sprintf("between %s and %s", timeText(before.time), timeText(after.time))
 	if other, ok := before.catalog.Table(seen.Keyspace, seen.Name); ok && other.ID != seen.ID {
-		p.note("Another table had the name %s until a time %s. To get that table, restore to the first of these times.", nameOf(seen), between)
+		p.note("Another table had the name %s until a time %s. To get that table, restore to the first of these times.", seen.FullName(), between)
 	}
 	first := tableWithID(before.catalog, seen.ID)
 	if hasUnseenColumn(first, seen) {
 		p.note("A column of %s was added and dropped %s, so its values are not restored. "+
-			"If it had the name of an earlier column, the table may have the values of that one instead.", nameOf(seen), between)
+			"If it had the name of an earlier column, the table may have the values of that one instead.", seen.FullName(), between)
 	}
 	if first == nil {
 		return
 	}
 	if first.CreateInOrder() != seen.CreateInOrder() {
 		p.note("The definition of %s changed %s. It is restored as it was at the later time, "+
-			"with the columns that were dropped after %s.", nameOf(seen), between, timeText(p.at))
+			"with the columns that were dropped after %s.", seen.FullName(), between, timeText(p.at))
 	}
 	for _, x := range first.Indexes {
 		if !hasIndex(seen, x.Name) {

@@ -76,7 +76,7 @@ func (p *pastState) noteSequences(t *schema.Table) {
 			(after.Next == nil || sequence.IsBehind(t, c, *after.Next, *before.Next))
 		if after == nil || restarted {
 			p.note("The archive does not tell how far a sequence of %s had come. It may repeat numbers that are in no column "+
-				"which has it as its default: check it, and use setval.", nameOf(t))
+				"which has it as its default: check it, and use setval.", t.FullName())
 			return
 		}
 	}

@@ -300,10 +300,10 @@ func (k *keyspacePlanner) plan(tables []*schema.Table) error {
 
 func (k *keyspacePlanner) refusal(from *schema.Table, err error) error {
 	if k.live.Keyspaces[k.name] == nil {
-		return fmt.Errorf("%s.%s cannot be restored: %w", from.Keyspace, from.Name, err)
+		return fmt.Errorf("%s cannot be restored: %w", from.FullName(), err)
 	}
-	return fmt.Errorf("%s.%s cannot be restored into keyspace %s: %w. Nothing was written. "+
-		"Change the cluster's schema to match, or restore into a new keyspace with --as KEYSPACE", from.Keyspace, from.Name, k.name, err)
+	return fmt.Errorf("%s cannot be restored into keyspace %s: %w. Nothing was written. "+
+		"Change the cluster's schema to match, or restore into a new keyspace with --as KEYSPACE", from.FullName(), k.name, err)
 }
 
 // createKeyspace leaves one that exists with its replication.
@@ -334,6 +334,7 @@ func (k *keyspacePlanner) incompleteComment(from *schema.Table) string {
 
 func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 	to := &target{keyspace: k.name, name: k.tableName(from)}
+	to.fullName = k.keyspace().NameOf(to.name)
 	live := k.keyspace().Tables.Get(to.name)
 	if to.existed = live != nil; to.existed {
 		to.id = live.ID
@@ -358,7 +359,7 @@ func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 		}
 	}
 	if renamed := tableWithID(k.live, from.ID); renamed != nil && !to.incomplete && live.ID != from.ID && k.as == "" {
-		k.note("The backup's %s has been renamed to %s. Its rows are merged into the table that has its name now.", to, nameOf(renamed))
+		k.note("The backup's %s has been renamed to %s. Its rows are merged into the table that has its name now.", to, renamed.FullName())
 	}
 	if from.Supports(schema.FeatureBackup) != nil {
 		k.note("%s is a memory table: backups do not contain its rows.", to)
@@ -433,8 +434,7 @@ func (k *keyspacePlanner) createTable(from *schema.Table, withMasks bool) error 
 	switch {
 	case k.unlogged:
 	case hasIgnoredCDC(from):
-		k.note("The option cdc of %s had no effect when the backup was taken, and is left out. "+
-			"To begin a change log, run ALTER TABLE %[1]s WITH cdc = true.", to)
+		k.note("The option cdc of %s had no effect when the backup was taken, and is left out. %s.", to, changeLogAdvice(from, to))
 	case from.Log != nil && !from.LogsOnlyForRecovery() && k.nodes != nil:
 		k.note("%s has a new change log, which begins with the restored rows. "+
 			"Positions in the former log are not valid in it, and backups contain no history.", to)

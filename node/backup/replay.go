@@ -25,7 +25,7 @@ func (p *pastState) each(ctx context.Context, t *schema.Table, log *pastLog, m *
 			}
 			mutation, _, err := row.DecodeMutation(c.Mutation)
 			if err != nil {
-				return fmt.Errorf("the archived change of %s at %s cannot be read: %w", nameOf(t), timeText(c.Time), err)
+				return fmt.Errorf("the archived change of %s at %s cannot be read: %w", t.FullName(), timeText(c.Time), err)
 			}
 			if err := visit(c.Time, &mutation); err != nil {
 				return err

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -37,7 +38,7 @@ var (
 )
 
 // olderCounters warns of what the count of hidden rows can't see: older releases reuse a shard's key after a TRUNCATE.
-const olderCounters = "Some nodes run an older release. If they have incremented a counter of %s.%s since a TRUNCATE or DROP, " +
+const olderCounters = "Some nodes run an older release. If they have incremented a counter of %s since a TRUNCATE or DROP, " +
 	"part of its value in the backup stays hidden. To check, restore the table with --as and compare."
 
 // restoring is a restore under way. The rows of all replicas are written with the timestamps that they have, so the cluster merges them as a read would, and writing
@@ -196,7 +197,7 @@ func (r *restoring) plan(ctx context.Context, asked request) error {
 			to.mayHide = !to.isEmpty(ctx, r.node)
 		}
 		if to.mayHide && from.IsCounter() && ring.ClusterVersion == 0 {
-			r.notes = append(r.notes, fmt.Sprintf(olderCounters, to.keyspace, to.name))
+			r.notes = append(r.notes, fmt.Sprintf(olderCounters, to))
 		}
 	}
 	return nil
@@ -338,6 +339,7 @@ type target struct {
 	layout         []byte // the line that each page is sent behind
 	needsWholeRows bool   // see whole_rows.go
 
+	fullName    dbname.Table
 	id          [16]byte      // see identity.go
 	definition  *schema.Table // that an incomplete table has at the end
 	comment     string        // that it has at the end
@@ -345,7 +347,10 @@ type target struct {
 	keyIndex    string        // the statement that creates its key index again after a merge; "": it has none
 }
 
-func (t *target) String() string { return t.keyspace + "." + t.name }
+// String returns the table's name for people.
+func (t *target) String() string { return t.fullName.String() }
+
+func (t *target) stored() string { return t.keyspace + "." + t.name }
 
 func (t *target) quoted() string { return types.QuoteName(t.keyspace) + "." + types.QuoteName(t.name) }
 

@@ -197,8 +197,9 @@ func selectBackups(ctx context.Context, s destination.Store, id string, names []
 			if len(list) > 1 {
 				nor = ", nor does an older one"
 			}
-			return nil, fmt.Errorf("backup %s does not contain %s%s; it contains %.500s%s",
-				newest.ID, name, nor, strings.Join(newest.Tables, ", "), formerName(name, newest, loaded))
+			has := newest.summary()
+			return nil, fmt.Errorf("backup %s does not contain %s%s; it contains %.500s%s", newest.ID,
+				newest.state.Catalog.FullName(name), nor, has.FullNames.Join(has.Tables, ", "), formerName(name, newest, loaded))
 		}
 	}
 	for _, m := range c.backups() {
@@ -329,7 +330,7 @@ func formerName(name string, newest *manifest, loaded map[string]*manifest) stri
 	for _, m := range newestFirst(slices.Collect(maps.Values(loaded))) {
 		if len(tables) == 1 && m.held[tables[0].ID] {
 			return fmt.Sprintf(". Backup %s has it under its former name: restore %s --id %[1]s --as %[3]s",
-				m.ID, nameOf(tableWithID(m.state.Catalog, tables[0].ID)), nameOf(tables[0]))
+				m.ID, tableWithID(m.state.Catalog, tables[0].ID).FullName(), tables[0].FullName())
 		}
 	}
 	return ""
@@ -375,7 +376,7 @@ func (c *selection) request() request {
 	}
 	for _, t := range allTables(r.backup) {
 		if c.whole[t.Keyspace] && !selected[t.ID] {
-			r.absent = append(r.absent, fmt.Sprintf("table %s, whose rows are not in backup %s", nameOf(t), c.definers[t.Keyspace].ID))
+			r.absent = append(r.absent, fmt.Sprintf("table %s, whose rows are not in backup %s", t.FullName(), c.definers[t.Keyspace].ID))
 		}
 	}
 	return r

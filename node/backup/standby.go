@@ -75,7 +75,7 @@ func (r *restoring) checkStandby(ring *api.Status) error {
 		}
 		if i := slices.IndexFunc(r.tables, (*schema.Table).IsCounter); i >= 0 {
 			return fmt.Errorf("counter table %s must be restored to all replicas, but datacenter %s is on standby: name only "+
-				"the other tables, wait until it has returned, or give it up with nodedb recover", nameOf(r.tables[i]), dc.Name)
+				"the other tables, wait until it has returned, or give it up with nodedb recover", r.tables[i].FullName(), dc.Name)
 		}
 		r.notes = append(r.notes, fmt.Sprintf("Datacenter %s is on standby, and has all restored rows once it has returned.", dc.Name))
 	}

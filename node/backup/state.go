@@ -96,7 +96,7 @@ func (r *restoring) sequenceFloors(from *schema.Table) (floors []api.SequenceFlo
 	for _, c := range sequence.ColumnsOf(from) {
 		if p := findPosition(m.Sequences, from, c); p == nil {
 			r.notes = append(r.notes, fmt.Sprintf("Column %s of %s may repeat the numbers of deleted rows. To prevent that, "+
-				"restore %s with it, or use setval.", c.Name, r.targets[from], nameOf(home)))
+				"restore %s with it, or use setval.", c.Name, r.targets[from], home.FullName()))
 		} else if p.Next != nil {
 			floors = append(floors, api.SequenceFloor{Column: c.Name, Next: *p.Next})
 		}

@@ -52,11 +52,14 @@ type Summary struct {
 	// RowCounts are those of all tables of a restore, and Counts those of each. They are nil if a note says why.
 	*RowCounts
 	Counts map[string]RowCounts `json:"counts,omitempty"`
+
+	FullNames schema.FullNames `json:"full_names,omitempty"`
 }
 
 func (m *manifest) summary() Summary {
 	s := Summary{ID: m.ID, Cluster: m.state.Name, Without: m.Without, WithoutDatacenters: m.WithoutDatacenters, Tables: m.Tables}
 	s.Incomplete, s.LeftOut, s.Snapshot = m.incompleteTables(), m.Unsound, m.Snapshot
+	s.FullNames.Add(m.state.Catalog, slices.Concat(s.Tables, s.LeftOut)...)
 	for _, p := range m.Nodes {
 		if len(p.Records) == 0 {
 			s.Nodes++
@@ -84,10 +87,10 @@ func (s Summary) String() string {
 		text += " and the local writes of " + strings.Join(s.WithoutDatacenters, ", ")
 	}
 	if len(s.Incomplete) > 0 {
-		text += "; incomplete: " + strings.Join(s.Incomplete, ", ")
+		text += "; incomplete: " + s.FullNames.Join(s.Incomplete, ", ")
 	}
 	if len(s.LeftOut) > 0 {
-		text += "; left out: " + strings.Join(s.LeftOut, ", ")
+		text += "; left out: " + s.FullNames.Join(s.LeftOut, ", ")
 	}
 	return text
 }
@@ -100,7 +103,7 @@ func (r *reading) olderNotes() (notes []string) {
 		}
 		var names []string
 		for _, t := range r.tablesOf(m) {
-			names = append(names, nameOf(t))
+			names = append(names, t.FullName())
 		}
 		notes = append(notes, fmt.Sprintf("The newest backup of these tables is %s: %s.", m.ID, strings.Join(names, ", ")))
 	}
@@ -121,7 +124,8 @@ func (r *restoring) report(command string) (s Summary, advice []string) {
 	}
 	for _, from := range r.tables {
 		to := r.targets[from]
-		s.Tables = append(s.Tables, to.String())
+		s.Tables = append(s.Tables, to.stored())
+		s.FullNames.Add(r.outcome, to.stored())
 		counts, counted := r.counts[from]
 		if !counted {
 			continue
@@ -129,7 +133,7 @@ func (r *restoring) report(command string) (s Summary, advice []string) {
 		if sequence.HoldsPositions(from) { // they are meant to be ahead of the backup's, which would repeat numbers
 			counts.Hidden = 0
 		}
-		s.Counts[to.String()] = counts
+		s.Counts[to.stored()] = counts
 		s.Written += counts.Written
 		s.Hidden += counts.Hidden
 		if counts.Hidden > 0 {
@@ -137,13 +141,22 @@ func (r *restoring) report(command string) (s Summary, advice []string) {
 			if slices.ContainsFunc(from.Columns, func(c *schema.Column) bool { return c.Type.Kind == types.Counter }) {
 				how = "add the values that you want with UPDATE"
 			}
-			m := r.originOf(from)
+			m, other := r.originOf(from), to.fullName
+			other.Name += "_restored"
 			advice = append(advice, fmt.Sprintf("Newer writes or deletes in %s hide %s of the backup's rows. To get "+
 				"them back, restore under another name, and %s:\n  %s %s --id %s --as %s",
 				to, humanize.Comma(counts.Hidden), how, command,
-				schema.ShellArgument(from.Keyspace+"."+tableWithID(m.state.Catalog, from.ID).Name), m.ID,
-				schema.ShellArgument(to.String()+"_restored")))
+				schema.ShellArgument(tableWithID(m.state.Catalog, from.ID).FullName()), m.ID,
+				schema.ShellArgument(other.String())))
 		}
 	}
 	return s, advice
+}
+
+// changeLogAdvice says how a restored table gets a change log.
+func changeLogAdvice(from *schema.Table, to *target) string {
+	if err := from.Supports(schema.TraitChangeLog); err != nil {
+		return err.Error()
+	}
+	return "To begin a change log, run ALTER TABLE " + to.fullName.Format(schema.QuoteSQL) + " WITH cdc = true"
 }

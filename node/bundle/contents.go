@@ -36,7 +36,7 @@ func clusterParts() []part {
 			"fault_tolerance": {text: "limiting_keyspaces summary"},
 		}),
 		document("doctor.json", "/v1/doctor", allowList{
-			"": {text: "checks"}, "findings": {text: "check severity subject", also: findingText},
+			"": {text: "checks"}, "findings": {text: "check severity subject full_subject", also: findingText},
 			"exposures": {text: "keyspaces"}, "exposures.outages": {text: "datacenters racks levels failover summary"},
 		}),
 		document("schema.json", "/v1/schema", allowList{

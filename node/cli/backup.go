@@ -192,7 +192,7 @@ func printLines(lines []string) {
 // printTimes lists the times to which the tables of a backup can be restored.
 func printTimes(s *backup.Summary) {
 	for _, table := range slices.Sorted(maps.Keys(s.Times)) {
-		stdout.Printf("  %s can be restored to any time from %s\n", table, s.Times[table])
+		stdout.Printf("  %s can be restored to any time from %s\n", s.FullNames.Of(table), s.Times[table])
 	}
 }
 

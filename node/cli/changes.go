@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/consumer"
-	"github.com/nodedb/nodedb/query/client/load"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
 
@@ -82,15 +82,17 @@ func followChanges(c *cli.Context, n remote.Node) (err error) {
 		Sink:     &consumer.Printer{Out: c.App.Writer, JSON: c.Bool("json")},
 		Say:      func(format string, args ...any) { _, _ = fmt.Fprintf(c.App.ErrWriter, format+"\n", args...) },
 	}
-	if o.Keyspace, o.Table, err = load.SplitTableIn(databaseOf(c), c.Args().First()); err != nil {
-		return usageWithHelp(c, "changes requires a table, as KEYSPACE.TABLE")
+	table, err := dbname.ParseTable(databaseOf(c), c.Args().First())
+	if err != nil {
+		return usageWithHelp(c, "changes requires a table, as KEYSPACE.TABLE or DATABASE.SCHEMA.TABLE")
 	}
+	o.Keyspace, o.Table = table.Keyspace(), table.Name
 	if o.Nodes, err = namedNodes(c, n); err != nil {
 		return err
 	}
 	name := c.String("name")
 	if c.String("to") != "" {
-		sink, err := openSink(c, o.Keyspace+"."+o.Table)
+		sink, err := openSink(c, table.Stored())
 		if err != nil {
 			return usageWithHelp(c, "--to: %v", err)
 		}

@@ -1,13 +1,13 @@
 package cli
 
 import (
+	"net"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node/admin/remote"
-	"github.com/nodedb/nodedb/query/client/load"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
 )
 
@@ -48,21 +48,30 @@ func databasesOf(c *cli.Context) (databases []string) {
 // databaseOf is databasesOf for a command that works on one database.
 func databaseOf(c *cli.Context) string { return databasesOf(c)[0] }
 
-// storedName returns KEYSPACE.TABLE for a table of the command's database. Without a database or double quotes, it
-// returns name.
-func storedName(c *cli.Context, name string) (string, error) {
-	return storedNameIn(c, databaseOf(c), name)
+// isKeyspaceAndTable reports whether a name needs no parsing to be KEYSPACE[.TABLE]. Its case is then kept.
+func isKeyspaceAndTable(database, name string) bool {
+	return database == "" && !strings.Contains(name, `"`) && strings.Count(name, ".") < 2
 }
 
-func storedNameIn(c *cli.Context, database, name string) (string, error) {
-	if database == "" && !strings.Contains(name, `"`) || name == "" {
+// storedName returns KEYSPACE.TABLE for a table that is named in a database, which may be "".
+func storedName(c *cli.Context, database, name string) (string, error) {
+	if name == "" || isKeyspaceAndTable(database, name) {
 		return name, nil
 	}
-	keyspace, table, err := load.SplitTableIn(database, name)
+	table, err := dbname.ParseTable(database, name)
 	if err != nil {
-		return "", usageWithHelp(c, "invalid table name %q: expected TABLE or SCHEMA.TABLE", name)
+		return "", usageWithHelp(c, "%v", err)
 	}
-	return keyspace + "." + table, nil
+	return table.Stored(), nil
+}
+
+// nameForRoute is storedName for a name that only a node reads. The node can tell DATABASE.SCHEMA.TABLE from a table
+// with a dot in its own name, so it gets both unchanged.
+func nameForRoute(c *cli.Context, name string) (string, error) {
+	if databaseOf(c) == "" && !strings.Contains(name, `"`) {
+		return name, nil
+	}
+	return storedName(c, databaseOf(c), name)
 }
 
 // storedNames is storedName for a selection of tables in each of the command's databases. An empty selection is the
@@ -76,7 +85,7 @@ func storedNames(c *cli.Context, names []string) (stored []string, err error) {
 			stored = append(stored, dbname.Keyspace(database, dbname.Public))
 		}
 		for _, name := range names {
-			if name, err = storedNameIn(c, database, name); err != nil {
+			if name, err = storedName(c, database, name); err != nil {
 				return nil, err
 			}
 			stored = append(stored, name)
@@ -87,8 +96,30 @@ func storedNames(c *cli.Context, names []string) (stored []string, err error) {
 
 // tablesAndHost reads the arguments [KEYSPACE[.TABLE]...] [HOST].
 func tablesAndHost(c *cli.Context, n remote.Node, args []string) (_ remote.Node, names []string, err error) {
-	if n, names, err = trailingHost(c, n, args, tableName); err == nil {
-		names, err = storedNames(c, names)
+	names = args
+	if len(args) == 0 || !hasThreeParts(args[len(args)-1]) || isHostName(c, args[len(args)-1]) {
+		if n, names, err = trailingHost(c, n, args, tableName); err != nil {
+			return n, nil, err
+		}
 	}
+	names, err = storedNames(c, names)
 	return n, names, err
+}
+
+// hasThreeParts reports whether an argument has the form DATABASE.SCHEMA.TABLE, as the name of a host may too.
+func hasThreeParts(argument string) bool {
+	_, err := dbname.ParseTable("", argument)
+	return err == nil && strings.Count(argument, ".") == 2
+}
+
+// lookupHost is replaced by tests.
+var lookupHost = net.DefaultResolver.LookupHost
+
+// isHostName decides on an argument that could name a table or a host. Without --host, a name that resolves is a host.
+func isHostName(c *cli.Context, argument string) bool {
+	if c.IsSet("host") {
+		return false
+	}
+	_, err := lookupHost(c.Context, argument)
+	return err == nil
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net"
@@ -73,7 +74,7 @@ func printFindings(w io.Writer, findings []doctor.Finding, detail api.Detail) {
 		if grouped && f.Subject != failing[0] {
 			continue
 		}
-		_, _ = fmt.Fprintf(w, "%-8s %s %s.\n         %s\n", f.Severity, f.Subject, f.Problem, f.Fix)
+		_, _ = fmt.Fprintf(w, "%-8s %s %s.\n         %s\n", f.Severity, cmp.Or(f.FullSubject, f.Subject), f.Problem, f.Fix)
 		if grouped {
 			_, _ = fmt.Fprintf(w, "         %d more nodes fail this check (see --all): %s.\n",
 				len(failing)-1, api.ListNames(failing[1:]))

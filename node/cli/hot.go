@@ -63,7 +63,7 @@ func printHot(h *api.Hot, anew bool) {
 	for _, p := range h.Partitions {
 		share := 100 * float64(p.Reads+p.Writes) / float64(h.Reads+h.Writes)
 		key := text.Snip(strings.Map(printable, p.Partition), keyWidth, "…")
-		out.AppendRow(table.Row{p.Table, key, rate(p.Reads), rate(p.Writes), fmt.Sprintf("%.1f%%", share),
+		out.AppendRow(table.Row{h.FullNames.Of(p.Table), key, rate(p.Reads), rate(p.Writes), fmt.Sprintf("%.1f%%", share),
 			percentOf(p.CopiedReads, p.Reads), percentOf(p.SharedReads, p.Reads), percentOf(p.CombinedWrites, p.Writes),
 			strings.Join(p.Replicas, " ")})
 	}
@@ -73,11 +73,13 @@ func printHot(h *api.Hot, anew bool) {
 	for _, p := range h.Partitions {
 		if p.Grows {
 			key := text.Snip(strings.Map(printable, p.Partition), keyWidth, "…")
-			stdout.Printf("Partition %s of %s keeps growing: most writes add a row at one end. %s\n", key, p.Table, doctor.BucketAdvice)
+			stdout.Printf("Partition %s of %s keeps growing: most writes add a row at one end. %s\n",
+				key, h.FullNames.Of(p.Table), doctor.BucketAdvice)
 		}
 	}
 	for _, name := range h.Ascending {
-		stdout.Printf("Table %s has ascending keys: most writes go to one end of the table. %s\n", name, doctor.ShardAdvice)
+		stdout.Printf("Table %s has ascending keys: most writes go to one end of the table. %s\n",
+			h.FullNames.Of(name), doctor.ShardAdvice)
 	}
 	for _, why := range h.Unheard {
 		stdout.Println("Not counted:", why)

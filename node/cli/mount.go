@@ -2,7 +2,6 @@ package cli
 
 import (
 	"net/netip"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -70,7 +69,7 @@ func printMounted(m *backup.Mounted) {
 	if !m.AsOf.IsZero() {
 		what += ", replayed up to " + m.AsOf.Format(time.RFC3339Nano) + ","
 	}
-	stdout.Printf("%s is mounted read-only: %s\n", what, strings.Join(m.Tables, ", "))
+	stdout.Printf("%s is mounted read-only: %s\n", what, m.FullNames.Join(m.Tables, ", "))
 	stdout.Printf("  CQL         nodedb shell %s\n  PostgreSQL  psql postgres://%s\n  HTTP        http://%s\n", m.CQL, m.Postgres, m.HTTP)
 	stdout.Println("Press Ctrl-C to unmount it.")
 }

@@ -88,6 +88,9 @@ func verbs(p Program) []*cli.Command {
 	return all
 }
 
+// NodetoolVerbs returns the commands that follow `nodedb nodetool`.
+func NodetoolVerbs() []*cli.Command { return verbs(ThisProcess()) }
+
 // drainNode returns once the node has stopped serving. A node ends its response only then. Releases before 0.8 answer at
 // once, and are not ready while they finish their requests, which takes at most 10 seconds.
 func drainNode(c *cli.Context, n remote.Node) error {

@@ -64,7 +64,8 @@ func chosenTables(c *cli.Context, n remote.Node) ([]api.TableStat, error) {
 	all, err := remote.Get[api.TableStats](c.Context, n, "/v1/node/tables"+tablesQuery(names))
 	if c.Bool("i") {
 		all.Tables = slices.DeleteFunc(all.Tables, func(t api.TableStat) bool {
-			return slices.Contains(c.Args().Slice(), t.Keyspace) || slices.Contains(c.Args().Slice(), fullName(t))
+			return slices.Contains(c.Args().Slice(), t.Keyspace) || slices.Contains(c.Args().Slice(), fullName(t)) ||
+				slices.Contains(c.Args().Slice(), all.FullNames.Of(fullName(t)))
 		})
 	}
 	if order != nil {
@@ -104,6 +105,7 @@ func tableStats(c *cli.Context, n remote.Node) error {
 				stdout.Println("----------------\nKeyspace:", t.Keyspace)
 			}
 			stdout.Printf("\t\tTable: %s\n\t\tSpace used (live): %s\n", t.Table, formatSize(c, t.Bytes))
+			stdout.Printf("\t\tMemtable data size: %s\n", formatSize(c, t.MemtableBytes()))
 			stdout.Printf("\t\tNumber of partitions (estimate): %d\n\t\tCompacted partition mean bytes: %d\n", t.Partitions, t.MeanBytes)
 			printDeadData(c, &t)
 			stdout.Println()
@@ -155,6 +157,7 @@ func statsDocument(c *cli.Context, tables []api.TableStat) map[string]any {
 		}
 		byKeyspace[t.Keyspace][t.Table] = map[string]any{
 			"space_used_live": formatSize(c, t.Bytes), "space_used_total": formatSize(c, t.Bytes),
+			"memtable_data_size":            formatSize(c, t.MemtableBytes()),
 			"number_of_partitions_estimate": t.Partitions, "compacted_partition_mean_bytes": t.MeanBytes,
 			"compacted_partition_maximum_bytes": t.MaxBytes,
 			meanTombstonesKey:                   t.Tombstones.Mean, maxTombstonesKey: t.Tombstones.Max,

@@ -49,12 +49,13 @@ func formatLoad(m *api.MemberInfo) string {
 	return humanize.IBytes(liveBytes(m))
 }
 
-// liveBytes is what Cassandra calls a node's load: its live SSTables, without the commit log.
+// liveBytes is what Cassandra calls a node's load: its data, without the commit log. Unlike Cassandra's, it counts the
+// memtables.
 func liveBytes(m *api.MemberInfo) uint64 {
 	if m.DataBytes == 0 && m.LogBytes == 0 { // the queried node's release reports only the total
 		return m.LoadBytes
 	}
-	return m.DataBytes
+	return m.DataSize()
 }
 
 func self(info *api.Info) *api.MemberInfo {

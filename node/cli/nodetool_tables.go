@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/query/client/migrate"
 	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 )
 
 func tablesQuery(names []string) string { return "?" + url.Values{"table": names}.Encode() }
@@ -29,6 +30,15 @@ func qualified(args cli.Args) (names []string) {
 		names = append(names, args.First()+"."+table)
 	}
 	return names
+}
+
+// tableArguments returns the arguments of a verb that begins with KEYSPACE TABLE. One argument with the table's whole
+// name may take the place of those two.
+func tableArguments(c *cli.Context) []string {
+	if table, err := dbname.ParseTable("", c.Args().First()); err == nil {
+		return append([]string{table.Keyspace(), table.Name}, c.Args().Tail()...)
+	}
+	return c.Args().Slice()
 }
 
 // post is a verb that says nothing when it is done.
@@ -73,8 +83,9 @@ func tableHistograms(c *cli.Context, n remote.Node) error {
 }
 
 func refresh(c *cli.Context, n remote.Node) error {
-	keyspace, table := c.Args().Get(0), c.Args().Get(1)
-	if table == "" {
+	args := append(tableArguments(c), "", "", "") // those that are left out are empty
+	keyspace, table, folder := args[0], args[1], args[2]
+	if table == "" || args[3] != "" {
 		return usageWithHelp(c, "refresh requires KEYSPACE TABLE")
 	}
 	all, err := remote.Get[api.Settings](c.Context, n, "/v1/settings")
@@ -87,7 +98,7 @@ func refresh(c *cli.Context, n remote.Node) error {
 			to.Hosts = []string{n.WithPort(s.Value)}
 		}
 	}
-	folder := cmp.Or(c.Args().Get(2), filepath.Join(all.Data, "upload", keyspace, url.PathEscape(table)))
+	folder = cmp.Or(folder, filepath.Join(all.Data, "upload", keyspace, url.PathEscape(table)))
 	done, err := migrate.Refresh(c.Context, to, keyspace, table, folder)
 	if err != nil {
 		return err
@@ -98,10 +109,10 @@ func refresh(c *cli.Context, n remote.Node) error {
 }
 
 func endpoints(c *cli.Context, n remote.Node) error {
-	if c.NArg() != 3 {
+	a := tableArguments(c)
+	if len(a) != 3 {
 		return usageWithHelp(c, "getendpoints requires KEYSPACE TABLE KEY")
 	}
-	a := c.Args().Slice()
 	e, err := remote.Get[api.Endpoints](c.Context, n, "/v1/endpoints/"+url.PathEscape(a[0])+"/"+url.PathEscape(a[1])+"?key="+url.QueryEscape(a[2]))
 	if err != nil {
 		return err
@@ -140,6 +151,7 @@ func repairTables(c *cli.Context, n remote.Node, names []string, partly bool) er
 	}
 	all, err := remote.Get[api.TableStats](c.Context, n, "/v1/node/tables"+tablesQuery(names))
 	for _, t := range all.Tables {
+		name := all.FullNames.Of(fullName(t))
 		lines, err := n.Open(c.Context, http.MethodPost, "/v1/repair/"+t.Keyspace+"/"+url.PathEscape(t.Table)+query, nil)
 		if err != nil {
 			return err
@@ -149,14 +161,14 @@ func repairTables(c *cli.Context, n remote.Node, names []string, partly bool) er
 			return err
 		}
 		if len(p.Problems) > 0 {
-			problem := fmt.Errorf("%s.%s: not all replicas were compared: %s", t.Keyspace, t.Table, p.Problems[0])
+			problem := fmt.Errorf("%s: not all replicas were compared: %s", name, p.Problems[0])
 			if !partly {
 				return problem
 			}
 			stderr.Println(problem)
 		}
 		if err := printResult(c, p, func() {
-			stdout.Printf("%s: %s.%s, %d rows differed\n", done, t.Keyspace, t.Table, p.Rows)
+			stdout.Printf("%s: %s, %d rows differed\n", done, name, p.Rows)
 		}); err != nil {
 			return err
 		}
@@ -173,14 +185,19 @@ func topPartitions(c *cli.Context, n remote.Node) error {
 	if slices.ContainsFunc(samplers, func(s string) bool { return s != "reads" && s != "writes" }) {
 		return notSupported("a "+c.String("a"), "the samplers are READS and WRITES")
 	}
-	if c.NArg() != 0 && c.NArg() != 3 {
+	args, millis := tableArguments(c), "10000"
+	if len(args) == 3 {
+		millis = cmp.Or(args[2], millis)
+	} else if len(args) != 0 {
 		return usageWithHelp(c, "toppartitions accepts KEYSPACE TABLE MILLISECONDS, or no arguments")
 	}
-	hot, err := remote.Get[api.Hot](c.Context, n, "/v1/hot?top=100&for="+url.QueryEscape(cmp.Or(c.Args().Get(2), "10000"))+"ms")
+	hot, err := remote.Get[api.Hot](c.Context, n, "/v1/hot?top=100&for="+url.QueryEscape(millis)+"ms")
 	if err != nil {
 		return err
 	}
-	hot.Partitions = slices.DeleteFunc(hot.Partitions, func(p api.HotPartition) bool { return c.NArg() > 0 && p.Table != c.Args().Get(0)+"."+c.Args().Get(1) })
+	hot.Partitions = slices.DeleteFunc(hot.Partitions, func(p api.HotPartition) bool {
+		return len(args) > 0 && p.Table != args[0]+"."+args[1]
+	})
 	return printResult(c, hot, func() {
 		for i, what := range []string{"reads", "writes"} {
 			if !slices.Contains(samplers, what) {
@@ -191,7 +208,7 @@ func topPartitions(c *cli.Context, n remote.Node) error {
 			stdout.Printf("Frequency of %s by partition:\n\tTable\tPartition\tCount\n", what)
 			for _, p := range hot.Partitions[:min(c.Uint("k"), uint(len(hot.Partitions)))] {
 				if count(p) > 0 {
-					stdout.Printf("\t%s\t%q\t%d\n", p.Table, p.Partition, count(p))
+					stdout.Printf("\t%s\t%q\t%d\n", hot.FullNames.Of(p.Table), p.Partition, count(p))
 				}
 			}
 		}

@@ -49,7 +49,7 @@ func repair(c *cli.Context) error {
 		}
 		return repairStatus(c, host)
 	}
-	what, err := storedName(c, what)
+	what, err := nameForRoute(c, what)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,8 @@ func repair(c *cli.Context) error {
 	case !ok || keyspace == "" || name == "":
 		return usage("repair: expected status or KEYSPACE.TABLE, got %q", what)
 	case c.Bool("now") == c.Bool("verify"):
-		return usage("repair %s: pass either --now to repair the table or --verify to only report differences", what)
+		return usage("repair %s: pass either --now to repair the table or --verify to only report differences",
+			c.Args().First())
 	case c.Bool("ranges"):
 		return usage("--ranges is valid only with repair status")
 	}

@@ -33,7 +33,7 @@ nodedb backup list shows the times that are possible.
   nodedb restore /mnt/backups shop.orders --as shop.orders_before
   nodedb restore /mnt/backups shop --as shop_before --to 2026-01-31T10:00:00Z`,
 		Flags: []cli.Flag{databasesFlag(), backupIDFlag(), toTimeFlag(), keyFileFlag(), scratchFlag(), throttleFlag(),
-			&cli.StringFlag{Name: "as", Usage: "restore under another `NAME`: KEYSPACE or KEYSPACE.TABLE"},
+			&cli.StringFlag{Name: "as", Usage: "restore under another `NAME`: KEYSPACE, KEYSPACE.TABLE, DATABASE or DATABASE.SCHEMA.TABLE"},
 			&cli.BoolFlag{Name: "merge", Usage: "restore into existing tables; their newer writes and deletes are kept"},
 			&cli.BoolFlag{Name: "yes", Usage: "on a terminal, do not ask before a merge that may bring back deleted rows"},
 			&cli.BoolFlag{Name: "unlogged-from-backup",
@@ -55,8 +55,9 @@ func restore(c *cli.Context, n remote.Node) error {
 		return usageWithHelp(c, "--unlogged-from-backup requires --to")
 	}
 	as := c.String("as")
-	if len(names) > 0 && strings.Contains(names[0], ".") { // otherwise it names a database or a keyspace
-		if as, err = storedName(c, as); err != nil {
+	// Otherwise, --as names a database or a keyspace.
+	if len(names) > 0 && strings.Contains(names[0], ".") || hasThreeParts(as) {
+		if as, err = storedName(c, databaseOf(c), as); err != nil {
 			return err
 		}
 	}
@@ -84,7 +85,7 @@ func restore(c *cli.Context, n remote.Node) error {
 	if err != nil {
 		return err
 	}
-	lines := append(slices.Clone(s.Notes), fmt.Sprintf("Restored from backup %s: %s", s.ID, strings.Join(s.Tables, ", ")))
+	lines := append(slices.Clone(s.Notes), fmt.Sprintf("Restored from backup %s: %s", s.ID, s.FullNames.Join(s.Tables, ", ")))
 	if !s.AsOf.IsZero() {
 		lines = append(lines, fmt.Sprintf("Logged writes replayed: %s, up to %s.", humanize.Comma(s.Replayed), s.AsOf.Format(time.RFC3339Nano)))
 	}

@@ -191,6 +191,9 @@ func serveNode(ctx context.Context, cancel func(), o node.Options, printPorts bo
 	if printPorts {
 		showPorts(n.Config)
 	}
+	if terminal(stderr) {
+		stderr.Print(welcome(n.Config))
+	}
 	// Only a second signal ends the process at once. A supervisor often sends the first during a drain that has begun.
 	defer context.AfterFunc(ctx, cancel)()
 	select {
@@ -239,15 +242,37 @@ func showPorts(c *config.Config) {
 	stdout.Println(string(line))
 }
 
-// showAdministrator tells who started the node, and no log, how to log in.
-func showAdministrator(c *config.Config, name, password string) {
+// welcome tells a person who has started a node where its console is, and what to type next.
+func welcome(c *config.Config) string {
+	scheme, login := "http", ""
+	if c.ClientEncryption != "none" {
+		scheme = "https"
+	}
+	if c.Authenticator != "AllowAllAuthenticator" {
+		login = " -u ROLE"
+	}
+	return fmt.Sprintf("\nThe console is at %s://%s/\nTo run statements, open another terminal and run: nodedb shell %s%s\n"+
+		"Ctrl-C stops the node.\n\n", scheme, config.WithPort(c.LocalHost(), c.HTTPPort), shellArguments(c), login)
+}
+
+// shellArguments returns the arguments with which nodedb shell reaches a node from its own machine.
+func shellArguments(c *config.Config) string {
 	to, ca := c.LocalHost(), c.TLSCA
+	if port := c.NativeTransportPort; port != config.Default().NativeTransportPort && port != 0 {
+		to += " --port " + strconv.Itoa(port)
+	}
 	if c.MakesOwnCertificate() {
 		ca = filepath.Join(c.Data, "tls", certs.AuthorityCert)
 	}
 	if c.ClientEncryption != "none" && ca != "" {
 		to += " --tls-ca " + strconv.Quote(ca)
 	}
+	return to
+}
+
+// showAdministrator tells who started the node, and no log, how to log in.
+func showAdministrator(c *config.Config, name, password string) {
+	to := shellArguments(c)
 	stdout.Printf("\nThe first administrator is %s, the password %s\nThe password is shown only once. To change it: nodedb shell %s -u %s -e \"ALTER ROLE %s WITH PASSWORD = '…'\"\n\n", name, password, to, name, name)
 }
 

@@ -2,7 +2,7 @@ package cli
 
 import (
 	"fmt"
-	"net"
+	"maps"
 	"net/http"
 	"strings"
 
@@ -59,23 +59,25 @@ func tableStatusOr(ring cli.ActionFunc) cli.ActionFunc {
 		if !namesTable(c) {
 			return ring(c)
 		}
-		name, err := storedName(c, c.Args().First())
+		name, err := storedName(c, databaseOf(c), c.Args().First())
 		if err != nil {
 			return err
 		}
 		var s api.Space
 		if err := getJSON(c, c.Args().Get(1), "/v1/tables", &s); err != nil {
-			return fmt.Errorf("cannot get the status of table %s (if you meant a host, its name does not resolve): %w", name, err)
+			return fmt.Errorf("cannot get the status of table %s (if you meant a host, its name does not resolve): %w",
+				c.Args().First(), err)
 		}
 		for _, spelt := range []string{name, strings.ToLower(name)} {
 			for i, t := range s.Tables {
 				if t.Keyspace+"."+t.Table == spelt {
 					s.Tables = s.Tables[i : i+1]
+					maps.DeleteFunc(s.FullNames, func(stored, _ string) bool { return stored != spelt })
 					return printResult(c, s, func() { api.PrintTableStatus(c.App.Writer, &s, detailOf(c)) })
 				}
 			}
 		}
-		return fmt.Errorf("table %s does not exist: nodedb tombstones lists all tables", name)
+		return fmt.Errorf("table %s does not exist: nodedb tombstones lists all tables", c.Args().First())
 	}
 }
 
@@ -84,12 +86,8 @@ func namesTable(c *cli.Context) bool {
 	if databaseOf(c) != "" && c.NArg() > 0 || strings.Contains(c.Args().First(), `"`) {
 		return true
 	}
-	if strings.Count(c.Args().First(), ".") != 1 || c.NArg() > 2 {
+	if name := c.Args().First(); strings.Count(name, ".") != 1 && !hasThreeParts(name) || c.NArg() > 2 {
 		return false
 	}
-	if c.NArg() == 2 || c.IsSet("host") {
-		return true
-	}
-	_, err := net.DefaultResolver.LookupHost(c.Context, c.Args().First())
-	return err != nil
+	return c.NArg() == 2 || !isHostName(c, c.Args().First())
 }

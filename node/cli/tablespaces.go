@@ -48,7 +48,7 @@ func printTablespaces(all *api.Tablespaces, detail api.Detail) {
 	}
 	if detail.Summarizes(len(nodes)) {
 		out.SetCaption("Those with a problem or the least free space come first; --all lists all %d.", len(all.Tablespaces))
-		short := api.Tablespaces{Tablespaces: notableTablespaces(all.Tablespaces)}
+		short := api.Tablespaces{Tablespaces: notableTablespaces(all.Tablespaces), FullNames: all.FullNames}
 		if len(all.Unheard) > 0 {
 			short.Unheard = []string{api.ListNames(all.Unheard)}
 		}
@@ -58,7 +58,7 @@ func printTablespaces(all *api.Tablespaces, detail api.Detail) {
 	out.AppendHeader(table.Row{"node", "tablespace", "directory", "state", "size", "waiting", "free", "tables"})
 	for _, t := range all.Tablespaces {
 		out.AppendRow(table.Row{t.Node, t.Name, t.Directory, t.State, humanize.IBytes(t.Bytes), humanize.IBytes(t.WaitingBytes),
-			humanize.IBytes(t.FreeBytes), strings.Map(printable, strings.Join(t.Tables, " "))})
+			humanize.IBytes(t.FreeBytes), strings.Map(printable, all.FullNames.Join(t.Tables, " "))})
 	}
 	stdout.Println(out.Render())
 	for _, t := range all.Tablespaces {

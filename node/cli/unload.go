@@ -15,11 +15,11 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/query/client/load"
 	"github.com/nodedb/nodedb/query/client/outfile"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/client/unload"
 	"github.com/nodedb/nodedb/query/formats"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
@@ -81,9 +81,11 @@ func runUnload(ctx context.Context, c *cli.Context) error {
 	o.Declared, o.Database, o.NoRowTimes = c.Bool("declared-order"), databaseOf(c), c.Bool("no-row-timestamps")
 	var err error
 	if name := c.String("table"); name != "" {
-		if o.Keyspace, o.Table, err = load.SplitTableIn(o.Database, name); err != nil {
+		table, err := dbname.ParseTable(o.Database, name)
+		if err != nil {
 			return usage("%v", err)
 		}
+		o.Database, o.Keyspace, o.Table = table.Database, table.Keyspace(), table.Name
 	}
 	if tokens := c.String("tokens"); tokens != "" {
 		if o.After, o.Through, err = parseTokens(tokens); err != nil || o.Table == "" {

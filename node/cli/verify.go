@@ -103,11 +103,12 @@ func printAudit(a *backup.Audit) {
 			base = " on top of backup " + t.Backup
 		}
 		stdout.Printf("%s: replayed %s log entries%s, and compared %s rows on %s.\n",
-			t.Table, humanize.Comma(t.Changes), base, humanize.Comma(t.Rows), english.Plural(t.Replicas, "node", ""))
+			a.FullNames.Of(t.Table), humanize.Comma(t.Changes), base, humanize.Comma(t.Rows), english.Plural(t.Replicas, "node", ""))
 	}
 	printLines(a.Notes)
 	onNode := false
 	for _, f := range a.Findings {
+		f.Table = a.FullNames.Of(f.Table)
 		stdout.Println(f)
 		onNode = onNode || f.Node != ""
 	}

@@ -241,8 +241,8 @@ func (e *enforcer) act(w *wave, o *Obligation, child rowRef) error {
 		case c.Kind == schema.Regular:
 			b.Add(e.cellOf(r, c.ID, value))
 		case value == nil:
-			return plan.NullIn(c, wire.Errorf(wire.CodeInvalid, "null value in primary key column %s of table %s.%s",
-				c.Name, t.Keyspace, t.Name).WithState(sqlstate.NotNullViolation).InTable(t.Keyspace, t.Name))
+			return plan.NullIn(c, wire.Errorf(wire.CodeInvalid, "null value in primary key column %s of table %s",
+				c.Name, t.FullName()).WithState(sqlstate.NotNullViolation).InTable(t.Keyspace, t.Name))
 		default:
 			key[slices.Index(t.Columns, c)] = value
 		}
@@ -276,8 +276,7 @@ func (e *enforcer) replacement(o *Obligation, t *schema.Table, c *schema.Column,
 	}
 	value, ok := narrow(c, o.replacement[i])
 	if !ok {
-		return nil, wire.Errorf(wire.CodeInvalid, "the new key does not fit column %s of table %s.%s", c.Name, t.Keyspace,
-			t.Name).WithState(sqlstate.NumericValueOutOfRange)
+		return nil, wire.Errorf(wire.CodeInvalid, "the new key does not fit column %s of table %s", c.Name, t.FullName()).WithState(sqlstate.NumericValueOutOfRange)
 	}
 	return value, nil
 }
@@ -287,6 +286,6 @@ func checkMovable(t *schema.Table) error {
 	if t.CanMoveRows() {
 		return nil
 	}
-	return wire.Errorf(wire.CodeInvalid, "the primary key of a row of table %s.%s cannot be changed: insert a row with the "+
-		"new key, and delete the old row", t.Keyspace, t.Name).WithState(sqlstate.FeatureNotSupported)
+	return wire.Errorf(wire.CodeInvalid, "the primary key of a row of table %s cannot be changed: insert a row with the "+
+		"new key, and delete the old row", t.FullName()).WithState(sqlstate.FeatureNotSupported)
 }

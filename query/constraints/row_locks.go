@@ -97,7 +97,7 @@ func CheckUnmoved(t *schema.Table, page []byte, now int64) error {
 			v := row.View(entry.Fragment)
 			if _, moved := v.Find(schema.MovedColumn); moved && !v.LiveAt(now) {
 				return wire.Errorf(wire.CodeInvalid, "could not serialize access: another transaction has changed the primary "+
-					"key of a row of table %s.%s. Run the transaction again", t.Keyspace, t.Name).WithState("40001")
+					"key of a row of table %s. Run the transaction again", t.FullName()).WithState("40001")
 			}
 		}
 	}

@@ -50,7 +50,7 @@ func (s httpShop) cascades() {
 
 	request = `{"from":"` + time.Now().Format(time.RFC3339Nano) + `"}`
 	s.query("TRUNCATE parent CASCADE", "", "TRUNCATE")
-	s.post("/v1/undo/shop.parent", request, "nodedb undo shop.grandchild ")
+	s.post("/v1/undo/shop.parent", request, "nodedb undo shop.public.grandchild ")
 }
 
 // cascadesInACycle deletes a chain that alternates between two tables.
@@ -62,7 +62,7 @@ func (s httpShop) cascadesInACycle() {
 	s.query("ALTER TABLE hen ADD FOREIGN KEY (up) REFERENCES egg ON DELETE CASCADE", "", `"ALTER TABLE"`)
 	request := `{"from":"` + time.Now().Format(time.RFC3339Nano) + `"}`
 	s.query("DELETE FROM hen WHERE id = 1", "", `"DELETE 1"`)
-	s.post("/v1/undo/shop.hen", request, "nodedb undo shop.egg ")
+	s.post("/v1/undo/shop.hen", request, "nodedb undo shop.public.egg ")
 }
 
 // cascadesOfAnUpdate changes a referenced key.
@@ -73,7 +73,7 @@ func (s httpShop) cascadesOfAnUpdate() {
 	from := time.Now().Format(time.RFC3339Nano)
 	s.query("UPDATE team SET id = 2", "", `"UPDATE 1"`)
 	request := `{"from":"` + from + `","to":"` + time.Now().Format(time.RFC3339Nano) + `"}`
-	s.post("/v1/undo/shop.team", request, `repeat this undo for the skipped rows.","command":"nodedb undo shop.player `)
+	s.post("/v1/undo/shop.team", request, `repeat this undo for the skipped rows.","command":"nodedb undo shop.public.player `)
 	s.post("/v1/undo/shop.player", request, `"summary"`)
 	s.post("/v1/undo/shop.team", request, `"deleted":1`)
 	s.query("SELECT t.id, up FROM team t, player", "", `[{"id":1,"up":1}]`)

@@ -119,7 +119,7 @@ func CheckKey(t *schema.Table, columns []*schema.Column, values [][]byte) error 
 	for i, c := range columns {
 		if values[i] == nil && c.Kind < schema.Static {
 			return plan.NullIn(c,
-				sqlstate.Errorf("23502", "null value in primary key column %s of table %s.%s", c.Name, t.Keyspace, t.Name))
+				sqlstate.Errorf("23502", "null value in primary key column %s of table %s", c.Name, t.FullName()))
 		}
 	}
 	return nil

@@ -172,7 +172,7 @@ func (s *Scan) Plan(ids []string, r Restriction, in *plan.Schema, keyspace strin
 func SelectedColumn(t *schema.Table, id string) *schema.Column {
 	c, ok := t.Column(strings.ReplaceAll(strings.TrimSuffix(strings.TrimPrefix(id, `"`), `"`), `""`, `"`))
 	if !ok {
-		eval.Failf("table %s.%s has no column %s", t.Keyspace, t.Name, id)
+		eval.Failf("table %s has no column %s", t.FullName(), id)
 	}
 	return c
 }

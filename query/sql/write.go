@@ -184,7 +184,7 @@ func (b *binder) write(st *syntax.Write, s *scope) (*Write, relation) {
 	wb.t = b.writtenTable(st.Table)
 	if b.written = wb.t; b.Compound && !wb.t.Transactional() {
 		eval.FailAs("0A000", "a statement with INSERT, UPDATE or DELETE inside WITH can write only transactional tables, "+
-			"and %s.%s is not transactional: use separate statements", wb.t.Keyspace, wb.t.Name)
+			"and %s is not transactional: use separate statements", wb.t.FullName())
 	}
 	wb.w = &Write{Kind: st.Kind, Table: wb.t, Input: &operators.Shared{}, Returns: st.Returning != nil}
 	wb.checkIdentity()
@@ -248,8 +248,8 @@ func (b *binder) columnOf(t *schema.Table, name string) *schema.Column {
 func (b *writeBinder) read() {
 	b.at = b.st.Table.At
 	if b.t.IsCounter() {
-		eval.FailAs("0A000", "counter table %s.%s supports only UPDATE … SET c = c + n and DELETE, "+
-			"by primary key and without RETURNING", b.t.Keyspace, b.t.Name)
+		eval.FailAs("0A000", "counter table %s supports only UPDATE … SET c = c + n and DELETE, "+
+			"by primary key and without RETURNING", b.t.FullName())
 	}
 	as := *b.st.Table
 	as.Columns = nil

@@ -51,6 +51,6 @@ func printNetwork(w io.Writer, n *ringstatus.Network) {
 		broken = append(broken, l.From+" to "+l.To)
 	}
 	if len(broken) > 0 {
-		_, _ = fmt.Fprintf(w, "Warning: links between nodes that are up are broken: %s.\n", ListNames(broken))
+		_, _ = fmt.Fprintf(w, "Warning: these nodes are running, but cannot reach each other: %s.\n", ListNames(broken))
 	}
 }

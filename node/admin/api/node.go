@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Info describes a node, and the members that it knows.
@@ -124,6 +125,8 @@ type Hot struct {
 	Ascending  []string       `json:"ascending" doc:"ordered tables whose writes of the last two minutes went to one end of their keys"`
 
 	Transactions Transactions `json:"transactions"`
+
+	FullNames schema.FullNames `json:"full_names,omitempty" doc:"the tables' names for people, where they differ from KEYSPACE.TABLE"`
 }
 
 // Transactions counts the transactions over several partitions in Hot.

@@ -84,7 +84,8 @@ func PrintPlan(w io.Writer, p *RingPlan, detail Detail) {
 		}
 		t.Render()
 	}
-	_, _ = fmt.Fprintf(w, "About %s to stream. Highest ownership per token: %.2f times the mean now, %.2f afterwards.\n",
+	_, _ = fmt.Fprintf(w, "About %s to stream. The node with the most data for its tokens has %.2f times its "+
+		"fair share now, and %.2f times afterwards.\n",
 		FormatBytes(p.Bytes), p.Before, p.After)
 	printUnsized(w, p.Unsized)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 
 	"github.com/nodedb/nodedb/vnodes/base/tty"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // RepairStatus is what `nodedb repair status --json` and /v1/repair print.
@@ -21,6 +22,8 @@ type RepairStatus struct {
 	Target  string        `json:"anti_entropy_target"`
 	Ranges  []RepairRange `json:"ranges"`
 	Unheard []string      `json:"unheard,omitempty"` // nodes that did not answer, and why: their records are missing
+
+	FullNames schema.FullNames `json:"full_names,omitempty" doc:"the tables' names for people, where they differ from KEYSPACE.TABLE"`
 }
 
 // RepairRange is what anti-entropy knows of one range of one table.
@@ -105,7 +108,8 @@ func PrintRepairStatus(w io.Writer, s *RepairStatus, ranges bool) {
 			if r.Read != nil {
 				scanned, took, read = FormatBytes(r.Scanned), time.Duration(r.Seconds*float64(time.Second)).Round(100*time.Microsecond).String(), ago(s.Now, r.Read)
 			}
-			t.AppendRow(table.Row{r.Keyspace + "." + r.Table, "(" + r.Start + ", " + r.End + "]", ago(s.Now, r.Agreed), ago(s.Now, r.Compared), r.Rows,
+			t.AppendRow(table.Row{s.FullNames.Of(r.Keyspace + "." + r.Table),
+				"(" + r.Start + ", " + r.End + "]", ago(s.Now, r.Agreed), ago(s.Now, r.Compared), r.Rows,
 				FormatBytes(r.Sent + r.Received), scanned, took, read, r.Problem})
 		}
 	} else {
@@ -135,7 +139,7 @@ func tablesOf(s *RepairStatus) []*tableSummary {
 	by := map[string]*tableSummary{}
 	for i := range s.Ranges {
 		r := &s.Ranges[i]
-		name := r.Keyspace + "." + r.Table
+		name := s.FullNames.Of(r.Keyspace + "." + r.Table)
 		sum := by[name]
 		if sum == nil {
 			sum = &tableSummary{name: name}

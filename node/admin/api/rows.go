@@ -1,8 +1,14 @@
 package api
 
+import (
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
 // RowCounts is the response of GET /v1/rows.
 type RowCounts struct {
 	Tables []RowCount `json:"tables" nullable:"false" doc:"in the order of the request"`
+
+	FullNames schema.FullNames `json:"full_names,omitempty" doc:"the tables' names for people, where they differ from KEYSPACE.TABLE"`
 }
 
 // RowCount is the number of a table's rows. Each row counts once, however many replicas it has.

@@ -9,6 +9,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 
 	"github.com/nodedb/nodedb/antientropy/purge"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Space is the disk usage of tables in the cluster, and how much of it is waiting to be purged.
@@ -22,7 +23,7 @@ func PrintSpace(w io.Writer, s *Space, nodes bool) {
 	out.AppendHeader(table.Row{"table", "on disk", "free", "live", "dead", "rows to purge",
 		"counted", "gc grace", "purged up to", "waiting for"})
 	for _, t := range s.Tables {
-		out.AppendRow(append(spaceRow(t.Keyspace+"."+t.Table, s.Now, len(t.Unreported), t.Nodes...),
+		out.AppendRow(append(spaceRow(s.FullNames.Of(t.Keyspace+"."+t.Table), s.Now, len(t.Unreported), t.Nodes...),
 			time.Duration(t.Grace)*time.Second, ago(s.Now, t.Purged), t.WaitsFor))
 		for i := 0; nodes && i < len(t.Nodes); i++ {
 			out.AppendRow(spaceRow("  "+t.Nodes[i].Address, s.Now, 0, t.Nodes[i]))
@@ -50,7 +51,7 @@ func spaceRow(name string, now time.Time, unreported int, nodes ...purge.NodeSpa
 	var sum purge.NodeSpace
 	counted, all := 0, len(nodes)+unreported
 	for _, n := range nodes {
-		sum.DiskBytes += n.DiskBytes
+		sum.DiskBytes += n.Size()
 		sum.FreeBytes += n.FreeBytes
 		sum.LiveBytes += n.LiveBytes
 		sum.WaitingBytes += n.WaitingBytes
@@ -83,6 +84,8 @@ func spaceRow(name string, now time.Time, unreported int, nodes ...purge.NodeSpa
 type Tablespaces struct {
 	Tablespaces []Tablespace `json:"tablespaces"`
 	Unheard     []string     `json:"unheard" doc:"nodes that did not answer"`
+
+	FullNames schema.FullNames `json:"full_names,omitempty" doc:"the tables' names for people, where they differ from KEYSPACE.TABLE"`
 }
 
 // Tablespace is one directory of one node.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -20,6 +21,8 @@ type OrderedTable struct {
 	Table  string `json:"table" doc:"KEYSPACE.TABLE"`
 	Shards int    `json:"shards"`
 	Spans  []Span `json:"spans" nullable:"false"`
+
+	FullName string `json:"full_name" doc:"the name for people"`
 }
 
 // Span is a range of an ordered table's keys. After, Through and From are empty for a role that may not read the keys.
@@ -56,7 +59,7 @@ func (s *Span) fromText() string {
 }
 
 func printSpans(w io.Writer, ordered *OrderedTable) {
-	_, _ = fmt.Fprintf(w, "Ordered table %s: %s\n", ordered.Table, count(len(ordered.Spans), "span"))
+	_, _ = fmt.Fprintf(w, "Ordered table %s: %s\n", cmp.Or(ordered.FullName, ordered.Table), count(len(ordered.Spans), "span"))
 	t := table.NewWriter()
 	t.SetOutputMirror(w)
 	t.SetStyle(table.StyleLight)

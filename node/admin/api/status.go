@@ -151,7 +151,7 @@ func (l *nodeLayout) header() []string {
 }
 
 func (l *nodeLayout) cells(n *RingNode) []string {
-	data, log := FormatBytes(n.DataBytes), FormatBytes(n.LogBytes)
+	data, log := FormatBytes(n.DataSize()), FormatBytes(n.LogBytes)
 	switch {
 	case n.Unreported:
 		data, log = "?", "?"

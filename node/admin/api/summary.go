@@ -116,7 +116,7 @@ func rackRow(name string, nodes []RingNode) []string {
 	for i := range nodes {
 		n := &nodes[i]
 		states[n.State]++
-		data, largest, hints = data+n.DataBytes, max(largest, n.DataBytes), hints+n.PendingHints
+		data, largest, hints = data+n.DataSize(), max(largest, n.DataSize()), hints+n.PendingHints
 		if n.Unreported {
 			mark = atLeast
 		}
@@ -183,7 +183,7 @@ func printPlanSummary(w io.Writer, p *RingPlan) {
 // largestSizeRows is sizeRows with only the nodes that hold the most. The totals cover all nodes.
 func largestSizeRows(t purge.TableSpace, now time.Time) [][]string {
 	t.Nodes = slices.Clone(t.Nodes)
-	slices.SortStableFunc(t.Nodes, func(a, b purge.NodeSpace) int { return cmp.Compare(b.DiskBytes, a.DiskBytes) })
+	slices.SortStableFunc(t.Nodes, func(a, b purge.NodeSpace) int { return cmp.Compare(b.Size(), a.Size()) })
 	rows := sizeRows(&t, now)
 	return slices.Delete(rows, 1+NotableNodes, len(rows)-1)
 }

@@ -4,11 +4,14 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // TableStats holds the statistics of the tables on one node.
 type TableStats struct {
 	Tables []TableStat `json:"tables"`
+
+	FullNames schema.FullNames `json:"full_names,omitempty" doc:"the tables' names for people, where they differ from KEYSPACE.TABLE"`
 }
 
 // TableStat holds the statistics of one table, estimated from samples.
@@ -19,6 +22,8 @@ type TableStat struct {
 	Partitions int64  `json:"partitions"`
 	MeanBytes  int64  `json:"mean_partition_bytes"`
 
+	WithMemtables uint64 `json:"bytes_with_memtables" doc:"bytes plus the uncompressed writes that are not flushed yet; the size to show to people"`
+
 	Counted   *time.Time `json:"counted" doc:"when any part of the table was last counted; null if not yet"`
 	LiveBytes int64      `json:"live_bytes" doc:"uncompressed size"`
 	DeadBytes int64      `json:"dead_bytes" doc:"uncompressed size of tombstones, and of deleted or expired values"`
@@ -27,6 +32,9 @@ type TableStat struct {
 	Tombstones TombstonesPerRead `json:"tombstones_per_read" doc:"in the last five to ten minutes"`
 	Top        *TopPartitions    `json:"top_partitions,omitempty" doc:"missing if the role may not read the table's keys"`
 }
+
+// MemtableBytes returns the size of the writes that are not flushed yet, or 0 from an earlier release.
+func (s *TableStat) MemtableBytes() uint64 { return max(s.Bytes, s.WithMemtables) - s.Bytes }
 
 // TombstonesPerRead summarizes the tombstones and expired rows that a replica's reads have examined.
 type TombstonesPerRead struct {

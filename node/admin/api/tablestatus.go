@@ -25,7 +25,7 @@ func PrintTableStatus(w io.Writer, s *Space, detail Detail) {
 			rows = largestSizeRows(*t, s.Now)
 			which = fmt.Sprintf(", on the %d nodes that hold the most; --all lists all %d", NotableNodes, len(t.Nodes))
 		}
-		fmt.Fprintf(&b, "Table %s.%s%s\n\n%s\n", t.Keyspace, t.Table, which, alignSizes(rows, width))
+		fmt.Fprintf(&b, "Table %s%s\n\n%s\n", s.FullNames.Of(t.Keyspace+"."+t.Table), which, alignSizes(rows, width))
 		b.WriteString("DELETED is tombstones and expired rows. LIVE and DELETED are uncompressed sizes.\n")
 		if len(t.Unreported) > 0 {
 			fmt.Fprintf(&b, "No response from %s: the totals are partial.\n", ListNames(t.Unreported))
@@ -46,14 +46,14 @@ func sizeRows(t *purge.TableSpace, now time.Time) [][]string {
 	rows := [][]string{{"NODE", "ON DISK", "FREE", "LIVE", "DELETED", "DELETED ROWS", "COUNTED"}}
 	row := func(n *purge.NodeSpace, counted string) []string {
 		return []string{
-			n.Address, FormatBytes(n.DiskBytes), FormatBytes(n.FreeBytes), FormatBytes(uint64(n.LiveBytes)),
+			n.Address, FormatBytes(n.Size()), FormatBytes(n.FreeBytes), FormatBytes(uint64(n.LiveBytes)),
 			FormatBytes(uint64(n.WaitingBytes)), strconv.FormatInt(n.WaitingRows, 10), counted,
 		}
 	}
 	sum, counted := purge.NodeSpace{Address: "total"}, 0
 	for i := range t.Nodes {
 		n := &t.Nodes[i]
-		sum.DiskBytes += n.DiskBytes
+		sum.DiskBytes += n.Size()
 		sum.FreeBytes += n.FreeBytes
 		if n.Counted == nil {
 			rows = append(rows, append(row(n, "")[:3], "?", "?", "?", "not yet"))

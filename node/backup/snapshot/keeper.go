@@ -99,7 +99,7 @@ func (k *Keeper) TakeRequested(ctx context.Context, r Request) (*Snapshot, error
 	}
 	for _, t := range tables {
 		if !t.Options.Memory && k.Incomplete(t.Storage) && (!r.AllowLost || k.Unreadable(t.Storage)) {
-			return nil, wire.Errorf(wire.CodeBootstrapping, "this node's rows of %s.%s are incomplete until the other replicas have refilled them", t.Keyspace, t.Name)
+			return nil, wire.Errorf(wire.CodeBootstrapping, "this node's rows of %s are incomplete until the other replicas have refilled them", t.FullName())
 		}
 	}
 	s, err := k.shelve(st, &Snapshot{Name: r.Name, Lease: int(math.Ceil(r.Lease.Seconds()))}, r.TTL, tables, flushed)

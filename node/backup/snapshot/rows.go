@@ -81,12 +81,12 @@ type Renumbering map[row.ColumnID]row.ColumnID
 func (l Layout) Into(t *schema.Table) (Renumbering, error) {
 	to, ids := LayoutOf(t), Renumbering{row.Marker: row.Marker}
 	if !slices.Equal(l.Key, to.Key) {
-		return nil, fmt.Errorf("the primary key of %s.%s is %s, but in the backup it is %s",
-			t.Keyspace, t.Name, strings.Join(to.Key, ", "), strings.Join(l.Key, ", "))
+		return nil, fmt.Errorf("the primary key of %s is %s, but in the backup it is %s",
+			t.FullName(), strings.Join(to.Key, ", "), strings.Join(l.Key, ", "))
 	}
 	for column, id := range l.Columns {
 		if ids[id] = to.Columns[column]; ids[id] == 0 {
-			return nil, fmt.Errorf("%s.%s lacks the backup's column %s", t.Keyspace, t.Name, column)
+			return nil, fmt.Errorf("%s lacks the backup's column %s", t.FullName(), column)
 		}
 	}
 	return ids, nil

@@ -37,7 +37,7 @@ func (d *Diagnosis) datacenters(c *Cluster) {
 	}
 	for _, m := range c.Members {
 		d.check("link", len(unreached[m.Address]) > 0, Warning, m.Address,
-			"cannot reach nodes that are up according to gossip: "+strings.Join(unreached[m.Address], ", "),
+			"cannot reach these nodes, although they are running: "+strings.Join(unreached[m.Address], ", "),
 			"Open storage_port between these nodes, in both directions, and check the route.")
 	}
 }
@@ -56,7 +56,7 @@ func (c *Cluster) describe(dc vnodes.Datacenter) (problem, fix string) {
 	all := len(members)
 	if all == 0 {
 		return "is on standby, and has no nodes any more",
-			"If a keyspace still names it, take it out with ALTER KEYSPACE. It is forgotten within seconds once none does."
+			"If a keyspace still names it, remove it with ALTER KEYSPACE. The cluster then forgets the datacenter."
 	}
 	up := len(slices.DeleteFunc(members, func(m Member) bool { return m.gone() }))
 	for _, status := range c.Network.Datacenters {
@@ -68,9 +68,10 @@ func (c *Cluster) describe(dc vnodes.Datacenter) (problem, fix string) {
 			return problem, fix
 		}
 	}
-	return fmt.Sprintf("is on standby, with %d of %d nodes up: its replicas count for no quorum, and tombstones are kept for it", up, all),
+	return fmt.Sprintf("is on standby, with %d of %d nodes up: its replicas are not part of quorums, "+
+			"and tombstones are kept for it", up, all),
 		"Start or reconnect its nodes. If it then stays on standby, run: nodedb failback. " +
-			"If it is permanently lost, give it up with: nodedb recover"
+			"If it is permanently lost, run: nodedb recover"
 }
 
 // failoverAdvice returns a sentence if all nodes of an awaited datacenter are gone, and else "".

@@ -44,6 +44,8 @@ type Finding struct {
 	Subject  string `json:"subject" doc:"an address, a keyspace or the cluster"`
 	Problem  string `json:"problem"`
 	Fix      string `json:"fix"`
+
+	FullSubject string `json:"full_subject,omitempty" doc:"subject with the table's name for people, if that differs"`
 }
 
 // Cluster is what one node sees.
@@ -81,7 +83,7 @@ func (d *Diagnosis) check(name string, wrong bool, severity, subject, problem, f
 		d.Checks = append(d.Checks, name)
 	}
 	if wrong {
-		d.Findings = append(d.Findings, Finding{name, severity, subject, problem, fix})
+		d.Findings = append(d.Findings, Finding{Check: name, Severity: severity, Subject: subject, Problem: problem, Fix: fix})
 	}
 }
 
@@ -109,7 +111,8 @@ func Diagnose(c *Cluster) Diagnosis {
 	d.check("moved", c.Stranded && lost > 0, Fault, c.Address,
 		"now runs at "+c.Peer+", and has not reached the other nodes since its address changed", fix)
 	d.check("voters", 2*lost >= voters, Fault, "The cluster",
-		fmt.Sprintf("cannot reach %d of its %d metadata voters: schema and topology changes are blocked", lost, voters), fix)
+		fmt.Sprintf("cannot reach %d of its %d metadata voters, a majority of which must agree to schema and "+
+			"topology changes: those changes are blocked", lost, voters), fix)
 	for _, name := range slices.Sorted(maps.Keys(c.Catalog.Keyspaces)) {
 		if ks := c.Catalog.Keyspaces[name]; name != schema.AnswersKeyspace && ks.Tables.Len() > 0 {
 			d.keyspace(c.Ring, ks, gone)
@@ -134,6 +137,7 @@ func Diagnose(c *Cluster) Diagnosis {
 	d.transitions(c)
 	d.Exposures = Exposures(c.Ring, c.Catalog, c.Voters)
 	slices.SortStableFunc(d.Findings, func(a, b Finding) int { return strings.Compare(a.Severity, b.Severity) })
+	d.nameTables(c.Catalog)
 	return d
 }
 
@@ -162,8 +166,8 @@ func (d *Diagnosis) member(c *Cluster, m *Member) {
 	d.check("cut-off", m.CutOff, Fault, at, "reaches too few nodes, and sends its clients away",
 		"Check its network, and open storage_port and gossip_port in both directions. The node then recovers by itself.")
 	d.check("silent", m.Silent && c.expected(m), Fault, at,
-		"is up according to gossip, but does not respond to "+c.Address,
-		"If the node is running, open storage_port between the nodes and check its load.")
+		"is running, but does not respond to "+c.Address,
+		"Open storage_port between the nodes, and check the node's load.")
 	if m.gone() || m.Silent {
 		return
 	}

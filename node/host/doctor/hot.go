@@ -15,10 +15,10 @@ const (
 )
 
 // BucketAdvice is the fix for a partition that grows without bound.
-const BucketAdvice = "Only another partition key spreads its data: add a bucket, such as the day, or give the rows a TTL."
+const BucketAdvice = "To keep it small, add a column such as the day to the partition key, or give the rows a TTL."
 
 // ShardAdvice is the fix for an ordered table with ascending keys.
-const ShardAdvice = "No split spreads such writes: copy the rows to a table WITH ordered = {'shards': 16}, or begin the key " +
+const ShardAdvice = "Splitting does not help: copy the rows to a table WITH ordered = {'shards': 16}, or begin the key " +
 	"with a column that varies."
 
 // Ascending returns the tables whose writes go to one end of their keys, given what the nodes have seen (pressure.Ends).
@@ -60,8 +60,8 @@ func (d *Diagnosis) hotPartitions(c *Cluster) {
 		told[t] = true
 		subject := "Table " + t.Keyspace + "." + t.Name
 		d.check("hot-partition", true, Warning, subject,
-			fmt.Sprintf("has a hot partition: in the last two minutes, coordinators answered %d reads from copies, "+
-				"shared %d reads and combined %d writes to spare its replicas", r.Copied, r.Shared, r.Combined),
+			fmt.Sprintf("has a hot partition: in the last two minutes, %d of its reads came from a cache, "+
+				"%d were merged with other reads, and %d writes were merged with other writes", r.Copied, r.Shared, r.Combined),
 			"Run nodedb hot to see its key. If its replicas are still busier than other nodes, turn off token-aware "+
 				"routing for its statements, so that all nodes serve it.")
 		d.check("growing-partition", Grows(t, r), Warning, subject,

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // margin is what some quorums can lose.
@@ -52,7 +53,7 @@ func ToleranceOf(st *metalog.State, down map[vnodes.HostID]bool) *ringstatus.Tol
 	if len(known) > 0 {
 		t.Replicas = least.replicas
 	}
-	t.Summary = toleranceText(t, len(domainsOf(st.Ring)) > 0)
+	t.Summary = toleranceText(t, st.Catalog, len(domainsOf(st.Ring)) > 0)
 	return t
 }
 
@@ -104,32 +105,53 @@ func replicaMargin(ring *vnodes.Ring, rep vnodes.Replication, down map[vnodes.Ho
 // namedLimits is how many keyspaces the summary of a tolerance names.
 const namedLimits = 5
 
-func toleranceText(t *ringstatus.Tolerance, hasRacks bool) string {
-	var limits []string
-	if count := len(t.Keyspaces); count > 0 {
-		names := strings.Join(t.Keyspaces[:min(count, namedLimits)], ", ")
-		if count > namedLimits {
-			names += fmt.Sprintf(" and %d more", count-namedLimits)
+// limitsText names the keyspaces that limit a tolerance. It names a database in place of its schemas' keyspaces.
+func limitsText(c *schema.Catalog, limiting []string) string {
+	var names []string
+	for _, keyspace := range limiting {
+		if database := c.DatabaseOf(keyspace); database != "" {
+			names = append(names, "database "+database)
+		} else {
+			names = append(names, "keyspace "+keyspace)
 		}
-		limits = append(limits, english.PluralWord(count, "keyspace", "")+" "+names)
 	}
-	if t.Voters {
-		limits = append(limits, "the metadata voters")
+	slices.Sort(names)
+	if names = slices.Compact(names); len(names) > namedLimits {
+		names = append(names[:namedLimits], fmt.Sprintf("%d more", len(names)-namedLimits))
+	}
+	return english.WordSeries(names, "and")
+}
+
+// toleranceText says how many nodes may fail, and what stops working if more do.
+func toleranceText(t *ringstatus.Tolerance, c *schema.Catalog, hasRacks bool) string {
+	effects := func(queries, schemaChanges string) string {
+		var list []string
+		if len(t.Keyspaces) > 0 {
+			list = append(list, queries+" in "+limitsText(c, t.Keyspaces))
+		}
+		if t.Voters {
+			list = append(list, schemaChanges)
+		}
+		return strings.Join(list, ", and ") + "."
 	}
 	if t.Nodes < 0 {
-		return "A quorum is missing for " + strings.Join(limits, ", and for ") + "."
+		return "Too few nodes are up: " + effects("some reads and writes at QUORUM fail", "schema changes are blocked")
 	}
-	text, node := "The cluster can lose ", "node"
+	text, node := "The cluster ", "node"
 	if t.Down > 0 {
-		text, node = "With "+english.Plural(t.Down, "node", "")+" down, the cluster can lose ", "more node"
+		text, node = "With "+english.Plural(t.Down, "node", "")+" down, the cluster ", "more node"
 	}
-	switch text += english.Plural(t.Nodes, node, ""); {
+	switch {
+	case t.Nodes == 0:
+		text += "has no node to spare. If one fails, "
 	case t.Rack:
-		text += ", or any one rack,"
-	case hasRacks && t.Nodes > 0:
-		text += ", but not a whole rack,"
+		text += "can lose " + english.Plural(t.Nodes, node, "") + ", or any one rack. If it loses more, "
+	case hasRacks:
+		text += "can lose " + english.Plural(t.Nodes, node, "") + ", but not a whole rack. If it loses more, "
+	default:
+		text += "can lose " + english.Plural(t.Nodes, node, "") + ". If it loses more, "
 	}
-	text += " without risking a quorum. That is limited by " + strings.Join(limits, ", and by ") + "."
+	text += effects("reads and writes at QUORUM may fail", "schema changes may be blocked")
 	if t.Nodes == 0 && t.Replicas > 1 {
 		text += fmt.Sprintf(" Every row has at least %d live replicas.", t.Replicas)
 	}

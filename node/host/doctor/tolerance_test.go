@@ -18,14 +18,14 @@ func TestTolerance(t *testing.T) {
 		want                 string // nodes, rack, live replicas, limiting keyspaces, limited by voters
 		says                 string
 	}{
-		{"east/a", 1, 1, 0, "0 false 1 [k0] true", "can lose 0 nodes without"},
+		{"east/a", 1, 1, 0, "0 false 1 [k0] true", "has no node to spare"},
 		{"east/a east/a", 2, 2, 0, "0 false 2 [k0] true", "at least 2 live replicas"},
-		{"east/a east/a east/a", 3, 3, 0, "1 false 3 [k0] true", "can lose 1 node without"},
+		{"east/a east/a east/a", 3, 3, 0, "1 false 3 [k0] true", "can lose 1 node. If it loses more, reads and writes at QUORUM may fail in keyspace k0, and schema"},
 		{"east/a east/a east/b", 3, 3, 0, "1 false 3 [k0] true", "not a whole rack"},
 		{racks, 3, 5, 0, "1 true 3 [k0] false", "or any one rack"},
 		{racks, 3, 5, 1, "0 false 2 [k0] false", "With 1 node down"},
-		{racks, 5, 3, 0, "1 true 5 [] true", "limited by the metadata voters."},
-		{racks, 1, 5, 1, "-1 false 0 [k0] false", "missing for keyspace k0."},
+		{racks, 5, 3, 0, "1 true 5 [] true", "If it loses more, schema changes may be blocked."},
+		{racks, 1, 5, 1, "-1 false 0 [k0] false", "some reads and writes at QUORUM fail in keyspace k0."},
 	} {
 		rep := factors(c.factor, 0)
 		st := &metalog.State{Ring: ringOf(strings.Fields(c.places)), Catalog: catalogOf(rep, factors(1, 0))}

@@ -111,7 +111,7 @@ func (d *Deliverer) hintOutcome(to *vnodes.Node, h *hint, err error) error {
 	case rpc.CodeOverloaded:
 		return hints.ErrOverloaded
 	case rpc.CodeInvalid:
-		return fmt.Errorf("%w: %s.%s: %s", hints.ErrRefused, h.table.Keyspace, h.table.Name, re.Message)
+		return fmt.Errorf("%w: %s: %s", hints.ErrRefused, h.table.FullName(), re.Message)
 	case rpc.CodeNotOwner:
 		d.Log.Heard(d.Cluster.Peer(to), re.Epoch) // its ring is newer; the next try looks at ownership again
 	}

@@ -163,7 +163,7 @@ func (t *transfer) sendStore(ctx context.Context, dir string) error {
 			err = t.retry(ctx, func() error {
 				end, err := t.sendRun(ctx, table.Storage, at)
 				if err != nil {
-					return fmt.Errorf("%s.%s: %w", table.Keyspace, table.Name, err)
+					return fmt.Errorf("%s: %w", table.FullName(), err)
 				}
 				at = end
 				return nil
@@ -217,7 +217,7 @@ func (t *transfer) trim(table *schema.Table, h row.Horizon, m *row.Mutation) row
 	left := m.Above(h.Agreed)
 	if fence := h.Stale(0); left.MinTimestamp() <= fence {
 		left = left.Above(fence)
-		t.incomplete = cmp.Or(t.incomplete, "rows of "+table.Keyspace+"."+table.Name+
+		t.incomplete = cmp.Or(t.incomplete, "rows of "+table.FullName()+
 			" with timestamps before its last tombstone purge were left out, because they may have been deleted")
 	}
 	t.sent += len(left.Rows) + min(len(left.Header), 1)

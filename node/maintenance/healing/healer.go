@@ -250,7 +250,7 @@ func (h *Healer) Vitals() doctor.Damage {
 	v.SetAside, v.Repairs = keptFolders(h.Dir.aside())
 	for _, s := range h.Store.Integrity.Loss().Spans {
 		if t, ok := catalog.TableByStorage(s.Storage); ok {
-			v.Rebuilding = append(v.Rebuilding, t.Keyspace+"."+t.Name)
+			v.Rebuilding = append(v.Rebuilding, t.FullName())
 		}
 	}
 	slices.Sort(v.Rebuilding)

@@ -38,7 +38,7 @@ func mayCutOut(st *metalog.State, self vnodes.HostID, d storage.Damage) error {
 	for _, s := range d.Missing {
 		if IsOnlyCopy(st, self, s) {
 			t, _ := st.Catalog.TableByStorage(s.Storage)
-			return fmt.Errorf("no other node has these rows of %s.%s", t.Keyspace, t.Name)
+			return fmt.Errorf("no other node has these rows of %s", t.FullName())
 		}
 	}
 	return nil

@@ -148,7 +148,7 @@ func (k *Keeper) pass(ctx context.Context, _ *background.Run) (failed error) {
 		}
 		if err := k.expire(ctx, catalog, t, due); err != nil && ctx.Err() == nil && !errors.Is(err, errAltered) {
 			k.Logger.Warn("cannot expire the old points of a series table yet; retrying", "keyspace", t.Keyspace, "table", t.Name, "why", err)
-			failed = fmt.Errorf("%s.%s: %w", t.Keyspace, t.Name, err)
+			failed = fmt.Errorf("%s: %w", t.FullName(), err)
 		}
 	}
 	return failed

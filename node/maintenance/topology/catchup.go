@@ -86,8 +86,8 @@ func (w *absenceWatcher) catchUpOn(ctx context.Context, kind row.DebtKind, table
 		replicas, end := place.RunAfter(at)
 		end = vnodes.Earlier(end, span.Upper())
 		if err := work(ctx, v, streamJob{table: t, span: vnodes.RangeBetween(at, end), tries: 1}, replicas); err != nil {
-			return fmt.Errorf("%s a range of %s.%s that moved while this node was down: %w",
-				name, t.Keyspace, t.Name, err)
+			return fmt.Errorf("%s a range of %s that moved while this node was down: %w",
+				name, t.FullName(), err)
 		}
 		at = end
 	}

@@ -181,7 +181,7 @@ func (tm *Manager) dropRange(
 		return true, nil
 	}
 	tm.renewShards(t) // this node's shards of these counters are about to be deleted
-	tm.Logger.Info("cleanup: deleting a range that this node no longer owns", "table", t.Keyspace+"."+t.Name,
+	tm.Logger.Info("cleanup: deleting a range that this node no longer owns", "table", t.FullName(),
 		"range", struct{ Start, End vnodes.Token }{r.Start, r.End})
 	if err := tm.Store.DeleteRange(t.Storage, r); err != nil && !errors.Is(err, storeapi.ErrDropped) {
 		return false, err

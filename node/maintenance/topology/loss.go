@@ -93,7 +93,7 @@ func (tm *Manager) recordGaps(ctx context.Context, st *metalog.State, failover b
 			tm.Logger.Warn("a change log has lost changes, and cannot tell its consumers; set cdc = false and cdc = true",
 				"keyspace", t.Keyspace, "table", t.Name, "why", err)
 		} else if err != nil {
-			return fmt.Errorf("recording the gap in the change log of %s.%s: %w", t.Keyspace, t.Name, err)
+			return fmt.Errorf("recording the gap in the change log of %s: %w", t.FullName(), err)
 		}
 	}
 	return nil

@@ -102,10 +102,10 @@ func (rb *Rebuilder) Refill(ctx context.Context) {
 			down = down || errors.Is(err, errReplicasDown)
 			if err == nil {
 				rb.pending.set(t.Storage, false)
-			} else if failed = fmt.Errorf("%s.%s: %w", t.Keyspace, t.Name, err); time.Since(said) > sayAgain {
+			} else if failed = fmt.Errorf("%s: %w", t.FullName(), err); time.Since(said) > sayAgain {
 				said = time.Now()
 				rb.Logger.Info("memory table has not been refilled from other replicas yet",
-					"table", t.Keyspace+"."+t.Name, "why", err)
+					"table", t.FullName(), "why", err)
 			}
 		}
 		rb.pending.blocked.Store(down && time.Since(begun) > refillGrace)
@@ -152,7 +152,7 @@ func (rb *Rebuilder) refillTable(ctx context.Context, t *schema.Table, so *refil
 	}
 	if so.empty > 0 {
 		rb.Logger.Warn("memory table is EMPTY in the ranges whose replicas were all restarted",
-			"table", t.Keyspace+"."+t.Name, "ranges", so.empty)
+			"table", t.FullName(), "ranges", so.empty)
 	}
 	return nil
 }

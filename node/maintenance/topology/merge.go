@@ -131,7 +131,7 @@ func (tm *Manager) handOverUnowned(ctx context.Context, st *metalog.State) error
 			}
 			for _, t := range ks.Tables.Sorted() {
 				if err := tm.handOverRange(ctx, st.RingEpoch, streamJob{table: t, span: span, tries: 1}, replicas); err != nil {
-					return fmt.Errorf("handing over rows of %s.%s that this node no longer owns: %w", t.Keyspace, t.Name, err)
+					return fmt.Errorf("handing over rows of %s that this node no longer owns: %w", t.FullName(), err)
 				}
 			}
 		}

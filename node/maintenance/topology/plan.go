@@ -151,7 +151,7 @@ func (tm *Manager) bytesPerReplica(tables schema.TableSet, ranges []vnodes.Range
 	}
 	for t := range tables.All() {
 		if size, err := tm.Store.Size(t.Storage, vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}); err == nil {
-			held += float64(size)
+			held += float64(size + tm.Store.UnflushedBytes(t.Storage))
 		}
 	}
 	if owned == 0 { // what it holds has been streamed to it, and says nothing of the whole

@@ -153,7 +153,7 @@ func (rb *Rebuilder) serveAgain(loss *storage.Loss, s storage.Span) error {
 	}
 	if t, _ := rb.ownParts(s); t != nil {
 		rb.Logger.Warn("rebuilt corrupt rows from all replicas that have them",
-			"table", t.Keyspace+"."+t.Name, "from_token", s.First, "to_token", s.Last)
+			"table", t.FullName(), "from_token", s.First, "to_token", s.Last)
 	}
 	return nil
 }
@@ -276,7 +276,7 @@ func (rb *Rebuilder) acceptLoss(ctx context.Context, j streamJob, replicas []*vn
 		return err
 	}
 	rb.Logger.Error("corrupt rows are LOST where all their copies were in damaged blocks; all other rows are kept",
-		"table", j.table.Keyspace+"."+j.table.Name, "after_token", j.span.Start, "to_token", j.span.End)
+		"table", j.table.FullName(), "after_token", j.span.Start, "to_token", j.span.End)
 	return rb.Store.Integrity.RequireRecheck(j.table.Storage)
 }
 
@@ -366,7 +366,7 @@ func (rb *Rebuilder) fetchFromAll(ctx context.Context, j streamJob, replicas []*
 	}
 	if damaged != nil {
 		rb.Logger.Warn("a range was damaged on several replicas; a write is lost if all its copies were in damaged blocks",
-			"table", j.table.Keyspace+"."+j.table.Name, "after_token", j.span.Start, "to_token", j.span.End, "also_on", damaged)
+			"table", j.table.FullName(), "after_token", j.span.Start, "to_token", j.span.End, "also_on", damaged)
 	}
 	return nil
 }

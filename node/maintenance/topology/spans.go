@@ -26,7 +26,7 @@ func listSpans(catalog *schema.Catalog, ring *vnodes.Ring) (list []api.OrderedTa
 		return all
 	}
 	for _, t := range catalog.OrderedTables() {
-		table := api.OrderedTable{Table: t.Keyspace + "." + t.Name, Shards: t.Ordered.Shards}
+		table := api.OrderedTable{Table: t.Keyspace + "." + t.Name, FullName: t.FullName(), Shards: t.Ordered.Shards}
 		for _, r := range ring.Place(catalog.ReplicationOf(t, ring)).Ranges() {
 			span := api.Span{
 				After: r.Range.Lower().String(), Through: r.Range.Upper().String(),

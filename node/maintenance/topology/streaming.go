@@ -208,7 +208,7 @@ func (tm *Manager) streamRoutes(ctx context.Context, ring uint64, routes []route
 			whole = false
 		}
 		if err := tm.streamRange(running, ring, r, whole); err != nil {
-			return fmt.Errorf("streaming %s.%s: %w", r.table.Keyspace, r.table.Name, err)
+			return fmt.Errorf("streaming %s: %w", r.table.FullName(), err)
 		}
 		tm.countStreamedRange(ring, r.streamTask)
 		tm.reportProgress(ctx)

@@ -48,8 +48,8 @@ func (k *Keeper) Fence(ctx context.Context, id row.StorageID) error {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		default:
-			return &coordinator.Overloaded{What: fmt.Sprintf("earlier writes to %s.%s have not ended after %s (%v): "+
-				"run the statement again", t.Keyspace, t.Name, fenceTimeout, err)}
+			return &coordinator.Overloaded{What: fmt.Sprintf("earlier writes to %s have not ended after %s (%v): "+
+				"run the statement again", t.FullName(), fenceTimeout, err)}
 		}
 	}
 }
@@ -134,8 +134,8 @@ func (f *fence) checkReplicas() error {
 		return nil
 	}
 	if err := view.Ring.RequireAwaited(replication); err != nil && f.table.ReadOnly && f.table.MayGetPlainWrites() {
-		return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("Table %s.%s is not transactional, so its rows "+
-			"cannot be copied now: %v", f.table.Keyspace, f.table.Name, err)}
+		return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("Table %s is not transactional, so its rows "+
+			"cannot be copied now: %v", f.table.FullName(), err)}
 	}
 	for _, r := range place.Ranges() {
 		replicas, present := awaitedOf(view.Ring, r.Replicas.Old), 0

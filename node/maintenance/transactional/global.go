@@ -101,7 +101,7 @@ func (k *Keeper) sweepGlobals(ctx context.Context, run *background.Run, progress
 		k.floors[t.Storage] = slow
 		f, err := k.floorWithoutSome(ctx, t, slow)
 		if err != nil {
-			failed = fmt.Errorf("%s.%s: %w", t.Keyspace, t.Name, err)
+			failed = fmt.Errorf("%s: %w", t.FullName(), err)
 		}
 		for _, x := range t.Indexes.Global() {
 			if x.Building {

@@ -265,7 +265,7 @@ func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
 			pause = minPause
 			continue
 		}
-		background.Count(ctx, fmt.Errorf("%s.%s: %w", t.Keyspace, t.Name, err))
+		background.Count(ctx, fmt.Errorf("%s: %w", t.FullName(), err))
 		if pause == maxPause && err.Error() != told && ctx.Err() == nil {
 			told = err.Error()
 			message := "a transactional table is waiting"

@@ -80,6 +80,7 @@ type Report struct {
 type LoadParts struct {
 	Data      uint64 `msgpack:"data"`
 	CommitLog uint64 `msgpack:"log"`
+	Unflushed uint64 `msgpack:"unflushed,omitempty"` // 0 from an earlier release
 }
 
 // Disk is the disk usage in a Report.

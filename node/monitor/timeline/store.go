@@ -48,6 +48,8 @@ type Point struct {
 	Data      int64 `msgpack:"d,omitempty"`
 	CommitLog int64 `msgpack:"g,omitempty"`
 	Debt      int64 `msgpack:"b,omitempty"`
+	// WithMemtables is Data plus the writes that are not flushed yet. It is 0 in the points of an earlier release.
+	WithMemtables int64 `msgpack:"u,omitempty"`
 }
 
 // since turns a reading (see Options.Read) into a sample.
@@ -75,11 +77,16 @@ func (p *Point) add(other Point, gauge func(a, b int64) int64) {
 	p.Truncated = p.Truncated || other.Truncated
 	p.CPUMicros += other.CPUMicros
 	p.Memory = gauge(p.Memory, other.Memory)
+	if p.WithMemtables != 0 || other.WithMemtables != 0 {
+		p.WithMemtables = gauge(p.dataWithMemtables(), other.dataWithMemtables())
+	}
 	p.Data = gauge(p.Data, other.Data)
 	p.CommitLog = gauge(p.CommitLog, other.CommitLog)
 	p.Debt = gauge(p.Debt, other.Debt)
 	p.trim()
 }
+
+func (p *Point) dataWithMemtables() int64 { return max(p.Data, p.WithMemtables) }
 
 func highest(a, b int64) int64 { return max(a, b) }
 

@@ -68,7 +68,7 @@ func checkSameLog(catalog *schema.Catalog, read *exec.CDCRead) error {
 	}
 	if k, ok := catalog.Keyspace(t.Keyspace); ok {
 		if left := k.NameLeft(t); left != 0 && read.Since < left {
-			return &GoneError{fmt.Errorf("%s.%s was the name of another table, which was renamed at %s", t.Keyspace, t.Name, text(left))}
+			return &GoneError{fmt.Errorf("%s was the name of another table, which was renamed at %s", t.FullName(), text(left))}
 		}
 	}
 	return nil
@@ -79,8 +79,8 @@ func cdcError(read *exec.CDCRead, err error) error {
 		return nil
 	}
 	if gone, ok := errors.AsType[*GoneError](clientError(err)); ok {
-		return invalid("Cannot read this window of %s.%s without a gap: %v. Copy the table again, and read from a later \"cdc$time\"",
-			read.Table.Keyspace, read.Table.Name, gone.Why)
+		return invalid("Cannot read this window of %s without a gap: %v. Copy the table again, and read from a later \"cdc$time\"",
+			read.Table.FullName(), gone.Why)
 	}
 	return exec.ClientError(err)
 }
@@ -111,9 +111,9 @@ func awaitWindow(ctx context.Context, service *changes.Service, read *exec.CDCRe
 	for r := service.Read(read.Base.Log, streams, changes.EndOf(read.Until-1), read.Until); ; {
 		page, err := r.Next(waiting)
 		if err != nil && waiting.Err() != nil && ctx.Err() == nil {
-			return wire.Errorf(wire.CodeOverloaded, "The change log of %s.%s is not complete up to %s after %v. "+
+			return wire.Errorf(wire.CodeOverloaded, "The change log of %s is not complete up to %s after %v. "+
 				"It waits while a token range has no quorum; query the same window again",
-				read.Base.Keyspace, read.Base.Name, end, windowWait)
+				read.Base.FullName(), end, windowWait)
 		}
 		if err != nil || page.Done {
 			return err
@@ -123,8 +123,8 @@ func awaitWindow(ctx context.Context, service *changes.Service, read *exec.CDCRe
 
 // passTruncation fails a read that names its start: that is a consumer's, and the libraries ignore warnings.
 func passTruncation(read *exec.CDCRead, at int64) error {
-	what := fmt.Errorf("%s.%s was truncated at about %s, which ScyllaDB's format has no row for",
-		read.Base.Keyspace, read.Base.Name, time.UnixMicro(at).UTC().Format(time.RFC3339))
+	what := fmt.Errorf("%s was truncated at about %s, which ScyllaDB's format has no row for",
+		read.Base.FullName(), time.UnixMicro(at).UTC().Format(time.RFC3339))
 	if read.Since != math.MinInt64 {
 		return &GoneError{what}
 	}

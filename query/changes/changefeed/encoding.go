@@ -30,10 +30,18 @@ func (e Encoding) check(t *schema.Table) error {
 	case e != Debezium && e != Flink:
 		return invalid("encoding: expected %s or %s, got %.80q", Debezium, Flink, string(e))
 	case !t.Log.WholeRows(): // a reader would take the columns that were not written for null
-		return invalid("The encoding %s requires whole rows. Run ALTER TABLE %s.%s WITH cdc = "+
-			"{'enabled': true, 'whole_rows': true}", e, t.Keyspace, t.Name)
+		return invalid("The encoding %s requires whole rows. %s", e, wholeRowsAdvice("To get them", t))
 	}
 	return nil
+}
+
+// wholeRowsAdvice says how a table gets events with whole rows. They are read from a history that is as long as the log.
+func wholeRowsAdvice(purpose string, t *schema.Table) string {
+	options := "cdc = {'enabled': true, 'whole_rows': true}"
+	if l := t.Log; l != nil && l.Keep > 0 && l.Keep < l.TTL {
+		options += fmt.Sprintf(" AND history = '%ds'", l.TTL)
+	}
+	return schema.TraitHistory.Advice(t, purpose, options)
 }
 
 // codec writes the values of one type.

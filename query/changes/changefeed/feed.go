@@ -141,7 +141,11 @@ func invalid(format string, args ...any) error { return wire.Errorf(wire.CodeInv
 // Open checks a request and reads its first page, so that an expired position is an error before anything is sent.
 func Open(ctx context.Context, x *exec.Executor, service *changes.Service, t *schema.Table, r Request, access Access) (*Feed, error) {
 	if t.Log == nil {
-		return nil, invalid("Table %s.%s has no change log. To begin one, run ALTER TABLE %[1]s.%[2]s WITH cdc = true", t.Keyspace, t.Name)
+		advice := schema.TraitChangeLog.Advice(t, "To begin one", "cdc = true")
+		if r.Encoding != "" {
+			advice = wholeRowsAdvice("To begin one", t)
+		}
+		return nil, invalid("Table %s has no change log. %s", t.FullName(), advice)
 	}
 	f := &Feed{x: x, service: service, access: access, table: t, streams: slices.Compact(slices.Sorted(slices.Values(r.Streams)))}
 	f.scanned, f.progress, f.encoding = vnodes.FirstBoundary, r.Progress, r.Encoding
@@ -151,7 +155,7 @@ func Open(ctx context.Context, x *exec.Executor, service *changes.Service, t *sc
 		return nil, err
 	}
 	if n := len(f.streams); n > 0 && (f.streams[0] < 0 || f.streams[n-1] >= t.Log.Streams) {
-		return nil, invalid("stream: the log of %s.%s has the streams 0 to %d", t.Keyspace, t.Name, t.Log.Streams-1)
+		return nil, invalid("stream: the log of %s has the streams 0 to %d", t.FullName(), t.Log.Streams-1)
 	}
 	if t.Log.WholeRows() {
 		if err := f.followRows(); err != nil {
@@ -205,7 +209,7 @@ func (f *Feed) parseFrom(ctx context.Context, text string, now int64) (err error
 		f.snapshot = true
 	case notTime == nil && at < t.Log.Began:
 		began := time.UnixMicro(t.Log.Began).UTC().Format(time.RFC3339Nano)
-		err = &GoneError{fmt.Errorf("the change log of %s.%s began only at %s", t.Keyspace, t.Name, began)}
+		err = &GoneError{fmt.Errorf("the change log of %s began only at %s", t.FullName(), began)}
 	case notTime == nil:
 		f.from.Position = changes.EndOf(at)
 	default:
@@ -221,9 +225,9 @@ func (f *Feed) parseFrom(ctx context.Context, text string, now int64) (err error
 }
 
 func notBegun(t *schema.Table, what string) error {
-	return wire.Errorf(wire.CodeOverloaded, "The change log of %s.%s has no %s yet: it waits until all nodes are up, "+
+	return wire.Errorf(wire.CodeOverloaded, "The change log of %s has no %s yet: it waits until all nodes are up, "+
 		"their hints are delivered and the table is repaired. nodedb doctor names the nodes that are down or on standby",
-		t.Keyspace, t.Name, what)
+		t.FullName(), what)
 }
 
 func clientError(err error) error {

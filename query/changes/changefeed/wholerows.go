@@ -31,8 +31,8 @@ var (
 func checkKeyMasks(t *schema.Table, masks map[string]*plan.Expr) error {
 	for _, c := range t.Columns[:len(t.Log.KeyNames)] {
 		if masks[c.Name] != nil {
-			return wire.Errorf(wire.CodeUnauthorized, "Reading whole rows of %s.%s requires UNMASK, because its key column %s is masked",
-				t.Keyspace, t.Name, c.Name)
+			return wire.Errorf(wire.CodeUnauthorized, "Reading whole rows of %s requires UNMASK, because its key column %s is masked",
+				t.FullName(), c.Name)
 		}
 	}
 	return nil

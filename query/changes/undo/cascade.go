@@ -176,7 +176,7 @@ func (all *cascades) leftOut(ctx context.Context) (list []LeftOut, _ error) {
 			return nil, ctx.Err()
 		case err != nil:
 			out.Message = fmt.Sprintf("The changes may have cascaded to %s, which this undo leaves out. %s",
-				out.Table, exec.WireError(exec.ClientError(err)).Message)
+				child.FullName(), exec.WireError(exec.ClientError(err)).Message)
 			for _, l := range all.catalog.LinksTo(child) {
 				if hasAction(l) || all.root.refills {
 					all.lose(l, nil, c.since)
@@ -210,7 +210,7 @@ func (all *cascades) search(ctx context.Context, c *cascade) error {
 
 // advise says how to undo what the last pass has found. The flags say that the undo has skipped and restored rows.
 func (c *cascade) advise(out *LeftOut, skipped, restored bool) {
-	out.Message = fmt.Sprintf("The changes cascaded to %s, which this undo leaves out.", out.Table)
+	out.Message = fmt.Sprintf("The changes cascaded to %s, which this undo leaves out.", c.link.Child.FullName())
 	if skipped && restored { // An UPDATE back to the old key would collide with the restored row.
 		out.Message += " After undoing that table, repeat this undo for the skipped rows."
 	} else if skipped && c.link.OnUpdate == schema.Cascade {
@@ -223,7 +223,7 @@ func (c *cascade) advise(out *LeftOut, skipped, restored bool) {
 		arguments = []string{"--from", out.Request.From, "--to", out.Request.To}
 		out.Message += " The command selects a period, which may have changes of other clients too."
 	}
-	out.Command = "nodedb undo " + schema.ShellArgument(out.Table) + " " + strings.Join(arguments, " ")
+	out.Command = "nodedb undo " + schema.ShellArgument(c.link.Child.FullName()) + " " + strings.Join(arguments, " ")
 	// A changed primary key is a deletion and an insertion, which have to be undone together.
 	movesRows := c.link.OnUpdate >= schema.Cascade || c.link.OnDelete == schema.SetDefault
 	if out.Request.Deletions = !c.writes && !movesRows; out.Request.Deletions {

@@ -21,6 +21,7 @@ type RecentChanges struct {
 	Deletions []RecentChange `json:"deletions"`
 	Writes    []RecentChange `json:"writes"`
 	Omitted   int            `json:"omitted" doc:"earlier changes of the period that are not listed"`
+	Table     string         `json:"full_name" doc:"the table's name for people"`
 }
 
 // RecentChange is a statement, batch or transaction. Or it is a burst of changes, as a large SQL statement makes them.
@@ -84,11 +85,11 @@ func (t *Table) list(ctx context.Context, fromText, toText string, most int) (*R
 	}
 	from = max(from, earliest+1, oldest.Time+1)
 	if to < from {
-		return nil, invalid("Changes of %s.%s can be listed only from %s on", access.Table.Keyspace, access.Table.Name,
+		return nil, invalid("Changes of %s can be listed only from %s on", access.Table.FullName(),
 			time.UnixMicro(from).UTC().Format(time.RFC3339Nano))
 	}
 	l := &lister{most: most, RecentChanges: RecentChanges{From: time.UnixMicro(from).UTC(), To: time.UnixMicro(to).UTC()}}
-	l.Deletions, l.Writes = []RecentChange{}, []RecentChange{}
+	l.Table, l.Deletions, l.Writes = access.Table.FullName(), []RecentChange{}, []RecentChange{}
 	l.clustered, l.bursts = len(access.Table.Clustering) > 0, map[burstKey][]RecentChange{}
 	if err := t.eachChange(ctx, access.Table.Log, from, to, l.add); err != nil {
 		return nil, err

@@ -37,8 +37,8 @@ func (r *run) changeAt(ctx context.Context, text string) (row.ChangeID, error) {
 		case errors.As(err, new(*changes.ExpiredError)) && truncates:
 			found.truncations = truncationsUpTo(t, cursor.Time)
 		case errors.As(err, new(*changes.ExpiredError)):
-			return row.ChangeID{}, invalid("The change log of %s.%s no longer tells whether the position %s belongs to "+
-				"a TRUNCATE; name the event's source.txId instead", t.Keyspace, t.Name, text)
+			return row.ChangeID{}, invalid("The change log of %s no longer tells whether the position %s belongs to "+
+				"a TRUNCATE; name the event's source.txId instead", t.FullName(), text)
 		case err != nil:
 			return row.ChangeID{}, err
 		case event != nil:
@@ -65,7 +65,7 @@ func (c candidates) choose(t *schema.Table, position string, truncates bool) (ro
 	case n == 0 && writes:
 		return c.write, nil
 	case n == 0:
-		return row.ChangeID{}, invalid("The TRUNCATE at this position is not in the history of %s.%s", t.Keyspace, t.Name)
+		return row.ChangeID{}, invalid("The TRUNCATE at this position is not in the history of %s", t.FullName())
 	case truncates, n == 1 && !writes:
 		return c.truncations[n-1], nil
 	}

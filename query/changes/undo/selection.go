@@ -184,7 +184,7 @@ func (s *selection) checkFound(t *schema.Table) error {
 			last := ids[len(ids)-1]
 			advice = ". If you mean the TRUNCATE at " + timeText(last.Time) + ", name it as " + changes.NameOf(last)
 		}
-		return invalid("The history of %s.%s has no change %s%s", t.Keyspace, t.Name, n.text, advice)
+		return invalid("The history of %s has no change %s%s", t.FullName(), n.text, advice)
 	}
 	return nil
 }
@@ -248,8 +248,8 @@ func (r *run) targets(ctx context.Context) ([]storeapi.ReadSpec, error) {
 	})
 	expired := errors.As(err, new(*changes.ExpiredError))
 	if expired && hasBurst {
-		return nil, invalid("The change log of %s.%s no longer tells which changes a name with a + stands for; "+
-			"select them by their times", t.Keyspace, t.Name)
+		return nil, invalid("The change log of %s no longer tells which changes a name with a + stands for; "+
+			"select them by their times", t.FullName())
 	}
 	if expired || errors.Is(err, errManyTargets) {
 		return wholeTable, nil

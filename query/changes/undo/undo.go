@@ -135,12 +135,12 @@ func (t *Table) begin(ctx context.Context, request *UndoRequest, emit func(*Undo
 	}
 	r.summary.TableID = hex.EncodeToString(r.access.Table.ID[:])
 	if request.TableID != "" && request.TableID != r.summary.TableID {
-		return nil, invalid("%s.%s is the name of another table now, after a RENAME or DROP; nothing was changed",
-			r.access.Table.Keyspace, r.access.Table.Name)
+		return nil, invalid("%s is the name of another table now, after a RENAME or DROP; nothing was changed",
+			r.access.Table.FullName())
 	}
 	if r.summary.DryRun = request.DryRun; r.access.Table.Log == nil || r.access.Table.Log.Keep == 0 {
-		return nil, invalid("Table %s.%s keeps no history, so its changes cannot be undone: restore the rows from a backup. %s",
-			r.access.Table.Keyspace, r.access.Table.Name, r.access.Table.HistoryAdvice())
+		return nil, invalid("Table %s keeps no history, so its changes cannot be undone: restore the rows from a backup. %s",
+			r.access.Table.FullName(), r.access.Table.HistoryAdvice())
 	}
 	changeAt := func(position string) (row.ChangeID, error) { return r.changeAt(ctx, position) }
 	if r.selected, err = parseSelection(r.access.Table, request, r.stamp, changeAt); err != nil {

@@ -67,7 +67,7 @@ func (r *run) flush(ctx context.Context) error {
 		return err
 	}
 	if access.Table.ID != t.ID || access.Table.Epoch != t.Epoch {
-		return invalid("Table %s.%s was altered, renamed or truncated during the undo; run the undo again", t.Keyspace, t.Name)
+		return invalid("Table %s was altered, renamed or truncated during the undo; run the undo again", t.FullName())
 	}
 	if r.access = access; t.Transactional() && !r.summary.DryRun && len(rows) > 0 {
 		return r.commitOrDivide(ctx, rows)

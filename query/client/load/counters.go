@@ -19,7 +19,7 @@ func (l *loader) checkCounters() error {
 	switch {
 	case !l.counters:
 	case l.o.lent:
-		return fmt.Errorf("%w %s.%s: counters can be loaded only with the nodedb load command", ErrTable, l.keyspace, l.table)
+		return fmt.Errorf("%w %s: counters can be loaded only with the nodedb load command", ErrTable, l.name)
 	case l.o.TTL > 0:
 		return fmt.Errorf("%w: counters cannot have a TTL", ErrOptions)
 	}

@@ -179,7 +179,7 @@ func (l *loader) create(ctx context.Context, conn Conn, d *design) (*wire.Prepar
 			_, err = conn.Query(ctx, d.statement(l.keyspace, l.table), &wire.Params{Consistency: 1})
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%w %s.%s: %w", ErrTable, l.keyspace, l.table, err)
+			return nil, fmt.Errorf("%w %s: %w", ErrTable, l.name, err)
 		}
 	}
 	return l.prepareStatement(ctx, conn)

@@ -14,20 +14,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// SplitTableIn reads [SCHEMA.]TABLE of a database, and returns the keyspace of the schema. Without a database, it is
-// SplitTable.
-func SplitTableIn(database, name string) (keyspace, table string, err error) {
-	if database == "" || database == dbname.Default {
-		return SplitTable(name)
-	}
-	for _, qualified := range []string{name, dbname.Public + "." + name} {
-		if in, table, err := SplitTable(qualified); err == nil {
-			return dbname.Keyspace(database, in), table, nil
-		}
-	}
-	return "", "", fmt.Errorf("%w: invalid table name %q: expected TABLE or SCHEMA.TABLE", ErrOptions, name)
-}
-
 func (l *loader) keyspaceKind(ctx context.Context, conn Conn) (cells.KeyspaceKind, error) {
 	kind, err := cells.KeyspaceKindOf(conn.Query(ctx, cells.KeyspaceKindQuery(l.keyspace), &wire.Params{Consistency: 1}))
 	if err != nil {
@@ -48,7 +34,7 @@ func (l *loader) checkDatabase(ctx context.Context, conn Conn) error {
 	}
 	if kind.Database != l.o.Database {
 		return fmt.Errorf("%w %s: the database %s or the table's schema does not exist: first run CREATE DATABASE or "+
-			"CREATE SCHEMA", ErrTable, l.o.Table, l.o.Database)
+			"CREATE SCHEMA", ErrTable, l.name, l.o.Database)
 	}
 	return nil
 }

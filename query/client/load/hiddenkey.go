@@ -43,7 +43,7 @@ func (l *loader) declaredColumns(ctx context.Context, conn Conn, all []column) (
 		err = res.Err()
 	}
 	if err != nil {
-		return "", fmt.Errorf("%w %s.%s: reading its columns: %w", ErrTable, keyspace, table, err)
+		return "", fmt.Errorf("%w %s: reading its columns: %w", ErrTable, l.name, err)
 	}
 	if declared {
 		slices.SortStableFunc(all, func(a, b column) int { return int(order[a.name] - order[b.name]) })

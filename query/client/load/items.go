@@ -38,7 +38,7 @@ func (l *loader) useItems(ctx context.Context, conn Conn, all []column) error {
 	case !wanted: // it is no item table, or the server is not nodedb
 		return nil
 	case err != nil:
-		return fmt.Errorf("%w %s.%s: %w", ErrTable, l.keyspace, l.table, err)
+		return fmt.Errorf("%w %s: %w", ErrTable, l.name, err)
 	}
 	l.source = &itemSource{jsonSource{o: &l.o, file: l.file}, layout}
 	return nil

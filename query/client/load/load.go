@@ -3,6 +3,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -156,11 +158,14 @@ type Summary struct {
 
 	Skipped      int64          `json:"skipped"` // records that cannot be rows, such as titles
 	SkippedLines []formats.Skip `json:"skipped_lines,omitempty"`
+
+	FullName string `json:"full_name,omitempty"` // DATABASE.SCHEMA.TABLE, for a load into a database
 }
 
 // String is the line for people.
 func (s Summary) String() string {
-	line := fmt.Sprintf("%s: %d rows, %d rejects, %.1f s, %.0f rows/s", s.Table, s.Rows, s.Rejects, s.Seconds, s.RowsPerSec)
+	line := fmt.Sprintf("%s: %d rows, %d rejects, %.1f s, %.0f rows/s",
+		cmp.Or(s.FullName, s.Table), s.Rows, s.Rejects, s.Seconds, s.RowsPerSec)
 	if s.Overwritten > 0 {
 		line += "; " + formats.Counted(s.Overwritten, "row") + " overwritten"
 	}
@@ -219,7 +224,7 @@ func Run(ctx context.Context, o Options) (_ Summary, err error) {
 
 // begin checks the options and opens the input.
 func begin(o *Options) (*loader, error) {
-	keyspace, name, err := o.complete()
+	name, err := o.complete()
 	if err != nil {
 		return nil, err
 	}
@@ -227,19 +232,22 @@ func begin(o *Options) (*loader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInput, err)
 	}
-	return &loader{o: *o, in: in, keyspace: keyspace, table: name, started: time.Now()}, nil
+	return &loader{o: *o, in: in, name: name, keyspace: name.Keyspace(), table: name.Name, started: time.Now()}, nil
 }
 
 // complete fills defaults in and checks the rest.
-func (o *Options) complete() (keyspace, name string, err error) {
-	if keyspace, name, err = SplitTableIn(o.Database, o.Table); err != nil {
-		return "", "", err
+func (o *Options) complete() (name dbname.Table, err error) {
+	if name, err = dbname.ParseTable(o.Database, o.Table); err != nil {
+		return name, fmt.Errorf("%w: %w", ErrOptions, err)
+	}
+	if name.Database != "" || o.Database != dbname.Default { // the name may have a database of its own
+		o.Database = name.Database
 	}
 	if o.File == "" && o.Input == nil {
-		return "", "", fmt.Errorf("%w: specify a file, or - for standard input", ErrOptions)
+		return name, fmt.Errorf("%w: specify a file, or - for standard input", ErrOptions)
 	}
 	if len(o.Key) > 0 && !o.Create {
-		return "", "", fmt.Errorf("%w: --key requires --create", ErrOptions)
+		return name, fmt.Errorf("%w: --key requires --create", ErrOptions)
 	}
 	if o.Name == "" {
 		o.Name = o.File
@@ -248,7 +256,7 @@ func (o *Options) complete() (keyspace, name string, err error) {
 		o.Hosts = []string{"127.0.0.1"}
 	}
 	if err := o.completeFormat(); err != nil {
-		return "", "", err
+		return name, err
 	}
 	for _, d := range []struct {
 		value *int
@@ -277,9 +285,9 @@ func (o *Options) complete() (keyspace, name string, err error) {
 		o.Rejects = rejectsPath(o.Name)
 	}
 	if o.Rejects == o.File {
-		return "", "", fmt.Errorf("%w: the rejects file would overwrite %s", ErrOptions, o.File)
+		return name, fmt.Errorf("%w: the rejects file would overwrite %s", ErrOptions, o.File)
 	}
-	return keyspace, name, nil
+	return name, nil
 }
 
 func (o *Options) completeFormat() error {
@@ -334,45 +342,6 @@ func rejectsPath(name string) string {
 		return "stdin.rejects"
 	}
 	return name + ".rejects"
-}
-
-// SplitTable reads KEYSPACE.TABLE.
-func SplitTable(s string) (keyspace, table string, err error) {
-	rest := s
-	if keyspace, rest, err = identifier(rest); err == nil && strings.HasPrefix(rest, ".") {
-		if table, rest, err = identifier(rest[1:]); err == nil && rest == "" {
-			return keyspace, table, nil
-		}
-	}
-	return "", "", fmt.Errorf("%w: invalid table name %q: expected KEYSPACE.TABLE", ErrOptions, s)
-}
-
-// identifier reads a CQL identifier from the front: lower-cased, unless in double quotes.
-func identifier(s string) (name, rest string, err error) {
-	if strings.HasPrefix(s, `"`) {
-		for i := 1; i < len(s); i++ {
-			if s[i] != '"' {
-				continue
-			}
-			if i+1 < len(s) && s[i+1] == '"' {
-				i++
-				continue
-			}
-			if i == 1 {
-				break
-			}
-			return strings.ReplaceAll(s[1:i], `""`, `"`), s[i+1:], nil
-		}
-		return "", s, ErrOptions
-	}
-	i := 0
-	for i < len(s) && (s[i] == '_' || s[i] >= '0' && s[i] <= '9' || s[i]|0x20 >= 'a' && s[i]|0x20 <= 'z') {
-		i++
-	}
-	if i == 0 {
-		return "", s, ErrOptions
-	}
-	return strings.ToLower(s[:i]), s[i:], nil
 }
 
 // quote writes a CQL identifier.

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -22,7 +23,8 @@ import (
 type loader struct {
 	o               Options
 	in              *formats.Input
-	keyspace, table string
+	name            dbname.Table
+	keyspace, table string // as they are stored
 	started         time.Time
 
 	file       *formats.File
@@ -68,8 +70,8 @@ func (l *loader) run(ctx context.Context) error {
 	}
 	if drawn, _ := l.sequences(); drawn { // a number that a row already has is of no use
 		if err := l.advanceSequences(ctx); err != nil {
-			return fmt.Errorf("%w %s.%s: its sequence could not be advanced, so it might give numbers that rows already have: %w",
-				ErrTable, l.keyspace, l.table, err)
+			return fmt.Errorf("%w %s: its sequence could not be advanced, so it might give numbers that rows already have: %w",
+				ErrTable, l.name, err)
 		}
 	}
 	l.sender = newSender(&l.o, l.stmt, l.hosts, l.rejects, fail)
@@ -140,6 +142,9 @@ func (l *loader) summary() Summary {
 	s.Table = l.keyspace + "." + l.table
 	if l.o.Database != "" {
 		s.Table = l.o.Table
+	}
+	if l.name.Database != "" {
+		s.FullName = l.name.String()
 	}
 	s.Seconds = time.Since(l.started).Seconds()
 	s.Bytes = l.in.Read.Load()
@@ -265,7 +270,7 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 	switch {
 	case l.o.Create:
 		if err = mustBeNew(err); err != nil {
-			err = fmt.Errorf("%w %s.%s: %w", ErrTable, l.keyspace, l.table, err)
+			err = fmt.Errorf("%w %s: %w", ErrTable, l.name, err)
 		}
 		return nil, "", err
 	case err != nil:
@@ -346,7 +351,7 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 	}
 	columns, header, err := l.beginSource(all, made, hiddenKey)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s into %s.%s: %w", l.in.Name, l.keyspace, l.table, err)
+		return nil, nil, fmt.Errorf("%s into %s: %w", l.in.Name, l.name, err)
 	}
 	l.stmt = newStatement(l.keyspace, l.table, made.storedColumns(columns), l.o.TTL, false)
 	if l.apart != nil && l.apart.takesAll() {
@@ -397,7 +402,7 @@ func (l *loader) useTypes(ctx context.Context, conn Conn) error {
 	}
 	declared, err := cells.SQLTypes(rows, err)
 	if err != nil {
-		return fmt.Errorf("%w %s.%s: reading its columns: %w", ErrTable, l.keyspace, l.table, err)
+		return fmt.Errorf("%w %s: reading its columns: %w", ErrTable, l.name, err)
 	}
 	of := slices.Clone(l.stmt.types)
 	for i, c := range l.stmt.columns {
@@ -417,7 +422,7 @@ func (l *loader) useTypes(ctx context.Context, conn Conn) error {
 func (l *loader) prepareStatement(ctx context.Context, conn Conn) (*wire.Prepared, error) {
 	p, err := conn.Prepare(ctx, l.stmt.cql)
 	if err != nil {
-		return nil, fmt.Errorf("%w %s.%s: %w", ErrTable, l.keyspace, l.table, err)
+		return nil, fmt.Errorf("%w %s: %w", ErrTable, l.name, err)
 	}
 	if err := l.stmt.adopt(p); err != nil || l.stmt.conditional || !l.keyMayExist() {
 		return p, err

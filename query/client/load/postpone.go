@@ -32,7 +32,7 @@ func (l *loader) readForeignKeys(ctx context.Context, conn Conn) error {
 		rows, err = res.All()
 	}
 	if err != nil && session.Passing(err) {
-		return fmt.Errorf("%w %s.%s: reading its foreign keys: %w", ErrTable, l.keyspace, l.table, err)
+		return fmt.Errorf("%w %s: reading its foreign keys: %w", ErrTable, l.name, err)
 	}
 	itself := " REFERENCES " + types.QuoteName(l.keyspace) + "." + types.QuoteName(l.table) + "("
 	for _, r := range rows {

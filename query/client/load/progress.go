@@ -30,7 +30,7 @@ func startBar(l *loader) *bar {
 		template = `{{string . "table"}} {{bar . }} {{percent . }} {{string . "rows"}} {{rtime . "%s left"}}`
 	}
 	b := &bar{bar: pb.New64(l.in.Size).SetTemplateString(template).SetWriter(f).SetRefreshRate(barPeriod).Set(pb.Bytes, true), stop: make(chan struct{})}
-	b.bar.Set("table", tty.Escape(l.keyspace+"."+l.table)).Set("rows", "")
+	b.bar.Set("table", tty.Escape(l.name.String())).Set("rows", "")
 	b.bar.Start()
 	b.owned.Go(func() {
 		tick := time.NewTicker(barPeriod)

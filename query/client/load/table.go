@@ -34,7 +34,7 @@ func (l *loader) tableColumns(ctx context.Context, conn Conn) ([]column, error) 
 	res, err := conn.Query(ctx, "SELECT column_name, kind, position, type FROM system_schema.columns WHERE keyspace_name = ? AND table_name = ?",
 		&wire.Params{Consistency: 1, Values: [][]byte{[]byte(keyspace), []byte(table)}})
 	if err != nil {
-		return nil, fmt.Errorf("%w %s.%s: reading its columns: %w", ErrTable, keyspace, table, err)
+		return nil, fmt.Errorf("%w %s: reading its columns: %w", ErrTable, l.name, err)
 	}
 	var columns []column
 	for res.Next() {
@@ -44,10 +44,10 @@ func (l *loader) tableColumns(ctx context.Context, conn Conn) ([]column, error) 
 		}
 	}
 	if err := res.Err(); err != nil {
-		return nil, fmt.Errorf("%w %s.%s: reading its columns: %w", ErrTable, keyspace, table, err)
+		return nil, fmt.Errorf("%w %s: reading its columns: %w", ErrTable, l.name, err)
 	}
 	if len(columns) == 0 {
-		return nil, fmt.Errorf("%w %s.%s: %w", ErrTable, keyspace, table, errNoTable)
+		return nil, fmt.Errorf("%w %s: %w", ErrTable, l.name, errNoTable)
 	}
 	rank := map[string]int{"partition_key": 0, "clustering": 1}
 	sort.Slice(columns, func(i, j int) bool {
@@ -90,7 +90,7 @@ func (l *loader) allowKeyPrefixes(ctx context.Context, conn Conn, all []column) 
 	}
 	switch _, err := conn.Prepare(ctx, probe); {
 	case err != nil && session.Passing(err):
-		return fmt.Errorf("%w %s.%s: %w", ErrTable, l.keyspace, l.table, err)
+		return fmt.Errorf("%w %s: %w", ErrTable, l.name, err)
 	case err == nil:
 		for i := range all {
 			if isLater(all[i]) {

@@ -110,8 +110,8 @@ func (r *request) asSeen(clear *plan.Select, m *plan.Masked) (*plan.Select, erro
 	case me.may(schema.MayUnmask, m.On):
 		return clear, nil
 	case m.Restricted != nil && !me.may(schema.MaySelectMasked, m.On):
-		return nil, wire.Errorf(wire.CodeUnauthorized, "User %s has no UNMASK nor SELECT_MASKED permission on table %s.%s, cannot query masked columns [%s]",
-			me.Name, clear.Table.Keyspace, clear.Table.Name, strings.Join(m.Restricted, ", "))
+		return nil, wire.Errorf(wire.CodeUnauthorized, "User %s has no UNMASK nor SELECT_MASKED permission on table %s, cannot query masked columns [%s]",
+			me.Name, clear.Table.FullName(), strings.Join(m.Restricted, ", "))
 	}
 	return m.Select, nil
 }

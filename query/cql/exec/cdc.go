@@ -43,10 +43,10 @@ func (r *request) cdcRows(w *walk) error {
 	t := w.sel.Table
 	switch {
 	case r.x.readCDC == nil: // the executors of SQL's scans and transactions have none
-		return invalid("%s.%s can be read only by a SELECT of CQL, outside a transaction. Leave out what only SQL has, "+
-			"such as a join, or use nodedb changes", t.Keyspace, t.Name)
+		return invalid("%s can be read only by a SELECT of CQL, outside a transaction. Leave out what only SQL has, "+
+			"such as a join, or use nodedb changes", t.FullName())
 	case w.sel.Reverse:
-		return invalid("%s.%s can be read only in ascending order of \"cdc$time\"", t.Keyspace, t.Name)
+		return invalid("%s can be read only in ascending order of \"cdc$time\"", t.FullName())
 	case w.o.unsortable:
 		return wire.Errorf(wire.CodeInvalid, cannotSortPages)
 	}

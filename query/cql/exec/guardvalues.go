@@ -73,7 +73,7 @@ func (m *mutator) refuse(err error) {
 func (m *mutator) checkVector(col *schema.Column, value []byte) {
 	t := m.w.Table
 	if plan.Searchable(t, col) && !plan.Finite(value) {
-		m.refuse(invalid("The vector for the indexed column %s of %s.%s contains NaN or infinity; write finite numbers, or null",
-			col.Name, t.Keyspace, t.Name))
+		m.refuse(invalid("The vector for the indexed column %s of %s contains NaN or infinity; write finite numbers, or null",
+			col.Name, t.FullName()))
 	}
 }

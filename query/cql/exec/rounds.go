@@ -225,8 +225,8 @@ func (r *request) awaitOwnStamp(s *step) error {
 	case s.own <= now:
 		return nil
 	case s.own > now+maxLead.Microseconds():
-		return invalid("Timestamp %d is more than %s in the future, and %s.%s is transactional: later transactions could not "+
-			"overwrite this data", s.own, maxLead, s.w.Table.Keyspace, s.w.Table.Name)
+		return invalid("Timestamp %d is more than %s in the future, and %s is transactional: later transactions could not "+
+			"overwrite this data", s.own, maxLead, s.w.Table.FullName())
 	}
 	return clock.Sleep(r.ctx, time.Duration(s.own-now)*time.Microsecond)
 }
@@ -354,8 +354,8 @@ func (b *batchInRounds) add(w *plan.Write, own int64) (err error) {
 		stamp = r.timestamp()
 	}
 	if !w.Table.Transactional() && b.kind != cql.Unlogged {
-		return invalid("A logged batch cannot be atomic over transactional tables and %s.%s, which is not transactional: "+
-			"set its transactional_mode, or use an UNLOGGED batch", w.Table.Keyspace, w.Table.Name)
+		return invalid("A logged batch cannot be atomic over transactional tables and %s, which is not transactional: "+
+			"set its transactional_mode, or use an UNLOGGED batch", w.Table.FullName())
 	}
 	if warned := len(r.warnings); !w.Table.Transactional() || w.ListReads == 0 {
 		if b.all, err = r.mutations(b.all, w, stamp); err != nil || !w.Table.Transactional() {

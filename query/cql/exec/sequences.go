@@ -58,7 +58,7 @@ func (r *request) advanceSequences(c *plan.Change) (*Result, error) {
 		return &Result{Kind: ResultVoid}, nil
 	}
 	return nil, dberr.With(dberr.UndefinedTable,
-		invalid("%s", c.At("", fmt.Sprintf("Table '%s.%s' doesn't exist", c.Keyspace, c.Name))))
+		invalid("%s", c.At("", fmt.Sprintf("Table '%s' doesn't exist", r.x.Catalog().NameOf(c.Keyspace, c.Name)))))
 }
 
 // Default evaluates a column's default outside a statement. It returns nil if there is none, or if it is a sequence.

@@ -144,8 +144,8 @@ func (g *rowGuard) finish(writes []coordinator.Write) ([]coordinator.Write, erro
 			return nil, err
 		}
 		if adjusted {
-			g.r.caution(fmt.Sprintf("The new values expire with their row, because %s.%s has NOT NULL columns. "+
-				"To change when a row expires, INSERT the whole row", t.Keyspace, t.Name))
+			g.r.caution(fmt.Sprintf("The new values expire with their row, because %s has NOT NULL columns. "+
+				"To change when a row expires, INSERT the whole row", t.FullName()))
 		}
 	}
 	return writes, nil

@@ -31,7 +31,7 @@ func (w *walk) buried(n int) {
 // warnOfTombstones warns of many that the walk has met.
 func (w *walk) warnOfTombstones() {
 	if most := w.r.x.guards.Load().TombstonesWarn; most > 0 && w.tombstones > most {
-		w.r.warnings = append(w.r.warnings, fmt.Sprintf("Read %d live rows and %d tombstone cells for query on %s.%s (see tombstone_warn_threshold)",
-			w.o.count, w.tombstones, w.sel.Table.Keyspace, w.sel.Table.Name))
+		w.r.warnings = append(w.r.warnings, fmt.Sprintf("Read %d live rows and %d tombstone cells for query on %s (see tombstone_warn_threshold)",
+			w.o.count, w.tombstones, w.sel.Table.FullName()))
 	}
 }

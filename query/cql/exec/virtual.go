@@ -99,8 +99,8 @@ func (r *request) gather(w *walk) ([]virtualRow, error) {
 			return err
 		}
 		if len(rows) == MaxVirtual {
-			return wire.Errorf(wire.CodeInvalid, "%s.%s has more than %d matching rows: "+
-				"narrow the query with a WHERE clause", t.Keyspace, t.Name, MaxVirtual)
+			return wire.Errorf(wire.CodeInvalid, "%s has more than %d matching rows: "+
+				"narrow the query with a WHERE clause", t.FullName(), MaxVirtual)
 		}
 		v, err := virtualPlace(t, values[:len(t.PartitionKey)+len(t.Clustering)])
 		if err == nil && (w.after == nil || w.beyond(v)) {

@@ -16,8 +16,8 @@ func (m *mutator) warnOfRemains(p plan.Partition) {
 	switch {
 	case m.w.Inserts || m.w.Updates:
 	case m.w.Counter && !m.awaitsAllReplicas(p):
-		m.r.caution(fmt.Sprintf("An increment can bring back part of a deleted counter of %s.%s until all replicas have "+
-			"the deletion. If the counter may be used again, delete it at consistency level ALL", t.Keyspace, t.Name))
+		m.r.caution(fmt.Sprintf("An increment can bring back part of a deleted counter of %s until all replicas have "+
+			"the deletion. If the counter may be used again, delete it at consistency level ALL", t.FullName()))
 	case t.Series != nil && (m.w.Remove != plan.RemoveNothing || len(m.w.Cells) > 0):
 		if first, _, ok := timesOf(&m.r.env, m.w.Where); ok {
 			m.r.caution(plan.KeptRollupsWarning(t, first))

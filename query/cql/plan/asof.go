@@ -34,9 +34,9 @@ func (c *compiler) usePast(st *cql.Select) error {
 	case st.AsOf == nil && !st.Versions:
 		return nil
 	case t.View != nil || t.Virtual:
-		return at(st.Table, "Cannot read the past of %s.%s: materialized views and system tables have no history", t.Keyspace, t.Name)
+		return at(st.Table, "Cannot read the past of %s: materialized views and system tables have no history", t.FullName())
 	case !t.Has(schema.TraitHistory):
-		return at(st.Table, "Table %s.%s keeps no history. %s", t.Keyspace, t.Name, t.HistoryAdvice())
+		return at(st.Table, "Table %s keeps no history. %s", t.FullName(), t.HistoryAdvice())
 	case !st.Versions:
 		return nil
 	}

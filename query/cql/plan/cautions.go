@@ -79,13 +79,13 @@ func (p *Plan) reviewWrites() {
 			p.Warn(WarnOverwrite, overwriteWarning(p.Catalog, t))
 		}
 		if w.Updates && w.If == nil && !t.Transactional() && slices.ContainsFunc(RequiredColumns(t), w.omits) {
-			p.Warn(WarnAlways, fmt.Sprintf("Table %s.%s is not transactional, so this UPDATE may create a row with nulls in its "+
-				"NOT NULL columns. To prevent that, add IF EXISTS", t.Keyspace, t.Name))
+			p.Warn(WarnAlways, fmt.Sprintf("Table %s is not transactional, so this UPDATE may create a row with nulls in its "+
+				"NOT NULL columns. To prevent that, add IF EXISTS", t.FullName()))
 		}
 		if w.If == nil && !t.Transactional() && w.mayEndRequiredValue() {
-			p.Warn(WarnAlways, fmt.Sprintf("Table %s.%s is not transactional, so this TTL or timestamp may remove the value of "+
+			p.Warn(WarnAlways, fmt.Sprintf("Table %s is not transactional, so this TTL or timestamp may remove the value of "+
 				"a NOT NULL column and leave its row. To prevent that, INSERT all columns, or DELETE without a "+
-				"timestamp", t.Keyspace, t.Name))
+				"timestamp", t.FullName()))
 		}
 	}
 }
@@ -95,9 +95,9 @@ func overwriteWarning(c *schema.Catalog, t *schema.Table) string {
 	if dialect.NoUpserts.Under(c, t.Keyspace) {
 		where = "in the database " + c.DatabaseOf(t.Keyspace)
 	}
-	return fmt.Sprintf("This INSERT runs as CQL, so it overwrites any row of %s.%s that has the same primary key, and "+
+	return fmt.Sprintf("This INSERT runs as CQL, so it overwrites any row of %s that has the same primary key, and "+
 		"resets omitted columns that have a default. To refuse duplicates, add IF NOT EXISTS, or run it as SQL %s",
-		t.Keyspace, t.Name, where)
+		t.FullName(), where)
 }
 
 // mayEndRequiredValue reports a write after which other values of a row may outlive a required one.

@@ -125,8 +125,8 @@ func (c *compiler) useSelected(n cql.Name) (*CDCSource, error) {
 	}
 	t := CDCTable(c.schema.Catalog.Keyspaces[base.Keyspace], base)
 	if t == nil {
-		return nil, at(n, "%s.%s has no CDC table, because a name that it needs is taken, such as that of a column cdc$time. "+
-			"Read its changes with nodedb changes", base.Keyspace, base.Name)
+		return nil, at(n, "%s has no CDC table, because a name that it needs is taken, such as that of a column cdc$time. "+
+			"Read its changes with nodedb changes", base.FullName())
 	}
 	n.Keyspace, n.Name = base.Keyspace, base.Name
 	err := c.use(n)

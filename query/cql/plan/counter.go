@@ -79,9 +79,9 @@ func (c *compiler) mixing(st *cql.AlterTable) error {
 	for _, d := range st.Add {
 		switch counter := isCounter(d.Type); {
 		case counter && !t.IsCounter():
-			return coded(wire.CodeConfig, d.Name, "%s.%s: Cannot have a counter column (\"%s\") in a non counter table", t.Keyspace, t.Name, d.Name.Name)
+			return coded(wire.CodeConfig, d.Name, "%s: Cannot have a counter column (\"%s\") in a non counter table", t.FullName(), d.Name.Name)
 		case !counter && t.IsCounter():
-			return coded(wire.CodeConfig, d.Name, "%s.%s: Cannot have a non counter column (\"%s\") in a counter table", t.Keyspace, t.Name, d.Name.Name)
+			return coded(wire.CodeConfig, d.Name, "%s: Cannot have a non counter column (\"%s\") in a counter table", t.FullName(), d.Name.Name)
 		}
 	}
 	return nil

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -134,7 +135,14 @@ func (c *compiler) near(st *cql.Select, s *Select) (err error) {
 		}
 	}
 	if n.similar == nil {
-		return at(o.Column, "ANN ordering by vector requires the column to be indexed: CREATE INDEX ON %s (%s) USING 'sai'", s.Table.Name, n.column.Name)
+		// Only CQL has this statement, and it has no DATABASE.SCHEMA.TABLE. So the name is the one in the query.
+		advice := fmt.Sprintf("CREATE INDEX ON %s (%s) USING 'sai'", st.Table, types.QuoteName(n.column.Name))
+		if err := s.Table.Supports(schema.FeatureLocalIndex); err != nil {
+			advice = err.Error()
+		} else if s.Table.Series != nil || s.Table.View != nil {
+			advice = "a series table or a materialized view cannot have such an index"
+		}
+		return at(o.Column, "ANN ordering by vector requires the column to be indexed: %s", advice)
 	}
 	n.ordinal = c.ordinal[n.column]
 	n.of, err = c.expr(o.ANN, n.column.Type, n.column.Name)

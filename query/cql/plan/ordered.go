@@ -176,8 +176,8 @@ func SharesTokens(t *schema.Table) bool {
 
 // TokenPagingWarning is the warning of a query that pages by the numbers of tokens, although SharesTokens holds.
 func TokenPagingWarning(t *schema.Table) string {
-	return fmt.Sprintf("Table %s.%s is ordered, so many keys can share a token, and paging by tokens skips rows. "+
-		"Page by the key itself: WHERE key > ? ORDER BY key", t.Keyspace, t.Name)
+	return fmt.Sprintf("Table %s is ordered, so many keys can share a token, and paging by tokens skips rows. "+
+		"Page by the key itself: WHERE key > ? ORDER BY key", t.FullName())
 }
 
 // pagesByToken reports a LIMIT beside token(k) > number. Without LIMIT, adjacent ranges of tokens miss no row.
@@ -234,7 +234,7 @@ func (c *compiler) splitAt(ch *Change, st *cql.AlterTable) error {
 	case !ok: // the schema says so, or ignores it for IF EXISTS
 		return nil
 	case t.Ordered == nil:
-		return at(st.Table, "Table '%s.%s' is not ordered, so it has no spans to split", t.Keyspace, t.Name)
+		return at(st.Table, "Table '%s' is not ordered, so it has no spans to split", t.FullName())
 	case len(st.SplitAt) >= schema.MaxSpans:
 		return at(st.Table, "A table can have at most %d spans", schema.MaxSpans)
 	}

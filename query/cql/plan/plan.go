@@ -324,11 +324,11 @@ func (c *compiler) lookup(n cql.Name) (*schema.Table, error) {
 		t = k.View(n.Name)
 	}
 	if t == nil && k.SQLViews[n.Name] != "" {
-		return nil, refuse(dberr.IsView, n, "%s.%s is a view: it can only be read, with a SQL SELECT", ks, n.Name)
+		return nil, refuse(dberr.IsView, n, "%s is a view: it can only be read, with a SQL SELECT", k.NameOf(n.Name))
 	}
 	if t == nil {
 		return nil, refuse(dberr.UndefinedTable, n,
-			"table %s.%s does not exist%s", ks, n.Name, meant(n.Name, k.Tables.Names()))
+			"table %s does not exist%s", k.NameOf(n.Name), meant(n.Name, k.Tables.Names()))
 	}
 	return t, nil
 }
@@ -357,11 +357,11 @@ func (c *compiler) writable(n cql.Name) error {
 		return at(n, "Cannot directly modify a materialized view")
 	}
 	if t := c.table; t.ReadOnly {
-		return at(n, "%[1]s.%[2]s is read-only while ADD PRIMARY KEY copies its rows. If that statement was interrupted, "+
-			"run it again, or run ALTER TABLE %[1]s.%[2]s RESET (read_only)", t.Keyspace, t.Name)
+		return at(n, "%s is read-only while ADD PRIMARY KEY copies its rows. If that statement was interrupted, "+
+			"run it again, or run ALTER TABLE %s RESET (read_only)", t.FullName(), t.QuotedName())
 	}
 	if c.table.Virtual || schema.IsSystem(c.table.Keyspace) {
-		return coded(wire.CodeUnauthorized, n, "%s.%s is a system table and is read-only", c.table.Keyspace, c.table.Name)
+		return coded(wire.CodeUnauthorized, n, "%s is a system table and is read-only", c.table.FullName())
 	}
 	return nil
 }
@@ -370,7 +370,7 @@ func (c *compiler) column(id cql.Ident) (*schema.Column, error) {
 	col, ok := c.table.Column(id.Name)
 	if !ok {
 		return nil, refuse(dberr.UndefinedColumn, id,
-			"Undefined column name %s in table %s.%s%s", id.Name, c.table.Keyspace, c.table.Name, c.nearColumn(id.Name))
+			"Undefined column name %s in table %s%s", id.Name, c.table.FullName(), c.nearColumn(id.Name))
 	}
 	if c.resolved != nil {
 		c.resolved[col] = true

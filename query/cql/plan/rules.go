@@ -24,8 +24,8 @@ type Check struct {
 
 // Violated is the error for a value that does not pass.
 func (k *Check) Violated(t *schema.Table, value []byte) error {
-	e := wire.Errorf(wire.CodeInvalid, "%sThe value of column %s of %s.%s does not satisfy CHECK %s",
-		where(k.At), k.Column.Name, t.Keyspace, t.Name, k.Text).InTable(t.Keyspace, t.Name)
+	e := wire.Errorf(wire.CodeInvalid, "%sThe value of column %s of %s does not satisfy CHECK %s",
+		where(k.At), k.Column.Name, t.FullName(), k.Text).InTable(t.Keyspace, t.Name)
 	if value == nil {
 		return NullIn(k.Column, e.WithState(sqlstate.NotNullViolation))
 	}

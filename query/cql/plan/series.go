@@ -53,7 +53,7 @@ func init() {
 
 // AppendOnly is the refusal of an UPDATE or a DELETE of a log table.
 func AppendOnly(t *schema.Table, kind string) string {
-	return kind + " is not supported on " + t.Keyspace + "." + t.Name + ", because a log table is append-only: " +
+	return kind + " is not supported on " + t.FullName() + ", because a log table is append-only: " +
 		"its rows are removed by the series sub-option 'keep' and by TRUNCATE"
 }
 
@@ -78,8 +78,8 @@ func ExpiredWarning(t *schema.Table, first, last int64) []string {
 	if s.Oldest == math.MinInt64 || first >= s.Cutoff() || s.KeepRollup == 0 && first == math.MinInt64 && last >= s.Cutoff() {
 		return nil
 	}
-	text := fmt.Sprintf("the points of %s.%s before %s have expired, and this result leaves them out",
-		t.Keyspace, t.Name, s.TimeOf(s.Cutoff()).Format(time.RFC3339))
+	text := fmt.Sprintf("the points of %s before %s have expired, and this result leaves them out",
+		t.FullName(), s.TimeOf(s.Cutoff()).Format(time.RFC3339))
 	if s.KeepRollup > 0 {
 		text += ". SQL uses their rollups for count, sum, avg, min, max, first and last, if it groups by time_bucket or bounds the time"
 	}
@@ -90,8 +90,8 @@ func ExpiredWarning(t *schema.Table, first, last int64) []string {
 func StaleMarkWarning(t *schema.Table) []string {
 	for _, c := range t.Regulars {
 		if MayHaveStaleMarks(t, c) {
-			return []string{fmt.Sprintf("an aggregate of %s.%s is NaN, which Prometheus stores as a staleness mark. To leave "+
-				"those points out, add a condition such as %s <> 'NaN'", t.Keyspace, t.Name, types.QuoteName(c.Name))}
+			return []string{fmt.Sprintf("an aggregate of %s is NaN, which Prometheus stores as a staleness mark. To leave "+
+				"those points out, add a condition such as %s <> 'NaN'", t.FullName(), types.QuoteName(c.Name))}
 		}
 	}
 	return nil
@@ -108,8 +108,8 @@ func SampleValues(t *schema.Table) *schema.Column {
 // CautionStaleCount warns of a count of Prometheus' samples without a condition that excludes NaN. Unlike a sum, a count
 // doesn't show whether it has met a staleness mark.
 func (p *Plan) CautionStaleCount(t *schema.Table) {
-	p.Warn(WarnAlways, fmt.Sprintf("a count of %s.%s includes Prometheus' staleness marks, which PromQL doesn't count. To leave "+
-		"them out, add the condition value <> 'NaN'", t.Keyspace, t.Name))
+	p.Warn(WarnAlways, fmt.Sprintf("a count of %s includes Prometheus' staleness marks, which PromQL doesn't count. To leave "+
+		"them out, add the condition value <> 'NaN'", t.FullName()))
 }
 
 // reviewCounts applies CautionStaleCount to a query in CQL.

@@ -18,14 +18,14 @@ func (p *Plan) ReviewServed(writes []*Write) {
 		severalRows := len(t.Clustering) > 0 && (w.Remove == RemovePartition || w.Remove == RemoveRange)
 		switch {
 		case w.changesObjects():
-			p.Warn(WarnAlways, fmt.Sprintf("Table %s.%s stores the objects of an S3 bucket. This write bypasses the S3 port, so it "+
+			p.Warn(WarnAlways, fmt.Sprintf("Table %s stores the objects of an S3 bucket. This write bypasses the S3 port, so it "+
 				"can make an object unreadable, or leave data that is never freed. Use PutObject, CopyObject or "+
-				"DeleteObjects", t.Keyspace, t.Name))
+				"DeleteObjects", t.FullName()))
 		case severalRows && t.HasItemStream():
 			p.Warn(WarnAlways, t.UnrecordedDeletion())
 		case w.maySetTTL() && t.HasItemStream():
-			p.Warn(WarnAlways, fmt.Sprintf("The DynamoDB stream of %s.%s gets no record when this TTL expires. For such records, "+
-				"use an attribute and UpdateTimeToLive", t.Keyspace, t.Name))
+			p.Warn(WarnAlways, fmt.Sprintf("The DynamoDB stream of %s gets no record when this TTL expires. For such records, "+
+				"use an attribute and UpdateTimeToLive", t.FullName()))
 		}
 	}
 }

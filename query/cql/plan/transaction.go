@@ -45,7 +45,7 @@ type Predicate struct {
 
 // CheckTransactional returns nil if transactions may use a table, and otherwise says how to allow it.
 func CheckTransactional(t *schema.Table) error {
-	name := types.QuoteName(t.Keyspace) + "." + types.QuoteName(t.Name)
+	name := t.QuotedName()
 	refuse := func(format string, args ...any) error {
 		return wire.Errorf(wire.CodeInvalid, format, args...).WithState(sqlstate.NotInPrerequisiteState)
 	}

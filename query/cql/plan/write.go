@@ -235,14 +235,14 @@ func (w *Write) checkPartition(place cql.Node) error {
 		return at(place, "Only EQ and IN relation are supported on the partition key (unless you use the token() function) for UPDATE and DELETE statements")
 	}
 	return NullIn(absent[0], at(place,
-		"Some partition key parts are missing: %s; the PRIMARY KEY of %s.%s is %s",
-		names(absent), w.Table.Keyspace, w.Table.Name, keyText(w.Table)))
+		"Some partition key parts are missing: %s; the PRIMARY KEY of %s is %s",
+		names(absent), w.Table.FullName(), keyText(w.Table)))
 }
 
 func (w *Write) missingKeys(place cql.Node, absent []*schema.Column) error {
 	return NullIn(absent[0], at(place,
-		"Some clustering keys are missing: %s; the PRIMARY KEY of %s.%s is %s",
-		names(absent), w.Table.Keyspace, w.Table.Name, keyText(w.Table)))
+		"Some clustering keys are missing: %s; the PRIMARY KEY of %s is %s",
+		names(absent), w.Table.FullName(), keyText(w.Table)))
 }
 
 func (c *compiler) insertJSON(st *cql.Insert, w *Write) (_ *Write, err error) {

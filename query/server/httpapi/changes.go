@@ -30,7 +30,7 @@ var changeLine = union{"ChangeLine", []any{
 }}
 
 // tableInPath declares what tableOf reads.
-var tableInPath = []Parameter{Text("table", "KEYSPACE.TABLE, or with the parameter database [SCHEMA.]TABLE")}
+var tableInPath = []Parameter{Text("table", "KEYSPACE.TABLE, DATABASE.SCHEMA.TABLE, or with the parameter database [SCHEMA.]TABLE")}
 
 var changesRoute = Route{
 	Method: http.MethodGet, Path: "/v1/changes/{table}", ID: "changes", Summary: "Follow the change log of a table, named KEYSPACE.TABLE",

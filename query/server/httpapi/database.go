@@ -199,9 +199,13 @@ const (
 	databaseDoc       = "the database of the table. The path then names a schema instead of a keyspace."
 )
 
-// keyspaceOf returns the keyspace for a name in a request's path, which inside a database is the name of a schema.
+// keyspaceOf returns the keyspace for a name in a request's path, which is DATABASE.SCHEMA, a keyspace, or inside a
+// database the name of a schema.
 func (s *Server) keyspaceOf(r *http.Request, name string) (string, *Problem) {
 	database := r.URL.Query().Get(databaseParameter)
+	if own, schema, qualified := strings.Cut(name, "."); qualified && database == "" {
+		database, name = own, schema
+	}
 	if database == "" || database == dbname.Default {
 		return name, nil
 	}
@@ -215,12 +219,21 @@ func (s *Server) keyspaceOf(r *http.Request, name string) (string, *Problem) {
 	return keyspace, nil
 }
 
-// tableOf returns the table of a path that has KEYSPACE.TABLE, or inside a database [SCHEMA.]TABLE.
+// tableOf returns the table of a path that has KEYSPACE.TABLE, DATABASE.SCHEMA.TABLE, or inside a database
+// [SCHEMA.]TABLE.
 func (s *Server) tableOf(r *http.Request) (keyspace, table string, p *Problem) {
-	name, table, qualified := strings.Cut(r.PathValue("table"), ".")
+	name := r.PathValue("table")
+	if parsed, _ := dbname.ParseTable("", name); s.opts.Catalog != nil &&
+		(parsed.Database != "" || r.URL.Query().Get(databaseParameter) == "") {
+		if stored := s.opts.Catalog().StoredName(name); stored != name {
+			keyspace, table, _ = strings.Cut(stored, ".")
+			return keyspace, table, nil
+		}
+	}
+	name, table, qualified := strings.Cut(name, ".")
 	if !qualified {
 		if r.URL.Query().Get(databaseParameter) == "" {
-			return "", "", invalidf("expected a table as KEYSPACE.TABLE, or the parameter database")
+			return "", "", invalidf("expected a table as KEYSPACE.TABLE or DATABASE.SCHEMA.TABLE")
 		}
 		name, table = dbname.Public, name
 	}

@@ -68,6 +68,8 @@ type Table struct {
 	Series bool `json:"series,omitempty" doc:"a series or log table, whose first clustering column is the time"`
 	CDC    bool `json:"cdc,omitempty" doc:"the table has a change log"`
 
+	FullName string `json:"full_name" doc:"KEYSPACE.TABLE or DATABASE.SCHEMA.TABLE, which all commands and routes accept"`
+
 	Kind    string   `json:"kind" doc:"the table's traits, such as series, with commas between them; plain if it has none"`
 	Options []string `json:"options,omitempty" doc:"the options that differ from their defaults, each as name = value in CQL"`
 
@@ -147,6 +149,7 @@ func describeKeyspace(c *schema.Catalog, ks *schema.Keyspace) Keyspace {
 func describeTable(t *schema.Table) Table {
 	out := Table{Name: t.Name, ID: uuid.UUID(t.ID).String(), Columns: []TableColumn{}, PartitionKey: names(t.PartitionKey), ClusteringKey: names(t.Clustering),
 		Comment: t.Options.Comment, DefaultTTL: t.Options.DefaultTTL, GCGraceSeconds: t.Options.GCGraceSeconds, Memory: t.Options.Memory}
+	out.FullName = t.FullName()
 	out.DeclaredOrder, out.Series = names(t.Declared()), t.Series != nil
 	out.CDC, out.Kind, out.Options = t.Log != nil, t.KindName(), t.Options.Chosen()
 	for _, c := range t.Columns {

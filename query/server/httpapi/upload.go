@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -17,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -108,7 +110,11 @@ func (s *Server) loadForm(w http.ResponseWriter, r *http.Request, form *multipar
 }
 
 func (s *Server) loadFile(r *http.Request, file io.Reader, contentType string) (any, *Problem) {
-	name := types.QuoteName(r.PathValue("keyspace")) + "." + types.QuoteName(r.PathValue("table"))
+	table := dbname.Table{Schema: r.PathValue("keyspace"), Name: r.PathValue("table")}
+	if database, schema, qualified := strings.Cut(table.Schema, "."); qualified && r.URL.Query().Get(databaseParameter) == "" {
+		table.Database, table.Schema = database, schema // as in keyspaceOf
+	}
+	name := table.Format(types.QuoteName)
 	report, rows, err := s.opts.Loader.Load(r.Context(), session(r, ""), name, s.opts.Consistency, r.URL.Query(),
 		file, contentType, s.spool)
 	if err != nil {

@@ -36,7 +36,7 @@ func newLayout(unit time.Duration) layout {
 // layoutOf returns the layout of an existing table, or why it cannot take points.
 func layoutOf(t *schema.Table) (layout, error) {
 	unfit := func(why string, args ...any) (layout, error) {
-		return layout{}, invalid("table %s.%s cannot take these points: %s", t.Keyspace, t.Name, fmt.Sprintf(why, args...))
+		return layout{}, invalid("table %s cannot take these points: %s", t.FullName(), fmt.Sprintf(why, args...))
 	}
 	switch {
 	case t.Series == nil || t.IsLog():

@@ -156,8 +156,8 @@ func millisecondsOf(s *schema.Series, tick int64) int64 {
 
 func specOf(t *schema.Table, s selection) (spec storeapi.ReadSpec, err error) {
 	if plan.TagsOf(t) == nil || t.Clustering[0].Type.Kind == types.Timeuuid {
-		return spec, wire.Errorf(wire.CodeInvalid, "PromQL cannot read %s.%s: it requires a series table whose partition key "+
-			"is a frozen<map<text, text>>, and whose time is a timestamp or a bigint", t.Keyspace, t.Name)
+		return spec, wire.Errorf(wire.CodeInvalid, "PromQL cannot read %s: it requires a series table whose partition key "+
+			"is a frozen<map<text, text>>, and whose time is a timestamp or a bigint", t.FullName())
 	}
 	desc := t.Clustering[0].Desc
 	if s.key != nil {
@@ -241,8 +241,8 @@ func (c *call) column(name string, kind types.Kind) (*schema.Column, error) {
 		return nil, nil
 	}
 	if col.Type.Kind != kind || col.Kind != schema.Regular {
-		return nil, wire.Errorf(wire.CodeInvalid, "PromQL cannot read %s.%s: its column %s must be a regular column of type %s",
-			t.Keyspace, t.Name, name, &types.Type{Kind: kind})
+		return nil, wire.Errorf(wire.CodeInvalid, "PromQL cannot read %s: its column %s must be a regular column of type %s",
+			t.FullName(), name, &types.Type{Kind: kind})
 	}
 	return col, nil
 }

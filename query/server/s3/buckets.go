@@ -148,7 +148,7 @@ func (r *request) createChunks(b *objectstore.Bucket, statement cql.Statement, i
 func (r *request) deleteBucket() error {
 	drop := func(t *schema.Table) cql.Statement { return &cql.DropTable{Table: build.NameOf(t), IfExists: true} }
 	if t := r.bucket.Table; len(t.Views) > 0 { // its DROP would fail, after that of the chunks
-		return errorf(invalidRequest, "the table %s.%s has materialized views; drop them first", t.Keyspace, t.Name)
+		return errorf(invalidRequest, "the table %s has materialized views; drop them first", t.FullName())
 	}
 	for _, t := range []*schema.Table{r.bucket.Table, r.bucket.Chunks} {
 		if t == nil {

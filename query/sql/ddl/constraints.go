@@ -33,8 +33,8 @@ func flagsPlan(t *schema.Table, change schema.ConstraintChange) *plan.Plan {
 // mayConstrain fails unless a table can enforce what is named, and the script has a draft.
 func (s *script) mayConstrain(t *schema.Table, what string) error {
 	if !dialect.Constraints.On(t) || t.MayGetPlainWrites() {
-		return s.errorf(sqlstate.FeatureNotSupported, "%s requires a transactional table of a schema or a database, which %s.%s "+
-			"is not", what, t.Keyspace, t.Name)
+		return s.errorf(sqlstate.FeatureNotSupported, "%s requires a transactional table of a schema or a database, which %s "+
+			"is not", what, t.FullName())
 	}
 	return s.requireDraft()
 }
@@ -88,9 +88,9 @@ func (s *script) bindFormula(t *schema.Table, text string, as *schema.Column) (*
 func (s *script) addRowCheck(t *schema.Table, k *syntax.Check, empty bool) (err error) {
 	s.at = k.Condition.At
 	if !dialect.Constraints.On(t) || t.MayGetPlainWrites() {
-		return s.errorf(sqlstate.FeatureNotSupported, "this CHECK cannot be enforced in %s.%s, which is no transactional table of "+
+		return s.errorf(sqlstate.FeatureNotSupported, "this CHECK cannot be enforced in %s, which is no transactional table of "+
 			"a schema or a database. There a CHECK may only compare a new column, or its length(), with a number or a string, and "+
-			"join such comparisons with AND", t.Keyspace, t.Name)
+			"join such comparisons with AND", t.FullName())
 	}
 	check := &schema.RowCheck{Name: k.Name, NotValid: k.NotValid && !empty}
 	if check.Condition, err = (expressions{s, t}).store(k.Condition, plan.Truth, false); err != nil {

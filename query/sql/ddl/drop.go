@@ -143,8 +143,8 @@ func CheckDrop(before *plan.Schema, t *schema.Table) error {
 	}
 	broken, err := brokenViews(before, &after)
 	if len(broken) > 0 {
-		return wire.Errorf(wire.CodeInvalid, "view %s depends on table %s.%s: drop it first",
-			strings.Join(broken[0][:], "."), t.Keyspace, t.Name).WithState(dependentObjects)
+		return wire.Errorf(wire.CodeInvalid, "view %s depends on table %s: drop it first",
+			strings.Join(broken[0][:], "."), t.FullName()).WithState(dependentObjects)
 	}
 	return err
 }

@@ -16,9 +16,9 @@ func CheckDropKeyspace(ch *schema.Change, names *plan.Schema) error {
 		without := *names
 		without.Catalog = remaining
 		if t := firstDependent(ch.Keyspace, names, &without); t != nil {
-			return wire.Errorf(wire.CodeInvalid, "Cannot drop keyspace %s, because table %s.%s uses one of its "+
+			return wire.Errorf(wire.CodeInvalid, "Cannot drop keyspace %s, because table %s uses one of its "+
 				"enums or sequences: change or drop that table first, or use DROP SCHEMA … CASCADE or DROP DATABASE",
-				ch.Keyspace, t.Keyspace, t.Name).WithState(dependentObjects)
+				ch.Keyspace, t.FullName()).WithState(dependentObjects)
 		}
 	}
 	return nil

@@ -393,14 +393,14 @@ func (s *script) table(keyspace, name string, ifExists bool) (*schema.Table, err
 	case schema.IsSystem(keyspace):
 		return nil, wire.Errorf(wire.CodeUnauthorized, "%s keyspace is not user-modifiable.", keyspace)
 	case k.Tables.Get(name) != nil && k.Tables.Get(name).Options.IsSequence() && !s.suitsSequence():
-		return nil, s.errorf(sqlstate.WrongObjectType, "%s.%s is a sequence, not a table", keyspace, name)
+		return nil, s.errorf(sqlstate.WrongObjectType, "%s is a sequence, not a table", k.NameOf(name))
 	case k.Tables.Get(name) != nil:
 		return k.Tables.Get(name), nil
 	case k.SQLViews[name] != "" || k.View(name) != nil:
-		return nil, s.errorf(sqlstate.WrongObjectType, "%s.%s is a view, not a table", keyspace, name)
+		return nil, s.errorf(sqlstate.WrongObjectType, "%s is a view, not a table", k.NameOf(name))
 	case !ifExists:
 		meant := plan.Meant(name, k.Tables.Names())
-		return nil, s.errorf(sqlstate.UndefinedTable, "table %s.%s does not exist%s", keyspace, name, meant)
+		return nil, s.errorf(sqlstate.UndefinedTable, "table %s does not exist%s", k.NameOf(name), meant)
 	}
 	return nil, s.missing(true, "", "table "+name)
 }

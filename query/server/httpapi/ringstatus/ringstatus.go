@@ -131,7 +131,12 @@ type RingNode struct {
 	PeerAddress string `json:"peer_address,omitempty" doc:"IP:PORT that it advertises to other nodes"`
 	CQLAddress  string `json:"cql_address,omitempty" doc:"IP:PORT that it advertises to drivers"`
 	HTTPAddress string `json:"http_address,omitempty" doc:"IP:PORT of its HTTP API"`
+
+	WithMemtables uint64 `json:"data_bytes_with_memtables" doc:"data_bytes plus the uncompressed writes that are not flushed yet; the size to show to people"`
 }
+
+// DataSize returns the size to show to people. An earlier release reports only DataBytes.
+func (n *RingNode) DataSize() uint64 { return max(n.DataBytes, n.WithMemtables) }
 
 // ToolAgent is the User-Agent of nodedb's own tools. They route no requests, so a drain does not wait for their probes.
 const ToolAgent = "nodedb"
