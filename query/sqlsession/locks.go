@@ -303,8 +303,8 @@ func (l locker) lockExplicitly(ctx context.Context, query *plan.Plan, modeName s
 			continue
 		}
 		if !t.Transactional() {
-			return false, wire.Errorf(wire.CodeInvalid, "table %s.%s is not transactional, so LOCK TABLE is accepted only "+
-				"IN ACCESS SHARE MODE", t.Keyspace, t.Name).WithState(sqlstate.FeatureNotSupported)
+			return false, wire.Errorf(wire.CodeInvalid, "table %s is not transactional, so LOCK TABLE is accepted only "+
+				"IN ACCESS SHARE MODE", t.FullName()).WithState(sqlstate.FeatureNotSupported)
 		}
 		const mayLock = schema.MayModify | schema.MayUpdate | schema.MayDelete | schema.MayTruncate
 		needs.Needs = append(needs.Needs, plan.Need{May: mayLock, On: schema.TableResource(t.Keyspace, t.Name)})

@@ -184,8 +184,8 @@ func (t *Transaction) RollBackTo(to Savepoint) error {
 		return t.checkFilled(savepoint)
 	}
 	return wire.Errorf(wire.CodeInvalid, "cannot roll back to the savepoint: the transaction has outgrown its limits, and "+
-		"no longer has the rows of table %s.%s as they were then. ROLLBACK the whole transaction",
-		lost.Keyspace, lost.Name).WithState(sqlstate.ProgramLimitExceeded)
+		"no longer has the rows of table %s as they were then. ROLLBACK the whole transaction",
+		lost.FullName()).WithState(sqlstate.ProgramLimitExceeded)
 }
 
 // Commit ends a session's transaction, also if it fails.
@@ -458,8 +458,8 @@ func checkInBlock(p *plan.Plan) error {
 	}
 	for _, w := range p.Writes() {
 		if w.If != nil && !w.Table.Transactional() {
-			return wire.Errorf(wire.CodeInvalid, "IF is not allowed in a transaction, because table %s.%s is not transactional: "+
-				"run the statement outside BEGIN … COMMIT", w.Table.Keyspace, w.Table.Name).WithState(sqlstate.FeatureNotSupported)
+			return wire.Errorf(wire.CodeInvalid, "IF is not allowed in a transaction, because table %s is not transactional: "+
+				"run the statement outside BEGIN … COMMIT", w.Table.FullName()).WithState(sqlstate.FeatureNotSupported)
 		}
 	}
 	return nil

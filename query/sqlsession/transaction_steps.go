@@ -125,8 +125,8 @@ func (t *Transaction) checkFilled(savepoint int64) error {
 			continue
 		}
 		if now, exists := t.draft.Catalog().TableByStorage(f.table.Storage); exists && !now.Missing().Any() {
-			return wire.Errorf(wire.CodeInvalid, "cannot roll back to the savepoint, because table %s.%s is no longer "+
-				"transactional. ROLLBACK the whole transaction", now.Keyspace, now.Name).WithState(sqlstate.NotInPrerequisiteState)
+			return wire.Errorf(wire.CodeInvalid, "cannot roll back to the savepoint, because table %s is no longer "+
+				"transactional. ROLLBACK the whole transaction", now.FullName()).WithState(sqlstate.NotInPrerequisiteState)
 		}
 	}
 	return nil

@@ -147,9 +147,9 @@ func (a *writesAhead) awaitClock(ctx context.Context, c exec.Cluster) error {
 			return nil
 		}
 		if lead > left.Microseconds() {
-			return wire.Errorf(wire.CodeInvalid, "the transaction changes a row of table %s.%s whose write timestamp is "+
+			return wire.Errorf(wire.CodeInvalid, "the transaction changes a row of table %s whose write timestamp is "+
 				"in the future (%s). Nothing was written: change each such row by its primary key, in a transaction of its own",
-				t.Keyspace, t.Name, time.UnixMicro(stamp).UTC().Format(time.RFC3339),
+				t.FullName(), time.UnixMicro(stamp).UTC().Format(time.RFC3339),
 			).WithState(sqlstate.NotInPrerequisiteState)
 		}
 		pause := max(time.Duration(lead)*time.Microsecond, time.Millisecond)

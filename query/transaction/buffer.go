@@ -595,23 +595,21 @@ func (b *Buffer) checkSchema() error {
 		switch {
 		case !exists && t.IsClaims() && !b.serial: // see forgetDroppedClaims
 		case !exists && (t.pending() || (b.validates || b.keyShared) && (b.serial || t.isPinned()) || b.serial && len(b.log) > 0):
-			return conflict("table %s was dropped or truncated", t.title())
+			return conflict("table %s was dropped or truncated", t.FullName())
 		case exists && t.pending() && t.target && (!b.Schema.writtenAlike(t.Table, now) || b.Schema.hasNewChild(t)),
 			exists && len(t.layers) > 0 && !b.Schema.isCopying(now) && view.CheckPlanned(t.Table, now, nil) != nil:
-			return conflict("table %s was altered", t.title())
+			return conflict("table %s was altered", t.FullName())
 		}
 	}
 	for i := range b.log {
 		w := &b.log[i]
 		now, exists := b.Schema.current(w.mutation.Storage)
 		if exists && !b.Schema.isCopying(now) && view.CheckPlanned(w.planned, now, &w.mutation) != nil {
-			return conflict("table %s was altered", w.partition.table.title())
+			return conflict("table %s was altered", w.partition.table.FullName())
 		}
 	}
 	return nil
 }
-
-func (t *table) title() string { return t.Keyspace + "." + t.Name }
 
 const (
 	serializationFailure = "40001"
@@ -643,7 +641,7 @@ func isOverflow(err error) bool { return err != nil && errors.As(err, new(overfl
 // leftBehind is the error of a bug that would lose a buffered write.
 func leftBehind(t *table) error {
 	return wire.Errorf(wire.CodeInvalid, "internal error: a write to table %s would be lost, so the transaction cannot "+
-		"commit. Nothing was written; please report this bug", t.title()).WithState(sqlstate.InternalError)
+		"commit. Nothing was written; please report this bug", t.FullName()).WithState(sqlstate.InternalError)
 }
 
 func unsupported(format string, args ...any) error {

@@ -268,7 +268,7 @@ func (b *Buffer) checkUnlocked(o *outcome) error {
 	}
 	for _, r := range reads {
 		if holder := catalog.LockOf(r.Table.Storage); holder != "" && holder != r.Table.Holder {
-			return conflict("another transaction has locked table %s.%s", r.Table.Keyspace, r.Table.Name)
+			return conflict("another transaction has locked table %s", r.Table.FullName())
 		}
 	}
 	return nil
@@ -279,7 +279,7 @@ func (b *Buffer) checkUnlocked(o *outcome) error {
 func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.Level) error {
 	if len(o.scans) > 0 || slices.ContainsFunc(o.checks, func(k check) bool { return k.Table.Transactional() }) {
 		t := o.writes[0].Table
-		return unsupported("a transaction that uses FOR UPDATE cannot write %s.%s, which is not transactional", t.Keyspace, t.Name)
+		return unsupported("a transaction that uses FOR UPDATE cannot write %s, which is not transactional", t.FullName())
 	}
 	if m := &o.writes[0].Mutation; len(o.writes) == 1 && len(o.checks) == 1 &&
 		o.checks[0].Table.Storage == m.Storage && string(o.checks[0].key) == string(m.Key) {
@@ -293,8 +293,8 @@ func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.
 	}
 	if shared := slices.IndexFunc(o.checks, func(k check) bool { return !b.Schema.isFresh(k.Table.Storage) }); shared >= 0 {
 		t := o.checks[shared].Table
-		b.warning = fmt.Sprintf("table %s.%s is not transactional, so a transaction of several partitions can overwrite an "+
-			"update that runs during its COMMIT. To prevent that, set the table's transactional_mode", t.Keyspace, t.Name)
+		b.warning = fmt.Sprintf("table %s is not transactional, so a transaction of several partitions can overwrite an "+
+			"update that runs during its COMMIT. To prevent that, set the table's transactional_mode", t.FullName())
 	}
 	writes, err := o.stamped(b.x.Cluster().Timestamp())
 	if err != nil {

@@ -33,7 +33,7 @@ func (b *Buffer) FollowSchema(change func() (altered []*schema.Table, err error)
 		}
 		unbuilt := func(x *schema.Index) bool { return x.Unique.Stage != schema.UniqueReady }
 		if t.pending() && slices.ContainsFunc(addedUnique(t.Table, now), unbuilt) { // the buffered rows have no claims in it
-			return conflict("table %s was altered", t.title())
+			return conflict("table %s was altered", t.FullName())
 		}
 		t.Table = now
 		for i := range b.log {

@@ -132,7 +132,7 @@ func (b *Buffer) olderVersion(ctx context.Context, r *coordinator.ReadRequest, r
 		digests[i] = c.ofWindow(read.window)
 	}
 	if then, now := digests[0], digests[1]; then[values] != now[values] && then[updateLocks] != now[updateLocks] {
-		return nil, conflict("another transaction has changed a row of table %s.%s", t.Keyspace, t.Name)
+		return nil, conflict("another transaction has changed a row of table %s", t.FullName())
 	}
 	return page, b.validator.checkColumns(t, read, page, read.only)
 }

@@ -133,7 +133,7 @@ func (b *Buffer) writesDirectly(t *schema.Table, s *Statement) bool {
 // admit checks that a table's writes can be committed with the others. REQUIRES: mu is held.
 func (b *Buffer) admit(t *schema.Table, s *Statement) error {
 	if t.IsCounter() {
-		return unsupported("counter table %s.%s cannot be written in a transaction: write it outside BEGIN … COMMIT", t.Keyspace, t.Name)
+		return unsupported("counter table %s cannot be written in a transaction: write it outside BEGIN … COMMIT", t.FullName())
 	}
 	if s.Serializable { // other writes go on while a table is becoming transactional
 		if err := checkTransactional(t); err != nil {
@@ -147,8 +147,8 @@ func (b *Buffer) admit(t *schema.Table, s *Statement) error {
 		other = b.large[0]
 	}
 	if other.Transactional() != t.Transactional() {
-		return unsupported("one transaction cannot write both %s.%s and %s.%s, because only one of them is transactional: "+
-			"use two transactions, or set transactional_mode on both", other.Keyspace, other.Name, t.Keyspace, t.Name)
+		return unsupported("one transaction cannot write both %s and %s, because only one of them is transactional: "+
+			"use two transactions, or set transactional_mode on both", other.FullName(), t.FullName())
 	}
 	known := b.tableOf(t)
 	if !known.pending() {
@@ -291,8 +291,8 @@ func (v *Overlay) find(ctx context.Context, r *coordinator.ReadRequest, how need
 func (v *Overlay) checkRead(r *coordinator.ReadRequest) error {
 	t := r.Table
 	if (t.Base != nil || r.Spec.Nearest != nil) && (v.s.Serializable || v.tracks(t)) {
-		return unsupported("a materialized view or a vector search of %s.%s cannot be used under SERIALIZABLE, "+
-			"or after the transaction has written the table", t.Keyspace, t.Name)
+		return unsupported("a materialized view or a vector search of %s cannot be used under SERIALIZABLE, "+
+			"or after the transaction has written the table", t.FullName())
 	}
 	if v.s.Serializable {
 		return checkTransactional(t)

@@ -117,7 +117,7 @@ func (b *Buffer) noteRead(asked *coordinator.ReadRequest, page []byte, how need)
 			return err
 		}
 		if !r.digest.agrees(then.ofWindow(w), r.depends) {
-			return conflict("a row of table %s.%s that was read has changed", t.Keyspace, t.Name)
+			return conflict("a row of table %s that was read has changed", t.FullName())
 		}
 	}
 	b.reads++

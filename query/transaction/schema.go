@@ -94,9 +94,9 @@ func (s *Schema) checkSharedSince(before *schema.Catalog, written []*schema.Tabl
 		switch {
 		case s.draft.Load() == nil || was == now || was == nil:
 		case now == nil:
-			return conflict("table %s.%s was dropped or truncated", t.Keyspace, t.Name)
+			return conflict("table %s was dropped or truncated", t.FullName())
 		case !s.sameConstraints(was, now) || view.CheckPlanned(was, now, nil) != nil:
-			return conflict("table %s.%s was altered", t.Keyspace, t.Name)
+			return conflict("table %s was altered", t.FullName())
 		}
 	}
 	return nil

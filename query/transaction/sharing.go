@@ -238,7 +238,7 @@ func (s *sharing) logRead(asked *coordinator.ReadRequest, page []byte, how need)
 // validate fails if a logged read of a table no longer holds. REQUIRES: no statement writes.
 func (s *sharing) validate(ctx context.Context, t *table) error {
 	if _, exists := s.b.x.Cluster().Catalog().TableByStorage(t.Storage); !exists {
-		return conflict("table %s was dropped or truncated", t.title())
+		return conflict("table %s was dropped or truncated", t.FullName())
 	}
 	err := s.b.validator.validateLog(ctx, t.Table, t.logged)
 	if IsConflict(err) {

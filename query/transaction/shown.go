@@ -272,7 +272,7 @@ func (s *shownReads) lostUpdate(t *schema.Table) error {
 	if database := s.b.Schema.catalog().DatabaseOf(t.Keyspace); database != "" {
 		scope = "ALTER DATABASE " + schema.QuoteSQL(database) + " "
 	}
-	advised := *exec.WireError(conflict("a row of table %s.%s that was read has changed", t.Keyspace, t.Name))
+	advised := *exec.WireError(conflict("a row of table %s that was read has changed", t.FullName()))
 	advised.Message += ". To let the last write win, as PostgreSQL does: " + scope + "SET " + settings.AllowLostUpdates + " = on"
 	return &advised
 }

@@ -90,7 +90,7 @@ func (v *Overlay) atSnapshot(ctx context.Context, r *coordinator.ReadRequest) er
 	case taken.Covers(r.Table):
 		r.Snapshot = v.b.snapshot.read
 	default:
-		return conflict("table %s.%s was created, truncated or made transactional", r.Table.Keyspace, r.Table.Name)
+		return conflict("table %s was created, truncated or made transactional", r.Table.FullName())
 	}
 	return err
 }
@@ -117,14 +117,14 @@ func (v *Overlay) CheckColumn(t *schema.Table, name string) error {
 	}
 	then, _ := s.taken.View.Catalog.TableByStorage(t.Storage)
 	if now := publicTable(v.b.x.Catalog(), t.Storage); c.IsEnum() && now != nil && !schema.KeepsLabels(then, now) {
-		return conflict("a label of an enum of table %s.%s was renamed", t.Keyspace, t.Name)
+		return conflict("a label of an enum of table %s was renamed", t.FullName())
 	}
 	if had(s.taken.View.Catalog) || !had(v.b.x.Cluster().Catalog()) {
 		return nil
 	}
 	filled := c.Missing == nil && (c.Default != "" || c.NotNull()) || t.Constraints.GenerationOf(c) != nil
 	if old, ok := then.Column(name); ok && old.ID != c.ID || filled {
-		return conflict("column %s was added to table %s.%s", name, t.Keyspace, t.Name)
+		return conflict("column %s was added to table %s", name, t.FullName())
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (v *Overlay) checkUnchanged(ctx context.Context, r *coordinator.ReadRequest
 	}
 	then, err := v.b.validator.partitionContents(&spec, page, r.Table.NextColumn)
 	if err == nil && !then.ofWindow(rows).agrees(now.ofWindow(rows), versions) {
-		return conflict("another transaction has changed a row of table %s.%s", r.Table.Keyspace, r.Table.Name)
+		return conflict("another transaction has changed a row of table %s", r.Table.FullName())
 	}
 	return err
 }
@@ -191,8 +191,8 @@ func (b *Buffer) SnapshotWarning(tables []*schema.Table) (warning string) {
 	case s.read != nil && s.read.Missed.Load():
 		warning = exec.NoSnapshot
 	case plain >= 0:
-		warning = fmt.Sprintf("%s.%s is not a transactional table, so statements see writes to it that are made while the transaction runs",
-			tables[plain].Keyspace, tables[plain].Name)
+		warning = fmt.Sprintf("%s is not a transactional table, so statements see writes to it that are made while the transaction runs",
+			tables[plain].FullName())
 	}
 	s.warned = s.warned || warning != ""
 	return warning

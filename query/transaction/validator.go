@@ -45,7 +45,7 @@ func (val *validator) partitionContents(spec *storeapi.ReadSpec, page []byte, un
 func (val *validator) checkColumns(t *schema.Table, r *keyRead, page []byte, columns []row.ColumnID) error {
 	now, err := val.columnsOf(t, page, r.window)
 	if err == nil && slices.ContainsFunc(columns, func(c row.ColumnID) bool { return now[c] != r.columns[c] }) {
-		return conflict("a row of table %s.%s that was read has changed", t.Keyspace, t.Name)
+		return conflict("a row of table %s that was read has changed", t.FullName())
 	}
 	return err
 }
@@ -122,7 +122,7 @@ func (val *validator) rescan(ctx context.Context, s *scan) (err error) {
 	}
 	now, err := val.digestOf(ctx, s, nil)
 	if err == nil && now != before {
-		return conflict("rows of table %s.%s that were scanned have changed", s.table.Keyspace, s.table.Name)
+		return conflict("rows of table %s that were scanned have changed", s.table.FullName())
 	}
 	return err
 }
@@ -189,9 +189,9 @@ func (val *validator) holds(k *check, page []byte) error {
 		}
 		switch now := c.ofWindow(r.window); {
 		case !now.agrees(r.digest, min(r.depends, versions)):
-			return conflict("a row of table %s.%s that was read has changed", k.Table.Keyspace, k.Table.Name)
+			return conflict("a row of table %s that was read has changed", k.Table.FullName())
 		case !now.agrees(r.digest, r.depends):
-			return conflict("another transaction has locked a row of table %s.%s", k.Table.Keyspace, k.Table.Name)
+			return conflict("another transaction has locked a row of table %s", k.Table.FullName())
 		}
 	}
 	return nil

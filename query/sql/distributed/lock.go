@@ -136,8 +136,8 @@ func (q *query) mayLock(x *eval.Run, l *sql.Lock, need eval.Set) bool {
 	eval.Must(q.buffer.Lock(x.Ctx, &exec.LockRequest{Table: t, KeysOnly: keysOnly}))
 	masked := slices.ContainsFunc(t.Columns, func(c *schema.Column) bool { return c.Kind < schema.Static && c.Mask != nil })
 	if masked || !q.rights.MayModify(t) {
-		q.warnings.add([]string{fmt.Sprintf("the selected rows of %s.%s are not locked, because the role may not MODIFY the table, "+
-			"or its primary key is masked", t.Keyspace, t.Name)})
+		q.warnings.add([]string{fmt.Sprintf("the selected rows of %s are not locked, because the role may not MODIFY the table, "+
+			"or its primary key is masked", t.FullName())})
 		return false
 	}
 	return true

@@ -32,8 +32,8 @@ func Rewritten(shared *schema.Catalog, planned *schema.Table) bool {
 func (q *query) checkRewritten() error {
 	for _, s := range q.Scans {
 		if t := s.Table; s.Past == nil && Rewritten(q.Runner.exec.Cluster().Catalog(), t) {
-			return wire.Errorf(wire.CodeInvalid, "could not serialize access: table %s.%s was dropped, truncated or rewritten "+
-				"while it was read. Run the transaction again", t.Keyspace, t.Name).WithState("40001")
+			return wire.Errorf(wire.CodeInvalid, "could not serialize access: table %s was dropped, truncated or rewritten "+
+				"while it was read. Run the transaction again", t.FullName()).WithState("40001")
 		}
 	}
 	return nil

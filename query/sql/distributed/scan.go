@@ -522,9 +522,9 @@ func (s *scan) page(ctx context.Context, t *task) page {
 	if !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) && !s.readsLikeBefore() || s.missesRollups() {
 		const changed = "%s was altered, truncated or dropped while it was read; run the query again"
 		if s.node.Table.Transactional() {
-			eval.FailAs("40001", changed, s.node.Title())
+			eval.FailAs("40001", changed, s.node.Table.FullName())
 		}
-		eval.Failf(changed, s.node.Title())
+		eval.Failf(changed, s.node.Table.FullName())
 	}
 	return p
 }

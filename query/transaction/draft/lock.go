@@ -131,7 +131,7 @@ func (d *Draft) lock(ctx context.Context, purpose Purpose, find func() []*schema
 		}
 		if time.Since(begun) > LockPatience {
 			return wire.Errorf(wire.CodeInvalid, "could not serialize access: another transaction has "+
-				"locked %s.%s. Run the transaction again", open[0].Keyspace, open[0].Name).WithState("40001")
+				"locked %s. Run the transaction again", open[0].FullName()).WithState("40001")
 		}
 		if err := clock.Sleep(ctx, lockPoll); err != nil {
 			return err
