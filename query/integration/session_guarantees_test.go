@@ -31,6 +31,7 @@ func TestNoLimitLosesAnUpdate(t *testing.T) {
 		others = append(others, fmt.Sprint(100+p))
 	}
 	some, all := strings.Join(others[:min(many, 4000)], ", "), strings.Join(others, ", ")
+	first200 := strings.Join(others[:200], ", ")
 	lookUp := "SELECT a FROM t WHERE c = 0 AND p IN (" + some + ")"
 	e := startShop(t).Nodes[0].Engine()
 	for _, limit := range []struct {
@@ -53,6 +54,10 @@ func TestNoLimitLosesAnUpdate(t *testing.T) {
 			{"in a long list of a partition's rows", "SELECT a FROM t WHERE p = 0 AND c IN (" + all + ", 0)", "SELECT 1"},
 			{"in a list of pairs", "SELECT a FROM t WHERE (p, c) IN ((0, 0), (1, 1))", "SELECT 1"},
 			{"in a long list of pairs", "SELECT a FROM t WHERE (p, c) IN ((" + strings.Join(others[:300], ", 1), (") + ", 1), (0, 0))", "SELECT 1"},
+			{"in a list beyond what is remembered", "SELECT a FROM t WHERE p IN (" + first200 + ", 0) AND c IN (" + first200 + ", 0)", "SELECT 1"},
+			{"by OR", "SELECT a FROM t WHERE c = 0 AND (p = 0 OR p = 99999999999)", "SELECT 1"},
+			{"before another column is written", load, "UPDATE t SET b = b + 1 WHERE p = 0 AND c = 0"},
+			{"around a lock that is rolled back", load + "; SAVEPOINT s;" + load + " FOR UPDATE; ROLLBACK TO s", "SELECT 1"},
 			{"before its neighbours", load, "SELECT a FROM t WHERE p = 0 AND c IN (1, 2)"},
 			{"before a rollback", load + "; SAVEPOINT s; UPDATE t SET a = 5 WHERE p = 0 AND c = 0; ROLLBACK TO s", "SELECT 1"},
 		} {
@@ -62,6 +67,9 @@ func TestNoLimitLosesAnUpdate(t *testing.T) {
 						return // The other client would wait.
 					}
 					shrinkRounds(t)
+				}
+				if limit.name != "no limit" && strings.HasPrefix(c.name, "in a l") {
+					testscale.Require(t, testscale.CI)
 				}
 				setFor(t, limit.limit, limit.value)
 				job, other := connect(t, e, "shop"), connect(t, e, "shop")
@@ -79,16 +87,26 @@ func TestNoLimitLosesAnUpdate(t *testing.T) {
 	}
 }
 
-// A list of a partition's rows reads and guards only those rows.
+// Whichever way a query finds the keys that it lists, only their rows are guarded, and only until they are read again.
 func TestARowThatWasNotLoadedIsSaved(t *testing.T) {
 	e := startShop(t).Nodes[0].Engine()
 	job, other := connect(t, e, "shop"), connect(t, e, "shop")
-	other.must(`CREATE TABLE t (p int, c int, a int, PRIMARY KEY (p, c)); INSERT INTO t SELECT 0, generate_series(1, 3), 0`)
+	other.must(`CREATE TABLE t (p int, c int, a int, b int, PRIMARY KEY (p, c)); INSERT INTO t SELECT 0, generate_series(1, 4), 0, 0`)
 	job.readsAtMost(2, "SELECT a FROM t WHERE p = 0 AND c IN (1, 3)")
-	job.must("BEGIN; SELECT a FROM t WHERE p = 0 AND c IN (1, 3)")
-	other.must("UPDATE t SET a = 1 WHERE p = 0 AND c IN (2, 3)")
-	job.must("UPDATE t SET a = 2 WHERE p = 0 AND c IN (1, 2)")
-	job.want("UPDATE t SET a = 2 WHERE p = 0 AND c = 3", "40001")
+	absent := job.must("SELECT string_agg((-g)::text, ', ') FROM generate_series(1, 4200) g")
+	for _, where := range []string{
+		"p = 0 AND c IN (1, 3, 4)", "(p, c) IN ((0, 1), (0, 3), (0, 4), (1, 2))", "p = 0 AND (c = 1 OR c = 3 OR c = 4)",
+		"p IN (0, 99999999999) AND c IN (1, 3, 4)", "p = 0 AND c IN (1, 3, 4, " + absent + ")",
+	} {
+		load := "SELECT a FROM t WHERE " + where
+		job.must("BEGIN;" + load)
+		other.must("UPDATE t SET a = a + 1 WHERE p = 0 AND c > 1")
+		job.must("UPDATE t SET a = 2 WHERE p = 0 AND c IN (1, 2)")
+		job.must("UPDATE t SET b = b + 1 WHERE p = 0 AND c = 4; SELECT a FROM t WHERE p = 0 AND c = 4")
+		job.must("UPDATE t SET a = 2 WHERE p = 0 AND c = 4; SAVEPOINT s")
+		job.want("UPDATE t SET a = 2 WHERE p = 0 AND c = 3", "40001")
+		job.must("ROLLBACK TO s;" + load + "; UPDATE t SET a = 2 WHERE p = 0 AND c = 3; ROLLBACK")
+	}
 }
 
 // CQL takes no locks. If it deletes a locked row, the holder's COMMIT fails, however many rows the holder has locked.

@@ -250,25 +250,6 @@ func listOf(values [][]byte) []byte {
 	return list
 }
 
-// ListsKeys reports whether the conditions list the values of each column of the primary key, however long the lists are.
-func (s *Scan) ListsKeys() bool {
-	return !slices.ContainsFunc(s.Table.Key(), func(c *schema.Column) bool {
-		return !slices.ContainsFunc(s.Where, func(e *eval.Expr) bool { return s.lists(e, c) })
-	})
-}
-
-// lists reports whether a condition allows only listed values of a column.
-func (s *Scan) lists(e *eval.Expr, c *schema.Column) bool {
-	switch e.Op {
-	case eval.OpAnd:
-		return slices.ContainsFunc(e.Args, func(a *eval.Expr) bool { return s.lists(a, c) })
-	case eval.OpOr:
-		return !slices.ContainsFunc(e.Args, func(a *eval.Expr) bool { return !s.lists(a, c) })
-	}
-	values, _ := s.comparedWith(e, c, "=")
-	return values != nil
-}
-
 // addRelation adds a relation on a column to the reads, unless the scan has none or there would be more than most reads.
 func (s *Scan) addRelation(x *eval.Run, k *Keys, c *schema.Column, op string, most int) bool {
 	values, ok := s.valuesOf(x, c, op)
@@ -337,18 +318,23 @@ func (s *Scan) comparedWith(e *eval.Expr, c *schema.Column, op string) (values [
 	return nil, false
 }
 
+// vectorsOf evaluates what comparedWith returns.
+func (s *Scan) vectorsOf(x *eval.Run, e *eval.Expr, c *schema.Column, op string) (list []*eval.Vector) {
+	compared, isArray := s.comparedWith(e, c, op)
+	for _, a := range compared {
+		v := x.Scalar(a)
+		if isArray {
+			v = eval.Elements(v)
+		}
+		list = append(list, v)
+	}
+	return list
+}
+
 // valuesOf gives the values with one of which a column has to compare so.
 func (s *Scan) valuesOf(x *eval.Run, c *schema.Column, op string) ([][]byte, bool) {
 	for _, e := range s.Where {
-		var list []*eval.Vector
-		compared, isArray := s.comparedWith(e, c, op)
-		for _, a := range compared {
-			v := x.Scalar(a)
-			if isArray {
-				v = eval.Elements(v)
-			}
-			list = append(list, v)
-		}
+		list := s.vectorsOf(x, e, c, op)
 		if values, err := keyValues(x, ColumnType(c), list...); list != nil && err == nil {
 			return values, true
 		}

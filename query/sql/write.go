@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -130,7 +131,25 @@ func (w *Write) Intent() plan.Intent {
 	if w.isBlindUpdate() && w.Change.Plan != nil {
 		intent.Overwrites = w.Change.Plan.Intent().Overwrites
 	}
+	if w.Kind == "UPDATE" && w.Change != nil && w.Change.Plan != nil && !w.Returns && w.NewKey == nil && intent.Overwrites == nil {
+		intent.Touches = w.touchedColumns()
+	}
 	return intent
+}
+
+// touchedColumns returns the columns that an UPDATE sets or looks at.
+func (w *Write) touchedColumns() (list []row.ColumnID) {
+	for _, write := range w.Change.Plan.Writes() {
+		for _, cell := range slices.Concat(write.Cells, write.Statics) {
+			list = append(list, cell.Column.ID)
+		}
+	}
+	for i, c := range w.Table.Columns {
+		if c.Kind >= schema.Static && w.Uses.Has(w.Current[i].Index) {
+			list = append(list, c.ID)
+		}
+	}
+	return list
 }
 
 // isBlindUpdate reports whether it sets columns of existing rows without looking at any of their values.

@@ -234,7 +234,7 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 		page, err = l.pastReservation(ctx, r, page)
 	}
 	if err == nil {
-		err = l.b.shown.noteNewest(r)
+		err = l.b.shown.noteNewest(r, page, nil)
 	}
 	if err == nil && inRound { // also in a large transaction
 		err = l.b.noteRead(r, page, how)

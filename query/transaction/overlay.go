@@ -215,6 +215,11 @@ func (v *Overlay) read(ctx context.Context, asked *coordinator.ReadRequest) ([]b
 	}
 	if !v.s.Repeatable && !v.s.Serializable && v.finder == nil && !v.b.families.hasLockedParents(t) {
 		if page, kept := v.b.keptPage(asked); kept {
+			if v.needOf(asked) == shown {
+				if err := v.b.shown.noteNewest(asked, page, nil); err != nil {
+					return nil, err
+				}
+			}
 			return v.withOwn(ctx, asked, page, v.snapshot, forgotten)
 		}
 	}

@@ -3,12 +3,14 @@ package transaction
 import (
 	"context"
 	"encoding/binary"
+	"maps"
 	"slices"
 	"sync"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -26,8 +28,8 @@ var MaxShownBytes = 16 << 20
 
 // shownRow is what the client has seen of a row.
 type shownRow struct {
-	columns columnDigests // nil: the transaction has locked the row, and seen it as it is now
-	unknown row.ColumnID  // see hasher.unknown
+	columns columnDigests
+	unknown row.ColumnID // see hasher.unknown
 }
 
 // shownTable has the rows of one table, by shownKey.
@@ -91,7 +93,10 @@ func (v *Overlay) prepareShown(ctx context.Context, r *coordinator.ReadRequest) 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	known := s.table(r.Table.Storage)
-	if known.since == nil && s.bytes >= max(s.limit, MaxShownBytes) && !s.ended && v.b.upgraded {
+	if s.bytes < max(s.limit, MaxShownBytes) {
+		return false, nil
+	}
+	if known.since == nil && !s.ended && v.b.upgraded {
 		if err = v.keepSnapshot(ctx, known, r.Table, nil); known.since == nil {
 			s.limit = s.bytes + s.bytes/8
 		}
@@ -113,8 +118,52 @@ func (v *Overlay) GuardsLoads(t *schema.Table) bool {
 	return s.Writes == nil && !s.Repeatable && !s.LosesUpdates && !v.strict() && t.Transactional()
 }
 
-// LoadsByScan implements exec.Buffered.
-func (v *Overlay) LoadsByScan(ctx context.Context, t *schema.Table, at *txn.Snapshot) error {
+// GuardRows implements exec.Buffered.
+func (v *Overlay) GuardRows(
+	ctx context.Context, t *schema.Table, rows []constraints.RowKey, level consistency.Level, at *coordinator.SnapshotRead,
+) error {
+	if v.s.Alone || v.b.isClosed() || v.b.Schema.isPrivate(t) {
+		return nil
+	}
+	for some := range slices.Chunk(rows, validatedReads) {
+		var reads []coordinator.ReadRequest
+		for _, key := range some {
+			r := coordinator.ReadRequest{Level: level, Table: t, Snapshot: at}
+			r.Spec = storeapi.ReadSpec{Storage: t.Storage, Token: t.Token(key.Key), Key: key.Key, Now: v.begun / 1e6}
+			r.Spec.Slices = window{{Start: key.Clustering, End: successor(key.Clustering)}}
+			if covered, err := v.prepareShown(ctx, &r); err != nil {
+				return err
+			} else if !covered {
+				reads = append(reads, r)
+			}
+		}
+		if err := v.b.shown.readAndNote(ctx, reads); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *shownReads) readAndNote(ctx context.Context, reads []coordinator.ReadRequest) error {
+	var unread []*coordinator.ReadRequest
+	for i, page := range s.b.validator.fetchMany(ctx, reads) {
+		if page == nil {
+			unread = append(unread, &reads[i])
+		} else if err := s.note(&reads[i], page); err != nil {
+			return err
+		}
+	}
+	return inParallel(unread, func(r **coordinator.ReadRequest) error {
+		page, err := s.b.validator.fetch(ctx, *r)
+		if err != nil {
+			return err
+		}
+		return s.note(*r, page)
+	})
+}
+
+// GuardTable implements exec.Buffered.
+func (v *Overlay) GuardTable(ctx context.Context, t *schema.Table, at *txn.Snapshot) error {
 	s := &v.b.shown
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -169,24 +218,35 @@ func (s *shownReads) put(id row.StorageID, key string, now shownRow) error {
 	return s.b.Charge(more)
 }
 
-// noteNewest records that the transaction has read some rows under their locks. No older read of them counts any more.
-func (s *shownReads) noteNewest(r *coordinator.ReadRequest) error {
+// noteNewest records that the transaction has read some rows under their locks. Older reads of them no longer count for
+// some columns, or with nil for any.
+func (s *shownReads) noteNewest(r *coordinator.ReadRequest, page []byte, only []row.ColumnID) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	known := s.tables[r.Table.Storage]
 	if known == nil {
 		return nil
 	}
-	for _, w := range rowsOf(&r.Spec, nil) {
-		key := shownKey(&r.Spec, w)
-		if _, had := known.rows[key]; !had && known.since == nil {
-			continue
-		}
-		if err := s.put(r.Table.Storage, key, shownRow{}); err != nil {
-			return err
-		}
+	rows := slices.DeleteFunc(rowsOf(&r.Spec, nil), func(w window) bool {
+		_, had := known.rows[shownKey(&r.Spec, w)]
+		return !had && known.since == nil
+	})
+	if len(rows) == 0 {
+		return nil
 	}
-	return nil
+	newest, err := s.b.validator.columnsOfEach(r.Table, page, rows)
+	for i := 0; i < len(rows) && err == nil; i++ {
+		key := shownKey(&r.Spec, rows[i])
+		now := shownRow{newest[i], r.Table.NextColumn}
+		if old, had := known.rows[key]; had && only != nil && old.columns[row.Marker] == now.columns[row.Marker] {
+			now = shownRow{maps.Clone(old.columns), old.unknown}
+			for _, c := range only {
+				now.columns[c] = newest[i][c]
+			}
+		}
+		err = s.put(r.Table.Storage, key, now)
+	}
+	return err
 }
 
 // noteWritten comes before a write that was decided from a page of its own rows.
@@ -194,8 +254,10 @@ func (d *decision) noteWritten(r *coordinator.ReadRequest, page []byte) error {
 	switch b := d.b; {
 	case b.Schema.isOwn(r.Table) && b.Schema.isPrivate(r.Table): // nobody else has ever seen the table
 		return nil
+	case d.s.Overwrites == nil && d.s.Target != nil && d.s.Target.Storage == r.Table.Storage:
+		return b.shown.noteNewest(r, page, d.s.Touches)
 	case d.s.Overwrites == nil:
-		return b.shown.noteNewest(r)
+		return b.shown.noteNewest(r, page, nil)
 	default:
 		return b.shown.check(d.ctx, r, page, d.s.Overwrites)
 	}

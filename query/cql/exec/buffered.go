@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/txn"
@@ -31,8 +32,10 @@ type Buffered interface {
 	Unindexed(t *schema.Table) bool
 	// GuardsLoads reports whether the transaction must not overwrite a change to a row that the statement loads by key.
 	GuardsLoads(t *schema.Table) bool
-	// LoadsByScan comes before such rows are read in another way than by their keys. at is that read's snapshot, or nil.
-	LoadsByScan(ctx context.Context, t *schema.Table, at *txn.Snapshot) error
+	// GuardRows comes before such rows are read in another way than by their keys. at is that read's snapshot, or nil.
+	GuardRows(ctx context.Context, t *schema.Table, rows []constraints.RowKey, level consistency.Level, at *coordinator.SnapshotRead) error
+	// GuardTable is GuardRows for too many rows. It guards all rows of the table.
+	GuardTable(ctx context.Context, t *schema.Table, at *txn.Snapshot) error
 	// KeepsRows reports whether a read by key may return a row as it was when the transaction locked it.
 	KeepsRows() bool
 	// Peek reads a stored page only to have it cached. It takes no lock, and COMMIT does not validate it.

@@ -14,6 +14,8 @@ type Intent struct {
 	Skips   bool          // the write has ON CONFLICT DO NOTHING
 	// Overwrites has the columns that the write sets, if it does not look at the values of their rows.
 	Overwrites []row.ColumnID
+	// Touches has the columns that an UPDATE sets or looks at. nil: it may show the client any column.
+	Touches []row.ColumnID
 }
 
 // Intent describes the CQL writes of a plan.

@@ -333,19 +333,6 @@ func (q *query) pinNextToo() {
 	q.requireSnapshot()
 }
 
-// guardLoad comes before a scan that does not read by whole primary keys. If its conditions list such keys all the same,
-// the transaction still must not overwrite another client's change of those rows. Rows that are locked need no guard.
-func (q *query) guardLoad(x *eval.Run, node *sql.Scan) {
-	if q.buffer == nil || !q.buffer.GuardsLoads(node.Table) || q.Locks && len(q.Scans) == 1 || node.Past != nil || !node.ListsKeys() {
-		return
-	}
-	q.pinNextToo()
-	q.awaitPublished() // The transaction keeps the snapshot, but not the unpublished rows that complete it.
-	if err := q.buffer.LoadsByScan(x.Ctx, node.Table, q.taken); err != nil {
-		eval.Fail(exec.WireError(err))
-	}
-}
-
 // confirmReads ends a query without a snapshot unless its reads so far have seen whole transactions.
 func (q *query) confirmReads(ctx context.Context) {
 	if q.whole != nil {
