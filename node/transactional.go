@@ -78,7 +78,7 @@ func (b barriers) FinishRounds(ctx context.Context, t *schema.Table, promised bo
 		from, more = next, next != ""
 	}
 	for more := ok; more; {
-		open, full, err := b.n.replica.Acceptor.OpenWrites(t.Storage, ownedBy(b.self, place))
+		open, full, err := b.n.replica.Acceptor.OpenWrites(ctx, t.Storage, ownedBy(b.self, place))
 		if err := finish(open, err); err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
@@ -16,9 +17,12 @@ import (
 )
 
 // OpenWrites is OpenRounds for every proposal that writes something. more says that there may be further ones.
-func (a *Acceptor) OpenWrites(id row.StorageID, owned func(vnodes.Token, []byte) bool) (open []storeapi.ReadSpec, more bool, err error) {
+// A round that finishes a write preempts its coordinator, so the writes that this replica watches get time to end.
+func (a *Acceptor) OpenWrites(
+	ctx context.Context, id row.StorageID, owned func(vnodes.Token, []byte) bool,
+) (open []storeapi.ReadSpec, more bool, err error) {
 	if a.watchesAllWrites(id) {
-		return a.open.partitionsOf(id, owned), false, nil
+		return a.open.lingering(ctx, id, owned), false, nil
 	}
 	open, err = a.OpenRounds(id, row.Horizon{Closed: row.Never - 1}, owned)
 	return open, len(open) >= PagePartitions, err
@@ -33,19 +37,40 @@ func (a *Acceptor) watchesAllWrites(id row.StorageID) bool {
 	return exists && !t.MayGetPlainWrites() && a.pins.ready && !slices.Contains(a.pins.damaged, id)
 }
 
-// partitionsOf returns the owned partitions of a table that have an open vote.
-func (o *openVotes) partitionsOf(id row.StorageID, owned func(vnodes.Token, []byte) bool) (open []storeapi.ReadSpec) {
+// lingering waits for the open votes on the owned partitions of a table, and returns the partitions that have had an
+// open vote ever since the call. It waits until the votes are late, and for at most half of the time that ctx has left.
+func (o *openVotes) lingering(
+	ctx context.Context, id row.StorageID, owned func(vnodes.Token, []byte) bool,
+) (open []storeapi.ReadSpec) {
+	prefix, distance := storeapi.TableEntry(id, ""), o.distance()
 	o.mu.Lock()
-	names := slices.Collect(maps.Keys(o.byName))
+	awaited := maps.Clone(o.byName)
 	o.mu.Unlock()
-	slices.Sort(names)
-	prefix := storeapi.TableEntry(id, "")
-	for _, name := range names {
-		if place, ok := strings.CutPrefix(name, prefix); ok {
-			if token, key := placeOf(place + acceptedEntry); owned(token, key) {
-				open = append(open, storeapi.ReadSpec{Storage: id, Token: token, Key: key, RowLimit: 1})
-			}
+	maps.DeleteFunc(awaited, func(name string, _ openVote) bool {
+		place, ok := strings.CutPrefix(name, prefix)
+		return !ok || !owned(placeOf(place+acceptedEntry))
+	})
+	var patience time.Duration
+	for _, v := range awaited {
+		patience = max(patience, time.Until(v.lateAt(distance)))
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		patience = min(patience, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for pause := time.Millisecond; len(awaited) > 0 && ctx.Err() == nil; pause = min(2*pause, votePoll) {
+		select {
+		case <-ctx.Done():
+		case <-time.After(pause):
 		}
+		o.mu.Lock()
+		maps.DeleteFunc(awaited, func(name string, v openVote) bool { return o.byName[name].opening != v.opening })
+		o.mu.Unlock()
+	}
+	for _, name := range slices.Sorted(maps.Keys(awaited)) {
+		token, key := placeOf(name[len(prefix):] + acceptedEntry)
+		open = append(open, storeapi.ReadSpec{Storage: id, Token: token, Key: key, RowLimit: 1})
 	}
 	return open
 }

@@ -53,6 +53,7 @@ type openVotes struct {
 
 	mu         sync.Mutex
 	byName     map[string]openVote // by partition
+	openings   uint64              // how often a partition has entered byName
 	deciding   map[*decision]struct{}
 	recovering map[paxos.Ballot]bool
 	closed     map[row.StorageID]time.Time // until when
@@ -66,6 +67,13 @@ type openVote struct {
 	stamp  int64         // the proposal's
 	doomed bool          // one of its tables is about to be dropped or truncated
 	taken  bool          // the recovery under way includes this partition
+
+	opening uint64 // openings when the partition entered byName; a vote that replaces another keeps it
+}
+
+// lateAt returns when the replica stops waiting for the vote's coordinator.
+func (v openVote) lateAt(distance time.Duration) time.Time {
+	return v.due.Add(voteTrips * max(distance, v.pace))
 }
 
 func (o *openVotes) init(self vnodes.HostID, cluster view.Cluster) {
@@ -96,8 +104,13 @@ func (o *openVotes) watch(name string, v *message.Vote, stamp int64, size int, p
 			return false
 		}
 	}
-	weight := v.Weight(size)
-	o.byName[name] = openVote{vote: v, weight: weight, due: o.deadline(v.ID, weight), pace: pace, stamp: stamp}
+	weight, opening := v.Weight(size), o.byName[name].opening
+	if opening == 0 {
+		o.openings++
+		opening = o.openings
+	}
+	o.byName[name] = openVote{vote: v, weight: weight, due: o.deadline(v.ID, weight), pace: pace, stamp: stamp,
+		opening: opening}
 	if o.count.Swap(int64(len(o.byName))) == 0 {
 		background.Signal(o.wake)
 	}
@@ -250,7 +263,7 @@ func (a *Acceptor) WatchVotes(ctx context.Context, finish func(_ context.Context
 // alone until all its votes are late, because the votes of a large one arrive over a long time.
 func (o *openVotes) due() (list []openVote) {
 	now, distance := time.Now(), o.distance()
-	isLate := func(v openVote) bool { return !v.due.Add(voteTrips * max(distance, v.pace)).After(now) }
+	isLate := func(v openVote) bool { return !v.lateAt(distance).After(now) }
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var late []openVote

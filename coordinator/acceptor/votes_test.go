@@ -1,6 +1,7 @@
 package acceptor
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,6 +47,46 @@ func TestSlowTransactionsAreLeftAlone(t *testing.T) {
 			}
 			if len(a.open.due()) != 1 {
 				t.Errorf("%s: it is not recovered after %v", name, c.after)
+			}
+		})
+	}
+}
+
+func TestOpenWritesGetTimeToEnd(t *testing.T) {
+	const soon, late = VoteAge / 4, VoteAge + voteSpread
+	name := roundName(testStorage, 1, []byte("k"))
+	accept := func(o *openVotes, name string, ballot uint64) {
+		o.watch(name, &message.Vote{ID: paxos.Ballot{Time: ballot}, Lone: true}, 1, 0, 0, false)
+	}
+	for what, c := range map[string]struct {
+		then        func(*openVotes) // after soon
+		timeout     time.Duration
+		left        int
+		least, most time.Duration
+	}{
+		"committed": {func(o *openVotes) { o.forget(name) }, time.Minute, 0, soon, soon + votePoll},
+		"followed by other writes": {func(o *openVotes) {
+			o.forget(name)
+			accept(o, name, 2)
+			accept(o, roundName(testStorage, 2, []byte("l")), 3)
+		}, time.Minute, 0, soon, soon + votePoll},
+		"replaced without a commit": {func(o *openVotes) { accept(o, name, 2) }, time.Minute, 1, VoteAge, late},
+		"abandoned":                 {func(*openVotes) {}, time.Minute, 1, VoteAge, late},
+		"caller in a hurry":         {func(*openVotes) {}, VoteAge, 1, VoteAge / 2, VoteAge / 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var o openVotes
+			o.init(vnodes.HostID{1}, nil)
+			accept(&o, name, 1)
+			accept(&o, roundName(testStorage+1, 1, []byte("k")), 1)
+			time.AfterFunc(soon, func() { c.then(&o) })
+			ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
+			defer cancel()
+			begun := time.Now()
+			left := o.lingering(ctx, testStorage, func(vnodes.Token, []byte) bool { return true })
+			if took := time.Since(begun); len(left) != c.left || took < c.least || took > c.most {
+				t.Errorf("%s: %d partitions are left after %v, want %d after %v to %v",
+					what, len(left), took, c.left, c.least, c.most)
 			}
 		})
 	}
