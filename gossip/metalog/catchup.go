@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 )
@@ -63,7 +64,7 @@ func (l *Log) pull() {
 		case <-l.ctx.Done():
 			return
 		}
-		for attempt, turn := 0, 1; ; attempt++ {
+		for attempt, turn, timeouts := 0, 1, 0; ; attempt++ {
 			from, ok := l.ahead()
 			if !ok {
 				break
@@ -73,7 +74,10 @@ func (l *Log) pull() {
 			} else if attempt > 0 {
 				from, turn = l.otherThan(from, turn), turn+1
 			}
-			err := l.pullFrom(l.ctx, from)
+			err := l.pullFrom(l.ctx, from, pullTimeout(timeouts))
+			if errors.Is(err, rpc.ErrTimeout) {
+				timeouts++
+			}
 			if errors.Is(err, ErrDiverged) {
 				err = l.compare(l.ctx, from) // which takes note of it
 			}
@@ -90,6 +94,14 @@ func (l *Log) pull() {
 		}
 	}
 }
+
+// pullTimeout returns the timeout of a pull after so many have timed out since the node fell behind. A page may be the
+// whole state, which a slow node would never get within callTimeout. The timeout doubles at every second failure, so
+// that one peer that hangs does not raise it.
+func pullTimeout(timeouts int) time.Duration { return callTimeout << min(timeouts/2, maxPullDoublings) }
+
+// maxPullDoublings allows a minute, which is enough for the largest schema at 1 MiB/s.
+const maxPullDoublings = 5
 
 // ahead gives who is said to know more than this node.
 func (l *Log) ahead() (rpc.Peer, bool) {
@@ -132,13 +144,13 @@ func (l *Log) otherThan(from rpc.Peer, turn int) rpc.Peer {
 var errNothingNew = errors.New("metadata log: the peer has no newer entries")
 
 // pullFrom fetches one page from a peer and applies it.
-func (l *Log) pullFrom(ctx context.Context, from rpc.Peer) error {
+func (l *Log) pullFrom(ctx context.Context, from rpc.Peer, timeout time.Duration) error {
 	st := l.state.Load()
 	if st == nil {
 		return ErrNoCluster
 	}
-	p := &page{}
-	if err := call(ctx, l.o.Transport, from, rpc.VerbMetaPull, callTimeout, encode(&pull{Generation: st.Generation, From: st.Epoch + 1}), p); err != nil {
+	p, request := &page{}, encode(&pull{Generation: st.Generation, From: st.Epoch + 1})
+	if err := call(ctx, l.o.Transport, from, rpc.VerbMetaPull, timeout, request, p); err != nil {
 		return err
 	}
 	if p.Newest <= st.Epoch {
