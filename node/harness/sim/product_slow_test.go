@@ -17,6 +17,10 @@ import (
 // usualSlowdown is the factor of the seeds that are slow by themselves. The default timeouts have to suffice for it.
 const usualSlowdown = 10
 
+// maxRowsWithSizes is the most rows that write-alone writes with random sizes. Those may give each row its own messages
+// or its own turn (txn.maxBundle, txn.maxDrops, distributed.maxTransactions), and timeouts suit the sizes of a release.
+const maxRowsWithSizes = 200
+
 // What work takes at full speed.
 const (
 	messageCost   = 50 * time.Microsecond // at each end
@@ -44,9 +48,8 @@ func slowdownOf(seed uint64) int {
 func (s productScript) slowed(seed uint64, factor int) productScript {
 	g := &scriptGenerator{random: rand.New(rand.NewPCG(seed, hash(seed, "slow"))), last: map[string]string{}}
 	g.add(&writeAloneAction)
-	// With small sizes each row may take its own round trips to the other datacenter, for longer than a client waits.
-	if step := g.script[0]; s.sizes() != "" && s[0].number("distance") > 0 {
-		step.args["rows"] = strconv.Itoa(min(step.number("rows"), 200))
+	if g.script[0].number("rows") > maxRowsWithSizes {
+		s = s.withSizes("")
 	}
 	s = slices.Insert(slices.Clone(s), 1+g.random.IntN(len(s)), g.script...)
 	s[0] = s[0].with("slow", strconv.Itoa(factor))
