@@ -17,6 +17,7 @@ func TestANodeCatchesUpWhenEachPullIsSlow(t *testing.T) {
 		if _, _, err := m.log.Propose(context.Background(), keyspace("k")); err != nil {
 			t.Fatal(err)
 		}
+		time.Sleep(2 * callTimeout) // the messages of that round are lost
 		w.net.SetWork(func(_ string, verb rpc.Verb, _ int) time.Duration {
 			if verb == rpc.VerbMetaPull {
 				return callTimeout // at both ends of the request and of the answer
