@@ -2,6 +2,8 @@ package txn
 
 import (
 	"context"
+	"maps"
+	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/paxos"
@@ -38,7 +40,7 @@ func (l *ballotLead) await(ctx context.Context, c *Coordinator, ballot paxos.Bal
 		return nil
 	}
 	ahead := time.Duration(int64(ballot.Time)-c.Clock.Tentative()) * time.Microsecond
-	if ahead > 0 && !throttle.Wait(ctx, min(ahead, l.lead+maxPush*time.Microsecond), nil) {
+	if ahead > 0 && !throttle.Wait(ctx, min(ahead, l.lead+time.Second), nil) {
 		return errContended
 	}
 	return nil
@@ -66,17 +68,29 @@ func (c *Coordinator) nextBallot(parts []*participant, lead *ballotLead) paxos.B
 	if lowest = max(lowest, now+lead.next(tooOldAt)); lowest == now {
 		return paxos.Ballot{Time: now, Node: c.Self}
 	}
-	// A replica's floor refuses many transactions with the same ballot.
-	for {
-		last, next := c.pushed.Load(), lowest|1
-		if last >= lowest && last < lowest+maxPush {
-			next = last + 2
-		}
-		if c.pushed.CompareAndSwap(last, next) {
-			return paxos.Ballot{Time: next, Node: c.Self}
-		}
-	}
+	return paxos.Ballot{Time: c.pushed.take(lowest, now), Node: c.Self}
 }
 
-// maxPush bounds how far one partition's ballots move those of others ahead, in microseconds.
-const maxPush = 1_000_000
+// pushedBallots has the times of this node's transactions that may still be ahead of its clock. A replica's floor, or one
+// rival, can push many transactions to the same time.
+type pushedBallots struct {
+	mu     sync.Mutex
+	taken  map[uint64]bool
+	passed uint64 // times up to this one are forgotten, and never given out again
+}
+
+// take returns the first odd time from lowest on that no other transaction has.
+func (b *pushedBallots) take(lowest, now uint64) uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.passed = max(b.passed, now); b.taken == nil {
+		b.taken = map[uint64]bool{}
+	}
+	maps.DeleteFunc(b.taken, func(at uint64, _ bool) bool { return at <= b.passed })
+	at := max(lowest, b.passed+1) | 1
+	for b.taken[at] {
+		at += 2
+	}
+	b.taken[at] = true
+	return at
+}

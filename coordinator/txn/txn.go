@@ -81,11 +81,11 @@ type Coordinator struct {
 	entries EntryWriter
 	heat    *pressure.Watchers
 
-	groups     groups           // LWTs that wait, by partition
-	txnGroups  txnGroups        // transactions that wait
-	busy       busy             // partitions at which coordinators have conflicted lately
-	turns      atomic.Uint64    // numbers of turns, guests and their runs
-	pushed     atomic.Uint64    // the time of the last ballot that was ahead of the clock
+	groups     groups        // LWTs that wait, by partition
+	txnGroups  txnGroups     // transactions that wait
+	busy       busy          // partitions at which coordinators have conflicted lately
+	turns      atomic.Uint64 // numbers of turns, guests and their runs
+	pushed     pushedBallots
 	steps      latency.Averages // of the steps of rounds
 	guests     guests           // LWTs that other nodes decide
 	hosting    hosting          // LWTs of other nodes
