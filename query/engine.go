@@ -250,7 +250,11 @@ func (e *Engine) runBody(ctx context.Context, s *Session, planned *plan.Plan, p 
 		}
 		return res, err
 	case *ddl.Statement:
-		return e.runDDL(ctx, s, body, p)
+		res, err := e.runDDL(ctx, s, body, p)
+		if err == nil {
+			res.Warnings = planned.AppendWarnings(res.Warnings, plan.WarnAlways)
+		}
+		return res, err
 	case planner.SetLanguage:
 		return setLanguage(s, body.Language), nil
 	}

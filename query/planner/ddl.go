@@ -51,7 +51,9 @@ func (st *Statement) planDDL(asCQL func() (*plan.Plan, error)) (*plan.Plan, erro
 	case !inSchema && !speaksSQL, m.Err() != nil, err == nil && !hasUnknownType(p, s.Catalog):
 		return p, err
 	case bad == nil:
-		return asSQL()
+		if p, err = asSQL(); err == nil && !inSchema && st.Client == (dialect.Client{Interface: dialect.Shell}) {
+			warnOfHiddenKey(p) // the shell's language auto, inside a transaction
+		}
 	case err != nil && parsed.Kind != "" && readFurther(m, bad, text):
 		return nil, wire.From(wire.CodeSyntax, bad)
 	}

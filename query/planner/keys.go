@@ -11,8 +11,9 @@ import (
 )
 
 // namesItsRows reports whether each UPDATE and DELETE of a statement can change only rows whose complete primary keys
-// are in its text or its bind parameters. p is its plan as SQL. In doubt, the answer is false.
-func namesItsRows(parsed *syntax.Statement, p *plan.Plan) bool {
+// are in its text or its bind parameters, and no INSERT overwrites the rows that it selects. p is its plan as SQL. In
+// doubt, the answer is false.
+func namesItsRows(text string, parsed *syntax.Statement, p *plan.Plan) bool {
 	body, ok := p.Body.(*sql.Statement)
 	if !ok {
 		return false
@@ -33,23 +34,36 @@ func namesItsRows(parsed *syntax.Statement, p *plan.Plan) bool {
 		return false
 	}
 	for _, bound := range body.AllWrites {
-		if bound.Kind == "INSERT" {
-			continue
-		}
 		found := false
 		for _, w := range writes {
 			if w.Kind != bound.Kind || w.Table.Name != bound.Table.Name {
 				continue
 			}
-			if found = true; !fixesKey(w, bound.Table) {
+			found = true
+			if w.Kind == "INSERT" && overwritesItsSource(text, w, bound) || w.Kind != "INSERT" && !fixesKey(w, bound.Table) {
 				return false
 			}
 		}
-		if !found {
+		if !found && bound.Kind != "INSERT" {
 			return false
 		}
 	}
 	return true
+}
+
+// overwritesItsSource reports whether an INSERT can overwrite rows, and has a query that may read its own table.
+func overwritesItsSource(text string, w *syntax.Write, bound *sql.Write) bool {
+	if w.Query == nil || !bound.Overwrites() && (w.Conflict != nil || bound.Unique || bound.FreshKeys) {
+		return false
+	}
+	mentions := 0
+	syntax.RewriteReferences(text, func(r syntax.Reference) []string {
+		if r.Path[len(r.Path)-1] == w.Table.Name {
+			mentions++
+		}
+		return nil
+	})
+	return mentions > 1
 }
 
 func fixesKey(w *syntax.Write, t *schema.Table) bool {

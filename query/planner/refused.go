@@ -35,7 +35,9 @@ func (st *Statement) planRefused(refusal error) (p *plan.Plan, err error) {
 	case syntax.IsWrite(st.Text):
 		p, err = st.planRefusedWrite(cause)
 	case syntax.IsDDL(st.Text):
-		p, err = st.planRefusedDDL(cause)
+		if p, err = st.planRefusedDDL(cause); err == nil {
+			warnOfHiddenKey(p)
+		}
 	case cause.Code == wire.CodeSyntax && len(st.Text) <= limits.Statement && syntax.SelectInto(st.Text) != "":
 		st.Text = syntax.SelectInto(st.Text)
 		p, err = st.withLanguageSQL().Plan()
@@ -100,7 +102,13 @@ func (st *Statement) planRefusedWrite(refusal *wire.Error) (*plan.Plan, error) {
 		return nil, err
 	case parsed == nil:
 		return nil, refusal
-	case !namesItsRows(parsed, p):
+	}
+	switch hint := likelyMistake(st.Text, parsed.Write, p); {
+	case hint != "":
+		advised := *refusal
+		advised.Message += " (" + hint + ")"
+		return nil, &advised
+	case !namesItsRows(st.Text, parsed, p):
 		return nil, askToConfirm(refusal, st.Text)
 	case isCQL && (slices.Contains(valueMistakes, refusal.Reason) || insertsConstants(parsed.Write)):
 		return nil, refusal
@@ -128,7 +136,7 @@ func insertsConstants(w *syntax.Write) bool {
 	return w != nil && len(w.Values) == 1 && !slices.ContainsFunc(w.Values[0], isComputed)
 }
 
-// askToConfirm returns CQL's refusal of an UPDATE or DELETE that lacks a key, and marks it for clients that can ask.
+// askToConfirm returns CQL's refusal of a write that lacks a key, and marks it for clients that can ask.
 func askToConfirm(refusal *wire.Error, text string) error {
 	marked := *refusal
 	if marked.ConfirmSQL = true; lacksWhere(text) {

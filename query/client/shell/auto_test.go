@@ -87,7 +87,16 @@ func TestTerminalAsksBeforeAChangeWithoutAKey(t *testing.T) {
 		{"UPDATE ks.t SET v = v + 4 WHERE k = 1;", nil, "1,5 2,2"},
 		{`\i all.sql`, nil, "1,1 2,2"},
 		{"BEGIN;|DELETE FROM ks.t;|ROLLBACK;", []bool{true}, "1,1 2,2"},
-		{"BEGIN;|DELETE FROM ks.t;|UPDATE ks.t SET v = 0;|DELETE FROM ks.t;|COMMIT;", []bool{false, true, false}, "1,0 2,0"},
+		{"BEGIN;|UPDATE ks.t SET v = 0;|DELETE FROM ks.t;|DELETE FROM ks.t;|COMMIT;", []bool{true, false}, "1,1 2,2"},
+		{"BEGIN;|UPDATE ks.t SET v = 0;|SAVEPOINT a;|DELETE FROM ks.t;|ROLLBACK TO a;|COMMIT;", []bool{true, false}, "1,0 2,0"},
+		{"INSERT INTO ks.t (k, v) SELECT k, 7 FROM ks.t;", []bool{false}, "1,1 2,2"},
+		{"USE ks;|WITH a AS (SELECT k FROM t) INSERT INTO ks.t (k, v) SELECT k, 7 FROM a;", []bool{true}, "1,7 2,7"},
+		{"INSERT INTO ks.t SELECT * FROM ks.t ON CONFLICT (k) DO UPDATE SET v = 7;", []bool{false}, "1,1 2,2"},
+		{"INSERT INTO ks.t SELECT * FROM ks.t ON CONFLICT DO NOTHING; INSERT INTO ks.t (k, v) SELECT 1, 7;", nil, "1,7 2,2"},
+		{`\language sql|DELETE FROM ks.t;|UPDATE ks.t SET v = 0;|DELETE FROM ks.t WHERE k < 2;`, []bool{false, true}, "2,0"},
+		{`\language sql|WITH d AS (DELETE FROM ks.t RETURNING k) SELECT * FROM d;`, []bool{false}, "1,1 2,2"},
+		{`\language sql|BEGIN;|DELETE FROM ks.t WHERE k = 1;|UPDATE ks.t SET v = 0;|COMMIT;`, []bool{false}, "1,1 2,2"},
+		{`\language sql|\i all.sql`, nil, ""},
 		{"BEGIN;|RESET ALL;|COMMIT AND CHAIN;|DELETE FROM ks.t;|COMMIT;", []bool{false}, "1,1 2,2"},
 	} {
 		onNode(t, db, Options{Execute: "INSERT INTO ks.t VALUES (1, 1), (2, 2)"})
@@ -122,6 +131,8 @@ func TestDefaultsOfATerminal(t *testing.T) {
 		{"CONSISTENCY LOCAL_QUORUM|SELECT k FROM wide.p;", "Cannot achieve", "Cannot achieve"},
 		{"SELECT at, wall, l FROM shop__sales.o;",
 			"2024-01-02 03:04:05.123456+0000,2024-01-02 00:00:00.000000,['2024-01-03 00:00:00.000000+0000']", "1704164645123456"},
+		{"SELECT * FROM shop.sales.o;", "03:04:05.123456+0000", "03:04:05.123"},
+		{"SELECT l FROM shop.sales.o WHERE id = 1;", "00:00:00.000000+0000", "2024-01-03"},
 		{`\d wide.p`, "k int PRIMARY KEY\n);\n", "AND crc_check_chance"},
 		{`\d wide.t`, ") WITH CLUSTERING ORDER BY (c DESC)\n    AND comment = 'x';\n", "AND crc_check_chance"},
 		{`\d shop.sales.o`, "-- Name: shop.sales.o\n", "-- Kind: transactional"},
@@ -140,6 +151,67 @@ func TestDefaultsOfATerminal(t *testing.T) {
 		Run(t.Context(), Options{Hosts: db.Hosts(), Execute: strings.Join(lines, "\n"), Format: "csv", Stdout: &both, Stderr: &both})
 		if !strings.Contains(both.String(), c.script) {
 			t.Errorf("as a script, %s has printed %q, want %q", c.lines, &both, c.script)
+		}
+	}
+}
+
+func TestTerminalAsksInADatabase(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec("CREATE DATABASE shop")
+	onNode(t, db, Options{Database: "shop", Execute: "CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t VALUES (1)"})
+	_, _, stderr := typeInto(t, db, []bool{false}, `\c shop`, "DELETE FROM t;", "INSERT INTO t SELECT k + 1 FROM t;")
+	if got := sortedRows(t, db, "SELECT k FROM shop.t"); got != "1 2" {
+		t.Errorf("the keys are %q: %s", got, stderr)
+	}
+}
+
+func TestNoAdviceOfALevelThatCannotHelp(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec(`CREATE KEYSPACE wide WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3};
+		CREATE TABLE wide.t (k int PRIMARY KEY, n int); CREATE TABLE wide.c (k int PRIMARY KEY, n counter)`)
+	for statement, helps := range map[string]bool{
+		"UPDATE wide.t SET n = n + 1 WHERE k = 1;":       false,
+		"UPDATE wide.t SET n = 1 WHERE k = 1 IF EXISTS;": false,
+		"UPDATE wide.c SET n = n + 1 WHERE k = 1;":       true,
+	} {
+		onNode(t, db, Options{Execute: "INSERT INTO wide.t (k, n) VALUES (1, 1)"})
+		_, _, stderr := typeInto(t, db, nil, statement)
+		if strings.Contains(stderr, "Using ONE") != helps || strings.Contains(stderr, "at any CONSISTENCY") == helps ||
+			strings.Contains(stderr, "lower") {
+			t.Errorf("%s: %s", statement, stderr)
+		}
+	}
+}
+
+func TestMistypedCQLChangesNothing(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec(`CREATE KEYSPACE ks; CREATE TABLE ks.t (k int PRIMARY KEY, a boolean, b boolean, v text, w text, d date);
+		CREATE TABLE ks.x (k int PRIMARY KEY, v text) WITH transactional_mode = 'full'`)
+	for _, c := range []struct{ statement, says string }{
+		{"UPDATE t SET a = true AND b = true WHERE k = 1", "with commas"},
+		{"UPDATE t SET v = 'x', a = (true) and b = true AND k = 1", "with commas"},
+		{"UPDATE t SET v = user WHERE k = 1", "write 'user'"},
+		{"INSERT INTO t (k, v) VALUES (1, user)", "write 'user'"},
+		{"INSERT INTO t (k, v) VALUES (2, 'a'), (1, USER)", "write 'user'"},
+		{`UPDATE t SET v = "w" WHERE k = 1`, "write 'w'"},
+		{"DELETE FROM t v WHERE k = 1", "DELETE v FROM"},
+		{"WITH i AS (INSERT INTO x (k, v) SELECT k, 'x' FROM x RETURNING k) SELECT * FROM i", "only SQL allows"},
+		{"WITH i AS (INSERT INTO x (k, v) SELECT k, 'x' FROM t RETURNING k) SELECT * FROM i", ""},
+		{"CREATE TABLE forgot (k int, v text)", "hidden key"},
+		{"BEGIN; CREATE TABLE forgot2 (k int); ROLLBACK", "hidden key"},
+		{"CREATE TABLE IF NOT EXISTS copied AS SELECT 1 AS k; CREATE TABLE keyed (k varchar(9) PRIMARY KEY)", ""},
+		{"UPDATE t SET a = (true AND b = true), b = a AND b WHERE k = 1", ""},
+		{`UPDATE t SET v = t."w", "w" = "v", d = current_date, a = DEFAULT WHERE k = 1`, ""},
+		{"UPDATE t SET v = current_user, w = v WHERE k = 1", ""},
+		{"INSERT INTO t (k, v) SELECT k, 'x' FROM t", ""},
+		{"DELETE FROM t AS v WHERE k = 1; DELETE FROM t v WHERE v.k = 1; DELETE FROM t x WHERE k = 1", ""},
+	} {
+		var stderr strings.Builder
+		exit := Run(t.Context(), Options{Hosts: db.Hosts(), Keyspace: "ks", Execute: c.statement, Stderr: &stderr})
+		runs := c.says == "" || c.says == "hidden key"
+		if got := stderr.String(); (exit == ExitDone) != runs || !strings.Contains(got, c.says) ||
+			c.says == "" && strings.Contains(got, "hidden key") {
+			t.Errorf("%s has exited with %d, and said %q, want %q", c.statement, exit, got, c.says)
 		}
 	}
 }

@@ -3,6 +3,8 @@ package shell
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/wire"
@@ -28,18 +30,32 @@ func (s *shell) userParams() *wire.Params {
 	return p
 }
 
-// lowerLevel reports whether a request that has failed should be sent again at ONE, and changes its parameters to that.
-func (s *shell) lowerLevel(p *wire.Params, err error) bool {
-	const quorum = uint16(consistency.LocalQuorum)
-	e, ok := errors.AsType[*wire.Error](err)
-	if !ok || e.Code != wire.CodeUnavailable || e.RowsWritten || e.Consistency != quorum || p.Consistency != quorum ||
-		!s.prefersQuorum() {
-		return false
+// unavailable returns an error of too few replicas, and nil for any other.
+func unavailable(err error) *wire.Error {
+	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.CodeUnavailable {
+		return e
 	}
-	s.note("Warning: LOCAL_QUORUM requires %d replicas, and has %d. Trying ONE, at which a query may miss recent writes. "+
-		"CONSISTENCY ONE or CONSISTENCY LOCAL_QUORUM chooses for all statements.", e.Required, e.Alive)
-	p.Consistency = uint16(consistency.One)
-	return true
+	return nil
+}
+
+// levelWarning returns a warning if a request that has failed should be sent again at ONE, and otherwise "".
+func (s *shell) levelWarning(p *wire.Params, err error) string {
+	const quorum = uint16(consistency.LocalQuorum)
+	e := unavailable(err)
+	if e == nil || e.RowsWritten || e.Consistency != quorum || p.Consistency != quorum || !s.prefersQuorum() {
+		return ""
+	}
+	return fmt.Sprintf("Warning: LOCAL_QUORUM requires %d replicas, and has %d. Using ONE, at which a query may miss "+
+		"recent writes. CONSISTENCY ONE or CONSISTENCY LOCAL_QUORUM chooses for all statements.", e.Required, e.Alive)
+}
+
+// dropFutileAdvice corrects the server's advice if the level that has failed is not the request's, such as the SERIAL
+// of a write that reads its row first.
+func dropFutileAdvice(p *wire.Params, err error) {
+	if e := unavailable(err); e != nil && e.Consistency != p.Consistency {
+		e.Message = strings.Replace(e.Message, ", or use a lower consistency level",
+			". This statement requires that many replicas at any CONSISTENCY", 1)
+	}
 }
 
 // levelOfCopy returns the level for all requests of a COPY. Its only query shows whether the table has a quorum; COPY
@@ -48,7 +64,10 @@ func (s *shell) levelOfCopy(ctx context.Context, table string) consistency.Level
 	p := s.userParams()
 	if s.prefersQuorum() {
 		_, err := s.request(ctx, "SELECT * FROM "+table+" LIMIT 1", p)
-		s.lowerLevel(p, err)
+		if warning := s.levelWarning(p, err); warning != "" {
+			s.note("%s", warning)
+			return consistency.One
+		}
 	}
 	return consistency.Level(p.Consistency)
 }

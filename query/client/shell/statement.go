@@ -26,6 +26,9 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	if name, ok := languageSetBy(text); ok {
 		return s.languageCommand(ctx, name)
 	}
+	if risk := s.riskOf(text); risk != "" {
+		return s.runIfConfirmed(ctx, text, risk)
+	}
 	if !s.interactive && !s.levelGiven && beginsTransaction(text) && s.needsSession(text) {
 		s.level, s.levelGiven = consistency.LocalQuorum, true // or a query may miss what the script has committed
 	}
@@ -38,8 +41,8 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	}
 	switch refusal, _ := errors.AsType[*wire.Error](err); {
 	case err == nil:
-	case refusal != nil && refusal.ConfirmSQL && s.input.isTyped() && !s.confirmed:
-		return s.runIfConfirmed(ctx, text)
+	case refusal != nil && refusal.ConfirmSQL && s.mayAsk():
+		return s.runIfConfirmed(ctx, text, lacksKey)
 	case s.sql.transaction == noTransaction && beginsTransaction(text):
 		s.sql.transaction = abandonedTransaction
 		if s.interactive {
@@ -48,6 +51,9 @@ func (s *shell) statement(ctx context.Context, text string) error {
 		return err
 	default:
 		return err
+	}
+	if !inSession {
+		text, res = s.withTrueTimes(ctx, text, p, res)
 	}
 	trace := res.TraceID
 	if res.Kind != wire.KindRows { // The pager reports the warnings that come with rows.
@@ -74,17 +80,6 @@ func (s *shell) statement(ctx context.Context, text string) error {
 		return nil
 	}
 	return s.showTrace(ctx, trace)
-}
-
-// runIfConfirmed asks about an UPDATE or DELETE that lacks a key, and then runs it as SQL.
-func (s *shell) runIfConfirmed(ctx context.Context, text string) error {
-	s.note("This statement has no complete primary key, so it may change every row of its table.")
-	if !s.read.Confirm("Run it? [y/N] ") {
-		return errors.New("the statement was not run")
-	}
-	s.confirmed = true
-	defer func() { s.confirmed = false }()
-	return s.statement(ctx, text)
 }
 
 // reads says whether a statement only reads.
@@ -141,9 +136,13 @@ func (s *shell) page(ctx context.Context, text string, p *wire.Params) (res *wir
 		res, err = s.request(ctx, text, p)
 	}
 	canRepeat := !inSession || alone && s.sql.conn != nil && p.PageState == nil // an error ends a session's result
-	if canRepeat && s.lowerLevel(p, err) {
-		return s.page(ctx, text, p)
+	if warning := s.levelWarning(p, err); canRepeat && warning != "" {
+		p.Consistency = uint16(consistency.One)
+		if res, err = s.page(ctx, text, p); unavailable(err) == nil {
+			s.note("%s", warning)
+		}
 	}
+	dropFutileAdvice(p, err)
 	return res, err
 }
 

@@ -165,7 +165,7 @@ SELECT avg(id) FROM customers;
 SET language = 'auto';`,
 		"The engines differ. In CQL the average of integers is an integer, and a sum wraps around when it " +
 			"overflows. In SQL the average is a double, and UPDATE and DELETE accept any WHERE clause. " +
-			"With auto, the shell asks before it runs one that has no complete primary key.\n" +
+			"With auto, the shell asks before it runs one that has no complete primary key; with sql, one without WHERE.\n" +
 			"CQL always answers SELECT JSON, PER PARTITION LIMIT and ANN OF. The line below a result names the engine."},
 	{"BEGIN", "a SQL transaction",
 		`BEGIN [ISOLATION LEVEL {REPEATABLE READ | SERIALIZABLE}];

@@ -6,7 +6,9 @@ import (
 	"mime"
 	"net/http"
 	"regexp"
+	"strings"
 
+	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -35,7 +37,26 @@ func readStatement(r *http.Request, body []byte) (string, *Problem) {
 	if at := invalidUTF8(body); at >= 0 {
 		return "", badJSON(body, at, "the body is not UTF-8")
 	}
-	return string(bytes.TrimPrefix(body, []byte("\ufeff"))), nil
+	text := string(bytes.TrimPrefix(body, []byte("\ufeff")))
+	if contentType(r) == urlencodedType && !strings.ContainsAny(text, "\r\n") && endsInLineComment(text) {
+		return "", problemf(http.StatusBadRequest, wire.CodeProtocol, "the statement has a line comment and no line end, "+
+			"so the comment may hide a part of it: curl -d removes a file's line ends. Use --data-binary @FILE, "+
+			"or remove the comment")
+	}
+	return text, nil
+}
+
+// endsInLineComment reports whether a token after a text would be read only on a new line.
+func endsInLineComment(text string) bool {
+	isRead := func(gap string) bool {
+		for at := range syntax.Tokens(text+gap+";", 0) {
+			if at > len(text) {
+				return true
+			}
+		}
+		return false
+	}
+	return (strings.Contains(text, "--") || strings.Contains(text, "//")) && !isRead(" ") && isRead("\n")
 }
 
 // contentType returns the media type of a request's body, or "".
