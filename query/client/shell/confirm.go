@@ -18,14 +18,20 @@ const (
 	readsItself = "This INSERT reads the table that it writes, so it may overwrite that table's rows."
 )
 
+// confirmer asks the questions, and has the answer while its statement runs.
+type confirmer struct {
+	shell     *shell
+	confirmed bool // the running statement goes to SQL, because the user has answered yes
+}
+
 // mayAsk reports whether the running statement may lead to a question.
-func (s *shell) mayAsk() bool {
-	return s.input.isTyped() && !s.confirmed && s.sql.transaction != failedTransaction
+func (c *confirmer) mayAsk() bool {
+	return c.shell.input.isTyped() && !c.confirmed && c.shell.sql.transaction != failedTransaction
 }
 
 // riskOf returns why to ask before a statement is sent, or "".
-func (s *shell) riskOf(text string) string {
-	if !s.mayAsk() || !syntax.IsWrite(text) {
+func (c *confirmer) riskOf(text string) string {
+	if !c.mayAsk() || !syntax.IsWrite(text) {
 		return ""
 	}
 	parsed, bad := syntax.Parse(text)
@@ -38,27 +44,28 @@ func (s *shell) riskOf(text string) string {
 	} else if parsed.Query != nil {
 		with = parsed.Query.With
 	}
-	risk := s.riskOfWrite(parsed.Write, with)
+	risk := c.riskOfWrite(parsed.Write, with)
 	for _, f := range with {
-		risk = cmp.Or(risk, s.riskOfWrite(f.Write, with))
+		risk = cmp.Or(risk, c.riskOfWrite(f.Write, with))
 	}
 	return risk
 }
 
 // riskOfWrite is riskOf for one write, which may be nil, and the definitions of its statement's WITH.
-func (s *shell) riskOfWrite(w *syntax.Write, with []*syntax.From) string {
+func (c *confirmer) riskOfWrite(w *syntax.Write, with []*syntax.From) string {
 	switch {
 	case w == nil:
 		return ""
 	case w.Kind != "INSERT":
-		if w.Where == nil && s.language == languageSQL {
+		if w.Where == nil && c.shell.language == languageSQL {
 			return lacksWhere
 		}
 		return ""
 	}
-	overwrites := w.Set != nil || w.Conflict == nil && s.database == "" // a database refuses a duplicate key
+	overwrites := w.Set != nil || w.Conflict == nil && c.shell.database == "" // a database refuses a duplicate key
 	isTarget := func(f *syntax.From) bool {
-		return f.Name == w.Table.Name && cmp.Or(f.Keyspace, s.keyspace) == cmp.Or(w.Table.Keyspace, s.keyspace)
+		current := c.shell.keyspace
+		return f.Name == w.Table.Name && cmp.Or(f.Keyspace, current) == cmp.Or(w.Table.Keyspace, current)
 	}
 	if overwrites && w.Query != nil && selectsFrom(&syntax.Query{With: with, Left: w.Query}, isTarget) {
 		return readsItself
@@ -77,26 +84,26 @@ func selectsFrom(q *syntax.Query, matches func(*syntax.From) bool) bool {
 }
 
 // runIfConfirmed asks about a statement, and then runs it as SQL.
-func (s *shell) runIfConfirmed(ctx context.Context, text, risk string) error {
-	s.note("%s", risk)
-	if !s.read.Confirm("Run it? [y/N] ") {
-		return s.decline(ctx)
+func (c *confirmer) runIfConfirmed(ctx context.Context, text, risk string) error {
+	c.shell.note("%s", risk)
+	if !c.shell.read.Confirm("Run it? [y/N] ") {
+		return c.decline(ctx)
 	}
-	s.confirmed = true
-	defer func() { s.confirmed = false }()
-	return s.statement(ctx, text)
+	c.confirmed = true
+	defer func() { c.confirmed = false }()
+	return c.shell.statement(ctx, text)
 }
 
 // decline fails an open transaction, or a COMMIT that was typed ahead would commit it without the statement. The server
 // is sent an invalid statement, so that savepoints and the session remain as after any other error.
-func (s *shell) decline(ctx context.Context) error {
-	if s.sql.transaction != openTransaction {
+func (c *confirmer) decline(ctx context.Context) error {
+	if c.shell.sql.transaction != openTransaction {
 		return errors.New("the statement was not run")
 	}
 	const invalid = "NOT CONFIRMED"
-	p := s.params()
-	res, err := s.send(ctx, s.sql.conn, invalid, p)
-	_ = s.followSQL(ctx, invalid, p, res, err) // an error is expected
-	s.failTransaction()
+	p := c.shell.params()
+	res, err := c.shell.send(ctx, c.shell.sql.conn, invalid, p)
+	_ = c.shell.followSQL(ctx, invalid, p, res, err) // an error is expected
+	c.shell.failTransaction()
 	return errors.New("the statement was not run, so its transaction has failed: run ROLLBACK")
 }

@@ -148,8 +148,8 @@ type shell struct {
 
 	input    interpreter
 	redirect redirection
+	confirm  confirmer
 
-	confirmed bool // the running statement goes to SQL, because the user has answered yes
 	leftByUse bool // USE has left a database for a keyspace, so USE also enters databases again
 
 	failed bool // a statement failed
@@ -178,6 +178,7 @@ func newShell(o Options) *shell {
 	}
 	s.dial, s.size = s.dialWire, terminalSize
 	s.words = suggester{rows: s.rows, keyspace: func() string { return s.keyspace }, beginnings: s.beginnings}
+	s.confirm = confirmer{shell: s}
 	s.redirect = redirection{shell: s, stdout: s.out}
 	s.input = interpreter{shell: s, variables: variables{}, buffer: queryBuffer{shell: s}}
 	maps.Copy(s.input.variables, o.Variables)

@@ -26,8 +26,8 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	if name, ok := languageSetBy(text); ok {
 		return s.languageCommand(ctx, name)
 	}
-	if risk := s.riskOf(text); risk != "" {
-		return s.runIfConfirmed(ctx, text, risk)
+	if risk := s.confirm.riskOf(text); risk != "" {
+		return s.confirm.runIfConfirmed(ctx, text, risk)
 	}
 	if !s.interactive && !s.levelGiven && beginsTransaction(text) && s.needsSession(text) {
 		s.level, s.levelGiven = consistency.LocalQuorum, true // or a query may miss what the script has committed
@@ -41,8 +41,8 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	}
 	switch refusal, _ := errors.AsType[*wire.Error](err); {
 	case err == nil:
-	case refusal != nil && refusal.ConfirmSQL && s.mayAsk():
-		return s.runIfConfirmed(ctx, text, lacksKey)
+	case refusal != nil && refusal.ConfirmSQL && s.confirm.mayAsk():
+		return s.confirm.runIfConfirmed(ctx, text, lacksKey)
 	case s.sql.transaction == noTransaction && beginsTransaction(text):
 		s.sql.transaction = abandonedTransaction
 		if s.interactive {

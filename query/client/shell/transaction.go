@@ -64,7 +64,7 @@ func (e sqlError) Unwrap() error { return e.error }
 
 // needsSession reports whether one of the user's statements goes to the SQL session.
 func (s *shell) needsSession(text string) bool {
-	if s.language == languageSQL || s.confirmed || s.sql.transaction != noTransaction {
+	if s.language == languageSQL || s.confirm.confirmed || s.sql.transaction != noTransaction {
 		return true
 	}
 	command, _ := syntax.ParseCommand(text)
@@ -78,7 +78,7 @@ func (s *shell) applyLanguage(ctx context.Context, p *wire.Params) error {
 		return nil
 	}
 	set := "SET LOCAL language = 'auto'"
-	if s.confirmed {
+	if s.confirm.confirmed {
 		set = "SET LOCAL language = 'sql'"
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.o.RequestTimeout)
