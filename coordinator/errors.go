@@ -31,19 +31,23 @@ func (e *Unavailable) Error() string {
 	if e.Shortage.Datacenter != "" {
 		where = " in datacenter " + e.Shortage.Datacenter
 	}
+	otherwise := ", or use a lower consistency level"
+	if e.Level.IsSerial() {
+		otherwise = ". A lightweight transaction requires that many replicas at any consistency level"
+	}
 	switch {
 	case e.Former != "":
 		return text + ". The data moved while its former replica " + e.Former + " was down, and that node has not " +
-			"handed over its rows yet. Start it, remove it if it is permanently lost, or use a lower consistency level"
+			"handed over its rows yet. Start it, or remove it if it is permanently lost" + otherwise
 	case e.Shortage.Streaming:
 		return text + ". The data is still being streamed to its new replicas" + where +
 			" (see nodedb ring plan). Until streaming finishes, use a consistency level that the previous replicas can " +
 			"meet, such as ONE"
 	case e.Shortage.TooFew:
 		return fmt.Sprintf("%s. The keyspace has %d replicas of this data%s. Add nodes, "+
-			"change the replication factor with ALTER KEYSPACE, or use a lower consistency level", text, e.Shortage.Replicas, where)
+			"or change the replication factor with ALTER KEYSPACE%s", text, e.Shortage.Replicas, where, otherwise)
 	case e.Required > 1:
-		return text + ". Start the nodes that are down (nodedb status lists them), or use a lower consistency level"
+		return text + ". Start the nodes that are down (nodedb status lists them)" + otherwise
 	}
 	return text + ". Start the nodes that are down (nodedb status lists them)"
 }

@@ -176,7 +176,7 @@ func TestNoAdviceOfALevelThatCannotHelp(t *testing.T) {
 	} {
 		onNode(t, db, Options{Execute: "INSERT INTO wide.t (k, n) VALUES (1, 1)"})
 		_, _, stderr := typeInto(t, db, nil, statement)
-		if strings.Contains(stderr, "Using ONE") != helps || strings.Contains(stderr, "at any CONSISTENCY") == helps ||
+		if strings.Contains(stderr, "Using ONE") != helps || strings.Contains(stderr, "at any consistency level") == helps ||
 			strings.Contains(stderr, "lower") {
 			t.Errorf("%s: %s", statement, stderr)
 		}

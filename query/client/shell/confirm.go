@@ -103,7 +103,7 @@ func (c *confirmer) decline(ctx context.Context) error {
 	const invalid = "NOT CONFIRMED"
 	p := c.shell.params()
 	res, err := c.shell.send(ctx, c.shell.sql.conn, invalid, p)
-	_ = c.shell.followSQL(ctx, invalid, p, res, err) // an error is expected
-	c.shell.failTransaction()
+	_ = c.shell.sql.follow(ctx, invalid, p, res, err) // an error is expected
+	c.shell.sql.failTransaction()
 	return errors.New("the statement was not run, so its transaction has failed: run ROLLBACK")
 }

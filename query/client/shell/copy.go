@@ -49,7 +49,7 @@ type copyOptions struct {
 const copyUsage = "usage: COPY table [(columns)] TO | FROM 'file' [WITH HEADER = true AND …]; see HELP COPY"
 
 func (s *shell) copyCommand(ctx context.Context, line string) error {
-	if s.noticeLostSession(); s.sql.transaction != noTransaction {
+	if s.sql.noticeLoss(); s.sql.transaction != noTransaction {
 		return errors.New("COPY cannot be part of a transaction in the shell: first run COMMIT or ROLLBACK")
 	}
 	if s.quit {

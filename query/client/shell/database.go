@@ -43,7 +43,7 @@ func (s *shell) connectionInfo(ctx context.Context, _ string) error {
 // enter replaces the SQL session by one in a database, with an optional schema as its search path. The default database
 // has the keyspaces. After an error, the shell is where it was.
 func (s *shell) enter(ctx context.Context, database, schema string) error {
-	if s.noticeLostSession(); s.sql.transaction != noTransaction {
+	if s.sql.noticeLoss(); s.sql.transaction != noTransaction {
 		return errors.New("cannot change the database in a transaction: first run COMMIT or ROLLBACK")
 	}
 	if err := s.connected(ctx); err != nil {
@@ -53,7 +53,7 @@ func (s *shell) enter(ctx context.Context, database, schema string) error {
 	s.sql, s.database, s.keyspace = sqlSession{}, database, schema
 	if database == dbname.Default {
 		s.database, s.language = "", strings.ToLower(cmp.Or(s.o.Language, languageAuto))
-	} else if err := s.openSQL(ctx); err != nil {
+	} else if err := s.sql.open(ctx); err != nil {
 		s.sql.close()
 		s.sql, s.database, s.keyspace = oldSQL, oldDatabase, oldKeyspace
 		return err
@@ -147,8 +147,8 @@ func likePattern(part string) string {
 
 // askSession sends a statement of a command in the user's session, and awaits its first page.
 func (s *shell) askSession(ctx context.Context, text string, p *wire.Params) (*wire.Result, error) {
-	if s.noticeLostSession(); s.sql.transaction == abandonedTransaction {
-		return nil, s.skipAbandoned(text)
+	if s.sql.noticeLoss(); s.sql.transaction == abandonedTransaction {
+		return nil, s.sql.skipAbandoned(text)
 	}
 	res, err := s.firstPage(ctx, text, p)
 	if refusal, ok := errors.AsType[*wire.Error](err); ok { // the user has not written this text

@@ -43,7 +43,7 @@ func (s *shell) scriptStatement(ctx context.Context, sp *splitter, text string) 
 func (s *shell) copyInDatabase(ctx context.Context, text string, script *splitter) (err error) {
 	defer func() {
 		if err != nil {
-			s.failTransaction()
+			s.sql.failTransaction()
 		}
 	}()
 	head, from, ok := syntax.CopyHead(text)

@@ -52,7 +52,7 @@ func (s *shell) interact(ctx context.Context) int {
 	}
 	s.greeting()
 	for !s.quit && ctx.Err() == nil {
-		s.noticeLostSession()
+		s.sql.noticeLoss()
 		prompt := s.prompt()
 		text, err := s.read.Input(prompt, strings.Repeat(" ", max(0, len(prompt)-len("... ")))+"... ")
 		switch {

@@ -48,7 +48,7 @@ func (in *interpreter) batch(ctx context.Context, name, script string) error {
 		if err != nil {
 			s.failed = true
 			s.complain("%s", explain(name, p, err)+hintAfter(p.Text, err))
-			if s.failTransaction(); in.variables.stopOnError() {
+			if s.sql.failTransaction(); in.variables.stopOnError() {
 				return errStopped
 			}
 			if word == `\if` {
@@ -84,7 +84,7 @@ func (in *interpreter) typed(ctx context.Context, text string) {
 			continue
 		}
 		if slices.Contains(writingCommands, strings.ToUpper(word)) {
-			s.failTransaction()
+			s.sql.failTransaction()
 		}
 		s.complain("%s", explainTyped(p, err)+hintAfter(p.Text, err))
 		if s.sql.transaction == noTransaction && in.endsInTransaction(sp) {

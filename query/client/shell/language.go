@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// The choice of engine. With the language sql, the user's statements have a connection of their own: see needsSession.
+// The choice of engine. With the language sql, the user's statements have a connection of their own: see sqlSession.handles.
 
 const (
 	languageAuto = "auto"
@@ -57,7 +57,7 @@ func (s *shell) chooseLanguage(ctx context.Context, name string) error {
 	case s.sql.transaction != noTransaction:
 		return errors.New("cannot change the language in a transaction: first run COMMIT or ROLLBACK")
 	case name == languageSQL:
-		if err := s.openSQL(ctx); err != nil {
+		if err := s.sql.open(ctx); err != nil {
 			return err
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/wire"
@@ -47,15 +46,6 @@ func (s *shell) levelWarning(p *wire.Params, err error) string {
 	}
 	return fmt.Sprintf("Warning: LOCAL_QUORUM requires %d replicas, and has %d. Using ONE, at which a query may miss "+
 		"recent writes. CONSISTENCY ONE or CONSISTENCY LOCAL_QUORUM chooses for all statements.", e.Required, e.Alive)
-}
-
-// dropFutileAdvice corrects the server's advice if the level that has failed is not the request's, such as the SERIAL
-// of a write that reads its row first.
-func dropFutileAdvice(p *wire.Params, err error) {
-	if e := unavailable(err); e != nil && e.Consistency != p.Consistency {
-		e.Message = strings.Replace(e.Message, ", or use a lower consistency level",
-			". This statement requires that many replicas at any CONSISTENCY", 1)
-	}
 }
 
 // levelOfCopy returns the level for all requests of a COPY. Its only query shows whether the table has a quorum; COPY

@@ -178,7 +178,7 @@ func newShell(o Options) *shell {
 	}
 	s.dial, s.size = s.dialWire, terminalSize
 	s.words = suggester{rows: s.rows, keyspace: func() string { return s.keyspace }, beginnings: s.beginnings}
-	s.confirm = confirmer{shell: s}
+	s.sql, s.confirm = sqlSession{shell: s}, confirmer{shell: s}
 	s.redirect = redirection{shell: s, stdout: s.out}
 	s.input = interpreter{shell: s, variables: variables{}, buffer: queryBuffer{shell: s}}
 	maps.Copy(s.input.variables, o.Variables)
@@ -253,7 +253,7 @@ func (s *shell) run(ctx context.Context) (exitCode int) {
 		return ExitNoConnection
 	}
 	if s.interactive {
-		defer s.leaveTransaction()
+		defer s.sql.leaveTransaction()
 		return s.interact(ctx)
 	}
 	for i, from := range s.o.Scripts {
@@ -267,7 +267,7 @@ func (s *shell) run(ctx context.Context) (exitCode int) {
 			s.quit = true
 		}
 	}
-	s.leaveTransaction()
+	s.sql.leaveTransaction()
 	if s.failed {
 		return ExitFailed
 	}

@@ -19,9 +19,9 @@ import (
 
 // statement sends one of the user's statements, and shows its result.
 func (s *shell) statement(ctx context.Context, text string) error {
-	s.noticeLostSession()
+	s.sql.noticeLoss()
 	if s.sql.transaction == abandonedTransaction {
-		return s.skipAbandoned(text)
+		return s.sql.skipAbandoned(text)
 	}
 	if name, ok := languageSetBy(text); ok {
 		return s.languageCommand(ctx, name)
@@ -29,11 +29,11 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	if risk := s.confirm.riskOf(text); risk != "" {
 		return s.confirm.runIfConfirmed(ctx, text, risk)
 	}
-	if !s.interactive && !s.levelGiven && beginsTransaction(text) && s.needsSession(text) {
+	if !s.interactive && !s.levelGiven && beginsTransaction(text) && s.sql.handles(text) {
 		s.level, s.levelGiven = consistency.LocalQuorum, true // or a query may miss what the script has committed
 	}
 	s.elapsed = 0
-	p, inSession := s.userParams(), s.needsSession(text)
+	p, inSession := s.userParams(), s.sql.handles(text)
 	res, err := s.firstPage(ctx, text, p)
 	if lost(err) && ctx.Err() == nil && !errors.Is(err, errNoAnswer) && reads(text) && s.sql.transaction == noTransaction && !s.quit {
 		// The node may have gone a moment ago, unnoticed. To ask again changes nothing.
@@ -99,16 +99,16 @@ func mayTakeLong(text string) bool {
 
 // firstPage sends one of the user's statements in the user's language.
 func (s *shell) firstPage(ctx context.Context, text string, p *wire.Params) (*wire.Result, error) {
-	connect, inSession := s.connected, s.needsSession(text)
+	connect, inSession := s.connected, s.sql.handles(text)
 	if inSession {
-		connect = s.openSQL
+		connect = s.sql.open
 	}
 	for moves := 0; !s.quit; moves++ {
 		inTransaction := s.sql.transaction != noTransaction
 		var res *wire.Result
 		err := connect(ctx)
 		if err == nil {
-			err = s.applyLanguage(ctx, p)
+			err = s.sql.applyLanguage(ctx, p)
 		}
 		if err == nil {
 			if res, err = s.page(ctx, text, p); !inSession {
@@ -118,7 +118,7 @@ func (s *shell) firstPage(ctx context.Context, text string, p *wire.Params) (*wi
 		if !turnedAway(err) || inTransaction || moves == len(s.hosts) {
 			return res, err
 		}
-		s.dropSession()
+		s.sql.drop()
 		_ = s.conn.Close() // its node is stopping
 	}
 	return nil, errScriptEnded
@@ -128,10 +128,10 @@ var errNoAnswer = errors.New("no answer")
 
 // page sends one of the user's statements on the connection that it needs, and awaits one page.
 func (s *shell) page(ctx context.Context, text string, p *wire.Params) (res *wire.Result, err error) {
-	inSession, alone := s.needsSession(text), s.sql.transaction == noTransaction
+	inSession, alone := s.sql.handles(text), s.sql.transaction == noTransaction
 	if inSession {
 		res, err = s.send(ctx, s.sql.conn, text, p)
-		err = s.followSQL(ctx, text, p, res, err)
+		err = s.sql.follow(ctx, text, p, res, err)
 	} else {
 		res, err = s.request(ctx, text, p)
 	}
@@ -142,7 +142,6 @@ func (s *shell) page(ctx context.Context, text string, p *wire.Params) (res *wir
 			s.note("%s", warning)
 		}
 	}
-	dropFutileAdvice(p, err)
 	return res, err
 }
 

@@ -17,6 +17,7 @@ import (
 // The shell's own queries use the other connection: they need CQL's meaning, and must not be
 // part of the user's transaction.
 type sqlSession struct {
+	shell       *shell
 	conn        session // nil: it is not open
 	keyspace    string
 	transaction transactionState
@@ -51,7 +52,7 @@ func (q *sqlSession) close() {
 	if q.conn != nil {
 		_ = q.conn.Close() // the server rolls back either way
 	}
-	*q = sqlSession{}
+	*q = sqlSession{shell: q.shell}
 }
 
 // sqlError is a server's error with its SQLSTATE.
@@ -62,9 +63,9 @@ type sqlError struct {
 
 func (e sqlError) Unwrap() error { return e.error }
 
-// needsSession reports whether one of the user's statements goes to the SQL session.
-func (s *shell) needsSession(text string) bool {
-	if s.language == languageSQL || s.confirm.confirmed || s.sql.transaction != noTransaction {
+// handles reports whether one of the user's statements goes to the SQL session.
+func (q *sqlSession) handles(text string) bool {
+	if q.shell.language == languageSQL || q.shell.confirm.confirmed || q.transaction != noTransaction {
 		return true
 	}
 	command, _ := syntax.ParseCommand(text)
@@ -73,8 +74,9 @@ func (s *shell) needsSession(text string) bool {
 
 // applyLanguage precedes each statement, so that it means the same inside a transaction as outside. The session's own
 // language is sql, and statements such as COMMIT AND CHAIN, ROLLBACK TO and RESET ALL return to that.
-func (s *shell) applyLanguage(ctx context.Context, p *wire.Params) error {
-	if s.language == languageSQL || s.sql.transaction != openTransaction {
+func (q *sqlSession) applyLanguage(ctx context.Context, p *wire.Params) error {
+	s := q.shell
+	if s.language == languageSQL || q.transaction != openTransaction {
 		return nil
 	}
 	set := "SET LOCAL language = 'auto'"
@@ -83,33 +85,35 @@ func (s *shell) applyLanguage(ctx context.Context, p *wire.Params) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.o.RequestTimeout)
 	defer cancel()
-	res, err := s.sql.conn.Query(ctx, set, p)
-	return s.followSQL(ctx, set, p, res, err)
+	res, err := q.conn.Query(ctx, set, p)
+	return q.follow(ctx, set, p, res, err)
 }
 
-// openSQL makes sure that the SQL session is open, and has the user's keyspace.
-func (s *shell) openSQL(ctx context.Context) error {
-	if s.sql.conn == nil {
-		if err := s.connectSQL(ctx); err != nil {
+// open makes sure that the SQL session is open, and has the user's keyspace.
+func (q *sqlSession) open(ctx context.Context) error {
+	s := q.shell
+	if q.conn == nil {
+		if err := q.connect(ctx); err != nil {
 			return err
 		}
 	}
-	if s.keyspace == "" || s.keyspace == s.sql.keyspace {
+	if s.keyspace == "" || s.keyspace == q.keyspace {
 		return nil
 	}
 	use := "USE " + quote(s.keyspace)
 	if s.database != "" {
 		use = "SET search_path = " + types.QuoteString(s.keyspace)
 	}
-	if _, err := s.sql.conn.Query(ctx, use, s.params()); err != nil {
+	if _, err := q.conn.Query(ctx, use, s.params()); err != nil {
 		return fmt.Errorf("cannot use keyspace %s: %w", s.keyspace, err)
 	}
-	s.sql.keyspace = s.keyspace
+	q.keyspace = s.keyspace
 	return nil
 }
 
-// connectSQL connects to the node of the other connection.
-func (s *shell) connectSQL(ctx context.Context) error {
+// connect connects to the node of the other connection.
+func (q *sqlSession) connect(ctx context.Context) error {
+	s := q.shell
 	if err := s.connected(ctx); err != nil {
 		return err
 	}
@@ -127,13 +131,13 @@ func (s *shell) connectSQL(ctx context.Context) error {
 	defer cancel()
 	res, err := conn.Query(ctx, "SET language = 'sql'", s.params())
 	if err == nil {
-		_, s.sql.reports = res.Payload[wire.PayloadTransaction]
-		_, s.sql.movable = res.Payload[wire.PayloadSettings]
-		s.sql.keyspace = string(res.Payload[wire.PayloadKeyspace])
-		err = s.sql.restoreSettings(ctx, conn, s.params())
+		_, q.reports = res.Payload[wire.PayloadTransaction]
+		_, q.movable = res.Payload[wire.PayloadSettings]
+		q.keyspace = string(res.Payload[wire.PayloadKeyspace])
+		err = q.restoreSettings(ctx, conn, s.params())
 	}
 	if err == nil {
-		s.sql.conn = conn
+		q.conn = conn
 		return nil
 	}
 	_ = conn.Close() // it is of no use
@@ -144,31 +148,31 @@ func (s *shell) connectSQL(ctx context.Context) error {
 	return err
 }
 
-// followSQL takes note of how a request of the SQL session has ended, and returns its error.
-func (s *shell) followSQL(ctx context.Context, text string, p *wire.Params, res *wire.Result, err error) error {
+// follow takes note of how a request of the SQL session has ended, and returns its error.
+func (q *sqlSession) follow(ctx context.Context, text string, p *wire.Params, res *wire.Result, err error) error {
 	refusal, refused := errors.AsType[*wire.Error](err)
 	switch {
 	case err == nil:
-		s.takeReport(res, p)
+		q.takeReport(res, p)
 		return nil
-	case refused && (!s.sql.reports || refusal.ConfirmSQL): // the latter leaves a transaction open
+	case refused && (!q.reports || refusal.ConfirmSQL): // the latter leaves a transaction open
 		return err
 	case refused:
-		ctx, cancel := context.WithTimeout(ctx, s.o.RequestTimeout)
+		ctx, cancel := context.WithTimeout(ctx, q.shell.o.RequestTimeout)
 		defer cancel()
-		report, failed := s.sql.conn.Query(ctx, "", s.params())
+		report, failed := q.conn.Query(ctx, "", q.shell.params())
 		if failed == nil && len(report.Payload[wire.PayloadSQLState]) > 0 {
-			s.takeReport(report, p)
+			q.takeReport(report, p)
 			return sqlError{err, printable(string(report.Payload[wire.PayloadSQLState]))}
 		}
-		if failed == nil && s.sql.transaction == noTransaction && len(report.Payload[wire.PayloadTransaction]) == 0 {
+		if failed == nil && q.transaction == noTransaction && len(report.Payload[wire.PayloadTransaction]) == 0 {
 			return err
 		}
 	}
 	// The state of the session is unknown, or it has not seen the error, as of a request that is too large, and would
 	// commit without that statement. Closing it also ends a statement that still runs.
-	was := s.sql.transaction
-	s.dropSession()
+	was := q.transaction
+	q.drop()
 	switch verb := transactionEnd(text); {
 	case was == noTransaction:
 		return err
@@ -178,58 +182,60 @@ func (s *shell) followSQL(ctx context.Context, text string, p *wire.Params, res 
 		err = fmt.Errorf("%w. It is unknown whether the transaction has committed: read its rows to find out", err)
 	}
 	if !chains(text) {
-		s.sql.transaction = noTransaction
+		q.transaction = noTransaction
 	}
 	return err
 }
 
 // takeReport follows what the server says of the session, after a request with some parameters.
-func (s *shell) takeReport(res *wire.Result, sent *wire.Params) {
+func (q *sqlSession) takeReport(res *wire.Result, sent *wire.Params) {
+	s := q.shell
 	if res.Kind == wire.KindSetKeyspace {
-		s.sql.keyspace = res.Keyspace
+		q.keyspace = res.Keyspace
 	}
-	if !s.sql.reports {
+	if !q.reports {
 		return
 	}
 	state := reportedTransactions[string(res.Payload[wire.PayloadTransaction])]
-	if state == noTransaction && s.sql.transaction != noTransaction {
+	if state == noTransaction && q.transaction != noTransaction {
 		s.words.names = nil // its schema changes have taken effect, or are gone
 	}
-	s.sql.transaction = state
-	if s.sql.keyspace = string(res.Payload[wire.PayloadKeyspace]); s.sql.keyspace != s.keyspace {
-		s.keyspace, s.keyspaceIsNew = s.sql.keyspace, true
+	q.transaction = state
+	if q.keyspace = string(res.Payload[wire.PayloadKeyspace]); q.keyspace != s.keyspace {
+		s.keyspace, s.keyspaceIsNew = q.keyspace, true
 	}
 	level, err := consistency.ParseLevel(string(res.Payload[wire.PayloadConsistency]))
 	if err == nil && uint16(level) != sent.Consistency {
 		s.level, s.levelGiven = level, true
 	}
 	tag := string(res.Payload[wire.PayloadTag])
-	s.sql.hasState = s.sql.hasState || tag == "PREPARE" || tag == "DECLARE CURSOR" || tag == "SET" && !s.sql.movable
+	q.hasState = q.hasState || tag == "PREPARE" || tag == "DECLARE CURSOR" || tag == "SET" && !q.movable
 	if changed, ok := res.Payload[wire.PayloadSettings]; ok {
-		s.sql.settings, s.sql.holds = string(changed), len(res.Payload[wire.PayloadHolds]) > 0
+		q.settings, q.holds = string(changed), len(res.Payload[wire.PayloadHolds]) > 0
 	}
 }
 
 const transactionLost = "The transaction is rolled back, because its connection has ended. Run ROLLBACK, then start it again"
 
-// noticeLostSession tells the user if the SQL session's connection has ended between two statements.
-func (s *shell) noticeLostSession() {
-	if s.sql.conn == nil || !isClosed(s.sql.conn) {
+// noticeLoss tells the user if the SQL session's connection has ended between two statements.
+func (q *sqlSession) noticeLoss() {
+	if q.conn == nil || !isClosed(q.conn) {
 		return
 	}
-	if s.dropSession(); s.sql.transaction != noTransaction {
-		s.note("%s.", transactionLost)
+	if q.drop(); q.transaction != noTransaction {
+		q.shell.note("%s.", transactionLost)
 	}
 }
 
-// dropSession closes the SQL session, and abandons its transaction. It ends a script that would go on without its locks,
+// drop closes the SQL session, and abandons its transaction. It ends a script that would go on without its locks,
 // or would take permanent tables for its temporary ones.
-func (s *shell) dropSession() {
-	was := s.sql
-	if s.sql.close(); was.transaction != noTransaction {
-		s.sql.transaction = abandonedTransaction
+func (q *sqlSession) drop() {
+	s := q.shell
+	was := *q
+	if q.close(); was.transaction != noTransaction {
+		q.transaction = abandonedTransaction
 	}
-	s.sql.settings = was.settings
+	q.settings = was.settings
 	switch {
 	case was.holds && !s.interactive:
 		s.failed, s.quit = true, true
@@ -245,29 +251,29 @@ func (s *shell) dropSession() {
 
 // failTransaction follows an error. If the server has not seen that error, as of COPY or SOURCE, a later
 // COMMIT would commit only a part of the transaction.
-func (s *shell) failTransaction() {
-	if s.sql.transaction == openTransaction {
-		s.dropSession()
+func (q *sqlSession) failTransaction() {
+	if q.transaction == openTransaction {
+		q.drop()
 	}
 }
 
 // skipAbandoned answers a statement of an abandoned transaction.
-func (s *shell) skipAbandoned(text string) error {
+func (q *sqlSession) skipAbandoned(text string) error {
 	verb := transactionEnd(text)
 	if verb == "" || chains(text) {
 		return errors.New("not run, because its transaction has failed: statements are skipped until ROLLBACK")
 	}
-	if s.sql.transaction = noTransaction; verb != "ROLLBACK" {
+	if q.transaction = noTransaction; verb != "ROLLBACK" {
 		return errors.New("nothing was committed, because the transaction has failed")
 	}
 	return nil
 }
 
 // leaveTransaction tells the user if the shell ends in a transaction. A script that does so has failed.
-func (s *shell) leaveTransaction() {
-	if s.sql.transaction != noTransaction {
-		s.failed = true
-		s.complain("the transaction is rolled back, because the shell has ended before COMMIT")
+func (q *sqlSession) leaveTransaction() {
+	if q.transaction != noTransaction {
+		q.shell.failed = true
+		q.shell.complain("the transaction is rolled back, because the shell has ended before COMMIT")
 	}
 }
 

@@ -30,7 +30,7 @@ func (q *query) guardLoad(x *eval.Run, node *sql.Scan) {
 		}
 		x.Pace.Wait(func() { err = q.buffer.GuardRows(x.Ctx, t, rows, q.terms.Level, q.snapshotOf(node)) })
 	} else {
-		q.awaitPublished() // The transaction keeps the snapshot, but not the unpublished rows that complete it.
+		q.whole.awaitPublished() // The transaction keeps the snapshot, but not the unpublished rows that complete it.
 		err = q.buffer.GuardTable(x.Ctx, t, q.taken)
 	}
 	if err != nil {

@@ -37,19 +37,20 @@ func (q *query) takeSnapshot(ctx context.Context, tables []*schema.Table, waits 
 }
 
 // awaitPublished ends a query that merges unpublished rows, if it can still start again. Its next attempt waits for them.
-func (q *query) awaitPublished() {
-	if q.mergesUnpublished() && !q.whole.irrevocable.Load() {
-		eval.Fail(q.whole.giveUp())
+// w may be nil.
+func (w *wholeReads) awaitPublished() {
+	if w.mergesUnpublished() && !w.irrevocable.Load() {
+		eval.Fail(w.giveUp())
 	}
 }
 
-func (q *query) mergesUnpublished() bool {
-	return q.whole != nil && q.whole.snapshot != nil && q.whole.snapshot.Unpublished != nil
+func (w *wholeReads) mergesUnpublished() bool {
+	return w != nil && w.snapshot != nil && w.snapshot.Unpublished != nil
 }
 
 // preferPublished is awaitPublished for a query that is about to scan a table on this node alone, if the table is large.
 func (q *query) preferPublished(t *schema.Table) {
-	if q.mergesUnpublished() && q.ScanCost(t)*rowsPerEntry > maxMergedScan {
-		q.awaitPublished()
+	if q.whole.mergesUnpublished() && q.ScanCost(t)*rowsPerEntry > maxMergedScan {
+		q.whole.awaitPublished()
 	}
 }
