@@ -2,10 +2,12 @@ package exec
 
 import (
 	"context"
+	"regexp"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -28,7 +30,7 @@ func (x *Executor) Allow(role string, p *plan.Plan) error {
 		switch n := &p.Needs[i]; {
 		case meets(catalog.Roles, me, n):
 		case n.As != "":
-			return refused("The owner %s has no %s permission on %s", n.As, n.May.Names()[0], n.On)
+			return refused("The owner %s has no %s permission on %s", n.As, n.May.Names()[0], resourceText(catalog, n.On))
 		default:
 			return refusal(catalog, me, n.May, n.On)
 		}
@@ -55,11 +57,36 @@ func noLogin(role string) error {
 	return wire.Errorf(wire.CodeUnauthorized, "The role %s doesn't exist any more", role)
 }
 
-func lacks(me *schema.Access, p schema.Permissions, on schema.Resource) error {
+func lacks(catalog *schema.Catalog, me *schema.Access, p schema.Permissions, on schema.Resource) error {
 	if err := refuseInternal(me.Name, p, on); err != nil {
 		return err
 	}
-	return wire.Errorf(wire.CodeUnauthorized, "User %s has no %s permission on %s or any of its parents", me.Name, strings.Join(p.Names(), " or "), on)
+	return wire.Errorf(wire.CodeUnauthorized, "User %s has no %s permission on %s or any of its parents",
+		me.Name, strings.Join(p.Names(), " or "), resourceText(catalog, on))
+}
+
+// resourceKind matches the start of Resource.String, up to the keyspace.
+var resourceKind = regexp.MustCompile(`^<(sequence of|all \w+ in|\w+) `)
+
+// resourceText names a resource in an error. Outside databases, it keeps Cassandra's text.
+func resourceText(catalog *schema.Catalog, on schema.Resource) string {
+	root, path, _ := strings.Cut(on[0], "/")
+	keyspace, _, _ := strings.Cut(path, "/")
+	text := on.String()
+	if root == "roles" || !catalog.HasPrivileges(keyspace) {
+		return text
+	}
+	kind, place := resourceKind.FindString(text), catalog.Keyspaces[keyspace].Place
+	rest := strings.TrimPrefix(text, kind+keyspace)
+	switch kind {
+	case "<table ":
+		return kind + catalog.NameOf(keyspace, rest[1:len(rest)-1]).String() + ">"
+	case "<database ":
+		return kind + place.Database + ">"
+	case "<keyspace ":
+		kind = "<schema "
+	}
+	return kind + dbname.Table{Schema: place.Database, Name: place.Schema}.String() + rest
 }
 
 // asker is who runs a statement on roles.
@@ -124,7 +151,7 @@ func (m *mutator) allow(needs []plan.Need) error {
 			return err
 		}
 		if !me.may(n.May, n.On) {
-			return lacks(me.Access, n.May, n.On)
+			return lacks(m.r.x.Catalog(), me.Access, n.May, n.On)
 		}
 	}
 	return nil

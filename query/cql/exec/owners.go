@@ -81,12 +81,12 @@ func refusal(catalog *schema.Catalog, me *schema.Access, p schema.Permissions, o
 		return refused("permission denied for schema %s: role %s has no USAGE privilege",
 			catalog.Keyspaces[keyspace].SchemaName(), me.Name)
 	case p&schema.Owns != 0:
-		return refused("User %s must be the owner of %s", me.Name, on)
+		return refused("User %s must be the owner of %s", me.Name, resourceText(catalog, on))
 	case catalog.HasPrivileges(keyspace), p&^schema.CQLPermissions == 0:
 	case p == schema.MayReference:
 		p = schema.MayAlter
 	default:
 		p = p&schema.CQLPermissions | schema.MayModify
 	}
-	return lacks(me, p, on)
+	return lacks(catalog, me, p, on)
 }

@@ -227,7 +227,7 @@ func (r *roleRequest) exists(on schema.Resource, text string) error {
 		}
 	}
 	if !ok {
-		return invalid(text, on)
+		return invalid(text, resourceText(r.x.Catalog(), on))
 	}
 	return nil
 }
@@ -236,7 +236,7 @@ func (r *roleRequest) exists(on schema.Resource, text string) error {
 func (r *roleRequest) grant(st *cql.Grant, p *plan.Access) (*Result, error) {
 	for _, one := range append([]schema.Permissions{schema.MayAuthorize}, split(p.Permissions)...) {
 		if !r.me.may(one, p.On) {
-			return nil, lacks(r.me.Access, one, p.On)
+			return nil, lacks(r.x.Catalog(), r.me.Access, one, p.On)
 		}
 	}
 	role, ok := r.x.Catalog().Roles.Role(st.Role.Name)
