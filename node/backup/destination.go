@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/destination"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -142,6 +143,19 @@ func (r *reading) open(ctx context.Context, s destination.Store, o ReadOptions) 
 	return asked, nil
 }
 
+// Schemas returns the schemas of all databases in the destination's backups.
+func (d Destination) Schemas(ctx context.Context) (places []schema.Place, err error) {
+	all, err := loadAll(ctx, d.store)
+	for _, m := range all {
+		for _, k := range m.state.Catalog.Keyspaces {
+			if k.Place.Database != "" && !slices.Contains(places, k.Place) {
+				places = append(places, k.Place)
+			}
+		}
+	}
+	return places, err
+}
+
 // Verify checks all files of a backup, reads all its rows, and plans its schema. It needs no cluster.
 func (d Destination) Verify(ctx context.Context, o ReadOptions) (Summary, error) {
 	var r reading
@@ -182,6 +196,9 @@ type RestoreOptions struct {
 	FromCluster string // the cluster that the backup is expected to be of; "": the one that is written to
 	Command     string // how a command line for another restore begins, for the advice
 
+	// Reach has the names DATABASE.SCHEMA.TABLE that must reach their tables afterwards. Otherwise the restore is refused.
+	Reach []dbname.Table
+
 	// Confirm is asked before a merge that may bring back deleted rows; nil: the merge goes on, with a note.
 	Confirm func(warning string) bool
 
@@ -205,7 +222,7 @@ func (d Destination) Restore(ctx context.Context, n remote.Node, o RestoreOption
 	if o.forMount {
 		r.cluster = r.state.Name
 	}
-	asked.as, asked.merge, asked.unlogged = o.As, o.Merge, o.forMount
+	asked.as, asked.reach, asked.merge, asked.unlogged = o.As, o.Reach, o.Merge, o.forMount
 	if err := r.run(ctx, asked); err != nil {
 		return Summary{}, nil, err
 	}

@@ -32,6 +32,9 @@ type request struct {
 
 	passedOver map[*schema.Table]tableCopy // see selection
 
+	reach     []dbname.Table // see RestoreOptions
+	databases []string       // the keyspaces of the databases that are created only to hold a restored schema
+
 	as       string // KEYSPACE or KEYSPACE.TABLE; "": as they were called
 	merge    bool
 	unlogged bool            // new tables get no change log
@@ -56,7 +59,7 @@ func (r *request) idOf(t *schema.Table) string {
 
 // keyspaces returns those of which something is restored.
 func (r *request) keyspaces() []string {
-	names := slices.Clone(r.whole)
+	names := slices.Concat(r.whole, r.databases)
 	for _, t := range r.tables {
 		names = append(names, t.Keyspace)
 	}
@@ -140,12 +143,16 @@ func planRestore(r request) (*restorePlan, error) {
 	if err := p.checkNewName(); err != nil {
 		return nil, err
 	}
+	p.addDatabases()
 	for _, name := range p.keyspaces() { // first, because an index may name the enum of another schema
 		k := keyspacePlanner{planner: p, from: r.backup.Keyspaces[name], name: p.keyspaceName(name)}
 		if err := k.createKeyspace(); err != nil {
 			return nil, err
 		}
 		k.createEnums()
+	}
+	if err := p.checkReach(); err != nil {
+		return nil, err
 	}
 	for _, name := range p.keyspaces() {
 		if err := p.planKeyspace(r.backup.Keyspaces[name]); err != nil {

@@ -1,14 +1,20 @@
 package cli
 
 import (
+	"cmp"
+	"context"
+	"encoding/json"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 func databaseFlag() cli.Flag {
@@ -65,13 +71,53 @@ func storedName(c *cli.Context, database, name string) (string, error) {
 	return table.Stored(), nil
 }
 
-// nameForRoute is storedName for a name that only a node reads. The node can tell DATABASE.SCHEMA.TABLE from a table
-// with a dot in its own name, so it gets both unchanged.
-func nameForRoute(c *cli.Context, name string) (string, error) {
-	if databaseOf(c) == "" && !strings.Contains(name, `"`) {
+// nameForRoute is storedName for a name that only a node reads. Only the node's schema tells DATABASE.SCHEMA.TABLE from
+// a table with a dot in its own name, and a node of an older release accepts only stored names.
+func nameForRoute(c *cli.Context, host, name string) (string, error) {
+	if databaseOf(c) != "" || strings.Contains(name, `"`) {
+		return storedName(c, databaseOf(c), name)
+	}
+	if !hasThreeParts(name) {
 		return name, nil
 	}
-	return storedName(c, databaseOf(c), name)
+	table, _ := dbname.ParseTable("", name)
+	stored := name
+	for _, k := range keyspacesAt(c, host) {
+		for _, t := range k.Tables {
+			if k.Name+"."+t.Name == name {
+				return name, nil
+			}
+			if k.Database == table.Database && k.Name == table.Keyspace() && t.Name == table.Name {
+				stored = table.Stored()
+			}
+		}
+	}
+	return stored, nil
+}
+
+// listedKeyspace is a part of what /v1/schema has about a keyspace.
+type listedKeyspace struct {
+	Name, Database, Schema string
+	Tables                 []struct{ Name string }
+}
+
+// schemaTimeout bounds the request of keyspacesAt, whose node may not be the one that the command is for.
+const schemaTimeout = 5 * time.Second
+
+// keyspacesAt returns a node's keyspaces, or none if the node does not answer. The command's own request reports that.
+func keyspacesAt(c *cli.Context, host string) []listedKeyspace {
+	ctx, cancel := context.WithTimeout(c.Context, schemaTimeout)
+	defer cancel()
+	body, err := openNode(ctx, c, http.MethodGet, host, "/v1/schema")
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = body.Close() }()
+	var listed struct{ Keyspaces []listedKeyspace }
+	if json.NewDecoder(body).Decode(&listed) != nil {
+		return nil
+	}
+	return listed.Keyspaces
 }
 
 // storedNames is storedName for a selection of tables in each of the command's databases. An empty selection is the
@@ -95,9 +141,9 @@ func storedNames(c *cli.Context, names []string) (stored []string, err error) {
 }
 
 // tablesAndHost reads the arguments [KEYSPACE[.TABLE]...] [HOST].
-func tablesAndHost(c *cli.Context, n remote.Node, args []string) (_ remote.Node, names []string, err error) {
+func tablesAndHost(c *cli.Context, n remote.Node, args []string, more ...schemaSource) (_ remote.Node, names []string, err error) {
 	names = args
-	if len(args) == 0 || !hasThreeParts(args[len(args)-1]) || isHostName(c, args[len(args)-1]) {
+	if len(args) == 0 || !hasThreeParts(args[len(args)-1]) || isHostName(c, args[len(args)-1], more...) {
 		if n, names, err = trailingHost(c, n, args, tableName); err != nil {
 			return n, nil, err
 		}
@@ -115,11 +161,40 @@ func hasThreeParts(argument string) bool {
 // lookupHost is replaced by tests.
 var lookupHost = net.DefaultResolver.LookupHost
 
-// isHostName decides on an argument that could name a table or a host. Without --host, a name that resolves is a host.
-func isHostName(c *cli.Context, argument string) bool {
-	if c.IsSet("host") {
+// schemaSource lists the schemas of databases, as far as they can be read.
+type schemaSource func(*cli.Context) []schema.Place
+
+// nodeSchemas is the schemaSource of the default node.
+func nodeSchemas(c *cli.Context) (places []schema.Place) {
+	for _, k := range keyspacesAt(c, c.String("host")) {
+		places = append(places, schema.Place{Database: k.Database, Schema: cmp.Or(k.Schema, k.Name)})
+	}
+	return places
+}
+
+// isHostName decides on an argument that could name a table or a host. Without --host, a name that resolves is a host,
+// unless it begins with a database and one of its schemas. Where DNS resolves any name, as with a wildcard search domain,
+// the database suffices: a mistyped schema must not select all tables.
+func isHostName(c *cli.Context, argument string, more ...schemaSource) bool {
+	resolves := func(name string) bool {
+		_, err := lookupHost(c.Context, name)
+		return err == nil
+	}
+	if c.IsSet("host") || !resolves(argument) {
 		return false
 	}
-	_, err := lookupHost(c.Context, argument)
-	return err == nil
+	if !hasThreeParts(argument) {
+		return true
+	}
+	table, _ := dbname.ParseTable("", argument)
+	isDatabase := false
+	for _, source := range append(more, nodeSchemas) {
+		for _, place := range source(c) {
+			if place.Database == table.Database && place.Schema == table.Schema {
+				return false
+			}
+			isDatabase = isDatabase || place.Database != "" && place.Database == table.Database
+		}
+	}
+	return !isDatabase || !resolves(table.Database+"."+table.Schema+".invalid")
 }

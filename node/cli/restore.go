@@ -14,6 +14,8 @@ import (
 
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // RestoreCommand is `nodedb restore`.
@@ -44,7 +46,7 @@ nodedb backup list shows the times that are possible.
 }
 
 func restore(c *cli.Context, n remote.Node) error {
-	n, names, err := tablesAndHost(c, n, c.Args().Tail())
+	n, names, err := tablesAndHost(c, n, c.Args().Tail(), backupSchemas)
 	if err != nil {
 		return err
 	}
@@ -68,6 +70,7 @@ func restore(c *cli.Context, n remote.Node) error {
 	s, advice, err := d.Restore(c.Context, n, backup.RestoreOptions{
 		ReadOptions: readOptions(c, names, throttle),
 		As:          as,
+		Reach:       namesToReach(c, names),
 		To:          c.String("to"),
 		Unlogged:    c.Bool("unlogged-from-backup"),
 		Merge:       c.Bool("merge"),
@@ -95,6 +98,31 @@ func restore(c *cli.Context, n remote.Node) error {
 	s.Notes = append(s.Notes, advice...)
 	err = printResult(c, s, func() { stdout.Println(strings.Join(append(lines, advice...), "\n")) })
 	return cmp.Or(err, failIfMissing(&s, "the restore is incomplete; the cluster lacks"))
+}
+
+// namesToReach returns the names of the form DATABASE.SCHEMA.TABLE that the restored tables are to have.
+func namesToReach(c *cli.Context, stored []string) (reach []dbname.Table) {
+	as, given := c.String("as"), c.Args().Tail()
+	if as != "" {
+		given = []string{as}
+	}
+	for _, text := range given {
+		name, err := dbname.ParseTable("", text)
+		if err == nil && name.Database != "" && (as != "" || slices.Contains(stored, name.Stored())) { // and so is no host
+			reach = append(reach, name)
+		}
+	}
+	return reach
+}
+
+// backupSchemas is the schemaSource of the command's destination. The restore itself reports what cannot be read.
+func backupSchemas(c *cli.Context) []schema.Place {
+	d, err := openDestination(c)
+	if err != nil {
+		return nil
+	}
+	places, _ := d.Schemas(c.Context)
+	return places
 }
 
 // repeatedCommand is the beginning of another restore from the same destination into the same cluster, for a shell.

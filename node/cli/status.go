@@ -81,7 +81,7 @@ func tableStatusOr(ring cli.ActionFunc) cli.ActionFunc {
 	}
 }
 
-// namesTable reports whether the first argument is one. Alone, a name that resolves is a host.
+// namesTable reports whether the first argument is one. Alone, it may be a host: see isHostName.
 func namesTable(c *cli.Context) bool {
 	if databaseOf(c) != "" && c.NArg() > 0 || strings.Contains(c.Args().First(), `"`) {
 		return true

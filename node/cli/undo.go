@@ -109,7 +109,7 @@ func runUndo(c *cli.Context, request *undo.UndoRequest, out io.Writer, asJSON bo
 	if err != nil {
 		return nil, err
 	}
-	table, err := nameForRoute(c, c.Args().First())
+	table, err := nameForRoute(c, c.String("host"), c.Args().First())
 	if err != nil {
 		return nil, err
 	}
@@ -225,7 +225,7 @@ func (r *undoReport) summary(s *undo.UndoSummary) error {
 }
 
 func listChanges(c *cli.Context) error {
-	table, err := nameForRoute(c, c.Args().First())
+	table, err := nameForRoute(c, c.String("host"), c.Args().First())
 	if err != nil {
 		return err
 	}
