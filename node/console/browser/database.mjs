@@ -26,7 +26,7 @@ export default async function (context) {
   await run('ALTER TABLE orders ADD FOREIGN KEY (customer) REFERENCES customers', /ALTER TABLE/);
   await run("INSERT INTO customers VALUES (1, 'Eve')", /^Failed/);
   await refused('duplicate key');
-  await run("BEGIN; DELETE FROM orders; ROLLBACK;", /BEGIN, DELETE 2, ROLLBACK/);
+  await Promise.all([run('BEGIN; DELETE FROM orders; ROLLBACK;', /BEGIN, DELETE 2, ROLLBACK/), button('Run it on all rows').click()]);
   await run("/* /* */ DELETE FROM orders; */ UPDATE customers SET name = 'Bob' WHERE id = 2 AND $a$;$a$ <> E'\\';'",
     /UPDATE 1/, 'Control+Shift+Enter');
   await run("SELECT name, placed FROM orders JOIN customers c ON c.id = customer WHERE placed < '2024-02-01'", /^1 row/);

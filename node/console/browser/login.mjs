@@ -49,6 +49,19 @@ export default async function (context) {
   await logIn(context, role, 'new');
   assert.equal(await script(), 'SELECT 1');
 
+  // Behind a load balancer, other nodes may refuse the token. The password in the page's memory then replaces it.
+  const refuseTokens = route => route.request().headers().authorization?.startsWith('Bearer')
+    ? route.fulfill({status: 401, headers: {'WWW-Authenticate': 'Bearer realm="nodedb"'}, json: {}}) : route.fallback();
+  await page.route('**/v1/**', refuseTokens);
+  await run('SELECT 1 UNION SELECT 2', /^2 rows/);
+  await page.reload();
+  await see('Your login has ended');
+  await logIn(context, role, 'new');
+  await run('SELECT 1', /^1 row/);
+  const stored = await page.evaluate('JSON.stringify([localStorage, sessionStorage, history.state, document.cookie])');
+  assert(!stored.includes(Buffer.from(`${role}:new`).toString('base64')));
+  await page.unroute('**/v1/**');
+
   // A logout reaches every tab, and leaves neither the token nor the editor's history.
   const other = await page.context().newPage();
   await other.goto(url);

@@ -21,12 +21,28 @@ export const storeLogin = login => localStorage.setItem(loginKey, JSON.stringify
 export const urlOf = path => location.origin + location.pathname + path;
 
 /**
+ * The Basic credentials of a login in this page, which are never stored. They replace the token once a node has refused it,
+ * as nodes behind a load balancer do if they share no certificate authority.
+ * @type {{header: string, until: number} | undefined}
+ */
+let password;
+let tokenRefused = false;
+
+/** @param {{header: string, until: number}} [credentials] none after a logout */
+export function keepPassword(credentials) {
+  password = credentials;
+}
+
+const passwordHeader = () => (password && Date.now() < password.until ? password.header : undefined);
+
+/**
  * Returns the headers of every request. Nodedb-Console keeps the browser's own login dialog away.
+ * @param {boolean} [preferPassword] for a request that must not depend on the token
  * @returns {Record<string, string>}
  */
-export function loginHeaders() {
+export function loginHeaders(preferPassword = tokenRefused) {
   const token = storedLogin()?.token;
-  return {'Nodedb-Console': '1', ...token && {Authorization: `Bearer ${token}`}};
+  return {'Nodedb-Console': '1', ...token && {Authorization: preferPassword && passwordHeader() || `Bearer ${token}`}};
 }
 
 /** A response with an error status. */
@@ -46,13 +62,19 @@ export const hasStatus = (error, status) => error instanceof Refusal && error.pr
  * requires a new login, and "unreachable" if the connection fails.
  * @param {string} path
  * @param {RequestInit & {headers?: Record<string, string>}} [options]
+ * @returns {Promise<Response>}
  */
 export async function send(path, {signal = AbortSignal.timeout(15000), headers, ...options} = {}) {
+  const sentToken = !tokenRefused;
   const response = await fetch(urlOf(path), {...options, signal, headers: {...loginHeaders(), ...headers}}).catch(error => {
     if (error.name === 'AbortError') throw error;
     if (error.name !== 'TimeoutError') dispatchEvent(new Event('unreachable'));
     throw new Error('This node does not respond.');
   });
+  if (response.status === 401 && sentToken && passwordHeader()) { // the node has run nothing
+    tokenRefused = true;
+    return send(path, {...options, signal, headers});
+  }
   if (response.status === 401) dispatchEvent(new Event('unauthenticated'));
   return response;
 }

@@ -1,38 +1,56 @@
-// The login page, and the role's name and the logout in the header. The password is traded for a token, and is not kept.
-import {accepted, loginKey, send, storedLogin, storeLogin} from './http.js';
+// The login page, and the role's name and the logout in the header. The password is traded for a token, and is not stored.
+// The login page appears only in a page that has loaded no data, and the console then starts in that same page.
+import {accepted, keepPassword, loginKey, send, storedLogin, storeLogin} from './http.js';
 import {html, note, problem} from './kit.js';
 
-const tokenLifetime = '12h';
+const loginHours = 12;
 
-/**
- * Stores a login or a logout, and reloads the page, which ends its requests and drops all that it has loaded.
- * @param {{role: string, token?: string}} login
- */
-function restartWith(login) {
+/** @param {{role: string, token?: string}} login a login, or without a token a logout */
+function changeLogin(login) {
   if (!login.token || login.role !== (storedLogin() ?? login).role) sessionStorage.clear(); // the editor's draft and history
   storeLogin(login);
+}
+
+// restart reloads the page, which ends its requests and drops all that it has loaded.
+function restart() {
+  keepPassword(undefined);
   location.reload();
 }
 
-// followOtherTab does what restartWith did in another tab.
+function logOut() {
+  changeLogin({role: ''});
+  restart();
+}
+
+// endLogin restarts with the login page, even if the next node that the page reaches accepts the token.
+function endLogin() {
+  if (!isLoggedIn()) return;
+  document.body.className = 'logged-out';
+  history.replaceState({loginEnded: true}, '');
+  restart();
+}
+
+// followOtherTab does what a login or a logout did in another tab.
 /** @param {StorageEvent} event */
 function followOtherTab({key, oldValue}) {
   if (key !== loginKey) return;
   const login = storedLogin();
   if (!login?.token || oldValue && login.role !== JSON.parse(oldValue).role) sessionStorage.clear();
-  location.reload();
+  else if (oldValue && isLoggedIn()) return; // only the token is new
+  restart();
 }
 
 /** @type {(role: string, password: string) => Promise<void>} */
 async function logIn(role, password) {
-  const basic = btoa(String.fromCharCode(...new TextEncoder().encode(`${role}:${password}`)));
-  const response = await send(`v1/token?for=${tokenLifetime}`, {method: 'POST', headers: {Authorization: `Basic ${basic}`}});
+  const header = `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${role}:${password}`)))}`;
+  const response = await send(`v1/token?for=${loginHours}h`, {method: 'POST', headers: {Authorization: header}});
   const {token} = await (await accepted(response)).json();
-  restartWith({role, token});
+  changeLogin({role, token});
+  keepPassword({header, until: Date.now() + loginHours * 3600e3});
 }
 
-function showLoginPage() {
-  if (document.body.classList.contains('logged-out')) return;
+/** @param {(role: string) => void} onLogin */
+function showLoginPage(onLogin) {
   const last = storedLogin();
   const role = html('input', {name: 'username', autocomplete: 'username', autocapitalize: 'off', required: ''});
   const password = html('input', {name: 'password', type: 'password', autocomplete: 'current-password', required: ''});
@@ -45,6 +63,9 @@ function showLoginPage() {
     button.disabled = true;
     try {
       await logIn(role.value, password.value);
+      form.remove();
+      document.body.className = '';
+      onLogin(role.value);
     } catch (error) {
       message.replaceChildren(problem(error));
       button.disabled = false;
@@ -53,7 +74,6 @@ function showLoginPage() {
   };
   document.body.className = 'logged-out';
   document.title = 'Log in · nodedb';
-  for (const id of ['banners', 'where', 'account']) document.getElementById(id)?.remove();
   document.querySelector('main')?.replaceChildren(form);
   if (last?.token) role.value = last.role;
   (role.value ? password : role).focus();
@@ -72,18 +92,21 @@ function openWithToken(link) {
 /** Reports whether the console may show its pages, which it always may on a node without logins. */
 export const isLoggedIn = () => !document.body.classList.contains('logged-out');
 
-/** Shows the login page or the role's name, if the node requires a login. */
+/** Waits for a login and shows the role's name, if the node requires a login. */
 export async function checkLogin() {
-  addEventListener('unauthenticated', showLoginPage);
   addEventListener('storage', followOtherTab);
-  addEventListener('pageshow', ({persisted}) => persisted && location.reload()); // Back, perhaps after a logout
+  addEventListener('pageshow', ({persisted}) => persisted && restart()); // Back, perhaps after a logout
+  const ended = history.state?.loginEnded;
+  if (ended) history.replaceState(null, '');
   const response = await send('', {method: 'HEAD', cache: 'no-store'}).catch(() => undefined); // the banner reports it
-  const role = decodeURIComponent(response?.headers.get('Nodedb-Role') ?? '');
+  let role = decodeURIComponent(response?.headers.get('Nodedb-Role') ?? '');
+  const loggedOut = role && storedLogin() && !storedLogin()?.token; // a password that the browser has saved must not undo it
+  if (ended || loggedOut || response?.status === 401) role = await new Promise(showLoginPage);
+  addEventListener('unauthenticated', endLogin);
   if (!role) return;
-  const login = storedLogin();
-  if (login && !login.token) return showLoginPage(); // a password that the browser has saved must not undo a logout
   // Without a token, a certificate or a proxy has logged in, and the console cannot end that.
-  const logOut = login ? html('button', {onclick: () => restartWith({role: ''})}, 'Log out') : [];
-  document.getElementById('account')?.replaceChildren(html('span', {title: 'Your role'}, role), ...[logOut].flat());
+  const login = storedLogin();
+  const button = login ? [html('button', {onclick: logOut}, 'Log out')] : [];
+  document.getElementById('account')?.replaceChildren(html('span', {title: 'Your role'}, role), ...button);
   if (login) document.querySelectorAll('a').forEach(link => link.matches('.route') && openWithToken(link));
 }

@@ -1,22 +1,79 @@
 // Asks before a statement changes more rows than its author may have meant.
 import {html} from './kit.js';
-import {codeTokens, wordOf} from './query-text.js';
+import {codeTokens, nameOf, wordOf} from './query-text.js';
 
 /**
- * Reports whether a statement is a DELETE or UPDATE without a WHERE clause of its own.
- * @param {string} text
+ * Returns the tokens of the statement that begins at an index, each with its depth in parentheses.
+ * @param {Token[]} tokens
+ * @param {number} start
  */
-export function changesAllRows(text) {
-  const tokens = codeTokens(text);
-  let depth = 0;
-  const outermost = tokens.filter(({text}) => (depth += text === '(' ? 1 : text === ')' ? -1 : 0) === 0).map(wordOf);
-  return ['delete', 'update'].includes(outermost[0]) && !outermost.includes('where');
+function statementAt(tokens, start) {
+  const own = [];
+  for (let i = start, depth = 0; i < tokens.length && tokens[i].text !== ';'; i++) {
+    if (tokens[i].text === '(') depth++;
+    if (tokens[i].text === ')' && --depth < 0) break;
+    own.push({...tokens[i], depth});
+  }
+  return own;
 }
 
-export const allRowsQuestion = {
+// In the text that comparesWithItself builds, a name is @ and a number.
+const selfComparison = new RegExp(
+  String.raw`(?:where|and|or|\() (?:(@\d+) \. )?(@\d+) (?:[<>=]? ?=|i?like|is not distinct from|in \() ` +
+    String.raw`(?:(@\d+) \. )?\2 (?=and|or|returning|\)|,|$)`,
+  'g',
+);
+const conditionWords = new Set('where and or like ilike is not distinct from in returning true'.split(' '));
+
+/**
+ * Reports whether a WHERE clause compares a column with itself, as v = v does where v = 'v' was meant.
+ * @param {Token[]} clause
+ */
+function comparesWithItself(clause) {
+  const names = clause.map(nameOf);
+  const text = clause.map((token, i) => {
+    if (conditionWords.has(wordOf(token))) return `${wordOf(token)} `;
+    if (token.kind === 'symbol') return `${token.text} `;
+    return names[i] && !/^\d/.test(token.text) ? `@${names.indexOf(names[i])} ` : '0 ';
+  });
+  return [...text.join('').matchAll(selfComparison)].some(([, left, , right]) => !left || !right || left === right);
+}
+
+/**
+ * Returns the question to ask if a text has a DELETE or UPDATE that may change all rows: alone, in a transaction, behind
+ * WITH or inside it.
+ * @param {string} text
+ */
+export function questionBefore(text) {
+  const tokens = codeTokens(text);
+  const words = tokens.map(wordOf);
+  let explained = false;
+  for (const [i, word] of words.entries()) {
+    if (word === 'explain' && (!i || tokens[i - 1].text === ';')) explained = true;
+    if (tokens[i].text === ';' || word === 'analyze' || word === 'analyse') explained = false;
+    const isDelete = word === 'delete' && words[i + 1] === 'from';
+    const isUpdate = word === 'update' && words[i + 1] !== 'set' && words[i - 1] !== 'on'; // not an upsert or a foreign key
+    if (explained || (!isDelete && !isUpdate)) continue;
+    const statement = statementAt(tokens, i);
+    /** @param {string} keyword */
+    const indexOf = keyword => statement.findIndex(token => !token.depth && wordOf(token) === keyword);
+    if (isUpdate && indexOf('set') < 0) continue;
+    if (indexOf('where') < 0) return allRowsQuestion;
+    if (comparesWithItself(statement.slice(indexOf('where')))) return sameColumnQuestion;
+  }
+  return undefined;
+}
+
+const allRowsQuestion = {
   title: 'Change every row of the table?',
-  reason: 'This statement has no WHERE clause, so it changes or deletes all rows.',
+  reason: 'A DELETE or UPDATE here has no WHERE clause, so it changes or deletes all rows.',
   agree: 'Run it on all rows',
+};
+
+const sameColumnQuestion = {
+  ...allRowsQuestion,
+  reason: 'A WHERE clause here compares a column with itself, which holds for every value. Text requires single quotes.',
+  agree: 'Run it anyway',
 };
 
 export const sqlQuestion = {

@@ -23,7 +23,7 @@ const upload = (path, file, signal, progress) =>
   new Promise((resolve, reject) => {
     const request = new XMLHttpRequest();
     request.open('POST', urlOf(path));
-    for (const [name, value] of Object.entries(loginHeaders())) request.setRequestHeader(name, value);
+    for (const [name, value] of Object.entries(loginHeaders(true))) request.setRequestHeader(name, value);
     request.setRequestHeader('Content-Type', 'application/octet-stream');
     request.responseType = 'json';
     request.upload.onprogress = ({loaded, total}) =>

@@ -1,7 +1,7 @@
 // Runs statements one after another, and shows the outcome of each. The first error stops a script.
 import {Refusal} from './http.js';
 import {html, note, problem} from './kit.js';
-import {allRowsQuestion, changesAllRows, confirmed, sqlQuestion} from './query-confirm.js';
+import {confirmed, questionBefore, sqlQuestion} from './query-confirm.js';
 import {resultView} from './query-result.js';
 import {Rows} from './query-rows.js';
 import {codeTokens, nameOf, wordOf} from './query-text.js';
@@ -121,9 +121,10 @@ export class Runner {
       return {failed, summary: () => (failed ? 'Not run.' : 'Done.'), draw: () => (failed ? problem(message) : note(message))};
     }
     const settings = settingsFor(piece.text, this.#host.settings());
-    const sweeping = settings.language === 'sql' && prefix !== 'EXPLAIN ' && changesAllRows(piece.text);
-    if (sweeping && !(await this.#ask(piece.text, allRowsQuestion))) return declined;
-    return this.#send(piece, prefix, settings, signal);
+    const question = questionBefore(prefix + piece.text);
+    if (!question) return this.#send(piece, prefix, settings, signal);
+    if (!(await this.#ask(piece.text, question))) return declined;
+    return this.#send(piece, prefix, {...settings, language: 'sql'}, signal); // CQL would refuse it, and ask again
   }
 
   /**
