@@ -50,7 +50,7 @@ func (p *planner) unreachable(name dbname.Table) string {
 	case exists && p.catalog.NameOf(name.Keyspace(), name.Name) == name:
 		return ""
 	case !exists && p.live.Keyspaces[principal] != nil:
-		return fmt.Sprintf("%s is a keyspace and has no schemas. Name the table %[1]s.TABLE with --as", principal)
+		return fmt.Sprintf("%s is a keyspace and has no schemas. Use the form %[1]s.TABLE", principal)
 	case !exists:
 		return fmt.Sprintf("database %s does not exist. Run CREATE DATABASE %s first", name.Database, schema.QuoteSQL(name.Database))
 	case p.live.Keyspaces[name.Keyspace()] != nil:
