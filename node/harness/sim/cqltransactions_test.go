@@ -92,7 +92,7 @@ func TestTransactionBadInput(t *testing.T) {
 			BEGIN{ DELETE FROM check.a USING TIMESTAMP 1 WHERE id = 1; }COMMIT !! custom timestamps
 			BEGIN{ UPDATE check.w SET v += 1 WHERE p = 1 AND c IN (1, 2); }COMMIT !! one row
 			BEGIN{ UPDATE check.n SET n += 1 WHERE id = 1; }COMMIT !! Counter columns
-			BEGIN{ DELETE FROM check.t WHERE p = 1; }COMMIT !! ALTER TABLE check.t WITH transactional_mode
+			BEGIN{ DELETE FROM check.t WHERE p = 1; }COMMIT !! ALTER TABLE "check".t WITH transactional_mode
 			BEGIN{ SELECT * FROM system.local WHERE key = 'local'; }COMMIT !! system table
 			BEGIN{ UPDATE check.a SET n = 1 WHERE id IN (` + strings.Join(many, ", ") + `); }COMMIT !! limit of 256 partitions
 			BEGIN{ UPDATE check.b SET b = ` + huge + ` WHERE id IN (` + strings.Join(many[:17], ", ") + `); }COMMIT !! exceeds the limit
