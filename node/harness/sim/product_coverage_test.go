@@ -136,8 +136,16 @@ func TestWholeProductCoverage(t *testing.T) {
 	for _, name := range countedNames() {
 		missing["the action "+name] = true
 	}
+	alone, err := parseScript("cluster east=3\n" + writeAloneAction.name) // it belongs to no group
+	if err != nil {
+		t.Fatal(err)
+	}
+	scripts := []productScript{alone}
 	for _, group := range slices.Compact(append([]string{groupAlways, groupWrites}, swarmGroups...)) {
-		result := runScript(t, tourOf(t, group))
+		scripts = append(scripts, tourOf(t, group))
+	}
+	for _, script := range scripts {
+		result := runScript(t, script)
 		reportScript(t, result)
 		for _, name := range usedBy(result, routes) {
 			delete(missing, name)
