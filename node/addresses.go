@@ -62,8 +62,11 @@ func (n *instance) bindTransport(id vnodes.HostID) (Transport, *address.Book, er
 	return transport, address.NewBook(id, n.network.Endpoints(c)), nil
 }
 
-// seeds resolves the join list.
+// seeds resolves the join list. A node that has given way has one seed node instead, until it is a member.
 func (n *instance) seeds(ctx context.Context) metalog.Seeds {
+	if n.joinVia != "" && n.log.State() == nil {
+		return metalog.Seeds{Addresses: []string{n.Endpoints().Peer, n.joinVia}}
+	}
 	return n.network.Seeds(ctx, n.Endpoints().Peer)
 }
 

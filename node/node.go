@@ -148,7 +148,8 @@ type instance struct {
 	fatalOnce   sync.Once
 	closeOnce   sync.Once
 	closeErr    error
-	offline     bool // see RecheckData
+	offline     bool   // see RecheckData
+	joinVia     string // see startOver
 
 	endDrain atomic.Pointer[context.CancelFunc] // nil until Drain begins
 
@@ -306,7 +307,7 @@ func (n *instance) fatal(err error) {
 		(*end)()
 	}
 	n.fatalOnce.Do(func() {
-		if !errors.Is(err, ErrLeft) && !errors.Is(err, ErrDrained) && !errors.Is(err, errStartOver) {
+		if !errors.Is(err, ErrLeft) && !errors.Is(err, ErrDrained) && !errors.As(err, new(startOver)) {
 			n.logger.Error("fatal error; the node is stopping", "why", err)
 		}
 		n.Fatal(n.directory.Advise(n.directory.Stopping(err)))
@@ -418,6 +419,8 @@ func (n *instance) changed(id vnodes.HostID, address string, up bool) {
 		n.hints.Wake(id)
 		n.repairer.Suspect(id)
 		n.skew.CompareWith(id) // its clock may differ
+	} else {
+		n.splits.memberDown()
 	}
 	if member && n.ready.Load() {
 		n.statuses.changed(&m.Node, up, n.cluster.notifyStatus)

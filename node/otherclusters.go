@@ -15,64 +15,63 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// This file keeps two clusters from passing for one. Only a node that has always been alone ever gives way, and it
-// deletes nothing. "Two clusters" in gossip/metalog/DESIGN.md has the rules and their reasons.
+// This file finds other clusters, and carries out what otherclusters_rule.go decides. It deletes nothing.
 
 const (
-	// establishedAfter is the age from which no other cluster can stop a single node with data.
-	establishedAfter = 24 * time.Hour
-	// calledWithin is how soon running nodes call a member that is back.
-	calledWithin = 15 * time.Second
-	// seedPatience is how long a start waits for a seed node without data to give up its own cluster.
-	seedPatience = 3 * time.Second
-	// The pause between two looks at the join list doubles from minSeedPause.
-	minSeedPause      = time.Second
-	maxSeedPauseAlone = 5 * time.Second
-	maxSeedPause      = time.Hour
-	// visitPause is the least time between two visits of a caller's cluster. maxCallers bounds the callers that wait.
+	// The pause between two looks doubles from minLookPause. It stays short while something may have to be done.
+	minLookPause   = time.Second
+	shortLookPause = 5 * time.Second
+	maxLookPause   = time.Hour
+	// visitPause is the least time between two visits of callers' clusters.
 	visitPause = 2 * time.Second
-	maxCallers = 8
+	// maxLeads bounds the callers that wait, and the members' addresses that one look probes.
+	maxLeads = 8
 	// repeatSplitEvery is how often the log repeats that there are two clusters.
 	repeatSplitEvery = time.Minute
 )
 
-// origin is the value of keyOrigin, in JSON. Only a node that is alone writes it.
+// origin is the value of keyOrigin, in JSON.
 type origin struct {
-	// Time and Address are those of the bootstrap. They are zero if a release before 0.8.0 made it.
+	// Time and Address are those of the node's first start. They are zero if they are unknown.
 	Time    time.Time `json:"time,omitzero"`
 	Address string    `json:"address,omitempty"`
 	// Join is the join list with which the node last served, and JoinSince is when it got that list, or zero if unknown.
 	Join      []string  `json:"join,omitempty"`
 	JoinSince time.Time `json:"join_since,omitzero"`
-	// ClaimedBy is a node of the cluster whose member this node was before it lost its disk, and Member is that member.
-	ClaimedBy string `json:"claimed_by,omitempty"`
-	Member    string `json:"member,omitempty"`
-	// Pair says that this cluster has at most two voters, and so no majority for a replacement.
-	Pair bool `json:"pair,omitempty"`
+	// StoppedBy is a node of the cluster for which this node has stopped. The next start looks there again.
+	StoppedBy string `json:"claimed_by,omitempty"`
 }
 
-// splitGuard looks for other clusters in the join list, and among the nodes that call. Except for called and problem, its methods
-// run one after the other.
+// lead is an address at which another cluster may answer.
+type lead struct {
+	at   string
+	link link
+}
+
+// splitGuard looks for other clusters. Its start and its job run one after the other.
 type splitGuard struct {
 	n       *instance
 	callers chan string
 	wake    chan struct{}
 
-	met atomic.Pointer[meeting] // the last sign of a second cluster that stops nothing
+	met     atomic.Pointer[meeting]  // the last sign of a second cluster that stops nothing
+	invited atomic.Pointer[[]string] // see invitations
 
-	asked    bool // the join list is new with this start
 	origin   origin
-	pause    time.Duration
+	pause    time.Duration // between two looks
+	looked   time.Time
+	split    bool // the last look has found another cluster
 	visited  time.Time
 	reported time.Time
 }
 
 func newSplitGuard(n *instance) *splitGuard {
-	return &splitGuard{n: n, callers: make(chan string, maxCallers), wake: make(chan struct{}, 1), pause: minSeedPause}
+	return &splitGuard{n: n, callers: make(chan string, maxLeads), wake: make(chan struct{}, 1), pause: minLookPause}
 }
 
 // called takes the address of a node of another cluster that has dialed this one. It does not block.
@@ -84,6 +83,21 @@ func (g *splitGuard) called(caller string) {
 	}
 }
 
+// memberDown takes the news that a member is down. It does not block.
+func (g *splitGuard) memberDown() {
+	if !hasUserData(g.n.log.State()) {
+		background.Signal(g.wake)
+	}
+}
+
+// invitations returns the addresses in a new join list at which no member is.
+func (g *splitGuard) invitations() []string {
+	if list := g.invited.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
 func (g *splitGuard) save(o origin) error {
 	raw, err := json.Marshal(o)
 	if err != nil {
@@ -93,202 +107,243 @@ func (g *splitGuard) save(o origin) error {
 	return g.n.engine.PutSystem(storeapi.Pair{Key: keyOrigin, Value: raw})
 }
 
-// checkStart returns errStartOver, or the reason why the node must not serve. REQUIRES: the transport has the cluster id.
+// checkStart returns a startOver, or the reason why the node must not serve. REQUIRES: the transport has the cluster id.
 func (g *splitGuard) checkStart(ctx context.Context, restarted bool) error {
-	n, c, st := g.n, g.n.Config, g.n.log.State()
-	if !restarted && alwaysAlone(st) {
-		return g.save(origin{Time: n.Host.Wall(), Address: n.Endpoints().Peer, Join: c.Join, JoinSince: n.Host.Wall()})
+	n, join, now := g.n, g.n.Config.Join, g.n.Host.Wall()
+	if !restarted {
+		return g.save(origin{Time: now, Address: n.Endpoints().Peer, Join: join, JoinSince: now})
 	}
 	raw, err := n.engine.GetSystem(keyOrigin)
-	if err == nil && raw != nil {
+	if err != nil {
+		return err
+	}
+	if raw == nil { // An older release recorded no join list, so the node may have had this one for years.
+		err = g.save(origin{Join: join})
+	} else {
 		err = json.Unmarshal(raw, &g.origin)
 	}
 	if err != nil {
-		return fmt.Errorf("read %s: %w", keyOrigin, err)
-	}
-	if raw == nil && alwaysAlone(st) { // Release 0.7.0 recorded no join list, so the node may have had this one for years.
-		if err := g.save(origin{Join: c.Join}); err != nil {
-			return err
-		}
+		return fmt.Errorf("%s: %w", keyOrigin, err)
 	}
 	o := g.origin
-	if o.ClaimedBy != "" && !c.ReuseAddress {
-		if n.mayStartOver(ctx) {
-			return errStartOver
-		}
-		return g.claimedError()
-	}
-	checked := alwaysAlone(st) || len(st.Members) == 1 && c.Replace != "" // a member ignores replace
-	changed := checked && !slices.Equal(o.Join, c.Join)
-	g.asked = changed || c.Replace != ""
-	if checked {
-		if err := g.checkSeedsAtStart(ctx); err != nil {
+	if alwaysAlone(n.log.State()) || o.StoppedBy != "" {
+		if err := g.lookAtStart(ctx); err != nil {
 			return err
 		}
 	}
-	if changed || o.ClaimedBy != "" {
-		return g.save(origin{Time: o.Time, Address: o.Address, Join: c.Join, JoinSince: n.Host.Wall()})
+	if o.StoppedBy != "" { // The other cluster may only be down. If it returns soon, it stops this node again.
+		return g.save(origin{Time: now, Address: o.Address, Join: join, JoinSince: now})
+	}
+	if !slices.Equal(o.Join, join) {
+		return g.save(origin{Time: o.Time, Address: o.Address, Join: join, JoinSince: now})
 	}
 	return nil
 }
 
-// checkSeedsAtStart is judgeSeeds for a node that does not serve yet.
-func (g *splitGuard) checkSeedsAtStart(ctx context.Context) error {
-	for began := time.Now(); ; {
-		foreign, silent := g.probeSeeds(ctx)
-		if len(foreign) == 0 && silent != nil {
-			g.n.logger.Warn("this node is a cluster of its own, and cannot reach all seed nodes in join; it keeps checking "+
-				"whether they belong to another cluster", "why", silent)
-		}
-		if err := g.judgeSeeds(ctx, foreign); err != nil || len(foreign) == 0 || !g.asked {
-			return err
-		}
-		if time.Since(began) >= seedPatience {
-			return g.joinError(foreign[0])
-		}
-		if err := clock.Sleep(ctx, minSeedPause); err != nil {
+// lookAtStart judges the clusters that answer before the node serves.
+func (g *splitGuard) lookAtStart(ctx context.Context) error {
+	leads := g.seedLeads(ctx)
+	if at := g.origin.StoppedBy; slices.Contains(g.memberLeads(), lead{at, byMember}) {
+		leads = append(leads, lead{at, byMember})
+	} else if at != "" && !slices.Contains(leads, lead{at, byJoinList}) {
+		leads = append(leads, lead{at, byCall})
+	}
+	foreign, silent := g.probe(leads)
+	if len(foreign) == 0 && silent != nil && alwaysAlone(g.n.log.State()) {
+		g.n.logger.Warn("this node is a cluster of its own, and cannot reach all nodes that it knows of; it keeps "+
+			"checking whether they belong to another cluster", "why", silent)
+	}
+	for _, l := range foreign {
+		if err := g.judge(ctx, l, true); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
-// probeSeeds returns the addresses in the join list at which another cluster answers, and why others don't answer.
-func (g *splitGuard) probeSeeds(ctx context.Context) (foreign []string, silent error) {
+// run watches until ctx ends, or the node has to stop.
+func (g *splitGuard) run(ctx context.Context) {
+	background.Loop(ctx, background.Job{Name: "other_clusters", Control: true, AtStart: true, Wake: g.wake, Step: g.step})
+}
+
+func (g *splitGuard) step(ctx context.Context, run *background.Run) error {
+	members := g.memberLeads()
+	pause := func() time.Duration {
+		if alwaysAlone(g.n.log.State()) || len(members) > 0 || g.split {
+			return min(g.pause, shortLookPause)
+		}
+		return g.pause
+	}
+	var foreign []lead
+	if time.Since(g.looked) >= pause() {
+		seeds := g.seedLeads(ctx)
+		g.invite(seeds)
+		foreign, _ = g.probe(slices.Concat(seeds, members[:min(len(members), maxLeads)]))
+		if g.split && len(foreign) == 0 {
+			g.met.Store(nil)
+		}
+		g.split = len(foreign) > 0
+		g.looked, g.pause = time.Now(), min(2*pause(), maxLookPause)
+	}
+	for _, l := range append(foreign, g.callerLeads(ctx)...) {
+		if stop := g.judge(ctx, l, false); stop != nil && ctx.Err() == nil {
+			o := g.origin
+			o.StoppedBy = l.at
+			g.n.fatal(errors.Join(stop, g.save(o)))
+			run.Finish()
+			return nil
+		}
+	}
+	if len(g.n.Config.Join)+len(members) > 0 {
+		run.After(pause() - time.Since(g.looked))
+	}
+	if problem := g.problem(); g.split && problem != "" {
+		return errors.New(problem)
+	}
+	return nil
+}
+
+// hasFixedPort is false if the system has picked the storage port. Another cluster at such an address is a coincidence.
+func (g *splitGuard) hasFixedPort() bool { return g.n.directory.Settings().StoragePort != 0 }
+
+// seedLeads returns the addresses in the join list at which no member is.
+func (g *splitGuard) seedLeads(ctx context.Context) (leads []lead) {
 	n, members := g.n, map[string]bool{g.n.Endpoints().Peer: true}
 	for _, m := range n.cluster.View().Ring.Nodes() {
 		members[n.cluster.book.Of(m).Peer] = true
 	}
-	seeds := slices.DeleteFunc(n.seeds(ctx).Addresses, func(at string) bool { return members[at] })
-	errs := make([]error, len(seeds))
+	for _, at := range n.seeds(ctx).Addresses {
+		if !members[at] {
+			leads = append(leads, lead{at, byJoinList})
+		}
+	}
+	return leads
+}
+
+// memberLeads returns the addresses of the members that are down, if the cluster has no data. They may have given way.
+func (g *splitGuard) memberLeads() (leads []lead) {
+	c := g.n.cluster
+	if hasUserData(g.n.log.State()) || !g.hasFixedPort() {
+		return nil
+	}
+	for _, m := range c.View().Ring.Nodes() {
+		if !c.Alive(m.ID) {
+			leads = append(leads, lead{c.book.Of(m).Peer, byMember})
+		}
+	}
+	return leads
+}
+
+// callerLeads returns the nodes that have called. They don't concern a cluster of several nodes with data.
+func (g *splitGuard) callerLeads(ctx context.Context) (leads []lead) {
+	if len(g.callers) == 0 || clock.Sleep(ctx, visitPause-time.Since(g.visited)) != nil {
+		return nil
+	}
+	g.visited = time.Now()
+	for range len(g.callers) {
+		if l := (lead{<-g.callers, byCall}); !slices.Contains(leads, l) {
+			leads = append(leads, l)
+		}
+	}
+	if st := g.n.log.State(); !g.hasFixedPort() || hasUserData(st) && !alwaysAlone(st) {
+		return nil
+	}
+	return leads
+}
+
+// invite lets the clusters of some seed nodes know that a new join list names them.
+func (g *splitGuard) invite(seeds []lead) {
+	var invited []string
+	if g.n.Host.Wall().Sub(g.origin.JoinSince) < newFor {
+		for _, l := range seeds {
+			invited = append(invited, l.at)
+		}
+	}
+	g.invited.Store(&invited)
+}
+
+// probe returns the leads at which another cluster answers, and why others don't answer.
+func (g *splitGuard) probe(leads []lead) (foreign []lead, silent error) {
+	errs := make([]error, len(leads))
 	var all sync.WaitGroup
-	for i, at := range seeds {
-		n.transport.Retry(rpc.Peer{Addr: at}) // or the transport would repeat its last error
-		all.Go(func() { errs[i] = ping(n.transport, at) })
+	for i, l := range leads {
+		g.n.transport.Retry(rpc.Peer{Addr: l.at}) // or the transport would repeat its last error
+		all.Go(func() { errs[i] = ping(g.n.transport, l.at) })
 	}
 	all.Wait()
 	for i, err := range errs {
 		if errors.Is(err, rpc.ErrWrongPeer) {
-			foreign = append(foreign, seeds[i])
+			foreign = append(foreign, leads[i])
 		} else if err != nil {
-			silent = fmt.Errorf("%s: %w", seeds[i], err)
+			silent = fmt.Errorf("%s: %w", leads[i].at, err)
 		}
 	}
 	return foreign, silent
 }
 
-// judgeSeeds returns an error if the node has to give way to the cluster of some seed nodes.
-func (g *splitGuard) judgeSeeds(ctx context.Context, foreign []string) error {
-	for _, at := range foreign {
-		switch st := g.n.log.State(); {
-		case !alwaysAlone(st):
-			return nil
-		case !g.asked && g.n.log.Gate.UpgradeHeld(): // As a member of that cluster, the node might not be able to go back.
-			return nil
-		case !hasUserData(st.Catalog):
-			return errStartOver
-		case g.isEstablished():
-			return nil
-		}
-		other, err := g.visit(ctx, at)
-		if err == nil && other.Quorate && (g.asked || !other.Empty) && alwaysAlone(g.n.log.State()) {
-			return g.joinError(at)
-		}
-	}
-	return nil
-}
-
-// isEstablished reports whether the node has had its join list for so long that other nodes must be the mistake.
-func (g *splitGuard) isEstablished() bool {
-	return slices.Equal(g.origin.Join, g.n.Config.Join) && g.n.Host.Wall().Sub(g.origin.JoinSince) >= establishedAfter
-}
-
-// run watches until ctx ends, or the node has to stop.
-func (g *splitGuard) run(ctx context.Context) {
-	var probed time.Time
-	var split error
-	step := func(ctx context.Context, run *background.Run) (stop error) {
-		if alone := alwaysAlone(g.n.log.State()); alone || time.Since(probed) >= g.pause {
-			foreign, _ := g.probeSeeds(ctx)
-			probed, g.pause, split = time.Now(), min(2*g.pause, maxSeedPause), nil
-			if alone || len(foreign) > 0 {
-				g.pause = min(g.pause, maxSeedPauseAlone)
-			}
-			if stop = g.judgeSeeds(ctx, foreign); stop == nil && len(foreign) > 0 {
-				split = g.meet(fmt.Errorf("the seed node %s in join belongs to another cluster, and the two share no data: "+
-					"correct join, or back up one cluster and start its nodes with empty data directories. If they started "+
-					"together through one name, also set bootstrap_expect to their number", foreign[0]))
-			}
-		}
-		if stop == nil {
-			stop = g.judgeCallers(ctx)
-		}
-		if stop != nil && ctx.Err() == nil {
-			g.n.fatal(stop)
-			run.Finish()
-		} else if len(g.n.Config.Join) > 0 {
-			run.After(g.pause - time.Since(probed))
-		}
-		return split
-	}
-	background.Loop(ctx, background.Job{Name: "other_clusters", Control: true, AtStart: true, Wake: g.wake, Step: step})
-}
-
-// judgeCallers returns an error if the nodes that have called show that this one has lost its disk.
-func (g *splitGuard) judgeCallers(ctx context.Context) error {
-	if len(g.callers) == 0 || clock.Sleep(ctx, visitPause-time.Since(g.visited)) != nil {
+// judge looks at the other cluster of a lead. It returns a startOver, a refusal, or nil if the node keeps serving.
+func (g *splitGuard) judge(ctx context.Context, l lead, starting bool) error {
+	n, st := g.n, g.n.log.State()
+	if hasUserData(st) && !alwaysAlone(st) { // nothing stops it, so no visit is needed
+		g.meet(sharesNoData(l.at))
 		return nil
 	}
-	g.visited = time.Now()
-	n, callers := g.n, map[string]bool{}
-	for range len(g.callers) {
-		callers[<-g.callers] = true
-	}
-	// A port that the system has picked is not the one that a former node was configured with.
-	if n.Config.ReuseAddress || n.directory.Settings().StoragePort == 0 || !alwaysAlone(n.log.State()) {
+	e, err := g.visit(ctx, l)
+	if err != nil {
+		if ctx.Err() == nil {
+			g.report(fmt.Errorf("%s belongs to another cluster, which this node cannot query: %w", l.at, err))
+		}
 		return nil
 	}
-	for caller := range callers {
-		other, err := g.visit(ctx, caller)
-		if err != nil || other.Missing.IsZero() { // only its join list names this node
-			continue
-		}
-		o, st := g.origin, n.log.State()
-		o.ClaimedBy, o.Member, o.Pair = caller, other.Missing.String(), needsRecovery(other)
-		if other.Name == st.Name && alwaysAlone(st) &&
-			(!hasUserData(st.Catalog) || o.Address == n.Endpoints().Peer && lostItsDisk(n.Host.Wall().Sub(o.Time), other)) {
-			err := g.save(o)
-			return errors.Join(g.claimedError(), err)
-		}
-		_ = g.meet(fmt.Errorf("%s belongs to another cluster, which expects a member at this node's address. This node "+
-			"keeps serving its own data. %s", caller, g.lostDiskAdvice(o)))
+	st = n.log.State()
+	reaction := e.react(st)
+	if n.log.Gate.UpgradeHeld() && e.joinAge > 0 { // As a member of that cluster, the node might not be able to go back.
+		reaction = keepServing
+	}
+	switch {
+	case e.State.ClusterID == st.ClusterID: // it has just joined
+	case reaction == giveWay:
+		return n.giveWay(ctx, e, starting)
+	case reaction == refuseJoin:
+		return g.joinError(l.at)
+	case reaction == refuseAddress:
+		return refusal{fmt.Errorf("%w: this node has bootstrapped a cluster of its own, but the cluster of %s expects a "+
+			"member at its address. %s", ErrOtherCluster, l.at, g.lostDiskAdvice(e))}
+	case !e.Missing.IsZero() && hasUserData(e.State):
+		g.meet(fmt.Errorf("%s belongs to another cluster, which expects a member at this node's address. This node "+
+			"keeps serving its own data. %s", l.at, g.lostDiskAdvice(e)))
+	case l.link == byJoinList && !hasUserData(e.State):
+		g.meet(fmt.Errorf("the seed node %s in join belongs to another cluster, which has no data. If that cluster does "+
+			"not give way within a minute, restart its nodes with --join %s, or correct this node's join", l.at, n.Endpoints().Peer))
+	case l.link == byJoinList:
+		g.meet(sharesNoData(l.at))
 	}
 	return nil
-}
-
-// needsRecovery reports whether a cluster has no majority without its missing member. A second node becomes a voter
-// only some time after it has joined.
-func needsRecovery(other metalog.OtherCluster) bool { return other.Voters <= 2 && !other.Quorate }
-
-// lostItsDisk judges a node with data, which bootstrapped some time ago at the address of another cluster's member.
-func lostItsDisk(age time.Duration, other metalog.OtherCluster) bool {
-	ranAtBootstrap := other.Uptime > age || other.Uptime == 0 && age < calledWithin
-	return age < establishedAfter && (other.Quorate || ranAtBootstrap)
 }
 
 // visit looks at another cluster. That requires a second transport, because members refuse those of other clusters.
-func (g *splitGuard) visit(ctx context.Context, at string) (metalog.OtherCluster, error) {
-	n := g.n
+func (g *splitGuard) visit(ctx context.Context, l lead) (encounter, error) {
+	n, o, e := g.n, g.origin, encounter{at: l.at, link: l.link}
 	t, err := n.Host.Transport(net.JoinHostPort(n.Config.Listen, "0"), rpc.Options{
 		Identity: rpc.Identity{HostID: n.Host.NewID()}, Logger: n.logger, Cork: &n.cork, Dial: n.security.PeerDialer(),
 	})
 	if err != nil {
-		return metalog.OtherCluster{}, err
+		return e, err
 	}
-	other, err := metalog.Visit(ctx, t, at, n.Endpoints().Peer)
-	if err != nil && ctx.Err() == nil {
-		_ = g.report(fmt.Errorf("%s belongs to another cluster, which this node cannot query: %w", at, err))
+	e.OtherCluster, err = metalog.Visit(ctx, t, l.at, n.Endpoints().Peer)
+	if n.Config.ReuseAddress || !g.hasFixedPort() {
+		e.Missing = vnodes.HostID{}
 	}
-	return other, errors.Join(err, t.Close())
+	if o.StoppedBy == "" { // A node does not age while it is stopped.
+		e.joinAge, e.addressAge = n.Host.Wall().Sub(o.JoinSince), n.Host.Wall().Sub(o.Time)
+	}
+	if !slices.Equal(o.Join, n.Config.Join) || n.Config.Replace != "" && alwaysAlone(n.log.State()) {
+		e.joinAge = 0
+	}
+	if o.Address != n.Endpoints().Peer {
+		e.addressAge = newFor
+	}
+	return e, errors.Join(err, t.Close())
 }
 
 // meeting is a sign of a second cluster.
@@ -298,9 +353,9 @@ type meeting struct {
 }
 
 // meet is report for a problem that nodedb doctor shows too.
-func (g *splitGuard) meet(problem error) error {
+func (g *splitGuard) meet(problem error) {
 	g.met.Store(&meeting{problem.Error(), time.Now()})
-	return g.report(problem)
+	g.report(problem)
 }
 
 // problem describes a second cluster that the node has met lately, or returns "".
@@ -311,13 +366,18 @@ func (g *splitGuard) problem() string {
 	return ""
 }
 
-// report logs a problem that does not stop the node, and returns it.
-func (g *splitGuard) report(problem error) error {
+// report logs a problem that does not stop the node.
+func (g *splitGuard) report(problem error) {
 	if time.Since(g.reported) >= repeatSplitEvery {
 		g.reported = time.Now()
 		g.n.logger.Error("this node has met another cluster", "why", problem)
 	}
-	return problem
+}
+
+func sharesNoData(seed string) error {
+	return fmt.Errorf("the seed node %s in join belongs to another cluster, and the two share no data: correct join, or "+
+		"back up one cluster and start its nodes with empty data directories. If they started together through one name, "+
+		"also set bootstrap_expect to their number", seed)
 }
 
 func (g *splitGuard) joinError(seed string) error {
@@ -326,27 +386,28 @@ func (g *splitGuard) joinError(seed string) error {
 		wish = "replace a member of"
 	}
 	return refusal{fmt.Errorf("%w: %s holds a cluster of its own with keyspaces or roles, so this node cannot %s the cluster "+
-		"at %s. To keep that data, start this node without join; other nodes can then join it with empty data directories, or "+
-		"you can copy it with nodedb backup. To join without that data, move the directory aside, and start the node again",
-		ErrOtherCluster, g.n.Config.Data, wish, seed)}
+		"at %s, which has keyspaces or roles too. To keep this node's data, start it without join; other nodes can then join "+
+		"it with empty data directories, or you can copy the data with nodedb backup. To join without that data, move the "+
+		"directory aside, and start the node again", ErrOtherCluster, g.n.Config.Data, wish, seed)}
 }
 
-func (g *splitGuard) claimedError() error {
-	return refusal{fmt.Errorf("%w: this node has bootstrapped a cluster of its own, but the cluster of %s expects a member "+
-		"at its address. %s", ErrOtherCluster, g.origin.ClaimedBy, g.lostDiskAdvice(g.origin))}
-}
-
-func (g *splitGuard) lostDiskAdvice(o origin) string {
+func (g *splitGuard) lostDiskAdvice(e encounter) string {
 	first := ""
-	if st := g.n.log.State(); hasUserData(st.Catalog) || !alwaysAlone(st) {
+	if st := g.n.log.State(); hasUserData(st) || !alwaysAlone(st) {
 		first = fmt.Sprintf("move %s aside, which has what clients wrote here since, and ", g.n.Config.Data)
 	}
-	steps := "start it with --join " + o.ClaimedBy + " --replace " + o.Member
-	if o.Pair {
-		steps = "run nodedb recover on the other node, and then start this one with --join " + o.ClaimedBy
+	steps := "start it with --join " + e.at + " --replace " + e.Missing.String()
+	if needsRecovery(e.OtherCluster) {
+		steps = "run nodedb recover on the other node, and then start this one with --join " + e.at
 	}
 	return fmt.Sprintf("If this node has lost its disk, %s%s and its other settings. If it reuses the address on purpose, "+
 		"or to back up its data, set reuse_address to true", first, steps)
+}
+
+// needsRecovery reports whether a cluster has no majority without its missing member. A second node becomes a voter
+// only some time after it has joined.
+func needsRecovery(other metalog.OtherCluster) bool {
+	return len(other.State.Voters) <= 2 && !other.Quorate
 }
 
 // refusal is an error that a restart with the same settings repeats, so that a supervisor need not try one.

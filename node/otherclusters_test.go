@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -118,21 +119,36 @@ func TestANodeThatWasTriedAloneJoins(t *testing.T) {
 func TestASeedOfAnotherClusterComesUpLater(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
-	seed := newMachine(t, 11)
+	seed := newMachine(t, 11).start().addData()
+	seed.stop()
 	empty, used := newMachine(t, 12).start().start(seed), newMachine(t, 13).start().addData().start(seed)
 	seed.start()
 	used.lines.await(t, "the two share no data") // a single seed node may be a stray one
-	used.start(seed)
-	empty.awaitStop(ErrRestart)
-	empty.start(seed).wantClusterOf(seed)
-	used.start(seed).lines.await(t, "the two share no data") // and so may an empty cluster
 	if used.vitals().OtherCluster == "" {
 		t.Error("doctor doesn't know of the other cluster")
 	}
-	seed.runs("", "CREATE DATABASE app")
+	empty.awaitStop(ErrRestart)
+	empty.start(seed).wantClusterOf(seed)
 	used.awaitStop(ErrOtherCluster)
 	if err := used.try(seed); !errors.Is(err, ErrOtherCluster) {
 		t.Errorf("a restart: %v", err)
+	}
+	seed.stop()
+	used.start(seed) // the refusal ends with its cause
+}
+
+func TestAnEmptyClusterGivesWayToItsSeedNode(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	t.Parallel()
+	first := newMachine(t, 71).start()
+	second := newMachine(t, 72).start(first)
+	used := newMachine(t, 73).start().addData().start(second)
+	second.awaitStop(ErrRestart)
+	second.start(first).wantClusterOf(used)
+	first.awaitStop(ErrRestart)
+	first.start().wantClusterOf(used)
+	if len(used.stopped) > 0 || !hasUserData(first.log.State()) {
+		t.Error("the node with data has stopped, or the data is gone")
 	}
 }
 
@@ -141,7 +157,7 @@ func TestNewNodesInAnOldJoinListStopNothing(t *testing.T) {
 	t.Parallel()
 	seed := newMachine(t, 51)
 	used := newMachine(t, 52).start().addData().start(seed)
-	old := origin{Join: used.Config.Join, JoinSince: time.Now().Add(-establishedAfter)}
+	old := origin{Join: used.Config.Join, JoinSince: time.Now().Add(-newFor)}
 	if err := newSplitGuard(used.instance).save(old); err != nil {
 		t.Fatal(err)
 	}
@@ -170,11 +186,11 @@ func TestAnUpgradeStopsNoNodeWithAnOldJoinList(t *testing.T) {
 func TestANodeWithDataDoesNotJoin(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
-	seed, used := newMachine(t, 21).start(), newMachine(t, 22).start().addData()
+	seed, used := newMachine(t, 21).start().addData(), newMachine(t, 22).start().addData()
 	if err := used.try(seed); !errors.Is(err, ErrOtherCluster) || !strings.Contains(err.Error(), seed.address) {
 		t.Errorf("a start with join: %v", err)
 	}
-	if !hasUserData(used.start(used).cluster.Catalog()) || len(seed.stopped) > 0 {
+	if !hasUserData(used.start(used).log.State()) || len(seed.stopped) > 0 {
 		t.Error("the data is gone, or the seed node has stopped")
 	}
 }
@@ -183,25 +199,28 @@ func TestAWipedFirstNodeStaysOutOfService(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	first := newMachine(t, 31).start()
-	second := newMachine(t, 32).start(first)
+	second := newMachine(t, 32).start(first.addData())
 	first.wipe().settings.ReuseAddress = true
 	first.start().addData().settings.ReuseAddress = false
 	first.start().awaitStop(ErrOtherCluster)
-	second.stop()
+	second.start(first) // neither its uptime nor a call tells of the lost disk now
 	if err := first.try(); !errors.Is(err, ErrOtherCluster) || !errors.Is(err, config.ErrConfig) {
-		t.Errorf("a restart while no peer calls: %v", err)
+		t.Errorf("a restart: %v", err)
 	} else if !strings.Contains(err.Error(), "nodedb recover") {
 		t.Errorf("one of two nodes can't be replaced: %v", err)
 	}
-	first.settings.ReuseAddress = true
+	second.stop()
 	first.start()
+	if len(first.stopped) > 0 {
+		t.Error("the refusal has outlived the other cluster")
+	}
 }
 
 func TestAStrayNodeStopsNoSingleNodeWithData(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	first := newMachine(t, 41).start()
-	stray := newMachine(t, 42).start(first)
+	stray := newMachine(t, 42).start(first.addData())
 	stray.stop()
 	first.wipe().start().addData()
 	stray.start(first)
@@ -213,7 +232,7 @@ func TestAStrayNodeStopsNoSingleNodeWithData(t *testing.T) {
 
 func TestLosingTheOnlyVoterNeedsRecovery(t *testing.T) {
 	for voters, want := range map[int]bool{1: true, 2: true, 3: false} {
-		if got := needsRecovery(metalog.OtherCluster{Voters: voters}); got != want {
+		if got := needsRecovery(metalog.OtherCluster{State: &metalog.State{Voters: make([]vnodes.HostID, voters)}}); got != want {
 			t.Errorf("%d voters: got %t", voters, got)
 		}
 	}
@@ -226,12 +245,13 @@ func TestEvidenceOfALostDisk(t *testing.T) {
 	}{
 		{time.Hour, time.Hour + 1, false, true},
 		{time.Second, time.Second - 1, false, false},
-		{establishedAfter - 1, time.Second, true, true},
-		{establishedAfter, 2 * establishedAfter, true, false},
-		{calledWithin - 1, 0, false, true},
-		{calledWithin, 0, false, false},
+		{newFor - 1, time.Second, true, true},
+		{newFor, 2 * newFor, true, false},
+		{unknownUptime - 1, 0, false, true},
+		{unknownUptime, 0, false, false},
 	} {
-		if lostItsDisk(c.age, metalog.OtherCluster{Quorate: c.quorate, Uptime: c.uptime}) != c.lost {
+		e := encounter{OtherCluster: metalog.OtherCluster{Quorate: c.quorate, Uptime: c.uptime}}
+		if e.wasThereBefore(c.age) != c.lost {
 			t.Errorf("wrong verdict for %+v", c)
 		}
 	}

@@ -1,12 +1,13 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/maintenance/healing"
@@ -14,70 +15,70 @@ import (
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
-	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// This file lets a node that was tried alone, and has no data, join a cluster as a new node.
+// This file lets a node without data give up its own cluster, and join another as a new node.
 
 // formerFolder has the stores of the clusters that a node has given up, in the data directory and in each tablespace.
 const formerFolder = "former"
 
-// errStartOver says that the node gives up its cluster. It is an ErrRestart, and Start does the rest.
-var errStartOver error = startOverError{}
-
-type startOverError struct{}
-
-func (startOverError) Unwrap() error { return ErrRestart }
-
-func (startOverError) Error() string {
-	return "this node is a cluster of its own without data, and restarts to join the cluster of its seed nodes"
+// startOver says that the node gives up its cluster. It is an ErrRestart, and Start does the rest.
+type startOver struct {
+	via string // the node to join; "": the join list
 }
 
-// alwaysAlone reports whether a cluster has never had a second member.
-func alwaysAlone(st *metalog.State) bool { return len(st.Members) == 1 && len(st.Removed) == 0 }
+func (startOver) Unwrap() error { return ErrRestart }
 
-// hasUserData reports whether users have created anything. Tables, databases and buckets are all in keyspaces.
-func hasUserData(c *schema.Catalog) bool {
-	return len(c.Keyspaces) > 0 || len(c.Roles.ServiceLevels()) > 0 ||
-		slices.ContainsFunc(c.Roles.Names(), func(name string) bool { return name != security.FirstAdministrator })
+func (s startOver) Error() string {
+	return "this node's cluster has no data, so the node restarts to join the cluster of " + cmp.Or(s.via, "its seed nodes")
 }
 
-// mayStartOver reports whether the node has nothing to lose, and other seed nodes to join.
-func (n *instance) mayStartOver(ctx context.Context) bool {
-	if st := n.log.State(); !alwaysAlone(st) || hasUserData(st.Catalog) {
-		return false
+// giveWay returns a startOver, unless the node's cluster has got data meanwhile. A node that runs only restarts for it.
+// Its start decides again, and then ends its part in the metadata log.
+func (n *instance) giveWay(ctx context.Context, e encounter, starting bool) error {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	_ = n.log.CatchUp(ctx) // there is no majority once other members have given way
+	check := n.log.Holds
+	if starting {
+		check = n.log.StopIf
 	}
-	seeds := n.seeds(ctx)
-	return len(seeds.Addresses)+len(seeds.Missing) > 1
+	if ok, err := check(func(st *metalog.State) bool { return e.react(st) == giveWay }); err != nil || !ok {
+		return err
+	}
+	if e.link == byJoinList && alwaysAlone(n.log.State()) { // that cluster may give way too, if it is a single node
+		return startOver{}
+	}
+	return startOver{via: e.at}
 }
 
 // otherNameError ends the start of a node whose store belongs to a cluster with another name than cluster_name.
-func (n *instance) otherNameError(stored string) error {
-	if n.mayStartOver(n.jobs.Context()) {
-		return errStartOver
+func (n *instance) otherNameError(st *metalog.State) error {
+	if seeds := n.seeds(n.jobs.Context()); alwaysAlone(st) && !hasUserData(st) && len(seeds.Addresses)+len(seeds.Missing) > 1 {
+		return startOver{}
 	}
 	return fmt.Errorf("%w: %s holds data of cluster %q, but cluster_name is %q",
-		ErrOtherCluster, n.Config.Data, stored, n.Config.ClusterName)
+		ErrOtherCluster, n.Config.Data, st.Name, n.Config.ClusterName)
 }
 
-// startOrStartOver is start, and begins again with an empty store after errStartOver.
+// startOrStartOver is start, and begins again with an empty store after a startOver.
 func startOrStartOver(ctx context.Context, o Options, dir *healing.Directory) (*instance, error) {
-	former := newNode(o, dir)
-	n, err := former.start(ctx)
-	if !errors.Is(err, errStartOver) {
+	n, err := newNode(o, dir).start(ctx)
+	over, ok := errors.AsType[startOver](err)
+	if !ok {
 		return n, err
 	}
-	if former.mayStartOver(ctx) { // another node may have joined it before it closed
-		if err := setClusterAside(o); err != nil {
-			return nil, fmt.Errorf("set the store of this node's own cluster aside: %w", err)
-		}
+	if err := setClusterAside(o, over); err != nil {
+		return nil, fmt.Errorf("set the store of this node's own cluster aside: %w", err)
 	}
-	return newNode(o, dir).start(ctx)
+	n = newNode(o, dir)
+	n.joinVia = over.via
+	return n.start(ctx)
 }
 
 // setClusterAside moves the store and the folders that depend on it. Keys and certificates stay. The data directory's
 // store moves last, so that the start after a crash does the rest.
-func setClusterAside(o Options) error {
+func setClusterAside(o Options, over startOver) error {
 	tablespaces, err := tablespace.Parse(o.Config.Tablespaces)
 	if err != nil {
 		return err
@@ -98,8 +99,8 @@ func setClusterAside(o Options) error {
 			}
 		}
 	}
-	o.Logger.Warn("this node was a cluster of its own without data; it now joins its seed nodes as a new node",
-		"join", o.Config.Join, "former_store", filepath.Join(o.Config.Data, aside))
+	o.Logger.Warn("this node's cluster had no data; the node now joins another cluster as a new node",
+		"join", cmp.Or(over.via, strings.Join(o.Config.Join, ",")), "former_store", filepath.Join(o.Config.Data, aside))
 	return nil
 }
 

@@ -167,7 +167,7 @@ func (n *instance) openCluster() (err error) {
 	c := n.cluster
 	n.log, err = metalog.Open(metalog.Options{
 		Self: c.self, Name: c.name, Store: system{n.engine}, Transport: n.transport, Logger: n.logger,
-		Book: c.book, Seeds: n.seeds, OnAddress: n.readdressed,
+		Book: c.book, Seeds: n.seeds, Invitations: n.splits.invitations, OnAddress: n.readdressed,
 		Damage:  func(maxAge time.Duration) string { return n.healer.Damage(maxAge) },
 		Node:    vnodes.Node{ID: c.self, Address: n.network.Peer.String(), DC: n.Config.Datacenter, Rack: n.Config.Rack, Weight: n.Config.FirstTokens()},
 		Replace: n.Config.Replace, Replaces: n.topology.SetReplaces, Offline: n.offline,
@@ -179,7 +179,7 @@ func (n *instance) openCluster() (err error) {
 	c.log, n.failover = n.log, n.openFailover()
 	if st := n.log.State(); st != nil {
 		if st.Name != n.Config.ClusterName {
-			return n.otherNameError(st.Name)
+			return n.otherNameError(st)
 		}
 		n.applied(st, schema.Target{})
 		n.topology.Rebuilder.MarkPending(st.Catalog)

@@ -214,6 +214,9 @@ func (l *Log) handleHello(in *rpc.Inbound) {
 	answer := l.hello()
 	if answer.clustered() && !h.clustered() {
 		answer.Uptime = time.Since(l.opened)
+		if l.o.Invitations != nil {
+			answer.Invitations = l.o.Invitations()
+		}
 	}
 	if h.Verify > 0 && l.o.Damage != nil {
 		answer.Damage = l.o.Damage(h.Verify)

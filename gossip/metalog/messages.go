@@ -146,6 +146,8 @@ type hello struct {
 
 	// Uptime is in a member's answer to a node without a cluster (visit.go). From version 18 on.
 	Uptime time.Duration `msgpack:",omitempty"`
+	// Invitations is there too. It has Options.Invitations, and is empty in releases up to 0.8.0.
+	Invitations []string `msgpack:",omitempty"`
 }
 
 func (h *hello) clustered() bool { return h.Cluster != [16]byte{} }

@@ -95,6 +95,8 @@ type Options struct {
 	Book *address.Book
 	// Seeds resolves the join list, for the bootstrap and whenever members are missing. May be nil.
 	Seeds func(context.Context) Seeds
+	// Invitations returns the addresses at which this node expects another cluster to give way. It must not block. May be nil.
+	Invitations func() []string
 	// OnAddress is called, from any goroutine, when another node's endpoints have changed. It must not block. May be nil.
 	OnAddress func(vnodes.HostID)
 	Now       func() time.Time

@@ -13,13 +13,12 @@ import (
 
 // OtherCluster is what Visit finds.
 type OtherCluster struct {
-	Name string
+	// State is the newest that its nodes have.
+	State *State
 	// Quorate says that several of its nodes answer, among them a majority of its voters. So they are no stray nodes.
 	Quorate bool
-	// Empty says that it has no keyspace.
-	Empty bool
-	// Voters is the number of its metadata voters.
-	Voters int
+	// Invites says that one of its nodes has the visitor's address among its Options.Invitations.
+	Invites bool
 	// Missing is the member that it expects at the visitor's address, or zero.
 	Missing vnodes.HostID
 	// Uptime is the longest of its nodes. It is 0 if they run a release before protocol version 18.
@@ -47,6 +46,7 @@ func Visit(ctx context.Context, t rpc.Transport, at, own string) (other OtherClu
 		}
 		book.Merge(h.Records)
 		up[h.Host], other.Uptime = true, max(other.Uptime, h.Uptime)
+		other.Invites = other.Invites || slices.Contains(h.Invitations, own)
 		if h.Generation > newest.Generation || h.Generation == newest.Generation && h.Epoch > newest.Epoch {
 			newest, at = h, from
 		}
@@ -66,7 +66,47 @@ func Visit(ctx context.Context, t rpc.Transport, at, own string) (other OtherClu
 		}
 	}
 	voting := slices.DeleteFunc(slices.Clone(st.Voters), func(id vnodes.HostID) bool { return !up[id] })
-	other.Name, other.Quorate = st.Name, len(up) > 1 && len(voting) > len(st.Voters)/2
-	other.Voters, other.Empty = len(st.Voters), len(st.Catalog.Keyspaces) == 0
+	other.State, other.Quorate = st, len(up) > 1 && len(voting) > len(st.Voters)/2
 	return other, nil
+}
+
+// Holds reports whether a condition holds for this node's state, and for each state that may follow from an entry for
+// which the node has voted.
+func (l *Log) Holds(condition func(*State) bool) (holds bool, err error) {
+	err = l.own(func() error {
+		holds, err = l.holds(condition)
+		return err
+	})
+	return holds, err
+}
+
+// StopIf is Holds, and stops the log if the condition holds. The node then has no part in any entry that ends the
+// condition, so the majority that decides such an entry can do without this node.
+func (l *Log) StopIf(condition func(*State) bool) (stopped bool, err error) {
+	err = l.own(func() error {
+		if stopped, err = l.holds(condition); stopped {
+			l.shut(ErrClosed)
+		}
+		return err
+	})
+	return stopped, err
+}
+
+// holds is run by the log's goroutine.
+func (l *Log) holds(condition func(*State) bool) (bool, error) {
+	st := l.state.Load()
+	p, err := l.whole()
+	if err != nil || !condition(st) {
+		return false, err
+	}
+	for _, u := range p.Undecided {
+		e, err := DecodeEntry(u.Accepted.Value)
+		if err != nil || u.Epoch != st.Epoch+1 { // the entries before it are unknown here
+			return false, err
+		}
+		if st, _, _ = Apply(st, e); st == nil || !condition(st) { // an invalid entry changes nothing
+			return false, nil
+		}
+	}
+	return true, nil
 }

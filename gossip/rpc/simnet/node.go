@@ -35,7 +35,12 @@ type Node struct {
 	serving  bool                      // guarded by net.mu
 	crashed  bool                      // guarded by net.mu
 	closed   bool                      // guarded by net.mu
+
+	onOtherCluster atomic.Pointer[func(address string)]
 }
+
+// OnOtherCluster does what rpc.Options.OnOtherCluster does.
+func (x *Node) OnOtherCluster(notify func(address string)) { x.onOtherCluster.Store(&notify) }
 
 var _ rpc.Transport = (*Node)(nil)
 
@@ -304,6 +309,9 @@ func (n *Network) arrive(f *flight) {
 	}
 	n.mu.Unlock()
 	us, them := f.from.ident.Load(), to.ident.Load()
+	if notify := to.onOtherCluster.Load(); notify != nil && otherCluster(us, them) {
+		(*notify)(f.from.addr)
+	}
 	if err := wrongPeer(f, us, them); err != nil {
 		f.end(nil, err)
 		return
@@ -324,12 +332,16 @@ func (n *Network) arrive(f *flight) {
 	}
 }
 
-func wrongPeer(f *flight, us, them *rpc.Identity) error {
+func otherCluster(us, them *rpc.Identity) bool {
 	none := [16]byte{}
+	return us.ClusterID != none && them.ClusterID != none && us.ClusterID != them.ClusterID
+}
+
+func wrongPeer(f *flight, us, them *rpc.Identity) error {
 	if id := f.call.To.ID; !id.IsZero() && id != them.HostID {
 		return fmt.Errorf("%w: host id %s answers at %s, not %s", rpc.ErrWrongPeer, them.HostID, f.call.To.Addr, id)
 	}
-	if us.ClusterID != none && them.ClusterID != none && us.ClusterID != them.ClusterID {
+	if otherCluster(us, them) {
 		return fmt.Errorf("%w: the node at %s is of cluster %q", rpc.ErrWrongPeer, f.call.To.Addr, them.ClusterName)
 	}
 	return nil

@@ -104,6 +104,9 @@ func (m *machine) turnOn() {
 		}
 		m.w.history.say("machine %d: incarnation %d started: %v", m.i, l.number, err)
 		if err != nil && l.deadBy() == nil {
+			if m.w.stopped != nil && ctx.Err() == nil {
+				m.w.stopped(m, err)
+			}
 			m.exited(l)
 		}
 	})
@@ -205,7 +208,11 @@ func (m *machine) config() *config.Config {
 }
 
 func (l *life) listen(addr string, o rpc.Options) (node.Transport, error) {
+	if o.OnOtherCluster == nil { // a second transport, which visits another cluster
+		return l.m.w.net.Open(addr, o.Identity), nil
+	}
 	l.net = l.m.w.net.Open(addr, o.Identity)
+	l.net.OnOtherCluster(o.OnOtherCluster)
 	if l.m.w.logs && !l.m.w.history.omitsMessages {
 		return loud{l.net, l}, nil
 	}
@@ -299,7 +306,9 @@ func (l *life) fatal(err error) {
 		l.m.exited(l)
 		return
 	}
-	if !l.m.fails(l) && (!errors.Is(err, node.ErrRestart) || !l.m.damaged.Load()) {
+	if w.stopped != nil {
+		w.stopped(l.m, err)
+	} else if !l.m.fails(l) && (!errors.Is(err, node.ErrRestart) || !l.m.damaged.Load()) {
 		w.fail("machine %d stopped by itself: %v", l.m.i, err)
 	}
 	l.m.exited(l)

@@ -77,6 +77,8 @@ type world struct {
 
 	// configure changes a machine's settings each time its node starts; nil: they are conf's.
 	configure func(*machine, *config.Config)
+	// stopped is told why a node has stopped by itself, and may close its machine; nil: such a stop fails the run.
+	stopped func(*machine, error)
 	// blobBytes is the size from which on machines with odd numbers keep rows in blob files; 0: they keep none there.
 	blobBytes int
 	// resolve returns the numbers of the addresses that a name has for a machine; nil: no name resolves.
