@@ -116,6 +116,9 @@ func (n *instance) openTransport() error {
 	n.transport = gatedTransport{transport, n.cluster.protocolVersion, n.witness}
 	n.cluster.transport = n.transport
 	n.cluster.health.Contact = peers.Contact{Self: id, DC: n.Config.Datacenter, Cluster: n.cluster, Transport: transport}
+	if tcp, ok := transport.(*rpc.TCP); ok {
+		n.cluster.health.Contact.Packets = &peers.PacketProbe{Cluster: n.cluster, Transport: tcp, Logger: n.logger}
+	}
 	n.forwarder = forward.New(forward.Options{
 		Self: id, Datacenter: n.Config.Datacenter, Transport: n.transport, Peer: n.cluster.peerByID, Version: n.cluster.protocolVersion,
 	})
@@ -292,7 +295,7 @@ func (n *instance) serveTransport() error {
 	n.transport.Handle(rpc.VerbSQL, c.handleSQL)
 	n.transport.Handle(rpc.VerbTrace, c.handleTrace)
 	n.transport.Handle(rpc.VerbPrepared, func(in *rpc.Inbound) { c.prepared.Load().Handle(in) })
-	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })
+	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(in.Body, nil) })
 	err := n.topology.Attach(topology.Parts{
 		Log: n.log, Coordinator: n.coordinator, Replica: n.replica, Repairer: n.repairer, Hints: n.hints, Batches: n.batches,
 		PublishAnnouncements: func(ctx context.Context) error { return n.purger.Load().PublishAnnouncements(ctx) },

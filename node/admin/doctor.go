@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"context"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -42,7 +44,19 @@ func (a *API) examine(status api.Status) []doctor.Member {
 	return members
 }
 
-func (a *API) diagnose(*http.Request) (doctor.Diagnosis, error) {
+// probeTimeout bounds the wait for the probes of links. A sound link takes two round trips.
+const probeTimeout = 12 * time.Second
+
+// probeLinks sends large packets to the live members, because an idle cluster may have sent none for long.
+func (a *API) probeLinks(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	unprobed := func(n *vnodes.Node) bool { return n.ID == a.Self || !a.Cluster.Alive(n.ID) }
+	a.Peers.Health.Contact.Packets.Check(ctx, slices.DeleteFunc(slices.Clone(a.Log.State().Ring.Nodes()), unprobed))
+}
+
+func (a *API) diagnose(r *http.Request) (doctor.Diagnosis, error) {
+	a.probeLinks(r.Context())
 	status, st := a.Status(), a.Log.State()
 	own := a.Log.Addresses.Book().Own()
 	c := &doctor.Cluster{

@@ -48,7 +48,11 @@ func printNetwork(w io.Writer, n *ringstatus.Network) {
 	}
 	var broken []string
 	for _, l := range n.BrokenLinks {
-		broken = append(broken, l.From+" to "+l.To)
+		name := l.From + " to " + l.To
+		if l.LargePacketsOnly {
+			name += " (with large packets; check the MTU)"
+		}
+		broken = append(broken, name)
 	}
 	if len(broken) > 0 {
 		_, _ = fmt.Fprintf(w, "Warning: these nodes are running, but cannot reach each other: %s.\n", ListNames(broken))

@@ -145,7 +145,7 @@ function brokenLinks(links) {
     html('p', {class: 'warning'}, `${from} cannot reach ${fewOf(some.map(l => l.to))}.`));
   const more = lines.splice(notableNodes).length;
   if (more) lines.push(note(`${more} more nodes have broken links.`));
-  return lines.length ? [section('Broken links', lines, note('These nodes are up. Check the firewall and the route between them.'))] : [];
+  return lines.length ? [section('Broken links', lines, note('These nodes are up. Check the firewall, the route and the MTU between them.'))] : [];
 }
 
 /** @type {Record<string, [string, string]>} */

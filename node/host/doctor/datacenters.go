@@ -18,7 +18,7 @@ const longLag = time.Minute
 func (c *Cluster) expected(m *Member) bool { return c.Ring.Status(m.DC).Awaited() }
 
 func (d *Diagnosis) datacenters(c *Cluster) {
-	d.Checks = append(d.Checks, "datacenter", "lag", "link")
+	d.Checks = append(d.Checks, "datacenter", "lag", "link", "mtu")
 	for _, dc := range c.Ring.Datacenters() {
 		problem, fix := c.describe(dc)
 		d.check("datacenter", dc.Status != vnodes.Active, Warning, "Datacenter "+dc.Name, problem, fix)
@@ -31,11 +31,19 @@ func (d *Diagnosis) datacenters(c *Cluster) {
 				"Start its nodes that are down. If the lag grows while all are up, the link is slower than the write rate.")
 		}
 	}
-	unreached := map[string][]string{}
+	unreached, lossy := map[string][]string{}, map[string][]string{}
 	for _, l := range c.Network.BrokenLinks {
-		unreached[l.From] = append(unreached[l.From], l.To)
+		if l.LargePacketsOnly {
+			lossy[l.From] = append(lossy[l.From], l.To)
+		} else {
+			unreached[l.From] = append(unreached[l.From], l.To)
+		}
 	}
 	for _, m := range c.Members {
+		d.check("mtu", len(lossy[m.Address]) > 0, Fault, m.Address,
+			"exchanges small packets with these nodes, but loses large ones: "+strings.Join(lossy[m.Address], ", "),
+			"An MTU is probably too high for the path, as over a tunnel or with jumbo frames on one side. Lower it on the nodes "+
+				"(ip link), or let ICMP's \"fragmentation needed\" and \"packet too big\" through the firewall.")
 		d.check("link", len(unreached[m.Address]) > 0, Warning, m.Address,
 			"cannot reach these nodes, although they are running: "+strings.Join(unreached[m.Address], ", "),
 			"Open storage_port between these nodes, in both directions, and check the route.")

@@ -42,6 +42,8 @@ type Contact struct {
 	DC        string
 	Cluster   Cluster
 	Transport rpc.Transport
+	// Packets probes the links that break. It is nil if the transport has no sockets.
+	Packets *PacketProbe
 
 	gossip      atomic.Pointer[ContactGossip]
 	established atomic.Bool // the node has reached enough members at some time since its start
@@ -125,8 +127,10 @@ func (c *Contact) count(detailed bool) (sum census, broken int) {
 			continue
 		}
 		e := evidence{local: n.DC == c.DC, up: c.Cluster.Alive(n.ID)}
-		if e.broken = e.up && n.ID != c.Self && c.Transport.Broken(n.ID); e.broken {
-			broken++
+		if e.broken = e.up && n.ID != c.Self && (c.Transport.Broken(n.ID) || c.Packets.Lossy(n.ID)); e.broken {
+			if broken++; detailed && broken <= maxPings || c.Packets.Lossy(n.ID) {
+				c.Packets.start(n)
+			}
 		}
 		if detailed && (e.broken || !e.up) {
 			result, _ := c.pings.Load(n.ID)

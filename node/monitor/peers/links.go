@@ -18,6 +18,8 @@ type Links struct {
 	Lag map[string]time.Duration `msgpack:"lag,omitempty"`
 	// Broken has the addresses of the members that are up according to gossip, and to which calls fail.
 	Broken []string `msgpack:"broken,omitempty"`
+	// Lossy has those of them to which only large packets are lost.
+	Lossy []string `msgpack:"lossy,omitempty"`
 }
 
 // OwnLinks returns the links of this node.
@@ -36,6 +38,8 @@ func (c *Client) OwnLinks() Links {
 		}
 		switch delay := c.Transport.RoundTrip(n.ID); {
 		case n == self || !c.Cluster.Alive(n.ID):
+		case c.Health != nil && c.Health.Contact.Packets.Lossy(n.ID):
+			l.Broken, l.Lossy = append(l.Broken, n.Address), append(l.Lossy, n.Address)
 		case c.Transport.Broken(n.ID):
 			l.Broken = append(l.Broken, n.Address)
 		case remote && delay > 0:
@@ -74,7 +78,9 @@ func SumLinks(ring *vnodes.Ring, reported map[vnodes.HostID]Links) (sum ringstat
 			byDatacenter[n.DC] = append(byDatacenter[n.DC], l)
 			for _, to := range l.Broken {
 				if slices.ContainsFunc(ring.Nodes(), func(m *vnodes.Node) bool { return m.Address == to }) { // else it was just removed
-					sum.BrokenLinks = append(sum.BrokenLinks, ringstatus.BrokenLink{From: n.Address, To: to})
+					sum.BrokenLinks = append(sum.BrokenLinks, ringstatus.BrokenLink{
+						From: n.Address, To: to, LargePacketsOnly: slices.Contains(l.Lossy, to),
+					})
 				}
 			}
 		}

@@ -83,6 +83,8 @@ type Link struct {
 type BrokenLink struct {
 	From string `json:"from"`
 	To   string `json:"to"`
+
+	LargePacketsOnly bool `json:"large_packets_only,omitempty" doc:"small packets arrive, so an MTU is probably too high"`
 }
 
 // SplitBrainAdvice is the way out of diverged histories.
