@@ -53,6 +53,24 @@ func (w *world) within(limit time.Duration, name string) {
 	w.agree()
 }
 
+func TestALogDoesNotStopAfterAVoteForData(t *testing.T) {
+	simulate(t, 3, 1, simnet.Faults{}, func(w *world) {
+		w.foundAll(3)
+		isEmpty := func(st *State) bool { return len(st.Catalog.Keyspaces) == 0 }
+		w.begin(w.machines[2], keyspace("a"))
+		for i, want := range map[int]bool{2: false, 3: true} {
+			if stopped, err := w.machines[i].log.StopIf(isEmpty); stopped != want || err != nil {
+				t.Errorf("the log of machine %d has stopped: %t, %v", i, stopped, err)
+			}
+		}
+		if err := w.send(w.machines[3], rpc.VerbMetaPrepare, encode(&ask{Epoch: 2}), &vote{}); err == nil {
+			t.Error("a log votes after it has stopped")
+		}
+		w.machines[3].off()
+		w.within(10*time.Second, "a")
+	})
+}
+
 // What one voter accepted from a proposer that died is decided within seconds, though nobody proposes anything. Then
 // the cluster is silent.
 func TestVoterFinishesWhatADeadProposerBegan(t *testing.T) {

@@ -42,6 +42,7 @@ func (l *Log) FoundOrJoin(ctx context.Context, seeds Seeds, progress func(string
 	}
 	f := &founder{log: l, progress: progress, answers: make(chan heardHello, 2*maxSet), views: map[string]*view{}}
 	f.self, f.changed, f.sighted = l.o.Book.Own().Peer, time.Now(), map[string]time.Time{}
+	f.offered, f.incomplete = map[string]time.Time{}, time.Now()
 	f.noteSeeds(seeds)
 	if err := f.settle(f.wanted(seeds)); err != nil {
 		return err
@@ -78,6 +79,8 @@ type founder struct {
 	unresolved string               // Seeds.Problem
 	changed    time.Time            // when set changed last
 	sighted    map[string]time.Time // when any node's join list last resolved to an address; empty without Seeds.Expected
+	offered    map[string]time.Time // when each address was last in the set of a waiting node that has this one too
+	incomplete time.Time            // when a node of the join list was last missing
 	ages       []byte               // hello.Ages
 	sampled    time.Time            // when this node, as a follower, last greeted another node than its leader
 
@@ -166,6 +169,7 @@ func (f *founder) hand(h heardHello) {
 func (f *founder) note(h heardHello) {
 	if h.err == nil {
 		f.discover(h.hello)
+		f.noteSet(h.hello)
 	}
 	v := f.views[h.address]
 	if v == nil {

@@ -27,6 +27,8 @@ const (
 	// hopAge is added to an age that another node reports. It covers the report's own age, so that two nodes can't keep
 	// a dead address young between them.
 	hopAge = resolveEvery + callTimeout
+	// differPatience is how long a node waits with all nodes of its list, before it adds the lists of others.
+	differPatience = time.Minute
 )
 
 // Placeholder returns the text that stands for the n-th seed node while that has no address.
@@ -69,7 +71,7 @@ func (f *founder) wanted(seeds Seeds) []string {
 		}
 	}
 	if seeds.Expected == 0 {
-		return slices.Concat(seeds.Addresses, seeds.Missing)
+		return slices.Concat(seeds.Addresses, seeds.Missing, f.othersSeeds(seeds))
 	}
 	list := slices.Collect(maps.Keys(f.sighted))
 	for len(list) < seeds.Expected {
@@ -78,9 +80,36 @@ func (f *founder) wanted(seeds Seeds) []string {
 	return list
 }
 
+// noteSet takes the set of another node that waits for this one.
+func (f *founder) noteSet(h *hello) {
+	if h.Name != f.log.o.Name || !slices.Contains(h.Set, f.self) || len(f.offered)+len(h.Set) > maxSet/2 {
+		return
+	}
+	for _, address := range h.Set {
+		if !isPlaceholder(address) {
+			f.offered[address] = time.Now()
+		}
+	}
+}
+
+// othersSeeds returns the addresses of noteSet, once it is clear that this node's list alone leads to no bootstrap: all
+// of its nodes have been up for a while.
+func (f *founder) othersSeeds(seeds Seeds) []string {
+	maps.DeleteFunc(f.offered, func(_ string, at time.Time) bool { return time.Since(at) > helloFresh })
+	if len(seeds.Missing) > 0 || time.Since(f.incomplete) < differPatience {
+		return nil
+	}
+	return slices.Collect(maps.Keys(f.offered))
+}
+
 // noteSeeds takes the join list as it has just resolved.
 func (f *founder) noteSeeds(seeds Seeds) {
 	f.resolved, f.unresolved = time.Now(), seeds.Problem
+	for _, address := range seeds.Addresses {
+		if v := f.views[address]; address != f.self && (v == nil || v.hello == nil || time.Since(v.heard) > helloFresh) {
+			f.incomplete = f.resolved
+		}
+	}
 	if seeds.Expected == 0 {
 		return
 	}

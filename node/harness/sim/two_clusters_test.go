@@ -88,9 +88,10 @@ func (g gathering) isConnected() bool {
 // TestTwoClusters runs a sample of the gatherings, and all of them in a campaign.
 func TestTwoClusters(t *testing.T) {
 	growing := gathering{pasts: "--d", lists: [][]int{{1, 2}, {0, 2}, {0, 1}}, delay: 20 * time.Second}
+	star := gathering{pasts: "---", lists: [][]int{{2}, {2}, {0, 1}}, delay: time.Millisecond}
 	all := gatherings()
 	rand.New(rand.NewPCG(1, 1)).Shuffle(len(all), func(i, k int) { all[i], all[k] = all[k], all[i] })
-	for _, g := range append([]gathering{growing}, all[:testscale.Count(2, 40, len(all))]...) {
+	for _, g := range append([]gathering{growing, star}, all[:testscale.Count(2, 40, len(all))]...) {
 		t.Run(g.String(), func(t *testing.T) {
 			defer runtime.GC()
 			synctest.Test(t, g.run)
