@@ -22,9 +22,9 @@ import (
 
 // What a machine has done before a gathering.
 const (
-	neverRan  = '-'
-	ranEmpty  = 'e' // alone, without data
-	ranWithIt = 'd' // alone, with data
+	neverRan    = '-'
+	ranEmpty    = 'e' // alone, without data
+	ranWithData = 'd' // alone, with data
 )
 
 // gathering starts some machines one after the other, each with its past and its join list.
@@ -50,7 +50,7 @@ func gatherings() (all []gathering) {
 			}
 			return
 		}
-		for _, past := range []rune{neverRan, ranEmpty, ranWithIt} {
+		for _, past := range []rune{neverRan, ranEmpty, ranWithData} {
 			for named := range 1 << size {
 				var list []int
 				for other := range size {
@@ -138,7 +138,7 @@ func (g gathering) run(t *testing.T) {
 		m.turnOn()
 		time.Sleep(g.delay)
 	}
-	if strings.Count(g.pasts, string(ranWithIt)) <= 1 {
+	if strings.Count(g.pasts, string(ranWithData)) <= 1 {
 		r.wantOneCluster()
 	} else {
 		r.wantSeparateClusters()
@@ -157,9 +157,9 @@ func (r *gatheringRun) settings(m *machine, c *config.Config) {
 // nodeStopped does what the packaged unit does: it restarts a node, but not after a refusal.
 func (r *gatheringRun) nodeStopped(m *machine, why error) {
 	i := slices.Index(r.order, m)
-	switch hasData := r.pasts[i] == ranWithIt; {
+	switch hasData := r.pasts[i] == ranWithData; {
 	case errors.Is(why, node.ErrRestart) && !hasData:
-	case errors.Is(why, node.ErrOtherCluster) && hasData && strings.Count(r.pasts, string(ranWithIt)) > 1:
+	case errors.Is(why, node.ErrOtherCluster) && hasData && strings.Count(r.pasts, string(ranWithData)) > 1:
 		r.refused[i].Store(true)
 		m.close()
 	default:
@@ -174,7 +174,7 @@ func (r *gatheringRun) livePasts() {
 		}
 		m.turnOn()
 		<-m.alive().started
-		if r.pasts[i] == ranWithIt {
+		if r.pasts[i] == ranWithData {
 			for _, cql := range []string{
 				"CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 				"CREATE TABLE k.t (p int PRIMARY KEY, v int)",
@@ -201,7 +201,7 @@ func (r *gatheringRun) lacksRows(m *machine, writer int) string {
 }
 
 func (r *gatheringRun) wantOneCluster() {
-	writer := strings.IndexRune(r.pasts, ranWithIt)
+	writer := strings.IndexRune(r.pasts, ranWithData)
 	r.await(5*time.Minute, "one cluster", func() string {
 		for _, m := range r.order {
 			l := m.alive()
@@ -223,25 +223,27 @@ func (r *gatheringRun) wantOneCluster() {
 // wantSeparateClusters requires each machine with data to serve it, at the latest once its join list is gone.
 func (r *gatheringRun) wantSeparateClusters() {
 	time.Sleep(30 * time.Second)
-	for i, m := range r.order {
-		if !r.refused[i].Load() {
-			continue
-		}
-		if len(r.lists[i]) == 0 {
-			r.fail("machine %d has stopped, although it names no other", m.i)
-		}
-		r.listing[i].Store(false)
-		m.mu.Lock()
-		m.mu.closed = false
-		m.mu.Unlock()
-		m.turnOn()
-	}
 	r.await(5*time.Minute, "all data", func() string {
 		for i, m := range r.order {
-			if why := r.lacksRows(m, i); r.pasts[i] == ranWithIt && why != "" {
+			if r.refused[i].Swap(false) {
+				r.restartWithoutList(i)
+			}
+			if why := r.lacksRows(m, i); r.pasts[i] == ranWithData && why != "" {
 				return why
 			}
 		}
 		return ""
 	})
+}
+
+func (r *gatheringRun) restartWithoutList(i int) {
+	m := r.order[i]
+	if !r.listing[i].Swap(false) || len(r.lists[i]) == 0 {
+		r.fail("machine %d has stopped, although it names no other", m.i)
+	}
+	time.Sleep(startAgain)
+	m.mu.Lock()
+	m.mu.closed = false
+	m.mu.Unlock()
+	m.turnOn()
 }
