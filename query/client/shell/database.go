@@ -50,7 +50,7 @@ func (s *shell) enter(ctx context.Context, database, schema string) error {
 		return err
 	}
 	oldSQL, oldDatabase, oldKeyspace := s.sql, s.database, s.keyspace
-	s.sql, s.database, s.keyspace = sqlSession{}, database, schema
+	s.sql, s.database, s.keyspace = sqlSession{shell: s}, database, schema
 	if database == dbname.Default {
 		s.database, s.language = "", strings.ToLower(cmp.Or(s.o.Language, languageAuto))
 	} else if err := s.sql.open(ctx); err != nil {
