@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/host/resources"
 	"github.com/nodedb/nodedb/node/monitor/telemetry"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -39,7 +39,7 @@ func newScheduler(n *instance) *sched.Scheduler {
 			return time.Duration(seconds * float64(time.Second))
 		}
 	} else {
-		o.CPUTime, o.Quota = storage.CPUTime, resources.CPUQuota()
+		o.CPUTime, o.Quota = storage.CPUTime, hardware.CPUQuota()
 	}
 	return sched.New(o)
 }
