@@ -99,6 +99,7 @@ func (g *guardFS) change(op, name string, do func() error) error {
 	for try := 0; (isNoSpace(err) || isNoFile(err)) && try < noSpaceTries; try++ {
 		if isNoSpace(err) {
 			g.e.space.ranOut()
+			g.e.reportNoSpace(err)
 		} else if try == 0 {
 			g.e.logger.Error("storage: too many files are open; waiting to "+op, "file", name, "err", err)
 		}
@@ -271,6 +272,7 @@ func (f *guardFile) Write(p []byte) (n int, err error) {
 		}
 		if isNoSpace(err) && try < noSpaceTries {
 			f.g.e.space.ranOut()
+			f.g.e.reportNoSpace(err)
 			time.Sleep(noSpaceWait)
 			continue
 		}

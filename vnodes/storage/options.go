@@ -206,6 +206,9 @@ func (e *Engine) eventListener() *pebble.EventListener {
 			case isNoSpace(err):
 				e.placement.ranOut.Store(time.Now().UnixNano())
 				e.space.ranOut()
+				if !e.fs.opened.Load() { // Pebble opens only once it has flushed the log
+					e.reportNoSpace(err)
+				}
 			default:
 				e.logger.Error("storage: background work failed and will be retried", "err", err, "dir", e.dir)
 			}

@@ -19,6 +19,8 @@ const (
 	// spacePeriod and spaceBytes say how often the free space is looked at.
 	spacePeriod = time.Second
 	spaceBytes  = 32 << 20
+	// noSpaceReport is how often the log repeats that the store waits for space.
+	noSpaceReport = 30 * time.Second
 )
 
 // spaceGuard refuses writes before the disk is full: Pebble itself can't meet ENOSPC in its log and live.
@@ -38,6 +40,8 @@ type spaceGuard struct {
 	total   atomic.Uint64
 	written atomic.Int64 // bytes since the last look
 	look    chan struct{}
+
+	reported atomic.Pointer[time.Time] // when the log last said that the store waits for space
 }
 
 func (o *Options) diskFloor() uint64 {
@@ -55,7 +59,9 @@ func (s *spaceGuard) start(e *Engine, o *Options) {
 	}
 	s.watched = true
 	s.floor = o.diskFloor()
-	s.check()
+	if s.check() {
+		e.logger.Warn("storage: the disk is nearly full", "why", s.admit())
+	}
 	e.jobs.Go(func() { s.watch(e) })
 }
 
@@ -127,6 +133,14 @@ func (s *spaceGuard) ranOut() {
 	if s.watched {
 		s.full.Store(true)
 		s.kick()
+	}
+}
+
+// reportNoSpace logs that the store can't go on until some space is free.
+func (e *engineCore) reportNoSpace(err error) {
+	last, now := e.space.reported.Load(), time.Now()
+	if (last == nil || now.Sub(*last) >= noSpaceReport) && e.space.reported.CompareAndSwap(last, &now) {
+		e.logger.Error("storage: the disk is full; waiting for space: delete other files, or enlarge the disk", "dir", e.dir, "err", err)
 	}
 }
 
