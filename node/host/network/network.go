@@ -4,10 +4,12 @@ package network
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -66,14 +68,21 @@ func Resolve(ctx context.Context, c *config.Config, lookup Lookup, progress func
 	return a, nil
 }
 
-// Bind returns the address that the setting listen stands for.
+// neverResolves matches what can be neither an interface nor a host name, such as 10.0.0.256 or 10.0.0.1/24.
+var neverResolves = regexp.MustCompile(`^[0-9.]*$|[/,\s]`)
+
+// Bind returns the address that the setting listen stands for. An interface or a name may only be late, so that error is
+// no ErrConfig, and a supervisor starts the node again.
 func Bind(ctx context.Context, c *config.Config, lookup Lookup) (netip.Addr, error) {
 	a := &Addresses{lookup: lookup}
 	ips, err := a.resolve(ctx, strings.Trim(c.Listen, "[]"), true)
+	if err != nil && neverResolves.MatchString(c.Listen) {
+		return netip.Addr{}, fmt.Errorf("%w: listen: expected an IP address, a host name or an interface, got %q",
+			config.ErrConfig, c.Listen)
+	}
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("%w: listen: %q is not an IP address, an interface with an address, or a "+
-			"host name that resolves: %w",
-			config.ErrConfig, c.Listen, err)
+		return netip.Addr{}, fmt.Errorf("listen: %q is not an IP address, an interface with an address, or a host name "+
+			"that resolves; correct the setting, or start the node again once the network is up: %w", c.Listen, err)
 	}
 	if i := slices.IndexFunc(ips, isLocal); len(ips) > 1 && i >= 0 {
 		return ips[i], nil
@@ -137,12 +146,11 @@ func (a *Addresses) advertised(ctx context.Context, setting, text string, progre
 }
 
 // defaultRoute returns the address to advertise for a node that listens on all of them: the one that routes to the seed
-// nodes, or else the first that is no loopback address. A name on loopback is no guide, because many machines list
-// their own name there.
+// nodes, or else the first that is no loopback address.
 func (a *Addresses) defaultRoute(ctx context.Context) netip.Addr {
 	for _, seed := range a.resolveJoin(ctx) {
 		for _, ip := range seed.ips {
-			if ip.IsLoopback() && seed.isName() && seed.host != "localhost" {
+			if ip.IsLoopback() && !seed.meansLoopback(ip) {
 				continue
 			}
 			if from, ok := sourceFor(ip); ok {
@@ -161,6 +169,31 @@ func (a *Addresses) defaultRoute(ctx context.Context) netip.Addr {
 		}
 	}
 	return best
+}
+
+// CheckNetwork returns an error if a node that listens on all addresses has found only a loopback address to advertise,
+// although other nodes are on other machines. members has the IP:PORT of those that it knows from its last run.
+func (a *Addresses) CheckNetwork(ctx context.Context, members []string) error {
+	if !a.Bind.IsUnspecified() || a.settings.Advertise != "" || !a.Peer.IsLoopback() {
+		return nil
+	}
+	remote := false
+	for _, member := range members {
+		if at, err := netip.ParseAddrPort(member); err == nil && !at.Addr().IsLoopback() {
+			remote = true
+		}
+	}
+	for _, s := range a.resolveJoin(ctx) {
+		if slices.ContainsFunc(s.ips, s.meansLoopback) {
+			return nil
+		}
+		remote = remote || !slices.ContainsFunc(s.ips, netip.Addr.IsLoopback)
+	}
+	if !remote {
+		return nil
+	}
+	return errors.New("no network interface has an address at which other nodes could reach this node: " +
+		"start the node again once the network is up, or set advertise")
 }
 
 // sourceFor asks the routing table. Connecting a UDP socket sends nothing.

@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 )
 
-var names = map[string]string{"all": "10.0.0.3 fd00::1 10.0.0.1 10.0.0.2", "me": "10.0.0.1", "other": "10.0.0.2"}
+var names = map[string]string{"all": "10.0.0.3 fd00::1 10.0.0.1 10.0.0.2", "me": "10.0.0.1", "other": "10.0.0.2", "own": "127.0.1.1"}
 
 func lookup(_ context.Context, name string) (ips []netip.Addr, err error) {
 	for text := range strings.FieldsSeq(names[name]) {
@@ -89,4 +89,38 @@ func TestAnAdvertisedNameIsWaitedFor(t *testing.T) {
 			t.Errorf("advertises %s", a.Peer)
 		}
 	})
+}
+
+// A supervisor gives up after an ErrConfig, so only what can never resolve is one.
+func TestALateInterfaceOrNameIsNoMistake(t *testing.T) {
+	for listen, mistake := range map[string]bool{
+		"bond77": false, "bond77.100": false, "late.example": false, "10.0.0.256": true, "10.0.0.1/24": true, "me,other": true,
+	} {
+		_, err := Bind(t.Context(), &config.Config{Listen: listen}, lookup)
+		if err == nil || errors.Is(err, config.ErrConfig) != mistake {
+			t.Errorf("%s: %v", listen, err)
+		}
+	}
+}
+
+func TestLoopbackIsNotAdvertisedToOtherMachines(t *testing.T) {
+	for _, c := range []struct {
+		settings, members string
+		refused           bool
+	}{
+		{"", "", false},
+		{"", "127.0.0.1:7100", false},
+		{"", "10.0.0.2:7000", true},
+		{"join=own", "", false},
+		{"join=own,other", "", true},
+		{"join=pending", "", true},
+		{"join=127.0.0.1:7100,pending", "", false},
+		{"join=other advertise=127.0.0.1", "", false},
+	} {
+		_, a := resolve(t, c.settings, lookup)
+		a.Bind, a.Peer = netip.IPv4Unspecified(), netip.MustParseAddr("127.0.0.1") // as on a machine without a network
+		if err := a.CheckNetwork(t.Context(), strings.Fields(c.members)); (err != nil) != c.refused {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
 }

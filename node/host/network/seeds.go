@@ -28,6 +28,11 @@ type seed struct {
 
 func (s *seed) isName() bool { return net.ParseIP(s.host) == nil }
 
+// meansLoopback reports whether one of the seed's addresses is on loopback on purpose. Many machines list their own name there.
+func (s *seed) meansLoopback(ip netip.Addr) bool {
+	return ip.IsLoopback() && (!s.isName() || s.host == "localhost")
+}
+
 // resolveJoin looks all entries up at once, so that a slow one doesn't use up the others' time.
 func (a *Addresses) resolveJoin(ctx context.Context) []seed {
 	seeds := make([]seed, len(a.settings.Join))

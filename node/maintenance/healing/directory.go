@@ -54,6 +54,9 @@ func OpenDirectory(fs disk.FS, c *config.Config, now func() time.Time, logger *s
 // MembersChanged has the Healer record the members and their addresses again. It does not block.
 func (d *Directory) MembersChanged() { background.Signal(d.wake) }
 
+// Peers returns the storage addresses of some other members, as they were last recorded.
+func (d *Directory) Peers() []string { return d.record.get().Peers }
+
 // Heals reports whether the settings let the node heal damage.
 func (d *Directory) Heals() bool { return d.config.DiskFailurePolicy != "stop" }
 
