@@ -28,6 +28,9 @@ func (n *instance) prepare(ctx context.Context) (err error) {
 	if n.network, err = network.Resolve(ctx, n.Config, n.Host.Lookup, n.Progress); err != nil {
 		return err
 	}
+	if err := n.network.CheckNetwork(ctx, n.directory.Peers()); err != nil {
+		return err
+	}
 	c := *n.Config
 	if n.network.Bind.IsLoopback() && net.ParseIP(c.Listen) == nil { // on loopback, HTTP answers to known names only
 		c.HTTPNames = append(slices.Clone(c.HTTPNames), c.Listen)
