@@ -63,7 +63,7 @@ func UseOwnCertificate(c *config.Config, at *network.Addresses) error {
 	}
 	dir, name := filepath.Join(c.Data, "tls"), fileName(at.Bind)
 	if err := ownCertificate(c, dir, name, at.Hosts()); err != nil {
-		return fmt.Errorf("%w: %w", config.ErrConfig, err)
+		return err // no ErrConfig: the disk or the CA's files may only be late
 	}
 	c.TLSCA = filepath.Join(dir, certs.AuthorityCert)
 	c.TLSCert, c.TLSKey = filepath.Join(dir, name+".pem"), filepath.Join(dir, name+".key")
