@@ -96,16 +96,6 @@ func nearest(dir string) string {
 	}
 }
 
-func fileSystemOf(dir, mounts string) (kind string) {
-	longest := 0
-	for line := range strings.Lines(mounts) {
-		if f := strings.Fields(line); len(f) > 2 && len(f[1]) >= longest && strings.HasPrefix(dir+"/", strings.TrimSuffix(f[1], "/")+"/") {
-			longest, kind = len(f[1]), f[2]
-		}
-	}
-	return kind
-}
-
 // BeforeStart says what would keep a node with some settings from running well on this machine.
 func BeforeStart(c *config.Config) Diagnosis {
 	d := Diagnosis{Findings: []Finding{}}
@@ -132,6 +122,9 @@ func BeforeStart(c *config.Config) Diagnosis {
 			fmt.Sprintf("cannot listen on port %d: %v", port, errors.Unwrap(err)),
 			"Stop the process that uses the port (see ss -ltnp), or configure another port.")
 	}
+	err = CheckMounts(c)
+	d.check("data-directory", err != nil, Fault, c.Data, fmt.Sprintf("cannot be used yet: %v", err),
+		"Run mount -a. The node does not start without the disk.")
 	f, err := os.CreateTemp(nearest(c.Data), ".doctor-")
 	if err == nil {
 		err = errors.Join(f.Sync(), f.Close(), os.Remove(f.Name()))
