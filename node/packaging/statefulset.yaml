@@ -52,7 +52,7 @@ spec:
     spec:
       serviceAccountName: nodedb
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 86400 # for a decommission; any other stop takes seconds
+      terminationGracePeriodSeconds: 86400 # for a decommission; the preStop hook ends a frozen node
       securityContext:
         runAsNonRoot: true
         runAsUser: 999
@@ -74,9 +74,12 @@ spec:
           ports: [{name: cql, containerPort: 9042}, {name: http, containerPort: 8181}]
           # The probes run a command, so they work under TLS and with client certificates too.
           # A node that heals its store or waits for other nodes is live, however long that takes, but not ready.
-          startupProbe: {exec: {command: [/nodedb, health, --live]}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 900}
-          livenessProbe: {exec: {command: [/nodedb, health, --live]}, timeoutSeconds: 5, failureThreshold: 6}
-          readinessProbe: {exec: {command: [/nodedb, health]}, periodSeconds: 5, timeoutSeconds: 5}
+          startupProbe: {exec: {command: [/nodedb, health, --live]}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 900,
+            terminationGracePeriodSeconds: 60}
+          livenessProbe: {exec: {command: [/nodedb, health, --live]}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6,
+            terminationGracePeriodSeconds: 60}
+          # Keep periodSeconds times failureThreshold well below drain_wait.
+          readinessProbe: {exec: {command: [/nodedb, health]}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 2}
           lifecycle: {preStop: {exec: {command: [/nodedb, decommission, --if-scaled-down]}}}
           resources: {requests: {cpu: "1"}, limits: {memory: 2Gi}}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
