@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -22,8 +23,11 @@ import (
 // serviceAccountDir is where Kubernetes mounts a pod's token, namespace and CA certificate.
 const serviceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
 
-// decommissionPod decommissions the local node if its pod is scaled away, and returns once the node has left. It queries
-// only that node, because a certificate can't name the other pods' addresses.
+// frozenAfter is how long the node of a stopping pod may leave all probes unanswered.
+const frozenAfter = 30 * time.Second
+
+// decommissionPod is the pod's preStop hook. Kubernetes sends no liveness probes to a pod that is being deleted, and would
+// wait for a frozen node during the whole grace period. So the hook ends such a node.
 func decommissionPod(c *cli.Context) error {
 	if len(hostArguments(c)) > 0 || c.Bool("cancel") {
 		return usageWithHelp(c, "--if-scaled-down cannot be combined with a HOST or --cancel")
@@ -32,6 +36,30 @@ func decommissionPod(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	err = p.decommission(c)
+	settings := localSettings()
+	if !isFrozen(func() error { return probe(c.Context, settings, "", "/livez") }) {
+		return err
+	}
+	if quitErr := quitFirstProcess(); quitErr != nil {
+		return errors.Join(err, fmt.Errorf("the node is frozen, and cannot be ended: %w", quitErr))
+	}
+	return errors.Join(err, fmt.Errorf("the node was ended, because it has not responded for %s", frozenAfter))
+}
+
+// isFrozen reports whether all probes time out. A closed port belongs to a node that starts or stops.
+func isFrozen(probe func() error) bool {
+	for begun := time.Now(); time.Since(begun) < frozenAfter; {
+		if !errors.Is(probe(), context.DeadlineExceeded) {
+			return false
+		}
+	}
+	return true
+}
+
+// decommission decommissions the local node if its pod is scaled away, and returns once the node has left. It queries
+// only that node, because a certificate can't name the other pods' addresses.
+func (p pod) decommission(c *cli.Context) error {
 	if leaves, err := p.isScaledDown(c.Context); err != nil || !leaves {
 		return err
 	}

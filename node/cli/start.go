@@ -8,12 +8,11 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"os/signal"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -22,6 +21,8 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/backup"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/host/doctor"
+	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -133,21 +134,27 @@ func start(c *cli.Context) error {
 	if err != nil {
 		return usage("%v", err)
 	}
+	if !c.Bool("ephemeral") {
+		if err := doctor.CheckMounts(cfg); err != nil {
+			return err
+		}
+	}
 	return runNode(cfg, fs, c.Bool("ephemeral"))
 }
 
 // runNode runs a node until a signal arrives or the node stops itself.
 func runNode(cfg *config.Config, fs disk.FS, printPorts bool) error {
 	logger, level := newLogger(cfg)
+	ctx, release := nodeSignals(logger)
 	for _, name := range config.Unknown(os.Environ()) {
 		logger.Warn("ignoring an environment variable that is not a setting; see nodedb start --help-all", "variable", name)
 	}
-	signal.Ignore(syscall.SIGPIPE) // who read the log has gone: no reason to end
-	ctx, cancel := interruptible()
-	defer cancel()
+	if cores := hardware.Local().Cores; cores < runtime.GOMAXPROCS(0) { // Go overlooks the quota of a parent cgroup
+		runtime.GOMAXPROCS(cores)
+	}
 	node.BoundGarbage()
 	resting := node.RestAfterLoad(ctx)
-	defer func() { cancel(); <-resting }()
+	defer func() { release(); <-resting }()
 	o := node.Options{
 		Config: cfg, FS: fs, Logger: logger, LogLevel: level, Release: version(), Backup: backup.Scheduled, ArchiveLogs: backup.ScheduledLogs,
 		Progress:      func(line string) { logger.Info(line) },
@@ -158,7 +165,7 @@ func runNode(cfg *config.Config, fs disk.FS, printPorts bool) error {
 	o.Host.Listen = probes.listenForNode
 	defer probes.start(ctx)()
 	for {
-		err := serveNode(ctx, cancel, o, printPorts)
+		err := serveNode(ctx, o, printPorts)
 		if !errors.Is(err, node.ErrRestart) {
 			return err
 		}
@@ -167,20 +174,23 @@ func runNode(cfg *config.Config, fs disk.FS, printPorts bool) error {
 	}
 }
 
-// serveNode starts a node, and returns once it has stopped. cancel ends ctx, and the handling of signals.
-func serveNode(ctx context.Context, cancel func(), o node.Options, printPorts bool) error {
+// serveNode starts a node, and returns once it has stopped. The end of ctx stops it.
+func serveNode(ctx context.Context, o node.Options, printPorts bool) error {
 	cfg, logger, begun := o.Config, o.Logger, time.Now()
 	failed := make(chan error, 1)
 	o.Fatal = func(err error) { failed <- err }
 	o.DrainBeforeLeaving = true
-	n, err := node.Start(ctx, o)
-	if err != nil {
-		if ctx.Err() != nil {
-			return cli.Exit("stopped before the node was up", exitFailed)
-		}
-		if errors.Is(err, config.ErrConfig) {
-			return usage("%v", err)
-		}
+	var n *node.Node
+	err := within(ctx, startPatience, func() (err error) {
+		n, err = node.Start(ctx, o)
+		return err
+	})
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return cli.Exit("stopped before the node was up", exitFailed)
+	case errors.Is(err, config.ErrConfig): // only other settings can help, so the systemd unit doesn't restart the node
+		return usage("%v", err)
+	case err != nil:
 		return err
 	}
 	logger.Info("node is up", slices.Concat([]any{"listen", n.Config.Listen}, openPorts(n.Config), []any{
@@ -194,12 +204,16 @@ func serveNode(ctx context.Context, cancel func(), o node.Options, printPorts bo
 	if terminal(stderr) {
 		stderr.Print(welcome(n.Config))
 	}
-	// Only a second signal ends the process at once. A supervisor often sends the first during a drain that has begun.
-	defer context.AfterFunc(ctx, cancel)()
+	patience := time.Duration(cfg.DrainWait) + time.Duration(cfg.DrainTimeout) + closePatience
+	return within(ctx, patience, func() error { return awaitStop(ctx, n, failed) })
+}
+
+// awaitStop drains a node once ctx ends, unless the node fails before that.
+func awaitStop(ctx context.Context, n *node.Node, failed <-chan error) error {
 	select {
 	case err := <-failed:
 		if errors.Is(err, node.ErrLeft) || errors.Is(err, node.ErrDrained) {
-			logger.Info(err.Error())
+			n.Logger.Info(err.Error())
 			return n.Drain(context.Background())
 		}
 		if errors.Is(err, node.ErrRestart) {
@@ -209,7 +223,11 @@ func serveNode(ctx context.Context, cancel func(), o node.Options, printPorts bo
 		return fmt.Errorf("the node stopped itself: %w", err)
 	case <-ctx.Done():
 	}
-	return n.Drain(context.Background())
+	err := n.Drain(context.Background())
+	if errors.Is(context.Cause(ctx), errHangUp) {
+		return errors.Join(err, errHangUp)
+	}
+	return err
 }
 
 // openPorts returns the ports that a running node listens on, as attributes of a log line.

@@ -1,14 +1,10 @@
 package faults
 
 import (
-	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -49,49 +45,6 @@ func TestCommitlogPeriodic(t *testing.T) {
 	e2e.WantRows(t, e2e.Ask(t, c.Nodes[2], consistency.Quorum, "SELECT k, v FROM ks.t"), want)
 	if out, status := e2e.Run(t, nil, "start", "--commitlog-sync", "sometimes"); status != 64 || !strings.Contains(out, "batch or periodic") {
 		t.Errorf("status %d: %s", status, out)
-	}
-}
-
-// TestHangUp: a node whose terminal is closed drains, though nobody reads its log any more; under nohup it goes on.
-func TestHangUp(t *testing.T) {
-	testscale.Require(t, testscale.CI)
-	t.Parallel()
-	if signal.Ignored(syscall.SIGHUP) { // the tests run under nohup: children inherit what is ignored, and not what is caught
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
-	}
-	for _, nohup := range []bool{false, true} {
-		c := e2e.NewCluster(t, 1, nil)
-		n := c.Nodes[0]
-		args := []string{e2e.Binary(), "start", "--listen", n.Address, "--data", t.TempDir()}
-		if nohup {
-			args = append([]string{"nohup"}, args...)
-		}
-		cmd := exec.Command(args[0], args[1:]...)
-		log, err := cmd.StderrPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = cmd.Process.Kill() })
-		e2e.Eventually(t, func() string {
-			_, err := n.Status(e2e.Deadline(t, e2e.Wait))
-			return e2e.Not(err == nil, "the node's answer")
-		})
-		e2e.Exec(t, e2e.Dial(t, n), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
-		if err := errors.Join(log.Close(), cmd.Process.Signal(syscall.SIGHUP)); err != nil {
-			t.Fatal(err)
-		}
-		if nohup {
-			e2e.Exec(t, e2e.Dial(t, n), "CREATE TABLE ks.t (k int PRIMARY KEY)")
-			if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if err := cmd.Wait(); err != nil {
-			t.Errorf("nohup %t: the node ended with %v, not drained", nohup, err)
-		}
 	}
 }
 

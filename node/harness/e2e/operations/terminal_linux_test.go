@@ -20,8 +20,8 @@ import (
 // controlText sets the title, clears the screen, overwrites text and reverses it.
 const controlText = "MARK\x1b]0;x\a\u009b2J\rOVER\b\u202e"
 
-// onTerminal starts nodedb on a pseudo terminal, and returns the terminal's other end.
-func onTerminal(t *testing.T, args ...string) *os.File {
+// openTerminal returns both ends of a new pseudo terminal.
+func openTerminal(t *testing.T) (master, slave *os.File) {
 	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	if err != nil {
@@ -34,10 +34,18 @@ func onTerminal(t *testing.T, args ...string) *os.File {
 		unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Row: 50, Col: 200})); err != nil {
 		t.Fatal(err)
 	}
-	slave, err := os.OpenFile("/dev/pts/"+strconv.Itoa(int(number)), os.O_RDWR|syscall.O_NOCTTY, 0)
+	slave, err = os.OpenFile("/dev/pts/"+strconv.Itoa(int(number)), os.O_RDWR|syscall.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { _ = slave.Close() })
+	return master, slave
+}
+
+// onTerminal starts nodedb on a pseudo terminal, and returns the terminal's other end.
+func onTerminal(t *testing.T, args ...string) *os.File {
+	t.Helper()
+	master, slave := openTerminal(t)
 	defer func() { _ = slave.Close() }()
 	cmd := exec.CommandContext(e2e.Deadline(t, time.Minute), e2e.Binary(), args...)
 	cmd.Env = append(os.Environ(), "TERM=xterm", "NO_COLOR=", "INPUTRC=/dev/null", "HOME="+t.TempDir())
