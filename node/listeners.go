@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -124,6 +125,7 @@ func (n *instance) serveClients(ctx, life context.Context) error {
 	if err != nil {
 		return errors.Join(busy("http_port", err), cql.Close())
 	}
+	n.security.Passwords.Stale = n.staleRoles
 	ask, askWeb := n.security.Authenticators()
 	n.doors.native = native.New(native.Options{Authenticate: ask, Certified: n.security.CertifiedLogin, Engine: sharing, Log: n.logger, Stats: n.metrics, MaxConnections: n.Config.MaxConnections,
 		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: int(n.shares.ClientQueue), MaxWorkers: n.shares.Statements, QueueTimeout: time.Duration(n.Config.QueueTimeout),
@@ -139,6 +141,11 @@ func (n *instance) serveClients(ctx, life context.Context) error {
 		n.ended("HTTP", http.ErrServerClosed, n.doors.http.Serve(n.security.ClientListener(n.files.GuardHTTP(web, n.doors.connections.MakeRoom), security.PlainHTTP)))
 	})
 	return errors.Join(n.serveTLSPort(), n.servePostgres(ask), n.serveS3(), n.serveDynamoDB(life))
+}
+
+// staleRoles returns why the cluster may have changed a role without this node's knowledge, or nil.
+func (n *instance) staleRoles() error {
+	return cmp.Or(n.cluster.health.Contact.Established(false), n.cluster.health.Contact.Err())
 }
 
 // serveTLSPort opens the CQL port that takes nothing but TLS, if one is set.

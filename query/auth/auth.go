@@ -10,7 +10,6 @@ import (
 	"encoding/binary"
 	"runtime"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,16 +26,10 @@ const (
 	MaxCost = 12
 	// MaxPassword, in bytes, is what bcrypt looks at.
 	MaxPassword = 72
-	// maxWaiting checks of one client's address, and maxClients addresses with any; one more is refused at once.
-	maxWaiting = 32
-	maxClients = 1024
-	// maxKnown good logins are remembered, each by itself and with each of its addresses.
+	// maxKnown right logins are remembered, each by itself and with each of its addresses, and as many wrong ones.
 	maxKnown = 100_000
 	// restFactor: after a wrong password nothing is checked for so many times as long as that took, so that guessing gets a fourth of a core.
 	restFactor = 3
-	// firstRest is how long an address waits behind a wrong password. It doubles, up to lastRest, while the next comes before the rest is over.
-	firstRest = 100 * time.Millisecond
-	lastRest  = 4 * time.Second
 )
 
 // Checker checks logins. Safe for concurrent use.
@@ -48,6 +41,8 @@ type Checker struct {
 	Secrets func() [][]byte
 	// NodeSecret is this node's own, for access keys where the cluster has no secret; nil: they end with the process.
 	NodeSecret []byte
+	// Stale returns why the cluster may have roles or passwords that this node has not learned yet. It may be nil.
+	Stale func() error
 
 	roles func() *schema.Roles
 	key   [32]byte
@@ -55,24 +50,14 @@ type Checker struct {
 
 	decoys atomic.Pointer[decoys]
 
-	mu      sync.Mutex
-	known   map[[32]byte]struct{}
-	clients map[string]*client
-}
-
-// client is an address that passwords are checked for.
-type client struct {
-	turn    chan struct{}
-	waiting int
-
-	// These belong to who has the turn.
-	rest  time.Duration
-	wrong [32]byte // the digest of the last wrong login
+	right, wrong digests // apart, so that guesses cannot displace the right logins
+	queues       shared[*queue]
+	attempts     shared[*attempt]
 }
 
 // New makes a Checker of the roles that there are at a time.
 func New(roles func() *schema.Roles) *Checker {
-	c := &Checker{roles: roles, slots: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4)), known: map[[32]byte]struct{}{}, clients: map[string]*client{}}
+	c := &Checker{roles: roles, slots: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4))}
 	_, _ = rand.Read(c.key[:]) // it never fails
 	return c
 }
@@ -81,46 +66,78 @@ func New(roles func() *schema.Roles) *Checker {
 const nobody = "$2a$10$JSJEMFm6GeaW9XxT5JIheuEtPvat6i7uKbnTcxX3c1wshIIsGyUtG"
 
 // Check gives the login of a name and a password. from is the client's address, without its port. Errors are *wire.Error, in Cassandra's words.
+// A listener must not report an error as a wrong password if MayRetry accepts it.
 func (c *Checker) Check(ctx context.Context, from, user, password string) (*Login, error) {
-	role, ok := c.roles().Role(user)
-	hash := nobody
-	if ok && role.Hash != "" {
-		hash = schema.BcryptOf(role.Hash)
-	} else {
-		role = nil
-	}
-	return c.admit(ctx, from, user, role, "password"+password, func(digest [32]byte) (bool, error) {
-		return c.compare(ctx, digest, hash, password)
+	role := c.withPassword(user)
+	hash := schema.BcryptOf(hashOf(role))
+	return c.admit(ctx, from, user, role, "password"+password, func(ctx context.Context, digest [32]byte) (bool, error) {
+		return c.inSlot(ctx, digest, func() bool {
+			return bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil && role != nil
+		})
 	})
 }
 
-// comparison reports whether a client's secret is right. digest identifies the attempt.
-type comparison func(digest [32]byte) (good bool, err error)
+// withPassword returns the role of a name, or nil if there is none with a password.
+func (c *Checker) withPassword(user string) *schema.Role {
+	if role, ok := c.roles().Role(user); ok && role.Hash != "" {
+		return role
+	}
+	return nil
+}
 
-// admit gives the login of a role if compare accepts the client's secret. role is nil if the name has no password.
+func hashOf(role *schema.Role) string {
+	if role == nil {
+		return nobody
+	}
+	return role.Hash
+}
+
+var errChanged = wire.Errorf(wire.CodeBootstrapping, "the role has changed during the login; try again")
+
+// comparison reports whether a client's secret is that of an existing role. digest identifies the name and the secret.
+type comparison func(ctx context.Context, digest [32]byte) (good bool, err error)
+
+// admit gives the login of a role if compare accepts the client's secret. role is the result of withPassword
+// when the login began.
 func (c *Checker) admit(ctx context.Context, from, user string, role *schema.Role, secret string, compare comparison) (*Login, error) {
-	ok, hash := role != nil, nobody
-	if ok {
-		hash = role.Hash
+	hash := hashOf(role)
+	// Only an address that has given this password before skips its queue. Else a quick answer would confirm a guess.
+	here := c.digest(user, secret, hash, from)
+	good, decided := c.verdict(here)
+	if !decided {
+		c.inTurn(ctx, from, user, here, func(ctx context.Context) (bool, error) {
+			digest := c.digest(user, secret, hash)
+			if c.right.has(digest) {
+				return true, nil
+			}
+			return compare(ctx, digest)
+		})
+		good, decided = c.verdict(here)
 	}
-	// Only an address that has given this password before skips its line: else a quick yes among quick refusals would tell who guesses that he is right.
-	if here := c.digest(user, secret, hash, from); !c.isKnown(here) {
-		good, err := c.inTurn(ctx, from, c.digest(user, secret, hash), compare)
-		if err != nil {
-			return nil, err
-		}
-		if good {
-			c.remember(here)
-		}
-		ok = ok && good
+	if !decided {
+		return nil, errBusy
 	}
-	switch {
-	case !ok:
-		return nil, wire.Errorf(wire.CodeCredentials, "Provided username %s and/or password are incorrect", user)
+	switch role = c.withPassword(user); {
+	case hashOf(role) != hash:
+		return nil, errChanged
+	case !good || role == nil:
+		return nil, c.Doubt(wire.Errorf(wire.CodeCredentials, "Provided username %s and/or password are incorrect", user))
 	case !role.Login:
-		return nil, wire.Errorf(wire.CodeCredentials, "%s is not permitted to log in", user)
+		return nil, c.Doubt(wire.Errorf(wire.CodeCredentials, "%s is not permitted to log in", user))
 	}
 	return c.login(role), nil
+}
+
+// Doubt returns a refusal of credentials as it is, or one that MayRetry accepts if this node's roles may be stale.
+func (c *Checker) Doubt(refusal error) error {
+	if refusal == nil || c.Stale == nil {
+		return refusal
+	}
+	if why := c.Stale(); why != nil {
+		return wire.Errorf(wire.CodeBootstrapping, "the login matches no role on this node, whose roles may be out of "+
+			"date: %v; try again, or use another node", why)
+	}
+	return refusal
 }
 
 func (c *Checker) digest(parts ...string) (sum [32]byte) {
@@ -132,99 +149,21 @@ func (c *Checker) digest(parts ...string) (sum [32]byte) {
 	return [32]byte(h.Sum(nil))
 }
 
-func (c *Checker) isKnown(digest [32]byte) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	_, ok := c.known[digest]
-	return ok
-}
-
-func (c *Checker) remember(digest [32]byte) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.known) >= maxKnown {
-		clear(c.known)
-	}
-	c.known[digest] = struct{}{}
-}
-
-// inTurn checks a password when it is its address's turn.
-func (c *Checker) inTurn(ctx context.Context, from string, digest [32]byte, compare comparison) (good bool, err error) {
-	one, err := c.enter(from)
-	if err != nil {
-		return false, err
-	}
-	select {
-	case one.turn <- struct{}{}:
-	case <-ctx.Done():
-		c.leave(from, one)
-		return false, busy
-	}
-	next := func() {
-		<-one.turn
-		c.leave(from, one)
-	}
-	if good = c.isKnown(digest); good || digest == one.wrong { // a pool with an outdated password isn't guessing
-		next()
-		return good, nil
-	}
-	if good, err = compare(digest); good || err != nil {
-		next()
-		return good, err
-	}
-	one.wrong, one.rest = digest, min(max(2*one.rest, firstRest), lastRest)
-	time.AfterFunc(one.rest, next)
-	return false, nil
-}
-
-// compare waits for a slot, and then for the check.
-func (c *Checker) compare(ctx context.Context, digest [32]byte, hash, password string) (good bool, err error) {
+// inSlot waits for a slot, and then compares a password with its hash.
+func (c *Checker) inSlot(ctx context.Context, digest [32]byte, matches func() bool) (good bool, err error) {
 	select {
 	case c.slots <- struct{}{}:
 	case <-ctx.Done():
-		return false, busy
-	}
-	if c.isKnown(digest) { // another address was first
-		<-c.slots
-		return true, nil
+		return false, errBusy
 	}
 	began := time.Now()
-	if good = bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil; good {
-		c.remember(digest)
+	if c.right.has(digest) || matches() { // another address may have been first
+		c.right.add(digest)
 		<-c.slots
 		return true, nil
 	}
 	time.AfterFunc(restFactor*time.Since(began), func() { <-c.slots })
 	return false, nil
-}
-
-// busy is answered to who is one too many.
-var busy = wire.Errorf(wire.CodeOverloaded, "too many logins are in progress: try again later")
-
-func (c *Checker) enter(from string) (*client, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	one := c.clients[from]
-	if one == nil {
-		if len(c.clients) >= maxClients {
-			return nil, busy
-		}
-		one = &client{turn: make(chan struct{}, 1)}
-		c.clients[from] = one
-	}
-	if one.waiting >= maxWaiting {
-		return nil, busy
-	}
-	one.waiting++
-	return one, nil
-}
-
-func (c *Checker) leave(from string, one *client) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if one.waiting--; one.waiting == 0 {
-		delete(c.clients, from)
-	}
 }
 
 // Hash makes a password's hash, with its SCRAM verifier (see schema.SplitHash). It waits for a slot.
@@ -237,7 +176,7 @@ func (c *Checker) Hash(ctx context.Context, password string) (string, error) {
 	case c.slots <- struct{}{}:
 		defer func() { <-c.slots }()
 	case <-ctx.Done():
-		return "", busy
+		return "", wire.Errorf(wire.CodeOverloaded, "too many logins are in progress: try again later")
 	}
 	hash, err := bcrypt.GenerateFromPassword([]byte(password), cost)
 	if err != nil {

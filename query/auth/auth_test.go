@@ -85,31 +85,27 @@ func TestGuessing(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		var all sync.WaitGroup
-		var busy atomic.Int64
-		for range 2 * maxWaiting {
+		for i := range 64 {
 			all.Go(func() {
-				if _, err := c.Check(ctx, "127.0.0.3", "ann", "guess"); refusal(err) == "too many logins are in progress: try again later" {
-					busy.Add(1)
+				if _, err := c.Check(ctx, "127.0.0.3", "ann", strconv.Itoa(i)); !MayRetry(err) {
+					t.Errorf("a guess that was not checked: %v", err)
 				}
 			})
 		}
 		synctest.Wait()
-		if busy.Load() != maxWaiting {
-			t.Errorf("%d were refused at once, want %d", busy.Load(), maxWaiting)
-		}
 		if _, err := c.Check(t.Context(), "127.0.0.2", "ann", "right"); err != nil {
 			t.Error("who is known waits:", err)
 		}
 		if _, err := c.Check(t.Context(), "127.0.0.4", "ann", "right"); err != nil {
 			t.Error("who is known waits at another address:", err)
 		}
-		if _, err := c.Check(t.Context(), "127.0.0.3", "ann", "right"); err == nil {
-			t.Error("a right guess is told from wrong ones without a turn")
+		soon, stop := context.WithTimeout(t.Context(), time.Second/2)
+		defer stop()
+		if _, err := c.Check(soon, "127.0.0.3", "ann", "right"); !MayRetry(err) {
+			t.Error("a right guess is told from wrong ones without a turn:", err)
 		}
 		all.Wait()
-		if len(c.clients) != 0 {
-			t.Error("clients that are gone are kept")
-		}
+		wantIdle(t, c)
 	})
 }
 
@@ -120,7 +116,7 @@ func TestRests(t *testing.T) {
 		c := New(cluster.roles)
 		took := func(password string) time.Duration {
 			began := time.Now()
-			if _, err := c.Check(t.Context(), "127.0.0.2", "ann", password); (err == nil) != (password == "right") || errors.Is(err, busy) {
+			if _, err := c.Check(t.Context(), "127.0.0.2", "ann", password); (err == nil) != (password == "right") || MayRetry(err) {
 				t.Errorf("%s: %v", password, err)
 			}
 			return time.Since(began)
@@ -141,10 +137,7 @@ func TestRests(t *testing.T) {
 			})
 		}
 		pool.Wait()
-		synctest.Wait()
-		if len(c.clients) != 0 {
-			t.Error("clients that are gone are kept")
-		}
+		wantIdle(t, c)
 	})
 }
 

@@ -107,13 +107,8 @@ func (s *SCRAM) Verify(ctx context.Context, from, final string) (*Login, string,
 	subtle.XORBytes(clientKey, clientKey, proof)
 	stored := sha256.Sum256(clientKey)
 
-	c := s.checker
-	role, ok := c.roles().Role(s.user)
-	if !ok || s.role == nil || role.Hash != s.role.Hash { // its password may have changed since BeginSCRAM
-		role = nil
-	}
-	login, err := c.admit(ctx, from, s.user, role, "scram"+string(clientKey), func([32]byte) (bool, error) {
-		return hmac.Equal(stored[:], s.verifier.storedKey) && role != nil, nil
+	login, err := s.checker.admit(ctx, from, s.user, s.role, "scram"+string(clientKey), func(context.Context, [32]byte) (bool, error) {
+		return hmac.Equal(stored[:], s.verifier.storedKey) && s.role != nil, nil
 	})
 	if err != nil {
 		return nil, "", err

@@ -20,10 +20,16 @@ type Limit struct {
 
 	mu      sync.Mutex
 	open    map[net.Conn]*list.Element // nil while the connection doesn't wait
-	waiting list.List                  // of net.Conn, from the one that has waited longest
+	waiting list.List                  // of waiter, from the one that has waited longest
 
 	working   map[net.Conn]int // the number of requests between Begin and End
 	dismissed bool
+}
+
+// waiter is a connection that a new one may replace.
+type waiter struct {
+	conn   net.Conn
+	cancel context.CancelFunc // of its request, after Yield; else nil
 }
 
 // New returns a limit of some connections.
@@ -38,7 +44,7 @@ func (l *Limit) Track(c net.Conn, state http.ConnState) {
 		l.closeOldest(l.most)
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.open[c] = l.waiting.PushBack(c)
+		l.open[c] = l.waiting.PushBack(waiter{conn: c})
 	case http.StateClosed, http.StateHijacked:
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -59,10 +65,27 @@ func (l *Limit) Mark(c net.Conn, waiting bool) {
 	defer l.mu.Unlock()
 	switch place, known := l.open[c]; {
 	case known && waiting && place == nil:
-		l.open[c] = l.waiting.PushBack(c)
+		l.open[c] = l.waiting.PushBack(waiter{conn: c})
 	case !waiting && place != nil:
 		l.waiting.Remove(place)
 		l.open[c] = nil
+	}
+}
+
+// Yield makes the connection of a request count as waiting until done is called. If a new connection replaces it, the
+// returned context ends. The request's own context would not, as long as its body is unread.
+func (l *Limit) Yield(request context.Context) (ctx context.Context, done func()) {
+	c := ConnOf(request)
+	ctx, cancel := context.WithCancel(request)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, known := l.open[c]; known {
+		l.remove(c)
+		l.open[c] = l.waiting.PushBack(waiter{c, cancel})
+	}
+	return ctx, func() {
+		l.Mark(c, false)
+		cancel()
 	}
 }
 
@@ -71,14 +94,17 @@ func (l *Limit) MakeRoom() { l.closeOldest(0) }
 
 // closeOldest is MakeRoom if at least some connections are open.
 func (l *Limit) closeOldest(least int) {
-	var oldest net.Conn
+	var oldest waiter
 	l.mu.Lock()
 	if len(l.open) >= least && l.waiting.Len() > 0 {
-		oldest = l.waiting.Front().Value.(net.Conn)
-		l.remove(oldest)
+		oldest = l.waiting.Front().Value.(waiter)
+		l.remove(oldest.conn)
 	}
 	l.mu.Unlock()
-	HangUp(oldest)
+	HangUp(oldest.conn)
+	if oldest.cancel != nil {
+		oldest.cancel()
+	}
 }
 
 // EndKeepAlive makes each further response the last of its connection. Idle connections stay open, because a request

@@ -51,3 +51,20 @@ func TestANewConnectionReplacesTheOneThatHasWaitedLongest(t *testing.T) {
 	l.MakeRoom()
 	want(".xx..x.")
 }
+
+func TestANewConnectionEndsARequestThatYields(t *testing.T) {
+	l := New(2)
+	var admitted, waiting, newest conn
+	for _, c := range []*conn{&admitted, &waiting} {
+		l.Track(c, http.StateNew)
+		l.Mark(c, false)
+	}
+	_, done := l.Yield(WithConn(t.Context(), &admitted))
+	done()
+	ctx, done := l.Yield(WithConn(t.Context(), &waiting))
+	defer done()
+	l.Track(&newest, http.StateNew)
+	if admitted.closed || !waiting.closed || ctx.Err() == nil {
+		t.Errorf("closed: admitted %v, waiting %v; the waiting request's context: %v", admitted.closed, waiting.closed, ctx.Err())
+	}
+}

@@ -135,8 +135,8 @@ func (s *Server) login(r *http.Request) (*query.Login, error) {
 		return nil, wire.Errorf(wire.CodeCredentials, "authentication is required: send a user and password with Basic "+
 			"authentication, or a token from /v1/token")
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), s.opts.HeaderTimeout)
-	defer cancel()
+	ctx, done := s.opts.Connections.Yield(r.Context()) // waiting logins must not keep other clients out
+	defer done()
 	return s.opts.Authenticate(ctx, from, user, password)
 }
 

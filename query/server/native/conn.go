@@ -44,6 +44,9 @@ type conn struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
+	wanted   context.Context // ends with stopReading, and with it a login that waits
+	unwanted context.CancelFunc
+
 	// Set by the reader before the first request is queued.
 	version wire.Version
 	started bool // STARTUP has been answered
@@ -52,6 +55,7 @@ type conn struct {
 	direct  bool // STARTUP had wire.OptionDirect
 	python  bool // STARTUP named pythonDriver
 	gocql   bool // STARTUP named goDriver
+	own     bool // STARTUP named ownDriver
 	future  bool // STARTUP had wire.OptionFutureTimestamps
 
 	sql SQLSession // nil, unless STARTUP had wire.OptionSQLSession; set by then too
@@ -93,6 +97,7 @@ func newConn(s *Server, nc net.Conn) *conn {
 	c := &conn{server: s, nc: nc, version: wire.MaxVersion, room: make(chan struct{}, 1)}
 	// Each request has a memory account of its own. Saying so here ends its search through the context early.
 	c.ctx, c.cancel = context.WithCancelCause(budget.With(s.ctx, nil))
+	c.wanted, c.unwanted = context.WithCancel(c.ctx)
 	c.socket = newSocketReader(nc)
 	c.reader = wire.NewFrameReader(waitingReader{c}, s.o.MaxRequestBytes)
 	if s.o.Authenticate != nil {
@@ -163,7 +168,10 @@ func (c *conn) deadline(d time.Duration) {
 }
 
 // stopReading makes the reader end soon.
-func (c *conn) stopReading() { _ = c.nc.SetReadDeadline(time.Unix(1, 0)) }
+func (c *conn) stopReading() {
+	c.unwanted()
+	_ = c.nc.SetReadDeadline(time.Unix(1, 0))
+}
 
 // read reads frames until the connection ends, and gives the reason.
 func (c *conn) read() (failed error) {

@@ -2,7 +2,6 @@ package native
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/auth"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
@@ -18,6 +18,9 @@ import (
 
 // authenticator is the class that drivers know how to answer: user and password as SASL PLAIN.
 const authenticator = "org.apache.cassandra.auth.PasswordAuthenticator"
+
+// ownDriver begins the DRIVER_NAME of nodedb's shell and commands.
+const ownDriver = "nodedb"
 
 // supported is what OPTIONS is answered by.
 var supported = map[string][]string{
@@ -64,6 +67,7 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 	c.python = strings.HasSuffix(m.Options["DRIVER_NAME"], pythonDriver)
 	driver, named := m.Options["DRIVER_NAME"] // gocql sends an empty name from a binary without a list of its modules
 	c.gocql = named && driver == "" || strings.Contains(strings.ToLower(driver), goDriver)
+	c.own = strings.HasPrefix(driver, ownDriver)
 	if e := c.refusal(); e != nil {
 		c.refuse(h, e)
 		return errHangUp
@@ -184,16 +188,18 @@ func (c *conn) authResponse(h wire.Header, body []byte) error {
 		return nil
 	}
 	from, _, _ := net.SplitHostPort(c.nc.RemoteAddr().String())
-	ctx, cancel := context.WithTimeout(c.ctx, c.server.o.HandshakeTimeout)
-	defer cancel()
-	login, err := c.server.o.Authenticate(ctx, from, string(parts[1]), string(parts[2]))
+	// A client that hangs up keeps its place, because the result of its check lets its next connection in at once.
+	login, err := c.server.o.Authenticate(c.wanted, from, string(parts[1]), string(parts[2]))
+	if auth.MayRetry(err) {
+		return c.putOff(h, err)
+	}
 	if err != nil {
 		e := wire.Errorf(wire.CodeCredentials, "%v", err)
 		_ = errors.As(err, &e)
 		c.refuse(h, e)
 		select { // who guesses is not read meanwhile, which costs nothing
 		case <-time.After(refusedRest):
-		case <-ctx.Done():
+		case <-c.wanted.Done():
 		}
 		return nil
 	}
@@ -201,6 +207,20 @@ func (c *conn) authResponse(h wire.Header, body []byte) error {
 	c.admit()
 	c.answer(h, wire.OpAuthSuccess, func(dst []byte) []byte { return wire.AppendBytes(dst, nil) })
 	return nil
+}
+
+// putOff ends a connection whose login may succeed later. Only nodedb's own clients are told why: the Python driver takes
+// any error in response to a password for a wrong password, and stops reconnecting. All drivers retry after a close.
+func (c *conn) putOff(h wire.Header, why error) error {
+	c.server.stats.overloaded.Add(1)
+	if c.server.stats.putOff.Add(1)%1000 == 1 {
+		c.server.o.Log.Warn("closed a CQL connection during its login, so that its driver tries again",
+			"client", c.nc.RemoteAddr().String(), "why", why)
+	}
+	if c.own {
+		c.refuse(h, asWireError(why))
+	}
+	return errHangUp
 }
 
 func (c *conn) register(h wire.Header, body []byte) error {

@@ -100,7 +100,7 @@ type Options struct {
 	QueueTimeout time.Duration
 	// WriteTimeout, default 30 s: a client that takes nothing for so long is cut off.
 	WriteTimeout time.Duration
-	// HandshakeTimeout, default 10 s, from accept to the end of authentication.
+	// HandshakeTimeout, default 10 s, from accept until the client has sent its password.
 	HandshakeTimeout time.Duration
 }
 
@@ -158,6 +158,7 @@ type stats struct {
 	connections, refused       atomic.Int64
 	requests, errors           atomic.Int64
 	overloaded, protocolErrors atomic.Int64
+	putOff                     atomic.Int64 // logins
 }
 
 // New makes a server; Serve starts it.

@@ -22,6 +22,8 @@ const (
 	stayAdvice       = "connect to another node, or to this node with options='-c consistency=ONE'"
 )
 
+var errDraining = errorf(cannotConnectNow, "the node is shutting down; connect to another node")
+
 // rest describes a session that waits for its next transaction. It is 0 for any other session.
 type rest = uint32
 
@@ -72,7 +74,7 @@ func (s *Server) watchServing() {
 // refusal returns why a new session with some startup parameters has to use another node, or nil.
 func (s *Server) refusal(parameters map[string]string) error {
 	if s.draining.Load() {
-		return errorf(cannotConnectNow, "the node is shutting down; connect to another node")
+		return errDraining
 	}
 	if s.CannotServe == nil {
 		return nil

@@ -2,13 +2,15 @@ package pgwire
 
 import (
 	"cmp"
-	"context"
+	"errors"
 	"net"
+	"os"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/auth"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
@@ -19,7 +21,11 @@ func (c *conn) identify(user string) (*query.Login, error) {
 	if login := c.server.Certified(c.socket.Conn); login != nil || c.server.Authenticate == nil {
 		return login, nil
 	}
-	return c.authenticate(user)
+	login, err := c.authenticate(user)
+	if auth.MayRetry(err) {
+		return nil, errorf(cannotConnectNow, "%v", err)
+	}
+	return login, err
 }
 
 // login opens c.state for an identified client. The caller must close it.
@@ -51,17 +57,15 @@ func (c *conn) greet() error {
 
 // authenticate uses SCRAM, or asks for the password of a role that has no SCRAM verifier.
 func (c *conn) authenticate(user string) (*query.Login, error) {
-	ctx, cancel := context.WithTimeout(c.server.ctx, loginTimeout)
-	defer cancel()
 	from, _, _ := net.SplitHostPort(c.socket.RemoteAddr().String()) // guesses are slowed by the machine that they come from
 	if s := c.server.BeginSCRAM(user); s != nil {
-		return c.scram(ctx, s, from, user)
+		return c.scram(c.server.ctx, s, from, user)
 	}
 	given, err := ask[*pgproto3.PasswordMessage](c, &pgproto3.AuthenticationCleartextPassword{}, pgproto3.AuthTypeCleartextPassword)
 	if err != nil {
 		return nil, err
 	}
-	return c.server.Authenticate(ctx, from, user, given.Password)
+	return c.server.Authenticate(c.server.ctx, from, user, given.Password)
 }
 
 // ask sends an authentication request of a kind, and returns the client's response.
@@ -71,6 +75,9 @@ func ask[Response pgproto3.FrontendMessage](c *conn, request pgproto3.BackendMes
 		return r, err
 	}
 	m, err := c.Receive()
+	if errors.Is(err, os.ErrDeadlineExceeded) { // a busy node may have used up the time itself
+		return r, errorf(cannotConnectNow, "the login did not complete within %v; try again", loginTimeout)
+	}
 	r, ok := m.(Response)
 	if err != nil || !ok {
 		return r, errorf(sqlstate.InvalidPassword, "a password is required")

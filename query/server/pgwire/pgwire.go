@@ -31,12 +31,12 @@ const (
 	MaxConnections = settings.MaxConnections
 	MaxStatements  = 1024
 	MaxPortals     = 16
-	maxSockets     = 2 * MaxConnections                 // with those that have not sent their startup packet yet
+	maxSockets     = 8 * MaxConnections                 // with those that have not logged in yet
 	maxStartup     = 10_000                             // bytes of that packet
 	maxMessage     = limits.Statement + limits.Overhead // bytes
 	maxLogin       = 4 << 10                            // bytes of a message before the login
 	maxPrepared    = 2 * limits.Statement               // bytes of all its statements' texts
-	loginTimeout   = 10 * time.Second
+	loginTimeout   = 10 * time.Second                   // until the client has sent its password
 	writeTimeout   = 30 * time.Second
 	closeTimeout   = time.Second // for the last messages of a connection, after Close
 )
@@ -161,6 +161,9 @@ func (s *Server) admit(c *conn) error {
 	login, err := c.identify(parameters["user"])
 	if err != nil {
 		return err
+	}
+	if s.draining.Load() { // the drain has begun while the login waited
+		return errDraining
 	}
 	client := query.NewSession(c.socket.RemoteAddr().String(), login)
 	if !s.places.Take(client.Identity, MaxConnections) {

@@ -74,6 +74,8 @@ type Verifier struct {
 	// Keys looks up an access key: see auth.Checker.SecretOfKey. If it is nil, the node requires no login, and accepts any
 	// signature or none. Only a presigned URL's expiry is checked then.
 	Keys func(id string) (secret string, login *auth.Login, ok bool)
+	// Doubt may turn the refusal of an unknown key into an error that clients retry: see auth.Checker.Doubt. It may be nil.
+	Doubt func(refusal error) error
 	// Now is the node's clock; nil: time.Now.
 	Now func() time.Time
 	// Refused is told of each signed request that is refused, for the audit log; it may be nil.
@@ -106,7 +108,7 @@ func PayloadHash(body []byte) string {
 
 // Verify authenticates a request. It does not read the body. payloadHash is the last line of the canonical request: the
 // PayloadHash of the body, or for S3 the header x-amz-content-sha256, which the caller then has to compare with the
-// body. Errors are *Error.
+// body. Errors are *Error, or come from Doubt.
 func (v *Verifier) Verify(r *http.Request, payloadHash string) (*Signed, error) {
 	now := v.now()
 	c, failed := parse(r)
@@ -151,6 +153,9 @@ func (v *Verifier) refuse(r *http.Request, c *claim, failed *Error) error {
 	if v.Refused != nil && failed.Failure != Missing {
 		from, _, _ := net.SplitHostPort(r.RemoteAddr)
 		v.Refused(from, auth.RoleOfKey(c.keyID), wire.Errorf(wire.CodeCredentials, "%s", failed.Message))
+	}
+	if failed.Failure == UnknownKey && v.Doubt != nil {
+		return v.Doubt(failed)
 	}
 	return failed
 }

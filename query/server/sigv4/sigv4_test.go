@@ -200,3 +200,17 @@ func TestAWrongTimeIsReportedBeforeAMalformedCredential(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAnUnknownKeyIsDoubted(t *testing.T) {
+	stale := errors.New("stale")
+	v := verifier("s3", then)
+	v.Doubt = func(error) error { return stale }
+	r := signed(t, "s3", false, "/", url.Values{}, http.Header{})
+	if _, err := v.Verify(r, PayloadHash(nil)); failureOf(err) != Mismatch {
+		t.Error("a wrong signature:", err)
+	}
+	v.Keys = func(string) (string, *auth.Login, bool) { return "", nil, false }
+	if _, err := v.Verify(r, UnsignedPayload); !errors.Is(err, stale) {
+		t.Error("an unknown key:", err)
+	}
+}
