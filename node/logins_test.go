@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/nodedb/nodedb/query/wire"
@@ -100,6 +102,27 @@ func TestCrowdOfOneAddressLogsIn(t *testing.T) {
 	}
 }
 
+// stallInLogin returns the SQLSTATE for a client that does not answer the request for its password.
+func stallInLogin(address string) string {
+	socket, err := net.Dial("tcp", at(address, sqlPort))
+	if err != nil {
+		return err.Error()
+	}
+	defer socket.Close()
+	client := pgproto3.NewFrontend(socket, socket)
+	client.Send(&pgproto3.StartupMessage{
+		ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: map[string]string{"user": "scram"},
+	})
+	for err = client.Flush(); err == nil; {
+		var m pgproto3.BackendMessage
+		m, err = client.Receive()
+		if e, ok := m.(*pgproto3.ErrorResponse); ok {
+			return e.Code
+		}
+	}
+	return err.Error()
+}
+
 // Of so many guesses, only the first few are checked before the others have waited for auth.MaxWait.
 func TestUncheckedPasswordsAreNotCalledWrong(t *testing.T) {
 	testscale.Require(t, testscale.CI)
@@ -120,6 +143,9 @@ func TestUncheckedPasswordsAreNotCalledWrong(t *testing.T) {
 				}
 			})
 		}
+	}
+	if state := stallInLogin(address); state != "57P03" {
+		t.Errorf("a PostgreSQL login that ran out of time got SQLSTATE %s", state)
 	}
 	all.Wait()
 	if others.Load() > mostChecked {

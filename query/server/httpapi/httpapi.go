@@ -118,7 +118,7 @@ type Options struct {
 	// Connections bounds the open connections. Default 4096.
 	Connections *connlimit.Limit
 	// HeaderTimeout and BodyTimeout bound how long a client may take to send; WriteTimeout how long it may take to read
-	// what is sent at a time (a page of a stream). Defaults 5 s, 30 s, 30 s.
+	// what is sent at a time (a page of a stream). Defaults 10 s, 30 s, 30 s. HeaderTimeout includes the TLS handshake.
 	HeaderTimeout, BodyTimeout, WriteTimeout time.Duration
 	// PageSize and StreamPage are the rows a page of a JSON answer that asks for none, and of a stream. Defaults 5000
 	// and 1000.
@@ -148,7 +148,7 @@ func (o *Options) setDefaults() {
 	setDefault(&o.MaxSpool, 2*maxUpload)
 	setDefault(&o.MaxConcurrent, 256)
 	setDefault(&o.Connections, connlimit.New(4096))
-	setDefault(&o.HeaderTimeout, 5*time.Second)
+	setDefault(&o.HeaderTimeout, 10*time.Second)
 	setDefault(&o.BodyTimeout, 30*time.Second)
 	setDefault(&o.WriteTimeout, 30*time.Second)
 	setDefault(&o.PageSize, 5000)
