@@ -65,7 +65,7 @@ func startForLogins(t *testing.T, address string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer admin.Close()
+	defer func() { _ = admin.Close() }()
 	hash, err := bcrypt.GenerateFromPassword([]byte("right"), bcrypt.DefaultCost)
 	if err != nil {
 		t.Fatal(err)
@@ -108,7 +108,7 @@ func stallInLogin(address string) string {
 	if err != nil {
 		return err.Error()
 	}
-	defer socket.Close()
+	defer func() { _ = socket.Close() }()
 	client := pgproto3.NewFrontend(socket, socket)
 	client.Send(&pgproto3.StartupMessage{
 		ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: map[string]string{"user": "scram"},
