@@ -145,6 +145,9 @@ func (n *instance) serveClients(ctx, life context.Context) error {
 
 // staleRoles returns why the cluster may have changed a role without this node's knowledge, or nil.
 func (n *instance) staleRoles() error {
+	if n.log.Behind() {
+		return errors.New("the node is fetching the latest metadata")
+	}
 	return cmp.Or(n.cluster.health.Contact.Established(false), n.cluster.health.Contact.Err())
 }
 

@@ -103,6 +103,12 @@ func pullTimeout(timeouts int) time.Duration { return callTimeout << min(timeout
 // maxPullDoublings allows a minute, which is enough for the largest schema at 1 MiB/s.
 const maxPullDoublings = 5
 
+// Behind reports whether another node is known to have applied more entries than this one.
+func (l *Log) Behind() bool {
+	_, behind := l.ahead()
+	return behind
+}
+
 // ahead gives who is said to know more than this node.
 func (l *Log) ahead() (rpc.Peer, bool) {
 	l.mu.Lock()

@@ -55,6 +55,11 @@ func (c *Client) handshake() error {
 	}
 }
 
+// loginError is an error that has come after the password was sent.
+type loginError struct{ error }
+
+func (e loginError) Unwrap() error { return e.error }
+
 // authenticate sends user and password as SASL PLAIN.
 func (c *Client) authenticate(answer Response) error {
 	d := NewDecoder(answer.Body)
@@ -64,7 +69,7 @@ func (c *Client) authenticate(answer Response) error {
 	}
 	answer, err := c.exchange(&AuthResponse{Token: []byte("\x00" + c.o.User + "\x00" + c.o.Password)})
 	if err != nil {
-		return err
+		return loginError{err}
 	}
 	if answer.Op != OpAuthSuccess {
 		return fmt.Errorf("%w: unexpected response %s to the password", ErrMalformed, answer.Op)
@@ -128,6 +133,8 @@ func handshakeError(ctx context.Context, addr string, o ClientOptions, err error
 	switch {
 	case errors.As(err, &answered):
 		return fmt.Errorf("connect to %s: %s: %w", addr, answered.Code, err)
+	case errors.As(err, new(loginError)):
+		return fmt.Errorf("connect to %s: the server has not checked the password; it may be busy, so try again (%w)", addr, err)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
 		return fmt.Errorf("connect to %s: the server closed the connection during the handshake; does it want TLS? (%w)", addr, err)
 	case ctx.Err() != nil, errors.As(err, &timeout) && timeout.Timeout():

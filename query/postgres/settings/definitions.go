@@ -128,7 +128,7 @@ var All = []Definition{
 }
 
 // MaxConnections is the limit of a node's PostgreSQL port.
-const MaxConnections = 512
+const MaxConnections = 1024
 
 func setting(name, value, kind string, parse func(*Session, string) (string, error), description string) Definition {
 	return Definition{Name: name, Default: value, Type: kind, Description: description, parse: parse}

@@ -31,7 +31,7 @@ const (
 	MaxConnections = settings.MaxConnections
 	MaxStatements  = 1024
 	MaxPortals     = 16
-	maxSockets     = 8 * MaxConnections                 // with those that have not logged in yet
+	maxSockets     = 4 * MaxConnections                 // with those that have not logged in yet
 	maxStartup     = 10_000                             // bytes of that packet
 	maxMessage     = limits.Statement + limits.Overhead // bytes
 	maxLogin       = 4 << 10                            // bytes of a message before the login
