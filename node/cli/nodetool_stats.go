@@ -105,9 +105,9 @@ func tableStats(c *cli.Context, n remote.Node) error {
 				stdout.Println("----------------\nKeyspace:", t.Keyspace)
 			}
 			stdout.Printf("\t\tTable: %s\n\t\tSpace used (live): %s\n", t.Table, formatSize(c, t.Bytes))
-			stdout.Printf("\t\tMemtable data size: %s\n", formatSize(c, t.MemtableBytes()))
 			stdout.Printf("\t\tNumber of partitions (estimate): %d\n\t\tCompacted partition mean bytes: %d\n", t.Partitions, t.MeanBytes)
 			printDeadData(c, &t)
+			stdout.Printf("\t\tMemtable data size: %s\n", formatSize(c, t.MemtableBytes()))
 			stdout.Println()
 		}
 	})
