@@ -122,6 +122,8 @@ func change(s *State, e *Entry) (next *State, target schema.Target, err error) {
 		next = reopenToken(s, e.Table, e.Token)
 	case EntryDatacenter:
 		next, err = setDatacenter(s, e.Datacenter, e.Ring)
+	case EntrySecret:
+		next, err = setSecret(s, e.Secret)
 	case EntryUpgrade:
 		next = new(*s) // Apply raises the version
 	}

@@ -84,6 +84,7 @@ func samples() map[string][]byte {
 	all["entry-reopen-token"], all["snapshot-spans"] = reopening.Append(nil), st.Append(nil)
 	addClearanceSamples(all, st)
 	addAbsenceSamples(all, st)
+	addSecretSamples(all, st)
 	return all
 }
 

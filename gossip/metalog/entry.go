@@ -53,10 +53,12 @@ const (
 	EntryAbsent
 	// EntryCaughtUp replaces the debts of the member in Absences by those that are left, unless its record has changed.
 	EntryCaughtUp
+	// EntrySecret replaces the cluster's secret by Secret, unless it has changed (secret.go).
+	EntrySecret
 )
 
 var kindNames = [...]string{"", "found", "add member", "set state", "remove member", "voters", "schema", "address", "move", "settle", "horizons", "upgrade", "reopen", "datacenter",
-	"raise spans", "reopen token", "confirm", "turn", "absent", "caught up"}
+	"raise spans", "reopen token", "confirm", "turn", "absent", "caught up", "secret"}
 
 // String is the kind's name in logs.
 func (k EntryKind) String() string {
@@ -93,6 +95,8 @@ type Entry struct {
 	Datacenter vnodes.Datacenter
 	// Absences are the members of an EntryAbsent or EntryCaughtUp, or the debts that an EntrySettle adds.
 	Absences row.Absences
+	// Secret is what an EntrySecret sets.
+	Secret Secret
 
 	// byOperator marks the EntryUpgrade of HoldUpgrade or FinishUpgrade for its proposer, and is not encoded. A hold
 	// doesn't stop such an entry, and it is written even if it changes nothing.
@@ -118,7 +122,7 @@ type Founding struct {
 // EntryVersion is the newest version of an entry, its first byte: who knows an older one stops at it, rather than take it otherwise than the others do.
 //
 //	offset  bytes  what
-//	     0      1  version: 2 of a "set state" from joining to normal, 3 of a schema change about indexes, 4 of "move", "settle" and an "add member" that replaces one, 5 of a schema change about roles, 6 of "horizons", 7 of a schema change with schema.More, 8 of an index of words or a view of SQL, 9 of the options replicated and column_blocks, 10 of later kinds, 11 of a DROP with its timestamp, 12 of schema.SQLChange, 13 of a schema change of version 9, 14 of one of version 10, 15 of one of version 11, 16 of one of version 12 and of "datacenter", 17 of later changes and kinds, the cluster version of "found" and "upgrade", else 1
+//	     0      1  version: 2 of a "set state" from joining to normal, 3 of a schema change about indexes, 4 of "move", "settle" and an "add member" that replaces one, 5 of a schema change about roles, 6 of "horizons", 7 of a schema change with schema.More, 8 of an index of words or a view of SQL, 9 of the options replicated and column_blocks, 10 of later kinds, 11 of a DROP with its timestamp, 12 of schema.SQLChange, 13 of a schema change of version 9, 14 of one of version 10, 15 of one of version 11, 16 of one of version 12 and of "datacenter", 17 of later changes and kinds, 19 of "secret", the cluster version of "found" and "upgrade", else 1
 //	     1      1  kind
 //	     2     16  proposal id
 //	    18         by kind:
@@ -141,6 +145,7 @@ type Founding struct {
 //	               turn           as raise spans
 //	               absent         as settle
 //	               caught up      as settle, with ring epoch 0
+//	               secret         the secret (secret.go)
 //
 //	node:    host id (16), address, DC, rack, weight, state (1), tokens
 //	place:   1, rack, weight, tokens; or 0 if there is none
@@ -153,6 +158,8 @@ func (e *Entry) Version() byte {
 	switch {
 	case e.Kind == EntryUpgrade, e.Kind == EntryFound && e.Upgrade > 0:
 		return max(e.Upgrade, firstClusterVersion)
+	case e.Kind > EntryCaughtUp: // all that version 18 lacks
+		return feature.ClusterSecret.Since()
 	case len(e.Change) > 0 && e.Change[0] > 13:
 		return 18
 	case e.Kind > EntryDatacenter, len(e.Absences) > 0, len(e.Change) > 0 && e.Change[0] > 12: // all that version 16 lacks
@@ -250,6 +257,8 @@ func (e *Entry) Append(dst []byte) []byte {
 		dst = appendNumber(appendNumber(dst, uint64(e.Table)), uint64(e.Token))
 	case EntryDatacenter:
 		dst = appendDatacenter(appendNumber(dst, e.Ring), e.Datacenter)
+	case EntrySecret:
+		dst = appendSecret(dst, e.Secret)
 	}
 	return dst
 }
@@ -289,13 +298,7 @@ func DecodeEntry(b []byte) (*Entry, error) {
 	case EntryAddress:
 		e.Host, e.Node.Address = r.id(), r.text()
 	case EntryMove:
-		for n := r.count(); n > 0 && r.err == nil; n-- {
-			s := Step{Host: r.id(), From: r.state(), To: r.state(), Tokens: r.tokens()}
-			if v >= 5 {
-				s.Place = r.place()
-			}
-			e.Steps = append(e.Steps, s)
-		}
+		e.Steps = r.steps(v)
 		if e.Change = []byte(r.text()); len(e.Change) == 0 {
 			e.Change = nil
 		}
@@ -307,6 +310,8 @@ func DecodeEntry(b []byte) (*Entry, error) {
 		r.horizonEntry(e)
 	case EntryDatacenter:
 		e.Ring, e.Datacenter = r.number(1<<64-1), r.datacenter()
+	case EntrySecret:
+		e.Secret = r.secret()
 	default:
 		if r.err == nil {
 			return nil, fmt.Errorf("%w: entry of %s", ErrUnknown, e.Kind)
@@ -319,4 +324,15 @@ func DecodeEntry(b []byte) (*Entry, error) {
 		return nil, fmt.Errorf("%w: %s of version %d, this nodedb knows %d", ErrUnknown, e.Kind, v, e.Version())
 	}
 	return e, nil
+}
+
+func (r *reader) steps(version byte) (steps []Step) {
+	for n := r.count(); n > 0 && r.err == nil; n-- {
+		s := Step{Host: r.id(), From: r.state(), To: r.state(), Tokens: r.tokens()}
+		if version >= 5 {
+			s.Place = r.place()
+		}
+		steps = append(steps, s)
+	}
+	return steps
 }

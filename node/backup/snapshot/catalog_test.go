@@ -24,3 +24,11 @@ func TestStateOmitsWhatOlderCommandsCannotDecode(t *testing.T) {
 		t.Error("the node's own state has changed")
 	}
 }
+
+func TestStateOmitsTheClusterSecret(t *testing.T) {
+	st := &metalog.State{Catalog: schema.Empty(), Version: 19, Secret: metalog.Secret{Epoch: 2, Keys: [][]byte{[]byte("secret")}}}
+	want := (&metalog.State{Catalog: schema.Empty(), Version: 17}).Append(nil)
+	if got := encodeState(st); !bytes.Equal(got, want) {
+		t.Errorf("the state is %q, want %q", got, want)
+	}
+}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -51,15 +52,19 @@ type (
 
 // sameContentAs has the cluster versions that add nothing to the schema, the ring or the rows of a snapshot, each with
 // the last version that did. Version 18 adds only missing values, so it counts if the schema has none.
-var sameContentAs = map[byte]byte{18: 17}
+var sameContentAs = map[byte]byte{18: 17, 19: 17}
 
 // encodeState records the version that a reader of the snapshot needs, in place of the cluster's. Commands refuse a
-// state of a later version than their own.
+// state of a later version than their own. It leaves out the cluster's secret.
 func encodeState(st *metalog.State) []byte {
 	recorded := *st
 	recorded.Catalog = ForCommands(st.Catalog)
-	if earlier, ok := sameContentAs[st.Version]; ok && !st.Catalog.HasMissingValues() {
+	recorded.Secret = metalog.Secret{}
+	if earlier, ok := sameContentAs[st.Version]; ok {
 		recorded.Version = earlier
+		if st.Catalog.HasMissingValues() {
+			recorded.Version = feature.MissingValues.Since()
+		}
 	}
 	return recorded.Append(nil)
 }

@@ -89,4 +89,5 @@ var (
 	OnlineBuilds         = add(18, "builds of unique indexes and foreign keys that hold up no writer")
 	BoundedPages         = add(18, "pages that replicas end by time")
 	ReservedRows         = add(18, "large transactions that lock only their rows")
+	ClusterSecret        = add(19, "[certificates of your own CA](security.md#use-your-own-ca) between nodes")
 )
