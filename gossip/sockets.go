@@ -107,7 +107,9 @@ func (s *sockets) PacketCh() <-chan *memberlist.Packet {
 // WriteTo implements memberlist.Transport.
 func (s *sockets) WriteTo(b []byte, addr string) (time.Time, error) {
 	if s.peering != nil {
-		b = s.peering.Seal(b, addr)
+		if b = s.peering.Seal(b, addr); b == nil {
+			return time.Now(), nil // like a lost packet, so that memberlist probes by TCP
+		}
 	}
 	return s.NetTransport.WriteTo(b, addr)
 }

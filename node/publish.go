@@ -41,6 +41,11 @@ func (n *instance) applied(st *metalog.State, target schema.Target) {
 	n.cluster.published = st
 	n.cluster.stored.Store(st.Catalog)
 	n.cluster.version.Store(uint32(st.Version))
+	if st.Secret.Epoch != last.Secret.Epoch || st.Generation != last.Generation {
+		if err := n.security.UseSecret(st.Secret); err != nil {
+			n.fatal(fmt.Errorf("use the cluster secret of epoch %d: %w", st.Secret.Epoch, err))
+		}
+	}
 	if st.Has(feature.PackedPoints) { // no earlier release can come back
 		n.engine.AllowSeriesFormat4()
 	}

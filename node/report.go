@@ -14,6 +14,7 @@ func (n *instance) report() peers.Report {
 	usage := n.engine.Usage()
 	r := peers.Report{Load: usage.Total, Hints: map[string]int64{}, Lost: map[string]int64{}, Batches: int64(n.batches.Len()), Pending: n.topology.Rebuilder.PendingTables(),
 		Open: security.IsOpen(n.Config), Login: n.security.RequiresLogin(), Size: topology.MachineSize()}
+	r.RequiresTLS = n.Config.InternodeEncryption == "all"
 	r.SilentDatacenters = n.failover.Silent()
 	r.Wall, r.Stamp = n.clock.Report()
 	r.UnprovenClock, r.DistrustedClock = !n.clock.Proven(), n.clock.Trusted() != nil
@@ -56,6 +57,7 @@ func (n *instance) vitals() *doctor.Vitals {
 	v.Damage.DiskFull = n.engine.Room() != nil
 	v.Damage.OldStores = n.handover.Vitals()
 	v.OtherCluster = n.splits.problem()
+	v.SetCertificate(n.security.Certificate())
 	v.Recheck = n.rechecker.Status()
 	snapshots, _ := n.snapshots.Shelf.List() // those that can be read
 	for _, s := range snapshots {

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -31,9 +32,6 @@ const (
 	AuthorityKey  = "ca.key"
 )
 
-// secretBytes is the size of a cluster's secret.
-const secretBytes = 32
-
 // Found makes an authority in a folder, which must not have one: ca.pem, which everybody may have, and ca.key, which only who makes certificates needs. With it goes the secret that all nodes of the
 // cluster have in common, and that each node's key file has, too.
 func Found(dir string) error {
@@ -46,9 +44,7 @@ func Found(dir string) error {
 	}
 	t := template("nodedb authority", authorityYears)
 	t.IsCA, t.BasicConstraintsValid, t.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
-	secret := make([]byte, secretBytes)
-	_, _ = rand.Read(secret) // it never fails
-	return write(dir, "ca", t, t, key, key, secret)
+	return write(dir, "ca", t, []*x509.Certificate{t}, key, key, NewSecret())
 }
 
 func template(name string, years int) *x509.Certificate {
@@ -61,9 +57,13 @@ func template(name string, years int) *x509.Certificate {
 	}
 }
 
-// write signs a certificate and writes NAME.key, then NAME.pem. Neither may be there.
-func write(dir, name string, t, parent *x509.Certificate, key, by *ecdsa.PrivateKey, secrets ...[]byte) error {
-	cert, err := x509.CreateCertificate(rand.Reader, t, parent, &key.PublicKey, by)
+// write signs a certificate and writes NAME.key, then NAME.pem. Neither may be there. issuers has the signer's
+// certificate first; the intermediate ones among them follow the new certificate in its file.
+func write(
+	dir, name string, t *x509.Certificate, issuers []*x509.Certificate, key *ecdsa.PrivateKey, by crypto.PrivateKey,
+	secrets ...[]byte,
+) error {
+	cert, err := x509.CreateCertificate(rand.Reader, t, issuers[0], &key.PublicKey, by)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,14 @@ func write(dir, name string, t, parent *x509.Certificate, key, by *ecdsa.Private
 	if err := create(filepath.Join(dir, name+".key"), private, 0o600); err != nil {
 		return err
 	}
-	return create(filepath.Join(dir, name+".pem"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), 0o644)
+	chain := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})
+	for _, issuer := range issuers {
+		if issuer.Subject.String() == issuer.Issuer.String() || issuer == t {
+			break
+		}
+		chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: issuer.Raw})...)
+	}
+	return create(filepath.Join(dir, name+".pem"), chain, 0o644)
 }
 
 func create(name string, text []byte, mode fs.FileMode) error {
@@ -119,20 +126,23 @@ func issue(dir, name string, t *x509.Certificate, node bool) error {
 		return fmt.Errorf("%q is not a valid file name for a certificate", name)
 	}
 	authority, err := load(Files{Cert: filepath.Join(dir, AuthorityCert), Key: filepath.Join(dir, AuthorityKey)})
-	if err != nil {
+	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("there is no certificate authority (CA) in %s (create one with nodedb cert ca): %w", dir, err)
 	}
-	by, ok := authority.cert.PrivateKey.(*ecdsa.PrivateKey)
-	if !ok || !authority.cert.Leaf.IsCA {
-		return fmt.Errorf("%s is not a certificate authority (CA) created by nodedb cert", filepath.Join(dir, AuthorityCert))
+	if err != nil {
+		return fmt.Errorf("cannot use the certificate authority (CA): %w", err)
+	}
+	if !authority.cert.Leaf.IsCA {
+		return fmt.Errorf("%s is not a certificate authority (CA): it lacks the basic constraint CA:TRUE",
+			filepath.Join(dir, AuthorityCert))
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return err
 	}
-	secrets := authority.secrets
+	secrets := authority.file.secrets
 	if !node {
 		secrets = nil
 	}
-	return write(dir, name, t, authority.cert.Leaf, key, by, secrets...)
+	return write(dir, name, t, authority.chain, key, authority.cert.PrivateKey, secrets...)
 }

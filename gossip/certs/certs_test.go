@@ -161,11 +161,11 @@ func TestRotation(t *testing.T) {
 
 func TestAuthority(t *testing.T) {
 	dir := authority(t)
-	if err := open(t, dir, "127.0.0.1").Check(); err != nil {
+	if err := open(t, dir, "127.0.0.1").ActAsNode(); err != nil {
 		t.Error(err)
 	}
-	if err := open(t, dir, "ann").Check(); !errors.Is(err, ErrNoSecret) {
-		t.Error("a client has the nodes' secret:", err)
+	if len(open(t, dir, "ann").Secrets()) > 0 || len(open(t, dir, "127.0.0.1").Secrets()) != 1 {
+		t.Error("a client has the nodes' secret, or a node lacks it")
 	}
 	for _, c := range []struct {
 		err  error

@@ -2,44 +2,51 @@ package certs
 
 import (
 	"crypto/x509"
+	"slices"
 	"time"
 )
 
-// Expiry returns when the certificate in use expires, and when the first of the CA certificates that it depends on does.
-// A time is zero if there is no such certificate. CAs in the file that did not sign the certificate are ignored: during
-// a rotation, the file also holds the old CA.
-func (k *Keeper) Expiry() (own, authority time.Time) {
+// A certificate expires soon in the last tenth of its life, but at most 30 days before the end. Tools that renew
+// certificates have done so by then.
+const (
+	warnShare   = 10
+	longestWarn = 30 * 24 * time.Hour
+)
+
+// ExpiresSoon reports whether a certificate with this period of validity is overdue for renewal, or has expired.
+func ExpiresSoon(notBefore, notAfter time.Time) bool {
+	return time.Until(notAfter) < min(notAfter.Sub(notBefore)/warnShare, longestWarn)
+}
+
+// InUse returns the certificate in use, and the first of the CA certificates that it depends on to expire. Each is nil
+// if there is none. CAs in the file that did not sign the certificate are ignored: during a rotation, the file also
+// holds the old CA.
+func (k *Keeper) InUse() (own, authority *x509.Certificate) {
 	l := k.current()
-	leaf := l.cert.Leaf
-	if leaf == nil {
-		return own, authority
+	if l.cert.Leaf == nil || l.authorities == nil {
+		return l.cert.Leaf, nil
 	}
-	if l.authorities == nil {
-		return leaf.NotAfter, authority
-	}
-	options := x509.VerifyOptions{
-		Roots: l.authorities, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
-	}
-	for _, der := range l.cert.Certificate[1:] {
-		if intermediate, err := x509.ParseCertificate(der); err == nil {
-			options.Intermediates.AddCert(intermediate)
-		}
-	}
-	chains, err := leaf.Verify(options)
+	own, options := l.cert.Leaf, l.verifyOptions(l.chain, x509.ExtKeyUsageAny)
+	chains, err := own.Verify(options)
 	if err != nil { // a certificate may have expired already: find the chain as it was at first
-		options.CurrentTime = leaf.NotBefore
-		chains, _ = leaf.Verify(options) // without a chain, the CA's expiry is unknown
+		options.CurrentTime = own.NotBefore
+		chains, _ = own.Verify(options) // without a chain, the CA's expiry is unknown
 	}
 	for _, chain := range chains { // any one chain is enough, so the one that lasts longest counts
-		end := chain[len(chain)-1].NotAfter
-		for _, ca := range chain[1:] {
-			if ca.NotAfter.Before(end) {
-				end = ca.NotAfter
-			}
-		}
-		if end.After(authority) {
-			authority = end
+		first := slices.MinFunc(chain[min(1, len(chain)-1):], func(a, b *x509.Certificate) int {
+			return a.NotAfter.Compare(b.NotAfter)
+		})
+		if authority == nil || first.NotAfter.After(authority.NotAfter) {
+			authority = first
 		}
 	}
-	return leaf.NotAfter, authority
+	return own, authority
+}
+
+// warnOfExpiry logs once for each certificate. REQUIRES: mu is held.
+func (k *Keeper) warnOfExpiry() {
+	if leaf := k.now.cert.Leaf; leaf != nil && !k.warned && ExpiresSoon(leaf.NotBefore, leaf.NotAfter) {
+		k.warned = true
+		k.logger.Warn("the certificate expires soon, or has expired", "file", k.files.Cert, "end", leaf.NotAfter)
+	}
 }

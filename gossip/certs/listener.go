@@ -2,6 +2,7 @@ package certs
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -148,7 +149,7 @@ func ClientName(nc net.Conn) string {
 	if !ok || !c.Encrypted() {
 		return ""
 	}
-	if s := c.in.Load().ConnectionState(); len(s.VerifiedChains) > 0 && isNode(s) != nil {
+	if s := c.in.Load().ConnectionState(); len(s.VerifiedChains) > 0 && !hasUsage(s.PeerCertificates[0], x509.ExtKeyUsageServerAuth) {
 		return s.PeerCertificates[0].Subject.CommonName
 	}
 	return ""

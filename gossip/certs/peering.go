@@ -2,12 +2,9 @@ package certs
 
 import (
 	"context"
-	"crypto/aes"
-	"crypto/cipher"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"log/slog"
 	"net"
 	"sync"
@@ -23,20 +20,8 @@ type Peering struct {
 	Logger   *slog.Logger
 
 	sealed   sync.Map // addresses whose last packet was sealed
-	misnamed sync.Map // hosts and serial numbers that reportOtherName has told of
+	misnamed sync.Map // hosts and subjects that reportOtherName has told of
 	told     sometimes
-}
-
-// ErrNoSecret says that a node's key file isn't one that `nodedb cert node` made.
-var ErrNoSecret = errors.New("the key file has no " + secretBlock + ", which all nodes of a cluster share: " +
-	"create the key file with nodedb cert node")
-
-// Check says why a Keeper's files aren't enough for a Peering.
-func (k *Keeper) Check() error {
-	if len(k.current().seals) == 0 {
-		return ErrNoSecret
-	}
-	return nil
 }
 
 // Accepted takes a connection that another node has made.
@@ -85,52 +70,31 @@ func (p *Peering) Dial(ctx context.Context, d *net.Dialer, addr string) (net.Con
 }
 
 // reportOtherName tells the operator, once for each host, that a node was accepted there whose certificate doesn't name it.
+// With tls_node_names, that is expected.
 func (p *Peering) reportOtherName(host string, cert *x509.Certificate) {
-	if cert.VerifyHostname(host) == nil {
+	if len(p.Keeper.files.NodeNames) > 0 || cert.VerifyHostname(host) == nil {
 		return
 	}
-	if _, told := p.misnamed.LoadOrStore(host+" "+cert.SerialNumber.String(), true); !told {
+	if _, told := p.misnamed.LoadOrStore(host+" "+cert.Subject.String(), true); !told {
 		p.Logger.Warn("a node's certificate does not include its address; accepting it because it is a node certificate "+
 			"signed by tls_ca",
 			"address", host, "subject", cert.Subject.String(), "issuer", cert.Issuer.String())
 	}
 }
 
-// toNode is To for a connection to another node. That node needs a node's certificate of the CA, but for any address,
-// because addresses change. It has to be valid for clients too, so that only a certificate passes that the accepting
-// side admits as well, and not that of any web server of the same CA. The host id is checked by package rpc.
-func (k *Keeper) toNode(host string) *tls.Config {
-	c := k.To(host)
-	roots := c.RootCAs
-	c.InsecureSkipVerify = true // VerifyConnection makes the same checks, except that of the name
-	c.VerifyConnection = func(s tls.ConnectionState) error {
-		if err := isNode(s); err != nil {
-			return err
-		}
-		o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
-		for _, cert := range s.PeerCertificates[1:] {
-			o.Intermediates.AddCert(cert)
-		}
-		for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
-			o.KeyUsages = []x509.ExtKeyUsage{usage} // of several, one would be enough
-			if _, err := s.PeerCertificates[0].Verify(o); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	return c
-}
-
 // A sealed packet: | sealedPacket | nonce, 12 | AES-GCM of the packet |. No packet of memberlist with a label begins so.
 const sealedPacket = 0x53
 
-// Seal makes a packet for an address ready to be sent.
+// Seal makes a packet for an address ready to be sent. It returns nil if the packet must be encrypted, and there is
+// no secret yet.
 func (p *Peering) Seal(b []byte, to string) []byte {
 	if _, ok := p.sealed.Load(to); !ok && !p.Required {
 		return b
 	}
-	seals := p.Keeper.current().seals
+	seals := p.Keeper.seals()
+	if len(seals) == 0 && p.Required {
+		return nil
+	}
 	if len(seals) == 0 {
 		return b
 	}
@@ -146,7 +110,7 @@ func (p *Peering) Open(b []byte, from string) ([]byte, bool) {
 		p.sealed.Delete(from) // That node may have restarted without encryption.
 		return b, !p.Required
 	}
-	for _, s := range p.Keeper.current().seals {
+	for _, s := range p.Keeper.seals() {
 		if n := 1 + s.NonceSize(); len(b) >= n {
 			if out, err := s.Open(nil, b[1:n], b[n:], nil); err == nil {
 				p.sealed.LoadOrStore(from, true)
@@ -155,22 +119,6 @@ func (p *Peering) Open(b []byte, from string) ([]byte, bool) {
 		}
 	}
 	return nil, false
-}
-
-// sealsOf are the ciphers of a key file's secrets: the first seals, all open. So one secret takes the place of another node by node.
-func sealsOf(secrets [][]byte) (seals []cipher.AEAD, err error) {
-	for _, s := range secrets {
-		block, err := aes.NewCipher(s)
-		if err != nil {
-			return nil, err
-		}
-		seal, err := cipher.NewGCM(block)
-		if err != nil {
-			return nil, err
-		}
-		seals = append(seals, seal)
-	}
-	return seals, nil
 }
 
 // sometimes says when to tell of something that may happen all the time.

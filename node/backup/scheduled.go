@@ -50,7 +50,8 @@ func runScheduled(ctx context.Context, c *config.Config, flags ...string) (summa
 	cmd := exec.CommandContext(ctx, self, append(args, "--", c.BackupPlace)...)
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, 5*time.Second
 	if c.ClientEncryption != "none" && c.TLSCA != "" {
-		cmd.Env = append(os.Environ(), "NODEDB_TLS_CA="+c.TLSCA, "NODEDB_TLS_CERT="+c.TLSCert, "NODEDB_TLS_KEY="+c.TLSKey)
+		cmd.Env = append(os.Environ(), "NODEDB_TLS_CA="+c.TLSCA, "NODEDB_TLS_CERT="+c.TLSCert, "NODEDB_TLS_KEY="+c.TLSKey,
+			"NODEDB_TLS_NODE_NAMES="+strings.Join(c.TLSNodeNames, ","))
 	}
 	out, err := cmd.CombinedOutput()
 	summary = strings.Join(strings.Fields(progressLine.ReplaceAllString(string(out), "")), " ")

@@ -31,7 +31,8 @@ func CertCommand() *cli.Command {
 node, and start it with --tls-ca, --tls-cert and --tls-key. Clients need ca.pem. Keep ca.key on the
 machine where you create certificates.
 
-A running node reloads these files within about a second when they are replaced.
+A running node reloads these files within about a second when they are replaced. Certificates from
+other tools work too. To sign with your own CA, put it into the directory as ca.pem and ca.key.
 
 Examples:
   nodedb cert ca

@@ -76,8 +76,10 @@ var alerts = []struct{ name, when, lasting, severity, summary string }{
 	{"NodedbBackupOverdue", // backups skip some nodes, such as those without tokens, so any node's recent backup counts
 		"nodedb_backup_age_seconds > 36 * 3600 unless ignoring (instance) nodedb_backup_age_seconds <= 36 * 3600",
 		"10m", "warning", "has not been backed up for 36 hours"},
-	{"NodedbCertificateExpires", "nodedb_certificate_expiry_timestamp_seconds - time() < 30 * 86400", "10m", "warning",
-		"uses a {{ $labels.certificate }} certificate that has expired or expires within 30 days"},
+	{"NodedbCertificateExpires", "nodedb_certificate_expires_soon == 1", "1m", "warning",
+		"uses a {{ $labels.certificate }} certificate that has expired or expires soon"},
+	{"NodedbCertificateRefused", "nodedb_certificate_refused == 1", "1m", "warning",
+		"refuses its certificate files; nodedb doctor says why"},
 }
 
 func alertRules(*cli.App) (string, error) {

@@ -47,6 +47,9 @@ func localNode() *config.Config {
 	}
 	found := me
 	found.CA, found.Account.TLS = settings.TLSCA, true
+	if len(found.NodeNames) == 0 {
+		found.NodeNames = settings.TLSNodeNames
+	}
 	if settings.MakesOwnCertificate() {
 		found.CA = filepath.Join(settings.Data, "tls", certs.AuthorityCert)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -36,7 +37,10 @@ func WithLogin(cmd *cli.Command) *cli.Command {
 			EnvVars: []string{"NODEDB_TLS_CERT"}},
 		&cli.StringFlag{Name: "tls-key", Category: loginFlagsTitle,
 			Usage:   "`FILE` with the private key of the client certificate",
-			EnvVars: []string{"NODEDB_TLS_KEY"}})
+			EnvVars: []string{"NODEDB_TLS_KEY"}},
+		&cli.StringFlag{Name: "tls-node-names", Category: loginFlagsTitle,
+			Usage:   "accept nodes whose certificates have one of these comma-separated `NAMES`, in place of their addresses",
+			EnvVars: []string{"NODEDB_TLS_NODE_NAMES"}})
 	for _, sub := range cmd.Subcommands {
 		WithLogin(sub)
 	}
@@ -55,7 +59,7 @@ func WithLogin(cmd *cli.Command) *cli.Command {
 		useLogin(found)
 		err = run(c) // may turn on TLS, see localNode
 		if me.TLS == nil {
-			warnUnused(c, "without TLS; pass --tls-ca", "tls-cert", "tls-key")
+			warnUnused(c, "without TLS; pass --tls-ca", "tls-cert", "tls-key", "tls-node-names")
 		} else if c.String("tls-cert") == "" {
 			warnUnused(c, "without --tls-cert", "tls-key")
 		}
@@ -97,6 +101,7 @@ func findLogin(c *cli.Context) (me credentials.Me, err error) {
 	if c.String("tls-cert") != "" {
 		me.Cert, me.Key = c.String("tls-cert"), c.String("tls-key")
 	}
+	me.NodeNames = strings.FieldsFunc(c.String("tls-node-names"), func(r rune) bool { return r == ',' || r == ' ' })
 	if !me.Account.TLS {
 		return me, nil
 	}
@@ -109,7 +114,7 @@ func openTLS(me *credentials.Me) error {
 	if me.Cert != "" && me.Key == "" {
 		return errors.New("a client certificate needs its key; pass --tls-key FILE")
 	}
-	keeper, err := certs.Open(certs.Files{Cert: me.Cert, Key: me.Key, CA: me.CA}, slog.New(slog.DiscardHandler))
+	keeper, err := certs.Open(certs.Files{Cert: me.Cert, Key: me.Key, CA: me.CA, NodeNames: me.NodeNames}, slog.New(slog.DiscardHandler))
 	if err == nil {
 		me.TLS = keeper.To("")
 	}

@@ -111,6 +111,11 @@ type Config struct {
 	TLSCert string `key:"tls_cert" default:"" help:"PEM file with this node's certificate; nodedb cert creates one"`
 	TLSKey  string `key:"tls_key" default:"" help:"PEM file with the private key of tls_cert"`
 	TLSCA   string `key:"tls_ca" default:"" help:"PEM file with the CA certificates that verify other nodes and client certificates"`
+
+	TLSNodeNames []string `key:"tls_node_names" default:"" help:"names of the certificates that may act as nodes: DNS names, IP addresses, URIs or CN=NAME, with * as a wildcard; if empty, all of tls_ca that are valid for both servers and clients"`
+
+	ClusterSecretGeneration int `key:"cluster_secret_generation" default:"0" live:"yes" help:"raise it on any node to replace the cluster's secret, which ends all tokens and access keys"`
+
 	// ClientEncryption is that of CQL and HTTP. With optional one port takes both, so that clients can change one after the other.
 	ClientEncryption  string `key:"client_encryption" default:"none" one:"none optional required" help:"TLS for clients; optional accepts connections with and without TLS on the same port"`
 	RequireClientAuth bool   `key:"require_client_auth" default:"false" help:"require clients to present a certificate signed by tls_ca (mutual TLS)"`
@@ -464,6 +469,10 @@ func (c *Config) validateTLS() error {
 		return fmt.Errorf("%w: client_encryption: %s requires tls_cert and tls_key; create them with nodedb cert", ErrConfig, c.ClientEncryption)
 	case c.InternodeEncryption != "none" && (c.TLSCert == "" || c.TLSCA == ""):
 		return fmt.Errorf("%w: internode_encryption: %s requires tls_cert, tls_key and tls_ca; create them with nodedb cert", ErrConfig, c.InternodeEncryption)
+	case len(c.TLSNodeNames) > 0 && c.InternodeEncryption == "none":
+		return fmt.Errorf("%w: tls_node_names requires internode_encryption", ErrConfig)
+	case c.ClusterSecretGeneration < 0 || c.ClusterSecretGeneration > 0 && c.InternodeEncryption != "all":
+		return fmt.Errorf("%w: cluster_secret_generation must not be negative, and requires internode_encryption: all", ErrConfig)
 	case c.CertificateRoles && !c.RequireClientAuth:
 		return fmt.Errorf("%w: certificate_roles requires require_client_auth: true", ErrConfig)
 	case c.NativeTransportPortSSL < 0 || c.NativeTransportPortSSL > 65535 || c.NativeTransportPortSSL != 0 && c.TLSCert == "":

@@ -11,6 +11,7 @@ import (
 var securitySettings = []string{
 	"secure", "authenticator", "authorizer", "client_encryption", "internode_encryption", "require_client_auth",
 	"certificate_roles", "tls_cert", "tls_key", "tls_ca", "encryption_key_file", "encryption_key_command", "audit_log",
+	"tls_node_names",
 }
 
 // applySecure sets what `secure: true` stands for.

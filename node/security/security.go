@@ -4,6 +4,7 @@ package security
 
 import (
 	"context"
+	"crypto/x509"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -160,20 +161,33 @@ func (g *Guard) Issued(client, role, credential string, expires time.Time, refus
 	}
 }
 
-// Measure registers the expiry of the node's certificates. The metric has no series on a node without a certificate.
+// Measure registers the metrics of the node's certificates.
 func (g *Guard) Measure(r *metrics.Registry) {
-	r.GaugeVecFunc("nodedb_certificate_expiry_timestamp_seconds",
-		"Unix time at which the node's TLS certificate or its CA's certificate expires. Absent without tls_cert.",
-		[]string{"certificate"}, func(emit metrics.Emit) {
+	gauge := func(name, help string, value func(*x509.Certificate) float64) {
+		r.GaugeVecFunc(name, help+" Absent without tls_cert.", []string{"certificate"}, func(emit metrics.Emit) {
 			if g.certificate == nil {
 				return
 			}
-			own, authority := g.certificate.Expiry()
-			if !own.IsZero() {
-				emit(float64(own.Unix()), "node")
-			}
-			if !authority.IsZero() {
-				emit(float64(authority.Unix()), "ca")
+			own, authority := g.certificate.InUse()
+			if emit(value(own), "node"); authority != nil {
+				emit(value(authority), "ca")
 			}
 		})
+	}
+	gauge("nodedb_certificate_expiry_timestamp_seconds",
+		"Unix time at which the node's TLS certificate or its CA's certificate expires.",
+		func(c *x509.Certificate) float64 { return float64(c.NotAfter.Unix()) })
+	gauge("nodedb_certificate_expires_soon",
+		"1 in the last tenth of a certificate's life, but at most 30 days before its end, otherwise 0.",
+		func(c *x509.Certificate) float64 { return oneIf(certs.ExpiresSoon(c.NotBefore, c.NotAfter)) })
+	r.GaugeFunc("nodedb_certificate_refused",
+		"1 if the node refuses its changed certificate files, or its certificate is not valid, otherwise 0.",
+		func() float64 { return oneIf(g.certificate != nil && g.certificate.Problem() != nil) })
+}
+
+func oneIf(holds bool) float64 {
+	if holds {
+		return 1
+	}
+	return 0
 }

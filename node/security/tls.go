@@ -3,6 +3,7 @@ package security
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"net"
 
 	"github.com/nodedb/nodedb/gossip/certs"
@@ -14,12 +15,23 @@ func (g *Guard) openCertificate() (err error) {
 	if g.Config.TLSCert == "" {
 		return nil
 	}
-	g.certificate, err = certs.Open(certs.Files{Cert: g.Config.TLSCert, Key: g.Config.TLSKey, CA: g.Config.TLSCA}, g.Logger)
+	g.certificate, err = certs.Open(certs.Files{
+		Cert: g.Config.TLSCert, Key: g.Config.TLSKey, CA: g.Config.TLSCA, NodeNames: g.Config.TLSNodeNames,
+	}, g.Logger)
 	if err != nil || g.Config.InternodeEncryption == "none" {
 		return err
 	}
 	g.Peering = &certs.Peering{Keeper: g.certificate, Required: g.Config.InternodeEncryption == "all", Logger: g.Logger}
-	return g.certificate.Check()
+	return g.certificate.ActAsNode()
+}
+
+// Certificate returns the certificate in use, and what is wrong with it or its files. Each may be nil.
+func (g *Guard) Certificate() (inUse *x509.Certificate, problem error) {
+	if g.certificate == nil {
+		return nil, nil
+	}
+	inUse, _ = g.certificate.InUse()
+	return inUse, g.certificate.Problem()
 }
 
 // PeerListener wraps the listener for other nodes.

@@ -14,6 +14,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -236,9 +237,12 @@ func (d *Diagnosis) machine(at string, v *Vitals) {
 		"assigns timestamps that are ahead of its clock until "+time.UnixMicro(v.TimestampsAhead).UTC().Format(time.RFC3339)+
 			", because a clock was set back: a write with a driver's own timestamp cannot overwrite or delete such data",
 		"Check that the clock is right now. Until that time, turn off client-side timestamps in the drivers.")
-	d.check("certificate", !v.CertificateEnds.IsZero() && time.Until(v.CertificateEnds) < 30*24*time.Hour, Warning, at,
-		"has a TLS certificate that expires on "+v.CertificateEnds.Format(time.DateOnly),
-		"Create a new certificate with nodedb cert; the node loads it without a restart.")
+	d.check("certificate", !v.CertificateEnds.IsZero() && certs.ExpiresSoon(v.CertificateBegins, v.CertificateEnds), Warning, at,
+		"has a TLS certificate that expires at "+v.CertificateEnds.UTC().Format(time.RFC3339),
+		"Renew the certificate with nodedb cert or your CA; the node loads it without a restart.")
+	d.check("certificate-refused", v.CertificateProblem != "", Warning, at,
+		"has a problem with its TLS certificate: "+v.CertificateProblem,
+		"Correct the files of tls_cert, tls_key and tls_ca before the node restarts; it loads them by itself.")
 	d.check("plain-passwords", v.PlainPasswords, Warning, at,
 		"accepts passwords without TLS",
 		"Set tls_cert, tls_key and client_encryption.")

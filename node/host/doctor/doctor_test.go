@@ -162,11 +162,12 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"file-system": func(p *patient) {
 			p.Vitals.FileSystem = fileSystemOf("/mnt/db", "a / ext4\nb /mnt nfs\nc /mnt/d xfs\n")
 		},
-		"certificate":      func(p *patient) { p.Vitals.CertificateEnds = time.Now() },
-		"timestamps-ahead": func(p *patient) { p.Vitals.TimestampsAhead = 1 },
-		"upgrade-held":     func(p *patient) { p.UpgradeHeld = true },
-		"plain-passwords":  func(p *patient) { p.Vitals.PlainPasswords = true },
-		"hot-partition":    func(p *patient) { p.Vitals.Hot = hot(pressure.Requests{Reads: 1e6, Shared: 9e5}) },
+		"certificate-refused": func(p *patient) { p.Vitals.CertificateProblem = "it expired" },
+		"certificate":         func(p *patient) { p.Vitals.CertificateEnds = time.Now() },
+		"timestamps-ahead":    func(p *patient) { p.Vitals.TimestampsAhead = 1 },
+		"upgrade-held":        func(p *patient) { p.UpgradeHeld = true },
+		"plain-passwords":     func(p *patient) { p.Vitals.PlainPasswords = true },
+		"hot-partition":       func(p *patient) { p.Vitals.Hot = hot(pressure.Requests{Reads: 1e6, Shared: 9e5}) },
 		"growing-partition": func(p *patient) {
 			p.Vitals.Hot = hot(pressure.Requests{Writes: 1e6, Combined: 9e5, Appends: 8e5})
 		},

@@ -37,7 +37,9 @@ type Vitals struct {
 	CompactionDebt      uint64
 	ClockRefused        bool
 	TimestampsAhead     int64 // until when, µs (clock.HLC.AheadUntil)
+	CertificateBegins   time.Time
 	CertificateEnds     time.Time
+	CertificateProblem  string // why its files are refused, or it is not valid
 	PlainPasswords      bool
 	MoveWaits           string
 	Damage              Damage
@@ -75,10 +77,20 @@ func Machine(c *config.Config, fs disk.FS) *Vitals {
 	}
 	if block, _ := pem.Decode([]byte(textOf(c.TLSCert))); block != nil {
 		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
-			v.CertificateEnds = cert.NotAfter
+			v.SetCertificate(cert, nil)
 		}
 	}
 	return v
+}
+
+// SetCertificate records the node's certificate, and what is wrong with it or its files. Each may be nil.
+func (v *Vitals) SetCertificate(cert *x509.Certificate, problem error) {
+	if cert != nil {
+		v.CertificateBegins, v.CertificateEnds = cert.NotBefore, cert.NotAfter
+	}
+	if problem != nil {
+		v.CertificateProblem = problem.Error()
+	}
 }
 
 // textOf is empty where there is no such file, as /proc's are not on all systems.

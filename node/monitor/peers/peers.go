@@ -57,6 +57,9 @@ type Report struct {
 	Size    float64          `msgpack:"size"`            // of the machine
 	Disk    *Disk            `msgpack:"disk,omitempty"`  // nil: not known
 
+	// RequiresTLS says that the node has internode_encryption: all.
+	RequiresTLS bool `msgpack:"requires_tls,omitempty"`
+
 	// Led is the ring of which the node has streamed the ranges that others of its datacenter copy from it.
 	Led uint64 `msgpack:"led,omitempty"`
 

@@ -30,6 +30,8 @@ func Advice(err error, usesTLS bool) string {
 		return "; log in with --user NAME, or set NODEDB_USERNAME and NODEDB_PASSWORD"
 	case untrusted:
 		return "; pass the cluster's CA certificate with --tls-ca FILE"
+	case says("x509: certificate is valid for"), says("doesn't contain any IP SANs"):
+		return "; if the nodes' certificates lack their addresses, pass their names with --tls-node-names"
 	case says("certificate required"), says("bad certificate"), says("unknown certificate authority"):
 		return "; the node requires a client certificate from its cluster's CA: pass --tls-cert FILE and --tls-key FILE " +
 			"(nodedb cert client creates them)"

@@ -156,7 +156,8 @@ func read(path string) (map[string]string, error) {
 // Me is who a command's person is to the nodes.
 type Me struct {
 	Account
-	TLS *tls.Config // nil: without
+	TLS       *tls.Config // nil: without
+	NodeNames []string    // that the nodes' certificates have in place of their addresses
 }
 
 // Do sends a request to a node's HTTP port.
