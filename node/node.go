@@ -231,7 +231,7 @@ func (n *instance) start(ctx context.Context) (_ *instance, err error) {
 	if err := n.skew.Check(ctx, ok && m.State != vnodes.StateNormal); err != nil {
 		return nil, err
 	}
-	if err := n.checkSecurity(recorded); err != nil {
+	if err := n.checkSecurity(ctx, recorded); err != nil {
 		return nil, err
 	}
 	if err := n.witness.Check(); err != nil {
@@ -246,7 +246,7 @@ func (n *instance) start(ctx context.Context) (_ *instance, err error) {
 		n.topology.Rebuilder.Refill, n.topology.Rebuilder.Rebuild, n.handover.Run,
 		n.skew.Run, n.repairer.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run, n.balancer.Run,
 		n.watchVotes, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
-		n.keepLogArchive, n.failover.Run, n.cluster.locks.Run,
+		n.keepLogArchive, n.failover.Run, n.cluster.locks.Run, n.secretKeeper().Run,
 		n.purger.Load().RecordAnnouncements, n.deadlines.Run, n.splits.run,
 	} {
 		n.jobs.Go(func() { run(life) })
@@ -315,7 +315,10 @@ func (n *instance) fatal(err error) {
 }
 
 // checkSecurity compares a node that has no record of its protections with the other members, and writes the record.
-func (n *instance) checkSecurity(recorded bool) error {
+func (n *instance) checkSecurity(ctx context.Context, recorded bool) error {
+	if err := n.secretKeeper().Start(ctx); err != nil {
+		return err
+	}
 	if !recorded && !n.security.RequiresLogin() {
 		var requireLogin []bool
 		for id, report := range n.peers.All(n.log.State()) {
