@@ -40,6 +40,7 @@ var flagRules = map[string]flagRule{
 	"shell -f":                 {repeat: keepAll},
 
 	"--only":             {repeat: joinValues},
+	"--tls-node-names":   {repeat: joinValues},
 	"changes --streams":  {repeat: joinValues},
 	"load --columns":     {repeat: joinValues},
 	"load --dates":       {repeat: joinByName},
@@ -101,7 +102,7 @@ type mode struct {
 	unused  string // The flags' names are separated by spaces.
 }
 
-const loginFlags = "username password tls-ca tls-cert tls-key"
+const loginFlags = "username password tls-ca tls-cert tls-key tls-node-names"
 
 var modes = []mode{
 	modeWith("start", "ephemeral", "data"),

@@ -129,7 +129,7 @@ func backupSchemas(c *cli.Context) []schema.Place {
 // It leaves out the password.
 func repeatedCommand(c *cli.Context, n remote.Node) string {
 	words := []string{"nodedb", "restore", c.Args().First(), "--host", n.Host}
-	for _, flag := range []string{"http-port", "username", "tls-ca", "tls-cert", "tls-key", "key-file", "from-cluster", "temp-dir"} {
+	for _, flag := range []string{"http-port", "username", "tls-ca", "tls-cert", "tls-key", "tls-node-names", "key-file", "from-cluster", "temp-dir"} {
 		if c.IsSet(flag) {
 			words = append(words, "--"+flag, fmt.Sprint(c.Value(flag)))
 		}
