@@ -78,10 +78,14 @@ tests:
         values: 130000x70
       - series: 'nodedb_backup_age_seconds{instance="good",job="another"}'
         values: 90000x70
-      - series: 'nodedb_certificate_expiry_timestamp_seconds{instance="bad",certificate="node"}'
-        values: 864000x70
-      - series: 'nodedb_certificate_expiry_timestamp_seconds{instance="good",certificate="node"}'
-        values: 8640000x70
+      - series: 'nodedb_certificate_expires_soon{instance="bad",certificate="node"}'
+        values: 1x70
+      - series: 'nodedb_certificate_expires_soon{instance="good",certificate="node"}'
+        values: 0x70
+      - series: 'nodedb_certificate_refused{instance="bad"}'
+        values: 1x70
+      - series: 'nodedb_certificate_refused{instance="good"}'
+        values: 0x70
       - series: 'nodedb_storage_compaction_debt_bytes{instance="bad"}'
         values: 20000000000x70
       - series: 'nodedb_storage_compaction_debt_bytes{instance="good"}'
@@ -105,6 +109,7 @@ tests:
           - {labels: '{alertname="NodedbRepairOverdue",instance="bad"}', value: 1}
           - {labels: '{alertname="NodedbBackupOverdue",instance="bad"}', value: 1}
           - {labels: '{alertname="NodedbCertificateExpires",instance="bad"}', value: 1}
+          - {labels: '{alertname="NodedbCertificateRefused",instance="bad"}', value: 1}
           - {labels: '{alertname="NodedbCompactionBehind",instance="bad"}', value: 1}
           - {labels: '{alertname="NodedbStreamingStalled",instance="bad"}', value: 1}
           - {labels: '{alertname="NodedbMemberDown",instance="bad"}', value: 1}
