@@ -63,7 +63,7 @@ func UseOwnCertificate(c *config.Config, at *network.Addresses) error {
 	}
 	dir, name := filepath.Join(c.Data, "tls"), fileName(at.Bind)
 	if err := ownCertificate(c, dir, name, at.Hosts()); err != nil {
-		return err // no ErrConfig: the disk or the CA's files may only be late
+		return err // no ErrConfig, because the disk may only be late
 	}
 	c.TLSCA = filepath.Join(dir, certs.AuthorityCert)
 	c.TLSCert, c.TLSKey = filepath.Join(dir, name+".pem"), filepath.Join(dir, name+".key")
@@ -92,8 +92,8 @@ func ownCertificate(c *config.Config, dir, name string, hosts []string) error {
 	}
 	if !exists(filepath.Join(dir, certs.AuthorityCert)) {
 		if slices.ContainsFunc(c.Join, func(other string) bool { return !slices.Contains(hosts, other) }) {
-			return fmt.Errorf("--secure with --join requires the cluster's certificate authority (CA): copy ca.pem "+
-				"and ca.key into %s, from the tls directory in the first node's data directory or from nodedb cert ca", dir)
+			return fmt.Errorf("%w: --secure with --join requires the cluster's certificate authority (CA): copy ca.pem and ca.key "+
+				"into %s, from the tls directory in the first node's data directory or from nodedb cert ca", config.ErrConfig, dir)
 		}
 		if err := certs.Found(dir); err != nil {
 			return err

@@ -125,7 +125,7 @@ func (g *Guard) Bearer() func(from, token string) (*auth.Login, error) {
 		if err != nil && g.Audit != nil {
 			g.Audit.LoggedIn(from, "", err)
 		}
-		return login, err
+		return login, g.Passwords.Doubt(err)
 	}
 }
 

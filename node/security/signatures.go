@@ -34,7 +34,7 @@ func (g *Guard) LoadNodeSecret(store storeapi.System) error {
 func (g *Guard) Signatures(service string) *sigv4.Verifier {
 	v := &sigv4.Verifier{Service: service, Now: g.Now}
 	if g.RequiresLogin() {
-		v.Keys = g.Passwords.SecretOfKey
+		v.Keys, v.Doubt = g.Passwords.SecretOfKey, g.Passwords.Doubt
 	}
 	if g.Audit != nil {
 		v.Refused = g.Audit.LoggedIn

@@ -110,7 +110,7 @@ func TestSecureFromTheStart(t *testing.T) {
 	a, b, keys := prefix+".1", prefix+".2", filepath.Join(data, "tls")
 	password, ca := startSecure(t, a, data, `the password (\w+)\n`, "--native-transport-port-ssl", "9142")[1], filepath.Join(keys, "ca.pem")
 	e2e.Says(t, 1, "wants TLS", "status", a)
-	e2e.Says(t, 1, "copy ca.pem and ca.key", "start", "--secure", "--listen", b, "--data", more, "--join", a)
+	e2e.Says(t, 64, "copy ca.pem and ca.key", "start", "--secure", "--listen", b, "--data", more, "--join", a)
 	if err := errors.Join(os.CopyFS(filepath.Join(more, "tls"), os.DirFS(keys)), certs.IssueClient(keys, "app"), certs.IssueClient(keys, "team")); err != nil {
 		t.Fatal(err)
 	}
