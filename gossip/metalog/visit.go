@@ -74,7 +74,8 @@ func Visit(ctx context.Context, t rpc.Transport, at, own string) (other OtherClu
 // which the node has voted.
 func (l *Log) Holds(condition func(*State) bool) (holds bool, err error) {
 	err = l.own(func() error {
-		holds, err = l.holds(condition)
+		p, err := l.whole()
+		holds = err == nil && holdsThroughout(condition, l.state.Load(), p.Undecided)
 		return err
 	})
 	return holds, err
@@ -84,7 +85,8 @@ func (l *Log) Holds(condition func(*State) bool) (holds bool, err error) {
 // condition, so the majority that decides such an entry can do without this node.
 func (l *Log) StopIf(condition func(*State) bool) (stopped bool, err error) {
 	err = l.own(func() error {
-		if stopped, err = l.holds(condition); stopped {
+		p, err := l.whole()
+		if stopped = err == nil && holdsThroughout(condition, l.state.Load(), p.Undecided); stopped {
 			l.shut(ErrClosed)
 		}
 		return err
@@ -92,21 +94,17 @@ func (l *Log) StopIf(condition func(*State) bool) (stopped bool, err error) {
 	return stopped, err
 }
 
-// holds is run by the log's goroutine.
-func (l *Log) holds(condition func(*State) bool) (bool, error) {
-	st := l.state.Load()
-	p, err := l.whole()
-	if err != nil || !condition(st) {
-		return false, err
-	}
-	for _, u := range p.Undecided {
+// holdsThroughout reports whether a condition holds for a state, and after each of some entries. It is false if an entry
+// can't be applied here, or those before it are unknown.
+func holdsThroughout(condition func(*State) bool, st *State, entries []undecided) bool {
+	for _, u := range entries {
 		e, err := DecodeEntry(u.Accepted.Value)
-		if err != nil || u.Epoch != st.Epoch+1 { // the entries before it are unknown here
-			return false, err
+		if !condition(st) || err != nil || u.Epoch != st.Epoch+1 {
+			return false
 		}
-		if st, _, _ = Apply(st, e); st == nil || !condition(st) { // an invalid entry changes nothing
-			return false, nil
+		if st, _, _ = Apply(st, e); st == nil { // an invalid entry only changes the epoch
+			return false
 		}
 	}
-	return true, nil
+	return condition(st)
 }

@@ -92,7 +92,7 @@ func TestAMaskedColumnKeepsItsRollupsAtTheLimit(t *testing.T) {
 	for i := range schema.MaxRolledUp - 1 {
 		fmt.Fprintf(&columns, "c%d int, ", i)
 	}
-	c.must("CREATE TABLE t (k int, at timestamp, v int MASKED WITH DEFAULT, " + columns.String() + "PRIMARY KEY (k, at))" + keepsRollups)
+	c.must("CREATE TABLE t (k int, at timestamp, v int MASKED WITH DEFAULT, %sPRIMARY KEY (k, at))%s", columns.String(), keepsRollups)
 	c.refuses("ALTER TABLE t ADD extra int", nil, "the masked column v would lose its rollups")
 	c.runAll("ALTER TABLE t ADD note text", "ALTER TABLE t DROP c0", "ALTER TABLE t ADD extra int")
 }

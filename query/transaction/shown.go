@@ -176,7 +176,7 @@ func (v *Overlay) GuardTable(ctx context.Context, t *schema.Table, at *txn.Snaps
 // keepSnapshot gives a table a statement's snapshot, or for nil a new one. REQUIRES: shown.mu is held.
 func (v *Overlay) keepSnapshot(ctx context.Context, known *shownTable, t *schema.Table, taken *txn.Snapshot) (err error) {
 	if taken == nil || !taken.Retain() {
-		taken, err = v.Cluster.TakeSnapshot(ctx, txn.SnapshotRequest{Tables: []*schema.Table{t}})
+		taken, err = v.TakeSnapshot(ctx, txn.SnapshotRequest{Tables: []*schema.Table{t}})
 	}
 	if taken != nil && !taken.Covers(t) {
 		taken.Release()

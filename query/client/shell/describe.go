@@ -104,7 +104,7 @@ func (s schemaPrinter) describeByServer(ctx context.Context, d *cql.Describe, li
 		if s.brief {
 			statement = withoutDefaults(statement)
 		}
-		fmt.Fprintf(s.out, "\n%s\n", statement)
+		_, _ = fmt.Fprintf(s.out, "\n%s\n", statement)
 	}
 	return nil
 }
