@@ -122,7 +122,7 @@ func (c *conn) serve() {
 	go func() {
 		defer close(writerEnded)
 		if err := c.writer.Run(); err != nil {
-			c.nc.Close() // so that the reader ends
+			_ = c.nc.Close() // so that the reader ends
 		}
 	}()
 	c.deadline(c.server.o.HandshakeTimeout)
@@ -143,7 +143,7 @@ func (c *conn) serve() {
 		c.linger()
 	}
 	c.cancel(nil)
-	c.nc.Close()
+	_ = c.nc.Close()
 }
 
 // linger reads on for a moment, since closing with unread bytes would destroy the error that has just been written.
