@@ -129,7 +129,7 @@ func TestUncheckedPasswordsAreNotCalledWrong(t *testing.T) {
 	const address, guesses, mostChecked = "127.46.22.1", 20, 10
 	startForLogins(t, address)
 	tryAgain := map[string]string{
-		"cql": "closed the connection", "scram": "57P03", "cleartext": "57P03", "http": `status 503, Retry-After "1"`,
+		"cql": "has not checked the password", "scram": "57P03", "cleartext": "57P03", "http": `status 503, Retry-After "1"`,
 	}
 	var all sync.WaitGroup
 	var others atomic.Int64

@@ -282,13 +282,18 @@ func TestNodesThatJoinAtOnceAskEachSourceOnce(t *testing.T) {
 			}
 		}
 		s.mu.Unlock()
-		for _, m := range s.machines[sources:] {
+		for _, m := range s.machines[sources:] { // Otherwise the first few might join before the others are members.
+			s.settings[m.i] = func(c *config.Config) { c.Rebalance = "manual" }
 			m.turnOn()
+		}
+		time.Sleep(aMove)
+		if err := s.machines[0].alive().running().Apply(s.t.Context()); err != nil {
+			s.t.Fatal(err)
 		}
 		time.Sleep(aMove)
 		s.awaitRing(sources+joiners, 0)
 		s.endLosses()
-		if t.Log(asked, "requests"); asked > 2*sources*joiners { // the first few begin before the others are members
+		if t.Log(asked, "requests"); asked > sources*joiners {
 			t.Errorf("%d nodes asked their sources %d times", joiners, asked)
 		}
 		s.wantRows(40)

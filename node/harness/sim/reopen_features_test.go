@@ -87,6 +87,7 @@ func TestOldWritesDuringAMove(t *testing.T) {
 		for p := range 20 {
 			s.insertAt(consistency.All, p, 5)
 		}
+		<-time.After(3 * time.Second) // Until then the old writes keep their tokens out of the only round.
 		s.must(consistency.All, "DELETE FROM check.t WHERE p = -1")
 		<-time.After(10 * time.Second) // closePast would wait for the fourth machine
 		if got := s.status(); got.Purged == nil {
