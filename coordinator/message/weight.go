@@ -38,7 +38,7 @@ const (
 func Weigh(participants, bytes int) int {
 	weight := min(bytes, MaxTransactionBytes) / bytesPerWeight
 	if participants > MaxParticipants { // their work is linear
-		weight += 2 + participants/largeParticipantsPerWeight
+		weight += 4 + participants/largeParticipantsPerWeight
 	} else if participants > largeVote {
 		weight += participants / participantsPerWeight
 	}

@@ -88,7 +88,8 @@ func (o *Outbox) Accepted(view *view.View, name string, p *message.ProposalMessa
 		weight = v.Weight(len(p.Value))
 	}
 	o.with(Stream{log.Storage, log.StreamOf(m.Token)}, func(part *outboxStream) {
-		if round := part.rounds[name]; round != nil && round.newest == p.Ballot {
+		// A later attempt may have sent its prepares only to other replicas. Its commit ends the earlier promises too.
+		if round := part.rounds[name]; round != nil && !p.Ballot.Less(round.newest) {
 			round.activity.last, round.activity.weight = time.Now(), weight
 		}
 	})
@@ -237,7 +238,7 @@ func (o *Outbox) StreamRounds(t *schema.Table, s Stream, patience time.Duration)
 // spareActive gives all rounds more time, by what the replica has seen of their ballots on any partition. A large
 // transaction on slow nodes would otherwise be ended in each attempt. REQUIRES: mu is held.
 func (o *Outbox) spareActive(perWeight time.Duration) {
-	ballots := map[paxos.Ballot]activity{}
+	ballots, partitions := map[paxos.Ballot]activity{}, map[paxos.Ballot]int{}
 	for _, part := range o.streams {
 		for _, round := range part.rounds {
 			own := round.activity
@@ -248,7 +249,8 @@ func (o *Outbox) spareActive(perWeight time.Duration) {
 			if own.last.After(all.last) {
 				all.last = own.last
 			}
-			all.weight = max(all.weight, own.weight)
+			partitions[round.newest]++ // A promise has no weight, and the accepts may come much later.
+			all.weight = max(all.weight, own.weight, message.Weigh(partitions[round.newest], 0))
 			ballots[round.newest] = all
 		}
 	}
