@@ -188,6 +188,9 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 			p.Network.Datacenters = []ringstatus.Datacenter{{Links: []ringstatus.Link{{RoundTripSeconds: 0.1, LagSeconds: 90}}}}
 		},
 		"link": func(p *patient) { p.Network.BrokenLinks = []ringstatus.BrokenLink{{To: "10.0.0.2"}} },
+		"mtu": func(p *patient) {
+			p.Network.BrokenLinks = []ringstatus.BrokenLink{{From: p.Members[0].Address, To: "10.0.0.2", LargePacketsOnly: true}}
+		},
 		"table-waits": func(p *patient) {
 			p.failOver()
 			p.alter = &schema.Change{Options: map[string]string{schema.OptionTransactionalMode: schema.ModeFull}}
