@@ -143,10 +143,8 @@ func (g *splitGuard) checkStart(ctx context.Context, restarted bool) error {
 // lookAtStart judges the clusters that answer before the node serves.
 func (g *splitGuard) lookAtStart(ctx context.Context) error {
 	leads := g.seedLeads(ctx)
-	if at := g.origin.StoppedBy; slices.Contains(g.memberLeads(), lead{at, byMember}) {
-		leads = append(leads, lead{at, byMember})
-	} else if at != "" && !slices.Contains(leads, lead{at, byJoinList}) {
-		leads = append(leads, lead{at, byCall})
+	if at := g.origin.StoppedBy; at != "" && !slices.Contains(leads, lead{at, byJoinList}) {
+		leads = append(leads, lead{at, unlisted})
 	}
 	foreign, silent := g.probe(leads)
 	if len(foreign) == 0 && silent != nil && alwaysAlone(g.n.log.State()) {
@@ -206,14 +204,17 @@ func (g *splitGuard) step(ctx context.Context, run *background.Run) error {
 // hasFixedPort is false if the system has picked the storage port. Another cluster at such an address is a coincidence.
 func (g *splitGuard) hasFixedPort() bool { return g.n.directory.Settings().StoragePort != 0 }
 
-// seedLeads returns the addresses in the join list at which no member is.
+// seedLeads returns the addresses in the join list at which no member is, or at which a member may have given way.
 func (g *splitGuard) seedLeads(ctx context.Context) (leads []lead) {
-	n, members := g.n, map[string]bool{g.n.Endpoints().Peer: true}
+	n, members := g.n, map[string]bool{}
 	for _, m := range n.cluster.View().Ring.Nodes() {
 		members[n.cluster.book.Of(m).Peer] = true
 	}
+	for _, l := range g.memberLeads() {
+		delete(members, l.at)
+	}
 	for _, at := range n.seeds(ctx).Addresses {
-		if !members[at] {
+		if !members[at] && at != n.Endpoints().Peer {
 			leads = append(leads, lead{at, byJoinList})
 		}
 	}
@@ -228,7 +229,7 @@ func (g *splitGuard) memberLeads() (leads []lead) {
 	}
 	for _, m := range c.View().Ring.Nodes() {
 		if !c.Alive(m.ID) {
-			leads = append(leads, lead{c.book.Of(m).Peer, byMember})
+			leads = append(leads, lead{c.book.Of(m).Peer, unlisted})
 		}
 	}
 	return leads
@@ -241,7 +242,7 @@ func (g *splitGuard) callerLeads(ctx context.Context) (leads []lead) {
 	}
 	g.visited = time.Now()
 	for range len(g.callers) {
-		if l := (lead{<-g.callers, byCall}); !slices.Contains(leads, l) {
+		if l := (lead{<-g.callers, unlisted}); !slices.Contains(leads, l) {
 			leads = append(leads, l)
 		}
 	}

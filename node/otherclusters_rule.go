@@ -34,8 +34,7 @@ type link int
 
 const (
 	byJoinList link = iota // the node's join list names it
-	byMember               // it answers at the address of a member that is down
-	byCall                 // it has called the node
+	unlisted               // it has called the node, or answers at the address of a member that is down
 )
 
 // encounter is another cluster, as one node sees it.
@@ -66,7 +65,7 @@ func (e encounter) react(own *metalog.State) reaction {
 		return giveWay
 	case alone && claimed:
 		return refuseAddress
-	case other.Name == own.Name && (e.link != byCall || e.Invites) && outranks(other, own):
+	case other.Name == own.Name && (e.link == byJoinList || e.Invites) && outranks(other, own):
 		return giveWay
 	}
 	return keepServing

@@ -152,6 +152,22 @@ func TestAnEmptyClusterGivesWayToItsSeedNode(t *testing.T) {
 	}
 }
 
+func TestAReusedAddressDrawsNoClusterIn(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	t.Parallel()
+	first, used := newMachine(t, 81).start(), newMachine(t, 83).start().addData()
+	second := newMachine(t, 82).start(first)
+	own := first.log.State().ClusterID
+	if err := newSplitGuard(first.instance).save(origin{StoppedBy: second.address}); err != nil { // so the start looks there
+		t.Fatal(err)
+	}
+	first.stop()
+	second.wipe().start(used)
+	if first.start().log.State().ClusterID != own {
+		t.Error("a node has joined a cluster that no join list connects it to")
+	}
+}
+
 func TestNewNodesInAnOldJoinListStopNothing(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
