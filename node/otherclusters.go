@@ -315,7 +315,8 @@ func (g *splitGuard) judge(ctx context.Context, l lead, starting bool) error {
 			"keeps serving its own data. %s", l.at, g.lostDiskAdvice(e)))
 	case l.link == byJoinList && !hasUserData(e.State):
 		g.meet(fmt.Errorf("the seed node %s in join belongs to another cluster, which has no data. If that cluster does "+
-			"not give way within a minute, restart its nodes with --join %s, or correct this node's join", l.at, n.Endpoints().Peer))
+			"not give way within a minute, start its nodes with empty data directories and --join %s, or correct this "+
+			"node's join", l.at, n.Endpoints().Peer))
 	case l.link == byJoinList:
 		g.meet(sharesNoData(l.at))
 	}

@@ -55,9 +55,9 @@ func StartCommand() *cli.Command {
 		Usage: "run a node",
 		Description: `Without --join, the node bootstraps a new cluster. With --join, it joins the cluster of those seed
 nodes, or bootstraps one together with a majority of them. A node that already has data remembers
-its cluster, and uses --join only to find members whose address has changed. A node that has only run
-alone and gets a new --join joins that cluster if it has no keyspaces or roles, and otherwise refuses
-to start.
+its cluster, and uses --join only to find members whose address has changed. If --join connects two
+clusters, the one without keyspaces or roles gives way, and its nodes join the other. If both have
+some, a single node with a new --join refuses to start.
 
 Each setting is a flag (--cluster-name), an environment variable (NODEDB_CLUSTER_NAME) and a key in
 the configuration file (cluster_name). A flag overrides a variable, and a variable overrides the
