@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// Keys in the store. Only append to this list: they are on disk.
+// Keys in the store. Only append to this list: they are on disk. Their prefix is among storeapi.PrivateEntries.
 //
 //	metalog/snapshot            the state at some epoch (State.Append)
 //	metalog/entry/<epoch>       an entry, the epoch in 16 hex digits; contiguous up to the newest

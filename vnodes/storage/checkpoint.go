@@ -77,10 +77,25 @@ func (e *Engine) Checkpoint(dir string, tables []row.StorageID) error {
 	return e.checkpoint(dir, whole)
 }
 
+// systemBounds divides the keys of system entries into spans, of which every second is one of storeapi.PrivateEntries.
+// No SSTable that this release writes crosses a bound.
+var systemBounds = func() [][]byte {
+	lower, upper := tableSpan(0)
+	bounds := [][]byte{lower}
+	for _, prefix := range storeapi.PrivateEntries {
+		private := entriesWith(spaceSystem, prefix)
+		bounds = append(bounds, private.Start, private.End)
+	}
+	return append(bounds, upper)
+}()
+
 // checkpoint is Checkpoint for parts of tables. It takes all of a series table, whose keys are not in token order.
 func (e *Engine) checkpoint(dir string, parts []Span) error {
 	var spans []pebble.CheckpointSpan
-	for _, s := range append([]Span{wholeTable(0)}, parts...) { // the engine's own entries say which tables have headers
+	for bounds := range slices.Chunk(systemBounds, 2) { // the engine's own entries say which tables have headers
+		spans = append(spans, pebble.CheckpointSpan{Start: bounds[0], End: bounds[1]})
+	}
+	for _, s := range parts {
 		if e.series.has(s.Storage) {
 			s = wholeTable(s.Storage)
 		}

@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -74,5 +75,30 @@ func TestCheckpointKnowsWhatItLacks(t *testing.T) {
 	}
 	if err := e.Checkpoint("copy", tables); !errors.Is(err, storeapi.ErrCorrupt) {
 		t.Errorf("a checkpoint of a truncated manifest: %v", err)
+	}
+}
+
+func TestCheckpointHasNoPrivateEntries(t *testing.T) {
+	fs := disk.Crashable()
+	e := layered(t, fs)
+	defer func() { check(t, e.Close()) }()
+	names := []string{"a", "metalog/entry", "node/id", "security/node_secret", "z"}
+	for _, compacted := range []bool{false, true} {
+		for _, name := range names {
+			check(t, e.PutSystem(storeapi.Pair{Key: name, Value: []byte(name)}))
+		}
+		check(t, e.Flush(t.Context()))
+		if lower, upper := tableSpan(0); compacted {
+			check(t, e.db.Compact(t.Context(), lower, upper, false))
+		}
+		dir := fmt.Sprint("copy-", compacted)
+		check(t, e.Checkpoint(dir, []row.StorageID{testTable}))
+		copied := must(Open(Options{FS: fs, Dir: dir, Still: true}))
+		for i, name := range names {
+			if found := must(copied.GetSystem(name)) != nil; found != (i%2 == 0) {
+				t.Errorf("compacted: %v: %s is found: %v", compacted, name, found)
+			}
+		}
+		check(t, copied.Close())
 	}
 }

@@ -120,7 +120,8 @@ func (c *compression) span(s *tableSet, start []byte) (end []byte) {
 	}
 	c.writing.Store(direct.Job(), c.blobs.keysCodec(s, tableOfBound(start)))
 	if id == 0 {
-		end, _ = tableSpan(1) // system entries have files of their own: damage to rows can be repaired, to votes not
+		// System entries have files of their own: damage to rows can be repaired, to votes not.
+		end = systemBounds[1+slices.IndexFunc(systemBounds[1:], func(bound []byte) bool { return bytes.Compare(bound, start) > 0 })]
 	} else if next, _ := slices.BinarySearch(s.coded, id); next < len(s.coded) {
 		end, _ = tableSpan(s.coded[next])
 	}

@@ -25,3 +25,7 @@ func TableEntry(id row.StorageID, name string) string {
 
 // TableEntries is what the name of each TableEntry begins with.
 const TableEntries = "table/"
+
+// PrivateEntries are the prefixes, in ascending order, of the system entries that may hold secrets. They have SSTables of
+// their own, which are in no checkpoint, and so in no snapshot or backup.
+var PrivateEntries = []string{"metalog/", "security/"}

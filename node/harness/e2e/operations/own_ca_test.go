@@ -1,11 +1,13 @@
 package operations
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"flag"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -180,6 +182,7 @@ func TestMovingToOwnCA(t *testing.T) {
 	clients.changeCA(root, ownTool, ca)
 	clients.restart(c.Nodes[0])
 	clients.stop()
+	c.wantNoBackupOf(secret)
 
 	for _, n := range c.Nodes { // a node that restarts without a quorum has the secret
 		mustDo(t, n.Drain())
@@ -194,4 +197,15 @@ func TestMovingToOwnCA(t *testing.T) {
 	after := c.logIn()
 	after.use(c.Nodes[2])
 	after.more()
+}
+
+func (c *securedCluster) wantNoBackupOf(secret []byte) {
+	dir := c.t.TempDir()
+	c.operate(0, "3 nodes", "backup", dir)
+	mustDo(c.t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() && bytes.Contains(contentOf(c.t, filepath.Dir(path), entry.Name()), secret) {
+			c.t.Errorf("the cluster secret is in %s", path)
+		}
+		return err
+	}))
 }
