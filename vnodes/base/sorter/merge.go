@@ -1,0 +1,103 @@
+package sorter
+
+import (
+	"container/heap"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// cursor reads one run.
+type cursor struct {
+	key    uint64
+	run    int // an earlier run wins a tie
+	record []byte
+
+	data, unread []byte // of the present block
+	blocks       []block
+	entries      []entry // instead of blocks, for the run in memory
+}
+
+// advance moves a cursor to its next record. It returns io.EOF after the last.
+func (s *Sorter) advance(c *cursor) error {
+	if len(c.entries) > 0 {
+		e := c.entries[0]
+		c.key, c.record, c.entries = e.key, s.records[e.start:e.end], c.entries[1:]
+		return nil
+	}
+	if len(c.unread) == 0 {
+		if err := s.readBlock(c); err != nil {
+			return err
+		}
+	}
+	const keyBytes = 8
+	length, n := binary.Uvarint(c.unread[keyBytes:])
+	start, end := keyBytes+n, keyBytes+n+int(length)
+	c.key, c.record, c.unread = binary.LittleEndian.Uint64(c.unread), c.unread[start:end], c.unread[end:]
+	return nil
+}
+
+func (s *Sorter) readBlock(c *cursor) error {
+	if len(c.blocks) == 0 {
+		return io.EOF
+	}
+	b := c.blocks[0]
+	c.data = slices.Grow(c.data[:0], b.size)[:b.size]
+	if n, err := s.file.ReadAt(c.data, b.offset); n < b.size {
+		return fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	if xxhash.Sum64(c.data) != b.sum {
+		return fmt.Errorf("%w: wrong checksum at byte %d", ErrDamaged, b.offset)
+	}
+	c.unread, c.blocks = c.data, c.blocks[1:]
+	return nil
+}
+
+// merge yields the records of all runs. REQUIRES: the run in memory is sorted.
+func (s *Sorter) merge(yield func([]byte) error) error {
+	var open cursors
+	for run := range len(s.runs) + 1 {
+		c := &cursor{run: run, entries: s.entries}
+		if run < len(s.runs) {
+			c.blocks, c.entries = s.runs[run], nil
+		}
+		if err := s.advance(c); err == nil {
+			open = append(open, c)
+		} else if err != io.EOF {
+			return err
+		}
+	}
+	for heap.Init(&open); len(open) > 0; {
+		if err := yield(open[0].record); err != nil {
+			return err
+		}
+		switch err := s.advance(open[0]); err {
+		case nil:
+			heap.Fix(&open, 0)
+		case io.EOF:
+			heap.Pop(&open)
+		default:
+			return err
+		}
+	}
+	return nil
+}
+
+// cursors is a container/heap with the next record on top.
+type cursors []*cursor
+
+func (h cursors) Len() int { return len(h) }
+func (h cursors) Less(i, j int) bool {
+	return h[i].key < h[j].key || h[i].key == h[j].key && h[i].run < h[j].run
+}
+func (h cursors) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+func (h *cursors) Push(c any)   { *h = append(*h, c.(*cursor)) }
+
+func (h *cursors) Pop() any {
+	last := (*h)[len(*h)-1]
+	*h = (*h)[:len(*h)-1]
+	return last
+}
