@@ -4,15 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
+
+	"github.com/nodedb/nodedb/vnodes/base/sorter"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // SpoolFile is a temporary file that is written once and then read at any offset. Close removes it.
-type SpoolFile interface {
-	io.Writer
-	io.ReaderAt
-	io.Closer
-}
+type SpoolFile = sorter.File
 
 // Spool creates the temporary files for input that arrives as a stream but can't be read as one: zip files, workbooks,
 // Parquet, and any file that a table is created from. A nil Spool uses the operating system's temporary directory.
@@ -50,15 +50,48 @@ func (in *Input) store(r io.Reader) (io.ReaderAt, int64, error) {
 	return f, size, err
 }
 
-// temporary is a SpoolFile in the operating system's temporary directory.
-type temporary struct{ *os.File }
+// CreateOptional creates a file that only saves time. In the operating system's temporary directory, it takes at most
+// a quarter of the free space.
+func (s Spool) CreateOptional() (SpoolFile, error) {
+	if s != nil {
+		return s()
+	}
+	usage, err := disk.Real().GetDiskUsage(os.TempDir())
+	if err != nil {
+		return nil, err
+	}
+	return createBounded(usage.AvailBytes / 4)
+}
 
-func createTemporary() (SpoolFile, error) {
+// temporary is a SpoolFile in the operating system's temporary directory.
+type temporary struct {
+	*os.File
+	room    uint64
+	removed bool
+}
+
+func createTemporary() (SpoolFile, error) { return createBounded(math.MaxUint64) }
+
+func createBounded(room uint64) (SpoolFile, error) {
 	f, err := os.CreateTemp("", "nodedb-load-")
 	if err != nil {
 		return nil, err
 	}
-	return temporary{f}, nil
+	// Where an open file can be removed, a killed process leaves nothing behind.
+	return &temporary{f, room, os.Remove(f.Name()) == nil}, nil
 }
 
-func (t temporary) Close() error { return errors.Join(t.File.Close(), os.Remove(t.Name())) }
+func (t *temporary) Write(b []byte) (int, error) {
+	if uint64(len(b)) > t.room {
+		return 0, errors.New("the temporary file has reached its share of the disk")
+	}
+	t.room -= uint64(len(b))
+	return t.File.Write(b)
+}
+
+func (t *temporary) Close() error {
+	if t.removed {
+		return t.File.Close()
+	}
+	return errors.Join(t.File.Close(), os.Remove(t.Name()))
+}

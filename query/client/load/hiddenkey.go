@@ -25,7 +25,7 @@ func (l *loader) declaredColumns(ctx context.Context, conn Conn, all []column) (
 	if err != nil && !session.Passing(err) {
 		return "", nil // the server is not nodedb, or an older release
 	}
-	l.defaults = map[string]string{}
+	l.defaults, l.isNodedb = map[string]string{}, true
 	order, declared := map[string]int32{}, false
 	for err == nil && res.Next() {
 		row := res.Row()

@@ -383,7 +383,14 @@ func TestCancel(t *testing.T) {
 
 // Rows go out when the input pauses, not only when a window is full.
 func TestSlowInput(t *testing.T) {
-	s := newServer(t, flights...)
+	for _, isNodedb := range []bool{false, true} {
+		s := newServer(t, flights...)
+		s.isNodedb = isNodedb
+		loadSlowInput(t, s)
+	}
+}
+
+func loadSlowInput(t *testing.T, s *server) {
 	arrived := make(chan struct{}, 10)
 	s.mu.fault = func(int, []map[string][]byte) *wire.Error { arrived <- struct{}{}; return nil }
 	r, w := io.Pipe()

@@ -35,12 +35,16 @@ type loader struct {
 	sender     *sender
 	rejects    *rejects
 	groups     *groups
+	bulk       *bulk // nil: each request has one partition
 	nulls      nulls
 	bar        *bar
 	stamp      int64 // the last row's timestamp, µs
 	stampBytes []byte
 	number     int64 // the last row read
 	result     Summary
+
+	isNodedb, transactional bool // of the server, and of the table
+	bulkRows                int  // of a batch of many partitions (bulk.go); 0: the table takes none
 
 	series  bool              // the table is a series table: see series.go
 	stamped map[uint64]bool   // the keys of its rows that have the timestamp stamp
@@ -81,11 +85,17 @@ func (l *loader) run(ctx context.Context) error {
 	})
 	l.sender.postpones = l.refersToItself
 	l.sender.start(ctx)
+	if l.bulkRows > 0 {
+		l.bulk = l.startBulk(ctx)
+	}
 	l.bar = startBar(l)
 	if l.apart != nil {
 		l.apart.begin(ctx, l.stmt.columns)
 	}
 	err := l.read(ctx)
+	if l.bulk != nil {
+		l.bulk.close()
+	}
 	if l.apart != nil {
 		l.apart.close()
 	}
@@ -166,6 +176,9 @@ func (l *loader) summary() Summary {
 func (l *loader) read(ctx context.Context) (err error) {
 	defer budget.Recover(&err, "reading a file")
 	l.source.beforeWait(func() { l.flush(ctx) })
+	if csv, ok := l.source.(*csvSource); ok && l.bulk != nil && l.in.Size > 0 && !l.o.lent {
+		csv.readAhead()
+	}
 	for ctx.Err() == nil {
 		w, bad, err := l.source.next()
 		switch {
@@ -239,19 +252,25 @@ func (l *loader) write(ctx context.Context, w *row, key uint64) {
 		l.apart.submit(w)
 		return
 	}
+	if l.bulk != nil {
+		l.bulk.add(w)
+		w.release()
+		return
+	}
 	if full := l.groups.add(w, l.o.BatchRows); full != nil {
 		l.sender.submit(ctx, full.rows)
 	}
-	if l.groups.rows >= windowRows && !l.series || l.groups.rows >= seriesWindowRows || l.groups.size >= windowBytes {
+	if l.groups.rows >= windowRows || l.groups.size >= windowBytes {
 		l.flush(ctx)
 	}
 }
 
-// flush gives all groups to the sender.
+// flush passes on the rows that wait for others.
 func (l *loader) flush(ctx context.Context) {
 	l.giveKeys(ctx)
-	if l.series {
-		l.flushSeries(ctx)
+	if l.bulk != nil {
+		clear(l.stamped) // so that the next row gets a new timestamp
+		l.bulk.pass()
 		return
 	}
 	for _, g := range l.groups.take() {
@@ -288,9 +307,7 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 	if err = l.readForeignKeys(ctx, conn); err != nil {
 		return nil, "", err
 	}
-	if l.series = l.series && l.o.BatchRows > 1; l.series {
-		l.o.InFlight = min(l.o.InFlight, seriesInFlight)
-	}
+	l.series = l.series && l.o.BatchRows > 1
 	if hiddenKey, err = l.declaredColumns(ctx, conn, all); err == nil && hiddenKey == "" {
 		err = l.allowKeyPrefixes(ctx, conn, all)
 	}
@@ -378,9 +395,17 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 			return nil, nil, err
 		}
 	}
+	if err := l.chooseBulk(ctx, conn); err != nil {
+		return nil, nil, err
+	}
 	l.prepareNulls(ctx, conn, all)
 	l.groups = newGroups(columns)
 	l.rejects = &rejects{path: l.o.Rejects, header: header, most: l.o.MaxRejects, to: l.o.Rejected, account: l.o.account}
+	return l.findHosts(ctx, conn, addr, all), p, nil
+}
+
+// findHosts returns the hosts to connect to, and spreads an ordered table over them.
+func (l *loader) findHosts(ctx context.Context, conn Conn, addr string, all []column) (others []string) {
 	for _, other := range l.o.Hosts {
 		others = append(others, withPort(other))
 	}
@@ -390,7 +415,7 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 			l.splitAhead(ctx, conn, all, 1+len(peers))
 		}
 	}
-	return others, p, nil
+	return others
 }
 
 // useTypes tells the source what to convert its fields to.

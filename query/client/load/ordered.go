@@ -124,9 +124,10 @@ func (s *statement) partitionKeyOf(w *row) (key sampledKey, ok bool) {
 	}
 }
 
-// readOptions learns from system_schema whether the table is a series table or ordered.
+// readOptions learns from system_schema whether the table is a series table, ordered or transactional.
 func (l *loader) readOptions(ctx context.Context, conn Conn) error {
 	names, err := extensionsOf(ctx, conn, l.keyspace, l.table)
 	l.series, l.ordered = slices.Contains(names, "series"), slices.Contains(names, schema.OptionOrdered)
+	l.transactional = slices.Contains(names, schema.OptionTransactionalMode)
 	return err
 }

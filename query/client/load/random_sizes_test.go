@@ -9,5 +9,6 @@ import (
 func TestWithRandomSizes(t *testing.T) {
 	sizetest.Rerun(t, 2, "TestRoundTrip", "TestLastRowWins", "TestCompressedFiles", "TestCreateFromParquet",
 		"TestCreateFromFiles", "TestLoadCSV", "TestLoadNDJSON", "TestRejects",
-		"TestShuffledRowsKeepTheirValues", "TestProseOfOtherWriters")
+		"TestShuffledRowsKeepTheirValues", "TestProseOfOtherWriters",
+		"TestBulkLoadEqualsSingleWrites", "TestInterruptedBulkLoadResumes")
 }

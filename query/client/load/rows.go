@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"slices"
 	"sort"
+	"sync"
 
 	"github.com/nodedb/nodedb/query/formats"
-	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -61,18 +60,31 @@ func newSource(o *Options, f *formats.File) rowSource {
 	if f.Format == formats.Parquet {
 		return &parquetSource{o: o, file: f}
 	}
-	return &csvSource{o: o, file: f}
+	return &csvSource{converter: converter{o: o}, file: f}
 }
+
+var releasedRows sync.Pool
 
 // newRow makes a row without values. The marker after the columns is the timestamp's.
 func newRow(number, line int64, raw string, columns int) *row {
-	w := &row{number: number, line: line, raw: raw, values: make([][]byte, columns+1)}
-	flags := make([]bool, 2*columns+1)
-	w.null, w.unset = flags[:columns], flags[columns:]
+	w, _ := releasedRows.Get().(*row)
+	if w == nil || len(w.null) != columns {
+		flags := make([]bool, 2*columns+1)
+		w = &row{values: make([][]byte, columns+1), null: flags[:columns], unset: flags[columns:]}
+	}
+	w.number, w.line, w.raw = number, line, raw
 	for i := range columns {
 		w.unset[i] = true
 	}
 	return w
+}
+
+// release lets newRow use a row again.
+func (w *row) release() {
+	clear(w.values)
+	clear(w.null)
+	w.raw, w.size = "", 0
+	releasedRows.Put(w)
 }
 
 func (w *row) set(marker int, value []byte) {
@@ -151,17 +163,14 @@ func (w *row) reject(column, value, reason string) *reject {
 
 // csvSource reads CSV and TSV.
 type csvSource struct {
-	o        *Options
+	converter
 	file     *formats.File
 	rows     *formats.Rows
-	layout   *layout
-	evidence *formats.Study    // goes on during the load, to verify the readings; nil if it has seen every row
-	readings []formats.Reading // by marker
-	derive   func(record []string) ([]string, error)
-	room     []byte // for values, which share an allocation with their neighbours; never used twice
-	number   int64
-	counter  int  // the marker of the row's number, or 0
-	keyless  bool // the loader provides the key
+	evidence *formats.Study // goes on during the load, to verify the readings; nil if it has seen every row
+	ahead    *lookahead     // nil: each record is converted when the loader asks for it
+	present  converted      // without ahead
+	number   int64          // of the last record that was read
+	keyless  bool           // the loader provides the key
 }
 
 func (s *csvSource) numbered(c column) []column {
@@ -236,21 +245,45 @@ func (s *csvSource) begin(all []column) ([]column, string, error) {
 	return s.layout.columns, s.file.Header, nil
 }
 
-func (s *csvSource) next() (*row, *reject, error) {
+// read returns the next record, which the one after it overwrites.
+func (s *csvSource) read() (*formats.Record, error) {
 	rec, err := s.rows.Read()
+	if err != nil {
+		return nil, err
+	}
+	if s.number++; s.evidence != nil {
+		s.evidence.Row(rec, s.layout.bind)
+	}
+	return rec, nil
+}
+
+func (s *csvSource) nextConverted() (*converted, error) {
+	if s.ahead != nil {
+		return s.nextAhead()
+	}
+	rec, err := s.read()
+	if err != nil {
+		return nil, err
+	}
+	s.present = converted{record: *rec}
+	s.convert(&s.present, s.number)
+	return &s.present, nil
+}
+
+func (s *csvSource) next() (*row, *reject, error) {
+	c, err := s.nextConverted()
 	if err == io.EOF && s.evidence != nil {
 		err = cmp.Or(s.evidence.Verify(s.file, s.readings), err)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	if s.evidence != nil {
-		s.evidence.Row(rec, s.layout.bind)
+	for _, report := range c.reports {
+		report(s.file)
 	}
-	s.number++
-	w, bad, err := s.convert(rec)
-	if err != nil || !rec.Total && !rec.Footnote {
-		return w, bad, err
+	rec, w, bad := &c.record, c.row, c.bad
+	if !rec.Total && !rec.Footnote {
+		return w, bad, nil
 	}
 	kind := "footnote"
 	if rec.Total {
@@ -265,93 +298,6 @@ func (s *csvSource) next() (*row, *reject, error) {
 	}
 	return nil, w.reject("", "", fmt.Sprintf("the line looks like a %s, but could be data: "+
 		"--last-line %d leaves it out, and --last-line end loads it", kind, rec.Line-1)), nil
-}
-
-func (s *csvSource) convert(rec *formats.Record) (*row, *reject, error) {
-	w := newRow(s.number, rec.Line, rec.Raw, len(s.layout.columns))
-	w.count(s.counter)
-	if rec.Bad != "" {
-		return nil, w.reject("", "", rec.Bad), nil
-	}
-	if len(rec.Fields) != len(s.layout.bind) {
-		reason := fmt.Sprintf("the row has %d fields, expected %d", len(rec.Fields), len(s.layout.bind))
-		if len(rec.Fields) < len(s.layout.bind) {
-			reason += "; --short-rows null loads it"
-		}
-		return nil, w.reject("", "", reason), nil
-	}
-	for i, marker := range s.layout.bind {
-		if marker < 0 {
-			continue
-		}
-		if i >= len(rec.Fields)-rec.Missing {
-			w.null[marker] = true
-		} else if r := s.field(w, marker, rec, i); r != nil {
-			return nil, r, nil
-		}
-	}
-	if s.derive != nil {
-		values, err := s.derive(rec.Fields)
-		if err != nil {
-			return nil, w.reject("", "", err.Error()), nil
-		}
-		if len(values) != len(s.layout.derived) {
-			return nil, w.reject("", "", fmt.Sprintf("%d values were derived, expected %d",
-				len(values), len(s.layout.derived))), nil
-		}
-		for i, marker := range s.layout.derived {
-			if marker < 0 {
-				continue
-			}
-			if r := s.cell(w, marker, values[i], false); r != nil {
-				return nil, r, nil
-			}
-		}
-	}
-	if name, missing := w.missingKey(s.layout.columns); missing {
-		return nil, w.reject(name, "", errNull.Error()), nil
-	}
-	return w, nil, nil
-}
-
-// roomBytes are allocated for values at a time, when less than leastRoom is left.
-var roomBytes = sizes.Vary("load.roomBytes", 4096, leastRoom)
-
-const leastRoom = 64
-
-// field converts a field of a record. A workbook's own numbers have a decimal point, whatever its texts have.
-func (s *csvSource) field(w *row, marker int, rec *formats.Record, i int) *reject {
-	if r := &s.readings[marker]; rec.IsTyped(i) && r.Decimal != '.' {
-		decided := r.Decimal
-		r.Decimal = '.'
-		defer func() { r.Decimal = decided }()
-	}
-	return s.cell(w, marker, rec.Fields[i], rec.Quoted[i])
-}
-
-// cell converts one field.
-func (s *csvSource) cell(w *row, marker int, text string, quoted bool) *reject {
-	if cap(s.room) < leastRoom {
-		s.room = make([]byte, 0, roomBytes)
-	}
-	if v, ok := s.readings[marker].AppendPlain(s.room, text, quoted); ok {
-		w.set(marker, slices.Clip(v))
-		s.room = v[len(v):]
-		return nil
-	}
-	v, err := s.readings[marker].Parse(text, quoted)
-	if err != nil {
-		return w.reject(s.layout.columns[marker].name, text, err.Error())
-	}
-	if w.null[marker] = v == nil; v != nil {
-		if r := &s.readings[marker]; r.Rounded(text, v) {
-			s.file.Lost(s.layout.columns[marker].name, w.line, text, r.Type, v)
-		}
-		w.set(marker, v)
-	} else if s.o.Null == nil {
-		s.file.ReadAsNull(s.layout.columns[marker].name, w.line, text)
-	}
-	return nil
 }
 
 // group is rows of one partition that may go into one request.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,12 +17,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
-// job is one request on its way: rows of one partition. When the server refuses a job of several rows, they are sent one by one, so that only
-// the row at fault is rejected.
+// job is rows on their way, in one request at a time. When the server refuses a request of several rows, the next one has
+// half as many, so that only the row at fault is rejected. After a success it has twice as many again.
 type job struct {
-	rows     []*row
-	size     int64 // bytes of the rows
-	single   int   // sent one by one: the next one is rows[single-1]; 0: all at once
+	rows     []*row // that are not settled
+	size     int64  // bytes of all its rows
+	step     int    // how many rows the next request has at most
 	attempts int
 	repeated bool // an attempt has failed that may have written rows
 	freed    bool
@@ -32,12 +33,7 @@ type job struct {
 }
 
 // part is the rows that the job sends now.
-func (j *job) part() []*row {
-	if j.single > 0 {
-		return j.rows[j.single-1 : j.single]
-	}
-	return j.rows
-}
+func (j *job) part() []*row { return j.rows[:min(j.step, len(j.rows))] }
 
 // result of a job's request; a nil err is an acknowledgement.
 type result struct {
@@ -80,7 +76,7 @@ func (s *sender) start(ctx context.Context) { s.owned.Go(func() { s.settle(ctx) 
 
 // submit sends a job as soon as there is a slot, and room for its bytes. When ctx ends first, its rows are rejected.
 func (s *sender) submit(ctx context.Context, rows []*row) {
-	j := &job{rows: rows}
+	j := &job{rows: rows, step: len(rows)}
 	for _, w := range rows {
 		j.size += int64(w.memory())
 	}
@@ -181,7 +177,7 @@ func (s *sender) requestOf(j *job, on *prepared) wire.Request {
 		j.request = wire.Execute{ID: on.id, ResultID: on.rid, Params: params}
 		return &j.request
 	}
-	j.batch = wire.Batch{Kind: wire.BatchUnlogged, Statements: j.batch.Statements[:0], Params: params}
+	j.batch = wire.Batch{Kind: wire.BatchUnlogged, Statements: slices.Grow(j.batch.Statements[:0], len(part)), Params: params}
 	for _, w := range part {
 		j.batch.Statements = append(j.batch.Statements, wire.BatchStatement{ID: on.id, Values: w.values[:n], Unset: w.unset[:n]})
 	}
@@ -232,18 +228,18 @@ func (s *sender) decide(ctx context.Context, r result) {
 	switch {
 	case r.err == nil:
 		s.rows.Add(int64(len(j.part())))
-		s.advance(j)
+		s.advance(j, 2*len(j.part()))
 	case fatal(r.err):
 		s.giveUp(j, r.err)
 		s.fail(fmt.Errorf("%w: %w", ErrStopped, r.err))
 	case !session.Passing(r.err) && len(j.part()) > 1:
-		j.single, j.attempts = 1, 0
+		j.step, j.attempts = len(j.part())/2, 0
 		s.send(j)
 	case !session.Passing(r.err):
 		if !s.postpone(j.part()[0], r.err) {
 			s.rejectAll(j.part(), r.err)
 		}
-		s.advance(j)
+		s.advance(j, 1)
 	case ctx.Err() != nil:
 		s.giveUp(j, r.err)
 	case j.attempts+1 >= s.o.Attempts:
@@ -265,10 +261,10 @@ func (s *sender) failOnPanic(j *job) {
 	}
 }
 
-// advance goes to the next row of a job that is sent one by one, or frees its slot.
-func (s *sender) advance(j *job) {
-	if j.single > 0 && j.single < len(j.rows) {
-		j.single, j.attempts = j.single+1, 0
+// advance sends up to so many of the rows after a settled part, or frees the job's slot.
+func (s *sender) advance(j *job, step int) {
+	if j.rows = j.rows[len(j.part()):]; len(j.rows) > 0 {
+		j.step, j.attempts = step, 0
 		s.send(j)
 		return
 	}
@@ -278,7 +274,7 @@ func (s *sender) advance(j *job) {
 // giveUp rejects what the job has not settled and frees its slot.
 func (s *sender) giveUp(j *job, why error) {
 	defer s.failOnPanic(j)
-	s.rejectAll(j.rows[max(0, j.single-1):], why)
+	s.rejectAll(j.rows, why)
 	s.free(j)
 }
 

@@ -3,7 +3,6 @@ package load
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -13,14 +12,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// A series table takes large batches of many partitions, which reach each replica as one message. It also stores a write
-// time for each row, and equal ones take no space.
-var (
-	seriesWindowRows = sizes.Vary("load.seriesWindowRows", 8192, 3)
-	seriesBatchRows  = sizes.Vary("load.seriesBatchRows", 2048, 2)
-	seriesBatchBytes = sizes.Vary("load.seriesBatchBytes", 256<<10, 64) // of values
-	seriesInFlight   = sizes.Vary("load.seriesInFlight", 8, 1)
-)
+// A series table stores a write time for each row, and equal ones take no space. Up to sharedStampRows rows get the same.
+var sharedStampRows = sizes.Vary("load.sharedStampRows", 8192, 3)
 
 // extensionsOf returns the names of the options that nodedb adds to a table. A server that is not nodedb has none.
 func extensionsOf(ctx context.Context, conn Conn, keyspace, table string) (names []string, err error) {
@@ -62,7 +55,7 @@ func (l *loader) sharesStamp(w *row, key uint64) bool {
 		partition = w.hashOf(l.stmt.columns, "partition_key")
 	}
 	earlier, known := l.statics[partition]
-	shares := l.groups.rows > 0 && len(l.stamped) < seriesWindowRows && !l.stamped[key] &&
+	shares := len(l.stamped) > 0 && len(l.stamped) < sharedStampRows && !l.stamped[key] &&
 		(values == 0 || !known || earlier == values)
 	if !shares {
 		clear(l.stamped)
@@ -71,9 +64,7 @@ func (l *loader) sharesStamp(w *row, key uint64) bool {
 	if values != 0 {
 		l.statics[partition] = values
 	}
-	if key != 0 {
-		l.stamped[key] = true
-	}
+	l.stamped[key] = key != 0
 	return shares
 }
 
@@ -89,20 +80,4 @@ func (w *row) hashOf(columns []column, kind string) (sum uint64) {
 		}
 	}
 	return sum
-}
-
-// flushSeries sends all groups in batches of several partitions.
-func (l *loader) flushSeries(ctx context.Context) {
-	var rows []*row
-	size := 0
-	for _, g := range l.groups.take() {
-		if len(rows) > 0 && (len(rows)+len(g.rows) > seriesBatchRows || size+g.size > seriesBatchBytes) {
-			l.sender.submit(ctx, slices.Clip(rows))
-			rows, size = nil, 0
-		}
-		rows, size = append(rows, g.rows...), size+g.size
-	}
-	if len(rows) > 0 {
-		l.sender.submit(ctx, rows)
-	}
 }

@@ -18,6 +18,8 @@ type server struct {
 	table []wire.Column
 	kinds []string // of the columns
 
+	isNodedb bool // otherwise it lacks system_views, like Cassandra
+
 	mu struct {
 		sync.Mutex
 		rows       map[string]map[string]cell // primary key, column
@@ -109,6 +111,9 @@ func (s *server) answer(h wire.Header, body []byte) (wire.Opcode, []byte) {
 		var q wire.Query
 		if err := q.Decode(body, h.Version); err != nil {
 			return fail(wire.Errorf(wire.CodeProtocol, "%v", err))
+		}
+		if strings.Contains(q.CQL, "system_views.") && !s.isNodedb {
+			return fail(wire.Errorf(wire.CodeInvalid, "no such table"))
 		}
 		return wire.OpResult, s.query(&q)
 	case wire.OpPrepare:
