@@ -50,8 +50,10 @@ func (e *Engine) copyIn(ctx context.Context, s *Session, planned *plan.Plan, p *
 			err = w.Write(exec.Bound{Plan: c.Insert, Values: values})
 		}
 	}
-	if failed := w.Close(); errors.Is(err, io.EOF) {
-		err = failed
+	if errors.Is(err, io.EOF) {
+		err = w.Close()
+	} else {
+		w.Abandon()
 	}
 	if err != nil {
 		refusal := *wire.From(wire.CodeInvalid, sqlstate.Default(sqlstate.DataException, err))

@@ -151,7 +151,9 @@ func NewEngine(c exec.Cluster, o Options) *Engine {
 	if o.MaxPreparedCost <= 0 {
 		o.MaxPreparedCost = DefaultMaxPreparedCost
 	}
-	o.Exec.ReadCDC = cdcReader(c)
+	if o.Exec.ReadCDC = cdcReader(c); o.SQL != nil && o.SQL.Pool != nil {
+		o.Exec.Temporary = o.SQL.Pool.CreateOptional
+	}
 	e := &Engine{exec: exec.New(c, o.Exec), shared: &shared{prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit, activity: o.Activity, traces: o.Traces}}
 	e.readOnly, e.drafts, e.base = o.ReadOnly, draft.NewKeeper(e.exec), e
 	e.scheduler, e.version = o.Scheduler, o.Release

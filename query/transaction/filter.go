@@ -60,6 +60,12 @@ func (f *rowFilter) has(hash uint64) bool {
 	return slices.ContainsFunc(f.parts, func(part bloom.Filter) bool { return part.MayHave(hash) })
 }
 
+// mayHave is false only if nothing that was added is about one of a mutation's rows.
+func (f *rowFilter) mayHave(m *row.Mutation) bool {
+	return f.headers && f.has(hashOfRow(m.Key, nil)+headerOfPartition) ||
+		slices.ContainsFunc(m.Rows, func(e row.Entry) bool { return f.has(hashOfRow(m.Key, e.Clustering)) })
+}
+
 // mayMeet is false only if a read finds nothing of what was added.
 func (f *rowFilter) mayMeet(spec *storeapi.ReadSpec) bool {
 	if len(f.parts) == 0 {

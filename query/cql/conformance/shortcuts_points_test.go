@@ -15,14 +15,17 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// pointBatches writes the same unlogged batches to two series tables, as points to one and as mutations to the other.
-func (c *comparison) pointBatches() {
+// pointBatches writes the same unlogged batches to two tables, with and without the shortcuts of batches. A series table
+// gets them as points, or as mutations.
+func (c *comparison) pointBatches(options string) {
 	defer fault.PointBatches.Switch(true)
+	defer fault.RepeatedInserts.Switch(true)
 	var answers [2][]string
 	began := time.Now()
 	for i, table := range []string{"by_mutations", "by_points"} {
 		fault.PointBatches.Switch(i == 1)
-		c.must("CREATE TABLE " + table + " (k int, at timestamp, s int static, a int, b text, PRIMARY KEY (k, at)) WITH series = {}")
+		fault.RepeatedInserts.Switch(i == 1)
+		c.must("CREATE TABLE " + table + " (k int, at timestamp, s int static, a int, b text, PRIMARY KEY (k, at)) " + options)
 		mix := rand.New(rand.NewPCG(c.seed, 3))
 		for range 30 {
 			batch := "BEGIN UNLOGGED BATCH "
@@ -56,7 +59,8 @@ func (c *comparison) pointBatches() {
 	}
 }
 
-// repeatedInserts sends batches of one prepared INSERT, some of whose values are null, unset or invalid. It returns the errors.
+// repeatedInserts sends batches of one prepared INSERT, some of whose values are null, unset or invalid. It returns the
+// errors and warnings.
 func (c *comparison) repeatedInserts(table string, mix *rand.Rand, began time.Time) (refusals []string) {
 	e, session := c.nodes[0].Engine(), &query.Session{Keyspace: "d", Internal: true}
 	insert, err := e.Prepare(c.t.Context(), session, "INSERT INTO "+table+" (b, k, at, a) VALUES (?, ?, ?, ?) USING TIMESTAMP ?", "")
@@ -83,7 +87,9 @@ func (c *comparison) repeatedInserts(table string, mix *rand.Rand, began time.Ti
 			batch[i] = query.BatchStatement{ID: &insert.ID, Values: values, Unset: unset}
 		}
 		params := &query.Params{Level: consistency.All, Timestamp: base + 2*n}
-		if _, err := e.Batch(c.t.Context(), session, query.BatchUnlogged, batch, params); err != nil {
+		if res, err := e.Batch(c.t.Context(), session, query.BatchUnlogged, batch, params); err == nil {
+			refusals = append(refusals, strings.ReplaceAll(fmt.Sprint(res.Warnings), table, "T"))
+		} else {
 			reason, _, _ := strings.Cut(strings.ReplaceAll(err.Error(), table, "T"), "ahead of now")
 			refusals = append(refusals, fmt.Sprint(n, statementPlace.ReplaceAllString(reason, "")))
 		}

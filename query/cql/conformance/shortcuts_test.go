@@ -60,10 +60,12 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 	c.nodes = three
 	c.taggedSeries()
 	c.queues()
-	c.pointBatches()
+	c.pointBatches("WITH series = {}")
+	c.pointBatches("")
 	c.rangeTombstones()
 	c.sortedIndexes()
 	c.oneRowWrites()
+	c.newRows()
 	c.differingReplicas(false)
 	c.differingReplicas(true)
 	c.seriesScans(0)

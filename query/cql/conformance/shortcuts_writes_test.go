@@ -52,9 +52,12 @@ func (c *comparison) oneRowWrites() {
 	}
 }
 
-func (c *comparison) writeBoth(text string) {
+func (c *comparison) writeBoth(text string) { c.writeWithAndWithout(fault.OneWrite, text) }
+
+// writeWithAndWithout is writeBoth for any shortcut. It returns the rows, or the SQLSTATE and the message.
+func (c *comparison) writeWithAndWithout(shortcut *fault.Shortcut, text string) []string {
 	answer := func(schema string, on bool) []string {
-		fault.OneWrite.Switch(on)
+		shortcut.Switch(on)
 		session := &query.Session{Internal: true, Language: query.LanguageSQL}
 		params := &query.Params{Level: consistency.Quorum, Timestamp: query.NoTimestamp}
 		res, err := c.nodes[0].Engine().Query(c.t.Context(), session, strings.ReplaceAll(text, "@", schema), params)
@@ -66,7 +69,9 @@ func (c *comparison) writeBoth(text string) {
 		}
 		return []string{sqlstate.Of(err), strings.ReplaceAll(err.Error(), schema, "@")}
 	}
-	if slow, fast := answer("slow", false), answer("fast", true); !slices.Equal(fast, slow) {
+	slow, fast := answer("slow", false), answer("fast", true)
+	if !slices.Equal(fast, slow) {
 		c.t.Errorf("seed %d: %s\nfast %q\nslow %q", c.seed, text, fast, slow)
 	}
+	return fast
 }

@@ -219,6 +219,9 @@ func (r *request) checkBatch(kind cql.BatchKind, writes []coordinator.Write) ([]
 	size, tables := 0, []string(nil)
 	for i := range writes {
 		size += writes[i].Mutation.Size()
+		if i > 0 && writes[i].Table == writes[i-1].Table {
+			continue
+		}
 		if name := writes[i].Table.Keyspace + "." + writes[i].Table.Name; !slices.Contains(tables, name) {
 			tables = append(tables, name)
 		}

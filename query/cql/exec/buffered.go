@@ -53,6 +53,10 @@ type Buffered interface {
 	MayFill(t *schema.Table) bool
 	// Fill stores rows of such a table at once, without locks or reads. It overwrites the elements of writes.
 	Fill(ctx context.Context, writes []coordinator.Write) error
+	// MayAddNew reports whether the statement's further rows of a table, which must not exist, can go through AddNew.
+	MayAddNew(t *schema.Table) bool
+	// AddNew stores those of some rows that are certainly new, and returns the others. Each write has one row.
+	AddNew(ctx context.Context, writes []coordinator.Write) (doubtful []coordinator.Write, err error)
 	// Repeatable reports whether the transaction has one snapshot for all its statements. Reads then see it.
 	Repeatable() bool
 	// Serializable reports whether its isolation level is SERIALIZABLE.

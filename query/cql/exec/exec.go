@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/base/sorter"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
@@ -191,6 +192,7 @@ type common struct {
 
 	bulkLines *turnqueue.Queues // of bulk writes to one partition
 	memory    *budget.Pool
+	temporary func() (sorter.File, error)
 
 	sequences   sequence.Sequences
 	constraints *constraints.Node
@@ -218,6 +220,9 @@ type Options struct {
 	Memory         *budget.Pool // of all requests; nil: they have no limit
 	ReadCDC        CDCReader    // nil: CDC tables can't be read
 
+	// Temporary creates a file in which a bulk write sorts its rows. nil: it sorts only in memory.
+	Temporary func() (sorter.File, error)
+
 	CertificateRoles bool                 // a client certificate logs in as the role that it names
 	CompileFormula   plan.FormulaCompiler // nil: writes to tables with SQL expressions fail
 }
@@ -237,7 +242,7 @@ func New(c Cluster, o Options) *Executor {
 	}
 	x := &Executor{cluster: c, passwords: o.Passwords, readCDC: o.ReadCDC}
 	x.common = &common{
-		node: c, system: systables.Keyspaces(), release: o.ReleaseVersion, memory: o.Memory, rooms: new(rooms),
+		node: c, system: systables.Keyspaces(), release: o.ReleaseVersion, memory: o.Memory, temporary: o.Temporary, rooms: new(rooms),
 		reused: new(reused), authorizes: o.Authorizes, compileFormula: o.CompileFormula, certificateRoles: o.CertificateRoles,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next, Log: new(plan.LogCounter)},
 	}

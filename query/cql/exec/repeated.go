@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
@@ -21,7 +22,7 @@ var (
 // plainRowBytes and plainCellBytes bound what row.AppendPlain adds to the values, once and for each cell.
 const plainRowBytes, plainCellBytes = 16, 6
 
-// repeatedInsert builds the rows of a batch that runs one prepared INSERT into a series table many times, as loaders do.
+// repeatedInsert builds the rows of a batch that runs one prepared INSERT many times, as loaders do.
 // What depends only on the statement was checked for the batch's first row. It never reports an error: any row that is
 // unusual or wrong is left to request.mutations.
 type repeatedInsert struct {
@@ -31,7 +32,7 @@ type repeatedInsert struct {
 	cells []plan.Cell // by ascending column id
 	flat  bool        // no bound value has to be converted
 
-	first, last int64 // the ticks that may be written
+	first, last int64 // the ticks that may be written to a series table
 	checked     int64 // the last write timestamp that passed mutator.checkStamp; 0: none
 
 	columns []row.ColumnID
@@ -41,25 +42,30 @@ type repeatedInsert struct {
 	entries []row.Entry // likewise
 }
 
-// repeatInsert returns nil unless a statement, which has just run, writes bound values to one plain row of a series table.
+// repeatInsert returns nil unless a statement, which has just run, writes bound values to one plain row.
 func (r *request) repeatInsert(p *plan.Plan, w *plan.Write) *repeatedInsert {
 	t := w.Table
-	if t.Series == nil || !w.Marker || !w.Plain() || p.Calls || len(w.Statics) > 0 || w.Checks != nil || w.TTL != nil ||
-		t.HasSpellings() || r.x.guards.Load().values {
+	if !w.Marker || !w.Plain() || p.Calls || len(w.Statics) > 0 || w.Checks != nil || w.TTL != nil || t.Options.DefaultTTL > 0 ||
+		t.HasSpellings() || r.x.guards.Load().values || t.Compact || len(t.Views) > 0 || len(p.FloatKeys) > 0 ||
+		r.params.Level == consistency.Any {
 		return nil
 	}
 	for _, c := range w.Cells {
-		if c.Op != plan.CellSet || c.Value == nil || c.Value.Op != plan.OpMarker || c.Column.Type.Kind == types.Vector {
+		of := c.Column.Type
+		if c.Op != plan.CellSet || c.Value == nil || c.Value.Op != plan.OpMarker || c.Column.Mask != nil ||
+			of.Kind == types.Vector || of.IsMultiCell() || of.IsStoredArray() {
 			return nil
 		}
 	}
-	if !fault.PointBatches.Take() {
+	if !fault.RepeatedInserts.Take() {
 		return nil
 	}
 	x := &repeatedInsert{r: r, plan: p, w: w, cells: slices.Clone(w.Cells)}
 	slices.SortFunc(x.cells, func(a, b plan.Cell) int { return cmp.Compare(a.Column.ID, b.Column.ID) })
 	x.flat = !slices.ContainsFunc(p.Markers, func(m plan.ColumnSpec) bool { return len(m.Type.Elems) > 0 || hasJSON(m.Type) })
-	x.first, x.last = t.Series.PointRange(r.sources().Now())
+	if t.Series != nil {
+		x.first, x.last = t.Series.PointRange(r.sources().Now())
+	}
 	return x
 }
 
@@ -72,9 +78,8 @@ func (x *repeatedInsert) write(item *BatchItem) (_ coordinator.Write, ok bool) {
 	defer r.scratch.ReleaseTo(r.scratch.Used())
 	partition, single, _ := x.w.Where.Single(&r.env) // not single after an error
 	clustering, one, _ := x.w.Where.Row(&r.env)      // likewise
-	tick, timed := t.PointTime(clustering)
 	stamp, stamped := x.stamp()
-	if !single || !one || !timed || tick < x.first || tick > x.last || !stamped || !x.gather() {
+	if !single || !one || t.IsEmptyKey(partition.Key) || !x.isInTime(clustering) || !stamped || !x.gather() {
 		return coordinator.Write{}, false
 	}
 	size := plainRowBytes + plainCellBytes*len(x.columns) + len(x.values)
@@ -94,6 +99,15 @@ func (x *repeatedInsert) write(item *BatchItem) (_ coordinator.Write, ok bool) {
 	return coordinator.Write{Table: t, Mutation: m}, r.env.Retain(mutationCopies*m.Size()) == nil
 }
 
+// isInTime is false for a point that a series table may refuse.
+func (x *repeatedInsert) isInTime(clustering []byte) bool {
+	if x.w.Table.Series == nil {
+		return true
+	}
+	tick, timed := x.w.Table.PointTime(clustering)
+	return timed && x.first <= tick && tick <= x.last
+}
+
 // bind is request.bind for a later statement with the same plan.
 func (x *repeatedInsert) bind(item *BatchItem) bool {
 	markers := x.plan.Markers
@@ -106,6 +120,7 @@ func (x *repeatedInsert) bind(item *BatchItem) bool {
 		if !anyBits && t.Validate(v) != nil {
 			return false
 		}
+		x.r.cautionMillis(markers[i].Name, t, v)
 	}
 	x.r.env.Values, x.r.env.Unset = item.Values, item.Unset
 	return true

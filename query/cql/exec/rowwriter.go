@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,8 +70,9 @@ type RowWriter struct {
 
 	uncancelled context.Context // of the requests that are sent
 
-	fills     bool // see TryFill
-	nextBatch int  // how many rows ChangeFirst takes; 0: it has not run
+	sorted    *rowSorter // nil: rows are sent as they come
+	fills     bool       // see TryFill
+	nextBatch int        // how many rows ChangeFirst takes; 0: it has not run
 
 	pending []coordinator.Write
 	rows    int // in pending
@@ -155,6 +157,10 @@ func (w *RowWriter) Write(b Bound) error {
 	if err != nil {
 		return err
 	}
+	if w.sorted != nil {
+		w.pending = pending[:0]
+		return cmp.Or(w.err(), context.Cause(w.ctx), w.sort(pending))
+	}
 	for i := len(w.pending); i < len(pending); i++ {
 		w.bytes += pending[i].Mutation.Size()
 	}
@@ -162,7 +168,11 @@ func (w *RowWriter) Write(b Bound) error {
 	if w.rows++; w.rows < requestRows && w.bytes < requestBytes {
 		return nil
 	}
-	return w.flush()
+	if err := w.flush(); err != nil {
+		return err
+	}
+	w.beginSorting(b.Plan.Body.(*plan.Write).Table)
+	return nil
 }
 
 func (w *RowWriter) err() error {
@@ -197,11 +207,12 @@ type rowRequest struct {
 	rows      int64
 	bytes     int
 	statement string
+	sorted    bool // see rowsorter.go
 }
 
 // takePending returns the pending rows once they may be sent. It takes a slot, if the writer has any.
 func (w *RowWriter) takePending() (rowRequest, error) {
-	next := rowRequest{w.pending, int64(w.rows), w.bytes, w.builder.statement()}
+	next := rowRequest{writes: w.pending, rows: int64(w.rows), bytes: w.bytes, statement: w.builder.statement()}
 	w.pending, w.rows, w.bytes = nil, 0, 0
 	if err := w.err(); err != nil || next.rows == 0 {
 		return next, err
@@ -273,6 +284,9 @@ func (w *RowWriter) send(r *request, next rowRequest) (err error) {
 		w.count(rows, err)
 		return err
 	}
+	if next.sorted {
+		return w.insertSorted(r, writes)
+	}
 	if w.Unique && len(writes) > 0 {
 		return w.insertNew(r, writes)
 	}
@@ -327,11 +341,18 @@ func (w *RowWriter) Close() error {
 	if err == nil && last.rows > 0 {
 		w.deliver(last)
 	}
+	w.endSorting(err == nil)
 	w.sending.Wait()
 	if failed := w.err(); failed != nil {
 		return failed
 	}
 	return err
+}
+
+// Abandon is Close for a statement that has failed. It discards the sorted rows, which would only be rolled back.
+func (w *RowWriter) Abandon() {
+	w.endSorting(false)
+	_ = w.Close() // Its error is the statement's, or came later.
 }
 
 // Written is the number of rows that were acknowledged.

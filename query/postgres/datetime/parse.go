@@ -100,6 +100,9 @@ func (r *reading) timestamp(text, typeName string) (int64, error) {
 }
 
 func (r *reading) read(text string) error {
+	if r.readISO(text) {
+		return r.finish()
+	}
 	tokens, err := tokenize(text)
 	for i := 0; i < len(tokens) && err == nil; i++ {
 		prefix := r.prefix

@@ -68,8 +68,8 @@ func decodeTime(b []byte, isText bool, from, to *types.Type, in eval.Input) (val
 	} else {
 		value, err = timeFromBinary(b, from)
 	}
-	if err != nil {
-		return nil, err
+	if err != nil || from.Equal(to) {
+		return value, err
 	}
 	value, err = eval.CastValueIn(value, from, to, in.Zone)
 	if errors.Is(err, eval.ErrNoCast) {

@@ -119,6 +119,9 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, in eval.Input)
 	if value := decodeInteger(b, oid, format, to); value != nil {
 		return value, nil
 	}
+	if oid == pgtype.TextOID && to == types.VarcharType && to.Validate(b) == nil {
+		return b, nil
+	}
 	b, oid = asPlainParameter(b, oid, format)
 	element := func(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error) {
 		return decodeIn(b, oid, format, to, in)

@@ -33,7 +33,7 @@ type writing struct {
 func (q *query) runWrite(ctx context.Context, x *eval.Run, run func()) {
 	q.openWriter(ctx, q.AllWrites[0])
 	if err := q.guard(run); err != nil {
-		x.Pace.Wait(func() { _ = q.writer.Close() }) // its error is err, or came later
+		x.Pace.Wait(q.writer.Abandon)
 		eval.Fail(q.writer.Report(wireError(err)))
 	}
 }

@@ -1,17 +1,13 @@
 package eval
 
 import (
-	"io"
-
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/nodedb/nodedb/vnodes/base/sorter"
 )
 
 // File is where one query spills.
-type File interface {
-	io.Writer
-	io.ReaderAt
-	io.Closer
-}
+type File = sorter.File
 
 // Extent is a batch in the file.
 type Extent struct {
@@ -55,3 +51,34 @@ func (x *Run) Unspill(e Extent) []byte {
 
 // Spilled is how many bytes the run and its closed forks have written to disk.
 func (x *Run) Spilled() int64 { return x.spilled + x.forksSpilled }
+
+// CreateOptional creates a file that only saves time. It counts as spilled, and refuses a write once half of the disk
+// space for spilling is taken, so that it does not fail a query.
+func (p *Pool) CreateOptional() (File, error) {
+	if p.Create == nil || p.Disk == 0 {
+		return nil, ErrSpill
+	}
+	f, err := p.Create()
+	if err != nil {
+		return nil, err
+	}
+	return &optionalFile{File: f, pool: p}, nil
+}
+
+type optionalFile struct {
+	File
+	pool *Pool
+	size int64
+}
+
+func (f *optionalFile) Write(b []byte) (int, error) {
+	if f.size += int64(len(b)); f.pool.spilled.Add(int64(len(b))) > f.pool.Disk/2 {
+		return 0, ErrSpill
+	}
+	return f.File.Write(b)
+}
+
+func (f *optionalFile) Close() error {
+	f.pool.spilled.Add(-f.size)
+	return f.File.Close()
+}

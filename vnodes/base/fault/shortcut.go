@@ -83,6 +83,12 @@ var (
 // PointBatches is the shortcut of writes: an unlogged batch for a series table travels as one batch of points.
 var PointBatches = newShortcut("point-batches")
 
+// RepeatedInserts is the shortcut of batches: the rows of one prepared INSERT share the checks of its first row.
+var RepeatedInserts = newShortcut("repeated-inserts")
+
+// NewRows is the shortcut of large INSERTs: rows that are certainly new are sorted, and go past the transaction's buffer.
+var NewRows = newShortcut("new-rows")
+
 // SoleReplica is the shortcut of Paxos rounds: the only replica accepts and commits in one step.
 var SoleReplica = newShortcut("sole-replica")
 

@@ -1,0 +1,44 @@
+package conformance
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/transaction"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
+)
+
+// newRows runs the same large INSERTs in two schemas, of which one gets all rows through the transaction's buffer.
+func (c *comparison) newRows() {
+	defer func(was int) { transaction.MaxSharedRows = was }(transaction.MaxSharedRows)
+	transaction.MaxSharedRows = 0
+	rows := 6000
+	if sizes.Current() != "" {
+		rows = 300
+	}
+	series := fmt.Sprintf("generate_series(1, %d)", rows)
+	for _, step := range []struct {
+		text  string
+		fails bool
+	}{
+		{text: "CREATE SCHEMA IF NOT EXISTS @"},
+		{text: "CREATE TABLE @.bulk (k int, c int, n int NOT NULL, tags text[], PRIMARY KEY (k, c))"},
+		{text: "INSERT INTO @.bulk (k, c, n) VALUES (0, 0, 0), (-1, -1, 0), (7, 7, 7)"},
+		{text: "DELETE FROM @.bulk WHERE k IN (7, 9)"},
+		{text: "ALTER TABLE @.bulk ADD later int DEFAULT 5"},
+		{text: "ALTER TABLE @.bulk ALTER later DROP DEFAULT"},
+		{text: "INSERT INTO @.bulk (k, c, n) SELECT i, i, 1 FROM " + series + " i UNION ALL SELECT -1, -1, 1", fails: true},
+		{text: "INSERT INTO @.bulk (k, c, n) SELECT i, i, 1 FROM " + series + " i UNION ALL SELECT 1, 1, 1", fails: true},
+		{text: fmt.Sprintf("INSERT INTO @.bulk (k, c, n) SELECT least(i, %d), 1, 1 FROM %s i", rows-1, series), fails: true},
+		{text: "INSERT INTO @.bulk (k, c, n, tags) SELECT i, i, i, CASE WHEN i % 3 > 0 THEN ARRAY[i::text] END FROM " + series + " i"},
+		{text: "INSERT INTO @.bulk (k, c, n) SELECT k % 10, -2 - c, n FROM @.bulk WHERE k > 0"},
+		{text: "SELECT count(*), count(later), md5(string_agg(concat(k, ' ', c, ' ', n, tags, later), ',' ORDER BY k, c)) FROM @.bulk"},
+	} {
+		got := c.writeWithAndWithout(fault.NewRows, step.text)
+		if slices.Contains(got, sqlstate.UniqueViolation) != step.fails {
+			c.t.Fatalf("%s: %v", step.text, got)
+		}
+	}
+}
