@@ -206,3 +206,16 @@ func TestReadingAheadChangesNoReport(t *testing.T) {
 		t.Errorf("from a pipe: %.2000s\nfrom a file: %.2000s", results[0], results[1])
 	}
 }
+
+// One batch has more rows than MaxRejects, but a higher limit would not help.
+func TestStoppedBulkLoadNamesItsCause(t *testing.T) {
+	for _, refusal := range []*wire.Error{wire.Errorf(wire.CodeUnauthorized, "may not MODIFY"), wire.Errorf(wire.CodeOverloaded, "busy")} {
+		s := newNodedb(t)
+		s.mu.fault = func(int, []map[string][]byte) *wire.Error { return refusal }
+		o := bulkFile(t, s, 0)
+		o.MaxRejects, o.Attempts = 1, 1
+		if _, err := Run(t.Context(), o); !errors.As(err, new(*wire.Error)) || strings.Contains(err.Error(), "rejected") {
+			t.Errorf("%v: %v", refusal, err)
+		}
+	}
+}

@@ -229,9 +229,9 @@ func (s *sender) decide(ctx context.Context, r result) {
 	case r.err == nil:
 		s.rows.Add(int64(len(j.part())))
 		s.advance(j, 2*len(j.part()))
-	case fatal(r.err):
-		s.giveUp(j, r.err)
+	case fatal(r.err): // The first failure is the load's error, and the job's rejects may exceed MaxRejects.
 		s.fail(fmt.Errorf("%w: %w", ErrStopped, r.err))
+		s.giveUp(j, r.err)
 	case !session.Passing(r.err) && len(j.part()) > 1:
 		j.step, j.attempts = len(j.part())/2, 0
 		s.send(j)
@@ -243,9 +243,9 @@ func (s *sender) decide(ctx context.Context, r result) {
 	case ctx.Err() != nil:
 		s.giveUp(j, r.err)
 	case j.attempts+1 >= s.o.Attempts:
-		s.giveUp(j, r.err)
 		s.fail(fmt.Errorf("%w: row %d (line %d) was not acknowledged in %d attempts: %w", ErrStopped, j.part()[0].number, j.part()[0].line,
 			s.o.Attempts, r.err))
+		s.giveUp(j, r.err)
 	default:
 		s.later(j, r.err)
 	}
