@@ -56,7 +56,7 @@ func (l *Averages) Order(nodes []*vnodes.Node, random func(n int) int) {
 		return
 	}
 	if random(exploreOneIn) != 0 {
-		l.sort(nodes, l.expected)
+		l.FastestFirst(nodes)
 		return
 	}
 	for i := len(nodes) - 1; i > 0; i-- {
@@ -65,6 +65,9 @@ func (l *Averages) Order(nodes []*vnodes.Node, random func(n int) int) {
 	}
 	l.NearestFirst(nodes)
 }
+
+// FastestFirst is Order without the shuffle.
+func (l *Averages) FastestFirst(nodes []*vnodes.Node) { l.sort(nodes, l.expected) }
 
 // NearestFirst is Order by links and health alone. Replicas that are about equally far keep their order.
 func (l *Averages) NearestFirst(nodes []*vnodes.Node) {

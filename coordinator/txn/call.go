@@ -60,9 +60,12 @@ func (p *proposer) chooseQuorum() error {
 	if err != nil {
 		return err
 	}
-	if p.owners.Moving() {
+	switch {
+	case p.owners.Moving():
 		p.c.steps.NearestFirst(to)
-	} else {
+	case p.allowance.weight > 0: // A replica with one stray prepare of a large round would take it for abandoned.
+		p.c.steps.FastestFirst(to)
+	default:
 		p.c.steps.Order(to, p.c.Random)
 	}
 	slices.SortStableFunc(to, func(a, b *vnodes.Node) int { return p.promised(b) - p.promised(a) })
