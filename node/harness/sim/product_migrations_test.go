@@ -90,7 +90,13 @@ func (l *load) run(c *appClient, how string) {
 		}
 		return
 	case "copy":
-		all.do(func() history.Outcome { return notAtomic(l.copy(c)) })
+		all.do(func() history.Outcome {
+			if size == loadSizes["small"] || l.first%2000 == 0 || strings.HasPrefix(l.table, "plain") {
+				return notAtomic(l.copy(c))
+			}
+			// At this level a large transaction locks its table at once, and so takes the bulk path.
+			return c.transact("BEGIN ISOLATION LEVEL SERIALIZABLE", func() error { return l.copy(c).err })
+		})
 	case "transaction":
 		all.do(func() history.Outcome {
 			return c.transact("BEGIN", func() error { return c.runAll(l.insertion(0, 2, true), l.insertion(2, size, true)) })
