@@ -34,3 +34,19 @@ func TestAWriteNeverLocksARowThatFailsItsConditions(t *testing.T) {
 		}
 	}
 }
+
+// The partition's tombstone hides that of the row, which is no change for a transaction that inserts the row again.
+func TestDeletingAPartitionSparesAnInsertOfADeletedRow(t *testing.T) {
+	inserter, deleter := open(t), eval.Must(connectPostgreSQL(t, ""))
+	says(t, inserter, "CREATE SCHEMA again", "CREATE SCHEMA")
+	says(t, inserter, "CREATE TABLE again.t (p int, c int, PRIMARY KEY (p, c))", "CREATE TABLE")
+	says(t, inserter, "INSERT INTO again.t VALUES (1, 1)", "INSERT 0 1")
+	for _, level := range []string{"READ COMMITTED", "REPEATABLE READ"} {
+		says(t, deleter, "DELETE FROM again.t WHERE p = 1 AND c = 1", "DELETE 1")
+		says(t, inserter, "BEGIN ISOLATION LEVEL "+level, "BEGIN")
+		says(t, inserter, "INSERT INTO again.t VALUES (1, 1)", "INSERT 0 1")
+		says(t, deleter, "DELETE FROM again.t WHERE p = 1", "DELETE 0")
+		says(t, inserter, "COMMIT", "COMMIT")
+	}
+	says(t, deleter, "DELETE FROM again.t WHERE p = 1", "DELETE 1")
+}

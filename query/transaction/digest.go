@@ -38,7 +38,11 @@ func (d *digest) add(other digest) {
 }
 
 // agrees reports whether two digests are equal up to and including an aspect.
+// Rows that are absent in both have no versions to compare: the deletion of a range hides their tombstones.
 func (d digest) agrees(other digest, upTo aspect) bool {
+	if d[values] == 0 {
+		d[versions] = other[versions]
+	}
 	return slices.Equal(d[:upTo+1], other[:upTo+1])
 }
 
