@@ -183,6 +183,9 @@ func TestSequentialDiskWaits(t *testing.T) {
 		}
 		for i, c := range readWaits {
 			s.must(consistency.All, fmt.Sprintf("SELECT p FROM %s.cold%d WHERE p = 0 LIMIT 1", c.table.keyspace, i))
+			if c.table == coldSQL { // The first lock opens an SSTable of system entries.
+				c.table.play(s.story, i, "BEGIN; SELECT v FROM @ WHERE p = 0 FOR UPDATE")
+			}
 			check("reads", measure(&device.Reads, i, c), c)
 		}
 		// A write that fills the memtable syncs under a mutex, and a job that waits for it would stop virtual time.
