@@ -70,6 +70,27 @@ func TestBulkLoadEqualsSingleWrites(t *testing.T) {
 	}
 }
 
+// Some rows are larger than a chunk, a batch, the queue and a run. Each key's last line wins, whatever its size.
+func TestBulkLoadOfLargeRowsEqualsSingleWrites(t *testing.T) {
+	lines := []string{"id,n,note"}
+	for n, size := range []int{1, chunkBytes, 1, bulkBatchBytes, bulkBatchBytes + 1, 1, queuedBytes + 1, 1, 1, 1} {
+		lines = append(lines, fmt.Sprintf("%d,%d,%s", n%7, n, strings.Repeat("x", size)))
+	}
+	load := func(batchRows int) *server {
+		s := newNodedb(t)
+		o := bulkFile(t, s, 0)
+		if err := os.WriteFile(o.File, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		o.BatchRows = batchRows
+		mustLoad(t, o, 10, 0)
+		return s
+	}
+	if single := load(1).dump(); len(single) != 7 || !maps.Equal(load(0).dump(), single) {
+		t.Error("the tables differ, or lack rows")
+	}
+}
+
 func TestBulkLoadArrivesInTheOrderOfTokens(t *testing.T) {
 	s := newNodedb(t)
 	var tokens []vnodes.Token

@@ -34,6 +34,9 @@ func (c *comparison) newRows() {
 		{text: fmt.Sprintf("INSERT INTO @.bulk (k, c, n) SELECT least(i, %d), 1, 1 FROM %s i", rows-1, series), fails: true},
 		{text: "INSERT INTO @.bulk (k, c, n, tags) SELECT i, i, i, CASE WHEN i % 3 > 0 THEN ARRAY[i::text] END FROM " + series + " i"},
 		{text: "INSERT INTO @.bulk (k, c, n) SELECT k % 10, -2 - c, n FROM @.bulk WHERE k > 0"},
+		// The last two rows are each larger than a part of the sorted rows.
+		{text: fmt.Sprintf("INSERT INTO @.bulk (k, c, n, tags) SELECT -i, 1, i, ARRAY[repeat('x', CASE WHEN i > %d THEN 1100000 ELSE 1 END)] "+
+			"FROM %s i", rows-2, series)},
 		{text: "SELECT count(*), count(later), md5(string_agg(concat(k, ' ', c, ' ', n, tags, later), ',' ORDER BY k, c)) FROM @.bulk"},
 	} {
 		got := c.writeWithAndWithout(fault.NewRows, step.text)
