@@ -79,6 +79,10 @@ func settleBlobs() {
 }
 
 func TestBlobRowsAreWrittenOnceAndBypassTheCache(t *testing.T) {
+	synctest.Test(t, blobRowsAreWrittenOnce)
+}
+
+func blobRowsAreWrittenOnce(t *testing.T) {
 	fs := disk.Crashable()
 	e := openBlobs(t, fs)
 	writeBlobs(t, e, 200)
@@ -94,8 +98,12 @@ func TestBlobRowsAreWrittenOnceAndBypassTheCache(t *testing.T) {
 	e = must(Open(Options{FS: fs, Dir: "data"}))
 	defer func() { check(t, e.Close()) }()
 	check(t, e.db.Compact(t.Context(), []byte{0}, []byte{1}, false)) // before the tables are known
-	check(t, e.SetTables(withBlobs, 10))
 	wantBlobRows(t, e, 201)
+	check(t, e.SetTables(withBlobs, 10))
+	synctest.Wait() // for the recompression of the files that were written without the table's codec
+	if copied := e.db.Metrics().Total().BlobBytesCompacted; copied > 2*blobRowBytes {
+		t.Errorf("recompressing the keys copied %d bytes of rows", copied)
+	}
 	if u := e.Usage(); u.Data < 201*blobRowBytes || u.Total < u.Data || e.FileBytes() != u.Data {
 		t.Errorf("after a restart the usage is %+v, and the files have %d bytes", u, e.FileBytes())
 	}
