@@ -40,6 +40,7 @@ import (
 	"github.com/nodedb/nodedb/node/maintenance/handoff"
 	"github.com/nodedb/nodedb/node/maintenance/healing"
 	"github.com/nodedb/nodedb/node/maintenance/initscripts"
+	"github.com/nodedb/nodedb/node/maintenance/layerfiles"
 	"github.com/nodedb/nodedb/node/maintenance/recheck"
 	"github.com/nodedb/nodedb/node/maintenance/retention"
 	"github.com/nodedb/nodedb/node/maintenance/spans"
@@ -48,6 +49,7 @@ import (
 	"github.com/nodedb/nodedb/node/monitor/timeline"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query/activity"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -129,6 +131,8 @@ type instance struct {
 	rechecker   *recheck.Keeper
 	splits      *splitGuard
 	reserve     *reservePolicy
+	layerFiles  *layerfiles.Service
+	temporary   func() (eval.File, error) // creates a file that is deleted when it is closed, or at the next start
 	admin       *admin.API
 	security    *security.Guard
 	cluster     *cluster

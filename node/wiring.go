@@ -30,6 +30,7 @@ import (
 	"github.com/nodedb/nodedb/node/host/resources"
 	"github.com/nodedb/nodedb/node/maintenance/failover"
 	"github.com/nodedb/nodedb/node/maintenance/handoff"
+	"github.com/nodedb/nodedb/node/maintenance/layerfiles"
 	"github.com/nodedb/nodedb/node/maintenance/retention"
 	"github.com/nodedb/nodedb/node/maintenance/spans"
 	"github.com/nodedb/nodedb/node/maintenance/topology"
@@ -40,6 +41,7 @@ import (
 	"github.com/nodedb/nodedb/query/objectstore"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sorter"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -68,7 +70,8 @@ func (n *instance) openStore() error {
 	}
 	n.reserve = &reservePolicy{view: func() *view.View { return n.cluster.View() }, refused: map[string]bool{}}
 	engine, err := storage.Open(storage.Options{
-		Heal: n.directory.Heals(), SalvageDir: filepath.Join(n.Config.Data, "snapshots"),
+		Temporary: func() (sorter.File, error) { return n.temporary() },
+		Heal:      n.directory.Heals(), SalvageDir: filepath.Join(n.Config.Data, "snapshots"),
 		FS: n.FS, Dir: filepath.Join(n.Config.Data, "store"), Sync: mode, SyncPeriod: time.Duration(n.Config.CommitlogSyncPeriod),
 		OpenTables: n.files.Tables, CacheBytes: int64(n.Config.CacheSize), RowBytes: int64(n.Config.RowCacheSize), Logger: n.logger, Fatal: n.fatal, Metrics: n.metrics, Room: n.roomAgain,
 		HeadBytes: n.Host.HeadBytes, EagerBlobBytes: n.Host.EagerBlobBytes, Jobs: n.jobs, Machine: n.Host.Machine,
@@ -78,6 +81,9 @@ func (n *instance) openStore() error {
 		return fmt.Errorf("open %s: %w", n.Config.Data, err)
 	}
 	n.engine, n.reserve.engine = engine, engine
+	if n.temporary, err = distributed.SpillTo(n.FS, n.FS.PathJoin(n.Config.Data, "incoming"), engine.Room); err != nil {
+		return err
+	}
 	n.shares.MemTable = engine.MemTableBytes() // A small disk lowers it.
 	resources.SetStoreBytes(n.shares.Store())
 	measureShares(n.metrics, n.Host.Machine, n.shares)
@@ -144,16 +150,12 @@ func (n *instance) openTopology() error {
 		Self: c.self, Store: n.engine, Clock: n.clock, Cluster: c, Logger: n.logger,
 		Shelf: &snapshot.Shelf{FS: n.FS, Dir: filepath.Join(n.Config.Data, "snapshots"), Store: n.engine, Logger: n.logger},
 	}
-	create, err := distributed.SpillTo(n.FS, n.FS.PathJoin(n.Config.Data, "incoming"), n.engine.Room)
-	if err != nil {
-		return err
-	}
 	n.topology = topology.New(topology.Options{
 		Self: c.self, Config: n.Config, Cluster: c, Store: n.engine, Clock: n.clock, Transport: n.transport,
 		Peers: n.peers, Snapshots: n.snapshots, Logger: n.logger, Metrics: n.metrics, NewID: n.Host.NewID,
 		FileBytes: n.Host.FileBytes, Pacer: n.jobs.Pacer, Fatal: n.fatal, Rebuilt: n.ownEvent(timeline.DamageHealed),
 		Outdated: func() bool { return n.outdated.Load() != nil }, Scheduler: n.jobs.Scheduler(),
-		CreateTemporary: func() (topology.TemporaryFile, error) { return create() },
+		CreateTemporary: func() (topology.TemporaryFile, error) { return n.temporary() },
 	})
 	if n.departure.node = n; n.DrainBeforeLeaving {
 		n.topology.Clients = &n.departure
@@ -283,6 +285,13 @@ func (n *instance) serveTransport() error {
 		Executor: func() *exec.Executor { return n.Engine().Executor() },
 		Objects:  func() *objectstore.Store { return n.doors.objects },
 	}
+	n.layerFiles = &layerfiles.Service{
+		Self: c.self, DC: n.Config.Datacenter, Cluster: c, Transport: n.transport, Store: n.engine, Admission: &c.admission,
+		Scheduler: n.jobs.Scheduler(), Logger: n.logger, Readable: n.replica.Readable, Lifetime: n.jobs.Context(), Go: c.waits.Go,
+		Ingested: n.metrics.Counter("nodedb_transaction_ingested_rows_total",
+			"Rows of large SQL transactions that this replica has ingested as SSTables, instead of writing them."),
+	}
+	n.transport.Handle(rpc.VerbLayerFiles, n.layerFiles.Handle)
 	n.admin.Register()
 	n.replica.Register(n.forwarder)
 	n.batches.Register(n.transport)

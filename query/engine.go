@@ -133,6 +133,7 @@ type Options struct {
 	Traces          *trace.Recorder      // of statements that are traced unasked
 	SQL             *distributed.Options // nil: CQL alone
 	Scheduler       *sched.Scheduler     // nil: no request waits
+	PrepareFiles    draft.PrepareFiles   // nil: large transactions publish all rows by writes
 	ReadOnly        string               // why clients may change nothing; "": they may
 }
 
@@ -156,6 +157,7 @@ func NewEngine(c exec.Cluster, o Options) *Engine {
 	}
 	e := &Engine{exec: exec.New(c, o.Exec), shared: &shared{prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit, activity: o.Activity, traces: o.Traces}}
 	e.readOnly, e.drafts, e.base = o.ReadOnly, draft.NewKeeper(e.exec), e
+	e.drafts.PrepareFiles = o.PrepareFiles
 	e.scheduler, e.version = o.Scheduler, o.Release
 	if o.SQL != nil {
 		e.sql = distributed.New(e.exec, *o.SQL)

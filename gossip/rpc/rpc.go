@@ -112,6 +112,8 @@ const (
 	VerbDoubts
 	// VerbPrepared stores and fetches the texts of prepared writes.
 	VerbPrepared
+	// VerbLayerFiles has a replica turn the layers of a large transaction into SSTables, and ingest them.
+	VerbLayerFiles
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

@@ -16,6 +16,7 @@ var verbNames = [...]string{
 	VerbShareRound: "share-round", VerbEvaluate: "evaluate",
 	VerbForward: "forward", VerbPayload: "payload", VerbLocks: "locks", VerbSnapshot: "snapshot",
 	VerbReadRemains: "read-remains", VerbAnnounce: "announce", VerbDoubts: "doubts", VerbPrepared: "prepared",
+	VerbLayerFiles: "layer-files",
 }
 
 // String is the verb's name in logs and errors.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/hardware"
+	"github.com/nodedb/nodedb/vnodes/base/sorter"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -51,6 +52,9 @@ type engineCore struct {
 	dead     deadTables
 
 	snapshots openSnapshots
+
+	temporary     func() (sorter.File, error) // see Options.Temporary
+	preparedFiles atomic.Uint64               // numbers them
 
 	counts counters
 	order  sync.RWMutex // shared from before a write is visible until it is in syncer.syncing

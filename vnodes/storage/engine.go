@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sorter"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
@@ -79,6 +80,9 @@ type Options struct {
 	Room func()
 	// ClassOf classifies a write to a full disk; nil: the function ClassOf.
 	ClassOf func(*row.Mutation) storeapi.WriteClass
+
+	// Temporary creates the files in which index entries are sorted; nil: they are sorted in parts that fit into memory.
+	Temporary func() (sorter.File, error)
 
 	// Jobs is the node's runner, which lists the engine's jobs; nil: they are listed nowhere.
 	Jobs *background.Runner
@@ -166,7 +170,7 @@ func Open(o Options) (*Engine, error) {
 	jobs := o.Jobs.Child()
 	e := &Engine{
 		engineCore: engineCore{
-			dir: o.Dir, logger: o.Logger, fatal: o.Fatal, mode: o.Sync,
+			dir: o.Dir, logger: o.Logger, fatal: o.Fatal, mode: o.Sync, temporary: o.Temporary,
 			drained: make(chan struct{}), jobs: jobs, stop: jobs.Context().Done(),
 		},
 	}

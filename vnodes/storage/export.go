@@ -72,15 +72,20 @@ func AppendSortedFile(ctx context.Context, dst []byte, ms []row.Mutation) ([]byt
 	})
 }
 
-// appendSorted appends a file of what fill adds; nothing, if that is nothing.
-func appendSorted(dst []byte, fill func(add func(key, value []byte) error) error) ([]byte, error) {
-	out := appender(dst)
-	w := sstable.NewRawWriter(&out, sstable.WriterOptions{
+// sortedFileOptions are those of the SSTables that are written for ingestion.
+func sortedFileOptions() sstable.WriterOptions {
+	return sstable.WriterOptions{
 		BlockPropertyCollectors: []func() sstable.BlockPropertyCollector{direct.MarkHeaders(endsWithHeaderMarker)},
 
 		Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(), Compression: block.FastestCompression,
 		BlockSize: blockBytes, IndexBlockSize: indexBlockBytes, FilterPolicy: bloom.FilterPolicy(bloomBits), DisableValueBlocks: true,
-	})
+	}
+}
+
+// appendSorted appends a file of what fill adds; nothing, if that is nothing.
+func appendSorted(dst []byte, fill func(add func(key, value []byte) error) error) ([]byte, error) {
+	out := appender(dst)
+	w := sstable.NewRawWriter(&out, sortedFileOptions())
 	entries := 0
 	err := fill(func(key, value []byte) error {
 		entries++

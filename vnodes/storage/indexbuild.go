@@ -47,12 +47,10 @@ var (
 	buildBytes       = sizes.Vary("storage.buildBytes", 64<<10, 64)
 	buildRows        = sizes.Vary("storage.buildRows", 512, 1)
 	hurriedBuildRows = sizes.Vary("storage.hurriedBuildRows", 96, 1)
-	// A run ends at buildRunRows rows, or at buildRunBytes of entries. A memtable takes sorted entries much faster.
-	buildRunRows  = sizes.Vary("storage.buildRunRows", 1<<16, 1)
-	buildRunBytes = sizes.Vary("storage.buildRunBytes", 4<<20, 64)
 )
 
-// buildRunGrowth bounds a run by a multiple of the rows before it, so a build that often fails still makes progress.
+// A run ends when its sorter is full. buildRunGrowth also bounds it by a multiple of the rows before it, so a build that
+// often fails still makes progress.
 const buildRunGrowth = 16
 
 // buildPage is hit before a page is read; an error has the build wait and read its run again.
@@ -99,7 +97,8 @@ func (b *build) run(ctx context.Context) error {
 	si.order.Unlock() //nolint:staticcheck // nothing is done under it
 	ctx, task, end := sched.Join(ctx)
 	defer end()
-	b.ctx, b.task = ctx, task
+	b.ctx, b.task, b.unwritten = ctx, task, si.newEntrySorter([]*index{x})
+	defer b.unwritten.Close()
 	for begun := time.Now(); ; {
 		background.Progress(ctx, int64(x.place.Load()>>32*100>>32), 100, "percent")
 		done, err := b.page()
@@ -137,7 +136,8 @@ type build struct {
 	buf   []byte
 	key   []byte
 
-	unwritten pebble.Batch // the entries of the present run; it is never applied
+	entries   pebble.Batch // of the present page; it is never applied
+	unwritten *entrySorter // the entries of the present run
 	savedRows int          // those of rows that came before this run
 }
 
@@ -163,56 +163,55 @@ func (b *build) page() (done bool, err error) {
 	if err = b.read(t); err != nil {
 		return false, err
 	}
-	stop, err := b.add(&b.unwritten)
-	if err != nil {
-		return false, err
+	b.entries.Reset()
+	stop, err := b.add(&b.entries)
+	endsRun := stop == nil || b.rows-b.savedRows >= buildRunGrowth*b.savedRows
+	for r := b.entries.Reader(); len(r) > 0 && err == nil; {
+		if _, key, value, _, _ := r.Next(); b.unwritten.add(key, value) { // This process has encoded the batch.
+			endsRun, err = true, b.writeRun(nil)
+		}
 	}
 	state := indexEntry(stop)
-	if stop == nil || b.unwritten.Len() >= buildRunBytes || b.rows-b.savedRows >= min(buildRunRows, buildRunGrowth*b.savedRows) {
-		if err := b.writeRun(state); err != nil {
-			return false, err
-		}
+	if endsRun && err == nil {
+		b.savedRows, err = b.rows, b.writeRun(state)
+	}
+	if err != nil {
+		return false, err
 	}
 	return b.reached(state)
 }
 
-// writeRun writes the entries of the present run, and then the state of the build.
-func (b *build) writeRun(state []byte) error {
-	si := b.owner
-	entries := append(b.sortedRun(), entry{appendSystemKey(nil, spaceEngine, indexName(b.x.ID)), state})
-	for len(entries) > 0 {
-		if err := cmp.Or(b.ctx.Err(), si.space.admit()); err != nil {
-			return err
+// writeRun writes the sorted entries, and then the state of the build unless that is nil.
+func (b *build) writeRun(state []byte) (err error) {
+	batch, room := b.owner.db.NewBatch(), b.stepRows()
+	defer func() { err = errors.Join(err, batch.Close()) }()
+	err = b.unwritten.drain(func(key, value []byte) (err error) {
+		_ = batch.Set(key, value, nil) // fails only for indexed batches
+		if int(batch.Count()) >= room || batch.Len() >= buildBytes {
+			err, room = b.write(batch), b.stepRows()
 		}
-		batch := si.db.NewBatch()
-		for n := b.stepRows(); n > 0 && len(entries) > 0 && batch.Len() < buildBytes; n, entries = n-1, entries[1:] {
-			_ = batch.Set(entries[0].key, entries[0].value, nil) // fails only for indexed batches
-		}
-		si.space.wrote(batch.Len())
-		b.task.Wait(func() { si.pace.await(batch.Len()) })
-		b.task.Checkpoint()
-		if err := errors.Join(si.applyBuilt(b.x, batch), batch.Close()); err != nil {
-			return err
-		}
+		return err
+	})
+	if err != nil {
+		return err
 	}
-	b.unwritten, b.savedRows = pebble.Batch{}, b.rows
-	return nil
+	if state != nil {
+		_ = batch.Set(appendSystemKey(nil, spaceEngine, indexName(b.x.ID)), state, nil) // as above
+	}
+	return b.write(batch)
 }
 
-func (b *build) sortedRun() []entry {
-	var steps sched.Steps
-	defer steps.End()
-	entries := make([]entry, 0, b.unwritten.Count()+1)
-	for r := b.unwritten.Reader(); len(r) > 0; {
-		_ = steps.Add(b.ctx, 1)         // The caller notices the end of ctx.
-		_, key, value, _, _ := r.Next() // This process has encoded the batch.
-		entries = append(entries, entry{key, value})
+// write applies a batch, and empties it.
+func (b *build) write(batch *pebble.Batch) error {
+	si := b.owner
+	if err := cmp.Or(b.ctx.Err(), si.space.admit()); err != nil {
+		return err
 	}
-	slices.SortFunc(entries, func(p, q entry) int {
-		_ = steps.Add(b.ctx, 1)
-		return bytes.Compare(p.key, q.key)
-	})
-	return entries
+	defer batch.Reset()
+	si.space.wrote(batch.Len())
+	b.task.Wait(func() { si.pace.await(batch.Len()) })
+	b.task.Checkpoint()
+	return si.applyBuilt(b.x, batch)
 }
 
 // stepRows passes a checkpoint, and returns how many rows or entries may come before the next one.

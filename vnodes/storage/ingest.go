@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -258,26 +259,47 @@ func (in *Ingest) Commit() error {
 		return err
 	}
 	defer e.leave()
-	if t := e.tables.Load().kinds.get(in.id); t != nil && len(in.staged) > 0 {
-		if err := e.Statistics.withdraw(t); err != nil {
-			return err
+	err := e.commitFiles(in.ctx, &stagedFiles{id: in.id, tokens: in.tokens, groups: [][]string{in.staged}, admit: func(t *table) error {
+		if !t.takesFiles() {
+			return errIndexed
 		}
+		return nil
+	}})
+	if errors.Is(err, errIndexed) {
+		return cmp.Or(e.verdict(in.applyStaged()), e.Sync())
 	}
-	if err := e.Sync(); err != nil || len(in.staged) == 0 { // files are durable by the manifest: the log's word of headers has to be so before
+	return err
+}
+
+// stagedFiles is SSTables of one table and its indexes that become part of the store together.
+type stagedFiles struct {
+	id     row.StorageID
+	tokens vnodes.Range
+	groups [][]string // they are ingested in turn; the files of one don't overlap, and the last has the rows
+	// admit may refuse them. It runs with all stripes and order held, once the earlier writes have been counted.
+	admit func(*table) error
+}
+
+// commitFiles returns once files are visible and survive a power loss. REQUIRES: the engine has been entered.
+func (e *Engine) commitFiles(ctx context.Context, f *stagedFiles) error {
+	if len(f.groups[len(f.groups)-1]) == 0 {
+		return e.Sync()
+	}
+	t, err := e.tables.Load().find(f.id)
+	if err != nil {
 		return err
 	}
-	if t, err := e.tables.Load().find(in.id); err == nil {
-		defer e.seals.beginReplacing(t, in.tokens)()
+	// Files are durable by the manifest. The log's word of headers has to be so before.
+	if err := cmp.Or(e.Statistics.withdraw(t), e.Sync()); err != nil {
+		return err
 	}
-	err := e.ingest(in.id, in.staged, false)
+	defer e.seals.beginReplacing(t, f.tokens)()
+	err = e.ingest(f, false)
 	for flushes := 1; errors.Is(err, errFlushFirst); flushes++ {
-		if err := e.Flush(in.ctx); err != nil {
+		if err := e.Flush(ctx); err != nil {
 			return err
 		}
-		err = e.ingest(in.id, in.staged, flushes == maxFlushesFirst)
-	}
-	if errors.Is(err, errIndexed) {
-		err = in.applyStaged()
+		err = e.ingest(f, flushes == maxFlushesFirst)
 	}
 	if err != nil {
 		return e.verdict(err)
@@ -300,25 +322,27 @@ func (in *Ingest) applyStaged() error {
 }
 
 // ingest makes files part of the store while nobody else changes a key.
-func (e *Engine) ingest(id row.StorageID, paths []string, mayAwaitFlush bool) error {
+func (e *Engine) ingest(f *stagedFiles, mayAwaitFlush bool) error {
 	e.doubt.beginAll() // the row cache can't follow
 	defer e.doubt.endAll()
 	defer e.flushing.hurry()()
-	e.leasing.revokeTable(id)
+	e.leasing.revokeTable(f.id)
 	defer e.hot.lockAll()() // who has read a key to put it as one value would cover the file's operand; a drop would miss it
 	e.hot.rewrites++
 	defer e.headers.forgetAll()
-	e.order.RLock() // the build of an index that comes from here on waits, and finds these rows
+	e.order.Lock()   // Writes that have left their stripes are counted once this is taken.
+	e.order.Unlock() //nolint:staticcheck // nothing is done under it
+	e.order.RLock()  // the build of an index that comes from here on waits, and finds these rows
 	defer e.order.RUnlock()
-	t, err := e.tables.Load().find(id)
+	t, err := e.tables.Load().find(f.id)
 	if err != nil {
 		return err
 	}
-	if !t.takesFiles() {
-		return errIndexed
-	}
 	if !mayAwaitFlush && e.db.Metrics().MemTable.Count >= stopWritesMemTables {
 		return errFlushFirst
+	}
+	if err := f.admit(t); err != nil {
+		return err
 	}
 	if r := t.run.Load(); r != nil {
 		r.wrote(r.from)
@@ -326,7 +350,10 @@ func (e *Engine) ingest(id row.StorageID, paths []string, mayAwaitFlush bool) er
 	// A compaction may merge the files before they are published, and hide what they were merged with (published.go). None merges across a snapshot.
 	before := e.db.NewSnapshot()
 	defer e.pace.changed()
-	return errors.Join(e.db.Ingest(context.Background(), paths), before.Close())
+	for i := 0; i < len(f.groups) && err == nil; i++ {
+		err = e.db.Ingest(context.Background(), f.groups[i])
+	}
+	return errors.Join(err, before.Close())
 }
 
 // Discard gives up what is staged.

@@ -34,6 +34,8 @@ const (
 	l0StopWrites = 24
 
 	minCacheBytes = 8 << 20
+	// bytesPerSync is how much of an SSTable is written before the disk is told to begin with it.
+	bytesPerSync = 1 << 20
 	// freeDiskPerMemTable is how many times its size a memtable above memTableBytes requires in free disk space. The
 	// disk's reserve grows with the memtables, and has to stay a small part of the disk.
 	freeDiskPerMemTable = 256
@@ -152,7 +154,7 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 		LBaseMaxBytes:               o.withMemTables(baseLevelBytes) / shrink,
 		MaxOpenFiles:                o.OpenTables,
 		MaxManifestFileSize:         manifestBytes,
-		BytesPerSync:                1 << 20,
+		BytesPerSync:                bytesPerSync,
 		FlushDelayDeleteRange:       flushDelayDeleteRange,
 		CompactionConcurrencyRange:  func() (int, int) { return e.compactionConcurrency(&o.shares) },
 	}

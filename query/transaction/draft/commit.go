@@ -100,24 +100,25 @@ func (d *Draft) Commit(ctx context.Context) (warning string, err error) {
 		return "", nil
 	}
 	ctx = context.WithoutCancel(ctx)
+	layers, endFiles := d.stampLayers(ctx)
 	commit, err := d.decided(schema.CommitDraft)
 	if err != nil {
+		endFiles(false)
 		return "", err
 	}
-	now := d.keeper.cluster.Timestamp()
-	for _, l := range d.layers {
-		l.Stamp += now
-		commit.More.Draft.Layers = append(commit.More.Draft.Layers, l)
-	}
+	commit.More.Draft.Layers = layers
 	if d.begun {
 		commit.More.Draft.Owner = d.keeper.cluster.Topology().Self
 	}
 	_, warning, err = d.keeper.cluster.ChangeSchema(ctx, commit)
+	if err != nil {
+		endFiles(false)
+	}
 	switch {
 	case err == nil && d.layers != nil:
 		d.layers = nil
 		_ = rowsCommitted.Hit() // a test can only delay the commit
-		if err := d.keeper.finish(ctx, d.id, true, false); err != nil {
+		if err := d.keeper.finish(ctx, d.id, true, false, endFiles(true)); err != nil {
 			return "the transaction has committed, but its rows are not all in their tables yet (" + exec.WireError(err).Message +
 				"). The node keeps trying, and statements on those tables wait until then", nil
 		}
@@ -233,5 +234,5 @@ func (d *Draft) Close(rowsUnknown bool) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	_ = d.keeper.finish(ctx, d.id, !rowsUnknown, false) // Keeper.Run tries again, and logs what fails
+	_ = d.keeper.finish(ctx, d.id, !rowsUnknown, false, nil) // Keeper.Run tries again, and logs what fails
 }

@@ -52,7 +52,8 @@ type Draft struct {
 	mu      sync.Mutex
 	pending pending
 	locked  []row.StorageID
-	shared  *schema.Catalog // the one that private was made from
+	written map[row.StorageID]int // the bytes of each layer
+	shared  *schema.Catalog       // the one that private was made from
 	private *schema.Catalog
 	broken  error // another client's change has made the pending ones impossible
 	closed  bool

@@ -34,6 +34,9 @@ const (
 // Keeper makes the drafts of a node's transactions, and finishes those that a node has abandoned. It is safe for
 // concurrent use.
 type Keeper struct {
+	// PrepareFiles may be set before the first draft. Without it, all layers are published by writes.
+	PrepareFiles PrepareFiles
+
 	cluster exec.Cluster
 	x       *exec.Executor
 
@@ -68,7 +71,7 @@ func (k *Keeper) New(await Await) *Draft {
 		return nil
 	}
 	id := k.x.NewID()
-	d := &Draft{keeper: k, id: fmt.Sprintf("nodedb_draft_%x", id[:8]), savepoints: map[int64]pending{}}
+	d := &Draft{keeper: k, id: fmt.Sprintf("nodedb_draft_%x", id[:8]), savepoints: map[int64]pending{}, written: map[row.StorageID]int{}}
 	d.await, d.fenced, d.layerKeyspaces = await, map[row.StorageID]bool{}, map[string]string{}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -95,7 +98,7 @@ func (k *Keeper) Recover(ctx context.Context, self vnodes.HostID) {
 	defer cancel()
 	for _, d := range k.cluster.Catalog().Drafts() {
 		if d.Owner == self {
-			_ = k.finish(ctx, d.ID, false, false) // Run tries again, and logs what fails
+			_ = k.finish(ctx, d.ID, false, false, nil) // Run tries again, and logs what fails
 		}
 	}
 }
@@ -119,7 +122,7 @@ func (k *Keeper) Run(ctx context.Context, self vnodes.HostID, alive func(vnodes.
 			if d.Owner != self && d.Stage() == schema.DraftOpen && waited < ownerPatience {
 				continue
 			}
-			err := k.finish(ctx, d.ID, false, waited > batchPatience)
+			err := k.finish(ctx, d.ID, false, waited > batchPatience, nil)
 			switch failed = cmp.Or(err, failed); {
 			case err == nil:
 				logger.Info("finished the schema changes of an abandoned transaction", "draft", d.ID)
@@ -140,7 +143,7 @@ var errBatchAwaited = errors.New("its logged batch may still be replayed")
 // finish commits a draft if its rows have committed, and otherwise removes it. batchEnded says that no logged batch of
 // its transaction can still be applied, and overdue that one is not awaited any longer. Any number of nodes may call it
 // at once.
-func (k *Keeper) finish(ctx context.Context, id string, batchEnded, overdue bool) error {
+func (k *Keeper) finish(ctx context.Context, id string, batchEnded, overdue bool, unfiled Unfiled) error {
 	for {
 		catalog := k.cluster.Catalog()
 		d := catalog.Draft(id)
@@ -162,7 +165,7 @@ func (k *Keeper) finish(ctx context.Context, id string, batchEnded, overdue bool
 				return errBatchAwaited
 			}
 		}
-		if err := k.publish(ctx, d); err != nil {
+		if err := k.publish(ctx, d, unfiled); err != nil {
 			return err
 		}
 		if _, _, err := k.cluster.ChangeSchema(ctx, ch); err != nil {

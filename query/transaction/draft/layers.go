@@ -16,6 +16,8 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -29,6 +31,8 @@ var (
 	// copiedRows is the size of a page that is copied, and copiers how many pages are written at a time.
 	copiedRows = sizes.Vary("draft.copiedRows", 2048, 2)
 	copiers    = sizes.Vary("draft.copiers", 3, 1)
+	// minFiledBytes is the size from which a layer is published as files.
+	minFiledBytes = sizes.Vary("draft.minFiledBytes", 2<<20, 1)
 )
 
 // copyCost is the estimated CPU time of storing a copied row.
@@ -82,11 +86,20 @@ func asConflict(err error) error {
 	return err
 }
 
-// WriteLayer writes to a layer.
+// WriteLayer writes to one layer.
 func (d *Draft) WriteLayer(ctx context.Context, writes []coordinator.Write) error {
 	err := coordinator.WriteBulk(ctx, d.keeper.cluster.Write, writes)
 	if err != nil && d.keeper.cluster.Catalog().Draft(d.id) == nil {
 		return errRolledBack
+	}
+	size := 0
+	for i := range writes {
+		size += writes[i].Mutation.Size()
+	}
+	if size > 0 {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.written[writes[0].Table.Storage] += size
 	}
 	return err
 }
@@ -106,7 +119,7 @@ func (d *Draft) WriteStaged(ctx context.Context, writes []coordinator.Write) err
 
 // MergeLayer writes the rows of a layer into another with a timestamp, and drops the layer.
 func (d *Draft) MergeLayer(ctx context.Context, from, into *schema.Table, stamp int64) error {
-	err := d.keeper.copyRows(ctx, d.id, schema.Layer{From: from.Storage, To: into.Storage, Stamp: stamp})
+	err := d.keeper.copyRows(ctx, d.id, schema.Layer{From: from.Storage, To: into.Storage, Stamp: stamp}, wholeRing)
 	if err == nil {
 		_, _, err = d.keeper.cluster.ChangeSchema(ctx, &schema.Change{Op: schema.DropTable, Keyspace: from.Keyspace, Name: from.Name})
 	}
@@ -122,6 +135,44 @@ func (d *Draft) CommitLayers(layers []schema.Layer) error {
 	return nil
 }
 
+// PrepareFiles has the replicas turn some layers into SSTables, as far as they can, and reads the layers at the time now.
+// The caller must call end, which ingests the files of a draft that has committed.
+type PrepareFiles func(ctx context.Context, draft string, layers []schema.Layer, now int64) (end func(committed bool) Unfiled)
+
+// Unfiled has the ranges whose rows some replica has not ingested, by Layer.From. An absent layer has all.
+type Unfiled = map[row.StorageID][]vnodes.Range
+
+var wholeRing = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
+
+// stampLayers returns the layers with their timestamps. It first has the large layers of locked tables prepared as files, so
+// that readers wait only for their ingestion. Nobody else writes those tables meanwhile.
+func (d *Draft) stampLayers(ctx context.Context) (layers []schema.Layer, end func(committed bool) Unfiled) {
+	k, shared := d.keeper, d.keeper.cluster.Catalog()
+	var filed []schema.Layer
+	early, filedTables := k.cluster.Timestamp(), map[row.StorageID]bool{}
+	for _, l := range d.layers {
+		t, exists := d.Catalog().TableByStorage(l.To)
+		if exists && t.Log == nil && d.written[l.From] >= minFiledBytes && shared.ReservationOf(l.To).Draft == "" &&
+			k.PrepareFiles != nil && k.x.Has(feature.LayerFiles) && fault.LayerFiles.Take() {
+			l.Stamp += early
+			filed, filedTables[l.To] = append(filed, l), true
+		}
+	}
+	if end = func(bool) Unfiled { return nil }; filed != nil {
+		end = k.PrepareFiles(ctx, d.id, filed, k.cluster.Seconds())
+	}
+	now := k.cluster.Timestamp() // A change log requires the time of the commit.
+	for _, l := range d.layers {
+		if filedTables[l.To] {
+			l.Stamp += early
+		} else {
+			l.Stamp += now
+		}
+		layers = append(layers, l)
+	}
+	return layers, end
+}
+
 // CheckNoLayersLeft fails if the draft has got layers that Commit has not committed. d may be nil.
 func (d *Draft) CheckNoLayersLeft() error {
 	if d == nil || d.layers == nil {
@@ -131,12 +182,12 @@ func (d *Draft) CheckNoLayersLeft() error {
 		"please report this bug").WithState(sqlstate.InternalError)
 }
 
-// copyRows writes all rows of one table into another, which the draft may have locked. With a stamp of 0 they keep their
+// copyRows writes a range of one table into another, which the draft may have locked. With a stamp of 0 they keep their
 // timestamps. It stops without an error if a table is gone.
-func (k *Keeper) copyRows(ctx context.Context, draft string, l schema.Layer) error {
+func (k *Keeper) copyRows(ctx context.Context, draft string, l schema.Layer, r vnodes.Range) error {
 	group, failed := errgroup.WithContext(ctx)
 	group.SetLimit(copiers)
-	spec := storeapi.ReadSpec{Storage: l.From, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, RowLimit: copiedRows}
+	spec := storeapi.ReadSpec{Storage: l.From, Range: r, RowLimit: copiedRows}
 	var work sched.Estimate
 	for more := true; more && failed.Err() == nil; more = spec.After != nil {
 		from, exists := k.cluster.Catalog().TableByStorage(l.From)
@@ -185,7 +236,7 @@ func (k *Keeper) writeStamped(ctx context.Context, t *schema.Table, mutations []
 }
 
 // publish completes a committed draft. Writing a table's rows again changes none, and adds each to its change log.
-func (k *Keeper) publish(ctx context.Context, d *schema.Draft) error {
+func (k *Keeper) publish(ctx context.Context, d *schema.Draft, unfiled Unfiled) error {
 	if len(d.Unapplied) > 0 {
 		activity.ProgressOf(ctx).Phase("publishing rows", 0)
 	}
@@ -194,8 +245,14 @@ func (k *Keeper) publish(ctx context.Context, d *schema.Draft) error {
 		layers = append(layers, schema.Layer{From: id, To: id})
 	}
 	for _, l := range append(layers, d.Unapplied...) {
-		if err := k.copyRows(ctx, d.ID, l); err != nil && k.cluster.Catalog().Draft(d.ID) != nil {
-			return err
+		ranges, filed := unfiled[l.From]
+		if !filed {
+			ranges = []vnodes.Range{wholeRing}
+		}
+		for _, r := range ranges {
+			if err := k.copyRows(ctx, d.ID, l, r); err != nil && k.cluster.Catalog().Draft(d.ID) != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -89,6 +89,9 @@ var RepeatedInserts = newShortcut("repeated-inserts")
 // NewRows is the shortcut of large INSERTs: rows that are certainly new are sorted, and go past the transaction's buffer.
 var NewRows = newShortcut("new-rows")
 
+// LayerFiles is the shortcut of large commits: each replica turns its own copy of the rows into SSTables.
+var LayerFiles = newShortcut("layer-files")
+
 // SoleReplica is the shortcut of Paxos rounds: the only replica accepts and commits in one step.
 var SoleReplica = newShortcut("sole-replica")
 

@@ -90,4 +90,5 @@ var (
 	BoundedPages         = add(18, "pages that replicas end by time")
 	ReservedRows         = add(18, "large transactions that lock only their rows")
 	ClusterSecret        = add(19, "[certificates of your own CA](security.md#use-your-own-ca) between nodes")
+	LayerFiles           = add(19, "large transactions whose replicas ingest the rows as files")
 )

@@ -58,23 +58,23 @@ func (s *Sorter) readBlock(c *cursor) error {
 
 // merge yields the records of all runs. REQUIRES: the run in memory is sorted.
 func (s *Sorter) merge(yield func([]byte) error) error {
-	var open cursors
+	open := cursors{breakTie: s.BreakTie}
 	for run := range len(s.runs) + 1 {
 		c := &cursor{run: run, entries: s.entries}
 		if run < len(s.runs) {
 			c.blocks, c.entries = s.runs[run], nil
 		}
 		if err := s.advance(c); err == nil {
-			open = append(open, c)
+			open.list = append(open.list, c)
 		} else if err != io.EOF {
 			return err
 		}
 	}
-	for heap.Init(&open); len(open) > 0; {
-		if err := yield(open[0].record); err != nil {
+	for heap.Init(&open); len(open.list) > 0; {
+		if err := yield(open.list[0].record); err != nil {
 			return err
 		}
-		switch err := s.advance(open[0]); err {
+		switch err := s.advance(open.list[0]); err {
 		case nil:
 			heap.Fix(&open, 0)
 		case io.EOF:
@@ -87,17 +87,28 @@ func (s *Sorter) merge(yield func([]byte) error) error {
 }
 
 // cursors is a container/heap with the next record on top.
-type cursors []*cursor
-
-func (h cursors) Len() int { return len(h) }
-func (h cursors) Less(i, j int) bool {
-	return h[i].key < h[j].key || h[i].key == h[j].key && h[i].run < h[j].run
+type cursors struct {
+	list     []*cursor
+	breakTie func(a, b []byte) int
 }
-func (h cursors) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *cursors) Push(c any)   { *h = append(*h, c.(*cursor)) }
+
+func (h *cursors) Less(i, j int) bool {
+	a, b := h.list[i], h.list[j]
+	switch {
+	case a.key != b.key:
+		return a.key < b.key
+	case h.breakTie != nil:
+		return h.breakTie(a.record, b.record) < 0
+	}
+	return a.run < b.run
+}
+
+func (h *cursors) Len() int      { return len(h.list) }
+func (h *cursors) Swap(i, j int) { h.list[i], h.list[j] = h.list[j], h.list[i] }
+func (h *cursors) Push(c any)    { h.list = append(h.list, c.(*cursor)) }
 
 func (h *cursors) Pop() any {
-	last := (*h)[len(*h)-1]
-	*h = (*h)[:len(*h)-1]
+	last := h.list[len(h.list)-1]
+	h.list = h.list[:len(h.list)-1]
 	return last
 }

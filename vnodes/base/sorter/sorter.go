@@ -37,6 +37,9 @@ type File interface {
 //
 // A Sorter never refuses a record. If memory or disk space is short, it is only full sooner.
 type Sorter struct {
+	// BreakTie, if it is set before the first Add, orders the records that have equal keys.
+	BreakTie func(a, b []byte) int
+
 	account  *budget.Account
 	create   func() (File, error)
 	runBytes int
@@ -104,6 +107,9 @@ func (s *Sorter) sortRun() {
 	slices.SortFunc(s.entries, func(a, b entry) int {
 		if a.key != b.key {
 			return cmp.Compare(a.key, b.key)
+		}
+		if s.BreakTie != nil {
+			return s.BreakTie(s.records[a.start:a.end], s.records[b.start:b.end])
 		}
 		return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(a.end, b.end))
 	})

@@ -1,0 +1,304 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// preparedFileBytes is the size of the SSTables of PreparedRows. Writers wait while they are ingested, for a time that
+// depends on their number.
+var preparedFileBytes = sizes.Vary[uint64]("storage.preparedFileBytes", 32<<20, 256)
+
+var (
+	errNeedsWrites  = errors.New("the table takes rows only as writes")
+	errTableChanged = errors.New("the table has changed since its rows were prepared")
+)
+
+// PreparedRows is rows of one table in SSTables, with the entries of its indexes. They are not part of the store until
+// Commit, which shows all at once and has the effect of writing them. It is not safe for concurrent use.
+type PreparedRows struct {
+	e       *Engine
+	ctx     context.Context
+	steps   sched.Steps
+	tables  *tableSet
+	table   *table
+	indexes []*index
+	version uint64 // of the table, at the beginning
+
+	rows, entries preparedFiles
+	sorted        *entrySorter
+	runs          [][]string // the files of entries; those of one run don't overlap
+
+	key, header []byte // of the last partition
+	digest      xxhash.Digest
+	overwritten int64 // rows and headers that may leave stale entries
+}
+
+// PrepareRows begins the files of a table. The caller must call Discard. The methods fail once ctx has ended.
+func (e *Engine) PrepareRows(ctx context.Context, id row.StorageID) (*PreparedRows, error) {
+	tables := e.tables.Load()
+	t, err := tables.find(id)
+	if err != nil {
+		return nil, err
+	}
+	p := &PreparedRows{e: e, ctx: ctx, tables: tables, table: t, version: t.version.total(), indexes: t.indexList()}
+	isVector := func(x *index) bool { return x.Vector != nil }
+	if t.memory != nil || t.series != nil || tables.inBlobs[id] || slices.ContainsFunc(p.indexes, isVector) {
+		return nil, errNeedsWrites
+	}
+	p.rows = preparedFiles{owner: p, kind: pebble.InternalKeyKindMerge}
+	p.entries = preparedFiles{owner: p, kind: pebble.InternalKeyKindSet}
+	p.sorted = e.newEntrySorter(p.indexes)
+	p.digest.Reset()
+	return p, nil
+}
+
+// Add takes the next mutations, in the order of the store. The first may continue the last one's partition.
+func (p *PreparedRows) Add(ms []row.Mutation) (err error) {
+	e := p.e
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	defer p.steps.End()
+	defer budget.Recover(&err, "preparing rows")
+	lower, upper := tableSpan(p.table.id)
+	stored, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, stored.Close()) }()
+	stored.First()
+	for i := range ms {
+		if err := p.addRows(&ms[i], stored); err != nil {
+			return err
+		}
+	}
+	return p.addEntries(ms)
+}
+
+func (p *PreparedRows) addRows(m *row.Mutation, stored *pebble.Iterator) error {
+	p.table.seeRows(m)
+	p.key = appendPrefix(p.key[:0], m.Storage, m.Token, m.Key)
+	prefix := len(p.key)
+	if continues := bytes.HasPrefix(p.rows.last, p.key); continues && !bytes.Equal(m.Header, p.header) {
+		return errors.New("the parts of a partition have different headers")
+	} else if p.header = append(p.header[:0], m.Header...); !continues && len(m.Header) > 0 {
+		p.overwritten++
+		if err := cmp.Or(p.allowHeaders(), p.addOperand(append(p.key, markerHeader), m.Header)); err != nil {
+			return err
+		}
+	}
+	for _, r := range m.Rows {
+		p.key = append(append(p.key[:prefix], markerRow), r.Clustering...)
+		if p.indexes != nil && stored.Valid() && bytes.Compare(stored.Key(), p.key) <= 0 &&
+			stored.SeekGE(p.key) && bytes.Equal(stored.Key(), p.key) {
+			p.overwritten++
+		}
+		if err := p.addOperand(p.key, r.Fragment); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *PreparedRows) addOperand(key, value []byte) error {
+	_, _ = p.digest.Write(key) // It never fails.
+	_, _ = p.digest.Write(value)
+	return p.rows.add(key, value)
+}
+
+// allowHeaders has readers look for headers, now and after a restart.
+func (p *PreparedRows) allowHeaders() error {
+	t := p.table
+	if t.headersLogged.Load() {
+		return nil
+	}
+	t.headers.Store(true)
+	err := p.e.verdict(p.e.db.Set(appendSystemKey(nil, spaceEngine, headersName(t.id)), nil, pebble.Sync))
+	if err == nil {
+		t.headersLogged.Store(true)
+	}
+	return err
+}
+
+// addEntries adds the entries that a write of some mutations would have.
+func (p *PreparedRows) addEntries(ms []row.Mutation) error {
+	if p.indexes == nil {
+		return nil
+	}
+	w := &write{batch: p.e.db.NewBatch(keepBatchBuffer), tables: p.tables}
+	defer w.drop()
+	w.addEntries(p.tables, ms)
+	p.steps.End() // The reads have their own task.
+	err := p.e.Indexes.readRows(w, ms)
+	w.endReads(&p.e.Indexes.turns)
+	for r := w.batch.Reader(); len(r) > 0 && err == nil; {
+		_, key, value, _, _ := r.Next() // This process has encoded the batch.
+		if err = p.steps.Add(p.ctx, 1); err == nil && p.sorted.add(key, value) {
+			err = p.writeRun()
+		}
+	}
+	return err
+}
+
+func (p *PreparedRows) writeRun() error {
+	err := errors.Join(p.sorted.drain(p.entries.add), p.entries.endFile())
+	p.runs, p.entries.paths, p.entries.last = append(p.runs, p.entries.paths), nil, nil
+	return err
+}
+
+// TakeDigest returns a hash of the rows that were added since its last call. It doesn't depend on how they were divided.
+func (p *PreparedRows) TakeDigest() uint64 {
+	defer p.digest.Reset()
+	return p.digest.Sum64()
+}
+
+// Finish completes the files. No Add may follow.
+func (p *PreparedRows) Finish() error {
+	if err := p.e.enter(); err != nil {
+		return err
+	}
+	defer p.e.leave()
+	defer p.steps.End()
+	defer p.sorted.Close()
+	return errors.Join(p.writeRun(), p.rows.endFile())
+}
+
+// Commit returns once the rows are visible and durable. After an error they may be, and writing them does no harm.
+// REQUIRES: Finish has succeeded.
+func (p *PreparedRows) Commit() error {
+	e := p.e
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	for _, x := range p.indexes {
+		defer e.dead.suspend(x.ID)()
+	}
+	groups := slices.Clone(p.runs) // A crash between two groups leaves only entries, which do no harm.
+	groups[len(groups)-1] = slices.Concat(groups[len(groups)-1], p.rows.paths)
+	all := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
+	return e.commitFiles(p.ctx, &stagedFiles{id: p.table.id, tokens: all, groups: groups, admit: p.admit})
+}
+
+// admit does for the indexes what a write does. REQUIRES: as stagedFiles.admit.
+func (p *PreparedRows) admit(t *table) error {
+	e, sameIndex := p.e, func(a, b *index) bool { return a.indexState == b.indexState }
+	now := e.tables.Load()
+	if !slices.EqualFunc(t.indexList(), p.indexes, sameIndex) {
+		return errTableChanged
+	}
+	if now.readingRows(t.id) != nil {
+		if t.version.total() != p.version {
+			return errTableChanged
+		}
+		// A write that has read its rows already reads them again if the set is another (admitAgain).
+		e.tables.CompareAndSwap(now, new(*now))
+	}
+	log, missed := &e.Indexes.changes, p.overwritten
+	log.Lock()
+	defer log.Unlock()
+	if log.epoch != nil { // It would not find these rows if its later writes replace them.
+		missed++
+	}
+	for _, watch := range log.watches { // The files may have any entry of the table.
+		watched := len(watch.unwritten)
+		maps.DeleteFunc(watch.unwritten, func(key string, _ bool) bool {
+			x := now.indexes[tableOf([]byte(key))]
+			return x != nil && x.Table == t.id
+		})
+		missed += int64(watched - len(watch.unwritten))
+	}
+	e.Indexes.noteMissed(t, missed)
+	return nil
+}
+
+// Discard deletes the files that Commit has not taken.
+func (p *PreparedRows) Discard() {
+	p.sorted.Close()
+	_ = errors.Join(p.rows.endFile(), p.entries.endFile()) // The files are not needed.
+	for _, path := range slices.Concat(slices.Concat(p.runs...), p.rows.paths, p.entries.paths) {
+		_ = p.e.fs.Remove(path) // It is gone if it was ingested. Otherwise DiscardStaged tries again.
+	}
+	p.runs, p.rows.paths, p.entries.paths = nil, nil, nil
+}
+
+// preparedFiles writes ascending keys into SSTables.
+type preparedFiles struct {
+	owner *PreparedRows
+	kind  pebble.InternalKeyKind
+	paths []string
+	last  []byte
+
+	writer    sstable.RawWriter // nil: the next key begins a file
+	uncounted int               // bytes that the disk's guard and scheduler have not been told of
+}
+
+func (f *preparedFiles) add(key, value []byte) error {
+	p := f.owner
+	if f.writer != nil && tableOf(key) != tableOf(f.last) { // Indexes are dropped one by one.
+		if err := f.endFile(); err != nil {
+			return err
+		}
+	}
+	if f.writer == nil {
+		if err := f.beginFile(); err != nil {
+			return err
+		}
+	}
+	f.last, f.uncounted = append(f.last[:0], key...), f.uncounted+len(key)+len(value)
+	err := cmp.Or(f.writer.Add(pebble.MakeInternalKey(key, 0, f.kind), value, false), p.steps.Add(p.ctx, 1+len(value)/stepBytes))
+	if err != nil || f.uncounted < bulkLogBytes {
+		return err
+	}
+	p.steps.Disk(f.uncounted)
+	p.e.space.wrote(f.uncounted)
+	if f.uncounted = 0; f.writer.EstimatedSize() >= preparedFileBytes {
+		err = f.endFile()
+	}
+	return cmp.Or(err, p.e.space.admit())
+}
+
+func (f *preparedFiles) beginFile() error {
+	p, e := f.owner, f.owner.e
+	if err := errors.Join(e.space.admit(), e.placement.admit(p.table.id)); err != nil {
+		return err
+	}
+	path := e.fs.PathJoin(e.dir, fmt.Sprintf("%srows-%d", stagedPrefix, e.preparedFiles.Add(1)))
+	file, err := e.fs.Create(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return e.verdict(err)
+	}
+	o := sortedFileOptions()
+	o.Compression = cmp.Or(p.tables.codecs[p.table.id], defaultCompression.Levels[0])
+	o.BlockPropertyCollectors = append(o.BlockPropertyCollectors, newContentsCollector)
+	file = vfs.NewSyncingFile(file, vfs.SyncingFileOptions{BytesPerSync: bytesPerSync})
+	f.paths, f.writer = append(f.paths, path), sstable.NewRawWriter(objstorageprovider.NewFileWritable(file), o)
+	return nil
+}
+
+// endFile syncs and closes the present file, if there is one.
+func (f *preparedFiles) endFile() (err error) {
+	if f.writer != nil {
+		err, f.writer = f.writer.Close(), nil
+	}
+	return err
+}
