@@ -33,7 +33,15 @@ func (v *Overlay) Fill(ctx context.Context, writes []coordinator.Write) (err err
 			return err
 		}
 	}
-	if err := v.b.Schema.draft.Load().WriteStaged(ctx, writes); err != nil {
+	if err := v.filler.Write(ctx, v.b.Schema.draft.Load(), writes); err != nil {
+		return rolledBack(err)
+	}
+	return nil
+}
+
+// EndFill implements exec.Buffered.
+func (v *Overlay) EndFill(ctx context.Context) error {
+	if err := v.filler.Finish(ctx, v.b.Schema.draft.Load()); err != nil {
 		return rolledBack(err)
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -57,6 +58,7 @@ type Overlay struct {
 	keysOnly atomic.Bool  // see exec.LockRequest
 	moved    atomic.Bool  // see MissedMovedRow
 	locked   atomic.Int64 // rows that Lock was asked for
+	filler   draft.Filler
 
 	// waits ends the waits for locks. The executor's requests cannot be cancelled, because they may have written.
 	waits context.Context

@@ -156,7 +156,7 @@ type publication struct {
 
 // Prepare implements draft.PrepareFiles.
 func (s *Service) Prepare(ctx context.Context, draft string, layers []schema.Layer, now int64) (
-	end func(committed bool) map[row.StorageID][]vnodes.Range,
+	end func(ingest bool) map[row.StorageID][]vnodes.Range,
 ) {
 	v := s.Cluster.View()
 	p := &publication{Service: s, layouts: map[row.StorageID]*layout{}, answers: map[vnodes.HostID]answer{}}
@@ -179,7 +179,7 @@ func (s *Service) Prepare(ctx context.Context, draft string, layers []schema.Lay
 		}
 	}
 	p.awaitFiles(ctx)
-	return func(committed bool) map[row.StorageID][]vnodes.Range { return p.end(ctx, committed) }
+	return func(ingest bool) map[row.StorageID][]vnodes.Range { return p.end(ctx, ingest) }
 }
 
 // awaitFiles has the nodes prepare, and waits for them. It also asks those that are done, which renews their leases.
@@ -208,7 +208,7 @@ func (p *publication) awaitFiles(ctx context.Context) {
 }
 
 // end has the complete replicas ingest, and returns the ranges that some replica still lacks.
-func (p *publication) end(ctx context.Context, committed bool) map[row.StorageID][]vnodes.Range {
+func (p *publication) end(ctx context.Context, ingest bool) map[row.StorageID][]vnodes.Range {
 	ingests := map[vnodes.HostID][]schema.Layer{}
 	for _, l := range p.begin.Layers {
 		digests := map[vnodes.HostID][]uint64{}
@@ -216,7 +216,7 @@ func (p *publication) end(ctx context.Context, committed bool) map[row.StorageID
 			digests[id] = a.Digests[l.From]
 		}
 		for id, complete := range p.layouts[l.From].complete(digests, p.DC) {
-			if complete && committed {
+			if complete && ingest {
 				ingests[id] = append(ingests[id], l)
 			}
 		}

@@ -230,11 +230,11 @@ func (s *Service) ingest(j *job, q *request, l schema.Layer) error {
 	defer j.mu.Unlock()
 	v, admitted := s.Admission.Enter(s.Cluster)
 	defer admitted.Leave()
-	files, d := j.files[l.From], v.Catalog.Draft(q.Draft)
+	files := j.files[l.From]
 	if files == nil {
 		return errNoJob
 	}
-	if d == nil || !slices.Contains(d.Unapplied, l) || v.Ring.Epoch() != q.Ring || layoutOf(v, l) == nil {
+	if v.Ring.Epoch() != q.Ring || layoutOf(v, l) == nil || !mayTake(v.Catalog, q.Draft, l) {
 		return errChanged
 	}
 	err := files.Commit()
@@ -242,4 +242,14 @@ func (s *Service) ingest(j *job, q *request, l schema.Layer) error {
 		s.Ingested.Add(float64(files.rows))
 	}
 	return err
+}
+
+// mayTake reports whether a layer is committed, or else nobody but its transaction sees its table. REQUIRES: that exists.
+func mayTake(c *schema.Catalog, draft string, l schema.Layer) bool {
+	if d := c.Draft(draft); d != nil && slices.Contains(d.Unapplied, l) {
+		return true
+	}
+	t, _ := c.TableByStorage(l.To)
+	staging := c.Keyspaces[t.Keyspace].Draft
+	return staging != nil && staging.ID == draft
 }

@@ -51,8 +51,10 @@ type Buffered interface {
 	Expect(rows int) error
 	// MayFill reports whether a table that the statement has created can take its rows through Fill.
 	MayFill(t *schema.Table) bool
-	// Fill stores rows of such a table at once, without locks or reads. It overwrites the elements of writes.
+	// Fill stores rows of such a table, without locks or reads. It overwrites the elements of writes.
 	Fill(ctx context.Context, writes []coordinator.Write) error
+	// EndFill returns once reads find those rows.
+	EndFill(ctx context.Context) error
 	// MayAddNew reports whether the statement's further rows of a table, which must not exist, can go through AddNew.
 	MayAddNew(t *schema.Table) bool
 	// AddNew stores those of some rows that are certainly new, and returns the others. Each write has one row.

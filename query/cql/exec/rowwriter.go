@@ -337,6 +337,14 @@ func (w *RowWriter) count(rows int64, err error) {
 
 // Close sends the pending rows, waits for all requests, and returns the first error among them. No Write may follow.
 func (w *RowWriter) Close() error {
+	err := w.sendRest()
+	if w.fills && err == nil {
+		return ClientError(w.x.cluster.(Buffered).EndFill(w.uncancelled))
+	}
+	return err
+}
+
+func (w *RowWriter) sendRest() error {
 	last, err := w.takePending()
 	if err == nil && last.rows > 0 {
 		w.deliver(last)
@@ -352,7 +360,7 @@ func (w *RowWriter) Close() error {
 // Abandon is Close for a statement that has failed. It discards the sorted rows, which would only be rolled back.
 func (w *RowWriter) Abandon() {
 	w.endSorting(false)
-	_ = w.Close() // Its error is the statement's, or came later.
+	_ = w.sendRest() // Its error is the statement's, or came later.
 }
 
 // Written is the number of rows that were acknowledged.

@@ -1,7 +1,6 @@
 package pgwire
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -140,7 +139,7 @@ func (c *conn) copyIn(ctx context.Context, p *portal, statement *sql.Copy) (int6
 
 // copyFrom has the engine write the rows of a source.
 func (c *conn) copyFrom(ctx context.Context, p *portal, in *copySource) (int64, error) {
-	in.c, in.ctx, in.mark = c, ctx, c.message.Used()
+	in.c, in.ctx, in.mark, in.input = c, ctx, c.message.Used(), c.input()
 	in.memory.Open(ctx, nil)
 	defer func() {
 		in.memory.Reset()
@@ -169,6 +168,7 @@ type copySource struct {
 	ctx    context.Context
 	reader *copyformat.Reader
 	oids   []uint32
+	input  eval.Input
 	memory budget.Meter // of the reader, and of the row at hand
 	held   int          // of memory, by the reader
 	mark   int          // of conn.message, without CopyData
@@ -246,8 +246,8 @@ func (s *copySource) next() ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	values := make([][]byte, len(fields))
-	for i, field := range fields {
+	values := cloneFields(fields) // A value may be its field itself, and is kept.
+	for i, field := range values {
 		s.column = s.Columns[i].Name
 		if values[i], err = s.value(i, field, format); err != nil {
 			return nil, err
@@ -255,6 +255,22 @@ func (s *copySource) next() ([][]byte, error) {
 	}
 	s.column = ""
 	return values, nil
+}
+
+// cloneFields copies fields into one piece of memory. NULL stays nil.
+func cloneFields(fields [][]byte) [][]byte {
+	size := 0
+	for _, field := range fields {
+		size += len(field)
+	}
+	clones, room := make([][]byte, len(fields)), make([]byte, 0, size)
+	for i, field := range fields {
+		if field != nil {
+			room = append(room, field...)
+			clones[i], room = slices.Clip(room), room[len(room):]
+		}
+	}
+	return clones
 }
 
 // value converts a field to what its column stores.
@@ -266,7 +282,7 @@ func (s *copySource) value(i int, field []byte, format int16) ([]byte, error) {
 	if err := s.memory.Charge(types.ParseBytes(t, field)); err != nil {
 		return nil, plan.MemoryError(err)
 	}
-	value, err := decodeIn(bytes.Clone(field), s.oids[i], format, t, s.c.input()) // the value may be the field itself, and is kept
+	value, err := decodeIn(field, s.oids[i], format, t, s.input)
 	if err != nil {
 		return nil, sqlstate.Default(map[int16]string{pgproto3.TextFormat: "22P02", pgproto3.BinaryFormat: "22P03"}[format], err)
 	}

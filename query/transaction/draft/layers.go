@@ -86,7 +86,7 @@ func asConflict(err error) error {
 	return err
 }
 
-// WriteLayer writes to one layer.
+// WriteLayer writes to one layer or staged table.
 func (d *Draft) WriteLayer(ctx context.Context, writes []coordinator.Write) error {
 	err := coordinator.WriteBulk(ctx, d.keeper.cluster.Write, writes)
 	if err != nil && d.keeper.cluster.Catalog().Draft(d.id) == nil {
@@ -104,22 +104,28 @@ func (d *Draft) WriteLayer(ctx context.Context, writes []coordinator.Write) erro
 	return err
 }
 
-// WriteStaged writes rows of one staged table. It overwrites the elements of writes.
-func (d *Draft) WriteStaged(ctx context.Context, writes []coordinator.Write) error {
-	stored := d.stored(writes[0].Table)
-	if stored == nil {
-		return errRolledBack
-	}
-	held := stored.HeldBy(d.id)
-	for i := range writes {
-		writes[i].Table = held
-	}
-	return d.WriteLayer(ctx, writes)
+// mayFile reports whether replicas can probably ingest the layers of a table as files.
+func (d *Draft) mayFile(t *schema.Table) bool {
+	return t.Log == nil && t.Ordered == nil && d.keeper.PrepareFiles != nil && d.keeper.x.Has(feature.LayerFiles) &&
+		fault.LayerFiles.Allowed()
 }
 
-// MergeLayer writes the rows of a layer into another with a timestamp, and drops the layer.
+// files reports whether a layer of a table is to be prepared as files.
+func (d *Draft) files(layer row.StorageID, t *schema.Table) bool {
+	d.mu.Lock()
+	large := d.written[layer] >= minFiledBytes
+	d.mu.Unlock()
+	return large && d.mayFile(t) && fault.LayerFiles.Take()
+}
+
+// MergeLayer writes the rows of a layer into another or into a staged table, with a timestamp, and drops the layer.
 func (d *Draft) MergeLayer(ctx context.Context, from, into *schema.Table, stamp int64) error {
-	err := d.keeper.copyRows(ctx, d.id, schema.Layer{From: from.Storage, To: into.Storage, Stamp: stamp}, wholeRing)
+	k, l := d.keeper, schema.Layer{From: from.Storage, To: into.Storage, Stamp: stamp}
+	var unfiled Unfiled
+	if d.files(l.From, into) {
+		unfiled = k.PrepareFiles(activity.WithProgress(ctx, nil), d.id, []schema.Layer{l}, k.cluster.Seconds())(true)
+	}
+	err := k.copyUnfiled(ctx, d.id, l, unfiled)
 	if err == nil {
 		_, _, err = d.keeper.cluster.ChangeSchema(ctx, &schema.Change{Op: schema.DropTable, Keyspace: from.Keyspace, Name: from.Name})
 	}
@@ -136,13 +142,11 @@ func (d *Draft) CommitLayers(layers []schema.Layer) error {
 }
 
 // PrepareFiles has the replicas turn some layers into SSTables, as far as they can, and reads the layers at the time now.
-// The caller must call end, which ingests the files of a draft that has committed.
-type PrepareFiles func(ctx context.Context, draft string, layers []schema.Layer, now int64) (end func(committed bool) Unfiled)
+// The caller must call end, which ingests the files if the draft has committed, or if it stages their table.
+type PrepareFiles func(ctx context.Context, draft string, layers []schema.Layer, now int64) (end func(ingest bool) Unfiled)
 
 // Unfiled has the ranges whose rows some replica has not ingested, by Layer.From. An absent layer has all.
 type Unfiled = map[row.StorageID][]vnodes.Range
-
-var wholeRing = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 
 // stampLayers returns the layers with their timestamps. It first has the large layers of locked tables prepared as files, so
 // that readers wait only for their ingestion. Nobody else writes those tables meanwhile.
@@ -151,9 +155,7 @@ func (d *Draft) stampLayers(ctx context.Context) (layers []schema.Layer, end fun
 	var filed []schema.Layer
 	early, filedTables := k.cluster.Timestamp(), map[row.StorageID]bool{}
 	for _, l := range d.layers {
-		t, exists := d.Catalog().TableByStorage(l.To)
-		if exists && t.Log == nil && d.written[l.From] >= minFiledBytes && shared.ReservationOf(l.To).Draft == "" &&
-			k.PrepareFiles != nil && k.x.Has(feature.LayerFiles) && fault.LayerFiles.Take() {
+		if t, exists := d.Catalog().TableByStorage(l.To); exists && shared.ReservationOf(l.To).Draft == "" && d.files(l.From, t) {
 			l.Stamp += early
 			filed, filedTables[l.To] = append(filed, l), true
 		}
@@ -180,6 +182,20 @@ func (d *Draft) CheckNoLayersLeft() error {
 	}
 	return wire.Errorf(wire.CodeInvalid, "internal error: the rows of a large transaction were not committed; "+
 		"please report this bug").WithState(sqlstate.InternalError)
+}
+
+// copyUnfiled writes those ranges of a layer that have not been ingested.
+func (k *Keeper) copyUnfiled(ctx context.Context, draft string, l schema.Layer, unfiled Unfiled) error {
+	ranges, filed := unfiled[l.From]
+	if !filed {
+		ranges = []vnodes.Range{{Start: vnodes.MinToken, End: vnodes.MaxToken}}
+	}
+	for _, r := range ranges {
+		if err := k.copyRows(ctx, draft, l, r); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // copyRows writes a range of one table into another, which the draft may have locked. With a stamp of 0 they keep their
@@ -245,14 +261,8 @@ func (k *Keeper) publish(ctx context.Context, d *schema.Draft, unfiled Unfiled) 
 		layers = append(layers, schema.Layer{From: id, To: id})
 	}
 	for _, l := range append(layers, d.Unapplied...) {
-		ranges, filed := unfiled[l.From]
-		if !filed {
-			ranges = []vnodes.Range{wholeRing}
-		}
-		for _, r := range ranges {
-			if err := k.copyRows(ctx, d.ID, l, r); err != nil && k.cluster.Catalog().Draft(d.ID) != nil {
-				return err
-			}
+		if err := k.copyUnfiled(ctx, d.ID, l, unfiled); err != nil && k.cluster.Catalog().Draft(d.ID) != nil {
+			return err
 		}
 	}
 	return nil
