@@ -70,12 +70,11 @@ func (n *instance) openStore() error {
 	}
 	n.reserve = &reservePolicy{view: func() *view.View { return n.cluster.View() }, refused: map[string]bool{}}
 	engine, err := storage.Open(storage.Options{
-		Temporary: func() (sorter.File, error) { return n.temporary() },
 		Heal:      n.directory.Heals(), SalvageDir: filepath.Join(n.Config.Data, "snapshots"),
 		FS: n.FS, Dir: filepath.Join(n.Config.Data, "store"), Sync: mode, SyncPeriod: time.Duration(n.Config.CommitlogSyncPeriod),
 		OpenTables: n.files.Tables, CacheBytes: int64(n.Config.CacheSize), RowBytes: int64(n.Config.RowCacheSize), Logger: n.logger, Fatal: n.fatal, Metrics: n.metrics, Room: n.roomAgain,
 		HeadBytes: n.Host.HeadBytes, EagerBlobBytes: n.Host.EagerBlobBytes, Jobs: n.jobs, Machine: n.Host.Machine,
-		Siblings: siblings, CopyManifest: true, ClassOf: n.reserve.classOf,
+		Siblings: siblings, CopyManifest: true, ClassOf: n.reserve.classOf, Temporary: n.createSortFile,
 	})
 	if err != nil {
 		return fmt.Errorf("open %s: %w", n.Config.Data, err)
@@ -96,6 +95,8 @@ func (n *instance) openStore() error {
 	n.clock, err = clock.New(clock.Options{Wall: n.Host.Wall, Ceiling: ceiling, Persist: sys.putCeiling, Suspect: n.skew.Suspect})
 	return err
 }
+
+func (n *instance) createSortFile() (sorter.File, error) { return n.temporary() }
 
 func (n *instance) openTransport() error {
 	id, err := system{n.engine}.hostID(n.Host.NewID)

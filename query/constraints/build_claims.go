@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/base/sorter"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -28,14 +29,14 @@ const (
 
 // ClaimBuild writes the claims of the rows that are older than a unique index. It has three passes:
 //
-//  1. It scans the rows, and writes their claims without reading any. Their timestamp is below that of any writer, so a
-//     writer's claim wins. Each claim is added to the checksum of its bucket.
+//  1. It scans the rows, sorts their claims, and writes them without reading any. Their timestamp is below that of any
+//     writer, so a writer's claim wins. Each claim is added to the checksum of its bucket.
 //  2. Once the writers have ended that may have missed those claims, it scans the claims, and subtracts them from the
 //     checksums. A checksum returns to 0 unless a claim was lost: to a duplicate, or to a row that took the value over.
 //  3. If any was lost, it scans the rows again. Those of the remaining buckets are adopted in transactions, which finds
 //     the duplicates.
 //
-// REQUIRES: every write that the scan can miss obeys the index.
+// The caller must call Close. REQUIRES: every write that the scan can miss obeys the index.
 type ClaimBuild struct {
 	// Stamp is the timestamp of the claims. It must be higher than that of any earlier attempt, whose writes may still arrive.
 	Stamp int64
@@ -46,6 +47,9 @@ type ClaimBuild struct {
 	after  *row.Position
 	unsent []coordinator.Write // they are in the checksums, so they are sent until they succeed
 	sums   map[uint32]uint64   // by bucket; none is 0
+
+	sorted *sorter.Sorter // of claims that are in the checksums too; nil before the first
+	due    bool           // they are being sent
 
 	pageClaims int // of the last page of the first pass
 
@@ -68,6 +72,9 @@ func (b *ClaimBuild) Step(c Checker, t *schema.Table, x *schema.Index) (done boo
 			b.unsent = nil
 		}
 		return false, err
+	}
+	if b.due {
+		return false, b.takeSorted()
 	}
 	var next *row.Position
 	switch {
@@ -151,10 +158,51 @@ func (b *ClaimBuild) collect(c Checker, t *schema.Table, x *schema.Index) (*row.
 	for _, s := range summands {
 		b.add(s.bucket, s.fingerprint)
 	}
-	if b.pageClaims = len(writes); len(writes) > 0 {
+	if b.sorted == nil {
+		b.sorted = sorter.New(nil, c.Node.Temporary)
+	}
+	var record []byte
+	for b.pageClaims = len(writes); len(writes) > 0 && !b.due; writes = writes[1:] {
+		m := &writes[0].Mutation
+		record = m.Append(record[:0])
+		b.due = b.sorted.Add(uint64(m.Token-vnodes.MinToken), record)
+	}
+	if b.due = b.due || next == nil; len(writes) > 0 {
 		b.unsent = writes
 	}
 	return next, nil
+}
+
+// takeSorted makes the next sorted claims the unsent ones. If the sorter's file fails, the last pass finds those that are lost.
+func (b *ClaimBuild) takeSorted() error {
+	var records []byte
+	count := 0
+	for ; count < bulkRows; count++ {
+		record, err := b.sorted.Next()
+		if b.due = err == nil; !b.due {
+			break
+		}
+		records = append(records, record...)
+	}
+	writes, entries := make([]coordinator.Write, count), make([]row.Entry, count)
+	for i := range writes {
+		var err error
+		writes[i].Mutation.Rows = entries[i : i : i+1]
+		if records, err = writes[i].Mutation.Decode(records); err != nil {
+			return err
+		}
+	}
+	if count > 0 {
+		b.unsent = writes
+	}
+	return nil
+}
+
+// Close releases the memory and the disk space of a build. b may be nil.
+func (b *ClaimBuild) Close() {
+	if b != nil && b.sorted != nil {
+		b.sorted.Close()
+	}
 }
 
 func (b *ClaimBuild) verify(c Checker, t *schema.Table, x *schema.Index) (*row.Position, error) {
@@ -220,6 +268,7 @@ func (b *ClaimBuild) adoptSuspects(c Checker, t *schema.Table, x *schema.Index) 
 // BuildClaims runs a ClaimBuild in a SQL transaction that has locked the table. Errors are *wire.Error.
 func (c Checker) BuildClaims(t *schema.Table, index *schema.Index) (err error) {
 	b := ClaimBuild{Stamp: lowestStamp}
+	defer b.Close()
 	for done := false; !done && err == nil; {
 		done, err = b.Step(c, t, index)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/sorter"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -73,6 +74,9 @@ type Transaction interface {
 
 // Node is the state that all statements on a node share. It is safe for concurrent use.
 type Node struct {
+	// Temporary creates the files in which builds sort; nil: they sort in memory.
+	Temporary func() (sorter.File, error)
+
 	Counts   Counts
 	formulas formulas
 }

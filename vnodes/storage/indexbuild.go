@@ -97,7 +97,7 @@ func (b *build) run(ctx context.Context) error {
 	si.order.Unlock() //nolint:staticcheck // nothing is done under it
 	ctx, task, end := sched.Join(ctx)
 	defer end()
-	b.ctx, b.task, b.unwritten = ctx, task, si.newEntrySorter([]*index{x})
+	b.ctx, b.task, b.unwritten = ctx, task, si.newEntrySorter()
 	defer b.unwritten.Close()
 	for begun := time.Now(); ; {
 		background.Progress(ctx, int64(x.place.Load()>>32*100>>32), 100, "percent")

@@ -65,7 +65,7 @@ func (e *Engine) PrepareRows(ctx context.Context, id row.StorageID) (*PreparedRo
 	}
 	p.rows = preparedFiles{owner: p, kind: pebble.InternalKeyKindMerge}
 	p.entries = preparedFiles{owner: p, kind: pebble.InternalKeyKindSet}
-	p.sorted = e.newEntrySorter(p.indexes)
+	p.sorted = e.newEntrySorter()
 	p.digest.Reset()
 	return p, nil
 }

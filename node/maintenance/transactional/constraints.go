@@ -72,7 +72,7 @@ func (k *Keeper) buildUnique(ctx context.Context, t *schema.Table, x *schema.Ind
 
 // beginUnique begins this node's attempt, once the index's statement lets it.
 func (k *Keeper) beginUnique(ctx context.Context, t *schema.Table, x *schema.Index, progress *scan) error {
-	*progress = scan{}
+	progress.restart(scan{})
 	err := k.await(ctx, func(*schema.Catalog) bool {
 		held := false
 		k.tellWaiters(t, x, func(w *IndexWaiter) { held = held || w.holds })
@@ -126,7 +126,7 @@ func (k *Keeper) buildReferences(ctx context.Context, t *schema.Table, f *schema
 		if err := k.Fence(ctx, t.Storage); err != nil {
 			return err
 		}
-		*progress = scan{claims: f.References}
+		progress.restart(scan{claims: f.References})
 	case progress.ended:
 		return k.reportReferences(ctx, t, f)
 	}

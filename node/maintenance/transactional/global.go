@@ -51,7 +51,7 @@ func (k *Keeper) buildGlobal(ctx context.Context, t *schema.Table, x *schema.Ind
 		if err := k.barrier(ctx, t, awaitedMembers, absent, stepDrain, stepDeliver); err != nil {
 			return err
 		}
-		*progress = scan{claims: x.Storage, entries: k.Entries.ScanEntries(t, x, wholeRing)}
+		progress.restart(scan{claims: x.Storage, entries: k.Entries.ScanEntries(t, x, wholeRing)})
 	}
 	stage := schema.UniqueReady
 	if !progress.entries.Done {

@@ -244,11 +244,17 @@ type scan struct {
 	ended   bool // only the report is left
 }
 
+func (s *scan) restart(next scan) {
+	s.unique.Close()
+	*s = next
+}
+
 // drive does a table's pending work for as long as that is this node's task.
 func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
 	defer k.Wake() // for work that came during the last step
 	defer k.setDriving(id, false)
 	var progress scan
+	defer progress.restart(scan{})
 	var repeated passes
 	for pause, told := minPause, ""; ctx.Err() == nil; {
 		t, ok := k.Node.View().Catalog.TableByStorage(id)

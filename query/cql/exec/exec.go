@@ -253,7 +253,7 @@ func New(c Cluster, o Options) *Executor {
 	if t, ok := c.(systables.Tracer); ok {
 		x.traces = t.Traces()
 	}
-	x.constraints = new(constraints.Node)
+	x.constraints = &constraints.Node{Temporary: o.Temporary}
 	x.sequences = sequence.New(c, x.With(c, &guardrails.Settings{}).firstRow)
 	x.sources.Next = x.sequences.NextValue
 	return x

@@ -3,7 +3,6 @@ package draft
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
@@ -18,64 +17,78 @@ var fillLayerBytes = sizes.Vary[int64]("draft.fillLayerBytes", 256<<20, 256)
 //
 // The zero value is ready for concurrent use. After an error the table must be discarded.
 type Filler struct {
-	bytes atomic.Int64 // since the beginning, or since layer was made
+	writing sync.RWMutex // is shared while layer is written, and taken before mu is released
 
-	mu           sync.RWMutex  // is shared while layer is written
-	table, layer *schema.Table // layer is nil while rows go straight into the table
+	mu           sync.Mutex
+	table, layer *schema.Table
+	first        []coordinator.Write // they wait until it is known whether the table is large
+	bytes        int64               // of first, or of layer
 }
 
-// Write stores some rows. It overwrites the elements of writes.
+// Write stores some rows, at the latest in Finish. It overwrites the elements of writes.
 func (f *Filler) Write(ctx context.Context, d *Draft, writes []coordinator.Write) error {
-	t := writes[0].Table
-	stored := d.stored(t)
-	if stored == nil {
-		return errRolledBack
+	if t := writes[0].Table; t.SortedIndexes() == nil || !d.mayFile(t) {
+		return d.writeStaged(ctx, writes)
 	}
-	if stored.SortedIndexes() != nil && d.mayFile(stored) && f.bytes.Load() >= int64(minFiledBytes) {
-		if err := f.renewLayer(ctx, d, t); err != nil {
-			return err
-		}
+	layer, writes, err := f.place(ctx, d, writes)
+	if layer == nil {
+		return err
 	}
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	into := f.layer
-	if into == nil {
-		into = stored.HeldBy(d.id)
-	}
+	defer f.writing.RUnlock()
 	for i := range writes {
-		writes[i].Table, writes[i].Mutation.Storage = into, into.Storage
-		f.bytes.Add(int64(writes[i].Mutation.Size()))
+		writes[i].Table, writes[i].Mutation.Storage = layer, layer.Storage
 	}
 	return d.WriteLayer(ctx, writes)
 }
 
-// renewLayer begins a layer, unless there is one with room.
-func (f *Filler) renewLayer(ctx context.Context, d *Draft, t *schema.Table) (err error) {
-	hasRoom := func() bool { return f.layer != nil && f.bytes.Load() < fillLayerBytes }
-	f.mu.RLock()
-	keeps := hasRoom()
-	if f.mu.RUnlock(); keeps {
-		return nil
-	}
+// place returns a layer and what to write to it, with writing shared. It returns nil if it keeps the rows, or fails.
+func (f *Filler) place(ctx context.Context, d *Draft, writes []coordinator.Write) (_ *schema.Table, _ []coordinator.Write, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if hasRoom() {
-		return nil
+	if f.table = writes[0].Table; f.layer != nil && f.bytes >= fillLayerBytes {
+		if err := f.Finish(ctx, d); err != nil {
+			return nil, nil, err
+		}
 	}
-	if err := f.Finish(ctx, d); err != nil {
-		return err
+	for i := range writes {
+		f.bytes += int64(writes[i].Mutation.Size())
 	}
-	f.bytes.Store(0)
-	f.table = t
-	f.layer, err = d.NewLayer(ctx, t)
-	return err
+	if f.layer == nil {
+		if f.first = append(f.first, writes...); f.bytes < int64(minFiledBytes) {
+			return nil, nil, nil
+		}
+		if f.layer, err = d.NewLayer(ctx, f.table); err != nil {
+			return nil, nil, err
+		}
+		writes, f.first = f.first, nil
+	}
+	f.writing.RLock()
+	return f.layer, writes, nil
 }
 
-// Finish returns once all rows are in the table. REQUIRES: no Write is under way.
-func (f *Filler) Finish(ctx context.Context, d *Draft) error {
-	layer := f.layer
-	if f.layer = nil; layer == nil {
-		return nil
+func (d *Draft) writeStaged(ctx context.Context, writes []coordinator.Write) error {
+	stored := d.stored(writes[0].Table)
+	if stored == nil {
+		return errRolledBack
 	}
-	return d.MergeLayer(ctx, layer, f.table, d.keeper.cluster.Timestamp())
+	held := stored.HeldBy(d.id)
+	for i := range writes {
+		writes[i].Table = held
+	}
+	return d.WriteLayer(ctx, writes)
+}
+
+// Finish returns once all rows are in the table. REQUIRES: no Write begins meanwhile.
+func (f *Filler) Finish(ctx context.Context, d *Draft) error {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	layer, first := f.layer, f.first
+	f.layer, f.first, f.bytes = nil, nil, 0
+	switch {
+	case layer != nil:
+		return d.MergeLayer(ctx, layer, f.table, d.keeper.cluster.Timestamp())
+	case first != nil:
+		return d.writeStaged(ctx, first)
+	}
+	return nil
 }

@@ -1,6 +1,8 @@
 package sorter
 
 import (
+	"bytes"
+	"cmp"
 	"container/heap"
 	"encoding/binary"
 	"fmt"
@@ -56,40 +58,46 @@ func (s *Sorter) readBlock(c *cursor) error {
 	return nil
 }
 
-// merge yields the records of all runs. REQUIRES: the run in memory is sorted.
-func (s *Sorter) merge(yield func([]byte) error) error {
-	open := cursors{breakTie: s.BreakTie}
+// Next is Drain for one record, which is valid until the next call. It returns io.EOF after the last. No Add may follow
+// until it has returned an error; the sorter is then empty.
+func (s *Sorter) Next() (record []byte, err error) {
+	if s.merging == nil {
+		err = s.beginMerge()
+	} else if err = s.advance(s.merging.list[0]); err == nil {
+		heap.Fix(s.merging, 0)
+	} else if err == io.EOF {
+		heap.Pop(s.merging)
+		err = nil
+	}
+	if err == nil && s.merging.Len() > 0 {
+		return s.merging.list[0].record, nil
+	}
+	s.empty()
+	return nil, cmp.Or(err, io.EOF)
+}
+
+func (s *Sorter) beginMerge() error {
+	s.sortRun()
+	s.merging = &cursors{keyOf: s.KeyOf}
 	for run := range len(s.runs) + 1 {
 		c := &cursor{run: run, entries: s.entries}
 		if run < len(s.runs) {
 			c.blocks, c.entries = s.runs[run], nil
 		}
 		if err := s.advance(c); err == nil {
-			open.list = append(open.list, c)
+			s.merging.list = append(s.merging.list, c)
 		} else if err != io.EOF {
 			return err
 		}
 	}
-	for heap.Init(&open); len(open.list) > 0; {
-		if err := yield(open.list[0].record); err != nil {
-			return err
-		}
-		switch err := s.advance(open.list[0]); err {
-		case nil:
-			heap.Fix(&open, 0)
-		case io.EOF:
-			heap.Pop(&open)
-		default:
-			return err
-		}
-	}
+	heap.Init(s.merging)
 	return nil
 }
 
 // cursors is a container/heap with the next record on top.
 type cursors struct {
-	list     []*cursor
-	breakTie func(a, b []byte) int
+	list  []*cursor
+	keyOf func(record []byte) []byte
 }
 
 func (h *cursors) Less(i, j int) bool {
@@ -97,8 +105,8 @@ func (h *cursors) Less(i, j int) bool {
 	switch {
 	case a.key != b.key:
 		return a.key < b.key
-	case h.breakTie != nil:
-		return h.breakTie(a.record, b.record) < 0
+	case h.keyOf != nil:
+		return bytes.Compare(h.keyOf(a.record), h.keyOf(b.record)) < 0
 	}
 	return a.run < b.run
 }

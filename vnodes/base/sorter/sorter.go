@@ -3,6 +3,7 @@
 package sorter
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -37,8 +38,8 @@ type File interface {
 //
 // A Sorter never refuses a record. If memory or disk space is short, it is only full sooner.
 type Sorter struct {
-	// BreakTie, if it is set before the first Add, orders the records that have equal keys.
-	BreakTie func(a, b []byte) int
+	// KeyOf, if it is set before the first Add, gives the bytes of a record by which it is sorted. Add's key must then be 0.
+	KeyOf func(record []byte) []byte
 
 	account  *budget.Account
 	create   func() (File, error)
@@ -52,6 +53,8 @@ type Sorter struct {
 	written    int64
 	runs       [][]block
 	mergeBytes int // the sum of each run's largest block
+
+	merging *cursors // nil until Next
 }
 
 // entry is a record in memory.
@@ -104,15 +107,47 @@ func (s *Sorter) charge() bool {
 }
 
 func (s *Sorter) sortRun() {
+	if s.KeyOf != nil {
+		s.sortByBytes(s.entries, 0)
+		return
+	}
 	slices.SortFunc(s.entries, func(a, b entry) int {
 		if a.key != b.key {
 			return cmp.Compare(a.key, b.key)
 		}
-		if s.BreakTie != nil {
-			return s.BreakTie(s.records[a.start:a.end], s.records[b.start:b.end])
-		}
 		return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(a.end, b.end))
 	})
+}
+
+// Fewer than fewEntries are sorted by their whole keys, and so are keys that agree in longPrefix bytes.
+const fewEntries, longPrefix = 8, 64
+
+// sortByBytes sorts entries whose keys agree in some first bytes. It sorts by eight bytes at a time, which it copies into the
+// entries: a comparison that looks at the records would miss the CPU's caches.
+func (s *Sorter) sortByBytes(entries []entry, agreed int) {
+	keyOf := func(e entry) []byte { return s.KeyOf(s.records[e.start:e.end]) }
+	if len(entries) < fewEntries || agreed >= longPrefix {
+		slices.SortFunc(entries, func(a, b entry) int { return bytes.Compare(keyOf(a), keyOf(b)) })
+		for i := range entries {
+			entries[i].key = 0
+		}
+		return
+	}
+	var part [8]byte
+	for i, e := range entries {
+		key := keyOf(e)
+		clear(part[copy(part[:], key[min(agreed, len(key)):]):])
+		entries[i].key = binary.BigEndian.Uint64(part[:])
+	}
+	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.key, b.key) })
+	for len(entries) > 0 {
+		same := 1
+		for same < len(entries) && entries[same].key == entries[0].key {
+			same++
+		}
+		s.sortByBytes(entries[:same], agreed+len(part))
+		entries = entries[same:]
+	}
 }
 
 // spill moves the run from memory to the file, and reports whether it could. Otherwise the run stays in memory.
@@ -161,8 +196,18 @@ var ErrDamaged = errors.New("a temporary file of sorted rows is damaged")
 // afterwards, also after an error.
 func (s *Sorter) Drain(yield func(record []byte) error) error {
 	defer s.empty()
-	s.sortRun()
-	return s.merge(yield)
+	for {
+		record, err := s.Next()
+		if err == io.EOF {
+			return nil
+		}
+		if err == nil {
+			err = yield(record)
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 func (s *Sorter) empty() {
@@ -170,7 +215,7 @@ func (s *Sorter) empty() {
 		_ = s.file.Close() // Nothing in it is needed any more.
 	}
 	s.records, s.entries = s.records[:0], s.entries[:0]
-	s.file, s.written, s.runs, s.mergeBytes = nil, 0, nil, 0
+	s.file, s.written, s.runs, s.mergeBytes, s.merging = nil, 0, nil, 0, nil
 }
 
 // Close discards the records, and releases the memory.
