@@ -45,3 +45,27 @@ func (c *comparison) newRows() {
 		}
 	}
 }
+
+// layerFiles runs the same large writes in two schemas, of which one publishes all rows by writes.
+func (c *comparison) layerFiles() {
+	defer func(was int) { transaction.MaxSharedRows = was }(transaction.MaxSharedRows)
+	transaction.MaxSharedRows = 0
+	rows := 5000
+	if sizes.Current() != "" {
+		rows = 300
+	}
+	const summary = "SELECT count(*), md5(string_agg(concat(k, ' ', c, ' ', n, ' ', m, tags), ',' ORDER BY k, c)) FROM @.filed WHERE "
+	c.writeBoth("CREATE TABLE @.filed (k int, c int, n int, m int, tags text[], body text, PRIMARY KEY (k, c))")
+	c.writeBoth("CREATE INDEX ON @.filed (n, m)")
+	for _, text := range []string{
+		fmt.Sprintf("INSERT INTO @.filed SELECT i %% 3, i, i %% 7, i %% 5, ARRAY[i::text], repeat('x', 500) FROM generate_series(1, %d) i", rows),
+		"UPDATE @.filed SET m = nullif(m + 1, 3), tags = tags || 'y'::text, body = body || 'y'",
+		"ALTER TABLE @.filed ALTER n TYPE bigint",
+		"WITH gone AS (DELETE FROM @.filed WHERE k = 1) UPDATE @.filed SET n = n + 1, body = body || body WHERE k <> 1",
+	} {
+		c.writeWithAndWithout(fault.LayerFiles, text)
+		for _, condition := range []string{"true", "n = 3", "n = 3 AND m = 2", "n = 1 AND m IS NULL"} {
+			c.writeBoth(summary + condition)
+		}
+	}
+}

@@ -66,6 +66,7 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 	c.sortedIndexes()
 	c.oneRowWrites()
 	c.newRows()
+	c.layerFiles()
 	c.differingReplicas(false)
 	c.differingReplicas(true)
 	c.seriesScans(0)

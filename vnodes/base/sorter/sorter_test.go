@@ -124,3 +124,30 @@ func TestADamagedFileIsAnError(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordsAreSortedByTheBytesOfTheirKeys(t *testing.T) {
+	setSizes(t, 16<<10, 64)
+	for seed := range uint64(100) {
+		random, open := rand.New(rand.NewPCG(seed, 0)), 0
+		s := New(nil, func() (File, error) { return &memoryFile{room: 1 << 30, open: &open}, nil })
+		s.KeyOf = func(record []byte) []byte { return record[1:] }
+		prefix := make([]byte, random.IntN(longPrefix+16))
+		var want, got []string
+		for range random.IntN(1000) {
+			key := slices.Clone(prefix)
+			for range random.IntN(20) {
+				key = append(key, byte(random.IntN(2))) // A short key must not pass for one that ends with zeros.
+			}
+			if want = append(want, string(key)); s.Add(0, slices.Insert(key, 0, byte(random.Int()))) {
+				t.Fatalf("seed %d: the sorter is full", seed)
+			}
+		}
+		err := s.Drain(func(record []byte) error {
+			got = append(got, string(record[1:]))
+			return nil
+		})
+		if slices.Sort(want); err != nil || !slices.Equal(got, want) {
+			t.Fatalf("seed %d: %d of %d records, or not in order: %v", seed, len(got), len(want), err)
+		}
+	}
+}
