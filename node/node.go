@@ -49,12 +49,12 @@ import (
 	"github.com/nodedb/nodedb/node/monitor/timeline"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query/activity"
-	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/base/sorter"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -132,7 +132,7 @@ type instance struct {
 	splits      *splitGuard
 	reserve     *reservePolicy
 	layerFiles  *layerfiles.Service
-	temporary   func() (eval.File, error) // creates a file that is deleted when it is closed, or at the next start
+	temporary   func() (sorter.File, error) // creates a file that is deleted when it is closed, or at the next start
 	admin       *admin.API
 	security    *security.Guard
 	cluster     *cluster

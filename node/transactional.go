@@ -37,7 +37,7 @@ func (n *instance) openTransactional() {
 	c, interval := n.cluster, cmp.Or(time.Duration(n.Config.PurgeInterval), time.Minute)
 	c.transactional.Store(transactional.New(transactional.Options{
 		Self: c.self, Node: barriers{purging{c, n}}, Log: n.log, Transport: n.transport, Logger: n.logger, Metrics: n.metrics,
-		Executor:      exec.New(c, exec.Options{Guardrails: &guardrails.Settings{}, CompileFormula: sql.CompileFormula, Temporary: n.createSortFile}),
+		Executor:      exec.New(c, exec.Options{Guardrails: &guardrails.Settings{}, CompileFormula: sql.CompileFormula, Temporary: n.temporary}),
 		SweepInterval: purgesPerSweep * interval, EntryMargin: interval, Entries: n.index, Clock: n.clock, Store: n.engine,
 	}))
 	if feature.Seals.In(c.protocolVersion()) { // seals are not stored, so a restart renews all that there can be

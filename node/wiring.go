@@ -70,19 +70,21 @@ func (n *instance) openStore() error {
 	}
 	n.reserve = &reservePolicy{view: func() *view.View { return n.cluster.View() }, refused: map[string]bool{}}
 	engine, err := storage.Open(storage.Options{
-		Heal:      n.directory.Heals(), SalvageDir: filepath.Join(n.Config.Data, "snapshots"),
+		Heal: n.directory.Heals(), SalvageDir: filepath.Join(n.Config.Data, "snapshots"),
 		FS: n.FS, Dir: filepath.Join(n.Config.Data, "store"), Sync: mode, SyncPeriod: time.Duration(n.Config.CommitlogSyncPeriod),
 		OpenTables: n.files.Tables, CacheBytes: int64(n.Config.CacheSize), RowBytes: int64(n.Config.RowCacheSize), Logger: n.logger, Fatal: n.fatal, Metrics: n.metrics, Room: n.roomAgain,
 		HeadBytes: n.Host.HeadBytes, EagerBlobBytes: n.Host.EagerBlobBytes, Jobs: n.jobs, Machine: n.Host.Machine,
-		Siblings: siblings, CopyManifest: true, ClassOf: n.reserve.classOf, Temporary: n.createSortFile,
+		Siblings: siblings, CopyManifest: true, ClassOf: n.reserve.classOf, Temporary: func() (sorter.File, error) { return n.temporary() },
 	})
 	if err != nil {
 		return fmt.Errorf("open %s: %w", n.Config.Data, err)
 	}
 	n.engine, n.reserve.engine = engine, engine
-	if n.temporary, err = distributed.SpillTo(n.FS, n.FS.PathJoin(n.Config.Data, "incoming"), engine.Room); err != nil {
+	create, err := distributed.SpillTo(n.FS, n.FS.PathJoin(n.Config.Data, "incoming"), engine.Room)
+	if err != nil {
 		return err
 	}
+	n.temporary = func() (sorter.File, error) { return create() }
 	n.shares.MemTable = engine.MemTableBytes() // A small disk lowers it.
 	resources.SetStoreBytes(n.shares.Store())
 	measureShares(n.metrics, n.Host.Machine, n.shares)
@@ -95,8 +97,6 @@ func (n *instance) openStore() error {
 	n.clock, err = clock.New(clock.Options{Wall: n.Host.Wall, Ceiling: ceiling, Persist: sys.putCeiling, Suspect: n.skew.Suspect})
 	return err
 }
-
-func (n *instance) createSortFile() (sorter.File, error) { return n.temporary() }
 
 func (n *instance) openTransport() error {
 	id, err := system{n.engine}.hostID(n.Host.NewID)

@@ -37,7 +37,13 @@ type ReadFunc = func(ctx context.Context, r *coordinator.ReadRequest, done func(
 // CheckReserved returns a *view.SchemaChanged if a read of one partition may meet reserved rows. A layer that cannot be
 // read counts as having all rows.
 func CheckReserved(ctx context.Context, c *schema.Catalog, read ReadFunc, t *schema.Table, s *storeapi.ReadSpec) error {
-	reservation := c.ReservationOf(t.Storage)
+	return CheckLayers(ctx, c, read, t, s, c.ReservationOf(t.Storage))
+}
+
+// CheckLayers is CheckReserved for any layers that no longer change.
+func CheckLayers(
+	ctx context.Context, c *schema.Catalog, read ReadFunc, t *schema.Table, s *storeapi.ReadSpec, reservation schema.Reservation,
+) error {
 	for _, id := range reservation.Layers {
 		if layer, exists := c.TableByStorage(id); !exists || mayHaveRows(ctx, read, layer, s) {
 			return &view.SchemaChanged{Keyspace: t.Keyspace, Table: t.Name, Locked: true, ReservedBy: reservation.Draft}

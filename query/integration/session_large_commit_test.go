@@ -1,9 +1,12 @@
 package integration
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/transaction"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
@@ -61,4 +64,34 @@ func TestOtherRowsAreFoundByUniqueValueDuringALargeCommit(t *testing.T) {
 	defer disable()
 	c.must("COMMIT")
 	c.want("SELECT count(note)::text FROM codes", "1")
+}
+
+func TestOtherRowsOfALockedTableAreReadDuringALargeCommit(t *testing.T) {
+	shrinkRounds(t)
+	e := startShop(t).Nodes[0].Engine()
+	c, other := connect(t, e, "shop"), connect(t, e, "shop")
+	c.must(`CREATE TABLE codes (id int PRIMARY KEY, code int UNIQUE); INSERT INTO codes VALUES (0, 0), (-1, -1), (-2, -2)`)
+	c.must(`BEGIN ISOLATION LEVEL SERIALIZABLE; INSERT INTO codes SELECT i, i FROM generate_series(1, 10) AS i;
+		UPDATE codes SET code = 20 WHERE id = -2`)
+	disable, err := fault.Enable("draft/rows-committed", func() error {
+		other.want("SELECT code::text FROM codes WHERE id = 0", "0")
+		other.want("SELECT id::text FROM codes WHERE code = -1", "-1")
+		other.want("SELECT count(*)::text FROM codes WHERE id IN (0, -1, 11)", "2")
+		for _, committed := range []string{"id = 1", "id = -2", "code = 20", "code = -2", "id IN (0, 1)", "true"} {
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
+			params := &query.Params{Level: other.Level(), Timestamp: query.NoTimestamp}
+			_, err := e.Query(ctx, other.Session(), "SELECT count(*) FROM codes WHERE "+committed, params)
+			if err == nil || ctx.Err() == nil {
+				t.Errorf("WHERE %s has not waited for the rows: %v", committed, err)
+			}
+			cancel()
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer disable()
+	c.must("COMMIT")
+	c.want("SELECT count(*)::text FROM codes", "13")
 }

@@ -39,6 +39,17 @@ func (c *Catalog) noteReservations(drafts []*Draft) {
 	}
 }
 
+// UnappliedTo returns the committed layers of a table.
+func (d *Draft) UnappliedTo(id row.StorageID) Reservation {
+	r := Reservation{Draft: d.ID}
+	for _, l := range d.Unapplied {
+		if l.To == id {
+			r.Layers = append(r.Layers, l.From)
+		}
+	}
+	return r
+}
+
 func (d *Draft) reserves(id row.StorageID) bool {
 	return slices.ContainsFunc(d.Reserved, func(l Layer) bool { return l.To == id })
 }

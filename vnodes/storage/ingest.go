@@ -259,12 +259,13 @@ func (in *Ingest) Commit() error {
 		return err
 	}
 	defer e.leave()
-	err := e.commitFiles(in.ctx, &stagedFiles{id: in.id, tokens: in.tokens, groups: [][]string{in.staged}, admit: func(t *table) error {
+	files := &stagedFiles{e: e, id: in.id, tokens: in.tokens, groups: [][]string{in.staged}, admit: func(t *table) error {
 		if !t.takesFiles() {
 			return errIndexed
 		}
 		return nil
-	}})
+	}}
+	err := files.commit(in.ctx)
 	if errors.Is(err, errIndexed) {
 		return cmp.Or(e.verdict(in.applyStaged()), e.Sync())
 	}
@@ -273,6 +274,7 @@ func (in *Ingest) Commit() error {
 
 // stagedFiles is SSTables of one table and its indexes that become part of the store together.
 type stagedFiles struct {
+	e      *Engine
 	id     row.StorageID
 	tokens vnodes.Range
 	groups [][]string // they are ingested in turn; the files of one don't overlap, and the last has the rows
@@ -280,8 +282,9 @@ type stagedFiles struct {
 	admit func(*table) error
 }
 
-// commitFiles returns once files are visible and survive a power loss. REQUIRES: the engine has been entered.
-func (e *Engine) commitFiles(ctx context.Context, f *stagedFiles) error {
+// commit returns once the files are visible and survive a power loss. REQUIRES: the engine has been entered.
+func (f *stagedFiles) commit(ctx context.Context) error {
+	e := f.e
 	if len(f.groups[len(f.groups)-1]) == 0 {
 		return e.Sync()
 	}
@@ -294,12 +297,12 @@ func (e *Engine) commitFiles(ctx context.Context, f *stagedFiles) error {
 		return err
 	}
 	defer e.seals.beginReplacing(t, f.tokens)()
-	err = e.ingest(f, false)
+	err = f.ingest(false)
 	for flushes := 1; errors.Is(err, errFlushFirst); flushes++ {
 		if err := e.Flush(ctx); err != nil {
 			return err
 		}
-		err = e.ingest(f, flushes == maxFlushesFirst)
+		err = f.ingest(flushes == maxFlushesFirst)
 	}
 	if err != nil {
 		return e.verdict(err)
@@ -322,7 +325,8 @@ func (in *Ingest) applyStaged() error {
 }
 
 // ingest makes files part of the store while nobody else changes a key.
-func (e *Engine) ingest(f *stagedFiles, mayAwaitFlush bool) error {
+func (f *stagedFiles) ingest(mayAwaitFlush bool) error {
+	e := f.e
 	e.doubt.beginAll() // the row cache can't follow
 	defer e.doubt.endAll()
 	defer e.flushing.hurry()()

@@ -20,9 +20,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// preparedFileBytes is the size of the SSTables of PreparedRows. Writers wait while they are ingested, for a time that
+// preparedFileBytes is the size of the SSTables of prepared rows. Writers wait while they are ingested, for a time that
 // depends on their number.
 var preparedFileBytes = sizes.Vary[uint64]("storage.preparedFileBytes", 32<<20, 256)
 
@@ -31,9 +32,8 @@ var (
 	errTableChanged = errors.New("the table has changed since its rows were prepared")
 )
 
-// PreparedRows is rows of one table in SSTables, with the entries of its indexes. They are not part of the store until
-// Commit, which shows all at once and has the effect of writing them. It is not safe for concurrent use.
-type PreparedRows struct {
+// preparedRows implements storeapi.PreparedRows.
+type preparedRows struct {
 	e       *Engine
 	ctx     context.Context
 	steps   sched.Steps
@@ -52,13 +52,13 @@ type PreparedRows struct {
 }
 
 // PrepareRows begins the files of a table. The caller must call Discard. The methods fail once ctx has ended.
-func (e *Engine) PrepareRows(ctx context.Context, id row.StorageID) (*PreparedRows, error) {
+func (e *Engine) PrepareRows(ctx context.Context, id row.StorageID) (storeapi.PreparedRows, error) {
 	tables := e.tables.Load()
 	t, err := tables.find(id)
 	if err != nil {
 		return nil, err
 	}
-	p := &PreparedRows{e: e, ctx: ctx, tables: tables, table: t, version: t.version.total(), indexes: t.indexList()}
+	p := &preparedRows{e: e, ctx: ctx, tables: tables, table: t, version: t.version.total(), indexes: t.indexList()}
 	isVector := func(x *index) bool { return x.Vector != nil }
 	if t.memory != nil || t.series != nil || tables.inBlobs[id] || slices.ContainsFunc(p.indexes, isVector) {
 		return nil, errNeedsWrites
@@ -70,8 +70,8 @@ func (e *Engine) PrepareRows(ctx context.Context, id row.StorageID) (*PreparedRo
 	return p, nil
 }
 
-// Add takes the next mutations, in the order of the store. The first may continue the last one's partition.
-func (p *PreparedRows) Add(ms []row.Mutation) (err error) {
+// Add implements storeapi.PreparedRows.
+func (p *preparedRows) Add(ms []row.Mutation) (err error) {
 	e := p.e
 	if err := e.enter(); err != nil {
 		return err
@@ -94,7 +94,7 @@ func (p *PreparedRows) Add(ms []row.Mutation) (err error) {
 	return p.addEntries(ms)
 }
 
-func (p *PreparedRows) addRows(m *row.Mutation, stored *pebble.Iterator) error {
+func (p *preparedRows) addRows(m *row.Mutation, stored *pebble.Iterator) error {
 	p.table.seeRows(m)
 	p.key = appendPrefix(p.key[:0], m.Storage, m.Token, m.Key)
 	prefix := len(p.key)
@@ -119,14 +119,14 @@ func (p *PreparedRows) addRows(m *row.Mutation, stored *pebble.Iterator) error {
 	return nil
 }
 
-func (p *PreparedRows) addOperand(key, value []byte) error {
+func (p *preparedRows) addOperand(key, value []byte) error {
 	_, _ = p.digest.Write(key) // It never fails.
 	_, _ = p.digest.Write(value)
 	return p.rows.add(key, value)
 }
 
 // allowHeaders has readers look for headers, now and after a restart.
-func (p *PreparedRows) allowHeaders() error {
+func (p *preparedRows) allowHeaders() error {
 	t := p.table
 	if t.headersLogged.Load() {
 		return nil
@@ -140,7 +140,7 @@ func (p *PreparedRows) allowHeaders() error {
 }
 
 // addEntries adds the entries that a write of some mutations would have.
-func (p *PreparedRows) addEntries(ms []row.Mutation) error {
+func (p *preparedRows) addEntries(ms []row.Mutation) error {
 	if p.indexes == nil {
 		return nil
 	}
@@ -159,20 +159,20 @@ func (p *PreparedRows) addEntries(ms []row.Mutation) error {
 	return err
 }
 
-func (p *PreparedRows) writeRun() error {
+func (p *preparedRows) writeRun() error {
 	err := errors.Join(p.sorted.drain(p.entries.add), p.entries.endFile())
 	p.runs, p.entries.paths, p.entries.last = append(p.runs, p.entries.paths), nil, nil
 	return err
 }
 
-// TakeDigest returns a hash of the rows that were added since its last call. It doesn't depend on how they were divided.
-func (p *PreparedRows) TakeDigest() uint64 {
+// TakeDigest implements storeapi.PreparedRows.
+func (p *preparedRows) TakeDigest() uint64 {
 	defer p.digest.Reset()
 	return p.digest.Sum64()
 }
 
-// Finish completes the files. No Add may follow.
-func (p *PreparedRows) Finish() error {
+// Finish implements storeapi.PreparedRows.
+func (p *preparedRows) Finish() error {
 	if err := p.e.enter(); err != nil {
 		return err
 	}
@@ -182,9 +182,8 @@ func (p *PreparedRows) Finish() error {
 	return errors.Join(p.writeRun(), p.rows.endFile())
 }
 
-// Commit returns once the rows are visible and durable. After an error they may be, and writing them does no harm.
-// REQUIRES: Finish has succeeded.
-func (p *PreparedRows) Commit() error {
+// Commit implements storeapi.PreparedRows.
+func (p *preparedRows) Commit() error {
 	e := p.e
 	if err := e.enter(); err != nil {
 		return err
@@ -196,11 +195,11 @@ func (p *PreparedRows) Commit() error {
 	groups := slices.Clone(p.runs) // A crash between two groups leaves only entries, which do no harm.
 	groups[len(groups)-1] = slices.Concat(groups[len(groups)-1], p.rows.paths)
 	all := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
-	return e.commitFiles(p.ctx, &stagedFiles{id: p.table.id, tokens: all, groups: groups, admit: p.admit})
+	return (&stagedFiles{e: e, id: p.table.id, tokens: all, groups: groups, admit: p.admit}).commit(p.ctx)
 }
 
 // admit does for the indexes what a write does. REQUIRES: as stagedFiles.admit.
-func (p *PreparedRows) admit(t *table) error {
+func (p *preparedRows) admit(t *table) error {
 	e, sameIndex := p.e, func(a, b *index) bool { return a.indexState == b.indexState }
 	now := e.tables.Load()
 	if !slices.EqualFunc(t.indexList(), p.indexes, sameIndex) {
@@ -231,8 +230,8 @@ func (p *PreparedRows) admit(t *table) error {
 	return nil
 }
 
-// Discard deletes the files that Commit has not taken.
-func (p *PreparedRows) Discard() {
+// Discard implements storeapi.PreparedRows.
+func (p *preparedRows) Discard() {
 	p.sorted.Close()
 	_ = errors.Join(p.rows.endFile(), p.entries.endFile()) // The files are not needed.
 	for _, path := range slices.Concat(slices.Concat(p.runs...), p.rows.paths, p.entries.paths) {
@@ -243,7 +242,7 @@ func (p *PreparedRows) Discard() {
 
 // preparedFiles writes ascending keys into SSTables.
 type preparedFiles struct {
-	owner *PreparedRows
+	owner *preparedRows
 	kind  pebble.InternalKeyKind
 	paths []string
 	last  []byte

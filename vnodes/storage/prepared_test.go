@@ -21,7 +21,7 @@ import (
 )
 
 // prepare returns the finished files of some ascending mutations.
-func prepare(e *Engine, ms ...row.Mutation) *PreparedRows {
+func prepare(e *Engine, ms ...row.Mutation) storeapi.PreparedRows {
 	p := must(e.PrepareRows(context.Background(), testTable))
 	if err := errors.Join(p.Add(ms), p.Finish()); err != nil {
 		panic(err)
@@ -30,7 +30,7 @@ func prepare(e *Engine, ms ...row.Mutation) *PreparedRows {
 }
 
 // prepareInPages adds a twin's rows in pages of some size, and returns their digest.
-func prepareInPages(t *rapid.T, e *Engine, from twin, rows int) (*PreparedRows, uint64) {
+func prepareInPages(t *rapid.T, e *Engine, from twin, rows int) (storeapi.PreparedRows, uint64) {
 	p := must(e.PrepareRows(context.Background(), testTable))
 	spec := storeapi.ReadSpec{Range: everything, WorkLimit: rows}
 	for more := true; more; more = spec.After != nil {

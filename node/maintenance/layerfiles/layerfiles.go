@@ -21,7 +21,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -36,13 +35,19 @@ const (
 	stragglerPatience = 2 * time.Second
 )
 
+// Store is this node's storage.
+type Store interface {
+	Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error)
+	PrepareRows(ctx context.Context, table row.StorageID) (storeapi.PreparedRows, error)
+}
+
 // Service is one node's part. The node sets the exported fields before it passes a call to Handle.
 type Service struct {
 	Self      vnodes.HostID
 	DC        string
 	Cluster   view.Cluster
 	Transport rpc.Transport
-	Store     *storage.Engine
+	Store     Store
 	Admission *view.Admission
 	Scheduler *sched.Scheduler
 	Logger    *slog.Logger

@@ -19,7 +19,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -47,7 +46,7 @@ type job struct {
 }
 
 type layerFiles struct {
-	*storage.PreparedRows
+	storeapi.PreparedRows
 	digests []uint64
 	rows    int64
 }

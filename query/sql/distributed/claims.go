@@ -33,7 +33,7 @@ func newClaimLookup(q *query, node *sql.Scan, keys *sql.Keys) *claimLookup {
 	}
 	now, exists := w.Catalog().TableByStorage(t.Storage)
 	unaltered := exists && (now.Epoch == t.Epoch || w.hasReservedRows(t) && now.SameButForEpoch(t))
-	if !unaltered || now.Provisional || !coordinator.CanSnapshot(t) || w.isLockedByOther(t) ||
+	if !unaltered || now.Provisional || !coordinator.CanSnapshot(t) || w.isLockedByOther(t) && !w.hasReservedRows(t) ||
 		slices.ContainsFunc(q.Scans, func(s *sql.Scan) bool { return s.Number != node.Number && s.Table.Storage == t.Storage }) {
 		return nil
 	}

@@ -160,7 +160,8 @@ func (q *query) run(ctx context.Context, give func(columns ...*eval.Vector)) {
 	x, need := q.newRun(ctx), eval.ColumnsOf(q.Columns...)
 	defer x.Close()
 	defer x.Pace.End()
-	x.Alone = q.alone() && !q.Cluster.View().Catalog.AnyReservation() // Beside reserved rows, claimLookup applies too.
+	catalog := q.Cluster.View().Catalog
+	x.Alone = q.alone() && !catalog.AnyReservation() && !catalog.AnyPublishing() // Beside a large commit, claimLookup applies too.
 	x.MaxCores, x.NewPace = q.workers.cores, func() eval.Pace { return newPace(sched.AsBulk(ctx)) }
 	rows := func() {
 		for b := range operators.RowsOf(x, q.Root, need) {

@@ -64,7 +64,7 @@ type wholeReads struct {
 type unpinnedRead struct {
 	request coordinator.ReadRequest
 	page    []byte
-	// clearOf is the draft that had reserved rows of the table before the read. The read meets none of them.
+	// clearOf is the draft that was committing rows of the table before the read. The read meets none of them.
 	clearOf string
 }
 
@@ -120,8 +120,9 @@ func (w *wholeReads) readUnpinned(ctx context.Context, asked *coordinator.ReadRe
 		return
 	}
 	catalog := w.Catalog()
-	clearOf := catalog.ReservationOf(r.Table.Storage).Draft
-	if clearOf != "" && txn.CheckReserved(ctx, catalog, w.Cluster.Read, r.Table, &r.Spec) != nil {
+	layers := committing(catalog, r.Table)
+	clearOf := layers.Draft
+	if clearOf != "" && txn.CheckLayers(ctx, catalog, w.Cluster.Read, r.Table, &r.Spec, layers) != nil {
 		done(nil, w.giveUp()) // Their publication may begin during the read.
 		return
 	}
@@ -195,19 +196,27 @@ func (w *wholeReads) repeat(ctx context.Context, first *unpinnedRead) error {
 func (w *wholeReads) mayMeetLayers(read *unpinnedRead) bool {
 	catalog, t := w.Catalog(), read.request.Table
 	now, exists := catalog.TableByStorage(t.Storage)
-	if !exists || w.isLockedByOther(t) {
+	if !exists || w.isLockedByOther(t) && !catalog.Publishing(t.Storage) {
 		return true
 	}
-	if draft := catalog.ReservationOf(t.Storage).Draft; draft != "" {
+	if draft := committing(catalog, t).Draft; draft != "" {
 		return draft != read.clearOf
 	}
 	return now.Epoch != t.Epoch
 }
 
+// committing returns the layers that a large transaction has reserved in a table, or is publishing under its lock.
+func committing(c *schema.Catalog, t *schema.Table) schema.Reservation {
+	if holder := c.LockOf(t.Storage); holder != "" && c.Publishing(t.Storage) {
+		return c.Draft(holder).UnappliedTo(t.Storage)
+	}
+	return c.ReservationOf(t.Storage)
+}
+
 // hasReservedRows reports whether a large transaction is committing some rows of a table. Statements then avoid a
 // snapshot, which may have to load all of those rows.
 func (w *wholeReads) hasReservedRows(t *schema.Table) bool {
-	return w.Catalog().ReservationOf(t.Storage).Draft != ""
+	return committing(w.Catalog(), t).Draft != ""
 }
 
 func (w *wholeReads) isLockedByOther(t *schema.Table) bool {
@@ -239,11 +248,10 @@ func (q *query) readWhole(ctx context.Context, pins pinning) error {
 	}
 	q.whole = &wholeReads{Cluster: node, inner: q.scans.Cluster(), repeatable: repeatable, soleNode: q.alone()}
 	q.scans = q.scans.Around(q.whole)
-	locked := func(t *schema.Table) bool { return node.Catalog().Publishing(t.Storage) && q.whole.isLockedByOther(t) }
 	// Starting again would repeat a function's effects, or the scan of another table.
 	locksInJoin := q.Locks && len(q.Scans) > 1
 	pinned := pins.tables || q.isBehind(q.terms.Level)
-	if !pinned && !others && !q.Effects && !locksInJoin && !slices.ContainsFunc(tables, locked) {
+	if !pinned && !others && !q.Effects && !locksInJoin {
 		if pins.partitions == nil {
 			q.quiet = q.watchTables(tables)
 			q.whole.quiet = q.quiet
