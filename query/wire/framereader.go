@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
@@ -194,6 +195,9 @@ func (f *FrameReader) addPart(part []byte) (h Header, done bool, err error) {
 	if f.skip > 0 {
 		f.skip -= min(len(part), f.skip)
 		return h, false, nil
+	}
+	if cap(f.large)-len(f.large) < len(part) && len(f.large) > 0 { // append would copy a large frame five times over.
+		f.large = slices.Grow(f.large, max(len(part), min(len(f.large), frameBytes(f.large)-len(f.large))))
 	}
 	f.large = append(f.large, part...)
 	if len(f.large) < HeaderBytes {

@@ -1,6 +1,9 @@
 package wire
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Response is a frame that a server sent. Its body may be kept: nothing overwrites it.
 type Response struct {
@@ -169,9 +172,9 @@ func (r *Result) Next() bool {
 		return false
 	}
 	r.left--
-	r.row = r.row[:0]
-	for range r.Columns {
-		r.row = append(r.row, r.rows.Bytes())
+	r.row = slices.Grow(r.row[:0], len(r.Columns))[:len(r.Columns)]
+	for i := r.rows.plainValues(r.row); i < len(r.row); i += 1 + r.rows.plainValues(r.row[i+1:]) {
+		r.row[i] = r.rows.Bytes()
 	}
 	return r.rows.err == nil
 }
