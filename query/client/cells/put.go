@@ -11,6 +11,29 @@ import (
 
 // put writes cells of a row, of which want is all that it should have, one statement for each write time and end.
 func (w *Writer) put(c *Change, want *Row, cells []Cell) {
+	if !w.putWhole(c, want, cells) {
+		w.putByStamps(c, want, cells)
+	}
+}
+
+// putWhole is a shortcut of putByStamps for the usual row, which one INSERT has written. It reports false for others.
+func (w *Writer) putWhole(c *Change, want *Row, cells []Cell) bool {
+	s, ok := w.marker(want, c.Now)
+	if !ok || want.Statics || (&Row{Cells: cells}).Size()+cellOverhead*len(cells) > statementBytes {
+		return false
+	}
+	all := make([]*Cell, 0, 32) // on the stack
+	for i := range cells {
+		if cells[i].stamp() != s || w.t.Columns[cells[i].Column].many() {
+			return false
+		}
+		all = append(all, &cells[i])
+	}
+	w.putRow(c, want, s, all)
+	return true
+}
+
+func (w *Writer) putByStamps(c *Change, want *Row, cells []Cell) {
 	var order []stamp
 	groups := map[stamp][]*Cell{}
 	if (&Row{Cells: cells}).Size()+cellOverhead*len(cells) > statementBytes {
@@ -142,7 +165,8 @@ func (s stamp) bind(values [][]byte, now int64) {
 	if s.end != 0 {
 		ttl = s.end - now
 	}
-	values[0], values[1] = types.AppendInt64(nil, s.time), types.AppendInt32(nil, int32(ttl))
+	both := types.AppendInt32(types.AppendInt64(make([]byte, 0, 12), s.time), int32(ttl))
+	values[0], values[1] = both[:8:8], both[8:]
 }
 
 // update writes cells of one stamp.

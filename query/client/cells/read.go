@@ -95,19 +95,28 @@ func (r *Reader) ask(ctx context.Context, fetch fetchPage, st *session.Statement
 	return res, now, err
 }
 
+// decoder turns the rows of consecutive answers into Rows.
+type decoder struct {
+	*Reader
+	partition    [][]byte // the key of the last row's
+	row, statics Row      // being decoded; their Cells are used again
+	cells        slab[Cell]
+	keys         slab[[]byte]
+}
+
 // decode appends what one row of an answer says: of the first of a partition also its statics.
-func (r *Reader) decode(out []Row, values [][]byte, read int64, partition *[][]byte) ([]Row, error) {
-	t := r.t
+func (r *decoder) decode(out []Row, values [][]byte, read int64) ([]Row, error) {
+	t, row, statics := r.t, &r.row, &r.statics
 	keys := len(t.Key(true))
-	row := Row{Token: types.Int64(values[keys]), Key: append([][]byte(nil), values[:t.partition]...), Read: read}
-	statics := row
-	statics.Statics = true
+	token, key := types.Int64(values[keys]), r.keys.clone(values[:t.partition])
+	*row = Row{Token: token, Key: key, Read: read, Cells: row.Cells[:0]}
+	*statics = Row{Token: token, Key: key, Read: read, Cells: statics.Cells[:0], Statics: true}
 	at := keys + 1
 	for i := keys; i < len(t.Columns); i++ {
 		c := &t.Columns[i]
-		into := &row
+		into := row
 		if c.Kind == Static {
-			into = &statics
+			into = statics
 		}
 		var value, times, ttls []byte
 		if value, at = values[at], at+1; !t.Counter && !r.Hides(i) {
@@ -131,22 +140,28 @@ func (r *Reader) decode(out []Row, values [][]byte, read int64, partition *[][]b
 		row.Marker = markerOf(values[at], values[at+1], read)
 	}
 	if t.clustering > 0 && values[t.partition] != nil { // else the partition has nothing but statics
-		row.Clustering = append([][]byte(nil), values[t.partition:keys]...)
+		row.Clustering = r.keys.clone(values[t.partition:keys])
 	}
 	if r.Adjust != nil {
-		r.Adjust(&row)
-		r.Adjust(&statics)
+		r.Adjust(row)
+		r.Adjust(statics)
 	}
-	if !slices.EqualFunc(*partition, row.Key, bytes.Equal) {
-		*partition = row.Key
+	if !slices.EqualFunc(r.partition, key, bytes.Equal) {
+		r.partition = key
 		if len(statics.Cells) > 0 {
-			out = append(out, statics)
+			out = r.appendCopy(out, statics)
 		}
 	}
 	if t.clustering == 0 || row.Clustering != nil {
-		out = append(out, row)
+		out = r.appendCopy(out, row)
 	}
 	return out, nil
+}
+
+func (r *decoder) appendCopy(out []Row, row *Row) []Row {
+	out = append(out, *row)
+	out[len(out)-1].Cells = r.cells.clone(row.Cells)
+	return out
 }
 
 // Again reads a row once more, by its key; nil: it isn't there.
@@ -170,8 +185,7 @@ func (r *Reader) Again(ctx context.Context, like *Row) (*Row, error) {
 	}
 	var rows []Row
 	for res.Next() {
-		var none [][]byte
-		if rows, err = r.decode(rows, res.Row(), read, &none); err != nil {
+		if rows, err = (&decoder{Reader: r}).decode(rows, res.Row(), read); err != nil {
 			return nil, err
 		}
 	}

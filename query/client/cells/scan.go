@@ -77,15 +77,15 @@ type Rows struct {
 	ends      []int64
 	partition *Row // if set, the statement reads this row's partition, and ends has one unused element
 
-	timeouts int      // consecutive ones
-	last     *Row     // the key of the last row that was read
-	repeats  bool     // the statement began at or before last
-	key      [][]byte // of the partition that the last row was in
+	timeouts int  // consecutive ones
+	last     *Row // the key of the last row that was read
+	repeats  bool // the statement began at or before last
+	decoder  decoder
 	ready    []Row
 }
 
 func (r *Reader) scan(where string, after, to int64) *Rows {
-	return &Rows{r: r, after: after, ends: []int64{to}, size: pageSize{rows: firstPage, limit: mostPage},
+	return &Rows{r: r, decoder: decoder{Reader: r}, after: after, ends: []int64{to}, size: pageSize{rows: firstPage, limit: mostPage},
 		st: session.Statement{CQL: "SELECT " + r.fields + " FROM " + r.t.String() + where}}
 }
 
@@ -168,14 +168,14 @@ func (rows *Rows) split() {
 // accept decodes a page that was read in a second.
 func (rows *Rows) accept(ctx context.Context, res *wire.Result, read int64, took time.Duration) (err error) {
 	size, count := 0, 0
-	rows.ready = nil
+	rows.ready = make([]Row, 0, min(res.RowCount, mostPage))
 	for res.Next() {
 		values := res.Row()
 		for _, v := range values {
 			size += len(v)
 		}
 		count++
-		if rows.ready, err = rows.r.decode(rows.ready, values, read, &rows.key); err != nil {
+		if rows.ready, err = rows.decoder.decode(rows.ready, values, read); err != nil {
 			return err
 		}
 	}

@@ -123,7 +123,7 @@ func (s *Session) Members(ctx context.Context, columns string) (all [][][]byte, 
 
 // Write is a write of one or more statements.
 type Write struct {
-	Statements []Statement // several go as one batch, unlogged: they should be of one partition
+	Statements []Statement // several go as one unlogged batch
 	Counter    bool        // they count
 	Once       bool        // doing it twice does harm: where its outcome is unknown, the error wraps ErrUnknown
 	Now        int64       // seconds since 1970 that times to live count from, where the session TellsNow; 0: the node's
@@ -139,7 +139,9 @@ func (s *Session) Write(ctx context.Context, w *Write) error {
 		known := make([]*wire.Prepared, len(w.Statements))
 		for i := range known {
 			var err error
-			if known[i], err = s.prepareOn(ctx, n, c, w.Statements[i].CQL); err != nil {
+			if i > 0 && w.Statements[i].CQL == w.Statements[i-1].CQL {
+				known[i] = known[i-1]
+			} else if known[i], err = s.prepareOn(ctx, n, c, w.Statements[i].CQL); err != nil {
 				return nil, fmt.Errorf("%s: %w", w.Statements[i].CQL, err)
 			}
 		}
@@ -148,7 +150,7 @@ func (s *Session) Write(ctx context.Context, w *Write) error {
 			one.Values, one.Unset = w.Statements[0].Values, w.Statements[0].Unset
 			return c.Execute(ctx, known[0], &one)
 		}
-		b := wire.Batch{Kind: wire.BatchUnlogged, Params: p}
+		b := wire.Batch{Kind: wire.BatchUnlogged, Params: p, Statements: make([]wire.BatchStatement, 0, len(known))}
 		if w.Counter {
 			b.Kind = wire.BatchCounter
 		}
