@@ -29,6 +29,8 @@ type layout struct {
 // source is where a column lies.
 type source struct {
 	token bool // it is the partition's token, and no column
+	stamp bool // it is the write time of a cell that the rows have
+	null  bool // it is a TTL, or the write time of a cell that the rows lack
 	kind  schema.ColumnKind
 	at    int // the column's place in the key; the number of its cell, -1: the rows have none
 }
@@ -37,7 +39,7 @@ type source struct {
 type layouts struct {
 	known []layout
 	last  int  // the one that the last row had
-	none  bool // the select list is more than columns and the token: there are none
+	none  bool // the select list has other expressions: there are none
 }
 
 // of gives the layout of a row; nil: it is not known.
@@ -57,7 +59,8 @@ func (l *layouts) of(v row.View) *layout {
 	return nil
 }
 
-// learn learns the layout of a row that is not known, if it has a shape and the select list has only columns and the token.
+// learn learns the layout of a row that is not known, if it has a shape and the select list has only columns, their write
+// times and TTLs, and the token.
 func (l *layouts) learn(sel *plan.Select, v row.View) {
 	var n layout
 	if l.none || len(l.known) == maxShapes || !n.shape.Learn(v) {
@@ -66,6 +69,11 @@ func (l *layouts) learn(sel *plan.Select, v row.View) {
 	for _, x := range sel.Exprs {
 		if x.Op == plan.OpToken && x.Func == nil {
 			n.sources = append(n.sources, source{token: true})
+			continue
+		}
+		if isStampOfCell(x) {
+			stamp := x.Op == plan.OpWriteTime && n.shape.Place(x.Column.ID) >= 0
+			n.sources = append(n.sources, source{stamp: stamp, null: !stamp})
 			continue
 		}
 		if x.Op != plan.OpColumn {
@@ -82,9 +90,15 @@ func (l *layouts) learn(sel *plan.Select, v row.View) {
 	l.known = append(l.known, n)
 }
 
+// isStampOfCell reports whether x is the write time or the TTL of one stored cell of the row.
+func isStampOfCell(x *plan.Expr) bool {
+	return (x.Op == plan.OpWriteTime || x.Op == plan.OpTTL) && len(x.Args) == 0 &&
+		x.Column.Kind == schema.Regular && !x.Column.Type.IsMultiCell() && x.Column.Missing == nil
+}
+
 // appendLaid appends a row that has the layout. What is not in its cells is in env.
 func (o *output) appendLaid(l *layout, v row.View) {
-	rows := o.rows
+	rows, stamp := o.rows, int64(0)
 	for i := range l.sources {
 		s := &l.sources[i]
 		var value []byte
@@ -92,6 +106,13 @@ func (o *output) appendLaid(l *layout, v row.View) {
 		case s.token:
 			rows = types.AppendInt64(types.AppendInt32(rows, 8), int64(o.env.Row.Token))
 			continue
+		case s.stamp:
+			if stamp == 0 { // All cells of a shape have one timestamp.
+				stamp = v.At(0).Timestamp
+			}
+			rows = types.AppendInt64(types.AppendInt32(rows, 8), stamp)
+			continue
+		case s.null:
 		case s.kind == schema.Regular:
 			if s.at >= 0 {
 				value = l.shape.Plain(v, s.at)

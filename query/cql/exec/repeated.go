@@ -45,7 +45,7 @@ type repeatedInsert struct {
 // repeatInsert returns nil unless a statement, which has just run, writes bound values to one plain row.
 func (r *request) repeatInsert(p *plan.Plan, w *plan.Write) *repeatedInsert {
 	t := w.Table
-	if !w.Marker || !w.Plain() || p.Calls || len(w.Statics) > 0 || w.Checks != nil || w.TTL != nil || t.Options.DefaultTTL > 0 ||
+	if !w.Marker || !w.Plain() || p.Calls || len(w.Statics) > 0 || w.Checks != nil || w.TTL == nil && t.Options.DefaultTTL > 0 ||
 		t.HasSpellings() || r.x.guards.Load().values || t.Compact || len(t.Views) > 0 || len(p.FloatKeys) > 0 ||
 		r.params.Level == consistency.Any {
 		return nil
@@ -79,7 +79,7 @@ func (x *repeatedInsert) write(item *BatchItem) (_ coordinator.Write, ok bool) {
 	partition, single, _ := x.w.Where.Single(&r.env) // not single after an error
 	clustering, one, _ := x.w.Where.Row(&r.env)      // likewise
 	stamp, stamped := x.stamp()
-	if !single || !one || t.IsEmptyKey(partition.Key) || !x.isInTime(clustering) || !stamped || !x.gather() {
+	if !single || !one || t.IsEmptyKey(partition.Key) || !x.isInTime(clustering) || !stamped || x.mayExpire() || !x.gather() {
 		return coordinator.Write{}, false
 	}
 	size := plainRowBytes + plainCellBytes*len(x.columns) + len(x.values)
@@ -143,6 +143,15 @@ func (x *repeatedInsert) stamp() (stamp int64, ok bool) {
 		x.checked = stamp
 	}
 	return stamp, true
+}
+
+// mayExpire reports whether the bound statement has a TTL other than 0. An import binds one for every row.
+func (x *repeatedInsert) mayExpire() bool {
+	if x.w.TTL == nil {
+		return false
+	}
+	v, err := x.w.TTL.Eval(&x.r.env)
+	return err != nil || plan.IsUnset(v) || len(v) != 4 || types.Int32(v) != 0
 }
 
 // gather collects the bound statement's cells. It reports false for a NULL, which is a tombstone, and for a large row.
