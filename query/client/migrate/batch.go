@@ -15,7 +15,17 @@ import (
 var (
 	batchRows  = sizes.Vary("migrate.batchRows", 100, 2)
 	batchBytes = sizes.Vary("migrate.batchBytes", 256<<10, 256)
+	// bulkFactor multiplies batchRows and chunkRows, unless each partition is a Paxos round.
+	bulkFactor = sizes.Vary("migrate.bulkFactor", 4, 1)
 )
+
+// inBulk scales a number of rows to what the target's table takes at a time.
+func (t *source) inBulk(rows int) int {
+	if t.inRounds {
+		return rows
+	}
+	return bulkFactor * rows
+}
 
 // Rejection is a row that the cluster refused. The import goes on without it.
 type Rejection struct {
@@ -48,14 +58,14 @@ func (w *rowWrite) size() (n int) {
 }
 
 // batches groups rows into requests. The rows of a request count their TTLs from the same second.
-func batches(rows []*rowWrite) (all [][]*rowWrite) {
+func batches(rows []*rowWrite, most int) (all [][]*rowWrite) {
 	var batch []*rowWrite
 	size := 0
 	for _, w := range rows {
 		if len(w.change.Statements) == 0 {
 			continue
 		}
-		full := len(batch) == batchRows || size+w.size() > batchBytes
+		full := len(batch) == most || size+w.size() > batchBytes
 		if len(batch) > 0 && (full || batch[0].change.Now != w.change.Now) {
 			all, batch, size = append(all, batch), nil, 0
 		}
@@ -69,18 +79,18 @@ func batches(rows []*rowWrite) (all [][]*rowWrite) {
 
 // batchTasks returns tasks that write the rows. They may run in any order, and more than once.
 func (m *migration) batchTasks(t *source, rows []*rowWrite) (tasks []func(context.Context) error) {
-	for _, batch := range batches(rows) {
+	for _, batch := range batches(rows, t.inBulk(batchRows)) {
 		tasks = append(tasks, func(ctx context.Context) error { return m.writeBatch(ctx, t, batch) })
 	}
 	return tasks
 }
 
-// writeBatch sends rows in one request. If the cluster refuses it, each row is sent alone, to find the ones at fault.
+// writeBatch sends rows in one request. A request that the cluster refuses is halved, to find the rows at fault.
 func (m *migration) writeBatch(ctx context.Context, t *source, batch []*rowWrite) error {
 	if len(batch) == 1 {
 		return m.reject(t, batch[0], m.writeRow(ctx, batch[0]))
 	}
-	all := session.Write{Now: batch[0].change.Now}
+	all := session.Write{Now: batch[0].change.Now, Statements: make([]session.Statement, 0, len(batch))}
 	for _, w := range batch {
 		all.Statements = append(all.Statements, w.change.Statements...)
 		all.Once = all.Once || w.once
@@ -88,12 +98,10 @@ func (m *migration) writeBatch(ctx context.Context, t *source, batch []*rowWrite
 	if err := m.send(ctx, &all); !refused(err) {
 		return err
 	}
-	for _, w := range batch {
-		if err := m.reject(t, w, m.writeRow(ctx, w)); err != nil {
-			return err
-		}
+	if err := m.writeBatch(ctx, t, batch[:len(batch)/2]); err != nil {
+		return err
 	}
-	return nil
+	return m.writeBatch(ctx, t, batch[len(batch)/2:])
 }
 
 // writeRow sends one row, in several requests if it is large.

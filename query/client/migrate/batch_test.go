@@ -15,7 +15,7 @@ func TestBatches(t *testing.T) {
 		return slices.Repeat([]*rowWrite{{change: cells.Change{Now: now, Statements: []session.Statement{statement}}}}, n)
 	}
 	var sizes []int
-	for _, batch := range batches(slices.Concat(rows(batchRows+5, 8, 1), rows(3, 8, 2), rows(2, batchBytes, 2), []*rowWrite{{}})) {
+	for _, batch := range batches(slices.Concat(rows(batchRows+5, 8, 1), rows(3, 8, 2), rows(2, batchBytes, 2), []*rowWrite{{}}), batchRows) {
 		sizes = append(sizes, len(batch))
 	}
 	if want := []int{batchRows, 5, 3, 1, 1}; !slices.Equal(sizes, want) {

@@ -68,7 +68,7 @@ func (m *migration) readFiles(ctx context.Context, s *snapshot) error {
 	if err != nil {
 		return err
 	}
-	t := &source{Table: tables[0], writer: cells.NewWriter(tables[0])}
+	t := &source{Table: tables[0], inRounds: tables[0].Transactional, writer: cells.NewWriter(tables[0])}
 	files, err := s.merge(t.Table)
 	if err != nil {
 		return err

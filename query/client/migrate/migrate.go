@@ -143,6 +143,7 @@ type migration struct {
 type source struct {
 	*cells.Table
 	target     []byte // the id that the table has here
+	inRounds   bool   // the table is transactional here
 	before     bool   // an earlier run has brought something
 	want, have *cells.Reader
 	writer     *cells.Writer

@@ -95,7 +95,7 @@ func (m *migration) bring(ctx context.Context, p *part) error {
 				}
 			} else {
 				chunk, size = append(chunk, both), size+row.Size()
-				if len(chunk) < chunkRows && size < chunkBytes {
+				if len(chunk) < t.inBulk(chunkRows) && size < chunkBytes {
 					continue
 				}
 			}

@@ -126,7 +126,7 @@ func (m *migration) partsOf(ctx context.Context, t *source) ([]*part, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.target = there[0].ID
+	t.target, t.inRounds = there[0].ID, there[0].Transactional
 	rows, err := m.to.Rows(ctx, "SELECT part, run, after, newest, ended FROM "+stateKeyspace+".parts WHERE source = ? AND target = ?", t.ID, t.target)
 	if err != nil {
 		return nil, err
