@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
-// This file converts the records of a CSV file on all cores. Finding the records is sequential, because only the text
+// This file converts the records of a CSV or JSON file on all cores. Finding the records is sequential, because only the text
 // before a line break says whether that is inside quotes. A pipe is not read ahead, since the read might block.
 
 // One goroutine converts a block of at most blockRecords records, and little more than blockBytes.
@@ -31,16 +31,32 @@ type converted struct {
 	reports []func(*formats.File) // wait for the row's turn, because a File names the first of each kind
 }
 
+// convertFunc fills in what becomes of a record, which has a number among the data rows. It belongs to one goroutine.
+type convertFunc func(c *converted, number int64)
+
+// recordSource is a source whose records can be converted independently of each other.
+type recordSource interface {
+	// read returns the next record, which the one after it overwrites.
+	read() (*formats.Record, error)
+	newConverter() convertFunc
+}
+
 // block is consecutive records. It is used again once the loader has taken them all.
 type block struct {
-	converter
-	rows   []converted
-	fields []string
-	quoted []bool
+	convert convertFunc
+	rows    []converted
+	fields  []string
+	quoted  []bool
 }
 
 // lookahead is the records that were read and not yet taken.
 type lookahead struct {
+	source recordSource
+	number int64 // of the last record that was read
+
+	convert convertFunc // without blocks, each record is converted when the loader asks for it
+	present converted
+
 	blocks []*block
 	ready  []*block    // after the present one
 	rows   []converted // the rest of the present block
@@ -48,15 +64,39 @@ type lookahead struct {
 }
 
 // readAhead has the further records converted in parallel.
-func (s *csvSource) readAhead() {
-	if cores := runtime.GOMAXPROCS(0); cores > 1 && s.derive == nil {
-		s.ahead = &lookahead{blocks: make([]*block, min(blocksPerCore*cores, maxBlocks))}
+func (a *lookahead) readAhead() {
+	if cores := runtime.GOMAXPROCS(0); cores > 1 {
+		a.blocks = make([]*block, min(blocksPerCore*cores, maxBlocks))
 	}
 }
 
-// nextAhead returns the next record, which is valid until the next call.
-func (s *csvSource) nextAhead() (*converted, error) {
-	a := s.ahead
+// take returns the next record, which is valid until the next call, and makes its reports.
+func (a *lookahead) take(f *formats.File) (c *converted, err error) {
+	if a.blocks == nil {
+		c, err = a.convertOne()
+	} else {
+		c, err = a.nextOfBlocks()
+	}
+	for i := 0; err == nil && i < len(c.reports); i++ {
+		c.reports[i](f)
+	}
+	return c, err
+}
+
+func (a *lookahead) convertOne() (*converted, error) {
+	rec, err := a.source.read()
+	if err != nil {
+		return nil, err
+	}
+	if a.convert == nil {
+		a.convert = a.source.newConverter()
+	}
+	a.number, a.present = a.number+1, converted{record: *rec}
+	a.convert(&a.present, a.number)
+	return &a.present, nil
+}
+
+func (a *lookahead) nextOfBlocks() (*converted, error) {
 	for len(a.rows) == 0 {
 		switch {
 		case len(a.ready) > 0:
@@ -64,7 +104,7 @@ func (s *csvSource) nextAhead() (*converted, error) {
 		case a.err != nil:
 			return nil, a.err
 		default:
-			if err := s.convertBlocks(); err != nil {
+			if err := a.convertBlocks(); err != nil {
 				return nil, err
 			}
 		}
@@ -75,16 +115,15 @@ func (s *csvSource) nextAhead() (*converted, error) {
 }
 
 // convertBlocks reads some blocks, and converts each while it reads the next. It fails only after a panic.
-func (s *csvSource) convertBlocks() error {
-	a, bytes := s.ahead, 0
+func (a *lookahead) convertBlocks() error {
+	bytes := 0
 	var group errgroup.Group
 	for i := 0; i < len(a.blocks) && a.err == nil && bytes < len(a.blocks)*blockBytes; i++ {
 		if a.blocks[i] == nil {
-			a.blocks[i] = &block{converter: s.converter}
-			a.blocks[i].readings, a.blocks[i].room = slices.Clone(s.readings), nil
+			a.blocks[i] = &block{convert: a.source.newConverter()}
 		}
-		b, before := a.blocks[i], s.number
-		bytes += s.fill(b)
+		b, before := a.blocks[i], a.number
+		bytes += a.fill(b)
 		a.ready = a.blocks[:i+1]
 		group.Go(func() (err error) {
 			defer budget.Recover(&err, "converting rows")
@@ -98,13 +137,13 @@ func (s *csvSource) convertBlocks() error {
 }
 
 // fill reads a block's records, and returns the size of their text.
-func (s *csvSource) fill(b *block) (bytes int) {
+func (a *lookahead) fill(b *block) (bytes int) {
 	clear(b.rows)
 	clear(b.fields)
 	b.rows, b.fields, b.quoted = b.rows[:0], b.fields[:0], b.quoted[:0]
 	for len(b.rows) < blockRecords && bytes < blockBytes {
-		rec, err := s.read()
-		if s.ahead.err = err; err != nil {
+		rec, err := a.source.read()
+		if a.err = err; err != nil {
 			break
 		}
 		own, first := *rec, len(b.fields)
@@ -112,5 +151,6 @@ func (s *csvSource) fill(b *block) (bytes int) {
 		own.Fields, own.Quoted, own.Typed = b.fields[first:], b.quoted[first:], slices.Clone(rec.Typed)
 		b.rows, bytes = append(b.rows, converted{record: own}), bytes+len(rec.Raw)
 	}
+	a.number += int64(len(b.rows))
 	return bytes
 }

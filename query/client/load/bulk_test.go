@@ -228,6 +228,35 @@ func TestReadingAheadChangesNoReport(t *testing.T) {
 	}
 }
 
+func TestReadingJSONAheadChangesNoReport(t *testing.T) {
+	var lines []string
+	for i := range 5000 {
+		x := []string{"1.5", "null", "0.12345678901234567890123", `"2.5"`, `"oops"`, "{", "1"}[min(i%400, 6)]
+		lines = append(lines, fmt.Sprintf(`{"id": %d, "n": %d, "x": %s}`, i%4000, i, x))
+	}
+	text := strings.Join(lines, "\n")
+	var results []string
+	for _, fromFile := range []bool{false, true} {
+		s := newServer(t, "id partition_key int", "n regular int", "x regular double")
+		o := options(t, s, text)
+		if s.isNodedb, o.Format = true, formats.NDJSON; fromFile {
+			o.Input, o.File = nil, filepath.Join(t.TempDir(), "in.ndjson")
+			if err := os.WriteFile(o.File, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		sum := mustLoad(t, o, 5000-26, 26)
+		reasons, err := os.ReadFile(sum.RejectsFile + ".errors")
+		if err != nil || sum.Rounded != 13 {
+			t.Fatal(sum, err)
+		}
+		results = append(results, fmt.Sprint(sum.Notes, string(reasons), s.dump()))
+	}
+	if results[0] != results[1] {
+		t.Errorf("from a pipe: %.2000s\nfrom a file: %.2000s", results[0], results[1])
+	}
+}
+
 // One batch has more rows than MaxRejects, but a higher limit would not help.
 func TestStoppedBulkLoadNamesItsCause(t *testing.T) {
 	for _, refusal := range []*wire.Error{wire.Errorf(wire.CodeUnauthorized, "may not MODIFY"), wire.Errorf(wire.CodeOverloaded, "busy")} {

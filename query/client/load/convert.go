@@ -20,10 +20,13 @@ type converter struct {
 	reports []func(*formats.File) // of the present record
 }
 
-// convert fills in what becomes of a record, which has a number among the data rows.
-func (s *converter) convert(c *converted, number int64) {
-	c.row, c.bad = s.rowOf(&c.record, number)
-	c.reports, s.reports = s.reports, nil
+func (s *converter) newConverter() convertFunc {
+	own := *s
+	own.readings = slices.Clone(s.readings)
+	return func(c *converted, number int64) {
+		c.row, c.bad = own.rowOf(&c.record, number)
+		c.reports, own.reports = own.reports, nil
+	}
 }
 
 func (s *converter) rowOf(rec *formats.Record, number int64) (*row, *reject) {

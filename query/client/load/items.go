@@ -20,6 +20,7 @@ import (
 type itemSource struct {
 	jsonSource
 	layout schema.ItemLayout
+	number int64
 }
 
 // useItems makes the source that of the format dynamodb, if that is the load's. It notes what another format cannot
@@ -40,7 +41,7 @@ func (l *loader) useItems(ctx context.Context, conn Conn, all []column) error {
 	case err != nil:
 		return fmt.Errorf("%w %s: %w", ErrTable, l.name, err)
 	}
-	l.source = &itemSource{jsonSource{o: &l.o, file: l.file}, layout}
+	l.source = &itemSource{jsonSource: jsonSource{o: &l.o, file: l.file}, layout: layout}
 	return nil
 }
 

@@ -176,8 +176,13 @@ func (l *loader) summary() Summary {
 func (l *loader) read(ctx context.Context) (err error) {
 	defer budget.Recover(&err, "reading a file")
 	l.source.beforeWait(func() { l.flush(ctx) })
-	if csv, ok := l.source.(*csvSource); ok && l.bulk != nil && l.in.Size > 0 && !l.o.lent {
-		csv.readAhead()
+	if l.bulk != nil && l.in.Size > 0 && !l.o.lent && l.o.Derive == nil {
+		switch source := l.source.(type) {
+		case *csvSource:
+			source.ahead.readAhead()
+		case *jsonSource:
+			source.ahead.readAhead()
+		}
 	}
 	for ctx.Err() == nil {
 		w, bad, err := l.source.next()

@@ -24,8 +24,10 @@ type jsonSource struct {
 	marker   map[string]int // by a member's name; -1: none
 	readings []formats.Reading
 	evidence *formats.Study // goes on during the load, to verify the readings
-	number   int64
-	counter  int // the marker of the row's number, or 0
+	counter  int            // the marker of the row's number, or 0
+	record   formats.Record
+	ahead    lookahead
+	reports  []func(*formats.File) // of the present object
 }
 
 func (s *jsonSource) numbered(c column) []column {
@@ -81,6 +83,7 @@ func (s *jsonSource) use(t []*types.Type) error {
 			return err
 		}
 	}
+	s.ahead.source = s
 	if s.readings, err = s.evidence.Decide(s.file); err == nil {
 		s.objects, err = s.file.Objects()
 	}
@@ -137,24 +140,37 @@ func (s *jsonSource) find(name string) int {
 // maxNames bounds the members' names that are remembered: objects may have any.
 const maxNames = 10_000
 
-func (s *jsonSource) next() (*row, *reject, error) {
+func (s *jsonSource) read() (*formats.Record, error) {
 	raw, line, bad, err := s.objects.Next()
+	s.record = formats.Record{Raw: string(raw), Line: line, Bad: bad}
+	return &s.record, err
+}
+
+// newConverter works on a copy of the source, which changes the file and the evidence only through reports.
+func (s *jsonSource) newConverter() convertFunc {
+	own := *s
+	own.readings, own.marker = slices.Clone(s.readings), map[string]int{}
+	return func(c *converted, number int64) {
+		raw := []byte(c.record.Raw)
+		w := newRow(number, c.record.Line, formats.OneLine(raw), len(own.columns))
+		if w.count(own.counter); c.record.Bad != "" {
+			c.bad = w.reject("", "", c.record.Bad)
+		} else if c.bad = own.object(w, raw); c.bad == nil {
+			c.row = w
+		}
+		c.reports, own.reports = own.reports, nil
+	}
+}
+
+func (s *jsonSource) next() (*row, *reject, error) {
+	c, err := s.ahead.take(s.file)
 	if err == io.EOF && s.evidence != nil {
 		err = cmp.Or(s.evidence.Verify(s.file, s.readings), err)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	s.number++
-	w := newRow(s.number, line, formats.OneLine(raw), len(s.columns))
-	w.count(s.counter)
-	if bad != "" {
-		return nil, w.reject("", "", bad), nil
-	}
-	if r := s.object(w, raw); r != nil {
-		return nil, r, nil
-	}
-	return w, nil, nil
+	return c.row, c.bad, nil
 }
 
 func (s *jsonSource) object(w *row, raw []byte) *reject {
@@ -183,7 +199,8 @@ func (s *jsonSource) object(w *row, raw []byte) *reject {
 			return w.reject(name, strings.Trim(string(value), `"`), err.Error())
 		}
 		if s.lost(marker, value, v) {
-			s.file.Lost(s.columns[marker].name, w.line, strings.Trim(textOf(value), `"`), s.readings[marker].Type, v)
+			line, text := w.line, strings.Trim(textOf(value), `"`)
+			s.reports = append(s.reports, func(f *formats.File) { f.Lost(s.columns[marker].name, line, text, s.readings[marker].Type, v) })
 		}
 		if w.null[marker] = v == nil; v != nil {
 			w.set(marker, v)
@@ -228,9 +245,11 @@ func (s *jsonSource) marked(marker int, raw json.RawMessage) (v []byte, ok bool)
 	}
 	note := s.columns[marker].name + `: text that begins with \u00000x is read ` + as +
 		"; it stands for bytes only in a file whose name ends in .rejects, as earlier versions wrote them for Parquet"
-	if !slices.Contains(s.file.Notes, note) {
-		s.file.Notes = append(s.file.Notes, note)
-	}
+	s.reports = append(s.reports, func(f *formats.File) {
+		if !slices.Contains(f.Notes, note) {
+			f.Notes = append(f.Notes, note)
+		}
+	})
 	return v, ok
 }
 
@@ -252,7 +271,7 @@ func (s *jsonSource) value(marker int, raw json.RawMessage, line int64) ([]byte,
 		return []byte(formats.OneLine([]byte(textOf(raw)))), nil // Create makes text of objects and of mixed values
 	}
 	if text, ok := scalar(r.Type, raw); ok && text != "" {
-		s.evidence.Value(marker, formats.Example{Line: line, Text: text}, true)
+		s.reports = append(s.reports, func(*formats.File) { s.evidence.Value(marker, formats.Example{Line: line, Text: text}, true) })
 		return r.Parse(text, true)
 	}
 	v, err := r.FromJSON(raw)

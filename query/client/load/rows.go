@@ -167,10 +167,8 @@ type csvSource struct {
 	file     *formats.File
 	rows     *formats.Rows
 	evidence *formats.Study // goes on during the load, to verify the readings; nil if it has seen every row
-	ahead    *lookahead     // nil: each record is converted when the loader asks for it
-	present  converted      // without ahead
-	number   int64          // of the last record that was read
-	keyless  bool           // the loader provides the key
+	ahead    lookahead
+	keyless  bool // the loader provides the key
 }
 
 func (s *csvSource) numbered(c column) []column {
@@ -208,7 +206,7 @@ func (s *csvSource) use(t []*types.Type) error {
 	if s.readings, err = study.Decide(s.file); err != nil {
 		return err
 	}
-	s.rows = s.file.Rows()
+	s.rows, s.ahead.source = s.file.Rows(), s
 	return nil
 }
 
@@ -245,41 +243,24 @@ func (s *csvSource) begin(all []column) ([]column, string, error) {
 	return s.layout.columns, s.file.Header, nil
 }
 
-// read returns the next record, which the one after it overwrites.
 func (s *csvSource) read() (*formats.Record, error) {
 	rec, err := s.rows.Read()
 	if err != nil {
 		return nil, err
 	}
-	if s.number++; s.evidence != nil {
+	if s.evidence != nil {
 		s.evidence.Row(rec, s.layout.bind)
 	}
 	return rec, nil
 }
 
-func (s *csvSource) nextConverted() (*converted, error) {
-	if s.ahead != nil {
-		return s.nextAhead()
-	}
-	rec, err := s.read()
-	if err != nil {
-		return nil, err
-	}
-	s.present = converted{record: *rec}
-	s.convert(&s.present, s.number)
-	return &s.present, nil
-}
-
 func (s *csvSource) next() (*row, *reject, error) {
-	c, err := s.nextConverted()
+	c, err := s.ahead.take(s.file)
 	if err == io.EOF && s.evidence != nil {
 		err = cmp.Or(s.evidence.Verify(s.file, s.readings), err)
 	}
 	if err != nil {
 		return nil, nil, err
-	}
-	for _, report := range c.reports {
-		report(s.file)
 	}
 	rec, w, bad := &c.record, c.row, c.bad
 	if !rec.Total && !rec.Footnote {
