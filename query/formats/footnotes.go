@@ -71,9 +71,9 @@ func (n *footnotes) add(f *File, rec *Record) bool {
 
 func (n *footnotes) addData(rec *Record) {
 	first := strings.TrimSpace(rec.Fields[0])
-	digits := first != "" && strings.Trim(first, "0123456789") == "" // the usual case, and faster than kindOf
+	digits := first != "" && !strings.ContainsFunc(first, func(r rune) bool { return r < '0' || r > '9' })
 	n.rows++
-	n.numbers = (n.numbers || n.rows == 1) && (digits || kindOf(first).isValue())
+	n.numbers = (n.numbers || n.rows == 1) && (digits || kindOf(first).isValue()) // kindOf is slow.
 	n.spaced, n.begun, n.afterTotal = rec.AfterBlank && n.rows > 1, false, false
 	if !n.evident {
 		n.suspect = Example{}
