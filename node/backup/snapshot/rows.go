@@ -92,25 +92,32 @@ func (l Layout) Into(t *schema.Table) (Renumbering, error) {
 	return ids, nil
 }
 
+// keepsAll reports whether every cell of a row keeps its column id.
+func (ids Renumbering) keepsAll(x *row.Index) bool {
+	for i := range x.Len() {
+		if id, kept := ids[x.Column(i)]; !kept || id != x.Column(i) {
+			return false
+		}
+	}
+	return true
+}
+
 // Apply changes a sound mutation. Cells of columns that were dropped go.
 func (ids Renumbering) Apply(m *row.Mutation) {
 	var b row.Builder
 	renumber := func(v row.View) row.View {
 		var x row.Index
-		x.Reset(v)
+		if x.Reset(v); ids.keepsAll(&x) {
+			return v
+		}
 		b.Reset()
 		b.Delete(x.Deletion())
-		same := true
 		for i := range x.Len() {
 			c := x.At(i)
-			id, kept := ids[c.Column]
-			if same = same && kept && id == c.Column; kept {
+			if id, kept := ids[c.Column]; kept {
 				c.Column = id
 				b.Add(c)
 			}
-		}
-		if same {
-			return v
 		}
 		return b.Append(nil)
 	}
