@@ -345,6 +345,26 @@ func TestRows(t *testing.T) {
 	}
 }
 
+// A row's slice is used again, so a null must replace the value of the row before.
+func TestNullsAndEmptyValuesInRows(t *testing.T) {
+	values := [][]byte{nil, {}, {1}}
+	var want [][][]byte
+	var rows []byte
+	for i := range len(values) * len(values) {
+		a, b := values[i%len(values)], values[i/len(values)]
+		want, rows = append(want, [][]byte{a, b}), AppendBytes(AppendBytes(rows, a), b)
+	}
+	r := Response{Header: Header{Version: V5, Op: OpResult}}
+	r.Body = EncodeMetadata(sampleColumns, V5).AppendRows(nil, RowsOptions{}, len(want), rows)
+	res, err := r.Result(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := res.All(); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %#v, %v", got, err)
+	}
+}
+
 func sameType(a, b *types.Type) bool {
 	return bytes.Equal(a.AppendWireType(nil, 5), b.AppendWireType(nil, 5))
 }
