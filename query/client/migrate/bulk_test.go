@@ -88,7 +88,7 @@ func TestImportIsTheSameWithoutRepeatedInserts(t *testing.T) {
 func TestWriteTimesAreTheSameWithoutRowLayouts(t *testing.T) {
 	defer fault.RowLayouts.Reset()
 	db, now := mixedSource(t), time.Now().Unix()
-	db.Exec("CREATE TABLE ks.altered (k int PRIMARY KEY, a int, b int)")
+	db.Exec("CREATE TABLE ks.altered (k int PRIMARY KEY, a int, b int) WITH transactional_mode = 'full'")
 	for k := range 20 {
 		db.Exec(fmt.Sprintf("INSERT INTO ks.altered (k, a, b) VALUES (%d, 1, 2)", k))
 	}
