@@ -88,16 +88,16 @@ func TestImportIsTheSameWithoutRepeatedInserts(t *testing.T) {
 func TestWriteTimesAreTheSameWithoutRowLayouts(t *testing.T) {
 	defer fault.RowLayouts.Reset()
 	db, now := mixedSource(t), time.Now().Unix()
-	db.Exec("CREATE TABLE ks.altered (k int PRIMARY KEY, a int, b int) WITH transactional_mode = 'full'")
+	db.Exec("SET language = 'sql'; CREATE SCHEMA s; CREATE TABLE s.altered (k int PRIMARY KEY, a int, b int)")
 	for k := range 20 {
-		db.Exec(fmt.Sprintf("INSERT INTO ks.altered (k, a, b) VALUES (%d, 1, 2)", k))
+		db.Exec(fmt.Sprintf("INSERT INTO s.altered (k, a, b) VALUES (%d, 1, 2)", k))
 	}
 	for _, step := range []struct{ change, query string }{
 		{"", "SELECT a, writetime(a), ttl(a), writetime(b), ttl(b), row_writetime(k), row_ttl(k) FROM ks.t"},
 		{"", "SELECT writetime(s) FROM ks.t"},
 		{"", "SELECT writetime(m) FROM ks.t"},
-		{"SET language = 'sql'; ALTER TABLE ks.altered ADD COLUMN d int DEFAULT 5", "SELECT writetime(d) FROM ks.altered"},
-		{"ALTER TABLE ks.altered DROP b; ALTER TABLE ks.altered ADD b int", "SELECT writetime(b) FROM ks.altered"},
+		{"SET language = 'sql'; ALTER TABLE s.altered ADD COLUMN d int DEFAULT 5", "SELECT writetime(d) FROM s.altered"},
+		{"ALTER TABLE s.altered DROP b; ALTER TABLE s.altered ADD b int", "SELECT writetime(b) FROM s.altered"},
 	} {
 		if step.change != "" {
 			db.Exec(step.change)
