@@ -110,6 +110,7 @@ func ImportCommand() *cli.Command {
 }
 
 func runImport(ctx context.Context, c *cli.Context) error {
+	collectLessOften()
 	o, err := importOptions(c)
 	if err != nil {
 		return err

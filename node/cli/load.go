@@ -95,10 +95,15 @@ func LoadCommand() *cli.Command {
 	}
 }
 
-func runLoad(ctx context.Context, c *cli.Context) error {
+// collectLessOften suits a command that passes rows on: little is alive, and all rows are garbage soon.
+func collectLessOften() {
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(200) // little is alive, and all rows are garbage soon
+		debug.SetGCPercent(200)
 	}
+}
+
+func runLoad(ctx context.Context, c *cli.Context) error {
+	collectLessOften()
 	// Go ends a panic with status 2, which here means that some rows were rejected. This makes it SIGABRT instead.
 	debug.SetTraceback("crash")
 	files, host := filesAndHost(c.Args().Slice())

@@ -68,6 +68,7 @@ func PageMutations(id StorageID, page []byte) ([]Mutation, *Position, error) {
 	var r PageReader
 	r.Reset(page)
 	var ms []Mutation
+	var rows []Entry // of all partitions, so that each needs no allocation
 	for {
 		ev, err := r.Next()
 		if err != nil {
@@ -80,7 +81,8 @@ func PageMutations(id StorageID, page []byte) ([]Mutation, *Position, error) {
 			ms = append(ms, Mutation{Storage: id, Token: r.Token, Key: r.Key, Header: r.HeaderBytes})
 		case PageRow:
 			m := &ms[len(ms)-1]
-			m.Rows = append(m.Rows, Entry{Clustering: r.Clustering, Fragment: r.Row})
+			rows = append(rows, Entry{Clustering: r.Clustering, Fragment: r.Row})
+			m.Rows = rows[len(rows)-len(m.Rows)-1 : len(rows) : len(rows)]
 		}
 	}
 }

@@ -249,16 +249,13 @@ func Restamp(m *row.Mutation, stamp int64) (row.Mutation, error) {
 	if err != nil {
 		return out, err
 	}
-	b := builders.Get().(*row.Builder)
-	defer builders.Put(b)
-	defer b.Reset()
 	for _, entry := range m.Rows {
 		left := entry.Fragment
 		if deleted := header.Covering(entry.Clustering); deleted != row.NoDeletion {
 			left = row.Shadow(nil, left, deleted)
 		}
 		if len(left) > 0 {
-			out.Rows = append(out.Rows, row.Entry{Clustering: entry.Clustering, Fragment: restampRow(b, left, stamp)})
+			out.Rows = append(out.Rows, row.Entry{Clustering: entry.Clustering, Fragment: restampRow(left, stamp)})
 		}
 	}
 	if header.IsEmpty() {
@@ -271,16 +268,19 @@ func Restamp(m *row.Mutation, stamp int64) (row.Mutation, error) {
 		header.Ranges[i].Timestamp = stamp - 1
 	}
 	if len(header.Static) > 0 {
-		header.Static = restampRow(b, header.Static, stamp)
+		header.Static = restampRow(header.Static, stamp)
 	}
 	out.Header = header.Append(nil)
 	return out, nil
 }
 
-func restampRow(b *row.Builder, v row.View, stamp int64) []byte {
+func restampRow(v row.View, stamp int64) []byte {
 	if stamped := v.WithTimestamp(stamp); stamped != nil {
 		return stamped
 	}
+	b := builders.Get().(*row.Builder)
+	defer builders.Put(b)
+	defer b.Reset()
 	b.Reset()
 	cells := v.Index()
 	if cells.Deletion() != row.NoDeletion {
