@@ -17,9 +17,11 @@ var fillLayerBytes = sizes.Vary[int64]("draft.fillLayerBytes", 256<<20, 256)
 //
 // The zero value is ready for concurrent use. After an error the table must be discarded.
 type Filler struct {
-	writing sync.RWMutex // is shared while layer is written, and taken before mu is released
+	writing sync.WaitGroup // the writes to layer; they are added during a turn
 
-	mu           sync.Mutex
+	once sync.Once
+	turn chan struct{} // guards the fields below. It is held across requests, where a sync.Mutex would stop a simulation.
+
 	table, layer *schema.Table
 	first        []coordinator.Write // they wait until it is known whether the table is large
 	bytes        int64               // of first, or of layer
@@ -34,17 +36,18 @@ func (f *Filler) Write(ctx context.Context, d *Draft, writes []coordinator.Write
 	if layer == nil {
 		return err
 	}
-	defer f.writing.RUnlock()
+	defer f.writing.Done()
 	for i := range writes {
 		writes[i].Table, writes[i].Mutation.Storage = layer, layer.Storage
 	}
 	return d.WriteLayer(ctx, writes)
 }
 
-// place returns a layer and what to write to it, with writing shared. It returns nil if it keeps the rows, or fails.
+// place returns a layer and what to write to it, and adds to writing. It returns nil if it keeps the rows, or fails.
 func (f *Filler) place(ctx context.Context, d *Draft, writes []coordinator.Write) (_ *schema.Table, _ []coordinator.Write, err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.once.Do(func() { f.turn = make(chan struct{}, 1) })
+	f.turn <- struct{}{}
+	defer func() { <-f.turn }()
 	if f.table = writes[0].Table; f.layer != nil && f.bytes >= fillLayerBytes {
 		if err := f.Finish(ctx, d); err != nil {
 			return nil, nil, err
@@ -62,7 +65,7 @@ func (f *Filler) place(ctx context.Context, d *Draft, writes []coordinator.Write
 		}
 		writes, f.first = f.first, nil
 	}
-	f.writing.RLock()
+	f.writing.Add(1)
 	return f.layer, writes, nil
 }
 
@@ -80,8 +83,7 @@ func (d *Draft) writeStaged(ctx context.Context, writes []coordinator.Write) err
 
 // Finish returns once all rows are in the table. REQUIRES: no Write begins meanwhile.
 func (f *Filler) Finish(ctx context.Context, d *Draft) error {
-	f.writing.Lock()
-	defer f.writing.Unlock()
+	f.writing.Wait()
 	layer, first := f.layer, f.first
 	f.layer, f.first, f.bytes = nil, nil, 0
 	switch {
