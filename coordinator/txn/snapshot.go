@@ -141,12 +141,20 @@ func storagesOf(tables []*schema.Table) (ids []row.StorageID) {
 	return ids
 }
 
-// publishing reports whether a committed large transaction is only partly in the tables.
+// publishing reports whether a large transaction has its place in the order of transactions, and is not yet in the tables.
 func (s *Snapshot) publishing(r *SnapshotRequest) bool {
 	catalog := s.View.Catalog
-	return r.All && catalog.AnyPublishing() || slices.ContainsFunc(r.Tables, func(t *schema.Table) bool {
+	return r.All && (catalog.AnyPublishing() || validatesUnderLock(catalog)) || slices.ContainsFunc(r.Tables, func(t *schema.Table) bool {
 		shared := catalog.ReservationOf(t.Storage).Draft != "" && catalog.LockOf(t.Storage) == ""
 		return catalog.Publishing(t.Storage) && (!r.Incomplete || !shared)
+	})
+}
+
+// validatesUnderLock reports whether a transaction has reserved a table that it has locked. A SERIALIZABLE one does so
+// before it validates its reads.
+func validatesUnderLock(c *schema.Catalog) bool {
+	return c.AnyReservation() && slices.ContainsFunc(c.Drafts(), func(d *schema.Draft) bool {
+		return slices.ContainsFunc(d.Reserved, func(l schema.Layer) bool { return c.LockOf(l.To) == d.ID })
 	})
 }
 

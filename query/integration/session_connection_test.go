@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"context"
 	"regexp"
 	"strings"
 	"testing"
@@ -47,8 +48,9 @@ func connectAs(t *testing.T, e *query.Engine, database string, as dialect.Client
 }
 
 // run returns a result that begins with a text, or else the statement's kind.
-func (c *client) run(text string) (string, error) {
-	ctx := c.t.Context()
+func (c *client) run(text string) (string, error) { return c.runUnder(c.t.Context(), text) }
+
+func (c *client) runUnder(ctx context.Context, text string) (string, error) {
 	params := &query.Params{Level: c.Level(), Timestamp: query.NoTimestamp}
 	if c.driver != nil {
 		s := &query.Session{Keyspace: c.Keyspace(), Language: c.Session().Language, Settings: c.Settings(), Direct: c.direct}

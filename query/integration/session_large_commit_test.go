@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/nodetest"
-	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/transaction"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
@@ -79,9 +78,7 @@ func TestOtherRowsOfALockedTableAreReadDuringALargeCommit(t *testing.T) {
 		other.want("SELECT count(*)::text FROM codes WHERE id IN (0, -1, 11)", "2")
 		for _, committed := range []string{"id = 1", "id = -2", "code = 20", "code = -2", "id IN (0, 1)", "true"} {
 			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
-			params := &query.Params{Level: other.Level(), Timestamp: query.NoTimestamp}
-			_, err := e.Query(ctx, other.Session(), "SELECT count(*) FROM codes WHERE "+committed, params)
-			if err == nil || ctx.Err() == nil {
+			if _, err := other.runUnder(ctx, "SELECT count(*) FROM codes WHERE "+committed); err == nil || ctx.Err() == nil {
 				t.Errorf("WHERE %s has not waited for the rows: %v", committed, err)
 			}
 			cancel()
@@ -94,4 +91,62 @@ func TestOtherRowsOfALockedTableAreReadDuringALargeCommit(t *testing.T) {
 	defer disable()
 	c.must("COMMIT")
 	c.want("SELECT count(*)::text FROM codes", "13")
+}
+
+// beginReceipts begins a large SERIALIZABLE transaction that has read the number of the open batch.
+func beginReceipts(t *testing.T) (c, other *client) {
+	shrinkRounds(t)
+	e := startShop(t).Nodes[0].Engine()
+	c, other = connect(t, e, "shop"), connect(t, e, "shop")
+	c.must(`CREATE TABLE control (k int PRIMARY KEY, batch int); INSERT INTO control VALUES (1, 1);
+		CREATE TABLE receipts (k int PRIMARY KEY, batch int, body text)`)
+	c.must(`BEGIN ISOLATION LEVEL SERIALIZABLE;
+		INSERT INTO receipts SELECT i, batch, repeat('x', 250000) FROM control, generate_series(1, 10) AS i WHERE k = 1`)
+	return c, other
+}
+
+// commitBeside commits, and runs a function at a fault point.
+func commitBeside(t *testing.T, c *client, point, want string, beside func()) {
+	hit := false
+	disable, err := fault.Enable(point, func() error {
+		beside()
+		hit = true
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer disable()
+	if c.want("COMMIT", want); !hit {
+		t.Errorf("the commit has not passed %s", point)
+	}
+}
+
+func TestALargeCommitValidatesAfterItHasPreparedItsFiles(t *testing.T) {
+	c, other := beginReceipts(t)
+	commitBeside(t, c, "draft/files-prepared", "40001", func() {
+		other.must("BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE control SET batch = 2 WHERE k = 1; COMMIT")
+		other.want("SELECT count(*)::text FROM receipts", "0")
+	})
+	other.want("SELECT count(*)::text FROM receipts", "0")
+}
+
+// Otherwise a transaction could see a batch that was closed after the validation, and not its receipts.
+func TestSnapshotsOfTransactionsWaitWhileALargeCommitValidates(t *testing.T) {
+	for _, also := range []string{"SELECT 1", "ALTER TABLE receipts ADD note text; ALTER TABLE receipts RENAME body TO text",
+		"TRUNCATE control; CREATE UNIQUE INDEX ON receipts (batch, k)"} {
+		c, other := beginReceipts(t)
+		c.must(also)
+		other.must("CREATE TABLE unrelated (k int PRIMARY KEY)")
+		commitBeside(t, c, "transaction/rows-validated", "COMMIT", func() {
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
+			defer cancel()
+			other.must("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY")
+			if _, err := other.runUnder(ctx, "SELECT * FROM unrelated"); err == nil || ctx.Err() == nil {
+				t.Errorf("after %s, the snapshot has not waited: %v", also, err)
+			}
+			other.must("ROLLBACK")
+		})
+		other.want("SELECT count(*)::text FROM receipts", "10")
+	}
 }

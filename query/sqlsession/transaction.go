@@ -252,6 +252,9 @@ func (t *Transaction) commitBuffer(ctx context.Context, e Engine, level consiste
 	if err := t.checkDeferred(ctx, e, level, transaction.InCommit); err != nil {
 		return err
 	}
+	if err := t.buffer.PrepareCommit(ctx); err != nil {
+		return err
+	}
 	if err := t.checkLocks(); err != nil {
 		return err
 	}

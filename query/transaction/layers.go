@@ -365,12 +365,48 @@ func (b *Buffer) dropLayers(mark int64) {
 	}
 }
 
-// handOver empties the buffer, validates the reads of shared tables, and gives the layers to the draft.
-func (b *Buffer) handOver(ctx context.Context) error {
+// PrepareCommit does the long part of a large transaction's commit. It precedes the last checks of its locks and reads,
+// which fix its place among other transactions. Errors are *wire.Error.
+func (b *Buffer) PrepareCommit(ctx context.Context) error {
+	if !b.Large() {
+		return nil
+	}
+	if err := b.flushLast(ctx); err != nil {
+		return exec.WireError(err)
+	}
+	var owned []schema.Layer
+	shared := b.sharing.logging()
+	b.mu.Lock()
+	for _, id := range slices.Sorted(maps.Keys(b.tables)) {
+		if t := b.tables[id]; !slices.Contains(shared, t) {
+			owned = append(owned, t.committedLayers(0)...)
+		}
+	}
+	b.mu.Unlock()
+	if b.Schema.draft.Load().PrepareLayers(ctx, owned); ctx.Err() != nil {
+		return exec.WireError(context.Cause(ctx))
+	}
+	return nil
+}
+
+func (b *Buffer) flushLast(ctx context.Context) error {
 	if err := b.ahead.awaitClock(ctx, b.x.Cluster()); err != nil {
 		return err
 	}
-	if err := b.flush(ctx); err != nil {
+	return b.flush(ctx)
+}
+
+// committedLayers returns a table's layers as its draft commits them. REQUIRES: mu is held.
+func (t *table) committedLayers(epoch uint64) (list []schema.Layer) {
+	for i, l := range t.layers {
+		list = append(list, schema.Layer{From: l.Storage, To: t.Storage, Epoch: epoch, Stamp: int64(2 * (i + 1))})
+	}
+	return list
+}
+
+// handOver empties the buffer, validates the reads of shared tables, and gives the layers to the draft.
+func (b *Buffer) handOver(ctx context.Context) error {
+	if err := b.flushLast(ctx); err != nil {
 		return err
 	}
 	if err := b.sharing.reserve(ctx); err != nil {
@@ -382,11 +418,10 @@ func (b *Buffer) handOver(ctx context.Context) error {
 	for _, id := range slices.Sorted(maps.Keys(b.tables)) {
 		stored, exists := b.x.Cluster().Catalog().TableByStorage(id)
 		_, kept := b.Schema.catalog().TableByStorage(id)
-		for i, l := range b.tables[id].layers {
-			if !exists || !kept { // ForgetDropped has removed the tables that the transaction itself drops
-				return cmp.Or(b.checkSchema(), leftBehind(b.tables[id]))
-			}
-			list = append(list, schema.Layer{From: l.Storage, To: id, Epoch: stored.Epoch, Stamp: int64(2 * (i + 1))})
+		if t := b.tables[id]; exists && kept {
+			list = append(list, t.committedLayers(stored.Epoch)...)
+		} else if len(t.layers) > 0 { // ForgetDropped has removed the tables that the transaction itself drops
+			return cmp.Or(b.checkSchema(), leftBehind(t))
 		}
 	}
 	if err := b.Schema.draft.Load().CommitLayers(list); err != nil {

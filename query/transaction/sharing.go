@@ -254,11 +254,10 @@ var rowsReserved, rowsValidated = fault.New("transaction/rows-reserved"), fault.
 // reserve reserves the rows that the transaction has written to shared tables, and then validates its reads of them.
 // REQUIRES: the buffer is empty.
 func (s *sharing) reserve(ctx context.Context) error {
-	list := s.logging()
-	if list == nil {
+	list, tables := s.logging(), s.holdingSnapshots()
+	if list == nil && tables == nil {
 		return nil
 	}
-	var tables []*schema.Table
 	var layers []schema.Layer
 	for _, t := range list {
 		tables = append(tables, t.Table)
@@ -278,6 +277,23 @@ func (s *sharing) reserve(ctx context.Context) error {
 		}
 	}
 	return rowsValidated.Hit()
+}
+
+// holdingSnapshots returns the locked tables of a SERIALIZABLE transaction. Reserving them has the snapshots of other
+// transactions wait until it ends. Otherwise one could have a write that is ordered after its validation, and lack its rows.
+func (s *sharing) holdingSnapshots() (tables []*schema.Table) {
+	b := s.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.serial || !b.x.Has(feature.LayerFiles) {
+		return nil
+	}
+	for _, t := range b.large {
+		if b.x.Cluster().Catalog().LockOf(t.Storage) != "" && b.Schema.isPrivate(t) && !b.Schema.isDropped(t.Storage) {
+			tables = append(tables, t)
+		}
+	}
+	return tables
 }
 
 // pastReservation returns a page that a write is decided from. If another transaction is committing those rows although

@@ -20,6 +20,11 @@ type Layer struct {
 	Stamp    int64  // the timestamp that the writes get
 }
 
+// SameRows reports whether two layers differ at most in their Epoch.
+func (l Layer) SameRows(other Layer) bool {
+	return l.From == other.From && l.To == other.To && l.Stamp == other.Stamp
+}
+
 const layerCommentPrefix = "nodedb layer of "
 
 // LayerComment returns the comment by which a layer's table names the table that its rows are for.

@@ -91,7 +91,20 @@ func (p *preparedRows) Add(ms []row.Mutation) (err error) {
 			return err
 		}
 	}
-	return p.addEntries(ms)
+	return cmp.Or(p.logRowSizes(ms), p.addEntries(ms))
+}
+
+// logRowSizes stores the sizes of large rows, as a write does.
+func (p *preparedRows) logRowSizes(ms []row.Mutation) error {
+	w := &write{batch: p.e.db.NewBatch()}
+	defer w.drop()
+	for i := range ms {
+		w.logRowSize(p.table, ms[i].Token)
+	}
+	if w.batch.Empty() {
+		return nil
+	}
+	return p.e.verdict(p.e.db.Apply(w.batch, pebble.NoSync))
 }
 
 func (p *preparedRows) addRows(m *row.Mutation, stored *pebble.Iterator) error {

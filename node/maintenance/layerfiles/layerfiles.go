@@ -169,9 +169,11 @@ func (s *Service) Prepare(ctx context.Context, draft string, layers []schema.Lay
 	for _, l := range layers {
 		where := layoutOf(v, l)
 		if where == nil {
+			s.logWritten(draft, "ranges are moving, the table has a global index, or its tombstones are being purged")
 			continue
 		}
 		if _, written := where.without(s.Cluster.Alive); 2*written > len(where.ranges) { // Their hints need writes anyway.
+			s.logWritten(draft, "a replica is down")
 			continue
 		}
 		p.layouts[l.From], p.begin.Layers = where, append(p.begin.Layers, l)
@@ -191,7 +193,7 @@ func (s *Service) Prepare(ctx context.Context, draft string, layers []schema.Lay
 func (p *publication) awaitFiles(ctx context.Context) {
 	progress, begun, counted := activity.ProgressOf(ctx), time.Now(), int64(0)
 	var giveUp time.Time
-	for q, nodes := p.begin, p.nodes; len(p.answers) < len(nodes) && (giveUp.IsZero() || time.Now().Before(giveUp)); {
+	for q, nodes := p.begin, p.nodes; len(p.answers) < len(nodes) && ctx.Err() == nil && (giveUp.IsZero() || time.Now().Before(giveUp)); {
 		if q.Begin {
 			progress.Phase("publishing rows", 0)
 		}
@@ -227,14 +229,26 @@ func (p *publication) end(ctx context.Context, ingest bool) map[row.StorageID][]
 		}
 	}
 	epoch := p.Cluster.View().Epoch
-	answers := p.ask(ctx, p.nodes, func(id vnodes.HostID) request {
+	last := func(id vnodes.HostID) request {
 		return request{Draft: p.begin.Draft, Epoch: epoch, Ring: p.begin.Ring, End: true, Layers: ingests[id]}
-	})
+	}
+	var prepared []*vnodes.Node
+	for _, n := range p.nodes {
+		if _, ok := p.answers[n.ID]; ok {
+			prepared = append(prepared, n)
+		} else { // It may hang, and readers are waiting.
+			p.send(ctx, n, last(n.ID), func([]byte, error) {})
+		}
+	}
+	answers := p.ask(ctx, prepared, last)
 	rest := map[row.StorageID][]vnodes.Range{}
 	for from, where := range p.layouts {
 		rest[from], _ = where.without(func(id vnodes.HostID) bool {
 			return answers[id] != nil && slices.Contains(answers[id].Ingested, from)
 		})
+		if ingest && rest[from] != nil {
+			p.logWritten(p.begin.Draft, "a replica is down, slow or lacks some of them, or its own log says why")
+		}
 	}
 	return rest
 }
@@ -243,27 +257,34 @@ func (p *publication) end(ctx context.Context, ingest bool) map[row.StorageID][]
 func (p *publication) ask(ctx context.Context, nodes []*vnodes.Node, of func(vnodes.HostID) request) map[vnodes.HostID]*answer {
 	var mu sync.Mutex
 	var calls sync.WaitGroup
-	answers, tag := map[vnodes.HostID]*answer{}, sched.From(sched.AsBulk(ctx)).Tag()
+	answers := map[vnodes.HostID]*answer{}
 	for _, n := range nodes {
 		calls.Add(1)
-		done := func(body []byte, err error) {
+		p.send(ctx, n, of(n.ID), func(body []byte, err error) {
 			defer calls.Done()
 			if a := new(answer); err == nil && msgpack.Unmarshal(body, a) == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				answers[n.ID] = a
 			}
-		}
-		body, err := msgpack.Marshal(of(n.ID))
-		switch to := p.Cluster.Peer(n); {
-		case err != nil:
-			done(nil, err)
-		case n.ID == p.Self:
-			p.Handle(&rpc.Inbound{From: to, Body: body, Deadline: time.Now().Add(callTimeout), Tag: tag, Reply: done})
-		default:
-			p.Transport.Send(&rpc.Call{To: to, Verb: rpc.VerbLayerFiles, Body: body, Timeout: callTimeout, Tag: tag, Done: done})
-		}
+		})
 	}
 	calls.Wait()
 	return answers
+}
+
+func (s *Service) send(ctx context.Context, n *vnodes.Node, q request, done func([]byte, error)) {
+	body, err := msgpack.Marshal(q)
+	switch to, tag := s.Cluster.Peer(n), sched.From(sched.AsBulk(ctx)).Tag(); {
+	case err != nil:
+		done(nil, err)
+	case n.ID == s.Self:
+		s.Handle(&rpc.Inbound{From: to, Body: body, Deadline: time.Now().Add(callTimeout), Tag: tag, Reply: done})
+	default:
+		s.Transport.Send(&rpc.Call{To: to, Verb: rpc.VerbLayerFiles, Body: body, Timeout: callTimeout, Tag: tag, Done: done})
+	}
+}
+
+func (s *Service) logWritten(draft string, why any) {
+	s.Logger.Info("a large transaction's rows are copied, which takes longer than adding them as files", "draft", draft, "why", why)
 }

@@ -47,6 +47,7 @@ type job struct {
 
 type layerFiles struct {
 	storeapi.PreparedRows
+	layer   schema.Layer
 	digests []uint64
 	rows    int64
 }
@@ -106,8 +107,8 @@ func (s *Service) run(ctx context.Context, j *job, q *request) {
 	for _, l := range q.Layers {
 		if files, err := s.prepare(ctx, j, q, l); err == nil {
 			j.files[l.From] = files
-		} else {
-			s.logWritten(l, err)
+		} else if ctx.Err() == nil {
+			s.logWritten(q.Draft, err)
 		}
 	}
 	close(j.prepared)
@@ -125,17 +126,13 @@ func (s *Service) run(ctx context.Context, j *job, q *request) {
 	close(j.ended)
 }
 
-func (s *Service) logWritten(l schema.Layer, why error) {
-	s.Logger.Debug("a large transaction's rows will be written, and not ingested", "storage_id", l.To, "why", why)
-}
-
 func (s *Service) prepare(ctx context.Context, j *job, q *request, l schema.Layer) (files *layerFiles, err error) {
 	v := s.Cluster.View()
 	where := layoutOf(v, l)
 	if where == nil || v.Ring.Epoch() != q.Ring {
 		return nil, errChanged
 	}
-	files = new(layerFiles)
+	files = &layerFiles{layer: l}
 	if files.PreparedRows, err = s.Store.PrepareRows(ctx, l.To); err != nil {
 		return nil, err
 	}
@@ -209,7 +206,7 @@ func (s *Service) end(ctx context.Context, j *job, q *request) (a answer) {
 		if err := s.ingest(j, q, l); err == nil {
 			a.Ingested = append(a.Ingested, l.From)
 		} else {
-			s.logWritten(l, err)
+			s.logWritten(q.Draft, err)
 		}
 	}
 	j.cancel()
@@ -230,7 +227,7 @@ func (s *Service) ingest(j *job, q *request, l schema.Layer) error {
 	v, admitted := s.Admission.Enter(s.Cluster)
 	defer admitted.Leave()
 	files := j.files[l.From]
-	if files == nil {
+	if files == nil || files.layer != l {
 		return errNoJob
 	}
 	if v.Ring.Epoch() != q.Ring || layoutOf(v, l) == nil || !mayTake(v.Catalog, q.Draft, l) {
@@ -245,7 +242,7 @@ func (s *Service) ingest(j *job, q *request, l schema.Layer) error {
 
 // mayTake reports whether a layer is committed, or else nobody but its transaction sees its table. REQUIRES: that exists.
 func mayTake(c *schema.Catalog, draft string, l schema.Layer) bool {
-	if d := c.Draft(draft); d != nil && slices.Contains(d.Unapplied, l) {
+	if d := c.Draft(draft); d != nil && slices.ContainsFunc(d.Unapplied, l.SameRows) {
 		return true
 	}
 	t, _ := c.TableByStorage(l.To)

@@ -100,25 +100,20 @@ func (d *Draft) Commit(ctx context.Context) (warning string, err error) {
 		return "", nil
 	}
 	ctx = context.WithoutCancel(ctx)
-	layers, endFiles := d.stampLayers(ctx)
 	commit, err := d.decided(schema.CommitDraft)
 	if err != nil {
-		endFiles(false)
 		return "", err
 	}
-	commit.More.Draft.Layers = layers
+	commit.More.Draft.Layers = d.stampLayers()
 	if d.begun {
 		commit.More.Draft.Owner = d.keeper.cluster.Topology().Self
 	}
 	_, warning, err = d.keeper.cluster.ChangeSchema(ctx, commit)
-	if err != nil {
-		endFiles(false)
-	}
 	switch {
 	case err == nil && d.layers != nil:
 		d.layers = nil
 		_ = rowsCommitted.Hit() // a test can only delay the commit
-		if err := d.keeper.finish(ctx, d.id, true, false, endFiles(true)); err != nil {
+		if err := d.keeper.finish(ctx, d.id, true, false, d.endFiles(true)); err != nil {
 			return "the transaction has committed, but its rows are not all in their tables yet (" + exec.WireError(err).Message +
 				"). The node keeps trying, and statements on those tables wait until then", nil
 		}
@@ -229,6 +224,7 @@ func (d *Draft) Close(rowsUnknown bool) {
 	d.closed = true
 	d.mu.Unlock()
 	defer d.keeper.release(d.id)
+	d.endFiles(false)
 	if !d.begun {
 		return
 	}

@@ -44,6 +44,7 @@ type Draft struct {
 
 	layerKeyspaces map[string]string // by the stored keyspace that each is replicated like
 	layers         []schema.Layer    // see CommitLayers
+	prepared       *preparedFiles    // see PrepareLayers
 	reserved       bool              // the cluster may know of a reservation
 
 	holdsValues bool // see HoldsValues

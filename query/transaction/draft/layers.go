@@ -16,8 +16,6 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -31,8 +29,6 @@ var (
 	// copiedRows is the size of a page that is copied, and copiers how many pages are written at a time.
 	copiedRows = sizes.Vary("draft.copiedRows", 2048, 2)
 	copiers    = sizes.Vary("draft.copiers", 3, 1)
-	// minFiledBytes is the size from which a layer is published as files.
-	minFiledBytes = sizes.Vary("draft.minFiledBytes", 2<<20, 1)
 )
 
 // copyCost is the estimated CPU time of storing a copied row.
@@ -104,20 +100,6 @@ func (d *Draft) WriteLayer(ctx context.Context, writes []coordinator.Write) erro
 	return err
 }
 
-// mayFile reports whether replicas can probably ingest the layers of a table as files.
-func (d *Draft) mayFile(t *schema.Table) bool {
-	return t.Log == nil && t.Ordered == nil && d.keeper.PrepareFiles != nil && d.keeper.x.Has(feature.LayerFiles) &&
-		fault.LayerFiles.Allowed()
-}
-
-// files reports whether a layer of a table is to be prepared as files.
-func (d *Draft) files(layer row.StorageID, t *schema.Table) bool {
-	d.mu.Lock()
-	large := d.written[layer] >= minFiledBytes
-	d.mu.Unlock()
-	return large && d.mayFile(t) && fault.LayerFiles.Take()
-}
-
 // MergeLayer writes the rows of a layer into another or into a staged table, with a timestamp, and drops the layer.
 func (d *Draft) MergeLayer(ctx context.Context, from, into *schema.Table, stamp int64) error {
 	k, l := d.keeper, schema.Layer{From: from.Storage, To: into.Storage, Stamp: stamp}
@@ -139,40 +121,6 @@ func (d *Draft) CommitLayers(layers []schema.Layer) error {
 	}
 	d.layers = layers
 	return nil
-}
-
-// PrepareFiles has the replicas turn some layers into SSTables, as far as they can, and reads the layers at the time now.
-// The caller must call end, which ingests the files if the draft has committed, or if it stages their table.
-type PrepareFiles func(ctx context.Context, draft string, layers []schema.Layer, now int64) (end func(ingest bool) Unfiled)
-
-// Unfiled has the ranges whose rows some replica has not ingested, by Layer.From. An absent layer has all.
-type Unfiled = map[row.StorageID][]vnodes.Range
-
-// stampLayers returns the layers with their timestamps. It first has the large layers of locked tables prepared as files, so
-// that readers wait only for their ingestion. Nobody else writes those tables meanwhile.
-func (d *Draft) stampLayers(ctx context.Context) (layers []schema.Layer, end func(committed bool) Unfiled) {
-	k, shared := d.keeper, d.keeper.cluster.Catalog()
-	var filed []schema.Layer
-	early, filedTables := k.cluster.Timestamp(), map[row.StorageID]bool{}
-	for _, l := range d.layers {
-		if t, exists := d.Catalog().TableByStorage(l.To); exists && shared.ReservationOf(l.To).Draft == "" && d.files(l.From, t) {
-			l.Stamp += early
-			filed, filedTables[l.To] = append(filed, l), true
-		}
-	}
-	if end = func(bool) Unfiled { return nil }; filed != nil {
-		end = k.PrepareFiles(ctx, d.id, filed, k.cluster.Seconds())
-	}
-	now := k.cluster.Timestamp() // A change log requires the time of the commit.
-	for _, l := range d.layers {
-		if filedTables[l.To] {
-			l.Stamp += early
-		} else {
-			l.Stamp += now
-		}
-		layers = append(layers, l)
-	}
-	return layers, end
 }
 
 // CheckNoLayersLeft fails if the draft has got layers that Commit has not committed. d may be nil.
