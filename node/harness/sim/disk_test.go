@@ -129,13 +129,15 @@ func (f *lifeFS) GetDiskUsage(dir string) (vfs.DiskUsage, error) {
 	return usage, nil
 }
 
-// vital reports whether crashes are taken inside a file's operations: logs, manifests and markers of the store, hints and their progress. Not inside the
-// removal of files: Pebble paces it by the real clock.
+// vital reports whether crashes are taken inside a file's operations: logs, manifests and markers of the store, hints and their progress, and the
+// SSTables of a large transaction. Not inside the removal of files: Pebble paces it by the real clock.
 func vital(name string) bool {
 	base := name[strings.LastIndex(name, "/")+1:]
 	return strings.HasSuffix(base, ".log") || strings.HasPrefix(base, "MANIFEST-") || strings.HasPrefix(base, "marker.") ||
-		strings.Contains(name, "/hints/")
+		strings.Contains(name, "/hints/") || isPreparedFile(name)
 }
+
+func isPreparedFile(name string) bool { return strings.Contains(name, "staged-rows-") }
 
 func (f *lifeFS) wrap(file vfs.File, name string, err error) (vfs.File, error) {
 	if err != nil {

@@ -27,6 +27,13 @@ type topologyStory struct {
 // tellTopology starts a machine in each of the datacenters but the last so many, and creates the table check.t.
 // "east/a" names a rack too.
 func tellTopology(t *testing.T, datacenters string, later int, replication string, events func(topologyStory)) {
+	tellTopologyWith(t, 1, func(*config.Config) {}, datacenters, later, replication, events)
+}
+
+// tellTopologyWith is tellTopology with a seed, and with settings for all machines.
+func tellTopologyWith(t *testing.T, seed uint64, setAll func(*config.Config), datacenters string, later int, replication string,
+	events func(topologyStory),
+) {
 	defer runtime.GC()
 	synctest.Test(t, func(t *testing.T) {
 		dcs := strings.Fields(datacenters)
@@ -35,12 +42,13 @@ func tellTopology(t *testing.T, datacenters string, later int, replication strin
 			c.nodes, c.joiners, c.hints = len(dcs), later, 1<<20
 		}
 		noFaults := func(*rand.Rand, *conf) []*fault { return nil }
-		w := newWorld(scenario{seed: 1, short: true, family: &family{name: "story", faults: noFaults, shape: shape}}, false)
+		w := newWorld(scenario{seed: seed, short: true, family: &family{name: "story", faults: noFaults, shape: shape}}, false)
 		w.conf.sync, w.conf.window = "batch", time.Hour
 		s := topologyStory{story{w, t}, map[int]func(*config.Config){}}
 		w.configure = func(m *machine, c *config.Config) {
 			dc, rack, _ := strings.Cut(dcs[m.i-1], "/")
 			c.Datacenter, c.Rack = dc, cmp.Or(rack, c.Rack)
+			setAll(c)
 			if set := s.settings[m.i]; set != nil {
 				set(c)
 			}
