@@ -183,6 +183,8 @@ var productActions = []*productAction{
 	{"migrate", groupClients, 3, argClients + " plain=no|yes how=archive|rebuild|move-column|reload|replace " +
 		"end=commit|commit|commit|rollback|error|disconnect early=0|0|1", meetClients, (*productRun).migrate},
 	{"backfill", groupClients, 3, argClients + " beside=unique|validate flaw=no|yes", meetClients, (*productRun).startBackfill},
+	{"bulk", groupClients, 4, argClients + " how=select|copy key=id|p,id indexes=first|later", "bulk restore-database" + meetClients,
+		(*productRun).startBulk},
 	{"publish", groupClients, 2, argClients + " delete=yes|no block=no|yes", "publish restore-database" + meetClients,
 		(*productRun).publish},
 	{"restore-database", groupClients, 1, argNode, "publish", (*productRun).restoreDatabase},

@@ -54,6 +54,7 @@ type productApp struct {
 	alters     []*alteration
 	migrations []*migration
 	backfills  []*backfill
+	bulks      []*bulk
 	authors    []*author
 }
 
@@ -297,6 +298,7 @@ func (r *productRun) checkApp(via int) {
 	r.checkLoads(via)
 	r.checkMigrations(via)
 	r.checkBackfills(via)
+	r.checkBulks(via)
 	r.checkAuthors(via)
 }
 
@@ -353,7 +355,8 @@ func (q *request) String() string {
 // make its check pass for nothing.
 var clientRequests = []string{
 	"a transfer", "an audit", "a lock", "an item", "a deletion", "a claim", "a load", "an alteration", "a migration",
-	"a book", "a cascade", "a file", "a pruning", "a backfill",
+	"a book", "a cascade", "a file", "a pruning", "a backfill", "a bulk write", "a bulk change of type", "a bulk index",
+	"a write beside a bulk write",
 }
 
 // countRequest counts a request once. An unknown outcome counts as skipped.

@@ -142,9 +142,12 @@ func (c *productCampaign) printCounts() {
 	}
 	var cpu float64
 	var virtual time.Duration
+	ingesting := map[int]int{} // seeds, by their number of such nodes, up to 2
 	for _, r := range c.results {
 		cpu, virtual = cpu+r.CPU, virtual+r.Virtual
+		ingesting[min(len(r.Ingesters), 2)]++
 	}
+	fmt.Printf("%d seeds ingested a transaction's files, %d of them on several nodes\n", ingesting[1]+ingesting[2], ingesting[2])
 	fmt.Printf("%d seeds, %d failed, in %v; %.2f s of CPU and %v of virtual time a seed\n", len(c.results), len(c.failed),
 		time.Since(c.begun).Round(time.Second), cpu/float64(len(c.results)), (virtual / time.Duration(len(c.results))).Round(time.Second))
 }

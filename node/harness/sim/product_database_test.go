@@ -261,6 +261,7 @@ func (r *productRun) restoreDatabase(s productStep) stepOutcome {
 		}
 	}
 	addBook(2) // with numbers that no restored row has
+	r.checkBulks(via)
 	r.checkAuthors(via)
 	if got := read("DELETE FROM authors WHERE id = %d; SELECT * FROM books WHERE author = %[1]d", id); len(got) > 0 {
 		r.failf("broken constraint", "after a restore, a cascade leaves %q", got)

@@ -124,7 +124,8 @@ func (r *productRun) httpWrite(s productStep) stepOutcome {
 	return stepRan
 }
 
-// load uploads a CSV file of one row. Every third has a null, which must clear the old value.
+// load uploads a CSV file with a row for each partition, which the loader sorts. The step's key comes a second time, and that
+// last line must win. In every third file it has a null, which must clear the old value.
 func (r *productRun) load(s productStep, t *model.Table) stepOutcome {
 	if r.settle(); !r.localIsQuorum(r.placed(t)) {
 		return stepSkipped
@@ -136,7 +137,15 @@ func (r *productRun) load(s productStep, t *model.Table) stepOutcome {
 		w, field, route = r.insertion(t, k, value), "", route+"?write-nulls=true"
 		w.records = append(w.records, cellRecord(k, "v", 0, model.Null))
 	}
-	file := fmt.Sprintf("p,%s,v\n%d,%s,%s\n", t.Clustering, k.P, t.Written(k.C), field)
+	file := fmt.Sprintf("p,%s,v\n", t.Clustering)
+	for p := range productPartitions {
+		earlier := r.next()
+		file += fmt.Sprintf("%d,%s,%d\n", p, t.Written(k.C), earlier)
+		if p != k.P {
+			w.records = append(w.records, r.insertion(t, model.Key{P: p, C: k.C}, earlier, "v").records...)
+		}
+	}
+	file += fmt.Sprintf("%d,%s,%s\n", k.P, t.Written(k.C), field)
 	r.judge(model.Accept, route, r.request(r.coordinator(s), route, file, "").err())
 	r.apply(w, time.Now().UnixMicro(), 0, begun, false)
 	return stepRan

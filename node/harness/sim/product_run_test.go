@@ -54,6 +54,8 @@ type productResult struct {
 
 	AgreedBlocks, DifferingBlocks int64 // of the columnar cache, in the steps cached-quorum
 
+	Ingesters map[int]bool // the nodes that were seen to ingest the rows of a large transaction as files
+
 	statements, requests map[string]bool // that the nodes accepted, and that were sent over HTTP
 }
 
@@ -84,7 +86,7 @@ func runScript(t *testing.T, script productScript) *productResult {
 	r.logs, r.lostLogs = map[*model.Table]*productLog{}, map[*model.Table]bool{}
 	r.result = productResult{
 		Seed: uint64(r.setup.number("seed")), Counts: map[string]map[stepOutcome]int{},
-		statements: map[string]bool{}, requests: map[string]bool{},
+		Ingesters: map[int]bool{}, statements: map[string]bool{}, requests: map[string]bool{},
 	}
 	seedRandom(t, r.result.Seed)
 	synctest.Test(t, func(t *testing.T) {

@@ -192,6 +192,9 @@ func drawSteps(seed uint64) productScript {
 		}
 		cluster.args["distance"] = fmt.Sprint(nearby) // of the nodes that join later
 	}
+	if sizesOf(seed) == sizes.Seed(seed) && g.script.has([]string{"bulk"}) {
+		return g.script.withSizes(withBulkSizes(sizesOf(seed)))
+	}
 	return g.script.withSizes(sizesOf(seed))
 }
 
