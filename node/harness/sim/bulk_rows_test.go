@@ -21,6 +21,8 @@ const (
 	bulkGroups   = 3
 	// bulkByKey reads all rows through the index that the primary key has in a database.
 	bulkByKey = bulkSelect + " ORDER BY %s LIMIT 1000"
+	// bulkDuplicates returns a row for each unique value that has no claim.
+	bulkDuplicates = "BEGIN; INSERT INTO $T SELECT p, id + 5000, a, b, u FROM $T ON CONFLICT DO NOTHING RETURNING id; ROLLBACK"
 
 	// ownTables begins a transaction that locks its tables as soon as it is large.
 	ownTables    = "BEGIN ISOLATION LEVEL SERIALIZABLE"

@@ -43,7 +43,8 @@ type bulk struct {
 	writes   []request  // only the last can have an unknown outcome
 	retypes  []request
 	indexes  []request
-	inserted int // the highest id
+	inserted int  // the highest id
+	isUnique bool // the unique index certainly exists
 
 	small  [3]request // each inserts the row -1 - index, and adds 1000 to b in row 0
 	totals []string   // that the reader saw
@@ -79,7 +80,7 @@ func (b *bulk) named(text string) string { return strings.ReplaceAll(text, "$T",
 
 func (b *bulk) create(c *appClient, s productStep) {
 	statements := []string{fmt.Sprintf(bulkColumns, b.key), bulkSorted, bulkUnique, "INSERT INTO $T VALUES (0, 0, 0, 0, 0)"}
-	if s.text("indexes") == "later" { // Until then, new rows are sorted and go past the transaction's buffer.
+	if b.isUnique = s.text("indexes") == "first"; !b.isUnique { // Until then, new rows are sorted and go past the transaction's buffer.
 		statements = slices.Delete(statements, 1, 3)
 	}
 	b.setup.do(func() history.Outcome { return notAtomic(c.run("%s", b.named(strings.Join(statements, "; ")))) })
@@ -101,6 +102,7 @@ func (b *bulk) writeAll(c *appClient, how string, ended func()) {
 		case round == bulkRounds/2+1:
 			change(&b.indexes, bulkSorted)
 			change(&b.indexes, bulkUnique)
+			b.isUnique = b.isUnique || b.indexes[len(b.indexes)-1].done()
 		case kind > 1:
 			known = b.commit(c, b.draw(c, how))
 		default:
@@ -249,6 +251,12 @@ func (r *productRun) compareBulk(via int, b *bulk) string {
 		if found := read(text); !slices.Equal(found, got) {
 			return fmt.Sprintf("%s returns %q, want %q", b.named(text), found, got)
 		}
+	}
+	if !b.isUnique {
+		return ""
+	}
+	if ids := read(bulkDuplicates); len(ids) > 0 {
+		return fmt.Sprintf("the unique index of %s accepts the duplicates %q", b.table, ids)
 	}
 	return ""
 }

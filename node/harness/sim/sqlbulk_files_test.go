@@ -262,6 +262,9 @@ func (s *filesStory) wantSettled() {
 			s.t.Errorf("machine %d has a draft at stage %d", i, drafts[0].Stage())
 		}
 	}
+	if ids := s.query(1, bulkDuplicates); ids != nil {
+		s.t.Errorf("the unique index accepts the duplicates %q", ids)
+	}
 	s.wantMachines("staged files", s.withStagedFiles())
 }
 
@@ -351,7 +354,7 @@ func TestReplicaThatMissedWritesDoesNotIngest(t *testing.T) {
 		for i, missed := range []bulkWrite{bulkLower, bulkDelete, bulkInsert(900, filesRows)} {
 			ingesters, x := s.watchIngestion(), s.open(bulkInsert(100*(i+1), filesRows))
 			deaf := 2 + i%2
-			s.net.Deafen(ip(deaf), rpc.VerbWrite)
+			s.net.Deafen(ip(deaf), rpc.VerbWrite, rpc.VerbRead) // A read would wait for its repair.
 			x.write(missed)
 			s.interrupted(atCommitted, x.commit, s.net.HealAll)
 			time.Sleep(time.Second) // The third replica gets the last writes.
@@ -361,7 +364,7 @@ func TestReplicaThatMissedWritesDoesNotIngest(t *testing.T) {
 	})
 }
 
-// The entries of a later layer in the sorted index depend on the columns that an earlier layer has written.
+// Each savepoint begins a layer, whose files must hide those of the earlier layers.
 func TestLayersOfSavepointsAreIngestedInOrder(t *testing.T) {
 	if !inFilesProcess(t) {
 		return
@@ -474,6 +477,7 @@ func TestJoinAfterPreparingLosesNoRow(t *testing.T) {
 	}
 	for _, ends := range []bool{true, false} {
 		tellFiles(t, 3, "id", func(s *filesStory) {
+			s.query(1, "DROP INDEX t_sorted") // With this index, the cleanup after the join would also make the files outdated.
 			ingesters, x := s.watchIngestion(), s.open(s.mixedWrites()...)
 			s.interrupted(atCommitted, x.commit, func() {
 				if !ends {
