@@ -249,10 +249,15 @@ func (s *filesStory) wantSettled() {
 	for a := range bulkGroups {
 		bySorted = append(bySorted, fmt.Sprintf(bulkBySorted, a))
 	}
+	var claims []int
 	for _, i := range s.running() {
 		r := s.on(i, consistency.One, "SELECT p, id, a, b, u FROM pg.t")
 		s.ok(r.Err)
 		s.wantModel(fmt.Sprint("at ONE through machine ", i), r.Rows)
+		claims = append(claims, s.liveClaimsOf(i, consistency.One, "pg", "t"))
+	}
+	if slices.Min(claims) != slices.Max(claims) || claims[0] < len(s.rows) { // Those of former values stay until a sweep.
+		s.t.Errorf("the machines read %v claims at ONE, for %d rows", claims, len(s.rows))
 	}
 	for _, i := range s.running() {
 		s.wantModel(fmt.Sprint("the sorted index of machine ", i), s.query(i, bySorted...))
@@ -477,7 +482,8 @@ func TestJoinAfterPreparingLosesNoRow(t *testing.T) {
 	}
 	for _, ends := range []bool{true, false} {
 		tellFiles(t, 3, "id", func(s *filesStory) {
-			s.query(1, "DROP INDEX t_sorted") // With this index, the cleanup after the join would also make the files outdated.
+			// With these indexes, the cleanup after the join would also keep the replicas from ingesting.
+			s.query(1, "DROP INDEX t_sorted", "DROP INDEX t_unique")
 			ingesters, x := s.watchIngestion(), s.open(s.mixedWrites()...)
 			s.interrupted(atCommitted, x.commit, func() {
 				if !ends {
@@ -493,6 +499,9 @@ func TestJoinAfterPreparingLosesNoRow(t *testing.T) {
 			s.awaitRing(4, 0)
 			time.Sleep(aMove)
 			s.wantMachines("ingested", ingesters())
+			s.wantEqualReplicas()
+			s.query(1, bulkSorted, bulkUnique)
+			time.Sleep(time.Second) // The third replica gets the last claims.
 			s.wantSettled()
 		})
 	}

@@ -212,10 +212,13 @@ func TestDeadClaimsAreSwept(t *testing.T) {
 }
 
 // liveClaims counts the claims of check.u's index.
-func (s story) liveClaims() (live int) {
-	n := s.machines[0].alive().running()
-	table := n.MetadataState().Catalog.Keyspaces["check"].Tables.Get("u")
-	request := &coordinator.ReadRequest{Level: consistency.All, Table: table.Indexes.Unique()[0].ClaimsTable(table)}
+func (s story) liveClaims() int { return s.liveClaimsOf(1, consistency.All, "check", "u") }
+
+// liveClaimsOf counts the claims of a table's first unique index, through a machine.
+func (s story) liveClaimsOf(machine int, level consistency.Level, keyspace, name string) (live int) {
+	n := s.machines[machine-1].alive().running()
+	table := n.MetadataState().Catalog.Keyspaces[keyspace].Tables.Get(name)
+	request := &coordinator.ReadRequest{Level: level, Table: table.Indexes.Unique()[0].ClaimsTable(table)}
 	request.Spec = storeapi.ReadSpec{Storage: request.Table.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}
 	for {
 		pages := make(chan []byte, 1)
