@@ -104,13 +104,13 @@ func ImportCommand() *cli.Command {
 		Action: func(c *cli.Context) error {
 			ctx, cancel := interruptible()
 			defer cancel()
+			collectLessOften()
 			return runImport(ctx, c)
 		},
 	}, 1, "`HOST[:PORT]` of a node of the target cluster (default: the node on this machine)")
 }
 
 func runImport(ctx context.Context, c *cli.Context) error {
-	collectLessOften()
 	o, err := importOptions(c)
 	if err != nil {
 		return err

@@ -371,7 +371,11 @@ func (b *Buffer) PrepareCommit(ctx context.Context) error {
 	if !b.Large() {
 		return nil
 	}
-	if err := b.flushLast(ctx); err != nil {
+	err := b.ahead.awaitClock(ctx, b.x.Cluster())
+	if err == nil {
+		err = b.flush(ctx)
+	}
+	if err != nil {
 		return exec.WireError(err)
 	}
 	var owned []schema.Layer
@@ -389,13 +393,6 @@ func (b *Buffer) PrepareCommit(ctx context.Context) error {
 	return nil
 }
 
-func (b *Buffer) flushLast(ctx context.Context) error {
-	if err := b.ahead.awaitClock(ctx, b.x.Cluster()); err != nil {
-		return err
-	}
-	return b.flush(ctx)
-}
-
 // committedLayers returns a table's layers as its draft commits them. REQUIRES: mu is held.
 func (t *table) committedLayers(epoch uint64) (list []schema.Layer) {
 	for i, l := range t.layers {
@@ -406,7 +403,10 @@ func (t *table) committedLayers(epoch uint64) (list []schema.Layer) {
 
 // handOver empties the buffer, validates the reads of shared tables, and gives the layers to the draft.
 func (b *Buffer) handOver(ctx context.Context) error {
-	if err := b.flushLast(ctx); err != nil {
+	if err := b.ahead.awaitClock(ctx, b.x.Cluster()); err != nil {
+		return err
+	}
+	if err := b.flush(ctx); err != nil {
 		return err
 	}
 	if err := b.sharing.reserve(ctx); err != nil {
