@@ -57,12 +57,11 @@ func (v *Overlay) AddNew(ctx context.Context, writes []coordinator.Write) (doubt
 			continue
 		}
 		constraints.UnsetInFreshRows(catalog, writes[i:i+1])
-		stamped, err := exec.Restamp(m, into.stamp)
-		if err != nil {
+		if err := exec.RestampInPlace(m, into.stamp); err != nil {
 			return nil, err
 		}
-		stamped.Storage, grown = into.Storage, grown+t.written.add(m)
-		fresh = append(fresh, coordinator.Write{Table: into.Table, Mutation: stamped})
+		m.Storage, grown = into.Storage, grown+t.written.add(m)
+		fresh = append(fresh, coordinator.Write{Table: into.Table, Mutation: *m})
 	}
 	b.mu.Unlock()
 	err = b.Schema.draft.Load().WriteLayer(ctx, fresh)

@@ -54,16 +54,34 @@ func AppendPlain(dst []byte, timestamp int64, columns []ColumnID, ends []int, va
 // WithTimestamp returns a copy of a row whose cells have another timestamp. It returns nil unless they are all values or
 // their tombstones, with one timestamp, and the row has no deletion.
 func (v View) WithTimestamp(timestamp int64) View {
+	at := v.soleTimestamp()
+	if at == 0 {
+		return nil
+	}
+	out := append(View(nil), v...)
+	le.PutUint64(out[at:], uint64(timestamp))
+	return out
+}
+
+// SetTimestamp is WithTimestamp in place. It reports false where that returns nil.
+func (v View) SetTimestamp(timestamp int64) bool {
+	at := v.soleTimestamp()
+	if at != 0 {
+		le.PutUint64(v[at:], uint64(timestamp))
+	}
+	return at != 0
+}
+
+// soleTimestamp returns the offset of the timestamp that WithTimestamp replaces, or 0.
+func (v View) soleTimestamp() int {
 	var x Index
 	if !x.read(v) || x.n == 0 || x.deletion != NoDeletion {
-		return nil
+		return 0
 	}
 	for _, attr := range x.attrs {
 		if attr&attrTime != 0 || Kind(attr&attrKind) > Tombstone {
-			return nil
+			return 0
 		}
 	}
-	out := append(View(nil), v...)
-	le.PutUint64(out[2+uvarintLen(uint64(x.n)):], uint64(timestamp))
-	return out
+	return 2 + uvarintLen(uint64(x.n))
 }

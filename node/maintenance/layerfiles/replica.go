@@ -167,7 +167,7 @@ func (s *Service) addRange(ctx context.Context, j *job, q *request, l schema.Lay
 		ms, stop, err := row.PageMutations(l.To, page)
 		rows := int64(0)
 		for i := 0; i < len(ms) && err == nil; i++ {
-			ms[i], err = exec.Restamp(&ms[i], l.Stamp)
+			err = exec.RestampInPlace(&ms[i], l.Stamp)
 			rows += int64(len(ms[i].Rows))
 		}
 		if err != nil {

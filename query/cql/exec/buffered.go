@@ -57,7 +57,8 @@ type Buffered interface {
 	EndFill(ctx context.Context) error
 	// MayAddNew reports whether the statement's further rows of a table, which must not exist, can go through AddNew.
 	MayAddNew(t *schema.Table) bool
-	// AddNew stores those of some rows that are certainly new, and returns the others. Each write has one row.
+	// AddNew stores those of some rows that are certainly new, and returns the others. Each write has one row. It overwrites
+	// the stored ones, with their bytes.
 	AddNew(ctx context.Context, writes []coordinator.Write) (doubtful []coordinator.Write, err error)
 	// Repeatable reports whether the transaction has one snapshot for all its statements. Reads then see it.
 	Repeatable() bool

@@ -274,6 +274,20 @@ func Restamp(m *row.Mutation, stamp int64) (row.Mutation, error) {
 	return out, nil
 }
 
+// RestampInPlace is Restamp for a mutation whose rows and their bytes nobody else uses.
+func RestampInPlace(m *row.Mutation, stamp int64) (err error) {
+	if len(m.Header) > 0 || slices.ContainsFunc(m.Rows, func(e row.Entry) bool { return len(e.Fragment) == 0 }) {
+		*m, err = Restamp(m, stamp)
+		return err
+	}
+	for i := range m.Rows {
+		if v := row.View(m.Rows[i].Fragment); !v.SetTimestamp(stamp) {
+			m.Rows[i].Fragment = restampRow(v, stamp)
+		}
+	}
+	return nil
+}
+
 func restampRow(v row.View, stamp int64) []byte {
 	if stamped := v.WithTimestamp(stamp); stamped != nil {
 		return stamped

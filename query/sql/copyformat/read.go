@@ -2,6 +2,7 @@ package copyformat
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -140,6 +141,9 @@ type lineState struct{ quoted, escaped bool }
 // scanLine returns how many bytes of a chunk belong to the line.
 func (r *Reader) scanLine(chunk []byte, s *lineState) int {
 	o := r.o
+	if n, ok := r.plainLine(chunk, *s); ok {
+		return n
+	}
 	for i, c := range chunk {
 		escaped := s.escaped
 		s.escaped = false
@@ -161,6 +165,19 @@ func (r *Reader) scanLine(chunk []byte, s *lineState) int {
 		}
 	}
 	return len(chunk)
+}
+
+// plainLine is a shortcut of scanLine, for a line that ends in the chunk and has no quote or escape.
+func (r *Reader) plainLine(chunk []byte, s lineState) (n int, ok bool) {
+	if s != (lineState{}) || r.ending != "\n" {
+		return 0, false
+	}
+	special := byte('\\')
+	if r.o.csv {
+		special = r.o.quote
+	}
+	n = bytes.IndexByte(chunk, '\n')
+	return n, n >= 0 && bytes.IndexByte(chunk[:n], special) < 0 && bytes.IndexByte(chunk[:n], '\r') < 0
 }
 
 // endLine reads a line ending. All of a file must be alike, or one of them was meant as data.
@@ -231,7 +248,14 @@ func (r *Reader) split(isRow bool) (err error) {
 
 // csvField decodes the first field of a line, and returns its length there.
 func (o *Options) csvField(line []byte) (field []byte, n int, quoted bool, err error) {
-	field, inside := line[:0], false
+	if n = bytes.IndexByte(line, o.delimiter); n < 0 {
+		n = len(line)
+	}
+	if bytes.IndexByte(line[:n], o.quote) < 0 {
+		return line[:n], n, false, nil
+	}
+	field, n = line[:0], 0
+	inside := false
 	for ; n < len(line) && (inside || line[n] != o.delimiter); n++ {
 		switch c := line[n]; {
 		case inside && c == o.escape && n+1 < len(line) && (line[n+1] == o.escape || line[n+1] == o.quote):
