@@ -250,7 +250,7 @@ func (o *Outbox) spareActive(perWeight time.Duration) {
 				all.last = own.last
 			}
 			partitions[round.newest]++ // A promise has no weight, and the accepts may come much later.
-			all.weight = max(all.weight, own.weight, message.Weigh(partitions[round.newest], 0))
+			all.weight = max(all.weight, own.weight, presumedWeight(partitions[round.newest]))
 			ballots[round.newest] = all
 		}
 	}
@@ -263,4 +263,16 @@ func (o *Outbox) spareActive(perWeight time.Duration) {
 			}
 		}
 	}
+}
+
+// manyPromises of one ballot may be a small share of a large transaction's, whose other prepares and later attempts went to
+// faster replicas.
+const manyPromises = 8
+
+// presumedWeight returns the weight of a round of which a replica has so many promises.
+func presumedWeight(promises int) int {
+	if promises < manyPromises {
+		return 0
+	}
+	return max(message.Weigh(promises, 0), message.Weigh(message.MaxParticipants+1, 0))
 }

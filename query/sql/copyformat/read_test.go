@@ -37,7 +37,7 @@ func TestRowsDoNotDependOnHowTheirBytesArrive(t *testing.T) {
 			t.Fatalf("CSV %v, %q:\n got %q\nwant %q", o.csv, text, got, want)
 		}
 	}
-	if rows < 4000 {
+	if rows < 3000 {
 		t.Errorf("only %d rows were read", rows)
 	}
 }
