@@ -15,7 +15,8 @@ import (
 )
 
 // Typist types commands into bash, in a folder of its own. 10.0.0.N is the test's Nth address. localhost, 127.0.0.1 and
-// a command that names no node go to the first.
+// a command that names no node go to the first. 10.1.0.N is a machine of another cluster, at the address 10N. Each
+// node's /var/lib/nodedb, and the disks /mnt/cold and /mnt/backup, are in the folder.
 type Typist struct {
 	*testing.T
 	dir, Prefix string
@@ -37,6 +38,7 @@ func NewTypist(t *testing.T, needs ...string) *Typist {
 func (p *Typist) command(line string) *exec.Cmd {
 	first := p.Prefix + ".1"
 	here := strings.NewReplacer("10.0.0.", p.Prefix+".", "localhost", first, "127.0.0.1", first,
+		"10.1.0.", p.Prefix+".10", "/var/lib/nodedb", "1", "/mnt/cold", p.dir+"/cold", "/mnt/backup", p.dir+"/backup",
 		"curl ", "curl --noproxy '*' --fail-with-body ")
 	cmd := exec.CommandContext(Deadline(p.T, 5*time.Minute), "bash", "-eo", "pipefail", "-c", here.Replace(p.Exports+line))
 	cmd.Dir = p.dir
@@ -70,7 +72,7 @@ func (p *Typist) Enter(lines ...string) (printed string) {
 }
 
 // nodeName is the N of a node's address, or of a data directory nodeN.
-var nodeName = regexp.MustCompile(`(?:--listen 10\.0\.0\.|--data node)(\d+)`)
+var nodeName = regexp.MustCompile(`(?:--listen 10\.[01]\.0\.|--data node)(\d+)`)
 
 // start leaves a node running, with its log in N.log. A node that already has that name is stopped first.
 func (p *Typist) start(line string) {
@@ -138,21 +140,4 @@ func (p *Typist) Until(line string) {
 func (p *Typist) UntilRing(up int) {
 	p.Helper()
 	p.Until("nodedb nodetool status >ring; cat ring; test $(grep -c ^UN ring) = " + Itoa(up))
-}
-
-// Furnish makes the tables and files that the pages take for granted.
-func (p *Typist) Furnish() {
-	schema := ""
-	for _, ks := range []string{"ks", "shop", "nyc"} {
-		schema += "CREATE KEYSPACE " + ks + " WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};\n"
-	}
-	p.Write("schema.cql", schema+`CREATE TABLE ks.t (id int PRIMARY KEY);
-		CREATE TABLE shop.people (id int PRIMARY KEY, name text, born date);
-		CREATE TABLE shop.sales (day date PRIMARY KEY, n int);
-		CREATE TABLE nyc.airlines (carrier text PRIMARY KEY, name text);
-		CREATE TABLE nyc.flights (carrier text PRIMARY KEY, origin text, dest text, dep_delay int, air_time int);
-		INSERT INTO shop.people (id, name) VALUES (1, 'ann');`)
-	p.Write("people.csv", "id,name,born\n2,bo,1990-01-31\n")
-	p.Enter("nodedb shell -f schema.cql", `printf 'day,n\n01/02/2020,3\n' | gzip | tee jan.csv.gz >feb.csv.gz`,
-		"nodedb unload people.xlsx --table shop.people")
 }

@@ -2,34 +2,20 @@ package manual
 
 import "github.com/nodedb/nodedb/node/harness/e2e"
 
+// viewIsBuilt waits until a materialized view can be read.
+func viewIsBuilt(view string) func(*e2e.Typist) {
+	return func(p *e2e.Typist) { p.Until(`nodedb shell -e "SELECT * FROM ` + view + `"`) }
+}
+
 func init() {
-	scenes["docs/concepts/replication.md"] = scene{empty: true, setup: func(p *e2e.Typist) {
-		p.Enter("nodedb start --listen 10.0.0.1 --data 1 --join 10.0.0.1,10.0.0.2",
-			"nodedb start --listen 10.0.0.2 --data 2 --join 10.0.0.1,10.0.0.2")
-		p.UntilRing(2)
-	}}
 	scenes["docs/concepts/choosing-a-table.md"] = scene{
-		empty: true,
-		setup: func(p *e2e.Typist) { p.Write("cat.jpg", "not really a cat") },
-		before: events{
-			"FROM app.ranking": func(p *e2e.Typist) { p.Until(`nodedb shell -e "SELECT * FROM app.ranking"`) }, // the view is built
-		},
+		setup:  func(p *e2e.Typist) { p.Write("cat.jpg", "not really a cat") },
+		before: events{"FROM app.ranking": viewIsBuilt("app.ranking")},
 	}
-	scenes["docs/concepts/choosing-a-protocol.md"] = scene{empty: true}
-	scenes["docs/developing/postgresql-clients.md"] = scene{empty: true}
-	scenes["docs/developing/large-table-migrations.md"] = scene{empty: true}
-	scenes["docs/developing/s3.md"] = scene{empty: true}
-	scenes["docs/developing/dynamodb.md"] = scene{empty: true}
-	scenes["docs/reference/sql-writes.md"] = scene{empty: true}
-	scenes["docs/developing/views.md"] = scene{before: events{
-		"FROM best": func(p *e2e.Typist) { p.Until(`nodedb shell -e "SELECT * FROM ks.best"`) }, // the view is built
+	scenes["docs/developing/views.md"] = scene{before: events{"FROM ks.best": viewIsBuilt("ks.best")}}
+	scenes["docs/developing/load-and-unload.md"] = scene{setup: func(p *e2e.Typist) {
+		p.Enter(`printf 'id,name,born\n3,Edsger,11/05/1930\n' | gzip >jan.csv.gz`,
+			`printf 'id,name,born\n4,Barbara,07/11/1939\n' | gzip >feb.csv.gz`)
+		p.Exports += `mysql() { printf 'id\tname\tborn\n5\tAlan\t1912-06-23\n'; }` + "\n"
 	}}
-	scenes["docs/developing/history.md"] = scene{replace: []string{ // the table is only seconds old
-		"'-10m'", "'-0s'", "now() - interval '1 hour'", "now() - interval '1 millisecond'",
-		"1769853600000000-5e0f3a71", `$(nodedb undo ks.orders --json | grep -m1 '"name"' | cut -d'"' -f4)`,
-		"2026-01-31T10:00:00Z --deletions", `$(nodedb undo ks.orders --json | grep -m1 '"time"' | cut -d'"' -f4) --deletions`,
-	}}
-	scenes["docs/developing/load-and-unload.md"] = scene{
-		replace: []string{`mysql -B -e "SELECT * FROM people" shop`, `tr , '\t' <people.csv`},
-	}
 }

@@ -12,41 +12,42 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// events are a scene's before.
-type events = map[string]func(*e2e.Typist)
-
 func ringOf(up int) func(*e2e.Typist) { return func(p *e2e.Typist) { p.UntilRing(up) } }
 
 func init() {
-	scenes["README.md"] = scene{before: events{"nodedb status": func(p *e2e.Typist) { // the furnished node plays the demo
-		p.Until("nodedb nodetool -h 10.0.0.5 status >ring; cat ring; test $(grep -c ^UN ring) = 3")
-	}}}
-	scenes["docs/getting-started/tutorial.md"] = scene{empty: true, before: events{
-		"--data node2":  (*e2e.Typist).AwaitStarts,
+	scenes["README.md"] = scene{
+		setup: func(p *e2e.Typist) { // an empty node plays the demo
+			p.Enter(startEmptyNode)
+			p.Write("people.csv", "id,name,born\n2,bo,1990-01-31\n")
+		},
+		before: events{"nodedb status": func(p *e2e.Typist) {
+			p.Until("nodedb nodetool -h 10.0.0.5 status >ring; cat ring; test $(grep -c ^UN ring) = 3")
+		}},
+	}
+	scenes["docs/getting-started/three-machines.md"] = scene{before: events{
 		"nodedb status": ringOf(3),
 		"cocoa":         func(p *e2e.Typist) { p.Kill("3") },
-		"--verify":      func(p *e2e.Typist) { p.Until("nodedb repair shop.orders --verify") },
+		"--verify":      func(p *e2e.Typist) { p.Until("nodedb repair shop.stock --verify") },
 	}}
-	scenes["docs/getting-started/three-machines.md"] = scene{empty: true, before: events{"nodedb status": ringOf(3)}}
-	scenes["docs/getting-started/from-postgresql.md"] = scene{empty: true, setup: func(p *e2e.Typist) {
+	scenes["docs/getting-started/from-postgresql.md"] = scene{setup: func(p *e2e.Typist) {
 		p.Write("customers.csv", "id,name,since\n1,Ada,2026-03-01 10:00:00+00\n2,\"\",\n")
 	}}
 	snapshot, _ := filepath.Abs(e2e.Repository + "/query/client/sstable/testdata/snapshot") // the page's command fails without it
 	scenes["docs/getting-started/from-cassandra.md"] = scene{
-		empty:   true,
-		replace: []string{"10.1.0.5", "10.0.0.9", "/backup/monday", snapshot},
 		setup: func(p *e2e.Typist) { // another nodedb cluster plays Cassandra
-			p.Enter("nodedb start --listen 10.0.0.1 --data 1", "nodedb start --listen 10.0.0.9 --data 9",
-				`nodedb shell 10.0.0.9 -e "CREATE KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
+			p.Enter("nodedb start --listen 10.1.0.5 --data /var/lib/nodedb", "mkdir -p /mnt/backup; ln -s '"+snapshot+"' /mnt/backup/monday",
+				`nodedb shell 10.1.0.5 -e "CREATE KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
 				CREATE TABLE shop.orders (id int PRIMARY KEY, what text); INSERT INTO shop.orders (id, what) VALUES (1, 'tea');
 				CREATE TABLE shop.hits (id int PRIMARY KEY, n counter); UPDATE shop.hits SET n = n + 2 WHERE id = 1"`)
 		},
 	}
 	scenes["docs/getting-started/live-migration.md"] = scenes["docs/getting-started/from-cassandra.md"]
 
-	scenes["docs/operating/tablespaces.md"] = scene{empty: true, replace: []string{"/mnt/cold/nodedb", "$PWD/cold", "/var/lib/nodedb", "1"}}
-	scenes["docs/operating/networking.md"] = scene{before: events{"nodedb status": ringOf(2)}}
-	scenes["docs/operating/datacenters.md"] = scene{empty: true, before: events{
+	scenes["docs/operating/networking.md"] = scene{before: events{
+		"--data second": (*e2e.Typist).AwaitStarts,
+		"nodedb status": ringOf(2),
+	}}
+	scenes["docs/operating/datacenters.md"] = scene{before: events{
 		"nodedb status 10.0.0.1": ringOf(2),
 		"CONSISTENCY LOCAL_QUORUM": func(p *e2e.Typist) {
 			p.Until(`nodedb shell 10.0.0.2 -e "CONSISTENCY LOCAL_QUORUM; SELECT * FROM shop.items"`)
@@ -58,18 +59,15 @@ func init() {
 		"--from west": func(p *e2e.Typist) { p.Until("nodedb status 10.0.0.1 | grep -x 'Datacenter west'") },
 	}}
 	scenes["docs/operating/security.md"] = scene{
-		empty:   true,
-		replace: []string{"'the printed password'", `$(sed -n 's/.*the password //p' ?.log)`, "--data encrypted", "--listen 10.0.0.4 --data 4"},
 		before: events{
-			"export NODEDB_TLS_CA": func(p *e2e.Typist) { p.Until("grep 'the password' ?.log") },
-			"CREATE KEYSPACE":      ringOf(3),
-			"openssl":              func(p *e2e.Typist) { p.Exports = "" },
+			"export NODEDB_TLS_CA": func(p *e2e.Typist) {
+				p.Until("sed -n 's/.*the password //p' ?.log | grep . >admin.password")
+			},
+			"CREATE KEYSPACE": ringOf(3),
+			"openssl":         func(p *e2e.Typist) { p.Exports = "" },
 		},
 	}
-	scenes["docs/operating/disk-failures.md"] = scene{
-		replace: []string{"/var/lib/nodedb", "1"},
-		before:  events{"--repair": func(p *e2e.Typist) { p.Kill("1") }},
-	}
+	scenes["docs/operating/disk-failures.md"] = scene{before: events{"--repair": func(p *e2e.Typist) { p.Kill("1") }}}
 	join := func(p *e2e.Typist, names ...string) {
 		for _, n := range names {
 			p.Enter("nodedb start --listen 10.0.0." + n + " --data " + n + " --join 10.0.0.1")
@@ -79,11 +77,11 @@ func init() {
 		p.Until("nodedb nodetool status >ring; ! grep -F 10.0.0." + n + " ring")
 	}
 	scenes["docs/operating/topology.md"] = scene{
-		replace: []string{"recover 10.0.0.1", "recover 10.0.0.1 --yes", "'datacenter1': 3", "'datacenter1': 1", "shop.t ", "shop.people "},
 		before: events{
-			"decommission":  ringOf(2),
-			"--replace":     func(p *e2e.Typist) { gone(p, "2"); join(p, "3", "4"); p.UntilRing(3); p.Kill("3"); p.UntilRing(2) },
-			"nodedb remove": func(p *e2e.Typist) { p.UntilRing(3); gone(p, "3"); p.Kill("4"); p.UntilRing(2) },
+			"--listen 10.0.0.2": (*e2e.Typist).AwaitStarts,
+			"decommission":      ringOf(2),
+			"--replace":         func(p *e2e.Typist) { gone(p, "2"); join(p, "3", "4"); p.UntilRing(3); p.Kill("3"); p.UntilRing(2) },
+			"nodedb remove":     func(p *e2e.Typist) { p.UntilRing(3); gone(p, "3"); p.Kill("4"); p.UntilRing(2) },
 			"recover": func(p *e2e.Typist) {
 				gone(p, "4")
 				join(p, "6")
@@ -92,7 +90,7 @@ func init() {
 				p.Kill("6")
 				p.UntilRing(1)
 			},
-			"listsnapshots": func(p *e2e.Typist) { gone(p, "5"); gone(p, "6"); p.Enter("nodedb snapshot -t moved-42") },
+			"CREATE KEYSPACE": func(p *e2e.Typist) { gone(p, "5"); gone(p, "6") },
 		},
 	}
 }
