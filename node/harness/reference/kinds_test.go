@@ -16,9 +16,9 @@ The exception is a memory table: snapshots and backups have its definition witho
 |---|---|
 | counters | columns of the type [´counter´](../developing/lwt-counters-batches.md) |
 | memory | [´WITH memory = true´](../developing/memory-and-lookup-tables.md) |
-| everywhere | [´WITH replicated = 'everywhere'´](../developing/memory-and-lookup-tables.md) |
+| lookup | [´WITH replicated = 'everywhere'´](../developing/memory-and-lookup-tables.md) |
 | series | [´WITH series = {…}´](../developing/time-series.md) |
-| keyless | a series table without a ´PRIMARY KEY´, called a log table |
+| log | a series table [without a ´PRIMARY KEY´](../developing/time-series.md#log-tables) |
 | rollups | a series table with ´'keep_rollup'´ |
 | ordered | [´WITH ordered = true´](../developing/ordered-tables.md) |
 | compact | ´WITH COMPACT STORAGE´ |
@@ -56,16 +56,27 @@ the companion of an earlier table, until you rename it and rename it back. The s
 warning. Until the name is free, the series table keeps all its points, and the bucket accepts only small objects.
 `)
 
+// featureName returns the name that the rest of the manual uses.
+func featureName(f schema.Feature) string {
+	switch f {
+	case schema.TraitEverywhere:
+		return "lookup"
+	case schema.TraitKeyless:
+		return "log"
+	}
+	return f.String()
+}
+
 func kindsPage() string {
 	p := newPage(kindsIntro)
 	columns := []string{""}
 	for _, trait := range schema.Traits() {
-		columns = append(columns, trait.String())
+		columns = append(columns, featureName(trait))
 	}
 	section := func(heading string, features []schema.Feature) {
 		p.table(heading, "", columns...)
 		for _, f := range features {
-			cells := []string{f.String()}
+			cells := []string{featureName(f)}
 			for _, trait := range schema.Traits() {
 				cells = append(cells, map[bool]string{true: "yes", false: "no"}[trait.Supports(f) == nil])
 			}

@@ -58,15 +58,12 @@ func init() {
 		},
 		"--from west": func(p *e2e.Typist) { p.Until("nodedb status 10.0.0.1 | grep -x 'Datacenter west'") },
 	}}
-	scenes["docs/operating/security.md"] = scene{
-		before: events{
-			"export NODEDB_TLS_CA": func(p *e2e.Typist) {
-				p.Until("sed -n 's/.*the password //p' ?.log | grep . >admin.password")
-			},
-			"CREATE KEYSPACE": ringOf(3),
-			"openssl":         func(p *e2e.Typist) { p.Exports = "" },
+	scenes["docs/getting-started/secure-cluster.md"] = scene{before: events{
+		"export NODEDB_TLS_CA": func(p *e2e.Typist) {
+			p.Until("sed -n 's/.*the password //p' ?.log | grep . >admin.password")
 		},
-	}
+		"CREATE KEYSPACE": ringOf(3),
+	}}
 	scenes["docs/operating/disk-failures.md"] = scene{before: events{"--repair": func(p *e2e.Typist) { p.Kill("1") }}}
 	join := func(p *e2e.Typist, names ...string) {
 		for _, n := range names {
