@@ -50,6 +50,9 @@ func clientsOf(r dialect.Row) string {
 		if len(own) == 1 {
 			name += " with " + code(own[0].Language.String())
 		}
+		if len(own) > 1 && i == int(dialect.Shell) {
+			name += " in a transaction or with " + code("sql")
+		}
 		if len(own) > 0 {
 			list = append(list, name)
 		}
