@@ -42,6 +42,20 @@ func TestLargestRow(t *testing.T) {
 	expect("after a restart", 3*largeRow)
 }
 
+func TestTheSizeOfAnIngestedRowSurvivesARestart(t *testing.T) {
+	fs := disk.Crashable()
+	e := openTest(t, fs)
+	defer func() { check(t, e.Close()) }()
+	small, large := partition(testTable, "other"), partition(testTable, "k")
+	check(t, prepare(e, cell(0, 1, 3*largeRow/2)).Commit())
+	check(t, e.Close())
+	e = openTest(t, fs)
+	readAll(t, e, small)
+	if got := e.LargestRow(&large); got != 2*largeRow {
+		t.Errorf("%d bytes, want %d", got, 2*largeRow)
+	}
+}
+
 func TestALargeRowMakesOnlyReadsNearItLarge(t *testing.T) {
 	fs := disk.Crashable()
 	e := openTest(t, fs)

@@ -46,24 +46,33 @@ func (c *comparison) newRows() {
 	}
 }
 
-// layerFiles runs the same large writes in two schemas, of which one publishes all rows by writes.
+// layerFiles runs the same large writes in two databases, of which one publishes all rows by writes.
 func (c *comparison) layerFiles() {
 	defer func(was int) { transaction.MaxSharedRows = was }(transaction.MaxSharedRows)
 	transaction.MaxSharedRows = 0
-	rows := 5000
+	rows := 10000
 	if sizes.Current() != "" {
 		rows = 300
 	}
-	const summary = "SELECT count(*), md5(string_agg(concat(k, ' ', c, ' ', n, ' ', m, tags), ',' ORDER BY k, c)) FROM @.filed WHERE "
-	c.writeBoth("CREATE TABLE @.filed (k int, c int, n int, m int, tags text[], body text, PRIMARY KEY (k, c))")
-	c.writeBoth("CREATE INDEX ON @.filed (n, m)")
+	const summary = "SELECT count(*), md5(string_agg(concat(k, ' ', c, ' ', n, ' ', m, tags, md5(body)), ',' ORDER BY k, c)) " +
+		"FROM @db.filed WHERE "
+	c.writeBoth("CREATE DATABASE @db") // Its primary keys are indexed, so a change of type uses files too.
+	c.writeBoth("CREATE TABLE @db.filed (k int, c int, n int, m int, tags text[], body text, PRIMARY KEY (k, c))")
+	c.writeBoth("CREATE INDEX ON @db.filed (n, m)")
 	for _, text := range []string{
-		fmt.Sprintf("INSERT INTO @.filed SELECT i %% 3, i, i %% 7, i %% 5, ARRAY[i::text], repeat('x', 500) FROM generate_series(1, %d) i", rows),
-		"UPDATE @.filed SET m = nullif(m + 1, 3), tags = tags || 'y'::text, body = body || 'y'",
-		"ALTER TABLE @.filed ALTER n TYPE bigint",
-		"WITH gone AS (DELETE FROM @.filed WHERE k = 1) UPDATE @.filed SET n = n + 1, body = body || body WHERE k <> 1",
+		// Three partitions are wide, and the others are too many for one round.
+		"INSERT INTO @db.filed SELECT CASE i % 2 WHEN 0 THEN i % 3 ELSE i END, i, i % 7, i % 5, ARRAY[i::text], repeat('x', 500) " +
+			fmt.Sprintf("FROM generate_series(1, %d) i", rows),
+		"UPDATE @db.filed SET m = nullif(m + 1, 3), tags = tags || 'y'::text, body = body || 'y'",
+		"ALTER TABLE @db.filed ALTER n TYPE bigint USING n + 1",
+		"WITH gone AS (DELETE FROM @db.filed WHERE k = 1) UPDATE @db.filed SET n = n + 1, body = body || body WHERE k <> 1",
+		// Two rows are larger than a page, and one of them than any reused buffer.
+		"UPDATE @db.filed SET n = 3, body = repeat(c::text, CASE c WHEN 2 THEN 1100000 WHEN 3 THEN 3000000 ELSE 100 END)",
 	} {
-		c.writeWithAndWithout(fault.LayerFiles, text)
+		before := fault.LayerFiles.Taken()
+		if got := c.writeWithAndWithout(fault.LayerFiles, text); fault.LayerFiles.Taken() == before && sizes.Current() == "" {
+			c.t.Errorf("%s gave %q, and prepared no files", text, got)
+		}
 		for _, condition := range []string{"true", "n = 3", "n = 3 AND m = 2", "n = 1 AND m IS NULL"} {
 			c.writeBoth(summary + condition)
 		}

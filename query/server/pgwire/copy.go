@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -246,7 +247,7 @@ func (s *copySource) next() ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	values := cloneFields(fields) // A value may be its field itself, and is kept.
+	values := buffers.CloneAll(fields) // A value may be its field itself, and is kept.
 	for i, field := range values {
 		s.column = s.Columns[i].Name
 		if values[i], err = s.value(i, field, format); err != nil {
@@ -255,22 +256,6 @@ func (s *copySource) next() ([][]byte, error) {
 	}
 	s.column = ""
 	return values, nil
-}
-
-// cloneFields copies fields into one piece of memory. NULL stays nil.
-func cloneFields(fields [][]byte) [][]byte {
-	size := 0
-	for _, field := range fields {
-		size += len(field)
-	}
-	clones, room := make([][]byte, len(fields)), make([]byte, 0, size)
-	for i, field := range fields {
-		if field != nil {
-			room = append(room, field...)
-			clones[i], room = slices.Clip(room), room[len(room):]
-		}
-	}
-	return clones
 }
 
 // value converts a field to what its column stores.

@@ -31,6 +31,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
@@ -208,7 +209,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 	}
 	q.warnings.add(warnings)
 	q.warnings.add(q.Cautions.For(values))
-	q.terms.Values = cloneValues(values) // the query outlives its request
+	q.terms.Values = buffers.CloneAll(values) // the query outlives its request
 	if q.Groups && !r.exec.Guardrails().GroupBy {
 		return nil, errors.New("guardrail group_by violated: GROUP BY is not allowed (group_by_enabled)")
 	}
@@ -235,22 +236,6 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 		return nil, errNeedsSnapshot
 	}
 	return res, err
-}
-
-// cloneValues copies values into one buffer. NULLs stay nil.
-func cloneValues(values [][]byte) [][]byte {
-	size := 0
-	for _, v := range values {
-		size += len(v)
-	}
-	clones, all := make([][]byte, len(values)), make([]byte, size)
-	for i, v := range values {
-		if v != nil {
-			n := copy(all, v)
-			clones[i], all = all[:n:n], all[n:]
-		}
-	}
-	return clones
 }
 
 // guard calls f, and gives what it fails with. A bug ends the query, not the node.

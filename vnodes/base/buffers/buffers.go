@@ -47,3 +47,19 @@ func Put(b []byte) {
 		pools[class].Put(new(b[:0]))
 	}
 }
+
+// CloneAll copies values into one new buffer, which is not reused. Nil values stay nil.
+func CloneAll(values [][]byte) [][]byte {
+	size := 0
+	for _, v := range values {
+		size += len(v)
+	}
+	clones, all := make([][]byte, len(values)), make([]byte, size)
+	for i, v := range values {
+		if v != nil {
+			n := copy(all, v)
+			clones[i], all = all[:n:n], all[n:]
+		}
+	}
+	return clones
+}
