@@ -10,14 +10,24 @@ import (
 )
 
 // TestMemTablesLeaveRoomForBlocks reads one row again and again while the memtables are larger than the block cache.
+// Open scans hold memtables that were flushed since, as slow background jobs do.
 func TestMemTablesLeaveRoomForBlocks(t *testing.T) { synctest.Test(t, memTablesLeaveRoomForBlocks) }
 
 func memTablesLeaveRoomForBlocks(t *testing.T) {
 	const cacheBytes = 2 << 20
-	e := openTest(t, disk.Crashable(), func(o *Options) { o.CacheBytes, o.RowBytes = cacheBytes, -1 })
+	e := openTest(t, disk.Crashable(), func(o *Options) { o.CacheBytes, o.RowBytes, o.shrink = cacheBytes, -1, 16 })
 	defer func() { check(t, e.Close()) }()
 	apply(t, e, insert(testTable, "large", "", 1, strings.Repeat("x", cacheBytes)), insert(testTable, "k", "", 1, "v"))
 	check(t, e.db.Flush())
+	for range 5 {
+		scan, err := e.db.NewIter(nil)
+		check(t, err)
+		defer func() { check(t, scan.Close()) }()
+		for range 8 { // fills a memtable of the full size
+			apply(t, e, insert(testTable, "large", "", 1, strings.Repeat("x", cacheBytes/4)))
+		}
+		check(t, e.db.Flush())
+	}
 	time.Sleep(2 * paceSecondLook)
 	readAll(t, e, partition(testTable, "k"))
 	before := e.db.Metrics()
@@ -28,7 +38,7 @@ func memTablesLeaveRoomForBlocks(t *testing.T) {
 		readAll(t, e, partition(testTable, "k"))
 	}
 	if misses := e.db.Metrics().BlockCache.Misses - before.BlockCache.Misses; misses > 0 {
-		t.Errorf("reading a row again missed the block cache %d times", misses)
+		t.Errorf("reading a row again missed the block cache %d times; memtables: %+v", misses, before.MemTable)
 	}
 }
 
@@ -37,7 +47,7 @@ func TestBlocksGetHalfToAllOfTheCache(t *testing.T) {
 	for _, size := range []int64{8 << 20, 128 << 20, 256 << 20, 1 << 30} {
 		var room cacheRoom
 		cache := room.newCache(size, memTable)
-		for _, used := range []int64{0, 1 << 20, memTable, 2 * memTable, 0} {
+		for _, used := range []int64{0, 1 << 20, memTable, 2 * memTable, 9 * memTable, 0} {
 			room.follow(used)
 			if got, want := cache.MaxSize()-room.reserved-used, max(size-used, size/2); got != want {
 				t.Errorf("cache of %d, memtables of %d: blocks get %d bytes, want %d", size, used, got, want)
