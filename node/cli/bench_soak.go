@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node/bench/soak"
+	"github.com/nodedb/nodedb/node/config"
 )
 
 func benchSoakCommand() *cli.Command {
@@ -23,18 +24,24 @@ func benchSoakCommand() *cli.Command {
 Nodes are killed, damaged, added and removed. Repair, purging, scrubbing and backups run so often
 that two hours hold about a year of them. At the end, the last backup is restored and checked.
 
+--fill gives the test a real size. Each node gets SIZE of rows and a tenth of that as memory. Those
+rows are read, overwritten and deleted at half of what the cluster can serve. Maintenance and faults
+then take longer: with 5GiB, the test needs 60 GiB of disk space, and an hour to judge growth.
+
 The exit status is 1 if a write is lost, a deleted row returns, the cluster does not recover by
 itself, or the run is interrupted. A run of 20 minutes or more also fails if disk space, memory,
 files, metadata or CPU per request grow by over 20% from its second quarter to its last.
 
 Examples:
   nodedb bench soak --duration 5m
-  nodedb bench soak --duration 2h --seed 7 --data /mnt/disk --output soak-results`,
+  nodedb bench soak --duration 2h --seed 7 --data /mnt/disk --output soak-results
+  nodedb bench soak --duration 1h --fill 5GiB`,
 		Flags: []cli.Flag{
 			&cli.DurationFlag{Name: "duration", Usage: "run the workloads for this `DURATION`", Value: 2 * time.Hour},
 			&cli.Int64Flag{Name: "seed",
 				Usage: "derive the values, the times of faults and the damage from `N` (default: a random number)"},
 			&cli.IntFlag{Name: "rate", Usage: "insert `N` rows per second in each of the ten workloads", Value: 5},
+			&cli.StringFlag{Name: "fill", Usage: "first load `SIZE` of rows into each node, such as 5GiB"},
 			&cli.StringFlag{Name: "output",
 				Usage: "write plots, samples and events to `DIR` during the run (default: soak-DATE-TIME)"},
 			addressFlag(), dataFlag(), jsonFlag(), quietFlag(),
@@ -56,6 +63,14 @@ func runSoak(c *cli.Context) error {
 		return usage("--rate: expected a number from 1 to %d, got %d", soak.MaxRate, o.Rate)
 	case !first.IsLoopback():
 		return usage("--addresses: expected a loopback prefix such as 127.0.5, got %q", o.Prefix)
+	}
+	if c.IsSet("fill") {
+		size, err := config.ParseSize(c.String("fill"))
+		if err != nil || size < soak.MinFill || size > soak.MaxFill {
+			return usage("--fill: expected a size from %dMiB to %dGiB, got %q",
+				soak.MinFill>>20, soak.MaxFill>>30, c.String("fill"))
+		}
+		o.Fill = int64(size)
 	}
 	if !c.IsSet("seed") {
 		o.Seed = int64(rand.Int32())

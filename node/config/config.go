@@ -368,7 +368,7 @@ func setField(f reflect.Value, text string) error {
 		}
 		*p = Duration(d)
 	case *Size:
-		n, err := parseSize(text)
+		n, err := ParseSize(text)
 		if err != nil {
 			return err
 		}
@@ -379,7 +379,8 @@ func setField(f reflect.Value, text string) error {
 	return nil
 }
 
-func parseSize(text string) (Size, error) {
+// ParseSize reads a size as the settings spell it, such as 64MiB.
+func ParseSize(text string) (Size, error) {
 	units := []struct {
 		suffix string
 		bytes  int64

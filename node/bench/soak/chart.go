@@ -48,10 +48,11 @@ func (c *chart) add(s sample) {
 
 // svg draws all plots, in two columns. It requires a sample.
 func (c *chart) svg() []byte {
-	all := append(slices.Clone(plots),
-		plot{"newest damaged store (not judged)", "MiB", "set_aside_bytes", "samples", 1.0 / mib},
-		plot{"requests per second (not judged)", "", "requests", "seconds", 1},
-		plot{"log bytes per second (not judged)", "", "log_bytes", "seconds", 1})
+	all := slices.Clone(plots)
+	for _, p := range unjudgedPlots {
+		p.name += " (not judged)"
+		all = append(all, p)
+	}
 	var b bytes.Buffer
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="system-ui, sans-serif" `+
 		`font-size="13" fill="#1b2430">`+"\n", 2*cellWidth, (len(all)+1)/2*cellHeight)

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
 const (
@@ -27,13 +28,18 @@ const (
 var errNoConnection = errors.New("no connection")
 
 // traffic counts the statements of all clients.
-type traffic struct{ answered, failed atomic.Int64 }
+type traffic struct {
+	answered, failed atomic.Int64
+	written          atomic.Int64    // the bytes of the values that the workloads write
+	latency          metrics.Latency // of statements, with all their attempts
+}
 
 // client sends statements to the nodes in turn. It is not safe for concurrent use.
 type client struct {
 	links   []*link
 	next    int
 	level   consistency.Level // of CQL
+	late    time.Duration     // by how much the client is behind its schedule
 	traffic *traffic
 	note    func(format string, args ...any)
 }
@@ -58,6 +64,7 @@ func (c *client) run(ctx context.Context, sql bool, statement string) (rows []st
 			switch {
 			case err == nil:
 				c.traffic.answered.Add(1)
+				c.traffic.latency.Observe(c.late + time.Since(began))
 				return rows, repeated, nil
 			case ctx.Err() != nil:
 				return nil, repeated, ctx.Err()

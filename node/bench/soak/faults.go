@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -22,16 +23,19 @@ import (
 
 const (
 	pollEvery = time.Second
+	// downtime is how long a killed node stays down.
+	downtime = 20 * time.Second
 	// damageCandidates is the number of the largest SSTables among which the seed chooses.
 	damageCandidates = 3
 )
 
 // faults starts, kills and damages the nodes. One goroutine uses it.
 type faults struct {
-	cluster *localcluster.Cluster
-	running []*localcluster.Node // the nodes that should be running now
-	random  *rand.Rand
-	note    func(format string, args ...any)
+	cluster  *localcluster.Cluster
+	running  []*localcluster.Node // the nodes that should be running now
+	patience time.Duration        // how long a recovery or a command may take
+	random   *rand.Rand
+	note     func(format string, args ...any)
 }
 
 // A fault is one event of a cycle.
@@ -74,14 +78,14 @@ func (f *faults) expectExit(n *localcluster.Node) {
 
 func (f *faults) killAndRestart(ctx context.Context, n *localcluster.Node) error {
 	f.expectExit(n)
-	if err := errors.Join(n.Kill(), clock.Sleep(ctx, day)); err != nil {
+	if err := errors.Join(n.Kill(), clock.Sleep(ctx, downtime)); err != nil {
 		return err
 	}
 	return f.launch(n)
 }
 
 // damage flips a bit in an SSTable, and waits until the node has found that by itself. It takes another file if the
-// node deletes the first without reading it. If that happens for several days, a scrub follows each flip at once.
+// node deletes the first without reading it. If that happens for a third of the patience, a scrub follows each flip at once.
 func (f *faults) damage(ctx context.Context, n *localcluster.Node) error {
 	const incidents = "nodedb_damage_recent_incidents"
 	before, err := scrape(ctx, n)
@@ -99,7 +103,7 @@ func (f *faults) damage(ctx context.Context, n *localcluster.Node) error {
 		}
 		if _, err := os.Stat(path); err == nil {
 			lastSeen = time.Now()
-		} else if time.Since(lastSeen) > day/4 {
+		} else if time.Since(lastSeen) > shortDay/4 {
 			files, err := n.SSTables(ctx)
 			if err != nil {
 				return err
@@ -109,7 +113,7 @@ func (f *faults) damage(ctx context.Context, n *localcluster.Node) error {
 			if err := disk.FlipBit(disk.Real(), path, at); err != nil {
 				return err
 			}
-			if time.Since(began) > 3*day {
+			if time.Since(began) > f.patience/3 {
 				_, _ = n.Scrub(ctx) // the node may restart to heal what the scrub finds
 			}
 		}
@@ -117,12 +121,7 @@ func (f *faults) damage(ctx context.Context, n *localcluster.Node) error {
 	})
 }
 
-func (f *faults) add(_ context.Context, n *localcluster.Node) error {
-	if err := os.RemoveAll(dataOf(n)); err != nil {
-		return err
-	}
-	return f.launch(n)
-}
+func (f *faults) add(_ context.Context, n *localcluster.Node) error { return f.launch(n) }
 
 func (f *faults) decommission(ctx context.Context, n *localcluster.Node) error {
 	f.expectExit(n)
@@ -133,13 +132,13 @@ func (f *faults) decommission(ctx context.Context, n *localcluster.Node) error {
 		if n.Running() {
 			return errors.New("the decommissioned node is still running")
 		}
-		return nil
+		return os.RemoveAll(dataOf(n))
 	})
 }
 
 func (f *faults) killAndRemove(ctx context.Context, n *localcluster.Node) error {
 	f.expectExit(n)
-	if err := n.Kill(); err != nil {
+	if err := errors.Join(n.Kill(), os.RemoveAll(dataOf(n))); err != nil {
 		return err
 	}
 	first := f.cluster.Nodes[0]
@@ -201,8 +200,8 @@ func (f *faults) await(ctx context.Context, condition func(context.Context) erro
 		if err == nil {
 			return nil
 		}
-		if time.Since(began) > patience {
-			return fmt.Errorf("after %s: %w", patience, err)
+		if time.Since(began) > f.patience {
+			return fmt.Errorf("after %s: %w", f.patience, err)
 		}
 		if err := clock.Sleep(ctx, pollEvery); err != nil {
 			return err
@@ -221,10 +220,15 @@ func (f *faults) stop() {
 // command runs a command of nodedb, without the login and TLS settings in the user's home directory. Any goroutine may
 // call it.
 func (f *faults) command(ctx context.Context, args ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	return f.commandWithInput(ctx, nil, args...)
+}
+
+func (f *faults) commandWithInput(ctx context.Context, input io.Reader, args ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, f.patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, f.cluster.Binary, args...)
 	cmd.Env = append(os.Environ(), "HOME="+f.cluster.Dir, "TMPDIR="+f.cluster.Dir)
+	cmd.Stdin = input
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		text := strings.Join(strings.Fields(string(out)), " ")

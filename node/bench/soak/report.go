@@ -6,6 +6,8 @@ import (
 	"io"
 	"strings"
 	"time"
+
+	"github.com/nodedb/nodedb/node/admin/api"
 )
 
 const (
@@ -33,6 +35,20 @@ var plots = []plot{
 	{"metadata", "KiB", "nodedb_metadata_bytes", "samples", 1.0 / 1024},
 	{"CPU per request", "ms", cpuSeconds, "requests", 1000},
 }
+
+// unjudgedPlots vary too much with the timing of faults for a comparison of two quarters.
+var unjudgedPlots = []plot{
+	{"newest damaged store", "MiB", "set_aside_bytes", "samples", 1.0 / mib},
+	{"requests per second", "", "requests", "seconds", 1},
+	{"log bytes per second", "", "log_bytes", "seconds", 1},
+	{"p99 of requests", "ms", p99, "samples", 1},
+	amplification,
+	{"compaction debt", "MiB", "nodedb_storage_compaction_debt_bytes", "samples", 1.0 / mib},
+	{"oldest repair", "s", "nodedb_repair_age_seconds", "samples", 1},
+	{"rows that wait for purging", "", "nodedb_purge_waiting_rows", "samples", 1},
+}
+
+var amplification = plot{"write amplification", "", diskWrites, valueBytes, 1}
 
 // activities is the work that must have happened for a run to mean anything.
 var activities = []struct{ name, counter string }{
@@ -76,11 +92,18 @@ type Report struct {
 	Cycles         int        `json:"cycles"` // of faults, completed
 	Requests       int64      `json:"requests"`
 	FailedAttempts int64      `json:"failed_attempts"` // each was repeated
+	FillBytes      int64      `json:"fill_bytes,omitempty"`
+	PeakOperations float64    `json:"peak_operations_per_second,omitempty"` // on the filled tables; the load is half
+	P99            float64    `json:"p99_ms"`
+	Amplification  float64    `json:"write_amplification"`
+	Recoveries     []Recovery `json:"recoveries"`
 	Restored       bool       `json:"backup_restored"`
 	Activities     []Activity `json:"activities"`
-	Growth         []Growth   `json:"growth,omitempty"` // only of a complete run of at least JudgedDuration
+	Growth         []Growth   `json:"growth,omitempty"` // only of a complete run of at least four cycles
 	Output         string     `json:"output"`
 	KeptData       string     `json:"kept_data,omitempty"` // the nodes' directories, after a failure
+
+	judgedFrom time.Duration
 }
 
 // Activity is how much of some work was done.
@@ -111,6 +134,7 @@ func (r *Report) count(byQuarter [quarters]sums) (missing error) {
 	for _, q := range byQuarter {
 		total = total.add(q)
 	}
+	r.Amplification = amplification.of(total)
 	for _, a := range activities {
 		r.Activities = append(r.Activities, Activity{a.name, total[a.counter]})
 		if total[a.counter] == 0 {
@@ -142,6 +166,10 @@ func (r *Report) judge(byQuarter [quarters]sums) (failed error) {
 func (r *Report) Print(out io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Ran for %s with --seed %d.\n\n", time.Duration(r.Seconds)*time.Second, r.Seed)
+	if r.PeakOperations > 0 {
+		fmt.Fprintf(&b, "Each node had %s of rows, which got %.0f operations a second: half of what the cluster could serve.\n\n",
+			api.FormatBytes(uint64(r.FillBytes)), r.PeakOperations/2)
+	}
 	counts := []Activity{
 		{"cycles of faults", float64(r.Cycles)}, {"requests", float64(r.Requests)},
 		{"failed attempts", float64(r.FailedAttempts)},
@@ -149,9 +177,11 @@ func (r *Report) Print(out io.Writer) error {
 	for _, a := range append(counts, r.Activities...) {
 		fmt.Fprintf(&b, "%-22s %14.0f\n", a.Name, a.Count)
 	}
+	fmt.Fprintf(&b, "%-22s %14.1f\n%-22s %14.1f\n", "p99 of requests, ms", r.P99, amplification.name, r.Amplification)
+	printRecoveries(&b, r.Recoveries)
 	if len(r.Growth) == 0 {
 		fmt.Fprintf(&b, "\nGrowth was not judged: that requires a complete run of %.0f minutes or more.\n",
-			JudgedDuration.Minutes())
+			r.judgedFrom.Minutes())
 	} else {
 		fmt.Fprintf(&b, "\n%-22s %14s %14s %14s\n", "", "second quarter", "last quarter", "change")
 	}

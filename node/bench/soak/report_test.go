@@ -45,7 +45,7 @@ func TestVerdictRequiresAllMaintenance(t *testing.T) {
 
 func TestQuartersHaveWholeCycles(t *testing.T) {
 	for minutes, cycles := range map[time.Duration]int{3: 1, 19: 3, 20: 4, 39: 4, 120: 24} {
-		if got := cyclesOf(minutes * time.Minute); got != cycles {
+		if got := (scale{}).cyclesOf(minutes * time.Minute); got != cycles {
 			t.Errorf("%d minutes have %d cycles, want %d", minutes, got, cycles)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node/consumer"
 	"github.com/nodedb/nodedb/node/localcluster"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
 // checkEvery is how often each table is read in full. A row is checked several times in each of its stages.
@@ -23,11 +23,19 @@ const checkEvery = lifetime / 9
 // run is the state of one soak test.
 type run struct {
 	Options
+	scale
 	*output
 	faults    *faults
 	workloads []*workload
 	backupDir string
-	backedUp  []stepRange // of each workload, in the last backup
+	backedUp  contents // of the last backup
+
+	filled      []*filledTable
+	peak        float64 // the operations on the filled tables that the cluster can serve in a second
+	workerSeeds atomic.Uint64
+
+	recoveries recoveries
+	latency    metrics.Distribution // of the requests in all samples
 
 	traffic                           traffic
 	cycles, checks, backups, healings atomic.Int64
@@ -46,6 +54,9 @@ func (r *run) execute(ctx context.Context) error {
 		if err := r.verifyAll(ctx, n, nil); err != nil {
 			return fmt.Errorf("through node %d: %w", n.Index, err)
 		}
+	}
+	if err := r.verifyFilled(ctx, r.faults.running[0], nil); err != nil {
+		return err
 	}
 	r.faults.stop()
 	r.say("restoring the last backup into a new cluster")
@@ -76,13 +87,16 @@ func (r *run) start(ctx context.Context) error {
 	}
 	c := r.client(nodes[0])
 	defer c.close()
-	if r.Duration >= JudgedDuration {
+	if r.Duration >= r.judged() {
 		r.say("filling the metadata log")
 		if err := fillMetadataLog(ctx, c); err != nil {
 			return err
 		}
 	}
-	return createAll(ctx, c, r.workloads)
+	if err := createAll(ctx, c, r.workloads); err != nil {
+		return err
+	}
+	return r.fillNodes(ctx, c)
 }
 
 // fillMetadataLog makes as many entries as a node keeps. The workloads would take ten minutes for that, and the filling
@@ -150,6 +164,13 @@ func (r *run) load(ctx context.Context) error {
 		})
 	}
 	group.Go(func() error { return r.consume(ctx, backupsDone) })
+	if r.Fill > 0 {
+		if err := r.measurePeak(ctx); err != nil {
+			group.Go(func() error { return err }) // this ends the workloads, unless one of them has failed first
+			return group.Wait()
+		}
+		group.Go(func() error { return r.runAtHalfLoad(ctx, backupsDone) })
+	}
 	group.Go(func() error { return r.sample(ctx, faultsDone) })
 	group.Go(func() error {
 		defer close(backupsDone)
@@ -167,7 +188,7 @@ func (r *run) load(ctx context.Context) error {
 
 // injectFaults spreads the faults evenly over each cycle. A slow recovery makes its cycle longer, and skips no fault.
 func (r *run) injectFaults(ctx context.Context) error {
-	cycles, cycle := cyclesOf(r.Duration), r.faults.cycle()
+	cycles, cycle := r.cyclesOf(r.Duration), r.faults.cycle()
 	length := r.Duration / time.Duration(cycles)
 	slot := length / time.Duration(len(cycle)+1) // the last slot has no fault, so that purging catches up
 	for done := range cycles {
@@ -195,6 +216,7 @@ func (r *run) inject(ctx context.Context, f fault) error {
 	if err := r.faults.await(ctx, r.faults.healthy); err != nil {
 		return err
 	}
+	began, before := time.Now(), r.traffic.latency.Snapshot()
 	if err := f.inject(ctx, f.node); err != nil {
 		return err
 	}
@@ -204,6 +226,9 @@ func (r *run) inject(ctx context.Context, f fault) error {
 	if f.name == "damage" {
 		r.healings.Add(1)
 	}
+	during := r.traffic.latency.Snapshot()
+	during.Sub(&before)
+	r.recoveries.add(f.name, time.Since(began), &during)
 	r.note("the cluster has recovered")
 	return nil
 }
@@ -242,12 +267,20 @@ func (r *run) consume(ctx context.Context, stop <-chan struct{}) error {
 
 func (r *run) sample(ctx context.Context, stop <-chan struct{}) error {
 	s := sampler{nodes: r.faults.cluster.Nodes, backups: r.backupDir, last: map[string]float64{}}
+	own := func() map[string]float64 {
+		return map[string]float64{
+			"seconds": time.Since(r.began).Seconds(), "requests": float64(r.traffic.answered.Load()),
+			"checks": float64(r.checks.Load()), "backups": float64(r.backups.Load()),
+			"healings": float64(r.healings.Load()), valueBytes: float64(replicas * r.traffic.written.Load()),
+		}
+	}
+	if _, err := s.take(ctx, own()); err != nil { // the work before the load doesn't count
+		return err
+	}
+	before := r.traffic.latency.Snapshot()
 	return repeat(ctx, stop, sampleEvery, func() error {
-		seconds := time.Since(r.began).Seconds()
-		now, err := s.take(ctx, map[string]float64{
-			"seconds": seconds, "requests": float64(r.traffic.answered.Load()), "checks": float64(r.checks.Load()),
-			"backups": float64(r.backups.Load()), "healings": float64(r.healings.Load()),
-		})
+		counters := own()
+		now, err := s.take(ctx, counters)
 		if err != nil {
 			r.note("a sample was skipped: %v", err)
 			return nil
@@ -255,60 +288,15 @@ func (r *run) sample(ctx context.Context, stop <-chan struct{}) error {
 		if now.Values[panics] > 0 {
 			return errors.New("a request has panicked; the log of its node has the stack trace")
 		}
-		now.Seconds, now.Quarter = seconds, min(quarters, 1+quarters*int(r.cycles.Load())/cyclesOf(r.Duration))
+		since := r.traffic.latency.Snapshot()
+		since.Sub(&before)
+		before.Add(&since)
+		r.latency.Add(&since)
+		now.Values[p99] = milliseconds(since.Quantile(0.99))
+		now.Seconds = counters["seconds"]
+		now.Quarter = min(quarters, 1+quarters*int(r.cycles.Load())/r.cyclesOf(r.Duration))
 		return r.record(now)
 	})
-}
-
-// backUpDaily takes backups under load. A fault may fail one of them, but not the last, which follows all faults.
-func (r *run) backUpDaily(ctx context.Context, faultsDone <-chan struct{}) error {
-	err := repeat(ctx, faultsDone, day, func() error {
-		if err := r.backUp(ctx); err != nil {
-			r.note("%v", err)
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	r.say("taking the last backup")
-	return r.backUp(ctx)
-}
-
-func (r *run) backUp(ctx context.Context) error {
-	steps := make([]stepRange, len(r.workloads))
-	for i, w := range r.workloads {
-		steps[i].least = w.steps.count()
-	}
-	host := httpOf(r.faults.cluster.Nodes[0])
-	if err := r.faults.command(ctx, "backup", "--keep", "7", "--exclude-down", "--host", host, r.backupDir); err != nil {
-		return err
-	}
-	for i, w := range r.workloads {
-		steps[i].most = w.steps.count() + 1
-	}
-	r.backedUp = steps
-	r.backups.Add(1)
-	return nil
-}
-
-// restore restores the last backup into a new cluster of one node, and checks all tables there.
-func (r *run) restore(ctx context.Context) error {
-	options := r.faults.cluster.Options
-	options.Dir = filepath.Join(options.Dir, "restored")
-	target := &faults{cluster: localcluster.New(options, 1)}
-	defer target.stop()
-	n := target.cluster.Nodes[0]
-	if err := target.launch(n); err != nil {
-		return err
-	}
-	if err := target.await(ctx, target.healthy); err != nil {
-		return err
-	}
-	if err := r.faults.command(ctx, "restore", "--host", httpOf(n), r.backupDir); err != nil {
-		return err
-	}
-	return r.verifyAll(ctx, n, r.backedUp)
 }
 
 // verifyAll checks every table through one node. CQL reads all replicas.

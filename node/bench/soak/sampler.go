@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +23,9 @@ const (
 	scrapeTimeout = 20 * time.Second
 
 	cpuSeconds = "process_cpu_seconds_total"
+	diskWrites = "nodedb_storage_written_bytes"
+	valueBytes = "value_bytes" // what the workloads have written, times the replicas
+	p99        = "p99_ms"
 	panics     = "nodedb_request_panics_total"
 )
 
@@ -84,7 +88,7 @@ func (s *sampler) increase(key string, now float64) float64 {
 func (s *sampler) take(ctx context.Context, own map[string]float64) (sample, error) {
 	v := map[string]float64{"samples": 1}
 	result := sample{Values: v, Folders: map[string]float64{}}
-	counters := []string{cpuSeconds, panics}
+	counters := []string{cpuSeconds, panics, diskWrites}
 	for _, a := range activities {
 		counters = append(counters, a.counter)
 	}
@@ -94,7 +98,7 @@ func (s *sampler) take(ctx context.Context, own map[string]float64) (sample, err
 			if err != nil {
 				return result, err
 			}
-			for _, p := range plots {
+			for _, p := range slices.Concat(plots, unjudgedPlots) {
 				if value, ok := metrics[p.value]; ok && p.per == "samples" {
 					v[p.value] = value
 				}

@@ -1,5 +1,6 @@
 // Package soak is nodedb bench soak. It runs checked workloads on real nodes for hours, while nodes are killed,
 // damaged, added and removed, and reports what grows although the live data doesn't. Start reading at Run and model.
+// A fill adds tables of a real size; see filledTable and scale.
 //
 // Invariants:
 //  1. A table's rows follow from the number of acknowledged steps, so the checks need no history. A workload has one
@@ -22,19 +23,13 @@ import (
 )
 
 const (
-	// day is what a day of maintenance is shortened to, so that two hours hold about a year.
-	day = 20 * time.Second
 	// lifetime is how long a row lives until it is deleted or expires.
 	lifetime = 90 * time.Second
-	// patience is how long a statement, a change or a recovery may take until the run fails.
+	// patience is how long a statement or a change may take until the run fails.
 	patience = 3 * time.Minute
-	// usualCycle is the least time for a cycle of faults, unless the whole run is shorter.
-	usualCycle = 5 * time.Minute
 
 	// MinDuration is the shortest run in which rows are deleted and purged.
 	MinDuration = 3 * time.Minute
-	// JudgedDuration is the shortest run whose quarters are compared.
-	JudgedDuration = quarters * usualCycle
 	// MaxRate bounds Options.Rate, and with it the memory of the checks.
 	MaxRate = 100
 )
@@ -51,40 +46,14 @@ type Options struct {
 	Duration time.Duration
 	Seed     int64
 	Rate     int       // the rows that each workload inserts per second
+	Fill     int64     // the bytes of further rows on each node, from MinFill to MaxFill; or 0
 	Progress io.Writer // may be nil
 }
-
-// settings shorten the periods of maintenance, and make the caches so small that the first quarter fills them.
-var settings = map[string]string{
-	"cluster-name":             "soak",
-	"num-tokens":               "4",     // repair has a session for each range, which would else cost more than the workloads
-	"sql-memory":               "64MiB", // the garbage of queries may take half of it, and would hide a leak
-	"anti-entropy-target":      day.String(),
-	"purge-interval":           "2s", // indexes are swept every 60 intervals, which must fit into the life of node 3
-	"scrub-interval":           (2 * day).String(),
-	"max-hint-window":          (day / 2).String(), // a killed node is down for longer, and so depends on repair
-	"paxos-purge-grace-period": "1m",
-	"disk-failure-limit":       "0", // it counts real weeks
-	"cache-size":               "16MiB",
-	"row-cache-size":           "1MiB",
-	"sql-columnar-cache-size":  "4MiB",
-}
-
-// environment puts the rows of large_rows into blob files, which a node otherwise uses only for much larger tables.
-var environment = []string{fmt.Sprint("TEST_NODEDB_BLOB_BYTES=", largeValue/2)}
 
 // ports differ from the defaults, so that the test can run beside a node or PostgreSQL.
 var ports = map[string]int{
 	"native_transport_port": 29042, "storage_port": 27000, "gossip_port": 27001, "http_port": 28181,
 	"postgres_port": 26432,
-}
-
-// cyclesOf returns the number of cycles of faults in a run.
-func cyclesOf(duration time.Duration) int {
-	if duration < JudgedDuration {
-		return max(1, int(duration/usualCycle))
-	}
-	return quarters * int(duration/JudgedDuration)
 }
 
 // Run runs the soak test. Once nodes were started it returns a report, also with an error. It stops all nodes, and
@@ -94,11 +63,12 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
+	size := scale{o.Fill}
 	cluster := localcluster.New(localcluster.Options{
-		Binary: o.Binary, Dir: dir, Prefix: o.Prefix, Flags: settings, Env: environment, Ports: ports,
+		Binary: o.Binary, Dir: dir, Prefix: o.Prefix, Flags: size.settings(), Env: size.environment(), Ports: ports,
 	}, 3)
 	cluster.Plan()
-	if err := cluster.CheckFree(); err != nil {
+	if err := errors.Join(cluster.CheckFree(), size.checkRoom(dir)); err != nil {
 		return nil, errors.Join(err, os.Remove(dir))
 	}
 	out, err := openOutput(o.Output, o.Progress)
@@ -106,25 +76,22 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		return nil, errors.Join(err, os.Remove(dir))
 	}
 	r := &run{
-		Options: o, output: out, backupDir: filepath.Join(dir, "backups"),
-		faults:    &faults{cluster: cluster, random: rand.New(rand.NewPCG(uint64(o.Seed), 0)), note: out.note},
+		Options: o, scale: size, output: out, backupDir: filepath.Join(dir, "backups"),
+		faults: &faults{
+			cluster: cluster, patience: size.patience(), random: rand.New(rand.NewPCG(uint64(o.Seed), 0)), note: out.note,
+		},
 		workloads: newWorkloads(uint64(o.Seed), o.Rate, o.Rate*int(lifetime.Seconds())),
+	}
+	if o.Fill > 0 {
+		r.filled = newFilledTables(uint64(o.Seed), o.Fill, size.day())
 	}
 	out.say("starting three nodes in %s, with --seed %d", dir, o.Seed)
 	out.say("plots: %s; console: %s", filepath.Join(o.Output, "plots.svg"), cluster.Nodes[0].URL("/"))
 	err = r.execute(ctx)
 
-	report := &Report{
-		Seed: o.Seed, Seconds: time.Since(out.began).Seconds(), Cycles: int(r.cycles.Load()), Output: o.Output,
-		Requests: r.traffic.answered.Load(), FailedAttempts: r.traffic.failed.Load(), Restored: err == nil,
-	}
-	missing := report.count(out.chart.byQuarter)
-	if report.Cycles == cyclesOf(o.Duration) {
-		if o.Duration >= JudgedDuration {
-			missing = report.judge(out.chart.byQuarter)
-		}
-		err = errors.Join(err, missing)
-	}
+	report, unmet := r.report()
+	report.Restored = err == nil
+	err = errors.Join(err, unmet)
 	switch {
 	case err == nil:
 		err = os.RemoveAll(dir)
@@ -138,4 +105,22 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		report.Error = err.Error()
 	}
 	return report, errors.Join(err, out.close(report))
+}
+
+// report describes the run so far. If all cycles are complete, it also returns what has grown, stopped or fallen behind.
+func (r *run) report() (*Report, error) {
+	report := &Report{
+		Seed: r.Seed, Seconds: time.Since(r.began).Seconds(), Cycles: int(r.cycles.Load()), Output: r.Output,
+		Requests: r.traffic.answered.Load(), FailedAttempts: r.traffic.failed.Load(),
+		FillBytes: r.Fill, PeakOperations: r.peak, Recoveries: r.recoveries, judgedFrom: r.judged(),
+	}
+	unmet := report.count(r.chart.byQuarter)
+	report.P99 = milliseconds(r.latency.Quantile(0.99))
+	switch {
+	case report.Cycles < r.cyclesOf(r.Duration):
+		return report, nil
+	case r.Duration >= r.judged():
+		return report, report.judge(r.chart.byQuarter)
+	}
+	return report, unmet
 }

@@ -65,6 +65,9 @@ func (w *workload) step(ctx context.Context, c *client) error {
 	for s, id := range w.after(step) {
 		if w.writes[s] != "" && w.gets(id, stage(s)) {
 			statements = append(statements, w.expand(w.writes[s], id, stage(s)))
+			if stage(s) != deleted {
+				c.traffic.written.Add(int64(w.valueBytes))
+			}
 		}
 	}
 	if w.atomic {

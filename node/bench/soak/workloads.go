@@ -10,6 +10,8 @@ import (
 const (
 	keyspace = "soak"
 	database = "soak_sql"
+	// replicas is the replication factor.
+	replicas = 3
 	// buckets is the number of wide partitions, of indexed values, and of the dashboard's groups.
 	buckets = 4
 	// A value has smallValue bytes, or largeValue in the table of large rows.
@@ -22,7 +24,7 @@ const (
 var (
 	createKeyspace = "CREATE KEYSPACE IF NOT EXISTS soak WITH replication = " +
 		"{'class': 'SimpleStrategy', 'replication_factor': 3}"
-	grace = fmt.Sprintf("gc_grace_seconds = %.0f", day.Seconds())
+	grace = fmt.Sprintf("gc_grace_seconds = %.0f", shortDay.Seconds())
 
 	plainTable = "CREATE TABLE IF NOT EXISTS soak.$table (id int PRIMARY KEY, bucket int, v text) WITH " + grace
 	wideTable  = "CREATE TABLE IF NOT EXISTS soak.$table (bucket int, id int, v text, PRIMARY KEY (bucket, id)) WITH " +

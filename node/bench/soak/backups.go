@@ -1,0 +1,78 @@
+package soak
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+
+	"github.com/nodedb/nodedb/node/localcluster"
+)
+
+// contents says which writes a backup must have, and which it may have.
+type contents struct {
+	steps  []stepRange  // of each workload
+	states []stateRange // of each filled table
+}
+
+// backUpDaily takes backups under load. A fault may fail one of them, but not the last, which follows all faults.
+func (r *run) backUpDaily(ctx context.Context, faultsDone <-chan struct{}) error {
+	err := repeat(ctx, faultsDone, r.day(), func() error {
+		if err := r.backUp(ctx); err != nil {
+			r.note("%v", err)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	r.say("taking the last backup")
+	return r.backUp(ctx)
+}
+
+func (r *run) backUp(ctx context.Context) error {
+	var has contents
+	for _, w := range r.workloads {
+		has.steps = append(has.steps, stepRange{least: w.steps.count()})
+	}
+	for _, t := range r.filled {
+		has.states = append(has.states, stateRange{least: t.acknowledged()})
+	}
+	r.note("a backup begins")
+	err := r.faults.command(ctx, "backup", "--keep", fmt.Sprint(r.keptBackups()), "--exclude-down",
+		"--host", httpOf(r.faults.cluster.Nodes[0]), r.backupDir)
+	if err != nil {
+		return err
+	}
+	r.note("the backup is complete")
+	for i, w := range r.workloads {
+		has.steps[i].most = w.steps.count() + 1
+	}
+	for i, t := range r.filled {
+		has.states[i].most = t.sent()
+	}
+	r.backedUp = has
+	r.backups.Add(1)
+	return nil
+}
+
+// restore restores the last backup into a new cluster of one node, and checks all tables there.
+func (r *run) restore(ctx context.Context) error {
+	options := r.faults.cluster.Options
+	options.Dir = filepath.Join(options.Dir, "restored")
+	target := &faults{cluster: localcluster.New(options, 1), patience: r.faults.patience}
+	defer target.stop()
+	n := target.cluster.Nodes[0]
+	if err := target.launch(n); err != nil {
+		return err
+	}
+	if err := target.await(ctx, target.healthy); err != nil {
+		return err
+	}
+	if err := r.faults.command(ctx, "restore", "--host", httpOf(n), r.backupDir); err != nil {
+		return err
+	}
+	if err := r.verifyAll(ctx, n, r.backedUp.steps); err != nil {
+		return err
+	}
+	return r.verifyFilled(ctx, n, r.backedUp.states)
+}
